@@ -14,8 +14,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"grapevine/agent/announcing"
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
@@ -33,6 +31,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/bootstrap/joinstore"
+	"grapevine/internal/service"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 )
@@ -195,7 +194,7 @@ func (a *Agent) open(ctx context.Context) (err error) {
 	if a.listeners.http3 != nil {
 		a.gateway.SetHTTP3Port(a.listeners.http3.LocalAddr().(*net.UDPAddr).Port)
 	}
-	peers := newLater()
+	peers := &lateHandler{known: make(chan struct{})}
 	if err := a.openCluster(peers); err != nil {
 		return err
 	}
@@ -309,17 +308,11 @@ func (a *Agent) load(file *spec.File) (err error) {
 // build creates the servers of the open listeners.
 func (a *Agent) build() {
 	a.metrics = newMetrics(a.config.Version, a.config.Build, a.store.View)
-	a.metrics.registry.MustRegister(a.reloadMetric(), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "grapevine_configuration_last_good", Help: "1 if the static files were rejected at the start and the last good configuration is served (--keep-last-good), else 0.",
-	}, func() float64 {
-		if a.lastGood.Load() != nil {
-			return 1
-		}
-		return 0
-	}))
-	a.metrics.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
-		Name: "grapevine_log_dropped_total", Help: "Log lines that were dropped because the output did not accept them in time.",
-	}, func() float64 { return float64(a.logLines.Dropped()) }))
+	a.metrics.registry.MustRegister(a.reloadMetric(), service.Gauge("grapevine_configuration_last_good",
+		"1 if the static files were rejected at the start and the last good configuration is served (--keep-last-good), else 0.",
+		func() float64 { return one(a.lastGood.Load() != nil) }))
+	a.metrics.registry.MustRegister(service.Counter("grapevine_log_dropped_total",
+		"Log lines that were dropped because the output did not accept them in time.", a.logLines.Dropped))
 	scrape := a.metrics.handler(a.logger)
 	options := api.Options{
 		Store: a.store, Node: a.node, BareNode: a.bareNode, Logger: a.logger, Secrets: a.secrets, Reload: a.Reload, Metrics: scrape, Observe: a.metrics.observe, Leases: a.leases, Waiting: a.waiting, Level: cluster.FeatureLevel,
@@ -331,9 +324,9 @@ func (a *Agent) build() {
 	}
 	if a.gateway != nil {
 		options.Gateway, options.CheckSteps = a.gateway, a.gateway.CheckSteps
-		a.metrics.registry.MustRegister(a.gateway.Collector(), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "grapevine_certificate_file_problems", Help: "Certificate files that can't be used. The certificates that were read from them before stay in use.",
-		}, func() float64 { return float64(len(a.certificateProblems())) }))
+		a.metrics.registry.MustRegister(a.gateway.Collector(), service.Gauge("grapevine_certificate_file_problems",
+			"Certificate files that can't be used. The certificates that were read from them before stay in use.",
+			func() float64 { return float64(len(a.certificateProblems())) }))
 		a.front = a.newFront()
 		if a.listeners.http3 != nil {
 			a.http3 = &http3.Server{Handler: a.gateway, Refuse: a.gateway.Refuse, KeepAlive: a.gateway.KeepAlive, Limits: a.gateway.Limits, ResetKey: a.resetKey()}

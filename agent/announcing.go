@@ -7,6 +7,7 @@ import (
 	"grapevine/agent/announcing"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 
@@ -74,9 +75,7 @@ func (p *announcePolicy) follow(ctx context.Context) error {
 	for {
 		changed := p.store.Changed()
 		p.read()
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !sleep.On(ctx, changed) {
 			return nil
 		}
 	}

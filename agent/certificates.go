@@ -66,9 +66,9 @@ func prepareCertificates(w *certs.Watcher, flags []certs.Location, file *spec.Fi
 	for i := range locations {
 		for _, p := range rejected[i] {
 			if i < len(flags) {
-				r.usage = append(r.usage, fmt.Errorf("--cert: %s", p))
+				r.misuse("--cert: %s", p)
 			} else {
-				r.faults = append(r.faults, file.Locate(spec.Fault{Key: "certificates", Field: fmt.Sprintf("[%d]", i-len(flags)), Problem: p.String()}))
+				r.fault(spec.Fault{Key: "certificates", Field: fmt.Sprintf("[%d]", i-len(flags)), Problem: p.String()})
 			}
 		}
 	}

@@ -5,12 +5,13 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"sync"
 
 	"grapevine/agent/internal/named"
 	"grapevine/gateway"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http3"
+	"grapevine/internal/base/xslices"
+	"grapevine/internal/peer"
 )
 
 // newFront returns a server for the proxy's TCP listeners.
@@ -53,21 +54,11 @@ func (f fronts) Recall(match func(by any, client netip.Addr) bool) (n int) {
 }
 
 func (f fronts) Shutdown(ctx context.Context) error {
-	all := f.all()
-	errs := make([]error, len(all))
-	var ending sync.WaitGroup
-	for i, server := range all {
-		ending.Go(func() { errs[i] = server.Shutdown(ctx) })
-	}
-	ending.Wait()
-	return errors.Join(errs...)
+	return errors.Join(peer.Map(f.all(), len(f.all()), func(server front) error { return server.Shutdown(ctx) })...)
 }
 
 func (f fronts) Close() (err error) {
-	for _, server := range f.all() {
-		err = errors.Join(err, server.Close())
-	}
-	return err
+	return errors.Join(xslices.Map(f.all(), front.Close)...)
 }
 
 // listenFront opens a listener of the proxy. It uses plain TCP, because the proxy uses the sockets' descriptors directly;
@@ -76,8 +67,5 @@ func listenFront(address string) (net.Listener, error) {
 	var config net.ListenConfig
 	config.SetMultipathTCP(false)
 	listener, err := config.Listen(context.Background(), "tcp", address)
-	if err != nil {
-		return nil, bindError(err)
-	}
-	return listener, nil
+	return listener, bindError(err)
 }

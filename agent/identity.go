@@ -40,26 +40,13 @@ const crockford = "0123456789abcdefghjkmnpqrstvwxyz"
 // newNodeID returns a ULID in lower case: 48 bits of milliseconds since 1970 and 80 random bits, with 5 bits per
 // digit. So ids sort by age.
 func newNodeID(now time.Time) string {
-	var random [10]byte
-	rand.Read(random[:])
-	var id [26]byte
-	putDigits(id[:10], uint64(now.UnixMilli()))
-	putDigits(id[10:18], bigEndian40(random[:5]))
-	putDigits(id[18:], bigEndian40(random[5:]))
-	return string(id[:])
-}
-
-// putDigits writes the low bits of n to digits, the lowest last.
-func putDigits(digits []byte, n uint64) {
-	for i := len(digits) - 1; i >= 0; i-- {
-		digits[i] = crockford[n&31]
-		n >>= 5
+	id := make([]byte, 26)
+	rand.Read(id)
+	for i := range 10 { // the time replaces the first digits
+		id[9-i] = byte(now.UnixMilli() >> (5 * i))
 	}
-}
-
-func bigEndian40(b []byte) (n uint64) {
-	for _, x := range b[:5] {
-		n = n<<8 | uint64(x)
+	for i, n := range id {
+		id[i] = crockford[n&31]
 	}
-	return n
+	return string(id)
 }

@@ -31,7 +31,6 @@ type clusterSettings struct {
 
 // resolveCluster evaluates the command line's cluster settings and records all errors.
 func (r *resolver) resolveCluster(c Config) (s clusterSettings) {
-	problem := func(format string, args ...any) { r.usage = append(r.usage, fmt.Errorf(format, args...)) }
 	join, err := readJoin(c.Join, c.TokenFile)
 	if c.BootstrapExpect != 0 {
 		join, err = readBootstrap(c)
@@ -39,11 +38,11 @@ func (r *resolver) resolveCluster(c Config) (s clusterSettings) {
 	if errors.As(err, new(tokenFileError)) && isMember(c.dataDir()) {
 		s.noToken, join = err, &cluster.Join{Seeds: c.Join}
 	} else if err != nil {
-		problem("%w", err)
+		r.misuse("%w", err)
 	}
 	s.join = join
 	if err := checkPlaces(c); err != nil {
-		problem("%w", err)
+		r.misuse("%w", err)
 	}
 	switch c.Voter {
 	case "", VoterAuto:
@@ -52,16 +51,16 @@ func (r *resolver) resolveCluster(c Config) (s clusterSettings) {
 	case VoterNo:
 		s.role = identity.Edge
 	default:
-		problem("--voter %q: must be %s, %s or %s", c.Voter, VoterAuto, VoterYes, VoterNo)
+		r.misuse("--voter %q: must be %s, %s or %s", c.Voter, VoterAuto, VoterYes, VoterNo)
 	}
 	if c.NoGateway && s.join != nil {
 		s.role = identity.Edge
 	}
 	if s.role == identity.Edge && s.join == nil && err == nil {
-		problem("--voter no: a node that founds a cluster is a voter; use --join")
+		r.misuse("--voter no: a node that founds a cluster is a voter; use --join")
 	}
 	if c.LeaveOnStop && c.inMemory() && s.join == nil {
-		problem("--leave-on-stop: this node joins no cluster; use --join")
+		r.misuse("--leave-on-stop: this node joins no cluster; use --join")
 	}
 	return s
 }

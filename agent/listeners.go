@@ -3,6 +3,7 @@ package agent
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"syscall"
 
@@ -71,12 +72,8 @@ func listen(s settings, sockets proxySockets) (*listeners, error) {
 }
 
 func (l *listeners) all() map[string]net.Listener {
-	there := map[string]net.Listener{}
-	for name, listener := range map[string]net.Listener{"http": l.http, "https": l.https, "admin": l.admin, "metrics": l.metrics, "socket": l.socket} {
-		if listener != nil {
-			there[name] = listener
-		}
-	}
+	there := map[string]net.Listener{"http": l.http, "https": l.https, "admin": l.admin, "metrics": l.metrics, "socket": l.socket}
+	maps.DeleteFunc(there, func(_ string, l net.Listener) bool { return l == nil })
 	return there
 }
 
@@ -105,10 +102,7 @@ func (l *listeners) close() error {
 
 func listenTCP(address string) (net.Listener, error) {
 	listener, err := net.Listen("tcp", address)
-	if err != nil {
-		return nil, bindError(err)
-	}
-	return listener, nil
+	return listener, bindError(err)
 }
 
 // bindError returns the cause without the address, which is already in the message.

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"grapevine/internal/service"
 	"grapevine/kv"
 )
 
@@ -36,15 +37,15 @@ func newMetrics(version, build string, view func() kv.View) *metrics {
 	m.registry.MustRegister(
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		m.requests, m.reloads, buildInfo(version, build),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "grapevine_kv_revision", Help: "Revision of the store, within its epoch.",
-		}, func() float64 { return float64(view().Rev().Rev) }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "grapevine_kv_keys", Help: "Keys in the store.",
-		}, func() float64 { return float64(view().Len()) }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "grapevine_kv_size_bytes", Help: "Size of the store in memory: keys and values, and 256 bytes for each key.",
-		}, func() float64 { return float64(view().Size()) }),
+		service.Gauge("grapevine_kv_revision",
+			"Revision of the store, within its epoch.",
+			func() float64 { return float64(view().Rev().Rev) }),
+		service.Gauge("grapevine_kv_keys",
+			"Keys in the store.",
+			func() float64 { return float64(view().Len()) }),
+		service.Gauge("grapevine_kv_size_bytes",
+			"Size of the store in memory: keys and values, and 256 bytes for each key.",
+			func() float64 { return float64(view().Size()) }),
 	)
 	return m
 }

@@ -100,7 +100,7 @@ func (r *resolver) ranges(c Config) (ranges []spec.ListenerRange) {
 	}
 	for i, one := range r.file.Node.ListenerRanges {
 		if c.Dev && !one.IsLoopback() {
-			r.faults = append(r.faults, r.file.Locate(spec.Fault{Key: "node", Field: fmt.Sprintf("listenerRanges[%d]", i), Problem: problem}))
+			r.fault(spec.Fault{Key: "node", Field: fmt.Sprintf("listenerRanges[%d]", i), Problem: problem})
 		}
 	}
 	return r.file.Node.ListenerRanges
@@ -112,7 +112,7 @@ func (s *namedSettings) refuse(r *resolver, l gateway.ListenerStatus, problem st
 		r.fromFlag("listener", fmt.Sprintf("%s=%s", l.Name, l.Address)).refuse(problem)
 		return
 	}
-	r.faults = append(r.faults, r.file.Locate(spec.Fault{Key: plan.ListenerPrefix + string(l.Name), Field: "address", Value: string(l.Address), Problem: problem}))
+	r.fault(spec.Fault{Key: plan.ListenerPrefix + string(l.Name), Field: "address", Value: string(l.Address), Problem: problem})
 }
 
 // mayUseTLS reports whether the node has a listener with TLS, or may get one from the store.

@@ -8,8 +8,8 @@ import (
 // peers implements gateway.Peers. The gateway is created before the node's part in its cluster; until then there
 // are no other nodes.
 type peers struct {
-	a   *Agent
-	own *kv.Own
+	a *Agent
+	*kv.Own
 }
 
 // peers returns nil for a node without a cluster.
@@ -43,9 +43,3 @@ func (p *peers) LowestLevel() int {
 	}
 	return p.a.cluster.LowestLevel()
 }
-
-// Put: see gateway.Peers.
-func (p *peers) Put(key kv.Key, value []byte) error { return p.own.Put(key, value) }
-
-// Withdraw: see gateway.Peers.
-func (p *peers) Withdraw(keys ...kv.Key) error { return p.own.Withdraw(keys...) }

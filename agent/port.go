@@ -63,8 +63,6 @@ type lateHandler struct {
 	handler http.Handler
 }
 
-func newLater() *lateHandler { return &lateHandler{known: make(chan struct{})} }
-
 // set sets the handler. It must be called only once.
 func (l *lateHandler) set(handler http.Handler) {
 	l.handler = handler

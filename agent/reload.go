@@ -14,6 +14,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/notify"
 	"grapevine/internal/feature/effects"
+	"grapevine/internal/service"
 )
 
 // Outcomes of a reload in the metrics.
@@ -47,14 +48,12 @@ func (a *Agent) Reload() error {
 
 // reloadMetric is a gauge, so that an alert lasts until a reload succeeds.
 func (a *Agent) reloadMetric() prometheus.Collector {
-	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "grapevine_reload_rejected", Help: "1 if the last reload of the static files was rejected, else 0.",
-	}, func() float64 {
-		if last := a.reload.Load(); last != nil && last.Error != "" {
-			return 1
-		}
-		return 0
-	})
+	return service.Gauge("grapevine_reload_rejected",
+		"1 if the last reload of the static files was rejected, else 0.",
+		func() float64 {
+			last := a.reload.Load()
+			return one(last != nil && last.Error != "")
+		})
 }
 
 // reloadFiles returns the findings that are new with the files.

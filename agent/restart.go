@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/agent/internal/named"
+	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/socket"
 )
@@ -49,12 +50,7 @@ func (a *Agent) handOver(front fronts, over time.Time) error {
 }
 
 func (a *Agent) isForced() bool {
-	select {
-	case <-a.force:
-		return true
-	default:
-		return false
-	}
+	return notify.IsClosed(a.force)
 }
 
 // withStandIn calls wait. If that takes longer than after, a stand-in serves the sockets until wait returns. Its own

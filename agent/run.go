@@ -80,34 +80,34 @@ func (a *Agent) Run(ctx context.Context) error {
 	g := group{ended: make(chan error, 1)}
 	// Start the proxy before the API, because the API reports whether the proxy is ready.
 	if a.gateway != nil {
-		g.start(func() error { return a.gateway.Run(compiling) })
+		g.run(compiling, a.gateway.Run)
 		g.start(func() error { return a.front.Serve(a.listeners.http) })
 		if a.listeners.https != nil {
 			g.start(func() error { return a.front.Serve(a.gateway.Certificates().Listen(a.listeners.https)) })
 		}
 		a.named.Start()
-		g.start(func() error { return a.named.Run(compiling) })
-		g.start(func() error { return a.certificates.Run(compiling) })
+		g.run(compiling, a.named.Run)
+		g.run(compiling, a.certificates.Run)
 		if a.http3 != nil {
 			g.start(func() error { return a.http3.Serve(a.listeners.http3, a.gateway.Certificates().Config()) })
 		}
 		g.start(func() error { return a.gateway.EndOverdue(compiling, a.fronts()) })
 	}
 	for _, run := range a.services.Runners() {
-		g.start(func() error { return run(compiling) })
+		g.run(compiling, run)
 	}
 	if a.edgeToken != nil {
-		g.start(func() error { return a.edgeToken.Run(compiling) })
+		g.run(compiling, a.edgeToken.Run)
 	}
 	if a.apiCertificates != nil {
-		g.start(func() error { return a.apiCertificates.Run(compiling) })
+		g.run(compiling, a.apiCertificates.Run)
 	}
 	g.start(a.leases.Run)
 	if a.settings.controller != nil {
 		garbage.setFree(controllerGarbage)
 	}
 	g.start(func() error { return garbage.giveBack(compiling, a.reloaded) })
-	g.start(func() error { return a.policy.follow(compiling) })
+	g.run(compiling, a.policy.follow)
 	for name, listener := range a.listeners.all() {
 		if server := a.servers[name]; server != nil {
 			g.start(func() error { return serve(server, listener) })
@@ -125,7 +125,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		a.config.Started(a.Addresses())
 	}
 	if a.config.Manager != nil {
-		g.start(func() error { return a.supervise(compiling) })
+		g.run(compiling, a.supervise)
 	}
 
 	var failed error
@@ -181,4 +181,9 @@ func absolute(path string) string {
 		return abs
 	}
 	return path
+}
+
+// run starts a part that ends with ctx.
+func (g *group) run(ctx context.Context, part func(context.Context) error) {
+	g.start(func() error { return part(ctx) })
 }

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/netaddr"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/kubernetes/controller"
 )
 
@@ -142,7 +143,7 @@ func (r *resolver) refuseWithoutGateway(c Config) {
 	r.refuse(c.HTTP3 != "", r.fromFlag("http3", c.HTTP3), "can't be combined with --no-gateway, which disables the proxy")
 	r.refuse(c.Voter == VoterYes, r.fromFlag("voter", c.Voter), "a voter needs a gateway to check writes, so it can't run with --no-gateway")
 	if n := len(r.file.Routes) + len(r.file.Clusters); n > 0 {
-		r.usage = append(r.usage, fmt.Errorf("--no-gateway: the configuration files have %d routes and clusters, which this node would not serve", n))
+		r.misuse("--no-gateway: the configuration files have %d routes and clusters, which this node would not serve", n)
 	}
 }
 
@@ -201,7 +202,7 @@ func (r *resolver) name(flag, value string) string {
 		return ""
 	}
 	if err := new(spec.Name).UnmarshalText([]byte(value)); err != nil {
-		r.usage = append(r.usage, fmt.Errorf("%s %q: %w", flag, value, err))
+		r.misuse("%s %q: %w", flag, value, err)
 	}
 	return value
 }
@@ -214,15 +215,13 @@ func (r *resolver) neighbors(flags []string, region string) (names []string) {
 	}
 	if names != nil {
 		if region == "" {
-			r.usage = append(r.usage, fmt.Errorf("--neighbor-region %q: %s", names[0], problem))
+			r.misuse("--neighbor-region %q: %s", names[0], problem)
 		}
 		return names
 	}
-	for _, name := range r.file.Node.NeighborRegions {
-		names = append(names, string(name))
-	}
+	names = xslices.Strings(r.file.Node.NeighborRegions)
 	if names != nil && region == "" {
-		r.faults = append(r.faults, r.file.Locate(spec.Fault{Key: "node", Field: "neighborRegions", Problem: problem}))
+		r.fault(spec.Fault{Key: "node", Field: "neighborRegions", Problem: problem})
 	}
 	return names
 }
@@ -232,7 +231,7 @@ func (r *resolver) absolute(flag string, paths []string) (all []string) {
 	for _, path := range paths {
 		absolute, err := filepath.Abs(path)
 		if err != nil { // the working directory was deleted
-			r.usage = append(r.usage, fmt.Errorf("--%s %q: %w", flag, path, err))
+			r.misuse("--%s %q: %w", flag, path, err)
 		}
 		all = append(all, absolute)
 	}
@@ -308,3 +307,11 @@ func (r *resolver) err() error {
 
 // isLocal reports whether a listener is off, or only reachable from this host.
 func isLocal(address string) bool { return address == "" || netaddr.IsLoopback(address) }
+
+// misuse records a problem of the flags.
+func (r *resolver) misuse(format string, args ...any) {
+	r.usage = append(r.usage, fmt.Errorf(format, args...))
+}
+
+// fault records a problem of the files.
+func (r *resolver) fault(f spec.Fault) { r.faults = append(r.faults, r.file.Locate(f)) }

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/gateway"
+	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
 )
 
@@ -129,12 +130,7 @@ const minRelayed = 5 * time.Second
 func (a *Agent) closeLeases(over time.Time) {
 	ctx, cancel := a.untilForced(max(time.Until(over), min(minRelayed, a.config.Drain)))
 	defer cancel()
-	leaving := false
-	select {
-	case <-a.left:
-		leaving = true
-	default:
-	}
+	leaving := notify.IsClosed(a.left)
 	a.services.Tunnels.Shutdown(ctx, leaving, a.leases.Close)
 }
 

@@ -1,6 +1,10 @@
 package agent
 
-import "log/slog"
+import (
+	"log/slog"
+
+	"grapevine/internal/base/notify"
+)
 
 // hungAfter is the number of consecutive calls of respond after which a part counts as hung, if its check is
 // still unfinished. It is not a time limit, because a busy machine delays the checks. The same machine also
@@ -28,7 +32,7 @@ type part struct {
 func (w *watchdog) respond() bool {
 	fine := true
 	for _, p := range w.parts {
-		if p.isAnswered() {
+		if p.answered == nil || notify.IsClosed(p.answered) {
 			if p.waits >= hungAfter {
 				w.logger.Warn("a part of the agent responds again", "part", p.name)
 			}
@@ -41,18 +45,6 @@ func (w *watchdog) respond() bool {
 		fine = fine && p.waits < hungAfter
 	}
 	return fine
-}
-
-func (p *part) isAnswered() bool {
-	if p.answered == nil {
-		return true
-	}
-	select {
-	case <-p.answered:
-		return true
-	default:
-		return false
-	}
 }
 
 func (p *part) ask() {

@@ -7,8 +7,6 @@ import (
 	"fmt"
 
 	bolt "go.etcd.io/bbolt"
-
-	"grapevine/kv/codec"
 )
 
 var (
@@ -153,7 +151,7 @@ func decodeArchiveSuperblock(record []byte) (sb archiveSuperblock, problem strin
 	if problem != "" {
 		return sb, problem
 	}
-	d := decoder{codec.Decoder{Rest: body}}
+	d := newDecoder(body)
 	sb = archiveSuperblock{base: d.rev(), head: d.rev(), hash: d.hash(), records: d.tally()}
 	return sb, d.End()
 }
@@ -171,7 +169,7 @@ func decodeArchived(name, record []byte) (c archivedChange, problem string) {
 	if problem != "" {
 		return c, problem
 	}
-	d := decoder{codec.Decoder{Rest: body}}
+	d := newDecoder(body)
 	c.since = d.rev()
 	c.step, problem = decodeStep(name, d.Bytes())
 	return c, cmp.Or(d.End(), problem)

@@ -3,6 +3,8 @@ package kv
 import (
 	"cmp"
 	"slices"
+
+	"grapevine/internal/base/xslices"
 )
 
 // Limits of the changes that a view remembers: at least maxTrailCommits commits and at most twice as many,
@@ -34,8 +36,7 @@ func (v View) ChangedSince(before View) (keys []Key, ok bool) {
 	}
 	if v.overlay != before.overlay {
 		keys = slices.Concat(keys, v.overlay.Keys(), before.overlay.Keys())
-		slices.Sort(keys)
-		keys = slices.Compact(keys)
+		keys = xslices.Distinct(keys)
 	}
 	return keys, true
 }
@@ -49,8 +50,7 @@ func (t trail) since(since, end Hash) (keys []Key, ok bool) {
 		for c := last; c != nil; c = c.previous {
 			keys = append(keys, c.keys...)
 			if c.before == since {
-				slices.Sort(keys)
-				return slices.Compact(keys), true
+				return xslices.Distinct(keys), true
 			}
 		}
 	}

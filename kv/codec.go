@@ -23,3 +23,8 @@ func (d *decoder) rev() Rev { return Rev{Epoch: d.U32(), Rev: d.U64()} }
 func (d *decoder) signature() [64]byte { return [64]byte(d.Take(64)) }
 
 func (d *decoder) hash() Hash { return Hash(d.Take(len(Hash{}))) }
+
+// newEncoder returns an encoder that appends to buf.
+func newEncoder(buf []byte) encoder { return encoder{codec.Encoder{Buf: buf}} }
+
+func newDecoder(b []byte) decoder { return decoder{codec.Decoder{Rest: b}} }

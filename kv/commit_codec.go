@@ -1,7 +1,6 @@
 package kv
 
 import (
-	"fmt"
 	"slices"
 
 	"grapevine/kv/codec"
@@ -13,7 +12,7 @@ const commitVersion = 1
 // AppendCommit appends the encoded commit to buf: 1 byte version, then the commit. Equal commits have equal
 // bytes. Fields that effects share with their commit, such as the author, are taken from the commit.
 func AppendCommit(buf []byte, c Commit) []byte {
-	e := encoder{codec.Encoder{Buf: append(buf, commitVersion)}}
+	e := newEncoder(append(buf, commitVersion))
 	e.commit(c)
 	return e.Buf
 }
@@ -24,21 +23,18 @@ func DecodeCommit(b []byte) (Commit, error) {
 	if len(b) > 0 && b[0] > commitVersion {
 		return Commit{}, &NewerError{What: "the commit", Format: int(b[0]), Known: commitVersion}
 	}
-	d := decoder{codec.Decoder{Rest: b}}
+	d := newDecoder(b)
 	if version := d.U8(); version != commitVersion {
 		d.Fail("has no version")
 	}
 	c := d.commit()
-	if problem := d.End(); problem != "" {
-		return Commit{}, fmt.Errorf("commit: %s", problem)
-	}
-	return c, nil
+	return codec.Result(c, "commit:", d.End())
 }
 
 // CommitRev returns the revision of a commit that AppendCommit has encoded, without decoding or checking its effects.
 // ok is false if the revision is unreadable.
 func CommitRev(b []byte) (rev Rev, ok bool) {
-	d := decoder{codec.Decoder{Rest: b}}
+	d := newDecoder(b)
 	version := d.U8()
 	_, _, _, _, _, _ = d.U64(), d.signature(), d.Flag(), d.hash(), d.hash(), d.Str() // see encoder.commit
 	rev = d.rev()
@@ -52,7 +48,7 @@ func encodeChange(c Commit) []byte {
 	for i := range c.Effects {
 		size += putEffectBytes + len(c.Effects[i].Entry.Key) + len(c.Effects[i].Entry.Value)
 	}
-	e := encoder{codec.Encoder{Buf: make([]byte, 0, changeBytes+size)}}
+	e := newEncoder(make([]byte, 0, changeBytes+size))
 	e.change(c)
 	if c.Else {
 		e.Flag(true)

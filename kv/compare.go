@@ -101,3 +101,11 @@ func (c Compare) order(entry *Entry) int {
 		return bytes.Compare(entry.Value, c.Value)
 	}
 }
+
+// IfAbsent returns the Compare that holds if key does not exist.
+func IfAbsent(key Key) Compare { return Compare{Key: key, Target: TargetAbsent, Op: Equal} }
+
+// IfModRev returns the Compare that holds if key was last changed in rev.
+func IfModRev(key Key, rev Rev) Compare {
+	return Compare{Key: key, Target: TargetModRev, Op: Equal, Rev: rev}
+}

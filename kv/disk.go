@@ -3,8 +3,6 @@ package kv
 import (
 	"errors"
 	"fmt"
-	"iter"
-	"maps"
 	"math"
 	"os"
 	"slices"
@@ -12,6 +10,8 @@ import (
 	"syscall"
 
 	bolt "go.etcd.io/bbolt"
+
+	"grapevine/internal/base/xslices"
 )
 
 var (
@@ -206,7 +206,9 @@ func saveRequest(bucket *bolt.Bucket, sb *superblock, r *request) error {
 // saveLocals writes local values; a nil value deletes the name. old contains the current values.
 func (d *disk) saveLocals(old *locals, values map[string][]byte) error {
 	return d.update(func(tx *bolt.Tx, sb *superblock) error {
-		for name, value := range inOrder(values) {
+		// bbolt splits pages only at the commit, so each insertion moves all greater names that the transaction has added to
+		// the page. In a random order, 100,000 names take half a minute.
+		for name, value := range xslices.ByKey(values) {
 			before, _ := old.Get(name)
 			if err := saveLocal(tx, sb, []byte(name), before.value, value); err != nil {
 				return err
@@ -214,18 +216,6 @@ func (d *disk) saveLocals(old *locals, values map[string][]byte) error {
 		}
 		return nil
 	})
-}
-
-// inOrder yields values sorted by name. bbolt splits pages only at the commit, so each insertion moves all greater
-// names that the transaction has added to the page. In a random order, 100,000 names take half a minute.
-func inOrder(values map[string][]byte) iter.Seq2[string, []byte] {
-	return func(yield func(string, []byte) bool) {
-		for _, name := range slices.Sorted(maps.Keys(values)) {
-			if !yield(name, values[name]) {
-				return
-			}
-		}
-	}
 }
 
 func saveLocal(tx *bolt.Tx, sb *superblock, name, old, value []byte) error {

@@ -1,10 +1,6 @@
 package kv
 
-import (
-	"crypto/sha256"
-
-	"grapevine/kv/codec"
-)
+import "crypto/sha256"
 
 // Hash identifies a whole history: each revision's hash covers the previous one.
 type Hash [32]byte
@@ -27,7 +23,7 @@ const signingContext = "grapevine head\x00"
 // SigningBytes returns what a head's signature covers: the context, 4 bytes epoch, 8 bytes revision, 16 bytes
 // epoch id, 32 bytes hash. It omits the raft index, as the hash does.
 func (h Head) SigningBytes() []byte {
-	e := encoder{codec.Encoder{Buf: []byte(signingContext)}}
+	e := newEncoder([]byte(signingContext))
 	e.rev(h.Rev)
 	e.Raw(h.EpochID[:])
 	e.Raw(h.Hash[:])
@@ -46,7 +42,7 @@ func genesis(epoch uint32, epochID [16]byte) Head {
 
 // successor returns the first head of the epoch after h. Its hash covers the new epoch's id and the history.
 func (h Head) successor(epochID [16]byte) Head {
-	e := encoder{codec.Encoder{Buf: []byte("grapevine epoch after ")}}
+	e := newEncoder([]byte("grapevine epoch after "))
 	e.rev(h.Rev)
 	e.Raw(h.EpochID[:])
 	e.Raw(h.Hash[:])

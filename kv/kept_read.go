@@ -4,8 +4,6 @@ import (
 	"bufio"
 	"encoding/binary"
 	"io"
-
-	"grapevine/kv/codec"
 )
 
 // ReadKept is like ReadSnapshot, for a file lkg-EPOCH-REV.snap, which must end after the snapshot. It also reads the
@@ -35,7 +33,7 @@ func (r *snapshotReader) skipEphemeral() error {
 			return nil
 		}
 		b, _ = r.from.Peek(4 + int(min(binary.BigEndian.Uint32(b), maxRecordBytes)))
-		d := decoder{codec.Decoder{Rest: b[4:]}}
+		d := newDecoder(b[4:])
 		if entry := d.entry(Key(d.Str())); d.End() != "" || entry.ModRev.Epoch != 0 {
 			return nil
 		}

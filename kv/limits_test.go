@@ -50,7 +50,7 @@ func TestSnapshotLimitsAreExact(t *testing.T) {
 	}
 	for size, want := range map[int]string{10: "<nil>", 11: "the snapshot's size in bytes"} {
 		w := snapshotWriter{to: io.Discard, sum: sha256.New(), written: MaxSnapshotBytes - snapshotSumBytes - 10}
-		w.raw(make([]byte, size))
+		w.encoder.Raw(make([]byte, size))
 		_, err := w.end()
 		wantText(t, "writing", err, want)
 	}

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"grapevine/internal/base/xslices"
 )
 
 // Local values are durable. They have no revision and are not visible as keys.
@@ -81,7 +83,7 @@ func TestLocalsAreWrittenInOrder(t *testing.T) {
 		values[strconv.Itoa(i)] = []byte(strconv.Itoa(i))
 	}
 	var names []string
-	for name, value := range inOrder(values) {
+	for name, value := range xslices.ByKey(values) {
 		if names = append(names, name); string(value) != name {
 			t.Fatalf("%s has the value %s", name, value)
 		}

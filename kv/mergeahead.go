@@ -2,6 +2,7 @@ package kv
 
 import (
 	"errors"
+	"slices"
 
 	bolt "go.etcd.io/bbolt"
 )
@@ -38,7 +39,7 @@ func (s *Store) saveOrHold(change fileChange) error {
 	defer b.saving.Unlock()
 	b.mu.Lock()
 	before := b.unsaved
-	b.unsaved = append(before[:len(before):len(before)], change)
+	b.unsaved = append(slices.Clip(before), change)
 	shrinks := change.next.view.Size() <= b.unsaved[0].old.view.Size()
 	tries := shrinks || !b.isAhead() && !change.isDifference()
 	b.mu.Unlock()

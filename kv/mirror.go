@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"grapevine/internal/base/xslices"
 	"grapevine/kv/ephemeral"
 )
 
@@ -92,7 +93,7 @@ func (m *Mirror) change(before View, rev Rev, epochID [16]byte, events []Event) 
 	if rev != before.head.Rev || epochID != before.head.EpochID || len(moved) > 0 {
 		next.head = Head{Rev: rev, EpochID: epochID, Hash: before.head.Hash.next()}
 		next.keys = operators.done()
-		next.trail = before.trail.extend(before.head.Hash, sortedKeys(moved))
+		next.trail = before.trail.extend(before.head.Hash, xslices.Distinct(moved))
 	}
 	if len(movedOwn) > 0 {
 		next.own = before.own.after(own, movedOwn)

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"grapevine/internal/base/xslices"
 	"grapevine/kv/ephemeral"
 )
 
@@ -20,7 +21,7 @@ type owned struct {
 
 // after returns the next state of the ephemeral keys. moved contains the keys that have changed.
 func (o owned) after(keys *treeEdit, moved []Key) owned {
-	return owned{keys: keys.done(), trail: o.trail.extend(o.mark, sortedKeys(moved)), mark: o.mark.next()}
+	return owned{keys: keys.done(), trail: o.trail.extend(o.mark, xslices.Distinct(moved)), mark: o.mark.next()}
 }
 
 // originBytes is the length of the random beginning of a mark.
@@ -37,11 +38,6 @@ func (h Hash) next() Hash {
 }
 
 func (h Hash) number() uint64 { return binary.BigEndian.Uint64(h[originBytes:]) }
-
-func sortedKeys(keys []Key) []Key {
-	slices.Sort(keys)
-	return slices.Compact(keys)
-}
 
 // HasOwned reports whether a view's ephemeral keys are at least as new as those of another view of the same store.
 func (v View) HasOwned(other View) bool {

@@ -86,7 +86,7 @@ func checkImage(file io.ReaderAt, size int64) error {
 	}
 	for id, seen := range c.seen {
 		if !seen {
-			return corrupt("is neither in use nor free", "page %d", id)
+			return corruptPage(uint64(id), "is neither in use nor free")
 		}
 	}
 	return nil
@@ -109,20 +109,17 @@ func (c *pageChecker) tree(id uint64, low, high []byte) error {
 		}
 		return c.leaf(id, page, low, high)
 	default:
-		return corrupt(fmt.Sprintf("has type %#x, which is neither a branch nor a leaf", flags), "page %d", id)
+		return corruptPage(id, "has type %#x, which is neither a branch nor a leaf", flags)
 	}
 }
 
 func (c *pageChecker) branch(id uint64, page, low, high []byte) error {
-	elements, err := parseElements(id, page)
+	elements, err := parseElements(id, page, low, high)
 	if err != nil {
 		return err
 	}
 	if len(elements) == 0 {
-		return corrupt("is a branch without children", "page %d", id)
-	}
-	if err := checkOrder(id, elements, low, high); err != nil {
-		return err
+		return corruptPage(id, "is a branch without children")
 	}
 	for i, element := range elements {
 		next := high
@@ -137,11 +134,8 @@ func (c *pageChecker) branch(id uint64, page, low, high []byte) error {
 }
 
 func (c *pageChecker) leaf(id uint64, page, low, high []byte) error {
-	elements, err := parseElements(id, page)
+	elements, err := parseElements(id, page, low, high)
 	if err != nil {
-		return err
-	}
-	if err := checkOrder(id, elements, low, high); err != nil {
 		return err
 	}
 	for _, element := range elements {
@@ -158,7 +152,7 @@ func (c *pageChecker) leaf(id uint64, page, low, high []byte) error {
 // bucket checks the bucket in a leaf's value on page id.
 func (c *pageChecker) bucket(id uint64, value []byte) error {
 	if len(value) < bucketHeader {
-		return corrupt("has a bucket that is cut short", "page %d", id)
+		return corruptPage(id, "has a bucket that is cut short")
 	}
 	if root := native.Uint64(value); root != 0 {
 		c.inBucket = true
@@ -167,7 +161,7 @@ func (c *pageChecker) bucket(id uint64, value []byte) error {
 	}
 	inline := value[bucketHeader:]
 	if len(inline) < pageHeader || native.Uint16(inline[8:]) != flagLeaf {
-		return corrupt("has an inline bucket that is not a leaf", "page %d", id)
+		return corruptPage(id, "has an inline bucket that is not a leaf")
 	}
 	return c.leaf(id, inline, nil, nil)
 }
@@ -179,14 +173,14 @@ func (c *pageChecker) freelist(id uint64) error {
 		return err
 	}
 	if native.Uint16(page[8:]) != flagFreelist {
-		return corrupt("is not the freelist", "page %d", id)
+		return corruptPage(id, "is not the freelist")
 	}
 	list, count := page[pageHeader:], uint64(native.Uint16(page[10:]))
 	if count == longFreelist {
 		count, list = native.Uint64(list), list[8:]
 	}
 	if count > uint64(len(list)/8) {
-		return corrupt("lists more free pages than it can hold", "page %d", id)
+		return corruptPage(id, "lists more free pages than it can hold")
 	}
 	for i := range count {
 		if err := c.claim(native.Uint64(list[8*i:])); err != nil {
@@ -199,18 +193,18 @@ func (c *pageChecker) freelist(id uint64) error {
 // page reads a page with its overflow pages, and marks them as seen.
 func (c *pageChecker) page(id uint64) ([]byte, error) {
 	if id >= c.meta.pages {
-		return nil, corrupt("is referenced but not in the file", "page %d", id)
+		return nil, corruptPage(id, "is referenced but not in the file")
 	}
-	page := c.buffer(c.meta.pageSize)
-	if _, err := c.file.ReadAt(page, int64(id)*c.meta.pageSize); err != nil {
-		return nil, readError(err, id)
+	page, err := c.read(id, 1)
+	if err != nil {
+		return nil, err
 	}
 	if own := native.Uint64(page); own != id {
-		return nil, corrupt(fmt.Sprintf("has the id of page %d", own), "page %d", id)
+		return nil, corruptPage(id, "has the id of page %d", own)
 	}
 	overflow := uint64(native.Uint32(page[12:]))
 	if overflow >= c.meta.pages-id {
-		return nil, corrupt("spans beyond the end of the file", "page %d", id)
+		return nil, corruptPage(id, "spans beyond the end of the file")
 	}
 	for i := range overflow + 1 {
 		if err := c.claim(id + i); err != nil {
@@ -220,30 +214,28 @@ func (c *pageChecker) page(id uint64) ([]byte, error) {
 	if overflow == 0 || c.onlyMarks && c.inBucket && native.Uint16(page[8:]) == flagLeaf {
 		return page, nil
 	}
-	page = c.buffer(int64(overflow+1) * c.meta.pageSize)
-	if _, err := c.file.ReadAt(page, int64(id)*c.meta.pageSize); err != nil {
-		return nil, readError(err, id)
+	return c.read(id, overflow+1)
+}
+
+// read returns count pages, beginning with the page id.
+func (c *pageChecker) read(id, count uint64) ([]byte, error) {
+	pages := c.buffer(int64(count) * c.meta.pageSize)
+	_, err := c.file.ReadAt(pages, int64(id)*c.meta.pageSize)
+	if errors.Is(err, io.EOF) {
+		return nil, corruptPage(id, "is cut off: the file is too short")
 	}
-	return page, nil
+	return pages, err
 }
 
 func (c *pageChecker) claim(id uint64) error {
 	if id >= c.meta.pages {
-		return corrupt("is listed as free but not in the file", "page %d", id)
+		return corruptPage(id, "is listed as free but not in the file")
 	}
 	if c.seen[id] {
-		return corrupt("is in use twice", "page %d", id)
+		return corruptPage(id, "is in use twice")
 	}
 	c.seen[id] = true
 	return nil
-}
-
-// readError returns a *CorruptError if the file is too short, and other read errors unchanged.
-func readError(err error, id uint64) error {
-	if errors.Is(err, io.EOF) {
-		return corrupt("is cut off: the file is too short", "page %d", id)
-	}
-	return err
 }
 
 type element struct {
@@ -253,20 +245,21 @@ type element struct {
 	bucket bool   // the value is a bucket
 }
 
-func parseElements(id uint64, page []byte) ([]element, error) {
+// parseElements also checks that the keys are in order, and from low to below high.
+func parseElements(id uint64, page, low, high []byte) ([]element, error) {
 	branch := native.Uint16(page[8:]) == flagBranch
 	count := int(native.Uint16(page[10:]))
 	if pageHeader+count*elementSize > len(page) {
-		return nil, corrupt("counts more elements than it can hold", "page %d", id)
+		return nil, corruptPage(id, "counts more elements than it can hold")
 	}
 	elements := make([]element, count)
 	for i := range elements {
 		var ok bool
 		if elements[i], ok = parseElement(page[pageHeader+i*elementSize:], branch); !ok {
-			return nil, corrupt(fmt.Sprintf("has an element %d that extends beyond the page", i), "page %d", id)
+			return nil, corruptPage(id, "has an element %d that extends beyond the page", i)
 		}
 	}
-	return elements, nil
+	return elements, checkOrder(id, elements, low, high)
 }
 
 // parseElement reads the element at the beginning of b. The position of its key is relative to b, too.
@@ -292,10 +285,14 @@ func checkOrder(id uint64, elements []element, low, high []byte) error {
 	for i, element := range elements {
 		switch {
 		case i > 0 && bytes.Compare(elements[i-1].key, element.key) >= 0:
-			return corrupt("has keys out of order", "page %d", id)
+			return corruptPage(id, "has keys out of order")
 		case bytes.Compare(element.key, low) < 0, high != nil && bytes.Compare(element.key, high) >= 0:
-			return corrupt("has a key that belongs to another page", "page %d", id)
+			return corruptPage(id, "has a key that belongs to another page")
 		}
 	}
 	return nil
+}
+
+func corruptPage(id uint64, problem string, args ...any) error {
+	return corrupt(fmt.Sprintf(problem, args...), "page %d", id)
 }

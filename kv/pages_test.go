@@ -34,7 +34,7 @@ func (m image) oldest() uint64 { return 1 - m.newest() }
 // bucket returns the root page of a bucket, and the bytes in the list of buckets that refer to it.
 func (m image) bucket(name []byte) (root uint64, pointer []byte) {
 	m.t.Helper()
-	elements, err := parseElements(m.meta.root, m.page(m.meta.root))
+	elements, err := parseElements(m.meta.root, m.page(m.meta.root), nil, nil)
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func (m image) branch() (id uint64, page []byte, elements []element) {
 	m.t.Helper()
 	id, _ = m.bucket(bucketEntries)
 	page = m.page(id)
-	elements, err := parseElements(id, page)
+	elements, err := parseElements(id, page, nil, nil)
 	if err != nil || native.Uint16(page[8:]) != flagBranch {
 		m.t.Fatalf("the root of the entries is no branch: %v", err)
 	}
@@ -79,7 +79,7 @@ func (m image) lastLeaf(name []byte) []byte {
 	m.t.Helper()
 	id, _ := m.bucket(name)
 	for native.Uint16(m.page(id)[8:]) == flagBranch {
-		elements, err := parseElements(id, m.page(id))
+		elements, err := parseElements(id, m.page(id), nil, nil)
 		if err != nil {
 			m.t.Fatal(err)
 		}
@@ -119,16 +119,16 @@ func TestPageDamage(t *testing.T) {
 		{"a value beyond the page", func(m image) { native.PutUint32(m.firstLeaf(bucketEntries)[pageHeader+12:], 1<<30) }, "extends beyond the page"},
 		{"keys out of order", func(m image) {
 			leaf := m.firstLeaf(bucketEntries)
-			elements, _ := parseElements(0, leaf)
+			elements, _ := parseElements(0, leaf, nil, nil)
 			copy(elements[1].key, "aaa")
 		}, "out of order"},
 		{"a key below its page", func(m image) {
 			_, _, e := m.branch()
-			elements, _ := parseElements(0, m.page(e[1].child))
+			elements, _ := parseElements(0, m.page(e[1].child), nil, nil)
 			elements[0].key[0] = '!'
 		}, "belongs to another page"},
 		{"a key above its page", func(m image) {
-			elements, _ := parseElements(0, m.firstLeaf(bucketEntries))
+			elements, _ := parseElements(0, m.firstLeaf(bucketEntries), nil, nil)
 			elements[len(elements)-1].key[0] = 'z'
 		}, "belongs to another page"},
 		{"a free page in use", func(m image) {
@@ -144,13 +144,13 @@ func TestPageDamage(t *testing.T) {
 		{"a freelist that is a leaf", func(m image) { native.PutUint16(m.freelist()[8:], flagLeaf) }, "not the freelist"},
 		{"a bucket that became inline", func(m image) { _, pointer := m.bucket(bucketEntries); clear(pointer[:8]) }, "inline bucket"},
 		{"a bucket renamed", func(m image) {
-			elements, _ := parseElements(0, m.page(m.meta.root))
+			elements, _ := parseElements(0, m.page(m.meta.root), nil, nil)
 			elements[0].key[0] = '0'
 		}, "is missing"},
 
 		// The pages of the following files are valid, so bbolt would open them.
 		{"a value changed", func(m image) {
-			elements, _ := parseElements(0, m.firstLeaf(bucketEntries))
+			elements, _ := parseElements(0, m.firstLeaf(bucketEntries), nil, nil)
 			elements[0].value[len(elements[0].value)-6]++
 		}, "does not match its checksum"},
 		{"entries emptied", func(m image) { native.PutUint16(m.firstLeaf(bucketEntries)[10:], 0) }, "the entries don't match revision 1.200"},

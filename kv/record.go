@@ -3,8 +3,6 @@ package kv
 import (
 	"encoding/binary"
 	"hash/crc32"
-
-	"grapevine/kv/codec"
 )
 
 // Each kind of record has its own version, which is the record's first byte. A later format gets the next
@@ -111,7 +109,7 @@ func decodeEntry(key Key, record []byte) (entry Entry, problem string) {
 	if problem != "" {
 		return Entry{}, problem
 	}
-	d := decoder{codec.Decoder{Rest: body}}
+	d := newDecoder(body)
 	entry = d.entry(key)
 	return entry, d.End()
 }
@@ -134,7 +132,7 @@ func decodeStep(name, record []byte) (s *step, problem string) {
 	if problem != "" {
 		return nil, problem
 	}
-	d := decoder{codec.Decoder{Rest: body}}
+	d := newDecoder(body)
 	s = &step{}
 	if version == 1 {
 		s.commit = d.commitV1()

@@ -5,7 +5,6 @@ import (
 	"sort"
 
 	"grapevine/internal/base/btree"
-	"grapevine/kv/codec"
 )
 
 const (
@@ -135,9 +134,9 @@ func decodeRequest(name, record []byte) (r *request, problem string) {
 	if problem != "" {
 		return nil, problem
 	}
-	at := decoder{codec.Decoder{Rest: name}}
+	at := newDecoder(name)
 	rev := at.rev()
-	d := decoder{codec.Decoder{Rest: body}}
+	d := newDecoder(body)
 	r = d.request(rev)
 	if problem = at.End(); problem != "" {
 		return nil, "has a name that " + problem

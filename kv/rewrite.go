@@ -88,35 +88,7 @@ type fileWriter struct {
 func (w *fileWriter) write(next *state, local *locals) error {
 	var sb superblock
 	sb.head, sb.base = next.view.head, next.history.base
-	err := w.each(func(put func(bucket, name, record []byte) error) error {
-		for entry := range (View{keys: next.view.keys}).Under("") {
-			record := encodeEntry(entry)
-			sb.entries.add(record)
-			if err := put(bucketEntries, []byte(entry.Key), record); err != nil {
-				return err
-			}
-		}
-		for _, s := range next.history.steps {
-			if err := put(bucketHistory, revName(s.commit.Rev), encodeStep(s)); err != nil {
-				return err
-			}
-		}
-		for _, r := range next.requests.until(next.history.base.Rev) {
-			record := encodeRequest(r)
-			sb.requests.add(record)
-			if err := put(bucketRequests, revName(r.result.Rev), record); err != nil {
-				return err
-			}
-		}
-		for v := range local.WithPrefix("") {
-			record := seal(localVersion, []byte(v.name), v.value)
-			sb.local.add(record)
-			if err := put(bucketLocal, []byte(v.name), record); err != nil {
-				return err
-			}
-		}
-		return put(bucketMeta, superblockName, encodeSuperblock(sb))
-	})
+	err := w.finish(w.putAll(next, local, &sb))
 	w.disk.superblock = sb
 	if err != nil || next.archive.selects == nil {
 		return err
@@ -124,9 +96,39 @@ func (w *fileWriter) write(next *state, local *locals) error {
 	return w.disk.transact(func(tx *bolt.Tx, _ *superblock) error { return saveArchive(tx, Head{}, next) }, &sb)
 }
 
-// each runs fill, and commits the records that fill puts.
-func (w *fileWriter) each(fill func(put func(bucket, name, record []byte) error) error) error {
-	err := fill(w.put)
+// putAll puts all records, and counts them in sb.
+func (w *fileWriter) putAll(next *state, local *locals, sb *superblock) error {
+	for entry := range (View{keys: next.view.keys}).Under("") {
+		record := encodeEntry(entry)
+		sb.entries.add(record)
+		if err := w.put(bucketEntries, []byte(entry.Key), record); err != nil {
+			return err
+		}
+	}
+	for _, s := range next.history.steps {
+		if err := w.put(bucketHistory, revName(s.commit.Rev), encodeStep(s)); err != nil {
+			return err
+		}
+	}
+	for _, r := range next.requests.until(next.history.base.Rev) {
+		record := encodeRequest(r)
+		sb.requests.add(record)
+		if err := w.put(bucketRequests, revName(r.result.Rev), record); err != nil {
+			return err
+		}
+	}
+	for v := range local.WithPrefix("") {
+		record := seal(localVersion, []byte(v.name), v.value)
+		sb.local.add(record)
+		if err := w.put(bucketLocal, []byte(v.name), record); err != nil {
+			return err
+		}
+	}
+	return w.put(bucketMeta, superblockName, encodeSuperblock(*sb))
+}
+
+// finish commits the last records, or rolls them back after an error.
+func (w *fileWriter) finish(err error) error {
 	if w.tx == nil {
 		return err
 	}

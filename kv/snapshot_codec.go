@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-
-	"grapevine/kv/codec"
 )
 
 // The format of a snapshot, in the encoding of package codec:
@@ -55,7 +53,7 @@ type snapshotPrefix struct {
 }
 
 func (p snapshotPrefix) encode() []byte {
-	e := encoder{codec.Encoder{Buf: append([]byte(snapshotMagic), snapshotVersion)}}
+	e := newEncoder(append([]byte(snapshotMagic), snapshotVersion))
 	e.head(p.head)
 	e.U64(p.entries)
 	e.U32(p.requests)
@@ -74,7 +72,7 @@ func decodeSnapshotPrefix(b []byte) (snapshotPrefix, error) {
 	if rest[0] == 0 {
 		return snapshotPrefix{}, badSnapshot("it has no version")
 	}
-	d := decoder{codec.Decoder{Rest: rest[1:]}}
+	d := newDecoder(rest[1:])
 	p := snapshotPrefix{head: d.head(), entries: d.U64(), requests: d.U32()}
 	if crc := d.U32(); crc != crc32.Checksum(b[:len(b)-4], castagnoli) {
 		return snapshotPrefix{}, badSnapshot("its prefix does not match its checksum")

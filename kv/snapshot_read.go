@@ -9,7 +9,6 @@ import (
 	"hash"
 	"io"
 
-	"grapevine/kv/codec"
 	"grapevine/kv/keypath"
 )
 
@@ -107,7 +106,7 @@ func (r *snapshotReader) record(what string, i uint64) (*decoder, error) {
 	if b, err = r.summed(int(size)); err != nil {
 		return nil, err
 	}
-	return &decoder{codec.Decoder{Rest: b}}, nil
+	return new(newDecoder(b)), nil
 }
 
 func (r *snapshotReader) entries(p snapshotPrefix) (tree, error) {

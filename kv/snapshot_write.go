@@ -12,7 +12,7 @@ import (
 func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	out := snapshotWriter{to: w, sum: sha256.New()}
 	prefix := snapshotPrefix{head: s.view.head, entries: uint64(s.view.Len()), requests: uint32(len(s.requests.ordered))}
-	out.raw(prefix.encode())
+	out.encoder.Raw(prefix.encode())
 	for entry := range s.view.Under("") {
 		out.record(func(e *encoder) {
 			e.Str(string(entry.Key))
@@ -38,13 +38,6 @@ type snapshotWriter struct {
 	encoder encoder // not yet written
 	written int64
 	err     error
-}
-
-func (w *snapshotWriter) raw(b []byte) {
-	w.encoder.Raw(b)
-	if len(w.encoder.Buf) >= flushBytes {
-		w.flush()
-	}
 }
 
 // record writes the bytes that encode appends, preceded by their size.

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"grapevine/internal/base/notify"
 	"grapevine/kv/ephemeral"
 )
 
@@ -137,12 +138,7 @@ func (s *Store) Close() error {
 
 // isClosed reports whether the store is closed. The caller holds writing.
 func (s *Store) isClosed() bool {
-	select {
-	case <-s.closed:
-		return true
-	default:
-		return false
-	}
+	return notify.IsClosed(s.closed)
 }
 
 // View returns the newest state.

@@ -1,7 +1,5 @@
 package kv
 
-import "grapevine/kv/codec"
-
 // superblock is the record that verifies all others. Every transaction on disk rewrites it.
 type superblock struct {
 	head Head // the view's head
@@ -30,7 +28,7 @@ func decodeSuperblock(record []byte) (sb superblock, problem string) {
 	if problem != "" {
 		return superblock{}, problem
 	}
-	d := decoder{codec.Decoder{Rest: body}}
+	d := newDecoder(body)
 	if version == 1 {
 		sb = superblock{head: d.headV1(), base: d.headV1(), entries: d.tally(), local: d.tally()}
 	} else {

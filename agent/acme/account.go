@@ -81,7 +81,7 @@ func (t *term) register(ctx context.Context, client *acme.Client, name kv.Key) (
 	if err != nil {
 		return account, err
 	}
-	ops, err := t.seal(name, map[kv.Key][]byte{".json": data, ".key": keyPEM}, t.o.Now())
+	ops, err := t.seal(name, map[kv.Key][]byte{".json": data, ".key": keyPEM})
 	if err == nil {
 		_, err = t.write(t.running, "account", ops...)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"grapevine/gateway/certs"
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -75,8 +76,7 @@ func (m *Manager) readPairs(view kv.View, before map[kv.Key]pair) map[kv.Key]pai
 // the operator can become the default. config may be nil.
 func (m *Manager) toServe(all map[kv.Key]pair, config *Config) (list []*certs.Certificate) {
 	authority, now, best := authorityOf(config), time.Now(), map[string]pair{}
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		p := all[name]
+	for _, p := range xslices.ByKey(all) {
 		if other, there := best[p.Name]; !there || p.precedes(other, authority, now) {
 			best[p.Name] = p
 		}

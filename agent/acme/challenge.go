@@ -26,7 +26,7 @@ func (s storeSolver) Present(ctx context.Context, c acme.Challenge) error {
 	if err != nil {
 		return err
 	}
-	ops, err := s.seal(challengeKey(s.authority, s.name), map[kv.Key][]byte{"": data}, s.o.Now())
+	ops, err := s.seal(challengeKey(s.authority, s.name), map[kv.Key][]byte{"": data})
 	if err != nil {
 		return err
 	}

@@ -17,13 +17,14 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/mholt/acmez/v3"
 	"github.com/mholt/acmez/v3/acme"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
+	"grapevine/internal/peer"
 )
 
 // The check does what the authority will do: it connects to a host at the port of a challenge. A node proves that it
@@ -80,7 +81,7 @@ func (t *term) reachesTenants(ctx context.Context) bool {
 		return t.reached
 	}
 	now, view := t.latest.Load(), t.o.Store.View()
-	hosts := slices.DeleteFunc(slices.Clone(now.hosts), func(host string) bool {
+	hosts := xslices.Without(now.hosts, func(host string) bool {
 		r, _ := readRecord(view, host)
 		isChecked := now.config.origin(host) == spec.OriginTenant && now.config.checks(host, spec.OriginTenant)
 		return !isChecked || r.State == HostWaiting || !HasCertificate(view, now.config, host)
@@ -113,7 +114,7 @@ func (t *term) resolve(ctx context.Context, host string) ([]netip.Addr, error) {
 	if len(addresses) == 0 {
 		return nil, errors.New("the name has only loopback, link-local or unusable addresses")
 	}
-	return addresses[:min(len(addresses), maxAddresses)], nil
+	return xslices.First(addresses, maxAddresses), nil
 }
 
 // lookup asks a name server, or those of the system if server is empty.
@@ -135,23 +136,18 @@ func lookup(ctx context.Context, server, host string) ([]netip.Addr, error) {
 func (t *term) probePort(ctx context.Context, addresses []netip.Addr, port int, isCluster func(net.Conn) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	results := make([]error, len(addresses))
-	var probing sync.WaitGroup
-	for i, address := range addresses {
-		probing.Go(func() {
-			conn, err := t.dial(ctx, "tcp", netip.AddrPortFrom(address.Unmap(), uint16(port)).String())
-			if err != nil {
-				results[i] = errNoConnection
-				return
-			}
-			defer conn.Close()
-			defer context.AfterFunc(ctx, func() { conn.Close() })()
-			if !isCluster(conn) {
-				results[i] = errOtherServer
-			}
-		})
-	}
-	probing.Wait()
+	results := peer.Map(addresses, len(addresses), func(address netip.Addr) error {
+		conn, err := t.dial(ctx, "tcp", netip.AddrPortFrom(address.Unmap(), uint16(port)).String())
+		if err != nil {
+			return errNoConnection
+		}
+		defer conn.Close()
+		defer context.AfterFunc(ctx, func() { conn.Close() })()
+		if !isCluster(conn) {
+			return errOtherServer
+		}
+		return nil
+	})
 	switch {
 	case slices.Contains(results, errOtherServer):
 		return errOtherServer

@@ -64,9 +64,14 @@ func (t *term) expired(now *reading) (old []kv.Op) {
 }
 
 func (t *term) remove(deletions []kv.Op) {
-	for ops := range slices.Chunk(deletions, 1000) { // within the limits of a transaction
-		if _, err := t.write(t.running, "removal of old certificates and problems", ops...); err != nil {
-			t.o.Logger.Warn("can't clean up after ACME", "err", err)
+	t.writeInParts(deletions, "removal of old certificates and problems", "can't clean up after ACME")
+}
+
+// writeInParts writes any number of operations. It logs the warning and stops if a write fails.
+func (t *term) writeInParts(all []kv.Op, what, warning string) {
+	for ops := range slices.Chunk(all, 1000) { // within the limits of a transaction
+		if _, err := t.write(t.running, what, ops...); err != nil {
+			t.o.Logger.Warn(warning, "err", err)
 			return
 		}
 	}

@@ -2,7 +2,6 @@ package acme
 
 import (
 	"encoding/json"
-	"slices"
 	"time"
 
 	"grapevine/kv"
@@ -50,10 +49,5 @@ func (t *term) redate() {
 			ops = append(ops, putJSON(entry.Key, r))
 		}
 	}
-	for part := range slices.Chunk(ops, 1000) { // within the limits of a transaction
-		if _, err := t.write(t.running, "correction of times in the future", part...); err != nil {
-			t.o.Logger.Warn("can't correct the stored times of ACME", "err", err)
-			return
-		}
-	}
+	t.writeInParts(ops, "correction of times in the future", "can't correct the stored times of ACME")
 }

@@ -191,7 +191,7 @@ func TestRepairsTornFiles(t *testing.T) {
 				if test.account {
 					key = (&term{config: a.config(), authority: authorityOf(a.config())}).accountKey(l.store.View())
 				}
-				ops, _ := l.seal(key, test.replaced, time.Now())
+				ops, _ := l.seal(key, test.replaced)
 				for _, ending := range test.deleted {
 					ops = append(ops, kv.Delete(key+ending))
 				}

@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 	"slices"
 
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -33,9 +34,8 @@ func (t *term) publishFiles(c *Config) {
 			sums = append(sums, checksum(source))
 		}
 	}
-	slices.Sort(sums)
-	sums = slices.Compact(sums)
-	sums = sums[:min(len(sums), maxChecksums)]
+	sums = xslices.Distinct(sums)
+	sums = xslices.First(sums, maxChecksums)
 	if slices.Equal(sums, readChecksums(t.o.Store.View())) {
 		return
 	}

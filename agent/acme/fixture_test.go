@@ -114,7 +114,7 @@ func (f *fixture) issue(name string, from, to time.Duration) *certs.Certificate 
 }
 
 func (f *fixture) putFiles(name kv.Key, files map[kv.Key][]byte) {
-	ops, _ := f.seal(name, files, time.Now())
+	ops, _ := f.seal(name, files)
 	f.l.commit(ops...)
 }
 

@@ -71,7 +71,7 @@ func (h *host) markLatest(ctx context.Context, authorities []string) error {
 	chain, stored := h.load(view, h.key+".crt")
 	for _, other := range authorities {
 		if _, later := h.load(view, certificateKey(other, h.name)+".crt"); chain != nil && later.After(stored) {
-			ops, err := h.seal(h.key, map[kv.Key][]byte{".crt": chain}, h.o.Now())
+			ops, err := h.seal(h.key, map[kv.Key][]byte{".crt": chain})
 			if err == nil {
 				_, err = h.write(ctx, "return to the certificate for "+h.name, ops...)
 			}

@@ -219,8 +219,7 @@ const (
 // pass follows the configuration and the store, and calls OnCertificates whenever the certificates to serve change,
 // until ctx is done.
 func (m *Manager) pass(ctx context.Context) {
-	ticker := time.NewTicker(poll)
-	defer ticker.Stop()
+	ticks := time.Tick(poll)
 	var known map[kv.Key]pair
 	var served []*certs.Certificate
 	var seen kv.Rev
@@ -238,7 +237,7 @@ func (m *Manager) pass(ctx context.Context) {
 		}
 		select {
 		case <-changed:
-		case <-ticker.C:
+		case <-ticks:
 			m.readConfig()
 			if time.Since(seenAt) >= time.Duration(len(known))*restWhenNoChange {
 				seen = kv.Rev{} // the choice also depends on the configuration, the time and the keys that decrypt

@@ -5,12 +5,14 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"grapevine/internal/base/xslices"
 )
 
 // Obtainable returns the hosts for which an ACME server can issue certificates. If directory is empty, the
 // server is a public one, which issues no certificates for internal names.
 func Obtainable(hosts []string, directory string) []string {
-	return slices.DeleteFunc(slices.Clone(hosts), func(host string) bool {
+	return xslices.Without(hosts, func(host string) bool {
 		if !isSubject(host) || net.ParseIP(host) != nil {
 			return true
 		}

@@ -201,7 +201,7 @@ func (h *host) store(issued acme.Certificate, key []byte) (*x509.Certificate, er
 	if err != nil {
 		return nil, err
 	}
-	ops, err := h.seal(h.key, map[kv.Key][]byte{".key": key, ".crt": issued.ChainPEM, ".json": described}, h.o.Now())
+	ops, err := h.seal(h.key, map[kv.Key][]byte{".key": key, ".crt": issued.ChainPEM, ".json": described})
 	if err != nil {
 		return nil, err
 	}

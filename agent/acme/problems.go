@@ -67,11 +67,10 @@ func (m *Manager) Problems() (problems []Problem) {
 // blockedRenewals returns the hosts that have a certificate, but no longer pass the check. A new host that waits for DNS is
 // no problem, nor is a customer who has left, but these will lose their certificates.
 func (m *Manager) blockedRenewals(now *reading) (problems []Problem) {
-	view, authority := m.o.Store.View(), authorityOf(now.config)
+	view := m.o.Store.View()
 	for entry := range view.Under(progressPrefix) {
 		host := path.Base(string(entry.Key))
-		_, issued := view.Get(certificateKey(authority, host) + ".crt")
-		if !issued || !now.wants(host) {
+		if !now.wants(host) || !HasCertificate(view, now.config, host) {
 			continue
 		}
 		if r, there := readRecord(view, host); there && r.State == HostWaiting && !r.Left {

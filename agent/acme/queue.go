@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"grapevine/internal/base/sleep"
 )
 
 const (
@@ -50,10 +52,7 @@ func (q *queue) enter(ctx context.Context, p priority) (leave func(), ok bool) {
 	q.waiting[p] = append(q.waiting[p], w)
 	q.admit()
 	q.mu.Unlock()
-	select {
-	case <-w.admitted:
-	case <-ctx.Done():
-	}
+	sleep.On(ctx, w.admitted)
 	return sync.OnceFunc(func() { q.leave(w) }), ctx.Err() == nil
 }
 

@@ -4,14 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
 	"grapevine/agent/secrets"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -82,17 +81,14 @@ type file struct {
 }
 
 // seal returns the operations that store files. The key of each is name, followed by its ending in files.
-func (m *Manager) seal(name kv.Key, files map[kv.Key][]byte, modified time.Time) (ops []kv.Op, err error) {
-	for _, ending := range slices.Sorted(maps.Keys(files)) {
-		sealed, err := m.o.Secrets.Seal(string(name+ending), files[ending])
+func (m *Manager) seal(name kv.Key, files map[kv.Key][]byte) (ops []kv.Op, err error) {
+	modified := m.o.Now()
+	for ending, data := range xslices.ByKey(files) {
+		sealed, err := m.o.Secrets.Seal(string(name+ending), data)
 		if err != nil {
 			return nil, err
 		}
-		value, err := json.Marshal(file{Data: sealed, Modified: modified.UTC()})
-		if err != nil {
-			return nil, err
-		}
-		ops = append(ops, kv.Put(name+ending, value))
+		ops = append(ops, putJSON(name+ending, file{Data: sealed, Modified: modified.UTC()}))
 	}
 	return ops, nil
 }

@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/pace"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -72,7 +73,7 @@ func (m *Manager) lead(running, leading context.Context, config *Config) {
 			m.o.Logger.Warn("can't begin to obtain certificates", "err", err)
 			return
 		}
-		m.o.Logger.Info("obtaining and renewing certificates", "hosts", config.Hosts[:min(len(config.Hosts), loggedHosts)], "count", len(config.Hosts), "directory", config.directory())
+		m.o.Logger.Info("obtaining and renewing certificates", "hosts", xslices.First(config.Hosts, loggedHosts), "count", len(config.Hosts), "directory", config.directory())
 	}
 	var sweeping sync.WaitGroup
 	defer sweeping.Wait()
@@ -194,9 +195,7 @@ func (t *term) turn(ctx context.Context, name string) (done func(), err error) {
 			}, nil
 		}
 		t.mu.Unlock()
-		select {
-		case <-taken:
-		case <-ctx.Done():
+		if !sleep.On(ctx, taken) {
 			return nil, ctx.Err()
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -73,9 +74,7 @@ func Parse(data []byte) (Announcement, error) {
 	if faults := a.separateEndpoints(); faults != nil {
 		return a, faults
 	}
-	for _, notice := range decoded.Notices {
-		a.Notices = append(a.Notices, notice.Error())
-	}
+	a.Notices = xslices.Map(decoded.Notices, spec.Fault.Error)
 	return a, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 
@@ -15,11 +16,12 @@ func (l *Lease) Drain(ctx context.Context, by, reason string) (Handshake, error)
 	if err != nil {
 		return Handshake{}, err
 	}
-	if result, whole := h.await(ctx); !whole {
+	whole := sleep.On(ctx, h.over)
+	result := h.result()
+	if !whole {
 		l.out.put(Drained{EventDrained, result})
-		return result, nil
 	}
-	return h.result(), nil
+	return result, nil
 }
 
 func (l *Lease) startDraining(by, reason string) (*handshake, error) {
@@ -43,7 +45,7 @@ func (l *Lease) startDraining(by, reason string) (*handshake, error) {
 		return nil, err
 	}
 	l.out.put(Draining{EventDraining, by, reason})
-	l.leases.o.Logger.Info("instance is draining", "key", string(l.announcement.Key), "by", by, "reason", reason)
+	l.logger().Info("instance is draining", "by", by, "reason", reason)
 	l.leases.receipts.wanted.Notify()
 	l.startHandshake()
 	return l.handshake, nil
@@ -57,7 +59,7 @@ func (l *Lease) startHandshake() {
 		defer cancel()
 		if h.run(ctx, l.leases, l.announcement.Key) {
 			l.out.put(Drained{EventDrained, h.result()})
-			l.leases.o.Logger.Info("instance is drained", "key", string(l.announcement.Key), "took", h.result().Took)
+			l.logger().Info("instance is drained", "took", h.result().Took)
 		}
 	})
 }

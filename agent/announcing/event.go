@@ -131,8 +131,6 @@ type outbox struct {
 	filled notify.Signal
 }
 
-func newOutbox() *outbox { return &outbox{aliveEvery: aliveEvery} }
-
 func (o *outbox) put(e Event) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -161,8 +159,7 @@ func (o *outbox) take() (Event, <-chan struct{}) {
 
 // next waits for an event. It returns Alive after aliveEvery without one. The error is ctx's.
 func (o *outbox) next(ctx context.Context) (Event, error) {
-	quiet := time.NewTimer(o.aliveEvery)
-	defer quiet.Stop()
+	quiet := time.After(o.aliveEvery)
 	for {
 		e, filled := o.take()
 		if e != nil {
@@ -170,7 +167,7 @@ func (o *outbox) next(ctx context.Context) (Event, error) {
 		}
 		select {
 		case <-filled:
-		case <-quiet.C:
+		case <-quiet:
 			return Alive{EventAlive}, nil
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)

@@ -1,15 +1,15 @@
 package announcing
 
 import (
+	"cmp"
 	"context"
 	"maps"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
 	"grapevine/kv"
 )
@@ -158,16 +158,6 @@ func (h *handshake) finish() bool {
 	return true
 }
 
-// await waits until all have confirmed or ctx is done.
-func (h *handshake) await(ctx context.Context) (_ Handshake, whole bool) {
-	select {
-	case <-h.over:
-		return h.result(), true
-	case <-ctx.Done():
-		return h.result(), false
-	}
-}
-
 func (h *handshake) result() Handshake {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -179,11 +169,7 @@ func (h *handshake) result() Handshake {
 			r.Stragglers = append(r.Stragglers, Straggler{a.Name, a.why})
 		}
 	}
-	slices.SortFunc(r.Stragglers, func(a, b Straggler) int { return strings.Compare(a.Node, b.Node) })
-	took := h.took
-	if took == 0 {
-		took = time.Since(h.began)
-	}
-	r.Took = took.Round(time.Millisecond).String()
+	xslices.SortBy(r.Stragglers, func(s Straggler) string { return s.Node })
+	r.Took = cmp.Or(h.took, time.Since(h.began)).Round(time.Millisecond).String()
 	return r
 }

@@ -72,6 +72,6 @@ func (l *Lease) missHeartbeat() {
 		}
 	}
 	if err := l.setStatus(status, reason); err != nil {
-		l.leases.o.Logger.Error("an instance's status is not announced", "key", string(l.announcement.Key), "err", err)
+		l.logger().Error("an instance's status is not announced", "err", err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"grapevine/agent/tunnel"
@@ -77,30 +78,29 @@ func (l *Lease) State() State {
 // Close ends the lease because its connection has ended. The instance is withdrawn immediately, unless another
 // connection has taken it over or the agent is stopping.
 func (l *Lease) Close() {
-	l.leases.mu.Lock()
-	defer l.leases.mu.Unlock()
-	if !l.ended {
-		l.withdraw("its connection has ended")
-	}
+	l.withdrawOnce(Ended{EventWithdrawn, "its connection has ended"})
 }
 
 // Withdraw ends the lease at the client's request.
 func (l *Lease) Withdraw() {
+	l.withdrawOnce(Ended{EventWithdrawn, "its client withdrew it"})
+}
+
+// withdrawOnce withdraws the instance unless the lease has ended.
+func (l *Lease) withdrawOnce(last Ended) {
 	l.leases.mu.Lock()
 	defer l.leases.mu.Unlock()
 	if !l.ended {
-		l.withdraw("its client withdrew it")
+		l.withdraw(last)
 	}
 }
 
 // withdraw ends the lease and deletes its key.
-func (l *Lease) withdraw(reason string) { l.withdrawWith(Ended{EventWithdrawn, reason}) }
-
-func (l *Lease) withdrawWith(last Ended) {
+func (l *Lease) withdraw(last Ended) {
 	l.end(last)
 	_ = l.leases.o.Own.Withdraw(l.announcement.Key) // withdrawing can't fail
 	l.leases.releaseEndpoints(&l.announcement)
-	l.leases.o.Logger.Info("instance is withdrawn", "key", string(l.announcement.Key), "reason", last.Reason)
+	l.logger().Info("instance is withdrawn", "reason", last.Reason)
 }
 
 // end ends the lease and keeps its key.
@@ -240,7 +240,7 @@ func (l *Lease) setStatus(status, reason string) error {
 		if l.draining == "" { // undrain sends the status later
 			l.out.put(StatusChange{EventStatus, status, reason})
 		}
-		l.leases.o.Logger.Info("instance is "+status, "key", string(l.announcement.Key), "reason", reason)
+		l.logger().Info("instance is "+status, "reason", reason)
 	}
 	return nil
 }
@@ -251,3 +251,5 @@ func (l *Lease) interval() time.Duration {
 	}
 	return defaultHeartbeat
 }
+
+func (l *Lease) logger() *slog.Logger { return l.leases.o.Logger.With("key", string(l.Key())) }

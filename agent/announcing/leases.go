@@ -102,7 +102,7 @@ func New(o Options) *Leases {
 	o.Most = cmp.Or(o.Most, MaxInstances)
 	l := &Leases{o: o, byID: map[string]*Lease{}, byKey: map[kv.Key]*Lease{}, lists: map[endpoints.Location]*storedList{}}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
-	l.receipts = newReceipts(l)
+	l.receipts = &receipts{l: l}
 	return l
 }
 
@@ -178,7 +178,7 @@ func (l *Leases) take(a Announcement, token string) (*Lease, error) {
 		return nil, tooMany(err, l.o.Most)
 	}
 	lease := &Lease{
-		leases: l, id: rand.Text(), announcement: a, token: token, sentStart: sentStart, out: newOutbox(),
+		leases: l, id: rand.Text(), announcement: a, token: token, sentStart: sentStart, out: &outbox{aliveEvery: aliveEvery},
 		reported: initialStatus(a.Instance), operatorDrains: l.operatorDrains(a.Key, sentStart, former),
 	}
 	lease.draining = drainingBy(a.Instance.Status == statusDraining, lease.operatorDrains)
@@ -287,7 +287,7 @@ func (l *Leases) SetPolicy(policy *spec.Announce) {
 	l.policy = policy
 	for _, lease := range l.byID {
 		if err := allowed(policy, lease.announcement, lease.token); err != nil {
-			lease.withdraw(err.Error())
+			lease.withdraw(Ended{EventWithdrawn, err.Error()})
 		}
 	}
 }

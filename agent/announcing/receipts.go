@@ -7,6 +7,7 @@ import (
 
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
 	"grapevine/kv"
 )
@@ -23,8 +24,6 @@ type receipts struct {
 	mu      sync.Mutex // guards the marks in reached; only the goroutine of run uses its map
 	reached peer.Senders[kv.OwnerMark]
 }
-
-func newReceipts(l *Leases) *receipts { return &receipts{l: l} }
 
 // run tracks the gateways and notifies the leases until ctx is done.
 func (r *receipts) run(ctx context.Context) {
@@ -86,10 +85,10 @@ func (r *receipts) follow(ctx context.Context, node string, reached *kv.OwnerMar
 	}
 }
 
-func (r *receipts) at(node string) kv.OwnerMark {
+func (r *receipts) at(node Node) kv.OwnerMark {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if mark := r.reached.Of[node]; mark != nil {
+	if mark := r.reached.Of[node.ID]; mark != nil {
 		return *mark
 	}
 	return kv.OwnerMark{}
@@ -111,10 +110,7 @@ func (l *Leases) newest() (newest kv.OwnerMark, some bool) {
 
 // tell notifies the leases whose numbers have changed.
 func (r *receipts) tell(nodes []Node) {
-	marks := make([]kv.OwnerMark, 0, len(nodes))
-	for _, node := range nodes {
-		marks = append(marks, r.at(node.ID))
-	}
+	marks := xslices.Map(nodes, r.at)
 	r.l.mu.Lock()
 	defer r.l.mu.Unlock()
 	for _, lease := range r.l.byID {

@@ -65,9 +65,5 @@ func (l tunnelLease) ask(event Dial) (cancel func()) {
 }
 
 func (l tunnelLease) Lose(reason string) {
-	l.leases.mu.Lock()
-	defer l.leases.mu.Unlock()
-	if !l.ended {
-		l.withdrawWith(Ended{EventDisconnected, reason})
-	}
+	l.withdrawOnce(Ended{EventDisconnected, reason})
 }

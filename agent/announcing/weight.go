@@ -1,8 +1,6 @@
 package announcing
 
 import (
-	"fmt"
-
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
@@ -11,8 +9,8 @@ import (
 // gone. Like a drain, the weight survives a new connection and a restart of the agent. Errors: an *InvalidError, a
 // *NoLeaseError, or those of kv.Own; then nothing has changed.
 func (l *Leases) SetWeight(key kv.Key, weight *int) error {
-	if weight != nil && (*weight < 0 || *weight > maxWeight) {
-		return &InvalidError{fmt.Errorf("weight %d: is not from 0 to %d", *weight, maxWeight)}
+	if err := (Heartbeat{Weight: weight}).check(); err != nil {
+		return &InvalidError{err}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -4,13 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
 
 	"grapevine/agent/access"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/effects"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout/rolloutservice"
@@ -114,9 +114,7 @@ func (a *API) endWithToken(ctx context.Context, cancel context.CancelFunc, token
 	defer cancel()
 	var expired <-chan time.Time
 	if !token.Expires.IsZero() {
-		timer := time.NewTimer(token.Expires.Sub(a.Now()))
-		defer timer.Stop()
-		expired = timer.C
+		expired = time.After(token.Expires.Sub(a.Now()))
 	}
 	for {
 		changed := a.Store.Changed()
@@ -196,42 +194,37 @@ type AccessList struct {
 
 func accessOf(t access.Token) Access {
 	return Access{
-		Name: t.Name, Role: string(t.Role), Prefixes: append([]string{}, t.Prefixes...), Hosts: t.Hosts, Paths: t.Paths,
+		Name: t.Name, Role: string(t.Role), Prefixes: orEmpty(t.Prefixes), Hosts: t.Hosts, Paths: t.Paths,
 		Created: t.Created, By: t.By, Expires: t.Expires,
 	}
 }
 
 func accessOperations(a *API) []operation.Operation {
-	noSuchToken := operation.Response{Status: 404, Text: "not_found: there is no such token", Document: Problem{}}
 	return []operation.Operation{
 		{
-			Endpoint: endpoint.CreateAccess, Serve: a.createAccess,
+			Endpoint: endpoint.CreateAccess, Serve: withDocument(a.createAccess),
 			Summary:   "Create a token for the API",
 			Text:      "The name must not be in use. Only the hash of the secret is stored.",
-			Params:    []operation.Param{operation.TimeoutParam},
-			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: AccessRequest{}, Limit: operation.MaxSmallBody},
+			Params:    operation.OnlyTimeout,
+			Body:      operation.SmallBody(AccessRequest{}),
 			Responses: operation.ChangeResponses(NewAccess{}, "the token", operation.Conflicting),
 		},
 		{
 			Endpoint: endpoint.ListAccess, Serve: a.listAccess,
 			Summary:   "The tokens for the API, without their secrets",
-			Responses: []operation.Response{{Status: 200, Text: "the tokens", Document: AccessList{}}},
+			Responses: operation.Responses(AccessList{}, "the tokens"),
 		},
 		{
 			Endpoint: endpoint.RevokeAccess, Serve: a.revokeAccess,
 			Summary:   "Revoke a token for the API",
 			Text:      "Each node refuses the token as soon as it has received the change.",
-			Params:    []operation.Param{operation.TimeoutParam},
-			Responses: operation.ChangeResponses(RevokedAccess{}, "the token is no longer valid", noSuchToken),
+			Params:    operation.OnlyTimeout,
+			Responses: operation.ChangeResponses(RevokedAccess{}, "the token is no longer valid", operation.NoSuchToken),
 		},
 	}
 }
 
-func (a *API) createAccess(c *operation.Call) error {
-	var doc AccessRequest
-	if err := c.Document(operation.MaxSmallBody, &doc); err != nil {
-		return err
-	}
+func (a *API) createAccess(c *operation.Call, doc AccessRequest) error {
 	now, err := a.timeToStore(c)
 	if err != nil {
 		return err
@@ -266,7 +259,7 @@ func (a *API) createAccess(c *operation.Call) error {
 	key := kv.Key(access.Prefix + token.Name)
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		result, err := a.Log.Propose(ctx, kv.Txn{
-			Compare: []kv.Compare{{Key: key, Target: kv.TargetAbsent, Op: kv.Equal}}, Then: []kv.Op{kv.Put(key, value)},
+			Compare: []kv.Compare{kv.IfAbsent(key)}, Then: []kv.Op{kv.Put(key, value)},
 			ID: c.ID, By: c.By(), At: token.Created, Message: "token " + token.Name + " created",
 		})
 		if err == nil && !result.Succeeded {
@@ -338,12 +331,7 @@ func checkTokenPrefix(prefix string) (notice *spec.Fault, err error) {
 }
 
 func (a *API) listAccess(c *operation.Call) error {
-	list := AccessList{Tokens: []Access{}}
-	for _, token := range access.List(a.Store.View()) {
-		list.Tokens = append(list.Tokens, accessOf(token))
-	}
-	c.Answer(http.StatusOK, list)
-	return nil
+	return c.OK(AccessList{Tokens: orEmpty(xslices.Map(access.List(a.Store.View()), accessOf))})
 }
 
 func (a *API) revokeAccess(c *operation.Call) error {

@@ -33,11 +33,7 @@ type Revoked struct {
 	ID string `json:"id" doc:"the revoked token; nodes that joined with it stay"`
 }
 
-func (a *API) createToken(c *operation.Call) error {
-	var doc TokenRequest
-	if err := c.Optional(&doc); err != nil {
-		return err
-	}
+func (a *API) createToken(c *operation.Call, doc TokenRequest) error {
 	wish, err := doc.wish()
 	if err != nil {
 		return err
@@ -78,7 +74,7 @@ func (t TokenRequest) wish() (TokenWish, error) {
 func (a *API) tokens(c *operation.Call) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		tokens, err := a.Cluster.Tokens(ctx)
-		return TokenList{Tokens: append([]Token{}, tokens...)}, err
+		return TokenList{Tokens: orEmpty(tokens)}, err
 	})
 }
 
@@ -112,10 +108,7 @@ func (a *API) keyring(c *operation.Call) error {
 	return a.answerKeyring(c, a.Cluster.Keyring)
 }
 
-func (a *API) rotateKeys(c *operation.Call) error {
-	if err := c.Optional(&Nothing{}); err != nil {
-		return err
-	}
+func (a *API) rotateKeys(c *operation.Call, _ Nothing) error {
 	return a.answerKeyring(c, a.Cluster.RotateKeys)
 }
 
@@ -123,9 +116,9 @@ func (a *API) answerKeyring(c *operation.Call, ask func(context.Context) (Keyrin
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		keyring, err := ask(ctx)
 		keyring.Unreachable = a.deadNodes("")
-		keyring.Keys, keyring.Nodes = append([]string{}, keyring.Keys...), append([]KeyringNode{}, keyring.Nodes...)
+		keyring.Keys, keyring.Nodes = orEmpty(keyring.Keys), orEmpty(keyring.Nodes)
 		for i := range keyring.Nodes {
-			keyring.Nodes[i].Has = append([]string{}, keyring.Nodes[i].Has...)
+			keyring.Nodes[i].Has = orEmpty(keyring.Nodes[i].Has)
 		}
 		return keyring, err
 	})

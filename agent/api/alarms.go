@@ -2,8 +2,6 @@ package api
 
 import (
 	"context"
-	"fmt"
-	"net/http"
 	"time"
 
 	"grapevine/internal/operation"
@@ -77,27 +75,20 @@ type Settled struct {
 
 func (a *API) alarms(c *operation.Call) error {
 	alarms, err := a.Cluster.Alarms()
-	if err == nil {
-		c.Answer(http.StatusOK, AlarmList{Alarms: append([]Alarm{}, alarms...)})
-	}
-	return err
+	return c.Result(AlarmList{Alarms: orEmpty(alarms)}, err)
 }
 
 func (a *API) difference(c *operation.Call) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		d, err := a.Cluster.Difference(ctx, c.Rest)
-		d.Keys = append([]KeyDifference{}, d.Keys...)
+		d.Keys = orEmpty(d.Keys)
 		return d, err
 	})
 }
 
-func (a *API) settle(c *operation.Call) error {
-	var doc Settling
-	if err := c.Document(operation.MaxSmallBody, &doc); err != nil {
-		return err
-	}
+func (a *API) settle(c *operation.Call, doc Settling) error {
 	if doc.Keep != KeepCluster && doc.Keep != KeepNode {
-		return operation.CodeBadRequest.Errorf("keep %s: must be %s or %s", fmt.Sprintf("%.40q", string(doc.Keep)), KeepCluster, KeepNode)
+		return operation.CodeBadRequest.Errorf("keep %.40q: must be %s or %s", doc.Keep, KeepCluster, KeepNode)
 	}
 	return a.ask(c, func(ctx context.Context) (any, error) { return a.Cluster.Settle(ctx, c.Rest, doc.Keep) })
 }

@@ -3,7 +3,6 @@ package api
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"errors"
 	"net"
 	"net/http"
@@ -32,7 +31,7 @@ type Beaten struct {
 }
 
 func leaseOperations(a *API) []operation.Operation {
-	noSuchLease := operation.Response{Status: 404, Text: "not_found: there is no such lease, or it has ended", Document: Problem{}}
+	noSuchLease := operation.Fails(404, "not_found: there is no such lease, or it has ended")
 	drainTimeout := operation.Param{Name: "timeout", Text: "how long to wait for the gateways; 5s by default, at most 10m"}
 	return []operation.Operation{
 		{
@@ -48,36 +47,36 @@ func leaseOperations(a *API) []operation.Operation {
 			Body:   &operation.Body{Types: []string{operation.TypeJSON}, Document: spec.Instance{}, Limit: announcing.MaxBody},
 			Responses: []operation.Response{
 				{Status: 200, Text: "the events, one JSON object per line", Media: typeLines},
-				{Status: 403, Text: "denied: gateway/config/announce does not allow it; or forbidden_host, forbidden_origin as for other requests", Document: Problem{}},
+				operation.Fails(403, "denied: gateway/config/announce does not allow it; or forbidden_host, forbidden_origin as for other requests"),
 				operation.TooLarge,
-				{Status: 422, Text: "invalid: faults lists everything that is wrong", Document: Problem{}},
-				{Status: 429, Text: "too_many_instances: the node has reached its limit of instances", Document: Problem{}},
-				{Status: 503, Text: "not_ready: the agent is stopping, or can't check the token yet; no_quorum: it can't check the token without a leader. Try again", Document: Problem{}},
+				operation.Fails(422, "invalid: faults lists everything that is wrong"),
+				operation.Fails(429, "too_many_instances: the node has reached its limit of instances"),
+				operation.Fails(503, "not_ready: the agent is stopping, or can't check the token yet; no_quorum: it can't check the token without a leader. Try again"),
 			},
 		},
 		tunnelOperation(a),
 		{
-			Endpoint: endpoint.GetLease, Serve: a.lease,
+			Endpoint: endpoint.GetLease, Serve: a.withLease(showLease),
 			Summary:   "What the agent knows about an announced instance",
-			Responses: []operation.Response{{Status: 200, Text: "the lease", Document: announcing.State{}}, noSuchLease},
+			Responses: operation.Responses(announcing.State{}, "the lease", noSuchLease),
 		},
 		{
-			Endpoint: endpoint.Beat, Serve: a.beat,
+			Endpoint: endpoint.Beat, Serve: a.withLease(beat),
 			Summary:   "Report the state of the instance",
 			Text:      "This is the heartbeat. Fields that are left out do not change.",
 			Body:      &operation.Body{Types: []string{operation.TypeJSON, operation.TypePatch}, Document: announcing.Heartbeat{}, Limit: operation.MaxSmallBody},
-			Responses: []operation.Response{{Status: 200, Text: "the state that the agent sees the instance in", Document: Beaten{}}, operation.BadRequest, noSuchLease},
+			Responses: operation.Responses(Beaten{}, "the state that the agent sees the instance in", operation.BadRequest, noSuchLease),
 		},
 		{
-			Endpoint: endpoint.DrainLease, Serve: a.drainLease,
+			Endpoint: endpoint.DrainLease, Serve: a.withLease(drainLease),
 			Summary: "Drain the instance, before its process ends",
 			Text: "Answers once every live gateway has confirmed that it sends the instance no more requests, or when the timeout is over; the status is 200 " +
 				"in both cases. The instance remains in the state draining until its connection ends. Repeating the request waits again.",
 			Params:    []operation.Param{drainTimeout},
-			Responses: []operation.Response{{Status: 200, Text: "the confirmations of the gateways", Document: announcing.Handshake{}}, operation.BadRequest, noSuchLease},
+			Responses: operation.Responses(announcing.Handshake{}, "the confirmations of the gateways", operation.BadRequest, noSuchLease),
 		},
 		{
-			Endpoint: endpoint.WithdrawLease, Serve: a.withdraw,
+			Endpoint: endpoint.WithdrawLease, Serve: a.withLease(withdraw),
 			Summary:   "Withdraw the instance immediately",
 			Text:      "Requests that it is still handling may fail. Drain it first to avoid that.",
 			Responses: []operation.Response{{Status: 204, Text: "it is withdrawn"}, noSuchLease},
@@ -86,27 +85,20 @@ func leaseOperations(a *API) []operation.Operation {
 }
 
 func announceFailure(err error) *operation.Failure {
-	var (
-		denied   *announcing.DeniedError
-		many     *announcing.TooManyError
-		missing  *announcing.NoLeaseError
-		refused  *announcing.RefusedError
-		stopping *announcing.StoppingError
-		invalid  *announcing.InvalidError
+	return cmp.Or(
+		failureAs[*announcing.DeniedError](err, operation.CodeDenied),
+		failureAs[*announcing.TooManyError](err, operation.CodeTooMany),
+		failureAs[*announcing.NoLeaseError](err, operation.CodeNotFound),
+		failureAs[*announcing.RefusedError](err, operation.CodeRefused),
+		failureAs[*announcing.StoppingError](err, operation.CodeNotReady),
+		failureAs[*announcing.InvalidError](err, operation.CodeBadRequest),
 	)
-	switch {
-	case errors.As(err, &denied):
-		return operation.CodeDenied.Errorf("%v", denied)
-	case errors.As(err, &many):
-		return operation.CodeTooMany.Errorf("%v", many)
-	case errors.As(err, &missing):
-		return operation.CodeNotFound.Errorf("%v", missing)
-	case errors.As(err, &refused):
-		return operation.CodeRefused.Errorf("%v", refused)
-	case errors.As(err, &stopping):
-		return operation.CodeNotReady.Errorf("%v", stopping)
-	case errors.As(err, &invalid):
-		return operation.CodeBadRequest.Errorf("%v", invalid)
+}
+
+// failureAs returns a failure with the text of the E in err, or nil if err has none.
+func failureAs[E error](err error, code operation.Code) *operation.Failure {
+	if found, ok := errors.AsType[E](err); ok {
+		return code.Errorf("%v", found)
 	}
 	return nil
 }
@@ -209,57 +201,39 @@ func detectSilence(r *http.Request) {
 	_ = boundUnsent(conn, probeUnsent)
 }
 
-func (a *API) lease(c *operation.Call) error {
-	lease, err := a.leaseOf(c)
-	if err == nil {
-		c.Answer(http.StatusOK, lease.State())
+func showLease(c *operation.Call, lease *announcing.Lease) error { return c.OK(lease.State()) }
+
+// withLease passes the lease in the request's path to serve.
+func (a *API) withLease(serve func(*operation.Call, *announcing.Lease) error) func(*operation.Call) error {
+	return func(c *operation.Call) error {
+		leases, err := a.leases(c)
+		if err != nil {
+			return err
+		}
+		lease, err := leases.Lease(c.Rest)
+		if err != nil {
+			return err
+		}
+		return serve(c, lease)
 	}
-	return err
 }
 
-func (a *API) leaseOf(c *operation.Call) (*announcing.Lease, error) {
-	leases, err := a.leases(c)
-	if err != nil {
-		return nil, err
-	}
-	return leases.Lease(c.Rest)
-}
-
-func (a *API) beat(c *operation.Call) error {
-	lease, err := a.leaseOf(c)
-	if err != nil {
-		return err
-	}
+func beat(c *operation.Call, lease *announcing.Lease) error {
 	var beat announcing.Heartbeat
 	if err := c.Document(operation.MaxSmallBody, &beat); err != nil {
 		return err
 	}
 	status, err := lease.Beat(beat)
-	if err == nil {
-		c.Answer(http.StatusOK, Beaten{status})
-	}
-	return err
+	return c.Result(Beaten{status}, err)
 }
 
-func (a *API) drainLease(c *operation.Call) error {
-	lease, err := a.leaseOf(c)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(c.R.Context(), cmp.Or(c.Timeout, clientDrain))
+func drainLease(c *operation.Call, lease *announcing.Lease) error {
+	ctx, cancel := c.WithTimeout(clientDrain)
 	defer cancel()
-	handshake, err := lease.Drain(ctx, announcing.ByClient, "its process is about to end")
-	if err == nil {
-		c.Answer(http.StatusOK, handshake)
-	}
-	return err
+	return c.Result(lease.Drain(ctx, announcing.ByClient, "its process is about to end"))
 }
 
-func (a *API) withdraw(c *operation.Call) error {
-	lease, err := a.leaseOf(c)
-	if err != nil {
-		return err
-	}
+func withdraw(c *operation.Call, lease *announcing.Lease) error {
 	lease.Withdraw()
 	c.W.WriteHeader(http.StatusNoContent)
 	return nil
@@ -272,8 +246,5 @@ func boundUnsent(conn *net.TCPConn, bound time.Duration) error {
 		return err
 	}
 	controlErr := raw.Control(func(fd uintptr) { err = socket.LimitSilence(fd, bound) })
-	if controlErr != nil {
-		return controlErr
-	}
-	return err
+	return cmp.Or(controlErr, err)
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"grapevine/agent/restore"
-	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
 
@@ -74,6 +73,6 @@ func (r *restoration) earlier(rev kv.Rev) (kv.View, error) {
 		return view, fmt.Errorf("%w: tokens and acme can't be restored from it; add the prefix %s to restore the rest", gone, restore.ArchivedPrefix)
 	}
 	r.prefix = restore.ArchivedPrefix
-	r.notices = append(r.notices, spec.Fault{Problem: fmt.Sprintf("only keys below %s/ are rolled back, because revision %d is no longer kept for others", r.prefix, rev.Rev)})
+	r.notice("only keys below %s/ are rolled back, because revision %d is no longer kept for others", r.prefix, rev.Rev)
 	return view, nil
 }

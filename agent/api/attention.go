@@ -9,6 +9,7 @@ import (
 
 	"grapevine/agent/stats"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/base/xslices"
 )
 
 // Attention is a problem that an operator should look at.
@@ -54,7 +55,7 @@ const (
 func attentionOf(cluster *ClusterStatus, nodes []NodeStats, routes []stats.RouteTraffic, report stats.Report, services []Attention) []Attention {
 	all := slices.Concat(writeAttention(cluster), nodeAttention(nodes), edgeAttention(report), services, routeAttention(routes), backendAttention(report))
 	slices.SortStableFunc(all, func(a, b Attention) int { return cmp.Compare(a.rank, b.rank) })
-	all = all[:min(len(all), maxAttention)]
+	all = xslices.First(all, maxAttention)
 	for i := range all {
 		all[i].Severity = "warning"
 		if all[i].rank <= rankBreaker {
@@ -129,7 +130,7 @@ func problemsOf(n NodeStats) (all []Attention) {
 
 // listOf names the first few of total nodes.
 func listOf(names []string, total int) string {
-	names = names[:min(len(names), 4)]
+	names = xslices.First(names, 4)
 	if total > len(names) {
 		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), total-len(names))
 	}

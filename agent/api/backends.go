@@ -30,20 +30,17 @@ func (a *API) checkBackends(d *spec.Decoded) error {
 			d.Notices = append(d.Notices, fault)
 		}
 	}
+	reached := a.ownListeners().reachedBy(d) // only an operator may publish the routes of a named listener in this way
 	if _, announced := d.Value.(*spec.Instance); announced {
-		faults = append(faults, a.backendsOnListeners(d)...)
+		faults = append(faults, reached...)
 	} else {
-		d.Notices = append(d.Notices, a.backendsOnListeners(d)...)
+		d.Notices = append(d.Notices, reached...)
 	}
 	if len(faults) == 0 {
 		return nil
 	}
 	return faults
 }
-
-// backendsOnListeners returns a fault for each backend that is a named listener of this node. Only an operator may publish
-// its routes in this way.
-func (a *API) backendsOnListeners(d *spec.Decoded) spec.Faults { return a.ownListeners().reachedBy(d) }
 
 func (a *API) ownListeners() listenerSet {
 	set := listenerSet{names: map[string]string{}}

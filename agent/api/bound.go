@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net/http"
 	"slices"
 	"time"
 
@@ -44,11 +43,7 @@ func transferTime(t kv.Txn) time.Duration {
 // ask calls a function with the request's time limit and author, and responds with the document that it returns.
 func (a *API) ask(c *operation.Call, ask func(context.Context) (any, error)) error {
 	return a.within(c, func(ctx context.Context) error {
-		document, err := ask(ctx)
-		if err == nil {
-			c.Answer(http.StatusOK, document)
-		}
-		return err
+		return c.Result(ask(ctx))
 	})
 }
 
@@ -80,4 +75,26 @@ func (a *API) timeToStore(c *operation.Call) (time.Time, error) {
 		err = operation.CodeTimeout.Errorf("this node could not compare its clock with the cluster's within %s, so nothing was changed", bound)
 	}
 	return a.Now(), err
+}
+
+// withDocument returns a handler that decodes an operation.SmallBody, and passes it to serve.
+func withDocument[T any](serve func(*operation.Call, T) error) func(*operation.Call) error {
+	return func(c *operation.Call) error {
+		var doc T
+		if err := c.Document(operation.MaxSmallBody, &doc); err != nil {
+			return err
+		}
+		return serve(c, doc)
+	}
+}
+
+// withOptional is like withDocument for a body that may be empty.
+func withOptional[T any](serve func(*operation.Call, T) error) func(*operation.Call) error {
+	return func(c *operation.Call) error {
+		var doc T
+		if err := c.Optional(&doc); err != nil {
+			return err
+		}
+		return serve(c, doc)
+	}
 }

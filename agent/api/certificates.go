@@ -4,7 +4,6 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
-	"net/http"
 	"time"
 
 	"grapevine/agent/acme"
@@ -70,7 +69,7 @@ func readCertificate(block *pem.Block) (Certificate, error) {
 	}
 	return Certificate{
 		Kind: facts.Kind, Cluster: facts.Cluster, Node: facts.Node, Role: string(facts.Role),
-		Subject: cert.Subject.String(), Names: append([]string{}, facts.Names...), Serial: cert.SerialNumber.Text(16),
+		Subject: cert.Subject.String(), Names: orEmpty(facts.Names), Serial: cert.SerialNumber.Text(16),
 		NotBefore: facts.NotBefore, NotAfter: facts.NotAfter,
 		Fingerprint: facts.Fingerprint, Key: facts.Key, VoterKey: facts.VoterKey,
 		PEM: string(pem.EncodeToMemory(&pem.Block{Type: blockCertificate, Bytes: block.Bytes})),
@@ -79,10 +78,7 @@ func readCertificate(block *pem.Block) (Certificate, error) {
 
 func (a *API) certificates(c *operation.Call) error {
 	certificates, err := a.Cluster.Certificates()
-	if err == nil {
-		c.Answer(http.StatusOK, CertificateList{Certificates: append([]Certificate{}, certificates...)})
-	}
-	return err
+	return c.Result(CertificateList{Certificates: orEmpty(certificates)}, err)
 }
 
 // ClientCertificateList is the response to GET /v1/certs.
@@ -112,8 +108,7 @@ func (a *API) clientCertificates(c *operation.Call) error {
 			Issuer: s.Issuer, NotBefore: s.NotBefore, NotAfter: s.NotAfter, Fingerprint: s.Fingerprint,
 		})
 	}
-	c.Answer(http.StatusOK, ClientCertificateList{Certificates: list, Hosts: a.ACME.Hosts()})
-	return nil
+	return c.OK(ClientCertificateList{Certificates: list, Hosts: a.ACME.Hosts()})
 }
 
 func (a *API) certificateHost(c *operation.Call) error {
@@ -125,6 +120,5 @@ func (a *API) certificateHost(c *operation.Call) error {
 	if !found {
 		return operation.CodeNotFound.Errorf("host %q: gateway/config/acme requests no certificate for it; GET /v1/certs lists the hosts", host)
 	}
-	c.Answer(http.StatusOK, status)
-	return nil
+	return c.OK(status)
 }

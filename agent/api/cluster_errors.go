@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // NoQuorumError means that no leader accepted a request. Nothing was changed.
@@ -128,30 +129,19 @@ func FindMember(members []Member, node string) (Member, error) {
 			named = append(named, m)
 		}
 	}
-	live := named
-	if len(named) > 1 {
-		live = onlyLive(named)
+	if live := onlyLive(named); len(live) > 0 {
+		named = live
 	}
-	switch len(live) {
-	case 1:
-		return live[0], nil
+	switch len(named) {
 	case 0:
-		if len(named) == 0 {
-			return Member{}, &NotFoundError{What: "node", Name: node, Among: namesOf(members)}
-		}
-		live = named
+		return Member{}, &NotFoundError{What: "node", Name: node, Among: namesOf(members)}
+	case 1:
+		return named[0], nil
 	}
-	ids := make([]string, len(live))
-	for i, m := range live {
-		ids[i] = m.ID
-	}
+	ids := xslices.Map(named, func(m Member) string { return m.ID })
 	return Member{}, &RefusedError{Reason: fmt.Sprintf("node %q: several nodes have this name; use an id: %s", node, strings.Join(ids, ", "))}
 }
 
 func namesOf(members []Member) []string {
-	names := make([]string, len(members))
-	for i, m := range members {
-		names[i] = m.Node
-	}
-	return names
+	return xslices.Map(members, func(m Member) string { return m.Node })
 }

@@ -1,6 +1,10 @@
 package api
 
-import "time"
+import (
+	"time"
+
+	"grapevine/internal/operation"
+)
 
 // The JSON documents about the cluster.
 
@@ -44,13 +48,7 @@ type Member struct {
 func (m Member) live() bool { return m.Status == StatusAlive || m.Status == StatusSuspect }
 
 func onlyLive(members []Member) []Member {
-	var live []Member
-	for _, m := range members {
-		if m.live() {
-			live = append(live, m)
-		}
-	}
-	return live
+	return operation.Only(members, Member.live)
 }
 
 // Peer is a voter or a learner.

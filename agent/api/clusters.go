@@ -1,7 +1,6 @@
 package api
 
 import (
-	"net/http"
 	"strings"
 
 	"grapevine/gateway"
@@ -28,26 +27,26 @@ type BreakerState struct {
 }
 
 func clusterOperations(a *API) []operation.Operation {
-	noSuchCluster := operation.Response{Status: 404, Text: "not_found: the live table has no such cluster, or it has no breaker", Document: Problem{}}
+	noSuchCluster := operation.Fails(404, "not_found: the live table has no such cluster, or it has no breaker")
 	return []operation.Operation{
 		{
 			Endpoint: endpoint.ListClusters, NeedsGateway: true, Serve: a.clusters,
 			Summary:   "The live clusters",
 			Text:      "Lists each cluster with its circuit breaker and the health and load of its destinations, as the answering node sees them.",
-			Responses: []operation.Response{{Status: 200, Text: "the clusters", Document: ClusterList{}}},
+			Responses: operation.Responses(ClusterList{}, "the clusters"),
 		},
 		{
 			Endpoint: endpoint.GetCluster, NeedsGateway: true, Serve: a.cluster,
 			Summary:   "One live cluster",
-			Responses: []operation.Response{{Status: 200, Text: "the cluster", Document: gateway.LiveCluster{}}, noSuchCluster},
+			Responses: operation.Responses(gateway.LiveCluster{}, "the cluster", noSuchCluster),
 		},
 		{
-			Endpoint: endpoint.ResetBreaker, NeedsGateway: true, Serve: a.resetBreaker,
+			Endpoint: endpoint.ResetBreaker, NeedsGateway: true, Serve: withDocument(a.resetBreaker),
 			Summary:   "Close a cluster's circuit breaker",
 			Text:      "This closes it immediately on the node that answers, and clears its counts. It opens again if the cluster keeps failing.",
-			Params:    []operation.Param{operation.TimeoutParam},
-			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: BreakerReset{}, Limit: operation.MaxSmallBody},
-			Responses: []operation.Response{{Status: 200, Text: "the circuit breaker is closed", Document: BreakerState{}}, operation.BadRequest, noSuchCluster},
+			Params:    operation.OnlyTimeout,
+			Body:      operation.SmallBody(BreakerReset{}),
+			Responses: operation.Responses(BreakerState{}, "the circuit breaker is closed", operation.BadRequest, noSuchCluster),
 		},
 	}
 }
@@ -55,8 +54,7 @@ func clusterOperations(a *API) []operation.Operation {
 func (a *API) clusters(c *operation.Call) error {
 	table := a.Gateway.Table()
 	own := operation.Only(table.Clusters(), func(cluster gateway.LiveCluster) bool { return c.OwnsCluster(cluster.ID) })
-	c.Answer(http.StatusOK, ClusterList{Rev: table.Rev().String(), Clusters: own})
-	return nil
+	return c.OK(ClusterList{Rev: table.Rev().String(), Clusters: own})
 }
 
 func (a *API) cluster(c *operation.Call) error {
@@ -67,19 +65,14 @@ func (a *API) cluster(c *operation.Call) error {
 	if !found {
 		return noCluster(c.Rest)
 	}
-	c.Answer(http.StatusOK, status)
-	return nil
+	return c.OK(status)
 }
 
 func noCluster(id string) error {
 	return operation.CodeNotFound.Errorf("cluster %q: the live table has no such cluster; GET /v1/clusters lists them", id)
 }
 
-func (a *API) resetBreaker(c *operation.Call) error {
-	var doc BreakerReset
-	if err := c.Document(operation.MaxSmallBody, &doc); err != nil {
-		return err
-	}
+func (a *API) resetBreaker(c *operation.Call, doc BreakerReset) error {
 	if doc.Cluster == "" {
 		return operation.CodeBadRequest.Errorf("cluster: is missing")
 	}
@@ -91,6 +84,5 @@ func (a *API) resetBreaker(c *operation.Call) error {
 		return operation.CodeNotFound.Errorf("cluster %q: has no circuit breaker; resilience.circuitBreaker gives it one", doc.Cluster)
 	}
 	a.Logger.Info("circuit breaker was reset by an operator", "cluster", doc.Cluster, "before", before, "by", c.Author())
-	c.Answer(http.StatusOK, BreakerState{Node: a.BareNode().Name, Cluster: doc.Cluster, Before: before})
-	return nil
+	return c.OK(BreakerState{Node: a.BareNode().Name, Cluster: doc.Cluster, Before: before})
 }

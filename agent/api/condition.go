@@ -86,7 +86,7 @@ func (p preconditions) alternatives(key kv.Key) (lists [][]kv.Compare) {
 		return [][]kv.Compare{append(excluded, kv.Compare{Key: key, Target: kv.TargetAbsent, Op: kv.NotEqual})}
 	}
 	for _, rev := range p.match.revs {
-		lists = append(lists, append(slices.Clone(excluded), kv.Compare{Key: key, Target: kv.TargetModRev, Op: kv.Equal, Rev: rev}))
+		lists = append(lists, append(slices.Clone(excluded), kv.IfModRev(key, rev)))
 	}
 	return lists
 }
@@ -96,7 +96,7 @@ func (v *validators) excluded(key kv.Key) (compares []kv.Compare) {
 	switch {
 	case v == nil:
 	case v.any:
-		compares = append(compares, kv.Compare{Key: key, Target: kv.TargetAbsent, Op: kv.Equal})
+		compares = append(compares, kv.IfAbsent(key))
 	default:
 		for _, rev := range v.revs {
 			compares = append(compares, kv.Compare{Key: key, Target: kv.TargetModRev, Op: kv.NotEqual, Rev: rev})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"grapevine/agent/bundle"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
@@ -107,7 +108,7 @@ func (a *API) bundleHistory(b *bundle.Bundle) {
 	revisions := []any{}
 	for _, commit := range commits[max(0, len(commits)-bundledRevisions):] {
 		var keys []kv.Key
-		for _, effect := range commit.Effects[:min(len(commit.Effects), auditedKeys)] {
+		for _, effect := range xslices.First(commit.Effects, auditedKeys) {
 			keys = append(keys, effect.Entry.Key)
 		}
 		revisions = append(revisions, map[string]any{"rev": commit.Rev.String(), "at": commit.At, "keys": keys, "count": len(commit.Effects)})

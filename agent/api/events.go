@@ -29,22 +29,22 @@ func eventOperations(a *API) []operation.Operation {
 			Text: "Lists when problems began and ended. This needs no quorum. To follow the events, repeat the request with the version of " +
 				"the last response, and skip the ids that were in that response.",
 			Params: []operation.Param{{Name: "version", Text: "wait until the list has another version; at the timeout, the response has the unchanged list"}, operation.TimeoutParam},
-			Responses: []operation.Response{
-				{Status: 200, Text: "the events", Document: events.EventList{}},
-				{Status: 502, Text: "node_unreachable: this node does not store the events, and can't reach a node that does", Document: Problem{}},
-			},
+			Responses: operation.Responses(
+				events.EventList{}, "the events",
+				operation.Fails(502, "node_unreachable: this node does not store the events, and can't reach a node that does"),
+			),
 		},
 		{
-			Endpoint: endpoint.TestWebhook, NeedsGateway: true, Serve: a.testWebhook,
+			Endpoint: endpoint.TestWebhook, NeedsGateway: true, Serve: withDocument(a.testWebhook),
 			Summary: "Send a test event to a webhook",
 			Text:    "The node that answers makes one attempt. The event has the kind test, and is not recorded.",
-			Params:  []operation.Param{operation.TimeoutParam},
-			Body:    &operation.Body{Types: []string{operation.TypeJSON}, Document: WebhookTest{}, Limit: operation.MaxSmallBody},
-			Responses: []operation.Response{
-				{Status: 200, Text: "the result of the attempt", Document: WebhookTestResult{}},
+			Params:  operation.OnlyTimeout,
+			Body:    operation.SmallBody(WebhookTest{}),
+			Responses: operation.Responses(
+				WebhookTestResult{}, "the result of the attempt",
 				operation.BadRequest,
-				{Status: 404, Text: "not_found: there is no such webhook", Document: Problem{}},
-			},
+				operation.Fails(404, "not_found: there is no such webhook"),
+			),
 		},
 	}
 }
@@ -64,11 +64,7 @@ func (a *API) listEvents(c *operation.Call) error {
 	})
 }
 
-func (a *API) testWebhook(c *operation.Call) error {
-	var doc WebhookTest
-	if err := c.Document(operation.MaxSmallBody, &doc); err != nil {
-		return err
-	}
+func (a *API) testWebhook(c *operation.Call, doc WebhookTest) error {
 	notFound := operation.CodeNotFound.Errorf("webhook %.80q: %v", doc.Webhook, events.ErrNoWebhook)
 	switch {
 	case doc.Webhook == "":

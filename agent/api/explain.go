@@ -1,7 +1,6 @@
 package api
 
 import (
-	"net/http"
 	"net/netip"
 	"strings"
 
@@ -22,8 +21,7 @@ type Lint struct {
 func (a *API) lint(c *operation.Call) error {
 	table := a.Gateway.Table()
 	report := append(effects.Lint(table.ChangeSince(table)), effects.Of(effects.ListenerReached, a.ReachedListeners()...)...)
-	c.Answer(http.StatusOK, Lint{Rev: table.Rev().String(), Notices: operation.JoinFaults(report.Visible(c.Owns).Faults())})
-	return nil
+	return c.OK(Lint{Rev: table.Rev().String(), Notices: operation.JoinFaults(report.Visible(c.Owns).Faults())})
 }
 
 func (a *API) explain(c *operation.Call) error {
@@ -43,8 +41,7 @@ func (a *API) explain(c *operation.Call) error {
 	if v := c.HiddenVariables(); v != nil && explanation.Forward != nil {
 		v.HideInRequest(explanation.Forward)
 	}
-	c.Answer(http.StatusOK, explanation)
-	return nil
+	return c.OK(explanation)
 }
 
 func explainRequest(c *operation.Call) (gateway.Question, error) {
@@ -56,9 +53,10 @@ func explainRequest(c *operation.Call) (gateway.Question, error) {
 		}
 	}
 	if client, given := c.Query["client"]; given {
-		if q.Client, err = parseClient(client); err != nil {
-			return q, err
+		if q.Client, err = netip.ParseAddr(client); err != nil {
+			return q, operation.CodeBadRequest.Errorf("client %q: is not an IP address", client)
 		}
+		q.Client = q.Client.Unmap()
 	}
 	for _, line := range c.R.URL.Query()["header"] {
 		field, err := parseField(line)
@@ -79,15 +77,6 @@ func parseMethod(s string) (string, error) {
 		return "", operation.CodeBadRequest.Errorf("method %q: %v", s, err)
 	}
 	return string(method), nil
-}
-
-// parseClient returns IPv4 addresses in the same form as a connection's address.
-func parseClient(s string) (netip.Addr, error) {
-	client, err := netip.ParseAddr(s)
-	if err != nil {
-		return client, operation.CodeBadRequest.Errorf("client %q: is not an IP address", s)
-	}
-	return client.Unmap(), nil
 }
 
 // parseField parses "Name: value". It rejects Host, which would contradict the URL.

@@ -3,7 +3,6 @@ package api
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"io"
 	"net/http"
 	"strings"
@@ -104,8 +103,4 @@ func authenticateForwarded(c *operation.Call) error {
 		c.Token = &access.Token{Name: name, Role: c.Role(), Prefixes: scope.Prefixes, Hosts: scope.Hosts, Paths: scope.Paths}
 	}
 	return nil
-}
-
-func isNotFound(err error) bool {
-	return errors.As(err, new(*NotFoundError))
 }

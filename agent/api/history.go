@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"net/http"
 	"slices"
 	"strconv"
 	"time"
@@ -68,7 +67,7 @@ func historyOperations(a *API) []operation.Operation {
 				{Name: "before", Text: "only revisions before this one"},
 				{Name: "limit", Text: "the maximum number of revisions; 100 by default, 0 for all"},
 			},
-			Responses: []operation.Response{{Status: 200, Text: "the revisions that changed a key under the prefix", Document: History{}}, operation.BadRequest, operation.Compacted},
+			Responses: operation.Responses(History{}, "the revisions that changed a key under the prefix", operation.BadRequest, operation.Compacted),
 		},
 		{
 			Endpoint: endpoint.Diff, Serve: a.diff,
@@ -79,14 +78,14 @@ func historyOperations(a *API) []operation.Operation {
 				{Name: "from", Text: "the first revision; by default the one before the second"},
 				{Name: "to", Text: "the second revision; the current one by default"},
 			},
-			Responses: []operation.Response{{Status: 200, Text: "the differences", Document: Diff{}}, operation.BadRequest, operation.Compacted},
+			Responses: operation.Responses(Diff{}, "the differences", operation.BadRequest, operation.Compacted),
 		},
 		{
-			Endpoint: endpoint.Rollback, Serve: a.rollback,
+			Endpoint: endpoint.Rollback, Serve: withOptional(a.rollback),
 			Summary:   "Write the values of an earlier revision again",
 			Text:      "Writes one new revision, all or nothing. A dry run returns the same changes as a preview.",
 			Params:    append(restoreParams(), operation.Param{Name: "to", Text: "the earlier revision", Required: true}),
-			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: Nothing{}, Limit: operation.MaxSmallBody},
+			Body:      operation.SmallBody(Nothing{}),
 			Responses: operation.WriteResponses(Restored{}, operation.TooOld, operation.Compacted, operation.Overtaken, operation.TooLarge),
 		},
 	}
@@ -126,8 +125,7 @@ func (a *API) history(c *operation.Call) error {
 		}
 		h.Revisions = append(h.Revisions, revision)
 	}
-	c.Answer(http.StatusOK, h)
-	return nil
+	return c.OK(h)
 }
 
 // oldest returns the oldest revision that can be read.
@@ -195,8 +193,7 @@ func (a *API) diff(c *operation.Call) error {
 		return err
 	}
 	changes := restore.Diff(c.Seen(before), c.Seen(after))
-	c.Answer(http.StatusOK, Diff{From: from.String(), To: to.String(), Changes: keyChanges(c, changes, true), Partial: partial})
-	return nil
+	return c.OK(Diff{From: from.String(), To: to.String(), Changes: keyChanges(c, changes, true), Partial: partial})
 }
 
 // keyChanges describes changes, without the secrets and hashes that the client may not see. The result is never nil.
@@ -239,8 +236,8 @@ func (a *API) revisionIn(c *operation.Call, param string, fallback kv.Rev) (kv.R
 }
 
 // viewIn returns the view at the revision that revisionIn returns.
-func (a *API) viewIn(c *operation.Call, param string, fallback kv.Rev) (kv.View, error) {
-	rev, err := a.revisionIn(c, param, fallback)
+func (a *API) viewIn(c *operation.Call, param string) (kv.View, error) {
+	rev, err := a.revisionIn(c, param, kv.Rev{})
 	if err != nil {
 		return kv.View{}, err
 	}

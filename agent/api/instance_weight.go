@@ -1,8 +1,6 @@
 package api
 
 import (
-	"net/http"
-
 	"grapevine/gateway/spec"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
@@ -20,7 +18,7 @@ type WeightResult struct {
 	Unreachable []string `json:"unreachable,omitempty" doc:"the names of the nodes that seem to be dead; they learn of the change when they return"`
 }
 
-var weightBody = &operation.Body{Types: []string{operation.TypeJSON}, Document: InstanceWeight{}, Limit: operation.MaxSmallBody}
+var weightBody = operation.SmallBody(InstanceWeight{})
 
 func weightOperations(a *API) []operation.Operation {
 	return []operation.Operation{
@@ -29,18 +27,18 @@ func weightOperations(a *API) []operation.Operation {
 			Summary: "Set the weight of an instance",
 			Text: "Any node accepts the request and passes it to the node where the instance is announced, which tells all others. The weight replaces " +
 				"the announced one until this is undone or the instance is gone, even if the agent restarts. It needs feature level 3.",
-			Params: []operation.Param{operation.TimeoutParam}, Body: weightBody,
-			Responses: []operation.Response{
-				{Status: 200, Text: "the weight is set", Document: WeightResult{}}, operation.BadRequest, noSuchInstance, operation.TooOld, operation.Unreachable,
-			},
+			Params: operation.OnlyTimeout, Body: weightBody,
+			Responses: operation.Responses(
+				WeightResult{}, "the weight is set", operation.BadRequest, noSuchInstance, operation.TooOld, operation.Unreachable,
+			),
 		},
 		{
 			Endpoint: endpoint.ResetInstanceWeight, Serve: a.resetWeight,
 			Summary: "Return to the weight that an instance announces",
-			Params:  []operation.Param{operation.TimeoutParam},
-			Responses: []operation.Response{
-				{Status: 200, Text: "the announced weight applies", Document: WeightResult{}}, operation.BadRequest, noSuchInstance, operation.Unreachable,
-			},
+			Params:  operation.OnlyTimeout,
+			Responses: operation.Responses(
+				WeightResult{}, "the announced weight applies", operation.BadRequest, noSuchInstance, operation.Unreachable,
+			),
 		},
 	}
 }
@@ -69,8 +67,5 @@ func (a *API) resetWeight(c *operation.Call) error {
 
 func (a *API) answerWeight(c *operation.Call, key kv.Key, w InstanceWeight) error {
 	err := a.Leases.SetWeight(key, w.Weight)
-	if err == nil {
-		c.Answer(http.StatusOK, WeightResult{w, a.deadNodes("")})
-	}
-	return err
+	return c.Result(WeightResult{w, a.deadNodes("")}, err)
 }

@@ -2,10 +2,8 @@ package api
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -69,7 +67,7 @@ type UndrainResult struct {
 	Unreachable []string `json:"unreachable,omitempty" doc:"the names of the nodes that seem to be dead; they learn of the change when they return"`
 }
 
-var noSuchInstance = operation.Response{Status: 404, Text: "not_found: no such instance is announced", Document: Problem{}}
+var noSuchInstance = operation.Fails(404, "not_found: no such instance is announced")
 
 func instanceOperations(a *API) []operation.Operation {
 	return append([]operation.Operation{
@@ -78,7 +76,7 @@ func instanceOperations(a *API) []operation.Operation {
 			Summary:   "The announced and discovered instances",
 			Text:      "All instances that the node knows of, announced to it or to other nodes. A node without a gateway lists no discovered instances.",
 			Params:    []operation.Param{{Name: "route", Text: "only those of this route"}},
-			Responses: []operation.Response{{Status: 200, Text: "the instances", Document: InstanceList{}}, operation.BadRequest},
+			Responses: operation.Responses(InstanceList{}, "the instances", operation.BadRequest),
 		},
 		{
 			Endpoint: endpoint.DrainInstance, Serve: a.drainInstance,
@@ -87,13 +85,13 @@ func instanceOperations(a *API) []operation.Operation {
 				"that it sends the instance no more requests, or when the timeout is over; the status is 200 in both cases. The instance stays drained " +
 				"until this is undone or the instance is gone, even if the agent restarts.",
 			Params:    []operation.Param{{Name: "timeout", Text: "how long to wait for the gateways; 30s by default, at most 10m"}},
-			Responses: []operation.Response{{Status: 200, Text: "the confirmations of the gateways", Document: announcing.Handshake{}}, operation.BadRequest, noSuchInstance, operation.Unreachable},
+			Responses: operation.Responses(announcing.Handshake{}, "the confirmations of the gateways", operation.BadRequest, noSuchInstance, operation.Unreachable),
 		},
 		{
 			Endpoint: endpoint.UndrainInstance, Serve: a.undrainInstance,
 			Summary:   "Send requests to a drained instance again",
-			Params:    []operation.Param{operation.TimeoutParam},
-			Responses: []operation.Response{{Status: 200, Text: "the instance gets requests again", Document: UndrainResult{}}, operation.BadRequest, noSuchInstance, operation.Refused, operation.Unreachable},
+			Params:    operation.OnlyTimeout,
+			Responses: operation.Responses(UndrainResult{}, "the instance gets requests again", operation.BadRequest, noSuchInstance, operation.Refused, operation.Unreachable),
 		},
 	}, weightOperations(a)...)
 }
@@ -139,8 +137,7 @@ func (a *API) instances(c *operation.Call) error {
 	list.Services = operation.Only(a.ownServices(c), func(s gateway.ServiceStatus) bool {
 		return c.Query["route"] == "" || strings.EqualFold(c.Query["route"], s.ID)
 	})
-	c.Answer(http.StatusOK, list)
-	return nil
+	return c.OK(list)
 }
 
 // discovered returns the discovered instances of a cluster, or with "" those of all clusters.
@@ -212,23 +209,16 @@ func newInstance(entry kv.Entry, names map[string]string) Instance {
 
 func (a *API) drainInstance(c *operation.Call) error {
 	return a.atOwner(c, nil, func(key kv.Key) error {
-		ctx, cancel := context.WithTimeout(c.R.Context(), cmp.Or(c.Timeout, operatorDrain))
+		ctx, cancel := c.WithTimeout(operatorDrain)
 		defer cancel()
-		handshake, err := a.Leases.Drain(ctx, key, "by "+cmp.Or(c.Author(), "an operator"))
-		if err == nil {
-			c.Answer(http.StatusOK, handshake)
-		}
-		return err
+		return c.Result(a.Leases.Drain(ctx, key, "by "+cmp.Or(c.Author(), "an operator")))
 	})
 }
 
 func (a *API) undrainInstance(c *operation.Call) error {
 	return a.atOwner(c, nil, func(key kv.Key) error {
 		err := a.Leases.Undrain(key)
-		if err == nil {
-			c.Answer(http.StatusOK, UndrainResult{Undrained{Route: c.Named[0], Instance: c.Named[1]}, a.deadNodes("")})
-		}
-		return err
+		return c.Result(UndrainResult{Undrained{Route: c.Named[0], Instance: c.Named[1]}, a.deadNodes("")}, err)
 	})
 }
 

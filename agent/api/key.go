@@ -56,20 +56,20 @@ func deletable(prefix string) error {
 	if err := checkPrefix(prefix); err != nil {
 		return err
 	}
-	if spec.Fetched(prefix + "/") {
-		return operation.CodeBadKey.Errorf("%q: contains the public keys of providers; delete a provider in gateway/config/auth instead", prefix).About(prefix)
+	var problem string
+	switch _, owned := rollout.Owns(kv.Key(prefix + "/")); {
+	case spec.Fetched(prefix + "/"):
+		problem = "contains the public keys of providers; delete a provider in gateway/config/auth instead"
+	case prefix == spec.ControllerKey:
+		problem = "belongs to the Kubernetes controller; agent config delete --generated deletes it"
+	case owned && !kv.Under(ownPrefix, kv.Key(prefix)):
+		problem = "belongs to a canary or an unconfirmed change; end it with agent canary abort or agent config confirm"
+	case strings.HasPrefix(prefix+"/", block.Prefix):
+		problem = "contains blocks; end them with agent block remove"
+	case spec.Managed(prefix + "/"):
+		problem = "contains revocations, which can't be undone; they expire by themselves"
+	default:
+		return checkOwner(prefix)
 	}
-	if prefix == spec.ControllerKey {
-		return operation.CodeBadKey.Errorf("%q: belongs to the Kubernetes controller; agent config delete --generated deletes it", prefix).About(prefix)
-	}
-	if _, owned := rollout.Owns(kv.Key(prefix + "/")); owned && !kv.Under(ownPrefix, kv.Key(prefix)) {
-		return operation.CodeBadKey.Errorf("%q: belongs to a canary or an unconfirmed change; end it with agent canary abort or agent config confirm", prefix).About(prefix)
-	}
-	if strings.HasPrefix(prefix+"/", block.Prefix) {
-		return operation.CodeBadKey.Errorf("%q: contains blocks; end them with agent block remove", prefix).About(prefix)
-	}
-	if spec.Managed(prefix + "/") {
-		return operation.CodeBadKey.Errorf("%q: contains revocations, which can't be undone; they expire by themselves", prefix).About(prefix)
-	}
-	return checkOwner(prefix)
+	return operation.CodeBadKey.Errorf("%q: %s", prefix, problem).About(prefix)
 }

@@ -5,11 +5,11 @@ import (
 	"maps"
 	"net"
 	"net/netip"
-	"slices"
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/netaddr"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
@@ -73,9 +73,9 @@ func (s listenerSet) reachedBy(d *spec.Decoded) (faults spec.Faults) {
 	if r, ok := d.Value.(*spec.Route); ok && r.ForwardAuth != nil && r.ForwardAuth.URL != "" { // clients get its refusals
 		addresses["forwardAuth.url"], _ = r.ForwardAuth.URL.Split()
 	}
-	for _, field := range slices.Sorted(maps.Keys(addresses)) {
-		if problem := s.problemOf(addresses[field]); problem != "" {
-			faults = append(faults, spec.Fault{Key: d.Key, Field: field, Value: string(addresses[field]), Problem: problem})
+	for field, address := range xslices.ByKey(addresses) {
+		if problem := s.problemOf(address); problem != "" {
+			faults = append(faults, spec.Fault{Key: d.Key, Field: field, Value: string(address), Problem: problem})
 		}
 	}
 	return faults

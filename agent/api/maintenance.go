@@ -38,13 +38,13 @@ type MaintenanceChange struct {
 }
 
 func maintenanceOperations(a *API) []operation.Operation {
-	noSuchCluster := operation.Response{Status: 404, Text: "not_found: there is no such cluster", Document: Problem{}}
+	noSuchCluster := operation.Fails(404, "not_found: there is no such cluster")
 	return []operation.Operation{
 		{
 			Endpoint: endpoint.ListMaintenance, NeedsGateway: true, Serve: a.maintenance,
 			Summary:   "What is under maintenance",
 			Text:      "As the node that answers sees it, with the effects on that node.",
-			Responses: []operation.Response{{Status: 200, Text: "the maintenances", Document: MaintenanceList{}}},
+			Responses: operation.Responses(MaintenanceList{}, "the maintenances"),
 		},
 		begins(a, endpoint.BeginMaintenance, "Put the whole gateway under maintenance"),
 		ends(a, endpoint.EndMaintenance, "End the maintenance of the whole gateway"),
@@ -53,7 +53,7 @@ func maintenanceOperations(a *API) []operation.Operation {
 	}
 }
 
-var localParam = operation.Param{Name: "local", Text: "1: change only the node that answers, without a write to the cluster; this works without a quorum", Values: operation.SwitchValues()}
+var localParam = operation.Switch("local", "1: change only the node that answers, without a write to the cluster; this works without a quorum")
 
 func begins(a *API, e operation.Endpoint, summary string, more ...operation.Response) operation.Operation {
 	return operation.Operation{
@@ -67,7 +67,7 @@ func begins(a *API, e operation.Endpoint, summary string, more ...operation.Resp
 }
 
 func ends(a *API, e operation.Endpoint, summary string) operation.Operation {
-	answers := operation.WriteResponses(MaintenanceChange{}, operation.Response{Status: 404, Text: "not_found: there is no such maintenance", Document: Problem{}})
+	answers := operation.WriteResponses(MaintenanceChange{}, operation.Fails(404, "not_found: there is no such maintenance"))
 	return operation.Operation{
 		Endpoint: e, NeedsGateway: true, Serve: a.endMaintenance, Summary: summary,
 		Text:      "Deletes the key. With local=1, ends only the maintenance that was set on the answering node.",
@@ -84,8 +84,7 @@ func (a *API) maintenance(c *operation.Call) error {
 			list[i].InFlight = new(table.InFlight(m.Cluster))
 		}
 	}
-	c.Answer(http.StatusOK, MaintenanceList{Rev: table.Rev().String(), Maintenance: list})
-	return nil
+	return c.OK(MaintenanceList{Rev: table.Rev().String(), Maintenance: list})
 }
 
 // maintainedKey returns the key for a request, and the cluster in it. It returns an error if the client doesn't own the key.
@@ -139,7 +138,9 @@ func (a *API) maintenanceOf(c *operation.Call, key kv.Key) ([]byte, []spec.Fault
 	}
 	m := *decoded.Value.(*spec.Maintenance)
 	if !m.Enabled {
-		return nil, nil, operation.InvalidValues(operation.CodeInvalid, spec.Faults{{Key: string(key), Field: "enabled", Value: "false", Problem: "must be true; to end a maintenance, use DELETE"}})
+		return nil, nil, spec.Faults{{
+			Key: string(key), Field: "enabled", Value: "false", Problem: "must be true; to end a maintenance, use DELETE",
+		}}
 	}
 	now := a.Now()
 	if ends := c.Query["for"] != "" || !m.Until.IsZero(); ends && !c.Query.On("local") {
@@ -160,9 +161,9 @@ func (a *API) maintenanceOf(c *operation.Call, key kv.Key) ([]byte, []spec.Fault
 		m.Until = spec.Time{Time: now.Add(time.Duration(span)).UTC().Truncate(time.Second)}
 	}
 	if !m.Until.IsZero() && !m.Until.After(now) {
-		return nil, nil, operation.InvalidValues(operation.CodeInvalid, spec.Faults{{
+		return nil, nil, spec.Faults{{
 			Key: string(key), Field: "until", Value: m.Until.Format(time.RFC3339), Problem: "has passed: it is " + now.UTC().Format(time.RFC3339) + " on this node",
-		}})
+		}}
 	}
 	return spec.Encode(&m), decoded.Notices, nil
 }
@@ -222,6 +223,5 @@ func (a *API) changeLocal(c *operation.Call, done MaintenanceChange, change func
 	}
 	done.Scope, done.Applied, done.Notices = gateway.ScopeNode, Applied{Nodes: 1, Of: a.live()}, operation.JoinFaults(done.Notices)
 	a.Logger.Info("maintenance of this node changed", "cluster", done.Cluster, "on", done.On, "by", c.Author())
-	c.Answer(http.StatusOK, done)
-	return nil
+	return c.OK(done)
 }

@@ -3,15 +3,16 @@ package api
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 
 	"grapevine/agent/identity"
 	"grapevine/agent/secrets"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation"
 )
 
@@ -59,23 +60,17 @@ func (a *API) deadNodes(except string) (names []string) {
 			names = append(names, m.Node)
 		}
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	return xslices.Distinct(names)
 }
 
 func (a *API) members(c *operation.Call) error {
-	c.Answer(http.StatusOK, MemberList{
+	return c.OK(MemberList{
 		Rev:     a.Store.View().Rev().String(),
 		Members: byAddress(a.Cluster.Members()),
 	})
-	return nil
 }
 
-func (a *API) join(c *operation.Call) error {
-	var doc Joining
-	if err := c.Document(operation.MaxSmallBody, &doc); err != nil {
-		return err
-	}
+func (a *API) join(c *operation.Call, doc Joining) error {
 	if err := checkAddresses(doc.Addresses); err != nil {
 		return err
 	}
@@ -108,10 +103,7 @@ func checkAddress(address string) error {
 	return nil
 }
 
-func (a *API) leave(c *operation.Call) error {
-	if err := c.Optional(&Nothing{}); err != nil {
-		return err
-	}
+func (a *API) leave(c *operation.Call, _ Nothing) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		return Gone{Node: a.BareNode().Name, Unreachable: a.deadNodes("")}, a.Cluster.Leave(ctx)
 	})
@@ -122,7 +114,7 @@ func (a *API) forceLeave(c *operation.Call) error {
 	revoke := c.Query.On("revoke")
 	m, err := FindGone(a.Cluster.Members(), c.Rest, revoke)
 	switch {
-	case isNotFound(err): // raft may still know a node that gossip has forgotten
+	case errors.As(err, new(*NotFoundError)): // raft may still know a node that gossip has forgotten
 		m = Member{Node: c.Rest, ID: c.Rest}
 	case err != nil:
 		return err
@@ -131,8 +123,7 @@ func (a *API) forceLeave(c *operation.Call) error {
 		gone := Gone{Node: m.Node, Revoked: revoke}
 		unreached, err := a.removeMember(ctx, m.ID, revoke)
 		unreached = append(unreached, a.deadNodes(m.ID)...)
-		slices.Sort(unreached)
-		gone.Unreachable = slices.Compact(unreached)
+		gone.Unreachable = xslices.Distinct(unreached)
 		if revoke {
 			gone.Exposed = secrets.Exposed(a.Store.View())
 		}
@@ -155,7 +146,7 @@ func (a *API) removeMember(ctx context.Context, node string, revoke bool) (unrea
 func (a *API) reachability(c *operation.Call) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		pairs, err := a.Cluster.Reachability(ctx)
-		return Reachability{Pairs: append([]Reach{}, pairs...)}, err
+		return Reachability{Pairs: orEmpty(pairs)}, err
 	})
 }
 

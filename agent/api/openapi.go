@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/json"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -125,13 +126,9 @@ func responses(op operation.Operation, s schemas) object {
 
 // allAnswers returns the operation's responses, and those of the listener's checks.
 func allAnswers(op operation.Operation) []operation.Response {
-	answers := append([]operation.Response{}, op.Responses...)
-	answers = append(answers, operation.Response{
-		Status: 403, Document: Problem{},
-		Text: "forbidden_host, forbidden_origin: on TCP, a request that a web page could have sent",
-	})
+	answers := append(slices.Clone(op.Responses), operation.Fails(403, "forbidden_host, forbidden_origin: on TCP, a request that a web page could have sent"))
 	if op.Body != nil {
-		answers = append(answers, operation.Response{Status: 415, Text: "unsupported_content_type: on TCP", Document: Problem{}})
+		answers = append(answers, operation.Fails(415, "unsupported_content_type: on TCP"))
 	}
 	return answers
 }

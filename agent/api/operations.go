@@ -40,7 +40,7 @@ func operations(a *API) []operation.Operation {
 	ops = append(ops, operation.Operation{
 		Endpoint: endpoint.BuildInfo, Serve: a.buildInfo,
 		Summary:   "The version of the node's program",
-		Responses: []operation.Response{{Status: 200, Text: "the version", Document: BuildInfo{}}},
+		Responses: operation.Responses(BuildInfo{}, "the version"),
 	})
 	return append(ops, probeOperations(a)...)
 }
@@ -56,7 +56,7 @@ func keyOperations(a *API) []operation.Operation {
 				{Status: 200, Text: "the value; with ?detail=1 an envelope", Document: valueOrEnvelope{}},
 				{Status: 304, Text: "the value has one of the ETags in If-None-Match"},
 				operation.BadRequest,
-				{Status: 404, Text: "not_found: the key does not exist", Document: Problem{}},
+				operation.Fails(404, "not_found: the key does not exist"),
 				operation.Conflicting, operation.Compacted, operation.NoQuorum, operation.Behind,
 			},
 		},
@@ -90,15 +90,15 @@ func keyOperations(a *API) []operation.Operation {
 			Endpoint: endpoint.ListKeys, Serve: a.list,
 			Summary:   "Read a prefix",
 			Text:      "All entries belong to one revision, from which a watch can continue without a gap.",
-			Params:    []operation.Param{operation.PrefixParam, {Name: "keys", Text: "1: only the keys", Values: operation.SwitchValues()}, operation.AtParam, operation.ConsistencyParam, operation.AtLeastParam, operation.TimeoutParam},
-			Responses: []operation.Response{{Status: 200, Text: "the entries, or the keys", Document: Listing{}}, operation.BadRequest, operation.Compacted, operation.NoQuorum, operation.Behind},
+			Params:    []operation.Param{operation.PrefixParam, operation.Switch("keys", "1: only the keys"), operation.AtParam, operation.ConsistencyParam, operation.AtLeastParam, operation.TimeoutParam},
+			Responses: operation.Responses(Listing{}, "the entries, or the keys", operation.BadRequest, operation.Compacted, operation.NoQuorum, operation.Behind),
 		},
 		{
 			Endpoint: endpoint.Transact, Serve: a.txn,
 			Summary:   "Write several keys, all or nothing",
 			Text:      "If every compare holds, the operations in then are done, otherwise those in else. All of them get one revision.",
 			Params:    rolloutservice.ChangeParams(),
-			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: Txn{}, Limit: operation.MaxBatchBody},
+			Body:      operation.BatchBody(Txn{}),
 			Responses: operation.WriteResponses(Committed{}, operation.TooOld, operation.TooLarge),
 		},
 		{
@@ -114,13 +114,13 @@ func keyOperations(a *API) []operation.Operation {
 				operation.PrefixParam,
 				{Name: "since", Text: "the revision to begin after; the current one by default"},
 				{Name: "Last-Event-ID", Header: true, Text: "the revision to begin after; takes precedence over since"},
-				{Name: "state", Text: "1: begin with all existing keys, and ignore since; a token must cover the whole prefix", Values: operation.SwitchValues()},
+				operation.Switch("state", "1: begin with all existing keys, and ignore since; a token must cover the whole prefix"),
 				{Name: followers.LevelHeader, Header: true, Text: "with prefix=gateway and state=1, the client's feature level; without one, an instance's operatorWeight is sent as its weight"},
 			},
 			Responses: []operation.Response{
 				{Status: 200, Text: "the stream", Media: "text/event-stream"},
 				operation.BadRequest,
-				{Status: 503, Text: "not_ready: with ?state=1, from a node that has just started and may not know the current state", Document: Problem{}},
+				operation.Fails(503, "not_ready: with ?state=1, from a node that has just started and may not know the current state"),
 			},
 		},
 	}
@@ -132,57 +132,57 @@ func nodeOperations(a *API) []operation.Operation {
 			Endpoint: endpoint.Review, Serve: a.review,
 			Summary: "Review a change without writing it",
 			Text:    "Has the errors and the findings of a transaction with the same operations, but needs only the role read.",
-			Params:  []operation.Param{operation.TimeoutParam},
-			Body:    &operation.Body{Types: []string{operation.TypeJSON}, Document: Proposal{}, Limit: operation.MaxBatchBody},
-			Responses: []operation.Response{
-				{Status: 200, Text: "the change would be accepted", Document: Verdict{}},
+			Params:  operation.OnlyTimeout,
+			Body:    operation.BatchBody(Proposal{}),
+			Responses: operation.Responses(
+				Verdict{}, "the change would be accepted",
 				operation.BadRequest, operation.TooOld, operation.TooLarge,
-				{Status: 422, Text: "invalid: faults lists everything that is wrong", Document: Problem{}},
-			},
+				operation.Fails(422, "invalid: faults lists everything that is wrong"),
+			),
 		},
 		{
 			Endpoint: endpoint.Validate, Serve: a.validate,
 			Summary:   "Check values without writing them",
 			Text:      "Checks each value on its own, then the valid ones together with the current configuration.",
-			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: Validation{}, Limit: operation.MaxBatchBody},
-			Responses: []operation.Response{{Status: 200, Text: "what is wrong with them", Document: Verdict{}}, operation.BadRequest, operation.TooLarge},
+			Body:      operation.BatchBody(Validation{}),
+			Responses: operation.Responses(Verdict{}, "what is wrong with them", operation.BadRequest, operation.TooLarge),
 		},
 		{
 			Endpoint: endpoint.Status, Serve: a.status,
 			Summary:   "The state of the node",
-			Responses: []operation.Response{{Status: 200, Text: "the status", Document: Status{}}},
+			Responses: operation.Responses(Status{}, "the status"),
 		},
 		{
-			Endpoint: endpoint.Reload, Serve: a.reload,
+			Endpoint: endpoint.Reload, Serve: withOptional(a.reload),
 			Summary: "Read the configuration files again",
 			Text:    "Everything in the files is applied together, or nothing. The same happens after SIGHUP.",
-			Body:    &operation.Body{Types: []string{operation.TypeJSON}, Document: Nothing{}, Limit: operation.MaxSmallBody},
-			Responses: []operation.Response{
-				{Status: 200, Text: "the files are in use", Document: Reload{}},
+			Body:    operation.SmallBody(Nothing{}),
+			Responses: operation.Responses(
+				Reload{}, "the files are in use",
 				operation.BadRequest,
-				{Status: 422, Text: "invalid: the files have faults, or a change that needs a restart; the previous configuration stays in use", Document: Problem{}},
-			},
+				operation.Fails(422, "invalid: the files have faults, or a change that needs a restart; the previous configuration stays in use"),
+			),
 		},
 		{
 			Endpoint: endpoint.ListRoutes, NeedsGateway: true, Serve: a.routes,
 			Summary:   "The routes of the live table",
 			Text:      "The live, shadowed and invalid routes from every source.",
-			Responses: []operation.Response{{Status: 200, Text: "the routes", Document: RouteList{}}},
+			Responses: operation.Responses(RouteList{}, "the routes"),
 		},
 		{
 			Endpoint: endpoint.ListClientCertificates, NeedsGateway: true, Serve: a.clientCertificates,
 			Summary:   "The certificates that clients of the gateway get",
 			Text:      "Lists the certificates of the answering node, without private keys, and the states of the hosts of gateway/config/acme. For the certificates that nodes use among themselves, see /v1/certificates.",
-			Responses: []operation.Response{{Status: 200, Text: "the certificates", Document: ClientCertificateList{}}},
+			Responses: operation.Responses(ClientCertificateList{}, "the certificates"),
 		},
 		{
 			Endpoint: endpoint.GetCertificateHost, NeedsGateway: true, Serve: a.certificateHost,
 			Summary: "The state of one host's certificate",
 			Text:    "For an application that shows its customer whether a domain works. Every node with a gateway can answer.",
-			Responses: []operation.Response{
-				{Status: 200, Text: "the state", Document: acme.HostStatus{}},
-				{Status: 404, Text: "not_found: gateway/config/acme requests no certificate for the host", Document: Problem{}},
-			},
+			Responses: operation.Responses(
+				acme.HostStatus{}, "the state",
+				operation.Fails(404, "not_found: gateway/config/acme requests no certificate for the host"),
+			),
 		},
 		{
 			Endpoint: endpoint.ExplainRoutes, NeedsGateway: true, Serve: a.explain,
@@ -196,34 +196,34 @@ func nodeOperations(a *API) []operation.Operation {
 				{Name: "listener", Text: "the listener that receives the request; default: http or https, as in the URL"},
 				{Name: "client", Text: "the client's IP address; without it no condition on clients holds"},
 			},
-			Responses: []operation.Response{
-				{Status: 200, Text: "the explanation", Document: gateway.Explanation{}},
-				{Status: 400, Text: "bad_request: a parameter is not valid; detail names it", Document: Problem{}},
-			},
+			Responses: operation.Responses(
+				gateway.Explanation{}, "the explanation",
+				operation.Fails(400, "bad_request: a parameter is not valid; detail names it"),
+			),
 		},
 		{
 			Endpoint: endpoint.LintRoutes, NeedsGateway: true, Serve: a.lint,
 			Summary:   "Configuration that works but is probably a mistake",
 			Text:      "For the live table: a route that another one hides entirely, a cluster that no route uses, and similar.",
-			Responses: []operation.Response{{Status: 200, Text: "the notices; everything is served despite them", Document: Lint{}}},
+			Responses: operation.Responses(Lint{}, "the notices; everything is served despite them"),
 		},
 		{
 			Endpoint: endpoint.ListLimits, NeedsGateway: true, Serve: a.limits,
 			Summary:   "The limits and timeouts in effect on this node",
-			Responses: []operation.Response{{Status: 200, Text: "each limit with its origin", Document: LimitList{}}},
+			Responses: operation.Responses(LimitList{}, "each limit with its origin"),
 		},
 		{
 			Endpoint: endpoint.ShowExposure, NeedsGateway: true, Serve: a.exposure,
 			Summary:   "What the live configuration allows to every client",
 			Text:      "Includes routes and consumers from files and announcements, which are not in the store.",
-			Responses: []operation.Response{{Status: 200, Text: "routes without access control or limits, and settings that trust every client", Document: gateway.Exposure{}}},
+			Responses: operation.Responses(gateway.Exposure{}, "routes without access control or limits, and settings that trust every client"),
 		},
 		{
 			Endpoint: endpoint.CheckProviders, NeedsGateway: true, Serve: a.checkProviders,
 			Summary: "Try the providers of tokens",
 			Text: "The answering node fetches the metadata and the keys of each provider in gateway/config/auth, and uses the client secrets with a " +
 				"made-up code and a made-up token. It needs the role write, because providers count failed attempts. It takes at most 15 seconds.",
-			Responses: []operation.Response{{Status: 200, Text: "the results, also if a provider has failed", Document: ProviderChecks{}}},
+			Responses: operation.Responses(ProviderChecks{}, "the results, also if a provider has failed"),
 		},
 		{
 			Endpoint: endpoint.Describe, Serve: a.describe,
@@ -241,17 +241,17 @@ func probeOperations(a *API) []operation.Operation {
 		ops = append(ops, operation.Operation{
 			Endpoint: operation.Get(probeName(path), string(path), operation.Anonymous, operation.AllKeys), Serve: a.alive,
 			Summary:   "Whether the process is alive",
-			Responses: []operation.Response{{Status: 200, Text: "the process is alive", Document: Health{}}},
+			Responses: operation.Responses(Health{}, "the process is alive"),
 		})
 	}
 	for _, path := range append(paths.Ready, paths.Startup...) {
 		ops = append(ops, operation.Operation{
 			Endpoint: operation.Get(probeName(path), string(path), operation.Anonymous, operation.AllKeys), Serve: a.ready,
 			Summary: "Whether the node accepts traffic",
-			Responses: []operation.Response{
-				{Status: 200, Text: "the node accepts traffic", Document: Health{}},
-				{Status: 503, Text: "not_ready: the node does not accept traffic; detail says why", Document: Problem{}},
-			},
+			Responses: operation.Responses(
+				Health{}, "the node accepts traffic",
+				operation.Fails(503, "not_ready: the node does not accept traffic; detail says why"),
+			),
 		})
 	}
 	return ops

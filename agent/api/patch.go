@@ -61,7 +61,7 @@ func (a *API) patchOnce(c *operation.Call, key kv.Key, merge func(kv.Entry) (spe
 	if ok && !conditions.holds(entry) {
 		return false, conflict(view, key)
 	}
-	read := kv.Compare{Key: key, Target: kv.TargetModRev, Op: kv.Equal, Rev: entry.ModRev}
+	read := kv.IfModRev(key, entry.ModRev)
 	if !ok {
 		if conditions.match != nil {
 			return false, a.missing(key, view)
@@ -69,7 +69,7 @@ func (a *API) patchOnce(c *operation.Call, key kv.Key, merge func(kv.Entry) (spe
 		if entry, err = a.inFiles(key, view); err != nil {
 			return false, err
 		}
-		read = kv.Compare{Key: key, Target: kv.TargetAbsent, Op: kv.Equal}
+		read = kv.IfAbsent(key)
 	}
 	value, err := a.seal(merge(entry))
 	if err != nil {
@@ -111,7 +111,7 @@ func (a *API) inFiles(key kv.Key, view kv.View) (kv.Entry, error) {
 func merged(entry kv.Entry, patch any) (spec.Decoded, error) {
 	old, err := decodeJSON(entry.Value)
 	if err != nil {
-		return spec.Decoded{}, spec.Faults{{Key: string(entry.Key), Problem: "the value is not JSON, so nothing can be merged into it"}}
+		return spec.Decoded{}, invalidValue(string(entry.Key), "", "the value is not JSON, so nothing can be merged into it")
 	}
 	// The stored value has its names by the same rule, so a patch may use any spelling.
 	patch, err = spec.CanonicalNames(string(entry.Key), patch)

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"net/http"
 
 	"grapevine/gateway/replay"
 	"grapevine/internal/operation"
@@ -26,13 +25,13 @@ func planOperations(a *API) []operation.Operation {
 		Summary: "What a change would do to recent requests",
 		Text: "Checks the change like a dry run of a transaction, and replays the node's sample of requests. Nothing is written. " +
 			"A token needs the role write, because the response contains the URLs of clients.",
-		Params: []operation.Param{operation.TimeoutParam},
-		Body:   &operation.Body{Types: []string{operation.TypeJSON}, Document: PlanRequest{}, Limit: operation.MaxBatchBody},
-		Responses: []operation.Response{
-			{Status: 200, Text: "the affected requests", Document: replay.Report{}},
+		Params: operation.OnlyTimeout,
+		Body:   operation.BatchBody(PlanRequest{}),
+		Responses: operation.Responses(
+			replay.Report{}, "the affected requests",
 			operation.BadRequest,
-			{Status: 422, Text: "invalid: faults lists everything that is wrong", Document: Problem{}},
-		},
+			operation.Fails(422, "invalid: faults lists everything that is wrong"),
+		),
 	}}
 }
 
@@ -54,9 +53,5 @@ func (a *API) plan(c *operation.Call) error {
 	if _, err := a.propose(c, trial, true); err != nil {
 		return err
 	}
-	report, err := g.Replay(c.R.Context(), trial.Then)
-	if err == nil {
-		c.Answer(http.StatusOK, report)
-	}
-	return err
+	return c.Result(g.Replay(c.R.Context(), trial.Then))
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -23,10 +24,7 @@ func failureOf(err error) *operation.Failure {
 		compacted *kv.CompactedError
 		body      *http.MaxBytesError
 	)
-	if f := clusterFailure(err); f != nil {
-		return f
-	}
-	if f := announceFailure(err); f != nil {
+	if f := cmp.Or(clusterFailure(err), announceFailure(err)); f != nil {
 		return f
 	}
 	switch {
@@ -78,27 +76,30 @@ func (a *API) refuse(c *operation.Call, err error) {
 
 func clusterFailure(err error) *operation.Failure {
 	var upgrade *UpgradeError
+	var code operation.Code
 	switch {
 	case errors.As(err, new(*UnknownOutcomeError)):
-		return operation.CodeUnknownOutcome.Errorf("%v", err)
+		code = operation.CodeUnknownOutcome
 	case errors.As(err, new(*NoQuorumError)):
-		return operation.CodeNoQuorum.Errorf("%v", err)
+		code = operation.CodeNoQuorum
 	case errors.As(err, new(*NotFoundError)):
-		return operation.CodeNotFound.Errorf("%v", err)
+		code = operation.CodeNotFound
 	case errors.As(err, new(*ReadOnlyError)):
-		return operation.CodeDenied.Errorf("%v", err)
+		code = operation.CodeDenied
 	case errors.As(err, new(*NotReadyError)):
-		return operation.CodeNotReady.Errorf("%v", err)
+		code = operation.CodeNotReady
 	case errors.As(err, new(*RefusedError)), errors.As(err, new(*consensus.RefusedError)):
-		return operation.CodeRefused.Errorf("%v", err)
+		code = operation.CodeRefused
 	case errors.As(err, new(*UnreachableError)):
-		return operation.CodeUnreachable.Errorf("%v", err)
+		code = operation.CodeUnreachable
 	case errors.As(err, &upgrade):
 		return operation.InvalidValues(operation.CodeNeedsUpgrade, upgrade.Faults)
 	case errors.As(err, new(*StoreFullError)):
-		return operation.CodeStoreFull.Errorf("%v", err)
+		code = operation.CodeStoreFull
+	default:
+		return nil
 	}
-	return nil
+	return code.Errorf("%v", err)
 }
 
 // RefuseAsked responds to a request that could not be forwarded to another node, or whose response was lost.
@@ -120,4 +121,9 @@ func RefuseAsked(w http.ResponseWriter, r *http.Request, err error) {
 	w.WriteHeader(p.Status)
 	// An error means that the connection is broken, so it can't be reported.
 	_ = operation.Encode(w, p)
+}
+
+// invalidValue returns the one fault of a key's value. field is empty for the whole value.
+func invalidValue(key, field, problem string) spec.Faults {
+	return spec.Faults{{Key: key, Field: field, Problem: problem}}
 }

@@ -70,7 +70,7 @@ func (a *API) putUnder(c *operation.Call, p preconditions, key kv.Key, value []b
 		w, err = a.writeUnder(c, p, key, put)
 		return w, false, err
 	}
-	t := kv.Txn{Compare: []kv.Compare{{Key: key, Target: kv.TargetAbsent, Op: kv.Equal}}, Then: []kv.Op{put}}
+	t := kv.Txn{Compare: []kv.Compare{kv.IfAbsent(key)}, Then: []kv.Op{put}}
 	if p.none == nil {
 		t.Else = t.Then
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
 
@@ -21,15 +20,10 @@ func (a *API) view(c *operation.Call) (kv.View, error) {
 	if err := a.awaitRequired(c); err != nil {
 		return kv.View{}, err
 	}
-	now := a.Store.View()
 	if c.Query["at"] == "" {
-		return now, nil
+		return a.Store.View(), nil
 	}
-	rev, err := kv.ParseRev(c.Query["at"], now.Rev().Epoch)
-	if err != nil {
-		return now, operation.CodeBadRequest.Errorf("at: %v", err)
-	}
-	return a.Store.At(rev)
+	return a.viewIn(c, "at")
 }
 
 func (a *API) get(c *operation.Call) error {
@@ -62,11 +56,7 @@ func (a *API) get(c *operation.Call) error {
 		c.W.WriteHeader(status)
 		return nil
 	}
-	if c.Query.On("detail") {
-		c.Answer(http.StatusOK, envelope(entry))
-		return nil
-	}
-	return writeValue(c, entry.Value)
+	return writeValue(c, entry)
 }
 
 // getFromFile responds with the consumer that the configuration files define. A node without a gateway does not keep them.
@@ -82,11 +72,7 @@ func (a *API) getFromFile(c *operation.Call, key kv.Key, view kv.View) error {
 	if err := c.CheckCopy(string(key), entry.Value); err != nil {
 		return err
 	}
-	if c.Query.On("detail") {
-		c.Answer(http.StatusOK, envelope(entry))
-		return nil
-	}
-	return writeValue(c, entry.Value)
+	return writeValue(c, entry)
 }
 
 func (a *API) missing(key kv.Key, view kv.View) error {
@@ -101,8 +87,11 @@ func (a *API) missing(key kv.Key, view kv.View) error {
 }
 
 // writeValue responds with the bytes of a value. Values that are not JSON get a media type that browsers don't render.
-func writeValue(c *operation.Call, value []byte) error {
-	value = secrets.Redact(value)
+func writeValue(c *operation.Call, entry kv.Entry) error {
+	if c.Query.On("detail") {
+		return c.OK(envelope(entry))
+	}
+	value := secrets.Redact(entry.Value)
 	media := operation.TypeBytes
 	if json.Valid(value) {
 		media = operation.TypeJSON
@@ -123,11 +112,7 @@ func (a *API) list(c *operation.Call) error {
 		return err
 	}
 	c.W.Header().Set("Content-Type", operation.TypeJSON)
-	out := bufio.NewWriter(c.W)
-	if err := writeListing(c, out, view, prefix); err != nil {
-		return err
-	}
-	return out.Flush()
+	return writeListing(c, bufio.NewWriter(c.W), view, prefix)
 }
 
 // checkPrefix returns an error for a prefix that no key can have. The empty prefix means every key.
@@ -139,7 +124,7 @@ func checkPrefix(prefix string) error {
 	return err
 }
 
-func writeListing(c *operation.Call, w io.Writer, view kv.View, prefix string) error {
+func writeListing(c *operation.Call, w *bufio.Writer, view kv.View, prefix string) error {
 	field, keysOnly := "entries", c.Query.On("keys")
 	if keysOnly {
 		field = "keys"
@@ -148,44 +133,31 @@ func writeListing(c *operation.Call, w io.Writer, view kv.View, prefix string) e
 	if !c.Owns(prefix) {
 		head += `"prefixes":["` + strings.Join(c.Prefixes(), `","`) + `"],` // they have no characters that JSON escapes
 	}
-	if _, err := io.WriteString(w, head+`"`+field+`":[`); err != nil {
-		return err
-	}
-	first := true
+	w.WriteString(head + `"` + field + `":[`) // w keeps its first error for later calls
+	separator := ""
 	for entry := range c.Seen(view.Under(prefix)) {
-		if !first {
-			if _, err := io.WriteString(w, ","); err != nil {
-				return err
-			}
+		w.WriteString(separator)
+		separator = ","
+		var element any = entry.Key
+		if !keysOnly {
+			element = envelope(visible(c, entry))
 		}
-		first = false
-		if err := operation.Encode(w, element(visible(c, entry), keysOnly)); err != nil {
+		if err := operation.Encode(w, element); err != nil {
 			return err
 		}
 	}
-	_, err := io.WriteString(w, "]}\n")
-	return err
-}
-
-func element(entry kv.Entry, keyOnly bool) any {
-	if keyOnly {
-		return entry.Key
-	}
-	return envelope(entry)
+	w.WriteString("]}\n")
+	return w.Flush()
 }
 
 // awaitRequired waits until the store has the revision that the request requires.
 func (a *API) awaitRequired(c *operation.Call) error {
-	linearizable, text := c.Query["consistency"] == "linearizable", c.Query["atLeast"]
-	var least kv.Rev
-	if text != "" {
-		var err error
-		if least, err = kv.ParseRev(text, a.epoch()); err != nil {
-			return operation.CodeBadRequest.Errorf("atLeast: %v", err)
-		}
+	least, err := a.revisionIn(c, "atLeast", kv.Rev{})
+	if err != nil {
+		return err
 	}
 	return a.within(c, func(ctx context.Context) error {
-		if linearizable {
+		if c.Query["consistency"] == "linearizable" {
 			if err := a.Cluster.Read(ctx); err != nil {
 				return err
 			}

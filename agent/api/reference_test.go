@@ -323,3 +323,24 @@ func typeName(t reflect.Type) string {
 func allOperations() []operation.Operation {
 	return New(Options{Metrics: http.NotFoundHandler()}).operations
 }
+
+type documentField struct {
+	name, doc string
+	typ       reflect.Type
+	optional  bool
+}
+
+func fieldsOf(t reflect.Type) []documentField {
+	var fields []documentField
+	for _, f := range reflect.VisibleFields(t) {
+		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if name == "" || name == "-" {
+			continue // an embedded struct; its fields are visited separately
+		}
+		fields = append(fields, documentField{
+			name: name, doc: f.Tag.Get("doc"), typ: f.Type,
+			optional: strings.Contains(options, "omitempty") || strings.Contains(options, "omitzero"),
+		})
+	}
+	return fields
+}

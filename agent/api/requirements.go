@@ -7,6 +7,7 @@ import (
 	"grapevine/agent/access"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/followers"
 	"grapevine/internal/operation"
 	"grapevine/kv"
@@ -32,8 +33,8 @@ func (a *API) guardRequirements(c *operation.Call, t *kv.Txn, dryRun bool) error
 			return operation.CodeDenied.Errorf("%s has the role %s, but changing %s needs the role admin", c.Author(), c.Role(), key).About(string(key))
 		}
 	}
-	t.Then = slices.DeleteFunc(slices.Clone(t.Then), writesRequirement)
-	t.Else = slices.DeleteFunc(slices.Clone(t.Else), writesRequirement)
+	t.Then = xslices.Without(t.Then, writesRequirement)
+	t.Else = xslices.Without(t.Else, writesRequirement)
 	return nil
 }
 

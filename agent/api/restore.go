@@ -57,10 +57,7 @@ type restoration struct {
 	counts [][]byte // of quotas, from a snapshot; nil unless the cluster lacks some
 }
 
-func (a *API) rollback(c *operation.Call) error {
-	if err := c.Optional(&Nothing{}); err != nil {
-		return err
-	}
+func (a *API) rollback(c *operation.Call, _ Nothing) error {
 	r, err := a.newRestoration(c)
 	if err != nil {
 		return err
@@ -133,7 +130,7 @@ func (r *restoration) checkBase() error {
 	if r.c.Query["base"] == "" {
 		return nil
 	}
-	base, err := r.viewIn(r.c, "base", kv.Rev{})
+	base, err := r.viewIn(r.c, "base")
 	if err != nil {
 		return err
 	}
@@ -168,7 +165,7 @@ func (r *restoration) abortCanary() {
 	canary := rollout.Canary.Read(r.current)
 	if canary != nil && slices.ContainsFunc(canary.Keys(), r.covers) {
 		r.changes = append(r.changes, restore.Change{Key: canary.Start.Key, Before: &canary.Start})
-		r.notices = append(r.notices, spec.Fault{Problem: "this aborts the running canary of " + rollout.List(operation.Only(canary.Keys(), r.c.Sees))})
+		r.notice("this aborts the running canary of %s", rollout.List(operation.Only(canary.Keys(), r.c.Sees)))
 	}
 }
 
@@ -184,10 +181,10 @@ func (r *restoration) prepare(e *kv.Entry, box *secrets.Box) (err error) {
 	key := string(e.Key)
 	if secrets.Has(e.Key, e.Value) {
 		if r.Secrets == nil {
-			return spec.Faults{{Key: key, Problem: secrets.ErrNoKeys.Error()}}
+			return invalidValue(key, "", secrets.ErrNoKeys.Error())
 		}
 		if e.Value, err = box.Transfer(r.Secrets, key, e.Value); err != nil {
-			return spec.Faults{{Key: key, Problem: fmt.Sprintf("can't be restored: %v; write it again from its original", err)}}
+			return invalidValue(key, "", fmt.Sprintf("can't be restored: %v; write it again from its original", err))
 		}
 	}
 	if operation.IsFreeKey(key) {
@@ -198,7 +195,7 @@ func (r *restoration) prepare(e *kv.Entry, box *secrets.Box) (err error) {
 	case err != nil:
 		return err
 	case decoded.Key != key:
-		return spec.Faults{{Key: key, Problem: "must be spelled " + decoded.Key}}
+		return invalidValue(key, "", "must be spelled "+decoded.Key)
 	}
 	return r.checkBackends(&decoded)
 }
@@ -337,9 +334,13 @@ func (r *restoration) cancelUndo() {
 	switch rev := change.Start.ModRev.Rev; {
 	case len(inside) == 0:
 	case slices.ContainsFunc(change.Keys(), func(key kv.Key) bool { return !r.covers(key) }):
-		r.notices = append(r.notices, spec.Fault{Problem: fmt.Sprintf("revision %d is not confirmed, and its undo still changes %s, unless you run agent config confirm", rev, rollout.List(inside))})
+		r.notice("revision %d is not confirmed, and its undo still changes %s, unless you run agent config confirm", rev, rollout.List(inside))
 	default:
 		r.changes = append(r.changes, restore.Change{Key: change.Start.Key, Before: &change.Start})
-		r.notices = append(r.notices, spec.Fault{Problem: fmt.Sprintf("this ends the unconfirmed revision %d, so that its undo doesn't change %s", rev, rollout.List(inside))})
+		r.notice("this ends the unconfirmed revision %d, so that its undo doesn't change %s", rev, rollout.List(inside))
 	}
+}
+
+func (r *restoration) notice(format string, args ...any) {
+	r.notices = append(r.notices, spec.Fault{Problem: fmt.Sprintf(format, args...)})
 }

@@ -2,7 +2,6 @@ package api
 
 import (
 	"encoding/json"
-	"maps"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -106,42 +105,25 @@ func (s schemas) reference(t reflect.Type) object {
 	properties, required := object{}, []string{}
 	schema := object{"type": "object", "properties": properties, "additionalProperties": false}
 	s[nameOf(t)] = schema
-	for _, f := range fieldsOf(t) {
-		property := s.ofType(f.typ)
-		if f.name == "value" && (t == reflect.TypeFor[Envelope]() || t == reflect.TypeFor[PutOp]()) {
+	for _, f := range reflect.VisibleFields(t) {
+		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if name == "" || name == "-" {
+			continue
+		}
+		property := s.ofType(f.Type)
+		if name == "value" && (t == reflect.TypeFor[Envelope]() || t == reflect.TypeFor[PutOp]()) {
 			property = s.of(anyValue{})
 		}
-		if f.doc != "" {
-			property["description"] = f.doc
+		if doc := f.Tag.Get("doc"); doc != "" {
+			property["description"] = doc
 		}
-		properties[f.name] = property
-		if !f.optional {
-			required = append(required, f.name)
+		properties[name] = property
+		if !strings.Contains(options, "omitempty") && !strings.Contains(options, "omitzero") {
+			required = append(required, name)
 		}
 	}
 	schema["required"] = required
 	return ref
-}
-
-type documentField struct {
-	name, doc string
-	typ       reflect.Type
-	optional  bool
-}
-
-func fieldsOf(t reflect.Type) []documentField {
-	var fields []documentField
-	for _, f := range reflect.VisibleFields(t) {
-		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if name == "" || name == "-" {
-			continue // an embedded struct; its fields are visited separately
-		}
-		fields = append(fields, documentField{
-			name: name, doc: f.Tag.Get("doc"), typ: f.Type,
-			optional: strings.Contains(options, "omitempty") || strings.Contains(options, "omitzero"),
-		})
-	}
-	return fields
 }
 
 const (
@@ -181,38 +163,29 @@ func (s schemas) fromSpec(root string, rename func(string) string) object {
 	for todo := []string{root}; len(todo) > 0; todo = todo[1:] {
 		def := rename(todo[0])
 		if s[def] == nil {
-			s[def] = relink(file.Defs[todo[0]], rename, &todo)
+			s[def] = file.Defs[todo[0]]
+			relink(s[def], rename, &todo)
 		}
 	}
 	return ref
 }
 
-// relink copies a schema, changes its references to those of the API description, and appends the names of the
+// relink changes the references in a schema to those of the API description, and appends the names of the
 // referenced definitions to found.
-func relink(schema any, rename func(string) string, found *[]string) any {
+func relink(schema any, rename func(string) string, found *[]string) {
 	switch schema := schema.(type) {
 	case object:
-		schema = maps.Clone(schema)
-		for name, value := range schema {
-			if def, ok := strings.CutPrefix(text(value), specDefs); ok && name == "$ref" {
-				*found = append(*found, def)
-				schema[name] = components + rename(def)
-			} else {
-				schema[name] = relink(value, rename, found)
-			}
+		ref, _ := schema["$ref"].(string)
+		if def, ok := strings.CutPrefix(ref, specDefs); ok {
+			*found = append(*found, def)
+			schema["$ref"] = components + rename(def)
 		}
-		return schema
+		for _, value := range schema {
+			relink(value, rename, found)
+		}
 	case []any:
-		schema = slices.Clone(schema)
-		for i, value := range schema {
-			schema[i] = relink(value, rename, found)
+		for _, value := range schema {
+			relink(value, rename, found)
 		}
-		return schema
 	}
-	return schema
-}
-
-func text(v any) string {
-	s, _ := v.(string)
-	return s
 }

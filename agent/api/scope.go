@@ -41,10 +41,7 @@ func (a *API) checkScope(c *operation.Call, t kv.Txn) error {
 }
 
 func hasBlocks(view kv.View) bool {
-	for range view.Under(block.Prefix) {
-		return true
-	}
-	return false
+	return !isEmpty(view.Under(block.Prefix))
 }
 
 // checkUndo returns an error if the write of a token with prefixes would exempt other keys from an undo.

@@ -3,6 +3,7 @@ package api
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"grapevine/agent/secrets"
@@ -25,19 +26,19 @@ func (a *API) seal(d spec.Decoded, err error) (spec.Decoded, error) {
 	if c, ok := value.(*spec.Certificate); ok {
 		notices, err := normalize(d.Key, c)
 		if err != nil {
-			return d, spec.Faults{{Key: d.Key, Field: "cert", Problem: err.Error()}}
+			return d, invalidValue(d.Key, "cert", err.Error())
 		}
 		d.Notices = append(d.Notices, notices...)
 	}
 	for field, secret := range value.Secrets() {
 		sealed, err := a.sealText(d.Key, field, string(*secret))
 		if err != nil {
-			return d, spec.Faults{{Key: d.Key, Field: field, Problem: err.Error()}}
+			return d, invalidValue(d.Key, field, err.Error())
 		}
 		*secret = spec.Sealed(sealed)
 	}
 	if d.JSON = spec.Encode(d.Value); len(d.JSON) > spec.MaxValue {
-		return d, spec.Faults{{Key: d.Key, Problem: fmt.Sprintf("the encrypted value of %d bytes is larger than %d", len(d.JSON), spec.MaxValue)}}
+		return d, invalidValue(d.Key, "", fmt.Sprintf("the encrypted value of %d bytes is larger than %d", len(d.JSON), spec.MaxValue))
 	}
 	return d, nil
 }
@@ -102,7 +103,7 @@ func normalize(key string, c *spec.Certificate) ([]spec.Fault, error) {
 // sealed returns an error if a write contains a secret that is not encrypted, which would be a bug in this
 // package.
 func sealed(t kv.Txn) error {
-	for _, op := range append(t.Then[:len(t.Then):len(t.Then)], t.Else...) {
+	for _, op := range slices.Concat(t.Then, t.Else) {
 		if !plan.IsMaterial(string(op.Key)) || op.Kind != kv.OpPut {
 			continue
 		}

@@ -2,7 +2,6 @@ package api
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -14,8 +13,8 @@ import (
 	"grapevine/agent/restore"
 	"grapevine/agent/secrets"
 	"grapevine/agent/snapshot"
-	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/feature/usage/usageservice"
 	"grapevine/internal/operation"
@@ -87,7 +86,7 @@ func (a *API) saveSnapshot(c *operation.Call) error {
 	keys := len(entries)
 	counts, lacking := a.Counts.Save(c.R.Context())
 	entries = append(entries, counts...)
-	slices.SortFunc(entries, func(a, b kv.Entry) int { return cmp.Compare(a.Key, b.Key) })
+	xslices.SortBy(entries, func(e kv.Entry) kv.Key { return e.Key })
 	node := a.Node()
 	h := snapshot.Header{Rev: view.Rev().String(), SavedAt: time.Now().UTC().Truncate(time.Second), Node: node.Name, Agent: node.Version, SecretsKey: key.ID()}
 	if len(lacking) > 0 {
@@ -190,9 +189,9 @@ func (r *restoration) restoreCounts() {
 	r.Logger.Info("audit: counts of quotas restored", "by", r.c.Author(), "gateways", reached)
 	switch {
 	case reached == 0:
-		r.notices = append(r.notices, spec.Fault{Problem: "the counts of quotas were not restored, because no gateway was reached; restore again when one runs"})
+		r.notice("the counts of quotas were not restored, because no gateway was reached; restore again when one runs")
 	case len(missed) > 0:
-		r.notices = append(r.notices, spec.Fault{Problem: "the counts of quotas have not reached " + rollout.List(missed) + " yet, which will fetch them from the others"})
+		r.notice("the counts of quotas have not reached %s yet, which will fetch them from the others", rollout.List(missed))
 	}
 }
 

@@ -28,7 +28,7 @@ func (a *API) clusterStatus() *ClusterStatus {
 	s := a.Cluster.Standing()
 	status := &ClusterStatus{
 		ID: s.Cluster, Leader: s.Leader, Voters: s.Voters, Reachable: s.Reachable, Tolerance: tolerance(s.Voters, s.Reachable),
-		Stale: s.Stale, Alarms: append([]string{}, s.Alarms...),
+		Stale: s.Stale, Alarms: orEmpty(s.Alarms),
 	}
 	for _, m := range a.Cluster.Members() {
 		if m.Status != StatusLeft {

@@ -1,13 +1,13 @@
 package api
 
 import (
-	"net/http"
 	"strconv"
 	"strings"
 	"time"
 
 	"grapevine/agent/stats"
 	"grapevine/gateway"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
@@ -57,12 +57,12 @@ func statsOperations(a *API) []operation.Operation {
 			"The response comes within six seconds. A node that does not answer is listed with a problem.",
 		Params: []operation.Param{
 			{Name: "routes", Text: "how many of the busiest routes to list; 0 by default"},
-			{Name: "health", Text: "1: list the failing destinations, and the circuit breakers that are not closed", Values: operation.SwitchValues()},
+			operation.Switch("health", "1: list the failing destinations, and the circuit breakers that are not closed"),
 			{Name: "cluster", Text: "list the states of all destinations of this cluster, and of its circuit breaker"},
-			{Name: "attention", Text: "1: list the problems of nodes, services, routes and destinations; it includes health", Values: operation.SwitchValues()},
-			{Name: "history", Text: "1: add the totals of the last hour, and with routes the recent past of the busiest ones", Values: operation.SwitchValues()},
+			operation.Switch("attention", "1: list the problems of nodes, services, routes and destinations; it includes health"),
+			operation.Switch("history", "1: add the totals of the last hour, and with routes the recent past of the busiest ones"),
 		},
-		Responses: []operation.Response{{Status: 200, Text: "the statistics", Document: Stats{}}, operation.BadRequest},
+		Responses: operation.Responses(Stats{}, "the statistics", operation.BadRequest),
 	}}
 }
 
@@ -99,7 +99,7 @@ func (a *API) stats(c *operation.Call) (err error) {
 	routes := report.Busiest()
 	s := Stats{
 		At: time.Now(), Rev: a.Store.View().Rev().String(), Traffic: report.Traffic(), Nodes: nodeStats(members, report),
-		Routes: routes[:min(limit, len(routes))], Health: append([]stats.HealthState{}, report.Health...), Truncated: report.Truncated,
+		Routes: xslices.First(routes, limit), Health: orEmpty(report.Health), Truncated: report.Truncated,
 		Queues: report.Queues,
 	}
 	for _, n := range s.Nodes {
@@ -117,8 +117,7 @@ func (a *API) stats(c *operation.Call) (err error) {
 	if a.Gateway != nil {
 		s.Maintenance = ownMaintenance(c, a.Gateway.Table().Maintenance())
 	}
-	c.Answer(http.StatusOK, s)
-	return nil
+	return c.OK(s)
 }
 
 func trafficPoints(history []stats.Point) (points []TrafficPoint) {

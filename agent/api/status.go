@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"runtime"
 	"time"
 
@@ -33,8 +32,7 @@ func (a *API) status(c *operation.Call) error {
 		s.Closed, s.MoreClosed = a.Gateway.Table().Closed()
 		s.Unprotected = controller.Unprotected(a.Store.View())
 	}
-	c.Answer(http.StatusOK, s)
-	return nil
+	return c.OK(s)
 }
 
 func (a *API) currentStatus() Status {
@@ -55,13 +53,10 @@ func (a *API) currentStatus() Status {
 	return s
 }
 
-func (a *API) reload(c *operation.Call) error {
-	if err := c.Optional(&Nothing{}); err != nil {
-		return err
-	}
+func (a *API) reload(c *operation.Call, _ Nothing) error {
 	err := a.Reload()
 	if faults, ok := errors.AsType[spec.Faults](err); ok {
-		return operation.InvalidValues(operation.CodeInvalid, faults)
+		return faults
 	}
 	if err != nil {
 		return operation.CodeInvalid.Errorf("%v", err)
@@ -70,8 +65,7 @@ func (a *API) reload(c *operation.Call) error {
 	if last := a.BareNode().Reload; last != nil {
 		done.Files, done.Notice = last.Files, last.Notice
 	}
-	c.Answer(http.StatusOK, done)
-	return nil
+	return c.OK(done)
 }
 
 func (a *API) instanceCount(view kv.View) (n InstanceCount) {
@@ -102,13 +96,12 @@ func tableStatus(table *gateway.Table) TableStatus {
 
 func (a *API) routes(c *operation.Call) error {
 	table := a.Gateway.Table()
-	c.Answer(http.StatusOK, RouteList{
+	return c.OK(RouteList{
 		Rev:          table.Rev().String(),
-		Routes:       append([]gateway.RouteStatus{}, ownRoutes(c, table)...),
+		Routes:       orEmpty(ownRoutes(c, table)),
 		Policies:     operation.Only(table.Policies(), func(p gateway.PolicyStatus) bool { return c.Owns(plan.PolicyPrefix + p.Name) }),
 		Requirements: operation.Only(table.Requirements(), func(r gateway.RequirementStatus) bool { return c.Owns(plan.RequirementPrefix + r.ID) }),
 	})
-	return nil
 }
 
 func (a *API) exposure(c *operation.Call) error {
@@ -118,8 +111,7 @@ func (a *API) exposure(c *operation.Call) error {
 	}
 	exposure := a.Gateway.Table().Exposure()
 	exposure.Upgrade = upgradepage.Advice(exposure.Upgrade, oldest)
-	c.Answer(http.StatusOK, exposure)
-	return nil
+	return c.OK(exposure)
 }
 
 // LimitList is the response to GET /v1/limits.
@@ -135,8 +127,7 @@ func (a *API) limits(c *operation.Call) error {
 	if size, node := a.StoreLimit(); size > 0 {
 		own = append(own, gateway.EffectiveLimit{Key: "node", Field: "maxStoreSize", Value: fmt.Sprintf("%dMiB", size>>20), Origin: "node " + node})
 	}
-	c.Answer(http.StatusOK, LimitList{append(own, a.Gateway.Table().EffectiveLimits()...)})
-	return nil
+	return c.OK(LimitList{append(own, a.Gateway.Table().EffectiveLimits()...)})
 }
 
 func (a *API) describe(c *operation.Call) error {
@@ -157,16 +148,14 @@ type Health struct {
 
 // alive only reports that the process responds, because a restart would fix nothing else.
 func (a *API) alive(c *operation.Call) error {
-	c.Answer(http.StatusOK, Health{Status: "ok"})
-	return nil
+	return c.OK(Health{Status: "ok"})
 }
 
 func (a *API) ready(c *operation.Call) error {
 	if ready, why := a.isReady(); !ready {
 		return operation.CodeNotReady.Errorf("%s", why)
 	}
-	c.Answer(http.StatusOK, Health{Status: "ok"})
-	return nil
+	return c.OK(Health{Status: "ok"})
 }
 
 // BuildInfo describes how the agent's binary was built.
@@ -181,11 +170,10 @@ type BuildInfo struct {
 
 func (a *API) buildInfo(c *operation.Call) error {
 	source := revision.Read()
-	c.Answer(http.StatusOK, BuildInfo{
+	return c.OK(BuildInfo{
 		Version: a.BareNode().Version, Commit: source.Commit, Modified: source.Modified,
 		Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH, Level: a.Level,
 	})
-	return nil
 }
 
 // ProviderChecks is the response to POST /v1/providers/check.
@@ -204,8 +192,7 @@ func (a *API) checkProviders(c *operation.Call) error {
 		return operation.CodeNotFound.Errorf("the gateway of this program can't try its providers")
 	}
 	c.Audited = true // nothing is changed
-	c.Answer(http.StatusOK, ProviderChecks{append([]gateway.ProviderCheck{}, g.CheckProviders(c.R.Context())...)})
-	return nil
+	return c.OK(ProviderChecks{orEmpty(g.CheckProviders(c.R.Context()))})
 }
 
 // running returns the canary or the unconfirmed change. It returns nil if there is none, or if the client may not read its keys.

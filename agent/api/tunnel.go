@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 
+	"grapevine/agent/announcing"
 	"grapevine/agent/tunnel"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
@@ -17,28 +18,24 @@ const tunnelUpgrade = "grapevine-tunnel/1"
 
 func tunnelOperation(a *API) operation.Operation {
 	return operation.Operation{
-		Endpoint: endpoint.ConnectTunnel, Serve: a.connectTunnel, Bearer: true,
+		Endpoint: endpoint.ConnectTunnel, Serve: a.withLease(connectTunnel), Bearer: true,
 		Summary: "Open a connection of a tunnel",
 		Text: "An instance that was announced with tunnel sends this request for each dial event (Dial), on a new connection, with the headers " +
 			"Connection: Upgrade and Upgrade: " + tunnelUpgrade + ". After the response, the instance is the server on this connection.",
 		Responses: []operation.Response{
 			{Status: 101, Text: "the connection now carries the protocol of the dial event"},
 			operation.BadRequest,
-			{Status: 404, Text: "not_found: the lease has ended, or no gateway waits for this connection", Document: Problem{}},
+			operation.Fails(404, "not_found: the lease has ended, or no gateway waits for this connection"),
 			operation.Refused,
 		},
 	}
 }
 
-func (a *API) connectTunnel(c *operation.Call) error {
-	lease, err := a.leaseOf(c)
-	if err != nil {
-		return err
-	}
+func connectTunnel(c *operation.Call, lease *announcing.Lease) error {
 	if got := c.R.Header.Get("Upgrade"); !strings.EqualFold(got, tunnelUpgrade) {
 		return operation.CodeBadRequest.Errorf("header Upgrade %.80q: must be %s", got, tunnelUpgrade)
 	}
-	err = lease.Accept(c.Named[1], func() (net.Conn, error) { return upgrade(c) })
+	err := lease.Accept(c.Named[1], func() (net.Conn, error) { return upgrade(c) })
 	switch {
 	case c.W.Status == http.StatusSwitchingProtocols:
 		return nil // no other response can be sent

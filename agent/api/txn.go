@@ -1,12 +1,12 @@
 package api
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
@@ -62,7 +62,7 @@ func (b *batch) take(where string, err error) bool {
 	case err == nil:
 		return true
 	case errors.As(err, &faults):
-		b.faults = append(b.faults, faults[:min(len(faults), operation.MaxBatchFaults-len(b.faults))]...)
+		b.faults = append(b.faults, xslices.First(faults, operation.MaxBatchFaults-len(b.faults))...)
 	case b.refused == nil:
 		f := *failureOf(err)
 		f.Detail = where + ": " + f.Detail
@@ -171,9 +171,9 @@ func compareAbsent(c kv.Compare, doc Compare) (kv.Compare, error) {
 	switch {
 	case doc.Op != "" && doc.Op != "=":
 		return c, operation.CodeBadRequest.Errorf("op %q: absent takes value true or false and no op", doc.Op)
-	case doc.Value == nil || bytes.Equal(doc.Value, []byte("true")):
+	case doc.Value == nil || string(doc.Value) == "true":
 		c.Op = kv.Equal
-	case bytes.Equal(doc.Value, []byte("false")):
+	case string(doc.Value) == "false":
 		c.Op = kv.NotEqual
 	default:
 		return c, operation.CodeBadRequest.Errorf("value %s: absent takes true or false", doc.Value)

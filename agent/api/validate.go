@@ -1,12 +1,10 @@
 package api
 
 import (
-	"encoding/json"
 	"errors"
-	"maps"
-	"slices"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/kubernetes/controller"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/operation"
@@ -22,12 +20,13 @@ func (a *API) validate(c *operation.Call) error {
 	}
 	verdict := Verdict{Faults: []spec.Fault{}, Notices: []spec.Fault{}}
 	trial := kv.Txn{ID: c.ID, By: c.By(), At: a.Now()}
-	for _, name := range slices.Sorted(maps.Keys(doc.Values)) {
+	for name, value := range xslices.ByKey(doc.Values) {
 		if err := c.Covers(name); err != nil {
 			return err
 		}
-		op, notices, err := a.checkValue(name, doc.Values[name])
-		verdict.Notices = append(verdict.Notices, notices...)
+		b := batch{seal: a.seal}
+		op, err := b.put(PutOp{Key: name, Value: value})
+		verdict.Notices = append(verdict.Notices, b.notices...)
 		if err == nil {
 			trial.Then = append(trial.Then, op)
 			continue
@@ -36,7 +35,7 @@ func (a *API) validate(c *operation.Call) error {
 		if err != nil {
 			return err
 		}
-		verdict.Faults = append(verdict.Faults, faults[:min(len(faults), operation.MaxBatchFaults-len(verdict.Faults))]...)
+		verdict.Faults = append(verdict.Faults, xslices.First(faults, operation.MaxBatchFaults-len(verdict.Faults))...)
 	}
 	err := errors.Join(a.checkScope(c, trial), controller.CheckGenerated(c, trial))
 	if err == nil {
@@ -52,8 +51,7 @@ func (a *API) validate(c *operation.Call) error {
 		report := reviewer.Effects(before, after, nil, c.Scope()).Visible(c.Owns)
 		verdict.Notices, verdict.Findings = operation.JoinFaults(verdict.Notices, report.Notices()), report.Findings()
 	}
-	c.Answer(200, verdict)
-	return nil
+	return c.OK(verdict)
 }
 
 // review is a dry run for tokens that may only read. It has no comparisons and doesn't say which keys change, because both
@@ -73,17 +71,7 @@ func (a *API) review(c *operation.Call) error {
 	if err != nil {
 		return err
 	}
-	c.Answer(200, Verdict{Faults: []spec.Fault{}, Notices: operation.JoinFaults(b.notices, w.Notices), Findings: w.findings})
-	return nil
-}
-
-func (a *API) checkValue(name string, value json.RawMessage) (kv.Op, []spec.Fault, error) {
-	key, err := writable(name)
-	if err != nil {
-		return kv.Op{}, nil, err
-	}
-	decoded, err := a.seal(decodeWire(name, value, ""))
-	return kv.Put(key, decoded.JSON), decoded.Notices, err
+	return c.OK(Verdict{Faults: []spec.Fault{}, Notices: operation.JoinFaults(b.notices, w.Notices), Findings: w.findings})
 }
 
 // asFaults converts an error about the values to faults. Other errors are returned unchanged.
@@ -96,12 +84,8 @@ func asFaults(key string, err error) (spec.Faults, error) {
 	case errors.As(err, &upgrade):
 		return upgrade.Faults, nil
 	}
-	switch f := failureOf(err); {
-	case f == nil:
-		return nil, err
-	case f.Code == operation.CodeBadKey || f.Code == operation.CodeTooLarge:
-		return spec.Faults{{Key: key, Problem: f.Detail}}, nil
-	default:
-		return nil, err
+	if f := failureOf(err); f != nil && (f.Code == operation.CodeBadKey || f.Code == operation.CodeTooLarge) {
+		return invalidValue(key, "", f.Detail), nil
 	}
+	return nil, err
 }

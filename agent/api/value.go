@@ -53,7 +53,7 @@ func decodeWire(key string, value json.RawMessage, encoding Encoding) (spec.Deco
 	isText := json.Unmarshal(value, &text) == nil && string(value) != "null"
 	switch {
 	case len(value) == 0:
-		return spec.Decoded{}, spec.Faults{{Key: key, Problem: "has no value"}}
+		return spec.Decoded{}, invalidValue(key, "", "has no value")
 	case encoding == "" && (operation.IsFreeKey(key) || !isText):
 		return spec.Decode(key, value, spec.FormJSON)
 	case encoding == "" && isText:
@@ -61,24 +61,17 @@ func decodeWire(key string, value json.RawMessage, encoding Encoding) (spec.Deco
 	case !operation.IsFreeKey(key):
 		return spec.Decoded{}, spec.Faults{{Key: key, Field: "encoding", Value: string(encoding), Problem: "is for free keys only"}}
 	case !isText:
-		return spec.Decoded{}, spec.Faults{{Key: key, Problem: "a value with an encoding must be a JSON string"}}
-	}
-	return decodeBytes(key, text, encoding)
-}
-
-func decodeBytes(key string, text string, encoding Encoding) (spec.Decoded, error) {
-	switch encoding {
-	case EncodingText:
+		return spec.Decoded{}, invalidValue(key, "", "a value with an encoding must be a JSON string")
+	case encoding == EncodingText:
 		return spec.Decode(key, []byte(text), spec.FormAuto)
-	case EncodingBase64:
-		value, err := base64.StdEncoding.DecodeString(text)
-		if err != nil {
-			return spec.Decoded{}, spec.Faults{{Key: key, Problem: "is not base64: " + err.Error()}}
-		}
-		return spec.Decode(key, value, spec.FormAuto)
-	default:
+	case encoding != EncodingBase64:
 		return spec.Decoded{}, spec.Faults{{Key: key, Field: "encoding", Value: string(encoding), Problem: "is neither text nor base64"}}
 	}
+	data, err := base64.StdEncoding.DecodeString(text)
+	if err != nil {
+		return spec.Decoded{}, invalidValue(key, "", "is not base64: "+err.Error())
+	}
+	return spec.Decode(key, data, spec.FormAuto)
 }
 
 func envelope(e kv.Entry) Envelope {

@@ -37,17 +37,13 @@ type RoleChange struct {
 func (a *API) peers(c *operation.Call) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		peers, err := a.Cluster.Peers(ctx)
-		peers = append([]Peer{}, peers...)
+		peers = orEmpty(peers)
 		slices.SortFunc(peers, func(a, b Peer) int { return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.ID, b.ID)) })
 		return PeerList{Peers: peers}, err
 	})
 }
 
-func (a *API) transferLeadership(c *operation.Call) error {
-	var doc Transfer
-	if err := c.Optional(&doc); err != nil {
-		return err
-	}
+func (a *API) transferLeadership(c *operation.Call, doc Transfer) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		leader, err := a.Cluster.TransferLeadership(ctx, doc.Node)
 		return Leadership{Leader: leader}, err
@@ -100,10 +96,7 @@ func (a *API) planRecovery(c *operation.Call) error {
 	})
 }
 
-func (a *API) recoverCluster(c *operation.Call) error {
-	if err := c.Optional(&Nothing{}); err != nil {
-		return err
-	}
+func (a *API) recoverCluster(c *operation.Call, _ Nothing) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		plan, err := a.Cluster.Recover(ctx)
 		return plan.withoutNil(), err
@@ -112,8 +105,8 @@ func (a *API) recoverCluster(c *operation.Call) error {
 
 // withoutNil returns r with empty lists instead of nil.
 func (r Recovery) withoutNil() Recovery {
-	r.Voters = append([]string{}, r.Voters...)
-	r.Unreachable = append([]string{}, r.Unreachable...)
-	r.Nodes = append([]RecoveryNode{}, r.Nodes...)
+	r.Voters = orEmpty(r.Voters)
+	r.Unreachable = orEmpty(r.Unreachable)
+	r.Nodes = orEmpty(r.Nodes)
 	return r
 }

@@ -215,10 +215,7 @@ func (s *stream) send(batch kv.Batch) error {
 			id = batch.Rev.String()
 		}
 		if e.Type == kv.EventDelete {
-			by, _ := kv.AuthorOf(e.Entry.By)
-			s.Event("delete", id, Change{
-				Key: string(e.Entry.Key), ModRev: e.Entry.ModRev.String(), By: by, At: e.Entry.At, Owner: ownerOf(e.Entry),
-			})
+			s.Event("delete", id, changeOf(e.Entry))
 			continue
 		}
 		s.put(id, e.Entry)
@@ -228,12 +225,15 @@ func (s *stream) send(batch kv.Batch) error {
 }
 
 func (s *stream) put(id string, entry kv.Entry) {
-	value, encoding := wireValue(s.visible(entry).Value)
-	by, _ := kv.AuthorOf(entry.By)
-	s.Event("put", id, Change{
-		Key: string(entry.Key), Value: value, Encoding: encoding,
-		ModRev: entry.ModRev.String(), By: by, At: entry.At, Owner: ownerOf(entry),
-	})
+	change := changeOf(entry)
+	change.Value, change.Encoding = wireValue(s.visible(entry).Value)
+	s.Event("put", id, change)
+}
+
+// changeOf describes the last change of e, without its value.
+func changeOf(e kv.Entry) Change {
+	by, _ := kv.AuthorOf(e.By)
+	return Change{Key: string(e.Key), ModRev: e.ModRev.String(), By: by, At: e.At, Owner: ownerOf(e)}
 }
 
 // sync sends a sync event once, when everything that the client had missed is sent. It also flushes the buffer.

@@ -238,3 +238,6 @@ type TableStatus struct {
 type Proposal struct {
 	Then []Op `json:"then" doc:"the operations, as in a transaction"`
 }
+
+// orEmpty returns a copy of list that is [] in JSON if it is empty, and not null.
+func orEmpty[T any](list []T) []T { return append([]T{}, list...) }

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/internal/base/finding"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/discovery/discoveryservice"
 	"grapevine/internal/feature/effects"
 	"grapevine/internal/feature/kubernetes/controller"
@@ -148,10 +149,10 @@ func (a *API) writeStep(c *operation.Call, t kv.Txn) (keyWrite, error) {
 	w.started = rolloutservice.Note(c, &w.WriteResult, start, t, before)
 	w.Notices = append(w.Notices, a.unreadByFollowers(before, ops)...)
 	if committed {
-		a.Logger.Info("audit: changed", "by", c.Author(), "keys", keyNames(w.Result.Changed[:min(len(w.Result.Changed), auditedKeys)]), "count", len(w.Result.Changed),
+		a.Logger.Info("audit: changed", "by", c.Author(), "keys", keyNames(xslices.First(w.Result.Changed, auditedKeys)), "count", len(w.Result.Changed),
 			"rev", w.Result.Rev.String(), "reason", t.Message)
 	}
-	repeated := !w.DryRun && slices.ContainsFunc(operation.BranchOf(t, w.Result), writesRequirement) // see guardRequirements
+	repeated := !w.DryRun && slices.ContainsFunc(ops, writesRequirement) // see guardRequirements
 	w.Waited = (committed || repeated) && share != Nobody
 	if w.Waited {
 		a.await(c, &w, share)
@@ -191,7 +192,7 @@ func (a *API) propose(c *operation.Call, t kv.Txn, dryRun bool) (kv.Result, erro
 // await waits for the receipt. A quarantined key counts as applied, because nothing more will happen to it; the
 // receipt mentions it.
 func (a *API) await(c *operation.Call, w *keyWrite, share Share) {
-	ctx, cancel := context.WithTimeout(c.R.Context(), cmp.Or(c.Timeout, a.WaitBound+w.transferTime))
+	ctx, cancel := c.WithTimeout(a.WaitBound + w.transferTime)
 	defer cancel()
 	w.Applied, w.Reached = a.receipt(ctx, w.Result.Rev, share)
 	if a.Gateway == nil || a.Gateway.Table().Rev().Compare(w.Result.Rev) < 0 {
@@ -203,7 +204,7 @@ func (a *API) await(c *operation.Call, w *keyWrite, share Share) {
 		}
 	}
 	awaited := discoveryservice.Notices(ctx, a.Gateway.Table, a.Store.View, w.Result.Changed)
-	w.Notices = append(w.Notices, awaited[:min(len(awaited), operation.MaxFindings)]...)
+	w.Notices = append(w.Notices, xslices.First(awaited, operation.MaxFindings)...)
 }
 
 // receipt waits until the share of nodes serves rev.

@@ -7,6 +7,7 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/block"
 	"grapevine/internal/feature/effects"
 	"grapevine/internal/feature/review"
@@ -50,7 +51,7 @@ func (v writeReview) pendingNotices() (notices []spec.Fault) {
 		}
 		r := s.Pending[0]
 		left := *r
-		left.Changes = slices.DeleteFunc(slices.Clone(r.Changes), func(e kv.Effect) bool { return v.changes(r.Kind.Stage(e).Key) })
+		left.Changes = xslices.Without(r.Changes, func(e kv.Effect) bool { return v.changes(r.Kind.Stage(e).Key) })
 		s.Pending = []*rollout.Rollout{&left}
 		overlay := left.Overlay()
 		isPending := func(key string) bool { return overlay.Has(kv.Key(key)) }

@@ -9,12 +9,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
 	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/xslices"
 )
 
 // Bundle collects the files of an archive. It is not safe for concurrent use.
@@ -82,11 +81,11 @@ const directory = "grapevine-debug/"
 func (b *Bundle) Write(w io.Writer) error {
 	compressed := gzip.NewWriter(w)
 	archive, now := tar.NewWriter(compressed), time.Now().Truncate(time.Second)
-	for _, name := range slices.Sorted(maps.Keys(b.files)) {
-		if err := archive.WriteHeader(&tar.Header{Name: directory + name, Mode: 0o600, Size: int64(len(b.files[name])), ModTime: now}); err != nil {
+	for name, data := range xslices.ByKey(b.files) {
+		if err := archive.WriteHeader(&tar.Header{Name: directory + name, Mode: 0o600, Size: int64(len(data)), ModTime: now}); err != nil {
 			return err
 		}
-		if _, err := archive.Write(b.files[name]); err != nil {
+		if _, err := archive.Write(data); err != nil {
 			return err
 		}
 	}

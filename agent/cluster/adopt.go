@@ -124,15 +124,7 @@ func getOver(ctx context.Context, conn net.Conn, path string, out any) error {
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	defer conn.Close()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node"+path, nil)
-	if err != nil {
-		return err
-	}
-	request.Close = true
-	if err := request.Write(conn); err != nil {
-		return err
-	}
-	response, err := readResponse(conn, request)
+	response, err := sendGet(ctx, conn, path)
 	if err != nil {
 		return err
 	}
@@ -143,13 +135,22 @@ func getOver(ctx context.Context, conn net.Conn, path string, out any) error {
 	return json.NewDecoder(io.LimitReader(response.Body, peer.MaxBytes)).Decode(out)
 }
 
-func readResponse(conn net.Conn, request *http.Request) (*http.Response, error) {
+// sendGet sends the only request of conn, and reads the head of the response.
+func sendGet(ctx context.Context, conn net.Conn, path string) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node"+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	request.Close = true
+	if err := request.Write(conn); err != nil {
+		return nil, err
+	}
 	return http.ReadResponse(bufio.NewReader(conn), request)
 }
 
 // replaceBy replaces this node's state, which is kept in a file, and makes the node rejoin raft with an empty log.
 func (n *Node) replaceBy(snapshot *kv.Snapshot) error {
-	n.o.Logger.Warn("the node's old data is replaced; a copy is kept next to the store as lkg-EPOCH-REV.snap, for agent snapshot inspect and agent snapshot restore", "rev", n.o.Store.View().Rev().String(), "takes", snapshot.Head().Rev.String())
+	n.o.Logger.Warn("the node's old data is replaced; a copy is kept next to the store as lkg-EPOCH-REV.snap, for agent snapshot inspect and agent snapshot restore", "rev", n.rev().String(), "takes", snapshot.Head().Rev.String())
 	n.o.Logger.Info("the counts of quotas on this node are kept, and are merged with those of the cluster")
 	if err := n.o.Store.Keep(); err != nil {
 		return err

@@ -5,13 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"grapevine/agent/identity"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/followers"
 	"grapevine/internal/peer"
 	"grapevine/kv"
@@ -62,12 +61,9 @@ type ownerResponse struct {
 type announcer struct {
 	*roster
 	own     *kv.Own
-	store   *kv.Store
-	client  *peer.Client
 	gossip  *gossip.Peer
 	boot    string // identifies this process
 	address string // of this node
-	log     *slog.Logger
 }
 
 // response responds to another node.
@@ -78,9 +74,7 @@ func (a *announcer) response(_ context.Context, q ownerRequest) (ownerResponse, 
 			response.Known = status.Mark.Incarnation
 		}
 	}
-	for _, member := range a.gossip.Living(gossip.NodeID(q.Owner)) {
-		response.Living = append(response.Living, member.Peer)
-	}
+	response.Living = peers(a.gossip.Living(gossip.NodeID(q.Owner)))
 	if q.Instances {
 		response.Instances = instanceMarks(a.store)
 	}
@@ -95,8 +89,7 @@ func (a *announcer) run(ctx context.Context) error {
 		return err
 	}
 	a.begin(ctx, highest)
-	reclaim := time.NewTimer(ReclaimTime)
-	defer reclaim.Stop()
+	reclaim := time.After(ReclaimTime)
 	for ctx.Err() == nil {
 		disputed, dispute := a.own.Disputed()
 		members := a.gossip.Changed()
@@ -112,7 +105,7 @@ func (a *announcer) run(ctx context.Context) error {
 		case <-dispute:
 		case <-members:
 			sleep.For(ctx, retryTime)
-		case <-reclaim.C:
+		case <-reclaim:
 			a.dropUnclaimed()
 		case <-ctx.Done():
 		}
@@ -135,8 +128,8 @@ const askedAtStart = 16
 // its id, because a new process knows few members itself.
 func (a *announcer) askOthers(ctx context.Context) (highest uint64, living []string) {
 	some := peers(slices.DeleteFunc(a.others(), isReadOnly))
-	rand.Shuffle(len(some), func(i, j int) { some[i], some[j] = some[j], some[i] })
-	for _, response := range a.askEach(ctx, some[:min(len(some), askedAtStart)]) {
+	xslices.Shuffle(some)
+	for _, response := range a.askEach(ctx, xslices.First(some, askedAtStart)) {
 		highest, living = max(highest, response.Known), append(living, response.Living...)
 	}
 	return highest, living
@@ -165,8 +158,7 @@ func (a *announcer) askEach(ctx context.Context, addresses []string) []ownerResp
 // addresses to check.
 func (a *announcer) fence(ctx context.Context, living ...string) error {
 	doubles := append(peers(a.gossip.Doubles()), living...)
-	slices.Sort(doubles)
-	doubles = slices.DeleteFunc(slices.Compact(doubles), func(address string) bool { return address == a.address })
+	doubles = xslices.Except(xslices.Distinct(doubles), a.address)
 	mine := a.own.Mark()
 	for i, response := range a.askEach(ctx, doubles) {
 		if response.Node == a.node && response.Boot != a.boot && before(response, mine, a.boot) {
@@ -253,7 +245,7 @@ func (m *member) tellFacts() {
 	o := m.n.o
 	value, err := json.Marshal(NodeFacts{
 		Name: o.Name, Version: o.Version, Build: o.Build, Region: o.Region, Role: m.role().String(),
-		Address: m.n.advertise.Address.String(), Addresses: m.addresses(),
+		Address: m.n.address(), Addresses: m.addresses(),
 		Level: FeatureLevel, MaxStoreSize: o.MaxStoreSize, DiskFull: m.capacity.full(), Steps: o.Steps, ClockSkew: m.time.skew.Load(),
 		AllowAnnounce: m.id.Role() == identity.AnnouncingEdge, Followers: o.Followers.Oldest(),
 	})

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -82,11 +83,11 @@ func (m *member) dialNode(ctx context.Context, protocol, node string) (net.Conn,
 // callServer returns the server for the calls of other nodes.
 func (m *member) callServer() *http.Server {
 	r := m.n.router
-	callLeader.Serve(r, func(context.Context, peer.None) (leaderResponse, error) { return m.lead.response(), nil })
-	callSelf.Serve(r, func(context.Context, peer.None) (selfResponse, error) { return m.self(), nil })
-	callHead.Serve(r, func(context.Context, peer.None) (headResponse, error) { return m.head(), nil })
+	callLeader.Serve(r, answerWith(m.lead.response))
+	callSelf.Serve(r, answerWith(m.self))
+	callHead.Serve(r, answerWith(m.head))
 	callPeers.Serve(r, func(context.Context, peer.None) ([]api.Peer, error) { return m.peersHere() })
-	callKeyring.Serve(r, func(context.Context, peer.None) (keyringResponse, error) { return m.keyring.response(), nil })
+	callKeyring.Serve(r, answerWith(m.keyring.response))
 	callClock.Serve(r, m.tellTime)
 	callKeys.Serve(r, m.keyring.give)
 	callAwait.Serve(r, asLeader(m, m.awaitHere))
@@ -124,7 +125,7 @@ func (n *Node) checkLeader() error {
 		return peer.ErrStarting
 	}
 	if !m.lead.leads() {
-		return &errNotLeader{m.lead.response()}
+		return m.notLeader()
 	}
 	return nil
 }
@@ -133,7 +134,7 @@ func (n *Node) checkLeader() error {
 func asLeader[In, Out any](m *member, do func(context.Context, In) (Out, error)) func(context.Context, In) (Out, error) {
 	return func(ctx context.Context, in In) (out Out, err error) {
 		if !m.lead.leads() {
-			return out, &errNotLeader{m.lead.response()}
+			return out, m.notLeader()
 		}
 		return do(ctx, in)
 	}
@@ -155,7 +156,7 @@ type leaderSearch struct {
 }
 
 func (s *leaderSearch) Target() (address string, here bool) {
-	if s.to.Address != "" && s.to.Node != s.m.n.o.ID {
+	if s.to.Address != "" && s.to.Node != s.m.node {
 		address = byID(s.to.Node)
 	}
 	return address, s.m.lead.leads()
@@ -164,11 +165,15 @@ func (s *leaderSearch) Target() (address string, here bool) {
 func (s *leaderSearch) Retry(ctx context.Context, here bool, err error) error {
 	const pause = 100 * time.Millisecond
 	m := s.m
-	other, moved := asNotLeader(err)
+	var other leaderResponse
+	referral, moved := errors.AsType[*errNotLeader](err)
+	if moved {
+		other = referral.leader
+	}
 	switch {
 	case here && !moved, isAnswer(err) && err.Error() != peer.ErrStarting.Error(): // a node that is starting may not be the leader
 		return err
-	case moved && other.Address != "" && m.epochs.isOurs(other.Epoch) && other != s.to && other.Node != m.n.o.ID:
+	case moved && other.Address != "" && m.epochs.isOurs(other.Epoch) && other != s.to && other.Node != m.node:
 		s.to = other
 		return nil
 	case !sleep.For(ctx, pause):
@@ -179,4 +184,12 @@ func (s *leaderSearch) Retry(ctx context.Context, here bool, err error) error {
 		s.to = leaderResponse{Node: string(voter.ID), Address: voter.Peer}
 	}
 	return nil
+}
+
+// notLeader refers the caller to the known leader.
+func (m *member) notLeader() error { return &errNotLeader{m.lead.response()} }
+
+// answerWith returns the handler of a call that has no request and can't fail.
+func answerWith[Out any](response func() Out) func(context.Context, peer.None) (Out, error) {
+	return func(context.Context, peer.None) (Out, error) { return response(), nil }
 }

@@ -20,7 +20,6 @@ import (
 // capacity tracks the space for the store: in the memory of all nodes, and on the disk of this node.
 type capacity struct {
 	*roster
-	store *kv.Store
 	facts func() allFacts
 	name  string // of this node
 	most  int64  // this node's limit for the store; 0: none
@@ -34,7 +33,7 @@ type capacity struct {
 }
 
 func newCapacity(r *roster, o Options, facts func() allFacts) *capacity {
-	c := &capacity{roster: r, store: o.Store, facts: facts, name: o.Name, most: o.MaxStoreSize, dir: o.Dir, disk: o.Disk}
+	c := &capacity{roster: r, facts: facts, name: o.Name, most: o.MaxStoreSize, dir: o.Dir, disk: o.Disk}
 	if c.disk == nil {
 		c.disk = diskOf
 	}
@@ -199,7 +198,7 @@ const capacityEvery = time.Second
 // watchCapacity logs when space runs out and when there is space again, and tells the other nodes whether the disk is
 // full. A leader whose disk is full hands over to another voter.
 func (m *member) watchCapacity(ctx context.Context) {
-	r, log := m.capacity, m.n.o.Logger
+	r, log := m.capacity, m.log
 	toldFull, toldExcess, toldReserve := false, false, false
 	for {
 		r.look()
@@ -224,11 +223,11 @@ func (m *member) watchCapacity(ctx context.Context) {
 			m.tellFacts()
 		}
 		toldFull, toldExcess = full, excess != nil
-		if err := m.n.o.Store.GiveBack(); err != nil {
+		if err := m.store.GiveBack(); err != nil {
 			log.Warn("can't free disk space of the store", "err", err)
 		}
 		if !full {
-			if err := m.n.o.Store.SaveAhead(); err != nil {
+			if err := m.store.SaveAhead(); err != nil {
 				log.Warn("changes that were received while the disk was full can't be written yet", "err", err)
 			}
 		}
@@ -246,15 +245,15 @@ func (m *member) watchCapacity(ctx context.Context) {
 func (m *member) handOverFull(ctx context.Context) {
 	facts := m.n.facts().of
 	voters := slices.DeleteFunc(m.raft.Peers(), func(p consensus.Peer) bool {
-		return p.Role != consensus.RoleVoter || !p.Reachable || p.Node == m.n.o.ID || facts[p.Node].DiskFull
+		return p.Role != consensus.RoleVoter || !p.Reachable || p.Node == m.node || facts[p.Node].DiskFull
 	})
 	if len(voters) == 0 {
 		return
 	}
 	to := slices.MinFunc(voters, func(a, b consensus.Peer) int { return cmp.Compare(a.Lag, b.Lag) })
 	if err := m.raft.TransferLeadership(ctx, to.ID); err != nil {
-		m.n.o.Logger.Warn("the disk is full, and the leadership could not be transferred", "to", m.nameOf(to.Node), "err", err)
+		m.log.Warn("the disk is full, and the leadership could not be transferred", "to", m.nameOf(to.Node), "err", err)
 		return
 	}
-	m.n.o.Logger.Info("the disk is full, so the leadership was transferred", "leader", m.nameOf(to.Node))
+	m.log.Info("the disk is full, so the leadership was transferred", "leader", m.nameOf(to.Node))
 }

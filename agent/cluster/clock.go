@@ -154,7 +154,7 @@ func (m *member) leadTime(ctx context.Context) error {
 		return nil
 	}
 	readings := peer.Map(voters, peer.AllNodes, func(node string) *clockReading {
-		if node == m.n.o.ID {
+		if node == m.node {
 			return &clockReading{clockResponse: clockResponse{Wall: clock.Wall()}, voter: true, received: time.Now()}
 		}
 		return m.readClock(ctx, node)
@@ -234,7 +234,7 @@ func clampTime(t, earliest, latest time.Time) time.Time {
 
 // readClock returns nil if a node does not respond. It needs the connection and the headers, which callClock.Do hides.
 func (m *member) readClock(ctx context.Context, node string) *clockReading {
-	if node == "" || node == m.n.o.ID {
+	if node == "" || node == m.node {
 		return nil
 	}
 	r, sent := new(clockReading), time.Now()

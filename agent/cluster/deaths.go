@@ -10,6 +10,7 @@ import (
 
 	"grapevine/agent/identity"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
@@ -64,7 +65,7 @@ func (o *owners) watchIsolation(ctx context.Context) {
 		select {
 		case <-time.After(probeEvery):
 		case <-o.died:
-			sleep.For(ctx, probePause+rand.N(probeSpread*time.Duration(1+len(o.roster.others()))))
+			sleep.For(ctx, probePause+rand.N(probeSpread*time.Duration(1+len(o.others()))))
 		case <-ctx.Done():
 			return
 		}
@@ -120,14 +121,14 @@ type probeResult struct {
 // all others dead.
 func (o *owners) probe(ctx context.Context) (p probeResult) {
 	p.missing = o.unsettled()
-	living, stopped := o.roster.others(), o.stopped()
+	living, stopped := o.others(), o.stopped()
 	_, unmet := o.missing()
 	for _, owner := range unmet {
 		delete(stopped, owner) // it may have started again while this node was off
 	}
 	others := make([]gossip.Member, countRecent(living, o.unsettled(), stopped)) // the missing ones stay zero
 	copy(others, living)
-	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	xslices.Shuffle(others)
 	facts := o.facts().of
 	p.reached, p.members = 1, 1+len(others)
 	p.majority = hasMajority(len(others), func(from, to int) (responded int) {
@@ -195,7 +196,7 @@ func (o *owners) learnSettled(ctx context.Context, node string) {
 	if len(asked) == 0 {
 		return
 	}
-	settled, _ := callSettled.Within(probeTime).Do(ctx, o.client, byID(node), asked[:min(len(asked), maxGoneAsked)]) // the next round asks again
+	settled, _ := callSettled.Within(probeTime).Do(ctx, o.client, byID(node), xslices.First(asked, maxGoneAsked)) // the next round asks again
 	o.settle(settled)
 }
 
@@ -203,5 +204,5 @@ func (o *owners) learnSettled(ctx context.Context, node string) {
 func (o *owners) tellSettled(_ context.Context, asked []kv.OwnerID) ([]kv.OwnerID, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return slices.DeleteFunc(asked[:min(len(asked), maxGoneAsked)], func(owner kv.OwnerID) bool { return !o.isSettled(owner) }), nil
+	return slices.DeleteFunc(xslices.First(asked, maxGoneAsked), func(owner kv.OwnerID) bool { return !o.isSettled(owner) }), nil
 }

@@ -22,7 +22,7 @@ func isDemoted(store *kv.Store, node string) bool {
 
 // setDemoted records whether a node is demoted. Only the leader may call it.
 func (m *member) setDemoted(ctx context.Context, node string, demoted bool) error {
-	if isDemoted(m.n.o.Store, node) == demoted {
+	if isDemoted(m.store, node) == demoted {
 		return nil
 	}
 	key := kv.Key(demotedPrefix + node)
@@ -38,21 +38,21 @@ func (m *member) setDemoted(ctx context.Context, node string, demoted bool) erro
 // leader. It leaves the steps to the reconciler, which would undo the promotion of a second voter.
 func (m *member) moveOnlyVote(ctx context.Context) error {
 	canReplace := func(p consensus.Peer) bool {
-		if p.Role != consensus.RoleLearner || isDemoted(m.n.o.Store, p.Node) {
+		if p.Role != consensus.RoleLearner || isDemoted(m.store, p.Node) {
 			return false
 		}
 		_, err := m.askFit(ctx, p.Node)
 		return err == nil
 	}
 	if !slices.ContainsFunc(m.raft.Peers(), canReplace) {
-		return &api.RefusedError{Reason: fmt.Sprintf("node %q is the only voter, and no learner can replace it; "+
-			"first start or join a node that may vote, or promote a demoted one", m.n.o.Name)}
+		return refusef("node %q is the only voter, and no learner can replace it; "+
+			"first start or join a node that may vote, or promote a demoted one", m.n.o.Name)
 	}
-	if err := m.setDemoted(ctx, m.n.o.ID, true); err != nil {
+	if err := m.setDemoted(ctx, m.node, true); err != nil {
 		return err
 	}
 	if err := m.awaitLeader(ctx); err != nil {
 		return &api.UnknownOutcomeError{Err: fmt.Errorf("the node is demoted, but no learner has replaced it yet: %w", err)}
 	}
-	return &errNotLeader{m.lead.response()}
+	return m.notLeader()
 }

@@ -170,7 +170,7 @@ func (m *member) drifted() map[string]bool {
 			reports = append(reports, driftReport{driftGroup{version, report.Rev}, string(member.ID), operatorHash(report), member.ID == leader})
 		}
 	}
-	return m.drift.see(reports, driftDelay(string(leader) == m.n.o.ID, len(members)))
+	return m.drift.see(reports, driftDelay(string(leader) == m.node, len(members)))
 }
 
 // followDrift compares the reports after each change, until ctx is done.
@@ -178,10 +178,7 @@ func (m *member) followDrift(ctx context.Context) {
 	for sleep.For(ctx, driftPause) {
 		changed := m.gossip.AppliedChanged()
 		m.drifted()
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		sleep.On(ctx, changed)
 	}
 }
 

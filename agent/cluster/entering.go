@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strconv"
-	"time"
 
 	"grapevine/agent/identity"
 	"grapevine/kv/consensus"
@@ -21,7 +19,7 @@ func (n *Node) found() error {
 	}
 	// Set the mark first: after a crash, the node then knows that it was founding a cluster, and does not wait
 	// for a leader to add it.
-	if err := n.o.Store.SetLocal(localFounding, []byte("yes")); err != nil {
+	if err := n.markLocal(localFounding); err != nil {
 		return err
 	}
 	id, err := identity.Found(n.identity())
@@ -35,20 +33,13 @@ func (n *Node) found() error {
 // traceOfMember names the data which shows that the node was a member of a cluster before. It returns "" if
 // there is none, if the node crashed while it founded a cluster, or if it has left its cluster.
 func (n *Node) traceOfMember() string {
-	for _, name := range []string{localFounding, localLeft} {
-		if _, there := n.o.Store.Local(name); there {
-			return ""
-		}
+	if n.hasLocal(localFounding, localLeft) {
+		return ""
 	}
-	if dir := n.file("raft"); dir != "" && exists(dir) {
+	if dir := n.file("raft"); exists(dir) {
 		return dir
 	}
-	for _, name := range []string{localServer, markOfRaft} {
-		if _, there := n.o.Store.Local(name); there {
-			return "its store"
-		}
-	}
-	if n.o.Store.View().Head().Signature != ([64]byte{}) {
+	if n.hasLocal(localServer, markOfRaft) || n.o.Store.View().Head().Signature != ([64]byte{}) {
 		return "its store"
 	}
 	return ""
@@ -56,10 +47,10 @@ func (n *Node) traceOfMember() string {
 
 // bootstrap starts raft's log on a node that founds its cluster.
 func (n *Node) bootstrap(raft *consensus.Raft, server string) error {
-	if _, founding := n.o.Store.Local(localFounding); !founding {
+	if !n.hasLocal(localFounding) {
 		return nil
 	}
-	err := raft.Bootstrap(consensus.Server{ID: server, Address: n.advertise.Address.String(), Voter: true})
+	err := raft.Bootstrap(consensus.Server{ID: server, Address: n.address(), Voter: true})
 	if err != nil && !errors.Is(err, consensus.ErrHasState) {
 		return err
 	}
@@ -74,19 +65,19 @@ func (e notAdmitted) Unwrap() error { return e.error }
 // join requests admission until the node is admitted, the refusal is final, or ctx is done.
 func (n *Node) join(ctx context.Context, j *Join) error {
 	// With the mark of an earlier attempt to found a cluster, the node would begin its own log in this one.
-	if err := errors.Join(n.o.Store.DeleteLocal(localFounding), n.o.Store.SetLocal(localNew, []byte("yes"))); err != nil {
+	if err := errors.Join(n.o.Store.DeleteLocal(localFounding), n.markLocal(localNew)); err != nil {
 		return err
 	}
-	holds := n.o.Store.View().Rev().Rev > 0
+	holds := n.rev().Rev > 0
 	if holds {
 		if err := n.markAdoption(adoption{j.Token.Cluster.String(), j.seeds()}); err != nil {
 			return err
 		}
 	}
 	id, joined, err := identity.Join(ctx, n.identity(), identity.Joining{
-		Token: j.Token, Seeds: j.Seeds, Role: n.o.Role, Version: n.o.Version, Level: FeatureLevel, Address: n.advertise.Address.String(),
+		Token: j.Token, Seeds: j.Seeds, Role: n.o.Role, Version: n.o.Version, Level: FeatureLevel, Address: n.address(),
 		Adopt: true, // mayGiveUp has checked it
-		Dial:  n.dialToJoin, Logger: n.o.Logger,
+		Dial:  n.o.Port.Dial, Logger: n.o.Logger,
 	})
 	if err != nil {
 		return notAdmitted{err}
@@ -104,15 +95,10 @@ func (n *Node) join(ctx context.Context, j *Join) error {
 	return n.enter(id, slices.Concat(joined.Seeds, n.o.Join.Seeds))
 }
 
-func (n *Node) dialToJoin(ctx context.Context, address string) (net.Conn, error) {
-	return n.o.Port.Dial(ctx, address)
-}
-
 // nextServer moves raft's folder aside and gives the node another server id, because a node that has lost its
 // votes must not vote under the old one.
 func (n *Node) nextServer() error {
-	dir := n.file("raft")
-	if dir != "" && exists(dir) {
+	if dir := n.file("raft"); exists(dir) {
 		archived, err := consensus.Archive(dir)
 		if err != nil {
 			return err
@@ -120,9 +106,8 @@ func (n *Node) nextServer() error {
 		n.o.Logger.Info("the Raft log was moved aside", "folder", archived)
 	}
 	// Use a number that was never used, even if the store that counted them was lost.
-	count, _ := n.servers()
-	count = max(count+1, int(time.Now().Unix()))
-	return n.o.Store.SetLocal(localServer, []byte(strconv.Itoa(count)))
+	_, note := n.nextName()
+	return note()
 }
 
 // markOfRaft is the local value that connects the store to raft's log, see package consensus.

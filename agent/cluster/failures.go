@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -83,11 +84,7 @@ func readFailure(status int, data []byte) error {
 	}
 	switch f.Kind {
 	case kindNotLeader:
-		e := &errNotLeader{}
-		if f.Leader != nil {
-			e.leader = *f.Leader
-		}
-		return e
+		return &errNotLeader{*cmp.Or(f.Leader, &leaderResponse{})}
 	case kindNotFound:
 		return &api.NotFoundError{What: f.What, Name: f.Name, Among: f.Among}
 	case kindRefused:
@@ -102,17 +99,9 @@ func readFailure(status int, data []byte) error {
 	return &callError{f.Message}
 }
 
-func asNotLeader(err error) (leaderResponse, bool) {
-	var other *errNotLeader
-	if errors.As(err, &other) {
-		return other.leader, true
-	}
-	return leaderResponse{}, false
-}
-
 // isAnswer reports whether an error is another node's response, rather than the lack of one.
 func isAnswer(err error) bool {
-	if _, moved := asNotLeader(err); moved {
+	if errors.As(err, new(*errNotLeader)) {
 		return false
 	}
 	return errors.As(err, new(*api.NotFoundError)) || errors.As(err, new(*api.RefusedError)) || errors.As(err, new(*api.NoQuorumError)) || errors.As(err, new(*api.UnknownOutcomeError)) || errors.As(err, new(*callError))
@@ -223,4 +212,9 @@ func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 		return context.WithCancel(ctx)
 	}
 	return context.WithTimeout(ctx, peer.DefaultTimeout)
+}
+
+// refusef returns an *api.RefusedError with a formatted reason.
+func refusef(format string, args ...any) error {
+	return &api.RefusedError{Reason: fmt.Sprintf(format, args...)}
 }

@@ -22,7 +22,7 @@ func (m *member) watchFiles(ctx context.Context) {
 	for sleep.For(ctx, filesEvery) {
 		lost := m.n.lostFile()
 		if was := m.lostFile.Swap(&lost); lost != "" && (was == nil || *was == "") {
-			m.n.o.Logger.Error("a file of this node was deleted or replaced while it was in use", "file", lost)
+			m.log.Error("a file of this node was deleted or replaced while it was in use", "file", lost)
 		}
 	}
 }

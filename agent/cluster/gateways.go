@@ -10,6 +10,7 @@ import (
 
 	"grapevine/agent/announcing"
 	"grapevine/gateway/plan"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
@@ -120,7 +121,7 @@ func (m *member) askedGateway(ctx context.Context, call ownedCall, q ownedReques
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-answerMargin))
 		defer cancel()
 	}
-	if _, known := m.n.o.Store.OwnerMark(q.Owner); !known && call == callApplied {
+	if _, known := m.store.OwnerMark(q.Owner); !known && call == callApplied {
 		return ownedResponse{Why: "it does not know the node yet"}, nil
 	}
 	err := q.ask(ctx, m.n.o.Gateway, call)
@@ -155,7 +156,7 @@ func (m *member) absentGateways() (absent []announcing.Node, cutOff bool) {
 			absent = append(absent, announcing.Node{ID: string(owner), Name: cmp.Or(m.n.facts().of[string(owner)].Name, string(owner))})
 		}
 	}
-	slices.SortFunc(absent, func(a, b announcing.Node) int { return cmp.Compare(a.Name, b.Name) })
+	xslices.SortBy(absent, func(n announcing.Node) string { return n.Name })
 	if m.outnumbered(living) {
 		return absent, true
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/internal/base/notify"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
@@ -100,7 +101,7 @@ func (o *owners) missing() (all, unmet []kv.OwnerID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for owner, r := range o.recent {
-		if member, listed := o.roster.find(string(owner)); listed && presenceOf(member) != absent {
+		if member, listed := o.find(string(owner)); listed && presenceOf(member) != absent {
 			continue
 		}
 		if all = append(all, owner); !r.met {
@@ -142,7 +143,7 @@ func (o *owners) forgetGone(ctx context.Context, node string) {
 	if len(unmet) == 0 {
 		return
 	}
-	gone, err := callGone.Within(probeTime).Do(ctx, o.client, byID(node), unmet[:min(len(unmet), maxGoneAsked)])
+	gone, err := callGone.Within(probeTime).Do(ctx, o.client, byID(node), xslices.First(unmet, maxGoneAsked))
 	if err != nil {
 		return // the next round asks another node
 	}
@@ -159,7 +160,7 @@ func (o *owners) forgetGone(ctx context.Context, node string) {
 func (o *owners) gone(_ context.Context, asked []kv.OwnerID) ([]kv.OwnerID, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return slices.DeleteFunc(asked[:min(len(asked), maxGoneAsked)], func(owner kv.OwnerID) bool {
+	return slices.DeleteFunc(xslices.First(asked, maxGoneAsked), func(owner kv.OwnerID) bool {
 		_, recent := o.recent[owner]
 		l, known := o.lives[owner]
 		return recent || known && l.state != kv.OwnerHidden

@@ -41,7 +41,7 @@ func TestRecentMembersSurviveARestart(t *testing.T) {
 		store.SetOwner(owner, kv.OwnerOrphaned)
 	}
 	start := func() *owners {
-		o := &owners{store: store, self: "self", recent: map[kv.OwnerID]recentMember{}, settled: map[kv.OwnerID]time.Time{}}
+		o := &owners{roster: &roster{store: store}, self: "self", recent: map[kv.OwnerID]recentMember{}, settled: map[kv.OwnerID]time.Time{}}
 		o.loadRecent(now)
 		return o
 	}

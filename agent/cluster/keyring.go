@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"grapevine/agent/identity"
 	"grapevine/agent/secrets"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
@@ -45,14 +45,11 @@ const (
 type keyring struct {
 	*roster
 	id      *identity.Identity
-	name    string // of this node
-	store   *kv.Store
+	name    string       // of this node
 	secrets *secrets.Box // nil: the store has no secrets
 	onKeys  func()       // called after the keys for secrets have changed; may be nil
-	client  *peer.Client
 	gossip  *gossip.Peer // set after the ring is created
 	order   proposer
-	log     *slog.Logger
 
 	// mu guards the fields below.
 	mu      sync.Mutex
@@ -85,8 +82,8 @@ type proposer interface {
 	Read(ctx context.Context) error
 }
 
-func newKeyring(nodes *roster, id *identity.Identity, n *Node, client *peer.Client) *keyring {
-	r := &keyring{roster: nodes, id: id, store: n.o.Store, secrets: n.o.Secrets, onKeys: n.o.OnKeys, client: client, order: n, name: n.o.Name, log: n.o.Logger}
+func newKeyring(nodes *roster, id *identity.Identity, n *Node) *keyring {
+	r := &keyring{roster: nodes, id: id, secrets: n.o.Secrets, onKeys: n.o.OnKeys, order: n, name: n.o.Name}
 	r.note(id.GossipKeys())
 	if err := r.useForSecrets(id.GossipKeys()); err != nil {
 		r.log.Error("can't decrypt the secrets in the store", "err", err)
@@ -97,10 +94,7 @@ func newKeyring(nodes *roster, id *identity.Identity, n *Node, client *peer.Clie
 func (r *keyring) note(keys [][]byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.has = nil
-	for _, key := range keys {
-		r.has = append(r.has, identity.GossipKeyID(key))
-	}
+	r.has = xslices.Map(keys, identity.GossipKeyID)
 	r.uses = r.has[0]
 }
 
@@ -162,11 +156,10 @@ func (r *keyring) keep(ctx context.Context) {
 // await waits until the ring in the store no longer has the revision before, or the time is over. In the latter case it may
 // contact missing members. It returns false when ctx is done.
 func (r *keyring) await(ctx context.Context, changed <-chan struct{}, before kv.Rev, wait time.Duration) bool {
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
+	elapsed := time.After(wait)
 	for {
 		select {
-		case <-timer.C:
+		case <-elapsed:
 			r.askMissing(ctx)
 			return ctx.Err() == nil
 		case <-changed:
@@ -221,7 +214,7 @@ func (r *keyring) withNeeded(keys [][]byte) [][]byte {
 // set changes the node's keys, first on disk, so that after a crash the node still has the keys that it
 // reported.
 func (r *keyring) set(keys [][]byte, ring identity.Ring) error {
-	if same(keys, r.id.GossipKeys()) && r.hasSet(keys) {
+	if slices.EqualFunc(keys, r.id.GossipKeys(), bytes.Equal) && r.hasSet(keys) {
 		return nil
 	}
 	if err := r.id.SetGossipKeys(keys); err != nil {
@@ -238,30 +231,9 @@ func (r *keyring) set(keys [][]byte, ring identity.Ring) error {
 	return nil
 }
 
-func same(a, b [][]byte) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for i := range a {
-		if string(a[i]) != string(b[i]) {
-			return false
-		}
-	}
-	return true
-}
-
 // hasSet reports whether gossip also uses these keys, because an earlier attempt may have failed halfway.
 func (r *keyring) hasSet(keys [][]byte) bool {
-	response := r.response()
-	if len(response.Has) != len(keys) {
-		return false
-	}
-	for i, key := range keys {
-		if response.Has[i] != identity.GossipKeyID(key) {
-			return false
-		}
-	}
-	return true
+	return slices.Equal(r.response().Has, xslices.Map(keys, identity.GossipKeyID))
 }
 
 func (r *keyring) response() keyringResponse {
@@ -311,8 +283,8 @@ func (r *keyring) askMissing(ctx context.Context) {
 	if len(missing) == 0 || len(r.others()) > len(missing) && rand.N(keyringSeldom) > 0 {
 		return
 	}
-	rand.Shuffle(len(missing), func(i, j int) { missing[i], missing[j] = missing[j], missing[i] })
-	responses := peer.Map(missing[:min(len(missing), keyringAsks)], keyringAsks, func(address string) keysResponse {
+	xslices.Shuffle(missing)
+	responses := peer.Map(xslices.First(missing, keyringAsks), keyringAsks, func(address string) keysResponse {
 		if response, err := r.askOne(ctx, address); err == nil {
 			return response
 		}

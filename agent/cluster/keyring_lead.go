@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"grapevine/agent/identity"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
@@ -102,7 +102,7 @@ func (r *keyring) census(ctx context.Context, ring identity.Ring) []api.KeyringN
 		}
 		return node
 	})
-	slices.SortFunc(nodes, func(a, b api.KeyringNode) int { return cmp.Compare(a.Node, b.Node) })
+	xslices.SortBy(nodes, func(k api.KeyringNode) string { return k.Node })
 	return nodes
 }
 
@@ -134,9 +134,9 @@ func (r *keyring) write(ctx context.Context, next identity.Ring, entry kv.Entry,
 	if err != nil {
 		return false, err
 	}
-	compare := kv.Compare{Key: identity.RingKey, Target: kv.TargetAbsent}
+	compare := kv.IfAbsent(identity.RingKey)
 	if entry.Key != "" {
-		compare = kv.Compare{Key: identity.RingKey, Target: kv.TargetModRev, Rev: entry.ModRev}
+		compare = kv.IfModRev(identity.RingKey, entry.ModRev)
 	}
 	result, err := r.order.Propose(ctx, kv.Txn{
 		Compare: []kv.Compare{compare}, Then: append(with, kv.Put(identity.RingKey, value)), By: by, At: time.Now(), Message: message,
@@ -184,11 +184,8 @@ const censusTime = censusCallTimeout + 500*time.Millisecond
 
 // RotateKeys: see api.Cluster.
 func (n *Node) RotateKeys(ctx context.Context) (api.Keyring, error) {
-	m, err := n.in()
+	m, err := n.governing()
 	if err != nil {
-		return api.Keyring{}, err
-	}
-	if err := m.mayGovern(); err != nil {
 		return api.Keyring{}, err
 	}
 	ctx, cancel := bounded(ctx)
@@ -197,12 +194,9 @@ func (n *Node) RotateKeys(ctx context.Context) (api.Keyring, error) {
 	if err != nil {
 		return api.Keyring{}, err
 	}
-	wait := ctx
-	if deadline, bounded := ctx.Deadline(); bounded {
-		var release context.CancelFunc
-		wait, release = context.WithDeadline(ctx, deadline.Add(-min(censusTime, time.Until(deadline)/2)))
-		defer release()
-	}
+	deadline, _ := ctx.Deadline()
+	wait, release := context.WithDeadline(ctx, deadline.Add(-min(censusTime, time.Until(deadline)/2)))
+	defer release()
 	m.keyring.over(wait, generation)
 	for {
 		keyring, err := n.Keyring(ctx)

@@ -10,7 +10,6 @@ import (
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/peer"
-	"grapevine/kv"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"
 )
@@ -25,9 +24,7 @@ const (
 // leadership holds what this node knows about the leader.
 type leadership struct {
 	*roster
-	store  *kv.Store
-	client *peer.Client
-	raft   *consensus.Raft // nil on an edge, and until raft is open
+	raft *consensus.Raft // nil on an edge, and until raft is open
 
 	mu sync.Mutex // guards the fields below
 	// heard is the last response of a voter in this node's epoch, on a node outside of raft's configuration.
@@ -48,10 +45,6 @@ type leaderResponse struct {
 	Term    uint64 `json:"term"`
 	// Epoch is the epoch id of the responding node, in hex.
 	Epoch string `json:"epoch"`
-}
-
-func newLeadership(r *roster, store *kv.Store, c *peer.Client) *leadership {
-	return &leadership{roster: r, store: store, client: c, since: time.Now()}
 }
 
 func (l *leadership) inRaft() bool { return l.raft != nil && l.raft.InRaft() }
@@ -189,16 +182,13 @@ func (l *leadership) follow(ctx context.Context) {
 		if !l.answers() {
 			pause /= 4
 		}
-		wait := time.NewTimer(pause)
 		select {
-		case <-wait.C:
+		case <-time.After(pause):
 		case <-members:
-			wait.Stop()
 			if !sleep.For(ctx, time.Second) { // there may be many changes at once
 				return
 			}
 		case <-ctx.Done():
-			wait.Stop()
 			return
 		}
 	}

@@ -40,7 +40,9 @@ func mergeInto(t *testing.T, store *kv.Store, ops ...kv.Op) {
 func leadershipOfEdge(t *testing.T) (*leadership, *leaderResponse) {
 	store, voters := emptyStore(t), &fixedResponse{}
 	mergeInto(t, store, kv.Put("k", []byte("1")))
-	return newLeadership(newRoster("self", store), store, &peer.Client{HTTP: &http.Client{Transport: voters}}), &voters.leader
+	members := newRoster("self", store, nil)
+	members.client = &peer.Client{HTTP: &http.Client{Transport: voters}}
+	return &leadership{roster: members, since: time.Now()}, &voters.leader
 }
 
 func TestEdgeKeepsTheNewestLeaderOfItsEpoch(t *testing.T) {
@@ -92,7 +94,7 @@ func TestEdgeKeepsTheNewestLeaderOfItsEpoch(t *testing.T) {
 
 func TestEmptyNodeAcceptsAnyEpochButFollowsNone(t *testing.T) {
 	store := emptyStore(t)
-	l := newLeadership(newRoster("self", store), store, nil)
+	l := &leadership{roster: newRoster("self", store, nil), since: time.Now()}
 	l.hear(leaderResponse{"a", "a:1", 1, "other"})
 	expect(t, []bool{l.epochs.isOurs(""), l.answers(), l.follows(), l.ownQuorum()}, []bool{false, true, false, false})
 	expect(t, []string{l.nameOf("x"), l.nameOfAddress("x:1")}, []string{"x", "x:1"})

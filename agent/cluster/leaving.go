@@ -72,7 +72,7 @@ func (n *Node) Leave(ctx context.Context) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
 	if len(m.others()) == 0 {
-		return &api.RefusedError{Reason: "no other node of the cluster is alive; to shut down this node, stop its agent"}
+		return refusef("no other node of the cluster is alive; to shut down this node, stop its agent")
 	}
 	if m.inRaft() {
 		if err := m.askToRemove(ctx, n.o.ID); err != nil {
@@ -97,15 +97,12 @@ func (n *Node) ForceLeave(ctx context.Context, node string, revoke bool) error {
 
 // RemoveMember is like ForceLeave, and also returns the names of the live nodes that could not be told.
 func (n *Node) RemoveMember(ctx context.Context, node string, revoke bool) (unreached []string, err error) {
-	m, err := n.in()
+	m, err := n.governing()
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	if err := m.mayGovern(); err != nil {
-		return nil, err
-	}
 	member, err := m.findGone(ctx, node, revoke)
 	if err != nil {
 		return nil, err

@@ -118,7 +118,7 @@ func (m *member) readable(current, candidate kv.View) error {
 // the write arrives. Both branches of a transaction are checked, because only the leader knows which one applies.
 func (m *member) readableByVoters(ctx context.Context, t kv.Txn) (err error) {
 	var faults spec.Faults
-	current, lowest := m.n.o.Store.View(), -1
+	current, lowest := m.store.View(), -1
 	for _, op := range slices.Concat(t.Then, t.Else) {
 		if op.Kind != kv.OpPut {
 			continue
@@ -173,14 +173,14 @@ func (m *member) votersLevel(leader string) (lowest int, known bool) {
 	for _, voter := range voters {
 		if facts, reported := levels[voter]; reported {
 			lowest = min(lowest, facts.Level)
-		} else if voter != m.n.o.ID {
+		} else if voter != m.node {
 			known = false
 		}
 	}
 	switch leader {
 	case "":
 		return lowest, known
-	case m.n.o.ID:
+	case m.node:
 		return lowest, true
 	}
 	facts, known := levels[leader]

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -11,6 +12,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"
@@ -79,8 +81,7 @@ func (l *links) watch(ctx context.Context) {
 		})
 		next.inbound = l.checkInbound(ctx, others, next.inbound)
 		next.detour = l.findDetour(ctx, others, next)
-		published := next
-		l.found.Store(&published)
+		l.found.Store(new(next))
 		l.handOverUnreachable(ctx, next)
 	}
 }
@@ -114,7 +115,7 @@ func (l *links) choose(others []gossip.Member) (gossip.Member, bool) {
 	if l.m.lead.leads() {
 		applied := l.m.gossip.Applied()
 		isCurrent := func(other gossip.Member) bool { return l.m.gossip.Behind(applied[other.ID].Rev) < behindAfter }
-		if other, ok := anyOf(slices.DeleteFunc(slices.Clone(others), isCurrent)); ok {
+		if other, ok := anyOf(xslices.Without(others, isCurrent)); ok {
 			return other, true
 		}
 	}
@@ -147,11 +148,8 @@ func (l *links) checkInbound(ctx context.Context, others []gossip.Member, before
 		return before
 	}
 	now := inbound{checked: time.Now()}
-	if probe := l.probeFrom(ctx, other.ID, l.m.n.o.ID); probe != nil && !probe.OK {
-		now.failing = before.failing
-		if now.failing.IsZero() {
-			now.failing = now.checked
-		}
+	if probe := l.probeFrom(ctx, other.ID, l.m.node); probe != nil && !probe.OK {
+		now.failing = cmp.Or(before.failing, now.checked)
 	}
 	return now
 }
@@ -176,10 +174,10 @@ func (l *links) findDetour(ctx context.Context, others []gossip.Member, found fi
 	if isUsable && time.Since(found.detour.checked) < recheckEvery {
 		return found.detour
 	}
-	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
-	voters := slices.DeleteFunc(slices.Clone(others), func(other gossip.Member) bool { return other.Role != gossip.Voter })
+	xslices.Shuffle(others)
+	voters := xslices.Without(others, func(other gossip.Member) bool { return other.Role != gossip.Voter })
 	edges := slices.DeleteFunc(others, func(other gossip.Member) bool { return other.Role == gossip.Voter })
-	for _, other := range slices.Concat(voters[:min(len(voters), 2)], edges[:min(len(edges), 1)]) {
+	for _, other := range slices.Concat(xslices.First(voters, 2), xslices.First(edges, 1)) {
 		leader, err := callLeader.Within(linkTimeout).Do(ctx, l.m.client, byID(other.ID), peer.None{})
 		if err != nil || leader.Node == "" || leader.Node == string(other.ID) || !l.m.epochs.isOurs(leader.Epoch) {
 			continue
@@ -224,7 +222,7 @@ func (l *links) handOverUnreachable(ctx context.Context, found findings) {
 	if !m.lead.leads() {
 		return
 	}
-	others := slices.DeleteFunc(m.raft.Peers(), func(p consensus.Peer) bool { return p.Role != consensus.RoleVoter || p.Node == m.n.o.ID })
+	others := slices.DeleteFunc(m.raft.Peers(), func(p consensus.Peer) bool { return p.Role != consensus.RoleVoter || p.Node == m.node })
 	needed := (len(others) + 1) / 2 // other voters for a quorum
 	isOld := func(failure time.Time) bool { return !failure.IsZero() && time.Since(failure) >= handOverAfter }
 	isTroubled := func(p consensus.Peer) bool { return p.Reachable && isOld(found.troubled[gossip.NodeID(p.Node)].since) }
@@ -232,7 +230,7 @@ func (l *links) handOverUnreachable(ctx context.Context, found findings) {
 		return
 	}
 	connecting := countVoters(others, func(from consensus.Peer) bool {
-		probe := l.probeFrom(ctx, gossip.NodeID(from.Node), m.n.o.ID)
+		probe := l.probeFrom(ctx, gossip.NodeID(from.Node), m.node)
 		return probe != nil && probe.OK
 	})
 	if connecting >= needed {
@@ -241,7 +239,7 @@ func (l *links) handOverUnreachable(ctx context.Context, found findings) {
 	for _, to := range others {
 		if to.Reachable && l.couldLead(ctx, to, others, needed) {
 			err := m.raft.TransferLeadership(ctx, to.ID)
-			m.n.o.Logger.Warn("handing over the leadership, because most voters can't connect to this node", "to", m.nameOf(to.Node), "err", err)
+			m.log.Warn("handing over the leadership, because most voters can't connect to this node", "to", m.nameOf(to.Node), "err", err)
 			return
 		}
 	}
@@ -261,5 +259,5 @@ func (l *links) couldLead(ctx context.Context, voter consensus.Peer, others []co
 
 // countVoters calls holds for all voters at once, and returns how often it was true.
 func countVoters(voters []consensus.Peer, holds func(consensus.Peer) bool) int {
-	return len(slices.DeleteFunc(peer.Map(voters, peer.AllNodes, holds), func(held bool) bool { return !held }))
+	return len(xslices.Except(peer.Map(voters, peer.AllNodes, holds), false))
 }

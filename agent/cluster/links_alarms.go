@@ -1,11 +1,10 @@
 package cluster
 
 import (
-	"maps"
-	"slices"
 	"time"
 
 	"grapevine/internal/base/finding"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
 )
 
@@ -25,7 +24,7 @@ func (l *links) problems() (problems finding.Alarms) {
 		checkFirewall = "check the firewall and the MTU for the port of --gossip, with agent reachability"
 	)
 	m, found := l.m, l.current()
-	self, have := m.n.o.ID, m.n.o.Store.View().Rev()
+	self, have := m.node, m.n.rev()
 	if m.gossip.Behind(have) >= behindAfter && !m.lead.leads() {
 		problems.Add("node_behind", checkLinks,
 			"node %s is behind: it knows of changes that have not arrived within %s, and serves older routes and access rules", m.n.o.Name, behindAfter).Subject = self
@@ -34,8 +33,7 @@ func (l *links) problems() (problems finding.Alarms) {
 		problems.Add("node_unreachable", checkFirewall,
 			"other nodes can't connect to node %s over TCP, so it may miss purges and the counts of rate limits", m.n.o.Name).Subject = self
 	}
-	for _, id := range slices.Sorted(maps.Keys(found.troubled)) {
-		t := found.troubled[id]
+	for id, t := range xslices.ByKey(found.troubled) {
 		other, _ := m.find(string(id))
 		switch {
 		case time.Since(t.since) < troubleAfter || !alive(other):

@@ -24,10 +24,10 @@ const localLacking = "cluster/lacking"
 
 // noteLostStore checks whether the store was lost, and records it in the new store.
 func (n *Node) noteLostStore() error {
-	_, lacking := n.o.Store.Local(localLacking)
+	lacking := n.hasLocal(localLacking)
 	if n.lostStore() {
 		n.o.Logger.Warn("this node's store is missing; restoring its data from the Raft log and from other nodes")
-		if err := n.o.Store.SetLocal(localLacking, []byte("yes")); err != nil {
+		if err := n.markLocal(localLacking); err != nil {
 			return err
 		}
 		if err := n.resumeServer(); err != nil {
@@ -46,12 +46,7 @@ func (n *Node) Lacking() bool { return n.lacking.Load() }
 // lostStore reports whether the node was a member with a store that no longer exists: the node has an
 // identity, but the store has no record of a membership.
 func (n *Node) lostStore() bool {
-	for _, name := range []string{markOfRaft, localServer, localFounding} {
-		if _, there := n.o.Store.Local(name); there {
-			return false
-		}
-	}
-	return true
+	return !n.hasLocal(markOfRaft, localServer, localFounding)
 }
 
 // errFetching is the error of a node that is still asking the other nodes for its lost state.
@@ -80,9 +75,9 @@ func (n *Node) enterWhole(id *identity.Identity, seeds []string) error {
 // fetched state already contains.
 func (n *Node) fetchAndEnter(f fetching) error {
 	known, _ := peersKeeper{n}.Local(gossip.KnownName)
-	isOwn := func(address string) bool { return address == n.advertise.Address.String() }
+	isOwn := func(address string) bool { return address == n.address() }
 	snapshot, err := n.stateOfAny(f.id, slices.DeleteFunc(slices.Concat(strings.Fields(string(known)), f.seeds), isOwn))
-	if err == nil && n.o.Store.View().Rev().Rev == 0 {
+	if err == nil && n.rev().Rev == 0 {
 		err = n.o.Store.Restore(snapshot)
 	}
 	if err != nil {
@@ -120,7 +115,7 @@ func (m *member) lackingAlarm(alarms *finding.Alarms) {
 		alarms.Add("store_lost", "", "this node's store was lost, and restoring it from the log needs a quorum")
 	default:
 		alarms.Add("store_lost", "", "this node's store and Raft log were lost, and no other node was found. If there is none, agent raft recover makes this node writable again, with the data that it has: "+
-			"revision %s. Then put the keys back from a backup", m.n.o.Store.View().Rev())
+			"revision %s. Then put the keys back from a backup", m.n.rev())
 	}
 }
 

@@ -39,7 +39,6 @@ type member struct {
 	gossip     *gossip.Peer
 	remote     *consensus.Client
 	joinServer *identity.Door
-	client     *peer.Client
 	lead       *leadership
 	boot       string // identifies this run of the node's process
 	own        *kv.Own
@@ -68,13 +67,13 @@ type member struct {
 
 // enter makes the node a member of a cluster. seeds are known addresses of other members.
 func (n *Node) enter(id *identity.Identity, seeds []string) (err error) {
-	if err := id.CheckAddress(n.advertise.Address.String()); err != nil {
+	if err := id.CheckAddress(n.address()); err != nil {
 		return err
 	}
 	if n.o.Gateway == nil && id.Role() == identity.Voter {
 		return errVoterWithoutGateway
 	}
-	m := &member{roster: newRoster(n.o.ID, n.o.Store), n: n, id: id, seeds: seeds, boot: rand.Text()[:12], runError: make(chan error, 1)}
+	m := &member{roster: newRoster(n.o.ID, n.o.Store, n.o.Logger), n: n, id: id, seeds: seeds, boot: rand.Text()[:12], runError: make(chan error, 1)}
 	m.ctx, m.cancel = context.WithCancel(n.ctx)
 	m.mux = mux.New(mux.Options{
 		Listener: n.o.Port.Listener, Packets: n.o.Port.Packets, Dial: n.o.Port.Dial, Handshaker: id, Logger: n.o.Logger,
@@ -82,11 +81,11 @@ func (n *Node) enter(id *identity.Identity, seeds []string) (err error) {
 	})
 	m.remote = consensus.NewClient(m.exceptReadOnly(m.dialer(identity.ProtocolPeer)), errorCodec{})
 	m.client = newClient(m.exceptReadOnly(m.dialCall))
-	m.trustedClient, m.readOnlyClient = m.client, newClient(m.dialCall)
-	m.lead = newLeadership(m.roster, n.o.Store, m.client)
+	m.readOnlyClient = newClient(m.dialCall)
+	m.lead = &leadership{roster: m.roster, since: time.Now()}
 	m.links = &links{m: m}
 	m.capacity = newCapacity(m.roster, n.o, n.facts)
-	m.keyring = newKeyring(m.roster, id, n, m.client)
+	m.keyring = newKeyring(m.roster, id, n)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, m.close(canceled()))
@@ -108,8 +107,8 @@ func (n *Node) enter(id *identity.Identity, seeds []string) (err error) {
 	m.met.Store(m.gossip)
 	m.owners = m.newOwners()
 	m.announcer = &announcer{
-		roster: m.roster, own: m.own, store: n.o.Store, client: m.client, gossip: m.gossip,
-		boot: m.boot, address: n.advertise.Address.String(), log: n.o.Logger,
+		roster: m.roster, own: m.own, gossip: m.gossip,
+		boot: m.boot, address: n.address(),
 	}
 	m.tellFacts()
 	m.gossip.Refresh() // raft may already have a leader
@@ -129,7 +128,7 @@ func canceled() context.Context {
 	return ctx
 }
 
-func (m *member) dialer(protocol string) func(ctx context.Context, address string) (net.Conn, error) {
+func (m *member) dialer(protocol string) dialFunc {
 	return func(ctx context.Context, address string) (net.Conn, error) { return m.mux.Dial(ctx, protocol, address) }
 }
 
@@ -140,7 +139,7 @@ func (m *member) openRaft() (*consensus.Raft, error) {
 		_, server := m.n.servers()
 		raft, err := consensus.Open(m.raftOptions(server))
 		if errors.Is(err, consensus.ErrRejoin) {
-			m.n.o.Logger.Error("this node has to rejoin Raft", "err", err)
+			m.log.Error("this node has to rejoin Raft", "err", err)
 			if err := m.n.nextServer(); err != nil {
 				return nil, err
 			}
@@ -159,7 +158,7 @@ func (m *member) openRaft() (*consensus.Raft, error) {
 func (m *member) raftOptions(server string) consensus.Options {
 	n := m.n
 	return consensus.Options{
-		Node: n.o.ID, Server: server, Address: n.advertise.Address.String(), Patience: leaderTimeout, Voters: m.voters,
+		Node: n.o.ID, Server: server, Address: n.address(), Patience: leaderTimeout, Voters: m.voters,
 		Store: n.o.Store, Check: m.check, Amend: n.o.Amend, Admit: m.sound, Permit: m.permit, Sign: m.id.Authority().Sign, Dir: n.file("raft"), Room: m.capacity.holds,
 		Listener: m.mux.Listener(identity.ProtocolRaft), Dial: m.dialer(identity.ProtocolRaft),
 		Resolve: m.addressOfServer, Remote: m.remote, OnLeadership: m.lead.changed,
@@ -187,9 +186,6 @@ func (m *member) gossipOptions() gossip.Options {
 	}
 }
 
-// verify checks a head's signature.
-func (m *member) verify(head kv.Head) error { return m.id.Verify(head) }
-
 func (m *member) identify(conn net.Conn) (gossip.NodeID, bool, error) {
 	peer, ok := identity.PeerOf(conn)
 	if !ok {
@@ -202,8 +198,8 @@ func (m *member) identify(conn net.Conn) (gossip.NodeID, bool, error) {
 // meta returns the node's metadata.
 func (m *member) meta() gossip.Meta {
 	return gossip.Meta{
-		ID: gossip.NodeID(m.n.o.ID), Name: m.n.o.Name, Role: m.role(), Version: m.n.o.Version, Region: m.n.o.Region,
-		Peer: m.n.advertise.Address.String(), NoGateway: m.n.o.Gateway == nil, ReadOnly: m.n.ReadOnly(),
+		ID: gossip.NodeID(m.node), Name: m.n.o.Name, Role: m.role(), Version: m.n.o.Version, Region: m.n.o.Region,
+		Peer: m.n.address(), NoGateway: m.n.o.Gateway == nil, ReadOnly: m.n.ReadOnly(),
 	}
 }
 
@@ -286,25 +282,26 @@ func (m *member) startTasks() {
 	if len(m.seeds) > 0 { // gossip contacts remembered peers anyway
 		m.tasks.Go(func() { _ = m.gossip.Join(ctx, m.seeds...) }) // it retries until ctx is done
 	}
-	m.tasks.Go(func() { _ = m.id.KeepFresh(ctx, m.askToRenew, m.n.o.Logger) })
-	m.tasks.Go(func() { m.lead.follow(ctx) })
-	m.tasks.Go(func() { m.keepRole(ctx) })
-	m.tasks.Go(func() { m.watchFiles(ctx) })
-	m.tasks.Go(func() { m.awaitCluster(ctx) })
-	m.tasks.Go(func() { m.watchCapacity(ctx) })
-	m.tasks.Go(func() { m.dropDenied(ctx) })
-	m.tasks.Go(func() { m.owners.follow(ctx) })
-	m.tasks.Go(func() { m.owners.ask(ctx) })
-	m.tasks.Go(func() { m.owners.keep(ctx) })
-	m.tasks.Go(func() { m.followDrift(ctx) })
-	m.tasks.Go(func() { m.keepTime(ctx) })
-	m.tasks.Go(func() { m.links.watch(ctx) })
+	m.tasks.Go(func() { _ = m.id.KeepFresh(ctx, m.askToRenew, m.log) })
+	run := func(task func(context.Context)) { m.tasks.Go(func() { task(ctx) }) }
+	run(m.lead.follow)
+	run(m.keepRole)
+	run(m.watchFiles)
+	run(m.awaitCluster)
+	run(m.watchCapacity)
+	run(m.dropDenied)
+	run(m.owners.follow)
+	run(m.owners.ask)
+	run(m.owners.keep)
+	run(m.followDrift)
+	run(m.keepTime)
+	run(m.links.watch)
 	m.start(func() error { return m.announcer.run(ctx) })
-	m.tasks.Go(func() { m.keyring.keep(ctx) })
+	run(m.keyring.keep)
 	if m.raft != nil {
-		m.tasks.Go(func() { m.reconcile(ctx) })
-		m.tasks.Go(func() { m.giveWay(ctx) })
-		m.tasks.Go(func() { m.noticeRemoval(ctx) })
+		run(m.reconcile)
+		run(m.giveWay)
+		run(m.noticeRemoval)
 		m.tasks.Go(func() { peer.WhileLeader(ctx, keyringStep, m.lead.leads, m.keyring.lead) })
 	}
 }
@@ -340,17 +337,15 @@ func (m *member) keepRole(ctx context.Context) {
 func (m *member) dropDenied(ctx context.Context) {
 	dropped := map[string]bool{}
 	for {
-		changed := m.n.o.Store.Changed()
-		for entry := range m.n.o.Store.View().Under(deniedPrefix) {
+		changed := m.store.Changed()
+		for entry := range m.store.View().Under(deniedPrefix) {
 			if node := string(entry.Key[len(deniedPrefix):]); !dropped[node] {
 				dropped[node] = true
 				m.gossip.Shun(gossip.NodeID(node))
 				m.mux.Drop(node)
 			}
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !sleep.On(ctx, changed) {
 			return
 		}
 	}

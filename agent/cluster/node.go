@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -118,8 +119,7 @@ func New(o Options) (_ *Node, err error) {
 		}
 		return n, n.orServe(n.found())
 	}
-	_, isNew := o.Store.Local(localNew)
-	n.joining.Store(isNew)
+	n.joining.Store(n.hasLocal(localNew))
 	if err := n.noteLostStore(); err != nil {
 		return nil, err
 	}
@@ -133,18 +133,16 @@ func (n *Node) orServe(err error) error {
 	if !errors.As(err, &broken) {
 		return err
 	}
-	if errors.As(broken.err, new(*kv.NewerError)) {
-		return broken.err // do not start without the data: the newer version that wrote it can still serve it
+	if errors.As(broken.error, new(*kv.NewerError)) {
+		return broken.error // do not start without the data: the newer version that wrote it can still serve it
 	}
-	n.o.Logger.Error("this node does not take part in its cluster", "err", broken.err)
-	n.outside = fmt.Errorf("%w: the Raft log can't be used: %w; repair the disk, then restart the agent", kv.ErrReadOnly, broken.err)
+	n.o.Logger.Error("this node does not take part in its cluster", "err", broken.error)
+	n.outside = fmt.Errorf("%w: the Raft log can't be used: %w; repair the disk, then restart the agent", kv.ErrReadOnly, broken.error)
 	return nil
 }
 
 // raftError is the reason why raft can't start.
-type raftError struct{ err error }
-
-func (e *raftError) Error() string { return e.err.Error() }
+type raftError struct{ error }
 
 // resume enters the node's cluster, or prepares to join another one.
 func (n *Node) resume(id *identity.Identity) error {
@@ -153,7 +151,7 @@ func (n *Node) resume(id *identity.Identity) error {
 		return nil
 	}
 	if left, has := n.o.Store.Local(localLeft); has && string(left) == id.Cluster().ID().String() && n.o.Join == nil {
-		n.outside = &api.RefusedError{Reason: fmt.Sprintf("this node has left cluster %s; start it with --join to return", left)}
+		n.outside = refusef("this node has left cluster %s; start it with --join to return", left)
 		return nil
 	}
 	if n.o.Join == nil {
@@ -184,12 +182,12 @@ func (n *Node) mustJoin() {
 
 // mayGiveUp returns an error if the node must not discard its state from its current cluster.
 func (n *Node) mayGiveUp(id *identity.Identity) error {
-	if n.o.Adopt || n.o.Store.View().Rev().Rev == 0 {
+	if n.o.Adopt || n.rev().Rev == 0 {
 		return nil
 	}
 	return fmt.Errorf("the token is for cluster %s, but this node has data (revision %s) of cluster %s: "+
 		"start it without --join, with another --data-dir, or with --adopt to discard the data",
-		n.o.Join.Token.Cluster, n.o.Store.View().Rev(), id.Cluster().ID())
+		n.o.Join.Token.Cluster, n.rev(), id.Cluster().ID())
 }
 
 // findAddress returns the address at which other nodes reach this one.
@@ -316,3 +314,20 @@ func isDenied(store *kv.Store, node string) bool {
 
 // goodbye is how long a stopping node notifies the others.
 const goodbye = 500 * time.Millisecond
+
+// hasLocal reports whether the store has a local value with one of the names.
+func (n *Node) hasLocal(names ...string) bool {
+	return slices.ContainsFunc(names, func(name string) bool {
+		_, there := n.o.Store.Local(name)
+		return there
+	})
+}
+
+// markLocal stores a local value of which only the existence matters.
+func (n *Node) markLocal(name string) error { return n.o.Store.SetLocal(name, []byte("yes")) }
+
+// rev returns the revision of the node's store.
+func (n *Node) rev() kv.Rev { return n.o.Store.View().Rev() }
+
+// address returns the address at which other nodes reach this one.
+func (n *Node) address() string { return n.advertise.Address.String() }

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"maps"
 	"net"
 	"slices"
@@ -47,16 +46,13 @@ type Owners struct {
 
 // owners tracks whether the owners of ephemeral keys are alive, and updates the store.
 type owners struct {
-	store   *kv.Store
+	*roster
 	self    kv.OwnerID
 	members func() []gossip.Member
 	changed func() <-chan struct{}
 	pace    func(context.Context)
 	answers func(kv.Entry) bool // nil: no checks
-	log     *slog.Logger
 	started time.Time
-	roster  *roster
-	client  *peer.Client
 	dial    func(ctx context.Context, protocol, node string) (net.Conn, error)
 
 	markReadOnly func(gossip.NodeID)
@@ -83,8 +79,7 @@ type claimed struct {
 func (m *member) newOwners() *owners {
 	g, o := m.gossip, m.n.o
 	all := &owners{
-		store: o.Store, self: kv.OwnerID(o.ID), members: g.Members, changed: g.Changed, pace: g.Pace, answers: o.Answers, log: o.Logger,
-		started: time.Now(), roster: m.roster, client: m.client, dial: m.dialNode, markReadOnly: g.MarkReadOnly,
+		self: kv.OwnerID(o.ID), members: g.Members, changed: g.Changed, pace: g.Pace, answers: o.Answers, started: time.Now(), roster: m.roster, dial: m.dialNode, markReadOnly: g.MarkReadOnly,
 		looked: time.Now(), lives: map[kv.OwnerID]life{}, recent: map[kv.OwnerID]recentMember{}, silent: map[claimed]time.Time{},
 		settled: map[kv.OwnerID]time.Time{}, removed: map[kv.OwnerID]time.Time{}, died: make(chan struct{}, 1), facts: m.n.facts,
 	}
@@ -97,11 +92,10 @@ func (m *member) newOwners() *owners {
 
 // follow checks the owners until ctx is done.
 func (o *owners) follow(ctx context.Context) {
-	ticker := time.NewTicker(lookEvery)
-	defer ticker.Stop()
+	ticks := time.Tick(lookEvery)
 	for {
 		members, keys := o.changed(), o.store.NodesChanged()
-		tick := ticker.C
+		tick := ticks
 		if o.look(time.Now()) {
 			tick = nil // while all owners live, time changes nothing
 		}
@@ -130,14 +124,11 @@ func (o *owners) look(now time.Time) (calm bool) {
 	for _, m := range o.members() {
 		seen[kv.OwnerID(m.ID)] = presenceOf(m)
 	}
-	statuses := o.store.Owners()
-	for _, status := range statuses {
+	held := map[kv.OwnerID]kv.OwnerStatus{}
+	for _, status := range o.store.Owners() {
 		if _, listed := seen[status.Owner]; !listed {
 			seen[status.Owner] = noMember
 		}
-	}
-	held := map[kv.OwnerID]kv.OwnerStatus{}
-	for _, status := range statuses {
 		held[status.Owner] = status
 		if status.Mark.ReadOnly() {
 			o.markReadOnly(gossip.NodeID(status.Owner))
@@ -313,15 +304,9 @@ func (o *owners) keep(ctx context.Context) {
 		if err == nil {
 			told = ""
 		}
-		if !sleep.For(ctx, keepEvery) {
+		if !sleep.For(ctx, keepEvery) || !sleep.On(ctx, changed) {
 			break
 		}
-		select {
-		case <-changed:
-			continue
-		case <-ctx.Done():
-		}
-		break
 	}
 	_ = o.save() // errors have been logged above
 }

@@ -31,9 +31,10 @@ func withOwners(t *testing.T, test func(*testing.T, *ownersRig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r, store := &ownersRig{t: t}, emptyStore(t)
 		r.owners = &owners{
-			store: store, self: "self", roster: newRoster("self", store), changed: r.moved.Next, pace: func(context.Context) {},
+			self: "self", roster: newRoster("self", store, slog.New(slog.NewTextHandler(&r.logged, nil))),
+			changed: r.moved.Next, pace: func(context.Context) {},
 			members: func() []gossip.Member { return *r.listed.Load() }, facts: func() allFacts { return allFacts{} },
-			log: slog.New(slog.NewTextHandler(&r.logged, nil)), looked: time.Now(), died: make(chan struct{}, 1),
+			looked: time.Now(), died: make(chan struct{}, 1),
 			lives: map[kv.OwnerID]life{}, recent: map[kv.OwnerID]recentMember{}, silent: map[claimed]time.Time{},
 			settled: map[kv.OwnerID]time.Time{}, removed: map[kv.OwnerID]time.Time{},
 		}

@@ -86,7 +86,7 @@ func (l peerLink) Route(id string, readOnly bool) (*peer.Client, string, error) 
 	if readOnly {
 		return m.readOnlyClient, byID(id), nil
 	}
-	return m.trustedClient, byID(id), nil
+	return m.client, byID(id), nil
 }
 
 func (l peerLink) FindLeader(ctx context.Context) (*peer.Client, peer.Search, error) {

@@ -2,11 +2,9 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
-	"grapevine/agent/api"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/peer"
 )
@@ -47,8 +45,8 @@ func (m *member) quorumWithout(ctx context.Context, node string) error {
 		return nil
 	}
 	if 2*len(unreachable) > others { // this leader has no quorum even with that vote, so it may be the one that is cut off
-		return &errNotLeader{m.lead.response()}
+		return m.notLeader()
 	}
-	return &api.RefusedError{Reason: fmt.Sprintf("without the vote of node %q the cluster would accept no writes, because %s can't be reached; "+
-		"start that node first, or remove it with agent force-leave", m.nameOf(node), firstNames(m.names(unreachable)))}
+	return refusef("without the vote of node %q the cluster would accept no writes, because %s can't be reached; "+
+		"start that node first, or remove it with agent force-leave", m.nameOf(node), firstNames(m.names(unreachable)))
 }

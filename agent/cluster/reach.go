@@ -48,7 +48,10 @@ func (m *member) askToProbe(ctx context.Context, from gossip.Member, live []goss
 	}
 	reaches, err := m.probeFrom(ctx, from, targets)
 	if err == nil {
-		return m.named(reaches, from)
+		for i := range reaches {
+			reaches[i].From, reaches[i].To = from.Name, m.nameOf(reaches[i].To)
+		}
+		return reaches
 	}
 	reaches = nil
 	for _, to := range targets {
@@ -58,18 +61,10 @@ func (m *member) askToProbe(ctx context.Context, from gossip.Member, live []goss
 }
 
 func (m *member) probeFrom(ctx context.Context, from gossip.Member, targets []probeTarget) ([]api.Reach, error) {
-	if string(from.ID) == m.n.o.ID {
+	if string(from.ID) == m.node {
 		return m.probe(ctx, targets)
 	}
 	return askAny(ctx, m.roster, callProbe, from.ID, targets)
-}
-
-// named replaces ids by names.
-func (m *member) named(reaches []api.Reach, from gossip.Member) []api.Reach {
-	for i := range reaches {
-		reaches[i].From, reaches[i].To = from.Name, m.nameOf(reaches[i].To)
-	}
-	return reaches
 }
 
 // probesAtOnce is the maximum number of concurrent probes. A cluster may have a thousand nodes.
@@ -82,7 +77,7 @@ func (m *member) probe(ctx context.Context, targets []probeTarget) ([]api.Reach,
 		known[string(member.ID)] = member.Peer
 	}
 	return peer.Map(targets, probesAtOnce, func(to probeTarget) api.Reach {
-		reach := api.Reach{From: m.n.o.ID, To: to.Node}
+		reach := api.Reach{From: m.node, To: to.Node}
 		if known[to.Node] != to.Address {
 			// Otherwise other nodes could use this one to scan ports.
 			reach.Problem = fmt.Sprintf("%s does not know a node at %s", m.n.o.Name, to.Address)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 
 	"grapevine/agent/api"
@@ -20,19 +21,10 @@ import (
 const apiPrefix = "/v1/"
 
 // fromReadOnly lists the calls of this package that a read-only edge may make. Those of features use Call.FromReadOnly.
-var fromReadOnly = setOf(
+var fromReadOnly = []string{
 	// These only read.
 	callLeader.Path(), callHead.Path(), callPeers.Path(), callKeyring.Path(), callKeys.Path(), callClock.Path(), callAwait.Path(),
-	callOwner.Path(), callGone.Path(), callSettled.Path(), callApplied.Path(), callDrained.Path(), callProbe.Path(), pathState, "/peer/v1/read",
-	identity.RenewPath, // the role stays the same
-)
-
-func setOf(paths ...string) map[string]bool {
-	set := map[string]bool{}
-	for _, path := range paths {
-		set[path] = true
-	}
-	return set
+	callOwner.Path(), callGone.Path(), callSettled.Path(), callApplied.Path(), callDrained.Path(), callProbe.Path(), pathState, "/peer/v1/read", identity.RenewPath, // the role stays the same
 }
 
 // ReadOnly reports whether this node is a read-only edge, or is joining as one.
@@ -61,7 +53,7 @@ func (m *member) guardCalls(router *peer.Router) http.Handler {
 			writeFailure(w, peer.ErrStarting)
 		case !caller.Role.ReadOnly():
 			router.ServeHTTP(w, r)
-		case fromReadOnly[r.URL.Path] || router.ServesReadOnly(r.URL.Path):
+		case slices.Contains(fromReadOnly, r.URL.Path) || router.ServesReadOnly(r.URL.Path):
 			router.ServeHTTP(w, r.WithContext(peer.WithReadOnlyCaller(r.Context())))
 		case strings.HasPrefix(r.URL.Path, apiPrefix):
 			api.RefuseAsked(w, r, &api.ReadOnlyError{Node: m.nameOf(caller.Node)})
@@ -82,7 +74,7 @@ func (m *member) exceptReadOnly(dial dialFunc) dialFunc {
 		if err != nil {
 			return nil, err
 		}
-		if other, readOnly := m.readOnlyPeer(conn); readOnly && !(m.n.ReadOnly() && other.Node == m.n.o.ID) {
+		if other, readOnly := m.readOnlyPeer(conn); readOnly && !(m.n.ReadOnly() && other.Node == m.node) {
 			conn.Close()
 			return nil, &dialError{m.nameOf(other.Node), fmt.Errorf("node %s is a read-only edge, so it is not asked", m.nameOf(other.Node))}
 		}
@@ -90,14 +82,14 @@ func (m *member) exceptReadOnly(dial dialFunc) dialFunc {
 	}
 }
 
-// clientFor returns the client for a call that read-only edges may answer too. trustedClient never reaches one, so a call is
+// clientFor returns the client for a call that read-only edges may answer too. client never reaches one, so a call is
 // closed to them unless it uses this method. Its request must then contain nothing that they must not know, and the caller
 // must believe the response only as far as it is about the edge itself.
 func (r *roster) clientFor(node string) (client *peer.Client, readOnly bool) {
 	if member, _ := r.find(node); member.ReadOnly {
 		return r.readOnlyClient, true
 	}
-	return r.trustedClient, false
+	return r.client, false
 }
 
 // askAny makes a call to a node that may be a read-only edge, see clientFor.

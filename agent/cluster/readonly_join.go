@@ -45,7 +45,7 @@ func (m *member) checkJoin(request *identity.JoinRequest) *identity.Refusal {
 		return &identity.Refusal{Reason: reason, Message: fmt.Sprintf(format, args...)}
 	}
 	// A voter doesn't know the keys of all nodes, so the holder of a read-only token could otherwise speak for one of them.
-	for _, owner := range m.n.o.Store.Owners() {
+	for _, owner := range m.store.Owners() {
 		if string(owner.Owner) == request.Node && owner.Mark.ReadOnly() != request.Role.ReadOnly() {
 			return refuse(identity.ReasonTaken, "node id %s: a node can't become read-only, or stop being so; use a new data directory", request.Node)
 		}
@@ -55,7 +55,7 @@ func (m *member) checkJoin(request *identity.JoinRequest) *identity.Refusal {
 			return refuse(identity.ReasonLevel, "%s", needsReadOnlyLevel(behind))
 		}
 	}
-	if key := followers.FirstEnforced(m.n.o.Store.View()); key != "" && request.Level < followers.RequirementsLevel {
+	if key := followers.FirstEnforced(m.store.View()); key != "" && request.Level < followers.RequirementsLevel {
 		return refuse(identity.ReasonLevel, "this node is below feature level %d, and would not enforce %s: upgrade it", followers.RequirementsLevel, key)
 	}
 	if request.Level >= readOnlyLevel {

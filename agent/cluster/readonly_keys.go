@@ -74,9 +74,9 @@ func (n *Node) restrictOwnKeys() error {
 // plane returns the ephemeral keys as this node offers them to others.
 func (m *member) plane() gossip.Plane {
 	if m.n.ReadOnly() {
-		return ownPlane{gossip.Own(m.n.o.Store), m.n.o.Store}
+		return ownPlane{gossip.Own(m.store), m.store}
 	}
-	return gossip.Own(m.n.o.Store)
+	return gossip.Own(m.store)
 }
 
 // ownPlane is the plane on a read-only edge, which offers only its own keys.
@@ -107,12 +107,12 @@ type restrictedPlane struct {
 }
 
 func (p *restrictedPlane) Delta(vector []byte) (iter.Seq[[]byte], bool, error) {
-	return p.m.n.o.Store.OwnerDeltaFor(kv.OwnerID(p.from.Node), vector)
+	return p.m.store.OwnerDeltaFor(kv.OwnerID(p.from.Node), vector)
 }
 
 // Apply drops the changes that the edge may not make.
 func (p *restrictedPlane) Apply(changes [][]byte) (fresh [][]byte, gap bool, err error) {
-	if p.from.Node == p.m.n.o.ID {
+	if p.from.Node == p.m.node {
 		return nil, false, fmt.Errorf("a read-only edge has this node's id %s", p.from.Node)
 	}
 	var allowed [][]byte
@@ -123,7 +123,7 @@ func (p *restrictedPlane) Apply(changes [][]byte) (fresh [][]byte, gap bool, err
 		}
 		if err := checkReadOnlyChange(p.from, c); err != nil {
 			p.logged.Do(func() {
-				p.m.n.o.Logger.Warn("a read-only edge has sent a change that it may not make; if it is compromised, use agent force-leave --revoke",
+				p.m.log.Warn("a read-only edge has sent a change that it may not make; if it is compromised, use agent force-leave --revoke",
 					"from", p.from.Node, "err", err)
 			})
 			continue

@@ -56,7 +56,7 @@ func (m *member) awaitCluster(ctx context.Context) {
 	_ = m.measureTime(timing) // windows and schedules need it; after an error, the node's own clock is used for a moment
 	cancel()
 	m.awaitInstances(ctx)
-	rev := n.o.Store.View().Rev()
+	rev := n.rev()
 	for n.o.Gateway != nil && n.serves().rev.Compare(rev) < 0 && sleep.For(ctx, catchUpEvery/10) {
 	}
 	if ctx.Err() != nil {
@@ -86,7 +86,7 @@ func (m *member) reachMissing(ctx context.Context) {
 		return
 	}
 	head, err := callHead.Within(catchUpCall).Do(ctx, m.client, missing[rand.IntN(len(missing))], peer.None{})
-	if err == nil && head.rev().Compare(m.n.o.Store.View().Rev()) > 0 {
+	if err == nil && head.rev().Compare(m.n.rev()) > 0 {
 		m.n.behind.Store(true)
 	}
 }
@@ -100,7 +100,8 @@ func (m *member) hasLeadersState(ctx context.Context) bool {
 
 // hasOthersState reports whether the store has everything that the other nodes have. It is for times without a leader.
 func (m *member) hasOthersState(ctx context.Context) bool {
-	have, applied, others := m.n.o.Store.View().Rev(), m.gossip.Applied(), m.others()
+	have := m.n.rev()
+	applied, others := m.gossip.Applied(), m.others()
 	if len(others) == 0 || have.Rev == 0 {
 		return false
 	}
@@ -140,9 +141,9 @@ func (m *member) awaitInstances(ctx context.Context) {
 	for ; err != nil && sleep.For(ctx, catchUpEvery); marks, err = m.askInstances(ctx) {
 	}
 	m.owners.showOnly(maps.Clone(marks))
-	delete(marks, kv.OwnerID(m.n.o.ID))
+	delete(marks, kv.OwnerID(m.node))
 	for {
-		for _, s := range m.n.o.Store.Owners() {
+		for _, s := range m.store.Owners() {
 			if s.Purged || s.State != kv.OwnerUnlisted && s.Mark.Compare(marks[s.Owner]) >= 0 {
 				delete(marks, s.Owner)
 			}
@@ -151,8 +152,8 @@ func (m *member) awaitInstances(ctx context.Context) {
 			break
 		}
 	}
-	if err = errors.Join(err, m.n.o.Gateway.WaitOwned(ctx, kv.OwnerID(m.n.o.ID), kv.OwnerMark{})); m.ctx.Err() == nil && (err != nil || len(marks) > 0) {
-		m.n.o.Logger.Warn("some announced instances may not have arrived yet", "owners", len(marks), "err", err)
+	if err = errors.Join(err, m.n.o.Gateway.WaitOwned(ctx, kv.OwnerID(m.node), kv.OwnerMark{})); m.ctx.Err() == nil && (err != nil || len(marks) > 0) {
+		m.log.Warn("some announced instances may not have arrived yet", "owners", len(marks), "err", err)
 	}
 }
 
@@ -160,7 +161,7 @@ func (m *member) awaitInstances(ctx context.Context) {
 // feature level 2 return none.
 func (m *member) askInstances(ctx context.Context) (map[kv.OwnerID]kv.OwnerMark, error) {
 	others, leader := slices.DeleteFunc(m.others(), isReadOnly), m.lead.response().Node
-	if len(others) == 0 && leader != m.n.o.ID {
+	if len(others) == 0 && leader != m.node {
 		return nil, errors.New("no other node is known")
 	}
 	if len(others) == 0 {
@@ -173,7 +174,7 @@ func (m *member) askInstances(ctx context.Context) (map[kv.OwnerID]kv.OwnerMark,
 	if i := slices.IndexFunc(others, func(other gossip.Member) bool { return string(other.ID) == leader }); i >= 0 {
 		asked = others[i]
 	}
-	response, err := callOwner.Within(catchUpCall).Do(ctx, m.client, asked.Peer, ownerRequest{Owner: kv.OwnerID(m.n.o.ID), Instances: true})
+	response, err := callOwner.Within(catchUpCall).Do(ctx, m.client, asked.Peer, ownerRequest{Owner: kv.OwnerID(m.node), Instances: true})
 	return response.Instances, err
 }
 

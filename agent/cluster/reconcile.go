@@ -14,10 +14,8 @@ import (
 // candidates is what the leader knows about the nodes that may vote. Only the goroutine of reconcile uses it.
 type candidates struct {
 	*roster
-	store  *kv.Store
-	raft   *consensus.Raft
-	client *peer.Client
-	self   func() selfResponse // of this node
+	raft *consensus.Raft
+	self func() selfResponse // of this node
 	// seen is from one term: nodes may die, return and get other server ids while this one doesn't lead.
 	seen map[string]sighting
 	term leaderResponse
@@ -40,7 +38,7 @@ type sighting struct {
 
 // reconcile maintains the voters that the cluster should have, while this node leads.
 func (m *member) reconcile(ctx context.Context) {
-	c := &candidates{roster: m.roster, store: m.n.o.Store, raft: m.raft, client: m.client, self: m.self}
+	c := &candidates{roster: m.roster, raft: m.raft, self: m.self}
 	_ = m.raft.Reconcile(ctx, func() []consensus.Member { // it only returns ctx's error
 		if term := m.lead.response(); term != c.term || c.seen == nil {
 			c.seen, c.term, c.goal = map[string]sighting{}, term, c.store.View().Rev()

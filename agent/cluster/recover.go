@@ -8,11 +8,11 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"grapevine/agent/api"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -34,7 +34,7 @@ type headResponse struct {
 func (h headResponse) rev() kv.Rev { return kv.Rev{Epoch: h.Epoch, Rev: h.Rev} }
 
 func (m *member) head() headResponse {
-	head := m.n.o.Store.View().Head()
+	head := m.store.View().Head()
 	response := headResponse{
 		Epoch: head.Rev.Epoch, Rev: head.Rev.Rev, ID: hex.EncodeToString(head.EpochID[:]), Hash: hex.EncodeToString(head.Hash[:]),
 		Votes: m.raft != nil,
@@ -60,11 +60,11 @@ func (n *Node) RecoveryPlan(ctx context.Context) (api.Recovery, error) {
 // cluster, or lose data that another node has.
 func (m *member) planRecovery(ctx context.Context) (api.Recovery, error) {
 	if m.raft == nil {
-		return api.Recovery{}, &api.RefusedError{Reason: "this node is permanently an edge and has no keys of the cluster; run the command on a node that may vote"}
+		return api.Recovery{}, refusef("this node is permanently an edge and has no keys of the cluster; run the command on a node that may vote")
 	}
 	own := m.head()
 	if own.Leader != "" {
-		return api.Recovery{}, &api.RefusedError{Reason: fmt.Sprintf("node %q is the leader: there is nothing to recover", own.Leader)}
+		return api.Recovery{}, refusef("node %q is the leader: there is nothing to recover", own.Leader)
 	}
 	voters, unreachable := m.voters()
 	plan := api.Recovery{
@@ -72,8 +72,8 @@ func (m *member) planRecovery(ctx context.Context) (api.Recovery, error) {
 		Voters: m.names(voters), Unreachable: m.names(unreachable), Nodes: m.askHeads(ctx),
 	}
 	if len(voters) > 1 && len(voters)-len(unreachable) > len(voters)/2 {
-		return api.Recovery{}, &api.RefusedError{Reason: fmt.Sprintf("%d of %d voters can be reached, which is a quorum: they elect a leader on their own",
-			len(voters)-len(unreachable), len(voters))}
+		return api.Recovery{}, refusef("%d of %d voters can be reached, which is a quorum: they elect a leader on their own",
+			len(voters)-len(unreachable), len(voters))
 	}
 	return plan, m.validateRecovery(own, &plan)
 }
@@ -83,7 +83,7 @@ func (m *member) askHeads(ctx context.Context) []api.RecoveryNode {
 	ctx, cancel := context.WithTimeout(ctx, askHeadsFor)
 	defer cancel()
 	nodes := peer.Map(m.others(), peer.AllNodes, func(other gossip.Member) api.RecoveryNode { return m.askHead(ctx, other) })
-	slices.SortFunc(nodes, func(a, b api.RecoveryNode) int { return strings.Compare(a.Node, b.Node) })
+	xslices.SortBy(nodes, func(r api.RecoveryNode) string { return r.Node })
 	return nodes
 }
 
@@ -110,15 +110,15 @@ func (m *member) validateRecovery(own headResponse, plan *api.Recovery) error {
 		if node.Problem != "" || err != nil || rev.Rev == 0 {
 			continue
 		}
-		switch refused := func(form string, args ...any) error { return &api.RefusedError{Reason: fmt.Sprintf(form, args...)} }; {
+		switch {
 		case node.Leader != "":
-			return refused("node %q follows leader %q: the cluster is working, but this node can't reach it", node.Node, node.Leader)
+			return refusef("node %q follows leader %q: the cluster is working, but this node can't reach it", node.Node, node.Leader)
 		case rev.Epoch > own.Epoch:
-			return refused("node %q is in epoch %d already: the cluster has already been recovered, and this node should follow it", node.Node, rev.Epoch)
+			return refusef("node %q is in epoch %d already: the cluster has already been recovered, and this node should follow it", node.Node, rev.Epoch)
 		case rev.Epoch == own.Epoch && node.EpochID != own.ID, rev == own.rev() && node.Hash != own.Hash:
-			return refused("node %q has a different history at revision %s; remove it first (agent leave), or run the command there", node.Node, node.Rev)
+			return refusef("node %q has a different history at revision %s; remove it first (agent leave), or run the command there", node.Node, node.Rev)
 		case rev.Compare(own.rev()) > 0 && node.MayVote:
-			return refused("node %q may vote and is at revision %s, but this node is at %s: run the command there", node.Node, node.Rev, own.rev())
+			return refusef("node %q may vote and is at revision %s, but this node is at %s: run the command there", node.Node, node.Rev, own.rev())
 		}
 		if rev.Compare(furthest) > 0 {
 			furthest, plan.From, plan.Rev = rev, node.Node, node.Rev
@@ -136,7 +136,7 @@ func (n *Node) Recover(ctx context.Context) (api.Recovery, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
 	if !m.renaming.TryLock() {
-		return api.Recovery{}, &api.RefusedError{Reason: "a recovery is already in progress on this node"}
+		return api.Recovery{}, refusef("a recovery is already in progress on this node")
 	}
 	defer m.renaming.Unlock()
 	plan, err := m.planRecovery(ctx)
@@ -147,14 +147,14 @@ func (n *Node) Recover(ctx context.Context) (api.Recovery, error) {
 	if err != nil {
 		return plan, err
 	}
-	m.n.o.Logger.Warn("recovering the cluster with this node as its only voter", "epoch", plan.Epoch, "rev", plan.Rev, "lost", plan.Unreachable)
+	m.log.Warn("recovering the cluster with this node as its only voter", "epoch", plan.Epoch, "rev", plan.Rev, "lost", plan.Unreachable)
 	recovery := consensus.Recovery{CatchUp: func() error { return m.catchUp(ctx, plan.From, target) }}
 	rand.Read(recovery.EpochID[:]) // never fails: it would end the process
 	var renamed func() error
-	recovery.Server, renamed = m.nextName()
+	recovery.Server, renamed = m.n.nextName()
 	recovery.Renamed = func() error {
 		// After a crash from here on, the node founds the cluster at its next start.
-		return errors.Join(renamed(), n.o.Store.SetLocal(localFounding, []byte("yes")))
+		return errors.Join(renamed(), n.markLocal(localFounding))
 	}
 	if err := m.raft.Recover(recovery); err != nil {
 		return plan, fmt.Errorf("recovering: %w", err)
@@ -168,10 +168,10 @@ func (n *Node) Recover(ctx context.Context) (api.Recovery, error) {
 // catchUp waits until this node has another node's revision. It is outside of raft during this time, and accepts
 // changes by gossip.
 func (m *member) catchUp(ctx context.Context, from string, target kv.Rev) error {
-	store := m.n.o.Store
+	store := m.store
 	if sleep.Until(ctx, store.Changed, func() bool { return store.View().Rev().Compare(target) >= 0 }) != nil {
-		return &api.RefusedError{Reason: fmt.Sprintf("node %q has revision %s, but this node only reached %s in time; nothing was changed. "+
-			"To recover without its data, stop that node first", from, target, store.View().Rev())}
+		return refusef("node %q has revision %s, but this node only reached %s in time; nothing was changed. "+
+			"To recover without its data, stop that node first", from, target, store.View().Rev())
 	}
 	return nil
 }
@@ -192,11 +192,11 @@ func (m *member) awaitOwnLead(ctx context.Context) error {
 }
 
 // nextName returns the node's next server id, and a function that stores it.
-func (m *member) nextName() (server string, note func() error) {
-	count, _ := m.n.servers()
+func (n *Node) nextName() (server string, note func() error) {
+	count, _ := n.servers()
 	count = max(count+1, int(time.Now().Unix()))
-	return fmt.Sprintf("%s.%d", m.n.o.ID, count), func() error {
-		return m.n.o.Store.SetLocal(localServer, []byte(strconv.Itoa(count)))
+	return fmt.Sprintf("%s.%d", n.o.ID, count), func() error {
+		return n.o.Store.SetLocal(localServer, []byte(strconv.Itoa(count)))
 	}
 }
 
@@ -233,11 +233,11 @@ func (m *member) giveWay(ctx context.Context) {
 		if time.Since(since) < giveWayAfter || !m.renaming.TryLock() {
 			continue
 		}
-		server, note := m.nextName()
+		server, note := m.n.nextName()
 		if err := m.raft.GiveWay(server, note); err != nil {
-			m.n.o.Logger.Error("this node could not switch to the next epoch", "err", err)
+			m.log.Error("this node could not switch to the next epoch", "err", err)
 		} else {
-			m.n.o.Logger.Warn("the cluster was recovered without this node; following it", "server", server)
+			m.log.Warn("the cluster was recovered without this node; following it", "server", server)
 		}
 		m.renaming.Unlock()
 		m.gossip.Refresh()
@@ -248,12 +248,12 @@ func (m *member) giveWay(ctx context.Context) {
 // rejoin starts with an empty log under another server id, which the leader then adds. The caller must hold
 // renaming.
 func (m *member) rejoin(why error) {
-	server, note := m.nextName()
+	server, note := m.n.nextName()
 	if err := m.raft.GiveWay(server, note); err != nil {
-		m.n.o.Logger.Error("this node could not rejoin Raft", "err", err)
+		m.log.Error("this node could not rejoin Raft", "err", err)
 		return
 	}
-	m.n.o.Logger.Warn("this node rejoins Raft", "server", server, "why", why)
+	m.log.Warn("this node rejoins Raft", "server", server, "why", why)
 	m.gossip.Refresh()
 }
 

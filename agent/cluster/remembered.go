@@ -30,7 +30,7 @@ func (m *member) remembered() (list []api.Member) {
 		id := string(owner)
 		if _, listed := m.find(id); !listed {
 			facts := m.n.facts().of[id]
-			mark, _ := m.n.o.Store.OwnerMark(owner)
+			mark, _ := m.store.OwnerMark(owner)
 			list = append(list, api.Member{
 				Node: cmp.Or(facts.Name, id), ID: id, Address: facts.Address, Status: api.StatusDead, Role: cmp.Or(facts.Role, gossip.Edge.String()),
 				Version: facts.Version, Applied: kv.Rev{}.String(), Region: facts.Region, ReadOnly: mark.ReadOnly(), AllowAnnounce: facts.AllowAnnounce,

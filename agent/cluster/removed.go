@@ -45,7 +45,7 @@ func (m *member) isRemoved(ctx context.Context) bool {
 		return false
 	}
 	leads := slices.ContainsFunc(servers, func(server api.Peer) bool { return server.ID == node && server.Leader })
-	isListed := slices.ContainsFunc(servers, func(server api.Peer) bool { return server.ID == m.n.o.ID })
+	isListed := slices.ContainsFunc(servers, func(server api.Peer) bool { return server.ID == m.node })
 	return leads && !isListed && m.epochs.isOurs(leader.Epoch) && leader.Term >= m.lead.response().Term
 }
 

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"log/slog"
 	"slices"
 	"sync/atomic"
 
@@ -15,13 +16,15 @@ import (
 type roster struct {
 	node   string // this node's id
 	met    atomic.Pointer[gossip.Peer]
+	store  *kv.Store
+	log    *slog.Logger
 	epochs epochs
 	// See clientFor.
-	trustedClient, readOnlyClient *peer.Client
+	client, readOnlyClient *peer.Client
 }
 
-func newRoster(node string, store *kv.Store) *roster {
-	return &roster{node: node, epochs: epochs{store: store, of: map[gossip.NodeID]string{}}}
+func newRoster(node string, store *kv.Store, log *slog.Logger) *roster {
+	return &roster{node: node, store: store, log: log, epochs: epochs{store: store, of: map[gossip.NodeID]string{}}}
 }
 
 func (r *roster) members() []gossip.Member {

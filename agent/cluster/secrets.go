@@ -44,7 +44,7 @@ func (r *keyring) renewSecrets(ctx context.Context) error {
 			r.log.Error("a secret can't be decrypted any more; write it again", "key", entry.Key, "err", err)
 			continue
 		}
-		t.Compare = append(t.Compare, kv.Compare{Key: entry.Key, Target: kv.TargetModRev, Op: kv.Equal, Rev: entry.ModRev})
+		t.Compare = append(t.Compare, kv.IfModRev(entry.Key, entry.ModRev))
 		t.Then = append(t.Then, kv.Put(entry.Key, value))
 		if size += len(value); size >= renewBytes {
 			if err := write(); err != nil {

@@ -110,9 +110,9 @@ func (m *member) findLiving(node string) (api.Member, error) {
 	case err != nil:
 		return member, err
 	case member.Self:
-		return member, &api.RefusedError{Reason: fmt.Sprintf("node %q is this node; run the command on another node, such as the leader", member.Node)}
+		return member, refusef("node %q is this node; run the command on another node, such as the leader", member.Node)
 	case member.Status != api.StatusAlive && member.Status != api.StatusSuspect:
-		return member, &api.RefusedError{Reason: fmt.Sprintf("node %q is %s; it must be alive to compare its data", member.Node, member.Status)}
+		return member, refusef("node %q is %s; it must be alive to compare its data", member.Node, member.Status)
 	}
 	return member, nil
 }
@@ -125,7 +125,7 @@ func (m *member) stateFrom(ctx context.Context, of api.Member, read stateReader)
 	}
 	snapshot, err := read(ctx, conn, m.id.Verify)
 	if err != nil {
-		return nil, &api.RefusedError{Reason: fmt.Sprintf("the data of node %q can't be used: %v", of.Node, err)}
+		return nil, refusef("the data of node %q can't be used: %v", of.Node, err)
 	}
 	return snapshot, nil
 }
@@ -149,11 +149,8 @@ func importing(ours, theirs kv.View) (ops []kv.Op) {
 
 // Settle: see api.Cluster.
 func (n *Node) Settle(ctx context.Context, node string, keep api.Keep) (api.Settled, error) {
-	m, err := n.in()
+	m, err := n.governing()
 	if err != nil {
-		return api.Settled{}, err
-	}
-	if err := m.mayGovern(); err != nil {
 		return api.Settled{}, err
 	}
 	member, err := api.FindMember(m.list(), node)
@@ -172,7 +169,7 @@ func (m *member) settle(ctx context.Context, s settlement) (settled api.Settled,
 		return settled, err
 	}
 	if !slices.ContainsFunc(m.contradictions(), func(a gossip.Alarm) bool { return string(a.Node) == s.Node && a.Kind != gossip.Forged }) {
-		return settled, &api.RefusedError{Reason: fmt.Sprintf("the leader has no alarm about node %q that can be settled; see agent alarms list", member.Node)}
+		return settled, refusef("the leader has no alarm about node %q that can be settled; see agent alarms list", member.Node)
 	}
 	var ops []kv.Op
 	if s.Keep == api.KeepNode {
@@ -180,7 +177,7 @@ func (m *member) settle(ctx context.Context, s settlement) (settled api.Settled,
 		if err != nil {
 			return settled, err
 		}
-		ops = importing(m.n.o.Store.View(), theirs.View())
+		ops = importing(m.store.View(), theirs.View())
 	}
 	if err := m.try(ops); err != nil {
 		return settled, err
@@ -190,11 +187,11 @@ func (m *member) settle(ctx context.Context, s settlement) (settled api.Settled,
 			return settled, m.toldOfChange(err)
 		}
 	}
-	response, err := askAny(ctx, m.roster, callYield, member.ID, yieldOrder{m.n.advertise.Address.String()})
+	response, err := askAny(ctx, m.roster, callYield, member.ID, yieldOrder{m.n.address()})
 	if err != nil {
 		return settled, fmt.Errorf("node %q did not take over the cluster's state: %w", member.Node, err)
 	}
-	m.n.o.Logger.Warn("an alarm is settled", "with", member.Node, "keep", string(s.Keep), "keys", len(ops), "by", s.By)
+	m.log.Warn("an alarm is settled", "with", member.Node, "keep", string(s.Keep), "keys", len(ops), "by", s.By)
 	settled = api.Settled{Node: member.Node, Keep: s.Keep, Keys: len(ops), Restart: response.Restart}
 	if response.Restart {
 		m.awaitStop(ctx, s.Node)
@@ -224,7 +221,7 @@ func (m *member) awaitStop(ctx context.Context, node string) {
 // try validates the keys to import before any history is discarded. A trial by raft would be refused because of
 // the alarm.
 func (m *member) try(ops []kv.Op) error {
-	view := m.n.o.Store.View()
+	view := m.store.View()
 	commit, _, err := view.Resolve(kv.Txn{Then: ops})
 	if err != nil || commit.Rev.IsZero() {
 		return err
@@ -254,7 +251,7 @@ func (m *member) importKeys(ctx context.Context, node, by string, ops []kv.Op) (
 func (m *member) yield(ctx context.Context, o yieldOrder) (yieldResponse, error) {
 	n := m.n
 	if m.lead.leads() {
-		return yieldResponse{}, &api.RefusedError{Reason: "this node leads"}
+		return yieldResponse{}, refusef("this node leads")
 	}
 	if m.raft != nil {
 		// Its log may be wrong as well, so it rejoins under another server id.
@@ -279,6 +276,6 @@ func (m *member) yield(ctx context.Context, o yieldOrder) (yieldResponse, error)
 	if err := n.o.Store.Keep(); err != nil {
 		return yieldResponse{}, err
 	}
-	n.o.Logger.Warn("an operator has replaced this node's state by that of the cluster", "had", n.o.Store.View().Rev().String(), "takes", snapshot.Head().Rev.String())
+	n.o.Logger.Warn("an operator has replaced this node's state by that of the cluster", "had", n.rev().String(), "takes", snapshot.Head().Rev.String())
 	return yieldResponse{}, n.o.Store.Restore(snapshot)
 }

@@ -4,11 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math/rand/v2"
-	"slices"
 	"time"
 
 	"grapevine/internal/base/finding"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
 	"grapevine/kv/gossip"
 )
@@ -67,8 +66,8 @@ func (m *member) measureOlderClocks(ctx context.Context) {
 			}
 		}
 	}
-	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
-	nodes = append(nodes, others[:min(len(others), olderAtOnce)]...)
+	xslices.Shuffle(others)
+	nodes = append(nodes, xslices.First(others, olderAtOnce)...)
 	skews := map[string]int64{}
 	for i, r := range peer.Map(nodes, peer.AllNodes, func(node string) *clockReading { return m.readClock(ctx, node) }) {
 		if skews[nodes[i]] = before[nodes[i]]; r != nil {
@@ -99,14 +98,14 @@ func (m *member) skews() (found []skewed, live int) {
 		}
 		live++
 		seconds := cmp.Or(facts[string(member.ID)].ClockSkew, older[string(member.ID)])
-		if member.ID == gossip.NodeID(m.n.o.ID) {
+		if member.ID == gossip.NodeID(m.node) {
 			seconds = m.time.skew.Load()
 		}
 		if seconds != 0 {
 			found = append(found, skewed{member.Name, time.Duration(seconds) * time.Second})
 		}
 	}
-	slices.SortFunc(found, func(a, b skewed) int { return cmp.Compare(a.name, b.name) })
+	xslices.SortBy(found, func(s skewed) string { return s.name })
 	return found, live
 }
 
@@ -146,6 +145,6 @@ func (n *Node) ClocksAhead() (nodes string, many bool) {
 		return "", false
 	}
 	all, live := m.skews()
-	ahead := slices.DeleteFunc(slices.Clone(all), func(s skewed) bool { return s.skew < 0 })
+	ahead := xslices.Without(all, func(s skewed) bool { return s.skew < 0 })
 	return describeSkews(ahead), len(ahead) > 0 && 2*len(all) >= live
 }

@@ -16,9 +16,9 @@ const stallAfter = 3 * time.Second
 // operators returns the stream of the operators' keys.
 func (m *member) operators() gossip.Stream {
 	if m.raft == nil {
-		return gossip.Operators(m.n.o.Store, m.verify)
+		return gossip.Operators(m.store, m.id.Verify)
 	}
-	return gossip.OperatorsBesideRaft(m.n.o.Store, m.verify)
+	return gossip.OperatorsBesideRaft(m.store, m.id.Verify)
 }
 
 // raftStalls reports whether a node in raft's configuration needs other nodes to catch up.
@@ -32,6 +32,6 @@ func (m *member) raftStalls() bool {
 	}
 	// The log is current. The store can still lack commits that the leader had from other nodes, after all voters were
 	// restored from backups. A node that is ahead of the leader is no reason to pull: it contradicts the cluster.
-	g, have := m.met.Load(), m.n.o.Store.View().Rev()
+	g, have := m.met.Load(), m.n.rev()
 	return g != nil && g.Behind(have) >= stallAfter && g.Applied()[m.lead.node()].Rev.Compare(have) > 0
 }

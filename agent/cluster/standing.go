@@ -2,13 +2,12 @@ package cluster
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
+	"grapevine/internal/base/escape"
 	"grapevine/internal/base/finding"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"
@@ -35,7 +34,7 @@ func (n *Node) Standing() api.Standing {
 const certificateAlarm = 30 * 24 * time.Hour
 
 func (m *member) alarms(alarms *finding.Alarms) {
-	if isDenied(m.n.o.Store, m.n.o.ID) {
+	if isDenied(m.store, m.node) {
 		alarms.Add("node_revoked", "it can return only as a new node, with another data directory",
 			"this node was revoked: other nodes refuse its connections, so its data gets out of date")
 	}
@@ -96,10 +95,7 @@ const namedInAlarm = 5
 
 // firstNames joins the names of nodes for an alarm.
 func firstNames(names []string) string {
-	if extra := len(names) - namedInAlarm; extra > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:namedInAlarm], ", "), extra)
-	}
-	return strings.Join(names, ", ")
+	return escape.CutList(names, namedInAlarm)
 }
 
 // udpAlarm names the members that respond only over TCP.
@@ -144,7 +140,7 @@ func (m *member) votersOfRaft() (all, unreachable []string) {
 			continue
 		}
 		all = append(all, peer.Node)
-		if peer.Node == m.n.o.ID {
+		if peer.Node == m.node {
 			if m.raft.Problem() != nil {
 				unreachable = append(unreachable, peer.Node)
 			}
@@ -165,7 +161,7 @@ func (n *Node) Members() []api.Member {
 	if err != nil {
 		served := n.serves()
 		return []api.Member{{
-			Node: n.o.Name, ID: n.o.ID, Address: n.advertise.Address.String(), Status: api.StatusAlive, Role: gossip.Edge.String(),
+			Node: n.o.Name, ID: n.o.ID, Address: n.address(), Status: api.StatusAlive, Role: gossip.Edge.String(),
 			Version: n.o.Version, Applied: served.rev.String(), Region: n.o.Region, Self: true,
 			ReadOnly: n.role.ReadOnly(), AllowAnnounce: n.role == identity.AnnouncingEdge,
 		}}
@@ -175,7 +171,7 @@ func (n *Node) Members() []api.Member {
 
 func (m *member) list() []api.Member {
 	applied, leader := m.gossip.Applied(), m.lead.response().Node
-	newest := m.n.o.Store.View().Rev()
+	newest := m.n.rev()
 	for _, a := range applied {
 		if a.Rev.Epoch == newest.Epoch && a.Rev.Rev > newest.Rev {
 			newest = a.Rev
@@ -188,8 +184,8 @@ func (m *member) list() []api.Member {
 		row := api.Member{
 			Node: member.Name, ID: string(member.ID), Address: member.Peer, Status: member.Status.String(), Role: member.Role.String(),
 			Version: member.Version, Applied: at.String(), Region: member.Region,
-			Leader: string(member.ID) == leader && alive(member), Self: string(member.ID) == m.n.o.ID,
-			Demoted: isDemoted(m.n.o.Store, string(member.ID)), NoGateway: member.NoGateway,
+			Leader: string(member.ID) == leader && alive(member), Self: string(member.ID) == m.node,
+			Demoted: isDemoted(m.store, string(member.ID)), NoGateway: member.NoGateway,
 			UDPBlocked: member.UDPBlocked, OperatorHash: operatorHash(applied[member.ID]), Drifted: drifted[string(member.ID)],
 			Canary: alive(member) && servesCanary(applied[member.ID]), ReadOnly: member.ReadOnly,
 			AllowAnnounce: member.ReadOnly && facts[string(member.ID)].AllowAnnounce,

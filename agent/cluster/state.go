@@ -39,7 +39,7 @@ func (m *member) giveState(places chan struct{}) http.HandlerFunc {
 		}
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(stateTime)) // without the deadline it would only wait longer
 		w.Header().Set("Content-Type", "application/octet-stream")
-		_, _ = m.n.o.Store.Snapshot().WriteTo(w) // the receiver detects an incomplete snapshot
+		_, _ = m.store.Snapshot().WriteTo(w) // the receiver detects an incomplete snapshot
 	}
 }
 
@@ -61,15 +61,7 @@ func readState(ctx context.Context, conn net.Conn, verify func(kv.Head) error) (
 	if err := conn.SetDeadline(time.Now().Add(stateTime)); err != nil {
 		return nil, err
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node"+pathState, nil)
-	if err != nil {
-		return nil, err
-	}
-	request.Close = true
-	if err := request.Write(conn); err != nil {
-		return nil, err
-	}
-	response, err := readResponse(conn, request)
+	response, err := sendGet(ctx, conn, pathState)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -25,7 +26,7 @@ func (m *member) checkSteps(current, candidate kv.View) error {
 				lacking[step.Name] = nodes
 			}
 			if nodes != "" {
-				others := slices.DeleteFunc(slices.Clone(m.n.o.Steps), func(name string) bool { return name == step.Name })
+				others := xslices.Except(m.n.o.Steps, step.Name)
 				faults = append(faults, spec.Fault{
 					Key: string(key), Field: fmt.Sprintf("steps[%d].name", i), Value: step.Name,
 					Problem: "this step is missing on " + nodes + spec.DidYouMean(step.Name, slices.Values(others)) + ": every gateway must run a program that was built with it",

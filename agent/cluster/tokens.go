@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +13,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
 )
@@ -22,16 +23,13 @@ const maxSeeds = 8
 
 // CreateToken: see api.Cluster.
 func (n *Node) CreateToken(ctx context.Context, wish api.TokenWish) (secret string, t api.Token, err error) {
-	m, err := n.in()
+	m, err := n.governing()
 	if err != nil {
-		return "", api.Token{}, err
-	}
-	if err := m.mayGovern(); err != nil {
 		return "", api.Token{}, err
 	}
 	role, err := roleOf(wish)
 	if err != nil {
-		return "", api.Token{}, &api.RefusedError{Reason: err.Error()}
+		return "", api.Token{}, refusef("%v", err)
 	}
 	if role.ReadOnly() {
 		if err := m.awaitReadOnlyLevel(ctx); err != nil {
@@ -43,7 +41,7 @@ func (n *Node) CreateToken(ctx context.Context, wish api.TokenWish) (secret stri
 	}
 	token, record, err := m.id.Cluster().NewToken(identity.TokenOptions{Role: role, Life: wish.TTL, Uses: wish.Uses, Seeds: m.seedAddresses(), Now: n.o.Clock.Now()})
 	if err != nil {
-		return "", api.Token{}, &api.RefusedError{Reason: err.Error()}
+		return "", api.Token{}, refusef("%v", err)
 	}
 	_, err = n.Propose(ctx, kv.Txn{
 		Then: []kv.Op{kv.Put(kv.Key(record.Key()), record.Encode())}, By: api.Author(ctx), At: n.o.Clock.Now(), Message: "join token for role " + string(role),
@@ -72,11 +70,8 @@ func roleOf(wish api.TokenWish) (identity.Role, error) {
 func (m *member) seedAddresses() []string {
 	others := slices.DeleteFunc(m.others(), isReadOnly)
 	slices.SortStableFunc(others, func(a, b gossip.Member) int { return cmp.Compare(a.Role, b.Role) })
-	seeds := []string{m.n.advertise.Address.String()}
-	for _, other := range others[:min(len(others), maxSeeds-1)] {
-		seeds = append(seeds, other.Peer)
-	}
-	return seeds
+	seeds := []string{m.n.address()}
+	return append(seeds, peers(xslices.First(others, maxSeeds-1))...)
 }
 
 func (n *Node) shown(r identity.TokenRecord) api.Token {
@@ -109,11 +104,8 @@ func (n *Node) Tokens(context.Context) ([]api.Token, error) {
 
 // RevokeToken: see api.Cluster.
 func (n *Node) RevokeToken(ctx context.Context, id string) error {
-	m, err := n.in()
+	_, err := n.governing()
 	if err != nil {
-		return err
-	}
-	if err := m.mayGovern(); err != nil {
 		return err
 	}
 	if _, there := n.token(id); !there {
@@ -139,23 +131,21 @@ func (n *Node) token(id string) (identity.TokenRecord, bool) {
 func (m *member) newJoinServer() *identity.Door {
 	return identity.NewDoor(identity.DoorOptions{
 		Self: m.id, Token: m.n.joinToken, Use: m.useToken, Holder: m.holder, Check: m.checkJoin,
-		Seeds: m.seedAddresses, Voters: m.voterAddresses, Forward: m.forwardJoin, Logger: m.n.o.Logger,
+		Seeds: m.seedAddresses, Voters: m.voterAddresses, Forward: m.forwardJoin, Logger: m.log,
 	})
 }
 
 // holder returns the authenticated key of a node, so that no other node can take over its id.
 func (m *member) holder(node string) (identity.PublicKey, bool) {
 	key, known := m.keys.Load(node)
-	if !known {
-		return identity.PublicKey{}, false
-	}
-	return key.(identity.PublicKey), true
+	public, _ := key.(identity.PublicKey)
+	return public, known
 }
 
 func (m *member) voterAddresses() []string {
 	var addresses []string
 	if m.role() == gossip.Voter {
-		addresses = append(addresses, m.n.advertise.Address.String())
+		addresses = append(addresses, m.n.address())
 	}
 	for _, other := range m.others() {
 		if other.Role == gossip.Voter {
@@ -174,7 +164,7 @@ func (m *member) useToken(ctx context.Context, id, node string, key identity.Pub
 		if err := m.n.Read(ctx); err != nil {
 			return asRefusal(err)
 		}
-		entry, there := m.n.o.Store.View().Get(kv.Key(identity.TokenPrefixKey + id))
+		entry, there := m.store.View().Get(kv.Key(identity.TokenPrefixKey + id))
 		if !there {
 			return &identity.Refusal{Reason: identity.ReasonUnknown, Message: "the token is unknown; it may have been revoked"}
 		}
@@ -187,7 +177,7 @@ func (m *member) useToken(ctx context.Context, id, node string, key identity.Pub
 			return err
 		}
 		result, err := m.n.Propose(ctx, kv.Txn{
-			Compare: []kv.Compare{{Key: entry.Key, Target: kv.TargetModRev, Rev: entry.ModRev}},
+			Compare: []kv.Compare{kv.IfModRev(entry.Key, entry.ModRev)},
 			Then:    []kv.Op{kv.Put(entry.Key, used.Encode())}, At: m.n.o.Clock.Now(), Message: "join token used by node " + node,
 		})
 		if err != nil {
@@ -207,11 +197,7 @@ func asRefusal(err error) error {
 }
 
 func (m *member) forwardJoin(ctx context.Context, request *identity.JoinRequest) (*identity.JoinAnswer, error) {
-	voter, ok := m.anyVoter()
-	if !ok {
-		return nil, errors.New("no voter is alive")
-	}
-	conn, err := m.exceptReadOnly(m.dialer(identity.ProtocolJoin))(ctx, voter.Peer) // the request contains a token
+	conn, err := m.dialVoter(ctx, identity.ProtocolJoin) // the request contains a token
 	if err != nil {
 		return nil, err
 	}
@@ -226,11 +212,7 @@ func (m *member) askToRenew(ctx context.Context, request []byte) ([]byte, error)
 		m.notAdmitted.Store(&err)
 		return der, err
 	}
-	voter, ok := m.anyVoter()
-	if !ok {
-		return nil, errors.New("no voter is alive")
-	}
-	conn, err := m.exceptReadOnly(m.dialer(identity.ProtocolPeer))(ctx, voter.Peer)
+	conn, err := m.dialVoter(ctx, identity.ProtocolPeer)
 	if err != nil {
 		return nil, err
 	}
@@ -243,9 +225,9 @@ func (m *member) askWithToken(ctx context.Context) ([]byte, error) {
 		return nil, errors.New("the node was started without a join token")
 	}
 	seeds := slices.Clone(n.o.Join.seeds())
-	rand.Shuffle(len(seeds), func(i, j int) { seeds[i], seeds[j] = seeds[j], seeds[i] }) // a silent one may use up the time
+	xslices.Shuffle(seeds) // a silent one may use up the time
 	return m.id.AskWithToken(ctx, identity.Joining{
-		Token: n.o.Join.Token, Seeds: seeds, Version: n.o.Version, Level: FeatureLevel, Address: n.advertise.Address.String(), Dial: n.dialToJoin,
+		Token: n.o.Join.Token, Seeds: seeds, Version: n.o.Version, Level: FeatureLevel, Address: n.address(), Dial: n.o.Port.Dial,
 	})
 }
 
@@ -263,4 +245,13 @@ func (m *member) expiryAlarm(alarms *finding.Alarms) {
 			f.Remedy += "; the last attempt: " + strings.Join(strings.Fields((*err).Error()), " ")
 		}
 	}
+}
+
+// dialVoter connects to any live voter.
+func (m *member) dialVoter(ctx context.Context, protocol string) (net.Conn, error) {
+	voter, ok := m.anyVoter()
+	if !ok {
+		return nil, errors.New("no voter is alive")
+	}
+	return m.exceptReadOnly(m.dialer(protocol))(ctx, voter.Peer)
 }

@@ -61,7 +61,7 @@ func (m *member) permit(ctx context.Context, t kv.Txn) error {
 func onlyFromVoters[In, Out any](m *member, do func(context.Context, In) (Out, error)) func(context.Context, In) (Out, error) {
 	return func(ctx context.Context, in In) (out Out, err error) {
 		if node, edge := asksAsEdge(ctx); edge {
-			return out, &api.RefusedError{Reason: fmt.Sprintf("node %s is an edge, and edges can't change the cluster itself", m.nameOf(node))}
+			return out, refusef("node %s is an edge, and edges can't change the cluster itself", m.nameOf(node))
 		}
 		return do(ctx, in)
 	}
@@ -76,4 +76,13 @@ func (m *member) guardAPI(next http.Handler) http.Handler {
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// governing is like in, but also fails unless this node may govern.
+func (n *Node) governing() (*member, error) {
+	m, err := n.in()
+	if err != nil {
+		return nil, err
+	}
+	return m, m.mayGovern()
 }

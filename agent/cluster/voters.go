@@ -37,13 +37,13 @@ func (m *member) self() selfResponse {
 		return selfResponse{}
 	}
 	_, server := m.n.servers()
-	rev := m.n.o.Store.View().Rev()
+	rev := m.n.rev()
 	response := selfResponse{Server: server, Rev: rev.String()}
 	if problem := m.raft.Problem(); problem != nil {
 		response.Problem = problem.Error()
 	}
 	if rev.Rev > 0 {
-		response.Epoch = epochOf(m.n.o.Store)
+		response.Epoch = epochOf(m.store)
 	}
 	return response
 }
@@ -70,12 +70,12 @@ func (n *Node) Peers(ctx context.Context) ([]api.Peer, error) {
 
 func (m *member) peersHere() ([]api.Peer, error) {
 	if m.raft == nil {
-		return nil, &api.RefusedError{Reason: "this node is an edge and does not know the Raft peers"}
+		return nil, refusef("this node is an edge and does not know the Raft peers")
 	}
 	var peers []api.Peer
 	for _, p := range m.raft.Peers() {
 		peers = append(peers, api.Peer{
-			Node: m.nameOf(p.Node), ID: p.Node, Address: p.Address, Role: string(p.Role), Leader: p.Leader, Demoted: isDemoted(m.n.o.Store, p.Node),
+			Node: m.nameOf(p.Node), ID: p.Node, Address: p.Address, Role: string(p.Role), Leader: p.Leader, Demoted: isDemoted(m.store, p.Node),
 		})
 	}
 	return peers, nil
@@ -117,11 +117,8 @@ func (n *Node) Demote(ctx context.Context, node string) error {
 }
 
 func (n *Node) askForChange(ctx context.Context, verb voterVerb, node string) (leader string, err error) {
-	m, err := n.in()
+	m, err := n.governing()
 	if err != nil {
-		return "", err
-	}
-	if err := m.mayGovern(); err != nil {
 		return "", err
 	}
 	if node != "" {
@@ -152,7 +149,7 @@ func (m *member) changeVoters(ctx context.Context, c voterChange) (voterResponse
 		err = m.told(m.remove(ctx, c.Node, server, there))
 		if errors.As(err, new(*api.UnknownOutcomeError)) && ctx.Err() == nil {
 			// A removal is idempotent, so the caller repeats it on the next leader, which may be this node again.
-			err = &errNotLeader{m.lead.response()}
+			err = m.notLeader()
 		}
 	default:
 		err = &api.RefusedError{Reason: fmt.Sprintf("%q is not an operation on voters", c.Verb)}
@@ -164,9 +161,9 @@ func (m *member) changeVoters(ctx context.Context, c voterChange) (voterResponse
 func (m *member) toldOfChange(err error) error {
 	switch {
 	case errors.As(err, new(*consensus.NotLeaderError)):
-		return &errNotLeader{m.lead.response()}
+		return m.notLeader()
 	case errors.Is(err, consensus.ErrNotMember):
-		return &api.RefusedError{Reason: "no other voter can be reached"}
+		return refusef("no other voter can be reached")
 	}
 	return m.told(err)
 }
@@ -193,11 +190,11 @@ func (m *member) voterCount() (n int) {
 func (m *member) handOver(ctx context.Context, node string, server consensus.Peer, there bool) error {
 	switch {
 	case node != "" && (!there || server.Role != consensus.RoleVoter):
-		return &api.RefusedError{Reason: fmt.Sprintf("node %q is not a voter, and only a voter can be the leader", m.nameOf(node))}
+		return refusef("node %q is not a voter, and only a voter can be the leader", m.nameOf(node))
 	case server.Leader:
 		return nil
 	case m.voterCount() < 2:
-		return &api.RefusedError{Reason: "the leader is the only voter; to move its vote to another node, use agent raft demote"}
+		return refusef("the leader is the only voter; to move its vote to another node, use agent raft demote")
 	}
 	switch err := m.raft.TransferLeadership(ctx, server.ID); {
 	case err == nil:
@@ -216,9 +213,7 @@ func (m *member) awaitLeader(ctx context.Context) error {
 		if to.Address != "" && !here {
 			return nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !sleep.On(ctx, changed) {
 			return ctx.Err()
 		}
 	}
@@ -228,7 +223,7 @@ func (m *member) promote(ctx context.Context, node string, server consensus.Peer
 	// Check the node before anything is changed: a voter that does not work may cost the cluster its majority.
 	if _, err := m.askFit(ctx, node); err != nil {
 		if there && server.Role == consensus.RoleVoter {
-			return &api.RefusedError{Reason: err.Error() + ". It is already a voter, and counts as failed until it works again"}
+			return refusef("%v. It is already a voter, and counts as failed until it works again", err)
 		}
 		return unfit(err)
 	}
@@ -270,13 +265,13 @@ func (m *member) demoteFailed(ctx context.Context, node string) error {
 
 // unfit returns the error for a promotion of a node that can't take part in raft because of err.
 func unfit(err error) error {
-	return &api.RefusedError{Reason: err.Error() + ". It can't become a voter until it works"}
+	return refusef("%v. It can't become a voter until it works", err)
 }
 
 // askFit asks a node for its revision and server id. It returns an error if the node is not alive or can't
 // take part in raft.
 func (m *member) askFit(ctx context.Context, node string) (selfResponse, error) {
-	if node == m.n.o.ID {
+	if node == m.node {
 		return m.self(), nil
 	}
 	others := m.others()
@@ -297,9 +292,8 @@ func (m *member) askFit(ctx context.Context, node string) (selfResponse, error) 
 // awaitCaughtUp waits until a learner has everything that this node, the leader, had at the time of the call.
 func (m *member) awaitCaughtUp(ctx context.Context, node, server string) error {
 	const pause = 100 * time.Millisecond
-	timeout := time.NewTimer(catchUpFor)
-	defer timeout.Stop()
-	goal, entries := m.n.o.Store.View().Rev(), m.raft.LogEnd()
+	timeout := time.After(catchUpFor)
+	goal, entries := m.n.rev(), m.raft.LogEnd()
 	for {
 		response, err := m.askFit(ctx, node)
 		if err != nil {
@@ -311,11 +305,11 @@ func (m *member) awaitCaughtUp(ctx context.Context, node, server string) error {
 		select {
 		case <-time.After(pause):
 			continue
-		case <-timeout.C:
+		case <-timeout:
 		case <-ctx.Done():
 		}
-		return &api.RefusedError{Reason: fmt.Sprintf("node %q has not caught up: it is at revision %s, the cluster at %s; try again when agent members shows no lag",
-			m.nameOf(node), response.Rev, goal)}
+		return refusef("node %q has not caught up: it is at revision %s, the cluster at %s; try again when agent members shows no lag",
+			m.nameOf(node), response.Rev, goal)
 	}
 }
 
@@ -336,33 +330,33 @@ func (m *member) addLearner(ctx context.Context, node string) (consensus.Peer, e
 			continue
 		}
 		if other.ReadOnly {
-			return consensus.Peer{}, &api.RefusedError{Reason: fmt.Sprintf("node %q is a read-only edge, and can't become a voter", other.Name)}
+			return consensus.Peer{}, refusef("node %q is a read-only edge, and can't become a voter", other.Name)
 		}
 		response, err := callSelf.Do(ctx, m.client, byID(node), peer.None{})
 		if err != nil {
 			return consensus.Peer{}, &api.UnreachableError{Node: other.Name, Err: err}
 		}
 		if consensus.NodeOf(response.Server) != node {
-			return consensus.Peer{}, &api.RefusedError{Reason: fmt.Sprintf("node %q is permanently an edge: it joined with a token for edges, or with --voter no", other.Name)}
+			return consensus.Peer{}, refusef("node %q is permanently an edge: it joined with a token for edges, or with --voter no", other.Name)
 		}
-		if !response.isHere(m.n.o.Store) {
-			return consensus.Peer{}, &api.RefusedError{Reason: fmt.Sprintf("node %q is still in another epoch, and must follow this one first", other.Name)}
+		if !response.isHere(m.store) {
+			return consensus.Peer{}, refusef("node %q is still in another epoch, and must follow this one first", other.Name)
 		}
 		err = m.change(ctx, consensus.Change{Kind: consensus.AddLearner, Server: response.Server, Address: other.Peer})
 		return consensus.Peer{Node: node, ID: response.Server}, err
 	}
-	return consensus.Peer{}, &api.RefusedError{Reason: fmt.Sprintf("node %q does not answer", m.nameOf(node))}
+	return consensus.Peer{}, refusef("node %q does not answer", m.nameOf(node))
 }
 
 func (m *member) demote(ctx context.Context, node string, server consensus.Peer, there bool) error {
 	votes := there && server.Role == consensus.RoleVoter
 	switch {
 	case !there && m.isEdge(ctx, node):
-		return &api.RefusedError{Reason: fmt.Sprintf("node %q is permanently an edge, and has no vote", m.nameOf(node))}
+		return refusef("node %q is permanently an edge, and has no vote", m.nameOf(node))
 	case votes && m.voterCount() < 2:
 		return m.moveOnlyVote(ctx)
 	case votes && server.Leader:
-		return &api.RefusedError{Reason: fmt.Sprintf("node %q is the leader; run agent raft transfer-leadership first", m.nameOf(node))}
+		return refusef("node %q is the leader; run agent raft transfer-leadership first", m.nameOf(node))
 	}
 	if err := m.awaitQuorumWithout(ctx, node); err != nil {
 		return err
@@ -399,7 +393,7 @@ func (m *member) remove(ctx context.Context, node string, server consensus.Peer,
 		if err := m.handOver(ctx, "", consensus.Peer{}, false); err != nil {
 			return err
 		}
-		return &errNotLeader{m.lead.response()}
+		return m.notLeader()
 	case server.Role == consensus.RoleVoter:
 		if err := m.demoteFailed(ctx, node); err != nil {
 			return err

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 
 	"grapevine/agent/api"
 	"grapevine/kv"
@@ -101,12 +100,12 @@ func (m *member) sound() error {
 			continue
 		}
 		if a.Kind == gossip.EpochAhead {
-			return &api.RefusedError{Reason: fmt.Sprintf("%s: node %s is in epoch %d: the cluster was recovered without these voters. Stop all of them but one, "+
-				"which then follows the cluster; then start the others. If there is only one, restart it", a.Kind, m.nameOf(string(a.Node)), a.Theirs.Rev.Epoch)}
+			return refusef("%s: node %s is in epoch %d: the cluster was recovered without these voters. Stop all of them but one, "+
+				"which then follows the cluster; then start the others. If there is only one, restart it", a.Kind, m.nameOf(string(a.Node)), a.Theirs.Rev.Epoch)
 		}
 		name := m.nameOf(string(a.Node))
-		return &api.RefusedError{Reason: fmt.Sprintf("%s: voter %s is at revision %s and this leader at %s, and no writes are accepted until an operator settles this: agent alarms show %s",
-			a.Kind, name, a.Theirs.Rev, a.Ours.Rev, name)}
+		return refusef("%s: voter %s is at revision %s and this leader at %s, and no writes are accepted until an operator settles this: agent alarms show %s",
+			a.Kind, name, a.Theirs.Rev, a.Ours.Rev, name)
 	}
 	return nil
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"grapevine/internal/base/xslices"
 )
 
 // Request is the body of a call between nodes. The hashes describe what the caller has, so that unchanged data is
@@ -54,11 +56,7 @@ func (r *Recorder) Answer(request Request) Response {
 		}
 	}
 	if w, ok := r.o.Gateway.(Witness); ok && request.Doubts != nil {
-		var evidence []Evidence
-		for _, doubt := range (*request.Doubts)[:min(len(*request.Doubts), 3*maxOpen)] { // three kinds need evidence
-			evidence = append(evidence, w.Evidence(doubt))
-		}
-		response.Evidence = &evidence
+		response.Evidence = new(xslices.Map(xslices.First(*request.Doubts, 3*maxOpen), w.Evidence)) // three kinds need evidence
 	}
 	return response
 }

@@ -5,8 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
+
+	"grapevine/internal/base/escape"
 )
 
 const (
@@ -118,10 +119,7 @@ func (r *reporter) memberProblems(members []Member) (problems []Problem) {
 	}
 	reason := "node " + r.o.Name + " finds no leader"
 	if slices.Sort(dead); len(dead) > 0 {
-		reason += ", and can't reach " + strings.Join(dead[:min(len(dead), maxNames)], ", ")
-	}
-	if len(dead) > maxNames {
-		reason += fmt.Sprintf(" and %d more", len(dead)-maxNames)
+		reason += ", and can't reach " + escape.CutList(dead, maxNames)
 	}
 	return []Problem{{Kind: QuorumLost, Reason: reason}}
 }

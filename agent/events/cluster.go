@@ -1,9 +1,9 @@
 package events
 
 import (
-	"cmp"
 	"context"
-	"slices"
+
+	"grapevine/internal/base/xslices"
 )
 
 // Cluster connects a Recorder to the other nodes.
@@ -36,7 +36,7 @@ const minReplicas = 3
 func participants(c Cluster) (replicas, others []Member) {
 	var voters, edges, readOnly []Member
 	members := c.Members()
-	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
+	xslices.SortBy(members, func(m Member) string { return m.ID })
 	for _, m := range members {
 		switch {
 		case !m.Alive || !c.Reports(m.ID):

@@ -12,6 +12,7 @@ import (
 
 	"grapevine/agent/events/webhook"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 )
 
 const (
@@ -123,10 +124,7 @@ func (w Webhook) body(source string, events []Event) (body []byte, n int) {
 		}{e, source})
 		return body, 1
 	}
-	lines := make([]string, len(events))
-	for i, e := range events {
-		lines[i] = chatLine(source, e)
-	}
+	lines := xslices.Map(events, func(e Event) string { return chatLine(source, e) })
 	return w.Chat.Message(lines)
 }
 

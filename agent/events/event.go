@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/internal/base/escape"
+	"grapevine/internal/base/xslices"
 )
 
 // Kind is the type of an event, such as destination.failed.
@@ -87,8 +88,7 @@ func Selectors() (selectors []string) {
 		selectors = append(selectors, kind.group(), string(kind))
 	}
 	selectors = append(selectors, string(outageExpired))
-	slices.Sort(selectors)
-	return slices.Compact(selectors)
+	return xslices.Distinct(selectors)
 }
 
 func (k Kind) group() string {

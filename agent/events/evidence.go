@@ -40,10 +40,11 @@ type serviceWitness interface {
 
 // endReason returns why a problem has ended. reason is the result of ended.
 func (r *reporter) endReason(begin Event, reason string) string {
-	if w, ok := r.o.Gateway.(serviceWitness); ok && r.wasDown[begin.ID] && !w.Serves(begin.Subject) {
+	w, ok := r.o.Gateway.(serviceWitness)
+	if ok && r.wasDown[begin.ID] && !w.Serves(begin.Subject) {
 		return notReturned
 	}
-	if w, ok := r.o.Gateway.(serviceWitness); ok && begin.Kind == OutageBegan && !w.Recovered(begin.Subject) {
+	if ok && begin.Kind == OutageBegan && !w.Recovered(begin.Subject) {
 		return notServed
 	}
 	if r.o.Gateway.Removed(begin) {

@@ -7,6 +7,7 @@ import (
 	"time"
 	"unique"
 
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
 )
 
@@ -99,10 +100,7 @@ func (r *reporter) pollPeer(ctx context.Context, p *participant) {
 		}
 	}
 	if response.Report != nil {
-		p.problems, p.truncated = nil, response.Report.Truncated
-		for _, problem := range response.Report.Problems {
-			p.problems = append(p.problems, unique.Make(problem))
-		}
+		p.problems, p.truncated = xslices.Map(response.Report.Problems, unique.Make), response.Report.Truncated
 	}
 }
 
@@ -110,7 +108,7 @@ func (r *reporter) pollPeer(ctx context.Context, p *participant) {
 // round.
 func (r *reporter) replicate(ctx context.Context) {
 	s := r.current()
-	due := slices.DeleteFunc(slices.Clone(r.peers), func(p *participant) bool {
+	due := xslices.Without(r.peers, func(p *participant) bool {
 		return !p.replica || p.journalHash == s.hash || !p.failingSince.IsZero()
 	})
 	peer.Each(due, peer.AllNodes, func(_ int, p *participant) {

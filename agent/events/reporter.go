@@ -45,11 +45,10 @@ func newReporter(r *Recorder) *reporter {
 func (r *reporter) run(ctx, abort context.Context) {
 	requests, cancel := context.WithCancel(abort)
 	defer cancel()
-	ticker := time.NewTicker(pollEvery)
-	defer ticker.Stop()
+	ticks := time.Tick(pollEvery)
 	for replaced := r.current().replaced; ctx.Err() == nil; {
 		select {
-		case <-ticker.C:
+		case <-ticks:
 			r.round(ctx, requests)
 		case <-replaced: // the replicas should learn at once that an event was sent
 			replaced = r.current().replaced

@@ -113,16 +113,6 @@ func (a *Authority) issue(node string, role Role, key ed25519.PublicKey, now tim
 	return der, nil
 }
 
-// issueFor issues a certificate for the key in a request, which must be signed by that key. The other fields of
-// the request are ignored.
-func (a *Authority) issueFor(node string, role Role, request []byte, now time.Time) ([]byte, error) {
-	key, err := requestKey(request)
-	if err != nil {
-		return nil, err
-	}
-	return a.issue(node, role, key, now)
-}
-
 func newRequest(node string, key ed25519.PrivateKey) ([]byte, error) {
 	return x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: node}}, key)
 }

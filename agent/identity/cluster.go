@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"strings"
 
-	"grapevine/internal/base/escape"
 	"grapevine/kv"
 )
 
@@ -61,10 +60,10 @@ func ParseCluster(der []byte) (*Cluster, error) {
 	}
 	c := &Cluster{ca: ca, roots: x509.NewCertPool()}
 	if err := c.read(); err != nil {
-		return nil, fmt.Errorf("cluster CA %q: %w", escape.Cut(ca.Subject.CommonName, maxQuoted), err)
+		return nil, fmt.Errorf("cluster CA %q: %w", subjectOf(ca), err)
 	}
 	if err := ca.CheckSignatureFrom(ca); err != nil {
-		return nil, fmt.Errorf("cluster CA %q: is not self-signed: %w", escape.Cut(ca.Subject.CommonName, maxQuoted), err)
+		return nil, fmt.Errorf("cluster CA %q: is not self-signed: %w", subjectOf(ca), err)
 	}
 	c.roots.AddCert(ca)
 	return c, nil
@@ -126,15 +125,15 @@ func (c *Cluster) nodeName(node string) string { return node + "." + c.name() }
 func (c *Cluster) peer(cert *x509.Certificate) (Peer, error) {
 	key, ok := cert.PublicKey.(ed25519.PublicKey)
 	if !ok {
-		return Peer{}, fmt.Errorf("certificate %q: its key is not an Ed25519 key", escape.Cut(cert.Subject.CommonName, maxQuoted))
+		return Peer{}, fmt.Errorf("certificate %q: its key is not an Ed25519 key", subjectOf(cert))
 	}
 	var role string
 	if err := extension(cert, roleExtension, &role); err != nil {
-		return Peer{}, fmt.Errorf("certificate %q: role: %w", escape.Cut(cert.Subject.CommonName, maxQuoted), err)
+		return Peer{}, fmt.Errorf("certificate %q: role: %w", subjectOf(cert), err)
 	}
 	peer := Peer{Role: Role(role), Key: PublicKey(key)}
 	if _, err := ParseRole(role); err != nil {
-		return Peer{}, fmt.Errorf("certificate %q: %w", escape.Cut(cert.Subject.CommonName, maxQuoted), err)
+		return Peer{}, fmt.Errorf("certificate %q: %w", subjectOf(cert), err)
 	}
 	for _, name := range cert.DNSNames {
 		node, ours := strings.CutSuffix(name, "."+c.name())
@@ -143,7 +142,7 @@ func (c *Cluster) peer(cert *x509.Certificate) (Peer, error) {
 			return peer, nil
 		}
 	}
-	return Peer{}, fmt.Errorf("certificate %q: does not name a node of cluster %s", escape.Cut(cert.Subject.CommonName, maxQuoted), c.id)
+	return Peer{}, fmt.Errorf("certificate %q: does not name a node of cluster %s", subjectOf(cert), c.id)
 }
 
 // Verify checks that a voter of this cluster signed the head.
@@ -157,3 +156,6 @@ func (c *Cluster) Verify(head kv.Head) error {
 	}
 	return nil
 }
+
+// subjectOf names a certificate in an error.
+func subjectOf(cert *x509.Certificate) string { return shortened(cert.Subject.CommonName) }

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 
-	"grapevine/internal/base/escape"
 	"grapevine/kv"
 )
 
@@ -138,7 +137,7 @@ func (b *blocks) add(block *pem.Block) error {
 	case blockGossip:
 		b.gossip = append(b.gossip, block.Bytes)
 	default:
-		return fmt.Errorf("holds an unknown block %q", escape.Cut(block.Type, maxQuoted))
+		return fmt.Errorf("holds an unknown block %q", shortened(block.Type))
 	}
 	return nil
 }
@@ -158,7 +157,7 @@ func (b *blocks) assemble() (*holding, error) {
 	}
 	var caKey, voterKey ed25519.PrivateKey
 	for _, key := range b.keys {
-		switch public := key.Public().(ed25519.PublicKey); {
+		switch public := publicOf(key); {
 		case public.Equal(h.leaf.PublicKey):
 			h.key = key
 		case public.Equal(cluster.ca.PublicKey):
@@ -176,7 +175,7 @@ func (b *blocks) assemble() (*holding, error) {
 // with an expired certificate still serves requests.
 func (h *holding) readLeaf() (err error) {
 	if err := h.leaf.CheckSignatureFrom(h.cluster.ca); err != nil {
-		return fmt.Errorf("certificate %q is not signed by the CA of cluster %s: %w", escape.Cut(h.leaf.Subject.CommonName, maxQuoted), h.cluster.id, err)
+		return fmt.Errorf("certificate %q is not signed by the CA of cluster %s: %w", subjectOf(h.leaf), h.cluster.id, err)
 	}
 	h.peer, err = h.cluster.peer(h.leaf)
 	return err

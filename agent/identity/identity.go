@@ -1,18 +1,19 @@
 package identity
 
 import (
+	"bytes"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"grapevine/internal/base/clock"
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -65,13 +66,13 @@ func Found(o Options) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	der, err := authority.issue(o.Node, Voter, key.Public().(ed25519.PublicKey), o.Clock.Now())
+	der, err := authority.issue(o.Node, Voter, publicOf(key), o.Clock.Now())
 	if err != nil {
 		return nil, err
 	}
 	gossipKey := make([]byte, gossipKeySize)
 	rand.Read(gossipKey)
-	self := Peer{Node: o.Node, Role: Voter, Key: PublicKey(key.Public().(ed25519.PublicKey))}
+	self := Peer{Node: o.Node, Role: Voter, Key: PublicKey(publicOf(key))}
 	return o.take(key, self, admission{authority.cluster, authority.caKey, authority.voterKey, der, [][]byte{gossipKey}})
 }
 
@@ -185,11 +186,7 @@ func (i *Identity) Expires() time.Time { return i.now.Load().leaf.NotAfter }
 
 // GossipKeys returns the gossip keys, 32 bytes each, the one for encryption first.
 func (i *Identity) GossipKeys() [][]byte {
-	keys := slices.Clone(i.now.Load().gossip)
-	for n := range keys {
-		keys[n] = slices.Clone(keys[n])
-	}
-	return keys
+	return xslices.Map(i.now.Load().gossip, bytes.Clone)
 }
 
 // SetGossipKeys replaces the gossip keys. They are on disk when it returns.
@@ -199,10 +196,7 @@ func (i *Identity) SetGossipKeys(keys [][]byte) error {
 	}
 	return i.change(func(h *holding) (*holding, error) {
 		next := *h
-		next.gossip = nil
-		for _, key := range keys {
-			next.gossip = append(next.gossip, slices.Clone(key))
-		}
+		next.gossip = xslices.Map(keys, bytes.Clone)
 		return &next, nil
 	})
 }
@@ -227,3 +221,5 @@ func (i *Identity) time() time.Time { return i.options.Clock.Now() }
 func (i *Identity) denied(node string) bool {
 	return i.options.Denied != nil && i.options.Denied(node)
 }
+
+func publicOf(key ed25519.PrivateKey) ed25519.PublicKey { return key.Public().(ed25519.PublicKey) }

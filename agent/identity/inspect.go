@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/internal/base/escape"
+	"grapevine/internal/base/xslices"
 )
 
 // Certificate is the content of a certificate.
@@ -38,7 +38,7 @@ func Inspect(der []byte) (Certificate, error) {
 	}
 	key, ok := cert.PublicKey.(ed25519.PublicKey)
 	if !ok {
-		return Certificate{}, fmt.Errorf("certificate %q: is not the certificate of a node or a cluster's CA: its key is %s, not Ed25519", escape.Cut(cert.Subject.CommonName, maxQuoted), cert.PublicKeyAlgorithm)
+		return Certificate{}, fmt.Errorf("certificate %q: is not the certificate of a node or a cluster's CA: its key is %s, not Ed25519", subjectOf(cert), cert.PublicKeyAlgorithm)
 	}
 	fingerprint := Fingerprint(sha256.Sum256(der))
 	c := Certificate{
@@ -75,19 +75,14 @@ func (c Certificate) ofNode(cert *x509.Certificate) (Certificate, error) {
 		c.Kind, c.Cluster, c.Node, c.Role = "node", cluster.id.String(), peer.Node, peer.Role
 		return c, nil
 	}
-	return Certificate{}, fmt.Errorf("certificate %q: is not the certificate of a node: it does not name a cluster", escape.Cut(cert.Subject.CommonName, maxQuoted))
+	return Certificate{}, fmt.Errorf("certificate %q: is not the certificate of a node: it does not name a cluster", subjectOf(cert))
 }
 
 // InspectPEM parses all certificates of a PEM file, such as an identity file, and ignores its other content.
 func InspectPEM(data []byte) ([]Certificate, error) {
 	var list []Certificate
 	var problems []error
-	for {
-		block, rest := pem.Decode(data)
-		if block == nil {
-			break
-		}
-		data = rest
+	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != blockCertificate {
 			continue
 		}
@@ -127,7 +122,7 @@ func (i *Identity) CertificatePEM() []byte {
 // member. The file must be kept as secret as the node's own keys, and for a voter as secret as the cluster's.
 func (i *Identity) Provision(node string, role Role) ([]byte, error) {
 	if i.authority == nil {
-		return nil, fmt.Errorf("identity of node %s: node %s is an edge, and only a voter can create an identity", escape.Cut(node, maxQuoted), i.self.Node)
+		return nil, fmt.Errorf("identity of node %s: node %s is an edge, and only a voter can create an identity", shortened(node), i.self.Node)
 	}
 	if _, err := ParseRole(string(role)); err != nil {
 		return nil, err
@@ -137,7 +132,7 @@ func (i *Identity) Provision(node string, role Role) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	der, err := i.authority.issue(node, role, key.Public().(ed25519.PublicKey), i.time())
+	der, err := i.authority.issue(node, role, publicOf(key), i.time())
 	if err != nil {
 		return nil, err
 	}
@@ -145,7 +140,7 @@ func (i *Identity) Provision(node string, role Role) ([]byte, error) {
 	if role == Voter {
 		a.caKey, a.voterKey = i.authority.caKey, i.authority.voterKey
 	}
-	made, err := o.take(key, Peer{node, role, PublicKey(key.Public().(ed25519.PublicKey))}, a)
+	made, err := o.take(key, Peer{node, role, PublicKey(publicOf(key))}, a)
 	if err != nil {
 		return nil, err
 	}
@@ -194,8 +189,8 @@ func (r TokenRecord) Info(now time.Time) TokenInfo {
 func ListTokens(records map[string][]byte, now time.Time) ([]TokenInfo, error) {
 	var list []TokenInfo
 	var problems []error
-	for _, id := range slices.Sorted(maps.Keys(records)) {
-		record, err := DecodeTokenRecord(id, records[id])
+	for id, value := range xslices.ByKey(records) {
+		record, err := DecodeTokenRecord(id, value)
 		if err != nil {
 			problems = append(problems, err)
 			continue

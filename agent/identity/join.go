@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 )
 
 // Waits between the rounds of a join, and the time limit for one seed.
@@ -70,7 +71,7 @@ func Join(ctx context.Context, o Options, j Joining) (*Identity, Joined, error) 
 		if refused && refusal.Final() || unknown == maxUnknown {
 			return nil, Joined{}, fmt.Errorf("joining cluster %s: %w", j.Token.Cluster, err)
 		}
-		j.logger().Warn("not admitted yet", "err", err)
+		cmp.Or(j.Logger, slog.New(slog.DiscardHandler)).Warn("not admitted yet", "err", err)
 		if waits.Wait(ctx) != nil {
 			return nil, Joined{}, fmt.Errorf("joining cluster %s: %w", j.Token.Cluster, err)
 		}
@@ -105,13 +106,6 @@ func (j *Joining) prepare(o Options) (ed25519.PrivateKey, error) {
 			h.cluster.id, j.Token.Cluster)
 	}
 	return o.keyOf(h, err)
-}
-
-func (j *Joining) logger() *slog.Logger {
-	if j.Logger == nil {
-		return slog.New(slog.DiscardHandler)
-	}
-	return j.Logger
 }
 
 // round tries each seed once. It returns the first final refusal, or else the errors of all seeds.
@@ -155,7 +149,7 @@ func (j *Joining) ask(ctx context.Context, o Options, key ed25519.PrivateKey, ad
 
 func (j *Joining) askVoters(ctx context.Context, o Options, key ed25519.PrivateKey, addresses []string) (*JoinAnswer, error) {
 	var errs []error
-	for _, address := range addresses[:min(len(addresses), maxTokenSeeds)] {
+	for _, address := range xslices.First(addresses, maxTokenSeeds) {
 		if err := checkSeed(address); err != nil {
 			return nil, err
 		}
@@ -243,8 +237,8 @@ func (j *Joining) accept(o Options, key ed25519.PrivateKey, answer *JoinAnswer) 
 	if err != nil {
 		return nil, Joined{}, fmt.Errorf("joining cluster %s: answer: %w", j.Token.Cluster, err)
 	}
-	seeds := slices.DeleteFunc(slices.Clone(answer.Seeds), func(s string) bool { return checkSeed(s) != nil })
-	joined := Joined{Seeds: seeds[:min(len(seeds), maxAnswerSeeds)]}
+	seeds := xslices.Without(answer.Seeds, func(s string) bool { return checkSeed(s) != nil })
+	joined := Joined{Seeds: xslices.First(seeds, maxAnswerSeeds)}
 	if net.ParseIP(answer.Observed) != nil {
 		joined.Observed = answer.Observed
 	}
@@ -266,7 +260,7 @@ func (j *Joining) take(o Options, key ed25519.PrivateKey, answer *JoinAnswer) (*
 	if a.voterKey, err = keyFromSeed("voter key", answer.VoterKey); err != nil {
 		return nil, err
 	}
-	return o.take(key, Peer{Node: o.Node, Role: j.Role, Key: PublicKey(key.Public().(ed25519.PublicKey))}, a)
+	return o.take(key, Peer{Node: o.Node, Role: j.Role, Key: PublicKey(publicOf(key))}, a)
 }
 
 // keyFromSeed returns a key that only voters receive, or nil for an empty seed.

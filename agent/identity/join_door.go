@@ -8,11 +8,11 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
-	"grapevine/internal/base/escape"
+	"grapevine/internal/base/pace"
+	"grapevine/internal/base/xslices"
 )
 
 const (
@@ -50,7 +50,7 @@ type DoorOptions struct {
 type Door struct {
 	DoorOptions
 	under chan struct{} // semaphore for concurrent joins
-	told  quiet
+	told  pace.Warnings
 }
 
 // NewDoor returns a Door.
@@ -95,9 +95,9 @@ func (d *Door) join(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		answer.Observed = remoteHost(r)
 		d.Logger.Info("node admitted", "admitted", request.Node, "role", request.Role, "token", request.Secret.id(),
-			"address", request.Address, "observed", answer.Observed, "version", escape.Cut(request.Version, maxQuoted))
-	} else if others, may := d.told.may(time.Now()); may {
-		d.Logger.Warn("join refused", "others", others, "asking", escape.Cut(request.Node, maxQuoted), "reason", refusalOf(err).Reason, "from", r.RemoteAddr, "err", err)
+			"address", request.Address, "observed", answer.Observed, "version", shortened(request.Version))
+	} else if others, may := d.told.Allow(); may {
+		d.Logger.Warn("join refused", "others", others, "asking", shortened(request.Node), "reason", refusalOf(err).Reason, "from", r.RemoteAddr, "err", err)
 	}
 	reply(w, answer, err)
 }
@@ -146,7 +146,7 @@ func (d *Door) checkRequest(request *JoinRequest) error {
 		return refuse(ReasonRequest, "%v", err)
 	}
 	if len(request.Version) > 100 || request.Address != "" && checkSeed(request.Address) != nil {
-		return refuse(ReasonRequest, "version %q, address %q: want at most 100 bytes, and host:port or nothing", escape.Cut(request.Version, maxQuoted), escape.Cut(request.Address, maxQuoted))
+		return refuse(ReasonRequest, "version %q, address %q: want at most 100 bytes, and host:port or nothing", shortened(request.Version), shortened(request.Address))
 	}
 	if id := d.Self.Cluster().ID(); request.Cluster != id {
 		return refuse(ReasonCluster, "the join token is for cluster %s, but this node belongs to cluster %s", request.Cluster, id)
@@ -258,7 +258,7 @@ func (d *Door) voters(w http.ResponseWriter, r *http.Request) {
 	}
 	record, known := d.Token(request.Token)
 	if !known || record.Role != Voter && !d.Self.Role().ReadOnly() || record.State(d.Self.time()) == TokenExpired {
-		reply(w, nil, refuse(ReasonUnknown, "join token %s: is not a valid token for voters on this node", escape.Cut(request.Token, maxQuoted)))
+		reply(w, nil, refuse(ReasonUnknown, "join token %s: is not a valid token for voters on this node", shortened(request.Token)))
 		return
 	}
 	reply(w, votersAnswer{bounded(d.Voters)}, nil)
@@ -277,8 +277,8 @@ func bounded(addresses func() []string) []string {
 	if addresses == nil {
 		return []string{}
 	}
-	list := slices.DeleteFunc(slices.Clone(addresses()), func(a string) bool { return checkSeed(a) != nil })
-	return list[:min(len(list), maxAnswerSeeds)]
+	list := xslices.Without(addresses(), func(a string) bool { return checkSeed(a) != nil })
+	return xslices.First(list, maxAnswerSeeds)
 }
 
 func remoteHost(r *http.Request) string {

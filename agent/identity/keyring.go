@@ -13,8 +13,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-
-	"grapevine/internal/base/escape"
 )
 
 // RingKey is the key of the cluster's Ring in its store.
@@ -166,11 +164,11 @@ func decodeStrictly(data []byte, value any) error {
 func (r Ring) check() error {
 	phase, known := keyringPhases[r.Phase]
 	if !known || len(r.Keys) != phase.keys || r.Generation == 0 {
-		return fmt.Errorf("generation %d, phase %q with %d keys: is not a valid combination", r.Generation, escape.Cut(string(r.Phase), maxQuoted), len(r.Keys))
+		return fmt.Errorf("generation %d, phase %q with %d keys: is not a valid combination", r.Generation, shortened(string(r.Phase)), len(r.Keys))
 	}
 	for _, e := range r.Keys {
 		if salt, err := hex.DecodeString(e.Salt); err != nil || len(salt) != 0 && len(salt) != saltBytes {
-			return fmt.Errorf("key %s: its salt does not have %d bytes", escape.Cut(e.ID, maxQuoted), saltBytes)
+			return fmt.Errorf("key %s: its salt does not have %d bytes", shortened(e.ID), saltBytes)
 		}
 	}
 	return nil
@@ -195,7 +193,7 @@ func (i *Identity) RingKeys(r Ring, given [][]byte) (keys [][]byte, missing []st
 				return nil, nil, err
 			}
 			if GossipKeyID(key) != e.ID {
-				return nil, nil, fmt.Errorf("gossip key %s: does not match its salt", escape.Cut(e.ID, maxQuoted))
+				return nil, nil, fmt.Errorf("gossip key %s: does not match its salt", shortened(e.ID))
 			}
 			keys = append(keys, key)
 		default:

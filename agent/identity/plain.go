@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"grapevine/internal/base/escape"
 )
 
 // Without TLS, the client sends one line, and the server responds with one:
@@ -52,7 +50,7 @@ func checkLoopback(address string) error {
 		return nil
 	}
 	return fmt.Errorf("address %q: is not loopback; without TLS (--insecure), anyone who can reach it would count as a member; use 127.0.0.1, or start without --insecure",
-		escape.Cut(address, maxQuoted))
+		shortened(address))
 }
 
 func (i *Identity) plainServer(ctx context.Context, conn net.Conn, protocols []string) (net.Conn, string, string, error) {
@@ -82,7 +80,7 @@ func (i *Identity) receive(conn net.Conn, protocols []string) (string, Peer, err
 		return "", Peer{}, err
 	}
 	if !slices.Contains(protocols, protocol) {
-		return "", Peer{}, fmt.Errorf("protocol %q: is not available on this node", escape.Cut(protocol, maxQuoted))
+		return "", Peer{}, fmt.Errorf("protocol %q: is not available on this node", shortened(protocol))
 	}
 	return protocol, peer, i.admit(protocol, peer)
 }
@@ -121,7 +119,7 @@ func plainHello(ctx context.Context, conn net.Conn, protocol string, self Peer) 
 func parseGreeting(line string) (protocol string, peer Peer, err error) {
 	fields := strings.Split(line, " ")
 	if len(fields) != 4 || fields[0] != greeting {
-		return "", Peer{}, fmt.Errorf("%q: is not the greeting of a node without TLS; do both sides run with --insecure?", escape.Cut(line, maxQuoted))
+		return "", Peer{}, fmt.Errorf("%q: is not the greeting of a node without TLS; do both sides run with --insecure?", shortened(line))
 	}
 	peer, err = parseWords(fields[2], fields[3])
 	return fields[1], peer, err
@@ -133,7 +131,7 @@ func parseAnswer(line string) (Peer, error) {
 	}
 	fields := strings.Split(line, " ")
 	if len(fields) != 3 || fields[0] != "ok" {
-		return Peer{}, fmt.Errorf("%q: is not the answer of a node without TLS; do both sides run with --insecure?", escape.Cut(line, maxQuoted))
+		return Peer{}, fmt.Errorf("%q: is not the answer of a node without TLS; do both sides run with --insecure?", shortened(line))
 	}
 	return parseWords(fields[1], fields[2])
 }
@@ -170,7 +168,7 @@ func readLine(conn net.Conn) (string, error) {
 		}
 		line = append(line, b[0])
 	}
-	return "", fmt.Errorf("%q: has no end of line within %d bytes", escape.Cut(string(line), maxQuoted), maxLine)
+	return "", fmt.Errorf("%q: has no end of line within %d bytes", shortened(string(line)), maxLine)
 }
 
 // oneLine makes a message safe for a terminal and a line of at most most bytes.

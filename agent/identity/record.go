@@ -10,8 +10,6 @@ import (
 	"fmt"
 	"maps"
 	"time"
-
-	"grapevine/internal/base/escape"
 )
 
 // TokenPrefixKey is the prefix of the tokens' records in the store. The token's id follows.
@@ -119,7 +117,7 @@ func (r TokenRecord) Encode() []byte {
 func DecodeTokenRecord(id string, value []byte) (TokenRecord, error) {
 	r, err := decodeTokenRecord(id, value)
 	if err != nil {
-		return TokenRecord{}, fmt.Errorf("%s%s: %w", TokenPrefixKey, escape.Cut(id, maxQuoted), err)
+		return TokenRecord{}, fmt.Errorf("%s%s: %w", TokenPrefixKey, shortened(id), err)
 	}
 	return r, nil
 }
@@ -132,7 +130,7 @@ func decodeTokenRecord(id string, value []byte) (TokenRecord, error) {
 	r := TokenRecord{ID: id, Role: v.Role, Created: v.Created.UTC(), Expires: v.Expires.UTC(), Uses: v.Uses, UsedBy: v.UsedBy}
 	hash, err := hex.DecodeString(v.Hash)
 	if err != nil || len(hash) != len(r.Hash) {
-		return TokenRecord{}, fmt.Errorf("hash %q: want %d hexadecimal digits", escape.Cut(v.Hash, maxQuoted), 2*len(r.Hash))
+		return TokenRecord{}, fmt.Errorf("hash %q: want %d hexadecimal digits", shortened(v.Hash), 2*len(r.Hash))
 	}
 	r.Hash = [sha256.Size]byte(hash)
 	if want := hex.EncodeToString(hash[:8]); id != want {

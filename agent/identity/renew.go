@@ -45,7 +45,7 @@ func (i *Identity) Renew(ctx context.Context, ask func(ctx context.Context, requ
 	}
 	var der []byte
 	if i.authority != nil {
-		der, err = i.authority.issueFor(i.self.Node, i.self.Role, request, i.time())
+		der, err = i.authority.issue(i.self.Node, i.self.Role, publicOf(i.key), i.time())
 	} else {
 		der, err = ask(ctx, request)
 	}
@@ -210,7 +210,7 @@ func (d *Door) renewed(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	if peer.Key != (PublicKey{}) && peer.Key != PublicKey(key) {
 		return nil, refuse(ReasonTaken, "renewal: node %s requested a different key; a node's id is bound to its key", peer.Node)
 	}
-	der, err := authority.issueFor(peer.Node, peer.Role, request, d.Self.time())
+	der, err := authority.issue(peer.Node, peer.Role, key, d.Self.time())
 	if err != nil {
 		return nil, errors.Join(refuse(ReasonFault, "renewal: the voter could not sign"), err)
 	}

@@ -40,7 +40,7 @@ func ParseRole(s string) (Role, error) {
 	if role := Role(s); slices.Contains(allRoles, role) {
 		return role, nil
 	}
-	return "", fmt.Errorf("role %q: want voter or edge", escape.Cut(s, maxQuoted))
+	return "", fmt.Errorf("role %q: want voter or edge", shortened(s))
 }
 
 // Protocols of the cluster's port, as ALPN names (RFC 7301).
@@ -86,7 +86,7 @@ func maySpeak(protocol string, peer Peer) error {
 	roles, known := speakers[protocol]
 	switch {
 	case !known:
-		return fmt.Errorf("protocol %q: is not a protocol of the cluster", escape.Cut(protocol, maxQuoted))
+		return fmt.Errorf("protocol %q: is not a protocol of the cluster", shortened(protocol))
 	case peer.Node == "":
 		return fmt.Errorf("protocol %s: only for nodes of the cluster, but the peer sent no certificate", protocol)
 	case !slices.Contains(roles, peer.Role):
@@ -103,8 +103,11 @@ func CheckNodeID(s string) error {
 	if len(s) == 26 && s[0] <= '7' && strings.Trim(s, nodeDigits) == "" {
 		return nil
 	}
-	return fmt.Errorf("node id %q: want a ULID of 26 lower-case digits and letters", escape.Cut(s, maxQuoted))
+	return fmt.Errorf("node id %q: want a ULID of 26 lower-case digits and letters", shortened(s))
 }
 
 // maxQuoted limits foreign text in messages.
 const maxQuoted = 60
+
+// shortened returns as much of a foreign text as an error quotes.
+func shortened(text string) string { return escape.Cut(text, maxQuoted) }

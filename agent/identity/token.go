@@ -12,11 +12,10 @@ import (
 	"log/slog"
 	"net"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
-
-	"grapevine/internal/base/escape"
 )
 
 const (
@@ -93,9 +92,7 @@ func newToken(c *Cluster, role Role, expires time.Time, seeds []string) Token {
 // The length makes it possible to distinguish a truncated string from a modified one.
 func (t Token) Encode() string {
 	body := binary.BigEndian.AppendUint64([]byte{roleBytes[t.Role]}, uint64(t.Expires.Unix()))
-	body = append(body, t.Cluster[:]...)
-	body = append(body, t.CA[:]...)
-	body = append(body, t.Secret[:]...)
+	body = slices.Concat(body, t.Cluster[:], t.CA[:], t.Secret[:])
 	body = append(body, byte(len(t.Seeds)))
 	for _, seed := range t.Seeds {
 		body = append(append(body, byte(len(seed))), seed...)
@@ -248,7 +245,7 @@ func checkSeeds(seeds []string) error {
 func checkSeed(seed string) error {
 	host, port, err := net.SplitHostPort(seed)
 	if n, e := strconv.ParseUint(port, 10, 16); err != nil || e != nil || n == 0 || host == "" || len(seed) > maxSeed || !printable(seed) {
-		return fmt.Errorf("address %q: want host:port", escape.Cut(seed, maxQuoted))
+		return fmt.Errorf("address %q: want host:port", shortened(seed))
 	}
 	return nil
 }

@@ -139,10 +139,7 @@ func (m *Manager) Run(ctx context.Context) error {
 			sleep.For(ctx, tidyEvery)
 			continue
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		sleep.On(ctx, changed)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/gateway/keyset"
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -105,6 +106,6 @@ func (m *Manager) Problems() []keyset.Problem {
 			problems = append(problems, p)
 		}
 	}
-	slices.SortFunc(problems, func(a, b keyset.Problem) int { return strings.Compare(a.Provider, b.Provider) })
+	xslices.SortBy(problems, func(p keyset.Problem) string { return p.Provider })
 	return problems
 }

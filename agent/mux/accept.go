@@ -9,6 +9,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"grapevine/internal/base/sleep"
 )
 
 // Pause after a failed accept. It doubles each time.
@@ -42,7 +44,7 @@ func (m *Mux) Serve() error {
 				m.o.Logger.Warn("accept failed", "address", m.Addr().String(), "err", err)
 			}
 			pause = min(max(2*pause, acceptPause), maxAcceptPause)
-			m.rest(pause)
+			sleep.For(m.life, pause)
 		}
 	}
 }
@@ -55,15 +57,6 @@ func (m *Mux) begin() bool {
 		m.workers.Add(1)
 	}
 	return !m.closed
-}
-
-func (m *Mux) rest(d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-m.life.Done():
-	}
 }
 
 // passes reports whether an error of accept(2) is temporary: it concerns only one connection, or a temporary
@@ -143,5 +136,7 @@ func (m *Mux) refused(raw net.Conn, p *place, err error) {
 	if p.evicted() {
 		err = fmt.Errorf("closed to make room for other handshakes: %w", err)
 	}
-	m.failures.warn("handshake failed", "from", raw.RemoteAddr().String(), "err", err)
+	if others, ok := m.failures.Allow(); ok {
+		m.o.Logger.Warn("handshake failed", "from", raw.RemoteAddr().String(), "err", err, "others", others)
+	}
 }

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"grapevine/internal/base/pace"
 )
 
 const (
@@ -51,7 +53,7 @@ type Options struct {
 type Mux struct {
 	o        Options
 	gate     *gate
-	failures limiter
+	failures pace.Warnings
 	life     context.Context // done after Close
 	end      context.CancelFunc
 	workers  sync.WaitGroup // Serve and the handshakes
@@ -71,7 +73,7 @@ func New(o Options) *Mux {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	life, end := context.WithCancel(context.Background())
 	m := &Mux{
-		o: o, gate: newGate(o.Logger), failures: limiter{logger: o.Logger}, life: life, end: end,
+		o: o, gate: newGate(o.Logger), life: life, end: end,
 		listeners: map[string]*listener{}, conns: map[*conn]struct{}{}, accepted: map[string]int{}, dropped: map[string]bool{},
 	}
 	return m

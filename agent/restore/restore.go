@@ -5,11 +5,11 @@ package restore
 
 import (
 	"bytes"
-	"cmp"
 	"iter"
 	"slices"
 
 	"grapevine/agent/secrets"
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -37,7 +37,7 @@ func Diff(before, after iter.Seq[kv.Entry]) (changes []Change) {
 	for key, was := range old {
 		changes = append(changes, Change{Key: key, Before: was})
 	}
-	slices.SortFunc(changes, func(a, b Change) int { return cmp.Compare(a.Key, b.Key) })
+	xslices.SortBy(changes, func(c Change) kv.Key { return c.Key })
 	return changes
 }
 
@@ -71,7 +71,7 @@ func Transactions(changes []Change) (txns []kv.Txn) {
 }
 
 func (c Change) addTo(t *kv.Txn) {
-	compare, op := kv.Compare{Key: c.Key, Target: kv.TargetAbsent, Op: kv.Equal}, kv.Delete(c.Key)
+	compare, op := kv.IfAbsent(c.Key), kv.Delete(c.Key)
 	if c.Before != nil {
 		compare.Target, compare.Rev = kv.TargetModRev, c.Before.ModRev
 	}

@@ -120,11 +120,10 @@ func (e *Exporter) Run() {
 // gather waits until the queue contains a full batch, or batchDelay has passed. It returns true at once if the exporter
 // is closing.
 func (e *Exporter) gather() (closing bool) {
-	delay := time.NewTimer(batchDelay)
-	defer delay.Stop()
+	delay := time.After(batchDelay)
 	select {
 	case <-e.full:
-	case <-delay.C:
+	case <-delay:
 	case <-e.closing:
 		return true
 	}

@@ -127,10 +127,7 @@ func (h *Hub) Run(ctx context.Context) error {
 			h.use(instance)
 		}
 		pending = pending && h.withdrawMoved()
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		sleep.On(ctx, changed)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 
@@ -48,9 +49,7 @@ func (h *Hub) dialStream(ctx context.Context, node kv.OwnerID, request relayRequ
 }
 
 func (l *link) open(ctx context.Context) (*stream, error) {
-	select {
-	case <-l.ready:
-	case <-ctx.Done():
+	if !sleep.On(ctx, l.ready) {
 		return nil, context.Cause(ctx)
 	}
 	if l.err != nil {

@@ -35,6 +35,7 @@ var (
 	errPKCS12   = errors.New("the PKCS#12 file can't be read")
 	errOtherDER = errors.New("the file is neither a certificate nor a key in DER, and is not PKCS#12")
 
+	errNoPassword  = fmt.Errorf("%w: %s", errLockedKey, givePassword+decryptKey)
 	errKeyPassword = fmt.Errorf("%w, and the password is wrong: correct the password file", errLockedKey)
 	errKeyDamaged  = errors.New("the encrypted private key is damaged: copy the whole file again")
 )
@@ -87,7 +88,7 @@ func decodePKCS12(data []byte, password string) (key any, certs []*x509.Certific
 // readEncryptedPEM adds a key in OpenSSL's older format, which has the header Proc-Type (RFC 1421).
 func (m *material) readEncryptedPEM(block *pem.Block) error {
 	if m.password == "" {
-		return fmt.Errorf("%w: %s", errLockedKey, givePassword+decryptKey)
+		return errNoPassword
 	}
 	//lint:ignore SA1019 the format is weak, but users have such files, and nobody else learns whether decryption fails
 	der, err := x509.DecryptPEMBlock(block, []byte(m.password))
@@ -162,7 +163,7 @@ func (m *material) readEncryptedPKCS8(der []byte) error {
 	var iv []byte
 	switch {
 	case m.password == "":
-		return fmt.Errorf("%w: %s", errLockedKey, givePassword+decryptKey)
+		return errNoPassword
 	case !unmarshals(der, &key):
 		return errKeyDamaged
 	case key.Algorithm.Algorithm.String() != oidPBES2:

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"grapevine/internal/base/bom"
+	"grapevine/internal/base/xslices"
 )
 
 // Location contains the paths of certificate files. Either Cert or Directory is set.
@@ -211,28 +212,31 @@ func ReadFiles(paths []string, passwordFile string) (c *Certificate, notices []s
 		return nil, nil, err
 	}
 	var files []file
-	parse := func(files []file, password string) result { return single(files, password, ", ") }
+	hasDirectory := false
 	for _, path := range paths {
 		if info, err := os.Stat(path); err == nil && info.IsDir() {
 			files = append(files, readDirectory(path)...)
-			parse = func(files []file, password string) result { return match(files, password, nil) }
+			hasDirectory = true
 			continue
 		}
 		f := readFile(path)
 		f.named = true
 		files = append(files, f)
 	}
-	r := parse(withoutPassword(files, secret), password)
+	files = withoutPassword(files, secret)
+	var r result
+	if hasDirectory {
+		r = match(files, password, nil)
+	} else {
+		r = single(files, password, ", ")
+	}
 	for _, s := range r.skipped {
 		notices = append(notices, s.Path+" is skipped: "+s.Text)
 	}
 	for _, n := range r.notices {
 		notices = append(notices, n.String())
 	}
-	var faults []string
-	for _, p := range r.problems {
-		faults = append(faults, p.String())
-	}
+	faults := xslices.Map(r.problems, Problem.String)
 	switch where := strings.Join(paths, ", "); {
 	case faults != nil:
 		return nil, notices, errors.New(strings.Join(faults, "; "))

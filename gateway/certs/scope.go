@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // Scope limits where a certificate is offered. Such a certificate is never the default, and its own names don't count.
@@ -85,5 +86,5 @@ func unscoped(list []*Certificate) []*Certificate {
 	if !slices.ContainsFunc(list, hasScope) {
 		return list
 	}
-	return slices.DeleteFunc(slices.Clone(list), hasScope)
+	return xslices.Without(list, hasScope)
 }

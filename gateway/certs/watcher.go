@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 )
 
 // watchEvery is the interval at which a Watcher reads its files. It compares their contents, because a changed
@@ -90,7 +91,7 @@ func (w *Watcher) Prepare(locations []Location) (use func(), rejected map[int][]
 // rejections returns the problems that make a new location invalid. While a directory has certificates, those below its
 // direct subdirectories are only reported: they can be in backups, or concern one of the many hosts of an ACME client.
 func (p *place) rejections() []Problem {
-	return slices.DeleteFunc(slices.Clone(p.problems), func(problem Problem) bool {
+	return xslices.Without(p.problems, func(problem Problem) bool {
 		below, inside := strings.CutPrefix(problem.Path, filepath.Clean(p.Directory)+"/")
 		return p.Directory != "" && len(p.certs) > 0 && inside && strings.Count(below, "/") > 1
 	})

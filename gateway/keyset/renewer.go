@@ -5,12 +5,11 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 )
 
 const (
@@ -103,10 +102,7 @@ func (r *Renewer) Run(ctx context.Context) {
 			sleep.For(ctx, pollProviders)
 			continue
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		sleep.On(ctx, changed)
 	}
 }
 
@@ -222,9 +218,7 @@ func (r *Renewer) Refresh(ctx context.Context, name string) (d *Document, wait t
 		if ended == nil {
 			return r.o.Current(name, provider.Authority), wait, err
 		}
-		select {
-		case <-ended:
-		case <-ctx.Done():
+		if !sleep.On(ctx, ended) {
 			return first, 0, ctx.Err()
 		}
 		if d := r.o.Current(name, provider.Authority); d != first {
@@ -277,6 +271,6 @@ func (r *Renewer) Problems() (problems []Problem) {
 			problems = append(problems, *t.problem)
 		}
 	}
-	slices.SortFunc(problems, func(a, b Problem) int { return strings.Compare(a.Provider, b.Provider) })
+	xslices.SortBy(problems, func(p Problem) string { return p.Provider })
 	return problems
 }

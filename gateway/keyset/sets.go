@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -111,11 +112,7 @@ func (s *Sets) IsStored(provider, authority string) bool {
 func (s *Sets) Own() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var providers []string
-	for provider := range s.own {
-		providers = append(providers, provider)
-	}
-	return providers
+	return slices.Collect(maps.Keys(s.own))
 }
 
 // publish updates current. The caller holds mu.

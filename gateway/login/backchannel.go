@@ -46,7 +46,7 @@ func (s *Sessions) logOutByProvider(x *exchange.Exchange, p *provider) {
 		return
 	}
 	x.Respond(http.StatusOK, "text/plain; charset=utf-8", nil)
-	x.Response.Fields.Add("Cache-Control", []byte("no-store"))
+	forbidCaching(x)
 }
 
 // LogoutPasser is a Cluster whose node may not write revocations.

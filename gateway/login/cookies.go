@@ -191,5 +191,5 @@ func AddCookies(x *exchange.Exchange) {
 		x.Response.Fields.Add("Set-Cookie", line)
 	}
 	x.Response.Fields.DelFunc(exchange.InstructsCaches)
-	x.Response.Fields.Add("Cache-Control", []byte("no-store"))
+	forbidCaching(x)
 }

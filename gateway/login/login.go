@@ -233,7 +233,7 @@ func redirect(x *exchange.Exchange, location string) {
 	}
 	x.Respond(status, "text/plain; charset=utf-8", nil)
 	x.Response.Fields.Add("Location", []byte(location))
-	x.Response.Fields.Add("Cache-Control", []byte("no-store"))
+	forbidCaching(x)
 }
 
 // origin returns the scheme, host and port of the requested URL, as browsers write it in Origin.
@@ -246,3 +246,5 @@ func origin(r *exchange.Request) string {
 	}
 	return r.Scheme + "://" + host
 }
+
+func forbidCaching(x *exchange.Exchange) { x.Response.Fields.Add("Cache-Control", []byte("no-store")) }

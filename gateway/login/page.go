@@ -54,7 +54,7 @@ func showFailure(x *exchange.Exchange, target string) {
 	status, retry := x.Response.Status, bytes.Clone(x.Response.Fields.Get("Retry-After"))
 	x.Respond(status, "text/html; charset=utf-8", fmt.Appendf(nil, failurePage,
 		html.EscapeString(x.Detail), html.EscapeString(target), x.Reason, html.EscapeString(x.CorrelationID)))
-	x.Response.Fields.Add("Cache-Control", []byte("no-store"))
+	forbidCaching(x)
 	x.Response.Fields.Add("Content-Security-Policy", []byte("default-src 'none'"))
 	x.Response.Fields.Add("Referrer-Policy", []byte("no-referrer")) // the URL contains the provider's code
 	if retry != nil {

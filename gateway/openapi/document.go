@@ -7,9 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -23,8 +21,6 @@ type object = map[string]any
 func asObject(v any) object { o, _ := v.(object); return o }
 func asList(v any) []any    { l, _ := v.([]any); return l }
 func asText(v any) string   { s, _ := v.(string); return s }
-
-func sortedNames(o object) []string { return slices.Sorted(maps.Keys(o)) }
 
 // child returns the object in a field. It adds an empty one if there is none.
 func child(o object, name string) object {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/internal/base/xslices"
 )
 
 const (
@@ -27,7 +28,7 @@ type Instance struct {
 // fetch passes the documents of the instances to accept, until that returns nil.
 func (s *Service) fetch(ctx context.Context, accept func([]byte) error) error {
 	var problems []error
-	for _, i := range s.Instances[:min(len(s.Instances), maxAttempts)] {
+	for _, i := range xslices.First(s.Instances, maxAttempts) {
 		data, err := i.fetch(ctx)
 		if err == nil {
 			err = accept(data)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // source is a document with indexes, so that merging never searches it. It is immutable.
@@ -59,8 +60,8 @@ func (s *source) listOperations() (err error) {
 		return err
 	}
 	left := s.allowance()
-	for _, path := range sortedNames(asObject(s.document["paths"])) {
-		item := s.resolve(asObject(s.document["paths"])[path])
+	for path, value := range xslices.ByKey(asObject(s.document["paths"])) {
+		item := s.resolve(value)
 		for _, method := range methods {
 			o := asObject(item[method])
 			if o == nil || !strings.HasPrefix(path, "/") {

@@ -53,7 +53,7 @@ func (p *planner) fallBack(key string, static *spec.Route, f *Fleet, v *Verdict)
 	if restricted && v.Route.Layer == LayerAnnounced && !matchesAsMuch(static, f.route) {
 		return false
 	}
-	own.Hidden = []*Route{{ID: f.ID, Key: key, Layer: LayerAnnounced, Spec: f.route, Problem: "all its instances are draining"}}
+	own.Hidden = []*Route{f.hiddenRoute(key, "all its instances are draining")}
 	*v = own
 	return true
 }
@@ -94,10 +94,8 @@ func (p *planner) bypassedGuards(f *Fleet) spec.Faults {
 	}
 	for key, guards := range p.guardEdit.Now().Under("") {
 		if slices.ContainsFunc(guards, opens) {
-			return spec.Faults{{
-				Key: InstancePrefix + f.ID, Field: "path", Value: string(f.route.Path),
-				Problem: fmt.Sprintf("would bypass the access rules of route %q; to allow that, write an operator's route with cluster %q", IDOf(key), f.ID),
-			}}
+			return spec.Faults{valueFault(InstancePrefix+f.ID, "path", f.route.Path,
+				fmt.Sprintf("would bypass the access rules of route %q; to allow that, write an operator's route with cluster %q", IDOf(key), f.ID))}
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // Rules returns the rules that select the route's requests. A match returns value. There is one rule, except for
@@ -46,7 +47,7 @@ func unreadableSelection(faults spec.Faults) bool {
 // rules, unless it restricts access. Then it does respond for every host, so that no less strict route receives
 // its requests.
 func blockedRules(id string, r *spec.Route, faults spec.Faults, value any) (rules []*routing.Rule) {
-	wide := &spec.Route{Order: r.Order, Path: r.Path, Hosts: readable(r.Hosts), CaseInsensitive: true, Listeners: r.Listeners}
+	wide := &spec.Route{Order: r.Order, Path: r.Path, Hosts: xslices.Except(r.Hosts, ""), CaseInsensitive: true, Listeners: r.Listeners}
 	if mentions(faults, "listeners") {
 		wide.Listeners = []spec.ListenerName{routing.AnyListener}
 	}
@@ -77,10 +78,6 @@ func (r *Route) CORS() *spec.CORS {
 
 // firstOrder is the minimum of spec.Route's order.
 const firstOrder = -1_000_000
-
-func readable(hosts []spec.Host) []spec.Host {
-	return slices.DeleteFunc(slices.Clone(hosts), func(h spec.Host) bool { return h == "" })
-}
 
 // mentions reports whether one of the faults is in one of the fields, or below it.
 func mentions(faults spec.Faults, fields ...string) bool {

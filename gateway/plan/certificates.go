@@ -201,7 +201,7 @@ func (p *planner) tlsFiles(key string, t *spec.TLS) (files TLSFiles, sum digest,
 			problem = ref.set(material)
 		}
 		if problem != "" {
-			faults = append(faults, spec.Fault{Key: key, Field: ref.field, Value: string(ref.to), Problem: problem})
+			faults = append(faults, valueFault(key, ref.field, ref.to, problem))
 			continue
 		}
 		sum.xor(digestOf("%s %x", ref.field, material.digest()))

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -172,10 +173,7 @@ func (c *Cluster) Balancing() string {
 	case "":
 		return "roundRobin"
 	case "hash":
-		if c.Policy.HashOn == "" {
-			return "hash on ip"
-		}
-		return "hash on " + string(c.Policy.HashOn)
+		return "hash on " + string(cmp.Or(c.Policy.HashOn, "ip"))
 	default:
 		return c.Policy.LoadBalancing
 	}

@@ -104,3 +104,8 @@ func (p *Plan) StaticFaults() spec.Faults {
 	SortFaults(faults)
 	return faults
 }
+
+// valueFault returns the fault of a field that has this value.
+func valueFault[V ~string](key, field string, value V, problem string) spec.Fault {
+	return spec.Fault{Key: key, Field: field, Value: string(value), Problem: problem}
+}

@@ -3,13 +3,13 @@ package plan
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"net"
 	"net/netip"
 	"slices"
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // conflict describes what a new name of a key takes from another owner, or returns "". The requests that a route selects
@@ -214,9 +214,9 @@ func (c *writeCheck) tenantConflict(name string) string {
 // portConflict is for the address of a listener. It compares only ports, because the nodes have different addresses.
 func (c *writeCheck) portConflict(key string, address spec.ListenerURL) string {
 	port := portOf(address)
-	for _, name := range slices.Sorted(maps.Keys(c.after.Settings.Listeners)) {
+	for name, listener := range xslices.ByKey(c.after.Settings.Listeners) {
 		otherKey := ListenerPrefix + string(name)
-		if otherKey != key && !c.Owns(otherKey) && portOf(c.after.Settings.Listeners[name].Address) == port {
+		if otherKey != key && !c.Owns(otherKey) && portOf(listener.Address) == port {
 			return "has the port of " + otherKey + "; choose another one"
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/mod/semver"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // holdElection settles a fleet with the definition of one of the candidates, unless a maintenance keeps an earlier one.
@@ -16,7 +17,7 @@ func (p *planner) holdElection(f *Fleet, candidates []*Instance) {
 	winner := elect(candidates)
 	kept := p.keptAgainst(f.ID, winner)
 	if kept != nil {
-		rest := slices.DeleteFunc(slices.Clone(candidates), kept.hasBeaten)
+		rest := xslices.Without(candidates, kept.hasBeaten)
 		if !slices.ContainsFunc(rest, func(i *Instance) bool { return !i.Draining() }) {
 			f.keepDefinition(kept, rest)
 			return

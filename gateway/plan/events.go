@@ -1,11 +1,9 @@
 package plan
 
 import (
-	"maps"
-	"slices"
-
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/secrettext"
+	"grapevine/internal/base/xslices"
 )
 
 // eventsKey is the key of the section whose webhooks refer to secrets and certificate authorities.
@@ -17,8 +15,7 @@ func (p *planner) eventsFaults(section *spec.Events) (faults spec.Faults) {
 	if p.Secrets == nil {
 		return nil
 	}
-	for _, name := range slices.Sorted(maps.Keys(section.Webhooks)) {
-		hook := section.Webhooks[name]
+	for name, hook := range xslices.ByKey(section.Webhooks) {
 		field := "webhooks." + string(name) + "."
 		secrets := map[string]spec.SecretRef{field + "url": hook.URL.Secret(), field + "secret": hook.Secret}
 		for header, secret := range hook.Headers {
@@ -31,7 +28,7 @@ func (p *planner) eventsFaults(section *spec.Events) (faults spec.Faults) {
 		}
 		if material, problem := p.material(spec.TLSRef(hook.URL)); problem == "" {
 			if err := spec.CheckSecretURL([]byte(secrettext.Of(material.PEM))); err != nil {
-				faults = append(faults, spec.Fault{Key: eventsKey, Field: field + "url", Value: string(hook.URL), Problem: err.Error()})
+				faults = append(faults, valueFault(eventsKey, field+"url", hook.URL, err.Error()))
 			}
 		}
 	}

@@ -1,12 +1,12 @@
 package plan
 
 import (
-	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // ErrorPagesKey is the key of the section with the pages that browsers get for errors.
@@ -22,8 +22,8 @@ func (p *planner) staticFaults(key string, r *spec.Route) (faults spec.Faults) {
 	check("static", r.Static)
 	check("staticFirst", r.StaticFirst)
 	if r.SendFile != nil {
-		for _, prefix := range slices.Sorted(maps.Keys(r.SendFile.Directories)) {
-			faults = append(faults, p.fileFaults(key, "sendFile.directories."+string(prefix), r.SendFile.Directories[prefix])...)
+		for prefix, directory := range xslices.ByKey(r.SendFile.Directories) {
+			faults = append(faults, p.fileFaults(key, "sendFile.directories."+string(prefix), directory)...)
 		}
 	}
 	return faults
@@ -35,8 +35,8 @@ func (p *planner) pageFaults(key, above string, s *spec.ErrorPages) (faults spec
 	if s == nil {
 		return nil
 	}
-	for _, status := range slices.Sorted(maps.Keys(s.Pages)) {
-		faults = append(faults, p.fileFaults(key, above+"pages."+string(status)+".file", s.Pages[status].File)...)
+	for status, page := range xslices.ByKey(s.Pages) {
+		faults = append(faults, p.fileFaults(key, above+"pages."+string(status)+".file", page.File)...)
 	}
 	return faults
 }
@@ -55,7 +55,7 @@ func (p *planner) fileFaults(key, field, path string) spec.Faults {
 	default:
 		problem = "must be below a directory that this node was started with (--static-root): " + strings.Join(p.FileRoots, ", ")
 	}
-	return spec.Faults{{Key: key, Field: field, Value: path, Problem: problem}}
+	return spec.Faults{valueFault(key, field, path, problem)}
 }
 
 // noRoot is a path that can't exist, because no path contains a zero byte.

@@ -28,7 +28,7 @@ func (p *planner) faultsOfHeaders(key string, headers []spec.SecretHeader) (faul
 		for _, ref := range h.Secrets {
 			p.depends(spec.TLSRef(ref).Key())
 			if problem := p.headerSecretProblem(spec.TLSRef(ref)); problem != "" {
-				faults = append(faults, spec.Fault{Key: key, Field: h.Field, Value: string(ref), Problem: problem})
+				faults = append(faults, valueFault(key, h.Field, ref, problem))
 			}
 		}
 	}

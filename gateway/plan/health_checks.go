@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // checkSecrets returns a digest of the secrets in the headers of a cluster's health checks, and their faults.
@@ -36,8 +37,8 @@ func (p *Plan) CheckHeaders(c *Cluster) string {
 		}
 	}
 	var lines strings.Builder
-	for _, name := range slices.Sorted(maps.Keys(headers)) {
-		fmt.Fprintf(&lines, "%s:%s\n", name, headers[name].WithSecrets(p.HeaderSecret))
+	for name, value := range xslices.ByKey(headers) {
+		fmt.Fprintf(&lines, "%s:%s\n", name, value.WithSecrets(p.HeaderSecret))
 	}
 	return lines.String()
 }

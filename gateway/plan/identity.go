@@ -40,7 +40,7 @@ func (p *planner) signedFaults(section *spec.Identity) spec.Faults {
 	if problem == "" {
 		return nil
 	}
-	return spec.Faults{{Key: IdentityKey, Field: "signed.key", Value: string(ref), Problem: problem}}
+	return spec.Faults{valueFault(IdentityKey, "signed.key", ref, problem)}
 }
 
 // faultyIdentity returns the settings for a section that can't be used. Clients must not be able to send any
@@ -74,10 +74,8 @@ func (p *Plan) passedHeaders(counts func(key string) bool) (passed []string, fau
 		if key := p.setterOf(name, counts); key == "" {
 			passed = append(passed, string(name))
 		} else {
-			faults = append(faults, spec.Fault{
-				Key: IdentityKey, Field: fmt.Sprintf("passHeaders[%d]", i), Value: string(name),
-				Problem: fmt.Sprintf("%s makes the gateway set this header, so clients must not send it: remove it from passHeaders, or give the gateway's header another name", key),
-			})
+			faults = append(faults, valueFault(IdentityKey, fmt.Sprintf("passHeaders[%d]", i), name,
+				fmt.Sprintf("%s makes the gateway set this header, so clients must not send it: remove it from passHeaders, or give the gateway's header another name", key)))
 		}
 	}
 	return passed, faults

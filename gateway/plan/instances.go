@@ -11,6 +11,7 @@ import (
 
 	"grapevine/gateway/index"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -235,7 +236,7 @@ func (e *announcedEdit) addClaim(i *Instance) {
 
 func (e *announcedEdit) removeClaim(i *Instance) {
 	address := string(i.claim())
-	others := slices.DeleteFunc(slices.Clone(e.claims.Get(address)), func(other *Instance) bool { return other == i })
+	others := xslices.Except(e.claims.Get(address), i)
 	if len(others) == 0 {
 		e.claims.Del(address)
 	} else {

@@ -4,9 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/escape"
+	"grapevine/internal/base/xslices"
 )
 
 // A tenant replaces clusters by their ids. So it reaches the cluster of all tenants as soon as a route uses another id.
@@ -89,8 +90,8 @@ func NewlyShared(before, after *Plan) (notices spec.Faults) {
 			moved[m.to.Key].add(old.ID, cluster)
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(moved)) {
-		notices = append(notices, moved[key].notice(key)...)
+	for key, shared := range xslices.ByKey(moved) {
+		notices = append(notices, shared.notice(key)...)
 	}
 	return notices
 }
@@ -142,10 +143,7 @@ func (s *sharing) notice(route string) spec.Faults {
 	if s.tenants == nil {
 		return nil
 	}
-	who := strings.Join(s.tenants[:min(len(s.tenants), named)], ", ")
-	if more := len(s.tenants) - named; more > 0 {
-		who += fmt.Sprintf(" and %d more", more)
-	}
+	who := escape.CutList(s.tenants, named)
 	problem := fmt.Sprintf("sends requests of the tenant %s to the shared cluster %s instead of its own; to keep them apart, map %[2]s in the tenant's clusters", who, s.cluster)
 	return spec.Faults{{Key: route, Problem: problem}}
 }

@@ -1,10 +1,8 @@
 package plan
 
 import (
-	"maps"
-	"slices"
-
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // ListenerPrefix is the prefix of the keys of listeners.
@@ -45,8 +43,8 @@ func (p *planner) listenerFaults(key string, l *spec.Listener) (faults spec.Faul
 	if c := l.ClientCertificates; c != nil {
 		faults = p.authorityFaults(key, "clientCertificates.ca", c.CA)
 	}
-	for _, host := range slices.Sorted(maps.Keys(l.Hosts)) {
-		if c := l.Hosts[host].ClientCertificates; c != nil {
+	for host, settings := range xslices.ByKey(l.Hosts) {
+		if c := settings.ClientCertificates; c != nil {
 			faults = append(faults, p.authorityFaults(key, "hosts."+string(host)+".clientCertificates.ca", c.CA)...)
 		}
 	}

@@ -2,10 +2,9 @@ package plan
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // clientSecrets returns the client secrets of all providers. The keys of the map are the paths of the fields that
@@ -26,12 +25,12 @@ func clientSecrets(auth *spec.Auth) map[string]spec.SecretRef {
 // secretFaults returns a fault for each secret that is missing. The keys of secrets are the paths of the fields that
 // refer to the secrets.
 func (p *planner) secretFaults(key string, secrets map[string]spec.SecretRef) (faults spec.Faults) {
-	for _, field := range slices.Sorted(maps.Keys(secrets)) {
-		if secrets[field] == "" {
+	for field, ref := range xslices.ByKey(secrets) {
+		if ref == "" {
 			continue
 		}
-		if _, problem := p.material(spec.TLSRef(secrets[field])); problem != "" {
-			faults = append(faults, spec.Fault{Key: key, Field: field, Value: string(secrets[field]), Problem: problem})
+		if _, problem := p.material(spec.TLSRef(ref)); problem != "" {
+			faults = append(faults, valueFault(key, field, ref, problem))
 		}
 	}
 	return faults

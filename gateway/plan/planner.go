@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/index"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -122,7 +123,7 @@ func (p *planner) changedKeys(previous *Plan) []string {
 	if p.base == nil || !maps.Equal(p.local, p.base.local) {
 		keys = append(keys, p.inactiveServices("")...)
 	}
-	return sorted(keys)
+	return xslices.Distinct(keys)
 }
 
 func staticKeys(file *spec.File) (keys []string) {
@@ -138,33 +139,15 @@ func staticKeys(file *spec.File) (keys []string) {
 		all.WriteString(id)
 		keys = append(keys, all.String()[start:])
 	}
-	for id := range file.Clusters {
-		keys = append(keys, ClusterPrefix+id)
-	}
-	for id := range file.Tenants {
-		keys = append(keys, TenantPrefix+id)
-	}
-	for name := range file.Policies {
-		keys = append(keys, PolicyPrefix+name)
-	}
-	for id := range file.Requirements {
-		keys = append(keys, RequirementPrefix+id)
-	}
-	for name := range file.NamedListeners {
-		keys = append(keys, ListenerPrefix+name)
-	}
-	for name := range file.Consumers {
-		keys = append(keys, ConsumerPrefix+name)
-	}
-	for name := range file.Secrets {
-		keys = append(keys, SecretPrefix+name)
-	}
-	for name := range file.Certs {
-		keys = append(keys, CertificatePrefix+name)
-	}
-	for name := range file.Config {
-		keys = append(keys, configPrefix+name)
-	}
+	keys = appendKeys(keys, ClusterPrefix, file.Clusters)
+	keys = appendKeys(keys, TenantPrefix, file.Tenants)
+	keys = appendKeys(keys, PolicyPrefix, file.Policies)
+	keys = appendKeys(keys, RequirementPrefix, file.Requirements)
+	keys = appendKeys(keys, ListenerPrefix, file.NamedListeners)
+	keys = appendKeys(keys, ConsumerPrefix, file.Consumers)
+	keys = appendKeys(keys, SecretPrefix, file.Secrets)
+	keys = appendKeys(keys, CertificatePrefix, file.Certs)
+	keys = appendKeys(keys, configPrefix, file.Config)
 	return keys
 }
 
@@ -229,14 +212,14 @@ func (p *planner) validate(keys []string) {
 			referring = append(referring, configPrefix+name)
 		}
 	}
-	for _, key := range sorted(referring) {
+	for _, key := range xslices.Distinct(referring) {
 		settings = true
 		p.record(key, p.validateSection(key))
 	}
 	if materials || policies {
 		listeners = append(listeners, p.listenerKeys()...)
 	}
-	for _, key := range sorted(listeners) {
+	for _, key := range xslices.Distinct(listeners) {
 		settings = true
 		p.record(key, p.validateListener(key))
 	}
@@ -251,10 +234,10 @@ func (p *planner) validate(keys []string) {
 			routes = append(routes, p.allRoutes()...)
 		}
 	}
-	for _, key := range sorted(fleets) {
+	for _, key := range xslices.Distinct(fleets) {
 		p.record(key, p.validateFleet(key))
 	}
-	for _, key := range sorted(clusters) {
+	for _, key := range xslices.Distinct(clusters) {
 		existed := p.verdictEdit.Get(key) != nil
 		v := p.validateCluster(key)
 		p.record(key, v)
@@ -264,7 +247,7 @@ func (p *planner) validate(keys []string) {
 		}
 	}
 	p.validateTenants(tenants)
-	p.validateRoutes(sorted(routes))
+	p.validateRoutes(xslices.Distinct(routes))
 }
 
 // validateRoutes validates the operators' routes first, because announced routes must not get requests for operators'
@@ -282,16 +265,11 @@ func (p *planner) validateRoutes(keys []string) {
 		p.guard(key, v.guards())
 	}
 	if p.guarded && p.base != nil { // without base, keys already contains all routes
-		others = sorted(append(others, p.announcedRoutes()...))
+		others = xslices.Distinct(append(others, p.announcedRoutes()...))
 	}
 	for _, key := range others {
 		p.record(key, p.validateRoute(key))
 	}
-}
-
-func sorted(keys []string) []string {
-	slices.Sort(keys)
-	return slices.Compact(keys)
 }
 
 // usersOf returns the keys under a prefix that depend on needed, see Plan.Users.
@@ -402,4 +380,12 @@ func (p *planner) validateUnknown(key string) *Verdict {
 		v.Faults = spec.Faults{{Key: key, Problem: unsupported}}
 	}
 	return v
+}
+
+// appendKeys appends the key below prefix for each id in byID.
+func appendKeys[T any](keys []string, prefix string, byID map[string]T) []string {
+	for id := range byID {
+		keys = append(keys, prefix+id)
+	}
+	return keys
 }

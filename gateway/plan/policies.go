@@ -54,7 +54,7 @@ func (p *planner) tenantRateFaults(key string, t *spec.Tenant) spec.Faults {
 		return faults
 	}
 	if policy := p.policyOf(name, p.verdictEdit.Get(PolicyPrefix+name)); policy != nil && policy.By != "tenant" {
-		return spec.Faults{{Key: key, Field: "limits.rate", Value: string(t.Limits.Rate), Problem: PolicyPrefix + name + " must have by=tenant"}}
+		return spec.Faults{valueFault(key, "limits.rate", t.Limits.Rate, PolicyPrefix+name+" must have by=tenant")}
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ func (p *planner) rateFaults(key, field string, name spec.Name) spec.Faults {
 	if name == "" || p.verdictEdit.Get(policy) != nil {
 		return nil
 	}
-	return spec.Faults{{Key: key, Field: field, Value: string(name), Problem: "there is no key " + policy}}
+	return spec.Faults{valueFault(key, field, name, "there is no key "+policy)}
 }
 
 // dependencyOnPolicy returns the name under which Users lists the routes and tenants that depend on a rate limit.

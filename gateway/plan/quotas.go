@@ -7,6 +7,7 @@ import (
 
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tokens"
+	"grapevine/internal/base/xslices"
 )
 
 // HasPolicies reports whether the store or the files have a policy.
@@ -137,11 +138,10 @@ func (p *Plan) holdersAt(key string) (holders []planHolder) {
 		for _, policy := range provider.Plans.Policies {
 			h.plans = append(h.plans, lowerName(policy))
 		}
-		slices.Sort(h.plans)
-		h.plans = slices.Compact(h.plans)
+		h.plans = xslices.Distinct(h.plans)
 		holders = append(holders, h)
 	}
-	slices.SortFunc(holders, func(a, b planHolder) int { return strings.Compare(a.field, b.field) })
+	xslices.SortBy(holders, func(p planHolder) string { return p.field })
 	return holders
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // A read-only edge may add instances. It chooses their versions and start times itself, so these must not let it displace
@@ -16,7 +17,7 @@ func preferTrusted(instances []*Instance) []*Instance {
 	if !slices.ContainsFunc(instances, (*Instance).readOnly) {
 		return instances
 	}
-	if trusted := slices.DeleteFunc(slices.Clone(instances), (*Instance).readOnly); len(trusted) > 0 {
+	if trusted := xslices.Without(instances, (*Instance).readOnly); len(trusted) > 0 {
 		return trusted
 	}
 	return instances

@@ -137,7 +137,7 @@ func lostByRequirements(before, after *Plan) (faults spec.Faults) {
 	for _, r := range after.Requirements() {
 		for _, use := range r.Names() {
 			if !after.Defines(use) && before.Defines(use) {
-				faults = append(faults, spec.Fault{Key: r.Key, Field: use.Field, Value: use.Name, Problem: "can't be deleted while the requirement names it; change the requirement first"})
+				faults = append(faults, valueFault(r.Key, use.Field, use.Name, "can't be deleted while the requirement names it; change the requirement first"))
 			}
 		}
 	}

@@ -68,13 +68,13 @@ func (p *planner) validateRoute(key string) *Verdict {
 		p.validateOperatorRoute(key, current, v)
 		hidden = HiddenByOperator
 		if announced {
-			v.Hidden = append(v.Hidden, &Route{ID: fleet.ID, Key: key, Layer: LayerAnnounced, Spec: fleet.route, Problem: hidden})
+			v.Hidden = append(v.Hidden, fleet.hiddenRoute(key, hidden))
 		}
 	case announced && static != nil && !static.IsEnabled():
-		v.Hidden = append(v.Hidden, &Route{ID: fleet.ID, Key: key, Layer: LayerAnnounced, Spec: fleet.route, Problem: hiddenByFile})
+		v.Hidden = append(v.Hidden, fleet.hiddenRoute(key, hiddenByFile))
 	case announced && static != nil && len(static.Listeners) > 0: // an announcement can't move it to the default listeners
 		p.validateStaticRoute(key, static, v)
-		v.Hidden = append(v.Hidden, &Route{ID: fleet.ID, Key: key, Layer: LayerAnnounced, Spec: fleet.route, Problem: hiddenByListeners})
+		v.Hidden = append(v.Hidden, fleet.hiddenRoute(key, hiddenByListeners))
 		p.fallBack(key, static, fleet, v)
 	case announced:
 		p.validateAnnouncedRoute(key, fleet, v)
@@ -257,7 +257,7 @@ func (p *planner) checkMirror(r *Route, v *Verdict) {
 			return
 		}
 	}
-	v.Notices = append(v.Notices, spec.Fault{Key: r.Key, Field: mirrorCluster, Value: id, Problem: problem})
+	v.Notices = append(v.Notices, valueFault(r.Key, mirrorCluster, id, problem))
 }
 
 const mirrorCluster = "mirror.cluster"
@@ -281,20 +281,16 @@ func (p *planner) checkRoute(key, layer string, r *spec.Route) spec.Faults {
 	}
 	for i, share := range r.Split {
 		if p.lookUp(string(share.Cluster)) == nil {
-			faults = append(faults, spec.Fault{
-				Key: key, Field: fmt.Sprintf("split[%d].cluster", i), Value: string(share.Cluster), Problem: noSuchCluster,
-			})
+			faults = append(faults, valueFault(key, fmt.Sprintf("split[%d].cluster", i), share.Cluster, noSuchCluster))
 		}
 	}
 	faults = append(faults, p.authClusterFaults(key, r.ForwardAuth)...)
 	switch {
 	case r.Cluster != "" && p.lookUp(string(r.Cluster)) == nil:
-		faults = append(faults, spec.Fault{Key: key, Field: "cluster", Value: string(r.Cluster), Problem: noSuchCluster})
+		faults = append(faults, valueFault(key, "cluster", r.Cluster, noSuchCluster))
 	case len(r.Backends) > 0 && p.clashes(IDOf(key), layer):
-		faults = append(faults, spec.Fault{
-			Key: key, Field: "backends", Value: string(r.Backends[0]),
-			Problem: fmt.Sprintf("%s%s lists destinations too, or discovers them; remove them from one of the two", ClusterPrefix, IDOf(key)),
-		})
+		faults = append(faults, valueFault(key, "backends", r.Backends[0],
+			fmt.Sprintf("%s%s lists destinations too, or discovers them; remove them from one of the two", ClusterPrefix, IDOf(key))))
 	}
 	return faults
 }
@@ -341,4 +337,9 @@ func (p *planner) splitOf(r *spec.Route) (clusters []*Cluster) {
 		clusters = append(clusters, p.lookUp(string(share.Cluster)))
 	}
 	return clusters
+}
+
+// hiddenRoute returns the announced route as one that is not served.
+func (f *Fleet) hiddenRoute(key, why string) *Route {
+	return &Route{ID: f.ID, Key: key, Layer: LayerAnnounced, Spec: f.route, Problem: why}
 }

@@ -3,11 +3,11 @@ package plan
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // anyPath matches all paths.
@@ -141,8 +141,8 @@ func (c *writeCheck) replacementProblem(k writtenKey) string {
 	if now == nil || len(c.Hosts) == 0 || tenancy == nil || !slices.Contains(tenancy.Sources(), spec.TenantByPath) {
 		return ""
 	}
-	for _, id := range slices.Sorted(maps.Keys(now.Clusters)) {
-		if (old == nil || old.Clusters[id] != now.Clusters[id]) && !c.ownsRequestsOf(string(id)) {
+	for id, replacement := range xslices.ByKey(now.Clusters) {
+		if (old == nil || old.Clusters[id] != replacement) && !c.ownsRequestsOf(string(id)) {
 			return "would receive the requests for cluster " + string(id) + " on all hosts, through pathPrefix of " + TenancyKey + askAdministrator
 		}
 	}

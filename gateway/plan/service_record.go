@@ -82,9 +82,7 @@ func (p *planner) inactiveServices(cluster string) (keys []string) {
 		for entry := range p.View.Under(ServicePrefix) {
 			keys = append(keys, InstancePrefix+IDOf(string(entry.Key)))
 		}
-		for id := range p.LocalServices {
-			keys = append(keys, InstancePrefix+id)
-		}
+		keys = appendKeys(keys, InstancePrefix, p.LocalServices)
 	}
 	return slices.DeleteFunc(keys, func(key string) bool {
 		f := p.fleet(IDOf(key))

@@ -58,7 +58,7 @@ func (p *planner) authClusterFaults(key string, f *spec.ForwardAuth) spec.Faults
 		problem = "is only announced, so any service could become the authentication service: write " + ClusterPrefix + id +
 			" with destinations, or without them to accept the announced instances"
 	}
-	return spec.Faults{{Key: key, Field: "forwardAuth.cluster", Value: id, Problem: problem}}
+	return spec.Faults{valueFault(key, "forwardAuth.cluster", id, problem)}
 }
 
 // OwnMirror returns the cluster that exists only for the route's mirror, or nil if the copies go to the named cluster.

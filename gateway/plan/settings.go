@@ -3,15 +3,14 @@ package plan
 import (
 	"bytes"
 	"cmp"
-	"maps"
 	"reflect"
-	"slices"
 	"strings"
 	"time"
 
 	"grapevine/gateway/certs"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // Settings holds the sections under gateway/config/ that the table uses.
@@ -160,9 +159,9 @@ func (p *planner) authFaults(section *spec.Auth) spec.Faults {
 		return nil
 	}
 	faults := p.secretFaults(authKey, clientSecrets(section))
-	for _, name := range slices.Sorted(maps.Keys(section.Providers)) {
-		faults = append(faults, p.authorityFaults(authKey, "providers."+string(name)+".ca", section.Providers[name].CA)...)
-		faults = append(faults, p.fixedKeyFaults(name, section.Providers[name])...)
+	for name, provider := range xslices.ByKey(section.Providers) {
+		faults = append(faults, p.authorityFaults(authKey, "providers."+string(name)+".ca", provider.CA)...)
+		faults = append(faults, p.fixedKeyFaults(name, provider)...)
 	}
 	return faults
 }
@@ -191,7 +190,7 @@ func (p *planner) authorityFaults(key, field string, ref spec.TLSRef) spec.Fault
 		}
 		problem = err.Error()
 	}
-	return spec.Faults{{Key: key, Field: field, Value: string(ref), Problem: problem}}
+	return spec.Faults{valueFault(key, field, ref, problem)}
 }
 
 // Bounds returns the time limits of an attempt. The route's limits have precedence, then those of the cluster,

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // Step is a custom step that was built from a route's settings.
@@ -123,6 +124,6 @@ func WithRestrictingSteps(factories []exchange.StepFactory, r *spec.Route) *spec
 		return r
 	}
 	rest := *r
-	rest.Steps = slices.DeleteFunc(slices.Clone(r.Steps), isOpen)
+	rest.Steps = xslices.Without(r.Steps, isOpen)
 	return &rest
 }

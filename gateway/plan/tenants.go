@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -38,7 +39,7 @@ func (p *planner) validateTenants(keys []string) {
 		return
 	}
 	touched := map[string]bool{}
-	for _, key := range sorted(keys) {
+	for _, key := range xslices.Distinct(keys) {
 		if p.base != nil {
 			for _, name := range namesOf(p.tenantVersion(p.base.Versions.Get(key), key), key) {
 				touched[name.text] = true
@@ -55,7 +56,7 @@ func (p *planner) validateTenants(keys []string) {
 			keys = append(keys, p.tenantsCalled(name)...)
 		}
 	}
-	for _, key := range sorted(keys) {
+	for _, key := range xslices.Distinct(keys) {
 		p.record(key, p.validateTenant(key))
 	}
 }
@@ -115,7 +116,7 @@ func (p *planner) validateTenant(key string) *Verdict {
 	for _, name := range namesOf(current, key)[1:] {
 		alias, isAlias := strings.CutPrefix(name.text, "=")
 		if owner := p.ownerOf(name.text, key); owner != key {
-			faults = append(faults, spec.Fault{Key: key, Field: name.field, Value: alias, Problem: fmt.Sprintf("belongs to tenant %q too", IDOf(owner))})
+			faults = append(faults, valueFault(key, name.field, alias, fmt.Sprintf("belongs to tenant %q too", IDOf(owner))))
 			continue
 		}
 		if isAlias {
@@ -133,7 +134,7 @@ func (p *planner) validateTenant(key string) *Verdict {
 	v.Quarantined = len(v.Faults) > 0
 	if len(faults) > 0 {
 		t.Spec, t.Blocked = nil, true
-		t.NamesUnknown = current.Value == nil || mentions(current.Faults, "hosts") || mentions(current.Faults, "aliases")
+		t.NamesUnknown = current.Value == nil || mentions(current.Faults, "hosts", "aliases")
 	} else { // requests for missing clusters are refused, others are served
 		v.Good = p.versionEdit.Get(key)
 	}
@@ -167,10 +168,10 @@ func (p *planner) ownerOf(name, key string) string {
 func (p *planner) missingClusters(key string, t *spec.Tenant) (faults spec.Faults) {
 	for from, to := range t.Clusters {
 		if p.lookUp(string(to)) == nil {
-			faults = append(faults, spec.Fault{Key: key, Field: "clusters." + string(from), Value: string(to), Problem: noSuchCluster})
+			faults = append(faults, valueFault(key, "clusters."+string(from), to, noSuchCluster))
 		}
 	}
-	slices.SortFunc(faults, func(a, b spec.Fault) int { return strings.Compare(a.Field, b.Field) })
+	xslices.SortBy(faults, func(f spec.Fault) string { return f.Field })
 	slices.Sort(p.lookedUp)
 	return faults
 }
@@ -180,11 +181,9 @@ func (p *planner) checkRequiredTenant(key string, r *spec.Route) spec.Faults {
 	if r.RequireTenant == nil || !*r.RequireTenant {
 		return nil
 	}
-	if !slices.Contains(p.lookedUp, TenancyKey) {
-		p.lookedUp = append(p.lookedUp, TenancyKey)
-	}
+	p.depends(TenancyKey)
 	if p.Settings.hasTenancy() {
 		return nil
 	}
-	return spec.Faults{{Key: key, Field: "requireTenant", Value: "true", Problem: "needs " + TenancyKey + ", which defines how the tenant of a request is determined"}}
+	return spec.Faults{valueFault(key, "requireTenant", "true", "needs "+TenancyKey+", which defines how the tenant of a request is determined")}
 }

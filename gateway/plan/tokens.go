@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tokens"
+	"grapevine/internal/base/xslices"
 )
 
 // tokenSettings returns the operator's rule for the tokens of a route. set is false if the route has no setting of
@@ -68,10 +69,7 @@ func (p *planner) provider(name string) (string, string) {
 	case name == "":
 		return string(auth.Default()), ""
 	case auth.Providers[spec.Name(name)] == nil:
-		var names []string
-		for _, existing := range slices.Sorted(maps.Keys(auth.Providers)) {
-			names = append(names, string(existing))
-		}
+		names := xslices.Strings(slices.Sorted(maps.Keys(auth.Providers)))
 		return "", "no such provider in gateway/config/auth; existing: " + strings.Join(names, ", ")
 	}
 	return name, ""

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+
+	"grapevine/internal/base/xslices"
 )
 
 // Access is gateway/config/access: the clients that may use the routes.
@@ -17,8 +19,8 @@ func (a *Access) check(c *checks) { checkAddressLists(c, a.IPAllowList, a.IPDeny
 
 // checkAddressLists refuses an empty list of allowed addresses, which could mean that all clients are allowed, or none.
 func checkAddressLists(c *checks, allowed, denied []CIDR) {
-	if allowed != nil && len(allowed) == 0 && !c.failed("ipAllowList") {
-		c.fault("ipAllowList", "is empty: list the allowed addresses, or remove the field to allow all")
+	if allowed != nil && len(allowed) == 0 {
+		c.firstFault("ipAllowList", "is empty: list the allowed addresses, or remove the field to allow all")
 	}
 	unique(c, "ipAllowList", allowed)
 	unique(c, "ipDenyList", denied)
@@ -74,8 +76,7 @@ func (t *TrustedProxy) UnmarshalText(text []byte) error {
 		return nil
 	}
 	var c CIDR
-	if c.UnmarshalText(text) != nil {
-		_, err := parsePrefix(string(text))
+	if err := c.UnmarshalText(text); err != nil {
 		return fmt.Errorf("is neither loopback nor private, and %w", err)
 	}
 	*t = TrustedProxy(c)
@@ -88,17 +89,10 @@ func (TrustedProxy) pattern() string { return `^(loopback|private|[0-9a-f:.]+(/[
 func (t TrustedProxy) Nets() []netip.Prefix {
 	switch t {
 	case "loopback":
-		return prefixes("127.0.0.0/8", "::1/128")
+		return xslices.Map([]CIDR{"127.0.0.0/8", "::1/128"}, CIDR.Prefix)
 	case "private": // RFC 1918 and RFC 4193
-		return prefixes("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7")
+		return xslices.Map([]CIDR{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"}, CIDR.Prefix)
 	default:
-		return prefixes(string(t))
+		return []netip.Prefix{CIDR(t).Prefix()}
 	}
-}
-
-func prefixes(ranges ...string) (all []netip.Prefix) {
-	for _, r := range ranges {
-		all = append(all, CIDR(r).Prefix())
-	}
-	return all
 }

@@ -4,10 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
+
+	"grapevine/internal/base/xslices"
 )
 
 // AsStrict reports whether value rejects at least the requests that other rejects. Both are values of the same kind of
@@ -70,9 +71,9 @@ func (c *comparison) fields(before, after reflect.Value, path string) {
 		for _, name := range append(before.MapKeys(), after.MapKeys()...) {
 			names[name.String()] = name
 		}
-		for _, name := range slices.Sorted(maps.Keys(names)) {
+		for name, key := range xslices.ByKey(names) {
 			none := reflect.Zero(before.Type().Elem())
-			c.fields(cmp.Or(before.MapIndex(names[name]), none), cmp.Or(after.MapIndex(names[name]), none), join(path, name))
+			c.fields(cmp.Or(before.MapIndex(key), none), cmp.Or(after.MapIndex(key), none), join(path, name))
 		}
 		return
 	}

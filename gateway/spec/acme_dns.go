@@ -43,7 +43,7 @@ func (p *DNSProvider) check(c *checks) {
 	if c.exclusive(choice{"rfc2136", p.RFC2136 != nil}, choice{"cloudflare", p.Cloudflare != nil}) == 0 {
 		c.fault("rfc2136", "is missing: give one of rfc2136, cloudflare")
 	}
-	if _, wildcard := p.Zone.Wildcard(); wildcard || isAddress(string(p.Zone)) {
+	if p.Zone.isWildcard() || isAddress(string(p.Zone)) {
 		c.fault("zone", "must be the name of a zone, such as example.com")
 	}
 	if len(p.Resolvers) > maxResolvers {
@@ -56,7 +56,7 @@ func (p *DNSProvider) check(c *checks) {
 
 func (u *DNSUpdates) check(c *checks) {
 	checkNameServer(c, "server", u.Server)
-	if _, wildcard := u.KeyName.Wildcard(); wildcard {
+	if u.KeyName.isWildcard() {
 		c.fault("keyName", "must be one name, without a wildcard")
 	}
 }

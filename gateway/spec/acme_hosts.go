@@ -37,7 +37,7 @@ type HostCheck struct {
 }
 
 // IsEnabled reports whether hosts are checked, which is the default.
-func (h HostCheck) IsEnabled() bool { return h.Enabled == nil || *h.Enabled }
+func (h HostCheck) IsEnabled() bool { return onByDefault(h.Enabled) }
 
 func (h *HostCheck) check(c *checks) {
 	if h.Resolver != "" {
@@ -50,11 +50,9 @@ const maxDomains = 1000
 
 func (a *ACME) checkOrigins(c *checks) {
 	unique(c, "domains", a.Domains)
-	if len(a.Domains) > maxDomains {
-		c.fault("domains", "has %d entries, at most %d are allowed", len(a.Domains), maxDomains)
-	}
+	c.limit("domains", len(a.Domains), maxDomains, "entries")
 	for i, domain := range a.Domains {
-		if _, wildcard := domain.Wildcard(); wildcard || isAddress(string(domain)) {
+		if domain.isWildcard() || isAddress(string(domain)) {
 			c.fault(fmt.Sprintf("domains[%d]", i), "must be a domain such as example.com, without *.")
 		}
 	}
@@ -62,9 +60,7 @@ func (a *ACME) checkOrigins(c *checks) {
 		c.fault("domains", "needs the word announced in hosts")
 	}
 	unique(c, "listeners", a.Listeners)
-	if len(a.Listeners) > MaxListeners {
-		c.fault("listeners", "has %d entries, at most %d are allowed", len(a.Listeners), MaxListeners)
-	}
+	c.limit("listeners", len(a.Listeners), MaxListeners, "entries")
 	if i := slices.IndexFunc(a.Listeners, ListenerName.IsDefault); i >= 0 {
 		c.fault(fmt.Sprintf("listeners[%d]", i), "is a default listener: the word routes in hosts selects its hosts")
 	}

@@ -2,7 +2,6 @@ package spec
 
 import (
 	"fmt"
-	"maps"
 	"net/url"
 	"regexp"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"grapevine/gateway/internal/syntax"
+	"grapevine/internal/base/xslices"
 )
 
 // Auth is gateway/config/auth.
@@ -38,8 +38,8 @@ func (a *Auth) Default() Name {
 // check refuses modes without an effect, because they could leave routes open that were meant to be protected.
 func (a *Auth) check(c *checks) {
 	checkLogins(c, a.Providers)
-	for _, name := range slices.Sorted(maps.Keys(a.Providers)) {
-		if mode := a.Providers[name].Mode; name != a.Default() && mode != "" && mode != ModeOff {
+	for name, provider := range xslices.ByKey(a.Providers) {
+		if mode := provider.Mode; name != a.Default() && mode != "" && mode != ModeOff {
 			c.fault(fmt.Sprintf("providers.%s.mode", name), "has no effect: it is for routes that name no provider, and these use the only provider, or %s", MainProvider)
 		}
 	}
@@ -88,11 +88,11 @@ type Plans struct {
 }
 
 func (p *Plans) check(c *checks) {
-	if p.Claim == "" && !c.failed("claim") {
-		c.fault("claim", "is empty: give the name of the claim that contains the plan")
+	if p.Claim == "" {
+		c.firstFault("claim", "is empty: give the name of the claim that contains the plan")
 	}
-	if len(p.Policies) == 0 && !c.failed("policies") {
-		c.fault("policies", "is empty: give the policy for at least one value, such as {pro: paid}")
+	if len(p.Policies) == 0 {
+		c.firstFault("policies", "is empty: give the policy for at least one value, such as {pro: paid}")
 	}
 }
 
@@ -106,7 +106,7 @@ func DefaultAlgorithms() []string {
 }
 
 func (p *Provider) check(c *checks) {
-	mayBePlain := p.RequireHTTPSMetadata != nil && !*p.RequireHTTPSMetadata
+	mayBePlain := !onByDefault(p.RequireHTTPSMetadata)
 	if strings.HasPrefix(string(p.Authority), "http://") && !mayBePlain {
 		c.fault("authority", "must be https, unless requireHttpsMetadata is false")
 	}
@@ -301,7 +301,7 @@ const DefaultIntrospectionTimeout = 5 * time.Second
 
 func (i *Introspection) check(c *checks) {
 	unique(c, "scopes", i.Scopes)
-	if len(i.Scopes) == 0 && !c.failed("scopes") {
-		c.fault("scopes", "is empty: the provider would never be asked")
+	if len(i.Scopes) == 0 {
+		c.firstFault("scopes", "is empty: the provider would never be asked")
 	}
 }

@@ -2,6 +2,7 @@ package spec
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -43,7 +44,7 @@ const (
 )
 
 // IsEnabled reports whether the cache is on. z may be nil.
-func (z *Cache) IsEnabled() bool { return z != nil && (z.Enabled == nil || *z.Enabled) }
+func (z *Cache) IsEnabled() bool { return z != nil && onByDefault(z.Enabled) }
 
 func (z *Cache) check(c *checks) {
 	c.exclusive(choice{"query", len(z.Query) > 0}, choice{"ignoreQuery", len(z.IgnoreQuery) > 0})
@@ -71,8 +72,9 @@ func checkKeyNames[T ~string](c *checks, field string, names []T, valid func(str
 		c.fault(field, "has %d names, want at most %d", len(names), maxKeyNames)
 	}
 	for i, name := range names {
-		if at := fmt.Sprintf("%s[%d]", field, i); !valid(string(name)) && !c.failed(at) {
-			c.fault(at, "%s", problem)
+		at := fmt.Sprintf("%s[%d]", field, i)
+		if !valid(string(name)) {
+			c.firstFault(at, "%s", problem)
 		}
 	}
 }
@@ -85,13 +87,7 @@ var directives = map[string]bool{
 	"no-transform": false, "private": false, "proxy-revalidate": false, "public": false,
 }
 
-var directiveNames = slices.Sorted(func(yield func(string) bool) {
-	for name := range directives {
-		if !yield(name) {
-			return
-		}
-	}
-})
+var directiveNames = slices.Sorted(maps.Keys(directives))
 
 var onlyDigits = regexp.MustCompile(`^[0-9]+$`)
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/internal/syntax"
+	"grapevine/internal/base/xslices"
 )
 
 // checks is the argument of check methods. Its fields are paths relative to the checked struct.
@@ -65,7 +66,8 @@ func (c *checks) exclusive(fields ...choice) (given int) {
 			first = f.name
 			continue
 		}
-		c.fault(f.name, "can't be combined with %s: give one of %s", first, names(fields))
+		names := xslices.Map(fields, func(f choice) string { return f.name })
+		c.fault(f.name, "can't be combined with %s: give one of %s", first, strings.Join(names, ", "))
 	}
 	return given
 }
@@ -74,14 +76,6 @@ func (c *checks) exclusive(fields ...choice) (given int) {
 type choice struct {
 	name  string
 	given bool
-}
-
-func names(fields []choice) string {
-	var all []string
-	for _, f := range fields {
-		all = append(all, f.name)
-	}
-	return strings.Join(all, ", ")
 }
 
 func unique[T ~string](c *checks, field string, items []T) {
@@ -97,8 +91,20 @@ func unique[T ~string](c *checks, field string, items []T) {
 
 // atMost is like unique, and also limits the length of the list.
 func atMost[T ~string](c *checks, field string, items []T, limit int) {
-	if len(items) > limit {
-		c.fault(field, "has %d entries, at most %d are allowed", len(items), limit)
-	}
+	c.limit(field, len(items), limit, "entries")
 	unique(c, field, items)
+}
+
+// firstFault is like fault, but adds nothing to a field that has failed already.
+func (c *checks) firstFault(field, problem string, args ...any) {
+	if !c.failed(field) {
+		c.fault(field, problem, args...)
+	}
+}
+
+// limit reports a field that has more than most things.
+func (c *checks) limit(field string, count, most int, things string) {
+	if count > most {
+		c.fault(field, "has %d %s, at most %d are allowed", count, things, most)
+	}
 }

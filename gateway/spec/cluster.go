@@ -208,7 +208,7 @@ func (a *Affinity) check(c *checks) {
 	if strings.ContainsAny(string(a.Path), "?;") {
 		c.fault("path", "must be a path without ? and ;")
 	}
-	if _, wildcard := a.Domain.Wildcard(); wildcard {
+	if a.Domain.isWildcard() {
 		c.fault("domain", "must be one name, without a wildcard; the cookie is also for the names below it")
 	}
 }
@@ -238,7 +238,7 @@ func (a *ActiveHealth) check(c *checks) {
 	if a.Timeout > interval && !c.failed("interval") {
 		c.fault("timeout", "must not be longer than interval %s: checks would pile up", interval)
 	}
-	if _, wildcard := a.Host.Wildcard(); wildcard {
+	if a.Host.isWildcard() {
 		c.fault("host", "must be one name, without a wildcard")
 	}
 	for _, f := range []choice{{"host", a.Host != ""}, {"status", len(a.Status) > 0}, {"headers", len(a.Headers) > 0}} {
@@ -265,7 +265,7 @@ func (t *TLS) check(c *checks) {
 	if strings.HasPrefix(string(t.Cert), "secret:") {
 		c.fault("cert", "must be certs:NAME")
 	}
-	if _, wildcard := t.ServerName.Wildcard(); wildcard {
+	if t.ServerName.isWildcard() {
 		c.fault("serverName", "must be one name, without a wildcard")
 	}
 }

@@ -43,7 +43,7 @@ func (k *Consumer) IsExpired(now time.Time) bool {
 }
 
 // IsEnabled reports whether the consumer's keys and password are accepted.
-func (k *Consumer) IsEnabled() bool { return k.Enabled == nil || *k.Enabled }
+func (k *Consumer) IsEnabled() bool { return onByDefault(k.Enabled) }
 
 // MayUse reports whether the consumer may use a route.
 func (k *Consumer) MayUse(route string) bool {
@@ -70,9 +70,7 @@ func (k *Consumer) check(c *checks) {
 	for i, key := range k.Keys {
 		checkEmptyHash(c, "keys["+strconv.Itoa(i)+"]", key)
 	}
-	if len(k.Keys) > maxConsumerKeys {
-		c.fault("keys", "has %d keys, at most %d are allowed", len(k.Keys), maxConsumerKeys)
-	}
+	c.limit("keys", len(k.Keys), maxConsumerKeys, "keys")
 }
 
 // RoutePattern is the id of a route, or the beginning of ids followed by *. It is converted to lower case.

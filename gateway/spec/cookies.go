@@ -12,7 +12,7 @@ func (k *CookieChanges) check(c *checks) {
 	if k.SameSite == "none" && (k.Secure == nil || !*k.Secure) {
 		c.fault("sameSite", "needs secure: true, because browsers otherwise drop the cookies")
 	}
-	if _, isWildcard := k.Domain.Wildcard(); isWildcard {
+	if k.Domain.isWildcard() {
 		c.fault("domain", "must be the domain itself, without *.")
 	}
 }

@@ -24,7 +24,7 @@ type CORS struct {
 }
 
 // IsEnabled reports whether the gateway handles CORS, which is the default. It returns false if c is nil.
-func (c *CORS) IsEnabled() bool { return c != nil && (c.Enabled == nil || *c.Enabled) }
+func (c *CORS) IsEnabled() bool { return c != nil && onByDefault(c.Enabled) }
 
 func (c *CORS) check(k *checks) {
 	unique(k, "origins", c.Origins)

@@ -34,9 +34,7 @@ func (ps planSet) credentials() map[reflect.Type][]credential {
 }
 
 func (ps planSet) credentialsIn(t reflect.Type, above []*field) (found []credential) {
-	for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice || t.Kind() == reflect.Map {
-		t = t.Elem()
-	}
+	t = innermost(t)
 	if ps[t] == nil {
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"grapevine/gateway/internal/syntax"
+	"grapevine/internal/base/xslices"
 )
 
 // A restriction without content is usually an accident: its lines are commented out, or a variable is not set. It
@@ -45,7 +46,7 @@ func (d *decoder) rejectEmpty(n *syntax.Tree, path, problem string) {
 func (cl *Claim) checkEmpty(c *checks) {
 	if i := slices.Index(cl.AllowedValues, ""); i >= 0 && !c.failed("allowedValues") {
 		field := fmt.Sprintf("allowedValues[%d]", i)
-		c.d.rejectEmpty(findIn(c.n, field), join(c.path, field), "is empty: give a value, or remove it from the list")
+		c.rejectEmpty(field, "is empty: give a value, or remove it from the list")
 	}
 	if cl.Value != "" || len(cl.AllowedValues) > 0 || c.failed("value") || c.failed("allowedValues") {
 		return
@@ -57,9 +58,9 @@ func (cl *Claim) checkEmpty(c *checks) {
 	const problem = "is empty: give the required value, or remove the field to accept any"
 	switch {
 	case value != c.n:
-		c.d.rejectEmpty(value, join(c.path, "value"), problem)
+		c.rejectEmpty("value", problem)
 	case allowed != c.n:
-		c.d.rejectEmpty(allowed, join(c.path, "allowedValues"), problem)
+		c.rejectEmpty("allowedValues", problem)
 	}
 }
 
@@ -68,12 +69,16 @@ const emptyHash TokenHash = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca49
 
 func checkEmptyHash(c *checks, field string, hash TokenHash) {
 	if hash == emptyHash {
-		c.d.rejectEmpty(findIn(c.n, field), join(c.path, field), "is the hash of an empty text, which is never accepted: compute it from the real key or token")
+		c.rejectEmpty(field, "is the hash of an empty text, which is never accepted: compute it from the real key or token")
 	}
 }
 
 // Unwritable returns the notices about the value of a key that are faults if the value is written to the store. The
 // canonical form of the value doesn't show them.
 func (f *File) Unwritable(key string) Faults {
-	return inOrder(slices.DeleteFunc(slices.Clone(f.unwritable), func(u found) bool { return u.Key != key }))
+	return inOrder(xslices.Without(f.unwritable, func(u found) bool { return u.Key != key }))
+}
+
+func (c *checks) rejectEmpty(field, problem string) {
+	c.d.rejectEmpty(findIn(c.n, field), join(c.path, field), problem)
 }

@@ -2,9 +2,7 @@ package spec
 
 import (
 	"errors"
-	"maps"
 	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -25,11 +23,11 @@ type ErrorPage struct {
 }
 
 // IsEnabled reports whether the pages are used, which is the default. It returns false if e is nil.
-func (e *ErrorPages) IsEnabled() bool { return e != nil && (e.Enabled == nil || *e.Enabled) }
+func (e *ErrorPages) IsEnabled() bool { return e != nil && onByDefault(e.Enabled) }
 
 func (e *ErrorPages) check(c *checks) {
-	if e.IsEnabled() && len(e.Pages) == 0 && !c.failed("pages") {
-		c.fault("pages", "is missing: give a page for a status, as in pages: {404: missing.html, 5xx: broken.html}")
+	if e.IsEnabled() && len(e.Pages) == 0 {
+		c.firstFault("pages", "is missing: give a page for a status, as in pages: {404: missing.html, 5xx: broken.html}")
 	}
 }
 
@@ -51,8 +49,7 @@ func (e *ErrorPages) resolve(file string) {
 	if e == nil {
 		return
 	}
-	for _, status := range slices.Collect(maps.Keys(e.Pages)) {
-		page := e.Pages[status]
+	for status, page := range e.Pages {
 		page.File = beside(file, page.File)
 		e.Pages[status] = page
 	}

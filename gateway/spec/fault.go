@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/internal/syntax"
+	"grapevine/internal/base/xslices"
 )
 
 // Fault is a problem in an input, described so that the user can fix it.
@@ -52,17 +53,14 @@ const maxShown = 20
 
 // First returns the first 20 faults, and the number of the remaining ones.
 func (fs Faults) First() (shown Faults, more int) {
-	shown = fs[:min(len(fs), maxShown)]
+	shown = xslices.First(fs, maxShown)
 	return shown, len(fs) - len(shown)
 }
 
 // Error returns the first 20 faults, one per line, and the number of the others.
 func (fs Faults) Error() string {
 	shown, more := fs.First()
-	var lines []string
-	for _, f := range shown {
-		lines = append(lines, f.Error())
-	}
+	lines := xslices.Map(shown, Fault.Error)
 	if more > 0 {
 		lines = append(lines, fmt.Sprintf("and %d more", more))
 	}

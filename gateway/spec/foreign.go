@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"grapevine/gateway/internal/syntax"
+	"grapevine/internal/base/xslices"
 )
 
 type foreign struct {
@@ -68,7 +69,7 @@ func containsFolded(names []string, name string) bool {
 // foreignText returns an error message if data is in another known format that is neither YAML nor JSON, or "".
 func foreignText(name string, data []byte) string {
 	const enough = 64 << 10 // the beginning of a file is enough to recognize its format
-	data = bytes.ReplaceAll(data[:min(len(data), enough)], []byte("\r"), nil)
+	data = bytes.ReplaceAll(xslices.First(data, enough), []byte("\r"), nil)
 	for _, f := range foreignTexts {
 		if f.form.Match(data) {
 			return wrongForm(f.name, f.page)

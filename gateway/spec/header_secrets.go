@@ -2,10 +2,10 @@ package spec
 
 import (
 	"fmt"
-	"maps"
 	"regexp"
-	"slices"
 	"strings"
+
+	"grapevine/internal/base/xslices"
 )
 
 const (
@@ -75,7 +75,7 @@ func (h *HeaderChanges) secretHeaders(path string, mirror bool) (found []SecretH
 			found = append(found, SecretHeader{path + ".fromRequest." + string(name), name, HeaderValue(text), refs, mirror})
 		}
 	}
-	slices.SortFunc(found, func(a, b SecretHeader) int { return strings.Compare(a.Field, b.Field) })
+	xslices.SortBy(found, func(s SecretHeader) string { return s.Field })
 	return found
 }
 
@@ -111,8 +111,8 @@ func (h *HeaderChanges) checkSecrets(c *checks, where string) {
 
 // noticeSecrets adds a notice for each value that refers to a secret where references are not resolved.
 func noticeSecrets[K, V ~string](c *checks, where string, values map[K]V) {
-	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if HeaderValue(values[name]).secrets() != nil {
+	for name, value := range xslices.ByKey(values) {
+		if HeaderValue(value).secrets() != nil {
 			c.notice(where+"."+string(name), "is sent as it is written: secrets are only inserted into the headers of requests to backends")
 		}
 	}

@@ -2,11 +2,11 @@ package spec
 
 import (
 	"cmp"
-	"maps"
 	"net"
-	"slices"
 	"strconv"
 	"strings"
+
+	"grapevine/internal/base/xslices"
 )
 
 const maxCheckHeaders = 16
@@ -44,18 +44,16 @@ func (a *ActiveHealth) SecretHeaders() (found []SecretHeader) {
 	if a == nil {
 		return nil
 	}
-	for _, name := range slices.Sorted(maps.Keys(a.Headers)) {
-		if refs := a.Headers[name].secrets(); refs != nil {
-			found = append(found, SecretHeader{Field: "health.active.headers." + string(name), Name: name, Value: a.Headers[name], Secrets: refs})
+	for name, value := range xslices.ByKey(a.Headers) {
+		if refs := value.secrets(); refs != nil {
+			found = append(found, SecretHeader{Field: "health.active.headers." + string(name), Name: name, Value: value, Secrets: refs})
 		}
 	}
 	return found
 }
 
 func (a *ActiveHealth) checkHeaders(c *checks) {
-	if len(a.Headers) > maxCheckHeaders {
-		c.fault("headers", "has %d entries, at most %d are allowed", len(a.Headers), maxCheckHeaders)
-	}
+	c.limit("headers", len(a.Headers), maxCheckHeaders, "entries")
 	for name, value := range a.Headers {
 		field := "headers." + string(name)
 		switch {

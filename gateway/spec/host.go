@@ -117,3 +117,5 @@ func parseIPv6(inner string) (string, error) {
 	}
 	return "[" + addr.String() + "]", nil
 }
+
+func (h Host) isWildcard() bool { return strings.HasPrefix(string(h), "*.") }

@@ -54,7 +54,7 @@ func (r *HTTPSRedirect) check(c *checks) {
 	if r.Status != 0 && !c.failed("status") && !slices.Contains(allowed, r.Status) {
 		c.fault("status", "must be 301, 302, 307 or 308")
 	}
-	if _, wildcard := r.Host.Wildcard(); wildcard {
+	if r.Host.isWildcard() {
 		c.fault("host", "must be one name, without a wildcard")
 	}
 }
@@ -140,10 +140,10 @@ const HostsOfRoutes Host = "routes"
 func (a *ACME) check(c *checks) {
 	unique(c, "hosts", a.Hosts)
 	a.checkOrigins(c)
-	if len(a.Hosts)+len(a.Listeners) == 0 && c.given("hosts") && !c.failed("hosts") {
-		c.fault("hosts", "is empty: list hosts, or write routes")
+	if len(a.Hosts)+len(a.Listeners) == 0 && c.given("hosts") {
+		c.firstFault("hosts", "is empty: list hosts, or write routes")
 	}
-	wildcard := slices.ContainsFunc(a.Hosts, func(h Host) bool { _, is := h.Wildcard(); return is })
+	wildcard := slices.ContainsFunc(a.Hosts, Host.isWildcard)
 	if wildcard && a.Challenge != "dns" && !c.failed("challenge") {
 		c.fault("hosts", "a wildcard needs the challenge dns")
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"grapevine/internal/base/xslices"
 )
 
 // Identity is gateway/config/identity: what backends learn about callers, and which headers clients can't send.
@@ -51,14 +53,7 @@ var reservedHeaders = []string{"X-User-Id", "X-User-Roles", "X-Tenant-Id", Ident
 
 // Reserved returns the names of the headers that clients can't send, some with a wildcard.
 func (i *Identity) Reserved() []string {
-	names := slices.Clone(reservedHeaders)
-	for _, name := range slices.Sorted(maps.Keys(i.Headers)) {
-		names = append(names, string(name))
-	}
-	for _, name := range i.ReservedHeaders {
-		names = append(names, string(name))
-	}
-	return names
+	return slices.Concat(reservedHeaders, xslices.Strings(slices.Sorted(maps.Keys(i.Headers))), xslices.Strings(i.ReservedHeaders))
 }
 
 // headersInUse are the headers that the gateway reads, or sets itself. None of them can tell who the caller is.
@@ -79,7 +74,7 @@ func (i *Identity) check(c *checks) {
 	}
 	i.checkPassed(c)
 	spelled := map[string]HeaderName{}
-	for _, name := range slices.Sorted(maps.Keys(i.Headers)) {
+	for name, claim := range xslices.ByKey(i.Headers) {
 		field := "headers." + string(name)
 		first, twice := spelled[cgiName(name)]
 		spelled[cgiName(name)] = name
@@ -90,7 +85,7 @@ func (i *Identity) check(c *checks) {
 			c.fault(field, "this header is for the signed identity")
 		case twice:
 			c.fault(field, "is the same header as %s to some backends: give one of them", first)
-		case i.Headers[name] == "":
+		case claim == "":
 			c.fault(field, "must be the name of a claim, such as email")
 		}
 	}
@@ -132,9 +127,5 @@ func (h *HeaderPattern) UnmarshalText(text []byte) error {
 func (HeaderPattern) pattern() string { return headerPattern }
 
 func (h HeaderPattern) matches(name string) bool {
-	folded := cgiName(HeaderName(h))
-	if prefix, wildcard := strings.CutSuffix(folded, "*"); wildcard {
-		return strings.HasPrefix(name, prefix)
-	}
-	return folded == name
+	return RoutePattern(cgiName(HeaderName(h))).Matches(name) // the same final *
 }

@@ -157,12 +157,11 @@ func (r *Route) OnDefaultListener() bool {
 }
 
 func (r *Route) checkListeners(c *checks) {
-	if unique(c, "listeners", r.Listeners); len(r.Listeners) > MaxListeners {
-		c.fault("listeners", "has %d entries, at most %d are allowed", len(r.Listeners), MaxListeners)
-	}
+	unique(c, "listeners", r.Listeners)
+	c.limit("listeners", len(r.Listeners), MaxListeners, "entries")
 	// Unlike older restrictions, an empty one is rejected in files too.
-	if n := findIn(c.n, "listeners"); n != c.n && len(r.Listeners) == 0 && (n.Kind != syntax.Null || n.Omitted || c.d.base == nil) && !c.failed("listeners") {
-		c.fault("listeners", "is empty: name the listeners, or remove the field for http and https")
+	if n := findIn(c.n, "listeners"); n != c.n && len(r.Listeners) == 0 && (n.Kind != syntax.Null || n.Omitted || c.d.base == nil) {
+		c.firstFault("listeners", "is empty: name the listeners, or remove the field for http and https")
 	}
 }
 

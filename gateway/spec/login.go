@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"grapevine/internal/base/xslices"
 )
 
 // Login defines how browsers log in at a provider: with the authorization code flow of OpenID Connect, and PKCE.
@@ -64,7 +66,7 @@ func (l *Login) check(c *checks) {
 	if strings.HasPrefix(string(l.Cookie), "__") {
 		c.fault("cookie", "must not begin with __: the gateway adds the prefix")
 	}
-	if _, wildcard := l.Domain.Wildcard(); wildcard {
+	if l.Domain.isWildcard() {
 		c.fault("domain", "must be the domain itself, without *.")
 	}
 }
@@ -99,12 +101,12 @@ func (l Login) WithDefaults(provider Name) *Login {
 // checkLogins checks that no two logins use the same path or cookie.
 func checkLogins(c *checks, providers map[Name]*Provider) {
 	paths, cookies := map[Prefix]string{}, map[string]string{}
-	for _, name := range slices.Sorted(maps.Keys(providers)) {
-		if providers[name] == nil || providers[name].Login == nil {
+	for name, provider := range xslices.ByKey(providers) {
+		if provider == nil || provider.Login == nil {
 			continue
 		}
-		l, at := providers[name].Login.WithDefaults(name), fmt.Sprintf("providers.%s.login.", name)
-		l.BackchannelLogoutPath = providers[name].Login.BackchannelLogoutPath // the default gives way to the other paths
+		l, at := provider.Login.WithDefaults(name), fmt.Sprintf("providers.%s.login.", name)
+		l.BackchannelLogoutPath = provider.Login.BackchannelLogoutPath // the default gives way to the other paths
 		for _, path := range l.paths() {
 			if other := paths[path.Prefix]; other != "" && path.Prefix != "" {
 				c.fault(at+path.field, "is the same as %s", other)
@@ -124,7 +126,7 @@ func (r *Route) checkAccessToken(c *checks) {
 	case !r.Auth.ForwardAccessToken:
 	case !r.Auth.Login:
 		c.fault("auth.forwardAccessToken", "needs auth.login: only sessions have such a token; for the bearer tokens of clients, set forwardAuthorization")
-	case r.ForwardAuthorization != nil && !*r.ForwardAuthorization:
+	case !onByDefault(r.ForwardAuthorization):
 		c.fault("auth.forwardAccessToken", "can't be combined with forwardAuthorization: false, which removes the token again")
 	}
 }

@@ -37,3 +37,6 @@ func ManagerOf(key string, value []byte) string {
 	_ = json.Unmarshal(value, &meta) // an unreadable value belongs to the operators, who can repair it
 	return meta.ManagedBy
 }
+
+// onByDefault returns the value of a switch that is on unless it is set.
+func onByDefault(set *bool) bool { return set == nil || *set }

@@ -5,15 +5,15 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strconv"
 	"strings"
+
+	"grapevine/internal/base/xslices"
 )
 
 // DidYouMean returns ` (did you mean "a" or "b"?)` with the names that are similar to written, or "".
 func DidYouMean(written string, names iter.Seq[string]) string {
-	var quotes []string
-	for _, name := range near(written, names) {
-		quotes = append(quotes, fmt.Sprintf("%q", name))
-	}
+	quotes := xslices.Map(near(written, names), strconv.Quote)
 	if len(quotes) == 0 {
 		return ""
 	}
@@ -40,7 +40,7 @@ func near(written string, names iter.Seq[string]) []string {
 		return cmp.Or(cmp.Compare(a.distance, b.distance), cmp.Compare(a.name, b.name))
 	})
 	var best []string
-	for _, c := range found[:min(3, len(found))] {
+	for _, c := range xslices.First(found, 3) {
 		best = append(best, c.name)
 	}
 	return best

@@ -22,7 +22,7 @@ type OpenAPI struct {
 const DefaultOpenAPICacheTTL = 5 * time.Minute
 
 // IsEnabled reports whether the document is served. o may be nil.
-func (o *OpenAPI) IsEnabled() bool { return o != nil && (o.Enabled == nil || *o.Enabled) }
+func (o *OpenAPI) IsEnabled() bool { return o != nil && onByDefault(o.Enabled) }
 
 // ParseYAML parses YAML without a schema. The result has the types of encoding/json, with json.Number for numbers.
 // Aliases are refused, so a small input can't produce a huge value.

@@ -103,3 +103,13 @@ func (p Prefix) since() int {
 }
 
 func (Prefix) pattern() string { return `^/[^{}#]*$` }
+
+// parameters returns the names of the path's parameters, including a catch-all.
+func (p Path) parameters() (names []string) {
+	for _, s := range p.Template().Segments {
+		if s.Kind != Literal {
+			names = append(names, s.Text)
+		}
+	}
+	return names
+}

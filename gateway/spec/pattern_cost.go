@@ -2,17 +2,16 @@ package spec
 
 import (
 	"fmt"
-	"maps"
 	"reflect"
 	"regexp"
 	regexsyntax "regexp/syntax"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"grapevine/gateway/internal/syntax"
+	"grapevine/internal/base/xslices"
 )
 
 // The patterns of a route are compiled: regular expressions to instructions, and each host to a node for each segment of the
@@ -47,9 +46,9 @@ func CheckPatterns(routes map[string][]byte) error {
 	for _, value := range routes {
 		budget.size += len(value)
 	}
-	for _, key := range slices.Sorted(maps.Keys(routes)) {
+	for key, value := range xslices.ByKey(routes) {
 		d := &decoder{stored: true, usage: usage{patterns: budget}}
-		_, _ = decode(d, key, routes[key], FormJSON)
+		_, _ = decode(d, key, value, FormJSON)
 		if budget = d.usage.patterns; d.usage.exceeded {
 			return Faults{{Key: key, Problem: budget.problem()}}
 		}

@@ -48,7 +48,7 @@ const DefaultVersionHeader = "X-Api-Version"
 
 // HeaderName returns the header with the version, or "" if v is nil or disabled.
 func (v *Versions) HeaderName() string {
-	if v == nil || v.Enabled != nil && !*v.Enabled {
+	if v == nil || !onByDefault(v.Enabled) {
 		return ""
 	}
 	return cmp.Or(string(v.Header), DefaultVersionHeader)
@@ -89,8 +89,8 @@ func (r *Route) IsScheduled() bool { return !r.ActiveFrom.IsZero() || !r.ActiveU
 
 // checkSchedule accepts times in the past, because a stored value must remain valid.
 func (r *Route) checkSchedule(c *checks) {
-	if n := findIn(c.n, "activeUntil"); n != c.n && n.Kind != syntax.Null && r.ActiveUntil.IsZero() && !c.failed("activeUntil") {
-		c.fault("activeUntil", "would count as no time: write a later one, or set enabled to false")
+	if n := findIn(c.n, "activeUntil"); n != c.n && n.Kind != syntax.Null && r.ActiveUntil.IsZero() {
+		c.firstFault("activeUntil", "would count as no time: write a later one, or set enabled to false")
 	}
 	if !r.ActiveFrom.IsZero() && !r.ActiveUntil.IsZero() && !r.ActiveUntil.After(r.ActiveFrom.Time) {
 		c.fault("activeUntil", "must be after activeFrom %s, or the route is never active", r.ActiveFrom.UTC().Format(time.RFC3339Nano))

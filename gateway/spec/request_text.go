@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/internal/syntax"
+	"grapevine/internal/base/xslices"
 )
 
 // RequestText is a text with placeholders for parts of a request, such as "{scheme}://{host}". {{ stands for {.
@@ -107,9 +108,7 @@ type Replacement struct {
 
 // checkRequestTexts checks the headers of one field.
 func checkRequestTexts(c *checks, field string, texts map[HeaderName]RequestText) {
-	if len(texts) > maxRequestTexts {
-		c.fault(field, "has %d headers, at most %d are allowed", len(texts), maxRequestTexts)
-	}
+	c.limit(field, len(texts), maxRequestTexts, "headers")
 	seen := map[string]HeaderName{}
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
 		at := field + "." + string(name)
@@ -144,12 +143,7 @@ func (h *HeaderChanges) checkFromRequest(c *checks) {
 
 // checkPlaceholders checks the placeholders that depend on other fields of the route.
 func (r *Route) checkPlaceholders(c *checks) {
-	var parameters []string
-	for _, s := range r.Path.Template().Segments {
-		if s.Kind != Literal {
-			parameters = append(parameters, s.Text)
-		}
-	}
+	parameters := r.Path.parameters()
 	check := func(field string, text RequestText, inKey bool) {
 		for _, p := range text.Pieces() {
 			switch {
@@ -161,16 +155,14 @@ func (r *Route) checkPlaceholders(c *checks) {
 		}
 	}
 	checkAll := func(field string, texts map[HeaderName]RequestText, inKey bool) {
-		for _, name := range slices.Sorted(maps.Keys(texts)) {
-			check(field+"."+string(name), texts[name], inKey)
+		for name, text := range xslices.ByKey(texts) {
+			check(field+"."+string(name), text, inKey)
 		}
 	}
 	if r.ForwardAuth != nil {
 		checkAll("forwardAuth.fromRequest", r.ForwardAuth.FromRequest, false)
 	}
-	if len(r.ReplaceLocation) > maxReplacedLocation {
-		c.fault("replaceLocation", "has %d entries, at most %d are allowed", len(r.ReplaceLocation), maxReplacedLocation)
-	}
+	c.limit("replaceLocation", len(r.ReplaceLocation), maxReplacedLocation, "entries")
 	for i, each := range r.ReplaceLocation {
 		check(fmt.Sprintf("replaceLocation[%d].from", i), each.From, false)
 		check(fmt.Sprintf("replaceLocation[%d].to", i), each.To, false)

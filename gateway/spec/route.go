@@ -86,7 +86,7 @@ type Route struct {
 }
 
 // IsEnabled reports whether the route is enabled, which is the default.
-func (r *Route) IsEnabled() bool { return r.Enabled == nil || *r.Enabled }
+func (r *Route) IsEnabled() bool { return onByDefault(r.Enabled) }
 
 // Match is a condition on a header or a query parameter. Exactly one of value, values, present and regex must be
 // set.

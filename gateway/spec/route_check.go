@@ -22,7 +22,7 @@ func (r *Route) check(c *checks) {
 	r.checkPlaceholders(c)
 	noticeLiterals(c, r.Path)
 	checkRedirect(c, r.Path, r.Redirect)
-	r.checkConditions(c)
+	checkHeaderNames(c, "headers", r.Headers)
 	r.checkSchedule(c)
 	r.checkAuth(c)
 	r.checkClientCertificate(c)
@@ -47,7 +47,7 @@ func noticeNonASCII(c *checks, field string, regex Regex) {
 }
 
 func (r *Route) checkWhere(c *checks) {
-	if c.exclusive(choice{"path", r.Path != ""}, choice{"pathRegex", r.PathRegex != ""}) == 0 && !r.hides() {
+	if c.exclusive(choice{"path", r.Path != ""}, choice{"pathRegex", r.PathRegex != ""}) == 0 && r.IsEnabled() {
 		c.fault("path", "is missing: the paths of the route, such as /booking/{**rest}, or /{**rest} for all")
 	}
 	noticeNonASCII(c, "pathRegex", r.PathRegex)
@@ -72,9 +72,6 @@ func (r *Route) checkWhere(c *checks) {
 	checkAddressLists(c, r.IPAllowList, r.IPDenyList)
 }
 
-// hides reports whether the route is disabled. Then it only hides its id, and needs neither a path nor a target.
-func (r *Route) hides() bool { return r.Enabled != nil && !*r.Enabled }
-
 // targets are the fields that define where requests go. A route must have exactly one of them.
 func (r *Route) targets() []choice {
 	return []choice{
@@ -93,7 +90,7 @@ func (r *Route) checkTarget(c *checks) {
 	}
 	targets := r.targets()
 	switch given := c.exclusive(targets...); {
-	case given == 0 && r.hides():
+	case given == 0 && !r.IsEnabled(): // it only hides its id, and needs neither a path nor a target
 		return
 	case given == 0 && (len(r.Redirects) > 0 || c.failed("redirects")):
 		r.refuseForwarding(c)
@@ -186,8 +183,8 @@ func checkSplit(c *checks, split []Share) {
 			}
 		}
 	}
-	if len(split) > 0 && sum == 0 && !c.failed("split") {
-		c.fault("split", "every weight is 0: no cluster would get requests")
+	if len(split) > 0 && sum == 0 {
+		c.firstFault("split", "every weight is 0: no cluster would get requests")
 	}
 }
 
@@ -247,8 +244,6 @@ func checkRemoved(c *checks, path, prefix Path) {
 		c.fault("pathRemovePrefix", "not a prefix of path %q, segment by segment", string(path))
 	}
 }
-
-func (r *Route) checkConditions(c *checks) { checkHeaderNames(c, "headers", r.Headers) }
 
 func checkHeaderNames(c *checks, list string, headers []Match) {
 	for i, h := range headers {
@@ -318,8 +313,8 @@ func noticeCap(c *checks, field string, timeout Duration) {
 }
 
 func (r *Redirect) check(c *checks) {
-	if r.Status != 0 && !slices.Contains([]int{301, 302, 303, 307, 308}, r.Status) && !c.failed("status") {
-		c.fault("status", "must be 301, 302, 303, 307 or 308")
+	if r.Status != 0 && !slices.Contains([]int{301, 302, 303, 307, 308}, r.Status) {
+		c.firstFault("status", "must be 301, 302, 303, 307 or 308")
 	}
 }
 

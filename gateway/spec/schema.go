@@ -50,18 +50,9 @@ func (d dialect) schema() []byte {
 
 func valueSchema() object {
 	var all []object
-	add := func(shape any) {
-		if shape != nil {
-			all = append(all, reference(reflect.TypeOf(shape)))
-		}
+	for _, s := range shapes() {
+		all = append(all, reference(reflect.TypeOf(s.example)))
 	}
-	for _, k := range kinds {
-		add(k.shape)
-	}
-	for _, s := range sections {
-		add(s.shape)
-	}
-	all = slices.CompactFunc(all, maps.Equal) // two kinds have a Maintenance
 	return object{"anyOf": append(all, object{"description": "the value of any other key"})}
 }
 
@@ -83,16 +74,13 @@ func (d dialect) fileProperties() object {
 		"node":              reference(reflect.TypeFor[Node]()),
 		"listeners":         reference(reflect.TypeFor[Listeners]()),
 		certificatesSection: object{"type": "array", "items": reference(reflect.TypeFor[CertificateFiles]())},
-		"routes":            object{"type": "object", "additionalProperties": reference(reflect.TypeFor[Route]())},
-		"clusters":          object{"type": "object", "additionalProperties": reference(reflect.TypeFor[Cluster]())},
-		"consumers":         object{"type": "object", "additionalProperties": reference(reflect.TypeFor[Consumer]())},
-		"policies":          object{"type": "object", "additionalProperties": reference(reflect.TypeFor[Policy]())},
-		"requirements":      object{"type": "object", "additionalProperties": reference(reflect.TypeFor[Requirement]())},
-		"tenants":           object{"type": "object", "additionalProperties": reference(reflect.TypeFor[Tenant]())},
-		"secrets":           object{"type": "object", "additionalProperties": reference(reflect.TypeFor[Secret]())},
-		"certs":             object{"type": "object", "additionalProperties": reference(reflect.TypeFor[Certificate]())},
 		"config":            closed(config),
 		"announce":          reference(reflect.TypeFor[Instance]()),
+	}
+	for _, k := range kinds {
+		if slices.Contains(fileSections, k.name) && properties[k.name] == nil {
+			properties[k.name] = object{"type": "object", "additionalProperties": reference(reflect.TypeOf(k.shape))}
+		}
 	}
 	maps.Copy(properties, d.fieldSchemas(plans[reflect.TypeFor[Meta]()]))
 	return properties

@@ -34,9 +34,7 @@ func (cert *Certificate) check(c *checks) {
 	if len(cert.Hosts) > maxCertificateHosts {
 		c.fault("hosts", "has %d entries, at most %d are allowed: use wildcards", len(cert.Hosts), maxCertificateHosts)
 	}
-	if len(cert.Listeners) > MaxListeners {
-		c.fault("listeners", "has %d entries, at most %d are allowed", len(cert.Listeners), MaxListeners)
-	}
+	c.limit("listeners", len(cert.Listeners), MaxListeners, "entries")
 	if cert.BackendsOnly && (cert.Default || len(cert.Hosts)+len(cert.Listeners) > 0) {
 		c.fault("backendsOnly", "can't be combined with default, hosts or listeners: remove one of them")
 	}

@@ -174,8 +174,8 @@ func checkProxies(c *checks, trusted, protocol []TrustedProxy) {
 func (g *Grant) check(c *checks) {
 	checkEmptyHash(c, "token", g.Token)
 	unique(c, "hosts", g.Hosts)
-	if len(g.Hosts) == 0 && c.given("hosts") && !c.failed("hosts") {
-		c.fault("hosts", "is empty: list the hosts, or leave it out to allow announcements without hosts")
+	if len(g.Hosts) == 0 && c.given("hosts") {
+		c.firstFault("hosts", "is empty: list the hosts, or leave it out to allow announcements without hosts")
 	}
 	for i, path := range g.Paths {
 		if path != "" && !strings.HasPrefix(path, "/") {

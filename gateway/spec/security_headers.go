@@ -1,11 +1,11 @@
 package spec
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
 	"grapevine/gateway/internal/syntax"
+	"grapevine/internal/base/xslices"
 )
 
 // SecurityHeaders adds response headers that make browsers protect their users.
@@ -16,7 +16,7 @@ type SecurityHeaders struct {
 }
 
 // IsEnabled reports whether headers are added, which is the default. It returns false if s is nil.
-func (s *SecurityHeaders) IsEnabled() bool { return s != nil && (s.Enabled == nil || *s.Enabled) }
+func (s *SecurityHeaders) IsEnabled() bool { return s != nil && onByDefault(s.Enabled) }
 
 // DefaultSecurityHeaders returns the default of SecurityHeaders.Headers.
 func DefaultSecurityHeaders() map[HeaderName]HeaderValue {
@@ -39,16 +39,16 @@ var effectiveValues = map[string][]string{
 
 func (s *SecurityHeaders) check(c *checks) {
 	noticeSecrets(c, "headers", s.Headers)
-	for _, name := range slices.Sorted(maps.Keys(s.Headers)) {
+	for name, value := range xslices.ByKey(s.Headers) {
 		field := "headers." + string(name)
 		switch lower := strings.ToLower(string(name)); {
 		case lower == "strict-transport-security":
 			c.fault(field, "use hsts in gateway/config/https")
 		case strings.HasPrefix(lower, "access-control-"):
 			c.fault(field, "use cors")
-		case s.Headers[name] != "":
+		case value != "":
 			checkHeader(c, field, name)
-			checkEffect(c, field, string(s.Headers[name]), effectiveValues[lower])
+			checkEffect(c, field, string(value), effectiveValues[lower])
 		}
 	}
 }

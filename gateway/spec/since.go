@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"grapevine/internal/base/xslices"
 )
 
 // FeatureLevel is the feature level of this program: the highest one whose values it can read.
@@ -163,7 +165,7 @@ func (ps planSet) newer(v reflect.Value, path string, s since) (parts []Newer) {
 		return parts
 	case v.Kind() == reflect.Map:
 		names := v.MapKeys()
-		slices.SortFunc(names, func(a, b reflect.Value) int { return strings.Compare(a.String(), b.String()) })
+		xslices.SortBy(names, reflect.Value.String)
 		for _, name := range names {
 			parts = append(parts, ps.newer(v.MapIndex(name), join(path, name.String()), s)...)
 		}

@@ -120,12 +120,13 @@ const maxSentDirectories = 64
 func (s *SendFile) check(c *checks) {
 	checkHeader(c, "header", s.Header)
 	unique(c, "allowFrom", s.AllowFrom)
-	if n := len(s.Directories); (n == 0 || n > maxSentDirectories) && !c.failed("directories") {
-		c.fault("directories", "must have 1 to %d entries, such as /protected: /srv/files", maxSentDirectories)
+	if n := len(s.Directories); n == 0 || n > maxSentDirectories {
+		c.firstFault("directories", "must have 1 to %d entries, such as /protected: /srv/files", maxSentDirectories)
 	}
 	for prefix, directory := range s.Directories {
-		if at := "directories." + string(prefix); (prefix.hasQuery() || directory == "") && !c.failed(at) {
-			c.fault(at, "needs a path without a query, and a directory")
+		at := "directories." + string(prefix)
+		if prefix.hasQuery() || directory == "" {
+			c.firstFault(at, "needs a path without a query, and a directory")
 		}
 	}
 }

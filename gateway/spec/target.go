@@ -151,12 +151,7 @@ func checkRedirect(c *checks, path Path, r *Redirect) {
 	if r == nil || c.failed("path") {
 		return
 	}
-	var has []string
-	for _, s := range path.Template().Segments {
-		if s.Kind != Literal {
-			has = append(has, s.Text)
-		}
-	}
+	has := path.parameters()
 	for _, p := range r.To.Parts().Path {
 		if p.Placeholder && !slices.Contains(has, p.Text) {
 			c.fault("redirect.to", "{%s} is not a parameter of %s", p.Text, parametersOf(path, has))

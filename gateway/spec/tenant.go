@@ -18,7 +18,7 @@ type Tenant struct {
 }
 
 // IsEnabled reports whether the tenant is enabled, which is the default.
-func (t *Tenant) IsEnabled() bool { return t.Enabled == nil || *t.Enabled }
+func (t *Tenant) IsEnabled() bool { return onByDefault(t.Enabled) }
 
 func (t *Tenant) check(c *checks) {
 	unique(c, "aliases", t.Aliases)
@@ -63,7 +63,7 @@ type Tenancy struct {
 }
 
 // IsEnabled reports whether the section is enabled, which is the default.
-func (t *Tenancy) IsEnabled() bool { return t.Enabled == nil || *t.Enabled }
+func (t *Tenancy) IsEnabled() bool { return onByDefault(t.Enabled) }
 
 // HeaderName returns the name of the header for backends.
 func (t *Tenancy) HeaderName() string { return cmp.Or(string(t.Header), "X-Tenant-Id") }
@@ -96,7 +96,7 @@ func (t *Tenancy) check(c *checks) {
 	if t.Override == "allowlist" && !slices.Contains(t.Sources(), TenantByClaim) && !c.failed("resolvers") {
 		c.fault("override", "allowlist needs claim in resolvers: it compares the tenant with that of the caller's claim")
 	}
-	if _, wildcard := t.Domain.Wildcard(); wildcard {
+	if t.Domain.isWildcard() {
 		c.fault("domain", "must be the domain itself, without *.")
 	}
 	if len(t.ExcludedSubdomains) > 0 && t.Domain == "" && !c.failed("domain") {

@@ -25,7 +25,7 @@ const DefaultServiceName = "grapevine"
 const tracesPath = "/v1/traces"
 
 // IsEnabled reports whether the section is enabled, which is the default.
-func (t *Tracing) IsEnabled() bool { return t.Enabled == nil || *t.Enabled }
+func (t *Tracing) IsEnabled() bool { return onByDefault(t.Enabled) }
 
 // URL returns the complete URL for spans.
 func (t *Tracing) URL() string {
@@ -34,8 +34,8 @@ func (t *Tracing) URL() string {
 }
 
 func (t *Tracing) check(c *checks) {
-	if t.IsEnabled() && t.Endpoint == "" && !c.failed("endpoint") {
-		c.fault("endpoint", "is missing: the URL of the collector, such as http://127.0.0.1:4318")
+	if t.IsEnabled() && t.Endpoint == "" {
+		c.firstFault("endpoint", "is missing: the URL of the collector, such as http://127.0.0.1:4318")
 	}
 	if u, err := url.Parse(string(t.Endpoint)); err == nil && u.Port() == "4317" {
 		c.notice("endpoint", "4317 is usually the port for gRPC: use the port for HTTP, which is 4318")

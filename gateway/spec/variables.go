@@ -14,6 +14,7 @@ import (
 
 	"grapevine/gateway/internal/syntax"
 	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/xslices"
 )
 
 // variable matches ${NAME} and ${NAME:-default}. With another $ in front, as in
@@ -153,8 +154,7 @@ func (f *File) Variables() map[string]string { return f.variables }
 // built from variables with its original text, such as ${PASSWORD}, and the value of a variable wherever else it occurs.
 func (f *File) HideVariables() *strings.Replacer {
 	written := map[string]string{}
-	for _, name := range slices.Sorted(maps.Keys(f.variables)) {
-		value := f.variables[name]
+	for name, value := range xslices.ByKey(f.variables) {
 		quoted := strconv.Quote(value)
 		for _, text := range []string{value, strings.TrimSpace(value), strings.ToLower(value), quoted[1 : len(quoted)-1], url.QueryEscape(value), url.PathEscape(value)} {
 			written[text] = "${" + name + "}"

@@ -9,13 +9,13 @@ import (
 	"iter"
 	"log/slog"
 	"maps"
-	"slices"
 	"sync"
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/keyset"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/secrettext"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/revocation"
 )
 
@@ -97,7 +97,7 @@ func (c *Checker) find(provider string) *issuer {
 
 // Verify checks a token of a provider, but requires this audience instead of the provider's own.
 func (c *Checker) Verify(ctx context.Context, provider, token, audience string) (*exchange.Identity, error) {
-	return c.find(provider).verifyFor(ctx, token, audience)
+	return c.find(provider).verifyFor(ctx, token, audience, (*verifier).verifyFor)
 }
 
 // Count is the number of requests whose token checks had the same result.
@@ -112,9 +112,9 @@ func (c *Checker) Counts() iter.Seq[Count] {
 	issuers := maps.Clone(c.issuers)
 	c.mu.Unlock()
 	return func(yield func(Count) bool) {
-		for _, name := range slices.Sorted(maps.Keys(issuers)) {
+		for name, issuer := range xslices.ByKey(issuers) {
 			for r := range results {
-				if !yield(Count{name, results[r], issuers[name].count(r)}) {
+				if !yield(Count{name, results[r], issuer.count(r)}) {
 					return
 				}
 			}

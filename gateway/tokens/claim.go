@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"iter"
 	"slices"
+	"strconv"
 	"strings"
 
 	"grapevine/gateway/exchange"
@@ -77,7 +78,7 @@ func valuesOf(claim any) iter.Seq[string] {
 			case json.Number:
 				text = value.String()
 			case bool:
-				text = map[bool]string{true: "true", false: "false"}[value]
+				text = strconv.FormatBool(value)
 			default:
 				continue
 			}

@@ -154,13 +154,13 @@ func (i *issuer) check(ctx context.Context, token []byte, mayRefresh bool) (*exc
 	return caller, nil
 }
 
-func (i *issuer) verifyFor(ctx context.Context, token, audience string) (*exchange.Identity, error) {
+func (i *issuer) verifyFor(ctx context.Context, token, audience string, do func(v *verifier, token, audience string) (*exchange.Identity, error)) (*exchange.Identity, error) {
 	v := i.verifier()
 	if v == nil {
 		return nil, errNoKeys
 	}
 	caller, _, err := i.verify(ctx, v, token, func(v *verifier, token string) (*exchange.Identity, error) {
-		return v.verifyFor(token, audience)
+		return do(v, token, audience)
 	}, true)
 	return caller, err
 }

@@ -13,14 +13,7 @@ import (
 // VerifyMessage checks a provider's signed message to a client, such as a logout token, and returns its claims. Unlike an
 // access token, it may have any type and need not expire. The error contains no text of the token.
 func (c *Checker) VerifyMessage(ctx context.Context, provider, token, audience string) (map[string]any, error) {
-	i := c.find(provider)
-	v := i.verifier()
-	if v == nil {
-		return nil, errNoKeys
-	}
-	message, _, err := i.verify(ctx, v, token, func(v *verifier, token string) (*exchange.Identity, error) {
-		return v.verifyMessage(token, audience)
-	}, true)
+	message, err := c.find(provider).verifyFor(ctx, token, audience, (*verifier).verifyMessage)
 	switch {
 	case errors.Is(err, errNoKeys):
 		return nil, err

@@ -17,6 +17,7 @@ import (
 	"grapevine/gateway/keyset"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/cache"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/revocation"
 )
 
@@ -118,22 +119,19 @@ func (v *verifier) algorithms() []string {
 
 // verify returns the caller that a token identifies.
 func (v *verifier) verify(token string) (*exchange.Identity, error) {
-	if v.keys == nil {
-		return nil, errUnknownKey
-	}
 	return v.parse(token, maxToken, v.parser, v.claims)
 }
 
 // verifyFor is like verify, for another audience.
 func (v *verifier) verifyFor(token, audience string) (*exchange.Identity, error) {
-	if v.keys == nil {
-		return nil, errUnknownKey
-	}
 	options := v.options(audience)
 	return v.parse(token, maxIDToken, jwt.NewParser(options...), jwt.NewValidator(options...))
 }
 
 func (v *verifier) parse(text string, limit int, parser *jwt.Parser, claims *jwt.Validator) (*exchange.Identity, error) {
+	if v.keys == nil {
+		return nil, errUnknownKey
+	}
 	if len(text) > limit {
 		return nil, errTooLong
 	}
@@ -273,8 +271,7 @@ func WithImplied(scopes []string, implied map[string][]string) []string {
 			}
 		}
 	}
-	slices.Sort(scopes)
-	return slices.Clip(slices.Compact(scopes))
+	return slices.Clip(xslices.Distinct(scopes))
 }
 
 // reasonOf explains to the client why its token is invalid. It contains no text of the token.

@@ -2,6 +2,7 @@ package operation
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -151,4 +152,23 @@ func (c *Call) CoversKeys(keys []kv.Key) error {
 		}
 	}
 	return nil
+}
+
+// OK responds with 200 and the document. It returns nil, as the result of a handler.
+func (c *Call) OK(document any) error {
+	c.Answer(http.StatusOK, document)
+	return nil
+}
+
+// Result is like OK if err is nil. Otherwise it only returns err.
+func (c *Call) Result(document any, err error) error {
+	if err != nil {
+		return err
+	}
+	return c.OK(document)
+}
+
+// WithTimeout returns the request's context with the timeout that the client has set, or else with usual.
+func (c *Call) WithTimeout(usual time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(c.R.Context(), cmp.Or(c.Timeout, usual))
 }

@@ -48,3 +48,23 @@ type Response struct {
 	Document any    // a value of the document's type; nil: none
 	Media    string // media type if it is not application/json
 }
+
+// Responses returns the response 200 with a document of this type, followed by the others.
+func Responses(document any, text string, others ...Response) []Response {
+	return append([]Response{{Status: 200, Text: text, Document: document}}, others...)
+}
+
+// Fails returns a response whose document is a Problem.
+func Fails(status int, text string) Response {
+	return Response{Status: status, Text: text, Document: Problem{}}
+}
+
+// SmallBody returns the body that is a JSON document of this type, of up to MaxSmallBody bytes.
+func SmallBody(document any) *Body {
+	return &Body{Types: []string{TypeJSON}, Document: document, Limit: MaxSmallBody}
+}
+
+// BatchBody is like SmallBody, with up to MaxBatchBody bytes.
+func BatchBody(document any) *Body {
+	return &Body{Types: []string{TypeJSON}, Document: document, Limit: MaxBatchBody}
+}

@@ -2,10 +2,10 @@ package operation
 
 import (
 	"iter"
-	"slices"
 	"strings"
 
 	"grapevine/gateway/plan"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
@@ -72,7 +72,7 @@ func (c *Call) Seen(entries iter.Seq[kv.Entry]) iter.Seq[kv.Entry] {
 
 // Only returns the elements of a list that keep accepts. It doesn't change the list, and returns nil only for nil.
 func Only[T any](list []T, keep func(T) bool) []T {
-	return slices.DeleteFunc(slices.Clone(list), func(element T) bool { return !keep(element) })
+	return xslices.Without(list, func(element T) bool { return !keep(element) })
 }
 
 // CoversRoute returns an error unless the request owns a route.

@@ -1,19 +1,20 @@
 package operation
 
+import "slices"
+
 // ChangeResponses returns the responses of an operation that changes the cluster. document and text describe the status 200.
 func ChangeResponses(document any, text string, more ...Response) []Response {
-	answers := append([]Response{{Status: 200, Text: text, Document: document}, BadRequest}, more...)
-	return append(answers, Refused, NoQuorum, Unknown)
+	return slices.Concat(Responses(document, text, BadRequest), more, []Response{Refused, NoQuorum, Unknown})
 }
 
 // Parameters and responses that several operations share.
 
 var (
-	DetailParam      = Param{Name: "detail", Text: "1: an envelope with everything known about the entry", Values: SwitchValues()}
+	DetailParam      = Switch("detail", "1: an envelope with everything known about the entry")
 	AtParam          = Param{Name: "at", Text: "an earlier revision, such as 1.1842 or 1842"}
-	FileParam        = Param{Name: "file", Text: "1: if a consumer (gateway/consumers/{name}) has no key, the one that the configuration files of this node define, with version 0", Values: SwitchValues()}
+	FileParam        = Switch("file", "1: if a consumer (gateway/consumers/{name}) has no key, the one that the configuration files of this node define, with version 0")
 	PrefixParam      = Param{Name: "prefix", Text: "the prefix; every key by default. A token with prefixes gets only its own keys under it"}
-	RecurseParam     = Param{Name: "recurse", Text: "1: the key is a prefix", Values: SwitchValues()}
+	RecurseParam     = Switch("recurse", "1: the key is a prefix")
 	NodeParam        = Param{Name: "node", Text: "the name or id of the node that should answer; 404 if it does not exist, 502 if it can't be reached"}
 	TimeoutParam     = Param{Name: "timeout", Text: "how long the request may take, and after a write how long to wait for the nodes to serve it; 10s by default, at most 10m"}
 	ConsistencyParam = Param{
@@ -26,22 +27,22 @@ var (
 )
 
 var (
-	BadRequest  = Response{Status: 400, Text: "bad_key, bad_request: the key or a parameter is not valid", Document: Problem{}}
-	KeyMissing  = Response{Status: 404, Text: "not_found: there is nothing to change", Document: Problem{}}
-	Refused     = Response{Status: 409, Text: "refused: detail says why", Document: Problem{}}
-	NoQuorum    = Response{Status: 503, Text: "no_quorum: no leader accepted it in time; not_ready: the node is joining or stopping", Document: Problem{}}
-	Unknown     = Response{Status: 504, Text: "unknown_outcome: the change may have been made, so nothingWritten is false", Document: Problem{}}
-	TimedOut    = Response{Status: 504, Text: "timeout: there was no response in time, and nothing was changed", Document: Problem{}}
-	Behind      = Response{Status: 504, Text: "timeout: this node did not reach the revision in time; rev is the one it has", Document: Problem{}}
-	NoSuchNode  = Response{Status: 404, Text: "not_found: there is no such node", Document: Problem{}}
-	NoSuchToken = Response{Status: 404, Text: "not_found: there is no such token", Document: Problem{}}
-	Unreachable = Response{Status: 502, Text: "node_unreachable: no other node answered", Document: Problem{}}
-	Compacted   = Response{Status: 410, Text: "compacted: the revision is no longer kept; rev is the oldest one that is", Document: Problem{}}
-	Conflicting = Response{Status: 412, Text: "conflict: the condition does not hold; rev is the key's revision", Document: Problem{}}
-	Overtaken   = Response{Status: 412, Text: "conflict: a key was changed after base, or during the request", Document: Problem{}}
-	TooOld      = Response{Status: 409, Text: "needs_upgrade: faults says what a node with an older release can't read, and which node that is", Document: Problem{}}
-	ClockSkew   = Response{Status: 409, Text: "clock_skew: it is stored, but the voters' clocks may be behind, so that recent tokens remain valid", Document: Problem{}}
-	TooLarge    = Response{Status: 413, Text: "too_large: the body, a value or the transaction is too large", Document: Problem{}}
+	BadRequest  = Fails(400, "bad_key, bad_request: the key or a parameter is not valid")
+	KeyMissing  = Fails(404, "not_found: there is nothing to change")
+	Refused     = Fails(409, "refused: detail says why")
+	NoQuorum    = Fails(503, "no_quorum: no leader accepted it in time; not_ready: the node is joining or stopping")
+	Unknown     = Fails(504, "unknown_outcome: the change may have been made, so nothingWritten is false")
+	TimedOut    = Fails(504, "timeout: there was no response in time, and nothing was changed")
+	Behind      = Fails(504, "timeout: this node did not reach the revision in time; rev is the one it has")
+	NoSuchNode  = Fails(404, "not_found: there is no such node")
+	NoSuchToken = Fails(404, "not_found: there is no such token")
+	Unreachable = Fails(502, "node_unreachable: no other node answered")
+	Compacted   = Fails(410, "compacted: the revision is no longer kept; rev is the oldest one that is")
+	Conflicting = Fails(412, "conflict: the condition does not hold; rev is the key's revision")
+	Overtaken   = Fails(412, "conflict: a key was changed after base, or during the request")
+	TooOld      = Fails(409, "needs_upgrade: faults says what a node with an older release can't read, and which node that is")
+	ClockSkew   = Fails(409, "clock_skew: it is stored, but the voters' clocks may be behind, so that recent tokens remain valid")
+	TooLarge    = Fails(413, "too_large: the body, a value or the transaction is too large")
 )
 
 // SwitchValues returns the values of a parameter that is on or off. Without a value it is on.
@@ -50,7 +51,7 @@ func SwitchValues() []string { return []string{"1", "0", "true", "false", ""} }
 // WriteParams returns the parameters that Node.Write reads.
 func WriteParams() []Param {
 	return []Param{
-		{Name: "dryRun", Text: "1: check everything, including the conditions, but write nothing", Values: SwitchValues()},
+		Switch("dryRun", "1: check everything, including the conditions, but write nothing"),
 		{Name: "wait", Text: "none: answer once it is stored durably; local (the default): once this node serves it; 50% or all: once that many of the live nodes serve it"},
 		TimeoutParam,
 		{Name: "message", Text: "why, for the history; one line of at most 1024 bytes"},
@@ -66,9 +67,15 @@ func WriteResponses(document any, more ...Response) []Response {
 	}
 	answers = append(answers, more...)
 	return append(answers,
-		Response{Status: 422, Text: "invalid: faults lists everything that is wrong", Document: Problem{}},
-		Response{Status: 503, Text: "no_quorum: no leader accepted it in time; not_ready: the node is joining or stopping; read_only: an earlier write to the disk failed", Document: Problem{}},
-		Response{Status: 504, Text: "unknown_outcome: the change may have been made, so nothingWritten is false; timeout: there was no response in time, and nothing was changed", Document: Problem{}},
-		Response{Status: 507, Text: "store_full: the store has reached the limit of a node; disk_full: the leader's disk is full; deletes still work", Document: Problem{}},
+		Fails(422, "invalid: faults lists everything that is wrong"),
+		Fails(503, "no_quorum: no leader accepted it in time; not_ready: the node is joining or stopping; read_only: an earlier write to the disk failed"),
+		Fails(504, "unknown_outcome: the change may have been made, so nothingWritten is false; timeout: there was no response in time, and nothing was changed"),
+		Fails(507, "store_full: the store has reached the limit of a node; disk_full: the leader's disk is full; deletes still work"),
 	)
 }
+
+// OnlyTimeout is the parameters of an operation that has no other than the timeout.
+var OnlyTimeout = []Param{TimeoutParam}
+
+// Switch returns a query parameter that is on or off.
+func Switch(name, text string) Param { return Param{Name: name, Text: text, Values: SwitchValues()} }

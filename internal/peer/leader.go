@@ -43,8 +43,7 @@ func (c Call[In, Out]) OnLeader(ctx context.Context, client *Client, s Search, i
 //
 // leads is polled, because a leader whose disk hangs must stop too, and no event reports that.
 func WhileLeader(ctx context.Context, every time.Duration, leads func() bool, work func(context.Context)) {
-	checks := time.NewTicker(every)
-	defer checks.Stop()
+	checks := time.Tick(every)
 	for ctx.Err() == nil {
 		if leads() {
 			leading, cancel := context.WithCancel(ctx)
@@ -58,9 +57,6 @@ func WhileLeader(ctx context.Context, every time.Duration, leads func() bool, wo
 			cancel()
 			watching.Wait()
 		}
-		select {
-		case <-checks.C:
-		case <-ctx.Done():
-		}
+		sleep.On(ctx, checks)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"grapevine/internal/base/notify"
 )
 
 // Wait is a wait until the gateways have confirmed something. Writes, purges, resets and drains all use it.
@@ -39,7 +41,7 @@ func (w Wait) Run(ctx context.Context) Receipt {
 		if w.Absent != nil && (w.Enough(r) || ctx.Err() != nil) {
 			r.AddAbsent(w.Absent())
 		}
-		if !isClosed(members) && w.Enough(r) || ctx.Err() != nil { // a node that has just returned is in neither list
+		if (!notify.IsClosed(members) && w.Enough(r)) || ctx.Err() != nil { // a node that has just returned is in neither list
 			return r
 		}
 		if w.Pace != nil {
@@ -84,13 +86,4 @@ func SplitAbsent[T any](absent []T, cutOff bool) (awaited, unreachable []T) {
 		return absent, nil
 	}
 	return nil, absent
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }

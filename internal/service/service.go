@@ -78,3 +78,8 @@ func (n *Node) Passed(t time.Time) bool { return n.KnowsTime() && n.Clock.Passed
 func Counter(name, help string, value func() uint64) prometheus.Collector {
 	return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(value()) })
 }
+
+// Gauge returns a gauge without labels, which calls value for each scrape.
+func Gauge(name, help string, value func() float64) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)
+}

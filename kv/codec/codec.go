@@ -10,6 +10,8 @@ package codec
 import (
 	"cmp"
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"time"
 )
 
@@ -118,4 +120,21 @@ func (d *Decoder) End() string {
 		d.Fail("has bytes after its end")
 	}
 	return d.Problem
+}
+
+// Version reads one byte, and fails unless it is want.
+func (d *Decoder) Version(want uint8) {
+	if version := d.U8(); version != want {
+		d.Fail(fmt.Sprintf("has version %d, want %d", version, want))
+	}
+}
+
+// Result returns the decoded value if problem, which comes from End, is empty. Otherwise it returns
+// the zero value, and an error that begins with what.
+func Result[T any](value T, what, problem string) (T, error) {
+	if problem != "" {
+		var none T
+		return none, errors.New(what + " " + problem)
+	}
+	return value, nil
 }

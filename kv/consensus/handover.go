@@ -72,14 +72,7 @@ func (r *Raft) handOverTo(ctx context.Context, i *instance, target Peer) error {
 		return fmt.Errorf("leadership to %s: %w", target.ID, err)
 	}
 	future := i.raft.LeadershipTransferToServer(raft.ServerID(target.ID), raft.ServerAddress(target.Address))
-	done := make(chan error, 1)
-	go func() { done <- i.await(future)[0] }()
-	var err error
-	select {
-	case err = <-done:
-	case <-ctx.Done():
-		err = ctx.Err()
-	}
+	err := i.awaitBy(ctx, func() raft.Future { return future })
 	if err == nil {
 		err = r.awaitOtherLeader(ctx)
 	}

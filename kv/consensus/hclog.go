@@ -5,6 +5,7 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -50,7 +51,7 @@ func (l raftLogger) Log(level hclog.Level, msg string, args ...any) {
 			return
 		}
 		if left > 0 {
-			args = append(args[:len(args):len(args)], "left_out", left)
+			args = append(slices.Clip(args), "left_out", left)
 		}
 	}
 	l.log.Log(context.Background(), to, msg, args...)
@@ -107,7 +108,7 @@ func (l raftLogger) ImpliedArgs() []any { return l.args }
 func (l raftLogger) Name() string       { return l.name }
 
 func (l raftLogger) With(args ...any) hclog.Logger {
-	l.log, l.args = l.log.With(args...), append(l.args[:len(l.args):len(l.args)], args...)
+	l.log, l.args = l.log.With(args...), append(slices.Clip(l.args), args...)
 	return l
 }
 

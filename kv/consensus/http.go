@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -132,10 +133,11 @@ func (c *Client) call(ctx context.Context, to Leader, path string, ask call, wit
 		return answer{}, refused
 	case err != nil && !sent:
 		return answer{}, &UnreachableError{Address: to.Address, Err: err}
-	case err != nil:
-		return answer{}, &UnknownError{ID: ask.txn.ID, Err: fmt.Errorf("leader %s: %w", to.Address, err)}
 	}
-	a, err := decodeAnswer(body, c.errors)
+	var a answer
+	if err == nil {
+		a, err = decodeAnswer(body, c.errors)
+	}
 	if err != nil {
 		return answer{}, &UnknownError{ID: ask.txn.ID, Err: fmt.Errorf("leader %s: %w", to.Address, err)}
 	}
@@ -174,7 +176,7 @@ func (c *Client) post(ctx context.Context, url string, body []byte) (got []byte,
 // statusError returns a *RefusedError if the other node rejected the call as malformed and did nothing. Other
 // statuses mean that there was no proper response.
 func statusError(response *http.Response, body []byte) error {
-	text := fmt.Sprintf("%s: %s", response.Status, bytes.TrimSpace(body[:min(len(body), 200)]))
+	text := fmt.Sprintf("%s: %s", response.Status, bytes.TrimSpace(xslices.First(body, 200)))
 	switch response.StatusCode {
 	case http.StatusOK:
 		return nil

@@ -85,7 +85,7 @@ func startRaft(c *raft.Config, m *machine, store *watchedStore, snapshots raft.S
 // electAlone starts an election immediately if this node is the only voter. It sends raft the message that a
 // leader sends for a transfer of leadership.
 func (i *instance) electAlone() {
-	servers := i.raft.GetConfiguration().Configuration().Servers
+	servers := i.servers()
 	voters := voterIDs(servers)
 	if len(voters) != 1 || voters[0] != i.server {
 		return
@@ -221,3 +221,6 @@ func (i *instance) end(turn token, t *transport) {
 	i.tasks.Wait()
 	t.resume()
 }
+
+// servers returns the latest configuration, which may not be committed yet.
+func (i *instance) servers() []raft.Server { return i.raft.GetConfiguration().Configuration().Servers }

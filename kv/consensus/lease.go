@@ -88,14 +88,13 @@ func (t *transport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress, reque
 	call := t.heartbeats.start(heartbeatTo{id, request.Term}, func(real *raft.AppendEntriesResponse) error {
 		return t.sendEntries(id, to, &request, real)
 	})
-	late := time.NewTicker(t.heartbeat / 8)
-	defer late.Stop()
+	late := time.Tick(t.heartbeat / 8)
 	for {
 		select {
 		case <-call.done:
 			*response = call.response
 			return call.err
-		case <-late.C:
+		case <-late:
 		}
 		if t.peers.get(id).contact.excusesSilence(t.heartbeat) {
 			*response = raft.AppendEntriesResponse{Term: request.Term, Success: true}
@@ -107,7 +106,7 @@ func (t *transport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress, reque
 // isConfirmed reports whether a majority of the voters has accepted this node's term in calls that began after the call
 // with the given number.
 func (r *Raft) isConfirmed(i *instance, term, after uint64) bool {
-	voters, confirmed := voterIDs(i.raft.GetConfiguration().Configuration().Servers), 0
+	voters, confirmed := voterIDs(i.servers()), 0
 	for _, id := range voters {
 		known := r.transport.peers.get(raft.ServerID(id))
 		if id == i.server || known.confirmedTerm == term && known.confirmedCall > after {

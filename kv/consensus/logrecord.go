@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"grapevine/kv/codec"
 )
 
 // recordVersion is the first byte of every record of the log.
@@ -32,19 +34,19 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 //	data        the remaining bytes
 //	crc         4 bytes, CRC-32C over the index (8 bytes) and everything before
 func encodeRecord(entry *raft.Log) []byte {
-	b := make([]byte, 0, recordHead+len(entry.Extensions)+len(entry.Data)+4)
-	b = append(b, recordVersion)
-	b = binary.BigEndian.AppendUint64(b, entry.Term)
-	b = append(b, byte(entry.Type))
+	e := codec.Encoder{Buf: make([]byte, 0, recordHead+len(entry.Extensions)+len(entry.Data)+4)}
+	e.U8(recordVersion)
+	e.U64(entry.Term)
+	e.U8(byte(entry.Type))
 	appended := int64(unknownTime)
 	if !entry.AppendedAt.IsZero() {
 		appended = entry.AppendedAt.UnixNano()
 	}
-	b = binary.BigEndian.AppendUint64(b, uint64(appended))
-	b = binary.BigEndian.AppendUint32(b, uint32(len(entry.Extensions)))
-	b = append(b, entry.Extensions...)
-	b = append(b, entry.Data...)
-	return binary.BigEndian.AppendUint32(b, recordSum(entry.Index, b))
+	e.U64(uint64(appended))
+	e.Bytes(entry.Extensions)
+	e.Raw(entry.Data)
+	e.U32(recordSum(entry.Index, e.Buf))
+	return e.Buf
 }
 
 // decodeRecord decodes a record into entry, which shares no memory with it.

@@ -181,15 +181,13 @@ func (s *logStore) LastIndex() (uint64, error) {
 func (s *logStore) GetLog(index uint64, entry *raft.Log) error {
 	s.using.RLock()
 	defer s.using.RUnlock()
-	return catchFaults(func() error {
-		return s.db.View(func(tx *bolt.Tx) error {
-			record := tx.Bucket(bucketLog).Get(indexKey(index))
-			if record == nil {
-				return raft.ErrLogNotFound
-			}
-			s.mapped.Used(tx, len(record))
-			return decodeRecord(index, record, entry)
-		})
+	return s.view(func(tx *bolt.Tx) error {
+		record := tx.Bucket(bucketLog).Get(indexKey(index))
+		if record == nil {
+			return raft.ErrLogNotFound
+		}
+		s.mapped.Used(tx, len(record))
+		return decodeRecord(index, record, entry)
 	})
 }
 
@@ -309,15 +307,13 @@ func (s *logStore) deleteStep(low, high uint64) error {
 func (s *logStore) Get(name []byte) (value []byte, err error) {
 	s.using.RLock()
 	defer s.using.RUnlock()
-	err = catchFaults(func() error {
-		return s.db.View(func(tx *bolt.Tx) error {
-			stored := tx.Bucket(bucketStable).Get(name)
-			if stored == nil {
-				return errNotFound
-			}
-			value = append([]byte{}, stored...)
-			return nil
-		})
+	err = s.view(func(tx *bolt.Tx) error {
+		stored := tx.Bucket(bucketStable).Get(name)
+		if stored == nil {
+			return errNotFound
+		}
+		value = append([]byte{}, stored...)
+		return nil
 	})
 	return value, err
 }
@@ -382,4 +378,8 @@ func catchFaults(fn func() error) (err error) {
 		}
 	}()
 	return fn()
+}
+
+func (s *logStore) view(read func(*bolt.Tx) error) error {
+	return catchFaults(func() error { return s.db.View(read) })
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"grapevine/internal/base/notify"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 
@@ -264,9 +265,7 @@ func (m *machine) wait(ctx context.Context, index uint64) error {
 		if stopped != nil || applied >= index {
 			return stopped
 		}
-		select {
-		case <-moved:
-		case <-ctx.Done():
+		if !sleep.On(ctx, moved) {
 			return ctx.Err()
 		}
 	}

@@ -62,7 +62,7 @@ func (r *Raft) Peers() []Peer {
 		leader = ""
 	}
 	var peers []Peer
-	for _, server := range i.raft.GetConfiguration().Configuration().Servers {
+	for _, server := range i.servers() {
 		peers = append(peers, r.peer(i, server, leader))
 	}
 	slices.SortFunc(peers, func(a, b Peer) int { return cmp.Compare(a.ID, b.ID) })
@@ -98,7 +98,7 @@ func (r *Raft) Role() Role {
 		return RoleNone
 	}
 	self := raft.ServerID(r.server())
-	for _, server := range i.raft.GetConfiguration().Configuration().Servers {
+	for _, server := range i.servers() {
 		if server.ID == self {
 			return roleOf(server)
 		}
@@ -273,13 +273,7 @@ func (r *Raft) Change(ctx context.Context, c Change, previous uint64) error {
 	if err != nil {
 		return &RefusedError{Message: fmt.Sprintf("%s: %v", c, err)}
 	}
-	done := make(chan error, 1)
-	go func() { done <- i.await(future)[0] }()
-	select {
-	case err = <-done:
-	case <-ctx.Done():
-		err = ctx.Err()
-	}
+	err = i.awaitBy(ctx, func() raft.Future { return future })
 	switch {
 	case err == nil:
 		return nil

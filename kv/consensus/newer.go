@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	bolt "go.etcd.io/bbolt"
 
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -56,7 +57,7 @@ func newerRecord(record []byte) *kv.NewerError {
 		return nil
 	}
 	data := rest[extensions:]
-	_, err := decodeEntry(data[:min(len(data), 2)]) // the first two bytes are the versions; decoding the rest is slow
+	_, err := decodeEntry(xslices.First(data, 2)) // the first two bytes are the versions; decoding the rest is slow
 	if newer, ok := errors.AsType[*kv.NewerError](err); ok {
 		newer.What = "the log's entry"
 		return newer

@@ -119,9 +119,6 @@ func (o *Options) check() error {
 	case o.Store == nil || o.Listener == nil || o.Dial == nil:
 		return errors.New("raft: Store, Listener and Dial are required")
 	}
-	if o.Check == nil {
-		o.Check = func(_, _ kv.View) error { return nil }
-	}
 	if o.Admit == nil {
 		o.Admit = func() error { return nil }
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"grapevine/internal/base/notify"
 	"grapevine/kv"
 )
 
@@ -34,12 +35,7 @@ func (p *proposal) finish(mergeErr error) {
 }
 
 func (p *proposal) isDone() bool {
-	select {
-	case <-p.done:
-		return true
-	default:
-		return false
-	}
+	return notify.IsClosed(p.done)
 }
 
 // maxBatch is the maximum size of a batch, so that no response waits for the checks of too many other writes.
@@ -86,4 +82,10 @@ func (q *queue) remove(p *proposal) bool {
 	}
 	q.proposals = slices.Delete(q.proposals, i, i+1)
 	return true
+}
+
+func finishAll(proposals []*proposal, err error) {
+	for _, p := range proposals {
+		p.finish(err)
+	}
 }

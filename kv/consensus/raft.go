@@ -28,13 +28,13 @@ type Raft struct {
 	transport     *transport
 	snapshotState *snapshotState // when the last snapshot was made, and why one failed
 
-	waiting  queue
-	notifier commitNotifier
-	wake     chan struct{} // signals that proposals are waiting
-	turn     token         // held during writes
-	broken   chan broken
-	quit     chan struct{}
-	tasks    sync.WaitGroup
+	waiting   queue
+	notifying sync.Map      // the servers to which a call of notifyCommit is in progress
+	wake      chan struct{} // signals that proposals are waiting
+	turn      token         // held during writes
+	broken    chan broken
+	quit      chan struct{}
+	tasks     sync.WaitGroup
 
 	// writing is true during a write: other nodes may have changes that this node's store lacks.
 	writing atomic.Bool

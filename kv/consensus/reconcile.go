@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 )
 
 const (
@@ -216,7 +217,7 @@ func (d *decider) removeSurplusVoter() (Change, string, bool) {
 		return noStep()
 	}
 	byNeed := regions(d.voterSet)
-	surplus := slices.DeleteFunc(slices.Clone(d.voterSet), func(v voter) bool {
+	surplus := xslices.Without(d.voterSet, func(v voter) bool {
 		return v.ID == d.Leader || !canLose(d.voterSet, v)
 	})
 	if len(surplus) == 0 {
@@ -251,7 +252,7 @@ func (d *decider) isVoter(node string) bool {
 }
 
 func (d *decider) standbyLearners() []voter {
-	return slices.DeleteFunc(slices.Clone(d.learnerSet), func(l voter) bool { return l.Demoted })
+	return xslices.Without(d.learnerSet, func(l voter) bool { return l.Demoted })
 }
 
 // addLearner adds a learner that is to become a voter or a spare.

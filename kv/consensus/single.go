@@ -24,9 +24,6 @@ type Single struct {
 
 // NewSingle returns the Log of a store. Nothing else may merge into the store. A nil check accepts all writes.
 func NewSingle(store *kv.Store, check Check) *Single {
-	if check == nil {
-		check = func(_, _ kv.View) error { return nil }
-	}
 	return &Single{store: store, check: check, turn: make(chan struct{}, 1)}
 }
 
@@ -75,9 +72,7 @@ func (s *Single) write(batch []*proposal) {
 		s.writeEach(batch)
 		return
 	}
-	for _, p := range batch {
-		p.finish(err)
-	}
+	finishAll(batch, err)
 }
 
 // writeEach writes each proposal separately, so that only the large ones fail when the disk is full.

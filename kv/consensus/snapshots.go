@@ -19,6 +19,7 @@ import (
 
 	"grapevine/internal/base/fsync"
 	"grapevine/kv"
+	"grapevine/kv/codec"
 )
 
 const (
@@ -167,15 +168,16 @@ func openHead(path string) (*raft.SnapshotMeta, *os.File, uint32, error) {
 }
 
 func encodeHead(meta *raft.SnapshotMeta, sum uint32) []byte {
-	b := slices.Clone(snapshotMagic[:])
-	for _, n := range []uint64{meta.Index, meta.Term, meta.ConfigurationIndex, uint64(meta.Size)} {
-		b = binary.BigEndian.AppendUint64(b, n)
-	}
-	b = binary.BigEndian.AppendUint32(b, sum)
-	configuration := raft.EncodeConfiguration(meta.Configuration)
-	b = binary.BigEndian.AppendUint32(b, uint32(len(configuration)))
-	b = append(b, configuration...)
-	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+	var e codec.Encoder
+	e.Raw(snapshotMagic[:])
+	e.U64(meta.Index)
+	e.U64(meta.Term)
+	e.U64(meta.ConfigurationIndex)
+	e.U64(uint64(meta.Size))
+	e.U32(sum)
+	e.Bytes(raft.EncodeConfiguration(meta.Configuration))
+	e.U32(crc32.Checksum(e.Buf, castagnoli))
+	return e.Buf
 }
 
 // readHead reads a header. The next read returns the content.

@@ -2,7 +2,6 @@ package consensus
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 )
@@ -144,7 +143,7 @@ func (v voter) keepsVote() bool { return v.stays() && !v.Demoted }
 // mayVote reports whether a member may become a voter if it is healthy.
 func (m Member) mayVote() bool { return m.Votes && !m.Demoted && !m.Left }
 
-func count(all []voter, is func(voter) bool) int {
+func count[T any](all []T, is func(T) bool) int {
 	n := 0
 	for _, v := range all {
 		if is(v) {
@@ -167,13 +166,7 @@ func canLose(all []voter, v voter) bool {
 
 // capable counts the members that may vote, dead or alive.
 func (s *Standing) capable() int {
-	n := 0
-	for _, m := range s.Members {
-		if m.mayVote() {
-			n++
-		}
-	}
-	return n
+	return count(s.Members, Member.mayVote)
 }
 
 // WantedVoters returns how many of the nodes that may vote become voters.
@@ -209,7 +202,7 @@ func regions(voters []voter) map[string]int {
 
 func fullest(n map[string]int) int {
 	most := 0
-	for _, count := range slices.Collect(maps.Values(n)) {
+	for _, count := range n {
 		most = max(most, count)
 	}
 	return most

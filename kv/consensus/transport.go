@@ -109,13 +109,12 @@ func (t *transport) resume() {
 
 // forward passes calls to an instance of raft until the instance ends or has to be restarted.
 func (t *transport) forward(i *instance) {
-	repeat := time.NewTicker(t.heartbeat / 2)
-	defer repeat.Stop()
+	repeat := time.Tick(t.heartbeat / 2)
 	for {
 		select {
 		case <-i.ending:
 			return
-		case <-repeat.C:
+		case <-repeat:
 			t.repeatHeartbeat(i)
 		case call := <-t.NetworkTransport.Consumer():
 			if !t.pass(i, call) {

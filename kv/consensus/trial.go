@@ -33,7 +33,10 @@ func (c Check) validate(p *proposal, current, candidate kv.View, amend Amend) (_
 			err = fmt.Errorf("checking this write panicked: %v", reason)
 		}
 	}()
-	if err := c(current, candidate); err != nil || amend == nil {
+	if c != nil {
+		err = c(current, candidate)
+	}
+	if err != nil || amend == nil {
 		return candidate, err
 	}
 	ops := p.txn.Then

@@ -114,28 +114,25 @@ func (r *Raft) shorten(i *instance, log sizedLog, keep int64) error {
 func (s *logStore) size() int64 {
 	stats, size := s.db.Stats(), int64(0)
 	// This fails only if the file is closed. The size does not matter then.
-	_ = catchFaults(func() error {
-		return s.db.View(func(tx *bolt.Tx) error {
-			size = tx.Size()
-			return nil
-		})
+	_ = s.view(func(tx *bolt.Tx) error {
+		size = tx.Size()
+		return nil
 	})
 	return size - int64(stats.FreePageN+stats.PendingPageN)*int64(s.db.Info().PageSize)
 }
 
 func (s *logStore) within(bytes int64) (entries uint64, err error) {
-	err = catchFaults(func() error {
-		return s.db.View(func(tx *bolt.Tx) error {
-			c := tx.Bucket(bucketLog).Cursor()
-			for index, record := c.Last(); index != nil; index, record = c.Prev() {
-				s.mapped.Used(tx, len(record))
-				if bytes -= int64(len(record)); bytes < 0 {
-					break
-				}
-				entries++
+	err = s.view(func(tx *bolt.Tx) error {
+		c := tx.Bucket(bucketLog).Cursor()
+		for index, record := c.Last(); index != nil; index, record = c.Prev() {
+			s.mapped.Used(tx, len(record))
+			bytes -= int64(len(record))
+			if bytes < 0 {
+				break
 			}
-			return nil
-		})
+			entries++
+		}
+		return nil
 	})
 	return entries, err
 }

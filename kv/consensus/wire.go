@@ -3,7 +3,6 @@ package consensus
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"grapevine/kv"
@@ -67,10 +66,7 @@ func decodeCall(b []byte, withTxn bool) (call, error) {
 	if withTxn {
 		c.txn = d.txn()
 	}
-	if problem := d.End(); problem != "" {
-		return call{}, fmt.Errorf("the call %s", problem)
-	}
-	return c, nil
+	return codec.Result(c, "the call", d.End())
 }
 
 func (d *decoder) version() {
@@ -188,10 +184,7 @@ func decodeAnswer(b []byte, errs ErrorCodec) (answer, error) {
 	default:
 		d.Fail(unknownForm)
 	}
-	if problem := d.End(); problem != "" {
-		return answer{}, fmt.Errorf("the answer %s", problem)
-	}
-	return a, nil
+	return codec.Result(a, "the answer", d.End())
 }
 
 // ErrorCodec encodes the errors of Check and Admit, so that callers on other nodes get the same error types. Its

@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
+	"grapevine/internal/base/notify"
 	"grapevine/kv"
 )
 
@@ -23,9 +25,7 @@ func (r *Raft) write() {
 		select {
 		case <-r.wake:
 		case <-r.quit:
-			for _, p := range r.waiting.takeAll() {
-				p.finish(ErrClosed)
-			}
+			finishAll(r.waiting.takeAll(), ErrClosed)
 			return
 		}
 		for waiting := r.waiting.take(); len(waiting) > 0; waiting = r.waiting.take() {
@@ -39,9 +39,7 @@ func (r *Raft) writeAll(waiting []*proposal, decided *decisions) {
 	case r.turn <- struct{}{}:
 		defer r.turn.unlock()
 	case <-r.quit:
-		for _, p := range waiting {
-			p.finish(ErrClosed)
-		}
+		finishAll(waiting, ErrClosed)
 		return
 	}
 	for len(waiting) > 0 {
@@ -69,9 +67,7 @@ func (r *Raft) writeSome(waiting []*proposal, decided *decisions) (rest []*propo
 	b := &round{instance: i, decided: decided}
 	var err error
 	if b.term, err = r.mayWrite(context.Background(), i); err != nil {
-		for _, p := range waiting {
-			p.finish(err)
-		}
+		finishAll(waiting, err)
 		return nil
 	}
 	r.writing.Store(true)
@@ -147,7 +143,7 @@ func (r *Raft) decide(b *round, p *proposal) {
 // original returns an earlier proposal of the round with the same request id. That happens when a caller repeats a
 // request that is still waiting.
 func (b *round) original(p *proposal) *proposal {
-	for _, earlier := range append(b.proposed[:len(b.proposed):len(b.proposed)], b.answered...) {
+	for _, earlier := range append(slices.Clip(b.proposed), b.answered...) {
 		if earlier.txn.ID == p.txn.ID && earlier.original == nil {
 			return earlier
 		}
@@ -237,20 +233,14 @@ func (r *Raft) await(ctx context.Context, p *proposal) error {
 		return err
 	}
 	r.waiting.add(p)
-	select {
-	case r.wake <- struct{}{}:
-	default: // already signalled
-	}
+	notify.Wake(r.wake)
 	select {
 	case <-p.done:
 		return nil
 	case <-ctx.Done():
 	case <-r.quit:
 	}
-	err := ctx.Err()
-	if err == nil {
-		err = ErrClosed
-	}
+	err := cmp.Or(ctx.Err(), ErrClosed)
 	if r.waiting.remove(p) {
 		return err
 	}
@@ -322,10 +312,7 @@ func (r *Raft) stillLeads(ctx context.Context, i *instance, term uint64) bool {
 // notLeader returns a NotLeaderError with the actual leader, if it is known.
 func (r *Raft) notLeader() error {
 	to, here, _ := r.leader()
-	if here && !r.isHandingOver() {
-		return &NotLeaderError{Leader: to}
-	}
-	if here {
+	if here && r.isHandingOver() {
 		to.Address = ""
 	}
 	return &NotLeaderError{Leader: to}

@@ -2,9 +2,8 @@ package ephemeral
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 
+	"grapevine/internal/base/xslices"
 	"grapevine/kv/codec"
 )
 
@@ -68,9 +67,7 @@ func readOp(d *codec.Decoder) Op {
 // DecodeChange decodes and validates a change.
 func DecodeChange(b []byte) (Change, error) {
 	d := codec.Decoder{Rest: b}
-	if version := d.U8(); version != wireVersion && d.Problem == "" {
-		return Change{}, fmt.Errorf("change of an owner has version %d, want %d", version, wireVersion)
-	}
+	d.Version(wireVersion)
 	c := Change{Owner: OwnerID(d.Str()), Incarnation: d.U64(), From: d.U64(), Seq: d.U64(), Held: d.U64(), After: d.U64(), More: d.Flag()}
 	n := d.Count(opBytes)
 	c.Ops = make([]Op, 0, n)
@@ -116,11 +113,11 @@ type vectorEntry struct {
 func encodeVector(vector map[OwnerID]vectorEntry) []byte {
 	e := codec.Encoder{Buf: []byte{wireVersion}}
 	e.U32(uint32(len(vector)))
-	for _, owner := range slices.Sorted(maps.Keys(vector)) {
+	for owner, position := range xslices.ByKey(vector) {
 		e.Str(string(owner))
-		e.U64(vector[owner].mark.Incarnation)
-		e.U64(vector[owner].mark.Seq)
-		e.Flag(vector[owner].floor)
+		e.U64(position.mark.Incarnation)
+		e.U64(position.mark.Seq)
+		e.Flag(position.floor)
 	}
 	return e.Buf
 }
@@ -128,9 +125,7 @@ func encodeVector(vector map[OwnerID]vectorEntry) []byte {
 func decodeVector(b []byte) (map[OwnerID]vectorEntry, error) {
 	const least = 4 + 1 + 8 + 8 + 1
 	d := codec.Decoder{Rest: b}
-	if version := d.U8(); version != wireVersion && d.Problem == "" {
-		return nil, fmt.Errorf("vector has version %d, want %d", version, wireVersion)
-	}
+	d.Version(wireVersion)
 	n, vector := d.Count(least), map[OwnerID]vectorEntry{}
 	if n > MaxOwners+1 { // the limit does not apply to the sender itself
 		d.Fail("has too many owners")
@@ -151,8 +146,5 @@ func decodeVector(b []byte) (map[OwnerID]vectorEntry, error) {
 		}
 		last = owner
 	}
-	if problem := d.End(); problem != "" {
-		return nil, fmt.Errorf("vector %s", problem)
-	}
-	return vector, nil
+	return codec.Result(vector, "vector", d.End())
 }

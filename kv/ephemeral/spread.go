@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+
+	"grapevine/internal/base/xslices"
 )
 
 // maxPartBytes is the approximate maximum size of a part of a change.
@@ -39,7 +41,7 @@ func (k *Keys) omitFloors(vector map[OwnerID]vectorEntry) {
 	if extra <= 0 {
 		return
 	}
-	floors := slices.DeleteFunc(slices.Clone(k.floors), func(o OwnerID) bool { return !vector[o].floor })
+	floors := xslices.Without(k.floors, func(o OwnerID) bool { return !vector[o].floor })
 	if extra <= len(floors) {
 		for _, owner := range floors[:extra] {
 			delete(vector, owner)

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"grapevine/internal/base/xslices"
 )
 
 // State is how this node treats an owner. It is never sent to other nodes.
@@ -51,8 +53,7 @@ func (k *Keys) Owners() []Status {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	all := make([]Status, 0, len(k.owners))
-	for _, owner := range slices.Sorted(maps.Keys(k.owners)) {
-		l := k.owners[owner]
+	for owner, l := range xslices.ByKey(k.owners) {
 		all = append(all, Status{Owner: owner, Mark: l.mark, State: l.state, Keys: len(l.live), Held: l.held > 0, Purged: l.purged})
 	}
 	return all

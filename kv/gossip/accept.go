@@ -21,7 +21,7 @@ func (p *Peer) accept() {
 			continue
 		}
 		if !tryAcquire(p.greeting) {
-			p.counters.connectionsRefused.add(1)
+			p.count(&p.counts.ConnectionsRefused, 1)
 			conn.Close()
 			continue
 		}
@@ -46,7 +46,7 @@ func (p *Peer) serve(conn net.Conn) {
 	theirs, err := p.acceptHello(c)
 	<-p.greeting
 	if err != nil {
-		p.counters.connectionsRefused.add(1)
+		p.count(&p.counts.ConnectionsRefused, 1)
 		p.log.Debug("connection refused", "from", conn.RemoteAddr().String(), "err", err)
 		return
 	}
@@ -151,11 +151,11 @@ func (p *Peer) takePush(from Member, c changes, packet bool) error {
 	if s == nil {
 		return fmt.Errorf("stream %d is unknown", c.stream)
 	}
-	p.counters.received.add(len(c.list))
+	p.count(&p.counts.Received, len(c.list))
 	ours := s.Head()
 	if decide(ours, c.upTo, p.raftState()) != pull {
 		if p.consider(from, s, c.upTo, true) == answer || relate(ours, c.upTo) == equal {
-			p.counters.repeated.add(1)
+			p.count(&p.counts.Repeated, 1)
 		}
 		return nil
 	}
@@ -189,7 +189,7 @@ func (p *Peer) apply(from Member, s Stream, c changes) error {
 	}
 	after := s.Head()
 	if relate(before, after) == newer {
-		p.counters.applied.add(int(after.Rev.Rev - before.Rev.Rev))
+		p.count(&p.counts.Applied, int(after.Rev.Rev-before.Rev.Rev))
 	}
 	switch {
 	case err == nil:

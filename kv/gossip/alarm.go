@@ -66,7 +66,7 @@ type Alarm struct {
 type alarms struct {
 	log     *slog.Logger
 	changed *notify.Signal
-	raised  *counter
+	raised  func()
 
 	mu   sync.Mutex // guards list
 	list map[alarmKey]*Alarm
@@ -80,7 +80,7 @@ type alarmKey struct {
 
 // raise records an alarm, and logs it if it is new. cause may be nil.
 func (a *alarms) raise(kind AlarmKind, from Member, stream StreamID, ours, theirs kv.Head, cause error) {
-	a.raised.add(1)
+	a.raised()
 	now := time.Now()
 	a.mu.Lock()
 	key := alarmKey{kind, from.ID, stream}

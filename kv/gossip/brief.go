@@ -3,7 +3,6 @@ package gossip
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"hash/fnv"
 
 	"grapevine/internal/base/notify"
@@ -29,7 +28,7 @@ type brief struct {
 
 // encode appends u8 version, u64 sender, u64 sum, u32 report.
 func (b brief) encode(buf []byte) []byte {
-	e := encoder{codec.Encoder{Buf: buf}}
+	e := newEncoder(buf)
 	e.U8(briefVersion)
 	e.U64(b.sender)
 	e.U64(b.sum)
@@ -38,15 +37,10 @@ func (b brief) encode(buf []byte) []byte {
 }
 
 func decodeBrief(bytes []byte) (brief, error) {
-	d := decoder{codec.Decoder{Rest: bytes}}
-	if version := d.U8(); version != briefVersion && d.Problem == "" {
-		return brief{}, fmt.Errorf("brief has version %d, want %d", version, briefVersion)
-	}
+	d := newDecoder(bytes)
+	d.Version(briefVersion)
 	b := brief{sender: d.U64(), sum: d.U64(), report: d.U32()}
-	if problem := d.End(); problem != "" {
-		return brief{}, fmt.Errorf("brief %s", problem)
-	}
-	return b, nil
+	return codec.Result(b, "brief", d.End())
 }
 
 // brief summarizes a digest.
@@ -104,11 +98,11 @@ func (p *Peer) handleBrief(bytes []byte) (from Member, same bool, err error) {
 
 // answerBrief sends this node's digest to a sender whose state differs.
 func (p *Peer) answerBrief(bytes []byte) error {
-	p.counters.headsReceived.add(1)
+	p.count(&p.counts.HeadsReceived, 1)
 	from, same, err := p.handleBrief(bytes)
-	if err == nil && !same && p.members.mayAnswer(fullName(from.ID, from.boot), answerPause) {
-		p.counters.answers.add(1)
-		p.counters.headsSent.add(1)
+	if err == nil && !same && p.members.mayAnswer(from.fullName(), answerPause) {
+		p.count(&p.counts.Answers, 1)
+		p.count(&p.counts.HeadsSent, 1)
 		p.send(from, p.digest().encode([]byte{messageCompare}, packetProblem))
 	}
 	return err

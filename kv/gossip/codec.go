@@ -54,3 +54,8 @@ func (d *decoder) head() kv.Head {
 		Signature: [64]byte(d.Take(64)),
 	}
 }
+
+// newEncoder returns an encoder that appends to buf.
+func newEncoder(buf []byte) encoder { return encoder{codec.Encoder{Buf: buf}} }
+
+func newDecoder(b []byte) decoder { return decoder{codec.Decoder{Rest: b}} }

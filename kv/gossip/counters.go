@@ -1,22 +1,6 @@
 package gossip
 
-import "sync/atomic"
-
-type counter struct{ n atomic.Uint64 }
-
-func (c *counter) add(n int)   { c.n.Add(uint64(n)) }
-func (c *counter) get() uint64 { return c.n.Load() }
-
-type counters struct {
-	headsSent, headsReceived, answers          counter
-	packetsDropped, packetsBad                 counter
-	streamsRefused, connectionsRefused         counter
-	pushes, pushedChanges, pushesSkipped       counter
-	received, applied, repeated                counter
-	pulls, pullsFailed, pullsServed, pullsBusy counter
-	snapshots, snapshotsServed                 counter
-	alarms                                     counter
-}
+import "sync"
 
 // Counts is a snapshot of a Peer's event counters since its start.
 type Counts struct {
@@ -48,16 +32,21 @@ type Counts struct {
 
 // Counts returns the current values of the counters.
 func (p *Peer) Counts() Counts {
-	c := &p.counters
-	return Counts{
-		HeadsSent: c.headsSent.get(), HeadsReceived: c.headsReceived.get(), Answers: c.answers.get(),
-		PacketsDropped: c.packetsDropped.get(), PacketsBad: c.packetsBad.get(),
-		StreamsRefused: c.streamsRefused.get(), ConnectionsRefused: c.connectionsRefused.get(),
-		Pushes: c.pushes.get(), PushedChanges: c.pushedChanges.get(), PushesSkipped: c.pushesSkipped.get(),
-		Received: c.received.get(), Applied: c.applied.get(), Repeated: c.repeated.get(),
-		Pulls: c.pulls.get(), PullsFailed: c.pullsFailed.get(), PullsServed: c.pullsServed.get(), PullsBusy: c.pullsBusy.get(),
-		Neighbours: p.Neighbours(),
-		Snapshots:  c.snapshots.get(), SnapshotsServed: c.snapshotsServed.get(),
-		AlarmsRaised: c.alarms.get(),
-	}
+	p.counting.Lock()
+	counts := p.counts
+	p.counting.Unlock()
+	counts.Neighbours = p.Neighbours()
+	return counts
+}
+
+type counters struct {
+	counting sync.Mutex // guards counts
+	counts   Counts
+}
+
+// count adds n to a field of c.counts.
+func (c *counters) count(field *uint64, n int) {
+	c.counting.Lock()
+	defer c.counting.Unlock()
+	*field += uint64(n)
 }

@@ -8,7 +8,6 @@ import (
 	"unicode"
 
 	"grapevine/kv"
-	"grapevine/kv/codec"
 )
 
 // Kinds of the messages that memberlist carries. The kind is the first byte.
@@ -53,7 +52,7 @@ type planeDigest struct {
 // hash, text problem, u8 number of streams, each u8 id and head, u8 number of planes, each
 // u8 id and u64 digest: about 200 bytes.
 func (d digest) encode(buf []byte, problem int) []byte {
-	e := encoder{codec.Encoder{Buf: buf}}
+	e := newEncoder(buf)
 	e.U8(digestVersion)
 	e.text(string(d.id), maxIDBytes)
 	e.text(d.boot, maxBootBytes)
@@ -76,10 +75,8 @@ func (d digest) encode(buf []byte, problem int) []byte {
 }
 
 func decodeDigest(b []byte) (digest, error) {
-	d := decoder{codec.Decoder{Rest: b}}
-	if version := d.U8(); version != digestVersion && d.Problem == "" {
-		return digest{}, fmt.Errorf("digest has version %d, want %d", version, digestVersion)
-	}
+	d := newDecoder(b)
+	d.Version(digestVersion)
 	g := digest{id: NodeID(d.text(maxIDBytes)), boot: d.text(maxBootBytes), members: d.U64()}
 	g.report.seq = d.U64()
 	g.report.applied = Applied{Rev: d.rev(), TableHash: d.text(maxTableHash), Err: printable(d.text(maxProblem))}

@@ -5,7 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"grapevine/kv/codec"
+	"grapevine/internal/base/notify"
+	"grapevine/internal/base/sleep"
 )
 
 // considerPlane handles another node's digest of a plane.
@@ -16,8 +17,8 @@ func (p *Peer) considerPlane(from Member, c *planeState, theirs uint64) {
 	switch {
 	case theirs == c.Digest():
 	case c.hadDigest(theirs): // the other node has an earlier state of this node
-		if p.members.mayAnswer(fullName(from.ID, from.boot), answerPause) {
-			p.counters.answers.add(1)
+		if p.members.mayAnswer(from.fullName(), answerPause) {
+			p.count(&p.counts.Answers, 1)
 			p.sendHead(from)
 		}
 	case c.mayPull():
@@ -34,7 +35,7 @@ func (p *Peer) takeFlood(conn *connection, from Member, b planeChanges, packet b
 	}
 	fresh, gap, err := p.applyPlane(conn, from, c, b.list, false)
 	if fresh == 0 && !gap && err == nil {
-		p.counters.repeated.add(1)
+		p.count(&p.counts.Repeated, 1)
 	}
 	if gap && !packet {
 		p.puller.wantPlane(c, from)
@@ -48,12 +49,12 @@ func (p *Peer) applyPlane(conn *connection, from Member, c *planeState, list [][
 	if err != nil {
 		return 0, false, err
 	}
-	p.counters.received.add(len(list))
+	p.count(&p.counts.Received, len(list))
 	taken, gap, err := plane.Apply(list)
-	p.counters.applied.add(len(taken))
+	p.count(&p.counts.Applied, len(taken))
 	if len(taken) > 0 {
 		if !p.o.Meta.ReadOnly {
-			c.flood.add(fullName(from.ID, from.boot), taken, pulled)
+			c.flood.add(from.fullName(), taken, pulled)
 		}
 		c.remember()
 		p.updated.Notify()
@@ -116,7 +117,7 @@ func (p *Peer) pullPlane(ctx context.Context, c *planeState, source Member, onDa
 
 // answerVector sends the changes that a node lacks. It starts a pull if this node lacks some too.
 func (p *Peer) answerVector(conn *connection, from Member, body []byte) error {
-	d := decoder{codec.Decoder{Rest: body}}
+	d := newDecoder(body)
 	id := StreamID(d.U8())
 	c := p.plane(id)
 	if c == nil {
@@ -164,7 +165,7 @@ func (q *puller) wantPlane(c *planeState, from Member) {
 	q.mu.Lock()
 	q.planes[c] = from
 	q.mu.Unlock()
-	wake(q.wakePlanes)
+	notify.Wake(q.wakePlanes)
 }
 
 // nextPlane returns a plane to pull and its source, or nil if there is none.
@@ -186,9 +187,7 @@ func (q *puller) runPlanes() {
 			q.pullPlane(c, from)
 			continue
 		}
-		select {
-		case <-q.wakePlanes:
-		case <-q.peer.ctx.Done():
+		if !sleep.On(q.peer.ctx, q.wakePlanes) {
 			return
 		}
 	}
@@ -201,7 +200,7 @@ func (q *puller) pullPlane(c *planeState, source Member) {
 			q.failed(c.ID(), source, err)
 			return err
 		}
-		q.peer.counters.pulls.add(1)
+		q.peer.count(&q.peer.counts.Pulls, 1)
 		return nil
 	}
 	// pull has logged the error.

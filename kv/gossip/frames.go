@@ -36,10 +36,8 @@ func (h hello) encode() []byte {
 }
 
 func decodeHello(b []byte) (hello, error) {
-	d := decoder{codec.Decoder{Rest: b}}
-	if version := d.U8(); version != spreadVersion && d.Problem == "" {
-		return hello{}, fmt.Errorf("hello has version %d, want %d", version, spreadVersion)
-	}
+	d := newDecoder(b)
+	d.Version(spreadVersion)
 	h := hello{cluster: d.text(maxCluster), purpose: purpose(d.U8()), key: packetKey(d.Take(len(packetKey{})))}
 	if d.Problem != "" {
 		return hello{}, fmt.Errorf("hello %s", d.Problem)
@@ -64,7 +62,7 @@ func (c changes) encode() []byte {
 	for _, change := range c.list {
 		size += 4 + len(change)
 	}
-	e := encoder{codec.Encoder{Buf: make([]byte, 0, size)}}
+	e := newEncoder(make([]byte, 0, size))
 	e.U8(uint8(c.stream))
 	e.head(c.since)
 	e.head(c.upTo)
@@ -73,12 +71,9 @@ func (c changes) encode() []byte {
 }
 
 func decodeChanges(b []byte) (changes, error) {
-	d := decoder{codec.Decoder{Rest: b}}
+	d := newDecoder(b)
 	c := changes{stream: StreamID(d.U8()), since: d.head(), upTo: d.head(), list: d.list()}
-	if problem := d.End(); problem != "" {
-		return changes{}, fmt.Errorf("message with changes %s", problem)
-	}
-	return c, nil
+	return codec.Result(c, "message with changes", d.End())
 }
 
 // planeChanges is encoded as u8 plane, u32 count, and for each change u32 length and content.
@@ -92,19 +87,16 @@ func (c planeChanges) encode() []byte {
 	for _, change := range c.list {
 		size += 4 + len(change)
 	}
-	e := encoder{codec.Encoder{Buf: make([]byte, 0, size)}}
+	e := newEncoder(make([]byte, 0, size))
 	e.U8(uint8(c.plane))
 	e.list(c.list)
 	return e.Buf
 }
 
 func decodePlaneChanges(b []byte) (planeChanges, error) {
-	d := decoder{codec.Decoder{Rest: b}}
+	d := newDecoder(b)
 	c := planeChanges{plane: StreamID(d.U8()), list: d.list()}
-	if problem := d.End(); problem != "" {
-		return planeChanges{}, fmt.Errorf("message with changes %s", problem)
-	}
-	return c, nil
+	return codec.Result(c, "message with changes", d.End())
 }
 
 // list writes u32 count, and for each change u32 length and content.
@@ -136,10 +128,7 @@ func (p point) encode() []byte {
 }
 
 func decodePoint(b []byte) (point, error) {
-	d := decoder{codec.Decoder{Rest: b}}
+	d := newDecoder(b)
 	p := point{stream: StreamID(d.U8()), head: d.head()}
-	if problem := d.End(); problem != "" {
-		return point{}, fmt.Errorf("head of a stream %s", problem)
-	}
-	return p, nil
+	return codec.Result(p, "head of a stream", d.End())
 }

@@ -27,7 +27,7 @@ func (p *Peer) NotifyMsg(b []byte) {
 	select {
 	case p.inbox <- slices.Clone(b):
 	default:
-		p.counters.packetsDropped.add(1)
+		p.count(&p.counts.PacketsDropped, 1)
 	}
 }
 
@@ -52,8 +52,8 @@ func (p *Peer) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []byte)
 // sendHeads sends this node's brief to one random member after another.
 func (p *Peer) sendHeads() {
 	for sleep.For(p.ctx, jitter(p.o.Timings.Heads)) {
-		if others := p.members.others(p.o.Meta.ID); len(others) > 0 {
-			p.counters.headsSent.add(1)
+		if others := p.others(); len(others) > 0 {
+			p.count(&p.counts.HeadsSent, 1)
 			p.send(others[rand.IntN(len(others))], p.digest().brief().encode([]byte{messageBrief}))
 		}
 	}
@@ -61,13 +61,13 @@ func (p *Peer) sendHeads() {
 
 // sendHead sends this node's digest to a member.
 func (p *Peer) sendHead(to Member) {
-	p.counters.headsSent.add(1)
+	p.count(&p.counts.HeadsSent, 1)
 	p.send(to, p.digest().encode([]byte{messageDigest}, packetProblem))
 }
 
 // send sends a packet, which may be lost.
 func (p *Peer) send(to Member, message []byte) {
-	address := memberlist.Address{Addr: to.Address, Name: fullName(to.ID, to.boot)}
+	address := memberlist.Address{Addr: to.Address, Name: to.fullName()}
 	if err := p.list.SendToAddress(address, message); err != nil {
 		p.log.Debug("can't send packet", "member", string(to.ID), "err", err)
 	}
@@ -79,7 +79,7 @@ func (p *Peer) readInbox() {
 		select {
 		case message := <-p.inbox:
 			if err := p.handle(message); err != nil {
-				p.counters.packetsBad.add(1)
+				p.count(&p.counts.PacketsBad, 1)
 				p.log.Debug("invalid message", "err", err)
 			}
 		case <-p.ctx.Done():
@@ -96,7 +96,7 @@ func (p *Peer) handle(message []byte) error {
 	case messageDigest:
 		d, err := decodeDigest(body)
 		if err == nil {
-			p.counters.headsReceived.add(1)
+			p.count(&p.counts.HeadsReceived, 1)
 			p.handleDigest(d, false)
 		}
 		return err
@@ -105,7 +105,7 @@ func (p *Peer) handle(message []byte) error {
 	case messageCompare:
 		d, err := decodeDigest(body)
 		if err == nil {
-			p.counters.headsReceived.add(1)
+			p.count(&p.counts.HeadsReceived, 1)
 			p.compare(d)
 		}
 		return err
@@ -154,8 +154,8 @@ func (p *Peer) consider(from Member, s Stream, theirs kv.Head, urgent bool) verd
 		if p.contradicts(from, s, ours, theirs) {
 			return diverged
 		}
-		if p.members.mayAnswer(fullName(from.ID, from.boot), answerPause) {
-			p.counters.answers.add(1)
+		if p.members.mayAnswer(from.fullName(), answerPause) {
+			p.count(&p.counts.Answers, 1)
 			p.sendHead(from)
 		}
 	case pull, replace:

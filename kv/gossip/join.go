@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"grapevine/internal/base/sleep"
-	"grapevine/kv/codec"
+	"grapevine/internal/base/xslices"
 )
 
 const (
@@ -48,25 +48,22 @@ func (p *Peer) Join(ctx context.Context, seeds ...string) error {
 	p.knownPeers.addSeeds(seeds)
 	pauses := sleep.Backoff{Least: 500 * time.Millisecond, Most: 10 * time.Second}
 	for {
-		some := shuffled(seeds)
-		err := p.contact(some[:min(len(some), maxSeeds)])
+		some := xslices.Shuffle(slices.Clone(seeds))
+		err := p.contact(xslices.First(some, maxSeeds))
 		switch {
 		case p.knownPeers.left.Load():
 			return ErrLeft
-		case err == nil && len(p.members.others(p.o.Meta.ID)) > 0:
+		case err == nil && len(p.others()) > 0:
 			return nil
 		case err == nil:
 			err = errors.New("the seeds lead only to this node")
 		}
 		p.log.Warn("no seed responds", "seeds", len(seeds), "err", err)
-		timer := time.NewTimer(pauses.Next())
 		select {
-		case <-timer.C:
+		case <-time.After(pauses.Next()):
 		case <-ctx.Done():
-			timer.Stop()
 			return fmt.Errorf("join: %w; last: %w", ctx.Err(), err)
 		case <-p.ctx.Done():
-			timer.Stop()
 			return net.ErrClosed
 		}
 	}
@@ -113,7 +110,7 @@ func (p *Peer) contactOne(address string) error {
 	}
 	var problems error
 	if len(ips) > 1 { // a name for all nodes leads to this one too
-		ips = slices.DeleteFunc(shuffled(ips), func(ip string) bool { return net.JoinHostPort(ip, port) == p.o.Advertise.String() })
+		ips = slices.DeleteFunc(xslices.Shuffle(ips), func(ip string) bool { return net.JoinHostPort(ip, port) == p.o.Advertise.String() })
 	}
 	for _, ip := range ips {
 		if ctx.Err() != nil {
@@ -155,7 +152,7 @@ func (p *Peer) rejoin() {
 			}
 		}
 		wait := time.Duration((0.9 + 0.2*rand.Float64()) * float64(p.o.Timings.Rejoin))
-		if len(p.members.others(p.o.Meta.ID)) == 0 {
+		if len(p.others()) == 0 {
 			wait = alone.Next()
 		} else {
 			alone.Reset()
@@ -173,18 +170,12 @@ func (p *Peer) missing() []string {
 	living = append(living, p.o.Advertise.String())
 	known, seeds := p.knownPeers.candidates()
 	var missing []string
-	for _, address := range slices.Concat(known, shuffled(slices.Concat(dead, seeds))) {
+	for _, address := range slices.Concat(known, xslices.Shuffle(slices.Concat(dead, seeds))) {
 		if !slices.Contains(living, address) && !slices.Contains(missing, address) {
 			missing = append(missing, address)
 		}
 	}
-	return missing[:min(len(missing), maxContacts)]
-}
-
-func shuffled(list []string) []string {
-	list = slices.Clone(list)
-	rand.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
-	return list
+	return xslices.First(missing, maxContacts)
 }
 
 // Leave notifies the others that this node leaves, so that they don't treat it as dead. It waits at most grace
@@ -195,10 +186,10 @@ func (p *Peer) Leave(grace time.Duration) error {
 	}
 	defer p.unlockList()
 	p.knownPeers.left.Store(true)
-	name := fullName(p.o.Meta.ID, p.o.Boot)
+	name := p.fullName()
 	p.members.markLeaving(name)
 	// The departure must arrive before memberlist's message, or the others count this node as dead for a moment.
-	for _, member := range p.members.others(p.o.Meta.ID) {
+	for _, member := range p.others() {
 		p.send(member, departed(name))
 	}
 	p.spawn(func() { p.spreadDeparture(name) })
@@ -224,7 +215,7 @@ func (p *Peer) Shun(id NodeID) { p.members.shun(id) }
 
 func (p *Peer) spreadDeparture(name string) {
 	for range departures {
-		for _, member := range p.members.others(p.o.Meta.ID) {
+		for _, member := range p.others() {
 			p.send(member, departed(name))
 		}
 		if !sleep.For(p.ctx, departurePause) {
@@ -234,7 +225,7 @@ func (p *Peer) spreadDeparture(name string) {
 }
 
 func departed(name string) []byte {
-	e := encoder{codec.Encoder{Buf: []byte{messageDeparted}}}
+	e := newEncoder([]byte{messageDeparted})
 	e.text(name, maxFullName)
 	return e.Buf
 }
@@ -243,15 +234,15 @@ const maxFullName = maxIDBytes + 1 + maxBootBytes
 
 // handleDeparted records a departure, and forwards it if it is new.
 func (p *Peer) handleDeparted(body []byte) error {
-	d := decoder{codec.Decoder{Rest: body}}
+	d := newDecoder(body)
 	name := d.text(maxFullName)
 	if problem := d.End(); problem != "" {
 		return fmt.Errorf("departure %s", problem)
 	}
-	if name == fullName(p.o.Meta.ID, p.o.Boot) || !p.members.markLeaving(name) {
+	if name == p.fullName() || !p.members.markLeaving(name) {
 		return nil
 	}
-	others := p.members.others(p.o.Meta.ID)
+	others := p.others()
 	for range min(departureFanOut, len(others)) {
 		p.send(others[rand.IntN(len(others))], departed(name))
 	}

@@ -53,9 +53,8 @@ func (p *Peer) keepLinks() {
 func (p *Peer) keepLinksTo(neighbours []Member, leader NodeID, members, refreshed <-chan struct{}) {
 	for {
 		p.setLinks(neighbours)
-		timer := time.NewTimer(p.o.Timings.Heads)
 		select {
-		case <-timer.C:
+		case <-time.After(p.o.Timings.Heads):
 			if p.o.Leader() == leader {
 				continue
 			}
@@ -64,13 +63,12 @@ func (p *Peer) keepLinksTo(neighbours []Member, leader NodeID, members, refreshe
 		case <-refreshed:
 		case <-p.ctx.Done():
 		}
-		timer.Stop()
 		return
 	}
 }
 
 func (p *Peer) neighbours(leader NodeID) []Member {
-	around := Neighbourhood{Self: p.self(), Leader: leader, Members: p.members.others(p.o.Meta.ID)}
+	around := Neighbourhood{Self: p.self(), Leader: leader, Members: p.others()}
 	ids := p.o.Neighbours(around)
 	neighbours := make([]Member, 0, len(ids))
 	for _, m := range around.Members {
@@ -126,7 +124,7 @@ func (p *Peer) release(l *link) {
 
 // link returns the link to a member, and creates it if necessary. The caller holds mu.
 func (p *Peer) link(member Member) *link {
-	name := fullName(member.ID, member.boot)
+	name := member.fullName()
 	l := p.links[name]
 	if l == nil {
 		l = &link{
@@ -141,7 +139,7 @@ func (p *Peer) link(member Member) *link {
 func (p *Peer) linked(member Member) *link {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.links[fullName(member.ID, member.boot)]
+	return p.links[member.fullName()]
 }
 
 // Neighbours returns the number of members that are connected to exchange pushes.
@@ -214,7 +212,7 @@ func (l *link) connected() *session {
 // run keeps the link connected. The member with the lower name dials, so that only one side does. A read-only node
 // always dials, because the other side never does.
 func (l *link) run(ctx context.Context) {
-	dials := fullName(l.peer.o.Meta.ID, l.peer.o.Boot) < l.name || l.peer.o.Meta.ReadOnly
+	dials := l.peer.fullName() < l.name || l.peer.o.Meta.ReadOnly
 	pauses := sleep.Backoff{Least: 100 * time.Millisecond, Most: 5 * time.Second}
 	for first := true; ; first = false {
 		if !l.waitDisconnected(ctx, dials && first) {
@@ -253,11 +251,9 @@ func (l *link) awaitDial(ctx context.Context) bool {
 	if l.connected() != nil {
 		return true
 	}
-	timer := time.NewTimer(jitter(dialWait))
-	defer timer.Stop()
 	select {
 	case <-changed:
-	case <-timer.C:
+	case <-time.After(jitter(dialWait)):
 	case <-ctx.Done():
 		return false
 	}

@@ -44,3 +44,5 @@ func (m Member) alive() bool { return m.Status == Alive || m.Status == Suspect }
 // fullName returns the member's name in memberlist. It contains the boot, so that a node that returns at another
 // address is a new member and not an address conflict.
 func fullName(id NodeID, boot string) string { return string(id) + "-" + boot }
+
+func (m Member) fullName() string { return fullName(m.ID, m.boot) }

@@ -281,12 +281,7 @@ func (m *members) mayAnswer(name string, pause time.Duration) bool {
 func (m *members) tidy(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	var gone []*entry
-	for _, e := range m.entries {
-		if !e.alive() {
-			gone = append(gone, e)
-		}
-	}
+	gone := slices.DeleteFunc(slices.Collect(maps.Values(m.entries)), (*entry).alive)
 	slices.SortFunc(gone, func(a, b *entry) int { return b.since.Compare(a.since) })
 	for i, e := range gone {
 		keep := keepDead
@@ -294,7 +289,7 @@ func (m *members) tidy(now time.Time) {
 			keep = keepLeft
 		}
 		if i >= maxGone || now.Sub(e.since) > keep {
-			delete(m.entries, fullName(e.ID, e.boot))
+			delete(m.entries, e.fullName())
 			m.notifyChanged()
 		}
 	}

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
-
-	"grapevine/kv/codec"
 )
 
 // Limits of a node's metadata, in bytes. All fields together fit into the 512 bytes that memberlist allows.
@@ -129,10 +127,8 @@ func encodeMeta(m Meta) []byte {
 }
 
 func decodeMeta(b []byte) (Meta, error) {
-	d := decoder{codec.Decoder{Rest: b}}
-	if version := d.U8(); version != metaVersion && d.Problem == "" {
-		return Meta{}, fmt.Errorf("node metadata has version %d, want %d", version, metaVersion)
-	}
+	d := newDecoder(b)
+	d.Version(metaVersion)
 	m := Meta{
 		ID:      NodeID(d.text(maxIDBytes)),
 		Name:    d.text(maxNameBytes),

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"grapevine/internal/base/xslices"
 )
 
 // Default values of Timings.
@@ -143,13 +145,7 @@ func (o *Options) checkStreams() error {
 	if len(o.Streams) > maxStreams || len(o.Planes) > maxStreams {
 		return fmt.Errorf("%d streams, %d planes: at most %d of each are supported", len(o.Streams), len(o.Planes), maxStreams)
 	}
-	var ids []StreamID
-	for _, s := range o.Streams {
-		ids = append(ids, s.ID())
-	}
-	for _, p := range o.Planes {
-		ids = append(ids, p.ID())
-	}
+	ids := slices.Concat(xslices.Map(o.Streams, Stream.ID), xslices.Map(o.Planes, Plane.ID))
 	for i, id := range ids {
 		if slices.Contains(ids[:i], id) {
 			return fmt.Errorf("stream id %d is used twice", id)
@@ -219,7 +215,7 @@ const membersExchange = 10 * time.Minute
 // memberlistConfig returns memberlist's LAN configuration with this package's changes.
 func (p *Peer) memberlistConfig() *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
-	c.Name = fullName(p.o.Meta.ID, p.o.Boot)
+	c.Name = p.fullName()
 	c.Label = p.o.Cluster
 	c.Transport = p.transport
 	c.BindPort = int(p.o.Advertise.Port())

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"grapevine/internal/base/sleep"
-	"grapevine/kv/codec"
 )
 
 // Small pushes are sent by packet too. After a loss, a TCP connection stalls for at least 200 ms until the
@@ -47,11 +46,11 @@ func (p *Peer) sendPush(to Member, message byte, key *packetKey, body []byte) {
 	if len(body) > maxPacketPush || to.Address == "" {
 		return
 	}
-	p.send(to, pushPacket(message, fullName(p.o.Meta.ID, p.o.Boot), key, body))
+	p.send(to, pushPacket(message, p.fullName(), key, body))
 }
 
 func pushPacket(message byte, from string, key *packetKey, body []byte) []byte {
-	e := encoder{codec.Encoder{Buf: make([]byte, 0, 1+1+maxFullName+len(packetSeal{})+len(body))}}
+	e := newEncoder(make([]byte, 0, 1+1+maxFullName+len(packetSeal{})+len(body)))
 	e.U8(message)
 	e.text(from, maxFullName)
 	if key != nil {
@@ -71,13 +70,13 @@ func (p *Peer) sealedBy(from Member, seal packetSeal, body []byte) (*session, bo
 	if s == nil {
 		return nil, false
 	}
-	want := s.theirs.key.seal(fullName(from.ID, from.boot), body)
+	want := s.theirs.key.seal(from.fullName(), body)
 	return s, hmac.Equal(want[:], seal[:])
 }
 
 // handlePush handles a push from a packet. The sender of a stream's changes is not authenticated.
 func (p *Peer) handlePush(message byte, b []byte) error {
-	d := decoder{codec.Decoder{Rest: b}}
+	d := newDecoder(b)
 	name := d.text(maxFullName)
 	if d.Problem != "" {
 		return fmt.Errorf("push %s", d.Problem)
@@ -144,16 +143,13 @@ func (p *Peer) reportToLeader() {
 		if !sleep.For(p.ctx, max(appliedPause, spread-delay)) {
 			return
 		}
-		timer := time.NewTimer(pauses.Next())
 		select {
 		case <-reported:
 		case <-refreshed:
-		case <-timer.C:
+		case <-time.After(pauses.Next()):
 		case <-p.ctx.Done():
-			timer.Stop()
 			return
 		}
-		timer.Stop()
 	}
 }
 

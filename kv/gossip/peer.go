@@ -23,8 +23,8 @@ type Peer struct {
 	transport *transport
 	members   *members
 	alarms    alarms
-	counters  counters
-	timeline  timeline
+	counters
+	timeline timeline
 
 	ctx   context.Context // done when the peer is closed
 	stop  context.CancelFunc
@@ -115,7 +115,7 @@ func newPeer(o Options) (*Peer, error) {
 	}
 	p.ctx, p.stop = context.WithCancel(context.Background())
 	p.members = &members{log: p.log, entries: map[string]*entry{}, shunned: map[NodeID]bool{}}
-	p.alarms = alarms{log: p.log, changed: &p.members.changed, raised: &p.counters.alarms, list: map[alarmKey]*Alarm{}}
+	p.alarms = alarms{log: p.log, changed: &p.members.changed, raised: func() { p.count(&p.counts.AlarmsRaised, 1) }, list: map[alarmKey]*Alarm{}}
 	p.puller, p.readOnlyPulls = newPuller(p), make(chan readOnlyPull, readOnlyPulls)
 	for _, plane := range o.Planes {
 		p.planes = append(p.planes, &planeState{Plane: plane})
@@ -219,7 +219,7 @@ func (p *Peer) Alarms() []Alarm { return p.alarms.all() }
 // Refresh notifies the peer that results of the Options' functions have changed, such as the leader.
 func (p *Peer) Refresh() {
 	p.refreshed.Notify()
-	wake(p.puller.wakeStreams)
+	notify.Wake(p.puller.wakeStreams)
 }
 
 // SetMeta changes this node's metadata except its id.
@@ -248,9 +248,7 @@ func (p *Peer) watch(s Stream) {
 			p.timeline.note(s.Head().Rev)
 		}
 		p.updated.Notify()
-		select {
-		case <-changed:
-		case <-p.ctx.Done():
+		if !sleep.On(p.ctx, changed) {
 			return
 		}
 	}
@@ -263,9 +261,7 @@ func (p *Peer) watchPlane(c *planeState) {
 		c.flood.add("", c.Made(), false)
 		c.remember()
 		p.updated.Notify()
-		select {
-		case <-changed:
-		case <-p.ctx.Done():
+		if !sleep.On(p.ctx, changed) {
 			return
 		}
 	}
@@ -338,7 +334,7 @@ func (p *Peer) Report(rev kv.Rev, tableHash string, problem error) {
 	p.report = report{seq: p.report.seq + 1, applied: applied}
 	r := p.report
 	p.mu.Unlock()
-	p.members.reported(fullName(p.o.Meta.ID, p.o.Boot), r)
+	p.members.reported(p.fullName(), r)
 	p.reported.Notify()
 }
 
@@ -347,3 +343,8 @@ func (p *Peer) Applied() map[NodeID]Applied { return p.members.applied() }
 
 // AppliedChanged returns a channel that is closed when Applied changes.
 func (p *Peer) AppliedChanged() <-chan struct{} { return p.members.appliedChanged.Next() }
+
+// others returns the living members except this node. The caller must not change the list.
+func (p *Peer) others() []Member { return p.members.others(p.o.Meta.ID) }
+
+func (p *Peer) fullName() string { return fullName(p.o.Meta.ID, p.o.Boot) }

@@ -17,5 +17,5 @@ func (p *Peer) Ping(id NodeID) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	return p.list.Ping(fullName(member.ID, member.boot), address)
+	return p.list.Ping(member.fullName(), address)
 }

@@ -89,12 +89,7 @@ func (q *puller) want(from Member, s Stream, head kv.Head, urgent bool) {
 		w.sources[from.ID] = from
 	}
 	q.mu.Unlock()
-	wake(q.wakeStreams)
-}
-
-// wake signals c without blocking.
-func wake(c chan struct{}) {
-	notify.Wake(c)
+	notify.Wake(q.wakeStreams)
 }
 
 // run pulls whenever changes of a stream are wanted.
@@ -112,9 +107,7 @@ func (q *puller) run() {
 		switch {
 		case s == nil:
 			pauses.Reset()
-			select {
-			case <-q.wakeStreams:
-			case <-q.peer.ctx.Done():
+			if !sleep.On(q.peer.ctx, q.wakeStreams) {
 				return
 			}
 			continue
@@ -130,7 +123,7 @@ func (q *puller) run() {
 		}
 		pauses.Most = failedPause
 		if busy {
-			pauses.Most += time.Duration(len(q.peer.members.others(q.peer.o.Meta.ID))) * busyPerMember
+			pauses.Most += time.Duration(len(q.peer.others())) * busyPerMember
 		}
 		if !q.waitAfterFailure(source, busy, pauses.Next()) {
 			return
@@ -158,12 +151,11 @@ func (q *puller) mayBePushed(s Stream) bool {
 // when there is another member to try: after a partition, no node should wait because of earlier failures. It
 // returns false when the peer is closed.
 func (q *puller) waitAfterFailure(tried Member, busy bool, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
+	elapsed := time.After(d)
 	for busy || !q.hasOtherSource(tried) {
 		select {
 		case <-q.wakeStreams:
-		case <-timer.C:
+		case <-elapsed:
 			return true
 		case <-q.peer.ctx.Done():
 			return false
@@ -213,7 +205,7 @@ func (q *puller) source(w *missingChanges, fit func(Member) bool) Member {
 	if m := anyOf(maps.Values(w.sources), fit); m.ID != "" {
 		return m
 	}
-	return anyOf(slices.Values(q.peer.members.others(q.peer.o.Meta.ID)), fit)
+	return anyOf(slices.Values(q.peer.others()), fit)
 }
 
 // anyOf returns a random fit member, or the zero Member. It copies no list, because it is called for a thousand
@@ -246,7 +238,7 @@ func (q *puller) pull(s Stream, source Member) error {
 // record records the result of a pull, so that the next one chooses a better source.
 func (q *puller) record(s Stream, source Member, err error) {
 	if err == nil {
-		q.peer.counters.pulls.add(1)
+		q.peer.count(&q.peer.counts.Pulls, 1)
 		return
 	}
 	q.failed(s.ID(), source, err)
@@ -268,7 +260,7 @@ func (q *puller) record(s Stream, source Member, err error) {
 }
 
 func (q *puller) failed(stream StreamID, source Member, err error) {
-	q.peer.counters.pullsFailed.add(1)
+	q.peer.count(&q.peer.counts.PullsFailed, 1)
 	q.peer.log.Debug("pull failed", "from", string(source.ID), "stream", int(stream), "err", err)
 }
 
@@ -340,7 +332,7 @@ func (p *Peer) takeDelta(from Member, s Stream, body []byte) error {
 	if c.stream != s.ID() {
 		return fmt.Errorf("changes belong to stream %d, not %d", c.stream, s.ID())
 	}
-	p.counters.received.add(len(c.list))
+	p.count(&p.counts.Received, len(c.list))
 	p.knows(from, c.stream, c.upTo)
 	return p.apply(from, s, c)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 )
 
 // A read-only member relays no changes of planes, so it is in no tree. It connects to a few other members, its feeders,
@@ -31,7 +32,7 @@ func feeders(self NodeID, members []Member) (ids []NodeID) {
 		list[i] = place{id: m.ID, hash: salted(0, 'f', self+m.ID)}
 	}
 	slices.SortFunc(list, place.compare)
-	for _, p := range list[:min(len(list), trees)] {
+	for _, p := range xslices.First(list, trees) {
 		ids = append(ids, p.id)
 	}
 	return ids

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -38,11 +39,11 @@ func (p *Peer) servePull(c *connection, theirs hello) error {
 // inTurn calls answer if the limits of concurrent pulls allow it. Otherwise it responds that this node is busy.
 func (p *Peer) inTurn(c *connection, theirs hello, answer func() error) error {
 	if !p.beginPull(theirs.digest.id) {
-		p.counters.pullsBusy.add(1)
+		p.count(&p.counts.PullsBusy, 1)
 		return c.write(frameBusy, nil)
 	}
 	defer p.endPull(theirs.digest.id)
-	p.counters.pullsServed.add(1)
+	p.count(&p.counts.PullsServed, 1)
 	return answer()
 }
 
@@ -102,7 +103,7 @@ func (p *Peer) sendDelta(c *connection, from Member, s Stream, since kv.Head) er
 
 // sendSnapshot sends the whole state. Only voters and learners may, because receivers don't trust an edge.
 func (p *Peer) sendSnapshot(c *connection, s Stream) error {
-	if p.role() == Edge {
+	if p.self().Role == Edge {
 		return c.write(frameNotVoter, nil)
 	}
 	head, write := s.Snapshot()
@@ -116,14 +117,8 @@ func (p *Peer) sendSnapshot(c *connection, s Stream) error {
 	if err := errors.Join(write(packed), packed.Close()); err != nil {
 		return err
 	}
-	p.counters.snapshotsServed.add(1)
+	p.count(&p.counts.SnapshotsServed, 1)
 	return c.write(frameEnd, nil)
-}
-
-func (p *Peer) role() Role {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.meta.Role
 }
 
 type chunkWriter struct{ c *connection }
@@ -132,12 +127,11 @@ var _ io.Writer = chunkWriter{}
 
 func (w chunkWriter) Write(b []byte) (int, error) {
 	written := 0
-	for len(b) > 0 {
-		n := min(len(b), chunkBytes)
-		if err := w.c.write(frameChunk, b[:n]); err != nil {
+	for chunk := range slices.Chunk(b, chunkBytes) {
+		if err := w.c.write(frameChunk, chunk); err != nil {
 			return written, err
 		}
-		written, b = written+n, b[n:]
+		written += len(chunk)
 	}
 	return written, nil
 }

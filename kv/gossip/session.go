@@ -53,7 +53,7 @@ func (p *Peer) attach(member Member, s *session) (*link, error) {
 func (l *link) attach(s *session) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	lower := fullName(l.peer.o.Meta.ID, l.peer.o.Boot) < l.name
+	lower := l.peer.fullName() < l.name
 	if old := l.session; old != nil {
 		if old.dialed == lower && s.dialed != lower {
 			return errReplaced
@@ -128,8 +128,7 @@ func (p *Peer) readSession(s *session) error {
 // write pushes new changes. It sends a brief regularly as a keepalive, and to the leader a digest whenever this
 // node serves something new.
 func (l *link) write(s *session, ended chan error) error {
-	alive := time.NewTicker(jitter(keepAlive))
-	defer alive.Stop()
+	alive := time.Tick(jitter(keepAlive))
 	sent := l.peer.reportSeq()
 	for {
 		updated, reported := l.peer.updated.Next(), l.peer.reported.Next()
@@ -145,7 +144,7 @@ func (l *link) write(s *session, ended chan error) error {
 		select {
 		case <-updated:
 		case <-reported:
-		case <-alive.C:
+		case <-alive:
 			if err := s.write(frameBrief, l.peer.digest().brief().encode(nil)); err != nil {
 				return err
 			}
@@ -196,14 +195,14 @@ func (l *link) push(s *session, stream Stream) error {
 	}
 	list, upTo, err := stream.Delta(known, maxPushBytes)
 	if err != nil || relate(ours, upTo) == older || len(list) == 1 && len(list[0]) > maxPushBytes {
-		l.peer.counters.pushesSkipped.add(1)
+		l.peer.count(&l.peer.counts.PushesSkipped, 1)
 		l.setHead(stream.ID(), ours)
 		return l.sendDigest(s)
 	}
 	// Recorded before sending, so that changes that come back meanwhile are not sent again.
 	l.learn(stream.ID(), upTo)
-	l.peer.counters.pushes.add(1)
-	l.peer.counters.pushedChanges.add(len(list))
+	l.peer.count(&l.peer.counts.Pushes, 1)
+	l.peer.count(&l.peer.counts.PushedChanges, len(list))
 	body := changes{stream: stream.ID(), since: known, upTo: upTo, list: list}.encode()
 	l.peer.sendPush(l.remote(), messageChanges, nil, body)
 	return s.write(frameChanges, body)
@@ -214,12 +213,12 @@ func (l *link) pushPlane(s *session, c *planeState) error {
 	for {
 		list, more, ok := l.take(c)
 		if !ok {
-			l.peer.counters.pushesSkipped.add(1)
+			l.peer.count(&l.peer.counts.PushesSkipped, 1)
 			return l.sendDigest(s)
 		}
 		if len(list) > 0 {
-			l.peer.counters.pushes.add(1)
-			l.peer.counters.pushedChanges.add(len(list))
+			l.peer.count(&l.peer.counts.Pushes, 1)
+			l.peer.count(&l.peer.counts.PushedChanges, len(list))
 			body := planeChanges{plane: c.ID(), list: list}.encode()
 			l.peer.sendPush(l.remote(), messageFlood, &s.key, body)
 			if err := s.write(frameFlood, body); err != nil {

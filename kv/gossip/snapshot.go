@@ -53,7 +53,7 @@ func (p *Peer) takeSnapshot(c *connection, from Member, s Stream, body []byte) e
 	if err != nil {
 		return err
 	}
-	p.counters.snapshots.add(1)
+	p.count(&p.counts.Snapshots, 1)
 	head := s.Head()
 	p.applyHeld(s)
 	p.knows(from, s.ID(), head)

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -26,13 +28,13 @@ const (
 
 // transport carries memberlist's packets and streams over the connections in Options.
 type transport struct {
-	o        *Options
-	counters *counters
-	packets  chan *memberlist.Packet
-	streams  chan net.Conn
-	ctx      context.Context // done after Shutdown
-	stop     context.CancelFunc
-	group    sync.WaitGroup
+	o *Options
+	*counters
+	packets chan *memberlist.Packet
+	streams chan net.Conn
+	ctx     context.Context // done after Shutdown
+	stop    context.CancelFunc
+	group   sync.WaitGroup
 
 	mu     sync.Mutex // guards all below
 	conns  map[*checkedStream]bool
@@ -73,7 +75,7 @@ func (t *transport) readPackets() {
 			continue
 		}
 		if !validPacket(b[:n], t.o.Cluster, len(t.o.Keys) > 0) {
-			t.counters.packetsBad.add(1)
+			t.count(&t.counts.PacketsBad, 1)
 			continue
 		}
 		packet := &memberlist.Packet{Buf: append([]byte(nil), b[:n]...), From: from, Timestamp: time.Now()}
@@ -97,7 +99,7 @@ func (t *transport) accept() {
 		}
 		stream := t.register(conn, true)
 		if stream == nil {
-			t.counters.streamsRefused.add(1)
+			t.count(&t.counts.StreamsRefused, 1)
 			conn.Close()
 			continue
 		}
@@ -174,14 +176,11 @@ func (t *transport) Shutdown() error {
 	}
 	t.closed = true
 	t.stop()
-	open := make([]net.Conn, 0, len(t.conns))
-	for g := range t.conns {
-		open = append(open, g.Conn)
-	}
+	open := slices.Collect(maps.Keys(t.conns))
 	t.mu.Unlock()
 	err := errors.Join(t.o.Packets.Close(), t.o.Membership.Listener.Close())
-	for _, conn := range open {
-		conn.Close()
+	for _, g := range open {
+		g.Conn.Close()
 	}
 	t.group.Wait()
 	return err

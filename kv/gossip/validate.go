@@ -90,7 +90,7 @@ func (g *checkedStream) begin() ([]byte, error) {
 		problem = "has an impossible length"
 	}
 	if problem != "" {
-		g.transport.counters.streamsRefused.add(1)
+		g.transport.count(&g.transport.counts.StreamsRefused, 1)
 		return nil, fmt.Errorf("stream from %s %s", g.RemoteAddr(), problem)
 	}
 	return begun, nil

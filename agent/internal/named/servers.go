@@ -6,10 +6,10 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"sync"
 
 	"grapevine/gateway/http1"
 	sockets "grapevine/internal/base/socket"
+	"grapevine/internal/peer"
 )
 
 // The methods in this file apply those of http1.Server to the servers of all listeners, including removed ones that
@@ -50,12 +50,7 @@ func (s *Set) CloseAfterResponses() {
 // Shutdown closes the sockets, and waits for the requests in progress until ctx is done.
 func (s *Set) Shutdown(ctx context.Context) error {
 	closeErr, servers := s.stop(), s.all()
-	errs := make([]error, len(servers))
-	var ending sync.WaitGroup
-	for i, server := range servers {
-		ending.Go(func() { errs[i] = server.Shutdown(ctx) })
-	}
-	ending.Wait()
+	errs := peer.Map(servers, len(servers), func(server *http1.Server) error { return server.Shutdown(ctx) })
 	return errors.Join(append(errs, closeErr)...)
 }
 

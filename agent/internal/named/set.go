@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -19,6 +18,7 @@ import (
 	"grapevine/internal/base/sleep"
 	sockets "grapevine/internal/base/socket"
 	"grapevine/internal/base/systemd"
+	"grapevine/internal/base/xslices"
 )
 
 // retryEvery is the time between attempts to open a listener whose address was in use.
@@ -286,8 +286,7 @@ func (s *Set) Closed() (why map[string]string, alarms finding.Alarms) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	why = map[string]string{}
-	for _, name := range slices.Sorted(maps.Keys(s.closed)) {
-		err := s.closed[name]
+	for name, err := range xslices.ByKey(s.closed) {
 		why[string(name)] = err.Error()
 		if !errors.Is(err, errNotAllowed) {
 			f := alarms.Add("listener_closed", "", "listener %s is not open: %v", name, err)

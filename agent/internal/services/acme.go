@@ -42,9 +42,9 @@ func (s *Set) acmeService() service.Service {
 	return service.Service{
 		Run:    s.acme.Run,
 		Alarms: s.acmeAlarms,
-		Metrics: []prometheus.Collector{prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "grapevine_acme_problems", Help: "Hosts whose certificate can't be obtained or renewed by ACME. `agent status` has the reasons.",
-		}, func() float64 { return float64(len(s.acme.Problems())) })},
+		Metrics: []prometheus.Collector{service.Gauge("grapevine_acme_problems",
+			"Hosts whose certificate can't be obtained or renewed by ACME. `agent status` has the reasons.",
+			func() float64 { return float64(len(s.acme.Problems())) })},
 	}
 }
 

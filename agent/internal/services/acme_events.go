@@ -9,6 +9,7 @@ import (
 
 	"grapevine/agent/acme"
 	"grapevine/agent/events"
+	"grapevine/internal/base/xslices"
 )
 
 const (
@@ -45,7 +46,7 @@ func (s *Set) recordHostState(h acme.HostStatus) {
 func (h *hostEvents) add(e events.Event) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.recent = slices.Insert(h.recent[:min(len(h.recent), maxHostEvents-1)], 0, e)
+	h.recent = slices.Insert(xslices.First(h.recent, maxHostEvents-1), 0, e)
 }
 
 func (h *hostEvents) since(t time.Time) []events.Event {

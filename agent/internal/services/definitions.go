@@ -8,6 +8,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/notify"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/service"
 	"grapevine/kv"
 )
@@ -30,7 +31,7 @@ func (s *Set) definitionService() service.Service {
 				next := swapped.Next()
 				var retry <-chan time.Time
 				if ops := s.outdatedDefinitions(); ops != nil {
-					s.storeDefinitions(ctx, ops[:min(len(ops), definitionsPerWrite)])
+					s.storeDefinitions(ctx, xslices.First(ops, definitionsPerWrite))
 					retry = time.After(definitionsRetry)
 				}
 				select {

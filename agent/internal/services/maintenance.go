@@ -7,7 +7,6 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/internal/base/sleep"
-	"grapevine/internal/service"
 	"grapevine/kv"
 )
 
@@ -17,8 +16,6 @@ const (
 	// clock, which might otherwise end a maintenance early on other nodes.
 	clearAfter = 5 * time.Minute
 )
-
-func (s *Set) maintenanceService() service.Service { return service.Service{Run: s.clearMaintenance} }
 
 // clearMaintenance removes expired maintenances until ctx is done: the key if this node leads, and this node's
 // own ones. Nothing depends on it, because each node ends maintenances itself.
@@ -56,7 +53,7 @@ func (s *Set) clear(ctx context.Context, m gateway.MaintenanceStatus) error {
 	defer cancel()
 	// Delete only this revision, because a new maintenance may have begun.
 	_, err = s.Propose(ctx, kv.Txn{
-		Compare: []kv.Compare{{Key: key, Target: kv.TargetModRev, Op: kv.Equal, Rev: rev}},
+		Compare: []kv.Compare{kv.IfModRev(key, rev)},
 		Then:    []kv.Op{kv.Delete(key)},
 		By:      "node:" + s.Name,
 		Message: fmt.Sprintf("ended as scheduled at %s", m.Until.Format(time.RFC3339)),

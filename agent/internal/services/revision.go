@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"grapevine/gateway"
+	"grapevine/internal/base/sleep"
 	"grapevine/internal/service"
 )
 
@@ -25,10 +26,7 @@ func (s *Set) revisionService() service.Service {
 		for ctx.Err() == nil {
 			changed := s.Store.Changed()
 			s.cluster.Served(s.Store.View().Rev(), "")
-			select {
-			case <-changed:
-			case <-ctx.Done():
-			}
+			sleep.On(ctx, changed)
 		}
 		return nil
 	}}

@@ -55,13 +55,13 @@ func (s *Set) list() (list []service.Service) {
 	s.Stats, s.Tail = statsservice.New(s.Node, s.env.Report), tailservice.New(s.Node)
 	s.Purges, purges = purgeservice.New(s.Node)
 	s.OtherFiles = review.NewOthers(s.Node)
-	list = append(list, s.revisionService(), s.tunnelService(), s.eventService(), purges, outages, s.OtherFiles.Service(s.Node), queueservice.New(s.Node), blockservice.New(s.Node))
+	list = append(list, s.revisionService(), service.Service{Run: s.Tunnels.Run}, s.eventService(), purges, outages, s.OtherFiles.Service(s.Node), queueservice.New(s.Node), blockservice.New(s.Node))
 	if s.Gateway == nil {
 		return list
 	}
 	var keys service.Service
 	s.Keys, keys = keysetservice.New(s.Node)
-	return append(list, s.acmeService(), keys, revocationservice.New(s.Node), s.ticketService(), s.maintenanceService(), s.definitionService(), s.tracingService(),
+	return append(list, s.acmeService(), keys, revocationservice.New(s.Node), service.Service{Run: s.renewTickets}, service.Service{Run: s.clearMaintenance}, s.definitionService(), s.tracingService(),
 		usageservice.New(s.Node, s.env.UsageFile), usageservice.NewQuotas(s.Node, s.env.QuotasFile),
 		discoveryservice.NewService(s.Node, s.env.OpenSource, s.env.IsNamedListener),
 		controller.NewService(s.Node, s.env.Controller, s.env.IsNamedListener), s.Rollouts.Service(s.Node), purgeservice.NewInvalidations(s.Node),

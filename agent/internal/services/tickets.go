@@ -6,15 +6,12 @@ import (
 
 	"grapevine/agent/secrets"
 	"grapevine/internal/base/sleep"
-	"grapevine/internal/service"
 )
 
 // ticketCheck is how often the period is checked, because the clock may be set.
 const ticketCheck = 15 * time.Second
 
-// ticketService gives the gateway new keys for TLS session tickets and session cookies at the start of each period.
-func (s *Set) ticketService() service.Service { return service.Service{Run: s.renewTickets} }
-
+// renewTickets gives the gateway new keys for TLS session tickets and session cookies at the start of each period.
 func (s *Set) renewTickets(ctx context.Context) error {
 	var period time.Time
 	for {

@@ -5,12 +5,8 @@ import (
 	"errors"
 	"net"
 
-	"grapevine/internal/service"
 	"grapevine/kv"
 )
-
-// tunnelService serves the instances that have no address.
-func (s *Set) tunnelService() service.Service { return service.Service{Run: s.Tunnels.Run} }
 
 // onlyHTTP2 is called by the gateway's dials, so the gateway has a table.
 func (s *Set) onlyHTTP2(instance kv.Key) bool { return s.Gateway.Table().OnlyHTTP2(instance) }

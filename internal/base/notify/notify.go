@@ -38,3 +38,13 @@ func Wake(c chan<- struct{}) {
 	default:
 	}
 }
+
+// IsClosed reports whether c is closed, without waiting. Nothing must be sent on c.
+func IsClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

@@ -8,12 +8,7 @@ import (
 
 // For sleeps for d. It returns false if ctx is done first.
 func For(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return On(ctx, time.After(d))
 }
 
 // Until waits until holds returns true, and then returns nil. Before each check, it calls changed, which returns a
@@ -24,10 +19,18 @@ func Until(ctx context.Context, changed func() <-chan struct{}, holds func() boo
 		if holds() {
 			return nil
 		}
-		select {
-		case <-next:
-		case <-ctx.Done():
+		if !On(ctx, next) {
 			return ctx.Err()
 		}
+	}
+}
+
+// On waits to receive from c. It returns false if ctx ends first.
+func On[T any](ctx context.Context, c <-chan T) bool {
+	select {
+	case <-c:
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }

@@ -16,12 +16,12 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"grapevine/agent/identity"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -211,7 +211,7 @@ func (b *Bootstrap) collect(ctx context.Context, others []response) (all bool) {
 		}
 	}()
 	nodes := append(slices.Clone(others), response{Node: b.self})
-	slices.SortFunc(nodes, func(x, y response) int { return strings.Compare(x.Node.ID, y.Node.ID) })
+	xslices.SortBy(nodes, func(r response) string { return r.Node.ID })
 	for _, n := range nodes {
 		var a response
 		var err error

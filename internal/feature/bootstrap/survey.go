@@ -8,7 +8,9 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
+
+	"grapevine/internal/base/xslices"
+	"grapevine/internal/peer"
 )
 
 // survey is the result of asking all addresses.
@@ -22,7 +24,7 @@ func (b *Bootstrap) survey(ctx context.Context) (s survey) {
 	type target struct{ address, shown string }
 	var targets []target
 	found, errs := make([][]string, len(b.o.Addresses)), make([]error, len(b.o.Addresses))
-	each(b.o.Addresses, func(i int, address string) { found[i], errs[i] = b.resolve(ctx, address) })
+	peer.Each(b.o.Addresses, peer.AllNodes, func(i int, address string) { found[i], errs[i] = b.resolve(ctx, address) })
 	for i, listed := range b.o.Addresses {
 		if errs[i] != nil {
 			s.missing = append(s.missing, fmt.Sprintf("%s (%s)", listed, reason(errs[i])))
@@ -42,7 +44,7 @@ func (b *Bootstrap) survey(ctx context.Context) (s survey) {
 		return survey{missing: []string{fmt.Sprintf("%d addresses (at most %d are supported)", len(targets), MaxNodes)}}
 	}
 	responses, errs := make([]response, len(targets)), make([]error, len(targets))
-	each(targets, func(i int, t target) { responses[i], errs[i] = b.ask(ctx, t.address, false) })
+	peer.Each(targets, peer.AllNodes, func(i int, t target) { responses[i], errs[i] = b.ask(ctx, t.address, false) })
 	for i, a := range responses {
 		switch {
 		case errs[i] != nil:
@@ -56,15 +58,6 @@ func (b *Bootstrap) survey(ctx context.Context) (s survey) {
 	return s
 }
 
-// each calls f for all items at the same time, and waits for the calls.
-func each[T any](items []T, f func(int, T)) {
-	var group sync.WaitGroup
-	for i, item := range items {
-		group.Go(func() { f(i, item) })
-	}
-	group.Wait()
-}
-
 // resolve returns the sorted addresses of host:port. If a name has addresses of this node's family, it omits the others,
 // at which the same nodes may not listen.
 func (b *Bootstrap) resolve(ctx context.Context, address string) (found []string, err error) {
@@ -76,7 +69,7 @@ func (b *Bootstrap) resolve(ctx context.Context, address string) (found []string
 	defer cancel()
 	ips, err := b.o.Lookup(ctx, host)
 	otherFamily := func(ip string) bool { return strings.Contains(ip, ":") != b.o.Address.Addr().Is6() }
-	if ours := slices.DeleteFunc(slices.Clone(ips), otherFamily); len(ours) > 0 {
+	if ours := xslices.Without(ips, otherFamily); len(ours) > 0 {
 		ips = ours
 	}
 	for _, ip := range ips {
@@ -101,7 +94,7 @@ func reason(err error) string {
 }
 
 func (s survey) members() []response {
-	return slices.DeleteFunc(slices.Clone(s.responses), func(a response) bool { return !a.isMember() })
+	return xslices.Without(s.responses, func(a response) bool { return !a.isMember() })
 }
 
 // lacks returns whom the nodes wait for before they may found a cluster, or "". A silent address may belong to a member,

@@ -2,8 +2,6 @@ package consumerservice
 
 import (
 	"cmp"
-	"context"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -95,8 +93,7 @@ func listConsumers(c *operation.Call) error {
 			list.Consumers = append(list.Consumers, statusOf(c.Node.Table(), name, s, now))
 		}
 	}
-	c.Answer(http.StatusOK, list)
-	return nil
+	return c.OK(list)
 }
 
 // named returns the consumer that the path names, if the client may use its key. s is nil for an invalid value.
@@ -121,8 +118,7 @@ func getConsumer(c *operation.Call) error {
 	}
 	rows := usageOf(c, func(caller usage.Caller) bool { return caller.Kind == usage.Consumer && caller.Name == name }, name)
 	rows = slices.DeleteFunc(rows, func(row CallerUsage) bool { return row.Policy == "" })
-	c.Answer(http.StatusOK, ConsumerDetails{statusOf(c.Node.Table(), name, s, c.Node.Now()), rows})
-	return nil
+	return c.OK(ConsumerDetails{statusOf(c.Node.Table(), name, s, c.Node.Now()), rows})
 }
 
 func revokeConsumer(c *operation.Call) error {
@@ -171,7 +167,7 @@ func current(c *operation.Call, name string) (_ spec.Consumer, unchanged kv.Comp
 	stored, inStore := c.Node.View().Get(kv.Key(key))
 	if !inStore {
 		if s := c.Node.Table().FileConsumer(name); s != nil {
-			return *s, kv.Compare{Key: kv.Key(key), Target: kv.TargetAbsent, Op: kv.Equal}, nil
+			return *s, kv.IfAbsent(kv.Key(key)), nil
 		}
 		return spec.Consumer{}, unchanged, notFound(name)
 	}
@@ -179,7 +175,7 @@ func current(c *operation.Call, name string) (_ spec.Consumer, unchanged kv.Comp
 	if err != nil {
 		return spec.Consumer{}, unchanged, operation.CodeRefused.Errorf("consumer %q: is invalid on this node, which refuses its requests; replace or delete %s", name, key)
 	}
-	return *decoded.Value.(*spec.Consumer), kv.Compare{Key: kv.Key(key), Target: kv.TargetModRev, Op: kv.Equal, Rev: stored.ModRev}, nil
+	return *decoded.Value.(*spec.Consumer), kv.IfModRev(kv.Key(key), stored.ModRev), nil
 }
 
 func notFound(name string) error {
@@ -197,7 +193,7 @@ func resetConsumer(c *operation.Call, reset Reset) error {
 	if reset == nil {
 		return operation.CodeRefused.Errorf("node %q can't reset quotas", c.Node.Name())
 	}
-	ctx, cancel := context.WithTimeout(c.R.Context(), cmp.Or(c.Timeout, c.Node.WaitBound))
+	ctx, cancel := c.WithTimeout(c.Node.WaitBound)
 	defer cancel()
 	forgiven, applied := reset(ctx, name)
 	c.Audited = true

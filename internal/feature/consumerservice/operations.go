@@ -30,17 +30,17 @@ func Operations(reset Reset, lacking Lacking) []operation.Operation {
 		{Name: "search", Text: "only those whose name contains this text, ignoring case"},
 		{Name: "limit", Text: "how many to list; default: all"},
 	}
-	nothing := &operation.Body{Types: []string{operation.TypeJSON}, Document: operation.Nothing{}, Limit: operation.MaxSmallBody}
-	unknown := operation.Response{Status: 404, Text: "not_found: there is no such consumer", Document: operation.Problem{}}
+	nothing := operation.SmallBody(operation.Nothing{})
+	unknown := operation.Fails(404, "not_found: there is no such consumer")
 	return []operation.Operation{{
 		Endpoint: ListConsumers, Serve: listConsumers, NeedsGateway: true,
 		Summary:   "The consumers of the store and of the node's files",
 		Params:    selection,
-		Responses: []operation.Response{{Status: 200, Text: "the consumers, by name", Document: ConsumerList{}}, operation.BadRequest},
+		Responses: operation.Responses(ConsumerList{}, "the consumers, by name", operation.BadRequest),
 	}, {
 		Endpoint: GetConsumer, Serve: getConsumer, NeedsGateway: true,
 		Summary:   "One consumer, with its usage",
-		Responses: []operation.Response{{Status: 200, Text: "the consumer", Document: ConsumerDetails{}}, unknown},
+		Responses: operation.Responses(ConsumerDetails{}, "the consumer", unknown),
 	}, {
 		Endpoint: RevokeConsumer, Serve: revokeConsumer, NeedsGateway: true,
 		Summary: "Remove the API keys and the password of a consumer",
@@ -53,7 +53,7 @@ func Operations(reset Reset, lacking Lacking) []operation.Operation {
 		Endpoint: ResetConsumer, Serve: func(c *operation.Call) error { return resetConsumer(c, reset) }, NeedsGateway: true,
 		Summary: "Renew the quotas of a consumer for the current period",
 		Text:    "A reset is no change of the store: it needs no leader, and has no revision. Nodes that are cut off apply it when they reconnect.",
-		Params:  []operation.Param{operation.TimeoutParam},
+		Params:  operation.OnlyTimeout,
 		Body:    nothing,
 		Responses: []operation.Response{
 			{Status: 200, Text: "all living nodes have applied it", Document: QuotaReset{}},
@@ -66,11 +66,11 @@ func Operations(reset Reset, lacking Lacking) []operation.Operation {
 		Text: "Only quotas count requests. The counts are those of all nodes, as far as this node has received them. If it may lack some, " +
 			"the header " + IncompleteHeader + " names their nodes, also for CSV.",
 		Params: slices.Concat(selection, []operation.Param{
-			{Name: "all", Text: "also list users, tenants, routes and quotas with by=all", Values: operation.SwitchValues()},
+			operation.Switch("all", "also list users, tenants, routes and quotas with by=all"),
 			{Name: "order", Text: "name, which is the default, or used: the largest share of a quota first", Values: []string{"name", "used"}},
 			{Name: "format", Text: "json, which is the default, or csv", Values: []string{"json", "csv"}},
 		}),
-		Responses: []operation.Response{{Status: 200, Text: "a row for each caller and quota; text/csv with format=csv", Document: UsageList{}}, operation.BadRequest},
+		Responses: operation.Responses(UsageList{}, "a row for each caller and quota; text/csv with format=csv", operation.BadRequest),
 	}}
 }
 

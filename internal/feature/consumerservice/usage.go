@@ -3,13 +3,12 @@ package consumerservice
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"maps"
-	"net/http"
 	"slices"
 	"strings"
 
 	"grapevine/gateway/plan"
+	"grapevine/internal/base/escape"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/usage"
 	"grapevine/internal/operation"
 )
@@ -46,10 +45,7 @@ type CallerUsage struct {
 
 func namesInHeader(names []string) string {
 	const most = 50
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-	}
-	return strings.Join(names, ", ")
+	return escape.CutList(names, most)
 }
 
 func (u *CallerUsage) share() float64 {
@@ -78,10 +74,9 @@ func listUsage(c *operation.Call, lacking Lacking) error {
 	if c.Query["order"] == "used" {
 		slices.SortStableFunc(rows, func(a, b CallerUsage) int { return cmp.Compare(b.share(), a.share()) })
 	}
-	list := UsageList{rows[:min(len(rows), selected.limit)], len(rows), incomplete}
+	list := UsageList{xslices.First(rows, selected.limit), len(rows), incomplete}
 	if c.Query["format"] != "csv" {
-		c.Answer(http.StatusOK, list)
-		return nil
+		return c.OK(list)
 	}
 	c.W.Header().Set("Content-Type", "text/csv; charset=utf-8")
 	_ = writeCSV(c.W, list.Usage) // an error means that the client has left
@@ -132,11 +127,11 @@ func usageOf(c *operation.Call, wanted func(usage.Caller) bool, prefix string) [
 		}
 		all = appendSorted(all, rows, stateOf(s, now))
 	}
-	for _, name := range slices.Sorted(maps.Keys(consumers)) {
-		all = appendSorted(all, consumers[name], "deleted")
+	for _, own := range xslices.ByKey(consumers) {
+		all = appendSorted(all, own, "deleted")
 	}
-	for _, name := range slices.Sorted(maps.Keys(others)) {
-		all = appendSorted(all, others[name], "")
+	for _, own := range xslices.ByKey(others) {
+		all = appendSorted(all, own, "")
 	}
 	return all
 }

@@ -10,6 +10,7 @@ import (
 
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
 )
 
@@ -97,7 +98,7 @@ func (s *Spreader) Run(ctx context.Context) {
 		if s.log.made.Load() > 0 {
 			var nodes map[string]string
 			nodes, changed = s.link.Gateways()
-			others := slices.DeleteFunc(slices.Collect(maps.Keys(nodes)), func(id string) bool { return id == s.self })
+			others := xslices.Except(slices.Collect(maps.Keys(nodes)), s.self)
 			s.mu.Lock()
 			s.peers.Update(ctx, others, func(string) *progress { return new(progress) }, s.send)
 			s.mu.Unlock()

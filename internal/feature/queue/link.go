@@ -132,10 +132,7 @@ func (l *link) awaitRequest(ctx context.Context) bool {
 		if busy {
 			return true
 		}
-		select {
-		case <-l.wake:
-		case <-ctx.Done():
-		}
+		sleep.On(ctx, l.wake)
 	}
 	return false
 }
@@ -193,9 +190,7 @@ func (l *link) write(ctx context.Context, stream io.Writer) {
 			return
 		}
 		updates = nil
-		select {
-		case <-l.wake:
-		case <-ctx.Done():
+		if !sleep.On(ctx, l.wake) {
 			return
 		}
 	}

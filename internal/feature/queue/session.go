@@ -85,13 +85,12 @@ func (o *owner) serve(ctx context.Context, conn io.ReadWriteCloser) {
 // write sends the replies, and reports on the session's queues with each beat. *s is nil before the first update.
 func (out *stream) write(ctx context.Context, o *owner, conn io.Writer, s **session) {
 	buffer := bufio.NewWriter(conn)
-	beats := time.NewTicker(beat)
-	defer beats.Stop()
+	beats := time.Tick(beat)
 	for {
 		beaten := false
 		select {
 		case <-out.wake:
-		case <-beats.C:
+		case <-beats:
 			beaten = true
 		case <-ctx.Done():
 			return

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // Route is a route, with what its checks prove.
@@ -65,7 +66,7 @@ func misstatingField(r *spec.Route) string {
 		}
 	}
 	switch {
-	case slices.ContainsFunc(texts(r.ForwardAuth.RequestHeaders), forgeable.MatchString):
+	case slices.ContainsFunc(xslices.Strings(r.ForwardAuth.RequestHeaders), forgeable.MatchString):
 		return "forwardAuth.requestHeaders"
 	case !onlyReads(r.ForwardAuth):
 		return "forwardAuth.method"

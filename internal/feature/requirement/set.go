@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/ipfilter"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // Set has the requirements of one plan. It is safe for concurrent use, and nil if there are none.
@@ -138,8 +139,8 @@ func (x *index) add(r *Rule) {
 	for _, p := range r.paths {
 		segments = append(segments, x.bySegment.rarest(p.segments))
 	}
-	consider(x.byCluster, texts(r.Clusters))
-	consider(x.byTenant, texts(r.Tenants))
+	consider(x.byCluster, xslices.Strings(r.Clusters))
+	consider(x.byTenant, xslices.Strings(r.Tenants))
 	consider(x.byHost, r.hosts)
 	consider(x.bySegment, segments)
 	for _, value := range values {
@@ -165,13 +166,6 @@ func (by rulesBy) rarest(values []string) (rarest string) {
 		}
 	}
 	return rarest
-}
-
-func texts[T ~string](list []T) (all []string) {
-	for _, item := range list {
-		all = append(all, string(item))
-	}
-	return all
 }
 
 // protect records the addresses of a cluster that a rule selects.
@@ -220,8 +214,7 @@ func (s *Set) ProtectedAs(c *plan.Cluster) (ids []string) {
 			ids = append(ids, s.announced[endpointOf(d.Address)]...)
 		}
 	}
-	slices.Sort(ids)
-	ids = slices.Compact(ids)
+	ids = xslices.Distinct(ids)
 	s.protected.Store(c, ids)
 	return ids
 }

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/index"
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -55,9 +56,7 @@ func (l *List) Read(view kv.View) {
 		}
 		if old := l.entries[key]; old != nil {
 			delete(l.entries, key)
-			e.change(old, func(list []*Entry) []*Entry {
-				return slices.DeleteFunc(slices.Clone(list), func(each *Entry) bool { return each == old })
-			})
+			e.change(old, func(list []*Entry) []*Entry { return xslices.Except(list, old) })
 		}
 		stored, _ := view.Get(key)
 		if added := decode(stored.Value); added != nil {

@@ -47,13 +47,12 @@ func (r *Recorder) log(f *failures, record *Record) {
 
 // Run writes the log until ctx is done.
 func (r *Recorder) Run(ctx context.Context) {
-	ticker := time.NewTicker(summaryEvery)
-	defer ticker.Stop()
+	ticks := time.Tick(summaryEvery)
 	for {
 		select {
 		case <-r.wake:
 			r.writeWaiting()
-		case <-ticker.C:
+		case <-ticks:
 			r.Flush()
 		case <-ctx.Done():
 			r.Flush()

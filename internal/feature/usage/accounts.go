@@ -15,7 +15,7 @@ type Account struct {
 
 // each calls do for the accounts of a period, with the lock of their shard held.
 func (q *Quotas) each(p Period, do func(c Caller, pc *periodCounts, s *accountShard, a *account)) {
-	pc := (*q.periods.Load())[p]
+	pc := q.allPeriods()[p]
 	if pc == nil {
 		return
 	}
@@ -54,8 +54,7 @@ func (q *Quotas) Reset(consumer string) (forgiven int64, r Report) {
 
 // countsOf returns the accounts of a consumer in the current month and day, after change has been called for each.
 func (q *Quotas) countsOf(consumer string, change func(*periodCounts, *accountShard, *account)) (counts Counts) {
-	now := q.Date()
-	for _, p := range []Period{PeriodAt(now, true), PeriodAt(now, false)} {
+	for _, p := range q.currentPeriods() {
 		q.each(p, func(c Caller, pc *periodCounts, s *accountShard, a *account) {
 			if c.Kind == Consumer && c.Name == consumer {
 				change(pc, s, a)
@@ -93,7 +92,7 @@ const (
 func (q *Quotas) Crossings() (batches []*Batch) {
 	now := q.Date()
 	rules := q.Rules()
-	for p := range *q.periods.Load() {
+	for p := range q.allPeriods() {
 		if now.Before(p.Start()) || now.After(p.End().Add(crossingGrace)) {
 			continue
 		}

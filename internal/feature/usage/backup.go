@@ -33,7 +33,7 @@ func (q *Quotas) WouldGrow(part []byte) (grows bool, _ error) {
 
 func (q *Quotas) isBelow(p Period, key []byte, from *account) bool {
 	a := new(account)
-	if pc := (*q.periods.Load())[p]; pc != nil {
+	if pc := q.allPeriods()[p]; pc != nil {
 		s, hash := q.find(pc, key)
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -2,8 +2,8 @@ package usage
 
 import (
 	"context"
-	"slices"
 
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
 )
 
@@ -14,7 +14,7 @@ func (q *Quotas) Lacking(ctx context.Context, link Link) (lacking []string) {
 		return nil
 	}
 	self, living, _ := link.Nodes()
-	others := slices.DeleteFunc(slices.Clone(living), func(id string) bool { return id == self })
+	others := xslices.Except(living, self)
 	query := Query{Lacks: self, From: quotaShards - 1, OnlyOwn: true} // the smallest page of a node that ignores Lacks
 	lacks := peer.Map(others, peer.AllNodes, func(id string) bool {
 		page, err := link.Fetch(ctx, id, query)
@@ -33,7 +33,7 @@ func (q *Quotas) owes(node string) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	p := q.peers.Of[node]
-	return len(*q.periods.Load()) > 0 && (p == nil || p.dropped || p.failing)
+	return len(q.allPeriods()) > 0 && (p == nil || p.dropped || p.failing)
 }
 
 // awaits reports whether the counts of a node are still to be fetched.

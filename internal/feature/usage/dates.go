@@ -115,7 +115,7 @@ func (q *Quotas) countUndated(pc *periodCounts, s *accountShard, a *account) {
 }
 
 func (q *Quotas) hasUndated() bool {
-	for _, pc := range *q.periods.Load() {
+	for _, pc := range q.allPeriods() {
 		if pc.firstUndated.Load() != 0 {
 			return true
 		}
@@ -126,7 +126,7 @@ func (q *Quotas) hasUndated() bool {
 // date adds the undated requests to this node's own counts. They stay in their period if some were made in it.
 func (q *Quotas) date() {
 	now := q.Date()
-	for _, pc := range *q.periods.Load() {
+	for _, pc := range q.allPeriods() {
 		periodAt := func(clock int64) Period {
 			return PeriodAt(now.Add(time.Duration(clock-1-q.now())*time.Millisecond), pc.period.IsMonth())
 		}

@@ -10,6 +10,7 @@ import (
 
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
 )
 
@@ -110,7 +111,7 @@ func (s *sharing) Exchange(ctx context.Context, link Link, logger *slog.Logger) 
 		if len(s.counts.tableIDs()) > 0 {
 			self, living, nodesChanged = link.Nodes()
 		}
-		others := slices.DeleteFunc(slices.Clone(living), func(id string) bool { return id == self })
+		others := xslices.Except(living, self)
 		s.mu.Lock()
 		s.peers.Update(ctx, others, s.newReceiver, func(ctx context.Context, _ string, p *receiver) { s.send(ctx, link, self, p, logger) })
 		s.nodes.Store(int64(len(s.peers.Of) + 1))
@@ -148,9 +149,7 @@ const (
 func (s *sharing) report(ctx context.Context) {
 	var spent time.Time // urgent rounds have used their allowance up to this time
 	for {
-		select {
-		case <-s.due:
-		case <-ctx.Done():
+		if !sleep.On(ctx, s.due) {
 			return
 		}
 		select {
@@ -162,15 +161,14 @@ func (s *sharing) report(ctx context.Context) {
 		if oldest := time.Now().Add(-urgentRounds * pause); spent.Before(oldest) {
 			spent = oldest
 		}
-		over := time.NewTimer(pause)
+		over := time.After(pause)
 		sleep.For(ctx, min(max(time.Until(spent.Add(pause)), urgentPause), pause))
 		select {
-		case <-over.C:
+		case <-over:
 		case <-s.urgent:
 			spent = spent.Add(pause)
 		case <-ctx.Done():
 		}
-		over.Stop()
 	}
 }
 
@@ -221,9 +219,7 @@ func (p *receiver) add(data []byte) {
 // send sends the reports for one node, so that a node that hangs delays no other.
 func (s *sharing) send(ctx context.Context, link Link, self string, p *receiver, logger *slog.Logger) {
 	for failures := 0; ; {
-		select {
-		case <-p.wake:
-		case <-ctx.Done():
+		if !sleep.On(ctx, p.wake) {
 			return
 		}
 		s.mu.Lock()

@@ -70,10 +70,7 @@ func (s *sharing) Keep(ctx context.Context, path string, logger *slog.Logger) {
 		if len(s.counts.tableIDs()) > 0 {
 			sleep.For(ctx, pause)
 		} else {
-			select {
-			case <-changed:
-			case <-ctx.Done():
-			}
+			sleep.On(ctx, changed)
 		}
 		if !s.unsaved.Swap(false) {
 			continue

@@ -114,7 +114,7 @@ func (q *Quotas) SetRules(rules map[string]Rule) {
 func (q *Quotas) Rules() map[string]Rule { return *q.rules.Load() }
 
 // IsOn reports whether there is a quota, or a count.
-func (q *Quotas) IsOn() bool { return len(q.Rules()) > 0 || len(*q.periods.Load()) > 0 }
+func (q *Quotas) IsOn() bool { return len(q.Rules()) > 0 || len(q.allPeriods()) > 0 }
 
 func (q *Quotas) tableIDs() []uint64 {
 	if !q.IsOn() {
@@ -130,12 +130,12 @@ func (q *Quotas) pause(ctx context.Context, d time.Duration) bool {
 
 // periodCountsOf returns the counts of a period, and creates them if necessary.
 func (q *Quotas) periodCountsOf(p Period) *periodCounts {
-	if pc := (*q.periods.Load())[p]; pc != nil {
+	if pc := q.allPeriods()[p]; pc != nil {
 		return pc
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	periods := maps.Clone(*q.periods.Load())
+	periods := maps.Clone(q.allPeriods())
 	if periods[p] == nil {
 		periods[p] = &periodCounts{period: p}
 		q.periods.Store(&periods)
@@ -154,9 +154,9 @@ func (q *Quotas) Expire(ctx context.Context, passed func(time.Time) bool) {
 func (q *Quotas) expire(passed func(time.Time) bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	periods := maps.Clone(*q.periods.Load())
+	periods := maps.Clone(q.allPeriods())
 	maps.DeleteFunc(periods, func(p Period, _ *periodCounts) bool { return passed(p.Next().End()) })
-	if len(periods) < len(*q.periods.Load()) {
+	if len(periods) < len(q.allPeriods()) {
 		q.periods.Store(&periods)
 		q.unsaved.Store(true)
 		q.changed.Notify()
@@ -199,17 +199,16 @@ func (q *Quotas) markDue(pc *periodCounts, s *accountShard, a *account) {
 	}
 }
 
-func (q *Quotas) markUnsaved() {
-	if !q.unsaved.Load() { // most requests then write to no memory that they share
-		q.unsaved.Store(true)
+func (s *sharing) markUnsaved() {
+	if !s.unsaved.Load() { // most requests then write to no memory that they share
+		s.unsaved.Store(true)
 	}
 }
 
 // Callers returns the number of callers in the current month or day, whichever has more.
 func (q *Quotas) Callers() (most int64) {
-	now := q.Date()
-	for _, p := range []Period{PeriodAt(now, true), PeriodAt(now, false)} {
-		if pc := (*q.periods.Load())[p]; pc != nil {
+	for _, p := range q.currentPeriods() {
+		if pc := q.allPeriods()[p]; pc != nil {
 			most = max(most, pc.callers.Load())
 		}
 	}
@@ -218,9 +217,8 @@ func (q *Quotas) Callers() (most int64) {
 
 // Alarms returns the problems that need an operator.
 func (q *Quotas) Alarms() (alarms finding.Alarms) {
-	now := q.Date()
-	for _, p := range []Period{PeriodAt(now, true), PeriodAt(now, false)} {
-		pc := (*q.periods.Load())[p]
+	for _, p := range q.currentPeriods() {
+		pc := q.allPeriods()[p]
 		if pc != nil && pc.callers.Load() >= q.mostCallers {
 			alarms.Add("quota_full", "remove the quota of their policy until the period ends",
 				"quotas have reached their limit of %d callers in %s, so new callers receive 503", q.mostCallers, p).Severity = finding.Critical
@@ -243,4 +241,13 @@ func (q *Quotas) Alarms() (alarms finding.Alarms) {
 		alarms.Add("quota_unsaved", "check the data directory", "the counts of quotas can't be saved, so a restart of all nodes would lose requests: %s", *why)
 	}
 	return alarms
+}
+
+// allPeriods returns a map that must not be changed.
+func (q *Quotas) allPeriods() map[Period]*periodCounts { return *q.periods.Load() }
+
+// currentPeriods returns this month and this day.
+func (q *Quotas) currentPeriods() []Period {
+	now := q.Date()
+	return []Period{PeriodAt(now, true), PeriodAt(now, false)}
 }

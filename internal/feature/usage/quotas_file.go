@@ -74,7 +74,7 @@ func (q *Quotas) fingerprint(path string, origin uint32) string {
 // Keep saves the counts to a file while they change, and once more when ctx is done. No request may be counted after that.
 func (q *Quotas) Keep(ctx context.Context, path string, logger *slog.Logger) {
 	q.sharing.Keep(ctx, path, logger)
-	if len(*q.periods.Load()) > 0 && q.saveFailure.Load() == nil {
+	if len(q.allPeriods()) > 0 && q.saveFailure.Load() == nil {
 		_ = fsync.WriteFile(path+completeSuffix, []byte(q.fingerprint(path, q.origin))) // without it, the next start only begins a new count
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"grapevine/internal/base/xslices"
 )
 
 // For Quotas, Counts.Clock has no meaning, and Counts.Data is a sequence of these blocks:
@@ -36,14 +38,11 @@ func appendAccount(data []byte, a *account, n uint32, others []count) []byte {
 	for _, n := range [...]int64{int64(n), a.forgiven, a.announced, int64(len(others))} {
 		data = binary.AppendUvarint(data, uint64(n))
 	}
-	for _, c := range others {
-		data = binary.AppendUvarint(binary.BigEndian.AppendUint32(data, c.origin), uint64(c.n))
-	}
-	return data
+	return appendCounts(data, others)
 }
 
 func (q *Quotas) takeDue(send func([]byte)) {
-	for _, pc := range *q.periods.Load() {
+	for _, pc := range q.allPeriods() {
 		if !pc.hasDue.Swap(false) {
 			continue
 		}
@@ -78,7 +77,7 @@ const (
 
 // appendShard appends the accounts of a shard in all periods.
 func (q *Quotas) appendShard(data []byte, shard int, e extent) []byte {
-	for _, pc := range *q.periods.Load() {
+	for _, pc := range q.allPeriods() {
 		s := &pc.shards[shard]
 		s.mu.Lock()
 		if len(s.accounts) > 0 {
@@ -103,7 +102,7 @@ func (q *Quotas) appendShard(data []byte, shard int, e extent) []byte {
 // appendFormer appends the counts of this node's earlier processes as its own. A receiver may ask for no others, and believes
 // no others from a read-only edge.
 func (q *Quotas) appendFormer(data []byte, shard int) []byte {
-	for _, pc := range *q.periods.Load() {
+	for _, pc := range q.allPeriods() {
 		s := &pc.shards[shard]
 		s.mu.Lock()
 		for _, origin := range q.former {
@@ -154,7 +153,7 @@ func (q *Quotas) Page(query Query) (p Page, err error) {
 func (q *Quotas) merge(c Counts) error {
 	now := q.Date()
 	return readAccounts(c.Data, func(p Period, key []byte, from *account) {
-		periods := *q.periods.Load()
+		periods := q.allPeriods()
 		accepted := p.isNear(now) || periods[p] != nil || len(periods) < mostPeriods
 		if c.ReadOnly {
 			*from = account{others: from.others[:1]}
@@ -253,7 +252,7 @@ func (q *Quotas) Reconcile(ctx context.Context, link Link) {
 	for q.pause(ctx, reconcileEvery) {
 		if query.From == 0 {
 			self, living, _ := link.Nodes()
-			others := slices.DeleteFunc(slices.Clone(living), func(id string) bool { return id == self })
+			others := xslices.Except(living, self)
 			if len(others) == 0 {
 				continue
 			}

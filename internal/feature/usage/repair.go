@@ -65,9 +65,7 @@ const (
 // repair fetches the counts of the nodes whose reports may have been missed, from one node at a time.
 func (s *sharing) repair(ctx context.Context, link Link) {
 	for {
-		select {
-		case <-s.stale:
-		case <-ctx.Done():
+		if !sleep.On(ctx, s.stale) {
 			return
 		}
 		s.mu.Lock()

@@ -28,7 +28,7 @@ func (a *account) refusal(limit int64) Verdict {
 
 // Peek returns what Reserve would decide, and how many requests the caller has left now.
 func (q *Quotas) Peek(key []byte, p Period, limit int64) (v Verdict, left int64) {
-	pc := (*q.periods.Load())[p]
+	pc := q.allPeriods()[p]
 	if pc == nil {
 		return Admitted, limit
 	}

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -37,7 +38,7 @@ func (s *Set) Open(name string, limit int, window time.Duration) *Table {
 		t.SetRule(limit, window)
 		return t
 	}
-	t := newTable(s, id)
+	t := &Table{set: s, id: id, origin: rand.Uint32(), spread: rand.Uint64() | 1}
 	tables := maps.Clone(*s.tables.Load())
 	t.SetRule(limit, window)
 	tables[id] = t

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"maps"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -105,9 +104,7 @@ func (t *Table) Take(key uint64, at time.Time, peek bool) (ok bool, remaining in
 		}
 		t.schedule(s, key, &e, now, r)
 		s.entries[key] = e
-		if !t.set.unsaved.Load() {
-			t.set.unsaved.Store(true)
-		}
+		t.set.markUnsaved()
 	}
 	return true, int(r.limit - e.total), reset
 }
@@ -244,8 +241,4 @@ func (s *shard) sweep(now int64, r *rule) {
 		maps.Copy(kept, s.entries)
 		s.entries = kept
 	}
-}
-
-func newTable(s *Set, id uint64) *Table {
-	return &Table{set: s, id: id, origin: rand.Uint32(), spread: rand.Uint64() | 1}
 }

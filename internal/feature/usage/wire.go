@@ -44,7 +44,11 @@ func endBlock(data []byte, from int) []byte {
 func appendWindow(data []byte, key uint64, e *entry, others []count) []byte {
 	data = binary.BigEndian.AppendUint64(binary.AppendUvarint(data, uint64(len(others)+1)), key)
 	data = binary.AppendUvarint(binary.AppendVarint(data, e.start), uint64(e.own))
-	for _, c := range others {
+	return appendCounts(data, others)
+}
+
+func appendCounts(data []byte, counts []count) []byte {
+	for _, c := range counts {
 		data = binary.AppendUvarint(binary.BigEndian.AppendUint32(data, c.origin), uint64(c.n))
 	}
 	return data

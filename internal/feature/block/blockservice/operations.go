@@ -3,7 +3,6 @@ package blockservice
 import (
 	"cmp"
 	"fmt"
-	"net/http"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -75,7 +74,7 @@ func Operations() []operation.Operation {
 		return slices.DeleteFunc(operation.WriteParams(), func(p operation.Param) bool { return p.Name == "dryRun" })
 	}
 	late := operation.Response{Status: 202, Text: "it is stored, but not all requested nodes serve it yet", Document: BlocksChanged{}}
-	unconfirmed := operation.Response{Status: 412, Text: "needs_confirmation: detail says why; repeat the request with confirm", Document: operation.Problem{}}
+	unconfirmed := operation.Fails(412, "needs_confirmation: detail says why; repeat the request with confirm")
 	return []operation.Operation{
 		{
 			Endpoint: AddBlocks, Serve: addBlocks,
@@ -97,7 +96,7 @@ func Operations() []operation.Operation {
 			Endpoint: ListBlocks, Serve: listBlocks,
 			Summary:   "The blocked clients",
 			Params:    []operation.Param{{Name: "limit", Text: "the maximum number of blocks; 0, the default, for all"}},
-			Responses: []operation.Response{{Status: 200, Text: "the blocks", Document: BlockList{}}, operation.BadRequest},
+			Responses: operation.Responses(BlockList{}, "the blocks", operation.BadRequest),
 		},
 	}
 }
@@ -266,6 +265,5 @@ func listBlocks(c *operation.Call) error {
 	if limit > 0 {
 		list.Blocks = list.Blocks[:min(limit, list.Total)]
 	}
-	c.Answer(http.StatusOK, list)
-	return nil
+	return c.OK(list)
 }

@@ -37,7 +37,7 @@ func deleteEnded(ctx context.Context, n *service.Node) {
 		t := kv.Txn{By: "node:" + n.Name, Message: "blocks have ended"}
 		for _, b := range some {
 			key := block.Key(b.Clients)
-			t.Compare = append(t.Compare, kv.Compare{Key: key, Target: kv.TargetModRev, Op: kv.Equal, Rev: b.Rev}) // it may be added again meanwhile
+			t.Compare = append(t.Compare, kv.IfModRev(key, b.Rev)) // it may be added again meanwhile
 			t.Then = append(t.Then, kv.Delete(key))
 		}
 		_, err := n.Propose(ctx, t)

@@ -1,8 +1,6 @@
 package purgeservice
 
 import (
-	"cmp"
-	"context"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +8,7 @@ import (
 	"grapevine/agent/access"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/purge"
 	"grapevine/internal/keyscope"
 	"grapevine/internal/operation"
@@ -32,11 +31,11 @@ func Operations(spreader *purge.Spreader) []operation.Operation {
 		Text: "The body has exactly one field. A purge is no change of the store: it needs no leader, and has no revision. Nodes that are cut off apply it when they reconnect. " +
 			"A token with hosts or paths removes only the responses of its own routes.",
 		Params: slices.DeleteFunc(operation.WriteParams(), func(p operation.Param) bool { return p.Name == "dryRun" || p.Name == "message" }),
-		Body:   &operation.Body{Types: []string{operation.TypeJSON}, Document: purge.Purge{}, Limit: operation.MaxSmallBody},
+		Body:   operation.SmallBody(purge.Purge{}),
 		Responses: []operation.Response{
 			{Status: 200, Text: "the requested nodes have applied it", Document: Purged{}},
 			{Status: 202, Text: "not all requested nodes have applied it yet", Document: Purged{}},
-			{Status: 400, Text: "bad_request: the body or a parameter is not valid, or the route doesn't exist", Document: operation.Problem{}},
+			operation.Fails(400, "bad_request: the body or a parameter is not valid, or the route doesn't exist"),
 		},
 	}}
 }
@@ -64,7 +63,7 @@ func purgeCache(c *operation.Call, spreader *purge.Spreader) error {
 	}
 	c.Audited = true
 	c.Node.Logger.Info("audit: cache purged", "by", c.Author(), "what", p.String())
-	ctx, cancel := context.WithTimeout(c.R.Context(), cmp.Or(c.Timeout, c.Node.WaitBound))
+	ctx, cancel := c.WithTimeout(c.Node.WaitBound)
 	defer cancel()
 	enough := func(r purge.Receipt) bool { return share == operation.Local || r.Nodes >= share.Of(r.Of) }
 	began := time.Now()
@@ -99,12 +98,10 @@ func checkPurgedRoute(c *operation.Call, id string) error {
 	if id == "" || table == nil {
 		return nil
 	}
-	routes := operation.Only(table.Routes(), func(r gateway.RouteStatus) bool { return c.OwnsRoute(r.ID) })
-	if slices.ContainsFunc(routes, func(r gateway.RouteStatus) bool { return r.ID == id }) {
+	all := xslices.Map(table.Routes(), func(r gateway.RouteStatus) string { return r.ID })
+	own := operation.Only(all, c.OwnsRoute)
+	if slices.Contains(own, id) {
 		return nil
 	}
-	return operation.CodeBadRequest.Errorf("route %.80q: this node has no such route%s", id, spec.DidYouMean(id, func(yield func(string) bool) {
-		for i := 0; i < len(routes) && yield(routes[i].ID); i++ {
-		}
-	}))
+	return operation.CodeBadRequest.Errorf("route %.80q: this node has no such route%s", id, spec.DidYouMean(id, slices.Values(own)))
 }

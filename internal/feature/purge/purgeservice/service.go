@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"grapevine/internal/base/sleep"
 	"grapevine/internal/feature/purge"
 	"grapevine/internal/peer"
 	"grapevine/internal/service"
@@ -48,10 +49,7 @@ func New(n *service.Node) (*purge.Spreader, service.Service) {
 		sending.Go(func() { spreader.Run(ctx) })
 		// Stored heads may be those of purges that no other node has, and nobody asks a node without a gateway.
 		if !hasHeads {
-			select {
-			case <-used:
-			case <-ctx.Done():
-			}
+			sleep.On(ctx, used)
 		}
 		spreader.Compare(ctx)
 		return nil

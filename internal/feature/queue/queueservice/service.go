@@ -2,12 +2,11 @@
 package queueservice
 
 import (
-	"cmp"
 	"context"
 	"io"
-	"slices"
 	"time"
 
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/queue"
 	"grapevine/internal/peer"
 	"grapevine/internal/service"
@@ -72,7 +71,7 @@ func look(n *service.Node, queues *queue.Set) (changed <-chan struct{}, unsettle
 			v.Owners = append(v.Owners, queue.Node{ID: m.ID, Name: m.Name, Region: m.Region})
 		}
 	}
-	slices.SortFunc(v.Owners, func(a, b queue.Node) int { return cmp.Compare(a.ID, b.ID) })
+	xslices.SortBy(v.Owners, func(n queue.Node) string { return n.ID })
 	queues.SetView(v)
 	return changed, unsettled
 }

@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -65,13 +64,13 @@ func Operations() []operation.Operation {
 			Summary:   "End sessions of browsers and bearer tokens",
 			Text:      "Each node refuses them as soon as it has received the change. This can't be undone, but the user can log in again.",
 			Params:    slices.DeleteFunc(operation.WriteParams(), func(p operation.Param) bool { return p.Name == "dryRun" }),
-			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: RevocationRequest{}, Limit: operation.MaxSmallBody},
+			Body:      operation.SmallBody(RevocationRequest{}),
 			Responses: operation.ChangeResponses(NewRevocation{}, "the revocation", operation.Response{Status: 202, Text: "it is stored, but not all requested nodes serve it yet", Document: NewRevocation{}}, operation.ClockSkew),
 		},
 		{
 			Endpoint: ListRevocations, Serve: listRevocations,
 			Summary:   "The revocations of sessions and tokens",
-			Responses: []operation.Response{{Status: 200, Text: "the revocations", Document: RevocationList{}}},
+			Responses: operation.Responses(RevocationList{}, "the revocations"),
 		},
 	}
 }
@@ -153,8 +152,7 @@ func listRevocations(c *operation.Call) error {
 		}
 	}
 	slices.SortStableFunc(list.Revocations, func(x, y Revocation) int { return y.At.Compare(x.At) })
-	c.Answer(http.StatusOK, list)
-	return nil
+	return c.OK(list)
 }
 
 // checkCutoff tells whether a revocation that was stored with the cluster's time covers all present tokens. These have the

@@ -57,7 +57,7 @@ func (n sessionCluster) Revoke(ctx context.Context, e *revocation.Entry, id stri
 		return nil
 	}
 	result, err := n.Propose(ctx, kv.Txn{
-		Compare: []kv.Compare{{Key: key, Target: kv.TargetAbsent, Op: kv.Equal}}, Then: []kv.Op{e.Put(key)},
+		Compare: []kv.Compare{kv.IfAbsent(key)}, Then: []kv.Op{e.Put(key)},
 		By: "node:" + n.Name, Message: "logout at the provider " + e.Provider,
 	})
 	if err != nil {

@@ -37,7 +37,7 @@ func Operations(collector *tail.Collector) []operation.Operation {
 		Responses: []operation.Response{
 			{Status: 200, Text: "the stream", Media: "text/event-stream"},
 			operation.BadRequest,
-			{Status: 409, Text: "refused: 8 clients already watch through this node", Document: operation.Problem{}},
+			operation.Fails(409, "refused: 8 clients already watch through this node"),
 		},
 	}, {
 		Endpoint: Failures, Serve: func(c *operation.Call) error { return failures(c, collector) },
@@ -48,7 +48,7 @@ func Operations(collector *tail.Collector) []operation.Operation {
 			operation.Param{Name: "since", Text: "only failures within this duration, such as 10m, or from this time on, as in RFC 3339"},
 			operation.Param{Name: "limit", Text: "how many of the newest to list, up to 500, which is the default"},
 		),
-		Responses: []operation.Response{{Status: 200, Text: "the failures", Document: tail.Report{}}, operation.BadRequest},
+		Responses: operation.Responses(tail.Report{}, "the failures", operation.BadRequest),
 	}}
 }
 
@@ -82,8 +82,7 @@ func failures(c *operation.Call, collector *tail.Collector) error {
 			return operation.CodeBadRequest.Errorf("limit %.40q: must be a number from 1 to %d", text, tail.MaxLimit)
 		}
 	}
-	c.Answer(http.StatusOK, ownRequests(c, collector.Recent(c.R.Context(), tailNodes(c), filter, limit)))
-	return nil
+	return c.OK(ownRequests(c, collector.Recent(c.R.Context(), tailNodes(c), filter, limit)))
 }
 
 func followTail(c *operation.Call, collector *tail.Collector) error {

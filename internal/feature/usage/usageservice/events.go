@@ -55,10 +55,7 @@ func eventOf(b *usage.Batch, now time.Time, hide func(string) string) events.Eve
 		}
 	}
 	slices.Sort(e.Callers)
-	names := strings.Join(e.Callers[:min(len(e.Callers), namesInText)], ", ")
-	if more := len(e.Callers) - namesInText; more > 0 {
-		names += fmt.Sprintf(" and %d more", more)
-	}
+	names := escape.CutList(e.Callers, namesInText)
 	e.Text = fmt.Sprintf("%d %% of the quota %s (%d requests in %s) used by %s", b.Percent, b.Policy, b.Limit, b.Period, names)
 	return e
 }

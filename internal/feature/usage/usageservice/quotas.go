@@ -29,7 +29,7 @@ const (
 // NewQuotas returns the service for quotas. If file is empty, the counts are only in memory.
 func NewQuotas(n *service.Node, file string) service.Service {
 	quotas := n.Gateway.Usage().Quotas
-	link := quotaLink{Link{n.ID, n.Peers}}
+	link := CountsOf(n).link()
 	quotas.Node = n.ID
 	quotas.DoubtDate()
 	if file != "" {
@@ -64,10 +64,9 @@ func NewQuotas(n *service.Node, file string) service.Service {
 			quotas.EndDoubt() // the node may never return
 			quotas.Flush(ctx)
 		},
-		Metrics: []prometheus.Collector{prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "grapevine_quota_callers",
-			Help: "Callers that quotas have counted in the current month or day, whichever has more. From 500,000 on, new callers receive 503.",
-		}, func() float64 { return float64(quotas.Callers()) })},
+		Metrics: []prometheus.Collector{service.Gauge("grapevine_quota_callers",
+			"Callers that quotas have counted in the current month or day, whichever has more. From 500,000 on, new callers receive 503.",
+			func() float64 { return float64(quotas.Callers()) })},
 	}
 }
 
@@ -111,7 +110,7 @@ func (l quotaLink) Fetch(ctx context.Context, node string, q usage.Query) (usage
 func Reset(ctx context.Context, n *service.Node, consumer string) (forgiven int64, applied operation.Applied) {
 	began := time.Now()
 	quotas := n.Gateway.Usage().Quotas
-	link := quotaLink{Link{n.ID, n.Peers}}
+	link := CountsOf(n).link()
 	others, _, _ := CountsOf(n).gateways()
 	gathering, cancel := context.WithTimeout(ctx, gatherTimeout)
 	defer cancel()
