@@ -1,6 +1,7 @@
 package agenttest_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -303,5 +304,26 @@ func TestVoterThatWasRemovedWhileAwayBecomesAnEdge(t *testing.T) {
 		away.Start()
 		away.Await("the leader", time.Minute, func() bool { return away.Leader() == leader.Name && away.Role() == "edge" })
 		away.MustSet("app/a", "1")
+	})
+}
+
+func TestNodeWithoutLinkToTheLeaderConfirms(t *testing.T) {
+	simulate(t, 3, 1, func(t *testing.T, s *agenttest.Simulation) {
+		leader, followers := leaderAndFollowers(s)
+		cutBetween(s, leader, followers[0])
+		cutBetween(s, leader, s.Nodes[3])
+		for _, asked := range []*agenttest.Simulated{leader, followers[1]} {
+			ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+			r := asked.Cluster.Await(ctx, asked.MustSet("gateway/routes/r", respond("/r", asked.ID)), api.Everybody)
+			cancel()
+			if r.Nodes != 4 || !s.Equal() {
+				t.Errorf("got %+v, want that 4 nodes have the change", r)
+			}
+		}
+		for _, m := range leader.Cluster.Members() {
+			if m.Lag > 0 {
+				t.Errorf("%s seems to be %d revisions behind", m.Node, m.Lag)
+			}
+		}
 	})
 }

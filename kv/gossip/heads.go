@@ -109,6 +109,8 @@ func (p *Peer) handle(message []byte) error {
 			p.compare(d)
 		}
 		return err
+	case messageRelayed:
+		return p.handleRelayed(message)
 	case messageDeparted:
 		return p.handleDeparted(body)
 	case messageChanges, messageFlood:

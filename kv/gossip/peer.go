@@ -136,6 +136,7 @@ func (p *Peer) start() {
 	p.group.Go(p.remember)
 	p.group.Go(p.tidy)
 	p.group.Go(p.reportToLeader)
+	p.group.Go(p.askLateMembers)
 	for _, s := range p.o.Streams {
 		p.group.Go(func() { p.watch(s) })
 	}

@@ -1,0 +1,83 @@
+package gossip
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"grapevine/internal/base/sleep"
+	"grapevine/kv/codec"
+)
+
+const (
+	// messageRelayed is followed by three texts: the ids of the sender, of the node that passes it on, and of the receiver.
+	// A question ends there, and its answer continues with a digest. Nodes below feature level 5 drop it.
+	messageRelayed = 7
+	// lateAfter is how long the leader waits for a report before it asks, and the pause between two rounds of questions.
+	lateAfter = time.Second
+	// maxAsked is the number of questions in a round.
+	maxAsked = 32
+)
+
+// askLateMembers lets the leader ask for overdue reports through random members that are current. A node without a link to the
+// leader gets the changes from others, but its reports don't arrive.
+func (p *Peer) askLateMembers() {
+	for sleep.For(p.ctx, lateAfter) {
+		if !p.o.Leads() {
+			continue
+		}
+		var late, current []Member
+		applied := p.Applied()
+		for _, m := range p.members.others(p.o.Meta.ID) {
+			if p.Behind(applied[m.ID].Rev) >= lateAfter {
+				late = append(late, m)
+			} else {
+				current = append(current, m)
+			}
+		}
+		if len(current) == 0 {
+			continue
+		}
+		for _, i := range rand.Perm(len(late))[:min(len(late), maxAsked)] {
+			via := current[rand.IntN(len(current))]
+			p.send(via, p.relayed(via.ID, late[i].ID))
+		}
+	}
+}
+
+// relayed returns the beginning of a messageRelayed.
+func (p *Peer) relayed(via, to NodeID) []byte {
+	var e encoder
+	e.U8(messageRelayed)
+	for _, id := range []NodeID{p.o.Meta.ID, via, to} {
+		e.text(string(id), maxIDBytes)
+	}
+	return e.Buf
+}
+
+// handleRelayed passes a message on, answers it, or records its report. The rest of the digest is ignored, because this node
+// can't pull from the sender.
+func (p *Peer) handleRelayed(message []byte) error {
+	d := decoder{codec.Decoder{Rest: message[1:]}}
+	next := func() Member { return p.members.find(NodeID(d.text(maxIDBytes))) }
+	from := next()
+	via := next()
+	to := next()
+	switch self := p.o.Meta.ID; {
+	case d.Problem != "":
+		return fmt.Errorf("relayed message %s", d.Problem)
+	case slices.Contains([]NodeID{from.ID, via.ID, to.ID}, ""):
+	case to.ID == self && len(d.Rest) == 0:
+		p.send(via, p.digest().encode(p.relayed(via.ID, from.ID), packetProblem))
+	case to.ID == self:
+		theirs, err := decodeDigest(d.Rest)
+		if err == nil && theirs.id != self {
+			p.members.reported(fullName(theirs.id, theirs.boot), theirs.report)
+		}
+		return err
+	case via.ID == self:
+		p.send(to, message)
+	}
+	return nil
+}
