@@ -67,6 +67,15 @@ func TestRequirementsAndOlderNodes(t *testing.T) {
 		if refusal, is := errors.AsType[*identity.Refusal](joinOlder("01h00000000000000000000099")); !is || refusal.Reason != identity.ReasonLevel {
 			t.Errorf("joining while it is enforced: got %v, want a refusal", refusal)
 		}
+		const alarm = "don't enforce requirements"
+		for _, older := range []*agenttest.Simulated{s.Nodes[2], edge} {
+			report(older, "4")
+			awaitAlarm(voter, alarm, time.Second)
+			report(older, "5")
+			if hasAlarm(voter, alarm) {
+				t.Error("the alarm remains after the upgrade")
+			}
+		}
 	})
 }
 

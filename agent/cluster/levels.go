@@ -12,6 +12,7 @@ import (
 	"grapevine/agent/access"
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/followers"
 	"grapevine/internal/keyscope"
@@ -265,6 +266,26 @@ func (n *Node) Followers() (all []followers.Follower) {
 		}
 	}
 	return all
+}
+
+// requirementsAlarm names the gateways that ignore the stored requirements. An older node can't join, but a member can be
+// restarted with an older release.
+func (m *member) requirementsAlarm(alarms *finding.Alarms) {
+	facts := m.n.facts().of
+	gateways := m.n.Followers()
+	for _, f := range facts[m.n.o.ID].Followers {
+		f.Node = m.n.o.Name
+		gateways = append(gateways, f)
+	}
+	for _, other := range m.others() {
+		if f, known := facts[string(other.ID)]; known && !other.NoGateway && !other.ReadOnly && f.Level < followers.RequirementsLevel {
+			gateways = append(gateways, followers.Follower{Client: "the agent", Level: f.Level, Node: other.Name})
+		}
+	}
+	names := followers.Below(followers.RequirementsLevel, gateways)
+	if names != "" && followers.FirstEnforced(m.n.o.Store.View()) != "" {
+		alarms.Add("requirements_ignored", "upgrade them", "these gateways are below feature level 5, and don't enforce requirements: %s", names)
+	}
 }
 
 // namedAtMost is the maximum number of nodes that an error names.

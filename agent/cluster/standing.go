@@ -49,6 +49,7 @@ func (m *member) alarms(alarms *finding.Alarms) {
 	m.lostFileAlarm(alarms)
 	m.lackingAlarm(alarms)
 	m.shortageAlarm(alarms)
+	m.requirementsAlarm(alarms)
 	driftAlarm(alarms, m.list())
 	if m.raft != nil {
 		if err := m.raft.Problem(); err != nil {
