@@ -30,7 +30,7 @@ func (t *Table) Exposure() Exposure {
 		if v.Route == nil || v.Route.Blocked || v.Route.RespondsItself() || t.shadowing(t.routes.Get(key)) != nil {
 			continue
 		}
-		if everyone && isOpen(t.guards.typical(t.routes.Get(key)).planned) {
+		if everyone && isOpen(t.guards.typical(t.routes.Get(key)).planned) && !t.requiresProof(v.Route) {
 			e.Open = append(e.Open, v.Route.ID)
 		}
 		if v.Route.Spec.Limits == nil {
@@ -69,6 +69,17 @@ func isOpen(r *plan.Route) bool {
 	rest.RequireAuth, rest.Auth = false, nil // Tokens has their effect
 	rest.RequireTenant = nil                 // a client can name a tenant itself
 	return !r.Blocked && !rest.RejectsAll() && rest.AdmitsStrangers() && (r.Tokens == nil || r.Tokens.Mode != spec.ModeRequired)
+}
+
+// requiresProof reports whether a requirement keeps strangers from all of a route.
+func (t *Table) requiresProof(route *plan.Route) bool {
+	for _, r := range t.requirements.Of(route) {
+		whole := r.All && (r.Clusters == nil || route.Split == nil)
+		if whole && r.Enforced() && (r.AuthenticatedBy != nil || r.Claims != nil || !includesAll(r.IPAllowList)) {
+			return true
+		}
+	}
+	return route.Split == nil && t.requirements.Refuses(t.plan.Settings, route)
 }
 
 // includesAll reports whether a list of accepted addresses is empty or has a range of all addresses.

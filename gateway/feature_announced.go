@@ -128,7 +128,7 @@ func (t *Table) whyUnused(f *plan.Fleet, problemOf func(*plan.Route) string) str
 	case c.Layer != plan.LayerAnnounced:
 		return "an operator has set the destinations of cluster " + f.ID
 	}
-	why := "no route uses cluster " + f.ID
+	why, refused := "no route uses cluster "+f.ID, false
 	for name := range t.plan.Users.Under(f.ID + " ") {
 		user := t.plan.Verdicts.Get(strings.TrimPrefix(name, f.ID+" "))
 		r := user.GetRoute()
@@ -138,9 +138,14 @@ func (t *Table) whyUnused(f *plan.Fleet, problemOf func(*plan.Route) string) str
 		case r == nil || r.Cluster != c && !slices.Contains(r.Split, c):
 		case r.Blocked:
 			why = "route " + r.ID + " is not served: " + problemOf(r)
+		case r.Cluster == c && t.requirements.Refuses(t.plan.Settings, r):
+			refused = true
 		case r.Cluster == c || c.ClosedTo(r) == "":
 			return ""
 		}
+	}
+	if refused {
+		return "its requests always receive 403, because its route can't meet a requirement; agent routes lint shows the reason to operators"
 	}
 	if r := t.plan.Verdicts.Get(plan.RoutePrefix + f.ID).GetRoute(); r != nil && r.Layer == plan.LayerOperator {
 		why = plan.HiddenByOperator + ", and does not name cluster " + f.ID

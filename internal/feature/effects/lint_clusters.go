@@ -14,7 +14,7 @@ import (
 func (s *linter) lintRequired(ready *spec.Ready) {
 	for _, required := range ready.Require {
 		id := string(required)
-		if c := s.plannedCluster(id); c != nil && isUnwatched(c) {
+		if c := plannedCluster(s.plan, id); c != nil && isUnwatched(c) {
 			s.report("require", id, fmt.Sprintf(
 				"the node stays ready when this cluster's destinations are down, because nothing checks them: set health.active in %s%s", plan.ClusterPrefix, id))
 		}
@@ -22,12 +22,12 @@ func (s *linter) lintRequired(ready *spec.Ready) {
 }
 
 // plannedCluster returns the cluster with an id, preferably one with destinations, or nil.
-func (s *linter) plannedCluster(id string) *plan.Cluster {
-	named := s.plan.Verdicts.Get(plan.ClusterPrefix + id).GetCluster()
+func plannedCluster(p *plan.Plan, id string) *plan.Cluster {
+	named := p.Verdicts.Get(plan.ClusterPrefix + id).GetCluster()
 	if named != nil && named.HasOwnDestinations() {
 		return named
 	}
-	if r := s.plan.Verdicts.Get(plan.RoutePrefix + id).GetRoute(); r != nil && r.Cluster != nil && r.Cluster.ID == id {
+	if r := p.Verdicts.Get(plan.RoutePrefix + id).GetRoute(); r != nil && r.Cluster != nil && r.Cluster.ID == id {
 		return r.Cluster
 	}
 	return named

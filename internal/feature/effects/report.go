@@ -64,7 +64,11 @@ func (r Report) Visible(owns func(key string) bool) (visible Report) {
 		case 0:
 		default:
 			hidden := finding.Finding{Code: f.Code, Severity: f.Severity, Keys: own, Remedy: "a token without prefixes shows the details"}
-			visible = append(visible, NewResult(hidden, spec.Fault{Key: own[0], Problem: "has the finding " + f.Code + " together with a key of another owner"}))
+			problem := "has the finding " + f.Code + " together with a key of another owner"
+			if f.Code == requirementRefuses && own[0] == f.Keys[0] { // the 403 tells as much, but not which demand has failed
+				problem = "its requests always receive 403, because they can't meet a requirement of another owner"
+			}
+			visible = append(visible, NewResult(hidden, spec.Fault{Key: own[0], Problem: problem}))
 		}
 	}
 	return visible

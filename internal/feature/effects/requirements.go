@@ -50,3 +50,19 @@ func refusedRoutes(c *Change) (found []effect) {
 	}
 	return found
 }
+
+// unprotectedAddresses finds the routes that reach a protected service by an address that it has announced.
+func unprotectedAddresses(c *Change) (found []effect) {
+	if c.Requirements == nil {
+		return nil
+	}
+	for r := range c.routes(slices.ContainsFunc(c.changes, c.Requirements.DependsOn)) {
+		for _, cluster := range r.Forwards() {
+			for _, missing := range c.Requirements.Missing(cluster) {
+				problem := fmt.Sprintf("is not protected by requirement %q, because it lists an address that the protected service only announces", missing.ID)
+				found = append(found, keyEffect(r.Key, problem, missing.Key))
+			}
+		}
+	}
+	return found
+}

@@ -64,6 +64,8 @@ const (
 	NotReviewed      = "not_reviewed"
 )
 
+const requirementRefuses = "requirement_refuses"
+
 // TenantMissing is the code for routes whose requests have no tenant, or an unknown one.
 const TenantMissing = "tenant_missing"
 
@@ -76,7 +78,7 @@ var rules = []rule{
 	// Access
 	warning(RestrictionBypassed, bypasses, "restrict it too, or close those paths with another route; if it is meant to be more open, set allowAnonymous").ofState(),
 	warning("requests_opened", openedRequests, "unless that is intended, give this route the earlier restrictions"),
-	warning("requirement_refuses", refusedRoutes, "give the route what the requirement demands, or delete the route").ofState(),
+	warning(requirementRefuses, refusedRoutes, "give the route what the requirement demands, or delete the route").ofState(),
 	warning("tenant_chosen", chosenTenants, "set override: allowlist, which refuses such tokens, or remove claim from resolvers if all users may use all tenants").ofState(),
 
 	// Quotas and limits
@@ -100,8 +102,10 @@ var rules = []rule{
 	warning("requirement_misses", missedByRequirements, "try a request with agent routes explain").ofState(),
 	warning("requirement_misses", unknownInRequirements, "check its spelling").ofState(),
 	warning("tenant_on_all_hosts", tenantsOnAllHosts, "check that you trust whoever runs them"),
+	warning("requirement_misses", unprotectedAddresses, "name the service with cluster, or add this route's cluster to the requirement").ofState(),
 
 	// Routing and settings
+	warning("maintenance_bypassed", bypassedMaintenance, "unless that is intended, put that cluster under maintenance too").ofState(),
 	warning("redirect_loop", redirectLoops, "change the target, or narrow the route: with exactPath if it adds a slash, or listeners if it changes the scheme").ofState(),
 
 	// Keys, files and nodes

@@ -175,7 +175,7 @@ func (x *index) protect(p *plan.Plan, id string) {
 	}
 	x.clusters[id] = true
 	x.keys[plan.ClusterPrefix+id], x.keys[plan.RoutePrefix+id] = true, true
-	note := func(in map[string][]string, a spec.Address) { in[endpointOf(a)] = append(in[endpointOf(a)], id) }
+	note := func(in map[string][]string, a spec.Address) { in[EndpointOf(a)] = append(in[EndpointOf(a)], id) }
 	for _, address := range p.ListedAddresses(id) {
 		note(x.listed, address)
 	}
@@ -188,8 +188,8 @@ func (x *index) protect(p *plan.Plan, id string) {
 	}
 }
 
-// endpointOf returns the host and the port of an address, or the path of its socket.
-func endpointOf(a spec.Address) string {
+// EndpointOf returns the host and the port of an address, or the path of its socket.
+func EndpointOf(a spec.Address) string {
 	u, port := a.URL(), "80"
 	if u.Scheme == "https" {
 		port = "443"
@@ -209,9 +209,9 @@ func (s *Set) ProtectedAs(c *plan.Cluster) (ids []string) {
 		ids = append(ids, c.ID)
 	}
 	for _, d := range c.Destinations {
-		ids = append(ids, s.listed[endpointOf(d.Address)]...)
+		ids = append(ids, s.listed[EndpointOf(d.Address)]...)
 		if d.Instance != nil { // an announcer could otherwise close any backend, by announcing its address
-			ids = append(ids, s.announced[endpointOf(d.Address)]...)
+			ids = append(ids, s.announced[EndpointOf(d.Address)]...)
 		}
 	}
 	ids = xslices.Distinct(ids)

@@ -42,9 +42,17 @@ func TestFindingsOfChanges(t *testing.T) {
 		asking   = `new ALL, TO, limits: {rate: p}, forwardAuth: {url: "http://127.0.0.1:2", responseHeaders: [X-Org]}`
 		required = "clusters/c destinations: {a: 'http://127.0.0.1:1'}\nrequirements/q clusters: [c], authenticatedBy: ['consumer:*']"
 		ann      = "consumers/ann routes: [staff]\n"
+		paused   = "old path: /a, TO\nmaintenance/old enabled: true"
 		bypass   = "restriction_bypassed:new"
 	)
 	for name, c := range map[string]struct{ before, write, want string }{
+		"paused and renamed":   {paused, "old\nnew path: /a, TO", "maintenance_bypassed:new"},
+		"beside a paused one":  {paused, "new path: /b, TO", "maintenance_bypassed:new"},
+		"paused later":         {"new path: /b, TO", paused, "maintenance_bypassed:new"},
+		"both paused":          {paused, "new path: /b, TO\nmaintenance/new enabled: true", ""},
+		"pause has ended":      {paused + ", until: '2001-01-01T00:00:00Z'", "new path: /b, TO", ""},
+		"known side route":     {paused + "\nnew path: /b, TO", "new path: /c, TO", ""},
+		"paused address":       {paused + "\nclusters/c destinations: {a: 'http://127.0.0.1:3'}\nnew path: /b, cluster: c", "clusters/c destinations: {a: 'http://127.0.0.1:1'}", "maintenance_bypassed:new"},
 		"second name":          {part + site, "new hosts: [a.test, b.test], ALL, TO", bypass},
 		"covered paths":        {part + required + ", paths: [/admin/**]", "new ALL, TO", ""},
 		"other covered paths":  {part + required + ", paths: [/admin/x/**]", "new ALL, TO", bypass},
@@ -117,5 +125,51 @@ func TestFortyBypassesAreOneLine(t *testing.T) {
 	f.Txn(writesOf(t, "new hosts: [b.test], ALL, TO")...)
 	if report := effects.Review(f.Gateway.Table().ChangeSince(earlier)); len(report) != 40 || len(report.Notices()) != 1 {
 		t.Errorf("got %d findings in the lines %v", len(report), report.Notices())
+	}
+}
+
+func TestReportsAboutAProtectedService(t *testing.T) {
+	f := gatewaytest.AnnounceTo(t, gatewaytest.Start(t, ""))
+	backend := gatewaytest.Backend(t, "shop")
+	f.Announce("shop/1", "/shop", backend)
+	review := func(write string) effects.Report {
+		earlier := f.Gateway.Table()
+		f.Txn(writesOf(t, write)...)
+		return effects.Review(f.Gateway.Table().ChangeSince(earlier))
+	}
+	own := review("requirements/hidden clusters: [shop], authenticatedBy: ['consumer:*']").Visible(func(key string) bool { return key == "gateway/routes/shop" })
+	unused, _, _ := f.Gateway.Conflicts()
+	for _, text := range []string{fmt.Sprint(own), unused["gateway/instances/shop/1"]} {
+		if !strings.Contains(text, "403") || strings.Contains(text, "hidden") || strings.Contains(text, "authenticatedBy") {
+			t.Errorf("got %q, want the status and nothing about the requirement", text)
+		}
+	}
+	review("keyed path: /keyed, KEY, cluster: shop")
+	if unused, _, _ := f.Gateway.Conflicts(); len(unused) > 0 {
+		t.Errorf("with a route that meets the requirement: got %v", unused)
+	}
+	const missed = "only announces"
+	if got := fmt.Sprint(review(fmt.Sprintf("side path: /side, backends: [%q]", backend))); !strings.Contains(got, missed) {
+		t.Errorf("a route to its address: got %s", got)
+	}
+	if got := fmt.Sprint(f.Gateway.Table().Lint()); strings.Count(got, missed) != 1 {
+		t.Errorf("lint: got %s", got)
+	}
+}
+
+func TestRequirementsEndExposure(t *testing.T) {
+	f := gatewaytest.Start(t, "")
+	for demand, open := range map[string]int{
+		"authenticatedBy: ['consumer:*']":                  0,
+		"ipAllowList: [10.0.0.1]":                          0,
+		"ipAllowList: [0.0.0.0/0]":                         1,
+		"listeners: [http]":                                1,
+		"ipAllowList: [10.0.0.1], mode: observe":           1,
+		"ipAllowList: [10.0.0.1], exceptPaths: [/admin/x]": 1,
+	} {
+		f.Txn(writesOf(t, "r ADMIN, TO\nrequirements/q paths: [/admin/**], "+demand)...)
+		if got := f.Gateway.Table().Exposure().Open; len(got) != open {
+			t.Errorf("%s: got the open routes %v, want %d", demand, got, open)
+		}
 	}
 }

@@ -1,0 +1,31 @@
+package requirement
+
+import (
+	"slices"
+
+	"grapevine/gateway/plan"
+)
+
+// Refuses reports whether an enforced rule refuses all requests that a route sends to one of its clusters.
+func (s *Set) Refuses(settings *plan.Settings, route *plan.Route) bool {
+	return slices.ContainsFunc(s.Of(route), func(r Relation) bool {
+		return r.All && r.Enforced() && r.NeverMetBy(NewRoute(settings, route)) != ""
+	})
+}
+
+// Missing returns the enforced rules that don't protect c although it lists an address that one of their clusters has announced.
+func (s *Set) Missing(c *plan.Cluster) (rules []*Rule) {
+	var ids []string
+	for _, d := range c.Destinations {
+		ids = append(ids, s.announced[EndpointOf(d.Address)]...)
+	}
+	if ids == nil {
+		return nil
+	}
+	for _, r := range s.rules {
+		if r.Enforced() && r.hasCluster(ids) && !r.hasCluster(s.ProtectedAs(c)) {
+			rules = append(rules, r)
+		}
+	}
+	return rules
+}
