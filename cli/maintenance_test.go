@@ -42,6 +42,7 @@ func TestWaitIdle(t *testing.T) {
 		text         string
 	}{
 		{"", "on", new(int64), 0, "no requests in flight on 1 node"},
+		{"", "on", new(int64), 0, "may still forward requests"},
 		{"--node other", "on", new(int64), 0, "no requests in flight on 1 node"},
 		{"--timeout 2s", "on", new(int64(2)), 9, "edge-1: 2 requests in flight"},
 		{"", "on", nil, 9, "edge-1: its version can't report"},

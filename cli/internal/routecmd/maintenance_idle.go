@@ -61,6 +61,9 @@ func waitIdle(s *command.Session, done api.MaintenanceChange) error {
 		return f
 	}
 	s.Say("no requests in flight on %s after %s", command.Plural(len(nodes), "node"), took)
+	if len(done.Applied.Unreachable) > 0 {
+		s.Say("notice: the nodes that can't be reached may still forward requests; make sure that they are down before you begin")
+	}
 	return nil
 }
 
