@@ -1,6 +1,7 @@
 package configcmd
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"slices"
@@ -48,7 +49,7 @@ func writeBatch(s *command.Session, found []difference) error {
 		s.Say("no differences: nothing to write")
 		notices := pendingNotices(s, nil)
 		s.SayNotices(notices)
-		return s.PrintResult(api.Committed{Changed: []string{}, Notices: notices, DryRun: s.Bool("dry-run")})
+		return cmp.Or(s.PrintResult(api.Committed{Changed: []string{}, Notices: notices, DryRun: s.Bool("dry-run")}), awaitUnchanged(s))
 	}
 	if err := preview(s, found); err != nil {
 		return err
@@ -61,6 +62,29 @@ func writeBatch(s *command.Session, found []difference) error {
 		return err
 	}
 	return commit(s, body)
+}
+
+// linearizable is for a read that decides what to write. A node that is cut off would find nothing to do in its old data.
+func linearizable(r command.Request) command.Request {
+	r.Query.Set("consistency", "linearizable")
+	r.Bounded = true
+	return r
+}
+
+// awaitUnchanged follows --wait if there is nothing to write. The command may repeat one whose wait has failed.
+func awaitUnchanged(s *command.Session) error {
+	if !s.IsSet("wait") || s.Share == api.Nobody || s.Bool("dry-run") {
+		return nil
+	}
+	status, err := canaryStatus(s, url.Values{"wait": {s.Share.String()}}) // the only read that has a receipt
+	if status.Applied == nil && (err == nil || command.ExitCode(err) == command.ExitNotFound || command.IsUnknownParameter(err, "wait")) {
+		s.Say("notice: this agent's release can't report which nodes serve the configuration")
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return s.Receipt(status.Rev, *status.Applied)
 }
 
 // preview prints the differences that a command is about to write, unless --quiet is set.

@@ -83,7 +83,7 @@ func DeleteKey(s *command.Session, r command.Request) error {
 // confirmDelete asks for confirmation of a recursive delete, with the number of keys.
 func confirmDelete(s *command.Session, prefix string) error {
 	var listing api.Listing
-	if err := s.Fetch(command.ListRequest(prefix, true), &listing); err != nil {
+	if err := s.Fetch(linearizable(command.ListRequest(prefix, true)), &listing); err != nil {
 		return err
 	}
 	switch {

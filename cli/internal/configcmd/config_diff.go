@@ -221,7 +221,11 @@ func storedSections(s *command.Session, file *spec.File, values map[string]wante
 	further = slices.DeleteFunc(further, func(name string) bool { return !prunesAll || slices.Contains(sections, name) })
 	for _, section := range append(sections, further...) {
 		var listing api.Listing
-		err := s.Fetch(command.ListRequest("gateway/"+section+"/", false), &listing)
+		r := command.ListRequest("gateway/"+section+"/", false)
+		if s.Command.Name == "apply" || s.Bool("check") {
+			r = linearizable(r)
+		}
+		err := s.Fetch(r, &listing)
 		if command.ExitCode(err) == command.ExitDenied && slices.Contains(further, section) { // the token has no such keys
 			continue
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -86,9 +87,15 @@ func validate(s *command.Session, inputs []spec.Input) (report func() error) {
 	return func() error { return v.report(s, names(inputs)) }
 }
 
+// lacksKey matches the problems that a key outside the files may solve.
+var lacksKey = regexp.MustCompile(`there is no key|no such cluster|gateway/config/`)
+
 func (v validation) report(s *command.Session, files string) error {
 	if err := v.print(s); err != nil {
 		return err
+	}
+	if slices.ContainsFunc(v.Faults, func(f spec.Fault) bool { return lacksKey.MatchString(f.Problem) }) {
+		s.Say("notice: only the files were checked; if they use keys of a cluster, check them with agent config diff --check -f FILE")
 	}
 	if n := len(v.Faults); n > 0 {
 		return command.Invalid("%s: %s", files, command.Plural(n, "fault"))

@@ -1,6 +1,7 @@
 package configcmd
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"net/url"
@@ -36,7 +37,7 @@ func runRestoration(s *command.Session, r command.Request, verb, origin string) 
 		saySkipped(s, result.Skipped)
 		s.Say("no differences: nothing to write")
 		result.DryRun = s.Bool("dry-run")
-		return printRestored(s, result)
+		return cmp.Or(printRestored(s, result), awaitUnchanged(s))
 	}
 	ends := map[string]string{string(rollout.Canary.Key()): "1 canary to abort", string(rollout.Unconfirmed.Key()): "1 unconfirmed change to end without its undo"}
 	own := xslices.Without(result.Changes, func(change api.KeyChange) bool { return ends[change.Key] != "" })
