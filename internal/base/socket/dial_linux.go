@@ -27,6 +27,8 @@ func Dial(ctx context.Context, d *net.Dialer, address string) (net.Conn, error) 
 	}
 	c := &TCP{fd: uintptr(fd), remote: *net.TCPAddrFromAddrPort(to)}
 	_ = setConnOptions(fd) // package net ignores such errors too
+	// The client speaks first, so the last packet of the handshake can wait for its data, for at most 200 ms.
+	setOption(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, 0)
 	if d.Control != nil {
 		err = d.Control("tcp4", address, (*rawTCP)(c))
 	}
@@ -34,7 +36,7 @@ func Dial(ctx context.Context, d *net.Dialer, address string) (net.Conn, error) 
 		err = c.connect(ctx)
 	}
 	// Without a listener, the kernel may connect a socket to itself. Package net tries again then.
-	if err == nil && c.LocalAddr().(*net.TCPAddr).Port != c.remote.Port {
+	if err == nil && localPort(c.fd) != c.remote.Port {
 		return c, nil
 	}
 	c.Close()
@@ -68,4 +70,12 @@ func (c *TCP) connect(ctx context.Context) error {
 		return os.NewSyscallError("connect", errno)
 	}
 	return nil
+}
+
+// localPort returns the port of an IPv4 socket. unix.Getsockname would make two system calls.
+func localPort(fd uintptr) int {
+	var own [unix.SizeofSockaddrInet4]byte
+	size := uint32(len(own))
+	_, _, _ = syscall.RawSyscall(unix.SYS_GETSOCKNAME, fd, uintptr(unsafe.Pointer(&own)), uintptr(unsafe.Pointer(&size))) // fd is open
+	return int(binary.BigEndian.Uint16(own[2:]))
 }

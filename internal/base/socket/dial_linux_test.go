@@ -1,3 +1,5 @@
+//go:build !portable
+
 package socket
 
 import (
@@ -73,6 +75,9 @@ func TestDialWaitsForALatePeer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+	if got := localPort(conn.(*TCP).fd); got != conn.LocalAddr().(*net.TCPAddr).Port {
+		t.Errorf("got the port %d for %s", got, conn.LocalAddr())
+	}
 	if got, err := io.ReadAll(conn); string(got) != "hello" {
 		t.Errorf("got %q, %v", got, err)
 	}

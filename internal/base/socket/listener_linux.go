@@ -24,11 +24,18 @@ var connOptions = []struct{ level, name, value int }{
 
 func setConnOptions(fd int) error {
 	for _, o := range connOptions {
-		if err := unix.SetsockoptInt(fd, o.level, o.name, o.value); err != nil {
-			return os.NewSyscallError("setsockopt", err)
+		if errno := setOption(fd, o.level, o.name, o.value); errno != 0 {
+			return os.NewSyscallError("setsockopt", errno)
 		}
 	}
 	return nil
+}
+
+// setOption is like unix.SetsockoptInt, but doesn't notify the scheduler.
+func setOption(fd, level, name, value int) syscall.Errno {
+	word := int32(value)
+	_, _, errno := syscall.RawSyscall6(unix.SYS_SETSOCKOPT, uintptr(fd), uintptr(level), uintptr(name), uintptr(unsafe.Pointer(&word)), 4, 0)
+	return errno
 }
 
 // listener accepts connections as *TCP, with one system call each.
