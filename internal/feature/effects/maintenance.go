@@ -44,7 +44,7 @@ func bypassedMaintenance(c *Change) (found []effect) {
 			for _, d := range cluster.Destinations {
 				if id := byEndpoint[requirement.EndpointOf(d.Address)]; id != "" && !closed[cluster.ID] {
 					problem := fmt.Sprintf("sends requests to an address of cluster %q, whose maintenance doesn't apply to cluster %q", id, cluster.ID)
-					found = append(found, keyEffect(r.Key, problem, prefix + id))
+					found = append(found, keyEffect(r.Key, problem, prefix+id))
 				}
 			}
 		}
