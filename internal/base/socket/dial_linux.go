@@ -27,8 +27,6 @@ func Dial(ctx context.Context, d *net.Dialer, address string) (net.Conn, error) 
 	}
 	c := &TCP{fd: uintptr(fd), remote: *net.TCPAddrFromAddrPort(to)}
 	_ = setConnOptions(fd) // package net ignores such errors too
-	// The client speaks first, so the last packet of the handshake can wait for its data, for at most 200 ms.
-	setOption(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, 0)
 	if d.Control != nil {
 		err = d.Control("tcp4", address, (*rawTCP)(c))
 	}
