@@ -91,7 +91,7 @@ func pack(coding string, data []byte) *buffer {
 	out := newBuffer()
 	if coding == gzipCoding && len(data) <= smallSize {
 		// Text with few repetitions, such as base64, gets shorter only with codes of its own.
-		if small := appendSmallGzip(out.b, data); len(small) <= len(data)*2/3 {
+		if small := appendSmallGzip(out.b, data); len(small) <= len(data)*9/10 {
 			out.b = small
 			return out
 		}

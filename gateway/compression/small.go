@@ -8,7 +8,7 @@ import (
 
 // smallSize is the size of the largest body for appendSmallGzip. For such a body, the library spends most of its time on
 // Huffman codes that save a few hundred bytes, and it has no option for the fixed codes.
-const smallSize = 4 << 10
+const smallSize = 2 << 10
 
 const (
 	gzipHeader = "\x1f\x8b\x08\x00\x00\x00\x00\x00\x04\xff" // deflate, no time, fastest algorithm, unknown system (RFC 1952)
