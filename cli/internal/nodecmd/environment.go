@@ -20,7 +20,10 @@ var ofKubernetes = regexp.MustCompile(`^(AGENT|CONSUL\w*)_(PORT|SERVICE_HOST|SER
 
 // strayVariables returns a notice for each variable that starts with AGENT_ but is not a setting: most likely a typo.
 func strayVariables(environ []string) (notices []string) {
-	known := []string{command.EnvVariable("addr")}
+	var known []string
+	for _, f := range command.GlobalFlags {
+		known = append(known, f.EnvVars...)
+	}
 	for _, f := range runFlags() {
 		known = append(known, command.EnvVariable(f.Name))
 	}
