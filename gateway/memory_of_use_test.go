@@ -55,7 +55,7 @@ func TestMemoryOfUse(t *testing.T) {
 		limit int64
 		add   func(i int)
 	}{
-		{"used route", 3700, func(i int) { f.Get(fmt.Sprint("/", i)) }},
+		{"used route", 2900, func(i int) { f.Get(fmt.Sprint("/", i)) }},
 		{"idle connection", 3700, func(int) { await(send("/0")) }},
 		{"waiting request", 14000, func(int) {
 			send("/silent")
