@@ -53,8 +53,29 @@ func (c *Change) certificateChange() *certificateChange {
 	for _, cert := range changed {
 		blame(cert, cert.Hosts())
 	}
-	d.findHandshakes(c.After)
+	if d.mayHarm(c.After) { // a renewal needs no search of all routes
+		d.findHandshakes(c.After)
+	}
 	return d
+}
+
+// mayHarm reports whether a name may have a finding if a route serves it.
+func (d *certificateChange) mayHarm(p *plan.Plan) bool {
+	listeners := append(slices.Collect(maps.Keys(p.Settings.Listeners)), spec.ListenerHTTPS)
+	for name, cause := range d.causes {
+		if cause.Scope != nil || strings.HasPrefix(name, "*") {
+			return true
+		}
+		for _, listener := range listeners {
+			h := handshake{string(listener), name}
+			was, is := d.before.Offered(h.listener, name), d.after.Offered(h.listener, name)
+			isWorse := was != nil && (is == nil || (hasIssuer(was) && !inheritsTrust(was, is)))
+			if isWorse || hidesIssued(d.after, h) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (d *certificateChange) cause(host string) *certs.Certificate {
