@@ -109,7 +109,7 @@ func (p *Peer) handle(message []byte) error {
 			p.compare(d)
 		}
 		return err
-	case messageRelayed:
+	case messageRelayed, messagePassedOn:
 		return p.handleRelayed(message)
 	case messageDeparted:
 		return p.handleDeparted(body)

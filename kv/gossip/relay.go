@@ -14,6 +14,9 @@ const (
 	// messageRelayed is followed by three texts: the ids of the sender, of the node that passes it on, and of the receiver.
 	// A question ends there, and its answer continues with a digest. Nodes below feature level 5 drop it.
 	messageRelayed = 7
+	// messagePassedOn is a messageRelayed on its second hop, which is its last. A node that now has the receiver's old
+	// address would otherwise send it to itself without end.
+	messagePassedOn = 8
 	// lateAfter is how long the leader waits for a report before it asks, and the pause between two rounds of questions.
 	lateAfter = time.Second
 	// maxAsked is the number of questions in a round.
@@ -76,8 +79,8 @@ func (p *Peer) handleRelayed(message []byte) error {
 			p.members.reported(fullName(theirs.id, theirs.boot), theirs.report)
 		}
 		return err
-	case via.ID == self:
-		p.send(to, message)
+	case via.ID == self && message[0] == messageRelayed:
+		p.send(to, append([]byte{messagePassedOn}, message[1:]...))
 	}
 	return nil
 }
