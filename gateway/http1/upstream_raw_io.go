@@ -53,9 +53,6 @@ func (l *link) sendAndRead(a *attempt) (sent, n int, err error) {
 		sent, n, err = l.sendAndReadInLoop(a, request)
 	} else {
 		l.socket.Leave()
-		if l.tcp != nil {
-			l.tcp.Register() // a second call of sendReady would withdraw the request from its batch
-		}
 		sent, n, err = l.sendAndWait(a, request)
 	}
 	if sent == len(request) {
@@ -67,6 +64,9 @@ func (l *link) sendAndRead(a *attempt) (sent, n int, err error) {
 // sendAndWait sends within the read's wait for the descriptor. So it can't miss a response, and needs no read attempt
 // right after sending, when the response is not there yet.
 func (l *link) sendAndWait(a *attempt, request []byte) (sent, n int, err error) {
+	if l.tcp != nil {
+		l.tcp.Register() // a second call of sendReady would withdraw the request from its batch, or take a page for the wait
+	}
 	t := &l.rawIO
 	t.a, t.out, t.in, t.n, t.err = a, request, nil, 0, nil
 	waitErr := l.raw.Read(t.sendAndReceive)
