@@ -45,6 +45,8 @@ func FuzzMessages(f *testing.F) {
 	f.Add(exampleDigest().encode([]byte{messageCompare}, packetProblem))
 	f.Add(exampleDigest().brief().encode([]byte{messageBrief}))
 	f.Add(departed(from))
+	f.Add(relayedQuestion(known, n.id(), known))
+	f.Add(exampleDigest().encode(relayedQuestion(known, known, n.id()), packetProblem))
 	f.Add(pushPacket(messageChanges, from, nil, exampleChanges().encode()))
 	f.Add(pushPacket(messageFlood, from, &packetKey{1}, planeChanges{plane: OwnStream, list: [][]byte{toyChange("a", 1)}}.encode()))
 	f.Fuzz(func(t *testing.T, message []byte) {
