@@ -59,6 +59,29 @@ func (c *Change) certificateChange() *certificateChange {
 	return d
 }
 
+// certificateHarm says how a change makes a handshake worse.
+type certificateHarm int
+
+const (
+	unharmed certificateHarm = iota
+	certificateLost
+	authorityChanged
+	issuedHidden
+)
+
+func (d *certificateChange) harm(h handshake) certificateHarm {
+	was, is := d.before.Offered(h.listener, h.host), d.after.Offered(h.listener, h.host)
+	switch {
+	case was != nil && is == nil:
+		return certificateLost
+	case was != nil && hasIssuer(was) && !inheritsTrust(was, is):
+		return authorityChanged
+	case hidesIssued(d.after, h) && !hidesIssued(d.before, h):
+		return issuedHidden
+	}
+	return unharmed
+}
+
 // mayHarm reports whether a name may have a finding if a route serves it.
 func (d *certificateChange) mayHarm(p *plan.Plan) bool {
 	listeners := append(slices.Collect(maps.Keys(p.Settings.Listeners)), spec.ListenerHTTPS)
@@ -67,10 +90,7 @@ func (d *certificateChange) mayHarm(p *plan.Plan) bool {
 			return true
 		}
 		for _, listener := range listeners {
-			h := handshake{string(listener), name}
-			was, is := d.before.Offered(h.listener, name), d.after.Offered(h.listener, name)
-			isWorse := was != nil && (is == nil || (hasIssuer(was) && !inheritsTrust(was, is)))
-			if isWorse || hidesIssued(d.after, h) {
+			if d.harm(handshake{string(listener), name}) != unharmed {
 				return true
 			}
 		}
@@ -130,7 +150,7 @@ func eachServed(p *plan.Plan, visit func(spec.ListenerName, spec.Host)) {
 func lostCertificates(c *Change) (found []effect) {
 	d := c.certificateChange()
 	for _, h := range d.handshakes {
-		if d.before.Offered(h.listener, h.host) != nil && d.after.Offered(h.listener, h.host) == nil {
+		if d.harm(h) == certificateLost {
 			found = append(found, c.hostEffect(h, "loses its valid certificate, so clients refuse to connect"))
 		}
 	}
@@ -140,13 +160,12 @@ func lostCertificates(c *Change) (found []effect) {
 func untrustedCertificates(c *Change) (found []effect) {
 	d := c.certificateChange()
 	for _, h := range d.handshakes {
-		was, is := d.before.Offered(h.listener, h.host), d.after.Offered(h.listener, h.host)
-		switch {
-		case is == nil:
-		case was != nil && hasIssuer(was) && !inheritsTrust(was, is):
+		is := d.after.Offered(h.listener, h.host)
+		switch d.harm(h) {
+		case authorityChanged:
 			e := c.hostEffect(h, fmt.Sprintf("gets a certificate from %q, whose chain leads neither to the previous authority nor to a public one", is.TLS.Leaf.Issuer))
 			found = append(found, e)
-		case hidesIssued(d.after, h) && !hidesIssued(d.before, h):
+		case issuedHidden:
 			e := c.hostEffect(h, "gets a self-signed certificate, although it has one from an authority")
 			e.others, e.remedy = []string{c.keyOf(is)}, "delete the certificate "+is.Name
 			found = append(found, e)

@@ -43,6 +43,9 @@ func TestCertificateFindings(t *testing.T) {
 		{"other authority", "shop.a.test", set{"a": site}, set{"a": site, "b": foreign}, "certificate_untrusted:b"},
 		{"for backends", "shop.a.test", set{"a": site}, set{"a": site, "b": forBackends}, ""},
 		{"hidden", "shop.a.test", set{"a": placeholder}, set{"a": placeholder, "b": site}, "certificate_untrusted:b"},
+		{"one name renewed", "shop.a.test", set{"a": foreign}, set{"a": issue(bank, 90, "shop.a.test")}, ""},
+		{"one name expired", "shop.a.test", set{"a": foreign}, set{"a": issue(bank, -1, "shop.a.test")}, "certificate_lost:a"},
+		{"one name hidden", "shop.a.test", set{"a": placeholder}, set{"a": placeholder, "b": foreign}, "certificate_untrusted:b"},
 		{"no longer hidden", "shop.a.test", set{"a": placeholder, "b": site}, set{"b": site}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
