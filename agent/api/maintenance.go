@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -187,6 +188,7 @@ func (a *API) endMaintenance(c *operation.Call) error {
 }
 
 func (a *API) changeMaintenance(c *operation.Call, done MaintenanceChange, op kv.Op) error {
+	running := a.runningMaintenance(c, done)
 	w, err := a.write(c, kv.Txn{Then: []kv.Op{op}})
 	switch {
 	case err != nil:
@@ -194,9 +196,33 @@ func (a *API) changeMaintenance(c *operation.Call, done MaintenanceChange, op kv
 	case op.Kind == kv.OpDelete && w.Result.Deleted == 0:
 		return a.noMaintenance(done.Cluster)
 	}
-	done.Rev, done.Applied, done.DryRun, done.Notices = w.Result.Rev.String(), w.Applied, w.DryRun, operation.JoinFaults(done.Notices, w.Notices)
+	done.Rev, done.Applied, done.DryRun, done.Notices = w.Result.Rev.String(), w.Applied, w.DryRun, operation.JoinFaults(done.Notices, running, w.Notices)
 	c.Answer(w.Status(), done)
 	return nil
+}
+
+// runningMaintenance returns notices on the maintenance that a change will replace, and on those of this node that will
+// keep rejecting its requests after it has ended.
+func (a *API) runningMaintenance(c *operation.Call, change MaintenanceChange) (notices []spec.Fault) {
+	for _, m := range ownMaintenance(c, a.Gateway.Table().Maintenance()) {
+		key := path.Join(keyscope.MaintenanceKey, m.Cluster)
+		isChanged := m.Cluster == change.Cluster && m.Scope == change.Scope
+		overlaps := m.Cluster == change.Cluster || m.Cluster == "" || change.Cluster == ""
+		switch {
+		case m.State != gateway.MaintenanceOn:
+		case change.On && isChanged && m.Scope == gateway.ScopeAll:
+			notices = append(notices, a.removedFields(kv.Key(key), change.Value)...)
+		case change.On && isChanged:
+			notices = append(notices, spec.Fault{Key: key, Problem: "this replaces the node's running maintenance, including its end and its page"})
+		case !change.On && !isChanged && overlaps:
+			command := strings.TrimSpace("agent maintenance off " + m.Cluster)
+			if m.Scope == gateway.ScopeNode {
+				command += " --local on this node; agent maintenance status --all shows the other nodes"
+			}
+			notices = append(notices, spec.Fault{Key: key, Problem: "another maintenance still rejects requests; end it with " + command})
+		}
+	}
+	return notices
 }
 
 func (a *API) noMaintenance(cluster string) error {
@@ -218,10 +244,12 @@ func (a *API) changeLocal(c *operation.Call, done MaintenanceChange, change func
 			return operation.CodeBadRequest.Errorf("%s: can't be combined with local=1, which changes only this node", name)
 		}
 	}
+	done.Scope = gateway.ScopeNode
+	running := a.runningMaintenance(c, done)
 	if err := change(); err != nil {
 		return err
 	}
-	done.Scope, done.Applied, done.Notices = gateway.ScopeNode, Applied{Nodes: 1, Of: a.live()}, operation.JoinFaults(done.Notices)
+	done.Applied, done.Notices = Applied{Nodes: 1, Of: a.live()}, operation.JoinFaults(done.Notices, running)
 	a.Logger.Info("maintenance of this node changed", "cluster", done.Cluster, "on", done.On, "by", c.Author())
 	return c.OK(done)
 }

@@ -154,3 +154,29 @@ func TestLocalMaintenanceWithoutAQuorum(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestMaintenanceNamesTheRunningOnes(t *testing.T) {
+	n := startNode(t)
+	referred(n)
+	const page = `{"enabled":true,"body":"closed"}`
+	for _, step := range []struct{ method, target, body, notice string }{
+		{"PUT", "/shop?for=30m", page, ""},
+		{"PUT", "/shop?for=1h", page, ""},
+		{"PUT", "/shop", "", "removed: body, until"},
+		{"PUT", "/shop?local=1", page, ""},
+		{"PUT", "/shop?local=1", "", "replaces the node's running maintenance"},
+		{"DELETE", "/shop", "", "agent maintenance off shop --local"},
+		{"PUT", "/shop", "", ""},
+		{"DELETE", "/shop?local=1", "", "agent maintenance off shop]"},
+		{"PUT", "", "", ""},
+		{"DELETE", "", "", "agent maintenance off shop"},
+		{"PUT", "", "", ""},
+		{"DELETE", "/shop", "", "gateway/maintenance: another maintenance still rejects"},
+		{"DELETE", "", "", ""},
+	} {
+		got := want[api.MaintenanceChange](t, n.socket.do(step.method, "/v1/maintenance"+step.target, step.body), 200).Notices
+		if len(got) != min(len(step.notice), 1) || !strings.Contains(fmt.Sprint(got), step.notice) {
+			t.Errorf("%s %s: got the notices %v, want %q", step.method, step.target, got, step.notice)
+		}
+	}
+}

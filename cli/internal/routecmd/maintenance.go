@@ -203,7 +203,8 @@ func runMaintenanceStatus(s *command.Session) error {
 	}
 	rows := maintenanceOf(cluster, list.Maintenance)
 	name := func(m gateway.MaintenanceStatus) string { return cmp.Or(m.Cluster, "-") }
-	return command.PrintNamedTable(s, rows, name, maintenanceTable(rows, time.Now()), "nothing is under maintenance at revision "+command.ShortRev(list.Rev))
+	none := "nothing is under maintenance at revision " + command.ShortRev(list.Rev) + "; --all also shows the local windows of other nodes"
+	return command.PrintNamedTable(s, rows, name, maintenanceTable(rows, time.Now()), none)
 }
 
 // maintenanceOf returns the maintenances that affect a cluster. "" stands for all clusters.
