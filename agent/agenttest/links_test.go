@@ -320,9 +320,12 @@ func TestNodeWithoutLinkToTheLeaderConfirms(t *testing.T) {
 				t.Errorf("got %+v, want that 4 nodes have the change", r)
 			}
 		}
-		for _, m := range leader.Cluster.Members() {
-			if m.Lag > 0 {
-				t.Errorf("%s seems to be %d revisions behind", m.Node, m.Lag)
+		time.Sleep(time.Second)
+		for _, asked := range []*agenttest.Simulated{leader, followers[0]} {
+			for _, m := range asked.Cluster.Members() {
+				if m.Lag > 0 {
+					t.Errorf("%s seems to %s to be %d revisions behind", m.Node, asked.ID, m.Lag)
+				}
 			}
 		}
 	})

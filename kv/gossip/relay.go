@@ -45,8 +45,13 @@ func (p *Peer) askLateMembers() {
 		for _, i := range rand.Perm(len(late))[:min(len(late), maxAsked)] {
 			via := current[rand.IntN(len(current))]
 			p.send(via, p.relayed(via.ID, late[i].ID))
+			p.reportThrough(via, late[i].ID) // it lacks the leader's reports too
 		}
 	}
+}
+
+func (p *Peer) reportThrough(via Member, to NodeID) {
+	p.send(via, p.digest().encode(p.relayed(via.ID, to), packetProblem))
 }
 
 // relayed returns the beginning of a messageRelayed.
@@ -72,7 +77,7 @@ func (p *Peer) handleRelayed(message []byte) error {
 		return fmt.Errorf("relayed message %s", d.Problem)
 	case slices.Contains([]NodeID{from.ID, via.ID, to.ID}, ""):
 	case to.ID == self && len(d.Rest) == 0:
-		p.send(via, p.digest().encode(p.relayed(via.ID, from.ID), packetProblem))
+		p.reportThrough(via, from.ID)
 	case to.ID == self:
 		theirs, err := decodeDigest(d.Rest)
 		if err == nil && theirs.id != self {
