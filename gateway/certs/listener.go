@@ -166,13 +166,17 @@ func (c *conn) ReadNow(fd uintptr, arrived bool, p []byte) (int, error) {
 // failed counts a failed handshake. err is the error of the first Read, because with TLS 1.3 a client refuses
 // the certificate only after the server has completed the handshake.
 func (c *conn) failed(err error) {
-	r := reasonOf(err)
-	if errors.Is(err, net.ErrClosed) || r != reasonRefused && c.ConnectionState().HandshakeComplete {
+	r, state := reasonOf(err), c.ConnectionState()
+	if errors.Is(err, net.ErrClosed) || r != reasonRefused && state.HandshakeComplete {
 		return // the gateway closed the connection, or the client closed it after the handshake
+	}
+	// OpenSSL refuses a certificate with an alert that it doesn't encrypt, and crypto/tls fails to decrypt that.
+	if state.Version == tls.VersionTLS13 && strings.HasSuffix(err.Error(), "bad record MAC") {
+		r = reasonRefused
 	}
 	c.store.failures[r].Add(1)
 	if c.store.OnFailure != nil {
-		c.store.OnFailure(c.ConnectionState().ServerName, r.String(), r <= reasonTimeout)
+		c.store.OnFailure(state.ServerName, r.String(), r <= reasonTimeout)
 	}
 	if plain := (tls.RecordHeaderError{}); errors.As(err, &plain) && plain.Conn != nil && isHTTP(plain.RecordHeader) {
 		_ = plain.Conn.SetWriteDeadline(time.Now().Add(time.Second))

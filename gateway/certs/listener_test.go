@@ -51,6 +51,15 @@ func TestFailuresByReason(t *testing.T) {
 		{"no_certificate", handshake(trusting), func(s *Store) { s.Set(Files, nil) }},
 		{"client_certificate", handshake(trusting), func(s *Store) { s.Configure(Settings{ClientCAs: ca.Pool(), Required: true}) }},
 		{"refused", handshake(&tls.Config{ServerName: "shop.example.com"}), nil},
+		{"refused", func(c net.Conn) {
+			likeOpenSSL := trusting.Clone()
+			likeOpenSSL.VerifyConnection = func(tls.ConnectionState) error {
+				_, _ = c.Write([]byte{21, 3, 3, 0, 2, 2, 48}) // the alert unknown_ca, not encrypted
+				_, _ = io.Copy(io.Discard, c)
+				return io.EOF
+			}
+			handshake(likeOpenSSL)(c)
+		}, nil},
 		{"protocol", handshake(old), nil},
 		{"", handshake(trusting), nil},
 	} {
