@@ -40,7 +40,7 @@ func New(s *spec.CORS) *Policy {
 	}
 	p := &Policy{origins: newOrigins(s.Origins), echo: s.EchoOrigin, methods: texts(s.Methods), ownExpose: list(texts(s.ExposeHeaders))}
 	if len(p.methods) == 0 {
-		p.methods = []string{"GET", "HEAD", "POST"}
+		p.methods = safelistedMethods
 	}
 	if slices.Contains(p.methods, "*") {
 		p.methods = nil

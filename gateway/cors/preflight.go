@@ -14,6 +14,9 @@ const (
 	requestHeaders = "Access-Control-Request-Headers"
 )
 
+// safelistedMethods are those that browsers use even if the response to a preflight doesn't list them.
+var safelistedMethods = []string{"GET", "HEAD", "POST"}
+
 // IsPreflight reports whether r is a CORS preflight. With this request, a browser asks whether a page may send
 // another request.
 func IsPreflight(r *exchange.Request) bool {
@@ -80,8 +83,11 @@ func (p *Policy) explain(x *exchange.Exchange) string {
 	if !p.origins.contain(x.Origin) {
 		return fmt.Sprintf("pages of %s can't read the response, because cors.origins does not contain their origin", x.Origin)
 	}
-	method, _ := Announced(&x.Request)
-	if IsPreflight(&x.Request) && p.methods != nil && !slices.Contains(p.methods, method) {
+	method := x.Request.Method
+	if IsPreflight(&x.Request) {
+		method, _ = Announced(&x.Request)
+	}
+	if p.methods != nil && !slices.Contains(p.methods, method) && !slices.Contains(safelistedMethods, method) {
 		return fmt.Sprintf("pages of %s can't use %s, because cors.methods does not contain it", x.Origin, method)
 	}
 	return fmt.Sprintf("pages of %s can read the response", x.Origin)

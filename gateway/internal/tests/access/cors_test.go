@@ -196,13 +196,15 @@ func TestWebSocketOfOtherOrigin(t *testing.T) {
 
 func TestExplainCORS(t *testing.T) {
 	f := gatewaytest.Start(t, "")
-	f.Put("gateway/routes/a", `{"path":"/a","methods":["PUT"],"cors":{"origins":["https://app.example.com"],"methods":["PUT"]},"credentials":{"apiKey":{}},"backends":["http://127.0.0.1:1"]}`)
+	f.Put("gateway/routes/a", `{"path":"/a","methods":["PUT","PATCH","POST"],"cors":{"origins":["https://app.example.com"],"methods":["PUT"]},"credentials":{"apiKey":{}},"backends":["http://127.0.0.1:1"]}`)
 	for _, row := range []struct {
 		request string
 		status  int
 		note    string
 	}{
 		{"PUT /a\n" + page, 401, "pages of https://app.example.com can read the response"},
+		{"PATCH /a\n" + page, 401, "pages of https://app.example.com can't use PATCH, because cors.methods does not contain it"},
+		{"POST /a\n" + page, 401, "pages of https://app.example.com can read the response"},
 		{"PUT /a\nOrigin: null", 401, "pages of null can't read the response, because cors.origins does not contain their origin"},
 		{"OPTIONS /a\n" + page + "\nAccess-Control-Request-Method: PUT", 204, "pages of https://app.example.com can read the response"},
 		{"OPTIONS /a\n" + page + "\nAccess-Control-Request-Method: DELETE", 204, "pages of https://app.example.com can't use DELETE, because cors.methods does not contain it"},
