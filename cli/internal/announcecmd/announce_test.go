@@ -9,9 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"grapevine/gateway/spec"
 	"grapevine/internal/testing/porttest"
 	"grapevine/internal/testing/testutil"
 )
@@ -61,5 +64,19 @@ func TestTunnelFindsAProgramOnIPv6Loopback(t *testing.T) {
 	got := httptest.NewRecorder()
 	if w.Config.Tunnel.ServeHTTP(got, httptest.NewRequest("GET", "/", nil)); got.Body.String() != "six" {
 		t.Errorf("got %d %s", got.Code, got.Body)
+	}
+}
+
+func TestWaitingForAServiceIsLogged(t *testing.T) {
+	origin := "http://" + porttest.Reserve(t)
+	for _, tunnel := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			var log strings.Builder
+			w := Wrapping{tunnel: tunnel, origin: origin, local: spec.Address(origin), waitPath: "/ready", waitTimeout: 25 * time.Second}
+			w.Config.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			if err := w.await(t.Context()); err == nil || strings.Count(log.String(), "not announced yet") != 2 {
+				t.Errorf("tunnel %t: got %v, want an error and two lines in:\n%s", tunnel, err, &log)
+			}
+		})
 	}
 }

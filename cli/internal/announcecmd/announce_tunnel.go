@@ -72,10 +72,12 @@ func (w *Wrapping) awaitPort(ctx context.Context) error {
 	if w.port > 0 {
 		addresses = append(addresses, fmt.Sprintf("[::1]:%d", w.port))
 	}
+	remind := w.reminder(addresses[0])
 	for {
 		for i, address := range addresses {
 			conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 			if err != nil {
+				remind(err)
 				continue
 			}
 			if i > 0 {

@@ -23,6 +23,7 @@ const (
 	probeEvery    = 100 * time.Millisecond // the pause between the requests of --wait-http
 	checkEvery    = 2 * time.Second        // from the start of one request of --check-http to the next
 	probeBound    = 2 * time.Second        // the timeout of both
+	remindEvery   = 10 * time.Second       // the pause between the log lines on a service that is not ready
 	takenBound    = 250 * time.Millisecond
 	survivesAfter = 5 * time.Second // a program that stops on SIGQUIT has closed its port by then
 )
@@ -71,6 +72,7 @@ func (w *Wrapping) await(parent context.Context) error {
 		return err
 	}
 	last := errors.New("it does not answer")
+	remind := w.reminder(w.origin + path)
 	for {
 		err := w.get(ctx, path)
 		if err == nil {
@@ -78,9 +80,21 @@ func (w *Wrapping) await(parent context.Context) error {
 		}
 		if ctx.Err() == nil {
 			last = err
+			remind(err)
 		}
 		if !sleep.For(ctx, probeEvery) {
 			return cmp.Or(context.Cause(parent), fmt.Errorf("%s: %s: no 2xx response within %s: %w", flag, w.origin+path, w.waitTimeout, last))
+		}
+	}
+}
+
+// reminder returns a function that logs why the service is not ready, but only every remindEvery.
+func (w *Wrapping) reminder(target string) func(error) {
+	last := time.Now()
+	return func(err error) {
+		if time.Since(last) >= remindEvery {
+			last = time.Now()
+			w.Config.Logger.Info("the service is not ready, so it is not announced yet", "target", target, "err", err)
 		}
 	}
 }
