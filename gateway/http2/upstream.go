@@ -23,7 +23,7 @@ var (
 	// ErrLost means that the connection has ended before the response. The destination may have executed the request.
 	ErrLost = errors.New("the connection was lost")
 	// ErrNoHTTP2 means that the destination does not support HTTP/2. It is an exchange.Refused.
-	ErrNoHTTP2 error = refusalFor(errcode.NoHTTP2, "the backend does not speak HTTP/2: set http2 of the cluster to auto")
+	ErrNoHTTP2 error = refusalFor(errcode.NoHTTP2, "the backend does not speak HTTP/2: enable it there, or, except for gRPC, set http2 of the cluster to auto")
 )
 
 // Upstream sends exchanges to one destination over HTTP/2. Requests share a connection, and more are opened if it is

@@ -51,7 +51,7 @@ func asRefusal(err error) error {
 
 // errNoHTTP2 is the error for a destination that must support HTTP/2 but doesn't. Either the TLS handshake does not choose
 // HTTP/2, or the destination responds with HTTP/1.1.
-var errNoHTTP2 = &refusal{errcode.NoHTTP2.Name, errors.New("the backend does not speak HTTP/2: set http2 of the cluster to auto")}
+var errNoHTTP2 = &refusal{errcode.NoHTTP2.Name, errors.New("the backend does not speak HTTP/2: enable it there, or, except for gRPC, set http2 of the cluster to auto")}
 
 // streamError has the same fields as the error that net/http returns when a destination resets a stream. errors.As can
 // therefore convert that error to a streamError.

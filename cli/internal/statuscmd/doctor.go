@@ -193,11 +193,12 @@ func (e *examination) checkCluster() {
 			e.add(levelProblem, "start its agent, or run agent force-leave "+m.Node, "node %s is dead", m.Node)
 		}
 	}
+	const restore = "start the agents of the other voters, or test the links to them with agent reachability"
 	switch need := cluster.Voters/2 + 1; {
 	case cluster.Reachable < need:
-		e.add(levelProblem, "start the agents of the other voters; if they are lost, run agent raft recover", "%s", cluster.Tolerance)
+		e.add(levelProblem, restore+"; if they are lost, run agent raft recover", "%s", cluster.Tolerance)
 	case cluster.Reachable == need && cluster.Reachable < cluster.Voters:
-		e.add(levelAdvice, "start the agents of the other voters", "%s", cluster.Tolerance)
+		e.add(levelAdvice, restore, "%s", cluster.Tolerance)
 	case cluster.Reachable == need:
 		e.add(levelAdvice, "run agent token join, and agent run --join TOKEN on other hosts, until there are three voters", "%s", cluster.Tolerance)
 	}
