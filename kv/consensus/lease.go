@@ -106,7 +106,11 @@ func (t *transport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress, reque
 // isConfirmed reports whether a majority of the voters has accepted this node's term in calls that began after the call
 // with the given number.
 func (r *Raft) isConfirmed(i *instance, term, after uint64) bool {
-	voters, confirmed := voterIDs(i.servers()), 0
+	return r.isConfirmedBy(voterIDs(i.servers()), i, term, after)
+}
+
+func (r *Raft) isConfirmedBy(voters []string, i *instance, term, after uint64) bool {
+	confirmed := 0
 	for _, id := range voters {
 		known := r.transport.peers.get(raft.ServerID(id))
 		if id == i.server || known.confirmedTerm == term && known.confirmedCall > after {

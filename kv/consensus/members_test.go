@@ -242,3 +242,46 @@ func TestHasAll(t *testing.T) {
 		}
 	})
 }
+
+// A change that needs a server that has just failed can be neither committed nor undone.
+func TestReconcilerNeedsNoServerThatHasJustFailed(t *testing.T) {
+	for name, replaces := range map[string]bool{"the first promotion": false, "a replacement": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, 33, 1)
+				defer c.stop()
+				c.begin()
+				leader := c.leader()
+				w := &watched{since: map[string]time.Time{}}
+				w.hear(leader, true)
+				for i := range 3 {
+					n := c.add()
+					n.start()
+					w.hear(n, true)
+					kinds := []consensus.ChangeKind{consensus.AddLearner}
+					if replaces && i < 2 {
+						kinds = append(kinds, consensus.Promote)
+					}
+					for _, kind := range kinds {
+						_, index := leader.raft.Configuration()
+						if err := leader.raft.Change(t.Context(), consensus.Change{Kind: kind, Server: n.server, Address: n.asServer(true).Address}, index); err != nil {
+							t.Fatal(err)
+						}
+					}
+				}
+				if replaces {
+					w.hear(c.nodes[2], false) // it has returned, but gossip has not noticed
+				}
+				time.Sleep(2 * time.Minute)
+
+				c.nodes[1].kill()
+				defer leader.reconcile(w)()
+				time.Sleep(30 * time.Second)
+				leader.mustPut("after", "1")
+				if voters, _ := leader.roles(); voters != 3 {
+					t.Errorf("got %d voters, want 3", voters)
+				}
+			})
+		})
+	}
+}

@@ -2,14 +2,10 @@ package consensus
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/hashicorp/raft"
-
-	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/xslices"
 )
 
@@ -20,9 +16,6 @@ const (
 	// replaceAfter is how long a voter must have been dead before it is replaced. Other systems replace voters
 	// earlier and flap (hashicorp/consul #6793, rqlite #1293).
 	replaceAfter = time.Minute
-
-	reconcileEvery = time.Second
-	reconcileFor   = 10 * time.Second // time limit of one change
 )
 
 // Decide returns the next step towards the voters that a cluster should have, and the reason. ok is false if
@@ -308,101 +301,4 @@ func (d *decider) balanceRegions() (Change, string, bool) {
 		return noStep()
 	}
 	return newStep(Promote, ready[0].Server, "region %q has %d voters, another region has %d", ready[0].Region, byNeed[ready[0].Region], fullest(byNeed))
-}
-
-// Reconcile executes the steps of Decide, whenever this node leads, until ctx is done. It returns ctx's error.
-// members is called before every step. It must include dead nodes until they have left: a server without a
-// member is never changed.
-func (r *Raft) Reconcile(ctx context.Context, members func() []Member) error {
-	var ended uint64 // index of the log's last entry at the last check
-	failures := newRepeats()
-	for {
-		if !sleep.For(ctx, reconcileEvery) {
-			return ctx.Err()
-		}
-		servers, index, leads := r.committed()
-		if !leads {
-			ended = 0 // in a later term, a learner that has only reached this index is behind
-			continue
-		}
-		known := members()
-		lag, last := r.lags(ended)
-		ended = last
-		step, why, ok := Decide(Standing{Members: known, Servers: servers, Leader: r.server(), Lag: lag, Silent: r.silences(servers)})
-		if !ok && r.SnapshotProblem() == nil {
-			continue
-		}
-		err := r.step(ctx, step, index, ok)
-		if err == nil && ok {
-			failures = newRepeats()
-			r.log.Info("voters were changed", "change", step.String(), "why", why)
-		}
-		if err == nil {
-			continue
-		}
-		if _, due := failures.next(step.String()); due && ok {
-			r.log.Warn("voters were not changed", "change", step.String(), "why", why, "err", err)
-		} else if due {
-			r.log.Warn("new nodes can't catch up", "err", err)
-		}
-	}
-}
-
-// committed returns the configuration and its index, if this node leads and has settled, see settle.
-func (r *Raft) committed() (servers []Server, index uint64, leads bool) {
-	i := r.instance()
-	if i == nil {
-		return nil, 0, false
-	}
-	if _, settled := i.isSettled(); !settled {
-		return nil, 0, false
-	}
-	c, index := i.configuration()
-	return fromConfiguration(c), index, true
-}
-
-// step makes the change if due is true. If the change adds a learner, or the last snapshot failed, it first
-// takes a snapshot. reconcileFor does not limit the snapshot, because its duration depends on the size of the
-// store.
-func (r *Raft) step(ctx context.Context, change Change, index uint64, due bool) error {
-	if i := r.instance(); i != nil && (change.Kind == AddLearner || r.SnapshotProblem() != nil) {
-		if err := i.freshen(ctx, r.snapshotState); err != nil || !due {
-			return err
-		}
-	}
-	ctx, cancel := context.WithTimeout(ctx, reconcileFor)
-	defer cancel()
-	return r.Change(ctx, change, index)
-}
-
-// lags returns the number of log entries that each reachable server lacks. It only counts entries up to the
-// index ended, which is the last index at the previous check. last is the log's last index now. So a learner
-// that keeps up with the writes lacks no entries, regardless of the number and size of the writes.
-func (r *Raft) lags(ended uint64) (lags map[string]uint64, last uint64) {
-	i := r.instance()
-	if i == nil {
-		return nil, 0
-	}
-	last = i.raft.LastIndex()
-	if ended == 0 || ended > last {
-		ended = last
-	}
-	lags = map[string]uint64{}
-	for _, peer := range r.Peers() {
-		if has := r.transport.peers.get(raft.ServerID(peer.ID)).last; peer.Reachable {
-			lags[peer.ID] = ended - min(has, ended)
-		}
-	}
-	return lags, last
-}
-
-// silences returns how long each unreachable server has not responded.
-func (r *Raft) silences(servers []Server) map[string]time.Duration {
-	silences := map[string]time.Duration{}
-	for _, server := range servers {
-		if silent := r.transport.peers.silence(raft.ServerID(server.ID)); silent > 0 && server.ID != r.server() {
-			silences[server.ID] = silent
-		}
-	}
-	return silences
 }
