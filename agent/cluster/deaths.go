@@ -56,7 +56,10 @@ func (m *member) outnumbered(living int) bool {
 		return len(missing) > living
 	}
 	voters, unreachable := m.voters()
-	return 2*len(unreachable) >= len(voters)
+	present := xslices.Without(voters, func(voter string) bool { // raft counts a missing voter as reachable for some seconds
+		return slices.Contains(unreachable, voter) || slices.Contains(missing, kv.OwnerID(voter))
+	})
+	return 2*len(present) <= len(voters)
 }
 
 // watchIsolation settles deaths, and keeps orphaned keys while it can't, until ctx is done.

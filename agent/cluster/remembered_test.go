@@ -80,3 +80,17 @@ func TestDeathsAreSettledByAMajorityOrLearnedFromAWitness(t *testing.T) {
 		testutil.ErrorContains(t, errorOf(b.n.DialRelay(ctx, "z")), "node z is unknown")
 	})
 }
+
+func TestVoterThatHasJustDiedDoesNotBreakATie(t *testing.T) {
+	simulate(t, "voter voter voter", func(t *testing.T, s *simulation) {
+		a := s.a
+		s.c.stop()
+		pass(time.Minute)
+		a.owners.settled[kv.OwnerID(s.c.node)] = time.Now()
+
+		s.b.gossip.Close() // raft still hears from it
+		s.await("its death", func() bool { return len(a.others()) == 0 })
+		a.miss(kv.OwnerID(s.b.node))
+		expect(t, a.outnumbered(1), true)
+	})
+}
