@@ -82,11 +82,19 @@ func (s moveSearch) tryServices(changed *routing.Rule) {
 	for _, service := range s.near(s.TrieBefore, changed, func(r *routing.Rule) bool { return r.Announced }) {
 		own := ruleOf(service)
 		paths := samplePaths(own, changed)
+		s.try(service, withoutConditions(routeOf(changed)), paths) // a guard also checks the requests that fail its conditions
 		for _, behind := range s.near(s.TrieBefore, own, func(r *routing.Rule) bool { return s.matters(routeOf(r)) }) {
 			s.try(service, routeOf(changed), paths)
 			s.try(behind, routeOf(changed), append(samplePaths(own, ruleOf(behind)), paths...))
 		}
 	}
+}
+
+// withoutConditions returns a route for samples that have only the hosts and listeners of r.
+func withoutConditions(r *plan.Route) *plan.Route {
+	bare := *r
+	bare.Spec = &spec.Route{Hosts: r.Spec.Hosts, Listeners: r.Spec.Listeners}
+	return &bare
 }
 
 func (s moveSearch) try(a, b *plan.Route, paths []string) {

@@ -2,12 +2,14 @@ package access_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"grapevine/gateway/internal/gatewaytest"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/effects"
 	"grapevine/kv"
 )
@@ -170,6 +172,21 @@ func TestRequirementsEndExposure(t *testing.T) {
 		f.Txn(writesOf(t, "r ADMIN, TO\nrequirements/q paths: [/admin/**], "+demand)...)
 		if got := f.Gateway.Table().Exposure().Open; len(got) != open {
 			t.Errorf("%s: got the open routes %v, want %d", demand, got, open)
+		}
+	}
+}
+
+// A route guards a service also against the requests that fail its conditions, which an earlier route doesn't take.
+func TestServiceThatLosesItsGuardForOtherRequests(t *testing.T) {
+	for _, condition := range []string{`"clients":["10.0.0.0/8"]`, `"methods":["PUT"]`, `"headers":[{"name":"X-Beta","value":"1"}]`} {
+		f := gatewaytest.Start(t, "")
+		gatewaytest.AnnounceTo(t, f).Announce("service/1", "/a/s/{**r}", "http://127.0.0.1:1")
+		route := `{"path":"/a/{**r}","credentials":{"apiKey":{}},"respond":{},` + condition
+		f.Put("gateway/routes/early", route+`,"order":-1}`)
+		f.Put("gateway/routes/guard", route+"}")
+		found := reviewedWrite(f, kv.Delete("gateway/routes/guard"))
+		if !slices.ContainsFunc(found, func(f finding.Finding) bool { return f.Severity == finding.Warning }) {
+			t.Errorf("%s: no warning in %+v", condition, found)
 		}
 	}
 }
