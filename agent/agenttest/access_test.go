@@ -147,8 +147,11 @@ func (s *scenario) note(format string, args ...any) {
 
 func (s *scenario) run(play func(*scenario)) {
 	play(s)
-	s.nodes[0].Call("POST", "/v1/canary/abort", nil, nil)
-	s.nodes[0].Call("POST", "/v1/confirm", nil, nil)
+	for _, path := range []string{"/v1/canary/abort", "/v1/confirm"} {
+		if status, err := s.nodes[0].Call("POST", path, "{}", nil); err != nil && status != http.StatusNotFound {
+			s.t.Fatalf("seed %d: POST %s: %v", s.seed, path, err)
+		}
+	}
 	for _, undo := range slices.Backward(s.undo) {
 		undo()
 	}

@@ -335,10 +335,10 @@ func (r *seedRun) violated(property, format string, args ...any) {
 }
 
 // report must be deferred. It also reports the panic by which synctest reports goroutines that never end.
-func (r *seedRun) report(t *testing.T, withSchedule bool) {
+func (r *seedRun) report(t *testing.T, withStacks bool) {
 	if cause := recover(); cause != nil {
 		t.Errorf("seed %d: %v", r.seed, cause)
-		if withSchedule {
+		if withStacks {
 			stacks := make([]byte, 1<<20)
 			t.Logf("%s", stacks[:runtime.Stack(stacks, true)])
 		}
@@ -346,7 +346,7 @@ func (r *seedRun) report(t *testing.T, withSchedule bool) {
 	if r.violation != "" {
 		t.Errorf("seed %d violates: %s", r.seed, r.violation)
 	}
-	if withSchedule && (t.Failed() || r.logged) {
+	if t.Failed() || r.logged { // a failure may depend on the order of goroutines, and not repeat
 		t.Logf("GRAPEVINE_SEED=%d repeats this schedule:\n%s", r.seed, strings.Join(r.schedule, "\n"))
 	}
 }
