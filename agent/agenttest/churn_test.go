@@ -129,7 +129,7 @@ func (c *turnover) replaceEdge() {
 }
 
 // run lets rounds pass, one every pause, and measures after a quiet time.
-func (c *turnover) run(rounds int, pause time.Duration) footprint {
+func (c *turnover) run(rounds int, pause, quiet time.Duration) footprint {
 	for i := range rounds {
 		began := time.Now()
 		if c.round(); i%30 == 0 {
@@ -137,15 +137,17 @@ func (c *turnover) run(rounds int, pause time.Duration) footprint {
 		}
 		time.Sleep(pause - time.Since(began))
 	}
-	time.Sleep(2 * time.Minute) // routes without instances, and idle callers, expire
+	time.Sleep(quiet) // routes without instances, and idle callers, expire
 	return footprintOf(c.s)
 }
 
-// What is deleted leaves nothing behind. The long form lasts an hour.
+// What is deleted leaves nothing behind. The long form has an hour of changes.
 func TestChurnLeavesNothing(t *testing.T) {
 	rounds, pause, fill := 60, time.Second, 0
+	quiet := 2 * time.Minute
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		rounds, pause, fill = 900, 4*time.Second, kv.KeptRequests
+		quiet += time.Hour // for so long, a node remembers each service that is down
 	} else if testing.Short() {
 		rounds = 15
 	}
@@ -161,8 +163,8 @@ func TestChurnLeavesNothing(t *testing.T) {
 		s.Nodes[0].MustSet("gateway/policies/kept", `{"limit":100,"window":"1s","by":"route","scope":"cluster"}`)
 		c := &turnover{t: t, s: s, backend: backend.URL, authority: certstest.NewAuthority(t, "ca")}
 		c.fillRequestIDs(fill)
-		before := c.run(rounds/3, pause)
-		after := c.run(rounds, pause)
+		before := c.run(rounds/3, pause, quiet)
+		after := c.run(rounds, pause, quiet)
 		t.Logf("before %+v, after %d rounds %+v", before, rounds, after)
 		// The margins are for connections between the nodes, and for buffers that have a limit but are not full yet.
 		if after.heapKB > before.heapKB+1500 || after.goroutines > before.goroutines+20 || after.descriptors > before.descriptors || after.series > before.series {
