@@ -117,8 +117,11 @@ func (c *writeCheck) foreignWildcardOf(kind spec.NameKind, host string) string {
 			if !strings.HasPrefix(key, RoutePrefix) {
 				return key
 			}
-			v := c.after.Verdicts.Get(key)
-			if r := v.configuredRoute(); r != nil && c.after.MoreOpen(nil, r) && !c.after.NeedsTenant(r.Spec) {
+			r := c.after.Verdicts.Get(key).configuredRoute()
+			if r == nil || c.after.NeedsTenant(r.Spec) {
+				continue
+			}
+			if c.after.MoreOpen(nil, r) || len(r.Spec.Clients) > 0 || !r.Spec.OnDefaultListener() {
 				return key
 			}
 		}

@@ -42,6 +42,10 @@ func (c change) violation(r request, before, after outcome) string {
 	if kindOf(c.key) == "routes" && strings.Contains(before.Detail, "would bypass the access rules of route "+strconv.Quote(plan.IDOf(c.key))) {
 		return ""
 	}
+	// Whichever route has the request, it is refused for its tenant first.
+	if kindOf(c.key) == "routes" && before.Code == "tenant_unknown" && after.Code == before.Code {
+		return ""
+	}
 	if before.AnsweredBy != "" && !(c.party.isTeam() && c.inScope(r)) {
 		return "was answered by the gateway itself"
 	}
@@ -205,14 +209,22 @@ func (c change) takenByTenant(r request, before outcome) string {
 		return ""
 	case before.Code == "tenant_unknown" && before.Status == 403: // the caller's claim has a name that nobody had
 		return ""
-	case before.Tenant != "" && !c.party.owns(plan.TenantPrefix+before.Tenant):
+	case before.Tenant != "" && !c.party.owns(plan.TenantPrefix+before.Tenant) && !(byName && c.onlyByWildcard(before.Tenant, r.host)):
 		return "was another tenant's"
+	case c.party.owns(plan.RoutePrefix + matched.ID):
+		return ""
 	case matched.Host == r.host:
 		return "is for a host that another owner's route names"
 	case matched.Host != "" && route.RestrictsAccess() && !isForTenants && !byName && !c.party.isTeam() && before.Code != "tenant_unknown":
 		return "is for a restricted route's wildcard"
 	}
 	return ""
+}
+
+// onlyByWildcard reports whether a tenant has a subdomain without naming it.
+func (c change) onlyByWildcard(tenant, host string) bool {
+	value := c.valueOf(plan.TenantPrefix + tenant)
+	return !mentions(value["hosts"], host) && !mentions(value["aliases"], strings.TrimSuffix(host, ".t.test"))
 }
 
 // isCandidate reports whether the written route has the host and path of a request.

@@ -285,6 +285,19 @@ func TestIntrusionsIntoAnnouncedAndGeneratedRoutes(t *testing.T) {
 	}
 }
 
+func TestTenantClaimsNoHostOfAPrivateWildcard(t *testing.T) {
+	t.Parallel()
+	f := startOwners(t)
+	for fields, want := range map[string]string{
+		`"listeners":["internal"]`: "routes/wide",
+		`"clients":["10.0.0.0/8"]`: "routes/wide",
+		`"listeners":["https"]`:    "",
+	} {
+		f.Put("gateway/routes/wide", `{"hosts":["*.wide.test"],"path":"/","cluster":"shop",`+fields+`}`)
+		wantRefusal(f, withPrefixes, "tenants/own", `{"hosts":["x.wide.test"]}`, want)
+	}
+}
+
 func TestTakeovers(t *testing.T) {
 	t.Parallel()
 	f := startOwners(t)
