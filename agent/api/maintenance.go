@@ -196,7 +196,10 @@ func (a *API) changeMaintenance(c *operation.Call, done MaintenanceChange, op kv
 	case op.Kind == kv.OpDelete && w.Result.Deleted == 0:
 		return a.noMaintenance(done.Cluster)
 	}
-	done.Rev, done.Applied, done.DryRun, done.Notices = w.Result.Rev.String(), w.Applied, w.DryRun, operation.JoinFaults(done.Notices, running, w.Notices)
+	done.Rev = w.Result.Rev.String()
+	done.Applied = w.Applied
+	done.DryRun = w.DryRun
+	done.Notices = operation.JoinFaults(done.Notices, running, w.Notices)
 	c.Answer(w.Status(), done)
 	return nil
 }

@@ -167,7 +167,7 @@ func (c *conn) ReadNow(fd uintptr, arrived bool, p []byte) (int, error) {
 // the certificate only after the server has completed the handshake.
 func (c *conn) failed(err error) {
 	r, state := reasonOf(err), c.ConnectionState()
-	if errors.Is(err, net.ErrClosed) || r != reasonRefused && state.HandshakeComplete {
+	if errors.Is(err, net.ErrClosed) || (r != reasonRefused && state.HandshakeComplete) {
 		return // the gateway closed the connection, or the client closed it after the handshake
 	}
 	// OpenSSL refuses a certificate with an alert that it doesn't encrypt, and crypto/tls fails to decrypt that.

@@ -134,7 +134,8 @@ func (r *Raft) lags(ended uint64) (lags map[string]uint64, last uint64) {
 	}
 	lags = map[string]uint64{}
 	for _, peer := range r.Peers() {
-		if has := r.transport.peers.get(raft.ServerID(peer.ID)).last; peer.Reachable {
+		if peer.Reachable {
+			has := r.transport.peers.get(raft.ServerID(peer.ID)).last
 			lags[peer.ID] = ended - min(has, ended)
 		}
 	}
