@@ -101,8 +101,17 @@ func hasNotice(result *importer.Result, site string, lines []string, want observ
 	return slices.ContainsFunc(result.Notices, func(m source.Message) bool {
 		applies := slices.Contains(lines, fmt.Sprint(m.Line)) || strings.HasPrefix(strings.Split(site, "\n")[m.Line-1], "rewrite") ||
 			m.Field == "error_page" && strings.Contains(want.body, "error.html")
+		if strings.Contains(m.Text, "errors get all values") && want.status >= 400 && len(lines) > 0 { // a location inherits add_header
+			location, _ := strconv.Atoi(lines[0])
+			applies = applies || serverOf(site, location) == serverOf(site, m.Line)
+		}
 		return applies && !strings.HasPrefix(m.Text, "info: ")
 	})
+}
+
+// serverOf returns the number of the server block that has a line.
+func serverOf(site string, line int) int {
+	return strings.Count(strings.Join(strings.Split(site, "\n")[:line], "\n"), "\nserver {")
 }
 
 func numbered(text string) (all string) {
@@ -179,7 +188,11 @@ type seenRequest struct {
 // path /auth accepts the requests with X-Key, unless they are for a style sheet.
 func siteBackend(t *testing.T, name string) (host string) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body)
+		var body []byte
+		// After an unbuffered upload, the GET of nginx's internal redirect announces a chunked body that never comes.
+		if r.Method != http.MethodGet || r.ContentLength >= 0 {
+			body, _ = io.ReadAll(r.Body)
+		}
 		seen, _ := json.Marshal(seenRequest{name, r.Method, r.RequestURI, r.Host, string(body), r.Header, r.ContentLength})
 		own := r.Context().Value(http.LocalAddrContextKey).(net.Addr).String()
 		maps.Copy(w.Header(), http.Header{"X-Seen": {string(seen)}, "Server": {"backend"}, "X-Hidden": {"1"}, "X-Backend": {name}, "Content-Type": {"text/plain"}})
