@@ -189,8 +189,10 @@ type seenRequest struct {
 func siteBackend(t *testing.T, name string) (host string) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var body []byte
-		// After an unbuffered upload, the GET of nginx's internal redirect announces a chunked body that never comes.
-		if r.Method != http.MethodGet || r.ContentLength >= 0 {
+		// After an unbuffered upload, the GET of nginx's internal redirect can announce a body that never comes.
+		if r.Method == http.MethodGet && r.ContentLength != 0 {
+			w.Header().Set("Connection", "close") // net/http would wait for it too
+		} else {
 			body, _ = io.ReadAll(r.Body)
 		}
 		seen, _ := json.Marshal(seenRequest{name, r.Method, r.RequestURI, r.Host, string(body), r.Header, r.ContentLength})
