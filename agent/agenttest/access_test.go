@@ -354,6 +354,9 @@ func (s *scenario) announceDecider(guardedRoute) {
 
 // announceHost announces a route that comes before all routes without hosts.
 func (s *scenario) announceHost(r guardedRoute) {
+	if slices.ContainsFunc(s.routes, func(r guardedRoute) bool { return r.value["hosts"] != nil && r.value["clients"] != nil }) {
+		return // such a route comes first, and leaves other clients to the routes after it
+	}
 	id := s.name + "-site"
 	s.undo = append(s.undo, func() { s.awaitRoute(id, false) }) // it would get the requests of the next seed
 	s.announce(id, pick(s, "/{**rest}", "/{first}/users/1", r.prefix+"/{**rest}"), pick(s, "site.test", "*.test"))
