@@ -193,8 +193,13 @@ func (p *Peer) Leave(grace time.Duration) error {
 		p.send(member, departed(name))
 	}
 	p.spawn(func() { p.spreadDeparture(name) })
-	return p.list.Leave(grace)
+	lead := min(departureLead, grace/2)
+	sleep.For(p.ctx, lead)
+	return p.list.Leave(grace - lead)
 }
+
+// departureLead is how long before memberlist's message a departure is sent, because packets can overtake each other.
+const departureLead = 20 * time.Millisecond
 
 // ForceLeave makes every node forget a dead member that will not return, so that no node tries to reach it.
 // Errors: ErrUnknownMember, ErrMemberAlive.
