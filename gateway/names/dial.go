@@ -34,14 +34,13 @@ func (n *Name) Dial(ctx context.Context) (net.Conn, error) {
 }
 
 func (n *Name) dialAny(ctx context.Context, addresses []netip.Addr) (net.Conn, error) {
+	if len(addresses) == 0 {
+		return nil, n.unconfirmed()
+	}
 	if len(addresses) == 1 {
 		return n.dialOne(ctx, addresses[0])
 	}
 	return n.race(ctx, n.dialOrder(addresses))
-}
-
-func (n *Name) dialOne(ctx context.Context, address netip.Addr) (net.Conn, error) {
-	return n.dial(ctx, "tcp", net.JoinHostPort(address.String(), n.Port))
 }
 
 type attempt struct {

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -58,6 +59,7 @@ type Options struct {
 type Name struct {
 	Options
 	dial    dialFunc
+	resolve resolveFunc
 	turn    atomic.Uint32
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -77,11 +79,18 @@ type Name struct {
 	avoid      map[netip.Addr]time.Time
 	timer      *time.Timer // for the next lookup
 	closed     bool
+	// container is set if the host has no dot, and its last good result came from a resolver on loopback.
+	container bool
+	confirmed time.Time // when the lookup of that result began
+	// vacated has a container's addresses that have stopped accepting connections, with the start of the last failed dial.
+	vacated map[netip.Addr]time.Time
 }
 
 // New returns a name. The first dial looks it up.
 func New(o Options) *Name {
 	n := &Name{Options: o, dial: o.Dialer.DialContext, avoid: map[netip.Addr]time.Time{}}
+	n.resolve = resolveWith(o.Resolver)
+	n.vacated = map[netip.Addr]time.Time{}
 	if o.Connect != nil {
 		n.dial = o.Connect
 	}
@@ -102,7 +111,7 @@ func (n *Name) Close() {
 	n.running.Wait()
 }
 
-// addresses returns the addresses of the host. If the known addresses have expired, it starts a lookup. It waits
+// addresses returns the usable addresses of the host. If the known addresses have expired, it starts a lookup. It waits
 // only briefly for the result if there are old addresses: a DNS server that is down must not delay requests to a
 // host whose address is known.
 func (n *Name) addresses(ctx context.Context) ([]netip.Addr, error) {
@@ -126,12 +135,15 @@ func (n *Name) addresses(ctx context.Context) ([]netip.Addr, error) {
 	if len(n.known) == 0 {
 		return nil, n.err
 	}
-	return n.known, nil
+	return n.usable(), nil
 }
 
 // due reports whether a dial needs a new lookup. If the host has no address, the lookup is repeated soon,
 // because a container that is being replaced has none for a moment. The caller holds mu.
 func (n *Name) due() bool {
+	if n.container && time.Since(n.ended) > containerAge {
+		return true
+	}
 	return time.Now().After(n.until) || n.absent && len(n.known) == 0 && time.Since(n.ended) >= renewAfter
 }
 
@@ -141,11 +153,19 @@ func (n *Name) due() bool {
 // destination.
 func (n *Name) renew(ctx context.Context, tried []netip.Addr) (others []netip.Addr) {
 	n.mu.Lock()
+	if n.closed && n.container {
+		n.mu.Unlock()
+		return n.confirmClosed(ctx, tried)
+	}
 	defer n.mu.Unlock()
 	if n.closed {
 		return nil
 	}
-	if n.lookupDone != nil || time.Since(n.ended) >= renewAfter {
+	pause := renewAfter
+	if n.container && n.err == nil {
+		pause = confirmAfter
+	}
+	if n.lookupDone != nil || time.Since(n.ended) >= pause {
 		done := n.lookUp()
 		enough := time.NewTimer(oldDelay - time.Since(n.began))
 		n.mu.Unlock()
@@ -157,7 +177,7 @@ func (n *Name) renew(ctx context.Context, tried []netip.Addr) (others []netip.Ad
 		enough.Stop()
 		n.mu.Lock()
 	}
-	for _, address := range n.known {
+	for _, address := range n.usable() {
 		if !slices.Contains(tried, address) {
 			others = append(others, address)
 		}
@@ -191,19 +211,19 @@ func (n *Name) lookUp() (done <-chan struct{}) {
 func (n *Name) runLookup() {
 	ctx, cancel := context.WithTimeout(n.ctx, lookupBound)
 	defer cancel()
-	addresses, ttl, err := n.Resolver.Lookup(ctx, n.Host)
-	if err == nil && len(addresses) == 0 {
+	found, err := n.resolve(ctx, n.Host)
+	if err == nil && len(found.addresses) == 0 {
 		err = &net.DNSError{Err: "no address", Name: n.Host, IsNotFound: true}
 	}
-	if n.store(addresses, ttl, err) {
-		n.Drain(isOneOf(addresses))
+	if n.store(found, err) {
+		n.Drain(isOneOf(found.addresses))
 	}
 }
 
 // store stores the result of a lookup and reports whether the host's addresses have
 // changed. If two lookups in a row find that the host has no address, the old addresses
 // are dropped: they may be used only after failed lookups (RFC 8767 §4).
-func (n *Name) store(addresses []netip.Addr, ttl time.Duration, err error) (changed bool) {
+func (n *Name) store(found result, err error) (changed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	close(n.lookupDone)
@@ -215,8 +235,11 @@ func (n *Name) store(addresses []netip.Addr, ttl time.Duration, err error) (chan
 	absent := isNotFound(err)
 	switch {
 	case err == nil:
-		age = min(max(cmp.Or(ttl, maxAge), minAge), maxAge)
-		changed = n.setAddresses(addresses)
+		age = min(max(cmp.Or(found.ttl, maxAge), minAge), maxAge)
+		changed = n.setAddresses(found.addresses)
+		n.container = found.fromLoopback && !strings.Contains(n.Host, ".")
+		n.confirmed = n.began
+		maps.DeleteFunc(n.vacated, func(address netip.Addr, _ time.Time) bool { return !slices.Contains(n.known, address) })
 	case absent && n.absent:
 		changed = n.setAddresses(nil)
 	}

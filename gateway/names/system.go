@@ -21,14 +21,40 @@ type System struct{}
 // Lookup uses Go's own resolver, because its connections can be intercepted: the TTL is in the DNS responses,
 // and no system interface provides it.
 func (System) Lookup(ctx context.Context, host string) ([]netip.Addr, time.Duration, error) {
+	found, err := resolveWithSystem(ctx, host)
+	return found.addresses, found.ttl, err
+}
+
+// result is what a lookup has found.
+type result struct {
+	addresses    []netip.Addr
+	ttl          time.Duration
+	fromLoopback bool // a DNS server on a loopback address has answered
+}
+
+type resolveFunc func(ctx context.Context, host string) (result, error)
+
+// resolveWith returns the lookup of a resolver. Only System tells which server has answered.
+func resolveWith(r Resolver) resolveFunc {
+	switch r.(type) {
+	case System, *System:
+		return resolveWithSystem
+	}
+	return func(ctx context.Context, host string) (result, error) {
+		addresses, ttl, err := r.Lookup(ctx, host)
+		return result{addresses: addresses, ttl: ttl}, err
+	}
+}
+
+func resolveWithSystem(ctx context.Context, host string) (result, error) {
 	if err := shortage.Check(); err != nil { // the resolver would silently do without its configuration files
-		return nil, 0, fmt.Errorf("lookup %s: %w", host, err)
+		return result{}, fmt.Errorf("lookup %s: %w", host, err)
 	}
 	return lookUp(ctx, host, (&net.Dialer{}).DialContext)
 }
 
 // lookUp is Lookup with the function that connects to the DNS servers.
-func lookUp(ctx context.Context, host string, dial dialFunc) ([]netip.Addr, time.Duration, error) {
+func lookUp(ctx context.Context, host string, dial dialFunc) (result, error) {
 	heard := ttlRecorder{dialServer: dial}
 	resolver := &net.Resolver{PreferGo: true, Dial: heard.dial}
 	addresses, err := resolver.LookupNetIP(ctx, "ip", host)
@@ -40,12 +66,12 @@ func lookUp(ctx context.Context, host string, dial dialFunc) ([]netip.Addr, time
 		addresses, err = resolver.LookupNetIP(ctx, "ip", host)
 	}
 	if short := heard.shortage.Load(); short != nil { // also after a success, which may lack one family
-		return nil, 0, fmt.Errorf("lookup %s: %w", host, *short)
+		return result{}, fmt.Errorf("lookup %s: %w", host, *short)
 	}
 	for i := range addresses {
 		addresses[i] = addresses[i].Unmap()
 	}
-	return addresses, heard.ttl(), err
+	return result{addresses, heard.ttl(), heard.fromLoopback.Load()}, err
 }
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
@@ -54,6 +80,8 @@ type dialFunc = func(ctx context.Context, network, address string) (net.Conn, er
 type ttlRecorder struct {
 	dialServer dialFunc
 	shortage   atomic.Pointer[error] // of a dial; the resolver keeps only its text
+	// fromLoopback is set if a server on a loopback address has sent records, or was asked over TCP.
+	fromLoopback atomic.Bool
 
 	// mu guards the fields below, because A and AAAA records are queried concurrently.
 	mu      sync.Mutex
@@ -80,7 +108,16 @@ func (l *ttlRecorder) dial(ctx context.Context, network, address string) (net.Co
 	if udp, is := conn.(*net.UDPConn); is && err == nil && strings.HasPrefix(network, "udp") {
 		return &recordingConn{udp, l}, nil
 	}
+	if err == nil {
+		l.recordServer(conn)
+	}
 	return conn, err
+}
+
+func (l *ttlRecorder) recordServer(conn net.Conn) {
+	if server, _ := netip.ParseAddrPort(conn.RemoteAddr().String()); server.Addr().IsLoopback() {
+		l.fromLoopback.Store(true)
+	}
 }
 
 type recordingConn struct {
@@ -91,24 +128,25 @@ type recordingConn struct {
 // Read reads one message and records its TTLs.
 func (c *recordingConn) Read(p []byte) (int, error) {
 	n, err := c.UDPConn.Read(p)
-	if err == nil {
-		c.lowest.record(p[:n])
+	if err == nil && c.lowest.record(p[:n]) {
+		c.lowest.recordServer(c)
 	}
 	return n, err
 }
 
 // record records the TTLs of a message's answers. The message is not validated here. So a forged response can
 // change how long the right one is used, between minAge and maxAge.
-func (l *ttlRecorder) record(message []byte) {
+func (l *ttlRecorder) record(message []byte) (hasAnswers bool) {
 	var p dnsmessage.Parser
 	if _, err := p.Start(message); err != nil || p.SkipAllQuestions() != nil {
-		return
+		return false
 	}
 	for {
 		head, err := p.AnswerHeader()
 		if err != nil || p.SkipAnswer() != nil {
-			return
+			return hasAnswers
 		}
+		hasAnswers = true
 		l.mu.Lock()
 		if !l.any || head.TTL < l.seconds {
 			l.seconds, l.any = head.TTL, true

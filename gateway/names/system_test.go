@@ -104,7 +104,7 @@ func TestOneAddressFamilyFails(t *testing.T) {
 			defer close(served)
 			serveNothing(server, row.code)
 		}()
-		_, _, err = lookUp(t.Context(), "svc.example.", func(ctx context.Context, _, _ string) (net.Conn, error) {
+		_, err = lookUp(t.Context(), "svc.example.", func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return (&net.Dialer{}).DialContext(ctx, "udp", server.LocalAddr().String())
 		})
 		server.Close()
@@ -150,8 +150,35 @@ func FuzzRecordTTL(f *testing.F) {
 }
 
 func TestLookupReportsShortage(t *testing.T) {
-	_, _, err := lookUp(t.Context(), "svc.example", func(context.Context, string, string) (net.Conn, error) { return nil, syscall.EMFILE })
+	_, err := lookUp(t.Context(), "svc.example", func(context.Context, string, string) (net.Conn, error) { return nil, syscall.EMFILE })
 	if !errors.Is(err, syscall.EMFILE) {
 		t.Errorf("got %v, want EMFILE", err)
 	}
 }
+
+// A server on loopback counts only if it has sent records, because the next server may be the one that knows the name.
+func TestAnswerFromLoopback(t *testing.T) {
+	server, err := net.ListenPacket("udp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	l := ttlRecorder{dialServer: (&net.Dialer{}).DialContext}
+	conn, err := l.dial(t.Context(), "udp", server.LocalAddr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	l.recordServer(remoteConn{})
+	for records, message := range [][]byte{answer(t), answer(t, 600)} {
+		_, sent := server.WriteTo(message, conn.LocalAddr())
+		_, read := conn.Read(make([]byte, 512))
+		if got := l.fromLoopback.Load(); got != (records > 0) || sent != nil || read != nil {
+			t.Errorf("with %d records: from loopback %t; errors %v, %v", records, got, sent, read)
+		}
+	}
+}
+
+type remoteConn struct{ net.Conn }
+
+func (remoteConn) RemoteAddr() net.Addr { return &net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 53} }

@@ -52,11 +52,13 @@ func (w *watched) connected() string {
 	return strings.Join(w.ends, " ")
 }
 
-func watch(t *testing.T) *watched {
+func watch(t *testing.T) *watched { return watchHost(t, "svc.example") }
+
+func watchHost(t *testing.T, host string) *watched {
 	w := &watched{zone: &zone{}, ends: []string{"10.0.0.1:80"}}
 	w.Name = names.New(names.Options{
 		Dialer: new(net.Dialer),
-		Host:   "svc.example", Port: "80", Resolver: w.zone,
+		Host:   host, Port: "80", Resolver: w.zone,
 		Logger: slog.New(slog.NewTextHandler(w, nil)), Drain: w.drain,
 	})
 	w.StartAtFirstAddress()
