@@ -82,7 +82,9 @@ type Agent struct {
 	// named has the named listeners. It follows the table once followsListeners is set.
 	named            *named.Set
 	followsListeners atomic.Bool
-	servers          map[string]*http.Server
+	// hasCluster is set after cluster, for goroutines that start earlier.
+	hasCluster atomic.Bool
+	servers    map[string]*http.Server
 
 	force     chan struct{}
 	forceOnce sync.Once

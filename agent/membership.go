@@ -28,6 +28,7 @@ func (a *Agent) openCluster(peers http.Handler) (err error) {
 	} else if err != nil {
 		return err
 	}
+	a.hasCluster.Store(true)
 	if a.cluster.ReadOnly() && a.settings.controller != nil {
 		return exit(exitUsage, errors.New("--kubernetes-controller: this node is a read-only edge, and can't write the generated keys; use the flag on another node"))
 	}

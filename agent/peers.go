@@ -36,6 +36,11 @@ func (p *peers) Gateways() (self string, living []string, changed <-chan struct{
 	return p.a.id, living, changed
 }
 
+// CutOff reports whether this node may be cut off from the majority. Health checks may call it while the agent starts.
+func (p *peers) CutOff() bool {
+	return !p.a.hasCluster.Load() || p.a.cluster.Owners().Frozen
+}
+
 // LowestLevel returns the lowest feature level of the nodes, for the keys of shared rate limits.
 func (p *peers) LowestLevel() int {
 	if p.a.cluster == nil {

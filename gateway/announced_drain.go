@@ -3,7 +3,6 @@ package gateway
 import (
 	"context"
 	"fmt"
-	"net"
 	"time"
 
 	"grapevine/gateway/health"
@@ -135,7 +134,8 @@ func (g *Gateway) closeIdle(instance kv.Key, d *upstream.Destination) (open int)
 const answersTimeout = 2 * time.Second
 
 // Answers reports within two seconds whether an instance is reachable. It uses the result of the cluster's
-// health checks if there is one, else it connects. For keys that are not instances it returns true.
+// health checks if there is one, else that of a connection. An orphaned instance whose address may have a new owner is
+// not reachable. For keys that are not instances it returns true.
 func (g *Gateway) Answers(entry kv.Entry) bool {
 	if !plan.IsInstance(entry.Key) || entry.Own == nil {
 		return true
@@ -144,18 +144,16 @@ func (g *Gateway) Answers(entry kv.Entry) bool {
 	if i.Problem != "" || i.Spec.Tunnel { // a tunnel ends with its node
 		return false
 	}
+	ctx, cancel := context.WithTimeout(context.Background(), answersTimeout)
+	defer cancel()
+	vacated, err := g.upstreams.ProbeOrphan(ctx, i) // also with health checks, which may be rare, or made by other nodes
+	if vacated {
+		return false
+	}
 	if t := g.Table(); t != nil {
 		if c, d := t.destinationOf(entry.Key); d != nil && c.Checked(d) != health.Unknown {
 			return c.Checked(d).Usable()
 		}
 	}
-	address := net.JoinHostPort(upstream.HostPort(i.Spec.Address.URL()))
-	ctx, cancel := context.WithTimeout(context.Background(), answersTimeout)
-	defer cancel()
-	conn, err := g.DialContext(ctx, "tcp", address)
-	if err != nil {
-		return shortage.Is(err) // the instance was not asked
-	}
-	_ = conn.Close() // opening a connection is the whole check
-	return true
+	return err == nil || shortage.Is(err) // in a shortage, the instance was not asked
 }

@@ -70,6 +70,7 @@ func (g *Gateway) installView(static *spec.File, rule staticFaultRule, stored, v
 	}
 	if p.IsSame(g.live) && view.Overlay() == g.live.View.Overlay() && !g.renewing {
 		g.live = p.InPlaceOf(g.live)
+		g.upstreams.ForgetOrphans(g.live)
 		g.setLive(view)
 		return nil
 	}
@@ -88,6 +89,7 @@ func (g *Gateway) installView(static *spec.File, rule staticFaultRule, stored, v
 		}
 	}
 	g.static, g.live = static, p
+	g.upstreams.ForgetOrphans(p)
 	g.table.Store(t) // the table must be replaced before settle releases the resources of the previous table
 	g.metrics.live(t)
 	defer g.setLive(view) // last, so that a write is in effect everywhere on this node when Wait returns

@@ -36,6 +36,7 @@ type Destination struct {
 	// instance must get no more requests, see leave.go.
 	instance *plan.Instance
 	shut     *atomic.Bool
+	orphan   *orphan // nil unless the instance is orphaned
 }
 
 // newDestinations builds the destinations of a live cluster that replaces before, which may be nil. Unchanged
@@ -72,6 +73,7 @@ func (r *Registry) newDestinations(live, before *Cluster, tls *tlsclient.Setting
 			old = before.at(d.address)
 		}
 		d.takeOver(old)
+		r.trackOrphan(d, old)
 		made[i] = d
 	}
 	return made

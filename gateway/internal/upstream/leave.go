@@ -16,7 +16,7 @@ import (
 // (see lineup). When its agent calls Shut, the instance is shut: it gets no new requests at all, not even
 // requests that began with an older table. The requests in flight are counted only after the instance is shut.
 
-// errShut means that the destination accepts no more requests because its process is about to end.
+// errShut means that the destination accepts no more requests because its process is about to end, or is vacated.
 var errShut = errors.New("the destination is about to end")
 
 // nothingSent reports whether an attempt ended before anything was sent.
@@ -56,7 +56,7 @@ func (r *clusterMonitor) newest(c *Cluster) *Cluster {
 	return c
 }
 
-func (d *Destination) isShut() bool { return d.shut != nil && d.shut.Load() }
+func (d *Destination) isShut() bool { return d.shut != nil && (d.shut.Load() || d.isVacated()) }
 
 func (d *Destination) orphaned() bool { return d.instance != nil && d.instance.Ownership.Orphaned }
 

@@ -53,6 +53,7 @@ type pool struct {
 	tls         *tlsclient.Settings        // nil without TLS
 	created     atomic.Pointer[poolClient] // nil before the first request or health check
 	refs        int32                      // number of live destinations with this pool
+	vouched     atomic.Int32               // positive if one of them is not an orphaned instance
 	retired     atomic.Bool
 	unreachable error // see whyUnreachable
 }
@@ -75,7 +76,7 @@ func (p *pool) client() *poolClient {
 }
 
 func (p *pool) createClient() *poolClient {
-	c := p.registry.newPoolClient(p.key, p.tls)
+	c := p.registry.newPoolClient(p)
 	if p.created.CompareAndSwap(nil, c) && p.retired.Load() { // retire may not have seen c
 		c.close()
 	}

@@ -6,13 +6,14 @@ import (
 	"net"
 	"net/url"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"grapevine/gateway/health"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2"
 	"grapevine/gateway/internal/tlsconn"
 	"grapevine/gateway/names"
-	"grapevine/gateway/tlsclient"
 )
 
 // poolClient connects to the address of a pool. A client that was never used needs no call of close.
@@ -26,6 +27,8 @@ type poolClient struct {
 	name     *names.Name // nil if the host is an IP address
 	refused  refused     // invalid responses
 	attempts attempts
+	// vacantAt is when the address last accepted no connection. It is nil if it has accepted one since.
+	vacantAt atomic.Pointer[time.Time]
 	// certificates records the rejected certificates. It is nil without TLS.
 	certificates *rejectedCertificates
 
@@ -34,14 +37,15 @@ type poolClient struct {
 	dedicated map[*dedicated]struct{}
 }
 
-func (e *Registry) newPoolClient(key poolKey, settings *tlsclient.Settings) *poolClient {
+func (e *Registry) newPoolClient(of *pool) *poolClient {
+	key, settings := of.key, of.tls
 	origin := key.origin()
 	p := &poolClient{http2: key.options.Value().http2}
 	if instance, ok := key.address.Tunnel(); ok {
 		p.useTunnel(relievedTunnels{e, p}, instance)
 		return p
 	}
-	connect := e.relieved(p, e.dialer(key, p))
+	connect := e.relieved(p, of.guarded(p, e.dialer(key, p)))
 	if origin.Scheme == "http" {
 		p.usePlain(origin, connect)
 		return p

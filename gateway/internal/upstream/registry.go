@@ -77,6 +77,7 @@ type Registry struct {
 	// unchecked is the health of all destinations that this node can never connect to. It is in no cluster's group.
 	unchecked *health.Member
 	unlisted  unlisted
+	orphans   orphans
 
 	// mu guards the fields below, and the reference counts of pools and states. It is held for one cluster at a time,
 	// so that a request that builds a Lazy doesn't wait for a whole table.
@@ -252,6 +253,10 @@ func (r *Registry) count(c *Cluster, n int32) {
 		r.Queues.Drop(c.state.monitor.queue.Load())
 	}
 	for _, d := range c.destinations {
+		if d.orphan == nil {
+			d.pool.vouched.Add(n)
+			d.checked.vouched.Add(n)
+		}
 		r.countPool(d.pool, n)
 		if d.checked != d.pool {
 			r.countPool(d.checked, n)

@@ -118,6 +118,8 @@ func (d *Destination) unusedReason() string {
 		return "its weight is 0"
 	case d.pool.unreachable != nil:
 		return d.pool.unreachable.Error()
+	case d.isVacated():
+		return errVacated.Error()
 	case d.isShut() || d.status == plan.StatusDraining:
 		return "it is draining"
 	case !report.State.Usable():
