@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1/loop"
+	"grapevine/gateway/internal/dialwatch"
 )
 
 // attempt is one exchange with a destination. It is also the response's body, and lives until that is closed.
@@ -150,9 +151,9 @@ func (a *attempt) connect() (err error) {
 	}
 	a.dropPage() // in a burst, thousands of requests connect at the same time
 	if a.u.handshakes == nil {
-		err = a.dial(a.bounds.Connect)
+		err = dialwatch.Wait(a.x, a.dial)
 	} else {
-		err = a.dialInTurn()
+		err = dialwatch.Wait(a.x, a.dialInTurn)
 	}
 	if err != nil {
 		return err
@@ -169,20 +170,22 @@ func (a *attempt) takeIdle() bool {
 	return l != nil
 }
 
-func (a *attempt) dialInTurn() error {
-	left, err := a.u.handshakes.await(a.x.Context(), a.bounds)
+func (a *attempt) dialInTurn(ctx context.Context) error {
+	left, err := a.u.handshakes.await(ctx, a.bounds)
 	if err != nil {
 		return err
 	}
 	if !a.takeIdle() { // one may have become idle meanwhile
-		err = a.dial(left)
+		err = a.dialWithin(ctx, left)
 	}
 	a.u.handshakes.end(err == nil)
 	return err
 }
 
-func (a *attempt) dial(bound time.Duration) error {
-	l, err := a.u.connect(a.x.Context(), bound)
+func (a *attempt) dial(ctx context.Context) error { return a.dialWithin(ctx, a.bounds.Connect) }
+
+func (a *attempt) dialWithin(ctx context.Context, bound time.Duration) error {
+	l, err := a.u.connect(ctx, bound)
 	if err != nil {
 		return err
 	}
@@ -253,7 +256,13 @@ func (a *attempt) repeat(whole bool) error {
 	}
 	a.reused, a.wrote, a.writeErr = false, false, nil
 	a.connected = a.bodyRead // if false, the caller may try another destination
-	if err := a.dial(a.bounds.Connect); err != nil {
+	var err error
+	if a.connected {
+		err = a.dial(a.x.Context())
+	} else {
+		err = dialwatch.Wait(a.x, a.dial)
+	}
+	if err != nil {
 		return err
 	}
 	return a.try(whole)

@@ -139,8 +139,8 @@ func (u *Upstream) begin(r *outgoing, picky bool) *call {
 }
 
 // connect is like begin, but waits for a new connection.
-func (u *Upstream) connect(r *outgoing) (k *call, err error) {
-	ctx, timeout := r.x.Context(), time.NewTimer(r.timeToConnect())
+func (u *Upstream) connect(ctx context.Context, r *outgoing) (k *call, err error) {
+	timeout := time.NewTimer(r.timeToConnect())
 	defer timeout.Stop()
 	u.mu.Lock()
 	defer u.mu.Unlock()

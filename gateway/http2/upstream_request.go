@@ -1,6 +1,7 @@
 package http2
 
 import (
+	"context"
 	"errors"
 	"io"
 	"math/rand/v2"
@@ -12,6 +13,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2/hpack"
+	"grapevine/gateway/internal/dialwatch"
 	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/inflight"
 	"grapevine/internal/base/sleep"
@@ -90,8 +92,11 @@ func (r *outgoing) run() (exchange.Phase, error) {
 	for {
 		k := r.u.begin(r, true)
 		if k == nil {
-			var err error
-			if k, err = r.u.connect(r); err != nil {
+			err := dialwatch.Wait(r.x, func(ctx context.Context) (err error) {
+				k, err = r.u.connect(ctx, r)
+				return err
+			})
+			if err != nil {
 				return r.unsent(err)
 			}
 		}

@@ -139,6 +139,8 @@ type PassiveHealth struct {
 	MaxEjectedPercent   int      `json:"maxEjectedPercent,omitzero" owner:"none" range:"1..100" default:"50" doc:"maximum percentage of ejected destinations, rounded down: a single destination is never ejected"`
 
 	FailureGRPCStatus []string `json:"failureGrpcStatus,omitzero" owner:"none" since:"5" enum:"CANCELLED|UNKNOWN|INVALID_ARGUMENT|DEADLINE_EXCEEDED|NOT_FOUND|ALREADY_EXISTS|PERMISSION_DENIED|RESOURCE_EXHAUSTED|FAILED_PRECONDITION|ABORTED|OUT_OF_RANGE|UNIMPLEMENTED|INTERNAL|UNAVAILABLE|DATA_LOSS|UNAUTHENTICATED" doc:"statuses of gRPC calls that count as failures, unless the deadline of the call has passed; default: none"`
+
+	CountMissedDeadlines bool `json:"countMissedDeadlines,omitzero" owner:"none" since:"6" doc:"count a gRPC call as a failure if its deadline passes after a second or more without any answer; the circuit breaker never counts it"`
 }
 
 // TLS defines how the certificate of an https destination is verified.

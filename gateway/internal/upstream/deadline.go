@@ -13,7 +13,7 @@ import (
 // tells whether the deadline has caused it.
 
 // errDeadline is the error of an attempt that ended at its call's deadline. It is no failure of the destination, because
-// otherwise any client could open a circuit breaker.
+// otherwise any client could open a circuit breaker. See silenceOf for ejections.
 var errDeadline = errors.New("the call's deadline has passed")
 
 // setDeadline adapts the time limits to a call that has the given time left.

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"net/http"
 	"time"
 
@@ -45,25 +46,23 @@ func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
 		to = own
 	}
 	start := time.Since(epoch)
-	var err error
-	if c.Planned.Policy.FinishAbandoned {
-		err = c.roundTripToEnd(to, x, *b)
-	} else {
-		err = to.RoundTrip(x, *b)
-	}
+	waited, err := t.roundTrip(to, at, b, start)
 	took := time.Since(epoch) - start
 	x.Upstream += took
 	x.Slow = took > time.Second && took > b.Timeout/15
+	var forHealth error
 	if err != nil {
+		silence := client.afterShortage(c.silenceOf(d, x, err, took, waited), start)
 		err = client.afterShortage(atDeadline(x, err), start)
+		forHealth = cmp.Or(silence, err)
 	} else if x.Request.IsGRPC() {
 		x.Response.RecordGRPCStatus()
 	}
 	if t.blamed == nil && (err == nil || !isOwnShortage(err)) {
 		t.blamed = d
 	}
-	d.answered(x, err, took, trial)
-	client.attempts.sent(&x.Request, b.Timeout, err)
+	d.answered(x, forHealth, took, trial)
+	client.attempts.sent(&x.Request, b.Timeout, forHealth)
 	if x.Recording != nil {
 		spans.DescribeAttempt(x, err)
 	}

@@ -23,6 +23,8 @@ type Policy struct {
 	longest time.Duration
 	// defaultIdle is set if no idle timeout is configured, and ownIdle if the route has one.
 	defaultIdle, ownIdle bool
+	// defaultConnect is set if no connect timeout is configured.
+	defaultConnect bool
 	// tunnel is the idle timeout of WebSockets, or 0 if none is configured.
 	tunnel time.Duration
 	retry  *retry // nil: retry only requests that reached no destination
@@ -75,6 +77,9 @@ func newPolicy(s *plan.Settings, client *plan.Route, route *spec.Route, to *plan
 	w.setTotal(w.bounds.Timeout)
 	if r := to.Policy.Resilience; route.Timeout == 0 && s.Timeouts.Timeout == 0 && (r == nil || r.Timeout == 0) {
 		w.longest = plan.FirstSet(spec.DefaultTimeoutCap, s.Timeouts.Cap)
+	}
+	if r := to.Policy.Resilience; r == nil || r.ConnectTimeout == 0 {
+		w.defaultConnect = s.Timeouts.Connect == 0
 	}
 	w.defaultIdle = route.IdleTimeout == 0 && s.Timeouts.IdleTimeout == 0
 	w.ownIdle = route.IdleTimeout > 0

@@ -23,10 +23,11 @@ type poolClient struct {
 	newDedicated func() transport
 	http2        string // see poolOptions
 	// dial connects as the upstream does. Health checks use it too.
-	dial     health.Dial
-	name     *names.Name // nil if the host is an IP address
-	refused  refused     // invalid responses
-	attempts attempts
+	dial      health.Dial
+	name      *names.Name // nil if the host is an IP address
+	refused   refused     // invalid responses
+	attempts  attempts
+	connector connector
 	// vacantAt is when the address last accepted no connection. It is nil if it has accepted one since.
 	vacantAt atomic.Pointer[time.Time]
 	// certificates records the rejected certificates. It is nil without TLS.
@@ -45,7 +46,8 @@ func (e *Registry) newPoolClient(of *pool) *poolClient {
 		p.useTunnel(relievedTunnels{e, p}, instance)
 		return p
 	}
-	connect := e.relieved(p, of.guarded(p, e.dialer(key, p)))
+	p.connector.connect = e.relieved(p, of.guarded(p, e.dialer(key, p)))
+	connect := p.connector.dial
 	if origin.Scheme == "http" {
 		p.usePlain(origin, connect)
 		return p

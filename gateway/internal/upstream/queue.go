@@ -281,6 +281,11 @@ func (t *attempting) follow(next int) int {
 	}
 	t.c, t.l = now, l
 	t.tried = tried
+	if d := t.reachable.to; d != nil {
+		if moved := now.indexOf(l, queue.DestinationAt(d.address)); moved >= 0 {
+			return moved
+		}
+	}
 	next = l.after(tried, r)
 	if next >= 0 && len(tried) > 0 {
 		return next

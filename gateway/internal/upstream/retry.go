@@ -115,6 +115,8 @@ type attempting struct {
 	endTrial  func() // nil unless the first attempt is a trial
 	// blamed is the first destination that was attempted. The others were only tried because it has failed.
 	blamed *Destination
+	// reachable is the destination for which the last attempt was given up, if any.
+	reachable alternative
 }
 
 // repeated has the attempts that may have been executed, and were retried. It outlasts a hold, which begins anew.
@@ -139,6 +141,9 @@ func (t *attempting) retry(at int, err error) (int, error) {
 	defer t.end()
 	for t.hasFailed(err) {
 		t.tried = append(t.tried, at)
+		if t.reachable.to != nil {
+			t.extend(t.reachable.left - time.Until(t.deadline))
+		}
 		next := t.next(err)
 		switch {
 		case next >= 0:
@@ -174,6 +179,7 @@ func (t *attempting) extend(by time.Duration) {
 
 // attempt makes an attempt within the remaining time.
 func (t *attempting) attempt(next int) error {
+	t.reachable = alternative{}
 	b, left := t.policy.bounds, max(time.Until(t.deadline), time.Millisecond)
 	b.Timeout, b.Connect = min(b.Timeout, left), min(b.Connect, left)
 	if t.retries > 0 {
@@ -193,6 +199,9 @@ func (t *attempting) next(err error) int {
 	}
 	if t.c.Planned.Policy.FinishAbandoned && t.x.Context().Err() != nil {
 		return -1
+	}
+	if next := slices.Index(t.c.destinations, t.reachable.to); next >= 0 {
+		return next
 	}
 	if noDestinationReached(err) {
 		if next := t.another(t.tried, err); next >= 0 {

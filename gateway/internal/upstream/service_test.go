@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/dialwatch"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
@@ -25,7 +26,10 @@ import (
 type instance struct {
 	address spec.Address
 	fields  string       // further fields of its destination
-	mode    atomic.Value // hang, refuse, reset, or a status
+	mode    atomic.Value // hang, refuse, reset, vanish, or a status
+	client  *poolClient
+	// connecting and handshake are the durations of these steps. If both are 0, requests find open connections.
+	connecting, handshake time.Duration
 	// received counts the requests that it has accepted, and served those with status 200.
 	received, served atomic.Int64
 }
@@ -34,6 +38,19 @@ func (i *instance) RoundTrip(x *exchange.Exchange, b bounds) error {
 	mode := i.mode.Load().(string)
 	if mode == "refuse" {
 		return &exchange.AttemptError{Phase: exchange.PhaseConnect, Err: syscall.ECONNREFUSED}
+	}
+	if mode == "vanish" || i.connecting+i.handshake > 0 {
+		err := dialwatch.Wait(x, func(ctx context.Context) error { return i.connect(ctx, b.Connect) })
+		switch {
+		case x.Context().Err() != nil:
+			return &exchange.AttemptError{Phase: exchange.PhaseClientGone, Err: x.Context().Err()}
+		case err != nil:
+			return &exchange.AttemptError{Phase: exchange.PhaseConnect, Err: exchange.ErrTimeout}
+		}
+		mode = strings.Replace(mode, "vanish", "200", 1) // it has returned meanwhile
+	}
+	if mode == "200" && strings.HasSuffix(string(x.Request.Target), badEndpoint) {
+		mode = "502"
 	}
 	i.received.Add(1)
 	if x.Request.Body != nil {
@@ -57,13 +74,35 @@ func (i *instance) RoundTrip(x *exchange.Exchange, b bounds) error {
 	return nil
 }
 
+// badEndpoint ends the paths that fail at all instances.
+const badEndpoint = "/bad"
+
+func (i *instance) connect(ctx context.Context, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	conn, err := i.client.connector.dial(ctx)
+	if err != nil {
+		return err
+	}
+	conn.Close()
+	sleep.For(ctx, i.handshake)
+	return ctx.Err()
+}
+
 func (i *instance) Close() {}
 
 func (i *instance) Drain(func(net.Addr) bool) int { return 0 }
 
-// dial connects a health check. The path /blind succeeds although requests fail.
-func (i *instance) dial(context.Context) (net.Conn, error) {
+// dial opens a connection that serves a health check. The path /blind succeeds although requests fail.
+func (i *instance) dial(ctx context.Context) (net.Conn, error) {
 	mode := i.mode.Load()
+	if mode == "vanish" {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	if i.connecting > 0 && !sleep.For(ctx, i.connecting) {
+		return nil, ctx.Err()
+	}
 	if mode == "refuse" {
 		return nil, syscall.ECONNREFUSED
 	}
@@ -94,11 +133,17 @@ type service struct {
 	sent, lost, rejected atomic.Int64 // rejected by the breaker, and also lost
 }
 
-const withBreaker = `,"resilience":{"circuitBreaker":{}}`
+const (
+	withBreaker   = `,"resilience":{"circuitBreaker":{}}`
+	withBreakerOn = `,"resilience":{"circuitBreaker":{"failureThreshold":0.5}}`
+)
 
 func newService(t *testing.T, instances int, settings string) *service {
 	s := &service{fixture: newFixture(t), settings: settings, rate: 10}
-	t.Cleanup(s.clients.Wait)
+	t.Cleanup(func() {
+		s.clients.Wait()
+		time.Sleep(minSilence + exchange.SafeIdle) // until the spare connections are closed
+	})
 	for range instances {
 		s.instances = append(s.instances, s.newInstance())
 	}
@@ -111,7 +156,9 @@ func (s *service) newInstance() *instance {
 	s.started++
 	i := &instance{address: spec.Address(fmt.Sprint("http://10.0.0.", s.started))}
 	i.mode.Store("200")
-	s.registry.pool(i.address, nil, "", socketConfined).created.Store(&poolClient{upstream: i, dial: i.dial})
+	i.client = &poolClient{upstream: i, connector: connector{connect: i.dial}}
+	i.client.dial = i.client.connector.dial
+	s.registry.pool(i.address, nil, "", socketConfined).created.Store(i.client)
 	return i
 }
 
@@ -145,7 +192,7 @@ func (s *service) send(change ...func(*exchange.Exchange)) {
 	}
 	s.clients.Go(func() {
 		c.Forward(x, &policy)
-		if x.Response.Status != 200 {
+		if x.Response.Status != 200 || x.Reason != "" {
 			s.lost.Add(1)
 		}
 		if x.Reason == "circuit_open" {
@@ -153,6 +200,27 @@ func (s *service) send(change ...func(*exchange.Exchange)) {
 		}
 		x.Finish(nil)
 	})
+}
+
+// withDeadline makes a request a gRPC call. If cancels is set, its client leaves just before the deadline.
+func withDeadline(deadline time.Duration, cancels bool) func(*exchange.Exchange) {
+	return func(x *exchange.Exchange) {
+		x.Started = time.Now()
+		x.Request.Method, x.Request.Protocol = "POST", "2"
+		x.Request.Fields.Set("Content-Type", []byte("application/grpc"))
+		x.Request.Fields.Set("Grpc-Timeout", fmt.Append(nil, deadline.Milliseconds(), "m"))
+		if cancels {
+			leavingAfter(deadline - 15*time.Millisecond)(x)
+		}
+	}
+}
+
+func leavingAfter(patience time.Duration) func(*exchange.Exchange) {
+	return func(x *exchange.Exchange) {
+		ctx, cancel := context.WithCancel(x.Context())
+		time.AfterFunc(patience, cancel)
+		x.SetContext(ctx)
+	}
 }
 
 // run sends requests for some seconds, and doesn't wait for the last ones.

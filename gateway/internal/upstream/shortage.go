@@ -37,7 +37,8 @@ func (r *Registry) relieved(p *poolClient, dial health.Dial) health.Dial {
 func (p *poolClient) afterShortage(err error, start time.Duration) error {
 	attempt, ok := errors.AsType[*exchange.AttemptError](err)
 	timedOut := ok && attempt.Phase == exchange.PhaseConnect && errors.Is(err, exchange.ErrTimeout)
-	if !timedOut || time.Duration(p.attempts.shortAt.Load())*time.Second <= start {
+	shortAt := time.Duration(p.attempts.shortAt.Load()) * time.Second
+	if !timedOut || shortAt == 0 || shortAt <= start {
 		return err
 	}
 	return &exchange.AttemptError{Phase: attempt.Phase, Destination: attempt.Destination, Err: shortage.ErrTimeout}

@@ -11,11 +11,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/gateway/breaker"
+	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
 )
 
-// Each seed configures a service. Twice, a minority of its instances falls sick, and recovers or is replaced. Then all fall sick.
-// GRAPEVINE_SEED is the first seed.
+// Each seed configures a service. Twice, a minority of its instances falls sick, and recovers or is replaced. Then one endpoint
+// fails, all miss their deadlines, and all fall sick. GRAPEVINE_SEED is the first seed.
 func TestSickInstancesCostFewRequests(t *testing.T) {
 	seeds := uint64(40)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
@@ -29,8 +31,13 @@ func TestSickInstancesCostFewRequests(t *testing.T) {
 				for range 2 {
 					s.cure(s.sickenMinority())
 				}
+				if strings.Contains(s.settings, withBreakerOn) {
+					s.breakEndpoint()
+				}
 				if strings.Contains(s.settings, "circuitBreaker") {
+					s.missAllDeadlines()
 					s.sickenAll()
+					s.relapse()
 				}
 			})
 		})
@@ -41,33 +48,43 @@ type sickness struct {
 	*service
 	random  *rand.Rand
 	timeout int // seconds
+	// deadline is that of the clients while a minority is sick, or 0.
+	deadline time.Duration
+	// peak is the rate during the first second of a sickness, and while an endpoint fails.
+	peak int
 }
 
 func oneOf[T any](r *rand.Rand, values ...T) T { return values[r.IntN(len(values))] }
 
 func newSickness(t *testing.T, r *rand.Rand) *sickness {
 	settings := `,"loadBalancing":` + oneOf(r, `"roundRobin"`, `"random"`, `"leastRequest"`, `"powerOfTwo"`, `"latency"`, `"hash","hashOn":"path"`)
-	settings += oneOf(r, "", withBreaker, withBreaker, withBreaker,
-		`,"resilience":{"circuitBreaker":{"failureThreshold":0.5}}`,
+	settings += oneOf(r, "", withBreaker, withBreaker, withBreakerOn, withBreakerOn, withBreakerOn,
 		`,"resilience":{"circuitBreaker":{"failureThreshold":15,"halfOpenRequests":3}}`,
 		`,"resilience":{"circuitBreaker":{"sampling":"2m"}}`)
-	settings += oneOf(r, "", "", `,"health":{"active":{"path":"/","interval":"2s"}}`, `,"health":{"active":{"path":"/blind"}}`, `,"health":{"active":{}}`)
-	settings += oneOf(r, "", "", `,"maxConnections":20,"queue":{}`, `,"maxConcurrent":500,"queue":{}`, `,"maxConnections":50`)
+	deadline := oneOf(r, 0, 0, 0, 0, time.Second, 4*time.Second, 5*time.Second)
+	active := oneOf(r, "", "", `,"active":{"path":"/","interval":"2s"}`, `,"active":{"path":"/blind"}`, `,"active":{}`)
+	settings += fmt.Sprintf(`,"health":{"passive":{"countMissedDeadlines":%t}%s}`, deadline > 0, active)
+	limits := oneOf(r, "", "", `,"maxConnections":20,"queue":{}`, `,"maxConcurrent":500,"queue":{}`, `,"maxConnections":50`)
+	settings += limits
 	settings += oneOf(r, "", "", `,"slowStart":"5s"`, `,"affinity":{"cookie":"a"}`, `,"versions":{}`)
-	s := &sickness{newService(t, oneOf(r, 1, 2, 3, 3, 4, 5, 7, 7, 12), settings), r, oneOf(r, 1, 5)}
+	s := &sickness{service: newService(t, oneOf(r, 1, 2, 3, 3, 4, 5, 7, 7, 12), settings), random: r, timeout: oneOf(r, 1, 5), deadline: deadline}
 	s.rate = oneOf(r, 5, 10, 10, 30, 100)
+	s.peak = s.rate
+	if limits == "" { // they would reject requests
+		s.peak = oneOf(r, s.rate, 300, 1000)
+	}
 	retry := oneOf(r, "", "", `,"hold":"1s"`, `,"retry":{"attempts":1,"on":["reset","503"]}`, `,"retry":{"attempts":2,"on":["timeout"],"perTryTimeout":"300ms"}`)
 	s.put("gateway/routes/r", fmt.Sprintf(`{"path":"/r","cluster":"c","timeout":"%ds"%s}`, s.timeout, retry))
 	if b := s.cluster("c").breaker; b != nil {
 		b.SetHints(oneOf(r, 0, 2))
 	}
-	t.Logf("%d instances, %d requests a second, timeout %ds%s%s", len(s.instances), s.rate, s.timeout, settings, retry)
+	t.Logf("%d instances, %d to %d requests a second, deadline %s, timeout %ds%s%s", len(s.instances), s.rate, s.peak, deadline, s.timeout, settings, retry)
 	s.run(5)
 	return s
 }
 
 func (s *sickness) someMode() string {
-	return oneOf(s.random, "hang", "hang", "refuse", "reset", "503")
+	return oneOf(s.random, "hang", "hang", "refuse", "reset", "503", "vanish", "vanish")
 }
 
 // sickenMinority returns the indexes of the sick instances.
@@ -82,12 +99,19 @@ func (s *sickness) sickenMinority() []int {
 		mode := s.someMode()
 		modes[s.instances[i]] = mode
 		s.t.Logf("instance %d: %s, flaps: %t", i, mode, flaps)
-		if mode != "refuse" {
+		// Moving on from a vanished host takes a second. Only a request's first attempt may connect for longer than its timeout.
+		hasTime := s.deadline != time.Second && (s.timeout > 1 || len(sick) == 1)
+		movesOn := mode == "refuse" || (mode == "vanish" && hasTime)
+		if !movesOn {
 			bound += s.lostUntilEjection(mode, len(sick)) + trials
 		}
 	}
 	if flaps {
 		bound *= periods/2 + 1
+	}
+	var clients []func(*exchange.Exchange)
+	if s.deadline > 0 {
+		clients = append(clients, withDeadline(s.deadline, oneOf(s.random, true, false)))
 	}
 	s.resetCounts()
 	for p := range periods {
@@ -97,7 +121,12 @@ func (s *sickness) sickenMinority() []int {
 			}
 			setMode(mode, i)
 		}
-		s.run(period)
+		if p == 0 {
+			s.runAt(s.peak, 1, clients...)
+		} else {
+			s.run(1, clients...)
+		}
+		s.run(period-1, clients...)
 	}
 	s.clients.Wait()
 	s.wantBetween("requests that the breaker has rejected", &s.rejected, 0, 0)
@@ -108,10 +137,10 @@ func (s *sickness) sickenMinority() []int {
 // lostUntilEjection is the bound for one instance: consecutiveFailures, and its share of the requests that arrive while the last of
 // these fails. It may also get the shares of the other sick instances.
 func (s *sickness) lostUntilEjection(mode string, sick int) int {
-	if mode != "hang" {
-		return spec.DefaultConsecutiveFailures + s.rate/50 + 1
+	if mode != "hang" && mode != "vanish" {
+		return spec.DefaultConsecutiveFailures + s.peak/50 + 1
 	}
-	all := s.rate * s.timeout
+	all := s.peak + s.rate*(s.timeout-1)
 	share := float64(all*sick) / float64(len(s.instances))
 	if !strings.Contains(s.settings, "roundRobin") {
 		share += 6 * math.Sqrt(share)
@@ -148,6 +177,58 @@ func (s *sickness) cure(sick []int) {
 	}
 }
 
+func (s *sickness) runAt(rate, seconds int, change ...func(*exchange.Exchange)) {
+	defer func(rate int) { s.rate = rate }(s.rate)
+	s.rate = rate
+	s.run(seconds, change...)
+}
+
+// breakEndpoint fails every tenth request, and expects that all others are served.
+func (s *sickness) breakEndpoint() {
+	time.Sleep(time.Minute) // earlier successes leave the window
+	s.resetCounts()
+	bad := 0
+	s.runAt(s.peak, min(12, 3000/s.peak), func(x *exchange.Exchange) {
+		if s.sent.Load()%10 == 0 {
+			x.Request.Target = append(x.Request.Target, badEndpoint...)
+			bad++
+		}
+	})
+	s.clients.Wait()
+	s.wantBreaker("while one endpoint fails", "closed")
+	s.wantBetween("requests lost while one endpoint fails", &s.lost, bad, bad)
+}
+
+// missAllDeadlines expects that the breaker counts no call that ends at its deadline.
+func (s *sickness) missAllDeadlines() {
+	if s.deadline == 0 {
+		return
+	}
+	time.Sleep(3 * time.Minute)
+	for _, i := range s.instances {
+		setMode(oneOf(s.random, "hang", "vanish"), i)
+	}
+	s.put("gateway/routes/r", `{"path":"/r","cluster":"c","timeout":"5s"}`) // no limit of the gateway comes first
+	s.runAt(10, 6, withDeadline(s.deadline, oneOf(s.random, true, false)))
+	s.clients.Wait()
+	s.wantBreaker("after missed deadlines", "closed")
+	if _, failures := s.cluster("c").breaker.Counts(); failures > 0 {
+		s.t.Errorf("the breaker has counted %d missed deadlines", failures)
+	}
+	s.cure(s.random.Perm(len(s.instances)))
+}
+
+// relapse expects that a breaker that has just closed has forgotten the dismissed failures, and opens again.
+func (s *sickness) relapse() {
+	b := s.cluster("c").breaker
+	dismissed, _ := b.ledger.review()
+	if _, failures := b.Counts(); dismissed > failures {
+		s.t.Errorf("after the breaker has closed, %d of its %d failures are dismissed", dismissed, failures)
+	}
+	s.resetCounts()
+	s.sickenAll()
+}
+
 // sickenAll expects that the breaker opens, and that a rollback ends its break.
 func (s *sickness) sickenAll() {
 	for n, i := range s.instances {
@@ -161,7 +242,11 @@ func (s *sickness) sickenAll() {
 	for i := range s.instances {
 		s.instances[i] = s.newInstance()
 	}
+	probing := s.cluster("c").breaker.State() == breaker.HalfOpen
 	s.deploy()
+	if probing { // the probe may hang at an old instance
+		s.clients.Wait()
+	}
 	s.run(2)
 	s.wantBreaker("after all instances were replaced", "closed")
 }
