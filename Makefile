@@ -92,7 +92,7 @@ slow-others:
 
 FIRST_HALF = ^Test[A-O]
 
-SLOW = $(shell grep -rlE 'released\.Each|npm\.Chromium|testutil\.Slow|without -short' --include='*_test.go' . | xargs -n1 dirname | sort -u)
+SLOW = $(shell grep -rlE 'released\.Each|npm\.Chromium|testutil\.Slow|hosttest\.Run|without -short' --include='*_test.go' . | xargs -n1 dirname | sort -u)
 
 # except lists the packages $(2) that are not among $(1).
 except = $(if $(1),$$($(GO) list $(2) | grep -vxF "$$($(GO) list $(1))"),$(2))

@@ -76,12 +76,17 @@ type shell struct {
 	dir      string
 	commands io.Writer
 	statuses *bufio.Reader
+	clients  []*shell // if set, each of them sends the requests
 }
 
 // startShell starts a shell in dir, whose directory bin is in the PATH. All its processes are killed after the test.
 func startShell(t *testing.T, dir string, env ...string) *shell {
 	t.Helper()
-	cmd := exec.Command("bash")
+	return startShellWith(t, exec.Command("bash"), dir, env...)
+}
+
+func startShellWith(t *testing.T, cmd *exec.Cmd, dir string, env ...string) *shell {
+	t.Helper()
 	cmd.Dir, cmd.SysProcAttr = dir, testutil.Bound(&syscall.SysProcAttr{Setpgid: true})
 	cmd.Env = append(append(os.Environ(), "PATH="+filepath.Join(dir, "bin")+":"+os.Getenv("PATH")), env...)
 	commands, err := cmd.StdinPipe()
@@ -99,7 +104,7 @@ func startShell(t *testing.T, dir string, env ...string) *shell {
 			t.Logf("the commands in the background said\n%s", log)
 		}
 	})
-	return &shell{t, dir, commands, bufio.NewReader(statuses)}
+	return &shell{t: t, dir: dir, commands: commands, statuses: bufio.NewReader(statuses)}
 }
 
 // run runs a command, and returns both of its outputs.
@@ -129,14 +134,30 @@ func (s *shell) play(page string) {
 		if byJobNumber.MatchString(step.command) {
 			s.t.Fatalf("$ %s\nrefers to a job by its number, which bash doesn't always reuse; use $!", step.command)
 		}
-		for deadline := time.Now().Add(patience); ; <-time.After(50 * time.Millisecond) {
-			got, succeeded := s.run(step.command)
-			if step.matches(got, succeeded) {
-				break
-			}
-			if !onlyReads.MatchString(step.command) || time.Now().After(deadline) {
-				s.t.Fatalf("$ %s\nprints\n%s\ninstead of\n%s", step.command, got, step.output)
-			}
+		s.do(step)
+	}
+}
+
+func (s *shell) do(step step) {
+	s.t.Helper()
+	if s.clients == nil || !strings.Contains(step.command, "curl ") {
+		s.expect(step)
+		return
+	}
+	for _, client := range s.clients {
+		client.expect(step)
+	}
+}
+
+func (s *shell) expect(step step) {
+	s.t.Helper()
+	for deadline := time.Now().Add(patience); ; <-time.After(50 * time.Millisecond) {
+		got, succeeded := s.run(step.command)
+		if step.matches(got, succeeded) {
+			return
+		}
+		if !onlyReads.MatchString(step.command) || time.Now().After(deadline) {
+			s.t.Fatalf("$ %s\nprints\n%s\ninstead of\n%s", step.command, got, step.output)
 		}
 	}
 }

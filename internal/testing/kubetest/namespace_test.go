@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"grapevine/internal/testing/hosttest"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -24,7 +25,7 @@ func TestMain(m *testing.M) {
 }
 
 func wantOwnNetwork(t *testing.T) {
-	if !isInside() {
+	if !hosttest.IsInside() {
 		t.Fatal("this is the outer network")
 	}
 	for _, host := range []string{"127.0.0.1", "192.0.2.254", "2001:db8::ff"} {

@@ -1,0 +1,178 @@
+//go:build linux
+
+// Package hosts tests the built program on separate hosts.
+package hosts
+
+import (
+	"encoding/json"
+	"flag"
+	"io"
+	"log"
+	"net/http"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"grapevine/cli/programs"
+	"grapevine/internal/testing/hosttest"
+	"grapevine/internal/testing/testutil"
+)
+
+// TestMain is also the program of service.
+func TestMain(m *testing.M) {
+	if len(os.Args) == 4 && os.Args[1] == "serve" {
+		answer := func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, os.Args[2]) }
+		log.Fatal(http.ListenAndServe(os.Args[3], http.HandlerFunc(answer)))
+	}
+	if err := flag.Set("test.parallel", "6"); err != nil { // the tests spend most of their time waiting
+		panic(err)
+	}
+	m.Run()
+	programs.Remove()
+}
+
+// service returns a command that answers all requests with its name.
+func service(name, listen string) []string { return []string{os.Args[0], "serve", name, listen} }
+
+// process is a running command with its output.
+type process struct {
+	*exec.Cmd
+	log testutil.Log
+}
+
+func start(t *testing.T, h *hosttest.Host, command ...string) *process {
+	t.Helper()
+	p := &process{Cmd: h.Command(command[0], command[1:]...)}
+	p.Stdout, p.Stderr = &p.log, &p.log
+	p.WaitDelay = time.Second
+	if err := p.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		p.Process.Kill()
+		p.Wait()
+		if t.Failed() {
+			t.Logf("%s on %s said\n%s", command, h.IP, &p.log)
+		}
+	})
+	return p
+}
+
+func (p *process) stop() {
+	p.Process.Signal(syscall.SIGTERM)
+	p.Wait()
+}
+
+// node is an agent with the default ports, unless flags set others.
+type node struct {
+	*hosttest.Host
+	t     *testing.T
+	dir   string
+	port  string // of the proxy
+	agent *process
+}
+
+func newNode(t *testing.T, h *hosttest.Host) *node {
+	dir, err := os.MkdirTemp("", "node") // the name of a test can be too long for a socket
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	return &node{Host: h, t: t, dir: dir, port: "8080"}
+}
+
+// run starts or restarts the agent, and waits until it is ready.
+func (n *node) run(flags ...string) *node {
+	n.t.Helper()
+	return n.runProgram(programs.Path(n.t, "agent"), flags...)
+}
+
+func (n *node) runProgram(program string, flags ...string) *node {
+	n.t.Helper()
+	command := []string{program, "run", "--data-dir", n.dir, "--node", n.name(), "--http", ":" + n.port, "--gossip", "0.0.0.0:7946"}
+	n.agent = start(n.t, n.Host, append(command, flags...)...)
+	testutil.Eventually(n.t, n.name()+" is ready", func() bool {
+		status, _ := fetch(n.url("/ready"))
+		return status == http.StatusOK
+	})
+	return n
+}
+
+func (n *node) name() string { return "host-" + strings.TrimPrefix(n.IP, "192.0.2.") + "-" + n.port }
+
+// startCluster starts a node on each of size new hosts.
+func startCluster(t *testing.T, network *hosttest.Network, size int) []*node {
+	t.Helper()
+	nodes := []*node{newNode(t, network.Add()).run()}
+	for len(nodes) < size {
+		nodes = append(nodes, newNode(t, network.Add()).run("--join", nodes[0].token()))
+	}
+	return nodes
+}
+
+func (n *node) token() string {
+	_, rest, _ := strings.Cut(n.cli("token", "join"), "gvt1.")
+	return "gvt1." + strings.Fields(rest)[0]
+}
+
+func (n *node) command(args ...string) []string {
+	return append([]string{"env", "AGENT_ADDR=unix://" + n.dir + "/agent.sock", programs.Path(n.t, "agent")}, args...)
+}
+
+// cli runs a command that must succeed, and returns both of its outputs.
+func (n *node) cli(args ...string) string {
+	n.t.Helper()
+	command := n.command(args...)
+	output, err := n.Command(command[0], command[1:]...).CombinedOutput()
+	if err != nil {
+		n.t.Fatalf("agent %s on %s: %v: %s", args, n.IP, err, output)
+	}
+	return string(output)
+}
+
+// announce announces a program at the path /ROUTE.
+func (n *node) announce(route string, program []string, flags ...string) *process {
+	n.t.Helper()
+	args := append([]string{"announce", "--route", route, "--path", "/" + route + "/{**rest}", "--check-http", "/"}, flags...)
+	args = append(append(args, "--"), program...)
+	return start(n.t, n.Host, n.command(args...)...)
+}
+
+func (n *node) url(path string) string { return "http://" + n.IP + ":" + n.port + path }
+
+// get returns the body of a response, or the code of the gateway's error.
+func (n *node) get(path string) string {
+	_, body := fetch(n.url(path))
+	var problem struct{ Title string }
+	if json.Unmarshal([]byte(body), &problem) == nil {
+		return problem.Title
+	}
+	return body
+}
+
+// await repeats a request until it gets an answer. No program with the name "private" may answer meanwhile.
+func (n *node) await(path, want string) {
+	n.t.Helper()
+	testutil.Eventually(n.t, n.url(path)+" answers "+want, func() bool {
+		got := n.get(path)
+		if got == "private" && want != got {
+			n.t.Fatalf("%s has reached an unrelated program", n.url(path))
+		}
+		return got == want
+	})
+}
+
+var client = &http.Client{Timeout: time.Minute, Transport: &http.Transport{DisableKeepAlives: true}}
+
+func fetch(url string) (status int, body string) {
+	response, err := client.Get(url)
+	if err != nil {
+		return 0, err.Error()
+	}
+	defer response.Body.Close()
+	data, _ := io.ReadAll(response.Body)
+	return response.StatusCode, string(data)
+}

@@ -1,0 +1,113 @@
+//go:build linux
+
+package hosts
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"grapevine/internal/testing/hosttest"
+	"grapevine/internal/testing/testutil"
+)
+
+const loopback = "127.0.0.1:9000"
+
+func TestLoopbackAddressIsUsedOnlyOnItsHost(t *testing.T) {
+	t.Parallel()
+	hosttest.Run(t, func(network *hosttest.Network) {
+		nodes := startCluster(t, network, 3)
+		a, b, c := nodes[0], nodes[1], nodes[2]
+		sibling := newNode(t, a.Host)
+		sibling.port = "8081"
+		sibling.run("--gossip", "0.0.0.0:7947", "--admin", "127.0.0.1:0", "--join", a.token())
+
+		start(t, b.Host, service("private", ":9000")...)
+		a.cli("config", "set", "gateway/routes/own", "path=/own,backends=http://"+loopback)
+		b.await("/own", "private") // an operator's address means each node's own host
+
+		start(t, a.Host, service("stock", ":9000")...)
+		var announcer *process
+		for i, host := range []string{"127.0.0.1", "127.0.0.2", "localhost", "0.0.0.0", "[::ffff:127.0.0.1]"} {
+			route := fmt.Sprint("stock", i)
+			announcer = a.announce(route, nil, "--address", "http://"+host+":9000")
+			a.await("/"+route, "stock")
+			sibling.await("/"+route, "stock")
+			b.await("/"+route, "no_destination")
+			c.await("/"+route, "no_destination")
+		}
+
+		announcer.log.Await(t, "2 of 4 gateways")
+		testutil.Contains(t, announcer.log.String(), "--port", "--tunnel")
+		for _, n := range []*node{a, b} {
+			testutil.Contains(t, n.cli("instances", "list"), "2 of 4 gateways", "--port", "--tunnel")
+			testutil.Contains(t, n.cli("doctor"), "2 of 4 gateways", "--port", "--tunnel")
+		}
+
+		a.PowerOff()
+		b.agent.stop()
+		b.run() // it has the instances from its disk
+		if got := b.get("/stock0"); got == "private" {
+			t.Error("after a restart, a request has reached an unrelated program")
+		}
+	})
+}
+
+func TestSameLoopbackAddressOnEveryHost(t *testing.T) {
+	t.Parallel()
+	for name, flags := range map[string][]string{"own-ids": nil, "one-id": {"--instance", "main"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			hosttest.Run(t, func(network *hosttest.Network) {
+				nodes := startCluster(t, network, 3)
+				for _, n := range nodes {
+					n.announce("shop", service(n.IP, loopback), append(flags, "--address", "http://"+loopback)...)
+					n.await("/shop", n.IP)
+				}
+				for _, n := range nodes {
+					testutil.Eventually(t, "all instances are known", func() bool { return !strings.Contains(n.cli("instances", "list"), " of 3 gateways") })
+					if got := n.get("/shop"); got != n.IP {
+						t.Errorf("%s answers %s, want its own instance", n.IP, got)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestServicesOfTwoHostsShareALoopbackPort(t *testing.T) {
+	t.Parallel()
+	hosttest.Run(t, func(network *hosttest.Network) {
+		nodes := startCluster(t, network, 2)
+		a, b := nodes[0], nodes[1]
+		a.announce("billing", service("billing", loopback), "--address", "http://"+loopback)
+		a.await("/billing", "billing")
+		b.announce("blog", service("blog", loopback), "--address", "http://"+loopback)
+		a.await("/blog", "no_destination")
+		a.await("/billing", "billing")
+
+		a.cli("config", "set", "gateway/requirements/office", `{"clusters":["billing"],"ipAllowList":["10.0.0.0/8"]}`, "--wait", "all")
+		a.await("/billing", "requirement_unmet")
+		b.await("/blog", "blog")
+	})
+}
+
+func TestPortIsCheckedAtTheAnnouncedAddress(t *testing.T) {
+	t.Parallel()
+	hosttest.Run(t, func(network *hosttest.Network) {
+		nodes := startCluster(t, network, 2)
+		a := nodes[0]
+		served := a.announce("shop", service("shop", a.IP+":9001"), "--port", "9001")
+		for _, n := range nodes {
+			n.await("/shop", "shop")
+		}
+
+		hidden := a.announce("blog", service("blog", loopback), "--port", "9000")
+		hidden.log.Await(t, "only on loopback")
+		testutil.Contains(t, hidden.log.String(), "private address", "--tunnel")
+		testutil.Contains(t, a.cli("instances", "list"), a.IP+":9000")
+		if served.log.Count("only on loopback") > 0 {
+			t.Errorf("a reachable service is warned: %s", &served.log)
+		}
+	})
+}
