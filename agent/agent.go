@@ -19,6 +19,7 @@ import (
 	"grapevine/agent/cluster"
 	"grapevine/agent/internal/named"
 	"grapevine/agent/internal/services"
+	"grapevine/agent/mux"
 	"grapevine/agent/restore"
 	"grapevine/agent/secrets"
 	"grapevine/agent/ui"
@@ -288,7 +289,7 @@ func (a *Agent) load(file *spec.File) (err error) {
 		return err
 	}
 	a.gateway = a.services.NewGateway(gateway.Options{
-		Static: file, Peers: peers, Waiting: a.unready, AccessLog: a.access, Steps: a.config.Steps,
+		Static: file, Peers: peers, IsLocal: mux.Reachable{}.IsLocal, Waiting: a.unready, AccessLog: a.access, Steps: a.config.Steps,
 		Region: a.settings.region, NeighborRegions: a.settings.neighbors, FileRoots: a.settings.staticRoots, SocketRoots: a.settings.socketRoots,
 		Listeners: a.settings.named.flags, HasListener: a.clusterHasListener, MaxMetricIDs: a.settings.maxMetricIDs,
 		CacheSize:      a.settings.cacheSize,

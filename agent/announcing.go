@@ -5,9 +5,11 @@ import (
 	"sync"
 
 	"grapevine/agent/announcing"
+	"grapevine/agent/mux"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/hostlocal"
 	"grapevine/kv"
 )
 
@@ -27,6 +29,11 @@ func (a *Agent) openLeases(file *spec.File) error {
 	} else {
 		o.Gateways = localGateway{a.id, a.settings.node, a.gateway}
 	}
+	o.IsLocal = mux.Reachable{}.IsLocal
+	a.store.PreferOwn(func(key kv.Key, own []byte, winner kv.OwnerID) bool {
+		hosts := hostlocal.Locator{View: a.store.View(), Self: o.Node, IsLocal: o.IsLocal}
+		return hosts.NeedsOwnCopy(key, own, winner)
+	})
 	o.ReadPolicy = a.policy.read
 	a.leases = announcing.New(o)
 	a.policy = announcePolicy{store: a.store, leases: a.leases, warn: a.logger.Warn}

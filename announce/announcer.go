@@ -304,6 +304,8 @@ func (a *Announcer) logConflict(e event) {
 		log.Warn("the instance gets no requests", "reason", e.Reason)
 	case "displacing":
 		log.Warn("the instance displaces another one", "reason", e.Reason)
+	case "partial":
+		log.Warn("not all gateways can reach the service", "reason", e.Reason)
 	case "ended":
 		log.Info("the conflict has ended")
 	}

@@ -80,10 +80,9 @@ func (c *conflicts) atAddressOf(m plan.Member) (keys []kv.Key) {
 			}
 		}
 	}
-	_, isSocket := m.Address().Socket()
 	for _, other := range c.byAddress[m.Address()] {
-		sameNode := other.Ownership.Owner == m.Ownership.Owner
-		if (sameNode && other.ID != m.ID) || (!sameNode && !isSocket) {
+		sameProcess := other.Ownership.Owner == m.Ownership.Owner && other.ID == m.ID
+		if !sameProcess && m.SharesAddress(other.Instance) {
 			keys = append(keys, other.Key)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/hostlocal"
 	"grapevine/kv"
 )
 
@@ -142,6 +143,10 @@ func (g *Gateway) Answers(entry kv.Entry) bool {
 	}
 	i := plan.NewInstance(entry, nil)
 	if i.Problem != "" || i.Spec.Tunnel { // a tunnel ends with its node
+		return false
+	}
+	hosts := hostlocal.Locator{View: g.source.View(), Self: kv.OwnerID(g.options.NodeID), IsLocal: g.options.IsLocal}
+	if hosts.HostOf(i.Address(), entry.Own.Owner).Foreign {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), answersTimeout)

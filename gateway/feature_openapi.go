@@ -91,7 +91,8 @@ func (t *Table) answerOpenAPI(x *exchange.Exchange, cache *openapi.Cache) {
 func (t *Table) documentedServices(host []byte) (services []openapi.Service) {
 	for _, c := range t.clusters.Under("") {
 		indexes := slices.DeleteFunc(slices.Clone(c.Planned.Documented()), func(i int) bool {
-			return t.protectsDocument(c.Planned, host, string(c.Planned.Destinations[i].Instance.Spec.OpenAPI))
+			instance := c.Planned.Destinations[i].Instance
+			return instance.Host.Foreign || t.protectsDocument(c.Planned, host, string(instance.Spec.OpenAPI))
 		})
 		if len(indexes) == 0 {
 			continue

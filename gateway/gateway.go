@@ -51,6 +51,9 @@ type Options struct {
 	Logger *slog.Logger
 	// NodeID is the id of this node in its cluster. Without it, the gateway never serves the values of a canary.
 	NodeID string
+	// IsLocal reports whether this host has an address. An announced loopback address is used only if it was announced to this
+	// node, or to one that advertises such an address. If IsLocal is nil, all of them are used.
+	IsLocal func(netip.Addr) (bool, error)
 	// Region is the region of this node. Clusters may prefer destinations in it.
 	Region string
 	// NeighborRegions are preferred to all other regions except Region.

@@ -61,6 +61,9 @@ func (l *Leases) findConflicts() (all map[kv.Key]Conflict, changed <-chan struct
 		unused, displacing, changed = g.Conflicts()
 	}
 	all = map[kv.Key]Conflict{}
+	for key, why := range l.LoopbackAdvice(l.onLoopback()) {
+		all[key] = Conflict{EventConflict, ConflictPartial, why}
+	}
 	for key, why := range displacing {
 		all[key] = Conflict{EventConflict, ConflictDisplacing, why}
 	}

@@ -61,7 +61,7 @@ type StatusChange struct {
 // Conflict reports that the instance loses its requests to another definition, or takes those of another instance.
 type Conflict struct {
 	Event  string `json:"event" doc:"conflict"`
-	State  string `json:"state" doc:"unused: another definition keeps requests from the instance; displacing: another instance is unused because of this one; ended: neither is true any more"`
+	State  string `json:"state" doc:"unused: another definition keeps requests from the instance; displacing: another instance is unused because of this one; partial: gateways on other hosts can't use its loopback address, and have no other instance; ended: none of this is true any more"`
 	Reason string `json:"reason,omitempty" doc:"why"`
 }
 
@@ -69,6 +69,7 @@ type Conflict struct {
 const (
 	ConflictUnused     = "unused"
 	ConflictDisplacing = "displacing"
+	ConflictPartial    = "partial"
 	ConflictEnded      = "ended"
 )
 

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -75,6 +76,8 @@ type Options struct {
 	// ReadPolicy calls SetPolicy if the policy has changed. Announce calls it first, so that a new policy is in
 	// effect as soon as its write is acknowledged. If it is nil, the caller has to call SetPolicy in time.
 	ReadPolicy func()
+	// IsLocal reports whether this host has an address. If it is nil, all nodes count as being on this host.
+	IsLocal func(netip.Addr) (bool, error)
 }
 
 // Leases are the leases of this node.

@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
@@ -50,6 +51,8 @@ type Instance struct {
 
 	Weight           int  `json:"weight" doc:"its share of the requests, relative to the others"`
 	WeightByOperator bool `json:"weightByOperator,omitempty" doc:"an operator has set the weight, in place of the announced one"`
+
+	Advice string `json:"advice,omitempty" doc:"present if some gateways can't serve its route, because that has only loopback addresses of other hosts"`
 
 	EndpointCount int             `json:"endpointCount,omitempty" doc:"the number of endpoints that it announced"`
 	Endpoints     []spec.Endpoint `json:"endpoints,omitempty" doc:"these endpoints; only if the request names a route"`
@@ -126,6 +129,10 @@ func (a *API) instances(c *operation.Call) error {
 			}
 		}
 		list.Instances = append(list.Instances, i)
+	}
+	advice := a.Leases.LoopbackAdvice(xslices.Map(list.Instances, func(i Instance) kv.Key { return kv.Key(i.Key) }))
+	for n, i := range list.Instances {
+		list.Instances[n].Advice = advice[kv.Key(i.Key)]
 	}
 	if discovered := a.discovered(c.Query["route"], names); discovered != nil {
 		list.Instances = append(list.Instances, discovered...)

@@ -1,12 +1,20 @@
 package cluster
 
 import (
+	"net/netip"
+
 	"grapevine/agent/mux"
 	"grapevine/internal/base/finding"
 )
 
 func (n *Node) reachable() mux.Reachable {
 	return mux.Reachable{Lookup: n.o.Port.Lookup, Local: n.o.Port.Local}
+}
+
+// formerAddress returns the address that the node has advertised before its restart, or the zero value.
+func (n *Node) formerAddress() netip.Addr {
+	address, _ := netip.ParseAddrPort(n.facts().of[n.o.ID].Address)
+	return address.Addr()
 }
 
 // addressAlarms adds an alarm if the host has lost the address that the node advertises. An address that it didn't have

@@ -200,7 +200,9 @@ func (n *Node) findAddress() (mux.Advertised, error) {
 	if n.o.Join != nil {
 		seeds = n.o.Join.seeds()
 	}
-	return n.reachable().Find(listen, n.o.Advertise, seeds)
+	r := n.reachable()
+	r.Former = n.formerAddress()
+	return r.Find(listen, n.o.Advertise, seeds)
 }
 
 func (n *Node) identity() identity.Options {

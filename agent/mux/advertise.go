@@ -19,6 +19,8 @@ type Reachable struct {
 	Local func() ([]netip.Addr, error)
 	// Lookup returns the IP addresses of a name.
 	Lookup func(ctx context.Context, host string) ([]string, error)
+	// Former is the address that the node has advertised before, if any. Find doesn't avoid it as that of a containers' bridge.
+	Former netip.Addr
 }
 
 // Advertised is an address, and how it was found.
@@ -128,15 +130,24 @@ func (r Reachable) detect(seeds []string) (netip.Addr, string, error) {
 		route = systemRoute
 	}
 	if local == nil {
-		local = systemLocal
+		local = r.withoutBridges
 	}
 	var errs []error
+	var loopback netip.Addr
+	var how string
 	for _, seed := range seeds {
 		ip, err := route(seed)
-		if err == nil && !ip.IsUnspecified() {
+		switch {
+		case err != nil || ip.IsUnspecified():
+			errs = append(errs, err)
+		case !ip.IsLoopback():
 			return ip.Unmap(), "the way to " + seed, nil
+		case !loopback.IsValid(): // the seeds can include this host, whose name Debian resolves to 127.0.1.1
+			loopback, how = ip.Unmap(), "the way to "+seed
 		}
-		errs = append(errs, err)
+	}
+	if loopback.IsValid() {
+		return loopback, how, nil
 	}
 	addresses, err := local()
 	if err != nil {
@@ -158,8 +169,9 @@ func systemRoute(address string) (netip.Addr, error) {
 	return conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr(), nil
 }
 
-func systemLocal() ([]netip.Addr, error) {
-	list, err := net.InterfaceAddrs()
+func systemLocal() ([]netip.Addr, error) { return parseAddresses(net.InterfaceAddrs()) }
+
+func parseAddresses(list []net.Addr, err error) ([]netip.Addr, error) {
 	if err != nil {
 		return nil, err
 	}

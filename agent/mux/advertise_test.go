@@ -42,6 +42,7 @@ func TestFindAdvertisedAddress(t *testing.T) {
 		{name: "the way to a seed", listen: "0.0.0.0:7946", seeds: "10.0.0.5:7946", want: "10.0.0.9:7946", how: "the way to 10.0.0.5:7946"},
 		{name: "the way to the second seed", listen: "[::]:7946", seeds: "10.9.9.9:1 [2001:db8::5]:7946", want: "[2001:db8::9]:7946", how: "the way to [2001:db8::5]:7946"},
 		{name: "seeds on this host", listen: "0.0.0.0:7946", seeds: "127.0.0.1:7000", want: "127.0.0.1:7946", how: "the way to 127.0.0.1:7000"},
+		{name: "this host among the seeds", listen: "0.0.0.0:7946", seeds: "127.0.0.1:7000 10.0.0.5:7946", want: "10.0.0.9:7946", how: "the way to 10.0.0.5:7946"},
 		{name: "a private address first", listen: "0.0.0.0:7946", local: "127.0.0.1 203.0.113.7 192.168.1.4 10.0.0.9", want: "192.168.1.4:7946", how: "an interface of this host"},
 		{name: "a public one", listen: "0.0.0.0:7946", local: "127.0.0.1 2001:db8::9 203.0.113.7", want: "203.0.113.7:7946", how: "an interface of this host"},
 		{name: "IPv6 alone", listen: "[::]:7946", local: "::1 fe80::1 2001:db8::9", want: "[2001:db8::9]:7946", how: "an interface of this host"},

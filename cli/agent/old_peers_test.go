@@ -78,7 +78,7 @@ func testOldFollowerAndCommands(t *testing.T, release released.Release) {
 		level = fmt.Sprint(release.Level)
 	}
 	testutil.Eventually(t, "a write through another node names the follower", func() bool {
-		answer := leader.must("PUT", "/v1/kv/gateway/clusters/checked?dryRun=1", `{"health":{"active":{"port":9000}}}`)
+		answer := leader.must("PUT", "/v1/kv/gateway/clusters/checked?dryRun=1", `{"health":{"passive":{"countMissedDeadlines":true}}}`)
 		return strings.Contains(answer, "on node edge (level "+level+")")
 	})
 

@@ -74,6 +74,8 @@ func testUpgrade(t *testing.T, release released.Release) {
 		method, newerKey, newer = "POST", "/v1/access", teamToken
 	case 4:
 		newerKey, newer = "/v1/kv/gateway/clusters/checked", `{"health":{"active":{"port":9000}}}`
+	case 5:
+		newerKey, newer = "/v1/kv/gateway/clusters/checked", `{"health":{"passive":{"countMissedDeadlines":true}}}`
 	}
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "served") }))
 	defer backend.Close()

@@ -1,6 +1,6 @@
 """A service that announces itself, and drains before it stops after SIGTERM.
 
-    python3 service.py --port 9001 --address http://127.0.0.1:9001
+    python3 service.py --host 10.0.0.5 --port 9001
 
 ANNOUNCE_TOKEN is the token, if the agent requires one. AGENT_CA_FILE has the private CA of an https agent.
 """
@@ -35,8 +35,9 @@ class Hello(http.server.BaseHTTPRequestHandler):
 
 def main():
     parser = argparse.ArgumentParser()
+    parser.add_argument("--host", default="127.0.0.1", help="listen address; in a cluster, a private address of this host")
     parser.add_argument("--port", type=int, default=9001)
-    parser.add_argument("--address", default="http://127.0.0.1:9001", help="URL at which the gateways reach the service")
+    parser.add_argument("--address", help="URL at which the gateways reach the service (default: the listen address)")
     options = parser.parse_args()
     logging.basicConfig(level=logging.INFO, format="%(message)s", stream=sys.stdout)
 
@@ -51,13 +52,13 @@ def main():
         signal.signal(number, stop)
 
     # Listen first, then announce; drain first, then stop.
-    server = http.server.ThreadingHTTPServer(("127.0.0.1", options.port), Hello)
+    server = http.server.ThreadingHTTPServer((options.host, options.port), Hello)
     threading.Thread(target=server.serve_forever, daemon=True).start()
     instance = {
         "routeId": "warehouse",
         "path": "/warehouse/{**catch-all}",
         "pathRemovePrefix": "/warehouse",
-        "address": options.address,
+        "address": options.address or "http://%s:%d" % (options.host, options.port),
     }
     ca_file = os.environ.get("AGENT_CA_FILE")
     tls = ssl.create_default_context(cafile=ca_file) if ca_file else None

@@ -62,6 +62,9 @@ func (c Check) id() string {
 	if c.Target.Address != "" || c.Headers != "" { // the target's headers are left out, because a weak secret could be guessed from the id
 		sum = sha256.Sum256(append(sum[:], c.Target.Address+c.Headers...))
 	}
+	if c.Target.Scope != "" {
+		sum = sha256.Sum256(append(sum[:], c.Target.Scope...))
+	}
 	return hex.EncodeToString(sum[:12])
 }
 

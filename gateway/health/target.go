@@ -6,6 +6,8 @@ type Target struct {
 	Address string
 	// Headers has a line "Name:value\n" for each further header. It may contain secrets.
 	Headers string
+	// Scope tells equal addresses on different hosts apart. Nodes share results only if it is equal.
+	Scope string
 }
 
 type checkTarget struct {

@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/index"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/hostlocal"
 	"grapevine/kv"
 )
 
@@ -40,6 +41,7 @@ type Instance struct {
 	ID        string
 	value     []byte
 	Ownership kv.Ownership
+	Host      hostlocal.Host        // of its address
 	Spec      *spec.Instance        // nil if the value is unreadable
 	Problem   string                // why it can't be used, or ""
 	shape     unique.Handle[string] // equal for instances that agree on hosts, path, prefix and access
@@ -145,7 +147,7 @@ func (i *Instance) claim() spec.Address {
 	if _, ok := i.Spec.Address.Socket(); ok {
 		return spec.Address(i.Ownership.Owner) + " " + i.Spec.Address
 	}
-	return i.Spec.Address
+	return spec.Address(i.Host.Qualify(string(i.Spec.Address)))
 }
 
 // Draining reports whether the instance or its node is draining, so that the instance should get no new
@@ -189,6 +191,7 @@ func (p *planner) readInstances(keys []kv.Key, previous *Plan) (fleets []string)
 	edit := p.announced.edit()
 	for i, key := range keys {
 		before := edit.instances.Get(string(key))
+		now[i] = p.locate(now[i])
 		if before == now[i] {
 			continue
 		}

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/hostlocal"
 	"grapevine/kv"
 )
 
@@ -21,6 +23,7 @@ type planner struct {
 	// before is the previous plan, even if all keys are validated again. It is nil for the first plan.
 	before *Plan
 	now    time.Time
+	hosts  hostlocal.Locator
 	Environment
 
 	versionEdit  *index.Edit[*Version]
@@ -58,6 +61,9 @@ type Environment struct {
 	// for them. Neither may be changed later.
 	LocalMaintenance map[string]*spec.Maintenance
 	LocalServices    map[string][]byte
+	// NodeID and IsLocal are those of gateway.Options.
+	NodeID  string
+	IsLocal func(netip.Addr) (bool, error)
 }
 
 // New returns the plan for the static file and the operators' keys. previous is the plan to replace, or nil.
@@ -72,6 +78,7 @@ func New(previous *Plan, static *spec.File, view kv.View, e Environment) *Plan {
 
 func build(previous *Plan, static *spec.File, view kv.View, e Environment, kept map[string]*Cluster) *planner {
 	p := &planner{Plan: &Plan{ID: new(planID), View: view, Static: static, local: e.LocalMaintenance}, before: previous, now: time.Now(), Environment: e, destinations: map[string][]Destination{}}
+	p.hosts = hostlocal.Locator{View: view, Self: kv.OwnerID(e.NodeID), IsLocal: e.IsLocal}
 	if previous != nil {
 		p.announced.due = previous.announced.due
 	}

@@ -12,7 +12,9 @@ import (
 
 	"grapevine/gateway/endpoints"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/discovery/lists"
+	"grapevine/internal/feature/hostlocal"
 	"grapevine/kv"
 )
 
@@ -50,6 +52,7 @@ func (p *planner) read(previous *Plan) (stale []string) {
 	}
 	changed, _ := p.View.ChangedSince(p.base.View)
 	var instances []kv.Key
+	moved := false
 	for _, key := range changed {
 		switch {
 		case isOperatorKey(key):
@@ -66,7 +69,12 @@ func (p *planner) read(previous *Plan) (stale []string) {
 			stale = append(stale, InstancePrefix+endpoints.RouteOf(key))
 		case lists.LocationOf(key) != "":
 			stale = append(stale, p.usersOf(string(lists.LocationOf(key)), ClusterPrefix)...)
+		case strings.HasPrefix(string(key), hostlocal.NodePrefix):
+			moved = moved || p.hasMoved(key)
 		}
+	}
+	if moved {
+		instances = xslices.Distinct(append(instances, p.hostLocalInstances()...))
 	}
 	return append(stale, p.readInstances(instances, previous)...)
 }

@@ -35,11 +35,12 @@ type Keys struct {
 	refused uint64        // changes rejected because a limit was reached
 	draw    func() uint64 // returns random numbers
 	// maxBytes is MaxBytes, except in tests.
-	maxBytes int
-	changed  notify.Signal // fires when sum changes
-	nodes    notify.Signal // see NodesChanged
-	part     *Change       // a change of which only some parts have arrived
-	own      *Own          // nil until Keys.Own
+	maxBytes   int
+	changed    notify.Signal                                  // fires when sum changes
+	nodes      notify.Signal                                  // see NodesChanged
+	part       *Change                                        // a change of which only some parts have arrived
+	own        *Own                                           // nil until Keys.Own
+	prefersOwn func(key Key, own []byte, winner OwnerID) bool // see PreferOwn
 
 	// dirty holds the names of the local values to write, see KeepOwned.
 	dirty map[string]bool
@@ -223,12 +224,28 @@ func (l *ownerLog) entry(key Key) Entry {
 // A read-only owner chooses its own incarnation, and can report others as dead. It therefore loses to every other kind of
 // owner, and to an equal one whose key arrived first.
 func (k *Keys) winner(key Key) (best *ownerLog) {
+	var own *ownerLog
 	for _, l := range k.holders[key] {
 		if l.state.shown() && (l.state == Active || !l.live[key].silent) && (best == nil || l.beats(best)) {
 			best = l
 		}
+		if k.isSelf(l.owner) {
+			own = l
+		}
+	}
+	hasLost := own != nil && best != nil && own != best
+	if hasLost && k.prefersOwn != nil && k.prefersOwn(key, own.live[key].value, best.owner) {
+		return own
 	}
 	return best
+}
+
+// PreferOwn selects the values of this node that it shows even if another owner wins their key. It is for values that
+// are useless on other hosts. Call it before this node writes a key. selects must not call the methods of k.
+func (k *Keys) PreferOwn(selects func(key Key, own []byte, winner OwnerID) bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.prefersOwn = selects
 }
 
 func (l *ownerLog) beats(other *ownerLog) bool {

@@ -3,12 +3,8 @@ package announcecmd
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"net/http"
 	"os"
 	"slices"
 	"strconv"
@@ -18,14 +14,12 @@ import (
 	urfave "github.com/urfave/cli/v2"
 
 	"grapevine/agent"
-	"grapevine/agent/api"
 	"grapevine/announce"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/base/secrettext"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/operation/endpoint"
 )
 
 var Announce = command.Command{
@@ -78,9 +72,10 @@ var ownFlags = []command.Flag{
 }
 
 type Wrapping struct {
-	Config announce.Config
-	port   int    // if not 0, the address is this port on the agent's host
-	origin string // of the probes
+	Config    announce.Config
+	port      int            // if not 0, the address is this port on the agent's host
+	origin    string         // of the probes
+	announced *announcedPort // nil unless the service is announced at port
 	// waitPath and checkPath are those of --wait-http and --check-http, or "".
 	waitPath, checkPath string
 	// probeHost is the Host header of the probe. Empty: the host of the URL.
@@ -299,38 +294,4 @@ func (f *announceFlags) expand(flag string) string {
 		}
 		return value
 	})
-}
-
-// addressOfPort returns the URL of the port on the host that the agent advertises.
-func (w *Wrapping) addressOfPort(ctx context.Context) (string, error) {
-	host, err := w.hostOfAgent(ctx)
-	if err != nil {
-		return "", err
-	}
-	return "http://" + net.JoinHostPort(host, strconv.Itoa(w.port)), nil
-}
-
-func (w *Wrapping) hostOfAgent(ctx context.Context) (string, error) {
-	place, err := command.Locate(w.Config.Agent)
-	if err != nil {
-		return "", err
-	}
-	var list api.MemberList
-	client := command.NewClient(place, w.timeout)
-	defer client.HTTP.CloseIdleConnections()
-	client.Token, client.HTTP.Transport.(*http.Transport).TLSClientConfig = w.Config.Token, w.Config.TLS
-	if err := client.Fetch(ctx, command.Request{Endpoint: endpoint.ListMembers}, &list); err != nil {
-		return "", err
-	}
-	for _, m := range list.Members {
-		if !m.Self {
-			continue
-		}
-		if m.Address == "" {
-			return "127.0.0.1", nil // it has no cluster
-		}
-		host, _, err := net.SplitHostPort(m.Address)
-		return host, err
-	}
-	return "", errors.New("the agent has no address at which other nodes reach it")
 }

@@ -40,6 +40,9 @@ func (f *announceFlags) probes(w *Wrapping) {
 	if w.port > 0 {
 		w.origin = fmt.Sprintf("http://127.0.0.1:%d", w.port)
 	}
+	if w.port > 0 && !w.tunnel {
+		w.announced = new(announcedPort)
+	}
 	w.probeHost = f.String("wait-host")
 	if w.waitPath == "" && w.checkPath == "" {
 		if w.probeHost != "" {
@@ -74,7 +77,7 @@ func (w *Wrapping) await(parent context.Context) error {
 	last := errors.New("it does not answer")
 	remind := w.reminder(w.origin + path)
 	for {
-		err := w.get(ctx, path)
+		err := w.getFirst(ctx, path)
 		if err == nil {
 			return nil
 		}
@@ -125,7 +128,14 @@ func (w *Wrapping) keepChecking(ctx context.Context, report func(announce.Health
 
 // get requests a path of the service on a new connection. It returns an error unless the status is 2xx.
 func (w *Wrapping) get(ctx context.Context, path string) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, w.origin+path, nil)
+	if origin := w.announcedOrigin(); origin != "" && w.announced.checked.Load() {
+		return w.getURL(ctx, origin+path)
+	}
+	return w.getURL(ctx, w.origin+path)
+}
+
+func (w *Wrapping) getURL(ctx context.Context, target string) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
 	if err != nil {
 		return err
 	}
@@ -195,7 +205,7 @@ type eitherVersion func(ctx context.Context, network, address string) (net.Conn,
 
 func (dial eitherVersion) RoundTrip(r *http.Request) (*http.Response, error) {
 	response, err := (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(r)
-	if failed, ok := errors.AsType[*net.OpError](err); err == nil || (ok && failed.Op == "dial") {
+	if err == nil || isDialError(err) {
 		return response, err
 	}
 	http2 := &http.Transport{DialContext: dial, DisableKeepAlives: true, Protocols: new(http.Protocols)}
@@ -205,4 +215,9 @@ func (dial eitherVersion) RoundTrip(r *http.Request) (*http.Response, error) {
 		return response, nil
 	}
 	return nil, err
+}
+
+func isDialError(err error) bool {
+	failed, ok := errors.AsType[*net.OpError](err)
+	return ok && failed.Op == "dial"
 }

@@ -102,7 +102,7 @@ func (w *wrapper) awaitSurvival() {
 // begin waits until the service is ready, and announces it. It then checks the service until w.life ends.
 func (w *wrapper) begin(ctx context.Context) {
 	err := w.await(ctx)
-	if w.port > 0 && !w.tunnel {
+	if w.announced != nil {
 		w.Config.FindAddress = w.addressOfPort // the agent may restart at another address
 	}
 	var a *announce.Announcer
@@ -112,6 +112,9 @@ func (w *wrapper) begin(ctx context.Context) {
 		a, err = announce.Start(context.Background(), w.Config)
 	}
 	w.begun <- begin{a, err}
+	if err == nil && w.announced != nil {
+		go w.warnIfOnlyOnLoopback(w.life)
+	}
 	if err == nil && w.checkPath != "" {
 		w.keepChecking(w.life, a.SetStatus, w.get)
 	}

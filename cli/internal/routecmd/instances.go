@@ -67,6 +67,13 @@ func runInstancesList(s *command.Session) error {
 	}
 	name := func(i listedInstance) string { return i.Route + "/" + i.Instance.Instance }
 	err := command.PrintNamedTable(s, list.Instances, name, instanceTable(list.Instances, time.Now()), "no instances are announced")
+	advised := ""
+	for _, i := range list.Instances {
+		if i.Advice != "" && i.Route != advised && s.Out.Format == command.FormatTable {
+			advised = i.Route
+			s.Say("service %s: %s", i.Route, i.Advice)
+		}
+	}
 	for _, service := range list.Services {
 		if service.State != plan.ServiceServing && s.Out.Format == command.FormatTable {
 			s.Say("service %s", DescribeService(service, time.Now()))

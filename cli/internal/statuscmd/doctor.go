@@ -46,6 +46,7 @@ type examination struct {
 	exposure  gateway.Exposure // empty if the node runs no gateway
 	keys      []string         // the operators' keys under gateway/
 	clusters  api.ClusterList
+	instances api.InstanceList
 	lint      api.Lint
 	limits    api.LimitList
 	providers []gateway.ProviderCheck
@@ -66,6 +67,7 @@ func runDoctor(s *command.Session) error {
 	e.checkProviders()
 	e.checkCluster()
 	e.checkBackends()
+	e.checkInstances()
 	e.checkQueues()
 	e.checkKubernetes()
 	e.checkMemory()
@@ -106,6 +108,9 @@ func examine(s *command.Session) (e *examination, err error) {
 	fetch(command.Request{Endpoint: endpoint.ListMembers}, &members)
 	fetch(command.ListRequest("gateway/", true), &keys)
 	e.members, e.keys = members.Members, keys.Keys
+	if len(e.members) > 1 {
+		fetch(command.Request{Endpoint: endpoint.ListInstances}, &e.instances)
+	}
 	if e.status.Table.Rev == "" { // it runs no gateway
 		return e, err
 	}
@@ -201,6 +206,14 @@ func (e *examination) checkCluster() {
 		e.add(levelAdvice, restore, "%s", cluster.Tolerance)
 	case cluster.Reachable == need:
 		e.add(levelAdvice, "run agent token join, and agent run --join TOKEN on other hosts, until there are three voters", "%s", cluster.Tolerance)
+	}
+}
+
+func (e *examination) checkInstances() {
+	for _, i := range slices.CompactFunc(e.instances.Instances, func(a, b api.Instance) bool { return a.Route == b.Route }) {
+		if i.Advice != "" {
+			e.add(levelAdvice, "run agent instances list --route "+i.Route+" to find its announcers", "service %s: %s", i.Route, i.Advice)
+		}
 	}
 }
 

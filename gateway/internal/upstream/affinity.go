@@ -45,7 +45,7 @@ func newAffinity(c *Cluster, secret []byte) *affinity {
 		mac := hmac.New(sha256.New, secret)
 		fmt.Fprintf(mac, "grapevine affinity\x00%s\x00%s", c.ID, d.address)
 		name := base64.RawURLEncoding.EncodeToString(mac.Sum(nil)[:affinityName])
-		if _, twice := a.names[name]; !twice {
+		if _, twice := a.names[name]; !twice && !d.isForeign() {
 			a.names[name] = i
 		}
 		a.lines = append(a.lines, newCookieLines(policy, name))

@@ -136,7 +136,7 @@ func (g *clusterBreaker) attribute(x *exchange.Exchange, outcome breaker.Outcome
 // failAfterHead counts a failure of the destination that has sent the response.
 func (g *clusterBreaker) failAfterHead(x *exchange.Exchange) {
 	for _, d := range g.cluster.destinations {
-		if d.address != x.Destination {
+		if d.address != x.Destination || d.isForeign() {
 			continue
 		}
 		if !g.Tripped() && g.ledger.charge(culprit{process: d.process(), ejectable: x.BodyErr != nil || d.rejects(x)}) {

@@ -53,7 +53,13 @@ func (r *clusterMonitor) enter(c *Cluster) {
 // and must not get the same secrets.
 func (c *Cluster) setCheckTargets() {
 	for _, d := range c.destinations {
+		if d.pool.unreachable != nil {
+			continue
+		}
 		target := health.Target{Headers: c.checkHeaders}
+		if d.instance != nil {
+			target.Scope = d.instance.Host.Qualify("")
+		}
 		if d.checked != d.pool {
 			target.Address = string(d.checked.key.address)
 		}

@@ -69,7 +69,7 @@ func (r *Registry) newDestinations(live, before *Cluster, tls *tlsclient.Setting
 		if pool.unreachable == nil {
 			d.health = live.state.monitor.health.Member(d.address, pool.dial)
 		}
-		if old == nil {
+		if old == nil && !d.isForeign() {
 			old = before.at(d.address)
 		}
 		d.takeOver(old)

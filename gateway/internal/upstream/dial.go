@@ -23,6 +23,9 @@ func (k poolKey) origin() *url.URL {
 
 // dialer returns the function that connects to the address of a pool. If that has a hostname, it sets p.name.
 func (e *Registry) dialer(key poolKey, p *poolClient) health.Dial {
+	if err := e.whyUnreachable(key); err != nil {
+		return func(context.Context) (net.Conn, error) { return nil, err }
+	}
 	if path, ok := key.address.Socket(); ok {
 		return e.socketDialer(key, path)
 	}

@@ -91,7 +91,7 @@ func (c *Cluster) at(address string) *Destination {
 	}
 	if c.lookups++; len(c.destinations) <= linearSearch || c.lookups <= linearSearch {
 		for _, d := range c.destinations {
-			if d.address == address {
+			if d.address == address && !d.isForeign() {
 				return d
 			}
 		}
@@ -100,7 +100,9 @@ func (c *Cluster) at(address string) *Destination {
 	if c.byAddress == nil {
 		c.byAddress = make(map[string]*Destination, len(c.destinations))
 		for _, d := range slices.Backward(c.destinations) { // the first one with an address wins
-			c.byAddress[d.address] = d
+			if !d.isForeign() {
+				c.byAddress[d.address] = d
+			}
 		}
 	}
 	return c.byAddress[address]

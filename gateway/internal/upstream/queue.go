@@ -274,7 +274,7 @@ func (t *attempting) follow(next int) int {
 	}
 	var tried []int
 	for _, i := range t.tried {
-		same := func(d *Destination) bool { return d.address == t.c.destinations[i].address }
+		same := func(d *Destination) bool { return d.address == t.c.destinations[i].address && !d.isForeign() }
 		if moved := slices.IndexFunc(now.destinations, same); moved >= 0 {
 			tried = append(tried, moved)
 		}

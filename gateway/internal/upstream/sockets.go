@@ -21,11 +21,16 @@ type socketAccess uint8
 const (
 	socketConfined socketAccess = iota // must be below a socket root; also the value for all other addresses
 	socketInFile                       // may be anywhere
-	socketForeign                      // was announced to another node, and is a file of that node's host
+	socketForeign                      // was announced to another node, and is a file or a loopback address of that node's host
 	socketRemote                       // is no socket, and must not be a loopback or link-local address
 )
 
 const errForeignSocket = unixsock.Denied("its socket is on the host of another node; to serve all nodes, it needs a port or a tunnel")
+
+var errForeignLoopback = errors.New("its loopback address is on another host; to serve all nodes, announce it with --port or --tunnel")
+
+// isForeign reports whether the address belongs to another host. Several such destinations can have the same address.
+func (d *Destination) isForeign() bool { return d.pool.key.options.Value().socket == socketForeign }
 
 func isSocket(d plan.Destination) bool {
 	_, ok := d.Address.Socket()
@@ -34,6 +39,8 @@ func isSocket(d plan.Destination) bool {
 
 func (r *Registry) socketAccess(c *plan.Cluster, d *plan.Destination) socketAccess {
 	switch {
+	case d.Instance != nil && d.Instance.Host.Foreign:
+		return socketForeign
 	case !isSocket(*d) && c.Policy.RefuseLocal:
 		return socketRemote
 	case !isSocket(*d):
@@ -53,6 +60,8 @@ func (r *Registry) whyUnreachable(key poolKey) error {
 		return tunneled.ErrNoDialer
 	}
 	switch path, ok := key.address.Socket(); {
+	case !ok && key.options.Value().socket == socketForeign:
+		return errForeignLoopback
 	case !ok || key.options.Value().socket == socketInFile:
 		return nil
 	case key.options.Value().socket == socketForeign:
@@ -65,9 +74,6 @@ func (r *Registry) whyUnreachable(key poolKey) error {
 
 // socketDialer returns the function that connects to the socket of a pool. It logs the first of consecutive denials.
 func (r *Registry) socketDialer(key poolKey, path string) health.Dial {
-	if err := r.whyUnreachable(key); err != nil {
-		return func(context.Context) (net.Conn, error) { return nil, err }
-	}
 	var logged atomic.Bool
 	return func(ctx context.Context) (net.Conn, error) {
 		conn, err := r.Sockets.Dial(ctx, path, key.options.Value().socket != socketInFile)

@@ -17,7 +17,9 @@ func (s *Set) Refuses(settings *plan.Settings, route *plan.Route) bool {
 func (s *Set) Missing(c *plan.Cluster) (rules []*Rule) {
 	var ids []string
 	for _, d := range c.Destinations {
-		ids = append(ids, s.announced[EndpointOf(d.Address)]...)
+		if d.Instance == nil {
+			ids = append(ids, s.onAnyHost[EndpointOf(d.Address)]...)
+		}
 	}
 	if ids == nil {
 		return nil

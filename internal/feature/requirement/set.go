@@ -33,8 +33,9 @@ type index struct {
 	clusters map[string]bool // the ids that rules select
 	// listed and announced have these ids by the addresses of their destinations.
 	listed, announced map[string][]string
-	services          map[string]bool // those of forwardAuth: that rules name
-	keys              map[string]bool // the other keys that the index was built from
+	onAnyHost         map[string][]string // like announced, without the hosts of loopback addresses
+	services          map[string]bool     // those of forwardAuth: that rules name
+	keys              map[string]bool     // the other keys that the index was built from
 
 	hasHosts, hasWildcards bool
 }
@@ -66,7 +67,7 @@ func New(p *plan.Plan, verifier Verifier) *Set {
 	}
 	s := &Set{index: &index{
 		byCluster: rulesBy{}, byHost: rulesBy{}, byTenant: rulesBy{}, bySegment: rulesBy{},
-		clusters: map[string]bool{}, listed: map[string][]string{}, announced: map[string][]string{},
+		clusters: map[string]bool{}, listed: map[string][]string{}, announced: map[string][]string{}, onAnyHost: map[string][]string{},
 		services: map[string]bool{}, keys: map[string]bool{}, version: versions.Add(1),
 	}}
 	for _, planned := range all {
@@ -175,15 +176,16 @@ func (x *index) protect(p *plan.Plan, id string) {
 	}
 	x.clusters[id] = true
 	x.keys[plan.ClusterPrefix+id], x.keys[plan.RoutePrefix+id] = true, true
-	note := func(in map[string][]string, a spec.Address) { in[EndpointOf(a)] = append(in[EndpointOf(a)], id) }
+	note := func(in map[string][]string, endpoint string) { in[endpoint] = append(in[endpoint], id) }
 	for _, address := range p.ListedAddresses(id) {
-		note(x.listed, address)
+		note(x.listed, EndpointOf(address))
 	}
 	for _, d := range cmp.Or(p.Verdicts.Get(plan.ClusterPrefix+id).GetCluster(), new(plan.Cluster)).Destinations {
 		if d.Instance == nil {
-			note(x.listed, d.Address)
+			note(x.listed, EndpointOf(d.Address))
 		} else {
-			note(x.announced, d.Address)
+			note(x.announced, announcedEndpoint(d.Instance))
+			note(x.onAnyHost, EndpointOf(d.Address))
 		}
 	}
 }
@@ -196,6 +198,8 @@ func EndpointOf(a spec.Address) string {
 	}
 	return u.Hostname() + u.Path + ":" + cmp.Or(strings.TrimLeft(u.Port(), "0"), port)
 }
+
+func announcedEndpoint(i *plan.Instance) string { return i.Host.Qualify(EndpointOf(i.Address())) }
 
 // ProtectedAs returns the sorted ids of the selected clusters that c is, or shares an address with. The caller must not modify them.
 func (s *Set) ProtectedAs(c *plan.Cluster) (ids []string) {
@@ -211,7 +215,7 @@ func (s *Set) ProtectedAs(c *plan.Cluster) (ids []string) {
 	for _, d := range c.Destinations {
 		ids = append(ids, s.listed[EndpointOf(d.Address)]...)
 		if d.Instance != nil { // an announcer could otherwise close any backend, by announcing its address
-			ids = append(ids, s.announced[EndpointOf(d.Address)]...)
+			ids = append(ids, s.announced[announcedEndpoint(d.Instance)]...)
 		}
 	}
 	ids = xslices.Distinct(ids)

@@ -5,11 +5,15 @@ import (
 	"encoding/json"
 	"maps"
 	"net/http"
+	"net/netip"
+	"path"
 	"slices"
 	"strings"
 
 	"grapevine/gateway/identity"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/hostlocal"
+	"grapevine/kv"
 )
 
 const (
@@ -205,4 +209,28 @@ func loginsWithoutTenant(v Values) []string {
 	return withProvider(v, func(p provider) bool {
 		return v[tenancyKey] != nil && p.Login.Claims != nil && !slices.Contains(p.Login.Claims, claim)
 	})
+}
+
+// loopbackOnSomeHosts returns the loopback instances of the routes that have fewer of them than the cluster has hosts.
+func loopbackOnSomeHosts(v Values) (keys []string) {
+	hosts := map[netip.Addr]bool{}
+	byRoute := map[string][]string{}
+	for key, value := range v {
+		if hostlocal.AnnouncesLoopback(kv.Key(key), value) {
+			byRoute[path.Dir(key)] = append(byRoute[path.Dir(key)], key)
+		}
+		if !strings.HasPrefix(key, hostlocal.NodePrefix) {
+			continue
+		}
+		if ip := decode[struct{ Address netip.AddrPort }](v, key).Address.Addr(); ip.IsValid() && !ip.IsLoopback() {
+			hosts[ip] = true
+		}
+	}
+	for _, instances := range byRoute {
+		if len(instances) < len(hosts) {
+			keys = append(keys, instances...)
+		}
+	}
+	slices.Sort(keys)
+	return keys
 }

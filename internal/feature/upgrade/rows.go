@@ -3,6 +3,13 @@ package upgrade
 // Releases is the source of the tables on the upgrade page, which go generate writes. A row is only for a change on
 // which an operator may have to act, and the most dangerous comes first. 1518b88f has only the rows that admit more.
 var Releases = []Release{
+	{Commit: "0410ce16", Level: 5, Rows: []Row{
+		{
+			IfYou: "announce a loopback address on only some of the hosts",
+			Then:  "nodes on the other hosts now respond with 503, and no longer connect to their own loopback. Announce it on every host, or use `--port` or `--tunnel`",
+			keys:  loopbackOnSomeHosts,
+		},
+	}},
 	{Commit: "6a819fd8", Level: 4, Rows: []Row{
 		{
 			IfYou: "name tenants by `pathPrefix`, and let tokens with `--host` write them",

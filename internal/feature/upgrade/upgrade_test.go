@@ -116,3 +116,23 @@ func TestNoticeNamesFewKeys(t *testing.T) {
 		t.Errorf("got %v", notices)
 	}
 }
+
+func TestLoopbackOnSomeHostsIsDetected(t *testing.T) {
+	values := upgrade.Values{}
+	for _, step := range []struct {
+		key, address string
+		want         int
+	}{
+		{"instances/shop/a", "http://127.0.0.1:9000", 0},
+		{"instances/blog/a", "http://10.0.0.1:9000", 0},
+		{"nodes/a", "10.0.0.1:7946", 0},
+		{"nodes/b", "10.0.0.1:7947", 0},
+		{"nodes/c", "10.0.0.2:7946", 1},
+		{"instances/shop/c", "http://localhost:9000", 0},
+	} {
+		values["gateway/"+step.key] = fmt.Appendf(nil, `{"address":%q}`, step.address)
+		if got := upgrade.Notices(values); len(got) != step.want {
+			t.Errorf("with %s: got %v, want %d notices", step.key, got, step.want)
+		}
+	}
+}

@@ -125,6 +125,7 @@ func (n *node) command(args ...string) []string {
 // cli runs a command that must succeed, and returns both of its outputs.
 func (n *node) cli(args ...string) string {
 	n.t.Helper()
+	time.Sleep(100 * time.Millisecond) // tests poll with it, and each call starts a process
 	command := n.command(args...)
 	output, err := n.Command(command[0], command[1:]...).CombinedOutput()
 	if err != nil {

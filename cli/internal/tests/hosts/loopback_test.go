@@ -28,7 +28,7 @@ func TestLoopbackAddressIsUsedOnlyOnItsHost(t *testing.T) {
 
 		start(t, a.Host, service("stock", ":9000")...)
 		var announcer *process
-		for i, host := range []string{"127.0.0.1", "127.0.0.2", "localhost", "0.0.0.0", "[::ffff:127.0.0.1]"} {
+		for i, host := range []string{"127.0.0.1", "127.0.0.2", "localhost", "[::ffff:127.0.0.1]"} {
 			route := fmt.Sprint("stock", i)
 			announcer = a.announce(route, nil, "--address", "http://"+host+":9000")
 			a.await("/"+route, "stock")
@@ -108,6 +108,27 @@ func TestPortIsCheckedAtTheAnnouncedAddress(t *testing.T) {
 		testutil.Contains(t, a.cli("instances", "list"), a.IP+":9000")
 		if served.log.Count("only on loopback") > 0 {
 			t.Errorf("a reachable service is warned: %s", &served.log)
+		}
+	})
+}
+
+func TestHostsShareNoChecksOfLoopbackAddresses(t *testing.T) {
+	t.Parallel()
+	hosttest.Run(t, func(network *hosttest.Network) {
+		nodes := startCluster(t, network, 2)
+		nodes[0].cli("config", "set", "gateway/clusters/shop", `{"health":{"active":{"path":"/","interval":"1s","timeout":"1s","probers":1}}}`)
+		var programs []*process
+		for _, n := range nodes {
+			programs = append(programs, start(t, n.Host, service("shop", loopback)...))
+			start(t, n.Host, n.command("announce", "--route", "shop", "--path", "/shop", "--address", "http://"+loopback)...)
+			n.await("/shop", "shop")
+		}
+		for i, n := range nodes { // either may be the prober
+			isUnhealthy := func() bool { return strings.Contains(n.cli("clusters", "show", "shop", "-o", "json"), `"unhealthy"`) }
+			programs[i].stop()
+			testutil.Eventually(t, n.IP+" finds its own instance unhealthy", isUnhealthy)
+			start(t, n.Host, service("shop", loopback)...)
+			testutil.Eventually(t, n.IP+" finds it healthy again", func() bool { return !isUnhealthy() })
 		}
 	})
 }
