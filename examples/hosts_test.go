@@ -65,6 +65,7 @@ func (h *threeHosts) do(host int, shown step) {
 	switch {
 	case strings.HasPrefix(shown.command, "agent run"):
 		s.run(shownToken.ReplaceAllString(shown.command, h.token) + " &")
+		s.run("disown -a") // the pages wait for all their jobs
 		s.expect(step{command: "curl -f localhost:8080/ready"})
 	case shown.command == "agent token join":
 		output, _ := s.run(shown.command + " 2>/dev/null")
@@ -94,7 +95,7 @@ func TestREADMEOnHosts(t *testing.T) {
 			h.do(host, step{command: strings.ReplaceAll(joins[2][1], "10.0.0.2", h.ips[host])})
 		}
 
-		answers := []string{`..."target":"/shop/cart"...`, "...deploy...", `..."target":"/stock/7"...`}
+		answers := []string{`..."target":"/shop/cart"...`, "...deploy...", "...\n" + `..."target":"/stock/7"...`}
 		for line := range strings.Lines(pastedBlock.FindStringSubmatch(readme)[1]) {
 			next := step{command: strings.TrimSpace(line)}
 			if strings.Contains(line, "curl ") {
