@@ -82,14 +82,14 @@ type Affinity struct {
 // Resilience limits the effect of a failing cluster.
 type Resilience struct {
 	Timeout        Duration        `json:"timeout,omitzero" owner:"none" range:"1ms.." doc:"maximum time from the end of the request to the head of the response"`
-	CircuitBreaker *CircuitBreaker `json:"circuitBreaker,omitzero" owner:"none" doc:"stop sending requests to a failing cluster"`
+	CircuitBreaker *CircuitBreaker `json:"circuitBreaker,omitzero" owner:"none" doc:"stop sending requests to a failing cluster; on is short for {failureThreshold: 0.5}, and off for no breaker"`
 	ConnectTimeout Duration        `json:"connectTimeout,omitzero" owner:"none" range:"1ms..1h" since:"3" doc:"maximum time to connect to a destination; default: connect of gateway/config/timeouts"`
 }
 
 // CircuitBreaker opens if, within the sampling window, at least minimumThroughput requests have ended and
 // failureThreshold has been reached.
 type CircuitBreaker struct {
-	FailureThreshold  float64  `json:"failureThreshold,omitzero" owner:"none" default:"10" doc:"1 or more: number of failures in the window; between 0 and 1: ratio of failures"`
+	FailureThreshold  float64  `json:"failureThreshold,omitzero" owner:"none" default:"10" doc:"1 or more: number of failures in the window, however many requests succeed; between 0 and 1: ratio of failures"`
 	BreakDuration     Duration `json:"breakDuration,omitzero" owner:"none" range:"1ms..24h" default:"30s" doc:"how long the breaker stays open"`
 	MinimumThroughput int      `json:"minimumThroughput,omitzero" owner:"none" range:"1..1000000" default:"20" doc:"minimum number of completed requests in the window for the breaker to open"`
 	Sampling          Duration `json:"sampling,omitzero" owner:"none" range:"10ms..24h" default:"10s" doc:"length of the window"`
@@ -226,7 +226,11 @@ func (cl *Cluster) checkHashOn(c *checks) {
 func (b *CircuitBreaker) check(c *checks) {
 	const most = 1_000_000
 	t := b.FailureThreshold
-	if !c.given("failureThreshold") || c.failed("failureThreshold") {
+	if c.failed("failureThreshold") {
+		return
+	}
+	if !c.given("failureThreshold") {
+		noticeDefaultThreshold(c)
 		return
 	}
 	if t <= 0 || t > most || t > 1 && t != math.Trunc(t) {

@@ -22,6 +22,9 @@ func mergeTrees(t *syntax.Tree, patch *syntax.Tree, shape reflect.Type) *syntax.
 	if p := plans[shape]; p != nil && p.bare != nil && patch.IsScalar() { // for example, off changes only the field enabled
 		patch = &syntax.Tree{Kind: syntax.Dict, At: patch.At, Entries: []syntax.Entry{{Name: p.bare.name, At: patch.At, Value: patch}}}
 	}
+	if shape == breakerType {
+		patch = expandBreaker(patch)
+	}
 	if patch.Kind != syntax.Dict {
 		return patch
 	}

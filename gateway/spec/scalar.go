@@ -99,14 +99,22 @@ func (d *decoder) enum(n *syntax.Tree, v reflect.Value, path string, f *field) {
 // bool reads a boolean as YAML writes it, in lower or upper case, or in quotes as .NET
 // does. This is unambiguous, because the field accepts nothing but a boolean.
 func (d *decoder) bool(n *syntax.Tree, v reflect.Value, path string) {
-	switch strings.ToLower(n.Text) {
-	case "true", "on", "yes":
-		v.SetBool(true)
-	case "false", "off", "no":
-		v.SetBool(false)
-	default:
+	on, ok := parseSwitch(n.Text)
+	if !ok {
 		d.fault(n, path, "must be true or false, on or off")
+		return
 	}
+	v.SetBool(on)
+}
+
+func parseSwitch(text string) (on, ok bool) {
+	switch strings.ToLower(text) {
+	case "true", "on", "yes":
+		return true, true
+	case "false", "off", "no":
+		return false, true
+	}
+	return false, false
 }
 
 func (d *decoder) int(n *syntax.Tree, v reflect.Value, path string, f *field) {

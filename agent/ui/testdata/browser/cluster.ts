@@ -73,7 +73,7 @@ await first.set(
   { 'requirements/members': { clusters: ['orders'], authenticatedBy: ['consumer:*'], mode: 'observe' } },
   'See who orders without a key',
 )
-await first.set({ 'clusters/orders': { health, resilience: { circuitBreaker: {} } } }, 'Check the health of orders')
+await first.set({ 'clusters/orders': { health, resilience: { circuitBreaker: 'on' } } }, 'Check the health of orders')
 for (const [i, node] of nodes.entries()) {
   await node.announce({
     routeId: 'orders',
