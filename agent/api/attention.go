@@ -187,7 +187,7 @@ func backendAttention(report stats.Report) (all []Attention) {
 	for _, s := range report.Health {
 		switch s.State {
 		case "open", "half-open":
-			s.Why = "too many requests have failed"
+			s.Why = cmp.Or(s.Why, "too many requests have failed") // older nodes give no reason
 			add(rankBreaker, "breaker_open", s, fmt.Sprintf("The circuit breaker of %s is %s", s.Cluster, s.State))
 		case "unhealthy", "ejected":
 			add(rankDestination, "destination_failing", s, fmt.Sprintf("Destination %s of %s is %s", s.Address, s.Cluster, s.State))

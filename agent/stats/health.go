@@ -14,7 +14,7 @@ type HealthState struct {
 	Cluster string   `json:"cluster" doc:"id of the cluster"`
 	Address string   `json:"address,omitempty" doc:"address of the destination; absent for the cluster's circuit breaker"`
 	State   string   `json:"state" doc:"of a destination: unknown, healthy, unhealthy or ejected; of a circuit breaker: closed, open or half-open"`
-	Why     string   `json:"why,omitempty" doc:"why the destination fails, according to one of the nodes"`
+	Why     string   `json:"why,omitempty" doc:"why the destination fails or the circuit breaker has opened, according to one of the nodes"`
 	Count   int      `json:"count" doc:"how many nodes see this state"`
 	Nodes   []string `json:"nodes" doc:"the names of the first 12 of them"`
 
@@ -37,7 +37,7 @@ func healthOf(node string, clusters []gateway.LiveCluster, failures []health.Fai
 			}
 		}
 		if c.Breaker != nil {
-			add("", c.Breaker.State, "", c.Breaker.State != "closed")
+			add("", c.Breaker.State, c.Breaker.Why, c.Breaker.State != "closed")
 		}
 		for _, d := range c.Destinations {
 			state, why := destinationState(d, reasons[[2]string{c.ID, d.Address}])
@@ -78,6 +78,7 @@ func mergeHealth(states []HealthState) (merged []HealthState) {
 		last := &merged[len(merged)-1]
 		names := slices.Concat(last.Nodes, s.Nodes)
 		slices.Sort(names)
+		last.Why = cmp.Or(last.Why, s.Why)
 		last.Answering += s.Answering
 		last.Count, last.Nodes = last.Count+s.Count, names[:min(len(names), maxNames)]
 	}

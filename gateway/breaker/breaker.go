@@ -82,6 +82,8 @@ type Breaker struct {
 	hints       atomic.Int64
 	early       atomic.Bool
 	openedAfter atomic.Int64
+	// opening is nil until the breaker first opens. gobreaker clears its own counts at that moment.
+	opening atomic.Pointer[windowCounts]
 
 	// hasChanges is set while changes is not empty.
 	hasChanges atomic.Bool
@@ -93,7 +95,7 @@ type Breaker struct {
 }
 
 // New returns a closed breaker. It calls tell with each change, one at a time and in order, in the goroutine of
-// some call. tell must not call the breaker, except for Tripped and OpenedEarly.
+// some call. tell must not call the breaker, except for Tripped, OpenedBy and OpenedEarly.
 func New(policy Policy, tell func(Change)) *Breaker { return NewWithReview(policy, tell, nil) }
 
 // NewWithReview is like New, for a service with several parts that can fail.

@@ -15,9 +15,25 @@ func (b *Breaker) trips(c gobreaker.Counts) bool {
 	failures := max(int(c.TotalFailures)-dismissed, 0)
 	own := b.policy.trips(c, failures)
 	b.early.Store(!own)
-	if contained {
-		return own && b.policy.isEager()
-	}
 	_, hinted := b.Hints()
-	return own || (hinted && min(int(c.ConsecutiveFailures), failures) >= hintedFailures)
+	opens := own || (hinted && min(int(c.ConsecutiveFailures), failures) >= hintedFailures)
+	if contained {
+		opens = own && b.policy.isEager()
+	}
+	if opens {
+		b.opening.Store(&windowCounts{int(c.TotalSuccesses), failures})
+	}
+	return opens
+}
+
+type windowCounts struct{ successes, failures int }
+
+// OpenedBy returns the counts in the window at the moment when the closed breaker opened. Probes don't change them.
+// Both are 0 while it is closed.
+func (b *Breaker) OpenedBy() (successes, failures int) {
+	if !b.Tripped() {
+		return 0, 0
+	}
+	c := b.opening.Load()
+	return c.successes, c.failures
 }

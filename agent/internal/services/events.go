@@ -107,7 +107,7 @@ func (s eventSource) Problems() []events.Problem {
 		problems = append(problems, events.Problem{Kind: events.DestinationFailed, Subject: events.Subject{Cluster: f.Cluster, Destination: f.Address}, Reason: f.Reason})
 	}
 	for _, id := range s.Gateway.OpenBreakers() {
-		problems = append(problems, events.Problem{Kind: events.BreakerOpened, Subject: events.Subject{Cluster: id}, Reason: "too many requests failed"})
+		problems = append(problems, events.Problem{Kind: events.BreakerOpened, Subject: events.Subject{Cluster: id}, Reason: s.whyBreakerIsOpen(id)})
 	}
 	hide := s.Gateway.HideVariables // an event is recorded once, for all readers and webhooks
 	for i := range problems {
@@ -115,6 +115,14 @@ func (s eventSource) Problems() []events.Problem {
 		p.Subject.Destination, p.Subject.Certificate, p.Reason = hide(p.Subject.Destination), hide(p.Subject.Certificate), hide(p.Reason)
 	}
 	return problems
+}
+
+func (s eventSource) whyBreakerIsOpen(id string) string {
+	cluster, _ := s.Gateway.Table().Cluster(id)
+	if cluster.Breaker == nil || cluster.Breaker.Why == "" { // it has just closed, or only an earlier table has it
+		return "too many requests failed"
+	}
+	return cluster.Breaker.Why
 }
 
 func (s eventSource) certificateProblems() (problems []events.Problem) {

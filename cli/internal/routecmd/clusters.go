@@ -80,6 +80,24 @@ func breakerState(b *gateway.ForwardBreaker) string {
 	}
 }
 
+func sayBreaker(s *command.Session, b *gateway.ForwardBreaker) {
+	if b.State == "open" && b.Why != "" { // an open breaker has no counts of its own
+		s.Say("breaker %s", breakerState(b))
+	} else {
+		s.Say("breaker %s, %d calls succeeded and %d failed", breakerState(b), b.Successes, b.Failures)
+	}
+	if b.Why != "" {
+		s.Say("it opened after %s", b.Why)
+	}
+	if b.OpensWhen != "" { // older nodes don't say it
+		s.Say("it opens when %s", b.OpensWhen)
+		s.Say("failures are %s", b.Counted)
+	}
+	if hint := breakerHint(b); hint != "" {
+		s.Say("%s", hint)
+	}
+}
+
 // breakerHint describes how the breakers of other nodes affect this one, or returns "".
 func breakerHint(b *gateway.ForwardBreaker) string {
 	elsewhere := "the breaker is open on " + command.Plural(b.OpenElsewhere, "other node")
@@ -164,11 +182,8 @@ func runClustersShow(s *command.Session) error {
 		if cl.Discover != "" {
 			s.Say("discovers %s", cl.Discover)
 		}
-		if b := cl.Breaker; b != nil {
-			s.Say("breaker %s, %d calls succeeded and %d failed", breakerState(b), b.Successes, b.Failures)
-			if hint := breakerHint(b); hint != "" {
-				s.Say("%s", hint)
-			}
+		if cl.Breaker != nil {
+			sayBreaker(s, cl.Breaker)
 		}
 		if cl.Adaptive != nil {
 			s.Say("adaptive concurrency: %s", adaptiveLine(*cl.Adaptive))
@@ -196,6 +211,9 @@ func runClustersShow(s *command.Session) error {
 func whyOf(d gateway.ForwardDestination) string {
 	if f := d.Failure; d.Why == "" && f != nil && f.InARow > 0 {
 		return fmt.Sprintf("the last attempt failed %s ago: %s", command.Age(f.At, time.Now()), f.Cause)
+	}
+	if d.Why == "" && d.ServerErrors > 1 {
+		return fmt.Sprintf("its last %d responses had a 5xx status", d.ServerErrors)
 	}
 	return d.Why
 }

@@ -52,14 +52,17 @@ func showAll(s *command.Session, id string) error {
 		return err
 	}
 	known := false
-	var queues []string
+	var remarks []string
 	t := healthTable("DESTINATION", "NODE", "BREAKER", "INFLIGHT", "HEALTH", "USED", "WHY")
 	for i, n := range answers {
 		answers[i].Clusters = slices.DeleteFunc(n.Clusters, func(cl gateway.LiveCluster) bool { return !strings.EqualFold(cl.ID, id) })
 		for _, cl := range answers[i].Clusters {
 			known = true
+			if cl.Breaker != nil && cl.Breaker.Why != "" {
+				remarks = append(remarks, fmt.Sprintf("breaker on %s: it opened after %s", n.Node, cl.Breaker.Why))
+			}
 			if cl.Queue != nil {
-				queues = append(queues, fmt.Sprintf("queue on %s: %s", n.Node, queueLine(*cl.Queue)))
+				remarks = append(remarks, fmt.Sprintf("queue on %s: %s", n.Node, queueLine(*cl.Queue)))
 			}
 			for _, d := range cl.Destinations {
 				t.Add(d.Address, n.Node, breakerState(cl.Breaker), inFlight(d.InFlight, cl.MaxConnections), healthWithSource(d), d.Use, whyOf(d))
@@ -71,7 +74,7 @@ func showAll(s *command.Session, id string) error {
 		return fmt.Errorf("cluster %q: no node that answered has it; agent clusters list --all lists all clusters", id)
 	}
 	err = printGrouped(s, answers, t)
-	for _, line := range queues {
+	for _, line := range remarks {
 		s.Say("%s", line)
 	}
 	return errors.Join(err, command.Unanswered(s, answers))

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"grapevine/gateway/breaker"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/plan"
 )
@@ -46,18 +45,6 @@ type ForwardDestination struct {
 	Use      string                `json:"use" doc:"yes: it gets requests; last: it gets them only if no other destination can be reached; no: it gets none"`
 
 	ServerErrors uint32 `json:"serverErrors,omitempty" doc:"how many of its last responses in a row had a 5xx status"`
-}
-
-// ForwardBreaker describes a cluster's circuit breaker on one node.
-type ForwardBreaker struct {
-	State     string `json:"state" doc:"closed, open or half-open"`
-	Successes int    `json:"successes" doc:"successful requests in its window, or successful probes while it is half-open"`
-	Failures  int    `json:"failures" doc:"failed requests or probes in the same period"`
-	OpenForMs int64  `json:"openForMs,omitempty" doc:"milliseconds until it is half-open"`
-
-	OpenElsewhere int  `json:"openElsewhere,omitempty" doc:"number of other nodes whose own failures have opened their breakers"`
-	Hinted        bool `json:"hinted,omitempty" doc:"they are enough for this breaker to open after three failures in a row"`
-	OpenedEarly   bool `json:"openedEarly,omitempty" doc:"it has opened only because of these hints"`
 }
 
 // Values of ForwardDestination.Use.
@@ -124,25 +111,6 @@ func (d *Destination) explain(use string) ForwardDestination {
 	d.pool.report(&f)
 	if i := d.instance; i != nil {
 		f.Instance, f.Version, f.Orphaned = i.ID, i.Spec.Version, i.Ownership.Orphaned
-	}
-	return f
-}
-
-// explain describes the circuit breaker. It returns nil for a cluster without one.
-func (g *clusterBreaker) explain() *ForwardBreaker {
-	if g == nil {
-		return nil
-	}
-	f := &ForwardBreaker{State: g.State().String()}
-	f.Successes, f.Failures = g.Counts()
-	if !g.Tripped() {
-		dismissed, _ := g.ledger.review()
-		f.Failures = max(f.Failures-dismissed, 0)
-	}
-	f.OpenElsewhere, f.Hinted = g.Hints()
-	f.OpenedEarly = g.OpenedEarly()
-	if f.State == breaker.Open.String() {
-		f.OpenForMs = g.Wait().Milliseconds()
 	}
 	return f
 }
