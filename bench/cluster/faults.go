@@ -23,11 +23,20 @@ const (
 	sickFor    = 80 * time.Second
 )
 
-// The ways in which an instance is sick.
+// The ways in which a service is sick.
 const (
-	hangs   = "hangs"
-	answers = "answers 503"
-	crashes = "crashes"
+	hangs       = "an instance hangs"
+	answers     = "an instance answers 503"
+	crashes     = "an instance crashes"
+	vanishes    = "a host vanishes"
+	badEndpoint = "one endpoint fails"
+)
+
+// With badEndpoint, one in badShare requests is for badPath, where all instances answer 502. No proxy can serve these
+// requests, so they don't count as lost.
+const (
+	badPath  = "/bad"
+	badShare = 10
 )
 
 // faultProxy is a proxy with a timeout of 5 s. In its texts, LISTEN, ONE, TWO and THREE are addresses, and FILE is the
@@ -38,18 +47,18 @@ func faultProxies() []faultProxy {
 	const nginx = `daemon off; master_process off; pid FILE.pid; error_log stderr crit; worker_rlimit_nofile 9000; events { worker_connections 8000; }
 http { access_log off; upstream u { server ONE; server TWO; server THREE; keepalive 64; }
 server { listen LISTEN; location / { proxy_pass http://u; proxy_http_version 1.1; proxy_set_header Connection "";
-proxy_read_timeout 5s; proxy_next_upstream error timeout http_503; } } }`
+proxy_connect_timeout 2s; proxy_read_timeout 5s; proxy_next_upstream error timeout http_503; } } }`
 	const haproxy = "global\n maxconn 4000\nlisten l\n mode http\n bind LISTEN\n timeout client 30s\n timeout server 5s\n timeout connect 2s\n" +
 		" option redispatch 1\n option httpchk GET /\n default-server check inter 2s\n server a ONE\n server b TWO\n server c THREE\n"
 	const traefik = `http:
   routers: {r: {rule: 'PathPrefix("/")', service: s, middlewares: [retry]}}
   middlewares: {retry: {retry: {attempts: 3}}}
-  serversTransports: {t: {forwardingTimeouts: {responseHeaderTimeout: 5s}}}
+  serversTransports: {t: {forwardingTimeouts: {dialTimeout: 2s, responseHeaderTimeout: 5s}}}
   services: {s: {loadBalancer: {serversTransport: t, healthCheck: {path: /, interval: 2s, timeout: 2s},
     servers: [{url: "http://ONE"}, {url: "http://TWO"}, {url: "http://THREE"}]}}}`
 	ours := func(name, settings string) faultProxy {
-		return faultProxy{name, "AGENT run --dev --http LISTEN --admin 127.0.0.1:0 --socket FILE.sock --config FILE", `routes: {r: {path: /, cluster: c}}
-clusters: {c: {destinations: {a: "http://ONE", b: "http://TWO", c: "http://THREE"}, resilience: {timeout: 5s, circuitBreaker: {}}` + settings + "}}"}
+		return faultProxy{name, "AGENT run --dev --http LISTEN --admin 127.0.0.1:0 --socket FILE.sock --config FILE", `routes: {r: {path: "/{**rest}", cluster: c}}
+clusters: {c: {destinations: {a: "http://ONE", b: "http://TWO", c: "http://THREE"}, resilience: {timeout: 5s, circuitBreaker: on}` + settings + "}}"}
 	}
 	const checks = ", health: {active: {path: /, interval: 2s}}"
 	return []faultProxy{
@@ -62,18 +71,18 @@ clusters: {c: {destinations: {a: "http://ONE", b: "http://TWO", c: "http://THREE
 	}
 }
 
-// measureFaults prints how many requests each proxy loses while one of three instances is sick.
+// measureFaults prints how many requests each proxy loses while a service with three instances is sick.
 func measureFaults(ctx context.Context, o options, out io.Writer) (err error) {
 	if o.agent, err = agentBinary(ctx, o); err != nil {
 		return err
 	}
 	proxies := faultProxies()
-	fmt.Fprint(out, "| one of three instances | requests a second |")
+	fmt.Fprint(out, "| fault | requests a second |")
 	for _, p := range proxies {
 		fmt.Fprintf(out, " %s |", p.name)
 	}
 	fmt.Fprintf(out, "\n|---|--:|%s\n", strings.Repeat("--:|", len(proxies)))
-	for _, sickness := range []string{hangs, answers, crashes} {
+	for _, sickness := range []string{hangs, answers, crashes, vanishes, badEndpoint} {
 		if err := measureSickness(ctx, o, sickness, out); err != nil {
 			return err
 		}
@@ -105,6 +114,9 @@ func measureSickness(ctx context.Context, o options, sickness string, out io.Wri
 	for _, rate := range rates {
 		fmt.Fprintf(out, "| %s | %d |", sickness, rate)
 		for _, s := range sites[rate] {
+			if err := s.host.failure(); err != nil {
+				return err
+			}
 			fmt.Fprintf(out, " %d |", s.lost.Load())
 		}
 		fmt.Fprintln(out)
@@ -116,24 +128,33 @@ func measureSickness(ctx context.Context, o options, sickness string, out io.Wri
 type sickSite struct {
 	sickness, address string
 	instances         []*http.Server
+	host              *host // of the first instance
 	proxy             *process
 	sick              atomic.Bool
 	lost              atomic.Int64
 }
 
 func (s *sickSite) start(ctx context.Context, o options, p faultProxy) error {
+	var plainTCP net.ListenConfig
+	plainTCP.SetMultipathTCP(false) // Go's default for listeners supports no socket filters
 	var names []string
 	for i, name := range []string{"ONE", "TWO", "THREE"} {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		listener, err := plainTCP.Listen(ctx, "tcp", "127.0.0.1:0")
 		if err != nil {
 			return err
 		}
+		if i == 0 {
+			s.host = &host{TCPListener: listener.(*net.TCPListener)}
+			listener = s.host
+		}
 		server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			switch {
+			case r.URL.Path == badPath:
+				w.WriteHeader(http.StatusBadGateway)
 			case i > 0 || !s.sick.Load():
 			case s.sickness == hangs:
 				<-r.Context().Done()
-			default:
+			case s.sickness == answers:
 				w.WriteHeader(http.StatusServiceUnavailable)
 			}
 		})}
@@ -157,7 +178,7 @@ func (s *sickSite) start(ctx context.Context, o options, p faultProxy) error {
 	if s.proxy, err = launch(o, name, words[0], words[1:]...); err != nil {
 		return err
 	}
-	return await(ctx, "the first answer", s.post)
+	return await(ctx, "the first answer", func() bool { return s.post("/") })
 }
 
 func (s *sickSite) close() {
@@ -170,8 +191,8 @@ func (s *sickSite) close() {
 }
 
 // post reports whether a request was served. No proxy may repeat a POST that an instance has received.
-func (s *sickSite) post() bool {
-	response, err := slowClient.Post("http://"+s.address, "", nil)
+func (s *sickSite) post(path string) bool {
+	response, err := slowClient.Post("http://"+s.address+path, "", nil)
 	if err != nil {
 		return false
 	}
@@ -186,14 +207,21 @@ func (s *sickSite) play(ctx context.Context, rate int) {
 	defer requests.Wait()
 	began, pause := time.Now(), time.Second/time.Duration(rate)
 	defer time.AfterFunc(healthyFor-pause/2, func() {
-		if s.sickness == crashes {
+		switch s.sickness {
+		case crashes:
 			s.instances[0].Close()
+		case vanishes:
+			s.host.vanish()
 		}
 		s.sick.Store(true)
 	}).Stop()
 	for at := time.Duration(0); at < healthyFor+sickFor && sleep.For(ctx, at-time.Since(began)); at += pause {
+		if s.sickness == badEndpoint && at >= healthyFor && (at/pause)%badShare == 0 {
+			requests.Go(func() { s.post(badPath) })
+			continue
+		}
 		requests.Go(func() {
-			if !s.post() {
+			if !s.post("/") {
 				s.lost.Add(1)
 			}
 		})
