@@ -10,3 +10,7 @@ routes:
     backends:
       - http://127.0.0.1:5010
       - http://127.0.0.1:5011
+
+clusters:
+  hello: # the settings for the backends of the route hello
+    resilience: {circuitBreaker: on}
