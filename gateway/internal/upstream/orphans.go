@@ -114,7 +114,7 @@ func (r *Registry) trackOrphan(d, old *Destination) {
 	if announced && c != nil {
 		c.vacantAt.Store(nil)
 	}
-	if !d.orphaned() {
+	if !d.orphaned() || d.isForeign() { // this node's dials say nothing about another host's loopback
 		return
 	}
 	d.orphan = r.orphans.of(d.instance, d.checked.key.address)
@@ -210,7 +210,7 @@ func (p *pool) isVacated() bool {
 		return true
 	}
 	for key, other := range r.pools { // a health check can outlive its pool, and serve the destinations of another
-		if key.address == p.key.address && other.vouched.Load() > 0 {
+		if key.address == p.key.address && other.unreachable == nil && other.vouched.Load() > 0 {
 			return false
 		}
 	}
