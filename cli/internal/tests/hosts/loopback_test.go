@@ -17,7 +17,7 @@ func TestLoopbackAddressIsUsedOnlyOnItsHost(t *testing.T) {
 	t.Parallel()
 	hosttest.Run(t, func(network *hosttest.Network) {
 		nodes := startCluster(t, network, 3)
-		a, b, c := nodes[0], nodes[1], nodes[2]
+		a, b := nodes[0], nodes[1]
 		sibling := newNode(t, a.Host)
 		sibling.port = "8081"
 		sibling.run("--gossip", "0.0.0.0:7947", "--admin", "127.0.0.1:0", "--join", a.token())
@@ -34,7 +34,7 @@ func TestLoopbackAddressIsUsedOnlyOnItsHost(t *testing.T) {
 			a.await("/"+route, "stock")
 			sibling.await("/"+route, "stock")
 			b.await("/"+route, "no_destination")
-			c.await("/"+route, "no_destination")
+			nodes[2].await("/"+route, "no_destination")
 		}
 
 		announcer.log.Await(t, "2 of 4 gateways")
