@@ -21,7 +21,7 @@ func (b *Breaker) trips(c gobreaker.Counts) bool {
 		opens = own && b.policy.isEager()
 	}
 	if opens {
-		b.opening.Store(&windowCounts{int(c.TotalSuccesses), failures})
+		b.opening.Store(&windowCounts{int(c.TotalSuccesses), int(c.TotalFailures)})
 	}
 	return opens
 }

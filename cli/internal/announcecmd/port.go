@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -12,48 +13,65 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
 )
 
 // announcedPort is the address of a service with --port.
 type announcedPort struct {
 	origin atomic.Pointer[string] // the latest result of addressOfPort; nil until the agent has answered
-	// checked means that the service has passed its first check there, so that later checks don't go to loopback.
-	checked atomic.Bool
+	passed atomic.Pointer[string] // the origin at which the service has last passed a check
 }
 
 // announcedOrigin returns the announced address of a service with --port. It returns "" if that is unknown or the same as w.origin.
 func (w *Wrapping) announcedOrigin() string {
-	if w.announced == nil {
-		return ""
-	}
 	if origin := w.announced.origin.Load(); origin != nil && *origin != w.origin {
 		return *origin
 	}
 	return ""
 }
 
-// getFirst is get for a service that has not passed a check yet. It tries the announced address before loopback.
-func (w *Wrapping) getFirst(ctx context.Context, path string) error {
-	if w.announced != nil && w.announced.origin.Load() == nil {
+// getAtPort is get for a service with --port. It checks the origin that has passed before, and looks for another one
+// only if nothing listens there.
+func (w *Wrapping) getAtPort(ctx context.Context, path string) (failure error) {
+	var passed string
+	if last := w.announced.passed.Load(); last != nil {
+		passed = *last
+		if failure = w.getURL(ctx, passed+path); !isDialError(failure) {
+			return failure
+		}
+	}
+	for _, origin := range xslices.Except(w.origins(ctx), passed) {
+		err := w.getURL(ctx, origin+path)
+		if err == nil {
+			w.announced.passed.Store(&origin)
+			return nil
+		}
+		if failure == nil || !isDialError(err) {
+			failure = err
+		}
+	}
+	return failure
+}
+
+// origins returns the announced address and loopback. While no agent answers, any address of this host may become the announced one.
+func (w *Wrapping) origins(ctx context.Context) []string {
+	if w.announced.origin.Load() == nil {
 		asking, cancel := context.WithTimeout(ctx, probeBound)
 		_, _ = w.addressOfPort(asking) // the announcement reports a missing agent
 		cancel()
 	}
-	origin := w.announcedOrigin()
-	if origin == "" {
-		return w.get(ctx, path)
+	if origin := w.announced.origin.Load(); origin != nil {
+		return slices.Compact([]string{*origin, w.origin})
 	}
-	announcedErr := w.getURL(ctx, origin+path)
-	if announcedErr == nil {
-		w.announced.checked.Store(true)
-		return nil
+	origins := []string{w.origin}
+	addresses, _ := net.InterfaceAddrs() // loopback remains
+	for _, address := range addresses {
+		if network, ok := address.(*net.IPNet); ok && network.IP.IsGlobalUnicast() {
+			origins = append(origins, "http://"+net.JoinHostPort(network.IP.String(), strconv.Itoa(w.port)))
+		}
 	}
-	err := w.get(ctx, path)
-	if isDialError(err) && !isDialError(announcedErr) {
-		return announcedErr
-	}
-	return err
+	return origins
 }
 
 // warnIfOnlyOnLoopback waits until the service accepts connections, and warns if it doesn't at the announced address.
@@ -63,7 +81,7 @@ func (w *Wrapping) warnIfOnlyOnLoopback(ctx context.Context) {
 	}
 	address := strings.TrimPrefix(w.announcedOrigin(), "http://")
 	onLoopback := false
-	for address != "" && !w.announced.checked.Load() && !accepts(ctx, address) && ctx.Err() == nil {
+	for address != "" && !accepts(ctx, address) && ctx.Err() == nil {
 		if onLoopback {
 			w.Config.Logger.Warn("the service listens only on loopback, so the gateways can't reach it: let it listen on a private address of this host, or use --tunnel", "announced", address)
 			return

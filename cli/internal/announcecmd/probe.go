@@ -77,7 +77,7 @@ func (w *Wrapping) await(parent context.Context) error {
 	last := errors.New("it does not answer")
 	remind := w.reminder(w.origin + path)
 	for {
-		err := w.getFirst(ctx, path)
+		err := w.get(ctx, path)
 		if err == nil {
 			return nil
 		}
@@ -128,8 +128,8 @@ func (w *Wrapping) keepChecking(ctx context.Context, report func(announce.Health
 
 // get requests a path of the service on a new connection. It returns an error unless the status is 2xx.
 func (w *Wrapping) get(ctx context.Context, path string) error {
-	if origin := w.announcedOrigin(); origin != "" && w.announced.checked.Load() {
-		return w.getURL(ctx, origin+path)
+	if w.announced != nil {
+		return w.getAtPort(ctx, path)
 	}
 	return w.getURL(ctx, w.origin+path)
 }

@@ -55,6 +55,9 @@ func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
 		silence := client.afterShortage(c.silenceOf(d, x, err, took, waited), start)
 		err = client.afterShortage(atDeadline(x, err), start)
 		forHealth = cmp.Or(silence, err)
+		if t.movedOn && failure.PhaseOf(err) == exchange.PhaseTimeout { // it might have answered within the whole timeout
+			forHealth = &exchange.AttemptError{Phase: exchange.PhaseTimeout, Destination: d.address, Err: errDeadline}
+		}
 	} else if x.Request.IsGRPC() {
 		x.Response.RecordGRPCStatus()
 	}

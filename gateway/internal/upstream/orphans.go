@@ -23,7 +23,7 @@ const (
 	// vacantAfter is how long a dial must have waited before it counts as unanswered.
 	vacantAfter = time.Second
 	// deathNoticedWithin is how long before an instance is orphaned a failed dial counts.
-	deathNoticedWithin = time.Minute
+	deathNoticedWithin = 30 * time.Second
 	// keepOrphans is how long an orphan is remembered that is neither in the table nor probed.
 	keepOrphans = 10 * time.Minute
 )
@@ -36,9 +36,11 @@ type isolatable interface{ CutOff() bool }
 
 // orphan is the state of an orphaned announcement. It outlives tables, because a hidden key can return.
 type orphan struct {
-	instance *plan.Instance
-	vacated  atomic.Bool
-	seen     time.Time // orphans.mu guards it
+	instance  *plan.Instance
+	vacated   atomic.Bool
+	witnessed atomic.Bool // this node has had the instance while its node was alive
+	reporting atomic.Bool // this node tells the others that it is vacated
+	seen      time.Time   // orphans.mu guards it
 }
 
 func (o *orphan) is(i *plan.Instance) bool {
@@ -97,6 +99,11 @@ func (r *Registry) ForgetOrphans(p *plan.Plan) {
 		return time.Since(o.seen) > keepOrphans
 	}
 	for address, list := range all.byAddress {
+		for _, o := range list {
+			if isOver(o) {
+				r.retract(o)
+			}
+		}
 		if slices.ContainsFunc(list, isOver) {
 			all.byAddress[address] = xslices.Without(list, isOver)
 		}
@@ -107,7 +114,7 @@ func (r *Registry) ForgetOrphans(p *plan.Plan) {
 }
 
 // trackOrphan sets the field orphan of a new destination that replaces old, which may be nil. A host stops responding
-// some seconds before its node is found dead, so the last dial before that counts too.
+// some seconds before its node is found dead, so a failed dial before that counts too.
 func (r *Registry) trackOrphan(d, old *Destination) {
 	c := d.pool.created.Load()
 	announced := d.instance != nil && !d.orphaned() && (old == nil || old.instance != d.instance)
@@ -118,7 +125,13 @@ func (r *Registry) trackOrphan(d, old *Destination) {
 		return
 	}
 	d.orphan = r.orphans.of(d.instance, d.checked.key.address)
-	if c == nil || c.attempts.inARow.Load() == 0 {
+	if old != nil && !old.orphaned() {
+		d.orphan.witnessed.Store(true)
+	}
+	if r.isReported(d.orphan) {
+		d.orphan.vacated.Store(true)
+	}
+	if c == nil {
 		return
 	}
 	if at := c.vacantAt.Load(); at != nil && time.Since(*at) < deathNoticedWithin {
@@ -136,6 +149,7 @@ func (r *Registry) vacate(o *orphan) bool {
 	if r.mayBeCutOff() || o.vacated.Swap(true) {
 		return false
 	}
+	r.reportVacated(o)
 	r.o.Logger.Warn("instance gets no more requests", "key", string(o.instance.Key), "destination", string(o.instance.Address()), "err", errVacated)
 	return true
 }
@@ -158,7 +172,11 @@ func (r *Registry) lineUpClusterOf(o *orphan) {
 // instance back if this node turns out to be cut off.
 func (r *Registry) ProbeOrphan(ctx context.Context, i *plan.Instance) (vacated bool, err error) {
 	o := r.orphans.of(i, i.Address())
-	if o.isVacated() && r.mayBeCutOff() {
+	switch reported := r.isReported(o); {
+	case reported && !o.vacated.Swap(true):
+		r.lineUpClusterOf(o)
+	case !reported && o.isVacated() && r.mayBeCutOff():
+		r.retract(o)
 		o.vacated.Store(false)
 		r.lineUpClusterOf(o)
 	}
@@ -188,8 +206,6 @@ func (p *pool) guarded(c *poolClient, dial health.Dial) health.Dial {
 		case err == nil && p.isVacated(): // a repeated SYN may have reached the next owner
 			conn.Close()
 			return nil, errVacated
-		case err == nil:
-			c.vacantAt.Store(nil)
 		case vacancy.Is(err, time.Since(began) >= vacantAfter):
 			c.vacantAt.Store(new(time.Now()))
 			p.registry.vacateAddress(p.key.address)

@@ -28,7 +28,7 @@ type poolClient struct {
 	refused   refused     // invalid responses
 	attempts  attempts
 	connector connector
-	// vacantAt is when the address last accepted no connection. It is nil if it has accepted one since.
+	// vacantAt is when the address last accepted no connection. A new announcement resets it to nil.
 	vacantAt atomic.Pointer[time.Time]
 	// certificates records the rejected certificates. It is nil without TLS.
 	certificates *rejectedCertificates

@@ -117,6 +117,7 @@ type attempting struct {
 	blamed *Destination
 	// reachable is the destination for which the last attempt was given up, if any.
 	reachable alternative
+	movedOn   bool // the current attempt has only the time that a silent destination has left it
 }
 
 // repeated has the attempts that may have been executed, and were retried. It outlasts a hold, which begins anew.
@@ -179,6 +180,7 @@ func (t *attempting) extend(by time.Duration) {
 
 // attempt makes an attempt within the remaining time.
 func (t *attempting) attempt(next int) error {
+	t.movedOn = t.reachable.to != nil
 	t.reachable = alternative{}
 	b, left := t.policy.bounds, max(time.Until(t.deadline), time.Millisecond)
 	b.Timeout, b.Connect = min(b.Timeout, left), min(b.Connect, left)

@@ -27,7 +27,7 @@ const (
 
 const errForeignSocket = unixsock.Denied("its socket is on the host of another node; to serve all nodes, it needs a port or a tunnel")
 
-var errForeignLoopback = errors.New("its loopback address is on another host; to serve all nodes, announce it with --port or --tunnel")
+var errForeignLoopback = errors.New("its loopback address is on another host, and only the nodes there use it")
 
 // isForeign reports whether the address belongs to another host. Several such destinations can have the same address.
 func (d *Destination) isForeign() bool { return d.pool.key.options.Value().socket == socketForeign }

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"net/http"
 	"net/netip"
-	"path"
 	"slices"
 	"strings"
 
@@ -211,13 +210,11 @@ func loginsWithoutTenant(v Values) []string {
 	})
 }
 
-// loopbackOnSomeHosts returns the loopback instances of the routes that have fewer of them than the cluster has hosts.
-func loopbackOnSomeHosts(v Values) (keys []string) {
+func loopbackAmongHosts(v Values) (keys []string) {
 	hosts := map[netip.Addr]bool{}
-	byRoute := map[string][]string{}
 	for key, value := range v {
 		if hostlocal.AnnouncesLoopback(kv.Key(key), value) {
-			byRoute[path.Dir(key)] = append(byRoute[path.Dir(key)], key)
+			keys = append(keys, key)
 		}
 		if !strings.HasPrefix(key, hostlocal.NodePrefix) {
 			continue
@@ -226,10 +223,8 @@ func loopbackOnSomeHosts(v Values) (keys []string) {
 			hosts[ip] = true
 		}
 	}
-	for _, instances := range byRoute {
-		if len(instances) < len(hosts) {
-			keys = append(keys, instances...)
-		}
+	if len(hosts) < 2 {
+		return nil
 	}
 	slices.Sort(keys)
 	return keys

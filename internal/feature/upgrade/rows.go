@@ -5,9 +5,9 @@ package upgrade
 var Releases = []Release{
 	{Commit: "0410ce16", Level: 5, Rows: []Row{
 		{
-			IfYou: "announce a loopback address on only some of the hosts",
-			Then:  "nodes on the other hosts now respond with 503, and no longer connect to their own loopback. Announce it on every host, or use `--port` or `--tunnel`",
-			keys:  loopbackOnSomeHosts,
+			IfYou: "announce a loopback address in a cluster of several hosts",
+			Then:  "only the nodes on that host now use it, and others no longer connect to their own loopback. Unless every host announces the service, use `--port` or `--tunnel`",
+			keys:  loopbackAmongHosts,
 		},
 	}},
 	{Commit: "6a819fd8", Level: 4, Rows: []Row{

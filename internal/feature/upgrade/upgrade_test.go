@@ -117,7 +117,7 @@ func TestNoticeNamesFewKeys(t *testing.T) {
 	}
 }
 
-func TestLoopbackOnSomeHostsIsDetected(t *testing.T) {
+func TestLoopbackAmongHostsIsDetected(t *testing.T) {
 	values := upgrade.Values{}
 	for _, step := range []struct {
 		key, address string
@@ -128,7 +128,7 @@ func TestLoopbackOnSomeHostsIsDetected(t *testing.T) {
 		{"nodes/a", "10.0.0.1:7946", 0},
 		{"nodes/b", "10.0.0.1:7947", 0},
 		{"nodes/c", "10.0.0.2:7946", 1},
-		{"instances/shop/c", "http://localhost:9000", 0},
+		{"instances/shop/c", "http://localhost:9000", 1},
 	} {
 		values["gateway/"+step.key] = fmt.Appendf(nil, `{"address":%q}`, step.address)
 		if got := upgrade.Notices(values); len(got) != step.want {

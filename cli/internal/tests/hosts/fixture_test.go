@@ -110,6 +110,9 @@ func startCluster(t *testing.T, network *hosttest.Network, size int) []*node {
 	for len(nodes) < size {
 		nodes = append(nodes, newNode(t, network.Add()).run("--join", nodes[0].token()))
 	}
+	for _, n := range nodes {
+		testutil.Eventually(t, "three nodes vote", func() bool { return size < 3 || strings.Count(n.cli("members"), " voter ") >= 3 })
+	}
 	return nodes
 }
 

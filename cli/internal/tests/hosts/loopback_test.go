@@ -109,6 +109,20 @@ func TestPortIsCheckedAtTheAnnouncedAddress(t *testing.T) {
 		if served.log.Count("only on loopback") > 0 {
 			t.Errorf("a reachable service is warned: %s", &served.log)
 		}
+
+		moving := start(t, a.Host, service("wiki", "127.0.0.1:9002")...)
+		announcer := a.announce("wiki", nil, "--port", "9002")
+		announcer.log.Await(t, "only on loopback")
+		moving.stop()
+		announcer.log.Await(t, "fails its check")
+		start(t, a.Host, service("wiki", a.IP+":9002")...)
+		announcer.log.Await(t, "passes its check again")
+
+		a.agent.stop()
+		early := a.announce("mail", service("mail", a.IP+":9003"), "--port", "9003")
+		early.log.Await(t, "component=announce") // it has passed its check, and looks for the agent
+		a.run()
+		a.await("/mail", "mail")
 	})
 }
 

@@ -27,7 +27,10 @@ func TestNextOwnerOfADeadHostsAddressGetsNoRequests(t *testing.T) {
 		next := network.Replace(dead.Host)
 		private := start(t, next, service("private", ":9000")...)
 		living[0].cli("config", "set", "gateway/routes/own", "path=/own,backends=http://"+next.IP+":9000")
-		for _, n := range living {
+		joined := newNode(t, network.Add()).run("--join", living[0].token())
+		living[1].agent.stop()
+		living[1].run()
+		for _, n := range []*node{living[0], living[1], joined} {
 			n.await("/own", "private")
 			if got := n.get("/billing"); got == "private" {
 				t.Errorf("%s has sent a request to the next owner", n.IP)

@@ -146,7 +146,7 @@ func TestWhenAnOrphansAddressIsUsed(t *testing.T) {
 			r.putValid("gateway/routes/own", gatewaytest.Route("/own", r.address))
 			r.WantStatus("/own", 200)
 		}},
-		"it recovered while its node lived": {200, func(r *reusedAddress) {
+		"it got its new owner before the death was noticed": {503, func(r *reusedAddress) {
 			r.WantStatus("/r", 503)
 			r.listen()
 			r.WantStatus("/r", 200)
