@@ -2,11 +2,11 @@ package upstream
 
 import (
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 
 	"grapevine/gateway/health"
 	"grapevine/gateway/plan"
-	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
 
@@ -45,7 +45,7 @@ func (r *Registry) reportVacated(o *orphan) {
 	if r.countReports(o) >= enoughReports {
 		return
 	}
-	value := spec.Encode(healthReport{Address: string(o.instance.Address()), State: health.Unhealthy.String(), Why: errVacated.Error()})
+	value, _ := json.Marshal(healthReport{Address: string(o.instance.Address()), State: health.Unhealthy.String(), Why: errVacated.Error()})
 	o.reporting.Store(r.o.Peers.Put(r.reportKey(o), value) == nil) // if this node has no room, others report it
 }
 
