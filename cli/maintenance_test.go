@@ -23,9 +23,9 @@ func TestMaintenanceStatusOfAllNodes(t *testing.T) {
 	r, asked := s.call("maintenance status shop --all")
 	slices.Sort(asked)
 	want := "" +
-		"NODE    CLUSTER  SCOPE  STATE  SINCE      BY    UNTIL         TURNED AWAY  ENDED  REASON\n" +
-		"edge-1  shop     all    on     1h00m ago  anna  switched off  7            2      -\n" +
-		"edge-2  shop     all    on     1h00m ago  anna  switched off  7            2      -\n"
+		"NODE    CLUSTER  SCOPE  STATE  SINCE      BY    UNTIL         TURNED AWAY  ENDED  WAITING  REASON\n" +
+		"edge-1  shop     all    on     1h00m ago  anna  switched off  7            2      -        -\n" +
+		"edge-2  shop     all    on     1h00m ago  anna  switched off  7            2      -        -\n"
 	if r.exit != 0 || r.stdout != want || !slices.Equal(asked, []string{"GET /v1/maintenance?node=edge-1", "GET /v1/maintenance?node=edge-2", "GET /v1/members"}) {
 		t.Errorf("exit %d\n%s%s\nasked %q", r.exit, r.stdout, r.stderr, asked)
 	}

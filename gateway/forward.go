@@ -65,10 +65,8 @@ func (r *route) send(x *exchange.Exchange) *upstream.Cluster {
 	c, policy := r.chosen(x)
 	if own, replaces := x.OwnCluster.(*upstream.Cluster); replaces {
 		c = own
-		x.Hold(c)
 		c.ForwardInstead(x, x.Table.(*Table).plan.Settings, r.planned, r.anyPolicy())
 	} else {
-		x.Hold(c)
 		c.Forward(x, policy)
 	}
 	return c

@@ -150,7 +150,7 @@ func New(o Options) *Gateway {
 	g.metrics = newMetrics(g.newLabels("routes"))
 	g.upstreams = upstream.NewRegistry(upstream.Options{
 		Logger: g.logger, Region: o.Region, NeighborRegions: o.NeighborRegions, Resolver: o.Resolver, Tunnels: o.Tunnels, Peers: o.Peers, Source: o.Source,
-		SocketRoots: o.SocketRoots, Labels: g.newLabels("clusters"), HideVariables: g.HideVariables, MayMove: g.mayMove,
+		SocketRoots: o.SocketRoots, Labels: g.newLabels("clusters"), HideVariables: g.HideVariables, MayMove: g.mayMove, AwaitTable: g.AwaitTable,
 	})
 	g.features = g.listFeatures()
 	g.collectors = g.listCollectors()

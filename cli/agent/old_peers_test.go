@@ -73,6 +73,12 @@ func testOldFollowerAndCommands(t *testing.T, release released.Release) {
 		t.Errorf("the follower has dropped the instance: %v", err)
 	}
 
+	leader.must("PUT", "/v1/maintenance/shop", `{"enabled":true,"hold":"5m"}`)
+	testutil.Eventually(t, "the follower answers a held maintenance with 503", func() bool {
+		return strings.Contains(fmt.Sprint(connectOnce(embedded, "/shop/x")()), "503")
+	})
+	leader.must("DELETE", "/v1/maintenance/shop", "")
+
 	level := "unknown"
 	if release.Level >= 4 {
 		level = fmt.Sprint(release.Level)

@@ -33,6 +33,11 @@ func (g *Gate) HoldRequest(x *exchange.Exchange) {
 	}
 }
 
+// IsHeldBy reports whether a hook is from HoldRequest of this gate.
+func (g *Gate) IsHeldBy(h exchange.Hook) bool {
+	return h == exchange.Hook(g) || h == exchange.Hook((*untilStream)(g))
+}
+
 // untilStream is the hook of a request that BeginStream may release. nil has been released.
 type untilStream Gate
 

@@ -20,12 +20,16 @@ type Maintenance struct {
 	Until          Time      `json:"until,omitzero" access:"none" owner:"none" doc:"when it ends automatically"`
 	Allow          []CIDR    `json:"allow,omitzero" access:"none" owner:"none" doc:"client addresses that are not affected"`
 	Body           string    `json:"body,omitzero" access:"none" owner:"none" doc:"body of the response, instead of the default one"`
+	Hold           Duration  `json:"hold,omitzero" access:"none" owner:"none" range:"1ms..5m" since:"6" doc:"only for a cluster: how long each request waits for the end of the maintenance before it gets 503; absent: it gets 503 at once"`
 }
 
 // check accepts an until in the past, because a stored value must remain valid. It adds a notice that no
 // requests are refused, because the time may be mistyped.
 func (m *Maintenance) check(c *checks) {
 	unique(c, "allow", m.Allow)
+	if m.Hold > 0 && c.d.key == "gateway/maintenance" {
+		c.fault("hold", "is only for the maintenance of a cluster: name one, as in agent maintenance on shop --hold 20s")
+	}
 	for i, network := range m.Allow {
 		if network != "" && network.Prefix().Bits() == 0 {
 			c.notice(fmt.Sprintf("allow[%d]", i), "contains all addresses, so no requests are refused")

@@ -29,6 +29,21 @@ func FoldWeight(e kv.Entry) kv.Entry {
 	return e
 }
 
+// HoldLevel is the first feature level whose gateways can read a maintenance with hold.
+const HoldLevel = 6
+
+// WithoutHold returns a maintenance without its hold, so that an older follower responds with 503 instead of ignoring it.
+// Other entries are returned as they are.
+func WithoutHold(e kv.Entry) kv.Entry {
+	var fields map[string]json.RawMessage
+	if !kv.Under("gateway/maintenance", e.Key) || json.Unmarshal(e.Value, &fields) != nil || fields["hold"] == nil {
+		return e
+	}
+	delete(fields, "hold")
+	e.Value = spec.Encode(fields)
+	return e
+}
+
 // maxName limits the names in a notice, in bytes. Other nodes have supplied them.
 const maxName = 100
 

@@ -105,6 +105,8 @@ export interface Maintenance {
   reason?: string
   by: string
   until?: string
+  hold?: string
+  waiting?: number
 }
 
 export interface Status {

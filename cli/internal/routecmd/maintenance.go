@@ -24,6 +24,7 @@ var Maintenance = command.Command{Name: "maintenance", OnNode: true, Usage: "rej
 		Name: "status", Usage: "list the maintenance windows with author, start, end and number of rejected requests", ArgsUsage: "[CLUSTER]",
 		Description: "SCOPE is all (every node) or node (only this node).\n" +
 			"TURNED AWAY HERE counts the requests that this node rejected, and ENDED HERE those that it ended after the grace period.\n" +
+			"WAITING HERE counts the requests that a window with --hold keeps waiting on this node.\n" +
 			"--node NAME asks another node, and --all asks every node.",
 		Flags: []command.Flag{command.AllFlag("counts")},
 		Run:   runMaintenanceStatus,
@@ -43,6 +44,7 @@ var maintenanceOn = command.Command{
 		{Name: "for", Usage: "end automatically after `DURATION`"},
 		{Name: "until", Usage: "end automatically at `TIME`, for example 2026-12-01T10:00:00Z"},
 		{Name: "retry-after", Usage: "tell clients to retry after `DURATION` (default 30s)"},
+		{Name: "hold", Usage: "let each new request to CLUSTER wait up to `DURATION` for the end, before it receives 503"},
 		{Name: "grace", Usage: "let requests in flight continue for `DURATION` (default 30s)"},
 		{Name: "allow", Repeated: true, Usage: "serve clients in `CIDR`; may be repeated"},
 		{Name: "body", Usage: "respond with `TEXT`, HTML or JSON instead of the usual document; @FILE reads a file"},
@@ -112,7 +114,7 @@ func maintenanceTarget(s *command.Session) string {
 // maintenanceBody returns the value that the flags describe, after validating it.
 func maintenanceBody(s *command.Session) ([]byte, error) {
 	fields := map[string]any{"enabled": true}
-	for flag, field := range map[string]string{"reason": "reason", "until": "until", "grace": "grace", "retry-after": "retryAfter"} {
+	for flag, field := range map[string]string{"reason": "reason", "until": "until", "grace": "grace", "hold": "hold", "retry-after": "retryAfter"} {
 		if text := s.String(flag); text != "" {
 			fields[field] = text
 		}
@@ -250,16 +252,23 @@ func maintenanceOfAll(s *command.Session, cluster string) error {
 
 func maintenanceTable(rows []gateway.MaintenanceStatus, now time.Time) command.Table {
 	t := command.Table{
-		Head: []string{"CLUSTER", "SCOPE", "STATE", "SINCE", "BY", "UNTIL", "TURNED AWAY HERE", "ENDED HERE", "REASON"},
+		Head: []string{"CLUSTER", "SCOPE", "STATE", "SINCE", "BY", "UNTIL", "TURNED AWAY HERE", "ENDED HERE", "WAITING HERE", "REASON"},
 		Bad:  []string{gateway.MaintenanceOn}, Faint: []string{gateway.MaintenanceEnded},
 	}
 	for _, m := range rows {
 		t.Add(
 			cmp.Or(m.Cluster, "(all)"), m.Scope, m.State, command.Age(m.Since, now)+" ago", cmp.Or(m.By, "-"), untilOf(m, now),
-			fmt.Sprint(m.TurnedAway), fmt.Sprint(m.Ended), cmp.Or(m.Reason, "-"),
+			fmt.Sprint(m.TurnedAway), fmt.Sprint(m.Ended), waitingOf(m), cmp.Or(m.Reason, "-"),
 		)
 	}
 	return t
+}
+
+func waitingOf(m gateway.MaintenanceStatus) string {
+	if m.Hold == "" {
+		return "-"
+	}
+	return fmt.Sprintf("%d, up to %s", m.Waiting, m.Hold)
 }
 
 // untilOf describes when a maintenance ends, and how long that is from now.

@@ -30,7 +30,6 @@ func (c *client) await(stale *entry) bool {
 	l := c.lookup
 	f := c.fetch
 	x := l.x
-	x.Hold(l.cluster)
 	if !c.waitForHead() {
 		return true
 	}
@@ -98,7 +97,7 @@ func HoldsFetch(h exchange.Hook) bool {
 func (c *client) waitForHead() bool {
 	f := c.fetch
 	x := c.lookup.x
-	arrived := f.stage.follow(x, f.head)
+	arrived := f.stage.follow(x, c.lookup.cluster, f.head)
 	if !c.leads {
 		if !arrived {
 			c.abandon()

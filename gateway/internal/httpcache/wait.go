@@ -26,15 +26,19 @@ func (s *waitStage) EndWait() {
 }
 
 // follow is like closesFirst. It also returns false if the fetch waits, and x may not.
-func (s *waitStage) follow(x *exchange.Exchange, done <-chan struct{}) bool {
-	if x.WaitLimit == nil {
-		return closesFirst(done, x)
-	}
+// While the fetch waits, x doesn't belong to cluster, so that the end of a grace period doesn't end it.
+func (s *waitStage) follow(x *exchange.Exchange, cluster any, done <-chan struct{}) bool {
+	defer x.Hold(cluster)
 	for !isClosed(done) && x.Context().Err() == nil {
 		changed := s.changed.Next()
 		waits := s.waits.Load()
 		if waits && !x.BeginWait() {
 			return false
+		}
+		if waits {
+			x.Hold(s)
+		} else {
+			x.Hold(cluster)
 		}
 		select {
 		case <-done:

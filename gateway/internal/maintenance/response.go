@@ -50,13 +50,6 @@ func typeOf(body string) string {
 	return "text/plain; charset=utf-8"
 }
 
-// TurnAway responds to a request for a cluster that has waited until a maintenance began.
-func (m *State) TurnAway(x *exchange.Exchange, cluster string) {
-	if m.admit(x, "") && m.admit(x, cluster) { // it has just ended
-		m.AnswerRecalled(x, cluster)
-	}
-}
-
 // AnswerRecalled responds to a request that had no response when the grace period of a maintenance ended.
 func (m *State) AnswerRecalled(x *exchange.Exchange, cluster string) {
 	now, ws := m.now(), m.windows.Load()

@@ -68,6 +68,8 @@ func (m *State) admit(x *exchange.Exchange, cluster string) bool {
 		x.DryRun.GovernedBy(w.setting())
 		errcode.Maintenance.Predict(x, w.explainRefusal(x.Route))
 		return true
+	case w.spec.Hold > 0: // it waits when it is forwarded, after all access checks
+		return true
 	default:
 		w.refuse(x, now)
 		return false
@@ -82,7 +84,11 @@ func (w *window) explainRefusal(route string) string {
 	if w.local {
 		what += ", on this node,"
 	}
-	return fmt.Sprintf("Route %s matches, but %s is under maintenance.", route, what)
+	text := fmt.Sprintf("Route %s matches, but %s is under maintenance.", route, what)
+	if w.spec.Hold > 0 {
+		text += fmt.Sprintf(" The request first waits up to %s for its end.", w.spec.Hold)
+	}
+	return text
 }
 
 // setting returns the command that ends the window.

@@ -22,6 +22,9 @@ type MaintenanceStatus struct {
 	TurnedAway int64      `json:"turnedAway" doc:"requests that this node answered with 503"`
 	Ended      int64      `json:"ended" doc:"requests and connections that this node ended after the grace period"`
 
+	Hold    string `json:"hold,omitempty" doc:"how long a request waits for its end; absent: not at all"`
+	Waiting int64  `json:"waiting,omitempty" doc:"requests that wait on this node for its end"`
+
 	InFlight *int64 `json:"inFlight,omitempty" doc:"this node's requests and streams at the destinations; only in GET /v1/maintenance, and absent on nodes below feature level 5"`
 }
 
@@ -37,7 +40,10 @@ func (w *window) status(now time.Time) MaintenanceStatus {
 	s := MaintenanceStatus{
 		Cluster: w.cluster, Scope: ScopeAll, State: On, Reason: w.spec.Reason, By: w.by, Since: w.at,
 		Grace: spec.Duration(w.overdue().Sub(w.began)).String(), GraceOver: !now.Before(w.overdue()),
-		TurnedAway: w.tally.turnedAway.Load(), Ended: w.tally.ended.Load(),
+		TurnedAway: w.tally.turnedAway.Load(), Ended: w.tally.ended.Load(), Waiting: w.tally.waiting.Load(),
+	}
+	if w.spec.Hold > 0 {
+		s.Hold = w.spec.Hold.String()
 	}
 	if w.at.IsZero() {
 		s.Since = w.began.UTC().Round(0)

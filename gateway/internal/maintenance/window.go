@@ -1,6 +1,6 @@
 // Package maintenance has the maintenance windows of a node, and their responses.
 //
-// During a maintenance, new requests get 503, and requests in flight are ended after a grace period (see
+// During a maintenance, new requests get 503 or wait (see Await), and requests in flight are ended after a grace period (see
 // EndOverdue). Maintenances are part of the routing table. When one changes, clusters, connections and breakers are
 // kept. Each node ends a maintenance itself, even if the cluster accepts no writes. agent/cluster deletes
 // the key later.
@@ -43,7 +43,8 @@ type window struct {
 
 // tally counts the effects of a window. It is kept when the window's value changes.
 type tally struct {
-	turnedAway atomic.Int64 // requests that got 503 at once
+	turnedAway atomic.Int64 // requests that got 503 without being sent
+	waiting    atomic.Int64 // requests that it holds now
 	ended      atomic.Int64 // exchanges ended after the grace period
 }
 
@@ -122,9 +123,9 @@ func (ws *Windows) same(w *window) *window {
 	return nil
 }
 
-// refusing returns an active maintenance that does not admit the client, or nil. If cluster is empty, it checks the
-// maintenances of the whole gateway.
-func (ws *Windows) refusing(cluster string, client netip.Addr, now time.Time) *window {
+// refusing returns an active maintenance that does not admit the client, or nil. Of several, it returns the one with
+// the shortest hold. If cluster is empty, it checks the maintenances of the whole gateway.
+func (ws *Windows) refusing(cluster string, client netip.Addr, now time.Time) (found *window) {
 	if ws == nil {
 		return nil
 	}
@@ -133,11 +134,11 @@ func (ws *Windows) refusing(cluster string, client netip.Addr, now time.Time) *w
 		list = ws.byCluster[cluster]
 	}
 	for _, w := range list {
-		if w.active(now) && !w.admits(client) {
-			return w
+		if w.active(now) && !w.admits(client) && (found == nil || w.spec.Hold < found.spec.Hold) {
+			found = w
 		}
 	}
-	return nil
+	return found
 }
 
 // ActiveFor reports whether a cluster is under maintenance now, even if some clients are admitted.

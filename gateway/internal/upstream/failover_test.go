@@ -105,3 +105,20 @@ func TestEjectionWhenClientsGiveUpFirst(t *testing.T) {
 		})
 	}
 }
+
+func TestShortenedTimeoutIsNoFailureOfTheNextDestination(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		service := newService(t, 2, `,"loadBalancing":"roundRobin"`)
+		service.put("gateway/routes/r", `{"path":"/r","cluster":"c","timeout":"5s"}`)
+		setMode("vanish", service.instances[0])
+		for range 20 {
+			service.send()
+		}
+		time.Sleep(time.Second)
+		setMode("hang", service.instances[1])
+		service.clients.Wait()
+		if report := service.cluster("c").destinations[1].health.Report(); report.Why != "" {
+			t.Errorf("the second destination is blamed: %+v", report)
+		}
+	})
+}

@@ -24,6 +24,14 @@ func (c *Cluster) Forward(x *exchange.Exchange, w *Policy) {
 	if !c.enterLongLived(x) {
 		return
 	}
+	// A maintenance with hold comes before the other stages, so that none of them counts the wait. If it begins later, the
+	// request leaves them, and passes them again afterwards.
+	if c.isUnderMaintenance(x, w) || !c.forwardUninterrupted(x, w) {
+		c.forwardAfterMaintenance(x, w)
+	}
+}
+
+func (c *Cluster) forwardWithinLimits(x *exchange.Exchange, w *Policy) {
 	// 2. maxConcurrent, or the queue. A request that has waited continues with the cluster that is the newest by then.
 	c, admitted := c.takePlace(x, w)
 	if !admitted {

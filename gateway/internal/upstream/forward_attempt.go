@@ -109,7 +109,7 @@ func (c *Cluster) HoldsPlace(h exchange.Hook) bool {
 	case *Destination, *queuedHook:
 		return true
 	}
-	return !c.isDelayed() && h == exchange.Hook(&c.state.inside.Requests)
+	return !c.isDelayed() && c.state.inside.Requests.IsHeldBy(h)
 }
 
 func (c *Cluster) discard(x *exchange.Exchange, d *Destination) {

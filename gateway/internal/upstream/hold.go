@@ -36,11 +36,12 @@ func (c *Cluster) hold(x *exchange.Exchange, w *Policy, outcome breaker.Outcome)
 		if left, ok := x.TimeLeft(); ok {
 			wait = min(wait, left)
 		}
-		if !x.BeginWait() {
+		if !c.beginWait(x) {
 			return outcome
 		}
+		w.turn.extend()
 		slept := sleep.For(x.Context(), wait)
-		endWait(x)
+		c.endWait(x, w)
 		x.DropResponse()
 		if !slept {
 			failAttempt(x, &exchange.AttemptError{Phase: x.Ended(), Err: x.Context().Err()})

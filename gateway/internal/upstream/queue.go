@@ -97,7 +97,7 @@ func (c *Cluster) wait(x *exchange.Exchange, w *Policy, need func() queue.Need) 
 	r := c.inQueue(x)
 	before, waited := r.Waited, false
 	r.MayWait = func() bool {
-		waited = x.BeginWait()
+		waited = c.beginWait(x)
 		return waited
 	}
 	err := r.Wait(ctx, func() queue.Need {
@@ -108,7 +108,7 @@ func (c *Cluster) wait(x *exchange.Exchange, w *Policy, need func() queue.Need) 
 	})
 	x.Queued += max(r.Waited-before, 1)
 	if waited {
-		endWait(x)
+		c.endWait(x, w)
 	}
 	if x.Queued < w.total/10 { // the destination has nearly all of its time, so a timeout is its failure
 		x.TimeLimit = 0
@@ -135,7 +135,7 @@ func (c *Cluster) failInQueue(x *exchange.Exchange, err error) {
 	case queue.ErrTimeout:
 		failure.Unavailable(x, errcode.QueueTimeout, fmt.Sprintf("Cluster %s had no free place for the request in time.", c.ID))
 	case errMaintenance:
-		c.registry.Maintenance.TurnAway(x, c.ID)
+		interrupted.Set(x, true)
 	default:
 		failAttempt(x, err)
 	}

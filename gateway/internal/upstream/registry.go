@@ -42,6 +42,8 @@ type Options struct {
 	HideVariables   func(string) string // for the texts that other nodes get; may be nil
 	// MayMove reports whether a waiting request may move to a newer version of its cluster. It may be nil.
 	MayMove func(from, to *plan.Cluster) bool
+	// AwaitTable returns when the clusters of the latest table are settled. It is required with a Maintenance.
+	AwaitTable func()
 }
 
 // Registry builds and releases clusters. It has what successive tables share: the connections to each address, and the

@@ -1,18 +1,22 @@
 package upstream
 
 import (
+	"context"
 	"errors"
 	"net/netip"
+	"time"
 
 	"grapevine/gateway/exchange"
 )
 
-// A request waits in a queue, or because of hold. This file has what both must check again afterwards.
+// A request waits in a queue, because of hold, or for the end of a maintenance. This file has what all must check again afterwards.
 
 // Maintenance is implemented by maintenance.State.
 type Maintenance interface {
 	// Refuses reports whether the maintenance of a cluster keeps a client out. "" is the whole gateway.
 	Refuses(cluster string, client netip.Addr) bool
+	// Await waits for the end of a maintenance, and returns until when the request could have waited.
+	Await(ctx context.Context, x *exchange.Exchange, cluster string, began time.Time) (limit time.Time, admitted bool)
 	// TurnAway responds to a request because of a maintenance.
 	TurnAway(x *exchange.Exchange, cluster string)
 }
@@ -30,8 +34,21 @@ func (c *Cluster) isUnderMaintenance(x *exchange.Exchange, w *Policy) bool {
 	return m.Refuses("", x.Request.Client) || m.Refuses(c.ID, x.Request.Client)
 }
 
-// endWait follows a successful Exchange.BeginWait, and renews what may have expired since.
-func endWait(x *exchange.Exchange) {
+// waiter marks a cluster as the owner of an exchange that waits (see Exchange.Hold). A block ends such an exchange, but the
+// end of a grace period doesn't.
+type waiter Cluster
+
+// beginWait returns false if too many requests wait. Otherwise endWait must follow.
+func (c *Cluster) beginWait(x *exchange.Exchange) bool {
+	x.Hold((*waiter)(c))
+	return x.BeginWait()
+}
+
+// endWait also renews what may have expired during the wait.
+func (c *Cluster) endWait(x *exchange.Exchange, w *Policy) {
+	if !c.isUnderMaintenance(x, w) {
+		x.Hold(c)
+	}
 	x.EndWait()
 	if x.OnRetry != nil {
 		x.OnRetry(x)

@@ -29,6 +29,7 @@ export function maintenanceBanner(m: Maintenance): Child {
         <br />
         {m.by && `Started by ${m.by}. `}
         {m.until ? ['It ends ', <Time at={m.until} />, '.'] : 'It has no end time.'}
+        {m.hold && ` Requests wait for up to ${m.hold}. Waiting on this node: ${m.waiting ?? 0}.`}
       </p>
       {mayMaintain(m.cluster) && <button onclick={() => end(m)}>End maintenance</button>}
     </div>
@@ -38,7 +39,7 @@ export function maintenanceBanner(m: Maintenance): Child {
 function begin(cluster: string): void {
   const run = (field: Fields) =>
     write('PUT', pathOf(cluster), {
-      body: JSON.stringify({ enabled: true, reason: field('reason') }),
+      body: JSON.stringify({ enabled: true, reason: field('reason'), hold: (cluster && field('hold')) || undefined }),
       query: { for: field('for'), message: field('reason') },
     })
   openDialog({
@@ -52,6 +53,12 @@ function begin(cluster: string): void {
         Ends after <input name="for" value="30m" />
         <small>For example 30m or 2h. If this is empty, you must end it yourself.</small>
       </label>,
+      cluster !== '' && (
+        <label>
+          Hold requests for <input name="hold" autocomplete="off" />
+          <small>For example 20s. Each request then waits that long for the end, before it gets 503.</small>
+        </label>
+      ),
     ],
     action: { label: 'Start maintenance', run },
   })

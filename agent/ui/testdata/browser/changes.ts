@@ -106,6 +106,15 @@ test('a maintenance begins and ends', async () => {
   await press('End maintenance')
   await confirm('End maintenance')
   await serves('/search', /^200/)
+
+  await press('Start maintenance')
+  await dialog.getByLabel('Reason').fill('Restart')
+  await dialog.getByLabel('Hold requests for').fill('5m')
+  await confirm('Start maintenance')
+  await shows(page.locator('.notice'), /Requests wait for up to 5m\. Waiting on this node: \d/)
+  await press('End maintenance')
+  await confirm('End maintenance')
+  await serves('/search', /^200/)
 })
 
 test('an instance and a configured destination are drained', async () => {

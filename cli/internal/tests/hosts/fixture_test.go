@@ -24,7 +24,12 @@ import (
 // TestMain is also the program of service.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 4 && os.Args[1] == "serve" {
-		answer := func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, os.Args[2]) }
+		answer := func(w http.ResponseWriter, r *http.Request) {
+			if body, _ := io.ReadAll(r.Body); len(body) > 0 {
+				log.Printf("received <%s>", body)
+			}
+			io.WriteString(w, os.Args[2])
+		}
 		log.Fatal(http.ListenAndServe(os.Args[3], http.HandlerFunc(answer)))
 	}
 	if err := flag.Set("test.parallel", "6"); err != nil { // the tests spend most of their time waiting
