@@ -19,7 +19,7 @@ func TestPermissionDenied(t *testing.T) {
 		{&net.TCPAddr{Port: 81}, true}, {&net.UDPAddr{Port: 443}, true}, {&net.TCPAddr{Port: 8080}, false}, {&net.UnixAddr{Name: "/run/agent.sock"}, false},
 	} {
 		message := bindError(&net.OpError{Op: "listen", Addr: test.address, Err: denied}).Error()
-		if !strings.HasPrefix(message, "permission denied") || strings.HasSuffix(message, ": ports below 1024 need root or CAP_NET_BIND_SERVICE") != test.ports {
+		if !strings.HasPrefix(message, "permission denied") || strings.Contains(message, ": ports below 1024 need root or CAP_NET_BIND_SERVICE") != test.ports {
 			t.Errorf("%s: %s", test.address, message)
 		}
 	}

@@ -113,9 +113,14 @@ func (d *dataDir) close() error {
 }
 
 func dataDirError(path string, err error) error {
+	advice := "choose another with --data-dir"
+	if errors.Is(err, fs.ErrPermission) {
+		advice += fmt.Sprintf(", or give it to this user with chown -R %d:%d (for a container, on the host; in Kubernetes, "+
+			"set fsGroup: %[2]d and fsGroupChangePolicy: OnRootMismatch)", os.Geteuid(), os.Getegid())
+	}
 	var at *fs.PathError
 	if errors.As(err, &at) && at.Path != path {
-		return fmt.Errorf("data directory %q: %s: %w; choose another with --data-dir", path, at.Path, at.Err)
+		return fmt.Errorf("data directory %q: %s: %w; %s", path, at.Path, at.Err, advice)
 	}
-	return fmt.Errorf("data directory %q: %w; choose another with --data-dir", path, withoutPath(err))
+	return fmt.Errorf("data directory %q: %w; %s", path, withoutPath(err), advice)
 }

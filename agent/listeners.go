@@ -113,7 +113,8 @@ func bindError(err error) error {
 		return errors.New("address already in use")
 	case errors.Is(err, syscall.EACCES):
 		if errors.As(err, &op) && isPrivileged(op.Addr) {
-			return errors.New("permission denied: ports below 1024 need root or CAP_NET_BIND_SERVICE")
+			return errors.New("permission denied: ports below 1024 need root or CAP_NET_BIND_SERVICE; " +
+				"for a container in the host's network, lower the host's sysctl net.ipv4.ip_unprivileged_port_start")
 		}
 		return errors.New("permission denied")
 	case errors.As(err, &op):

@@ -47,6 +47,10 @@ func readSecret(path string) ([]byte, error) {
 		return nil, fmt.Errorf("identity: %w", err)
 	case !info.Mode().IsRegular():
 		return nil, fmt.Errorf("identity %q: is not a regular file", path)
+	case info.Mode().Perm() == 0o660: // what a kubelet makes of 0600
+		return nil, fmt.Errorf("identity %q: has mode 0660, so its group can read its keys; run chmod 600 on it, and if someone may have read it, join again. "+
+			"In Kubernetes, fsGroup sets this mode at each start: add fsGroupChangePolicy: OnRootMismatch to the pod's securityContext, "+
+			"and run the chmod once in an init container with an image such as busybox", path)
 	case info.Mode().Perm()&0o077 != 0:
 		return nil, fmt.Errorf("identity %q: has mode %04o, so other users of this host may be able to read its keys; run chmod 600 on it, and if someone may have read it, join again",
 			path, info.Mode().Perm())
