@@ -228,3 +228,14 @@ func TestExampleFileHasNoFindings(t *testing.T) {
 		t.Error(found)
 	}
 }
+
+func TestPageShowsComposeFileForOneHost(t *testing.T) {
+	file, err := os.ReadFile("packaging/compose/one-host.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	page, err := os.ReadFile("docs/operations/containers.md")
+	if err != nil || !strings.Contains(string(page), "```text\n"+string(file)+"```") {
+		t.Errorf("docs/operations/containers.md must contain packaging/compose/one-host.yaml (%v)", err)
+	}
+}

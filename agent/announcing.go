@@ -9,8 +9,10 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
+	instancecopies "grapevine/internal/feature/copies"
 	"grapevine/internal/feature/hostlocal"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 // openLeases creates the leases of the instances announced on this node. It must be called after openCluster,
@@ -33,6 +35,9 @@ func (a *Agent) openLeases(file *spec.File) error {
 	a.store.PreferOwn(func(key kv.Key, own []byte, winner kv.OwnerID) bool {
 		hosts := hostlocal.Locator{View: a.store.View(), Self: o.Node, IsLocal: o.IsLocal}
 		return hosts.NeedsOwnCopy(key, own, winner)
+	})
+	a.store.RankCopies(func(e ephemeral.Entry) (string, int) {
+		return instancecopies.Describe(&hostlocal.Locator{View: a.store.View(), Self: o.Node, IsLocal: o.IsLocal}, e)
 	})
 	o.ReadPolicy = a.policy.read
 	a.leases = announcing.New(o)

@@ -62,7 +62,7 @@ func agentCommands(node any) (all []agentCommand) {
 // The agent accepts the command lines in the files for Kubernetes and Docker Compose, and supports the environment
 // variables that they set.
 func TestManifestsHaveValidCommandLines(t *testing.T) {
-	for file, want := range map[string]int{"kubernetes/voters.yaml": 1, "kubernetes/edges.yaml": 1, "compose/compose.yaml": 5} {
+	for file, want := range map[string]int{"kubernetes/voters.yaml": 1, "kubernetes/edges.yaml": 1, "compose/compose.yaml": 6, "compose/one-host.yaml": 2} {
 		text, err := os.ReadFile("../packaging/" + file)
 		if err != nil {
 			t.Fatal(err)

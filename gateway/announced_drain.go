@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/copies"
 	"grapevine/internal/feature/hostlocal"
 	"grapevine/kv"
 )
@@ -61,7 +62,7 @@ func (g *Gateway) Drained(ctx context.Context, instance kv.Key, owner kv.OwnerID
 		return fmt.Errorf("instance %s: the changes of node %s up to %d.%d are not live yet: %w", instance, owner, mark.Incarnation, mark.Seq, err)
 	}
 	if !g.isDraining(instance) {
-		return errNotDraining(instance)
+		return g.checkReplaced(instance, owner)
 	}
 	c, d := g.Table().destinationOf(instance)
 	if d == nil {
@@ -84,7 +85,7 @@ func (g *Gateway) Drained(ctx context.Context, instance kv.Key, owner kv.OwnerID
 			return inUseError{max(requests, int64(connections)), ctx.Err()}
 		}
 		if !g.isDraining(instance) {
-			return errNotDraining(instance)
+			return g.checkReplaced(instance, owner)
 		}
 	}
 }
@@ -101,7 +102,17 @@ func (e inUseError) Error() string {
 
 func (e inUseError) Unwrap() error { return e.cause }
 
-func errNotDraining(instance kv.Key) error {
+// checkReplaced is for an instance that is not draining in the live table. That is an error, unless the copy of another node has
+// replaced the owner's draining one.
+func (g *Gateway) checkReplaced(instance kv.Key, owner kv.OwnerID) error {
+	for i, entry := range copies.Of(g.source, instance) {
+		if i == 0 && entry.Draining { // the table is behind
+			break
+		}
+		if entry.Owner == owner && entry.Draining {
+			return nil
+		}
+	}
 	return fmt.Errorf("instance %s is not draining", instance)
 }
 

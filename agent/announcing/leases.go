@@ -14,6 +14,7 @@ import (
 	"grapevine/agent/tunnel"
 	"grapevine/gateway/endpoints"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/copies"
 	"grapevine/kv"
 )
 
@@ -184,6 +185,9 @@ func (l *Leases) take(a Announcement, token string) (*Lease, error) {
 		leases: l, id: rand.Text(), announcement: a, token: token, sentStart: sentStart, out: &outbox{aliveEvery: aliveEvery},
 		reported: initialStatus(a.Instance), operatorDrains: l.operatorDrains(a.Key, sentStart, former),
 	}
+	if former == nil {
+		lease.inheritFromCopy()
+	}
 	lease.draining = drainingBy(a.Instance.Status == statusDraining, lease.operatorDrains)
 	lease.current = lease.reported
 	if err := lease.begin(); err != nil {
@@ -257,7 +261,10 @@ func (l *Leases) startedBefore(key kv.Key) spec.Time {
 
 // stored returns the instance that this node has announced under a key, or nil.
 func (l *Leases) stored(key kv.Key) (*spec.Instance, kv.Entry) {
-	entry, there := l.o.Store.View().Get(key)
+	entry, there := copies.At(l.o.Store, key, l.o.Node)
+	if !there {
+		entry, there = l.o.Store.View().Get(key)
+	}
 	if !there || entry.Own == nil || entry.Own.Owner != l.o.Node {
 		return nil, entry
 	}

@@ -49,7 +49,7 @@ func (a *API) setWeight(c *operation.Call) error {
 			return err
 		}
 	}
-	return a.atOwner(c, weightBody, func(key kv.Key) error {
+	return a.atOwner(c, weightBody, func(c *operation.Call, key kv.Key) error {
 		var asked InstanceWeight
 		if err := c.Document(weightBody.Limit, &asked); err != nil {
 			return err
@@ -62,7 +62,7 @@ func (a *API) setWeight(c *operation.Call) error {
 }
 
 func (a *API) resetWeight(c *operation.Call) error {
-	return a.atOwner(c, nil, func(key kv.Key) error { return a.answerWeight(c, key, InstanceWeight{}) })
+	return a.atOwner(c, nil, func(c *operation.Call, key kv.Key) error { return a.answerWeight(c, key, InstanceWeight{}) })
 }
 
 func (a *API) answerWeight(c *operation.Call, key kv.Key, w InstanceWeight) error {

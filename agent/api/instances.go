@@ -14,6 +14,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/copies"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
@@ -215,7 +216,7 @@ func newInstance(entry kv.Entry, names map[string]string) Instance {
 }
 
 func (a *API) drainInstance(c *operation.Call) error {
-	return a.atOwner(c, nil, func(key kv.Key) error {
+	return a.atOwner(c, nil, func(c *operation.Call, key kv.Key) error {
 		ctx, cancel := c.WithTimeout(operatorDrain)
 		defer cancel()
 		return c.Result(a.Leases.Drain(ctx, key, "by "+cmp.Or(c.Author(), "an operator")))
@@ -223,15 +224,14 @@ func (a *API) drainInstance(c *operation.Call) error {
 }
 
 func (a *API) undrainInstance(c *operation.Call) error {
-	return a.atOwner(c, nil, func(key kv.Key) error {
+	return a.atOwner(c, nil, func(c *operation.Call, key kv.Key) error {
 		err := a.Leases.Undrain(key)
 		return c.Result(UndrainResult{Undrained{Route: c.Named[0], Instance: c.Named[1]}, a.deadNodes("")}, err)
 	})
 }
 
-// atOwner executes a request on the node that announces the instance: here, or by forwarding it. body is nil if
-// the operation has none.
-func (a *API) atOwner(c *operation.Call, body *operation.Body, here func(kv.Key) error) error {
+// atOwner executes a request on the nodes that announce the instance. body is nil if the operation has none.
+func (a *API) atOwner(c *operation.Call, body *operation.Body, here func(*operation.Call, kv.Key) error) error {
 	if err := a.checkNotDiscovered(c.Named[0], c.Named[1]); err != nil {
 		return err
 	}
@@ -244,10 +244,23 @@ func (a *API) atOwner(c *operation.Call, body *operation.Body, here func(kv.Key)
 	if !there || entry.Own == nil {
 		return operation.CodeNotFound.Errorf("instance %s/%s: is not announced; GET /v1/instances lists all instances", c.Named[0], c.Named[1]).About(text)
 	}
-	owner := string(entry.Own.Owner)
+	execute := func(c *operation.Call, owner kv.OwnerID) error {
+		return a.atNode(c, body, string(owner), func() error { return here(c, key) })
+	}
+	if c.Listener != Peers {
+		return a.atAllCopies(c, key, entry.Own.Owner, execute)
+	}
+	if own, found := copies.At(a.Store, key, kv.OwnerID(a.BareNode().ID)); found {
+		entry = own
+	}
+	return execute(c, entry.Own.Owner)
+}
+
+// atNode executes a request about an instance on one of its owners: here, or by forwarding it.
+func (a *API) atNode(c *operation.Call, body *operation.Body, owner string, here func() error) error {
 	switch {
 	case owner == a.BareNode().ID && a.Leases != nil:
-		return here(key)
+		return here()
 	case c.Listener == Peers:
 		return operation.CodeLoop.Errorf("instance %s/%s: another node forwarded the request to node %q, which does not have the instance", c.Named[0], c.Named[1], a.BareNode().Name)
 	}

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"grapevine/agent/agenttest"
 	"grapevine/internal/testing/dockertest"
 	"grapevine/internal/testing/testutil"
 )
@@ -71,4 +72,50 @@ func TestStatesOfAContainer(t *testing.T) {
 	engine.Kill("a", 15)
 	engine.Remove("a")
 	p.awaitText(list, `"instances":[]`, `"state":"stopped"`)
+}
+
+func TestTwoAnnouncersRestartInTurn(t *testing.T) {
+	t.Parallel()
+	run, first, second := startForCanaries(t)
+	nodes := []*agenttest.Node{first, second}
+	inside := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer inside.Close()
+	engine := dockertest.Start(t)
+	engine.Run(dockertest.Container{
+		ID: "a", Name: "app", Labels: map[string]string{"grapevine.path": "/app"},
+		Ports: map[string][]string{"8080/tcp": {inside.Listener.Addr().String()}},
+	})
+	var announcers [2]*wrapped
+	start := func(i int) {
+		w := startWrapped(t, []string{"DOCKER_HOST=" + engine.Host()}, "--addr", "http://"+nodes[i].Addresses()["admin"], "--docker", "--drain", "1m")
+		testutil.Eventually(t, "the announcement", func() bool { return strings.Contains(w.output.String(), "msg=announced") })
+		announcers[i] = w
+	}
+	await := func(status int) {
+		t.Helper()
+		for _, n := range nodes {
+			n.Await(http.StatusText(status), func() bool { got, _ := n.Get("/app"); return got == status })
+		}
+	}
+	restartInTurn := func(status int) {
+		t.Helper()
+		await(status)
+		for i, w := range announcers {
+			w.signal(syscall.SIGTERM)
+			w.code()
+			testutil.Contains(t, w.output.String(), "msg=drained")
+			await(status)
+			start(i)
+		}
+		await(status)
+	}
+	start(0)
+	start(1)
+	restartInTurn(http.StatusOK)
+	run.want("instances weight app/a 7", 0)
+	run.want("instances drain app/a", 0)
+	restartInTurn(http.StatusServiceUnavailable)
+	run.want("instances list -o json", 0, `"operatorWeight": 7`)
+	first.MustCall("DELETE", "/v1/instances/app/a/drain", nil, nil)
+	await(http.StatusOK)
 }

@@ -156,9 +156,11 @@ func (i *Instance) Draining() bool {
 	return i.Ownership.Draining || (i.Spec != nil && i.Spec.Status == StatusDraining)
 }
 
-// sameProcess reports whether two announcements come from one process, which can serve several routes.
+// sameProcess reports whether two announcements come from one process, which can serve several routes. With two
+// announcers, the copies that are shown for its routes may belong to different nodes.
 func (i *Instance) sameProcess(other *Instance) bool {
-	return i.ID == other.ID && i.Ownership.Owner == other.Ownership.Owner
+	canBeCopies := i.Ownership.Orphaned == other.Ownership.Orphaned && !i.readOnly() && !other.readOnly()
+	return i.ID == other.ID && (i.Ownership.Owner == other.Ownership.Owner || canBeCopies)
 }
 
 // newer is a comparison function for instances with the same address. Only the first instance in the sorted order

@@ -41,6 +41,7 @@ type Keys struct {
 	part       *Change                                        // a change of which only some parts have arrived
 	own        *Own                                           // nil until Keys.Own
 	prefersOwn func(key Key, own []byte, winner OwnerID) bool // see PreferOwn
+	describe   func(Entry) (subject string, rank int)         // see RankCopies
 
 	// dirty holds the names of the local values to write, see KeepOwned.
 	dirty map[string]bool
@@ -233,6 +234,7 @@ func (k *Keys) winner(key Key) (best *ownerLog) {
 			own = l
 		}
 	}
+	best = k.bestCopy(key, best)
 	hasLost := own != nil && best != nil && own != best
 	if hasLost && k.prefersOwn != nil && k.prefersOwn(key, own.live[key].value, best.owner) {
 		return own

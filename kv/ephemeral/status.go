@@ -162,7 +162,7 @@ func (k *Keys) OwnedBy(owner OwnerID) []Entry {
 }
 
 // Duplicates returns the keys with a prefix that hide a different value of another active owner, and the owners that are shown.
-// A value that is draining, or whose owner restarts, doesn't count as hidden.
+// A value that is draining or a copy, or whose owner restarts, doesn't count as hidden.
 func (k *Keys) Duplicates(prefix string) map[Key]OwnerID {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -172,8 +172,9 @@ func (k *Keys) Duplicates(prefix string) map[Key]OwnerID {
 			continue
 		}
 		shown := k.winner(key)
+		copies := k.copiesOf(key, shown)
 		for _, l := range holders {
-			wanted := l.state == Active && l.held == 0 && !l.live[key].draining
+			wanted := l.state == Active && l.held == 0 && !l.live[key].draining && !slices.Contains(copies, l)
 			if wanted && !bytes.Equal(l.live[key].value, shown.live[key].value) {
 				found[key] = shown.owner
 			}

@@ -20,6 +20,16 @@ x-voter: &voter
     AGENT_KEEP_SECRET: file:/voter-secret/secret
     AGENT_KEEP_EDGE_TOKEN: file:/edge-token/token
 
+# Announces the containers of this machine. Access to Docker's socket is as powerful as root on the host.
+x-announcer: &announcer
+  image: ${IMAGE:-grapevine:latest}
+  command: [announce, --docker, --docker-network, grapevine_default]
+  user: "0:0"
+  read_only: true
+  restart: unless-stopped
+  healthcheck: {disable: true}
+  depends_on: [node-1, node-2, node-3] # so that it stops before them
+
 services:
   node-1:
     <<: *voter
@@ -42,19 +52,20 @@ services:
   edge:
     <<: *node
     environment: {AGENT_JOIN: *voters, AGENT_TOKEN_FILE: /edge-token/token, AGENT_LEAVE_ON_STOP: "true"}
-    depends_on: {node-1: {condition: service_healthy}}
+    depends_on: # it must stop before the voters, because leaving needs a quorum
+      node-1: {condition: service_healthy}
+      node-2: {condition: service_started}
+      node-3: {condition: service_started}
     ports: ["8080"]
     volumes: ["edge-token:/edge-token:ro"]
 
-  # Announces the containers of this machine to node-1. Access to Docker's socket is as powerful as root on the host.
+  # Both announce all containers, so either of them, or its node, can stop.
   announce:
-    image: ${IMAGE:-grapevine:latest}
-    command: [announce, --docker, --docker-network, grapevine_default]
-    user: "0:0"
-    read_only: true
-    restart: unless-stopped
-    healthcheck: {disable: true}
+    <<: *announcer
     volumes: ["/var/run/docker.sock:/var/run/docker.sock", "data-1:/data"]
+  announce-2:
+    <<: *announcer
+    volumes: ["/var/run/docker.sock:/var/run/docker.sock", "data-2:/data"]
 
   shop:
     image: nginx:alpine

@@ -1,0 +1,30 @@
+package announcing
+
+import (
+	"grapevine/gateway/spec"
+	"grapevine/internal/feature/copies"
+	"grapevine/internal/feature/hostlocal"
+	"grapevine/kv"
+	"grapevine/kv/ephemeral"
+)
+
+// inheritFromCopy gives a new lease the operator's drain and weight of an equal announcement at another node. They thus
+// survive when the announcers restart in turn.
+func (l *Lease) inheritFromCopy() {
+	o, key := &l.leases.o, l.Key()
+	hosts := &hostlocal.Locator{View: o.Store.View(), Self: o.Node, IsLocal: o.IsLocal}
+	shown, there := hosts.View.Get(key)
+	if !there || shown.Own == nil || shown.Own.Owner == o.Node || shown.Own.Orphaned || shown.Own.Mark.ReadOnly() {
+		return
+	}
+	ours, _ := copies.Describe(hosts, ephemeral.Entry{Key: key, Value: l.value(), Ownership: kv.Ownership{Owner: o.Node}})
+	theirs, _ := copies.Describe(hosts, ephemeral.Entry{Key: key, Value: shown.Value, Ownership: *shown.Own})
+	if ours == "" || ours != theirs {
+		return
+	}
+	decoded, err := spec.Decode(string(key), shown.Value, spec.FormJSON)
+	if other, ok := decoded.Value.(*spec.Instance); ok && err == nil {
+		l.announcement.Instance.OperatorWeight = other.OperatorWeight
+		l.operatorDrains = shown.Own.Draining && other.Status == statusDraining
+	}
+}
