@@ -40,9 +40,14 @@ func (t *Table) Service(id string) (ServiceStatus, bool) {
 
 func (t *Table) serviceStatus(f *plan.Fleet) ServiceStatus {
 	s := ServiceStatus{ID: f.ID, Since: f.InactiveSince().UTC(), Instances: len(f.Members)}
+	s.State, s.Why = f.State(t.observeService(f))
+	return s
+}
+
+func (t *Table) observeService(f *plan.Fleet) plan.Observation {
 	o := plan.Observation{Maintenance: t.windows.ActiveFor(f.ID, t.now()), Hidden: t.preceded(f.ID)}
 	r := t.routes.Get(plan.RoutePrefix + f.ID)
-	if s.Since.IsZero() {
+	if f.InactiveSince().IsZero() {
 		o.Hidden = cmp.Or(t.unused(f), o.Hidden)
 		o.Unusable = t.clusters.Get(plan.ClusterPrefix + f.ID).WhyUnusable()
 		if o.Hidden != "" && r != nil && r.planned.Blocked {
@@ -51,8 +56,7 @@ func (t *Table) serviceStatus(f *plan.Fleet) ServiceStatus {
 	} else if r != nil && r.planned.Layer == plan.LayerStatic && r.clusterID() != f.ID {
 		o.Maintenance = false // the file's route has taken over, and ignores it
 	}
-	s.State, s.Why = f.State(o)
-	return s
+	return o
 }
 
 // ServiceRecords returns the values that belong below plan.ServicePrefix, by the ids of the services.

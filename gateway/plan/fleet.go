@@ -93,9 +93,8 @@ func (p *planner) validateFleet(key string) *Verdict {
 	if len(sound) > 0 {
 		p.holdElection(f, preferTrusted(sound))
 	}
-	due, known := p.decideState(f)
-	p.noteDue(key, due)
-	if !known {
+	p.noteDue(key, p.completeFleet(f))
+	if f.keeps == keepNothing {
 		return nil
 	}
 	v.Sum = f.sum
@@ -225,7 +224,7 @@ func (c *Cluster) useInstances(key string, f *Fleet, v *Verdict) (sum digest) {
 	switch {
 	case !f.hasCluster() || c.Policy.Discover != nil:
 	case !f.hasDestinations():
-		if c.Layer == LayerAnnounced || (f.maintained && !operators) {
+		if c.Layer == LayerAnnounced || (f.facts.maintained && !operators) {
 			c.requireTokensOf(f.elected.route)
 		}
 	case operators:

@@ -309,7 +309,7 @@ func (p *planner) record(key string, now *Verdict) {
 		for _, cluster := range old.Looked {
 			p.userEdit.Del(cluster + " " + key)
 			dropped := now == nil || !slices.Contains(now.Looked, cluster)
-			if dropped && p.fleet(cluster) != nil && p.fleet(cluster).keepsCluster { // this plan has validated its clusters already
+			if dropped && p.fleet(cluster) != nil && p.fleet(cluster).facts.referenced { // this plan has validated its clusters already
 				p.noteDue(InstancePrefix+cluster, p.now)
 			}
 		}

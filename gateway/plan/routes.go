@@ -61,7 +61,7 @@ func (p *planner) validateRoute(key string) *Verdict {
 	v := &Verdict{}
 	static := p.Static.Routes[IDOf(key)]
 	fleet := p.fleet(IDOf(key))
-	announced := fleet.hasDestinations() || (fleet != nil && fleet.maintained)
+	announced := fleet.hasDestinations() || (fleet != nil && fleet.facts.maintained)
 	hidden := ""
 	switch current := p.versionEdit.Get(key); {
 	case current != nil:

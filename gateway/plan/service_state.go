@@ -9,8 +9,8 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// A service outlives its instances. This file is the only place that decides its state, and how long its route and its cluster
-// stay. See docs/design/services.md#the-state-of-a-service.
+// A service outlives its instances. This file collects the facts for serviceFacts.decide, and applies its decision.
+// See docs/design/services.md#the-state-of-a-service.
 
 // ServiceState is the state of an announced service.
 type ServiceState string
@@ -44,12 +44,8 @@ type life struct {
 	asked *atomic.Int64 // Unix time of the last request, in seconds; nil while it serves
 	// elected is the current definition, or else the last one. It is nil if there has been none.
 	elected *definition
-	// maintained means that its own maintenance keeps its requests from other routes.
-	maintained bool
-	// paused means that a maintenance keeps its route without instances. Its times begin afterwards.
-	paused bool
-	// keepsCluster means that it has no instances, but a configured key refers to its cluster.
-	keepsCluster bool
+	facts   serviceFacts
+	keeps   retention
 }
 
 // Observation is what a node's live table knows about a service. The texts are reasons, or "".
@@ -60,19 +56,17 @@ type Observation struct {
 
 // State returns the state of the service, and the reason unless it serves.
 func (f *Fleet) State(o Observation) (state ServiceState, why string) {
-	switch {
-	case o.Hidden != "" && (f.isActive() || f.maintained):
-		return ServiceHidden, o.Hidden
-	case o.Maintenance && f.hasCluster():
-		return ServiceMaintenance, "a maintenance is switched on"
-	case f.isActive() && o.Unusable != "":
-		return ServiceDown, o.Unusable
-	case f.isActive():
-		return ServiceServing, ""
-	case f.state == ServiceStopped:
-		return ServiceStopped, "its last instance has drained"
+	facts := f.facts
+	facts.observed = o
+	facts.observed.Maintenance = o.Maintenance && f.hasCluster()
+	d := facts.decide()
+	if d.why != "" || d.state == ServiceServing {
+		return d.state, d.why
 	}
-	return f.state, f.whyAbsent()
+	if d.state == ServiceStopped {
+		return d.state, "its last instance has drained"
+	}
+	return d.state, f.whyAbsent()
 }
 
 // InactiveSince returns since when the service has had no instance that is meant to get requests, or the zero time.
@@ -87,11 +81,11 @@ func (f *Fleet) InactiveSince() time.Time {
 func (f *Fleet) isActive() bool { return f != nil && f.state == ServiceServing }
 
 // yields reports whether another route may take the requests of the service, unless that route is more open.
-func (f *Fleet) yields() bool { return f != nil && !f.isActive() && !f.maintained }
+func (f *Fleet) yields() bool { return f != nil && !f.isActive() && !f.facts.maintained }
 
 func (f *Fleet) hasDestinations() bool { return f != nil && len(f.destinations) > 0 }
 
-func (f *Fleet) hasCluster() bool { return f != nil && (f.route != nil || f.keepsCluster) }
+func (f *Fleet) hasCluster() bool { return f != nil && (f.route != nil || f.facts.referenced) }
 
 // Lingers reports whether the fleet's route is kept although its last instance is gone.
 func (f *Fleet) Lingers() bool { return f != nil && f.route != nil && !f.hasDestinations() }
@@ -120,50 +114,59 @@ func (f *Fleet) whyAbsent() string {
 	return "its last instance is gone"
 }
 
-// decideState completes a fleet after its election. It returns when that must be repeated, or the zero time, and whether the
-// service is still known.
-func (p *planner) decideState(f *Fleet) (due time.Time, known bool) {
+// completeFleet gives a fleet its state after its election. It returns when that must be repeated, or the zero time.
+func (p *planner) completeFleet(f *Fleet) (due time.Time) {
 	before := p.before.fleetOf(f.ID)
 	stored := p.recordOf(f.ID)
-	f.state = p.announcedState(f, before, stored)
-	if f.isActive() {
-		return due, true
+	f.facts = serviceFacts{
+		announced:  p.announcedState(f, before, stored),
+		hasMembers: len(f.Members) > 0, hasDestinations: f.hasDestinations(), hasUnready: len(f.unready) > 0,
 	}
+	if f.facts.announced != ServiceServing {
+		before = cmp.Or(before, new(Fleet))
+		p.collectHistory(f, before, stored)
+	}
+	d := f.facts.decide()
+	f.state, f.keeps = d.state, d.keeps
+	switch d.keeps {
+	case keepPausedRoute:
+		f.keepRoute(cmp.Or(stored.definition, f.elected), before) // all nodes agree on the stored one
+	case keepLingeringRoute:
+		f.Until = d.due
+		f.keepRoute(f.elected, before)
+	case keepUnreadyRoute:
+		f.keepRoute(f.unreadyDefinition(before), before)
+	}
+	return d.due
+}
+
+// collectHistory adds the times, the last definition and the remaining facts to a fleet without an active instance.
+func (p *planner) collectHistory(f, before *Fleet, stored serviceRecord) {
+	s := &f.facts
 	f.since, f.asked = p.now, new(atomic.Int64)
-	if before != nil && before.state == f.state {
+	if before.state == s.announced {
 		f.since, f.asked = before.since, before.asked
 	}
-	if f.displaced {
-		return due, len(f.Members) > 0
+	if f.displaced { // its id belongs to another cluster, so it inherits nothing
+		return
 	}
-	before = cmp.Or(before, new(Fleet))
 	f.elected = cmp.Or(f.elected, before.elected, stored.definition)
-	end, own := p.maintenanceEnd(f.ID)
+	var own, all bool
+	s.endOfOwn, own = p.maintenanceEnd(f.ID)
+	s.endOfAll, all = p.maintenanceEnd("")
 	// If a file's route has taken over, the maintenance is meant for that route.
-	f.maintained = own && f.elected != nil && (stored.Maintained || !p.before.servesFromFile(f.ID))
-	if f.hasDestinations() {
-		return end, true
-	}
-	endOfAll, all := p.maintenanceEnd("")
-	if f.maintained || (all && (before.route != nil || stored.Maintained)) {
-		f.elected = cmp.Or(stored.definition, f.elected) // all nodes agree on the stored one
-		f.keepRoute(before)
-		f.paused = true
-		return earliest(end, endOfAll), true
-	}
-	if before.paused {
+	s.maintained = own && f.elected != nil && (stored.Maintained || !p.before.servesFromFile(f.ID))
+	s.allMaintained = all && (before.route != nil || stored.Maintained)
+	if before.keeps == keepPausedRoute && !s.hasDestinations && !s.maintained && !s.allMaintained {
 		f.since = p.now
 	}
-	p.linger(f, before)
-	f.keepsCluster = f.elected != nil && (stored.Referenced || p.before.refersTo(f.ID))
-	if f.route != nil || len(f.Members) > 0 {
-		return f.Until, true
+	if before.route != nil {
+		s.lingerUntil = p.ifFuture(cmp.Or(before.Until, p.now.Add(p.Settings.linger())))
 	}
-	due = p.forgetAt(f)
-	if due.IsZero() {
-		f.state = ServiceStopped
+	if f.elected != nil && !s.hasDestinations {
+		s.referenced = stored.Referenced || p.before.refersTo(f.ID)
+		s.downUntil = p.downUntil(f)
 	}
-	return due, f.keepsCluster || !due.IsZero()
 }
 
 // announcedState returns the state that the instances show. Without any, it depends on how the last ones have ended.
@@ -199,35 +202,35 @@ func (p *planner) beginsToDrain(m Member) bool {
 	return now != nil && now.Draining() && !m.Draining()
 }
 
-// linger keeps the route for a while after the last instance or a maintenance, and then while an instance is unready.
-func (p *planner) linger(f, before *Fleet) {
-	until := cmp.Or(before.Until, p.now.Add(p.Settings.linger()))
-	if before.route != nil && p.now.Before(until) {
-		f.Until = until
-		f.keepRoute(before)
-	} else if len(f.unready) > 0 {
-		f.elected = &definition{route: elect(preferTrusted(f.unready)).route()}
-		if before.elected != nil {
-			f.elected.protected = before.elected.protected
-		}
-		f.keepRoute(before)
+func (f *Fleet) unreadyDefinition(before *Fleet) *definition {
+	d := &definition{route: elect(preferTrusted(f.unready)).route()}
+	if before.elected != nil {
+		d.protected = before.elected.protected
 	}
+	return d
 }
 
-func (f *Fleet) keepRoute(before *Fleet) {
-	f.route = f.elected.route
+func (f *Fleet) keepRoute(d *definition, before *Fleet) {
+	f.elected, f.route = d, d.route
 	f.formerEndpoints = before.lastEndpoints()
 	f.sum = digestOf("lingering %s", spec.Encode(f.route))
 }
 
-// forgetAt returns until when a service without a route counts as down, or the zero time if it doesn't.
-func (p *planner) forgetAt(f *Fleet) time.Time {
-	unasked := f.since.Add(downUnasked + max(0, time.Unix(f.asked.Load(), 0).Sub(f.since)))
-	at := earliest(unasked, f.since.Add(downAtMost))
-	if f.Missed() == nil || !p.now.Before(at) || p.announced.due.Len() > maxAbsent {
+// downUntil returns until when a service would count as down after a crash, or the zero time.
+func (p *planner) downUntil(f *Fleet) time.Time {
+	if p.announced.due.Len() > maxAbsent {
 		return time.Time{}
 	}
-	return at
+	unasked := f.since.Add(downUnasked + max(0, time.Unix(f.asked.Load(), 0).Sub(f.since)))
+	return p.ifFuture(earliest(unasked, f.since.Add(downAtMost)))
+}
+
+// ifFuture returns the zero time if at has passed.
+func (p *planner) ifFuture(at time.Time) time.Time {
+	if p.now.Before(at) {
+		return at
+	}
+	return time.Time{}
 }
 
 // earliest ignores a zero time.

@@ -1,0 +1,70 @@
+package plan
+
+import "time"
+
+// serviceFacts is everything that the state of a service depends on.
+type serviceFacts struct {
+	announced ServiceState // what its instances show, or how the last ones have ended
+
+	hasMembers, hasDestinations, hasUnready bool
+
+	maintained    bool // its own maintenance keeps its requests from other routes
+	allMaintained bool // the maintenance of the whole gateway keeps its route
+	referenced    bool // it has no destinations, but a configured key refers to its cluster
+
+	// Each of these times is in the future, or zero.
+	endOfOwn, endOfAll time.Time // of the two maintenances
+	lingerUntil        time.Time
+	downUntil          time.Time
+
+	// observed is known only after a table has been built from the plan. It changes reports, but never the routing.
+	observed Observation
+}
+
+// retention is what a plan keeps of a service.
+type retention uint8
+
+const (
+	keepNothing        retention = iota
+	keepState                    // no route
+	keepElectedRoute             // that of its destinations
+	keepPausedRoute              // the last route, during a maintenance; the service's times begin afterwards
+	keepLingeringRoute           // the last route, for a limited time
+	keepUnreadyRoute             // that of its unready instances
+)
+
+type serviceDecision struct {
+	state ServiceState
+	keeps retention
+	due   time.Time // when it must be repeated, or zero
+	why   string    // if an observation has decided the state; keeps and due are then not set
+}
+
+// decide is the only function that decides the state of a service, and what stays of it.
+func (s serviceFacts) decide() serviceDecision {
+	active := s.announced == ServiceServing
+	switch {
+	case s.observed.Hidden != "" && (active || s.maintained):
+		return serviceDecision{state: ServiceHidden, why: s.observed.Hidden}
+	case s.observed.Maintenance:
+		return serviceDecision{state: ServiceMaintenance, why: "a maintenance is switched on"}
+	case s.observed.Unusable != "" && active:
+		return serviceDecision{state: ServiceDown, why: s.observed.Unusable}
+	case s.hasDestinations:
+		return serviceDecision{state: s.announced, keeps: keepElectedRoute, due: s.endOfOwn}
+	case s.maintained || s.allMaintained:
+		return serviceDecision{state: s.announced, keeps: keepPausedRoute, due: earliest(s.endOfOwn, s.endOfAll)}
+	case !s.lingerUntil.IsZero():
+		return serviceDecision{state: s.announced, keeps: keepLingeringRoute, due: s.lingerUntil}
+	case s.hasUnready:
+		return serviceDecision{state: s.announced, keeps: keepUnreadyRoute}
+	case s.hasMembers:
+		return serviceDecision{state: s.announced, keeps: keepState}
+	case s.announced == ServiceDown && !s.downUntil.IsZero():
+		return serviceDecision{state: ServiceDown, keeps: keepState, due: s.downUntil}
+	case s.referenced:
+		return serviceDecision{state: ServiceStopped, keeps: keepState}
+	default:
+		return serviceDecision{state: ServiceStopped, keeps: keepNothing}
+	}
+}
