@@ -27,8 +27,8 @@ var Announce = command.Command{
 	Description: "Runs COMMAND, announces it to the gateways of the cluster when it is ready, and withdraws it when it ends. On\n" +
 		"SIGTERM, SIGINT and SIGQUIT, it waits until no gateway uses the service, and then forwards the signal, so that no request\n" +
 		"fails; a second signal is forwarded immediately. HUP, USR1 and USR2 are forwarded. COMMAND is stopped when agent announce\n" +
-		"ends. Except at a terminal or after kill -9, the rest of its process group then receives the signal, and is killed after 10s. A service that still\n" +
-		"answers 5s after SIGQUIT is announced again. Under systemd, set KillMode=mixed.\n" +
+		"ends. Except at a terminal or after kill -9, the rest of its process group then receives the signal, and is killed after --stop-timeout.\n" +
+		"A service that still answers 5s after SIGQUIT is announced again. Under systemd, set KillMode=mixed.\n" +
 		"Without COMMAND, the service is announced until you interrupt the command.\n" +
 		"If the agent can't be reached, the announcement is repeated until it can; the instance keeps its id.\n" +
 		"The exit code is that of COMMAND, or 128+n after signal n. 125: agent announce failed, for example because the\n" +
@@ -56,6 +56,8 @@ var ownFlags = []command.Flag{
 	{Name: "wait-host", Usage: "send `HOST` in the Host header with --wait-http and --check-http (default: the host of the service's address)"},
 	{Name: "wait-timeout", Value: "60s", Usage: "stop COMMAND if --wait-http does not succeed within `DURATION`"},
 	{Name: "drain", Value: "5s", Usage: "wait up to `DURATION` for the gateways before COMMAND receives the signal to stop"},
+	{Name: "stop-timeout", Value: "10s", Usage: "kill the rest of the process group `DURATION` after COMMAND has ended"},
+	{Name: "notify", Usage: "report readiness to systemd (Type=notify) when the check has passed and the gateways have applied the announcement, or 5s after the check"},
 	{Name: "require-auth", Usage: "reject requests without a valid token of a provider in gateway/config/auth"},
 	{Name: "allow-anonymous", Usage: "require no token, unless an operator does"},
 	{Name: "endpoint", Repeated: true, Usage: "an `ENDPOINT` of the service, like 'POST /orders/{id} timeout=5s claim.scope=orders:write'; may be repeated (default: the service receives all requests)"},
@@ -81,6 +83,8 @@ type Wrapping struct {
 	// probeHost is the Host header of the probe. Empty: the host of the URL.
 	probeHost   string
 	waitTimeout time.Duration
+	stopTimeout time.Duration
+	notify      bool
 	drain       time.Duration
 	timeout     time.Duration // of a request to the agent
 	command     []string
@@ -146,6 +150,8 @@ func ReadWrapping(c *urfave.Context) (w Wrapping, err error) {
 		w.Config.Heartbeat = f.duration("heartbeat")
 	}
 	w.drain, w.waitTimeout, w.timeout = f.duration("drain"), f.duration("wait-timeout"), f.duration("timeout")
+	w.stopTimeout = f.duration("stop-timeout")
+	w.notify = c.Bool("notify")
 	w.Config.Token = f.token()
 	if f.given("docker-network") {
 		f.problem("--docker-network: needs --docker")

@@ -88,8 +88,8 @@ func (w *Wrapping) awaitPort(ctx context.Context) error {
 			return conn.Close()
 		}
 		if !sleep.For(ctx, probeEvery) {
-			return fmt.Errorf("--tunnel: nothing listens on %s after %s: give the service's port with --port, or omit it and let the command listen on $PORT",
-				strings.Join(addresses, " or "), w.waitTimeout)
+			return fmt.Errorf("--tunnel: nothing listens on %s after %s: give the service's port with --port, or omit it and let the command listen on $PORT; %s",
+				strings.Join(addresses, " or "), w.waitTimeout, slowStartHint)
 		}
 	}
 }

@@ -63,10 +63,7 @@ func (c *child) run(started chan<- error) {
 // signal sends a signal, unless the command has ended.
 func (c *child) signal(s syscall.Signal) { _ = c.command.Process.Signal(s) }
 
-const (
-	groupGrace = 10 * time.Second // the same as that of docker stop
-	groupPoll  = 20 * time.Millisecond
-)
+const groupPoll = 20 * time.Millisecond
 
 // stopGroup ends the processes that the command has left behind, such as the server of npm start. They get s, and further
 // signals from more. It reports whether it had to kill them. Call it after the command has ended.

@@ -28,6 +28,8 @@ const (
 	survivesAfter = 5 * time.Second // a program that stops on SIGQUIT has closed its port by then
 )
 
+const slowStartHint = "if the service needs more time to start, raise --wait-timeout"
+
 // probes reads the flags for the requests to the service. It needs the service's address.
 func (f *announceFlags) probes(w *Wrapping) {
 	for _, flag := range []string{"wait-http", "check-http"} {
@@ -86,7 +88,7 @@ func (w *Wrapping) await(parent context.Context) error {
 			remind(err)
 		}
 		if !sleep.For(ctx, probeEvery) {
-			return cmp.Or(context.Cause(parent), fmt.Errorf("%s: %s: no 2xx response within %s: %w", flag, w.origin+path, w.waitTimeout, last))
+			return cmp.Or(context.Cause(parent), fmt.Errorf("%s: %s: no 2xx response within %s: %w; %s", flag, w.origin+path, w.waitTimeout, last, slowStartHint))
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"grapevine/announce"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/systemd"
 )
 
 // The exit codes of agent announce itself. They are the same as those of env(1) and of container tools.
@@ -28,6 +29,7 @@ type wrapper struct {
 	Wrapping
 	child     *child // nil: none
 	announcer *announce.Announcer
+	systemd   *systemd.Manager // nil without --notify
 
 	signals chan os.Signal
 	begun   chan begin              // the result of the first announcement
@@ -54,6 +56,9 @@ func wrap(p *command.Program, asked Wrapping) error {
 	w.survived = make(chan struct{}, 1)
 	if len(w.command) > 0 {
 		w.warnIfTaken()
+	}
+	if w.notify {
+		w.takeNotifySocket()
 	}
 	// Signals are caught before the command starts, so that none for it is lost.
 	signal.Notify(w.signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
@@ -105,11 +110,18 @@ func (w *wrapper) begin(ctx context.Context) {
 	if w.announced != nil {
 		w.Config.FindAddress = w.addressOfPort // the agent may restart at another address
 	}
+	started := make(chan *announce.Announcer, 1)
+	if err == nil && w.systemd != nil {
+		go w.notifyReady(w.life, started)
+	}
 	var a *announce.Announcer
 	if err == nil {
 		// From here on, gateways may send requests to the service, so it must be drained. Signals no longer
 		// cancel this.
 		a, err = announce.Start(context.Background(), w.Config)
+	}
+	if err == nil {
+		started <- a
 	}
 	w.begun <- begin{a, err}
 	if err == nil && w.announced != nil {
@@ -168,8 +180,8 @@ func (w *wrapper) run(exited <-chan error) error {
 			}
 		case err := <-exited:
 			w.close()
-			if w.child.stopGroup(cmp.Or(w.stop, syscall.SIGTERM), w.signals, groupGrace) {
-				w.Config.Logger.Warn("processes that the command has left behind were killed", "after", groupGrace)
+			if w.child.stopGroup(cmp.Or(w.stop, syscall.SIGTERM), w.signals, w.stopTimeout) {
+				w.Config.Logger.Warn("processes that the command has left behind were killed; if they need more time, raise --stop-timeout", "after", w.stopTimeout)
 			}
 			return cmp.Or(failed, err)
 		}
