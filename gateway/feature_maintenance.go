@@ -126,7 +126,8 @@ func (t *Table) OwnsCluster(id string, owns func(key string) bool) bool {
 }
 
 func (t *Table) hasCluster(id string) bool {
-	if t.plan.Verdicts.Get(plan.ClusterPrefix+id) != nil || t.plan.Verdicts.Get(plan.InstancePrefix+id).GetFleet().Missed() != nil {
+	service := t.plan.Verdicts.Get(plan.InstancePrefix + id).GetFleet()
+	if t.plan.Verdicts.Get(plan.ClusterPrefix+id) != nil || service.Missed() != nil || service.IsDormant() {
 		return true
 	}
 	v := t.plan.Verdicts.Get(plan.RoutePrefix + id)

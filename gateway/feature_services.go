@@ -24,7 +24,9 @@ type ServiceStatus struct {
 func (t *Table) Services() []ServiceStatus {
 	list := []ServiceStatus{}
 	for _, v := range t.plan.Verdicts.Under(plan.InstancePrefix) {
-		list = append(list, t.serviceStatus(v.Fleet))
+		if !v.Fleet.IsDormant() {
+			list = append(list, t.serviceStatus(v.Fleet))
+		}
 	}
 	return list
 }
@@ -32,7 +34,7 @@ func (t *Table) Services() []ServiceStatus {
 // Service returns the announced service with a route id.
 func (t *Table) Service(id string) (ServiceStatus, bool) {
 	f := t.plan.Verdicts.Get(plan.InstancePrefix + id).GetFleet()
-	if f == nil {
+	if f == nil || f.IsDormant() {
 		return ServiceStatus{}, false
 	}
 	return t.serviceStatus(f), true

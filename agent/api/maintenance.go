@@ -110,6 +110,7 @@ func (a *API) beginMaintenance(c *operation.Call) error {
 		if c.Scope().Limited() {
 			hint = "" // it may name another owner's cluster
 		}
+		hint += "; if it is an announced service, begin the maintenance first and then stop it: a node forgets a stopped service after an hour, or when the node restarts"
 		return operation.CodeNotFound.Errorf("cluster %q: does not exist%s", cluster, hint).About(string(key))
 	}
 	value, notices, err := a.maintenanceOf(c, key)

@@ -107,6 +107,7 @@ func TestInvalidMaintenance(t *testing.T) {
 		status             int
 		want               string
 	}{
+		{"PUT", "/v1/maintenance/forgotten", "", 404, "begin the maintenance first"},
 		{"PUT", "/v1/maintenance/shopp", "", 404, `does not exist (did you mean \"shop\"?)`},
 		{"PUT", "/v1/maintenance/a%20b", "", 400, "gateway/maintenance/a b"},
 		{"PUT", "/v1/maintenance/shop", "enabled:true,reson:x", 422, `did you mean \"reason\"?`},

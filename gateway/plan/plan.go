@@ -34,6 +34,7 @@ type Plan struct {
 	Counts    counts
 	sum       digest // of all verdicts, independent of their order
 
+	dormant     int    // how many entries of announced.due belong to dormant services
 	operatorSum digest // of the served versions of the operators' keys
 
 	// ID identifies this plan. Base is the ID of the plan from which this one was built, or nil. A pointer to
@@ -91,7 +92,7 @@ func (c *counts) add(v *Verdict, n int) {
 		return
 	}
 	c.Hidden += n * len(v.Hidden)
-	if v.Fleet != nil && !v.Fleet.isActive() {
+	if v.Fleet != nil && !v.Fleet.isActive() && !v.Fleet.IsDormant() {
 		c.Inactive += n
 	}
 	if v.Cluster.Standbys() != nil {

@@ -81,6 +81,7 @@ func build(previous *Plan, static *spec.File, view kv.View, e Environment, kept 
 	p.hosts = hostlocal.Locator{View: view, Self: kv.OwnerID(e.NodeID), IsLocal: e.IsLocal}
 	if previous != nil {
 		p.announced.due = previous.announced.due
+		p.dormant = previous.dormant
 	}
 	if previous != nil && previous.Static == static {
 		if _, follows := view.ChangedSince(previous.View); follows {

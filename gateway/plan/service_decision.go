@@ -16,6 +16,7 @@ type serviceFacts struct {
 	endOfOwn, endOfAll time.Time // of the two maintenances
 	lingerUntil        time.Time
 	downUntil          time.Time
+	rememberUntil      time.Time
 
 	// observed is known only after a table has been built from the plan. It changes reports, but never the routing.
 	observed Observation
@@ -26,6 +27,7 @@ type retention uint8
 
 const (
 	keepNothing        retention = iota
+	keepDefinition               // only for a later maintenance
 	keepState                    // no route
 	keepElectedRoute             // that of its destinations
 	keepPausedRoute              // the last route, during a maintenance; the service's times begin afterwards
@@ -64,6 +66,8 @@ func (s serviceFacts) decide() serviceDecision {
 		return serviceDecision{state: ServiceDown, keeps: keepState, due: s.downUntil}
 	case s.referenced:
 		return serviceDecision{state: ServiceStopped, keeps: keepState}
+	case s.announced == ServiceStopped && !s.rememberUntil.IsZero():
+		return serviceDecision{state: ServiceStopped, keeps: keepDefinition, due: s.rememberUntil}
 	default:
 		return serviceDecision{state: ServiceStopped, keeps: keepNothing}
 	}

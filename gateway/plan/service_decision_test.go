@@ -38,6 +38,8 @@ func TestServiceDecision(t *testing.T) {
 		{"crashed", facts{announced: down, downUntil: late, referenced: true}, down, keepState, late, true},
 		{"referenced", facts{announced: down, referenced: true}, stopped, keepState, never, true},
 		{"crashed long ago", facts{announced: down}, stopped, keepNothing, never, true},
+		{"stopped lately", facts{announced: stopped, rememberUntil: soon, downUntil: late}, stopped, keepDefinition, soon, true},
+		{"stopped and referenced", facts{announced: stopped, rememberUntil: soon, referenced: true}, stopped, keepState, never, true},
 		{"stopped", facts{announced: stopped, downUntil: late}, stopped, keepNothing, never, true},
 	} {
 		got := row.facts.decide()

@@ -36,11 +36,15 @@ const (
 	maxAbsent   = 1000
 )
 
+// A maintenance can bring a stopped service back for this long. maxAbsent limits these services separately.
+const rememberStopped = time.Hour
+
 // life is the part of a fleet that outlives its instances.
 type life struct {
 	// state is what the announcements show. It is never ServiceMaintenance: see Fleet.State.
 	state ServiceState
 	since time.Time     // when this node saw state begin
+	left  time.Time     // when it last had an instance or a paused route
 	asked *atomic.Int64 // Unix time of the last request, in seconds; nil while it serves
 	// elected is the current definition, or else the last one. It is nil if there has been none.
 	elected *definition
@@ -90,6 +94,10 @@ func (f *Fleet) hasCluster() bool { return f != nil && (f.route != nil || f.fact
 // Lingers reports whether the fleet's route is kept although its last instance is gone.
 func (f *Fleet) Lingers() bool { return f != nil && f.route != nil && !f.hasDestinations() }
 
+// IsDormant reports whether a stopped service is only remembered so that a maintenance can bring its route back. It has no effect on
+// requests or reports. f may be nil.
+func (f *Fleet) IsDormant() bool { return f != nil && f.keeps == keepDefinition }
+
 // Missed returns the last route of a service that has crashed, or nil. Its requests must be reported to NoteRequest.
 func (f *Fleet) Missed() *spec.Route {
 	if f == nil || f.state != ServiceDown || f.elected == nil {
@@ -128,7 +136,12 @@ func (p *planner) completeFleet(f *Fleet) (due time.Time) {
 	}
 	d := f.facts.decide()
 	f.state, f.keeps = d.state, d.keeps
+	if before.IsDormant() {
+		p.dormant--
+	}
 	switch d.keeps {
+	case keepDefinition:
+		p.dormant++
 	case keepPausedRoute:
 		f.keepRoute(cmp.Or(stored.definition, f.elected), before) // all nodes agree on the stored one
 	case keepLingeringRoute:
@@ -160,12 +173,19 @@ func (p *planner) collectHistory(f, before *Fleet, stored serviceRecord) {
 	if before.keeps == keepPausedRoute && !s.hasDestinations && !s.maintained && !s.allMaintained {
 		f.since = p.now
 	}
+	f.left = before.left
+	if len(before.Members) > 0 || before.keeps == keepPausedRoute {
+		f.left = p.now
+	}
 	if before.route != nil {
 		s.lingerUntil = p.ifFuture(cmp.Or(before.Until, p.now.Add(p.Settings.linger())))
 	}
 	if f.elected != nil && !s.hasDestinations {
 		s.referenced = stored.Referenced || p.before.refersTo(f.ID)
 		s.downUntil = p.downUntil(f)
+		if before.IsDormant() || p.dormant < maxAbsent {
+			s.rememberUntil = p.ifFuture(f.left.Add(rememberStopped))
+		}
 	}
 }
 
@@ -218,7 +238,7 @@ func (f *Fleet) keepRoute(d *definition, before *Fleet) {
 
 // downUntil returns until when a service would count as down after a crash, or the zero time.
 func (p *planner) downUntil(f *Fleet) time.Time {
-	if p.announced.due.Len() > maxAbsent {
+	if p.announced.due.Len()-p.dormant > maxAbsent {
 		return time.Time{}
 	}
 	unasked := f.since.Add(downUnasked + max(0, time.Unix(f.asked.Load(), 0).Sub(f.since)))

@@ -2,6 +2,7 @@ package backends_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http/httptest"
 	"strings"
@@ -117,5 +118,53 @@ func TestClusterStaysWhileARouteRefersToIt(t *testing.T) {
 		}
 		s.Delete(plan.ServicePrefix + "shop")
 		s.wantAfter(2*time.Second, "", "site")
+	})
+}
+
+func TestMaintenanceOfAStoppedService(t *testing.T) {
+	withTimedShop(t, func(s *timedShop) {
+		s.Do(s.Own.Drain(gatewaytest.InstanceKey("shop/a")))
+		time.Sleep(2 * time.Hour) // the hour begins when the instance leaves
+		s.crash()
+		for range 2 {
+			s.wantAfter(59*time.Minute, "", "site")
+			if there, _ := s.Gateway.Table().FindCluster("shop"); !there || len(s.Gateway.Table().Services()) > 0 {
+				s.T.Fatal("the service must be known, but not listed")
+			}
+			s.Put("gateway/maintenance/shop", `{"enabled":true}`)
+			s.wantAfter(2*time.Hour, plan.ServiceMaintenance, "maintenance")
+			s.Delete("gateway/maintenance/shop")
+		}
+		s.wantAfter(61*time.Minute, "", "site")
+		if there, _ := s.Gateway.Table().FindCluster("shop"); there {
+			s.T.Error("the service is known after an hour")
+		}
+	})
+}
+
+func TestStoppedServicesLeaveRoomForACrashedOne(t *testing.T) {
+	withTimedShop(t, func(s *timedShop) {
+		const stopped, limit = 1010, 1000
+		announce := func(key kv.Key) error { return s.Own.Put(key, fmt.Appendf(nil, `{"path":"/%s","tunnel":true}`, key)) }
+		withdraw := func(key kv.Key) error { return s.Own.Withdraw(key) }
+		for _, step := range []func(kv.Key) error{announce, s.Own.Drain, withdraw} {
+			var err error
+			for i := range stopped {
+				err = errors.Join(err, step(gatewaytest.InstanceKey(fmt.Sprintf("s%d/a", i))))
+			}
+			s.Do(err)
+		}
+		time.Sleep(time.Minute)
+		s.crash()
+		s.wantAfter(time.Minute, plan.ServiceDown, "site")
+		known := 0
+		for i := range stopped {
+			if there, _ := s.Gateway.Table().FindCluster(fmt.Sprint("s", i)); there {
+				known++
+			}
+		}
+		if known != limit {
+			s.T.Errorf("%d stopped services are known, want %d", known, limit)
+		}
 	})
 }
