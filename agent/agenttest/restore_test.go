@@ -40,7 +40,7 @@ func restoreEntries(t *testing.T, n *agenttest.Node, entries ...[]kv.Entry) stri
 	return fmt.Sprintf("%d %.600s", response.StatusCode, body)
 }
 
-// Each of these snapshots needs two transactions, and one of them would be refused.
+// Most of these snapshots need two transactions, and one of them would be refused.
 func TestRefusedRestoreChangesNothing(t *testing.T) {
 	config := agenttest.Config(t, 1)
 	config.MaxStoreSize = 5_500_000
@@ -52,6 +52,7 @@ func TestRefusedRestoreChangesNothing(t *testing.T) {
 	const tenant = `{"hosts":["a.test"]}`
 	leader.Set("gateway/tenants/old", tenant, "all")
 	entry := func(key, value string) []kv.Entry { return []kv.Entry{{Key: kv.Key(key), Value: []byte(value)}} }
+	toService := entry("gateway/routes/r", `{"path":"/r","cluster":"shop"}`)
 	apps := largeEntries("app/%d", 17)
 	for _, c := range []struct {
 		node    *agenttest.Node
@@ -62,6 +63,8 @@ func TestRefusedRestoreChangesNothing(t *testing.T) {
 		{edge, [][]kv.Entry{largeEntries("app/%d", 23)}, "5.5 MB, the limit of node node-1"},
 		{leader, [][]kv.Entry{apps, entry("app/z", strings.Repeat("x", kv.MaxValueBytes+1))}, "too_large"},
 		{edge, [][]kv.Entry{apps, entry("gateway/tenants/new", tenant)}, "one before the last would be refused"},
+		{leader, [][]kv.Entry{apps, toService}, "announce that first"},
+		{edge, [][]kv.Entry{toService}, "announce that first"},
 		{edge, [][]kv.Entry{apps, entry("cluster/access/tokens/t", "{}")}, "only voters may write"},
 	} {
 		got := restoreEntries(t, c.node, c.entries...)

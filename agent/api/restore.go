@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 
 	"grapevine/agent/access"
 	"grapevine/agent/restore"
@@ -209,7 +210,7 @@ func (r *restoration) execute(reason string) error {
 	c.Query["message"], c.Audited = reason, true
 	w, err := r.writeAll()
 	if err != nil {
-		return err
+		return withAnnounceHint(err)
 	}
 	w.addFindings(c)
 	if r.counts != nil && !w.DryRun {
@@ -221,6 +222,26 @@ func (r *restoration) execute(reason string) error {
 		Applied: w.Applied, DryRun: w.DryRun, Notices: operation.JoinFaults(r.notices, w.Notices), Findings: w.findings, Counts: r.counts != nil,
 	})
 	return nil
+}
+
+// withAnnounceHint adds a remedy to the faults about missing clusters, because an earlier state contains no announcements.
+func withAnnounceHint(err error) error {
+	f := failureOf(err)
+	if f == nil {
+		return err
+	}
+	faults := slices.Clone(f.Problem().Faults)
+	for i, fault := range faults {
+		if strings.HasPrefix(fault.Problem, "no such cluster") {
+			faults[i].Problem += "; if it is an announced service, announce that first, and then repeat this command"
+		}
+	}
+	if slices.Equal(faults, f.Problem().Faults) {
+		return err
+	}
+	hinted := operation.InvalidValues(f.Code, faults)
+	hinted.Detail = strings.Replace(f.Detail, spec.Faults(f.Problem().Faults).Error(), hinted.Detail, 1) // it may have an introduction
+	return hinted
 }
 
 // writeAll writes the transactions in order, and returns the result of the last one.
