@@ -23,6 +23,7 @@ type Pages struct {
 	pages    map[spec.StatusClass]*page
 	backends bool
 	forAll   bool
+	detail   bool
 	logger   *slog.Logger
 }
 
@@ -38,7 +39,7 @@ func New(s *spec.ErrorPages, locate func(path string) files.Location, logger *sl
 	if !s.IsEnabled() {
 		return nil
 	}
-	p := &Pages{pages: map[spec.StatusClass]*page{}, backends: s.Backends, forAll: s.ForAll, logger: logger}
+	p := &Pages{pages: map[spec.StatusClass]*page{}, backends: s.Backends, forAll: s.ForAll, detail: s.ShowDetail, logger: logger}
 	for status, source := range s.Pages {
 		p.pages[status] = &page{html: source.HTML}
 		if source.HTML == "" {
@@ -76,7 +77,19 @@ func (p *Pages) respond(x *exchange.Exchange) {
 		return
 	}
 	page.missing.Store(false)
-	replace(x, []byte(strings.NewReplacer("{status}", status, "{correlationId}", html.EscapeString(x.CorrelationID)).Replace(text)))
+	values := []string{"{status}", status, "{correlationId}", html.EscapeString(x.CorrelationID)}
+	if p.detail {
+		values = append(values, "{detail}", html.EscapeString(detailOf(x)))
+	}
+	replace(x, []byte(strings.NewReplacer(values...).Replace(text)))
+}
+
+// detailOf returns "" for the response of a backend.
+func detailOf(x *exchange.Exchange) string {
+	if x.Reason == "" {
+		return ""
+	}
+	return x.Detail
 }
 
 func (p *Pages) pageFor(code int) (page *page, status string) {

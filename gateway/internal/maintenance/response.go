@@ -21,7 +21,7 @@ func (w *window) refuse(x *exchange.Exchange, now time.Time) {
 func (w *window) answer(x *exchange.Exchange, now time.Time) {
 	seconds := int(math.Ceil(w.retryAfter(now).Seconds()))
 	retryAfter := exchange.Field{Name: []byte("Retry-After"), Value: strconv.AppendInt(nil, int64(seconds), 10)}
-	body := w.spec.Body
+	body := strings.TrimPrefix(w.spec.Body, "\ufeff") // a byte order mark would hide the type
 	if body == "" {
 		x.Fail(errcode.Maintenance.Problem(w.detail(), retryAfter))
 		return

@@ -205,3 +205,28 @@ func TestErrorPagesInTheStore(t *testing.T) {
 		}
 	}
 }
+
+func TestErrorPagesOfAMaintenance(t *testing.T) {
+	t.Parallel()
+	backend := gatewaytest.Serve(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "private", 500) })
+	f := gatewaytest.Start(t, `
+clusters:
+  shop: {destinations: {a: '`+backend+`'}}
+routes:
+  shown: {path: /shown, cluster: shop, errorPages: {showDetail: true, backends: true, pages: {5xx: {html: "<p>{detail}"}}}}
+  plain: {path: /plain, cluster: shop, errorPages: {pages: {5xx: {html: "<p>{detail}"}}}}
+`)
+	const withReason = `{"enabled":true,"reason":"<b> {status}"}`
+	for _, row := range []struct{ window, target, want string }{
+		{`{"enabled":false}`, "/shown", "<p>"},
+		{withReason, "/shown", "<p>The service is under maintenance: &lt;b&gt; {status}."},
+		{withReason, "/plain", "<p>{detail}"},
+		{`{"enabled":true,"body":"\ufeff\n<p>later"}`, "/plain", "\n<p>later"},
+	} {
+		f.Put("gateway/maintenance/shop", row.window)
+		got := f.Get(row.target, browserAccepts)
+		if kind := got.Header.Get("Content-Type"); got.Body != row.want || kind != "text/html; charset=utf-8" {
+			t.Errorf("%s with %s: got %q as %s, want %q", row.target, row.window, got.Body, kind, row.want)
+		}
+	}
+}
