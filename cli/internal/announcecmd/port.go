@@ -37,7 +37,8 @@ func (w *Wrapping) getAtPort(ctx context.Context, path string) (failure error) {
 	var passed string
 	if last := w.announced.passed.Load(); last != nil {
 		passed = *last
-		if failure = w.getURL(ctx, passed+path); !isDialError(failure) {
+		failure = w.getURL(ctx, passed+path)
+		if !isDialError(failure) {
 			return failure
 		}
 	}
