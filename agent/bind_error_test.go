@@ -24,3 +24,12 @@ func TestPermissionDenied(t *testing.T) {
 		}
 	}
 }
+
+func TestDataDirectoryOfAnotherUser(t *testing.T) {
+	for cause, want := range map[error]bool{syscall.EACCES: true, syscall.EROFS: false} {
+		err := dataDirError("/data", &os.PathError{Path: "/data/agent.lock", Err: cause})
+		if strings.Contains(err.Error(), "chown -R") != want {
+			t.Error(err)
+		}
+	}
+}

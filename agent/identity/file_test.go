@@ -52,12 +52,15 @@ func TestOpenReturnsSavedIdentity(t *testing.T) {
 func TestFileReadableByOthersIsRefused(t *testing.T) {
 	o := identity.Options{Path: identityFile(t), Node: nodeID(1)}
 	foundAt(t, o)
-	for _, mode := range []os.FileMode{0o604, 0o640, 0o620, 0o602, 0o644, 0o666, 0o611} {
+	for _, mode := range []os.FileMode{0o604, 0o640, 0o620, 0o602, 0o644, 0o666, 0o611, 0o660} {
 		if err := os.Chmod(o.Path, mode); err != nil {
 			t.Fatal(err)
 		}
 		_, err := identity.Open(o)
 		testutil.ErrorContains(t, err, o.Path, fmt.Sprintf("mode %04o", mode), "chmod 600")
+		if mode == 0o660 {
+			testutil.ErrorContains(t, err, "fsGroupChangePolicy: OnRootMismatch", "init container")
+		}
 	}
 	if err := os.Chmod(o.Path, 0o400); err != nil {
 		t.Fatal(err)

@@ -82,19 +82,20 @@ func TestTwoAnnouncersRestartInTurn(t *testing.T) {
 	defer inside.Close()
 	engine := dockertest.Start(t)
 	engine.Run(dockertest.Container{
-		ID: "a", Name: "app", Labels: map[string]string{"grapevine.path": "/app"},
+		ID: "a", Name: "app", Labels: map[string]string{"grapevine.path": "/app", "grapevine.routes.ui.path": "/ui"},
 		Ports: map[string][]string{"8080/tcp": {inside.Listener.Addr().String()}},
 	})
 	var announcers [2]*wrapped
 	start := func(i int) {
 		w := startWrapped(t, []string{"DOCKER_HOST=" + engine.Host()}, "--addr", "http://"+nodes[i].Addresses()["admin"], "--docker", "--drain", "1m")
-		testutil.Eventually(t, "the announcement", func() bool { return strings.Contains(w.output.String(), "msg=announced") })
+		testutil.Eventually(t, "the announcement", func() bool { return strings.Count(w.output.String(), "msg=announced") >= 2 })
 		announcers[i] = w
 	}
 	await := func(status int) {
 		t.Helper()
 		for _, n := range nodes {
 			n.Await(http.StatusText(status), func() bool { got, _ := n.Get("/app"); return got == status })
+			n.Await("the other route of the port", func() bool { got, _ := n.Get("/ui"); return got == http.StatusOK })
 		}
 	}
 	restartInTurn := func(status int) {

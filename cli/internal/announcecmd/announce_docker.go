@@ -50,5 +50,14 @@ func DockerConfig(c *urfave.Context) (docker.Config, error) {
 	}}
 	return docker.Config{
 		Engine: os.Getenv("DOCKER_HOST"), Network: c.String("docker-network"), Host: agent.hostOfAgent, Announce: agent.Config,
+		InContainer: inContainer(),
 	}, f.err()
+}
+
+// inContainer looks for the files that Docker and Podman create in each container.
+func inContainer() bool {
+	return slices.ContainsFunc([]string{"/.dockerenv", "/run/.containerenv"}, func(name string) bool {
+		_, err := os.Stat(name)
+		return err == nil
+	})
 }

@@ -62,9 +62,17 @@ type settings struct {
 	disabled bool
 }
 
-func parseLabels(labels map[string]string) (s settings, err error) {
+// givenLabels maps the names that set takes to the labels as they are written.
+type givenLabels map[string]string
+
+func (g givenLabels) has(anyOf ...string) bool {
+	return slices.ContainsFunc(anyOf, func(name string) bool { return g[name] != "" })
+}
+
+// read applies the labels that begin with prefix.
+func (s *settings) read(labels map[string]string, prefix string) (givenLabels, error) {
 	var faults []error
-	seen := map[string]string{}
+	seen := givenLabels{}
 	for label, value := range xslices.ByKey(labels) {
 		name, ours := strings.CutPrefix(strings.ToLower(label), prefix)
 		if !ours {
@@ -81,6 +89,12 @@ func parseLabels(labels map[string]string) (s settings, err error) {
 			faults = append(faults, fmt.Errorf("label %s=%s: %w", label, value, err))
 		}
 	}
+	return seen, errors.Join(faults...)
+}
+
+func parseLabels(labels map[string]string) (s settings, err error) {
+	seen, err := s.read(labels, prefix)
+	faults := []error{err}
 	if s.Path == "" && seen["host"] == "" && !s.disabled {
 		faults = append(faults, errors.New("the label grapevine.path is missing, for example grapevine.path=/shop/{**rest}; only with grapevine.host is it optional"))
 	}
@@ -169,7 +183,7 @@ func (s *settings) set(name, value string) (err error) {
 		enabled, err = truth(value)
 		s.disabled = !enabled && err == nil
 	default:
-		return fmt.Errorf("unknown label; the labels are %s%s", prefix, strings.Join(labelNames, ", "+prefix))
+		return fmt.Errorf("unknown label; the labels are %s%s, and grapevine.routes.ID.FIELD", prefix, strings.Join(labelNames, ", "+prefix))
 	}
 	return err
 }
@@ -257,13 +271,19 @@ func truth(text string) (bool, error) {
 	return false, errors.New("must be true or false")
 }
 
-// describe returns the settings of a container, with its address and ids. host is the address at which other nodes reach
+// describe returns a container's own route, with its address and ids. host is the address at which other nodes reach
 // this machine. If there are no other nodes, it is a loopback address. network is used for containers without the label
 // grapevine.network.
-func describe(c *container, host, network string) (s settings, err error) {
-	if s, err = parseLabels(c.Config.Labels); err != nil || s.disabled {
+func describe(c *container, labels map[string]string, host, network string) (s settings, err error) {
+	if s, err = parseLabels(labels); err != nil || s.disabled {
 		return s, err
 	}
+	err = s.complete(c, host, network)
+	return s, err
+}
+
+// complete adds the address and the ids that the labels don't give.
+func (s *settings) complete(c *container, host, network string) error {
 	s.network = cmp.Or(s.network, network)
 	if s.tunnel {
 		host = "127.0.0.1" // only this process connects to the container
@@ -271,13 +291,13 @@ func describe(c *container, host, network string) (s settings, err error) {
 	if s.Address == "" {
 		where, err := s.endpoint(c, host)
 		if err != nil {
-			return s, err
+			return err
 		}
 		s.Address = cmp.Or(s.scheme, "http") + "://" + where
 	}
 	s.Route = cmp.Or(s.Route, defaultRoute(c))
 	s.Instance = cmp.Or(s.Instance, c.ID[:min(len(c.ID), 12)]) // the short id that docker ps prints
-	return s, nil
+	return nil
 }
 
 // defaultRoute returns PROJECT-SERVICE for a container of Docker Compose, so that all replicas on all hosts share a
@@ -326,8 +346,10 @@ func (s *settings) endpoint(c *container, host string) (string, error) {
 		}
 		return "", errors.New("it has no network")
 	}
-	return "", fmt.Errorf("port %d is not published, so other hosts can't reach it: publish it, for example with -p %d, "+
-		"or set grapevine.network to a network that all gateways reach", port, port)
+	return "", &unpublishedError{
+		problem: fmt.Sprintf("port %d is not published, so other hosts can't reach it", port),
+		advice:  fmt.Sprintf("publish it, for example with -p %d, or set grapevine.network to a network that all gateways reach", port),
+	}
 }
 
 // choosePort returns the port in the label grapevine.port. Without this label, it returns the published TCP port if
@@ -393,7 +415,10 @@ func published(bindings []binding, host string) (string, error) {
 		}
 	}
 	if !netaddr.IsLoopback(host) {
-		return "", fmt.Errorf("its port is published on %s only, which other hosts can't reach: publish it without an address, or on %s", local, host)
+		return "", &unpublishedError{
+			problem: fmt.Sprintf("its port is published on %s only, which other hosts can't reach", local),
+			advice:  "publish it without an address, or on " + host,
+		}
 	}
 	return local, nil
 }

@@ -23,6 +23,10 @@ func containerOf(t *testing.T, labels map[string]string, text string) *container
 	return c
 }
 
+func describeOwn(c *container, host, network string) (settings, error) {
+	return describe(c, c.Config.Labels, host, network)
+}
+
 const (
 	publishedPort = `{"NetworkSettings":{"Ports":{"8080/tcp":[{"HostIp":"0.0.0.0","HostPort":"32768"},{"HostIp":"::","HostPort":"32768"}]},"Networks":{"bridge":{"IPAddress":"172.17.0.2"}}}}`
 	twoFamilies   = `{"NetworkSettings":{"Ports":{"8080/tcp":[{"HostIp":"0.0.0.0","HostPort":"4"},{"HostIp":"::","HostPort":"6"}]}}}`
@@ -56,7 +60,7 @@ func TestAddress(t *testing.T) {
 		if name, value, ok := strings.Cut(test.labels, "="); ok {
 			labels["grapevine."+name] = value
 		}
-		config, err := describe(containerOf(t, labels, test.container), test.host, "")
+		config, err := describeOwn(containerOf(t, labels, test.container), test.host, "")
 		if got := config.Address; err != nil && !strings.Contains(err.Error(), test.want) || err == nil && got != test.want {
 			t.Errorf("%s: %s, %v; want %s", test.name, got, err, test.want)
 		}
@@ -69,7 +73,7 @@ func TestLabels(t *testing.T) {
 		"grapevine.path": "/shop/{**rest}", "grapevine.pathRemovePrefix": "/shop", "grapevine.route": "store", "grapevine.weight": "0",
 		"grapevine.version": "2", "grapevine.region": "eu", "grapevine.require-auth": "true", "maintainer": "anna",
 	}
-	got, err := describe(containerOf(t, all, publishedPort), "10.0.0.1", "")
+	got, err := describeOwn(containerOf(t, all, publishedPort), "10.0.0.1", "")
 	want := announce.Config{
 		Route: "store", Instance: "0123456789ab", Path: "/shop/{**rest}", PathRemovePrefix: "/shop", Address: "http://10.0.0.1:32768",
 		Version: "2", Region: "eu", Weight: &weight, RequireAuth: true,
@@ -81,11 +85,11 @@ func TestLabels(t *testing.T) {
 		"shop":        {"grapevine.path": "/x"},
 		"site-server": {"grapevine.path": "/x", "com.docker.compose.project": "site", "com.docker.compose.service": "server"},
 	} {
-		if got, err := describe(containerOf(t, labels, publishedPort), "10.0.0.1", ""); err != nil || got.Route != route {
+		if got, err := describeOwn(containerOf(t, labels, publishedPort), "10.0.0.1", ""); err != nil || got.Route != route {
 			t.Errorf("the route is %q, %v; want %q", got.Route, err, route)
 		}
 	}
-	if got, err := describe(containerOf(t, map[string]string{"grapevine.enable": "False"}, "{}"), "10.0.0.1", ""); !got.disabled || err != nil {
+	if got, err := describeOwn(containerOf(t, map[string]string{"grapevine.enable": "False"}, "{}"), "10.0.0.1", ""); !got.disabled || err != nil {
 		t.Errorf("a disabled container: %v, %v", got.disabled, err)
 	}
 }
@@ -96,7 +100,7 @@ func TestWrongLabels(t *testing.T) {
 		"grapevine.port": "http", "grapevine.weight": "-1", "grapevine.scheme": "ftp", "grapevine.enable": "maybe", "grapevine.route": "a b/c",
 		"grapevine.rule": "Host(`x`)", "grapevine.require-auth": "true", "grapevine.requireAuth": "false",
 	}
-	_, err := describe(containerOf(t, labels, publishedPort), "10.0.0.1", "")
+	_, err := describeOwn(containerOf(t, labels, publishedPort), "10.0.0.1", "")
 	if err == nil {
 		t.Fatal("accepted")
 	}

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"os"
 	"reflect"
 	"sync"
@@ -36,6 +37,8 @@ type Config struct {
 	// Network is the name of the Docker network in which gateways reach the containers. The label grapevine.network of
 	// a container takes precedence. If neither is set, gateways use published ports.
 	Network string
+	// InContainer says that this process runs in a container, which changes the advice in errors.
+	InContainer bool
 	// Host returns the address at which other nodes reach published ports of this host. If there are no other nodes, it
 	// returns a loopback address.
 	Host func(context.Context) (string, error)
@@ -52,6 +55,7 @@ type watcher struct {
 	host       string
 	containers map[string]*tracked // by id
 	unread     map[string]error    // why the latest update of a container has failed, by id
+	mentioned  map[string]bool     // the ids that mentionTraefik has logged
 	announced  sync.WaitGroup
 }
 
@@ -76,6 +80,7 @@ func Run(ctx context.Context, config Config) error {
 	}
 	w := &watcher{Config: config, log: cmp.Or(config.Announce.Logger, slog.Default()), engine: engine, containers: map[string]*tracked{}}
 	w.unread = map[string]error{}
+	w.mentioned = map[string]bool{}
 	defer w.announced.Wait()
 	defer func() {
 		for _, t := range w.containers {
@@ -188,13 +193,14 @@ func (w *watcher) sync(ctx context.Context) error {
 	}
 	ids := map[string]bool{}
 	for _, c := range all {
-		if isLabelled(c.Labels) {
+		if isLabelled(c.Labels) || isOnlyForTraefik(c.Labels) {
 			ids[c.ID] = true
 		}
 	}
 	for id := range w.containers {
 		ids[id] = true
 	}
+	maps.Copy(ids, w.mentioned)
 	for id := range w.unread {
 		ids[id] = true
 	}
@@ -248,6 +254,7 @@ func (w *watcher) apply(ctx context.Context, id string, e event) error {
 	c, err := w.engine.inspect(ctx, id)
 	t := w.containers[id]
 	if errors.Is(err, errNoContainer) {
+		delete(w.mentioned, id)
 		if t != nil {
 			t.noteSignal(e)
 			t.gone()
@@ -255,8 +262,12 @@ func (w *watcher) apply(ctx context.Context, id string, e event) error {
 		}
 		return nil
 	}
-	if err != nil || !isLabelled(c.Config.Labels) {
+	if err != nil {
 		return err
+	}
+	if !isLabelled(c.Config.Labels) {
+		w.mentionTraefik(c)
+		return nil
 	}
 	if t == nil {
 		t = &tracked{}
@@ -281,14 +292,17 @@ func (w *watcher) apply(ctx context.Context, id string, e event) error {
 	if c.owner != nil {
 		t.owner = c.owner.ID
 	}
-	config, err := describe(c, w.host, w.Network)
+	routes, err := describeRoutes(c, w.host, w.Network)
+	if w.InContainer {
+		err = adviseNetwork(err, c)
+	}
 	t.report(err)
-	if err != nil || config.disabled || c.State.Status == "paused" || t.stopped == c.State.StartedAt {
+	if len(routes) == 0 || c.State.Status == "paused" || t.stopped == c.State.StartedAt {
 		t.drain()
 		return nil
 	}
 	if c.isHealthy() {
-		w.announce(t, config)
+		w.announce(t, routes)
 	}
 	if t.live != nil {
 		t.live.setHealth(c.isHealthy())
@@ -326,13 +340,15 @@ func (t *tracked) report(err error) {
 
 // announce announces a container with this configuration, and ends the container's previous announcement. If the
 // previous announcement is still in progress and has the same configuration, announce does nothing.
-func (w *watcher) announce(t *tracked, config settings) {
-	config.Region = cmp.Or(config.Region, w.Announce.Region)
-	if t.live != nil && t.live.isKept() && reflect.DeepEqual(t.live.config, config) {
+func (w *watcher) announce(t *tracked, routes []settings) {
+	for i := range routes {
+		routes[i].Region = cmp.Or(routes[i].Region, w.Announce.Region)
+	}
+	if t.live != nil && t.live.isKept() && reflect.DeepEqual(t.live.routes, routes) {
 		return
 	}
 	t.withdraw()
-	t.live = w.begin(t, config)
+	t.live = w.begin(t, routes)
 }
 
 // drain makes gateways stop using a container. The container is withdrawn when no gateway uses it any more, or when the
@@ -351,7 +367,7 @@ func (t *tracked) gone() {
 		return
 	}
 	if t.live != nil && t.live.isKept() {
-		t.log.Info("withdrawn, because the container has stopped", "route", t.live.config.Route)
+		t.log.Info("withdrawn, because the container has stopped", "route", t.live.routes[0].Route)
 	}
 	t.withdraw()
 }

@@ -3,11 +3,13 @@
 package dockertest
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,14 +26,15 @@ type Container struct {
 	Labels   map[string]string
 	Exposed  []string            // ports, for example 8080/tcp
 	Ports    map[string][]string // addresses of the host, by published port, for example 8080/tcp
-	Networks map[string]string   // the container's address in each network, by the network's name
+	Networks map[string]string   // the container's address in each network, by the network's name; "": the lowest free one at each start
 	Mode     string              // the network mode; empty: bridge
 	Health   string              // the result of the health check: starting, healthy or unhealthy; empty: the container has none
 	Signal   string              // the signal that stops it; empty: SIGTERM
 	Broken   bool                // inspecting it fails
 
-	status  string
-	started time.Time
+	assigned map[string]string // the addresses that the Engine has chosen, by network
+	status   string
+	started  time.Time
 }
 
 // Engine serves the API on a unix socket. Its methods are safe for concurrent use.
@@ -109,7 +112,35 @@ func (e *Engine) Run(c Container) {
 
 // Restart starts a stopped container.
 func (e *Engine) Restart(id string) {
-	e.change(id, "start", nil, func(c *Container) { c.status, c.started = "running", e.tick() })
+	e.change(id, "start", nil, func(c *Container) {
+		c.status, c.started = "running", e.tick()
+		c.assigned = map[string]string{}
+		for network, address := range c.Networks {
+			if address == "" {
+				c.assigned[network] = e.freeAddress(network)
+			}
+		}
+	})
+}
+
+// freeAddress returns the lowest address that no running container has, so the next container gets a stopped one's. The caller holds mu.
+func (e *Engine) freeAddress(network string) string {
+	taken := map[string]bool{}
+	for _, c := range e.containers {
+		taken[c.addressIn(network)] = true
+	}
+	address := netip.MustParseAddr("172.18.0.2")
+	for taken[address.String()] {
+		address = address.Next()
+	}
+	return address.String()
+}
+
+func (c *Container) addressIn(network string) string {
+	if c.status == "exited" {
+		return ""
+	}
+	return cmp.Or(c.Networks[network], c.assigned[network])
 }
 
 // Die ends the process of a container.
@@ -300,8 +331,8 @@ func (c *Container) inspect() map[string]any {
 			ports[port] = bindings
 		}
 	}
-	for name, address := range c.Networks {
-		networks[name] = map[string]any{"IPAddress": address, "GlobalIPv6Address": "", "NetworkID": "n"}
+	for name := range c.Networks {
+		networks[name] = map[string]any{"IPAddress": c.addressIn(name), "GlobalIPv6Address": "", "NetworkID": "n"}
 	}
 	mode := c.Mode
 	if mode == "" {
