@@ -120,3 +120,18 @@ func TestTwoAnnouncersRestartInTurn(t *testing.T) {
 	first.MustCall("DELETE", "/v1/instances/app/a/drain", nil, nil)
 	await(http.StatusOK)
 }
+
+func TestEachRouteOfAContainerNeedsAGrant(t *testing.T) {
+	t.Parallel()
+	p := startAgent(t, t.TempDir())
+	p.setPolicy(`{"default":"deny","grants":[{"token":"` + hashOf("granted") + `","routes":["shop"]}]}`)
+	engine := dockertest.Start(t)
+	engine.Run(dockertest.Container{ID: "a", Name: "shop", Labels: map[string]string{
+		"grapevine.address": testutil.RefusingURL(), "grapevine.path": "/shop/{**rest}", "grapevine.routes.ui.path": "/shop/ui",
+	}})
+	token := writeFile(t, "token", []byte("granted"))
+	w := startWrapped(t, []string{"DOCKER_HOST=" + engine.Host()}, "--addr", "unix://"+p.socket, "--docker", "--token-file", token)
+	testutil.Eventually(t, "the refusal", func() bool { return strings.Contains(w.output.String(), "route=shop-ui") })
+	testutil.Contains(t, w.output.String(), "msg=announced")
+	p.awaitText("/v1/instances", `"instances":[]`)
+}

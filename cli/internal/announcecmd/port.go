@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"grapevine/agent/access"
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/sleep"
@@ -119,7 +120,11 @@ func (w *Wrapping) hostOfAgent(ctx context.Context) (string, error) {
 	var list api.MemberList
 	client := command.NewClient(place, w.timeout)
 	defer client.HTTP.CloseIdleConnections()
-	client.Token, client.HTTP.Transport.(*http.Transport).TLSClientConfig = w.Config.Token, w.Config.TLS
+	client.HTTP.Transport.(*http.Transport).TLSClientConfig = w.Config.TLS
+	_, isForAPI := access.NameIn(w.Config.Token)
+	if isForAPI { // the token of a grant is accepted only for announcements
+		client.Token = w.Config.Token
+	}
 	if err := client.Fetch(ctx, command.Request{Endpoint: endpoint.ListMembers}, &list); err != nil {
 		return "", err
 	}
