@@ -55,7 +55,7 @@ func (k *Keys) bestCopy(key Key, best *ownerLog) *ownerLog {
 		}
 		_, rank := k.describe(l.entry(key))
 		_, bestRank := k.describe(best.entry(key))
-		if rank > bestRank || rank == bestRank && l.beats(best) {
+		if rank > bestRank || (rank == bestRank && l.beats(best)) {
 			best = l
 		}
 	}

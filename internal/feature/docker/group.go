@@ -60,7 +60,10 @@ func (g *group) start(live context.Context, route settings, shared announce.Conf
 	if origin, err := url.Parse(config.Address); err == nil && route.tunnel {
 		config.Address, config.Tunnel = "", localproxy.New(origin, config.Route, g.log)
 	}
-	config.Agent, config.TLS, config.Token, config.Logger = shared.Agent, shared.TLS, shared.Token, g.log
+	config.Agent = shared.Agent
+	config.TLS = shared.TLS
+	config.Token = shared.Token
+	config.Logger = g.log
 	config.Drain = -1 // Close must not drain a container that has died
 	pending, accepted := context.WithCancel(g.whole)
 	defer accepted()

@@ -92,8 +92,12 @@ func groupLabels(labels map[string]string) (own map[string]string, byID map[stri
 func (s *settings) derive(id string, labels map[string]string) (settings, error) {
 	r := *s
 	r.Route += "-" + id
-	r.Path, r.PathRemovePrefix, r.OpenAPI = "", "", ""
-	r.Hosts, r.Claims, r.Endpoints = nil, nil, nil
+	r.Path = ""
+	r.PathRemovePrefix = ""
+	r.OpenAPI = ""
+	r.Hosts = nil
+	r.Claims = nil
+	r.Endpoints = nil
 	given, err := r.read(labels, routesPrefix+id+".")
 	if err != nil || r.disabled {
 		return r, err
