@@ -56,19 +56,19 @@ func leaseOperations(a *API) []operation.Operation {
 		},
 		tunnelOperation(a),
 		{
-			Endpoint: endpoint.GetLease, Serve: a.withLease(showLease),
+			Endpoint: endpoint.GetLease, Serve: a.withLease(showLease), Bearer: true,
 			Summary:   "What the agent knows about an announced instance",
 			Responses: operation.Responses(announcing.State{}, "the lease", noSuchLease),
 		},
 		{
-			Endpoint: endpoint.Beat, Serve: a.withLease(beat),
+			Endpoint: endpoint.Beat, Serve: a.withLease(beat), Bearer: true,
 			Summary:   "Report the state of the instance",
 			Text:      "This is the heartbeat. Fields that are left out do not change.",
 			Body:      &operation.Body{Types: []string{operation.TypeJSON, operation.TypePatch}, Document: announcing.Heartbeat{}, Limit: operation.MaxSmallBody},
 			Responses: operation.Responses(Beaten{}, "the state that the agent sees the instance in", operation.BadRequest, noSuchLease),
 		},
 		{
-			Endpoint: endpoint.DrainLease, Serve: a.withLease(drainLease),
+			Endpoint: endpoint.DrainLease, Serve: a.withLease(drainLease), Bearer: true,
 			Summary: "Drain the instance, before its process ends",
 			Text: "Answers once every live gateway has confirmed that it sends the instance no more requests, or when the timeout is over; the status is 200 " +
 				"in both cases. The instance remains in the state draining until its connection ends. Repeating the request waits again.",
@@ -76,7 +76,7 @@ func leaseOperations(a *API) []operation.Operation {
 			Responses: operation.Responses(announcing.Handshake{}, "the confirmations of the gateways", operation.BadRequest, noSuchLease),
 		},
 		{
-			Endpoint: endpoint.WithdrawLease, Serve: a.withLease(withdraw),
+			Endpoint: endpoint.WithdrawLease, Serve: a.withLease(withdraw), Bearer: true,
 			Summary:   "Withdraw the instance immediately",
 			Text:      "Requests that it is still handling may fail. Drain it first to avoid that.",
 			Responses: []operation.Response{{Status: 204, Text: "it is withdrawn"}, noSuchLease},

@@ -134,4 +134,5 @@ func TestEachRouteOfAContainerNeedsAGrant(t *testing.T) {
 	testutil.Eventually(t, "the refusal", func() bool { return strings.Contains(w.output.String(), "route=shop-ui") })
 	testutil.Contains(t, w.output.String(), "msg=announced")
 	p.awaitText("/v1/instances", `"instances":[]`)
+	testutil.Eventually(t, "the drain", func() bool { return strings.Contains(w.output.String(), "msg=drained") })
 }
