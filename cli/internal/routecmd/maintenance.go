@@ -2,6 +2,7 @@ package routecmd
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
@@ -13,6 +14,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/bom"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
@@ -149,7 +151,8 @@ func pageOf(text string) (string, error) {
 		return text, nil
 	}
 	page, err := command.ReadValue(text, nil)
-	return string(page.Data), err
+	content, _ := bom.Decode(page.Data)
+	return string(content), err
 }
 
 func runMaintenanceOff(s *command.Session) error {
@@ -171,7 +174,7 @@ func changeMaintenance(s *command.Session, r command.Request) error {
 		what = "cluster " + done.Cluster
 	}
 	if done.On {
-		state = "on: " + command.CompactJSON(done.Value)
+		state = "on: " + describeWindow(done.Value)
 	}
 	s.Say("maintenance of %s %s", what, state)
 	if err := s.PrintResult(done, cmp.Or(done.Cluster, "-")); err != nil {
@@ -192,6 +195,17 @@ func changeMaintenance(s *command.Session, r command.Request) error {
 		return waitIdle(s, done)
 	}
 	return nil
+}
+
+// describeWindow returns a stored maintenance with the size of its page in place of the page.
+func describeWindow(value json.RawMessage) string {
+	var m spec.Maintenance
+	if json.Unmarshal(value, &m) != nil || m.Body == "" {
+		return command.CompactJSON(value)
+	}
+	size := len(m.Body)
+	m.Body = ""
+	return fmt.Sprintf("%s, with a page of %d bytes", spec.Encode(&m), size)
 }
 
 func runMaintenanceStatus(s *command.Session) error {
