@@ -1,7 +1,9 @@
 package agenttest_test
 
 import (
+	"context"
 	"encoding/json"
+	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
@@ -17,10 +19,15 @@ type shopRequest struct {
 
 const refusedCaller = "401"
 
-// ask returns the body of the response, or the code of the gateway's error.
-func (q shopRequest) ask() string {
+// ask returns the body of the response, or the code of the gateway's error. It returns "" if ctx has ended the request.
+func (q shopRequest) ask(ctx context.Context) string {
+	defer func() {
+		if cause := recover(); cause != nil && (cause != http.ErrAbortHandler || ctx.Err() == nil) {
+			panic(cause)
+		}
+	}()
 	w := httptest.NewRecorder()
-	r := httptest.NewRequest("GET", q.path, nil)
+	r := httptest.NewRequestWithContext(ctx, "GET", q.path, nil)
 	r.Host = q.host
 	q.node.Gateway.ServeHTTP(w, r)
 	var problem struct{ Title string }
@@ -37,7 +44,7 @@ func (d *deploys) answers() map[shopRequest]string {
 	answers := map[shopRequest]string{}
 	for _, n := range d.Nodes {
 		for _, q := range []shopRequest{{n, "a.test", "/shop/x"}, {n, "a.test", "/shop/new/x"}, {n, "v2.test", "/shop/new/x"}, {n, "v3.test", "/shop/x"}} {
-			answers[q] = q.ask()
+			answers[q] = d.ask(q)
 		}
 	}
 	return answers
@@ -150,7 +157,7 @@ func (d *deploys) mayServe(i *shopInstance, elected *shopVersion, q shopRequest)
 func (d *deploys) checkState(q shopRequest, elected *shopVersion) {
 	var got string
 	for range 6 { // enough to notice that connections are refused
-		got = q.ask()
+		got = d.ask(q)
 	}
 	s, _ := q.node.Gateway.Table().Service("shop")
 	byHealthy := d.has(func(i *shopInstance) bool { return i.id == got && i.isHealthy() })

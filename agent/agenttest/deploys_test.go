@@ -25,7 +25,7 @@ import (
 	"grapevine/kv/memnet"
 )
 
-// Each seed plays deploys of the service shop on three nodes, beside maintenances, other routes, restarts and joins.
+// Each seed plays deploys of the service shop on three nodes, beside maintenances with and without hold, other routes, restarts and joins.
 // deploys_rules_test.go has what must hold after each step. GRAPEVINE_SEED is the first seed.
 func TestDeploys(t *testing.T) {
 	count := uint64(12)
@@ -82,6 +82,8 @@ type deploys struct {
 
 	instances  []*shopInstance
 	maintained bool
+	holds      bool // the maintenance is on, and has hold
+	held       []*heldRequest
 	kept       *shopVersion          // the definition that the maintenance must keep, if known
 	beaten     map[*shopVersion]bool // those that have lost against it
 	rival      string                // the instance of another service with the same path, or ""
@@ -184,7 +186,9 @@ func (d *deploys) step() {
 	d.act(action)
 	d.AwaitEqual(time.Minute)
 	time.Sleep(200 * time.Millisecond)
+	d.checkHeld()
 	d.check(action, before, elected)
+	d.holdRequests()
 }
 
 func (d *deploys) act(action string) {
@@ -242,7 +246,13 @@ func (d *deploys) change(i *shopInstance, action string) {
 
 func (d *deploys) switchMaintenance() {
 	d.maintained, d.kept = !d.maintained, nil
-	d.Nodes[0].MustSet("gateway/maintenance/shop", fmt.Sprintf(`{"enabled":%t}`, d.maintained))
+	d.holds = d.maintained && d.random.IntN(2) == 0
+	window := fmt.Sprintf(`{"enabled":%t}`, d.maintained)
+	if d.holds {
+		window = fmt.Sprintf(`{"enabled":true,"hold":%q}`, shopHold)
+	}
+	d.t.Log(window)
+	d.Nodes[0].MustSet("gateway/maintenance/shop", window)
 }
 
 // switchRival announces or withdraws an open service with the same path. Its id comes before or after shop.
