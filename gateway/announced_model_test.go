@@ -157,7 +157,7 @@ func (m *model) check(t *rapid.T, g *Gateway, view kv.View) {
 	for _, id := range []string{"r0", "r1", "r2"} {
 		serving := agreeing(slices.DeleteFunc(slices.Clone(all[id]), func(s claim) bool {
 			newest := slices.MinFunc(byAddress[s.Address], latest)
-			return newest.key != s.key && (newest.id() != s.id() || newest.own.Owner != s.own.Owner)
+			return newest.key != s.key && (newest.id() != s.id() || newest.own.Orphaned != s.own.Orphaned)
 		}))
 		var want []string
 		for _, s := range serving {

@@ -34,14 +34,18 @@ func (c *Cluster) moveToNewestTable(x *exchange.Exchange, w *Policy) breaker.Out
 
 // newestFor returns the cluster that has replaced c, if a request with this policy may move to it, and otherwise c.
 func (c *Cluster) newestFor(w *Policy) *Cluster {
-	now := c.state.monitor.newest(c)
-	if now != c && !now.Planned.Succeeds(c.Planned, w.route) {
-		return c
+	if now := c.state.monitor.newest(c); c.mayMoveTo(now, w) {
+		return now
 	}
-	if mayMove := c.registry.o.MayMove; now != c && mayMove != nil && !mayMove(c.Planned, now.Planned) {
-		return c
+	return c
+}
+
+func (c *Cluster) mayMoveTo(now *Cluster, w *Policy) bool {
+	if now == c {
+		return true
 	}
-	return now
+	mayMove := c.registry.o.MayMove
+	return now.Planned.Succeeds(c.Planned, w.route) && (mayMove == nil || mayMove(c.Planned, now.Planned))
 }
 
 // newest returns the cluster that has replaced c, or c itself.

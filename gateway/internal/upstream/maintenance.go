@@ -33,12 +33,14 @@ func (c *Cluster) forwardAfterMaintenance(x *exchange.Exchange, w *Policy) {
 	own := *w
 	for {
 		limit, admitted := c.awaitRelease(x, &own, began)
-		if !admitted {
+		now := c.state.monitor.newest(c)
+		if !admitted || !c.mayMoveTo(now, w) { // the destinations from before the maintenance may be drained or gone
+			own.turn.end()
 			c.turnAway(x)
 			return
 		}
 		own.hold = max(w.hold, time.Until(limit))
-		done := !c.isUnderMaintenance(x, w) && c.newestFor(w).forwardUninterrupted(x, &own)
+		done := !c.isUnderMaintenance(x, w) && now.forwardUninterrupted(x, &own)
 		own.turn.end()
 		if done {
 			return
@@ -72,11 +74,7 @@ func (c *Cluster) awaitRelease(x *exchange.Exchange, w *Policy, began time.Time)
 	}
 	c.registry.o.AwaitTable() // the table that has ended the maintenance may also have new destinations
 	w.turn = c.newestFor(w).awaitReleaseTurn(ctx, limit)
-	if x.Context().Err() != nil {
-		w.turn.end()
-		return limit, false
-	}
-	return limit, true
+	return limit, x.Context().Err() == nil
 }
 
 func (c *Cluster) turnAway(x *exchange.Exchange) {

@@ -122,7 +122,7 @@ func TestHeldRequestMovesToNoProtectedBackend(t *testing.T) {
 	awaitWaiting(f, 1)
 	f.Put("gateway/clusters/c", clusterAt(protected, ""))
 	f.Delete(holdKey)
-	held()
+	held().WantProblem(t, 503, "maintenance")
 }
 
 func TestRouteKeepsHoldingDuringAHeldMaintenance(t *testing.T) {
