@@ -37,9 +37,10 @@ func NewRoute(settings *plan.Settings, planned *plan.Route) *Route {
 	}
 	address, target := auth.URL.Split()
 	r.AuthTarget = []byte(cmp.Or(string(auth.Path), target))
-	field := misstatingField(r.Spec)
+	origin := originOf(planned.Auth, string(auth.FromRequest["Host"]))
+	field := misstatingField(r.Spec, origin != "")
 	if field == "" {
-		r.service = string(address) + string(auth.Cluster) + string(r.AuthTarget)
+		r.service = cmp.Or(origin, string(address)+string(auth.Cluster)) + string(r.AuthTarget)
 	}
 	r.changesPath = r.Spec.Rewrite != nil || r.Spec.PathPrefix != "" || r.Spec.PathRemovePrefix != ""
 	if field != "" || r.changesPath {
@@ -59,8 +60,11 @@ var truthful = map[string]spec.RequestText{
 var forgeable = regexp.MustCompile(`(?i)^x[-_](forwarded|original|rewrite)[-_]`)
 
 // misstatingField returns a field with which a route may tell its service something else than the backend receives, or "".
-func misstatingField(r *spec.Route) string {
+func misstatingField(r *spec.Route, hostIsTrue bool) string {
 	for name, text := range r.ForwardAuth.FromRequest {
+		if name == "Host" && hostIsTrue {
+			continue
+		}
 		if text == "" || text != truthful[strings.ToLower(string(name))] {
 			return "forwardAuth.fromRequest"
 		}

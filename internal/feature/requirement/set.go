@@ -176,6 +176,7 @@ func (x *index) protect(p *plan.Plan, id string) {
 	}
 	x.clusters[id] = true
 	x.keys[plan.ClusterPrefix+id], x.keys[plan.RoutePrefix+id] = true, true
+	x.keys[plan.InstancePrefix+id] = true
 	note := func(in map[string][]string, endpoint string) { in[endpoint] = append(in[endpoint], id) }
 	for _, address := range p.ListedAddresses(id) {
 		note(x.listed, EndpointOf(address))
@@ -183,9 +184,13 @@ func (x *index) protect(p *plan.Plan, id string) {
 	for _, d := range cmp.Or(p.Verdicts.Get(plan.ClusterPrefix+id).GetCluster(), new(plan.Cluster)).Destinations {
 		if d.Instance == nil {
 			note(x.listed, EndpointOf(d.Address))
-		} else {
-			note(x.announced, announcedEndpoint(d.Instance))
-			note(x.onAnyHost, EndpointOf(d.Address))
+		}
+	}
+	// An instance that gets no requests still listens, and another route id may have displaced it.
+	for _, m := range cmp.Or(p.Verdicts.Get(plan.InstancePrefix+id).GetFleet(), new(plan.Fleet)).Members {
+		if m.Address() != "" {
+			note(x.announced, announcedEndpoint(m.Instance))
+			note(x.onAnyHost, EndpointOf(m.Address()))
 		}
 	}
 }

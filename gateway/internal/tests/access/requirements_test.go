@@ -114,6 +114,10 @@ func TestRequirementsDemand(t *testing.T) {
 		{by("forwardAuth:auth/v"), asks + `,"method":"OPTIONS"}`, "A: b", 403},
 		{by("forwardAuth:auth/v"), asks + `},"pathPrefix":"/admin"`, "A: b", 403},
 		{by("forwardAuth:auth/v?group=a"), asks + `}`, "A: b", 403},
+		{by("forwardAuth:" + service + "/v"), asks + `,"fromRequest":{"Host":"` + service[len("http://"):] + `"}}`, "A: b", 200},
+		{by("forwardAuth:" + service + "/w"), asks + `,"fromRequest":{"Host":"` + service[len("http://"):] + `"}}`, "A: b", 403},
+		{by("forwardAuth:" + service + "/v"), asks + `,"fromRequest":{"Host":"login.test"}}`, "A: b", 403},
+		{by("forwardAuth:http://login.test/v"), asks + `,"fromRequest":{"Host":"login.test"}}`, "A: b", 403},
 		{by("step:names"), `"steps":[{"name":"names"}]`, "Name: ann", 200},
 		{by("step:names"), `"steps":[{"name":"names"}]`, "A: b", 403},
 		{`"ipAllowList":["127.0.0.1"],"listeners":["http"]`, `"order":0`, "A: b", 200},
@@ -182,6 +186,8 @@ func TestRequirementsAndAnnouncedAddresses(t *testing.T) {
 	a.Announce("twin/1", "/twin", billing)
 	f.WantStatus("/service", 403)
 	f.WantStatus("/twin", 403)
+	a.Announce("export/2", "/export", billing) // it displaces both
+	f.WantStatus("/export", 403)
 	f.WantStatus("/configured", 200)
 
 	// The address of a file stays protected while instances replace it.

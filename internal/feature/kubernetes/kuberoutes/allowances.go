@@ -3,9 +3,11 @@ package kuberoutes
 import (
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/requirement"
 )
 
 const (
@@ -39,4 +41,11 @@ func Grants(o Object, namespace string) bool {
 // Reach gives a cluster an address that a namespace has chosen.
 func Reach(c *spec.Cluster, scheme, address string) {
 	c.Destinations, c.RefuseLocal = map[spec.DestinationID]spec.Destination{"external": {Address: spec.Address(scheme + "://" + address)}}, true
+}
+
+// StatePort lets requirements recognize the port of an authentication service, which its cluster knows only by name.
+func StatePort(c *spec.Cluster, port ServicePort) {
+	if port.Name != "" {
+		c.Labels = map[string]string{requirement.ServicePortLabel: strconv.Itoa(port.Port)}
+	}
 }

@@ -119,6 +119,7 @@ func (b *builder) reachService(c *spec.Cluster, namespace, name, scheme string, 
 	}
 	if p := service.TCPPort("", port); p != nil {
 		c.Discover = &spec.Discover{Scheme: scheme, Kubernetes: &spec.KubernetesService{Namespace: namespace, Service: name, Port: p.Name}}
+		kuberoutes.StatePort(c, *p)
 		return nil
 	}
 	return fmt.Errorf("the Service has no TCP port %d", port)

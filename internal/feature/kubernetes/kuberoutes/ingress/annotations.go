@@ -21,6 +21,8 @@ const prefix = "nginx.ingress.kubernetes.io/"
 
 // settings are the result of the annotations of an Ingress.
 type settings struct {
+	authenticates bool // the backend is the Service of an auth-url
+
 	source  string       // where they are from
 	route   spec.Route   // the fields that are the same for all paths
 	cluster spec.Cluster // without discover and tls

@@ -205,7 +205,7 @@ func (b *builder) authService(namespace, name string, u *url.URL) (spec.ClusterI
 	var to backend
 	to.Service.Name = name
 	to.Service.Port.Number, _ = strconv.Atoi(cmp.Or(u.Port(), nginxconf.DefaultPorts[u.Scheme]))
-	return b.cluster(i, namespace, &to, &settings{source: "auth " + u.Scheme, backendTLS: u.Scheme == "https", backendName: u.Hostname(), verifies: !i.class.allows(unverifiedTLS)})
+	return b.cluster(i, namespace, &to, &settings{authenticates: true, source: "auth " + u.Scheme, backendTLS: u.Scheme == "https", backendName: u.Hostname(), verifies: !i.class.allows(unverifiedTLS)})
 }
 
 // authPath returns the cluster to which a host sends a path. Anybody can reach it there, so it needs no grant.

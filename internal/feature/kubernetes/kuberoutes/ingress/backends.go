@@ -125,6 +125,9 @@ func (b *builder) cluster(owner *item, namespace string, to *backend, s *setting
 		kuberoutes.Reach(&c, s.scheme(), net.JoinHostPort(name, strconv.Itoa(port.Port)))
 	} else {
 		c.Discover = &spec.Discover{Scheme: s.scheme(), Kubernetes: &spec.KubernetesService{Namespace: namespace, Service: to.Service.Name, Port: port.Name}}
+		if s.authenticates {
+			kuberoutes.StatePort(&c, port)
+		}
 	}
 	// The id names where the settings are from, not their values, so that a change keeps the cluster's state.
 	return b.addCluster(owner, &c, s, name, to.Service.Name, port.Name, namespace, source)
@@ -139,7 +142,7 @@ func (s *settings) scheme() string {
 
 // addCluster completes a cluster whose backends have a certificate for name, and adds it with an id from the parts.
 func (b *builder) addCluster(owner *item, c *spec.Cluster, s *settings, name string, parts ...string) (id spec.ClusterID, err error) {
-	c.Meta = owner.meta()
+	c.ManagedBy = owner.meta().ManagedBy
 	if s.backendTLS {
 		c.TLS = &spec.TLS{ServerName: spec.Host(cmp.Or(s.backendName, name)), Unverified: !s.verifies}
 	}
