@@ -83,7 +83,7 @@ var breakerCalls = sync.Pool{New: func() any {
 func (c *Cluster) deliver(x *exchange.Exchange, w *Policy) breaker.Outcome {
 	outcome := c.send(x, w)
 	if unreached(x) {
-		return c.hold(x, w, outcome)
+		return c.hold(x, c.whileExpected(w), outcome)
 	}
 	return outcome
 }

@@ -31,6 +31,7 @@ func (c *Cluster) forwardUninterrupted(x *exchange.Exchange, w *Policy) bool {
 func (c *Cluster) forwardAfterMaintenance(x *exchange.Exchange, w *Policy) {
 	began := time.Now()
 	own := *w
+	own.released = true
 	for {
 		limit, admitted := c.awaitRelease(x, &own, began)
 		now := c.state.monitor.newest(c)
@@ -42,10 +43,35 @@ func (c *Cluster) forwardAfterMaintenance(x *exchange.Exchange, w *Policy) {
 		own.hold = max(w.hold, time.Until(limit))
 		done := !c.isUnderMaintenance(x, w) && now.forwardUninterrupted(x, &own)
 		own.turn.end()
+		if x.Reached {
+			c.state.expected.Store(nil)
+		}
 		if done {
 			return
 		}
 	}
+}
+
+// expectUntil lets new requests wait for a destination as long as one that the maintenance has held. A window can end
+// before the restarted service is back.
+func (s *clusterState) expectUntil(limit time.Time) {
+	for {
+		old := s.expected.Load()
+		if (old != nil && !old.Before(limit)) || s.expected.CompareAndSwap(old, &limit) {
+			return
+		}
+	}
+}
+
+// whileExpected returns the policy for a request that has reached no destination.
+func (c *Cluster) whileExpected(w *Policy) *Policy {
+	limit := c.state.expected.Load()
+	if limit == nil || w.includesWait || w.released || time.Until(*limit) <= w.hold {
+		return w
+	}
+	longer := *w
+	longer.hold = time.Until(*limit)
+	return &longer
 }
 
 // awaitRelease waits for the end of the maintenance, and then for the request's turn, which it stores in w.
@@ -72,6 +98,7 @@ func (c *Cluster) awaitRelease(x *exchange.Exchange, w *Policy, began time.Time)
 	if !admitted {
 		return limit, false
 	}
+	c.state.expectUntil(limit)
 	c.registry.o.AwaitTable() // the table that has ended the maintenance may also have new destinations
 	w.turn = c.newestFor(w).awaitReleaseTurn(ctx, limit)
 	return limit, x.Context().Err() == nil

@@ -30,12 +30,14 @@ type Policy struct {
 	retry  *retry // nil: retry only requests that reached no destination
 	// hold is how long a request waits if no destination can be reached.
 	hold time.Duration
-	// turn is nil unless the request has been released after a maintenance.
+	// turn may be set if the request is released.
 	turn *turn
 	// route is the route of the client's request. It is nil for the gateway's own requests.
 	route *plan.Route
 	// includesWait is set if total includes the time in a queue, as for the gateway's own requests.
 	includesWait bool
+	// released is set if a maintenance has held the request.
+	released bool
 }
 
 // continueAfter is how long to wait for the backend's 100 response. Clients don't wait longer either.

@@ -137,6 +137,24 @@ func TestRouteKeepsHoldingDuringAHeldMaintenance(t *testing.T) {
 	wantStatuses(t, 200, held)
 }
 
+func TestNewRequestsWaitWithHeldOnesForTheInstance(t *testing.T) {
+	t.Parallel()
+	const heldTotal = `grapevine_upstream_held_total{cluster="c"}`
+	f := startQueue(t, `{}`, "")
+	f.Put(holdKey, holdLong)
+	held := f.Begin("/")
+	awaitWaiting(f, 1)
+	f.Delete(holdKey)
+	f.AwaitMetric(t, heldTotal, 1)
+	later := f.Begin("/")
+	f.AwaitMetric(t, heldTotal, 2)
+	f.Put("gateway/clusters/c", clusterAt(gatewaytest.Backend(t, "a"), ""))
+	wantStatuses(t, 200, held, later)
+
+	f.Put("gateway/clusters/c", `{}`)
+	f.Get("/").WantProblem(t, 503, "no_destination")
+}
+
 // The instance appears only after the end of the window.
 func TestHeldRequestsAreLimitedAndReleasedGradually(t *testing.T) {
 	f := startQueue(t, `{}`, "")
