@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"grapevine/gateway/balance"
 	"grapevine/gateway/health"
