@@ -56,6 +56,11 @@ func TestDiffChecksAChange(t *testing.T) {
 		{strings.Replace(closedStaff, "respond:", "limits: {rate: shared}, respond:", 1), "--check" + team, 0, ""},
 		{"routes: {new: {path: /new, respond: {}}}", "--check --prune", 0, staffOpens},
 		{"routes: {new: {path: '/{**rest}', respond: {}}}", "--check --prune", 3, "requests_opened"},
+		{openStaff, "--strict", 2, "needs --check"},
+		{"config: {headers: {trustedProxies: [0.0.0.0/0]}}", "--check", 0, "all addresses"},
+		{"config: {headers: {trustedProxies: [0.0.0.0/0]}}", "--check --strict", 3, "--accept demands_reduced:gateway/config/headers"},
+		{"routes: {other: {hosts: [c.test], path: /, respond: {}}}", "--check --strict --accept requests_unserved:gateway/routes/other", 0, "last route"},
+		{"requirements: {q: {hosts: [a.test], ipAllowList: [10.0.0.1]}}", "--check --strict" + reader, 0, "needs the role admin"},
 		{missingCluster, reader, 1, "no such cluster"},
 		{missingCluster, "--check" + reader, 3, "no such cluster"},
 		{strings.Replace(closedStaff, "a.test", "b.test", 1), "--check" + team, 3, "b.test"},
@@ -68,6 +73,31 @@ func TestDiffChecksAChange(t *testing.T) {
 	}
 	if now := n.must("config history -o json").stdout; now != history {
 		t.Errorf("a review has written: %s", now)
+	}
+}
+
+func TestStrictReviewFindsIssuedKeys(t *testing.T) {
+	n := startNode(t)
+	keys := func(digit string) string { return "{keys: [" + strings.Repeat(digit, 64) + "]}" }
+	file := "consumers: {ann: " + keys("a") + ", bob: " + keys("b") + ", eve: {}}"
+	n.must("config apply --manager git -f " + fileOf(t, file))
+	diff := "config diff -f - --manager git --prune --check --strict --api-token-file " + fileOf(t, n.must("token create reader").stdout)
+	want := func(file string, exit int, text string) {
+		t.Helper()
+		if r := n.callWith(file, diff); r.exit != exit || !strings.Contains(r.stderr, text) {
+			t.Errorf("%s: got %+v, want %d and %q", file, r, exit, text)
+		}
+	}
+	n.must("consumers key eve")
+	if r := n.callWith(file, diff); r.exit != 0 || strings.Count(r.stdout+r.stderr, "\n") != 1 {
+		t.Errorf("an unchanged file: got %+v, want one line", r)
+	}
+	want(strings.Replace(file, keys("a"), keys("c"), 1), 0, "")
+	want(strings.Replace(file, "eve", "eva", 1), 3, "requests_unserved:gateway/consumers/eve")
+	testutil.Contains(t, n.must("consumers key ann").stderr, "next deployment")
+	want(file, 3, "requests_unserved:gateway/consumers/ann")
+	if r := n.must("consumers revoke ann"); strings.Contains(r.stderr, "never had") {
+		t.Errorf("a revocation: %s", r.stderr)
 	}
 }
 

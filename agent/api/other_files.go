@@ -40,7 +40,7 @@ func (a *API) reviewElsewhere(c *operation.Call, view kv.View, t kv.Txn) (map[bo
 	return reports, nil
 }
 
-// foundElsewhere returns the warnings of other nodes, except those that this node has too. A node without a gateway takes
+// foundElsewhere returns the warnings and strict findings of other nodes, except those that this node has too. A node without a gateway takes
 // their other findings as well.
 func (a *API) foundElsewhere(reports []review.Report, own effects.Report) (found effects.Report) {
 	known := map[string]bool{}
@@ -53,7 +53,7 @@ func (a *API) foundElsewhere(reports []review.Report, own effects.Report) (found
 			found = append(found, effects.Of(effects.NotReviewed, spec.Fault{Problem: problem})...)
 		}
 		for _, f := range append(r.Findings, effects.Of(effects.RestrictionEnded, append(r.Opened, r.Bypasses...)...).Findings()...) {
-			if known[f.Keys[0]+f.Text] || (f.Severity == finding.Info && a.Gateway != nil) {
+			if known[f.Keys[0]+f.Text] || (f.Severity == finding.Info && !effects.IsStrict(f.Code) && a.Gateway != nil) {
 				continue
 			}
 			if !r.NoFiles {

@@ -8,6 +8,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/effects"
 	"grapevine/internal/followers"
 	"grapevine/internal/operation"
 	"grapevine/kv"
@@ -16,10 +17,7 @@ import (
 // guardRequirements returns an error if a transaction changes a requirement without the role admin. It removes the
 // operations that repeat a stored one, so that they can't undo what an administrator writes at the same time.
 func (a *API) guardRequirements(c *operation.Call, t *kv.Txn, dryRun bool) error {
-	mayChange := func(op kv.Op) bool {
-		return writesRequirement(op) || (op.Kind == kv.OpDeleteRange && kv.Under("gateway", kv.Key(op.Prefix)))
-	}
-	ops := operation.Only(slices.Concat(t.Then, t.Else), mayChange)
+	ops := operation.Only(slices.Concat(t.Then, t.Else), mayChangeRequirement)
 	onlyReviews := dryRun && c.Role() == access.RoleRead // the role of the later writer is unknown
 	if c.Role() == "" || c.Role() == access.RoleAdmin || onlyReviews || len(ops) == 0 {
 		return nil
@@ -36,6 +34,23 @@ func (a *API) guardRequirements(c *operation.Call, t *kv.Txn, dryRun bool) error
 	t.Then = xslices.Without(t.Then, writesRequirement)
 	t.Else = xslices.Without(t.Else, writesRequirement)
 	return nil
+}
+
+// needsAdmin returns a finding for each operation that guardRequirements refuses to other roles.
+func needsAdmin(view kv.View, ops []kv.Op) (report effects.Report) {
+	for _, op := range ops {
+		if !mayChangeRequirement(op) {
+			continue
+		}
+		if key := changedRequirement(view, op); key != "" {
+			report = append(report, effects.Of(effects.AdminNeeded, spec.Fault{Key: string(key), Problem: "changing it needs the role admin"})...)
+		}
+	}
+	return report
+}
+
+func mayChangeRequirement(op kv.Op) bool {
+	return writesRequirement(op) || (op.Kind == kv.OpDeleteRange && kv.Under("gateway", kv.Key(op.Prefix)))
 }
 
 func writesRequirement(op kv.Op) bool { return kv.Under(plan.RequirementPrefix, op.Key) }

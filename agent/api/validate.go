@@ -48,7 +48,7 @@ func (a *API) validate(c *operation.Call) error {
 	if verdict.Faults = append(verdict.Faults, faults...); len(verdict.Faults) == 0 {
 		reviewer, before := a.reviewer(), a.Store.View()
 		after, _ := review.After(before, trial.Then) // the leader has accepted these operations
-		report := reviewer.Effects(before, after, nil, c.Scope()).Visible(c.Owns)
+		report := reviewer.Effects(c.R.Context(), before, after, nil, c.Scope()).Visible(c.Owns)
 		verdict.Notices, verdict.Findings = operation.JoinFaults(verdict.Notices, report.Notices()), report.Findings()
 	}
 	return c.OK(verdict)
@@ -67,11 +67,13 @@ func (a *API) review(c *operation.Call) error {
 		return err
 	}
 	c.Query["dryRun"] = "1"
-	w, err := a.write(c, t)
+	w, err := a.writeStep(c, t)
 	if err != nil {
 		return err
 	}
-	return c.OK(Verdict{Faults: []spec.Fault{}, Notices: operation.JoinFaults(b.notices, w.Notices), Findings: w.findings})
+	w.here = append(w.here, needsAdmin(a.Store.View(), t.Then)...)
+	w.addFindings(c)
+	return c.OK(Verdict{Faults: []spec.Fault{}, Notices: operation.JoinFaults(b.notices, w.Notices), Findings: w.findings, Strict: true})
 }
 
 // asFaults converts an error about the values to faults. Other errors are returned unchanged.

@@ -137,6 +137,7 @@ type Verdict struct {
 	Notices []spec.Fault `json:"notices" doc:"remarks on valid values, for example that one would be converted"`
 
 	Findings []finding.Finding `json:"findings,omitempty" doc:"what is new with the change, the warnings first; notices has the same as text"`
+	Strict   bool              `json:"strict,omitzero" doc:"set by a review that looks for demands_reduced and requests_unserved"`
 }
 
 // RouteList is the response to GET /v1/routes.

@@ -141,16 +141,17 @@ func (a *API) writeStep(c *operation.Call, t kv.Txn) (keyWrite, error) {
 	}
 	committed := !w.DryRun && len(w.Result.Changed) > 0
 	ops := operation.BranchOf(t, w.Result)
-	if slices.ContainsFunc(ops, isForGateways) {
-		after, _ := review.After(before, ops) // the leader has accepted these operations
-		w.here = writeReview{reviewer, before, after, ops, w.Result.Changed}.findings(c)
-		w.elsewhere = a.foundElsewhere(reports[w.Result.Succeeded], w.here)
-	}
 	w.started = rolloutservice.Note(c, &w.WriteResult, start, t, before)
 	w.Notices = append(w.Notices, a.unreadByFollowers(before, ops)...)
 	if committed {
 		a.Logger.Info("audit: changed", "by", c.Author(), "keys", keyNames(xslices.First(w.Result.Changed, auditedKeys)), "count", len(w.Result.Changed),
 			"rev", w.Result.Rev.String(), "reason", t.Message)
+	}
+	// The review can take seconds, so it follows the audit.
+	if slices.ContainsFunc(ops, isForGateways) {
+		after, _ := review.After(before, ops) // the leader has accepted these operations
+		w.here = writeReview{reviewer, before, after, ops, w.Result.Changed}.findings(c)
+		w.elsewhere = a.foundElsewhere(reports[w.Result.Succeeded], w.here)
 	}
 	repeated := !w.DryRun && slices.ContainsFunc(ops, writesRequirement) // see guardRequirements
 	w.Waited = (committed || repeated) && share != Nobody

@@ -20,7 +20,7 @@ import (
 // findings returns what is new with the write in any state, before the filter for the token.
 func (v writeReview) findings(c *operation.Call) effects.Report {
 	report := slices.Concat(
-		v.Effects(v.before, v.after, v.changed, c.Scope()),
+		v.Effects(c.R.Context(), v.before, v.after, v.changed, c.Scope()),
 		effects.Of(effects.RolloutOpens, append(v.published(), v.pendingNotices()...)...),
 		effects.Of(effects.ListenerReached, v.backendsOfNewListeners()...),
 	)

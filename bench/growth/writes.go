@@ -62,6 +62,32 @@ func measureWrites(ctx context.Context, a *agent, n int) (cells []string, _ erro
 	return cells, m.err
 }
 
+var destinationColumns = []string{"write of a cluster", "routes", "duration", "CPU time"}
+
+// measureDestination returns the medians for adding a destination to the cluster of n routes, two thirds of them restricted.
+func measureDestination(ctx context.Context, a *agent, n int) ([]string, error) {
+	parts := []string{
+		`/{**rest}", credentials: {apiKey: {}}`,
+		`/docs", allowAnonymous: true`,
+		`/admin/{**rest}", credentials: {apiKey: {}}, ipAllowList: [10.0.0.0/8], caseInsensitive: true`,
+	}
+	config := fmt.Appendf(nil, "clusters:\n  app: {destinations: {a: %q}}\nroutes:\n", a.backend)
+	for i := range n {
+		config = fmt.Appendf(config, "  r%d: {hosts: [api.example.test, '*.example.test'], cluster: app, path: \"/s%d%s}\n", i, i/len(parts), parts[i%len(parts)])
+	}
+	m := &meter{agent: a}
+	m.begin(ctx, string(config))
+	destinations := map[string]string{"a": a.backend}
+	var elapsed, cpu []time.Duration
+	for i := range a.writes {
+		destinations[fmt.Sprint("d", i)] = fmt.Sprint("http://127.0.0.1:", i+1)
+		used := m.do(func() error { return a.put(ctx, "clusters/app", map[string]any{"destinations": destinations}) })
+		elapsed, cpu = append(elapsed, used.elapsed), append(cpu, used.cpu)
+		sleep.For(ctx, 30*time.Millisecond) // a table is built at most every 20 ms
+	}
+	return []string{millis(median(elapsed)), millis(median(cpu))}, m.err
+}
+
 func (w keyWrite) valueFor(i int) (any, error) {
 	if w.value == "CERTIFICATE" {
 		return certificate(i, new(authority))

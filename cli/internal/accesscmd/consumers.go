@@ -14,6 +14,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/effects"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -48,7 +49,7 @@ func runConsumerKey(s *command.Session) error {
 	key := rand.Text()
 	sum := sha256.Sum256([]byte(key))
 	var before, after string // the consumer's routes
-	ended := 0
+	ended, isTemporary := 0, false
 	w, err := changeConsumer(s, func(consumer *spec.Consumer) {
 		if len(consumer.Keys) > 0 || consumer.Password != "" {
 			before = routeNames(consumer.Routes)
@@ -58,6 +59,7 @@ func runConsumerKey(s *command.Session) error {
 			ended = n - 1
 		}
 		consumer.Keys = append(consumer.Keys, spec.TokenHash(hex.EncodeToString(sum[:])))
+		isTemporary = effects.MarkIssued(consumer)
 		if routes := s.StringSlice("route"); len(routes) > 0 {
 			consumer.Routes = nil
 			for _, route := range routes {
@@ -71,6 +73,9 @@ func runConsumerKey(s *command.Session) error {
 	}
 	s.SayNotices(w.Notices)
 	s.Say("%s has a new key; the previous key, if any, stays valid", w.Key)
+	if isTemporary {
+		s.Say("notice: the files of its manager list its keys, so the next deployment ends this one unless you add the hash %x there", sum)
+	}
 	if ended > 0 {
 		s.Say("notice: this has ended %s, because a consumer keeps only its previous key beside the new one; clients with the oldest can no longer use it", command.Plural(ended, "older key"))
 	}

@@ -27,7 +27,8 @@ var Diff = command.Command{
 		"cluster/, unless --prefix names them.",
 	Flags: slices.Concat(filesFlags, []command.Flag{
 		{Name: "check", Usage: "exit with 0 unless the write would be rejected or has a new warning"},
-		{Name: "accept", Repeated: true, Usage: "with --check: accept the warning `CODE:KEY`"},
+		{Name: "strict", Usage: "with --check: also fail if less is demanded of requests, or if they stop being served"},
+		{Name: "accept", Repeated: true, Usage: "with --check: accept the finding `CODE:KEY`"},
 		{Name: "from", Usage: "the first revision, `REV`; by default the one before --to"},
 		{Name: "to", Usage: "the second revision, `REV`; by default the current one"},
 		{Name: "prefix", Usage: "with --from or --to: compare only the keys under `PREFIX`"},
@@ -59,12 +60,13 @@ func runConfigDiff(s *command.Session) error {
 	}
 	shown := shownOf(s, s.String("prefix"), found)
 	name := func(d difference) string { return d.Key }
-	err = command.PrintList(s.Out, shown, name, func(w io.Writer) error { return writeDifferences(w, shown, s.Out.Style) })
+	certain := xslices.Without(shown, func(d difference) bool { return d.next.looksSame })
+	err = command.PrintList(s.Out, shown, name, func(w io.Writer) error { return writeDifferences(w, certain, s.Out.Style) })
 	if err != nil {
 		return err
 	}
-	if len(shown) > 0 {
-		s.Say("%s", summary(shown))
+	if len(certain) > 0 {
+		s.Say("%s", summary(certain))
 	}
 	if len(shown) < len(found) {
 		s.Say("notice: left out %s below %s; add --prefix %[2]s to see the difference", command.Plural(len(found)-len(shown), "key"), clusterPrefix)
@@ -186,6 +188,7 @@ func diffFile(s *command.Session, file *spec.File) ([]difference, error) {
 		stored = slices.DeleteFunc(stored, func(e api.Envelope) bool { return values[e.Key].value == nil && managerOf(e) != manager })
 		s.SayNotices(manage(manager, stored, values))
 	}
+	var unreadable []string
 	for i, e := range stored {
 		if next, listed := values[e.Key]; listed && s.Command.Name != "apply" && hasHiddenHashes(e) {
 			stored[i].Value, next.value = withoutHidden(e.Value, next.value)
@@ -194,11 +197,22 @@ func diffFile(s *command.Session, file *spec.File) ([]difference, error) {
 		switch {
 		case !hasHiddenHashes(stored[i]):
 		case s.Bool("check"):
-			s.SayNotices(spec.Faults{{Key: e.Key, Problem: "counts as changed, because this token may not read its hashes"}})
+			unreadable = append(unreadable, e.Key)
+			if next, listed := values[e.Key]; listed {
+				// Hiding also gives both values the same order of fields.
+				was, _ := spec.HideCredentials(e.Key, stored[i].Value)
+				is, _ := spec.HideCredentials(e.Key, next.value)
+				next.looksSame = bytes.Equal(was, is)
+				values[e.Key] = next
+			}
 		default:
 			return nil, command.Fail(command.ExitDenied, "%s: can't be compared, because this token may not read its hashes", e.Key).
 				Try("a token of the role write or admin")
 		}
+	}
+	if n := len(unreadable); n > 0 {
+		more := command.When(n > 1, fmt.Sprintf(" (%d keys like this, the last is %s)", n, unreadable[n-1]))
+		s.SayNotices(spec.Faults{{Key: unreadable[0], Problem: "counts as changed, because this token may not read its hashes" + more}})
 	}
 	s.Variables = file.HideVariables()
 	found := differences(stored, values, &masker{file, s.Variables})

@@ -38,9 +38,10 @@ type difference struct {
 
 // wanted is the value that a key should have.
 type wanted struct {
-	value    json.RawMessage
-	encoding api.Encoding // only set if the value is not JSON
-	origin   string       // file and line that contain the value, for messages
+	value     json.RawMessage
+	encoding  api.Encoding // only set if the value is not JSON
+	origin    string       // file and line that contain the value, for messages
+	looksSame bool         // it can differ from the stored value only in hashes that the token may not read
 }
 
 // differences compares the stored values with the wanted values, and returns the result sorted by key. If a stored key

@@ -16,10 +16,6 @@ import (
 	"grapevine/internal/feature/effects"
 )
 
-// listedLabel names the credentials of a consumer that come from its manager's files. Without it, a key that was removed
-// from a file would look like one from agent consumers key.
-const listedLabel = "grapevine-credentials"
-
 var managerName = regexp.MustCompile(`^[\w.:/@-]{1,128}$`)
 
 var credentialFields = []string{"keys", "password"}
@@ -41,10 +37,10 @@ func manage(manager string, stored []api.Envelope, values map[string]wanted) (no
 		fields, labels := fieldsOf(next.value), map[string]string{}
 		maps.Copy(labels, effects.Labels(next.value))
 		labels[effects.ManagerLabel] = manager
-		delete(labels, listedLabel)
+		delete(labels, effects.ListedLabel)
 		for _, name := range credentialFields {
 			if fields[name] != nil && strings.HasPrefix(key, plan.ConsumerPrefix) {
-				labels[listedLabel] = strings.TrimSpace(labels[listedLabel] + " " + name)
+				labels[effects.ListedLabel] = strings.TrimSpace(labels[effects.ListedLabel] + " " + name)
 			}
 		}
 		fields["labels"] = spec.Encode(labels)
@@ -58,7 +54,7 @@ func manage(manager string, stored []api.Envelope, values map[string]wanted) (no
 		}
 		old, fields := fieldsOf(e.Value), fieldsOf(next.value)
 		for _, name := range credentialFields {
-			if old[name] == nil || fields[name] != nil || strings.Contains(effects.Labels(e.Value)[listedLabel], name) {
+			if old[name] == nil || fields[name] != nil || strings.Contains(effects.Labels(e.Value)[effects.ListedLabel], name) {
 				continue
 			}
 			fields[name] = old[name]

@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/effects"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -41,8 +42,10 @@ func reviewFile(s *command.Session, file *spec.File, found []difference) error {
 	switch {
 	case check && isOlder:
 		return command.UsageError("config diff: --check needs a node of a later release, because this one can't review a change")
+	case err == nil && s.Bool("strict") && !verdict.Strict:
+		return command.UsageError("config diff: --strict needs a node of a later release, because this one doesn't look for its findings")
 	case check && err == nil:
-		return checkAccepted(verdict.Findings, s.StringSlice("accept"))
+		return checkAccepted(verdict.Findings, s.StringSlice("accept"), s.Bool("strict"))
 	case err == nil || isOlder:
 		return nil
 	}
@@ -66,12 +69,17 @@ func refused(err error) error {
 	return f
 }
 
-// checkAccepted returns an error if there are warnings that --accept doesn't name.
-func checkAccepted(findings []finding.Finding, accepted []string) error {
+// checkAccepted returns an error if there are warnings, or strict findings that count, which --accept doesn't name.
+func checkAccepted(findings []finding.Finding, accepted []string, strict bool) error {
+	noun := "new warning"
+	if strict {
+		noun = "new finding"
+	}
 	var flags []string
 	for _, f := range findings {
 		name := f.Code + ":" + f.Keys[0]
-		if f.Severity != finding.Info && !slices.Contains(accepted, name) {
+		counts := f.Severity != finding.Info || (strict && effects.IsStrict(f.Code))
+		if counts && !slices.Contains(accepted, name) {
 			flags = append(flags, "--accept "+name)
 			accepted = append(accepted, name)
 		}
@@ -79,7 +87,7 @@ func checkAccepted(findings []finding.Finding, accepted []string) error {
 	if flags == nil {
 		return nil
 	}
-	return command.Invalid("the change has %s; if that is intended, add %s", command.Plural(len(flags), "new warning"), strings.Join(flags, " "))
+	return command.Invalid("the change has %s; if that is intended, add %s", command.Plural(len(flags), noun), strings.Join(flags, " "))
 }
 
 func checkReviewFlags(s *command.Session) error {
@@ -87,6 +95,9 @@ func checkReviewFlags(s *command.Session) error {
 		if !s.Bool("check") || !strings.Contains(name, ":") {
 			return command.UsageError("config diff: --accept %q: write --check --accept CODE:KEY, such as restriction_ended:gateway/routes/admin", name)
 		}
+	}
+	if s.Bool("strict") && !s.Bool("check") {
+		return command.UsageError("config diff: --strict needs --check")
 	}
 	if s.Bool("check") && !s.IsSet("file") {
 		return command.UsageError("config diff: --check needs -f")

@@ -2,6 +2,7 @@ package effects
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -18,36 +19,102 @@ const RestrictionBypassed = "restriction_bypassed"
 type bypassSearch struct {
 	*sampler
 	changed  map[string]*plan.Route
-	reported map[[2]string]bool // by the keys of the open route and its guard; the first is "" for another case
+	reported map[bypass]bool
+	compared map[comparison]bool
+}
+
+// bypass has the keys of an open route and its guard. The first is "" for the guard's paths in another case.
+type bypass struct {
+	open, guard string
+	code        string // see effect
 }
 
 func bypasses(c *Change) []effect {
 	if !hasGuards(c.After) {
 		return nil
 	}
-	s := &bypassSearch{newSampler(c), map[string]*plan.Route{}, map[[2]string]bool{}}
-	for _, change := range c.changes {
+	s := &bypassSearch{newSampler(c), map[string]*plan.Route{}, map[bypass]bool{}, map[comparison]bool{}}
+	for _, change := range c.edits() {
 		r := change.Now.GetRoute()
 		if rule := ruleOf(r); rule != nil && s.work > 0 {
 			s.changed[r.Key] = r
 			s.searchOverlaps(r, rule)
 		}
 	}
+	s.addJoined()
 	if s.work > 0 && len(s.changed) > 0 && c.After.Counts.Restricted+c.After.Counts.Guarding > 0 {
 		s.searchBackends()
 	}
 	return s.found
 }
 
-func (s *bypassSearch) report(r, guard *plan.Route) {
-	s.reported[[2]string{r.Key, guard.Key}] = true
-	s.add(r, guard, fmt.Sprintf("bypasses the restrictions of route %q: it serves the same requests, or the same paths of the backend, to more clients", guard.ID), "")
+// weigh reports whether a request of r needs less than guard demands. The finding has a strict code if a requirement or
+// allowAnonymous shows that someone has thought about the request.
+func (s *bypassSearch) weigh(q *routing.Request, r, guard *plan.Route) (code string, less bool) {
+	if s.Requirements != nil {
+		if own := s.demandsOn(s.after(), r, q); own.required {
+			wanted := s.ownDemands(guard)
+			if guard.Spec.Clients != nil && !selectsAll(guard.Spec.Clients, r.Spec.Clients) {
+				wanted.networks = append(wanted.networks, guard.Spec.Clients)
+			}
+			wanted.closed = wanted.closed || (s.checksOf(guard).private && !s.checksOf(r).private)
+			return demandsReduced, !s.all && own.lessThan(wanted)
+		}
+	}
+	if isPublic(r) {
+		return demandsReduced, true
+	}
+	return "", true
 }
 
-// isSuspect reports whether a bypass of guard by r would be reported.
-func (s *bypassSearch) isSuspect(r, guard *plan.Route) bool {
+// report adds an effect if a request of r bypasses guard. It returns true if that is a warning, which ends their comparison.
+func (s *bypassSearch) report(q *routing.Request, r, guard *plan.Route) bool {
+	code, less := s.weigh(q, r, guard)
+	if pair := (bypass{r.Key, guard.Key, code}); less && !s.reported[pair] {
+		s.reported[pair] = true
+		problem := fmt.Sprintf("bypasses the restrictions of route %q: it serves the same requests, or the same paths of the backend, to more clients", guard.ID)
+		e := keyEffect(r.Key, problem, guard.Key).as(code)
+		e.guard = guard.Key
+		s.record(e)
+	}
+	return less && code == ""
+}
+
+// isSuspect reports whether a bypass of guard by r would be reported. depth is for isNarrower.
+func (s *bypassSearch) isSuspect(r, guard *plan.Route, depth func(*plan.Route) int) bool {
 	isGenerated := r.Spec.ManagedBy != "" && guard.Spec.ManagedBy != "" // their resources can't say allowAnonymous
-	return s.work > 0 && !s.reported[[2]string{r.Key, guard.Key}] && hasContent(r) && !isPublic(r) && !isGenerated
+	isExcused := isPublic(r) && (s.all || isNarrower(r, guard, depth))
+	return s.work > 0 && hasContent(r) && !isExcused && !isGenerated
+}
+
+// publicAddress matches the address of a listener on all interfaces, and importedListener the name that an import gives a port.
+var (
+	publicAddress    = regexp.MustCompile(`^https?://(0\.0\.0\.0|\[::\])?:`)
+	importedListener = regexp.MustCompile(`^https?-[0-9]+$`)
+)
+
+// isSecondPort reports whether guard only repeats one of the public routes on a further public port, and so protects nothing.
+// That doesn't hold if the change publishes what only guard has served so far.
+func (s *bypassSearch) isSecondPort(guard *plan.Route, public []*plan.Route) bool {
+	if !s.checksOf(guard).private || guard.Spec.Clients != nil || s.rechecked != nil {
+		return false
+	}
+	for _, name := range guard.Spec.Listeners {
+		l := s.After.Settings.Listeners[name]
+		isPublic := publicAddress.MatchString(string(l.Address)) || (l.Address == "" && importedListener.MatchString(string(name)))
+		if !isPublic || (l.Spec != nil && l.Spec.ClientCertificates != nil) {
+			return false
+		}
+	}
+	isNew := s.all || s.earlierRoute(guard.Key) == nil
+	return slices.ContainsFunc(public, func(r *plan.Route) bool {
+		if !slices.Equal(r.Spec.Hosts, guard.Spec.Hosts) || (!isNew && s.changed[r.Key] != nil) {
+			return false
+		}
+		own, other := s.kindOf(r), s.kindOf(guard)
+		isOpen := r.Spec.Clients == nil && !noChecks.admitsMore(own.checks) && !noChecks.admitsMore(other.checks)
+		return isOpen && own.paths == other.paths && own.methods == other.methods
+	})
 }
 
 func (s *bypassSearch) searchOverlaps(r *plan.Route, rule *routing.Rule) {
@@ -61,16 +128,17 @@ func (s *bypassSearch) searchOverlaps(r *plan.Route, rule *routing.Rule) {
 }
 
 func (s *bypassSearch) tryOverlap(r, guard *plan.Route) {
-	if !s.isSuspect(r, guard) || !s.undercuts(r, guard) {
+	if s.reported[bypass{open: r.Key, guard: guard.Key}] || !s.undercuts(r, guard) || !s.isSuspect(r, guard, sentDepth) {
 		return
 	}
 	alone := new(routing.Trie).Edit()
 	alone.Insert(ruleOf(guard))
 	trie := alone.Done()
 	paths := samplePaths(ruleOf(r), ruleOf(guard))
-	if s.receives(r, guard, func(q *routing.Request) bool { return trie.Match(q).Rule != nil && !s.isCovered(q) }, paths...) {
-		s.report(r, guard)
-	} else if closes(guard) && r.Forwards() != nil && len(guard.Spec.Methods)+len(guard.Spec.Headers)+len(guard.Spec.Query)+len(guard.Spec.Clients) == 0 {
+	if s.receives(r, guard, func(q *routing.Request) bool { return trie.Match(q).Rule != nil && s.report(q, r, guard) }, paths...) {
+		return
+	}
+	if closes(guard) && r.Forwards() != nil && len(guard.Spec.Methods)+len(guard.Spec.Headers)+len(guard.Spec.Query)+len(guard.Spec.Clients) == 0 {
 		s.tryPath(r, guard, paths[0]) // it has no backend, but hides a path of r's
 	}
 }
@@ -86,16 +154,21 @@ func (s *bypassSearch) tryPath(r, guard *plan.Route, path string) {
 		if taker == nil || !sameMethod(q) {
 			continue
 		}
-		if sameKey(taker, r) && !s.isCovered(q) {
-			s.report(r, guard)
+		if sameKey(taker, r) && s.report(q, r, guard) {
 			return
 		}
 		// Only the part that r doesn't name can have another case.
 		named := min(len(literalStart(r.Spec.Path)), len(path))
 		q.Path = []byte(path[:named] + strings.ToUpper(path[named:]))
-		if guards(taker) && !s.reported[[2]string{"", taker.Key}] && sameKey(checkedBy(s.After, s.TrieAfter, q), r) && !s.isCovered(q) {
-			s.reported[[2]string{"", taker.Key}] = true
-			s.add(taker, taker, "another route forwards the same paths in capital letters without these restrictions, and many backends ignore case", "set caseInsensitive: true")
+		if !guards(taker) || sameKey(taker, r) || !sameKey(checkedBy(s.After, s.TrieAfter, q), r) {
+			continue
+		}
+		code, less := s.weigh(q, r, taker)
+		if pair := (bypass{"", taker.Key, code}); less && !s.reported[pair] {
+			s.reported[pair] = true
+			e := keyEffect(taker.Key, "another route forwards the same paths in capital letters without these restrictions, and many backends ignore case")
+			e.remedy = "set caseInsensitive: true"
+			s.record(e.as(code))
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/action"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
 )
@@ -47,6 +48,79 @@ func startAtBackend(r *spec.Route) string {
 	return strings.ToLower(strings.TrimSuffix(string(r.PathPrefix), "/") + kept + "/")
 }
 
+// addJoined counts unedited routes as changed if their cluster has gained an address of another cluster. Routes with the same
+// cluster have shared their backend before.
+func (s *bypassSearch) addJoined() {
+	gained := map[string][]*plan.Route{} // by address
+	for _, change := range s.changes {
+		if r := change.Now.GetRoute(); r != nil && s.changed[r.Key] == nil {
+			had := slices.Collect(backendsOf(change.Old.GetRoute()))
+			for backend := range backendsOf(r) {
+				if !slices.Contains(had, backend) {
+					gained[backend] = append(gained[backend], r)
+				}
+			}
+		}
+	}
+	for other := range s.routes(true) {
+		if len(gained) == 0 {
+			return
+		}
+		for backend := range backendsOf(other) {
+			if routes := gained[backend]; routes != nil && !slices.Equal(other.Forwards(), routes[0].Forwards()) {
+				for _, r := range routes {
+					s.changed[r.Key] = r
+				}
+				delete(gained, backend)
+			}
+		}
+	}
+}
+
+// guardGroup has guards of one kind and one backend. A route that bypasses one of them at the backend bypasses all.
+type guardGroup struct {
+	routes    []*plan.Route
+	receivers map[string]*plan.Route // by path, the first route that gets requests for it, or nil
+}
+
+// comparison identifies a route and a guardGroup. They meet again at each address of their cluster.
+type comparison struct {
+	open, firstGuard *plan.Route
+	guards           int
+}
+
+func (s *bypassSearch) groupsOf(guards []*plan.Route) (groups []*guardGroup) {
+	byKind := map[kind]*guardGroup{}
+	for _, r := range guards {
+		k := s.kindOf(r)
+		if byKind[k] == nil {
+			byKind[k] = &guardGroup{receivers: map[string]*plan.Route{}}
+			groups = append(groups, byKind[k])
+		}
+		byKind[k].routes = append(byKind[k].routes, r)
+	}
+	return groups
+}
+
+func (s *bypassSearch) receiverIn(g *guardGroup, path string) *plan.Route {
+	receiver, known := g.receivers[path]
+	if known {
+		return receiver
+	}
+	// The routes have the same paths, so that a path which the first doesn't match costs no sample for each of the others.
+	bare := ruleOf(g.routes[0])
+	bare.Hosts, bare.Conditions = nil, nil
+	alone := new(routing.Trie).Edit()
+	alone.Insert(bare)
+	if alone.Done().Match(&routing.Request{Path: []byte(path), Listener: spec.ListenerHTTP}).Rule != nil {
+		if i := slices.IndexFunc(g.routes, func(r *plan.Route) bool { return s.receives(r, r, nil, path) }); i >= 0 {
+			receiver = g.routes[i]
+		}
+	}
+	g.receivers[path] = receiver
+	return receiver
+}
+
 // entrances returns the routes that may share paths of a backend with a changed one. The list is sorted by target.
 func (s *bypassSearch) entrances() (list []entrance, routes map[entrance][]*plan.Route) {
 	shared := map[string]string{} // by backend, the beginning that the paths of all changed routes have
@@ -82,26 +156,36 @@ func (s *bypassSearch) entrances() (list []entrance, routes map[entrance][]*plan
 func (s *bypassSearch) searchBackends() {
 	list, routes := s.entrances()
 	changed := map[entrance][]*plan.Route{}
+	public := map[string][]*plan.Route{} // by target, the routes on default listeners
 	for e, all := range routes {
+		if !e.checks.private {
+			public[e.target] = append(public[e.target], all...)
+		}
 		changed[e] = xslices.Without(all, func(r *plan.Route) bool { return s.changed[r.Key] == nil })
 	}
+	groups, changedGroups := map[entrance][]*guardGroup{}, map[entrance][]*guardGroup{}
 	compare := func(open, strict entrance) {
 		own, wanted := open.checks, strict.checks
 		// Another kind of check is a second way in on purpose, unless the strict route singles out some of its paths.
 		isAlternative := own.private || len(strict.target) <= len(open.target)
-		if own == wanted || !s.spend(routes[open][0]) || !(own.admitsMore(wanted) || own.reachesMore(wanted)) || (isAlternative && own.addsTo(wanted)) {
+		if own == wanted || !s.spend() || !(own.admitsMore(wanted) || own.reachesMore(wanted)) || (isAlternative && own.addsTo(wanted)) {
 			return
 		}
+		if _, known := groups[strict]; !known {
+			hasTwin := func(guard *plan.Route) bool { return s.isSecondPort(guard, public[strict.target]) }
+			groups[strict] = s.groupsOf(xslices.Without(routes[strict], hasTwin))
+			changedGroups[strict] = s.groupsOf(xslices.Without(changed[strict], hasTwin))
+		}
 		for _, r := range routes[open] {
-			others := changed[strict]
+			others := changedGroups[strict]
 			if s.changed[r.Key] != nil {
-				others = routes[strict]
+				others = groups[strict]
 			}
-			for _, guard := range others {
-				if isPublic(r) || !s.spend(r) {
-					break
+			for _, g := range others {
+				if !s.spend() {
+					return
 				}
-				s.tryBackend(r, guard)
+				s.tryBackend(r, g)
 			}
 		}
 	}
@@ -121,15 +205,22 @@ func (s *bypassSearch) searchBackends() {
 	}
 }
 
-func (s *bypassSearch) tryBackend(r, guard *plan.Route) {
-	a, b := ruleOf(r), ruleOf(guard)
+func (s *bypassSearch) tryBackend(r *plan.Route, g *guardGroup) {
+	first := g.routes[0]
+	pair := comparison{r, first, len(g.routes)}
+	if s.compared[pair] || !s.isSuspect(r, first, forwardedDepth) {
+		return
+	}
+	s.compared[pair] = true
+	a, b := ruleOf(r), ruleOf(first)
 	own, guarded := samplePaths(a, a), samplePaths(b, b)
-	for _, path := range either(append(samplePaths(a, b), guarded...), translate(own, r, guard, guarded[0])) {
-		if !s.isSuspect(r, guard) || !s.receives(guard, guard, nil, path) {
+	for _, path := range either(append(samplePaths(a, b), guarded...), translate(own, r, first, guarded[0])) {
+		guard := s.receiverIn(g, path)
+		if guard == nil {
 			continue
 		}
 		for _, other := range translate([]string{path}, guard, r, own[0]) {
-			if s.isSuspect(r, guard) {
+			if !s.reported[bypass{open: r.Key, guard: guard.Key}] {
 				s.tryPath(r, guard, other)
 			}
 		}

@@ -40,6 +40,10 @@ type Change struct {
 	Certificates, EarlierCertificates *certs.Store
 	// Replaced yields the earlier values of keys that the store remembers. It may be nil.
 	Replaced iter.Seq[kv.Entry]
+	// Done ends the review early when it is closed. It may be nil.
+	Done <-chan struct{}
+	// Budget replaces the number of sample requests that a search may try, unless it is 0.
+	Budget int
 
 	certificates *certificateChange
 	// changes has the verdicts that differ. A rule that starts from them costs nothing for the other routes.
@@ -47,6 +51,11 @@ type Change struct {
 	all     bool          // set by Lint
 	written *spec.Decoded // set by LintValue
 	linter  *linter
+
+	edited     *[]plan.Change    // see edits
+	renamed    map[string]string // see origins
+	rechecked  map[string]bool   // in the opposite change of newIn, the keys that have effects
+	unfinished bool              // a search has run out of its budget, or Done is closed
 }
 
 // Node answers what only the gateway's own packages know.

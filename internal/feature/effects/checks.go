@@ -3,9 +3,11 @@ package effects
 import (
 	"reflect"
 	"slices"
+	"strings"
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // checks is what a route demands of its clients, however that is spelled or inherited. Routes with the same demands share it.
@@ -87,6 +89,40 @@ func hasContent(r *plan.Route) bool {
 
 // isPublic reports whether an operator has said that a route is meant to be open.
 func isPublic(r *plan.Route) bool { return r.Spec.AllowAnonymous && r.Layer != plan.LayerAnnounced }
+
+// isNarrower reports whether r is for only a part of what guard is for. depth counts the named segments of a route's paths.
+func isNarrower(r, guard *plan.Route, depth func(*plan.Route) int) bool {
+	if depth(r) != depth(guard) {
+		return depth(r) > depth(guard)
+	}
+	own, other := r.Spec, guard.Spec
+	conditions := func(r *spec.Route) int { return len(r.Headers) + len(r.Query) + min(len(r.Clients), 1) }
+	fewerPaths := !own.Path.Template().CatchAll() && (other.Path.Template().CatchAll() || own.PathRegex != other.PathRegex)
+	fewerHosts := spec.Grant{Hosts: other.Hosts}.CoversHosts(own.Hosts...) && !spec.Grant{Hosts: own.Hosts}.CoversHosts(other.Hosts...)
+	return fewerPaths || fewerHosts || !selectsAll(own.Methods, other.Methods) || conditions(own) > conditions(other)
+}
+
+func sentDepth(r *plan.Route) int { return ruleOf(r).Outline().Literals() }
+
+func forwardedDepth(r *plan.Route) int {
+	return sentDepth(r) - r.Spec.PathRemovePrefix.Template().Literals() + strings.Count(strings.TrimSuffix(string(r.Spec.PathPrefix), "/"), "/")
+}
+
+// kind is equal for routes that forward the same paths and methods after the same checks, on whichever host.
+type kind struct {
+	checks                     *checks
+	paths, methods             string
+	closes, content, generated bool
+}
+
+func (s *sampler) kindOf(r *plan.Route) kind {
+	own := r.Spec
+	paths := spec.Route{
+		Path: own.Path, PathRegex: own.PathRegex, CaseInsensitive: own.CaseInsensitive, ExactPath: own.ExactPath,
+		PathPrefix: own.PathPrefix, PathRemovePrefix: own.PathRemovePrefix, Rewrite: own.Rewrite,
+	}
+	return kind{s.checksOf(r), string(spec.Encode(&paths)), strings.Join(xslices.Strings(own.Methods), " "), closes(r), hasContent(r), own.ManagedBy != ""}
+}
 
 // undercuts reports whether r is plainly more open than guard, for a request that both match.
 func (s *sampler) undercuts(r, guard *plan.Route) bool {

@@ -2,6 +2,7 @@ package effects
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -44,6 +45,56 @@ func revivedCredentials(c *Change) (found []effect) {
 	for _, hash := range added {
 		if known[hash] {
 			found = append(found, keyEffect(owners[hash], "a key or password that was revoked or replaced works again"))
+		}
+	}
+	return found
+}
+
+// issuedLabel has the beginnings of the hashes that agent consumers key has added to those from a manager's files.
+const issuedLabel = "grapevine-issued"
+
+func markOf(hash spec.TokenHash) string { return string(hash[:8]) }
+
+func listsKeys(c *spec.Consumer) bool { return strings.Contains(c.Labels[ListedLabel], "keys") }
+
+// isIssued reports whether the files of a consumer's manager have never had one of its keys.
+func isIssued(c *spec.Consumer, hash spec.TokenHash) bool {
+	return c.Labels[ManagerLabel] != "" && (!listsKeys(c) || strings.Contains(c.Labels[issuedLabel], markOf(hash)))
+}
+
+// MarkIssued records that the last key of a consumer comes from no file. It reports whether the next deployment ends that key.
+func MarkIssued(c *spec.Consumer) bool {
+	if !listsKeys(c) {
+		return false
+	}
+	var marks []string
+	for i, hash := range c.Keys {
+		if i == len(c.Keys)-1 || isIssued(c, hash) {
+			marks = append(marks, markOf(hash))
+		}
+	}
+	c.Labels[issuedLabel] = strings.Join(marks, " ")
+	return true
+}
+
+// endedKeys finds the issued keys that end because files replace or delete their consumer. The files' history doesn't show that.
+func endedKeys(c *Change) (found []effect) {
+	changes := xslices.Without(c.edits(), func(change plan.Change) bool { return !strings.HasPrefix(change.Key, plan.ConsumerPrefix) })
+	valid := map[string]bool{}
+	for _, change := range changes {
+		for _, hash := range hashesOf(c.After.ConsumerOf(change.Key, change.Now)) {
+			valid[hash] = true
+		}
+	}
+	for _, change := range changes {
+		was, is := c.Before.ConsumerOf(change.Key, change.Old), c.After.ConsumerOf(change.Key, change.Now)
+		// The commands that end a key on purpose keep the labels.
+		isCommand := is != nil && was != nil && (is.Labels[issuedLabel] != "" || maps.Equal(is.Labels, was.Labels))
+		ends := func(hash spec.TokenHash) bool { return isIssued(was, hash) && !valid[string(hash)] }
+		if was != nil && !isCommand && slices.ContainsFunc(was.Keys, ends) {
+			e := fieldEffect(change.Key, "keys", "", "a key ends that the files have never had, so its client is refused")
+			e.remedy = "add its hash to the files, unless that is intended"
+			found = append(found, e)
 		}
 	}
 	return found

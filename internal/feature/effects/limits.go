@@ -3,6 +3,7 @@ package effects
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -10,6 +11,26 @@ import (
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 )
+
+// maxQuotaNotices is the number at which plan.QuotaNotices stops searching.
+const maxQuotaNotices = 20
+
+// changedQuotas returns plan.QuotaNotices without those that a route has had before a rename or a split by method.
+func changedQuotas(c *Change) []effect {
+	found := effectsOf(plan.QuotaNotices(c.Before, c.After))
+	if len(found) >= maxQuotaNotices || c.touches(plan.PolicyPrefix, plan.TenancyKey) {
+		return found
+	}
+	return slices.DeleteFunc(found, func(e effect) bool {
+		old, now := c.earlierRoute(e.Key), c.After.Verdicts.Get(e.Key).GetRoute()
+		if old == nil || now == nil || (sameKey(old, now) && slices.Equal(old.Spec.Methods, now.Spec.Methods)) {
+			return false
+		}
+		whole := *now.Spec
+		whole.Methods = old.Spec.Methods
+		return reflect.DeepEqual(old.Spec, &whole) && reflect.DeepEqual(old.Tokens, now.Tokens)
+	})
+}
 
 // leftQuotas finds the routes that serve requests without the quota that counted them before.
 func leftQuotas(c *Change) []effect {

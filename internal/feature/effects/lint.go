@@ -31,7 +31,7 @@ func Lint(c Change) Report {
 // LintChange is Review with only the rules about a state.
 func LintChange(c Change) Report {
 	c.changes = slices.Collect(c.After.Since(c.Before))
-	return c.run(isState)
+	return slices.DeleteFunc(c.run(isState), func(f Result) bool { return IsStrict(f.Code) })
 }
 
 // LintValue returns the findings about a single value that is not in the plans.

@@ -16,8 +16,10 @@ const maxHidden = 1000
 // shadowedRoutes finds the changed routes that get no requests, and those that they hide.
 func shadowedRoutes(c *Change) (found []effect) {
 	var changed []*routing.Rule
-	for r := range c.routes(false) {
-		changed = append(changed, r.Rules(r)...)
+	for _, change := range c.edits() {
+		if r := change.Now.GetRoute(); r != nil && !r.Blocked {
+			changed = append(changed, r.Rules(r)...)
+		}
 	}
 	if !c.all {
 		changed = append(changed, c.TrieAfter.ShadowedBy(changed, maxHidden)...)

@@ -13,7 +13,7 @@ import (
 // near returns the routes of a trie that may share requests with a rule, and that count, in the order of their keys. rule
 // may be nil.
 func (s *sampler) near(trie *routing.Trie, rule *routing.Rule, counts func(*routing.Rule) bool) (routes []*plan.Route) {
-	if rule == nil || !s.spend(routeOf(rule)) {
+	if rule == nil || !s.spend() {
 		return nil
 	}
 	all := trie.Near(rule)
@@ -33,19 +33,23 @@ type moveSearch struct {
 	matters        func(*plan.Route) bool            // whether an earlier route has anything to lose
 	loss           func(from, to *plan.Route) string // "": nothing
 	selected       func(*plan.Plan, *routing.Trie, *routing.Request) *plan.Route
-	exemptsCovered bool // by a requirement
-	reported       map[string]bool
+	leavesRequired bool // to changedDemands: the requests that a requirement selects
+	// compare may replace loss for single requests. It adds the effect itself, and reports whether there is one.
+	compare  func(q *routing.Request, from, to *plan.Route) bool
+	reported map[string]bool
 }
 
 // run returns one effect for each route that gets such requests.
 func (s moveSearch) run() []effect {
-	s.reported = map[string]bool{}
+	if s.reported == nil {
+		s.reported = map[string]bool{}
+	}
 	hasServices := false
 	for range s.Before.View.Under(plan.InstancePrefix) {
 		hasServices = true
 		break
 	}
-	for _, change := range s.changes {
+	for _, change := range s.edits() {
 		old, now := change.Old.GetRoute(), change.Now.GetRoute()
 		was, is := ruleOf(old), ruleOf(now)
 		stays := false
@@ -90,20 +94,34 @@ func (s moveSearch) tryServices(changed *routing.Rule) {
 	}
 }
 
-// withoutConditions returns a route for samples that have only the hosts and listeners of r.
+// withoutConditions returns a route for samples that have only the hosts, listeners and paths of r.
 func withoutConditions(r *plan.Route) *plan.Route {
 	bare := *r
-	bare.Spec = &spec.Route{Hosts: r.Spec.Hosts, Listeners: r.Spec.Listeners}
+	bare.Spec = &spec.Route{Hosts: r.Spec.Hosts, Listeners: r.Spec.Listeners, Path: r.Spec.Path, PathRegex: r.Spec.PathRegex}
 	return &bare
 }
 
 func (s moveSearch) try(a, b *plan.Route, paths []string) {
-	for q := range s.requests(b, a, paths...) {
+	samples := s.requests(b, a, paths...)
+	if s.compare != nil {
+		samples = s.requirementSamples(b, a, paths)
+	}
+	for q := range samples {
 		from, to := s.selected(s.Before, s.TrieBefore, q), s.selected(s.After, s.TrieAfter, q)
-		if from == nil || to == nil || s.reported[to.Key] || (s.exemptsCovered && s.isCovered(q)) {
+		if from == nil || to == nil || s.reported[to.Key] {
 			continue
 		}
-		if problem := s.loss(from, to); problem != "" {
+		if s.compare != nil {
+			s.reported[to.Key] = s.compare(q, from, to)
+			continue
+		}
+		switch problem := s.loss(from, to); {
+		case problem == "":
+		case s.leavesRequired && s.demandsOn(s.after(), to, q).required:
+			if problem == lostTenant || problem == furtherConsumers {
+				s.record(keyEffect(to.Key, problem).as(demandsReduced))
+			}
+		default:
 			if from.Key != to.Key {
 				problem = fmt.Sprintf("takes requests from route %q: %s", from.ID, problem)
 			}

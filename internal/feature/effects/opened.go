@@ -17,6 +17,12 @@ func hasGuards(p *plan.Plan) bool {
 	return p.Counts.Restricted+p.Counts.Guarding+p.Counts.Generated+p.Counts.Refusing > 0
 }
 
+// The comparison of demands doesn't show these losses.
+const (
+	lostTenant       = "a tenant is no longer required"
+	furtherConsumers = "further consumers may send them"
+)
+
 // openedRequests finds the routes that serve requests which were refused before.
 func openedRequests(c *Change) []effect {
 	if !hasGuards(c.Before) && !c.Before.NeedsTenant(noChecks.rules) {
@@ -30,23 +36,23 @@ func openedRequests(c *Change) []effect {
 			return ""
 		}
 		stays := c.After.Verdicts.Get(from.Key).GetRoute() == from
-		isBypass := c.Before.Verdicts.Get(to.Key) == nil && s.undercuts(to, from) // bypasses reports it
+		isBypass := c.Before.Verdicts.Get(to.Key) == nil && c.earlierRoute(to.Key) == nil && s.undercuts(to, from) // bypasses reports it
 		was, is := s.checksOf(from), s.checksOf(to)
 		switch {
 		case stays && (isPublic(to) || isBypass):
-		case sameKey(from, to) && spec.Unenforced(from.Spec, to.Spec) != nil: // RestrictionEnded reports it
+		case sameKey(from, to) && spec.Unenforced(from.Spec, to.Spec) != nil && !s.keepsDemands(from, to): // RestrictionEnded reports it
 		case closes(from):
 			return fmt.Sprintf("the status %d is no longer enforced", from.Spec.Respond.Status)
-		case is.admitsMore(was) && !(sameKey(from, to) && onlyChangesUsers(was, is)):
+		case is.admitsMore(was) && s.ownDemands(to).lessThan(s.ownDemands(from)) && !(sameKey(from, to) && onlyChangesUsers(was, is)):
 			return describeLoss(was, is)
 		case c.Before.NeedsTenant(from.Spec) && !c.After.NeedsTenant(to.Spec):
-			return "a tenant is no longer required"
+			return lostTenant
 		case from.Spec.Credentials != nil && from.ID != to.ID && slices.ContainsFunc(consumers(), func(u consumerChange) bool { return u.is.MayUse(to.ID) && !u.was.MayUse(from.ID) }):
-			return "further consumers may send them"
+			return furtherConsumers
 		}
 		return ""
 	}
-	return moveSearch{sampler: s, matters: matters, loss: loss, selected: checkedBy, exemptsCovered: true}.run()
+	return moveSearch{sampler: s, matters: matters, loss: loss, selected: checkedBy, leavesRequired: true}.run()
 }
 
 // onlyChangesUsers reports whether a route admits more only through new passwords.

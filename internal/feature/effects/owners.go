@@ -13,6 +13,10 @@ import (
 // ManagerLabel is the label in which agent config apply --manager records its argument.
 const ManagerLabel = "grapevine-manager"
 
+// ListedLabel names the credentials of a consumer that come from its manager's files. Without it, a key that was removed
+// from a file would look like one from agent consumers key.
+const ListedLabel = "grapevine-credentials"
+
 const prefixesOverlap = "prefixes_overlap"
 
 // Labels returns the labels of a stored value.

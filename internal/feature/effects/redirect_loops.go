@@ -21,7 +21,7 @@ func redirects(r *plan.Route) bool {
 // redirectLoops follows the redirects of changed routes, and of those that get the requests of a deleted one.
 func redirectLoops(c *Change) []effect {
 	s := newSampler(c)
-	for _, change := range c.changes {
+	for _, change := range c.edits() {
 		if r := change.Now.GetRoute(); redirects(r) {
 			s.findLoop(r, ruleOf(r))
 		} else if r == nil {

@@ -40,9 +40,27 @@ func Of(code string, faults ...spec.Fault) Report {
 func (r rule) report(found []effect) (report Report) {
 	for _, e := range found {
 		f := finding.Finding{Code: r.code, Severity: r.severity, Keys: append([]string{e.Key}, e.others...), Remedy: cmp.Or(e.remedy, r.remedy)}
+		if e.code != "" {
+			f.Code, f.Severity = e.code, finding.Info
+			f.Remedy = e.remedy
+		}
 		report = append(report, NewResult(f, e.Fault))
 	}
 	return report
+}
+
+// withoutRepeated removes the strict findings about keys that have a warning about the same, so that one --accept is enough.
+func (r Report) withoutRepeated() Report {
+	warned := map[[2]string]bool{}
+	for _, f := range r {
+		switch f.Code {
+		case RestrictionEnded, RestrictionBypassed, requestsOpened:
+			warned[[2]string{demandsReduced, f.Keys[0]}] = true
+		case requirementRefuses:
+			warned[[2]string{requestsUnserved, f.Keys[0]}] = true
+		}
+	}
+	return slices.DeleteFunc(r, func(f Result) bool { return warned[[2]string{f.Code, f.Keys[0]}] })
 }
 
 // NewResult gives f the text of a notice, and the notice the remedy of f.
@@ -74,12 +92,15 @@ func (r Report) Visible(owns func(key string) bool) (visible Report) {
 	return visible
 }
 
-// split returns the warnings and the other results, without repetitions.
+// split returns the warnings and the other results, without repetitions. The others begin with the strict ones.
 func (r Report) split() (warnings, others Report) {
+	var strict Report
 	seen := map[spec.Fault]bool{}
 	for _, f := range r {
 		switch {
 		case seen[f.Notice]:
+		case IsStrict(f.Code):
+			strict = append(strict, f)
 		case f.Severity == finding.Info:
 			others = append(others, f)
 		default:
@@ -87,7 +108,7 @@ func (r Report) split() (warnings, others Report) {
 		}
 		seen[f.Notice] = true
 	}
-	return warnings, others
+	return warnings, append(strict, others...)
 }
 
 // Findings returns up to MaxFindings, the warnings first. If it leaves out warnings, the last one says so.

@@ -4,28 +4,14 @@ import (
 	"fmt"
 	"slices"
 
-	"grapevine/gateway/action"
-	"grapevine/gateway/exchange"
 	"grapevine/gateway/plan"
-	"grapevine/gateway/routing"
 	"grapevine/internal/feature/requirement"
 )
 
-// isCovered reports whether an enforced requirement selects a request after the change, whichever cluster gets it. The
-// request must have a route.
-func (s *sampler) isCovered(q *routing.Request) bool {
-	r := routeOf(s.TrieAfter.Match(q).Rule)
-	target, _ := action.NewTarget(r.Spec).Apply(q.Path, nil)
-	escapes := func(c *plan.Cluster) bool {
-		enforced := false
-		delivery := requirement.Delivery{Clusters: s.Requirements.ProtectedAs(c), Target: target}
-		s.Requirements.Select(&exchange.Exchange{AskedHost: q.Host, Asked: q.Path}, delivery, func(r *requirement.Rule) { enforced = enforced || r.Enforced() })
-		return !enforced
-	}
-	if r.Split != nil {
-		return !slices.ContainsFunc(r.Split, escapes)
-	}
-	return !escapes(r.Cluster)
+// affectsRequirements reports whether requirements may treat unchanged routes differently, as through the addresses of a
+// protected cluster. There must be requirements after the change.
+func (c *Change) affectsRequirements() bool {
+	return c.touches(plan.ListenerPrefix, "gateway/config/https") || slices.ContainsFunc(c.changes, c.Requirements.DependsOn)
 }
 
 // refusedRoutes finds the routes of which a requirement refuses every request.
@@ -33,9 +19,7 @@ func refusedRoutes(c *Change) (found []effect) {
 	if c.Requirements == nil {
 		return nil
 	}
-	// Other routes are affected through the addresses of a protected cluster.
-	wide := c.touches(plan.ListenerPrefix, "gateway/config/https") || slices.ContainsFunc(c.changes, c.Requirements.DependsOn)
-	for r := range c.routes(wide) {
+	for r := range c.routes(c.affectsRequirements()) {
 		for _, related := range c.Requirements.Of(r) {
 			field := related.NeverMetBy(requirement.NewRoute(c.After.Settings, r))
 			if field == "" || !related.All || !related.Enforced() || !hasContent(r) {

@@ -3,9 +3,11 @@ package effects
 import (
 	"bytes"
 	"reflect"
+	"slices"
 	"strings"
 
 	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
 	"grapevine/kv"
@@ -29,13 +31,74 @@ func eachEdit(compare func(c *Change, key string, before, after []byte) spec.Fau
 // endedRestrictions returns the rule for the routes that a change removes, or for all other keys. A removal opens nothing by
 // itself, and openedRequests finds the routes that get its requests.
 func endedRestrictions(ofRemoved bool) func(*Change) []effect {
-	return eachEdit(func(c *Change, key string, before, after []byte) spec.Faults {
-		isRemoved := strings.HasPrefix(key, plan.RoutePrefix) && c.After.Verdicts.Get(key).GetRoute() == nil
-		if isRemoved != ofRemoved {
-			return nil
-		}
-		return c.Unenforced(key, before, after)
+	return func(c *Change) []effect {
+		s := newSampler(c)
+		succeeded := c.succeeded()
+		return eachEdit(func(c *Change, key string, before, after []byte) spec.Faults {
+			old, now := c.Before.Verdicts.Get(key).GetRoute(), c.After.Verdicts.Get(key).GetRoute()
+			isRemoved := strings.HasPrefix(key, plan.RoutePrefix) && now == nil
+			if isRemoved != ofRemoved || (isRemoved && succeeded[key]) {
+				return nil
+			}
+			ended := c.Unenforced(key, before, after)
+			if len(ended) == 0 || !isConfigured(old) || !isConfigured(now) || !s.keepsDemands(old, now) {
+				return ended
+			}
+			return slices.DeleteFunc(ended, func(f spec.Fault) bool { return s.isHarmless(f, old, now, succeeded[key]) })
+		})(c)
+	}
+}
+
+// publishedServices returns plan.Published without the routes whose paths a successor reserves.
+func publishedServices(c *Change) []effect {
+	succeeded := c.succeeded()
+	return slices.DeleteFunc(effectsOf(plan.Published(c.Before, c.After)), func(e effect) bool {
+		now := c.After.Verdicts.Get(e.Key).GetRoute()
+		return succeeded[e.Key] && (now == nil || isConfigured(now))
 	})
+}
+
+func isConfigured(r *plan.Route) bool {
+	return r != nil && !r.Blocked && r.Layer != plan.LayerAnnounced
+}
+
+// isHarmless judges a notice of spec.Unenforced about a route that keeps its demands.
+func (s *sampler) isHarmless(f spec.Fault, old, now *plan.Route, isSplit bool) bool {
+	switch field, _, _ := strings.Cut(f.Field, ","); field {
+	case "requireAuth", "auth", "auth.provider", "auth.claims", "auth.mode":
+		return needsToken(old)
+	case "ipAllowList":
+		return true
+	case "listeners":
+		return !guards(old) && slices.Contains(old.Spec.ServedOn(), spec.ListenerHTTP)
+	case "order", "path", "pathRegex", "hosts", "methods", "headers", "query", "caseInsensitive", "exactPath":
+		return s.handsOver(old, isSplit)
+	}
+	return false
+}
+
+// handsOver reports whether the requests that leave a route pass to routes which demand as much. Some may be left without a
+// route, but not all: that is rather a mistyped path than a split.
+func (s *sampler) handsOver(old *plan.Route, isSplit bool) bool {
+	rule, dropped := ruleOf(old), false
+	for _, other := range append(s.near(s.TrieAfter, rule, func(*routing.Rule) bool { return true }), old) {
+		if other != old && !ruleOf(other).Outline().Overlaps(rule.Outline()) {
+			continue
+		}
+		for q := range s.requests(old, other, samplePaths(rule, ruleOf(other))...) {
+			to := checkedBy(s.After, s.TrieAfter, q)
+			switch {
+			case !sameKey(checkedBy(s.Before, s.TrieBefore, q), old), sameKey(to, old):
+			case to == nil || (!hasContent(to) && !closes(to)):
+				dropped = true
+			case !s.keepsDemands(old, to):
+				return false
+			default:
+				isSplit = true
+			}
+		}
+	}
+	return s.work > 0 && (isSplit || !dropped)
 }
 
 // isReplaceable reports whether a key of the store replaces that of the files.

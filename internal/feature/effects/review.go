@@ -11,12 +11,14 @@ import (
 // Review returns the findings that are new with a change. If codes are given, it runs only their rules.
 func Review(c Change, codes ...string) Report {
 	c.changes = slices.Collect(c.After.Since(c.Before))
-	return c.run(func(r rule) bool { return codes == nil || slices.Contains(codes, r.code) })
+	selects := func(code string) bool { return codes == nil || code == NotReviewed || slices.Contains(codes, code) }
+	report := c.run(func(r rule) bool { return selects(r.code) })
+	return slices.DeleteFunc(report, func(f Result) bool { return !selects(f.Code) }).withoutRepeated()
 }
 
 func (c *Change) run(selects func(rule) bool) (report Report) {
 	for _, r := range rules {
-		if r.find == nil || !selects(r) {
+		if r.find == nil || !selects(r) || c.isDone() {
 			continue
 		}
 		found := r.find(c)
@@ -25,7 +27,21 @@ func (c *Change) run(selects func(rule) bool) (report Report) {
 		}
 		report = append(report, r.report(found)...)
 	}
+	if c.unfinished {
+		const problem = "the review is unfinished, because there are too many routes to compare: make the change in several steps"
+		report = append(Of(NotReviewed, spec.Fault{Problem: problem}), report...)
+	}
 	return report
+}
+
+func (c *Change) isDone() bool {
+	select {
+	case <-c.Done:
+		c.unfinished = true
+		return true
+	default:
+		return false
+	}
 }
 
 // newIn removes the effects that a rule about a state also finds before the change.
@@ -38,21 +54,39 @@ func (c *Change) newIn(r rule, found []effect) []effect {
 	opposite.Before, opposite.After = c.After, c.Before
 	opposite.TrieBefore, opposite.TrieAfter = c.TrieAfter, c.TrieBefore
 	opposite.changes, opposite.linter = nil, nil
+	opposite.RequirementsBefore = c.Requirements
+	opposite.edited, opposite.renamed = nil, nil
+	opposite.rechecked = map[string]bool{}
 	keys := map[string]bool{}
 	for _, change := range c.changes {
 		keys[change.Key] = true
 	}
 	for _, e := range found {
-		keys[e.Key] = true
+		opposite.rechecked[c.earlierKey(e.Key)] = true
 	}
+	maps.Copy(keys, opposite.rechecked)
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		opposite.changes = append(opposite.changes, plan.Change{Key: key, Old: c.After.Verdicts.Get(key), Now: c.Before.Verdicts.Get(key)})
 	}
-	known := map[spec.Fault]bool{}
-	for _, e := range r.find(&opposite) {
-		known[e.Fault] = true
+	// A bypass is the same whichever of several equal guards it names.
+	type identity struct {
+		spec.Fault
+		guard kind
+		code  string
 	}
-	return slices.DeleteFunc(found, func(e effect) bool { return known[e.Fault] })
+	s := newSampler(c)
+	identify := func(e effect, code string) identity {
+		e.Key = c.earlierKey(e.Key)
+		if e.guard != "" && c.earlierRoute(e.guard) != nil {
+			return identity{spec.Fault{Key: e.Key}, s.kindOf(c.earlierRoute(e.guard)), code}
+		}
+		return identity{Fault: e.Fault, code: code}
+	}
+	known := map[identity]bool{}
+	for _, e := range r.find(&opposite) {
+		known[identify(e, e.code)] = true
+	}
+	return slices.DeleteFunc(found, func(e effect) bool { return known[identify(e, e.code)] || known[identify(e, "")] })
 }
 
 // located adds the positions of the values that come from files.

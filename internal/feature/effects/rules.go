@@ -37,6 +37,13 @@ type effect struct {
 	// others has the further keys that the text names. A token that may not read one of them doesn't get the text.
 	others []string
 	remedy string
+	code   string // a strict one that replaces the rule's, or ""
+	guard  string // of a bypass, the key of the stricter route
+}
+
+func (e effect) as(code string) effect {
+	e.code = code
+	return e
 }
 
 func keyEffect(key, problem string, others ...string) effect {
@@ -62,9 +69,18 @@ const (
 	ListenerReached  = "listener_reached"
 	RequestsTaken    = "requests_taken"
 	NotReviewed      = "not_reviewed"
+	AdminNeeded      = "admin_needed"
 )
 
-const requirementRefuses = "requirement_refuses"
+const (
+	requirementRefuses = "requirement_refuses"
+	requestsOpened     = "requests_opened"
+	demandsReduced     = "demands_reduced"
+	requestsUnserved   = "requests_unserved"
+)
+
+// IsStrict reports whether a finding fails agent config diff --check --strict, although it is no warning.
+func IsStrict(code string) bool { return code == demandsReduced || code == requestsUnserved }
 
 // TenantMissing is the code for routes whose requests have no tenant, or an unknown one.
 const TenantMissing = "tenant_missing"
@@ -77,14 +93,18 @@ func ofPlans(compare func(before, after *plan.Plan) spec.Faults) func(*Change) [
 var rules = []rule{
 	// Access
 	warning(RestrictionBypassed, bypasses, "restrict it too, or close those paths with another route; if it is meant to be more open, set allowAnonymous").ofState(),
-	warning("requests_opened", openedRequests, "unless that is intended, give this route the earlier restrictions"),
+	warning(requestsOpened, openedRequests, "unless that is intended, give this route the earlier restrictions"),
 	warning(requirementRefuses, refusedRoutes, "give the route what the requirement demands, or delete the route").ofState(),
 	warning("tenant_chosen", chosenTenants, "set override: allowlist, which refuses such tokens, or remove claim from resolvers if all users may use all tenants").ofState(),
+	info(demandsReduced, changedDemands),
+	info(demandsReduced, forgeableAddresses),
+	info(requestsUnserved, lostHosts),
+	info(requestsUnserved, endedKeys),
 
 	// Quotas and limits
 	warning("quota_left", leftQuotas, "give this route the earlier limits and authentication"),
 	eachRoute("limit_miscounts", (*linter).uncountedHeader, afterKeys(plan.TenancyKey)).warning(),
-	warning("quota_changed", ofPlans(plan.QuotaNotices), ""),
+	warning("quota_changed", changedQuotas, ""),
 
 	// Certificates and credentials
 	warning("certificate_lost", lostCertificates, "store one for this host with agent certs set"),
@@ -112,12 +132,13 @@ var rules = []rule{
 	warning(RestrictionEnded, endedRestrictions(false), ""),
 	info("route_removed", endedRestrictions(true)),
 	warning("plan_lost", eachEdit((*Change).LostPlan), ""),
-	warning("service_published", ofPlans(plan.Published), ""),
+	warning("service_published", publishedServices, ""),
 	warning("tenant_shared", ofPlans(plan.NewlyShared), ""),
 	warning("hidden_by_store", hiddenByStore, "make the same change to the key, or delete the key"),
 	warning(RolloutOpens, nil, ""),
 	warning(ListenerReached, nil, ""),
 	warning(NotReviewed, nil, ""),
+	info(AdminNeeded, nil),
 	info(RequestsTaken, takenRequests),
 	info("file_replaced", eachEdit((*Change).replacesFile)),
 

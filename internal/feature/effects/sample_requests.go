@@ -34,18 +34,18 @@ const (
 	maxSamples       = 50_000
 	samplesPerKey    = 50
 	samplesPerEffect = 250 // nobody reads thousands of findings about one key
-	rulesPerSample   = 16  // looking at so many rules counts as one request
+	rulesPerSample   = 64  // looking at so many rules counts as one request
 )
 
 func newSampler(c *Change) *sampler {
-	return &sampler{Change: c, work: maxSamples + samplesPerKey*len(c.changes), classes: map[string]*checks{}, undercut: map[[2]*checks]bool{}}
+	return &sampler{Change: c, work: cmp.Or(c.Budget, maxSamples+samplesPerKey*len(c.changes)), classes: map[string]*checks{}, undercut: map[[2]*checks]bool{}}
 }
 
-// spend reports whether the search may go on with r. Where it ends, it adds an effect, so that the rest doesn't pass as harmless.
-func (s *sampler) spend(r *plan.Route) bool {
+// spend reports whether the search may go on. Where it ends, it marks the review, so that the rest doesn't pass as harmless.
+func (s *sampler) spend() bool {
 	s.work--
-	if s.work == 0 {
-		s.add(r, r, "this and further routes were not compared with all others, because there are too many", "check them with agent routes lint, or protect their backends with a requirement")
+	if s.work <= 0 || s.isDone() {
+		s.work, s.unfinished = 0, true
 	}
 	return s.work > 0
 }
@@ -55,8 +55,12 @@ func (s *sampler) add(r, named *plan.Route, problem, remedy string) {
 	if named.Key != r.Key {
 		e.others = []string{named.Key}
 	}
+	s.record(e)
+}
+
+func (s *sampler) record(e effect) {
 	s.found = append(s.found, e)
-	if s.work > 0 {
+	if s.work > 0 && e.code == "" { // a strict finding must not cause the warning of an unfinished review
 		s.work = max(s.work-samplesPerEffect, 1)
 	}
 }
@@ -87,7 +91,7 @@ func (s *sampler) requests(r, other *plan.Route, paths ...string) iter.Seq[*rout
 				At:       s.Now,
 			}
 			s.meetConditions(q, a, b)
-			if !s.spend(r) || !yield(q) {
+			if !s.spend() || !yield(q) {
 				return
 			}
 		}

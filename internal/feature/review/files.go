@@ -80,7 +80,7 @@ const (
 )
 
 // Answer responds to a question with the node's current view.
-func (n Node) Answer(current kv.View, q Question) (a Answer, err error) {
+func (n Node) Answer(ctx context.Context, current kv.View, q Question) (a Answer, err error) {
 	ops := make([]kv.Op, len(q.Ops))
 	for i, op := range q.Ops {
 		switch {
@@ -102,7 +102,7 @@ func (n Node) Answer(current kv.View, q Question) (a Answer, err error) {
 	if err == nil {
 		keys, _ := candidate.ChangedSince(current) // it is the next revision
 		if q.Findings {
-			a.Findings = n.Effects(current, candidate, keys, keyscope.Scope{}).Findings()
+			a.Findings = n.Effects(ctx, current, candidate, keys, keyscope.Scope{}).Findings()
 		} else {
 			a.Opened, a.Bypasses = n.Opened(current, candidate, keys), n.Table.Bypasses(keys, ops)
 		}
@@ -181,7 +181,7 @@ func (o *Others) Review(ctx context.Context, view kv.View, ops []kv.Op, scope ke
 			r.NoFiles = true
 			r.Answer, r.Err = o.askOne(ctx, nodes, Question{Ops: q.Ops, Findings: true})
 		case digests[i] == "": // or their release doesn't say, so that they may have files that allow the write
-			r.Answer, r.Err = Of(nil).Answer(view, Question{Ops: q.Ops})
+			r.Answer, r.Err = Of(nil).Answer(ctx, view, Question{Ops: q.Ops})
 		default:
 			r.Answer, r.Err = o.askOne(ctx, nodes, q)
 		}

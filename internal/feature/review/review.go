@@ -3,6 +3,7 @@
 package review
 
 import (
+	"context"
 	"slices"
 
 	"grapevine/gateway"
@@ -110,7 +111,7 @@ func (n Node) Opened(before, after kv.View, keys []kv.Key) (notices spec.Faults)
 }
 
 // Effects returns the findings that are new with a write of keys. A node without a gateway only compares their values.
-func (n Node) Effects(before, after kv.View, keys []kv.Key, scope keyscope.Scope) effects.Report {
+func (n Node) Effects(ctx context.Context, before, after kv.View, keys []kv.Key, scope keyscope.Scope) effects.Report {
 	if n.Table == nil {
 		report := effects.Of(effects.RestrictionEnded, n.Opened(before, after, keys)...)
 		if scope.Limited() {
@@ -119,6 +120,7 @@ func (n Node) Effects(before, after kv.View, keys []kv.Key, scope keyscope.Scope
 		return report
 	}
 	change := n.Table.Change(before, after)
+	change.Done = ctx.Done()
 	if scope.Limited() {
 		change.Writer = new(WriterOf(scope))
 	}

@@ -45,7 +45,9 @@ func (o *Others) Service(n *service.Node) service.Service {
 	if o == nil {
 		return service.Service{}
 	}
-	call.Serve(n.Router, func(_ context.Context, q Question) (Answer, error) { return Of(n.Gateway).Answer(n.Store.View(), q) })
+	call.Serve(n.Router, func(ctx context.Context, q Question) (Answer, error) {
+		return Of(n.Gateway).Answer(ctx, n.Store.View(), q)
+	})
 	swapped := make(chan struct{}, 1)
 	return service.Service{
 		Run: func(ctx context.Context) error {

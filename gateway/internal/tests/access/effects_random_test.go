@@ -23,10 +23,12 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/effects"
+	"grapevine/internal/feature/review"
 	"grapevine/kv"
 )
 
-// Whatever a change does to real requests, it has a warning if one is opened, leaves its quota or loses its certificate.
+// Whatever a change does to real requests, it has a warning if one is opened, leaves its quota or loses its certificate. With a
+// requirement or allowAnonymous, a strict finding is enough.
 func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
 	w := newChangingGateway(t)
 	rapid.Check(t, func(rt *rapid.T) {
@@ -39,12 +41,16 @@ func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
 			if ops == nil {
 				continue
 			}
+			earlier := w.Gateway.Table()
 			found := reviewedWrite(w.Fixture, ops...)
+			w.checkTinyBudget(rt, w.Gateway.Table().ChangeSince(earlier), found)
 			// A warning must name the route that now has the request, or a written key that is no route. For the announced
 			// service, it names a route from which that inherits.
+			strict := false
 			warned := func(route, topic string) bool {
 				return slices.ContainsFunc(found, func(f finding.Finding) bool {
-					return f.Severity == finding.Warning && topicOf(f) == topic && slices.ContainsFunc(f.Keys, func(key string) bool {
+					counts := f.Severity == finding.Warning || (strict && f.Code == "demands_reduced")
+					return counts && topicOf(f) == topic && slices.ContainsFunc(f.Keys, func(key string) bool {
 						return key == plan.RoutePrefix+route || route == "service" || !strings.HasPrefix(key, plan.RoutePrefix)
 					})
 				})
@@ -56,10 +62,12 @@ func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
 					continue
 				}
 				stored, _ := w.Store.View().Get(kv.Key(plan.RoutePrefix + now.route))
-				required, has := w.Store.View().Get("gateway/requirements/q")
-				covered := has && !strings.Contains(string(required.Value), "observe") && strings.Contains(requests[i].head, "Host: a.")
-				exempt := covered || strings.Contains(string(stored.Value), "allowAnonymous")
-				if old.refused && !exempt && !warned(now.route, "access") {
+				required, hasRequirement := w.Store.View().Get("gateway/requirements/q")
+				isPublic := strings.Contains(string(stored.Value), "allowAnonymous")
+				strict = hasRequirement || isPublic
+				exempt := isPublic && !isForEverything(stored.Value) // it may be narrower than its guard
+				meetsRequirement := old.byRequirement && strings.Contains(requests[i].head, "Bearer") && strings.Contains(string(required.Value), "provider")
+				if old.refused && !exempt && !meetsRequirement && !warned(now.route, "access") {
 					rt.Fatalf("opened: %q was %+v and is %+v; findings: %+v", requests[i], old, now, found)
 				}
 				if old.status == 200 && !strings.Contains(now.quota, old.quota) && !warned(now.route, "quota") {
@@ -74,7 +82,46 @@ func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
 			}
 			before, secured = after, stillSecured
 		}
+		w.checkRenamesAndSplits(rt)
 	})
+}
+
+func isForEverything(route []byte) bool {
+	has := func(text string) bool { return strings.Contains(string(route), `"`+text+`"`) }
+	return has("/{**r}") && !slices.ContainsFunc([]string{"hosts", "methods", "headers", "query", "clients"}, has)
+}
+
+// checkTinyBudget requires that a review either has all findings, or says that it is unfinished.
+func (w *changingGateway) checkTinyBudget(rt *rapid.T, change effects.Change, all []finding.Finding) {
+	change.Budget = 1 + w.random.IntN(30)
+	found := effects.Review(change).Findings()
+	for _, wanted := range all {
+		if !slices.ContainsFunc(found, func(f finding.Finding) bool { return f.Code == effects.NotReviewed || f.Keys[0] == wanted.Keys[0] }) {
+			rt.Fatalf("a budget of %d loses %+v in silence: %+v", change.Budget, wanted, found)
+		}
+	}
+}
+
+// checkRenamesAndSplits requires that neither has a warning or a strict finding. The new ids keep the order of the routes.
+func (w *changingGateway) checkRenamesAndSplits(rt *rapid.T) {
+	// These values would otherwise depend on the ids of routes.
+	w.Txn(putOrDelete("consumers/ann", `{}`), putOrDelete("policies/each", w.values["policies/each"][0]))
+	before := w.Store.View()
+	for entry := range before.Under(plan.RoutePrefix) {
+		writes := [][]kv.Op{{kv.Delete(entry.Key), kv.Put(entry.Key+"x", entry.Value)}}
+		if head, tail, has := strings.Cut(string(entry.Value), `"GET","POST"`); has {
+			writes = append(writes, []kv.Op{kv.Put(entry.Key, []byte(head+`"GET"`+tail)), kv.Put(entry.Key+"x", []byte(head+`"POST"`+tail))})
+		}
+		for _, ops := range writes {
+			after, err := review.After(before, ops)
+			gatewaytest.MustSucceed(w.T, err)
+			for _, f := range effects.Review(w.Gateway.Table().Change(before, after)).Findings() {
+				if f.Severity != finding.Info || effects.IsStrict(f.Code) {
+					rt.Fatalf("%s = %q and %s = %s: %+v", ops[0].Key, ops[0].Value, ops[1].Key, ops[1].Value, f)
+				}
+			}
+		}
+	}
 }
 
 func topicOf(f finding.Finding) string {
@@ -155,13 +202,16 @@ func newChangingGateway(t *testing.T) *changingGateway {
 		},
 		"config/access":  {"", `{"ipAllowList":["10.0.0.0/8"]}`, `{"ipDenyList":["10.1.0.0/16"]}`},
 		"config/tenancy": {"", `{"domain":"example.test"}`, `{"domain":"example.test","required":true}`},
-		"requirements/q": {"", `{"hosts":["a.example.test"],"ipAllowList":["10.0.0.0/8"]}`, `{"hosts":["a.example.test"],"ipAllowList":["10.0.0.0/8"],"mode":"observe"}`},
-		"tenants/a":      {`{}`, `{"enabled":false}`},
-		"consumers/ann":  {ann + `}`, ann + `,"routes":["r0","r1"]}`},
-		"policies/all":   {`{"by":"all",` + quota, `{"by":"all","limit":1000000000}`},
-		"policies/each":  {`{"by":"caller",` + quota, `{"by":"route",` + quota},
-		"certs/one":      {certificate("", "a.secure", "b.secure"), certificate("", "a.secure"), certificate(`,"hosts":["a.secure"]`, "a.secure", "b.secure"), ""},
-		"certs/two":      {"", certificate("", "b.secure"), certificate(`,"hosts":["b.secure"]`, "other.secure")},
+		"requirements/q": {
+			"", `{"hosts":["a.example.test"],"ipAllowList":["10.0.0.0/8"]}`, `{"hosts":["a.example.test"],"ipAllowList":["10.0.0.0/8"],"mode":"observe"}`,
+			`{"clusters":["one"],"ipAllowList":["10.0.0.0/8"]}`, `{"paths":["/a/**"],"exceptPaths":["/a/b/**"],"authenticatedBy":["provider:staff"]}`,
+		},
+		"tenants/a":     {`{}`, `{"enabled":false}`},
+		"consumers/ann": {ann + `}`, ann + `,"routes":["r0","r1"]}`},
+		"policies/all":  {`{"by":"all",` + quota, `{"by":"all","limit":1000000000}`},
+		"policies/each": {`{"by":"caller",` + quota, `{"by":"route",` + quota},
+		"certs/one":     {certificate("", "a.secure", "b.secure"), certificate("", "a.secure"), certificate(`,"hosts":["a.secure"]`, "a.secure", "b.secure"), ""},
+		"certs/two":     {"", certificate("", "b.secure"), certificate(`,"hosts":["b.secure"]`, "other.secure")},
 	}
 	rarely := func(absent int, fields ...string) []string { return append(make([]string, absent), fields...) }
 	const key = `"credentials":{"apiKey":{"header":"X-Key"}}`
@@ -206,6 +256,11 @@ func (w *changingGateway) reset(rt *rapid.T) {
 		ops = append(ops, putOrDelete(key, values[0]))
 	}
 	w.Txn(ops...)
+	required := w.oneOf("", w.oneOf(w.values["requirements/q"]...))
+	rt.Logf("requirements/q = %s", required)
+	if required != "" {
+		w.Txn(putOrDelete("requirements/q", required))
+	}
 	w.routes = map[string][]string{}
 	for range 6 {
 		if ops := w.change(rt); ops != nil {
@@ -266,9 +321,9 @@ func (w *changingGateway) requests(n int) (all []listenerRequest) {
 }
 
 type requestResult struct {
-	status       int
-	refused      bool
-	route, quota string
+	status                 int
+	refused, byRequirement bool
+	route, quota           string
 }
 
 func (w *changingGateway) send(requests []listenerRequest) (results []requestResult) {
@@ -282,7 +337,8 @@ func (w *changingGateway) send(requests []listenerRequest) (results []requestRes
 		response.Body.Close()
 		quota, _, _ := strings.Cut(response.Header.Get("RateLimit-Policy"), ";")
 		refused := slices.Contains([]int{302, 308, 401, 403}, response.StatusCode) || strings.Contains(string(body), "tenant_missing")
-		results = append(results, requestResult{response.StatusCode, refused, cmp.Or(response.Header.Get("X-Route"), "service"), quota})
+		byRequirement := strings.Contains(string(body), "requirement")
+		results = append(results, requestResult{response.StatusCode, refused, byRequirement, cmp.Or(response.Header.Get("X-Route"), "service"), quota})
 	}
 	return results
 }

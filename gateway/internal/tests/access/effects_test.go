@@ -45,9 +45,32 @@ func TestFindingsOfChanges(t *testing.T) {
 		required = "clusters/c destinations: {a: 'http://127.0.0.1:1'}\nrequirements/q clusters: [c], authenticatedBy: ['consumer:*']"
 		ann      = "consumers/ann routes: [staff]\n"
 		paused   = "old path: /a, TO\nmaintenance/old enabled: true"
+		office   = "requirements/q hosts: [a.test], ipAllowList: [10.0.0.0/8]"
+		public   = "new hosts: [a.test], ALL, TO, allowAnonymous: true\n"
+		port     = "staff ALL, TO, listeners: [http-8081]\n"
+		reduced  = "demands_reduced:new"
+		unserved = "requests_unserved:new"
 		bypass   = "restriction_bypassed:new"
 	)
 	for name, c := range map[string]struct{ before, write, want string }{
+		"weaker requirement":   {host + office, "new hosts: [a.test], path: /export, TO", reduced},
+		"equal requirement":    {site + office, "staff hosts: [a.test], ADMIN, TO, ipAllowList: [10.0.0.0/8]", ""},
+		"moved to requirement": {"new hosts: [a.test], ALL, TO, ipAllowList: [10.0.0.0/8]", site + office, ""},
+		"host leaves":          {site + office, "new hosts: [a.test, b.test], ALL, TO", reduced},
+		"backend leaves":       {"new ALL, KEY, TO\n" + required + ", ipAllowList: [10.0.0.1]", "new ALL, KEY, backends: ['http://127.0.0.1:3']", reduced},
+		"public second name":   {part + public, "new hosts: [a.test, b.test], ALL, TO, allowAnonymous: true", reduced},
+		"all are proxies":      {host, "config/headers trustedProxies: [0.0.0.0/0]", "demands_reduced:headers"},
+		"partly refused":       {site, required + ", exceptPaths: [/hooks/**]", unserved},
+		"deleted way in":       {part + site + required + ", paths: [/admin/**]", "staff", unserved + " route_removed:staff"},
+		"new way in":           {site + required + ", paths: [/admin/**]", part, ""},
+		"mistyped host":        {site, "new hosts: [b.test], ALL, TO", unserved},
+		"host to wildcard":     {"new hosts: [a.b.test], ALL, TO", "new hosts: ['*.b.test'], ALL, TO", ""},
+		"split by method":      {host, "staff hosts: [a.test], ALL, KEY, TO, methods: [GET]\nnew hosts: [a.test], ALL, KEY, TO, methods: [PUT]", ""},
+		"open half":            {host, "staff hosts: [a.test], ALL, KEY, TO, methods: [GET]\nnew hosts: [a.test], ALL, TO, methods: [PUT]", "requests_opened:new restriction_ended:staff"},
+		"added claim":          {auth + "new ALL, TO, requireAuth: true", "new ALL, TO, auth: {claims: [{type: role, value: x}]}", ""},
+		"two ports":            {ann, port + "new ALL, TO", "missing_on_node:staff"},
+		"published port":       {port, "new ALL, TO", bypass},
+		"joined backend":       {host + "clusters/c destinations: {a: 'http://127.0.0.1:3'}\nnew ALL, cluster: c", "clusters/c destinations: {a: 'http://127.0.0.1:1'}", bypass},
 		"paused and renamed":   {paused, "old\nnew path: /a, TO", "maintenance_bypassed:new"},
 		"beside a paused one":  {paused, "new path: /b, TO", "maintenance_bypassed:new"},
 		"paused later":         {"new path: /b, TO", paused, "maintenance_bypassed:new"},
@@ -66,8 +89,8 @@ func TestFindingsOfChanges(t *testing.T) {
 		"wider with a key":     {"staff hosts: [a.test], ADMIN, ipAllowList: [10.0.0.1], TO", "new hosts: [b.test], ALL, KEY, TO", bypass},
 		"granted new route":    {host + ann, "new hosts: [b.test], ALL, KEY, TO\nconsumers/ann routes: [staff, new]", ""},
 		"granted old route":    {host + ann + "new path: /, KEY, TO", "consumers/ann routes: [staff, new]", "restriction_ended:ann"},
-		"whole rename":         {host + ann, "staff\nnew hosts: [a.test], ALL, KEY, TO\nconsumers/ann routes: [new]", "route_removed:staff"},
-		"half a rename":        {host + ann, "staff\nnew hosts: [a.test], ALL, KEY, TO", "consumer_locked_out:new route_removed:staff"},
+		"whole rename":         {host + ann, "staff\nnew hosts: [a.test], ALL, KEY, TO\nconsumers/ann routes: [new]", ""},
+		"half a rename":        {host + ann, "staff\nnew hosts: [a.test], ALL, KEY, TO", "consumer_locked_out:new"},
 		"header":               {host, "new hosts: [a.test], ALL, TO, headers: [{name: X-Beta, regex: '[a-c]{3}'}]", bypass},
 		"longer timeout":       {host, "new hosts: [a.test], path: /export, TO", bypass},
 		"public part":          {host, "new hosts: [a.test], path: /export, TO, allowAnonymous: true", ""},
@@ -111,10 +134,43 @@ func TestFindingsOfChanges(t *testing.T) {
 			for _, each := range found {
 				got = append(got, each.Code+":"+plan.IDOf(each.Keys[0]))
 			}
-			if faults := f.Gateway.Table().Faults(); strings.Join(got, " ") != c.want || len(faults) > 0 {
+			if faults := f.Gateway.Table().Faults(); strings.Join(slices.Compact(got), " ") != c.want || len(faults) > 0 {
 				t.Errorf("got %+v and the faults %v, want %q", found, faults, c.want)
 			}
 		})
+	}
+}
+
+func TestReviewOfManySites(t *testing.T) {
+	f := gatewaytest.Start(t, "")
+	change := func(write string) effects.Change {
+		earlier := f.Gateway.Table()
+		f.Txn(writesOf(t, write)...)
+		return f.Gateway.Table().ChangeSince(earlier)
+	}
+	sites := []byte("clusters/c destinations: {a: 'http://127.0.0.1:1'}\n")
+	for i := range 1000 {
+		sites = fmt.Appendf(sites, `s%d hosts: [s%[1]d.test], ALL, cluster: c
+			s%[1]d-api hosts: [s%[1]d.test], path: "/api/{**r}", caseInsensitive: true, KEY, cluster: c
+			s%[1]d-admin hosts: [s%[1]d.test], ADMIN, caseInsensitive: true, ipAllowList: [10.0.0.1], cluster: c`+"\n", i)
+	}
+	if found := effects.Review(change(string(sites))); len(found) > 0 {
+		t.Errorf("sound routes: got %v", found.Notices())
+	}
+	grown := change("clusters/c destinations: {a: 'http://127.0.0.1:1', b: 'http://127.0.0.1:2'}")
+	grown.Budget = 1
+	if found := effects.Review(grown); len(found) > 0 {
+		t.Errorf("a new destination needs samples: %v", found.Notices())
+	}
+	opened := change("s9 hosts: [s9.test, www.s9.test], ALL, cluster: c")
+	if found := effects.Review(opened); len(found) != 2 || found[0].Code != effects.RestrictionBypassed {
+		t.Errorf("a second host: got %v, want a bypass for each kind of guard", found.Notices())
+	}
+	done := make(chan struct{})
+	close(done)
+	opened.Done = done
+	if found := effects.Review(opened).Visible(func(string) bool { return false }); len(found) != 1 || found[0].Code != effects.NotReviewed {
+		t.Errorf("after the end of its request: got %v", found.Notices())
 	}
 }
 
