@@ -33,7 +33,7 @@ endif
 
 HELP  = Everyday: help build run demo test lint fmt generate clean;
 HELP += Further tests: test-slow test-tools race fronts portable allocs fuzz mutate generated seeds long chaos check vulnerabilities servers;
-HELP += Tests against other programs: protocols conformance conformance-kubernetes apps try-packages try-systemd screenshots;
+HELP += Tests against other programs: protocols conformance conformance-kubernetes apps try-packages try-systemd try-containers screenshots;
 HELP += Benchmarks: bench bench-peers bench-release bench-faults bench-kubernetes;
 HELP += Packages and releases: share notices install uninstall deb dist image chart release sign push publish;
 
@@ -64,7 +64,7 @@ programs:
 	$(GO) build -buildvcs=false -ldflags '-s -w' -o $(PROGRAMS)/ ./cli/agent ./examples/demo ./examples/echo ./examples/gateway ./examples/go-service
 
 SERVERS = $(CURDIR)/.tools/servers
-test test-slow race long generated conformance-kubernetes try-packages chart push: export PATH := $(SERVERS)/bin:$(PATH)
+test test-slow race long generated conformance-kubernetes try-packages try-containers chart push: export PATH := $(SERVERS)/bin:$(PATH)
 
 servers: ## install a Kubernetes API server, Consul, Traefik, dnsmasq, Knot DNS and the tools for manifests; tests skip without them
 	@.ci/servers $(SERVERS)

@@ -26,7 +26,7 @@ PUSHED = bin/pushed
 SHARE = bin/share
 NFPM  = $(GO) tool -modfile=tools/go.mod nfpm
 
-.PHONY: share notices built install uninstall deb dist image chart current-go release sign push publish try-packages try-systemd
+.PHONY: share notices built install uninstall deb dist image chart current-go release sign push publish try-packages try-systemd try-containers
 
 # The program prints its own manual and completions, so they are always up to date.
 share: build notices ## build what make install copies
@@ -89,8 +89,13 @@ try-packages: deb ## install, start, upgrade and remove the package in a fresh D
 LAST_RELEASE = 0410ce16
 
 try-systemd: deb .tools/grapevine-$(LAST_RELEASE).deb ## follow the install page in a Debian guest with a real systemd; needs root, amd64, mmdebstrap and qemu
-	.ci/systemd/build .tools/guest
+	.ci/guest/build .tools/guest systemd-sysv dbus curl passwd procps mount openssl python3-minimal libpython3-stdlib
 	.ci/systemd/boot .tools/guest .tools/grapevine-$(LAST_RELEASE).deb $(DEB)
+
+try-containers: build notices servers ## run the Compose files and the chart under traffic, in a guest with Docker and a kubelet; PARTS='compose chart'; needs root, amd64, mmdebstrap and qemu
+	.ci/guest/build .tools/guest-containers docker.io containerd containernetworking-plugins iptables conntrack iproute2 mount socat tini \
+		busybox-static ca-certificates docker-cli docker-buildx docker-compose
+	.ci/containers/boot .tools/guest-containers $(or $(PARTS),compose chart)
 
 # An earlier release builds its package itself. Its version is lower than any other, so that apt upgrades it.
 .tools/grapevine-%.deb:
