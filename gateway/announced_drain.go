@@ -157,7 +157,7 @@ func (g *Gateway) Answers(entry kv.Entry) bool {
 		return false
 	}
 	hosts := hostlocal.Locator{View: g.source.View(), Self: kv.OwnerID(g.options.NodeID), IsLocal: g.options.IsLocal}
-	if hosts.HostOf(i.Address(), entry.Own.Owner).Foreign {
+	if hosts.HostOf(i.Address(), entry.Own.Owner).IsForeign() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), answersTimeout)

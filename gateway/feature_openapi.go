@@ -92,7 +92,7 @@ func (t *Table) documentedServices(host []byte) (services []openapi.Service) {
 	for _, c := range t.clusters.Under("") {
 		indexes := slices.DeleteFunc(slices.Clone(c.Planned.Documented()), func(i int) bool {
 			instance := c.Planned.Destinations[i].Instance
-			return instance.Host.Foreign || t.protectsDocument(c.Planned, host, string(instance.Spec.OpenAPI))
+			return instance.Host.IsForeign() || t.protectsDocument(c.Planned, host, string(instance.Spec.OpenAPI))
 		})
 		if len(indexes) == 0 {
 			continue

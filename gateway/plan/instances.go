@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"hash/maphash"
 	"slices"
 	"strings"
 	"time"
@@ -49,8 +50,10 @@ type Instance struct {
 	sum       digest                // hash of the fields that are the same on all nodes
 }
 
-// routeDigest is the first half of a digest.
-type routeDigest [16]byte
+// routeDigest is a short hash of a digest. Its seed is random, so announcers can't choose routes that collide.
+type routeDigest uint64
+
+var routeSeed = maphash.MakeSeed()
 
 // announced is the state of all announcements. It is immutable.
 type announced struct {
@@ -124,7 +127,7 @@ func (i *Instance) read() {
 	}
 	// These are the fields of i.route, which would take much longer to encode.
 	defines := digestOf("%s %s %s %t %t %s %s", s.Hosts, s.Path, s.PathRemovePrefix, s.RequireAuth, s.AllowAnonymous, claims, spec.Encode(&s.Meta))
-	i.defines = routeDigest(defines[:])
+	i.defines = routeDigest(maphash.Bytes(routeSeed, defines[:]))
 }
 
 func (i *Instance) name() string {

@@ -48,7 +48,7 @@ type life struct {
 	asked *atomic.Int64 // Unix time of the last request, in seconds; nil while it serves
 	// elected is the current definition, or else the last one. It is nil if there has been none.
 	elected *definition
-	facts   serviceFacts
+	facts   *serviceFacts
 	keeps   retention
 }
 
@@ -60,7 +60,7 @@ type Observation struct {
 
 // State returns the state of the service, and the reason unless it serves.
 func (f *Fleet) State(o Observation) (state ServiceState, why string) {
-	facts := f.facts
+	facts := *f.facts
 	facts.observed = o
 	facts.observed.Maintenance = o.Maintenance && f.hasCluster()
 	d := facts.decide()
@@ -122,17 +122,23 @@ func (f *Fleet) whyAbsent() string {
 	return "its last instance is gone"
 }
 
+// usualFacts are shared by nearly all services, to save memory.
+var usualFacts = &serviceFacts{announced: ServiceServing, hasMembers: true, hasDestinations: true}
+
 // completeFleet gives a fleet its state after its election. It returns when that must be repeated, or the zero time.
 func (p *planner) completeFleet(f *Fleet) (due time.Time) {
 	before := p.before.fleetOf(f.ID)
 	stored := p.recordOf(f.ID)
-	f.facts = serviceFacts{
+	f.facts = &serviceFacts{
 		announced:  p.announcedState(f, before, stored),
 		hasMembers: len(f.Members) > 0, hasDestinations: f.hasDestinations(), hasUnready: len(f.unready) > 0,
 	}
 	if f.facts.announced != ServiceServing {
 		before = cmp.Or(before, new(Fleet))
 		p.collectHistory(f, before, stored)
+	}
+	if *f.facts == *usualFacts {
+		f.facts = usualFacts
 	}
 	d := f.facts.decide()
 	f.state, f.keeps = d.state, d.keeps
@@ -155,7 +161,7 @@ func (p *planner) completeFleet(f *Fleet) (due time.Time) {
 
 // collectHistory adds the times, the last definition and the remaining facts to a fleet without an active instance.
 func (p *planner) collectHistory(f, before *Fleet, stored serviceRecord) {
-	s := &f.facts
+	s := f.facts
 	f.since, f.asked = p.now, new(atomic.Int64)
 	if before.state == s.announced {
 		f.since, f.asked = before.since, before.asked

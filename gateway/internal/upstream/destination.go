@@ -23,7 +23,7 @@ type Destination struct {
 	address    string
 	weight     int
 	region     unique.Handle[string] // half the size of a string
-	status     string                // healthy, degraded, unhealthy or draining; empty is healthy
+	status     unique.Handle[string] // healthy, degraded, unhealthy or draining; empty is healthy
 	pool       *pool
 	checked    *pool // connects for active checks; usually pool
 	load       *balance.Load
@@ -59,7 +59,7 @@ func (r *Registry) newDestinations(live, before *Cluster, tls *tlsclient.Setting
 		}
 		pool := r.pool(planned.Address, tls, live.Planned.Policy.HTTP2, access)
 		d := &Destination{
-			address: string(planned.Address), weight: planned.Weight, region: unique.Make(planned.Region), status: planned.Status, priority: planned.Priority,
+			address: string(planned.Address), weight: planned.Weight, region: unique.Make(planned.Region), status: unique.Make(planned.Status), priority: planned.Priority,
 			pool: pool, checked: pool, needsTimes: timed, health: r.unchecked, watched: live.watched,
 			instance: planned.Instance,
 		}
@@ -95,7 +95,7 @@ func (c *Cluster) next(from int, planned *plan.Destination) (*Destination, int) 
 
 // matches reports whether the destination has the planned configuration.
 func (d *Destination) matches(planned *plan.Destination, timed bool) bool {
-	return d.address == string(planned.Address) && d.weight == planned.Weight && d.region.Value() == planned.Region && d.status == planned.Status &&
+	return d.address == string(planned.Address) && d.weight == planned.Weight && d.region.Value() == planned.Region && d.status.Value() == planned.Status &&
 		d.instance == planned.Instance && d.needsTimes == timed && d.priority == planned.Priority
 }
 

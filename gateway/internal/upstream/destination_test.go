@@ -52,7 +52,7 @@ func TestDestinationReuse(t *testing.T) {
 			t.Errorf("%s: destination reused: %t, load kept: %t; want %t, %t", c.what, same, load, c.same, c.load)
 		}
 		planned := f.cluster("c").Planned.Destinations[len(list)-1]
-		if now.weight != planned.Weight || now.status != planned.Status || now.region.Value() != planned.Region || now.address != string(planned.Address) {
+		if now.weight != planned.Weight || now.status.Value() != planned.Status || now.region.Value() != planned.Region || now.address != string(planned.Address) {
 			t.Errorf("%s: %+v doesn't match its plan %+v", c.what, now, planned)
 		}
 	}

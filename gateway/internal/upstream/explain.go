@@ -105,7 +105,7 @@ func (l *lineup) use(i int, d *Destination) string {
 func (d *Destination) explain(use string) ForwardDestination {
 	report := d.health.Report()
 	f := ForwardDestination{
-		Address: d.address, Weight: d.weight, InFlight: d.load.Now(), Region: d.region.Value(), Status: d.status,
+		Address: d.address, Weight: d.weight, InFlight: d.load.Now(), Region: d.region.Value(), Status: d.status.Value(),
 		Health: report.State.String(), Why: report.Why, ByOthers: report.Others, Use: use, ServerErrors: d.health.ServerErrors(),
 	}
 	d.pool.report(&f)

@@ -158,13 +158,13 @@ func (c *Cluster) preferPriority(grades []int) {
 }
 
 func (c *Cluster) grade(d *Destination) int {
-	degraded, draining := d.status == plan.StatusDegraded, d.status == plan.StatusDraining
+	degraded, draining := d.status.Value() == plan.StatusDegraded, d.status.Value() == plan.StatusDraining
 	switch {
 	case d.weight <= 0 || d.pool.unreachable != nil || d.isShut() || draining && (d.instance == nil && c.Planned.Discovery == nil || !d.health.State().Usable()):
 		return gradeNone
 	case d.health.Refuses() && (d.health.State().Usable() || c.panicPercent() > 0):
 		return gradeRefusing
-	case !d.health.State().Usable() || d.status == plan.StatusUnhealthy || degraded && !c.allowsDegraded():
+	case !d.health.State().Usable() || d.status.Value() == plan.StatusUnhealthy || degraded && !c.allowsDegraded():
 		return gradeBad
 	case draining:
 		return gradeLeaving
@@ -217,7 +217,7 @@ func (c *Cluster) lastGrade(grades []int) int {
 // within counts the destinations that would have this grade or a better one if they were healthy.
 func (c *Cluster) within(grade int, grades []int) (n int) {
 	for i, d := range c.destinations {
-		if grades[i] != gradeNone && d.status != plan.StatusDraining && c.regionGrade(d) <= grade {
+		if grades[i] != gradeNone && d.status.Value() != plan.StatusDraining && c.regionGrade(d) <= grade {
 			n++
 		}
 	}

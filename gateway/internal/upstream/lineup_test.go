@@ -28,14 +28,14 @@ func newLinedUpCluster(t *testing.T, policy spec.Cluster, destinations ...string
 	c := &Cluster{ID: "c", Planned: &plan.Cluster{Policy: &policy}, region: "eu", state: &clusterState{}}
 	for _, text := range destinations {
 		words := strings.Fields(text)
-		d := &Destination{region: unique.Make(""), address: words[0], weight: 1, load: &balance.Load{}, pool: &pool{}, health: group.Member(words[0], nil)}
+		d := &Destination{region: unique.Make(""), status: unique.Make(""), address: words[0], weight: 1, load: &balance.Load{}, pool: &pool{}, health: group.Member(words[0], nil)}
 		for _, word := range words[1:] {
 			name, value, _ := strings.Cut(word, "=")
 			switch name {
 			case "region":
 				d.region = unique.Make(value)
 			case "status":
-				d.status = value
+				d.status = unique.Make(value)
 			case "weight":
 				fmt.Sscan(value, &d.weight)
 			}
@@ -143,7 +143,7 @@ func TestSlowStart(t *testing.T) {
 		group.Enter(health.Policy{}, []*health.Member{old})
 		<-time.After(time.Hour)
 		group.Enter(health.Policy{}, []*health.Member{late})
-		c.destinations = append(c.destinations, &Destination{region: unique.Make(""), address: "late", weight: 3, load: &balance.Load{}, pool: &pool{}, health: late})
+		c.destinations = append(c.destinations, &Destination{region: unique.Make(""), status: unique.Make(""), address: "late", weight: 3, load: &balance.Load{}, pool: &pool{}, health: late})
 		for _, row := range []struct {
 			after       time.Duration
 			share, part float64 // of the requests

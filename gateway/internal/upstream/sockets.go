@@ -39,7 +39,7 @@ func isSocket(d plan.Destination) bool {
 
 func (r *Registry) socketAccess(c *plan.Cluster, d *plan.Destination) socketAccess {
 	switch {
-	case d.Instance != nil && d.Instance.Host.Foreign:
+	case d.Instance != nil && d.Instance.Host.IsForeign():
 		return socketForeign
 	case !isSocket(*d) && c.Policy.RefuseLocal:
 		return socketRemote

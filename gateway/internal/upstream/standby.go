@@ -39,7 +39,7 @@ func (c *Cluster) WhyUnusable() (why string) {
 		if c.works(d) {
 			return ""
 		}
-		if why == "" && d.status != plan.StatusDraining {
+		if why == "" && d.status.Value() != plan.StatusDraining {
 			why = "no instance is usable; " + c.Planned.Destinations[i].ID + ": " + d.unusedReason()
 		}
 	}

@@ -79,7 +79,7 @@ func (c *Cluster) Live() (n int) {
 		if c.Planned.Destinations[i].Standby != nil && c.CanUse(nil) {
 			continue
 		}
-		if d.weight > 0 && d.pool.unreachable == nil && d.status != plan.StatusDraining && d.status != plan.StatusUnhealthy && d.health.State().Usable() && !d.health.Refuses() {
+		if d.weight > 0 && d.pool.unreachable == nil && d.status.Value() != plan.StatusDraining && d.status.Value() != plan.StatusUnhealthy && d.health.State().Usable() && !d.health.Refuses() {
 			n++
 		}
 	}
@@ -120,14 +120,14 @@ func (d *Destination) unusedReason() string {
 		return d.pool.unreachable.Error()
 	case d.isVacated():
 		return errVacated.Error()
-	case d.isShut() || d.status == plan.StatusDraining:
+	case d.isShut() || d.status.Value() == plan.StatusDraining:
 		return "it is draining"
 	case !report.State.Usable():
 		return strings.TrimSuffix("it is "+report.State.String()+": "+report.Why, ": ")
 	case d.health.OnTrial():
 		return report.Why
-	case d.status == plan.StatusUnhealthy || d.status == plan.StatusDegraded:
-		return "it reports that it is " + d.status
+	case d.status.Value() == plan.StatusUnhealthy || d.status.Value() == plan.StatusDegraded:
+		return "it reports that it is " + d.status.Value()
 	case d.priority > 0 && d.instance != nil:
 		return "instances with the elected definition are usable"
 	case d.priority > 0:

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"net/netip"
 	"strings"
+	"unique"
 
 	"grapevine/gateway/spec"
 	"grapevine/kv"
@@ -55,17 +56,24 @@ func Advertised(view kv.View, node kv.OwnerID) netip.AddrPort {
 }
 
 // Host is the host to which an address belongs. It is the zero value if the address means the same everywhere.
-type Host struct {
+type Host struct{ id unique.Handle[hostID] } // each instance has one, so it is small
+
+type hostID struct {
 	name    string
-	Foreign bool // it is not this node's host
+	foreign bool
 }
+
+func newHost(name string, foreign bool) Host { return Host{unique.Make(hostID{name, foreign})} }
+
+// IsForeign reports whether h is another host than that of this node.
+func (h Host) IsForeign() bool { return h != Host{} && h.id.Value().foreign }
 
 // Qualify returns a text that is equal for two addresses only if they are equal and belong to the same host.
 func (h Host) Qualify(address string) string {
-	if h.name == "" {
+	if h == (Host{}) {
 		return address
 	}
-	return address + " on " + h.name
+	return address + " on " + h.id.Value().name
 }
 
 // Locator finds the hosts of nodes, as one node sees them. It is not safe for concurrent use.
@@ -94,15 +102,15 @@ func (l *Locator) hostOfNode(node kv.OwnerID) Host {
 	own, other := Advertised(l.View, l.Self), Advertised(l.View, node)
 	switch {
 	case node == l.Self:
-		host = Host{name: own.Addr().String()}
+		host = newHost(own.Addr().String(), false)
 	case !other.IsValid() || other == own: // in the second case, this node has inherited the address of a dead one
-		host = Host{name: string(node), Foreign: true}
+		host = newHost(string(node), true)
 	case l.has(other.Addr()):
 		host = l.hostOfNode(l.Self)
 	case other.Addr() == own.Addr(): // both are behind one NAT
-		host = Host{name: other.String(), Foreign: true}
+		host = newHost(other.String(), true)
 	default:
-		host = Host{name: other.Addr().String(), Foreign: true}
+		host = newHost(other.Addr().String(), true)
 	}
 	if l.known == nil {
 		l.known = map[kv.OwnerID]Host{}
@@ -123,5 +131,5 @@ func (l *Locator) has(ip netip.Addr) bool {
 // NeedsOwnCopy reports whether this node must use its own value of a key that another node has too. That is so if each host
 // announces a loopback address with the same instance id.
 func (l *Locator) NeedsOwnCopy(key kv.Key, own []byte, other kv.OwnerID) bool {
-	return AnnouncesLoopback(key, own) && l.hostOfNode(other).Foreign
+	return AnnouncesLoopback(key, own) && l.hostOfNode(other).IsForeign()
 }
