@@ -21,6 +21,7 @@ type bypassSearch struct {
 	changed  map[string]*plan.Route
 	reported map[bypass]bool
 	compared map[comparison]bool
+	skipped  bool // it has left a route to the other search, see judges
 }
 
 // bypass has the keys of an open route and its guard. The first is "" for the guard's paths in another case.
@@ -33,7 +34,22 @@ func bypasses(c *Change) []effect {
 	if !hasGuards(c.After) {
 		return nil
 	}
-	s := &bypassSearch{newSampler(c), map[string]*plan.Route{}, map[bypass]bool{}, map[comparison]bool{}}
+	plain := searchBypasses(c, false)
+	if c.all || !plain.skipped {
+		return plain.found
+	}
+	return append(plain.found, searchBypasses(c, true).found...)
+}
+
+// judges reports whether the bypasses by a route belong to this search. Those with allowAnonymous have their own budget.
+func (s *bypassSearch) judges(r *plan.Route) bool {
+	s.skipped = s.skipped || isPublic(r)
+	return isPublic(r) == s.strict
+}
+
+func searchBypasses(c *Change, strict bool) *bypassSearch {
+	s := &bypassSearch{sampler: newSampler(c), changed: map[string]*plan.Route{}, reported: map[bypass]bool{}, compared: map[comparison]bool{}}
+	s.strict = strict
 	for _, change := range c.edits() {
 		r := change.Now.GetRoute()
 		if rule := ruleOf(r); rule != nil && s.work > 0 {
@@ -45,7 +61,7 @@ func bypasses(c *Change) []effect {
 	if s.work > 0 && len(s.changed) > 0 && c.After.Counts.Restricted+c.After.Counts.Guarding > 0 {
 		s.searchBackends()
 	}
-	return s.found
+	return s
 }
 
 // weigh reports whether a request of r needs less than guard demands. The finding has a strict code if a requirement or
@@ -83,8 +99,8 @@ func (s *bypassSearch) report(q *routing.Request, r, guard *plan.Route) bool {
 // isSuspect reports whether a bypass of guard by r would be reported. depth is for isNarrower.
 func (s *bypassSearch) isSuspect(r, guard *plan.Route, depth func(*plan.Route) int) bool {
 	isGenerated := r.Spec.ManagedBy != "" && guard.Spec.ManagedBy != "" // their resources can't say allowAnonymous
-	isExcused := isPublic(r) && (s.all || isNarrower(r, guard, depth))
-	return s.work > 0 && hasContent(r) && !isExcused && !isGenerated
+	isExcused := isPublic(r) && isNarrower(r, guard, depth)
+	return s.work > 0 && hasContent(r) && !isExcused && !isGenerated && s.judges(r)
 }
 
 // publicAddress matches the address of a listener on all interfaces, and importedListener the name that an import gives a port.

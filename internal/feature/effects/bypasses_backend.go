@@ -177,6 +177,9 @@ func (s *bypassSearch) searchBackends() {
 			changedGroups[strict] = s.groupsOf(xslices.Without(changed[strict], hasTwin))
 		}
 		for _, r := range routes[open] {
+			if !s.judges(r) {
+				continue
+			}
 			others := changedGroups[strict]
 			if s.changed[r.Key] != nil {
 				others = groups[strict]

@@ -56,6 +56,8 @@ type Change struct {
 	renamed    map[string]string // see origins
 	rechecked  map[string]bool   // in the opposite change of newIn, the keys that have effects
 	unfinished bool              // a search has run out of its budget, or Done is closed
+	// strictUnfinished replaces unfinished for searches that can find no warning, so that they fail only a strict check.
+	strictUnfinished bool
 }
 
 // Node answers what only the gateway's own packages know.

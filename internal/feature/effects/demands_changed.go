@@ -20,6 +20,7 @@ func changedDemands(c *Change) []effect {
 	}
 	s := moveSearch{sampler: newSampler(c), selected: checkedBy, reported: map[string]bool{}}
 	s.matters = func(r *plan.Route) bool { return guards(r) || c.Requirements != nil || c.RequirementsBefore != nil }
+	s.strict = true
 	s.loss, s.compare = s.possibleLoss, s.compareDemands
 	s.run()
 	for _, change := range c.edits() {

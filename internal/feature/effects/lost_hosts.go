@@ -31,6 +31,7 @@ func lostHosts(c *Change) []effect {
 		}
 	}
 	s := newSampler(c)
+	s.strict = true
 	for host, old := range xslices.ByKey(left) {
 		one := new(*old)
 		one.Spec = new(*old.Spec)

@@ -71,14 +71,16 @@ func (s *sampler) isHarmless(f spec.Fault, old, now *plan.Route, isSplit bool) b
 		return true
 	case "listeners":
 		return !guards(old) && slices.Contains(old.Spec.ServedOn(), spec.ListenerHTTP)
-	case "order", "path", "pathRegex", "hosts", "methods", "headers", "query", "caseInsensitive", "exactPath":
-		return s.handsOver(old, isSplit)
+	case "methods": // samples can't show that no request leaves a changed path or condition
+		whole := *now.Spec
+		whole.Methods = old.Spec.Methods
+		return spec.SameRequests(old.Spec, &whole) && s.handsOver(old, isSplit)
 	}
 	return false
 }
 
 // handsOver reports whether the requests that leave a route pass to routes which demand as much. Some may be left without a
-// route, but not all: that is rather a mistyped path than a split.
+// route, but not all: that is rather a mistake than a split.
 func (s *sampler) handsOver(old *plan.Route, isSplit bool) bool {
 	rule, dropped := ruleOf(old), false
 	for _, other := range append(s.near(s.TrieAfter, rule, func(*routing.Rule) bool { return true }), old) {

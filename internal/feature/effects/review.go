@@ -1,8 +1,10 @@
 package effects
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
@@ -30,6 +32,9 @@ func (c *Change) run(selects func(rule) bool) (report Report) {
 	if c.unfinished {
 		const problem = "the review is unfinished, because there are too many routes to compare: make the change in several steps"
 		report = append(Of(NotReviewed, spec.Fault{Problem: problem}), report...)
+	} else if c.strictUnfinished {
+		const problem = "the search for strict findings is unfinished, because there are too many routes to compare: make the change in several steps"
+		report = append(Of(demandsReduced, spec.Fault{Problem: problem}), report...)
 	}
 	return report
 }
@@ -68,17 +73,20 @@ func (c *Change) newIn(r rule, found []effect) []effect {
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		opposite.changes = append(opposite.changes, plan.Change{Key: key, Old: c.After.Verdicts.Get(key), Now: c.Before.Verdicts.Get(key)})
 	}
-	// A bypass is the same whichever of several equal guards it names.
+	// A bypass is the same whichever of several equal guards of one backend it names.
 	type identity struct {
 		spec.Fault
-		guard kind
-		code  string
+		guard    kind
+		backends string
+		code     string
 	}
 	s := newSampler(c)
 	identify := func(e effect, code string) identity {
 		e.Key = c.earlierKey(e.Key)
 		if e.guard != "" && c.earlierRoute(e.guard) != nil {
-			return identity{spec.Fault{Key: e.Key}, s.kindOf(c.earlierRoute(e.guard)), code}
+			guard := c.earlierRoute(e.guard)
+			backends := strings.Join(slices.Collect(backendsOf(guard)), " ")
+			return identity{spec.Fault{Key: e.Key}, s.kindOf(guard), cmp.Or(backends, guard.Key), code}
 		}
 		return identity{Fault: e.Fault, code: code}
 	}

@@ -19,7 +19,8 @@ import (
 type sampler struct {
 	*Change
 	found    []effect
-	work     int // see spend
+	work     int  // see spend
+	strict   bool // it looks only for strict findings
 	classes  map[string]*checks
 	undercut map[[2]*checks]bool // see undercuts
 	// last has the checks of lastRoute. Large tables repeat one route for many hosts or paths.
@@ -45,7 +46,9 @@ func newSampler(c *Change) *sampler {
 func (s *sampler) spend() bool {
 	s.work--
 	if s.work <= 0 || s.isDone() {
-		s.work, s.unfinished = 0, true
+		s.work = 0
+		s.unfinished = s.unfinished || !s.strict
+		s.strictUnfinished = true
 	}
 	return s.work > 0
 }

@@ -96,7 +96,11 @@ func (w *changingGateway) checkTinyBudget(rt *rapid.T, change effects.Change, al
 	change.Budget = 1 + w.random.IntN(30)
 	found := effects.Review(change).Findings()
 	for _, wanted := range all {
-		if !slices.ContainsFunc(found, func(f finding.Finding) bool { return f.Code == effects.NotReviewed || f.Keys[0] == wanted.Keys[0] }) {
+		covers := func(f finding.Finding) bool {
+			strictUnfinished := effects.IsStrict(f.Code) && f.Keys[0] == ""
+			return f.Code == effects.NotReviewed || f.Keys[0] == wanted.Keys[0] || (strictUnfinished && effects.IsStrict(wanted.Code))
+		}
+		if !slices.ContainsFunc(found, covers) {
 			rt.Fatalf("a budget of %d loses %+v in silence: %+v", change.Budget, wanted, found)
 		}
 	}

@@ -67,6 +67,8 @@ func TestFindingsOfChanges(t *testing.T) {
 		"host to wildcard":     {"new hosts: [a.b.test], ALL, TO", "new hosts: ['*.b.test'], ALL, TO", ""},
 		"split by method":      {host, "staff hosts: [a.test], ALL, KEY, TO, methods: [GET]\nnew hosts: [a.test], ALL, KEY, TO, methods: [PUT]", ""},
 		"open half":            {host, "staff hosts: [a.test], ALL, KEY, TO, methods: [GET]\nnew hosts: [a.test], ALL, TO, methods: [PUT]", "requests_opened:new restriction_ended:staff"},
+		"narrower expression":  {"new ALL, TO\nstaff order: -1, pathRegex: '(?i)^/users/[0-9]+$', KEY, TO", "staff order: -1, pathRegex: '(?i)^/users/[0-9]$', KEY, TO", "restriction_ended:staff"},
+		"another backend":      {host + "test hosts: [t.test], ALL, KEY, backends: ['http://127.0.0.1:3']\nnew ALL, backends: ['http://127.0.0.1:3']", "new ALL, TO", bypass},
 		"added claim":          {auth + "new ALL, TO, requireAuth: true", "new ALL, TO, auth: {claims: [{type: role, value: x}]}", ""},
 		"two ports":            {ann, port + "new ALL, TO", "missing_on_node:staff"},
 		"published port":       {port, "new ALL, TO", bypass},
@@ -244,5 +246,20 @@ func TestServiceThatLosesItsGuardForOtherRequests(t *testing.T) {
 		if !slices.ContainsFunc(found, func(f finding.Finding) bool { return f.Severity == finding.Warning }) {
 			t.Errorf("%s: no warning in %+v", condition, found)
 		}
+	}
+}
+
+func TestUnfinishedStrictSearchIsNoWarning(t *testing.T) {
+	f := gatewaytest.Start(t, "")
+	earlier := f.Gateway.Table()
+	var sites []byte
+	for i := range 150 {
+		sites = fmt.Appendf(sites, `s%d hosts: [s%[1]d.test], ALL, TO, allowAnonymous: true
+			s%[1]d-admin hosts: [s%[1]d.test], path: "/adm%[1]d/{**r}", caseInsensitive: true, ipAllowList: [10.0.0.1], TO`+"\n", i)
+	}
+	f.Txn(writesOf(t, string(sites))...)
+	found := effects.Review(f.Gateway.Table().ChangeSince(earlier)).Findings()
+	if len(found) == 0 || !effects.IsStrict(found[0].Code) || found[0].Keys[0] != "" {
+		t.Errorf("got %v, want no warning, and first that the strict search is unfinished", found[:min(len(found), 2)])
 	}
 }
