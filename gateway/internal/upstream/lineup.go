@@ -164,7 +164,7 @@ func (c *Cluster) grade(d *Destination) int {
 		return gradeNone
 	case d.health.Refuses() && (d.health.State().Usable() || c.panicPercent() > 0):
 		return gradeRefusing
-	case !d.health.State().Usable() || d.status.Value() == plan.StatusUnhealthy || degraded && !c.allowsDegraded():
+	case !d.health.State().Usable() || d.status.Value() == plan.StatusUnhealthy || (degraded && !c.allowsDegraded()):
 		return gradeBad
 	case draining:
 		return gradeLeaving

@@ -116,6 +116,9 @@ func fieldPools(s *servers, dir string) map[string][]any {
 		"Provider.algorithms":              {"ES256", "ES256", "RS256"},
 		"Provider.audience":                {"api"},
 		"Provider.issuers":                 {"https://other.example.com"},
+		"Provider.keys":                    {"secret:public"},
+		"Provider.keysUrl":                 {s.issuer.URL + "/keys"},
+		"Provider.sharedKeys":              {"secret:shared"},
 		"Provider.metadataUrl":             {s.issuer.URL + "/.well-known/openid-configuration"},
 		"Provider.requireHttpsMetadata":    {false},
 		"Quota.limit":                      {3, 20},
@@ -155,6 +158,8 @@ var alwaysSet = []string{
 
 // neverSet are the fields that reflection leaves out, with the reason.
 var neverSet = map[string]string{
+	"ActiveHealth.port":          "probes come at random times",
+	"ActiveHealth.scheme":        "probes come at random times",
 	"ActiveHealth.status":        "probes come at random times",
 	"Cache.staleWhileRevalidate": "revalidates after the response",
 	"Cluster.destinations":       setByGenerator,

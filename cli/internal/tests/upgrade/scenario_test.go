@@ -137,6 +137,8 @@ func (s *scenario) addSections() {
 		}
 	}
 	s.put("secrets", "key", object{"value": "the-secret"})
+	s.put("secrets", "shared", object{"value": "a shared key that is long enough for HS256, for HS384 and also for HS512"})
+	s.put("secrets", "public", object{"value": string(s.identity.CertPEM())})
 	s.put("certs", "ca", object{"cert": string(s.authority.CertPEM())})
 	s.put("certs", "own", object{"cert": string(s.identity.CertPEM()), "key": string(s.identity.KeyPEM())})
 }
