@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 
@@ -34,10 +36,19 @@ func (a *Agent) openCertificates() error {
 		return err
 	}
 	use()
-	if a.settings.https.value != "" && a.gateway.Certificates().FirstExpiry().IsZero() {
+	return nil
+}
+
+// warnWithoutCertificate waits until the node serves its cluster's configuration, which may have certificates.
+func (a *Agent) warnWithoutCertificate(ctx context.Context) {
+	for a.waiting() != "" {
+		if !sleep.For(ctx, time.Second) {
+			return
+		}
+	}
+	if a.gateway.Wait(ctx, a.store.View().Rev()) == nil && a.gateway.Certificates().FirstExpiry().IsZero() {
 		a.logger.Warn("the HTTPS listener refuses all connections, because it has no certificate yet: set one with --cert or agent certs set, or obtain one with gateway/config/acme")
 	}
-	return nil
 }
 
 // prepareCertificates reads the files with certificates for clients from the locations in file and in the flags.

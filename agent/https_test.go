@@ -137,5 +137,6 @@ func TestBrokenCertificatesRefuseTheStart(t *testing.T) {
 	// With KeepLastGood, the node starts without them.
 	c.KeepLastGood = true
 	n := start(t, c)
-	testutil.Contains(t, n.log.String(), "certificate file can't be used", "because it has no certificate yet")
+	testutil.Contains(t, n.log.String(), "certificate file can't be used")
+	n.log.Await(t, "because it has no certificate yet")
 }

@@ -40,6 +40,9 @@ func (a *Agent) nodeAlarms() (alarms finding.Alarms) {
 	if last := a.reload.Load(); last != nil && last.Error != "" {
 		alarms.Add("files_rejected", "", "the last reload was refused: %s", last.Error)
 	}
+	if err := a.access.Err(); err != nil {
+		alarms.Add("access_log_failing", "free space, or restore its directory and permissions", "the access log can't be written, so its lines are lost: %v", err)
+	}
 	_, closed := a.named.Closed()
 	alarms = slices.Concat(alarms, closed, a.certificateAlarms(), a.edgeToken.Alarms(), a.services.Alarms())
 	if a.gateway != nil {

@@ -118,6 +118,9 @@ func (a *Agent) Run(ctx context.Context) error {
 		found := a.cluster.Advertised()
 		a.logger.Info("advertising an address to other nodes", "address", found.Address.String(), "by", found.How)
 	}
+	if a.gateway != nil && a.listeners.https != nil {
+		g.Go(func() { a.warnWithoutCertificate(compiling) })
+	}
 	a.logOpened(a.api.ReachedListeners())
 	a.logger.Info("agent is up", "addresses", a.Addresses(), "id", a.id, "data", a.settings.dataDir, "version", a.config.Version)
 

@@ -37,6 +37,7 @@ var commands = command.Command{
 		routecmd.Clusters,
 		statuscmd.Status,
 		statuscmd.Events,
+		statuscmd.Problems,
 		statuscmd.Top,
 		statuscmd.Tail,
 		configcmd.Reload,

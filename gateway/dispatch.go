@@ -136,8 +136,9 @@ type matchOptions struct {
 	method           string
 	announced        []byte // the headers that a preflight announces, or nil
 	withoutAnnounced bool   // leave out the routes that services announce
-	// lost is the result of a request without a route. If it is set, the request is only counted for its former route.
-	lost outage.Result
+	// lost is the result of a request. If it is set, the request is only counted for its former route.
+	lost    outage.Result
+	takenBy *route // the route of a lost request, or nil
 }
 
 // matchAs finds the route that the request would have with the given options.
@@ -160,7 +161,7 @@ func (t *Table) matchAs(o matchOptions, req *exchange.Request, path requestPath,
 		q.Fields = q.fields
 	}
 	if o.lost != nil {
-		t.gateway.metrics.former.Add(&q.Request, o.lost)
+		t.gateway.metrics.countLost(&q.Request, o.takenBy, o.lost)
 		return match{}, nil
 	}
 	result := t.trie.Match(&q.Request)

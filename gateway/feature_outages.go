@@ -1,8 +1,13 @@
 package gateway
 
 import (
+	"slices"
+	"strings"
+
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
 	"grapevine/internal/feature/outage"
 )
 
@@ -10,8 +15,8 @@ import (
 func (r *routeMetrics) countResult(s *routeSeries, x *exchange.Exchange, err error) {
 	result := outage.Served
 	switch {
-	case x.Reason == errcode.Maintenance.Name:
-		result = outage.Maintenance
+	case x.Reason == errcode.Maintenance.Name, x.Fixed && x.Response.Status == 410:
+		result = outage.Excused
 	case x.Response.Status >= 400 || x.Outcome(err) != exchange.OutcomeServed:
 		result = outage.Failure(x.Response.Status, x.EndReason(err))
 	case r.id == "" || x.Request.Method == "OPTIONS":
@@ -20,6 +25,29 @@ func (r *routeMetrics) countResult(s *routeSeries, x *exchange.Exchange, err err
 	r.metrics.hosts.Add(x.AskedHost, result, x.Reason == errcode.NoRoute.Name)
 	if s != nil {
 		s.shards.Local().results.Add(result)
+	}
+	if (x.Response.Status == 404 || r.tookOver.Load()) && r.id != "" && !r.metrics.former.Empty() {
+		r.metrics.table.Load().countForFormerRoute(x, r.id, result)
+	}
+}
+
+// countForFormerRoute counts a finished request of a route, such as a catch-all, for the route that had it before.
+func (t *Table) countForFormerRoute(x *exchange.Exchange, id string, result outage.Result) {
+	r := t.routes.Get(plan.RoutePrefix + id)
+	path, query, ok := t.routedPath(x.Asked)
+	if !ok || r == nil || len(r.rules) == 0 {
+		return
+	}
+	asked := x.Request
+	asked.Authority = x.AskedHost
+	_, _ = t.matchAs(matchOptions{method: asked.Method, lost: result, takenBy: r}, &asked, path, query) // it has been routed before
+}
+
+func (m *metrics) countLost(q *routing.Request, takenBy *route, result outage.Result) {
+	if takenBy == nil {
+		m.former.Add(q, nil, result)
+	} else if m.former.Add(q, takenBy.rules[0], result) {
+		m.of(takenBy).tookOver.Store(true)
 	}
 }
 
@@ -39,11 +67,13 @@ func (g *Gateway) TakeResults(hosts []string) outage.Tally {
 		}
 	}
 	g.metrics.usedRules = nil
+	takers := g.metrics.former.Takers()
 	for _, r := range t.routes.Under("") {
 		m := r.metrics.Load()
 		if m == nil {
 			continue
 		}
+		m.tookOver.Store(takers[r.id])
 		if s := m.series.Bound(); s != nil {
 			g.metrics.usedRules = append(g.metrics.usedRules, r.rules...)
 			for c := range s.shards.All {
@@ -56,4 +86,44 @@ func (g *Gateway) TakeResults(hosts []string) outage.Tally {
 	g.metrics.former.MoveTo(tally, t.trie)
 	tally.Trim()
 	return tally
+}
+
+// Dependencies returns what a route uses, for the agent's description of outages. The route may have been removed.
+func (t *Table) Dependencies(routeID string) (d outage.Dependencies) {
+	add := func(key string) {
+		d.Keys = append(d.Keys, key)
+		if v := t.plan.Verdicts.Get(key); v != nil {
+			for _, needed := range v.Looked {
+				if strings.HasPrefix(needed, "gateway/") && plan.IsMaterial(needed) {
+					d.Keys = append(d.Keys, needed)
+				}
+			}
+		}
+	}
+	add(plan.RoutePrefix + routeID)
+	r := t.plan.Verdicts.Get(plan.RoutePrefix + routeID).GetRoute()
+	if r == nil || r.Spec == nil {
+		return d
+	}
+	d.Hosts = r.Spec.Hosts
+	if r.Spec.Cluster != "" { // it may have been deleted
+		d.Clusters = append(d.Clusters, string(r.Spec.Cluster))
+	}
+	for _, c := range append([]*plan.Cluster{r.Cluster, r.Auth}, r.Split...) {
+		if c != nil && !slices.Contains(d.Clusters, c.ID) {
+			d.Clusters = append(d.Clusters, c.ID)
+		}
+	}
+	for _, id := range d.Clusters {
+		add(plan.ClusterPrefix + id)
+	}
+	status := statusOf(r)
+	d.Authenticates = len(status.Requires) > 0
+	for _, name := range status.Policies {
+		add(plan.PolicyPrefix + name)
+	}
+	for _, related := range t.requirements.Of(r) {
+		add(plan.RequirementPrefix + related.ID)
+	}
+	return d
 }

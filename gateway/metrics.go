@@ -21,6 +21,7 @@ type metrics struct {
 	blocks *block.List // tells why an exchange was recalled
 	hosts  outage.Hosts
 	former outage.Former
+	table  atomic.Pointer[Table] // the live one
 	// usedRules are those of the routes that had had a request at the last TakeResults.
 	usedRules []*routing.Rule
 
@@ -105,6 +106,7 @@ type routeMetrics struct {
 	heads      percpu.Shards[headCounters]
 	compressed metric.Series[compressionSeries]
 	events     metric.Events
+	tookOver   atomic.Bool  // see outage.Former.Takers
 	open       atomic.Int64 // WebSockets and event streams
 	reported   int64        // the route's share of metrics.longLived; guarded by events
 }
@@ -177,6 +179,7 @@ func (r *routeMetrics) drop() {
 }
 
 func (m *metrics) live(t *Table) {
+	m.table.Store(t)
 	m.swaps.Inc()
 	m.compile.Observe(t.buildTime.Seconds())
 	m.revision.Set(float64(t.Rev().Rev))

@@ -80,7 +80,7 @@ func (s *visitedSite) visit(seconds int) {
 			}
 			maintenance := strings.Contains(w.Body.String(), "maintenance")
 			for _, subject := range []string{"the gateway", "host " + id[:1] + ".test", "route " + id} {
-				works[subject] = works[subject] || w.Code == 200 || maintenance
+				works[subject] = works[subject] || w.Code == 200 || w.Code == 410 || maintenance
 			}
 			if !connected || strings.Contains(w.Body.String(), "client_blocked") {
 				s.failing["route "+id] = 0 // the request is refused before routing

@@ -69,7 +69,7 @@ var readOnlyCalls = map[string]bool{
 	"POST /peer/v1/read": true, "POST /cluster/renew": true,
 
 	"GET /node/self": false, "POST /node/voters": false, "POST /node/settle": false, "POST /node/yield": false, "POST /node/forget": false, "POST /node/removed": false,
-	"POST /node/tail": false, "POST /node/outages": false, "POST /node/canary": false, "POST /node/review": false, "POST /node/invalidations": false,
+	"POST /node/tail": false, "POST /node/outages": false, "POST /node/outages/dismiss": false, "POST /node/canary": false, "POST /node/review": false, "POST /node/invalidations": false,
 	"POST /peer/v1/propose": false, "POST /peer/v1/trial": false, "POST /peer/v1/later": false,
 	"POST /cluster/join": false, "POST /cluster/voters": false, "POST /cluster/later": false,
 	"GET /v1/snapshot": false, "PUT /v1/kv/gateway/routes/a": false, "POST /v1/txn": false, "PUT /v1/maintenance": false,
@@ -465,6 +465,7 @@ func TestCommandsOfAReadOnlyEdge(t *testing.T) {
 		"PUT /v1/kv/app/a": "1", "DELETE /v1/kv/gateway/routes/shop": "", "PUT /v1/maintenance": "{}", "POST /v1/canary/abort": "{}",
 		"POST /v1/revocations": `{"subject":"ann"}`, "POST /v1/cache/purge": `{"prefix":"/"}`, "POST /v1/clusters/reset-breaker": `{"cluster":"a"}`,
 		"POST /v1/blocks": `{"clients":["192.0.2.1"]}`, "POST /v1/blocks/remove": `{"clients":["192.0.2.1"]}`,
+		"POST /v1/tokens/prune": "{}", "POST /v1/problems/dismiss": `{"ids":["gateway"]}`,
 		"POST /v1/tokens": "{}", "POST /v1/keyring/rotate": "{}", "GET /v1/status?node=node-1": "",
 		"POST /v1/announce": `{"routeId":"a","instanceId":"b","path":"/a","address":"http://10.9.0.1"}`,
 	} {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent/announcing"
+	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/socket"
 	"grapevine/internal/operation"
@@ -143,6 +144,7 @@ func (a *API) announce(c *operation.Call) error {
 		return err
 	}
 	defer lease.Close()
+	defer a.Announcers.Add(c.Token, plan.IDOf(plan.FleetKey(wanted.Key)))()
 	c.W.Header().Set("Content-Type", typeLines)
 	c.W.Header().Set("Cache-Control", "no-store")
 	return tell(c, lease, accepted)

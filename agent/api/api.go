@@ -24,6 +24,7 @@ import (
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/feature/tail"
+	"grapevine/internal/feature/tokenservice"
 	"grapevine/internal/feature/usage/usageservice"
 	"grapevine/internal/followers"
 	"grapevine/internal/operation"
@@ -142,6 +143,8 @@ type Options struct {
 	OtherFiles *review.Others
 	// Outages knows whose clients are not served. Nil: no outages are listed.
 	Outages *outageservice.Watcher
+	// Announcers warns before the token of an announcement expires. It may be nil.
+	Announcers *tokenservice.Announcers
 	// ListenerRanges are the addresses at which the node opens listeners of the store.
 	ListenerRanges []spec.ListenerRange
 	// Stats collects the statistics of all nodes. Nil: requests for them are refused.

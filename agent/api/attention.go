@@ -21,9 +21,20 @@ type Attention struct {
 	Command  string `json:"command" doc:"a command that helps"`
 	Route    string `json:"route,omitempty" doc:"id of the route that it is about"`
 	Cluster  string `json:"cluster,omitempty" doc:"id of the cluster that it is about"`
-	Change   string `json:"change,omitempty" doc:"the last revision before an outage that the token may see; GET /v1/diff shows it"`
+	Change   string `json:"change,omitempty" doc:"the last revision before an outage that can have caused it, and that the token may see; GET /v1/diff shows it"`
+
+	ID          string `json:"id,omitempty" doc:"identifies the problem"`
+	PartOf      string `json:"partOf,omitempty" doc:"id of an earlier entry with the same cause; the dashboard shows them as one"`
+	RootCause   string `json:"rootCause,omitempty" doc:"the deepest cause, if one of its parts names it"`
+	Dismissible bool   `json:"dismissible,omitempty" doc:"POST /v1/problems/dismiss accepts its id"`
 
 	rank rank
+	// The rest is for mergeProblems.
+	routes    string // their ids, separated by spaces
+	service   string
+	ofBackend bool // the clusters of the routes can be the cause
+	depth     depth
+	asCause   string // the RootCause of the entry that it is a part of
 }
 
 // rank orders the kinds of problems, the worst first.
@@ -55,7 +66,6 @@ const (
 func attentionOf(cluster *ClusterStatus, nodes []NodeStats, routes []stats.RouteTraffic, report stats.Report, services []Attention) []Attention {
 	all := slices.Concat(writeAttention(cluster), nodeAttention(nodes), edgeAttention(report), services, routeAttention(routes), backendAttention(report))
 	slices.SortStableFunc(all, func(a, b Attention) int { return cmp.Compare(a.rank, b.rank) })
-	all = xslices.First(all, maxAttention)
 	for i := range all {
 		all[i].Severity = "warning"
 		if all[i].rank <= rankBreaker {
@@ -117,6 +127,8 @@ func problemsOf(n NodeStats) (all []Attention) {
 		switch {
 		case f.Code == "disk_full":
 			a.rank, a.Title = rankDisk, "Disk full"
+		case f.Code == "token_expiring":
+			a.Title, a.Command = "Token expires", "agent token list"
 		case strings.HasPrefix(f.Code, "certificate_"):
 			a.Title, a.Command = "Certificate problem", "agent certs list"
 		}
@@ -151,6 +163,7 @@ func routeAttention(routes []stats.RouteTraffic) (all []Attention) {
 			continue
 		}
 		a := Attention{rank: rankOtherRoute, Code: "route_" + r.Condition, Title: "Route " + r.ID + " is " + r.Condition, Cause: r.Why, Route: r.ID, Command: "agent tail --recent --route " + r.ID}
+		a.routes, a.ofBackend = r.ID, r.Condition != stats.Refusing
 		switch r.Condition {
 		case stats.Healthy, "":
 			continue
@@ -179,7 +192,9 @@ func backendAttention(report stats.Report) (all []Attention) {
 		}
 		listed[[2]string{s.Cluster, s.Address}] = true
 		cause := strings.TrimSpace(s.Why + " (on " + listOf(s.Nodes, s.Count) + ")")
-		all = append(all, Attention{rank: r, Code: code, Title: title, Cause: cause, Cluster: s.Cluster, Command: "agent clusters show " + s.Cluster})
+		a := Attention{rank: r, Code: code, Title: title, Cause: cause, Cluster: s.Cluster, Command: "agent clusters show " + s.Cluster}
+		a.depth, a.asCause = causeOf(s, title)
+		all = append(all, a)
 	}
 	for _, s := range report.Flapping {
 		add(rankDestination, "destination_flapping", s, fmt.Sprintf("Destination %s of %s keeps failing and recovering", s.Address, s.Cluster))
@@ -191,6 +206,10 @@ func backendAttention(report stats.Report) (all []Attention) {
 			add(rankBreaker, "breaker_open", s, fmt.Sprintf("The circuit breaker of %s is %s", s.Cluster, s.State))
 		case "unhealthy", "ejected":
 			add(rankDestination, "destination_failing", s, fmt.Sprintf("Destination %s of %s is %s", s.Address, s.Cluster, s.State))
+		default:
+			if s.ServerErrors {
+				add(rankDestination, "destination_failing", s, fmt.Sprintf("Destination %s of %s responds with errors", s.Address, s.Cluster))
+			}
 		}
 	}
 	for _, q := range report.Queues {

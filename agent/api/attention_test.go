@@ -26,3 +26,22 @@ func TestSeverityFollowsHarmToClients(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestProblemsWithOneCauseAreMerged(t *testing.T) {
+	routes := []stats.RouteTraffic{{ID: "api", Condition: stats.Failing}, {ID: "keys", Condition: stats.Refusing}}
+	report := stats.Report{Health: []stats.HealthState{
+		{Cluster: "shop", State: "open"},
+		{Cluster: "shop", Address: "10.0.0.4", State: "unknown", ServerErrors: true},
+		{Cluster: "shop", Address: "10.0.0.5", State: "unhealthy", Why: "responded with 404"},
+		{Cluster: "blog", Address: "10.0.0.6", State: "ejected"},
+	}}
+	all := attentionOf(nil, nil, routes, report, []Attention{{ID: "outage", routes: "api", ofBackend: true}})
+	mergeProblems(all, func(string) []string { return []string{"shop"} })
+	var got []string
+	for _, a := range all {
+		got = append(got, a.PartOf+a.RootCause)
+	}
+	if want := []string{"The health check of 10.0.0.5 gets 404", "outage", "outage", "outage", "outage", "", ""}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

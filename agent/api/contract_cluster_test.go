@@ -5,6 +5,9 @@ import (
 	"strings"
 
 	"grapevine/agent/api"
+	"grapevine/internal/feature/outage/outageservice"
+	"grapevine/internal/peer"
+	"grapevine/internal/service"
 	"grapevine/kv"
 )
 
@@ -101,6 +104,14 @@ func clusterContracts() map[string]contract {
 	all["listAccess 200"] = request("GET", "/v1/access", "").on(created)
 	all["createAccess 400"], all["revokeAccess 400"] = request("POST", "/v1/access", `{}`), request("DELETE", "/v1/access/ci?timeout=x", "")
 	all["createAccess 412"], all["revokeAccess 404"] = create.on(created), revoke
+	prune, dismiss := request("POST", "/v1/tokens/prune", "{}"), request("POST", "/v1/problems/dismiss", `{"ids":["route:a"]}`)
+	all["pruneTokens 200"], all["pruneTokens 400"] = prune, request("POST", "/v1/tokens/prune?timeout=x", "{}")
+	all["dismissProblems 200"] = dismiss.with(func(s *setup) {
+		s.Outages, _ = outageservice.New(&service.Node{Router: new(peer.Router)})
+	})
+	all["dismissProblems 400"] = request("POST", "/v1/problems/dismiss", `{}`)
+	all["dismissProblems 404"] = request("POST", "/v1/problems/dismiss", `{"ids":["a"]}`)
+	all["dismissProblems 409"] = dismiss
 	end := request("POST", "/v1/revocations", `{"subject":"ann"}`)
 	all["revokeSessions 200"], all["revokeSessions 202"], all["revokeSessions 400"] = end, end.with(slow), request("POST", "/v1/revocations", `{}`)
 	all["purgeCache 200"], all["purgeCache 400"] = request("POST", "/v1/cache/purge", `{"tag":"news"}`), request("POST", "/v1/cache/purge", `{"route":"none"}`)
@@ -136,6 +147,9 @@ func clusterContracts() map[string]contract {
 		all["removeBlocks"+status] = unblock.with(func(s *setup) { s.Log, s.Store = refusing{err}, storeWith("gateway/blocks/192.0.2.1") })
 		all["revokeSessions"+status] = end.with(failing(err))
 		all["revokeConsumer"+status] = revokeKeys.with(func(s *setup) { inStore(s); failing(err)(s) })
+		all["pruneTokens"+status] = prune.with(func(s *setup) {
+			s.Log, s.Store = refusing{err}, storeWithValue("cluster/access/ci", `{"expires":"2001-01-01T00:00:00Z"}`)
+		})
 		all["createAccess"+status] = create.with(failing(err))
 		all["revokeAccess"+status] = revoke.with(func(s *setup) { s.Log, s.Store = refusing{err}, storeWith("cluster/access/ci") })
 	}

@@ -240,12 +240,14 @@ func probeID(path spec.Prefix) string {
 }
 
 // storeWith returns a store in memory with a key.
-func storeWith(key kv.Key) *kv.Store {
+func storeWith(key kv.Key) *kv.Store { return storeWithValue(key, "{}") }
+
+func storeWithValue(key kv.Key, value string) *kv.Store {
 	store, err := kv.Open(kv.Options{})
 	if err != nil {
 		panic(err)
 	}
-	commit, _, err := store.View().Resolve(kv.Txn{Then: []kv.Op{kv.Put(key, []byte("{}"))}})
+	commit, _, err := store.View().Resolve(kv.Txn{Then: []kv.Op{kv.Put(key, []byte(value))}})
 	if err == nil {
 		err = store.Merge(commit)
 	}

@@ -2,10 +2,11 @@ package api
 
 import (
 	"slices"
-	"time"
+	"strings"
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/outage/outageservice"
 	"grapevine/internal/operation"
 )
@@ -29,36 +30,67 @@ func (a *API) ownOutages(c *operation.Call) []outageservice.Outage {
 	})
 }
 
-// mergedOutages yields one of the token's outages for each cause, with the names of all that share it.
-func (a *API) mergedOutages(c *operation.Call, yield func(o outageservice.Outage, subjects string)) {
-	for rest := a.ownOutages(c); len(rest) > 0; {
-		first := rest[0]
-		var names []string
-		rest = slices.DeleteFunc(rest, func(o outageservice.Outage) bool {
-			if o.Reason != first.Reason || o.Change != first.Change || o.Since.Sub(first.Since).Abs() > time.Minute {
-				return false
-			}
-			names = append(names, o.Subject.String())
-			return true
-		})
-		yield(first, listOf(names, len(names)))
+// outageGroup has the outages with one cause. It is not empty.
+type outageGroup []outageservice.Outage
+
+func (a *API) outageGroups(c *operation.Call) (groups []outageGroup) {
+	for _, o := range a.ownOutages(c) {
+		if i := slices.IndexFunc(groups, func(g outageGroup) bool { return g[0].SharesCause(o) }); i >= 0 {
+			groups[i] = append(groups[i], o)
+		} else {
+			groups = append(groups, outageGroup{o})
+		}
 	}
+	return groups
 }
 
-func (a *API) outageAttention(c *operation.Call) (all []Attention) {
-	a.mergedOutages(c, func(o outageservice.Outage, subjects string) {
-		all = append(all, Attention{
-			rank: rankOutage, Code: o.Code, Title: "Clients of " + subjects + " are not served",
-			Cause: o.Text, Command: o.Remedy, Route: o.Subject.Route, Change: o.Change,
-		})
-	})
-	return all
+// id changes with the subjects, so that a dismissal covers only those that its author has seen.
+func (g outageGroup) id() string { return problemID(xslices.Map(g, outageservice.Outage.ID)...) }
+
+func (g outageGroup) routes() (ids []string) {
+	for _, o := range g {
+		if o.Subject.Route != "" {
+			ids = append(ids, o.Subject.Route)
+		}
+	}
+	return ids
+}
+
+func (g outageGroup) hasOnlyRoutes(ids []string) bool {
+	own := g.routes()
+	return own != nil && !slices.ContainsFunc(own, func(id string) bool { return !slices.Contains(ids, id) })
+}
+
+// summary returns the first outage with the newest change of all, and the names of all.
+func (g outageGroup) summary() (first outageservice.Outage, subjects string) {
+	first = g[0]
+	var names []string
+	for _, o := range g {
+		names = append(names, o.Subject.String())
+		if o.Change.Rev > first.Change.Rev {
+			first.Change, first.Text = o.Change, o.Text
+		}
+	}
+	return first, listOf(names, len(names))
+}
+
+func (g outageGroup) attention() Attention {
+	o, subjects := g.summary()
+	one := Attention{
+		rank: rankOutage, Code: o.Code, Title: "Clients of " + subjects + " are not served", Cause: o.Text, Command: o.Remedy, Route: o.Subject.Route,
+		ID: g.id(), Dismissible: true, routes: strings.Join(g.routes(), " "), ofBackend: o.OfBackend(),
+	}
+	if o.Change.Rev > 0 {
+		one.Change = o.Change.String()
+	}
+	return one
 }
 
 func (a *API) outageFindings(c *operation.Call) (all []finding.Finding) {
-	a.mergedOutages(c, func(o outageservice.Outage, subjects string) {
+	for _, g := range a.outageGroups(c) {
+		o, subjects := g.summary()
 		o.Text = "clients of " + subjects + " are not served: " + o.Text
 		all = append(all, o.Finding)
-	})
+	}
 	return all
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
@@ -35,14 +36,36 @@ func (a *API) duplicateInstances(c *operation.Call) (names []string) {
 	return names
 }
 
-func (a *API) serviceAttention(c *operation.Call) (all []Attention) {
+// goneOnPurpose reports whether a route's own service has no instance, and has been dismissed.
+func (a *API) goneOnPurpose(id string) bool {
+	if a.Gateway == nil {
+		return false
+	}
+	table := a.Gateway.Table()
+	if s, found := table.Service(id); found {
+		return table.StateBehind(id, "") != "" && a.Outages.GoneOnPurpose(id, s.Since)
+	}
+	// The statistics have a route for some seconds after it has expired.
+	isRoute := func(r gateway.RouteStatus) bool { return r.ID == id }
+	return a.Outages.GoneOnPurpose(id, a.Now().Add(-time.Hour)) && !slices.ContainsFunc(table.Routes(), isRoute)
+}
+
+// serviceAttention returns the problems of services. asked has the ids of those that clients ask for.
+func (a *API) serviceAttention(c *operation.Call, asked map[string]bool) (all []Attention) {
 	for _, s := range a.ownServices(c) {
-		if s.State != plan.ServiceDown && s.State != plan.ServiceHidden {
+		if (s.State != plan.ServiceDown && s.State != plan.ServiceHidden) || a.goneOnPurpose(s.ID) {
 			continue
 		}
 		one := Attention{rank: rankOtherRoute, Code: "service_" + string(s.State), Title: "Service " + s.ID + " is " + string(s.State), Cause: s.Why, Command: "agent instances list --route " + s.ID}
 		if a.Gateway.Table().StateBehind(s.ID, "") == plan.ServiceDown { // no configured route or destination has taken over
-			one.rank = rankFailingRoute
+			one.routes, one.service = s.ID, s.ID
+			one.depth, one.asCause = depthService, one.Title+": "+s.Why
+			if !s.Since.IsZero() {
+				one.ID, one.Dismissible = "route:"+s.ID, true
+			}
+			if asked[s.ID] {
+				one.rank = rankFailingRoute
+			}
 		}
 		all = append(all, one)
 	}

@@ -106,7 +106,7 @@ func (a *API) stats(c *operation.Call) (err error) {
 		s.Connections += n.Connections
 	}
 	if attention {
-		s.Attention = attentionOf(a.clusterStatus(), s.Nodes, routes, report, append(a.outageAttention(c), a.serviceAttention(c)...))
+		s.Attention = a.problems(c, s.Nodes, routes, report)
 	}
 	s.History = trafficPoints(report.History)
 	s.RouteHistory = map[string][]TrafficPoint{}

@@ -142,7 +142,7 @@ func (o *owners) look(now time.Time) (calm bool) {
 		}
 	}
 	o.forget(seen)
-	o.count()
+	o.count(held)
 	if o.counts.Orphaned == 0 {
 		o.freeze(false)
 	}
@@ -214,13 +214,14 @@ func (o *owners) forget(seen map[kv.OwnerID]presence) {
 	}
 }
 
-func (o *owners) count() {
+func (o *owners) count(held map[kv.OwnerID]kv.OwnerStatus) {
 	o.counts.Active, o.counts.Orphaned, o.counts.Hidden = 1, 0, 0 // this node
-	for _, l := range o.lives {
+	for owner, l := range o.lives {
 		switch {
 		case l.purge:
 		case l.state == kv.OwnerActive:
 			o.counts.Active++
+		case held[owner].Purged: // only the store remembers that it has left
 		case l.state == kv.OwnerOrphaned:
 			o.counts.Orphaned++
 		default:

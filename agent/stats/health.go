@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"grapevine/gateway"
 	"grapevine/gateway/health"
@@ -19,6 +20,8 @@ type HealthState struct {
 	Nodes   []string `json:"nodes" doc:"the names of the first 12 of them"`
 
 	Answering int `json:"answering,omitempty" doc:"for the state unknown, which means that there are no health checks: how many of the nodes have seen the destination work"`
+
+	ServerErrors bool `json:"serverErrors,omitempty" doc:"its last three or more responses had a 5xx status, which has not changed its state"`
 }
 
 // healthOf returns the states that q selects from the clusters of one node.
@@ -28,20 +31,28 @@ func healthOf(node string, clusters []gateway.LiveCluster, failures []health.Fai
 		reasons[[2]string{f.Cluster, f.Address}] = f.Reason
 	}
 	for _, c := range clusters {
-		add := func(address, state, why string, failing bool) {
+		add := func(s HealthState, failing bool) {
 			if !failing {
-				why = ""
+				s.Why = ""
 			}
-			if c.ID == q.Cluster || q.Health && failing {
-				states = append(states, HealthState{Cluster: c.ID, Address: address, State: state, Why: why, Count: 1, Nodes: []string{node}})
+			if c.ID == q.Cluster || (q.Health && failing) {
+				s.Cluster = c.ID
+				s.Count, s.Nodes = 1, []string{node}
+				states = append(states, s)
 			}
 		}
 		if c.Breaker != nil {
-			add("", c.Breaker.State, c.Breaker.Why, c.Breaker.State != "closed")
+			add(HealthState{State: c.Breaker.State, Why: c.Breaker.Why}, c.Breaker.State != "closed")
 		}
 		for _, d := range c.Destinations {
-			state, why := destinationState(d, reasons[[2]string{c.ID, d.Address}])
-			add(d.Address, state, why, state == "unhealthy" || state == "ejected")
+			s := HealthState{Address: d.Address}
+			s.State, s.Why = destinationState(d, reasons[[2]string{c.ID, d.Address}])
+			unhealthy := s.State == "unhealthy" || s.State == "ejected"
+			if !unhealthy && d.ServerErrors >= minRequests {
+				s.ServerErrors = true
+				s.Why = fmt.Sprintf("its last %d responses had a 5xx status", d.ServerErrors)
+			}
+			add(s, unhealthy || s.ServerErrors)
 		}
 	}
 	// Several destinations of a cluster can have the same address, but the node must count only once.
@@ -50,11 +61,9 @@ func healthOf(node string, clusters []gateway.LiveCluster, failures []health.Fai
 }
 
 // destinationState returns the state of d and its reason. failure is why d fails, or "". A destination that accepts no
-// connections, or answers only with errors, counts as unhealthy. It may not be ejected, for example because it is the only one of its cluster.
+// connections counts as unhealthy. It may not be ejected, for example because it is the only one of its cluster.
 func destinationState(d gateway.ForwardDestination, failure string) (state, why string) {
 	switch {
-	case failure == "" && d.Why == "" && d.ServerErrors >= minRequests:
-		return "unhealthy", fmt.Sprintf("its last %d responses had a 5xx status", d.ServerErrors)
 	case failure == "" || d.Health == "unhealthy":
 		return d.Health, d.Why
 	case d.Health == "ejected":
@@ -64,7 +73,8 @@ func destinationState(d gateway.ForwardDestination, failure string) (state, why 
 }
 
 func compareHealth(a, b HealthState) int {
-	return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Address, b.Address), cmp.Compare(a.State, b.State))
+	return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Address, b.Address), cmp.Compare(a.State, b.State),
+		cmp.Compare(strconv.FormatBool(a.ServerErrors), strconv.FormatBool(b.ServerErrors)))
 }
 
 // mergeHealth sorts states in place, and combines the entries for the same state.

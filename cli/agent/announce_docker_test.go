@@ -61,7 +61,7 @@ func TestStatesOfAContainer(t *testing.T) {
 	p.awaitText(list, serving, `"weight":1`)
 
 	engine.Die("a")
-	p.awaitText("/v1/stats?attention=1", `"critical","title":"Service shop is down"`)
+	p.awaitText("/v1/stats?attention=1", `"warning","title":"Service shop is down"`) // no client has asked for it
 	_, status, _ := p.cli("status")
 	testutil.Contains(t, status, "shop is down: its last instance is gone")
 	_, _, messages := p.cli("instances", "list")

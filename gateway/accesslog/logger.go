@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"grapevine/gateway/exchange"
@@ -15,6 +16,7 @@ const flushEvery = 200 * time.Millisecond
 // Logger writes the access log. It is safe for concurrent use.
 type Logger struct {
 	lines *lines.Queue
+	out   output
 	file  *file // nil unless it is from Open
 }
 
@@ -28,7 +30,38 @@ type formatter struct {
 var formatters = sync.Pool{New: func() any { return new(formatter) }}
 
 // New returns a logger. Lines are written while Run runs.
-func New(out io.Writer) *Logger { return &Logger{lines: lines.New(out, flushEvery)} }
+func New(out io.Writer) *Logger {
+	l := &Logger{out: output{to: out}}
+	l.lines = lines.New(&l.out, flushEvery)
+	return l
+}
+
+// output remembers the result of its last write.
+type output struct {
+	to  io.Writer
+	err atomic.Pointer[error]
+}
+
+func (o *output) Write(p []byte) (int, error) {
+	n, err := o.to.Write(p)
+	if err != nil {
+		o.err.Store(new(err))
+	} else {
+		o.err.Store(nil)
+	}
+	return n, err
+}
+
+// Err returns the error of the last write, or nil. l may be nil.
+func (l *Logger) Err() error {
+	if l == nil {
+		return nil
+	}
+	if err := l.out.err.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
 
 // Run writes lines until ctx ends, and then writes the remaining lines. It returns the error of that last write.
 // Lines are dropped while the output fails.

@@ -88,7 +88,9 @@ groups:
           summary: More than 5% of the requests of route {{ $labels.route }} fail.
 
       - alert: GrapevineOutage
-        expr: max by (job) (grapevine_outages) > 0
+        expr: |-
+          max by (job, subject) (grapevine_outage_start_timestamp_seconds) > 0
+          or on (job) max by (job) (grapevine_outages) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -143,3 +145,10 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Certificate {{ $labels.name }} expires within 14 days.
+
+      - alert: GrapevineTokenExpiry
+        expr: grapevine_expiring_tokens > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A token that keeps a service announced to {{ $labels.instance }} expires soon.

@@ -41,6 +41,7 @@ import (
 	"grapevine/internal/feature/statsservice"
 	"grapevine/internal/feature/tail"
 	"grapevine/internal/feature/tail/tailservice"
+	"grapevine/internal/feature/tokenservice"
 	"grapevine/internal/feature/usage/usageservice"
 	"grapevine/internal/followers"
 	"grapevine/internal/peer"
@@ -56,6 +57,7 @@ func (s *Set) list() (list []service.Service) {
 	s.Purges, purges = purgeservice.New(s.Node)
 	s.OtherFiles = review.NewOthers(s.Node)
 	list = append(list, s.revisionService(), service.Service{Run: s.Tunnels.Run}, s.eventService(), purges, outages, s.OtherFiles.Service(s.Node), queueservice.New(s.Node), blockservice.New(s.Node))
+	list = append(list, s.announcers.Service(s.Node))
 	if s.Gateway == nil {
 		return list
 	}
@@ -118,6 +120,7 @@ type Set struct {
 	Outages    *outageservice.Watcher
 
 	env         Environment
+	announcers  tokenservice.Announcers
 	followers   followers.Registry
 	cluster     *cluster.Node // nil if the node is in none
 	acme        *acme.Manager
@@ -211,6 +214,7 @@ func (s *Set) AddTo(o *api.Options) {
 	o.Stats, o.Tail, o.Events, o.Purges, o.Rollouts, o.OtherFiles = s.Stats, s.Tail, s.Events, s.Purges, s.Rollouts, s.OtherFiles
 	o.ACME = s.acme
 	o.Outages = s.Outages
+	o.Announcers = &s.announcers
 	o.Followers = &s.followers
 	if s.cluster != nil {
 		o.OtherFollowers = s.cluster.Followers

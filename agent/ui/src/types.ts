@@ -47,6 +47,7 @@ export interface HealthState {
   count: number
   nodes: string[]
   answering?: number
+  serverErrors?: boolean
 }
 
 export interface RouteTraffic extends Traffic {
@@ -62,6 +63,10 @@ export interface Requirement {
 }
 
 export interface Attention {
+  id: string
+  partOf?: string
+  rootCause?: string
+  dismissible?: boolean
   severity: 'critical' | 'warning'
   title: string
   cause?: string

@@ -3,11 +3,14 @@ package accesscmd
 
 import (
 	"fmt"
+	"net/url"
 	"strconv"
 	"time"
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/base/escape"
+	"grapevine/internal/feature/tokenservice"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -35,6 +38,12 @@ var Token = command.Command{Name: "token", Usage: "manage tokens for clients of 
 		Name: "revoke", Usage: "revoke a token; nodes that have joined with it stay", ArgsUsage: "ID",
 		Changes: true,
 		Run:     runTokenRevoke,
+	},
+	{
+		Name: "prune", Usage: "delete the expired and used-up tokens that nothing depends on",
+		Flags:   []command.Flag{{Name: "dry-run", Usage: "only name the tokens; delete nothing"}},
+		Changes: true,
+		Run:     runTokenPrune,
 	},
 }}
 
@@ -124,4 +133,23 @@ func runTokenRevoke(s *command.Session) error {
 	s.Say("token %s was revoked", id)
 	s.SayUnreachable(result.Unreachable)
 	return s.PrintResult(result, id)
+}
+
+func runTokenPrune(s *command.Session) error {
+	r := command.Request{Endpoint: tokenservice.PruneTokens, Check: tokensCheck, Next: tokensCheck}
+	verb := "deleted"
+	if s.Bool("dry-run") {
+		verb = "would delete"
+		r.Query, r.ReadOnly = url.Values{"dryRun": {"1"}}, true
+	}
+	var pruned tokenservice.Pruned
+	if err := s.Change(r, struct{}{}, &pruned); err != nil {
+		return err
+	}
+	if len(pruned.Tokens) == 0 {
+		s.Say("no tokens to delete")
+	} else {
+		s.Say("%s %s: %s", verb, command.Plural(len(pruned.Tokens), "token"), escape.CutList(pruned.Tokens, 10))
+	}
+	return s.PrintResult(pruned, pruned.Tokens...)
 }

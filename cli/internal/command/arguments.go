@@ -42,6 +42,9 @@ func Parse(root Command, args []string) (Invocation, error) {
 	}
 	call.Help = call.Help || slices.ContainsFunc(flags, func(f FlagWord) bool { return f.Name == "help" })
 	call.Descend(words)
+	if call.Command.Default != "" && len(call.Rest) == 0 && !call.Help {
+		call.Descend([]string{call.Command.Default})
+	}
 	return call, call.check(known)
 }
 

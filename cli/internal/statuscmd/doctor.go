@@ -74,6 +74,7 @@ func runDoctor(s *command.Session) error {
 	e.checkExposure()
 	e.checkListeners()
 	e.checkUpgrade()
+	e.checkTokens(s)
 	if s.Agent.Place.Network == "unix" {
 		e.checkHost()
 	}

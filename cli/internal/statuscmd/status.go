@@ -13,6 +13,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/cli/internal/routecmd"
 	"grapevine/gateway"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/operation/endpoint"
@@ -111,6 +112,8 @@ func writeStatus(w io.Writer, st api.Status, now time.Time) error {
 		addLines(&t, "reload", "refused "+command.Age(st.Reload.At, now)+" ago: "+st.Reload.Error)
 	}
 	t.AddFacts("alarm", slices.Concat(st.CertificateAlarms, st.ProviderAlarms, st.DiscoveryAlarms, st.ControllerAlarms, st.QuotaAlarms)...)
+	alarms := finding.Alarms(st.Findings)
+	t.AddFacts("alarm", slices.Concat(alarms.Sentences("token_"), alarms.Sentences("access_log_"))...)
 	t.Rows = append(t.Rows, routecmd.MaintenanceRows(st.Maintenance, now)...)
 	for _, service := range st.Services {
 		t.Add("service", routecmd.DescribeService(service, now))

@@ -224,8 +224,8 @@ func topProblems(st api.Stats) command.Table {
 	if st.Truncated {
 		t.Add("incomplete", "there are too many routes or problems to collect all; the totals are complete")
 	}
-	for _, a := range st.Attention {
-		t.Add(a.Severity, fmt.Sprintf("%s: %s; see %s", a.Title, a.Cause, a.Command))
+	for _, a := range wholeProblems(st) {
+		t.Add(a.Severity, problemText(a, st))
 	}
 	t.Rows = append(t.Rows, routecmd.MaintenanceRows(st.Maintenance, st.At)...)
 	if len(st.Attention) > 0 { // it has all of the rest, but an agent of an earlier release sends none

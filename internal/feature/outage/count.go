@@ -22,11 +22,11 @@ const (
 	RoutePrefix = "route "
 )
 
-// Result is what a client has got: Served, Maintenance, or the text of a Failure. Results are compared by address.
+// Result is what a client has got: Served, Excused, or the text of a Failure. Results are compared by address.
 type Result *string
 
 // These results are no failures.
-var Served, Maintenance Result = new("served"), new("maintenance")
+var Served, Excused Result = new("served"), new("excused")
 
 // Handshake begins the code of a failure that was no request.
 const Handshake = "a failed TLS handshake"
@@ -62,7 +62,7 @@ func (c *Counter) Add(r Result) {
 	switch r {
 	case Served:
 		c.served.Add(1)
-	case Maintenance:
+	case Excused:
 		c.excused.Add(1)
 	default:
 		if c.reason.Load() == r {

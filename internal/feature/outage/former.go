@@ -16,8 +16,8 @@ import (
 
 const maxFormer = 1000
 
-// Former counts requests without a route for the route that would have had them before it was changed or removed. The zero
-// value is ready for use. Only Add may be called concurrently.
+// Former counts requests for the route that would have had them before it was changed or removed. The zero
+// value is ready for use. Only Add and Empty may be called concurrently.
 type Former struct {
 	trie  atomic.Pointer[routing.Trie]
 	rules []*formerRule
@@ -28,7 +28,13 @@ type formerRule struct {
 	removed bool          // its route no longer exists
 	left    time.Duration // until it is forgotten
 	lost    Counter
-	sample  atomic.Pointer[routing.Request] // one of the lost requests
+	sample  atomic.Pointer[lostRequest]
+}
+
+// lostRequest is one of the requests that a former rule would have had.
+type lostRequest struct {
+	routing.Request
+	takenBy spec.RouteID // "": it had no route
 }
 
 // Remember adds a rule that has left the table.
@@ -37,26 +43,54 @@ func (f *Former) Remember(rule routing.Rule, removed bool) {
 	f.rules = append(f.rules, &formerRule{rule: rule, removed: removed, left: maxPause})
 }
 
-// Add counts a request without a route.
-func (f *Former) Add(q *routing.Request, r Result) {
+// Empty reports whether there are no rules, so that Add would count nothing.
+func (f *Former) Empty() bool { return f.trie.Load() == nil }
+
+// Add counts a request if a former rule would have had it, and reports that. taken is the live rule that has it, or nil.
+func (f *Former) Add(q *routing.Request, taken *routing.Rule, r Result) bool {
 	trie := f.trie.Load()
 	if trie == nil {
-		return
+		return false
 	}
-	if rule := trie.Match(q).Rule; rule != nil {
-		former := rule.Value.(*formerRule)
-		if !former.lost.Used() {
-			sample := routing.Request{
-				Method: strings.Clone(q.Method), Host: bytes.Clone(q.Host), Path: bytes.Clone(q.Path), Query: bytes.Clone(q.Query),
-				Client: q.Client, Listener: q.Listener,
-			}
-			for _, field := range q.Fields { // only the names, because values may be credentials
-				sample.Announced = fmt.Appendf(sample.Announced, "%s,", field.Name)
-			}
-			former.sample.Store(&sample)
+	rule := trie.Match(q).Rule
+	if rule == nil {
+		return false
+	}
+	former := rule.Value.(*formerRule)
+	if taken != nil && (taken.ID == former.rule.ID || taken.Outranks(rule, q.Host)) {
+		return false
+	}
+	if !former.lost.Used() {
+		former.sample.Store(newLostRequest(q, taken))
+	}
+	former.lost.Add(r)
+	return true
+}
+
+func newLostRequest(q *routing.Request, taken *routing.Rule) *lostRequest {
+	lost := &lostRequest{Request: routing.Request{
+		Method: strings.Clone(q.Method), Host: bytes.Clone(q.Host), Path: bytes.Clone(q.Path), Query: bytes.Clone(q.Query),
+		Client: q.Client, Listener: q.Listener,
+	}}
+	for _, field := range q.Fields { // only the names, because values may be credentials
+		lost.Announced = fmt.Appendf(lost.Announced, "%s,", field.Name)
+	}
+	if taken != nil {
+		lost.takenBy = taken.ID
+	}
+	return lost
+}
+
+// Takers returns the ids of the routes for which Add has counted requests. Add needs their successes too, because a route that
+// has taken over well also responds with some 404s.
+func (f *Former) Takers() map[string]bool {
+	ids := map[string]bool{}
+	for _, r := range f.rules {
+		if q := r.sample.Load(); q != nil {
+			ids[string(q.takenBy)] = true
 		}
-		former.lost.Add(r)
 	}
+	return ids
 }
 
 // MoveTo adds the counts of a step to those of the live routes. If another route now matches the lost requests, its successes
@@ -66,11 +100,16 @@ func (f *Former) MoveTo(tally Tally, live *routing.Trie) {
 		subject := RoutePrefix + string(r.rule.ID)
 		r.left -= Step
 		if r.lost.Used() {
+			if r.lost.failed.Load() > 9*(r.lost.served.Load()+r.lost.excused.Load()) {
+				r.left = maxSilence
+			} else {
+				r.left = min(r.left, minSteps*Step)
+			}
 			r.lost.MoveTo(tally, subject)
-			r.left = maxSilence
 		} else if heir := r.heir(live); heir != nil {
-			if served := tally[RoutePrefix+string(heir.ID)].Served; served > 0 {
-				tally.Add(subject, Counts{Served: max(0, served-tally[subject].Served)}) // it may be its own heir
+			if n := tally[RoutePrefix+string(heir.ID)]; n.Served+n.Excused > 0 {
+				own := tally[subject] // it may be its own heir
+				tally.Add(subject, Counts{Served: max(0, n.Served-own.Served), Excused: max(0, n.Excused-own.Excused)})
 				r.left = min(r.left, minSteps*Step)
 			}
 		}
@@ -86,13 +125,21 @@ func (f *Former) MoveTo(tally Tally, live *routing.Trie) {
 		rule.ID, rule.Value = spec.RouteID(fmt.Sprintf("%03d", i)), r // a route may have several; the id decides between equal ones
 		edit.Insert(&rule)
 	}
+	if len(f.rules) == 0 {
+		f.trie.Store(nil)
+		return
+	}
 	f.trie.Store(edit.Done())
 }
 
 // heir returns the live rule that has the requests of r, or nil.
 func (r *formerRule) heir(live *routing.Trie) *routing.Rule {
 	if q := r.sample.Load(); q != nil {
-		return live.Match(new(*q)).Rule
+		rule := live.Match(new(q.Request)).Rule
+		if rule != nil && rule.ID == q.takenBy { // its successes with other requests say nothing
+			return nil
+		}
+		return rule
 	}
 	if !r.removed {
 		return nil

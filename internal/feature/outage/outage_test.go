@@ -30,6 +30,8 @@ func TestRule(t *testing.T) {
 		"night":             {healthy, {time.Hour, Counts{Served: 1}, false}, {time.Hour, Counts{}, false}, {time.Hour, broken, false}},
 		"scanner remains":   {{time.Hour, mix(100, 30, "no_route"), false}, {time.Hour, mix(0, 35, "no_route"), false}},
 		"scanner's success": {{Step, Counts{Served: 30}, false}, {time.Hour, broken, false}},
+		"retired":           {healthy, down, {time.Minute, Counts{Excused: 91, Failed: 9}, false}, {time.Hour, Counts{Excused: 9, Failed: 1}, false}},
+		"partly retired":    {healthy, down, {time.Minute, Counts{Excused: 80, Failed: 20}, true}},
 		"maintenance":       {healthy, {2 * time.Hour, Counts{Excused: 100, Failed: 30}, false}, down},
 	} {
 		var tracks Tracks

@@ -30,7 +30,7 @@ const (
 	maxNameBytes = 200_000
 )
 
-// Counts are the requests of a subject in a number of steps. Those that have met a maintenance are excused.
+// Counts are the requests of a subject in a number of steps. Those that have met a maintenance or a configured 410 are excused.
 type Counts struct {
 	Served  float64 `json:"served,omitzero"`
 	Failed  float64 `json:"failed,omitzero"`
@@ -61,6 +61,9 @@ func (c Counts) plus(weight float64, n Counts) Counts {
 }
 
 func (c Counts) requests() float64 { return c.Served + c.Failed }
+
+// mostlyExcused reports whether nine tenths of the requests are excused.
+func (c Counts) mostlyExcused() bool { return c.Excused > 0 && c.Excused >= 9*c.requests() }
 
 // Tally has the counts of one step, by subject.
 type Tally map[string]Counts
@@ -135,6 +138,8 @@ func (t *Track) advance(n Counts, now time.Time) {
 		t.Recent = t.Recent.plus(0.5, n)
 		if n.Served > 0 && !t.collapsed() {
 			*t = Track{Past: t.Past, Recovered: true}
+		} else if t.Recent.mostlyExcused() {
+			*t = Track{Past: t.Past}
 		}
 		return
 	}
@@ -144,8 +149,9 @@ func (t *Track) advance(n Counts, now time.Time) {
 	t.Recent = t.Recent.plus(1, n)
 	expected := t.expected(t.Past.Served)
 	enough := n.Failed > 0 && t.Recent.Steps >= minSteps && t.Recent.requests() >= minRequests && expected >= minMissing
+	intended := t.Recent.Excused > collapse*expected || t.Recent.mostlyExcused()
 	switch {
-	case t.Recent.Excused > collapse*expected && t.Recent.Served < collapse*expected: // keep the past for the end of the maintenance
+	case intended && t.Recent.Served < collapse*expected: // keep the past for the end of the maintenance
 		t.Recent = Counts{}
 	case t.Past.Active < minActive, !t.collapsed(), t.Silence > maxPause, enough && t.failsAsUsual():
 		t.Past = t.Past.plus(math.Pow(fading, t.Recent.Steps), t.Recent)

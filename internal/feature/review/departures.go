@@ -16,7 +16,7 @@ import (
 // node that is gone for good would block the writes of tokens for too long.
 const keepDeparted = 15 * time.Minute
 
-var errStopped = errors.New("the node is not running, and its files count for 15 minutes after it has stopped")
+var errStopped = errors.New("the node is not running, and its files count for 15 minutes after it has stopped, unless an operator runs agent force-leave for it")
 
 // Departures remembers the files of nodes, because the key with their digest ends when a node stops. The zero value is
 // ready for use, and it is safe for concurrent use.

@@ -50,3 +50,10 @@ func TestFilesCountForAWhileAfterTheirKeyHasEnded(t *testing.T) {
 		}
 	})
 }
+
+func TestStoppedNodesAreOneGroup(t *testing.T) {
+	groups := joinStopped(map[string][]member{"1": {{stopped: true}}, "2": {{stopped: true}}, "3": {{stopped: true}, {}}})
+	if len(groups) != 2 || len(groups["3"]) != 2 {
+		t.Errorf("got %+v", groups)
+	}
+}

@@ -166,7 +166,7 @@ func (o *Others) Review(ctx context.Context, view kv.View, ops []kv.Op, scope ke
 	if q.Ops == nil || !filesMatter {
 		return nil
 	}
-	groups := o.groups(ctx, view)
+	groups := joinStopped(o.groups(ctx, view))
 	digests := slices.Sorted(maps.Keys(groups))
 	reports := make([]Report, min(len(digests), maxGroups+1))
 	peer.Each(reports, peer.AllNodes, func(i int, _ Report) {
@@ -259,6 +259,18 @@ func (o *Others) groups(ctx context.Context, view kv.View) map[string][]member {
 		}
 	}
 	return groups
+}
+
+// joinStopped makes one group of those in which no node runs, so that a write has one report for them.
+func joinStopped(groups map[string][]member) map[string][]member {
+	joined := map[string][]member{}
+	for name, nodes := range xslices.ByKey(groups) {
+		if !slices.ContainsFunc(nodes, func(n member) bool { return !n.stopped }) {
+			name = " stopped" // sorted before all digests, so that maxGroups doesn't skip it
+		}
+		joined[name] = append(joined[name], nodes...)
+	}
+	return joined
 }
 
 func (o *Others) askOne(ctx context.Context, nodes []member, q Question) (a Answer, err error) {

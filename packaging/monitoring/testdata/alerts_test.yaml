@@ -196,3 +196,24 @@ tests:
         exp_alerts:
           - exp_labels: {job: bad, severity: critical}
             exp_annotations: {summary: "Clients keep coming, but are no longer served."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'grapevine_outages{job="bad",instance="a"}', values: 1+0x9 2+0x10}
+      - {series: 'grapevine_outage_start_timestamp_seconds{job="bad",instance="a",subject="route:old"}', values: 1+0x20}
+      - {series: 'grapevine_outage_start_timestamp_seconds{job="bad",instance="a",subject="route:new"}', values: _x10 600+0x10}
+      - {series: 'grapevine_expiring_tokens{job="good",instance="a"}', values: 0+0x20}
+      - {series: 'grapevine_expiring_tokens{job="bad",instance="a"}', values: 1+0x20}
+    alert_rule_test:
+      - alertname: GrapevineOutage
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: bad, severity: critical, subject: "route:old"}
+            exp_annotations: {summary: "Clients keep coming, but are no longer served."}
+          - exp_labels: {job: bad, severity: critical, subject: "route:new"}
+            exp_annotations: {summary: "Clients keep coming, but are no longer served."}
+      - alertname: GrapevineTokenExpiry
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: bad, severity: warning, instance: a}
+            exp_annotations: {summary: A token that keeps a service announced to a expires soon.}

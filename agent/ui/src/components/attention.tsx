@@ -1,6 +1,8 @@
 import { get } from '../api'
+import { dismissButton } from '../dialogs/dismiss'
 import { h, redraw, type Child } from '../lib/dom'
-import { isTeam } from '../live'
+import { relativeTimes } from '../lib/format'
+import { isTeam, live } from '../live'
 import type { Attention, KeyChange } from '../types'
 import { Card, errorMessage, Hosts, href, Loading, State } from './basics'
 import { changesView } from './changes'
@@ -9,25 +11,43 @@ import type { Pager } from './table'
 /** Lists the problems in the order of the API, the worst first. all is undefined while they are loading. */
 export function attentionCard(all: Attention[] | undefined, pager: Pager): Child {
   const nothing = isTeam() ? 'Your routes and destinations have no problems.' : 'Nodes, routes and destinations have no problems.'
+  const parts = Map.groupBy(all ?? [], (a) => a.partOf)
+  const items = pager.select(parts.get(undefined) ?? []).map((a) => item(a, parts.get(a.id) ?? []))
   return (
     <Card title="Needs attention">
       {!all && <Loading />}
       {all?.length === 0 && <p class="padded good">{nothing}</p>}
-      {Boolean(all?.length) && [<ul class="problems">{pager.select(all ?? []).map(item)}</ul>, pager.buttons()]}
+      {Boolean(all?.length) && [<ul class="problems">{items}</ul>, pager.buttons()]}
     </Card>
   )
 }
 
-function item(a: Attention): Child {
+const maxParts = 4
+
+function title(a: Attention): Child {
   const page = (a.route && href('routes', a.route)) || (a.cluster && href('clusters', a.cluster))
+  return page ? <a href={page}>{a.title}</a> : a.title
+}
+
+const cause = (a: Attention): Child => <Hosts text={relativeTimes(a.cause ?? '', Date.now() + live.clockAheadMs)} />
+
+function item(a: Attention, allParts: Attention[]): Child {
+  const parts = allParts.filter((part) => `${part.title}: ${part.cause}` !== a.rootCause)
   return (
-    <li>
+    <li key={a.id}>
       <State state={a.severity} />
       <div>
-        <b>{page ? <a href={page}>{a.title}</a> : a.title}</b>
+        <b>{a.rootCause ? <Hosts text={a.rootCause} /> : title(a)}</b>
         <p>
-          <Hosts text={a.cause ?? ''} />
+          {a.rootCause && [title(a), ': ']}
+          {cause(a)}
         </p>
+        {parts.slice(0, maxParts).map((part) => (
+          <small class="part">
+            {title(part)}: {cause(part)}
+          </small>
+        ))}
+        {parts.length > maxParts && <small class="part">and {parts.length - maxParts} more</small>}
         {a.change && (
           <p>
             <a href="#/history" onclick={(event: Event) => toggle(event, a)}>
@@ -36,7 +56,10 @@ function item(a: Attention): Child {
           </p>
         )}
         {opened?.id === idOf(a) && opened.view()}
-        <code>{a.command}</code>
+        <div class="row">
+          <code>{a.command}</code>
+          {a.dismissible && !isTeam() && dismissButton(a)}
+        </div>
       </div>
     </li>
   )

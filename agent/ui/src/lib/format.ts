@@ -38,8 +38,8 @@ export const revision = (rev: string): string => rev.slice(rev.indexOf('.') + 1)
 export const clock = (ms: number): string => new Date(ms).toTimeString().slice(0, 8)
 
 /** Returns a text such as "in 3 days" or "5 minutes ago". */
-export function relative(time: string): string {
-  const seconds = (Date.parse(time) - Date.now()) / 1000
+export function relative(time: string, now = Date.now()): string {
+  const seconds = (Date.parse(time) - now) / 1000
   for (const [unit, length] of [
     ['day', 86_400],
     ['hour', 3600],
@@ -49,6 +49,12 @@ export function relative(time: string): string {
   }
   return relativeTime.format(Math.round(seconds), 'second')
 }
+
+/** Replaces the times in a text by relative ones. */
+export const relativeTimes = (text: string, now: number): string =>
+  text.replace(/\b(?:at |on |(?<=since ))(\d{4}-\d\d-\d\dT[\d:]{8}Z)/g, (phrase: string, time: string): string =>
+    Number.isNaN(Date.parse(time)) ? phrase : relative(time, now),
+  )
 
 /** Lists the first few of total names. */
 export function names(list: string[], total = list.length, limit = 4): string {

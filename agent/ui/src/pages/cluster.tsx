@@ -1,5 +1,6 @@
 import { ApiError, get, getEntry } from '../api'
 import { Card, Empty, Heading, Hosts, State, Time } from '../components/basics'
+import { ClusterTraffic } from '../components/cluster_traffic'
 import { Table } from '../components/table'
 import { drainDestinationButton, drainInstanceButton } from '../dialogs/drain'
 import { entryActions } from '../dialogs/edit'
@@ -8,6 +9,7 @@ import { h, type Child } from '../lib/dom'
 import { count, duration, names } from '../lib/format'
 import { getLive, isTeam, live, type Page } from '../live'
 import type { Cluster, Destination, Entry, HealthState, Instance } from '../types'
+import { statsQuery } from './routes'
 
 export function clusterPage(id: string): Page {
   let cluster: Cluster | undefined
@@ -16,13 +18,16 @@ export function clusterPage(id: string): Page {
   let loaded = false
   const destinationTable = newDestinationTable((d) => entry && drainDestinationButton(entry, d))
   const instanceTable = newInstanceTable()
+  const traffic = new ClusterTraffic(id)
   return {
     title: `Cluster ${id}`,
-    statsQuery: { cluster: id },
+    statsQuery: { ...statsQuery, cluster: id },
+    onStats: (stats) => traffic.onStats(stats),
     async load(signal, changed) {
       if (changed) entry = await getEntry(`gateway/clusters/${id}`, signal).catch(ignoreDenied)
       if (changed || cluster) cluster = await getLive<Cluster>(['clusters', id], signal).catch(ignoreNotFound)
       instances = (await get<{ instances: Instance[] }>(['instances'], { route: id }, signal)).instances
+      if (changed) await traffic.load(signal)
       loaded = true
     },
     view: () => [
@@ -36,6 +41,8 @@ export function clusterPage(id: string): Page {
       cluster?.panic && (
         <p class="notice bad">Too few destinations are healthy, so this node sends requests to all of them.</p>
       ),
+      breakerNotice(),
+      cluster && traffic.charts(),
       <Card title="Destinations">
         {loaded && !cluster ? (
           <Empty>There is no live cluster with this id.</Empty>
@@ -48,6 +55,7 @@ export function clusterPage(id: string): Page {
           {instanceTable.view(instances)}
         </Card>
       ),
+      traffic.routesCard(),
       cluster?.queue && (
         <Card title="Queue">
           <div class="padded">{queueState(id, cluster.queue)}</div>
@@ -60,6 +68,13 @@ export function clusterPage(id: string): Page {
       ),
     ],
   }
+}
+
+function breakerNotice(): Child {
+  const open = live.stats?.health.find((s) => !s.address && s.state !== 'closed')
+  if (!open) return undefined
+  const why = open.why ?? 'too many requests have failed'
+  return <p class="notice bad">{`The circuit breaker is ${open.state} on ${names(open.nodes, open.count)}: ${why}.`}</p>
 }
 
 /** A team can own the backends of a route without owning any key of a cluster. */
@@ -105,6 +120,7 @@ function statesByNode(address: string | undefined): Child {
 
 /** Without health checks, only requests show whether a destination works. */
 function stateName(s: HealthState): string {
+  if (s.serverErrors) return 'failing'
   if (s.state !== 'unknown') return s.state
   return s.answering ? 'answering' : 'no answer yet'
 }

@@ -16,7 +16,7 @@ import { noTraffic, routeHistories, RouteRates, Series } from '../series'
 import type { Entry, Policy, Requirement, Route, RouteTraffic, Stats } from '../types'
 
 /** This is more than the API ever returns. */
-const statsQuery = { routes: 20_000 }
+export const statsQuery = { routes: 20_000 }
 
 // The charts and the filter are kept while the user visits other pages.
 const rates = new RouteRates()

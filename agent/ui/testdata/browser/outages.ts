@@ -1,11 +1,11 @@
-// These tests break five healthy sites in ways that leave no failing route. Each site has its own node, and all break
+// These tests break six healthy sites, most in ways that leave no failing route. Each site has its own node, and all break
 // together, because an outage is reported only after 30 seconds.
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import { get } from 'node:https'
 import { after } from 'node:test'
-import { firstScreenNames, inspect, namesNothing, page, region, shows, test } from './browser.js'
+import { firstScreenNames, inspect, namesNothing, page, press, region, result, shows, test } from './browser.js'
 import { Agent, atEnd, cleanUp, eventually, listen } from './nodes.js'
 
 after(cleanUp)
@@ -36,8 +36,21 @@ async function announce(node: Agent): Promise<void> {
   announcement = await node.announce({ routeId: 'shop', instanceId: 'shop-1', path: '/shop', address: working })
 }
 
-const sites = await Promise.all([site('certificate'), site('deleted'), site('crashed', announce), site('deployed'), site('blocked')])
-const [certificate, deleted, crashed, deployed, blocked] = sites
+let sick = false
+const checked = await listen(createServer(({ url }, response) => response.writeHead(sick ? (url === '/health' ? 404 : 503) : 200).end()))
+
+const deployWithChecks = (node: Agent): Promise<void> =>
+  node.set({
+    'routes/shop': { path: '/shop', cluster: 'store' },
+    'clusters/store': {
+      destinations: { a: checked },
+      health: { active: { path: '/health', interval: '1s' } },
+      resilience: { circuitBreaker: { failureThreshold: 2, minimumThroughput: 2, sampling: '1h', breakDuration: '1h' } },
+    },
+  })
+
+const sites = await Promise.all([site('certificate'), site('deleted'), site('crashed', announce), site('deployed'), site('blocked'), site('failing', deployWithChecks)])
+const [certificate, deleted, crashed, deployed, blocked, failing] = sites
 
 test('the sites have no problems until they break', async () => {
   for (const node of sites) {
@@ -53,6 +66,7 @@ test('the sites have no problems until they break', async () => {
   }
   await setCertificate(certificate, 'other.pem')
   await deleted.call('DELETE', '/v1/kv/gateway/routes/shop?timeout=3m')
+  sick = true
   announcement?.destroy()
   await deploy(deployed, empty)
   await blocked.call('POST', '/v1/blocks?timeout=3m', { clients: ['0.0.0.0/0'], confirm: true })
@@ -79,5 +93,31 @@ test('an outage links to its change, and ends when clients are served', async ()
   await shows(page.locator('ins'), empty)
   await deploy(deployed, working)
   await open(deployed)
+  await namesNothing()
+})
+
+test('a failing backend is one entry, which begins with the deepest cause', async () => {
+  await open(failing)
+  await firstScreenNames('merged', /^criticalThe health check of \S+ gets 404Clients of.*since \d+ \w+ ago.*Route shop is failing.*breaker of store/)
+  await eventually(async () => assert.equal(await region('Needs attention').locator('li', { hasText: /shop|store/ }).count(), 1))
+  await inspect('merged')
+})
+
+test('the page of its cluster has the traffic, the routes and why the breaker is open', async () => {
+  await page.getByRole('link', { name: /circuit breaker of store/ }).press('Enter')
+  await shows(page.locator('.notice'), /circuit breaker is open on failing: .*failed/)
+  await shows(region('Routes').locator('tr'), /^shop.*100%/)
+  await shows(region('Requests/s'), '5xx')
+  await shows(region('Not served').locator('strong'), '100%')
+  await shows(region('Latency p99').locator('strong'), /\d/)
+  if (process.env.GRAPEVINE_SITUATIONS) await page.screenshot({ path: `${process.env.GRAPEVINE_SITUATIONS}/cluster.png`, fullPage: true })
+  await inspect('failing cluster')
+})
+
+test('an intended outage is dismissed', async () => {
+  await open(deleted)
+  await press('Dismiss as intended')
+  await press('Dismiss on all nodes')
+  await shows(result, /Dismissed.*route:shop/)
   await namesNothing()
 })

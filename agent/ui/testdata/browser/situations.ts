@@ -101,7 +101,7 @@ test('a destination that answers only 500 is not green', async () => {
   await voter.set({ 'routes/erring': { path: '/erring', backends: [erring] } })
   for (let i = 0; i < 3; i++) await viewed.get('/erring')
   await go('Clusters', 'erring')
-  await shows(region('Destinations'), 'unhealthy gw-2its last 3 responses had a 5xx status')
+  await shows(region('Destinations'), 'failing gw-2its last 3 responses had a 5xx status')
   await remove(['routes/erring'])
   await go('Overview')
 })

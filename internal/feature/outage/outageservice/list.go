@@ -1,7 +1,6 @@
 package outageservice
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -20,7 +19,29 @@ type Outage struct {
 	Subject events.Subject // without the values of variables
 	Host    string         // with them
 	Reason  string         // of most failures
-	Change  string         // the last revision before it, or ""
+	Change  kv.Rev         // the last revision before it that can have caused it, or zero
+	Track   string         // its key in outage.Tracks
+	Idle    bool           // no client has come for a minute
+
+	noticed time.Time
+	after   kv.Rev              // the last revision before it
+	uses    outage.Dependencies // of its route
+}
+
+// ID returns the name of the subject that ParseID accepts.
+func (o Outage) ID() string {
+	switch {
+	case o.Subject.Route != "":
+		return "route:" + o.Subject.Route
+	case o.Host != "":
+		return "host:" + o.Subject.Host
+	}
+	return "gateway"
+}
+
+// SharesCause reports whether two outages have begun together, and for the same reason.
+func (o Outage) SharesCause(other Outage) bool {
+	return o.Reason == other.Reason && o.after == other.after && o.noticed.Sub(other.noticed).Abs() <= time.Minute
 }
 
 // List returns the outages, that of the whole gateway first. They name only changes of keys that sees accepts. w may be nil.
@@ -40,15 +61,25 @@ func (w *Watcher) List(sees func(kv.Key) bool) (all []Outage) {
 		if strings.HasPrefix(t.Recent.Reason, outage.Handshake) {
 			o.Remedy = "agent certs list"
 		}
-		o.addChange(commits, t.Noticed, sees)
-		o.Text = fmt.Sprintf("since %s, requests end mostly with %s%s", o.Since.Format(time.RFC3339), t.Recent.Reason, o.Text)
+		o.noticed, o.Idle = t.Noticed, t.Silence > time.Minute
+		last, _ := lastChange(commits, t.Noticed, sees)
+		o.after = last.Rev
+		if o.Subject.Route != "" {
+			o.uses = w.dependencies(o.Subject.Route)
+		}
 		all = append(all, o)
+	}
+	for i := range all {
+		o := &all[i]
+		affects := w.affecting(o, all)
+		o.addChange(lastChange(commits, o.noticed, func(key kv.Key) bool { return sees(key) && affects(string(key)) }))
+		o.Text = fmt.Sprintf("since %s, requests end mostly with %s%s", o.Since.Format(time.RFC3339), o.Reason, o.Text)
 	}
 	return all
 }
 
 func (w *Watcher) about(subject string) Outage {
-	o := Outage{Finding: finding.Finding{Code: "outage", Severity: finding.Critical, Remedy: "agent tail"}}
+	o := Outage{Track: subject, Finding: finding.Finding{Code: "outage", Severity: finding.Critical, Remedy: "agent tail"}}
 	if id, is := strings.CutPrefix(subject, outage.RoutePrefix); is {
 		o.Subject.Route = id
 		o.Remedy += " --route " + id
@@ -60,23 +91,6 @@ func (w *Watcher) about(subject string) Outage {
 		}
 	}
 	return o
-}
-
-// addChange names the last visible change until a time. It doesn't advise a rollback, because a restriction may be intended.
-func (o *Outage) addChange(commits []kv.Commit, until time.Time, sees func(kv.Key) bool) {
-	for _, commit := range slices.Backward(commits) {
-		for _, effect := range commit.Effects {
-			if key := effect.Entry.Key; !commit.At.After(until) && sees(key) {
-				by, _ := kv.AuthorOf(commit.By)
-				if commit.At.After(o.Since) { // within the first step
-					o.Since = commit.At.UTC().Truncate(time.Second)
-				}
-				o.Change = commit.Rev.String()
-				o.Text += fmt.Sprintf("; the last change before it was revision %d (%s) by %s at %s", commit.Rev.Rev, key, cmp.Or(by, "somebody"), commit.At.UTC().Format(time.RFC3339))
-				return
-			}
-		}
-	}
 }
 
 func (w *Watcher) problems() (all []events.Problem) {

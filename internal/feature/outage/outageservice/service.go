@@ -40,18 +40,20 @@ type response struct {
 type Watcher struct {
 	node *service.Node
 
-	mu    sync.Mutex // guards state, and the taking of counts
-	state state
+	mu        sync.Mutex // guards the fields below, and the taking of counts
+	state     state
+	dismissed map[string]time.Time // until when each subject is ignored
 }
 
 // New returns the watcher of a node, and the service that runs it.
 func New(n *service.Node) (*Watcher, service.Service) {
-	w := &Watcher{node: n, state: state{Began: n.Clock.Now().UTC()}}
+	w := &Watcher{node: n, state: state{Began: n.Clock.Now().UTC()}, dismissed: map[string]time.Time{}}
+	callDismiss.Serve(n.Router, w.forget)
 	call.Serve(n.Router, func(_ context.Context, s state) (response, error) { return w.answer(s), nil })
 	gauge := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "grapevine_outages", Help: "Routes and hosts, and the gateway as a whole, whose successful answers have collapsed. All nodes report the number for the cluster.",
 	}, func() float64 { return float64(len(w.current().down().Tracks)) })
-	return w, service.Service{Run: w.run, Problems: w.problems, Metrics: []prometheus.Collector{gauge}}
+	return w, service.Service{Run: w.run, Problems: w.problems, Metrics: []prometheus.Collector{gauge, startTimes{w}}}
 }
 
 func (w *Watcher) current() state {
@@ -73,7 +75,7 @@ func (w *Watcher) answer(s state) (r response) {
 	if w.state.Began.Before(s.Began) && !w.node.ReadOnly() {
 		r.Older = new(w.state)
 	} else if !w.node.Leads() {
-		w.state = s
+		w.state = w.withoutDismissed(s)
 	}
 	if w.node.Gateway != nil {
 		r.Tally = w.node.Gateway.TakeResults(s.Hosts)
@@ -160,5 +162,5 @@ func (w *Watcher) judge(ctx context.Context, others []peer.Member) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.state = next
+	w.state = w.withoutDismissed(next)
 }

@@ -1,0 +1,112 @@
+package api
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"strings"
+
+	"grapevine/agent/stats"
+	"grapevine/internal/base/xslices"
+	"grapevine/internal/operation"
+)
+
+// depth orders the causes of a failing route. Each can be a result of a deeper one.
+type depth int
+
+const (
+	depthBreaker depth = iota + 1
+	depthService
+	depthDestination
+	depthHealthCheck
+)
+
+// problems returns what the dashboard lists.
+func (a *API) problems(c *operation.Call, nodes []NodeStats, routes []stats.RouteTraffic, report stats.Report) []Attention {
+	routes = operation.Only(routes, func(r stats.RouteTraffic) bool { return r.Condition == stats.Healthy || !a.goneOnPurpose(r.ID) })
+	asked := map[string]bool{}
+	for _, r := range routes {
+		if r.RequestsPerSecond > 0 && (r.ErrorsPerSecond > 0 || r.Condition != stats.Healthy) {
+			for _, id := range append(a.clustersOf(r.ID), r.ID) {
+				asked[id] = true
+			}
+		}
+	}
+	groups := a.outageGroups(c)
+	for _, o := range slices.Concat(groups...) { // the route may have expired
+		asked[o.Subject.Route] = asked[o.Subject.Route] || !o.Idle
+	}
+	all := attentionOf(a.clusterStatus(), nodes, routes, report, append(xslices.Map(groups, outageGroup.attention), a.serviceAttention(c, asked)...))
+	mergeProblems(all, a.clustersOf)
+	return xslices.First(all, maxAttention)
+}
+
+func (a *API) clustersOf(route string) []string {
+	if a.Gateway == nil {
+		return []string{route} // right for announced routes, and for those with backends
+	}
+	return a.Gateway.Table().Dependencies(route).Clusters
+}
+
+func problemID(parts ...string) string {
+	sum := sha256.Sum256([]byte(strings.Join(parts, "\n")))
+	return hex.EncodeToString(sum[:4])
+}
+
+// causeOf describes a breaker or a destination as the cause of another problem.
+func causeOf(s stats.HealthState, title string) (depth, string) {
+	if s.Address == "" {
+		return depthBreaker, title
+	}
+	if status, is := strings.CutPrefix(s.Why, "responded with "); is {
+		return depthHealthCheck, "The health check of " + s.Address + " gets " + status
+	}
+	return depthDestination, title + ": " + s.Why
+}
+
+// mergeProblems sets ID, PartOf and RootCause. An entry becomes a part of the first one about the same route or failing cluster.
+func mergeProblems(all []Attention, clustersOf func(route string) []string) {
+	failing := map[string]bool{}
+	for _, p := range all {
+		if p.depth > 0 {
+			failing[cmp.Or(p.Cluster, p.service)] = true
+		}
+	}
+	wholes := map[string]*Attention{} // by topic
+	for i := range all {
+		p := &all[i]
+		topics := p.topics(func(route string) []string {
+			return operation.Only(clustersOf(route), func(id string) bool { return failing[id] })
+		})
+		if topics == nil { // alarms differ only in their causes
+			p.ID = cmp.Or(p.ID, problemID(p.Title, p.Cause))
+		}
+		p.ID = cmp.Or(p.ID, problemID(p.Title))
+		whole := p
+		if at := slices.IndexFunc(topics, func(t string) bool { return wholes[t] != nil }); at >= 0 && p.rank != rankOutage {
+			whole = wholes[topics[at]]
+			p.PartOf = whole.ID
+		}
+		if p.depth > whole.depth {
+			whole.depth, whole.RootCause = p.depth, p.asCause
+		}
+		for _, topic := range topics {
+			wholes[topic] = cmp.Or(wholes[topic], whole)
+		}
+	}
+}
+
+// topics returns the routes and the clusters that an entry is about.
+func (p Attention) topics(failingClusters func(route string) []string) (topics []string) {
+	for route := range strings.FieldsSeq(p.routes) {
+		topics = append(topics, "route "+route)
+		if p.ofBackend {
+			topics = append(topics, failingClusters(route)...)
+		}
+	}
+	if p.depth > 0 {
+		topics = append(topics, cmp.Or(p.Cluster, p.service))
+	}
+	return topics
+}

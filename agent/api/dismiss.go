@@ -1,0 +1,86 @@
+package api
+
+import (
+	"slices"
+	"strings"
+
+	"grapevine/internal/feature/outage"
+	"grapevine/internal/feature/outage/outageservice"
+	"grapevine/internal/operation"
+)
+
+const maxDismissals = 100
+
+func dismissOperations(a *API) []operation.Operation {
+	return []operation.Operation{{
+		Endpoint: outageservice.DismissProblems, Serve: withDocument(a.dismiss),
+		Summary: "Make all nodes forget an outage and its past",
+		Text: "For a route or a host that is gone on purpose, or will be within a minute. A route includes the hosts that only it serves. " +
+			"Nothing is stored, and routing doesn't change.",
+		Params: operation.OnlyTimeout,
+		Body:   operation.SmallBody(outageservice.Dismissal{}),
+		Responses: operation.Responses(
+			outageservice.Dismissed{}, "what is forgotten", operation.BadRequest,
+			operation.Fails(404, "not_found: an id names no outage, route or host"),
+			operation.Fails(409, "refused: the node that finds the outages is too old, or doesn't respond"),
+		),
+	}}
+}
+
+func (a *API) dismiss(c *operation.Call, doc outageservice.Dismissal) error {
+	if len(doc.IDs) == 0 || len(doc.IDs) > maxDismissals {
+		return operation.CodeBadRequest.Errorf("ids: must have 1 to %d elements, not %d", maxDismissals, len(doc.IDs))
+	}
+	var subjects, routes []string
+	groups := a.outageGroups(c)
+	for _, id := range doc.IDs {
+		if subject, ok := outageservice.ParseID(id); ok {
+			subjects = append(subjects, subject)
+			if route, is := strings.CutPrefix(subject, outage.RoutePrefix); is {
+				routes = append(routes, route)
+			}
+		} else if !slices.ContainsFunc(groups, func(g outageGroup) bool { return g.id() == id }) {
+			return operation.CodeNotFound.Errorf("problem %.80q: is not the id of a current outage, nor route:ID or host:NAME; "+
+				"other problems end with their cause; nothing was dismissed", id)
+		}
+	}
+	if a.Outages == nil {
+		return operation.CodeRefused.Errorf("this node knows no outages")
+	}
+	for _, g := range groups {
+		if slices.Contains(doc.IDs, g.id()) || g.hasOnlyRoutes(routes) {
+			for _, o := range g {
+				subjects = append(subjects, o.Track)
+			}
+		}
+	}
+	subjects = append(subjects, a.hostsOnlyOf(routes)...)
+	slices.Sort(subjects)
+	ctx, cancel := c.WithTimeout(a.Bound)
+	defer cancel()
+	done, err := a.Outages.Dismiss(ctx, slices.Compact(subjects))
+	if err == nil {
+		c.Audited = true
+		a.Logger.Info("audit: problems dismissed", "by", c.Author(), "subjects", done.Subjects)
+	}
+	return c.Result(done, err)
+}
+
+// hostsOnlyOf returns the subjects of the hosts that these routes name, and no others.
+func (a *API) hostsOnlyOf(routes []string) (subjects []string) {
+	if a.Gateway == nil {
+		return nil
+	}
+	shared := map[string]bool{}
+	for _, r := range a.Gateway.Table().Routes() {
+		for _, host := range r.Hosts {
+			shared[host] = shared[host] || !slices.Contains(routes, r.ID)
+		}
+	}
+	for host := range shared {
+		if subject, ok := outageservice.ParseID("host:" + host); ok && !shared[host] {
+			subjects = append(subjects, subject)
+		}
+	}
+	return subjects
+}

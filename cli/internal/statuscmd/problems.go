@@ -1,0 +1,106 @@
+package statuscmd
+
+import (
+	"fmt"
+	"net/url"
+	"regexp"
+	"strings"
+	"time"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/base/escape"
+	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/outage/outageservice"
+	"grapevine/internal/operation/endpoint"
+)
+
+var Problems = command.Command{Name: "problems", Usage: "list the problems of all nodes, and dismiss intended outages", Default: "list", Subcommands: []command.Command{
+	{
+		Name: "list", OnNode: true, Usage: "list the problems that the dashboard shows, the worst first; this is the default",
+		Description: "Problems with one cause are one row. JSON and YAML also have the merged entries, with the field partOf.",
+		Run:         runProblemsList,
+	},
+	{
+		Name: "dismiss", Usage: "make all nodes forget an outage and its past", ArgsUsage: "ID [ID...]",
+		Description: "ID is from agent problems, or is route:NAME or host:NAME. These two also work up to a minute before you remove the\n" +
+			"route or the host. A route includes the hosts that only it serves. Nothing is stored, and routing doesn't change.",
+		Changes: true,
+		Run:     runProblemsDismiss,
+	},
+}}
+
+func runProblemsList(s *command.Session) error {
+	var st api.Stats
+	if err := s.Fetch(command.Request{Endpoint: endpoint.Stats, Query: url.Values{"attention": {"1"}}}, &st); err != nil {
+		return err
+	}
+	t := command.Table{Head: []string{"ID", "SEVERITY", "PROBLEM"}, Bad: []string{"critical"}}
+	for _, a := range wholeProblems(st) {
+		t.Add(a.ID, a.Severity, problemText(a, st))
+	}
+	return command.PrintNamedTable(s, st.Attention, func(a api.Attention) string { return a.ID }, t, "no problems")
+}
+
+func runProblemsDismiss(s *command.Session) error {
+	var done outageservice.Dismissed
+	r := command.Request{Endpoint: outageservice.DismissProblems, Check: "agent problems", Next: "agent problems"}
+	if err := s.Change(r, outageservice.Dismissal{IDs: s.Args().Slice()}, &done); err != nil {
+		return err
+	}
+	s.Say("dismissed %s", escape.CutList(done.Subjects, 10))
+	s.SayUnreachable(done.Unreachable)
+	return s.PrintResult(done, done.Subjects...)
+}
+
+func wholeProblems(st api.Stats) []api.Attention {
+	return xslices.Without(st.Attention, func(a api.Attention) bool { return a.PartOf != "" })
+}
+
+// problemText describes a problem together with its parts, the deepest cause first.
+func problemText(a api.Attention, st api.Stats) string {
+	text := a.Title + ": " + relativeTimes(a.Cause, st.At)
+	if a.RootCause != "" {
+		text = a.RootCause + ". " + text
+	}
+	var parts []string
+	for _, part := range st.Attention {
+		if part.PartOf != "" && part.PartOf == a.ID && !strings.HasPrefix(a.RootCause, part.Title) {
+			parts = append(parts, part.Title)
+		}
+	}
+	if parts != nil {
+		text += "; also: " + escape.CutList(parts, 3)
+	}
+	return text + "; see " + a.Command
+}
+
+var timestamp = regexp.MustCompile(`\b(?:at|on|(since)) (\d{4}-\d\d-\d\dT[\d:]{8}Z)`)
+
+// relativeTimes replaces the times in a text by phrases such as "4 minutes ago".
+func relativeTimes(text string, now time.Time) string {
+	return timestamp.ReplaceAllStringFunc(text, func(phrase string) string {
+		found := timestamp.FindStringSubmatch(phrase)
+		at, err := time.Parse(time.RFC3339, found[2])
+		if err != nil {
+			return phrase
+		}
+		format := "%s %s ago"
+		if at.After(now) {
+			format = "%s in %s"
+		}
+		return strings.TrimSpace(fmt.Sprintf(format, found[1], roughly(now.Sub(at).Abs())))
+	})
+}
+
+func roughly(d time.Duration) string {
+	switch {
+	case d >= 48*time.Hour:
+		return command.Plural(int(d.Hours()/24), "day")
+	case d >= time.Hour:
+		return command.Plural(int(d.Hours()), "hour")
+	case d >= time.Minute:
+		return command.Plural(int(d.Minutes()), "minute")
+	}
+	return command.Plural(int(d.Seconds()), "second")
+}

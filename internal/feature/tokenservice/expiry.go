@@ -1,0 +1,66 @@
+// Package tokenservice warns before a token of the API expires, and finds the tokens that can be deleted.
+package tokenservice
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"grapevine/agent/access"
+	"grapevine/gateway/certs"
+	"grapevine/internal/base/escape"
+	"grapevine/internal/base/finding"
+	"grapevine/internal/base/xslices"
+	"grapevine/internal/service"
+)
+
+// Announcers knows the tokens with which services are announced to this node. The zero value is ready for use.
+type Announcers struct {
+	uses sync.Map // a set of *use
+}
+
+type use struct {
+	token   *access.Token
+	service string
+}
+
+// Add records that a token keeps a service announced, until end is called. a and token may be nil.
+func (a *Announcers) Add(token *access.Token, service string) (end func()) {
+	if a == nil || token == nil || token.Expires.IsZero() {
+		return func() {}
+	}
+	u := &use{token, service}
+	a.uses.Store(u, nil)
+	return func() { a.uses.Delete(u) }
+}
+
+// Service returns the alarms and the metric.
+func (a *Announcers) Service(n *service.Node) service.Service {
+	alarms := func() finding.Alarms { return a.alarms(n.Clock.Now()) }
+	gauge := service.Gauge("grapevine_expiring_tokens", "Tokens and client certificates that keep services announced to this node, and expire soon. `agent status` names them.",
+		func() float64 { return float64(len(alarms())) })
+	return service.Service{Alarms: alarms, Metrics: []prometheus.Collector{gauge}}
+}
+
+func (a *Announcers) alarms(now time.Time) (alarms finding.Alarms) {
+	tokens, services := map[string]*access.Token{}, map[string][]string{}
+	for key := range a.uses.Range {
+		u := key.(*use)
+		if t := u.token; t.Expires.Sub(now) <= min(certs.ExpiryWarning, t.Expires.Sub(t.Created)/3) {
+			tokens[t.Name] = t
+			services[t.Name] = append(services[t.Name], u.service)
+		}
+	}
+	for name, t := range xslices.ByKey(tokens) {
+		kind := "token"
+		if t.Hash == "" {
+			kind = "client certificate"
+		}
+		slices.Sort(services[name])
+		alarms.Add("token_expiring", "announce them with a new "+kind, "%s %s expires on %s, which withdraws the instances of %s",
+			kind, name, t.Expires.UTC().Format(time.RFC3339), escape.CutList(slices.Compact(services[name]), 5)).Subject = name
+	}
+	return alarms
+}
