@@ -200,6 +200,13 @@ apps: programs ## an S3 server, etcd, git, gunicorn and Prometheus, directly and
 	@.ci/apps $(APPS)
 	PATH="$(APPS)/debian/usr/bin:$(APPS)/conda/bin:$$PATH" GRAPEVINE_APPS=$(or $(SIZE),full) $(GO) test -count=1 -vet=off -parallel 5 -timeout 20m -v -run '^TestApps$$' ./cli/agent
 
+DOTNET := $(CURDIR)/.tools/dotnet
+.PHONY: dotnet
+dotnet: programs ## the example and the guide for ASP.NET Core, also in rolling deploys; installs dotnet with micromamba
+	test -x $(DOTNET)/lib/dotnet/dotnet || micromamba create -y -q -p $(DOTNET) --override-channels -c conda-forge dotnet=10
+	export PATH="$(DOTNET)/lib/dotnet:$$PATH" DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_CLI_WORKLOAD_UPDATE_NOTIFY_DISABLE=true DOTNET_SYSTEM_GLOBALIZATION_INVARIANT=1 && dotnet --version && \
+		$(GO) test -count=1 -vet=off -v -run 'TestDotnet|TestRolling|TestManual/docs/guides/aspnet|Test(Life|TokenTLS|Kill|Refused|Temporary|NoAgent)/dotnet' ./examples
+
 allocs: ## the tests that count allocations, of which the race detector makes more
 	$(GO) test -count=1 -run 'AllocatesNothing' ./gateway/...
 

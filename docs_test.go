@@ -139,6 +139,7 @@ func filesBelow(t *testing.T, dir, ending string) (files []string) {
 var triedBy = map[string]string{
 	"examples/custom-step":        "examples/custom_step_test.go TestCustomStep",
 	"examples/demo":               "examples/demo/main_test.go TestDemo",
+	"examples/dotnet":             "examples/examples_test.go TestLife",
 	"examples/echo":               "examples/echo/main_test.go TestResponseDescribesRequest",
 	"examples/gateway":            "examples/gateway_test.go TestGateway",
 	"examples/go-tunnel":          "examples/manual_test.go TestManual",

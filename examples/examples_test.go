@@ -48,6 +48,7 @@ var all = []example{
 	{"node", "node", func(_ *testing.T, port string) *exec.Cmd {
 		return exec.Command("node", "node/service.js", port)
 	}},
+	{"dotnet", "dotnet", dotnetService},
 	{"sidecar", "curl", func(t *testing.T, port string) *exec.Cmd {
 		serve(t, port)
 		instance := filepath.Join(t.TempDir(), "instance.json")
@@ -68,6 +69,7 @@ func TestMain(m *testing.M) {
 	}
 	code := m.Run()
 	programs.Remove()
+	os.RemoveAll(dotnetDir)
 	os.Exit(code)
 }
 
@@ -138,7 +140,7 @@ func each(t *testing.T, test func(*testing.T, example)) {
 	for _, e := range all {
 		t.Run(e.name, func(t *testing.T) {
 			t.Parallel()
-			if _, err := exec.LookPath(e.needs); err != nil {
+			if !isInstalled(e.needs) {
 				testutil.Missing(t, "%s is not installed, which examples/%s needs", e.needs, e.name)
 			}
 			test(t, e)
@@ -202,7 +204,7 @@ func TestLife(t *testing.T) {
 func TestTokenTLSAndStartTime(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, e example) {
-		if e.name != "python" && e.name != "node" {
+		if e.name != "python" && e.name != "node" && e.name != "dotnet" {
 			return
 		}
 		agent := announcetest.New()

@@ -86,13 +86,13 @@ type laptop struct {
 }
 
 // otherPrograms matches the programs that pages use besides ours.
-var otherPrograms = regexp.MustCompile(`(?m)^\$ .*?\b(curl|openssl|python3|node examples|go build)\b`)
+var otherPrograms = regexp.MustCompile(`(?m)^\$ .*?\b(curl|openssl|python3|node examples|go build|dotnet build)\b`)
 
 // newLaptop skips the test if a page needs a program that is missing.
 func newLaptop(t *testing.T, page string) *laptop {
 	for _, found := range otherPrograms.FindAllStringSubmatch(page, -1) {
 		program := strings.Fields(found[1])[0]
-		if _, err := exec.LookPath(program); err != nil {
+		if !isInstalled(program) {
 			testutil.Missing(t, "%s is not installed", program)
 		}
 		if program == "go" {

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -37,8 +36,8 @@ func TestRollingReplacement(t *testing.T) {
 	old := []*process{start(all[0]), start(all[0]), start(all[0])}
 	load := begin(t, "http://127.0.0.1:"+port+"/warehouse/x")
 	for n := range replacements {
-		e := all[n%3] // the service of the sidecar is a separate process
-		if _, err := exec.LookPath(e.needs); err != nil {
+		e := all[n%4] // the service of the sidecar is a separate process
+		if !isInstalled(e.needs) {
 			t.Logf("%s is not installed; using go instead", e.needs)
 			e = all[0]
 		}

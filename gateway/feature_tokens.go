@@ -134,6 +134,21 @@ func queryToken(s *spec.Route) exchange.Step {
 	return tokens.FromQuery(s.Auth.TokenQuery)
 }
 
+// forwardQueryToken returns the step for auth.forwardQueryToken.
+func forwardQueryToken(s *spec.Route) exchange.Step {
+	if s.Auth == nil || !s.Auth.ForwardQueryToken {
+		return exchange.Step{}
+	}
+	isUnsafe := func(r rune) bool { return r <= ' ' || r > '~' } // a decoded parameter can contain line breaks
+	return exchange.Step{Name: "token for the backend", Request: func(x *exchange.Exchange) bool {
+		if len(x.QueryToken) > 0 && !bytes.ContainsFunc(x.QueryToken, isUnsafe) {
+			value := append(x.Scratch(), "Bearer "...)
+			x.Request.Fields.Set("Authorization", x.Keep(append(value, x.QueryToken...)))
+		}
+		return true
+	}}
+}
+
 // dropQueryToken removes the token from the query of a request that is redirected before its route is chosen.
 func (t *Table) dropQueryToken(x *exchange.Exchange) {
 	if t.plan.Settings.Auth == nil || bytes.IndexByte(x.Request.Target, '?') < 0 {

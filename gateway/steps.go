@@ -44,6 +44,7 @@ func (c *compiler) steps(r *route) *program {
 	// could name a different caller than the gateway has identified.
 	identified := exchange.Steps{
 		c.identity.Step(r.id, forwardAuthorization(s), len(callers) > 0),
+		forwardQueryToken(s),
 		auth.Headers,
 		// Last, so that the header always has the tenant whose cluster gets the request.
 		c.tenancy.Header(),

@@ -209,6 +209,7 @@ type RouteAuth struct {
 
 	ForwardAccessToken bool   `json:"forwardAccessToken,omitzero" access:"none" owner:"none" since:"2" doc:"send the access token of the browser's session to the backend, as Authorization: Bearer; needs login"`
 	TokenQuery         string `json:"tokenQuery,omitzero" access:"grant" owner:"none" since:"2" doc:"query parameter that may contain the token, such as access_token, for WebSockets and event streams of browsers; it is removed from the request"`
+	ForwardQueryToken  bool   `json:"forwardQueryToken,omitzero" access:"none" owner:"none" since:"6" doc:"send the token from tokenQuery to the backend, as Authorization: Bearer"`
 	ResourceMetadata   bool   `json:"resourceMetadata,omitzero" access:"none" owner:"none" since:"2" doc:"tell clients, such as those of MCP, which provider issues the tokens (RFC 9728): at /.well-known/oauth-protected-resource, and in WWW-Authenticate"`
 
 	OverrideEndpoints bool `json:"overrideEndpoints,omitzero" access:"grant" owner:"none" since:"1" doc:"ignore requireAuth and claims of announced endpoints; by default, they apply in addition"`
@@ -253,6 +254,7 @@ func (r *Route) checkAuth(c *checks) {
 	if r.Auth != nil {
 		checkClaims(c, "auth.claims", r.Auth.Claims, r.AllowAnonymous)
 		r.checkAccessToken(c)
+		r.checkQueryToken(c)
 		if name := r.Auth.TokenQuery; name != "" && r.Credentials != nil && r.Credentials.APIKey != nil && r.Credentials.APIKey.Query == name {
 			c.fault("auth.tokenQuery", "is the same as credentials.apiKey.query: give the token and the API key different parameters")
 		}
@@ -271,6 +273,16 @@ func (r *Route) checkAuth(c *checks) {
 		if key := r.Credentials.APIKey; key.Scheme != "" && strings.EqualFold(key.HeaderName(), "Authorization") {
 			c.fault("credentials.apiKey.scheme", "can't be combined with a required token: a request has only one Authorization header; send the key in another header")
 		}
+	}
+}
+
+func (r *Route) checkQueryToken(c *checks) {
+	switch {
+	case !r.Auth.ForwardQueryToken:
+	case r.Auth.TokenQuery == "":
+		c.fault("auth.forwardQueryToken", "needs auth.tokenQuery, the name of the parameter with the token")
+	case !onByDefault(r.ForwardAuthorization):
+		c.fault("auth.forwardQueryToken", "can't be combined with forwardAuthorization: false, which keeps tokens from the backend")
 	}
 }
 

@@ -524,6 +524,9 @@ func settleRoute(t *rapid.T, r *Route) {
 	if r.Auth != nil && r.Auth.ForwardAccessToken {
 		r.Auth.Login, r.ForwardAuthorization = true, nil
 	}
+	if r.Auth != nil && r.Auth.ForwardQueryToken {
+		r.Auth.TokenQuery, r.ForwardAuthorization = "access_token", nil
+	}
 	if r.RequireAuth && r.Auth != nil {
 		r.Auth.Mode = ""
 	}

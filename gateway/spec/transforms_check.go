@@ -68,6 +68,9 @@ func cgiName(name HeaderName) string {
 
 // check refuses changes of headers that the gateway sets itself.
 func (t *Transforms) check(c *checks) {
+	if t.ForwardPrefix && t.RestorePaths {
+		c.notice("restorePaths", "adds the prefix a second time, as in /app/app/login, if the backend uses the one from forwardPrefix: set only one of them")
+	}
 	if r := t.Request; r != nil {
 		checkRequestChanges(c, "request", r)
 		refuse(c.faultSince1, "request", isAttempt, r.Set, r.Append, r.Remove, "the gateway uses it to number retries")

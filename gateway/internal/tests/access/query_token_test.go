@@ -58,3 +58,16 @@ func TestTokenQuery(t *testing.T) {
 		}
 	}
 }
+
+func TestForwardQueryToken(t *testing.T) {
+	f, issuer := gatewaytest.StartIssuer(t, "")
+	f.Put("gateway/config/auth", gatewaytest.Provider(""))
+	f.Put("gateway/config/identity", `{"mode":"replace"}`)
+	token := issuer.Token(map[string]any{"aud": "shop"})
+	for _, tt := range []struct{ mode, token, want string }{{"required", token, "Bearer " + token}, {"observe", "a%0D%0AX-A:b", ""}} {
+		f.Put("gateway/routes/r", `{"path":"/r","backends":["`+gatewaytest.Backend(t, "b")+`"],"auth":{"tokenQuery":"t","forwardQueryToken":true,"mode":"`+tt.mode+`"}}`)
+		if got := f.Get("/r?t=" + tt.token).Seen(t); got.Target != "/r" || got.Header.Get("Authorization") != tt.want {
+			t.Errorf("%s: the backend has received %+v", tt.mode, got)
+		}
+	}
+}

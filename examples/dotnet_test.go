@@ -1,0 +1,72 @@
+package examples
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"grapevine/internal/testing/testutil"
+)
+
+// isInstalled counts dotnet only with an SDK that can build the example.
+func isInstalled(program string) bool {
+	if program == "dotnet" {
+		sdks, _ := exec.Command("dotnet", "--list-sdks").Output() // without dotnet, there are none
+		return strings.Contains("\n"+string(sdks), "\n10.")
+	}
+	_, err := exec.LookPath(program)
+	return err == nil
+}
+
+// dotnetDir has the built example. TestMain removes it.
+var dotnetDir string
+
+var buildDotnet = sync.OnceValues(func() (output []byte, err error) {
+	if dotnetDir, err = os.MkdirTemp("", "dotnet"); err != nil {
+		return nil, err
+	}
+	return exec.Command("dotnet", "build", "dotnet", "--disable-build-servers", "--artifacts-path", dotnetDir).CombinedOutput()
+})
+
+func dotnetService(t *testing.T, port string) *exec.Cmd {
+	if output, err := buildDotnet(); err != nil {
+		t.Fatalf("dotnet build: %v\n%s", err, output)
+	}
+	return exec.Command("dotnet", filepath.Join(dotnetDir, "bin/warehouse/debug/warehouse.dll"), "--urls", "http://127.0.0.1:"+port)
+}
+
+func TestDotnetSettingsAndHealth(t *testing.T) {
+	t.Parallel()
+	if !isInstalled("dotnet") {
+		testutil.Missing(t, "dotnet is not installed")
+	}
+	dir := socketDir(t)
+	startAgent(t, dir, freePort(t))
+	socket, down := filepath.Join(dir, "grapevine-data", "agent.sock"), filepath.Join(dir, "down")
+	start := func(settings ...string) *process {
+		cmd := dotnetService(t, freePort(t))
+		for _, setting := range settings {
+			cmd.Args = append(cmd.Args, "--Pragmatic:Agent:Announce:"+setting)
+		}
+		return run(t, cmd, "AGENT_ADDR=unix://"+socket, "DownFile="+down)
+	}
+	await := func(text string) {
+		testutil.Eventually(t, text, func() bool {
+			list, _ := askAgent(t.Context(), socket, "/v1/instances")
+			return strings.Contains(string(list), text)
+		})
+	}
+	misspelled := start("RequiresAuth=true")
+	if err := <-misspelled.ended; err == nil || !strings.Contains(misspelled.output.String(), "requiresAuth") {
+		t.Errorf("a misspelled field: %v", err)
+	}
+	start("Heartbeat=500ms", "RequireAuth=True", "Weight=3", "Hosts:0=a.test", "Labels:weight=low", "Claims:0:Type=role", "Version=1")
+	await(`"healthy"`)
+	must(t, os.WriteFile(down, nil, 0o600))
+	await(`"unhealthy"`)
+	must(t, os.Remove(down))
+	await(`"healthy"`)
+}
