@@ -9,6 +9,7 @@ import (
 	"grapevine/gateway/action"
 	"grapevine/gateway/cors"
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/files"
 	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/routing"
@@ -30,6 +31,9 @@ func (t *Table) dispatch(x *exchange.Exchange) {
 	x.Route = r.id
 	x.OnFinish(t.gateway.metrics.of(r))
 	t.stepsFor(x, r).Serve(x)
+	if t.pageRoutes > 0 {
+		files.VaryByPageView(x)
+	}
 	if t.cached.Len() > 0 {
 		t.invalidateElsewhere(x, r)
 	}

@@ -194,7 +194,9 @@ func (t *Table) explain(q Question) (Explanation, error) {
 	if admitted {
 		t.decide(&e, x, kind, found, err, path, query)
 	}
-	if instead != nil {
+	if instead != nil && instead.files.TakesPageView(x, path.Canonical) {
+		e.Detail += " A service announces this path, but static.pageViewsFirst takes its page views."
+	} else if instead != nil {
 		e.Detail += " A service announces this path, but has no endpoint for it."
 	}
 	pages := t.pages

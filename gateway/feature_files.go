@@ -11,7 +11,7 @@ import (
 
 func (g *Gateway) filesFeature() feature {
 	return feature{
-		begin: func(c *compiler) { c.static = c.previous.static },
+		begin: func(c *compiler) { c.static, c.pageRoutes = c.previous.static, c.previous.pageRoutes },
 		route: func(c *compiler, r, _ *route) {
 			if s := r.planned.Spec; !r.planned.Blocked && (s.Static != nil || s.StaticFirst != nil || s.SendFile != nil) {
 				locate := c.locate(r.planned.Layer)
@@ -24,6 +24,9 @@ func (g *Gateway) filesFeature() feature {
 		count: func(c *compiler, r *route, n int) {
 			if r.files == nil {
 				return
+			}
+			if r.planned.Spec.Static.PageViewsFirst {
+				c.pageRoutes += n
 			}
 			edit := c.static.Edit()
 			if n > 0 {
@@ -77,24 +80,33 @@ func (r *route) lacksEndpoint(matched *exchange.Request, forwarded []byte) bool 
 
 // filesInstead returns the route with files that takes a request from the route r, or nil. That is the case if services
 // announce r but no endpoint for the request, the files would receive it without announcements, and they have a file or
-// a page for it. matched is the request by which r was chosen.
+// a page for it. With pageViewsFirst, they also take the page views that have an endpoint. matched is the request by which r was chosen.
 func (t *Table) filesInstead(x *exchange.Exchange, matched *exchange.Request, r *route, path requestPath, query []byte) *route {
-	if r.endpointPath == nil || t.static.Len() == 0 || (matched.Method != "GET" && matched.Method != "HEAD") {
+	mayBePage := t.pageRoutes > 0 && r.planned.Layer == plan.LayerAnnounced
+	if (r.endpointPath == nil && !mayBePage) || t.static.Len() == 0 || (matched.Method != "GET" && matched.Method != "HEAD") {
 		return nil
 	}
 	sent := path.raw
 	if path.Restructured {
 		sent = path.Canonical
 	}
-	forwarded, err := r.endpointPath.Apply(sent, nil)
-	if err != nil || !r.lacksEndpoint(matched, forwarded) {
+	isUnlisted := false
+	if r.endpointPath != nil {
+		forwarded, err := r.endpointPath.Apply(sent, nil)
+		isUnlisted = err == nil && r.lacksEndpoint(matched, forwarded)
+	}
+	if !isUnlisted && !mayBePage {
 		return nil
 	}
 	found, err := t.matchAs(matchOptions{method: matched.Method, withoutAnnounced: true}, matched, path, query)
-	if other := found.route; err != nil || other == nil || other.guard != nil || other.files == nil || !other.files.Has(x, sent) {
+	other := found.route
+	if err != nil || other == nil || other.guard != nil || other.files == nil {
 		return nil
 	}
-	return found.route
+	if other.files.TakesPageView(x, sent) || (isUnlisted && other.files.Has(x, sent)) {
+		return other
+	}
+	return nil
 }
 
 // locate returns a function that converts the path of a file or directory to a Location. layer is the layer of

@@ -124,6 +124,7 @@ type tableState struct {
 	planSteps   planSteps
 	hasLogins   bool
 	probeRoutes int               // routes with serveProbePaths
+	pageRoutes  int               // routes with static.pageViewsFirst
 	static      index.Map[*route] // routes that serve files, by key
 	openAPI     *routing.Trie     // has the route for the merged OpenAPI document; nil if that is disabled
 	// resourcePaths returns the paths of the routes with auth.resourceMetadata. It searches them on first use.

@@ -28,6 +28,7 @@ type Files struct {
 	index, fallback string
 	apiPrefixes     []spec.Prefix
 	fallbackForAll  bool
+	pageViewsFirst  bool
 	cacheControl    []byte
 	pageControl     []byte // Cache-Control of the index and the fallback
 	precompressed   bool
@@ -62,7 +63,7 @@ func newFiles(r *spec.Route, s *spec.Static, locate func(path string) Location) 
 		at: locate(cmp.Or(s.Directory, s.File)), single: s.File != "",
 		index: cmp.Or(s.Index, spec.DefaultIndex), fallback: s.Fallback, apiPrefixes: s.APIPrefixes,
 		cacheControl: []byte(cmp.Or(s.CacheControl, noCache)), precompressed: s.Precompressed == nil || *s.Precompressed,
-		pageControl: []byte(cmp.Or(s.PageCacheControl, forPages(s.CacheControl))), fallbackForAll: s.FallbackForAll,
+		pageControl: []byte(cmp.Or(s.PageCacheControl, forPages(s.CacheControl))), fallbackForAll: s.FallbackForAll, pageViewsFirst: s.PageViewsFirst,
 	}
 	if s.NoIndex {
 		f.index = ""

@@ -590,7 +590,7 @@ func settleTarget(t *rapid.T, r *Route) {
 	case 5:
 		r.Static = &Static{File: "/srv/a"}
 		if segments := r.Path.Template().Segments; r.PathRegex != "" || len(segments) > 0 && segments[len(segments)-1].Kind != Literal {
-			r.Static = &Static{Directory: "/srv", Fallback: "index.html", APIPrefixes: []Prefix{"/api"}, FallbackForAll: true, NoIndex: true, PageCacheControl: "no-store"}
+			r.Static = &Static{Directory: "/srv", Fallback: "index.html", APIPrefixes: []Prefix{"/api"}, FallbackForAll: true, PageViewsFirst: true, NoIndex: true, PageCacheControl: "no-store"}
 		}
 	default:
 		if !hides {

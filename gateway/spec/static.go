@@ -24,6 +24,7 @@ type Static struct {
 	PageCacheControl HeaderValue `json:"pageCacheControl,omitzero" owner:"none" since:"4" default:"no-cache" doc:"Cache-Control of index and fallback; the default also has no-store and private if cacheControl has them"`
 	NoIndex          bool        `json:"noIndex,omitzero" owner:"none" since:"4" doc:"a directory counts as a missing file, in place of being served by its index"`
 	FallbackForAll   bool        `json:"fallbackForAll,omitzero" owner:"none" since:"4" doc:"every request for a missing file outside apiPrefixes gets the fallback, not only page views of browsers"`
+	PageViewsFirst   bool        `json:"pageViewsFirst,omitzero" owner:"none" since:"6" doc:"page views of browsers outside apiPrefixes get the file or the fallback, even if a service announces their path"`
 }
 
 // ofFiles are the headers that Static.Headers can't contain.
@@ -66,6 +67,9 @@ func (s *Static) check(c *checks) {
 	c.exclusive(choice{"index", s.Index != ""}, choice{"noIndex", s.NoIndex})
 	if s.FallbackForAll && s.Fallback == "" {
 		c.fault("fallbackForAll", "needs fallback")
+	}
+	if s.PageViewsFirst && s.Fallback == "" {
+		c.fault("pageViewsFirst", "needs fallback")
 	}
 	if strings.Contains(s.Index, "/") {
 		c.faultSince1("index", "must be the name of a file, without a path")

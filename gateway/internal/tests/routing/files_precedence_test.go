@@ -47,3 +47,33 @@ routes:
 		}
 	}
 }
+
+func TestPageViewsFirst(t *testing.T) {
+	t.Parallel()
+	dir := tree(t, map[string]string{"index.html": "app"})
+	f := gatewaytest.Start(t, `routes: {app: {path: '/{**file}', static: {directory: `+dir+`, fallback: index.html, pageViewsFirst: true}}}`)
+	service := gatewaytest.Backend(t, "service")
+	a := gatewaytest.AnnounceTo(t, f)
+	a.AnnounceShop("1", service, "endpointsDigest", a.Listed(`[{"path":"/{**any}"}]`))
+	a.Announce("orders/1", "/orders/{**rest}", gatewaytest.Backend(t, "orders"))
+	a.Announce("api/1", "/api/{**rest}", gatewaytest.Backend(t, "api"))
+	f.Put("gateway/routes/own", gatewaytest.Route("/own", service))
+	for _, tt := range []struct {
+		method, path, accept string
+		page, varies         bool
+	}{
+		{"GET", "/shop/1", "Accept: */*", false, true},
+		{"GET", "/shop/1", browserAccepts, true, true},
+		{"GET", "/orders/1", browserAccepts, true, true},
+		{"GET", "/orders/a.js", browserAccepts, false, true},
+		{"POST", "/shop/1", browserAccepts, false, false},
+		{"GET", "/api/1", browserAccepts, false, false},
+		{"GET", "/own", browserAccepts, false, false},
+	} {
+		got := f.Ask(tt.method, tt.path, tt.accept)
+		vary := strings.ReplaceAll(strings.Join(got.Header["Vary"], ","), "Accept-Encoding", "")
+		if got.StatusCode != 200 || (got.Body == "app") != tt.page || strings.Contains(vary, "Accept") != tt.varies {
+			t.Errorf("%+v: got %d %q with Vary %q", tt, got.StatusCode, got.Body, vary)
+		}
+	}
+}
