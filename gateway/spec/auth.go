@@ -79,6 +79,8 @@ type Provider struct {
 	KeysURL    ServiceURL  `json:"keysUrl,omitzero" access:"exact" owner:"refers:address" since:"5" doc:"instead of discovery: URL of the JSON Web Key Set"`
 	Keys       []SecretRef `json:"keys,omitzero" access:"grant" owner:"refers:secret" since:"5" doc:"instead of discovery: up to 16 secrets, as secret:NAME, with public keys or certificates in PEM, or with a JSON Web Key Set; at most 32 keys in all"`
 	SharedKeys []SecretRef `json:"sharedKeys,omitzero" access:"grant" owner:"refers:secret" since:"5" doc:"instead of discovery: up to 16 secrets of at least 32 bytes, as secret:NAME, for HS256, HS384 and HS512; each one can sign for all issuers"`
+
+	AllowMissingIssuer bool `json:"allowMissingIssuer,omitzero" access:"grant" owner:"none" since:"6" doc:"with keys or sharedKeys: accept tokens without the claim iss, as tokens of the authority, or else of the first of issuers; issuers is then optional"`
 }
 
 // Plans assigns policies to the callers of a provider.
@@ -129,6 +131,9 @@ func (p *Provider) check(c *checks) {
 	}
 	checkIssuers(c, p.Issuers)
 	p.checkKeys(c, mayBePlain)
+	if p.AllowMissingIssuer && !p.HasFixedKeys() {
+		c.fault("allowMissingIssuer", "needs keys or sharedKeys: fetched keys may also sign the tokens of other issuers")
+	}
 	if p.Audience == "" && !c.failed("audience") {
 		c.notice("audience", "is missing: tokens that the issuer made for other services are accepted")
 	}
@@ -154,7 +159,7 @@ func (p *Provider) checkKeys(c *checks, mayBePlain bool) {
 		if lacksAuthority {
 			c.fault("authority", "is missing: URL of the issuer; without discovery, set keysUrl, keys or sharedKeys")
 		}
-	case lacksAuthority && len(p.Issuers) == 0:
+	case lacksAuthority && len(p.Issuers) == 0 && !p.AllowMissingIssuer:
 		c.fault("issuers", "is missing: without authority, list the accepted values of the claim iss")
 	case strings.HasPrefix(string(p.KeysURL), "http://") && !mayBePlain:
 		c.fault("keysUrl", "must be https, unless requireHttpsMetadata is false")

@@ -360,6 +360,7 @@ func settle(t *rapid.T, value any) {
 				provider.Mode = ""
 			}
 			provider.Authority = cmp.Or(provider.Authority, "https://issuer")
+			provider.AllowMissingIssuer = false // it needs fixed keys
 			provider.Algorithms = slices.DeleteFunc(provider.Algorithms, func(name string) bool { return name[0] == 'H' })
 			if len(provider.Algorithms) == 0 {
 				provider.Algorithms = nil

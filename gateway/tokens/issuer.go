@@ -103,12 +103,18 @@ func (i *issuer) confirm(x *exchange.Exchange, caller *exchange.Identity, token 
 	return i.checkBinding(x, cnf)
 }
 
-// authority returns "" if the provider has been removed.
-func (i *issuer) authority() string {
-	if v := i.current.Load(); v != nil {
-		return string(v.settings.Authority)
+// realmOf returns the realm of a caller. A token without iss counts as one of the authority, or else of the first issuer, so that
+// users keep their quotas when an application begins to send the claim.
+func (i *issuer) realmOf(caller *exchange.Identity) exchange.Realm {
+	v := i.current.Load()
+	if v == nil { // the provider has been removed
+		return caller.Realm("")
 	}
-	return ""
+	realm := caller.Realm(string(v.settings.Authority))
+	if v.settings.Authority == "" && len(v.settings.Issuers) > 0 && caller.Claims["iss"] == nil {
+		realm.Issuer = v.settings.Issuers[0]
+	}
+	return realm
 }
 
 // verifier returns the verifier with the newest keys, or nil if there is no such provider.

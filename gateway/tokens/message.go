@@ -47,5 +47,6 @@ func (v *verifier) verifyMessage(text, audience string) (*exchange.Identity, err
 	if err != nil {
 		return nil, err
 	}
+	normalizeSubject(token.Claims.(jwt.MapClaims))
 	return &exchange.Identity{Claims: token.Claims.(jwt.MapClaims)}, nil
 }

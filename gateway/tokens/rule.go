@@ -87,7 +87,7 @@ func (c *check) identify(x *exchange.Exchange) bool {
 		c.count(x, invalid)
 		// Where no token is required, one with the scheme DPoP may be meant for the backend alone.
 		passes := c.Mode == spec.ModeObserve || (isDPoP && c.Mode == spec.ModeOptional)
-		return passes || refuse(x, c.refusal(err))
+		return passes || c.refuseToken(x, err)
 	}
 	c.count(x, valid)
 	if c.Mode == spec.ModeObserve {
@@ -98,7 +98,7 @@ func (c *check) identify(x *exchange.Exchange) bool {
 			return refuse(x, c.refusal(err))
 		}
 	}
-	x.Identity, x.Principal, x.Realm = caller, caller.Subject, caller.Realm(c.issuer.authority())
+	x.Identity, x.Principal, x.Realm = caller, caller.Subject, c.issuer.realmOf(caller)
 	if x.DryRun != nil {
 		x.DryRun.Note(fmt.Sprintf("%s of provider %s", cmp.Or(caller.Subject, "a caller without a subject"), caller.Provider))
 		if c.issuer.introspector.Load().appliesTo(caller) {
@@ -161,6 +161,16 @@ func refuse(x *exchange.Exchange, p exchange.Problem) bool {
 	}
 	x.Fail(p)
 	return false
+}
+
+// refuseToken is like refuse, and tells operators which claim has failed.
+func (c *check) refuseToken(x *exchange.Exchange, err error) bool {
+	p := c.refusal(err)
+	next := refuse(x, p)
+	if claim := failedClaim(err); claim != "" {
+		x.Cause = fmt.Errorf("claim %s: %s", claim, p.Detail)
+	}
+	return next
 }
 
 // refusal returns the response to a request whose token was not accepted.

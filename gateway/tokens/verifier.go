@@ -35,7 +35,6 @@ var (
 	errTooLong    = errors.New("the token is too long")
 	errType       = errors.New("is not an access token")
 	errCritical   = errors.New("uses an extension that is not supported (crit)")
-	errClaims     = errors.New("a claim has an invalid value")
 )
 
 // unknownKeyError is an errUnknownKey that contains the time when the token was issued, according to its claim iat.
@@ -153,9 +152,12 @@ func (v *verifier) parse(text string, limit int, parser *jwt.Parser, claims *jwt
 // for tenants are from "Access tokens in the Microsoft identity platform", section "Validate the issuer".
 func (v *verifier) checkIssuer(token *jwt.Token) error {
 	claims := token.Claims.(jwt.MapClaims)
+	if _, present := claims["iss"]; !present && v.settings.AllowMissingIssuer {
+		return nil
+	}
 	issuer, _ := claims["iss"].(string)
 	if issuer == "" {
-		return errClaims
+		return invalidClaim("iss")
 	}
 	tenant, accepted := v.issuers.Tenant(v.document, issuer)
 	if !accepted || tenant != "" && claims["tid"] != tenant {
@@ -222,13 +224,26 @@ func (v *verifier) identity(claims jwt.MapClaims) (*exchange.Identity, error) {
 	}
 	expires, ok := seconds(claims["exp"])
 	_, begins := seconds(claims["nbf"])
+	normalizeSubject(claims)
 	subject, err := claims.GetSubject()
-	if !ok || !begins && claims["nbf"] != nil || err != nil {
-		return nil, errClaims
+	switch {
+	case !ok:
+		return nil, invalidClaim("exp")
+	case !begins && claims["nbf"] != nil:
+		return nil, invalidClaim("nbf")
+	case err != nil:
+		return nil, invalidClaim("sub")
 	}
 	return &exchange.Identity{
 		Provider: v.provider, Subject: subject, Claims: claims, Scopes: scopesOf(claims, v.settings.ImpliedScopes), Expires: expires,
 	}, nil
+}
+
+// normalizeSubject replaces a whole number in sub by its digits. Applications often put the id of a database row there.
+func normalizeSubject(claims jwt.MapClaims) {
+	if number, ok := claims["sub"].(json.Number); ok && !strings.ContainsAny(string(number), ".eE") {
+		claims["sub"] = string(number)
+	}
 }
 
 // seconds returns the time of a numeric claim. ok is false for a number that is too large or too small for a time, such

@@ -156,6 +156,7 @@ var rules = []rule{
 	eachRoute("clients_refused", (*linter).closedToSocket, afterKeys(accessKey)),
 	eachRoute("clients_refused", (*linter).closedToConsumers, afterConsumers),
 	eachValue("clients_refused", "gateway/config/https", (*linter).lintPlainPort, plan.ListenerPrefix),
+	eachValue("clients_refused", authKey, (*linter).lintSharedKeys, plan.SecretPrefix),
 	eachRoute(TenantMissing, (*linter).closedWithoutTenant, afterTenantNames),
 	eachRoute("tenant_shared", (*linter).partlyShared, nil).warning(),
 	eachRoute("check_skipped", (*linter).openWithoutCertificate, afterKeys(plan.ListenerPrefix)).warning(),
