@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/rate"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/rawtarget"
+	"grapevine/internal/feature/dpop"
 )
 
 // serve runs the steps that every request passes around those of its route. Their order is defined here and in answer.
@@ -44,6 +45,7 @@ func (t *Table) serve(x *exchange.Exchange) {
 	}
 	// Errors are converted for gRPC clients after all steps. So the steps can treat them like all other errors.
 	if x.Reason != "" {
+		dpop.Challenge(x)
 		failure.AnswerGRPC(x)
 	}
 	if t.access != nil {

@@ -75,7 +75,7 @@ func isOpen(r *plan.Route) bool {
 func (t *Table) requiresProof(route *plan.Route) bool {
 	for _, r := range t.requirements.Of(route) {
 		whole := r.All && (r.Clusters == nil || route.Split == nil)
-		if whole && r.Enforced() && (r.AuthenticatedBy != nil || r.Claims != nil || !includesAll(r.IPAllowList)) {
+		if whole && r.Enforced() && (r.AuthenticatedBy != nil || r.Claims != nil || r.RequireProof || !includesAll(r.IPAllowList)) {
 			return true
 		}
 	}

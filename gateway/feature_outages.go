@@ -15,6 +15,8 @@ import (
 func (r *routeMetrics) countResult(s *routeSeries, x *exchange.Exchange, err error) {
 	result := outage.Served
 	switch {
+	case x.Reason == errcode.NonceNeeded.Name:
+		return // the client repeats the request
 	case x.Reason == errcode.Maintenance.Name, x.Fixed && x.Response.Status == 410:
 		result = outage.Excused
 	case x.Response.Status >= 400 || x.Outcome(err) != exchange.OutcomeServed:

@@ -16,6 +16,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tokens"
 	"grapevine/internal/base/secrettext"
+	"grapevine/internal/feature/dpop"
 	"grapevine/internal/feature/revocation"
 	"grapevine/kv"
 )
@@ -65,6 +66,9 @@ func (g *Gateway) tokensFeature() feature {
 	g.tokens.UseRevocations(&g.revoked)
 	return f
 }
+
+// Proofs returns the record of used DPoP proofs, so that a node can connect it to its cluster.
+func (g *Gateway) Proofs() *dpop.Ledger { return g.tokens.Proofs() }
 
 // KeySets returns the public keys of the providers in gateway/config/auth.
 func (g *Gateway) KeySets() *keyset.Sets { return &g.keys }

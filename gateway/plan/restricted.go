@@ -70,6 +70,7 @@ func bothRules(own, guard *tokens.Rule) *tokens.Rule {
 		return own
 	}
 	both := &tokens.Rule{Provider: guard.Provider, Mode: guard.Mode, Claims: slices.Concat(guard.Claims, own.Claims)}
+	both.RequireProof = own.RequireProof || guard.RequireProof
 	if strictness(own) > strictness(guard) {
 		both.Mode = own.Mode
 	}

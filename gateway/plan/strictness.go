@@ -72,7 +72,8 @@ func (r *Route) requires(rule *tokens.Rule) bool {
 	if rule == nil || rule.Mode != spec.ModeRequired {
 		return true
 	}
-	return r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired && r.Tokens.Provider == rule.Provider && hasClaims(r.Tokens, rule.Claims)
+	return r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired && r.Tokens.Provider == rule.Provider && hasClaims(r.Tokens, rule.Claims) &&
+		(r.Tokens.RequireProof || !rule.RequireProof)
 }
 
 func hasClaims(rule *tokens.Rule, claims []spec.Claim) bool {

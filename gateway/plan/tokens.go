@@ -16,7 +16,7 @@ import (
 func (r *Route) tokenSettings() (rule tokens.Rule, set bool) {
 	auth := r.Spec.Auth
 	if auth != nil {
-		rule = tokens.Rule{Provider: string(auth.Provider), Mode: auth.Mode, Claims: auth.Claims}
+		rule = tokens.Rule{Provider: string(auth.Provider), Mode: auth.Mode, Claims: auth.Claims, RequireProof: auth.RequireProof}
 	}
 	switch {
 	case r.Spec.AllowAnonymous && r.Layer == LayerAnnounced:
@@ -42,6 +42,9 @@ func (p *planner) tokenFaults(key, layer string, r *spec.Route) spec.Faults {
 	name, problem := p.provider(rule.Provider)
 	if problem == "" && r.Auth != nil && r.Auth.ResourceMetadata && p.Settings.Auth.Providers[spec.Name(name)].Authority == "" {
 		problem = "resourceMetadata needs a provider with an authority"
+	}
+	if problem == "" && rule.RequireProof && !p.Settings.Auth.Providers[spec.Name(name)].DPoP {
+		problem = "requireProof needs a provider with dpop: true"
 	}
 	if problem == "" {
 		return nil

@@ -72,6 +72,7 @@ type Provider struct {
 	// scopes.
 	ImpliedScopes         map[string][]string `json:"impliedScopes,omitzero" access:"grant" owner:"none" doc:"scopes that include others, such as orders: [orders:read, orders:write]"`
 	AllowUncheckedBinding *bool               `json:"allowUncheckedBinding,omitzero" access:"grant" owner:"none" since:"3" default:"false" doc:"accept tokens that are bound to a key or a certificate (claim cnf) without their proof, because a backend or a load balancer checks it; if the store leaves it out, the value of a file's provider with the same name and authority applies"`
+	DPoP                  bool                `json:"dpop,omitzero" access:"require" owner:"none" since:"6" doc:"verify the proofs of tokens that are bound to a key (RFC 9449), and accept each proof once in the cluster; overrides allowUncheckedBinding"`
 	Introspection         *Introspection      `json:"introspection,omitzero" access:"require" owner:"none" doc:"ask the provider about tokens with certain scopes on every request"`
 	Login                 *Login              `json:"login,omitzero" access:"grant" owner:"none" since:"1" doc:"login of browsers"`
 	Plans                 *Plans              `json:"plans,omitzero" access:"none" owner:"none" since:"3" doc:"choose the policy of a caller by a claim, as limits.rate does for a consumer"`
@@ -218,6 +219,7 @@ type RouteAuth struct {
 	ResourceMetadata   bool   `json:"resourceMetadata,omitzero" access:"none" owner:"none" since:"2" doc:"tell clients, such as those of MCP, which provider issues the tokens (RFC 9728): at /.well-known/oauth-protected-resource, and in WWW-Authenticate"`
 
 	OverrideEndpoints bool `json:"overrideEndpoints,omitzero" access:"grant" owner:"none" since:"1" doc:"ignore requireAuth and claims of announced endpoints; by default, they apply in addition"`
+	RequireProof      bool `json:"requireProof,omitzero" access:"require" owner:"none" since:"6" doc:"accept only tokens with a DPoP proof; the provider needs dpop"`
 }
 
 func (a *RouteAuth) check(c *checks) {
@@ -260,6 +262,9 @@ func (r *Route) checkAuth(c *checks) {
 		checkClaims(c, "auth.claims", r.Auth.Claims, r.AllowAnonymous)
 		r.checkAccessToken(c)
 		r.checkQueryToken(c)
+		if r.Auth.RequireProof && (!r.NeedsToken() || r.Auth.Login || r.Auth.TokenQuery != "") {
+			c.fault("auth.requireProof", "can't be combined with allowAnonymous, login, tokenQuery or another mode than required: their callers have no proof")
+		}
 		if name := r.Auth.TokenQuery; name != "" && r.Credentials != nil && r.Credentials.APIKey != nil && r.Credentials.APIKey.Query == name {
 			c.fault("auth.tokenQuery", "is the same as credentials.apiKey.query: give the token and the API key different parameters")
 		}

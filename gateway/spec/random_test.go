@@ -531,6 +531,9 @@ func settleRoute(t *rapid.T, r *Route) {
 	if r.RequireAuth && r.Auth != nil {
 		r.Auth.Mode = ""
 	}
+	if r.Auth != nil && (!r.NeedsToken() || r.Auth.Login || r.Auth.TokenQuery != "") {
+		r.Auth.RequireProof = false
+	}
 	if r.NeedsToken() && r.Credentials != nil && r.Credentials.APIKey == nil {
 		r.Credentials = nil
 	}

@@ -25,9 +25,16 @@ func (i *issuer) checkBinding(x *exchange.Exchange, cnf any) error {
 		return nil
 	}
 	members, _ := cnf.(map[string]any)
+	unchecked := len(members)
+	if jkt, bound := members["jkt"]; bound {
+		unchecked--
+		if err := checkKey(x, jkt); err != nil || unchecked == 0 {
+			return err
+		}
+	}
 	wanted, ok := members[thumbprint].(string)
 	switch {
-	case !ok || len(members) > 1:
+	case !ok || unchecked > 1:
 		return errBinding
 	case x.DryRun != nil && x.Request.Scheme == "https":
 		x.DryRun.Note("accepted if the client has the certificate to which the token is bound")
@@ -45,11 +52,11 @@ func (i *issuer) checkBinding(x *exchange.Exchange, cnf any) error {
 
 func (i *issuer) allowsUncheckedBinding() bool {
 	v, inFile := i.current.Load(), i.inFile.Load()
-	if v == nil {
+	if v == nil || v.settings.DPoP {
 		return false
 	}
 	allows := v.settings.AllowUncheckedBinding
-	if allows == nil && inFile != nil && inFile.Authority == v.settings.Authority {
+	if allows == nil && inFile != nil && !inFile.DPoP && inFile.Authority == v.settings.Authority {
 		allows = inFile.AllowUncheckedBinding
 	}
 	return allows != nil && *allows

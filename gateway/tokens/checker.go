@@ -16,6 +16,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/secrettext"
 	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/dpop"
 	"grapevine/internal/feature/revocation"
 )
 
@@ -32,6 +33,7 @@ type Checker struct {
 	refresh keyset.Refresh // or nil
 	logger  *slog.Logger
 	revoked *revocation.List
+	proofs  dpop.Ledger
 
 	mu      sync.Mutex // guards the fields below
 	issuers map[string]*issuer
@@ -43,6 +45,9 @@ type Checker struct {
 func NewChecker(keys Keys, refresh keyset.Refresh, logger *slog.Logger) *Checker {
 	return &Checker{keys: keys, refresh: refresh, logger: logger, issuers: map[string]*issuer{}}
 }
+
+// Proofs returns the record of the DPoP proofs that were used with any provider.
+func (c *Checker) Proofs() *dpop.Ledger { return &c.proofs }
 
 // UseRevocations makes revoked tokens invalid. Call it before Use.
 func (c *Checker) UseRevocations(list *revocation.List) { c.revoked = list }
@@ -83,7 +88,7 @@ func (c *Checker) Use(auth *spec.Auth, connections map[string]keyset.Provider, s
 func (c *Checker) issuer(name string) *issuer {
 	i := c.issuers[name]
 	if i == nil {
-		i = &issuer{name: name, keys: c.keys, refresh: c.refresh, logger: c.logger, revoked: c.revoked}
+		i = &issuer{name: name, keys: c.keys, refresh: c.refresh, logger: c.logger, revoked: c.revoked, proofs: &c.proofs}
 		c.issuers[name] = i
 	}
 	return i

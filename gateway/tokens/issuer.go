@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/keyset"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/percpu"
+	"grapevine/internal/feature/dpop"
 	"grapevine/internal/feature/revocation"
 )
 
@@ -26,6 +27,7 @@ type issuer struct {
 	refresh keyset.Refresh // or nil
 	logger  *slog.Logger
 	revoked *revocation.List
+	proofs  *dpop.Ledger
 	current atomic.Pointer[verifier]
 	inFile  atomic.Pointer[spec.Provider] // see Checker.UseFile
 	// introspector is nil if the provider is not asked about tokens.

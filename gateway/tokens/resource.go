@@ -29,6 +29,9 @@ type resourceMetadata struct {
 	Servers  []string `json:"authorization_servers"`
 	Scopes   []string `json:"scopes_supported,omitempty"`
 	Methods  []string `json:"bearer_methods_supported"`
+
+	ProofAlgorithms []string `json:"dpop_signing_alg_values_supported,omitempty"`
+	RequiresProof   bool     `json:"dpop_bound_access_tokens_required,omitempty"`
 }
 
 // NewResource returns the Resource of a route that has auth, and requires these claims of a provider's tokens.
@@ -37,6 +40,9 @@ func NewResource(route *spec.Route, claims []spec.Claim, provider *spec.Provider
 	r.metadata = resourceMetadata{Servers: []string{string(provider.Authority)}, Methods: []string{"header"}}
 	if route.Auth.TokenQuery != "" {
 		r.metadata.Methods = append(r.metadata.Methods, "query")
+	}
+	if provider.DPoP {
+		r.metadata.ProofAlgorithms, r.metadata.RequiresProof = spec.DefaultAlgorithms(), route.Auth.RequireProof
 	}
 	for i := range claims {
 		for _, scope := range acceptedValues(&claims[i]) {

@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/dpop"
 )
 
 // Rule defines which tokens a route accepts.
@@ -24,6 +25,8 @@ type Rule struct {
 	// Claims are the required claims. The caller must meet all of them. Claims is empty unless the mode is
 	// spec.ModeRequired.
 	Claims []spec.Claim
+	// RequireProof refuses callers without a DPoP proof. It is false unless the mode is spec.ModeRequired.
+	RequireProof bool
 }
 
 // Token returns the step that identifies the caller by its token, or the zero Step if rule is nil.
@@ -64,6 +67,14 @@ var (
 // identify sets the caller of a request. It refuses an invalid token, but lets a request without a token pass, because
 // a later step may identify the caller in another way.
 func (c *check) identify(x *exchange.Exchange) bool {
+	if c.issuer.verifiesProofs() {
+		token, _ := tokenWithScheme(x.Request.Fields, schemeDPoP) // tokenOf refuses several headers
+		state := &dpop.Request{Expected: token != nil || c.RequireProof}
+		dpop.Requests.Set(x, state)
+		if token != nil {
+			return c.identifyByProof(x, token, state)
+		}
+	}
 	token, err := tokenOf(x)
 	isDPoP := token == nil && err == nil && c.issuer.allowsUncheckedBinding()
 	if isDPoP {
@@ -75,10 +86,7 @@ func (c *check) identify(x *exchange.Exchange) bool {
 	}
 	var caller *exchange.Identity
 	if err == nil {
-		caller, err = c.issuer.check(x.Context(), token, x.DryRun == nil)
-	}
-	if err == nil && c.issuer.revoked.Token(caller) {
-		err = errRevoked
+		caller, err = c.callerOf(x, token)
 	}
 	if err == nil {
 		err = c.issuer.checkBinding(x, caller.Claims["cnf"])
@@ -98,14 +106,28 @@ func (c *check) identify(x *exchange.Exchange) bool {
 			return refuse(x, c.refusal(err))
 		}
 	}
-	x.Identity, x.Principal, x.Realm = caller, caller.Subject, c.issuer.realmOf(caller)
+	c.accept(x, caller)
+	return true
+}
+
+// callerOf returns the caller of a token that is valid and not revoked. It doesn't check the binding.
+func (c *check) callerOf(x *exchange.Exchange, token []byte) (*exchange.Identity, error) {
+	caller, err := c.issuer.check(x.Context(), token, x.DryRun == nil)
+	if err == nil && c.issuer.revoked.Token(caller) {
+		return nil, errRevoked
+	}
+	return caller, err
+}
+
+func (c *check) accept(x *exchange.Exchange, caller *exchange.Identity) {
+	x.Identity, x.Principal = caller, caller.Subject
+	x.Realm = c.issuer.realmOf(caller)
 	if x.DryRun != nil {
 		x.DryRun.Note(fmt.Sprintf("%s of provider %s", cmp.Or(caller.Subject, "a caller without a subject"), caller.Provider))
 		if c.issuer.introspector.Load().appliesTo(caller) {
 			x.DryRun.Note("accepted if the provider says that the token was not revoked (introspection)")
 		}
 	}
-	return true
 }
 
 func (c *check) count(x *exchange.Exchange, result int) {
@@ -176,7 +198,15 @@ func (c *check) refuseToken(x *exchange.Exchange, err error) bool {
 // refusal returns the response to a request whose token was not accepted.
 func (c *check) refusal(err error) exchange.Problem {
 	newKey, mayBeNew := errors.AsType[*newKeyError](err)
+	_, isOfProof := errors.AsType[dpop.Invalid](err)
 	switch {
+	case isOfProof:
+		return errcode.ProofInvalid.Problem(err.Error(), c.challenge(errcode.ProofInvalid.Name, err.Error(), nil)...)
+	case errors.Is(err, errNonce):
+		const detail = "Repeat the request with a new proof that has the nonce from the header DPoP-Nonce."
+		fields := c.challenge(errcode.NonceNeeded.Name, detail, nil)
+		fields.Add(dpop.NonceHeader, []byte(c.issuer.proofs.Nonce()))
+		return errcode.NonceNeeded.Problem(detail, fields...)
 	case mayBeNew:
 		seconds := max(1, math.Ceil(time.Until(newKey.until).Seconds()))
 		return errcode.TokenKeyUnknown.Problem("The key of the token is not known yet. Try again later.",
@@ -201,6 +231,14 @@ func (c *check) refusal(err error) exchange.Problem {
 
 // authorize refuses requests without a caller, and callers that lack a claim.
 func (c *check) authorize(x *exchange.Exchange) bool {
+	if c.RequireProof && !dpop.Proven(x) {
+		const detail = "This route needs a token that is bound to a key, in the header Authorization: DPoP TOKEN, and its proof."
+		x.DryRun.GovernedBy("auth.requireProof" + errcode.InRoute)
+		if x.Identity == nil {
+			return refuse(x, errcode.TokenMissing.Problem(detail, c.challenge("", "", nil)...))
+		}
+		return refuse(x, errcode.TokenInvalid.Problem(detail, c.challenge("invalid_token", detail, nil)...))
+	}
 	if x.Identity == nil || x.Identity.Provider != c.Provider {
 		return refuse(x, errcode.TokenMissing.Problem("This route needs a token, in the header Authorization: Bearer TOKEN.", c.challenge("", "", nil)...))
 	}

@@ -29,6 +29,7 @@ import (
 	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/block/blockservice"
 	"grapevine/internal/feature/discovery/discoveryservice"
+	"grapevine/internal/feature/dpop/dpopservice"
 	"grapevine/internal/feature/keysetservice"
 	"grapevine/internal/feature/kubernetes/controller"
 	"grapevine/internal/feature/outage/outageservice"
@@ -61,6 +62,7 @@ func (s *Set) list() (list []service.Service) {
 	if s.Gateway == nil {
 		return list
 	}
+	dpopservice.Connect(s.Node)
 	var keys service.Service
 	s.Keys, keys = keysetservice.New(s.Node)
 	return append(list, s.acmeService(), keys, revocationservice.New(s.Node), service.Service{Run: s.renewTickets}, service.Service{Run: s.clearMaintenance}, s.definitionService(), s.tracingService(),

@@ -25,6 +25,8 @@ var (
 	AuthorizationAmbiguous    = served(400, "authorization_ambiguous", "auth.tokenQuery"+InRoute, "the route needs [a token](../guides/authentication.md#tokens), and the request has several `Authorization` headers, or a token in `auth.tokenQuery` and another one")
 	TokenMissing              = served(401, "token_missing", "requireAuth and auth"+InRoute+", or mode"+inProvider, "the route needs a token, and the request has none, or one that is not valid. The detail says why")
 	TokenInvalid              = served(401, "token_invalid", "issuers, audience, algorithms and clockSkew"+inProvider, likePrevious)
+	ProofInvalid              = served(401, "invalid_dpop_proof", "dpop"+inProvider, "the [DPoP proof](authentication.md#dpop) is missing, doesn't fit the request, or was used before. The detail says why")
+	NonceNeeded               = served(401, "use_dpop_nonce", "dpop"+inProvider, "the client must repeat the request with a new proof that has the nonce from `DPoP-Nonce`. This is a normal part of DPoP")
 	ClaimMissing              = served(403, "claim_missing", "auth.claims"+InRoute+", or the claims that its instances announce", "the token lacks a claim or scope, which the detail and `WWW-Authenticate` name")
 	ConsumerNotAllowed        = served(403, "consumer_not_allowed", "routes in gateway/consumers/", "the consumer's `routes` don't include this route")
 	RequirementUnmet          = served(403, "requirement_unmet", "gateway/requirements/", "the request does not meet a [requirement](../guides/requirements.md). `agent tail` and `agent routes explain` name it, and the demand")

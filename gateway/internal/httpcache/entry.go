@@ -14,6 +14,7 @@ import (
 	"grapevine/gateway/action"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/identity"
+	"grapevine/internal/feature/dpop"
 	"grapevine/internal/feature/purge"
 )
 
@@ -227,11 +228,11 @@ func words(fields exchange.Fields, names ...string) (all []string) {
 var rateLimits = identity.NewNames("RateLimit", "RateLimit-*", "X-RateLimit-*")
 
 // detach gives the entry its own copy of the fields, without those that are for one client or one moment. It returns
-// those for the client whose request has fetched the response: cookies, and what is left of its rate limits.
+// those for the client whose request has fetched the response: cookies, a nonce, and what is left of its rate limits.
 func (e *entry) detach() (personal exchange.Fields) {
 	kept := make(exchange.Fields, 0, len(e.fields)+1)
 	for _, f := range e.fields {
-		if isSetCookie(f.Name) || rateLimits.Has(f.Name) {
+		if isSetCookie(f.Name) || rateLimits.Has(f.Name) || exchange.EqualName(f.Name, dpop.NonceHeader) {
 			personal = append(personal, f)
 		} else if !exchange.EqualName(f.Name, "Age") {
 			kept = append(kept, f)

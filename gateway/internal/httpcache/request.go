@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/identity"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/dpop"
 )
 
 // request is the record of a request and its caller, from which the key and the audience follow. The gateway removes
@@ -139,6 +140,9 @@ func (r *request) describeCaller(b []byte) []byte {
 		}
 	}
 	for _, f := range r.received {
+		if exchange.EqualName(f.Name, "DPoP") && dpop.Proven(x) {
+			continue // it differs in each request, and the token names its key
+		}
 		known := p.IdentityHeaders.Has(f.Name) || p.CredentialHeaders.Has(f.Name)
 		if known || (p.Identifies && mayIdentify(x, f)) {
 			b = appendSized(appendSized(append(b, 'r'), f.Name), f.Value)

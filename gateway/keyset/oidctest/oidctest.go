@@ -103,3 +103,8 @@ func (s *Server) Token() string {
 	}
 	return answer.Token
 }
+
+// DPoPClient starts oauth4webapi with a bound token. get returns the status and the body, or "nonce" for a challenge.
+func (s *Server) DPoPClient() (get func(url string) string) {
+	return run(s.t, install(s.t), "dpop.js", s.Issuer).ask
+}

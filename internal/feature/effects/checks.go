@@ -37,7 +37,7 @@ func (s *sampler) checksOf(r *plan.Route) *checks {
 	rules := noChecks.rules.WithRestrictionsOf(r.Spec)
 	rules.RequireAuth, rules.Auth = false, nil
 	if needsToken(r) {
-		rules.Auth = &spec.RouteAuth{Provider: spec.Name(r.Tokens.Provider), Claims: r.Tokens.Claims}
+		rules.Auth = &spec.RouteAuth{Provider: spec.Name(r.Tokens.Provider), Claims: r.Tokens.Claims, RequireProof: r.Tokens.RequireProof}
 	}
 	class := string(spec.Encode(rules))
 	if s.classes[class] == nil {

@@ -16,6 +16,7 @@ import (
 type demands struct {
 	others spec.Route // the checks that no requirement can replace
 	claims []spec.Claim
+	proof  bool // of DPoP
 	// It must match an element of each of these lists.
 	networks [][]spec.CIDR
 	ways     [][]spec.Authenticator
@@ -31,6 +32,7 @@ func (s *sampler) ownDemands(r *plan.Route) *demands {
 	d.others.Auth, d.others.IPAllowList = nil, nil
 	if needsToken(r) {
 		d.needToken(r, r.Tokens.Claims)
+		d.proof = r.Tokens.RequireProof
 	}
 	if r.Spec.IPAllowList != nil {
 		d.networks = append(d.networks, r.Spec.IPAllowList)
@@ -63,7 +65,8 @@ func (d *demands) add(p *plan.Plan, r *plan.Route, rule *requirement.Rule) {
 		d.ways = append(d.ways, rule.AuthenticatedBy)
 	}
 	isOther := func(way spec.Authenticator) bool { return !strings.HasPrefix(string(way), "provider:") }
-	if rule.Claims != nil || (rule.AuthenticatedBy != nil && !slices.ContainsFunc(rule.AuthenticatedBy, isOther)) {
+	d.proof = d.proof || rule.RequireProof
+	if rule.RequireProof || rule.Claims != nil || (rule.AuthenticatedBy != nil && !slices.ContainsFunc(rule.AuthenticatedBy, isOther)) {
 		d.needToken(r, rule.Claims)
 	}
 }
@@ -78,7 +81,7 @@ func (d *demands) lessThan(other *demands) bool {
 	}
 	isAmong := func(own, wanted []spec.Authenticator) bool { return selectsAll(wanted, own) }
 	return !impliesAll(d.ways, other.ways, isAmong) || !impliesAll(d.claims, other.claims, impliesClaim) ||
-		!impliesAll(d.networks, other.networks, isWithin) || !spec.AsStrict(&d.others, &other.others)
+		!impliesAll(d.networks, other.networks, isWithin) || !spec.AsStrict(&d.others, &other.others) || (other.proof && !d.proof)
 }
 
 func impliesAll[T any](own, wanted []T, implies func(own, wanted T) bool) bool {

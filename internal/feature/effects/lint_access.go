@@ -161,7 +161,7 @@ func (s *linter) removedProof(r *plan.Route) {
 		return
 	}
 	provider := auth.Providers[spec.Name(rule.Provider)]
-	if provider == nil || provider.AllowUncheckedBinding == nil || !*provider.AllowUncheckedBinding {
+	if provider == nil || provider.DPoP || provider.AllowUncheckedBinding == nil || !*provider.AllowUncheckedBinding {
 		return
 	}
 	if *cmp.Or(r.Spec.ForwardAuthorization, new(s.plan.Settings.Identity.Mode != "replace")) {

@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tokens"
+	"grapevine/internal/feature/dpop"
 )
 
 // way is an element of authenticatedBy.
@@ -34,6 +35,8 @@ func (r *Rule) unmet(x *exchange.Exchange, route *Route) string {
 		return "the route has not authenticated the caller with one of its authenticatedBy" + route.doubt
 	case r.Claims != nil && (x.Identity == nil || !r.trustsClaimsOf(x.Identity.Provider)):
 		return "its claims need a token or a session of its providers"
+	case r.RequireProof && (!dpop.Proven(x) || !r.trustsClaimsOf(x.Identity.Provider)):
+		return "its requireProof needs a token of its providers with a DPoP proof"
 	}
 	for i := range r.Claims {
 		if !tokens.Meets(x.Identity, &r.Claims[i]) {
@@ -105,6 +108,8 @@ func (r *Rule) NeverMetBy(route *Route) string {
 		return "authenticatedBy" + route.doubt
 	case r.Claims != nil && (route.provider() == "" || !r.trustsClaimsOf(route.provider())):
 		return "claims"
+	case r.RequireProof && (!route.verifiesProofs || !r.trustsClaimsOf(route.provider())):
+		return "requireProof"
 	}
 	return ""
 }

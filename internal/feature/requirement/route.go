@@ -21,11 +21,16 @@ type Route struct {
 	doubt              string // why the service's decision may not count
 	changesPath        bool
 	mayHaveCertificate bool
+	verifiesProofs     bool
 }
 
 // NewRoute takes a route that is not blocked.
 func NewRoute(settings *plan.Settings, planned *plan.Route) *Route {
 	r := &Route{Route: planned}
+	if settings.Auth != nil {
+		provider := settings.Auth.Providers[spec.Name(r.provider())]
+		r.verifiesProofs = provider != nil && provider.DPoP
+	}
 	r.mayHaveCertificate = r.Spec.ClientCertificate != nil || settings.HTTPS.ClientCertificates != nil
 	for _, name := range r.Spec.ServedOn() {
 		l := settings.Listeners[name].Spec

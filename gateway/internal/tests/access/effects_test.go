@@ -41,6 +41,8 @@ func TestFindingsOfChanges(t *testing.T) {
 		provider = `{authority: "https://issuer.test", audience: a}`
 		auth     = "config/auth providers: {staff: " + provider + "}\n"
 		metered  = "policies/p by: caller, quota: {limit: 2}\napi ALL, KEY, TO, limits: {rate: p}\n"
+		proofs   = "config/auth providers: {staff: {authority: 'https://issuer.test', audience: a, dpop: true}}\n"
+		proven   = "new ALL, TO, auth: {requireProof: true}\n"
 		asking   = `new ALL, TO, limits: {rate: p}, forwardAuth: {url: "http://127.0.0.1:2", responseHeaders: [X-Org]}`
 		required = "clusters/c destinations: {a: 'http://127.0.0.1:1'}\nrequirements/q clusters: [c], authenticatedBy: ['consumer:*']"
 		ann      = "consumers/ann routes: [staff]\n"
@@ -70,6 +72,10 @@ func TestFindingsOfChanges(t *testing.T) {
 		"narrower expression":  {"new ALL, TO\nstaff order: -1, pathRegex: '(?i)^/users/[0-9]+$', KEY, TO", "staff order: -1, pathRegex: '(?i)^/users/[0-9]$', KEY, TO", "restriction_ended:staff"},
 		"another backend":      {host + "test hosts: [t.test], ALL, KEY, backends: ['http://127.0.0.1:3']\nnew ALL, backends: ['http://127.0.0.1:3']", "new ALL, TO", bypass},
 		"added claim":          {auth + "new ALL, TO, requireAuth: true", "new ALL, TO, auth: {claims: [{type: role, value: x}]}", ""},
+		"lost proof":           {proofs + proven, "new ALL, TO, requireAuth: true", "restriction_ended:new"},
+		"lost dpop":            {proofs, auth, "restriction_ended:auth"},
+		"proof to requirement": {proofs + proven, "new ALL, TO, requireAuth: true\nrequirements/q paths: [/**], requireProof: true", ""},
+		"proof left out":       {proofs + "staff hosts: [a.test], ALL, TO, auth: {requireProof: true}\n" + office, "new hosts: [a.test], path: /export, TO, requireAuth: true", reduced},
 		"two ports":            {ann, port + "new ALL, TO", "missing_on_node:staff"},
 		"published port":       {port, "new ALL, TO", bypass},
 		"joined backend":       {host + "clusters/c destinations: {a: 'http://127.0.0.1:3'}\nnew ALL, cluster: c", "clusters/c destinations: {a: 'http://127.0.0.1:1'}", bypass},

@@ -17,6 +17,7 @@ import (
 	"grapevine/gateway/internal/gatewaytest"
 	"grapevine/gateway/tokens/jwttest"
 	"grapevine/gateway/tunneled"
+	"grapevine/internal/feature/dpop/dpoptest"
 	"grapevine/internal/feature/usage"
 	"grapevine/internal/testing/testutil"
 )
@@ -42,6 +43,7 @@ func predictedErrors() []predictedError {
 	const apiKey, stream = `"cluster":"c","credentials":{"apiKey":{"query":"key"}}`, "GET /x\nAccept: text/event-stream"
 	auth, consumer := []string{"config/auth", gatewaytest.Provider("")}, `{"keys":["`+gatewaytest.KeyHash("k")+`"],"routes":["other"]}`
 	login := []string{"config/auth", gatewaytest.Provider(`,"login":{"clientId":"a"}`)}
+	proofs := []string{"config/auth", gatewaytest.Provider(`,"dpop":true`)}
 	cluster := func(address, more string) []string {
 		return []string{"clusters/c", `{"destinations":{"a":"` + address + `"}` + more + `}`}
 	}
@@ -95,6 +97,9 @@ func predictedErrors() []predictedError {
 		{code: "login_unavailable", route: `"cluster":"c","auth":{"login":true}`, keys: login, request: "GET /x\nAccept: text/html", setting: "authority and login"},
 		{code: "token_missing", route: tokens, keys: auth, setting: "requireAuth and auth in gateway/routes/r"},
 		{code: "token_invalid", route: tokens, keys: auth, request: "GET /x\nAuthorization: Bearer x", setting: "issuers, audience"},
+		{code: "use_dpop_nonce", route: tokens, keys: proofs, request: "GET /x\nPROOF", setting: "dpop"},
+		{code: "invalid_dpop_proof", route: tokens, keys: proofs, request: "GET /y\nPROOF", setting: "dpop"},
+		{code: "token_invalid", route: `"cluster":"c","auth":{"requireProof":true}`, keys: proofs, request: "GET /x\nTOKEN", setting: "auth.requireProof in gateway/routes/r"},
 		{code: "authorization_ambiguous", route: tokens, keys: auth, request: "GET /x\nTOKEN\nTOKEN", setting: "auth.tokenQuery"},
 		{code: "claim_missing", route: `"cluster":"c","auth":{"claims":[{"type":"role"}]}`, keys: auth, request: "GET /x\nTOKEN", setting: "auth.claims in gateway/routes/r"},
 		{code: "token_keys_unavailable", route: tokens, keys: []string{"config/auth", `{"providers":{"main":{"authority":"https://other.test"}}}`}, request: "GET /x\nTOKEN", setting: "authority and ca"},
@@ -224,7 +229,7 @@ func (tt predictedError) start(t *testing.T) (f *gatewaytest.Fixture, request st
 	selfSigned := gatewaytest.NewTLSBackend(t, func(http.ResponseWriter, *http.Request) {})
 	fill := strings.NewReplacer("GOOD", good, "DEAD", testutil.RefusingURL(), "SILENTTLS", strings.Replace(silent, "http", "https", 1), "SILENT", silent,
 		"BROKEN", gatewaytest.TCP(t, func(c net.Conn) { c.Read(make([]byte, 4096)); c.Close() }), "SELFSIGNED", selfSigned.URL, "SITE", site,
-		"TOKEN", gatewaytest.Bearer(issuer, nil), "CA", fmt.Sprintf("%q", certstest.NewAuthority(t, "CA").Chain())).Replace
+		"PROOF", dpoptest.New(issuer).Headers(""), "TOKEN", gatewaytest.Bearer(issuer, nil), "CA", fmt.Sprintf("%q", certstest.NewAuthority(t, "CA").Chain())).Replace
 	f.Put("gateway/jwks/main", issuer.Document())
 	f.Put("gateway/clusters/c", fill(`{"destinations":{"a":"GOOD"}}`))
 	for i := 0; i < len(tt.keys); i += 2 {
