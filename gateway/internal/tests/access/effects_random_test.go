@@ -23,7 +23,6 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/effects"
-	"grapevine/internal/feature/review"
 	"grapevine/kv"
 )
 
@@ -117,7 +116,9 @@ func (w *changingGateway) checkRenamesAndSplits(rt *rapid.T) {
 			writes = append(writes, []kv.Op{kv.Put(entry.Key, []byte(head+`"GET"`+tail)), kv.Put(entry.Key+"x", []byte(head+`"POST"`+tail))})
 		}
 		for _, ops := range writes {
-			after, err := review.After(before, ops)
+			commit, _, err := before.Resolve(kv.Txn{Then: ops})
+			gatewaytest.MustSucceed(w.T, err)
+			after, err := before.Apply(commit)
 			gatewaytest.MustSucceed(w.T, err)
 			for _, f := range effects.Review(w.Gateway.Table().Change(before, after)).Findings() {
 				if f.Severity != finding.Info || effects.IsStrict(f.Code) {
