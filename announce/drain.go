@@ -96,7 +96,7 @@ func (a *Announcer) awaitLease(ctx context.Context) (*lease, error) {
 		case <-a.done:
 			return nil, cmp.Or(a.Err(), errClosed)
 		case <-ctx.Done():
-			return nil, fmt.Errorf("announce: drain: the agent was not reached in time; the gateways send requests to %s until they detect that it is gone", cmp.Or(a.config.Address, "the tunnel"))
+			return nil, fmt.Errorf("announce: drain: the agent was not reached in time; the gateways send requests to %s until they detect that it is gone", cmp.Or(a.config.Address, "the instance"))
 		}
 	}
 }
