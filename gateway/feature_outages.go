@@ -90,6 +90,17 @@ func (g *Gateway) TakeResults(hosts []string) outage.Tally {
 	return tally
 }
 
+// ServedHosts returns the hosts of those routes that have had requests, also if they have since been changed or removed.
+// Calls must not overlap with those of TakeResults.
+func (g *Gateway) ServedHosts(routeIDs []string) (hosts []string) {
+	for _, rule := range append(g.metrics.former.Rules(), g.metrics.usedRules...) {
+		if slices.Contains(routeIDs, string(rule.ID)) {
+			hosts = append(hosts, rule.Hosts...)
+		}
+	}
+	return hosts
+}
+
 // Dependencies returns what a route uses, for the agent's description of outages. The route may have been removed.
 func (t *Table) Dependencies(routeID string) (d outage.Dependencies) {
 	add := func(key string) {

@@ -183,6 +183,43 @@ func TestOutageBehindACatchAllIsDismissedOnAllNodes(t *testing.T) {
 	})
 }
 
+func TestDismissalOfADeletedRouteIncludesItsHost(t *testing.T) {
+	simulate(t, 1, 0, func(t *testing.T, sim *agenttest.Simulation) {
+		const url = "http://c.test/api"
+		s := newVisitedSite(t, sim, 1)
+		s.repair()
+		for _, delay := range []int{0, 10} {
+			s.setRoute("c-api", "")
+			s.staysCalm(40, url)
+			s.deleteRoute("c-api")
+			s.visitAlso(delay, url)
+			s.call(s.Nodes[0], "POST", "/v1/problems/dismiss", `{"ids":["route:c-api"]}`)
+			s.staysCalm(90, url)
+		}
+	})
+}
+
+func TestCrashedServiceWithFewClientsStaysCritical(t *testing.T) {
+	simulate(t, 1, 0, func(t *testing.T, sim *agenttest.Simulation) {
+		const instance = "gateway/instances/rare/1"
+		s := newVisitedSite(t, sim, 1)
+		defer s.addServices()()
+		s.repair()
+		keys := ownKeys(t, s.Nodes[0])
+		s.must(keys.Put(instance, []byte(`{"hosts":["rare.test"],"path":"/","tunnel":true}`)))
+		for step := range 30 {
+			if step == 10 {
+				s.must(keys.Withdraw(instance))
+			}
+			s.get("http://rare.test/")
+			s.visit(7)
+			if step > 12 && len(s.critical()) == 0 {
+				t.Fatalf("nothing is critical %d seconds after the crash", 7*(step-9))
+			}
+		}
+	})
+}
+
 func TestCatchAllThatTakesOverIsNoOutage(t *testing.T) {
 	simulate(t, 1, 0, func(t *testing.T, sim *agenttest.Simulation) {
 		const url = "http://c.test/api"

@@ -33,10 +33,10 @@ func (a *API) problems(c *operation.Call, nodes []NodeStats, routes []stats.Rout
 			}
 		}
 	}
-	groups := a.outageGroups(c)
-	for _, o := range slices.Concat(groups...) { // the route may have expired
-		asked[o.Subject.Route] = asked[o.Subject.Route] || !o.Idle
+	for _, id := range a.Outages.FailingRoutes() { // the route may have expired
+		asked[id] = true
 	}
+	groups := a.outageGroups(c)
 	all := attentionOf(a.clusterStatus(), nodes, routes, report, append(xslices.Map(groups, outageGroup.attention), a.serviceAttention(c, asked)...))
 	mergeProblems(all, a.clustersOf)
 	return xslices.First(all, maxAttention)

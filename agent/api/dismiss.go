@@ -72,6 +72,9 @@ func (a *API) hostsOnlyOf(routes []string) (subjects []string) {
 		return nil
 	}
 	shared := map[string]bool{}
+	for _, host := range a.Outages.ServedHosts(routes) {
+		shared[host] = false
+	}
 	for _, r := range a.Gateway.Table().Routes() {
 		for _, host := range r.Hosts {
 			shared[host] = shared[host] || !slices.Contains(routes, r.ID)

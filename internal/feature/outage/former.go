@@ -43,6 +43,14 @@ func (f *Former) Remember(rule routing.Rule, removed bool) {
 	f.rules = append(f.rules, &formerRule{rule: rule, removed: removed, left: maxPause})
 }
 
+// Rules returns the remembered rules.
+func (f *Former) Rules() (rules []*routing.Rule) {
+	for _, r := range f.rules {
+		rules = append(rules, &r.rule)
+	}
+	return rules
+}
+
 // Empty reports whether there are no rules, so that Add would count nothing.
 func (f *Former) Empty() bool { return f.trie.Load() == nil }
 

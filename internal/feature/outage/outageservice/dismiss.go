@@ -55,6 +55,13 @@ func ParseID(id string) (subject string, ok bool) {
 	return outage.Gateway, id == "gateway"
 }
 
+// ServedHosts returns the hosts under which this node's gateway has served routes that may no longer exist.
+func (w *Watcher) ServedHosts(routes []string) []string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.node.Gateway.ServedHosts(routes)
+}
+
 // Dismiss makes all nodes forget the subjects. The judge comes first, because it would bring them back.
 func (w *Watcher) Dismiss(ctx context.Context, subjects []string) (Dismissed, error) {
 	tell := func(m peer.Member) (err error) {

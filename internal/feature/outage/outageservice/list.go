@@ -21,7 +21,6 @@ type Outage struct {
 	Reason  string         // of most failures
 	Change  kv.Rev         // the last revision before it that can have caused it, or zero
 	Track   string         // its key in outage.Tracks
-	Idle    bool           // no client has come for a minute
 
 	noticed time.Time
 	after   kv.Rev              // the last revision before it
@@ -61,7 +60,7 @@ func (w *Watcher) List(sees func(kv.Key) bool) (all []Outage) {
 		if strings.HasPrefix(t.Recent.Reason, outage.Handshake) {
 			o.Remedy = "agent certs list"
 		}
-		o.noticed, o.Idle = t.Noticed, t.Silence > time.Minute
+		o.noticed = t.Noticed
 		last, _ := lastChange(commits, t.Noticed, sees)
 		o.after = last.Rev
 		if o.Subject.Route != "" {
@@ -76,6 +75,20 @@ func (w *Watcher) List(sees func(kv.Key) bool) (all []Outage) {
 		o.Text = fmt.Sprintf("since %s, requests end mostly with %s%s", o.Since.Format(time.RFC3339), o.Reason, o.Text)
 	}
 	return all
+}
+
+// FailingRoutes returns the routes whose clients keep coming and fail, even if they are still too few for an outage. w may be nil.
+func (w *Watcher) FailingRoutes() (ids []string) {
+	if w == nil {
+		return nil
+	}
+	for subject, t := range w.current().Tracks {
+		id, isRoute := strings.CutPrefix(subject, outage.RoutePrefix)
+		if isRoute && t.Recent.Failed > 0 && t.Silence <= time.Minute {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 func (w *Watcher) about(subject string) Outage {
