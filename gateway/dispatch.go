@@ -137,9 +137,9 @@ func (t *Table) match(req *exchange.Request, path requestPath, query []byte) (ma
 }
 
 type matchOptions struct {
-	method           string
-	announced        []byte // the headers that a preflight announces, or nil
-	withoutAnnounced bool   // leave out the routes that services announce
+	method         string
+	announced      []byte // the headers that a preflight announces, or nil
+	withoutService string // if it is set, leave out the route with this id, and all that services announce
 	// lost is the result of a request. If it is set, the request is only counted for its former route.
 	lost    outage.Result
 	takenBy *route // the route of a lost request, or nil
@@ -159,7 +159,8 @@ func (t *Table) matchAs(o matchOptions, req *exchange.Request, path requestPath,
 	}
 	q.Method, q.Host, q.Path, q.Query, q.Announced = o.method, host, path.Canonical, query, o.announced
 	q.Fields, q.Client = req.Fields, req.Client.Unmap().WithZone("") // ranges have no zones
-	q.Listener, q.Clock, q.WithoutAnnounced = spec.ListenerName(req.Listener), t.now, o.withoutAnnounced
+	q.Listener, q.Clock = spec.ListenerName(req.Listener), t.now
+	q.WithoutAnnounced, q.Service = o.withoutService != "", spec.RouteID(o.withoutService)
 	if len(req.Withheld) > 0 {
 		q.fields = append(append(q.fields, req.Fields...), req.Withheld...)
 		q.Fields = q.fields

@@ -174,13 +174,15 @@ func (t *Table) explain(q Question) (Explanation, error) {
 		found.route = nil
 	}
 	var instead *route
+	var service spec.RouteID
 	if found.route != nil {
+		service = spec.RouteID(found.route.id)
 		instead = t.filesInstead(x, &matched, found.route, path, query)
 		found.route = cmp.Or(instead, found.route)
 	}
 	ask := &routing.Request{
 		Method: x.Request.Method, Host: []byte(e.Host), Path: path.Canonical, Query: query, Fields: matched.Fields, Client: matched.Client,
-		Listener: spec.ListenerName(x.Request.Listener), Clock: t.now, WithoutAnnounced: instead != nil,
+		Listener: spec.ListenerName(x.Request.Listener), Clock: t.now, WithoutAnnounced: instead != nil, Service: service,
 	}
 	if found.preflight {
 		ask.Method, ask.Announced = cors.Announced(&x.Request)

@@ -78,11 +78,17 @@ func (r *route) lacksEndpoint(matched *exchange.Request, forwarded []byte) bool 
 	return e == nil && err == nil
 }
 
+// isOfService reports whether a service announces the route, or the route replaces that one and sends to the service.
+func (r *route) isOfService() bool {
+	c := r.planned.Cluster
+	return r.planned.Layer == plan.LayerAnnounced || (c != nil && c.ID == r.id && c.Layer == plan.LayerAnnounced)
+}
+
 // filesInstead returns the route with files that takes a request from the route r, or nil. That is the case if services
 // announce r but no endpoint for the request, the files would receive it without announcements, and they have a file or
 // a page for it. With pageViewsFirst, they also take the page views that have an endpoint. matched is the request by which r was chosen.
 func (t *Table) filesInstead(x *exchange.Exchange, matched *exchange.Request, r *route, path requestPath, query []byte) *route {
-	mayBePage := t.pageRoutes > 0 && r.planned.Layer == plan.LayerAnnounced
+	mayBePage := t.pageRoutes > 0 && r.isOfService()
 	if (r.endpointPath == nil && !mayBePage) || t.static.Len() == 0 || (matched.Method != "GET" && matched.Method != "HEAD") {
 		return nil
 	}
@@ -98,7 +104,7 @@ func (t *Table) filesInstead(x *exchange.Exchange, matched *exchange.Request, r 
 	if !isUnlisted && !mayBePage {
 		return nil
 	}
-	found, err := t.matchAs(matchOptions{method: matched.Method, withoutAnnounced: true}, matched, path, query)
+	found, err := t.matchAs(matchOptions{method: matched.Method, withoutService: r.id}, matched, path, query)
 	other := found.route
 	if err != nil || other == nil || other.guard != nil || other.files == nil {
 		return nil

@@ -155,7 +155,7 @@ func (s *search) cannotWin(c *candidate) bool {
 // only hashes.
 func (s *search) matches(c *candidate) bool {
 	if string(c.host) != string(s.host) || !c.conditions.serves(s.Listener) && !s.everywhere ||
-		s.WithoutManaged && c.rule.Managed || s.WithoutAnnounced && c.rule.Announced {
+		s.WithoutManaged && c.rule.Managed || s.WithoutAnnounced && (c.rule.Announced || c.rule.ID == s.Service) {
 		return false
 	}
 	if c.rule.Regex != nil {

@@ -75,8 +75,9 @@ type Request struct {
 	Clock func() time.Time
 	// WithoutManaged leaves out the rules that have Managed set.
 	WithoutManaged bool
-	// WithoutAnnounced leaves out the rules that have Announced set.
+	// WithoutAnnounced leaves out the rules that have Announced set, and those of the route Service, which may replace one of them.
 	WithoutAnnounced bool
+	Service          spec.RouteID
 }
 
 // matchesRegex reports whether Regex matches a canonical path. A trailing slash is ignored, unless the route has exactPath.

@@ -58,6 +58,8 @@ func TestPageViewsFirst(t *testing.T) {
 	a.Announce("orders/1", "/orders/{**rest}", gatewaytest.Backend(t, "orders"))
 	a.Announce("api/1", "/api/{**rest}", gatewaytest.Backend(t, "api"))
 	f.Put("gateway/routes/own", gatewaytest.Route("/own", service))
+	a.Announce("cached/1", "/cached/{**rest}", gatewaytest.Backend(t, "cached"))
+	f.Put("gateway/routes/cached", `{"path":"/cached/{**rest}","cluster":"cached","cache":{"lifetime":"1h"}}`)
 	for _, tt := range []struct {
 		method, path, accept string
 		page, varies         bool
@@ -69,6 +71,9 @@ func TestPageViewsFirst(t *testing.T) {
 		{"POST", "/shop/1", browserAccepts, false, false},
 		{"GET", "/api/1", browserAccepts, false, false},
 		{"GET", "/own", browserAccepts, false, false},
+		{"GET", "/cached/1", "Accept: */*", false, true},
+		{"GET", "/cached/1", browserAccepts, true, true},
+		{"GET", "/cached/1", "Accept: */*", false, true},
 	} {
 		got := f.Ask(tt.method, tt.path, tt.accept)
 		vary := strings.ReplaceAll(strings.Join(got.Header["Vary"], ","), "Accept-Encoding", "")
