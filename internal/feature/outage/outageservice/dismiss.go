@@ -57,6 +57,9 @@ func ParseID(id string) (subject string, ok bool) {
 
 // ServedHosts returns the hosts under which this node's gateway has served routes that may no longer exist.
 func (w *Watcher) ServedHosts(routes []string) []string {
+	if w.node.Gateway == nil {
+		return nil
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.node.Gateway.ServedHosts(routes)
