@@ -29,7 +29,11 @@ func (h Help) Write(w io.Writer, call Invocation) error {
 		_, err := io.WriteString(w, topic.Text(c))
 		return err
 	}
-	fmt.Fprintf(&b, "%s - %s\n\nusage: %s\n", full, c.Usage, UsageLine(full, c))
+	fmt.Fprintf(&b, "%s - %s\n", full, c.Usage)
+	if len(call.Path) > 0 { // the overview fills a screen
+		b.WriteByte('\n')
+	}
+	fmt.Fprintf(&b, "usage: %s\n", UsageLine(full, c))
 	if len(call.Path) == 0 {
 		h.overview(&b, c)
 	} else {
