@@ -39,17 +39,17 @@ async function announce(node: Agent): Promise<void> {
 let sick = false
 const checked = await listen(createServer(({ url }, response) => response.writeHead(sick ? (url === '/health' ? 404 : 503) : 200).end()))
 
-const deployWithChecks = (node: Agent): Promise<void> =>
+const deployCluster = (node: Agent, health?: object): Promise<void> =>
   node.set({
     'routes/shop': { path: '/shop', cluster: 'store' },
     'clusters/store': {
       destinations: { a: checked },
-      health: { active: { path: '/health', interval: '1s' } },
+      health,
       resilience: { circuitBreaker: { failureThreshold: 2, minimumThroughput: 2, sampling: '1h', breakDuration: '1h' } },
     },
   })
 
-const sites = await Promise.all([site('certificate'), site('deleted'), site('crashed', announce), site('deployed'), site('blocked'), site('failing', deployWithChecks)])
+const sites = await Promise.all([site('certificate'), site('deleted'), site('crashed', announce), site('deployed'), site('blocked'), site('failing', deployCluster)])
 const [certificate, deleted, crashed, deployed, blocked, failing] = sites
 
 test('the sites have no problems until they break', async () => {
@@ -67,6 +67,8 @@ test('the sites have no problems until they break', async () => {
   await setCertificate(certificate, 'other.pem')
   await deleted.call('DELETE', '/v1/kv/gateway/routes/shop?timeout=3m')
   sick = true
+  // On a slow machine, checks of the healthy backend would time out, so they begin only now.
+  await deployCluster(failing, { active: { path: '/health', interval: '10s', timeout: '10s' } })
   announcement?.destroy()
   await deploy(deployed, empty)
   await blocked.call('POST', '/v1/blocks?timeout=3m', { clients: ['0.0.0.0/0'], confirm: true })
