@@ -141,6 +141,7 @@ func (a *API) writeStep(c *operation.Call, t kv.Txn) (keyWrite, error) {
 	}
 	committed := !w.DryRun && len(w.Result.Changed) > 0
 	ops := operation.BranchOf(t, w.Result)
+	changed := w.Result.Changed // Note removes the keys of rollouts, which the review needs
 	w.started = rolloutservice.Note(c, &w.WriteResult, start, t, before)
 	w.Notices = append(w.Notices, a.unreadByFollowers(before, ops)...)
 	if committed {
@@ -150,7 +151,7 @@ func (a *API) writeStep(c *operation.Call, t kv.Txn) (keyWrite, error) {
 	// The review can take seconds, so it follows the audit.
 	if slices.ContainsFunc(ops, isForGateways) {
 		after, _ := review.After(before, ops) // the leader has accepted these operations
-		w.here = writeReview{reviewer, before, after, ops, w.Result.Changed}.findings(c)
+		w.here = writeReview{reviewer, before, after, ops, changed}.findings(c)
 		w.elsewhere = a.foundElsewhere(reports[w.Result.Succeeded], w.here)
 	}
 	repeated := !w.DryRun && slices.ContainsFunc(ops, writesRequirement) // see guardRequirements
