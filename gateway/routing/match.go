@@ -154,8 +154,8 @@ func (s *search) cannotWin(c *candidate) bool {
 // matches compares the candidate with the host and the path. This is necessary because the search has compared
 // only hashes.
 func (s *search) matches(c *candidate) bool {
-	if string(c.host) != string(s.host) || !c.conditions.serves(s.Listener) && !s.everywhere ||
-		s.WithoutManaged && c.rule.Managed || s.WithoutAnnounced && (c.rule.Announced || c.rule.ID == s.Service) {
+	if string(c.host) != string(s.host) || (!c.conditions.serves(s.Listener) && !s.everywhere) ||
+		(s.WithoutManaged && c.rule.Managed) || (s.WithoutAnnounced && (c.rule.Announced || c.rule.ID == s.Service)) {
 		return false
 	}
 	if c.rule.Regex != nil {
