@@ -177,11 +177,7 @@ func (d *decoder) structure(n *syntax.Tree, v reflect.Value, path string) {
 	}
 	bare := p.bare != nil && n.Kind != syntax.Dict && n.Kind != syntax.List
 	if n.Kind != syntax.Dict && !bare {
-		hint := fieldsHint(n)
-		if e, ok := v.Interface().(exampled); ok && n.Kind == syntax.Plain {
-			hint = ": in JSON or YAML, write " + e.example(n.Text)
-		}
-		d.fault(n, path, "expected fields, not %s%s", n.Kind, hint)
+		d.expectFields(n, v.Interface(), path)
 		return
 	}
 	outer := d.begun
@@ -196,31 +192,6 @@ func (d *decoder) structure(n *syntax.Tree, v reflect.Value, path string) {
 	if c, ok := v.Addr().Interface().(checked); ok && !d.stopped {
 		c.check(&checks{d, n, path})
 	}
-}
-
-// exampled is implemented by structs for which users often write a text instead of fields.
-type exampled interface {
-	// example returns the value that the user of a text probably meant.
-	example(text string) string
-}
-
-// fieldsHint returns advice for a text where fields are expected.
-func fieldsHint(t *syntax.Tree) string {
-	if hint := spaceHint(t); hint != "" || t.Kind != syntax.Plain {
-		return hint
-	}
-	if t.At.File != "" {
-		return ": write name: value"
-	}
-	return ": write name=value"
-}
-
-// spaceHint returns advice for a text such as name:value, which lacks a space.
-func spaceHint(t *syntax.Tree) string {
-	if hint := syntax.MissingSpace(t.Text); hint != "" && t.Kind == syntax.Plain {
-		return ": " + hint
-	}
-	return ""
 }
 
 // checked is implemented by structs whose fields depend on each other.
@@ -421,27 +392,6 @@ func (d *decoder) list(n *syntax.Tree, v reflect.Value, path string, f *field) {
 			d.fault(item, path, "is one text: write a list, as in [%s]", strings.Join(parts, ", "))
 		}
 	}
-}
-
-// partsOf splits a text if it consists of several valid items of a list, such as "a.example, b.example". Otherwise, it
-// returns nil.
-func (d *decoder) partsOf(n *syntax.Tree, item reflect.Type, f *field) []string {
-	const most = 20 // the maximum number of parts; longer texts are not checked
-	if n.Kind != syntax.Quoted && n.Kind != syntax.Plain || n.IsFilled() || d.confidential {
-		return nil
-	}
-	parts := strings.Split(n.Text, ",")
-	if len(parts) < 2 || len(parts) > most {
-		return nil
-	}
-	for i, part := range parts {
-		parts[i] = strings.TrimSpace(part)
-		trial := &decoder{key: d.key}
-		if trial.value(&syntax.Tree{Kind: syntax.Quoted, Text: parts[i], At: n.At}, reflect.New(item).Elem(), "", f); len(trial.faults) > 0 {
-			return nil
-		}
-	}
-	return parts
 }
 
 func flatten(given []*syntax.Tree) (items []*syntax.Tree) {

@@ -155,3 +155,64 @@ func rateHint(n *syntax.Tree, path string) string {
 	}
 	return "a rate needs a policy: set gateway/policies/NAME to " + policy + ", and refer to it with limits.rate=NAME"
 }
+
+// expectFields reports a text or a list in the place of a struct.
+func (d *decoder) expectFields(n *syntax.Tree, shape any, path string) {
+	hint := fieldsHint(n)
+	if e, ok := shape.(exampled); ok && n.Kind == syntax.Plain {
+		hint = ": in JSON or YAML, write " + e.example(n.Text)
+	}
+	shown := n
+	switch shape.(type) {
+	case Credentials, APIKey:
+		shown = &syntax.Tree{At: n.At} // the value is probably a key or a password
+		hint = ": write credentials.apiKey.header=X-API-Key, and create keys with: agent consumers key NAME"
+	}
+	d.fault(shown, path, "expected fields, not %s%s", n.Kind, hint)
+}
+
+// exampled is implemented by structs for which users often write a text instead of fields.
+type exampled interface {
+	// example returns the value that the user of a text probably meant.
+	example(text string) string
+}
+
+// fieldsHint returns advice for a text where fields are expected.
+func fieldsHint(t *syntax.Tree) string {
+	if hint := spaceHint(t); hint != "" || t.Kind != syntax.Plain {
+		return hint
+	}
+	if t.At.File != "" {
+		return ": write name: value"
+	}
+	return ": write name=value"
+}
+
+// spaceHint returns advice for a text such as name:value, which lacks a space.
+func spaceHint(t *syntax.Tree) string {
+	if hint := syntax.MissingSpace(t.Text); hint != "" && t.Kind == syntax.Plain {
+		return ": " + hint
+	}
+	return ""
+}
+
+// partsOf splits a text if it consists of several valid items of a list, such as "a.example, b.example". Otherwise, it
+// returns nil.
+func (d *decoder) partsOf(n *syntax.Tree, item reflect.Type, f *field) []string {
+	const most = 20 // the maximum number of parts; longer texts are not checked
+	if n.Kind != syntax.Quoted && n.Kind != syntax.Plain || n.IsFilled() || d.confidential {
+		return nil
+	}
+	parts := strings.Split(n.Text, ",")
+	if len(parts) < 2 || len(parts) > most {
+		return nil
+	}
+	for i, part := range parts {
+		parts[i] = strings.TrimSpace(part)
+		trial := &decoder{key: d.key}
+		if trial.value(&syntax.Tree{Kind: syntax.Quoted, Text: parts[i], At: n.At}, reflect.New(item).Elem(), "", f); len(trial.faults) > 0 {
+			return nil
+		}
+	}
+	return parts
+}

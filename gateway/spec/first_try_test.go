@@ -51,6 +51,15 @@ func TestWrongFirstTryShowsAnExample(t *testing.T) {
 	}
 }
 
+func TestKeyInARouteIsNotRepeated(t *testing.T) {
+	for _, credentials := range []string{`"ann:hunter2"`, `{"apiKey":"hunter2"}`, `{"apiKey":["hunter2"]}`} {
+		_, err := Decode("gateway/routes/a", []byte(`{"path":"/a","cluster":"c","credentials":`+credentials+`}`), FormJSON)
+		if err == nil || strings.Contains(err.Error(), "hunter2") || !strings.Contains(err.Error(), "agent consumers key") {
+			t.Errorf("%s: got %v", credentials, err)
+		}
+	}
+}
+
 func TestBracesInAMergeShowAnExample(t *testing.T) {
 	_, err := Merge("gateway/routes/a", []byte(`{"path":"/a","cluster":"c"}`), []byte("cache={}"), FormShorthand)
 	if err == nil || !strings.Contains(err.Error(), "write cache=on") {
