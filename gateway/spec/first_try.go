@@ -200,7 +200,7 @@ func spaceHint(t *syntax.Tree) string {
 // returns nil.
 func (d *decoder) partsOf(n *syntax.Tree, item reflect.Type, f *field) []string {
 	const most = 20 // the maximum number of parts; longer texts are not checked
-	if n.Kind != syntax.Quoted && n.Kind != syntax.Plain || n.IsFilled() || d.confidential {
+	if (n.Kind != syntax.Quoted && n.Kind != syntax.Plain) || n.IsFilled() || d.confidential {
 		return nil
 	}
 	parts := strings.Split(n.Text, ",")
@@ -210,7 +210,8 @@ func (d *decoder) partsOf(n *syntax.Tree, item reflect.Type, f *field) []string 
 	for i, part := range parts {
 		parts[i] = strings.TrimSpace(part)
 		trial := &decoder{key: d.key}
-		if trial.value(&syntax.Tree{Kind: syntax.Quoted, Text: parts[i], At: n.At}, reflect.New(item).Elem(), "", f); len(trial.faults) > 0 {
+		trial.value(&syntax.Tree{Kind: syntax.Quoted, Text: parts[i], At: n.At}, reflect.New(item).Elem(), "", f)
+		if len(trial.faults) > 0 {
 			return nil
 		}
 	}
