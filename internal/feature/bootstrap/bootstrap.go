@@ -161,7 +161,10 @@ func (b *Bootstrap) round(ctx context.Context) (_ *identity.Token, problem strin
 	}
 
 	lacks := s.lacks(b.o.Expect, b.self)
-	if holder != nil && !holder.Trying || promised.ID != "" && holder == nil && lacks == "" && s.replaces(promised) {
+	gaveUp := holder != nil && !holder.Trying
+	eachIsListed := len(b.o.Addresses) >= len(s.responses) // the list need not have this node
+	lostDisk := promised.ID != "" && holder == nil && lacks == "" && s.replaces(promised, eachIsListed)
+	if gaveUp || lostDisk {
 		if err := b.release(grants); err != nil {
 			return nil, "", err
 		}

@@ -289,6 +289,30 @@ func TestPromiseOutlastsARestart(t *testing.T) {
 	})
 }
 
+// Another node at the founder's address proves that the founder has lost its disk only if no node can be missing from the list.
+func TestAnotherNodeHasTheFoundersAddress(t *testing.T) {
+	for byName, want := range map[bool]int{false: 3, true: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t, 1, 3)
+			if byName {
+				s.change = func(_ *host, o *Options) { o.Addresses, o.Lookup = []string{"nodes.test:7946"}, s.lookUpSome }
+			}
+			s.start(s.hosts[0])
+			founder := node{strings.Repeat("9", 26), "founder", s.hosts[1].ip + ":7946"}
+			if a, err := s.hosts[0].running.respond(request{From: founder, Promise: true}); err != nil || !a.Promised {
+				t.Fatalf("%+v, %v", a, err)
+			}
+			for _, h := range s.hosts {
+				s.start(h)
+			}
+			<-time.After(time.Minute)
+			if got := s.members(); got != want {
+				t.Errorf("with a DNS name: %t: %d members, want %d", byName, got, want)
+			}
+		})
+	}
+}
+
 // Each side of a partition has the expected number of nodes.
 func TestHalvesWaitForEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

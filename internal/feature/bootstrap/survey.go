@@ -117,7 +117,10 @@ func (s survey) lacks(expect int, self node) string {
 	return ""
 }
 
-// replaces reports whether a new node has the name or the address of one that did not respond. That one has lost its disk.
-func (s survey) replaces(gone node) bool {
-	return slices.ContainsFunc(s.responses, func(a response) bool { return a.Node.Name == gone.Name || a.Node.Address == gone.Address })
+// replaces reports whether a new node has the name or the address of one that did not respond. That one has lost its disk. The
+// address counts only if each node is listed: a DNS name for all nodes may omit one that has moved.
+func (s survey) replaces(gone node, eachIsListed bool) bool {
+	return slices.ContainsFunc(s.responses, func(a response) bool {
+		return a.Node.Name == gone.Name || (eachIsListed && a.Node.Address == gone.Address)
+	})
 }
