@@ -136,10 +136,13 @@ long-owners:
 	$(RUN_LONG) -cpu 1 -run $(OWNERS_MODEL) ./gateway/internal/tests/access
 
 long-race:
-	CGO_ENABLED=1 $(RUN_LONG) -race -skip $(OWNERS_MODEL) $(filter-out $(FAKE_TIME) $(COMMANDS),$(HAS_LONG))
+	CGO_ENABLED=1 $(RUN_LONG) -race -skip $(OWNERS_MODEL) $(filter-out $(SIMULATIONS) $(COMMANDS),$(HAS_LONG))
+
+# The long forms of the last two also run in fake time, and are many times slower with the race detector.
+SIMULATIONS = $(FAKE_TIME) ./gateway/rate ./internal/feature/bootstrap
 
 long-fake-time:
-	$(RUN_LONG) -cpu 1 $(filter $(HAS_LONG),$(FAKE_TIME))
+	$(RUN_LONG) -cpu 1 $(filter $(HAS_LONG),$(SIMULATIONS))
 
 long-commands:
 	$(RUN_LONG) $(COMMANDS)
