@@ -151,10 +151,8 @@ func (m *member) absentGateways() (absent []announcing.Node, cutOff bool) {
 		}
 	}
 	missing, _ := m.owners.missing()
-	for _, owner := range missing {
-		if _, listed := m.find(string(owner)); !listed { // gossip forgets the members at a restart
-			absent = append(absent, announcing.Node{ID: string(owner), Name: cmp.Or(m.n.facts().of[string(owner)].Name, string(owner))})
-		}
+	for _, id := range m.unlisted(missing) { // gossip forgets the members at a restart
+		absent = append(absent, announcing.Node{ID: id, Name: cmp.Or(m.n.facts().of[id].Name, id)})
 	}
 	xslices.SortBy(absent, func(n announcing.Node) string { return n.Name })
 	if m.outnumbered(living) {

@@ -44,6 +44,10 @@ func (m *member) reconcile(ctx context.Context) {
 			c.seen, c.term, c.goal = map[string]sighting{}, term, c.store.View().Rev()
 		}
 		members := m.withoutDiverged(c.list(ctx))
+		stopped := m.owners.stopped()
+		for i, member := range members {
+			members[i].Stopped = !member.Alive && stopped[kv.OwnerID(member.Node)]
+		}
 		m.noteShortage(c.term, members)
 		return members
 	})

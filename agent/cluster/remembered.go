@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
@@ -20,24 +21,39 @@ import (
 // callForget tells a node that an operator has removed a dead member. It exists from feature level 3.
 var callForget = peer.Post[kv.OwnerID, peer.None]("/node/forget")
 
-// remembered returns the recent members that gossip doesn't list, once they have had time to respond.
+// remembered returns the recent members and the voters that gossip doesn't list, once they have had time to respond.
 func (m *member) remembered() (list []api.Member) {
 	if time.Since(m.owners.started) < probeEvery {
 		return nil
 	}
 	_, unmet := m.owners.missing()
-	for _, owner := range unmet {
-		id := string(owner)
-		if _, listed := m.find(id); !listed {
-			facts := m.n.facts().of[id]
-			mark, _ := m.store.OwnerMark(owner)
-			list = append(list, api.Member{
-				Node: cmp.Or(facts.Name, id), ID: id, Address: facts.Address, Status: api.StatusDead, Role: cmp.Or(facts.Role, gossip.Edge.String()),
-				Version: facts.Version, Applied: kv.Rev{}.String(), Region: facts.Region, ReadOnly: mark.ReadOnly(), AllowAnnounce: facts.AllowAnnounce,
-			})
+	voters, _ := m.voters()
+	for _, id := range m.unlisted(unmet) {
+		facts := m.n.facts().of[id]
+		mark, _ := m.store.OwnerMark(kv.OwnerID(id))
+		role := cmp.Or(facts.Role, gossip.Edge.String())
+		if slices.Contains(voters, id) {
+			role = gossip.Voter.String()
 		}
+		list = append(list, api.Member{
+			Node: cmp.Or(facts.Name, id), ID: id, Address: facts.Address, Status: api.StatusDead, Role: role,
+			Version: facts.Version, Applied: kv.Rev{}.String(), Region: facts.Region, ReadOnly: mark.ReadOnly(), AllowAnnounce: facts.AllowAnnounce,
+		})
 	}
 	return list
+}
+
+// unlisted returns the ids of those recent members and voters that gossip doesn't list. A voter stays a member until it is
+// removed from Raft, however long it has been missing.
+func (m *member) unlisted(recent []kv.OwnerID) []string {
+	_, ids := m.voters()
+	for _, owner := range recent {
+		ids = append(ids, string(owner))
+	}
+	return slices.DeleteFunc(xslices.Distinct(ids), func(id string) bool {
+		_, listed := m.find(id)
+		return listed
+	})
 }
 
 // forgetEverywhere makes the nodes forget a dead member, and returns the names of those that it has not reached. Gossip spreads

@@ -130,8 +130,6 @@ type leaderLink struct {
 	matched, received time.Time
 }
 
-func newLeaderLink() *leaderLink { return &leaderLink{matched: time.Now(), received: time.Now()} }
-
 // receiving records a step of a large call.
 func (l *leaderLink) receiving() {
 	l.mu.Lock()
@@ -168,7 +166,8 @@ func (t *transport) repeatHeartbeat(i *instance) {
 
 // Silence returns for how long no leader has replicated its log to this node, and for how long no new entries have
 // arrived. A leader replicates several times a second, even without new entries; its heartbeats alone don't count. Both
-// times are 0 on the leader, and short while a large call is arriving.
+// times are 0 on the leader, and short while a large call is arriving. After a start, they are very long until a leader
+// replicates, which can take ten seconds if it has failed to reach this node before.
 func (r *Raft) Silence() (replication, entries time.Duration) {
 	if i := r.instance(); i != nil && i.raft.State() == raft.Leader {
 		return 0, 0

@@ -43,7 +43,7 @@ func TestSlowLinks(t *testing.T) {
 			term uint64
 			slow bool
 		}{{400 * time.Millisecond, 1, false}, {401 * time.Millisecond, 1, true}, {4*time.Second - 1, 1, true}, {4 * time.Second, 1, false}, {time.Second, 2, false}} {
-			l := newLeaderLink()
+			l := new(leaderLink)
 			l.accepted(&raft.AppendEntriesRequest{Term: 1}, time.Second)
 			elapse(row.gap)
 			l.accepted(&raft.AppendEntriesRequest{Term: row.term}, time.Second)

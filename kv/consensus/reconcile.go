@@ -16,6 +16,8 @@ const (
 	// replaceAfter is how long a voter must have been dead before it is replaced. Other systems replace voters
 	// earlier and flap (hashicorp/consul #6793, rqlite #1293).
 	replaceAfter = time.Minute
+	// replaceStoppedAfter applies to a voter that has announced its stop, which is no false alarm. It is longer than a restart.
+	replaceStoppedAfter = 10 * time.Second
 )
 
 // Decide returns the next step towards the voters that a cluster should have, and the reason. ok is false if
@@ -36,7 +38,7 @@ func Decide(s Standing) (step Change, why string, ok bool) {
 	}
 	for _, rule := range []func() (Change, string, bool){
 		d.replaceLeader, d.addressMoved, d.removeLearner, d.removeVoter,
-		d.promote, d.dropUselessVote, d.removeSurplusVoter, d.shrinkToOne, d.addLearner, d.removeSurplusLearner, d.balanceRegions,
+		d.promote, d.replaceStopped, d.dropUselessVote, d.removeSurplusVoter, d.shrinkToOne, d.addLearner, d.removeSurplusLearner, d.balanceRegions,
 	} {
 		if step, why, ok = rule(); ok {
 			return step, why, true
@@ -157,6 +159,18 @@ func (d *decider) promote() (Change, string, bool) {
 	// One more voter would make the quorum larger, and its failure could then stop writes.
 	if v, ok := d.failed(); ok && v.health == dead {
 		return dropVote(v, ready[0].Server+" is ready to replace it")
+	}
+	return noStep()
+}
+
+// replaceStopped frees the vote of a stopped node for a learner, so that the next node can stop too.
+func (d *decider) replaceStopped() (Change, string, bool) {
+	v, ok := d.failed()
+	if !ok || !v.Stopped || v.Since < replaceStoppedAfter {
+		return noStep()
+	}
+	if ready := d.ready(readyAfter); len(ready) > 0 {
+		return dropVote(v, ready[0].Server+" is ready to replace it after its stop")
 	}
 	return noStep()
 }

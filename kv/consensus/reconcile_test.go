@@ -26,6 +26,7 @@ import (
 //	edge     may not vote
 //	demoted  an operator has removed its vote
 //	left     has left
+//	stopped  has announced its stop
 //	id=x     its server id in the membership, if it differs from the configuration
 //	at=x     its address in the membership, if it differs from the configuration
 //	level=2  its feature level
@@ -54,6 +55,8 @@ func standing(t *testing.T, state string) consensus.Standing {
 				m.Behind = true
 			case name == "demoted":
 				m.Demoted = true
+			case name == "stopped":
+				m.Stopped = true
 			case name == "left":
 				m.Left, m.Alive = true, false
 			case name == "gone":
@@ -101,6 +104,10 @@ func standing(t *testing.T, state string) consensus.Standing {
 func TestDecide(t *testing.T) {
 	for _, row := range []struct{ name, state, want string }{
 		{"one node", "a+", ""},
+		{"restarting voter keeps its vote", "a+, b+, c+ !9s stopped, d-", ""},
+		{"stopped voter makes room for a learner", "a+, b+, c+ !10s stopped, d-", "demote c"},
+		{"learner gets the stopped voter's vote", "a+, b+, c- !10s stopped, d-", "promote d"},
+		{"stopped voter stays without a ready learner", "a+, b+, c+ !30s stopped, d- behind", ""},
 		{"second node becomes a learner", "a+, b", "add learner b"},
 		{"voter and learner: done", "a+, b-", ""},
 		{"two voters become one", "a+, b+", "demote b"},

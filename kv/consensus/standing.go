@@ -21,6 +21,8 @@ type Member struct {
 	Since time.Duration
 	// Left means that the node announced that it leaves, or was removed. A silent node counts as dead instead.
 	Left bool
+	// Stopped means that the node is not alive, and has announced its stop.
+	Stopped bool
 	// Broken means that the node is alive but can't take part in raft because of its disk or its log. It is not
 	// added, or it is removed if it is a learner. If it is a voter, it counts as unhealthy.
 	Broken bool

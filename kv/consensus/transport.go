@@ -75,7 +75,7 @@ type transport struct {
 func newTransport(s *streams, watch *watchdog, resolve func(string) (string, bool), log *slog.Logger) *transport {
 	t := &transport{
 		streams: s, calls: make(chan raft.RPC), watch: watch, resolve: resolve, log: log, peers: newPeers(),
-		heartbeat: DefaultHeartbeat, leader: newLeaderLink(),
+		heartbeat: DefaultHeartbeat, leader: new(leaderLink),
 		heartbeats: heartbeats{pending: map[heartbeatTo]*heartbeatCall{}},
 	}
 	s.onSending = func(server string) { t.peers.responded(raft.ServerID(server), true) }

@@ -1,0 +1,68 @@
+package agenttest_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"grapevine/agent/agenttest"
+	"grapevine/agent/api"
+	"grapevine/internal/testing/testutil"
+)
+
+func TestWritesOutlastTwoVotersThatStopInTurn(t *testing.T) {
+	testutil.Slow(t)
+	simulate(t, 5, 0, func(t *testing.T, s *agenttest.Simulation) {
+		s.AwaitVoters(3)
+		<-time.After(15 * time.Second)
+		for range 2 {
+			s.AwaitLeader(10 * time.Second).Stop()
+			<-time.After(20 * time.Second)
+		}
+		s.AwaitLeader(10*time.Second).MustSet("app/after", "1")
+	})
+}
+
+// Raft's leader retries a voter that was away only every ten seconds. The voter serves its old routes meanwhile.
+func TestReturningVoterCatchesUpAtOnce(t *testing.T) {
+	testutil.Slow(t)
+	simulate(t, 3, 0, func(t *testing.T, s *agenttest.Simulation) {
+		s.AwaitVoters(3)
+		voter := s.Nodes[2]
+		for _, away := range []time.Duration{25 * time.Second, 30 * time.Second, 35 * time.Second} {
+			voter.Stop()
+			<-time.After(away)
+			s.Nodes[0].MustSet("app/away", away.String())
+			voter.Start()
+			voter.Await("the missed change", time.Second, func() bool { return voter.Get("app/away") == away.String() })
+			<-time.After(15 * time.Second)
+		}
+	})
+}
+
+func TestMissingVoterIsNamedAfterRestarts(t *testing.T) {
+	testutil.Slow(t)
+	simulate(t, 3, 0, func(t *testing.T, s *agenttest.Simulation) {
+		s.AwaitVoters(3)
+		rest, missing := s.Nodes[:2], s.Nodes[2]
+		missing.Crash()
+		<-time.After(2 * time.Minute)
+		for _, n := range rest {
+			n.Stop()
+			n.Start()
+			<-time.After(20 * time.Second)
+		}
+		isNamed := func(n *agenttest.Simulated) bool {
+			absent, _ := n.Cluster.AbsentGateways()
+			listed := slices.ContainsFunc(n.Cluster.Members(), func(m api.Member) bool { return m.Node == missing.Name && m.Status == api.StatusDead })
+			return listed && len(absent) == 1
+		}
+		s.AwaitAll("the voter is named", time.Second, isNamed)
+		ctx, cancel := within(20 * time.Second)
+		defer cancel()
+		if err := rest[0].Cluster.ForceLeave(ctx, missing.Name, false); err != nil {
+			t.Fatal(err)
+		}
+		s.AwaitAll("it is gone", 10*time.Second, func(n *agenttest.Simulated) bool { return len(n.Cluster.Members()) == 2 })
+	})
+}
