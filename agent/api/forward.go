@@ -10,6 +10,7 @@ import (
 	"grapevine/agent/access"
 	"grapevine/internal/keyscope"
 	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 )
 
 // These names are only used in requests from other nodes (Peers).
@@ -33,10 +34,39 @@ func (a *API) remoteNode(c *operation.Call) (http.Handler, error) {
 		return nil, err
 	case m.Self:
 		return nil, nil
-	case c.Listener == Peers:
+	case mayRelay(c) && c.Listener != Peers:
+		return a.askAroundBrokenLink(m.ID)
+	case !mayRelay(c) && c.Listener == Peers:
 		return nil, operation.CodeLoop.Errorf("node %q: %s received the request from another node and does not forward it again", node, a.BareNode().Name)
 	}
 	return a.Cluster.Ask(m.ID)
+}
+
+// mayRelay reports whether a request may pass through a third node. Its receiver then can't tell which node has sent it, so
+// that is only allowed for the question with which a maintenance waits for all nodes.
+func mayRelay(c *operation.Call) bool {
+	return c.R.Method == http.MethodGet && c.R.URL.Path == endpoint.ListMaintenance.Path
+}
+
+// askAroundBrokenLink is like Cluster.Ask, but goes through a third node if this one can't reach the node.
+func (a *API) askAroundBrokenLink(node string) (http.Handler, error) {
+	via := ""
+	if links, ok := a.Cluster.(interface{ Detour(string) string }); ok {
+		via = links.Detour(node)
+	}
+	if via == "" {
+		return a.Cluster.Ask(node)
+	}
+	third, err := a.Cluster.Ask(via)
+	if err != nil {
+		return nil, err
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		query := r.URL.Query()
+		query.Set("node", node)
+		r.URL.RawQuery = query.Encode()
+		third.ServeHTTP(w, r)
+	}), nil
 }
 
 // forward sends a request to another node. That node doesn't repeat the listener's checks, and trusts the author

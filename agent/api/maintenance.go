@@ -2,7 +2,9 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"path"
 	"slices"
@@ -215,7 +217,7 @@ func (a *API) runningMaintenance(c *operation.Call, change MaintenanceChange) (n
 		switch {
 		case m.State != gateway.MaintenanceOn:
 		case change.On && isChanged && m.Scope == gateway.ScopeAll:
-			notices = append(notices, a.removedFields(kv.Key(key), change.Value)...)
+			notices = slices.Concat(notices, replacedWindow(key, m, change.Value), a.removedFields(kv.Key(key), change.Value))
 		case change.On && isChanged:
 			notices = append(notices, spec.Fault{Key: key, Problem: "this replaces the node's running maintenance, including its end and its page"})
 		case !change.On && !isChanged && overlaps:
@@ -227,6 +229,30 @@ func (a *API) runningMaintenance(c *operation.Call, change MaintenanceChange) (n
 		}
 	}
 	return notices
+}
+
+// replacedWindow returns a notice if a value seems to be for other work than the running maintenance, or ends earlier.
+func replacedWindow(key string, running gateway.MaintenanceStatus, value []byte) []spec.Fault {
+	next := readWindow(key, value)
+	endsEarlier := !next.Until.IsZero() && (running.Until == nil || next.Until.Before(*running.Until))
+	if next.Reason == running.Reason && !endsEarlier {
+		return nil
+	}
+	end := "it is switched off"
+	if running.Until != nil {
+		end = running.Until.Format(time.RFC3339)
+	}
+	const text = "this replaces the running maintenance of %s (reason %q), which was to last until %s; when yours ends, requests are served again"
+	return []spec.Fault{{Key: key, Problem: fmt.Sprintf(text, cmp.Or(running.By, "an unknown user"), running.Reason, end)}}
+}
+
+// readWindow returns the zero value unless a key has a valid maintenance.
+func readWindow(key string, value []byte) spec.Maintenance {
+	decoded, err := spec.DecodeStored(key, value)
+	if m, ok := decoded.Value.(*spec.Maintenance); ok && err == nil {
+		return *m
+	}
+	return spec.Maintenance{}
 }
 
 func (a *API) noMaintenance(cluster string) error {

@@ -164,6 +164,9 @@ func TestMaintenanceNamesTheRunningOnes(t *testing.T) {
 		{"PUT", "/shop?for=30m", page, ""},
 		{"PUT", "/shop?for=1h", page, ""},
 		{"PUT", "/shop", "", "removed: body, until"},
+		{"PUT", "/shop?for=1h", "", "was to last until it is switched off"},
+		{"PUT", "/shop?for=2h", `{"enabled":true,"reason":"restore"}`, `(reason "")`},
+		{"PUT", "/shop?for=3h", `{"enabled":true,"reason":"nightly"}`, `(reason "restore")`},
 		{"PUT", "/shop?local=1", page, ""},
 		{"PUT", "/shop?local=1", "", "replaces the node's running maintenance"},
 		{"DELETE", "/shop", "", "agent maintenance off shop --local"},
@@ -178,6 +181,24 @@ func TestMaintenanceNamesTheRunningOnes(t *testing.T) {
 		got := want[api.MaintenanceChange](t, n.socket.do(step.method, "/v1/maintenance"+step.target, step.body), 200).Notices
 		if len(got) != min(len(step.notice), 1) || !strings.Contains(fmt.Sprint(got), step.notice) {
 			t.Errorf("%s %s: got the notices %v, want %q", step.method, step.target, got, step.notice)
+		}
+	}
+}
+
+func TestRollbackNamesTheMaintenancesThatItSwitches(t *testing.T) {
+	n := startNode(t)
+	n.put("gateway/maintenance", `{"enabled":true,"until":"2020-01-01T00:00:00Z"}`)
+	n.put("gateway/maintenance", `{"enabled":true}`)
+	n.put("gateway/maintenance", `{"enabled":true,"reason":"deploy"}`)
+	for _, step := range []struct{ query, notice string }{
+		{"to=2", ""},
+		{"to=1&dryRun=1", "this ends the running maintenance gateway/maintenance"},
+		{"to=1", "this ends the running maintenance"},
+		{"to=3&dryRun=1", "this begins the maintenance gateway/maintenance"},
+	} {
+		got := fmt.Sprint(want[api.Restored](t, n.socket.do("POST", "/v1/rollback?"+step.query, ""), 200).Notices)
+		if !strings.Contains(got, step.notice) || (step.notice == "" && got != "[]") {
+			t.Errorf("%s: got the notices %s, want %q", step.query, got, step.notice)
 		}
 	}
 }

@@ -154,6 +154,7 @@ func (r *restoration) plan(wanted iter.Seq[kv.Entry], box *secrets.Box) error {
 			errs.take(string(change.Key), r.prepare(change.After, box))
 		}
 	}
+	r.noticeMaintenances()
 	r.abortCanary()
 	r.cancelUndo()
 	r.txns = restore.Transactions(r.changes)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/kv/gossip"
 )
 
 // Ask: see api.Cluster.
@@ -48,6 +49,27 @@ func (n *Node) Ask(node string) (http.Handler, error) {
 			api.RefuseAsked(w, r, err)
 		},
 	}, nil
+}
+
+// relayLevel is the first feature level whose nodes pass on another node's question.
+const relayLevel = 6
+
+// Detour returns the id of a random node to ask in place of one that doesn't respond to this node. It returns "" if no such
+// problem is known, or if no node can help.
+func (n *Node) Detour(node string) string {
+	m := n.member.Load()
+	if m == nil {
+		return ""
+	}
+	troubled := m.links.current().troubled
+	if !troubled[gossip.NodeID(node)].isSilent() {
+		return ""
+	}
+	facts := n.facts().of
+	via, _ := anyOf(slices.DeleteFunc(m.others(), func(other gossip.Member) bool {
+		return other.ReadOnly || other.NoGateway || troubled[other.ID].isSilent() || facts[string(other.ID)].Level < relayLevel
+	}))
+	return string(via.ID)
 }
 
 // Certificates: see api.Cluster.

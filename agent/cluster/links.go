@@ -49,6 +49,8 @@ type trouble struct {
 	isBehind bool // otherwise it doesn't respond
 }
 
+func (t trouble) isSilent() bool { return !t.since.IsZero() && !t.isBehind }
+
 // inbound says whether other nodes can connect to this one.
 type inbound struct {
 	checked time.Time
@@ -76,8 +78,7 @@ func (l *links) watch(ctx context.Context) {
 		others := l.m.others()
 		next.troubled = l.checkOthers(ctx, others, next.troubled)
 		others = slices.DeleteFunc(others, func(other gossip.Member) bool {
-			t := next.troubled[other.ID]
-			return other.ReadOnly || !t.since.IsZero() && !t.isBehind
+			return other.ReadOnly || next.troubled[other.ID].isSilent()
 		})
 		next.inbound = l.checkInbound(ctx, others, next.inbound)
 		next.detour = l.findDetour(ctx, others, next)

@@ -75,7 +75,7 @@ func Unanswered[T interface{ base() NodeAnswer }](s *Session, answers []T) error
 	return Failed("%d of %d nodes did not answer", silent, len(answers))
 }
 
-// Gateways returns the names of the nodes that run a gateway.
+// Gateways returns the names of the nodes that run a gateway. It returns the id of a live node whose name is ambiguous.
 func (s *Session) Gateways() (live, dead []string, err error) {
 	var list api.MemberList
 	if err := s.Get(endpoint.ListMembers, &list); err != nil {
@@ -85,7 +85,11 @@ func (s *Session) Gateways() (live, dead []string, err error) {
 		switch {
 		case m.NoGateway:
 		case m.Status == api.StatusAlive, m.Status == api.StatusSuspect:
-			live = append(live, m.Node)
+			name := m.Node
+			if _, err := api.FindMember(list.Members, name); err != nil {
+				name = m.ID
+			}
+			live = append(live, name)
 		case m.Status == api.StatusDead:
 			dead = append(dead, m.Node)
 		}

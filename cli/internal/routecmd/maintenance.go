@@ -2,6 +2,7 @@ package routecmd
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
+	"grapevine/internal/peer"
 )
 
 var Maintenance = command.Command{Name: "maintenance", OnNode: true, Usage: "reject requests during a maintenance window", Subcommands: []command.Command{
@@ -160,7 +162,36 @@ func runMaintenanceOff(s *command.Session) error {
 	if err != nil {
 		return err
 	}
-	return changeMaintenance(s, r)
+	err = changeMaintenance(s, r)
+	if !s.Bool("local") && (err == nil || command.IsNotFound(err)) {
+		sayLocalWindows(s)
+	}
+	return err
+}
+
+// localWindowsTimeout keeps a node that doesn't respond from delaying the command.
+const localWindowsTimeout = 2 * time.Second
+
+// sayLocalWindows names the nodes whose own maintenance still rejects the cluster's requests, as far as they respond.
+func sayLocalWindows(s *command.Session) {
+	nodes, _, err := s.Gateways()
+	if err != nil || len(nodes) < 2 { // the response to the change has named those of its own node
+		return
+	}
+	ctx, cancel := context.WithTimeout(s.Context, localWindowsTimeout)
+	defer cancel()
+	lists := peer.Map(nodes, idleCalls, func(node string) (list api.MaintenanceList) {
+		_ = s.Agent.Fetch(ctx, command.Request{Endpoint: endpoint.ListMaintenance, Query: url.Values{"node": {node}}}, &list)
+		return list
+	})
+	for i, list := range lists {
+		for _, m := range maintenanceOf(s.Arg(), list.Maintenance) {
+			if m.Scope == gateway.ScopeNode && m.State == gateway.MaintenanceOn {
+				off := strings.TrimSpace("agent maintenance off " + m.Cluster)
+				s.Say("notice: node %s still rejects requests; end its own maintenance with %s --local --node %[1]s", nodes[i], off)
+			}
+		}
+	}
 }
 
 func changeMaintenance(s *command.Session, r command.Request) error {

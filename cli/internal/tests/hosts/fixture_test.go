@@ -97,13 +97,19 @@ func (n *node) run(flags ...string) *node {
 
 func (n *node) runProgram(program string, flags ...string) *node {
 	n.t.Helper()
-	command := []string{program, "run", "--data-dir", n.dir, "--node", n.name(), "--http", ":" + n.port, "--gossip", "0.0.0.0:7946"}
-	n.agent = start(n.t, n.Host, append(command, flags...)...)
+	n.launch([]string{program}, flags...)
 	testutil.Eventually(n.t, n.name()+" is ready", func() bool {
 		status, _ := fetch(n.url("/ready"))
 		return status == http.StatusOK
 	})
 	return n
+}
+
+// launch starts the agent without waiting for it.
+func (n *node) launch(program []string, flags ...string) {
+	n.t.Helper()
+	command := append(program, "run", "--data-dir", n.dir, "--node", n.name(), "--http", ":"+n.port, "--gossip", "0.0.0.0:7946")
+	n.agent = start(n.t, n.Host, append(command, flags...)...)
 }
 
 func (n *node) name() string { return "host-" + strings.TrimPrefix(n.IP, "192.0.2.") + "-" + n.port }
@@ -121,8 +127,8 @@ func startCluster(t *testing.T, network *hosttest.Network, size int) []*node {
 	return nodes
 }
 
-func (n *node) token() string {
-	_, rest, _ := strings.Cut(n.cli("token", "join"), "gvt1.")
+func (n *node) token(flags ...string) string {
+	_, rest, _ := strings.Cut(n.cli(append([]string{"token", "join"}, flags...)...), "gvt1.")
 	return "gvt1." + strings.Fields(rest)[0]
 }
 
@@ -140,6 +146,24 @@ func (n *node) cli(args ...string) string {
 		n.t.Fatalf("agent %s on %s: %v: %s", args, n.IP, err, output)
 	}
 	return string(output)
+}
+
+func (n *node) wantOutput(want string, args ...string) {
+	n.t.Helper()
+	if got := n.cli(args...); !strings.Contains(got, want) {
+		n.t.Errorf("agent %s printed %q, want %q", args, got, want)
+	}
+}
+
+// awaitOutput repeats a command until it prints a text, whatever its exit code is.
+func (n *node) awaitOutput(want string, args ...string) {
+	n.t.Helper()
+	command := n.command(args...)
+	testutil.Eventually(n.t, n.name()+" says "+want, func() bool {
+		time.Sleep(time.Second)
+		output, _ := n.Command(command[0], command[1:]...).CombinedOutput()
+		return strings.Contains(string(output), want)
+	})
 }
 
 // announce announces a program at the path /ROUTE.

@@ -1,0 +1,34 @@
+//go:build linux
+
+package hosts
+
+import (
+	"testing"
+
+	"grapevine/internal/testing/hosttest"
+)
+
+func TestWaitIdleWithABrokenLinkAndASharedName(t *testing.T) {
+	t.Parallel()
+	hosttest.Run(t, func(network *hosttest.Network) {
+		nodes := startCluster(t, network, 2) // the first is the only voter
+		token := nodes[0].token("--role", "edge")
+		twin := newNode(t, network.Add()).run("--join", token, "--node", nodes[0].name())
+		nodes[1].awaitOutput(twin.IP, "members")
+		twin.Configure("route add blackhole " + nodes[1].IP)
+		nodes[1].wantOutput("no requests in flight on 3 nodes", "maintenance", "on", "--yes", "--wait-idle", "--timeout", "1m")
+	})
+}
+
+func TestOffNamesTheLocalWindowOfAnotherNode(t *testing.T) {
+	t.Parallel()
+	hosttest.Run(t, func(network *hosttest.Network) {
+		nodes := startCluster(t, network, 2)
+		nodes[1].cli("maintenance", "on", "--yes", "--local")
+		nodes[0].cli("maintenance", "on", "--yes")
+		nodes[0].awaitOutput("agent maintenance off --local --node "+nodes[1].name(), "maintenance", "off", "--dry-run")
+		nodes[0].cli("maintenance", "off", "--local", "--node", nodes[1].name())
+		nodes[0].cli("maintenance", "off")
+		nodes[1].await("/", "no_route")
+	})
+}
