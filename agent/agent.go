@@ -293,6 +293,7 @@ func (a *Agent) load(file *spec.File) (err error) {
 		Region: a.settings.region, NeighborRegions: a.settings.neighbors, FileRoots: a.settings.staticRoots, SocketRoots: a.settings.socketRoots,
 		Listeners: a.settings.named.flags, HasListener: a.clusterHasListener, MaxMetricIDs: a.settings.maxMetricIDs,
 		CacheSize:      a.settings.cacheSize,
+		LacksRoutes:    a.lacksRoutes,
 		AllowsListener: func(address spec.ListenerURL) error { return a.named.Allows(address) },
 		OnSwap: func(t *gateway.Table) {
 			if a.logs.follow(t.Logging()); a.followsListeners.Load() {

@@ -1,7 +1,9 @@
 package agent
 
 import (
+	"bytes"
 	"context"
+	"os"
 	"sync"
 
 	"grapevine/agent/announcing"
@@ -43,7 +45,24 @@ func (a *Agent) openLeases(file *spec.File) error {
 	a.leases = announcing.New(o)
 	a.policy = announcePolicy{store: a.store, leases: a.leases, warn: a.logger.Warn}
 	a.policy.setStatic(file)
+	if a.noteBoot() {
+		a.leases.WithdrawLocal()
+	}
 	return nil
+}
+
+// localBoot is the name of the local value with the kernel's boot id at the agent's last start. It is of feature level 6.
+const localBoot = "host/boot"
+
+// noteBoot stores the boot id, and reports whether it has changed. Only Linux has one.
+func (a *Agent) noteBoot() (rebooted bool) {
+	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	former, known := a.store.Local(localBoot)
+	if err != nil || bytes.Equal(boot, former) {
+		return false
+	}
+	_ = a.store.SetLocal(localBoot, boot) // a node must start with a failing disk, which it reports by itself
+	return known
 }
 
 // localGateway implements announcing.Gateways for a node without a cluster.

@@ -68,6 +68,14 @@ func (a *Agent) waiting() string {
 	return why
 }
 
+// lacksRoutes reports whether the node still waits for its first copy of the cluster's data.
+func (a *Agent) lacksRoutes() bool {
+	if a.cluster == nil || a.synced.Load() {
+		return false
+	}
+	return a.cluster.Joining() || (a.cluster.Lacking() && time.Since(a.entered) < lostGrace)
+}
+
 // lostGrace is how long a node that has lost its store waits until it finds another node. The others may need some seconds
 // to find it. If there are none, the node then serves what it has, such as its static routes.
 const lostGrace = time.Minute

@@ -272,6 +272,10 @@ const noRoute = "No route matches this host and path."
 
 // failUnmatched responds to a request without a route.
 func (t *Table) failUnmatched(x *exchange.Exchange, found match) {
+	if lacks := t.gateway.options.LacksRoutes; lacks != nil && lacks() {
+		failure.Unavailable(x, errcode.NotReady, "This node has not received the routes of its cluster yet.")
+		return
+	}
 	if len(found.allow) == 0 {
 		// Accept the preflight, so that the browser sends the request and the page sees the 404.
 		if !t.cors.Answer(x) {

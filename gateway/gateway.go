@@ -85,6 +85,9 @@ type Options struct {
 	RefreshKeys keyset.Refresh
 	// Waiting returns why other parts of the program are not ready yet, or ""; nil: they are always ready.
 	Waiting func() string
+	// LacksRoutes reports whether the store has yet to receive its configuration. Requests without a route then get 503
+	// instead of 404. It may be nil.
+	LacksRoutes func() bool
 	// Steps are the custom steps that routes can select.
 	Steps []StepFactory
 	// Listeners are addresses of named listeners. They have precedence over those in Static and in the store. The

@@ -61,11 +61,21 @@ func (m *member) alarms(alarms *finding.Alarms) {
 		}
 	}
 	m.n.formingAlarms(alarms)
+	m.refoundedAlarm(alarms)
 	m.unserved(alarms)
 	m.capacity.alarms(alarms)
 	m.clockAlarms(alarms)
 	m.n.addressAlarms(alarms)
 	m.expiryAlarm(alarms)
+}
+
+// refoundedAlarm reports a node that has probably lost its data directory, and has then founded a new cluster.
+func (m *member) refoundedAlarm(alarms *finding.Alarms) {
+	lasting, host := m.mux.Rejected()
+	if lasting >= troubleAfter && m.n.o.Join == nil && len(m.members()) == 1 {
+		alarms.Add("cluster_not_formed", "if it belongs to that cluster, restart it with --join TOKEN --adopt; otherwise run agent force-leave there",
+			"this node has founded its own cluster, but a node at %s expects a member of another cluster at this address", host)
+	}
 }
 
 // unsentAlarm is how long a snapshot may fail to reach a node before an alarm is raised.

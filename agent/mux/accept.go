@@ -133,6 +133,7 @@ func (m *Mux) refused(raw net.Conn, p *place, err error) {
 	if m.life.Err() != nil || errors.Is(err, io.EOF) {
 		return
 	}
+	m.noteRejection(raw.RemoteAddr(), err)
 	if p.evicted() {
 		err = fmt.Errorf("closed to make room for other handshakes: %w", err)
 	}

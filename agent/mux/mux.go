@@ -65,6 +65,7 @@ type Mux struct {
 	conns     map[*conn]struct{}
 	accepted  map[string]int  // number of accepted conns by node
 	dropped   map[string]bool // nodes that were revoked
+	rejected  rejections
 }
 
 // New returns a Mux, which closes the listener and the packet connection in Close. It accepts nothing before

@@ -1,0 +1,34 @@
+package announcing
+
+import (
+	"net/netip"
+
+	"grapevine/gateway/spec"
+	"grapevine/internal/feature/hostlocal"
+)
+
+// WithdrawLocal withdraws the instances from before the agent's start that ran on this host. Call it after a reboot, which has
+// ended their programs: their ports may now belong to a program that is still starting, or to another one. Draining instances
+// stay, so that an operator's drain does.
+func (l *Leases) WithdrawLocal() {
+	for _, key := range l.o.Own.Pending() {
+		instance, entry := l.stored(key)
+		if instance != nil && !entry.Own.Draining && l.isOnThisHost(instance.Address) {
+			_ = l.o.Own.Withdraw(key) // withdrawing can't fail
+			l.o.Logger.Info("instance is withdrawn", "key", string(key), "reason", "its host has rebooted")
+		}
+	}
+}
+
+func (l *Leases) isOnThisHost(address spec.Address) bool {
+	_, isSocket := address.Socket()
+	if l.o.IsLocal == nil || isSocket || hostlocal.IsLoopback(address) {
+		return true
+	}
+	ip, err := netip.ParseAddr(address.Hostname())
+	if err != nil {
+		return false
+	}
+	isLocal, _ := l.o.IsLocal(ip) // in doubt, the instance stays until the node gives up on its client
+	return isLocal
+}
