@@ -225,7 +225,7 @@ func (w *wrapper) drainFirst(a *announce.Announcer) {
 	ctx, cancel := context.WithTimeout(context.Background(), w.Wrapping.drain)
 	defer cancel()
 	if _, err := a.Drain(ctx); err != nil {
-		w.Config.Logger.Warn("not all gateways have confirmed the drain; continuing", "err", err)
+		w.Config.Logger.Warn("not all gateways have confirmed the drain; continuing; if requests need more time, raise --drain", "err", err)
 	}
 }
 

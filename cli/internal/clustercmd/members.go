@@ -149,8 +149,8 @@ func runJoin(s *command.Session) error {
 
 var Leave = command.Command{
 	Name: "leave", Usage: "remove this node from the cluster, and stop its agent",
-	Description: "A voter hands over its vote first. To return, the node needs a new join token. On a terminal, the command asks for\n" +
-		"confirmation.",
+	Description: "A voter hands over its vote first. The node returns if it is started with --join. Without that flag, it serves its\n" +
+		"last configuration alone, so take it out of your load balancer. On a terminal, the command asks for confirmation.",
 	Flags: []command.Flag{
 		command.YesFlag,
 	},

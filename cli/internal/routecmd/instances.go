@@ -69,9 +69,9 @@ func runInstancesList(s *command.Session) error {
 	err := command.PrintNamedTable(s, list.Instances, name, instanceTable(list.Instances, time.Now()), "no instances are announced")
 	advised := ""
 	for _, i := range list.Instances {
-		if i.Advice != "" && i.Route != advised && s.Out.Format == command.FormatTable {
+		if advice := i.advice(); advice != "" && i.Route != advised && s.Out.Format == command.FormatTable {
 			advised = i.Route
-			s.Say("service %s: %s", i.Route, i.Advice)
+			s.Say("service %s: %s", i.Route, advice)
 		}
 	}
 	for _, service := range list.Services {
@@ -95,6 +95,13 @@ type listedInstance struct {
 	api.Instance
 	Use    string `json:"use,omitempty"`
 	Weight *int   `json:"weight,omitempty"`
+}
+
+func (i listedInstance) advice() string {
+	if i.Advice == "" && i.State == "unhealthy" && i.Use == "yes" {
+		return "unhealthy instances get requests because too few are healthy; to prevent that, set panicPercent=0 in gateway/clusters/" + i.Route
+	}
+	return i.Advice
 }
 
 func instanceTable(instances []listedInstance, now time.Time) command.Table {
@@ -173,6 +180,7 @@ func runInstancesDrain(s *command.Session) error {
 	defer s.SayUnreachable(handshake.Unreachable)
 	if handshake.Confirmed == handshake.Of {
 		s.Say("%s no longer gets requests: %d of %d gateways confirmed in %s", s.Arg(), handshake.Confirmed, handshake.Of, handshake.Took)
+		s.Say("if its program restarts, it gets requests again; to keep it out, stop the program")
 		return nil
 	}
 	f := &command.Failure{Code: command.ExitWait, Outcome: command.Written, Next: "agent instances drain " + s.Arg()}

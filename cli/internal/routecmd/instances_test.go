@@ -24,3 +24,12 @@ func TestInstancesUsed(t *testing.T) {
 		}
 	}
 }
+
+func TestPanicModeIsExplained(t *testing.T) {
+	for use, explained := range map[string]bool{"yes": true, "last": false, "no": false} {
+		advice := listedInstance{Instance: api.Instance{Route: "shop", State: "unhealthy"}, Use: use}.advice()
+		if strings.Contains(advice, "panicPercent=0 in gateway/clusters/shop") != explained {
+			t.Errorf("used %s: %q", use, advice)
+		}
+	}
+}
