@@ -10,16 +10,20 @@ import (
 	"grapevine/internal/testing/testutil"
 )
 
-func TestWritesOutlastTwoVotersThatStopInTurn(t *testing.T) {
+func TestWritesOutlastVotersThatStopInTurn(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, 5, 0, func(t *testing.T, s *agenttest.Simulation) {
 		s.AwaitVoters(3)
+		edge := s.Add().Joins(s.Nodes[0].Token("edge")).Start()
 		<-time.After(15 * time.Second)
-		for range 2 {
+		for range 3 {
 			s.AwaitLeader(10 * time.Second).Stop()
 			<-time.After(20 * time.Second)
 		}
-		s.AwaitLeader(10*time.Second).MustSet("app/after", "1")
+		edge.MustSet("app/after", "1")
+		if got := edge.Cluster.Standing(); got.Reachable != 2 || got.Voters != 3 {
+			t.Errorf("the edge counts %d of %d voters, want 2 of 3", got.Reachable, got.Voters)
+		}
 	})
 }
 

@@ -24,9 +24,15 @@ func (n *Node) Standing() api.Standing {
 	}
 	m.alarms(&alarms)
 	voters, unreachable := m.voters()
+	reachable := len(voters) - len(unreachable)
+	count := len(voters)
+	// Gossip keeps the role of a dead voter that has been replaced. A leader proves that the reachable ones are a majority.
+	if !m.inRaft() && m.lead.answers() && reachable > 1 {
+		count = min(count, 2*reachable-1)
+	}
 	return api.Standing{
 		Cluster: m.id.Cluster().ID().String(), Leader: m.nameOf(m.lead.response().Node),
-		Voters: len(voters), Reachable: len(voters) - len(unreachable), Stale: m.lead.stale(), Alarms: alarms.Sentences(""), Findings: alarms,
+		Voters: count, Reachable: reachable, Stale: m.lead.stale(), Alarms: alarms.Sentences(""), Findings: alarms,
 	}
 }
 

@@ -180,7 +180,7 @@ func runInstancesDrain(s *command.Session) error {
 	defer s.SayUnreachable(handshake.Unreachable)
 	if handshake.Confirmed == handshake.Of {
 		s.Say("%s no longer gets requests: %d of %d gateways confirmed in %s", s.Arg(), handshake.Confirmed, handshake.Of, handshake.Took)
-		s.Say("if its program restarts, it gets requests again; to keep it out, stop the program")
+		s.Say("if its program restarts, it can get requests again; to keep it out, stop the program")
 		return nil
 	}
 	f := &command.Failure{Code: command.ExitWait, Outcome: command.Written, Next: "agent instances drain " + s.Arg()}
