@@ -48,6 +48,20 @@ func TestDeploys(t *testing.T) {
 	}
 }
 
+func TestRestartedNodeAgreesThatAFileHasTakenOver(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
+		d := newDeploys(t, 31)
+		if d.options.Static.Routes["shop"] == nil || d.versions[0].RequireAuth {
+			t.Fatal("choose a seed with a file's route and an open service")
+		}
+		d.versions = d.versions[:1]
+		for _, action := range []string{"start", "drain", "maintenance", "wait", "restart"} {
+			d.act(action)
+			d.AwaitEqual(time.Minute)
+		}
+	})
+}
+
 // shopVersion is a definition of the service. The highest version wins the election.
 type shopVersion struct {
 	Version     string   `json:"version"`

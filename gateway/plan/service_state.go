@@ -173,8 +173,9 @@ func (p *planner) collectHistory(f, before *Fleet, stored serviceRecord) {
 	var own, all bool
 	s.endOfOwn, own = p.maintenanceEnd(f.ID)
 	s.endOfAll, all = p.maintenanceEnd("")
-	// If a file's route has taken over, the maintenance is meant for that route.
-	s.maintained = own && f.elected != nil && (stored.Maintained || !p.before.servesFromFile(f.ID))
+	// If a file's route has taken over, the maintenance is meant for that route. A starting node infers that from the missing record.
+	fromFile := p.before.servesFromFile(f.ID) || (before.facts == nil && p.Static.Routes[f.ID] != nil)
+	s.maintained = own && f.elected != nil && (stored.Maintained || !fromFile)
 	s.allMaintained = all && (before.route != nil || stored.Maintained)
 	if before.keeps == keepPausedRoute && !s.hasDestinations && !s.maintained && !s.allMaintained {
 		f.since = p.now
