@@ -114,6 +114,9 @@ func TestSilenceIgnoresHeartbeats(t *testing.T) {
 			got, gotEntries := r.Silence()
 			same(t, what, []time.Duration{got, gotEntries}, []time.Duration{replication, entries})
 		}
+		forever := time.Since(time.Time{})
+		silence("after a start", forever, forever)
+		r.transport.leader.receiving()
 		for n, call := range []*raft.AppendEntriesRequest{{PrevLogEntry: 1}, {LeaderCommitIndex: 1}} {
 			elapse(time.Second)
 			r.transport.leader.accepted(call, time.Hour)
