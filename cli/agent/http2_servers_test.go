@@ -62,7 +62,9 @@ func TestHTTP2Servers(t *testing.T) {
 				p.put("config/timeouts", `{"connect":"2m","timeout":"2m","idleTimeout":"2m"}`)
 				p.put("clusters/c", secure.cluster(address))
 				p.put("routes/r", `{"path":"/{**rest}","cluster":"c"}`)
-				s.url, s.client = "http://"+p.proxy, &http.Client{Timeout: waitTimeout, Transport: &http.Transport{MaxIdleConnsPerHost: gathered}}
+				// A large body may take any time on a busy machine, as long as it makes progress.
+				transport := &http.Transport{MaxIdleConnsPerHost: gathered, ResponseHeaderTimeout: waitTimeout}
+				s.url, s.client = "http://"+p.proxy, &http.Client{Transport: transport}
 				defer s.client.CloseIdleConnections()
 				t.Run("large bodies", s.checkLargeBodies)
 				t.Run("more requests than streams", s.checkConcurrency)
