@@ -102,8 +102,8 @@ test('a destination that answers only 500 is not green', async () => {
   for (let i = 0; i < 3; i++) await viewed.get('/erring')
   await go('Clusters', 'erring')
   await shows(region('Destinations'), 'failing gw-2its last 3 responses had a 5xx status')
-  await remove(['routes/erring'])
   await go('Overview')
+  await remove(['routes/erring'])
 })
 
 test('a certificate that can’t be renewed', async () => {
