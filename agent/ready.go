@@ -70,7 +70,7 @@ func (a *Agent) waiting() string {
 
 // lacksRoutes reports whether the node still waits for its first copy of the cluster's data.
 func (a *Agent) lacksRoutes() bool {
-	if a.cluster == nil || a.synced.Load() {
+	if a.cluster == nil || a.synced.Load() || a.gateway.Table().Rev().Rev > 0 {
 		return false
 	}
 	return a.cluster.Joining() || (a.cluster.Lacking() && time.Since(a.entered) < lostGrace)
