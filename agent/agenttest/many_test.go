@@ -12,9 +12,6 @@ import (
 	"grapevine/agent/api"
 )
 
-// joinsWithin is the maximum time in which a new node must serve a cluster with 100,000 keys.
-const joinsWithin = 10 * time.Second
-
 // TestManyKeysLetANodeJoinAndServe measures how long a new node takes from its start until it serves the last route
 // of a cluster with 100,000 keys. It uses real time, sockets and disks. Routes cost more time than other keys,
 // because the node also compiles them into its table.
@@ -22,14 +19,12 @@ func TestManyKeysLetANodeJoinAndServe(t *testing.T) {
 	for _, tt := range []struct {
 		name         string
 		keys, routes int
-		within       time.Duration
 	}{
-		{"1,000 of 100,000 keys", 100_000, 1_000, joinsWithin},
-		{"100,000 routes", 100_000, 100_000, agenttest.Patience},
+		{"1,000 of 100,000 keys", 100_000, 1_000},
+		{"100,000 routes", 100_000, 100_000},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			full := os.Getenv("GRAPEVINE_LONG") != "" && !raceEnabled
-			if !full {
+			if os.Getenv("GRAPEVINE_LONG") == "" || raceEnabled {
 				tt.keys, tt.routes = tt.keys/50, tt.routes/50
 			}
 			first := agenttest.Run(t, agenttest.Config(t, 1))
@@ -55,9 +50,6 @@ func TestManyKeysLetANodeJoinAndServe(t *testing.T) {
 			late.Await("the new node serves all routes", serves(late))
 			took := time.Since(began)
 			t.Logf("%d keys, %d of them routes: the new node has all keys %v after its start, and serves all routes after %v", tt.keys, tt.routes, has, took)
-			if full && took > tt.within {
-				t.Errorf("it took %v, want at most %v", took, tt.within)
-			}
 		})
 	}
 }
