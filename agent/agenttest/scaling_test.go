@@ -2,6 +2,7 @@ package agenttest_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -24,6 +25,41 @@ func TestWritesOutlastVotersThatStopInTurn(t *testing.T) {
 		if got := edge.Cluster.Standing(); got.Reachable != 2 || got.Voters != 3 {
 			t.Errorf("the edge counts %d of %d voters, want 2 of 3", got.Reachable, got.Voters)
 		}
+	})
+}
+
+func TestFormerVotersNameTheNodesThatHaveTheirVotes(t *testing.T) {
+	testutil.Slow(t)
+	simulate(t, 5, 0, func(t *testing.T, s *agenttest.Simulation) {
+		s.AwaitVoters(3)
+		<-time.After(15 * time.Second)
+		byRole := map[string][]*agenttest.Simulated{}
+		for _, n := range s.Nodes {
+			byRole[n.Role()] = append(byRole[n.Role()], n)
+		}
+		voters, learners := byRole["voter"], byRole["learner"]
+		for _, n := range slices.Concat(voters, learners) {
+			n.Stop()
+			<-time.After(20 * time.Second)
+		}
+		for _, n := range voters {
+			n.Start()
+		}
+		namesLearners := func(text string) bool {
+			return strings.Contains(text, learners[0].Name) && strings.Contains(text, learners[1].Name)
+		}
+		first := voters[0]
+		hasAlarm := func() bool { return slices.ContainsFunc(first.Cluster.Standing().Alarms, namesLearners) }
+		first.Await("an alarm", time.Minute, hasAlarm)
+		for _, n := range voters {
+			if _, err := n.Set("app/after", "1", 5*time.Second); err == nil || !namesLearners(err.Error()) {
+				t.Errorf("a write on %s returned %v, want the names of both former learners", n.Name, err)
+			}
+		}
+		learners[0].Start()
+		s.AwaitLeader(time.Minute)
+		first.Await("the end of the alarm", time.Minute, func() bool { return first.Leader() != "" && !hasAlarm() })
+		first.MustSet("app/after", "2")
 	})
 }
 

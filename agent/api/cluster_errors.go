@@ -17,11 +17,16 @@ type NoQuorumError struct {
 	Unreachable []string
 	// Via is the name of a node that can reach Leader, although this node can't. It is "" if none is known.
 	Via string
+	// PossibleVoters are the names of nodes that are down, and may have got a vote without this node's knowledge.
+	PossibleVoters []string
 }
 
 func (e *NoQuorumError) Error() string {
 	if e.Via != "" {
 		return fmt.Sprintf("this node can't reach the leader %s; node %s can, so send the request there", e.Leader, e.Via)
+	}
+	if len(e.PossibleVoters) > 0 {
+		return "no quorum: votes may have moved to nodes that are down; start " + strings.Join(e.PossibleVoters, ", ")
 	}
 	reachable := e.Voters - len(e.Unreachable)
 	voters := fmt.Sprintf("%d of %d voters can be reached", reachable, e.Voters)

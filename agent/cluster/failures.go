@@ -118,7 +118,7 @@ func (m *member) noLeader(last error) error {
 }
 
 // withDetour adds a node that can reach the leader, if only this node can't. Gossip counts a voter as reachable if any node
-// reaches it, so withDetour also adds those that don't respond to this one.
+// reaches it, so withDetour also adds those that don't respond to this one, and the nodes that may have got a vote.
 func (m *member) withDetour(e *api.NoQuorumError) *api.NoQuorumError {
 	for _, voter := range m.otherVoters() {
 		if !m.inRaft() && m.epochs.reported(voter) == "" && len(e.Unreachable) < e.Voters && !slices.Contains(e.Unreachable, voter.Name) {
@@ -128,6 +128,7 @@ func (m *member) withDetour(e *api.NoQuorumError) *api.NoQuorumError {
 	if d := m.links.current().detour; d.via != "" {
 		e.Leader, e.Via = m.nameOf(d.leader), m.nameOf(d.via)
 	}
+	e.PossibleVoters = m.possibleVoters()
 	return e
 }
 

@@ -12,6 +12,7 @@ import (
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
 	"grapevine/kv"
+	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"
 )
 
@@ -54,6 +55,17 @@ func (m *member) unlisted(recent []kv.OwnerID) []string {
 		_, listed := m.find(id)
 		return listed
 	})
+}
+
+// names returns the names for server or node ids, also of the nodes that gossip doesn't list.
+func (m *member) names(ids []string) []string {
+	names := make([]string, len(ids))
+	for i, id := range ids {
+		node := consensus.NodeOf(id)
+		listed, _ := m.find(node)
+		names[i] = cmp.Or(listed.Name, m.n.facts().of[node].Name, node)
+	}
+	return names
 }
 
 // forgetEverywhere makes the nodes forget a dead member, and returns the names of those that it has not reached. Gossip spreads

@@ -76,15 +76,6 @@ func (r *roster) nameOf(node string) string {
 	return node
 }
 
-// names returns the names for server or node ids.
-func (r *roster) names(ids []string) []string {
-	names := make([]string, len(ids))
-	for i, id := range ids {
-		names[i] = r.nameOf(consensus.NodeOf(id))
-	}
-	return names
-}
-
 func (r *roster) nameOfAddress(address string) string {
 	for _, member := range r.members() {
 		if member.Peer == address {

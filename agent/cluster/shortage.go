@@ -43,3 +43,28 @@ func (m *member) shortageAlarm(alarms *finding.Alarms) {
 	alarms.Add("too_few_voters", "agent raft promote NODE says why a node can't become one",
 		"the cluster has too few voters: it has %d and needs %d, because %d live nodes may vote", m.voterCount(), s.wanted, s.capable).Since = s.since
 }
+
+// possibleVoters returns the names of the servers that are down, if the voters that this node knows of should be enough to elect a
+// leader but haven't. A node learns only from a leader that votes have moved while it was stopped.
+func (m *member) possibleVoters() []string {
+	if !m.inRaft() || !m.lead.stale() || m.links.current().detour.via != "" {
+		return nil
+	}
+	if voters, unreachable := m.voters(); 2*len(unreachable) >= len(voters) {
+		return nil
+	}
+	var down []string
+	for _, peer := range m.raft.Peers() {
+		if other, listed := m.find(peer.Node); !listed || !alive(other) {
+			down = append(down, peer.Node)
+		}
+	}
+	return m.names(down)
+}
+
+func (m *member) movedVotesAlarm(alarms *finding.Alarms) {
+	if down := m.possibleVoters(); len(down) > 0 {
+		alarms.Add("voters_down", "start these nodes; if they are lost, see agent raft recover --help",
+			"no leader is elected, and votes may have moved to nodes that are down: %s", firstNames(down))
+	}
+}

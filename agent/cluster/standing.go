@@ -55,6 +55,7 @@ func (m *member) alarms(alarms *finding.Alarms) {
 	m.lostFileAlarm(alarms)
 	m.lackingAlarm(alarms)
 	m.shortageAlarm(alarms)
+	m.movedVotesAlarm(alarms)
 	m.requirementsAlarm(alarms)
 	driftAlarm(alarms, m.list())
 	if m.raft != nil {
