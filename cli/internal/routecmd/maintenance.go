@@ -163,8 +163,8 @@ func runMaintenanceOff(s *command.Session) error {
 		return err
 	}
 	err = changeMaintenance(s, r)
-	if !s.Bool("local") && (err == nil || command.IsNotFound(err)) {
-		sayLocalWindows(s)
+	if !s.Bool("local") && command.IsNotFound(err) {
+		s.SayNotices(localWindows(s))
 	}
 	return err
 }
@@ -172,11 +172,11 @@ func runMaintenanceOff(s *command.Session) error {
 // localWindowsTimeout keeps a node that doesn't respond from delaying the command.
 const localWindowsTimeout = 2 * time.Second
 
-// sayLocalWindows names the nodes whose own maintenance still rejects the cluster's requests, as far as they respond.
-func sayLocalWindows(s *command.Session) {
-	nodes, _, err := s.Gateways()
-	if err != nil || len(nodes) < 2 { // the response to the change has named those of its own node
-		return
+// localWindows names the other nodes whose own maintenance still rejects the cluster's requests, as far as they respond.
+func localWindows(s *command.Session) (notices []spec.Fault) {
+	nodes, _, err := s.OtherGateways()
+	if err != nil {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(s.Context, localWindowsTimeout)
 	defer cancel()
@@ -188,16 +188,21 @@ func sayLocalWindows(s *command.Session) {
 		for _, m := range maintenanceOf(s.Arg(), list.Maintenance) {
 			if m.Scope == gateway.ScopeNode && m.State == gateway.MaintenanceOn {
 				off := strings.TrimSpace("agent maintenance off " + m.Cluster)
-				s.Say("notice: node %s still rejects requests; end its own maintenance with %s --local --node %[1]s", nodes[i], off)
+				problem := fmt.Sprintf("node %s still rejects requests; end its own maintenance with %s --local --node %[1]s", nodes[i], off)
+				notices = append(notices, spec.Fault{Problem: problem})
 			}
 		}
 	}
+	return notices
 }
 
 func changeMaintenance(s *command.Session, r command.Request) error {
 	var done api.MaintenanceChange
 	if err := s.Fetch(r, &done); err != nil {
 		return err
+	}
+	if !done.On && done.Scope == gateway.ScopeAll {
+		done.Notices = append(done.Notices, localWindows(s)...)
 	}
 	s.SayNotices(done.Notices)
 	what, state := "the whole gateway", "ended"

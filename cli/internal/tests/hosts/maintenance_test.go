@@ -3,6 +3,7 @@
 package hosts
 
 import (
+	"strings"
 	"testing"
 
 	"grapevine/internal/testing/hosttest"
@@ -27,6 +28,10 @@ func TestOffNamesTheLocalWindowOfAnotherNode(t *testing.T) {
 		nodes[1].cli("maintenance", "on", "--yes", "--local")
 		nodes[0].cli("maintenance", "on", "--yes")
 		nodes[0].awaitOutput("agent maintenance off --local --node "+nodes[1].name(), "maintenance", "off", "--dry-run")
+		nodes[0].wantOutput(`"node `+nodes[1].name()+" still rejects", "maintenance", "off", "--dry-run", "-o", "json")
+		if output := nodes[1].cli("maintenance", "off", "--dry-run"); strings.Count(output, "still rejects") != 1 {
+			t.Errorf("want one notice of the node's own maintenance, got %q", output)
+		}
 		nodes[0].cli("maintenance", "off", "--local", "--node", nodes[1].name())
 		nodes[0].cli("maintenance", "off")
 		nodes[1].await("/", "no_route")
