@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"io"
 	"net/http"
@@ -35,7 +36,7 @@ func (a *API) remoteNode(c *operation.Call) (http.Handler, error) {
 	case m.Self:
 		return nil, nil
 	case mayRelay(c) && c.Listener != Peers:
-		return a.askAroundBrokenLink(m.ID)
+		return a.askAroundBrokenLink(c.R.Context(), m.ID)
 	case !mayRelay(c) && c.Listener == Peers:
 		return nil, operation.CodeLoop.Errorf("node %q: %s received the request from another node and does not forward it again", node, a.BareNode().Name)
 	}
@@ -48,11 +49,16 @@ func mayRelay(c *operation.Call) bool {
 	return c.R.Method == http.MethodGet && c.R.URL.Path == endpoint.ListMaintenance.Path
 }
 
+// detourFinder is a Cluster that can name a node to ask in place of one that it can't reach.
+type detourFinder interface {
+	Detour(ctx context.Context, node string) string
+}
+
 // askAroundBrokenLink is like Cluster.Ask, but goes through a third node if this one can't reach the node.
-func (a *API) askAroundBrokenLink(node string) (http.Handler, error) {
+func (a *API) askAroundBrokenLink(ctx context.Context, node string) (http.Handler, error) {
 	via := ""
-	if links, ok := a.Cluster.(interface{ Detour(string) string }); ok {
-		via = links.Detour(node)
+	if links, ok := a.Cluster.(detourFinder); ok {
+		via = links.Detour(ctx, node)
 	}
 	if via == "" {
 		return a.Cluster.Ask(node)

@@ -223,7 +223,7 @@ func (a *API) runningMaintenance(c *operation.Call, change MaintenanceChange) (n
 		case !change.On && !isChanged && overlaps:
 			command := strings.TrimSpace("agent maintenance off " + m.Cluster)
 			if m.Scope == gateway.ScopeNode {
-				command += " --local on this node; agent maintenance status --all shows the other nodes"
+				command += " --local --node " + a.BareNode().Name
 			}
 			notices = append(notices, spec.Fault{Key: key, Problem: "another maintenance still rejects requests; end it with " + command})
 		}

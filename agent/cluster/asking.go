@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"net/http/httputil"
@@ -54,20 +55,27 @@ func (n *Node) Ask(node string) (http.Handler, error) {
 // relayLevel is the first feature level whose nodes pass on another node's question.
 const relayLevel = 6
 
-// Detour returns the id of a random node to ask in place of one that doesn't respond to this node. It returns "" if no such
-// problem is known, or if no node can help.
-func (n *Node) Detour(node string) string {
+// detourAfter is how long Detour waits for a node. The regular checks of links can take minutes to get to it.
+const detourAfter = time.Second
+
+// Detour returns the id of a random node to ask in place of one that doesn't respond to this node. It returns "" if that node
+// responds, or if no node can help.
+func (n *Node) Detour(ctx context.Context, node string) string {
 	m := n.member.Load()
 	if m == nil {
 		return ""
 	}
+	ctx, cancel := context.WithTimeout(ctx, detourAfter)
+	defer cancel()
+	target := gossip.Member{ID: gossip.NodeID(node)}
 	troubled := m.links.current().troubled
-	if !troubled[gossip.NodeID(node)].isSilent() {
+	if !troubled[target.ID].isSilent() && !m.links.check(ctx, target).isSilent() {
 		return ""
 	}
 	facts := n.facts().of
 	via, _ := anyOf(slices.DeleteFunc(m.others(), func(other gossip.Member) bool {
-		return other.ReadOnly || other.NoGateway || troubled[other.ID].isSilent() || facts[string(other.ID)].Level < relayLevel
+		isSilent := other.ID == target.ID || troubled[other.ID].isSilent()
+		return isSilent || other.ReadOnly || other.NoGateway || facts[string(other.ID)].Level < relayLevel
 	}))
 	return string(via.ID)
 }

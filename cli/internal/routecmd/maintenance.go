@@ -2,7 +2,6 @@ package routecmd
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,7 +18,6 @@ import (
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
-	"grapevine/internal/peer"
 )
 
 var Maintenance = command.Command{Name: "maintenance", OnNode: true, Usage: "reject requests during a maintenance window", Subcommands: []command.Command{
@@ -164,36 +162,9 @@ func runMaintenanceOff(s *command.Session) error {
 	}
 	err = changeMaintenance(s, r)
 	if !s.Bool("local") && command.IsNotFound(err) {
-		s.SayNotices(localWindows(s))
+		s.SayNotices(localWindows(s, s.Gateways))
 	}
 	return err
-}
-
-// localWindowsTimeout keeps a node that doesn't respond from delaying the command.
-const localWindowsTimeout = 2 * time.Second
-
-// localWindows names the other nodes whose own maintenance still rejects the cluster's requests, as far as they respond.
-func localWindows(s *command.Session) (notices []spec.Fault) {
-	nodes, _, err := s.OtherGateways()
-	if err != nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(s.Context, localWindowsTimeout)
-	defer cancel()
-	lists := peer.Map(nodes, idleCalls, func(node string) (list api.MaintenanceList) {
-		_ = s.Agent.Fetch(ctx, command.Request{Endpoint: endpoint.ListMaintenance, Query: url.Values{"node": {node}}}, &list)
-		return list
-	})
-	for i, list := range lists {
-		for _, m := range maintenanceOf(s.Arg(), list.Maintenance) {
-			if m.Scope == gateway.ScopeNode && m.State == gateway.MaintenanceOn {
-				off := strings.TrimSpace("agent maintenance off " + m.Cluster)
-				problem := fmt.Sprintf("node %s still rejects requests; end its own maintenance with %s --local --node %[1]s", nodes[i], off)
-				notices = append(notices, spec.Fault{Problem: problem})
-			}
-		}
-	}
-	return notices
 }
 
 func changeMaintenance(s *command.Session, r command.Request) error {
@@ -202,7 +173,7 @@ func changeMaintenance(s *command.Session, r command.Request) error {
 		return err
 	}
 	if !done.On && done.Scope == gateway.ScopeAll {
-		done.Notices = append(done.Notices, localWindows(s)...)
+		done.Notices = append(done.Notices, localWindows(s, s.OtherGateways)...) // the response has its own node's
 	}
 	s.SayNotices(done.Notices)
 	what, state := "the whole gateway", "ended"

@@ -26,9 +26,12 @@ func TestOffNamesTheLocalWindowOfAnotherNode(t *testing.T) {
 	hosttest.Run(t, func(network *hosttest.Network) {
 		nodes := startCluster(t, network, 2)
 		nodes[1].cli("maintenance", "on", "--yes", "--local")
+		advice := "agent maintenance off --local --node " + nodes[1].name()
+		nodes[1].awaitOutput(advice, "maintenance", "off") // although the command fails
 		nodes[0].cli("maintenance", "on", "--yes")
-		nodes[0].awaitOutput("agent maintenance off --local --node "+nodes[1].name(), "maintenance", "off", "--dry-run")
-		nodes[0].wantOutput(`"node `+nodes[1].name()+" still rejects", "maintenance", "off", "--dry-run", "-o", "json")
+		nodes[0].awaitOutput(advice, "maintenance", "off", "--dry-run")
+		nodes[0].wantOutput(advice, "maintenance", "off", "--dry-run", "--node", nodes[1].name())
+		nodes[0].awaitOutput(`"node `+nodes[1].name()+" still rejects", "maintenance", "off", "--dry-run", "-o", "json")
 		if output := nodes[1].cli("maintenance", "off", "--dry-run"); strings.Count(output, "still rejects") != 1 {
 			t.Errorf("want one notice of the node's own maintenance, got %q", output)
 		}
