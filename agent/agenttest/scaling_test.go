@@ -63,6 +63,35 @@ func TestFormerVotersNameTheNodesThatHaveTheirVotes(t *testing.T) {
 	})
 }
 
+func TestFreshlyBrokenLinkHasADetourAndMovesNoVotes(t *testing.T) {
+	testutil.Slow(t)
+	simulate(t, 5, 0, func(t *testing.T, s *agenttest.Simulation) {
+		s.AwaitVoters(3)
+		<-time.After(15 * time.Second)
+		leader := s.Leader()
+		follower := func(role string) *agenttest.Simulated {
+			return s.Nodes[slices.IndexFunc(s.Nodes, func(n *agenttest.Simulated) bool { return n != leader && n.Role() == role })]
+		}
+		voter := follower("voter")
+		follower("learner").Stop()
+		<-time.After(10 * time.Second)
+		if via := voter.Cluster.Detour(t.Context(), leader.ID); via != "" {
+			t.Errorf("an intact link has the detour %s", via)
+		}
+		s.Network.Block(voter.IP, leader.IP)
+		s.Network.Block(leader.IP, voter.IP)
+		if via := voter.Cluster.Detour(t.Context(), leader.ID); via == "" || via == leader.ID {
+			t.Errorf("the broken link has the detour %q, want a third node", via)
+		}
+		for range 30 {
+			<-time.After(time.Second)
+			if alarms := strings.Join(voter.Cluster.Standing().Alarms, "\n"); strings.Contains(alarms, "votes may have moved") {
+				t.Fatal(alarms)
+			}
+		}
+	})
+}
+
 // Raft's leader retries a voter that was away only every ten seconds. The voter serves its old routes meanwhile.
 func TestReturningVoterCatchesUpAtOnce(t *testing.T) {
 	testutil.Slow(t)

@@ -245,6 +245,16 @@ func TestTolerance(t *testing.T) {
 	}
 }
 
+func TestStatusPromisesNoWritesWithoutALeader(t *testing.T) {
+	cluster := newTrio()
+	cluster.standing = api.Standing{Voters: 3, Reachable: 3, Stale: true}
+	n := startNode(t, cluster.in)
+	got := want[api.Status](t, n.tcp.do("GET", "/v1/status", ""), 200).Cluster.Tolerance
+	if want := "3 voters, but this node follows no leader"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 // A node without a cluster supports the cluster operations, too.
 func TestAlone(t *testing.T) {
 	n := startNode(t)

@@ -27,7 +27,7 @@ func (a *API) clusterStatus() *ClusterStatus {
 	}
 	s := a.Cluster.Standing()
 	status := &ClusterStatus{
-		ID: s.Cluster, Leader: s.Leader, Voters: s.Voters, Reachable: s.Reachable, Tolerance: tolerance(s.Voters, s.Reachable),
+		ID: s.Cluster, Leader: s.Leader, Voters: s.Voters, Reachable: s.Reachable, Tolerance: tolerance(s.Voters, s.Reachable, s.Stale),
 		Stale: s.Stale, Alarms: orEmpty(s.Alarms),
 	}
 	for _, m := range a.Cluster.Members() {
@@ -46,7 +46,7 @@ func (a *API) clusterStatus() *ClusterStatus {
 }
 
 // tolerance describes the effect of losing voters. A majority of all voters must be alive.
-func tolerance(voters, reachable int) string {
+func tolerance(voters, reachable int, stale bool) string {
 	need := voters/2 + 1
 	who := count(voters, "voter")
 	if reachable < voters {
@@ -57,6 +57,8 @@ func tolerance(voters, reachable int) string {
 		return "no voter is known: nothing can be written"
 	case spare < 0:
 		return fmt.Sprintf("%s, and %d are needed: writes have stopped", who, need)
+	case stale:
+		return who + ", but this node follows no leader"
 	case voters == 1:
 		return who + ": losing it stops writes"
 	case spare == 0:

@@ -327,10 +327,15 @@ func (l *leadership) stale() bool {
 	if l.raft != nil && l.raft.Hangs() {
 		return true // others may know a leader, but its writes do not reach this node's store
 	}
+	return l.missingFor() > staleAfter
+}
+
+// missingFor returns for how long the node has known no leader.
+func (l *leadership) missingFor() time.Duration {
 	if l.answers() {
-		return false
+		return 0
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Since(l.since) > staleAfter
+	return time.Since(l.since)
 }

@@ -47,14 +47,16 @@ func (m *member) shortageAlarm(alarms *finding.Alarms) {
 // possibleVoters returns the names of the servers that are down, if the voters that this node knows of should be enough to elect a
 // leader but haven't. A node learns only from a leader that votes have moved while it was stopped.
 func (m *member) possibleVoters() []string {
-	if !m.inRaft() || !m.lead.stale() || m.links.current().detour.via != "" {
+	if !m.inRaft() || m.lead.missingFor() < troubleAfter || m.links.current().detour.via != "" {
 		return nil
 	}
-	if voters, unreachable := m.voters(); 2*len(unreachable) >= len(voters) {
+	servers := m.raft.Peers()
+	voters, unreachable := m.voters()
+	if 2*len(unreachable) >= len(voters) || len(servers) == len(voters) {
 		return nil
 	}
 	var down []string
-	for _, peer := range m.raft.Peers() {
+	for _, peer := range servers {
 		if other, listed := m.find(peer.Node); !listed || !alive(other) {
 			down = append(down, peer.Node)
 		}
