@@ -95,11 +95,13 @@ func (i *instance) Drain(func(net.Addr) bool) int { return 0 }
 
 // dial opens a connection that serves a health check. The path /blind succeeds although requests fail.
 func (i *instance) dial(ctx context.Context) (net.Conn, error) {
-	mode := i.mode.Load()
-	if mode == "vanish" {
-		<-ctx.Done()
-		return nil, ctx.Err()
+	// TCP repeats its SYN after 1, 3 and 7 seconds, and so reaches a host that has returned.
+	for pause := time.Second; i.mode.Load() == "vanish"; pause *= 2 {
+		if !sleep.For(ctx, pause) {
+			return nil, ctx.Err()
+		}
 	}
+	mode := i.mode.Load()
 	if i.connecting > 0 && !sleep.For(ctx, i.connecting) {
 		return nil, ctx.Err()
 	}
