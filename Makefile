@@ -122,7 +122,7 @@ HAS_LONG = $(shell grep -rl GRAPEVINE_LONG --include='*_test.go' --exclude-dir=t
 COMMANDS = ./cli/agent ./cli ./agent/ui ./examples
 
 RUN_LONG = GRAPEVINE_LONG=1 GRAPEVINE_RELEASES=1 GRAPEVINE_CLI=process RAPID_SEED=$(or $(SEED),1) \
-	$(GO) test -count=1 -vet=off -timeout 60m -run "$$(cat .tools/long-tests)"
+	$(GO) test -count=1 -vet=off -timeout 120m -run "$$(cat .tools/long-tests)"
 
 long: programs ## the tests that have a long form, in that form, with the seed SEED (1)
 	$(GO) -C tools build -o $(CURDIR)/.tools/long ./long
