@@ -50,8 +50,10 @@ func TestFullDisks(t *testing.T) {
 			t.Fatalf("after %d writes the disks are not full", written)
 		}
 	}
-	if leader := awaitLeader(t, nodes); leader == first {
-		t.Error("the node with the smallest disk is the leader")
+	awaitLeader(t, nodes)
+	// It may lead again by now, if it had free space for a moment when the next leader's disk became full.
+	if !strings.Contains(first.output.String(), "the disk is full, so the leadership was transferred") {
+		t.Error("the node with the smallest disk has not transferred the leadership")
 	}
 	var deletes []string
 	for i := range written {
