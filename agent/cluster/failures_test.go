@@ -50,7 +50,7 @@ func TestErrorsOfTheLeadersCheckKeepTheirTypes(t *testing.T) {
 }
 
 func TestErrorsOfRaftBecomeThoseOfTheAPI(t *testing.T) {
-	m := &member{roster: newRoster("a", nil, nil), links: new(links)}
+	m := &member{roster: newRoster("a", nil, nil), links: new(links), lead: new(leadership)}
 	cause := errors.New("cause")
 	for err, want := range map[error]error{
 		&consensus.UnknownError{Err: cause}:    &api.UnknownOutcomeError{Err: cause},
