@@ -25,9 +25,6 @@ func (e *NoQuorumError) Error() string {
 	if e.Via != "" {
 		return fmt.Sprintf("this node can't reach the leader %s; node %s can, so send the request there", e.Leader, e.Via)
 	}
-	if len(e.PossibleVoters) > 0 {
-		return "no quorum: votes may have moved to nodes that are down; start " + strings.Join(e.PossibleVoters, ", ")
-	}
 	reachable := e.Voters - len(e.Unreachable)
 	voters := fmt.Sprintf("%d of %d voters can be reached", reachable, e.Voters)
 	if len(e.Unreachable) > 0 {
@@ -36,6 +33,9 @@ func (e *NoQuorumError) Error() string {
 	last := "no leader is known"
 	if e.Leader != "" {
 		last = "the last leader is " + e.Leader
+	}
+	if len(e.PossibleVoters) > 0 {
+		last += "; votes may have moved to nodes that are down, so start " + strings.Join(e.PossibleVoters, ", ")
 	}
 	if e.Voters > 0 && reachable <= e.Voters/2 {
 		return fmt.Sprintf("no quorum: %s, and %d are needed; %s", voters, e.Voters/2+1, last)
