@@ -40,3 +40,12 @@ func TestOffNamesTheLocalWindowOfAnotherNode(t *testing.T) {
 		nodes[1].await("/", "no_route")
 	})
 }
+
+func TestOffNamesANodeThatItCannotAsk(t *testing.T) {
+	t.Parallel()
+	hosttest.Run(t, func(network *hosttest.Network) {
+		nodes := startCluster(t, network, 2)
+		nodes[1].Configure("rule add ipproto tcp sport 7946 blackhole") // it stays alive over UDP
+		nodes[0].awaitOutput("could not ask "+nodes[1].name(), "maintenance", "off")
+	})
+}
