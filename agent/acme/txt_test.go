@@ -52,7 +52,9 @@ func TestManyHostsAtCloudflare(t *testing.T) {
 			t.Errorf("%d hosts are served after five minutes, want 30 or more; problems: %v", served, p)
 		}
 		l.configure(none)
-		pass(3 * sweepEvery)
+		// If more than about 70 orders end at once, their last calls wait for the Limiter until dnsTimeout. The sweep then
+		// finishes its round, pauses, and removes these records in its next round. A round takes up to two minutes.
+		pass(dnsTimeout + sweepEvery + 4*time.Minute)
 		wantNoRecords(t, api, hosts...)
 	})
 }
