@@ -64,12 +64,17 @@ after(stopShop)
 
 test('healthy traffic is no problem, and the charts begin before the page was opened', async () => {
   await eventually(async () => assert.ok((await viewed.call<{ history?: [] }>('GET', '/v1/stats?history=1')).history?.length))
-  await page.goto(`http://${viewed.listeners.admin}/ui/`)
+  // A page may load for longer than the first step of the history. The history grows with each attempt.
+  await eventually(async () => {
+    await page.goto(`http://${viewed.listeners.admin}/ui/`)
+    const since = await region('Requests/s').locator('.times span').first().innerText()
+    const lastHour = await page.evaluate(() =>
+      Array.from({ length: 3600 }, (_, i) => new Date(performance.timeOrigin - (i + 1) * 1000).toTimeString().slice(0, 8)),
+    )
+    assert.ok(lastHour.includes(since), `the chart begins at ${since}, and the page was opened a second after ${lastHour[0]}`)
+  })
   await shows(region('Not served'), /abandoned/)
   await namesNothing()
-  const since = await region('Requests/s').locator('.times span').first().textContent()
-  const opened = await page.evaluate(() => new Date(performance.timeOrigin).toTimeString().slice(0, 8))
-  assert.notEqual(since?.slice(0, 8), opened)
 })
 
 const keyed = { backends: [working], credentials: { apiKey: {} } }
