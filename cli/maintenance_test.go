@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -31,6 +32,16 @@ func TestMaintenanceStatusOfAllNodes(t *testing.T) {
 	}
 	if r, _ := s.call("maintenance status other --all"); r.exit != 0 || r.stdout != "" || !strings.Contains(r.stderr, "no node") {
 		t.Errorf("status of another cluster: %+v", r)
+	}
+}
+
+func TestOffSaysThatItCannotListTheNodes(t *testing.T) {
+	s := newPrepared(t, map[string]any{
+		"DELETE /v1/maintenance": api.MaintenanceChange{Scope: "all", Rev: "1.7", Applied: api.Applied{Nodes: 1, Of: 1}},
+		"GET /v1/members":        &api.Problem{Status: http.StatusInternalServerError},
+	})
+	if r, _ := s.call("maintenance off"); r.exit != 0 || !strings.Contains(r.stderr, "could not ask the other nodes about local maintenances") {
+		t.Errorf("got exit %d and %s", r.exit, r.stderr)
 	}
 }
 

@@ -23,7 +23,7 @@ const localWindowsTimeout = 3 * time.Second
 func localWindows(s *command.Session, listNodes func() (live, dead []string, err error)) (notices []spec.Fault) {
 	nodes, _, err := listNodes()
 	if err != nil {
-		return nil
+		return []spec.Fault{notAsked("the other nodes")}
 	}
 	ctx, cancel := context.WithTimeout(s.Context, localWindowsTimeout)
 	defer cancel()
@@ -49,8 +49,11 @@ func localWindows(s *command.Session, listNodes func() (live, dead []string, err
 		}
 	}
 	if len(silent) > 0 {
-		problem := "could not ask " + escape.CutList(silent, 5) + " about local maintenances; check with agent maintenance status --all"
-		notices = append(notices, spec.Fault{Problem: problem})
+		notices = append(notices, notAsked(escape.CutList(silent, 5)))
 	}
 	return notices
+}
+
+func notAsked(nodes string) spec.Fault {
+	return spec.Fault{Problem: "could not ask " + nodes + " about local maintenances; check with agent maintenance status --all"}
 }
