@@ -171,20 +171,36 @@ func (g *guards) keptByService(q *routing.Request, taken *routing.Rule, r *route
 	})
 }
 
-// standbyFor returns the standby that may get a request for an announced route, or nil. One with further access rules is only
-// chosen while the elected instances can't serve, because these rules don't apply to them.
-func (r *route) standbyFor(q *routing.Request) (stricter *plan.Standby) {
+// standbysFor returns a bit for each standby that may get a request for an announced route. Those with further access rules are
+// only chosen while no other instances can serve, because these rules don't apply to the others.
+func (r *route) standbysFor(q *routing.Request) uint64 {
 	if r.cluster == nil {
-		return nil
+		return 0
 	}
-	for _, s := range r.planned.Cluster.Standbys() {
+	var covered, stricter uint64
+	for i, s := range r.planned.Cluster.Standbys() {
 		switch {
 		case !r.cluster.CanUse(s) || !s.Matches(q):
 		case s.IsCoveredBy(r.planned):
-			return s
+			covered |= 1 << i
 		case !r.cluster.CanUse(nil):
-			stricter = cmp.Or(stricter, s)
+			stricter |= 1 << i
 		}
 	}
-	return stricter
+	return cmp.Or(covered, stricter)
+}
+
+// withStandbys takes the result of standbysFor. Only the first standby adds its access rules. A request that can't reach it moves
+// on to those that require no more.
+func (c *compiler) withStandbys(r *plan.Route, bits uint64) *plan.Route {
+	both := r
+	for i, s := range r.Cluster.Standbys() {
+		if bits&(1<<i) == 0 {
+			continue
+		}
+		if both == r || s.IsCoveredBy(both) {
+			both = c.plan.WithStandby(both, s)
+		}
+	}
+	return both
 }

@@ -30,9 +30,9 @@ type guards struct {
 
 type guardedRoute struct {
 	route, guard *route
-	metered      *route        // see meteredRoute; it or guard may be nil
-	standby      *plan.Standby // may be nil
-	elsewhere    bool          // the guard is on other listeners than the request
+	metered      *route // see meteredRoute; it or guard may be nil
+	standbys     uint64 // see standbysFor
+	elsewhere    bool   // the guard is on other listeners than the request
 }
 
 // newGuards returns nil if no route restricts access or has a schedule, none is generated, there is no quota or plan, and
@@ -102,9 +102,9 @@ func (g *guards) guarded(q *routing.Request, m routing.Match) (*route, error) {
 		pair.metered = g.meteredRoute(q, m.Rule, guard)
 	}
 	if m.Rule.Announced && r.planned.Cluster.Standbys() != nil {
-		pair.standby = r.standbyFor(q)
+		pair.standbys = r.standbysFor(q)
 	}
-	if pair.guard == nil && pair.metered == nil && pair.standby == nil {
+	if pair.guard == nil && pair.metered == nil && pair.standbys == 0 {
 		return r, nil
 	}
 	return g.copyOf(pair), nil
@@ -177,9 +177,7 @@ func (c *compiler) newGuardedRoute(pair guardedRoute) *route {
 		guarded.program.Store(refusal(own.lastSteps(), exchange.Step{Name: "replaced route", Request: guarded.failReplaced}))
 		return guarded
 	}
-	if pair.standby != nil {
-		guarded.planned = c.plan.WithStandby(guarded.planned, pair.standby)
-	}
+	guarded.planned = c.withStandbys(guarded.planned, pair.standbys)
 	if guard != nil {
 		guarded.planned = guarded.planned.WithRestrictionsOf(guard.planned)
 	}

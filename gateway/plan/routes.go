@@ -39,11 +39,11 @@ type Route struct {
 
 // rareParts are the fields that few routes have. They are separate, because a table may have 100,000 routes.
 type rareParts struct {
-	secrets []spec.SecretHeader
-	mirror  *Cluster    // see OwnMirror
-	faults  spec.Faults // of a blocked operator's route
-	fleet   *Fleet      // of an announced route
-	standby *Standby    // see Plan.WithStandby
+	secrets  []spec.SecretHeader
+	mirror   *Cluster    // see OwnMirror
+	faults   spec.Faults // of a blocked operator's route
+	fleet    *Fleet      // of an announced route
+	standbys []*Standby  // see Plan.WithStandby
 }
 
 func (r *Route) parts() rareParts {

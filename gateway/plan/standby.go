@@ -64,10 +64,10 @@ func (s *Standby) IsCoveredBy(r *Route) bool {
 }
 
 // WithStandby returns an announced route as it serves the requests that a standby Matches: with the access rules of both.
-// Without a provider of tokens, it returns r.
+// r may be the result for another standby. Without a provider of tokens, it returns r.
 func (p *Plan) WithStandby(r *Route, s *Standby) *Route {
 	both, rare := *r, r.parts()
-	rare.standby = s
+	rare.standbys = append(slices.Clip(rare.standbys), s)
 	both.rare = &rare
 	if s.IsCoveredBy(r) {
 		return &both
@@ -112,8 +112,7 @@ func (s *Standby) isFor(r *Route) bool {
 	if r.Layer != LayerAnnounced { // it ignores the hosts of both definitions
 		return s.samePath
 	}
-	matched := r.parts().standby
-	return matched != nil && matched.leader.shape == s.leader.shape
+	return slices.ContainsFunc(r.parts().standbys, func(matched *Standby) bool { return matched.leader.shape == s.leader.shape })
 }
 
 // Standbys returns those of the cluster's instances. c may be nil.

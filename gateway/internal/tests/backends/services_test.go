@@ -71,6 +71,20 @@ func TestStandbyHasTheAccessRulesOfBoth(t *testing.T) {
 	}
 }
 
+func TestRequestMovesOnToAnotherStandby(t *testing.T) {
+	for _, requireAuth := range []string{"false", "true"} {
+		f, issuer := gatewaytest.StartIssuer(t, "")
+		f.Put("gateway/config/auth", gatewaytest.Provider(""))
+		a := gatewaytest.AnnounceTo(t, f)
+		a.AnnounceShop("a", testutil.RefusingURL(), "hosts", `["gateway.test","a.test"]`, "requireAuth", requireAuth)
+		a.AnnounceShop("b", namedBackend(t, "other host"), "hosts", `["b.test"]`)
+		a.AnnounceShop("c", namedBackend(t, "other claim"), "hosts", `["gateway.test"]`, "claims", `[{"type":"role","value":"admin"}]`)
+		a.AnnounceShop("d", namedBackend(t, "d"), "hosts", `["gateway.test","d.test"]`, "requireAuth", requireAuth)
+		a.AnnounceShop("new", namedBackend(t, "new"), "version", `"2.0.0"`, "weight", "0")
+		wantBodies(t, f, "d", "/shop/", gatewaytest.Bearer(issuer, nil))
+	}
+}
+
 func TestStandbyKeepsItsEndpoints(t *testing.T) {
 	f, _ := gatewaytest.StartIssuer(t, "")
 	f.Put("gateway/config/auth", gatewaytest.Provider(""))
