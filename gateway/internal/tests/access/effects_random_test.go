@@ -32,6 +32,7 @@ var (
 
 	exemptPublicRoute    = warningsExemptions.Add("public route", "a route with allowAnonymous may be narrower than its guard")
 	exemptMetRequirement = warningsExemptions.Add("met requirement", "the route now checks the token that a requirement asks for")
+	exemptPublicHalf     = warningsExemptions.Add("public half", "a route with allowAnonymous for GET is no longer narrower than a guard that has lost POST")
 	exemptStrictFinding  = warningsExemptions.Add("strict finding", "with a requirement or allowAnonymous, a strict finding replaces the warning")
 )
 
@@ -134,12 +135,23 @@ func (w *changingGateway) checkRenamesAndSplits(rt *rapid.T) {
 			after, err := before.Apply(commit)
 			gatewaytest.MustSucceed(w.T, err)
 			for _, f := range effects.Review(w.Gateway.Table().Change(before, after)).Findings() {
-				if f.Severity != finding.Info || effects.IsStrict(f.Code) {
+				_, isSplit := after.Get(entry.Key)
+				isReported := f.Severity != finding.Info || effects.IsStrict(f.Code)
+				if isReported && !exemptPublicHalf.If(isSplit && isAboutPublicReads(f, entry.Key, after)) {
 					rt.Fatalf("%s = %q and %s = %s: %+v", ops[0].Key, ops[0].Value, ops[1].Key, ops[1].Value, f)
 				}
 			}
 		}
 	}
+}
+
+// isAboutPublicReads reports whether a strict finding says that a route with allowAnonymous, which is only for GET, bypasses guard.
+func isAboutPublicReads(f finding.Finding, guard kv.Key, view kv.View) bool {
+	if f.Code != "demands_reduced" || len(f.Keys) != 2 || f.Keys[1] != string(guard) {
+		return false
+	}
+	open, _ := view.Get(kv.Key(f.Keys[0]))
+	return strings.Contains(string(open.Value), "allowAnonymous") && strings.Contains(string(open.Value), `"methods":["GET"]`)
 }
 
 func topicOf(f finding.Finding) string {
