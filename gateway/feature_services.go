@@ -172,7 +172,8 @@ func (g *guards) keptByService(q *routing.Request, taken *routing.Rule, r *route
 }
 
 // standbysFor returns a bit for each standby that may get a request for an announced route. Those with further access rules are
-// only chosen while no other instances can serve, because these rules don't apply to the others.
+// only chosen while no other instances can serve, because these rules don't apply to the others. Nor are they chosen for the trial
+// of an elected instance, which would never recover if these rules rejected all its clients.
 func (r *route) standbysFor(q *routing.Request) uint64 {
 	if r.cluster == nil {
 		return 0
@@ -183,7 +184,7 @@ func (r *route) standbysFor(q *routing.Request) uint64 {
 		case !r.cluster.CanUse(s) || !s.Matches(q):
 		case s.IsCoveredBy(r.planned):
 			covered |= 1 << i
-		case !r.cluster.CanUse(nil):
+		case !r.cluster.CanUse(nil) && !r.cluster.AwaitsTrial():
 			stricter |= 1 << i
 		}
 	}

@@ -30,7 +30,12 @@ func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
 		c.vacate(x)
 		return errMaintenance
 	}
-	trial = trial || d.health.OnTrial() // in a panic, or as the last resort
+	if !trial && d.isUnproven() { // in a panic, or as the last resort
+		trial = d.health.OnTrial()
+		if release := c.reserveTrial(d); release != nil {
+			defer release()
+		}
+	}
 	x.Attempts++
 	if x.OnAttempt != nil {
 		x.OnAttempt(x)

@@ -29,6 +29,25 @@ func (c *Cluster) workingStandbys() map[*plan.Standby]bool {
 // CanUse reports whether one of the cluster's standbys has a usable instance. nil stands for the elected instances.
 func (c *Cluster) CanUse(s *plan.Standby) bool { return c.lineup.Load().working[s] }
 
+// AwaitsTrial reports whether an elected instance only needs a successful request to be usable again, and has none in flight.
+func (c *Cluster) AwaitsTrial() bool {
+	for i, d := range c.destinations {
+		if c.Planned.Destinations[i].Standby == nil && d.health.WantsTrial() && c.grade(d) < gradeLeaving {
+			return true
+		}
+	}
+	return false
+}
+
+// reserveTrial lets an attempt count as the trial of a destination that has got it for lack of others. So AwaitsTrial doesn't
+// keep further requests from the standbys while that destination hangs. It may return nil.
+func (c *Cluster) reserveTrial(d *Destination) (release func()) {
+	if c.Planned.Standbys() == nil {
+		return nil
+	}
+	return d.health.BeginTrial()
+}
+
 // WhyUnusable returns why no destination is expected to serve a request, or "". c may be nil.
 func (c *Cluster) WhyUnusable() (why string) {
 	if c == nil {

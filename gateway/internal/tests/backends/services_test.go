@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"grapevine/gateway/internal/gatewaytest"
@@ -82,6 +84,68 @@ func TestRequestMovesOnToAnotherStandby(t *testing.T) {
 		a.AnnounceShop("d", namedBackend(t, "d"), "hosts", `["gateway.test","d.test"]`, "requireAuth", requireAuth)
 		a.AnnounceShop("new", namedBackend(t, "new"), "version", `"2.0.0"`, "weight", "0")
 		wantBodies(t, f, "d", "/shop/", gatewaytest.Bearer(issuer, nil))
+	}
+}
+
+// The clients of the elected instance can't pass the standby's access rules, so one of their requests must be its trial.
+func TestElectedInstanceRecoversBehindAStricterStandby(t *testing.T) {
+	for name, test := range map[string]struct {
+		requireAuth    string // of the elected instance
+		ejectedPercent int
+	}{
+		"ejected":    {"false", 100},
+		"spared":     {"false", 1},
+		"with token": {"true", 100},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f, issuer := gatewaytest.StartIssuer(t, "")
+			f.Put("gateway/config/auth", gatewaytest.Provider(""))
+			f.Put("gateway/clusters/shop", fmt.Sprintf(`{"health":{"passive":{"consecutiveFailures":1,"ejectFor":"100ms","maxEjectedPercent":%d}}}`, test.ejectedPercent))
+			var hasFailed atomic.Bool
+			arrived, proceed := make(chan struct{}, 100), make(chan struct{})
+			finishTrial := sync.OnceFunc(func() { close(proceed) })
+			elected := gatewaytest.Serve(t, func(w http.ResponseWriter, _ *http.Request) {
+				if !hasFailed.Swap(true) {
+					w.WriteHeader(http.StatusServiceUnavailable)
+					return
+				}
+				arrived <- struct{}{}
+				<-proceed
+				fmt.Fprint(w, "new")
+			})
+			a := gatewaytest.AnnounceTo(t, f)
+			a.AnnounceShop("old", namedBackend(t, "old"), "claims", `[{"type":"role","value":"admin"}]`)
+			a.AnnounceShop("new", elected, "version", `"2.0.0"`, "requireAuth", test.requireAuth)
+			client := "X-Anonymous: 1"
+			if test.requireAuth == "true" {
+				client = gatewaytest.Bearer(issuer, nil)
+			}
+			if got := f.Get("/shop/", client); got.StatusCode != http.StatusServiceUnavailable {
+				t.Fatalf("the first request got %d %s", got.StatusCode, got.Body)
+			}
+
+			var clients sync.WaitGroup
+			defer clients.Wait()
+			defer finishTrial()
+			testutil.Eventually(t, "the trial begins", func() bool {
+				answered := make(chan struct{})
+				clients.Go(func() {
+					defer close(answered)
+					f.Get("/shop/", client)
+				})
+				select {
+				case <-arrived:
+					return true
+				case <-answered:
+					return false
+				}
+			})
+			wantBodies(t, f, "old", "/shop/", gatewaytest.Bearer(issuer, map[string]any{"role": "admin"}))
+			finishTrial()
+			clients.Wait()
+			testutil.Eventually(t, "the elected instance serves", func() bool { return f.Get("/shop/", client).Body == "new" })
+			wantBodies(t, f, "new", "/shop/", client)
+		})
 	}
 }
 
