@@ -28,6 +28,25 @@ func TestWritesOutlastVotersThatStopInTurn(t *testing.T) {
 	})
 }
 
+func TestStoppedVoterIsListedWithoutItsMovedVote(t *testing.T) {
+	testutil.Slow(t)
+	simulate(t, 4, 0, func(t *testing.T, s *agenttest.Simulation) {
+		<-time.After(15 * time.Second)
+		stopped := s.AwaitLeader(time.Minute)
+		stopped.Stop()
+		<-time.After(30 * time.Second)
+		var voters []string
+		for _, m := range s.AwaitLeader(time.Minute).Cluster.Members() {
+			if m.Role == "voter" {
+				voters = append(voters, m.Node)
+			}
+		}
+		if len(voters) != 3 || slices.Contains(voters, stopped.Name) {
+			t.Errorf("the voters are %v, want the three other than %s", voters, stopped.Name)
+		}
+	})
+}
+
 func TestFormerVotersNameTheNodesThatHaveTheirVotes(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, 5, 0, func(t *testing.T, s *agenttest.Simulation) {

@@ -200,7 +200,7 @@ func (m *member) list() []api.Member {
 	for _, member := range m.gossip.Members() {
 		at := applied[member.ID].Rev
 		row := api.Member{
-			Node: member.Name, ID: string(member.ID), Address: member.Peer, Status: member.Status.String(), Role: member.Role.String(),
+			Node: member.Name, ID: string(member.ID), Address: member.Peer, Status: member.Status.String(), Role: m.currentRole(member).String(),
 			Version: member.Version, Applied: at.String(), Region: member.Region,
 			Leader: string(member.ID) == leader && alive(member), Self: string(member.ID) == m.node,
 			Demoted: isDemoted(m.store, string(member.ID)), NoGateway: member.NoGateway,
@@ -215,6 +215,18 @@ func (m *member) list() []api.Member {
 	}
 	slices.SortFunc(list, func(a, b api.Member) int { return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.ID, b.ID)) })
 	return list
+}
+
+// currentRole corrects the role that a node has reported, if it has lost its vote since it stopped. Only nodes in Raft know that.
+func (m *member) currentRole(other gossip.Member) gossip.Role {
+	if alive(other) || other.Role != gossip.Voter || !m.inRaft() {
+		return other.Role
+	}
+	isLearner := func(p consensus.Peer) bool { return p.Node == string(other.ID) && p.Role == consensus.RoleLearner }
+	if slices.ContainsFunc(m.raft.Peers(), isLearner) {
+		return gossip.Learner
+	}
+	return gossip.Voter
 }
 
 // Counts returns gossip's event counters since the node entered its cluster.
