@@ -35,6 +35,16 @@ func TestMaintenanceStatusOfAllNodes(t *testing.T) {
 	}
 }
 
+func TestStatusOfAllNodesNamesTheDeadOnes(t *testing.T) {
+	s := newPrepared(t, map[string]any{
+		"GET /v1/members":     api.MemberList{Members: []api.Member{{Node: "edge-1", Status: "alive"}, {Node: "edge-2", Status: "dead"}}},
+		"GET /v1/maintenance": api.MaintenanceList{Rev: "1.7"},
+	})
+	if r, _ := s.call("maintenance status --all"); r.exit != 0 || !strings.Contains(r.stderr, "dead or cut off, and so not asked: edge-2") {
+		t.Errorf("got exit %d and %s", r.exit, r.stderr)
+	}
+}
+
 func TestOffSaysThatItCannotListTheNodes(t *testing.T) {
 	s := newPrepared(t, map[string]any{
 		"DELETE /v1/maintenance": api.MaintenanceChange{Scope: "all", Rev: "1.7", Applied: api.Applied{Nodes: 1, Of: 1}},

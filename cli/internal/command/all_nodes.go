@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"grapevine/agent/api"
+	"grapevine/internal/base/escape"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
 )
@@ -29,14 +30,17 @@ func (n NodeAnswer) At(rev string) NodeAnswer {
 	return n
 }
 
-// AskEach queries all live nodes that run a gateway, concurrently.
+// AskEach queries all live nodes that run a gateway, concurrently. It names the dead ones on stderr.
 func AskEach[T any](s *Session, ask func(node string) T) ([]T, error) {
 	if s.IsSet("node") {
 		return nil, UsageError("--all and --node can't be used together")
 	}
-	names, _, err := s.Gateways()
+	names, dead, err := s.Gateways()
 	if err != nil {
 		return nil, err
+	}
+	if len(dead) > 0 {
+		s.Say("dead or cut off, and so not asked: %s", escape.CutList(dead, 5))
 	}
 	answers := make([]T, len(names))
 	var asking sync.WaitGroup
