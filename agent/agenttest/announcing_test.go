@@ -44,6 +44,30 @@ func leaseOf(t *testing.T, l *announcing.Leases, route, id, address string) *ann
 	return taken
 }
 
+func TestAwaitOwnedWaitsForAGatewayThatIsBehind(t *testing.T) {
+	simulate(t, 3, 0, func(t *testing.T, s *agenttest.Simulation) {
+		asker, owner := s.Nodes[0], s.Nodes[1]
+		behind := s.Nodes[2]
+		const key = "gateway/nodes/discovered/web/finder"
+		has := func(n *agenttest.Simulated) bool {
+			_, there := n.Store.View().Get(key)
+			return there
+		}
+		s.Partition(behind)
+		if err := ownKeys(t, owner).Put(key, []byte("{}")); err != nil {
+			t.Fatal(err)
+		}
+		asker.Await("the key", time.Second, func() bool { return has(asker) })
+		time.AfterFunc(300*time.Millisecond, s.Network.Heal)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		asker.Cluster.AwaitOwned(ctx, kv.OwnerID(owner.ID))
+		if !has(behind) || ctx.Err() != nil {
+			t.Errorf("after the wait, the third node has the key: %t; the context's error is %v", has(behind), ctx.Err())
+		}
+	})
+}
+
 // A drain waits for a crashed gateway until membership reports it as dead, and names it until then.
 func TestDrainWithADeadGateway(t *testing.T) {
 	simulate(t, 3, 0, func(t *testing.T, s *agenttest.Simulation) {

@@ -70,6 +70,20 @@ func (n *Node) Drained(ctx context.Context, node string, instance kv.Key, mark k
 	return n.askGateway(ctx, node, callDrained, ownedRequest{Owner: kv.OwnerID(n.o.ID), Mark: mark, Instance: instance})
 }
 
+// AwaitOwned returns when the live gateways serve those ephemeral keys of an owner that this node has, or when ctx is done. It
+// asks each gateway once, and ignores a call that fails.
+func (n *Node) AwaitOwned(ctx context.Context, owner kv.OwnerID) {
+	m := n.member.Load()
+	if m == nil {
+		return
+	}
+	mark, _ := m.store.OwnerMark(owner)
+	nodes, _ := n.Gateways()
+	peer.Each(nodes, peer.AllNodes, func(_ int, node announcing.Node) {
+		_ = n.askGateway(ctx, node.ID, callApplied, ownedRequest{Owner: owner, Mark: mark})
+	})
+}
+
 // askGateway calls one gateway, which may be this node's own.
 func (n *Node) askGateway(ctx context.Context, node string, call ownedCall, q ownedRequest) error {
 	if node == n.o.ID && n.o.Gateway != nil {

@@ -60,6 +60,7 @@ type Cluster interface {
 	KnowsTime() bool
 	CutOff() time.Duration
 	Read(ctx context.Context) error
+	AwaitOwned(ctx context.Context, owner kv.OwnerID)
 }
 
 // Leads reports whether this node leads its cluster, or is in none.

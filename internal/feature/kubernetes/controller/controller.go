@@ -65,6 +65,9 @@ type Options struct {
 	// Prepare returns nil when the store is current, and all nodes can read generated keys.
 	Prepare func(context.Context) error
 	Propose func(context.Context, kv.Txn) (kv.Result, error)
+	// AwaitOwned returns when the other gateways have those ephemeral keys of an owner that Store has, or when the context is
+	// done. It is nil without a cluster.
+	AwaitOwned func(context.Context, kv.OwnerID)
 	// Check validates a write like Propose, but for any state and any size.
 	Check func(current, candidate kv.View) error
 	// Refuses reports whether only an operator may make an address a destination.

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/discovery/lists"
@@ -205,6 +207,29 @@ func TestRouteWaitsForInstances(t *testing.T) {
 	if cluster, _ := f.o.Store.View().Get("gateway/clusters/c"); cluster.ModRev.Compare(route.ModRev) >= 0 {
 		t.Errorf("the cluster has revision %s, and the route %s", cluster.ModRev, route.ModRev)
 	}
+}
+
+func TestRouteWaitsUntilOtherNodesHaveTheInstances(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, err := kv.Open(kv.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer store.Close()
+		var asked []kv.OwnerID
+		k := newKeys(&Options{Store: store, AwaitOwned: func(ctx context.Context, owner kv.OwnerID) {
+			asked = append(asked, owner)
+			<-ctx.Done() // a gateway hangs
+		}})
+		own, _ := store.Own("finder")
+		at := lists.Locate("web")
+		time.AfterFunc(time.Second, func() { _ = own.Put(at.Head("finder"), []byte("{}")) })
+		began := time.Now()
+		k.awaitLists(t.Context(), []lists.Location{at})
+		if took := time.Since(began); !slices.Equal(asked, []kv.OwnerID{"finder"}) || took != discoverTime {
+			t.Errorf("it has waited %v for the keys of %q, want %v for those of finder", took, asked, discoverTime)
+		}
+	})
 }
 
 func TestOrderOfLargeChanges(t *testing.T) {

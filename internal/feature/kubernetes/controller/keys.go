@@ -124,14 +124,34 @@ func (k *keys) write(ctx context.Context, wanted []kuberoutes.Key, skipped map[k
 	if err := k.commit(ctx, early, first); err != nil {
 		return err
 	}
-	waiting, cancel := context.WithTimeout(ctx, discoverTime)
-	defer cancel()
-	// If discovery fails, it has its own alarm.
-	_ = sleep.Until(waiting, k.Store.Changed, func() bool {
-		awaited = slices.DeleteFunc(awaited, k.isListed)
-		return len(awaited) == 0
-	})
+	k.awaitLists(ctx, awaited)
 	return k.commit(ctx, late, rest)
+}
+
+// awaitLists waits until all gateways have some lists of instances, for at most discoverTime. Lists travel by gossip, so a later
+// write could reach a node before them.
+func (k *keys) awaitLists(ctx context.Context, awaited []lists.Location) {
+	ctx, cancel := context.WithTimeout(ctx, discoverTime)
+	defer cancel()
+	missing := slices.Clone(awaited)
+	err := sleep.Until(ctx, k.Store.Changed, func() bool {
+		missing = slices.DeleteFunc(missing, k.isListed)
+		return len(missing) == 0
+	})
+	if err != nil || k.AwaitOwned == nil { // if discovery fails, it has its own alarm
+		return
+	}
+	owners := map[kv.OwnerID]bool{}
+	for _, at := range awaited {
+		for entry := range k.Store.View().Under(string(at)) {
+			if entry.Own != nil {
+				owners[entry.Own.Owner] = true
+			}
+		}
+	}
+	for owner := range owners {
+		k.AwaitOwned(ctx, owner)
+	}
 }
 
 // compare returns the changes that lead to the wanted keys. It encodes only values that it has not seen.

@@ -57,12 +57,16 @@ func NewService(n *service.Node, settings *Settings, refuses func(netip.AddrPort
 		}
 		return one
 	}
-	c = New(Options{
+	o := Options{
 		Settings: *settings, Node: kv.OwnerID(n.ID), Name: n.Name, Store: n.Store, Secrets: n.Secrets, Clock: n.Clock, Logger: n.Logger,
 		Connect: func() (*kube.Client, error) { return kube.Load("") }, Kinds: all.Kinds,
 		NewTranslator: func() func(kuberoutes.Input) kuberoutes.Output { return newTranslator(n.Gateway) },
 		Prepare:       func(ctx context.Context) error { return prepare(ctx, n) }, Propose: n.Propose, Check: n.Gateway.Check, Refuses: refuses,
-	})
+	}
+	if n.Cluster != nil {
+		o.AwaitOwned = n.Cluster.AwaitOwned
+	}
+	c = New(o)
 	one.Run, one.HandOver = c.Run, c.Stop
 	return one
 }
