@@ -124,10 +124,11 @@ COMMANDS = ./cli/agent ./cli ./agent/ui ./examples
 RUN_LONG = GRAPEVINE_LONG=1 GRAPEVINE_RELEASES=1 GRAPEVINE_CLI=process RAPID_SEED=$(or $(SEED),1) \
 	$(GO) test -count=1 -vet=off -timeout 120m -run "$$(cat .tools/long-tests)"
 
+# The simulations use one processor at most, so the other parts run beside them.
 long: programs ## the tests that have a long form, in that form, with the seed SEED (1)
 	$(GO) -C tools build -o $(CURDIR)/.tools/long ./long
 	.tools/long >.tools/long-tests
-	@$(MAKE) -j1 -k long-owners long-race long-fake-time long-commands
+	@$(MAKE) -j2 -k long-fake-time long-owners long-race long-commands
 
 # The order of goroutines doesn't matter to this test, so it runs without the race detector.
 OWNERS_MODEL = TestOthersRequestsAreUnaffected
