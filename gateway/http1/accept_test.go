@@ -85,6 +85,39 @@ func TestAcceptClosesIdleConnections(t *testing.T) {
 	})
 }
 
+// A connection's alarm is not set when a request has just arrived, which must not make it the longest idle. A short idle timeout
+// causes the same state without a race.
+func TestAcceptKeepsAConnectionWithoutAnAlarm(t *testing.T) {
+	const ended = 16
+	synctest.Test(t, func(t *testing.T) {
+		l := scripted{make(chan any)}
+		keep := time.Hour
+		s := &http1.Server{Handler: exchange.HandlerFunc(echo), KeepAlive: func() time.Duration { return keep }}
+		go func() { _ = s.Serve(l) }()
+		defer pass(time.Second) // Serve pauses after the error
+		defer s.Close()
+		var last *client
+		for i := range ended + 1 {
+			if i == ended {
+				keep = 50 * time.Millisecond
+			}
+			near, far := net.Pipe()
+			l.script <- far
+			last = &client{TB: t, Conn: near, in: newReader(near)}
+			last.send("GET / HTTP/1.1\r\n" + host + "\r\n")
+			last.receive("GET")
+			synctest.Wait()
+		}
+		l.script <- noDescriptors
+		synctest.Wait()
+		if got := s.Connections(); got != 1 {
+			t.Errorf("%d connections are left, want 1", got)
+		}
+		last.send("GET / HTTP/1.1\r\n" + host + "\r\n")
+		last.receive("GET")
+	})
+}
+
 // late is a net.Listener for tests. Its Close method lets the server accept one more connection before the listener
 // is closed.
 type late struct {

@@ -2,6 +2,7 @@ package http1
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"grapevine/internal/base/socket"
@@ -37,7 +38,8 @@ func (s *Server) closeLongestIdle() (closed int) {
 	var idles []waiting
 	for _, c := range s.all() {
 		if c.isIdle() {
-			idles = append(idles, waiting{c, c.in.due.Load()})
+			// The alarm is not set if a request has just arrived, or if the idle timeout is short.
+			idles = append(idles, waiting{c, cmp.Or(c.in.due.Load(), math.MaxInt64)})
 		}
 	}
 	slices.SortFunc(idles, func(a, b waiting) int { return cmp.Compare(a.due, b.due) })
