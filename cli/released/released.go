@@ -40,6 +40,9 @@ const fifthCommit = "6a819fd8"
 // sixthCommit is the commit of the sixth release, which has feature level 5.
 const sixthCommit = "0410ce16"
 
+// seventhCommit is the commit of the seventh release, which has feature level 6.
+const seventhCommit = "c6fdca9b"
+
 // decode is the source of a program that is built inside the source tree of the release.
 //
 //go:embed testdata/decode/main.go
@@ -71,7 +74,7 @@ func (r Release) Decode(t testing.TB) string { return program(t, r.Commit, "deco
 
 // All returns the releases, the oldest first.
 func All() []Release {
-	return []Release{{Commit, 0}, {SecondCommit, 1}, {thirdCommit, 2}, {fourthCommit, 3}, {fifthCommit, 4}, {sixthCommit, 5}}
+	return []Release{{Commit, 0}, {SecondCommit, 1}, {thirdCommit, 2}, {fourthCommit, 3}, {fifthCommit, 4}, {sixthCommit, 5}, {seventhCommit, 6}}
 }
 
 // Each runs test for each release, as parallel subtests.
