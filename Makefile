@@ -10,6 +10,7 @@ endif
 PACKAGE_VERSION ?= $(shell packaging/version '$(VERSION)')
 LDFLAGS := -s -w -X grapevine/cli.version=$(VERSION)
 FUZZTIME ?= 10s
+TOOL     = $(GO) tool -modfile=tools/go.mod
 export CGO_ENABLED ?= 0
 
 # An older Go, from 1.21 on, fetches the one that go.mod asks for, also where its image or package says that it should not.
@@ -251,16 +252,16 @@ lint-lines:
 	.tools/packed -base $(LINT_BASE) $(UNPACKED)
 
 lint: lint-lines vet-tool ## packed lines, gofumpt, vet, staticcheck, deadcode, tidy, apidiff, actionlint
-	@out=$$($(GO) tool gofumpt -l .); test -z "$$out" || { echo "gofumpt would change:"; echo "$$out"; exit 1; }
+	@out=$$($(TOOL) gofumpt -l .); test -z "$$out" || { echo "gofumpt would change:"; echo "$$out"; exit 1; }
 	.tools/vet ./...
-	$(GO) tool staticcheck ./...
-	@out=$$($(GO) tool deadcode -test ./...); test -z "$$out" || { echo "unreachable:"; echo "$$out"; exit 1; }
+	$(TOOL) staticcheck ./...
+	@out=$$($(TOOL) deadcode -test ./...); test -z "$$out" || { echo "unreachable:"; echo "$$out"; exit 1; }
 	$(GO) mod tidy -diff
 	@GO='$(GO)' .ci/apidiff
 	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yaml
 
 fmt: ## format with gofumpt
-	$(GO) tool gofumpt -l -w .
+	$(TOOL) gofumpt -l -w .
 
 generate: ## build the dashboard, and write the generated reference pages anew
 	cd tools && $(GO) generate ./...

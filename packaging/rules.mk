@@ -24,7 +24,7 @@ COSIGN_FLAGS = --yes $(if $(COSIGN_KEY),--key '$(COSIGN_KEY)' --use-signing-conf
 PUSHED = bin/pushed
 
 SHARE = bin/share
-NFPM  = $(GO) tool -modfile=tools/go.mod nfpm
+NFPM  = $(TOOL) nfpm
 
 .PHONY: share notices built install uninstall deb dist image chart current-go release sign push publish try-packages try-systemd try-containers
 
