@@ -86,8 +86,22 @@ func (g *Gateway) EndOverdue(ctx context.Context, front Recaller) error {
 // value is an enabled maintenance in canonical JSON; by is the author. It replaces an existing one. When it
 // returns nil, the value is on disk and in effect.
 func (g *Gateway) BeginLocal(cluster string, value []byte, by string) error {
+	return g.ChangeLocal(cluster, func([]byte) ([]byte, error) { return value, nil }, by)
+}
+
+// ChangeLocal is like BeginLocal with the result of change, which gets the present value, or nil. No other change
+// happens in between. change must not call the gateway.
+func (g *Gateway) ChangeLocal(cluster string, change func(value []byte) ([]byte, error), by string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	var present []byte
+	if m := g.maintenance.Local()[cluster]; m != nil {
+		present = spec.Encode(m)
+	}
+	value, err := change(present)
+	if err != nil {
+		return err
+	}
 	if err := g.maintenance.BeginLocal(cluster, value, by); err != nil {
 		return err
 	}

@@ -18,9 +18,9 @@ func (a *API) follow(c *operation.Call, s *stream) (remove func()) {
 		visible := s.visible
 		s.visible = func(e kv.Entry) kv.Entry { return followers.FoldWeight(visible(e)) }
 	}
-	if level < followers.HoldLevel {
+	if level < followers.EndStreamsLevel {
 		visible := s.visible
-		s.visible = func(e kv.Entry) kv.Entry { return followers.WithoutHold(visible(e)) }
+		s.visible = func(e kv.Entry) kv.Entry { return followers.MaintenanceFor(level, visible(e)) }
 	}
 	return a.Followers.Add(followers.Follower{Client: c.Author(), Level: level, Node: a.BareNode().Name})
 }

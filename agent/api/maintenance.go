@@ -1,9 +1,9 @@
 package api
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"path"
@@ -18,9 +18,6 @@ import (
 	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
-
-// maxFor is the maximum of ?for=, so that a typing error does not cause an endless maintenance.
-const maxFor = 366 * 24 * time.Hour
 
 // MaintenanceList is the response to GET /v1/maintenance.
 type MaintenanceList struct {
@@ -41,7 +38,8 @@ type MaintenanceChange struct {
 }
 
 func maintenanceOperations(a *API) []operation.Operation {
-	noSuchCluster := operation.Fails(404, "not_found: there is no such cluster")
+	noSuchCluster := operation.Fails(404, "not_found: there is no such cluster, or no running maintenance to merge with")
+	notRunning := operation.Fails(404, "not_found: there is no running maintenance to merge with")
 	return []operation.Operation{
 		{
 			Endpoint: endpoint.ListMaintenance, NeedsGateway: true, Serve: a.maintenance,
@@ -49,7 +47,7 @@ func maintenanceOperations(a *API) []operation.Operation {
 			Text:      "As the node that answers sees it, with the effects on that node.",
 			Responses: operation.Responses(MaintenanceList{}, "the maintenances"),
 		},
-		begins(a, endpoint.BeginMaintenance, "Put the whole gateway under maintenance"),
+		begins(a, endpoint.BeginMaintenance, "Put the whole gateway under maintenance", notRunning),
 		ends(a, endpoint.EndMaintenance, "End the maintenance of the whole gateway"),
 		begins(a, endpoint.BeginClusterMaintenance, "Put one cluster under maintenance", noSuchCluster),
 		ends(a, endpoint.EndClusterMaintenance, "End the maintenance of one cluster"),
@@ -58,14 +56,16 @@ func maintenanceOperations(a *API) []operation.Operation {
 
 var localParam = operation.Switch("local", "1: change only the node that answers, without a write to the cluster; this works without a quorum")
 
-func begins(a *API, e operation.Endpoint, summary string, more ...operation.Response) operation.Operation {
+func begins(a *API, e operation.Endpoint, summary string, notFound operation.Response) operation.Operation {
+	merge := operation.Switch("merge", "1: change only the given fields of the running maintenance; null removes a field")
 	return operation.Operation{
 		Endpoint: e, NeedsGateway: true, Serve: a.beginMaintenance, Summary: summary,
 		Text: "New requests get 503 with Retry-After. The body is a maintenance, and may be empty. The request does the same as writing the key, " +
-			"except that it accepts for and local, the cluster must exist, and until must not be in the past.",
-		Params:    append(operation.WriteParams(), localParam, operation.Param{Name: "for", Text: "how long it lasts, such as 30m"}),
+			"except that it accepts for, merge and local, the cluster must exist, and until must not be in the past. " +
+			"While a node is too old for endStreams, that field is omitted with a notice.",
+		Params:    append(operation.WriteParams(), localParam, merge, operation.Param{Name: "for", Text: "how long it lasts, such as 30m"}),
 		Body:      &operation.Body{Types: []string{operation.TypeJSON, operation.TypeYAML, operation.TypeShorthand}, Limit: operation.MaxValueBody},
-		Responses: operation.WriteResponses(MaintenanceChange{}, append(more, operation.TooLarge)...),
+		Responses: operation.WriteResponses(MaintenanceChange{}, notFound, operation.TooLarge),
 	}
 }
 
@@ -115,61 +115,81 @@ func (a *API) beginMaintenance(c *operation.Call) error {
 		hint += "; if it is an announced service, begin the maintenance first and then stop it: a node forgets a stopped service after an hour, or when the node restarts"
 		return operation.CodeNotFound.Errorf("cluster %q: does not exist%s", cluster, hint).About(string(key))
 	}
-	value, notices, err := a.maintenanceOf(c, key)
+	body, err := c.Read(operation.MaxValueBody)
 	if err != nil {
 		return err
 	}
-	done := MaintenanceChange{Cluster: cluster, Scope: gateway.ScopeAll, On: true, Value: value, Notices: notices}
+	done := MaintenanceChange{Cluster: cluster, Scope: gateway.ScopeAll, On: true}
 	if c.Query.On("local") {
-		return a.changeLocal(c, done, func() error { return a.Gateway.BeginLocal(cluster, value, c.Author()) })
+		change := func(present []byte) (_ []byte, err error) {
+			done.Value, done.Notices, err = a.maintenanceOf(c, key, body, present)
+			return done.Value, err
+		}
+		return a.changeLocal(c, &done, func() error { return a.putLocal(c, cluster, change) })
 	}
-	return a.changeMaintenance(c, done, kv.Put(key, value))
+	err = a.putMaintenance(c, done, key, body)
+	for errors.Is(err, errWindowChanged) { // another write has succeeded, so this ends when the other writes do
+		err = a.putMaintenance(c, done, key, body)
+	}
+	if errors.As(err, new(*NoQuorumError)) {
+		return fmt.Errorf("%w; without a quorum, begin a maintenance on each node with local=1 (--local)", err)
+	}
+	return err
 }
 
-// maintenanceOf returns the value to store, with the time at which it ends.
-func (a *API) maintenanceOf(c *operation.Call, key kv.Key) ([]byte, []spec.Fault, error) {
-	data, err := c.Read(operation.MaxValueBody)
-	if err != nil {
-		return nil, nil, err
+// localChanger is a Gateway that can change a local maintenance in one step, as *gateway.Gateway does.
+type localChanger interface {
+	ChangeLocal(cluster string, change func(value []byte) ([]byte, error), by string) error
+}
+
+// putLocal stores the result of change as this node's own maintenance.
+func (a *API) putLocal(c *operation.Call, cluster string, change func(present []byte) ([]byte, error)) error {
+	if !c.Query.On("merge") {
+		value, err := change(nil)
+		if err != nil {
+			return err
+		}
+		return a.Gateway.BeginLocal(cluster, value, c.Author())
 	}
-	form := c.Form()
-	if len(bytes.TrimSpace(data)) == 0 {
-		data, form = []byte("on"), spec.FormShorthand
+	changer, ok := a.Gateway.(localChanger)
+	if !ok {
+		return operation.CodeBadRequest.Errorf("merge: this node's gateway can't change a local maintenance; write the whole value")
 	}
-	decoded, err := spec.Decode(string(key), data, form)
-	if err != nil {
-		return nil, nil, err
-	}
-	m := *decoded.Value.(*spec.Maintenance)
-	if !m.Enabled {
-		return nil, nil, spec.Faults{{
-			Key: string(key), Field: "enabled", Value: "false", Problem: "must be true; to end a maintenance, use DELETE",
-		}}
-	}
-	now := a.Now()
-	if ends := c.Query["for"] != "" || !m.Until.IsZero(); ends && !c.Query.On("local") {
-		if now, err = a.timeToStore(c); err != nil {
-			return nil, nil, err
+	return changer.ChangeLocal(cluster, change, c.Author())
+}
+
+// errWindowChanged means that a merge has written nothing, because the window was changed after it was read.
+var errWindowChanged = errors.New("the maintenance was changed by another write")
+
+// putMaintenance writes the key of a maintenance, and responds.
+func (a *API) putMaintenance(c *operation.Call, done MaintenanceChange, key kv.Key, body []byte) (err error) {
+	var present kv.Entry
+	var unchanged []kv.Compare
+	if c.Query.On("merge") {
+		if present, unchanged, err = a.windowToMerge(c, key); err != nil {
+			return err
 		}
 	}
-	if given := c.Query["for"]; given != "" {
-		var span spec.Duration
-		switch err := span.UnmarshalText([]byte(given)); {
-		case err != nil:
-			return nil, nil, operation.CodeBadRequest.Errorf("for %q: %v", given, err)
-		case time.Duration(span) < time.Second || time.Duration(span) > maxFor:
-			return nil, nil, operation.CodeBadRequest.Errorf("for %q: must be from 1s to 8784h (366 days)", given)
-		case !m.Until.IsZero():
-			return nil, nil, operation.CodeBadRequest.Errorf("for %q: can't be combined with until in the value", given)
-		}
-		m.Until = spec.Time{Time: now.Add(time.Duration(span)).UTC().Truncate(time.Second)}
+	if done.Value, done.Notices, err = a.maintenanceOf(c, key, body, present.Value); err != nil {
+		return err
 	}
-	if !m.Until.IsZero() && !m.Until.After(now) {
-		return nil, nil, spec.Faults{{
-			Key: string(key), Field: "until", Value: m.Until.Format(time.RFC3339), Problem: "has passed: it is " + now.UTC().Format(time.RFC3339) + " on this node",
-		}}
+	return a.changeMaintenance(c, done, kv.Put(key, done.Value), unchanged...)
+}
+
+// windowToMerge returns a key's newest entry, from the store or the files, and the condition that it is unchanged. The entry
+// is empty if there is none.
+func (a *API) windowToMerge(c *operation.Call, key kv.Key) (entry kv.Entry, unchanged []kv.Compare, err error) {
+	if err := a.within(c, a.Cluster.Read); err != nil {
+		return entry, nil, err
 	}
-	return spec.Encode(&m), decoded.Notices, nil
+	view := a.Store.View()
+	if stored, there := view.Get(key); there {
+		return stored, []kv.Compare{kv.IfModRev(key, stored.ModRev)}, nil
+	}
+	if a.Gateway.Table().Static().SharedValue(string(key)) != nil {
+		entry, err = a.inFiles(key, view)
+	}
+	return entry, []kv.Compare{kv.IfAbsent(key)}, err
 }
 
 func (a *API) endMaintenance(c *operation.Call) error {
@@ -179,7 +199,7 @@ func (a *API) endMaintenance(c *operation.Call) error {
 	}
 	done := MaintenanceChange{Cluster: cluster, Scope: gateway.ScopeAll}
 	if c.Query.On("local") {
-		return a.changeLocal(c, done, func() error {
+		return a.changeLocal(c, &done, func() error {
 			was, err := a.Gateway.EndLocal(cluster)
 			if err == nil && !was {
 				err = operation.CodeNotFound.Errorf("%s: no maintenance was set on this node", key).About(string(key))
@@ -190,12 +210,14 @@ func (a *API) endMaintenance(c *operation.Call) error {
 	return a.changeMaintenance(c, done, kv.Delete(key))
 }
 
-func (a *API) changeMaintenance(c *operation.Call, done MaintenanceChange, op kv.Op) error {
+func (a *API) changeMaintenance(c *operation.Call, done MaintenanceChange, op kv.Op, conditions ...kv.Compare) error {
 	running := a.runningMaintenance(c, done)
-	w, err := a.write(c, kv.Txn{Then: []kv.Op{op}})
+	w, err := a.write(c, kv.Txn{Compare: conditions, Then: []kv.Op{op}})
 	switch {
 	case err != nil:
 		return err
+	case !w.Result.Succeeded:
+		return errWindowChanged
 	case op.Kind == kv.OpDelete && w.Result.Deleted == 0:
 		return a.noMaintenance(done.Cluster)
 	}
@@ -210,6 +232,10 @@ func (a *API) changeMaintenance(c *operation.Call, done MaintenanceChange, op kv
 // runningMaintenance returns notices on the maintenance that a change will replace, and on those of this node that will
 // keep rejecting its requests after it has ended.
 func (a *API) runningMaintenance(c *operation.Call, change MaintenanceChange) (notices []spec.Fault) {
+	if c.Query.On("merge") {
+		return nil
+	}
+	const remedy = "; --merge changes only the given fields"
 	for _, m := range ownMaintenance(c, a.Gateway.Table().Maintenance()) {
 		key := path.Join(keyscope.MaintenanceKey, m.Cluster)
 		isChanged := m.Cluster == change.Cluster && m.Scope == change.Scope
@@ -217,9 +243,13 @@ func (a *API) runningMaintenance(c *operation.Call, change MaintenanceChange) (n
 		switch {
 		case m.State != gateway.MaintenanceOn:
 		case change.On && isChanged && m.Scope == gateway.ScopeAll:
-			notices = slices.Concat(notices, replacedWindow(key, m, change.Value), a.removedFields(kv.Key(key), change.Value))
+			notices = append(notices, replacedWindow(key, m, change.Value)...)
+			for _, removed := range a.removedFields(kv.Key(key), change.Value) {
+				removed.Problem += remedy
+				notices = append(notices, removed)
+			}
 		case change.On && isChanged:
-			notices = append(notices, spec.Fault{Key: key, Problem: "this replaces the node's running maintenance, including its end and its page"})
+			notices = append(notices, spec.Fault{Key: key, Problem: "this replaces the node's running maintenance, including its end and its page" + remedy})
 		case !change.On && !isChanged && overlaps:
 			command := strings.TrimSpace("agent maintenance off " + m.Cluster)
 			if m.Scope == gateway.ScopeNode {
@@ -268,18 +298,18 @@ func (a *API) noMaintenance(cluster string) error {
 	return operation.CodeNotFound.Errorf("%s is not under maintenance%s", what, hint)
 }
 
-func (a *API) changeLocal(c *operation.Call, done MaintenanceChange, change func() error) error {
+func (a *API) changeLocal(c *operation.Call, done *MaintenanceChange, change func() error) error {
 	for _, name := range []string{"wait", "dryRun", "message"} {
 		if _, given := c.Query[name]; given {
 			return operation.CodeBadRequest.Errorf("%s: can't be combined with local=1, which changes only this node", name)
 		}
 	}
 	done.Scope = gateway.ScopeNode
-	running := a.runningMaintenance(c, done)
+	running := a.runningMaintenance(c, *done)
 	if err := change(); err != nil {
 		return err
 	}
 	done.Applied, done.Notices = Applied{Nodes: 1, Of: a.live()}, operation.JoinFaults(done.Notices, running)
 	a.Logger.Info("maintenance of this node changed", "cluster", done.Cluster, "on", done.On, "by", c.Author())
-	return c.OK(done)
+	return c.OK(*done)
 }

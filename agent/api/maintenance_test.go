@@ -58,6 +58,7 @@ func maintenanceContracts() map[string]contract {
 		}
 		maps.Copy(all, some)
 	}
+	all["beginMaintenance 404"] = request("PUT", "/v1/maintenance?merge=1", " ")
 	all["beginClusterMaintenance 404"] = request("PUT", "/v1/maintenance/shopp", " ").on(referred)
 	return all
 }
@@ -134,7 +135,7 @@ func TestInvalidMaintenance(t *testing.T) {
 func TestLocalMaintenanceWithoutAQuorum(t *testing.T) {
 	n := startNode(t, func(s *setup) { s.around = func(l api.Log) api.Log { return unmaintained{l, quorumLost} } })
 	referred(n)
-	if r := n.socket.do("PUT", "/v1/maintenance/shop", ""); r.status != http.StatusServiceUnavailable {
+	if r := n.socket.do("PUT", "/v1/maintenance/shop", ""); r.status != http.StatusServiceUnavailable || !strings.Contains(r.body, "--local") {
 		t.Fatal(r)
 	}
 	done := want[api.MaintenanceChange](t, n.socket.do("PUT", "/v1/maintenance/shop?local=1", `{"enabled":true,"reason":"fire"}`), 200)
@@ -193,7 +194,9 @@ func TestRollbackNamesTheMaintenancesThatItSwitches(t *testing.T) {
 	for _, step := range []struct{ query, notice string }{
 		{"to=2", ""},
 		{"to=1&dryRun=1", "this ends the running maintenance gateway/maintenance"},
-		{"to=1", "this ends the running maintenance"},
+		{"to=1&keepMaintenance=1", "stays as it is"},
+		{"to=1", "add --keep-maintenance"},
+		{"to=3&keepMaintenance=1", "stays as it is"},
 		{"to=3&dryRun=1", "this begins the maintenance gateway/maintenance"},
 	} {
 		got := fmt.Sprint(want[api.Restored](t, n.socket.do("POST", "/v1/rollback?"+step.query, ""), 200).Notices)

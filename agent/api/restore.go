@@ -38,6 +38,7 @@ type Restored struct {
 func restoreParams() []operation.Param {
 	return append(operation.WriteParams(), operation.PrefixParam,
 		operation.Param{Name: "include", Text: "the credentials to change too, separated by commas: secrets, certs, consumers, tokens, acme or all; and requirements, which all doesn't imply; tokens, acme and requirements need the role admin"},
+		operation.Switch("keepMaintenance", "1: don't begin, change or end any maintenance"),
 		operation.Param{Name: "base", Text: "write nothing if a key that the request covers was changed after this revision"},
 	)
 }
@@ -116,9 +117,9 @@ func (a *API) newRestoration(c *operation.Call) (r *restoration, err error) {
 	return r, r.checkBase()
 }
 
-// covers reports whether the request is about a key: it is under the prefix, and the client owns it.
+// covers reports whether the request is about a key: it is under the prefix, the client owns it, and it is not kept.
 func (r *restoration) covers(key kv.Key) bool {
-	return kv.Under(r.prefix, key) && r.c.Owns(string(key))
+	return kv.Under(r.prefix, key) && r.c.Owns(string(key)) && !r.keeps(key)
 }
 
 // entries returns those of a view that the request is about. The pending values that a team sees are never restored.
@@ -135,7 +136,8 @@ func (r *restoration) checkBase() error {
 	if err != nil {
 		return err
 	}
-	if since, _ := restore.Select(restore.Diff(r.entries(base), r.entries(r.current)), r.include); len(since) > 0 {
+	changed := r.withoutKept(restore.Diff(r.entries(base), r.entries(r.current)))
+	if since, _ := restore.Select(changed, r.include); len(since) > 0 {
 		return operation.CodeConflict.Errorf("key %q: was changed after the difference was read, at revision %s", since[0].Key, base.Rev()).About(string(since[0].Key))
 	}
 	return nil
@@ -148,13 +150,14 @@ func (r *restoration) plan(wanted iter.Seq[kv.Entry], box *secrets.Box) error {
 	if r.c.Query["prefix"] != "" && isEmpty(wanted) && isEmpty(r.entries(r.current)) {
 		r.notices = []spec.Fault{{Key: r.prefix, Problem: "no key has this prefix, now or in the earlier state; check its spelling"}}
 	}
+	r.noticeMaintenances()
+	r.changes = r.withoutKept(r.changes)
 	var errs batch
 	for _, change := range r.changes {
 		if change.After != nil {
 			errs.take(string(change.Key), r.prepare(change.After, box))
 		}
 	}
-	r.noticeMaintenances()
 	r.abortCanary()
 	r.cancelUndo()
 	r.txns = restore.Transactions(r.changes)

@@ -73,7 +73,7 @@ func testOldFollowerAndCommands(t *testing.T, release released.Release) {
 		t.Errorf("the follower has dropped the instance: %v", err)
 	}
 
-	leader.must("PUT", "/v1/maintenance/shop", `{"enabled":true,"hold":"5m"}`)
+	leader.must("PUT", "/v1/maintenance/shop", `{"enabled":true,"hold":"1ms","endStreams":true}`)
 	testutil.Eventually(t, "the follower answers a held maintenance with 503", func() bool {
 		return strings.Contains(fmt.Sprint(connectOnce(embedded, "/shop/x")()), "503")
 	})
@@ -84,7 +84,7 @@ func testOldFollowerAndCommands(t *testing.T, release released.Release) {
 		level = fmt.Sprint(release.Level)
 	}
 	testutil.Eventually(t, "a write through another node names the follower", func() bool {
-		answer := leader.must("PUT", "/v1/kv/gateway/clusters/checked?dryRun=1", `{"health":{"passive":{"countMissedDeadlines":true}}}`)
+		answer := leader.must("PUT", "/v1/kv/gateway/maintenance?dryRun=1", `{"enabled":true,"endStreams":true}`)
 		return strings.Contains(answer, "on node edge (level "+level+")")
 	})
 

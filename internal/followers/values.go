@@ -29,18 +29,29 @@ func FoldWeight(e kv.Entry) kv.Entry {
 	return e
 }
 
-// HoldLevel is the first feature level whose gateways can read a maintenance with hold.
-const HoldLevel = 6
+// The first feature levels whose gateways can read a maintenance with hold, and one with endStreams.
+const (
+	holdLevel       = 6
+	EndStreamsLevel = 7
+)
 
-// WithoutHold returns a maintenance without its hold, so that an older follower responds with 503 instead of ignoring it.
-// Other entries are returned as they are.
-func WithoutHold(e kv.Entry) kv.Entry {
+// MaintenanceFor returns a maintenance without the fields that are too new for a follower's level, because the follower
+// would ignore the whole maintenance. Other entries are returned as they are.
+func MaintenanceFor(level int, e kv.Entry) kv.Entry {
 	var fields map[string]json.RawMessage
-	if !kv.Under("gateway/maintenance", e.Key) || json.Unmarshal(e.Value, &fields) != nil || fields["hold"] == nil {
+	if !kv.Under("gateway/maintenance", e.Key) || json.Unmarshal(e.Value, &fields) != nil {
 		return e
 	}
-	delete(fields, "hold")
-	e.Value = spec.Encode(fields)
+	all := len(fields)
+	if level < holdLevel {
+		delete(fields, "hold")
+	}
+	if level < EndStreamsLevel {
+		delete(fields, "endStreams")
+	}
+	if len(fields) < all {
+		e.Value = spec.Encode(fields)
+	}
 	return e
 }
 

@@ -22,6 +22,7 @@ import (
 // restoreFlags are the flags of the commands that bring back an earlier state.
 var restoreFlags = slices.Concat(batchFlags, []command.Flag{
 	{Name: "prefix", Usage: "change only the key `PREFIX` and the keys below it"},
+	{Name: "keep-maintenance", Usage: "don't begin, change or end any maintenance"},
 	{Name: "include", Repeated: true, Usage: "also change these `KINDS` of credentials: secrets, certs, consumers, tokens, acme or all; requirements must be named in addition"},
 })
 
@@ -83,6 +84,9 @@ func previewRestore(s *command.Session, r *command.Request) (preview api.Restore
 	r.Bounded, r.Restores = true, true
 	if include != "" {
 		r.Query.Set("include", include)
+	}
+	if s.Bool("keep-maintenance") {
+		r.Query.Set("keepMaintenance", "1")
 	}
 	s.AddFlags(r.Query, "prefix", "message")
 	r.Query.Set("dryRun", "1")

@@ -25,7 +25,7 @@ var Maintenance = command.Command{Name: "maintenance", OnNode: true, Usage: "rej
 	{
 		Name: "status", Usage: "list the maintenance windows with author, start, end and number of rejected requests", ArgsUsage: "[CLUSTER]",
 		Description: "SCOPE is all (every node) or node (only this node).\n" +
-			"TURNED AWAY HERE counts the requests that this node rejected, and ENDED HERE those that it ended after the grace period.\n" +
+			"TURNED AWAY HERE counts the requests that this node rejected, and ENDED HERE the requests and streams that it ended.\n" +
 			"WAITING HERE counts the requests that a window with --hold keeps waiting on this node.\n" +
 			"--node NAME asks another node, and --all asks every node.",
 		Flags: []command.Flag{command.AllFlag("counts")},
@@ -48,8 +48,10 @@ var maintenanceOn = command.Command{
 		{Name: "retry-after", Usage: "tell clients to retry after `DURATION` (default 30s)"},
 		{Name: "hold", Usage: "let each new request to CLUSTER wait up to `DURATION` for the end, before it receives 503"},
 		{Name: "grace", Usage: "let requests in flight continue for `DURATION` (default 30s)"},
+		{Name: "end-streams", Usage: "end WebSockets and event streams immediately, without the grace period"},
 		{Name: "allow", Repeated: true, Usage: "serve clients in `CIDR`; may be repeated"},
 		{Name: "body", Usage: "respond with `TEXT`, HTML or JSON instead of the usual document; @FILE reads a file"},
+		{Name: "merge", Usage: "change only the given fields of the running window; fail if none is running"},
 		{Name: "wait-idle", Usage: "also wait until no node has a request in flight to the destinations"},
 		command.YesFlag,
 	}),
@@ -91,8 +93,11 @@ func runMaintenanceOn(s *command.Session) error {
 	if s.Bool("wait-idle") && s.String("wait") != "all" {
 		return command.UsageError("maintenance on: --wait-idle waits for all nodes, and can't be used with --wait %s", s.String("wait"))
 	}
-	if r.Body, err = maintenanceBody(s); err != nil {
+	if r.Body, err = maintenanceBody(s, s.IsSet("end-streams")); err != nil {
 		return err
+	}
+	if s.Bool("merge") {
+		r.Query.Set("merge", "1")
 	}
 	s.AddFlags(r.Query, "for")
 	if reason := s.String("reason"); reason != "" && !s.Bool("local") {
@@ -103,7 +108,23 @@ func runMaintenanceOn(s *command.Session) error {
 			return err
 		}
 	}
+	err = changeMaintenance(s, r)
+	if !refusesEndStreams(err) {
+		return err
+	}
+	s.Say("notice: --end-streams was omitted, so streams stay open for the grace period. A node is too old for it: upgrade all nodes")
+	if r.Body, err = maintenanceBody(s, false); err != nil {
+		return err
+	}
 	return changeMaintenance(s, r)
+}
+
+// refusesEndStreams reports whether the agent doesn't know the field, or has learned of an older node too late to omit it.
+func refusesEndStreams(err error) bool {
+	faults, _ := errors.AsType[spec.Faults](err)
+	return slices.ContainsFunc(faults, func(f spec.Fault) bool {
+		return f.Field == "endStreams" || strings.HasPrefix(f.Problem, `unknown field "endStreams"`)
+	})
 }
 
 func maintenanceTarget(s *command.Session) string {
@@ -114,12 +135,15 @@ func maintenanceTarget(s *command.Session) string {
 }
 
 // maintenanceBody returns the value that the flags describe, after validating it.
-func maintenanceBody(s *command.Session) ([]byte, error) {
+func maintenanceBody(s *command.Session, withEndStreams bool) ([]byte, error) {
 	fields := map[string]any{"enabled": true}
 	for flag, field := range map[string]string{"reason": "reason", "until": "until", "grace": "grace", "hold": "hold", "retry-after": "retryAfter"} {
 		if text := s.String(flag); text != "" {
 			fields[field] = text
 		}
+	}
+	if withEndStreams {
+		fields["endStreams"] = s.Bool("end-streams")
 	}
 	if allow := s.StringSlice("allow"); len(allow) > 0 {
 		fields["allow"] = allow
@@ -130,6 +154,11 @@ func maintenanceBody(s *command.Session) ([]byte, error) {
 	}
 	if body != "" {
 		fields["body"] = body
+	}
+	for _, name := range []string{"reason", "body"} {
+		if s.Bool("merge") && s.IsSet(name) && s.String(name) == "" {
+			fields[name] = nil // null removes the field
+		}
 	}
 	value, err := command.EncodeJSON(fields, "")
 	if err != nil {

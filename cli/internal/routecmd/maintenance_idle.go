@@ -27,7 +27,7 @@ const (
 // waitIdle waits until the nodes that have applied a maintenance have no requests in flight to its destinations.
 func waitIdle(s *command.Session, done api.MaintenanceChange) error {
 	f := &command.Failure{Code: command.ExitWait, Outcome: command.Written, Next: "agent maintenance status --all"}
-	value := struct{ Grace spec.Duration }{spec.Duration(gateway.DefaultGrace)}
+	value := windowTimes{Grace: spec.Duration(gateway.DefaultGrace)}
 	nodes, err := maintainedNodes(s, done)
 	if err == nil {
 		err = json.Unmarshal(done.Value, &value)
@@ -38,6 +38,7 @@ func waitIdle(s *command.Session, done api.MaintenanceChange) error {
 	}
 	began := time.Now()
 	end := began.Add(time.Duration(value.Grace) + s.Agent.Timeout)
+	stopWatching := watchStreams(s, nodes, done.Cluster, value)
 	reasons := peer.Map(nodes, idleCalls, func(node string) string {
 		for {
 			why, final := whyBusy(s, node, done)
@@ -46,6 +47,7 @@ func waitIdle(s *command.Session, done api.MaintenanceChange) error {
 			}
 		}
 	})
+	stopWatching()
 	if s.Context.Err() != nil {
 		f.Code = command.ExitCode(context.Cause(s.Context))
 	}

@@ -4,13 +4,15 @@ import (
 	"context"
 	"net/netip"
 	"time"
+
+	"grapevine/gateway/exchange"
 )
 
 // RecallEvery is the interval at which exchanges in flight are checked after the grace period. Requests that
 // began with the previous table may appear late.
 const RecallEvery = time.Second
 
-// overdue returns the windows whose grace period has ended, and when the next one ends (zero: none).
+// overdue returns the windows that end exchanges now, and when the next grace period ends (zero: none).
 func (ws *Windows) overdue(now time.Time) (overdue []*window, next time.Time) {
 	if ws == nil {
 		return nil, next
@@ -18,7 +20,7 @@ func (ws *Windows) overdue(now time.Time) (overdue []*window, next time.Time) {
 	for _, w := range ws.list {
 		switch end := w.overdue(); {
 		case !w.active(ws.now()):
-		case now.Before(end):
+		case now.Before(end) && !w.spec.EndStreams:
 			next = earlier(next, end)
 		default:
 			overdue = append(overdue, w)
@@ -27,20 +29,39 @@ func (ws *Windows) overdue(now time.Time) (overdue []*window, next time.Time) {
 	return overdue, next
 }
 
-// recalls reports whether one of the overdue maintenances ends a client's exchange. drained contains the number of
-// WebSockets and event streams that each maintenance has ended in this second.
-func recalls(overdue []*window, drained map[*window]int, cluster string, isStream bool, client netip.Addr) bool {
-	for _, w := range overdue {
-		if (w.cluster == "" || w.cluster == cluster) && !w.admits(client) {
-			if most := w.spec.DrainPerSecond; isStream && most > 0 {
-				if drained[w] >= most {
-					continue
-				}
-				drained[w]++
-			}
-			w.tally.ended.Add(1)
-			return true
+// round is one check of all exchanges in flight.
+type round struct {
+	now     time.Time
+	overdue []*window
+	holder  Holder
+	drained map[*window]int // the number of WebSockets and event streams that each window has ended
+}
+
+// recalls reports whether one of the windows ends a client's exchange, whose owner is by.
+func (r *round) recalls(by any, client netip.Addr) bool {
+	cluster, isStream := r.holder(by)
+	if cluster == "" {
+		return false
+	}
+	subscription, isSubscription := by.(*exchange.Subscription)
+	for _, w := range r.overdue {
+		covers := w.cluster == "" || w.cluster == cluster
+		unsubscribes := isSubscription && w.spec.EndStreams
+		isDue := unsubscribes || !r.now.Before(w.overdue())
+		if !covers || !isDue || w.admits(client) {
+			continue
 		}
+		if most := w.spec.DrainPerSecond; isStream && most > 0 {
+			if r.drained[w] >= most {
+				continue
+			}
+			r.drained[w]++
+		}
+		if unsubscribes {
+			subscription.End()
+		}
+		w.tally.ended.Add(1)
+		return true
 	}
 	return false
 }
@@ -74,19 +95,16 @@ func waitFor(ctx context.Context, changed <-chan struct{}, moment time.Time) boo
 // WebSocket or an event stream. The cluster is "" for other owners.
 type Holder func(by any) (cluster string, stream bool)
 
-// EndOverdue ends the exchanges that are in flight after the grace period, until ctx is done. recall ends the exchanges
-// that match.
+// EndOverdue ends the exchanges that are in flight after the grace period, and with endStreams the subscriptions before
+// that, until ctx is done. recall ends the exchanges that match.
 func (m *State) EndOverdue(ctx context.Context, recall func(match func(by any, client netip.Addr) bool), holder Holder) {
 	var looked time.Time
 	for {
 		changed, now := m.changed.Next(), time.Now()
 		overdue, next := m.windows.Load().overdue(now)
 		if len(overdue) > 0 && !now.Before(looked.Add(RecallEvery)) {
-			drained := make(map[*window]int)
-			recall(func(by any, client netip.Addr) bool {
-				cluster, isStream := holder(by)
-				return cluster != "" && recalls(overdue, drained, cluster, isStream, client)
-			})
+			r := round{now: now, overdue: overdue, holder: holder, drained: map[*window]int{}}
+			recall(r.recalls)
 			looked = now
 		}
 		if len(overdue) > 0 {

@@ -20,7 +20,7 @@ type MaintenanceStatus struct {
 	Grace      string     `json:"grace" doc:"how long requests in flight may continue"`
 	GraceOver  bool       `json:"graceOver" doc:"the grace period is over, and this node ends the remaining requests"`
 	TurnedAway int64      `json:"turnedAway" doc:"requests that this node answered with 503"`
-	Ended      int64      `json:"ended" doc:"requests and connections that this node ended after the grace period"`
+	Ended      int64      `json:"ended" doc:"requests and connections that this node ended after the grace period, or because of endStreams"`
 
 	Hold    string `json:"hold,omitempty" doc:"how long a request waits for its end; absent: not at all"`
 	Waiting int64  `json:"waiting,omitempty" doc:"requests that wait on this node for its end"`

@@ -37,11 +37,13 @@ export function maintenanceBanner(m: Maintenance): Child {
 }
 
 function begin(cluster: string): void {
-  const run = (field: Fields) =>
-    write('PUT', pathOf(cluster), {
-      body: JSON.stringify({ enabled: true, reason: field('reason'), hold: (cluster && field('hold')) || undefined }),
+  function run(field: Fields): Promise<void> {
+    const holding = cluster && field('hold') ? { hold: field('hold'), endStreams: true } : {}
+    return write('PUT', pathOf(cluster), {
+      body: JSON.stringify({ enabled: true, reason: field('reason'), ...holding }),
       query: { for: field('for'), message: field('reason') },
     })
+  }
   openDialog({
     title: `Start maintenance of ${subject(cluster)}`,
     body: () => [
@@ -56,7 +58,10 @@ function begin(cluster: string): void {
       cluster !== '' && (
         <label>
           Hold requests for <input name="hold" autocomplete="off" />
-          <small>For example 20s. Each request then waits that long for the end, before it gets 503.</small>
+          <small>
+            For example 20s. Each request then waits that long for the end, before it gets 503. WebSockets and event
+            streams end at once, and their reconnections wait too.
+          </small>
         </label>
       ),
     ],

@@ -7,12 +7,15 @@ import { MessageField, noticeList, openDialog, write } from './dialog'
 
 /** Previews a rollback of the keys under prefix. The rollback fails if one of them changes after the preview. */
 export async function rollback(to: string, prefix: string): Promise<void> {
+  // Maintenances are rolled back only on purpose, from their own history.
+  const keepMaintenance = /^gateway\/maintenance(\/|$)/.test(prefix) ? undefined : 1
+  const query = { to, prefix, keepMaintenance }
   const { base, changes, skipped, notices } = await call<Restored>('POST', ['rollback'], {
     body: '{}',
-    query: { to, prefix, dryRun: 1 },
+    query: { ...query, dryRun: 1 },
   })
   const run = (field: Fields) =>
-    write('POST', ['rollback'], { body: '{}', query: { to, prefix, base, message: field('message') } })
+    write('POST', ['rollback'], { body: '{}', query: { ...query, base, message: field('message') } })
   const preview = changesView(changes)
   const differs = changes.length > 0
   openDialog({

@@ -1,9 +1,12 @@
 package backends_test
 
 import (
+	"io"
+	"net/http"
 	"testing"
 
 	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestInFlightIncludesFormerDestinations(t *testing.T) {
@@ -35,4 +38,22 @@ func TestNoAttemptBeginsDuringMaintenance(t *testing.T) {
 	f.Put("gateway/maintenance", `{"enabled":true}`)
 	close(auth.Release)
 	end().WantProblem(t, 503, "maintenance")
+}
+
+func TestEndStreamsCompletesAnEventStream(t *testing.T) {
+	f := gatewaytest.Start(t, "")
+	address, _ := gatewaytest.StreamBackend(t)
+	f.Put("gateway/routes/r", gatewaytest.Route("/s", address))
+	request, _ := http.NewRequest("GET", "http://"+f.Address+"/s", nil)
+	request.Header.Set("Accept", "text/event-stream")
+	response, err := (&http.Client{Timeout: gatewaytest.Patience}).Do(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	f.Put("gateway/maintenance/r", `{"enabled":true,"grace":"1h","endStreams":true}`)
+	if _, err := io.ReadAll(response.Body); err != nil {
+		t.Errorf("the stream has ended with %v", err)
+	}
+	testutil.Eventually(t, "the cluster is idle", func() bool { return f.Gateway.Table().InFlight("r") == 0 })
 }

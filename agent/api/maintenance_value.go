@@ -1,0 +1,100 @@
+package api
+
+import (
+	"bytes"
+	"errors"
+	"time"
+
+	"grapevine/gateway/spec"
+	"grapevine/internal/followers"
+	"grapevine/internal/operation"
+	"grapevine/kv"
+)
+
+// maxFor is the maximum of ?for=, so that a typing error does not cause an endless maintenance.
+const maxFor = 366 * 24 * time.Hour
+
+// maintenanceOf returns the value to store for a request's body, with the time at which it ends. present is the key's
+// value, or nil. Only a merge uses it.
+func (a *API) maintenanceOf(c *operation.Call, key kv.Key, body, present []byte) ([]byte, []spec.Fault, error) {
+	decoded, err := a.decodeMaintenance(c, string(key), body, present)
+	if err != nil {
+		return nil, nil, err
+	}
+	m := *decoded.Value.(*spec.Maintenance)
+	if !m.Enabled {
+		return nil, nil, spec.Faults{{
+			Key: string(key), Field: "enabled", Value: "false", Problem: "must be true; to end a maintenance, use DELETE",
+		}}
+	}
+	now := a.Now()
+	if ends := c.Query["for"] != "" || !m.Until.IsZero(); ends && !c.Query.On("local") {
+		if now, err = a.timeToStore(c); err != nil {
+			return nil, nil, err
+		}
+	}
+	if given := c.Query["for"]; given != "" {
+		var span spec.Duration
+		switch err := span.UnmarshalText([]byte(given)); {
+		case err != nil:
+			return nil, nil, operation.CodeBadRequest.Errorf("for %q: %v", given, err)
+		case time.Duration(span) < time.Second || time.Duration(span) > maxFor:
+			return nil, nil, operation.CodeBadRequest.Errorf("for %q: must be from 1s to 8784h (366 days)", given)
+		case !m.Until.IsZero():
+			return nil, nil, operation.CodeBadRequest.Errorf("for %q: can't be combined with until in the value", given)
+		}
+		m.Until = spec.Time{Time: now.Add(time.Duration(span)).UTC().Truncate(time.Second)}
+	}
+	if !m.Until.IsZero() && !m.Until.After(now) {
+		return nil, nil, spec.Faults{{
+			Key: string(key), Field: "until", Value: m.Until.Format(time.RFC3339), Problem: "has passed: it is " + now.UTC().Format(time.RFC3339) + " on this node",
+		}}
+	}
+	if m.EndStreams && !c.Query.On("local") {
+		decoded.Notices = append(decoded.Notices, a.omitEndStreams(key, &m)...)
+	}
+	return spec.Encode(&m), decoded.Notices, nil
+}
+
+func (a *API) decodeMaintenance(c *operation.Call, key string, body, present []byte) (spec.Decoded, error) {
+	form := c.Form()
+	if len(bytes.TrimSpace(body)) == 0 {
+		body, form = []byte("on"), spec.FormShorthand
+	}
+	if !c.Query.On("merge") {
+		return spec.Decode(key, body, form)
+	}
+	running := readWindow(key, present)
+	if !isRunning(running, a.Now()) {
+		scope := "for all nodes"
+		if c.Query.On("local") {
+			scope = "for this node alone"
+		}
+		const text = "%s: no maintenance is running %s, so requests may have reached the backends; to begin one, omit merge=1 (--merge)"
+		return spec.Decoded{}, operation.CodeNotFound.Errorf(text, key, scope).About(key)
+	}
+	if c.Query["for"] != "" {
+		running.Until = spec.Time{}
+	}
+	return spec.Merge(key, spec.Encode(&running), body, form)
+}
+
+func isRunning(m spec.Maintenance, now time.Time) bool {
+	return m.Enabled && (m.Until.IsZero() || m.Until.After(now))
+}
+
+// omitEndStreams clears the field and returns a notice if a node is too old for it. That node would ignore the whole window.
+func (a *API) omitEndStreams(key kv.Key, m *spec.Maintenance) []spec.Fault {
+	if a.Readable == nil {
+		return nil
+	}
+	err := a.Readable(string(key), spec.Newer{Field: "endStreams", Level: followers.EndStreamsLevel})
+	upgrade, isTooOld := errors.AsType[*UpgradeError](err)
+	if !isTooOld {
+		return nil
+	}
+	m.EndStreams = false
+	notice := upgrade.Faults[0]
+	notice.Problem = "was omitted, so streams stay open for the grace period. It " + notice.Problem
+	return []spec.Fault{notice}
+}

@@ -1,0 +1,17 @@
+package followers
+
+import (
+	"testing"
+
+	"grapevine/kv"
+)
+
+func TestMaintenanceFor(t *testing.T) {
+	const whole = `{"enabled":true,"hold":"5s","endStreams":true}`
+	for level, want := range map[int]string{5: `{"enabled":true}`, 6: `{"enabled":true,"hold":"5s"}`, 7: whole} {
+		got := MaintenanceFor(level, kv.Entry{Key: "gateway/maintenance/shop", Value: []byte(whole)})
+		if string(got.Value) != want {
+			t.Errorf("level %d: got %s, want %s", level, got.Value, want)
+		}
+	}
+}
