@@ -28,6 +28,9 @@ func (g *Gateway) maintenanceFeature() feature {
 			if t.windows != nil {
 				g.upstreams.Queues.Changed()
 			}
+			for _, window := range t.Maintenance() {
+				g.upstreams.ExpectRelease(window.Cluster)
+			}
 		},
 		metrics: metric.List{g.maintenance.Collector()},
 	}

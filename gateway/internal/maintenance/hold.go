@@ -1,6 +1,7 @@
 package maintenance
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -16,17 +17,30 @@ func (m *State) holding(x *exchange.Exchange, cluster string) *window {
 	return ws.refusing(cluster, x.Request.Client, now)
 }
 
-// Await waits until no maintenance keeps a request from a cluster, and returns until when the request could have waited. It
-// returns false if ctx ends, or a window's hold is over, counted from began. A window without hold does that at once.
-func (m *State) Await(ctx context.Context, x *exchange.Exchange, cluster string, began time.Time) (limit time.Time, admitted bool) {
-	limit = began
+// Hold returns the shortest hold of a cluster's running maintenances, or 0 if none of them has one.
+func (m *State) Hold(cluster string) (shortest time.Duration) {
+	ws := m.windows.Load()
+	if ws == nil {
+		return 0
+	}
+	for _, w := range ws.byCluster[cluster] {
+		if hold := time.Duration(w.spec.Hold); hold > 0 && w.active(m.now()) {
+			shortest = min(cmp.Or(shortest, hold), hold)
+		}
+	}
+	return shortest
+}
+
+// Await waits until no maintenance keeps a request from a cluster. It returns false if ctx ends, or a window's hold is
+// over, counted from began. A window without hold does that at once.
+func (m *State) Await(ctx context.Context, x *exchange.Exchange, cluster string, began time.Time) (admitted bool) {
 	for ctx.Err() == nil {
 		changed := m.changed.Next()
 		w := m.holding(x, cluster)
 		if w == nil {
-			return limit, true
+			return true
 		}
-		limit = began.Add(time.Duration(w.spec.Hold))
+		limit := began.Add(time.Duration(w.spec.Hold))
 		if !time.Now().Before(limit) {
 			break
 		}
@@ -38,7 +52,7 @@ func (m *State) Await(ctx context.Context, x *exchange.Exchange, cluster string,
 		waitFor(ctx, changed, next)
 		w.tally.waiting.Add(-1)
 	}
-	return limit, false
+	return false
 }
 
 // TurnAway responds to a request for a cluster that a maintenance has kept from its destinations.

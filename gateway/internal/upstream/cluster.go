@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"grapevine/gateway/balance"
 	"grapevine/gateway/health"
@@ -117,13 +116,12 @@ type clusterState struct {
 	// breaker is the live cluster's circuit breaker, or nil.
 	breaker  atomic.Pointer[liveBreaker]
 	inside   limit.Gates
-	streams  atomic.Int64              // open WebSockets and event streams
-	retrying limit.Gate                // retries in flight
-	held     limit.Gate                // requests that wait for a destination, or for the end of a maintenance
-	released atomic.Pointer[release]   // nil until a maintenance has held a request
-	expected atomic.Pointer[time.Time] // see expectUntil
-	copies   limit.Gate                // unfinished copies of requests
-	refs     int32                     // number of live clusters with this state
+	streams  atomic.Int64            // open WebSockets and event streams
+	retrying limit.Gate              // retries in flight
+	held     limit.Gate              // requests that wait for a destination, or for the end of a maintenance
+	release  atomic.Pointer[release] // nil except during and shortly after a maintenance with hold
+	copies   limit.Gate              // unfinished copies of requests
+	refs     int32                   // number of live clusters with this state
 }
 
 type turns = percpu.Shards[atomic.Uint64]

@@ -26,7 +26,7 @@ func (c *Cluster) Forward(x *exchange.Exchange, w *Policy) {
 	}
 	// A maintenance with hold comes before the other stages, so that none of them counts the wait. If it begins later, the
 	// request leaves them, and passes them again afterwards.
-	if c.isUnderMaintenance(x, w) || !c.forwardUninterrupted(x, w) {
+	if c.isUnderMaintenance(x, w) || c.joinsRelease(x, w) || !c.forwardUninterrupted(x, w) {
 		c.forwardAfterMaintenance(x, w)
 	}
 }
@@ -59,7 +59,10 @@ func (c *Cluster) deliverUnlessOpen(x *exchange.Exchange, w *Policy) {
 	e := breakerCalls.Get().(*breakerCall)
 	*e = breakerCall{c: c, x: x, policy: w, call: e.call}
 	if !c.breaker.Do(e.call) {
-		c.breaker.refuse(x)
+		awaitsTrial := w.turn != nil && c.breaker.Wait() == 0
+		if !awaitsTrial || !w.turn.postpone(x, w.overtime()) {
+			c.breaker.refuse(x)
+		}
 	}
 	*e = breakerCall{call: e.call}
 	breakerCalls.Put(e)
@@ -83,7 +86,7 @@ var breakerCalls = sync.Pool{New: func() any {
 func (c *Cluster) deliver(x *exchange.Exchange, w *Policy) breaker.Outcome {
 	outcome := c.send(x, w)
 	if unreached(x) {
-		return c.hold(x, c.whileExpected(w), outcome)
+		return c.hold(x, w, outcome)
 	}
 	return outcome
 }

@@ -22,6 +22,15 @@ const (
 // hold sends a request again that has reached no destination, until the route's hold time is over. outcome is that of
 // the last call of send.
 func (c *Cluster) hold(x *exchange.Exchange, w *Policy, outcome breaker.Outcome) breaker.Outcome {
+	if t := w.turn; t != nil {
+		if t.pause == 0 {
+			c.state.metrics.held()
+		}
+		if t.postpone(x, w.holdTime(x)) {
+			return breaker.Void
+		}
+		return outcome
+	}
 	if w.holdTime(x) == 0 || !c.state.held.Enter(maxHeld) {
 		return outcome
 	}
@@ -39,7 +48,6 @@ func (c *Cluster) hold(x *exchange.Exchange, w *Policy, outcome breaker.Outcome)
 		if !c.beginWait(x) {
 			return outcome
 		}
-		w.turn.extend()
 		slept := sleep.For(x.Context(), wait)
 		c.endWait(x, w)
 		x.DropResponse()

@@ -1,18 +1,23 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
+	"math/rand/v2"
+	"net/netip"
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/internal/base/sleep"
 )
 
 // A maintenance with hold lets requests wait for its end. See docs/design/backends.md#maintenance-mode.
 
-// interrupted is set, in place of a response, if a maintenance has begun before the request could be sent.
+// interrupted is set, in place of a response, if a maintenance has begun before the request could be sent, or
+// the request is postponed.
 var interrupted exchange.Slot[bool]
 
-// forwardUninterrupted returns false if a maintenance has begun meanwhile. The request then has no response, and no place
+// forwardUninterrupted returns false if the request was interrupted. It then has no response, and no place
 // within the cluster's limits.
 func (c *Cluster) forwardUninterrupted(x *exchange.Exchange, w *Policy) bool {
 	x.Hold(c)
@@ -29,59 +34,121 @@ func (c *Cluster) forwardUninterrupted(x *exchange.Exchange, w *Policy) bool {
 
 // forwardAfterMaintenance sends a request when the maintenance has ended, or responds if it can't wait that long.
 func (c *Cluster) forwardAfterMaintenance(x *exchange.Exchange, w *Policy) {
-	began := time.Now()
 	own := *w
-	own.released = true
+	own.turn = &turn{arrived: time.Now(), timeout: w.bounds.Timeout, kind: hashOf(&x.Request)}
+	for done := false; !done; {
+		done = c.forwardInTurn(x, &own)
+	}
+}
+
+// forwardInTurn returns false if the request must wait again.
+func (c *Cluster) forwardInTurn(x *exchange.Exchange, w *Policy) bool {
+	before := x.Upstream
+	defer func() { w.turn.leave(x, x.Upstream-before) }()
+	admitted := c.awaitRelease(x, w)
+	now := c.state.monitor.newest(c)
+	if !admitted || !c.mayMoveTo(now, w) { // the destinations from before the maintenance may be drained or gone
+		c.turnAway(x)
+		return true
+	}
+	return !c.isUnderMaintenance(x, w) && now.forwardUninterrupted(x, w)
+}
+
+// ExpectRelease prepares a cluster for the end of its maintenance, if that has a hold. So the breaker also gets its
+// trial on a node that has held no request.
+func (r *Registry) ExpectRelease(cluster string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if s := r.states[cluster]; s != nil {
+		s.expectRelease(r.Maintenance, cluster)
+	}
+}
+
+// expectRelease returns the release of the current window, or else of the last one. It may be nil.
+func (s *clusterState) expectRelease(m Maintenance, cluster string) *release {
 	for {
-		limit, admitted := c.awaitRelease(x, &own, began)
-		now := c.state.monitor.newest(c)
-		if !admitted || !c.mayMoveTo(now, w) { // the destinations from before the maintenance may be drained or gone
-			own.turn.end()
-			c.turnAway(x)
-			return
+		r := s.release.Load()
+		pending := r != nil && r.began.Load() == nil
+		hold := m.Hold(cluster) // read last, so that a window that is just ending gets no second release
+		if hold == 0 {
+			return r
 		}
-		own.hold = max(w.hold, time.Until(limit))
-		done := !c.isUnderMaintenance(x, w) && now.forwardUninterrupted(x, &own)
-		own.turn.end()
-		if x.Reached {
-			c.state.expected.Store(nil)
+		if pending {
+			r.hold.Store(int64(hold))
+			return r
 		}
-		if done {
-			return
-		}
+		s.release.CompareAndSwap(r, newRelease())
 	}
 }
 
-// expectUntil lets new requests wait for a destination as long as one that the maintenance has held. A window can end
-// before the restarted service is back.
-func (s *clusterState) expectUntil(limit time.Time) {
-	for {
-		old := s.expected.Load()
-		if (old != nil && !old.Before(limit)) || s.expected.CompareAndSwap(old, &limit) {
-			return
+// beginRelease returns false while the window lasts. Its work may have repaired the service, so the breaker and ejected
+// destinations get their trials at its end.
+func (c *Cluster) beginRelease(r *release) bool {
+	if c.registry.Maintenance.Refuses(c.ID, netip.Addr{}) {
+		return false
+	}
+	r.begin.Do(func() {
+		if c.breaker != nil {
+			c.breaker.EndBreak()
 		}
-	}
+		for _, m := range c.members() {
+			m.Restarted()
+		}
+		r.began.Store(new(time.Now()))
+	})
+	return true
 }
 
-// whileExpected returns the policy for a request that has reached no destination.
-func (c *Cluster) whileExpected(w *Policy) *Policy {
-	limit := c.state.expected.Load()
-	if limit == nil || w.includesWait || w.released || time.Until(*limit) <= w.hold {
-		return w
+// joinsRelease reports whether a new request must line up behind those that a maintenance has held.
+func (c *Cluster) joinsRelease(x *exchange.Exchange, w *Policy) bool {
+	r := c.state.release.Load()
+	if r == nil || w.includesWait || !c.beginRelease(r) {
+		return false
 	}
-	longer := *w
-	longer.hold = time.Until(*limit)
-	return &longer
+	if time.Since(*r.began.Load()) > time.Duration(r.hold.Load()) {
+		c.state.release.CompareAndSwap(r, nil)
+		return false
+	}
+	held := c.state.held.Now()
+	if held >= maxInRelease || c.registry.stopping.Err() != nil {
+		return false
+	}
+	onTrial := c.breaker != nil && c.breaker.Tripped() && c.breaker.Wait() == 0
+	l := r.lineFor(x)
+	isBusy := held > 0 || l.strained.Load()
+	return onTrial || (isBusy && !l.fullSpeed.Load())
 }
 
-// awaitRelease waits for the end of the maintenance, and then for the request's turn, which it stores in w.
-func (c *Cluster) awaitRelease(x *exchange.Exchange, w *Policy, began time.Time) (limit time.Time, admitted bool) {
-	if w.includesWait || c.registry.stopping.Err() != nil || !c.state.held.Enter(maxHeld) {
-		return limit, false
+// postpone makes a request that can't be sent yet line up again after a pause, so that it keeps no other waiting. It
+// returns false if the window's hold is over, and the request has waited for atLeast since the window's end.
+func (t *turn) postpone(x *exchange.Exchange, atLeast time.Duration) bool {
+	if !time.Now().Before(t.limit) && time.Since(t.freed) >= atLeast {
+		return false
+	}
+	t.pause = min(max(2*t.pause, holdPause), maxHoldPause)
+	x.DropResponse()
+	interrupted.Set(x, true)
+	return true
+}
+
+// awaitRelease waits for the end of the maintenance, and then for the request's turn.
+func (c *Cluster) awaitRelease(x *exchange.Exchange, w *Policy) (admitted bool) {
+	t := w.turn
+	places := int64(maxInRelease)
+	if c.isUnderMaintenance(x, w) {
+		t.wasHeld, places = true, maxHeld
+	}
+	switch {
+	case w.includesWait || c.registry.stopping.Err() != nil:
+		return false
+	case !t.freed.IsZero(): // it has had a place
+		c.state.held.Reenter()
+	case !c.state.held.Enter(places):
+		return t.mayPass()
 	}
 	defer c.state.held.Leave()
 	if !c.beginWait(x) {
-		return limit, false
+		return t.mayPass()
 	}
 	defer c.endWait(x, w)
 	defer func(start time.Time) { x.Queued += time.Since(start) }(time.Now())
@@ -93,16 +160,36 @@ func (c *Cluster) awaitRelease(x *exchange.Exchange, w *Policy, began time.Time)
 	if left, ok := x.TimeLeft(); ok {
 		defer time.AfterFunc(left, cancel).Stop()
 	}
-
-	limit, admitted = c.registry.Maintenance.Await(ctx, x, c.ID, began)
-	if !admitted {
-		return limit, false
+	if t.pause > 0 && !sleep.For(ctx, t.pause/2+rand.N(t.pause/2)) {
+		return false
 	}
-	c.state.expectUntil(limit)
+
+	m := c.registry.Maintenance
+	t.release = cmp.Or(c.state.expectRelease(m, c.ID), t.release)
+	if !m.Await(ctx, x, c.ID, t.arrived) {
+		return false
+	}
+	t.freed = cmp.Or(t.freed, time.Now())
 	c.registry.o.AwaitTable() // the table that has ended the maintenance may also have new destinations
-	w.turn = c.newestFor(w).awaitReleaseTurn(ctx, limit)
-	return limit, x.Context().Err() == nil
+	if t.release == nil {
+		return true
+	}
+	now := c.newestFor(w)
+	now.beginRelease(t.release)
+	t.limit = t.arrived.Add(time.Duration(t.release.hold.Load()))
+	defer time.AfterFunc(max(time.Until(t.limit), 0)+w.overtime(), cancel).Stop()
+	l := t.release.lineFor(x)
+	if l.await(ctx, now, t) {
+		return true
+	}
+	return t.mayPass() && !l.isSaturated() && x.Context().Err() == nil
 }
+
+// overtime is how long a request waits for its turn after its hold. It would otherwise spend that time in the service's backlog.
+func (w *Policy) overtime() time.Duration { return w.total / 2 }
+
+// mayPass reports whether the request is sent without a turn if it can't wait for one.
+func (t *turn) mayPass() bool { return !t.wasHeld && t.pause == 0 }
 
 func (c *Cluster) turnAway(x *exchange.Exchange) {
 	switch {

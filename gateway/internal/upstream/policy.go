@@ -30,14 +30,12 @@ type Policy struct {
 	retry  *retry // nil: retry only requests that reached no destination
 	// hold is how long a request waits if no destination can be reached.
 	hold time.Duration
-	// turn may be set if the request is released.
+	// turn is set if the request has waited for a maintenance or its release.
 	turn *turn
 	// route is the route of the client's request. It is nil for the gateway's own requests.
 	route *plan.Route
 	// includesWait is set if total includes the time in a queue, as for the gateway's own requests.
 	includesWait bool
-	// released is set if a maintenance has held the request.
-	released bool
 }
 
 // continueAfter is how long to wait for the backend's 100 response. Clients don't wait longer either.

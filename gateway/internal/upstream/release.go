@@ -1,74 +1,231 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
+	"math"
+	"net/http"
+	"slices"
+	"sort"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/limit"
 )
 
-// After a maintenance, only a few of the requests that have waited are sent at a time. So the backend sets the pace.
+// probeEvery is how often a release checks whether long polls have taken all turns.
+const probeEvery = time.Second
 
-const (
-	// releasedAtOnce is that number for all gateways together. It leaves half of a backlog of 128, the smallest in common
-	// use, to new requests.
-	releasedAtOnce = 64
-	// maxTurn is how long a request without a response keeps others waiting. It may be a long poll.
-	maxTurn = 2 * time.Second
-)
+// maxInRelease leaves room for new requests behind those that were held.
+const maxInRelease = 2 * maxHeld
 
-// release has an element for each turn.
-type release chan struct{}
-
-// turn is the permission to send a request that has waited. Its methods accept nil.
-type turn struct {
-	leave func()
-	timer *time.Timer
+// release sends the requests that one maintenance has held.
+type release struct {
+	hold  atomic.Int64 // of the window, as a time.Duration
+	begin sync.Once
+	began atomic.Pointer[time.Time] // nil until the window has ended
+	// A service may accept streams at once, and yet have few workers for its other requests.
+	requests, streams line
 }
 
-// releaseShare returns this node's number of turns. It stays below the cluster's limits, which would refuse requests.
-func (c *Cluster) releaseShare() int {
-	share := releasedAtOnce
+func newRelease() *release {
+	r := new(release)
+	r.requests.pace.turns, r.streams.pace.turns = 1, 1
+	return r
+}
+
+func (r *release) lineFor(x *exchange.Exchange) *line {
+	if limit.IsLongLived(&x.Request) {
+		return &r.streams
+	}
+	return &r.requests
+}
+
+// line sends its requests in the order of their arrival, as many at a time as its pace allows.
+type line struct {
+	fullSpeed atomic.Bool // responses have raised the turns to their maximum
+	strained  atomic.Bool // see pace; also set until the first response
+
+	// mu guards the fields below, and those of the turns in the lists.
+	mu          sync.Mutex
+	pace        pace
+	waiting     []*turn     // ordered by arrival
+	running     []*turn     // ordered by sent
+	responses   []time.Time // since the oldest running request was sent
+	backlog     int         // the length of waiting at the first response
+	silentSince time.Time
+	timer       *time.Timer // calls probe; nil while no request waits
+}
+
+// turn is a request's place in a release.
+type turn struct {
+	release *release // nil if the window has ended before the request could wait
+	arrived time.Time
+	wasHeld bool          // false if it has arrived after the window
+	limit   time.Time     // the end of its hold
+	freed   time.Time     // when no window kept it any longer
+	pause   time.Duration // before it lines up again; 0 unless it was postponed
+	timeout time.Duration // of one attempt
+	kind    uint64        // see hashOf
+
+	granted   chan struct{}
+	sent      time.Time
+	isProbe   bool
+	overtaken bool // a much later request has its response, so this one is in no backlog
+}
+
+// await returns false if ctx ends before the request may be sent to c. leave must follow in either case.
+func (l *line) await(ctx context.Context, c *Cluster, t *turn) bool {
+	nodes := 1
 	if peers := c.registry.o.Peers; peers != nil {
 		_, living, _ := peers.Gateways()
-		share /= max(len(living), 1)
+		nodes = max(len(living), 1)
 	}
-	for _, limit := range [...]int{c.Planned.Policy.MaxConcurrent, c.Planned.Policy.MaxConnections} {
-		if limit > 0 {
-			share = min(share, limit/2)
-		}
-	}
-	return max(share, 1)
-}
+	t.granted = make(chan struct{})
 
-// awaitReleaseTurn returns nil if limit comes first, or ctx ends. The request is then sent without a turn: the limits
-// of the requests are as far apart as their arrivals were.
-func (c *Cluster) awaitReleaseTurn(ctx context.Context, limit time.Time) *turn {
-	if old := c.state.released.Load(); old == nil || len(*old) == 0 {
-		if share := c.releaseShare(); old == nil || cap(*old) != share {
-			c.state.released.CompareAndSwap(old, new(make(release, share)))
-		}
+	l.mu.Lock()
+	l.pace.nodes = nodes
+	l.pace.limit = min(cmp.Or(c.Planned.Policy.MaxConcurrent, math.MaxInt), cmp.Or(c.Planned.Policy.MaxConnections, math.MaxInt))
+	l.pace.timeout = min(cmp.Or(l.pace.timeout, t.timeout), t.timeout)
+	if l.pace.responses == 0 {
+		l.strained.Store(true)
 	}
-	turns := *c.state.released.Load()
+	at := sort.Search(len(l.waiting), func(i int) bool { return l.waiting[i].arrived.After(t.arrived) })
+	l.waiting = slices.Insert(l.waiting, at, t)
+	l.dispatch()
+	l.mu.Unlock()
+
 	select {
-	case turns <- struct{}{}:
-		leave := sync.OnceFunc(func() { <-turns })
-		return &turn{leave, time.AfterFunc(maxTurn, leave)}
-	case <-time.After(time.Until(limit)):
+	case <-t.granted:
+		return true
 	case <-ctx.Done():
-	}
-	return nil
-}
-
-// extend keeps the turn of a request that has reached no destination. Otherwise all would reach a new instance at once.
-func (t *turn) extend() {
-	if t != nil {
-		t.timer.Reset(maxTurn)
+		return false
 	}
 }
 
-func (t *turn) end() {
-	if t != nil {
-		t.timer.Stop()
-		t.leave()
+// leave passes the turn on. latency is how long destinations have had the request during the turn.
+func (t *turn) leave(x *exchange.Exchange, latency time.Duration) {
+	if t.release == nil {
+		return
 	}
+	l := t.release.lineFor(x)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if at := slices.Index(l.running, t); at >= 0 {
+		switch {
+		case isServed(x):
+			l.responded(at, max(latency, time.Microsecond))
+		case latency >= t.timeout:
+			l.pace.missedTimeout(l.servedBeside(t))
+			l.strained.Store(true)
+			l.fullSpeed.Store(false)
+			l.silentSince = time.Now()
+		}
+		l.running = slices.Delete(l.running, at, at+1)
+	} else if at := slices.Index(l.waiting, t); at >= 0 {
+		l.waiting = slices.Delete(l.waiting, at, at+1)
+	}
+	l.dispatch()
+}
+
+// isServed reports whether a backend has worked on a request. Refusals are fast however small a service is.
+func isServed(x *exchange.Exchange) bool {
+	switch x.Response.Status {
+	case 0, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		return false
+	}
+	return x.Reason == ""
+}
+
+// responded adapts the pace to the response of a running request. The caller holds mu.
+func (l *line) responded(at int, latency time.Duration) {
+	t := l.running[at]
+	s := sample{latency: latency, timeout: t.timeout, served: l.servedBeside(t) + 1}
+	stale, _ := slices.BinarySearchFunc(l.responses, l.running[0].sent, time.Time.Compare)
+	l.responses = append(l.responses[stale:], time.Now())
+	for _, earlier := range l.running[:at] {
+		if t.sent.Sub(earlier.sent) <= latency {
+			break
+		}
+		earlier.overtaken = true
+		if t.isProbe {
+			s.passed++
+		}
+	}
+	if n := len(l.waiting); n > 0 {
+		needed := latency * time.Duration(n) / time.Duration(l.pace.turns)
+		s.behind = needed > time.Until(l.waiting[n-1].limit)
+	}
+	if l.pace.responses == 0 {
+		l.backlog = len(l.waiting)
+	}
+	s.losing = len(l.waiting) > l.backlog+2
+	l.pace.responded(s)
+	l.strained.Store(l.pace.strained)
+	l.fullSpeed.Store(l.pace.turns >= l.pace.most() && (!l.pace.strained || l.pace.isUnloaded()))
+	l.silentSince = time.Now()
+}
+
+// servedBeside counts the responses since a request was sent. It omits the very first, because the request may have taken
+// over one of their workers. The caller holds mu.
+func (l *line) servedBeside(t *turn) int {
+	from := t.sent.Add(time.Since(t.sent) / 16)
+	before, _ := slices.BinarySearchFunc(l.responses, from, time.Time.Compare)
+	return len(l.responses) - before
+}
+
+// isSaturated reports whether the service has shown that requests wait in its backlog.
+func (l *line) isSaturated() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.pace.strained && !l.pace.isUnloaded()
+}
+
+// dispatch gives the free turns to waiting requests. The caller holds mu.
+func (l *line) dispatch() {
+	l.running = slices.DeleteFunc(l.running, func(t *turn) bool { return t.overtaken && time.Since(t.sent) >= slowResponse })
+	if len(l.running) == 0 {
+		l.silentSince = time.Now()
+	}
+	for len(l.waiting) > 0 && len(l.running) < l.pace.turns {
+		l.grant(0)
+	}
+	switch {
+	case len(l.waiting) > 0 && l.timer == nil:
+		l.timer = time.AfterFunc(probeEvery, l.probe)
+	case len(l.waiting) == 0 && l.timer != nil:
+		l.timer.Stop()
+		l.timer = nil
+	}
+}
+
+// grant lets a waiting request go. The caller holds mu.
+func (l *line) grant(at int) {
+	t := l.waiting[at]
+	t.sent = time.Now()
+	t.isProbe, t.overtaken = len(l.running) >= l.pace.turns, false
+	l.waiting = slices.Delete(l.waiting, at, at+1)
+	l.running = append(l.running, t)
+	close(t.granted)
+}
+
+// probe sends further requests if the running ones may be long polls. It takes the newest ones, with another path if
+// possible, because the clients of long polls are the first to be held.
+func (l *line) probe() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.timer == nil {
+		return
+	}
+	l.timer.Reset(probeEvery)
+	for range min(len(l.waiting), l.pace.probes(len(l.running), time.Since(l.silentSince))) {
+		at := len(l.waiting) - 1
+		for at > 0 && l.waiting[at].kind == l.running[0].kind {
+			at--
+		}
+		l.grant(at)
+	}
+	l.dispatch()
 }

@@ -15,8 +15,10 @@ import (
 type Maintenance interface {
 	// Refuses reports whether the maintenance of a cluster keeps a client out. "" is the whole gateway.
 	Refuses(cluster string, client netip.Addr) bool
-	// Await waits for the end of a maintenance, and returns until when the request could have waited.
-	Await(ctx context.Context, x *exchange.Exchange, cluster string, began time.Time) (limit time.Time, admitted bool)
+	// Hold returns the hold of a cluster's running maintenance, or 0.
+	Hold(cluster string) time.Duration
+	// Await waits for the end of a maintenance.
+	Await(ctx context.Context, x *exchange.Exchange, cluster string, began time.Time) (admitted bool)
 	// TurnAway responds to a request because of a maintenance.
 	TurnAway(x *exchange.Exchange, cluster string)
 }

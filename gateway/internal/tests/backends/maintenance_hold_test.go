@@ -174,7 +174,7 @@ func TestHeldRequestsAreLimitedAndReleasedGradually(t *testing.T) {
 	backend := gatewaytest.Serve(t, func(http.ResponseWriter, *http.Request) {
 		defer active.Add(-1)
 		got := active.Add(1)
-		if allowed := 64 * (1 + int64(time.Since(began)/(2*time.Second))); got > allowed {
+		if allowed := 64 + 32*int64(time.Since(began)/time.Second); got > allowed {
 			t.Errorf("the backend has %d requests at once, want at most %d", got, allowed)
 		}
 		time.Sleep(50 * time.Millisecond)

@@ -1,0 +1,111 @@
+package upstream
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"grapevine/internal/testing/exempt"
+	"grapevine/internal/testing/testseed"
+)
+
+var (
+	releaseExemptions exempt.Set
+
+	exemptNoRoom       = releaseExemptions.Add("no room to try", "finding more workers takes a second request from each node, and the timeout has no room for it")
+	exemptShortTimeout = releaseExemptions.Add("short timeout", "growing fourfold would exceed the timeout of a small service that has looked the same so far")
+)
+
+// heldWindow is a service under a steady load, and its maintenance.
+type heldWindow struct {
+	nodes, workers        int
+	load                  float64
+	takes, timeout, hold  time.Duration
+	held, streams         int // requests during the window
+	breaker, queue, retry string
+	broken                bool // before the window
+}
+
+func roundsOf(requests, atOnce int) time.Duration {
+	return time.Duration((requests + atOnce - 1) / atOnce)
+}
+
+func newHeldWindow(r *rand.Rand) heldWindow {
+	w := heldWindow{
+		nodes:   1 + r.IntN(5),
+		workers: oneOf(r, 1, 1, 2, 2, 3, 4, 8, 16, 50, 200, 200),
+		load:    oneOf(r, 0.1, 0.3, 0.5, 0.62, 0.7),
+		takes:   oneOf[time.Duration](r, 5, 20, 100, 250, 500, 1000, 2000) * time.Millisecond,
+		timeout: oneOf[time.Duration](r, 1, 2, 5, 5, 10, 30) * time.Second,
+		hold:    oneOf[time.Duration](r, 5, 20, 20, 60, 300) * time.Second,
+		streams: oneOf(r, 0, 0, 1, 20),
+		breaker: oneOf(r, "", withBreaker, withBreakerOn, withBreakerOn),
+		retry:   oneOf(r, "", "", `,"retry":{"attempts":2,"on":["reset","timeout"]}`),
+		broken:  r.IntN(3) == 0,
+	}
+	w.timeout = max(w.timeout, roundsOf(w.nodes, w.workers)*w.takes*5/4)
+	w.queue = oneOf(r, "", "", "", `,"maxConcurrent":500,"queue":{}`, fmt.Sprintf(`,"maxConnections":%d,"queue":{}`, w.workers))
+	length := w.hold * oneOf[time.Duration](r, 5, 15, 25, 50, 95, 150) / 100
+	w.held = min(1+int(length/w.gap()), oneOf(r, 50, 100, 100, 300, 900)*w.nodes)
+	return w
+}
+
+// gap returns the time between two requests.
+func (w heldWindow) gap() time.Duration {
+	return time.Duration(float64(w.takes) / float64(w.workers) / w.load)
+}
+
+func TestReleaseFollowsTheService(t *testing.T) {
+	releaseExemptions.Report(t)
+	seeds := uint64(25)
+	if os.Getenv("GRAPEVINE_LONG") != "" {
+		seeds = 1000
+	}
+	first := testseed.First(t)
+	for seed := first; seed < first+seeds; seed++ {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			synctest.Test(t, newHeldWindow(rand.New(rand.NewPCG(seed, 0))).play)
+		})
+	}
+}
+
+func (w heldWindow) play(t *testing.T) {
+	t.Logf("%d nodes, %d workers, %s each, load %v, timeout %s, hold %s, %d held, %d streams, broken %t%s",
+		w.nodes, w.workers, w.takes, w.load, w.timeout, w.hold, w.held, w.streams, w.broken, w.breaker+w.queue+w.retry)
+	s := newSite(t, w.nodes, w.workers, w.takes, w.breaker+w.queue, fmt.Sprintf(`,"timeout":"%dms"%s`, w.timeout.Milliseconds(), w.retry))
+	if w.broken {
+		s.sicken()
+	}
+	s.close(w.hold)
+	s.backend.mode.Store("200")
+	var backlog lastEnd
+	s.send(w.streams, 0, asStream)
+	s.send(w.held, w.gap(), backlog.watch)
+	s.reopen()
+	reopened := time.Now()
+	s.send(3*w.held+20, w.gap())
+	lost, rejected := s.lost()
+
+	remaining := w.hold - time.Duration(w.held)*w.gap()
+	allowed := w.held + w.streams // what a window without hold loses
+	if roundsOf(w.held, w.workers)*w.takes <= remaining/2 {
+		allowed = 0
+	}
+	hasRoom := w.timeout >= max(roundsOf(2*w.nodes, w.workers), 3)*w.takes
+	if lost > allowed && !exemptNoRoom.If(!hasRoom) {
+		t.Errorf("%d requests were lost, want at most %d", lost, allowed)
+	}
+	if rejected > 0 && !exemptNoRoom.If(!hasRoom) {
+		t.Errorf("breakers have rejected %d requests", rejected)
+	}
+	isLarge := float64(w.workers)*(1-w.load) >= releasedAtOnce
+	if isLarge && !exemptShortTimeout.If(w.timeout < 5*w.takes) {
+		want := (roundsOf(w.held, releasedAtOnce/w.nodes*w.nodes) + 4) * w.takes
+		if took := backlog.Load().Sub(reopened); took > want {
+			t.Errorf("the backlog took %s, want at most %s", took, want)
+		}
+	}
+}

@@ -1,0 +1,120 @@
+package upstream
+
+import (
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func (s *site) wantLost(t *testing.T, want int) {
+	t.Helper()
+	if lost, _ := s.lost(); lost != want {
+		t.Errorf("%d requests were lost, want %d", lost, want)
+	}
+}
+
+func TestReleasePassesLongPolls(t *testing.T) {
+	for _, test := range []struct {
+		nodes, polls int
+		within       time.Duration
+	}{{1, 1, 2 * time.Second}, {3, 3, 2 * time.Second}, {1, 200, 12 * time.Second}, {5, 200, 12 * time.Second}} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t, test.nodes, 8, 20*time.Millisecond, "", "")
+			s.close(20 * time.Second)
+			var others lastEnd
+			s.send(test.polls, time.Millisecond, asPoll)
+			s.send(50, time.Millisecond, others.watch)
+			s.reopen()
+			reopened := time.Now()
+			s.wantLost(t, 0)
+			if took := others.Load().Sub(reopened); took > test.within {
+				t.Errorf("%+v: the other requests took %s", test, took)
+			}
+		})
+	}
+}
+
+func TestReleaseOfOnlyLongPolls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 3, 1, 0, "", "")
+		s.close(20 * time.Second)
+		s.send(300, time.Millisecond, asPoll)
+		s.reopen()
+		s.wantLost(t, 0)
+	})
+}
+
+func TestReleaseWithVaryingLatency(t *testing.T) {
+	for _, test := range []struct {
+		workers int
+		mean    time.Duration
+	}{{2, 250 * time.Millisecond}, {8, 500 * time.Millisecond}, {100, 2 * time.Second}} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t, 3, test.workers, 0, withBreakerOn, `,"timeout":"5s"`)
+			t.Log(test.workers, "workers")
+			r := rand.New(rand.NewPCG(1, 0))
+			s.backend.takes = func() time.Duration { return time.Duration(r.Int64N(int64(2 * test.mean))) }
+			gap := 2 * test.mean / time.Duration(test.workers)
+			s.close(time.Minute)
+			s.send(int(15*time.Second/gap), gap)
+			s.reopen()
+			s.send(int(30*time.Second/gap), gap)
+			s.wantLost(t, 0)
+		})
+	}
+}
+
+func TestReleaseSendsNoBurstWhenHoldsRunOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1, 2, 250*time.Millisecond, withBreakerOn, `,"timeout":"5s"`)
+		s.close(5 * time.Second)
+		s.send(300, 0)
+		s.reopen()
+		s.lost()
+		if backlog := time.Until(s.backend.free[1]); backlog > 0 {
+			t.Errorf("the service works for another %s on requests that have failed", backlog)
+		}
+	})
+}
+
+func TestReleaseWaitsForTheTrial(t *testing.T) {
+	for name, test := range map[string]struct {
+		cluster, mode string
+		held, lost    int
+	}{
+		"repaired":     {withBreakerOn, "200", 20, 0},
+		"nothing held": {withBreakerOn, "200", 0, 0},
+		"still broken": {withBreakerOn, "503", 20, 30},
+		"ejected":      {`,"panicPercent":0,"health":{"passive":{"maxEjectedPercent":100}}`, "200", 20, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newSite(t, 1, 50, 1500*time.Millisecond, test.cluster, "")
+				s.sicken()
+				s.close(10 * time.Second)
+				s.backend.mode.Store(test.mode)
+				s.backend.received.Store(0)
+				s.send(test.held, 0)
+				s.reopen()
+				s.send(10, time.Millisecond)
+				s.wantLost(t, test.lost)
+				s.nodes[0].wantBetween("failed requests at the backend", &s.backend.received, 0, 1)
+			})
+		})
+	}
+}
+
+func TestReleaseBeginsSmallAtALateInstance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1, 2, 250*time.Millisecond, withBreakerOn, `,"timeout":"5s"`)
+		s.close(time.Minute)
+		s.backend.mode.Store("refuse")
+		s.send(50, 200*time.Millisecond)
+		s.reopen()
+		s.send(50, 200*time.Millisecond)
+		s.backend.mode.Store("200")
+		s.send(100, 200*time.Millisecond)
+		s.wantLost(t, 0)
+	})
+}
