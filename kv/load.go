@@ -125,7 +125,7 @@ func loadLocal(tx *bolt.Tx, sb superblock) (*locals, error) {
 			return unreadable(record, localVersion, problem, "the record of local name %q", name)
 		}
 		seen.add(record)
-		names.Set(editor, localValue{string(name), append([]byte{}, value...)}) // both point into the mapped file
+		btree.Set(names, editor, localValue{string(name), append([]byte{}, value...)}) // both point into the mapped file
 		return nil
 	})
 	if err == nil && seen != sb.local {

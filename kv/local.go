@@ -39,7 +39,7 @@ func (s *Store) LocalUnder(prefix string) iter.Seq2[string, []byte] {
 				return
 			}
 		}
-		for v := range local.WithPrefix(below) {
+		for v := range btree.WithPrefix(*local, below) {
 			if !yield(v.name, v.value) {
 				return
 			}
@@ -87,10 +87,10 @@ func (s *Store) SetLocals(values map[string][]byte) error {
 	next, editor := *local, new(btree.Editor)
 	for name, value := range values {
 		if value == nil {
-			next.Delete(editor, name)
+			btree.Delete(&next, editor, name)
 			continue
 		}
-		next.Set(editor, localValue{name, value})
+		btree.Set(&next, editor, localValue{name, value})
 	}
 	s.local.Store(&next)
 	return nil

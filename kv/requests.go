@@ -78,14 +78,14 @@ func (r requests) with(added []*request) requests {
 	}
 	editor := new(btree.Editor)
 	for _, one := range added {
-		r.byID.Set(editor, one)
+		btree.Set(&r.byID, editor, one)
 	}
 	r.ordered = append(r.ordered, added...)
 	tooMany := max(0, len(r.ordered)-KeptRequests)
 	for _, old := range r.ordered[:tooMany] {
 		// A later commit with the same id stays.
 		if last, _ := r.byID.Get(old.id); last == old {
-			r.byID.Delete(editor, old.id)
+			btree.Delete(&r.byID, editor, old.id)
 		}
 	}
 	r.ordered = r.ordered[tooMany:]

@@ -10,6 +10,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"grapevine/internal/base/btree"
 	"grapevine/internal/base/fsync"
 )
 
@@ -117,7 +118,7 @@ func (w *fileWriter) putAll(next *state, local *locals, sb *superblock) error {
 			return err
 		}
 	}
-	for v := range local.WithPrefix("") {
+	for v := range btree.WithPrefix(*local, "") {
 		record := seal(localVersion, []byte(v.name), v.value)
 		sb.local.add(record)
 		if err := w.put(bucketLocal, []byte(v.name), record); err != nil {

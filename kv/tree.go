@@ -27,7 +27,7 @@ func (t tree) get(key Key) *Entry {
 // from returns an iterator: each call returns the next entry, beginning with the first whose key is at least
 // key, and nil after the last one.
 func (t tree) from(key Key) func() *Entry {
-	cursor := t.entries.From(string(key))
+	cursor := btree.From(t.entries, string(key))
 	return func() *Entry {
 		item, _ := cursor.Next()
 		return item.Entry
@@ -73,7 +73,8 @@ func (e *treeEdit) done() tree {
 
 // set adds an entry. If its key exists, set replaces the old entry and returns it.
 func (e *treeEdit) set(entry *Entry) (old *Entry) {
-	if old = e.entries.Set(e.editor, treeItem{entry}).Entry; old != nil {
+	old = btree.Set(&e.entries, e.editor, treeItem{entry}).Entry
+	if old != nil {
 		e.size -= old.size()
 	}
 	e.size += entry.size()
@@ -82,7 +83,8 @@ func (e *treeEdit) set(entry *Entry) (old *Entry) {
 
 // delete removes the entry of a key and returns it, nil if there is none.
 func (e *treeEdit) delete(key Key) (old *Entry) {
-	if old = e.entries.Delete(e.editor, string(key)).Entry; old != nil {
+	old = btree.Delete(&e.entries, e.editor, string(key)).Entry
+	if old != nil {
 		e.size -= old.size()
 	}
 	return old

@@ -81,14 +81,14 @@ func (b *branch[T]) each(visit func(T)) {
 	}
 }
 
-// set returns a table with value for hash. value must not be zero.
-func (b *branch[T]) set(e *edit, hash uint64, value T) *branch[T] {
-	return b.put(e, 0, slot[T]{hash: hash, value: value})
+// setValue returns a table with value for hash. value must not be zero.
+func setValue[T ranked](b *branch[T], e *edit, hash uint64, value T) *branch[T] {
+	return putSlot(b, e, 0, slot[T]{hash: hash, value: value})
 }
 
-// put stores a slot. shift is the number of hash bits used by the levels above.
-func (b *branch[T]) put(e *edit, shift int, s slot[T]) *branch[T] {
-	b = b.writable(e)
+// putSlot stores a slot. shift is the number of hash bits used by the levels above.
+func putSlot[T ranked](b *branch[T], e *edit, shift int, s slot[T]) *branch[T] {
+	b = writableBranch(b, e)
 	i, bit := b.find(s.hash >> shift)
 	if b.used&bit == 0 {
 		b.slots, b.used = slices.Insert(b.slots, i, s), b.used|bit
@@ -96,13 +96,13 @@ func (b *branch[T]) put(e *edit, shift int, s slot[T]) *branch[T] {
 	at := &b.slots[i]
 	switch {
 	case at.below != nil:
-		at.below = at.below.put(e, shift+levelBits, s)
+		at.below = putSlot(at.below, e, shift+levelBits, s)
 	case at.hash == s.hash:
 		*at = s
 	default:
 		below := &branch[T]{slots: make([]slot[T], 0, 2), least: lastRank, edit: e}
-		below = below.put(e, shift+levelBits, *at)
-		*at = slot[T]{below: below.put(e, shift+levelBits, s)}
+		below = putSlot(below, e, shift+levelBits, *at)
+		*at = slot[T]{below: putSlot(below, e, shift+levelBits, s)}
 	}
 	if least := at.lowest(); least <= b.least { // the usual case, which needs no look at the other slots
 		b.least = least
@@ -112,10 +112,12 @@ func (b *branch[T]) put(e *edit, shift int, s slot[T]) *branch[T] {
 	return b
 }
 
-// del returns a table without hash, or nil if it is empty.
-func (b *branch[T]) del(e *edit, hash uint64) *branch[T] { return b.remove(e, 0, hash) }
+// deleteValue returns a table without hash, or nil if it is empty.
+func deleteValue[T ranked](b *branch[T], e *edit, hash uint64) *branch[T] {
+	return removeSlot(b, e, 0, hash)
+}
 
-func (b *branch[T]) remove(e *edit, shift int, hash uint64) *branch[T] {
+func removeSlot[T ranked](b *branch[T], e *edit, shift int, hash uint64) *branch[T] {
 	if b == nil {
 		return nil
 	}
@@ -123,9 +125,10 @@ func (b *branch[T]) remove(e *edit, shift int, hash uint64) *branch[T] {
 	if b.used&bit == 0 || b.slots[i].below == nil && b.slots[i].hash != hash {
 		return b
 	}
-	b = b.writable(e)
+	b = writableBranch(b, e)
 	at := &b.slots[i]
-	if at.below = at.below.remove(e, shift+levelBits, hash); at.below == nil {
+	at.below = removeSlot(at.below, e, shift+levelBits, hash)
+	if at.below == nil {
 		b.slots, b.used = slices.Delete(b.slots, i, i+1), b.used&^bit
 	}
 	if b.used == 0 {
@@ -135,8 +138,8 @@ func (b *branch[T]) remove(e *edit, shift int, hash uint64) *branch[T] {
 	return b
 }
 
-// writable returns the branch itself if this edit created it, or else a copy.
-func (b *branch[T]) writable(e *edit) *branch[T] {
+// writableBranch returns the branch itself if this edit created it, or else a copy.
+func writableBranch[T ranked](b *branch[T], e *edit) *branch[T] {
 	switch {
 	case b == nil:
 		return &branch[T]{least: lastRank, edit: e}

@@ -102,9 +102,9 @@ func (e *Edit) change(c *candidate, do func(*group, *edit, *candidate)) {
 func (e *Edit) changeIn(groups *branch[*group], c *candidate, do func(*group, *edit, *candidate)) *branch[*group] {
 	hash := hashOf([]byte(c.host))
 	if g := e.changed(groups.get(hash), c, do); g != nil {
-		return groups.set(e.edit, hash, g)
+		return setValue(groups, e.edit, hash, g)
 	}
-	return groups.del(e.edit, hash)
+	return deleteValue(groups, e.edit, hash)
 }
 
 func (e *Edit) changed(g *group, c *candidate, do func(*group, *edit, *candidate)) *group {
@@ -173,7 +173,7 @@ func (n *node) add(e *edit, depth int, c *candidate) {
 		n.param = n.param.insert(e, depth+1, c)
 	default:
 		hash := c.hash(segment)
-		n.literals = n.literals.set(e, hash, n.literals.get(hash).insert(e, depth+1, c))
+		n.literals = setValue(n.literals, e, hash, n.literals.get(hash).insert(e, depth+1, c))
 	}
 }
 
@@ -206,10 +206,10 @@ func (n *node) removeLiteral(e *edit, depth int, hash uint64, c *candidate) {
 		return
 	}
 	if child = child.remove(e, depth+1, c); child != nil {
-		n.literals = n.literals.set(e, hash, child)
+		n.literals = setValue(n.literals, e, hash, child)
 		return
 	}
-	n.literals = n.literals.del(e, hash)
+	n.literals = deleteValue(n.literals, e, hash)
 }
 
 func (n *node) writable(e *edit) *node {

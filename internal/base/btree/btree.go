@@ -1,4 +1,6 @@
 // Package btree implements a persistent B+ tree. A changed copy of a tree shares all unchanged nodes with the original.
+//
+// Most operations are functions rather than methods, to save build time: see docs/design/layout.md#build-time.
 package btree
 
 import (
@@ -65,9 +67,9 @@ func (t Tree[T]) Get(key string) (item T, found bool) {
 }
 
 // WithPrefix yields the items whose keys begin with prefix, in order.
-func (t Tree[T]) WithPrefix(prefix string) iter.Seq[T] {
+func WithPrefix[T Item](t Tree[T], prefix string) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		cursor := t.From(prefix)
+		cursor := From(t, prefix)
 		for item, ok := cursor.Next(); ok && strings.HasPrefix(item.SortKey(), prefix); item, ok = cursor.Next() {
 			if !yield(item) {
 				return
@@ -85,7 +87,7 @@ type Cursor[T Item] struct {
 }
 
 // From returns a cursor at the first item whose key is at least key.
-func (t Tree[T]) From(key string) Cursor[T] {
+func From[T Item](t Tree[T], key string) Cursor[T] {
 	c, n := Cursor[T]{root: t.root}, t.root
 	if n == nil {
 		return c
@@ -108,7 +110,7 @@ func (c *Cursor[T]) Next() (item T, ok bool) {
 		if c.high == "" {
 			return item, false
 		}
-		*c = Tree[T]{root: c.root}.From(c.high)
+		*c = From(Tree[T]{root: c.root}, c.high)
 	}
 	item, c.rest = c.rest[0], c.rest[1:]
 	return item, true

@@ -22,10 +22,10 @@ func TestRanges(t *testing.T) {
 		e, first, step, adds := new(Editor), random.IntN(5000), 1+random.IntN(2), random.IntN(2) == 0
 		for i := range random.IntN(3000) {
 			if n := nameOf(first + i*step); adds {
-				tree.Set(e, n)
+				Set(&tree, e, n)
 				names[n] = true
 			} else {
-				tree.Delete(e, string(n))
+				Delete(&tree, e, string(n))
 				delete(names, n)
 			}
 		}
@@ -34,7 +34,7 @@ func TestRanges(t *testing.T) {
 	for tree, want := range versions {
 		for _, from := range []name{"", nameOf(2500), nameOf(99999)} {
 			var got []name
-			c := tree.From(string(from))
+			c := From(tree, string(from))
 			for n, ok := c.Next(); ok; n, ok = c.Next() {
 				got = append(got, n)
 			}
@@ -49,7 +49,7 @@ func TestRanges(t *testing.T) {
 func TestFullWhenWrittenInOrder(t *testing.T) {
 	tree, e := Tree[name]{}, new(Editor)
 	for i := range 10 * width {
-		tree.Set(e, nameOf(i))
+		Set(&tree, e, nameOf(i))
 	}
 	if leaves := len(tree.root.children); leaves != 10 {
 		t.Errorf("%d leaves, want 10", leaves)

@@ -17,11 +17,11 @@ func writable[T Item](e *Editor, at **node[T]) *node[T] {
 }
 
 // Set adds an item. If its key exists, Set replaces the old item and returns it. Otherwise it returns the zero value.
-func (t *Tree[T]) Set(e *Editor, item T) (old T) {
+func Set[T Item](t *Tree[T], e *Editor, item T) (old T) {
 	if t.root == nil {
 		t.root = &node[T]{editor: e}
 	}
-	old, right, low := t.insert(e, &t.root, item)
+	old, right, low := insert(t, e, &t.root, item)
 	if right != nil {
 		t.root = &node[T]{editor: e, children: []*node[T]{t.root, right}, lows: []string{"", low}}
 	}
@@ -30,7 +30,7 @@ func (t *Tree[T]) Set(e *Editor, item T) (old T) {
 
 // insert puts an item into a node. If the node becomes too wide, it is split: right is the new node with the
 // upper part, whose lowest key is low.
-func (t *Tree[T]) insert(e *Editor, at **node[T], item T) (old T, right *node[T], low string) {
+func insert[T Item](t *Tree[T], e *Editor, at **node[T], item T) (old T, right *node[T], low string) {
 	n := writable(e, at)
 	if n.children == nil {
 		i, there := n.find(item.SortKey())
@@ -47,7 +47,7 @@ func (t *Tree[T]) insert(e *Editor, at **node[T], item T) (old T, right *node[T]
 		return old, &node[T]{editor: e, items: items}, items[0].SortKey()
 	}
 	i := n.child(item.SortKey())
-	old, right, low = t.insert(e, &n.children[i], item)
+	old, right, low = insert(t, e, &n.children[i], item)
 	if right == nil {
 		return old, nil, ""
 	}
@@ -75,7 +75,7 @@ func insertOrSplit[V any](list []V, i int, v V) (left, right []V) {
 }
 
 // Delete removes the item with this key and returns it, or the zero value if there is none.
-func (t *Tree[T]) Delete(e *Editor, key string) (old T) {
+func Delete[T Item](t *Tree[T], e *Editor, key string) (old T) {
 	old, found := t.Get(key)
 	if !found {
 		return old
