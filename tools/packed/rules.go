@@ -12,6 +12,7 @@ const (
 	hiddenStatement = "a statement is hidden in the head of this if: put it on its own line"
 	manyAssignments = "three or more assignments in one: put each on its own line"
 	mixedOperators  = "&& is mixed with || without brackets: add them, or name the parts"
+	manyTerms       = "a condition has four or more terms: name its parts"
 )
 
 type finding struct {
@@ -44,6 +45,32 @@ func check(file *ast.File) (found []finding) {
 		}
 	}
 	return found
+}
+
+// checkTerms finds the conditions that have four or more terms.
+func checkTerms(file *ast.File) (found []finding) {
+	var reportedUntil token.Pos // the parts of a reported condition are not reported again
+	for node := range ast.Preorder(file) {
+		e, ok := node.(ast.Expr)
+		if ok && e.Pos() >= reportedUntil && countTerms(e) >= 4 {
+			found = append(found, finding{e.Pos(), e.End(), manyTerms})
+			reportedUntil = e.End()
+		}
+	}
+	return found
+}
+
+// countTerms returns the number of operands that && and || join, including those in brackets and negations.
+func countTerms(e ast.Expr) int {
+	switch n := ast.Unparen(e).(type) {
+	case *ast.UnaryExpr:
+		return countTerms(n.X)
+	case *ast.BinaryExpr:
+		if n.Op == token.LAND || n.Op == token.LOR {
+			return countTerms(n.X) + countTerms(n.Y)
+		}
+	}
+	return 1
 }
 
 // servesCondition reports whether the statement in the head of an if declares something that the condition uses. An
