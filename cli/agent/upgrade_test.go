@@ -76,6 +76,8 @@ func testUpgrade(t *testing.T, release released.Release) {
 		newerKey, newer = "/v1/kv/gateway/clusters/checked", `{"health":{"active":{"port":9000}}}`
 	case 5:
 		newerKey, newer = "/v1/kv/gateway/clusters/checked", `{"health":{"passive":{"countMissedDeadlines":true}}}`
+	case 6:
+		newerKey, newer = "/v1/kv/gateway/maintenance", `{"enabled":false,"endStreams":true}`
 	}
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "served") }))
 	defer backend.Close()

@@ -1,13 +1,14 @@
 //go:build unix
 
 // Package released provides tests with binaries of earlier releases, to run them in one cluster with the current
-// version. They are built once, from the history of this repository, into a directory that git ignores. That compiles
+// version. They are built once, from the history of this repository, into the user's cache directory. That compiles
 // the whole release, which takes longer than the tests. So the tests are skipped in an ordinary run; make test-slow
 // runs them.
 package released
 
 import (
 	"bytes"
+	"crypto/sha256"
 	_ "embed"
 	"errors"
 	"fmt"
@@ -15,6 +16,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -78,8 +81,20 @@ func All() []Release {
 }
 
 // Each runs test for each release, as parallel subtests.
-func Each(t *testing.T, test func(*testing.T, Release)) {
-	for _, r := range All() {
+func Each(t *testing.T, test func(*testing.T, Release)) { each(t, All(), test) }
+
+// EachPeer is like Each, for tests that only run a release beside today's nodes. It selects the first release and the last
+// two, unless GRAPEVINE_RELEASES is "all". Tests that open the data of a release must use Each.
+func EachPeer(t *testing.T, test func(*testing.T, Release)) {
+	releases := All()
+	if os.Getenv("GRAPEVINE_RELEASES") != "all" {
+		releases = slices.Delete(releases, 1, len(releases)-2)
+	}
+	each(t, releases, test)
+}
+
+func each(t *testing.T, releases []Release, test func(*testing.T, Release)) {
+	for _, r := range releases {
 		t.Run(r.Commit, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)
@@ -112,9 +127,11 @@ func programs(commit string) (dir string, err error) {
 	if err != nil {
 		return "", fmt.Errorf("%w (%w)", errNoHistory, err)
 	}
-	tools := filepath.Join(strings.TrimSpace(root), ".tools")
-	dir = filepath.Join(tools, "programs-"+commit)
-	if err := os.MkdirAll(tools, 0o755); err != nil {
+	dir, err = cacheDir(commit)
+	if err != nil {
+		return "", err
+	}
+	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
 		return "", err
 	}
 	lock, err := os.Create(dir + ".lock")
@@ -129,6 +146,20 @@ func programs(commit string) (dir string, err error) {
 		return dir, err
 	}
 	return dir, build(root, commit, dir)
+}
+
+// cacheDir returns the directory for the binaries of a release, which all clones share. Its name contains everything else
+// that they depend on.
+func cacheDir(commit string) (string, error) {
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return "", err
+	}
+	name := fmt.Sprintf("%s-%s-%s-%.4x", commit, runtime.Version(), runtime.GOARCH, sha256.Sum256(decode))
+	if testutil.Portable {
+		name += "-portable"
+	}
+	return filepath.Join(cache, "grapevine", "releases", name), nil
 }
 
 // build creates dir with all binaries, or not at all.
