@@ -1,5 +1,5 @@
 # "make image" builds this image. The build needs BuildKit, which Docker uses by default since version 23.
-ARG GO_VERSION=1.26
+ARG GO_VERSION=1.27
 FROM --platform=$BUILDPLATFORM golang:${GO_VERSION} AS build
 WORKDIR /src
 COPY go.mod go.sum ./

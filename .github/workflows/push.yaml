@@ -18,6 +18,18 @@ jobs:
     with:
       commands: '[".ci/run lint", ".ci/run test", ".ci/run slow", ".ci/run race"]'
 
+  newest-go:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+      - run: make test
+
   macos:
     runs-on: macos-latest
     timeout-minutes: 60

@@ -32,7 +32,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26" # go.mod names the oldest patch that works, not the one with all fixes
+          go-version: "1.27" # as in the Dockerfile; go.mod names the oldest Go that works
           check-latest: true
           cache: false
       - uses: mamba-org/setup-micromamba@v2
