@@ -24,17 +24,20 @@ ifeq ($(findstring -dwarf=false,$(GOFLAGS)),)
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false $(if $(word 2,$(CURDIR)),,-toolexec=$(CURDIR)/.ci/toolexec)
 endif
 
+# A plain go test skips the slow tests. Here, only the targets that pass -short do.
+export GRAPEVINE_SLOW := 1
+
 # The temporary directory of macOS is so deep that the paths of the tests' unix sockets would be too long.
 ifeq ($(shell uname -s),Darwin)
 export TMPDIR := /tmp
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-release bench-faults bench-kubernetes generate screenshots long long-owners long-race long-fake-time long-commands chaos allocs clean portable precompile front-loops front-nethttp slow-first-half slow-second-half slow-others protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
+.PHONY: help build run demo quick test test-slow test-releases programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-release bench-faults bench-kubernetes generate screenshots long long-owners long-race long-fake-time long-commands chaos allocs clean portable precompile front-loops front-nethttp slow-first-half slow-second-half slow-others protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
 
-HELP  = Everyday: help build run demo test lint fmt generate clean;
-HELP += Further tests: test-slow test-tools race fronts portable allocs fuzz mutate generated seeds long chaos check vulnerabilities servers;
-HELP += Tests against other programs: protocols conformance conformance-kubernetes apps try-packages try-systemd try-containers screenshots;
+HELP  = Everyday: help build run demo quick test lint fmt generate clean;
+HELP += Further tests: test-slow test-releases test-tools race fronts portable allocs fuzz mutate generated seeds long chaos check vulnerabilities servers;
+HELP += Tests against other programs: protocols conformance conformance-kubernetes apps dotnet try-packages try-systemd try-containers screenshots;
 HELP += Benchmarks: bench bench-peers bench-release bench-faults bench-kubernetes;
 HELP += Packages and releases: share notices install uninstall deb dist image chart release sign push publish;
 
@@ -58,14 +61,14 @@ include packaging/rules.mk
 
 # What tests start as processes, built once for all packages. Package cli/programs has the same list.
 PROGRAMS = bin/test
-test test-slow race long generated chaos protocols conformance apps screenshots: export GRAPEVINE_PROGRAMS = $(CURDIR)/$(PROGRAMS)
+test test-slow test-releases race long generated chaos protocols conformance apps screenshots: export GRAPEVINE_PROGRAMS = $(CURDIR)/$(PROGRAMS)
 
 programs:
 	@mkdir -p $(PROGRAMS)
 	$(GO) build -buildvcs=false -ldflags '-s -w' -o $(PROGRAMS)/ ./cli/agent ./examples/demo ./examples/echo ./examples/gateway ./examples/go-service
 
 SERVERS = $(CURDIR)/.tools/servers
-test test-slow race long generated conformance-kubernetes try-packages try-containers chart push: export PATH := $(SERVERS)/bin:$(PATH)
+test test-slow test-releases race long generated conformance-kubernetes try-packages try-containers chart push: export PATH := $(SERVERS)/bin:$(PATH)
 
 servers: ## install a Kubernetes API server, Consul, Traefik, dnsmasq, Knot DNS and the tools for manifests; tests skip without them
 	@.ci/servers $(SERVERS)
@@ -79,8 +82,15 @@ RUN_TESTS = $(GO) test -vet=off -timeout 60m -cpu 1 -p $(PACKAGES_AT_ONCE)
 test: programs ## all packages in their short form, in a few minutes: what to wait for before you push
 	GOGC=400 $(RUN_TESTS) -short $(call except,$(TEST_SKIP),$(SLOWEST) ./...)
 
+# It doesn't build the programs first, because most packages don't need them.
+quick: lint-lines ## packed lines, and the tests of the changed packages and of the suite nearest to each; BASE= is the commit to compare with
+	@packages=$$(.ci/changed $(BASE)) && GOGC=400 $(RUN_TESTS) -short . $$packages
+
 test-slow: programs ## the packages with tests that make test skips: real browsers, long simulations, the manual's commands and the earlier releases
 	@GRAPEVINE_RELEASES=1 $(MAKE) -j3 -k slow-first-half slow-second-half slow-others
+
+test-releases: programs ## mixed clusters with each earlier release; make test-slow runs some only with the first and the last two
+	GRAPEVINE_RELEASES=all $(RUN_TESTS) $$(grep -rl 'released\.EachPeer' --include='*_test.go' . | xargs -n1 dirname | sort -u)
 
 # On one processor, the tests of whole clusters would take longer than all others together.
 slow-first-half:
@@ -94,7 +104,7 @@ slow-others:
 
 FIRST_HALF = ^Test[A-O]
 
-SLOW = $(shell grep -rlE 'released\.Each|npm\.Chromium|testutil\.Slow|hosttest\.Run|without -short' --include='*_test.go' . | xargs -n1 dirname | sort -u)
+SLOW = $(shell grep -rlE 'released\.Each|npm\.Chromium|testutil\.Slow|hosttest\.Run' --include='*_test.go' . | xargs -n1 dirname | sort -u)
 
 # except lists the packages $(2) that are not among $(1).
 except = $(if $(1),$$($(GO) list $(2) | grep -vxF "$$($(GO) list $(1))"),$(2))
@@ -242,6 +252,8 @@ vet-tool:
 # Lines that are older than LINT_BASE may still be packed, except in the production files of UNPACKED.
 LINT_BASE = c334fdfc
 UNPACKED = gateway/internal/httpcache gateway/plan internal/feature/queue internal/feature/queue/queueservice internal/feature/usage internal/feature/usage/usageservice
+# Conditions that are older than TERMS_BASE may have four or more terms.
+TERMS_BASE = c6fdca9b
 
 # These tests are not cached, because they read files outside their module.
 test-tools: ## test the module tools, and that the dashboard's built files are current
@@ -250,8 +262,10 @@ test-tools: ## test the module tools, and that the dashboard's built files are c
 lint-lines:
 	$(GO) -C tools build -o $(CURDIR)/.tools/packed ./packed
 	.tools/packed -base $(LINT_BASE) $(UNPACKED)
+	.tools/packed -terms -base $(TERMS_BASE)
 
-lint: lint-lines vet-tool ## packed lines, gofumpt, vet, staticcheck, deadcode, tidy, apidiff, actionlint
+lint: lint-lines vet-tool ## packed lines, this list, gofumpt, vet, staticcheck, deadcode, tidy, apidiff, actionlint
+	@$(MAKE) >/dev/null
 	@out=$$($(TOOL) gofumpt -l .); test -z "$$out" || { echo "gofumpt would change:"; echo "$$out"; exit 1; }
 	.tools/vet ./...
 	$(TOOL) staticcheck ./...

@@ -23,6 +23,7 @@ var (
 
 // Every link of a page, and every page that another file names, leads to an existing file and heading.
 func TestLinks(t *testing.T) {
+	testutil.UsesSources(t)
 	out, err := exec.Command("git", "ls-files", "--cached", "--others", "--exclude-standard").Output()
 	if err != nil {
 		testutil.Missing(t, "git can't list the files: %v", err)

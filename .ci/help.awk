@@ -12,7 +12,7 @@ END {
 		}
 	}
 	for (name in text) {
-		print "add the target " name " to HELP in the Makefile"
+		print "add the target " name " to HELP in the Makefile" >"/dev/stderr"
 		exit 1
 	}
 }

@@ -44,7 +44,7 @@ func TestImportOfRandomSitesRespondsLikeNginx(t *testing.T) {
 		count = 1
 	case os.Getenv("GRAPEVINE_LONG") != "":
 		count = 400
-	case testing.Short():
+	case testutil.Short():
 		count = 5
 	default:
 		count = 40

@@ -104,6 +104,7 @@ type process struct {
 // run starts a command in its own process group, which is killed after the test.
 func run(t *testing.T, cmd *exec.Cmd, env ...string) *process {
 	t.Helper()
+	testutil.UsesSources(t)
 	p := &process{Cmd: cmd, output: &testutil.Log{}, ended: make(chan error, 1)}
 	cmd.Env = append(os.Environ(), env...)
 	cmd.Stdout, cmd.Stderr = p.output, p.output

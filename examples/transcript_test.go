@@ -82,6 +82,7 @@ type shell struct {
 // startShell starts a shell in dir, whose directory bin is in the PATH. All its processes are killed after the test.
 func startShell(t *testing.T, dir string, env ...string) *shell {
 	t.Helper()
+	testutil.UsesSources(t)
 	return startShellWith(t, exec.Command("bash"), dir, env...)
 }
 

@@ -10,6 +10,7 @@ import (
 
 func render(t *testing.T, args ...string) (string, error) {
 	t.Helper()
+	testutil.UsesSources(t)
 	if _, err := exec.LookPath("helm"); err != nil {
 		testutil.Missing(t, "helm is not in the PATH; make servers installs it")
 	}

@@ -30,6 +30,7 @@ import (
 // The Compose file's services form a cluster, given nothing but empty volumes.
 func TestCompose(t *testing.T) {
 	testutil.Slow(t)
+	testutil.UsesSources(t)
 	if !inNamespace(t, "docker-compose") {
 		return
 	}
@@ -70,6 +71,7 @@ func TestCompose(t *testing.T) {
 // One API server serves all steps, because it takes seconds to start.
 func TestKubernetes(t *testing.T) {
 	testutil.Slow(t)
+	testutil.UsesSources(t)
 	if !inNamespace(t, "helm") {
 		return
 	}

@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"grapevine/internal/testing/testutil"
 )
 
 // packages is the directory with the Debian packages earlier.deb and grapevine.deb. "make try-packages" sets it. If it
@@ -22,6 +24,7 @@ func needPackages(t *testing.T) {
 // run runs a command in a directory, and returns its standard output.
 func run(t *testing.T, dir, name string, args ...string) string {
 	t.Helper()
+	testutil.UsesSources(t)
 	var out, problems bytes.Buffer
 	cmd := exec.Command(name, args...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, &out, &problems

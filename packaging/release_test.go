@@ -23,6 +23,7 @@ func TestVersionsRankAsCommitsDo(t *testing.T) {
 }
 
 func TestOutdatedGoIsRefused(t *testing.T) {
+	testutil.UsesSources(t)
 	// The script stands in for go. It is an argument of sh, because a file that was just written may be busy.
 	script := filepath.Join(t.TempDir(), "go")
 	err := os.WriteFile(script, []byte(`if [ "$1" = env ]; then echo "$CURRENT"; else test -n "$LISTED" && echo "go $LISTED"; fi`), 0o600)

@@ -22,6 +22,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testseed"
+	"grapevine/internal/testing/testutil"
 )
 
 // A request that the operator's configuration rejects is still rejected, whatever a less privileged party does and
@@ -37,9 +38,9 @@ func TestRejectedRequestsStayRejected(t *testing.T) {
 	first, count := uint64(1), uint64(30)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		first, count = testseed.First(t), 200
-	} else if testing.Short() && raceEnabled {
+	} else if testutil.Short() && raceEnabled {
 		count = 10
-	} else if testing.Short() {
+	} else if testutil.Short() {
 		count = 3
 	}
 	if text := os.Getenv("GRAPEVINE_SEED"); text != "" {

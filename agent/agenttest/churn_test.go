@@ -13,6 +13,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/memnet"
 )
@@ -148,7 +149,7 @@ func TestChurnLeavesNothing(t *testing.T) {
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		rounds, pause, fill = 900, 4*time.Second, kv.KeptRequests
 		quiet += time.Hour // for so long, a node remembers each service that is down
-	} else if testing.Short() {
+	} else if testutil.Short() {
 		rounds = 15
 	}
 	backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))

@@ -32,7 +32,7 @@ func TestDeploys(t *testing.T) {
 	count := uint64(12)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		count = 100
-	} else if testing.Short() {
+	} else if testutil.Short() {
 		count = 1
 	}
 	first, _ := numberInEnv(t, "GRAPEVINE_SEED", 1)

@@ -12,7 +12,7 @@ import (
 
 func TestServiceThatIsDownDoesNotRecover(t *testing.T) {
 	for _, returns := range []bool{true, false} {
-		if !returns && testing.Short() { // an hour of gossip takes seconds
+		if !returns && testutil.Short() { // an hour of gossip takes seconds
 			continue
 		}
 		simulateWithEvents(t, 1, func(t *testing.T, s *agenttest.Simulation) {

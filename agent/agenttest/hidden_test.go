@@ -179,7 +179,7 @@ func plant(t *testing.T) *plantedSite {
 
 	s.sendTraffic()
 	s.node.MustCall(http.MethodPost, "/v1/events/test", `{"webhook":"nemesis-hook"}`, nil)
-	if !testing.Short() { // this takes seconds
+	if !testutil.Short() { // this takes seconds
 		s.node.Await("the event of the failing destination", func() bool {
 			s.mu.Lock()
 			defer s.mu.Unlock()

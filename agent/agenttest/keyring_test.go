@@ -74,7 +74,7 @@ func TestGossipKeyIsRotated(t *testing.T) {
 			}
 		}()
 		rotations := uint64(3)
-		if testing.Short() {
+		if testutil.Short() {
 			rotations = 1
 		}
 		for generation := uint64(1); generation <= rotations; generation++ {

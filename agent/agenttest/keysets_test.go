@@ -122,7 +122,7 @@ func TestTokensDuringRotation(t *testing.T) {
 	length := 3 * time.Second
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		length = 30 * time.Second
-	} else if testing.Short() {
+	} else if testutil.Short() {
 		length = time.Second
 	}
 	first := server.Token()

@@ -123,7 +123,7 @@ func (s *visitedSite) harmlessEvents(name string) []func() {
 // Each week has all events in a random order, one a day. The hours between them are left out.
 func TestHealthyMonthHasNoOutage(t *testing.T) {
 	weeks := 4
-	if testing.Short() {
+	if testutil.Short() {
 		weeks = 2
 	}
 	simulate(t, 1, 0, func(t *testing.T, sim *agenttest.Simulation) {

@@ -149,7 +149,7 @@ func (s *visitedSite) repair() {
 
 func TestOutagesAreListedWhileClientsAreNotServed(t *testing.T) {
 	seeds := uint64(12)
-	if testing.Short() {
+	if testutil.Short() {
 		seeds = 4
 	}
 	for seed := range seeds {

@@ -154,7 +154,7 @@ routes: {r: {path: /failing, backends: ["http://${HIDDEN_BACKEND}"]}, c: {path: 
 		"/v1/tail": "/failing", "/v1/failures": "/failing", "/v1/stats?cluster=c": `"cluster":"c"`,
 		"/v1/events": `"destination"`, "/v1/kv?prefix=gateway/health/": `"address"`,
 	} {
-		if testing.Short() && (path == "/v1/events" || strings.HasPrefix(path, "/v1/kv")) {
+		if testutil.Short() && (path == "/v1/events" || strings.HasPrefix(path, "/v1/kv")) {
 			continue // these take seconds
 		}
 		var text string

@@ -20,6 +20,7 @@ import (
 
 	"grapevine/internal/testing/exempt"
 	"grapevine/internal/testing/testseed"
+	"grapevine/internal/testing/testutil"
 )
 
 var (
@@ -38,7 +39,7 @@ func TestRequirementsHold(t *testing.T) {
 	first, count := uint64(1), uint64(10)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		first, count = testseed.First(t), 300
-	} else if testing.Short() {
+	} else if testutil.Short() {
 		count = 3
 	}
 	if text := os.Getenv("GRAPEVINE_SEED"); text != "" {

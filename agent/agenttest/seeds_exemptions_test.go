@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/internal/testing/exempt"
+	"grapevine/internal/testing/testutil"
 )
 
 // The conditions under which TestSeeds doesn't require one of its properties.
@@ -34,9 +35,7 @@ var (
 
 // Few seeds reach these cases, in which a write for all nodes succeeds without the last of three.
 func TestRareExemptionsOfSeeds(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs without -short")
-	}
+	testutil.Slow(t)
 	for name, faults := range map[string]func(*seedRun){
 		"half with the quorum": func(r *seedRun) {
 			r.cut(r.nodes[2:], r.nodes[:2], "all")

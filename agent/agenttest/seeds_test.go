@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv/consensus"
 	"grapevine/kv/memnet"
 )
@@ -35,7 +36,7 @@ func TestSeeds(t *testing.T) {
 	switch {
 	case os.Getenv("GRAPEVINE_LONG") != "":
 		count = 50
-	case testing.Short():
+	case testutil.Short():
 		count = 1
 	}
 	first, repeated := numberInEnv(t, "GRAPEVINE_SEED", 1)

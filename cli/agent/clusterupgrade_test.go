@@ -24,7 +24,7 @@ import (
 // node closes its listener as soon as it is stopped.
 func TestClusterUpgradeLosesNoRequest(t *testing.T) {
 	t.Parallel() // most of the time, the test waits for nodes to start
-	released.Each(t, testClusterUpgrade)
+	released.EachPeer(t, testClusterUpgrade)
 }
 
 func testClusterUpgrade(t *testing.T, release released.Release) {

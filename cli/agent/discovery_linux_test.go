@@ -224,7 +224,7 @@ func TestDiscoveryInConsul(t *testing.T) {
 
 // An earlier release forwards the keys of a list in several parts, and stays a member.
 func TestDiscoveryInDNSBesideARelease(t *testing.T) {
-	released.Each(t, func(t *testing.T, release released.Release) {
+	released.EachPeer(t, func(t *testing.T, release released.Release) {
 		const name = "_http._tcp.warehouse.test"
 		records := func(pod string) []string {
 			port, _ := startPod(t, pod, "127.0.0.1:0")

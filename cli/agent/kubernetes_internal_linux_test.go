@@ -160,6 +160,7 @@ func guideExample(t *testing.T) (values, manifests string) {
 // installExample applies the chart, the example and what it refers to. It returns the chart's flags for the controller and
 // its listeners.
 func installExample(t *testing.T, server *kubetest.Server) []string {
+	testutil.UsesSources(t)
 	server.Apply(fmt.Sprintf(gatewayDefinition, "GatewayClass", "gatewayclasses", "Cluster") +
 		fmt.Sprintf(gatewayDefinition, "Gateway", "gateways", "Namespaced") + fmt.Sprintf(gatewayDefinition, "HTTPRoute", "httproutes", "Namespaced"))
 	values, manifests := guideExample(t)

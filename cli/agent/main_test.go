@@ -15,6 +15,7 @@ import (
 
 	"grapevine/cli/programs"
 	"grapevine/gateway/certs/certstest"
+	"grapevine/internal/testing/testutil"
 )
 
 // freeGossip lets each agent choose a free gossip port, so that parallel tests don't conflict.
@@ -43,7 +44,7 @@ func TestMain(m *testing.M) {
 func TestScripts(t *testing.T) {
 	dir := binaries(t)
 	scripts, _ := filepath.Glob("testdata/script/*")
-	if testing.Short() { // all scripts together start 500 processes, and run without -short
+	if testutil.Short() { // all scripts together start 500 processes
 		scripts = []string{"testdata/script/session.txtar", "testdata/script/routes.txtar"}
 	}
 	testscript.Run(t, testscript.Params{

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+
+	"grapevine/internal/testing/testutil"
 )
 
 // variable is the environment variable that names the directory with all binaries.
@@ -47,6 +49,7 @@ func Folder(t testing.TB, names ...string) string {
 		}
 		return folder
 	}
+	testutil.UsesSources(t)
 	built.mu.Lock()
 	defer built.mu.Unlock()
 	if err := build(names); err != nil {

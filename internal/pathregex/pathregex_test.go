@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/pathregex"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestImportedExpressionsMatchLikeOnDecodedPaths(t *testing.T) {
@@ -18,7 +19,7 @@ func TestImportedExpressionsMatchLikeOnDecodedPaths(t *testing.T) {
 	pick := func(from ...string) string { return from[random.IntN(len(from))] }
 	invalid := spec.Regex(pathregex.InvalidUTF8).Whole()
 	count := 3000
-	if testing.Short() {
+	if testutil.Short() {
 		count = 300
 	}
 	for range count {

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/memnet"
 )
@@ -120,9 +121,7 @@ func TestPitfall17HalvesBecomeOneAgain(t *testing.T) {
 // Two halves of a cluster find each other again without seeds, even if they are so large that each node remembers
 // only peers from its own half.
 func TestLargeHalvesBecomeOneAgain(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates many nodes; runs without -short")
-	}
+	testutil.Slow(t)
 	withoutRace(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		const n = 2 * (maxKnown + 2)

@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/memnet"
 )
@@ -58,9 +59,7 @@ func TestNodesConverge(t *testing.T) {
 
 // One run with the number of nodes for which the design is made.
 func TestTwentyFiveNodesConverge(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates many nodes; runs without -short")
-	}
+	testutil.Slow(t)
 	withoutRace(t)
 	var run []act
 	r := rand.New(rand.NewPCG(1, 2))

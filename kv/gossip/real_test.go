@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -138,7 +139,7 @@ func TestRealMembership(t *testing.T) {
 	size := 20
 	if long() {
 		size = 100
-	} else if testing.Short() {
+	} else if testutil.Short() {
 		size = 10
 	}
 	if n, err := strconv.Atoi(os.Getenv("GRAPEVINE_REAL")); err == nil {
@@ -163,7 +164,7 @@ func TestIdleCost(t *testing.T) {
 	size := 20
 	if long() {
 		size = 100
-	} else if testing.Short() {
+	} else if testutil.Short() {
 		size = 10
 	}
 	if n, err := strconv.Atoi(os.Getenv("GRAPEVINE_REAL")); err == nil {

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/memnet"
 )
@@ -338,7 +339,7 @@ var scaleGoals = []struct {
 // of all packets. GRAPEVINE_SCALE is the number of seeds. Without it, the test uses fifty nodes.
 func TestPitfall22AThousandNodes(t *testing.T) {
 	size, seeds := 50, 1
-	if raceEnabled || testing.Short() {
+	if raceEnabled || testutil.Short() {
 		size = 20
 	}
 	if n, err := strconv.Atoi(os.Getenv("GRAPEVINE_SCALE")); err == nil {

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/memnet"
 )
@@ -26,7 +27,7 @@ func TestSeeds(t *testing.T) {
 	switch {
 	case long():
 		seeds = 300
-	case raceEnabled, testing.Short():
+	case raceEnabled, testutil.Short():
 		seeds = 4
 	}
 	if n, err := strconv.Atoi(os.Getenv("GRAPEVINE_SEEDS")); err == nil {

@@ -26,6 +26,7 @@ func read(t *testing.T, file string) []byte {
 
 func promtool(t *testing.T, args ...string) {
 	t.Helper()
+	testutil.UsesSources(t)
 	if _, err := exec.LookPath("promtool"); err != nil {
 		testutil.Missing(t, "needs promtool, which is part of Prometheus")
 	}

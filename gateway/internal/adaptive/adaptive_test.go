@@ -13,6 +13,7 @@ import (
 
 	"grapevine/gateway/internal/adaptive"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testutil"
 )
 
 const ms = time.Millisecond
@@ -94,7 +95,7 @@ func TestLimiter(t *testing.T) {
 		"light and slower":      {500, []phase{at(plain, 0.05, 5, rejectsNothing), at(slower, 0.2, 30, rejectsNothing)}},
 	} {
 		for _, nodes := range []int{1, 3, 5} {
-			if nodes != 3 && testing.Short() {
+			if nodes != 3 && testutil.Short() {
 				continue
 			}
 			t.Run(fmt.Sprintf("%s/%d nodes", name, nodes), func(t *testing.T) {

@@ -10,12 +10,10 @@ import (
 	"grapevine/internal/testing/testutil"
 )
 
-// Chromium returns the path of the browser. If there is none, or with -short, the test is skipped.
+// Chromium returns the path of the browser. If there is none, the test is skipped. It counts as slow.
 func Chromium(t *testing.T) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("uses a real browser; runs without -short")
-	}
+	testutil.Slow(t)
 	for _, name := range []string{"chromium", "chromium-browser", "google-chrome"} {
 		if path, err := exec.LookPath(name); err == nil {
 			return path
@@ -44,6 +42,7 @@ func Compile(t testing.TB, name string, sources fs.FS) (dir string) {
 // RunTSC runs the TypeScript compiler on the project in dir. installed is a result of Install.
 func RunTSC(t testing.TB, installed, dir string) {
 	t.Helper()
+	testutil.UsesSources(t)
 	compiler := exec.CommandContext(t.Context(), filepath.Join(installed, "node_modules/.bin/tsc"), "--project", dir)
 	if output, err := compiler.CombinedOutput(); err != nil {
 		t.Fatalf("tsc: %v\n%s", err, output)

@@ -28,7 +28,7 @@ func Install(t testing.TB, name string, files fs.FS) (dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tools := filepath.Join(moduleRoot(t), ".tools")
+	tools := filepath.Join(testutil.ModuleRoot(t), ".tools")
 	dir = filepath.Join(tools, fmt.Sprintf("%s-%.6x", name, sha256.Sum256(lock)))
 	if _, err := os.Stat(dir); err == nil {
 		return dir
@@ -64,22 +64,4 @@ func Install(t testing.TB, name string, files fs.FS) (dir string) {
 		}
 	}
 	return dir
-}
-
-// moduleRoot returns the folder that contains go.mod. It searches upwards from the working directory, which is the
-// folder of the tested package.
-func moduleRoot(t testing.TB) string {
-	t.Helper()
-	dir, err := os.Getwd()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for ; ; dir = filepath.Dir(dir) {
-		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
-			return dir
-		}
-		if dir == filepath.Dir(dir) {
-			t.Fatal("there is no go.mod above the test")
-		}
-	}
 }

@@ -1,11 +1,21 @@
 package testutil
 
-import "testing"
+import (
+	"os"
+	"testing"
+)
 
-// Slow skips a test with -short. make test-slow runs the packages that call it.
+// Short reports whether tests run in their short form. They do unless GRAPEVINE_SLOW or GRAPEVINE_LONG is set, so that a
+// plain go test ends within its default timeout. The flag -short overrides both.
+func Short() bool {
+	wantsSlow := os.Getenv("GRAPEVINE_SLOW") != "" || os.Getenv("GRAPEVINE_LONG") != ""
+	return testing.Short() || !wantsSlow
+}
+
+// Slow skips a test if Short is true. make test-slow runs the packages that call it.
 func Slow(t testing.TB) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("takes seconds of CPU time; runs without -short")
+	if Short() {
+		t.Skip("is slow; runs with make test-slow, or with GRAPEVINE_SLOW=1 and without -short")
 	}
 }

@@ -30,7 +30,7 @@ func TestABillEqualsWhatWasServed(t *testing.T) {
 	first, count := uint64(1), uint64(100)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		first, count = testseed.First(t), 5000
-	} else if testing.Short() {
+	} else if testutil.Short() {
 		count = 60
 	}
 	if text := os.Getenv("GRAPEVINE_SEED"); text != "" {

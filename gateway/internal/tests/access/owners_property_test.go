@@ -22,6 +22,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tokens/jwttest"
 	"grapevine/internal/testing/testseed"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -35,7 +36,7 @@ func TestOthersRequestsAreUnaffected(t *testing.T) {
 	first, count := uint64(1), uint64(120)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		first, count = testseed.First(t), 1000
-	} else if testing.Short() {
+	} else if testutil.Short() {
 		count = 40
 	}
 	if text := os.Getenv("GRAPEVINE_SEED"); text != "" {

@@ -298,7 +298,7 @@ func responsesWithoutBody(t *trial) {
 // The bodies are larger than the windows of Go's HTTP/2 server and the initial ones of the protocol.
 func largeBodiesArrive(t *trial) {
 	size := int64(3<<20 + 1)
-	if testing.Short() {
+	if testutil.Short() {
 		size = 1<<20 + 1
 	}
 	large := func() io.Reader { return io.LimitReader(rand.NewChaCha8([32]byte{}), size) }

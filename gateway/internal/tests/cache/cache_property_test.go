@@ -24,6 +24,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/exempt"
 	"grapevine/internal/testing/testseed"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -44,7 +45,7 @@ func TestAHitEqualsAMiss(t *testing.T) {
 	first, count := uint64(1), uint64(300)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		first, count = testseed.First(t), 5000
-	} else if testing.Short() {
+	} else if testutil.Short() {
 		count = 60
 	}
 	if text := os.Getenv("GRAPEVINE_SEED"); text != "" {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -175,7 +176,7 @@ func TestDecisions(t *testing.T) {
 		{"manual, bad", scenario{rate: 100, manual: true, of: onCanary(behavior{errors: 1})}, 1, 1, 1, deadline, "nobody has promoted it"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if testing.Short() {
+			if testutil.Short() {
 				c.runs = max(1, c.runs/10)
 			}
 			var aborts, early int
