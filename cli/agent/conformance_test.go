@@ -13,11 +13,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/interop"
 	testgrpc "google.golang.org/grpc/interop/grpc_testing"
 )
@@ -62,15 +62,25 @@ func TestH2spec(t *testing.T) {
 // A running agent passes gRPC's interoperability tests, with and without TLS on both sides and through tunnels.
 func TestGRPCConformance(t *testing.T) {
 	p, secure, plainPort, securePort := startForConformance(t)
-	backend, n := startGRPC(t), &clusterNode{process: p}
+	held := make(heldCalls)
+	hold := grpc.StreamInterceptor(held.intercept)
+	backend, n := startGRPC(t, hold), &clusterNode{process: p}
 	p.put("clusters/plain", fmt.Sprintf(`{"destinations":{"a":"http://%s"}}`, backend))
-	p.put("clusters/secure", secure.cluster(startGRPC(t, grpc.Creds(credentials.NewServerTLSFromCert(&secure.certificate)))))
+	p.put("clusters/secure", secure.cluster(startGRPC(t, hold, grpc.Creds(credentials.NewServerTLSFromCert(&secure.certificate)))))
 	wrapTunnel(t, n, "program", "/program", "--address", "http://"+backend)
-	startTunnel(t, "handler", "/handler", newGRPCServer(), n)
+	startTunnel(t, "handler", "/handler", newGRPCServer(hold), n)
 	awaitServing(t, []*clusterNode{n}, 2)
 	clients := map[string][]string{
 		"gRPC":          {"-server_host", "127.0.0.1", "-server_port", plainPort},
 		"gRPC with TLS": {"-server_host", "127.0.0.1", "-server_port", securePort, "-use_tls", "-use_test_ca", "-ca_file", secure.certFile},
+	}
+	trusted, err := credentials.NewClientTLSFromFile(secure.certFile, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	connections := map[string]*grpc.ClientConn{
+		"gRPC":          dialGRPC(t, plainPort, insecure.NewCredentials()),
+		"gRPC with TLS": dialGRPC(t, securePort, trusted),
 	}
 	for to, route := range map[string]string{
 		"to a backend":                  `"cluster":"plain"`,
@@ -79,13 +89,16 @@ func TestGRPCConformance(t *testing.T) {
 		"through a tunnel to a program": `"cluster":"program"`,
 		"through a tunnel to a handler": `"cluster":"handler"`,
 	} {
-		p.put("routes/grpc", `{"path":"/{**method}",`+route+`}`)
+		// The timeouts are longer than the test waits, so only a client can cancel a call.
+		p.put("routes/grpc", `{"path":"/{**method}","timeout":"1h","idleTimeout":"1h",`+route+`}`)
 		for from, flags := range clients {
 			t.Run(from+" "+to, func(t *testing.T) {
 				// The end of an empty stream races with its head, so one run proves little.
 				for _, test := range slices.Concat(grpcCases, slices.Repeat([]string{"empty_stream"}, 10)) {
 					tool(t, "client", append(flags, "-test_case", test)...)
 				}
+				t.Run("cancel during the request", func(t *testing.T) { held.checkCancellation(t, connections[from], false) })
+				t.Run("cancel after the request", func(t *testing.T) { held.checkCancellation(t, connections[from], true) })
 			})
 		}
 	}
@@ -128,10 +141,7 @@ func tool(t *testing.T, name string, flags ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	output, err := exec.CommandContext(ctx, filepath.Join(conformanceTools, name), flags...).CombinedOutput()
-	// In this case, gRPC's client cancels in another goroutine while it ends its request, so the correct response can arrive first.
-	canceledLate := slices.Contains(flags, "cancel_after_begin") && strings.Contains(string(output), "got error code 0, want 1")
-	if err != nil && !canceledLate {
+	if output, err := exec.CommandContext(ctx, filepath.Join(conformanceTools, name), flags...).CombinedOutput(); err != nil {
 		t.Errorf("%s %v: %v\n%s", name, flags, err, output)
 	}
 }
