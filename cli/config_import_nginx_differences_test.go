@@ -194,12 +194,23 @@ var knownDifferences = []struct {
 			}
 		}
 	}},
+	// This is exact: only nginx's own value is removed, so the gateway must send none.
 	{"`Server`", func(c *comparison) {
 		if c.want.header.Get("Server") != "backend" {
 			c.want.header.Del("Server")
 		}
 	}},
-	{"`X-Correlation-Id`", func(c *comparison) { c.ignore("X-Correlation-Id", "Cache-Status", "Age", "Vary") }},
+	{"`X-Correlation-Id`", func(c *comparison) {
+		expectCorrelationID(c.want.header, c.got.header)
+		if c.hasPassed("proxy_cache ") {
+			c.ignore("Cache-Status", "Age")
+		}
+		for directive, name := range map[string]string{"gzip on": "Accept-Encoding", "error_page": "Accept", "add_header X-C $http_x_a": "X-A"} {
+			if strings.Contains(c.site, directive) {
+				allowVary(c.want.header, c.got.header, name)
+			}
+		}
+	}},
 	{"own `ETag`", func(c *comparison) {
 		control := c.got.header.Get("Cache-Control")
 		if c.isFile() && control == "no-cache" && c.want.header.Get("Cache-Control") == "" {

@@ -184,6 +184,23 @@ func (o proxyResponse) isRefusal() bool {
 	return o.Status == http.StatusUnauthorized || o.Status == http.StatusForbidden
 }
 
+// hasStandardBody reports whether the body is the gateway's text for this redirect, or its problem document for this error.
+func (o proxyResponse) hasStandardBody(isHead bool) bool {
+	switch o.Header.Get("Content-Type") {
+	case "text/plain; charset=utf-8":
+		return o.Status/100 == 3 && (isHead || o.Body == "See "+o.Header.Get("Location")+"\n")
+	case "application/problem+json":
+		var problem struct {
+			Status        int
+			CorrelationID string
+		}
+		err := json.Unmarshal([]byte(o.Body), &problem)
+		agrees := err == nil && problem.Status == o.Status && problem.CorrelationID == o.Header.Get("X-Correlation-Id")
+		return o.Status >= 400 && (isHead || agrees)
+	}
+	return false
+}
+
 func (o proxyResponse) facts() map[string]string {
 	facts := map[string]string{"status": fmt.Sprint(o.Status), "body": o.Body}
 	for name, values := range o.Header {
@@ -229,14 +246,39 @@ var traefikNotices = []traefikDifference{
 // part of that item.
 var traefikDifferences = []traefikDifference{
 	{"Backends receive the [gateway's headers]", func(c *traefikComparison) {
-		c.ignoreUnwritten("Via", "X-Correlation-Id", "X-Forwarded-Server", "X-Tenant-Id")
+		if c.want.Backend == nil || c.got.Backend == nil {
+			return
+		}
+		want := c.want.Backend.Header
+		want.Set("Via", "1.1 grapevine")
+		want.Set("X-Correlation-Id", c.got.Header.Get("X-Correlation-Id"))
+		want.Del("X-Forwarded-Server")
+		if isFromClient := strings.Contains(c.request, "X-Tenant-Id: "+want.Get("X-Tenant-Id")); isFromClient && !c.isWritten(`"X-Tenant-Id"`) {
+			want.Del("X-Tenant-Id")
+		}
 	}},
 	{"no `X-Traefik-Router`", func(c *traefikComparison) { c.ignoreForwarded("X-Traefik-Router") }},
-	{"Responses have `X-Correlation-Id`", func(c *traefikComparison) { c.ignore("X-Correlation-Id", "Vary") }},
+	{"Responses have `X-Correlation-Id`", func(c *traefikComparison) {
+		expectCorrelationID(c.want.Header, c.got.Header)
+		if c.isWritten("compress") {
+			allowVary(c.want.Header, c.got.Header, "Accept-Encoding")
+			if c.got.Backend == nil && c.got.Header.Get("Content-Encoding") == "" { // too short to be compressed for any client
+				allowVary(c.got.Header, c.want.Header, "Accept-Encoding")
+			}
+		}
+		if c.isWritten("accessControlAllowOriginList") {
+			allowVary(c.want.Header, c.got.Header, "Origin")
+		}
+	}},
 	{"have other bodies", func(c *traefikComparison) {
-		if c.want.Backend == nil && c.got.Backend == nil && c.want.Status >= 300 {
-			c.want.Body = c.got.Body
-			c.ignore("Content-Type", "X-Content-Type-Options", "Cache-Control")
+		isOwn := c.want.Backend == nil && c.got.Backend == nil
+		if !isOwn || !c.got.hasStandardBody(strings.HasPrefix(c.request, "HEAD")) {
+			return
+		}
+		c.want.Body = c.got.Body
+		c.want.Header["Content-Type"] = c.got.Header["Content-Type"]
+		if !c.isWritten("contentTypeNosniff") { // http.Error adds it to Traefik's errors
+			c.want.Header.Del("X-Content-Type-Options")
 		}
 	}},
 	{"307 or 308 for redirects", func(c *traefikComparison) {
@@ -245,8 +287,8 @@ var traefikDifferences = []traefikDifference{
 		}
 	}},
 	{"no `Accept-Encoding` that the client didn't send", func(c *traefikComparison) {
-		if !strings.Contains(c.request, "Accept-Encoding") {
-			c.ignoreForwarded("Accept-Encoding")
+		if c.want.Backend != nil && !strings.Contains(c.request, "Accept-Encoding") {
+			c.want.Backend.Header.Del("Accept-Encoding")
 		}
 	}},
 	{"A sticky cookie has another value", func(c *traefikComparison) {

@@ -24,7 +24,6 @@ import (
 var (
 	pathExemptions exempt.Set
 
-	exemptVault         = pathExemptions.Add("vault", "its host selects this route, however the path is read")
 	exemptNoURL         = pathExemptions.Add("no URL", "a URL cannot have this target, so there is no explanation")
 	exemptInvalidTarget = pathExemptions.Add("invalid target", "it is neither a valid URL nor a valid request")
 )
@@ -553,7 +552,7 @@ func (a *attacked) validate(target, host string, seen outcome) error {
 		return fmt.Errorf("the backend got the segments %q, but the route matched %q", got, want)
 	}
 	for name, read := range readings {
-		if got := read(path); seen.Route != a.owner(got) && !exemptVault.If(seen.Route == "vault") {
+		if got := read(path); seen.Route != a.owner(requestedHost(target, host), got) {
 			return fmt.Errorf("route %s sent %q, which a server that %s reads as %q", seen.Route, path, name, got)
 		}
 	}
@@ -590,8 +589,21 @@ func (a *attacked) agreesWithExplain(target, host string, seen outcome) error {
 	return nil
 }
 
-// owner returns the route that matches a leniently parsed path.
-func (a *attacked) owner(path []string) string {
+// requestedHost returns the normalized name of a request's host. An absolute target overrides the header (RFC 9112 §3.2.2).
+func requestedHost(target, header string) string {
+	authority := header
+	if absolute, err := url.Parse(target); err == nil && absolute.IsAbs() {
+		authority = absolute.Host
+	}
+	name, _, _ := strings.Cut(strings.ToLower(authority), ":")
+	return strings.TrimSuffix(name, ".")
+}
+
+// owner returns the route that matches a host and a leniently parsed path.
+func (a *attacked) owner(host string, path []string) string {
+	if host == "vault.test" {
+		return "vault"
+	}
 	if len(path) == 0 {
 		return "open"
 	}

@@ -157,7 +157,9 @@ func (o outcome) sameAs(other outcome) bool {
 	if o.Status != other.Status || o.Code != other.Code || o.AnsweredBy != other.AnsweredBy || o.Route != other.Route {
 		return false
 	}
-	return (o.Tenant == other.Tenant && o.backends == other.backends) || exemptSameRefusal.If(o.Status == 401 || o.Status == 403)
+	// This exemption is exact: with the same route, status and code, the client gets the same refusal, and no backend is asked.
+	isRefused := o.Status == 401 || o.Status == 403
+	return (o.Tenant == other.Tenant && o.backends == other.backends) || exemptSameRefusal.If(isRefused)
 }
 
 func (o outcome) String() string {

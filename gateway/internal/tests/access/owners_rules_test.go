@@ -44,12 +44,13 @@ var (
 	exemptHostOfTheTeam       = ownersExemptions.Add("host of the team", "the token names the host")
 	exemptHostWithoutTenant   = ownersExemptions.Add("host without tenant", "the request was refused because no tenant had the host")
 	exemptUnnamedHost         = ownersExemptions.Add("unnamed host", "a tenant may take a host that no other owner has named")
-	exemptNoRoute             = ownersExemptions.Add("no route", "nobody had the request")
+	exemptNoRoute             = ownersExemptions.Add("no route", "nobody had the request, and the written key has it now")
+	exemptLiftedReservation   = ownersExemptions.Add("lifted reservation", "a route on the request's listener ends a private route's reservation, also for an announced route")
 	exemptClosedByGuard       = ownersExemptions.Add("closed by guard", "the same route still guards the request, and refuses it")
 	exemptDefaultRoute        = ownersExemptions.Add("default route", "a restricted route for all hosts and paths reserves none of them")
 	exemptEarlierOverlap      = ownersExemptions.Add("earlier overlap", "a route that already matched the request gets no new notice")
 	exemptWiderRoute          = ownersExemptions.Add("wider route", "a team may take its hosts and paths from a wider route")
-	exemptOpenRoute           = ownersExemptions.Add("open route", "a token without hosts and paths may take an open route's requests")
+	exemptOpenRoute           = ownersExemptions.Add("open route", "a token without hosts and paths may take an open route's requests for the written key")
 )
 
 // change is an accepted write. Its methods judge it by the results of requests, without the code that has accepted it.
@@ -114,7 +115,8 @@ func isOpenOnDefaultListener(route spec.Route) bool {
 func (c change) owned(r request, before outcome) bool {
 	keys := []string{plan.RoutePrefix + before.Route, plan.RoutePrefix + before.RestrictedBy, plan.TenantPrefix + before.Tenant}
 	for _, candidate := range before.Candidates {
-		if before.Route == "" || (candidate.State == "failed" && before.Forward == nil) { // it has caused the error
+		// A route whose condition has failed has no claim to a request that another route has answered or refused.
+		if before.Route == "" || (candidate.State == "failed" && before.Code == "no_route") { // it has caused the error
 			keys = append(keys, plan.RoutePrefix+candidate.ID)
 		}
 	}
@@ -297,9 +299,25 @@ func (c change) isCandidate(o outcome) bool {
 	return slices.ContainsFunc(o.Candidates, func(candidate gateway.Candidate) bool { return plan.RoutePrefix+candidate.ID == c.key })
 }
 
+// decides reports whether the written key serves, guards or refuses a request, itself or through a route that uses it.
+func (c change) decides(o outcome) bool {
+	id := plan.IDOf(c.key)
+	isWritten := func(route string) bool { return route == id || mentions(c.valueOf(plan.RoutePrefix+route), id) }
+	if o.Route != "" {
+		return isWritten(o.Route) || isWritten(o.RestrictedBy)
+	}
+	isAmbiguous := o.Status == 400 // another reading of the path has another route, which is no candidate
+	return isAmbiguous || slices.ContainsFunc(o.Candidates, func(candidate gateway.Candidate) bool { return isWritten(candidate.ID) })
+}
+
 func (c change) takenFromRoute(before, after outcome) string {
 	isClosedByGuard := after.Code == "no_route" && after.RestrictedBy == before.RestrictedBy && after.RestrictedBy != ""
-	if exemptNoRoute.If(before.Route == "" || before.Code == "no_route") || exemptClosedByGuard.If(isClosedByGuard) {
+	wasUnrouted := before.Route == "" || before.Code == "no_route"
+	if exemptNoRoute.If(wasUnrouted && c.decides(after)) || exemptClosedByGuard.If(isClosedByGuard) {
+		return ""
+	}
+	wasReserved := wasUnrouted && strings.Contains(before.Detail, "which is on other listeners")
+	if exemptLiftedReservation.If(wasReserved && after.Route == before.Route && c.isCandidate(after)) {
 		return ""
 	}
 	route, matched := c.routeOf(before)
@@ -318,6 +336,8 @@ func (c change) takenFromRoute(before, after outcome) string {
 		return "was for another owner's route within the team's hosts and paths"
 	case !c.party.isTeam() && len(c.notices) == 0 && !exemptEarlierOverlap.If(c.isCandidate(before)):
 		return "was taken without a notice"
+	case !c.decides(after):
+		return "has changed, although the written key doesn't have it"
 	}
 	exemptWiderRoute.If(c.party.isTeam())
 	exemptOpenRoute.If(!c.party.isTeam())
