@@ -118,7 +118,7 @@ var blamed exchange.Slot[culprit]
 
 // blame notes the cause of a failure for attribute, and returns the outcome that counts. err is that of the last attempt.
 func (t *attempting) blame(outcome breaker.Outcome, err error) breaker.Outcome {
-	if err != nil && t.policy.turn != nil && t.c.breaker != nil {
+	if err != nil && t.c.breaker != nil && t.policy.turn.hasResponded(t.x) {
 		// A release may have caused the timeout itself, and slows down because of it.
 		if failure.PhaseOf(err) == exchange.PhaseTimeout && !t.c.breaker.Tripped() {
 			return breaker.Void

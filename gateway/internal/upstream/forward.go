@@ -158,7 +158,7 @@ func (c *Cluster) attemptAll(l *lineup, x *exchange.Exchange, w *Policy) breaker
 	case err == errAnswered:
 		return breaker.Void
 	case err == errFull:
-		c.shed(x)
+		c.shed(x, w)
 	case isQueueError(err):
 		c.failInQueue(x, err)
 	case err == errShut:

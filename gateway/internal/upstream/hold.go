@@ -26,10 +26,8 @@ func (c *Cluster) hold(x *exchange.Exchange, w *Policy, outcome breaker.Outcome)
 		if t.pause == 0 {
 			c.state.metrics.held()
 		}
-		if t.postpone(x, w.holdTime(x)) {
-			return breaker.Void
-		}
-		return outcome
+		t.postpone(x, w.holdTime(x))
+		return breaker.Void // also after its hold, because an open breaker would end the wait of all later requests
 	}
 	if w.holdTime(x) == 0 || !c.state.held.Enter(maxHeld) {
 		return outcome

@@ -44,7 +44,7 @@ func (c *Cluster) takePlace(x *exchange.Exchange, w *Policy) (_ *Cluster, admitt
 	}
 	if most := int64(c.Planned.Policy.MaxConcurrent); most > 0 {
 		if !c.state.inside.Requests.Enter(most) {
-			c.shed(x)
+			c.shed(x, w)
 			return c, false
 		}
 		c.state.inside.Requests.HoldRequest(x)
@@ -52,7 +52,11 @@ func (c *Cluster) takePlace(x *exchange.Exchange, w *Policy) (_ *Cluster, admitt
 	return c, true
 }
 
-func (c *Cluster) shed(x *exchange.Exchange) {
+// shed refuses a request because of the cluster's limits. During a release, it waits again while its hold lasts.
+func (c *Cluster) shed(x *exchange.Exchange, w *Policy) {
+	if w.turn != nil && !x.Reached && w.turn.postpone(x, 0) {
+		return
+	}
 	c.state.metrics.shed()
 	failure.Unavailable(x, errcode.Overloaded, fmt.Sprintf("Cluster %s has reached its request limit.", c.ID))
 }

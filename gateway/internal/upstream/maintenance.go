@@ -105,7 +105,7 @@ func (c *Cluster) joinsRelease(x *exchange.Exchange, w *Policy) bool {
 	if r == nil || w.includesWait || !c.beginRelease(r) {
 		return false
 	}
-	if time.Since(*r.began.Load()) > time.Duration(r.hold.Load()) {
+	if r.isOver() {
 		c.state.release.CompareAndSwap(r, nil)
 		return false
 	}
@@ -115,7 +115,8 @@ func (c *Cluster) joinsRelease(x *exchange.Exchange, w *Policy) bool {
 	}
 	onTrial := c.breaker != nil && c.breaker.Tripped() && c.breaker.Wait() == 0
 	l := r.lineFor(x)
-	isBusy := held > 0 || l.strained.Load()
+	hasLimit := c.Planned.Policy.MaxConcurrent > 0 || c.Planned.Policy.MaxConnections > 0 // released requests may fill it
+	isBusy := held > 0 || l.strained.Load() || hasLimit
 	return onTrial || (isBusy && !l.fullSpeed.Load())
 }
 
@@ -182,7 +183,11 @@ func (c *Cluster) awaitRelease(x *exchange.Exchange, w *Policy) (admitted bool) 
 	if l.await(ctx, now, t) {
 		return true
 	}
-	return t.mayPass() && !l.isSaturated() && x.Context().Err() == nil
+	if t.wasHeld || x.Context().Err() != nil {
+		return false
+	}
+	isBypassed := c.state.release.Load() == nil // newer requests are sent without a turn
+	return isBypassed || (t.mayPass() && !l.isSaturated())
 }
 
 // overtime is how long a request waits for its turn after its hold. It would otherwise spend that time in the service's backlog.

@@ -36,6 +36,23 @@ func newRelease() *release {
 	return r
 }
 
+// maxHolds limits the duration of a release, in multiples of the hold. At a load of 80 %, a service needs four times the
+// window's length to catch up.
+const maxHolds = 4
+
+// isOver reports whether new requests no longer line up. The release must have begun.
+func (r *release) isOver() bool {
+	age, hold := time.Since(*r.began.Load()), time.Duration(r.hold.Load())
+	if age <= hold {
+		return false
+	}
+	l := &r.requests
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	isCatchingUp := l.pace.responses > 0 && len(l.running) > 0
+	return !isCatchingUp || age > maxHolds*hold
+}
+
 func (r *release) lineFor(x *exchange.Exchange) *line {
 	if limit.IsLongLived(&x.Request) {
 		return &r.streams
@@ -45,7 +62,7 @@ func (r *release) lineFor(x *exchange.Exchange) *line {
 
 // line sends its requests in the order of their arrival, as many at a time as its pace allows.
 type line struct {
-	fullSpeed atomic.Bool // responses have raised the turns to their maximum
+	fullSpeed atomic.Bool // see pace.isFullSpeed
 	strained  atomic.Bool // see pace; also set until the first response
 
 	// mu guards the fields below, and those of the turns in the lists.
@@ -164,7 +181,7 @@ func (l *line) responded(at int, latency time.Duration) {
 	s.losing = len(l.waiting) > l.backlog+2
 	l.pace.responded(s)
 	l.strained.Store(l.pace.strained)
-	l.fullSpeed.Store(l.pace.turns >= l.pace.most() && (!l.pace.strained || l.pace.isUnloaded()))
+	l.fullSpeed.Store(l.pace.isFullSpeed())
 	l.silentSince = time.Now()
 }
 
@@ -181,6 +198,17 @@ func (l *line) isSaturated() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.pace.strained && !l.pace.isUnloaded()
+}
+
+// hasResponded reports whether the service has answered a request of the request's line.
+func (t *turn) hasResponded(x *exchange.Exchange) bool {
+	if t == nil || t.release == nil {
+		return false
+	}
+	l := t.release.lineFor(x)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.pace.responses > 0
 }
 
 // dispatch gives the free turns to waiting requests. The caller holds mu.

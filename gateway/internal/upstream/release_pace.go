@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// releasedAtOnce is the largest number of turns for all gateways together. It leaves half of a backlog of 128, the
+	// releasedAtOnce is the number of turns for all gateways together, unless holds would run out. It leaves half of a backlog of 128, the
 	// smallest in common use, to new requests.
 	releasedAtOnce = 64
 	// slowResponse is how long a service is assumed to need for a request until it has responded to one.
@@ -46,10 +46,16 @@ type sample struct {
 	losing           bool // more requests arrive than leave
 }
 
-// most returns the largest number of turns. It stays below the cluster's limits, which would refuse requests.
-func (p *pace) most() int {
+// share returns this node's part of releasedAtOnce.
+func (p *pace) share() int {
 	share := float64(releasedAtOnce/p.nodes) * max(1, float64(p.fastest)/float64(slowResponse))
-	return max(1, min(int(share), p.limit/2))
+	return max(1, int(share))
+}
+
+// isFullSpeed reports whether the service and the cluster's limits have room for new requests beside the released ones.
+func (p *pace) isFullSpeed() bool {
+	keepsUp := !p.strained || p.isUnloaded()
+	return keepsUp && p.turns >= p.share() && p.turns <= p.limit/2/p.nodes
 }
 
 func (p *pace) isUnloaded() bool { return p.last <= p.fastest+p.fastest/8 }
@@ -84,7 +90,11 @@ func (p *pace) responded(s sample) {
 		fitting = max(fitting, s.served+1)
 	}
 	fitting = min(fitting, p.turns+turnsPerResponse*(1+s.passed))
-	p.turns = min(max(p.turns, fitting), p.most())
+	most := p.share()
+	if s.behind && unloaded {
+		most = max(most, p.turns+1)
+	}
+	p.turns = min(max(p.turns, min(fitting, most)), p.limit)
 }
 
 // guess returns a number of turns that is needed, but may be too high. If the timeout has no room for two responses in a

@@ -47,7 +47,8 @@ func newHeldWindow(r *rand.Rand) heldWindow {
 		broken:  r.IntN(3) == 0,
 	}
 	w.timeout = max(w.timeout, roundsOf(w.nodes, w.workers)*w.takes*5/4)
-	w.queue = oneOf(r, "", "", "", `,"maxConcurrent":500,"queue":{}`, fmt.Sprintf(`,"maxConnections":%d,"queue":{}`, w.workers))
+	w.queue = oneOf(r, "", "", "", `,"maxConcurrent":500,"queue":{}`, fmt.Sprintf(`,"maxConnections":%d,"queue":{}`, w.workers),
+		fmt.Sprintf(`,"maxConcurrent":%d,"queue":{}`, w.workers), fmt.Sprintf(`,"maxConcurrent":%d`, w.workers))
 	length := w.hold * oneOf[time.Duration](r, 5, 15, 25, 50, 95, 150) / 100
 	w.held = min(1+int(length/w.gap()), oneOf(r, 50, 100, 100, 300, 900)*w.nodes)
 	return w

@@ -118,3 +118,63 @@ func TestReleaseBeginsSmallAtALateInstance(t *testing.T) {
 		s.wantLost(t, 0)
 	})
 }
+
+func TestReleaseUsesTheWholeLimit(t *testing.T) {
+	for _, limit := range []string{`,"maxConcurrent":8,"queue":{}`, `,"maxConcurrent":8`, `,"maxConnections":8`} {
+		t.Run(limit, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newSite(t, 1, 8, 500*time.Millisecond, limit, `,"timeout":"5s"`)
+				s.close(20 * time.Second)
+				s.send(130, 90*time.Millisecond)
+				s.reopen()
+				s.send(600, 90*time.Millisecond)
+				s.wantLost(t, 0)
+			})
+		})
+	}
+}
+
+func TestReleaseToALargeSlowServiceEndsWithinTheHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1, 1000, 2*time.Second, "", `,"timeout":"10s"`)
+		s.close(20 * time.Second)
+		s.send(990, 10*time.Millisecond)
+		s.reopen()
+		s.wantLost(t, 0)
+	})
+}
+
+func TestReleaseWithCheapAndSlowRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1, 200, 0, withBreakerOn, `,"timeout":"5s"`)
+		r := rand.New(rand.NewPCG(1, 0))
+		s.backend.takes = func() time.Duration { return oneOf[time.Duration](r, 10, 12, 15, 20, 50, 3000) * time.Millisecond }
+		s.close(20 * time.Second)
+		var held lastEnd
+		s.send(400, 28*time.Millisecond, held.watch)
+		s.reopen()
+		reopened := time.Now()
+		s.send(800, 28*time.Millisecond)
+		s.wantLost(t, 0)
+		if took := held.Load().Sub(reopened); took > 10*time.Second {
+			t.Errorf("the held requests took %s", took)
+		}
+	})
+}
+
+func TestExpiredHoldsOpenNoBreaker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1, 8, 100*time.Millisecond, withBreakerOn, `,"timeout":"5s"`)
+		s.close(20 * time.Second)
+		s.backend.mode.Store("refuse")
+		s.send(90, 200*time.Millisecond)
+		s.reopen()
+		s.send(50, 200*time.Millisecond)
+		s.backend.mode.Store("200")
+		s.send(100, 200*time.Millisecond)
+		const expired = 41 // those of the first 8 seconds
+		if lost, rejected := s.lost(); lost > expired || rejected > 0 {
+			t.Errorf("%d requests were lost, %d of them at the breaker; want at most %d and none", lost, rejected, expired)
+		}
+	})
+}
