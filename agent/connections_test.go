@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/quic-go/quic-go/http3"
-	"golang.org/x/net/http2"
 
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
@@ -83,8 +82,9 @@ func (k connectionKind) open(t *testing.T, protocol rune, address string) (rest 
 	var transport http.RoundTripper = &http.Transport{DisableKeepAlives: k.upgrade == ""}
 	switch protocol {
 	case '2':
-		//lint:ignore SA1019 net/http can't send the extended CONNECT of a WebSocket
-		transport = &http2.Transport{AllowHTTP: true, DialTLSContext: func(ctx context.Context, network, address string, _ *tls.Config) (net.Conn, error) {
+		protocols := new(http.Protocols)
+		protocols.SetUnencryptedHTTP2(true)
+		transport = &http.Transport{Protocols: protocols, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			conn, err := new(net.Dialer).DialContext(ctx, network, address)
 			if err == nil {
 				t.Cleanup(func() { conn.Close() })
@@ -97,10 +97,7 @@ func (k connectionKind) open(t *testing.T, protocol rune, address string) (rest 
 		transport, request.URL.Scheme = quic, "https"
 	}
 	if k.upgrade != "" && protocol == '2' {
-		body, sending := io.Pipe()
-		t.Cleanup(func() { sending.Close() })
-		request.Method, request.Body = "CONNECT", body
-		request.Header = http.Header{":protocol": {k.upgrade}, "Sec-Websocket-Version": {"13"}}
+		transport = extendedConnect(k.upgrade)
 	} else if k.upgrade != "" {
 		request.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {k.upgrade}, "Sec-Websocket-Version": {"13"}, "Sec-Websocket-Key": {"dGhlIHNhbXBsZSBub25jZQ=="}}
 	}
@@ -108,6 +105,7 @@ func (k connectionKind) open(t *testing.T, protocol rune, address string) (rest 
 	if err != nil {
 		t.Fatalf("%s in HTTP/%c: %v", k.name, protocol, err)
 	}
+	t.Cleanup(func() { response.Body.Close() })
 	first := make([]byte, len(firstPart))
 	if _, err := io.ReadFull(response.Body, first); string(first) != firstPart {
 		t.Fatalf("%s in HTTP/%c: %d %q, %v", k.name, protocol, response.StatusCode, first, err)

@@ -33,10 +33,7 @@ func TestAcceptedChangesAreOnTheUpgradePage(t *testing.T) {
 		t.Fatal(err)
 	}
 	heading := "### From " + lastRelease().Commit
-	_, section, found := strings.Cut(string(page), heading+"\n")
-	if !found {
-		t.Fatalf("the upgrade page has no heading %q", heading)
-	}
+	_, section, _ := strings.Cut(string(page), heading+"\n") // a release without rows has no heading
 	section, _, _ = strings.Cut(section, "\n#")
 	for _, c := range acceptedChanges {
 		rows := 0
