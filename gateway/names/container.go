@@ -22,6 +22,9 @@ const (
 	confirmAfter = 100 * time.Millisecond
 )
 
+// dockerResolver is the address of Docker's embedded DNS server in every container.
+var dockerResolver = netip.AddrFrom4([4]byte{127, 0, 0, 11})
+
 // usable returns the known addresses that may be dialed. One that has stopped accepting connections needs a later and
 // recent lookup: a stopping container closes its port before it loses its name. The caller holds mu.
 func (n *Name) usable() []netip.Addr {

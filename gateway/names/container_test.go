@@ -26,11 +26,11 @@ type connTo struct {
 
 func (connTo) Close() error { return nil }
 
-func startEngine(t *testing.T, host string, onLoopback bool) *engine {
+func startEngine(t *testing.T, host string, inDocker bool) *engine {
 	e := &engine{watched: watchHost(t, host), t: t}
 	e.connect()
-	if onLoopback {
-		e.ResolveOnLoopback()
+	if inDocker {
+		e.ResolveWithDocker()
 	}
 	e.SetDial(func(ctx context.Context, _, address string) (net.Conn, error) {
 		ip, _, _ := net.SplitHostPort(address)
@@ -73,11 +73,11 @@ func (e *engine) want(when, address string) {
 
 func TestStoppedContainerNeedsALookup(t *testing.T) {
 	for name, row := range map[string]struct {
-		host       string
-		onLoopback bool
-		fault      any
-		within     time.Duration
-		want       string
+		host     string
+		inDocker bool
+		fault    any
+		within   time.Duration
+		want     string
 	}{
 		"refused":            {"api", true, syscall.ECONNREFUSED, time.Second, ""},
 		"unreachable":        {"api", true, syscall.EHOSTUNREACH, time.Second, ""},
@@ -89,7 +89,7 @@ func TestStoppedContainerNeedsALookup(t *testing.T) {
 		"resolver elsewhere": {"api", false, syscall.ECONNREFUSED, time.Second, "10.0.0.1"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			e := startEngine(t, row.host, row.onLoopback)
+			e := startEngine(t, row.host, row.inDocker)
 			e.zone.set(0, errServerFailure)
 			e.faults.Store("10.0.0.1", row.fault)
 			e.reach(row.within)

@@ -13,12 +13,12 @@ func (n *Name) SetDial(dial func(ctx context.Context, network, address string) (
 // StartAtFirstAddress replaces the random start of the rotation.
 func (n *Name) StartAtFirstAddress() { n.turn.Store(0) }
 
-// ResolveOnLoopback makes the resolver count as one on loopback. Call it before the first Dial.
-func (n *Name) ResolveOnLoopback() {
+// ResolveWithDocker makes the resolver count as Docker's. Call it before the first Dial.
+func (n *Name) ResolveWithDocker() {
 	resolve := n.resolve
 	n.resolve = func(ctx context.Context, host string) (result, error) {
 		found, err := resolve(ctx, host)
-		found.fromLoopback = true
+		found.fromDocker = true
 		return found, err
 	}
 }

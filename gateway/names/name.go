@@ -79,7 +79,7 @@ type Name struct {
 	avoid      map[netip.Addr]time.Time
 	timer      *time.Timer // for the next lookup
 	closed     bool
-	// container is set if the host has no dot, and its last good result came from a resolver on loopback.
+	// container is set if the host has no dot, and its last good result came from Docker's resolver.
 	container bool
 	confirmed time.Time // when the lookup of that result began
 	// vacated has a container's addresses that have stopped accepting connections, with the start of the last failed dial.
@@ -237,7 +237,7 @@ func (n *Name) store(found result, err error) (changed bool) {
 	case err == nil:
 		age = min(max(cmp.Or(found.ttl, maxAge), minAge), maxAge)
 		changed = n.setAddresses(found.addresses)
-		n.container = found.fromLoopback && !strings.Contains(n.Host, ".")
+		n.container = found.fromDocker && !strings.Contains(n.Host, ".")
 		n.confirmed = n.began
 		maps.DeleteFunc(n.vacated, func(address netip.Addr, _ time.Time) bool { return !slices.Contains(n.known, address) })
 	case absent && n.absent:

@@ -27,9 +27,9 @@ func (System) Lookup(ctx context.Context, host string) ([]netip.Addr, time.Durat
 
 // result is what a lookup has found.
 type result struct {
-	addresses    []netip.Addr
-	ttl          time.Duration
-	fromLoopback bool // a DNS server on a loopback address has answered
+	addresses  []netip.Addr
+	ttl        time.Duration
+	fromDocker bool // Docker's DNS server has answered
 }
 
 type resolveFunc func(ctx context.Context, host string) (result, error)
@@ -71,7 +71,7 @@ func lookUp(ctx context.Context, host string, dial dialFunc) (result, error) {
 	for i := range addresses {
 		addresses[i] = addresses[i].Unmap()
 	}
-	return result{addresses, heard.ttl(), heard.fromLoopback.Load()}, err
+	return result{addresses, heard.ttl(), heard.fromDocker.Load()}, err
 }
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
@@ -80,8 +80,8 @@ type dialFunc = func(ctx context.Context, network, address string) (net.Conn, er
 type ttlRecorder struct {
 	dialServer dialFunc
 	shortage   atomic.Pointer[error] // of a dial; the resolver keeps only its text
-	// fromLoopback is set if a server on a loopback address has sent records, or was asked over TCP.
-	fromLoopback atomic.Bool
+	// fromDocker is set if Docker's server has sent records, or was asked over TCP.
+	fromDocker atomic.Bool
 
 	// mu guards the fields below, because A and AAAA records are queried concurrently.
 	mu      sync.Mutex
@@ -115,8 +115,8 @@ func (l *ttlRecorder) dial(ctx context.Context, network, address string) (net.Co
 }
 
 func (l *ttlRecorder) recordServer(conn net.Conn) {
-	if server, _ := netip.ParseAddrPort(conn.RemoteAddr().String()); server.Addr().IsLoopback() {
-		l.fromLoopback.Store(true)
+	if server, _ := netip.ParseAddrPort(conn.RemoteAddr().String()); server.Addr() == dockerResolver {
+		l.fromDocker.Store(true)
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/net/dns/dnsmessage"
+
+	"grapevine/internal/testing/testutil"
 )
 
 // answer returns a DNS response with one address for each TTL.
@@ -156,9 +158,10 @@ func TestLookupReportsShortage(t *testing.T) {
 	}
 }
 
-// A server on loopback counts only if it has sent records, because the next server may be the one that knows the name.
-func TestAnswerFromLoopback(t *testing.T) {
-	server, err := net.ListenPacket("udp", "127.0.0.1:0")
+// Docker's server counts only if it has sent records, because the next server may be the one that knows the name.
+func TestAnswerFromDocker(t *testing.T) {
+	testutil.NeedsLoopbackNetwork(t)
+	server, err := net.ListenPacket("udp", "127.0.0.11:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,16 +172,18 @@ func TestAnswerFromLoopback(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	l.recordServer(remoteConn{})
+	l.recordServer(systemdResolved{})
 	for records, message := range [][]byte{answer(t), answer(t, 600)} {
 		_, sent := server.WriteTo(message, conn.LocalAddr())
 		_, read := conn.Read(make([]byte, 512))
-		if got := l.fromLoopback.Load(); got != (records > 0) || sent != nil || read != nil {
-			t.Errorf("with %d records: from loopback %t; errors %v, %v", records, got, sent, read)
+		if got := l.fromDocker.Load(); got != (records > 0) || sent != nil || read != nil {
+			t.Errorf("with %d records: from Docker %t; errors %v, %v", records, got, sent, read)
 		}
 	}
 }
 
-type remoteConn struct{ net.Conn }
+type systemdResolved struct{ net.Conn }
 
-func (remoteConn) RemoteAddr() net.Addr { return &net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 53} }
+func (systemdResolved) RemoteAddr() net.Addr {
+	return &net.UDPAddr{IP: net.IPv4(127, 0, 0, 53), Port: 53}
+}
