@@ -63,7 +63,13 @@ func TestDotnetSettingsAndHealth(t *testing.T) {
 	if err := <-misspelled.ended; err == nil || !strings.Contains(misspelled.output.String(), "requiresAuth") {
 		t.Errorf("a misspelled field: %v", err)
 	}
-	start("Heartbeat=500ms", "RequireAuth=True", "Weight=3", "Hosts:0=a.test", "Labels:weight=low", "Claims:0:Type=role", "Version=1")
+	must(t, os.WriteFile(down, nil, 0o600))
+	service := start("Address=", "Methods=", "Heartbeat=500ms", "RequireAuth=True", "Weight=3", "Hosts:0=a.test", "Labels:weight=low", "Claims:0:Type=role", "Version=1")
+	testutil.Eventually(t, "two failed checks", func() bool { return strings.Count(service.output.String(), "status Unhealthy") >= 2 })
+	if strings.Contains(service.output.String(), `"accepted"`) {
+		t.Error("the service was announced before it passed a check")
+	}
+	must(t, os.Remove(down))
 	await(`"healthy"`)
 	must(t, os.WriteFile(down, nil, 0o600))
 	await(`"unhealthy"`)

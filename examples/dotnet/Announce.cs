@@ -7,7 +7,7 @@
 //
 //     AGENT_ADDR       unix:///path/agent.sock, http://host:port or https://host:port
 //     ANNOUNCE_TOKEN   the token, if the agent requires one
-//     AGENT_CA_FILE    the private CA of an https agent, in PEM
+//     AGENT_CA_FILE    the private CA of an https agent's --admin-cert, in PEM
 //     AGENT_CERT_FILE  a client certificate in PEM, whose key is in AGENT_KEY_FILE
 
 #nullable enable
@@ -27,8 +27,9 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 namespace Grapevine;
 
 /// <summary>
-/// Announces the service once Kestrel listens, and drains it before Kestrel stops. If the agent rejects or withdraws
-/// the instance, the application stops with exit code 1.
+/// Announces the service once Kestrel listens and the health checks pass, and drains it before Kestrel stops. If the agent
+/// rejects the first announcement, or withdraws the instance without allowing a retry, the application stops with
+/// exit code 1.
 /// </summary>
 public sealed class Announcement(
     IConfiguration configuration,
@@ -48,6 +49,7 @@ public sealed class Announcement(
     private volatile string status = "healthy";
     private volatile bool mayBeKnown; // an agent may have the instance, also while there is no lease
     private volatile bool draining;
+    private bool wasAccepted;
 
     private sealed class RefusedException(string message) : Exception(message);
 
@@ -67,8 +69,7 @@ public sealed class Announcement(
         instance["startedAt"] = DateTime.UtcNow.ToString("O");
         var heartbeat = ParseHeartbeat((string?)instance["heartbeat"] ?? "10s");
         instance["heartbeat"] = $"{(long)heartbeat.TotalMilliseconds}ms";
-        status = await CheckHealthAsync(heartbeat);
-        running = Task.WhenAll(KeepAnnouncedAsync(instance), ReportHealthAsync(heartbeat));
+        running = RunAsync(instance, heartbeat);
     }
 
     async Task IHostedLifecycleService.StoppingAsync(CancellationToken cancel)
@@ -100,6 +101,24 @@ public sealed class Announcement(
         agent.Dispose();
     }
 
+    private async Task RunAsync(JsonObject instance, TimeSpan heartbeat)
+    {
+        // Gateways use unhealthy instances if too few are healthy, so one that is warming up must stay unknown.
+        status = await CheckHealthAsync(heartbeat);
+        if (status == "unhealthy")
+        {
+            log.LogInformation("The service will be announced when its health checks pass");
+        }
+        while (status == "unhealthy" && await PauseAsync(TimeSpan.FromSeconds(1), stop.Token))
+        {
+            status = await CheckHealthAsync(heartbeat);
+        }
+        if (status != "unhealthy" && !draining)
+        {
+            await Task.WhenAll(KeepAnnouncedAsync(instance), ReportHealthAsync(heartbeat));
+        }
+    }
+
     private async Task KeepAnnouncedAsync(JsonObject instance)
     {
         var seconds = 0.1;
@@ -122,7 +141,7 @@ public sealed class Announcement(
             }
             catch (Exception error)
             {
-                Warn("No connection to the agent", error);
+                Warn("The announcement will be tried again", error);
             }
             seconds = lease is null ? Math.Min(2 * seconds, 3) : 0.1;
             lease = null;
@@ -138,7 +157,12 @@ public sealed class Announcement(
         if (!response.IsSuccessStatusCode)
         {
             var problem = await response.Content.ReadAsStringAsync(silence.Token);
-            var isFinal = (int)response.StatusCode is >= 400 and < 500 and not 429;
+            var isRefused = (int)response.StatusCode is >= 400 and < 500 and not 429;
+            if (isRefused)
+            {
+                mayBeKnown = false;
+            }
+            var isFinal = isRefused && !wasAccepted; // what was allowed once may be allowed again
             throw isFinal ? new RefusedException(problem) : new HttpRequestException(problem);
         }
         using var events = new StreamReader(await response.Content.ReadAsStreamAsync(silence.Token));
@@ -154,7 +178,11 @@ public sealed class Announcement(
                 case "accepted":
                     instance["instanceId"] = (string?)message["instanceId"]; // the same one after a restart of the agent
                     lease = (string?)message["lease"];
+                    wasAccepted = true;
                     break;
+                case "withdrawn" when (bool?)message["retry"] == true:
+                    log.LogWarning("{Event}", line);
+                    return;
                 case "superseded" or "withdrawn":
                     throw new RefusedException($"{kind}: {message["reason"]}");
             }
@@ -293,12 +321,20 @@ public sealed class Announcement(
             {
                 fields[child.Key] = child.Value;
             }
-            else
+            else if (!IsOmitted(child))
             {
                 fields[JsonNamingPolicy.CamelCase.ConvertName(child.Key)] = ToJson(child);
             }
         }
         return fields;
+    }
+
+    // null, "", [] and {} mean that a field is not set. An empty RequireAuth may come from a missing variable, and must
+    // not open the route.
+    private static bool IsOmitted(IConfigurationSection field)
+    {
+        var isEmpty = string.IsNullOrEmpty(field.Value) && !field.GetChildren().Any();
+        return isEmpty && !field.Key.Equals("RequireAuth", StringComparison.OrdinalIgnoreCase);
     }
 
     private static TimeSpan ParseHeartbeat(string text)
