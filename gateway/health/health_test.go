@@ -50,7 +50,6 @@ func TestRiseAndFall(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		s, dead := newSite("204"), newSite("refuse")
 		g := watch(t, asking(), s, dead)
-		g.want("unknown unknown")
 		<-time.After(time.Second)
 		g.want("healthy unhealthy")
 		s.answers("500", 2)
@@ -201,10 +200,11 @@ func TestPolicyChanges(t *testing.T) {
 		<-time.After(5 * time.Second)
 		lenient := asking()
 		lenient.Check.Statuses = "500"
+		s.is("short") // delays the result
 		g.Enter(lenient, g.members)
 		g.Leave(g.members)
 		g.want("unhealthy")
-		<-time.After(time.Second)
+		s.answers("500", 1)
 		g.want("healthy")
 		g.Enter(health.Policy{}, g.members)
 		g.want("unknown")

@@ -46,6 +46,7 @@ type Member struct {
 	sparedUntil  atomic.Int64
 	failingSince atomic.Int64 // the time of the first of the consecutive failures
 	serverErrors atomic.Uint32
+	firstWait    atomic.Pointer[time.Timer] // nil unless AwaitsFirstCheck
 
 	// The group's mu guards the fields below.
 	users       int32
@@ -130,10 +131,14 @@ func (m *Member) enter(fresh bool) {
 	if !fresh {
 		m.since.Store(time.Now().UnixNano())
 	}
+	if p := m.group.policy.Value(); p.Asked {
+		m.beginFirstWait(p.Check.Timeout)
+	}
 	m.applyPolicy()
 }
 
 func (m *Member) leave() {
+	m.endFirstWait()
 	m.group.monitor.unsubscribe(m.ownChecks)
 	m.ownChecks = nil
 	m.stopConnecting()
@@ -174,6 +179,7 @@ func (m *Member) applyPolicy() {
 	m.retargeted = false
 	if !p.Asked && (m.ownChecks != nil || m.sharedCheck != nil) {
 		m.verdict, m.why = unknown, ""
+		m.endFirstWait()
 	}
 	m.updateSharing()
 	m.updateChecks(time.Now())
@@ -226,6 +232,9 @@ func (m *Member) update() bool {
 		next = Unhealthy
 	case m.verdict == up:
 		next = Healthy
+	}
+	if next != Unknown {
+		m.endFirstWait()
 	}
 	before := m.State()
 	if next == before {

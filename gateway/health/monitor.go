@@ -26,6 +26,8 @@ type Monitor struct {
 	mu     sync.Mutex
 	probes map[Check]*probe
 	turns  map[string]*turn
+	// nextFirst is the earliest time for the first check of another probe.
+	nextFirst time.Time
 	// shown contains the members that Each yields.
 	shown map[*Member]struct{}
 	// failing contains the members that Failures returns, with the reasons.
@@ -90,7 +92,8 @@ func (m *Monitor) start(c Check, dial Dial) *probe {
 	p := &probe{monitor: m, check: c, checker: newChecker(c, dial), turn: t, stop: cancel}
 	m.probes[c] = p
 	if m.ctx.Err() == nil {
-		m.running.Go(func() { p.run(ctx) })
+		wait := m.firstDelay(c)
+		m.running.Go(func() { p.run(ctx, wait) })
 	}
 	return p
 }

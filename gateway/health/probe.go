@@ -41,20 +41,12 @@ type subscription struct {
 	tell func(s *subscription, v verdict, why string)
 }
 
-const (
-	// jitter is the random variation of the interval, as a fraction, so that checks of different nodes and
-	// destinations are not synchronized.
-	jitter = 0.1
-	// maxFirstDelay limits the random delay of the first check, which spreads the checks of many new destinations.
-	maxFirstDelay = time.Second
-)
+// jitter is the random variation of the interval, as a fraction, so that checks of different nodes and
+// destinations are not synchronized.
+const jitter = 0.1
 
-func (p *probe) run(ctx context.Context) {
+func (p *probe) run(ctx context.Context, wait time.Duration) {
 	streak := 0 // consecutive successes if positive, else failures
-	wait := time.Duration(rand.Float64() * float64(min(p.check.Interval, maxFirstDelay)))
-	if p.check.Path == "" {
-		wait = 0 // a subscriber waits for the result
-	}
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	for {

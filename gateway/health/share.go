@@ -88,6 +88,8 @@ func (m *Member) mustCheck(now time.Time) bool {
 		return false
 	case p == nil:
 		return true
+	case m.verdict == unknown && !m.UsedSince().IsZero(): // it joins a group in use, and the others' result would come late
+		return true
 	}
 	return now.Before(p.checksUntil) || now.Before(p.doubtUntil) || !p.good && now.Sub(p.lastSuccess) >= p.maxSilence()
 }

@@ -113,6 +113,7 @@ func (c *Cluster) grades() []int {
 func (c *Cluster) arrange(grades []int, now time.Time) *lineup {
 	c.preferDirect(grades)
 	c.preferPriority(grades)
+	c.preferChecked(grades)
 	l := &lineup{turn: &c.state.turn, keepsClients: make([]bool, len(grades)), refuses: make([]bool, len(grades))}
 	last := c.lastGrade(grades)
 	l.panics = last >= gradeBad
@@ -177,10 +178,11 @@ func (c *Cluster) grade(d *Destination) int {
 	}
 }
 
-// lastGrade returns the worst grade that gets requests. If too few destinations are usable, all are used. There are
-// two reasons: the requests of the whole cluster would overload the few usable ones, and the health check itself
-// may be wrong if many destinations fail at the same time. Otherwise the node's own region is preferred while
-// enough of its destinations are usable, and then its own and the neighbor regions together.
+// lastGrade returns the worst grade that gets requests. The node's own region keeps them while enough of its
+// destinations are healthy, whatever happens elsewhere. Apart from that, if too few destinations are usable, all are used.
+// There are two reasons: the requests of the whole cluster would overload the few usable ones, and the health check itself
+// may be wrong if many destinations fail at the same time. Otherwise the own and the neighbor regions together
+// are preferred while enough of their destinations are healthy.
 // Instances whose node is reachable are preferred too. Degraded destinations
 // are used only if there are no healthy ones, and draining instances only if there is no other destination.
 // Destinations that refuse connections are tried last, unless all refuse them.
@@ -199,12 +201,12 @@ func (c *Cluster) lastGrade(grades []int) int {
 		return gradeLeaving
 	case all > 0 && all == n[gradeRefusing]:
 		return gradeRefusing
+	case near > 0 && near*100 >= percent*c.within(gradeNear, grades):
+		return gradeNear
 	case percent > 0 && usable*100 < percent*all:
 		return gradeBad
 	case n[gradeOrphaned] > 0 && vouched*100 < max(percent, 1)*usable:
 		return gradeOrphaned
-	case near > 0 && near*100 >= percent*c.within(gradeNear, grades):
-		return gradeNear
 	case n[gradeNeighbor] > 0 && neighboring*100 >= percent*c.within(gradeNeighbor, grades):
 		return gradeNeighbor
 	case healthy > 0:

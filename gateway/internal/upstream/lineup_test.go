@@ -105,6 +105,8 @@ func TestLineup(t *testing.T) {
 		{"own region unhealthy", spec.Cluster{}, []string{"a region=eu bad", "b region=us", "c region=us"}, "b c / a", false, false},
 		{"own region mostly unhealthy", spec.Cluster{}, []string{"a region=eu", "b region=eu bad", "c region=eu bad", "d region=us", "e region=us"}, "a d e / b c", false, false},
 		{"half of own region healthy", spec.Cluster{}, []string{"a region=eu", "b region=eu bad", "c region=us"}, "a / c b", false, false},
+		{"larger region unhealthy", spec.Cluster{}, []string{"a region=eu", "b region=us bad", "c region=us bad"}, "a / b c", false, false},
+		{"all regions mostly unhealthy", spec.Cluster{}, []string{"a region=eu", "b region=eu bad", "c region=eu bad", "d region=us bad"}, "a b c d / ", true, false},
 		{"no region preference", spec.Cluster{PreferRegion: &no}, []string{"a region=eu", "b region=us"}, "a b / ", false, false},
 		{"degraded in own region", spec.Cluster{}, []string{"a region=eu status=degraded", "b region=us"}, "b / a", false, false},
 		{"order of the rest", spec.Cluster{}, []string{"a region=eu", "b region=us", "c status=degraded", "d bad"}, "a / b c d", false, false},
