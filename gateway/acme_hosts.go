@@ -158,15 +158,25 @@ func (t *Table) announcedHosts(section *spec.ACME) (hosts []spec.Host) {
 	}
 	for _, v := range t.plan.Verdicts.Under(plan.InstancePrefix) {
 		instance, r := v.Fleet.Trusted(), t.plan.Verdicts.Get(plan.RoutePrefix+v.Fleet.ID).GetRoute()
-		if instance == nil || len(instance.Hosts) == 0 || r == nil || r.Blocked || r.Layer != plan.LayerAnnounced {
+		if instance == nil || len(instance.Hosts) == 0 || !servesOwnInstances(r) {
 			continue
 		}
 		granted := slices.ContainsFunc(t.plan.Settings.Grants(), func(g spec.Grant) bool { return g.Covers(v.Fleet.ID, instance) })
 		for _, host := range instance.Hosts {
-			if (granted || section.InDomains(host)) && !private[host] {
+			allowed := granted || section.InDomains(host)
+			served := r.Layer == plan.LayerAnnounced || slices.Contains(r.Spec.Hosts, host)
+			if allowed && served && !private[host] {
 				hosts = append(hosts, host)
 			}
 		}
 	}
 	return hosts
+}
+
+// servesOwnInstances reports whether r, which may be nil, is a live announced route or an operator's copy of one.
+func servesOwnInstances(r *plan.Route) bool {
+	if r == nil || r.Blocked {
+		return false
+	}
+	return r.Layer != plan.LayerStatic && string(r.Spec.Cluster) == r.ID
 }

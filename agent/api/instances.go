@@ -216,6 +216,9 @@ func newInstance(entry kv.Entry, names map[string]string) Instance {
 }
 
 func (a *API) drainInstance(c *operation.Call) error {
+	if err := a.checkNotConfigured(c, plan.StatusDraining); err != nil {
+		return err
+	}
 	return a.atOwner(c, nil, func(c *operation.Call, key kv.Key) error {
 		ctx, cancel := c.WithTimeout(operatorDrain)
 		defer cancel()
@@ -224,6 +227,9 @@ func (a *API) drainInstance(c *operation.Call) error {
 }
 
 func (a *API) undrainInstance(c *operation.Call) error {
+	if err := a.checkNotConfigured(c, "healthy"); err != nil {
+		return err
+	}
 	return a.atOwner(c, nil, func(c *operation.Call, key kv.Key) error {
 		err := a.Leases.Undrain(key)
 		return c.Result(UndrainResult{Undrained{Route: c.Named[0], Instance: c.Named[1]}, a.deadNodes("")}, err)

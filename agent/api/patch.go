@@ -13,8 +13,8 @@ import (
 	"grapevine/kv"
 )
 
-// patch applies a JSON merge patch (RFC 7396) to the value in effect: that of the store, or else that of the files.
-// The patch may also be in another format.
+// patch applies a JSON merge patch (RFC 7396) to the value in effect: that of the store, or else that of the files
+// or of an announcement. The patch may also be in another format.
 func (a *API) patch(c *operation.Call) error {
 	key, err := writable(c.Rest)
 	if err != nil {
@@ -62,11 +62,12 @@ func (a *API) patchOnce(c *operation.Call, key kv.Key, merge func(kv.Entry) (spe
 		return false, conflict(view, key)
 	}
 	read := kv.IfModRev(key, entry.ModRev)
+	var notices []spec.Fault
 	if !ok {
 		if conditions.match != nil {
 			return false, a.missing(key, view)
 		}
-		if entry, err = a.inFiles(key, view); err != nil {
+		if entry, notices, err = a.mergeBase(c, key, view, merge); err != nil {
 			return false, err
 		}
 		read = kv.IfAbsent(key)
@@ -85,6 +86,7 @@ func (a *API) patchOnce(c *operation.Call, key kv.Key, merge func(kv.Entry) (spe
 	if w.inStore() {
 		c.W.Header().Set("ETag", etag(w.Result.Rev))
 	}
+	value.Notices = append(value.Notices, notices...)
 	a.answerPut(c, w.Status(), key, value, w)
 	return true, nil
 }

@@ -141,6 +141,7 @@ var rules = []rule{
 	info(AdminNeeded, nil),
 	info(RequestsTaken, takenRequests),
 	info("file_replaced", eachEdit((*Change).replacesFile)),
+	info("announcement_hidden", hiddenAnnouncements),
 
 	// Lint
 	info("route_unreachable", unservedRoutes).ofState(),

@@ -1,7 +1,7 @@
 import { call } from '../api'
 import { h, type Child } from '../lib/dom'
 import { count, valueText } from '../lib/format'
-import type { Destination, Entry, Handshake, Instance } from '../types'
+import type { Cluster, Destination, Entry, Handshake, Instance } from '../types'
 import { finish, openDialog, opens } from './dialog'
 import { review } from './edit'
 
@@ -52,5 +52,26 @@ export function drainDestinationButton(entry: Entry, { address }: Destination): 
         {label}
       </button>
     )
+  )
+}
+
+/** Returns the button that shows how to change the status of a destination that a file's cluster lists. */
+export function drainCommandButton({ id, discover }: Cluster, { name, address, status }: Destination): Child {
+  if (!name || discover) return undefined
+  const label = status === 'draining' ? 'Undrain' : 'Drain'
+  const wanted = status === 'draining' ? 'healthy' : 'draining'
+  const change = JSON.stringify({ destinations: { [name]: { status: wanted } } })
+  const title = `${label} ${address}`
+  const body = (): Child => [
+    <p>
+      A file defines this cluster. Set <code>status: {wanted}</code> for {name} there, and run <code>agent reload</code>.
+      Unless the cluster uses variables, you can also override it on all nodes:
+    </p>,
+    <code>{`agent config set gateway/clusters/${id} --merge '${change}'`}</code>,
+  ]
+  return (
+    <button aria-label={title} onclick={() => openDialog({ title, body })}>
+      {label}
+    </button>
   )
 }

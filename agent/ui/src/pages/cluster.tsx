@@ -2,7 +2,7 @@ import { ApiError, get, getEntry } from '../api'
 import { Card, Empty, Heading, Hosts, State, Time } from '../components/basics'
 import { ClusterTraffic } from '../components/cluster_traffic'
 import { Table } from '../components/table'
-import { drainDestinationButton, drainInstanceButton } from '../dialogs/drain'
+import { drainCommandButton, drainDestinationButton, drainInstanceButton } from '../dialogs/drain'
 import { entryActions } from '../dialogs/edit'
 import { maintenanceButton } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
@@ -16,7 +16,9 @@ export function clusterPage(id: string): Page {
   let entry: Entry | undefined
   let instances: Instance[] = []
   let loaded = false
-  const destinationTable = newDestinationTable((d) => entry && drainDestinationButton(entry, d))
+  const destinationTable = newDestinationTable((d) =>
+    entry ? drainDestinationButton(entry, d) : cluster?.source === 'static' && drainCommandButton(cluster, d),
+  )
   const instanceTable = newInstanceTable()
   const traffic = new ClusterTraffic(id)
   return {

@@ -156,3 +156,12 @@ func TestConnectionForAChallengeServesNoRequest(t *testing.T) {
 		t.Errorf("got the response %q", response)
 	}
 }
+
+func TestCopyOfAnnouncedRouteKeepsItsHostForACME(t *testing.T) {
+	a := gatewaytest.AnnounceTo(t, gatewaytest.Start(t, `config: {acme: {hosts: [announced], domains: [test]}}`))
+	a.Announce("shop/a", "/shop", "http://127.0.0.1:5001", "hosts", `["kept.test","dropped.test"]`)
+	a.Put("gateway/routes/shop", `{"hosts":["kept.test"],"path":"/shop","cluster":"shop"}`)
+	if got := fmt.Sprint(a.Gateway.Table().ACMEHosts()); got != "map[kept.test:announced]" {
+		t.Errorf("got %s, want only kept.test", got)
+	}
+}

@@ -1,0 +1,68 @@
+package api
+
+import (
+	"slices"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
+	"grapevine/internal/feature/effects"
+	"grapevine/internal/operation"
+	"grapevine/kv"
+)
+
+const copiedNotice = "hosts, path, pathRemovePrefix and cluster are copied from the announced route, and later announcements " +
+	"no longer change them; delete this key to undo that"
+
+// mergeBase returns the value from which a merge starts if the store lacks the key, and the notices about that.
+func (a *API) mergeBase(c *operation.Call, key kv.Key, view kv.View, merge func(kv.Entry) (spec.Decoded, error)) (kv.Entry, []spec.Fault, error) {
+	entry, absent := a.inFiles(key, view)
+	if absent == nil || a.Gateway == nil {
+		return entry, nil, absent
+	}
+	p := a.Gateway.Table().Change(view, view).After
+	v := p.Verdicts.Get(string(key))
+	r := v.GetRoute()
+	onlyAnnounced := r != nil && r.Layer == plan.LayerAnnounced && v.Replaced == nil
+	if !onlyAnnounced || !c.Owns(string(key)) {
+		return entry, nil, absent
+	}
+	if _, err := merge(kv.Entry{Key: key, Value: []byte("{}")}); err == nil { // clients create a complete route as it is
+		return entry, nil, absent
+	}
+	// A copied access rule would override those that the instances announce later.
+	value := spec.Encode(&spec.Route{Hosts: r.Spec.Hosts, Path: r.Spec.Path, PathRemovePrefix: r.Spec.PathRemovePrefix, Cluster: r.Spec.Cluster})
+	if problem := effects.CopyProblem(p, r); problem != "" {
+		return entry, nil, notCopied(key, value, problem)
+	}
+	if err := a.checkCopyElsewhere(c, view, key, value); err != nil {
+		return entry, nil, err
+	}
+	return kv.Entry{Key: key, Value: value}, []spec.Fault{{Key: string(key), Problem: copiedNotice}}, nil
+}
+
+// checkCopyElsewhere returns an error if the copy of an announced route may escape a restriction in other nodes' files.
+func (a *API) checkCopyElsewhere(c *operation.Call, view kv.View, key kv.Key, value []byte) error {
+	if a.OtherFiles == nil {
+		return nil
+	}
+	opens := func(f finding.Finding) bool { return effects.OpensAccess(f.Code) }
+	for _, r := range a.OtherFiles.Review(c.R.Context(), view, []kv.Op{kv.Put(key, value)}, c.Scope()) {
+		switch {
+		case r.NoFiles:
+		case r.Err != nil:
+			return notCopied(key, value, "it could not be compared with the files of "+r.Nodes+": "+r.Err.Error())
+		case len(r.Opened)+len(r.Bypasses) > 0 || slices.ContainsFunc(r.Findings, opens):
+			return notCopied(key, value, "access rules in the files of "+r.Nodes+" apply to it")
+		}
+	}
+	return nil
+}
+
+func notCopied(key kv.Key, value []byte, why string) error {
+	return spec.Faults{{
+		Key: string(key),
+		Problem: "a merge can't copy the announced route, because " + why +
+			"; write the whole route, and add the access rules that it needs to " + string(value),
+	}}
+}
