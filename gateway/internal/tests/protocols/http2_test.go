@@ -2,10 +2,12 @@ package protocols_test
 
 import (
 	"context"
+	"go/version"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -124,9 +126,12 @@ func TestActiveHTTP2Requests(t *testing.T) {
 // gateway itself writes the host and the length of the forwarded request.
 func TestHostileHTTP2OverNetHTTP(t *testing.T) {
 	harmless := []string{
-		"space before value", "space after value", "length of a missing body", "two lengths", "list of lengths", "signed length", "empty length",
-		"URI in the path", "path above 8 KiB", "no host", "two different hosts", "long method", "unknown expectation", "101 fields", "head above 64 KiB",
+		"space before value", "space after value", "two lengths", "list of lengths", "signed length", "empty length",
+		"path above 8 KiB", "no host", "two different hosts", "long method", "unknown expectation", "101 fields", "head above 64 KiB",
 		"101 announced trailers", "query above 8 KiB", "port too large",
+	}
+	if version.Compare(runtime.Version(), "go1.27") < 0 { // later versions reset these streams
+		harmless = append(harmless, "length of a missing body", "URI in the path")
 	}
 	f := gatewaytest.Start(t, "routes: {r: {path: '/{**r}', respond: {body: served}}}")
 	for _, request := range hostile.HTTP2Requests() {
