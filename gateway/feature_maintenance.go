@@ -87,7 +87,7 @@ func (g *Gateway) EndOverdue(ctx context.Context, front Recaller) error {
 
 // BeginLocal starts a maintenance of a cluster on this node only, or of the whole gateway if cluster is empty.
 // value is an enabled maintenance in canonical JSON; by is the author. It replaces an existing one. When it
-// returns nil, the value is on disk and in effect.
+// returns nil, the Keeper has the value, and it is in effect.
 func (g *Gateway) BeginLocal(cluster string, value []byte, by string) error {
 	return g.ChangeLocal(cluster, func([]byte) ([]byte, error) { return value, nil }, by)
 }

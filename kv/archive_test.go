@@ -113,7 +113,7 @@ func TestArchiveSurvives(t *testing.T) {
 			return from(0)
 		},
 		"a new file": func(a *archiveTest) func(int) bool {
-			a.must(a.store.saveNow(func() error { return a.store.disk.rewrite(a.store.now.Load(), a.store.local.Load()) }))
+			a.must(a.store.saveNow(a.store.now.Load(), func() error { return a.store.disk.rewrite(a.store.now.Load(), a.store.local.Load()) }))
 			a.restart()
 			return from(0)
 		},

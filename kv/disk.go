@@ -6,11 +6,10 @@ import (
 	"math"
 	"os"
 	"slices"
-	"strings"
-	"syscall"
 
 	bolt "go.etcd.io/bbolt"
 
+	"grapevine/internal/base/diskwatch"
 	"grapevine/internal/base/xslices"
 )
 
@@ -18,8 +17,8 @@ var (
 	// ErrDiskFull is returned if there is not enough disk space for a write. Nothing has changed, and writes
 	// succeed again when there is space.
 	ErrDiskFull = errors.New("disk is full")
-	// ErrReadOnly is returned for a write whose outcome on disk is unknown, and for all later writes. Only
-	// opening the file again shows whether the write succeeded. Reads continue from memory.
+	// ErrReadOnly is returned for a write whose outcome on disk is unknown, and for all later writes until Repair
+	// succeeds, which undoes that write. Before, opening the file again shows whether it succeeded. Reads continue from memory.
 	ErrReadOnly = errors.New("store is read-only since a write failed")
 )
 
@@ -45,6 +44,10 @@ type disk struct {
 	// mapped releases the memory of the mapped file.
 	mapped     *Mapped
 	superblock superblock
+	// saved and local are what the file contains.
+	saved  *state
+	local  *locals
+	closed bool
 	// failed is the error after which the file must not be written any more, or nil.
 	failed error
 	// commit commits a transaction. Tests replace it to inject errors.
@@ -57,9 +60,16 @@ type disk struct {
 // removes the oldest transactions from the history. The request ids of removed transactions are kept.
 //
 // The history keeps deleted values, so a delete needs space. If the disk is full, saveChanges deletes the history.
+// A change that replaces the state must be the only one.
 func (d *disk) saveChanges(changes ...fileChange) error {
 	last := changes[len(changes)-1].next
+	if changes[0].replaces {
+		return d.replace(changes[0].old, last, d.local)
+	}
 	if slices.ContainsFunc(changes, fileChange.isDifference) {
+		if err := d.keepIfReplaced(changes[0].old, last); err != nil {
+			return err
+		}
 		return d.updateIfFits(func(tx *bolt.Tx, sb *superblock) error { return saveDifferences(tx, sb, changes[0].old, last) })
 	}
 	err := d.updateIfFits(func(tx *bolt.Tx, sb *superblock) error {
@@ -203,19 +213,23 @@ func saveRequest(bucket *bolt.Bucket, sb *superblock, r *request) error {
 	return bucket.Put(revName(r.result.Rev), record)
 }
 
-// saveLocals writes local values; a nil value deletes the name. old contains the current values.
-func (d *disk) saveLocals(old *locals, values map[string][]byte) error {
-	return d.update(func(tx *bolt.Tx, sb *superblock) error {
+// saveLocals writes local values; a nil value deletes the name.
+func (d *disk) saveLocals(values map[string][]byte) error {
+	err := d.update(func(tx *bolt.Tx, sb *superblock) error {
 		// bbolt splits pages only at the commit, so each insertion moves all greater names that the transaction has added to
 		// the page. In a random order, 100,000 names take half a minute.
 		for name, value := range xslices.ByKey(values) {
-			before, _ := old.Get(name)
+			before, _ := d.local.Get(name)
 			if err := saveLocal(tx, sb, []byte(name), before.value, value); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
+	if err == nil {
+		d.local = withLocals(d.local, values)
+	}
+	return err
 }
 
 func saveLocal(tx *bolt.Tx, sb *superblock, name, old, value []byte) error {
@@ -266,7 +280,7 @@ func (d *disk) transact(change func(*bolt.Tx, *superblock) error, next *superblo
 // refuse returns the error of a failed write. Further writes are possible only if the disk was full and the file
 // is unchanged.
 func (d *disk) refuse(err error) error {
-	if isDiskFull(err) && d.unchanged() {
+	if diskwatch.IsFull(err) && d.unchanged() {
 		return fmt.Errorf("%w: %s: %v", ErrDiskFull, d.path, err)
 	}
 	d.failed = fmt.Errorf("%w: %s: %w", ErrReadOnly, d.path, err)
@@ -286,16 +300,10 @@ func (d *disk) unchanged() bool {
 	return err == nil && same
 }
 
-// isDiskFull also searches the text, because bbolt does not wrap the errors from growing its file.
-func isDiskFull(err error) bool {
-	return slices.ContainsFunc([]syscall.Errno{syscall.ENOSPC, syscall.EDQUOT}, func(full syscall.Errno) bool {
-		return errors.Is(err, full) || strings.Contains(err.Error(), full.Error())
-	})
-}
-
 // close closes bbolt. After a fault it only closes the file, because bbolt's locks may still be held and closing
 // it could block forever.
 func (d *disk) close() error {
+	d.closed = true
 	if errors.As(d.failed, new(*fault)) {
 		return release(d.file)
 	}

@@ -104,23 +104,12 @@ func TestCommitsAheadOfTheFileWaitUntilTheyMayFit(t *testing.T) {
 	u.wantSaved(0)
 }
 
-func TestMergeAheadDoesNotHideOtherErrors(t *testing.T) {
-	u := newUnreliable(t, Options{})
-	u.failWith(syscall.EIO)
-	wantError(t, "MergeAhead", u.MergeAhead(u.next(Put("a", nil))), ErrReadOnly)
-	if u.View().Len() != 0 {
-		t.Error("readers see the failed commit")
-	}
-	noError(t, u.Flush(), u.SaveAhead(), u.Close()) // nothing is left to write
-}
-
-func TestOnlyRestoreOverInTheSameEpochSucceedsOnAFullDisk(t *testing.T) {
+func TestOnlyRestoreOverSucceedsOnAFullDisk(t *testing.T) {
 	u := newUnreliable(t, Options{})
 	head := u.View().Head()
-	same, other := grownStore(t, head, 3).Snapshot(), grownStore(t, start, 3).Snapshot()
+	same := grownStore(t, head, 3).Snapshot()
 	u.failWith(syscall.ENOSPC)
 	wantError(t, "Restore", u.Restore(same), ErrDiskFull)
-	wantError(t, "another epoch", u.RestoreOver(head, other), ErrDiskFull)
 	wantError(t, "NewEpoch", u.NewEpoch([16]byte{1}, nil), ErrDiskFull)
 	u.attempts.Store(0)
 	noError(t, u.RestoreOver(head, same))
@@ -130,8 +119,6 @@ func TestOnlyRestoreOverInTheSameEpochSucceedsOnAFullDisk(t *testing.T) {
 	u.failWith(0)
 	noError(t, u.SaveAhead())
 	u.wantSaved(0)
-	u.failWith(syscall.EIO)
-	wantError(t, "a broken disk", u.RestoreOver(same.Head(), grownStore(t, same.Head(), 4).Snapshot()), ErrReadOnly)
 }
 
 func TestHistoryMakesRoomOnAFullDisk(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"os"
 
 	bolt "go.etcd.io/bbolt"
+
+	"grapevine/internal/base/diskwatch"
 )
 
 const (
@@ -105,6 +107,7 @@ func (s *Store) GiveBack() error {
 	if s.isClosed() || s.disk.failed != nil {
 		return nil
 	}
+	defer s.health.EnterFor(diskwatch.WholeFile)()
 	return catchFaults(func() error {
 		_, err := GiveBack(s.disk.db, s.disk.file)
 		return err

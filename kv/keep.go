@@ -4,13 +4,11 @@ package kv
 // lkg-EPOCH-REV.snap. Restore does the same when it replaces the state of another epoch. A store in memory does
 // nothing. Errors: ErrClosed, ErrDiskFull, or the error from writing.
 func (s *Store) Keep() error {
-	s.writing.Lock()
-	defer s.writing.Unlock()
 	switch {
 	case s.isClosed():
 		return ErrClosed
 	case s.disk == nil:
 		return nil
 	}
-	return s.disk.keep(s.now.Load())
+	return s.useDisk(func() error { return s.disk.keep(s.now.Load()) })
 }

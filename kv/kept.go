@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"grapevine/internal/base/diskwatch"
 	"grapevine/internal/base/fsync"
 )
 
@@ -35,7 +36,7 @@ func (d *disk) keep(old *state) error {
 		return nil
 	}
 	err = fmt.Errorf("the state at revision %s can't be kept and is not replaced: %w", old.view.Rev(), err)
-	if isDiskFull(err) {
+	if diskwatch.IsFull(err) {
 		return fmt.Errorf("%w: %w", ErrDiskFull, err)
 	}
 	return err

@@ -61,30 +61,63 @@ func (s *Store) DeleteLocal(name string) error {
 // SetLocals sets several names, and removes those with a nil value: all or none. Otherwise it is like SetLocal,
 // but the map and the values must not be modified afterwards.
 func (s *Store) SetLocals(values map[string][]byte) error {
+	if err := s.checkLocals(values); err != nil || len(values) == 0 {
+		return err
+	}
+	if s.disk == nil {
+		s.publishLocals(values)
+		return nil
+	}
+	return s.useDisk(func() error {
+		if !s.pending.waitsForSpace() { // local values are small, and may still fit
+			if err := s.catchUp(); err != nil {
+				return err
+			}
+		}
+		if err := s.disk.saveLocals(values); err != nil {
+			return err
+		}
+		s.publishLocals(values)
+		return nil
+	})
+}
+
+// checkLocals returns an error if the values can't be set. It drops the removals that would change nothing.
+func (s *Store) checkLocals(values map[string][]byte) error {
 	for name := range values {
 		if name == "" || len(name) > MaxLocalNameBytes {
 			return &KeyError{Key: name, Problem: fmt.Sprintf("a local name has 1 to %d bytes", MaxLocalNameBytes)}
 		}
 	}
-	s.writing.Lock()
-	defer s.writing.Unlock()
 	if s.isClosed() {
 		return ErrClosed
 	}
-	local := s.local.Load()
+	s.pending.mu.Lock()
+	defer s.pending.mu.Unlock()
 	maps.DeleteFunc(values, func(name string, value []byte) bool {
-		_, there := local.Get(name)
-		return value == nil && !there
+		_, there := s.Local(name)
+		_, isHeld := s.pending.locals[name]
+		return value == nil && !there && !isHeld
 	})
-	if len(values) == 0 {
-		return nil
+	return nil
+}
+
+// publishLocals shows readers values that need no further write. If there is a file, the caller holds saving.
+func (s *Store) publishLocals(values map[string][]byte) {
+	s.pending.mu.Lock()
+	defer s.pending.mu.Unlock()
+	for name := range values {
+		delete(s.pending.locals, name)
 	}
-	if s.disk != nil {
-		if err := s.saveLocals(func() error { return s.disk.saveLocals(local, values) }); err != nil {
-			return err
-		}
+	if s.disk != nil { // sharing the file's tree saves memory
+		s.local.Store(withLocals(s.disk.local, s.pending.locals))
+	} else {
+		s.local.Store(withLocals(s.local.Load(), values))
 	}
-	next, editor := *local, new(btree.Editor)
+}
+
+func withLocals(old *locals, values map[string][]byte) *locals {
+	next, editor := *old, new(btree.Editor)
 	for name, value := range values {
 		if value == nil {
 			btree.Delete(&next, editor, name)
@@ -92,6 +125,5 @@ func (s *Store) SetLocals(values map[string][]byte) error {
 		}
 		btree.Set(&next, editor, localValue{name, value})
 	}
-	s.local.Store(&next)
-	return nil
+	return &next
 }

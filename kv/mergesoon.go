@@ -2,6 +2,7 @@ package kv
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"time"
 )
@@ -20,6 +21,10 @@ type pendingChanges struct {
 
 	mu      sync.Mutex // guards all below
 	unsaved []fileChange
+	// inFlight is how many of the first unsaved changes are being written.
+	inFlight int
+	// locals has the local values that SetLocalsAhead has changed only in memory. Store.local changes under mu too.
+	locals map[string][]byte
 	// busy means that a goroutine is saving the changes, or will save them soon.
 	busy bool
 	// failed is the error of the last attempt, or nil.
@@ -30,6 +35,7 @@ type pendingChanges struct {
 type fileChange struct {
 	added, dropped []*step
 	old, next      *state
+	replaces       bool // next is a snapshot
 }
 
 // Soon configures when MergeSoon writes to the file.
@@ -46,56 +52,56 @@ type Soon struct {
 // consistent state.
 //
 // Use it only for commits that are stored elsewhere, too: in raft's log, or on nodes from which they can be
-// pulled again. After a failed write it behaves like Merge until a write succeeds, so that readers never see
+// pulled again. After a failed write it first repeats that write, so that readers see no further
 // changes that can't be written. Flush waits for pending writes.
 //
 // Errors are those of Merge.
 func (s *Store) MergeSoon(soon Soon, commits ...Commit) error {
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	next, change, err := s.prepare(commits)
-	if err != nil || next == nil {
-		return err
-	}
-	if s.disk != nil && !s.saveInBackground(change, soon) {
-		if err := s.save(change); err != nil {
+	if s.pending.mustFlush() {
+		if err := s.Flush(); err != nil {
 			return err
 		}
 	}
-	s.publish(next)
-	return nil
+	return s.merge(commits, func(change fileChange) error {
+		s.saveInBackground(change, soon)
+		return nil
+	})
 }
 
 // Flush waits until the file has all changes that readers saw before the call. Errors are those of Merge.
 func (s *Store) Flush() error {
-	s.writing.Lock()
-	defer s.writing.Unlock()
 	switch {
 	case s.isClosed():
 		return ErrClosed
 	case s.disk == nil:
 		return nil
 	}
-	s.pending.saving.Lock()
-	defer s.pending.saving.Unlock()
-	return s.catchUp()
+	return s.useDisk(s.catchUp)
 }
 
-// saveInBackground lets a goroutine save a change. It returns false, and does nothing, if the last write failed
-// or too many changes are waiting.
-func (s *Store) saveInBackground(change fileChange, soon Soon) bool {
+// mustFlush reports whether the last write has failed, or too many changes are waiting.
+func (b *pendingChanges) mustFlush() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.failed != nil || len(b.unsaved) >= maxUnsaved
+}
+
+func (b *pendingChanges) lastError() error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.failed
+}
+
+// saveInBackground lets a goroutine save a change. The caller holds writing.
+func (s *Store) saveInBackground(change fileChange, soon Soon) {
 	b := &s.pending
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.failed != nil || len(b.unsaved) >= maxUnsaved {
-		return false
-	}
 	b.unsaved = append(b.unsaved, change)
 	if !b.busy {
 		b.busy = true
 		s.savers.Go(func() { s.runBackgroundSave(soon) })
 	}
-	return true
 }
 
 // runBackgroundSave writes the unsaved changes until there are none, or the disk fails.
@@ -107,9 +113,7 @@ func (s *Store) runBackgroundSave(soon Soon) {
 		}
 	}
 	for more := true; more; {
-		s.pending.saving.Lock()
-		err := s.catchUp()
-		s.pending.saving.Unlock()
+		err := s.useDisk(s.catchUp)
 		if more = s.pending.continueSaving(err); err != nil && soon.Failed != nil {
 			soon.Failed(err)
 		}
@@ -125,62 +129,76 @@ func (b *pendingChanges) continueSaving(err error) bool {
 }
 
 func (s *Store) save(change fileChange) error {
-	return s.saveNow(func() error { return s.disk.saveChanges(change) })
+	return s.saveNow(change.next, func() error { return s.disk.saveChanges(change) })
 }
 
-// saveNow writes the unsaved changes and then calls change. The caller holds writing.
-func (s *Store) saveNow(change func() error) error {
-	s.pending.saving.Lock()
-	defer s.pending.saving.Unlock()
-	if err := s.catchUp(); err != nil {
-		return err
-	}
-	return change()
-}
-
-// saveLocals is like saveNow, for local values. Local values don't wait for changes that need space on a full disk, see
-// MergeAhead.
-func (s *Store) saveLocals(change func() error) error {
-	s.pending.mu.Lock()
-	ahead := s.pending.isAhead()
-	s.pending.mu.Unlock()
-	if !ahead {
-		return s.saveNow(change)
-	}
-	s.pending.saving.Lock()
-	defer s.pending.saving.Unlock()
-	return change()
-}
-
-// catchUp writes the unsaved changes in one transaction, all or none. The caller holds saving.
-func (s *Store) catchUp() error {
-	b := &s.pending
-	b.mu.Lock()
-	unsaved := b.unsaved
-	b.mu.Unlock()
-	if len(unsaved) == 0 {
+// saveNow writes the unsaved changes and then calls change, which writes next. The caller holds writing.
+func (s *Store) saveNow(next *state, change func() error) error {
+	return s.useDisk(func() error {
+		if err := s.catchUp(); err != nil {
+			return err
+		}
+		if err := change(); err != nil {
+			return err
+		}
+		s.disk.saved = next
 		return nil
+	})
+}
+
+// catchUp writes the unsaved changes. Consecutive merges share one transaction. The caller holds saving.
+func (s *Store) catchUp() error {
+	for more := true; more; {
+		changes := s.pending.beginSave(func(unsaved []fileChange) int {
+			snapshot := slices.IndexFunc(unsaved, func(c fileChange) bool { return c.replaces })
+			more = snapshot >= 0
+			if more {
+				return max(snapshot, 1)
+			}
+			return len(unsaved)
+		})
+		if len(changes) == 0 {
+			return nil
+		}
+		err := s.disk.saveChanges(changes...)
+		s.pending.endSave(err)
+		if err != nil {
+			return err
+		}
+		s.disk.saved = changes[len(changes)-1].next
 	}
-	err := s.disk.saveChanges(unsaved...)
+	return nil
+}
+
+// beginSave returns as many of the first unsaved changes as count says. They stay as they are until endSave.
+func (b *pendingChanges) beginSave(count func(unsaved []fileChange) int) []fileChange {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.inFlight = count(b.unsaved)
+	return b.unsaved[:b.inFlight]
+}
+
+func (b *pendingChanges) endSave(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.failed = err
 	if err == nil {
-		b.unsaved = b.unsaved[len(unsaved):]
+		b.unsaved = append([]fileChange(nil), b.unsaved[b.inFlight:]...) // a copy keeps no replaced state alive
 	}
-	return err
+	b.inFlight = 0
 }
 
 // finish writes the unsaved changes and closes the file. It does not repeat an error that an earlier write has already
 // returned.
 func (s *Store) finish() error {
 	s.savers.Wait()
-	s.pending.saving.Lock()
-	defer s.pending.saving.Unlock()
-	reported := s.pending.failed != nil
-	err := s.catchUp()
-	if reported {
-		err = nil
-	}
-	return errors.Join(err, s.disk.close())
+	return s.useDisk(func() error {
+		reported := s.pending.lastError() != nil
+		err := s.catchUp()
+		if reported {
+			err = nil
+		}
+		_ = s.saveHeldLocals() // they are left only after an error, which AwaitLocals has returned
+		return errors.Join(err, s.disk.close())
+	})
 }

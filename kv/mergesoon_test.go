@@ -180,6 +180,7 @@ func TestMergeSoonOnAFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := contentOf(t, s)
+	noError(t, s.Flush())
 	if got := contentOf(t, openStore(t, Options{Path: copyOf(t, path)})); !got.equal(want) {
 		t.Errorf("the file has %+v; want %+v", got, want)
 	}

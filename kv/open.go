@@ -10,6 +10,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"grapevine/internal/base/diskwatch"
 	"grapevine/internal/base/fsync"
 	"grapevine/kv/ephemeral"
 )
@@ -77,7 +78,7 @@ func explain(err error, path string) error {
 		return &CorruptError{Path: path, What: "a page", Problem: "cannot be read: " + broken.Error()}
 	case errors.Is(err, ErrLocked):
 		return fmt.Errorf("store %s is %w", path, ErrLocked)
-	case isDiskFull(err):
+	case diskwatch.IsFull(err):
 		return fmt.Errorf("store %s: %w: %w", path, ErrDiskFull, err)
 	}
 	if cause, ok := errors.AsType[*fs.PathError](err); ok {

@@ -37,5 +37,6 @@ func (s *Store) CheckPlace() error {
 		return nil
 	}
 	defer s.pending.saving.Unlock()
+	defer s.health.Enter()()
 	return CheckPlace(s.disk.path, s.disk.file)
 }

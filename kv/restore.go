@@ -25,9 +25,9 @@ var ErrMoved = errors.New("the store has changed in the meantime")
 
 // RestoreOver is like Restore, for callers that are not the only writer of the store. It
 // replaces the state only if the store is still at the head over, which the caller has
-// compared with the snapshot's. On a full disk it succeeds too if the epoch stays the same, see MergeAhead.
+// compared with the snapshot's. It also succeeds on a full, failing or hanging disk, see MergeAhead.
 // The Archive is kept if the snapshot continues the store's history.
-// Errors: ErrMoved, and those of Restore.
+// Errors: ErrMoved and ErrClosed.
 func (s *Store) RestoreOver(over Head, snapshot *Snapshot) error { return s.restore(snapshot, &over) }
 
 func (s *Store) restore(snapshot *Snapshot, over *Head) error {
@@ -42,15 +42,13 @@ func (s *Store) restore(snapshot *Snapshot, over *Head) error {
 	}
 	next := snapshot.state()
 	next.archive = now.archive.restart(next.view.Rev())
+	save := s.save
 	if over != nil {
 		next.archive = now.archive.skip(now.view, next.view)
+		save = s.saveOrHold
 	}
 	if s.disk != nil {
-		err := s.saveNow(func() error { return s.disk.replace(now, next, s.local.Load()) })
-		if errors.Is(err, ErrDiskFull) && over != nil && next.view.head.EpochID == now.view.head.EpochID {
-			err = s.saveOrHold(fileChange{old: now, next: next})
-		}
-		if err != nil {
+		if err := save(fileChange{old: now, next: next, replaces: true}); err != nil {
 			return err
 		}
 	}
@@ -86,7 +84,7 @@ func (s *Store) NewEpoch(epochID [16]byte, sign func(signingBytes []byte) [64]by
 		history: history{base: head}, archive: now.archive.restart(head.Rev), requests: now.requests, changed: make(chan struct{}),
 	}
 	if s.disk != nil {
-		if err := s.saveNow(func() error { return s.disk.saveEpoch(now, next) }); err != nil {
+		if err := s.saveNow(next, func() error { return s.disk.saveEpoch(now, next) }); err != nil {
 			return err
 		}
 	}
@@ -99,10 +97,8 @@ func (d *disk) replace(old, next *state, local *locals) error {
 	if d.failed != nil {
 		return d.failed
 	}
-	if was, is := old.view.head, next.view.head; was.Rev.Epoch != is.Rev.Epoch || was.EpochID != is.EpochID {
-		if err := d.keep(old); err != nil {
-			return err
-		}
+	if err := d.keepIfReplaced(old, next); err != nil {
+		return err
 	}
 	if d.differsMuch(old, next) {
 		return d.rewrite(next, local)
@@ -115,6 +111,14 @@ func (d *disk) replace(old, next *state, local *locals) error {
 		}
 		return errors.Join(replaceRequests(tx, sb, next.requests), beginHistory(tx, sb, next))
 	})
+}
+
+// keepIfReplaced keeps the old state if next belongs to another epoch.
+func (d *disk) keepIfReplaced(old, next *state) error {
+	if was, is := old.view.head, next.view.head; was.Rev.Epoch == is.Rev.Epoch && was.EpochID == is.EpochID {
+		return nil
+	}
+	return d.keep(old)
 }
 
 func saveDifference(tx *bolt.Tx, sb *superblock, before, after *Entry) error {

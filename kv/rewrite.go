@@ -11,6 +11,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"grapevine/internal/base/btree"
+	"grapevine/internal/base/diskwatch"
 	"grapevine/internal/base/fsync"
 )
 
@@ -30,14 +31,11 @@ const (
 // The store stays locked: the new file is locked before it takes the old one's name, and then the old one is
 // unlocked.
 func (d *disk) rewrite(next *state, local *locals) error {
-	if d.failed != nil {
-		return d.failed
-	}
 	draft := d.path + rewrittenSuffix
 	made, err := writeFile(draft, d, next, local)
 	if err != nil {
 		os.Remove(draft) // if this fails, the next rewrite or Open removes it
-		if isDiskFull(err) {
+		if diskwatch.IsFull(err) {
 			return fmt.Errorf("%w: %s: %v", ErrDiskFull, draft, err)
 		}
 		return fmt.Errorf("writing %s: %w", draft, err)
@@ -50,6 +48,7 @@ func (d *disk) rewrite(next *state, local *locals) error {
 	d.db = made.db
 	d.mapped = made.mapped
 	d.superblock = made.superblock
+	d.failed = nil
 	if err := fsync.Folder(filepath.Dir(d.path)); err != nil {
 		d.failed = fmt.Errorf("%w: %s: %w", ErrReadOnly, d.path, err)
 	}

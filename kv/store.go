@@ -8,6 +8,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	bolt "go.etcd.io/bbolt"
+
+	"grapevine/internal/base/diskwatch"
 	"grapevine/internal/base/notify"
 	"grapevine/kv/ephemeral"
 )
@@ -41,11 +44,13 @@ type Store struct {
 	local  atomic.Pointer[locals]
 	closed chan struct{}
 
-	// writing is held while the local values or the operators' keys change.
+	// writing is held while the operators' keys change. Only Merge, Restore and NewEpoch hold it for as long as the disk takes.
 	writing sync.Mutex
 	disk    *disk // nil if the store is only in memory; guarded by pending.saving
 	pending pendingChanges
 	savers  sync.WaitGroup // goroutines that write pending changes to the file
+	health  diskwatch.Disk
+	overdue diskwatch.Watchdog // of the goroutines of tryDisk
 
 	restores restores
 
@@ -93,6 +98,8 @@ func Open(o Options) (*Store, error) {
 	s.now.Store(&state{view: found.view, history: found.history, archive: found.archive, requests: found.requests, changed: make(chan struct{})})
 	s.local.Store(found.local)
 	if s.disk != nil {
+		s.disk.saved, s.disk.local = s.now.Load(), found.local
+		s.disk.commit = func(tx *bolt.Tx) error { return s.health.Commit(o.Path, tx) }
 		s.disk.compact(s.now.Load(), found.local, cmp.Or(o.compactFrom, compactFrom))
 	}
 	var err error
@@ -129,14 +136,15 @@ func (s *Store) Close() error {
 	if s.isClosed() {
 		return nil
 	}
+	s.pending.mu.Lock() // see startSaver
 	close(s.closed)
+	s.pending.mu.Unlock()
 	if s.disk == nil {
 		return nil
 	}
 	return s.finish()
 }
 
-// isClosed reports whether the store is closed. The caller holds writing.
 func (s *Store) isClosed() bool {
 	return notify.IsClosed(s.closed)
 }
@@ -155,7 +163,7 @@ func (s *Store) Changed() <-chan struct{} { return s.now.Load().changed }
 // Errors: ErrGap if an earlier commit is missing; ErrDiverged if a commit belongs to another history, even if
 // its revision is old; a *CompactedError if it is too old to compare; ErrOldEpoch and ErrNewEpoch if it belongs
 // to another epoch; ErrDamaged if its hash does not match its content; a *KeyError or *LimitError if it is
-// invalid; ErrDiskFull, after which a later Merge may succeed; ErrReadOnly permanently, after a write or its
+// invalid; ErrDiskFull, after which a later Merge may succeed; ErrReadOnly until Repair, after a write or its
 // sync has failed. After any error the view is unchanged.
 func (s *Store) Merge(commits ...Commit) error { return s.merge(commits, s.save) }
 

@@ -127,6 +127,8 @@ func problemsOf(n NodeStats) (all []Attention) {
 		switch {
 		case f.Code == "disk_full":
 			a.rank, a.Title = rankDisk, "Disk full"
+		case f.Code == "disk_failing":
+			a.rank, a.Title = rankDisk, "Disk fails"
 		case f.Code == "token_expiring":
 			a.Title, a.Command = "Token expires", "agent token list"
 		case strings.HasPrefix(f.Code, "certificate_"):

@@ -309,7 +309,22 @@ func (a *API) changeLocal(c *operation.Call, done *MaintenanceChange, change fun
 	if err := change(); err != nil {
 		return err
 	}
+	running = append(running, a.unstoredLocal(done.Cluster)...)
 	done.Applied, done.Notices = Applied{Nodes: 1, Of: a.live()}, operation.JoinFaults(done.Notices, running)
 	a.Logger.Info("maintenance of this node changed", "cluster", done.Cluster, "on", done.On, "by", c.Author())
 	return c.OK(*done)
+}
+
+// unstoredLocal waits until the change of a local maintenance is on disk. If the disk fails or hangs, it returns a notice.
+func (a *API) unstoredLocal(cluster string) []spec.Fault {
+	store, ok := a.Store.(interface{ AwaitLocals() error })
+	if !ok {
+		return nil
+	}
+	err := store.AwaitLocals()
+	if err == nil {
+		return nil
+	}
+	const text = "the change is in effect, but won't survive a restart of this node until its disk works again: "
+	return []spec.Fault{{Key: path.Join(keyscope.MaintenanceKey, cluster), Problem: text + err.Error()}}
 }

@@ -322,11 +322,8 @@ func (l *leadership) note() {
 	}
 }
 
-// stale reports whether the node has known no leader for a while, or can't follow the leader.
+// stale reports whether the node has known no leader for a while.
 func (l *leadership) stale() bool {
-	if l.raft != nil && l.raft.Hangs() {
-		return true // others may know a leader, but its writes do not reach this node's store
-	}
 	return l.missingFor() > staleAfter
 }
 

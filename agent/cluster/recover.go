@@ -215,8 +215,13 @@ const aloneFor = time.Minute
 func (m *member) giveWay(ctx context.Context) {
 	var since time.Time
 	started := time.Now()
+	worked := started
 	for sleep.For(ctx, roleEvery) {
-		if problem := m.raft.Problem(); errors.Is(problem, consensus.ErrRejoin) && !m.capacity.full() && m.renaming.TryLock() {
+		problem := m.raft.Problem()
+		if problem == nil {
+			worked = time.Now()
+		}
+		if m.mayRejoin(problem, worked) && m.renaming.TryLock() {
 			m.rejoin(problem)
 			m.renaming.Unlock()
 			continue
@@ -243,6 +248,24 @@ func (m *member) giveWay(ctx context.Context) {
 		m.gossip.Refresh()
 		since = time.Time{}
 	}
+}
+
+// mayRejoin reports whether the node gives up its log and its vote now. worked is when raft last ran on this node.
+func (m *member) mayRejoin(problem error, worked time.Time) bool {
+	if !errors.Is(problem, consensus.ErrRejoin) || m.capacity.full() {
+		return false
+	}
+	// The same entry may be damaged on all voters. A leader that outlasts this node's absence has a quorum without it.
+	othersHaveQuorum := time.Since(worked) >= giveWayAfter && m.lead.answers()
+	return othersHaveQuorum || !errors.As(problem, new(*kv.CorruptError))
+}
+
+// raftRemedy returns what an operator can do if raft does not run on this node.
+func raftRemedy(problem error) string {
+	if errors.Is(problem, consensus.ErrRejoin) {
+		return "it rejoins when the other voters have a quorum; if they can't get one, run agent raft recover"
+	}
+	return ""
 }
 
 // rejoin starts with an empty log under another server id, which the leader then adds. The caller must hold

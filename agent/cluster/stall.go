@@ -23,6 +23,9 @@ func (m *member) operators() gossip.Stream {
 
 // raftStalls reports whether a node in raft's configuration needs other nodes to catch up.
 func (m *member) raftStalls() bool {
+	if m.raft.Hangs() {
+		return true
+	}
 	replication, entries := m.raft.Silence()
 	if entries < stallAfter {
 		return false

@@ -60,7 +60,7 @@ func (m *member) alarms(alarms *finding.Alarms) {
 	driftAlarm(alarms, m.list())
 	if m.raft != nil {
 		if err := m.raft.Problem(); err != nil {
-			alarms.Add("raft_stopped", "", "this node does not take part in Raft: %v", err)
+			alarms.Add("raft_stopped", raftRemedy(err), "this node does not take part in Raft: %v", err)
 		}
 		if err := m.raft.NoRoom(); err != nil {
 			alarms.Add("raft_log_growing", "free some space, or delete keys",

@@ -136,6 +136,11 @@ func (h *storage) repair() error {
 	if err != nil {
 		return err
 	}
+	if log, onDisk := h.backend.(*logStore); onDisk {
+		if err := log.dropDamaged(newest); err != nil {
+			return err
+		}
+	}
 	first, err := h.backend.FirstIndex()
 	if err != nil || first == 0 {
 		return err

@@ -18,7 +18,7 @@ func (r *Raft) watchDisk() {
 		case <-r.quit:
 			return
 		}
-		if now := r.watch.hangs(); now != hung {
+		if now := r.watch.Hangs(); now != hung {
 			hung = now
 			r.logHang(hung)
 		}
@@ -32,7 +32,7 @@ func (r *Raft) watchDisk() {
 
 func (r *Raft) logHang(hung bool) {
 	if hung {
-		r.log.Error("the disk does not respond: this node neither leads nor votes", "for", r.watch.longest().Round(time.Second).String())
+		r.log.Error("the disk does not respond: this node neither leads nor votes", "for", r.watch.Longest().Round(time.Second).String())
 	} else {
 		r.log.Info("the disk responds again")
 	}
@@ -40,8 +40,8 @@ func (r *Raft) logHang(hung bool) {
 }
 
 // Hangs reports whether a disk call has taken so long that this node neither leads nor votes. The leader that
-// raft reports is then out of date, and so is the store.
-func (r *Raft) Hangs() bool { return r.watch.hangs() }
+// raft reports is then out of date, and the store gets no changes from raft.
+func (r *Raft) Hangs() bool { return r.watch.Hangs() }
 
 // HangError reports that the disk does not respond. For is how long the oldest call has taken.
 type HangError struct{ For time.Duration }

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 	bolt "go.etcd.io/bbolt"
 
+	"grapevine/internal/base/diskwatch"
 	"grapevine/kv"
 )
 
@@ -23,7 +24,7 @@ func TestMachineStates(t *testing.T) {
 	withRig(t, "an unwritable store stops it at the first entry", func(t *testing.T, _ *rig) {
 		store := storeAt(t, 1)
 		var reason error
-		m := newMachine(store, false, newWatchdog(), func(err error) { reason = err })
+		m := newMachine(store, false, new(diskwatch.Watchdog), func(err error) { reason = err })
 		c, _, err := store.View().Resolve(txnOf("", "1"))
 		must(t, err)
 		waited := make(chan error)
@@ -40,7 +41,7 @@ func TestMachineStates(t *testing.T) {
 	})
 	withRig(t, "an unreadable entry stops it after the earlier ones", func(t *testing.T, _ *rig) {
 		store := storeAt(t, 1)
-		m := newMachine(store, false, newWatchdog(), func(error) {})
+		m := newMachine(store, false, new(diskwatch.Watchdog), func(error) {})
 		c, _, err := store.View().Resolve(txnOf("", "1"))
 		must(t, err)
 		answers := m.ApplyBatch([]*raft.Log{{Index: 5, Data: encodeEntry(c)}, {Index: 6}})
@@ -48,19 +49,19 @@ func TestMachineStates(t *testing.T) {
 		wantText(t, m.isStopped(), "entry 6: it is empty")
 	})
 	withRig(t, "a restore may take a minute longer than a write", func(t *testing.T, _ *rig) {
-		m := newMachine(storeAt(t, 1), false, newWatchdog(), nil)
+		m := newMachine(storeAt(t, 1), false, new(diskwatch.Watchdog), nil)
 		from, to := io.Pipe()
 		go func() { wantIs(t, "restore", m.Restore(from), io.EOF) }()
 		for _, step := range []time.Duration{63 * time.Second, 1} {
 			elapse(step)
-			same(t, "hangs", m.watch.hangs(), step == 1)
+			same(t, "hangs", m.watch.Hangs(), step == 1)
 		}
 		to.Close()
 		elapse(0)
-		same(t, "hangs afterwards", m.watch.hangs(), false)
+		same(t, "hangs afterwards", m.watch.Hangs(), false)
 	})
 	withRig(t, "it never goes back", func(t *testing.T, _ *rig) {
-		m := newMachine(storeAt(t, 1), true, newWatchdog(), nil)
+		m := newMachine(storeAt(t, 1), true, new(diskwatch.Watchdog), nil)
 		two := toConfiguration([]Server{voterAt("a"), voterAt("b")})
 		for index, alone := range []bool{true, false} {
 			m.Apply(&raft.Log{Index: uint64(index) + 5, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration([]raft.Configuration{someServers, two}[index])})
@@ -105,7 +106,7 @@ func TestClosedLogReportsErrors(t *testing.T) {
 		must(t, errors.Join(log.DeleteRange(4, 9), log.StoreLogs(nil)))
 		must(t, log.close())
 		reports := make(chan error, 20)
-		s := &watchedStore{backend: log, watch: newWatchdog(), failed: func(err error) { reports <- err }, ending: make(chan struct{})}
+		s := &watchedStore{backend: log, watch: new(diskwatch.Watchdog), failed: func(err error) { reports <- err }, ending: make(chan struct{})}
 		fatal := []func() error{func() error { return s.SetUint64([]byte(termName), 1) }, func() error { return s.GetLog(1, &raft.Log{}) }}
 		for _, call := range fatal {
 			wantText(t, call(), "not open")

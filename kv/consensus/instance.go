@@ -44,6 +44,7 @@ func (r *Raft) startInstance() (*instance, error) {
 	}
 	i.store = &watchedStore{backend: r.storage.backend, snapshots: r.storage.snapshots, watch: r.watch, failed: i.restart, ending: i.ending}
 	i.machine = newMachine(r.o.Store, r.o.Dir != "", r.watch, i.restart)
+	i.machine.server = i.server
 	i.machine.checkSpace = r.o.Room
 	if newest, err := r.storage.newest(); err != nil {
 		return nil, err

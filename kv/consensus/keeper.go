@@ -3,6 +3,7 @@ package consensus
 import (
 	"errors"
 	"fmt"
+	"syscall"
 	"time"
 
 	"grapevine/internal/base/sleep"
@@ -21,13 +22,17 @@ const (
 // again at the next entries.
 const spaceToStart = 2 * maxAppendBytes
 
-// keep restarts raft when it can't continue, until Shutdown.
-func (r *Raft) keep() {
+// keep restarts raft when it can't continue, until Shutdown. notStarted is why Open could not start it, or nil.
+func (r *Raft) keep(notStarted error) {
 	pause := sleep.Backoff{Least: firstPause, Most: longPause}
+	if notStarted != nil {
+		r.retry(notStarted, pause)
+	}
 	for {
 		select {
 		case b := <-r.broken:
-			if r.renew(b, pause) {
+			if why := r.renew(b); why != nil {
+				r.retry(why, pause)
 				pause.Next()
 			}
 		case <-time.After(calmAfter):
@@ -41,46 +46,73 @@ func (r *Raft) keep() {
 	}
 }
 
-// renew replaces an instance that can't continue. failed reports whether the reason was an error, such as a disk
-// failure.
-func (r *Raft) renew(b broken, pause sleep.Backoff) (failed bool) {
-	r.swap.lock()
+// lockSwap takes swap, unless Shutdown comes first. Shutdown holds it while it waits for keep.
+func (r *Raft) lockSwap() bool {
+	select {
+	case r.swap <- struct{}{}:
+		return true
+	case <-r.quit:
+		return false
+	}
+}
+
+// renew stops an instance that can't continue. It returns why raft stays stopped, or nil.
+func (r *Raft) renew(b broken) error {
+	if !r.lockSwap() {
+		return nil
+	}
 	defer r.swap.unlock()
 	if r.instance() != b.instance || r.isClosed() {
-		return false
+		return nil
 	}
 	r.stop()
 	if errors.Is(b.why, errSnapshotTaken) {
 		r.log.Info("raft is restarted", "why", b.why)
 		if b.why = r.reopen(); b.why == nil {
-			return false
+			return nil
 		}
 	}
 	r.fail(b.why)
-	if isPermanent(b.why) {
-		return true
-	}
-	for {
+	return b.why
+}
+
+// retry starts raft again after an error. Recover and GiveWay can run during its pauses.
+func (r *Raft) retry(why error, pause sleep.Backoff) {
+	server := r.server()
+	for done := isPermanent(why); !done; {
 		select {
 		case <-time.After(pause.Next()):
 		case <-r.quit:
-			return true
+			return
 		}
-		err := r.o.Room(spaceToStart)
-		if err == nil {
-			err = r.reopen()
+		if !r.lockSwap() {
+			return
 		}
-		if errors.Is(err, kv.ErrDiskFull) {
-			r.freeSpace()
-		}
-		if err == nil {
-			return true
-		}
-		r.setProblem(fmt.Errorf("%w (after a retry: %w)", b.why, err))
-		if errors.Is(err, ErrRejoin) {
-			return true
-		}
+		isReplaced := r.instance() != nil || r.server() != server
+		done = isReplaced || r.tryToStart(why)
+		r.swap.unlock()
 	}
+}
+
+// tryToStart returns false if another attempt may help. The caller holds swap.
+func (r *Raft) tryToStart(why error) (done bool) {
+	err := r.o.Room(spaceToStart)
+	if err == nil {
+		err = r.reopen()
+	}
+	if errors.Is(err, kv.ErrDiskFull) {
+		r.freeSpace()
+	}
+	if err != nil {
+		r.setProblem(fmt.Errorf("%w (after a retry: %w)", why, err))
+	}
+	return err == nil || errors.Is(err, ErrRejoin)
+}
+
+// retries reports whether Open continues after an error, see Options.KeepTrying.
+func (o *Options) retries(err error) bool {
+	isFinal := errors.Is(err, ErrRejoin) || errors.Is(err, kv.ErrLocked) || errors.As(err, new(*kv.NewerError))
+	return o.KeepTrying && !isFinal
 }
 
 // freeSpace frees disk space while raft is stopped, as trim does while it runs. The next attempt to restart raft
@@ -110,22 +142,37 @@ func (r *Raft) fail(why error) {
 
 // isPermanent reports whether only another program version or a restart can help.
 func isPermanent(why error) bool {
-	return errors.As(why, new(*StoppedError)) && !errors.Is(why, kv.ErrDiskFull) || errors.As(why, new(*kv.LostError))
+	isOfDisk := errors.Is(why, kv.ErrDiskFull) || errors.Is(why, kv.ErrReadOnly) || errors.As(why, new(syscall.Errno))
+	cannotApply := errors.As(why, new(*StoppedError)) && !isOfDisk
+	return cannotApply || errors.As(why, new(*kv.LostError))
 }
 
 // reopen makes the store write all merged commits to its file. Then it reads raft's log and snapshots again, and starts
 // an instance.
 func (r *Raft) reopen() error {
 	if r.o.Dir != "" {
-		if err := r.o.Store.Flush(); err != nil {
+		if err := r.flushStore(); err != nil {
 			return err
 		}
 		if err := r.closeStorage(); err != nil {
 			r.log.Info("closing raft's log", "err", err)
+		}
+		if r.distrustsLog {
+			if err := rewriteLog(r.o.Dir); err != nil {
+				return err
+			}
+			r.distrustsLog = false
 		}
 		if err := r.openStorage(); err != nil {
 			return errors.Join(err, r.closeStorage())
 		}
 	}
 	return r.begin()
+}
+
+func (r *Raft) flushStore() error {
+	if err := r.o.Store.Repair(); err != nil {
+		return err
+	}
+	return r.o.Store.Flush()
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 
@@ -38,13 +37,14 @@ func TestRestartsOfRaft(t *testing.T) {
 		old.restart(errSnapshotTaken)
 		elapse(0)
 		same(t, "replaced at once after a snapshot", r.instance() != nil && r.instance() != old, true)
-		same(t, "a late report counts", r.renew(broken{old, errInjected}, sleep.Backoff{}), false)
+		same(t, "a late report counts", r.renew(broken{old, errInjected}), nil)
 		must(t, r.Problem())
 		restart(600*time.Millisecond, time.Second)
 		g.put(r, "again")
 	})
 	for why, returns := range map[error]bool{
 		&StoppedError{Err: errInjected}: false, &kv.LostError{}: false, &StoppedError{Err: kv.ErrDiskFull}: true,
+		&StoppedError{Err: kv.ErrReadOnly}: true,
 	} {
 		withRig(t, "only some problems can end", func(t *testing.T, g *rig) {
 			r := g.leader()
@@ -73,7 +73,7 @@ func TestRestartsOfRaft(t *testing.T) {
 		r.instance().restart(errInjected)
 		elapse(0)
 		must(t, r.o.Store.Merge(c))
-		defer r.watch.enterFor(-time.Minute)()
+		defer r.watch.EnterFor(-time.Minute)()
 		wantIs(t, "the first problem, although the disk hangs", r.Problem(), errInjected)
 		elapse(time.Second)
 		same(t, "role and lines", []any{r.Role(), g.log.Count("closing raft's log")}, []any{RoleVoter, 0})
@@ -108,7 +108,7 @@ func TestRestartsOfRaft(t *testing.T) {
 		}
 		same(t, "running", guesses(), []string{"", "", "", ""})
 		inTurn := []string{"10.0.0.2:1", "10.0.0.3:1", "10.0.0.2:1", "10.0.0.3:1"}
-		leave := r.watch.enter()
+		leave := r.watch.Enter()
 		elapse(5 * time.Second)
 		same(t, "hanging", guesses(), inTurn)
 		same[error](t, "problem", r.Problem(), &HangError{For: 5 * time.Second})

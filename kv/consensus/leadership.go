@@ -10,7 +10,7 @@ import (
 // the leader. changed is closed when the leader may have changed.
 func (r *Raft) leader() (to Leader, here bool, changed <-chan struct{}) {
 	// While its disk hangs, raft does not notice that the other nodes have a new leader.
-	hangs := r.watch.hangs()
+	hangs := r.watch.Hangs()
 	var others []string
 	if hangs {
 		others = r.otherVoters()

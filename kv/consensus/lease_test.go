@@ -10,13 +10,14 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"grapevine/internal/base/diskwatch"
 	"grapevine/internal/base/progress"
 )
 
 // transport returns a node's transport without raft.
 func (g *rig) transport(node string) *transport {
 	o := g.options(node)
-	tr := newTransport(newStreams(o.Listener, o.Address, o.Dial, func() string { return node }), newWatchdog(), nil, o.Logger)
+	tr := newTransport(newStreams(o.Listener, o.Address, o.Dial, func() string { return node }), new(diskwatch.Watchdog), nil, o.Logger)
 	g.Cleanup(tr.end)
 	return tr
 }
@@ -158,9 +159,9 @@ func TestTransportCalls(t *testing.T) {
 	})
 	withRig(t, "nothing is sent after the disk has hung for 3 s", func(t *testing.T, g *rig) {
 		a := g.transport("a")
-		defer a.watch.enter()()
+		defer a.watch.Enter()()
 		elapse(3 * time.Second)
-		same(t, "hangs", a.watch.hangs(), false)
+		same(t, "hangs", a.watch.Hangs(), false)
 		elapse(1)
 		wantIs(t, "entries", a.AppendEntries("b", "10.0.0.2:1", &raft.AppendEntriesRequest{}, nil), errHangs)
 		wantIs(t, "snapshot", a.InstallSnapshot("b", "10.0.0.2:1", nil, nil, nil), errHangs)

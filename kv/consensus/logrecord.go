@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"math"
@@ -20,6 +21,8 @@ const unknownTime = math.MinInt64
 
 // recordHead is the size of the fields before the extensions.
 const recordHead = 1 + 8 + 1 + 8 + 4
+
+var errChecksum = errors.New("does not match its checksum")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -56,7 +59,7 @@ func decodeRecord(index uint64, record []byte, entry *raft.Log) error {
 	}
 	body, sum := record[:len(record)-4], record[len(record)-4:]
 	if binary.BigEndian.Uint32(sum) != recordSum(index, body) {
-		return fmt.Errorf("log entry %d does not match its checksum", index)
+		return fmt.Errorf("log entry %d %w", index, errChecksum)
 	}
 	if body[0] != recordVersion {
 		return fmt.Errorf("log entry %d is of version %d, this program knows %d", index, body[0], recordVersion)

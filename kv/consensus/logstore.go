@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 	bolt "go.etcd.io/bbolt"
 
+	"grapevine/internal/base/diskwatch"
 	"grapevine/internal/base/fsync"
 	"grapevine/kv"
 )
@@ -44,6 +45,11 @@ type logStore struct {
 	db     *bolt.DB
 	file   *os.File // the handle that bbolt uses
 	mapped kv.Mapped
+	disk   *diskwatch.Disk
+	// damaged is the last entry that had a wrong checksum when the file was opened, or 0.
+	damaged uint64
+	// failed is the error after which the file must not be written any more, or nil.
+	failed atomic.Pointer[error]
 
 	// using is read-locked during each transaction, and locked by giveBack: no transaction may
 	// be open while free pages are returned to the disk.
@@ -66,7 +72,7 @@ func openLogStore(dir string) (*logStore, error) {
 			return nil, fmt.Errorf("raft log %s: %w", path, err)
 		}
 	}
-	s := &logStore{}
+	s := &logStore{disk: new(diskwatch.Disk)}
 	err := catchFaults(func() (err error) {
 		if s.db, err = s.openBolt(path); err != nil {
 			return err
@@ -368,15 +374,31 @@ func (s *logStore) SetUint64(name []byte, value uint64) error { return s.Set(nam
 func (s *logStore) update(change func(*bolt.Tx) error) error {
 	s.using.RLock()
 	defer s.using.RUnlock()
-	if err := catchFaults(func() error {
-		return s.db.Update(func(tx *bolt.Tx) error {
-			s.mapped.Begun(tx)
-			return change(tx)
-		})
-	}); err != nil {
+	if err := catchFaults(func() error { return s.transact(change) }); err != nil {
 		return err
 	}
 	return s.checkPlace()
+}
+
+func (s *logStore) transact(change func(*bolt.Tx) error) error {
+	tx, err := s.db.Begin(true)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }() // does nothing after a commit
+	if failed := s.failed.Load(); failed != nil {
+		return *failed
+	}
+	s.mapped.Begun(tx)
+	if err := change(tx); err != nil {
+		return err
+	}
+	err = s.disk.Commit(s.db.Path(), tx)
+	if err != nil && !diskwatch.IsFull(err) {
+		s.failed.Store(&err)
+		s.disk.Report(diskwatch.Log, fmt.Errorf("%s: %w", s.db.Path(), err))
+	}
+	return err
 }
 
 func (s *logStore) checkPlace() error { return kv.CheckPlace(s.db.Path(), s.file) }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"grapevine/internal/base/diskwatch"
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
 	"grapevine/kv"
@@ -42,10 +43,12 @@ func (e *StoppedError) Unwrap() error { return e.Err }
 // an unwritable store stops the machine, because skipping the entry would make the nodes diverge.
 type machine struct {
 	store *kv.Store
-	watch *watchdog
+	watch *diskwatch.Watchdog
 	// durable means that the entries are already on this node's disk, in raft's log, so merging them need not
 	// wait for the store's file.
 	durable bool
+	// server is this node's server id, or "" if that is unknown.
+	server string
 	// failed is called with the reason when the machine stops.
 	failed func(error)
 	// checkSpace is Options.Room. If it is nil, there is always enough space.
@@ -64,7 +67,7 @@ type machine struct {
 	configIndex uint64
 }
 
-func newMachine(store *kv.Store, durable bool, watch *watchdog, failed func(error)) *machine {
+func newMachine(store *kv.Store, durable bool, watch *diskwatch.Watchdog, failed func(error)) *machine {
 	return &machine{store: store, durable: durable, watch: watch, failed: failed, replacing: make(chan struct{}, 1)}
 }
 
@@ -73,7 +76,7 @@ func (m *machine) Apply(entry *raft.Log) any { return m.ApplyBatch([]*raft.Log{e
 // ApplyBatch processes entries in order, and merges consecutive ones together. Its results are errors, or nil
 // for entries that are in the store.
 func (m *machine) ApplyBatch(entries []*raft.Log) []any {
-	defer m.watch.enter()()
+	defer m.watch.Enter()()
 	b := &batch{machine: m, entries: entries, answers: make([]any, len(entries)), head: m.store.View().Head()}
 	b.apply()
 	m.advance(entries[len(entries)-1].Index)
@@ -173,7 +176,9 @@ func (m *machine) mergeInto(commits ...kv.Commit) error {
 func (m *machine) alone() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return len(voterIDs(m.config.Servers)) < 2
+	voters := voterIDs(m.config.Servers)
+	isLearner := len(voters) == 1 && m.server != "" && voters[0] != m.server
+	return len(voters) < 2 && !isLearner
 }
 
 func (b *batch) mergeEach() {
@@ -324,7 +329,7 @@ func persist(s *kv.Snapshot, sink raft.SnapshotSink) error {
 // Restore replaces the store's state with a snapshot. If other nodes have already sent the
 // store that state or a later one, Restore does not read the snapshot's entries.
 func (m *machine) Restore(from io.ReadCloser) error {
-	defer m.watch.enterFor(restoreFor)()
+	defer m.watch.EnterFor(diskwatch.WholeFile)()
 	m.replacing <- struct{}{}
 	defer func() { <-m.replacing }()
 	m.restores.Add(1)

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
 
+	"grapevine/internal/base/diskwatch"
 	"grapevine/kv"
 )
 
@@ -46,7 +47,7 @@ func reader(b []byte) io.ReadCloser { return io.NopCloser(bytes.NewReader(b)) }
 func cloneOf(t fataler, store *kv.Store) *kv.Store {
 	t.Helper()
 	other := memoryStore(t)
-	m := newMachine(other, false, newWatchdog(), func(error) {})
+	m := newMachine(other, false, new(diskwatch.Watchdog), func(error) {})
 	if err := m.Restore(reader(bytesOf(t, store))); err != nil {
 		t.Fatal(err)
 	}
@@ -122,14 +123,14 @@ func TestMachinesReachSameState(t *testing.T) {
 		entries := drawLog(t, first.View())
 		failed := func(err error) { t.Fatalf("stopped: %v", err) }
 
-		straight := newMachine(first, true, newWatchdog(), failed)
+		straight := newMachine(first, true, new(diskwatch.Watchdog), failed)
 		answers := feed(t, straight, entries)
 
 		// The second machine restarts: raft applies entries again, from any earlier one on.
 		at := rapid.IntRange(0, len(entries)).Draw(t, "restart after")
-		feed(t, newMachine(second, true, newWatchdog(), failed), entries[:at])
+		feed(t, newMachine(second, true, new(diskwatch.Watchdog), failed), entries[:at])
 		from := rapid.IntRange(0, at).Draw(t, "again from")
-		restarted := newMachine(second, true, newWatchdog(), failed)
+		restarted := newMachine(second, true, new(diskwatch.Watchdog), failed)
 		later := feed(t, restarted, entries[from:])
 		if !slices.Equal(later[at-from:], answers[at:]) {
 			t.Fatalf("answers %v; want %v", later[at-from:], answers[at:])
@@ -139,8 +140,8 @@ func TestMachinesReachSameState(t *testing.T) {
 		at = rapid.IntRange(0, len(entries)).Draw(t, "snapshot after")
 		source := cloneOf(t, third)
 		defer source.Close()
-		feed(t, newMachine(source, true, newWatchdog(), failed), entries[:at])
-		restored := newMachine(third, true, newWatchdog(), failed)
+		feed(t, newMachine(source, true, new(diskwatch.Watchdog), failed), entries[:at])
+		restored := newMachine(third, true, new(diskwatch.Watchdog), failed)
 		if err := restored.Restore(reader(bytesOf(t, source))); err != nil {
 			t.Fatal(err)
 		}
@@ -159,7 +160,7 @@ func TestMachinesReachSameState(t *testing.T) {
 func TestOutdatedEntryIsSkipped(t *testing.T) {
 	store := memoryStore(t)
 	defer store.Close()
-	m := newMachine(store, true, newWatchdog(), func(err error) { t.Error(err) })
+	m := newMachine(store, true, new(diskwatch.Watchdog), func(err error) { t.Error(err) })
 	commit := func(id string) []byte {
 		c, _, err := store.View().Resolve(kv.Txn{ID: id, Then: []kv.Op{kv.Put("k", []byte(id))}})
 		if err != nil {
@@ -202,7 +203,7 @@ func TestPullDuringApply(t *testing.T) {
 					break
 				}
 			}
-			m := newMachine(store, true, newWatchdog(), func(err error) { t.Error(err) })
+			m := newMachine(store, true, new(diskwatch.Watchdog), func(err error) { t.Error(err) })
 			b := &batch{machine: m, entries: entries, answers: make([]any, len(entries)), head: store.View().Head()}
 			for i, entry := range entries {
 				c, err := decodeEntry(entry.Data)
@@ -232,7 +233,7 @@ func TestUnknownEntryStops(t *testing.T) {
 			store := memoryStore(t)
 			defer store.Close()
 			var reported error
-			m := newMachine(store, true, newWatchdog(), func(err error) { reported = err })
+			m := newMachine(store, true, new(diskwatch.Watchdog), func(err error) { reported = err })
 			before, _, _ := store.View().Resolve(kv.Txn{Then: []kv.Op{kv.Put("a", nil)}})
 			next, err := store.View().Apply(before)
 			if err != nil {
@@ -264,7 +265,7 @@ func TestUnsoundCommit(t *testing.T) {
 	for _, together := range []bool{true, false} {
 		store := memoryStore(t)
 		defer store.Close()
-		m := newMachine(store, true, newWatchdog(), func(err error) { t.Error(err) })
+		m := newMachine(store, true, new(diskwatch.Watchdog), func(err error) { t.Error(err) })
 		good, _, _ := store.View().Resolve(kv.Txn{Then: []kv.Op{kv.Put("a", nil)}})
 		view, err := store.View().Apply(good)
 		if err != nil {
@@ -383,7 +384,7 @@ func FuzzEntry(f *testing.F) {
 // Raft regards the snapshot that ends last as its newest one.
 func TestOwnSnapshotAndLeadersExcludeEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newMachine(storeAt(t, 5), false, newWatchdog(), func(error) {})
+		m := newMachine(storeAt(t, 5), false, new(diskwatch.Watchdog), func(error) {})
 		fromLeader, snapshots := bytesOf(t, m.store), &memorySnapshots{}
 		begin := func() (raft.FSMSnapshot, raft.SnapshotSink) {
 			own, err := m.Snapshot()

@@ -58,7 +58,7 @@ func (r *Raft) Peers() []Peer {
 		return nil
 	}
 	_, leader := i.raft.LeaderWithID()
-	if r.watch.hangs() { // raft has not noticed that another node leads
+	if r.watch.Hangs() { // raft has not noticed that another node leads
 		leader = ""
 	}
 	var peers []Peer
@@ -144,7 +144,7 @@ func (r *Raft) HasAll() bool {
 // may have changed.
 func (r *Raft) Leader() (to Leader, here bool, changed <-chan struct{}) {
 	to, here, changed = r.leader()
-	if r.instance() == nil || r.watch.hangs() { // then leader returns only a guess
+	if r.instance() == nil || r.watch.Hangs() { // then leader returns only a guess
 		return Leader{}, false, changed
 	}
 	return to, here, changed

@@ -19,7 +19,7 @@ import (
 // deleted. A node that treated them as damaged would give up its votes.
 
 // checkEntries returns a *kv.NewerError if the log has an entry in a newer format than this
-// program can read or apply.
+// program can read or apply. It also finds the damaged entries.
 func (s *logStore) checkEntries() error {
 	return s.db.View(func(tx *bolt.Tx) error {
 		defer s.mapped.Forget(tx)
@@ -29,7 +29,9 @@ func (s *logStore) checkEntries() error {
 		}
 		return logs.ForEach(func(key, record []byte) error {
 			s.mapped.Used(tx, len(record))
-			if newer := newerRecord(record); newer != nil && isSound(key, record) {
+			if !isSound(key, record) {
+				s.damaged = binary.BigEndian.Uint64(key)
+			} else if newer := newerRecord(record); newer != nil {
 				newer.What = fmt.Sprintf("%s %d", newer.What, binary.BigEndian.Uint64(key))
 				return newer
 			}
@@ -39,6 +41,9 @@ func (s *logStore) checkEntries() error {
 }
 
 func isSound(key, record []byte) bool {
+	if len(record) < recordHead+4 {
+		return false
+	}
 	content := record[:len(record)-4]
 	return binary.BigEndian.Uint32(record[len(content):]) == recordSum(binary.BigEndian.Uint64(key), content)
 }

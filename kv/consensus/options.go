@@ -54,6 +54,8 @@ type Options struct {
 	// Room, if set, is called before a snapshot or entries of the given size are written to Dir. If it returns
 	// an error, they are not written. If there is no space for entries, raft stops on this node until there is.
 	Room func(bytes int64) error
+	// KeepTrying makes Open succeed if the log can't be used now. Problem then says why, until raft has started.
+	KeepTrying bool
 
 	// Listener and Dial are for raft's connections between nodes. Raft closes Listener.
 	Listener net.Listener

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"grapevine/internal/base/diskwatch"
 	"grapevine/internal/base/notify"
 	"grapevine/kv"
 )
@@ -21,10 +22,12 @@ import (
 //
 // A node that does not lead calls the leader. All methods may be called concurrently.
 type Raft struct {
-	o             Options
-	log           *slog.Logger
-	storage       *storage // replaced only while no instance runs
-	watch         *watchdog
+	o       Options
+	log     *slog.Logger
+	storage *storage // replaced only while no instance runs
+	// watch covers the calls for which raft waits. Raft itself continues to send heartbeats while they hang, and would keep a
+	// leader that can't write (hashicorp/raft #503).
+	watch         *diskwatch.Watchdog
 	transport     *transport
 	snapshotState *snapshotState // when the last snapshot was made, and why one failed
 
@@ -45,6 +48,8 @@ type Raft struct {
 	swap token // held while the instance is replaced
 	// logEnd is where the log ended when raft stopped, or 0. The holder of swap may use it.
 	logEnd uint64
+	// distrustsLog is set from a failed write until the log has been written anew. The holder of swap may use it.
+	distrustsLog bool
 
 	mu        sync.Mutex // guards all below
 	name      string     // this node's server id, see server
@@ -76,21 +81,29 @@ func Open(o Options) (*Raft, error) {
 		return nil, err
 	}
 	r := &Raft{
-		o: o, name: o.Server, log: o.Logger, watch: newWatchdog(),
+		o: o, name: o.Server, log: o.Logger, watch: new(diskwatch.Watchdog),
 		wake: make(chan struct{}, 1), turn: newToken(), swap: newToken(), broken: make(chan broken),
 		quit:  make(chan struct{}),
 		known: o.Store.Committed, snapshotState: &snapshotState{},
 	}
-	if err := r.openStorage(); err != nil {
+	err := r.openStorage()
+	if err != nil && !o.retries(err) {
 		return nil, errors.Join(err, r.closeStorage())
 	}
 	r.transport = newTransport(newStreams(o.Listener, o.Address, o.Dial, r.server), r.watch, o.Resolve, r.log)
 	r.transport.heartbeat = cmp.Or(o.Timing.Heartbeat, DefaultHeartbeat)
-	if err := r.begin(); err != nil {
-		r.transport.end()
-		return nil, errors.Join(err, r.closeStorage())
+	if err == nil {
+		err = r.begin()
 	}
-	r.tasks.Go(r.keep)
+	if err != nil {
+		err = errors.Join(err, r.closeStorage())
+		if !o.retries(err) {
+			r.transport.end()
+			return nil, err
+		}
+		r.fail(err)
+	}
+	r.tasks.Go(func() { r.keep(err) })
 	r.tasks.Go(r.watchDisk)
 	r.tasks.Go(r.write)
 	return r, nil
@@ -103,6 +116,9 @@ func (r *Raft) openStorage() error {
 		if r.storage, err = openStorage(r.o.Dir); err != nil {
 			return err
 		}
+	}
+	if log, onDisk := r.storage.backend.(*logStore); onDisk {
+		log.disk = r.o.Store.Disk()
 	}
 	var joined uint64
 	if r.o.Dir != "" {
@@ -129,6 +145,9 @@ func (r *Raft) openStorage() error {
 func (r *Raft) closeStorage() error {
 	if r.storage == nil {
 		return nil
+	}
+	if log, onDisk := r.storage.backend.(*logStore); onDisk && log.failed.Load() != nil {
+		r.distrustsLog = true
 	}
 	err := r.storage.backend.close()
 	r.storage = nil
@@ -224,13 +243,13 @@ func checkBootstrap(own string, servers []Server) error {
 
 // Problem returns why this node takes no part in raft. It returns nil if the node takes
 // part, or is not in the configuration. Most problems end when the disk works again. A
-// log that a newer program wrote, a read-only store, or deleted files (a *kv.LostError)
+// log that a newer program wrote, or deleted files (a *kv.LostError)
 // need a restart. While the disk does not respond, the error is a *HangError.
 func (r *Raft) Problem() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.problem == nil && r.watch.hangs() {
-		return &HangError{For: r.watch.longest()}
+	if r.problem == nil && r.watch.Hangs() {
+		return &HangError{For: r.watch.Longest()}
 	}
 	return r.problem
 }
@@ -239,6 +258,9 @@ func (r *Raft) setProblem(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.problem = err
+	if err == nil {
+		r.o.Store.Disk().Report(diskwatch.Log, nil)
+	}
 }
 
 func (r *Raft) isClosed() bool {

@@ -100,7 +100,7 @@ func (r *Raft) resume() error {
 
 // moveFilesAside archives raft's files after the store has written everything that came from them.
 func (r *Raft) moveFilesAside(server string, renamed func() error) error {
-	if err := errors.Join(r.o.Store.Flush(), r.closeStorage()); err != nil {
+	if err := errors.Join(r.flushStore(), r.closeStorage()); err != nil {
 		return err
 	}
 	r.o.storage = nil // also drops a test's stores
@@ -109,6 +109,7 @@ func (r *Raft) moveFilesAside(server string, renamed func() error) error {
 			return err
 		}
 	}
+	r.distrustsLog = false
 	r.mu.Lock()
 	r.name = server
 	r.mu.Unlock()
@@ -143,7 +144,12 @@ func (r *Raft) applyLog() error {
 	m := newMachine(r.o.Store, false, r.watch, func(err error) { failed = err })
 	for index := first; index <= last && failed == nil; index++ {
 		var entry raft.Log
-		if err := r.storage.backend.GetLog(index, &entry); err != nil {
+		err := r.storage.backend.GetLog(index, &entry)
+		if errors.Is(err, errChecksum) { // later entries apply only if the store has this one
+			r.log.Warn("a damaged entry of raft's log is skipped", "index", index)
+			continue
+		}
+		if err != nil {
 			return fmt.Errorf("raft log: entry %d: %w", index, err)
 		}
 		if entry.Type == raft.LogCommand {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"grapevine/internal/base/diskwatch"
 	"grapevine/kv"
 )
 
@@ -60,7 +61,7 @@ type transport struct {
 	*raft.NetworkTransport
 	streams *streams
 	calls   chan raft.RPC
-	watch   *watchdog
+	watch   *diskwatch.Watchdog
 	// resolve returns the current address of a server; nil: use the configuration's address.
 	resolve func(server string) (address string, ok bool)
 	log     *slog.Logger
@@ -72,7 +73,7 @@ type transport struct {
 	leader     *leaderLink
 }
 
-func newTransport(s *streams, watch *watchdog, resolve func(string) (string, bool), log *slog.Logger) *transport {
+func newTransport(s *streams, watch *diskwatch.Watchdog, resolve func(string) (string, bool), log *slog.Logger) *transport {
 	t := &transport{
 		streams: s, calls: make(chan raft.RPC), watch: watch, resolve: resolve, log: log, peers: newPeers(),
 		heartbeat: DefaultHeartbeat, leader: new(leaderLink),
@@ -329,7 +330,7 @@ func (t *transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, request 
 }
 
 func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
-	if t.watch.hangs() {
+	if t.watch.Hangs() {
 		return errHangs
 	}
 	if isHeartbeat(request) {
@@ -365,7 +366,7 @@ func (t *transport) call(id raft.ServerID, to raft.ServerAddress, send func(at r
 }
 
 func (t *transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, request *raft.InstallSnapshotRequest, response *raft.InstallSnapshotResponse, data io.Reader) error {
-	if t.watch.hangs() {
+	if t.watch.Hangs() {
 		return errHangs
 	}
 	err := t.NetworkTransport.InstallSnapshot(id, t.to(id, to), request, response, data)

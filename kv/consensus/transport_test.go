@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"grapevine/internal/base/diskwatch"
 	"grapevine/kv/memnet"
 )
 
@@ -26,9 +27,9 @@ func TestHeartbeatsGoToTheMainLoop(t *testing.T) {
 			return newStreams(listener, host+":1", network.Host(host).Dial, func() string { return "a" })
 		}
 		log := slog.New(slog.DiscardHandler)
-		ours := newTransport(listen("10.0.0.1"), newWatchdog(), nil, log)
+		ours := newTransport(listen("10.0.0.1"), new(diskwatch.Watchdog), nil, log)
 		defer ours.end()
-		sender := newTransport(listen("10.0.0.2"), newWatchdog(), nil, log)
+		sender := newTransport(listen("10.0.0.2"), new(diskwatch.Watchdog), nil, log)
 		defer sender.end()
 		ours.SetHeartbeatHandler(func(call raft.RPC) {
 			t.Error("the heartbeat was sent to the handler")

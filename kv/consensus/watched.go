@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+
+	"grapevine/internal/base/diskwatch"
 )
 
 // backend stores raft's log and votes, in a file or in memory.
@@ -24,7 +26,7 @@ const termName = "CurrentTerm"
 type watchedStore struct {
 	backend
 	snapshots raft.SnapshotStore
-	watch     *watchdog
+	watch     *diskwatch.Watchdog
 	failed    func(error)
 	// ending is closed when the instance of raft must end. running is set once the instance has started.
 	ending  chan struct{}
@@ -77,7 +79,7 @@ func (s *watchedStore) SetUint64(name []byte, value uint64) error {
 }
 
 func (s *watchedStore) write(do func() error) error {
-	defer s.watch.enter()()
+	defer s.watch.Enter()()
 	err := do()
 	if err != nil {
 		s.tell(err)

@@ -51,6 +51,13 @@ groups:
         annotations:
           summary: The disk of node {{ $labels.instance }} is full.
 
+      - alert: GrapevineDiskFailing
+        expr: grapevine_disk_failing == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of node {{ $labels.instance }} fails or hangs.
+
       - alert: GrapevineRouteRejected
         expr: |-
           max by (job) (grapevine_table_quarantined_keys) > 0

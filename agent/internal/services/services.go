@@ -29,6 +29,7 @@ import (
 	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/block/blockservice"
 	"grapevine/internal/feature/discovery/discoveryservice"
+	"grapevine/internal/feature/diskservice"
 	"grapevine/internal/feature/dpop/dpopservice"
 	"grapevine/internal/feature/keysetservice"
 	"grapevine/internal/feature/kubernetes/controller"
@@ -58,7 +59,7 @@ func (s *Set) list() (list []service.Service) {
 	s.Purges, purges = purgeservice.New(s.Node)
 	s.OtherFiles = review.NewOthers(s.Node)
 	list = append(list, s.revisionService(), service.Service{Run: s.Tunnels.Run}, s.eventService(), purges, outages, s.OtherFiles.Service(s.Node), queueservice.New(s.Node), blockservice.New(s.Node))
-	list = append(list, s.announcers.Service(s.Node))
+	list = append(list, s.announcers.Service(s.Node), diskservice.New(s.Node))
 	if s.Gateway == nil {
 		return list
 	}
@@ -157,7 +158,11 @@ func (s *Set) check(current, candidate kv.View) error {
 // NewGateway returns a gateway for the node's store, with the hooks of the services added to o.
 func (s *Set) NewGateway(o gateway.Options) *gateway.Gateway {
 	s.tracing = tracing.New(tracing.Options{ID: s.ID, Name: s.Name, Version: s.Version, Logger: s.Logger})
-	o.Source, o.Keeper, o.Secrets, o.Logger, o.Sample = s.Store, s.Store, s.Secrets, s.Logger, new(replay.Sample)
+	o.Source = s.Store
+	o.Keeper = service.Locals{Store: s.Store}
+	o.Secrets = s.Secrets
+	o.Logger = s.Logger
+	o.Sample = new(replay.Sample)
 	o.RefreshKeys, o.Spans = s.refreshKeys, s.tracing.Add
 	o.NodeID, o.Now = s.ID, s.Clock.Now
 	if o.Tunnels == nil {

@@ -86,7 +86,11 @@ func (n *Node) markUsed(id string) (problem string) {
 			return "it was restarted"
 		}
 	}
-	if err := n.Disk.SetLocal(usedName, []byte(id)); err != nil {
+	err := n.Disk.SetLocal(usedName, []byte(id))
+	if later, ok := n.Disk.(interface{ AwaitLocals() error }); ok && err == nil { // an agent writes in the background
+		err = later.AwaitLocals()
+	}
+	if err != nil {
 		return fmt.Sprintf("it can't write to its disk: %v", err)
 	}
 	return ""

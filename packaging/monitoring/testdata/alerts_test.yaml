@@ -75,6 +75,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'grapevine_disk_failing{job="good",instance="a"}', values: 0+0x20}
+      - {series: 'grapevine_disk_failing{job="bad",instance="a"}', values: 1+0x20}
+    alert_rule_test:
+      - alertname: GrapevineDiskFailing
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: bad, severity: critical, instance: a}
+            exp_annotations: {summary: The disk of node a fails or hangs.}
+
+  - interval: 1m
+    input_series:
       - {series: 'grapevine_table_quarantined_keys{job="good",instance="a"}', values: 0+0x20}
       - {series: 'grapevine_table_quarantined_keys{job="bad",instance="a"}', values: 1+0x20}
     alert_rule_test:

@@ -34,7 +34,7 @@ func New(n *service.Node) (*purge.Spreader, service.Service) {
 	log, hasHeads := purge.NewLog(apply), false
 	log.UseClock(n.Clock)
 	if n.Peers != nil {
-		link, hasHeads = Link{n.Peers}, log.Keep(n.Store, n.Logger)
+		link, hasHeads = Link{n.Peers}, log.Keep(service.Locals{Store: n.Store}, n.Logger)
 	}
 	Call.Serve(n.Router, func(ctx context.Context, m purge.Message) (purge.Message, error) {
 		if peer.CallerIsReadOnly(ctx) {
