@@ -1,6 +1,7 @@
 package spec_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -222,6 +223,7 @@ func TestDecodeRefusesOtherForms(t *testing.T) {
 }
 
 func TestDecodeLimitsInput(t *testing.T) {
+	tooDeep := json.Unmarshal([]byte(strings.Repeat("[", 100_000)), new(any)) // its text depends on Go's version
 	for _, row := range []struct {
 		name, key, value, want string
 	}{
@@ -238,7 +240,7 @@ func TestDecodeLimitsInput(t *testing.T) {
 			"free JSON deeper than it can be read", "app/x", `{"a":` + strings.Repeat("[", 10_000) + strings.Repeat("]", 10_000) + "}",
 			"JSON that is nested 10001 levels deep; the maximum is 200",
 		},
-		{"deep JSON", "gateway/routes/x", strings.Repeat("[", 100_000) + strings.Repeat("]", 100_000), "not valid JSON: invalid character '[' exceeded max depth"},
+		{"deep JSON", "gateway/routes/x", strings.Repeat("[", 100_000) + strings.Repeat("]", 100_000), "not valid JSON: " + tooDeep.Error()},
 		{"deep JSON annotation", "gateway/routes/x", `{"x-a":` + strings.Repeat("[", 40) + strings.Repeat("]", 40) + "}", "nested deeper than 32 levels"},
 		{"deep YAML", "gateway/routes/x", "a:\n " + strings.Repeat("[", 100_000), "nested deeper than 32 levels"},
 		{"deep YAML list", "gateway/routes/x", "a:\n" + strings.Repeat("- ", 100_000), "nested deeper than 32 levels"},

@@ -93,7 +93,7 @@ func TestResponses(t *testing.T) {
 		{200, "X-Consul-Index=", oneEntry, "no X-Consul-Index"},
 		{200, "", "null", "not a JSON array"},
 		{200, "", "[{}]", "no node or no ID"},
-		{200, "", strings.TrimSuffix(oneEntry, "]"), "EOF"},
+		{200, "", strings.TrimSuffix(oneEntry, "]"), `error: service "shop" in Consul at 127.0.0.1:1: response: `}, // the rest depends on Go's version
 		{200, "", "[" + strings.Repeat(entryAt("192.0.2.1", 80, "passing")+",", 10_001), "more than 10000 instances"},
 		{200, "", "[" + entryAt("shop.test", 80, "passing") + "," + entryAt("gone.test", 81, "critical") + "]", "[n/80 192.0.2.2:80 1 healthy]"},
 		{200, "", "[" + entryAt("gone\n", 80, "passing") + "]", `[] skipped: instance n/80: address "gone\n": no such host;`},

@@ -144,7 +144,7 @@ func TestFollow(t *testing.T) {
 		{"store full in a list", listing(page("1", "", "excess")), "new", "store is full"},
 		{"store full in a watch", watching(change("ADDED", "excess", "2")), "new +a publish", "store is full"},
 		{"null items", []exchange{{request: "list", body: `{"metadata":{"resourceVersion":"1"},"items":null}`}, {request: "watch 1", hold: watchTime}}, "new publish", "503"},
-		{"truncated list", listing(`{"metadata":{"resourceVersion":"1"},"items":[{}`), "new +", "unexpected EOF"},
+		{"truncated list", listing(`{"metadata":{"resourceVersion":"1"},"items":[{}`), "new +", ": unexpected "}, // "EOF", or from Go 1.27 "end of JSON input"
 		{"no items", listing(`{"metadata":{"resourceVersion":"1"}}`), "new", "not a Kubernetes list"},
 		{"no version", listing(`{"items":[]}`), "new", "not a Kubernetes list"},
 		{"web page", listing(`<html>`), "new", "not a Kubernetes list"},
