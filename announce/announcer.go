@@ -30,10 +30,12 @@ type Announcer struct {
 	kick  chan struct{} // capacity 1: a heartbeat is due
 	close func() error  // once
 
-	outage   reach.Outage  // run's own
-	backoff  reach.Backoff // run's own
-	attempts int           // run's own; selects the next agent
-	lostAt   time.Time     // run's own; when the last lease ended
+	outage    reach.Outage  // run's own
+	backoff   reach.Backoff // run's own
+	attempts  int           // run's own; selects the next agent
+	lostAt    time.Time     // run's own; when the last lease ended
+	lastToken string        // run's own; that of the last lease
+	refusal   string        // run's own; the last one that was logged since then
 
 	unready atomic.Bool // set by SetUnready
 
@@ -44,7 +46,7 @@ type Announcer struct {
 	changed  chan struct{} // closed and replaced when lease, trying or draining changes
 	lease    *lease        // nil while there is no connection
 	trying   bool          // an agent may be about to accept it
-	known    bool          // an agent has accepted it once, and gateways may send requests
+	known    bool          // an agent has accepted it and not rejected it since, so gateways may send requests
 	draining bool          // Drain or Close was called
 	drained  bool          // every gateway has confirmed
 	beats    bool          // heartbeats have started
@@ -131,9 +133,9 @@ func (a *Announcer) run(ctx context.Context, l *lease, err error) {
 	defer unbind()
 	for a.life.Err() == nil {
 		if err == nil {
-			err = a.hold(l)
+			err = a.keep(l)
 		}
-		if a.life.Err() != nil || isFinal(err) {
+		if a.life.Err() != nil || a.givesUp(err) {
 			break
 		}
 		a.lost(err)
@@ -168,7 +170,7 @@ func (a *Announcer) finish(err error) {
 	close(a.done)
 }
 
-// isFinal reports whether err ends the announcement, because retrying would not help.
+// isFinal reports whether err ends an announcement without Config.Retry.
 func isFinal(err error) bool {
 	var refused *RefusedError
 	if errors.As(err, &refused) {
@@ -188,7 +190,7 @@ func (a *Announcer) connect(ctx context.Context) (*lease, error) {
 	}
 	it := a.try()
 	it.Address = address
-	l, accepted, err := open(ctx, a.life, a.dial, p, a.config, it)
+	l, accepted, err := a.openWithToken(ctx, p, it)
 	if err != nil {
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -228,6 +230,7 @@ func (a *Announcer) accept(l *lease, e event) {
 		state = Draining
 	}
 	a.mu.Unlock()
+	a.lastToken = l.token
 	a.found(e.InstanceID, l.place)
 	for _, notice := range e.Notices {
 		a.log.Warn("the route is not served as announced", "instance", e.InstanceID, "notice", notice)
@@ -238,20 +241,31 @@ func (a *Announcer) accept(l *lease, e event) {
 	})
 }
 
-// hold handles events from the agent until the connection ends, and returns why it ended.
-func (a *Announcer) hold(l *lease) error {
+// hold handles events from the agent until the connection ends, and returns why it ended. next is nil unless
+// a lease with a new token has replaced it.
+func (a *Announcer) hold(l *lease) (next *renewal, _ error) {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { a.beat(l) })
-	defer func() {
-		l.close()
-		a.mu.Lock()
-		a.lease = nil
-		a.signal()
-		a.mu.Unlock()
-		tasks.Wait()
-		a.lostAt = time.Now()
-		a.backoff.Held(time.Since(l.since))
-	}()
+	if a.config.FindToken != nil {
+		tasks.Go(func() { next = a.watchToken(l) })
+	}
+	err := a.receive(l, &tasks)
+	l.close()
+	tasks.Wait()
+	a.setLease(nil)
+	a.lostAt = time.Now()
+	a.backoff.Held(time.Since(l.since))
+	return next, err
+}
+
+func (a *Announcer) setLease(l *lease) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.lease = l
+	a.signal()
+}
+
+func (a *Announcer) receive(l *lease, tasks *sync.WaitGroup) error {
 	for {
 		e, err := l.next()
 		if err != nil {
@@ -288,7 +302,11 @@ func (a *Announcer) take(e event) error {
 	case "superseded":
 		return fmt.Errorf("announce: %w: %s", ErrSuperseded, e.Reason)
 	case "withdrawn":
-		return fmt.Errorf("announce: %w: %s", ErrWithdrawn, e.Reason)
+		err := fmt.Errorf("announce: %w: %s", ErrWithdrawn, e.Reason)
+		if e.Retry {
+			return retryError{err}
+		}
+		return err
 	case "disconnected":
 		return errors.New("the agent closed the connection: " + e.Reason)
 	case "restarting":

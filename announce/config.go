@@ -83,6 +83,13 @@ type Config struct {
 	// Token authorizes the announcement: a token of the role announce, or one in gateway/config/announce. By default,
 	// no token is needed on the unix socket and on loopback.
 	Token string
+	// FindToken replaces Token if the token can change. It is called before each connection and once a second, and must not
+	// block. With a new token, the instance is announced again without an interruption. The old token stays in use while
+	// the agent refuses the new one.
+	FindToken func() string
+	// Retry makes the Announcer keep trying if a policy withdraws the instance, or if the agent refuses it after Start has
+	// returned, for example because its token has expired. An administrator's removal and ErrSuperseded still end it.
+	Retry bool
 	// Description describes the route for people.
 	Description string
 	// Labels are arbitrary names and values for tools.
@@ -138,6 +145,9 @@ func (c *Config) check() error {
 	}
 	if c.FindAddress != nil && (c.Address != "" || c.Tunnel != nil) {
 		fault("FindAddress", ": can't be combined with Address or Tunnel")
+	}
+	if c.FindToken != nil && c.Token != "" {
+		fault("FindToken", ": can't be combined with Token")
 	}
 	faults = append(faults, c.checkTunnel()...)
 	if c.Weight != nil && *c.Weight < 0 {

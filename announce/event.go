@@ -30,6 +30,9 @@ type event struct {
 	Status Health `json:"status"`
 	Reason string `json:"reason"`
 
+	// withdrawn
+	Retry bool `json:"retry"`
+
 	// conflict, which also has a reason
 	State string `json:"state"`
 

@@ -28,13 +28,19 @@ var (
 	errEnded    = errors.New("the agent ended the connection")
 )
 
-// lease is the connection that keeps an instance announced.
-type lease struct {
+// access is how requests reach one agent.
+type access struct {
 	place  reach.Place
 	client *http.Client
-	token  string    // sent with each request, unless it is empty
-	id     string    // the id that the agent assigned
-	since  time.Time // when it was accepted
+	token  string // sent with each request, unless it is empty
+}
+
+// lease is the connection that keeps an instance announced.
+type lease struct {
+	access
+	address string    // of the instance
+	id      string    // the id that the agent assigned
+	since   time.Time // when it was accepted
 
 	ctx     context.Context // ends with the connection
 	cancel  context.CancelCauseFunc
@@ -46,9 +52,9 @@ type lease struct {
 
 // open sends the announcement, and returns the lease with the agent's first event. ctx can cancel the attempt,
 // and life the lease.
-func open(ctx, life context.Context, d reach.Dial, p reach.Place, c Config, body any) (*lease, event, error) {
-	l := &lease{place: p, client: clientOf(d, p, c), token: c.Token, silence: silence}
-	if c.Tunnel != nil {
+func open(ctx, life context.Context, to access, body announcement) (*lease, event, error) {
+	l := &lease{access: to, address: body.Address, silence: silence}
+	if body.Tunnel {
 		l.silence = tunnelSilence
 	}
 	l.ctx, l.cancel = context.WithCancelCause(life)

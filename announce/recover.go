@@ -55,9 +55,34 @@ func (a *Announcer) pause() bool {
 	}
 }
 
+// givesUp reports whether err ends the announcement.
+func (a *Announcer) givesUp(err error) bool {
+	mayPass := errors.As(err, new(retryError)) || errors.As(err, new(*RefusedError))
+	if mayPass && a.config.Retry {
+		return false
+	}
+	return isFinal(err)
+}
+
+// rejected records a withdrawal or a refusal after which run tries again.
+func (a *Announcer) rejected(err error) {
+	a.mu.Lock()
+	a.known = false // there is nothing to drain
+	a.signal()
+	a.mu.Unlock()
+	if err.Error() != a.refusal {
+		a.refusal = err.Error()
+		a.log.Error("the instance is not announced; trying again", "instance", a.Status().Instance, "err", err)
+	}
+}
+
 // lost records a lost connection or a failed attempt. Only run calls it.
 func (a *Announcer) lost(err error) {
 	suppressed, log := a.outage.Lost()
+	if isFinal(err) {
+		a.rejected(err)
+		return
+	}
 	if !log {
 		return
 	}
@@ -70,7 +95,8 @@ func (a *Announcer) lost(err error) {
 
 // found records an established connection. Only run calls it.
 func (a *Announcer) found(instance string, p reach.Place) {
-	if attempts, log := a.outage.Over(); log {
+	if attempts, log := a.outage.Over(); log || a.refusal != "" {
 		a.log.Info("announced", "instance", instance, "agent", p.String(), "attempts", attempts)
 	}
+	a.refusal = ""
 }

@@ -13,9 +13,13 @@ import (
 // ErrSuperseded means that the same instance id was announced on another connection.
 var ErrSuperseded = errors.New("another connection announced the same instance")
 
-// ErrWithdrawn means that an operator or a policy withdrew the announcement. Announcing it again would have the
-// same result.
+// ErrWithdrawn means that an operator or a policy withdrew the announcement. See Config.Retry.
 var ErrWithdrawn = errors.New("the instance was withdrawn")
+
+// retryError is a withdrawal after which the agent allows further attempts.
+type retryError struct{ error }
+
+func (e retryError) Unwrap() error { return e.error }
 
 // RefusedError means that the agent rejected the announcement.
 type RefusedError struct {

@@ -290,6 +290,22 @@ func TestRefused(t *testing.T) {
 	})
 }
 
+// An example returns when the policy that has withdrawn it is repaired.
+func TestMistakenPolicy(t *testing.T) {
+	t.Parallel()
+	each(t, func(t *testing.T, e example) {
+		agent := announcetest.Start(t)
+		p := run(t, e.command(t, freePort(t)), environment(agent)...)
+		wait(t, agent, "announced", one)
+		agent.Refuse(&announcetest.Problem{Status: 403, Code: "denied", Detail: "still no grant"})
+		agent.Raw("warehouse", `{"event":"withdrawn","reason":"no grant","retry":true}`+"\n")
+		agent.Send("warehouse", "restarting", "this ends the response")
+		testutil.Eventually(t, "it has tried again", func() bool { return strings.Contains(p.output.String(), "still no grant") })
+		agent.Refuse(nil)
+		wait(t, agent, "announced again", one)
+	})
+}
+
 // An example keeps trying while the agent refuses it for a temporary reason.
 func TestTemporaryRefusal(t *testing.T) {
 	t.Parallel()

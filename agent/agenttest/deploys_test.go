@@ -26,7 +26,8 @@ import (
 )
 
 // Each seed plays deploys of the service shop on three nodes, beside maintenances with and without hold, other routes, restarts and joins.
-// deploys_rules_test.go has what must hold after each step. GRAPEVINE_SEED is the first seed.
+// deploys_rules_test.go has what must hold after each step. deploys_faults_test.go plays faults that pass.
+// GRAPEVINE_SEED is the first seed.
 func TestDeploys(t *testing.T) {
 	deployExemptions.Report(t)
 	count := uint64(12)
@@ -45,6 +46,7 @@ func TestDeploys(t *testing.T) {
 				}
 			})
 		})
+		t.Run(fmt.Sprint("faults,seed=", seed), func(t *testing.T) { playPassingFaults(t, seed) })
 	}
 }
 

@@ -78,12 +78,12 @@ func (l *Lease) State() State {
 // Close ends the lease because its connection has ended. The instance is withdrawn immediately, unless another
 // connection has taken it over or the agent is stopping.
 func (l *Lease) Close() {
-	l.withdrawOnce(Ended{EventWithdrawn, "its connection has ended"})
+	l.withdrawOnce(Ended{Event: EventWithdrawn, Reason: "its connection has ended"})
 }
 
 // Withdraw ends the lease at the client's request.
 func (l *Lease) Withdraw() {
-	l.withdrawOnce(Ended{EventWithdrawn, "its client withdrew it"})
+	l.withdrawOnce(Ended{Event: EventWithdrawn, Reason: "its client withdrew it"})
 }
 
 // withdrawOnce withdraws the instance unless the lease has ended.

@@ -91,6 +91,7 @@ type Leases struct {
 	byKey  map[kv.Key]*Lease
 	lists  map[endpoints.Location]*storedList
 	policy *spec.Announce
+	denied map[kv.Key]overrides
 	// tunnels is the number of leases with a tunnel. Each counts as two instances, because it has two keys.
 	tunnels int
 	// changed is the mark of the latest change of any lease.
@@ -105,6 +106,7 @@ type Leases struct {
 func New(o Options) *Leases {
 	o.Most = cmp.Or(o.Most, MaxInstances)
 	l := &Leases{o: o, byID: map[string]*Lease{}, byKey: map[kv.Key]*Lease{}, lists: map[endpoints.Location]*storedList{}}
+	l.denied = map[kv.Key]overrides{}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.receipts = &receipts{l: l}
 	return l
@@ -186,6 +188,7 @@ func (l *Leases) take(a Announcement, token string) (*Lease, error) {
 		reported: initialStatus(a.Instance), operatorDrains: l.operatorDrains(a.Key, sentStart, former),
 	}
 	if former == nil {
+		lease.inheritFromDenied()
 		lease.inheritFromCopy()
 	}
 	lease.draining = drainingBy(a.Instance.Status == statusDraining, lease.operatorDrains)
@@ -198,6 +201,7 @@ func (l *Leases) take(a Announcement, token string) (*Lease, error) {
 		former.end(former.replacedEvent(sentStart))
 		l.releaseEndpoints(&former.announcement)
 	}
+	delete(l.denied, a.Key)
 	l.byID[lease.id], l.byKey[a.Key] = lease, lease
 	if lease.draining != "" {
 		lease.out.put(Draining{EventDraining, lease.draining, "it was draining before this connection"})
@@ -213,9 +217,9 @@ func (l *Leases) take(a Announcement, token string) (*Lease, error) {
 // it has only whole seconds.
 func (l *Lease) replacedEvent(started spec.Time) Ended {
 	if started.Nanosecond() != 0 && started.Equal(l.sentStart.Time) {
-		return Ended{EventDisconnected, "another request of the same process has replaced this connection"}
+		return Ended{Event: EventDisconnected, Reason: "another request of the same process has replaced this connection"}
 	}
-	return Ended{EventSuperseded, "the instance was announced again on another connection"}
+	return Ended{Event: EventSuperseded, Reason: "the instance was announced again on another connection"}
 }
 
 // tooMany converts the store's limit error to a *TooManyError.
@@ -297,7 +301,7 @@ func (l *Leases) SetPolicy(policy *spec.Announce) {
 	l.policy = policy
 	for _, lease := range l.byID {
 		if err := allowed(policy, lease.announcement, lease.token); err != nil {
-			lease.withdraw(Ended{EventWithdrawn, err.Error()})
+			lease.deny(err)
 		}
 	}
 }
@@ -308,7 +312,7 @@ func (l *Leases) Close() {
 	l.mu.Lock()
 	l.closed = true
 	for _, lease := range l.byID {
-		lease.end(Ended{EventRestarting, "the agent is stopping, and keeps the instance for its next start"})
+		lease.end(Ended{Event: EventRestarting, Reason: "the agent is stopping, and keeps the instance for its next start"})
 	}
 	l.mu.Unlock()
 	l.cancel()

@@ -80,7 +80,8 @@ func newReport(problems []Problem) (r report) {
 func (k problemKey) compare(other problemKey) int {
 	a, b := k.subject, other.subject
 	return cmp.Or(cmp.Compare(k.kind, other.kind), cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Destination, b.Destination),
-		cmp.Compare(a.Certificate, b.Certificate), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Route, b.Route), cmp.Compare(a.Host, b.Host))
+		cmp.Compare(a.Certificate, b.Certificate), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Route, b.Route), cmp.Compare(a.Host, b.Host),
+		cmp.Compare(a.Token, b.Token))
 }
 
 // callTimeout is long enough for a full journal on a slow link. Cluster.Call should fail earlier if nothing arrives, because

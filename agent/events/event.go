@@ -28,6 +28,7 @@ const (
 	MaintenanceForgotten Kind = "maintenance.forgotten"
 	DiscoveryFailed      Kind = "discovery.failed"
 	ControllerFailed     Kind = "controller.failed"
+	TokenExpiring        Kind = "token.expiring"
 )
 
 // Kinds of the events that report a verdict on a change. No problem begins or ends with them.
@@ -74,6 +75,7 @@ var problemTypes = map[Kind]problemType{
 	QuorumLost:           {"quorum.restored", "the configuration of %s can't be changed", "the configuration of %s can be changed again", false},
 	CertificateFailed:    {"certificate.recovered", "%s can't be obtained or renewed", "%s no longer fails", false},
 	CertificateExpiring:  {"certificate.replaced", "%s must be replaced", "%s was replaced or removed", false},
+	TokenExpiring:        {"token.unused", "%s must be replaced", "%s no longer keeps a service announced", false},
 	MaintenanceForgotten: {"maintenance.ended", "the maintenance of %s is still on", "the maintenance of %s was ended or replaced", false},
 	ControllerFailed:     {"controller.recovered", "the Kubernetes controller of %s fails", "the Kubernetes controller of %s no longer fails", true},
 	DiscoveryFailed:      {"discovery.recovered", "%s can't discover its instances", "the discovery of %s no longer fails", true},
@@ -112,6 +114,7 @@ type Subject struct {
 	Policy      string `json:"policy,omitempty" doc:"name of the policy with the quota"`
 	Route       string `json:"route,omitempty" since:"4" doc:"id of the route"`
 	Host        string `json:"host,omitempty" since:"5" doc:"host that clients ask for"`
+	Token       string `json:"token,omitempty" since:"7" doc:"name of the API token or client certificate"`
 }
 
 func (s Subject) String() string {
@@ -123,6 +126,8 @@ func (s Subject) String() string {
 		text = "route " + s.Route
 	case s.Host != "":
 		text = "host " + s.Host
+	case s.Token != "":
+		text = "token " + s.Token
 	case s.Policy != "":
 		text = "quota " + s.Policy
 	case s.Change != "":

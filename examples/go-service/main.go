@@ -34,6 +34,7 @@ func main() {
 		PathRemovePrefix: "/warehouse",
 		Address:          *address,
 		Version:          *version,
+		Retry:            true,
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -19,6 +19,7 @@ func main() {
 		Route: "billing",
 		Path:  "/billing/{**rest}",
 		Token: os.Getenv("ANNOUNCE_TOKEN"),
+		Retry: true,
 	})
 	if err != nil {
 		log.Fatal(err)

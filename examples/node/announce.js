@@ -37,8 +37,8 @@ async function textOf(response) {
 class Refused extends Error {}
 
 // announce returns an Announcement, which tries until the agent takes it. onEnd is called with an error if the agent
-// refuses it, withdraws it, or another connection takes its place. token is sent with each request. tls has options of
-// tls.connect for an https agent, such as ca, cert and key.
+// refuses it at first, an administrator removes it, or another connection takes its place. token is sent with each request.
+// tls has options of tls.connect for an https agent, such as ca, cert and key.
 function announce(instance, options = {}) {
   const announcement = new Announcement(instance, options)
   announcement.run()
@@ -48,7 +48,7 @@ function announce(instance, options = {}) {
 class Announcement {
   constructor(instance, { agent = process.env.AGENT_ADDR || 'unix:///run/grapevine/agent.sock', token, tls, onEvent = () => {}, onEnd = () => {} }) {
     const startedAt = new Date().toISOString() // lets the agent recognize a delayed request of this process
-    Object.assign(this, { instance: { startedAt, ...instance }, agent, token, tls, onEvent, onEnd, lease: null, known: false, closed: false })
+    Object.assign(this, { instance: { startedAt, ...instance }, agent, token, tls, onEvent, onEnd, lease: null, known: false, accepted: false, closed: false })
   }
 
   // open begins a request to the agent, on a new connection.
@@ -82,7 +82,9 @@ class Announcement {
     const response = await send(this.request, this.instance)
     if (response.statusCode !== 200) {
       const text = await textOf(response)
-      throw response.statusCode < 500 && response.statusCode !== 429 ? new Refused(text) : new Error(text)
+      if (response.statusCode >= 500 || response.statusCode === 429) throw new Error(text)
+      this.known = false
+      throw this.accepted ? new Error(text) : new Refused(text) // what was allowed once may be allowed again
     }
     let rest = ''
     for await (const chunk of response.setEncoding('utf8')) {
@@ -96,8 +98,10 @@ class Announcement {
     if (event.event === 'accepted') {
       this.instance.instanceId = event.instanceId // the same one after a restart of the agent
       this.lease = event.lease
+      this.accepted = true
     }
     if (event.event !== 'alive') this.onEvent(event)
+    if (event.event === 'withdrawn' && event.retry) return
     if (!this.closed && (event.event === 'superseded' || event.event === 'withdrawn')) {
       throw new Refused(`${event.event}: ${event.reason}`)
     }
@@ -106,7 +110,7 @@ class Announcement {
   // drain resolves when the gateways send no more requests, and have none in progress and no open connection, or after
   // the timeout in ms. The value is the response of the agent.
   async drain(timeout = 5000) {
-    if (!this.known) return { confirmed: 0, of: 0, stragglers: [] } // no agent was ever reached
+    if (!this.known) return { confirmed: 0, of: 0, stragglers: [] } // no agent has the instance
     this.instance.status = 'draining' // in case the agent restarts now
     for (const end = Date.now() + timeout; ; ) {
       try {

@@ -70,6 +70,7 @@ class Announcement:
         self.agent = agent or os.environ.get("AGENT_ADDR", "unix:///run/grapevine/agent.sock")
         self.error = None  # why the announcement ended
         self._known = False  # an agent may have accepted it
+        self._accepted: bool = False
         self._lease = None
         self._stop = threading.Event()
         self._connection = None
@@ -142,7 +143,9 @@ class Announcement:
             if response.status != 200:
                 text = response.read().decode(errors="replace")
                 if response.status < 500 and response.status != 429:
-                    raise Refused(text)
+                    self._known = False
+                    if not self._accepted:  # what was allowed once may be allowed again
+                        raise Refused(text)
                 raise ValueError(text)
             for line in response:
                 self._take(json.loads(line))
@@ -154,7 +157,8 @@ class Announcement:
         if kind == "accepted":
             self.instance["instanceId"] = event["instanceId"]  # the same one after a restart of the agent
             self._lease = event["lease"]
-        if kind in ("superseded", "withdrawn") and not self._stop.is_set():
+            self._accepted = True
+        if kind in ("superseded", "withdrawn") and not event.get("retry") and not self._stop.is_set():
             raise Refused("%s: %s" % (kind, event.get("reason")))
         if kind != "alive":
             log.info("%s", event)

@@ -12,10 +12,20 @@ socket=${AGENT_SOCKET:-/run/grapevine/agent.sock}
 drain=${DRAIN:-5s}
 events=$(mktemp)
 curl=
+accepted=
 
 # lease is the lease of the newest connection, which the agent names in its first line.
 lease() {
 	sed -n 's/.*"event":"accepted".*"lease":"\([^"]*\)".*/\1/p' "$events" | tail -n 1
+}
+
+# is_final says whether the last response rules out another attempt. What was allowed once may be allowed again.
+is_final() {
+	if grep -qE '"event":"(superseded|withdrawn)"' "$events"; then
+		! grep -q '"retry":true' "$events"
+	else
+		[ -z "$accepted" ] && grep -q '"status":4' "$events" && ! grep -q '"status":429' "$events"
+	fi
 }
 
 stop() {
@@ -41,11 +51,13 @@ while :; do
 		http://agent/v1/announce &
 	curl=$!
 	wait "$curl"
-	if grep -qE '"event":"(superseded|withdrawn)"|"status":4' "$events" && ! grep -q '"status":429' "$events"; then
+	[ -z "$(lease)" ] || accepted=yes
+	if is_final; then
 		cat "$events" >&2 # retrying would not help
 		rm -f "$events"
 		exit 1
 	fi
+	grep -E '"event":"withdrawn"|"status":4' "$events" >&2
 	sleep 1 &
 	wait $!
 done

@@ -2,13 +2,14 @@
 package announcecmd
 
 import (
-	"cmp"
 	"fmt"
 	"log/slog"
 	"os"
+	"os/signal"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	urfave "github.com/urfave/cli/v2"
@@ -31,6 +32,7 @@ var Announce = command.Command{
 		"A service that still answers 5s after SIGQUIT is announced again. Under systemd, set KillMode=mixed.\n" +
 		"Without COMMAND, the service is announced until you interrupt the command.\n" +
 		"If the agent can't be reached, the announcement is repeated until it can; the instance keeps its id.\n" +
+		"While COMMAND runs, it is also repeated after a policy or an expired token has ended it. A changed token file takes effect at once.\n" +
 		"The exit code is that of COMMAND, or 128+n after signal n. 125: agent announce failed, for example because the\n" +
 		"announcement was rejected; 126: COMMAND can't be run; 127: COMMAND was not found.\n" +
 		"With --tunnel, the gateways don't connect to the service. Their requests come through connections to the agent, and are\n" +
@@ -94,6 +96,8 @@ type Wrapping struct {
 }
 
 func runAnnounce(p *command.Program, c *urfave.Context) error {
+	// The log's reader may end. The signal is caught, because the command would inherit an ignored one.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	level := slog.LevelInfo
 	if c.Bool("quiet") {
 		level = slog.LevelError
@@ -152,7 +156,8 @@ func ReadWrapping(c *urfave.Context) (w Wrapping, err error) {
 	w.drain, w.waitTimeout, w.timeout = f.duration("drain"), f.duration("wait-timeout"), f.duration("timeout")
 	w.stopTimeout = f.duration("stop-timeout")
 	w.notify = c.Bool("notify")
-	w.Config.Token = f.token()
+	w.Config.FindToken = f.token()
+	w.Config.Retry = len(w.command) > 0 // without a command it exits, which a supervisor notices
 	if f.given("docker-network") {
 		f.problem("--docker-network: needs --docker")
 	}
@@ -267,8 +272,6 @@ func (f *announceFlags) file(flag string) string {
 	}
 	return secrettext.Of(data)
 }
-
-func (f *announceFlags) token() string { return cmp.Or(f.file("token-file"), f.file("api-token-file")) }
 
 // address sets the address of the service from the flag that contains it, or else from the file.
 func (f *announceFlags) address(w *Wrapping) {

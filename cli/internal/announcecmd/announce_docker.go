@@ -46,7 +46,7 @@ func DockerConfig(c *urfave.Context) (docker.Config, error) {
 		return docker.Config{}, err
 	}
 	agent := Wrapping{timeout: f.duration("timeout"), Config: announce.Config{
-		Agent: c.String("addr"), TLS: secure, Token: f.token(), Region: c.String("region"), Drain: f.duration("drain"),
+		Agent: c.String("addr"), TLS: secure, FindToken: f.token(), Region: c.String("region"), Drain: f.duration("drain"),
 	}}
 	return docker.Config{
 		Engine: os.Getenv("DOCKER_HOST"), Network: c.String("docker-network"), Host: agent.hostOfAgent, Announce: agent.Config,

@@ -121,9 +121,13 @@ func (w *Wrapping) hostOfAgent(ctx context.Context) (string, error) {
 	client := command.NewClient(place, w.timeout)
 	defer client.HTTP.CloseIdleConnections()
 	client.HTTP.Transport.(*http.Transport).TLSClientConfig = w.Config.TLS
-	_, isForAPI := access.NameIn(w.Config.Token)
+	var token string
+	if w.Config.FindToken != nil {
+		token = w.Config.FindToken()
+	}
+	_, isForAPI := access.NameIn(token)
 	if isForAPI { // the token of a grant is accepted only for announcements
-		client.Token = w.Config.Token
+		client.Token = token
 	}
 	if err := client.Fetch(ctx, command.Request{Endpoint: endpoint.ListMembers}, &list); err != nil {
 		return "", err

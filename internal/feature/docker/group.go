@@ -63,6 +63,7 @@ func (g *group) start(live context.Context, route settings, shared announce.Conf
 	config.Agent = shared.Agent
 	config.TLS = shared.TLS
 	config.Token = shared.Token
+	config.FindToken = shared.FindToken
 	config.Logger = g.log
 	config.Drain = -1 // Close must not drain a container that has died
 	pending, accepted := context.WithCancel(g.whole)

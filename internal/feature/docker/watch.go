@@ -42,7 +42,7 @@ type Config struct {
 	// Host returns the address at which other nodes reach published ports of this host. If there are no other nodes, it
 	// returns a loopback address.
 	Host func(context.Context) (string, error)
-	// Announce contains the settings that all announcements share: Agent, TLS, Token, Region, Drain and Logger.
+	// Announce contains the settings that all announcements share: Agent, TLS, Token, FindToken, Region, Drain and Logger.
 	Announce announce.Config
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/agent/access"
+	"grapevine/agent/events"
 	"grapevine/gateway/certs"
 	"grapevine/internal/base/escape"
 	"grapevine/internal/base/finding"
@@ -36,12 +37,20 @@ func (a *Announcers) Add(token *access.Token, service string) (end func()) {
 	return func() { a.uses.Delete(u) }
 }
 
-// Service returns the alarms and the metric.
+// Service returns the alarms, their events and the metric.
 func (a *Announcers) Service(n *service.Node) service.Service {
 	alarms := func() finding.Alarms { return a.alarms(n.Clock.Now()) }
 	gauge := service.Gauge("grapevine_expiring_tokens", "Tokens and client certificates that keep services announced to this node, and expire soon. `agent status` names them.",
 		func() float64 { return float64(len(alarms())) })
-	return service.Service{Alarms: alarms, Metrics: []prometheus.Collector{gauge}}
+	problems := func() []events.Problem { return problemsOf(alarms()) }
+	return service.Service{Alarms: alarms, Problems: problems, Metrics: []prometheus.Collector{gauge}}
+}
+
+func problemsOf(alarms finding.Alarms) (problems []events.Problem) {
+	for _, alarm := range alarms {
+		problems = append(problems, events.Problem{Kind: events.TokenExpiring, Subject: events.Subject{Token: alarm.Subject}, Reason: alarm.Text})
+	}
+	return problems
 }
 
 func (a *Announcers) alarms(now time.Time) (alarms finding.Alarms) {

@@ -20,6 +20,9 @@ func TestWarningIsInProportionToTheLifetime(t *testing.T) {
 		end := a.Add(token, "shop")
 		early, due := a.alarms(expires.Add(-before-time.Second)), a.alarms(expires.Add(-before))
 		end()
+		if got := problemsOf(due); len(got) != 1 || got[0].Subject.String() != "token ci" {
+			t.Errorf("lifetime %s: events for %v", life, got)
+		}
 		if unused := a.alarms(expires); len(early) != 0 || len(due) != 1 || len(unused) != 0 {
 			t.Errorf("lifetime %s: early %v, due %v, unused %v", life, early, due, unused)
 		}
