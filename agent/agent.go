@@ -92,11 +92,13 @@ type Agent struct {
 
 	// reloading is held during a reload of the static files. It guards announced, and file, the static configuration in use.
 	reloading sync.Mutex
-	reloaded  chan struct{} // has a value after a reload, see giveBack
-	announced bool          // the node has reported to systemd that it has started
-	file      *spec.File
-	reload    atomic.Pointer[api.Reload]
-	lastGood  atomic.Pointer[api.LastGood] // nil unless the last good configuration is served
+	// lastGoodSaved is closed when the latest saveLastGood has written its file. reloading guards it.
+	lastGoodSaved chan struct{}
+	reloaded      chan struct{} // has a value after a reload, see giveBack
+	announced     bool          // the node has reported to systemd that it has started
+	file          *spec.File
+	reload        atomic.Pointer[api.Reload]
+	lastGood      atomic.Pointer[api.LastGood] // nil unless the last good configuration is served
 
 	alarmStarts finding.Starts
 	draining    atomic.Bool

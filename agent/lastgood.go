@@ -10,6 +10,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/diskwatch"
 	"grapevine/internal/base/fsync"
 )
 
@@ -27,8 +28,21 @@ func (a *Agent) saveLastGood(file *spec.File) {
 	if !a.keepsLastGood() || file.SaysNothing() {
 		return
 	}
-	if err := fsync.WriteFile(a.dir.file(lastGoodFile), file.Encode()); err != nil {
-		a.logger.Error("the configuration can't be saved for --keep-last-good", "err", err)
+	previous, done := a.lastGoodSaved, make(chan struct{})
+	a.lastGoodSaved = done
+	go func() { // ends when the disk responds
+		defer close(done)
+		if previous != nil {
+			<-previous
+		}
+		if err := fsync.WriteFile(a.dir.file(lastGoodFile), file.Encode()); err != nil {
+			a.logger.Error("the configuration can't be saved for --keep-last-good", "err", err)
+		}
+	}()
+	select {
+	case <-done:
+	case <-time.After(diskwatch.HangAfter): // further reloads must not wait for the disk
+		a.logger.Warn("the configuration is not saved for --keep-last-good yet", "err", diskwatch.ErrHangs)
 	}
 }
 
