@@ -10,8 +10,10 @@ import (
 
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/dirgate"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/effects"
 	"grapevine/kv"
 )
 
@@ -100,6 +102,10 @@ func (a *Agent) certificateProblems() []certs.Problem {
 // certificateAlarms returns the problems with certificates from files and keys that an operator must solve.
 func (a *Agent) certificateAlarms() (alarms finding.Alarms) {
 	for _, p := range a.certificateProblems() {
+		if p.Text == dirgate.ErrHangs.Error() {
+			alarms.Add("directory_hangs", effects.HangRemedy, "certificates in %s; the previous ones stay in use", p).Subject = p.Path
+			continue
+		}
 		f := alarms.Add("certificate_file", "", "certificate file %s", p)
 		f.Subject = p.Path
 		if a.certificates.Lacks() {

@@ -7,6 +7,7 @@ import (
 	"grapevine/agent/stats"
 	"grapevine/gateway"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/feature/effects"
 )
 
 func (a *Agent) nodeReport() stats.NodeReport {
@@ -66,7 +67,7 @@ func tableAlarms(t *gateway.Table) (alarms finding.Alarms) {
 	for _, fault := range t.Faults() {
 		alarms.Add("key_quarantined", "", "%v", fault).Subject = fault.Key
 	}
-	return alarms
+	return append(alarms, effects.HangingFiles(t.ChangeSince(t).After)...)
 }
 
 // earliestExpiry returns when the first of the node's certificates expires, or the zero time if it has none.

@@ -65,6 +65,7 @@ func (t *Table) answerProbe(x *exchange.Exchange, kind probe) {
 	case kind == probeLive:
 		x.Respond(200, "application/json", []byte("{\"status\":\"alive\"}\n"))
 	case wantsDetails(&x.Request):
+		exchange.WillBlock(x.Context()) // for the states of directories
 		answerDetails(x, t.gateway.details(t))
 	default:
 		t.answerReady(x)

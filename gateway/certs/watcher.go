@@ -1,12 +1,12 @@
 package certs
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"io/fs"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"grapevine/internal/base/dirgate"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/xslices"
 )
@@ -28,7 +29,8 @@ type Watcher struct {
 	store  *Store
 	logger *slog.Logger
 
-	lacks atomic.Bool // see Lacks
+	lacks    atomic.Bool               // see Lacks
+	problems atomic.Pointer[[]Problem] // see Problems
 
 	mu     sync.Mutex // guards the fields below
 	places []*place
@@ -49,6 +51,8 @@ type place struct {
 	announced map[*Certificate]bool // the certificates that are in the log
 	missing   bool                  // a file did not exist when it was last read
 	once      bool                  // a file is a pipe, which can't be read again
+	pending   *reading              // the reading that hangs, or nil
+	timeout   time.Duration         // for the next reading; 0 before the first
 }
 
 // NewWatcher returns a Watcher without locations.
@@ -142,6 +146,8 @@ func (w *Watcher) check() {
 	}
 	if changed {
 		w.publish()
+	} else {
+		w.publishProblems()
 	}
 }
 
@@ -157,6 +163,7 @@ func (w *Watcher) publish() {
 		return !slices.ContainsFunc(w.places, func(p *place) bool { return p.misses(path) })
 	})
 	w.complete = w.complete || !lacks && len(w.lost) == 0
+	w.publishProblems()
 	w.lacks.Store(!w.complete)
 	files := slices.Clone(w.lost)
 	for _, c := range all {
@@ -187,17 +194,26 @@ func (w *Watcher) Remember(before []string, save func(files []string)) {
 // certificate, or a directory has lost certificates of the previous run. It never blocks.
 func (w *Watcher) Lacks() bool { return w.lacks.Load() }
 
-// Problems returns the current problems of all locations.
+// Problems returns the current problems of all locations. It never blocks.
 func (w *Watcher) Problems() (problems []Problem) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	if published := w.problems.Load(); published != nil {
+		return slices.Clone(*published)
+	}
+	return nil
+}
+
+func (w *Watcher) publishProblems() {
+	var problems []Problem
 	for _, p := range w.places {
+		if p.pending != nil {
+			problems = append(problems, Problem{cmp.Or(p.Directory, p.Cert), dirgate.ErrHangs.Error()})
+		}
 		problems = append(problems, p.problems...)
 		if len(p.problems) == 0 && slices.ContainsFunc(w.lost, p.misses) {
 			problems = append(problems, Problem{p.Directory, "has lost its certificates; restore them, or remove the directory from the settings"})
 		}
 	}
-	return problems
+	w.problems.Store(&problems)
 }
 
 // refresh reads the files, and reports whether they have changed.
@@ -205,17 +221,14 @@ func (p *place) refresh() bool {
 	if p.once {
 		return false
 	}
-	if p.missing && p.Directory == "" && p.Key == "" { // a path that was missing at the start may turn out to be a directory
-		if info, err := os.Stat(p.Cert); err == nil && info.IsDir() {
-			p.Directory, p.Cert = p.Cert, ""
-		}
+	r := p.readInTime()
+	if r == nil {
+		return false
 	}
-	files := p.read()
+	p.Location, p.password = r.location, r.password
+	files := r.files
 	p.missing = slices.ContainsFunc(files, func(f file) bool { return errors.Is(f.err, fs.ErrNotExist) })
 	p.once = slices.ContainsFunc(files, func(f file) bool { return f.pipe })
-	if p.PasswordFile != "" && !p.password.pipe {
-		p.password = readFile(p.PasswordFile)
-	}
 	sum := fingerprint(append(slices.Clip(files), p.password))
 	if sum == p.sum && !slices.ContainsFunc(p.changes, time.Now().After) {
 		return false

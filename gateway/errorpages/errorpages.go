@@ -4,6 +4,7 @@ package errorpages
 
 import (
 	"bytes"
+	"cmp"
 	"html"
 	"io"
 	"log/slog"
@@ -16,6 +17,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/files"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/dirgate"
 )
 
 // Pages contains the error pages of a route, or of all routes. A nil Pages replaces nothing.
@@ -30,6 +32,7 @@ type Pages struct {
 type page struct {
 	html string         // the page itself; "": the page is in file
 	file files.Location // file with the page; the gateway reads it for each error, so that changes need no reload
+	gate *dirgate.Gate  // of file
 	// missing is set while the file can't be read, so that this is logged only once.
 	missing atomic.Bool
 }
@@ -44,6 +47,7 @@ func New(s *spec.ErrorPages, locate func(path string) files.Location, logger *sl
 		p.pages[status] = &page{html: source.HTML}
 		if source.HTML == "" {
 			p.pages[status].file = locate(source.File)
+			p.pages[status].gate = dirgate.For(source.File)
 		}
 	}
 	return p
@@ -68,6 +72,9 @@ func (p *Pages) respond(x *exchange.Exchange) {
 	if !p.isFor(&x.Request) {
 		x.Response.Fields.AddVary("Accept")
 		return
+	}
+	if page.html == "" {
+		exchange.WillBlock(x.Context())
 	}
 	text, err := page.read()
 	if err != nil { // the client gets the original error response
@@ -148,11 +155,18 @@ func (p *page) read() (string, error) {
 	if p.html != "" {
 		return p.html, nil
 	}
-	text, err := p.file.Read()
-	if err != nil {
+	type result struct {
+		text string
+		err  error
+	}
+	read, err := dirgate.Do(p.gate, func() result {
+		text, err := p.file.Read()
+		return result{text, err}
+	})
+	if err = cmp.Or(err, read.err); err != nil {
 		return "", err
 	}
-	return spec.Text([]byte(text))
+	return spec.Text([]byte(read.text))
 }
 
 // Lint returns a fault for each page that can't be read on this node. The field of a fault is relative to the field

@@ -162,9 +162,9 @@ func (f *Files) respond(x *exchange.Exchange, c content) {
 		return
 	}
 	parts, all := requestedRanges(conditions, v, size)
-	c.send(x, parts, all, kind.text)
+	c.send(x, f.gate, parts, all, kind.text)
 	if x.DryRun != nil && r.Body != nil { // nothing finishes a dry run
-		r.Body.Close()
+		c.file.Close()
 		r.Body = nil
 	}
 }

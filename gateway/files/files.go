@@ -17,13 +17,15 @@ import (
 	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/dirgate"
 )
 
 // Files serves the files of a route.
 type Files struct {
 	at     Location
-	single bool // the field at is a single file, and not a directory
-	remove int  // number of path segments before the name of the file
+	gate   *dirgate.Gate // of at
+	single bool          // the field at is a single file, and not a directory
+	remove int           // number of path segments before the name of the file
 
 	index, fallback string
 	apiPrefixes     []spec.Prefix
@@ -65,6 +67,7 @@ func newFiles(r *spec.Route, s *spec.Static, locate func(path string) Location) 
 		cacheControl: []byte(cmp.Or(s.CacheControl, noCache)), precompressed: s.Precompressed == nil || *s.Precompressed,
 		pageControl: []byte(cmp.Or(s.PageCacheControl, forPages(s.CacheControl))), fallbackForAll: s.FallbackForAll, pageViewsFirst: s.PageViewsFirst,
 	}
+	f.gate = dirgate.For(f.at.Path)
 	if s.NoIndex {
 		f.index = ""
 	}
@@ -108,6 +111,10 @@ func (f *Files) Serve(x *exchange.Exchange) {
 		x.Fail(errcode.MethodNotAllowed.Problem("Files accept only GET and HEAD.", exchange.Field{Name: []byte("Allow"), Value: []byte("GET, HEAD")}))
 		return
 	}
+	if !f.enter(x) {
+		return
+	}
+	defer f.gate.Leave()
 	if found, ok := f.recall(x, target); ok {
 		f.respond(x, found)
 		return
@@ -123,6 +130,15 @@ func (f *Files) Serve(x *exchange.Exchange) {
 		return
 	}
 	f.serveBelow(x, target)
+}
+
+// enter begins an operation on the files, or responds with an error.
+func (f *Files) enter(x *exchange.Exchange) bool {
+	err := f.gate.Enter(x.Context())
+	if err != nil {
+		fail(x, err)
+	}
+	return err == nil
 }
 
 // serveBelow responds with a file below the directory.

@@ -39,6 +39,10 @@ func (f *Files) Has(x *exchange.Exchange, target []byte) bool {
 		return false
 	}
 	exchange.WillBlock(x.Context())
+	if f.gate.Enter(x.Context()) != nil {
+		return true
+	}
+	defer f.gate.Leave()
 	target, _, _ = bytes.Cut(target, []byte("?"))
 	opened, err := f.open(target)
 	if err == nil {

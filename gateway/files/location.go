@@ -1,6 +1,7 @@
 package files
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"grapevine/internal/base/dirgate"
 )
 
 // Location is the place of a file or directory on this node. The gateway opens it for each request. So the file or
@@ -146,7 +149,10 @@ func Reason(path string, err error) string {
 // isTrouble reports whether err is a problem of the node that may be temporary, such as too many open files. After any
 // other error, the gateway responds as if the file did not exist.
 func isTrouble(err error) bool {
-	for _, trouble := range []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EIO, syscall.ESTALE} {
+	for _, trouble := range []error{
+		syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EIO, syscall.ESTALE,
+		dirgate.ErrHangs, context.Canceled, context.DeadlineExceeded, // from dirgate.Gate.Enter
+	} {
 		if errors.Is(err, trouble) {
 			return true
 		}

@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/dirgate"
 )
 
 // Named sends the files that the responses of a route's backend name.
@@ -33,6 +34,7 @@ func NewNamed(s *spec.SendFile, locate func(path string) Location) *Named {
 	n := &Named{header: s.HeaderName()}
 	for _, prefix := range slices.Backward(slices.Sorted(maps.Keys(s.Directories))) {
 		f := &Files{at: locate(s.Directories[prefix]), remove: len(spec.Path(prefix).Template().Segments), cacheControl: []byte(noCache)}
+		f.gate = dirgate.For(f.at.Path)
 		n.directories = append(n.directories, namedDirectory{f, prefix})
 	}
 	return n
@@ -110,12 +112,23 @@ func (n *Named) replace(x *exchange.Exchange, trusted func(*exchange.Exchange) b
 		}
 	}
 	exchange.WillBlock(x.Context())
-	f, found, err := n.find(target)
+	f, path, err := n.directoryOf(target)
 	if err != nil {
 		fail(x, err)
 		return
 	}
-	found.mediaType = string(r.Fields.Get("Content-Type"))
+	mediaType := string(r.Fields.Get("Content-Type"))
+	x.DropResponse() // the backend doesn't wait for the directory
+	if !f.enter(x) {
+		return
+	}
+	defer f.gate.Leave()
+	found, err := f.openNamed(path)
+	if err != nil {
+		fail(x, err)
+		return
+	}
+	found.mediaType = mediaType
 	f.respond(x, found)
 	if x.Reason != "" {
 		return
@@ -126,24 +139,27 @@ func (n *Named) replace(x *exchange.Exchange, trusted func(*exchange.Exchange) b
 	r.Fields = append(r.Fields, kept...)
 }
 
-// find opens the file for the value of the header.
-func (n *Named) find(target []byte) (_ *Files, found content, err error) {
+// directoryOf returns the directory for the value of the header, and its canonical path.
+func (n *Named) directoryOf(target []byte) (*Files, []byte, error) {
 	target, _, _ = bytes.Cut(target, []byte("?"))
 	path, err := routing.Canonical(target)
 	i := slices.IndexFunc(n.directories, func(d namedDirectory) bool {
 		return bytes.HasPrefix(path.Canonical, []byte(strings.TrimSuffix(string(d.prefix), "/")+"/"))
 	})
 	if i < 0 || path.Marks&routing.DotSegment != 0 {
-		return nil, found, cmp.Or(err, errNotNamed)
+		return nil, nil, cmp.Or(err, errNotNamed)
 	}
-	f := n.directories[i].Files
+	return n.directories[i].Files, path.Canonical, nil
+}
+
+func (f *Files) openNamed(path []byte) (found content, err error) {
 	root, err := f.at.directory()
 	if err != nil {
-		return nil, found, err
+		return found, err
 	}
 	defer root.Close()
-	found, _, err = f.find(root, path.Canonical)
-	return f, found, err
+	found, _, err = f.find(root, path)
+	return found, err
 }
 
 var (

@@ -10,12 +10,13 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
+	"grapevine/internal/base/dirgate"
 )
 
 // send responds with the whole file, one range, or several ranges.
-func (c *content) send(x *exchange.Exchange, parts []part, all bool, mediaType string) {
+func (c *content) send(x *exchange.Exchange, gate *dirgate.Gate, parts []part, all bool, mediaType string) {
 	r, size := &x.Response, c.file.info.Size()
-	b := &body{file: c.file, left: size}
+	b := &body{Gate: gate, file: c.file, left: size}
 	switch {
 	case all:
 	case len(parts) == 0:
@@ -67,6 +68,7 @@ var errChanged = errors.New("the file changed while it was sent")
 // body reads a file, or parts of it. If the file changes while it is sent, Read returns an error instead of the last
 // bytes. The client then notices that the response is incomplete.
 type body struct {
+	*dirgate.Gate
 	file  *file
 	left  int64
 	parts io.Reader // reads several ranges; nil: Read reads the next bytes of file
@@ -77,6 +79,8 @@ func (b *body) Read(p []byte) (n int, err error) {
 	if b.left == 0 {
 		return 0, io.EOF
 	}
+	b.Await()
+	defer b.Leave()
 	p = p[:min(int64(len(p)), b.left)]
 	if b.parts != nil {
 		n, err = b.parts.Read(p)
@@ -96,7 +100,11 @@ func (b *body) Read(p []byte) (n int, err error) {
 }
 
 // Close implements io.Closer.
-func (b *body) Close() error { return b.file.Close() }
+func (b *body) Close() error {
+	b.Await()
+	defer b.Leave()
+	return b.file.Close()
+}
 
 // lastBytes is the number of bytes at the end of a file that are always read with Read, even if the kernel copies all
 // bytes before them. The reason is that only Read detects whether the file has changed.

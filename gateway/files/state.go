@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/dirgate"
 )
 
 // State describes whether the files of a route can be served. It contains no paths, because every client can see it.
@@ -14,11 +15,19 @@ type State struct {
 	DirectoryExists bool   `json:"directoryExists"`
 	IndexExists     bool   `json:"indexExists"`
 	Ready           bool   `json:"ready"`
-	State           string `json:"state"` // ready, directory_missing, index_missing or file_missing
+	State           string `json:"state"` // ready, directory_missing, index_missing, file_missing or not_responding
 }
 
 // State reads the state from the disk. A directory needs no index, unless the route has a fallback.
 func (f *Files) State() State {
+	s, err := dirgate.Do(f.gate, f.readState)
+	if err != nil {
+		return State{Configured: true, State: "not_responding"}
+	}
+	return s
+}
+
+func (f *Files) readState() State {
 	s := State{Configured: true, State: "ready"}
 	if f.single {
 		opened, err := f.at.open()
@@ -46,6 +55,17 @@ func (f *Files) State() State {
 // Lint returns a fault if the directory, the single file or the fallback page can't be opened on this node. The fault
 // names the field of spec.Static that contains the path. Otherwise, Lint returns nil.
 func (f *Files) Lint() *spec.Fault {
+	fault, err := dirgate.Do(f.gate, f.lint)
+	switch {
+	case err == nil:
+		return fault
+	case f.single:
+		return &spec.Fault{Field: "file", Value: f.at.Path, Problem: err.Error()}
+	}
+	return &spec.Fault{Field: "directory", Value: f.at.Path, Problem: err.Error()}
+}
+
+func (f *Files) lint() *spec.Fault {
 	if f.single {
 		opened, err := f.at.open()
 		if err != nil {

@@ -33,6 +33,7 @@ type movable interface {
 // of bytes to copy from its current position. If file is nil, the body must be read with Read instead. After
 // copying, EndFile must be called with the number of copied bytes.
 type storedFile interface {
+	socket.FileGate
 	BeginFile() (file *os.File, left int64)
 	EndFile(n int64)
 }
@@ -77,7 +78,7 @@ func (t *requestState) splice(left int64) (n int64, err error) {
 		}
 	case storedFile:
 		if from, comes := body.BeginFile(); from != nil {
-			n, err = t.move(min(left, comes), func(most int64) (int64, error) { return socket.SendFile(t.c.raw, from, most) })
+			n, err = t.move(min(left, comes), func(most int64) (int64, error) { return socket.SendFile(t.c.raw, from, body, most) })
 			body.EndFile(n)
 		}
 	}

@@ -135,7 +135,7 @@ func splice(from, to int, most int64) (int64, error) {
 }
 
 // SendFile is like Splice for a file, from its current position.
-func SendFile(to syscall.RawConn, from *os.File, most int64) (written int64, err error) {
+func SendFile(to syscall.RawConn, from *os.File, gate FileGate, most int64) (written int64, err error) {
 	source, err := from.SyscallConn()
 	if err != nil {
 		return 0, err
@@ -143,6 +143,8 @@ func SendFile(to syscall.RawConn, from *os.File, most int64) (written int64, err
 	closedErr := source.Control(func(file uintptr) {
 		for n := int64(1); written < most && n > 0; written += n {
 			n, err = retry(to.Write, "sendfile", func(fd int) (int64, error) {
+				gate.Await()
+				defer gate.Leave()
 				n, err := unix.Sendfile(fd, int(file), nil, int(min(most-written, 1<<30)))
 				return int64(n), err
 			})

@@ -89,7 +89,7 @@ func Splice(_, _ syscall.RawConn, _ int64) (int64, error) { return 0, ErrNoCopy 
 func Forward(_, _ syscall.RawConn, _ []byte, _, _ int) (taken int, unsent []byte) { return 0, nil }
 
 // SendFile returns ErrNoCopy.
-func SendFile(syscall.RawConn, *os.File, int64) (int64, error) { return 0, ErrNoCopy }
+func SendFile(syscall.RawConn, *os.File, FileGate, int64) (int64, error) { return 0, ErrNoCopy }
 
 // StopDeferring returns a time in the past, because no connections are deferred.
 func StopDeferring(net.Listener) time.Time { return time.Time{} }

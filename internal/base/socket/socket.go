@@ -103,3 +103,9 @@ func duplicate(l net.Listener) (file *os.File, err error) {
 	})
 	return file, errors.Join(closedErr, os.NewSyscallError("fcntl", err))
 }
+
+// FileGate surrounds each system call of SendFile, but not its waits for the receiver.
+type FileGate interface {
+	Await()
+	Leave()
+}

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"grapevine/internal/base/dirgate"
 )
 
 func must[T any](v T, err error) T {
@@ -234,7 +236,7 @@ func TestKernelCopies(t *testing.T) {
 			from := must(os.Open(name))
 			defer from.Close()
 			must(from.Seek(int64(len("skipped")), io.SeekStart))
-			return SendFile(to, from, most)
+			return SendFile(to, from, dirgate.For(from.Name()), most)
 		},
 	}
 	for name, kernelCopy := range sources {

@@ -7,6 +7,7 @@ import (
 	"grapevine/gateway/files"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/dirgate"
 )
 
 // lintFiles finds the directories and files of a route that can't be opened.
@@ -31,6 +32,9 @@ func (s *linter) lintFiles(r *plan.Route) {
 // prefix for the name of the field, such as "errorPages.". The problem mentions this node, because the file may exist
 // on other nodes.
 func (s *linter) onThisNode(above string, f spec.Fault, consequence string) {
+	if f.Problem == dirgate.ErrHangs.Error() {
+		consequence = "the files are unavailable"
+	}
 	s.report(above+f.Field, f.Value, f.Problem+" ("+consequence+" on this node)")
 }
 

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/dirgate"
 	"grapevine/internal/base/fsync"
 )
 
@@ -110,7 +111,11 @@ func (q *Quotas) save(path string) (size int, err error) {
 	return len(data), err
 }
 
+// exists also returns true while the disk hangs.
 func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
+	found, err := dirgate.Do(dirgate.For(path), func() bool {
+		_, err := os.Stat(path)
+		return err == nil
+	})
+	return found || err != nil
 }
