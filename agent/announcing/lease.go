@@ -78,7 +78,20 @@ func (l *Lease) State() State {
 // Close ends the lease because its connection has ended. The instance is withdrawn immediately, unless another
 // connection has taken it over or the agent is stopping.
 func (l *Lease) Close() {
-	l.withdrawOnce(Ended{Event: EventWithdrawn, Reason: "its connection has ended"})
+	l.lose(Ended{Event: EventWithdrawn, Reason: "its connection has ended"})
+}
+
+// lose is withdrawOnce for a process that may still run, for example with an expired token.
+func (l *Lease) lose(last Ended) {
+	l.leases.mu.Lock()
+	defer l.leases.mu.Unlock()
+	if l.ended {
+		return
+	}
+	if !l.sentStart.IsZero() { // otherwise a restarted service would look like the same process
+		l.keepOverrides()
+	}
+	l.withdraw(last)
 }
 
 // Withdraw ends the lease at the client's request.

@@ -14,6 +14,7 @@ import (
 	"grapevine/agent/tunnel"
 	"grapevine/gateway/endpoints"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/cache"
 	"grapevine/internal/feature/copies"
 	"grapevine/kv"
 )
@@ -91,7 +92,8 @@ type Leases struct {
 	byKey  map[kv.Key]*Lease
 	lists  map[endpoints.Location]*storedList
 	policy *spec.Announce
-	denied map[kv.Key]overrides
+	// overrides are those of lost leases, see keepOverrides.
+	overrides cache.Cache[kv.Key, overrides]
 	// tunnels is the number of leases with a tunnel. Each counts as two instances, because it has two keys.
 	tunnels int
 	// changed is the mark of the latest change of any lease.
@@ -106,7 +108,7 @@ type Leases struct {
 func New(o Options) *Leases {
 	o.Most = cmp.Or(o.Most, MaxInstances)
 	l := &Leases{o: o, byID: map[string]*Lease{}, byKey: map[kv.Key]*Lease{}, lists: map[endpoints.Location]*storedList{}}
-	l.denied = map[kv.Key]overrides{}
+	l.overrides.Capacity = o.Most
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.receipts = &receipts{l: l}
 	return l
@@ -188,7 +190,7 @@ func (l *Leases) take(a Announcement, token string) (*Lease, error) {
 		reported: initialStatus(a.Instance), operatorDrains: l.operatorDrains(a.Key, sentStart, former),
 	}
 	if former == nil {
-		lease.inheritFromDenied()
+		lease.inheritOverrides()
 		lease.inheritFromCopy()
 	}
 	lease.draining = drainingBy(a.Instance.Status == statusDraining, lease.operatorDrains)
@@ -201,7 +203,7 @@ func (l *Leases) take(a Announcement, token string) (*Lease, error) {
 		former.end(former.replacedEvent(sentStart))
 		l.releaseEndpoints(&former.announcement)
 	}
-	delete(l.denied, a.Key)
+	l.overrides.Delete(a.Key)
 	l.byID[lease.id], l.byKey[a.Key] = lease, lease
 	if lease.draining != "" {
 		lease.out.put(Draining{EventDraining, lease.draining, "it was draining before this connection"})

@@ -65,5 +65,5 @@ func (l tunnelLease) ask(event Dial) (cancel func()) {
 }
 
 func (l tunnelLease) Lose(reason string) {
-	l.withdrawOnce(Ended{Event: EventDisconnected, Reason: reason})
+	l.lose(Ended{Event: EventDisconnected, Reason: reason})
 }

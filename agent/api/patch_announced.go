@@ -35,11 +35,17 @@ func (a *API) mergeBase(c *operation.Call, key kv.Key, view kv.View, merge func(
 	if problem := effects.CopyProblem(p, r); problem != "" {
 		return entry, nil, notCopied(key, value, problem)
 	}
+	entry = kv.Entry{Key: key, Value: value}
+	if merged, err := merge(entry); err == nil && setsTokenRules(merged.Value.(*spec.Route)) && p.OpensService(nil, r) {
+		return entry, nil, notCopied(key, value, "auth, requireAuth and allowAnonymous would replace the announced access rules")
+	}
 	if err := a.checkCopyElsewhere(c, view, key, value); err != nil {
 		return entry, nil, err
 	}
-	return kv.Entry{Key: key, Value: value}, []spec.Fault{{Key: string(key), Problem: copiedNotice}}, nil
+	return entry, []spec.Fault{{Key: string(key), Problem: copiedNotice}}, nil
 }
+
+func setsTokenRules(r *spec.Route) bool { return r.Auth != nil || r.RequireAuth || r.AllowAnonymous }
 
 // checkCopyElsewhere returns an error if the copy of an announced route may escape a restriction in other nodes' files.
 func (a *API) checkCopyElsewhere(c *operation.Call, view kv.View, key kv.Key, value []byte) error {

@@ -42,6 +42,7 @@ func wantText(t *testing.T, r reply, text string) {
 func TestMergeCopiesAnnouncedRouteWithoutAccessRules(t *testing.T) {
 	n := startWithShop(t)
 	problem(t, n.socket.do("PATCH", announcedShop, `{"path":"/x","cluster":"shop"}`), 404, "not_found")
+	wantText(t, n.socket.do("PATCH", announcedShop, `{"auth":{"tokenQuery":"t"}}`), "would replace the announced access rules")
 	r := n.socket.do("PATCH", announcedShop, shopTimeout)
 	w := want[api.Written](t, r, 200)
 	for _, text := range []string{`"hosts":["shop.test"]`, `"pathRemovePrefix":"/shop"`, `"cluster":"shop"`, "later announcements"} {

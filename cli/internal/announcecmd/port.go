@@ -129,7 +129,13 @@ func (w *Wrapping) hostOfAgent(ctx context.Context) (string, error) {
 	if isForAPI { // the token of a grant is accepted only for announcements
 		client.Token = token
 	}
-	if err := client.Fetch(ctx, command.Request{Endpoint: endpoint.ListMembers}, &list); err != nil {
+	request := command.Request{Endpoint: endpoint.ListMembers}
+	err = client.Fetch(ctx, request, &list)
+	if isForAPI && command.ExitCode(err) == command.ExitDenied {
+		client.Token = "" // the role announce can't read members, but local clients may need no token for that
+		err = client.Fetch(ctx, request, &list)
+	}
+	if err != nil {
 		return "", err
 	}
 	for _, m := range list.Members {

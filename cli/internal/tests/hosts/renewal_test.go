@@ -42,7 +42,7 @@ func TestServiceOutlivesItsTokensAndAMistakenPolicy(t *testing.T) {
 			testutil.Eventually(t, "the instance is gone", func() bool { return strings.HasPrefix(first.get("/shop"), "no_") })
 		}
 		renew(0)
-		shop := first.announce("shop", service("shop", ":9000"), "--address", "http://"+first.IP+":9000", "--api-token-file", file)
+		shop := first.announce("shop", service("shop", ":9000"), "--port", "9000", "--api-token-file", file)
 		blog := first.announce("blog", service("blog", ":9001"), "--port", "9001", "--api-token-file", file, "--tunnel")
 		everywhere((*node).await)
 		for i := range 3 {
