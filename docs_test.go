@@ -23,6 +23,7 @@ import (
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/effects"
+	"grapevine/internal/feature/selection"
 	"grapevine/kv"
 )
 
@@ -198,18 +199,25 @@ func TestExamplesAreTried(t *testing.T) {
 	}
 }
 
+type fileRoute struct{ route *plan.Route }
+
+func (r fileRoute) Planned() *plan.Route { return r.route }
+func (fileRoute) Replaced() *plan.Route  { return nil }
+
 // warningsOf returns a file's findings about access, limits and loops. The others depend on keys that an excerpt leaves out.
 func warningsOf(file *spec.File) (err error) {
 	empty := plan.New(nil, new(spec.File), kv.View{}, plan.Environment{})
 	loaded, trie := plan.New(empty, file, kv.View{}, plan.Environment{}), new(routing.Trie).Edit()
 	for _, v := range loaded.Verdicts.Under(plan.RoutePrefix) {
 		if v.Route != nil {
-			for _, rule := range v.Route.Rules(v.Route) {
+			for _, rule := range v.Route.Rules(fileRoute{v.Route}) {
 				trie.Insert(rule)
 			}
 		}
 	}
-	change := effects.Change{Before: empty, After: loaded, TrieBefore: new(routing.Trie), TrieAfter: trie.Done(), Now: time.Now()}
+	change := effects.Change{Before: empty, After: loaded, Now: time.Now()}
+	change.RoutesBefore = selection.Table{Plan: empty, Served: new(routing.Trie), Cache: new(selection.Cache)}
+	change.RoutesAfter = selection.Table{Plan: loaded, Served: trie.Done(), Cache: new(selection.Cache)}
 	for _, f := range effects.Review(change, effects.RestrictionBypassed, "tenant_chosen", "limit_miscounts", "redirect_loop") {
 		err = errors.Join(err, f.Notice)
 	}

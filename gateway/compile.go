@@ -40,7 +40,10 @@ func (g *Gateway) compile(previous *Table, p *plan.Plan) (*Table, *tableChanges)
 		}
 	}
 	t.late = &compiler{Table: t, clustered: t.clusters.Edit()}
-	t.guards = c.newGuards()
+	t.selection = t.newSelection()
+	if t.selection.HasRules() {
+		t.decided = &decidedRoutes{compiler: t.late}
+	}
 	t.unrouted = c.lastSteps(&spec.Route{}, t.cors, t.pages)
 	t.inner = exchange.Chain(exchange.HandlerFunc(t.dispatch), g.middleware...)
 	c.copyForListeners()

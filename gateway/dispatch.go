@@ -169,11 +169,8 @@ func (t *Table) matchAs(o matchOptions, req *exchange.Request, path requestPath,
 		t.gateway.metrics.countLost(&q.Request, o.takenBy, o.lost)
 		return match{}, nil
 	}
-	result := t.trie.Match(&q.Request)
-	if t.openAPI != nil {
-		result = t.preferOpenAPI(&q.Request, result)
-	}
-	taken, err := t.guards.route(&q.Request, result)
+	result := t.selection.Match(&q.Request)
+	taken, err := t.routeFor(&q.Request, result)
 	if err != nil {
 		return match{}, err
 	}
@@ -205,7 +202,7 @@ func (t *Table) checkPath(q *matchBuffer, path requestPath, r *route) error {
 	}
 	for seen := range policy.Lenient(path.Path) {
 		q.Path = seen
-		if other, err := t.guards.route(&q.Request, t.trie.Match(&q.Request)); err != nil || other != nil && other != r {
+		if other, err := t.routeFor(&q.Request, t.trie.Match(&q.Request)); err != nil || (other != nil && other != r) {
 			return routing.ErrAmbiguous(path.raw)
 		}
 		if t.evadesByTenantName(&q.Request, r) {
@@ -229,7 +226,7 @@ func (t *Table) sameUnresolved(q *matchBuffer, path requestPath, r *route) bool 
 	}
 	for seen := range r.policy.Unresolved(path.raw) {
 		q.Path = seen
-		other, err := t.guards.route(&q.Request, t.trie.Match(&q.Request))
+		other, err := t.routeFor(&q.Request, t.trie.Match(&q.Request))
 		if err != nil || other != r || !bytes.Equal(tenant(seen), tenant(path.Canonical)) {
 			return false
 		}

@@ -357,7 +357,7 @@ func (q Question) exchange() (x *exchange.Exchange, path requestPath, query []by
 func (t *Table) candidates(ask *routing.Request, taken *route) []Candidate {
 	list := []Candidate{}
 	var winner *routing.Candidate
-	claim := t.guards.claim(ask, t.trie.Match(ask))
+	claim := t.selection.Decide(ask, t.trie.Match(ask)).Claim
 	for _, c := range t.trie.Candidates(ask) {
 		r := c.Rule.Value.(*route)
 		row := Candidate{
@@ -370,7 +370,7 @@ func (t *Table) candidates(ask *routing.Request, taken *route) []Candidate {
 		case winner != nil:
 			row.State, row.Why = candidateLater, c.Behind(*winner)
 		case c.Rule.Managed && claim != nil:
-			row.Why = "route " + claim.id + " restricts access to this path or has this host, so no generated route receives the request"
+			row.Why = "route " + claim.ID + " restricts access to this path or has this host, so no generated route receives the request"
 		case refused:
 			winner = &c
 		case row.Why == "":

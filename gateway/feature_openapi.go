@@ -13,45 +13,31 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/selection"
 )
 
 func (g *Gateway) openAPIFeature() feature {
 	g.documents = openapi.NewCache(g.logger)
-	return feature{finish: func(c *compiler) { c.openAPI = c.newOpenAPITrie() }}
+	return feature{finish: (*compiler).compileOpenAPI}
 }
 
-// Paths of the merged OpenAPI document.
-const (
-	openAPIJSON = "/openapi.json"
-	openAPIYAML = "/openapi.yaml"
-)
-
-// newOpenAPITrie returns a trie with only the built-in route for the merged document, or nil if it is disabled.
-func (c *compiler) newOpenAPITrie() *routing.Trie {
-	planned := c.plan.Settings.OpenAPIRoute
-	if planned == nil {
-		return nil
+// compileOpenAPI adds the built-in route for the merged document, unless it is disabled.
+func (c *compiler) compileOpenAPI() {
+	if planned := c.plan.Settings.OpenAPIRoute; planned != nil {
+		before := &route{routeState: &noState}
+		before.metrics.Store(c.unmatched)
+		c.setOpenAPI(c.newRoute(planned, before))
 	}
-	edit := (*routing.Trie)(nil).Edit()
-	before := &route{routeState: &noState}
-	before.metrics.Store(c.unmatched)
-	edit.Insert(c.newRoute(planned, before).rules[0])
-	return edit.Done()
 }
 
-// preferOpenAPI returns the built-in route if q asks for the merged document, and otherwise found. A route that names
-// the path has precedence. A catch-all has not, since it would hide the document on most gateways.
-func (t *Table) preferOpenAPI(q *routing.Request, found routing.Match) routing.Match {
-	if string(q.Path) != openAPIJSON && string(q.Path) != openAPIYAML {
-		return found
+// setOpenAPI takes nil for no route.
+func (t *Table) setOpenAPI(r *route) {
+	t.openAPIRoute, t.openAPI = r, nil
+	if r != nil {
+		edit := t.openAPI.Edit()
+		edit.Insert(r.rules[0])
+		t.openAPI = edit.Done()
 	}
-	if r := found.Rule; r != nil && (r.Regex != nil || r.Path.Literals() > 0) {
-		return found
-	}
-	if own := t.openAPI.Match(q); own.Rule != nil {
-		return own
-	}
-	return found
 }
 
 // openAPIStep returns the step that responds with the merged document, or the zero Step for other routes.
@@ -78,7 +64,7 @@ func (t *Table) answerOpenAPI(x *exchange.Exchange, cache *openapi.Cache) {
 	// Neither call fails, because the request has matched a route.
 	host, _ := routing.Hostname(x.Request.Authority, nil)
 	path, _, _ := splitTarget(x.Request.Target)
-	asked := openapi.Request{Table: t.hash, Host: t.trie.HostPattern(host), YAML: string(path.Canonical) == openAPIYAML}
+	asked := openapi.Request{Table: t.hash, Host: t.trie.HostPattern(host), YAML: string(path.Canonical) == selection.OpenAPIYAML}
 	response, err := cache.Response(x.Context(), asked, t.plan.Settings.OpenAPI, func() []openapi.Service { return t.documentedServices(host) })
 	if err != nil {
 		x.Reason = errcode.ClientGone.Name

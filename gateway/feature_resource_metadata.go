@@ -115,7 +115,7 @@ func (t *Table) resourceAt(req *exchange.Request, target []byte) *resource {
 	}
 	q := &routing.Request{Method: http.MethodGet, Host: host, Path: path.Canonical, Client: req.Client.Unmap().WithZone(""), Listener: spec.ListenerName(req.Listener), Clock: t.now}
 	for _, c := range t.trie.Candidates(q) {
-		r, err := t.guards.route(q, routing.Match{Rule: c.Rule})
+		r, err := t.routeFor(q, routing.Match{Rule: c.Rule})
 		if err != nil {
 			return nil
 		}

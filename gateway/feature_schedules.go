@@ -19,54 +19,13 @@ func (r *route) schedule() *routing.Schedule {
 	return r.rules[0].Schedule()
 }
 
-// unlessClosed returns r, which serves the matched rule taken. If the request has passed an inactive route that is
-// stricter, it returns a route that responds with 404. r and taken may be nil.
-func (g *guards) unlessClosed(q *routing.Request, taken *routing.Rule, r *route) *route {
-	if r != nil && r.guard != nil && r.guard.schedule() != nil && !r.guard.schedule().Active(q.Now()) {
-		return g.closed(r.guard)
-	}
-	if q.At.IsZero() { // the request has met no schedule
-		return r
-	}
-	t := g.compiler.Table
-	builtIn := r != nil && r.planned == t.plan.Settings.OpenAPIRoute // it only yields to routes that name its paths
-	stricter := t.trie.Inactive(q, taken, t.replaced, func(rule *routing.Rule) bool {
-		return (!builtIn || rule.Regex != nil || rule.Path.Literals() > 0) && g.moreOpen(r, routeOf(rule))
-	})
-	if stricter == nil {
-		return r
-	}
-	return g.closed(routeOf(stricter))
-}
-
-// moreOpen reports whether r, which may be nil, admits callers that an inactive route would reject.
-func (g *guards) moreOpen(r, inactive *route) bool {
-	pair := guardedRoute{route: r, guard: inactive}
-	result, ok := g.compared.Load(pair)
-	if !ok {
-		if r == nil {
-			result = g.compiler.plan.MoreOpen(nil, inactive.planned)
-		} else {
-			result = g.compiler.plan.MoreOpen(r.planned, inactive.planned)
-		}
-		g.compared.Store(pair, result)
-	}
-	return result.(bool)
-}
-
-// closed returns the route that responds in the place of an inactive one, as if there were no route.
-func (g *guards) closed(inactive *route) *route {
-	key := guardedRoute{guard: inactive}
-	if built, ok := g.copies.Load(key); ok {
-		return built.(*route)
-	}
-	t := g.compiler.Table
+// newInactiveRoute returns the route that responds in the place of an inactive one, as if there were no route.
+func (t *Table) newInactiveRoute(inactive *route) *route {
 	r := &route{id: inactive.id, planned: inactive.planned, routeState: &routeState{pages: t.pages, cors: t.cors}}
 	r.metrics.Store(t.gateway.metrics.of(t.routes.Get(inactive.planned.Key)))
 	fail := func(x *exchange.Exchange) bool { return inactive.failInactive(x, t.now) }
 	r.program.Store(refusal(t.unrouted, t.cors.Request(), exchange.Step{Name: "schedule", Request: fail}))
-	built, _ := g.copies.LoadOrStore(key, r)
-	return built.(*route)
+	return r
 }
 
 func (r *route) failInactive(x *exchange.Exchange, now func() time.Time) bool {

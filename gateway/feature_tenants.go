@@ -104,7 +104,7 @@ func (t *Table) evadesByTenantName(q *routing.Request, r *route) bool {
 	name, paths := t.tenancy.OtherSpellings(sent, t.tenants)
 	for _, path := range paths {
 		q.Path = path
-		other, err := t.guards.route(q, t.trie.Match(q))
+		other, err := t.routeFor(q, t.trie.Match(q))
 		if err != nil || (other != nil && other != r && t.plan.MoreOpen(r.planned, other.planned)) {
 			meant, _ := t.tenancy.InPath([]byte(r.planned.Spec.Path))
 			return !bytes.Equal(meant, name)
@@ -167,4 +167,10 @@ func (t *Table) NewlyShared(before, after kv.View) spec.Faults {
 		return nil
 	}
 	return plan.NewlyShared(t.plansOf(before, after))
+}
+
+// CallerSettings returns gateway/config/auth and gateway/config/tenancy, each of which may be nil. The caller must not
+// modify them.
+func (t *Table) CallerSettings() (*spec.Auth, *spec.Tenancy) {
+	return t.plan.Settings.Auth, t.plan.Settings.Tenancy
 }

@@ -127,6 +127,8 @@ type tableState struct {
 	pageRoutes  int               // routes with static.pageViewsFirst
 	static      index.Map[*route] // routes that serve files, by key
 	openAPI     *routing.Trie     // has the route for the merged OpenAPI document; nil if that is disabled
+	// openAPIRoute is that route.
+	openAPIRoute *route
 	// resourcePaths returns the paths of the routes with auth.resourceMetadata. It searches them on first use.
 	resourcePaths func() []string
 	// These are for routes without their own settings, and may be nil.
@@ -158,7 +160,7 @@ type routeState struct {
 	formerEndpoints *endpoints.Table
 	// guard is set in the copy of a route that serves the requests which it takes from this restricted route.
 	guard *route
-	// metered is set in the copy of an announced route that serves the requests which it takes from this route: see meteredRoute.
+	// metered is set in the copy of an announced route that serves the requests which it takes from this route: see selection.Decision.
 	metered *route
 }
 

@@ -7,8 +7,10 @@ import (
 	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/internal/inject"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/effects"
+	"grapevine/internal/feature/selection"
 	"grapevine/kv"
 )
 
@@ -31,15 +33,19 @@ func (t *Table) ChangeSince(earlier *Table) effects.Change {
 	}
 	o := &t.gateway.options
 	return effects.Change{
-		Before: earlier.plan, After: t.plan, TrieBefore: earlier.trie, TrieAfter: t.trie,
+		Before: earlier.plan, After: t.plan, RoutesBefore: earlier.selectionForReview(), RoutesAfter: t.selectionForReview(),
 		Requirements: t.requirements, RequirementsBefore: earlier.requirements,
 		Now: t.now(), Node: reviewer{t}, NodeBefore: reviewer{earlier}, Certificates: t.gateway.certs, Replaced: replaced,
 		Steps: o.Steps, FileRoots: o.FileRoots, HasListener: o.HasListener, AllowsListener: o.AllowsListener,
 	}
 }
 
-// Planned lets package effects find the route of a rule.
-func (r *route) Planned() *plan.Route { return r.planned }
+// selectionForReview leaves out the health of instances, so that a preview and the write have the same findings.
+func (t *Table) selectionForReview() selection.Table {
+	s := t.selection
+	s.HealthOf = nil
+	return s
+}
 
 // at returns a table that has the plan and the rules of a view, but can't serve requests. It is fast unless the view is older than t.
 func (t *Table) at(view kv.View) *Table {
@@ -51,26 +57,36 @@ func (t *Table) at(view kv.View) *Table {
 	after.plan = plan.New(t.plan, t.plan.Static, view, g.environment())
 	g.mu.Unlock()
 	after.requirements = t.requirements.Next(t.plan, after.plan, nil)
-	trie, routes := t.trie.Edit(), t.routes.Edit()
-	for c := range after.plan.Since(t.plan) {
-		if old := routes.Get(c.Key); old != nil {
-			routes.Del(c.Key)
-			for _, rule := range old.rules {
-				trie.Remove(rule)
-			}
+	c := &compiler{routing: t.trie.Edit(), replacing: t.replaced.Edit(), routed: t.routes.Edit()}
+	for change := range after.plan.Since(t.plan) {
+		if old := c.routed.Get(change.Key); old != nil {
+			c.forget(change.Key, old)
 		}
-		if planned := c.Now.GetRoute(); planned != nil {
-			r := &route{id: planned.ID, planned: planned, routeState: &noState}
-			r.rules = planned.Rules(r)
-			routes.Set(c.Key, r)
-			for _, rule := range r.rules {
-				trie.Insert(rule)
-			}
+		if r := outline(change.Now.GetRoute(), c.routing); r != nil {
+			r.replaced = outline(change.Now.Replaced, c.replacing)
+			c.routed.Set(change.Key, r)
 		}
 	}
-	after.trie, after.routes = trie.Done(), routes.Now()
+	after.trie, after.replaced = c.routing.Done(), c.replacing.Done()
+	after.routes = c.routed.Now()
+	after.setOpenAPI(outline(after.plan.Settings.OpenAPIRoute, new(routing.Trie).Edit()))
+	after.planSteps = planStepsFor(after.plan.Policies())
+	after.selection, after.decided = after.newSelection(), nil
 	after.probes = probePaths(&after.plan.Settings.Ready)
 	return &after
+}
+
+// outline returns a route that has only its rules, which it adds to a trie. It returns nil for nil.
+func outline(planned *plan.Route, trie *routing.Edit) *route {
+	if planned == nil {
+		return nil
+	}
+	r := &route{id: planned.ID, planned: planned, routeState: &noState}
+	r.rules = planned.Rules(r)
+	for _, rule := range r.rules {
+		trie.Insert(rule)
+	}
+	return r
 }
 
 // reviewer implements effects.Node.

@@ -16,6 +16,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/selection"
 	"grapevine/kv"
 )
 
@@ -28,14 +29,15 @@ type Table struct {
 	builtAt   time.Time
 	buildTime time.Duration
 
-	inner    exchange.Handler // the dispatch, wrapped in the embedding program's middleware
-	late     *compiler        // for what requests build on first use; it has no previous table
-	trie     *routing.Trie
-	guards   *guards                      // nil if no route restricts access or has a schedule
-	replaced *routing.Trie                // the routes of files that announced routes replace
-	routes   index.Map[*route]            // by key
-	clusters index.Map[*upstream.Cluster] // named clusters by key
-	probes   probeSet
+	inner     exchange.Handler // the dispatch, wrapped in the embedding program's middleware
+	late      *compiler        // for what requests build on first use; it has no previous table
+	trie      *routing.Trie
+	selection selection.Table
+	decided   *decidedRoutes               // nil if each request simply gets its match
+	replaced  *routing.Trie                // the routes of files that announced routes replace
+	routes    index.Map[*route]            // by key
+	clusters  index.Map[*upstream.Cluster] // named clusters by key
+	probes    probeSet
 	// clientLimits are the limits for clients in gateway/config/timeouts.
 	clientLimits http1.Limits
 	unmatched    *routeMetrics  // requests without a route
@@ -156,7 +158,7 @@ const (
 // status describes a live route, which other routes may still hide.
 func (t *Table) status(r *route) RouteStatus {
 	row := statusOf(r.planned)
-	if guarded := t.guards.typical(r); guarded != nil && guarded != r && !guarded.planned.Blocked {
+	if guarded := t.typical(r); guarded != nil && guarded != r && !guarded.planned.Blocked {
 		row.Requires = requirementsOf(guarded.planned) // an announced route inherits them
 	}
 	for _, related := range t.requirements.Of(r.planned) {

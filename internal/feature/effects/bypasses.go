@@ -65,7 +65,7 @@ func searchBypasses(c *Change, strict bool) *bypassSearch {
 }
 
 // weigh reports whether a request of r needs less than guard demands. The finding has a strict code if a requirement or
-// allowAnonymous shows that someone has thought about the request.
+// allowAnonymous shows that someone has thought about the request, or if guard is a stopped service.
 func (s *bypassSearch) weigh(q *routing.Request, r, guard *plan.Route) (code string, less bool) {
 	if s.Requirements != nil {
 		if own := s.demandsOn(s.after(), r, q); own.required {
@@ -76,6 +76,9 @@ func (s *bypassSearch) weigh(q *routing.Request, r, guard *plan.Route) (code str
 			wanted.closed = wanted.closed || (s.checksOf(guard).private && !s.checksOf(r).private)
 			return demandsReduced, !s.all && own.lessThan(wanted)
 		}
+	}
+	if isVacant(guard) {
+		return demandsReduced, !s.all
 	}
 	if isPublic(r) {
 		return demandsReduced, true
@@ -137,7 +140,7 @@ func (s *bypassSearch) searchOverlaps(r *plan.Route, rule *routing.Rule) {
 	threatens := func(open, guard *routing.Rule) bool {
 		return guards(routeOf(guard)) && (open.Opens(guard) || (closes(routeOf(guard)) && guard.Opens(open)))
 	}
-	for _, other := range s.near(s.TrieAfter, rule, func(other *routing.Rule) bool { return threatens(rule, other) || threatens(other, rule) }) {
+	for _, other := range s.near(s.RoutesAfter.Served, rule, func(other *routing.Rule) bool { return threatens(rule, other) || threatens(other, rule) }) {
 		s.tryOverlap(r, other)
 		s.tryOverlap(other, r)
 	}
@@ -166,7 +169,7 @@ func (s *bypassSearch) tryPath(r, guard *plan.Route, path string) {
 		return r.Spec.Methods == nil || guard.Spec.Methods == nil || slices.Contains(guard.Spec.Methods, spec.Method(q.Method))
 	}
 	for q := range s.requests(r, r, path) {
-		taker := checkedBy(s.After, s.TrieAfter, q)
+		taker := checkedBy(&s.RoutesAfter, q)
 		if taker == nil || !sameMethod(q) {
 			continue
 		}
@@ -176,7 +179,7 @@ func (s *bypassSearch) tryPath(r, guard *plan.Route, path string) {
 		// Only the part that r doesn't name can have another case.
 		named := min(len(literalStart(r.Spec.Path)), len(path))
 		q.Path = []byte(path[:named] + strings.ToUpper(path[named:]))
-		if !guards(taker) || sameKey(taker, r) || !sameKey(checkedBy(s.After, s.TrieAfter, q), r) {
+		if !guards(taker) || sameKey(taker, r) || !sameKey(checkedBy(&s.RoutesAfter, q), r) {
 			continue
 		}
 		code, less := s.weigh(q, r, taker)

@@ -13,15 +13,16 @@ import (
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/requirement"
+	"grapevine/internal/feature/selection"
 	"grapevine/kv"
 )
 
 // Change has the effective configuration before and after a write, a reload or a preview of one.
 type Change struct {
 	Before, After *plan.Plan
-	// TrieBefore and TrieAfter select the routes of the two plans; see routeOf.
-	TrieBefore, TrieAfter *routing.Trie
-	Now                   time.Time
+	// RoutesBefore and RoutesAfter decide the requests of the two plans.
+	RoutesBefore, RoutesAfter selection.Table
+	Now                       time.Time
 	// Requirements are those of After, and RequirementsBefore those of Before.
 	Requirements, RequirementsBefore *requirement.Set
 	// Writer is set if the author has a token with prefixes.
@@ -78,12 +79,12 @@ type Node interface {
 	DescribeFault(*spec.Injection) string
 }
 
-// routeOf returns the route of a rule in a trie of a Change, or nil for nil.
+// routeOf returns the route of a rule in a trie of a Change or from ruleOf, or nil for nil.
 func routeOf(rule *routing.Rule) *plan.Route {
 	if rule == nil {
 		return nil
 	}
-	if compiled, is := rule.Value.(interface{ Planned() *plan.Route }); is {
+	if compiled, is := rule.Value.(selection.Entry); is {
 		return compiled.Planned()
 	}
 	return rule.Value.(*plan.Route)

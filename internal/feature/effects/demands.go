@@ -111,9 +111,9 @@ type side struct {
 	requirements *requirement.Set
 }
 
-func (c *Change) before() side { return side{c.Before, c.TrieBefore, c.RequirementsBefore} }
+func (c *Change) before() side { return side{c.Before, c.RoutesBefore.Served, c.RequirementsBefore} }
 
-func (c *Change) after() side { return side{c.After, c.TrieAfter, c.Requirements} }
+func (c *Change) after() side { return side{c.After, c.RoutesAfter.Served, c.Requirements} }
 
 func (in side) enforcedOn(r *plan.Route) []requirement.Relation {
 	return slices.DeleteFunc(in.requirements.Of(r), func(related requirement.Relation) bool { return !related.Enforced() })

@@ -105,12 +105,12 @@ func (s moveSearch) tryLeaving(old, now *plan.Route) {
 	}
 	paths := samplePaths(ruleOf(old), ruleOf(old))
 	for earlier := range s.requirementSamples(old, old, paths) {
-		if !sameKey(checkedBy(s.Before, s.TrieBefore, earlier), old) {
+		if !sameKey(checkedBy(&s.RoutesBefore, earlier), old) {
 			continue
 		}
 		was := s.demandsOn(s.before(), old, earlier)
 		leaves := func(q *routing.Request) bool {
-			isNew := !sameKey(checkedBy(s.Before, s.TrieBefore, q), old)
+			isNew := !sameKey(checkedBy(&s.RoutesBefore, q), old)
 			is := s.demandsOn(s.after(), now, q)
 			return isNew && is.lessThan(was) && !(was.closed && is.required)
 		}

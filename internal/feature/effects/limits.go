@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/selection"
 )
 
 // maxQuotaNotices is the number at which plan.QuotaNotices stops searching.
@@ -53,14 +54,11 @@ func leftQuotas(c *Change) []effect {
 }
 
 // countedBy is like checkedBy for quotas, which an announced route also inherits from an open route.
-func countedBy(p *plan.Plan, trie *routing.Trie, q *routing.Request) *plan.Route {
-	r := checkedBy(p, trie, q)
-	if rule := trie.Match(q).Rule; r != nil && rule.Announced && !p.HasQuota(r) {
-		if hidden := routeOf(trie.Hidden(q, rule, nil)); hidden != nil && p.HasQuota(hidden) {
-			return hidden
-		}
+func countedBy(t *selection.Table, q *routing.Request) *plan.Route {
+	if metered := t.Decide(q, t.Match(q)).Quota; metered != nil && t.Plan.HasQuota(metered) {
+		return metered
 	}
-	return r
+	return checkedBy(t, q)
 }
 
 // uncountedHeader finds a rate limit by a header that the gateway sets only after it has counted the request.

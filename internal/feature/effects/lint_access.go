@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/selection"
 )
 
 // These mistakes close a route, or open it. rules.go lists them.
@@ -37,9 +38,8 @@ func (s *linter) withholds(r *plan.Route, at time.Time) bool {
 	own := ruleOf(r)
 	for q := range newSampler(s.Change).requests(r, r, samplePaths(own, own)...) {
 		q.At = at
-		taken := s.TrieAfter.Match(q).Rule
-		isOwn := func(rule *routing.Rule) bool { return routeOf(rule) == r }
-		if taken != nil && s.plan.MoreOpen(routeOf(taken), r) && s.TrieAfter.Inactive(q, taken, nil, isOwn) != nil {
+		m := s.RoutesAfter.Match(q)
+		if m.Rule != nil && s.RoutesAfter.Decide(q, m).Decision == (selection.Decision{Route: r, Closed: selection.Inactive}) {
 			return true
 		}
 	}

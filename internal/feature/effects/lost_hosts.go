@@ -37,7 +37,7 @@ func lostHosts(c *Change) []effect {
 		one.Spec = new(*old.Spec)
 		one.Spec.Hosts = []spec.Host{host}
 		for q := range s.requests(one, one, samplePaths(ruleOf(old), ruleOf(old))...) {
-			if serves(routeOf(c.TrieBefore.Match(q).Rule)) && !serves(routeOf(c.TrieAfter.Match(q).Rule)) {
+			if serves(routeOf(c.RoutesBefore.Served.Match(q).Rule)) && !serves(routeOf(c.RoutesAfter.Served.Match(q).Rule)) {
 				lost := fieldEffect(old.Key, "hosts", string(host), "has lost its last route")
 				if c.Before.Static.UsesVariables(old.Key) { // their values may be secret
 					lost.Value = ""

@@ -8,6 +8,7 @@ import (
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/selection"
 )
 
 // near returns the routes of a trie that may share requests with a rule, and that count, in the order of their keys. rule
@@ -32,7 +33,7 @@ type moveSearch struct {
 	*sampler
 	matters        func(*plan.Route) bool            // whether an earlier route has anything to lose
 	loss           func(from, to *plan.Route) string // "": nothing
-	selected       func(*plan.Plan, *routing.Trie, *routing.Request) *plan.Route
+	selected       func(*selection.Table, *routing.Request) *plan.Route
 	leavesRequired bool // to changedDemands: the requests that a requirement selects
 	// compare may replace loss for single requests. It adds the effect itself, and reports whether there is one.
 	compare  func(q *routing.Request, from, to *plan.Route) bool
@@ -58,12 +59,12 @@ func (s moveSearch) run() []effect {
 			stays = old.Layer == now.Layer && !old.Spec.IsScheduled() && !now.Spec.IsScheduled() && spec.SameRequests(old.Spec, now.Spec)
 		}
 		if old != nil && !stays && s.matters(old) {
-			for _, to := range s.near(s.TrieAfter, was, was.Opens) {
+			for _, to := range s.near(s.RoutesAfter.Served, was, was.Opens) {
 				s.tryPair(old, to)
 			}
 		}
 		if !stays {
-			for _, from := range s.near(s.TrieBefore, is, func(r *routing.Rule) bool { return s.matters(routeOf(r)) && is.Opens(r) }) {
+			for _, from := range s.near(s.RoutesBefore.Served, is, func(r *routing.Rule) bool { return s.matters(routeOf(r)) && is.Opens(r) }) {
 				s.tryPair(from, now)
 			}
 		}
@@ -83,11 +84,11 @@ func (s moveSearch) tryPair(from, to *plan.Route) {
 
 // tryServices tries the announced routes near a rule, which may be nil. They inherit from whichever route is behind them.
 func (s moveSearch) tryServices(changed *routing.Rule) {
-	for _, service := range s.near(s.TrieBefore, changed, func(r *routing.Rule) bool { return r.Announced }) {
+	for _, service := range s.near(s.RoutesBefore.Served, changed, func(r *routing.Rule) bool { return r.Announced }) {
 		own := ruleOf(service)
 		paths := samplePaths(own, changed)
 		s.try(service, withoutConditions(routeOf(changed)), paths) // a guard also checks the requests that fail its conditions
-		for _, behind := range s.near(s.TrieBefore, own, func(r *routing.Rule) bool { return s.matters(routeOf(r)) }) {
+		for _, behind := range s.near(s.RoutesBefore.Served, own, func(r *routing.Rule) bool { return s.matters(routeOf(r)) }) {
 			s.try(service, routeOf(changed), paths)
 			s.try(behind, routeOf(changed), append(samplePaths(own, ruleOf(behind)), paths...))
 		}
@@ -107,7 +108,7 @@ func (s moveSearch) try(a, b *plan.Route, paths []string) {
 		samples = s.requirementSamples(b, a, paths)
 	}
 	for q := range samples {
-		from, to := s.selected(s.Before, s.TrieBefore, q), s.selected(s.After, s.TrieAfter, q)
+		from, to := s.selected(&s.RoutesBefore, q), s.selected(&s.RoutesAfter, q)
 		if from == nil || to == nil || s.reported[to.Key] {
 			continue
 		}

@@ -14,7 +14,15 @@ import (
 func guards(r *plan.Route) bool { return r.Restricted || needsToken(r) || closes(r) }
 
 func hasGuards(p *plan.Plan) bool {
-	return p.Counts.Restricted+p.Counts.Guarding+p.Counts.Generated+p.Counts.Refusing > 0
+	if p.Counts.Restricted+p.Counts.Guarding+p.Counts.Generated+p.Counts.Refusing > 0 {
+		return true
+	}
+	for key := range p.Verdicts.Under(plan.InstancePrefix) { // the counts leave out announced routes
+		if r := p.Verdicts.Get(plan.RoutePrefix + plan.IDOf(key)).GetRoute(); r != nil && guards(r) {
+			return true
+		}
+	}
+	return false
 }
 
 // The comparison of demands doesn't show these losses.

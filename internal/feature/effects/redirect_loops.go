@@ -26,7 +26,7 @@ func redirectLoops(c *Change) []effect {
 			s.findLoop(r, ruleOf(r))
 		} else if r == nil {
 			old := ruleOf(change.Old.GetRoute())
-			for _, r := range s.near(c.TrieAfter, old, func(r *routing.Rule) bool { return redirects(routeOf(r)) }) {
+			for _, r := range s.near(c.RoutesAfter.Served, old, func(r *routing.Rule) bool { return redirects(routeOf(r)) }) {
 				s.findLoop(r, old)
 			}
 		}
@@ -50,7 +50,7 @@ func (s *sampler) loops(q *routing.Request) bool {
 	first := at.Host
 	q.Method = cmp.Or(q.Method, "GET")
 	for range maxRedirects {
-		r := routeOf(s.TrieAfter.Match(q).Rule)
+		r := routeOf(s.RoutesAfter.Served.Match(q).Rule)
 		if !redirects(r) || (at.Host != first && r.Spec.Hosts == nil) { // another host is ours only if a route names it
 			return false
 		}

@@ -83,14 +83,14 @@ func (s *sampler) isHarmless(f spec.Fault, old, now *plan.Route, isSplit bool) b
 // route, but not all: that is rather a mistake than a split.
 func (s *sampler) handsOver(old *plan.Route, isSplit bool) bool {
 	rule, dropped := ruleOf(old), false
-	for _, other := range append(s.near(s.TrieAfter, rule, func(*routing.Rule) bool { return true }), old) {
+	for _, other := range append(s.near(s.RoutesAfter.Served, rule, func(*routing.Rule) bool { return true }), old) {
 		if other != old && !ruleOf(other).Outline().Overlaps(rule.Outline()) {
 			continue
 		}
 		for q := range s.requests(old, other, samplePaths(rule, ruleOf(other))...) {
-			to := checkedBy(s.After, s.TrieAfter, q)
+			to := checkedBy(&s.RoutesAfter, q)
 			switch {
-			case !sameKey(checkedBy(s.Before, s.TrieBefore, q), old), sameKey(to, old):
+			case !sameKey(checkedBy(&s.RoutesBefore, q), old), sameKey(to, old):
 			case to == nil || (!hasContent(to) && !closes(to)):
 				dropped = true
 			case !s.keepsDemands(old, to):

@@ -57,7 +57,7 @@ func (c *Change) newIn(r rule, found []effect) []effect {
 	opposite := *c
 	opposite.Node, opposite.Requirements = c.NodeBefore, c.RequirementsBefore
 	opposite.Before, opposite.After = c.After, c.Before
-	opposite.TrieBefore, opposite.TrieAfter = c.TrieAfter, c.TrieBefore
+	opposite.RoutesBefore, opposite.RoutesAfter = c.RoutesAfter, c.RoutesBefore
 	opposite.changes, opposite.linter = nil, nil
 	opposite.RequirementsBefore = c.Requirements
 	opposite.edited, opposite.renamed = nil, nil

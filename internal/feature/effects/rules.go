@@ -97,6 +97,7 @@ var rules = []rule{
 	warning(requirementRefuses, refusedRoutes, "give the route what the requirement demands, or delete the route").ofState(),
 	warning("tenant_chosen", chosenTenants, "set override: allowlist, which refuses such tokens, or remove claim from resolvers if all users may use all tenants").ofState(),
 	info(demandsReduced, changedDemands),
+	info(demandsReduced, reopenedPaths),
 	info(demandsReduced, forgeableAddresses),
 	info(requestsUnserved, lostHosts),
 	info(requestsUnserved, endedKeys),

@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/selection"
 )
 
 // sampler compares routes by requests that it makes up, and that the real tries then route. So a finding always has a
@@ -120,7 +121,7 @@ func pick[T any](list []T, n *int) T {
 func (s *sampler) meetConditions(q *routing.Request, a, b *spec.Route) {
 	headers, query := slices.Concat(a.Headers, b.Headers), slices.Concat(a.Query, b.Query)
 	var otherHeaders, otherQuery []spec.Match
-	for _, c := range append(s.TrieBefore.Candidates(q), s.TrieAfter.Candidates(q)...) {
+	for _, c := range append(s.RoutesBefore.Served.Candidates(q), s.RoutesAfter.Served.Candidates(q)...) {
 		r := routeOf(c.Rule).Spec
 		otherHeaders = append(otherHeaders, r.Headers...)
 		otherQuery = append(otherQuery, r.Query...)
@@ -155,23 +156,27 @@ func sampleValues(wanted, others []spec.Match) url.Values {
 	return values
 }
 
-// checkedBy returns the route whose checks a request meets, or nil. That is the matching route, unless it is
-// announced or generated, and a configured one guards the request.
-func checkedBy(p *plan.Plan, trie *routing.Trie, q *routing.Request) *plan.Route {
-	rule := trie.Match(q).Rule
-	r := routeOf(rule)
+// checkedBy returns the route whose checks a request meets: its guard, or else its own route. It returns nil if there is
+// none, or if the request is closed.
+func checkedBy(t *selection.Table, q *routing.Request) *plan.Route {
+	d := t.Decide(q, t.Match(q))
 	switch {
-	case r == nil, rule.Announced && trie.Reserved(q) != nil:
+	case d.Closed != selection.Open || closedBy(d) != nil:
 		return nil
-	case rule.Managed:
-		return cmp.Or(routeOf(trie.Claim(q, nil, func(guard *routing.Rule) bool { return guard.Restricted && !guard.Managed })), r)
-	case rule.Announced:
-		r = cmp.Or(routeOf(trie.Guard(q, rule, nil).Rule), p.Verdicts.Get(r.Key).Replaced, r)
-		if r.Spec.Clients != nil && r.Spec.IPAllowList == nil { // a guard refuses other clients
-			r = new(*r)
-			r.Spec = new(*r.Spec)
-			r.Spec.IPAllowList = r.Spec.Clients
-		}
+	case d.Claim != nil && d.Claim.Restricted && d.Route == nil:
+		return d.Claim
+	case d.Guard == nil:
+		return d.Route
+	}
+	r := d.Guard
+	if r.Spec.Clients != nil && r.Spec.IPAllowList == nil { // a guard refuses other clients
+		r = new(*r)
+		r.Spec = new(*r.Spec)
+		r.Spec.IPAllowList = r.Spec.Clients
+	}
+	if own := d.Route.Spec; own.RequireAuth || own.Auth != nil {
+		r = new(*r)
+		r.Tokens = t.Effective(d.Decision).Tokens
 	}
 	return r
 }
@@ -179,7 +184,7 @@ func checkedBy(p *plan.Plan, trie *routing.Trie, q *routing.Request) *plan.Route
 // receives reports whether r has a request for one of the paths after the change. The request is also made for other.
 func (s *sampler) receives(r, other *plan.Route, counts func(*routing.Request) bool, paths ...string) bool {
 	for q := range s.requests(r, other, paths...) {
-		if sameKey(checkedBy(s.After, s.TrieAfter, q), r) && (counts == nil || counts(q)) {
+		if sameKey(checkedBy(&s.RoutesAfter, q), r) && (counts == nil || counts(q)) {
 			return true
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"net/netip"
 	"reflect"
 	"slices"
 	"strings"
@@ -20,9 +21,11 @@ import (
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/internal/gatewaytest"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/effects"
+	"grapevine/internal/feature/selection"
 	"grapevine/internal/testing/exempt"
 	"grapevine/kv"
 )
@@ -33,7 +36,8 @@ var (
 	exemptPublicRoute    = warningsExemptions.Add("public route", "a route with allowAnonymous may be narrower than its guard")
 	exemptMetRequirement = warningsExemptions.Add("met requirement", "the route now checks the token that a requirement asks for")
 	exemptPublicHalf     = warningsExemptions.Add("public half", "a route with allowAnonymous for GET is no longer narrower than a guard that has lost POST")
-	exemptStrictFinding  = warningsExemptions.Add("strict finding", "with a requirement or allowAnonymous, a strict finding replaces the warning")
+	exemptStrictFinding  = warningsExemptions.Add("strict finding", "with a requirement, allowAnonymous or a closed path, a strict finding replaces the warning")
+	exemptSameChecks     = warningsExemptions.Add("same checks", "a closed path is served again with all checks of the route that closed it")
 )
 
 // Whatever a change does to real requests, it has a warning if one is opened, leaves its quota or loses its certificate. With a
@@ -53,7 +57,8 @@ func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
 			}
 			earlier := w.Gateway.Table()
 			found := reviewedWrite(w.Fixture, ops...)
-			w.checkTinyBudget(rt, w.Gateway.Table().ChangeSince(earlier), found)
+			change := w.Gateway.Table().ChangeSince(earlier)
+			w.checkTinyBudget(rt, change, found)
 			// A warning must name the route that now has the request, or a written key that is no route. For the announced
 			// service, it names a route from which that inherits.
 			hasFinding := func(route, topic string, strict bool) bool {
@@ -77,7 +82,12 @@ func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
 				stored, _ := w.Store.View().Get(kv.Key(plan.RoutePrefix + now.route))
 				required, hasRequirement := w.Store.View().Get("gateway/requirements/q")
 				isPublic := strings.Contains(string(stored.Value), "allowAnonymous")
-				strict = hasRequirement || isPublic
+				closer := requests[i].closer(&change.RoutesBefore)
+				strict = hasRequirement || isPublic || closer != nil
+				if closer != nil && !warned(now.route, "access") {
+					taker := change.RoutesAfter.Effective(requests[i].decide(&change.RoutesAfter).Decision)
+					old.refused = !exemptSameChecks.If(!change.After.MoreOpen(taker, closer))
+				}
 				isNarrow := isPublic && !isForEverything(stored.Value)
 				meetsRequirement := old.byRequirement && strings.Contains(requests[i].head, "Bearer") && strings.Contains(string(required.Value), "provider")
 				if old.refused && !warned(now.route, "access") && !exemptPublicRoute.If(isNarrow) && !exemptMetRequirement.If(meetsRequirement) {
@@ -193,7 +203,7 @@ type changingGateway struct {
 }
 
 func newChangingGateway(t *testing.T) *changingGateway {
-	f, issuer := gatewaytest.StartIssuer(t, `listeners: {internal: "http://127.0.0.1:1"}`)
+	f, issuer := gatewaytest.StartIssuer(t, `{listeners: {internal: "http://127.0.0.1:1"}, routes: {replaced: {path: "/a/f/{**r}", ipAllowList: [10.0.0.0/8], respond: {}}}}`)
 	w := &changingGateway{Fixture: f, tlsAddress: f.ListenTLS(), authority: certstest.NewAuthority(t, "root"), conns: map[string]*bufio.ReadWriter{}}
 	for _, name := range []spec.ListenerName{"http", "internal"} {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -213,7 +223,11 @@ func newChangingGateway(t *testing.T) *changingGateway {
 	f.Put("gateway/clusters/one", `{"destinations":{"a":"`+one+`"}}`)
 	f.Put("gateway/config/headers", `{"trustedProxies":["loopback"]}`)
 	f.Put("gateway/routes/secure", `{"hosts":["a.secure","b.secure"],"path":"/","respond":{}}`)
-	gatewaytest.AnnounceTo(t, f).Announce("service/1", "/a/s/{**r}", one)
+	services := gatewaytest.AnnounceTo(t, f)
+	services.Announce("service/1", "/a/s/{**r}", one)
+	services.Announce("replaced/1", "/elsewhere", one)
+	services.Announce("protected/1", "/a/p/{**r}", one, "requireAuth", "true")
+	services.Announce("draining/1", "/a/v/{**r}", one, "requireAuth", "true", "status", `"draining"`)
 	w.credentials = []string{
 		"X-None: 1", "X-None: 1", "X-Key: ann", "X-Key: ann", "Cookie: user=ann", gatewaytest.Bearer(issuer, nil),
 		gatewaytest.Bearer(issuer, map[string]any{"aud": "staff"}), gatewaytest.Bearer(issuer, map[string]any{"aud": "staff", "role": "admin"}),
@@ -248,7 +262,7 @@ func newChangingGateway(t *testing.T) *changingGateway {
 	w.fields = [][]string{
 		{
 			`"path":"/{**r}"`, `"path":"/{**r}"`, `"path":"/a/{**r}"`, `"path":"/a/{**r}","pathRemovePrefix":"/a"`, `"path":"/a"`, `"path":"/a/b/{**r}"`,
-			`"path":"/{x}/b"`, `"path":"/a/{x}"`, `"path":"/a/","exactPath":true`, `"pathRegex":".*\\.js"`, `"pathRegex":"/(a|b)/[0-9]+"`,
+			`"path":"/{x}/b"`, `"path":"/a/{x}"`, `"path":"/a/","exactPath":true`, `"pathRegex":".*\\.js"`, `"pathRegex":"/(a|b)/[0-9]+"`, `"path":"/a/v/{**r}"`,
 		},
 		rarely(5, `"hosts":["a.example.test"]`, `"hosts":["*.example.test"]`, `"hosts":["a.example.test","b.example.test"]`),
 		rarely(8, `"methods":["GET"]`, `"methods":["GET","POST"]`),
@@ -258,7 +272,7 @@ func newChangingGateway(t *testing.T) *changingGateway {
 		rarely(12, `"listeners":["internal"]`, `"listeners":["http","internal"]`),
 		rarely(6, `"order":-1`, `"order":1`),
 		rarely(6, `"caseInsensitive":true`),
-		rarely(24, `"enabled":false`, `"activeFrom":"2099-01-01T00:00:00Z"`, `"activeUntil":"2099-01-01T00:00:00Z"`),
+		rarely(14, `"enabled":false`, `"activeUntil":"2001-01-01T00:00:00Z"`, `"activeFrom":"2099-01-01T00:00:00Z"`, `"activeUntil":"2099-01-01T00:00:00Z"`),
 		rarely(5, key, key, `"requireAuth":true`, `"auth":{"claims":[{"type":"role","value":"admin"}]}`, `"allowAnonymous":true`,
 			`"forwardAuth":{"url":"`+gatewaytest.StartAuthService(t).URL+`"}`),
 		rarely(12, `"ipAllowList":["10.0.0.0/8"]`, `"ipAllowList":["10.1.0.0/16"]`, `"ipDenyList":["10.1.0.0/16"]`, `"httpsOnly":true`, `"requireTenant":false`),
@@ -338,11 +352,34 @@ func (w *changingGateway) anyValue() (key, value string) {
 
 type listenerRequest struct{ listener, head string }
 
+func (r listenerRequest) decide(t *selection.Table) selection.Result {
+	request, _ := http.ReadRequest(bufio.NewReader(strings.NewReader(r.head)))
+	q := &routing.Request{
+		Method: request.Method, Host: []byte(request.Host), Path: []byte(request.URL.Path), Query: []byte("?" + request.URL.RawQuery),
+		Client: netip.MustParseAddr(request.Header.Get("X-Forwarded-For")), Listener: spec.ListenerName(r.listener),
+	}
+	for name, values := range request.Header {
+		q.Fields.Set(name, []byte(values[0]))
+	}
+	return t.Decide(q, t.Match(q))
+}
+
+// closer returns the inactive, replaced or vacated route that has the request, or nil. The responses don't tell.
+func (r listenerRequest) closer(t *selection.Table) *plan.Route {
+	switch d := r.decide(t); {
+	case d.Closed == selection.Replaced:
+		return d.Guard
+	case d.Closed == selection.Inactive, d.Closed == selection.Open && d.Rule != nil && d.Rule.Vacant:
+		return t.Effective(d.Decision)
+	}
+	return nil
+}
+
 func (w *changingGateway) requests(n int) (all []listenerRequest) {
 	for range n {
 		head := fmt.Sprintf("%s %s%s HTTP/1.1\r\nHost: %s\r\nX-Forwarded-For: %s\r\n%s\r\n%s\r\n\r\n",
 			w.oneOf("GET", "GET", "POST", "DELETE"),
-			w.oneOf("/", "/a", "/a/", "/A", "/A/b", "/a/b", "/a/b/c.js", "/a/7", "/b/7", "/b/b", "/a/x/y", "/x.js", "/a/x.js", "/a/s/x"),
+			w.oneOf("/", "/a", "/a/", "/A", "/A/b", "/a/b", "/a/b/c.js", "/a/7", "/b/7", "/b/b", "/a/x/y", "/x.js", "/a/x.js", "/a/s/x", "/a/f/x", "/a/p/x", "/a/v/x"),
 			w.oneOf("", "?v=2", "?v=3"), w.oneOf("a.example.test", "a.example.test", "b.example.test", "c.example.test", "other.test"),
 			w.oneOf("10.1.0.1", "10.2.0.1", "192.0.2.1"), w.oneOf("X-Other: 1", "X-Beta: 1", "X-Beta: 2"), w.oneOf(w.credentials...))
 		all = append(all, listenerRequest{w.oneOf("http", "http", "http", "http", "internal"), head})

@@ -1,0 +1,88 @@
+package selection
+
+import (
+	"cmp"
+	"sync"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+)
+
+// Cache keeps what follows from a plan alone, and so changes no decision. It is filled on first use, because most pairs of routes
+// never share a request. The zero value is ready for concurrent use.
+type Cache struct {
+	effective sync.Map // from Decision to *plan.Route
+	moreOpen  sync.Map // from [2]*plan.Route to bool
+
+	findHosts sync.Once
+	hosts     map[hostAt]*plan.Route
+}
+
+// Effective returns the route of a decision with all that it inherits.
+func (t *Table) Effective(d Decision) *plan.Route {
+	if d.IsPlain() || d.Closed != Open {
+		return d.Route
+	}
+	if known, ok := t.Cache.effective.Load(d); ok {
+		return known.(*plan.Route)
+	}
+	r := d.Route
+	// Only the first standby adds its access rules. A request that can't reach it moves on to those that require no more.
+	for i, s := range d.Route.Cluster.Standbys() {
+		if d.Standbys&(1<<i) != 0 && (r == d.Route || s.IsCoveredBy(r)) {
+			r = t.Plan.WithStandby(r, s)
+		}
+	}
+	if d.Guard != nil {
+		r = r.WithRestrictionsOf(d.Guard)
+	}
+	if d.Quota != nil {
+		r = r.WithQuotasOf(d.Quota)
+	}
+	known, _ := t.Cache.effective.LoadOrStore(d, r)
+	return known.(*plan.Route)
+}
+
+// moreOpen reports whether r, which may be nil, admits callers that another route would reject.
+func (t *Table) moreOpen(r, other *plan.Route) bool {
+	pair := [2]*plan.Route{r, other}
+	result, ok := t.Cache.moreOpen.Load(pair)
+	if !ok {
+		result = t.Plan.MoreOpen(r, other)
+		t.Cache.moreOpen.Store(pair, result)
+	}
+	return result.(bool)
+}
+
+// hostAt is a host on a named listener, or on both default listeners if the name is empty.
+type hostAt struct {
+	host     string
+	listener spec.ListenerName
+}
+
+func unlessDefault(listener spec.ListenerName) spec.ListenerName {
+	if listener.IsDefault() {
+		return ""
+	}
+	return listener
+}
+
+// configuredHosts returns a route for each host that operators' routes name.
+func (t *Table) configuredHosts() map[hostAt]*plan.Route {
+	c := t.Cache
+	c.findHosts.Do(func() {
+		c.hosts = map[hostAt]*plan.Route{}
+		for _, v := range t.Plan.Verdicts.Under(plan.RoutePrefix) {
+			r := cmp.Or(v.Replaced, v.Route)
+			if v.Route == nil || r.Layer == plan.LayerAnnounced || r.Spec.ManagedBy != "" {
+				continue
+			}
+			for _, host := range r.Spec.Hosts {
+				for _, name := range r.Spec.ServedOn() {
+					c.hosts[hostAt{string(host), unlessDefault(name)}] = r
+				}
+			}
+		}
+	})
+	return c.hosts
+}

@@ -1,0 +1,114 @@
+// Package selection decides which route gets a request. The proxy, explanations and the review of changes all call Decide.
+// docs/design/security.md#who-gets-a-request explains the rules and their order.
+package selection
+
+import (
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
+)
+
+// Closure is the reason why a request gets 404 although a route matches it.
+type Closure int
+
+const (
+	// Open means that the request is served.
+	Open Closure = iota
+	// Reserved means that Decision.Guard has the request's path on another listener.
+	Reserved
+	// Replaced means that the request belongs to Decision.Guard, a file's route that a service announces with another path.
+	Replaced
+	// Inactive means that Decision.Route restricts access, and is outside its schedule.
+	Inactive
+)
+
+// Decision says how a request is served. Requests with equal decisions are served in the same way.
+type Decision struct {
+	// Route is nil if no route gets the request.
+	Route *plan.Route
+	// Guard is the restricted route whose access rules apply too, or nil.
+	Guard *plan.Route
+	// Quota is the route whose quotas and unlimitedClients apply too, or nil.
+	Quota *plan.Route
+	// Standbys has a bit for each standby of Route that may get the request.
+	Standbys uint64
+	Closed   Closure
+}
+
+// IsPlain reports whether Route serves the request just as it is written.
+func (d Decision) IsPlain() bool { return d == Decision{Route: d.Route} }
+
+// Result is a Decision with its reasons.
+type Result struct {
+	Decision
+	// Rule is the rule of Route, or nil.
+	Rule *routing.Rule
+	// Claim is the configured route that has kept generated routes away, or nil.
+	Claim *plan.Route
+	// Err is set if servers may read the request in different ways, see routing.Match. It must then be refused.
+	Err error
+}
+
+// Decide applies the access rules to m, the match of a request. The time is that of q.Now.
+func (t *Table) Decide(q *routing.Request, m routing.Match) (r Result) {
+	// 1. A configured route keeps generated routes away from its host and its restricted paths.
+	r.Claim = t.claim(q, m.Rule)
+	if r.Claim != nil {
+		q.WithoutManaged = true
+		defer func() { q.WithoutManaged = false }()
+		m = t.Match(q)
+	}
+	r.Rule, r.Err = m.Rule, m.Err
+	r.Route = RouteOf(m.Rule)
+
+	for r.Rule != nil && r.Err == nil {
+		// 2. to 6. An announcement lifts no rule of the configured routes that it hides.
+		t.inherit(q, &r)
+
+		// 7. A stopped service keeps its requests from a more open route. Rules 2 to 6 then apply to that service.
+		service := t.vacatedService(q, &r)
+		if service == nil {
+			break
+		}
+		r.Rule, r.Decision = service, Decision{Route: RouteOf(service)}
+	}
+	if r.Err != nil {
+		return r
+	}
+
+	// 8. A restricted route that is outside its schedule closes its paths.
+	if inactive := t.inactiveRoute(q, &r); inactive != nil {
+		r.Rule, r.Decision = nil, Decision{Route: inactive, Closed: Inactive}
+	}
+	return r
+}
+
+// inherit completes the decision for the route of r.Rule.
+func (t *Table) inherit(q *routing.Request, r *Result) {
+	if !r.Rule.Announced {
+		// 2. The requests of a file's restricted route don't fall through while a service replaces that route.
+		r.Guard, r.Err = t.replacedGuard(q, r)
+		if r.Guard != nil {
+			r.Closed = Replaced
+		}
+		return
+	}
+
+	// 3. A service gets no path that a route has on another listener.
+	r.Guard = t.reservation(q)
+	if r.Guard != nil {
+		r.Closed = Reserved
+		return
+	}
+
+	// 4. It inherits the restrictions of the route that would get the request without announcements.
+	r.Guard, r.Err = t.guard(q, r.Rule)
+	if r.Err != nil {
+		return
+	}
+
+	// 5. It inherits that route's quotas too, even from an open route.
+	r.Quota = t.quotaRoute(q, r.Rule, r.Guard)
+
+	// 6. A standby that gets the request adds its own access rules.
+	r.Standbys = t.standbys(q, r)
+}

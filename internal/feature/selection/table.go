@@ -1,0 +1,87 @@
+package selection
+
+import (
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
+)
+
+// Paths of the merged OpenAPI document.
+const (
+	OpenAPIJSON = "/openapi.json"
+	OpenAPIYAML = "/openapi.yaml"
+)
+
+// Table is everything that Decide depends on beside the request. It is immutable.
+type Table struct {
+	Plan *plan.Plan
+	// Served has the rules of the plan's routes, and Replaced those of the files' routes that announced ones replace. OpenAPI
+	// has the built-in route for the merged document, or is nil. The Value of each rule is an Entry.
+	Served, Replaced, OpenAPI *routing.Trie
+	// Metered is false if there is no quota or plan.
+	Metered bool
+	// HealthOf returns the health of an announced rule's instances. If it is nil or returns nil, no standby is used.
+	HealthOf func(*routing.Rule) Health
+	// Cache is required, and must be new for each plan.
+	Cache *Cache
+}
+
+// Entry is the caller's value for a route.
+type Entry interface {
+	Planned() *plan.Route
+	// Replaced returns the file's route that an announced route replaces, or nil.
+	Replaced() *plan.Route
+}
+
+// Health says which instances of a service can get requests now.
+type Health interface {
+	// CanUse takes nil for the elected instances.
+	CanUse(*plan.Standby) bool
+	AwaitsTrial() bool
+}
+
+// RouteOf returns the route of a table's rule, or nil for nil.
+func RouteOf(rule *routing.Rule) *plan.Route {
+	if rule == nil {
+		return nil
+	}
+	return rule.Value.(Entry).Planned()
+}
+
+func replacedBy(rule *routing.Rule) *plan.Route { return rule.Value.(Entry).Replaced() }
+
+// HasRules reports whether Decide can return anything else than the plain match.
+func (t *Table) HasRules() bool {
+	counts, openAPI := &t.Plan.Counts, t.Plan.Settings.OpenAPIRoute
+	restricts := counts.Restricted > 0 || (openAPI != nil && openAPI.Restricted)
+	return restricts || t.Metered || counts.Scheduled+counts.Generated+counts.Inactive+counts.WithStandby > 0
+}
+
+// Match returns the first rule whose host, path and conditions fit a request.
+func (t *Table) Match(q *routing.Request) routing.Match {
+	if t.OpenAPI == nil {
+		return t.Served.Match(q)
+	}
+	return t.preferOpenAPI(q, t.Served.Match(q))
+}
+
+// preferOpenAPI returns the built-in route if q asks for the merged document, and otherwise found. A route that names
+// the path has precedence. A catch-all has not, since it would hide the document on most gateways.
+func (t *Table) preferOpenAPI(q *routing.Request, found routing.Match) routing.Match {
+	isForDocument := string(q.Path) == OpenAPIJSON || string(q.Path) == OpenAPIYAML
+	if !isForDocument || (found.Rule != nil && namesPaths(found.Rule)) {
+		return found
+	}
+	if own := t.OpenAPI.Match(q); own.Rule != nil {
+		return own
+	}
+	return found
+}
+
+func (t *Table) preferRestrictedOpenAPI(q *routing.Request, found routing.Match) routing.Match {
+	if t.OpenAPI == nil || !t.Plan.Settings.OpenAPIRoute.Restricted {
+		return found
+	}
+	return t.preferOpenAPI(q, found)
+}
+
+func namesPaths(rule *routing.Rule) bool { return rule.Regex != nil || rule.Path.Literals() > 0 }
