@@ -2,9 +2,12 @@ package kv
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
+
+	"grapevine/internal/base/diskwatch"
 )
 
 const (
@@ -129,7 +132,14 @@ func (b *pendingChanges) continueSaving(err error) bool {
 }
 
 func (s *Store) save(change fileChange) error {
-	return s.saveNow(change.next, func() error { return s.disk.saveChanges(change) })
+	return s.saveNow(change.next, func() error {
+		wasWritable := s.disk.failed == nil
+		err := s.disk.saveChanges(change)
+		if wasWritable && errors.Is(err, ErrReadOnly) {
+			return fmt.Errorf("%w; %w", err, diskwatch.ErrUnsynced)
+		}
+		return err
+	})
 }
 
 // saveNow writes the unsaved changes and then calls change, which writes next. The caller holds writing.

@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/diskwatch"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -47,7 +48,7 @@ func failureOf(err error) *operation.Failure {
 	case errors.Is(err, kv.ErrDiskFull):
 		return operation.CodeDiskFull.Errorf("%v", err)
 	case errors.Is(err, kv.ErrReadOnly):
-		return operation.CodeReadOnly.Errorf("%v", err)
+		return &operation.Failure{Code: operation.CodeReadOnly, Detail: err.Error(), MayBeWritten: errors.Is(err, diskwatch.ErrUnsynced)}
 	default:
 		return nil
 	}

@@ -266,6 +266,10 @@ func (l *leadership) askForNewer(ctx context.Context, voter gossip.Member, timeo
 
 // set updates heard. The caller holds mu. epoch is this node's epoch id.
 func (l *leadership) set(response leaderResponse, epoch string) {
+	// Others may not know yet that this node's raft has stopped. If it believed them, it would confirm their error forever.
+	if response.Node == l.roster.node {
+		response.Node, response.Address = "", ""
+	}
 	if response.Address != "" && response.Epoch == epoch {
 		l.own = time.Now()
 	}

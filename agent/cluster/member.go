@@ -135,24 +135,22 @@ func (m *member) dialer(protocol string) dialFunc {
 // openRaft starts raft. A node that has lost its log starts with an empty one and another server id, and the
 // leader adds it again.
 func (m *member) openRaft() (*consensus.Raft, error) {
-	for {
-		_, server := m.n.servers()
-		raft, err := consensus.Open(m.raftOptions(server))
-		if errors.Is(err, consensus.ErrRejoin) {
-			m.log.Error("this node has to rejoin Raft", "err", err)
-			if err := m.n.nextServer(); err != nil {
-				return nil, err
-			}
-			continue
-		}
-		if err != nil {
-			return nil, &raftError{err}
-		}
-		if err := m.n.bootstrap(raft, server); err != nil {
-			return nil, &raftError{errors.Join(err, raft.Shutdown(canceled()))}
-		}
-		return raft, nil
+	_, server := m.n.servers()
+	raft, err := consensus.Open(m.raftOptions(server))
+	if err != nil {
+		return nil, &raftError{err}
 	}
+	if problem := raft.Problem(); errors.Is(problem, consensus.ErrRejoin) {
+		m.log.Error("this node has to rejoin Raft", "err", problem)
+		if err := raft.GiveWay(m.n.nextName()); err != nil {
+			m.log.Error("this node could not rejoin Raft", "err", err) // giveWay tries again
+		}
+		_, server = m.n.servers()
+	}
+	if err := m.n.bootstrap(raft, server); err != nil {
+		return nil, &raftError{errors.Join(err, raft.Shutdown(canceled()))}
+	}
+	return raft, nil
 }
 
 func (m *member) raftOptions(server string) consensus.Options {

@@ -305,7 +305,8 @@ func (o *owners) keep(ctx context.Context) {
 		if err == nil {
 			told = ""
 		}
-		if !sleep.For(ctx, keepEvery) || !sleep.On(ctx, changed) {
+		awaitsRepair := errors.Is(err, kv.ErrReadOnly)
+		if !sleep.For(ctx, keepEvery) || (!awaitsRepair && !sleep.On(ctx, changed)) {
 			break
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
@@ -208,6 +209,9 @@ const giveWayAfter = 5 * time.Second
 // follow otherwise. Later, it may have accepted many writes, and an operator decides by restarting it.
 const aloneFor = time.Minute
 
+// rejoinPause follows a failed attempt to rejoin, which may have written the whole store.
+const rejoinPause = 10 * time.Second
+
 // giveWay ends this node's part in raft after the cluster was recovered without it: a node in the next epoch is
 // known, and this node's own quorum does not respond. A node with a quorum continues and raises an alarm,
 // because an operator has to decide. It also lets a node rejoin under a new server id if its store is ahead of
@@ -221,9 +225,12 @@ func (m *member) giveWay(ctx context.Context) {
 		if problem == nil {
 			worked = time.Now()
 		}
-		if m.mayRejoin(problem, worked) && m.renaming.TryLock() {
+		if m.mayRejoin(ctx, problem, worked) && m.renaming.TryLock() {
 			m.rejoin(problem)
 			m.renaming.Unlock()
+			if m.raft.Problem() != nil {
+				sleep.For(ctx, rejoinPause)
+			}
 			continue
 		}
 		returnsAlone := time.Since(started) < aloneFor && m.lead.leads() && m.voterCount() == 1
@@ -251,21 +258,36 @@ func (m *member) giveWay(ctx context.Context) {
 }
 
 // mayRejoin reports whether the node gives up its log and its vote now. worked is when raft last ran on this node.
-func (m *member) mayRejoin(problem error, worked time.Time) bool {
+func (m *member) mayRejoin(ctx context.Context, problem error, worked time.Time) bool {
 	if !errors.Is(problem, consensus.ErrRejoin) || m.capacity.full() {
 		return false
 	}
-	// The same entry may be damaged on all voters. A leader that outlasts this node's absence has a quorum without it.
-	othersHaveQuorum := time.Since(worked) >= giveWayAfter && m.lead.answers()
-	return othersHaveQuorum || !errors.As(problem, new(*kv.CorruptError))
+	if !errors.As(problem, new(*kv.CorruptError)) {
+		return true
+	}
+	// The same entry may be damaged on all voters, and what this node has heard about the leader may be old. A read proves
+	// that the others have a quorum without it.
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	return time.Since(worked) >= giveWayAfter && m.lead.answers() && m.n.Read(ctx) == nil
 }
 
-// raftRemedy returns what an operator can do if raft does not run on this node.
-func raftRemedy(problem error) string {
-	if errors.Is(problem, consensus.ErrRejoin) {
-		return "it rejoins when the other voters have a quorum; if they can't get one, run agent raft recover"
+// raftAlarm reports that raft does not run on this node, or that the node waits in vain to be added again.
+func (m *member) raftAlarm(alarms *finding.Alarms) {
+	const (
+		text   = "this node does not take part in Raft: %v"
+		remedy = "run agent raft recover if it was the only voter, or if the others can't get a quorum; otherwise it rejoins by itself"
+	)
+	rejoins, _ := m.n.servers()
+	awaitsLeader := rejoins > 0 && m.raft.LogEnd() == 0 && m.lead.stale()
+	switch problem := m.raft.Problem(); {
+	case errors.Is(problem, consensus.ErrRejoin):
+		alarms.Add("raft_stopped", remedy, text, problem)
+	case problem != nil:
+		alarms.Add("raft_stopped", "", text, problem)
+	case awaitsLeader && !m.n.Lacking(): // a lost store has its own alarm
+		alarms.Add("raft_stopped", remedy, text, "it has given up its log, and finds no leader to add it again")
 	}
-	return ""
 }
 
 // rejoin starts with an empty log under another server id, which the leader then adds. The caller must hold

@@ -59,9 +59,7 @@ func (m *member) alarms(alarms *finding.Alarms) {
 	m.requirementsAlarm(alarms)
 	driftAlarm(alarms, m.list())
 	if m.raft != nil {
-		if err := m.raft.Problem(); err != nil {
-			alarms.Add("raft_stopped", raftRemedy(err), "this node does not take part in Raft: %v", err)
-		}
+		m.raftAlarm(alarms)
 		if err := m.raft.NoRoom(); err != nil {
 			alarms.Add("raft_log_growing", "free some space, or delete keys",
 				"Raft's log grows because there is no space for a snapshot: %v", err)

@@ -79,6 +79,8 @@ type Failure struct {
 	File string
 	// prefixes are the prefixes of the token, if they don't allow the request.
 	prefixes []string
+	// MayBeWritten overrides a Code that usually means that nothing was written.
+	MayBeWritten bool
 }
 
 func (f *Failure) Error() string { return f.Detail }
@@ -95,7 +97,7 @@ func (f *Failure) Problem() Problem {
 		Title:  f.Code.name,
 		Status: f.Code.status, Detail: f.Detail, Code: f.Code.name,
 		Key: f.key, Faults: f.faults, Rev: f.Rev, File: f.File, Prefixes: f.prefixes,
-		NothingWritten: f.Code != CodeUnknownOutcome && f.Code != CodeClockSkew,
+		NothingWritten: f.Code != CodeUnknownOutcome && f.Code != CodeClockSkew && !f.MayBeWritten,
 	}
 }
 

@@ -80,6 +80,8 @@ func (h *storage) identify(store *kv.Store, server string) (joined uint64, err e
 	switch {
 	case err != nil:
 		return 0, err
+	case !isNew && string(stamp) != server && marked == server: // the stamp is damaged, or the log was replaced
+		return 0, fmt.Errorf("%w: the log belongs to server %q, not to %q", ErrRejoin, stamp, server)
 	case !isNew && string(stamp) != server:
 		return 0, fmt.Errorf("raft: the log belongs to server %q, not to %q", stamp, server)
 	case isNew && marked == server:
@@ -211,6 +213,9 @@ func (h *storage) align(store *kv.Store, joined uint64) error {
 
 func (h *storage) restoreInto(store *kv.Store, id string) error {
 	_, content, err := h.snapshots.Open(id)
+	if errors.Is(err, errChecksum) {
+		return fmt.Errorf("%w: %w", ErrRejoin, &kv.CorruptError{Path: "raft snapshot " + id, What: "its content", Problem: errChecksum.Error()})
+	}
 	if err != nil {
 		return err
 	}

@@ -111,7 +111,7 @@ func (r *Raft) tryToStart(why error) (done bool) {
 
 // retries reports whether Open continues after an error, see Options.KeepTrying.
 func (o *Options) retries(err error) bool {
-	isFinal := errors.Is(err, ErrRejoin) || errors.Is(err, kv.ErrLocked) || errors.As(err, new(*kv.NewerError))
+	isFinal := errors.Is(err, kv.ErrLocked) || errors.As(err, new(*kv.NewerError))
 	return o.KeepTrying && !isFinal
 }
 
@@ -140,11 +140,11 @@ func (r *Raft) fail(why error) {
 	r.setProblem(why)
 }
 
-// isPermanent reports whether only another program version or a restart can help.
+// isPermanent reports whether only another program version, a restart or GiveWay can help.
 func isPermanent(why error) bool {
 	isOfDisk := errors.Is(why, kv.ErrDiskFull) || errors.Is(why, kv.ErrReadOnly) || errors.As(why, new(syscall.Errno))
 	cannotApply := errors.As(why, new(*StoppedError)) && !isOfDisk
-	return cannotApply || errors.As(why, new(*kv.LostError))
+	return cannotApply || errors.As(why, new(*kv.LostError)) || errors.Is(why, ErrRejoin)
 }
 
 // reopen makes the store write all merged commits to its file. Then it reads raft's log and snapshots again, and starts

@@ -55,6 +55,7 @@ type Options struct {
 	// an error, they are not written. If there is no space for entries, raft stops on this node until there is.
 	Room func(bytes int64) error
 	// KeepTrying makes Open succeed if the log can't be used now. Problem then says why, until raft has started.
+	// If that is ErrRejoin, raft starts only with GiveWay or Recover.
 	KeepTrying bool
 
 	// Listener and Dial are for raft's connections between nodes. Raft closes Listener.

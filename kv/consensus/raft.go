@@ -50,6 +50,8 @@ type Raft struct {
 	logEnd uint64
 	// distrustsLog is set from a failed write until the log has been written anew. The holder of swap may use it.
 	distrustsLog bool
+	// logIsUnused is set from moving a log aside until raft has started with the next one. The holder of swap may use it.
+	logIsUnused bool
 
 	mu        sync.Mutex // guards all below
 	name      string     // this node's server id, see server
@@ -160,6 +162,7 @@ func (r *Raft) begin() error {
 	if err != nil {
 		return err
 	}
+	r.logIsUnused = false
 	r.mu.Lock()
 	r.current = i
 	r.mu.Unlock()

@@ -109,16 +109,22 @@ func (r *Raft) moveFilesAside(server string, renamed func() error) error {
 			return err
 		}
 	}
-	r.distrustsLog = false
+	r.distrustsLog, r.logIsUnused = false, true
+	if err := renamed(); err != nil { // no log may get an id that the next start doesn't know
+		return err
+	}
 	r.mu.Lock()
 	r.name = server
 	r.mu.Unlock()
-	return renamed()
+	return nil
 }
 
 func (r *Raft) archive() error {
 	if _, err := os.Lstat(r.o.Dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
+	}
+	if r.logIsUnused { // otherwise each attempt on a failing disk would leave a folder
+		return os.RemoveAll(r.o.Dir)
 	}
 	archived, err := Archive(r.o.Dir)
 	if err == nil {

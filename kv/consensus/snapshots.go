@@ -218,7 +218,7 @@ func checkContent(r io.Reader, size int64, sum uint32) error {
 		return err
 	}
 	if n != size || h.Sum32() != sum {
-		return fmt.Errorf("its content does not match its checksum (%d of %d bytes)", n, size)
+		return fmt.Errorf("its content %w (%d of %d bytes)", errChecksum, n, size)
 	}
 	return nil
 }

@@ -12,6 +12,9 @@ import (
 // ErrHangs means that an operation has not returned in time. It may still succeed.
 var ErrHangs = errors.New("the disk does not respond")
 
+// ErrUnsynced marks the write that has made a store read-only. Unlike later ones, it may be in the file.
+var ErrUnsynced = errors.New("this write may appear if the node restarts before its disk works again")
+
 // File is one of the files whose errors a Disk records.
 type File int
 
