@@ -195,9 +195,9 @@ generated: programs ## the files with generated tests, with the seed SEED (1)
 	GRAPEVINE_RELEASES=1 RAPID_SEED=$(or $(SEED),1) GRAPEVINE_SEED=$(or $(SEED),1) $(RUN_TESTS) \
 		-run "^($$($(GENERATED) | xargs sed -n 's/^func \(Test[^(]*\).*/\1/p' | paste -sd'|' -))$$" $$($(GENERATED) | xargs -n1 dirname | sort -u)
 
-seeds: ## run a cluster under the random faults of SEEDS (500) seeds, beginning with SEED (1); TWICE=1 compares two runs of each; JOBS=
+seeds: ## run a cluster under the random faults of SEEDS (500) seeds, beginning with SEED (1); TWICE=1 compares two runs of each; DISKS=1 gives each disk faults; JOBS=
 	$(GO) -C tools build -o $(CURDIR)/.tools/seeds ./seeds
-	.tools/seeds -go '$(GO)' -first $(or $(SEED),1) -count $(or $(SEEDS),500) $(if $(TWICE),-twice) $(if $(JOBS),-jobs $(JOBS)) ./agent/agenttest
+	.tools/seeds -go '$(GO)' -first $(or $(SEED),1) -count $(or $(SEEDS),500) $(if $(TWICE),-twice) $(if $(DISKS),-disks) $(if $(JOBS),-jobs $(JOBS)) ./agent/agenttest
 
 vulnerabilities: ## look for known vulnerabilities in the dependencies; needs Go's vulnerability database
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...

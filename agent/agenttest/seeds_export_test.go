@@ -3,10 +3,13 @@ package agenttest
 import (
 	"log/slog"
 	"net/http"
+	"os"
+	"testing"
 
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
 	"grapevine/internal/feature/usage/usageservice"
+	"grapevine/kv/memnet"
 )
 
 // AdminHandler returns the API of the node's last start, as an agent serves it on its socket.
@@ -18,4 +21,20 @@ func (n *Simulated) AdminHandler() http.Handler {
 		Log: c, Cluster: c, CutOff: c.CutOff, Check: c.Check, StoreLimit: c.StoreLimit, LowestLevel: c.LowestLevel, Readable: c.Readable,
 		Outages: s.Outages, Stats: s.Stats, Events: s.Events, Purges: s.Purges, ResetQuotas: s.ResetQuotas, Counts: usageservice.CountsOf(s.Node), Rollouts: s.Rollouts, Now: s.Clock.Now, SyncClock: c.SyncClock, ClocksAhead: c.ClocksAhead,
 	}).Handler(api.Socket)
+}
+
+// NewSimulationInRealTime is like NewSimulation, for a test without a bubble.
+func NewSimulationInRealTime(t testing.TB) *Simulation {
+	s := NewSimulation(t, memnet.New(1), "10.0.0")
+	s.realTime = true
+	return s
+}
+
+// UseRelativePaths keeps the name of the directory, which differs between processes, out of errors and alarms. It changes
+// the working directory for the rest of the process, and must be called before Add.
+func (s *Simulation) UseRelativePaths() {
+	if err := os.Chdir(s.dir); err != nil {
+		s.t.Fatal(err)
+	}
+	s.dir = "."
 }

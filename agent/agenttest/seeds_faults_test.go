@@ -45,11 +45,13 @@ func (r *seedRun) healAll() {
 func (r *seedRun) add() *seedNode {
 	n := &seedNode{Simulated: r.cluster.Add(), index: len(r.nodes), role: "voter"}
 	n.Change = n.setOptions
+	r.t.Cleanup(n.disk.close)
 	r.nodes = append(r.nodes, n)
 	return n
 }
 
 func (n *seedNode) setOptions(o *cluster.Options) {
+	n.disk.attach(o.Store)
 	o.Answers = func(kv.Entry) bool { return true } // faults affect only the links between nodes
 	o.Disk = func(string) (size, free uint64, err error) {
 		if n.diskFull.Load() {

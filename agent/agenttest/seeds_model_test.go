@@ -20,8 +20,13 @@ type hostModel struct {
 	delay         time.Duration // in each direction
 	firewalled    bool
 	diskFull      bool
+	diskFault     diskFault
 	clock         time.Duration // offset from the true time
 }
+
+func (h hostModel) diskFails() bool { return h.diskFault != diskFault{} }
+
+func (h hostModel) stores() bool { return !h.diskFull && !h.diskFails() }
 
 const (
 	// maxSkew is the largest supported difference between two clocks.
@@ -52,6 +57,7 @@ func (r *seedRun) configureNetwork(before networkModel) {
 			network.Host(a.IP).BlockTCP(host.firewalled)
 			a.SetClock(host.clock)
 			a.diskFull.Store(host.diskFull)
+			a.disk.set(host.diskFault)
 		}
 		for _, b := range r.nodes {
 			if link := r.model.link(a, b); link != before.link(a, b) {
@@ -119,14 +125,14 @@ func (r *seedRun) reachable(n *seedNode, linked func(a, b *seedNode) bool) []*se
 	return found
 }
 
-// hasClique reports whether the links between size of the nodes all work, and their disks have space.
+// hasClique reports whether the links between size of the nodes all work, and so do their disks.
 func (m networkModel) hasClique(nodes []*seedNode, size int) bool {
 	if size == 0 {
 		return true
 	}
 	for i, n := range nodes {
 		linked := slices.DeleteFunc(slices.Clone(nodes[i+1:]), func(other *seedNode) bool { return !m.works(n, other) })
-		if n.Up() && !m.hosts[n].diskFull && m.hasClique(linked, size-1) {
+		if n.Up() && m.hosts[n].stores() && m.hasClique(linked, size-1) {
 			return true
 		}
 	}

@@ -139,6 +139,9 @@ func (r *seedRun) writeThrough(n *seedNode, size int, timeout time.Duration, for
 	r.promises.bytes += size
 	e := seedEffect{name: "the write of " + key, property: writesAreKept, through: n, holds: func(n *seedNode) bool { return n.Get(key) == "1" }}
 	r.command(e, fmt.Sprint("/v1/txn?timeout=", min(timeout, api.MaxBound)), txn, forAll, func(response adminResponse) {
+		if response.acknowledged() {
+			r.checkWriteIsOnDisk(key)
+		}
 		if response.NothingWritten {
 			r.promises.rejected = append(r.promises.rejected, key)
 		}

@@ -32,6 +32,8 @@ const (
 	proceduresWork      = "the manual's procedures succeed"
 	clusterIsWhole      = "the cluster is whole after healing"
 	nodesKeepRunning    = "no node gives up"
+	promisesAreOnDisk   = "commits and votes are on disk"
+	disksRecover        = "a node stores again, or names the step that helps"
 )
 
 const (
@@ -56,6 +58,7 @@ type nodeObservations struct {
 	usedSince map[*seedNode]time.Time
 	// wasInFuture is set once it has had a date in the future.
 	wasInFuture bool
+	leads       bool
 }
 
 // noteChange updates what follows from the model and from the set of running nodes.
@@ -107,6 +110,7 @@ func (r *seedRun) observe() {
 		if err, ended := n.Ended(); ended {
 			r.violated(nodesKeepRunning, "%s has ended: %v", n, err)
 		}
+		r.checkDisk(n)
 		r.checkServices(n)
 		r.checkTimeToConfirm(n)
 	}
@@ -360,6 +364,7 @@ func (r *seedRun) checkLagIsReported() {
 func (r *seedRun) checkHealed() {
 	r.checkProgress()
 	r.checkAllWrite()
+	r.checkStoresAgain()
 	r.checkEventually(clusterRecovers, "is stale or has an alarm", func(n *seedNode) bool {
 		s := n.Cluster.Standing()
 		return !s.Stale && len(s.Alarms) == 0

@@ -18,6 +18,7 @@ import (
 
 // replay plays the seed in a process of tools/seeds, and prints the nodes' logs and the hash of its events.
 func (r *seedRun) replay(t *testing.T) {
+	r.replays = true
 	cryptotest.SetGlobalRandom(t, uint64(r.seed))
 	debug.SetGCPercent(-1)
 	runtime.GC() // two collections empty every sync.Pool, whether or not one has run before

@@ -23,7 +23,7 @@ import (
 
 // TestSeeds runs random faults and operations on a cluster of 3 to 50 nodes for each seed, and checks the properties in
 // seeds_properties_test.go. GRAPEVINE_SEED runs one seed. GRAPEVINE_SEEDS runs that many seeds, beginning with
-// GRAPEVINE_SEED.
+// GRAPEVINE_SEED. With GRAPEVINE_DISKS, each seed is a short run with failing disks or damaged files.
 //
 // A seed determines the cluster and the random choices. Only with make seeds does it also determine the order of goroutines.
 //
@@ -47,6 +47,7 @@ func TestSeeds(t *testing.T) {
 	seedExemptions.Report(t)
 	for seed := first; seed < first+count; seed++ {
 		r := &seedRun{seed: seed, logged: repeated && !many, events: fnv.New64a()}
+		r.onlyDisks = os.Getenv("GRAPEVINE_DISKS") != ""
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			defer r.report(t, !many)
 			if os.Getenv("GRAPEVINE_REPLAY") != "" {
@@ -75,6 +76,8 @@ type seedRun struct {
 	seed   int
 	origin *seedOrigin
 	logged bool // the nodes keep their logs
+	// replays means that the run has its own process, and onlyDisks that it takes only the steps of diskProfile.
+	replays, onlyDisks bool
 
 	t       *testing.T
 	random  *rand.Rand
@@ -111,6 +114,7 @@ type seedNode struct {
 	admin    *adminClient // of the current start
 	role     string       // of its join token
 	diskFull atomic.Bool
+	disk     faultyDisk
 	nodeObservations
 }
 
@@ -136,6 +140,7 @@ func seedProfiles() []seedProfile {
 		{"disks", 3, steps{(*seedRun).fillDisk, (*seedRun).fillDisk, (*seedRun).loseRaftLog, (*seedRun).loseDisk}, steps{(*seedRun).write, (*seedRun).addHost}},
 		{"procedures", 3, steps{(*seedRun).recoverQuorum, (*seedRun).adopt, (*seedRun).replaceNode, (*seedRun).leave, (*seedRun).removeNeededVoter}, steps{(*seedRun).restoreSnapshot, (*seedRun).write}},
 		{"edges", 5, steps{(*seedRun).crashEdgesInTurn, (*seedRun).cutEdgeFromVoters}, steps{(*seedRun).write, (*seedRun).purge}},
+		diskProfile(),
 	}
 }
 
@@ -150,7 +155,7 @@ func (r *seedRun) step(due *[]func(*seedRun), steps func(seedProfile) []func(*se
 		if r.skipped {
 			*due = append(*due, step)
 		}
-	case r.chance(0.75):
+	case r.onlyDisks, r.chance(0.75):
 		anyOf(r, steps(r.profile))(r)
 	default:
 		anyOf(r, steps(anyOf(r, seedProfiles())))(r)
@@ -185,6 +190,10 @@ func (r *seedRun) begin(t *testing.T) {
 
 func (r *seedRun) play(t *testing.T) {
 	r.begin(t)
+	if r.onlyDisks {
+		r.playDisks()
+		return
+	}
 	r.form(r.chooseNodes())
 	r.configure()
 	rounds := 2 + r.random.IntN(2)
@@ -251,6 +260,9 @@ func (r *seedRun) form(size, capable int) {
 	network.SetDelay(200*time.Microsecond, 2*time.Millisecond)
 	r.cluster = agenttest.NewSimulation(r.t, network, "10.0.0")
 	r.cluster.Quiet = !r.logged
+	if r.replays {
+		r.cluster.UseRelativePaths()
+	}
 	if r.chance(0.3) {
 		r.cluster.History = 64 << 10 // nodes that are behind need snapshots
 	}
@@ -282,7 +294,7 @@ func (r *seedRun) round() {
 			r.pause(r.between(0, 3*time.Second))
 		}
 	}
-	if r.chance(0.75) {
+	if r.anyDiskFails() || r.chance(0.75) {
 		r.checkProgress()
 	}
 	for _, f := range slices.Clone(r.faults) {

@@ -35,6 +35,8 @@ type Simulation struct {
 	t      testing.TB
 	subnet string
 	dir    string
+	// realTime means that it runs outside a bubble, whose end would need all goroutines to have ended.
+	realTime bool
 }
 
 // Simulate starts a cluster of n nodes, called node-1 and so on, at 10.0.0.1 and so on. It returns when all nodes
@@ -88,7 +90,9 @@ func (s *Simulation) close() {
 	for _, n := range s.Nodes {
 		n.Crash()
 	}
-	<-time.After(lastProbes)
+	if !s.realTime {
+		<-time.After(lastProbes)
+	}
 }
 
 // Grow adds n nodes that join with a token for role, and returns when all know each other. If the cluster is empty,

@@ -25,6 +25,7 @@ func main() {
 	flag.IntVar(&r.count, "count", 1, "the `number` of seeds")
 	flag.IntVar(&r.jobs, "jobs", runtime.GOMAXPROCS(0), "the `number` of seeds that run at the same time")
 	flag.BoolVar(&r.twice, "twice", false, "run each seed twice, and fail if the runs differ")
+	flag.BoolVar(&r.disks, "disks", false, "make each seed a short run with failing disks or damaged files")
 	flag.StringVar(&r.dir, "dir", "bin/seeds", "the `directory` for the test program and the logs")
 	goCommand := flag.String("go", "go", "the go `command`")
 	flag.Parse()

@@ -31,7 +31,7 @@ var (
 // runner runs seeds. It keeps the logs of those that fail, and that of a single seed.
 type runner struct {
 	first, count, jobs int
-	twice              bool
+	twice, disks       bool
 	dir                string
 
 	mu         sync.Mutex // guards the fields below
@@ -66,7 +66,11 @@ func (r *runner) run(ctx context.Context) error {
 	}
 	if len(r.failed) > 0 {
 		slices.Sort(r.failed)
-		return fmt.Errorf("these seeds failed: %v; to repeat one: make seeds SEED=%d SEEDS=1", r.failed, r.failed[0])
+		repeat := fmt.Sprintf("make seeds SEED=%d SEEDS=1", r.failed[0])
+		if r.disks {
+			repeat += " DISKS=1"
+		}
+		return fmt.Errorf("these seeds failed: %v; to repeat one: %s", r.failed, repeat)
 	}
 	return context.Cause(ctx)
 }
@@ -139,6 +143,9 @@ func (r *runner) execute(ctx context.Context, seed int, logPath string) (cpu tim
 	defer cancel()
 	cmd := exec.CommandContext(ctx, r.program(), "-test.v", "-test.run=^TestSeeds$")
 	cmd.Env = []string{"GRAPEVINE_REPLAY=1", "GRAPEVINE_SEED=" + strconv.Itoa(seed), "GOMAXPROCS=1", "GOGC=off", "TZ=UTC", "TMPDIR=" + temp}
+	if r.disks {
+		cmd.Env = append(cmd.Env, "GRAPEVINE_DISKS=1")
+	}
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // prints the stacks
 	if err := cmd.Start(); err != nil {
