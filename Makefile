@@ -115,7 +115,7 @@ SLOWEST = ./agent/agenttest ./cli/agent ./gateway/internal/tests/backends ./kv/g
 check: lint test-tools allocs long fuzz ## what make test, test-slow and race leave out: lint, allocations, the long tests, a short fuzz of each target
 
 # These generated tests of access rules take long, and don't depend on a front, a platform or the order of goroutines.
-RUN_ONCE = -skip '^(TestOthersRequestsAreUnaffected|TestHiddenValuesStayHidden)$$'
+RUN_ONCE = -skip '^(TestOthersRequestsAreUnaffected|TestHiddenValuesStayHidden|TestEveryHarmfulChangeHasAWarning)$$'
 
 race: programs ## make test with the race detector, which needs gcc; RACE_SKIP= lists packages to leave out
 	@command -v $${CC:-gcc} >/dev/null || { echo "the race detector needs a C compiler: apt-get install gcc, or dnf install gcc"; exit 1; }

@@ -88,8 +88,11 @@ func (s moveSearch) tryServices(changed *routing.Rule) {
 		own := ruleOf(service)
 		paths := samplePaths(own, changed)
 		s.try(service, withoutConditions(routeOf(changed)), paths) // a guard also checks the requests that fail its conditions
-		for _, behind := range s.near(s.RoutesBefore.Served, own, func(r *routing.Rule) bool { return s.matters(routeOf(r)) }) {
+		guarding := s.near(s.RoutesBefore.Served, own, func(r *routing.Rule) bool { return s.matters(routeOf(r)) })
+		if len(guarding) > 0 {
 			s.try(service, routeOf(changed), paths)
+		}
+		for _, behind := range guarding {
 			s.try(behind, routeOf(changed), append(samplePaths(own, ruleOf(behind)), paths...))
 		}
 	}
@@ -118,6 +121,7 @@ func (s moveSearch) try(a, b *plan.Route, paths []string) {
 		}
 		switch problem := s.loss(from, to); {
 		case problem == "":
+		case guards(from) && isVacant(from): // reopenedPaths reports it
 		case s.leavesRequired && s.demandsOn(s.after(), to, q).required:
 			if problem == lostTenant || problem == furtherConsumers {
 				s.record(keyEffect(to.Key, problem).as(demandsReduced))

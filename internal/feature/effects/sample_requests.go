@@ -161,7 +161,7 @@ func sampleValues(wanted, others []spec.Match) url.Values {
 func checkedBy(t *selection.Table, q *routing.Request) *plan.Route {
 	d := t.Decide(q, t.Match(q))
 	switch {
-	case d.Closed != selection.Open || closedBy(d) != nil:
+	case d.Closed != selection.Open:
 		return nil
 	case d.Claim != nil && d.Claim.Restricted && d.Route == nil:
 		return d.Claim
