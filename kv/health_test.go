@@ -40,6 +40,15 @@ func TestRepairWritesANewFile(t *testing.T) {
 	u.wantSaved(4)
 }
 
+func TestCloseWritesWhatAFailedDiskHasLeftInMemory(t *testing.T) {
+	u := newUnreliable(t, Options{})
+	u.failWith(syscall.EIO)
+	noError(t, u.MergeAhead(u.next(Put("a", nil))), u.SetLocalsAhead(map[string][]byte{"window": {1}}))
+	u.failWith(0)
+	noError(t, u.Close())
+	u.wantSaved(1)
+}
+
 func newHooked(t *testing.T, hook diskwatch.Hook) *unreliable {
 	o := Options{Path: filepath.Join(t.TempDir(), "kv.db")}
 	u := &unreliable{Store: openStore(t, o), t: t, options: o}

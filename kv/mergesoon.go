@@ -89,6 +89,12 @@ func (b *pendingChanges) mustFlush() bool {
 	return b.failed != nil || len(b.unsaved) >= maxUnsaved
 }
 
+func (b *pendingChanges) holdsAny() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.unsaved)+len(b.locals) > 0
+}
+
 func (b *pendingChanges) lastError() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -204,6 +210,9 @@ func (s *Store) finish() error {
 	s.savers.Wait()
 	return s.useDisk(func() error {
 		reported := s.pending.lastError() != nil
+		if s.disk.failed != nil && s.pending.holdsAny() {
+			_ = s.writeAnew() // the disk may work again
+		}
 		err := s.catchUp()
 		if reported {
 			err = nil
