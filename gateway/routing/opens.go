@@ -19,8 +19,9 @@ func (r *Rule) Opens(guard *Rule) bool {
 	if !r.Outline().Overlaps(guard.Outline()) || !r.Conditions.sharesListener(guard.Conditions) && !guard.reserves() {
 		return false
 	}
+	guarded := candidates(guard)
 	for _, c := range candidates(r) {
-		for _, d := range candidates(guard) {
+		for _, d := range guarded {
 			if (c.host.covers(d.host) || d.host.covers(c.host)) && c.compare(d) < 0 {
 				return true
 			}

@@ -19,12 +19,17 @@ func (t *Trie) ShadowedBy(rules []*Rule, limit int) []*Rule {
 	return v.found
 }
 
-// Near returns the rules that may share a host and a path with r, which need not be in t. It may return further rules, and
-// one rule several times.
+// Near returns the rules that may share a host and a path with r, which need not be in t. It may return further rules.
 func (t *Trie) Near(r *Rule) (near []*Rule) {
 	v := &victims{limit: 1, wide: true, wider: true, fold: r.Fold || r.Regex != nil}
+	seen := map[*Rule]bool{}
 	v.covers = func(d *candidate) bool {
-		near = append(near, d.rule)
+		if !seen[d.rule] {
+			near = append(near, d.rule)
+		}
+		if len(r.Hosts) > 1 || len(d.rule.Hosts) > 1 { // it may be found again for each host
+			seen[d.rule] = true
+		}
 		return false
 	}
 	segments := r.Outline().Segments
