@@ -4,21 +4,36 @@ import (
 	"slices"
 
 	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/selection"
 )
+
+// formerRoute has what is computed only once for a route that loses hosts, because it may have thousands.
+type formerRoute struct {
+	*plan.Route
+	paths         []string
+	usesVariables bool
+}
 
 // lostHosts finds the hosts that no route names any more, unless a route for a wildcard or for all hosts serves them instead.
 func lostHosts(c *Change) []effect {
-	left := map[spec.Host]*plan.Route{}
+	left := map[spec.Host]*formerRoute{}
 	for _, change := range c.edits() {
-		old, now := change.Old.GetRoute(), change.Now.GetRoute()
+		old := change.Old.GetRoute()
 		if !serves(old) {
 			continue
 		}
-		for _, host := range old.Spec.Hosts {
-			if left[host] == nil && (now == nil || !slices.Contains(now.Spec.Hosts, host)) {
-				left[host] = old
+		hosts := removedHosts(old, change.Now.GetRoute())
+		if len(hosts) == 0 {
+			continue
+		}
+		rule := ruleOf(old)
+		former := &formerRoute{old, samplePaths(rule, rule), c.Before.Static.UsesVariables(old.Key)}
+		for _, host := range hosts {
+			if left[host] == nil {
+				left[host] = former
 			}
 		}
 	}
@@ -33,13 +48,13 @@ func lostHosts(c *Change) []effect {
 	s := newSampler(c)
 	s.strict = true
 	for host, old := range xslices.ByKey(left) {
-		one := new(*old)
+		one := new(*old.Route)
 		one.Spec = new(*old.Spec)
 		one.Spec.Hosts = []spec.Host{host}
-		for q := range s.requests(one, one, samplePaths(ruleOf(old), ruleOf(old))...) {
-			if serves(routeOf(c.RoutesBefore.Served.Match(q).Rule)) && !serves(routeOf(c.RoutesAfter.Served.Match(q).Rule)) {
+		for q := range s.requests(one, one, old.paths...) {
+			if servedBy(&c.RoutesBefore, q) != nil && servedBy(&c.RoutesAfter, q) == nil {
 				lost := fieldEffect(old.Key, "hosts", string(host), "has lost its last route")
-				if c.Before.Static.UsesVariables(old.Key) { // their values may be secret
+				if old.usesVariables { // their values may be secret
 					lost.Value = ""
 				}
 				s.found = append(s.found, lost)
@@ -48,6 +63,28 @@ func lostHosts(c *Change) []effect {
 		}
 	}
 	return s.found
+}
+
+// removedHosts returns the hosts of old that now lacks. now may be nil.
+func removedHosts(old, now *plan.Route) []spec.Host {
+	if now == nil {
+		return old.Spec.Hosts
+	}
+	kept := slices.Sorted(slices.Values(now.Spec.Hosts))
+	return xslices.Without(old.Spec.Hosts, func(host spec.Host) bool {
+		_, isKept := slices.BinarySearch(kept, host)
+		return isKept
+	})
+}
+
+// servedBy returns the route that gets a request, or nil if there is none or it refuses all such requests.
+func servedBy(t *selection.Table, q *routing.Request) *plan.Route {
+	d := t.Decide(q, t.Match(q))
+	guardRefuses := d.Guard != nil && closes(d.Guard)
+	if d.Closed != selection.Open || guardRefuses || !serves(d.Route) {
+		return nil
+	}
+	return d.Route
 }
 
 func serves(r *plan.Route) bool {

@@ -15,11 +15,7 @@ func bypassedMaintenance(c *Change) (found []effect) {
 	byEndpoint := map[string]string{}
 	wide := c.touches(prefix)
 	for key, v := range c.After.Verdicts.Under(prefix) {
-		if v.Good == nil {
-			continue
-		}
-		m := v.Good.Value.(*spec.Maintenance)
-		if !m.Enabled || (!m.Until.IsZero() && !m.Until.After(c.Now)) {
+		if !c.isOn(v) {
 			continue
 		}
 		id := plan.MaintainedCluster(key)
@@ -50,4 +46,18 @@ func bypassedMaintenance(c *Change) (found []effect) {
 		}
 	}
 	return found
+}
+
+// isMaintained reports whether a cluster, or the whole gateway, is under maintenance.
+func (c *Change) isMaintained(p *plan.Plan, cluster string) bool {
+	return c.isOn(p.Verdicts.Get(plan.MaintenanceKey)) || c.isOn(p.Verdicts.Get(plan.MaintenanceKey+"/"+cluster))
+}
+
+// isOn reports whether a maintenance, which may be nil, applies now.
+func (c *Change) isOn(maintenance *plan.Verdict) bool {
+	if maintenance == nil || maintenance.Good == nil {
+		return false
+	}
+	m := maintenance.Good.Value.(*spec.Maintenance)
+	return m.Enabled && (m.Until.IsZero() || m.Until.After(c.Now))
 }

@@ -100,6 +100,8 @@ var rules = []rule{
 	info(demandsReduced, reopenedPaths),
 	info(demandsReduced, forgeableAddresses),
 	info(requestsUnserved, lostHosts),
+	info(requestsUnserved, lostDestinations),
+	info(requestsUnserved, withdrawnServices),
 	info(requestsUnserved, endedKeys),
 
 	// Quotas and limits

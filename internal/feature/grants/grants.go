@@ -1,0 +1,43 @@
+// Package grants applies gateway/config/announce, for the leases and for the review of a change to it.
+package grants
+
+import (
+	"crypto/subtle"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/spec"
+)
+
+// Client is the sender of an announcement.
+type Client struct {
+	Token  string // the hash in lower case, or "" without a token
+	Remote bool   // it uses the API's address for other hosts
+}
+
+// MayAnnounce reports whether a policy, which may be nil, allows the client an instance of a route.
+func (c Client) MayAnnounce(policy *spec.Announce, route string, i *spec.Instance) bool {
+	if !c.needsGrant(policy, i) {
+		return true
+	}
+	return policy != nil && slices.ContainsFunc(policy.Grants, func(g spec.Grant) bool { return c.holds(g) && g.Covers(route, i) })
+}
+
+// needsGrant applies the policy's default. If it has none, its grants bind only the clients of the address for other
+// hosts: those of the unix socket and of loopback could change the policy anyway. The others always need a grant
+// for a host, because its route comes before all routes without hosts, and may take the root.
+func (c Client) needsGrant(policy *spec.Announce, i *spec.Instance) bool {
+	switch {
+	case c.Remote && len(i.Hosts) > 0:
+		return true
+	case policy == nil:
+		return false
+	case policy.Default == "":
+		return c.Remote && len(policy.Grants) > 0
+	}
+	return policy.Default == "deny"
+}
+
+func (c Client) holds(g spec.Grant) bool {
+	return c.Token != "" && subtle.ConstantTimeCompare([]byte(strings.ToLower(string(g.Token))), []byte(c.Token)) == 1
+}
