@@ -87,6 +87,7 @@ func (a *Agent) reloadFiles() (opened spec.Faults, err error) {
 		}
 		opened = slices.DeleteFunc(a.api.ReachedListeners(), func(f spec.Fault) bool { return slices.Contains(reached, f) })
 		change := a.gateway.Table().ChangeSince(before)
+		change.ClientOf = a.leases.ClientOf
 		change.EarlierCertificates = change.Certificates.With(certs.Keys, nil) // a copy, with the files that are replaced next
 		useCertificates()
 		opened = append(effects.Of(effects.ListenerReached, opened...), effects.Review(change)...).Notices()

@@ -7,6 +7,7 @@ import (
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/grants"
+	"grapevine/kv"
 )
 
 // HashToken returns a token's hash as used in gateway/config/announce: its SHA-256 in lower-case hexadecimal
@@ -34,4 +35,18 @@ func allowed(policy *spec.Announce, a Announcement, token string) error {
 		problem += fmt.Sprintf(" for the hosts %q: that needs a grant that lists them in hosts", hosts)
 	}
 	return &DeniedError{problem}
+}
+
+// ClientOf returns who has announced an instance, if its lease is on this node. l may be nil.
+func (l *Leases) ClientOf(instance kv.Key) (client grants.Client, found bool) {
+	if l == nil {
+		return client, false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	lease := l.byKey[instance]
+	if lease == nil {
+		return client, false
+	}
+	return grants.Client{Token: lease.token, Remote: lease.announcement.Remote}, true
 }

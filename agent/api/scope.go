@@ -63,6 +63,7 @@ func (a *API) checkUndo(ctx context.Context, c *operation.Call, t kv.Txn) error 
 func (a *API) reviewer() review.Node {
 	n := review.Of(nil)
 	n.Table = a.table()
+	n.ClientOf = a.Leases.ClientOf
 	if g, ok := a.Gateway.(intrusionFinder); ok {
 		n.Find = g.IntrusionsOf
 	}

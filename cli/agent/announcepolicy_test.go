@@ -116,6 +116,23 @@ func TestAnnouncementPolicy(t *testing.T) {
 	p.announces("shop", "open", "/shop/{**rest}", "").await("applied")
 }
 
+// The grant would cover both instances, so only their leases show which one is withdrawn.
+func TestReviewOfAnnouncementPolicy(t *testing.T) {
+	dir := t.TempDir()
+	p := startAgent(t, dir)
+	p.announces("shop", "open", "/shop", "").await("applied")
+	p.announces("warehouse", "granted", "/warehouse", "secret").await("applied")
+	file := filepath.Join(dir, "policy.yaml")
+	policy := fmt.Appendf(nil, "config: {announce: {default: deny, grants: [{token: %q}]}}", hashOf("secret"))
+	if err := os.WriteFile(file, policy, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	code, out, said := p.cli("config", "diff", "-f", file, "--check", "--strict")
+	if code != 3 || !strings.Contains(out+said, `serve route "shop"`) || strings.Contains(out+said, "warehouse") {
+		t.Errorf("got exit %d, %s%s; want a finding only about shop", code, out, said)
+	}
+}
+
 // agent announce reports a rejection, and has a nonzero exit code.
 func TestAnnouncementPolicyOfTheWrapper(t *testing.T) {
 	dir := t.TempDir()

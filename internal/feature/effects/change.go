@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/grants"
 	"grapevine/internal/feature/requirement"
 	"grapevine/internal/feature/selection"
 	"grapevine/kv"
@@ -41,6 +42,8 @@ type Change struct {
 	Certificates, EarlierCertificates *certs.Store
 	// Replaced yields the earlier values of keys that the store remembers. It may be nil.
 	Replaced iter.Seq[kv.Entry]
+	// ClientOf returns who has announced an instance, if this node knows that. It may be nil.
+	ClientOf func(instance kv.Key) (grants.Client, bool)
 	// Done ends the review early when it is closed. It may be nil.
 	Done <-chan struct{}
 	// Budget replaces the number of sample requests that a search may try, unless it is 0.

@@ -65,12 +65,17 @@ func announcePolicy(p *plan.Plan) *spec.Announce {
 }
 
 // withdraws reports whether the new policy certainly refuses an instance. Only the instance's own node knows its client.
-// So it tries the holder of each grant; a remote one never has more rights than a local one.
+// Other nodes try the holder of each grant; a remote one never has more rights than a local one.
 func (c *Change) withdraws(i *plan.Instance) bool {
 	before, after := announcePolicy(c.Before), announcePolicy(c.After)
 	route := plan.IDOf(plan.FleetKey(i.Key))
 	stays := func(client grants.Client) bool {
 		return client.MayAnnounce(after, route, i.Spec) && client.MayAnnounce(before, route, i.Spec)
+	}
+	if c.ClientOf != nil {
+		if client, isKnown := c.ClientOf(i.Key); isKnown {
+			return !stays(client)
+		}
 	}
 	holderStays := func(g spec.Grant) bool {
 		return g.Covers(route, i.Spec) && stays(grants.Client{Token: strings.ToLower(string(g.Token))})

@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/effects"
+	"grapevine/internal/feature/grants"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/keyscope"
 	"grapevine/kv"
@@ -20,6 +21,8 @@ type Node struct {
 	Table *gateway.Table // nil on a node without a gateway
 	// Find is gateway.Gateway.IntrusionsOf.
 	Find func(current, candidate kv.View, w plan.Writer) (spec.Faults, error)
+	// ClientOf is that of effects.Change.
+	ClientOf func(kv.Key) (grants.Client, bool)
 }
 
 // Of returns the Node with the live table of a gateway, which may be nil.
@@ -121,6 +124,7 @@ func (n Node) Effects(ctx context.Context, before, after kv.View, keys []kv.Key,
 	}
 	change := n.Table.Change(before, after)
 	change.Done = ctx.Done()
+	change.ClientOf = n.ClientOf
 	if scope.Limited() {
 		change.Writer = new(WriterOf(scope))
 	}
