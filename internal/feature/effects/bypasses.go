@@ -58,7 +58,7 @@ func searchBypasses(c *Change, strict bool) *bypassSearch {
 		}
 	}
 	s.addJoined()
-	if s.work > 0 && len(s.changed) > 0 && c.After.Counts.Restricted+c.After.Counts.Guarding > 0 {
+	if s.work > 0 && len(s.changed) > 0 && protectsBackends(c.After) {
 		s.searchBackends()
 	}
 	return s

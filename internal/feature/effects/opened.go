@@ -14,7 +14,12 @@ import (
 func guards(r *plan.Route) bool { return r.Restricted || needsToken(r) || closes(r) }
 
 func hasGuards(p *plan.Plan) bool {
-	if p.Counts.Restricted+p.Counts.Guarding+p.Counts.Generated+p.Counts.Refusing > 0 {
+	return p.Counts.Generated+p.Counts.Refusing > 0 || protectsBackends(p)
+}
+
+// protectsBackends reports whether a configured or announced route has access rules.
+func protectsBackends(p *plan.Plan) bool {
+	if p.Counts.Restricted+p.Counts.Guarding > 0 {
 		return true
 	}
 	for key := range p.Verdicts.Under(plan.InstancePrefix) { // the counts leave out announced routes

@@ -32,9 +32,14 @@ func startWithServices(t *testing.T, file, keys, instances string) *gatewaytest.
 	f, _ := gatewaytest.StartIssuer(t, file)
 	f.Txn(writesOf(t, "config/auth providers: {main: {authority: 'https://issuer.test', audience: a}}\n"+keys)...)
 	announcer := gatewaytest.AnnounceTo(t, f)
+	backend := gatewaytest.Backend(t, "program")
 	for line := range strings.Lines(instances) {
 		words := strings.Fields(line)
-		announcer.Announce(words[0], words[1], gatewaytest.Backend(t, words[0]), words[2:]...)
+		address := backend
+		if !strings.HasSuffix(words[0], "/1") { // a second instance
+			address = gatewaytest.Backend(t, words[0])
+		}
+		announcer.Announce(words[0], words[1], address, words[2:]...)
 	}
 	return f
 }
@@ -97,6 +102,7 @@ func TestReviewAgreesWithTheProxy(t *testing.T) {
 		{"replaced route is overtaken", adminInFile, openSite, movedService, "new ADMIN, respond: {}, order: -1", "404 200 strict"},
 		{"stopped service is overtaken", "", openSite, stoppedService, siteFirst, "401 200 strict"},
 		{"service gets a host", "", "", program, "shop hosts: [a.test], ADMIN, cluster: shop", "401 200 warning"},
+		{"second path to its backend", "", "", program, "v2 path: '/v2/{**r}', pathRemovePrefix: /v2, cluster: shop", "401 401 warning"},
 		{"another route gives it a host", "", "", program, "site hosts: [a.test], ADMIN, cluster: shop", "401 200 warning"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
