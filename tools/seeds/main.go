@@ -1,4 +1,4 @@
-// Seeds runs TestSeeds of a package so that a seed always gives the same run.
+// Seeds runs TestSeeds of a package so that a seed almost always gives the same run.
 //
 //	seeds [flags] PACKAGE
 //

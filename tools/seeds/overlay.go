@@ -31,6 +31,11 @@ var edits = []edit{
 	{"runtime/proc.go", "if pp.schedtick%61 == 0 && !sched.runq.empty() {", "if false {"},
 	{"runtime/proc.go", "if !haveSysmon && next {", "if gp.bubble == nil {"},
 
+	// A full run queue would move its older half behind the rest, at a moment that depends on those goroutines too.
+	// Instead, the global queue continues the local one.
+	{"runtime/proc.go", "if t-h < uint32(len(pp.runq)) {", "if t-h < uint32(len(pp.runq)) && sched.runq.empty() {"},
+	{"runtime/proc.go", "if runqputslow(pp, gp, h, t) {", "lock(&sched.lock); globrunqput(gp); unlock(&sched.lock); if true {"},
+
 	// Addresses differ between processes. A select starts its timers in the order of their channels, so these get numbers.
 	{"runtime/chan.go", "\tlock mutex\n", "\tlock mutex; number uintptr\n"},
 	{"runtime/chan.go", "c.dataqsiz = uint(size)", "c.dataqsiz = uint(size); c.number = replayChannels.Add(1)"},
