@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	"grapevine/agent/api"
 	"grapevine/kv"
@@ -86,7 +88,19 @@ func inOrder[T any](ctx context.Context, n *Node, do func(context.Context, order
 		o = m.raft
 	}
 	result, err = do(ctx, o)
-	return result, m.told(err)
+	return result, m.blameDisk(m.told(err))
+}
+
+// blameDisk replaces the lack of a quorum with its cause, if the disk has stopped raft here and no other voter is known.
+func (m *member) blameDisk(err error) error {
+	noQuorum, ok := errors.AsType[*api.NoQuorumError](err)
+	if !ok || m.raft == nil || m.inRaft() {
+		return err
+	}
+	if problem := m.store.Disk().Problem(); problem != nil && noQuorum.Voters == 0 {
+		return fmt.Errorf("%w: Raft has stopped on this node: %v; repair the disk, and it continues without a restart", kv.ErrReadOnly, problem)
+	}
+	return err
 }
 
 // sound returns an error while a voter's history contradicts this node's, or the cluster was recovered without
