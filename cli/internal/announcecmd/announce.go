@@ -32,7 +32,7 @@ var Announce = command.Command{
 		"A service that still answers 5s after SIGQUIT is announced again. Under systemd, set KillMode=mixed.\n" +
 		"Without COMMAND, the service is announced until you interrupt the command.\n" +
 		"If the agent can't be reached, the announcement is repeated until it can; the instance keeps its id.\n" +
-		"While COMMAND runs, it is also repeated after a policy or an expired token has ended it. A changed token file takes effect at once.\n" +
+		"While COMMAND runs, it is also repeated after a policy or an expired token has ended it. A changed token file takes effect immediately.\n" +
 		"The exit code is that of COMMAND, or 128+n after signal n. 125: agent announce failed, for example because the\n" +
 		"announcement was rejected; 126: COMMAND can't be run; 127: COMMAND was not found.\n" +
 		"With --tunnel, the gateways don't connect to the service. Their requests come through connections to the agent, and are\n" +
