@@ -5,11 +5,10 @@ import (
 	"testing"
 )
 
-// Short reports whether tests run in their short form. They do unless GRAPEVINE_SLOW or GRAPEVINE_LONG is set, so that a
-// plain go test ends within its default timeout. The flag -short overrides both.
+// Short reports whether tests run in their short form. They do unless GRAPEVINE_SLOW is set, so that a
+// plain go test ends within its default timeout. The flag -short overrides the variable.
 func Short() bool {
-	wantsSlow := os.Getenv("GRAPEVINE_SLOW") != "" || os.Getenv("GRAPEVINE_LONG") != ""
-	return testing.Short() || !wantsSlow
+	return testing.Short() || os.Getenv("GRAPEVINE_SLOW") == ""
 }
 
 // Slow skips a test if Short is true. make test-slow runs the packages that call it.
