@@ -129,8 +129,9 @@ func (g *Gate) Await() {
 
 // Leave ends an operation.
 func (g *Gate) Leave() {
-	g.progress.Store(now())
-	g.running.Add(-1)
+	if g.running.Add(-1) > 0 { // otherwise the next operation reads the clock
+		g.progress.Store(now())
+	}
 	total.Add(-1)
 	if g.waiting.Load() > 0 {
 		notify.Wake(g.freed)
