@@ -69,7 +69,7 @@ func (g *Gateway) TakeResults(hosts []string) outage.Tally {
 		}
 	}
 	g.metrics.usedRules = nil
-	takers := g.metrics.former.Takers()
+	takers := g.metrics.former.FindTakers(t.trie)
 	for _, r := range t.routes.Under("") {
 		m := r.metrics.Load()
 		if m == nil {
@@ -85,7 +85,7 @@ func (g *Gateway) TakeResults(hosts []string) outage.Tally {
 			}
 		}
 	}
-	g.metrics.former.MoveTo(tally, t.trie)
+	g.metrics.former.MoveTo(tally)
 	tally.Trim()
 	return tally
 }

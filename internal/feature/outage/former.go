@@ -29,6 +29,7 @@ type formerRule struct {
 	left    time.Duration // until it is forgotten
 	lost    Counter
 	sample  atomic.Pointer[lostRequest]
+	heir    atomic.Value // the spec.RouteID of the live route that matches its requests, or ""
 }
 
 // lostRequest is one of the requests that a former rule would have had.
@@ -65,8 +66,11 @@ func (f *Former) Add(q *routing.Request, taken *routing.Rule, r Result) bool {
 		return false
 	}
 	former := rule.Value.(*formerRule)
-	if taken != nil && (taken.ID == former.rule.ID || taken.Outranks(rule, q.Host)) {
-		return false
+	if taken != nil {
+		hadItBefore := !former.hasHeir(taken.ID) && taken.Outranks(rule, q.Host)
+		if hadItBefore || taken.ID == former.rule.ID {
+			return false
+		}
 	}
 	if !former.lost.Used() {
 		former.sample.Store(newLostRequest(q, taken))
@@ -89,11 +93,19 @@ func newLostRequest(q *routing.Request, taken *routing.Rule) *lostRequest {
 	return lost
 }
 
-// Takers returns the ids of the routes for which Add has counted requests. Add needs their successes too, because a route that
-// has taken over well also responds with some 404s.
-func (f *Former) Takers() map[string]bool {
+// FindTakers returns the ids of the routes that now get requests of former rules. Add needs all their results, because only a
+// success of such a request shows that a route has taken over well.
+func (f *Former) FindTakers(live *routing.Trie) map[string]bool {
 	ids := map[string]bool{}
 	for _, r := range f.rules {
+		var heir spec.RouteID
+		if rule := r.findHeir(live); rule != nil {
+			heir = rule.ID
+		}
+		r.heir.Store(heir)
+		if heir != r.rule.ID {
+			ids[string(heir)] = true
+		}
 		if q := r.sample.Load(); q != nil {
 			ids[string(q.takenBy)] = true
 		}
@@ -101,9 +113,8 @@ func (f *Former) Takers() map[string]bool {
 	return ids
 }
 
-// MoveTo adds the counts of a step to those of the live routes. If another route now matches the lost requests, its successes
-// count for the former one for a few steps, which ends the outage.
-func (f *Former) MoveTo(tally Tally, live *routing.Trie) {
+// MoveTo adds the counts of a step to those of the live routes. A rule whose requests are served is forgotten after a few steps.
+func (f *Former) MoveTo(tally Tally) {
 	for _, r := range f.rules {
 		subject := RoutePrefix + string(r.rule.ID)
 		r.left -= Step
@@ -114,12 +125,8 @@ func (f *Former) MoveTo(tally Tally, live *routing.Trie) {
 				r.left = min(r.left, minSteps*Step)
 			}
 			r.lost.MoveTo(tally, subject)
-		} else if heir := r.heir(live); heir != nil {
-			if n := tally[RoutePrefix+string(heir.ID)]; n.Served+n.Excused > 0 {
-				own := tally[subject] // it may be its own heir
-				tally.Add(subject, Counts{Served: max(0, n.Served-own.Served), Excused: max(0, n.Excused-own.Excused)})
-				r.left = min(r.left, minSteps*Step)
-			}
+		} else if own := tally[subject]; r.hasHeir(r.rule.ID) && own.Served+own.Excused > 0 {
+			r.left = min(r.left, minSteps*Step)
 		}
 	}
 	slices.SortFunc(f.rules, func(a, b *formerRule) int { return cmp.Compare(b.left, a.left) })
@@ -140,14 +147,15 @@ func (f *Former) MoveTo(tally Tally, live *routing.Trie) {
 	f.trie.Store(edit.Done())
 }
 
-// heir returns the live rule that has the requests of r, or nil.
-func (r *formerRule) heir(live *routing.Trie) *routing.Rule {
+func (r *formerRule) hasHeir(id spec.RouteID) bool {
+	heir, _ := r.heir.Load().(spec.RouteID)
+	return heir == id
+}
+
+// findHeir returns the live rule that has the requests of r, or nil.
+func (r *formerRule) findHeir(live *routing.Trie) *routing.Rule {
 	if q := r.sample.Load(); q != nil {
-		rule := live.Match(new(q.Request)).Rule
-		if rule != nil && rule.ID == q.takenBy { // its successes with other requests say nothing
-			return nil
-		}
-		return rule
+		return live.Match(new(q.Request)).Rule
 	}
 	if !r.removed {
 		return nil
