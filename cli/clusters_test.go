@@ -29,27 +29,27 @@ func TestClusters(t *testing.T) {
 		"POST /v1/clusters/reset-breaker": api.BreakerState{Node: "edge-1", Cluster: "booking", Before: "open"},
 	})
 	s.check(t, "clusters list", 0, ""+
-		"ID       SOURCE    BALANCING   BREAKER       USED  INFLIGHT\n"+
-		"booking  operator  roundRobin  open for 12s  1/2   3/10 (2 long-lived)\n"+
-		"root     static    random      -             0/0   0\n", "", "GET /v1/clusters")
+		"ID       SOURCE    BALANCING   BREAKER               USED  INFLIGHT\n"+
+		"booking  operator  roundRobin  open for another 12s  1/2   3/10 (2 long-lived)\n"+
+		"root     static    random      -                     0/0   0\n", "", "GET /v1/clusters")
 	s.check(t, "clusters list -o name", 0, "booking\nroot\n", "", "GET /v1/clusters")
 	s.check(t, "clusters show booking", 0, ""+
 		"DESTINATION         WEIGHT  INFLIGHT  HEALTH             USED  WHY\n"+
 		"http://10.0.0.1:80  1       3/5       healthy by others  yes\n"+
 		"http://10.0.0.2:80  1       0/5       ejected            last\n",
-		"breaker open for 12s, 0 calls succeeded and 0 failed\n", "GET /v1/clusters/booking")
+		"breaker open for another 12s, 0 calls succeeded and 0 failed\n", "GET /v1/clusters/booking")
 	s.checkAll(t, "clusters list --all", ""+
-		"ID       NODE    BREAKER       USED  INFLIGHT             PROBLEMS\n"+
-		"booking  edge-1  open for 12s  1/2   3/10 (2 long-lived)  http://10.0.0.2:80 ejected\n"+
-		"booking  edge-3  open for 12s  1/2   3/10 (2 long-lived)  http://10.0.0.2:80 ejected\n"+
-		"root     edge-1  -             0/0   0\n"+
-		"root     edge-3  -             0/0   0\n")
+		"ID       NODE    BREAKER               USED  INFLIGHT             PROBLEMS\n"+
+		"booking  edge-1  open for another 12s  1/2   3/10 (2 long-lived)  http://10.0.0.2:80 ejected\n"+
+		"booking  edge-3  open for another 12s  1/2   3/10 (2 long-lived)  http://10.0.0.2:80 ejected\n"+
+		"root     edge-1  -                     0/0   0\n"+
+		"root     edge-3  -                     0/0   0\n")
 	s.checkAll(t, "clusters show booking --all", ""+
-		"DESTINATION         NODE    BREAKER       INFLIGHT  HEALTH             USED  WHY\n"+
-		"http://10.0.0.1:80  edge-1  open for 12s  3/5       healthy by others  yes\n"+
-		"http://10.0.0.1:80  edge-3  open for 12s  3/5       healthy by others  yes\n"+
-		"http://10.0.0.2:80  edge-1  open for 12s  0/5       ejected            last\n"+
-		"http://10.0.0.2:80  edge-3  open for 12s  0/5       ejected            last\n")
+		"DESTINATION         NODE    BREAKER               INFLIGHT  HEALTH             USED  WHY\n"+
+		"http://10.0.0.1:80  edge-1  open for another 12s  3/5       healthy by others  yes\n"+
+		"http://10.0.0.1:80  edge-3  open for another 12s  3/5       healthy by others  yes\n"+
+		"http://10.0.0.2:80  edge-1  open for another 12s  0/5       ejected            last\n"+
+		"http://10.0.0.2:80  edge-3  open for another 12s  0/5       ejected            last\n")
 	if r, _ := s.call("clusters show nothing --all"); r.exit != command.ExitFailure || !strings.Contains(r.stderr, `cluster "nothing"`) {
 		t.Errorf("missing cluster: %+v", r)
 	}

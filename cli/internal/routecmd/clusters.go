@@ -74,7 +74,7 @@ func breakerState(b *gateway.ForwardBreaker) string {
 	case b == nil:
 		return "-"
 	case b.OpenForMs > 0:
-		return fmt.Sprintf("open for %s", command.FormatDuration(time.Duration(b.OpenForMs)*time.Millisecond))
+		return fmt.Sprintf("open for another %s", command.FormatDuration(time.Duration(b.OpenForMs)*time.Millisecond))
 	default:
 		return b.State
 	}

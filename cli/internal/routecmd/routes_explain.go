@@ -255,7 +255,7 @@ func endpointLine(e gateway.ForwardEndpoint) string {
 func breakerLine(k gateway.ForwardBreaker) string {
 	line := fmt.Sprintf("%s, %d of %s failed", k.State, k.Failures, command.Plural(k.Successes+k.Failures, "call"))
 	if k.OpenForMs > 0 {
-		line += ", open for " + command.FormatMillis(k.OpenForMs)
+		line += ", open for another " + command.FormatMillis(k.OpenForMs)
 	}
 	if hint := breakerHint(&k); hint != "" {
 		line += "; " + hint

@@ -45,7 +45,7 @@ func TestExplanations(t *testing.T) {
 				"fields     X-A: 1\n" +
 				"           X-B: 2\n" +
 				"cluster    shop, leastRequest\n" +
-				"breaker    open, 7 of 10 calls failed, open for 2.5 s\n" +
+				"breaker    open, 7 of 10 calls failed, open for another 2.5 s\n" +
 				"\n" +
 				"DESTINATION                 WEIGHT  IN FLIGHT  HEALTH                 USE\n" +
 				"http://h:80                 5       0          healthy                next\n" +
