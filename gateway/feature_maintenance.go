@@ -1,10 +1,12 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"net/netip"
 	"sync"
+	"time"
 
 	"grapevine/gateway/internal/maintenance"
 	"grapevine/gateway/internal/metric"
@@ -55,6 +57,17 @@ const (
 
 // Maintenance lists the maintenances that are switched on: the whole gateway's first, then by cluster.
 func (t *Table) Maintenance() []MaintenanceStatus { return t.windows.Statuses() }
+
+// ForgottenMaintenance lists the maintenances without an end that have lasted for forgottenAfter of gateway/config/events.
+func (t *Table) ForgottenMaintenance(now time.Time) (forgotten []MaintenanceStatus) {
+	limit := cmp.Or(time.Duration(t.Events().ForgottenAfter), spec.DefaultForgottenAfter)
+	for _, m := range t.Maintenance() {
+		if m.Until == nil && now.Sub(m.Since) >= limit {
+			forgotten = append(forgotten, m)
+		}
+	}
+	return forgotten
+}
 
 // InFlight counts this node's requests and streams at the destinations of a cluster, or with "" of all clusters. During a
 // maintenance, only allowed clients and forward authentication can add to them.

@@ -32,7 +32,9 @@ type Attention struct {
 	// The rest is for mergeProblems.
 	routes    string // their ids, separated by spaces
 	service   string
-	ofBackend bool // the clusters of the routes can be the cause
+	address   string // of a destination
+	ofWrites  bool   // writes have stopped, or this is why
+	ofBackend bool   // the clusters of the routes can be the cause
 	depth     depth
 	asCause   string // the RootCause of the entry that it is a part of
 }
@@ -47,6 +49,8 @@ const (
 	rankFailingRoute
 	rankBreaker // the last critical one
 	rankDegradedRoute
+	rankMaintenance
+	rankFiles
 	rankDisk
 	rankDeadNode
 	rankNode
@@ -64,7 +68,11 @@ const (
 
 // attentionOf returns the problems, the worst first. cluster may be nil.
 func attentionOf(cluster *ClusterStatus, nodes []NodeStats, routes []stats.RouteTraffic, report stats.Report, services []Attention) []Attention {
-	all := slices.Concat(writeAttention(cluster), nodeAttention(nodes), edgeAttention(report), services, routeAttention(routes), backendAttention(report))
+	all := slices.Concat(writeAttention(cluster), nodeAttention(nodes), edgeAttention(report), services, routeAttention(routes, report),
+		fileAttention(report), backendAttention(report))
+	if cluster != nil && (cluster.Voters == 0 || len(nodes) == 1) {
+		blameStorage(all)
+	}
 	slices.SortStableFunc(all, func(a, b Attention) int { return cmp.Compare(a.rank, b.rank) })
 	for i := range all {
 		all[i].Severity = "warning"
@@ -78,6 +86,9 @@ func attentionOf(cluster *ClusterStatus, nodes []NodeStats, routes []stats.Route
 func writeAttention(c *ClusterStatus) []Attention {
 	switch {
 	case c == nil:
+	case c.Voters == 0:
+		const cause = "no working voter is known; requests are still served"
+		return []Attention{{rank: rankWrites, Code: "no_quorum", Title: "Writes have stopped", Cause: cause, Command: "agent doctor"}}
 	case c.Reachable <= c.Voters/2:
 		cause := fmt.Sprintf("%d of %s can be reached, and %d are needed; requests are still served", c.Reachable, count(c.Voters, "voter"), c.Voters/2+1)
 		return []Attention{{rank: rankWrites, Code: "no_quorum", Title: "Writes have stopped", Cause: cause, Command: "agent members"}}
@@ -151,6 +162,14 @@ func listOf(names []string, total int) string {
 	return strings.Join(names, ", ")
 }
 
+// onSome returns " on " and the names of total nodes, or "" if these are none or all of the report's.
+func onSome(report stats.Report, names []string, total int) string {
+	if total == 0 || total >= len(report.Nodes) {
+		return ""
+	}
+	return " on " + listOf(names, total)
+}
+
 func edgeAttention(report stats.Report) []Attention {
 	if !report.Overloaded() {
 		return nil
@@ -159,7 +178,7 @@ func edgeAttention(report stats.Report) []Attention {
 	return []Attention{{rank: rankFailingRoute, Code: "overloaded", Title: "The gateway is overloaded", Cause: cause, Command: "agent status --effective"}}
 }
 
-func routeAttention(routes []stats.RouteTraffic) (all []Attention) {
+func routeAttention(routes []stats.RouteTraffic, report stats.Report) (all []Attention) {
 	for _, r := range routes {
 		if r.ID == "" {
 			continue
@@ -181,6 +200,8 @@ func routeAttention(routes []stats.RouteTraffic) (all []Attention) {
 			}
 			a.Command = "agent tail --route " + r.ID
 		}
+		a.ID = problemID(a.Title) // it stays when the nodes change
+		a.Title += onSome(report, report.Unhealthy[r.ID].Nodes, report.Unhealthy[r.ID].Count)
 		all = append(all, a)
 	}
 	return all
@@ -193,9 +214,10 @@ func backendAttention(report stats.Report) (all []Attention) {
 			return
 		}
 		listed[[2]string{s.Cluster, s.Address}] = true
-		cause := strings.TrimSpace(s.Why + " (on " + listOf(s.Nodes, s.Count) + ")")
+		cause := strings.TrimSpace(shortReason(s.Why) + " (on " + listOf(s.Nodes, s.Count) + ")")
 		a := Attention{rank: r, Code: code, Title: title, Cause: cause, Cluster: s.Cluster, Command: "agent clusters show " + s.Cluster}
-		a.depth, a.asCause = causeOf(s, title)
+		a.depth, a.asCause = causeOf(s, title, onSome(report, s.Nodes, s.Count))
+		a.address = s.Address
 		all = append(all, a)
 	}
 	for _, s := range report.Flapping {

@@ -12,7 +12,7 @@ import (
 	"grapevine/internal/operation"
 )
 
-// depth orders the causes of a failing route. Each can be a result of a deeper one.
+// depth orders the causes of a failing route, and of failing writes. Each can be a result of a deeper one.
 type depth int
 
 const (
@@ -20,9 +20,15 @@ const (
 	depthService
 	depthDestination
 	depthHealthCheck
+	depthFiles
+	depthRaft
+	depthDisk
 )
 
-// problems returns what the dashboard lists.
+// routeNodesLevel is the feature level from which nodes report their unhealthy routes.
+const routeNodesLevel = 7
+
+// problems returns what the dashboard, agent problems and agent top list.
 func (a *API) problems(c *operation.Call, nodes []NodeStats, routes []stats.RouteTraffic, report stats.Report) []Attention {
 	routes = operation.Only(routes, func(r stats.RouteTraffic) bool { return r.Condition == stats.Healthy || !a.goneOnPurpose(r.ID) })
 	asked := map[string]bool{}
@@ -36,8 +42,12 @@ func (a *API) problems(c *operation.Call, nodes []NodeStats, routes []stats.Rout
 	for _, id := range a.Outages.FailingRoutes() { // the route may have expired
 		asked[id] = true
 	}
-	groups := a.outageGroups(c)
-	all := attentionOf(a.clusterStatus(), nodes, routes, report, append(xslices.Map(groups, outageGroup.attention), a.serviceAttention(c, asked)...))
+	if a.LowestLevel != nil && a.LowestLevel() < routeNodesLevel {
+		report.Unhealthy = nil // the older nodes would seem to work
+	}
+	outages := xslices.Map(a.outageGroups(c), outageGroup.attention)
+	all := attentionOf(a.clusterStatus(), nodes, routes, report, slices.Concat(outages, a.serviceAttention(c, asked), a.maintenanceAttention(c)))
+	a.addInstanceNodes(all, nodes)
 	mergeProblems(all, a.clustersOf)
 	return xslices.First(all, maxAttention)
 }
@@ -54,17 +64,6 @@ func problemID(parts ...string) string {
 	return hex.EncodeToString(sum[:4])
 }
 
-// causeOf describes a breaker or a destination as the cause of another problem.
-func causeOf(s stats.HealthState, title string) (depth, string) {
-	if s.Address == "" {
-		return depthBreaker, title
-	}
-	if status, is := strings.CutPrefix(s.Why, "responded with "); is {
-		return depthHealthCheck, "The health check of " + s.Address + " gets " + status
-	}
-	return depthDestination, title + ": " + s.Why
-}
-
 // mergeProblems sets ID, PartOf and RootCause. An entry becomes a part of the first one about the same route or failing cluster.
 func mergeProblems(all []Attention, clustersOf func(route string) []string) {
 	failing := map[string]bool{}
@@ -79,7 +78,7 @@ func mergeProblems(all []Attention, clustersOf func(route string) []string) {
 		topics := p.topics(func(route string) []string {
 			return operation.Only(clustersOf(route), func(id string) bool { return failing[id] })
 		})
-		if topics == nil { // alarms differ only in their causes
+		if topics == nil || p.ofWrites { // alarms differ only in their causes
 			p.ID = cmp.Or(p.ID, problemID(p.Title, p.Cause))
 		}
 		p.ID = cmp.Or(p.ID, problemID(p.Title))
@@ -90,6 +89,7 @@ func mergeProblems(all []Attention, clustersOf func(route string) []string) {
 		}
 		if p.depth > whole.depth {
 			whole.depth, whole.RootCause = p.depth, p.asCause
+			whole.Command = p.Command
 		}
 		for _, topic := range topics {
 			wholes[topic] = cmp.Or(wholes[topic], whole)
@@ -105,8 +105,11 @@ func (p Attention) topics(failingClusters func(route string) []string) (topics [
 			topics = append(topics, failingClusters(route)...)
 		}
 	}
-	if p.depth > 0 {
-		topics = append(topics, cmp.Or(p.Cluster, p.service))
+	if p.ofWrites {
+		topics = append(topics, "all writes")
+	}
+	if cluster := cmp.Or(p.Cluster, p.service); p.depth > 0 && cluster != "" {
+		topics = append(topics, cluster)
 	}
 	return topics
 }

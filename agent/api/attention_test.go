@@ -2,6 +2,7 @@ package api
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"grapevine/agent/stats"
@@ -43,5 +44,40 @@ func TestProblemsWithOneCauseAreMerged(t *testing.T) {
 	}
 	if want := []string{"The health check of 10.0.0.5 gets 404", "outage", "outage", "outage", "outage", "", ""}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestStorageIsWhyTheOnlyVoterStopsWrites(t *testing.T) {
+	var alarms finding.Alarms
+	alarms.Add("raft_stopped", "", "damaged log")
+	alarms.Add("disk_failing", "", "I/O error")
+	for _, c := range []struct {
+		cluster ClusterStatus
+		alarms  finding.Alarms
+		want    string
+	}{
+		{ClusterStatus{}, alarms, "Disk fails: a: I/O error"},
+		{ClusterStatus{}, alarms[:1], "a: damaged log"},
+		{ClusterStatus{Voters: 1, Reachable: 1}, alarms, ""},
+		{ClusterStatus{Voters: 3, Reachable: 1}, alarms, ""},
+	} {
+		nodes := []NodeStats{{Member{Node: "a"}, stats.NodeReport{Findings: c.alarms}}, {Member: Member{Node: "b"}}}
+		all := attentionOf(&c.cluster, nodes, nil, stats.Report{}, nil)
+		mergeProblems(all, nil)
+		if all[0].RootCause != c.want || strings.Contains(all[0].Cause, "0 of 0") {
+			t.Errorf("got %+v, want the root cause %q", all[0], c.want)
+		}
+	}
+}
+
+func TestDestinationHasAShortCause(t *testing.T) {
+	for why, want := range map[string]string{
+		"responded with 404": "its health check gets 404 (on a)",
+		"dial tcp 10.0.0.5:80: connect: connection refused": "connection refused (on a)",
+	} {
+		s := stats.HealthState{Address: "10.0.0.5:80", State: "unhealthy", Why: why, Count: 1, Nodes: []string{"a"}}
+		if got := backendAttention(stats.Report{Health: []stats.HealthState{s}})[0].Cause; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

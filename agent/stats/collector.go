@@ -47,6 +47,8 @@ type Options struct {
 	// Flapping returns the destinations that flap on this node, and Works whether one has been seen to work. Both may be nil.
 	Flapping func() []health.Failure
 	Works    func(cluster, address string) bool
+	// MissingFiles returns why the static files of routes can't be opened, by route id. It may be nil.
+	MissingFiles func(context.Context) map[string]string
 	// Queues returns the state of each queue by the id of its cluster. It may be nil.
 	Queues func() map[string]*gateway.QueueStatus
 	// HideVariables replaces the values of the variables in this node's files. It is nil on a node without a gateway.
@@ -161,6 +163,10 @@ func (c *Collector) local(ctx context.Context, q Query) (r Report) {
 		all := Report{Routes: measured.routes, Cache: measured.cache, Outcomes: measured.outcomes, Unanswered: c.Unanswered()}
 		if q.History {
 			all.History, all.RouteHistory = c.history()
+		}
+		if q.Routes && q.Health {
+			all.Unhealthy = c.unhealthyRoutes(all)
+			all.MissingFiles = c.missingFiles(ctx, hide)
 		}
 		selected := all.OfRoutes(q.Only.Has)
 		r.Total, r.TotalOutcomes = selected.Total, selected.TotalOutcomes

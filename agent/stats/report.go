@@ -58,6 +58,9 @@ type Report struct {
 	// RouteHistory has the last five minutes of the busiest routes, if the query has Routes and History. Nodes below feature
 	// level 5 drop it.
 	RouteHistory map[string][]Point `json:"routeHistory,omitempty"`
+	// Unhealthy and MissingFiles are by route id, if the query has Routes and Health. Nodes below feature level 7 drop them.
+	Unhealthy    map[string]RouteFault `json:"unhealthy,omitempty"`
+	MissingFiles map[string]RouteFault `json:"missingFiles,omitempty"`
 	// Truncated means that Routes or Health had too many entries, and some were dropped.
 	Truncated bool `json:"truncated,omitempty"`
 }
@@ -129,6 +132,8 @@ func (r Report) Busiest() []RouteTraffic {
 func (r Report) OfRoutes(keep func(id string) bool) Report {
 	part := emptyReport()
 	part.Truncated = r.Truncated
+	part.Unhealthy = faultsOf(r.Unhealthy, keep)
+	part.MissingFiles = faultsOf(r.MissingFiles, keep)
 	for id, points := range r.RouteHistory {
 		if keep(id) {
 			part.RouteHistory[id] = points
@@ -197,6 +202,8 @@ func merge(reports ...Report) Report {
 		for id, points := range r.RouteHistory {
 			sum.RouteHistory[id] = addPoints(sum.RouteHistory[id], points)
 		}
+		sum.Unhealthy = addFaults(sum.Unhealthy, r.Unhealthy)
+		sum.MissingFiles = addFaults(sum.MissingFiles, r.MissingFiles)
 		sum.Flapping = append(sum.Flapping, r.Flapping...)
 		sum.Health = append(sum.Health, r.Health...)
 		sum.Queues = append(sum.Queues, r.Queues...)

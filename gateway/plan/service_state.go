@@ -50,6 +50,7 @@ type life struct {
 	elected *definition
 	facts   *serviceFacts
 	keeps   retention
+	last    *Instance // one of those that it had last; nil while it serves
 }
 
 // Observation is what a node's live table knows about a service. The texts are reasons, or "".
@@ -80,6 +81,9 @@ func (f *Fleet) InactiveSince() time.Time {
 	}
 	return f.since
 }
+
+// LastInstance returns one of the last instances of an inactive service, or nil if this node has seen none.
+func (f *Fleet) LastInstance() *Instance { return f.last }
 
 // isActive reports whether an elected instance is not draining. f may be nil, also for the next four methods.
 func (f *Fleet) isActive() bool { return f != nil && f.state == ServiceServing }
@@ -179,6 +183,10 @@ func (p *planner) collectHistory(f, before *Fleet, stored serviceRecord) {
 	s.allMaintained = all && (before.route != nil || stored.Maintained)
 	if before.keeps == keepPausedRoute && !s.hasDestinations && !s.maintained && !s.allMaintained {
 		f.since = p.now
+	}
+	f.last = before.last
+	if len(before.Members) > 0 {
+		f.last = before.Members[0].Instance
 	}
 	f.left = before.left
 	if len(before.Members) > 0 || before.keeps == keepPausedRoute {

@@ -150,12 +150,7 @@ func (s eventSource) certificateProblems() (problems []events.Problem) {
 }
 
 func (s eventSource) forgottenMaintenances() (problems []events.Problem) {
-	table := s.Gateway.Table()
-	limit := cmp.Or(time.Duration(table.Events().ForgottenAfter), spec.DefaultForgottenAfter)
-	for _, m := range table.Maintenance() {
-		if m.Until != nil || s.Clock.Now().Sub(m.Since) < limit {
-			continue
-		}
+	for _, m := range s.Gateway.Table().ForgottenMaintenance(s.Clock.Now()) {
 		p := events.Problem{Kind: events.MaintenanceForgotten, Subject: events.Subject{Cluster: m.Cluster}}
 		p.Reason = cmp.Or(m.By, "somebody") + " started it at " + m.Since.UTC().Format(time.RFC3339) + " without an end"
 		if m.Reason != "" {

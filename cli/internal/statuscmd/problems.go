@@ -1,6 +1,7 @@
 package statuscmd
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"regexp"
@@ -18,8 +19,9 @@ import (
 var Problems = command.Command{Name: "problems", Usage: "list the problems of all nodes, and dismiss intended outages", Default: "list", Subcommands: []command.Command{
 	{
 		Name: "list", OnNode: true, Usage: "list the problems that the dashboard shows, the worst first; this is the default",
-		Description: "Problems with one cause are one row. JSON and YAML also have the merged entries, with the field partOf.",
-		Run:         runProblemsList,
+		Description: "Problems with one cause are one entry: what is wrong, why, and the next step.\n" +
+			"JSON and YAML also have the merged entries, with the field partOf.",
+		Run: runProblemsList,
 	},
 	{
 		Name: "dismiss", Usage: "make all nodes forget an outage and its past", ArgsUsage: "ID [ID...]",
@@ -37,7 +39,10 @@ func runProblemsList(s *command.Session) error {
 	}
 	t := command.Table{Head: []string{"ID", "SEVERITY", "PROBLEM"}, Bad: []string{"critical"}}
 	for _, a := range wholeProblems(st) {
-		t.Add(a.ID, a.Severity, problemText(a, st))
+		t.Add(a.ID, a.Severity, a.Title)
+		for _, line := range problemLines(a, st.At) {
+			t.Add("", "", line)
+		}
 	}
 	return command.PrintNamedTable(s, st.Attention, func(a api.Attention) string { return a.ID }, t, "no problems")
 }
@@ -57,22 +62,13 @@ func wholeProblems(st api.Stats) []api.Attention {
 	return xslices.Without(st.Attention, func(a api.Attention) bool { return a.PartOf != "" })
 }
 
-// problemText describes a problem together with its parts, the deepest cause first.
-func problemText(a api.Attention, st api.Stats) string {
-	text := a.Title + ": " + relativeTimes(a.Cause, st.At)
-	if a.RootCause != "" {
-		text = a.RootCause + ". " + text
+// problemLines returns the lines below a problem's title: its deepest cause, and the next step.
+func problemLines(a api.Attention, now time.Time) []string {
+	cause := relativeTimes(cmp.Or(a.RootCause, a.Cause), now)
+	if a.RootCause != "" && a.Change != "" { // otherwise the cause names it
+		cause += "; the last related change was revision " + command.ShortRev(a.Change)
 	}
-	var parts []string
-	for _, part := range st.Attention {
-		if part.PartOf != "" && part.PartOf == a.ID && !strings.HasPrefix(a.RootCause, part.Title) {
-			parts = append(parts, part.Title)
-		}
-	}
-	if parts != nil {
-		text += "; also: " + escape.CutList(parts, 3)
-	}
-	return text + "; see " + a.Command
+	return []string{cause, "next: " + a.Command}
 }
 
 var timestamp = regexp.MustCompile(`\b(?:at|on|(since)) (\d{4}-\d\d-\d\dT[\d:]{8}Z)`)

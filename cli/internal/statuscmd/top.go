@@ -98,15 +98,31 @@ func (v *topView) print(s *command.Session) error {
 		for _, line := range topChanges(st) {
 			text.Line("%s", line)
 		}
-		for _, t := range []command.Table{topProblems(st), topNodes(st.Nodes), topQueues(st.Queues), topRoutes(st.Routes, order)} {
-			if hidden := len(t.Rows) - v.rows; hidden > 0 {
-				t.Rows = append(t.Rows[:v.rows], []string{fmt.Sprintf("%d more", hidden)})
-			}
+		maintenance := command.Table{Rows: routecmd.MaintenanceRows(st.Maintenance, st.At)}
+		for _, t := range []command.Table{topProblems(st), maintenance, topNodes(st.Nodes), topQueues(st.Queues), topRoutes(st.Routes, order)} {
+			t.Rows = firstEntries(t.Rows, v.rows)
 			text.Table(t)
 		}
 		_, err := text.WriteTo(w)
 		return err
 	})
+}
+
+// firstEntries replaces all but n entries by their number. A row whose first cell is empty continues an entry.
+func firstEntries(rows [][]string, n int) (kept [][]string) {
+	entries := 0
+	for _, row := range rows {
+		if row[0] != "" {
+			entries++
+		}
+		if entries <= n {
+			kept = append(kept, row)
+		}
+	}
+	if entries > n {
+		kept = append(kept, []string{fmt.Sprintf("%d more", entries-n)})
+	}
+	return kept
 }
 
 func sortValue(t stats.Traffic, order string) float64 {
@@ -225,9 +241,11 @@ func topProblems(st api.Stats) command.Table {
 		t.Add("incomplete", "there are too many routes or problems to collect all; the totals are complete")
 	}
 	for _, a := range wholeProblems(st) {
-		t.Add(a.Severity, problemText(a, st))
+		t.Add(a.Severity, a.Title)
+		for _, line := range problemLines(a, st.At) {
+			t.Add("", line)
+		}
 	}
-	t.Rows = append(t.Rows, routecmd.MaintenanceRows(st.Maintenance, st.At)...)
 	if len(st.Attention) > 0 { // it has all of the rest, but an agent of an earlier release sends none
 		return t
 	}

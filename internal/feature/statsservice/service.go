@@ -8,6 +8,7 @@ import (
 
 	"grapevine/agent/events"
 	"grapevine/agent/stats"
+	"grapevine/internal/feature/effects"
 	"grapevine/internal/peer"
 	"grapevine/internal/service"
 )
@@ -22,6 +23,10 @@ func New(n *service.Node, state func() stats.NodeReport) *stats.Collector {
 		o.Table = func() stats.Table { return n.Gateway.Table() }
 		o.Failures, o.HideVariables, o.Queues = n.Gateway.FailedDestinations, n.Gateway.HideVariables, n.Gateway.Queues().Statuses
 		o.Flapping, o.Works = n.Gateway.FlappingDestinations, n.Gateway.Works
+		o.MissingFiles = func(ctx context.Context) map[string]string {
+			table := n.Gateway.Table()
+			return effects.MissingFiles(ctx, table.ChangeSince(table))
+		}
 	}
 	if n.Peers != nil {
 		o.Ask = func(ctx context.Context, node string, r stats.Request) (stats.Report, error) {

@@ -22,32 +22,38 @@ export function attentionCard(all: Attention[] | undefined, pager: Pager): Child
   )
 }
 
-const maxParts = 4
+const maxParts = 20
 
 function title(a: Attention): Child {
   const page = (a.route && href('routes', a.route)) || (a.cluster && href('clusters', a.cluster))
   return page ? <a href={page}>{a.title}</a> : a.title
 }
 
-const cause = (a: Attention): Child => <Hosts text={relativeTimes(a.cause ?? '', Date.now() + live.clockAheadMs)} />
+const sentence = (text: string = ''): Child => <Hosts text={relativeTimes(text, Date.now() + live.clockAheadMs)} />
 
-function item(a: Attention, allParts: Attention[]): Child {
-  const parts = allParts.filter((part) => `${part.title}: ${part.cause}` !== a.rootCause)
+/** Folds away the parts of a problem, and its own cause if a deeper one is shown. */
+function details(a: Attention, parts: Attention[]): Child {
+  return (
+    <details>
+      <summary>Details</summary>
+      {a.rootCause && <small class="part">{sentence(a.cause)}</small>}
+      {parts.slice(0, maxParts).map((part) => (
+        <small class="part">
+          {title(part)}: {sentence(part.cause)}
+        </small>
+      ))}
+      {parts.length > maxParts && <small class="part">and {parts.length - maxParts} more</small>}
+    </details>
+  )
+}
+
+function item(a: Attention, parts: Attention[]): Child {
   return (
     <li key={a.id}>
       <State state={a.severity} />
       <div>
-        <b>{a.rootCause ? <Hosts text={a.rootCause} /> : title(a)}</b>
-        <p>
-          {a.rootCause && [title(a), ': ']}
-          {cause(a)}
-        </p>
-        {parts.slice(0, maxParts).map((part) => (
-          <small class="part">
-            {title(part)}: {cause(part)}
-          </small>
-        ))}
-        {parts.length > maxParts && <small class="part">and {parts.length - maxParts} more</small>}
+        <b>{title(a)}</b>
+        <p>{sentence(a.rootCause ?? a.cause)}</p>
         {a.change && (
           <p>
             <a href="#/history" onclick={(event: Event) => toggle(event, a)}>
@@ -60,6 +66,7 @@ function item(a: Attention, allParts: Attention[]): Child {
           <code>{a.command}</code>
           {a.dismissible && !isTeam() && dismissButton(a)}
         </div>
+        {parts.length > 0 && details(a, parts)}
       </div>
     </li>
   )

@@ -98,10 +98,15 @@ test('an outage links to its change, and ends when clients are served', async ()
   await namesNothing()
 })
 
-test('a failing backend is one entry, which begins with the deepest cause', async () => {
+test('a failing backend is one entry, with the deepest cause and folded parts', async () => {
   await open(failing)
-  await firstScreenNames('merged', /^criticalThe health check of \S+ gets 404Clients of.*since \d+ \w+ ago.*Route shop is failing.*breaker of store/)
+  await firstScreenNames('merged', /^criticalClients of.*not servedThe health check of \S+ gets 404.*since \d+ \w+ ago.*Route shop is failing.*breaker of store/)
   await eventually(async () => assert.equal(await region('Needs attention').locator('li', { hasText: /shop|store/ }).count(), 1))
+  const part = page.getByRole('link', { name: /circuit breaker of store/ })
+  assert.equal(await part.isVisible(), false)
+  await region('Needs attention').locator('summary').press('Enter')
+  await page.waitForResponse(/v1\/stats/) // a refresh must not fold them again
+  await part.waitFor()
   await inspect('merged')
 })
 

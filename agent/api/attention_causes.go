@@ -1,0 +1,132 @@
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"grapevine/agent/stats"
+	"grapevine/gateway"
+	"grapevine/gateway/plan"
+	"grapevine/internal/operation"
+)
+
+// checkStatusPrefix begins the reason of a destination whose health check has got a wrong status.
+const checkStatusPrefix = "responded with "
+
+// socketOperation matches the part of a network error that repeats the address.
+var socketOperation = regexp.MustCompile(`(dial|read|write) (tcp|unix) \S+: (connect: |read: |write: )?`)
+
+// shortReason rewrites why a destination fails, for an entry that has its address already.
+func shortReason(why string) string {
+	if status, is := strings.CutPrefix(why, checkStatusPrefix); is {
+		return "its health check gets " + status
+	}
+	return socketOperation.ReplaceAllString(why, "")
+}
+
+// causeOf describes a breaker or a destination as the cause of another problem. where is from onSome.
+func causeOf(s stats.HealthState, title, where string) (depth, string) {
+	if s.Address == "" {
+		return depthBreaker, title + where
+	}
+	if status, is := strings.CutPrefix(s.Why, checkStatusPrefix); is {
+		return depthHealthCheck, "The health check of " + s.Address + " gets " + status + where
+	}
+	return depthDestination, title + where + ": " + shortReason(s.Why)
+}
+
+// storageDepths has the codes of the problems that belong together when the only voter can't write.
+var storageDepths = map[string]depth{"no_quorum": 0, "no_leader": 0, "raft_stopped": depthRaft, "store_lost": depthRaft, "disk_failing": depthDisk}
+
+// blameStorage makes the alarms about a disk or a log the causes of stopped writes.
+func blameStorage(all []Attention) {
+	if !slices.ContainsFunc(all, func(p Attention) bool { return p.rank == rankWrites }) {
+		return
+	}
+	for i := range all {
+		p := &all[i]
+		if d, related := storageDepths[p.Code]; related {
+			p.ofWrites = true
+			p.depth, p.asCause = d, strings.TrimPrefix(p.Title, "Alarm: ")+": "+p.Cause
+		}
+	}
+}
+
+func fileAttention(report stats.Report) (all []Attention) {
+	for _, id := range slices.Sorted(maps.Keys(report.MissingFiles)) {
+		f := report.MissingFiles[id]
+		title := "Route " + id + " can't open its files" + onSome(report, f.Nodes, f.Count)
+		all = append(all, Attention{
+			rank: rankFiles, Code: "files_missing", Title: title, Cause: f.Why, Route: id, Command: "agent routes lint",
+			ID: problemID("files_missing", id), routes: id, depth: depthFiles, asCause: title + ": " + f.Why,
+		})
+	}
+	return all
+}
+
+func (a *API) maintenanceAttention(c *operation.Call) (all []Attention) {
+	if a.Gateway == nil {
+		return nil
+	}
+	for _, m := range ownMaintenance(c, a.Gateway.Table().ForgottenMaintenance(a.Now())) {
+		if m.Scope == gateway.ScopeNode {
+			continue // it has the alarm local_maintenance
+		}
+		cause := fmt.Sprintf("%s started it at %s without an end", cmp.Or(m.By, "somebody"), m.Since.UTC().Format(time.RFC3339))
+		if m.Reason != "" {
+			cause += " (" + m.Reason + ")"
+		}
+		all = append(all, Attention{
+			rank: rankMaintenance, Code: "maintenance_forgotten", Title: "A maintenance still refuses clients of " + cmp.Or(m.Cluster, "the gateway"),
+			Cause: cause, Cluster: m.Cluster, Command: strings.TrimSpace("agent maintenance off " + m.Cluster),
+		})
+	}
+	return all
+}
+
+// addInstanceNodes adds to the problems of services and their destinations where the instances were announced.
+func (a *API) addInstanceNodes(all []Attention, nodes []NodeStats) {
+	if a.Gateway == nil {
+		return
+	}
+	names := map[string]string{}
+	for _, n := range nodes {
+		names[n.ID] = n.Node
+	}
+	table := a.Gateway.Table()
+	verdicts := table.ChangeSince(table).After.Verdicts
+	for i := range all {
+		p := &all[i]
+		instance := p.instanceIn(verdicts.Get(plan.InstancePrefix + cmp.Or(p.Cluster, p.service)).GetFleet())
+		if instance == nil {
+			continue
+		}
+		if node := names[string(instance.Ownership.Owner)]; node != "" {
+			place := fmt.Sprintf("; instance %s was announced at node %s", instance.ID, node)
+			p.Cause += place
+			p.asCause += place
+		}
+	}
+}
+
+// instanceIn returns an instance that the entry is about, or nil. f may be nil.
+func (p Attention) instanceIn(f *plan.Fleet) *plan.Instance {
+	if f == nil {
+		return nil
+	}
+	for _, m := range f.Members {
+		isDestination := m.Why == "" && string(m.Address()) == p.address
+		if isDestination || (p.service != "" && !m.Draining()) {
+			return m.Instance
+		}
+	}
+	if p.service != "" {
+		return f.LastInstance()
+	}
+	return nil
+}
