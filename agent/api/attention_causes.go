@@ -19,7 +19,7 @@ import (
 const checkStatusPrefix = "responded with "
 
 // socketOperation matches the part of a network error that repeats the address.
-var socketOperation = regexp.MustCompile(`(dial|read|write) (tcp|unix) \S+: (connect: |read: |write: )?`)
+var socketOperation = regexp.MustCompile(`(dial|read|write) (tcp|unix) \S+: (connect: |read: |write: )?|\S+: connect: `)
 
 // shortReason rewrites why a destination fails, for an entry that has its address already.
 func shortReason(why string) string {

@@ -73,7 +73,7 @@ func TestStorageIsWhyTheOnlyVoterStopsWrites(t *testing.T) {
 func TestDestinationHasAShortCause(t *testing.T) {
 	for why, want := range map[string]string{
 		"responded with 404": "its health check gets 404 (on a)",
-		"dial tcp 10.0.0.5:80: connect: connection refused": "connection refused (on a)",
+		"10.0.0.5:80: connect: dial tcp 10.0.0.5:80: connect: connection refused": "connection refused (on a)",
 	} {
 		s := stats.HealthState{Address: "10.0.0.5:80", State: "unhealthy", Why: why, Count: 1, Nodes: []string{"a"}}
 		if got := backendAttention(stats.Report{Health: []stats.HealthState{s}})[0].Cause; got != want {
