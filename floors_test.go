@@ -116,7 +116,7 @@ var importers = map[string][]string{
 	"github.com/goccy/go-yaml":              {"gateway/internal/syntax", "gateway/spec", "cli", "cli/internal/command", "cli/internal/configcmd"},
 	"github.com/prometheus/client_golang":   {"gateway", "gateway/internal/metric", "gateway/internal/upstream", "gateway/internal/maintenance", "agent", "agent/api", "agent/internal/services", "internal/service", "internal/feature/", gatewayFixture, gatewayTests},
 	"github.com/prometheus/client_model":    {"gateway/internal/metric", "gateway", gatewayFixture, gatewayTests},
-	"github.com/golang-jwt/jwt/v5":          {"internal/feature/dpop", "gateway/identity", "gateway/tokens", "gateway/tokens/jwttest"},
+	"github.com/golang-jwt/jwt/v5":          {"internal/feature/dpop", "internal/feature/dpop/dpoptest", "gateway/identity", "gateway/tokens", "gateway/tokens/jwttest"},
 	"github.com/MicahParks/keyfunc/v3":      {"gateway/tokens"},
 	"github.com/MicahParks/jwkset":          {"internal/feature/dpop", "gateway/keyset", "gateway/tokens", "gateway/tokens/jwttest"},
 	"go.opentelemetry.io":                   {"agent/tracing", "examples/spans"},

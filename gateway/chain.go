@@ -30,6 +30,11 @@ func (t *Table) serve(x *exchange.Exchange) {
 	t.correlate(x)
 	// After the id, which is logged, and before the first possible response.
 	t.logAccess(x)
+	// Before a route can remove the proof.
+	var nonce string
+	if t.verifiesProofs {
+		nonce = dpop.NonceOf(x.Request.Fields)
+	}
 	t.answer(x, usesTLS)
 	// After every possible response, including the one for a panic.
 	headers.EchoCorrelation(x)
@@ -47,6 +52,9 @@ func (t *Table) serve(x *exchange.Exchange) {
 	if x.Reason != "" {
 		dpop.Challenge(x)
 		failure.AnswerGRPC(x)
+	}
+	if nonce != "" {
+		dpop.RepeatNonce(x, nonce)
 	}
 	if t.access != nil {
 		t.access.policy.NoteResponse(x)

@@ -28,6 +28,10 @@ type tokenState struct {
 	revoked     revocation.List
 }
 
+type tokenTable struct {
+	verifiesProofs bool // a provider has dpop
+}
+
 func (g *Gateway) tokensFeature() feature {
 	// Tokens expire by the system's clock, so a revocation must last until it has expired by both.
 	g.revoked.Now = func() time.Time {
@@ -41,6 +45,11 @@ func (g *Gateway) tokensFeature() feature {
 		read: func(view kv.View) {
 			g.keys.Read(view)
 			g.revoked.Read(view)
+		},
+		begin: func(c *compiler) {
+			for _, provider := range cmp.Or(c.plan.Settings.Auth, new(spec.Auth)).Providers {
+				c.verifiesProofs = c.verifiesProofs || provider.DPoP
+			}
 		},
 		install: func(t *Table) {
 			providers := t.providers()

@@ -111,6 +111,7 @@ type tableState struct {
 	upgradeTable
 	headerTable
 	tenantTable
+	tokenTable
 	listenerTable
 	canaryTable
 	clientCertificateTable

@@ -317,6 +317,9 @@ func Usable(data []byte) (json.RawMessage, error) {
 		if json.Unmarshal(one, &k) != nil || k.USE != "" && k.USE != jwkset.UseSig || k.KEYOPS != nil && !slices.Contains(k.KEYOPS, jwkset.KeyOpsVerify) {
 			continue
 		}
+		if k.ALG == "Ed25519" { // RFC 9864; the library knows only the older name
+			k.ALG = jwkset.AlgEdDSA
+		}
 		public := jwkset.JWKMarshal{KTY: k.KTY, USE: k.USE, ALG: k.ALG, KID: k.KID, CRV: k.CRV, X: k.X, Y: k.Y, N: k.N, E: k.E}
 		key, err := jwkset.NewJWKFromMarshal(public, jwkset.JWKMarshalOptions{}, jwkset.JWKValidateOptions{})
 		if err == nil && verifies(key.Key()) {

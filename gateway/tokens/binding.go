@@ -12,6 +12,9 @@ import (
 // thumbprint is the member of the claim cnf that binds a token to a client certificate (RFC 8705 §3.1).
 const thumbprint = "x5t#S256"
 
+// keycloakKind is a member of cnf in which Keycloak says where jkt is from. It demands nothing of the client.
+const keycloakKind = "kc-jkt-type"
+
 var (
 	errNoCertificate    = errors.New("the token is bound to a certificate, and the connection has none")
 	errOtherCertificate = errors.New("the token is bound to another certificate")
@@ -28,6 +31,9 @@ func (i *issuer) checkBinding(x *exchange.Exchange, cnf any) error {
 	unchecked := len(members)
 	if jkt, bound := members["jkt"]; bound {
 		unchecked--
+		if _, described := members[keycloakKind]; described {
+			unchecked--
+		}
 		if err := checkKey(x, jkt); err != nil || unchecked == 0 {
 			return err
 		}

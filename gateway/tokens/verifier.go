@@ -207,6 +207,7 @@ func (v *verifier) key(token *jwt.Token) (any, error) {
 	if kind, ok := token.Header["typ"].(string); ok && !isAccessToken(kind) {
 		return nil, errType
 	}
+	token.Header["alg"] = token.Method.Alg() // keys say EdDSA where a token may say Ed25519
 	return v.keys(token)
 }
 

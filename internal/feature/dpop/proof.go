@@ -28,6 +28,15 @@ func (i Invalid) Error() string { return "The DPoP proof " + string(i) + "." }
 
 const errKey Invalid = "needs a public key in jwk: RSA with 2048 to 8192 bits, EC or Ed25519"
 
+// Ed25519 is the name that RFC 9864 gives to EdDSA with the only curve that the gateway supports. The library has one
+// registry, so the name also works for access tokens.
+func init() {
+	jwt.RegisterSigningMethod("Ed25519", func() jwt.SigningMethod { return jwt.SigningMethodEdDSA })
+}
+
+// Algorithms returns the names of the algorithms that proofs may use.
+func Algorithms() []string { return append(spec.DefaultAlgorithms(), "Ed25519") }
+
 // The nonce limits the age of a proof, so the client's clock doesn't matter (RFC 9449 §4.3, step 11).
 var parser = jwt.NewParser(jwt.WithValidMethods(spec.DefaultAlgorithms()), jwt.WithoutClaimsValidation())
 

@@ -5,11 +5,15 @@ import (
 	"strings"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/spec"
 )
 
 // NonceHeader has the nonce for the client's next proof.
 const NonceHeader = "DPoP-Nonce"
+
+const (
+	authenticate = "WWW-Authenticate"
+	expose       = "Access-Control-Expose-Headers"
+)
 
 // Request is the state of a request whose provider verifies proofs.
 type Request struct {
@@ -31,19 +35,18 @@ func Proven(x *exchange.Exchange) bool {
 	return r != nil && r.Caller != nil && r.Caller == x.Identity
 }
 
-var algorithms = `algs="` + strings.Join(spec.DefaultAlgorithms(), " ") + `"`
+var algorithms = `algs="` + strings.Join(Algorithms(), " ") + `"`
 
 // Challenge adapts the Bearer challenge in an error of the gateway to DPoP (RFC 9449 §7). It must follow all steps, which
 // add to the challenge, set the headers of CORS, and may allow caching.
 func Challenge(x *exchange.Exchange) {
-	const authenticate, expose = "WWW-Authenticate", "Access-Control-Expose-Headers"
 	r, fields := Requests.Get(x), &x.Response.Fields
 	if r == nil {
 		return
 	}
 	parameters, isBearer := bytes.CutPrefix(fields.Get(authenticate), []byte("Bearer "))
 	if isBearer && r.Expected {
-		fields.Set(authenticate, []byte("DPoP "+string(parameters)+", "+algorithms))
+		fields.Set(authenticate, []byte("DPoP "+errorFirst(string(parameters))+", "+algorithms))
 	} else if isBearer {
 		fields.Add(authenticate, []byte("DPoP "+algorithms))
 	}
@@ -54,4 +57,14 @@ func Challenge(x *exchange.Exchange) {
 		fields.DelFunc(exchange.InstructsCaches)
 		fields.Add("Cache-Control", []byte("no-store"))
 	}
+}
+
+// errorFirst moves the parameter error to the start, which is the only place where Duende.AccessTokenManagement finds it.
+func errorFirst(parameters string) string {
+	before, rest, found := strings.Cut(parameters, `, error="`)
+	if !found {
+		return parameters
+	}
+	code, after, _ := strings.Cut(rest, `"`)
+	return `error="` + code + `", ` + before + after
 }

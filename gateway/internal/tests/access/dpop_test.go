@@ -99,8 +99,8 @@ func TestDPoPWithCache(t *testing.T) {
 	proof := c.Headers(nonce)
 	wantProofAccepted(t, f.Get("/x", proof))
 	f.Get("/x", proof).WantProblem(t, 401, "invalid_dpop_proof")
-	if h := f.Get("/x", c.Headers(nonce)).Header; h.Get("Age") == "" || h.Get("DPoP-Nonce") != "" {
-		t.Errorf("want a cached response without a nonce, got %v", h)
+	if h := f.Get("/x", c.Headers(nonce)).Header; h.Get("Age") == "" || h.Get("DPoP-Nonce") != nonce {
+		t.Errorf("want a cached response with the proof's nonce, got %v", h)
 	}
 }
 

@@ -2,12 +2,15 @@
 package dpoptest
 
 import (
+	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"maps"
+
+	"github.com/golang-jwt/jwt/v5"
 
 	"grapevine/gateway/tokens/jwttest"
 )
@@ -44,6 +47,13 @@ func (c *Client) Proof(nonce string, claims, header map[string]any) string {
 // Headers returns the lines of a request with a new proof.
 func (c *Client) Headers(nonce string) string {
 	return "Authorization: DPoP " + c.Token + "\nDPoP: " + c.Proof(nonce, nil, nil)
+}
+
+// AddEd25519 makes an issuer sign with a fixed key of that type, and returns the key.
+func AddEd25519(issuer *jwttest.Issuer) ed25519.PublicKey {
+	private := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	issuer.Add(&jwttest.Key{ID: "ed", Private: private, Method: jwt.SigningMethodEdDSA})
+	return private.Public().(ed25519.PublicKey)
 }
 
 func hash(text string) string {
