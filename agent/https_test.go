@@ -68,7 +68,9 @@ func TestHTTPS(t *testing.T) {
 	}
 
 	// A reload reads changed files at once, and keeps the certificate of a broken one.
-	expiring := ca.IssueWith(t, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(10 * 24 * time.Hour) }, "flag.example.com")
+	expiring := ca.IssueWith(t, func(c *x509.Certificate) {
+		c.NotBefore, c.NotAfter = time.Now().AddDate(0, 0, -80), time.Now().AddDate(0, 0, 10)
+	}, "flag.example.com")
 	write(t, filepath.Join(dir, "flag.pem"), string(expiring.CertPEM())+string(expiring.KeyPEM()))
 	write(t, filepath.Join(dir, "listed.key"), "broken")
 	if err := n.Reload(); err != nil {

@@ -9,6 +9,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/gateway/certs"
 	"grapevine/internal/base/bounded"
+	"grapevine/internal/feature/effects"
 )
 
 // remote reports whether other hosts can reach the API. If they can, the API uses TLS and every request needs a
@@ -65,6 +66,9 @@ func (a *Agent) clientAuthorities() (*x509.CertPool, error) {
 	authorities, err := certs.Roots(data)
 	if err != nil {
 		return nil, exit(exitInvalid, file.refuse(err.Error()))
+	}
+	if effects.HasRevocationList(data) {
+		a.logger.Warn("the revocation list in --admin-client-ca is ignored: to shut a client out, replace the authority", "file", file.value)
 	}
 	return authorities, nil
 }

@@ -30,7 +30,7 @@ func (g *Gateway) certificatesFeature() feature {
 			}
 			g.secureClients(t.plan)
 		},
-		metrics: metric.List{metric.Computed{Descs: []*prometheus.Desc{expiryDesc, handshakeFailuresDesc}, Send: g.collectCertificates}},
+		metrics: metric.List{metric.Computed{Descs: []*prometheus.Desc{expiryDesc, lifetimeDesc, handshakeFailuresDesc}, Send: g.collectCertificates}},
 	}
 }
 
@@ -83,6 +83,8 @@ func (t *Table) refuseDistrusted(x *exchange.Exchange) bool {
 var (
 	expiryDesc = prometheus.NewDesc("grapevine_certificate_expiry_timestamp_seconds",
 		"When a certificate for clients expires, by its name and source.", []string{"name", "source"}, nil)
+	lifetimeDesc = prometheus.NewDesc("grapevine_certificate_short_lifetime_seconds",
+		"The whole lifetime of a certificate for clients, if that is at most 14 days.", []string{"name", "source"}, nil)
 	handshakeFailuresDesc = prometheus.NewDesc("grapevine_tls_handshake_failures_total",
 		"TLS handshakes of clients that failed, by reason.", []string{"reason"}, nil)
 )
@@ -90,16 +92,21 @@ var (
 // collectCertificates sends one expiry for each name and source: the latest, because clients get that certificate.
 func (g *Gateway) collectCertificates(ch chan<- prometheus.Metric) {
 	type labels struct{ name, source string }
-	expiry := map[labels]int64{}
+	latest := map[labels]certs.Status{}
 	for _, c := range g.certs.List() {
 		if c.Retired {
 			continue
 		}
 		l := labels{c.Name, c.Source}
-		expiry[l] = max(expiry[l], c.NotAfter.Unix())
+		if c.NotAfter.After(latest[l].NotAfter) {
+			latest[l] = c
+		}
 	}
-	for l, at := range expiry {
-		ch <- prometheus.MustNewConstMetric(expiryDesc, prometheus.GaugeValue, float64(at), l.name, l.source)
+	for l, c := range latest {
+		ch <- prometheus.MustNewConstMetric(expiryDesc, prometheus.GaugeValue, float64(c.NotAfter.Unix()), l.name, l.source)
+		if lifetime := c.NotAfter.Sub(c.NotBefore); lifetime <= certs.ExpiryWarning {
+			ch <- prometheus.MustNewConstMetric(lifetimeDesc, prometheus.GaugeValue, lifetime.Seconds(), l.name, l.source)
+		}
 	}
 	for reason, n := range g.certs.Failures() {
 		ch <- prometheus.MustNewConstMetric(handshakeFailuresDesc, prometheus.CounterValue, float64(n), reason)

@@ -138,7 +138,9 @@ func TestSourcesOfEvents(t *testing.T) {
 	n := startNode(t, "node-1", t.TempDir(), "--https", "127.0.0.1:0")
 	await := func(text string) { awaitEvent([]*clusterNode{n}, text, "") }
 	setCertificate := func(lifetime time.Duration) {
-		pair := certstest.NewAuthority(t, "CA").IssueWith(t, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(lifetime) }, "example.com")
+		pair := certstest.NewAuthority(t, "CA").IssueWith(t, func(c *x509.Certificate) {
+			c.NotBefore, c.NotAfter = time.Now().AddDate(0, 0, -80), time.Now().Add(lifetime)
+		}, "example.com")
 		n.must("PUT", "/v1/kv/gateway/certs/main", fmt.Sprintf(`{"cert":%q,"key":%q}`, pair.CertPEM(), pair.KeyPEM()))
 	}
 	var status struct{ Listeners struct{ HTTP, Admin string } }

@@ -95,6 +95,25 @@ func TestExpiriesThatNeedAttention(t *testing.T) {
 	})
 }
 
+func TestShortLivedCertificateExpiresInItsLastQuarter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, c := range []struct {
+			lifetime, left time.Duration // in hours
+			want           bool
+		}{{160, 160, false}, {160, 41, false}, {160, 40, true}, {160, -1, true}, {336, 85, false}, {337, 336, true}} {
+			short := sketch("short", 0, "a.test")
+			leaf := short.TLS.Leaf
+			leaf.NotAfter = time.Now().Add(c.left * time.Hour)
+			leaf.NotBefore = leaf.NotAfter.Add(-c.lifetime * time.Hour)
+			store := NewStore()
+			store.Set(Keys, []*Certificate{short})
+			if got := store.Expiring() != nil; got != c.want {
+				t.Errorf("%d of %d hours are left: expiring is %t", c.left, c.lifetime, got)
+			}
+		}
+	})
+}
+
 func TestMarkedDefaultComesFirst(t *testing.T) {
 	marked := sketch("m", 9, "a.test")
 	marked.Default = true

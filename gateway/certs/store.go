@@ -141,14 +141,21 @@ func (s *Store) FirstExpiry() time.Time { return s.table.Load().firstExpiry() }
 // normally renewed before that.
 const ExpiryWarning = 14 * 24 * time.Hour
 
-// Expiring returns the certificates that have expired, or expire within ExpiryWarning. It omits a certificate if
+// Expiring returns the certificates that have expired, or expire within ExpiryWarning. One whose whole lifetime is no
+// longer than that is only included in its last quarter. Expiring omits a certificate if
 // others that last longer take over all its hosts without a gap. Nothing takes over from one that is only for clients.
 func (s *Store) Expiring() (list []Status) {
 	t, limit := s.table.Load(), time.Now().Add(ExpiryWarning)
 	if t.firstExpiry().After(limit) {
 		return nil
 	}
-	lasts := func(c *Certificate) bool { return c.TLS.Leaf.NotAfter.After(limit) }
+	lasts := func(c *Certificate) bool {
+		leaf := c.TLS.Leaf
+		if lifetime := leaf.NotAfter.Sub(leaf.NotBefore); lifetime > 0 && lifetime <= ExpiryWarning {
+			return time.Until(leaf.NotAfter) > lifetime/4
+		}
+		return leaf.NotAfter.After(limit)
+	}
 	for layer, c := range t.all {
 		succeeds := func(next *Certificate) bool {
 			return lasts(next) && (next.usableAt(time.Now()) || next.usableAt(c.TLS.Leaf.NotAfter))

@@ -147,7 +147,11 @@ groups:
           summary: The Kubernetes controller can't write keys or statuses.
 
       - alert: GrapevineCertExpiry
-        expr: min by (job, name, source) (grapevine_certificate_expiry_timestamp_seconds) - time() < 14 * 24 * 3600
+        expr: |
+          min by (job, name, source) (
+            grapevine_certificate_expiry_timestamp_seconds - time()
+            unless grapevine_certificate_expiry_timestamp_seconds - time() > grapevine_certificate_short_lifetime_seconds / 4
+          ) < 14 * 24 * 3600
         for: 10m
         labels: {severity: warning}
         annotations:

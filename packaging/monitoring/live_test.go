@@ -1,6 +1,7 @@
 package monitoring
 
 import (
+	"crypto/x509"
 	"fmt"
 	"io"
 	"net/http"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"grapevine/agent/agenttest"
 	"grapevine/gateway/certs/certstest"
@@ -46,7 +48,7 @@ func nodeWithAllMetrics(t *testing.T) *agenttest.Node {
 	t.Setenv("KUBECONFIG", t.TempDir()+"/missing")
 	n := agenttest.Start(t, 1)[0]
 	n.Set("gateway/clusters/found", `{"discover":{"kubernetes":{"service":"shop"}}}`, "all")
-	pair := certstest.NewAuthority(t, "CA").Issue(t, "shop.example.com")
+	pair := certstest.NewAuthority(t, "CA").IssueWith(t, func(c *x509.Certificate) { c.NotAfter = time.Now().AddDate(0, 0, 6) }, "shop.example.com")
 	n.Set("gateway/certs/shop", fmt.Sprintf(`{"cert":%q,"key":%q}`, pair.CertPEM(), pair.KeyPEM()), "all")
 	for _, id := range []string{"shop", "paused"} {
 		n.Set("gateway/clusters/"+id, fmt.Sprintf(`{"destinations":{"one":%q},"health":{"active":{"path":"/up"}},

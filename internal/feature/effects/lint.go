@@ -162,6 +162,11 @@ func (s *linter) add(faults ...spec.Fault) { s.found = append(s.found, faults...
 
 // eachValue returns a rule of lint for the values of type T, whose keys begin with prefix. A change under one of the others checks all of them.
 func eachValue[T any](code, prefix string, find func(*linter, T), others ...string) rule {
+	return eachValueAfter(code, prefix, find, afterKeys(others...))
+}
+
+// eachValueAfter is like eachValue, for any cause.
+func eachValueAfter[T any](code, prefix string, find func(*linter, T), wide cause) rule {
 	return lint(code, func(s *linter) {
 		check := func(key string, value any) {
 			if typed, is := value.(T); is {
@@ -172,7 +177,7 @@ func eachValue[T any](code, prefix string, find func(*linter, T), others ...stri
 		if s.written != nil {
 			check(s.written.Key, s.written.Value)
 		}
-		for key, v := range s.verdicts(prefix, s.touches(others...)) {
+		for key, v := range s.verdicts(prefix, wide(s.Change)) {
 			switch {
 			case v.Route != nil:
 				check(key, v.Route.Spec)

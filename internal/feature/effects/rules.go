@@ -114,6 +114,8 @@ var rules = []rule{
 	warning("certificate_untrusted", untrustedCertificates, "check its chain, or set backendsOnly if it is meant for a backend"),
 	lintOnly("certificate_missing", (*linter).lintCertificates),
 	lintOnly("certificate_redundant", (*linter).lintCovered),
+	eachValue("certificate_usage", plan.ClusterPrefix, (*linter).lintClientUsage),
+	eachValueAfter("revocation_list_ignored", "", (*linter).lintRevocationLists, afterRevocationLists),
 	warning("consumer_locked_out", lockedOut, "add this route to their routes, unless that is intended"),
 	warning("credential_revived", revivedCredentials, "remove it from the files, and use agent consumers revoke"),
 	warning(prefixesOverlap, nil, "give teams names of which neither begins with the other"),

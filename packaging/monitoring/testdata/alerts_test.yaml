@@ -170,12 +170,18 @@ tests:
     input_series:
       - {series: 'grapevine_certificate_expiry_timestamp_seconds{job="good",instance="a",name="shop",source="file"}', values: 1300000+0x20}
       - {series: 'grapevine_certificate_expiry_timestamp_seconds{job="bad",instance="a",name="shop",source="file"}', values: 1200000+0x20}
+      - {series: 'grapevine_certificate_expiry_timestamp_seconds{job="good",instance="a",name="short",source="file"}', values: 140000+0x20}
+      - {series: 'grapevine_certificate_short_lifetime_seconds{job="good",instance="a",name="short",source="file"}', values: 518400+0x20}
+      - {series: 'grapevine_certificate_expiry_timestamp_seconds{job="bad",instance="a",name="short",source="file"}', values: 120000+0x20}
+      - {series: 'grapevine_certificate_short_lifetime_seconds{job="bad",instance="a",name="short",source="file"}', values: 518400+0x20}
     alert_rule_test:
       - alertname: GrapevineCertExpiry
         eval_time: 15m
         exp_alerts:
           - exp_labels: {job: bad, severity: warning, name: shop, source: file}
             exp_annotations: {summary: Certificate shop expires within 14 days.}
+          - exp_labels: {job: bad, severity: warning, name: short, source: file}
+            exp_annotations: {summary: Certificate short expires within 14 days.}
 
   - interval: 1m
     input_series:
