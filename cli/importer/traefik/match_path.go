@@ -49,6 +49,11 @@ func (r *route) matchPaths(rule *source.Node, matchers []matcher) (possible bool
 	if patterns != nil {
 		r.Close(rule, "a pattern for the path can't be negated or combined with other paths; the route matches more requests than the router")
 	}
+	positive := slices.IndexFunc(patterns, func(m matcher) bool { return !m.negated })
+	if positive >= 0 && wanted == anyPath && !slices.Contains(excluded, anyPath) { // the literals would close the whole site
+		r.matchPattern(rule, patterns[positive])
+		return true
+	}
 	return r.matchLiterals(wanted, excluded)
 }
 
