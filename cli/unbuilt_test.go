@@ -52,6 +52,15 @@ func TestUnbuiltPageIsCurrent(t *testing.T) {
 	}
 }
 
+func TestUnbuiltKeysAreReserved(t *testing.T) {
+	for _, line := range gateway.Unbuilt() {
+		key := strings.Split(line, "`")[1]
+		if _, err := spec.Decode(key, []byte("{}"), spec.FormJSON); !strings.Contains(fmt.Sprint(err), "later version") {
+			t.Errorf("%s: %v", key, err)
+		}
+	}
+}
+
 // unbuiltListeners tries each listener of the static file, plain and with TLS. It returns those that this version lacks.
 func unbuiltListeners(t *testing.T) (lines []string) {
 	shape := reflect.TypeFor[spec.Listeners]()

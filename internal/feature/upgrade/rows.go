@@ -9,6 +9,22 @@ var Releases = []Release{
 			Then:  "only the nodes on that host now use it, and others no longer connect to their own loopback. Unless every host announces the service, use `--port` or `--tunnel`",
 			keys:  loopbackAmongHosts,
 		},
+		{
+			IfYou: "restart an announced service while its agent is down",
+			Then:  "once its address has refused a connection, it gets no requests until that agent is back or it is announced again. Start the agent first",
+		},
+		{
+			IfYou: "alert only on critical findings",
+			Then:  "`service_down` is now a warning while no client asks for the service. Alert on that code too",
+		},
+		{
+			IfYou: "use the exit code of `agent doctor`",
+			Then:  "it now also fails if the token of an announced service expires soon, or the access log can't be written. Replace the token, or repair the log",
+		},
+		{
+			IfYou: "read the states of destinations from `/v1/stats`",
+			Then:  "one whose last three responses had a 5xx status such as 500 is now listed with the failing ones, as `unknown` if it has no health check, although it still gets requests. Check `serverErrors`",
+		},
 	}},
 	{Commit: "6a819fd8", Level: 4, Rows: []Row{
 		{
