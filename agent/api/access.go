@@ -10,6 +10,7 @@ import (
 
 	"grapevine/agent/access"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/days"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/effects"
 	"grapevine/internal/feature/review"
@@ -302,7 +303,7 @@ func (r AccessRequest) token(now time.Time) (t access.Token, err error) {
 	if r.TTL != "" {
 		ttl, err := time.ParseDuration(r.TTL)
 		if err != nil || ttl < time.Second {
-			return t, operation.CodeBadRequest.Errorf("ttl %.80q: must be a duration of at least 1s, such as 720h", r.TTL)
+			return t, operation.CodeBadRequest.Errorf("ttl %.80q: must be a duration of at least 1s, such as 720h%s", r.TTL, days.Hint(r.TTL))
 		}
 		t.Expires = t.Created.Add(ttl)
 	}

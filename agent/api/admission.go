@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"grapevine/internal/base/days"
 	"grapevine/internal/operation"
 )
 
@@ -65,7 +66,7 @@ func (t TokenRequest) wish() (TokenWish, error) {
 	if t.TTL != "" {
 		var err error
 		if wish.TTL, err = time.ParseDuration(t.TTL); err != nil || wish.TTL < time.Second {
-			return wish, operation.CodeBadRequest.Errorf("ttl %q: not a duration of at least 1s, like 24h", t.TTL)
+			return wish, operation.CodeBadRequest.Errorf("ttl %q: not a duration of at least 1s, like 24h%s", t.TTL, days.Hint(t.TTL))
 		}
 	}
 	return wish, nil

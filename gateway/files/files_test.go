@@ -1,6 +1,8 @@
 package files
 
 import (
+	"errors"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -54,6 +56,27 @@ func TestTypes(t *testing.T) {
 	} {
 		if got := typeOf(name); got != want {
 			t.Errorf("%s: got %+v, want %+v", name, got, want)
+		}
+	}
+}
+
+func TestReasonNamesTheDirectoryThatALinkLeaves(t *testing.T) {
+	dir := t.TempDir()
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	for name, target := range map[string]string{"absolute": t.TempDir(), "relative": "../shared"} {
+		link := filepath.Join(dir, name)
+		if err := os.Symlink(target, link); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := openBelow(root, name+"/a.js"); !errors.Is(err, errOutside) {
+			t.Errorf("%s link in a route's directory: %v", name, err)
+		}
+		if _, err := (Location{Root: dir, Path: link}).directory(); !errors.Is(err, errOutsideRoot) {
+			t.Errorf("%s link as a route's directory: %v", name, err)
 		}
 	}
 }

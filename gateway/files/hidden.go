@@ -10,8 +10,9 @@ import (
 )
 
 var (
-	errHidden  = errors.New("is hidden, or leads through a hidden directory")
-	errOutside = errors.New("leads through a link to a path that is not below --static-root")
+	errHidden      = errors.New("is hidden, or leads through a hidden directory")
+	errOutside     = errors.New("leads through a link that leaves the route's directory: serve its target with another route")
+	errOutsideRoot = errors.New("leads through a link to a path that is not below --static-root")
 )
 
 // maxLinks is the number of symbolic links that Linux follows in one path.
@@ -55,6 +56,9 @@ func resolve(root *os.Root, name string) (string, error) {
 			return "", errHidden
 		}
 		next := path.Join(resolved, segment)
+		if next == ".." {
+			return "", errOutside
+		}
 		target, err := root.Readlink(next)
 		if path.IsAbs(target) {
 			resolved = "."

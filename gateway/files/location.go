@@ -50,6 +50,9 @@ func (l Location) inRoot() (root *os.Root, below string, err error) {
 		return nil, "", err
 	}
 	below, err = resolve(root, below)
+	if errors.Is(err, errOutside) {
+		err = errOutsideRoot
+	}
 	if err != nil {
 		root.Close()
 		return nil, "", err

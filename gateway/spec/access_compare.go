@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"grapevine/internal/base/xslices"
@@ -264,7 +265,11 @@ func describe(v reflect.Value) string {
 	if v.Kind() == reflect.String {
 		return v.String()
 	}
-	return string(Encode(v.Interface()))
+	encoded := string(Encode(v.Interface()))
+	if text, err := strconv.Unquote(encoded); err == nil { // such as a time; a Fault adds its own quotes
+		return text
+	}
+	return encoded
 }
 
 func enumerate(texts []string) string {

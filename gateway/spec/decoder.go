@@ -139,7 +139,9 @@ func (d *decoder) value(n *syntax.Tree, v reflect.Value, path string, f *field) 
 	case v.Kind() == reflect.Map:
 		d.mapping(n, v, path, f)
 	case v.Kind() == reflect.Slice:
+		before := len(d.faults)
 		d.list(n, v, path, f)
+		d.explainList(n, v.Type(), path, before)
 	default:
 		d.noticeName(n, v.Type(), path, f)
 		d.scalar(n, v, path, f)
@@ -244,10 +246,7 @@ func (d *decoder) unknown(e syntax.Entry, path string, parent reflect.Type) {
 	if strings.HasPrefix(d.key, "gateway/consumers/") && len(d.faults) == 0 && fieldLike.MatchString(e.Name) {
 		d.confidential = false
 	}
-	hint := DidYouMean(e.Name, p.names())
-	if hint == "" && !d.stored && d.root != nil {
-		hint = d.placeHint(e, path, parent)
-	}
+	hint := d.unknownHint(e, path, parent)
 	d.faultName(e, path, "unknown field %q%s", syntax.Shorten(e.Name), hint)
 	d.confidential = confidential
 	for _, name := range near(e.Name, p.names()) {
@@ -328,7 +327,9 @@ func (d *decoder) mapping(n *syntax.Tree, v reflect.Value, path string, f *field
 		}
 		d.noticeOverride(e, path, name.String())
 		value := reflect.New(v.Type().Elem()).Elem()
+		before := len(d.faults)
 		d.value(e.Value, value, join(path, name.String()), &field{})
+		d.explainDots(e, pointedTo(value.Type()), path, before)
 		if e.Value.Kind == syntax.Null {
 			if d.base == nil && value.Kind() == reflect.String { // in a merge patch, null removes an entry
 				d.notices = append(d.notices, d.note(e.At, join(path, name.String()), "", `is ignored, because it has no value: write "" for an empty one`))
@@ -386,6 +387,9 @@ func (d *decoder) list(n *syntax.Tree, v reflect.Value, path string, f *field) {
 		}
 		if len(d.faults) == before {
 			continue
+		}
+		if v.Type().Elem() == reflect.TypeFor[Address]() && strings.HasSuffix(item.Text, " backup") { // as in nginx
+			d.faults[before].Problem += backupHint
 		}
 		if parts := d.partsOf(item, v.Type().Elem(), f); parts != nil {
 			d.faults = d.faults[:before]

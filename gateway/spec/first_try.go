@@ -14,6 +14,25 @@ import (
 
 // This file has the examples with which faults answer a plausible but wrong first try.
 
+const backupHint = ": for a backup server, give its destination in gateway/clusters/ID status=degraded, and the cluster panicPercent=0"
+
+// unknownHint returns advice for a field that the struct at a path doesn't have, or "".
+func (d *decoder) unknownHint(e syntax.Entry, path string, parent reflect.Type) string {
+	hasServers := slices.Contains([]reflect.Type{reflect.TypeFor[Route](), reflect.TypeFor[Cluster](), reflect.TypeFor[Destination]()}, parent)
+	if hasServers && strings.HasPrefix(fold(e.Name), "backup") {
+		return backupHint
+	}
+	name, _, _ := strings.Cut(e.Name, "[") // as in headers[0].name
+	if problem := listProblem(e.Value, typeOfField(parent, name), join(path, name)); problem != "" {
+		return ": " + problem
+	}
+	hint := DidYouMean(e.Name, plans[parent].names())
+	if hint == "" && !d.stored && d.root != nil {
+		return d.placeHint(e, path, parent)
+	}
+	return hint
+}
+
 // placeHint says where a field belongs that is unknown in the struct at a path, or returns "".
 func (d *decoder) placeHint(e syntax.Entry, path string, parent reflect.Type) string {
 	names, leaf := []string{e.Name}, e.Value
@@ -39,7 +58,7 @@ func (d *decoder) placeHint(e syntax.Entry, path string, parent reflect.Type) st
 		if leaf.Kind == syntax.Series {
 			examples = append(examples, assignment(join(place, syntax.Shorten(strings.Join(names, "."))), places[place]))
 		} else {
-			examples = append(examples, nestedJSON(join(place, e.Name), "…"))
+			examples = append(examples, syntax.NestedJSON(join(place, e.Name), "…"))
 		}
 	}
 	return ": write " + strings.Join(examples, " or ") + key
@@ -99,14 +118,6 @@ func pointedTo(t reflect.Type) reflect.Type {
 	return t
 }
 
-// nestedJSON returns the JSON that has a value at a path.
-func nestedJSON(path, value string) string {
-	for _, name := range slices.Backward(strings.Split(path, ".")) {
-		value = fmt.Sprintf("{%q: %s}", name, value)
-	}
-	return value
-}
-
 // explainBraces replaces the faults since before, if a value in the shorthand has fields in braces.
 func (d *decoder) explainBraces(n *syntax.Tree, t reflect.Type, path string, before int) {
 	if len(d.faults) == before || n.Kind != syntax.Plain || !strings.HasPrefix(n.Text, "{") || d.confidential {
@@ -122,7 +133,7 @@ func (d *decoder) explainBraces(n *syntax.Tree, t reflect.Type, path string, bef
 	if n.Text != "{}" && t.Kind() != reflect.Map {
 		example = path + ".FIELD=VALUE"
 	}
-	problem := fmt.Sprintf("the shorthand has no braces: write %s, or the whole value in JSON, as in %s", example, nestedJSON(path, "{}"))
+	problem := fmt.Sprintf("the shorthand has no braces: write %s, or the whole value in JSON, as in %s", example, syntax.NestedJSON(path, "{}"))
 	d.faults = append(d.faults[:before], d.note(n.At, path, "", problem)) // the braces may contain a secret
 }
 

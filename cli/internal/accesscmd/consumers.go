@@ -92,12 +92,21 @@ func runConsumerPassword(s *command.Session) error {
 	if err != nil {
 		return command.UsageError("consumers password: %v", err)
 	}
-	w, err := changeConsumer(s, func(consumer *spec.Consumer) { consumer.Password = spec.PasswordHash(hash) })
+	var routes []spec.RoutePattern
+	w, err := changeConsumer(s, func(consumer *spec.Consumer) {
+		consumer.Password = spec.PasswordHash(hash)
+		routes = consumer.Routes
+	})
 	if err != nil {
 		return err
 	}
 	s.SayNotices(w.Notices)
 	s.Say("%s has a new password", w.Key)
+	if len(routes) == 0 {
+		s.Say("it opens all routes with basic authentication; to narrow that, run: agent config set --merge %s routes=ID", w.Key)
+	} else {
+		s.Say("it may use %s", routeNames(routes))
+	}
 	return s.PrintResult(w, w.Key)
 }
 

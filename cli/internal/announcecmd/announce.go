@@ -19,6 +19,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/days"
 	"grapevine/internal/base/secrettext"
 	"grapevine/internal/base/xslices"
 )
@@ -248,7 +249,7 @@ func (f *announceFlags) duration(flag string) time.Duration {
 	}
 	d, err := time.ParseDuration(f.String(flag))
 	if err != nil || d <= 0 {
-		f.problem("--%s %q: not a duration above zero, like 5s", flag, f.String(flag))
+		f.problem("--%s %q: not a duration above zero, like 5s%s", flag, f.String(flag), days.Hint(f.String(flag)))
 	}
 	return d
 }

@@ -194,6 +194,7 @@ var guesses = map[string]string{
 	"agent apply":     "config apply",
 	"agent validate":  "config validate",
 	"agent explain":   "routes explain",
+	"agent backup":    "snapshot save",
 	"agent logs":      "tail",
 	"agent nodes":     "members",
 	"agent peers":     "members",

@@ -20,6 +20,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/days"
 	"grapevine/internal/base/secrettext"
 )
 
@@ -49,7 +50,7 @@ func newSession(c *urfave.Context, p *Program, declared Command) (*Session, erro
 	}
 	timeout, err := time.ParseDuration(c.String("timeout"))
 	if err != nil || timeout <= 0 {
-		return nil, UsageError("--timeout %q: not a duration above zero, like 10s or 1m", c.String("timeout"))
+		return nil, UsageError("--timeout %q: not a duration above zero, like 10s or 1m%s", c.String("timeout"), days.Hint(c.String("timeout")))
 	}
 	place, err := Locate(c.String("addr"))
 	if err != nil {

@@ -1,6 +1,8 @@
 package syntax
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -93,7 +95,14 @@ func (r *shorthandReader) field(root *Tree) {
 	name := strings.TrimRight(r.rest()[:end], " \t")
 	r.pos += end + 1
 	r.spaces()
-	r.put(root, name, start, r.value(",", ""))
+	hasObjects, before := strings.HasPrefix(r.rest(), "[{"), len(r.faults)
+	value := r.value(",", "")
+	if hasObjects && len(r.faults) > before {
+		r.faults = r.faults[:before]
+		r.fault(start, "the shorthand has no lists of fields: write the whole value in JSON, as in %s", NestedJSON(Shorten(name), "[{…}]"))
+		r.pos = len(r.text) // the end of the list is unknown
+	}
+	r.put(root, name, start, value)
 }
 
 // isValueAlone reports whether text begins with a value that has no name, such as GET,
@@ -240,4 +249,20 @@ func (t *Tree) Own(name string, at Place, k Kind) *Tree {
 	value := &Tree{Kind: k, At: at}
 	t.Entries = append(t.Entries, Entry{name, at, value})
 	return value
+}
+
+// NestedJSON returns the JSON that has a value at a path.
+func NestedJSON(path, value string) string {
+	for _, name := range slices.Backward(strings.Split(path, ".")) {
+		value = fmt.Sprintf("{%q: %s}", name, value)
+	}
+	return value
+}
+
+// IsShorthand reports whether t was written in shorthand. After a merge, that refers to its last change.
+func (t *Tree) IsShorthand() bool {
+	if t.Kind == Dict && len(t.Entries) > 0 {
+		return t.Entries[len(t.Entries)-1].Value.IsShorthand()
+	}
+	return t.Kind == Series
 }

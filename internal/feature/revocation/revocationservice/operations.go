@@ -11,6 +11,7 @@ import (
 
 	"grapevine/agent/access"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/days"
 	"grapevine/internal/feature/revocation"
 	"grapevine/internal/operation"
 	"grapevine/kv"
@@ -137,7 +138,7 @@ func (r RevocationRequest) entry(now time.Time) (e revocation.Entry, err error) 
 	ttl := defaultRevocationTTL
 	if r.TTL != "" {
 		if ttl, err = time.ParseDuration(r.TTL); err != nil || ttl < time.Second || ttl > maxRevocationTTL {
-			return e, operation.CodeBadRequest.Errorf("ttl %.80q: must be a duration between 1s and 87600h, such as 24h", r.TTL)
+			return e, operation.CodeBadRequest.Errorf("ttl %.80q: must be a duration between 1s and 87600h, such as 24h%s", r.TTL, days.Hint(r.TTL))
 		}
 	}
 	e.Expires = e.At.Add(ttl)

@@ -13,6 +13,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/days"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout"
@@ -152,7 +153,7 @@ func duration(q operation.Query, name string, fallback, least time.Duration) (ti
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil || d < least || d > maxRolloutTimeout {
-		return 0, operation.CodeBadRequest.Errorf("%s %.80q: must be a duration from %s to 24h, such as 5m", name, text, least)
+		return 0, operation.CodeBadRequest.Errorf("%s %.80q: must be a duration from %s to 24h, such as 5m%s", name, text, least, days.Hint(text))
 	}
 	return d, nil
 }
