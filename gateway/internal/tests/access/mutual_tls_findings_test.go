@@ -31,6 +31,9 @@ func TestMutualTLSFindings(t *testing.T) {
 		{usage, "clusters/b", cluster, withUsage(), forServers},
 		{list, "clusters/c", strings.Replace(cluster, `"cert"`, `"ca"`, 1), authority, withList},
 		{list, "config/https", `{"clientCertificates":{"ca":"certs:c"}}`, authority, withList},
+		{list, "config/acme", `{"hosts":["routes"],"directory":"https://127.0.0.1:1/dir","ca":"certs:c"}`, authority, withList},
+		{list, "listeners/l", `{"address":"https://127.0.0.1:0","clientCertificates":{"ca":"certs:c"}}`, authority, withList},
+		{list, "requirements/q", `{"paths":["/**"],"authenticatedBy":["certificate:certs:c"]}`, authority, withList},
 		{list, "routes/r", `{"hosts":["a.test"],"path":"/","respond":{},"clientCertificate":{"ca":"certs:c"}}`, authority, withList},
 	} {
 		t.Run(c.key, func(t *testing.T) {
