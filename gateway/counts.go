@@ -135,11 +135,9 @@ func (g *Gateway) collectRequests(ch chan<- prometheus.Metric) {
 	g.metrics.unmatched.collect(ch, "")
 	g.metrics.other.collect(ch, metric.Other)
 	if t := g.Table(); t != nil {
-		for _, r := range t.routes.Under("") {
-			if m := r.metrics.Load(); m != nil {
-				if s := m.series.Bound(); s != nil && s.merged == nil {
-					s.collect(ch, r.id)
-				}
+		for r, s := range t.usedRoutes {
+			if s.merged == nil {
+				s.collect(ch, r.id)
 			}
 		}
 	}
@@ -148,18 +146,9 @@ func (g *Gateway) collectRequests(ch chan<- prometheus.Metric) {
 // collect sends the series, if there has been a request.
 func (s *routeSeries) collect(ch chan<- prometheus.Metric, route string) {
 	sum := s.sum()
-	var total uint64
-	buckets := make(map[float64]uint64, len(durationBounds))
-	for i, n := range sum.values[durationCounters:latencyCounters] {
-		total += n
-		if i < len(durationBounds) {
-			buckets[durationBounds[i]] = total
-		}
-	}
-	if total == 0 {
+	if !exportedCounts(sum.values[:]).collectDurations(ch, durationDesc, route) {
 		return
 	}
-	ch <- prometheus.MustNewConstHistogram(durationDesc, total, float64(sum.values[microsCounter])/1e6, buckets, route)
 	sum.cache.collect(ch, route)
 	own := metric.NewPair("route", route)
 	for i, class := range classPairs {
@@ -168,6 +157,23 @@ func (s *routeSeries) collect(ch chan<- prometheus.Metric, route string) {
 	for i, outcome := range unservedPairs {
 		ch <- metric.Count(unservedDesc, sum.values[outcomeCounters+i+1], outcome, own)
 	}
+}
+
+// collectDurations sends a histogram, unless it is empty.
+func (e exportedCounts) collectDurations(ch chan<- prometheus.Metric, desc *prometheus.Desc, labels ...string) (sent bool) {
+	var total uint64
+	buckets := make(map[float64]uint64, len(durationBounds))
+	for i, n := range e[durationCounters:latencyCounters] {
+		total += n
+		if i < len(durationBounds) {
+			buckets[durationBounds[i]] = total
+		}
+	}
+	if total == 0 {
+		return false
+	}
+	ch <- prometheus.MustNewConstHistogram(desc, total, float64(e[microsCounter])/1e6, buckets, labels...)
+	return true
 }
 
 var unservedPairs = func() (pairs [exchange.Outcomes - 1]metric.Pair) {

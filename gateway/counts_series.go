@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"grapevine/gateway/exchange"
@@ -16,9 +17,13 @@ import (
 
 // routeSeries counts the requests of a route. Prometheus's own counters and histogram would take far more memory.
 type routeSeries struct {
-	shards percpu.Shards[routeCounters]
-	merged *routeSeries // if set, it counts the requests too, and is reported instead
+	shards percpu.Shards[routeCounters] // the requests that count for no cluster, and the results of all
+	merged *routeSeries                 // if set, it counts the requests too, and is reported instead
 	since  time.Time
+
+	mu           sync.Mutex                       // guards keptClusters and writes to clusters, and keeps sum from seeing half of a retire
+	clusters     atomic.Pointer[[]*clusterSeries] // immutable; by cluster and kind
+	keptClusters int                              // how many were left when those of deleted clusters were last removed
 }
 
 // These are indexes of routeCounters.values. A plural is the beginning of a range.
@@ -49,16 +54,16 @@ type reasonCount struct {
 
 // count counts a finished exchange that has taken this long.
 func (s *routeSeries) count(x *exchange.Exchange, err error, took time.Duration) {
+	s.shards.Local().count(x, err, took)
+}
+
+func (c *routeCounters) count(x *exchange.Exchange, err error, took time.Duration) {
 	outcome := x.Outcome(err)
 	bucket, seconds := 0, took.Seconds()
 	for bucket < len(durationBounds) && seconds > durationBounds[bucket] {
 		bucket++
 	}
-	if s.merged != nil {
-		s.merged.count(x, err, took)
-	}
 
-	c := s.shards.Local()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.values.Add(classCounters+x.Response.Status/100%len(classes), 1)
@@ -81,11 +86,11 @@ func (s *routeSeries) count(x *exchange.Exchange, err error, took time.Duration)
 	case outcome == exchange.OutcomeServed:
 		return
 	case outcome == exchange.OutcomeRefused:
-		c.addReason(outcome, cmp.Or(x.Reason, FixedResponse))
+		c.addReason(outcome, cmp.Or(x.Reason, FixedResponse), 1)
 	case outcome == exchange.OutcomeFailed && x.EndReason(err) == "":
-		c.addReason(outcome, "status "+strconv.Itoa(x.Response.Status))
+		c.addReason(outcome, "status "+strconv.Itoa(x.Response.Status), 1)
 	case outcome == exchange.OutcomeFailed:
-		c.addReason(outcome, x.EndReason(err))
+		c.addReason(outcome, x.EndReason(err), 1)
 	}
 	c.values.Add(outcomeCounters+int(outcome), 1)
 }
@@ -94,16 +99,16 @@ func (s *routeSeries) count(x *exchange.Exchange, err error, took time.Duration)
 const maxReasons, maxReasonBytes = 256, 64
 
 // addReason allocates only for the first request with a reason.
-func (c *routeCounters) addReason(outcome exchange.Outcome, reason string) {
+func (c *routeCounters) addReason(outcome exchange.Outcome, reason string, n uint64) {
 	reason = reason[:min(len(reason), maxReasonBytes)]
 	for i, known := range c.reasons {
 		if known.reason == reason && known.outcome == outcome {
-			c.reasons[i].n++
+			c.reasons[i].n += n
 			return
 		}
 	}
 	if len(c.reasons) < maxReasons {
-		c.reasons = append(c.reasons, reasonCount{strings.Clone(reason), outcome, 1})
+		c.reasons = append(c.reasons, reasonCount{strings.Clone(reason), outcome, n})
 	}
 }
 
@@ -115,7 +120,19 @@ type routeSum struct {
 }
 
 func (s *routeSeries) sum() (sum routeSum) {
-	for c := range s.shards.All {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	sum.add(&s.shards)
+	for _, c := range s.byCluster() {
+		if c.kind == kindClient {
+			sum.add(&c.shards)
+		}
+	}
+	return sum
+}
+
+func (sum *routeSum) add(shards *percpu.Shards[routeCounters]) {
+	for c := range shards.All {
 		c.mu.Lock()
 		c.values.AddTo(&sum.values)
 		if c.cache != nil {
@@ -126,14 +143,17 @@ func (s *routeSeries) sum() (sum routeSum) {
 		sum.reasons = append(sum.reasons, c.reasons...)
 		c.mu.Unlock()
 	}
-	return sum
 }
 
 func (s *routeSeries) counts() RequestCounts {
 	sum := s.sum()
+	return sum.counts(s.since)
+}
+
+func (sum *routeSum) counts(since time.Time) RequestCounts {
 	byClass, byOutcome := sum.values[classCounters:], sum.values[outcomeCounters:]
 	c := RequestCounts{
-		Since:     s.since,
+		Since:     since,
 		Slow:      sum.values[slowCounter],
 		Observed:  sum.values[observedCounter],
 		Status2xx: byClass[1] + byClass[2],

@@ -71,7 +71,7 @@ func (c *compiler) useCache(r, before *route) {
 	if r.planned.Blocked || !s.Cache.IsEnabled() {
 		return
 	}
-	o := httpcache.Route{ID: r.id, Cluster: r.target, ProtectedAs: r.protectedAs, FileHeader: s.SendFile.HeaderName(), Send: func(x *exchange.Exchange) { r.send(x) }}
+	o := httpcache.Route{ID: r.id, Cluster: r.target, ProtectedAs: r.protectedAs, FileHeader: s.SendFile.HeaderName(), Send: r.sendForCache}
 	c.describeCallers(&o, r.planned)
 	c.describeOwnFields(&o, r.planned)
 	if t := c.plan.Settings.Tenancy; t != nil {
@@ -82,6 +82,11 @@ func (c *compiler) useCache(r, before *route) {
 		same = before.cache
 	}
 	r.cache = c.gateway.responses.NewPolicy(s.Cache, o, same)
+}
+
+func (r *route) sendForCache(x *exchange.Exchange) {
+	r.metrics.Load().countOnFinish(x, x.Cluster, kindCache)
+	r.send(x)
 }
 
 // indexCache lists a route with a cache under its clusters and their addresses. Routes with invalidateAllNodes come first.
@@ -196,6 +201,7 @@ func (r *route) forwardStep(m *maintenance.State) exchange.Step {
 		case x.DryRun != nil:
 			return !r.cache.Explain(x, r.target(x).Predict(r.anyPolicy()).Code != "") && r.forward(x, m)
 		}
+		passedCache.Set(x, true)
 		r.cache.Serve(x)
 		r.forwarded(x, r.target(x), m)
 		return true

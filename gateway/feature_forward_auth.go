@@ -59,7 +59,7 @@ func (r *route) forwardAuth(s *spec.Route, g *Gateway) forwardauth.Steps {
 	if r.auth == nil {
 		return forwardauth.Steps{}
 	}
-	o := forwardauth.Options{Target: []byte(cmp.Or(s.ForwardAuth.Path, "/")), Send: r.auth.send, Cache: &g.decisions}
+	o := forwardauth.Options{Target: []byte(cmp.Or(s.ForwardAuth.Path, "/")), Send: r.sendForAuth, Cache: &g.decisions}
 	if s.ForwardAuth.URL != "" {
 		address, target := s.ForwardAuth.URL.Split()
 		o.Host, o.Target = []byte(address.URL().Host), []byte(target)
@@ -81,4 +81,7 @@ func (a *authService) explain(x *exchange.Exchange) {
 	}
 }
 
-func (a *authService) send(x *exchange.Exchange) { a.cluster.Forward(x, &a.policy) }
+func (r *route) sendForAuth(x *exchange.Exchange) {
+	r.metrics.Load().countOnFinish(x, r.auth.cluster.ID, kindAuth)
+	r.auth.cluster.Forward(x, &r.auth.policy)
+}

@@ -72,15 +72,21 @@ const maxCopies = 256
 type mirrorTarget struct {
 	cluster *upstream.Cluster
 	policy  upstream.Policy
+	counts  *routeMetrics
 }
 
-func (t *mirrorTarget) Enter() bool               { return t.cluster.Copies().Enter(maxCopies) }
-func (t *mirrorTarget) Leave()                    { t.cluster.Copies().Leave() }
-func (t *mirrorTarget) Send(x *exchange.Exchange) { t.cluster.Forward(x, &t.policy) }
+func (t *mirrorTarget) Enter() bool { return t.cluster.Copies().Enter(maxCopies) }
+func (t *mirrorTarget) Leave()      { t.cluster.Copies().Leave() }
+
+func (t *mirrorTarget) Send(x *exchange.Exchange) {
+	t.counts.countOnFinish(x, t.cluster.ID, kindMirror)
+	t.cluster.Forward(x, &t.policy)
+}
 
 // mirroring contains the mirror settings of a route. For each request, it chooses the cluster that gets the copy.
 type mirroring struct {
 	route       *plan.Route
+	counts      *routeMetrics
 	mayCopyTo   func(*exchange.Exchange, *plan.Cluster) bool
 	maintenance *maintenance.State
 	settings    *plan.Settings
@@ -92,7 +98,7 @@ func (c *compiler) mirror(r *route, s *spec.Route) exchange.Step {
 	if s.Mirror == nil {
 		return exchange.Step{}
 	}
-	m := &mirroring{route: r.planned, mayCopyTo: r.mayCopyTo, maintenance: c.gateway.maintenance, settings: c.plan.Settings}
+	m := &mirroring{route: r.planned, counts: c.gateway.metrics.of(r), mayCopyTo: r.mayCopyTo, maintenance: c.gateway.maintenance, settings: c.plan.Settings}
 	m.target = m.to(cmp.Or(r.ownMirror, c.clustered.Get(plan.ClusterPrefix+string(s.Mirror.Cluster))), (*plan.Cluster).ClosedTo)
 	return mirror.New(s.Mirror, mirror.Options{
 		Share: r.mirrored, Copies: c.gateway.copies, Choose: m.choose, Counter: mirrorCounter{&c.gateway.mirrorState, c.gateway.metrics.of(r)}, Logger: c.gateway.logger,
@@ -105,7 +111,7 @@ func (m *mirroring) to(c *upstream.Cluster, closed func(*plan.Cluster, *plan.Rou
 	if c == nil || c.Planned.Replaced() || closed(c.Planned, m.route) != "" {
 		return nil
 	}
-	return &mirrorTarget{c, upstream.NewSidePolicy(m.settings, m.route, c.Planned, mirror.Timeout(m.route.Spec.Mirror), nil)}
+	return &mirrorTarget{c, upstream.NewSidePolicy(m.settings, m.route, c.Planned, mirror.Timeout(m.route.Spec.Mirror), nil), m.counts}
 }
 
 // choose returns the cluster for the copy of a request, or the reason why the request is not copied. If a

@@ -80,6 +80,7 @@ func (g *Gateway) listCollectors() metric.List {
 	all := metric.List{
 		m.longLived, m.swaps, m.rejected, m.compile, m.revision, m.routes, m.faults, m.builtTime, g.upstreams.Collector(),
 		metric.Computed{Descs: []*prometheus.Desc{requestsDesc, unservedDesc, durationDesc, cacheRequestsDesc}, Send: g.collectRequests},
+		metric.Computed{Descs: []*prometheus.Desc{clusterRequestsDesc, clusterDurationDesc}, Send: (&clusterCollector{gateway: g}).collect},
 		metric.Computed{Descs: []*prometheus.Desc{tableInfoDesc, withoutLabelDesc}, Send: func(ch chan<- prometheus.Metric) {
 			ch <- prometheus.MustNewConstMetric(withoutLabelDesc, prometheus.GaugeValue, float64(m.labels.Without()), "routes")
 			ch <- prometheus.MustNewConstMetric(withoutLabelDesc, prometheus.GaugeValue, float64(g.upstreams.WithoutLabel()), "clusters")
@@ -134,7 +135,7 @@ func (r *routeMetrics) Finished(x *exchange.Exchange, err error) {
 	}
 	s := r.series.Get(r.bind)
 	if s != nil {
-		s.count(x, err, x.Latency())
+		r.countClient(s, x, err)
 	}
 	r.countResult(s, x, err)
 	r.countCompression(x)

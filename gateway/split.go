@@ -159,7 +159,7 @@ func failingShares(parts []SplitPart) (text string) {
 	}
 	for _, p := range parts {
 		if p.Code != "" && p.Weight > 0 {
-			text += fmt.Sprintf(" %.3g%% of the route's requests go to cluster %s, and fail with %s.", 100*float64(p.Weight)/float64(total), p.Cluster, p.Code)
+			text += fmt.Sprintf(" By weight, %.3g%% of the route's requests go to cluster %s, and fail with %s.", 100*float64(p.Weight)/float64(total), p.Cluster, p.Code)
 		}
 	}
 	return text
