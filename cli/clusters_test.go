@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/agent/stats"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 )
@@ -26,6 +27,9 @@ func TestClusters(t *testing.T) {
 	}}
 	s := newPrepared(t, map[string]any{
 		"GET /v1/clusters": list, "GET /v1/clusters/booking": booking, "GET /v1/members": members,
+		"GET /v1/stats": api.Stats{ByCluster: &api.ClusterTraffic{
+			Total: stats.Traffic{RequestsPerSecond: 8, ErrorsPerSecond: 2, Share2xx: 0.75, P50Ms: 3, P99Ms: 40}, Missing: []string{"edge-3"},
+		}},
 		"POST /v1/clusters/reset-breaker": api.BreakerState{Node: "edge-1", Cluster: "booking", Before: "open"},
 	})
 	s.check(t, "clusters list", 0, ""+
@@ -37,7 +41,9 @@ func TestClusters(t *testing.T) {
 		"DESTINATION         WEIGHT  INFLIGHT  HEALTH             USED  WHY\n"+
 		"http://10.0.0.1:80  1       3/5       healthy by others  yes\n"+
 		"http://10.0.0.2:80  1       0/5       ejected            last\n",
-		"breaker open for another 12s, 0 calls succeeded and 0 failed\n", "GET /v1/clusters/booking")
+		"breaker open for another 12s, 0 calls succeeded and 0 failed\n"+
+			"traffic of all nodes: 8.0 requests/s; 2xx 75%, 3xx 0%, 4xx 0%, 5xx 25%; p50 3.0ms, p99 40.0ms\n"+
+			"no traffic figures from edge-3, because of an older version or a missing answer\n", "GET /v1/clusters/booking", "GET /v1/stats?cluster=booking")
 	s.checkAll(t, "clusters list --all", ""+
 		"ID       NODE    BREAKER               USED  INFLIGHT             PROBLEMS\n"+
 		"booking  edge-1  open for another 12s  1/2   3/10 (2 long-lived)  http://10.0.0.2:80 ejected\n"+
@@ -49,7 +55,7 @@ func TestClusters(t *testing.T) {
 		"http://10.0.0.1:80  edge-1  open for another 12s  3/5       healthy by others  yes\n"+
 		"http://10.0.0.1:80  edge-3  open for another 12s  3/5       healthy by others  yes\n"+
 		"http://10.0.0.2:80  edge-1  open for another 12s  0/5       ejected            last\n"+
-		"http://10.0.0.2:80  edge-3  open for another 12s  0/5       ejected            last\n")
+		"http://10.0.0.2:80  edge-3  open for another 12s  0/5       ejected            last\n", "GET /v1/stats?cluster=booking")
 	if r, _ := s.call("clusters show nothing --all"); r.exit != command.ExitFailure || !strings.Contains(r.stderr, `cluster "nothing"`) {
 		t.Errorf("missing cluster: %+v", r)
 	}
@@ -64,11 +70,12 @@ func TestClusters(t *testing.T) {
 }
 
 // checkAll is like check, for a command that queries all nodes concurrently.
-func (s *prepared) checkAll(t *testing.T, line, stdout string) {
+func (s *prepared) checkAll(t *testing.T, line, stdout string, alsoAsked ...string) {
 	t.Helper()
 	r, asked := s.call(line)
 	slices.Sort(asked)
 	want := []string{"GET /v1/clusters?node=edge-1", "GET /v1/clusters?node=edge-3", "GET /v1/members"}
+	want = append(want, alsoAsked...)
 	if r.exit != 0 || r.stdout != stdout || !slices.Equal(asked, want) {
 		t.Errorf("%s\nexit %d\nstdout:\n%swant:\n%s\nstderr:\n%s\nasked %q", line, r.exit, r.stdout, stdout, r.stderr, asked)
 	}

@@ -48,6 +48,7 @@ func (a *API) problems(c *operation.Call, nodes []NodeStats, routes []stats.Rout
 	outages := xslices.Map(a.outageGroups(c), outageGroup.attention)
 	all := attentionOf(a.clusterStatus(), nodes, routes, report, slices.Concat(outages, a.serviceAttention(c, asked), a.maintenanceAttention(c)))
 	a.addInstanceNodes(all, nodes)
+	a.addFailingClusters(c, all, report)
 	mergeProblems(all, a.clustersOf)
 	return xslices.First(all, maxAttention)
 }
@@ -76,7 +77,7 @@ func mergeProblems(all []Attention, clustersOf func(route string) []string) {
 	for i := range all {
 		p := &all[i]
 		topics := p.topics(func(route string) []string {
-			return operation.Only(clustersOf(route), func(id string) bool { return failing[id] })
+			return operation.Only(clustersOf(route), func(id string) bool { return failing[id] && (p.Cluster == "" || p.Cluster == id) })
 		})
 		if topics == nil || p.ofWrites { // alarms differ only in their causes
 			p.ID = cmp.Or(p.ID, problemID(p.Title, p.Cause))

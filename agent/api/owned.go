@@ -85,6 +85,10 @@ func (a *API) limitReport(c *operation.Call, r stats.Report) stats.Report {
 	own.Health = operation.Only(r.Health, func(s stats.HealthState) bool { return c.OwnsCluster(s.Cluster) })
 	own.Flapping = operation.Only(r.Flapping, func(s stats.HealthState) bool { return c.OwnsCluster(s.Cluster) })
 	own.Queues = operation.Only(r.Queues, func(q stats.QueueState) bool { return c.OwnsCluster(q.Cluster) })
+	ownsUse := func(u stats.UseRates) bool { return c.OwnsRoute(u.Route) && c.OwnsCluster(u.Cluster) }
+	own.Clusters = r.Clusters
+	own.Clusters.Uses = operation.Only(r.Clusters.Uses, ownsUse)
+	own.Clusters.Unanswered = operation.Only(r.Clusters.Unanswered, ownsUse)
 	hasOlderNodes := a.LowestLevel != nil && a.LowestLevel() < keyscope.Level
 	own.Nodes = map[string]stats.NodeReport{}
 	for id, n := range r.Nodes {

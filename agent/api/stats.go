@@ -24,7 +24,7 @@ type Stats struct {
 	Health      []stats.HealthState         `json:"health" doc:"states of destinations and circuit breakers; empty without the parameters health and cluster"`
 	Queues      []stats.QueueState          `json:"queues,omitempty" doc:"the queues in which requests wait, or that lack an owner; the 1,000 longest, the longest first"`
 	Maintenance []gateway.MaintenanceStatus `json:"maintenance,omitempty" doc:"what is under maintenance on the node that answers"`
-	Truncated   bool                        `json:"truncated,omitempty" doc:"routes or health is incomplete, because there are more than 10,000 routes with requests or 1,000 states; the totals are complete"`
+	Truncated   bool                        `json:"truncated,omitempty" doc:"routes, health or byCluster is incomplete, because there are more than 10,000 routes with requests, 1,000 states or 1,000 uses; the totals are complete"`
 
 	Canary      *Rollout `json:"canary,omitempty" doc:"the running canary, without its figures"`
 	Unconfirmed *Rollout `json:"unconfirmed,omitempty" doc:"the change that is reverted unless it is confirmed"`
@@ -33,6 +33,8 @@ type Stats struct {
 	History   []TrafficPoint `json:"history,omitempty" doc:"the totals of up to an hour in steps of ten seconds, the newest last; only with the parameter history, and not for a team"`
 
 	RouteHistory map[string][]TrafficPoint `json:"routeHistory,omitempty" doc:"like history, for up to five minutes of the 20 busiest routes, by id; only with the parameters history and routes"`
+
+	ByCluster *ClusterTraffic `json:"byCluster,omitempty" doc:"requests by cluster; only with the parameter cluster or route"`
 }
 
 // TrafficPoint is the traffic of all nodes at an earlier time.
@@ -58,7 +60,8 @@ func statsOperations(a *API) []operation.Operation {
 		Params: []operation.Param{
 			{Name: "routes", Text: "how many of the busiest routes to list; 0 by default"},
 			operation.Switch("health", "1: list the failing destinations, and the circuit breakers that are not closed"),
-			{Name: "cluster", Text: "list the states of all destinations of this cluster, and of its circuit breaker"},
+			{Name: "cluster", Text: "list the states of all destinations of this cluster, and of its circuit breaker, and add its requests"},
+			{Name: "route", Text: "add the requests of this route by cluster"},
 			operation.Switch("attention", "1: list the problems of nodes, services, routes and destinations; it includes health"),
 			operation.Switch("history", "1: add the totals of the last hour, and with routes the recent past of the busiest ones"),
 		},
@@ -80,6 +83,7 @@ func (a *API) stats(c *operation.Call) (err error) {
 	attention := c.Query.On("attention")
 	query.Routes = query.Routes || attention
 	query.Health = query.Health || attention
+	query.Route = strings.ToLower(c.Query["route"])
 	query.History = c.Query.On("history")
 	if c.Scope().Limited() {
 		query.Only = c.Scope().Routes()
@@ -107,6 +111,9 @@ func (a *API) stats(c *operation.Call) (err error) {
 	}
 	if attention {
 		s.Attention = a.problems(c, s.Nodes, routes, report)
+	}
+	if query.Cluster != "" || query.Route != "" {
+		s.ByCluster = clusterTraffic(report.Clusters, s.Nodes, c.OwnsCluster(query.Cluster))
 	}
 	s.History = trafficPoints(report.History)
 	s.RouteHistory = map[string][]TrafficPoint{}

@@ -34,6 +34,11 @@ type Table interface {
 	Clusters() []gateway.LiveCluster
 }
 
+// clusterCounter is a Table that also counts by cluster.
+type clusterCounter interface {
+	ClusterCounts(yield func(gateway.ClusterUse, gateway.RequestCounts) bool)
+}
+
 // Options configure a Collector.
 type Options struct {
 	// ID and Name identify this node.
@@ -62,11 +67,12 @@ type Collector struct {
 	o     Options
 	meter meter
 
-	mu      sync.Mutex            // guards the fields below
-	points  []Point               // the newest last
-	past    map[string][]Point    // see Report.RouteHistory; immutable
-	streaks map[string]streak     // by route id
-	recent  map[Query]*collection // collections that are running, or have ended within maxAge
+	mu          sync.Mutex            // guards the fields below
+	points      []Point               // the newest last
+	past        map[string][]Point    // see Report.RouteHistory; immutable
+	clusterPast map[string][]Point    // the same by cluster
+	streaks     map[string]streak     // by route id
+	recent      map[Query]*collection // collections that are running, or have ended within maxAge
 }
 
 type collection struct {
@@ -83,6 +89,11 @@ func New(o Options) *Collector {
 			t.AllRequestCounts(yield)
 		default:
 			maps.All(t.RequestCounts())(yield)
+		}
+	}
+	c.meter.readClusters = func(yield func(gateway.ClusterUse, gateway.RequestCounts) bool) {
+		if t, counts := o.Table().(clusterCounter); counts {
+			t.ClusterCounts(yield)
 		}
 	}
 	return c
@@ -173,6 +184,7 @@ func (c *Collector) local(ctx context.Context, q Query) (r Report) {
 		if q.Routes {
 			r = selected
 		}
+		r.Clusters = c.clusterReport(q, measured)
 		if q.Health || q.Cluster != "" {
 			r.Health, r.Flapping = c.health(q, hide)
 		}

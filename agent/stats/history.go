@@ -31,6 +31,10 @@ type Point struct {
 // Traffic returns the summary of the point.
 func (p Point) Traffic() Traffic { return p.Outcomes.Refine(p.Rates.Traffic()) }
 
+func (p Point) plus(other Point) Point {
+	return Point{p.Rates.plus(other.Rates), p.Outcomes.plus(other.Outcomes), p.Connections + other.Connections}
+}
+
 // addPoints adds up two histories that end now. So the nodes need no common clock.
 func addPoints(a, b []Point) []Point {
 	if len(a) < len(b) {
@@ -42,7 +46,7 @@ func addPoints(a, b []Point) []Point {
 	sum := slices.Clone(a)
 	for i, p := range b {
 		to := &sum[len(a)-len(b)+i]
-		*to = Point{to.Rates.plus(p.Rates), to.Outcomes.plus(p.Outcomes), to.Connections + p.Connections}
+		*to = to.plus(p)
 	}
 	return sum
 }
@@ -79,6 +83,7 @@ func (c *Collector) record(before, now sample) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.past = extendPast(c.past, now, m)
+	c.clusterPast = extendBusiest(c.clusterPast, m.clusters.totals)
 	c.points = append(c.points[max(0, len(c.points)+1-maxPoints):], p) // readers keep their own part
 	maps.DeleteFunc(c.streaks, func(id string, s streak) bool {
 		route, exists := now.counts[id]

@@ -2,6 +2,7 @@ package stats
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 )
@@ -14,10 +15,19 @@ const (
 
 // extendPast returns the histories of the busiest routes after another step. It doesn't change past.
 func extendPast(past map[string][]Point, now sample, m measurement) map[string][]Point {
+	return extendBusiest(past, func(yield func(string, Point) bool) {
+		for id := range now.counts {
+			if !yield(id, Point{Rates: m.routes[id], Outcomes: m.outcomes[id]}) {
+				return
+			}
+		}
+	})
+}
+
+func extendBusiest(past map[string][]Point, step iter.Seq2[string, Point]) map[string][]Point {
 	next := map[string][]Point{}
-	for id := range now.counts {
+	for id, p := range step {
 		points := past[id]
-		p := Point{Rates: m.routes[id], Outcomes: m.outcomes[id]}
 		p.Outcomes.RefusedFor, p.Outcomes.FailedWith = nil, nil
 		if points != nil || p.Rates != nil {
 			next[id] = append(points[max(0, len(points)+1-maxPastPoints):], p)
@@ -27,6 +37,14 @@ func extendPast(past map[string][]Point, now sample, m measurement) map[string][
 		}
 	}
 	return busiestOf(next)
+}
+
+// dropPartialHistories removes the routes that have requests but no history in one of the reports. Their charts would
+// show a rise that has not happened.
+func dropPartialHistories(sum map[string][]Point, reports []Report) {
+	maps.DeleteFunc(sum, func(id string, _ []Point) bool {
+		return slices.ContainsFunc(reports, func(r Report) bool { return r.Routes[id] != nil && r.RouteHistory[id] == nil })
+	})
 }
 
 // busiestOf returns the histories with the highest average rates. A new route counts half, so that similar routes don't keep

@@ -3,6 +3,7 @@ package stats
 import (
 	"context"
 	"iter"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -22,7 +23,8 @@ const (
 
 // meter converts the counters of one node to rates.
 type meter struct {
-	read iter.Seq2[string, gateway.RequestCounts]
+	read         iter.Seq2[string, gateway.RequestCounts]
+	readClusters iter.Seq2[gateway.ClusterUse, gateway.RequestCounts]
 
 	mu         sync.Mutex // guards the fields below
 	samples    []sample   // oldest first
@@ -36,12 +38,14 @@ type measurement struct {
 	routes   map[string]Rates
 	cache    map[string]CacheTraffic
 	outcomes map[string]Outcomes
+	clusters period
 }
 
 type sample struct {
-	at     time.Time
-	counts map[string]*reading // samples share those of idle routes
-	stalls stalls
+	at       time.Time
+	counts   map[string]*reading // samples share those of idle routes
+	clusters map[gateway.ClusterUse]*reading
+	stalls   stalls
 }
 
 func (m *meter) rates(ctx context.Context) (measurement, error) {
@@ -75,8 +79,8 @@ func (m *meter) measure() (rates measurement, wait time.Duration) {
 }
 
 func measureBetween(first, last sample) measurement {
-	m := measurement{map[string]Rates{}, map[string]CacheTraffic{}, map[string]Outcomes{}}
 	seconds := last.at.Sub(first.at).Seconds()
+	m := measurement{map[string]Rates{}, map[string]CacheTraffic{}, map[string]Outcomes{}, period{first.clusters, last.clusters, seconds}}
 	for id, latest := range last.counts {
 		if latest == first.counts[id] && !latest.waiting {
 			continue
@@ -108,19 +112,28 @@ func (m *meter) addSample() sample {
 	if n := len(m.samples); n > 0 {
 		previous = m.samples[n-1]
 	}
-	s := sample{at: time.Now(), counts: make(map[string]*reading, len(previous.counts))}
-	for id, counts := range m.read {
-		kept := previous.counts[id]
-		if kept == nil || kept.counts() != counts {
-			kept = newReading(counts)
-		}
-		s.counts[id] = kept
-	}
+	s := sample{at: time.Now(), counts: readAll(m.read, previous.counts), clusters: readAll(m.readClusters, previous.clusters)}
 	m.stalls = m.stalls.next(s)
 	s.stalls = m.stalls
 	m.samples = append(m.samples, s)
 	time.AfterFunc(maxWindow, m.dropOldest)
 	return s
+}
+
+// readAll shares the readings that have not changed with previous, or the whole map if none has.
+func readAll[K comparable](read iter.Seq2[K, gateway.RequestCounts], previous map[K]*reading) map[K]*reading {
+	all := make(map[K]*reading, len(previous))
+	for key, counts := range read {
+		kept := previous[key]
+		if kept == nil || kept.counts() != counts {
+			kept = newReading(counts)
+		}
+		all[key] = kept
+	}
+	if maps.Equal(all, previous) {
+		return previous
+	}
+	return all
 }
 
 func (m *meter) dropOldest() {

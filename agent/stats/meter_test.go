@@ -11,7 +11,7 @@ import (
 
 func TestSamplesShareTheCountsOfIdleRoutes(t *testing.T) {
 	counts := map[string]gateway.RequestCounts{"idle": {Errors: 1}, "busy": {Errors: 1}}
-	m := meter{read: maps.All(counts)}
+	m := meter{read: maps.All(counts), readClusters: maps.All(map[gateway.ClusterUse]gateway.RequestCounts{})}
 	first := m.takeSample().counts
 	counts["busy"] = gateway.RequestCounts{Errors: 2}
 	second := m.takeSample().counts

@@ -29,8 +29,10 @@ type Query struct {
 	Routes bool `json:"routes,omitempty"`
 	// Health adds the failing destinations and the circuit breakers that are not closed.
 	Health bool `json:"health,omitempty"`
-	// Cluster adds all destinations and the circuit breaker of the cluster with this id.
+	// Cluster adds the requests, all destinations and the circuit breaker of the cluster with this id.
 	Cluster string `json:"cluster,omitempty"`
+	// Route adds the requests of the route with this id, by cluster. Nodes below feature level 7 ignore it.
+	Route string `json:"route,omitempty"`
 	// ShowVariables keeps nodes from hiding the values of their files' variables, as they do from feature level 3 on.
 	ShowVariables bool `json:"showVariables,omitempty"`
 	// Only limits all rates to some routes. Nodes below feature level 4 ignore it.
@@ -61,7 +63,9 @@ type Report struct {
 	// Unhealthy and MissingFiles are by route id, if the query has Routes and Health. Nodes below feature level 7 drop them.
 	Unhealthy    map[string]RouteFault `json:"unhealthy,omitempty"`
 	MissingFiles map[string]RouteFault `json:"missingFiles,omitempty"`
-	// Truncated means that Routes or Health had too many entries, and some were dropped.
+	// Clusters is dropped by nodes below feature level 7.
+	Clusters ClusterReport `json:"clusters,omitzero"`
+	// Truncated means that Routes, Health or Clusters had too many entries, and some were dropped.
 	Truncated bool `json:"truncated,omitempty"`
 }
 
@@ -177,6 +181,7 @@ func failed(node, problem string) Report {
 func merge(reports ...Report) Report {
 	sum := emptyReport()
 	sum.Nodes = map[string]NodeReport{}
+	sum.Clusters, sum.Truncated = mergeClusters(reports)
 	for _, r := range reports {
 		for id, n := range r.Nodes {
 			if n.RefusedShare+n.FailedShare == 0 && n.ErrorsPerSecond > 0 { // an older node, see outcomesOf
@@ -209,6 +214,7 @@ func merge(reports ...Report) Report {
 		sum.Queues = append(sum.Queues, r.Queues...)
 		sum.Truncated = sum.Truncated || r.Truncated
 	}
+	dropPartialHistories(sum.RouteHistory, reports)
 	sum.RouteHistory = busiestOf(sum.RouteHistory)
 	sum.Queues = mergeQueues(sum.Queues)
 	if sum.Health = mergeHealth(sum.Health); len(sum.Health) > maxHealth {

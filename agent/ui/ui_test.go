@@ -112,3 +112,8 @@ func TestOutages(t *testing.T) {
 	t.Parallel()
 	runInBrowser(t, "outages.js")
 }
+
+func TestFailingCanary(t *testing.T) {
+	t.Parallel()
+	runInBrowser(t, "split.js")
+}

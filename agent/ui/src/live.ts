@@ -1,6 +1,7 @@
 // This file polls the data that all pages share. It sends no requests while the browser tab is hidden.
 import { ApiError, get, type Query } from './api'
 import type { Child } from './lib/dom'
+import { names } from './lib/format'
 import { Poller } from './lib/poller'
 import { Series } from './series'
 import type { Maintenance, Member, Stats, Status } from './types'
@@ -36,6 +37,12 @@ export const activeMaintenances = (): Maintenance[] => live.status?.maintenance?
 
 /** Reports whether the token has hosts or paths. The API then shows only what the team owns. */
 export const isTeam = (): boolean => Boolean(live.status?.team)
+
+/** Describes the nodes that the statistics include. */
+export function measuredNodes(): string {
+  const silent = live.stats?.nodes.filter((n) => n.problem && !n.noGateway).map((n) => n.node) ?? []
+  return silent.length > 0 ? `all nodes except ${names(silent)}` : 'all nodes'
+}
 
 /** Reads from the live table of a gateway. */
 export const getLive = <T>(path: string[], signal?: AbortSignal) => get<T>(path, { node: live.gatewayNode }, signal)

@@ -57,6 +57,14 @@ export interface RouteTraffic extends Traffic {
   observedShare?: number
 }
 
+export interface Use {
+  route: string
+  cluster: string
+  kind: 'client' | 'cache' | 'mirror' | 'auth'
+}
+
+export interface UseTraffic extends Use, Traffic {}
+
 export interface Requirement {
   id: string
   mode: string
@@ -98,6 +106,7 @@ export interface Stats extends Traffic {
   attention?: Attention[]
   history?: PastTraffic[]
   routeHistory?: Record<string, PastTraffic[]>
+  byCluster?: { total: Traffic; history?: PastTraffic[]; uses: UseTraffic[]; missing?: string[] }
   health: HealthState[]
   queues?: { cluster: string; waiting: number; waitMs: number; alone?: number }[]
   truncated?: boolean

@@ -23,7 +23,7 @@ var Clusters = command.Command{Name: "clusters", OnNode: true, Usage: "show clus
 		Run:   command.Watchable(runClustersList),
 	},
 	{
-		Name: "show", Usage: "show the destinations and the circuit breaker of a cluster", ArgsUsage: "CLUSTER",
+		Name: "show", Usage: "show the traffic, the destinations and the circuit breaker of a cluster", ArgsUsage: "CLUSTER",
 		Flags: []command.Flag{command.AllFlag("breakers and health")},
 		Run:   runClustersShow,
 	},
@@ -178,13 +178,18 @@ func runClustersShow(s *command.Session) error {
 	if err := s.Fetch(r, &cl); err != nil {
 		return err
 	}
-	return command.PrintOne(s.Out, cl, cl.ID, func(w io.Writer) error {
+	shown := struct {
+		gateway.LiveCluster
+		Traffic *api.ClusterTraffic `json:"traffic,omitempty"`
+	}{cl, fetchTraffic(s, id)}
+	return command.PrintOne(s.Out, shown, cl.ID, func(w io.Writer) error {
 		if cl.Discover != "" {
 			s.Say("discovers %s", cl.Discover)
 		}
 		if cl.Breaker != nil {
 			sayBreaker(s, cl.Breaker)
 		}
+		sayTraffic(s, shown.Traffic)
 		if cl.Adaptive != nil {
 			s.Say("adaptive concurrency: %s", adaptiveLine(*cl.Adaptive))
 		}

@@ -74,6 +74,7 @@ func showAll(s *command.Session, id string) error {
 		return fmt.Errorf("cluster %q: no node that answered has it; agent clusters list --all lists all clusters", id)
 	}
 	err = printGrouped(s, answers, t)
+	sayTraffic(s, fetchTraffic(s, id))
 	for _, line := range remarks {
 		s.Say("%s", line)
 	}

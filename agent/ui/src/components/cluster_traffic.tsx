@@ -1,108 +1,127 @@
-// Nodes count requests by route, so this file adds up the routes of a cluster.
+// This file shows the requests that clusters have got: those of one cluster by route, and those of one route by cluster.
 import { h, type Child } from '../lib/dom'
 import { names, percent } from '../lib/format'
 import { getLive, live } from '../live'
-import { noTraffic, routeHistories, Series } from '../series'
-import type { PastTraffic, Route, RouteTraffic, Stats, Traffic } from '../types'
+import { Series } from '../series'
+import type { Route, Stats, Use, UseTraffic } from '../types'
 import { Card, Hosts, Link } from './basics'
 import { Metrics, trafficMetrics } from './metrics'
 import { Table, trafficColumns } from './table'
 
-interface User extends Route {
-  /** The share of its requests that the cluster receives, from 0 to 1. */
-  share: number
+interface Row extends Use {
+  /** It is absent without recent requests. */
+  traffic?: UseTraffic
 }
 
-/** Returns undefined if the route doesn't use the cluster. */
-function shareOf(r: Route, cluster: string): number | undefined {
-  if (r.hidden) return undefined
-  if (!r.target.startsWith('split ')) {
-    const hasBackends = r.id === cluster && !r.target.includes(' ')
-    return hasBackends || r.target === `cluster ${cluster}` ? 1 : undefined
-  }
-  const parts = r.target.slice('split '.length).split(',').map((part) => part.split(' '))
-  const total = parts.reduce((sum, [, weight]) => sum + Number(weight), 0)
-  const own = parts.find(([id]) => id === cluster)
-  return own && Number(own[1]) / (total || 1)
+const kindNames = { client: '', cache: 'without cache hits', mirror: 'mirrored copies', auth: 'authentication requests' }
+const kindNote = (u: Use): Child => kindNames[u.kind] && <small>{kindNames[u.kind]}</small>
+const servesClients = (u: Use): boolean => u.kind === 'client' || u.kind === 'cache'
+const key = (u: Use): string => `${u.route} ${u.cluster} ${u.kind}`
+const isSplit = (r: Route): boolean => r.target.startsWith('split ')
+
+/** Returns the clusters that a route's configuration names, with their weights in a split. */
+function clustersOf(r: Route): Map<string, string | undefined> {
+  if (r.hidden) return new Map()
+  const [kind, ...words] = r.target.split(' ')
+  if (words.length === 0) return new Map([[r.id, undefined]]) // its own backends
+  if (kind !== 'split' && kind !== 'cluster') return new Map()
+  const parts = words.join(' ').split(',').map((part) => part.split(' '))
+  return new Map(parts.map(([id = '', weight]) => [id, weight]))
 }
 
-const shares = ['refusedShare', 'abandonedShare', 'failedShare', 'share2xx', 'share3xx', 'share4xx'] as const
+/** Returns the measured uses, and the configured ones that are idle. Their order doesn't change with the traffic. */
+function rowsWith(configured: Use[]): Row[] {
+  const measured = live.stats?.byCluster?.uses ?? []
+  const active = new Set(measured.filter(servesClients).map((u) => key({ ...u, kind: 'client' })))
+  const rows: Row[] = [...measured.map((u) => ({ ...u, traffic: u })), ...configured.filter((u) => !active.has(key(u)))]
+  return rows.sort((a, b) => key(a).localeCompare(key(b)))
+}
 
-/** Percentiles can't be added, so the latency is that of the slowest route. */
-function sum(routes: User[], trafficOf: (id: string) => Traffic | undefined): Traffic {
-  const total = { ...noTraffic }
-  for (const { id, share } of routes) {
-    const t = trafficOf(id)
-    if (!t || share === 0) continue
-    const rate = share * t.requestsPerSecond
-    total.requestsPerSecond += rate
-    total.errorsPerSecond += share * t.errorsPerSecond
-    total.p50Ms = Math.max(total.p50Ms, t.p50Ms)
-    total.p99Ms = Math.max(total.p99Ms, t.p99Ms)
-    for (const name of shares) total[name] = (total[name] ?? 0) + rate * (t[name] ?? 0)
-  }
-  for (const name of shares) total[name] = (total[name] ?? 0) / (total.requestsPerSecond || 1)
-  return total
+function missingNotice(): Child {
+  const missing = live.stats?.byCluster?.missing
+  return missing && <p class="notice">{`The figures by cluster lack the requests of ${names(missing)}, because of an older version or a missing answer.`}</p>
 }
 
 export class ClusterTraffic {
-  private routes?: User[]
-  private traffic = new Map<string, RouteTraffic>()
-  /** It waits here until the routes are loaded. */
-  private history?: Map<string, PastTraffic[]>
+  private routes?: Map<string, Route>
+  private configured: Use[] = []
   private series = new Series()
   private metrics = new Metrics(this.series, trafficMetrics)
-  private table = new Table<User>({
+  private table = new Table<Row>({
     columns: [
-      { title: 'Route', cell: (r: User): Child => [<Link section="routes" id={r.id} />, r.share < 1 && <small>sends {percent(r.share)} here</small>] },
-      {
-        title: 'Path and host',
-        cell: (r: User): Child => [<code><Hosts text={r.path} /></code>, <small><Hosts text={names(r.hosts) || 'any host'} /></small>],
-      },
-      ...trafficColumns((r: User) => this.traffic.get(r.id)),
+      { title: 'Route', cell: (u: Row): Child => [<Link section="routes" id={u.route} />, kindNote(u)] },
+      { title: 'Path and host', cell: (u: Row): Child => this.pathOf(u.route) },
+      ...trafficColumns((u: Row) => u.traffic),
     ],
-    key: (r: User): string => r.id,
+    key,
     empty: 'No route forwards to this cluster.',
   })
 
   constructor(private cluster: string) {}
 
   async load(signal: AbortSignal): Promise<void> {
+    const { cluster } = this
     const { routes } = await getLive<{ routes: Route[] }>(['routes'], signal)
-    this.routes = routes.flatMap((r) => {
-      const share = shareOf(r, this.cluster)
-      return share === undefined ? [] : { ...r, share }
-    })
-    if (live.stats && this.series.samples.length === 0) this.onStats(live.stats)
+    this.routes = new Map(routes.filter((r) => !r.hidden).map((r) => [r.id, r]))
+    this.configured = routes.filter((r) => clustersOf(r).has(cluster)).map((r): Use => ({ route: r.id, cluster, kind: 'client' }))
     await this.metrics.load(signal)
   }
 
-  onStats(stats: Stats): void {
-    this.traffic = new Map(stats.routes.map((r) => [r.id, r]))
-    if (stats.routeHistory) this.history = routeHistories(stats)
-    const { routes, history } = this
-    if (!routes) return
-    // Only the busiest routes have a history. Without that of another active one, the chart would show a false rise.
-    if (history && routes.every((r) => history.has(r.id) || !this.traffic.has(r.id))) {
-      const [longest = []] = routes.map((r) => history.get(r.id) ?? []).toSorted((a, b) => b.length - a.length)
-      this.series.setHistory(longest.map((point, i) => ({ ...point, ...sum(routes, (id) => history.get(id)?.at(i - longest.length)) })))
-    }
-    this.history = undefined
-    this.series.add(sum(routes, (id) => this.traffic.get(id)))
+  onStats({ byCluster }: Stats): void {
+    if (!byCluster) return
+    if (byCluster.history) this.series.setHistory(byCluster.history)
+    this.series.add(byCluster.total)
   }
 
   charts(): Child {
-    const active = this.routes?.filter((r) => this.traffic.has(r.id)) ?? []
-    return (
-      <div>
-        {this.metrics.view()}
-        {active.length > 1 && <small>The latency is that of the slowest route.</small>}
-        {active.some((r) => r.share < 1) && <small>A split counts by its weights. Its errors and latency include those of its other clusters.</small>}
-      </div>
-    )
+    return [missingNotice(), this.metrics.view()]
   }
 
   routesCard(): Child {
-    return <Card title="Routes">{this.table.view(this.routes)}</Card>
+    return <Card title="Routes">{this.table.view(this.routes && rowsWith(this.configured))}</Card>
+  }
+
+  private pathOf(id: string): Child {
+    const r = this.routes?.get(id)
+    return r && [<code><Hosts text={r.path} /></code>, <small><Hosts text={names(r.hosts) || 'any host'} /></small>]
+  }
+}
+
+/** Returns which part of the requests that a route has sent for its clients went to one cluster. */
+function shareOf(u: Row): number | undefined {
+  if (!u.traffic || !servesClients(u)) return undefined
+  const all = live.stats?.byCluster?.uses.filter(servesClients) ?? []
+  return u.traffic.requestsPerSecond / all.reduce((sum, each) => sum + each.requestsPerSecond, 0)
+}
+
+function shareCell(u: Row): Child {
+  const share = shareOf(u)
+  return share === undefined ? <span class="muted">–</span> : percent(share)
+}
+
+/** Compares the clusters of a route that has several. */
+export class RouteClusters {
+  private weights = new Map<string, string | undefined>()
+  private table = new Table<Row>({
+    columns: [
+      { title: 'Cluster', cell: (u: Row): Child => [<Link section="clusters" id={u.cluster} />, this.weightOf(u), kindNote(u)] },
+      { title: 'Share', value: (u: Row): number => shareOf(u) ?? -1, cell: shareCell },
+      ...trafficColumns((u: Row) => u.traffic).filter(({ title }) => title !== 'p50'), // a phone has room for four figures
+    ],
+    key,
+    empty: 'This route has no clusters.',
+  })
+
+  view(route: Route | undefined): Child {
+    if (!route) return undefined
+    this.weights = clustersOf(route)
+    const rows = rowsWith([...this.weights.keys()].map((cluster): Use => ({ route: route.id, cluster, kind: 'client' })))
+    if (rows.length < 2 && !isSplit(route)) return undefined
+    return [missingNotice(), <Card title="Traffic by cluster">{this.table.view(rows)}</Card>]
+  }
+
+  private weightOf(u: Use): Child {
+    const weight = servesClients(u) && this.weights.get(u.cluster)
+    return weight && <small>weight {weight}</small>
   }
 }

@@ -9,7 +9,6 @@ import { h, type Child } from '../lib/dom'
 import { count, duration, names } from '../lib/format'
 import { getLive, isTeam, live, type Page } from '../live'
 import type { Cluster, Destination, Entry, HealthState, Instance } from '../types'
-import { statsQuery } from './routes'
 
 export function clusterPage(id: string): Page {
   let cluster: Cluster | undefined
@@ -23,7 +22,7 @@ export function clusterPage(id: string): Page {
   const traffic = new ClusterTraffic(id)
   return {
     title: `Cluster ${id}`,
-    statsQuery: { ...statsQuery, cluster: id },
+    statsQuery: { cluster: id },
     onStats: (stats) => traffic.onStats(stats),
     async load(signal, changed) {
       if (changed) entry = await getEntry(`gateway/clusters/${id}`, signal).catch(ignoreDenied)

@@ -4,7 +4,7 @@ import { create } from '../dialogs/edit'
 import { underMaintenance } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
 import { count, duration, names } from '../lib/format'
-import { getLive, live, type Page } from '../live'
+import { getLive, live, measuredNodes, type Page } from '../live'
 import type { Cluster, HealthState } from '../types'
 
 /** The failing destinations and the breakers that are not closed, by cluster. */
@@ -94,7 +94,7 @@ export function clustersPage(): Page {
     view: () => [
       <Heading
         title="Clusters"
-        detail={clusters && `${count(clusters.length, 'cluster')}, with the failures that any node sees`}
+        detail={clusters && `${count(clusters.length, 'cluster')}, with the failures seen by ${measuredNodes()}`}
       >
         <button class="primary" onclick={() => create('cluster')}>
           New cluster

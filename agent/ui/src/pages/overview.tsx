@@ -116,7 +116,7 @@ function tile(n: NodeStats): Child {
         ))}
       </dl>
       <small class="row spread">
-        <span>Revision {revision(n.applied)}</span>
+        <span>Revision {n.applied === '0.0' ? 'unknown' : revision(n.applied)}</span>
         {n.certificateExpires && (
           <span>
             Certificate {Date.parse(n.certificateExpires) < Date.now() ? 'expired' : 'expires'} <Time at={n.certificateExpires} />

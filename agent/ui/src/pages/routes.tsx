@@ -1,6 +1,7 @@
 import { getEntry } from '../api'
 import { Card, Empty, Heading, Hosts, Link, State } from '../components/basics'
 import { Chart } from '../components/chart'
+import { RouteClusters } from '../components/cluster_traffic'
 import { explainView } from '../components/explain'
 import { RecentFailures } from '../components/failures'
 import { ListenersAndPolicies } from '../components/listeners'
@@ -11,12 +12,12 @@ import { create, entryActions } from '../dialogs/edit'
 import { purgeButton } from '../dialogs/purge'
 import { h, redraw, type Child } from '../lib/dom'
 import { count, names, valueText } from '../lib/format'
-import { getLive, live, type Page } from '../live'
+import { getLive, live, measuredNodes, type Page } from '../live'
 import { noTraffic, routeHistories, RouteRates, Series } from '../series'
 import type { Entry, Policy, Requirement, Route, RouteTraffic, Stats } from '../types'
 
 /** This is more than the API ever returns. */
-export const statsQuery = { routes: 20_000 }
+const statsQuery = { routes: 20_000 }
 
 // The charts and the filter are kept while the user visits other pages.
 const rates = new RouteRates()
@@ -128,7 +129,7 @@ export function routesPage(): Page {
       requirements.set(routes, list.requirements ?? [])
     },
     view: () => [
-      <Heading title="Routes" detail={routes && `${count(routes.length, 'route')}, with the traffic of all nodes`}>
+      <Heading title="Routes" detail={routes && `${count(routes.length, 'route')}, with the traffic of ${measuredNodes()}`}>
         {routes?.some((route) => route.cache) && purgeButton()}
         <button class="primary" onclick={() => create('route')}>
           New route
@@ -149,6 +150,7 @@ export function routePage(id: string): Page {
   let entry: Entry | undefined
   const series = new Series()
   const metrics = new Metrics(series, trafficMetrics)
+  const clusters = new RouteClusters()
   const failures = new RecentFailures(id)
   const sources = new Table<Route>({
     columns: [...columns, { title: 'Cache', optional: true, cell: (r) => !r.hidden && cacheShares(traffic.get(id)) }],
@@ -163,12 +165,12 @@ export function routePage(id: string): Page {
     !entry && Boolean(routes?.length) && 'This route comes from a file or an announcement. Change it there.'
   return {
     title: `Route ${id}`,
-    statsQuery,
+    statsQuery: { ...statsQuery, route: id },
     onStats(stats) {
       onStats(stats)
       const history = routeHistories(stats).get(id)
       if (history) series.setHistory(history)
-      series.add(traffic.get(id) ?? noTraffic)
+      if (traffic.has(id) || !stats.truncated) series.add(traffic.get(id) ?? noTraffic)
     },
     async load(signal, changed) {
       void failures.load(signal)
@@ -183,6 +185,7 @@ export function routePage(id: string): Page {
         {entry && !generated() && entryActions(entry)}
       </Heading>,
       <Card title="Live state">{sources.view(routes)}</Card>,
+      clusters.view(routes?.find((route) => !route.hidden)),
       metrics.view(),
       failures.view(),
       entry && (

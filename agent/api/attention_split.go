@@ -1,0 +1,55 @@
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"grapevine/agent/stats"
+	"grapevine/gateway/plan"
+	"grapevine/internal/operation"
+	"grapevine/kv"
+)
+
+// recentChange is the age up to which a change is named. Unlike an outage, a partial failure has no known beginning.
+const recentChange = time.Hour
+
+// addFailingClusters names the cluster, and the last change, in the entries of routes that fail because of one of their clusters.
+func (a *API) addFailingClusters(c *operation.Call, all []Attention, report stats.Report) {
+	history := sync.OnceValue(func() []kv.Commit {
+		commits, _ := a.Store.History("gateway/", kv.Rev{}, 0) // only a first revision can be compacted
+		return commits
+	})
+	for i := range all {
+		p := &all[i]
+		if p.rank != rankFailingRoute && p.rank != rankDegradedRoute {
+			continue
+		}
+		id, share := report.FailingCluster(p.Route)
+		if id == "" {
+			continue
+		}
+		p.Cluster, p.Command = id, "agent clusters show "+id
+		p.Cause += fmt.Sprintf("; %.0f%% of the failures come from cluster %s", 100*share, id)
+		keys := []kv.Key{kv.Key(plan.RoutePrefix + p.Route), kv.Key(plan.ClusterPrefix + id)}
+		p.addLastChange(history(), operation.Only(keys, c.Sees), a.Now().Add(-recentChange))
+	}
+}
+
+func (p *Attention) addLastChange(commits []kv.Commit, keys []kv.Key, since time.Time) {
+	for _, commit := range slices.Backward(commits) {
+		if commit.At.Before(since) {
+			return
+		}
+		for _, effect := range commit.Effects {
+			if key := effect.Entry.Key; slices.Contains(keys, key) {
+				by, _ := kv.AuthorOf(commit.By)
+				p.Change = commit.Rev.String()
+				p.Cause += fmt.Sprintf("; the last related change was revision %d (%s) by %s at %s", commit.Rev.Rev, key, cmp.Or(by, "somebody"), commit.At.UTC().Format(time.RFC3339))
+				return
+			}
+		}
+	}
+}

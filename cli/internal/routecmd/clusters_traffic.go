@@ -1,0 +1,34 @@
+package routecmd
+
+import (
+	"net/url"
+	"strings"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
+)
+
+// fetchTraffic returns nil, and says why, if there are no figures. The state of a cluster is useful without them.
+func fetchTraffic(s *command.Session, id string) *api.ClusterTraffic {
+	var stats api.Stats
+	if err := s.Fetch(command.Request{Endpoint: endpoint.Stats, Query: url.Values{"cluster": {id}}}, &stats); err != nil {
+		s.Say("no traffic figures: %v", err)
+	} else if stats.ByCluster == nil {
+		s.Say("no traffic figures: the node runs an older version, which doesn't count requests by cluster")
+	}
+	return stats.ByCluster
+}
+
+func sayTraffic(s *command.Session, traffic *api.ClusterTraffic) {
+	if traffic == nil {
+		return
+	}
+	if t := traffic.Total; t.RequestsPerSecond > 0 {
+		s.Say("traffic of all nodes: %.1f requests/s; 2xx %.3g%%, 3xx %.3g%%, 4xx %.3g%%, 5xx %.3g%%; p50 %.1fms, p99 %.1fms", t.RequestsPerSecond,
+			100*t.Share2xx, 100*t.Share3xx, 100*t.Share4xx, 100*t.ErrorsPerSecond/t.RequestsPerSecond, t.P50Ms, t.P99Ms)
+	}
+	if len(traffic.Missing) > 0 {
+		s.Say("no traffic figures from %s, because of an older version or a missing answer", strings.Join(traffic.Missing, ", "))
+	}
+}
