@@ -32,6 +32,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/bootstrap/joinstore"
+	"grapevine/internal/feature/restart"
 	"grapevine/internal/service"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -90,18 +91,25 @@ type Agent struct {
 	force     chan struct{}
 	forceOnce sync.Once
 
-	// reloading is held during a reload of the static files. It guards announced, and file, the static configuration in use.
+	// reloading is held during a reload of the static files. It guards handedOver, and file, the static configuration in use.
 	reloading sync.Mutex
 	// lastGoodSaved is closed when the latest saveLastGood has written its file. reloading guards it.
 	lastGoodSaved chan struct{}
 	reloaded      chan struct{} // has a value after a reload, see giveBack
-	announced     bool          // the node has reported to systemd that it has started
+	handedOver    bool          // a successor reads the files
+	announced     atomic.Bool   // the node has reported to systemd that it has started
 	file          *spec.File
 	reload        atomic.Pointer[api.Reload]
 	lastGood      atomic.Pointer[api.LastGood] // nil unless the last good configuration is served
 
 	alarmStarts finding.Starts
 	draining    atomic.Bool
+
+	restarter   *restart.Restarter
+	restarting  atomic.Bool
+	apiRequests activeConns
+	// resumes is set if the old process was up to date, and has left its whole store to this one.
+	resumes bool
 }
 
 // New returns an agent that writes its log to w. Writes to w must not block for long, because requests and the cluster may
@@ -164,6 +172,7 @@ func (a *Agent) open(ctx context.Context) (err error) {
 	if err := a.openStore(); err != nil {
 		return err
 	}
+	a.resumes = a.config.predecessor().State().Rev == a.store.View().Rev().String()
 	if err := a.openSecrets(); err != nil {
 		return err
 	}
@@ -295,6 +304,7 @@ func (a *Agent) load(file *spec.File) (err error) {
 		Region: a.settings.region, NeighborRegions: a.settings.neighbors, FileRoots: a.settings.staticRoots, SocketRoots: a.settings.socketRoots,
 		Listeners: a.settings.named.flags, HasListener: a.clusterHasListener, MaxMetricIDs: a.settings.maxMetricIDs,
 		CacheSize:      a.settings.cacheSize,
+		Predecessor:    a.config.predecessor(),
 		LacksRoutes:    a.lacksRoutes,
 		AllowsListener: func(address spec.ListenerURL) error { return a.named.Allows(address) },
 		OnSwap: func(t *gateway.Table) {
@@ -320,8 +330,10 @@ func (a *Agent) build() {
 	a.metrics.registry.MustRegister(service.Counter("grapevine_log_dropped_total",
 		"Log lines that were dropped because the output did not accept them in time.", a.logLines.Dropped))
 	scrape := a.metrics.handler(a.logger)
+	a.restarter = a.newRestarter()
 	options := api.Options{
 		Store: a.store, Node: a.node, BareNode: a.bareNode, Logger: a.logger, Secrets: a.secrets, Reload: a.Reload, Metrics: scrape, Observe: a.metrics.observe, Leases: a.leases, Waiting: a.waiting, Level: cluster.FeatureLevel,
+		Restart:    a.restarter.Restart,
 		Archive:    a.store.Archive,
 		Tunnels:    a.services.Tunnels,
 		Debug:      a.addToBundle,
@@ -359,6 +371,9 @@ func (a *Agent) build() {
 		"admin":   newServer("admin", ui.Handler(a.api.Handler(a.adminListener())), a.logger),
 		"socket":  newServer("socket", a.api.Handler(api.Socket), a.logger),
 		"metrics": newServer("metrics", onlyMetrics(scrape), a.logger),
+	}
+	for _, server := range a.servers {
+		server.ConnState = a.apiRequests.note
 	}
 }
 
@@ -419,6 +434,7 @@ func (a *Agent) node() api.Node {
 	n.DiscoveryAlarms = all.Sentences("discovery_")
 	n.ControllerAlarms = all.Sentences("controller_")
 	n.QuotaAlarms = all.Sentences("quota_")
+	n.OldProcess = a.config.predecessor().Status()
 	return n
 }
 

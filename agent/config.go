@@ -8,6 +8,7 @@ import (
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/systemd"
+	"grapevine/internal/feature/restart"
 )
 
 const (
@@ -164,6 +165,8 @@ type Config struct {
 	// Manager is the systemd instance that has started the agent, or nil. The agent reports its state to systemd.
 	// systemd keeps the proxy's sockets open while the agent restarts.
 	Manager *systemd.Manager
+	// Process lets "agent restart" start the program again. If it is nil, the node refuses that.
+	Process *restart.Process
 
 	// Notices are warnings about these settings. The agent logs them when it starts.
 	Notices []string

@@ -62,6 +62,7 @@ func (a *Agent) clusterOptions() cluster.Options {
 	o.CurrentAddresses, o.Advertise = a.Addresses, a.config.Advertise
 	o.Join, o.Role = s.cluster.join, s.cluster.role
 	o.Adopt, o.Insecure = a.config.Adopt, a.config.Insecure
+	o.Restart = a.restartFacts
 	o.LeaveOnStop, o.Stop = a.config.LeaveOnStop, a.leave
 	return o
 }

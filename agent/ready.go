@@ -15,7 +15,7 @@ const bootGrace = 5 * time.Second
 
 // unready returns the reason why the gateway should not get traffic yet, or "". The gateway has more reasons of its own.
 func (a *Agent) unready() string {
-	if why := a.waiting(); why != "" {
+	if why := a.waiting(); why != "" && !a.resumes { // load balancers must not notice a restart
 		return why
 	}
 	if a.certificates != nil && a.certificates.Lacks() {

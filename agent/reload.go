@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -28,6 +29,9 @@ const (
 func (a *Agent) Reload() error {
 	a.reloading.Lock()
 	defer a.reloading.Unlock()
+	if a.handedOver {
+		return errors.New("the node is restarting, and its new process reads the files")
+	}
 	defer a.tellReloading()()
 	opened, err := a.reloadFiles()
 	outcome := &api.Reload{At: time.Now()}

@@ -45,7 +45,7 @@ func (a *Agent) nodeAlarms() (alarms finding.Alarms) {
 		alarms.Add("access_log_failing", "free space, or restore its directory and permissions", "the access log can't be written, so its lines are lost: %v", err)
 	}
 	_, closed := a.named.Closed()
-	alarms = slices.Concat(alarms, closed, a.certificateAlarms(), a.edgeToken.Alarms(), a.services.Alarms())
+	alarms = slices.Concat(alarms, closed, a.certificateAlarms(), a.edgeToken.Alarms(), a.services.Alarms(), a.config.predecessor().Alarms())
 	if a.gateway != nil {
 		alarms = append(alarms, tableAlarms(a.gateway.Table())...)
 	}

@@ -2,125 +2,75 @@ package agent
 
 import (
 	"context"
-	"errors"
-	"net"
-	"sync"
-	"time"
+	"fmt"
 
-	"grapevine/agent/internal/named"
-	"grapevine/internal/base/notify"
-	"grapevine/internal/base/sleep"
-	"grapevine/internal/base/socket"
+	"grapevine/agent/cluster"
+	"grapevine/internal/feature/restart"
 )
 
-const (
-	// standInAfter is how long new connections wait for the end of the proxy before a stand-in serves them.
-	standInAfter = time.Second
-	// relayedAfter is the same while other nodes finish their requests through this node's tunnels. It is longer than
-	// the time that services have to move to another node, because the stand-in can't reach them until then.
-	relayedAfter = 6 * time.Second
-	// nextStandInAfter is the same for the end of a stand-in. It is longer than a busy listener needs to close.
-	nextStandInAfter = 2 * time.Second
-	// standInDrain limits the wait for the last stand-in's requests, during which new connections wait again. The server
-	// adds two seconds.
-	standInDrain = 3 * time.Second
-)
+// This file connects a running node to package restart. old_process.go has what the node does once a restart has begun.
 
-// handOver stops the proxy and ends the leases under systemd, which keeps the sockets: connections that nobody accepts
-// wait for the next process. A long poll or a gRPC watch can't be told from a slow request, and may take the whole time
-// of Drain. So a second server, the stand-in, serves new connections meanwhile. Requests that never end are normal, and
-// aborting them is no failure unless Force was called.
-func (a *Agent) handOver(front fronts, over time.Time) error {
-	kept := copies{a.copySocket(a.listeners.http), a.copySocket(a.listeners.https), a.named.Copy()}
-	defer kept.close()
-	var err error
-	late := a.withStandIn(kept, standInAfter, over, func() { err = a.drain(front, a.config.Drain, 0) })
-	var closeErr error
-	if err != nil { // after the stand-in has stopped, so that clients repeat these requests at the next process
-		closeErr = front.Close()
-	}
-	if errors.Join(err, late, a.withStandIn(kept, relayedAfter, over, func() { a.closeLeases(over) })) == nil {
+// predecessor returns nil unless a restart has started this process.
+func (c *Config) predecessor() *restart.Predecessor {
+	if c.Process == nil {
 		return nil
 	}
-	if a.isForced() {
-		return errors.Join(aborted("http"), closeErr)
-	}
-	a.logger.Warn(aborted("http").Error())
-	return closeErr
+	return c.Process.Predecessor
 }
 
-func (a *Agent) isForced() bool {
-	return notify.IsClosed(a.force)
-}
-
-// withStandIn calls wait. If that takes longer than after, a stand-in serves the sockets until wait returns. Its own
-// requests may take until over, while another stand-in replaces it. The error means that requests of a stand-in were aborted.
-func (a *Agent) withStandIn(kept copies, after time.Duration, over time.Time, wait func()) error {
-	standIn := fronts{tcp: a.newFront(), named: kept.named.Copy()}
-	defer standIn.named.Close()
-	standIn.named.CloseAfterResponses()
-	standIn.tcp.CloseAfterResponses()
-	waiting, waited := context.WithCancel(context.Background())
-	var serving sync.WaitGroup
-	defer serving.Wait()
-	serve := func(l net.Listener) {
-		if err := standIn.tcp.Serve(l); err != nil {
-			a.logger.Warn("new connections wait for the next start", "address", l.Addr().String(), "err", errors.Join(err, l.Close()))
-		}
-	}
-	serving.Go(func() {
-		if !sleep.For(waiting, after) {
-			return
-		}
-		a.logger.Info("requests are still in progress; serving new connections until they end")
-		standIn.named.Start()
-		if l := a.copySocket(kept.http); l != nil {
-			serving.Go(func() { serve(l) })
-		}
-		if l := a.copySocket(kept.https); l != nil {
-			serve(a.gateway.Certificates().Listen(l))
-		}
+func (a *Agent) newRestarter() *restart.Restarter {
+	return restart.New(restart.Options{
+		Process: a.config.Process, Manager: a.config.Manager, InMemory: a.dir == nil, Busy: a.whyBusy, StopTimeout: a.config.Drain, Logger: a.logger,
 	})
-	began := time.Now()
-	wait()
-	waited()
-	var err, late error
-	left := time.Until(over)
-	if time.Since(began) >= after && left > standInDrain && !a.isForced() {
-		late = a.withStandIn(kept, nextStandInAfter, over, func() { err = a.drain(standIn, left, 0) })
-	} else {
-		err = a.drain(standIn, standInDrain, 0)
-	}
-	if err != nil {
-		return errors.Join(err, standIn.Close())
-	}
-	return late
 }
 
-// copies are second listeners for the proxy's TCP sockets. They stay open when the proxy stops.
-type copies struct {
-	http, https net.Listener // may be nil
-	named       *named.Set
+// whyBusy implements restart.Options.Busy.
+func (a *Agent) whyBusy() string {
+	if !a.announced.Load() {
+		return "it is still starting; try again when agent status says that it is ready"
+	}
+	if err := a.store.Disk().Problem(); err != nil {
+		return fmt.Sprintf("its latest changes may be only in memory (%v); repair the disk first", err)
+	}
+	if a.gateway == nil {
+		return ""
+	}
+	if n := a.gateway.ForRestart().Waiting(a.fronts().Recall); n > 0 {
+		return fmt.Sprintf("requests are held or queued (%d now), and the old process wouldn't learn of new destinations; try again after the maintenance or the peak", n)
+	}
+	return ""
 }
 
-func (s copies) close() {
-	_ = s.named.Close() // it has no connections
-	for _, l := range []net.Listener{s.http, s.https} {
-		if l != nil {
-			_ = l.Close() // nothing is lost if this fails
-		}
+// restartFacts implements cluster.Options.Restart.
+func (a *Agent) restartFacts() (restarting bool, level int) {
+	if old := a.config.predecessor(); old.MayReturn() {
+		return true, min(old.State().Level, cluster.FeatureLevel)
 	}
+	return a.restarting.Load(), cluster.FeatureLevel
 }
 
-// copySocket returns a second listener for the socket of l. It returns nil if l is nil, or if that fails.
-func (a *Agent) copySocket(l net.Listener) net.Listener {
-	if l == nil {
-		return nil
+// instructPredecessor runs while the old process finishes its exchanges.
+func (a *Agent) instructPredecessor(ctx context.Context) {
+	var g restart.Gateway
+	if a.gateway != nil {
+		g = a.gateway.ForRestart()
 	}
-	second, err := socket.Copy(l)
-	if err != nil {
-		a.logger.Warn("new connections wait for the next start", "address", l.Addr().String(), "err", err)
-		return nil
+	a.config.predecessor().Run(ctx, g)
+}
+
+// takeOver makes a successor the main process of its service. It returns false if ctx is done first.
+func (a *Agent) takeOver(ctx context.Context) bool {
+	meeting, cancel := context.WithTimeout(ctx, restart.MeetTimeout)
+	defer cancel()
+	awaitStart(meeting, a.waiting, func(string) {})
+	if ctx.Err() != nil || !a.config.predecessor().TakeOver(ctx) {
+		return false
 	}
-	return second
+	if err := a.config.Manager.Resume(); err != nil {
+		a.logger.Warn("the service manager may not have the present sockets", "err", err)
+	}
+	if a.cluster != nil {
+		a.cluster.TellRestart()
+	}
+	return true
 }

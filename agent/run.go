@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"sync"
 	"syscall"
 
 	"grapevine/agent/cluster"
@@ -41,6 +40,7 @@ func Run(ctx context.Context, config Config, log io.Writer) error {
 	opening, opened := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	err := a.open(opening)
 	opened()
+	config.predecessor().Fail(err)
 	if errors.Is(err, errStopped) {
 		a.logger.Info("agent was stopped before it was ready")
 		return nil
@@ -74,40 +74,69 @@ func (a *Agent) handleSignals(signals <-chan os.Signal, stop func()) {
 
 // Run serves until ctx is done or a part fails, and then stops all parts in order. Call it once, after Open.
 func (a *Agent) Run(ctx context.Context) error {
-	compiling, stopCompiling := context.WithCancel(context.Background())
-	defer stopCompiling()
-	stopLogging := a.startAccessLog()
-	g := group{ended: make(chan error, 1)}
+	ended := make(chan error, 1)
+	t := &tasks{node: newGroup(ended), proxy: newGroup(ended), stopLogging: a.startAccessLog()}
+	a.startTasks(t)
+
+	var failed error
+	select {
+	case <-ctx.Done():
+	case <-a.config.predecessor().ServiceStops():
+	case <-a.left:
+		a.logger.Info("the node has left its cluster")
+	case failed = <-ended:
+		a.config.predecessor().Fail(failed)
+	case handover := <-a.restarter.Checked():
+		var released bool
+		released, failed = a.handOver(ctx, handover, t)
+		if released {
+			return nil
+		}
+	}
+	a.restarter.Close()
+	grace := a.settings.grace
+	if failed != nil || a.gateway == nil {
+		grace = 0 // the node can't serve properly, or has no gateway to which load balancers send requests
+	}
+	code := exitFailure
+	if errors.As(failed, new(*cluster.FencedError)) {
+		code = exitFenced
+	}
+	return exit(code, errors.Join(failed, a.shutdown(t, grace)))
+}
+
+func (a *Agent) startTasks(t *tasks) {
+	g := t.node
 	// Start the proxy before the API, because the API reports whether the proxy is ready.
 	if a.gateway != nil {
-		g.run(compiling, a.gateway.Run)
+		g.run(a.gateway.Run)
 		g.start(func() error { return a.front.Serve(a.listeners.http) })
 		if a.listeners.https != nil {
 			g.start(func() error { return a.front.Serve(a.gateway.Certificates().Listen(a.listeners.https)) })
 		}
 		a.named.Start()
-		g.run(compiling, a.named.Run)
-		g.run(compiling, a.certificates.Run)
+		g.run(a.named.Run)
+		g.run(a.certificates.Run)
 		if a.http3 != nil {
 			g.start(func() error { return a.http3.Serve(a.listeners.http3, a.gateway.Certificates().Config()) })
 		}
-		g.start(func() error { return a.gateway.EndOverdue(compiling, a.fronts()) })
+		t.proxy.run(func(ctx context.Context) error { return a.gateway.EndOverdue(ctx, a.fronts()) })
 	}
 	for _, run := range a.services.Runners() {
-		g.run(compiling, run)
+		g.run(run)
 	}
 	if a.edgeToken != nil {
-		g.run(compiling, a.edgeToken.Run)
+		g.run(a.edgeToken.Run)
 	}
 	if a.apiCertificates != nil {
-		g.run(compiling, a.apiCertificates.Run)
+		g.run(a.apiCertificates.Run)
 	}
 	g.start(a.leases.Run)
 	if a.settings.controller != nil {
 		garbage.setFree(controllerGarbage)
 	}
-	g.start(func() error { return garbage.giveBack(compiling, a.reloaded) })
-	g.run(compiling, a.policy.follow)
+	g.start(func() error { return garbage.giveBack(g.ctx, a.reloaded) })
+	g.run(a.policy.follow)
 	for name, listener := range a.listeners.all() {
 		if server := a.servers[name]; server != nil {
 			g.start(func() error { return serve(server, listener) })
@@ -119,7 +148,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		a.logger.Info("advertising an address to other nodes", "address", found.Address.String(), "by", found.How)
 	}
 	if a.gateway != nil && a.listeners.https != nil {
-		g.Go(func() { a.warnWithoutCertificate(compiling) })
+		g.Go(func() { a.warnWithoutCertificate(g.ctx) })
 	}
 	a.logOpened(a.api.ReachedListeners())
 	a.logger.Info("agent is up", "addresses", a.Addresses(), "id", a.id, "data", a.settings.dataDir, "version", a.config.Version)
@@ -127,45 +156,16 @@ func (a *Agent) Run(ctx context.Context) error {
 	if a.config.Started != nil {
 		a.config.Started(a.Addresses())
 	}
+	if a.config.predecessor() != nil {
+		g.Go(func() { a.instructPredecessor(g.ctx) })
+	}
 	if a.config.Manager != nil {
-		g.run(compiling, a.supervise)
+		t.proxy.run(a.supervise)
 	}
-
-	var failed error
-	select {
-	case <-ctx.Done():
-	case <-a.left:
-		a.logger.Info("the node has left its cluster")
-	case failed = <-g.ended:
-	}
-	grace := a.settings.grace
-	if failed != nil || a.gateway == nil {
-		grace = 0 // the node can't serve properly, or has no gateway to which load balancers send requests
-	}
-	code := exitFailure
-	if errors.As(failed, new(*cluster.FencedError)) {
-		code = exitFenced
-	}
-	return exit(code, errors.Join(failed, a.shutdown(&g, grace, stopCompiling, stopLogging)))
 }
 
 // Force makes a current or future shutdown wait for nothing.
 func (a *Agent) Force() { a.forceOnce.Do(func() { close(a.force) }) }
-
-type group struct {
-	sync.WaitGroup
-	ended chan error // the first result; later ones are dropped
-}
-
-func (g *group) start(part func() error) {
-	g.Go(func() {
-		err := part()
-		select {
-		case g.ended <- err:
-		default:
-		}
-	})
-}
 
 // serve runs a server until it is closed.
 func serve(server *http.Server, listener net.Listener) error {
@@ -184,9 +184,4 @@ func absolute(path string) string {
 		return abs
 	}
 	return path
-}
-
-// run starts a part that ends with ctx.
-func (g *group) run(ctx context.Context, part func(context.Context) error) {
-	g.start(func() error { return part(ctx) })
 }

@@ -2,7 +2,9 @@ package agent
 
 import (
 	"log/slog"
+	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"grapevine/agent/api"
@@ -32,4 +34,23 @@ func newServer(name string, handler http.Handler, logger *slog.Logger) *http.Ser
 		DisableGeneralOptionsHandler: true,
 		ErrorLog:                     slog.NewLogLogger(logger.With("listener", name).Handler(), slog.LevelWarn),
 	}
+}
+
+// activeConns has the connections with a request in progress as its keys.
+type activeConns struct{ conns sync.Map }
+
+// note is for http.Server.ConnState.
+func (a *activeConns) note(conn net.Conn, state http.ConnState) {
+	if state == http.StateActive {
+		a.conns.Store(conn, nil)
+	} else {
+		a.conns.Delete(conn)
+	}
+}
+
+func (a *activeConns) count() (n int) {
+	for range a.conns.Range {
+		n++
+	}
+	return n
 }

@@ -25,7 +25,7 @@ const (
 )
 
 // shutdown stops everything in an order in which no request or write is lost. Force ends each wait early.
-func (a *Agent) shutdown(g *group, grace time.Duration, stopCompiling, stopLogging func()) error {
+func (a *Agent) shutdown(t *tasks, grace time.Duration) error {
 	var errs []error
 
 	// First report that the node is not ready, while it still accepts requests, so that load balancers notice.
@@ -68,10 +68,12 @@ func (a *Agent) shutdown(g *group, grace time.Duration, stopCompiling, stopLoggi
 
 	// Stop the compiler after the API, because a write in progress waits until its routing table is compiled. Stop the
 	// access log and the tracing after all requests have ended, so that they record every request.
-	stopCompiling()
+	t.node.stop()
+	t.proxy.stop()
 	a.within(tracingTimeout, a.services.StopTracing)
-	stopLogging()
-	g.Wait()
+	t.stopLogging()
+	t.node.Wait()
+	t.proxy.Wait()
 
 	// Close connections to backends, the store and the lock last, when nothing uses them any more.
 	errs = append(errs, a.release())
@@ -87,7 +89,7 @@ func (a *Agent) stopServing() (err error) {
 	front := a.fronts()
 	over := time.Now().Add(a.config.Drain)
 	if a.front != nil && a.config.Manager != nil {
-		return a.handOver(front, over)
+		return a.stopWithStandIn(front, over)
 	}
 	if a.front != nil {
 		err = a.drain(front, a.config.Drain, min(a.config.Drain, a.keepSubscriptions))
@@ -105,7 +107,7 @@ const spreadSubscriptions = 5 * time.Second
 
 // drain stops a server, and waits up to bound for its requests. Its subscriptions have ended after keep, which may be 0. It
 // returns an error if requests remain.
-func (a *Agent) drain(front fronts, bound, keep time.Duration) error {
+func (a *Agent) drain(front front, bound, keep time.Duration) error {
 	var ending sync.WaitGroup
 	defer ending.Wait()
 	running, stop := context.WithCancel(context.Background())

@@ -34,12 +34,18 @@ func (a *Agent) tell(assignments ...string) {
 // supervise reports to systemd that the node has started. Then it regularly reports the node's status until ctx is
 // done. As long as the node responds, these reports also reset systemd's watchdog.
 func (a *Agent) supervise(ctx context.Context) error {
-	if !awaitStart(ctx, a.waiting, func(why string) { a.tell("STATUS=Not ready: " + why) }) {
+	var started bool
+	if a.config.predecessor() != nil {
+		started = a.takeOver(ctx)
+	} else {
+		started = awaitStart(ctx, a.waiting, func(why string) { a.tell("STATUS=Not ready: " + why) })
+	}
+	if !started {
 		return nil
 	}
 	a.reloading.Lock() // a reload that follows READY=1 must find announced set, or systemd waits for it in vain
 	a.tell("READY=1", "STATUS="+a.statusText())
-	a.announced = true
+	a.announced.Store(true)
 	a.reloading.Unlock()
 	dog := watchdog{parts: a.parts(), logger: a.logger}
 	every := statusEvery
@@ -113,7 +119,7 @@ func (a *Agent) tellStopping(grace time.Duration) {
 // tellReloading reports that the node has started to reload its files. It returns a function that reports the end of the
 // reload. The caller holds a.reloading.
 func (a *Agent) tellReloading() (done func()) {
-	if !a.announced {
+	if !a.announced.Load() {
 		return func() {} // the READY=1 at the end of a reload would report too early that the node has started
 	}
 	a.tell("RELOADING=1", systemd.Now())

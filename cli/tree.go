@@ -41,6 +41,7 @@ var commands = command.Command{
 		statuscmd.Top,
 		statuscmd.Tail,
 		configcmd.Reload,
+		nodecmd.Restart,
 		clustercmd.Members,
 		clustercmd.Join,
 		clustercmd.Leave,

@@ -61,6 +61,22 @@ func (g *Gateway) Drained(ctx context.Context, instance kv.Key, owner kv.OwnerID
 	if err := g.WaitOwned(ctx, owner, mark); err != nil {
 		return fmt.Errorf("instance %s: the changes of node %s up to %d.%d are not live yet: %w", instance, owner, mark.Incarnation, mark.Seq, err)
 	}
+	if err := g.drainedHere(ctx, instance, owner); err != nil {
+		return err
+	}
+	for {
+		open := g.options.Predecessor.Drain(string(instance))
+		if open == 0 {
+			return nil
+		}
+		if !sleep.For(ctx, drainPoll) {
+			return inUseError{open, ctx.Err()}
+		}
+	}
+}
+
+// drainedHere is Drained for this process.
+func (g *Gateway) drainedHere(ctx context.Context, instance kv.Key, owner kv.OwnerID) error {
 	if !g.isDraining(instance) {
 		return g.checkReplaced(instance, owner)
 	}
@@ -72,22 +88,27 @@ func (g *Gateway) Drained(ctx context.Context, instance kv.Key, owner kv.OwnerID
 	ticker := time.NewTicker(drainPoll)
 	defer ticker.Stop()
 	for {
-		requests, connections := d.InFlight(), 0
-		if requests == 0 {
-			connections = g.closeIdle(instance, d)
-		}
-		if requests == 0 && connections == 0 {
+		open := g.inUse(instance, d)
+		if open == 0 {
 			return nil
 		}
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
-			return inUseError{max(requests, int64(connections)), ctx.Err()}
+			return inUseError{open, ctx.Err()}
 		}
 		if !g.isDraining(instance) {
 			return g.checkReplaced(instance, owner)
 		}
 	}
+}
+
+// inUse counts the requests to a shut destination, or else the connections that can't be closed yet.
+func (g *Gateway) inUse(instance kv.Key, d *upstream.Destination) int64 {
+	if requests := d.InFlight(); requests > 0 {
+		return requests
+	}
+	return int64(g.closeIdle(instance, d))
 }
 
 // inUseError is the end of a wait for a draining instance. Operators read its text.

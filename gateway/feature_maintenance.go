@@ -71,7 +71,9 @@ func (t *Table) ForgottenMaintenance(now time.Time) (forgotten []MaintenanceStat
 
 // InFlight counts this node's requests and streams at the destinations of a cluster, or with "" of all clusters. During a
 // maintenance, only allowed clients and forward authentication can add to them.
-func (t *Table) InFlight(cluster string) int64 { return t.gateway.upstreams.InFlight(cluster) }
+func (t *Table) InFlight(cluster string) int64 {
+	return t.gateway.upstreams.InFlight(cluster) + t.gateway.options.Predecessor.InFlight(cluster)
+}
 
 // Recaller ends exchanges in flight, see http1.Server.
 type Recaller interface {

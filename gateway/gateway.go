@@ -31,6 +31,7 @@ import (
 	"grapevine/gateway/tunneled"
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/restart"
 	"grapevine/kv"
 )
 
@@ -106,6 +107,8 @@ type Options struct {
 	Now func() time.Time
 	// OnSwap is called with each new live table, one at a time; nil: no callback.
 	OnSwap func(*Table)
+	// Predecessor is the agent's process before a restart, whose exchanges count as this gateway's; nil: none.
+	Predecessor *restart.Predecessor
 }
 
 // Gateway serves the live table.
@@ -155,6 +158,7 @@ func New(o Options) *Gateway {
 		Logger: g.logger, Region: o.Region, NeighborRegions: o.NeighborRegions, Resolver: o.Resolver, Tunnels: o.Tunnels, Peers: o.Peers, Source: o.Source,
 		SocketRoots: o.SocketRoots, Labels: g.newLabels("clusters"), HideVariables: g.HideVariables, MayMove: g.mayMove, AwaitTable: g.AwaitTable,
 	})
+	g.upstreams.Health.Inherit(o.Predecessor.State().Unhealthy)
 	g.features = g.listFeatures()
 	g.collectors = g.listCollectors()
 	g.front = stdhttp.Front{Handler: g, Refuse: g.Refuse, Exchanges: &g.exchanges}

@@ -21,6 +21,7 @@ import (
 	"grapevine/internal/feature/consumerservice"
 	"grapevine/internal/feature/outage/outageservice"
 	"grapevine/internal/feature/purge"
+	"grapevine/internal/feature/restart"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/feature/tail"
@@ -86,6 +87,8 @@ type Options struct {
 	// Reload reads the static files again. If they are invalid, it returns an error, and the previous configuration
 	// stays in use.
 	Reload func() error
+	// Restart replaces the node's process. Optional.
+	Restart func(ctx context.Context, drain time.Duration) (restart.Restarted, error)
 
 	// Gateway is nil on a node without one. Operations that need it are refused there.
 	Gateway Gateway

@@ -163,6 +163,7 @@ func nodeOperations(a *API) []operation.Operation {
 				operation.Fails(422, "invalid: the files have faults, or a change that needs a restart; the previous configuration stays in use"),
 			),
 		},
+		a.restartOperation(),
 		{
 			Endpoint: endpoint.ListRoutes, NeedsGateway: true, Serve: a.routes,
 			Summary:   "The routes of the live table",

@@ -7,6 +7,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/feature/restart"
 )
 
 // The JSON documents of the API. Revisions are always strings, "epoch.rev", as in an ETag.
@@ -205,6 +206,8 @@ type Node struct {
 
 	Findings    []finding.Finding `json:"findings,omitempty" doc:"all alarms of the node, with their codes"`
 	WaitingCode string            `json:"waitingCode,omitempty" doc:"the code of the reason why it is not ready"`
+
+	OldProcess *restart.OldProcess `json:"oldProcess,omitempty" doc:"the process before the last restart, while it finishes its requests and streams"`
 }
 
 // LastGood describes the saved configuration that a node serves because its static files were refused

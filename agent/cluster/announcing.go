@@ -235,6 +235,9 @@ type NodeFacts struct {
 	AllowAnnounce bool `json:"allowAnnounce,omitempty"`
 	// Followers are the oldest embedded gateways that follow the node. It is of feature level 4.
 	Followers []followers.Follower `json:"followers,omitempty"`
+	// RestartingUntil is the Unix time until which the node may be silent, although its old process forwards requests. It is of
+	// feature level 7, and restricts no access.
+	RestartingUntil int64 `json:"restartingUntil,omitempty"`
 }
 
 // nodePrefix is the prefix of the keys with NodeFacts.
@@ -242,12 +245,15 @@ const nodePrefix = "gateway/nodes/"
 
 // tellFacts announces this node's facts if they have changed.
 func (m *member) tellFacts() {
+	m.telling.Lock()
+	defer m.telling.Unlock()
 	o := m.n.o
+	level, restartingUntil := m.n.restartFacts()
 	value, err := json.Marshal(NodeFacts{
 		Name: o.Name, Version: o.Version, Build: o.Build, Region: o.Region, Role: m.role().String(),
 		Address: m.n.address(), Addresses: m.addresses(),
-		Level: FeatureLevel, MaxStoreSize: o.MaxStoreSize, DiskFull: m.capacity.full(), Steps: o.Steps, ClockSkew: m.time.skew.Load(),
-		AllowAnnounce: m.id.Role() == identity.AnnouncingEdge, Followers: o.Followers.Oldest(),
+		Level: level, MaxStoreSize: o.MaxStoreSize, DiskFull: m.capacity.full(), Steps: o.Steps, ClockSkew: m.time.skew.Load(),
+		AllowAnnounce: m.id.Role() == identity.AnnouncingEdge, Followers: o.Followers.Oldest(), RestartingUntil: restartingUntil,
 	})
 	if err == nil {
 		err = m.own.Put(kv.Key(nodePrefix+o.ID), value)

@@ -172,7 +172,8 @@ func (m *member) absentGateways() (absent []announcing.Node, cutOff bool) {
 	if m.outnumbered(living) {
 		return absent, true
 	}
-	return slices.DeleteFunc(absent, func(node announcing.Node) bool { return names[node.Name] }), false // they have been replaced
+	absent = slices.DeleteFunc(absent, func(node announcing.Node) bool { return names[node.Name] }) // they have been replaced
+	return absent, m.n.anyRestarts(absent)
 }
 
 // AbsentGateways: see announcing.Gateways.

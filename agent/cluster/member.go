@@ -63,6 +63,10 @@ type member struct {
 	closed      error
 	tasks       sync.WaitGroup
 	runError    chan error
+
+	restarts atomic.Bool    // see CloseForRestart
+	relays   sync.WaitGroup // the calls of Options.Relay
+	telling  sync.Mutex     // held in tellFacts, so that the latest facts stay
 }
 
 // enter makes the node a member of a cluster. seeds are known addresses of other members.
@@ -354,7 +358,7 @@ func (m *member) dropDenied(ctx context.Context) {
 func (m *member) close(ctx context.Context) error {
 	m.closing.Do(func() {
 		var errs []error
-		if m.n.o.LeaveOnStop {
+		if m.n.o.LeaveOnStop && !m.restarts.Load() {
 			m.left.Store(true)
 		}
 		if ctx.Err() == nil {
@@ -378,6 +382,9 @@ func (m *member) close(ctx context.Context) error {
 		m.readOnlyClient.HTTP.CloseIdleConnections()
 		errs = append(errs, m.mux.Close())
 		m.tasks.Wait()
+		if !m.restarts.Load() {
+			m.relays.Wait()
+		}
 		m.closed = errors.Join(errs...)
 	})
 	return m.closed
@@ -386,7 +393,7 @@ func (m *member) close(ctx context.Context) error {
 // sayGoodbye notifies the others that the node stops. Nodes that miss the message will find it dead.
 func (m *member) sayGoodbye(ctx context.Context) {
 	switch {
-	case ctx.Err() != nil:
+	case ctx.Err() != nil, m.restarts.Load():
 	case m.left.Load():
 		_ = m.gossip.Leave(goodbye)
 	default:

@@ -95,6 +95,9 @@ type Options struct {
 	API http.Handler
 	// Relay serves and closes a connection from another node's DialRelay. Optional.
 	Relay func(net.Conn)
+	// Restart reports whether the node's process is being replaced, and the feature level to announce. That is the old
+	// program's while it may return. Optional.
+	Restart func() (restarting bool, level int)
 	// Stop is called when the node has left its cluster and the agent should stop.
 	Stop   func()
 	Logger *slog.Logger

@@ -119,7 +119,7 @@ func (m *member) serveRelay() {
 			if err != nil {
 				return
 			}
-			m.tasks.Go(func() { m.n.o.Relay(conn) })
+			m.relays.Go(func() { m.n.o.Relay(conn) })
 		}
 	})
 }

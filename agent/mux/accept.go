@@ -94,6 +94,7 @@ func (m *Mux) shake(raw net.Conn, p *place) error {
 		left = func() {}
 	}
 	c := &conn{Conn: m.withProgress(shaken, protocol, node), raw: raw, mux: m, node: node, counted: protocol != m.o.Unlimited, left: left}
+	c.unlimited = protocol == m.o.Unlimited
 	if err := m.track(c); err != nil {
 		left()
 		return err

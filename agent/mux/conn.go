@@ -8,13 +8,14 @@ import (
 )
 
 type conn struct {
-	net.Conn          // after the handshake
-	raw      net.Conn // before the handshake
-	mux      *Mux
-	node     string // "" for an unauthenticated peer
-	counted  bool   // opened by the other side, and subject to maxOfNode
-	left     func() // called when the connection ends
-	once     sync.Once
+	net.Conn           // after the handshake
+	raw       net.Conn // before the handshake
+	mux       *Mux
+	node      string // "" for an unauthenticated peer
+	counted   bool   // opened by the other side, and subject to maxOfNode
+	unlimited bool   // it has the protocol Options.Unlimited
+	left      func() // called when the connection ends
+	once      sync.Once
 }
 
 // withProgress lets progress postpone the deadlines of a connection between nodes, so that large transfers succeed on slow

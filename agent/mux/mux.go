@@ -10,6 +10,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"grapevine/internal/base/pace"
@@ -57,6 +58,7 @@ type Mux struct {
 	life     context.Context // done after Close
 	end      context.CancelFunc
 	workers  sync.WaitGroup // Serve and the handshakes
+	keeps    atomic.Bool    // see KeepUnlimited
 
 	// mu guards the fields below.
 	mu        sync.Mutex
@@ -132,6 +134,9 @@ func (m *Mux) connections(that func(*conn) bool) (list []*conn) {
 	return list
 }
 
+// KeepUnlimited makes Close leave the connections of Options.Unlimited open.
+func (m *Mux) KeepUnlimited() { m.keeps.Store(true) }
+
 // Close closes all listeners and connections, and aborts handshakes. It returns when everything that the Mux
 // started has ended.
 func (m *Mux) Close() error {
@@ -147,7 +152,7 @@ func (m *Mux) Close() error {
 	for _, protocol := range m.protocols() {
 		errs = append(errs, m.Listener(protocol).Close())
 	}
-	for _, c := range m.connections(func(*conn) bool { return true }) {
+	for _, c := range m.connections(func(c *conn) bool { return !c.unlimited || !m.keeps.Load() }) {
 		c.cut()
 	}
 	m.workers.Wait()
@@ -209,7 +214,7 @@ func (m *Mux) DialNode(ctx context.Context, protocol, address, node string) (net
 		return nil, fmt.Errorf("%s at %s: %w", protocol, address, err)
 	}
 	shaken, peer, err := m.o.Handshaker.Client(ctx, raw, protocol, node)
-	c := &conn{Conn: m.withProgress(shaken, protocol, peer), raw: raw, mux: m, node: peer, left: func() {}}
+	c := &conn{Conn: m.withProgress(shaken, protocol, peer), raw: raw, mux: m, node: peer, unlimited: protocol == m.o.Unlimited, left: func() {}}
 	if err == nil {
 		err = m.track(c)
 	}

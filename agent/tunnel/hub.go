@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"grapevine/gateway/tunneled"
@@ -31,6 +32,8 @@ type Hub struct {
 	o          Options
 	own        *kv.Own
 	heartbeats sync.WaitGroup
+	dials      atomic.Int64 // calls of Dial in progress
+	lingers    atomic.Bool
 
 	mu      sync.Mutex         // guards the fields below, and those of each Tunnel
 	tunnels map[string]*Tunnel // by id; a closed tunnel stays until its connections have ended
@@ -64,6 +67,8 @@ func New(o Options) (*Hub, error) {
 
 // Dial implements tunneled.Dialer.
 func (h *Hub) Dial(ctx context.Context, instance string, protocol tunneled.Protocol) (conn net.Conn, current context.Context, err error) {
+	h.dials.Add(1)
+	defer h.dials.Add(-1)
 	u, found := h.use(instance)
 	if !found {
 		return nil, nil, tunneled.ErrDisconnected
@@ -88,7 +93,7 @@ func (h *Hub) use(instance string) (_ use, found bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := locate(h.o.Store.View(), instance)
-	if u, used := h.uses[instance]; used && u.ID == now.ID {
+	if u, used := h.uses[instance]; used && (u.ID == now.ID || h.lingers.Load()) {
 		return u, true
 	} else if used {
 		u.cancel()

@@ -29,6 +29,33 @@ func (h *Hub) Shutdown(ctx context.Context, leaving bool, endLeases func()) {
 			break
 		}
 	}
+	h.abortAll()
+}
+
+// Dials returns the number of calls of Dial in progress.
+func (h *Hub) Dials() int { return int(h.dials.Load()) }
+
+// Len returns the number of tunnels that are open, or still have connections.
+func (h *Hub) Len() int { return len(h.all()) }
+
+// Linger and Finish replace Shutdown in a process that has a successor. Linger calls endLeases. The connections through
+// tunnels stay open, and this node's gateway may go on using them.
+func (h *Hub) Linger(endLeases func()) {
+	h.lingers.Store(true)
+	if h.Len() > 0 {
+		_ = h.own.Hold() // as in Shutdown
+	}
+	endLeases()
+}
+
+// Finish waits until the gateways have finished their requests, or ctx is done, and closes the remaining connections.
+func (h *Hub) Finish(ctx context.Context) {
+	for h.Len() > 0 && sleep.For(ctx, checkEvery) {
+	}
+	h.abortAll()
+}
+
+func (h *Hub) abortAll() {
 	for _, t := range h.all() {
 		h.o.Logger.Warn("requests through a tunnel were still in progress and were aborted", "instance", t.instance)
 		t.abort()

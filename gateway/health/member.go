@@ -133,6 +133,7 @@ func (m *Member) enter(fresh bool) {
 	}
 	if p := m.group.policy.Value(); p.Asked {
 		m.beginFirstWait(p.Check.Timeout)
+		m.inherit(time.Now())
 	}
 	m.applyPolicy()
 }

@@ -20,6 +20,8 @@ type Monitor struct {
 	wakeFollow   chan struct{} // wakes Follow; one element is enough, because Follow always checks everything
 	followsSince time.Time     // when Follow started; only used by its goroutine
 	resting      atomic.Bool
+	inherited    sync.Map // the reason by memberKey, see Inherit
+	inheritUntil time.Time
 
 	// mu guards the fields below, and the verdicts and subscribers of probes. It is locked after a group's mu,
 	// and no callbacks are called while it is held.

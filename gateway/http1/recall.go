@@ -27,6 +27,23 @@ func (s *Server) Recall(match func(by any, client netip.Addr) bool) (recalled in
 	return recalled
 }
 
+// Unforwarded is for a server that is shutting down. It counts the connections on which a request may still arrive, or has not
+// reached Exchange.Hold. Listeners that still accept count as one.
+func (s *Server) Unforwarded() (n int) {
+	if !s.draining.Load() {
+		return 1
+	}
+	for _, c := range s.all() {
+		if c.relay.Load() == nil && !c.exchangeCtx.Load().IsHeld() { // this includes all connections with HTTP/2
+			n++
+		}
+	}
+	if counter, counts := s.HTTP2.(interface{ Forwarded() int }); counts {
+		n -= counter.Forwarded()
+	}
+	return n
+}
+
 // onlyRecalledRemain reports whether a stopping server has recalled exchanges, and has no others.
 func (s *Server) onlyRecalledRemain() bool {
 	counter, counts := s.HTTP2.(interface{ InProgress() int })

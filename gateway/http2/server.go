@@ -239,6 +239,20 @@ func (s *Server) InProgress() (n int) {
 	return n
 }
 
+// Forwarded counts the connections that accept no more requests, and whose exchanges have all reached Exchange.Hold.
+func (s *Server) Forwarded() (n int) {
+	for _, c := range s.all() {
+		c.mu.Lock()
+		forwarded := c.leaving >= finishing
+		c.streams.each(func(each *stream) { forwarded = forwarded && each.ctx.IsHeld() })
+		c.mu.Unlock()
+		if forwarded {
+			n++
+		}
+	}
+	return n
+}
+
 // sweepEvery is the time between two rounds of the sweeper. After every trimEvery rounds, the sweeper ends the
 // workers that were not needed during these rounds.
 const (

@@ -61,6 +61,8 @@ var (
 	CodeDenied          = Code{"denied", http.StatusForbidden}
 	CodeTooMany         = Code{"too_many_instances", http.StatusTooManyRequests}
 	CodeNeedsUpgrade    = Code{"needs_upgrade", http.StatusConflict}
+	CodeUnsupported     = Code{"unsupported", http.StatusConflict}
+	CodeRestartFailed   = Code{"restart_failed", http.StatusConflict}
 	CodeClockSkew       = Code{"clock_skew", http.StatusConflict}
 
 	CodeNeedsConfirmation = Code{"needs_confirmation", http.StatusPreconditionFailed}

@@ -29,6 +29,14 @@ func (s *Set) Connections() (n int) {
 	return n
 }
 
+// Unforwarded counts the connections whose requests are not all forwarded yet.
+func (s *Set) Unforwarded() (n int) {
+	for _, server := range s.all() {
+		n += server.Unforwarded()
+	}
+	return n
+}
+
 // Recall ends matching exchanges, and returns their number.
 func (s *Set) Recall(match func(by any, client netip.Addr) bool) (n int) {
 	for _, server := range s.all() {

@@ -72,6 +72,18 @@ func (s *Set) Adopt(passed systemd.Socket, listeners []gateway.ListenerStatus, h
 	return false
 }
 
+// Sockets returns the TCP sockets, for Adopt in another process. They still belong to the set.
+func (s *Set) Sockets() (list []systemd.Socket) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, k := range s.sockets {
+		if k.Addr().Network() == "tcp" {
+			list = append(list, systemd.Socket{Name: k.stored, Listener: k.Listener})
+		}
+	}
+	return list
+}
+
 // closeUnused closes the sockets that are neither used, reserved nor needed. The caller holds s.mu.
 func (s *Set) closeUnused(needed map[string]gateway.ListenerStatus) {
 	var used []*socket

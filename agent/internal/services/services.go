@@ -133,8 +133,9 @@ type Set struct {
 	quotaEvents usageservice.Announcer
 	services    []service.Service
 	// started is set when no field changes any more. The gateway may call its hooks earlier.
-	started    atomic.Bool
-	stopEvents func(context.Context)
+	started      atomic.Bool
+	stopEvents   func(context.Context)
+	keepsTracing chan struct{}
 }
 
 // New returns the services of a node. They do nothing until Start.
@@ -143,6 +144,7 @@ func New(o Options) (s *Set, err error) {
 		ID: o.ID, Name: o.Name, Version: o.Version, Store: o.Store, Secrets: o.Secrets, Logger: o.Logger, Clock: clock.New(o.Now), Router: new(peer.Router),
 	}}
 	s.Check = s.check
+	s.keepsTracing = make(chan struct{})
 	s.Rollouts = rolloutservice.Of(s.Node) // the log needs it from its first write on
 	s.Tunnels, err = tunnel.New(tunnel.Options{Node: kv.OwnerID(o.ID), Store: o.Store, DialNode: s.dialRelay, Logger: o.Logger, OnlyHTTP2: s.onlyHTTP2})
 	return s, err

@@ -17,7 +17,15 @@ import (
 func (s *Set) tracingService() service.Service {
 	return service.Service{
 		Run: func(context.Context) error {
-			s.tracing.Run() // until StopTracing
+			stopped := make(chan struct{})
+			go func() {
+				defer close(stopped)
+				s.tracing.Run() // until StopTracing
+			}()
+			select {
+			case <-stopped:
+			case <-s.keepsTracing:
+			}
 			return nil
 		},
 		OnTable: func(t *gateway.Table) { s.tracing.Use(tracingConfig(t)) },
@@ -27,6 +35,9 @@ func (s *Set) tracingService() service.Service {
 		},
 	}
 }
+
+// KeepTracing lets all Runners end before StopTracing is called. Call it at most once.
+func (s *Set) KeepTracing() { close(s.keepsTracing) }
 
 // StopTracing waits until the last spans are sent, or ctx is done. All requests must have ended.
 func (s *Set) StopTracing(ctx context.Context) {

@@ -23,6 +23,7 @@ const (
 	ExitWait        = 9  // written, but not live in time for --wait
 	ExitRefused     = 10 // not confirmed, and no --yes
 	ExitAborted     = 12 // the canary was aborted
+	ExitUnsupported = 13 // only its supervisor can restart the node
 	ExitSignal      = 128
 )
 
@@ -41,6 +42,7 @@ func ExitCodes() [][]string {
 		{"10", "not confirmed, and no --yes"},
 		{"11", "another live node has this node's id"},
 		{"12", "the canary was aborted"},
+		{"13", "agent restart: only its supervisor can restart this node"},
 		{"125", "agent announce itself failed"},
 		{"126", "agent announce: the command can't be run"},
 		{"127", "agent announce: the command was not found"},

@@ -30,6 +30,10 @@ func responseFailure(r Request, response *http.Response, body []byte) error {
 	switch {
 	case p.Code == "clock_skew":
 		f.Outcome, f.Next = Written, "agent status"
+	case p.Code == "unsupported":
+		f.Code = ExitUnsupported
+	case p.Code == "restart_failed":
+		f.Outcome = Explained
 	case p.Code == "unauthorized":
 		f.Next = "--api-token-file FILE with a token from agent token create, which needs access to the API of a node"
 	case len(p.Prefixes) > 0:

@@ -1,4 +1,4 @@
-// Package nodecmd has the commands that run a node or write its first file: run, proxy and init.
+// Package nodecmd has the commands that run a node or write its first file: run, restart, proxy and init.
 package nodecmd
 
 import (
@@ -12,6 +12,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/certs"
 	"grapevine/internal/base/systemd"
+	"grapevine/internal/feature/restart"
 )
 
 var Run = command.Command{
@@ -71,7 +72,7 @@ func runCheck(p *command.Program, c *urfave.Context) error {
 		return failure
 	}
 	fmt.Fprintln(p.Stderr, "the check has passed")
-	return nil
+	return restart.AnswerCheck(p.BuildVersion)
 }
 
 // runAgent runs an agent until the command is stopped.
@@ -80,6 +81,9 @@ func runAgent(p *command.Program, c *urfave.Context, config agent.Config) (err e
 	config.LogTerminal = command.IsTerminal(p.Stderr)
 	config.LogColour = command.StyleFor(p.Stderr, c.Bool("no-color")).Colour
 	if config.Manager, err = systemd.FromEnvironment(); err != nil {
+		return err
+	}
+	if config.Process, err = restart.Current(p.BuildVersion, config.Manager); err != nil {
 		return err
 	}
 	defer command.ReapOrphans(nil)()

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/restart"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/operation/endpoint"
 )
@@ -71,12 +73,33 @@ func listLimits(s *command.Session) error {
 	return command.PrintNamedTable(s, list.Limits, func(l gateway.EffectiveLimit) string { return l.Key + " " + l.Field }, t, "")
 }
 
+func describeOldProcess(old *restart.OldProcess) string {
+	text := fmt.Sprintf("process %d, version %s, waits for %s and %s on %s", old.PID, old.Version,
+		command.Plural(old.Requests, "request"), command.Plural(old.Streams, "stream"), command.Plural(old.Connections, "connection"))
+	if len(old.Clusters) > 0 {
+		text += " (" + strings.Join(xslices.First(slices.Sorted(maps.Keys(old.Clusters)), 10), ", ") + ")"
+	}
+	if old.Tunnels > 0 {
+		text += ", and " + command.Plural(old.Tunnels, "tunnel")
+	}
+	if !old.Until.IsZero() {
+		text += ", until " + old.Until.Format(time.RFC3339)
+	}
+	if old.Silent {
+		text += "; it doesn't answer, and counts as busy"
+	}
+	return text
+}
+
 func writeStatus(w io.Writer, st api.Status, now time.Time) error {
 	var t command.Table
 	t.Add("node", st.Name+" ("+st.ID+")")
 	t.AddFacts("region", st.Region)
 	t.Add("version", st.Version)
 	t.Add("started", st.StartedAt.Format(time.RFC3339)+", "+command.Age(st.StartedAt, now)+" ago, process "+fmt.Sprint(st.PID))
+	if st.OldProcess != nil {
+		t.Add("old", describeOldProcess(st.OldProcess))
+	}
 	t.Add("data", cmp.Or(st.DataDir, "in memory, lost at a restart"))
 	t.Add("ready", readiness(st))
 	t.Add("store", fmt.Sprintf("revision %s, %s", command.ShortRev(st.Rev), command.Plural(st.Keys, "key")))
@@ -113,7 +136,7 @@ func writeStatus(w io.Writer, st api.Status, now time.Time) error {
 	}
 	t.AddFacts("alarm", slices.Concat(st.CertificateAlarms, st.ProviderAlarms, st.DiscoveryAlarms, st.ControllerAlarms, st.QuotaAlarms)...)
 	alarms := finding.Alarms(st.Findings)
-	t.AddFacts("alarm", slices.Concat(alarms.Sentences("token_"), alarms.Sentences("access_log_"))...)
+	t.AddFacts("alarm", slices.Concat(alarms.Sentences("token_"), alarms.Sentences("access_log_"), alarms.Sentences("restart_"))...)
 	t.Rows = append(t.Rows, routecmd.MaintenanceRows(st.Maintenance, now)...)
 	for _, service := range st.Services {
 		t.Add("service", routecmd.DescribeService(service, now))

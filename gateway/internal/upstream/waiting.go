@@ -40,6 +40,12 @@ func (c *Cluster) isUnderMaintenance(x *exchange.Exchange, w *Policy) bool {
 // end of a grace period doesn't.
 type waiter Cluster
 
+// IsWaiting reports whether an exchange with this owner is held or queued.
+func IsWaiting(by any) bool {
+	_, is := by.(*waiter)
+	return is
+}
+
 // beginWait returns false if too many requests wait. Otherwise endWait must follow.
 func (c *Cluster) beginWait(x *exchange.Exchange) bool {
 	x.Hold((*waiter)(c))

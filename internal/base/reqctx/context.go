@@ -161,6 +161,13 @@ func (l *Context) Hold(by any, client netip.Addr) {
 	l.mu.Unlock()
 }
 
+// IsHeld reports whether Hold was called for the present request.
+func (l *Context) IsHeld() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.by != nil
+}
+
 // Recalled implements exchange.Leash.
 func (l *Context) Recalled() bool { return l.recalled.Load() }
 

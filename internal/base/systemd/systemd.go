@@ -30,8 +30,10 @@ type Manager struct {
 	path     string // socket for reports; empty: systemd expects no reports
 	watchdog time.Duration
 
-	mu      sync.Mutex // guards sockets
-	sockets []Socket
+	mu        sync.Mutex // guards the fields below, and orders the reports
+	sockets   []Socket
+	notMain   bool
+	postponed []func() error
 }
 
 // Socket is a socket that systemd has passed to this process. It has either a Listener or Packets.
@@ -108,14 +110,16 @@ func passedSockets() ([]Socket, error) {
 	if err != nil || n > most {
 		return nil, fmt.Errorf("LISTEN_FDS=%q: not a number of sockets", text)
 	}
-	names := strings.Split(os.Getenv("LISTEN_FDNAMES"), ":")
-	var sockets []Socket
-	for i := range int(n) {
+	return takeAll(firstSocket, int(n), strings.Split(os.Getenv("LISTEN_FDNAMES"), ":"))
+}
+
+func takeAll(first, n int, names []string) (sockets []Socket, _ error) {
+	for i := range n {
 		name := ""
 		if i < len(names) {
 			name = names[i]
 		}
-		fd := firstSocket + i
+		fd := first + i
 		syscall.CloseOnExec(fd)
 		socket, err := take(fd, name)
 		if err != nil {
@@ -144,12 +148,12 @@ func take(fd int, name string) (s Socket, err error) {
 	return s, nil
 }
 
-// control calls f with the descriptor of a listener. The method TCPListener.File would set the shared socket to
+// control calls f with the descriptor of a socket. The method TCPListener.File would set the shared socket to
 // blocking mode.
-func control(l net.Listener, f func(fd int) error) error {
+func control(l any, f func(fd int) error) error {
 	socket, ok := l.(syscall.Conn)
 	if !ok {
-		return fmt.Errorf("listener %s: not a socket", l.Addr())
+		return fmt.Errorf("%T: not a socket", l)
 	}
 	raw, err := socket.SyscallConn()
 	if err != nil {
@@ -180,23 +184,39 @@ func (m *Manager) Take() []Socket {
 }
 
 // Report sends assignments, such as READY=1, to systemd. sd_notify(3) lists the possible assignments.
-func (m *Manager) Report(assignments ...string) error { return m.send(nil, assignments...) }
+func (m *Manager) Report(assignments ...string) error {
+	if !m.Listens() {
+		return nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.notMain {
+		return nil
+	}
+	return m.send(nil, assignments...)
+}
 
 // Store lets systemd keep a copy of a listening socket. If the process ends, new connections wait until the service runs
 // again, and the new process gets the socket under the same name. systemd closes the copy when the service is stopped.
 func (m *Manager) Store(name string, l net.Listener) error {
-	return control(l, func(fd int) error { return m.send([]int{fd}, "FDSTORE=1", "FDNAME="+name) })
+	return m.asMain(func() error {
+		return control(l, func(fd int) error { return m.send([]int{fd}, "FDSTORE=1", "FDNAME="+name) })
+	})
 }
 
 // Forget lets systemd close the stored sockets with this name. It waits until systemd has closed them, so that the
 // address can be used again.
 func (m *Manager) Forget(name string) error {
-	if m == nil || m.path == "" {
-		return nil
-	}
-	if err := m.Report("FDSTOREREMOVE=1", "FDNAME="+name); err != nil {
-		return err
-	}
+	return m.asMain(func() error {
+		if err := m.send(nil, "FDSTOREREMOVE=1", "FDNAME="+name); err != nil {
+			return err
+		}
+		return m.barrier()
+	})
+}
+
+// barrier waits until systemd has processed the reports so far.
+func (m *Manager) barrier() error {
 	// BARRIER=1 is sent with a file descriptor. systemd closes this descriptor when it has processed all earlier
 	// reports.
 	mine, theirs, err := os.Pipe()
@@ -212,15 +232,12 @@ func (m *Manager) Forget(name string) error {
 		return err
 	}
 	if _, err := mine.Read(make([]byte, 1)); err != io.EOF {
-		return fmt.Errorf("systemd has not confirmed that it closed the socket %q: %w", name, err)
+		return fmt.Errorf("systemd has not confirmed the report: %w", err)
 	}
 	return nil
 }
 
 func (m *Manager) send(descriptors []int, assignments ...string) error {
-	if m == nil || m.path == "" {
-		return nil
-	}
 	// Package net is not used here, because it can't send descriptors on a connected socket.
 	syscall.ForkLock.RLock() // only Linux has SOCK_CLOEXEC
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM, 0)

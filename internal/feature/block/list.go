@@ -59,6 +59,27 @@ func (l *List) Read(view kv.View) {
 	l.changed.Notify()
 }
 
+// Export returns the end of each block, for Import in another process, and a channel that is closed at the next change.
+func (l *List) Export() (ends map[netip.Prefix]time.Time, changed <-chan struct{}) {
+	ends, changed = map[netip.Prefix]time.Time{}, l.changed.Next()
+	if index := l.index.Load(); index != nil {
+		for _, b := range *index {
+			ends[b.Clients] = b.Until
+		}
+	}
+	return ends, changed
+}
+
+// Import takes the place of Read in a process without a store.
+func (l *List) Import(ends map[netip.Prefix]time.Time) {
+	blocks := map[kv.Key]*Block{}
+	for clients, until := range ends {
+		blocks[Key(clients)] = &Block{Clients: clients, Entry: Entry{Until: until}}
+	}
+	l.index.Store(newIndex(blocks))
+	l.changed.Notify()
+}
+
 // update reads the keys that are blocks, and reports whether there were any.
 func (l *List) update(keys []kv.Key) (found bool) {
 	for _, key := range keys {

@@ -22,6 +22,7 @@ var (
 	Validate               = operation.Post("validate", "/v1/validate", access.RoleRead, operation.KeysInBody).FromEdges()
 	Status                 = operation.Get("status", "/v1/status", access.RoleRead, operation.NoKeys)
 	Reload                 = operation.Post("reload", "/v1/reload", access.RoleAdmin, operation.AllKeys).OnReadOnlyEdges()
+	Restart                = operation.Post("restart", "/v1/restart", access.RoleAdmin, operation.AllKeys).OnReadOnlyEdges()
 	ListRoutes             = operation.Get("listRoutes", "/v1/routes", access.RoleRead, operation.TeamsOwn)
 	ListClientCertificates = operation.Get("listClientCertificates", "/v1/certs", access.RoleRead, operation.AllKeys)
 	GetCertificateHost     = operation.Get("getCertificateHost", "/v1/certs/hosts/{host}", access.RoleRead, operation.AllKeys)

@@ -1,0 +1,40 @@
+package agent
+
+import (
+	"context"
+	"sync"
+)
+
+// tasks are the goroutines of a running node.
+type tasks struct {
+	// node ends before the store is closed. proxy is what an old process still needs after a restart.
+	node, proxy *group
+	stopLogging func()
+}
+
+type group struct {
+	sync.WaitGroup
+	ended chan error // the first result; later ones are dropped
+	ctx   context.Context
+	stop  context.CancelFunc
+}
+
+func newGroup(ended chan error) *group {
+	ctx, stop := context.WithCancel(context.Background())
+	return &group{ended: ended, ctx: ctx, stop: stop}
+}
+
+func (g *group) start(part func() error) {
+	g.Go(func() {
+		err := part()
+		select {
+		case g.ended <- err:
+		default:
+		}
+	})
+}
+
+// run starts a part that ends when stop is called.
+func (g *group) run(part func(context.Context) error) {
+	g.start(func() error { return part(g.ctx) })
+}

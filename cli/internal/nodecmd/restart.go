@@ -1,0 +1,54 @@
+package nodecmd
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/feature/restart"
+	"grapevine/internal/operation/endpoint"
+)
+
+var Restart = command.Command{
+	Name: "restart", Usage: "hand the node over to the installed program, without losing a request",
+	Description: "The node checks the program at the path of its start, and starts it with the same flags and variables. The old process\n" +
+		"finishes its requests and streams. If the new process exits or hangs, the old program starts again, and the command fails.\n" +
+		"It needs the node's unix socket, and a supervisor that follows MAINPID, such as systemd with Type=notify.",
+	Flags: []command.Flag{
+		{Name: "drain", Value: "15m", Usage: "let the old process finish its requests and streams for up to `DURATION`"},
+	},
+	Changes: true,
+	Run:     runRestart,
+}
+
+func runRestart(s *command.Session) error {
+	drain, err := time.ParseDuration(s.String("drain"))
+	if err != nil || drain < 0 || drain > restart.MaxDrain {
+		return command.UsageError("--drain %q: must be a duration from 0s to 24h, such as 15m", s.String("drain"))
+	}
+	body, err := json.Marshal(api.RestartRequest{Drain: drain.String()})
+	if err != nil {
+		return err
+	}
+	var done restart.Restarted
+	r := command.Request{Endpoint: endpoint.Restart, Body: body, Check: "agent status", Large: true} // the node limits each step
+	if err := s.Fetch(r, &done); err != nil {
+		return restartFailure(err)
+	}
+	s.Say("version %s serves in process %d, after a pause of %s", done.Version, done.PID, command.FormatMillis(done.PauseMs))
+	s.Say("version %s finishes its requests in process %d, for up to %s", done.OldVersion, done.OldPID, s.String("drain"))
+	return s.PrintResult(done, fmt.Sprint(done.PID))
+}
+
+func restartFailure(err error) error {
+	if command.IsNotFound(err) {
+		return command.Fail(command.ExitUnsupported, "the running version can't hand over to a new process").Try("systemctl restart grapevine")
+	}
+	f := command.AsFailure(err)
+	lines := strings.Split(f.Problem, "\n") // it may have the output of the program
+	f.Problem, f.Details = lines[0], append(lines[1:], f.Details...)
+	return f
+}

@@ -1,0 +1,78 @@
+package gateway
+
+import (
+	"net/netip"
+	"time"
+
+	"grapevine/gateway/internal/upstream"
+	"grapevine/internal/feature/restart"
+	"grapevine/kv"
+)
+
+// ForRestart returns what the agent needs to replace its process.
+func (g *Gateway) ForRestart() restart.Gateway { return forRestart{g} }
+
+type forRestart struct{ g *Gateway }
+
+func (r forRestart) Maintenance() []restart.Window { return r.g.maintenance.Export() }
+
+func (r forRestart) Blocks() (map[netip.Prefix]time.Time, <-chan struct{}) {
+	return r.g.blocks.Export()
+}
+
+func (r forRestart) Unhealthy() []restart.Unhealthy { return r.g.upstreams.Health.Unhealthy() }
+
+func (forRestart) Waiting(recall restart.Recall) (n int) {
+	recall(func(by any, _ netip.Addr) bool {
+		if upstream.IsWaiting(by) {
+			n++
+		}
+		return false
+	})
+	return n
+}
+
+func (r forRestart) Obey(o restart.Orders, recall restart.Recall) restart.Report {
+	g := r.g
+	if o.Blocks != nil {
+		g.blocks.Import(o.Blocks)
+	}
+	if g.maintenance.Import(o.Maintenance) {
+		g.upstreams.Queues.Changed()
+	}
+	report := countExchanges(recall)
+	for _, window := range o.Maintenance { // this count also has mirrored copies and cache refreshes
+		report.Clusters[window.Cluster] = g.upstreams.InFlight(window.Cluster)
+	}
+	for _, instance := range o.Draining {
+		report.Instances[instance] = r.drain(kv.Key(instance))
+	}
+	return report
+}
+
+func (r forRestart) drain(instance kv.Key) int64 {
+	c, d := r.g.Table().destinationOf(instance)
+	if d == nil {
+		return 0
+	}
+	c.Shut(d)
+	return r.g.inUse(instance, d)
+}
+
+func countExchanges(recall restart.Recall) restart.Report {
+	report := restart.Report{Clusters: map[string]int64{}, Instances: map[string]int64{}}
+	recall(func(by any, _ netip.Addr) bool {
+		cluster, isStream := upstream.Holder(by)
+		if isStream {
+			report.Streams++
+		} else {
+			report.Requests++
+		}
+		if cluster != "" {
+			report.Clusters[cluster]++
+			report.Clusters[""]++
+		}
+		return false
+	})
+	return report
+}
