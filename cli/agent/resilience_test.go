@@ -388,13 +388,16 @@ func TestSharedHealthChecks(t *testing.T) {
 	t.Parallel() // it spends its time waiting for something that must not happen
 	b := newBehaving(t)
 	nodes := startCluster(t, 3)
-	nodes[0].must("PUT", "/v1/kv/gateway/clusters/shared?wait=all",
-		fmt.Sprintf(`{"destinations":{"a":%q},"panicPercent":0,"health":{"active":{"path":"/alive","interval":"500ms","probers":1}}}`, b.url))
+	setChecks := func(n *clusterNode, unhealthyAfter int) {
+		n.must("PUT", "/v1/kv/gateway/clusters/shared?wait=local", fmt.Sprintf(`{"destinations":{"a":%q},"panicPercent":0,
+			"health":{"active":{"path":"/alive","interval":"500ms","probers":1,"unhealthyAfter":%d}}}`, b.url, unhealthyAfter))
+	}
+	setChecks(nodes[0], 100) // a check's timeout is at most its interval, and a busy machine can delay the backend for seconds
 	nodes[0].must("PUT", "/v1/kv/gateway/routes/shared?wait=all", `{"path":"/shared","cluster":"shared"}`)
 	living := nodes
 	health := func(want string, others int) {
 		t.Helper()
-		for deadline := time.Now().Add(clusterTimeout); ; <-time.After(50 * time.Millisecond) {
+		for deadline := time.Now().Add(clusterTimeout + time.Minute); ; <-time.After(50 * time.Millisecond) { // all nodes check for a minute if the first check was slow
 			states, by := 0, 0
 			for _, n := range living {
 				_, body, _ := n.api("GET", "/v1/clusters/shared", "")
@@ -425,10 +428,10 @@ func TestSharedHealthChecks(t *testing.T) {
 	if took := time.Since(began); took < 2*time.Second { // three nodes would take a third of the time
 		t.Errorf("8 checks in %v; want 4 s, from one node", took)
 	}
-	code, stdout, stderr := nodes[0].cli("clusters", "show", "shared", "--all")
-	if code != 0 || strings.Count(stdout, "healthy by others") != 2 || strings.Count(stdout, "node-") != 3 {
-		t.Errorf("agent clusters show --all: %d\n%s%s", code, stdout, stderr)
-	}
+	testutil.Eventually(t, "agent clusters show --all has three nodes, two of which rely on the other", func() bool {
+		code, stdout, _ := nodes[0].cli("clusters", "show", "shared", "--all")
+		return code == 0 && strings.Count(stdout, "healthy by others") == 2 && strings.Count(stdout, "node-") == 3
+	})
 
 	keepsItsPlace(t, nodes)
 
@@ -449,14 +452,17 @@ func TestSharedHealthChecks(t *testing.T) {
 		}
 	}
 	before = b.asked.Load()
+	testutil.Eventually(t, "another node checks", func() bool { return b.asked.Load() > before })
+	testutil.Eventually(t, "a leader", func() bool {
+		code, _, _ := living[0].api("PUT", "/v1/kv/app/elected", "1")
+		return code == 200
+	})
+	setChecks(living[0], 3)
 	health("healthy", -1)
 	b.mode.Store("503")
 	health("unhealthy", 0)
 	b.mode.Store("well")
 	health("healthy", -1)
-	if b.asked.Load() == before {
-		t.Error("no node has checked the destination since then")
-	}
 }
 
 // keepsItsPlace checks that every node accepts the affinity cookie that another node has set, without
