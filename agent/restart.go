@@ -3,12 +3,16 @@ package agent
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"grapevine/agent/cluster"
 	"grapevine/internal/feature/restart"
 )
 
 // This file connects a running node to package restart. old_process.go has what the node does once a restart has begun.
+
+// contactTimeout is how long a successor lets connections wait until it knows the other nodes.
+const contactTimeout = time.Second
 
 // predecessor returns nil unless a restart has started this process.
 func (c *Config) predecessor() *restart.Predecessor {

@@ -76,6 +76,9 @@ func (a *Agent) handleSignals(signals <-chan os.Signal, stop func()) {
 func (a *Agent) Run(ctx context.Context) error {
 	ended := make(chan error, 1)
 	t := &tasks{node: newGroup(ended), proxy: newGroup(ended), stopLogging: a.startAccessLog()}
+	if a.config.predecessor() != nil && a.cluster != nil {
+		a.within(contactTimeout, a.cluster.AwaitContact) // the waiting requests may need other nodes: for sessions, proofs, queues and limits
+	}
 	a.startTasks(t)
 
 	var failed error

@@ -127,6 +127,7 @@ type Manager struct {
 
 	reads  sync.Mutex // is held while Options.Config is called and its result is stored in latest
 	latest atomic.Pointer[reading]
+	served []*certs.Certificate // only Load and pass use it
 }
 
 // reading is a result of Options.Config.
@@ -171,6 +172,22 @@ func (m *Manager) until(t time.Time) time.Duration { return t.Sub(m.o.Now()) }
 // poll is the interval at which a node checks whether it is the leader and whether the configuration has
 // changed.
 const poll = time.Second
+
+// Load passes the stored certificates to OnCertificates. Call it before Run if clients may be waiting for the node to start.
+func (m *Manager) Load() {
+	config := m.readConfig().config
+	known := m.readPairs(m.o.Store.View(), nil)
+	m.pairs.Store(&known)
+	m.serve(m.toServe(known, config))
+}
+
+// serve calls OnCertificates if the list has changed.
+func (m *Manager) serve(list []*certs.Certificate) {
+	if !slices.Equal(list, m.served) {
+		m.served = list
+		m.o.OnCertificates(list)
+	}
+}
 
 // Run runs the manager until ctx is done.
 func (m *Manager) Run(ctx context.Context) error {
@@ -220,8 +237,7 @@ const (
 // until ctx is done.
 func (m *Manager) pass(ctx context.Context) {
 	ticks := time.Tick(poll)
-	var known map[kv.Key]pair
-	var served []*certs.Certificate
+	known := *m.pairs.Load()
 	var seen kv.Rev
 	var seenAt time.Time
 	for {
@@ -229,10 +245,7 @@ func (m *Manager) pass(ctx context.Context) {
 		if view := m.o.Store.View(); view.Rev() != seen {
 			seen, seenAt, known = view.Rev(), time.Now(), m.readPairs(view, known)
 			m.pairs.Store(new(known))
-			if list := m.toServe(known, m.latest.Load().config); !slices.Equal(list, served) {
-				served = list
-				m.o.OnCertificates(list)
-			}
+			m.serve(m.toServe(known, m.latest.Load().config))
 			sleep.For(ctx, time.Duration(len(known))*restAfterChange)
 		}
 		select {

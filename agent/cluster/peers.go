@@ -104,6 +104,11 @@ func (n *Node) DialRelay(ctx context.Context, node string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	if _, known := m.find(node); !known { // after a start, requests may arrive before gossip has listed the members
+		if facts, stored := n.facts().of[node]; stored {
+			return m.mux.DialNode(ctx, identity.ProtocolTunnel, facts.Address, node)
+		}
+	}
 	return m.dialNode(ctx, identity.ProtocolTunnel, node)
 }
 

@@ -37,6 +37,13 @@ func (n *Node) CloseForRestart(ctx context.Context) error {
 	return n.Close(ctx)
 }
 
+// AwaitContact waits briefly until gossip has listed other nodes, if the store knows of any. It may be called before Run.
+func (n *Node) AwaitContact(ctx context.Context) {
+	if m := n.member.Load(); m != nil && len(n.facts().of) > 1 {
+		m.announcer.meet(ctx)
+	}
+}
+
 // restartFacts returns Level and RestartingUntil of this node's facts.
 func (n *Node) restartFacts() (level int, until int64) {
 	if n.o.Restart == nil {

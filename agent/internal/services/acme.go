@@ -37,6 +37,7 @@ func (s *Set) acmeService() service.Service {
 		o.Spread = func(ctx context.Context, rev kv.Rev) { s.cluster.Await(ctx, rev, everyNode) }
 	}
 	s.acme = acme.New(o)
+	s.acme.Load()
 	s.Gateway.SetChallenges(s.acme.HTTPAnswer)
 	s.Gateway.Certificates().SetChallenges(s.acme.TLSAnswer)
 	return service.Service{

@@ -204,6 +204,7 @@ func (s *Set) NewCluster(o cluster.Options) (_ *cluster.Node, err error) {
 }
 
 // Start creates the services, and lets other nodes call them. The gateway must have a table, and must not run yet.
+// After a restart, requests are already waiting, so whatever they need must be loaded here, and not by the Runners.
 func (s *Set) Start(env Environment) {
 	s.env = env
 	s.Propose = func(ctx context.Context, t kv.Txn) (kv.Result, error) {
@@ -213,6 +214,7 @@ func (s *Set) Start(env Environment) {
 	s.services = s.list()
 	s.started.Store(true)
 	if s.Gateway != nil {
+		s.useTickets(s.Clock.Now())
 		s.useTable(s.Gateway.Table())
 	}
 	s.Router.Complete.Store(true)
