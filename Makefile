@@ -33,12 +33,12 @@ export TMPDIR := /tmp
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help build run demo quick test test-slow test-releases programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-release bench-faults bench-kubernetes generate screenshots long long-owners long-race long-fake-time long-commands chaos allocs clean portable precompile front-loops front-nethttp slow-first-half slow-second-half slow-others protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
+.PHONY: help build run demo quick test test-slow test-releases programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-release bench-faults bench-upgrade bench-kubernetes generate screenshots long long-owners long-race long-fake-time long-commands chaos allocs clean portable precompile front-loops front-nethttp slow-first-half slow-second-half slow-others protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
 
 HELP  = Everyday: help build run demo quick test lint fmt generate clean;
 HELP += Further tests: test-slow test-releases test-tools race fronts portable allocs fuzz mutate generated seeds long chaos check vulnerabilities servers;
 HELP += Tests against other programs: protocols conformance conformance-kubernetes apps dotnet try-packages try-systemd try-containers screenshots;
-HELP += Benchmarks: bench bench-peers bench-release bench-faults bench-kubernetes;
+HELP += Benchmarks: bench bench-peers bench-release bench-faults bench-upgrade bench-kubernetes;
 HELP += Packages and releases: share notices install uninstall deb dist image chart release sign push publish;
 
 help: ## print this list
@@ -319,6 +319,9 @@ bench-release: build ## compare the main rows with the last release, and name ea
 
 bench-faults: build servers ## count the requests that one sick instance costs, beside nginx, HAProxy and Traefik
 	PATH="$(SERVERS)/bin:$$PATH" $(GO) run ./bench/cluster -agent bin/agent -faults
+
+bench-upgrade: build ## count the requests and streams that an upgrade of the gateway costs, beside nginx
+	$(GO) run ./bench/cluster -agent bin/agent -upgrade
 
 bench-kubernetes: build servers ## measure new routes, changes and memory with Gateway API, beside Traefik; ROUTES=1000 PEERS= PATIENCE=30s
 	@.ci/peers $(CURDIR)/.tools/peers

@@ -8,6 +8,7 @@
 //	go run ./bench/cluster -services 5000       only that of services in Kubernetes
 //	go run ./bench/cluster -queue 2m            only that of a shared queue, beside HAProxy
 //	make bench-faults                           only the requests that a sick instance costs, beside other proxies
+//	make bench-upgrade                          only what clients notice of an upgrade, beside nginx
 //	make bench-kubernetes                       only that of HTTPRoutes, beside Traefik
 //
 // The first measurement uses three agent processes with their own data directories. It writes through the API of the
@@ -51,6 +52,7 @@ type options struct {
 	payload           int
 	seed              uint64
 	disk, faults      bool
+	upgrade           bool
 	agent             string
 	dir               string
 	profile, log      string
@@ -101,6 +103,9 @@ func measure(t *testing.T, o options, out io.Writer) error {
 	if o.faults {
 		return measureFaults(ctx, o, out)
 	}
+	if o.upgrade {
+		return measureUpgrades(ctx, o, out)
+	}
 	if o.queue > 0 {
 		return measureQueue(ctx, o, out)
 	}
@@ -131,6 +136,7 @@ func parse(args []string) (o options, err error) {
 	flags.IntVar(&o.routes, "routes", 0, "measure only Gateway API, with this many HTTPRoutes")
 	flags.DurationVar(&o.queue, "queue", 0, "measure only a queue with scope cluster, with load for this time; haproxy must be in PATH")
 	flags.BoolVar(&o.faults, "faults", false, "measure only the requests that a sick instance costs; nginx, haproxy and traefik must be in PATH")
+	flags.BoolVar(&o.upgrade, "upgrade", false, "measure only what clients notice of an upgrade; nginx must be in PATH")
 	flags.StringVar(&o.crds, "crds", "", "with -routes: directory with the CRDs of Gateway API")
 	flags.StringVar(&o.peers, "peers", "grapevine,traefik", "with -routes: the implementations to measure")
 	flags.DurationVar(&o.patience, "patience", 30*time.Second, "with -routes: time limit for serving the routes after a start or a change")
