@@ -13,6 +13,7 @@ import (
 
 	"grapevine/agent/acme"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/restart"
 	"grapevine/kv"
 )
 
@@ -103,6 +104,11 @@ func contracts() map[string]contract {
 		"getKey 400": request("GET", "/v1/kv/a//b", ""),
 		"getKey 404": request("GET", "/v1/kv/app/x", ""),
 		"getKey 410": request("GET", "/v1/kv/app/x?at=1", "").with(forgetful).on(overwritten),
+
+		"restart 200": restartsWith("{}", nil),
+		"restart 400": restartsWith(`{"drain":"25h"}`, nil),
+		"restart 409": restartsWith("{}", &restart.Error{Kind: restart.Busy, Text: "the node is stopping"}),
+		"restart 422": restartsWith("{}", &restart.Error{Kind: restart.CheckFailed, Text: "the check has failed"}),
 
 		"reload 200": request("POST", "/v1/reload", "{}"),
 		"reload 400": request("POST", "/v1/reload", `{"x":1}`),
