@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"grapevine/agent/announcing"
-	"grapevine/internal/feature/restart"
 	"grapevine/kv"
 )
 
 // During a restart, a node is silent for a moment, but its old process still forwards requests. So it must not count as stopped.
+
+// restartAwaited is how long other nodes wait for a node that restarts, even if it seems to be dead.
+const restartAwaited = 5 * time.Minute
 
 // TellRestart announces the result of Options.Restart, which has changed.
 func (n *Node) TellRestart() {
@@ -51,7 +53,7 @@ func (n *Node) restartFacts() (level int, until int64) {
 	}
 	restarting, level := n.o.Restart()
 	if restarting {
-		until = n.o.Clock.Now().Add(restart.AwaitedFor).Unix()
+		until = n.o.Clock.Now().Add(restartAwaited).Unix()
 	}
 	return level, until
 }
@@ -60,6 +62,6 @@ func (n *Node) restartFacts() (level int, until int64) {
 func (n *Node) anyRestarts(nodes []announcing.Node) bool {
 	return slices.ContainsFunc(nodes, func(node announcing.Node) bool {
 		left := time.Unix(n.facts().of[node.ID].RestartingUntil, 0).Sub(n.o.Clock.Now())
-		return left > 0 && left < 2*restart.AwaitedFor // a wrong date must not delay all waits for good
+		return left > 0 && left < 2*restartAwaited // a wrong date must not delay all waits for good
 	})
 }

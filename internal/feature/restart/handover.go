@@ -14,10 +14,10 @@ const (
 	minStart     = 10 * time.Second
 	startPerKey  = 500 * time.Microsecond
 	checksPerTry = 3
+	// maxStart limits the growth of that time while a stand-in serves.
+	maxStart = 5 * time.Minute
 	// MeetTimeout is how long a successor that serves waits for its cluster before it is ready all the same.
 	MeetTimeout = 10 * time.Second
-	// AwaitedFor is how long other nodes wait for a node that restarts, even if it seems to be dead.
-	AwaitedFor = 5 * time.Minute
 	// releaseTimeout is how long new connections wait for this process to close its data directory.
 	releaseTimeout = 10 * time.Second
 	// orphanTimeout limits the wait for exchanges once the successor has ended. systemd starts no new process until this one
@@ -161,7 +161,7 @@ func (h *Handover) keepTrying(ctx context.Context) *successor {
 		if err == nil {
 			return s
 		}
-		h.limit = min(2*h.limit, AwaitedFor) // the start may only be slow, and no connection waits for it now
+		h.limit = min(2*h.limit, maxStart) // the start may only be slow, and no connection waits for it now
 	}
 	return nil
 }
