@@ -77,7 +77,9 @@ function validity(c: Certificate): Child {
   if (now > end) return <Badge tone="bad">expired</Badge>
   if (now < start) return <Badge tone="warn">not valid yet</Badge>
   // A short-lived certificate is only late once its renewal is due.
-  if (end - now < Math.min(expiringMs, (end - start) / 3)) return <Badge tone="warn">expiring</Badge>
+  const lifetime = end - start
+  const warningMs = lifetime <= expiringMs ? lifetime / 4 : Math.min(expiringMs, lifetime / 3)
+  if (end - now < warningMs) return <Badge tone="warn">expiring</Badge>
   return <Badge tone="good">valid</Badge>
 }
 
