@@ -167,7 +167,8 @@ func (s *upgradeSite) startAgent(ctx context.Context, o options, backend string)
 	for i := range upgradeRoutes {
 		config += fmt.Sprintf("  r%d: {path: '/%[1]d/{**rest}', backends: ['http://%s']}\n", i, backend)
 	}
-	file, notify, dir := filepath.Join(o.dir, "gateway.yaml"), filepath.Join(o.dir, "notify"), o.dirOf("agent")
+	dir := o.dirOf("agent")
+	file, notify := filepath.Join(o.dir, "gateway.yaml"), filepath.Join(o.dir, "notify")
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		return nil, err
 	}
