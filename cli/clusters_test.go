@@ -16,7 +16,7 @@ func TestClusters(t *testing.T) {
 		ID: "booking", Source: "operator", Balancing: "roundRobin", InFlight: 3, LongLived: 2, MaxConcurrent: 10, MaxConnections: 5,
 		Breaker: &gateway.ForwardBreaker{State: "open", OpenForMs: 12_000}, Destinations: []gateway.ForwardDestination{
 			{Address: "http://10.0.0.1:80", Weight: 1, InFlight: 3, Health: "healthy", ByOthers: true, Use: "yes"},
-			{Address: "http://10.0.0.2:80", Weight: 1, Health: "ejected", Use: "last"},
+			{Address: "http://10.0.0.2:80", Weight: 1, Health: "ejected", Use: "last", Why: "10.0.0.2:80: connect: dial tcp 10.0.0.2:80: connect: connection refused"},
 		},
 	}
 	list := api.ClusterList{Rev: "1.7", Clusters: []gateway.LiveCluster{
@@ -28,7 +28,8 @@ func TestClusters(t *testing.T) {
 	s := newPrepared(t, map[string]any{
 		"GET /v1/clusters": list, "GET /v1/clusters/booking": booking, "GET /v1/members": members,
 		"GET /v1/stats": api.Stats{ByCluster: &api.ClusterTraffic{
-			Total: stats.Traffic{RequestsPerSecond: 8, ErrorsPerSecond: 2, Share2xx: 0.75, P50Ms: 3, P99Ms: 40}, Missing: []string{"edge-3"},
+			Total:     stats.Traffic{RequestsPerSecond: 8, ErrorsPerSecond: 2, Share2xx: 0.25, AbandonedShare: 0.5, FailedShare: 0.25, P50Ms: 3, P99Ms: 40},
+			OwnRoutes: true, Missing: []string{"edge-3"},
 		}},
 		"POST /v1/clusters/reset-breaker": api.BreakerState{Node: "edge-1", Cluster: "booking", Before: "open"},
 	})
@@ -40,9 +41,9 @@ func TestClusters(t *testing.T) {
 	s.check(t, "clusters show booking", 0, ""+
 		"DESTINATION         WEIGHT  INFLIGHT  HEALTH             USED  WHY\n"+
 		"http://10.0.0.1:80  1       3/5       healthy by others  yes\n"+
-		"http://10.0.0.2:80  1       0/5       ejected            last\n",
+		"http://10.0.0.2:80  1       0/5       ejected            last  connection refused\n",
 		"breaker open for another 12s, 0 calls succeeded and 0 failed\n"+
-			"traffic of all nodes: 8.0 requests/s; 2xx 75%, 3xx 0%, 4xx 0%, 5xx 25%; p50 3.0ms, p99 40.0ms\n"+
+			"traffic of this token's routes: 8.0 requests/s; 2xx 25%, 3xx 0%, 4xx 0%, 5xx 25%; refused 0%, abandoned 50%, failed 25%; p50 3.0ms, p99 40.0ms\n"+
 			"no traffic figures from edge-3, because of an older version or a missing answer\n", "GET /v1/clusters/booking", "GET /v1/stats?cluster=booking")
 	s.checkAll(t, "clusters list --all", ""+
 		"ID       NODE    BREAKER               USED  INFLIGHT             PROBLEMS\n"+
@@ -54,8 +55,8 @@ func TestClusters(t *testing.T) {
 		"DESTINATION         NODE    BREAKER               INFLIGHT  HEALTH             USED  WHY\n"+
 		"http://10.0.0.1:80  edge-1  open for another 12s  3/5       healthy by others  yes\n"+
 		"http://10.0.0.1:80  edge-3  open for another 12s  3/5       healthy by others  yes\n"+
-		"http://10.0.0.2:80  edge-1  open for another 12s  0/5       ejected            last\n"+
-		"http://10.0.0.2:80  edge-3  open for another 12s  0/5       ejected            last\n", "GET /v1/stats?cluster=booking")
+		"http://10.0.0.2:80  edge-1  open for another 12s  0/5       ejected            last  connection refused\n"+
+		"http://10.0.0.2:80  edge-3  open for another 12s  0/5       ejected            last  connection refused\n", "GET /v1/stats?cluster=booking")
 	if r, _ := s.call("clusters show nothing --all"); r.exit != command.ExitFailure || !strings.Contains(r.stderr, `cluster "nothing"`) {
 		t.Errorf("missing cluster: %+v", r)
 	}

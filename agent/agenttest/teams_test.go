@@ -129,3 +129,23 @@ func TestTeamShowsAndChangesOnlyWhatItOwns(t *testing.T) {
 	team.ask("DELETE /v1/kv/gateway/routes/search-web?wait=all", "", 200, nil)
 	team.ask("DELETE /v1/maintenance/search-web", "", 200, nil)
 }
+
+func TestTeamIsToldThatItSeesAPartOfASplit(t *testing.T) {
+	t.Parallel()
+	n := agenttest.Start(t, 1)[0]
+	n.Set("gateway/clusters/t-own", `{}`, "all")
+	n.Set("gateway/clusters/other", `{}`, "all")
+	n.Set("gateway/routes/t-mix", `{"path":"/mix","split":[{"cluster":"t-own","weight":1},{"cluster":"other","weight":1}]}`, "all")
+	var made api.NewAccess
+	n.MustCall(http.MethodPost, "/v1/access", `{"name":"team","role":"write","prefixes":["gateway/routes/t-*","gateway/clusters/t-*"],"paths":["/mix"]}`, &made)
+	var ofTeam, ofAdmin api.Stats
+	n.Await("the requests to both clusters", func() bool {
+		n.Get("/mix")
+		tokenHolder{t, n, made.Secret}.ask("GET /v1/stats?route=t-mix", "", 200, &ofTeam)
+		n.MustCall(http.MethodGet, "/v1/stats?route=t-mix", nil, &ofAdmin)
+		return ofTeam.ByCluster.OtherOwners && len(ofAdmin.ByCluster.Uses) == 2
+	})
+	if !ofTeam.ByCluster.OwnRoutes || ofAdmin.ByCluster.OwnRoutes || ofAdmin.ByCluster.OtherOwners {
+		t.Errorf("the team got %+v, and the admin %+v", ofTeam.ByCluster, ofAdmin.ByCluster)
+	}
+}

@@ -49,6 +49,7 @@ const (
 	rankFailingRoute
 	rankBreaker // the last critical one
 	rankDegradedRoute
+	rankCluster
 	rankMaintenance
 	rankFiles
 	rankDisk
@@ -69,7 +70,7 @@ const (
 // attentionOf returns the problems, the worst first. cluster may be nil.
 func attentionOf(cluster *ClusterStatus, nodes []NodeStats, routes []stats.RouteTraffic, report stats.Report, services []Attention) []Attention {
 	all := slices.Concat(writeAttention(cluster), nodeAttention(nodes), edgeAttention(report), services, routeAttention(routes, report),
-		fileAttention(report), backendAttention(report))
+		clusterAttention(routes, report), fileAttention(report), backendAttention(report))
 	if cluster != nil && (cluster.Voters == 0 || len(nodes) == 1) {
 		blameStorage(all)
 	}
@@ -162,12 +163,12 @@ func listOf(names []string, total int) string {
 	return strings.Join(names, ", ")
 }
 
-// onSome returns " on " and the names of total nodes, or "" if these are none or all of the report's.
-func onSome(report stats.Report, names []string, total int) string {
-	if total == 0 || total >= len(report.Nodes) {
+// onSome returns " on " and the names of the nodes with a fault, or "" unless the route was measured to work on another.
+func onSome(report stats.Report, route string, f stats.RouteFault) string {
+	if f.Count == 0 || !report.WorksSomewhere(route) {
 		return ""
 	}
-	return " on " + listOf(names, total)
+	return " on " + listOf(f.Nodes, f.Count)
 }
 
 func edgeAttention(report stats.Report) []Attention {
@@ -201,7 +202,7 @@ func routeAttention(routes []stats.RouteTraffic, report stats.Report) (all []Att
 			a.Command = "agent tail --route " + r.ID
 		}
 		a.ID = problemID(a.Title) // it stays when the nodes change
-		a.Title += onSome(report, report.Unhealthy[r.ID].Nodes, report.Unhealthy[r.ID].Count)
+		a.Title += onSome(report, r.ID, report.Unhealthy[r.ID])
 		all = append(all, a)
 	}
 	return all
@@ -216,7 +217,12 @@ func backendAttention(report stats.Report) (all []Attention) {
 		listed[[2]string{s.Cluster, s.Address}] = true
 		cause := strings.TrimSpace(shortReason(s.Why) + " (on " + listOf(s.Nodes, s.Count) + ")")
 		a := Attention{rank: r, Code: code, Title: title, Cause: cause, Cluster: s.Cluster, Command: "agent clusters show " + s.Cluster}
-		a.depth, a.asCause = causeOf(s, title, onSome(report, s.Nodes, s.Count))
+		idle := s.ServerErrors && !slices.Contains(report.Clusters.WithFailures, s.Cluster)
+		if idle {
+			a.ID = problemID(title) // it stays between rare requests
+			a.Title = fmt.Sprintf("Destination %s of %s responded with errors when it was last used", s.Address, s.Cluster)
+		}
+		a.depth, a.asCause = causeOf(s, a.Title, idle)
 		a.address = s.Address
 		all = append(all, a)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -12,32 +11,37 @@ import (
 	"grapevine/agent/stats"
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
+	"grapevine/internal/base/neterror"
 	"grapevine/internal/operation"
 )
 
 // checkStatusPrefix begins the reason of a destination whose health check has got a wrong status.
 const checkStatusPrefix = "responded with "
 
-// socketOperation matches the part of a network error that repeats the address.
-var socketOperation = regexp.MustCompile(`(dial|read|write) (tcp|unix) \S+: (connect: |read: |write: )?|\S+: connect: `)
-
 // shortReason rewrites why a destination fails, for an entry that has its address already.
 func shortReason(why string) string {
 	if status, is := strings.CutPrefix(why, checkStatusPrefix); is {
 		return "its health check gets " + status
 	}
-	return socketOperation.ReplaceAllString(why, "")
+	return neterror.WithoutAddress(why)
 }
 
-// causeOf describes a breaker or a destination as the cause of another problem. where is from onSome.
-func causeOf(s stats.HealthState, title, where string) (depth, string) {
+// causeOf describes a breaker or a destination as the cause of another problem. idle means that its errors may be old.
+func causeOf(s stats.HealthState, title string, idle bool) (depth, string) {
 	if s.Address == "" {
-		return depthBreaker, title + where
+		return depthBreaker, title
 	}
 	if status, is := strings.CutPrefix(s.Why, checkStatusPrefix); is {
-		return depthHealthCheck, "The health check of " + s.Address + " gets " + status + where
+		return depthHealthCheck, "The health check of " + s.Address + " gets " + status
 	}
-	return depthDestination, title + where + ": " + shortReason(s.Why)
+	cause := title + ": " + shortReason(s.Why)
+	switch {
+	case idle:
+		return depthOldErrors, cause
+	case s.ServerErrors:
+		return depthErrors, cause
+	}
+	return depthDestination, cause
 }
 
 // storageDepths has the codes of the problems that belong together when the only voter can't write.
@@ -60,7 +64,7 @@ func blameStorage(all []Attention) {
 func fileAttention(report stats.Report) (all []Attention) {
 	for _, id := range slices.Sorted(maps.Keys(report.MissingFiles)) {
 		f := report.MissingFiles[id]
-		title := "Route " + id + " can't open its files" + onSome(report, f.Nodes, f.Count)
+		title := "Route " + id + " can't open its files" + onSome(report, id, f)
 		all = append(all, Attention{
 			rank: rankFiles, Code: "files_missing", Title: title, Cause: f.Why, Route: id, Command: "agent routes lint",
 			ID: problemID("files_missing", id), routes: id, depth: depthFiles, asCause: title + ": " + f.Why,

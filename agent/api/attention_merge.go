@@ -17,9 +17,11 @@ type depth int
 
 const (
 	depthBreaker depth = iota + 1
+	depthOldErrors
 	depthService
 	depthDestination
 	depthHealthCheck
+	depthErrors // unlike an unhealthy destination, this one still gets the requests
 	depthFiles
 	depthRaft
 	depthDisk
@@ -79,6 +81,9 @@ func mergeProblems(all []Attention, clustersOf func(route string) []string) {
 		topics := p.topics(func(route string) []string {
 			return operation.Only(clustersOf(route), func(id string) bool { return failing[id] && (p.Cluster == "" || p.Cluster == id) })
 		})
+		if p.ofBackend && p.Cluster != "" && failing[p.Cluster] {
+			topics = append(topics, p.Cluster) // clustersOf lacks those of tenants
+		}
 		if topics == nil || p.ofWrites { // alarms differ only in their causes
 			p.ID = cmp.Or(p.ID, problemID(p.Title, p.Cause))
 		}

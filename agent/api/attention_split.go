@@ -16,6 +16,33 @@ import (
 // recentChange is the age up to which a change is named. Unlike an outage, a partial failure has no known beginning.
 const recentChange = time.Hour
 
+// clusterAttention lists the clusters that fail, but get too few of a route's requests to show in the route's own entry.
+func clusterAttention(routes []stats.RouteTraffic, report stats.Report) (all []Attention) {
+	fails := func(condition string) bool { return condition == stats.Failing || condition == stats.Degraded }
+	for _, u := range report.Clusters.Divided {
+		condition, why := u.Condition()
+		if !fails(condition) {
+			continue
+		}
+		at := slices.IndexFunc(routes, func(r stats.RouteTraffic) bool { return r.ID == u.Route })
+		blamed, _ := report.FailingCluster(u.Route)
+		blamesAnother := blamed != "" && blamed != u.Cluster
+		if at < 0 || (fails(routes[at].Condition) && !blamesAnother) {
+			continue
+		}
+		a := Attention{
+			rank: rankCluster, Code: "cluster_failing", Title: fmt.Sprintf("Cluster %s of route %s is %s", u.Cluster, u.Route, condition),
+			Cause: why, Route: u.Route, Cluster: u.Cluster, Command: "agent clusters show " + u.Cluster,
+			ID: problemID("cluster_failing", u.Route, u.Cluster, u.Kind), ofBackend: true,
+		}
+		if routes[at].Condition == stats.Slow { // a hanging cluster causes both entries
+			a.routes = u.Route
+		}
+		all = append(all, a)
+	}
+	return all
+}
+
 // addFailingClusters names the cluster, and the last change, in the entries of routes that fail because of one of their clusters.
 func (a *API) addFailingClusters(c *operation.Call, all []Attention, report stats.Report) {
 	history := sync.OnceValue(func() []kv.Commit {
@@ -24,16 +51,19 @@ func (a *API) addFailingClusters(c *operation.Call, all []Attention, report stat
 	})
 	for i := range all {
 		p := &all[i]
-		if p.rank != rankFailingRoute && p.rank != rankDegradedRoute {
+		switch p.rank {
+		case rankCluster:
+		case rankFailingRoute, rankDegradedRoute:
+			id, share := report.FailingCluster(p.Route)
+			if id == "" {
+				continue
+			}
+			p.Cluster, p.Command = id, "agent clusters show "+id
+			p.Cause += fmt.Sprintf("; %.0f%% of the failures come from cluster %s", 100*share, id)
+		default:
 			continue
 		}
-		id, share := report.FailingCluster(p.Route)
-		if id == "" {
-			continue
-		}
-		p.Cluster, p.Command = id, "agent clusters show "+id
-		p.Cause += fmt.Sprintf("; %.0f%% of the failures come from cluster %s", 100*share, id)
-		keys := []kv.Key{kv.Key(plan.RoutePrefix + p.Route), kv.Key(plan.ClusterPrefix + id)}
+		keys := []kv.Key{kv.Key(plan.RoutePrefix + p.Route), kv.Key(plan.ClusterPrefix + p.Cluster)}
 		p.addLastChange(history(), operation.Only(keys, c.Sees), a.Now().Add(-recentChange))
 	}
 }

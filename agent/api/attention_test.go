@@ -72,12 +72,61 @@ func TestStorageIsWhyTheOnlyVoterStopsWrites(t *testing.T) {
 
 func TestDestinationHasAShortCause(t *testing.T) {
 	for why, want := range map[string]string{
-		"responded with 404": "its health check gets 404 (on a)",
+		"with: 10.0.0.5:80: exchange: EOF":                                        "with: EOF (on a)",
+		"with: 10.0.0.5:80: timeout: no header":                                   "with: timeout: no header (on a)",
+		"responded with 404":                                                      "its health check gets 404 (on a)",
 		"10.0.0.5:80: connect: dial tcp 10.0.0.5:80: connect: connection refused": "connection refused (on a)",
 	} {
 		s := stats.HealthState{Address: "10.0.0.5:80", State: "unhealthy", Why: why, Count: 1, Nodes: []string{"a"}}
 		if got := backendAttention(stats.Report{Health: []stats.HealthState{s}})[0].Cause; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestPartialFailureHasOneTruthfulEntry(t *testing.T) {
+	trial := func(requests uint64) stats.ClusterReport {
+		var u stats.UseRates
+		u.Route, u.Cluster = "shop", "trial"
+		u.Outcomes = stats.Outcomes{Count: requests, Requests: requests, Abandoned: requests}
+		return stats.ClusterReport{Divided: []stats.UseRates{u}}
+	}
+	ejected := stats.HealthState{Cluster: "shop", Address: "a", State: "ejected"}
+	erring := stats.HealthState{Cluster: "shop", Address: "b", ServerErrors: true}
+	busy := stats.ClusterReport{WithFailures: []string{"shop"}}
+	north := map[string]stats.RouteFault{"shop": {Count: 1, Nodes: []string{"north"}}}
+	for _, c := range []struct {
+		name, condition string
+		report          stats.Report
+		want            string
+	}{
+		{"canary", stats.Healthy, stats.Report{Clusters: trial(10)}, "Cluster trial of route shop is failing|"},
+		{"slow route", stats.Slow, stats.Report{Clusters: trial(10)}, "Cluster trial of route shop is failing|"},
+		{"few requests", stats.Healthy, stats.Report{Clusters: trial(2)}, ""},
+		{"large canary", stats.Degraded, stats.Report{Clusters: trial(10)}, "Route shop is degraded|"},
+		{"idle south", stats.Failing, stats.Report{Unhealthy: north, MissingFiles: north}, "Route shop is failing|Route shop can't open its files: "},
+		{"errors", stats.Failing, stats.Report{Clusters: busy, Health: []stats.HealthState{ejected, erring}}, "Route shop is failing|Destination b of shop responds with errors: "},
+		{"old errors", stats.Failing, stats.Report{Health: []stats.HealthState{erring, ejected}}, "Route shop is failing|Destination a of shop is ejected: "},
+		{"rollback", stats.Healthy, stats.Report{Health: []stats.HealthState{erring}}, "Destination b of shop responded with errors when it was last used|"},
+	} {
+		all := attentionOf(nil, nil, []stats.RouteTraffic{{ID: "shop", Condition: c.condition}}, c.report, nil)
+		mergeProblems(all, func(string) []string { return []string{"shop"} })
+		var shown []string
+		for _, a := range all {
+			if a.PartOf == "" {
+				shown = append(shown, a.Title+"|"+a.RootCause)
+			}
+		}
+		if got := strings.Join(shown, "\n"); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestTenantsClusterIsPartOfItsRoute(t *testing.T) {
+	all := []Attention{{ID: "route", routes: "shop", Cluster: "acme", ofBackend: true}, {Cluster: "acme", rank: rankDestination, depth: depthDestination}}
+	mergeProblems(all, func(string) []string { return []string{"base"} })
+	if all[1].PartOf != "route" {
+		t.Errorf("got %+v", all)
 	}
 }

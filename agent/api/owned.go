@@ -88,7 +88,7 @@ func (a *API) limitReport(c *operation.Call, r stats.Report) stats.Report {
 	ownsUse := func(u stats.UseRates) bool { return c.OwnsRoute(u.Route) && c.OwnsCluster(u.Cluster) }
 	own.Clusters = r.Clusters
 	own.Clusters.Uses = operation.Only(r.Clusters.Uses, ownsUse)
-	own.Clusters.Unanswered = operation.Only(r.Clusters.Unanswered, ownsUse)
+	own.Clusters.Divided = operation.Only(r.Clusters.Divided, ownsUse)
 	hasOlderNodes := a.LowestLevel != nil && a.LowestLevel() < keyscope.Level
 	own.Nodes = map[string]stats.NodeReport{}
 	for id, n := range r.Nodes {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -97,6 +98,9 @@ func (a *API) stats(c *operation.Call) (err error) {
 		}
 	}
 	report := a.Stats.Collect(query, others)
+	otherOwners := slices.ContainsFunc(report.Clusters.Uses, func(u stats.UseRates) bool {
+		return u.Route == query.Route && u.ServesClients() && !c.OwnsCluster(u.Cluster)
+	})
 	if c.Scope().Limited() {
 		report = a.limitReport(c, report)
 	}
@@ -114,6 +118,8 @@ func (a *API) stats(c *operation.Call) (err error) {
 	}
 	if query.Cluster != "" || query.Route != "" {
 		s.ByCluster = clusterTraffic(report.Clusters, s.Nodes, c.OwnsCluster(query.Cluster))
+		s.ByCluster.OwnRoutes = c.Scope().Limited()
+		s.ByCluster.OtherOwners = otherOwners && c.OwnsRoute(query.Route)
 	}
 	s.History = trafficPoints(report.History)
 	s.RouteHistory = map[string][]TrafficPoint{}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"grapevine/gateway"
+	"grapevine/internal/base/xslices"
 )
 
 // maxUses limits ClusterReport.Uses.
@@ -19,9 +20,11 @@ type ClusterReport struct {
 	History []Point `json:"history,omitempty"`
 	// Uses has those of Query.Cluster and Query.Route, the busiest first.
 	Uses []UseRates `json:"uses,omitempty"`
-	// Unanswered comes with Query.Health. It has the uses that leave clients unanswered while their route also uses another
-	// cluster. Nodes on which they don't are not included.
-	Unanswered []UseRates `json:"unanswered,omitempty"`
+	// Divided comes with Query.Health. It has the outcomes, without latencies, of the routes that divide their clients'
+	// requests among several clusters. Those with the most unanswered requests come first.
+	Divided []UseRates `json:"divided,omitempty"`
+	// WithFailures comes with Query.Health. It has the sorted ids of the clusters at which clients' recent requests have failed.
+	WithFailures []string `json:"withFailures,omitempty"`
 }
 
 // UseRates is the recent requests of a route to a cluster.
@@ -29,6 +32,9 @@ type UseRates struct {
 	gateway.ClusterUse
 	Point
 }
+
+// Condition judges the requests by the rules of RouteTraffic.Condition.
+func (u UseRates) Condition() (condition, why string) { return u.Outcomes.condition() }
 
 // period has the counters of clusters at two times. Rates are computed only for the uses that a query needs.
 type period struct {
@@ -75,30 +81,21 @@ func (c *Collector) clusterReport(q Query, m measurement) (r ClusterReport) {
 		return r
 	}
 	r.Nodes = []string{c.o.ID}
-	serving := map[string][]UseRates{} // by route
+	if q.Health {
+		r.Divided, r.WithFailures = m.clientUses(q)
+	}
 	for use := range m.clusters.active {
 		asked := use.Cluster == q.Cluster || use.Route == q.Route
-		suspect := q.Health && use.ServesClients() && m.outcomes[use.Route].unanswered() > 0
-		if (!asked && !suspect) || !q.Only.Has(use.Route) {
+		if !asked || !q.Only.Has(use.Route) {
 			continue
 		}
 		u := UseRates{use, m.clusters.point(use)}
 		if u.Rates == nil {
 			continue
 		}
-		if asked {
-			r.Uses = append(r.Uses, u)
-		}
+		r.Uses = append(r.Uses, u)
 		if use.Cluster == q.Cluster {
 			r.Total = r.Total.plus(u.Point)
-		}
-		if suspect {
-			serving[use.Route] = append(serving[use.Route], u)
-		}
-	}
-	for _, uses := range serving {
-		if len(uses) > 1 {
-			r.Unanswered = append(r.Unanswered, slices.DeleteFunc(uses, func(u UseRates) bool { return u.Outcomes.unanswered() == 0 })...)
 		}
 	}
 	if q.History && q.Only == "" {
@@ -109,6 +106,33 @@ func (c *Collector) clusterReport(q Query, m measurement) (r ClusterReport) {
 	return r
 }
 
+// clientUses returns ClusterReport.Divided and WithFailures, unsorted.
+func (m measurement) clientUses(q Query) (divided []UseRates, withFailures []string) {
+	byRoute := map[string][]gateway.ClusterUse{}
+	for use := range m.clusters.active {
+		if use.ServesClients() && q.Only.Has(use.Route) {
+			byRoute[use.Route] = append(byRoute[use.Route], use)
+		}
+	}
+	for route, uses := range byRoute {
+		several := slices.ContainsFunc(uses, func(u gateway.ClusterUse) bool { return u.Cluster != uses[0].Cluster })
+		if !several && m.outcomes[route].Failed == 0 {
+			continue
+		}
+		for _, use := range uses {
+			o := m.clusters.point(use).Outcomes
+			o.First, o.Latency = 0, nil
+			if several {
+				divided = append(divided, UseRates{use, Point{Outcomes: o}})
+			}
+			if o.Failed > 0 {
+				withFailures = append(withFailures, use.Cluster)
+			}
+		}
+	}
+	return divided, withFailures
+}
+
 func mergeClusters(reports []Report) (sum ClusterReport, truncated bool) {
 	lacksHistory := false
 	for _, report := range reports {
@@ -117,18 +141,21 @@ func mergeClusters(reports []Report) (sum ClusterReport, truncated bool) {
 		sum.Total = sum.Total.plus(r.Total)
 		sum.History = addPoints(sum.History, r.History)
 		sum.Uses = append(sum.Uses, r.Uses...)
-		sum.Unanswered = append(sum.Unanswered, r.Unanswered...)
+		sum.Divided = append(sum.Divided, r.Divided...)
+		sum.WithFailures = append(sum.WithFailures, r.WithFailures...)
 		lacksHistory = lacksHistory || (r.Total.Rates != nil && r.History == nil)
 	}
 	if lacksHistory { // see dropPartialHistories
 		sum.History = nil
 	}
-	sum.Unanswered, _ = mergeUses(sum.Unanswered)
-	sum.Uses, truncated = mergeUses(sum.Uses)
+	slices.Sort(sum.WithFailures)
+	sum.WithFailures = xslices.First(slices.Compact(sum.WithFailures), maxHealth)
+	sum.Divided, _ = mergeUses(sum.Divided, Outcomes.unanswered)
+	sum.Uses, truncated = mergeUses(sum.Uses, func(o Outcomes) uint64 { return o.Requests })
 	return sum, truncated
 }
 
-func mergeUses(all []UseRates) (merged []UseRates, truncated bool) {
+func mergeUses(all []UseRates, weight func(Outcomes) uint64) (merged []UseRates, truncated bool) {
 	sums := map[gateway.ClusterUse]Point{}
 	for _, u := range all {
 		sums[u.ClusterUse] = sums[u.ClusterUse].plus(u.Point)
@@ -137,7 +164,7 @@ func mergeUses(all []UseRates) (merged []UseRates, truncated bool) {
 		merged = append(merged, UseRates{use, p})
 	}
 	slices.SortFunc(merged, func(a, b UseRates) int {
-		return cmp.Or(cmp.Compare(b.Outcomes.Requests, a.Outcomes.Requests), cmp.Compare(a.Route, b.Route), cmp.Compare(a.Cluster, b.Cluster))
+		return cmp.Or(cmp.Compare(weight(b.Outcomes), weight(a.Outcomes)), cmp.Compare(a.Route, b.Route), cmp.Compare(a.Cluster, b.Cluster))
 	})
 	return merged[:min(len(merged), maxUses)], len(merged) > maxUses
 }
@@ -147,7 +174,7 @@ func mergeUses(all []UseRates) (merged []UseRates, truncated bool) {
 func (r Report) FailingCluster(route string) (id string, share float64) {
 	const nearlyAll = 0.8
 	var all, most, requests uint64
-	for _, u := range r.Clusters.Unanswered {
+	for _, u := range r.Clusters.Divided {
 		if u.Route != route {
 			continue
 		}

@@ -45,6 +45,9 @@ func TestClustersOfAllNodes(t *testing.T) {
 		if uses := collect(Query{Route: "route-0"}).Clusters.Uses; len(uses) != 2 || uses[1].Traffic() != want {
 			t.Errorf("got the uses %+v", uses)
 		}
+		if r := collect(Query{Health: true}).Clusters; len(r.Divided) != 2 || !slices.Equal(r.WithFailures, []string{"trial"}) {
+			t.Errorf("with health: got %+v", r)
+		}
 		if r := collect(Query{Cluster: "trial", History: true, Only: "gateway/routes/other"}).Clusters; r.Total.Rates != nil || r.History != nil {
 			t.Errorf("another team got %+v", r)
 		}
@@ -70,7 +73,7 @@ func TestFailingCluster(t *testing.T) {
 		want                   string
 	}{{0, 100, 0, "trial"}, {5, 100, 0, "trial"}, {900, 0, 0, "stable"}, {450, 50, 0, ""}, {0, 10, 100, ""}} {
 		r := Report{Outcomes: map[string]Outcomes{"route-0": {Requests: 1000 + c.gateway, Failed: c.stable + c.trial + c.gateway}}}
-		r.Clusters.Unanswered = slices.DeleteFunc([]UseRates{
+		r.Clusters.Divided = slices.DeleteFunc([]UseRates{
 			{useOf("stable"), Point{Outcomes: Outcomes{Requests: 900, Failed: c.stable}}},
 			{useOf("trial"), Point{Outcomes: Outcomes{Requests: 100, Failed: c.trial}}},
 		}, func(u UseRates) bool { return u.Outcomes.Failed == 0 })

@@ -180,6 +180,9 @@ func (c *Collector) local(ctx context.Context, q Query) (r Report) {
 			all.MissingFiles = c.missingFiles(ctx, hide)
 		}
 		selected := all.OfRoutes(q.Only.Has)
+		if q.Routes && q.Health {
+			selected.markSound()
+		}
 		r.Total, r.TotalOutcomes = selected.Total, selected.TotalOutcomes
 		if q.Routes {
 			r = selected

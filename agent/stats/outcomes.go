@@ -12,7 +12,7 @@ import (
 // Outcomes adds to the Rates of the same requests how they have ended, and a finer histogram. It is of feature level 4, and
 // immutable. Older nodes drop it, see outcomesOf.
 type Outcomes struct {
-	// Count is the number of requests that were measured. The other numbers, except Stalled, are per 1,000 seconds.
+	// Count is the number of requests that were measured. The other numbers, except Stalled and Sound, are per 1,000 seconds.
 	Count     uint64 `json:"count"`
 	Requests  uint64 `json:"requests"`
 	Refused   uint64 `json:"refused,omitempty"`
@@ -28,6 +28,8 @@ type Outcomes struct {
 	FailedWith Reasons `json:"failedWith,omitempty"`
 	// Stalled is the number of requests that wait for a backend which has been silent for unusually long.
 	Stalled uint64 `json:"stalled,omitempty"`
+	// Sound is the part of a route's Count from nodes that clearly serve it. It comes with Report.Unhealthy.
+	Sound uint64 `json:"sound,omitempty"`
 	// Latency has the elements of gateway.RequestCounts.ByLatency from the index First on. It may be dropped to save space.
 	First   int      `json:"first,omitempty"`
 	Latency []uint64 `json:"latency,omitempty"`
@@ -100,6 +102,7 @@ func (o Outcomes) plus(other Outcomes) Outcomes {
 	o.RefusedFor = o.RefusedFor.plus(other.RefusedFor)
 	o.FailedWith = o.FailedWith.plus(other.FailedWith)
 	o.Stalled += other.Stalled
+	o.Sound += other.Sound
 	o.Count += other.Count
 	o.Requests += other.Requests
 	o.Refused += other.Refused

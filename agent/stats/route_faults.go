@@ -67,3 +67,28 @@ func (c *Collector) missingFiles(ctx context.Context, hide func(string) string) 
 	}
 	return faults
 }
+
+// markSound sets Outcomes.Sound in the report of one node, for the routes that are far from every threshold.
+func (r Report) markSound() {
+	const margin = 4
+	for id, o := range r.Outcomes {
+		hasFault := r.Unhealthy[id].Count+r.MissingFiles[id].Count > 0
+		fewErrors := o.share(o.Failed+o.overloaded()+o.RefusedFor["quota_exceeded"]) < someRequests/margin
+		fewOthers := o.share(o.Abandoned+o.Refused+o.Slow) < commonRequests/margin
+		if !hasFault && fewErrors && fewOthers {
+			o.Sound = o.Count
+			r.Outcomes[id] = o
+		}
+	}
+}
+
+// WorksSomewhere reports whether some nodes serve a route, with so many requests that the problem of the others would show.
+func (r Report) WorksSomewhere(route string) bool {
+	o := r.Outcomes[route]
+	expected := float64(o.Sound)
+	if r.MissingFiles[route].Count == 0 && o.Stalled == 0 && o.Count > o.Sound {
+		affected := o.share(o.Failed+o.Abandoned+o.Refused+o.Slow) * float64(o.Count)
+		expected *= min(1, affected/float64(o.Count-o.Sound))
+	}
+	return expected > minRequests-0.5
+}

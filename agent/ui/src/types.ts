@@ -106,7 +106,7 @@ export interface Stats extends Traffic {
   attention?: Attention[]
   history?: PastTraffic[]
   routeHistory?: Record<string, PastTraffic[]>
-  byCluster?: { total: Traffic; history?: PastTraffic[]; uses: UseTraffic[]; missing?: string[] }
+  byCluster?: { total: Traffic; history?: PastTraffic[]; uses: UseTraffic[]; missing?: string[]; ownRoutes?: boolean; otherOwners?: boolean }
   health: HealthState[]
   queues?: { cluster: string; waiting: number; waitMs: number; alone?: number }[]
   truncated?: boolean

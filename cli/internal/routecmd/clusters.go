@@ -11,6 +11,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
+	"grapevine/internal/base/neterror"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -215,12 +216,12 @@ func runClustersShow(s *command.Session) error {
 // whyOf returns why a destination fails. Too few attempts may have failed to change its health.
 func whyOf(d gateway.ForwardDestination) string {
 	if f := d.Failure; d.Why == "" && f != nil && f.InARow > 0 {
-		return fmt.Sprintf("the last attempt failed %s ago: %s", command.Age(f.At, time.Now()), f.Cause)
+		return fmt.Sprintf("the last attempt failed %s ago: %s", command.Age(f.At, time.Now()), neterror.WithoutAddress(f.Cause))
 	}
 	if d.Why == "" && d.ServerErrors > 1 {
 		return fmt.Sprintf("its last %d responses had a 5xx status", d.ServerErrors)
 	}
-	return d.Why
+	return neterror.WithoutAddress(d.Why)
 }
 
 // runResetBreaker sends a request to each live node in turn, because each node has its own breaker.

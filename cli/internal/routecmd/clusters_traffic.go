@@ -1,6 +1,7 @@
 package routecmd
 
 import (
+	"fmt"
 	"net/url"
 	"strings"
 
@@ -25,8 +26,15 @@ func sayTraffic(s *command.Session, traffic *api.ClusterTraffic) {
 		return
 	}
 	if t := traffic.Total; t.RequestsPerSecond > 0 {
-		s.Say("traffic of all nodes: %.1f requests/s; 2xx %.3g%%, 3xx %.3g%%, 4xx %.3g%%, 5xx %.3g%%; p50 %.1fms, p99 %.1fms", t.RequestsPerSecond,
-			100*t.Share2xx, 100*t.Share3xx, 100*t.Share4xx, 100*t.ErrorsPerSecond/t.RequestsPerSecond, t.P50Ms, t.P99Ms)
+		whose, unserved := "all nodes", ""
+		if traffic.OwnRoutes {
+			whose = "this token's routes"
+		}
+		if t.RefusedShare+t.AbandonedShare+t.FailedShare > 0 {
+			unserved = fmt.Sprintf("; refused %.3g%%, abandoned %.3g%%, failed %.3g%%", 100*t.RefusedShare, 100*t.AbandonedShare, 100*t.FailedShare)
+		}
+		s.Say("traffic of %s: %.1f requests/s; 2xx %.3g%%, 3xx %.3g%%, 4xx %.3g%%, 5xx %.3g%%%s; p50 %.1fms, p99 %.1fms", whose, t.RequestsPerSecond,
+			100*t.Share2xx, 100*t.Share3xx, 100*t.Share4xx, 100*t.ErrorsPerSecond/t.RequestsPerSecond, unserved, t.P50Ms, t.P99Ms)
 	}
 	if len(traffic.Missing) > 0 {
 		s.Say("no traffic figures from %s, because of an older version or a missing answer", strings.Join(traffic.Missing, ", "))

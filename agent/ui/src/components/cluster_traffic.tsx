@@ -74,7 +74,8 @@ export class ClusterTraffic {
   }
 
   charts(): Child {
-    return [missingNotice(), this.metrics.view()]
+    const whose = live.stats?.byCluster?.ownRoutes && <p class="muted">These figures count only the requests of your routes.</p>
+    return [missingNotice(), whose, this.metrics.view()]
   }
 
   routesCard(): Child {
@@ -89,7 +90,7 @@ export class ClusterTraffic {
 
 /** Returns which part of the requests that a route has sent for its clients went to one cluster. */
 function shareOf(u: Row): number | undefined {
-  if (!u.traffic || !servesClients(u)) return undefined
+  if (!u.traffic || !servesClients(u) || live.stats?.byCluster?.otherOwners) return undefined
   const all = live.stats?.byCluster?.uses.filter(servesClients) ?? []
   return u.traffic.requestsPerSecond / all.reduce((sum, each) => sum + each.requestsPerSecond, 0)
 }
@@ -117,7 +118,8 @@ export class RouteClusters {
     this.weights = clustersOf(route)
     const rows = rowsWith([...this.weights.keys()].map((cluster): Use => ({ route: route.id, cluster, kind: 'client' })))
     if (rows.length < 2 && !isSplit(route)) return undefined
-    return [missingNotice(), <Card title="Traffic by cluster">{this.table.view(rows)}</Card>]
+    const hidden = live.stats?.byCluster?.otherOwners && <p class="muted">Some requests go to clusters of other owners, so their figures and the shares are not shown.</p>
+    return [missingNotice(), hidden, <Card title="Traffic by cluster">{this.table.view(rows)}</Card>]
   }
 
   private weightOf(u: Use): Child {
