@@ -33,6 +33,7 @@ type handshake struct {
 
 	mu          sync.Mutex // guards the fields below
 	calls       map[string]*gatewayCall
+	asked       bool // the calls have begun
 	unreachable []string
 	took        time.Duration // time until all had confirmed
 	over        chan struct{} // closed when all have confirmed
@@ -97,6 +98,7 @@ func (l *Leases) spreadMark(ctx context.Context) (mark kv.OwnerMark, ok bool) {
 func (h *handshake) update(nodes []Node, unreachable []string, begin func(*gatewayCall)) (answered <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.asked = true
 	h.unreachable = unreachable
 	live := map[string]bool{}
 	for _, node := range nodes {
@@ -162,6 +164,10 @@ func (h *handshake) result() Handshake {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	r := Handshake{Of: len(h.calls), Stragglers: []Straggler{}, Unreachable: h.unreachable}
+	if !h.asked { // 0 of 0 would be a success
+		r.Of = 1
+		r.Stragglers = append(r.Stragglers, Straggler{"the instance's node", "it has just started, and has not asked the gateways yet"})
+	}
 	for _, a := range h.calls {
 		if a.done {
 			r.Confirmed++
