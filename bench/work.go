@@ -96,6 +96,7 @@ var allWork = []work{
 	{name: "routes", title: "10,000 routes", conns: 64, routes: 10000},
 	{name: "https/new", title: "HTTPS, a connection for each request", conns: 64, tls: wire.Full},
 	{name: "http3", title: "HTTP/3", conns: 16, streams: 4, tls: wire.Kept, http3: true},
+	{name: "http3/light", title: "HTTP/3, 2,000 requests/s", conns: 64, streams: 1, tls: wire.Kept, http3: true, rate: fixedRate},
 	{name: "websocket", title: "a WebSocket message and its reply", body: wire.WebSocketPath, conns: 64},
 	{name: "file", title: "files of mixed sizes, HTTP/2", backend: plainBackend, conns: 16, streams: 4, tls: wire.Kept, file: true},
 	{name: "file/link", title: "the same below a symbolic link", backend: plainBackend, conns: 16, streams: 4, tls: wire.Kept, file: true, linked: true},

@@ -21,6 +21,8 @@ type requester struct {
 	transport http.RoundTripper
 	upload    []byte
 	buffer    []byte
+	// With a Rate, it sends a request after offset, and then every interval.
+	offset, interval time.Duration
 	tally
 }
 
@@ -34,7 +36,13 @@ func (l Load) runLibrary(stop *atomic.Bool) (Result, error) {
 	for range l.Conns {
 		transport := l.newTransport()
 		for range max(l.Streams, 1) {
-			all = append(all, &requester{load: l, transport: transport, upload: upload, buffer: make([]byte, 4<<10)})
+			r := &requester{load: l, transport: transport, upload: upload, buffer: make([]byte, 4<<10)}
+			if l.Rate > 0 {
+				gap := time.Duration(float64(time.Second) / l.Rate)
+				r.offset = time.Duration(len(all)) * gap
+				r.interval = time.Duration(l.Conns*max(l.Streams, 1)) * gap
+			}
+			all = append(all, r)
 		}
 	}
 	return l.runWorkers(all, stop)
@@ -65,7 +73,8 @@ func (r *requester) warmUp() error {
 }
 
 func (r *requester) run(end time.Time, stop *atomic.Bool) {
-	for now := time.Now(); now.Before(end) && !stop.Load(); now = time.Now() {
+	for now := time.Now().Add(r.offset); now.Before(end) && !stop.Load(); now = r.next(now) {
+		time.Sleep(time.Until(now))
 		r.result.Sent++
 		switch status, size, err := r.ask(r.load.Path); {
 		case err != nil || r.load.Events && size != eventsPerStream*len(event):
@@ -77,6 +86,14 @@ func (r *requester) run(end time.Time, stop *atomic.Bool) {
 			r.took = append(r.took, uint32(time.Since(now).Microseconds()))
 		}
 	}
+}
+
+// next returns when the next request is due.
+func (r *requester) next(last time.Time) time.Time {
+	if r.interval == 0 {
+		return time.Now()
+	}
+	return last.Add(r.interval)
 }
 
 // ask returns the status of the response, and the size of its body.
