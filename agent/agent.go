@@ -91,12 +91,12 @@ type Agent struct {
 	force     chan struct{}
 	forceOnce sync.Once
 
-	// reloading is held during a reload of the static files. It guards handedOver, and file, the static configuration in use.
+	// reloading is held during a reload of the static files. It guards file, the static configuration in use.
 	reloading sync.Mutex
 	// lastGoodSaved is closed when the latest saveLastGood has written its file. reloading guards it.
 	lastGoodSaved chan struct{}
 	reloaded      chan struct{} // has a value after a reload, see giveBack
-	handedOver    bool          // a successor reads the files
+	handedOver    atomic.Bool   // the files and the sockets belong to a successor
 	announced     atomic.Bool   // the node has reported to systemd that it has started
 	file          *spec.File
 	reload        atomic.Pointer[api.Reload]

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"os"
 	"slices"
 	"strings"
 
@@ -128,7 +129,7 @@ func (a *Agent) newNamed(taken map[uint16]string) {
 		Gateway: a.gateway, Ranges: a.settings.named.ranges, Taken: taken, Manager: a.config.Manager, Logger: a.logger,
 		Listen: func(network, address string) (net.Listener, error) {
 			if network == "unix" {
-				return listenSocket(address)
+				return listenSharedSocket(address, a.sharesSockets)
 			}
 			return listenFront(address)
 		},
@@ -140,8 +141,15 @@ func (a *Agent) newNamed(taken map[uint16]string) {
 	})
 }
 
-// adoptSocket offers a socket from systemd to the named listeners.
+// adoptSocket offers a socket from systemd or an old process to the named listeners.
 func (a *Agent) adoptSocket(socket systemd.Socket) bool {
+	if unix, is := socket.Listener.(*net.UnixListener); is {
+		path := strings.TrimSuffix(unix.Addr().String(), draftEnding)
+		if _, err := os.Lstat(path); err != nil { // no client could reach it
+			return false
+		}
+		socket.Listener = socketListener{unix, path, a.sharesSockets}
+	}
 	return a.gateway != nil && a.named.Adopt(socket, a.gateway.Table().Listeners(), func(address string) bool {
 		return isFor(socket, setting{value: address})
 	})

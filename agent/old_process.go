@@ -83,7 +83,7 @@ func (o *oldProcess) Sockets() ([]*os.File, error) {
 
 func (o *oldProcess) StopAccepting() (since time.Time) {
 	o.reloading.Lock()
-	o.handedOver = true
+	o.handedOver.Store(true)
 	o.reloading.Unlock()
 	o.within(eventsTimeout, o.services.StopEvents)
 	if o.gateway == nil {
@@ -146,7 +146,7 @@ func (o *oldProcess) Release() (state restart.State, keys int) {
 	o.tasks.node.stop()
 	o.tasks.node.Wait()
 	if o.gateway != nil {
-		state.Unhealthy = o.gateway.ForRestart().Unhealthy()
+		state.Memory = o.gateway.ForRestart().Memory()
 		keys = o.gateway.Table().Len()
 	}
 	view := o.store.View()

@@ -29,7 +29,7 @@ const (
 func (a *Agent) Reload() error {
 	a.reloading.Lock()
 	defer a.reloading.Unlock()
-	if a.handedOver {
+	if a.handedOver.Load() {
 		return errors.New("the node is restarting, and its new process reads the files")
 	}
 	defer a.tellReloading()()

@@ -45,6 +45,11 @@ func (a *Agent) whyBusy() string {
 	return ""
 }
 
+// sharesSockets reports whether another process will serve the proxy's sockets if this one closes them.
+func (a *Agent) sharesSockets() bool {
+	return a.handedOver.Load() || a.config.predecessor().MayReturn()
+}
+
 // restartFacts implements cluster.Options.Restart.
 func (a *Agent) restartFacts() (restarting bool, level int) {
 	if old := a.config.predecessor(); old.MayReturn() {

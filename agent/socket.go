@@ -21,14 +21,19 @@ const (
 	aliveTimeout  = time.Second
 )
 
-// socketListener removes its file when it is closed.
+// socketListener removes its file when it is closed, unless isShared returns true.
 type socketListener struct {
 	*net.UnixListener
-	path string
+	path     string
+	isShared func() bool
 }
 
 // listenSocket opens a unix socket. It replaces the socket of a dead agent, but not that of a living one.
 func listenSocket(path string) (net.Listener, error) {
+	return listenSharedSocket(path, func() bool { return false })
+}
+
+func listenSharedSocket(path string, isShared func() bool) (net.Listener, error) {
 	if len(path) > maxSocketPath {
 		return nil, longSocketPath(path)
 	}
@@ -43,7 +48,7 @@ func listenSocket(path string) (net.Listener, error) {
 	if err := os.Rename(path+draftEnding, path); err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
-	return socketListener{listener, path}, nil
+	return socketListener{listener, path, isShared}, nil
 }
 
 func longSocketPath(path string) error {
@@ -88,6 +93,9 @@ func bindSocket(draft string) (*net.UnixListener, error) {
 
 // Close removes the file first: clients that have already found it can still connect.
 func (l socketListener) Close() error {
+	if l.isShared() {
+		return l.UnixListener.Close()
+	}
 	err := os.Remove(l.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil

@@ -27,7 +27,7 @@ type canaryTable struct {
 }
 
 func (g *Gateway) canaryFeature() feature {
-	g.canary = &canary.Node{ID: g.options.NodeID, Disk: g.options.Keeper, Logger: g.logger, Now: g.options.Now}
+	g.canary = &canary.Node{Resumes: g.options.Predecessor.State().Canary, ID: g.options.NodeID, Disk: g.options.Keeper, Logger: g.logger, Now: g.options.Now}
 	return feature{
 		begin: (*compiler).useCanary,
 		metrics: metric.List{prometheus.NewGaugeFunc(prometheus.GaugeOpts{

@@ -12,6 +12,14 @@ import (
 // ForRestart returns what the agent needs to replace its process.
 func (g *Gateway) ForRestart() restart.Gateway { return forRestart{g} }
 
+// formerServices returns nil once there is a table.
+func (g *Gateway) formerServices() map[string][]byte {
+	if g.Table() != nil {
+		return nil
+	}
+	return g.options.Predecessor.State().Services
+}
+
 type forRestart struct{ g *Gateway }
 
 func (r forRestart) Maintenance() []restart.Window { return r.g.maintenance.Export() }
@@ -20,7 +28,13 @@ func (r forRestart) Blocks() (map[netip.Prefix]time.Time, <-chan struct{}) {
 	return r.g.blocks.Export()
 }
 
-func (r forRestart) Unhealthy() []restart.Unhealthy { return r.g.upstreams.Health.Unhealthy() }
+func (r forRestart) Memory() restart.Memory {
+	m := restart.Memory{Unhealthy: r.g.upstreams.Health.Unhealthy(), Services: r.g.Table().plan.ServiceHistories()}
+	if part := r.g.canary.Current(); part != nil && part.Overlay != nil {
+		m.Canary = part.ID
+	}
+	return m
+}
 
 func (forRestart) Waiting(recall restart.Recall) (n int) {
 	recall(func(by any, _ netip.Addr) bool {

@@ -93,7 +93,8 @@ func (g *Gateway) logIf(err error, message string, key kv.Key) {
 func (g *Gateway) environment() plan.Environment {
 	return plan.Environment{
 		LastGood: g.lastGood, Secrets: g.options.Secrets, FileRoots: g.options.FileRoots, Steps: g.options.Steps, Listeners: g.options.Listeners,
-		Now: g.options.Now, LocalMaintenance: g.maintenance.Local(), LocalServices: g.localServices, NodeID: g.options.NodeID, IsLocal: g.options.IsLocal,
+		FormerServices: g.formerServices(),
+		Now:            g.options.Now, LocalMaintenance: g.maintenance.Local(), LocalServices: g.localServices, NodeID: g.options.NodeID, IsLocal: g.options.IsLocal,
 	}
 }
 

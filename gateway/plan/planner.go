@@ -61,6 +61,8 @@ type Environment struct {
 	// for them. Neither may be changed later.
 	LocalMaintenance map[string]*spec.Maintenance
 	LocalServices    map[string][]byte
+	// FormerServices has the result of Plan.ServiceHistories in the previous process. Only the first plan may have it.
+	FormerServices map[string][]byte
 	// NodeID and IsLocal are those of gateway.Options.
 	NodeID  string
 	IsLocal func(netip.Addr) (bool, error)

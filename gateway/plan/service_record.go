@@ -38,15 +38,20 @@ func (p *planner) recordOf(id string) (r serviceRecord) {
 	if entry, there := p.View.Get(kv.Key(ServicePrefix + id)); there && value == nil {
 		value = entry.Value
 	}
-	if value == nil || json.Unmarshal(value, &r) != nil {
+	if value == nil || json.Unmarshal(value, &r) != nil || !r.decode(id) {
 		return serviceRecord{}
 	}
+	return r
+}
+
+// decode sets the definition, if this version can read it.
+func (r *serviceRecord) decode(id string) bool {
 	route := Decode(kv.Key(RoutePrefix+id), r.Route, kv.Rev{})
 	if len(route.Faults) > 0 {
-		return serviceRecord{}
+		return false
 	}
 	r.definition = &definition{route.Value.(*spec.Route), r.Protected, r.Beaten}
-	return r
+	return true
 }
 
 // ServiceRecords returns the values that must be stored, by the ids of the services. maintained has the clusters under
@@ -83,10 +88,14 @@ func (p *planner) inactiveServices(cluster string) (keys []string) {
 			keys = append(keys, InstancePrefix+IDOf(string(entry.Key)))
 		}
 		keys = appendKeys(keys, InstancePrefix, p.LocalServices)
+		keys = appendKeys(keys, InstancePrefix, p.FormerServices)
 	}
 	return slices.DeleteFunc(keys, func(key string) bool {
-		f := p.fleet(IDOf(key))
-		return f.isActive() || (f == nil && p.recordOf(IDOf(key)).definition == nil)
+		id := IDOf(key)
+		if f := p.fleet(id); f != nil {
+			return f.isActive()
+		}
+		return p.recordOf(id).definition == nil && p.FormerServices[id] == nil
 	})
 }
 

@@ -131,7 +131,7 @@ var usualFacts = &serviceFacts{announced: ServiceServing, hasMembers: true, hasD
 
 // completeFleet gives a fleet its state after its election. It returns when that must be repeated, or the zero time.
 func (p *planner) completeFleet(f *Fleet) (due time.Time) {
-	before := p.before.fleetOf(f.ID)
+	before := p.previousFleet(f.ID)
 	stored := p.recordOf(f.ID)
 	f.facts = &serviceFacts{
 		announced:  p.announcedState(f, before, stored),

@@ -85,16 +85,13 @@ func (s *Set) stop() error {
 	return errors.Join(errs...)
 }
 
-// Copy returns a set with copies of the TCP sockets, which stay open when s stops. It serves them after Start.
+// Copy returns a set with copies of the sockets, which stay open when s stops. It serves them after Start.
 func (s *Set) Copy() *Set {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	second := New(s.o)
 	second.o.Manager = nil
 	for _, l := range s.open {
-		if l.Address.Scheme() == "unix" {
-			continue
-		}
 		copied, err := sockets.Copy(l.socket.Listener)
 		if err != nil {
 			s.o.Logger.Warn("new connections wait for the next start", "listener", l.Name, "err", err)

@@ -1,6 +1,7 @@
 package named
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -64,22 +65,28 @@ func (s *Set) Adopt(passed systemd.Socket, listeners []gateway.ListenerStatus, h
 	for _, l := range listeners {
 		key := socketKey(l)
 		network, address := l.Address.Socket()
-		if passed.Listener != nil && network == "tcp" && s.sockets[key] == nil && s.allows(l) == nil && (passed.Name == storedName(key) || hasAddress(address)) {
+		if passed.Listener == nil || s.sockets[key] != nil || s.allows(l) != nil {
+			continue
+		}
+		hasName := passed.Name == storedName(key)
+		if network == "tcp" && (hasName || hasAddress(address)) {
 			s.sockets[key] = &socket{passed.Listener, passed.Name}
+			return true
+		}
+		if network == "unix" && hasName {
+			s.sockets[key] = &socket{Listener: passed.Listener}
 			return true
 		}
 	}
 	return false
 }
 
-// Sockets returns the TCP sockets, for Adopt in another process. They still belong to the set.
+// Sockets returns the sockets, for Adopt in another process. They still belong to the set.
 func (s *Set) Sockets() (list []systemd.Socket) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, k := range s.sockets {
-		if k.Addr().Network() == "tcp" {
-			list = append(list, systemd.Socket{Name: k.stored, Listener: k.Listener})
-		}
+	for key, k := range s.sockets {
+		list = append(list, systemd.Socket{Name: cmp.Or(k.stored, storedName(key)), Listener: k.Listener})
 	}
 	return list
 }

@@ -29,6 +29,8 @@ type Node struct {
 	Disk   Disk
 	Logger *slog.Logger
 	Now    func() time.Time // for the deadline
+	// Resumes is the id of the canary that the previous process has served until it handed over, or "".
+	Resumes string
 
 	part atomic.Pointer[Part]
 }
@@ -81,6 +83,10 @@ func (n *Node) join(r *rollout.Rollout) *Part {
 
 // markUsed ensures that the node uses a canary only once, because its values may have crashed the process.
 func (n *Node) markUsed(id string) (problem string) {
+	if id != "" && id == n.Resumes {
+		n.Resumes = ""
+		return ""
+	}
 	for name, used := range n.Disk.LocalUnder(usedName) {
 		if name == usedName && string(used) == id {
 			return "it was restarted"

@@ -44,7 +44,7 @@ func (m *Manager) Inherit(first int, names []string) (err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.notMain = true
-	m.sockets, err = takeAll(first, len(names), names)
+	m.sockets, err = takeAll(first, len(names), names, "tcp", "udp", "unix")
 	return err
 }
 

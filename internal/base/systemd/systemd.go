@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -110,10 +111,10 @@ func passedSockets() ([]Socket, error) {
 	if err != nil || n > most {
 		return nil, fmt.Errorf("LISTEN_FDS=%q: not a number of sockets", text)
 	}
-	return takeAll(firstSocket, int(n), strings.Split(os.Getenv("LISTEN_FDNAMES"), ":"))
+	return takeAll(firstSocket, int(n), strings.Split(os.Getenv("LISTEN_FDNAMES"), ":"), "tcp", "udp")
 }
 
-func takeAll(first, n int, names []string) (sockets []Socket, _ error) {
+func takeAll(first, n int, names []string, networks ...string) (sockets []Socket, _ error) {
 	for i := range n {
 		name := ""
 		if i < len(names) {
@@ -122,6 +123,9 @@ func takeAll(first, n int, names []string) (sockets []Socket, _ error) {
 		fd := first + i
 		syscall.CloseOnExec(fd)
 		socket, err := take(fd, name)
+		if err == nil && !slices.Contains(networks, socket.Addr().Network()) {
+			err = errors.Join(errors.New("not a TCP socket or UDP socket"), socket.Close())
+		}
 		if err != nil {
 			return nil, fmt.Errorf("socket %d (%q) of LISTEN_FDS: %w", i+1, name, err)
 		}
@@ -139,13 +143,7 @@ func take(fd int, name string) (s Socket, err error) {
 	} else {
 		s.Listener, err = net.FileListener(file)
 	}
-	if err = errors.Join(err, file.Close()); err != nil {
-		return s, err
-	}
-	if network := s.Addr().Network(); network != "tcp" && network != "udp" {
-		return s, errors.Join(errors.New("not a TCP socket or UDP socket"), s.Close())
-	}
-	return s, nil
+	return s, errors.Join(err, file.Close())
 }
 
 // control calls f with the descriptor of a socket. The method TCPListener.File would set the shared socket to

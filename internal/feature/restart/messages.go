@@ -33,6 +33,7 @@ type hello struct {
 
 // State is what a successor needs beside the data directory.
 type State struct {
+	Memory
 	PID     int    `json:"pid"`
 	Version string `json:"version"`
 	Level   int    `json:"level"`
@@ -41,13 +42,21 @@ type State struct {
 	// Path is that of the installed program.
 	Path string `json:"path"`
 	// Sockets are the names of the descriptors that follow that of the socket pair.
-	Sockets   []string    `json:"sockets,omitempty"`
-	Unhealthy []Unhealthy `json:"unhealthy,omitempty"`
+	Sockets []string `json:"sockets,omitempty"`
 	// Drain and StopTimeout are how long the old process waits for its exchanges, normally and after Orders.Stop.
 	Drain       time.Duration `json:"drain"`
 	StopTimeout time.Duration `json:"stopTimeout"`
 	// Failure says why the installed program has failed. It is set if the successor is the old program.
 	Failure string `json:"failure,omitempty"`
+}
+
+// Memory is the state of a gateway that is not on disk, and decides where requests go.
+type Memory struct {
+	Unhealthy []Unhealthy `json:"unhealthy,omitempty"`
+	// Services has those that have stopped or crashed, see plan.Plan.ServiceHistories.
+	Services map[string][]byte `json:"services,omitempty"`
+	// Canary is the id of the one that the node serves.
+	Canary string `json:"canary,omitempty"`
 }
 
 // Unhealthy is a destination that fails its active checks.

@@ -31,7 +31,7 @@ type Gateway interface {
 
 	// These are for the old process. Obey may only be called once the gateway builds no more tables.
 	Waiting(recall Recall) int
-	Unhealthy() []Unhealthy
+	Memory() Memory
 	Obey(o Orders, recall Recall) Report
 }
 

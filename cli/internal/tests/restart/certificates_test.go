@@ -14,7 +14,6 @@ import (
 )
 
 func TestWaitingHandshakesGetTheCertificateOfACME(t *testing.T) {
-	t.Parallel()
 	const host = "shop.example.com"
 	n := startAlone(t)
 	port := func(address string) int { return int(netip.MustParseAddrPort(address).Port()) }

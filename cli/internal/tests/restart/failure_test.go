@@ -22,6 +22,8 @@ func underTraffic(t *testing.T, flags ...string) (*node, *backend) {
 	for _, c := range n.clients() {
 		b.post(c, "shop")
 	}
+	b.route(n, "local", "listeners=local")
+	b.post(n.local(), "local")
 	return n, b
 }
 
@@ -51,7 +53,7 @@ func TestBadUpgradeUndoesItself(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ script, reason string }{
 		"exits":            {"exit 1", "has exited"},
-		"reports an error": {`set -- "$@" --access-log /no/such/file`, "--access-log"},
+		"reports an error": {`set -- "$@" --socket /no/such/file`, "--socket"},
 		"hangs":            {"exec sleep 1000", "was killed"},
 	} {
 		t.Run(name, func(t *testing.T) {

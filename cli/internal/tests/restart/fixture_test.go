@@ -94,6 +94,7 @@ func (n *node) start(flags []string) {
 	args := []string{
 		"run", "--data-dir", n.dir, "--node", n.name, "--config", n.file("gateway.yaml"), "--grace", "0",
 		"--http", n.http, "--https", n.https, "--cert", n.file("cert.pem"), "--listener", "named=http://" + n.named,
+		"--listener", "local=unix://" + n.file("local.sock"),
 	}
 	cmd := n.command(n.file("program"), append(args, flags...)...)
 	cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+n.file("notify"))
@@ -246,9 +247,9 @@ func (n *node) awaitOutput(part string, args ...string) {
 }
 
 // announce announces the instance ROUTE/one at /ROUTE.
-func (n *node) announce(route, address string, flags ...string) {
+func (n *node) announce(route, address string, flags ...string) (pid int) {
 	args := []string{"announce", "--route", route, "--instance", "one", "--path", "/" + route + "/{**rest}", "--address", address}
-	n.launch(n.client(append(args, flags...)...))
+	return n.launch(n.client(append(args, flags...)...))
 }
 
 // restart returns the id of the old process. It tries again while the node is busy.

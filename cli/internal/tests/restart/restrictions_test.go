@@ -63,6 +63,7 @@ func TestRestrictionsCoverTheOldProcess(t *testing.T) {
 	old := n.restart()
 	n.awaitOutput("1 request and 3 streams on 4 connections (blocked, drained, graced, idle), until", "status")
 	wantBusy(n, "127.0.0.1")
+	n.awaitOutput("1 requests or streams to the instance are open", "instances", "drain", "drained/one", "--timeout", "2s")
 	exchanges.end(n, "127.0.0.1")
 	awaitCleanExit(t, old)
 	n.await("no old process", func(said string) bool { return !strings.Contains(said, "waits for") }, "status")
@@ -160,4 +161,29 @@ func TestUnhealthyDestinationStaysUnused(t *testing.T) {
 	}
 	close(repaired)
 	testutil.Eventually(t, "the destination is used again", func() bool { return c.fetch("POST", "/shop") == "404 " })
+}
+
+func TestAbsentServicesAreRemembered(t *testing.T) {
+	t.Parallel()
+	b := newBackend(t, "127.0.0.1")
+	n := startAlone(t)
+	n.set("config/announce", "linger=10m")
+	n.set("routes/rest", "path=/{**rest},respond.body=rest")
+	c := n.plain()
+	for route, signal := range map[string]syscall.Signal{"stopped": syscall.SIGTERM, "crashed": syscall.SIGKILL} {
+		pid := n.announce(route, b.url)
+		n.awaitRoute(route)
+		must(t, syscall.Kill(pid, signal))
+		awaitExit(t, pid)
+	}
+	n.awaitOutput("crashed is down", "problems")
+	for range 2 {
+		n.restart()
+		b.route(n, "later")
+		testutil.Contains(t, c.fetch("POST", "/stopped/"), "503 ")
+		testutil.Contains(t, c.fetch("POST", "/crashed/"), "503 ")
+		testutil.Contains(t, n.cli("problems", "-o", "json"), "crashed is down")
+	}
+	n.announce("crashed", b.url)
+	n.awaitRoute("crashed")
 }

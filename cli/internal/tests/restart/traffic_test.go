@@ -101,6 +101,13 @@ func newClient(t *testing.T, base string, http2 bool) client {
 
 func (n *node) plain() client { return newClient(n.t, "http://"+n.http, false) }
 
+// local returns a client of the listener on a unix socket.
+func (n *node) local() client {
+	c := newClient(n.t, "http://local", false)
+	c.Transport.(*http.Transport).DialContext = func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", n.file("local.sock")) }
+	return c
+}
+
 // clients returns one for HTTP/1.1, one with TLS, and one for HTTP/2.
 func (n *node) clients() []client {
 	return []client{n.plain(), newClient(n.t, "https://"+n.https, false), newClient(n.t, "https://"+n.https, true)}

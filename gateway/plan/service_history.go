@@ -1,0 +1,55 @@
+package plan
+
+import (
+	"encoding/json"
+	"sync/atomic"
+	"time"
+
+	"grapevine/gateway/spec"
+)
+
+// serviceHistory is what a node knows only in memory about a service without destinations. A restart passes it to the next
+// process, which may be of another release.
+type serviceHistory struct {
+	serviceRecord
+	State ServiceState `json:"state"`
+	Since time.Time    `json:"since"`
+	Left  time.Time    `json:"left"`
+	Asked int64        `json:"asked"`
+	// LingersUntil is zero unless its route lingers.
+	LingersUntil time.Time `json:"lingersUntil,omitzero"`
+}
+
+// ServiceHistories returns the FormerServices for the first plan of the next process.
+func (p *Plan) ServiceHistories() map[string][]byte {
+	all := map[string][]byte{}
+	for _, v := range p.Verdicts.Under(InstancePrefix) {
+		f := v.Fleet
+		if f.isActive() || f.elected == nil || f.hasDestinations() {
+			continue
+		}
+		h := serviceHistory{State: f.state, Since: f.since, Left: f.left, Asked: f.asked.Load(), LingersUntil: f.Until}
+		h.serviceRecord = serviceRecord{Route: spec.Encode(f.elected.route), Protected: f.elected.protected, Beaten: f.elected.beaten}
+		all[f.ID], _ = json.Marshal(h) // it has only valid JSON and plain values
+	}
+	return all
+}
+
+// previousFleet returns a service as it was in the previous plan, or in the previous process. It may return nil.
+func (p *planner) previousFleet(id string) *Fleet {
+	value := p.FormerServices[id]
+	if value == nil {
+		return p.before.fleetOf(id)
+	}
+	var h serviceHistory
+	if json.Unmarshal(value, &h) != nil || !h.decode(id) {
+		return nil
+	}
+	f := &Fleet{ID: id, Until: h.LingersUntil}
+	f.life = life{state: h.State, since: h.Since, left: h.Left, asked: new(atomic.Int64), elected: h.definition}
+	f.asked.Store(h.Asked)
+	if !h.LingersUntil.IsZero() {
+		f.route = h.definition.route
+	}
+	return f
+}
