@@ -65,7 +65,7 @@ func TestEmptyWordsAreArguments(t *testing.T) {
 
 // A new flag of a command that changes something must be a limit, or be listed here.
 func TestLimitsOfChangesAreNeverIgnoredSilently(t *testing.T) {
-	others := strings.Fields(`message reason wait body grace retry-after canary canary-period canary-timeout confirm-within
+	others := strings.Fields(`message reason wait body grace drain retry-after canary canary-period canary-timeout confirm-within
 		max-error-increase max-errors max-slowdown max-latency secrets-key key password-file`)
 	var visit func(c command.Command, path []string)
 	visit = func(c command.Command, path []string) {
@@ -129,7 +129,7 @@ func TestFailedOutputAfterAChange(t *testing.T) {
 
 func TestInvalidCommandLines(t *testing.T) {
 	for _, test := range []struct{ line, want string }{
-		{"", "agent needs a command: run, proxy, init, announce, instances, config, routes, canary, maintenance, clusters, status, events, problems, top, tail, reload, members, join, leave, force-leave, reachability, raft, snapshot, token, keyring, alarms, doctor, debug, certs, consumers, sessions, block, cache, tls, version, completion"},
+		{"", "agent needs a command: run, proxy, init, announce, instances, config, routes, canary, maintenance, clusters, status, events, problems, top, tail, reload, restart, members, join, leave, force-leave, reachability, raft, snapshot, token, keyring, alarms, doctor, debug, certs, consumers, sessions, block, cache, tls, version, completion"},
 		{"config", "config needs a command: get, set, delete, list, watch, validate, import, diff, plan, apply, export, edit, history, rollback, confirm"},
 		{"confg", `agent: there is no command "confg" (did you mean "config"?)`},
 		{"config ste k v", `config: there is no command "ste" (did you mean "set"?)`},

@@ -136,6 +136,22 @@ func TestIssueAndRenew(t *testing.T) {
 	}
 }
 
+// After a restart, handshakes are already waiting.
+func TestLoadServesStoredCertificatesWithoutRun(t *testing.T) {
+	n := startNode(t)
+	server := acmetest.Start(t, acmetest.Options{HTTPPort: n.port()})
+	var options acme.Options
+	_, stop := n.manage(acme.Config{Hosts: []string{"shop.example.com"}, Directory: server.Directory, Roots: server.CA}, func(o *acme.Options) { options = *o })
+	n.await("shop.example.com", nil)
+	stop()
+	served := 0
+	options.OnCertificates = func(list []*certs.Certificate) { served = len(list) }
+	acme.New(options).Load()
+	if served != 1 {
+		t.Errorf("got %d certificates, want 1", served)
+	}
+}
+
 func TestWildcardByDNS(t *testing.T) {
 	n := startNode(t)
 	dir := t.TempDir()

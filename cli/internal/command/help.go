@@ -44,6 +44,7 @@ func (h Help) Write(w io.Writer, call Invocation) error {
 }
 
 func (h Help) overview(b *strings.Builder, root Command) {
+	fmt.Fprintf(b, "\"%s help COMMAND\" describes a command. Other topics: %s.\n", ProgramName, strings.Join(topicNames(), ", "))
 	width := len(slices.MaxFunc(SubcommandNames(root), func(a, b string) int { return len(a) - len(b) }))
 	for _, task := range h.Tasks {
 		fmt.Fprintf(b, "\n%s:\n", task.Title)
@@ -51,7 +52,6 @@ func (h Help) overview(b *strings.Builder, root Command) {
 			fmt.Fprintf(b, "  %-*s  %s\n", width, name, root.Subcommand(name).Usage)
 		}
 	}
-	fmt.Fprintf(b, "\n\"%s help COMMAND\" describes a command. Other topics: %s.\n", ProgramName, strings.Join(topicNames(), ", "))
 }
 
 // groupExamples is the number of subcommands of which the help of a group shows an example.
