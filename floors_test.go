@@ -121,8 +121,8 @@ var importers = map[string][]string{
 	"github.com/MicahParks/jwkset":          {"internal/feature/dpop", "gateway/keyset", "gateway/tokens", "gateway/tokens/jwttest"},
 	"go.opentelemetry.io":                   {"agent/tracing", "examples/spans"},
 	"golang.org/x/crypto":                   {"gateway/credentials", "gateway/certs"},
-	"golang.org/x/net":                      {"agent/acme", "gateway/names", "gateway/spec", "gateway/http2/hpack", "gateway/http2", gatewayFixture, gatewayTests, "agent/tunnel", "bench/wire", "agent"}, // gateway/http2 and agent: only in tests
-	"github.com/quic-go/quic-go":            {"gateway/http3", "bench/wire", gatewayFixture, gatewayTests, "cli/agent", "agent", "agent/agenttest"},                                                       // all but the first two: only in tests
+	"golang.org/x/net":                      {"agent/acme", "gateway/names", "gateway/spec", "gateway/http2/hpack", "gateway/http2", "gateway/http3", gatewayFixture, gatewayTests, "agent/tunnel", "bench/wire", "agent"}, // gateway/http2 and agent: only in tests
+	"github.com/quic-go/quic-go":            {"gateway/http3", "bench/wire", gatewayFixture, gatewayTests, "cli/agent", "agent", "agent/agenttest"},                                                                        // all but the first two: only in tests
 	"github.com/quic-go/qpack":              {"gateway/http3", gatewayFixture, gatewayTests},
 	"google.golang.org/grpc":                {"examples/grpc", "cli/agent"}, // cli/agent: only in tests
 	"golang.org/x/term":                     {"cli/screen"},

@@ -89,7 +89,7 @@ func (s *Server) idleTimeout() time.Duration {
 func (s *Server) Serve(socket net.PacketConn, config *tls.Config) error {
 	defer socket.Close()
 	transport := &quic.Transport{
-		Conn:                socket,
+		Conn:                withRawCalls(socket),
 		VerifySourceAddress: func(net.Addr) bool { return s.Connections() >= unverified },
 		ConnContext:         s.admit,
 		StatelessResetKey:   (*quic.StatelessResetKey)(s.ResetKey),
