@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -36,6 +37,7 @@ const (
 type upgradeSite struct {
 	address string
 	upgrade func() error
+	stop    func()
 
 	sent, lost, cut, ended atomic.Int64
 	mu                     sync.Mutex    // guards longest
@@ -54,7 +56,7 @@ func measureUpgrades(ctx context.Context, o options, out io.Writer) (err error) 
 	return measureUpgrade(ctx, o, "Grapevine", (*upgradeSite).startAgent, out)
 }
 
-type siteStarter func(s *upgradeSite, ctx context.Context, o options, backend string) (*process, error)
+type siteStarter func(s *upgradeSite, ctx context.Context, o options, backend string) error
 
 func measureUpgrade(ctx context.Context, o options, name string, start siteStarter, out io.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
@@ -68,11 +70,10 @@ func measureUpgrade(ctx context.Context, o options, name string, start siteStart
 	}
 	free.Close()
 	s := &upgradeSite{address: free.Addr().String()}
-	p, err := start(s, ctx, o, backend.Listener.Addr().String())
-	if err != nil {
+	if err := start(s, ctx, o, backend.Listener.Addr().String()); err != nil {
 		return err
 	}
-	defer syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL)
+	defer s.stop()
 	if err := await(ctx, name+" answers", func() bool { return s.completes(newOwnClient(), "POST", "/0/") }); err != nil {
 		return err
 	}
@@ -162,7 +163,7 @@ func (s *upgradeSite) completes(client *http.Client, method, path string) bool {
 	return string(body) == lastEvent
 }
 
-func (s *upgradeSite) startAgent(ctx context.Context, o options, backend string) (*process, error) {
+func (s *upgradeSite) startAgent(ctx context.Context, o options, backend string) error {
 	config := "routes:\n"
 	for i := range upgradeRoutes {
 		config += fmt.Sprintf("  r%d: {path: '/%[1]d/{**rest}', backends: ['http://%s']}\n", i, backend)
@@ -170,11 +171,11 @@ func (s *upgradeSite) startAgent(ctx context.Context, o options, backend string)
 	dir := o.dirOf("agent")
 	file, notify := filepath.Join(o.dir, "gateway.yaml"), filepath.Join(o.dir, "notify")
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
-		return nil, err
+		return err
 	}
 	supervisor, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: notify})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	context.AfterFunc(ctx, func() { supervisor.Close() })
 	go io.Copy(io.Discard, supervisor)
@@ -184,44 +185,49 @@ func (s *upgradeSite) startAgent(ctx context.Context, o options, backend string)
 		}
 		return nil
 	}
-	return launch(o, "agent", "env", "NOTIFY_SOCKET="+notify,
+	p, err := launch(o, "agent", "env", "NOTIFY_SOCKET="+notify,
 		o.agent, "run", "--config", file, "--data-dir", dir, "--http", s.address, "--admin", "127.0.0.1:0", "--gossip", "127.0.0.1:0")
+	s.stop = func() { _ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) }
+	return err
 }
 
-func (s *upgradeSite) startNginx(ctx context.Context, o options, backend string) (*process, error) {
+func (s *upgradeSite) startNginx(ctx context.Context, o options, backend string) error {
 	file := filepath.Join(o.dir, "nginx.conf")
-	config := fmt.Sprintf(`daemon off; pid %s.pid; error_log stderr; events {} http { access_log off; upstream u { server %s; keepalive 64; }
+	config := fmt.Sprintf(`pid %s.pid; error_log stderr; events {} http { access_log off; upstream u { server %s; keepalive 64; }
 proxy_http_version 1.1; proxy_set_header Connection ""; proxy_buffering off; server { listen %s;`, file, backend, s.address)
 	for i := range upgradeRoutes {
 		config += fmt.Sprintf("location /%d/ { proxy_pass http://u; }\n", i)
 	}
 	if err := os.WriteFile(file, []byte(config+"} }"), 0o600); err != nil {
-		return nil, err
+		return err
 	}
-	program, err := exec.LookPath("nginx") // it can only upgrade if it was started with a path
+	program, err := exec.LookPath("nginx") // it can only upgrade as a daemon that was started with a path
 	if err != nil {
-		return nil, err
+		return err
 	}
-	p, err := launch(o, "nginx", program, "-c", file)
-	if err != nil {
-		return nil, err
+	if _, err := launch(o, "nginx", program, "-c", file); err != nil {
+		return err
 	}
-	master := p.cmd.Process.Pid
+	var master int
+	awaitMaster := func() error {
+		return await(ctx, "a new master", func() bool {
+			text, _ := os.ReadFile(file + ".pid")
+			pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
+			if pid == 0 || pid == master {
+				return false
+			}
+			master = pid
+			return true
+		})
+	}
+	s.stop = func() { _ = syscall.Kill(master, syscall.SIGTERM) }
 	s.upgrade = func() error {
 		old := master
-		if err := syscall.Kill(old, syscall.SIGUSR2); err != nil {
-			return err
-		}
-		err := await(ctx, "a new master", func() bool {
-			text, _ := os.ReadFile(file + ".pid")
-			master, _ = strconv.Atoi(strings.TrimSpace(string(text)))
-			return master > 0 && master != old
-		})
-		if err != nil {
+		if err := errors.Join(syscall.Kill(old, syscall.SIGUSR2), awaitMaster()); err != nil {
 			return err
 		}
 		sleep.For(ctx, 5*time.Second) // as long as the agent's notice, so that both get as many requests
 		return syscall.Kill(old, syscall.SIGQUIT)
 	}
-	return p, nil
+	return awaitMaster()
 }
