@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/diskwatch"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
@@ -124,6 +125,11 @@ func (g *Gateway) CanaryReport(ctx context.Context, q rollout.Question) (r rollo
 		r.Problem = part.Problem
 	}
 	_, r.Unready = g.Ready()
+	if store, has := g.source.(interface{ Disk() *diskwatch.Disk }); has && q.Canary == "" {
+		if err := store.Disk().Problem(); err != nil { // it must note a canary there before it serves one
+			r.Unready = "it can't write to its disk: " + err.Error()
+		}
+	}
 	return r
 }
 

@@ -20,6 +20,8 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/internal/feature/rollout"
+	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -148,6 +150,42 @@ func TestNodeFollowsWhileItsDiskHangs(t *testing.T) {
 			expectArchivedLogs(t, n, 0)
 		})
 	}
+}
+
+func TestCanaryAvoidsAFailingDisk(t *testing.T) {
+	simulate(t, 1, 2, func(t *testing.T, s *agenttest.Simulation) {
+		leader, sick := s.Nodes[0], s.Nodes[1]
+		time.Sleep(10 * time.Second)
+		disk := breakDisk(t, sick, diskFault{file: allFiles, times: lasting})
+		leader.MustSet("app/x", "1")
+		sick.Await("the alarm", time.Minute, func() bool { return hasDiskAlarm(sick) })
+		isChosen := func() bool {
+			nodes, _, _, err := leader.Rollouts().Choose(t.Context(), rolloutservice.Selection{Percent: 60}, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return rollout.Includes(nodes, sick.ID)
+		}
+		if isChosen() {
+			t.Error("the node with the failing disk was chosen")
+		}
+		disk.set(diskFault{})
+		sick.Await("its part in a canary", time.Minute, isChosen)
+	})
+}
+
+// Commands exit with 6 for this error, and agent maintenance suggests --local.
+func TestOnlyVoterWithAFailedDiskHasNoQuorum(t *testing.T) {
+	simulate(t, 1, 0, func(t *testing.T, s *agenttest.Simulation) {
+		n := s.Nodes[0]
+		time.Sleep(10 * time.Second)
+		disk := breakDisk(t, n, diskFault{file: allFiles, times: lasting})
+		defer disk.set(diskFault{})
+		n.Await("a refusal that names the disk", 5*time.Minute, func() bool {
+			_, err := n.Set("app/x", "1", 10*time.Second)
+			return errors.As(err, new(*api.NoQuorumError)) && strings.Contains(err.Error(), "the disk has stopped Raft")
+		})
+	})
 }
 
 func TestDiskGetsWhatItHasMissed(t *testing.T) {

@@ -97,10 +97,23 @@ func (m *member) blameDisk(err error) error {
 	if !ok || m.raft == nil || m.inRaft() {
 		return err
 	}
-	if problem := m.store.Disk().Problem(); problem != nil && noQuorum.Voters == 0 {
-		return fmt.Errorf("%w: Raft has stopped on this node: %v; repair the disk, and it continues without a restart", kv.ErrReadOnly, problem)
+	problem := m.store.Disk().Problem()
+	if problem == nil || noQuorum.Voters > 0 {
+		return err
 	}
-	return err
+	if !m.n.CaughtUp() { // the released code for a disk that has failed since the start
+		err = kv.ErrReadOnly
+	}
+	return diskStoppedRaft{problem, err}
+}
+
+// diskStoppedRaft describes problem, and has the code of kind.
+type diskStoppedRaft struct{ problem, kind error }
+
+func (e diskStoppedRaft) Unwrap() error { return e.kind }
+
+func (e diskStoppedRaft) Error() string {
+	return fmt.Sprintf("the disk has stopped Raft on this node: %v; repair it, and Raft continues without a restart", e.problem)
 }
 
 // sound returns an error while a voter's history contradicts this node's, or the cluster was recovered without

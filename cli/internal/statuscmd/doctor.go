@@ -15,6 +15,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
 )
@@ -201,6 +202,8 @@ func (e *examination) checkCluster() {
 	}
 	const restore = "start the agents of the other voters, or test the links to them with agent reachability"
 	switch need := cluster.Voters/2 + 1; {
+	case cluster.Voters == 0 && len(finding.Alarms(e.status.Findings).Sentences("disk_failing")) > 0:
+		e.add(levelProblem, "repair the disk, and writes continue without a restart", "%s", cluster.Tolerance)
 	case cluster.Reachable < need:
 		e.add(levelProblem, restore+"; if they are lost, run agent raft recover", "%s", cluster.Tolerance)
 	case cluster.Reachable == need && cluster.Reachable < cluster.Voters:
