@@ -72,7 +72,7 @@ func (w *Watcher) List(sees func(kv.Key) bool) (all []Outage) {
 		o := &all[i]
 		affects := w.affecting(o, all)
 		o.addChange(lastChange(commits, o.noticed, func(key kv.Key) bool { return sees(key) && affects(string(key)) }))
-		o.Text = fmt.Sprintf("since %s, requests end mostly with %s%s", o.Since.Format(time.RFC3339), o.Reason, o.Text)
+		o.Text = fmt.Sprintf("since %s, requests fail, for example with %s%s", o.Since.Format(time.RFC3339), o.Reason, o.Text)
 	}
 	return all
 }
