@@ -25,18 +25,23 @@ func (t *Table) Clusters() []LiveCluster {
 			list = append(list, r.lazy.Status(r.planned.Layer))
 		}
 	}
+	old := t.gateway.options.Predecessor.Destinations()
+	for i, c := range list {
+		list[i] = withOldExchanges(c, old[c.ID])
+	}
 	slices.SortFunc(list, func(a, b LiveCluster) int { return cmp.Compare(a.ID, b.ID) })
 	return list
 }
 
 // Cluster returns the live cluster with this id.
 func (t *Table) Cluster(id string) (LiveCluster, bool) {
+	old := t.gateway.options.Predecessor.Destinations()[id]
 	if r := t.routes.Get(plan.RoutePrefix + id); r != nil && r.lazy != nil {
-		return r.lazy.Status(r.planned.Layer), true
+		return withOldExchanges(r.lazy.Status(r.planned.Layer), old), true
 	}
 	for source, c := range t.liveClusters {
 		if c.ID == id {
-			return c.Status(source), true
+			return withOldExchanges(c.Status(source), old), true
 		}
 	}
 	return LiveCluster{}, false

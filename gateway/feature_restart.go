@@ -20,6 +20,15 @@ func (g *Gateway) formerServices() map[string][]byte {
 	return g.options.Predecessor.State().Services
 }
 
+// withOldExchanges adds a part of restart.Report.Destinations, because operators stop a server when its count is 0.
+func withOldExchanges(c LiveCluster, byAddress map[string]int64) LiveCluster {
+	for i, d := range c.Destinations {
+		c.Destinations[i].InFlight += byAddress[d.Address]
+		c.InFlight += byAddress[d.Address]
+	}
+	return c
+}
+
 type forRestart struct{ g *Gateway }
 
 func (r forRestart) Maintenance() []restart.Window { return r.g.maintenance.Export() }
@@ -57,6 +66,12 @@ func (r forRestart) Obey(o restart.Orders, recall restart.Recall) restart.Report
 	report := countExchanges(recall)
 	for _, window := range o.Maintenance { // this count also has mirrored copies and cache refreshes
 		report.Clusters[window.Cluster] = g.upstreams.InFlight(window.Cluster)
+	}
+	report.Destinations = map[string]map[string]int64{}
+	for id := range report.Clusters {
+		if id != "" {
+			report.Destinations[id] = g.upstreams.InFlightByAddress(id)
+		}
 	}
 	for _, instance := range o.Draining {
 		report.Instances[instance] = r.drain(kv.Key(instance))

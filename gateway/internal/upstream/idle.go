@@ -69,6 +69,23 @@ func (r *Registry) InFlight(id string) (n int64) {
 	return n
 }
 
+// InFlightByAddress counts the requests and streams at each busy destination of a cluster.
+func (r *Registry) InFlightByAddress(id string) map[string]int64 {
+	busy := map[string]int64{}
+	for _, m := range r.monitors(id) {
+		m.mu.Lock()
+		for _, c := range m.live {
+			for _, d := range c.destinations {
+				if now := d.load.Now(); now > 0 {
+					busy[d.address] = now
+				}
+			}
+		}
+		m.mu.Unlock()
+	}
+	return busy
+}
+
 func (r *Registry) monitors(id string) (list []*clusterMonitor) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -93,6 +93,8 @@ type Report struct {
 	// Clusters has the exchanges by cluster, and with "" of all. Instances has those of Orders.Draining.
 	Clusters  map[string]int64 `json:"clusters,omitempty"`
 	Instances map[string]int64 `json:"instances,omitempty"`
+	// Destinations has the exchanges by cluster and address.
+	Destinations map[string]map[string]int64 `json:"destinations,omitempty"`
 }
 
 const maxMessage = 256 << 20

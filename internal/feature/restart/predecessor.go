@@ -222,6 +222,20 @@ func (p *Predecessor) InFlight(cluster string) int64 {
 	return report.Clusters[cluster]
 }
 
+// Destinations returns that field of the last report, which the caller must not change. It only waits for the first one.
+func (p *Predecessor) Destinations() map[string]map[string]int64 {
+	if p.isGone() {
+		return nil
+	}
+	p.mu.Lock()
+	report, received := p.last, p.received
+	p.mu.Unlock()
+	if received == 0 {
+		report, _ = p.ask()
+	}
+	return report.Destinations
+}
+
 // Drain stops the use of an instance, and counts the exchanges with it like InFlight.
 func (p *Predecessor) Drain(instance string) int64 {
 	if p.isGone() {

@@ -62,6 +62,11 @@ func TestRestrictionsCoverTheOldProcess(t *testing.T) {
 	exchanges := openRestricted(b, n, n)
 	old := n.restart()
 	n.awaitOutput("1 request and 3 streams on 4 connections (blocked, drained, graced, idle), until", "status")
+	for _, said := range []string{n.cli("clusters", "show", "idle", "-o", "json"), n.cli("clusters", "list", "-o", "json")} {
+		if strings.Contains(said, `"inFlight": 0`) || !strings.Contains(said, `"inFlight": 1`) {
+			t.Errorf("an exchange of the old process is missing: %s", said)
+		}
+	}
 	wantBusy(n, "127.0.0.1")
 	n.awaitOutput("1 requests or streams to the instance are open", "instances", "drain", "drained/one", "--timeout", "2s")
 	exchanges.end(n, "127.0.0.1")
