@@ -42,7 +42,7 @@ type oldProcess struct {
 	abort    context.CancelFunc
 }
 
-// handOver runs a restart. If released is false, the node must be stopped as usual.
+// handOver runs a restart. If released is false, the node still serves.
 func (a *Agent) handOver(ctx context.Context, h *restart.Handover, t *tasks) (released bool, err error) {
 	o := &oldProcess{Agent: a, tasks: t}
 	o.patience, o.abort = a.untilForced(forever)
@@ -63,6 +63,17 @@ func (o *oldProcess) Prepare(ctx context.Context) {
 		o.front.CloseAfterResponses()
 		o.named.CloseAfterResponses()
 		sleep.For(ctx, min(max(o.settings.grace, minNotice), ManagedGrace))
+	}
+}
+
+func (o *oldProcess) Resume() {
+	o.restarting.Store(false)
+	if o.cluster != nil {
+		o.cluster.TellRestart()
+	}
+	if o.gateway != nil {
+		o.front.KeepAfterResponses()
+		o.named.KeepAfterResponses()
 	}
 }
 

@@ -80,23 +80,11 @@ func (a *Agent) Run(ctx context.Context) error {
 		a.within(contactTimeout, a.cluster.AwaitContact) // the waiting requests may need other nodes: for sessions, proofs, queues and limits
 	}
 	a.startTasks(t)
-
-	var failed error
-	select {
-	case <-ctx.Done():
-	case <-a.config.predecessor().ServiceStops():
-	case <-a.left:
-		a.logger.Info("the node has left its cluster")
-	case failed = <-ended:
-		a.config.predecessor().Fail(failed)
-	case handover := <-a.restarter.Checked():
-		var released bool
-		released, failed = a.handOver(ctx, handover, t)
-		if released {
-			return nil
-		}
-	}
+	released, failed := a.awaitEnd(ctx, t)
 	a.restarter.Close()
+	if released {
+		return nil
+	}
 	grace := a.settings.grace
 	if failed != nil || a.gateway == nil {
 		grace = 0 // the node can't serve properly, or has no gateway to which load balancers send requests
@@ -106,6 +94,27 @@ func (a *Agent) Run(ctx context.Context) error {
 		code = exitFenced
 	}
 	return exit(code, errors.Join(failed, a.shutdown(t, grace)))
+}
+
+// awaitEnd returns when the node must stop, or when it was released to a successor, and has finished its exchanges.
+func (a *Agent) awaitEnd(ctx context.Context, t *tasks) (released bool, failed error) {
+	for !released && failed == nil {
+		select {
+		case <-ctx.Done():
+			return false, nil
+		case <-a.config.predecessor().ServiceStops():
+			return false, nil
+		case <-a.left:
+			a.logger.Info("the node has left its cluster")
+			return false, nil
+		case failed = <-t.node.ended:
+			a.config.predecessor().Fail(failed)
+			return false, failed
+		case handover := <-a.restarter.Checked():
+			released, failed = a.handOver(ctx, handover, t)
+		}
+	}
+	return released, failed
 }
 
 func (a *Agent) startTasks(t *tasks) {

@@ -271,6 +271,16 @@ func (s *Server) CloseAfterResponses() {
 	s.stopDeferring()
 }
 
+// KeepAfterResponses undoes CloseAfterResponses. It has no effect once Shutdown has closed the listeners.
+func (s *Server) KeepAfterResponses() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lastResponses.Store(s.stopped.Load())
+	for l := range s.listeners {
+		socket.ResumeDeferring(l)
+	}
+}
+
 // Shutdown stops accepting connections and closes idle ones. It waits until the others have sent their responses
 // and the tunnels have ended. If ctx ends first, WebSockets get a close frame and tunnels are closed. If other
 // connections are still open then, it returns ctx's error, and they must be ended with Close. The server can't

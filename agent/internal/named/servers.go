@@ -55,6 +55,18 @@ func (s *Set) CloseAfterResponses() {
 	}
 }
 
+// KeepAfterResponses undoes CloseAfterResponses.
+func (s *Set) KeepAfterResponses() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.state == closing {
+		s.state = serving
+	}
+	for server := range s.servers {
+		server.KeepAfterResponses()
+	}
+}
+
 // Shutdown closes the sockets, and waits for the requests in progress until ctx is done.
 func (s *Set) Shutdown(ctx context.Context) error {
 	closeErr, servers := s.stop(), s.all()

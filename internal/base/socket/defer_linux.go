@@ -91,6 +91,18 @@ func StopDeferring(l net.Listener) time.Time {
 	return time.Time{}
 }
 
+// ResumeDeferring undoes StopDeferring.
+func ResumeDeferring(l net.Listener) {
+	switch l := l.(type) {
+	case interface{ NetListener() net.Listener }:
+		ResumeDeferring(l.NetListener())
+	case *listener:
+		l.deferral.mu.Lock()
+		defer l.deferral.mu.Unlock()
+		l.deferral.ended = false
+	}
+}
+
 func (d *deferral) end() time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -94,6 +94,9 @@ func SendFile(syscall.RawConn, *os.File, FileGate, int64) (int64, error) { retur
 // StopDeferring returns a time in the past, because no connections are deferred.
 func StopDeferring(net.Listener) time.Time { return time.Time{} }
 
+// ResumeDeferring does nothing.
+func ResumeDeferring(net.Listener) {}
+
 func newListener(file *os.File, _ net.Addr) (net.Listener, error) { return plainListener(file) }
 
 func acknowledgeNow(uintptr) {}

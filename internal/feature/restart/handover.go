@@ -29,8 +29,9 @@ const (
 
 // Node is the node in the old process. Its methods are called in this order.
 type Node interface {
-	// Prepare does what takes long while the node still serves.
+	// Prepare does what takes long while the node still serves. Resume undoes it, and ends the sequence.
 	Prepare(ctx context.Context)
+	Resume()
 	// Sockets returns copies of the proxy's sockets, with the names of their listeners. The node can still be stopped as usual.
 	Sockets() ([]*os.File, error)
 	// StopAccepting lets new connections wait, and returns since when they do.
@@ -73,15 +74,20 @@ func (h *Handover) answer(done Restarted, err error) {
 }
 
 // Run hands the node over, and returns when its exchanges have ended. ctx is done when the service must stop. If released is
-// false, the node still runs, and the caller must stop it.
+// false, the node still serves, but after an error the caller must stop it.
 func (h *Handover) Run(ctx context.Context, node Node) (released bool, err error) {
 	defer h.answer(Restarted{}, errStopping)
 	h.node = node
 	h.standIn = sync.OnceFunc(node.StandIn)
 	h.o.Logger.Info("agent is restarting", "program", h.o.Process.path, "drain", h.drain.String())
 	node.Prepare(ctx)
-	_ = h.o.awaitCalm(ctx, h.o.StopTimeout) // Prepare can't be undone; requests that still wait follow the successor's orders
+	busy := h.o.awaitCalm(ctx) // a maintenance may have begun meanwhile
 	if ctx.Err() != nil {
+		return false, nil
+	}
+	if busy != nil {
+		node.Resume()
+		h.answer(Restarted{}, busy)
 		return false, nil
 	}
 	h.sockets, err = node.Sockets()

@@ -78,7 +78,7 @@ type Options struct {
 // Restarter takes the requests for a restart of this process.
 type Restarter struct {
 	o       Options
-	running sync.Mutex // held during Restart, and for good once a handover has begun
+	running sync.Mutex // held during Restart
 	checked chan *Handover
 	life    context.Context
 	end     context.CancelFunc
@@ -105,13 +105,15 @@ func (r *Restarter) Restart(ctx context.Context, drain time.Duration) (Restarted
 	if !r.running.TryLock() {
 		return Restarted{}, failure(Busy, "another restart is in progress")
 	}
+	defer r.running.Unlock()
 	h := &Handover{o: r.o, drain: drain, outcome: make(chan outcome, 1)}
 	if err := r.begin(ctx, h); err != nil {
-		r.running.Unlock()
-		r.o.Logger.Warn("restart was refused", "err", err)
-		return Restarted{}, err
+		h.answer(Restarted{}, err)
 	}
 	o := <-h.outcome
+	if o.err != nil {
+		r.o.Logger.Warn("the installed program has not taken over", "err", o.err)
+	}
 	return o.done, o.err
 }
 
@@ -140,11 +142,11 @@ func (r *Restarter) begin(ctx context.Context, h *Handover) error {
 	err := r.o.Process.check(ctx)
 	h.checkTook = time.Since(began)
 	if err == nil {
-		err = r.o.awaitCalm(ctx, busyTimeout)
+		err = r.o.awaitCalm(ctx)
 	}
 	if err == nil {
 		r.o.Process.Predecessor.Stop(ctx) // a successor knows only one old process
-		err = r.o.awaitCalm(ctx, busyTimeout)
+		err = r.o.awaitCalm(ctx)
 	}
 	if ctx.Err() != nil {
 		return errStopping // or else nobody waits for the error
@@ -160,9 +162,9 @@ func (r *Restarter) begin(ctx context.Context, h *Handover) error {
 	}
 }
 
-// awaitCalm returns an error if the node is busy during the whole time.
-func (o Options) awaitCalm(ctx context.Context, limit time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+// awaitCalm returns an error if the node is busy for all of busyTimeout.
+func (o Options) awaitCalm(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, busyTimeout)
 	defer cancel()
 	for why := o.Busy(); why != ""; why = o.Busy() {
 		if !sleep.For(ctx, busyPoll) {

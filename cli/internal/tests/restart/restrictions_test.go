@@ -136,6 +136,33 @@ func TestHeldRequestPreventsRestart(t *testing.T) {
 	n.restart()
 }
 
+// The request arrives during the notice. If a slow machine delays it beyond that, the new process holds it.
+func TestHoldThatBeginsDuringRestartLosesNothing(t *testing.T) {
+	t.Parallel()
+	b := newBackend(t, "127.0.0.1")
+	n := startAlone(t, "--grace", "5s", "--stop-timeout", "1s")
+	n.set("routes/shop", "path=/shop/{**rest},backends="+testutil.RefusingURL())
+	n.cli("maintenance", "on", "shop", "--hold", "2m")
+	restarted := n.background("restart")
+	testutil.Eventually(t, "the notice", func() bool { return strings.Contains(n.log(), "agent is restarting") })
+	held := make(chan string, 1)
+	c := n.plain()
+	go func() { held <- c.fetch("POST", "/shop/?1") }()
+	t.Log(testutil.Receive(t, "the end of the restart", restarted).said)
+	b.route(n, "shop")
+	n.cli("maintenance", "off", "shop")
+	testutil.Contains(t, testutil.Receive(t, "the response", held), "200 1")
+	for _, address := range []string{n.http, n.named} {
+		response, err := c.Get("http://" + address + "/file")
+		must(t, err)
+		response.Body.Close()
+		if response.Close {
+			t.Errorf("%s still closes its connections", address)
+		}
+	}
+	n.restart()
+}
+
 // The new process gets no result of its own, because its checks hang. The other destination has no result either.
 func TestUnhealthyDestinationStaysUnused(t *testing.T) {
 	t.Parallel()
