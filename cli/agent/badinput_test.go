@@ -63,7 +63,7 @@ var badInputs = []badInput{
 	setRoute(good+"pathRegex=/r", "pathRegex|path"),
 	setRoute(good+"pathPolicy.allow=anything", `pathPolicy.allow[0] "anything"|encodedSlash`),
 	setRoute(good+"clients=10.0.0.0/99", `clients[0] "10.0.0.0/99"`),
-	setRoute(good+"headers.name=X-A", "headers: expected a list"),
+	setRoute(good+"headers.name=X-A", "headers: the shorthand has no lists of fields"),
 	setRoute(`{"path":"/r","backends":["http://h:80"],"headers":[{"name":"Host","value":"a"}]}`, "headers[0].name|hosts"),
 	setRoute(`{"path":"/r","backends":["http://h:80"],"query":[{"name":"a","value":"b","present":true}]}`, "query[0]|present"),
 	setRoute(good+"rewrite.regex=(a),rewrite.to=$2", `rewrite.to "$2"`),
