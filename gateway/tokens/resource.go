@@ -11,7 +11,6 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/dpop"
 )
 
 // ResourcePath is the path of the metadata of protected resources. A resource's own path follows (RFC 9728 §3.1).
@@ -43,7 +42,7 @@ func NewResource(route *spec.Route, claims []spec.Claim, provider *spec.Provider
 		r.metadata.Methods = append(r.metadata.Methods, "query")
 	}
 	if provider.DPoP {
-		r.metadata.ProofAlgorithms, r.metadata.RequiresProof = dpop.Algorithms(), route.Auth.RequireProof
+		r.metadata.ProofAlgorithms, r.metadata.RequiresProof = spec.DefaultAlgorithms(), route.Auth.RequireProof
 	}
 	for i := range claims {
 		for _, scope := range acceptedValues(&claims[i]) {

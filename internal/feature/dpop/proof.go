@@ -34,9 +34,6 @@ func init() {
 	jwt.RegisterSigningMethod("Ed25519", func() jwt.SigningMethod { return jwt.SigningMethodEdDSA })
 }
 
-// Algorithms returns the names of the algorithms that proofs may use.
-func Algorithms() []string { return append(spec.DefaultAlgorithms(), "Ed25519") }
-
 // The nonce limits the age of a proof, so the client's clock doesn't matter (RFC 9449 §4.3, step 11).
 var parser = jwt.NewParser(jwt.WithValidMethods(spec.DefaultAlgorithms()), jwt.WithoutClaimsValidation())
 

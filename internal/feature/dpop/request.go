@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/spec"
 )
 
 // NonceHeader has the nonce for the client's next proof.
@@ -35,7 +36,7 @@ func Proven(x *exchange.Exchange) bool {
 	return r != nil && r.Caller != nil && r.Caller == x.Identity
 }
 
-var algorithms = `algs="` + strings.Join(Algorithms(), " ") + `"`
+var algorithms = `algs="` + strings.Join(spec.DefaultAlgorithms(), " ") + `"`
 
 // Challenge adapts the Bearer challenge in an error of the gateway to DPoP (RFC 9449 §7). It must follow all steps, which
 // add to the challenge, set the headers of CORS, and may allow caching.

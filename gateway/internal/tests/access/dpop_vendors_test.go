@@ -41,7 +41,7 @@ func TestDPoPChallengeBeginsWithError(t *testing.T) {
 	f, _, c, _ := startDPoP(t, `"respond":{},"auth":{"requireProof":true,"resourceMetadata":true}`)
 	for code, request := range map[string]string{"use_dpop_nonce": c.Headers(""), "invalid_dpop_proof": "Authorization: DPoP " + c.Token} {
 		challenge := f.Get("/x", request).Header.Get("WWW-Authenticate")
-		testutil.Contains(t, challenge, `DPoP error="`+code+`", resource_metadata="`, `, realm="r", error_description="`, ` Ed25519"`)
+		testutil.Contains(t, challenge, `DPoP error="`+code+`", resource_metadata="`, `, realm="r", error_description="`, ` EdDSA"`)
 	}
 }
 
