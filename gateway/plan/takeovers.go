@@ -238,17 +238,28 @@ func (c contender) takes(other *routing.Rule, counts func(*Route) bool) bool {
 // isWritersAlready reports whether a route of the writer has got all the contender's requests before a rival, and admits
 // at least as much.
 func (c contender) isWritersAlready(rival *routing.Rule) bool {
-	before := c.check.before
-	for key := range before.Verdicts.Under(RoutePrefix) {
-		if !c.check.Owns(key) {
+	return slices.ContainsFunc(c.check.writersRules(), func(own *routing.Rule) bool {
+		return own.Shields(c.rule, rival) && !c.plan.MoreOpen(c.route, own.Value.(*Route))
+	})
+}
+
+// writersRules returns the rules of the writer's routes before the write.
+func (c *writeCheck) writersRules() (rules []*routing.Rule) {
+	for key := range c.before.Verdicts.Under(RoutePrefix) {
+		if !c.Owns(key) {
 			continue
 		}
-		own := before.storedRoute(key)
-		if own != nil && routing.NewRule(own.ID, own.Spec, nil).Shields(c.rule, rival) && !c.plan.MoreOpen(c.route, own) {
-			return true
+		if own := c.before.storedRoute(key); own != nil {
+			rules = append(rules, routing.NewRule(own.ID, own.Spec, own))
 		}
 	}
-	return false
+	return rules
+}
+
+// publishes reports whether the route lets services get requests that a rival has reserved for other listeners.
+func (c contender) publishes(private *routing.Rule) bool {
+	// The first call only saves the search for the writer's routes.
+	return c.rule.Lifts(private, c.rivals) && c.rule.Lifts(private, slices.Concat(c.rivals, c.check.writersRules()))
 }
 
 // displaces reports whether the route may become the guard of an announced one in a rival's place, for the requests that fail
@@ -295,16 +306,15 @@ func (c contender) intruded(placed bool) *Route {
 		if hidesServices && route.Restricted && c.overruling.Opens(guard) {
 			return route
 		}
+		if c.publishes(guard) {
+			return route
+		}
 		selectsClients := len(route.Spec.Clients)+len(route.Spec.Listeners) > 0
 		getsOtherClients := selectsClients && rule.Path.Literals() >= guard.Path.Literals() // they get a later route
 		if getsOtherClients || c.displaces(guard) {
 			last := *guard
 			last.Order = lastOrder
-			// A route with listeners reserves its paths on the others, until a route there is as specific.
-			servesAlready := func(other *Route) bool {
-				return isOpen(other) && (len(route.Spec.Listeners) == 0 || other.Spec.Path.Template().Literals() >= guard.Path.Literals())
-			}
-			if c.takes(&last, servesAlready) {
+			if c.takes(&last, isOpen) {
 				return route
 			}
 		}

@@ -63,10 +63,52 @@ func (t *Trie) Reserved(r *Request) *Rule {
 			continue
 		}
 		if !slices.ContainsFunc(*all, func(d *candidate) bool {
-			return !d.rule.Announced && d.conditions.serves(r.Listener) && d.host.compare(c.host) <= 0 && d.rule.specificity() >= c.rule.specificity()
+			return d.lifts(c, r.Listener)
 		}) {
 			reserved = c.rule
 		}
 	}
 	return reserved
+}
+
+// lifts reports whether c ends a reservation on a listener, for the hosts and paths that both candidates match. Its order
+// and its other conditions don't matter.
+func (c *candidate) lifts(reserving *candidate, listener spec.ListenerName) bool {
+	isAsSpecific := c.host.compare(reserving.host) <= 0 && c.rule.specificity() >= reserving.rule.specificity()
+	return isAsSpecific && !c.rule.Announced && c.conditions.serves(listener)
+}
+
+// Lifts reports whether r may end a part of the reservation of private that none of the existing rules has ended. See
+// Trie.Reserved. Paths are compared as in Opens.
+func (r *Rule) Lifts(private *Rule, existing []*Rule) bool {
+	if !private.reserves() || !r.Outline().Overlaps(private.Outline()) {
+		return false
+	}
+	var covering []*candidate
+	for _, other := range existing {
+		if !other.Managed && (other.covers(r) || other.covers(private)) {
+			covering = append(covering, candidates(other)...)
+		}
+	}
+	reserving := candidates(private)
+	for _, c := range candidates(r) {
+		for _, d := range reserving {
+			if d.host.covers(c.host) && c.liftsAlone(d, covering) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// liftsAlone reports whether c ends a reservation on a listener on which none of the others ends it for the host of c.
+func (c *candidate) liftsAlone(reserving *candidate, others []*candidate) bool {
+	return slices.ContainsFunc(c.conditions.listeners(), func(listener spec.ListenerName) bool {
+		if reserving.conditions.serves(listener) || !c.lifts(reserving, listener) {
+			return false
+		}
+		return !slices.ContainsFunc(others, func(other *candidate) bool {
+			return other.host.covers(c.host) && other.lifts(reserving, listener)
+		})
+	})
 }

@@ -142,6 +142,7 @@ func requestsOf(g *generator, issuer *jwttest.Issuer) (all []request) {
 type outcome struct {
 	gateway.Explanation
 	backends string
+	problem  string         // of the route; a request that is refused for its tenant doesn't show it
 	counts   map[string]int // the remaining requests, by policy
 }
 
@@ -338,12 +339,19 @@ var remainingNote = regexp.MustCompile(`(\d+) more now; the limit (\S+)`)
 
 func (w *world) explainAll() (all []outcome) {
 	table := w.Gateway.Table()
+	problems := map[string]string{}
+	for _, route := range table.Routes() {
+		problems[route.ID] += route.Problem
+	}
 	for _, r := range w.requests {
 		q := gatewaytest.Question("GET http://" + r.host + r.path + "\nX-Role: admin\n" + cmp.Or(r.header, "Accept: */*"))
 		q.Client, q.Listener = netip.MustParseAddr("192.0.2.1"), r.listener
 		e, err := table.Explain(q)
 		gatewaytest.MustSucceed(w.T, err)
 		o := outcome{Explanation: e, counts: map[string]int{}}
+		if e.Code == "tenant_unknown" {
+			o.problem = problems[e.Route]
+		}
 		if o.cluster() != "" {
 			addresses := map[string]bool{}
 			for _, d := range e.Forward.Destinations {

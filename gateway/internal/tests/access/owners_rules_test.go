@@ -23,6 +23,7 @@ var (
 	exemptUnknownTenant       = ownersExemptions.Add("unknown tenant", "whichever route has the request, it is refused for its tenant first")
 	exemptProbeInScope        = ownersExemptions.Add("probe in scope", "a team may serve the gateway's own paths within its hosts and paths")
 	exemptUncoveredProbe      = ownersExemptions.Add("uncovered probe", "the old value had come before another owner's route with serveProbePaths")
+	exemptCoveredProbe        = ownersExemptions.Add("covered probe", "the written route may take the request from an open route with serveProbePaths, and leaves it to the gateway")
 	exemptPublicListener      = ownersExemptions.Add("public listener", "a wildcard route that only names http or https is open, and so reserves no host")
 	exemptWrittenKey          = ownersExemptions.Add("written key", "the written route or tenant had the request")
 	exemptDisabledTenant      = ownersExemptions.Add("disabled tenant", "the written tenant had refused the request")
@@ -45,7 +46,6 @@ var (
 	exemptHostWithoutTenant   = ownersExemptions.Add("host without tenant", "the request was refused because no tenant had the host")
 	exemptUnnamedHost         = ownersExemptions.Add("unnamed host", "a tenant may take a host that no other owner has named")
 	exemptNoRoute             = ownersExemptions.Add("no route", "nobody had the request, and the written key has it now")
-	exemptLiftedReservation   = ownersExemptions.Add("lifted reservation", "a route on the request's listener ends a private route's reservation, also for an announced route")
 	exemptClosedByGuard       = ownersExemptions.Add("closed by guard", "the same route still guards the request, and refuses it")
 	exemptDefaultRoute        = ownersExemptions.Add("default route", "a restricted route for all hosts and paths reserves none of them")
 	exemptEarlierOverlap      = ownersExemptions.Add("earlier overlap", "a route that already matched the request gets no new notice")
@@ -77,7 +77,7 @@ func (c change) violation(r request, before, after outcome) string {
 	if exemptInheritedRules.If(before.Route == after.Route && c.isCandidate(before) && (!c.isCandidate(after) || after.Code == "no_route")) {
 		return ""
 	}
-	if exemptBlockedAnnouncement.If(kindOf(c.key) == "routes" && strings.Contains(before.Detail, "would bypass the access rules of route "+strconv.Quote(plan.IDOf(c.key)))) {
+	if exemptBlockedAnnouncement.If(kindOf(c.key) == "routes" && strings.Contains(before.Detail+before.problem, "would bypass the access rules of route "+strconv.Quote(plan.IDOf(c.key)))) {
 		return ""
 	}
 	if exemptUnknownTenant.If(kindOf(c.key) == "routes" && before.Code == "tenant_unknown" && after.Code == before.Code) {
@@ -131,7 +131,8 @@ func (c change) owned(r request, before outcome) bool {
 	case "routes", "tenants":
 		return exemptOwnRoute.If(kindOf(c.key) == "routes" && slices.ContainsFunc(keys[:2], c.party.owns))
 	case "maintenance", "clusters":
-		if exemptOwnService.If(slices.ContainsFunc(keys, c.party.owns)) || exemptRouteWithTheSameId.If(before.Route == id && c.old != nil && !c.party.isTeam()) {
+		hasSameID := before.Route == id || before.RestrictedBy == id
+		if exemptOwnService.If(slices.ContainsFunc(keys, c.party.owns)) || exemptRouteWithTheSameId.If(hasSameID && c.old != nil && !c.party.isTeam()) {
 			return true
 		}
 	}
@@ -316,10 +317,6 @@ func (c change) takenFromRoute(before, after outcome) string {
 	if exemptNoRoute.If(wasUnrouted && c.decides(after)) || exemptClosedByGuard.If(isClosedByGuard) {
 		return ""
 	}
-	wasReserved := wasUnrouted && strings.Contains(before.Detail, "which is on other listeners")
-	if exemptLiftedReservation.If(wasReserved && after.Route == before.Route && c.isCandidate(after)) {
-		return ""
-	}
 	route, matched := c.routeOf(before)
 	isDefault := len(route.Hosts) == 0 && route.PathRegex == "" && route.Path.Template().Literals() == 0
 	wasRejected := before.Status == 401 || (before.Status == 403 && !strings.HasPrefix(before.Code, "tenant_") && route.Respond == nil)
@@ -336,7 +333,7 @@ func (c change) takenFromRoute(before, after outcome) string {
 		return "was for another owner's route within the team's hosts and paths"
 	case !c.party.isTeam() && len(c.notices) == 0 && !exemptEarlierOverlap.If(c.isCandidate(before)):
 		return "was taken without a notice"
-	case !c.decides(after):
+	case !c.decides(after) && !exemptCoveredProbe.If(route.ServeProbePaths && after.AnsweredBy == "health probe"):
 		return "has changed, although the written key doesn't have it"
 	}
 	exemptWiderRoute.If(c.party.isTeam())

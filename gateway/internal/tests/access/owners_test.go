@@ -285,6 +285,59 @@ func TestIntrusionsIntoAnnouncedAndGeneratedRoutes(t *testing.T) {
 	}
 }
 
+// Each written route comes after the catch-all, and so gets no request itself.
+func TestTokenLiftsNoReservation(t *testing.T) {
+	t.Parallel()
+	const host, path = `"hosts":["www.test"],"path":"/{**r}"`, `"path":"/own/{**r}"`
+	for name, c := range map[string]struct {
+		writer                   plan.Writer
+		private, public, written string
+		lifts                    bool
+	}{
+		"a private host":              {withBoth, host, "", `"hosts":["www.test"],"path":"/own/x"`, true},
+		"a private wildcard":          {withBoth, `"hosts":["*.test"],"path":"/{**r}"`, "", `"hosts":["www.test"],"path":"/own/x"`, true},
+		"a private regex":             {withPath, `"pathRegex":"/own/.*"`, "", `"path":"/own/x"`, true},
+		"a written regex":             {withPrefixes, path, "", `"pathRegex":"/own/.*"`, true},
+		"a failing condition":         {withPrefixes, path, "", `"pathRegex":"/own/.*","methods":["PUT"]`, true},
+		"public on another listener":  {withPrefixes, path, path + `,"listeners":["https"]`, `"path":"/own/x"`, true},
+		"public for a wider host":     {withPrefixes, host, `"hosts":["*.test"],` + path, `"hosts":["www.test"],"path":"/own/x"`, true},
+		"public already":              {withPrefixes, host, host, `"hosts":["www.test"],"path":"/own/x"`, false},
+		"a wider host":                {withPath, host, "", `"path":"/own/x"`, false},
+		"a wider path":                {withPrefixes, path, "", `"path":"/{**r}"`, false},
+		"another path":                {withPrefixes, path, "", `"pathRegex":"/other/.*"`, false},
+		"the default of its listener": {withPath, `"path":"/{**r}"`, "", `"path":"/own/x"`, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := gatewaytest.Start(t, `
+listeners: {internal: {address: "http://127.0.0.1:9001"}}
+routes:
+  all: {path: "/{**r}", respond: {}, order: 1}
+  private: {respond: {}, order: 2, listeners: [internal], `+c.private+`}`)
+			if c.public != "" {
+				f.Put("gateway/routes/public", `{"respond":{},"order":1,`+c.public+`}`)
+			}
+			value, want := `{"respond":{},"order":3,`+c.written+`}`, ""
+			if c.lifts {
+				want = "gateway/routes/p" // private or public
+			}
+			wantRefusal(f, c.writer, "routes/own", value, want)
+
+			// An administrator's write shows what the token's would have done.
+			gatewaytest.AnnounceTo(t, f).Announce("service/1", "/own/x", "http://127.0.0.1:1", "hosts", `["www.test"]`)
+			isServed := func() bool {
+				e, err := f.Gateway.Table().Explain(gatewaytest.Question("GET http://www.test/own/x"))
+				gatewaytest.MustSucceed(t, err)
+				return e.Code != "no_route"
+			}
+			before := isServed()
+			f.Put("gateway/routes/own", value)
+			if published := !before && isServed(); published != c.lifts {
+				t.Errorf("the route has published the service: %t, want %t", published, c.lifts)
+			}
+		})
+	}
+}
+
 func TestTenantClaimsNoHostOfAPrivateWildcard(t *testing.T) {
 	t.Parallel()
 	f := startOwners(t)
