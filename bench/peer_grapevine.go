@@ -68,10 +68,8 @@ func gatewaySettings(s setup) (object, error) {
 	cluster["destinations"] = object{"one": object{"address": fmt.Sprintf("%s://127.0.0.1:%d", scheme, s.upstream)}}
 	if s.announced {
 		delete(cluster, "destinations")
-		cluster["resilience"] = object{"circuitBreaker": "on"}
-		if s.peer == beforeName { // releases below feature level 6 don't know "on"
-			cluster["resilience"] = object{"circuitBreaker": object{}}
-		}
+		// This is the long form of "on", which releases below feature level 6 don't know.
+		cluster["resilience"] = object{"circuitBreaker": object{"failureThreshold": 0.5}}
 	}
 	if s.logged() {
 		config["logging"] = object{"access": object{"sample": 100}}
