@@ -117,10 +117,14 @@ check: lint test-tools allocs long fuzz ## what make test, test-slow and race le
 # These generated tests of access rules take long, and don't depend on a front, a platform or the order of goroutines.
 RUN_ONCE = -skip '^(TestOthersRequestsAreUnaffected|TestHiddenValuesStayHidden|TestEveryHarmfulChangeHasAWarning)$$'
 
+# The race detector leaves out the arithmetic of handshakes and passwords: see docs/design/layout.md#build-time.
+ARITHMETIC = crypto/ecdh $(addprefix crypto/internal/fips140/,bigmod edwards25519/... mlkem nistec/...) golang.org/x/crypto/blowfish
+RACE = -race $(foreach package,$(ARITHMETIC),-gcflags '$(package)=-dwarf=false -race=false -d=checkptr=0')
+
 race: programs ## make test with the race detector, which needs gcc; RACE_SKIP= lists packages to leave out
 	@command -v $${CC:-gcc} >/dev/null || { echo "the race detector needs a C compiler: apt-get install gcc, or dnf install gcc"; exit 1; }
-	CGO_ENABLED=1 $(GO) test -short -race -vet=off $(RUN_ONCE) -timeout 20m -p $(PACKAGES_AT_ONCE) $(call except,$(FAKE_TIME) $(RACE_SKIP),$(SLOWEST) ./...)
-	CGO_ENABLED=1 $(GO) test -short -race -vet=off $(RUN_ONCE) -timeout 20m -cpu 1 -p $(PACKAGES_AT_ONCE) $(FAKE_TIME)
+	CGO_ENABLED=1 $(GO) test -short $(RACE) -vet=off $(RUN_ONCE) -timeout 20m -p $(PACKAGES_AT_ONCE) $(call except,$(FAKE_TIME) $(RACE_SKIP),$(SLOWEST) ./...)
+	CGO_ENABLED=1 $(GO) test -short $(RACE) -vet=off $(RUN_ONCE) -timeout 20m -cpu 1 -p $(PACKAGES_AT_ONCE) $(FAKE_TIME)
 
 # These packages spend long in fake time. The race detector runs only their short form, on one processor: in
 # Go 1.26, it can crash if two threads fire timers of one synctest bubble at the same time.
@@ -148,7 +152,7 @@ long-owners:
 	$(RUN_LONG) -cpu 1 -run $(OWNERS_MODEL) ./gateway/internal/tests/access
 
 long-race:
-	CGO_ENABLED=1 $(RUN_LONG) -race -skip $(OWNERS_MODEL) $(filter-out $(SIMULATIONS) $(COMMANDS),$(HAS_LONG))
+	CGO_ENABLED=1 $(RUN_LONG) $(RACE) -skip $(OWNERS_MODEL) $(filter-out $(SIMULATIONS) $(COMMANDS),$(HAS_LONG))
 
 # The long forms of the last two also run in fake time, and are many times slower with the race detector.
 SIMULATIONS = $(FAKE_TIME) ./gateway/rate ./internal/feature/bootstrap
@@ -186,7 +190,7 @@ REQUEST_PATH = ./gateway/internal/tests/backends ./gateway/internal/tests/protoc
 
 # precompile only fills the build cache for make race and make portable.
 precompile:
-	CGO_ENABLED=1 $(GO) list -p 1 -export -test -race $(call except,$(RACE_SKIP),./...) >/dev/null
+	CGO_ENABLED=1 $(GO) list -p 1 -export -test $(RACE) $(call except,$(RACE_SKIP),./...) >/dev/null
 	$(GO) list -p 1 -export -test -tags portable $(REQUEST_PATH) ./agent/agenttest >/dev/null
 
 GENERATED = grep -rlE 'rapid\.Check|"GRAPEVINE_SEED"' --include='*_test.go' .
