@@ -69,8 +69,8 @@ type machine = gobreaker.CircuitBreaker[struct{}]
 type Breaker struct {
 	policy    Policy
 	tell      func(Change)
-	review    Review    // may be nil
-	createdAt time.Time // calls are timed relative to this: time.Since costs half as much as time.Now
+	review    Review // may be nil
+	createdAt time.Time
 	machine   atomic.Pointer[machine]
 	// until is when an open breaker becomes half-open, as Unix time in nanoseconds.
 	until atomic.Int64
@@ -147,9 +147,6 @@ type Call struct {
 	b     *Breaker
 	do    func() Outcome
 	bound func() (struct{}, error)
-	// late is set if do took so long that outcome must be counted by a second call.
-	late    bool
-	outcome Outcome
 }
 
 // NewCall returns a Call of do.
@@ -160,18 +157,8 @@ func NewCall(do func() Outcome) *Call {
 }
 
 func (c *Call) run() (struct{}, error) {
-	if c.late {
-		return struct{}{}, c.outcome.err()
-	}
 	c.b.reportChanges() // this call may have made the breaker half-open
-	phase, began := c.b.phase.Load(), time.Since(c.b.createdAt)
-	outcome := c.do()
-	c.late = outcome != Void && isClosed(phase) && time.Since(c.b.createdAt)-began >= c.b.policy.bucket() && phase == c.b.phase.Load()
-	if c.late {
-		c.outcome = outcome
-		return struct{}{}, errVoid
-	}
-	return struct{}{}, outcome.err()
+	return struct{}{}, c.do().err()
 }
 
 func isClosed(phase uint64) bool { return phase%2 == 0 }
@@ -179,19 +166,30 @@ func isClosed(phase uint64) bool { return phase%2 == 0 }
 // Do calls c and returns true, or returns false at once if the breaker rejects calls. A Call must not be used by
 // two calls of Do at the same time. A panic of its function counts as a failure.
 //
-// The outcome counts from the time when the call ends. gobreaker would count it from the time when the call
-// began, and drop it if that is before the window, so calls to a backend that hangs for longer than the window
-// would never count. Therefore a late outcome is counted by a second call to gobreaker, which returns at once.
-// The outcome of a call that began before the breaker's last state change is ignored.
+// The outcome counts from the time when the call ends. The outcome of a call that began before the breaker's last
+// state change is ignored.
 func (b *Breaker) Do(c *Call) (passed bool) {
-	c.b, c.late = b, false
-	m := b.machine.Load()
-	_, err := m.Execute(c.bound)
-	if c.late {
-		_, _ = m.Execute(c.bound) // gobreaker rejects it if the breaker has opened in the meantime
+	phase, m := b.phase.Load(), b.machine.Load()
+	if isClosed(phase) {
+		outcome := Failure
+		defer func() { b.count(m, phase, outcome) }()
+		outcome = c.do()
+		return true
 	}
+	c.b = b
+	_, err := m.Execute(c.bound)
 	b.reportChanges()
 	return err != gobreaker.ErrOpenState && err != gobreaker.ErrTooManyRequests
+}
+
+// count records the outcome of a call that began while the breaker was closed. If the call ran inside gobreaker, it
+// would count from the time when it began, so calls to a backend that hangs for longer than the window would never count.
+func (b *Breaker) count(m *machine, phase uint64, outcome Outcome) {
+	if outcome == Void || b.phase.Load() != phase {
+		return
+	}
+	_, _ = m.Execute(func() (struct{}, error) { return struct{}{}, outcome.err() }) // rejected if the breaker has just opened
+	b.reportChanges()
 }
 
 // Fail counts a failure that was detected after its call had ended successfully. It is only counted while the
