@@ -91,6 +91,28 @@ func TestLine(t *testing.T) {
 	}
 }
 
+// Connections use one Exchange for several requests, and a step may ask for the time before the end.
+func TestLineHasTheTimeOfTheEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var x exchange.Exchange
+		for _, took := range []time.Duration{20 * time.Millisecond, 6 * time.Millisecond, time.Hour} {
+			x.Reset(t.Context())
+			x.Started = time.Now()
+			time.Sleep(took / 2)
+			if got := x.Elapsed(); got != took/2 {
+				t.Errorf("%v have elapsed, want %v", got, took/2)
+			}
+			time.Sleep(took / 2)
+			x.Finish(nil)
+			doc := line(t, `{"access":{}}`, &x, nil)
+			now := time.Now().Format("2006-01-02T15:04:05.000Z07:00")
+			if doc["time"] != now || doc["durationMs"] != float64(took.Milliseconds()) {
+				t.Errorf("at %s, after %v, the line has %v and %v ms", now, took, doc["time"], doc["durationMs"])
+			}
+		}
+	})
+}
+
 func TestHostileText(t *testing.T) {
 	x := answered()
 	x.Asked = []byte("/a\"\\\n\x00\xff\u2028")

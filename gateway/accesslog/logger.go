@@ -90,7 +90,7 @@ func (l *Logger) Log(p *Policy, x *exchange.Exchange, err error) {
 	if !p.wants(x, err) {
 		return
 	}
-	now := time.Now()
+	now := endOf(x)
 	f := formatters.Get().(*formatter)
 	f.entry = entry{x, err, now, headers}
 	if p.combined {
@@ -101,6 +101,15 @@ func (l *Logger) Log(p *Policy, x *exchange.Exchange, err error) {
 	f.entry = entry{}
 	_, _ = l.lines.Write(f.line) // never fails
 	formatters.Put(f)
+}
+
+// endOf returns the current time. For a short exchange, it uses the reading of the clock that the metrics need too. During a long
+// one, somebody may have set the clock.
+func endOf(x *exchange.Exchange) time.Time {
+	if elapsed := x.Elapsed(); elapsed < time.Second {
+		return x.Started.Add(elapsed)
+	}
+	return time.Now()
 }
 
 // clock caches the formatted time of the current second.

@@ -133,6 +133,7 @@ type Exchange struct {
 	slots    []slotValue
 	memory   *Memory // nil without Use
 	finished bool
+	elapsed  time.Duration // 0 until a hook of Finish has called Elapsed
 
 	subscription *Subscription // nil for a request
 }

@@ -61,5 +61,16 @@ func (x *Exchange) Latency() time.Duration {
 	if x.subscription != nil {
 		return x.subscription.head
 	}
-	return time.Since(x.Started)
+	return x.Elapsed()
+}
+
+// Elapsed returns the time from Started until now. The hooks of Finish all get the same result.
+func (x *Exchange) Elapsed() time.Duration {
+	if !x.finished {
+		return time.Since(x.Started)
+	}
+	if x.elapsed == 0 {
+		x.elapsed = time.Since(x.Started)
+	}
+	return x.elapsed
 }

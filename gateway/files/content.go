@@ -71,7 +71,7 @@ var oldest = time.Date(1990, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func (c *content) version(x *exchange.Exchange) version {
 	modified := c.file.info.ModTime()
-	v := version{modified: modified.Truncate(time.Second)}
+	v := version{modified: time.Unix(modified.Unix(), 0)}
 	if modified.Before(oldest) || v.modified.After(x.Started) { // Last-Modified must not be in the future (RFC 9110 §8.8.2.1)
 		v.modified = time.Time{}
 	}
@@ -109,7 +109,9 @@ func (c *content) addEncoding(r *exchange.Response) {
 // respond responds with the file, unless the conditions and ranges of the request require another response, such as
 // 304.
 func (f *Files) respond(x *exchange.Exchange, c content) {
-	note(x, "file "+c.name)
+	if x.DryRun != nil { // the text would otherwise be allocated for each request
+		x.DryRun.Note("file " + c.name)
+	}
 	v := c.version(x)
 	conditions := x.Request.Fields
 	if x.Request.Method != http.MethodGet && x.Request.Method != http.MethodHead { // they were for the backend, see Named
