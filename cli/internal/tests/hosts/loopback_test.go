@@ -41,7 +41,10 @@ func TestLoopbackAddressIsUsedOnlyOnItsHost(t *testing.T) {
 		testutil.Contains(t, announcer.log.String(), "--port", "--tunnel")
 		for _, n := range []*node{a, b} {
 			testutil.Contains(t, n.cli("instances", "list"), "2 of 4 gateways", "--port", "--tunnel")
-			testutil.Contains(t, n.cli("doctor"), "2 of 4 gateways", "--port", "--tunnel")
+			doctor := n.command("doctor")
+			findings, _ := n.Command(doctor[0], doctor[1:]...).Output() // the exit code also depends on the machine's free disk space
+			words := strings.Join(strings.Fields(string(findings)), " ")
+			testutil.Contains(t, words, "advice service stock0: 2 of 4 gateways", "--port", "--tunnel")
 		}
 
 		a.PowerOff()
