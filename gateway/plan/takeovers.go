@@ -67,6 +67,9 @@ func (c *writeCheck) routeProblem(key string) string {
 	if guard := now.intruded(keepsAccess(r, old)); guard != nil {
 		return fmt.Sprintf("would take requests from %s, which restricts access; %s", guard.Key, remedy)
 	}
+	if private := now.published(); private != nil {
+		return fmt.Sprintf("would publish services on hosts and paths that %s reserves for other listeners; choose other paths or hosts", private.Key)
+	}
 	if !c.IsTeam() {
 		return ""
 	}
@@ -256,10 +259,19 @@ func (c *writeCheck) writersRules() (rules []*routing.Rule) {
 	return rules
 }
 
-// publishes reports whether the route lets services get requests that a rival has reserved for other listeners.
-func (c contender) publishes(private *routing.Rule) bool {
-	// The first call only saves the search for the writer's routes.
-	return c.rule.Lifts(private, c.rivals) && c.rule.Lifts(private, slices.Concat(c.rivals, c.check.writersRules()))
+// published returns a rival whose requests the route lets services get, although they are reserved for other listeners, or nil.
+func (c contender) published() *Route {
+	served := slices.DeleteFunc(slices.Clone(c.rivals), func(rule *routing.Rule) bool {
+		route := rule.Value.(*Route)
+		return c.plan.Verdicts.Get(route.Key).Replaced == route
+	})
+	for _, private := range c.rivals {
+		// The first call only saves the search for the writer's routes.
+		if c.rule.Lifts(private, served) && c.rule.Lifts(private, slices.Concat(served, c.check.writersRules())) {
+			return private.Value.(*Route)
+		}
+	}
+	return nil
 }
 
 // displaces reports whether the route may become the guard of an announced one in a rival's place, for the requests that fail
@@ -306,15 +318,16 @@ func (c contender) intruded(placed bool) *Route {
 		if hidesServices && route.Restricted && c.overruling.Opens(guard) {
 			return route
 		}
-		if c.publishes(guard) {
-			return route
-		}
 		selectsClients := len(route.Spec.Clients)+len(route.Spec.Listeners) > 0
 		getsOtherClients := selectsClients && rule.Path.Literals() >= guard.Path.Literals() // they get a later route
 		if getsOtherClients || c.displaces(guard) {
 			last := *guard
 			last.Order = lastOrder
-			if c.takes(&last, isOpen) {
+			// A route with listeners reserves its paths on the others, until a route there is as specific.
+			servesAlready := func(other *Route) bool {
+				return isOpen(other) && (len(route.Spec.Listeners) == 0 || other.Spec.Path.Template().Literals() >= guard.Path.Literals())
+			}
+			if c.takes(&last, servesAlready) {
 				return route
 			}
 		}

@@ -46,7 +46,7 @@ func (r *Rule) reserves() bool {
 }
 
 // Reserved returns the rule of another listener that reserves the host and path of r, or nil. A configured rule on the
-// request's own listener lifts that if it is as specific.
+// request's own listener lifts that while it is active, if it is as specific.
 func (t *Trie) Reserved(r *Request) *Rule {
 	all := candidateLists.Get().(*[]*candidate)
 	defer func() {
@@ -63,7 +63,8 @@ func (t *Trie) Reserved(r *Request) *Rule {
 			continue
 		}
 		if !slices.ContainsFunc(*all, func(d *candidate) bool {
-			return d.lifts(c, r.Listener)
+			schedule := d.rule.Schedule()
+			return d.lifts(c, r.Listener) && (schedule == nil || schedule.Active(r.Now()))
 		}) {
 			reserved = c.rule
 		}
@@ -71,22 +72,23 @@ func (t *Trie) Reserved(r *Request) *Rule {
 	return reserved
 }
 
-// lifts reports whether c ends a reservation on a listener, for the hosts and paths that both candidates match. Its order
-// and its other conditions don't matter.
+// lifts reports whether c, while it is active, ends a reservation on a listener, for the hosts and paths that both candidates
+// match. Its order and its other conditions don't matter.
 func (c *candidate) lifts(reserving *candidate, listener spec.ListenerName) bool {
 	isAsSpecific := c.host.compare(reserving.host) <= 0 && c.rule.specificity() >= reserving.rule.specificity()
 	return isAsSpecific && !c.rule.Announced && c.conditions.serves(listener)
 }
 
 // Lifts reports whether r may end a part of the reservation of private that none of the existing rules has ended. See
-// Trie.Reserved. Paths are compared as in Opens.
+// Trie.Reserved.
 func (r *Rule) Lifts(private *Rule, existing []*Rule) bool {
-	if !private.reserves() || !r.Outline().Overlaps(private.Outline()) {
+	if !private.reserves() || !r.sharesPath(private) {
 		return false
 	}
 	var covering []*candidate
 	for _, other := range existing {
-		if !other.Managed && (other.covers(r) || other.covers(private)) {
+		lasts := !other.Managed && r.Schedule().within(other.Schedule())
+		if lasts && (other.covers(r) || other.covers(private)) {
 			covering = append(covering, candidates(other)...)
 		}
 	}

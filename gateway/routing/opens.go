@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/pathregex"
 )
 
 // Opens reports whether r may get requests that guard would get without it, because r is tried first. Conditions are
@@ -59,6 +60,33 @@ func (r *Rule) Outline() spec.Template {
 	}
 	t.Segments = append(t.Segments, spec.Segment{Kind: spec.CatchAll})
 	return t
+}
+
+// sharesPath reports whether some path may match both rules. For regular expressions, it is more exact than their outlines.
+func (r *Rule) sharesPath(other *Rule) bool {
+	if !r.Outline().Overlaps(other.Outline()) {
+		return false
+	}
+	return (r.Regex == nil && other.Regex == nil) || pathregex.Overlap(r.expression(), other.expression())
+}
+
+// expression returns a regular expression that matches at least the paths of the rule.
+func (r *Rule) expression() string {
+	if r.Regex != nil {
+		return r.Regex.String()
+	}
+	text := "(?i)"
+	for _, segment := range r.Path.Segments {
+		switch segment.Kind {
+		case spec.Parameter:
+			text += "/[^/]+"
+		case spec.CatchAll:
+			text += "(/.*)?"
+		default:
+			text += "/" + regexp.QuoteMeta(segment.Text)
+		}
+	}
+	return text + "/?"
 }
 
 // literalPrefix returns the text with which every match begins, if case is ignored. Regexp.LiteralPrefix doesn't look

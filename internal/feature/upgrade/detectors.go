@@ -229,3 +229,25 @@ func loopbackAmongHosts(v Values) (keys []string) {
 	slices.Sort(keys)
 	return keys
 }
+
+// scheduledBesidePrivate compares only paths, and assumes that a regular expression matches all of them.
+func scheduledBesidePrivate(v Values) []string {
+	type route struct {
+		Path, ActiveFrom, ActiveUntil, ManagedBy string
+		Listeners                                []string
+	}
+	template := func(r route) spec.Template {
+		t, _ := spec.ParseTemplate(cmp.Or(r.Path, "/{**rest}"))
+		return t
+	}
+	var private []route
+	for _, key := range matching(v, routes, func(r route) bool { return len(r.Listeners) > 0 && r.ManagedBy == "" }) {
+		private = append(private, decode[route](v, key))
+	}
+	return matching(v, routes, func(r route) bool {
+		isScheduled := r.ActiveFrom != "" || r.ActiveUntil != ""
+		return isScheduled && slices.ContainsFunc(private, func(other route) bool {
+			return !slices.Equal(r.Listeners, other.Listeners) && template(r).Overlaps(template(other))
+		})
+	})
+}

@@ -3,6 +3,13 @@ package upgrade
 // Releases is the source of the tables on the upgrade page, which go generate writes. A row is only for a change on
 // which an operator may have to act, and the most dangerous comes first. 1518b88f has only the rows that admit more.
 var Releases = []Release{
+	{Commit: "c6fdca9b", Level: 6, Rows: []Row{
+		{
+			IfYou: "have a route with `activeFrom` or `activeUntil` for the host and path of a route on other `listeners`",
+			Then:  "services that announce this path now get no requests outside that period. To keep them public, remove the schedule",
+			keys:  scheduledBesidePrivate,
+		},
+	}},
 	{Commit: "0410ce16", Level: 5, Rows: []Row{
 		{
 			IfYou: "announce a loopback address in a cluster of several hosts",

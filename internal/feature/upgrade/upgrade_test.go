@@ -28,6 +28,7 @@ func TestDetectors(t *testing.T) {
 		download = `routes/x={"sendFile":{}} `
 		global   = `config/edge={"globalConcurrencyLimit":9} `
 		rate     = `routes/x={"limits":{"rate":"p"}} `
+		launch   = `routes/x={"path":"/a/b","activeFrom":"2030-01-01T00:00:00Z"} `
 		login    = `config/auth={"providers":{"a":{"login":{"claims":["org"]}}}} `
 	)
 	for keys, want := range map[string]string{
@@ -48,6 +49,11 @@ func TestDetectors(t *testing.T) {
 		login + `config/tenancy={}`:                                                  "new sessions",
 		login + `config/tenancy={"claim":"org"}`:                                     "",
 		login:                                                                        "",
+
+		launch + `routes/y={"path":"/a/{**r}","listeners":["internal"]}`:   "remove the schedule",
+		launch + `routes/y={"pathRegex":"/a/.*","listeners":["internal"]}`: "remove the schedule",
+		launch + `routes/y={"path":"/b/{**r}","listeners":["internal"]}`:   "",
+		launch + `routes/y={"path":"/a/{**r}"}`:                            "",
 	} {
 		values := upgrade.Values{}
 		for pair := range strings.FieldsSeq(keys) {

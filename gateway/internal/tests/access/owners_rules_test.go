@@ -38,7 +38,7 @@ var (
 	exemptEarlierPolicy       = ownersExemptions.Add("earlier policy", "the key already had the policy before the write")
 	exemptQuarantinedTenant   = ownersExemptions.Add("quarantined tenant", "an invalid tenant has blocked all requests that could be its own")
 	exemptUnclaimedName       = ownersExemptions.Add("unclaimed name", "the caller's claim has a name that nobody had")
-	exemptNameBeforeWildcard  = ownersExemptions.Add("name before wildcard", "a tenant's own subdomain comes before another tenant's wildcard")
+	exemptNameBeforeWildcard  = ownersExemptions.Add("name before wildcard", "a tenant's own subdomain, or a host that its token names, comes before another tenant's wildcard")
 	exemptTenantOnOwnRoute    = ownersExemptions.Add("tenant on own route", "the party also owns the route")
 	exemptWildcardForTenants  = ownersExemptions.Add("wildcard for tenants", "a route that requires a tenant leaves its hosts to tenants")
 	exemptOwnSubdomain        = ownersExemptions.Add("own subdomain", "a tenant has the subdomain with its name")
@@ -74,7 +74,9 @@ func (c change) violation(r request, before, after outcome) string {
 	if isSame {
 		return c.lostCounts(before, after)
 	}
-	if exemptInheritedRules.If(before.Route == after.Route && c.isCandidate(before) && (!c.isCandidate(after) || after.Code == "no_route")) {
+	isNewlyGuarded := before.RestrictedBy == "" && after.RestrictedBy != "" && plan.RoutePrefix+after.RestrictedBy != c.key
+	hasYielded := !c.isCandidate(after) || after.Code == "no_route" || isNewlyGuarded
+	if exemptInheritedRules.If(before.Route == after.Route && c.isCandidate(before) && hasYielded) {
 		return ""
 	}
 	if exemptBlockedAnnouncement.If(kindOf(c.key) == "routes" && strings.Contains(before.Detail+before.problem, "would bypass the access rules of route "+strconv.Quote(plan.IDOf(c.key)))) {
@@ -262,12 +264,13 @@ func (c change) takenByTenant(r request, before outcome) string {
 	route, matched := c.routeOf(before)
 	isForTenants := route.RequireTenant != nil && *route.RequireTenant
 	byName := strings.HasSuffix(r.host, ".t.test") && c.party.owns(plan.TenantPrefix+strings.TrimSuffix(r.host, ".t.test"))
+	isAssigned := byName || (len(c.party.hosts) > 0 && c.hasHost(r.host))
 	switch {
 	case exemptQuarantinedTenant.If(before.Code == "tenant_quarantined"):
 		return ""
 	case exemptUnclaimedName.If(before.Code == "tenant_unknown" && before.Status == 403):
 		return ""
-	case before.Tenant != "" && !c.party.owns(plan.TenantPrefix+before.Tenant) && !exemptNameBeforeWildcard.If(byName && c.onlyByWildcard(before.Tenant, r.host)):
+	case before.Tenant != "" && !c.party.owns(plan.TenantPrefix+before.Tenant) && !exemptNameBeforeWildcard.If(isAssigned && c.onlyByWildcard(before.Tenant, r.host)):
 		return "was another tenant's"
 	case exemptTenantOnOwnRoute.If(c.party.owns(plan.RoutePrefix + matched.ID)):
 		return ""

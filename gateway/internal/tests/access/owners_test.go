@@ -301,6 +301,12 @@ func TestTokenLiftsNoReservation(t *testing.T) {
 		"a failing condition":         {withPrefixes, path, "", `"pathRegex":"/own/.*","methods":["PUT"]`, true},
 		"public on another listener":  {withPrefixes, path, path + `,"listeners":["https"]`, `"path":"/own/x"`, true},
 		"public for a wider host":     {withPrefixes, host, `"hosts":["*.test"],` + path, `"hosts":["www.test"],"path":"/own/x"`, true},
+		"public only in the past":     {withPrefixes, host, host + `,"activeUntil":"2001-01-01T00:00:00Z"`, `"hosts":["www.test"],"path":"/own/x"`, true},
+		"public only in the future":   {withPrefixes, host, host + `,"activeFrom":"2999-01-01T00:00:00Z"`, `"hosts":["www.test"],"path":"/own/x"`, true},
+		"one of the alternatives":     {withPrefixes, `"path":"/own/{id}"`, "", `"pathRegex":"/(shop|own)/.*"`, true},
+		"other alternatives":          {withPrefixes, path, "", `"pathRegex":"/(shop|cart)/.*"`, false},
+		"other private alternatives":  {withPath, `"pathRegex":"/(admin|debug)/.*"`, "", path, false},
+		"another ending":              {withPrefixes, `"path":"/own"`, "", `"pathRegex":".*[.]png"`, false},
 		"public already":              {withPrefixes, host, host, `"hosts":["www.test"],"path":"/own/x"`, false},
 		"a wider host":                {withPath, host, "", `"path":"/own/x"`, false},
 		"a wider path":                {withPrefixes, path, "", `"path":"/{**r}"`, false},
@@ -336,6 +342,23 @@ routes:
 			}
 		})
 	}
+}
+
+func TestRoutesThatLeaveAReservationInPlace(t *testing.T) {
+	t.Parallel()
+	f := gatewaytest.Start(t, `
+listeners: {internal: {address: "http://127.0.0.1:9001"}}
+routes:
+  all: {path: "/{**r}", respond: {}}
+  moved: {hosts: ["*.test"], path: "/{**r}", respond: {}}
+  private: {hosts: ["*.test"], path: "/{**r}", order: 1, respond: {}, listeners: [internal]}
+  admin: {hosts: [www.example], path: "/admin/{**r}", order: 1, respond: {}, listeners: [internal]}`)
+	wantRefusal(f, withPrefixes, "routes/own", `{"path":"/admin/x","respond":{}}`, "would take requests from gateway/routes/admin")
+
+	const late = `{"hosts":["www.test"],"path":"/x","order":2,"respond":{}}`
+	wantRefusal(f, withPrefixes, "routes/own", late, "")
+	gatewaytest.AnnounceTo(t, f).Announce("moved/1", "/elsewhere", "http://127.0.0.1:1", "hosts", `["other.example"]`)
+	wantRefusal(f, withPrefixes, "routes/own", late, "gateway/routes/private reserves for other listeners")
 }
 
 func TestTenantClaimsNoHostOfAPrivateWildcard(t *testing.T) {
