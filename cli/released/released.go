@@ -46,6 +46,9 @@ const sixthCommit = "0410ce16"
 // seventhCommit is the commit of the seventh release, which has feature level 6.
 const seventhCommit = "c6fdca9b"
 
+// eighthCommit is the commit of the eighth release, which has feature level 7.
+const eighthCommit = "71d475a0"
+
 // decode is the source of a program that is built inside the source tree of the release.
 //
 //go:embed testdata/decode/main.go
@@ -77,7 +80,7 @@ func (r Release) Decode(t testing.TB) string { return program(t, r.Commit, "deco
 
 // All returns the releases, the oldest first.
 func All() []Release {
-	return []Release{{Commit, 0}, {SecondCommit, 1}, {thirdCommit, 2}, {fourthCommit, 3}, {fifthCommit, 4}, {sixthCommit, 5}, {seventhCommit, 6}}
+	return []Release{{Commit, 0}, {SecondCommit, 1}, {thirdCommit, 2}, {fourthCommit, 3}, {fifthCommit, 4}, {sixthCommit, 5}, {seventhCommit, 6}, {eighthCommit, 7}}
 }
 
 // Each runs test for each release, as parallel subtests.
