@@ -169,10 +169,7 @@ func (t *Table) matchAs(o matchOptions, req *exchange.Request, path requestPath,
 		t.gateway.metrics.countLost(&q.Request, o.takenBy, o.lost)
 		return match{}, nil
 	}
-	result := t.trie.Match(&q.Request)
-	if t.selection.OpenAPI != nil {
-		result = t.selection.PreferOpenAPI(&q.Request, result)
-	}
+	result := t.selection.Match(&q.Request)
 	taken, err := t.routeFor(&q.Request, result)
 	if err != nil {
 		return match{}, err

@@ -135,7 +135,7 @@ func SameField(name []byte, to string) bool {
 
 func separates(c byte) bool { return c == '-' || c == '_' }
 
-// lowerCase contains the results of ascii.Lower. Calls of that would keep the callers of EqualName from being inlined.
+// lowerCase contains the results of lower. A lookup needs no branch, and less code where it is inlined.
 var lowerCase = func() (table [256]byte) {
 	for c := range table {
 		table[c] = ascii.Lower(byte(c))

@@ -2,18 +2,12 @@
 package ascii
 
 // Lower returns the lower case of an ASCII letter, and any other byte unchanged.
-func Lower(c byte) byte { return lowerCase[c] }
-
-// lowerCase avoids a branch, which processors predict badly in names of mixed case.
-var lowerCase = func() (table [256]byte) {
-	for c := range table {
-		table[c] = byte(c)
+func Lower(c byte) byte {
+	if 'A' <= c && c <= 'Z' {
+		return c | 0x20
 	}
-	for c := 'A'; c <= 'Z'; c++ {
-		table[c] |= 0x20
-	}
-	return table
-}()
+	return c
+}
 
 // Unhex returns the value of a hexadecimal digit, or -1.
 func Unhex(c byte) int {

@@ -61,12 +61,12 @@ func (t *Table) Match(q *routing.Request) routing.Match {
 	if t.OpenAPI == nil {
 		return t.Served.Match(q)
 	}
-	return t.PreferOpenAPI(q, t.Served.Match(q))
+	return t.preferOpenAPI(q, t.Served.Match(q))
 }
 
-// PreferOpenAPI returns the built-in route if q asks for the merged document, and otherwise found. A route that names
-// the path has precedence. A catch-all has not, since it would hide the document on most gateways. t.OpenAPI must not be nil.
-func (t *Table) PreferOpenAPI(q *routing.Request, found routing.Match) routing.Match {
+// preferOpenAPI returns the built-in route if q asks for the merged document, and otherwise found. A route that names
+// the path has precedence. A catch-all has not, since it would hide the document on most gateways.
+func (t *Table) preferOpenAPI(q *routing.Request, found routing.Match) routing.Match {
 	isForDocument := string(q.Path) == OpenAPIJSON || string(q.Path) == OpenAPIYAML
 	if !isForDocument || (found.Rule != nil && namesPaths(found.Rule)) {
 		return found
@@ -81,7 +81,7 @@ func (t *Table) preferRestrictedOpenAPI(q *routing.Request, found routing.Match)
 	if t.OpenAPI == nil || !t.Plan.Settings.OpenAPIRoute.Restricted {
 		return found
 	}
-	return t.PreferOpenAPI(q, found)
+	return t.preferOpenAPI(q, found)
 }
 
 func namesPaths(rule *routing.Rule) bool { return rule.Regex != nil || rule.Path.Literals() > 0 }
