@@ -18,11 +18,11 @@ import (
 const (
 	// Limit is the number of operations that may be in progress for a directory.
 	Limit = 64
-	// hangingLimit replaces Limit while a directory hangs. It is above 1, so that one stuck file doesn't close its directory.
-	hangingLimit = 4
 	// totalLimit is the number of operations of the process from which each directory gets only one.
 	totalLimit = 2048
-	pollEvery  = 100 * time.Millisecond
+	// refuseAfter is the time without progress after which waiting operations fail. File servers often recover from shorter stalls.
+	refuseAfter = 30 * time.Second
+	pollEvery   = 100 * time.Millisecond
 )
 
 // ErrHangs means that the operations in progress are stuck.
@@ -65,9 +65,11 @@ func For(path string) *Gate {
 
 func now() int64 { return int64(time.Since(epoch)) }
 
-// hangs reports whether operations are in progress, and none has ended for a while.
-func (g *Gate) hangs() bool {
-	return g.running.Load() > 0 && now()-g.progress.Load() > int64(diskwatch.HangAfter)
+func (g *Gate) hangs() bool { return g.stalledFor(diskwatch.HangAfter) }
+
+// stalledFor reports whether operations are in progress, and none has ended for longer than d.
+func (g *Gate) stalledFor(d time.Duration) bool {
+	return g.running.Load() > 0 && now()-g.progress.Load() > int64(d)
 }
 
 func (g *Gate) tryEnter() bool {
@@ -78,8 +80,6 @@ func (g *Gate) tryEnter() bool {
 			g.progress.Store(now())
 		case n >= Limit || total.Load() >= totalLimit:
 			return false
-		case n >= hangingLimit && g.hangs():
-			return false
 		}
 		if g.running.CompareAndSwap(n, n+1) {
 			total.Add(1)
@@ -89,7 +89,7 @@ func (g *Gate) tryEnter() bool {
 }
 
 // Enter begins an operation, which Leave ends. It waits while the directory is busy, and only then calls ctx.Done. The error
-// is ErrHangs or that of ctx.
+// is that of ctx, or ErrHangs after 30 seconds without progress.
 func (g *Gate) Enter(ctx context.Context) error {
 	if g.tryEnter() {
 		return nil
@@ -103,14 +103,15 @@ func (g *Gate) Enter(ctx context.Context) error {
 		return ctx.Err()
 	}
 	for !g.tryEnter() {
-		progress, hangs := g.progress.Load(), g.hangs()
-		if hangs && g.stuckAt.Load() == progress {
+		progress := g.progress.Load()
+		stuck := g.stalledFor(refuseAfter)
+		if stuck && g.stuckAt.Load() == progress {
 			return ErrHangs
 		}
 		select {
 		case <-g.freed:
 		case <-time.After(pollEvery):
-			if hangs { // looking twice tells a hang from a pause of the whole process
+			if stuck { // looking twice tells a hang from a pause of the whole process
 				g.stuckAt.Store(progress)
 			}
 		case <-ctx.Done():

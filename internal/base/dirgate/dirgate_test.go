@@ -55,12 +55,40 @@ func TestHangsAreBoundedAndEnd(t *testing.T) {
 	})
 }
 
-func TestOneStuckOperationLeavesTheDirectoryOpen(t *testing.T) {
+func TestWaitersOutlastAStall(t *testing.T) {
+	for stall, want := range map[time.Duration]error{6 * time.Second: nil, 29 * time.Second: nil, 31 * time.Second: ErrHangs} {
+		synctest.Test(t, func(t *testing.T) {
+			g := For(t.TempDir())
+			for range Limit {
+				g.Await()
+				time.AfterFunc(stall, g.Leave)
+			}
+			time.Sleep(4 * time.Second)
+			if !Hanging()[g.path] {
+				t.Error("the hang is not reported after 4s")
+			}
+			err := g.Enter(t.Context())
+			if err != want {
+				t.Errorf("a stall of %v: got %v, want %v", stall, err, want)
+			}
+			if err == nil {
+				g.Leave()
+			}
+			time.Sleep(stall)
+		})
+	}
+}
+
+func TestStuckOperationsBelowTheLimitLeaveTheDirectoryOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, answer := For(t.TempDir()), make(chan int)
 		defer close(answer)
 		if _, err := Do(g, func() int { return <-answer }); err != ErrHangs {
 			t.Errorf("got %v", err)
+		}
+		for range Limit - 2 {
+			g.Await()
+			defer g.Leave()
 		}
 		time.Sleep(time.Minute)
 		if err := g.Enter(t.Context()); err != nil {

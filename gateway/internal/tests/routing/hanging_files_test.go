@@ -3,6 +3,7 @@ package routing_test
 import (
 	"net/http"
 	"testing"
+	"testing/synctest"
 
 	"grapevine/gateway/internal/gatewaytest"
 	"grapevine/internal/base/dirgate"
@@ -14,9 +15,12 @@ func TestHangingDirectory(t *testing.T) {
 	f, dir := filesForBackends(t)
 	to := gatewaytest.Serve(t, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("X-Accel-Redirect", "/in/index.html") })
 	gate := dirgate.For(dir)
-	for range dirgate.Limit {
-		gate.Await()
-	}
+	// The fake clock starts in the year 2000, so by the real one these operations have been stuck for years.
+	synctest.Test(t, func(*testing.T) {
+		for range dirgate.Limit {
+			gate.Await()
+		}
+	})
 	routes := map[string]string{
 		"static": `{"path":"/static/{**rest}","static":{"directory":"` + dir + `"}}`,
 		"first":  gatewaytest.Forwarding(`"path":"/first/{**rest}","staticFirst":{"directory":"`+dir+`"}`, to),
