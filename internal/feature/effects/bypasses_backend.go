@@ -90,9 +90,17 @@ type comparison struct {
 }
 
 func (s *bypassSearch) groupsOf(guards []*plan.Route) (groups []*guardGroup) {
-	byKind := map[kind]*guardGroup{}
+	type groupKey struct {
+		kind
+		vacant bool        // a stopped service causes only a strict finding, which must not hide a warning
+		alone  *plan.Route // newIn asks about this very guard, so no other one can stand for it
+	}
+	byKind := map[groupKey]*guardGroup{}
 	for _, r := range guards {
-		k := s.kindOf(r)
+		k := groupKey{kind: s.kindOf(r), vacant: isVacant(r)}
+		if s.bypassed[r.Key] {
+			k.alone = r
+		}
 		if byKind[k] == nil {
 			byKind[k] = &guardGroup{receivers: map[string]*plan.Route{}}
 			groups = append(groups, byKind[k])

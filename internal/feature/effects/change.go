@@ -59,6 +59,7 @@ type Change struct {
 	edited     *[]plan.Change    // see edits
 	renamed    map[string]string // see origins
 	rechecked  map[string]bool   // in the opposite change of newIn, the keys that have effects
+	bypassed   map[string]bool   // in that change, the keys of the guards that these effects name
 	unfinished bool              // a search has run out of its budget, or Done is closed
 	// strictUnfinished replaces unfinished for searches that can find no warning, so that they fail only a strict check.
 	strictUnfinished bool

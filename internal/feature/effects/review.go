@@ -62,12 +62,14 @@ func (c *Change) newIn(r rule, found []effect) []effect {
 	opposite.RequirementsBefore = c.Requirements
 	opposite.edited, opposite.renamed = nil, nil
 	opposite.rechecked = map[string]bool{}
+	opposite.bypassed = map[string]bool{}
 	keys := map[string]bool{}
 	for _, change := range c.changes {
 		keys[change.Key] = true
 	}
 	for _, e := range found {
 		opposite.rechecked[c.earlierKey(e.Key)] = true
+		opposite.bypassed[c.earlierKey(e.guard)] = true
 	}
 	maps.Copy(keys, opposite.rechecked)
 	for _, key := range slices.Sorted(maps.Keys(keys)) {

@@ -149,6 +149,31 @@ func TestFindingsOfChanges(t *testing.T) {
 	}
 }
 
+// A bypass names only one of several equal guards, which need not be the renamed one.
+func TestRenameOfOneOfSeveralBypassedGuards(t *testing.T) {
+	const (
+		guard = " hosts: [a.test], ADMIN, requireAuth: true, cluster: c\n"
+		keys  = "clusters/c destinations: {a: 'http://127.0.0.1:1'}\nstaff" + guard
+		side  = "side path: '/v2/{**r}', pathRemovePrefix: /v2, KEY, TO"
+	)
+	for _, first := range []string{"stopped service", "route with its own backends"} {
+		t.Run(first, func(t *testing.T) {
+			f := startWithServices(t, "", keys, "")
+			if first == "stopped service" {
+				gatewaytest.AnnounceTo(t, f).Announce("first/1", "/admin/{**r}", "http://127.0.0.1:1", "requireAuth", "true", "status", `"draining"`)
+			} else {
+				f.Txn(writesOf(t, "first ADMIN, requireAuth: true, TO")...)
+			}
+			if found := reviewedWrite(f, writesOf(t, side)...); len(found) != 1 || found[0].Code != effects.RestrictionBypassed {
+				t.Errorf("the bypass: got %+v, want one warning", found)
+			}
+			if found := reviewedWrite(f, writesOf(t, "staff\nstaff2"+guard)...); len(found) > 0 {
+				t.Errorf("the rename: got %+v", found)
+			}
+		})
+	}
+}
+
 func TestReviewOfManySites(t *testing.T) {
 	f := gatewaytest.Start(t, "")
 	change := func(write string) effects.Change {
