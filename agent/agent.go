@@ -32,6 +32,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/bootstrap/joinstore"
+	"grapevine/internal/feature/ownfiles"
 	"grapevine/internal/feature/restart"
 	"grapevine/internal/service"
 	"grapevine/kv"
@@ -58,6 +59,8 @@ type Agent struct {
 	store   *kv.Store
 	secrets *secrets.Box
 	gateway *gateway.Gateway // nil if the node runs none
+	// ownFiles has what the gateway never serves.
+	ownFiles *ownfiles.Set
 	// certificates watches the files with certificates for clients. It is nil without a gateway.
 	certificates *certs.Watcher
 	access       *accesslog.Logger
@@ -118,6 +121,7 @@ func New(config Config, w io.Writer) *Agent {
 	config.Drain = cmp.Or(config.Drain, DefaultDrain)
 	logs := newLogs(w, config)
 	a := &Agent{config: config, logs: logs, logger: slog.New(logs), force: make(chan struct{}), left: make(chan struct{}), reloaded: make(chan struct{}, 1)}
+	a.ownFiles = ownfiles.New()
 	a.keepSubscriptions = DefaultDrain
 	if config.AccessLog != nil {
 		a.access = accesslog.New(config.AccessLog)
@@ -299,10 +303,12 @@ func (a *Agent) load(file *spec.File) (err error) {
 	if err != nil {
 		return err
 	}
+	a.ownFiles.Add(a.config.ownPaths(file)...)
 	a.gateway = a.services.NewGateway(gateway.Options{
 		Static: file, Peers: peers, IsLocal: mux.Reachable{}.IsLocal, Waiting: a.unready, AccessLog: a.access, Steps: a.config.Steps,
 		Region: a.settings.region, NeighborRegions: a.settings.neighbors, FileRoots: a.settings.staticRoots, SocketRoots: a.settings.socketRoots,
 		Listeners: a.settings.named.flags, HasListener: a.clusterHasListener, MaxMetricIDs: a.settings.maxMetricIDs,
+		OwnFiles:       a.ownFiles,
 		CacheSize:      a.settings.cacheSize,
 		Predecessor:    a.config.predecessor(),
 		LacksRoutes:    a.lacksRoutes,

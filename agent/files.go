@@ -12,6 +12,7 @@ import (
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
+	"grapevine/internal/feature/ownfiles"
 )
 
 // readFiles reads the static files. It returns the configuration, which is empty if there are no files, and the settings
@@ -93,17 +94,13 @@ func DirectoryFiles(dir string) (files, others []string, err error) {
 	entries, err := os.ReadDir(dir)
 	for _, entry := range entries {
 		switch name := entry.Name(); {
-		case isConfigFile(name):
+		case ownfiles.IsConfiguration(name):
 			files = append(files, filepath.Join(dir, name))
 		case !strings.HasPrefix(name, "."):
 			others = append(others, name)
 		}
 	}
 	return files, others, err
-}
-
-func isConfigFile(name string) bool {
-	return !strings.HasPrefix(name, ".") && slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(name))
 }
 
 // withoutPath removes the operation and the path from an error, for messages that already contain them.

@@ -85,6 +85,7 @@ func (a *Agent) reloadFiles() (opened spec.Faults, err error) {
 		if err != nil {
 			return nil, err
 		}
+		a.ownFiles.Add(a.config.ownPaths(file)...) // before a new route can serve them
 		before, reached := a.gateway.Table(), a.api.ReachedListeners()
 		if err := a.gateway.SetStatic(file); err != nil {
 			return nil, err

@@ -129,6 +129,7 @@ func (a *Agent) startTasks(t *tasks) {
 		a.named.Start()
 		g.run(a.named.Run)
 		g.run(a.certificates.Run)
+		g.run(a.ownFiles.Run)
 		if a.http3 != nil {
 			g.start(func() error { return a.http3.Serve(a.listeners.http3, a.gateway.Certificates().Config()) })
 		}

@@ -5,6 +5,7 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/effects"
 	"grapevine/internal/feature/upgrade"
 )
 
@@ -51,6 +52,7 @@ func (t *Table) Exposure() Exposure {
 	for _, version := range t.plan.Versions.Under("") {
 		e.Notices = append(e.Notices, version.Notices...)
 	}
+	e.Notices = append(e.Notices, effects.OwnFiles(t.plan, t.gateway.options.OwnFiles)...)
 	return e
 }
 

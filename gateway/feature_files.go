@@ -118,9 +118,10 @@ func (t *Table) filesInstead(x *exchange.Exchange, matched *exchange.Request, r 
 // locate returns a function that converts the path of a file or directory to a Location. layer is the layer of
 // the configuration that contains the path. It determines which directories are allowed (see plan.FileRoot).
 func (c *compiler) locate(layer string) func(path string) files.Location {
-	roots := c.gateway.options.FileRoots
+	o := &c.gateway.options
 	return func(path string) files.Location {
-		return files.Location{Root: plan.FileRoot(layer, path, roots), Path: path}
+		o.OwnFiles.Watch()
+		return files.Location{Root: plan.FileRoot(layer, path, o.FileRoots), Path: path, Own: o.OwnFiles}
 	}
 }
 

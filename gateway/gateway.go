@@ -31,6 +31,7 @@ import (
 	"grapevine/gateway/tunneled"
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/ownfiles"
 	"grapevine/internal/feature/restart"
 	"grapevine/kv"
 )
@@ -78,6 +79,8 @@ type Options struct {
 	// If FileRoots is nil, these routes may serve no files. Routes in Static may serve files from all
 	// directories.
 	FileRoots []string
+	// OwnFiles has the agent's data, configuration, private keys and tokens, which no route serves; nil: none.
+	OwnFiles *ownfiles.Set
 	// SocketRoots contains the absolute paths of the directories with the unix sockets that keys in the store and announced
 	// instances may have as addresses. Sockets elsewhere get no requests, unless Static names them.
 	SocketRoots []string

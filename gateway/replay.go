@@ -38,7 +38,7 @@ func (g *Gateway) Replay(ctx context.Context, ops []kv.Op) (replay.Report, error
 	old, now := g.plans(current, candidate)
 	// The tables belong to a gateway that never runs. So they start no health checks, and the live state of limits,
 	// breakers and maintenances doesn't affect the result.
-	offline := New(Options{Region: g.options.Region, FileRoots: g.options.FileRoots, SocketRoots: g.options.SocketRoots, Tunnels: g.options.Tunnels})
+	offline := New(Options{Region: g.options.Region, FileRoots: g.options.FileRoots, OwnFiles: g.options.OwnFiles, SocketRoots: g.options.SocketRoots, Tunnels: g.options.Tunnels})
 	defer offline.Close()
 	offline.credentials.Use(credentials.NewConsumers(nil))
 	offline.httpsPort.Store(g.httpsPort.Load())

@@ -36,7 +36,7 @@ func (t *Table) ChangeSince(earlier *Table) effects.Change {
 		Before: earlier.plan, After: t.plan, RoutesBefore: earlier.selectionForReview(), RoutesAfter: t.selectionForReview(),
 		Requirements: t.requirements, RequirementsBefore: earlier.requirements,
 		Now: t.now(), Node: reviewer{t}, NodeBefore: reviewer{earlier}, Certificates: t.gateway.certs, Replaced: replaced,
-		Steps: o.Steps, FileRoots: o.FileRoots, HasListener: o.HasListener, AllowsListener: o.AllowsListener,
+		Steps: o.Steps, FileRoots: o.FileRoots, OwnFiles: o.OwnFiles, HasListener: o.HasListener, AllowsListener: o.AllowsListener,
 	}
 }
 

@@ -176,7 +176,7 @@ func (f *Files) serveBelow(x *exchange.Exchange, target []byte) {
 }
 
 // find opens the requested file, or the index of the requested directory.
-func (f *Files) find(root *os.Root, target []byte) (found content, isIndex bool, err error) {
+func (f *Files) find(root directory, target []byte) (found content, isIndex bool, err error) {
 	name, slash, ok := f.name(target)
 	if !ok {
 		return found, false, os.ErrNotExist

@@ -72,7 +72,7 @@ func TestReasonNamesTheDirectoryThatALinkLeaves(t *testing.T) {
 		if err := os.Symlink(target, link); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := openBelow(root, name+"/a.js"); !errors.Is(err, errOutside) {
+		if _, err := openBelow(directory{Root: root}, name+"/a.js"); !errors.Is(err, errOutside) {
 			t.Errorf("%s link in a route's directory: %v", name, err)
 		}
 		if _, err := (Location{Root: dir, Path: link}).directory(); !errors.Is(err, errOutsideRoot) {

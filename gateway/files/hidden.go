@@ -2,11 +2,14 @@ package files
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"grapevine/internal/feature/ownfiles"
 )
 
 var (
@@ -18,13 +21,21 @@ var (
 // maxLinks is the number of symbolic links that Linux follows in one path.
 const maxLinks = 40
 
-// openBelow opens a regular file below root, unless it is hidden.
-func openBelow(root *os.Root, name string) (*file, error) {
-	resolved, err := resolve(root, name)
+// openBelow opens a regular file below root, unless it is hidden or the node's own.
+func openBelow(root directory, name string) (*file, error) {
+	resolved, passed, err := resolve(root.Root, name)
 	if err != nil {
 		return nil, err
 	}
-	return openFile(root.OpenFile, resolved)
+	opened, err := openFile(root.OpenFile, resolved)
+	if err != nil {
+		return nil, err
+	}
+	if root.own.Has(ownfiles.File{Name: resolved, Info: opened.info, Content: opened.File, Passed: passed}) {
+		opened.Close()
+		return nil, errOwn
+	}
+	return opened, nil
 }
 
 // relativeTo returns the part of an absolute path below root, which may have several names.
@@ -42,8 +53,8 @@ func relativeTo(root *os.Root, target string) (string, error) {
 }
 
 // resolve returns name without symbolic links. Unlike root, it follows absolute links that stay below root. It returns
-// errHidden if a segment of name is hidden, or of a link that name leads through.
-func resolve(root *os.Root, name string) (string, error) {
+// errHidden if a segment of name is hidden, or of a link that name leads through. passed has the directories on the way.
+func resolve(root *os.Root, name string) (resolved string, passed []fs.FileInfo, err error) {
 	resolved, links := ".", 0
 	for rest := name; rest != ""; {
 		linked := len(rest) > len(name) // name is what remains of the original path
@@ -53,11 +64,18 @@ func resolve(root *os.Root, name string) (string, error) {
 		}
 		// Kubernetes links each file of a volume into ..data, so that it can replace them all at once.
 		if isHidden(segment) && !(linked && rest != "" && strings.HasPrefix(segment, "..")) {
-			return "", errHidden
+			return "", nil, errHidden
 		}
 		next := path.Join(resolved, segment)
 		if next == ".." {
-			return "", errOutside
+			return "", nil, errOutside
+		}
+		if rest != "" {
+			if info, err := root.Lstat(next); err == nil && info.IsDir() {
+				resolved = next
+				passed = append(passed, info)
+				continue
+			}
 		}
 		target, err := root.Readlink(next)
 		if path.IsAbs(target) {
@@ -68,16 +86,16 @@ func resolve(root *os.Root, name string) (string, error) {
 		case errors.Is(err, syscall.EINVAL): // not a link
 			resolved = next
 		case err != nil:
-			return "", err
+			return "", nil, err
 		case links == maxLinks:
-			return "", syscall.ELOOP
+			return "", nil, syscall.ELOOP
 		case rest == "":
 			rest, links = target, links+1
 		default:
 			rest, links = target+"/"+rest, links+1
 		}
 	}
-	return resolved, nil
+	return resolved, passed, nil
 }
 
 func isHidden(segment string) bool {

@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"grapevine/internal/base/dirgate"
+	"grapevine/internal/feature/ownfiles"
 )
 
 // Location is the place of a file or directory on this node. The gateway opens it for each request. So the file or
@@ -22,21 +23,30 @@ type Location struct {
 	Root string
 	// Path is absolute, and below Root.
 	Path string
+	// Own has the files of an agent that count as missing. It may be nil.
+	Own *ownfiles.Set
 }
 
 var errNoDirectory = &fs.PathError{Op: "open", Err: syscall.ENOTDIR}
 
-// directory opens the location as a directory.
-func (l Location) directory() (*os.Root, error) {
+// openAnyDirectory is like directory, but ignores Own.
+func (l Location) openAnyDirectory() (*os.Root, error) {
 	if l.Root == "" {
-		return openRoot(l.Path, os.Stat, os.OpenRoot)
+		return openRoot(l.Path)
 	}
 	root, below, err := l.inRoot()
 	if err != nil {
 		return nil, err
 	}
 	defer root.Close()
-	return openRoot(below, root.Stat, root.OpenRoot)
+	info, err := root.Stat(below)
+	switch {
+	case err != nil:
+		return nil, err
+	case !info.IsDir(): // see openRoot
+		return nil, errNoDirectory
+	}
+	return root.OpenRoot(below)
 }
 
 // inRoot opens Root, and returns Path relative to it and without symbolic links.
@@ -45,11 +55,11 @@ func (l Location) inRoot() (root *os.Root, below string, err error) {
 	if err != nil {
 		return nil, "", err
 	}
-	root, err = openRoot(l.Root, os.Stat, os.OpenRoot)
+	root, err = openRoot(l.Root)
 	if err != nil {
 		return nil, "", err
 	}
-	below, err = resolve(root, below)
+	below, _, err = resolve(root, below)
 	if errors.Is(err, errOutside) {
 		err = errOutsideRoot
 	}
@@ -60,21 +70,17 @@ func (l Location) inRoot() (root *os.Root, below string, err error) {
 	return root, below, nil
 }
 
-// openRoot opens a directory. It first checks that the path is a directory, because opening a named pipe would block
+// openRoot opens a directory. The final slash makes the kernel refuse anything else, because opening a named pipe would block
 // until another program writes to the pipe.
-func openRoot(path string, stat func(string) (fs.FileInfo, error), open func(string) (*os.Root, error)) (*os.Root, error) {
-	info, err := stat(path)
-	switch {
-	case err != nil:
-		return nil, err
-	case !info.IsDir():
-		return nil, errNoDirectory
+func openRoot(path string) (*os.Root, error) {
+	if path == "" {
+		return nil, syscall.ENOENT
 	}
-	return open(path)
+	return os.OpenRoot(path + "/")
 }
 
-// open opens the location as a regular file.
-func (l Location) open() (*file, error) {
+// openAnyFile is like open, but ignores Own.
+func (l Location) openAnyFile() (*file, error) {
 	if l.Root == "" {
 		return openFile(os.OpenFile, l.Path)
 	}
@@ -100,7 +106,8 @@ func (l Location) Read() (string, error) {
 		return "", fmt.Errorf("is larger than %d bytes", maxRead)
 	}
 	var text strings.Builder
-	_, err = io.Copy(&text, io.LimitReader(opened, maxRead))
+	// Files in /proc have the size 0, and some contain the node's arguments and environment.
+	_, err = io.Copy(&text, io.LimitReader(opened, opened.info.Size()))
 	return text.String(), err
 }
 
@@ -153,7 +160,7 @@ func Reason(path string, err error) string {
 // other error, the gateway responds as if the file did not exist.
 func isTrouble(err error) bool {
 	for _, trouble := range []error{
-		syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EIO, syscall.ESTALE,
+		syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EIO, syscall.ESTALE, ownfiles.ErrReplaced,
 		dirgate.ErrHangs, context.Canceled, context.DeadlineExceeded, // from dirgate.Gate.Enter
 	} {
 		if errors.Is(err, trouble) {

@@ -49,7 +49,7 @@ type knownPath struct {
 func (k *knownPath) unchanged() bool { return k.read(k.path) == k.state }
 
 // remember records the lookup of a file, if each further change is certain to change a state.
-func (f *Files) remember(root *os.Root, found content, now time.Time) {
+func (f *Files) remember(root directory, found content, now time.Time) {
 	if !found.file.state().settled(now) || !isLocal(found.file.File) {
 		return
 	}
@@ -84,7 +84,7 @@ func (l *lookup) addOther(known knownPath) {
 	l.size += pathOverhead + len(known.path)
 }
 
-func (l *lookup) addCopies(root *os.Root, name, full string, now time.Time) bool {
+func (l *lookup) addCopies(root directory, name, full string, now time.Time) bool {
 	showsNewFiles := l.others[0].state.modified != 0
 	for _, compressed := range copies {
 		if missing := (knownPath{path: full + compressed.extension, read: entryAt}); missing.unchanged() {
@@ -144,7 +144,7 @@ func (f *Files) recall(x *exchange.Exchange, target []byte) (found content, ok b
 	}
 	chosen := l.files[""]
 	found.file = chosen.file
-	ok = chosen.unchanged()
+	ok = chosen.unchanged() && !f.at.Own.MayHave(chosen.file.info)
 	for _, other := range l.others {
 		ok = ok && other.unchanged()
 	}
@@ -154,7 +154,7 @@ func (f *Files) recall(x *exchange.Exchange, target []byte) (found content, ok b
 			if !exists {
 				return nil, fs.ErrNotExist
 			}
-			ok = ok && compressed.unchanged()
+			ok = ok && compressed.unchanged() && !f.at.Own.MayHave(compressed.file.info)
 			return compressed.file, nil
 		})]
 	}

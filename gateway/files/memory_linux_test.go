@@ -12,6 +12,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/ownfiles"
 )
 
 // site is a directory that is served with and without remembered lookups.
@@ -31,7 +32,7 @@ func newSite(t *testing.T, layout string) site {
 	if !isLocal(opened) {
 		t.Skipf("this system keeps no files of %s in memory", s.dir)
 	}
-	s.Files = New(&spec.Route{Static: &spec.Static{Directory: s.dir + "/root/app/site"}}, func(path string) Location { return Location{s.dir + "/root", path} })
+	s.Files = New(&spec.Route{Static: &spec.Static{Directory: s.dir + "/root/app/site"}}, func(path string) Location { return Location{Root: s.dir + "/root", Path: path} })
 	s.shell("mkdir -p site/js; printf old >site/js/a.js; printf page >site/js/index.html;" + layout)
 	return s
 }
@@ -88,6 +89,19 @@ func (s site) compareAll() {
 		s.compare(target, "Accept-Encoding: gzip")
 		s.compare(target, "Range: bytes=1-2")
 		s.compare(target)
+	}
+}
+
+func TestRememberedFileBecomesTheNodesOwn(t *testing.T) {
+	for _, name := range []string{"a.js", "a.js.gz"} {
+		s := newSite(t, "printf packed >site/js/a.js.gz")
+		s.at.Own = ownfiles.New()
+		s.compareAll()
+		if !s.isRemembered("/js/a.js") {
+			t.Fatal("the file is not remembered")
+		}
+		s.at.Own.Add(ownfiles.Path{Name: s.at.Path + "/js/" + name})
+		s.compareAll()
 	}
 }
 

@@ -2,7 +2,6 @@ package files
 
 import (
 	"cmp"
-	"os"
 	"path/filepath"
 
 	"grapevine/gateway/spec"
@@ -98,7 +97,7 @@ func (f *Files) lint() *spec.Fault {
 	return nil
 }
 
-func exists(root *os.Root, name string) bool {
+func exists(root directory, name string) bool {
 	opened, err := openBelow(root, name)
 	if err != nil {
 		return false

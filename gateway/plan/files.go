@@ -16,14 +16,14 @@ const ErrorPagesKey = configPrefix + "errorPages"
 func (p *planner) staticFaults(key string, r *spec.Route) (faults spec.Faults) {
 	check := func(field string, s *spec.Static) {
 		if s != nil {
-			faults = slices.Concat(faults, p.fileFaults(key, field+".directory", s.Directory), p.fileFaults(key, field+".file", s.File))
+			faults = slices.Concat(faults, p.fileFaults(key, field+".directory", s.Directory, s.Directory), p.fileFaults(key, field+".file", s.File, filepath.Dir(s.File)))
 		}
 	}
 	check("static", r.Static)
 	check("staticFirst", r.StaticFirst)
 	if r.SendFile != nil {
 		for prefix, directory := range xslices.ByKey(r.SendFile.Directories) {
-			faults = append(faults, p.fileFaults(key, "sendFile.directories."+string(prefix), directory)...)
+			faults = append(faults, p.fileFaults(key, "sendFile.directories."+string(prefix), directory, directory)...)
 		}
 	}
 	return faults
@@ -36,14 +36,15 @@ func (p *planner) pageFaults(key, above string, s *spec.ErrorPages) (faults spec
 		return nil
 	}
 	for status, page := range xslices.ByKey(s.Pages) {
-		faults = append(faults, p.fileFaults(key, above+"pages."+string(status)+".file", page.File)...)
+		faults = append(faults, p.fileFaults(key, above+"pages."+string(status)+".file", page.File, filepath.Dir(page.File))...)
 	}
 	return faults
 }
 
 // fileFaults checks the path of a file or directory in an operator's key. Each node has a list of directories that
 // operators' routes may serve. Without this list, an operator could read any file of a node by creating a route for it.
-func (p *planner) fileFaults(key, field, path string) spec.Faults {
+// narrowestRoot is the directory that a refusal advises to allow.
+func (p *planner) fileFaults(key, field, path, narrowestRoot string) spec.Faults {
 	problem := ""
 	switch {
 	case path == "" || FileRoot(LayerOperator, path, p.FileRoots) != noRoot:
@@ -51,9 +52,10 @@ func (p *planner) fileFaults(key, field, path string) spec.Faults {
 	case !filepath.IsAbs(path):
 		problem = "must be an absolute path, because each node reads it from its own disk"
 	case len(p.FileRoots) == 0:
-		problem = "this node serves no files for keys: start each node with --static-root " + filepath.Dir(filepath.Clean(path)) + ", or write the route into a configuration file of the nodes"
+		problem = "this node serves no files for keys: start each node with --static-root " + filepath.Clean(narrowestRoot) + ", or write the route into a configuration file of the nodes"
 	default:
-		problem = "must be below a directory that this node was started with (--static-root): " + strings.Join(p.FileRoots, ", ")
+		problem = "must be below a directory that this node was started with (--static-root): " + strings.Join(p.FileRoots, ", ") +
+			"; to allow it, add --static-root " + filepath.Clean(narrowestRoot)
 	}
 	return spec.Faults{valueFault(key, field, path, problem)}
 }

@@ -72,7 +72,7 @@ func (d *Dialer) Root(path string) (string, error) {
 	if len(d.roots) > 0 {
 		problem += " (it allows " + strings.Join(d.roots, ", ") + ")"
 	}
-	return "", Denied(problem)
+	return "", Denied(problem + "; that allows all sockets below it, so keep those of other programs elsewhere")
 }
 
 func below(root, path string) (relative string, ok bool) {

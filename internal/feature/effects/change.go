@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/grants"
+	"grapevine/internal/feature/ownfiles"
 	"grapevine/internal/feature/requirement"
 	"grapevine/internal/feature/selection"
 	"grapevine/kv"
@@ -34,6 +35,7 @@ type Change struct {
 	// These fields are those of gateway.Options.
 	Steps          []exchange.StepFactory
 	FileRoots      []string
+	OwnFiles       *ownfiles.Set
 	HasListener    func(spec.ListenerName) bool
 	AllowsListener func(spec.ListenerURL) error
 

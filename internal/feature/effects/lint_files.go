@@ -50,7 +50,7 @@ func (s *linter) lintPages(pages *spec.ErrorPages) {
 }
 
 func (s *linter) locate(path string) files.Location {
-	return files.Location{Root: plan.FileRoot(s.layer(), path, s.FileRoots), Path: path}
+	return files.Location{Root: plan.FileRoot(s.layer(), path, s.FileRoots), Path: path, Own: s.OwnFiles}
 }
 
 // closedDownloads finds a cluster of a route that may not name the files of its sendFile.

@@ -3,6 +3,12 @@ package upgrade
 // Releases is the source of the tables on the upgrade page, which go generate writes. A row is only for a change on
 // which an operator may have to act, and the most dangerous comes first. 1518b88f has only the rows that admit more.
 var Releases = []Release{
+	{Commit: "71d475a0", Level: 7, Rows: []Row{
+		{
+			IfYou: "serve files or error pages from within the data directory",
+			Then:  "they now count as missing, like the node's configuration, keys and tokens. Move them to another directory first",
+		},
+	}},
 	{Commit: "c6fdca9b", Level: 6, Rows: []Row{
 		{
 			IfYou: "have a route with `activeFrom` or `activeUntil` for the host and path of a route on other `listeners`",

@@ -322,7 +322,7 @@ func TestFilesOfRoutesInTheStore(t *testing.T) {
 	for directory, want := range map[string]string{
 		allowed + "/shop":     "",
 		allowed:               "",
-		"/etc":                "must be below a directory that this node was started with (--static-root): " + allowed,
+		"/etc":                "must be below a directory that this node was started with (--static-root): " + allowed + "; to allow it, add --static-root /etc",
 		allowed + "/../x":     "must be below",
 		allowed + "-not":      "must be below",
 		"shop":                "must be an absolute path, because each node reads it from its own disk",
@@ -344,7 +344,7 @@ func TestFilesOfRoutesInTheStore(t *testing.T) {
 
 	f = gatewaytest.Start(t, "")
 	err = f.Check(kv.Put("gateway/routes/site", []byte(value("/srv/www"))))
-	if err == nil || !strings.Contains(err.Error(), "start each node with --static-root /srv, or write the route into a configuration file of the nodes") {
+	if err == nil || !strings.Contains(err.Error(), "start each node with --static-root /srv/www, or write the route into a configuration file of the nodes") {
 		t.Errorf("without allowed directories: %v", err)
 	}
 }

@@ -53,6 +53,21 @@ func Load(kubeconfigPath string) (*Client, error) {
 	return client, nil
 }
 
+// CredentialFiles returns the files from which Load("") and its client may read private keys and tokens. Some names may be empty.
+func CredentialFiles() []string {
+	files := filepath.SplitList(os.Getenv("KUBECONFIG"))
+	var merged kubeconfig
+	for _, path := range files {
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() { // a pipe can be read only once
+			_ = merged.addFile(path) // Load reports the error
+		}
+	}
+	for _, u := range merged.Users {
+		files = append(files, u.User.TokenFile, u.User.KeyFile)
+	}
+	return append(files, filepath.Join(accountDir, "token"))
+}
+
 func loadAccount(dir string) (*Client, error) {
 	host, port := os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")
 	if host == "" {
