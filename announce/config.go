@@ -85,7 +85,7 @@ type Config struct {
 	Token string
 	// FindToken replaces Token if the token can change. It is called before each connection and once a second, and must not
 	// block. With a new token, the instance is announced again without an interruption. The old token stays in use while
-	// the agent refuses the new one.
+	// the new one doesn't work.
 	FindToken func() string
 	// Retry makes the Announcer keep trying if a policy withdraws the instance, or if the agent refuses it after Start has
 	// returned, for example because its token has expired. An administrator's removal and ErrSuperseded still end it.

@@ -24,12 +24,13 @@ func (c *Config) token() string {
 	return c.FindToken()
 }
 
-// openWithToken announces with the present token. If the agent refuses that, it tries the one that was accepted last.
+// openWithToken announces with the present token. After any error, it tries the one that was accepted last: a token
+// with a line break, for example, fails before it reaches the agent.
 func (a *Announcer) openWithToken(ctx context.Context, p reach.Place, it announcement) (*lease, event, error) {
 	to := access{place: p, client: clientOf(a.dial, p, a.config), token: a.config.token()}
 	l, accepted, err := open(ctx, a.life, to, it)
 	hasOther := a.lastToken != "" && a.lastToken != to.token
-	if hasOther && isFinal(err) {
+	if err != nil && hasOther {
 		to.token = a.lastToken
 		if l, accepted, err := open(ctx, a.life, to, it); err == nil {
 			return l, accepted, nil

@@ -43,6 +43,11 @@ func TestNewTokenReplacesTheLeaseOnlyIfAccepted(t *testing.T) {
 		}
 		agent.Cut("warehouse")
 		want("one")
+		for _, broken := range []string{"one\ntwo", "t\x00w\x00o\x00"} {
+			token.Store(broken)
+			agent.Cut("warehouse")
+			want("one")
+		}
 		token.Store("two")
 		want("two")
 		if err := a.Close(); err != nil || agent.Drains("warehouse") != 1 {

@@ -22,6 +22,7 @@ import (
 type announcedPort struct {
 	origin atomic.Pointer[string] // the latest result of addressOfPort; nil until the agent has answered
 	passed atomic.Pointer[string] // the origin at which the service has last passed a check
+	token  atomic.Pointer[string] // the token with which the agent has last answered
 }
 
 // announcedOrigin returns the announced address of a service with --port. It returns "" if that is unknown or the same as w.origin.
@@ -112,7 +113,24 @@ func (w *Wrapping) addressOfPort(ctx context.Context) (string, error) {
 	return origin, nil
 }
 
+// hostOfAgent asks with the present token, and after an error with the last one that has worked, as the announcement does.
 func (w *Wrapping) hostOfAgent(ctx context.Context) (string, error) {
+	var token string
+	if w.Config.FindToken != nil {
+		token = w.Config.FindToken()
+	}
+	host, err := w.askForHost(ctx, token)
+	if err == nil {
+		w.announced.token.Store(&token)
+		return host, nil
+	}
+	if last := w.announced.token.Load(); last != nil && *last != token {
+		return w.askForHost(ctx, *last)
+	}
+	return "", err
+}
+
+func (w *Wrapping) askForHost(ctx context.Context, token string) (string, error) {
 	place, err := command.Locate(w.Config.Agent)
 	if err != nil {
 		return "", err
@@ -121,10 +139,6 @@ func (w *Wrapping) hostOfAgent(ctx context.Context) (string, error) {
 	client := command.NewClient(place, w.timeout)
 	defer client.HTTP.CloseIdleConnections()
 	client.HTTP.Transport.(*http.Transport).TLSClientConfig = w.Config.TLS
-	var token string
-	if w.Config.FindToken != nil {
-		token = w.Config.FindToken()
-	}
 	_, isForAPI := access.NameIn(token)
 	if isForAPI { // the token of a grant is accepted only for announcements
 		client.Token = token
