@@ -142,7 +142,7 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.SetOutput(stderr)
 	flags.StringVar(&o.agent, "agent", "bin/agent", "measure the gateway in `file`")
 	flags.StringVar(&o.before, "before", "", "also measure the gateway in `file`, as the peer \"before\"")
-	flags.BoolVar(&o.noLosses, "no-losses", false, "fail if a row needs more CPU time than with -before, beyond its interval")
+	flags.BoolVar(&o.noLosses, "no-losses", false, "fail if a row needs over 3 % more CPU time than with -before, beyond its interval")
 	flags.BoolVar(&o.smoke, "smoke", false, "run even on a busy machine; the report says that it is no measurement")
 	flags.IntVar(&o.sweeps, "sweeps", 16, "repeat the headline rows `n` times, and the others half as often; a confidence interval needs 6")
 	flags.DurationVar(&o.duration, "duration", 400*time.Millisecond, "load each peer for `this long` at a time")
