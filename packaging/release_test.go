@@ -4,6 +4,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -97,4 +99,20 @@ func TestReleaseNeedsTheSignatureOfTheChart(t *testing.T) {
 		}
 	}
 	run(t, dir, "sh", "-ec", "touch sigstore-is-up; "+publish+"; test -e released; test -s bin/pushed/chart")
+}
+
+func TestReleaseIsCheckedWithTheGoThatBuildsIt(t *testing.T) {
+	var versions []string
+	for _, file := range []string{"../Dockerfile", "../.github/workflows/release.yaml"} {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, match := range regexp.MustCompile(`(?:GO_VERSION=|go-version: ")([0-9.]+)`).FindAllSubmatch(text, -1) {
+			versions = append(versions, string(match[1]))
+		}
+	}
+	if len(versions) != 3 || slices.Min(versions) != slices.Max(versions) {
+		t.Errorf("got the versions %q, want the same for the image, the checks and the archives", versions)
+	}
 }

@@ -8,6 +8,10 @@ on:
         description: a JSON list of shell commands
         type: string
         required: true
+      go-version:
+        description: the version of Go; by default the oldest that works, as in go.mod
+        type: string
+        default: "1.26"
       namespaces:
         description: let tests mount file systems and create network namespaces; they are skipped otherwise
         type: boolean
@@ -30,7 +34,7 @@ jobs:
       matrix:
         command: ${{ fromJSON(inputs.commands) }}
     container:
-      image: golang:1.26-bookworm
+      image: golang:${{ inputs.go-version }}-bookworm
       options: --init ${{ inputs.namespaces && '--privileged' || '' }}
     env:
       COMMAND: ${{ matrix.command }}

@@ -11,6 +11,7 @@ jobs:
   check:
     uses: ./.github/workflows/linux.yaml
     with:
+      go-version: "1.27" # the one that builds the release below
       namespaces: true
       commands: '[".ci/run"]'
 
