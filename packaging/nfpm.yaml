@@ -25,6 +25,7 @@ contents:
   - {src: packaging/monitoring/dashboard.json, dst: /usr/share/grapevine/monitoring/dashboard.json, file_info: {mode: 0644}}
   - {src: packaging/gateway.yaml, dst: /etc/grapevine/gateway.yaml, type: config}
   - {src: packaging/logrotate, dst: /etc/logrotate.d/grapevine, type: config, file_info: {mode: 0644}}
+  - {src: packaging/needrestart.conf, dst: /etc/needrestart/conf.d/grapevine.conf, type: config, file_info: {mode: 0644}}
   - {src: packaging/environment, dst: /etc/default/grapevine, type: config, file_info: {mode: 0600}}
 scripts:
   postinstall: packaging/postinst

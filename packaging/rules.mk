@@ -54,7 +54,7 @@ define tree
 	ln -sf grapevine.1 $(1)/share/man/man1/agent.1
 	ln -sf grapevine $(1)/share/bash-completion/completions/agent
 	ln -sf grapevine.fish $(1)/share/fish/vendor_completions.d/agent.fish
-	$(INSTALL) -m 644 packaging/gateway.yaml packaging/environment $(1)/share/grapevine/
+	$(INSTALL) -m 644 packaging/gateway.yaml packaging/environment packaging/needrestart.conf $(1)/share/grapevine/
 	$(INSTALL) -m 644 packaging/monitoring/alerts.yaml packaging/monitoring/dashboard.json $(1)/share/grapevine/monitoring/
 	sed 's|/usr/bin/|$(3)/bin/|' packaging/grapevine.service >$(1)/lib/systemd/system/grapevine.service
 	chmod 644 $(1)/lib/systemd/system/grapevine.service
@@ -156,7 +156,7 @@ publish: ## after make release, sign and push unless that is done, and create th
 define archive
 	GOOS=$(3) GOARCH=$(1) $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/dist/program ./cli/agent
 	$(call tree,bin/dist/$(2),bin/dist/program,/usr/local)
-	$(if $(filter darwin,$(3)),rm -r bin/dist/$(2)/bin/grapevine-check bin/dist/$(2)/lib bin/dist/$(2)/share/grapevine/environment)
+	$(if $(filter darwin,$(3)),rm -r bin/dist/$(2)/bin/grapevine-check bin/dist/$(2)/lib bin/dist/$(2)/share/grapevine/environment bin/dist/$(2)/share/grapevine/needrestart.conf)
 	cd bin/dist && find $(2) ! -type d | LC_ALL=C sort | tar --owner=0 --group=0 --numeric-owner --mtime=@$(SOURCE_DATE_EPOCH) -T - -cf - | gzip -9n >$(2).tar.gz
 	rm -rf bin/dist/$(2) bin/dist/program
 
