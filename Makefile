@@ -27,13 +27,18 @@ endif
 # A plain go test skips the slow tests. Here, only the targets that pass -short do.
 export GRAPEVINE_SLOW := 1
 
+# Generated tests always try the same cases, unless SEED selects others.
+ifdef SEED
+export GRAPEVINE_SEED := $(SEED)
+endif
+
 # The temporary directory of macOS is so deep that the paths of the tests' unix sockets would be too long.
 ifeq ($(shell uname -s),Darwin)
 export TMPDIR := /tmp
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help build run demo quick test test-slow test-releases programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-release bench-faults bench-upgrade bench-kubernetes generate screenshots long long-owners long-race long-fake-time long-commands chaos allocs clean portable precompile front-loops front-nethttp slow-first-half slow-second-half slow-others protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
+.PHONY: help build run demo quick test test-slow test-releases programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-release bench-faults bench-upgrade bench-kubernetes generate screenshots long long-owners long-race long-fake-time long-commands chaos allocs clean portable precompile front-loops front-nethttp slow-first-half slow-second-half slow-others slow-properties protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
 
 HELP  = Everyday: help build run demo quick test lint fmt generate clean;
 HELP += Further tests: test-slow test-releases test-tools race fronts portable allocs fuzz mutate generated seeds long chaos check vulnerabilities servers;
@@ -79,15 +84,15 @@ PACKAGES_AT_ONCE = $$(($$(getconf _NPROCESSORS_ONLN) * 3 / 2))
 RUN_TESTS = $(GO) test -vet=off -timeout 60m -cpu 1 -p $(PACKAGES_AT_ONCE)
 
 # Most tests have a small heap, and would collect it all the time. In the other targets, the agent chooses GOGC itself.
-test: programs ## all packages in their short form, in a few minutes: what to wait for before you push
-	GOGC=400 $(RUN_TESTS) -short $(call except,$(TEST_SKIP),$(SLOWEST) ./...)
+test: programs ## all packages in their short form, in a few minutes: what to wait for before you push; SEED= generates other cases
+	GOGC=400 $(RUN_TESTS) -short $(SLOWEST) ./...
 
 # It doesn't build the programs first, because most packages don't need them.
 quick: lint-lines ## packed lines, and the tests of the changed packages and of the suite nearest to each; BASE= is the commit to compare with
 	@packages=$$(.ci/changed $(BASE)) && GOGC=400 $(RUN_TESTS) -short . $$packages
 
 test-slow: programs ## the packages with tests that make test skips: real browsers, long simulations, the manual's commands and the earlier releases
-	@GRAPEVINE_RELEASES=1 $(MAKE) -j3 -k slow-first-half slow-second-half slow-others
+	@GRAPEVINE_RELEASES=1 $(MAKE) -j3 -k slow-first-half slow-second-half slow-others slow-properties
 
 test-releases: programs ## mixed clusters with each earlier release; make test-slow runs some only with the first and the last two
 	GRAPEVINE_RELEASES=all $(RUN_TESTS) $$(grep -rl 'released\.EachPeer' --include='*_test.go' . | xargs -n1 dirname | sort -u)
@@ -102,9 +107,20 @@ slow-second-half:
 slow-others:
 	$(RUN_TESTS) -p 2 $(filter-out ./agent/agenttest,$(filter $(SLOW),$(SLOWEST)) $(SLOW))
 
+# With -short, rapid tries a fifth of its cases, and half of its steps.
+slow-properties:
+	$(RUN_TESTS) -p 1 $(call tests_in,$(PROPERTIES)) $(filter-out $(SLOW),$(call packages_of,$(PROPERTIES)))
+
 FIRST_HALF = ^Test[A-O]
 
-SLOW = $(shell grep -rlE 'released\.Each|npm\.Chromium|testutil\.Slow|hosttest\.Run' --include='*_test.go' . | xargs -n1 dirname | sort -u)
+SLOW = $(call packages_of,$(call files_with,released\.Each|npm\.Chromium|testutil\.Slow|hosttest\.Run))
+PROPERTIES = $(call files_with,testseed\.Check)
+GENERATED = $(call files_with,testseed\.)
+
+# files_with lists the test files that match a pattern. tests_in is the flag that selects the tests of some files.
+files_with = $(shell grep -rlE '$(1)' --include='*_test.go' .)
+packages_of = $(sort $(patsubst %/,%,$(dir $(1))))
+tests_in = -run "^($$(sed -n 's/^func \(Test[A-Za-z0-9_]*\).*/\1/p' $(1) | paste -sd'|' -))$$"
 
 # except lists the packages $(2) that are not among $(1).
 except = $(if $(1),$$($(GO) list $(2) | grep -vxF "$$($(GO) list $(1))"),$(2))
@@ -136,12 +152,12 @@ HAS_LONG = $(shell grep -rl GRAPEVINE_LONG --include='*_test.go' --exclude-dir=t
 # The race detector would add half an hour to the tests of commands, whose long forms test other processes.
 COMMANDS = ./cli/agent ./cli ./agent/ui ./examples
 
-RUN_LONG = GRAPEVINE_LONG=1 GRAPEVINE_RELEASES=1 GRAPEVINE_CLI=process RAPID_SEED=$(or $(SEED),1) \
+RUN_LONG = GRAPEVINE_LONG=1 GRAPEVINE_RELEASES=1 GRAPEVINE_CLI=process \
 	$(GO) test -count=1 -vet=off -timeout 120m -run "$$(cat .tools/long-tests)"
 
 # The simulations use one processor at most, so the other parts run beside them.
 long: programs ## the tests that have a long form, in that form, with the seed SEED (1)
-	$(GO) -C tools build -o $(CURDIR)/.tools/long ./long
+	$(GO) -C tools build -o '$(CURDIR)/.tools/long' ./long
 	.tools/long >.tools/long-tests
 	@$(MAKE) -j2 -k long-fake-time long-owners long-race long-commands
 
@@ -164,8 +180,8 @@ long-commands:
 	$(RUN_LONG) $(COMMANDS)
 
 # go test adds the parts of a duration such as 30m10m.
-chaos: programs ## kill, wipe, fill, replace and move the voters of a cluster with 100 MB of data, and scale its edges, for CHAOS=60s under traffic; SEED= repeats a run
-	GRAPEVINE_CHAOS=$(or $(CHAOS),60s) GRAPEVINE_SEED=$(SEED) $(GO) test -count=1 -vet=off -timeout $(or $(CHAOS),60s)10m -v -run '^TestClusterChaos$$' ./cli/agent
+chaos: programs ## kill, wipe, fill, replace and move the voters of a cluster with 100 MB of data, and scale its edges, for CHAOS=60s under traffic; SEED= selects other faults
+	GRAPEVINE_CHAOS=$(or $(CHAOS),60s) $(GO) test -count=1 -vet=off -timeout $(or $(CHAOS),60s)10m -v -run '^TestClusterChaos$$' ./cli/agent
 
 # Both runs wait for half of their time.
 fronts: ## the tests of the gateway in event loops, and on net/http's server
@@ -193,14 +209,11 @@ precompile:
 	CGO_ENABLED=1 $(GO) list -p 1 -export -test $(RACE) $(call except,$(RACE_SKIP),./...) >/dev/null
 	$(GO) list -p 1 -export -test -tags portable $(REQUEST_PATH) ./agent/agenttest >/dev/null
 
-GENERATED = grep -rlE 'rapid\.Check|"GRAPEVINE_SEED"' --include='*_test.go' .
-
-generated: programs ## the files with generated tests, with the seed SEED (1)
-	GRAPEVINE_RELEASES=1 RAPID_SEED=$(or $(SEED),1) GRAPEVINE_SEED=$(or $(SEED),1) $(RUN_TESTS) \
-		-run "^($$($(GENERATED) | xargs sed -n 's/^func \(Test[^(]*\).*/\1/p' | paste -sd'|' -))$$" $$($(GENERATED) | xargs -n1 dirname | sort -u)
+generated: programs ## the files with generated tests, with the seed SEED (1); SHORT=1 runs their short form
+	$(if $(SHORT),,GRAPEVINE_RELEASES=1) $(RUN_TESTS) $(if $(SHORT),-short) $(call tests_in,$(GENERATED)) $(call packages_of,$(GENERATED))
 
 seeds: ## run a cluster under the random faults of SEEDS (500) seeds, beginning with SEED (1); TWICE=1 compares two runs of each; DISKS=1 gives each disk faults; JOBS=
-	$(GO) -C tools build -o $(CURDIR)/.tools/seeds ./seeds
+	$(GO) -C tools build -o '$(CURDIR)/.tools/seeds' ./seeds
 	.tools/seeds -go '$(GO)' -first $(or $(SEED),1) -count $(or $(SEEDS),500) $(if $(TWICE),-twice) $(if $(DISKS),-disks) $(if $(JOBS),-jobs $(JOBS)) ./agent/agenttest
 
 vulnerabilities: ## look for known vulnerabilities in the dependencies; needs Go's vulnerability database
@@ -251,7 +264,7 @@ allocs: ## the tests that count allocations, of which the race detector makes mo
 	$(GO) test -count=1 -run 'AllocatesNothing' ./gateway/...
 
 vet-tool:
-	$(GO) -C tools build -o $(CURDIR)/.tools/vet ./vet
+	$(GO) -C tools build -o '$(CURDIR)/.tools/vet' ./vet
 
 # Lines that are older than LINT_BASE may still be packed, except in the production files of UNPACKED.
 LINT_BASE = c334fdfc
@@ -264,7 +277,7 @@ test-tools: ## test the module tools, and that the dashboard's built files are c
 	$(GO) -C tools test -count=1 ./...
 
 lint-lines:
-	$(GO) -C tools build -o $(CURDIR)/.tools/packed ./packed
+	$(GO) -C tools build -o '$(CURDIR)/.tools/packed' ./packed
 	.tools/packed -base $(LINT_BASE) $(UNPACKED)
 	.tools/packed -terms -base $(TERMS_BASE)
 
@@ -299,7 +312,7 @@ DECIDING_TESTS = ./gateway ./gateway/internal/tests/... ./agent ./agent/api ./ag
 
 # A changed loop can allocate without end, so each process gets 4 GiB.
 mutate: ## see whether the tests notice CHANGES (13) broken lines in each of PACKAGES; SEED= picks them, TESTS= has further packages with tests; ONLY= RUN=
-	$(GO) -C tools build -o $(CURDIR)/.tools/mutate ./mutate
+	$(GO) -C tools build -o '$(CURDIR)/.tools/mutate' ./mutate
 	ulimit -d 4194304; .tools/mutate -seed $(or $(SEED),1) -changes $(or $(CHANGES),13) -only '$(ONLY)' -run '$(RUN)' -unreached .tools/unreached.txt \
 		-tests '$(or $(TESTS),$(DECIDING_TESTS))' $(or $(PACKAGES),$(DECIDING))
 
@@ -312,7 +325,7 @@ bench-peers: build ## measure beside nginx, HAProxy, Traefik and Varnish; SWEEPS
 	PATH="$(CURDIR)/.tools/peers/bin:$$PATH" bin/bench $(if $(SWEEPS),-sweeps $(SWEEPS)) $(if $(DURATION),-duration $(DURATION)) $(if $(PEERS),-peers '$(PEERS)') \
 		$(if $(WORK),-work '$(WORK)') $(if $(BEFORE),-before '$(BEFORE)') $(if $(SMOKE),-smoke) $(if $(UPDATE),-update)
 
-bench-release: build ## compare the main rows with the last release, and name each loss; SWEEPS= DURATION= WORK=
+bench-release: build ## compare the main rows with the last release, and name each loss of more than 3 %; SWEEPS= DURATION= WORK=
 	rm -rf .tools/last-release && mkdir -p .tools/last-release
 	git archive $(LAST_RELEASE) | tar -x -C .tools/last-release
 	$(GO) -C .tools/last-release build -ldflags '$(LDFLAGS) -X grapevine/cli.version=$(LAST_RELEASE)' -o '$(CURDIR)/bin/agent-before' ./cli/agent

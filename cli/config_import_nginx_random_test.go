@@ -25,23 +25,19 @@ import (
 	"grapevine/cli/internal/nginx"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 )
 
 // TestImportOfRandomSitesRespondsLikeNginx sends the same requests to nginx and to its imported configuration. Each
-// difference needs a notice for a line that the request has passed, or an entry in knownDifferences. GRAPEVINE_SEED
-// is the first seed, and GRAPEVINE_SEEDS their number.
+// difference needs a notice for a line that the request has passed, or an entry in knownDifferences.
 func TestImportOfRandomSitesRespondsLikeNginx(t *testing.T) {
 	testutil.NeedsLoopbackNetwork(t)
 	if _, err := exec.LookPath("nginx"); err != nil {
 		testutil.Missing(t, "nginx is not installed")
 	}
-	first, _ := strconv.Atoi(os.Getenv("GRAPEVINE_SEED"))
-	count, _ := strconv.Atoi(os.Getenv("GRAPEVINE_SEEDS"))
+	var count uint64
 	switch {
-	case count > 0:
-	case first > 0:
-		count = 1
 	case os.Getenv("GRAPEVINE_LONG") != "":
 		count = 400
 	case testutil.Short():
@@ -51,11 +47,11 @@ func TestImportOfRandomSitesRespondsLikeNginx(t *testing.T) {
 	}
 	nginxExemptions.Report(t)
 	var tally nginxTally
-	for seed := max(first, 1); seed < max(first, 1)+count; seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { compareWithNginx(t, uint64(seed), &tally) })
+	for seed := range testseed.Each(t, count) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { compareWithNginx(t, seed, &tally) })
 	}
 	t.Logf("%+v", tally)
-	if count > 10 && (tally.noticed*20 > tally.requests || tally.forwarded*10 < tally.requests) {
+	if testseed.Count(t, count) > 10 && (tally.noticed*20 > tally.requests || tally.forwarded*10 < tally.requests) {
 		t.Errorf("the comparison says too little: %+v", tally)
 	}
 }

@@ -18,38 +18,35 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 )
 
 // TestImportOfRandomSitesRespondsLikeTraefik sends the same requests to Traefik and to its imported files and labels.
-// Each difference needs an entry in traefikNotices or traefikDifferences. GRAPEVINE_SEED selects one seed.
+// Each difference needs an entry in traefikNotices or traefikDifferences.
 func TestImportOfRandomSitesRespondsLikeTraefik(t *testing.T) {
 	testutil.Slow(t)
 	testutil.NeedsLoopbackNetwork(t)
 	if _, err := exec.LookPath("traefik"); err != nil {
 		testutil.Missing(t, "traefik is not installed: run make servers")
 	}
-	first, last := 1, 3
+	count := uint64(3)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
-		last = 40
-	}
-	if seed, err := strconv.Atoi(os.Getenv("GRAPEVINE_SEED")); err == nil {
-		first, last = seed, seed
+		count = 40
 	}
 	traefikExemptions.Report(t)
 	var tally traefikTally
-	for seed := first; seed <= last; seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { compareWithTraefik(t, uint64(seed), &tally) })
+	for seed := range testseed.Each(t, count) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { compareWithTraefik(t, seed, &tally) })
 	}
 	t.Logf("%+v", tally)
-	if last > first && (tally.closed*5 > tally.requests || tally.forwarded*5 < tally.requests) {
+	if testseed.Count(t, count) > 1 && (tally.closed*5 > tally.requests || tally.forwarded*5 < tally.requests) {
 		t.Errorf("the comparison says too little: %+v", tally)
 	}
 }

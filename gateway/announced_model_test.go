@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testseed"
 	"grapevine/kv"
 )
 
@@ -24,7 +25,7 @@ func TestAnnouncedModel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		store, err := kv.Open(kv.Options{})
 		if err != nil {
 			t.Fatal(err)

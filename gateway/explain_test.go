@@ -14,6 +14,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
@@ -27,7 +28,7 @@ func TestExplainPredictsResponses(t *testing.T) {
 		w.Header().Set("X-Seen", string(text))
 	}), testutil.RefusingURL()}
 	known := map[string]bool{}
-	rapid.Check(t, func(rt *rapid.T) {
+	testseed.Check(t, func(rt *rapid.T) {
 		swap(f, world.table(rt, known))
 		for range 8 {
 			request := randomRequest(rt)

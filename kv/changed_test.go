@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"grapevine/internal/testing/testseed"
 )
 
 // viewNode is a view, together with the previous view that it is based on.
@@ -59,7 +61,7 @@ func (g *viewNode) since(before *viewNode) (keys []Key, commits int) {
 }
 
 func TestChangedSince(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		views := []*viewNode{{view: View{head: start}}}
 		some := func() *viewNode { return rapid.SampledFrom(views).Draw(t, "view") }
 		for range rapid.IntRange(1, 6).Draw(t, "branches") {

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"grapevine/internal/testing/exempt"
+	"grapevine/internal/testing/testseed"
 )
 
 var (
@@ -201,7 +202,7 @@ func TestStoreMatchesModel(t *testing.T) {
 	storeExemptions.Report(t)
 	dir := t.TempDir()
 	n := 0
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		n++
 		m := newMachine(t, filepath.Join(dir, strconv.Itoa(n)))
 		defer func() { m.store.Close() }()

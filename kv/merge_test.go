@@ -9,6 +9,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"grapevine/internal/testing/testseed"
 )
 
 // storeAt returns a store in memory that starts at another store's head.
@@ -42,7 +44,7 @@ func drawCommits(t *rapid.T) (View, []Commit) {
 
 // Two nodes that resolve the same transactions get the same commits and hashes.
 func TestResolveIsDeterministic(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		log := rapid.SliceOfN(someTxn, 1, 12).Draw(t, "log")
 		one, two := View{head: start}, View{head: start}
 		for _, txn := range log {
@@ -73,7 +75,7 @@ func TestResolveIsDeterministic(t *testing.T) {
 // Commits may arrive in any order, in batches and repeatedly. The next commit is merged, known ones are skipped,
 // and a batch after a gap is rejected as a whole.
 func TestMergeIsIdempotent(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		want, commits := drawCommits(t)
 		s := storeAt(start)
 		for have := 0; have < len(commits); {
@@ -127,7 +129,7 @@ func TestMergeRejectsForgedCommits(t *testing.T) {
 		"history": {func(c *Commit) { c.Prev[0]++; c.Hash = c.hash() }, ErrDiverged},
 	}
 	names := slices.Sorted(maps.Keys(forgeries))
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		_, commits := drawCommits(t)
 		if len(commits) == 0 {
 			return

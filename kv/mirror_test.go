@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"grapevine/internal/testing/testseed"
 	"grapevine/kv"
 )
 
@@ -39,7 +40,7 @@ func randomEvent(r *rand.Rand, rev kv.Rev) kv.Event {
 // A mirror has the state that results from its events, for both kinds of keys. Each view knows what changed
 // since every earlier one.
 func TestMirrorMatchesModel(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range testseed.Each(t, 200) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		mirror, model := kv.NewMirror(), mirrorModel{}
 		views := []kv.View{mirror.View()}

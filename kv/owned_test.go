@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/testing/testseed"
 	"grapevine/kv/ephemeral"
 )
 
@@ -47,7 +48,7 @@ func ownedValues(s *Store) map[Key]string {
 
 // The view has the entries that were published last. ChangedSince and a watcher report every change.
 func TestViewFollowsOwnedKeys(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range testseed.Each(t, 200) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		s := openStore(t, Options{})
 		before, w := s.Follow("gateway")

@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"grapevine/internal/testing/exempt"
+	"grapevine/internal/testing/testseed"
 )
 
 var (
@@ -276,7 +277,7 @@ func (m *restoreMachine) Check(t *rapid.T) {
 func TestRestoredStoreMatchesModel(t *testing.T) {
 	restoreExemptions.Report(t)
 	dir, n := t.TempDir(), 0
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		n++
 		m := newReplacing(t, filepath.Join(dir, strconv.Itoa(n)))
 		defer func() { m.store.Close() }()

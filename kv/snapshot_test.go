@@ -18,6 +18,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"grapevine/internal/testing/testseed"
 )
 
 func writeSnapshot(t rapid.TB, s *Snapshot) []byte {
@@ -244,7 +246,7 @@ func FuzzReadSnapshot(f *testing.F) {
 // Two stores that merged the same commits have identical snapshots, however the commits were batched and however
 // long each history is.
 func TestSnapshotsAreEqual(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		_, commits := drawCommits(t)
 		one, two := storeAt(start), storeAt(start)
 		one.revs = rapid.IntRange(1, 4).Draw(t, "history")
@@ -329,7 +331,7 @@ func TestSnapshotWriterFails(t *testing.T) {
 // later commits. It still has that state when it is opened again.
 func TestRestoreEqualsTheSource(t *testing.T) {
 	dir, n := t.TempDir(), 0
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		n++
 		source, options := storeAt(start), Options{Path: filepath.Join(dir, fmt.Sprint(n)), HistoryRevs: rapid.IntRange(1, 5).Draw(t, "history")}
 		write := func() []Commit {

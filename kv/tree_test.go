@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"grapevine/internal/testing/testseed"
 )
 
 // After any changes, a tree has the same content as a map, in order. No change affects an earlier tree.
@@ -14,7 +16,7 @@ func TestTree(t *testing.T) {
 		tree tree
 		want map[Key]*Entry
 	}
-	for seed := range uint64(20) {
+	for seed := range testseed.Each(t, 20) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		edit, want, all := tree{}.edit(), map[Key]*Entry{}, []kept(nil)
 		// The first seeds write the keys in order. The others write random keys, and later mostly delete them.

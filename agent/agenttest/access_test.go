@@ -14,7 +14,6 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -31,22 +30,19 @@ import (
 // Each seed generates a configuration from the fields that are tagged as restricting access, and records which requests
 // the first node rejects. Then it disturbs the cluster, and repeats these requests on random nodes, listeners and
 // protocols, with other spellings of their paths. After that, it plays some of the stories in access_stories_test.go, in
-// which the order of writes matters. GRAPEVINE_SEED repeats a run.
+// which the order of writes matters.
 //
 // TestOthersRequestsAreUnaffected in gateway/internal/tests/access tries far more writes of tokens, on one gateway.
 func TestRejectedRequestsStayRejected(t *testing.T) {
-	first, count := uint64(1), uint64(30)
+	count := uint64(30)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
-		first, count = testseed.First(t), 200
+		count = 200
 	} else if testutil.Short() && raceEnabled {
 		count = 10
 	} else if testutil.Short() {
 		count = 3
 	}
-	if text := os.Getenv("GRAPEVINE_SEED"); text != "" {
-		first, _ = strconv.ParseUint(text, 10, 64)
-		count = 1
-	}
+	first, count := testseed.First(t), testseed.Count(t, count)
 	site, all := startSite(t), restrictions(t)
 	repeated := 0
 	for seed := first; seed < first+count; seed++ {

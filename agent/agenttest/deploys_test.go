@@ -20,6 +20,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tunneled"
+	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/memnet"
@@ -27,7 +28,6 @@ import (
 
 // Each seed plays deploys of the service shop on three nodes, beside maintenances with and without hold, other routes, restarts and joins.
 // deploys_rules_test.go has what must hold after each step. deploys_faults_test.go plays faults that pass.
-// GRAPEVINE_SEED is the first seed.
 func TestDeploys(t *testing.T) {
 	deployExemptions.Report(t)
 	count := uint64(12)
@@ -36,8 +36,7 @@ func TestDeploys(t *testing.T) {
 	} else if testutil.Short() {
 		count = 1
 	}
-	first, _ := numberInEnv(t, "GRAPEVINE_SEED", 1)
-	for seed := uint64(first); seed < uint64(first)+count; seed++ {
+	for seed := range testseed.Each(t, count) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			inFakeTime(t, func(t *testing.T) {
 				d := newDeploys(t, seed)

@@ -14,6 +14,7 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/gateway/certs/certstest"
+	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -152,12 +153,12 @@ func TestOutagesAreListedWhileClientsAreNotServed(t *testing.T) {
 	if testutil.Short() {
 		seeds = 4
 	}
-	for seed := range seeds {
+	for seed := range testseed.Each(t, seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			voters, edges := 1, 0
 			rounds := 6
 			if seed%6 == 1 { // a cluster takes twenty times as long
-				voters, edges = 3, int(seed/6)
+				voters, edges = 3, int(seed/6%2)
 				rounds = 2
 			}
 			simulate(t, voters, edges, func(t *testing.T, sim *agenttest.Simulation) {

@@ -16,6 +16,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/cluster"
 	"grapevine/internal/feature/consumerservice"
+	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -103,7 +104,7 @@ func (s *market) crashAndForget(n *agenttest.Simulated) {
 // the first of the next. Afterwards, every node has counted each admitted request once, in the month of its node's time.
 func TestQuotasAcrossTheEndOfAMonth(t *testing.T) {
 	testutil.Slow(t)
-	for seed := range uint64(6) {
+	for seed := range testseed.Each(t, 6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			simulate(t, 3, 1, func(t *testing.T, s *agenttest.Simulation) { sellAcrossAMonth(t, s, rand.New(rand.NewPCG(seed, 0))) })
 		})

@@ -13,7 +13,6 @@ import (
 	"path"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -33,19 +32,15 @@ var (
 
 // A protected backend sees no request that fails its requirement, and no such client sees its content, whatever is
 // written by anyone but an administrator. Each client says truthfully who it is, in a header that only the backend reads.
-// GRAPEVINE_SEED repeats a run.
 func TestRequirementsHold(t *testing.T) {
 	requirementExemptions.Report(t)
-	first, count := uint64(1), uint64(10)
+	count := uint64(10)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
-		first, count = testseed.First(t), 300
+		count = 300
 	} else if testutil.Short() {
 		count = 3
 	}
-	if text := os.Getenv("GRAPEVINE_SEED"); text != "" {
-		first, _ = strconv.ParseUint(text, 10, 64)
-		count = 1
-	}
+	first, count := testseed.First(t), testseed.Count(t, count)
 	v := startVault(t)
 	for seed := first; seed < first+count && !t.Failed(); seed++ {
 		v.scenario = &scenario{site: v.site, Rand: rand.New(rand.NewPCG(seed, 0)), seed: seed, name: fmt.Sprint("s", seed)}

@@ -8,7 +8,6 @@ import (
 	"os"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -16,14 +15,15 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
+	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv/consensus"
 	"grapevine/kv/memnet"
 )
 
 // TestSeeds runs random faults and operations on a cluster of 3 to 50 nodes for each seed, and checks the properties in
-// seeds_properties_test.go. GRAPEVINE_SEED runs one seed. GRAPEVINE_SEEDS runs that many seeds, beginning with
-// GRAPEVINE_SEED. With GRAPEVINE_DISKS, each seed is a short run with failing disks or damaged files.
+// seeds_properties_test.go. With GRAPEVINE_SEEDS=1, it prints the log of that seed.
+// With GRAPEVINE_DISKS, each seed is a short run with failing disks or damaged files.
 //
 // A seed determines the cluster and the random choices. Only with make seeds does it also determine the order of goroutines.
 //
@@ -32,24 +32,20 @@ func TestSeeds(t *testing.T) {
 	if raceEnabled {
 		t.Skip("is too slow with the race detector; runs without it")
 	}
-	count := len(seedProfiles())
+	count := uint64(len(seedProfiles()))
 	switch {
 	case os.Getenv("GRAPEVINE_LONG") != "":
 		count = 50
 	case testutil.Short():
 		count = 1
 	}
-	first, repeated := numberInEnv(t, "GRAPEVINE_SEED", 1)
-	if repeated {
-		count = 1
-	}
-	count, many := numberInEnv(t, "GRAPEVINE_SEEDS", count)
+	requested := testseed.Count(t, 0)
 	seedExemptions.Report(t)
-	for seed := first; seed < first+count; seed++ {
-		r := &seedRun{seed: seed, logged: repeated && !many, events: fnv.New64a()}
+	for seed := range testseed.Each(t, count) {
+		r := &seedRun{seed: int(seed), logged: requested == 1, events: fnv.New64a()}
 		r.onlyDisks = os.Getenv("GRAPEVINE_DISKS") != ""
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			defer r.report(t, !many)
+			defer r.report(t, requested <= 1)
 			if os.Getenv("GRAPEVINE_REPLAY") != "" {
 				r.replay(t)
 			} else {
@@ -57,18 +53,6 @@ func TestSeeds(t *testing.T) {
 			}
 		})
 	}
-}
-
-func numberInEnv(t *testing.T, name string, otherwise int) (number int, set bool) {
-	text := os.Getenv(name)
-	if text == "" {
-		return otherwise, false
-	}
-	number, err := strconv.Atoi(text)
-	if err != nil {
-		t.Fatalf("%s: %v", name, err)
-	}
-	return number, true
 }
 
 // seedRun is the run of one seed. Only its main goroutine uses it, and calls of the API report to that through results.

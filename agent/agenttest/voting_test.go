@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -18,25 +17,16 @@ import (
 )
 
 // Writes succeed while a majority of the voters is alive, whatever the size of the values, and in whatever order
-// nodes join, crash, restart and lose their disks. GRAPEVINE_SEED repeats a run.
+// nodes join, crash, restart and lose their disks.
 func TestWritesWhileNodesJoinAndCrash(t *testing.T) {
 	testutil.Slow(t)
-	runs, steps := 1, 10
-	first := uint64(1)
+	runs, steps := uint64(1), 10
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		runs, steps = 15, 40
-		first = testseed.First(t)
 	}
-	if text := os.Getenv("GRAPEVINE_SEED"); text != "" {
-		seed, err := strconv.ParseUint(text, 10, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
-		first, runs = seed, 1
-	}
-	for n := range uint64(runs) {
-		t.Run(fmt.Sprint("seed ", first+n), func(t *testing.T) {
-			inFakeTime(t, func(t *testing.T) { newChurn(t, first+n).run(steps) })
+	for seed := range testseed.Each(t, runs) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			inFakeTime(t, func(t *testing.T) { newChurn(t, seed).run(steps) })
 		})
 	}
 }

@@ -188,7 +188,7 @@ func (s *browserSite) addAPI(streams string) {
 
 // addFiles adds a route that serves the files of a single-page app.
 func (s *browserSite) addFiles(dir string) {
-	prices, err := json.Marshal(rand.Perm(1000)) // random numbers stay large when they are compressed
+	prices, err := json.Marshal(rand.New(rand.NewPCG(1, 2)).Perm(1000)) // random numbers stay large when they are compressed
 	if err != nil {
 		s.t.Fatal(err)
 	}

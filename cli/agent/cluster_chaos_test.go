@@ -23,6 +23,7 @@ import (
 
 	"grapevine/announce"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -39,8 +40,8 @@ const (
 	chaosSamples = 6
 )
 
-// TestClusterChaos runs with make chaos. GRAPEVINE_CHAOS is its duration, and GRAPEVINE_SEED repeats the choices of an
-// earlier run. The test causes one fault of voters after another, see chaosFaults. The next fault waits until the cluster
+// TestClusterChaos runs with make chaos. GRAPEVINE_CHAOS is its duration.
+// The test causes one fault of voters after another, see chaosFaults. The next fault waits until the cluster
 // reports that it can lose a node. Meanwhile edges start and stop. No acknowledged write may be missing, and no request to
 // a node may fail from the moment that it is ready. One voter and one edge never restart, and the test reports their memory.
 func TestClusterChaos(t *testing.T) {
@@ -48,12 +49,8 @@ func TestClusterChaos(t *testing.T) {
 	if err != nil {
 		t.Skip("takes minutes; run make chaos")
 	}
-	seed, err := strconv.ParseUint(os.Getenv("GRAPEVINE_SEED"), 10, 64)
-	if err != nil {
-		seed = mathrand.Uint64()
-	}
 	agentBinary(t) // before the clock starts, because this may build it
-	c := newChaos(t, seed)
+	c := newChaos(t, testseed.First(t))
 	c.load()
 	traffic, stopTraffic := context.WithCancel(t.Context())
 	var clients, others sync.WaitGroup

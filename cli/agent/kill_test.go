@@ -2,11 +2,12 @@ package main
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"strconv"
 	"sync"
 	"testing"
 	"time"
+
+	"grapevine/internal/testing/testseed"
 )
 
 // Acknowledged writes survive kill -9 at random moments. Writes in progress may be lost or not, and nothing else
@@ -21,6 +22,7 @@ func TestAcknowledgedWritesSurviveKill(t *testing.T) {
 	const writers = 4
 	var written, acknowledged [writers]int // the last value of each writer's key
 	total := 0
+	random := testseed.Random(t, 0)
 	for round := range kills {
 		p := startAgent(t, dir)
 		for w := range writers {
@@ -33,8 +35,8 @@ func TestAcknowledgedWritesSurviveKill(t *testing.T) {
 		for w := range writers {
 			wg.Go(func() { write(p, w, &written[w], &acknowledged[w], replies) })
 		}
-		awaitReplies(t, p, replies, 10+rand.IntN(20))
-		<-time.After(time.Duration(rand.IntN(int(2 * time.Millisecond)))) // at a random moment between two responses
+		awaitReplies(t, p, replies, 10+random.IntN(20))
+		<-time.After(time.Duration(random.IntN(int(2 * time.Millisecond)))) // at a random moment between two responses
 		p.kill()
 		wg.Wait()
 		total += sum(acknowledged[:]) - before

@@ -19,6 +19,7 @@ import (
 	"pgregory.net/rapid"
 
 	"grapevine/internal/testing/exempt"
+	"grapevine/internal/testing/testseed"
 )
 
 var (
@@ -524,7 +525,7 @@ func TestRandomPathAttacks(t *testing.T) {
 	for _, fold := range []bool{false, true} {
 		t.Run(fmt.Sprintf("fold=%t", fold), func(t *testing.T) {
 			a := startAttacked(t, fold)
-			rapid.Check(t, func(t *rapid.T) {
+			testseed.Check(t, func(t *rapid.T) {
 				for _, pieces := range rapid.SliceOfN(rapid.SliceOfN(rapid.SampledFrom(spellings), 1, 8), atOnce, atOnce).Draw(t, "paths") {
 					target := "/" + strings.Join(pieces, "")
 					if rapid.Bool().Draw(t, "aimed") {

@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/action"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testseed"
 )
 
 func TestHeadersApply(t *testing.T) {
@@ -81,7 +82,7 @@ func TestHeadersAreNotSharedByAppending(t *testing.T) {
 // Fields with other names keep their order and their values.
 func TestHeadersKeepOtherFields(t *testing.T) {
 	names := rapid.SampledFrom([]string{"A", "a", "B-c", "b_C", "D", "E_f", "e-F"})
-	rapid.Check(t, func(rt *rapid.T) {
+	testseed.Check(t, func(rt *rapid.T) {
 		changes := &spec.HeaderChanges{Set: map[spec.HeaderName]spec.HeaderValue{}, Append: map[spec.HeaderName]spec.HeaderValue{}}
 		touched := map[string]bool{}
 		key := func(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", "-")) }

@@ -15,6 +15,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testseed"
 )
 
 // apply calls Apply like a front does: path and query are parts of one target.
@@ -196,7 +197,7 @@ func TestTargetApplyRefuses(t *testing.T) {
 
 // A rewrite is equivalent to regexp.ReplaceAll if the result is a plain path.
 func TestRewriteIsReplaceAll(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	testseed.Check(t, func(rt *rapid.T) {
 		regex := rapid.SampledFrom([]string{`/a`, `a*`, `^`, `$`, `(a)(b)?`, `/(.)(.*)`, `\b`, `b|c`, `(?P<n>[bc]+)`}).Draw(rt, "regex")
 		to := rapid.SampledFrom([]string{`/x`, `$0`, `${0}y$0`, `/$$0`, `$0/z`}).Draw(rt, "to")
 		path := rapid.StringMatching(`(/[abc]{1,4}){1,4}`).Draw(rt, "path")
@@ -213,7 +214,7 @@ func TestRewriteIsReplaceAll(t *testing.T) {
 // others come from net/url.
 func TestQueryChangesKeepOtherParameters(t *testing.T) {
 	pieces := rapid.SliceOfN(rapid.StringMatching(`(a|b|c|%61|%62|A|a\+|%41)?(=(x|%20|\+|=|%2B|\?){0,2})?`), 0, 6)
-	rapid.Check(t, func(rt *rapid.T) {
+	testseed.Check(t, func(rt *rapid.T) {
 		raw := strings.Join(pieces.Draw(rt, "query"), "&")
 		changes := &spec.QueryChanges{
 			Set:    rapid.MapOfN(rapid.SampledFrom([]string{"a", "c", "d e"}), rapid.SampledFrom([]string{"", "1", "&=+ é"}), 0, 3).Draw(rt, "set"),

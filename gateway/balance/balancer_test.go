@@ -18,6 +18,7 @@ import (
 	"grapevine/gateway/balance"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testseed"
 )
 
 var policies = []string{"roundRobin", "random", "leastRequest", "powerOfTwo", "latency", "hash"}
@@ -89,7 +90,7 @@ func TestRoundRobinFollowsListOrder(t *testing.T) {
 
 // In any sequence of as many turns as the sum of the weights, each target gets exactly its weight.
 func TestRoundRobinIsExact(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		weights := drawWeights(t, 50)
 		sum := 0
 		for _, weight := range weights {
@@ -132,7 +133,7 @@ func TestSharesByWeight(t *testing.T) {
 	const n = 10_000
 	for _, policy := range policies {
 		t.Run(policy, func(t *testing.T) {
-			rapid.Check(t, func(t *rapid.T) {
+			testseed.Check(t, func(t *rapid.T) {
 				largest := rapid.SampledFrom([]int{1, 5, 100, 1_000_000}).Draw(t, "largest")
 				weights := drawWeights(t, largest)
 				targets := targetsOf(weights...)
@@ -203,7 +204,7 @@ func leastReference(targets []balance.Target) (best []int) {
 }
 
 func TestLeastRequestMatchesReference(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		weights := drawWeights(t, rapid.SampledFrom([]int{1, 3, 1_000_000}).Draw(t, "largest"))
 		targets := targetsOf(weights...)
 		setLoads(targets, rapid.SliceOfN(rapid.IntRange(0, 4), len(weights), len(weights)).Draw(t, "loads")...)
@@ -260,7 +261,7 @@ func TestPowerOfTwoPicksLessLoaded(t *testing.T) {
 
 // The two targets are drawn by weight: of three equally busy ones, each is picked sometimes.
 func TestPowerOfTwoPicksAllTargets(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		weights := rapid.SliceOfN(rapid.IntRange(1, 4), 2, 6).Draw(t, "weights")
 		targets := targetsOf(weights...)
 		for i, weight := range weights {
@@ -293,7 +294,7 @@ func chosen(targets []balance.Target) []string {
 // Only the keys of a removed target move, and keys only move to a target whose weight rises. The order of the
 // list has no effect.
 func TestHashMovesFewKeys(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		targets := addresses(t)
 		before := chosen(targets)
 		at := rapid.IntRange(0, len(targets)-1).Draw(t, "target")
@@ -352,7 +353,7 @@ func TestHashTurns(t *testing.T) {
 
 // Beginning with the first pick, each target with a weight is tried exactly once.
 func TestAfterReachesEachTargetOnce(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		weights := rapid.SliceOfN(rapid.SampledFrom([]int{0, 1, 2, 1000}), 0, 12).Draw(t, "weights")
 		targets := targetsOf(weights...)
 		policy := rapid.SampledFrom(policies).Draw(t, "policy")
@@ -387,7 +388,7 @@ func TestAfterReachesEachTargetOnce(t *testing.T) {
 
 // The next target for a key is the one that would be picked if the tried ones did not exist.
 func TestAfterOfHashIsTheNextBest(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		targets, x := addresses(t), client(rapid.IntRange(0, 1000).Draw(t, "client"))
 		b := balance.New("hash", "ip", targets)
 		tried := []int{b.Pick(0, x)}

@@ -29,13 +29,15 @@ func newService(weights []int, takes ...time.Duration) *service {
 func (s *service) run(rate int, long time.Duration) []float64 {
 	clear(s.got)
 	n := int(long.Seconds() * float64(rate))
+	random := rand.New(rand.NewPCG(1, 2))
 	for range n {
 		i := s.balancer.Pick(0, nil)
 		s.got[i]++
 		load, takes := s.targets[i].Load, s.takes[i]
 		load.Begin()
+		jitter := time.Duration(random.Int64N(int64(takes/10 + 1)))
 		s.under.Go(func() {
-			<-time.After(takes + rand.N(takes/10+1))
+			<-time.After(takes + jitter)
 			load.Answered(takes)
 			load.End()
 		})

@@ -15,6 +15,7 @@ import (
 
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -31,7 +32,7 @@ func TestStoreFromChanges(t *testing.T) {
 		sketch("1", 30, hosts[0]), sketch("2", 30, hosts...), sketch("3", 60, hosts[0], hosts[0]),
 		sketch("4", 60, hosts[1:]...), sketch("5", 30, hosts[:2]...),
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		store, lists := NewStore(), [layers][]*Certificate{}
 		for range 8 {
 			layer := rapid.SampledFrom([]Layer{Keys, Files}).Draw(t, "layer")
@@ -62,7 +63,7 @@ func TestChoiceOfAUsableCertificate(t *testing.T) {
 	unsupported := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	hello := &tls.ClientHelloInfo{ServerName: "a.x.test", SupportedVersions: []uint16{tls.VersionTLS13}, SignatureSchemes: []tls.SignatureScheme{tls.ECDSAWithP256AndSHA256}}
 	host := rapid.SampledFrom([]string{"a.x.test", "*.x.test"})
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		var list, usable []*Certificate
 		for i := range rapid.IntRange(1, 4).Draw(t, "count") {
 			days := rapid.SampledFrom([]int{-1, 3, 60}).Draw(t, "days")
@@ -120,7 +121,7 @@ func TestConnectionWithASubstituteCoversItsHosts(t *testing.T) {
 // Without an alarm, clients get a usable certificate on each of the next days, also those that name no host. A certificate
 // for clients always causes an alarm, because clusters refer to it by its name.
 func TestNoExpiryWithoutAnAlarm(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		list := []*Certificate{sketch("old", rapid.SampledFrom([]int{-1, 3}).Draw(t, "end"), "a.test"), sketch("new", 60, "a.test")}
 		list[1].TLS.Leaf.NotBefore = time.Now().AddDate(0, 0, rapid.SampledFrom([]int{-5, 1, 10}).Draw(t, "start"))
 		if rapid.Bool().Draw(t, "for clients") {

@@ -14,6 +14,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
+	"grapevine/internal/testing/testseed"
 )
 
 // Clients cancel some requests, and read some responses only partly. No response may contain bytes of another
@@ -45,9 +46,10 @@ func TestClientsLeaveAtAnyTime(t *testing.T) {
 	client := newClient(t, nil)
 	var clients sync.WaitGroup
 	for c := range 20 {
+		random := testseed.Random(t, c)
 		clients.Go(func() {
 			for i := range 100 {
-				visit(t, client, address, fmt.Sprintf("%c-%d-%d", "senp"[rand.IntN(4)], c, i))
+				visit(t, random, client, address, fmt.Sprintf("%c-%d-%d", "senp"[random.IntN(4)], c, i))
 			}
 		})
 	}
@@ -63,14 +65,14 @@ type counter struct{ *atomic.Int32 }
 
 func (c counter) Finished(*exchange.Exchange, error) { c.Add(-1) }
 
-func visit(t *testing.T, client *http.Client, address, name string) {
+func visit(t *testing.T, random *rand.Rand, client *http.Client, address, name string) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	sent := bytes.Repeat([]byte(name+"\n"), rand.IntN(1<<rand.IntN(14))+1)
+	sent := bytes.Repeat([]byte(name+"\n"), random.IntN(1<<random.IntN(14))+1)
 	var body io.Reader = bytes.NewReader(sent)
-	leaves := rand.IntN(3)
+	leaves := random.IntN(3)
 	if leaves == 1 {
-		body = io.MultiReader(io.LimitReader(body, int64(rand.IntN(len(sent)))), canceling{cancel})
+		body = io.MultiReader(io.LimitReader(body, int64(random.IntN(len(sent)))), canceling{cancel})
 	}
 	request, err := http.NewRequestWithContext(ctx, "POST", address+"/"+name, body)
 	if err != nil {
@@ -86,7 +88,7 @@ func visit(t *testing.T, client *http.Client, address, name string) {
 	}
 	defer response.Body.Close()
 	if leaves == 2 {
-		_, _ = io.CopyN(io.Discard, response.Body, int64(rand.IntN(len(sent)))) // the response may be shorter
+		_, _ = io.CopyN(io.Discard, response.Body, int64(random.IntN(len(sent)))) // the response may be shorter
 		return
 	}
 	got, err := io.ReadAll(response.Body)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"strings"
 	"sync"
@@ -33,7 +32,7 @@ func TestEcho(t *testing.T) {
 	var clients sync.WaitGroup
 	for i := range 50 {
 		clients.Go(func() {
-			body := strings.Repeat("x", rand.IntN(5)*i*1000+i)
+			body := strings.Repeat("x", i%5*i*1000+i)
 			response, got := post(t, client, fmt.Sprint(url, "/", i, "?q"), strings.NewReader(body))
 			if want := fmt.Sprintf("POST /%d?q\n%s", i, body); string(got) != want || response.ContentLength != int64(len(want)) {
 				t.Errorf("%d: %s with %d bytes, %.20q", i, response.Status, len(got), got)

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"grapevine/internal/testing/testseed"
 )
 
 // An index behaves like a map. Later changes do not affect a map that Now has returned.
@@ -15,7 +17,7 @@ func TestIndex(t *testing.T) {
 		index Map[int]
 		want  map[string]int
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		now := version{want: map[string]int{}}
 		versions := []version{now}
 		for range rapid.IntRange(1, 5).Draw(t, "edits") {

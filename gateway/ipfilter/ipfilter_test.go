@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/ipfilter"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testseed"
 )
 
 func accepts(step exchange.Step, client netip.Addr) bool {
@@ -54,7 +55,7 @@ func TestFilterEqualsLinearSearch(t *testing.T) {
 		a := address.Draw(t, "address")
 		return spec.CIDR(netip.PrefixFrom(a, a.BitLen()-rapid.IntRange(0, 9).Draw(t, "bits")).Masked().String())
 	}), 1, 8)
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		var f ipfilter.Filter
 		var allow, deny [][]spec.CIDR
 		for i := range 2 {

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testseed"
 )
 
 func TestCanonical(t *testing.T) {
@@ -179,7 +180,7 @@ func TestLenientTriesEveryOrder(t *testing.T) {
 		"decode %3B, then cut": func(path string) string { return anyParameter.ReplaceAllString(path, "") },
 	}
 	names := slices.Sorted(maps.Keys(steps))
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		raw := "/" + strings.Join(rapid.SliceOfN(rapid.SampledFrom([]string{"/", "%2F", ";", "%3B", "%3A", "a", "b"}), 1, 12).Draw(t, "pieces"), "")
 		order := rapid.SliceOfN(rapid.SampledFrom(names), 1, 6).Draw(t, "order")
 		path, err := Canonical([]byte(raw))

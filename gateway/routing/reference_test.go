@@ -14,6 +14,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testseed"
 )
 
 // reference is the reference implementation: it tries one candidate after another, in an explicit order. It is slow
@@ -310,14 +311,14 @@ func drawRequest(t *rapid.T) *Request {
 
 // A trie returns the same as the reference implementation, also after changes. Changing a trie does not affect
 // the earlier version.
-func TestTrieAgreesWithReference(t *testing.T) { rapid.Check(t, trieAgreesWithReference) }
+func TestTrieAgreesWithReference(t *testing.T) { testseed.Check(t, trieAgreesWithReference) }
 
 // The search compares hashes, so everything must also work if hashes collide.
 func TestTrieWithHashCollisions(t *testing.T) {
 	strong := hashOf
 	defer func() { hashOf = strong }()
 	hashOf = func(key []byte) uint64 { return uint64(len(key)) % 2 << 62 }
-	rapid.Check(t, trieAgreesWithReference)
+	testseed.Check(t, trieAgreesWithReference)
 }
 
 func trieAgreesWithReference(t *rapid.T) {
@@ -388,7 +389,7 @@ func checkEmptied(t *rapid.T, trie *Trie, rules []*Rule) {
 
 // A rule that is reported as shadowed never matches a request.
 func TestShadowedRulesTakeNothing(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		var rules []*Rule
 		for i := range rapid.IntRange(2, 6).Draw(t, "rules") {
 			rules = append(rules, drawRule(t, fmt.Sprint("r", i)))
@@ -405,7 +406,7 @@ func TestShadowedRulesTakeNothing(t *testing.T) {
 
 // If one template matches a subset of another's paths, it is tried first. Otherwise it would get no requests.
 func TestMoreSpecificPathIsFirst(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		draw := func(id string) *Rule {
 			path := ""
 			for depth := range rapid.IntRange(0, 4).Draw(t, "depth") {

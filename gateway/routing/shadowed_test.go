@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"grapevine/internal/testing/testseed"
 )
 
 func TestShadowedByAgreesWithAllPairs(t *testing.T) {
 	defer func(before int) { maxVisits = before }(maxVisits)
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		maxVisits = rapid.SampledFrom([]int{0, 1 << 20, 1 << 20}).Draw(t, "maxVisits")
 		sameOrder := rapid.Bool().Draw(t, "sameOrder")
 		var rules []*Rule

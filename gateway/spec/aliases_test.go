@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"grapevine/gateway/internal/syntax"
+	"grapevine/internal/testing/testseed"
 )
 
 // aliasWriter writes random YAML with anchors, aliases and merge keys.
@@ -77,7 +78,7 @@ func (w *aliasWriter) collection(kind, indent string, flow bool) string {
 }
 
 func TestAliasesMeanWhatTheyMeanInCompose(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		w := &aliasWriter{t: t}
 		text := strings.ReplaceAll(w.collection("map", "", false)+"\n", " \n", w.pick("\n", " \n"))
 		var want any

@@ -14,6 +14,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"pgregory.net/rapid"
+
+	"grapevine/internal/testing/testseed"
 )
 
 // keyOf returns a key for each shape.
@@ -24,7 +26,7 @@ func keyOf(s shape) string {
 func TestDecodeOfEncodeIsTheSameValue(t *testing.T) {
 	for _, s := range shapes() {
 		t.Run(s.name, func(t *testing.T) {
-			rapid.Check(t, func(t *rapid.T) {
+			testseed.Check(t, func(t *rapid.T) {
 				value := random(t, s.example)
 				text := Encode(value)
 				got, err := Decode(keyOf(s), text, FormJSON)
@@ -45,7 +47,7 @@ func TestDecodeOfEncodeIsTheSameValue(t *testing.T) {
 func TestEveryFormOfAValueDecodesEqual(t *testing.T) {
 	for _, s := range shapes() {
 		t.Run(s.name, func(t *testing.T) {
-			rapid.Check(t, func(t *rapid.T) {
+			testseed.Check(t, func(t *rapid.T) {
 				want := Encode(random(t, s.example))
 				var tree any
 				unmarshal(t, want, &tree)
@@ -196,7 +198,7 @@ func TestSchemaAcceptsEveryCanonicalForm(t *testing.T) {
 	for _, s := range shapes() {
 		schema := compileSchema(t, "#/$defs/"+s.name)
 		t.Run(s.name, func(t *testing.T) {
-			rapid.Check(t, func(t *rapid.T) {
+			testseed.Check(t, func(t *rapid.T) {
 				text := Encode(random(t, s.example))
 				value, err := jsonschema.UnmarshalJSON(bytes.NewReader(text))
 				if err != nil {

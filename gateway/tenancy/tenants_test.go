@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/internal/shards"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testseed"
 )
 
 // flat returns the ids of the tenants by name.
@@ -26,7 +27,7 @@ func flat(x shards.Map[*tenant]) map[string]string {
 // Tenants that are built from changes equal tenants that are built at once, also if names move between them. Earlier
 // versions don't change.
 func TestTenantsFromChanges(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		now, current := (*Tenants)(nil), map[string]*plan.Tenant{}
 		for range rapid.IntRange(1, 8).Draw(t, "steps") {
 			owners, next := map[string]string{}, map[string]*plan.Tenant{}

@@ -2,7 +2,6 @@ package pathregex_test
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"regexp"
 	"strings"
 	"testing"
@@ -11,11 +10,12 @@ import (
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/pathregex"
+	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 )
 
 func TestImportedExpressionsMatchLikeOnDecodedPaths(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
+	random := testseed.Random(t, 2)
 	pick := func(from ...string) string { return from[random.IntN(len(from))] }
 	invalid := spec.Regex(pathregex.InvalidUTF8).Whole()
 	count := 3000

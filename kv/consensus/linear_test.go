@@ -300,23 +300,10 @@ func runs() int {
 	return 2
 }
 
-// firstSeed returns the seed of this run, or the one to repeat.
-func firstSeed(t *testing.T) uint64 {
-	t.Helper()
-	if s := os.Getenv("GRAPEVINE_SEED"); s != "" {
-		seed, err := strconv.ParseUint(s, 10, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return seed
-	}
-	return testseed.First(t)
-}
-
 // Writes and reads through any node are linearizable while nodes are killed and the network is cut.
 func TestLinearizable(t *testing.T) {
 	historyExemptions.Report(t)
-	first := firstSeed(t)
+	first := testseed.First(t)
 	for n := range runs() {
 		size := 3
 		if n%2 == 1 {
@@ -330,7 +317,7 @@ func TestLinearizable(t *testing.T) {
 
 // The checker detects reads that do not go through the leader.
 func TestCheckerFindsLocalReads(t *testing.T) {
-	first := firstSeed(t)
+	first := testseed.First(t)
 	for n := range uint64(5) {
 		if trial(t, first+n, 3, func(r *trialRun) { r.localReads = true }) == porcupine.Illegal {
 			return
@@ -341,7 +328,7 @@ func TestCheckerFindsLocalReads(t *testing.T) {
 
 // The checker detects a leader that forgets executed requests.
 func TestCheckerFindsForgottenRequests(t *testing.T) {
-	first := firstSeed(t)
+	first := testseed.First(t)
 	for n := range uint64(5) {
 		verdict := trial(t, first+n, 3, func(r *trialRun) {
 			r.forget = true

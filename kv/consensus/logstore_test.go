@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
 
+	"grapevine/internal/testing/testseed"
 	"grapevine/kv"
 )
 
@@ -55,7 +56,7 @@ func TestLogStoreMatchesModel(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			rapid.Check(t, func(t *rapid.T) {
+			testseed.Check(t, func(t *rapid.T) {
 				dir, remove := memoryDir(t)
 				defer remove()
 				log, err := open(dir, nil)

@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"grapevine/internal/base/diskwatch"
+	"grapevine/internal/testing/testseed"
 	"grapevine/kv"
 )
 
@@ -113,7 +114,7 @@ func feed(t *rapid.T, m *machine, entries []*raft.Log) (answers []any) {
 // matter how the entries are batched, whether some are applied again after a restart, or whether the machine
 // begins with a snapshot.
 func TestMachinesReachSameState(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		first := memoryStore(t)
 		defer first.Close()
 		second := cloneOf(t, first)

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"grapevine/internal/testing/testseed"
 	"grapevine/kv/consensus"
 )
 
@@ -274,7 +275,7 @@ func apply(s consensus.Standing, step consensus.Change) consensus.Standing {
 
 // From any state with a quorum, each step preserves the quorum, and the number of steps is finite.
 func TestDecideTerminates(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		s := drawStanding(t)
 		if healthyVoters(s)*2 <= voters(s) {
 			if step, _, ok := consensus.Decide(s); ok {

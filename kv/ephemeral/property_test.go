@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"grapevine/internal/testing/testseed"
 )
 
 // mesh is a set of owners that write and exchange changes over a network that loses, repeats, delays and
@@ -159,7 +161,7 @@ func (m *mesh) settle(t *rapid.T) {
 // Lost, repeated and reordered changes do not affect the result. For each owner, a store always has a state that
 // the owner once had, and pulls alone bring it to the latest one. So deleted keys never return.
 func TestOwnedKeysConverge(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		m := newMesh(t, rapid.IntRange(2, 4).Draw(t, "nodes"))
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			m.act(t)
@@ -193,7 +195,7 @@ func TestOwnedKeysConverge(t *testing.T) {
 
 // After any sequence of changes, the shown entries match the owners' states.
 func TestShownEntriesFollowStates(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		m := newMesh(t, 3)
 		s := m.stores[0]
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {

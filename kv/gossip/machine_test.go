@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/memnet"
@@ -47,7 +48,7 @@ func TestNodesConverge(t *testing.T) {
 	before := flag.Lookup("rapid.checks").Value.String()
 	flag.Set("rapid.checks", checks)
 	defer flag.Set("rapid.checks", before)
-	rapid.Check(t, func(rt *rapid.T) {
+	testseed.Check(t, func(rt *rapid.T) {
 		size := rapid.IntRange(2, most).Draw(rt, "nodes")
 		seed := rapid.Uint64().Draw(rt, "seed")
 		run := rapid.SliceOfN(someAct, 1, acts).Draw(rt, "run")

@@ -6,11 +6,11 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
-	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/memnet"
@@ -20,26 +20,20 @@ import (
 const equalWithin = 2 * time.Second
 
 // TestSeeds runs a random schedule of writes, crashes, partitions and packet loss for each seed, on 3 to 25
-// nodes. Afterwards all nodes soon have the same state, with all changes of leaders and owners. GRAPEVINE_SEEDS
-// is the number of seeds, GRAPEVINE_SEED the first one.
+// nodes. Afterwards all nodes soon have the same state, with all changes of leaders and owners.
 func TestSeeds(t *testing.T) {
-	seeds, first := 10, 1
+	seeds := uint64(10)
 	switch {
 	case long():
 		seeds = 300
 	case raceEnabled, testutil.Short():
 		seeds = 4
 	}
-	if n, err := strconv.Atoi(os.Getenv("GRAPEVINE_SEEDS")); err == nil {
-		seeds = n
-	}
-	if n, err := strconv.Atoi(os.Getenv("GRAPEVINE_SEED")); err == nil {
-		first = n
-	}
+	first, seeds := testseed.First(t), testseed.Count(t, seeds)
 	var took []time.Duration
 	for seed := first; seed < first+seeds && !t.Failed(); seed++ {
 		problem := ""
-		took = append(took, playSeed(t, uint64(seed), &problem))
+		took = append(took, playSeed(t, seed, &problem))
 		if last := took[len(took)-1]; last > equalWithin/2 {
 			t.Logf("seed %d took %v", seed, last)
 		}
@@ -51,7 +45,7 @@ func TestSeeds(t *testing.T) {
 		}
 	}
 	slices.Sort(took)
-	t.Logf("seeds %d to %d: equal after the last fault within p50 %v, p99 %v, max %v", first, first+len(took)-1,
+	t.Logf("seeds %d to %d: equal after the last fault within p50 %v, p99 %v, max %v", first, first+uint64(len(took))-1,
 		quantile(took, 0.5), quantile(took, 0.99), took[len(took)-1])
 }
 

@@ -36,7 +36,7 @@ func (t *test) run(ctx context.Context, limit time.Duration, variable string) er
 	command := exec.CommandContext(ctx, t.program, "-test.short", "-test.failfast", "-test.cpu=1", "-test.run=^"+t.name+"$")
 	command.Dir = t.dir
 	// By default, rapid shrinks a failure for long, and writes a file that would fail the runs of other changes.
-	command.Env = append(os.Environ(), variable, "TMPDIR="+temporary, "RAPID_SEED=1", "RAPID_NOFAILFILE=true", "RAPID_SHRINKTIME=1ms")
+	command.Env = append(os.Environ(), variable, "TMPDIR="+temporary, "GRAPEVINE_SEED=1", "RAPID_SHRINKTIME=1ms")
 	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := command.Start(); err != nil {
 		return err

@@ -5,7 +5,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"os"
-	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -15,6 +14,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/exempt"
+	"grapevine/internal/testing/testseed"
 )
 
 var (
@@ -26,15 +26,14 @@ var (
 )
 
 // Each seed configures a service. Twice, a minority of its instances falls sick, and recovers or is replaced. Then one endpoint
-// fails, all miss their deadlines, and all fall sick. GRAPEVINE_SEED is the first seed.
+// fails, all miss their deadlines, and all fall sick.
 func TestSickInstancesCostFewRequests(t *testing.T) {
 	sicknessExemptions.Report(t)
 	seeds := uint64(40)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		seeds = 600
 	}
-	first, _ := strconv.ParseUint(os.Getenv("GRAPEVINE_SEED"), 10, 64)
-	for seed := first; seed < first+seeds; seed++ {
+	for seed := range testseed.Each(t, seeds) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newSickness(t, rand.New(rand.NewPCG(seed, 0)))

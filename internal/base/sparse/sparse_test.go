@@ -4,10 +4,12 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"grapevine/internal/testing/testseed"
 )
 
 func TestCountsLikeAnArray(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		var c Counters
 		var got, want [Size]uint64
 		used := map[int]bool{}

@@ -2,13 +2,13 @@ package block_test
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"grapevine/internal/feature/block"
+	"grapevine/internal/testing/testseed"
 	"grapevine/kv"
 )
 
@@ -41,7 +41,7 @@ func (f *fixture) write(t testing.TB, ops ...kv.Op) {
 
 // The index agrees with a search of all blocks, for nested ranges of both families that are replaced, are removed and end.
 func TestFindAgreesWithASearch(t *testing.T) {
-	f, random := newFixture(t), rand.New(rand.NewPCG(1, 2))
+	f, random := newFixture(t), testseed.Random(t, 2)
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	f.Now = func() time.Time { return now }
 	address := func() netip.Addr {

@@ -16,6 +16,7 @@ import (
 
 	"grapevine/agent/identity"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/testing/testseed"
 	"grapevine/kv"
 	"grapevine/kv/memnet"
 )
@@ -192,7 +193,7 @@ func TestNeverTwoClusters(t *testing.T) {
 		{"a name", 3, true, true},
 		{"a name of five hosts", 5, true, false},
 	} {
-		for seed := range seeds {
+		for seed := range testseed.Each(t, seeds) {
 			t.Run(fmt.Sprint(row.name, "/", seed), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					s := newSite(t, seed, row.hosts)

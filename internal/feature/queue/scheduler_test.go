@@ -5,13 +5,15 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"grapevine/internal/testing/testseed"
 )
 
 // After any sequence of changes, the scheduler is within its limits, no request waits for a free place, and no request was
 // overtaken by a younger one that took a place which it could have used.
 func TestScheduler(t *testing.T) {
 	const maxSlots, maxAt = 3, 2
-	rapid.Check(t, func(t *rapid.T) {
+	testseed.Check(t, func(t *rapid.T) {
 		var l scheduler
 		entries, hadSlot := make([]*scheduled, 8), map[*scheduled]bool{}
 		fits := func(c state) bool {

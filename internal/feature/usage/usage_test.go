@@ -299,9 +299,10 @@ func BenchmarkTake(b *testing.B) {
 	s.nodes.Store(25)
 	table, now := s.Open("plan", 1000, time.Hour), time.Now()
 	name := []byte("consumer-000000")
+	random := rand.New(rand.NewPCG(1, 2))
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
-		name = strconv.AppendInt(name[:9], rand.Int64N(100_000), 10)
+		name = strconv.AppendInt(name[:9], random.Int64N(100_000), 10)
 		table.Take(table.Key('t', name), now, false)
 		if i%1000 == 0 {
 			s.round()

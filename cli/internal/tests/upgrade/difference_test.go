@@ -77,6 +77,6 @@ func report(t *testing.T, seed uint64, s *scenario, differences []difference) {
 		}
 	}
 	if len(kinds) > 0 {
-		t.Errorf("the programs differ (old -> new); repeat with GRAPEVINE_SEED=%d\n\n%s%s", seed, &text, s)
+		t.Errorf("the programs differ (old -> new); repeat with GRAPEVINE_SEED=%d GRAPEVINE_SEEDS=1\n\n%s%s", seed, &text, s)
 	}
 }

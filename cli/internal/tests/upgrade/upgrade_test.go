@@ -4,7 +4,7 @@
 // and today's program the same generated configuration and the same requests. Each difference must match an entry of
 // acceptedChanges.
 //
-//	GRAPEVINE_SEED=17    runs only this seed
+//	GRAPEVINE_SEED=17    begins with this seed
 //	GRAPEVINE_SEEDS=500  runs this many seeds
 //	GRAPEVINE_OLD        the commit or the absolute path of the old program; default: the last release
 //	GRAPEVINE_NEW        the same for the new program; default: today's
@@ -14,12 +14,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
+	"slices"
 	"strings"
 	"testing"
 
 	"grapevine/cli/programs"
 	"grapevine/cli/released"
+	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -81,24 +82,4 @@ func namedProgram(t *testing.T, name string) program {
 	return program(released.Release{Commit: name}.Agent(t))
 }
 
-func seeds(t *testing.T) (all []uint64) {
-	if os.Getenv("GRAPEVINE_SEED") != "" {
-		return []uint64{numberIn(t, "GRAPEVINE_SEED")}
-	}
-	count := uint64(defaultSeeds)
-	if os.Getenv("GRAPEVINE_SEEDS") != "" {
-		count = numberIn(t, "GRAPEVINE_SEEDS")
-	}
-	for seed := range count {
-		all = append(all, seed+1)
-	}
-	return all
-}
-
-func numberIn(t *testing.T, variable string) uint64 {
-	number, err := strconv.ParseUint(os.Getenv(variable), 10, 64)
-	if err != nil {
-		t.Fatalf("%s: %v", variable, err)
-	}
-	return number
-}
+func seeds(t *testing.T) []uint64 { return slices.Collect(testseed.Each(t, defaultSeeds)) }

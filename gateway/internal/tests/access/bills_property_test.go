@@ -5,7 +5,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -24,19 +23,16 @@ var (
 )
 
 // A request is billed once if its route's backend has seen it, or if its client has seen a response that is no error of the
-// gateway. Each seed combines a quota with other features, and with backends and clients that fail. GRAPEVINE_SEED repeats a seed.
+// gateway. Each seed combines a quota with other features, and with backends and clients that fail.
 func TestABillEqualsWhatWasServed(t *testing.T) {
 	billExemptions.Report(t)
-	first, count := uint64(1), uint64(100)
+	count := uint64(100)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
-		first, count = testseed.First(t), 5000
+		count = 5000
 	} else if testutil.Short() {
 		count = 60
 	}
-	if text := os.Getenv("GRAPEVINE_SEED"); text != "" {
-		first, _ = strconv.ParseUint(text, 10, 64)
-		count = 1
-	}
+	first, count := testseed.First(t), testseed.Count(t, count)
 	const gateways = 10 // they mostly wait until they notice that a client has left
 	var all sync.WaitGroup
 	for i := range min(gateways, count) {

@@ -27,6 +27,7 @@ import (
 	"grapevine/internal/feature/effects"
 	"grapevine/internal/feature/selection"
 	"grapevine/internal/testing/exempt"
+	"grapevine/internal/testing/testseed"
 	"grapevine/kv"
 )
 
@@ -45,7 +46,7 @@ var (
 func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
 	warningsExemptions.Report(t)
 	w := newChangingGateway(t)
-	rapid.Check(t, func(rt *rapid.T) {
+	testseed.Check(t, func(rt *rapid.T) {
 		w.random = rand.New(rand.NewPCG(rapid.Uint64().Draw(rt, "seed"), 0))
 		w.reset(rt)
 		requests := w.requests(100)

@@ -19,6 +19,7 @@ import (
 	"grapevine/gateway/keyset"
 	"grapevine/gateway/keyset/oidctest"
 	"grapevine/gateway/login/logintest"
+	"grapevine/internal/testing/testseed"
 	"grapevine/kv"
 )
 
@@ -172,7 +173,7 @@ func TestSessionIsTreatedLikeAToken(t *testing.T) {
 	provider = logintest.New(t, server.URL)
 	f := gatewaytest.StartLogin(t, server.URL, logintest.ClientSecret, "")[0]
 	to := gatewaytest.Backend(t, "b")
-	rapid.Check(t, func(r *rapid.T) {
+	testseed.Check(t, func(r *rapid.T) {
 		draw := func(label string, values ...string) string { return rapid.SampledFrom(values).Draw(r, label) }
 		f.Put("gateway/config/auth", fmt.Sprintf(`{"providers":{"main":{"authority":%q,"audience":"shop","requireHttpsMetadata":false%s,
 			"login":{"clientId":"gateway","clientSecret":"secret:shop"%s}}}}`, server.URL,

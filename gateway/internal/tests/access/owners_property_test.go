@@ -30,19 +30,16 @@ import (
 // its counts. The exception is an open route's requests, for a token without hosts and paths.
 //
 // Each seed generates an operator's file, keys and announcements. Then several parties write, edit and delete keys in turn.
-// owners_rules_test.go says which requests a party owns. GRAPEVINE_SEED repeats a run.
+// owners_rules_test.go says which requests a party owns.
 func TestOthersRequestsAreUnaffected(t *testing.T) {
 	ownersExemptions.Report(t)
-	first, count := uint64(1), uint64(120)
+	count := uint64(120)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
-		first, count = testseed.First(t), 1000
+		count = 1000
 	} else if testutil.Short() {
 		count = 40
 	}
-	if text := os.Getenv("GRAPEVINE_SEED"); text != "" {
-		first, _ = strconv.ParseUint(text, 10, 64)
-		count = 1
-	}
+	first, count := testseed.First(t), testseed.Count(t, count)
 	var backends []string
 	for i := range 6 {
 		backends = append(backends, gatewaytest.Backend(t, strconv.Itoa(i)))

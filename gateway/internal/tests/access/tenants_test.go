@@ -19,6 +19,7 @@ import (
 	"grapevine/gateway/internal/gatewaytest"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/exempt"
+	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
@@ -189,7 +190,7 @@ func TestTenantPathChangesNothingElse(t *testing.T) {
 	f := gatewaytest.StartTenants(t, `{"pathPrefix":"/t"}`)
 	for _, policy := range []string{`{}`, `{"keep":["emptySegment"]}`} {
 		f.Put("gateway/routes/all", `{"path":"/{**rest}","cluster":"booking","pathPolicy":`+policy+`}`)
-		rapid.Check(t, func(t *rapid.T) {
+		testseed.Check(t, func(t *rapid.T) {
 			path := ""
 			for _, segment := range rapid.SliceOfN(rapid.SampledFrom([]string{"a", "a%2Db", "%61", "", "", ".", "x;y", "%2F", "é", "t", "%3F"}), 1, 6).Draw(t, "segments") {
 				path += "/" + segment

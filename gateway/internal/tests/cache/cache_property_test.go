@@ -14,7 +14,6 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -39,19 +38,15 @@ var (
 //
 // Each seed generates a route from the fields of the schema, and sends the requests of random callers to both gateways.
 // When the backend's content changes, the pages that may be older are purged, and the others must change at once.
-// GRAPEVINE_SEED repeats a seed.
 func TestAHitEqualsAMiss(t *testing.T) {
 	hitExemptions.Report(t)
-	first, count := uint64(1), uint64(300)
+	count := uint64(300)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
-		first, count = testseed.First(t), 5000
+		count = 5000
 	} else if testutil.Short() {
 		count = 60
 	}
-	if text := os.Getenv("GRAPEVINE_SEED"); text != "" {
-		first, _ = strconv.ParseUint(text, 10, 64)
-		count = 1
-	}
+	first, count := testseed.First(t), testseed.Count(t, count)
 	pair, hits := startTwins(t), 0
 	for seed := first; seed < first+count; seed++ {
 		hits += pair.play(seed)

@@ -271,10 +271,9 @@ func TestChainAgrees(t *testing.T) {
 	chainExemptions.Report(t)
 	t.Parallel()
 	streams, pieces := 150, []int{1 << 20, 7}
-	seed := uint64(1)
+	seed := testseed.First(t)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		streams, pieces = 5000, append(pieces, 1)
-		seed = testseed.First(t)
 	}
 	t.Logf("seed %d", seed)
 	for name, start := range map[string]func(testing.TB) (*recorder, string){"raw backend": startRawChecker, "net/http backend": startStdChecker} {

@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
+	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -46,7 +47,7 @@ func TestRegexOfAnotherIngressOpensNothing(t *testing.T) {
 			urls = append(urls, "h"+(&url.URL{Path: text + rest}).EscapedPath())
 		}
 	}
-	for seed := range uint64(400) {
+	for seed := range testseed.Each(t, 400) {
 		random, f := rand.New(rand.NewPCG(seed, 0)), newFixture(t)
 		var paths []string
 		seen := map[string]bool{}
