@@ -163,6 +163,7 @@ var triedBy = map[string]string{
 	"packaging/grapevine.service": "packaging/unit_test.go TestServiceIsValid",
 	"packaging/helm":              "packaging/containers_test.go TestKubernetes",
 	"packaging/kubernetes":        "cli/manifests_test.go TestManifestsHaveValidCommandLines",
+	"packaging/needrestart.conf":  "packaging/needrestart_test.go TestNeedrestartIgnoresOnlyOurProgram",
 	"packaging/logrotate":         "packaging/logrotate_test.go TestLogsAreRotated",
 	"packaging/monitoring":        "packaging/monitoring/live_test.go TestMetricsExist",
 	"packaging/nfpm.yaml":         "packaging/debian_test.go TestDebianPackage",

@@ -52,12 +52,17 @@ func TestAllOccupiedAddressesAreReported(t *testing.T) {
 
 func TestAddressFormats(t *testing.T) {
 	for _, address := range []string{"http://*:0", "http://+:0/", "*:0", "+:0", ":0", "http://127.0.0.1:0", "localhost:0", "[::1]:0", "http://[::1]:0"} {
-		c := config(t)
-		c.HTTP = address
-		n := start(t, c)
-		if r := n.get("http", "/alive"); r.status != 200 {
-			t.Errorf("%s: %s", address, r)
-		}
+		t.Run(address, func(t *testing.T) {
+			if strings.Contains(address, "::1") {
+				testutil.NeedsIPv6(t)
+			}
+			c := config(t)
+			c.HTTP = address
+			n := start(t, c)
+			if r := n.get("http", "/alive"); r.status != 200 {
+				t.Errorf("%s: %s", address, r)
+			}
+		})
 	}
 }
 

@@ -63,6 +63,9 @@ var all = []example{
 	}},
 }
 
+// withoutProxy is for curl and Python, which would otherwise send requests for loopback to the proxy of the machine.
+const withoutProxy = "no_proxy=localhost,127.0.0.1,::1,.test,example.com"
+
 func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "6"); err != nil { // the tests spend most of their time waiting
 		panic(err)
@@ -106,7 +109,7 @@ func run(t *testing.T, cmd *exec.Cmd, env ...string) *process {
 	t.Helper()
 	testutil.UsesSources(t)
 	p := &process{Cmd: cmd, output: &testutil.Log{}, ended: make(chan error, 1)}
-	cmd.Env = append(os.Environ(), env...)
+	cmd.Env = append(append(os.Environ(), withoutProxy), env...)
 	cmd.Stdout, cmd.Stderr = p.output, p.output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.WaitDelay = time.Second // child processes may keep the output open

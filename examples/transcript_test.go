@@ -89,7 +89,7 @@ func startShell(t *testing.T, dir string, env ...string) *shell {
 func startShellWith(t *testing.T, cmd *exec.Cmd, dir string, env ...string) *shell {
 	t.Helper()
 	cmd.Dir, cmd.SysProcAttr = dir, testutil.Bound(&syscall.SysProcAttr{Setpgid: true})
-	cmd.Env = append(append(os.Environ(), "PATH="+filepath.Join(dir, "bin")+":"+os.Getenv("PATH")), env...)
+	cmd.Env = append(append(os.Environ(), withoutProxy, "PATH="+filepath.Join(dir, "bin")+":"+os.Getenv("PATH")), env...)
 	commands, err := cmd.StdinPipe()
 	must(t, err)
 	statuses, err := cmd.StdoutPipe()

@@ -103,12 +103,13 @@ type clusterChaos struct {
 	admitted, limited          atomic.Int64 // requests for chaosLimited
 	acknowledged, refused      atomic.Int64 // writes
 
-	mu      sync.Mutex        // guards the fields below
-	written map[string]string // hash of each acknowledged value, by key
-	last    time.Time         // time of the last acknowledged write
-	longest time.Duration     // longest time without an acknowledged write
-	faults  map[string]int    // by kind
-	memory  []string          // lines of the report
+	mu         sync.Mutex // guards the fields below
+	forClients *mathrand.Rand
+	written    map[string]string // hash of each acknowledged value, by key
+	last       time.Time         // time of the last acknowledged write
+	longest    time.Duration     // longest time without an acknowledged write
+	faults     map[string]int    // by kind
+	memory     []string          // lines of the report
 }
 
 // chaosNode is a node with its own disk.
@@ -123,7 +124,8 @@ type chaosNode struct {
 func newChaos(t *testing.T, seed uint64) *clusterChaos {
 	c := &clusterChaos{
 		t: t, random: mathrand.New(mathrand.NewPCG(seed, 0)), began: time.Now(), written: map[string]string{}, faults: map[string]int{},
-		service: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "served") }),
+		forClients: mathrand.New(mathrand.NewPCG(seed, 1)),
+		service:    http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "served") }),
 	}
 	for i := range chaosFaults {
 		c.next = append(c.next, i)

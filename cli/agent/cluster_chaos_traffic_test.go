@@ -9,7 +9,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
-	mathrand "math/rand/v2"
 	"net/http"
 	"time"
 
@@ -55,16 +54,23 @@ func (c *clusterChaos) configure(backend string) {
 	}
 }
 
+// draw returns a number below n. Clients have their own generator, so that their speed doesn't change the order of faults.
+func (c *clusterChaos) draw(n int) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.forClients.IntN(n)
+}
+
 // request sends requests for random routes to random ready nodes until ctx ends. Every fourth uses HTTPS.
 func (c *clusterChaos) request(ctx context.Context) {
 	for i := 0; sleep.For(ctx, chaosPause); i++ {
 		c.living.RLock()
-		n := c.live[mathrand.IntN(len(c.live))]
+		n := c.live[c.draw(len(c.live))]
 		origin := "http://" + n.proxy
 		if i%4 == 0 {
 			origin = "https://" + n.https
 		}
-		c.get(n, origin, chaosPaths[mathrand.IntN(len(chaosPaths))])
+		c.get(n, origin, chaosPaths[c.draw(len(chaosPaths))])
 		c.living.RUnlock()
 	}
 }
@@ -148,7 +154,7 @@ func (c *clusterChaos) write(ctx context.Context, writer int) {
 func (c *clusterChaos) call(ctx context.Context, method, target, body string) (response string, ok bool) {
 	for ok = ctx.Err() == nil; ok; ok = sleep.For(ctx, chaosPause) {
 		c.living.RLock()
-		n := c.live[mathrand.IntN(len(c.live))].process
+		n := c.live[c.draw(len(c.live))].process
 		c.living.RUnlock()
 		code, response, err := n.api(method, "/v1/kv/"+target, body)
 		if err == nil && (done(code) || method == "GET" && code == http.StatusNotFound) {

@@ -41,18 +41,18 @@ func configureRapid(seed uint64) error {
 // one number, which can take a thousand attempts.
 func limitShrinking(t testing.TB, property func(*rapid.T)) func(*rapid.T) {
 	var firstFailure time.Time
-	expired := false
+	isRepeat := false // rapid repeats each attempt that fails, and needs the same result then
 	return func(rt *rapid.T) {
-		if expired && !t.Failed() { // once t has failed, rapid runs the smallest case again for its output
+		expired := !firstFailure.IsZero() && time.Since(firstFailure) > shrinkLimit
+		if expired && !isRepeat && !t.Failed() { // once t has failed, rapid runs the smallest case again for its output
 			rt.SkipNow()
 		}
 		defer func() {
 			if rt.Failed() && firstFailure.IsZero() {
 				firstFailure = time.Now()
 			}
+			isRepeat = rt.Failed() && !isRepeat
 		}()
 		property(rt)
-		// rapid repeats each attempt that fails, and needs the same result then.
-		expired = !rt.Failed() && !firstFailure.IsZero() && time.Since(firstFailure) > shrinkLimit
 	}
 }

@@ -47,6 +47,16 @@ func NeedsLoopbackNetwork(t testing.TB) {
 	l.Close()
 }
 
+// NeedsIPv6 skips a test if loopback has no IPv6 address, as in many containers.
+func NeedsIPv6(t testing.TB) {
+	t.Helper()
+	l, err := net.Listen("tcp", "[::1]:0")
+	if err != nil {
+		Missing(t, "needs IPv6 on loopback: %v", err)
+	}
+	l.Close()
+}
+
 // SmallDisk returns a directory on a file system of its own, with the options of Mount. It skips the test if that is not
 // permitted.
 func SmallDisk(t testing.TB, options string) string {
