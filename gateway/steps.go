@@ -201,7 +201,8 @@ func (c *compiler) newProgram(r *route) *program {
 // refusal returns the program of a route that rejects all requests with the steps first. last are from
 // compiler.lastSteps.
 func refusal(last exchange.Steps, first ...exchange.Step) *program {
-	return &program{steps: exchange.JoinSteps(first, last), last: len(last), verifyAt: len(first)}
+	steps := exchange.JoinSteps(first, last) // without the zero Steps of first
+	return &program{steps: steps, last: len(last), verifyAt: len(steps) - len(last)}
 }
 
 func (p *program) lastSteps() exchange.Steps { return p.steps[len(p.steps)-p.last:] }
