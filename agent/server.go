@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/internal/base/panics"
 )
 
 const (
@@ -25,7 +26,7 @@ func newServer(name string, handler http.Handler, logger *slog.Logger) *http.Ser
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	return &http.Server{
-		Handler:                      limitRest(handler),
+		Handler:                      panics.Watch(limitRest(handler)),
 		Protocols:                    protocols,
 		ReadHeaderTimeout:            headTimeout,
 		IdleTimeout:                  idleTimeout,

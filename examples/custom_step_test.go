@@ -27,7 +27,7 @@ func init() {
 	steps = append(steps, gateway.StepFactory{Name: "faulty", New: gateway.WithSettings(func(struct{}) (exchange.Step, error) {
 		return exchange.Step{Request: func(x *exchange.Exchange) bool {
 			if x.Principal == "bob" {
-				panic("a bug in the step")
+				panic("a bug in the step, on purpose")
 			}
 			return true
 		}}, nil

@@ -9,6 +9,7 @@ import (
 	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/rate"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/panics"
 	"grapevine/internal/base/rawtarget"
 	"grapevine/internal/feature/dpop"
 )
@@ -123,6 +124,7 @@ var errPanicked = errors.New(`a panic: the log line "request panicked" has the s
 // recoverPanic responds with 500 after a panic, so that it affects only one request.
 func (t *Table) recoverPanic(x *exchange.Exchange) {
 	if cause := recover(); cause != nil {
+		panics.Recovered(cause)
 		t.gateway.logger.Error("request panicked", "route", x.Route, x.LogIDs(), "err", cause, "stack", string(debug.Stack()))
 		failure.Internal(x)
 		x.Cause = errPanicked

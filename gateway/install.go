@@ -11,6 +11,7 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/panics"
 	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
@@ -55,6 +56,7 @@ func (g *Gateway) installView(static *spec.File, rule staticFaultRule, stored, v
 	defer g.computing.Unlock()
 	defer func() {
 		if cause := recover(); cause != nil {
+			panics.Recovered(cause)
 			err = fmt.Errorf("compile panicked: %v\n%s", cause, debug.Stack())
 		}
 	}()

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"grapevine/agent/access"
+	"grapevine/internal/base/panics"
 	"grapevine/internal/operation"
 )
 
@@ -106,6 +107,7 @@ func (a *API) recoverPanic(c *operation.Call) {
 		return
 	}
 	if cause != http.ErrAbortHandler {
+		panics.Recovered(cause)
 		a.Logger.Error("api request panicked", "id", c.ID, "method", c.R.Method, "path", c.R.URL.Path,
 			"panic", cause, "stack", string(debug.Stack()))
 	}

@@ -194,8 +194,10 @@ func TestFailureCodes(t *testing.T) {
 // panicking is a log that panics on each write.
 type panicking struct{}
 
-func (panicking) Propose(context.Context, kv.Txn) (kv.Result, error) { panic("out of order") }
-func (panicking) Trial(context.Context, kv.Txn) (kv.Result, error)   { panic("out of order") }
+func (panicking) Propose(context.Context, kv.Txn) (kv.Result, error) {
+	panic("out of order, on purpose")
+}
+func (panicking) Trial(context.Context, kv.Txn) (kv.Result, error) { panic("out of order, on purpose") }
 
 func TestPanicIsReportedAndLogged(t *testing.T) {
 	n := startNode(t, func(s *setup) { s.Log = panicking{} })
@@ -221,7 +223,7 @@ func TestPanicClosesConnection(t *testing.T) {
 	n := startNode(t, func(s *setup) {
 		s.Metrics = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			io.WriteString(w, strings.Repeat("up 1\n", 10_000))
-			panic("out of order")
+			panic("out of order, on purpose")
 		})
 	})
 	response := n.tcp.open("GET", "/metrics", "")

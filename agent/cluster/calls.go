@@ -11,6 +11,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
+	"grapevine/internal/base/panics"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/peer"
 )
@@ -108,7 +109,7 @@ func (m *member) callServer() *http.Server {
 		r.Handle(apiPrefix, m.guardAPI(m.n.o.API))
 	}
 	return &http.Server{
-		Handler: m.guardCalls(r), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
+		Handler: panics.Watch(m.guardCalls(r)), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
 		ConnContext: identity.ConnContext, ErrorLog: discardLog,
 	}
 }

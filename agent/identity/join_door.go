@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"grapevine/internal/base/pace"
+	"grapevine/internal/base/panics"
 	"grapevine/internal/base/xslices"
 )
 
@@ -74,7 +75,7 @@ func (d *Door) Server() *http.Server { return JoinServer(d.Handler()) }
 // JoinServer returns an HTTP server for gv-join/1. Anyone may connect to it, so its limits are low.
 func JoinServer(handler http.Handler) *http.Server {
 	return &http.Server{
-		Handler:           handler,
+		Handler:           panics.Watch(handler),
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       10 * time.Second,
 		WriteTimeout:      joinTimeout + 10*time.Second,

@@ -15,6 +15,7 @@ import (
 
 	"grapevine/cli/programs"
 	"grapevine/gateway/certs/certstest"
+	"grapevine/internal/base/panics"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -54,6 +55,7 @@ func TestScripts(t *testing.T) {
 		Setup: func(env *testscript.Env) error {
 			// The race detector would wait a second at each exit.
 			env.Setenv("GORACE", "atexit_sleep_ms=0")
+			env.Setenv(panics.Variable, "1")
 			env.Setenv("AGENT_GOSSIP", freeGossip)
 			env.Setenv("AGENT_GRACE", "0s")
 			// Until the agent of a script has created its socket, commands would use an agent on the default port.

@@ -12,6 +12,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
+	"grapevine/internal/base/panics"
 )
 
 // errLateHead: RFC 9110 §15.5.9.
@@ -323,6 +324,7 @@ func (t *requestState) handle() {
 
 func (t *requestState) recoverHandler() {
 	if cause := recover(); cause != nil {
+		panics.Recovered(cause)
 		t.c.endWait()
 		t.logPanic(cause)
 		t.broken = true

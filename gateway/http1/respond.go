@@ -10,6 +10,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
+	"grapevine/internal/base/panics"
 )
 
 var (
@@ -87,6 +88,7 @@ func (t *requestState) respond(p plan) (err error) {
 	defer func() {
 		out.release()
 		if cause := recover(); cause != nil {
+			panics.Recovered(cause)
 			t.logPanic(cause)
 			err = errPanicked
 		}

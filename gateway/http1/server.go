@@ -16,6 +16,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/inflight"
 	"grapevine/internal/base/notify"
+	"grapevine/internal/base/panics"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/socket"
 )
@@ -218,6 +219,7 @@ func (s *Server) endConn(c *conn) {
 // where these are called.
 func (s *Server) recoverConn() {
 	if cause := recover(); cause != nil {
+		panics.Recovered(cause)
 		s.logger().Error("connection panicked", "err", cause, "stack", string(debug.Stack()))
 	}
 }

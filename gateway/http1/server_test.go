@@ -247,12 +247,12 @@ func (r errorReader) Read([]byte) (int, error) { return 0, r.err }
 
 type panicReader struct{}
 
-func (panicReader) Read([]byte) (int, error) { panic("a body panics") }
+func (panicReader) Read([]byte) (int, error) { panic("a body panics, on purpose") }
 
 func TestPanickingHandler(t *testing.T) {
 	c := dial(t, serve(t, func(x *exchange.Exchange) {
 		text(x, "half done")
-		panic("a handler panics")
+		panic("a handler panics, on purpose")
 	}))
 	c.send(getRoot)
 	if response, body := c.receive("GET"); response.StatusCode != 500 || !response.Close || !strings.Contains(body, "internal_error") {

@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/feed"
+	"grapevine/internal/base/panics"
 )
 
 var (
@@ -111,6 +112,7 @@ func (s *stream) cutOff(code errorCode) {
 func (s *stream) respond() (err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
+			panics.Recovered(cause)
 			s.logPanic(cause)
 			err = errPanicked
 		}

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/failure"
+	"grapevine/internal/base/panics"
 	"grapevine/internal/base/reqctx"
 )
 
@@ -178,6 +179,7 @@ func (s *stream) handle() {
 
 func (s *stream) recoverHandler() {
 	if cause := recover(); cause != nil {
+		panics.Recovered(cause)
 		s.logPanic(cause)
 		failure.Internal(&s.x)
 		failure.AnswerGRPC(&s.x)

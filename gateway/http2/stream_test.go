@@ -241,7 +241,7 @@ func TestRewind(t *testing.T) {
 }
 
 func TestHandlerPanics(t *testing.T) {
-	c := dial(t, listen(t, &http2.Server{Handler: exchange.HandlerFunc(func(*exchange.Exchange) { panic("test") })}))
+	c := dial(t, listen(t, &http2.Server{Handler: exchange.HandlerFunc(func(*exchange.Exchange) { panic("on purpose") })}))
 	c.request(1, true, get...)
 	c.expect("1: 500")
 }

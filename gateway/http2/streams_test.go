@@ -116,7 +116,7 @@ func TestHandlerExtendsTheBodyTimeout(t *testing.T) {
 func TestErrorsOfTheServerAreGRPCStatuses(t *testing.T) {
 	s := newServer(func(x *exchange.Exchange) {
 		if string(x.Request.Target) == "/panic" {
-			panic("no luck")
+			panic("on purpose")
 		}
 		x.Response.Status = 102
 	})

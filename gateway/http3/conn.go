@@ -18,6 +18,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/stdhttp"
+	"grapevine/internal/base/panics"
 )
 
 // conn is a client's connection. Each conn has its own http3.Server. New connections therefore use the current
@@ -37,7 +38,7 @@ func newConn(s *Server) *conn {
 	c := &conn{s: s}
 	c.front = stdhttp.Front{Handler: c, Refuse: s.Refuse, Exchanges: &s.exchanges}
 	limits := s.limits()
-	c.server.Handler = c
+	c.server.Handler = panics.Watch(c)
 	c.server.MaxHeaderBytes = limits.MaxHead
 	c.server.ReadHeaderTimeout = limits.HeadTimeout
 	c.server.IdleTimeout = s.idleTimeout()

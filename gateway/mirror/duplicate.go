@@ -12,6 +12,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/inflight"
+	"grapevine/internal/base/panics"
 )
 
 // maxResponse is the maximum number of bytes that the gateway reads from the response to a copy. Like other clients,
@@ -142,6 +143,7 @@ func (d *duplicate) run() {
 	defer d.end()
 	defer func() {
 		if cause := recover(); cause != nil { // a panic while a copy is sent must not end the process
+			panics.Recovered(cause)
 			d.m.Logger.Error("mirroring panicked", "route", d.x.Route, d.x.LogIDs(), "err", cause, "stack", string(debug.Stack()))
 			d.x.Finish(errPanicked)
 		}

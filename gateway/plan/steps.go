@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/panics"
 	"grapevine/internal/base/xslices"
 )
 
@@ -77,6 +78,7 @@ func buildStep(factories []exchange.StepFactory, s spec.Step) (built builtStep) 
 	}
 	defer func() {
 		if cause := recover(); cause != nil {
+			panics.Recovered(cause)
 			built = builtStep{faults: spec.Faults{{Field: "config", Problem: fmt.Sprint("the step panicked: ", cause)}}}
 		}
 	}()

@@ -156,7 +156,7 @@ func TestManyQueuedWrites(t *testing.T) {
 func TestPanickingCheck(t *testing.T) {
 	store, log := single(t, func(_, candidate kv.View) error {
 		if _, bad := candidate.Get("bad"); bad {
-			panic("index out of range")
+			panic("index out of range, on purpose")
 		}
 		return nil
 	})

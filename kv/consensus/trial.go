@@ -3,6 +3,7 @@ package consensus
 import (
 	"fmt"
 
+	"grapevine/internal/base/panics"
 	"grapevine/kv"
 )
 
@@ -30,6 +31,7 @@ func (c Check) try(p *proposal, view kv.View, amend Amend) (next kv.View, change
 func (c Check) validate(p *proposal, current, candidate kv.View, amend Amend) (_ kv.View, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
+			panics.Recovered(reason)
 			err = fmt.Errorf("checking this write panicked: %v", reason)
 		}
 	}()

@@ -15,6 +15,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
+	"grapevine/internal/base/panics"
 )
 
 type step struct {
@@ -91,6 +92,7 @@ func (s *step) run(x *exchange.Exchange, call func()) {
 			x.Hooks()[hooks+i] = s.guard(x, hook)
 		}
 		if cause != nil {
+			panics.Recovered(cause)
 			s.fail(x, cause, "stack", string(debug.Stack()))
 		}
 	}()
@@ -132,6 +134,7 @@ var errPanicked = errors.New("a custom step panicked")
 
 func (g *guard) recover(err *error) {
 	if cause := recover(); cause != nil {
+		panics.Recovered(cause)
 		*err = errPanicked
 		g.panicked.Store(true)
 		g.step.log(g.route, slog.String("correlationId", g.correlationID), cause, "stack", string(debug.Stack()))

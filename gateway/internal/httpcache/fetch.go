@@ -15,6 +15,7 @@ import (
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/inflight"
 	"grapevine/gateway/trace"
+	"grapevine/internal/base/panics"
 	"grapevine/internal/feature/purge"
 )
 
@@ -268,6 +269,7 @@ var errPanicked = errors.New(`a panic: the log line "request panicked" has the s
 func (p *Policy) sendCopy(x *exchange.Exchange) {
 	defer func() {
 		if cause := recover(); cause != nil {
+			panics.Recovered(cause)
 			p.cache.logger.Error("request panicked", "route", x.Route, x.LogIDs(), "err", cause, "stack", string(debug.Stack()))
 			failure.Internal(x)
 			x.Cause = errPanicked

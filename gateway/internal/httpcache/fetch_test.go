@@ -206,7 +206,7 @@ func TestPanicInAFetchIsAnInternalError(t *testing.T) {
 		v := s.request("")
 		v.Recording = &trace.Recording{Spans: make([]trace.Span, 1)}
 		v.start()
-		s.answerWith(func(*exchange.Exchange) { panic("broken") })
+		s.answerWith(func(*exchange.Exchange) { panic("on purpose") })
 		s.equal("response", fmt.Sprint(v.Response.Status, v.Reason, ": ", v.Detail), "500internal_error: The gateway could not serve the request.")
 		s.equal("cause", v.Cause, errPanicked)
 		s.equal("note", s.whyNot(""), "the request failed with internal_error")

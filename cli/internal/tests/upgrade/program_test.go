@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"testing"
 
+	"grapevine/internal/base/panics"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -31,7 +32,7 @@ type program string
 func (p program) command(s *scenario, args ...string) *exec.Cmd {
 	cmd := exec.Command(string(p), args...)
 	cmd.Dir = s.dir
-	cmd.Env = []string{"HOME=" + s.dir, "GOMAXPROCS=2"}
+	cmd.Env = []string{"HOME=" + s.dir, "GOMAXPROCS=2", panics.Variable + "=1"}
 	cmd.SysProcAttr = testutil.Bound(&syscall.SysProcAttr{})
 	return cmd
 }

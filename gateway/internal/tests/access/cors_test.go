@@ -89,7 +89,7 @@ func TestCORSWithoutRoute(t *testing.T) {
 		g.Use(func(next exchange.Handler) exchange.Handler {
 			return exchange.HandlerFunc(func(x *exchange.Exchange) {
 				if next.Serve(x); strings.HasPrefix(string(x.Request.Target), "/panic") {
-					panic("after the response of the route")
+					panic("after the response of the route, on purpose")
 				}
 			})
 		})

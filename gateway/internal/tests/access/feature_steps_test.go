@@ -27,7 +27,7 @@ func mark(s markSettings) (exchange.Step, error) {
 	case "":
 		return exchange.Step{}, spec.Faults{{Field: "header", Problem: "is missing"}}
 	case "panic":
-		panic("in the factory")
+		panic("in the factory, on purpose")
 	}
 	seen := new(exchange.Slot[string])
 	return exchange.Step{
@@ -42,7 +42,7 @@ func misbehave(json.RawMessage) (exchange.Step, error) {
 		Request: func(x *exchange.Exchange) bool {
 			switch string(x.Request.Fields.Get("X-Do")) {
 			case "panic":
-				panic("in the request")
+				panic("in the request, on purpose")
 			case "panic in the request's body":
 				x.Request.Body, x.Request.ContentLength = panicking{}, -1
 			case "panic in a hook":
@@ -62,7 +62,7 @@ func misbehave(json.RawMessage) (exchange.Step, error) {
 		Response: func(x *exchange.Exchange) {
 			switch string(x.Request.Fields.Get("X-Do")) {
 			case "panic later":
-				panic("in the response")
+				panic("in the response, on purpose")
 			case "drop the response":
 				x.DropResponse()
 			case "panic in Close":
@@ -74,14 +74,14 @@ func misbehave(json.RawMessage) (exchange.Step, error) {
 
 type panicking struct{ _ []byte } // not comparable
 
-func (panicking) Read([]byte) (int, error)           { panic("in Read") }
-func (panicking) Finished(*exchange.Exchange, error) { panic("in a hook") }
+func (panicking) Read([]byte) (int, error)           { panic("in Read, on purpose") }
+func (panicking) Finished(*exchange.Exchange, error) { panic("in a hook, on purpose") }
 
 type panickingCloser struct{ io.ReadCloser }
 
 func (c panickingCloser) Close() error {
 	c.ReadCloser.Close()
-	panic("in Close")
+	panic("in Close, on purpose")
 }
 
 var factories = []gateway.StepFactory{
@@ -148,7 +148,7 @@ func TestSettingsOfCustomStepsAreValidated(t *testing.T) {
 		`{"name":"late"}`: "steps[0].config.header: is missing",
 		`{"name":"late","config":{"header":"a","cuont":1}}`:        `steps[0].config: unknown field "cuont"`,
 		`{"name":"late","config":{"header":"a","count":"1"}}`:      "steps[0].config.count: expected a number, without quotes",
-		`{"name":"late","config":{"header":"panic"}}`:              "steps[0].config: the step panicked: in the factory",
+		`{"name":"late","config":{"header":"panic"}}`:              "steps[0].config: the step panicked: in the factory, on purpose",
 		`{"name":"late","config":[1]}`:                             "expected fields, not a list",
 		`{"name":"Late"}`:                                          "has no such step; it has early, late, gate",
 		`{"name":"gate"}` + strings.Repeat(`,{"name":"gate"}`, 16): "the maximum is 16",

@@ -298,7 +298,7 @@ func TestEventsAreSentOnce(t *testing.T) {
 func TestPanicOfATranslationIsAProblem(t *testing.T) {
 	f := newFixture(t)
 	f.o.NewTranslator = func() func(kuberoutes.Input) kuberoutes.Output {
-		return func(kuberoutes.Input) kuberoutes.Output { panic("broken") }
+		return func(kuberoutes.Input) kuberoutes.Output { panic("on purpose") }
 	}
 	f.run()
 	f.await("internal error", f.problem)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/panics"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 	"grapevine/kv"
 )
@@ -123,6 +124,7 @@ func (s *session) reconcile(ctx context.Context) (_ kuberoutes.Output, err error
 	// Otherwise one resource could stop all nodes with the controller, one after another.
 	defer func() {
 		if cause := recover(); cause != nil {
+			panics.Recovered(cause)
 			s.Logger.Error("panic in the Kubernetes controller", "cause", cause, "stack", string(debug.Stack()))
 			err = errors.New("internal error; see the node's log")
 		}
