@@ -62,5 +62,12 @@ func (g *Gateway) credentialsFeature() feature {
 	}
 }
 
+func (c *compiler) credentialsStep(r *route, s *spec.Route) exchange.Step {
+	if r.credentials != nil {
+		return *r.credentials
+	}
+	return c.gateway.credentials.Step(r.id, s.Credentials)
+}
+
 // FileConsumer returns the consumer that the configuration files define, or nil. A key in the store replaces it.
 func (t *Table) FileConsumer(name string) *spec.Consumer { return t.plan.Static.Consumers[name] }

@@ -71,17 +71,37 @@ func (c *compiler) useCache(r, before *route) {
 	if r.planned.Blocked || !s.Cache.IsEnabled() {
 		return
 	}
+	var same *httpcache.Policy
+	hadCache := before != nil && before.cache != nil
+	if hadCache && (before.planned.Spec == s || bytes.Equal(contentOf(before.planned.Spec), contentOf(s))) {
+		same = before.cache
+	}
+	r.cache = c.newCachePolicy(r, same)
+}
+
+// newCachePolicy returns a policy that shares the stored responses of same, which may be nil.
+func (c *compiler) newCachePolicy(r *route, same *httpcache.Policy) *httpcache.Policy {
+	s := r.planned.Spec
 	o := httpcache.Route{ID: r.id, Cluster: r.target, ProtectedAs: r.protectedAs, FileHeader: s.SendFile.HeaderName(), Send: r.sendForCache}
 	c.describeCallers(&o, r.planned)
 	c.describeOwnFields(&o, r.planned)
 	if t := c.plan.Settings.Tenancy; t != nil {
 		o.TenantHeader = t.HeaderName()
 	}
-	var same *httpcache.Policy
-	if before != nil && before.cache != nil && (before.planned.Spec == s || bytes.Equal(contentOf(before.planned.Spec), contentOf(s))) {
-		same = before.cache
+	return c.gateway.responses.NewPolicy(s.Cache, o, same)
+}
+
+// guardedCache returns the policy for the copy of a route, whose guards may identify callers. It returns nil if they take a
+// credential from another query parameter, because the keys of the stored responses depend on that name.
+func (c *compiler) guardedCache(r *route) *httpcache.Policy {
+	if r.cache == nil {
+		return nil
 	}
-	r.cache = c.gateway.responses.NewPolicy(s.Cache, o, same)
+	guarded := c.newCachePolicy(r, r.cache)
+	if guarded.KeyQuery != r.cache.KeyQuery || guarded.TokenQuery != r.cache.TokenQuery {
+		return nil
+	}
+	return guarded
 }
 
 func (r *route) sendForCache(x *exchange.Exchange) {

@@ -29,6 +29,7 @@ func (g *Gateway) forwardAuthFeature() feature {
 type authService struct {
 	cluster *upstream.Cluster
 	policy  upstream.Policy
+	path    spec.Path // of the route that names the service
 }
 
 func (c *compiler) useAuthService(r, before *route) {
@@ -36,7 +37,7 @@ func (c *compiler) useAuthService(r, before *route) {
 	if planned.Blocked || planned.Auth == nil {
 		return
 	}
-	s := new(authService)
+	s := &authService{path: planned.Spec.Path}
 	if planned.Auth.Named {
 		s.cluster = c.clustered.Get(plan.ClusterPrefix + planned.Auth.ID)
 	} else {
@@ -65,7 +66,7 @@ func (r *route) forwardAuth(s *spec.Route, g *Gateway) forwardauth.Steps {
 		o.Host, o.Target = []byte(address.URL().Host), []byte(target)
 	}
 	if texts := s.ForwardAuth.FromRequest; len(texts) > 0 {
-		o.Complete = headers.NewFromRequest(texts, cmp.Or(r.guard, r).planned.Spec.Path, nil).Set
+		o.Complete = headers.NewFromRequest(texts, r.auth.path, nil).Set
 	}
 	o.Explain = r.auth.explain
 	steps := forwardauth.New(s.ForwardAuth, o)

@@ -34,7 +34,8 @@ func (g *Gateway) limitsFeature() feature {
 	m.unattributed = metric.Counter("grapevine_rate_unattributed_total", "Requests that a rate limit ignored because their caller is unknown, by the limit's name.", "policy")
 	g.rates = rate.NewPolicies(m, g.options.Peers)
 	return feature{
-		route: func(_ *compiler, r, before *route) {
+		route: func(c *compiler, r, before *route) {
+			r.rates = c.newRateSteps(r.planned)
 			if before != nil {
 				r.inside, r.perClient = before.inside, before.perClient
 			}
@@ -98,6 +99,10 @@ func (c *compiler) clientLimit(r *route, s *spec.Route) exchange.Step {
 func (c *compiler) rateLimits(r *route, s *spec.Route, identified bool) (steps exchange.Steps) {
 	names := c.inheritedQuotas(r)
 	if s.Limits != nil {
+		names = slices.DeleteFunc(names, func(inherited spec.Name) bool { // a request counts only once
+			policy := c.plan.Policy(inherited)
+			return policy == c.plan.Policy(s.Limits.Rate) || policy == c.plan.Policy(s.Limits.SecondRate)
+		})
 		names = append(names, s.Limits.Rate, s.Limits.SecondRate)
 	}
 	var replaceable, besidePlan exchange.Steps
@@ -106,11 +111,11 @@ func (c *compiler) rateLimits(r *route, s *spec.Route, identified bool) (steps e
 		switch policy := c.plan.Policy(name); {
 		case policy == nil || rate.AfterIdentity(policy) != identified: // without a valid policy, nothing is limited
 		case hasPlans && policy.By == "caller" && !policy.KeepWithPlan:
-			replaceable = append(replaceable, c.rateStep(name, policy))
+			replaceable = append(replaceable, c.rateStep(r, name, policy))
 		case hasPlans && policy.By == "caller":
-			besidePlan = append(besidePlan, exceptFor(s.UnlimitedClients, c.rateStep(name, policy)))
+			besidePlan = append(besidePlan, exceptFor(s.UnlimitedClients, c.rateStep(r, name, policy)))
 		default:
-			steps = append(steps, exceptFor(s.UnlimitedClients, c.rateStep(name, policy)))
+			steps = append(steps, exceptFor(s.UnlimitedClients, c.rateStep(r, name, policy)))
 		}
 	}
 	if hasPlans { // in this order, a caller beyond one limit uses up no wider one, such as that of its tenant

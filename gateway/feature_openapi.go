@@ -127,7 +127,10 @@ type documentedRoute struct {
 func (d documentedRoute) serves(method, public, received string) (access openapi.Access, ok bool) {
 	path, err := routing.Canonical([]byte(public))
 	q := &routing.Request{Method: method, Host: d.host, Path: path.Canonical, Clock: d.table.now}
-	if err != nil || routeOf(d.table.trie.Match(q).Rule) != d.route || d.route.planned.Layer == plan.LayerAnnounced && d.table.trie.Reserved(q) != nil {
+	if err != nil || routeOf(d.table.trie.Match(q).Rule) != d.route {
+		return access, false
+	}
+	if d.route.planned.InheritsAccess() && d.table.trie.Reserved(q) != nil {
 		return access, false
 	}
 	planned := d.route.planned

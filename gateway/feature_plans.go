@@ -50,10 +50,31 @@ func (c *compiler) inheritedQuotas(r *route) []spec.Name {
 	return c.plan.QuotasOf(r.metered.planned)
 }
 
-// rateStep returns the step of a policy. For one with a quota, requests may call it while another table is compiled.
-func (c *compiler) rateStep(name spec.Name, policy *spec.Policy) exchange.Step {
+// rateSteps has the steps of policies by the names that a route uses for them.
+type rateSteps struct{ byName map[spec.Name]exchange.Step }
+
+// newRateSteps returns nil unless the route has both inheritAccess and limits.
+func (c *compiler) newRateSteps(r *plan.Route) *rateSteps {
+	limits := r.Spec.Limits
+	if r.Blocked || !r.Spec.InheritAccess || limits == nil {
+		return nil
+	}
+	steps := map[spec.Name]exchange.Step{}
+	for _, name := range []spec.Name{limits.Rate, limits.SecondRate} {
+		if policy := c.plan.Policy(name); policy != nil {
+			steps[name] = c.gateway.rates.Step(name, policy)
+		}
+	}
+	return &rateSteps{steps}
+}
+
+// rateStep returns the step of a policy. For one with a quota or in r.rates, requests may call it while another table is compiled.
+func (c *compiler) rateStep(r *route, name spec.Name, policy *spec.Policy) exchange.Step {
 	if step, known := c.quotaRates[strings.ToLower(string(name))]; known {
 		return step
+	}
+	if r.rates != nil {
+		return r.rates.byName[name]
 	}
 	return c.gateway.rates.Step(name, policy)
 }

@@ -161,7 +161,11 @@ type routeState struct {
 	formerEndpoints *endpoints.Table
 	// guard is set in the copy of a route that serves the requests which it takes from this restricted route.
 	guard *route
-	// metered is set in the copy of an announced route that serves the requests which it takes from this route: see selection.Decision.
+	// credentials is set in such a copy too. It checks consumers for the route and for its guards.
+	credentials *exchange.Step
+	// rates has the steps of the route's policies, for the copies of a route with inheritAccess.
+	rates *rateSteps
+	// metered is set in the copy of a route that serves the requests which it takes from this route: see selection.Decision.
 	metered *route
 }
 

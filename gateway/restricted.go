@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"slices"
 	"sync"
 
 	"grapevine/gateway/cors"
@@ -15,11 +16,11 @@ import (
 	"grapevine/internal/feature/selection"
 )
 
-// decidedRoutes has the routes that serve the decisions of package selection: copies of announced routes with what they
+// decidedRoutes has the routes that serve the decisions of package selection: copies of routes with what they
 // inherit, and routes that respond with 404.
 type decidedRoutes struct {
 	// compiler builds a route when a request first needs it, because most pairs of routes never share a request. So it
-	// runs on many goroutines, and copies only announced routes, which have no rate limit, mirror or files.
+	// runs on many goroutines, and must not change the state of a feature.
 	compiler *compiler
 	built    sync.Map // from selection.Decision to *route
 }
@@ -85,10 +86,10 @@ func (t *Table) compiledRoute(planned *plan.Route) *route {
 	return r
 }
 
-// typical returns the route that serves a request for the first host and the shortest path of an announced route. It
-// returns any other route unchanged.
+// typical returns the route that serves a request for the first host and the shortest path of a route that inherits
+// access. It returns any other route unchanged.
 func (t *Table) typical(r *route) *route {
-	if r.planned.Layer != plan.LayerAnnounced {
+	if !r.planned.InheritsAccess() || len(r.rules) == 0 || r.rules[0].Regex != nil {
 		return r
 	}
 	var path bytes.Buffer
@@ -103,6 +104,9 @@ func (t *Table) typical(r *route) *route {
 	q := &routing.Request{Method: "GET", Path: path.Bytes()}
 	if hosts := r.rules[0].Hosts; len(hosts) > 0 {
 		q.Host = []byte(hosts[0]) // a wildcard matches its own text
+	}
+	if listeners := r.planned.Spec.Listeners; len(listeners) > 0 {
+		q.Listener = listeners[0]
 	}
 	guarded, _ := t.routeFor(q, routing.Match{Rule: r.rules[0]})
 	return guarded
@@ -129,9 +133,9 @@ func (c *compiler) newDecidedRoute(d selection.Decision) *route {
 		return guarded
 	}
 	if guarded.planned.Blocked {
-		guarded.cluster = nil
+		guarded.dropContent()
 	} else if guard != nil {
-		guarded.auth, guarded.policy = guard.auth, routing.NewPolicy(guarded.planned.Spec)
+		c.useGuards(guarded, d)
 	}
 	if own := guarded.planned.CORS(); own != nil {
 		guarded.cors = cors.New(own)
@@ -141,6 +145,31 @@ func (c *compiler) newDecidedRoute(d selection.Decision) *route {
 	p.forwardPolicy = own.forwardPolicy.For(guarded.planned)
 	guarded.program.Store(p)
 	return guarded
+}
+
+// dropContent removes all that could answer a request from the blocked copy of a route.
+func (r *route) dropContent() {
+	r.cluster = nil
+	r.lazy = nil
+	r.split = nil
+	r.routeState = &routeState{cors: r.cors, pages: r.pages, guard: r.guard}
+}
+
+// useGuards adapts the copy of a route to the guards of a decision.
+func (c *compiler) useGuards(r *route, d selection.Decision) {
+	r.policy = routing.NewPolicy(r.planned.Spec)
+	var ids []string
+	if d.Route.Spec.Credentials != nil {
+		ids = append(ids, r.id)
+	}
+	for guard := range d.Guards() {
+		r.auth = cmp.Or(c.compiledRoute(guard).auth, r.auth)
+		if guard.Spec.Credentials != nil {
+			ids = slices.Insert(ids, 0, guard.ID)
+		}
+	}
+	r.credentials = new(c.gateway.credentials.SharedStep(ids, r.planned.Spec.Credentials))
+	r.cache = c.guardedCache(r)
 }
 
 func (r *route) failReplaced(x *exchange.Exchange) bool {

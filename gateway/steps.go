@@ -29,7 +29,7 @@ func (c *compiler) steps(r *route) *program {
 	// These steps identify the caller, or depend on the caller's identity. They come before the choice of a cluster
 	// and before the limits for each caller, because both need this identity.
 	callers := exchange.NewSteps(
-		g.credentials.Step(cmp.Or(r.guard, r).id, s.Credentials),
+		c.credentialsStep(r, s),
 		g.tokens.Token(r.id, tokens),
 		// After the tokens, because a request with a valid token needs no session.
 		c.login(s, tokens),
@@ -228,5 +228,6 @@ func isPlain(r *plan.Route) bool {
 	rest.ExactPath, rest.Listeners, rest.ServeProbePaths = false, nil, false
 	rest.Backends, rest.Cluster, rest.PathRemovePrefix, rest.PathPrefix = nil, "", "", ""
 	rest.Timeout, rest.IdleTimeout, rest.Retry, rest.AllowAnonymous = 0, 0, nil, false
+	rest.InheritAccess = false
 	return reflect.ValueOf(&rest).Elem().IsZero()
 }

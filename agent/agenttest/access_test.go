@@ -229,6 +229,9 @@ func (s *scenario) configure() {
 	}
 	s.note("files: routes %s, sections %s", encode(inFile), encode(s.sections))
 	s.load(inFile, s.sections)
+	if s.IntN(3) > 0 { // it selects no request, but adds a step to each route
+		s.set("gateway/requirements/"+s.name, object{"hosts": []string{"other.test"}, "ipAllowList": []string{"192.0.2.0/24"}})
+	}
 	for name, section := range stored {
 		s.set("gateway/config/"+name, section)
 	}
@@ -344,6 +347,9 @@ func (s *scenario) announceSameID(r guardedRoute) {
 
 func (s *scenario) announceBelow(r guardedRoute) {
 	s.announce(s.name+"-service", r.prefix+pick(s, "/users/{**rest}", "/users/1", "/{kind}/1"))
+	if s.IntN(2) == 0 {
+		s.try(s.nodes[0], "PATCH", "gateway/routes/"+s.name+"-service", object{"timeout": "2m"}, "")
+	}
 }
 
 // announceDecider offers a service that admits everyone as the cluster that forwardAuth names.

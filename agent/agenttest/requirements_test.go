@@ -248,6 +248,8 @@ func (v *vault) route() object {
 		asks(object{"cluster": "vault", "path": "/admin/missing", "method": pick(s, "GET", "POST")}),
 		asks(object{"url": v.backend + "/admin/x", pick(s, "clientHeaders", "responseHeaders"): []string{"X-Content"}}),
 	)
+	add(nil, nil, object{pick(s, "activeFrom", "activeUntil"): pick(s, "2001-01-01T00:00:00Z", "2999-01-01T00:00:00Z")})
+	add(nil, object{"inheritAccess": true})
 	return r
 }
 

@@ -197,6 +197,7 @@ type panicking struct{}
 func (panicking) Propose(context.Context, kv.Txn) (kv.Result, error) {
 	panic("out of order, on purpose")
 }
+
 func (panicking) Trial(context.Context, kv.Txn) (kv.Result, error) { panic("out of order, on purpose") }
 
 func TestPanicIsReportedAndLogged(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/effects"
+	"grapevine/internal/followers"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
@@ -31,18 +32,36 @@ func (a *API) mergeBase(c *operation.Call, key kv.Key, view kv.View, merge func(
 		return entry, nil, absent
 	}
 	// A copied access rule would override those that the instances announce later.
-	value := spec.Encode(&spec.Route{Hosts: r.Spec.Hosts, Path: r.Spec.Path, PathRemovePrefix: r.Spec.PathRemovePrefix, Cluster: r.Spec.Cluster})
-	if problem := effects.CopyProblem(p, r); problem != "" {
+	copied := &spec.Route{Hosts: r.Spec.Hosts, Path: r.Spec.Path, PathRemovePrefix: r.Spec.PathRemovePrefix, Cluster: r.Spec.Cluster}
+	copied.InheritAccess = a.allKnowInheritAccess(key)
+	entry = kv.Entry{Key: key, Value: spec.Encode(copied)}
+	merged, err := merge(entry)
+	if err != nil {
+		return entry, nil, err
+	}
+	written := merged.Value.(*spec.Route)
+	copied.InheritAccess = written.InheritAccess // the patch may set it itself
+	value := spec.Encode(copied)
+	if problem := effects.CopyProblem(p, r, copied.InheritAccess); problem != "" {
 		return entry, nil, notCopied(key, value, problem)
 	}
-	entry = kv.Entry{Key: key, Value: value}
-	if merged, err := merge(entry); err == nil && setsTokenRules(merged.Value.(*spec.Route)) && p.OpensService(nil, r) {
+	if setsTokenRules(written) && p.OpensService(nil, r) {
 		return entry, nil, notCopied(key, value, "auth, requireAuth and allowAnonymous would replace the announced access rules")
 	}
 	if err := a.checkCopyElsewhere(c, view, key, value); err != nil {
 		return entry, nil, err
 	}
 	return entry, []spec.Fault{{Key: string(key), Problem: copiedNotice}}, nil
+}
+
+// inheritAccessLevel is the first feature level whose gateways can read a route with inheritAccess.
+const inheritAccessLevel = 8
+
+// allKnowInheritAccess reports whether all members, read-only edges and connected embedded gateways can read the field. The
+// others would respond with 503.
+func (a *API) allKnowInheritAccess(key kv.Key) bool {
+	nodesKnow := a.Readable == nil || a.Readable(string(key), spec.Newer{Field: "inheritAccess", Level: inheritAccessLevel}) == nil
+	return nodesKnow && followers.Below(inheritAccessLevel, a.allFollowers()) == ""
 }
 
 func setsTokenRules(r *spec.Route) bool { return r.Auth != nil || r.RequireAuth || r.AllowAnonymous }

@@ -7,6 +7,8 @@ import (
 
 	"grapevine/agent/announcing"
 	"grapevine/agent/api"
+	"grapevine/gateway/spec"
+	"grapevine/internal/followers"
 )
 
 const (
@@ -16,7 +18,10 @@ const (
 
 // startWithShop starts a node with an announced route that requires a claim.
 func startWithShop(t *testing.T, before ...func(*node)) *node {
-	n := startNode(t)
+	return announceShop(t, startNode(t), before...)
+}
+
+func announceShop(t *testing.T, n *node, before ...func(*node)) *node {
 	want[api.Written](t, n.socket.do("PUT", "/v1/kv/gateway/config/auth", `{"providers":{"main":{"authority":"https://127.0.0.1:1","audience":"a"}}}`), 201)
 	for _, prepare := range before {
 		prepare(n)
@@ -57,9 +62,7 @@ func TestMergeCopiesAnnouncedRouteWithoutAccessRules(t *testing.T) {
 
 func TestMergeOpensNoAnnouncedRoute(t *testing.T) {
 	for name, c := range map[string]struct{ key, value, why string }{
-		"guarded":      {value: `{"path":"/{**r}","respond":{},"ipAllowList":["192.0.2.0/24"]}`, why: "access rules of"},
 		"quarantined":  {value: `{"hosts":["shop.test"],"path":"/{**r}","respond":{},"requireAuth":true}`, why: "not served"},
-		"reserved":     {value: `{"hosts":["shop.test"],"path":"/shop/admin","respond":{},"listeners":["https"]}`, why: "access rules of"},
 		"preceded":     {value: `{"hosts":["shop.test"],"path":"/shop/{**r}","respond":{}}`, why: "would take requests"},
 		"destinations": {"clusters/shop", `{"destinations":{"a":"http://127.0.0.1:3"}}`, "configured destinations"},
 	} {
@@ -89,4 +92,49 @@ func TestDrainOfConfiguredDestinationNamesCommand(t *testing.T) {
 	wantText(t, n.socket.do("POST", "/v1/instances/web/a/drain", ""), command+"draining")
 	wantText(t, n.socket.do("DELETE", "/v1/instances/web/a/drain", ""), command+"healthy")
 	wantText(t, n.socket.do("POST", "/v1/instances/web/b/drain", ""), "is not announced")
+}
+
+const shopGuard = `{"path":"/shop/admin/{**r}","caseInsensitive":true,"respond":{},"ipAllowList":["192.0.2.0/24"]}`
+
+func TestMergeInheritsAccessUnlessAGatewayIsOlder(t *testing.T) {
+	for name, older := range map[string]func(*setup){
+		"none": func(*setup) {},
+		"node": func(s *setup) {
+			s.Readable = func(string, ...spec.Newer) error { return new(api.UpgradeError) }
+		},
+		"embedded": func(s *setup) {
+			s.OtherFollowers = func() []followers.Follower { return []followers.Follower{{Level: 7}} }
+		},
+	} {
+		n := announceShop(t, startNode(t, older))
+		w := want[api.Written](t, n.socket.do("PATCH", announcedShop, shopTimeout), 200)
+		if strings.Contains(string(w.Value), `"inheritAccess":true`) != (name == "none") {
+			t.Errorf("older gateway %s: got %s", name, w.Value)
+		}
+	}
+}
+
+func TestMergeOfGuardedRouteNeedsInheritAccess(t *testing.T) {
+	for _, guard := range []string{shopGuard, `{"hosts":["shop.test"],"path":"/shop/admin","respond":{},"listeners":["https"]}`} {
+		n := startWithShop(t)
+		want[api.Written](t, n.socket.do("PUT", "/v1/kv/gateway/routes/z", guard), 201)
+		wantText(t, n.socket.do("PATCH", announcedShop, `{"timeout":"2m","inheritAccess":null}`), "access rules of")
+		r := n.socket.do("PATCH", announcedShop, shopTimeout)
+		want[api.Written](t, r, 200)
+		if strings.Contains(r.body, "warning") {
+			t.Errorf("%s: got %s", guard, r.body)
+		}
+	}
+}
+
+func TestTokenCannotLeaveAnInheritedGuard(t *testing.T) {
+	n := startWithShop(t)
+	token := n.token(`{"name":"t","role":"write","prefixes":["gateway/routes/shop*","gateway/clusters/shop*"]}`)
+	want[api.Written](t, n.tcp.do("PATCH", announcedShop, shopTimeout, token), 200)
+	want[api.Written](t, n.socket.do("PUT", "/v1/kv/gateway/routes/z", shopGuard), 201)
+	want[api.Written](t, n.tcp.do("PATCH", announcedShop, `{"timeout":"1m"}`, token), 200)
+	const refusal = "would take requests from gateway/routes/z"
+	wantText(t, n.tcp.do("PATCH", announcedShop, `{"inheritAccess":null}`, token), refusal)
+	wantText(t, n.tcp.do("PUT", announcedShop+"2", `{"hosts":["shop.test"],"path":"/shop/admin/x","cluster":"shop"}`, token), refusal)
+	wantText(t, n.socket.do("PATCH", announcedShop, `{"inheritAccess":null}`), "warning")
 }

@@ -140,12 +140,13 @@ func TestWritesNeedTheLevelOfTheirParts(t *testing.T) {
 	expect(t, nameNodes([]string{"e", "d", "c", "b", "a"}), "nodes a, b, c, d, e")
 }
 
-func TestLevelOfAReadOnlyEdgeCountsOnlyForAMaintenance(t *testing.T) {
+func TestLevelOfAReadOnlyEdgeCountsOnlyForOptionalParts(t *testing.T) {
 	simulate(t, "voter readonly", func(t *testing.T, s *simulation) {
 		part := spec.Newer{Level: followers.EndStreamsLevel}
 		must(t, s.a.n.Readable("gateway/maintenance/shop", part))
 		s.b.claim(NodeFacts{Level: 6})
 		testutil.ErrorContains(t, s.a.n.Readable("gateway/maintenance/shop", part), "has 6")
+		testutil.ErrorContains(t, s.a.n.Readable("gateway/routes/shop", part), "has 6")
 		must(t, s.a.n.Readable("gateway/instances/shop/a", part))
 	})
 }

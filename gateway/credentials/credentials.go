@@ -118,10 +118,17 @@ func (c *Checker) Change(consumers map[string]*spec.Consumer) {
 
 // Step returns the step of a route, or the zero Step if the route needs no credentials.
 func (c *Checker) Step(route string, s *spec.Credentials) exchange.Step {
+	return c.SharedStep([]string{route}, s)
+}
+
+// SharedStep is like Step for requests that belong to several routes. A consumer must be allowed to use all of them. The first
+// one names the realm and the users.
+func (c *Checker) SharedStep(routes []string, s *spec.Credentials) exchange.Step {
 	if s == nil {
 		return exchange.Step{}
 	}
-	r := &rule{checker: c, route: route, Credentials: s}
+	route := routes[0]
+	r := &rule{checker: c, route: route, routes: routes, Credentials: s}
 	if s.APIKey != nil {
 		r.header = s.APIKey.HeaderName()
 	}
@@ -142,6 +149,7 @@ type rule struct {
 	*spec.Credentials
 	checker *Checker
 	route   string
+	routes  []string // all that a consumer must be allowed to use
 	header  string
 	users   map[string]*consumer // nil: passwords are those of consumers
 }
@@ -174,7 +182,7 @@ func (r *rule) refusalOf(c *consumer) *exchange.Problem {
 	switch {
 	case !c.Expires.IsZero() && c.IsExpired((*r.checker.now)()):
 		return r.refusal(errcode.CredentialsWrong, "The API key or password expired at "+c.Expires.Format(time.RFC3339)+".")
-	case !c.MayUse(r.route):
+	case slices.ContainsFunc(r.routes, func(route string) bool { return !c.MayUse(route) }):
 		return new(errcode.ConsumerNotAllowed.Problem("This API key or password is not valid for this route."))
 	}
 	return nil

@@ -21,6 +21,7 @@ func (r *Route) Rules(value any) (rules []*routing.Rule) {
 	}
 	for _, rule := range rules {
 		rule.Announced = r.Layer == LayerAnnounced
+		rule.InheritAccess = r.Spec.InheritAccess
 		rule.Vacant = r.parts().fleet.yields()
 		rule.Restricted = r.Restricted
 		rule.Managed = r.Spec.ManagedBy != ""

@@ -76,7 +76,9 @@ type counts struct {
 	// Restricted counts the routes of operators and files that restrict access. RestrictedReplaced counts those among
 	// them that announced routes replace.
 	Restricted, RestrictedReplaced int
+	RestrictedInheriting           int // restricted routes with inheritAccess
 	Scheduled                      int // routes with activeFrom or activeUntil
+	Inheriting                     int // all routes with inheritAccess
 	// WithListeners counts the routes that name listeners.
 	WithListeners int
 	Refusing      int // routes that respond with 404, 403 or another error
@@ -109,6 +111,12 @@ func (c *counts) add(v *Verdict, n int) {
 		c.Restricted += n
 	}
 	r := v.configuredRoute()
+	if r != nil && r.Spec.InheritAccess {
+		c.Inheriting += n
+	}
+	if r != nil && r.Restricted && r.Spec.InheritAccess {
+		c.RestrictedInheriting += n
+	}
 	if v.isGenerated() {
 		c.Generated += n
 	} else if r != nil && r.Layer != LayerAnnounced && (r.Restricted || r.Tokens != nil) {

@@ -57,10 +57,10 @@ func (p *Plan) announcedAndPrivate() (announced, private []*Route) {
 	for _, v := range p.Verdicts.Under(RoutePrefix) {
 		switch r := v.Route; {
 		case r == nil:
-		case r.Layer == LayerAnnounced && !r.Blocked:
-			announced = append(announced, r)
 		case r.isPrivate():
 			private = append(private, r)
+		case r.InheritsAccess() && !r.Blocked:
+			announced = append(announced, r)
 		}
 	}
 	return announced, private

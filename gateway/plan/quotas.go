@@ -52,7 +52,7 @@ func (p *Plan) hasQuota(name spec.Name) bool {
 	return policy != nil && policy.Quota != nil
 }
 
-// WithQuotasOf returns an announced route as it serves the requests that it takes from a route with a quota or
+// WithQuotasOf returns a route that inherits access as it serves the requests that it takes from a route with a quota or
 // unlimitedClients. It identifies the callers that the other route identifies by their tokens, but requires no token
 // because of that.
 func (r *Route) WithQuotasOf(other *Route) *Route {
@@ -62,6 +62,9 @@ func (r *Route) WithQuotasOf(other *Route) *Route {
 	merged := *r
 	s := *r.Spec
 	s.UnlimitedClients = other.Spec.UnlimitedClients
+	if s.Limits != nil { // neither route exempts clients from the limits of the other
+		s.UnlimitedClients = commonRanges(s.UnlimitedClients, r.Spec.UnlimitedClients)
+	}
 	merged.Spec = &s
 	if identifiesByToken(other) && !identifiesByToken(r) {
 		merged.Tokens = &tokens.Rule{Provider: other.Tokens.Provider, Mode: spec.ModeOptional}

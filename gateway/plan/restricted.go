@@ -30,18 +30,39 @@ func (p *planner) validateReplacedRoute(key string, static *spec.Route, v *Verdi
 	v.Sum = digestOf("replaced %x %x", v.Sum, own.Sum)
 }
 
-// WithRestrictionsOf returns an announced route as it serves the requests that it takes from a restricted route.
+// WithRestrictionsOf returns a route that inherits access as it serves the requests that it takes from a restricted route.
+// The result is blocked if the restrictions of both can't be combined.
 func (r *Route) WithRestrictionsOf(guard *Route) *Route {
-	merged := *r
 	switch {
 	case r.Blocked:
 		return r
 	case guard.Blocked:
-		merged.Blocked = true
-		merged.Cluster = nil
-		merged.Problem = fmt.Sprintf("it needs the access restrictions of route %q, which is invalid: %s", guard.ID, guard.Problem)
-		return &merged
+		return r.blockedBy(guard, "is invalid: "+guard.Problem)
+	case r.Layer == LayerAnnounced && !r.hasGuard:
+		return r.withFieldsOf(guard)
 	}
+	if field := r.conflictWith(guard); field != "" {
+		return r.blockedBy(guard, "has another value in "+field+"; make the values equal, or remove one of them or inheritAccess")
+	}
+	merged := r.withFieldsOf(guard)
+	merged.keepRestrictions(r, guard)
+	return merged
+}
+
+func (r *Route) blockedBy(guard *Route, why string) *Route {
+	blocked := *r
+	blocked.Blocked = true
+	blocked.Cluster = nil
+	blocked.Split = nil
+	blocked.Problem = fmt.Sprintf("it needs the access restrictions of route %q, which %s", guard.ID, why)
+	return &blocked
+}
+
+// withFieldsOf returns a copy that requires the tokens of both routes. The guard's other restrictions replace those of r.
+func (r *Route) withFieldsOf(guard *Route) *Route {
+	merged := *r
+	merged.hasGuard = true
+	merged.defaultTokens = r.defaultTokens && guard.Tokens == nil
 	merged.Spec = r.Spec.WithRestrictionsOf(guard.Spec)
 	merged.Auth = guard.Auth
 	merged.Steps = guard.Steps
@@ -77,9 +98,9 @@ func bothRules(own, guard *tokens.Rule) *tokens.Rule {
 	return both
 }
 
-// inheritsRestrictions reports whether r is an announced route that may take requests of a restricted one.
+// inheritsRestrictions reports whether r inherits access, and may take requests of a restricted route.
 func (p *Plan) inheritsRestrictions(r *Route) bool {
-	if r.Layer != LayerAnnounced {
+	if !r.InheritsAccess() {
 		return false
 	}
 	own := routing.NewRule(r.ID, r.Spec, nil)

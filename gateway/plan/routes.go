@@ -29,6 +29,8 @@ type Route struct {
 	Restricted bool
 	// defaultTokens is set if Tokens comes only from the mode of the default provider.
 	defaultTokens bool
+	// hasGuard is set in the result of WithRestrictionsOf.
+	hasGuard bool
 	// Blocked means that the route exists but has no good version. It responds with 503.
 	Blocked bool
 	Problem string     // why it is blocked, hidden, or serves an older version
@@ -66,6 +68,7 @@ func (p *planner) validateRoute(key string) *Verdict {
 	switch current := p.versionEdit.Get(key); {
 	case current != nil:
 		p.validateOperatorRoute(key, current, v)
+		p.inheritFromFile(key, static, v)
 		hidden = HiddenByOperator
 		if announced {
 			v.Hidden = append(v.Hidden, fleet.hiddenRoute(key, hidden))

@@ -220,7 +220,7 @@ func (c contender) reaches(other *routing.Rule) bool {
 }
 
 func (c contender) overrules(other *routing.Rule) bool {
-	if c.overruling == nil || !(other.Announced || other.Managed) {
+	if c.overruling == nil || !(other.Inherits() || other.Managed) {
 		return false
 	}
 	yields := c.restricts || (other.Managed && c.plan.MoreOpen(other.Value.(*Route), c.route))
@@ -231,7 +231,7 @@ func (c contender) overrules(other *routing.Rule) bool {
 // counts returns true.
 func (c contender) takes(other *routing.Rule, counts func(*Route) bool) bool {
 	return c.reaches(other) && !slices.ContainsFunc(c.rivals, func(first *routing.Rule) bool {
-		if first.Value == other.Value || first.Announced || first.Managed {
+		if first.Value == other.Value || first.Inherits() || first.Managed {
 			return false
 		}
 		return first.Shields(c.rule, other) && counts(first.Value.(*Route))
@@ -242,6 +242,9 @@ func (c contender) takes(other *routing.Rule, counts func(*Route) bool) bool {
 // at least as much.
 func (c contender) isWritersAlready(rival *routing.Rule) bool {
 	return slices.ContainsFunc(c.check.writersRules(), func(own *routing.Rule) bool {
+		if own.Inherits() && !c.rule.Inherits() { // the rival has guarded these requests
+			return false
+		}
 		return own.Shields(c.rule, rival) && !c.plan.MoreOpen(c.route, own.Value.(*Route))
 	})
 }
@@ -286,7 +289,7 @@ func (c contender) displaces(guard *routing.Rule) bool {
 	}
 	isSpecific := literals >= guard.Path.Literals() && (literals > 0 || guard.Regex == nil)
 	return (isSpecific || c.restricts) && slices.ContainsFunc(c.rivals, func(other *routing.Rule) bool {
-		return other.Announced && other.Opens(guard) && other.Opens(c.rule)
+		return other.Inherits() && other.Opens(guard) && other.Opens(c.rule)
 	})
 }
 
@@ -302,7 +305,7 @@ func (c contender) intruded(placed bool) *Route {
 	isOpen := func(other *Route) bool { return !p.bypasses(r, other) }
 	// A route with listeners closes announced routes on all others, also where they serve the requests of a restricted route.
 	hidesServices := len(r.Spec.Listeners) > 0 && slices.ContainsFunc(c.rivals, func(other *routing.Rule) bool {
-		return other.Announced && c.overrules(other)
+		return other.Inherits() && c.overrules(other)
 	})
 	for _, guard := range c.rivals {
 		route := guard.Value.(*Route)

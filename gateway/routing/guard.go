@@ -7,7 +7,7 @@ import (
 
 var candidateLists = sync.Pool{New: func() any { return new([]*candidate) }}
 
-// Guard returns the restricted rule that r belongs to if announced rules are left aside, or no rule. taken is the
+// Guard returns the restricted rule that r belongs to if the rules that inherit are left aside, or no rule. taken is the
 // result of Match. replaced has the rules that are not in t because announced ones are served in their place.
 //
 // A restricted rule whose conditions fail still guards its paths, unless the rule that matches instead has a path that
@@ -20,20 +20,50 @@ func (t *Trie) Guard(r *Request, taken *Rule, replaced *Trie) Match {
 		candidateLists.Put(all)
 	}()
 	replaced.collect(r, all)
-	if !taken.Announced {
+	if !taken.Inherits() {
 		return firstBefore(r, taken, *all)
 	}
 	t.collectBehind(r, taken, all)
-	return guardAmong(r, *all)
+	return guardAmong(r, *all, nil)
 }
 
-// collectBehind adds the configured rules that come after an announced one to all, and sorts it. The rules before it have
+// InheritingGuards calls add for each rule with InheritAccess that Guard would return if it lacked that field. taken must
+// inherit. The other arguments and the error are those of Guard.
+func (t *Trie) InheritingGuards(r *Request, taken *Rule, replaced *Trie, add func(*Rule)) error {
+	all := candidateLists.Get().(*[]*candidate)
+	defer func() {
+		clear(*all)
+		*all = (*all)[:0]
+		candidateLists.Put(all)
+	}()
+	replaced.collect(r, all)
+	t.collectBehind(r, taken, all)
+	for _, c := range *all {
+		if !c.rule.InheritAccess || !c.rule.Restricted || c != firstOfRule(c.rule, *all) {
+			continue
+		}
+		found := guardAmong(r, *all, c.rule)
+		if found.Err != nil {
+			return found.Err
+		}
+		if found.Rule == c.rule {
+			add(c.rule)
+		}
+	}
+	return nil
+}
+
+// collectBehind adds the configured rules that come after taken to all, and sorts it. The rules before it have
 // failed, and would have failed without it.
 func (t *Trie) collectBehind(r *Request, taken *Rule, all *[]*candidate) {
 	hidden := len(*all)
 	t.collect(r, all)
 	own := firstOfRule(taken, (*all)[hidden:])
-	later := slices.DeleteFunc((*all)[hidden:], func(c *candidate) bool { return c.rule.Announced || c.compare(own) < 0 })
+	if own == nil { // r is only an example, which taken doesn't match
+		*all = (*all)[:0]
+		return
+	}
+	later := slices.DeleteFunc((*all)[hidden:], func(c *candidate) bool { return c.rule.Announced || c.rule == taken || c.compare(own) < 0 })
 	*all = (*all)[:hidden+len(later)]
 	slices.SortFunc(*all, (*candidate).compare)
 }
@@ -118,11 +148,14 @@ func (r *Rule) patternFor(name []byte) (best host) {
 	return best
 }
 
-// guardAmong returns the guard among sorted candidates.
-func guardAmong(r *Request, all []*candidate) Match {
+// guardAmong returns the guard among sorted candidates. It skips the rules with InheritAccess except included, which may be nil.
+func guardAmong(r *Request, all []*candidate, included *Rule) Match {
 	var missed *Rule  // a restricted rule whose conditions fail
 	outsider := false // missed fails because of the client's address
 	for _, c := range all {
+		if c.rule.InheritAccess && c.rule != included {
+			continue
+		}
 		v := c.conditions.evaluate(r)
 		switch {
 		case v.failed != holds && v.err == nil:

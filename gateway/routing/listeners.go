@@ -76,7 +76,7 @@ func (t *Trie) Reserved(r *Request) *Rule {
 // match. Its order and its other conditions don't matter.
 func (c *candidate) lifts(reserving *candidate, listener spec.ListenerName) bool {
 	isAsSpecific := c.host.compare(reserving.host) <= 0 && c.rule.specificity() >= reserving.rule.specificity()
-	return isAsSpecific && !c.rule.Announced && c.conditions.serves(listener)
+	return isAsSpecific && !c.rule.Inherits() && c.conditions.serves(listener)
 }
 
 // Lifts reports whether r may end a part of the reservation of private that none of the existing rules has ended. See

@@ -26,6 +26,8 @@ type Rule struct {
 	Conditions *Conditions
 	// Announced is set if a service has announced the route, and Restricted if the route restricts access. See Guard.
 	Announced, Restricted bool
+	// InheritAccess is set for a configured route that has guards as an announced one does. It doesn't affect the rank.
+	InheritAccess bool
 	// Vacant is set for an announced route whose service has stopped or crashed. It comes last among rules of equal rank.
 	Vacant bool
 	// Managed is set if the route was generated for a less privileged party. It reserves nothing on other listeners.
@@ -41,7 +43,7 @@ func NewRule(id string, r *spec.Route, value any) *Rule {
 	}
 	rule := &Rule{
 		ID: spec.RouteID(id), Order: r.Order, Path: r.Path.Template(), Fold: r.CaseInsensitive,
-		Conditions: NewConditions(r), Value: value,
+		Conditions: NewConditions(r), InheritAccess: r.InheritAccess, Value: value,
 	}
 	if r.PathRegex != "" {
 		whole := r.PathRegex
@@ -55,6 +57,9 @@ func NewRule(id string, r *spec.Route, value any) *Rule {
 	}
 	return rule
 }
+
+// Inherits reports whether the rule is subject to guards and reservations. It then exempts no other rule from them.
+func (r *Rule) Inherits() bool { return r.Announced || r.InheritAccess }
 
 // Request contains the properties of a request that are matched.
 type Request struct {

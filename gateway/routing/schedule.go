@@ -55,7 +55,7 @@ func (r *Request) Now() time.Time {
 }
 
 // Inactive returns the first rule for which counts returns true, among those that r passes only because they are not
-// active. taken and replaced are as for Guard, but taken may be nil. Behind an announced rule, the search continues for
+// active. taken and replaced are as for Guard, but taken may be nil. Behind a rule that inherits, the search continues for
 // restricted rules, because these would guard it.
 func (t *Trie) Inactive(r *Request, taken *Rule, replaced *Trie, counts func(*Rule) bool) *Rule {
 	all := candidateLists.Get().(*[]*candidate)
@@ -74,7 +74,7 @@ func (t *Trie) Inactive(r *Request, taken *Rule, replaced *Trie, counts func(*Ru
 			if (!behind || c.rule.Restricted) && counts(c.rule) {
 				return c.rule
 			}
-		case c.rule.Announced:
+		case c.rule.Inherits():
 			behind = behind || c.rule == taken
 		case c.rule == taken, behind && v.failed == holds:
 			return nil

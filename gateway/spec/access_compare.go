@@ -118,6 +118,8 @@ func (c *comparison) field(f *field, before, after reflect.Value, path string) {
 		c.allowList(before, after, path)
 	case accessGrant:
 		c.grant(f, before, after, path)
+	case accessInherit: // no notice, because the effect depends on the other routes
+		c.weaker = c.weaker || isSet(before)
 	case accessRank:
 		was, is := cmp.Or(before.String(), f.missing), cmp.Or(after.String(), f.missing)
 		if slices.Index(f.access.ranks, is) < slices.Index(f.access.ranks, was) {

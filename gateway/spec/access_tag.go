@@ -22,6 +22,7 @@ const (
 	accessGrant   accessKind = "grant"   // admits more if it is set; a list does so with each element
 	accessRank    accessKind = "rank"    // rank:a|b lists the values, the least strict first
 	accessExact   accessKind = "exact"   // any other value may admit more
+	accessInherit accessKind = "inherit" // adds the checks of other routes, but restricts nothing itself
 	accessFields  accessKind = "fields"  // the fields below it decide
 )
 
@@ -39,7 +40,7 @@ func parseAccess(tag string) (a accessTag) {
 	}
 	kind, a.orEmpty = strings.CutSuffix(kind, ",orEmpty")
 	a.kind = accessKind(kind)
-	known := []accessKind{"", accessNone, accessSelect, accessNarrow, accessRequire, accessAllow, accessDeny, accessGrant, accessRank, accessExact, accessFields}
+	known := []accessKind{"", accessNone, accessSelect, accessNarrow, accessRequire, accessAllow, accessDeny, accessGrant, accessRank, accessExact, accessInherit, accessFields}
 	if !slices.Contains(known, a.kind) || ranked != (a.kind == accessRank) {
 		panic(fmt.Sprintf("spec: tag access:%q is unknown", tag))
 	}
@@ -119,6 +120,7 @@ func copyRestrictions(to, from reflect.Value) {
 		own, other := to.FieldByIndex(f.index), from.FieldByIndex(f.index)
 		switch {
 		case !f.access.decides() || f.access.kind == accessGrant || other.IsZero():
+		case f.access.kind == accessInherit:
 		case f.access.restricts() && !isSet(other): // such as requireTenant: false, which is an exemption
 		case f.access.kind == accessFields:
 			below := reflect.New(f.typ.Elem())

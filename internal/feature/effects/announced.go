@@ -75,8 +75,8 @@ func requiresClaims(r *plan.Route, claims []spec.Claim) bool {
 }
 
 // CopyProblem returns why an operator's copy of the announced route r, without access rules, could admit more requests than r
-// does. It returns "" if the copy is safe.
-func CopyProblem(p *plan.Plan, r *plan.Route) string {
+// does. It returns "" if the copy is safe. inherits says whether the copy has inheritAccess.
+func CopyProblem(p *plan.Plan, r *plan.Route, inherits bool) string {
 	if r.Blocked {
 		return "it is not served (agent routes list --all shows why)"
 	}
@@ -87,7 +87,7 @@ func CopyProblem(p *plan.Plan, r *plan.Route) string {
 	announced := r.Rules(nil)[0]
 	copied := routing.NewRule(r.ID, r.Spec, nil)
 	for key, v := range p.Verdicts.Under(plan.RoutePrefix) {
-		if guardsService(v.Route, copied) || guardsService(v.Replaced, copied) {
+		if !inherits && (guardsService(v.Route, copied) || guardsService(v.Replaced, copied)) {
 			return "the access rules of " + key + " apply to it only while it is announced"
 		}
 		if v.Route == nil || key == r.Key {

@@ -68,7 +68,7 @@ func (s *sampler) tryClosed(closer *plan.Route, takers []*plan.Route) {
 	before, after := &s.RoutesBefore, &s.RoutesAfter
 	for _, taker := range takers {
 		target := closer
-		if taker.Layer == plan.LayerAnnounced {
+		if taker.InheritsAccess() {
 			target = withoutConditions(closer) // a guard also closes the requests that fail its conditions
 		}
 		for q := range s.requests(taker, target, samplePaths(ruleOf(closer), ruleOf(taker))...) {

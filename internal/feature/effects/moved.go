@@ -45,7 +45,7 @@ func (s moveSearch) run() []effect {
 	if s.reported == nil {
 		s.reported = map[string]bool{}
 	}
-	hasServices := false
+	hasServices := s.Before.Counts.Inheriting > 0
 	for range s.Before.View.Under(plan.InstancePrefix) {
 		hasServices = true
 		break
@@ -57,6 +57,10 @@ func (s moveSearch) run() []effect {
 		if was != nil && is != nil {
 			s.tryPair(old, now)
 			stays = old.Layer == now.Layer && !old.Spec.IsScheduled() && !now.Spec.IsScheduled() && spec.SameRequests(old.Spec, now.Spec)
+			stays = stays && old.Spec.InheritAccess == now.Spec.InheritAccess
+		}
+		if was != nil && was.InheritAccess {
+			s.tryGuards(old)
 		}
 		if old != nil && !stays && s.matters(old) {
 			for _, to := range s.near(s.RoutesAfter.Served, was, was.Opens) {
@@ -82,9 +86,19 @@ func (s moveSearch) tryPair(from, to *plan.Route) {
 	}
 }
 
+// tryGuards tries the requests for which the earlier version of a route with inheritAccess may have had a guard.
+func (s moveSearch) tryGuards(old *plan.Route) {
+	own := ruleOf(old)
+	for _, guard := range s.near(s.RoutesBefore.Served, own, func(r *routing.Rule) bool { return r.Restricted }) {
+		paths := samplePaths(own, ruleOf(guard))
+		s.try(old, guard, paths)
+		s.try(old, withoutConditions(guard), paths)
+	}
+}
+
 // tryServices tries the announced routes near a rule, which may be nil. They inherit from whichever route is behind them.
 func (s moveSearch) tryServices(changed *routing.Rule) {
-	for _, service := range s.near(s.RoutesBefore.Served, changed, func(r *routing.Rule) bool { return r.Announced }) {
+	for _, service := range s.near(s.RoutesBefore.Served, changed, (*routing.Rule).Inherits) {
 		own := ruleOf(service)
 		paths := samplePaths(own, changed)
 		s.try(service, withoutConditions(routeOf(changed)), paths) // a guard also checks the requests that fail its conditions

@@ -169,12 +169,20 @@ func checkedBy(t *selection.Table, q *routing.Request) *plan.Route {
 		return d.Route
 	}
 	r := d.Guard
+	for guard := range d.Guards() {
+		if guard != d.Guard {
+			r = r.WithRestrictionsOf(guard)
+		}
+	}
+	if d.Route.Restricted { // it has inheritAccess
+		r = r.WithRestrictionsOf(d.Route)
+	}
 	if r.Spec.Clients != nil && r.Spec.IPAllowList == nil { // a guard refuses other clients
 		r = new(*r)
 		r.Spec = new(*r.Spec)
 		r.Spec.IPAllowList = r.Spec.Clients
 	}
-	if own := d.Route.Spec; own.RequireAuth || own.Auth != nil {
+	if own := d.Route.Spec; own.RequireAuth || own.Auth != nil || own.InheritAccess {
 		r = new(*r)
 		r.Tokens = t.Effective(d.Decision).Tokens
 	}

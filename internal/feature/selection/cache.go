@@ -14,6 +14,8 @@ type Cache struct {
 	effective sync.Map // from Decision to *plan.Route
 	moreOpen  sync.Map // from [2]*plan.Route to bool
 
+	guardLists sync.Map // from guardList to *guardList
+
 	findHosts sync.Once
 	hosts     map[hostAt]*plan.Route
 }
@@ -33,8 +35,8 @@ func (t *Table) Effective(d Decision) *plan.Route {
 			r = t.Plan.WithStandby(r, s)
 		}
 	}
-	if d.Guard != nil {
-		r = r.WithRestrictionsOf(d.Guard)
+	for guard := range d.Guards() {
+		r = r.WithRestrictionsOf(guard)
 	}
 	if d.Quota != nil {
 		r = r.WithQuotasOf(d.Quota)

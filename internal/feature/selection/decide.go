@@ -27,6 +27,8 @@ type Decision struct {
 	Route *plan.Route
 	// Guard is the restricted route whose access rules apply too, or nil.
 	Guard *plan.Route
+	// further has the guards beside Guard, see Guards.
+	further *guardList
 	// Quota is the route whose quotas and unlimitedClients apply too, or nil.
 	Quota *plan.Route
 	// Standbys has a bit for each standby of Route that may get the request.
@@ -84,7 +86,7 @@ func (t *Table) Decide(q *routing.Request, m routing.Match) (r Result) {
 
 // inherit completes the decision for the route of r.Rule.
 func (t *Table) inherit(q *routing.Request, r *Result) {
-	if !r.Rule.Announced {
+	if !r.Rule.Inherits() {
 		// 2. The requests of a file's restricted route don't fall through while a service replaces that route.
 		r.Guard, r.Err = t.replacedGuard(q, r)
 		if r.Guard != nil {
@@ -102,7 +104,12 @@ func (t *Table) inherit(q *routing.Request, r *Result) {
 
 	// 4. It inherits the restrictions of the route that would get the request without announcements.
 	r.Guard, r.Err = t.guard(q, r.Rule)
+	t.addInheritingGuards(q, r)
 	if r.Err != nil {
+		return
+	}
+	if !r.Rule.Announced { // inheritAccess adds only what comes from a guard
+		r.Quota = t.guardWithQuota(r.Decision)
 		return
 	}
 

@@ -14,7 +14,7 @@ import (
 // docs/design/kubernetes.md#namespaces.
 func (t *Table) claim(q *routing.Request, matched *routing.Rule) *plan.Route {
 	// A generated route must not come between an announced route and its guard either.
-	if matched == nil || (!matched.Managed && !matched.Announced) {
+	if matched == nil || (!matched.Managed && !matched.Inherits()) {
 		return nil
 	}
 	if owner := t.ownerOfHost(q, matched); owner != nil {
@@ -64,7 +64,7 @@ func (t *Table) reservation(q *routing.Request) *plan.Route {
 // guard returns the restricted route that would get a request without announcements, or nil.
 func (t *Table) guard(q *routing.Request, taken *routing.Rule) (*plan.Route, error) {
 	found := t.Served.Guard(q, taken, t.Replaced)
-	if taken.Announced {
+	if taken.Inherits() {
 		found = t.preferRestrictedOpenAPI(q, found)
 	}
 	switch {
@@ -99,6 +99,16 @@ func (t *Table) quotaRoute(q *routing.Request, service *routing.Rule, guard *pla
 		}
 	}
 	return nil
+}
+
+// guardWithQuota returns the last guard of a decision that has a quota, or nil.
+func (t *Table) guardWithQuota(d Decision) (found *plan.Route) {
+	for guard := range d.Guards() {
+		if t.Metered && t.Plan.HasQuota(guard) {
+			found = guard
+		}
+	}
+	return found
 }
 
 // standbys returns Decision.Standbys. Those with further access rules are only chosen while no other instances can serve,
@@ -140,11 +150,13 @@ func (t *Table) vacatedService(q *routing.Request, r *Result) *routing.Rule {
 	})
 }
 
-// inactiveRoute returns the guard of r if that is outside its schedule, or else a stricter route that the request has passed
+// inactiveRoute returns a guard of r that is outside its schedule, or else a stricter route that the request has passed
 // only because of its schedule. It returns nil if there is neither.
 func (t *Table) inactiveRoute(q *routing.Request, r *Result) *plan.Route {
-	if r.Guard != nil && !isActive(r.Guard, q) {
-		return r.Guard
+	for guard := range r.Guards() {
+		if !isActive(guard, q) {
+			return guard
+		}
 	}
 	if q.At.IsZero() { // the request has met no schedule
 		return nil

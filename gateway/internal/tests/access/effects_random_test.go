@@ -61,12 +61,14 @@ func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
 			change := w.Gateway.Table().ChangeSince(earlier)
 			w.checkTinyBudget(rt, change, found)
 			// A warning must name the route that now has the request, or a written key that is no route. For the announced
-			// service, it names a route from which that inherits.
+			// service and a route with inheritAccess, it names a route from which that inherits.
 			hasFinding := func(route, topic string, strict bool) bool {
+				planned := change.After.Verdicts.Get(plan.RoutePrefix + route).GetRoute()
+				inherits := route == "service" || (planned != nil && planned.InheritsAccess())
 				return slices.ContainsFunc(found, func(f finding.Finding) bool {
 					counts := f.Severity == finding.Warning || (strict && f.Code == "demands_reduced")
 					return counts && topicOf(f) == topic && slices.ContainsFunc(f.Keys, func(key string) bool {
-						return key == plan.RoutePrefix+route || route == "service" || !strings.HasPrefix(key, plan.RoutePrefix)
+						return key == plan.RoutePrefix+route || inherits || !strings.HasPrefix(key, plan.RoutePrefix)
 					})
 				})
 			}
@@ -273,6 +275,7 @@ func newChangingGateway(t *testing.T) *changingGateway {
 		rarely(12, `"listeners":["internal"]`, `"listeners":["http","internal"]`),
 		rarely(6, `"order":-1`, `"order":1`),
 		rarely(6, `"caseInsensitive":true`),
+		rarely(6, `"inheritAccess":true`),
 		rarely(14, `"enabled":false`, `"activeUntil":"2001-01-01T00:00:00Z"`, `"activeFrom":"2099-01-01T00:00:00Z"`, `"activeUntil":"2099-01-01T00:00:00Z"`),
 		rarely(5, key, key, `"requireAuth":true`, `"auth":{"claims":[{"type":"role","value":"admin"}]}`, `"allowAnonymous":true`,
 			`"forwardAuth":{"url":"`+gatewaytest.StartAuthService(t).URL+`"}`),

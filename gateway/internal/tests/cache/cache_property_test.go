@@ -109,7 +109,7 @@ var routeExamples = map[string][]string{
 
 // notGenerated has the fields that the test sets itself, that only select requests, or with which nothing is forwarded.
 const notGenerated = `- schema managedBy description labels routeId enabled order type path pathRegex hosts headers query clients activeFrom activeUntil
-	listeners serveProbePaths pathPolicy cluster splitOn redirect redirects respond static staticFirst sendFile httpsOnly upgrades cache clientCertificate`
+	listeners serveProbePaths inheritAccess pathPolicy cluster splitOn redirect redirects respond static staticFirst sendFile httpsOnly upgrades cache clientCertificate`
 
 // cacheExamples is like routeExamples for the fields of cache.
 var cacheExamples = map[string][]string{

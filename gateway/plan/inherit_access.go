@@ -1,0 +1,149 @@
+package plan
+
+import (
+	"cmp"
+	"net/netip"
+	"reflect"
+	"slices"
+
+	"grapevine/gateway/spec"
+)
+
+// An announced route can only require tokens, so the other restrictions of a guard have nothing to replace. A route with
+// inheritAccess can have any restriction, and this file keeps those in effect beside the guard's.
+
+// InheritsAccess reports whether the route is subject to guards: it is announced, or has inheritAccess.
+func (r *Route) InheritsAccess() bool { return r.Layer == LayerAnnounced || r.Spec.InheritAccess }
+
+// inheritFromFile adds the restrictions of the file's route with the same id to a stored route with inheritAccess. As for an
+// announced route, they hold under any path. static may be nil.
+func (p *planner) inheritFromFile(key string, static *spec.Route, v *Verdict) {
+	if static == nil || v.Route == nil || !v.Route.Spec.InheritAccess {
+		return
+	}
+	p.validateReplacedRoute(key, static, v)
+	if v.Replaced.Restricted {
+		v.Route = v.Route.WithRestrictionsOf(v.Replaced)
+	}
+	v.Replaced = nil
+}
+
+// conflictWith returns a field in which r and its guard ask for different checks, of which a request can only pass one. It
+// returns "" if there is none.
+func (r *Route) conflictWith(guard *Route) string {
+	own, other := r.Spec, guard.Spec
+	switch {
+	case differ(own.Credentials, other.Credentials):
+		return "credentials"
+	case differ(own.ForwardAuth, other.ForwardAuth):
+		return "forwardAuth"
+	case differ(own.ClientCertificate, other.ClientCertificate):
+		return "clientCertificate"
+	case len(own.Listeners) > 0 && len(commonListeners(own, other)) == 0:
+		return "listeners"
+	case r.needsOtherProvider(guard) && guard.Tokens.Mode == spec.ModeRequired:
+		return "auth.provider"
+	}
+	return ""
+}
+
+// differ reports whether both values are set, and are not equal.
+func differ[T any](a, b *T) bool { return a != nil && b != nil && !reflect.DeepEqual(a, b) }
+
+// needsOtherProvider reports whether r's own fields require a token, and the guard checks those of another provider.
+func (r *Route) needsOtherProvider(guard *Route) bool {
+	isOwnRule := r.Spec.RequireAuth || r.Spec.Auth != nil
+	required := isOwnRule && r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired
+	return required && guard.Tokens != nil && guard.Tokens.Provider != r.Tokens.Provider
+}
+
+// keepRestrictions restores the restrictions of own in r, a copy in which those of guard have replaced them.
+func (r *Route) keepRestrictions(own, guard *Route) {
+	r.Auth = cmp.Or(guard.Auth, own.Auth)
+	r.Steps = slices.Concat(guard.Steps, own.Steps)
+	switch {
+	case own.needsOtherProvider(guard): // the guard requires no token, see conflictWith
+		r.Tokens = own.Tokens
+		r.Spec.Auth = own.Spec.Auth
+	case guard.Tokens != nil && !identifiesByToken(own): // claims that are only observed must not become required
+		r.Tokens = guard.Tokens
+	}
+	if r.Spec.Auth != own.Spec.Auth { // a guard doesn't decide whether the rules of endpoints apply
+		r.Spec.Auth = new(*r.Spec.Auth)
+		r.Spec.Auth.OverrideEndpoints = own.OverridesEndpoints()
+		if r.Spec.Auth.Mode == spec.ModeObserve {
+			r.Spec.Auth.Mode = spec.ModeOptional
+		}
+	}
+	keepFields(r.Spec, own.Spec, guard.Spec)
+}
+
+func keepFields(merged, own, guard *spec.Route) {
+	merged.Steps = slices.Concat(guard.Steps, own.Steps)
+	merged.CORS = cmp.Or(guard.CORS, own.CORS)
+	merged.IPDenyList = slices.Concat(guard.IPDenyList, own.IPDenyList)
+	narrowRanges(merged, &merged.IPAllowList, own.IPAllowList)
+	narrowRanges(merged, &merged.Clients, own.Clients)
+	if len(own.Listeners) > 0 {
+		merged.Listeners = commonListeners(own, guard)
+	}
+	if own.ActiveFrom.After(merged.ActiveFrom.Time) {
+		merged.ActiveFrom = own.ActiveFrom
+	}
+	if !own.ActiveUntil.IsZero() && own.ActiveUntil.Before(merged.ActiveUntil.Time) {
+		merged.ActiveUntil = own.ActiveUntil
+	}
+	if own.ForwardAuthorization != nil && !*own.ForwardAuthorization {
+		merged.ForwardAuthorization = own.ForwardAuthorization
+	}
+	if own.PathPolicy != nil && guard.PathPolicy != nil {
+		merged.PathPolicy.Refuse = slices.Concat(guard.PathPolicy.Refuse, own.PathPolicy.Refuse)
+	}
+	if guard.RejectsAll() {
+		merged.Redirect = nil
+		merged.Redirects = nil
+	}
+}
+
+// commonListeners returns the listeners of own that the guard's list doesn't exclude.
+func commonListeners(own, guard *spec.Route) []spec.ListenerName {
+	return slices.DeleteFunc(slices.Clone(own.Listeners), func(name spec.ListenerName) bool {
+		return len(guard.Listeners) > 0 && !slices.Contains(guard.Listeners, name)
+	})
+}
+
+// narrowRanges reduces a list of r to the addresses that are also in own, unless own is empty.
+func narrowRanges(r *spec.Route, list *[]spec.CIDR, own []spec.CIDR) {
+	if len(own) == 0 || slices.Equal(*list, own) {
+		return
+	}
+	common := commonRanges(*list, own)
+	if common == nil { // an empty list would admit everyone
+		r.IPDenyList = []spec.CIDR{"0.0.0.0/0", "::/0"}
+		return
+	}
+	*list = common
+}
+
+// commonRanges returns the addresses that are in both lists.
+func commonRanges(a, b []spec.CIDR) []spec.CIDR {
+	return append(rangesWithin(a, b), rangesWithin(b, a)...)
+}
+
+// rangesWithin returns the ranges of inner that a range of outer contains. Its time is linear, because a request waits for it.
+func rangesWithin(inner, outer []spec.CIDR) (within []spec.CIDR) {
+	isOuter := map[netip.Prefix]bool{}
+	for _, c := range outer {
+		isOuter[c.Prefix().Masked()] = true
+	}
+	for _, c := range inner {
+		own := c.Prefix()
+		for bits := range own.Bits() + 1 {
+			if isOuter[netip.PrefixFrom(own.Addr(), bits).Masked()] {
+				within = append(within, c)
+				break
+			}
+		}
+	}
+	return within
+}
