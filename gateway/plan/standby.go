@@ -7,6 +7,7 @@ import (
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tokens"
+	"grapevine/internal/feature/demand"
 )
 
 // maxStandbys limits the standbys of a service. A deploy has one.
@@ -105,7 +106,7 @@ func (s *Standby) Accepts(r *Route, passed *endpoints.Endpoint, method string, t
 	if passed != nil && passed.NeedsToken() {
 		checked.Mode, checked.Claims = spec.ModeRequired, slices.Concat(checked.Claims, passed.Claims)
 	}
-	return checked.Mode == spec.ModeRequired && hasClaims(&checked, own.Claims)
+	return checked.Mode == spec.ModeRequired && demand.HasClaims(checked.Claims, own.Claims)
 }
 
 func (s *Standby) isFor(r *Route) bool {

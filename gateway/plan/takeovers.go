@@ -340,8 +340,7 @@ func (c contender) intruded(placed bool) *Route {
 	if own == nil || placed {
 		return nil
 	}
-	namesPaths := rule.Regex != nil || rule.Path.Literals() > 0
-	if namesPaths && !r.requires(own.Tokens) {
+	if r.Spec.NamesPaths() && !r.requires(own.Tokens) {
 		for _, path := range []spec.Path{"/openapi.json", "/openapi.yaml"} {
 			if rule.Opens(routing.NewRule(own.ID, &spec.Route{Path: path, Hosts: own.Spec.Hosts, Order: lastOrder}, nil)) {
 				return own

@@ -9,6 +9,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tokens"
 	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/demand"
 )
 
 // tokenSettings returns the operator's rule for the tokens of a route. set is false if the route has no setting of
@@ -173,5 +174,5 @@ func (r *Route) meets(c *Cluster) bool {
 	if _, set := r.tokenSettings(); set && r.Layer != LayerAnnounced {
 		return true
 	}
-	return r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired && hasClaims(r.Tokens, c.claims)
+	return r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired && demand.HasClaims(r.Tokens.Claims, c.claims)
 }

@@ -92,8 +92,12 @@ func (r *Route) RestrictsAccess() bool {
 // RejectsAll reports whether the route closes certain paths with a fixed response of status 401 or 403. Without a
 // literal segment in its path, it is only the default response for paths that nothing serves.
 func (r *Route) RejectsAll() bool {
-	return r.Respond != nil && (r.Respond.Status == 401 || r.Respond.Status == 403) && (r.PathRegex != "" || r.Path.Template().Literals() > 0)
+	refuses := r.Respond != nil && (r.Respond.Status == 401 || r.Respond.Status == 403)
+	return refuses && r.NamesPaths()
 }
+
+// NamesPaths reports whether the route is for certain paths: it has a literal segment or a regular expression.
+func (r *Route) NamesPaths() bool { return r.PathRegex != "" || r.Path.Template().Literals() > 0 }
 
 // AdmitsStrangers reports whether the route's own fields admit a client without credentials from an arbitrary address.
 // A deny list doesn't change that.

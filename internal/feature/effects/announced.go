@@ -3,13 +3,13 @@ package effects
 import (
 	"fmt"
 	"math"
-	"reflect"
 	"slices"
 	"strings"
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/demand"
 )
 
 // hiddenAnnouncements finds the routes that newly do without fields of the announced route with their id.
@@ -69,9 +69,7 @@ func droppedFields(announced *spec.Route, r *plan.Route) (fields []string) {
 }
 
 func requiresClaims(r *plan.Route, claims []spec.Claim) bool {
-	return needsToken(r) && !slices.ContainsFunc(claims, func(needed spec.Claim) bool {
-		return !slices.ContainsFunc(r.Tokens.Claims, func(claim spec.Claim) bool { return reflect.DeepEqual(claim, needed) })
-	})
+	return needsToken(r) && demand.HasClaims(r.Tokens.Claims, claims)
 }
 
 // CopyProblem returns why an operator's copy of the announced route r, without access rules, could admit more requests than r

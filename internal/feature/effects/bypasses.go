@@ -9,6 +9,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/demand"
 )
 
 // RestrictionBypassed is the code of a route that undercuts a stricter one.
@@ -69,12 +70,11 @@ func searchBypasses(c *Change, strict bool) *bypassSearch {
 func (s *bypassSearch) weigh(q *routing.Request, r, guard *plan.Route) (code string, less bool) {
 	if s.Requirements != nil {
 		if own := s.demandsOn(s.after(), r, q); own.required {
-			wanted := s.ownDemands(guard)
+			wanted := s.after().ownDemands(guard)
 			if guard.Spec.Clients != nil && !selectsAll(guard.Spec.Clients, r.Spec.Clients) {
-				wanted.networks = append(wanted.networks, guard.Spec.Clients)
+				wanted.Set = wanted.With(&spec.Requirement{IPAllowList: guard.Spec.Clients})
 			}
-			wanted.closed = wanted.closed || (s.checksOf(guard).private && !s.checksOf(r).private)
-			return demandsReduced, !s.all && own.lessThan(wanted)
+			return demandsReduced, !s.all && own.loses(wanted, demand.ReviewOfBypasses)
 		}
 	}
 	if isVacant(guard) {
@@ -115,7 +115,7 @@ var (
 // isSecondPort reports whether guard only repeats one of the public routes on a further public port, and so protects nothing.
 // That doesn't hold if the change publishes what only guard has served so far.
 func (s *bypassSearch) isSecondPort(guard *plan.Route, public []*plan.Route) bool {
-	if !s.checksOf(guard).private || guard.Spec.Clients != nil || s.rechecked != nil {
+	if !s.checksOf(guard).Private() || guard.Spec.Clients != nil || s.rechecked != nil {
 		return false
 	}
 	for _, name := range guard.Spec.Listeners {
@@ -131,7 +131,7 @@ func (s *bypassSearch) isSecondPort(guard *plan.Route, public []*plan.Route) boo
 			return false
 		}
 		own, other := s.kindOf(r), s.kindOf(guard)
-		isOpen := r.Spec.Clients == nil && !noChecks.admitsMore(own.checks) && !noChecks.admitsMore(other.checks)
+		isOpen := r.Spec.Clients == nil && !noChecks.loses(own.checks, demand.ReviewOfRoutes) && !noChecks.loses(other.checks, demand.ReviewOfRoutes)
 		return isOpen && own.paths == other.paths && own.methods == other.methods
 	})
 }

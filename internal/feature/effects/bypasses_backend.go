@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/demand"
 )
 
 // entrance groups the routes that send paths with the same beginning to a backend, after the same checks.
@@ -166,7 +167,7 @@ func (s *bypassSearch) searchBackends() {
 	changed := map[entrance][]*plan.Route{}
 	public := map[string][]*plan.Route{} // by target, the routes on default listeners
 	for e, all := range routes {
-		if !e.checks.private {
+		if !e.checks.Private() {
 			public[e.target] = append(public[e.target], all...)
 		}
 		changed[e] = xslices.Without(all, func(r *plan.Route) bool { return s.changed[r.Key] == nil })
@@ -175,8 +176,11 @@ func (s *bypassSearch) searchBackends() {
 	compare := func(open, strict entrance) {
 		own, wanted := open.checks, strict.checks
 		// Another kind of check is a second way in on purpose, unless the strict route singles out some of its paths.
-		isAlternative := own.private || len(strict.target) <= len(open.target)
-		if own == wanted || !s.spend() || !(own.admitsMore(wanted) || own.reachesMore(wanted)) || (isAlternative && own.addsTo(wanted)) {
+		isAlternative := own.Private() || len(strict.target) <= len(open.target)
+		if own == wanted || !s.spend() {
+			return
+		}
+		if !own.loses(wanted, demand.ReviewOfBackends) || (isAlternative && own.addsTo(wanted)) {
 			return
 		}
 		if _, known := groups[strict]; !known {

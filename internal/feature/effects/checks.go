@@ -2,22 +2,18 @@ package effects
 
 import (
 	"reflect"
-	"slices"
 	"strings"
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/demand"
 )
 
 // checks is what a route demands of its clients, however that is spelled or inherited. Routes with the same demands share it.
-type checks struct {
-	rules   *spec.Route // only the fields that refuse a request
-	clients *spec.Route // only clients
-	private bool        // it is on no default listener
-}
+type checks struct{ demand.Set }
 
-var noChecks = &checks{rules: new(spec.Route), clients: new(spec.Route)}
+var noChecks = &checks{demand.None()}
 
 func (s *sampler) checksOf(r *plan.Route) *checks {
 	if !r.Restricted && r.Tokens == nil {
@@ -34,18 +30,14 @@ func (s *sampler) checksOf(r *plan.Route) *checks {
 			return s.last
 		}
 	}
-	rules := noChecks.rules.WithRestrictionsOf(r.Spec)
+	rules := noChecks.Route.WithRestrictionsOf(r.Spec)
 	rules.RequireAuth, rules.Auth = false, nil
 	if needsToken(r) {
 		rules.Auth = &spec.RouteAuth{Provider: spec.Name(r.Tokens.Provider), Claims: r.Tokens.Claims, RequireProof: r.Tokens.RequireProof}
 	}
 	class := string(spec.Encode(rules))
 	if s.classes[class] == nil {
-		s.classes[class] = &checks{rules, &spec.Route{Clients: rules.Clients}, !rules.OnDefaultListener()}
-		rules.Clients, rules.Listeners = nil, nil
-		rules.ActiveFrom, rules.ActiveUntil = noChecks.rules.ActiveFrom, noChecks.rules.ActiveUntil
-		rules.ForwardAuthorization, rules.PathPolicy = nil, nil
-		rules.RequireTenant = nil // a client can name a tenant itself
+		s.classes[class] = &checks{demand.Set{Route: rules, Tokens: r.Tokens}}
 	}
 	s.last, s.lastRoute = s.classes[class], r
 	return s.last
@@ -53,33 +45,15 @@ func (s *sampler) checksOf(r *plan.Route) *checks {
 
 func needsToken(r *plan.Route) bool { return r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired }
 
-// admitsMore reports whether c may admit a request that other refuses.
-func (c *checks) admitsMore(other *checks) bool {
-	return c != other && other != noChecks && !spec.AsStrict(c.rules, other.rules)
+// loses reports whether c lacks one of the counted demands of other.
+func (c *checks) loses(other *checks, counted demand.Loss) bool {
+	return c != other && other != noChecks && demand.Lost(other.Set, c.Set, counted) != 0
 }
 
-// reachesMore reports whether c is for clients who can't reach other.
-func (c *checks) reachesMore(other *checks) bool {
-	return (other.private && !c.private) || !spec.AsStrict(c.clients, other.clients)
-}
+// addsTo reports whether c keeps out strangers in a way that other doesn't. Neither is then the stricter one.
+func (c *checks) addsTo(other *checks) bool { return other.loses(c, demand.ReviewOfAlternatives) }
 
-// addsTo reports whether c keeps out strangers in a way that other doesn't. Neither is then the stricter one, as with a login
-// for browsers and API keys for scripts.
-func (c *checks) addsTo(other *checks) bool {
-	rules := *c.rules
-	rules.HTTPSOnly, rules.IPDenyList = false, nil
-	return !spec.AsStrict(other.rules, &rules) || other.reachesMore(c)
-}
-
-// closes reports whether a route exists to refuse its requests. A 404 for all paths is only a default response.
-func closes(r *plan.Route) bool {
-	answer := r.Spec.Respond
-	return answer != nil && (slices.Contains([]int{401, 403}, answer.Status) || (answer.Status == 404 && namesPaths(r)))
-}
-
-func namesPaths(r *plan.Route) bool {
-	return r.Spec.PathRegex != "" || r.Spec.Path.Template().Literals() > 0
-}
+func closes(r *plan.Route) bool { return demand.Closes(r.Spec) }
 
 // hasContent reports whether a route answers with more than an error or a redirect.
 func hasContent(r *plan.Route) bool {
@@ -127,12 +101,12 @@ func (s *sampler) kindOf(r *plan.Route) kind {
 // undercuts reports whether r is plainly more open than guard, for a request that both match.
 func (s *sampler) undercuts(r, guard *plan.Route) bool {
 	own, wanted := s.checksOf(r), s.checksOf(guard)
-	if closes(guard) && namesPaths(guard) {
+	if closes(guard) && guard.Spec.NamesPaths() {
 		return !own.addsTo(wanted)
 	}
 	pair := [2]*checks{own, wanted}
 	if _, known := s.undercut[pair]; !known {
-		s.undercut[pair] = own.admitsMore(wanted) && !own.addsTo(wanted)
+		s.undercut[pair] = own.loses(wanted, demand.ReviewOfRoutes) && !own.addsTo(wanted)
 	}
 	return s.undercut[pair]
 }

@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/demand"
 	"grapevine/kv"
 )
 
@@ -47,7 +48,7 @@ func (s *sampler) canBeRefused(r *plan.Route) bool {
 			d.add(s.After, r, related.Rule)
 		}
 	}
-	return d.closed && hasContent(r)
+	return d.Refused && hasContent(r)
 }
 
 // possibleLoss returns "" if two routes need no samples.
@@ -59,7 +60,7 @@ func (s *sampler) possibleLoss(from, to *plan.Route) string {
 	is, isUniform := s.commonDemands(s.after(), to)
 	if wasUniform && isUniform && is.unmet == nil {
 		isOwnTopic := was.required || is.required || isPublic(to)
-		if !isOwnTopic || !is.lessThan(was) {
+		if !isOwnTopic || !is.loses(was, demand.ReviewOfRequests) {
 			return ""
 		}
 	}
@@ -77,20 +78,22 @@ func (s *sampler) compareDemands(q *routing.Request, from, to *plan.Route) bool 
 		return false
 	}
 	was, is := s.demandsOn(s.before(), from, q), s.demandsOn(s.after(), to, q)
-	if was.unmet != nil && is.required && !is.closed { // meeting a requirement is no loss
-		was.closed = closes(from)
+	if was.unmet != nil && is.required && !is.Refused { // meeting a requirement is no loss
+		was.Refused = closes(from)
 	}
+	counted := demand.ReviewOfRequests
 	if sameKey(from, to) && onlyChangesUsers(s.checksOf(from), s.checksOf(to)) {
-		is.others = was.others
+		counted &^= demand.OtherCheck
 	}
+	hasRequirement := was.required || is.required || len(s.after().enforcedOn(to)) > 0
 	isExcused := !sameKey(from, to) && isPublic(to) && isNarrower(to, from, sentDepth)
 	switch {
-	case is.unmet != nil && !was.closed && hasContent(from):
+	case is.unmet != nil && !was.Refused && hasContent(from):
 		problem := fmt.Sprintf("requests that were served now receive 403, because this route can't meet requirement %q", is.unmet.ID)
 		s.found = append(s.found, keyEffect(to.Key, problem, is.unmet.Key).as(requestsUnserved))
 	case isExcused:
 		return false
-	case (was.required || is.required || isPublic(to) || len(s.after().enforcedOn(to)) > 0) && is.lessThan(was):
+	case (hasRequirement || isPublic(to)) && is.loses(was, counted):
 		s.found = append(s.found, keyEffect(to.Key, demandsLess))
 	default:
 		return false
@@ -112,7 +115,8 @@ func (s moveSearch) tryLeaving(old, now *plan.Route) {
 		leaves := func(q *routing.Request) bool {
 			isNew := !sameKey(checkedBy(&s.RoutesBefore, q), old)
 			is := s.demandsOn(s.after(), now, q)
-			return isNew && is.lessThan(was) && !(was.closed && is.required)
+			meetsRequirement := was.Refused && is.required
+			return isNew && is.loses(was, demand.ReviewOfRequests) && !meetsRequirement
 		}
 		path := literalStart(now.Spec.Path) + strings.TrimPrefix(string(earlier.Path), literalStart(old.Spec.Path))
 		if was.required && s.receives(now, now, leaves, "/"+strings.TrimPrefix(path, "/")) {

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/demand"
 )
 
 func guards(r *plan.Route) bool { return r.Restricted || needsToken(r) || closes(r) }
@@ -30,7 +31,7 @@ func protectsBackends(p *plan.Plan) bool {
 	return false
 }
 
-// The comparison of demands doesn't show these losses.
+// demand.ReviewOfRequests doesn't count these losses.
 const (
 	lostTenant       = "a tenant is no longer required"
 	furtherConsumers = "further consumers may send them"
@@ -38,7 +39,7 @@ const (
 
 // openedRequests finds the routes that serve requests which were refused before.
 func openedRequests(c *Change) []effect {
-	if !hasGuards(c.Before) && !c.Before.NeedsTenant(noChecks.rules) {
+	if !hasGuards(c.Before) && !c.Before.NeedsTenant(noChecks.Route) {
 		return nil
 	}
 	s := newSampler(c)
@@ -50,15 +51,14 @@ func openedRequests(c *Change) []effect {
 		}
 		stays := c.After.Verdicts.Get(from.Key).GetRoute() == from
 		isBypass := c.Before.Verdicts.Get(to.Key) == nil && c.earlierRoute(to.Key) == nil && s.undercuts(to, from) // bypasses reports it
-		was, is := s.checksOf(from), s.checksOf(to)
 		switch {
 		case stays && (isPublic(to) || isBypass):
 		case sameKey(from, to) && spec.Unenforced(from.Spec, to.Spec) != nil && !s.keepsDemands(from, to): // RestrictionEnded reports it
 		case closes(from):
 			return fmt.Sprintf("the status %d is no longer enforced", from.Spec.Respond.Status)
-		case is.admitsMore(was) && s.ownDemands(to).lessThan(s.ownDemands(from)) && !(sameKey(from, to) && onlyChangesUsers(was, is)):
-			return describeLoss(was, is)
-		case c.Before.NeedsTenant(from.Spec) && !c.After.NeedsTenant(to.Spec):
+		case s.dropsCheck(from, to):
+			return describeLoss(s.checksOf(from).Checks(), s.checksOf(to).Checks())
+		case c.after().ownDemands(to).loses(c.before().ownDemands(from), demand.Tenant):
 			return lostTenant
 		case from.Spec.Credentials != nil && from.ID != to.ID && slices.ContainsFunc(consumers(), func(u consumerChange) bool { return u.is.MayUse(to.ID) && !u.was.MayUse(from.ID) }):
 			return furtherConsumers
@@ -68,25 +68,35 @@ func openedRequests(c *Change) []effect {
 	return moveSearch{sampler: s, matters: matters, loss: loss, selected: checkedBy, leavesRequired: true}.run()
 }
 
-// onlyChangesUsers reports whether a route admits more only through new passwords.
-func onlyChangesUsers(was, is *checks) bool {
-	old, rules := was.rules.Credentials, *is.rules
-	if old == nil || rules.Credentials == nil {
+// dropsCheck reports whether the route to lacks a check of from, other than a password of its own earlier version.
+func (s *sampler) dropsCheck(from, to *plan.Route) bool {
+	was, is := s.checksOf(from), s.checksOf(to)
+	if !is.loses(was, demand.ReviewOfRequests) {
 		return false
 	}
-	rules.Credentials = new(*rules.Credentials)
-	rules.Credentials.Users = old.Users
-	return spec.AsStrict(&rules, was.rules)
+	return !sameKey(from, to) || !onlyChangesUsers(was, is)
+}
+
+// onlyChangesUsers reports whether a route admits more only through new passwords.
+func onlyChangesUsers(was, is *checks) bool {
+	if was.Route.Credentials == nil || is.Route.Credentials == nil {
+		return false
+	}
+	restored := *is
+	restored.Route = new(*is.Route)
+	restored.Route.Credentials = new(*is.Route.Credentials)
+	restored.Route.Credentials.Users = was.Route.Credentials.Users
+	return !restored.loses(was, demand.ReviewOfRoutes)
 }
 
 // describeLoss names only fields, because their values may come from variables.
-func describeLoss(was, is *checks) string {
-	old, now := was.rules.Auth, is.rules.Auth
+func describeLoss(was, is *spec.Route) string {
+	old, now := was.Auth, is.Auth
 	if old != nil && now != nil && old.Provider != now.Provider {
 		return fmt.Sprintf("the tokens of provider %s are now accepted, instead of those of %s", now.Provider, old.Provider)
 	}
 	var fields []string
-	for _, f := range spec.Unenforced(was.rules, is.rules) {
+	for _, f := range spec.Unenforced(was, is) {
 		fields = append(fields, f.Field)
 	}
 	return "requests that were refused by " + cmp.Or(strings.Join(fields, " and "), "the authentication") + " may now be served"

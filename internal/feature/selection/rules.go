@@ -163,7 +163,7 @@ func (t *Table) inactiveRoute(q *routing.Request, r *Result) *plan.Route {
 	}
 	isOpenAPI := r.Route != nil && r.Route == t.Plan.Settings.OpenAPIRoute
 	return RouteOf(t.Served.Inactive(q, r.Rule, t.Replaced, func(inactive *routing.Rule) bool {
-		precedes := !isOpenAPI || namesPaths(inactive)
+		precedes := !isOpenAPI || RouteOf(inactive).Spec.NamesPaths()
 		return precedes && t.moreOpen(t.Effective(r.Decision), RouteOf(inactive))
 	}))
 }

@@ -68,7 +68,7 @@ func (t *Table) Match(q *routing.Request) routing.Match {
 // the path has precedence. A catch-all has not, since it would hide the document on most gateways.
 func (t *Table) preferOpenAPI(q *routing.Request, found routing.Match) routing.Match {
 	isForDocument := string(q.Path) == OpenAPIJSON || string(q.Path) == OpenAPIYAML
-	if !isForDocument || (found.Rule != nil && namesPaths(found.Rule)) {
+	if !isForDocument || (found.Rule != nil && RouteOf(found.Rule).Spec.NamesPaths()) {
 		return found
 	}
 	if own := t.OpenAPI.Match(q); own.Rule != nil {
@@ -83,5 +83,3 @@ func (t *Table) preferRestrictedOpenAPI(q *routing.Request, found routing.Match)
 	}
 	return t.preferOpenAPI(q, found)
 }
-
-func namesPaths(rule *routing.Rule) bool { return rule.Regex != nil || rule.Path.Literals() > 0 }
