@@ -179,6 +179,7 @@ func (g *Gateway) Effective(routeID string) (route json.RawMessage, notices []st
 		for _, f := range effects.HiddenByProbe(reviewer{t}, r.planned) {
 			notices = append(notices, plan.Short(f))
 		}
+		notices = append(notices, effects.TakenNotFound(t.ChangeSince(t), r.planned)...)
 	}
 	notices = append(notices, t.socketNotices(routeID)...)
 	for _, prefix := range [...]string{plan.InstancePrefix, plan.ClusterPrefix, plan.RoutePrefix} {

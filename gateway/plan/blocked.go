@@ -49,6 +49,7 @@ func unreadableSelection(faults spec.Faults) bool {
 // its requests.
 func blockedRules(id string, r *spec.Route, faults spec.Faults, value any) (rules []*routing.Rule) {
 	wide := &spec.Route{Order: r.Order, Path: r.Path, Hosts: xslices.Except(r.Hosts, ""), CaseInsensitive: true, Listeners: r.Listeners}
+	wide.Respond = r.Respond // an invalid fixed error lifts no reservation either
 	if mentions(faults, "listeners") {
 		wide.Listeners = []spec.ListenerName{routing.AnyListener}
 	}

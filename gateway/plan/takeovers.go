@@ -59,7 +59,13 @@ func (c *writeCheck) newlyTaken(key string) (taken []*Route) {
 // takes them can be changed, unless it then selects other requests or admits more.
 func (c *writeCheck) routeProblem(key string) string {
 	r, old := c.after.storedRoute(key), c.before.storedRoute(key)
-	if r == nil || (keepsAccess(r, old) && !addsChecks(r, old)) {
+	if r == nil {
+		return ""
+	}
+	if keepsAccess(r, old) && !addsChecks(r, old) {
+		if isFixedError(old) && !isFixedError(r) {
+			return c.contenderOf(r).reservationProblem()
+		}
 		return ""
 	}
 	const remedy = "choose other paths or hosts, or let an administrator write it first"
@@ -67,8 +73,8 @@ func (c *writeCheck) routeProblem(key string) string {
 	if guard := now.intruded(keepsAccess(r, old)); guard != nil {
 		return fmt.Sprintf("would take requests from %s, which restricts access; %s", guard.Key, remedy)
 	}
-	if private := now.published(); private != nil {
-		return fmt.Sprintf("would publish services on hosts and paths that %s reserves for other listeners; choose other paths or hosts", private.Key)
+	if problem := now.reservationProblem(); problem != "" {
+		return problem
 	}
 	if !c.IsTeam() {
 		return ""
@@ -79,6 +85,10 @@ func (c *writeCheck) routeProblem(key string) string {
 		}
 	}
 	return ""
+}
+
+func isFixedError(r *Route) bool {
+	return r.Spec.Respond != nil && routing.NewRule(r.ID, r.Spec, nil).FixedError
 }
 
 // keepsAccess reports whether a route selects the same requests as its old version, and admits no more. old may be nil.
@@ -262,8 +272,10 @@ func (c *writeCheck) writersRules() (rules []*routing.Rule) {
 	return rules
 }
 
-// published returns a rival whose requests the route lets services get, although they are reserved for other listeners, or nil.
-func (c contender) published() *Route {
+// reservationProblem names a rival whose requests the route lets services get, although they are reserved for other listeners.
+// It returns "" if there is none.
+func (c contender) reservationProblem() string {
+	const problem = "would publish services on hosts and paths that %s reserves for other listeners; choose other paths or hosts"
 	served := slices.DeleteFunc(slices.Clone(c.rivals), func(rule *routing.Rule) bool {
 		route := rule.Value.(*Route)
 		return c.plan.Verdicts.Get(route.Key).Replaced == route
@@ -271,10 +283,10 @@ func (c contender) published() *Route {
 	for _, private := range c.rivals {
 		// The first call only saves the search for the writer's routes.
 		if c.rule.Lifts(private, served) && c.rule.Lifts(private, slices.Concat(served, c.check.writersRules())) {
-			return private.Value.(*Route)
+			return fmt.Sprintf(problem, private.Value.(*Route).Key)
 		}
 	}
-	return nil
+	return ""
 }
 
 // displaces reports whether the route may become the guard of an announced one in a rival's place, for the requests that fail

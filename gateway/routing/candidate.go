@@ -21,7 +21,12 @@ type candidate struct {
 }
 
 func candidates(r *Rule) []*candidate {
-	c := candidate{rank: rankOf(r), conditions: r.Conditions, rule: r, pattern: patternOf(r)}
+	return forEachHost(candidate{rank: rankOf(r), conditions: r.Conditions, rule: r, pattern: patternOf(r)})
+}
+
+// forEachHost returns a copy of c for each host of its rule.
+func forEachHost(c candidate) []*candidate {
+	r := c.rule
 	if len(r.Hosts) == 0 {
 		return []*candidate{&c}
 	}

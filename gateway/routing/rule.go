@@ -32,6 +32,8 @@ type Rule struct {
 	Vacant bool
 	// Managed is set if the route was generated for a less privileged party. It reserves nothing on other listeners.
 	Managed bool
+	// FixedError is set if the route responds to certain paths with a status of 400 or above. See Trie.Reservation.
+	FixedError bool
 	// Value is for the caller.
 	Value any
 }
@@ -55,11 +57,18 @@ func NewRule(id string, r *spec.Route, value any) *Rule {
 	for _, host := range r.Hosts {
 		rule.Hosts = append(rule.Hosts, string(host))
 	}
+	isError := r.Respond != nil && r.Respond.Status >= 400 && r.IsEnabled()
+	rule.FixedError = isError && r.NamesPaths() && !rule.isRegexForAll()
 	return rule
 }
 
 // Inherits reports whether the rule is subject to guards and reservations. It then exempts no other rule from them.
 func (r *Rule) Inherits() bool { return r.Announced || r.InheritAccess }
+
+// isRegexForAll reports whether the rule spells a catch-all as a regular expression. It tries paths that nobody would name.
+func (r *Rule) isRegexForAll() bool {
+	return r.Regex != nil && r.Regex.MatchString("/~") && r.Regex.MatchString("/x/0/Y")
+}
 
 // Request contains the properties of a request that are matched.
 type Request struct {

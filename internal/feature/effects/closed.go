@@ -6,6 +6,7 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
+	"grapevine/internal/feature/demand"
 	"grapevine/internal/feature/selection"
 )
 
@@ -71,7 +72,7 @@ func (s *sampler) tryClosed(closer *plan.Route, takers []*plan.Route) {
 		if taker.InheritsAccess() {
 			target = withoutConditions(closer) // a guard also closes the requests that fail its conditions
 		}
-		for q := range s.requests(taker, target, samplePaths(ruleOf(closer), ruleOf(taker))...) {
+		for q := range s.requirementSamples(taker, target, samplePaths(ruleOf(closer), ruleOf(taker))) {
 			q.At = s.Now
 			from := closedBy(before.Decide(q, before.Match(q)))
 			d := after.Decide(q, after.Match(q))
@@ -80,9 +81,18 @@ func (s *sampler) tryClosed(closer *plan.Route, takers []*plan.Route) {
 			}
 			to := after.Effective(d.Decision)
 			isReported := slices.ContainsFunc(s.found, func(e effect) bool { return e.Key == to.Key })
-			if !isReported && hasContent(to) && s.After.MoreOpen(to, from) {
+			if !isReported && hasContent(to) && s.reopens(q, from, to) {
 				s.add(to, from, fmt.Sprintf("now serves requests that route %q has kept closed, and demands less of them", from.ID), "")
 			}
 		}
 	}
+}
+
+// reopens reports whether the route to and its requirements demand less of a request than the route that has kept it closed.
+func (s *sampler) reopens(q *routing.Request, from, to *plan.Route) bool {
+	if !s.After.MoreOpen(to, from) {
+		return false
+	}
+	is := s.demandsOn(s.after(), to, q)
+	return !is.required || is.loses(s.after().ownDemands(from), demand.ReviewOfClosedPaths)
 }

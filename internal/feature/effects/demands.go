@@ -1,6 +1,7 @@
 package effects
 
 import (
+	"cmp"
 	"slices"
 
 	"grapevine/gateway/action"
@@ -52,7 +53,7 @@ func (in side) enforcedOn(r *plan.Route) []requirement.Relation {
 
 // demandsOn returns the demands on a request that r checks. Of a split, it returns those of the cluster that demands least.
 func (s *sampler) demandsOn(in side, r *plan.Route, q *routing.Request) (least *demands) {
-	serving := routeOf(in.trie.Match(q).Rule)
+	serving := cmp.Or(routeOf(in.trie.Match(q).Rule), r) // the trie lacks the route of the OpenAPI document
 	target, _ := action.NewTarget(serving.Spec).Apply(q.Path, nil)
 	clusters := serving.Forwards()
 	if clusters == nil {

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 )
 
@@ -18,6 +19,9 @@ type Cache struct {
 
 	findHosts sync.Once
 	hosts     map[hostAt]*plan.Route
+
+	fold   sync.Once
+	folded *routing.Trie
 }
 
 // Effective returns the route of a decision with all that it inherits.
@@ -88,3 +92,30 @@ func (t *Table) configuredHosts() map[hostAt]*plan.Route {
 	})
 	return c.hosts
 }
+
+// foldedPrivate returns the rules of the configured routes with listeners, as if they ignored case and trailing slashes.
+func (t *Table) foldedPrivate() *routing.Trie {
+	c := t.Cache
+	c.fold.Do(func() {
+		edit := new(routing.Trie).Edit()
+		for _, v := range t.Plan.Verdicts.Under(plan.RoutePrefix) {
+			r := v.Route
+			if r == nil || len(r.Spec.Listeners) == 0 || r.Spec.ManagedBy != "" {
+				continue
+			}
+			folded := *r.Spec
+			folded.CaseInsensitive, folded.ExactPath = true, false
+			if rule := routing.NewRule(r.ID, &folded, privateEntry{r}); rule != nil {
+				edit.Insert(rule)
+			}
+		}
+		c.folded = edit.Done()
+	})
+	return c.folded
+}
+
+// privateEntry is the Entry of a rule of foldedPrivate.
+type privateEntry struct{ route *plan.Route }
+
+func (e privateEntry) Planned() *plan.Route  { return e.route }
+func (e privateEntry) Replaced() *plan.Route { return nil }

@@ -96,7 +96,7 @@ func (t *Table) inherit(q *routing.Request, r *Result) {
 	}
 
 	// 3. A service gets no path that a route has on another listener.
-	r.Guard = t.reservation(q)
+	r.Guard = t.reservation(q, r.Rule)
 	if r.Guard != nil {
 		r.Closed = Reserved
 		return

@@ -29,6 +29,9 @@ func (t *Table) claim(q *routing.Request, matched *routing.Rule) *plan.Route {
 	found := t.Served.Claim(q, t.Replaced, func(rule *routing.Rule) bool {
 		return rule.Restricted || (matched.Managed && t.moreOpen(RouteOf(matched), RouteOf(rule)))
 	})
+	if found == nil && t.Plan.Counts.WithListeners > 0 {
+		found, _ = t.Served.Reservation(q, t.Replaced, t.foldedPrivate)
+	}
 	if found == nil {
 		found = t.preferRestrictedOpenAPI(q, routing.Match{}).Rule
 	}
@@ -54,11 +57,18 @@ func (t *Table) replacedGuard(q *routing.Request, r *Result) (*plan.Route, error
 }
 
 // reservation returns the route of another listener that reserves the request's host and path, or nil.
-func (t *Table) reservation(q *routing.Request) *plan.Route {
+func (t *Table) reservation(q *routing.Request, service *routing.Rule) *plan.Route {
 	if t.Plan.Counts.WithListeners == 0 {
 		return nil
 	}
-	return RouteOf(t.Served.Reserved(q))
+	private, byError := t.Served.Reservation(q, t.Replaced, t.foldedPrivate)
+	if byError {
+		guard, _ := t.guard(q, service) // after an error there is none, and the request stays reserved
+		if guard != nil && guard.Spec.RejectsAll() {
+			return nil // the next rule refuses it with the operator's own response
+		}
+	}
+	return RouteOf(private)
 }
 
 // guard returns the restricted route that would get a request without announcements, or nil.

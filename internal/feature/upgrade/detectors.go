@@ -230,24 +230,42 @@ func loopbackAmongHosts(v Values) (keys []string) {
 	return keys
 }
 
-// scheduledBesidePrivate compares only paths, and assumes that a regular expression matches all of them.
-func scheduledBesidePrivate(v Values) []string {
-	type route struct {
-		Path, ActiveFrom, ActiveUntil, ManagedBy string
-		Listeners                                []string
+// placedRoute has the fields that decide whether a route reserves its path, or lifts a reservation.
+type placedRoute struct {
+	Path, ActiveFrom, ActiveUntil, ManagedBy string
+	Listeners                                []string
+	Respond                                  struct{ Status int }
+}
+
+// template assumes that a regular expression matches all paths.
+func (r placedRoute) template() spec.Template {
+	t, _ := spec.ParseTemplate(cmp.Or(r.Path, "/{**rest}"))
+	return t
+}
+
+// besidePrivate returns the routes that count, and share a path with a route on other listeners. It doesn't compare hosts.
+func besidePrivate(v Values, counts func(placedRoute) bool) []string {
+	var private []placedRoute
+	for _, key := range matching(v, routes, func(r placedRoute) bool { return len(r.Listeners) > 0 && r.ManagedBy == "" }) {
+		private = append(private, decode[placedRoute](v, key))
 	}
-	template := func(r route) spec.Template {
-		t, _ := spec.ParseTemplate(cmp.Or(r.Path, "/{**rest}"))
-		return t
-	}
-	var private []route
-	for _, key := range matching(v, routes, func(r route) bool { return len(r.Listeners) > 0 && r.ManagedBy == "" }) {
-		private = append(private, decode[route](v, key))
-	}
-	return matching(v, routes, func(r route) bool {
-		isScheduled := r.ActiveFrom != "" || r.ActiveUntil != ""
-		return isScheduled && slices.ContainsFunc(private, func(other route) bool {
-			return !slices.Equal(r.Listeners, other.Listeners) && template(r).Overlaps(template(other))
+	return matching(v, routes, func(r placedRoute) bool {
+		return counts(r) && slices.ContainsFunc(private, func(other placedRoute) bool {
+			return !slices.Equal(r.Listeners, other.Listeners) && r.template().Overlaps(other.template())
 		})
+	})
+}
+
+func scheduledBesidePrivate(v Values) []string {
+	return besidePrivate(v, func(r placedRoute) bool { return r.ActiveFrom != "" || r.ActiveUntil != "" })
+}
+
+// errorsBesidePrivate leaves out 401 and 403, which services have inherited before.
+func errorsBesidePrivate(v Values) []string {
+	return besidePrivate(v, func(r placedRoute) bool {
+		status := r.Respond.Status
+		wasOpen := status >= http.StatusBadRequest && status != http.StatusUnauthorized && status != http.StatusForbidden
+		isCatchAll := r.Path != "" && r.template().Literals() == 0
+		return wasOpen && !isCatchAll && r.ManagedBy == ""
 	})
 }

@@ -8,6 +8,11 @@ var Releases = []Release{
 			IfYou: "serve files or error pages from within the data directory",
 			Then:  "they now count as missing, like the node's configuration, keys and tokens. Move them to another directory first",
 		},
+		{
+			IfYou: "have a route that responds with a fixed error, such as 404, for the path of a route on other `listeners`",
+			Then:  "announced services and Kubernetes routes no longer get that path. To keep it public, let the route forward to the service in place of `respond`",
+			keys:  errorsBesidePrivate,
+		},
 	}},
 	{Commit: "c6fdca9b", Level: 6, Rows: []Row{
 		{

@@ -29,6 +29,7 @@ func TestDetectors(t *testing.T) {
 		global   = `config/edge={"globalConcurrencyLimit":9} `
 		rate     = `routes/x={"limits":{"rate":"p"}} `
 		launch   = `routes/x={"path":"/a/b","activeFrom":"2030-01-01T00:00:00Z"} `
+		private  = `routes/y={"path":"/a/{**r}","listeners":["internal"]} `
 		login    = `config/auth={"providers":{"a":{"login":{"claims":["org"]}}}} `
 	)
 	for keys, want := range map[string]string{
@@ -49,6 +50,12 @@ func TestDetectors(t *testing.T) {
 		login + `config/tenancy={}`:                                                  "new sessions",
 		login + `config/tenancy={"claim":"org"}`:                                     "",
 		login:                                                                        "",
+
+		private + `routes/x={"path":"/a/b","respond":{"status":404}}`:      "no longer get that path",
+		private + `routes/x={"pathRegex":"/a.*","respond":{"status":410}}`: "no longer get that path",
+		private + `routes/x={"path":"/a/b","respond":{"status":403}}`:      "",
+		private + `routes/x={"path":"/b","respond":{"status":404}}`:        "",
+		private + `routes/x={"path":"/{**r}","respond":{"status":404}}`:    "",
 
 		launch + `routes/y={"path":"/a/{**r}","listeners":["internal"]}`:   "remove the schedule",
 		launch + `routes/y={"pathRegex":"/a/.*","listeners":["internal"]}`: "remove the schedule",

@@ -34,11 +34,12 @@ import (
 var (
 	warningsExemptions exempt.Set
 
-	exemptPublicRoute    = warningsExemptions.Add("public route", "a route with allowAnonymous may be narrower than its guard")
-	exemptMetRequirement = warningsExemptions.Add("met requirement", "the route now checks the token that a requirement asks for")
-	exemptPublicHalf     = warningsExemptions.Add("public half", "a route with allowAnonymous for GET is no longer narrower than a guard that has lost POST")
-	exemptStrictFinding  = warningsExemptions.Add("strict finding", "with a requirement, allowAnonymous or a closed path, a strict finding replaces the warning")
-	exemptSameChecks     = warningsExemptions.Add("same checks", "a closed path is served again with all checks of the route that closed it")
+	exemptPublicRoute     = warningsExemptions.Add("public route", "a route with allowAnonymous may be narrower than its guard")
+	exemptMetRequirement  = warningsExemptions.Add("met requirement", "the route now checks the token that a requirement asks for")
+	exemptPublicHalf      = warningsExemptions.Add("public half", "a route with allowAnonymous for GET is no longer narrower than a guard that has lost POST")
+	exemptStrictFinding   = warningsExemptions.Add("strict finding", "with a requirement, allowAnonymous or a closed path, a strict finding replaces the warning")
+	exemptSameChecks      = warningsExemptions.Add("same checks", "a closed path is served again with all checks of the route that closed it")
+	exemptSameRequirement = warningsExemptions.Add("same requirement", "a closed path is served again under a requirement, to a request that the closing route would admit")
 )
 
 // Whatever a change does to real requests, it has a warning if one is opened, leaves its quota or loses its certificate. With a
@@ -89,7 +90,8 @@ func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
 				strict = hasRequirement || isPublic || closer != nil
 				if closer != nil && !warned(now.route, "access") {
 					taker := change.RoutesAfter.Effective(requests[i].decide(&change.RoutesAfter).Decision)
-					old.refused = !exemptSameChecks.If(!change.After.MoreOpen(taker, closer))
+					old.refused = !exemptSameChecks.If(!change.After.MoreOpen(taker, closer)) &&
+						!exemptSameRequirement.If(hasRequirement && w.wouldAdmit(closer, requests[i]))
 				}
 				isNarrow := isPublic && !isForEverything(stored.Value)
 				meetsRequirement := old.byRequirement && strings.Contains(requests[i].head, "Bearer") && strings.Contains(string(required.Value), "provider")
@@ -110,6 +112,29 @@ func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
 		}
 		w.checkRenamesAndSplits(rt)
 	})
+}
+
+// wouldAdmit reports whether a request has the address and the kind of credential that a generated route asks for.
+func (w *changingGateway) wouldAdmit(r *plan.Route, request listenerRequest) bool {
+	has := func(text string) bool { return strings.Contains(request.head, text) }
+	isFrom := func(network spec.CIDR) bool {
+		start, _, _ := strings.Cut(string(network), ".0")
+		return has("X-Forwarded-For: " + start + ".")
+	}
+	s := r.Spec
+	needsToken := r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired
+	adminToken := w.credentials[len(w.credentials)-1]
+	refusals := []bool{
+		s.HTTPSOnly,
+		s.Respond != nil && s.Respond.Status == 403,
+		s.IPAllowList != nil && !slices.ContainsFunc(s.IPAllowList, isFrom),
+		slices.ContainsFunc(s.IPDenyList, isFrom),
+		s.Credentials != nil && !has("X-Key"),
+		s.ForwardAuth != nil && !has("Cookie"),
+		needsToken && !has("Bearer"),
+		needsToken && r.Tokens.Claims != nil && !has(adminToken),
+	}
+	return !slices.Contains(refusals, true)
 }
 
 func isForEverything(route []byte) bool {

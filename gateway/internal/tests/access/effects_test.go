@@ -57,6 +57,7 @@ func TestFindingsOfChanges(t *testing.T) {
 	for name, c := range map[string]struct{ before, write, want string }{
 		"weaker requirement":   {host + office, "new hosts: [a.test], path: /export, TO", reduced},
 		"equal requirement":    {site + office, "staff hosts: [a.test], ADMIN, TO, ipAllowList: [10.0.0.0/8]", ""},
+		"required listener":    {"staff ALL, TO, listeners: [internal]\nrequirements/q paths: [/**], listeners: [internal]", "new ADMIN, TO, listeners: [http, internal]", "missing_on_node:new"},
 		"moved to requirement": {"new hosts: [a.test], ALL, TO, ipAllowList: [10.0.0.0/8]", site + office, ""},
 		"host leaves":          {site + office, "new hosts: [a.test, b.test], ALL, TO", reduced},
 		"backend leaves":       {"new ALL, KEY, TO\n" + required + ", ipAllowList: [10.0.0.1]", "new ALL, KEY, backends: ['http://127.0.0.1:3']", reduced},

@@ -93,10 +93,14 @@ func TestEachRuleOfSelection(t *testing.T) {
 func TestReviewAgreesWithTheProxy(t *testing.T) {
 	const (
 		siteFirst = "site ALL, respond: {}, order: -1"
+		required  = "requirements/q paths: [/admin/**], ipAllowList: "
 		program   = "shop/1 /admin/{**r}\nstaff/1 /admin/x/{**r} requireAuth true"
 	)
 	for _, c := range []struct{ name, file, keys, instances, write, want string }{
 		{"expired route is deleted", "", openSite + expiredAdmin, "", "admin", "404 200 strict"},
+		{"same requirement", adminInFile, openSite + required + "[10.0.0.0/8]", movedService, "new ADMIN, respond: {}, order: -1", "404 403"},
+		{"weaker requirement", adminInFile, openSite + required + "[0.0.0.0/1]", movedService, "new ADMIN, respond: {}, order: -1", "404 200 strict"},
+		{"excepted path", adminInFile, openSite + required + "[10.0.0.0/8], exceptPaths: [/admin/x]", movedService, "new ADMIN, respond: {}, order: -1", "404 200 strict"},
 		{"future route is overtaken", "", openSite + futureAdmin, "", siteFirst, "404 200 strict"},
 		{"route expires", "", openSite + officeAdmin, "", expiredAdmin, "403 404"},
 		{"replaced route is overtaken", adminInFile, openSite, movedService, "new ADMIN, respond: {}, order: -1", "404 200 strict"},
