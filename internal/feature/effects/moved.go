@@ -121,7 +121,8 @@ func withoutConditions(r *plan.Route) *plan.Route {
 
 func (s moveSearch) try(a, b *plan.Route, paths []string) {
 	samples := s.requests(b, a, paths...)
-	if s.compare != nil {
+	needsExceptions := s.leavesRequired && s.Requirements != nil // a requirement may cover all plain samples, but not its exceptPaths
+	if s.compare != nil || needsExceptions {
 		samples = s.requirementSamples(b, a, paths)
 	}
 	for q := range samples {

@@ -91,6 +91,7 @@ func TestFindingsOfChanges(t *testing.T) {
 		"covered paths":        {part + required + ", paths: [/admin/**]", "new ALL, TO", ""},
 		"other covered paths":  {part + required + ", paths: [/admin/x/**]", "new ALL, TO", bypass},
 		"only observed":        {part + required + ", mode: observe", "new ALL, TO", bypass},
+		"excepted paths":       {closed + "new ALL, TO\n" + required + ", paths: [/admin/**], exceptPaths: [/admin/x/**]", "closed", "requests_opened:new"},
 		"covered 404":          {closed + "new ALL, TO\n" + required + ", paths: [/admin/**]", "closed", ""},
 		"always refused":       {host + required, "new ALL, cluster: c", "requirement_refuses:new"},
 		"later requirement":    {"new ALL, TO", required, "requirement_refuses:new"},
