@@ -18,7 +18,8 @@ func nameOf(i int) name { return name(fmt.Sprintf("%05d", i)) }
 // Ranges of keys are added and deleted, so that whole leaves and branches disappear. Earlier trees don't change.
 func TestRanges(t *testing.T) {
 	var tree Tree[name]
-	random, names, versions := testseed.Random(t, 1), map[name]bool{}, map[Tree[name]][]name{}
+	random := testseed.Random(t, 1)
+	names, versions := map[name]bool{}, map[Tree[name]][]name{}
 	for range 100 {
 		e, first, step, adds := new(Editor), random.IntN(5000), 1+random.IntN(2), random.IntN(2) == 0
 		for i := range random.IntN(3000) {
