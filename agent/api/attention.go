@@ -217,7 +217,7 @@ func backendAttention(report stats.Report) (all []Attention) {
 		listed[[2]string{s.Cluster, s.Address}] = true
 		cause := strings.TrimSpace(shortReason(s.Why) + " (on " + listOf(s.Nodes, s.Count) + ")")
 		a := Attention{rank: r, Code: code, Title: title, Cause: cause, Cluster: s.Cluster, Command: "agent clusters show " + s.Cluster}
-		idle := s.ServerErrors && !slices.Contains(report.Clusters.WithFailures, s.Cluster)
+		idle := s.ServerErrors && !s.Avoided && !slices.Contains(report.Clusters.WithFailures, s.Cluster)
 		if idle {
 			a.ID = problemID(title) // it stays between rare requests
 			a.Title = fmt.Sprintf("Destination %s of %s responded with errors when it was last used", s.Address, s.Cluster)
@@ -237,7 +237,9 @@ func backendAttention(report stats.Report) (all []Attention) {
 		case "unhealthy", "ejected":
 			add(rankDestination, "destination_failing", s, fmt.Sprintf("Destination %s of %s is %s", s.Address, s.Cluster, s.State))
 		default:
-			if s.ServerErrors {
+			if s.Avoided {
+				add(rankDestination, "destination_failing", s, fmt.Sprintf("Destination %s of %s loses requests", s.Address, s.Cluster))
+			} else if s.ServerErrors {
 				add(rankDestination, "destination_failing", s, fmt.Sprintf("Destination %s of %s responds with errors", s.Address, s.Cluster))
 			}
 		}

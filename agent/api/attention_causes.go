@@ -38,7 +38,7 @@ func causeOf(s stats.HealthState, title string, idle bool) (depth, string) {
 	switch {
 	case idle:
 		return depthOldErrors, cause
-	case s.ServerErrors:
+	case s.ServerErrors, s.Avoided:
 		return depthErrors, cause
 	}
 	return depthDestination, cause

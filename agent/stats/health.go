@@ -15,13 +15,14 @@ type HealthState struct {
 	Cluster string   `json:"cluster" doc:"id of the cluster"`
 	Address string   `json:"address,omitempty" doc:"address of the destination; absent for the cluster's circuit breaker"`
 	State   string   `json:"state" doc:"of a destination: unknown, healthy, unhealthy or ejected; of a circuit breaker: closed, open or half-open"`
-	Why     string   `json:"why,omitempty" doc:"why the destination fails or the circuit breaker has opened, according to one of the nodes"`
+	Why     string   `json:"why,omitempty" doc:"why the destination fails or gets fewer requests, or why the circuit breaker has opened, according to one of the nodes"`
 	Count   int      `json:"count" doc:"how many nodes see this state"`
 	Nodes   []string `json:"nodes" doc:"the names of the first 12 of them"`
 
 	Answering int `json:"answering,omitempty" doc:"for the state unknown, which means that there are no health checks: how many of the nodes have seen the destination work"`
 
 	ServerErrors bool `json:"serverErrors,omitempty" doc:"its last three or more responses had a 5xx status, which has not changed its state"`
+	Avoided      bool `json:"avoided,omitempty" doc:"the balancer auto gives it fewer requests because it loses more of them than the others, which has not changed its state"`
 }
 
 // healthOf returns the states that q selects from the clusters of one node.
@@ -32,9 +33,6 @@ func healthOf(node string, clusters []gateway.LiveCluster, failures []health.Fai
 	}
 	for _, c := range clusters {
 		add := func(s HealthState, failing bool) {
-			if !failing {
-				s.Why = ""
-			}
 			if c.ID == q.Cluster || (q.Health && failing) {
 				s.Cluster = c.ID
 				s.Count, s.Nodes = 1, []string{node}
@@ -45,19 +43,31 @@ func healthOf(node string, clusters []gateway.LiveCluster, failures []health.Fai
 			add(HealthState{State: c.Breaker.State, Why: c.Breaker.Why}, c.Breaker.State != "closed")
 		}
 		for _, d := range c.Destinations {
-			s := HealthState{Address: d.Address}
-			s.State, s.Why = destinationState(d, reasons[[2]string{c.ID, d.Address}])
-			unhealthy := s.State == "unhealthy" || s.State == "ejected"
-			if !unhealthy && d.ServerErrors >= minRequests {
-				s.ServerErrors = true
-				s.Why = fmt.Sprintf("its last %d responses had a 5xx status", d.ServerErrors)
-			}
-			add(s, unhealthy || s.ServerErrors)
+			add(destinationHealth(d, reasons[[2]string{c.ID, d.Address}]))
 		}
 	}
 	// Several destinations of a cluster can have the same address, but the node must count only once.
 	slices.SortFunc(states, compareHealth)
 	return slices.CompactFunc(states, func(a, b HealthState) bool { return compareHealth(a, b) == 0 })
+}
+
+// destinationHealth describes d, and reports whether it fails. failure is as for destinationState.
+func destinationHealth(d gateway.ForwardDestination, failure string) (s HealthState, failing bool) {
+	state, why := destinationState(d, failure)
+	s = HealthState{Address: d.Address, State: state}
+	if state == "unhealthy" || state == "ejected" {
+		s.Why = why
+		return s, true
+	}
+	s.ServerErrors = d.ServerErrors >= minRequests
+	s.Avoided = d.Failing
+	switch {
+	case d.Avoided != "":
+		s.Why = "it gets fewer requests: " + d.Avoided
+	case s.ServerErrors:
+		s.Why = fmt.Sprintf("its last %d responses had a 5xx status", d.ServerErrors)
+	}
+	return s, s.ServerErrors || s.Avoided
 }
 
 // destinationState returns the state of d and its reason. failure is why d fails, or "". A destination that accepts no
@@ -74,7 +84,8 @@ func destinationState(d gateway.ForwardDestination, failure string) (state, why 
 
 func compareHealth(a, b HealthState) int {
 	return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Address, b.Address), cmp.Compare(a.State, b.State),
-		cmp.Compare(strconv.FormatBool(a.ServerErrors), strconv.FormatBool(b.ServerErrors)))
+		cmp.Compare(strconv.FormatBool(a.ServerErrors), strconv.FormatBool(b.ServerErrors)),
+		cmp.Compare(strconv.FormatBool(a.Avoided), strconv.FormatBool(b.Avoided)))
 }
 
 // mergeHealth sorts states in place, and combines the entries for the same state.

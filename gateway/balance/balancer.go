@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/autobalance"
 	"grapevine/gateway/spec"
 )
 
@@ -17,8 +18,8 @@ type Target struct {
 	// Weight determines the share of requests, relative to the other targets. The maximum is 1,000,000. A target
 	// with 0 or less is never picked.
 	Weight int
-	// Load is required by leastRequest, powerOfTwo and latency, and may be nil otherwise. For latency, the
-	// caller must report how requests end, see Timed.
+	// Load is required by leastRequest, powerOfTwo, latency and auto, and may be nil otherwise. For the last two, the
+	// caller must report how requests end, see Timed and Load.Record.
 	Load *Load
 }
 
@@ -29,6 +30,8 @@ type Balancer struct {
 	choose  chooser
 	rank    *rank   // for policy hash only
 	mean    float64 // average of the positive weights
+
+	baseline *autobalance.Baseline // for policy auto only
 }
 
 // chooser picks a target with a positive weight.
@@ -42,10 +45,11 @@ var policies = map[string]chooser{
 	"powerOfTwo":   (*Balancer).betterOfTwo,
 	"latency":      (*Balancer).fasterOfTwo,
 	"hash":         (*Balancer).byHash,
+	"auto":         (*Balancer).cheapest,
 }
 
 // New returns a balancer for the loadBalancing and hashOn of a spec.Cluster. Empty values mean roundRobin and
-// ip. The policies are roundRobin, random, leastRequest, powerOfTwo, latency and hash. New panics for others, so
+// ip. The policies are roundRobin, random, leastRequest, powerOfTwo, latency, hash and auto. New panics for others, so
 // the caller must refuse them.
 func New(policy string, hashOn spec.HashOn, targets []Target) *Balancer {
 	choose, known := policies[policy]
@@ -57,8 +61,11 @@ func New(policy string, hashOn spec.HashOn, targets []Target) *Balancer {
 		targets[i].Weight = max(targets[i].Weight, 0)
 	}
 	b := &Balancer{targets: targets, shares: newShares(targets), choose: choose, mean: meanWeight(targets)}
-	if policy == "hash" {
+	switch policy {
+	case "hash":
 		b.rank = newRank(hashOn, targets)
+	case "auto":
+		b.baseline = b.newBaseline()
 	}
 	return b
 }

@@ -1,12 +1,17 @@
 package balance
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"grapevine/gateway/internal/autobalance"
+)
 
 // Load counts the requests in flight to a destination and, if they are reported, their response times. It
 // belongs to the destination, not to a Balancer, and must not be copied. The zero Load is ready to use.
 type Load struct {
 	n            atomic.Int64
 	responseTime responseTime
+	record       atomic.Pointer[autobalance.Record]
 }
 
 // Begin adds a request. Each call must be followed by one End.
@@ -31,3 +36,11 @@ func (l *Load) End() { l.n.Add(-1) }
 
 // Now returns the number of requests in flight.
 func (l *Load) Now() int64 { return l.n.Load() }
+
+// Record returns the measurements for policy auto, which the gateway reports each request to. The first call creates them.
+func (l *Load) Record() *autobalance.Record {
+	if l.record.Load() == nil {
+		l.record.CompareAndSwap(nil, new(autobalance.Record))
+	}
+	return l.record.Load()
+}

@@ -164,7 +164,7 @@ const (
 
 // ByChance reports whether the next destination is unpredictable.
 func (c *Cluster) ByChance() bool {
-	return slices.Contains([]string{"random", "leastRequest", "powerOfTwo", "latency"}, c.Policy.LoadBalancing)
+	return slices.Contains([]string{"random", "leastRequest", "powerOfTwo", "latency", "auto"}, c.Policy.LoadBalancing)
 }
 
 // Balancing returns the load balancing policy as it is written in the configuration.

@@ -16,7 +16,7 @@ type Cluster struct {
 	Meta
 	Destinations   map[DestinationID]Destination `json:"destinations,omitzero" access:"none" owner:"none" doc:"destinations by name"`
 	Discover       *Discover                     `json:"discover,omitzero" access:"none" owner:"refers:registry" since:"2" doc:"take the destinations from Kubernetes, DNS or Consul; a token with prefixes can't set it"`
-	LoadBalancing  string                        `json:"loadBalancing,omitzero" access:"none" owner:"none" enum:"roundRobin|random|leastRequest|powerOfTwo|hash|latency" default:"roundRobin" doc:"how the next destination is chosen"`
+	LoadBalancing  string                        `json:"loadBalancing,omitzero" access:"none" owner:"none" since:"8:auto" enum:"roundRobin|random|leastRequest|powerOfTwo|hash|latency|auto" default:"roundRobin" doc:"how the next destination is chosen"`
 	HashOn         HashOn                        `json:"hashOn,omitzero" access:"none" owner:"none" default:"ip" doc:"part of a request that loadBalancing hash uses: ip, path, header:NAME, cookie:NAME or query:NAME"`
 	Affinity       *Affinity                     `json:"affinity,omitzero" access:"none" owner:"none" doc:"keep each client on the same destination"`
 	Resilience     *Resilience                   `json:"resilience,omitzero" access:"none" owner:"none" doc:"timeout and circuit breaker"`

@@ -48,6 +48,7 @@ export interface HealthState {
   nodes: string[]
   answering?: number
   serverErrors?: boolean
+  avoided?: boolean
 }
 
 export interface RouteTraffic extends Traffic {

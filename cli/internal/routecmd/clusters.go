@@ -213,8 +213,11 @@ func runClustersShow(s *command.Session) error {
 	})
 }
 
-// whyOf returns why a destination fails. Too few attempts may have failed to change its health.
+// whyOf returns why a destination fails or gets fewer requests. Too few attempts may have failed to change its health.
 func whyOf(d gateway.ForwardDestination) string {
+	if d.Why == "" && d.Avoided != "" {
+		return "it gets fewer requests: " + d.Avoided
+	}
 	if f := d.Failure; d.Why == "" && f != nil && f.InARow > 0 {
 		return fmt.Sprintf("the last attempt failed %s ago: %s", command.Age(f.At, time.Now()), neterror.WithoutAddress(f.Cause))
 	}

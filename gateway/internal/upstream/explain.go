@@ -45,6 +45,9 @@ type ForwardDestination struct {
 	Use      string                `json:"use" doc:"yes: it gets requests; last: it gets them only if no other destination can be reached; no: it gets none"`
 
 	ServerErrors uint32 `json:"serverErrors,omitempty" doc:"how many of its last responses in a row had a 5xx status"`
+
+	Avoided string `json:"avoided,omitempty" doc:"why the balancer auto gives it less than its share of the requests"`
+	Failing bool   `json:"failing,omitempty" doc:"the reason in avoided is that it loses requests, and not that it is slow or busy"`
 }
 
 // Values of ForwardDestination.Use.

@@ -50,6 +50,10 @@ func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
 	if own := c.dedicatedTo(d, x); own != nil {
 		to = own
 	}
+	var began time.Duration
+	if d.isAuto {
+		began = d.load.Record().Begin()
+	}
 	start := time.Since(epoch)
 	waited, err := t.roundTrip(to, at, b, start)
 	took := time.Since(epoch) - start
@@ -68,6 +72,9 @@ func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
 	}
 	if t.blamed == nil && (err == nil || !isOwnShortage(err)) {
 		t.blamed = d
+	}
+	if d.isAuto {
+		d.load.Record().End(began, d.outcomeForAuto(x, forHealth))
 	}
 	d.answered(x, forHealth, took, trial)
 	client.attempts.sent(&x.Request, b.Timeout, forHealth)

@@ -165,6 +165,9 @@ func (c *Cluster) choicesAfter(l *lineup, first int, tried []int) []queue.Destin
 	add := func(best, worst int) {
 		for step := 1; step < len(c.destinations); step++ {
 			i := (first + step) % len(c.destinations)
+			if l.avoids(i, c.destinations[i]) { // one that fails at once always has a free place
+				continue
+			}
 			if own := c.rank(l, i); l.keepsClients[i] && !slices.Contains(tried, i) && best <= own && own <= worst {
 				choices = append(choices, c.idOf(i))
 			}

@@ -54,6 +54,8 @@ func (c *Cluster) explainDestinations(l *lineup) []ForwardDestination {
 		if d.notAllowed() {
 			list[i].Health = health.Unhealthy.String()
 		}
+		share := l.explainShare(i, d)
+		list[i].Avoided, list[i].Failing = share.Why, share.Failing
 		list[i].Version = c.Planned.Destinations[i].Version
 		if c.Planned.Discovery != nil {
 			list[i].Instance = c.Planned.Destinations[i].ID

@@ -121,7 +121,7 @@ function statesByNode(address: string | undefined): Child {
 
 /** Without health checks, only requests show whether a destination works. */
 function stateName(s: HealthState): string {
-  if (s.serverErrors) return 'failing'
+  if (s.serverErrors || s.avoided) return 'failing'
   if (s.state !== 'unknown') return s.state
   return s.answering ? 'answering' : 'no answer yet'
 }

@@ -1,0 +1,84 @@
+package autobalance
+
+import (
+	"math/bits"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// maxSample is the number of destinations from which a Baseline is computed.
+	maxSample    = 15
+	refreshEvery = 50 * time.Millisecond
+
+	// A response is slow if it takes slowFactor times as long as usual, and slowMargin more. The margin covers the noise of
+	// networks and schedulers.
+	slowFactor = 1.25
+	slowMargin = 5 * time.Millisecond
+)
+
+// Baseline is what is usual among the destinations of a cluster.
+type Baseline struct {
+	sample      []*Record
+	refreshedAt atomicDuration
+
+	slow               atomicDuration // from when a response is slow; 0 while none has been served
+	overtaken          atomic.Int64   // median
+	failures, outcomes atomic.Int64   // sums
+}
+
+// NewBaseline returns the baseline of the destinations that are in use.
+func NewBaseline(records []*Record) *Baseline {
+	b := &Baseline{sample: make([]*Record, min(len(records), maxSample))}
+	for i := range b.sample {
+		b.sample[i] = records[i*len(records)/len(b.sample)]
+	}
+	b.compute(Now())
+	return b
+}
+
+// Refresh computes the baseline again if it is old, and returns the present moment.
+func (b *Baseline) Refresh() (now time.Duration) {
+	now = Now()
+	if now-b.refreshedAt.Load() >= refreshEvery {
+		b.compute(now)
+	}
+	return now
+}
+
+func (b *Baseline) compute(now time.Duration) {
+	b.refreshedAt.Store(now)
+	times := make([]int64, 0, maxSample)
+	overtaken := make([]int64, 0, maxSample)
+	var failures, outcomes int64
+	for _, r := range b.sample {
+		if usual := r.usual.Load(); usual > 0 {
+			times = append(times, int64(usual))
+		}
+		overtaken = append(overtaken, r.waiting.overtaken.Load())
+		failures += int64(bits.OnesCount64(r.failures.Load()))
+		outcomes += r.outcomes.Load()
+	}
+	if len(times) > 0 {
+		b.slow.Store(time.Duration(slowFactor*float64(lowerMedian(times))) + slowMargin)
+	}
+	b.overtaken.Store(lowerMedian(overtaken))
+	b.failures.Store(failures)
+	b.outcomes.Store(outcomes)
+}
+
+func lowerMedian(values []int64) int64 {
+	if len(values) == 0 {
+		return 0
+	}
+	slices.Sort(values)
+	return values[(len(values)-1)/2]
+}
+
+// Load returns the number of requests that keep a destination busy. Overtaken ones only count if it has far more of them than
+// the others, as when a part of its requests hang.
+func (b *Baseline) Load(r *Record) int64 {
+	tolerated := 2*b.overtaken.Load() + 2
+	return r.waiting.active.Load() + max(r.waiting.overtaken.Load()-tolerated, 0)
+}

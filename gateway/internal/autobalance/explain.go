@@ -1,0 +1,89 @@
+package autobalance
+
+import (
+	"fmt"
+	"math/bits"
+	"time"
+)
+
+// Penalties come and go with single requests. What operators see must be steadier, and needs more evidence.
+const (
+	reportFor = time.Minute
+	// A destination fails if its share of failures is failingFactor times that of the others, until recoveryRun requests in a row succeed.
+	failingFactor = 8
+	recoveryRun   = 16
+	// A destination hangs if it has left hangingRequests unanswered for hangingTime.
+	hangingRequests = 3
+	hangingTime     = 10 * time.Second
+)
+
+// Explanation says why a destination gets less than its share. It is zero if there is no lasting reason.
+type Explanation struct {
+	Why string
+	// Failing means that the destination loses requests, and is not just slow or busy.
+	Failing bool
+}
+
+// Explain compares a destination that is in use with the others.
+func (b *Baseline) Explain(r *Record) Explanation {
+	if len(b.sample) < 2 {
+		return Explanation{}
+	}
+	now := b.Refresh()
+	if why := b.explainFailures(r, now); why != "" {
+		return Explanation{Why: why, Failing: true}
+	}
+	if e := b.explainSilence(r, now); e.Why != "" {
+		return e
+	}
+	if b.isSlow(r) && now-r.servedAt.Load() < reportFor {
+		const format = "its last %d responses took %s on average, and the others usually need less than %s"
+		return Explanation{Why: fmt.Sprintf(format, slowRun, r.recent.Load().Round(time.Millisecond), b.slow.Load().Round(time.Millisecond))}
+	}
+	if b.Load(r) > r.waiting.active.Load() && r.waiting.overtaken.Load() > 0 {
+		return Explanation{Why: fmt.Sprintf("it has %d long requests in flight, and the others about %d", r.waiting.overtaken.Load(), b.overtaken.Load())}
+	}
+	return Explanation{}
+}
+
+func (b *Baseline) explainFailures(r *Record, now time.Duration) string {
+	history := r.failures.Load()
+	isOver := bits.TrailingZeros64(history) >= recoveryRun || now-r.failedAt.Load() >= reportFor
+	if isOver || b.excessFailures(r) == 0 {
+		return ""
+	}
+	// The median keeps two failing destinations from hiding each other.
+	var others []int64
+	for _, other := range b.sample {
+		if other != r && other.outcomes.Load() > 0 {
+			others = append(others, other.percentFailed())
+		}
+	}
+	usual := lowerMedian(others)
+	if r.percentFailed() < failingFactor*usual && r.percentFailed() < usual+50 {
+		return ""
+	}
+	return fmt.Sprintf("%d of its last %d requests failed, and about %d%% at the others", bits.OnesCount64(history), r.outcomes.Load(), usual)
+}
+
+func (r *Record) percentFailed() int64 {
+	return 100 * int64(bits.OnesCount64(r.failures.Load())) / r.outcomes.Load()
+}
+
+func (b *Baseline) explainSilence(r *Record, now time.Duration) Explanation {
+	unanswered, silence := r.unanswered.Load(), r.silence(now)
+	wasProbed := r.probeAt.Load()-r.silentSince.Load() >= probeBackoff*minProbePause
+	isCurrent := now-r.probeAt.Load() < reportFor
+	if !wasProbed || !isCurrent || b.silence(r, now) == 1 {
+		return Explanation{}
+	}
+	for _, other := range b.sample {
+		if other.usual.Load() > 0 && other.servedAt.Load() > r.silentSince.Load() {
+			return Explanation{
+				Why:     fmt.Sprintf("it has answered none of its last %d requests, for %s", unanswered, silence.Round(time.Second)),
+				Failing: unanswered >= hangingRequests && silence >= hangingTime && b.overtaken.Load() == 0,
+			}
+		}
+	}
+	return Explanation{}
+}

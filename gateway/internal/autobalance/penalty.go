@@ -1,0 +1,84 @@
+package autobalance
+
+import (
+	"cmp"
+	"math"
+	"math/bits"
+	"time"
+)
+
+const (
+	// fadeTime is the time in which a penalty for errors or slowness falls to nothing. The destination then gets a request, which
+	// renews the penalty or ends it.
+	fadeTime = 10 * time.Second
+	// slowFade shortens that for a fast service, to this many of the slow responses.
+	slowFade = 40
+	// Each failure that chance doesn't explain adds failureCost to the penalty, up to maxFailureCost.
+	failureCost    = 4
+	maxFailureCost = 30
+)
+
+// Penalty returns the factor by which a destination's load counts more than that of the others. It is exactly 1 unless the
+// destination is clearly worse.
+func (b *Baseline) Penalty(r *Record, now time.Duration) float64 {
+	return max(b.slowness(r, now), b.silence(r, now)) * b.errors(r, now)
+}
+
+// NeedsProbe reports whether a destination should get a request although it seems stuck. Only that can tell long polls from a hang, or show that
+// a hang is over.
+func (b *Baseline) NeedsProbe(r *Record, now time.Duration) bool {
+	if b.silence(r, now) > 1 {
+		return now >= r.probeAt.Load()
+	}
+	return r.waiting.active.Load() > 0 && now-r.lastBegin.Load() >= max(b.longSilence(), minProbePause)
+}
+
+// Fails reports whether a destination has a penalty for errors.
+func (b *Baseline) Fails(r *Record, now time.Duration) bool { return b.errors(r, now) > 1 }
+
+func (b *Baseline) isSlow(r *Record) bool {
+	limit := b.slow.Load()
+	return limit > 0 && r.shortest.Load() > limit
+}
+
+func (b *Baseline) slowness(r *Record, now time.Duration) float64 {
+	if !b.isSlow(r) {
+		return 1
+	}
+	recent := r.recent.Load()
+	return faded(float64(recent)/float64(b.slow.Load()), now-r.servedAt.Load(), min(slowFade*recent, fadeTime))
+}
+
+func (b *Baseline) silence(r *Record, now time.Duration) float64 {
+	if r.unanswered.Load() <= b.overtaken.Load() { // the others have as many long requests
+		return 1
+	}
+	return max(float64(r.silence(now))/float64(b.longSilence()), 1)
+}
+
+// longSilence returns from when a silence is unusual. One request can cause a silence, so the limit is higher than for slowness.
+func (b *Baseline) longSilence() time.Duration { return cmp.Or(2*b.slow.Load(), minProbePause) }
+
+func (b *Baseline) errors(r *Record, now time.Duration) float64 {
+	if r.failures.Load() == 0 || r.recovered.Load() {
+		return 1
+	}
+	return faded(1+min(failureCost*b.excessFailures(r), maxFailureCost), now-r.failedAt.Load(), fadeTime)
+}
+
+// excessFailures returns how many of a destination's failures are beyond its part of all failures, two standard deviations, and one more.
+func (b *Baseline) excessFailures(r *Record) float64 {
+	own, all := float64(r.outcomes.Load()), float64(b.outcomes.Load())
+	if all <= own {
+		return 0
+	}
+	share := min(float64(b.failures.Load())/all, 1)
+	deviation := math.Sqrt(own * share * (1 - share) * (1 - own/all)) // of the hypergeometric distribution
+	return max(float64(bits.OnesCount64(r.failures.Load()))-own*share-2*deviation-1, 0)
+}
+
+// faded keeps a penalty for the first half of a period, and lowers it to 1 in the second.
+func faded(penalty float64, age, period time.Duration) float64 {
+	left := min(2*(1-float64(age)/float64(period)), 1)
+	return 1 + max(penalty-1, 0)*max(left, 0)
+}

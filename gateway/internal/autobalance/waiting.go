@@ -1,0 +1,63 @@
+package autobalance
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// waiting counts the requests that wait for a response. A request is overtaken once the destination has promptly answered one
+// that began one to two seconds later. It is then in no backlog, but probably a long poll or a slow upload.
+type waiting struct {
+	active, overtaken atomic.Int64
+
+	// Of the active requests, current began in the second that starts at second, and previous in the one before.
+	second            time.Duration
+	current, previous int64
+	// All requests that began before overtakenBefore are overtaken.
+	overtakenBefore time.Duration
+}
+
+func (w *waiting) advance(now time.Duration) {
+	switch passed := now - w.second; {
+	case passed >= 2*time.Second:
+		w.second = now
+		w.current, w.previous = 0, 0
+	case passed >= time.Second:
+		w.second += time.Second
+		w.current, w.previous = 0, w.current
+	}
+}
+
+func (w *waiting) add(now time.Duration) {
+	if w.active.Load() == 0 && w.overtaken.Load() == 0 {
+		w.second, w.overtakenBefore = now, now
+	}
+	w.advance(now)
+	w.current++
+	w.active.Add(1)
+}
+
+func (w *waiting) remove(began, now time.Duration) (overtaken bool) {
+	w.advance(now)
+	switch {
+	case began < w.overtakenBefore:
+		w.overtaken.Add(-1)
+		return true
+	case began >= w.second:
+		w.current--
+	case began >= w.second-time.Second:
+		w.previous--
+	}
+	w.active.Add(-1)
+	return false
+}
+
+// overtake is called after remove if the request has succeeded.
+func (w *waiting) overtake(began time.Duration) {
+	older := w.active.Load() - w.current - w.previous
+	if began >= w.second && older > 0 {
+		w.overtakenBefore = w.second - time.Second
+		w.overtaken.Add(older)
+		w.active.Add(-older)
+	}
+}

@@ -1,0 +1,213 @@
+package upstream
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/sleep"
+)
+
+// job is what a request asks of a backend. It is drawn before the balancer chooses, so that all balancers get the same jobs.
+type job struct {
+	number int
+	work   time.Duration
+	luck   float64 // from 0 to 1
+	status int
+	// waits is time that needs no worker, as for a long poll or an upload. streams is the duration of the response's body.
+	waits, streams time.Duration
+}
+
+var jobOf exchange.Slot[job]
+
+// workerPool is a backend with a limited number of workers, and an unlimited backlog.
+type workerPool struct {
+	site     *balancedSite
+	index    int
+	workers  chan struct{}
+	received atomic.Int64
+}
+
+func (p *workerPool) RoundTrip(x *exchange.Exchange, b bounds) error {
+	p.received.Add(1)
+	j := jobOf.Get(x)
+	if fault := p.site.fault.Load(); fault != nil {
+		(*fault)(p.index, &j)
+	}
+	ctx, cancel := context.WithTimeout(x.Context(), b.Timeout)
+	defer cancel()
+	switch {
+	case p.do(ctx, j):
+		x.Response.Status = j.status
+		return nil
+	case x.Context().Err() != nil:
+		return &exchange.AttemptError{Phase: exchange.PhaseClientGone, Err: x.Context().Err()}
+	}
+	return &exchange.AttemptError{Phase: exchange.PhaseTimeout, Err: exchange.ErrTimeout}
+}
+
+func (p *workerPool) do(ctx context.Context, j job) (done bool) {
+	if j.waits > 0 && !sleep.For(ctx, j.waits) {
+		return false
+	}
+	if j.work == 0 {
+		return sleep.For(ctx, time.Millisecond)
+	}
+	select {
+	case p.workers <- struct{}{}:
+		defer func() { <-p.workers }()
+		return sleep.For(ctx, j.work)
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (p *workerPool) Close() {}
+
+func (p *workerPool) Drain(func(net.Addr) bool) int { return 0 }
+
+// siteShape is the size of a balancedSite, and its traffic.
+type siteShape struct {
+	gateways, instances, workers int
+	weights                      []int   // nil: equal
+	rate                         float64 // requests a second, at random times
+	work                         time.Duration
+	sigma                        float64 // of the logarithm of work
+	timeout, patience            time.Duration
+}
+
+// usualShape is that of make bench-faults.
+var usualShape = siteShape{gateways: 3, instances: 4, workers: 8, rate: 100, work: 100 * time.Millisecond, sigma: 0.5, timeout: 5 * time.Second, patience: 10 * time.Second}
+
+// instanceFault changes what a job does at an instance.
+type instanceFault func(instance int, j *job)
+
+// balancedSite is several gateways in front of the same instances. It needs fake time.
+type balancedSite struct {
+	siteShape
+	t       *testing.T
+	random  *rand.Rand
+	nodes   []*fixture
+	pools   []*workerPool
+	fault   atomic.Pointer[instanceFault]
+	clients sync.WaitGroup
+	sent    int
+}
+
+// newBalancedSite takes the further fields of the cluster.
+func newBalancedSite(t *testing.T, seed uint64, shape siteShape, settings string) *balancedSite {
+	s := &balancedSite{siteShape: shape, t: t, random: rand.New(rand.NewPCG(seed, 1))}
+	for range shape.gateways {
+		s.nodes = append(s.nodes, newFixture(t))
+	}
+	var destinations []string
+	for i := range shape.instances {
+		p := &workerPool{site: s, index: i, workers: make(chan struct{}, shape.workers)}
+		s.pools = append(s.pools, p)
+		address := spec.Address(fmt.Sprint("http://10.0.0.", i+1))
+		destinations = append(destinations, fmt.Sprintf(`"d%02d":{"address":%q,"weight":%d}`, i, address, s.weight(i)))
+		for _, node := range s.nodes {
+			node.registry.pool(address, nil, "", socketConfined).created.Store(&poolClient{upstream: p})
+		}
+	}
+	for _, node := range s.nodes {
+		node.put("gateway/clusters/c", fmt.Sprintf(`{"destinations":{%s},%s}`, strings.Join(destinations, ","), settings))
+		node.put("gateway/routes/r", fmt.Sprintf(`{"path":"/r","cluster":"c","timeout":"%s"}`, spec.Duration(shape.timeout)))
+	}
+	t.Cleanup(s.clients.Wait)
+	return s
+}
+
+func (s *balancedSite) weight(i int) int {
+	if s.weights == nil {
+		return 1
+	}
+	return s.weights[i]
+}
+
+func (s *balancedSite) setFault(fault instanceFault) { s.fault.Store(&fault) }
+
+// clientResults is what clients have seen.
+type clientResults struct {
+	mu   sync.Mutex
+	lost int
+	took []time.Duration
+}
+
+func (r *clientResults) p99() time.Duration {
+	slices.Sort(r.took)
+	return r.took[len(r.took)*99/100]
+}
+
+// run sends requests for a while. The results are complete after s.clients.Wait.
+func (s *balancedSite) run(period time.Duration) *clientResults {
+	for _, p := range s.pools {
+		p.received.Store(0)
+	}
+	results := new(clientResults)
+	for end := time.Now().Add(period); time.Now().Before(end); {
+		time.Sleep(time.Duration(s.random.ExpFloat64() / s.rate * float64(time.Second)))
+		work := float64(s.work) * math.Exp(s.sigma*s.random.NormFloat64()-s.sigma*s.sigma/2)
+		s.send(job{work: time.Duration(work), luck: s.random.Float64()}, results)
+	}
+	return results
+}
+
+func (s *balancedSite) send(j job, results *clientResults) {
+	s.sent++
+	j.number, j.status = s.sent, 200
+	node := oneOf(s.random, s.nodes...)
+	route := node.plan.Verdicts.Get(plan.RoutePrefix + "r").Route
+	c, policy := node.clusters[route.Cluster], NewPolicy(node.plan.Settings, route, route.Cluster)
+	s.clients.Go(func() {
+		ctx, cancel := context.WithTimeout(s.t.Context(), s.patience)
+		defer cancel()
+		x := new(exchange.Exchange)
+		x.Reset(ctx)
+		x.Started = time.Now()
+		x.Request.Method, x.Request.Target = "POST", []byte("/r")
+		jobOf.Set(x, j)
+		c.Forward(x, &policy)
+		results.mu.Lock()
+		results.took = append(results.took, time.Since(x.Started))
+		if x.Response.Status != 200 {
+			results.lost++
+		}
+		results.mu.Unlock()
+		time.Sleep(j.streams)
+		x.Finish(nil)
+	})
+}
+
+// wantShares checks that each instance has got its weight's share of the last run, within a fifth.
+func (s *balancedSite) wantShares(when string) {
+	s.t.Helper()
+	var requests, weights float64
+	for i, p := range s.pools {
+		requests += float64(p.received.Load())
+		weights += float64(s.weight(i))
+	}
+	var parts []float64
+	for i, p := range s.pools {
+		parts = append(parts, float64(p.received.Load())/(requests*float64(s.weight(i))/weights))
+	}
+	s.t.Logf("%s, the instances got %.2f of their shares", when, parts)
+	if slices.Min(parts) < 0.8 || slices.Max(parts) > 1.2 {
+		s.t.Error("want 0.8 to 1.2")
+	}
+}
+
+func (s *balancedSite) destinations() []ForwardDestination {
+	return s.nodes[0].cluster("c").Status("").Destinations
+}

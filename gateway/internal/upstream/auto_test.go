@@ -1,0 +1,128 @@
+package upstream
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"grapevine/internal/testing/testseed"
+)
+
+// onlyAuto has no ejection, which would hide a fault of the balancer.
+const onlyAuto = `"loadBalancing":"auto","health":{"passive":{"enabled":false}}`
+
+// withOneGateway runs a test with a third of usualShape's traffic, after change has adapted that.
+func withOneGateway(t *testing.T, name, settings string, change func(*siteShape), test func(*balancedSite)) {
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			shape := usualShape
+			shape.gateways, shape.rate = 1, 33
+			shape.timeout = 2 * time.Minute
+			if change != nil {
+				change(&shape)
+			}
+			s := newBalancedSite(t, testseed.First(t), shape, settings)
+			s.run(6 * time.Second)
+			test(s)
+		})
+	})
+}
+
+func TestAutoAvoidsAnInstanceUntilItRecovers(t *testing.T) {
+	for _, c := range []struct {
+		name, settings string
+		fault          func(*job)
+		most           int64 // of its share of 330 requests
+		why            string
+		failing        bool
+	}{
+		{"hangs", "", hangs, 8, "it has answered none", true},
+		{"500", "", failsAtOnce, 25, "requests failed", true},
+		{"500 behind a queue", `,"maxConnections":2,"queue":{}`, failsAtOnce, 25, "requests failed", true},
+		{"slow", "", func(j *job) { j.work = time.Second }, 40, "responses took 1s", false},
+	} {
+		withOneGateway(t, c.name, onlyAuto+c.settings, nil, func(s *balancedSite) {
+			s.setFault(func(instance int, j *job) { atFirst(c.fault)(instance, j, 0) })
+			s.run(40 * time.Second)
+			got := s.pools[0].received.Load()
+			s.t.Logf("the instance got %d requests", got)
+			if got > c.most {
+				s.t.Errorf("want at most %d", c.most)
+			}
+			if d := s.destinations()[0]; !strings.Contains(d.Avoided, c.why) || d.Failing != c.failing {
+				s.t.Errorf("got the reason %q and failing=%t, want %q and %t", d.Avoided, d.Failing, c.why, c.failing)
+			}
+			s.fault.Store(nil)
+			s.run(30 * time.Second)
+			s.run(2 * time.Minute)
+			s.wantShares("from 30 s after the recovery")
+			if d := s.destinations()[0]; d.Failing {
+				s.t.Errorf("after the recovery, it still fails: %s", d.Avoided)
+			}
+		})
+	}
+}
+
+func TestAutoFollowsTheWeights(t *testing.T) {
+	for _, weights := range [][]int{{1, 1, 1, 1}, {1, 3}, {1, 2, 2, 5}, {5, 100, 100}} {
+		for _, rate := range []float64{1, 30, 300} {
+			change := func(shape *siteShape) {
+				shape.instances, shape.weights = len(weights), weights
+				shape.rate, shape.workers = rate, 100
+			}
+			withOneGateway(t, fmt.Sprint(weights, " at ", rate), onlyAuto, change, func(s *balancedSite) {
+				period := time.Duration(4000/rate) * time.Second
+				s.run(period)
+				s.wantShares("while all work")
+				s.setFault(func(_ int, j *job) {
+					if j.number%4 == 0 {
+						failsAtOnce(j)
+					}
+				})
+				s.run(period)
+				s.wantShares("while an endpoint fails")
+			})
+		}
+	}
+}
+
+func TestAutoIgnoresLongRequests(t *testing.T) {
+	change := func(shape *siteShape) {
+		shape.rate, shape.sigma = 10, 0
+		shape.patience = time.Hour
+	}
+	for name, long := range map[string]job{"stream": {streams: time.Minute}, "long poll or upload": {waits: time.Minute}} {
+		withOneGateway(t, name, onlyAuto, change, func(s *balancedSite) {
+			s.send(long, new(clientResults))
+			for _, when := range []string{"during the request", "after it"} {
+				s.run(55 * time.Second)
+				s.wantShares(when)
+				for _, d := range s.destinations() {
+					if d.Avoided != "" {
+						s.t.Errorf("%s, %s is avoided: %s", when, d.Address, d.Avoided)
+					}
+				}
+			}
+		})
+	}
+}
+
+func TestAutoBlamesNoInstanceOfAServiceWithLongPolls(t *testing.T) {
+	withOneGateway(t, "every fifth", onlyAuto, func(shape *siteShape) { shape.patience = time.Hour }, func(s *balancedSite) {
+		s.setFault(func(_ int, j *job) {
+			if j.number%5 == 0 {
+				j.waits = 30 * time.Second
+			}
+		})
+		s.run(time.Minute)
+		s.run(2 * time.Minute)
+		s.wantShares("with long polls")
+		for _, d := range s.destinations() {
+			if d.Failing {
+				s.t.Errorf("%s fails: %s", d.Address, d.Avoided)
+			}
+		}
+	})
+}
