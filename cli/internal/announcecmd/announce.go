@@ -80,7 +80,7 @@ type Wrapping struct {
 	Config    announce.Config
 	port      int            // if not 0, the address is this port on the agent's host
 	origin    string         // of the probes
-	announced *announcedPort // nil unless the service is announced at port
+	announced *announcedPort // nil unless the announced address is on the agent's host
 	// waitPath and checkPath are those of --wait-http and --check-http, or "".
 	waitPath, checkPath string
 	// probeHost is the Host header of the probe. Empty: the host of the URL.

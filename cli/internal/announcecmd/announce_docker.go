@@ -45,7 +45,7 @@ func DockerConfig(c *urfave.Context) (docker.Config, error) {
 	if err != nil {
 		return docker.Config{}, err
 	}
-	agent := Wrapping{timeout: f.duration("timeout"), Config: announce.Config{
+	agent := Wrapping{announced: new(announcedPort), timeout: f.duration("timeout"), Config: announce.Config{
 		Agent: c.String("addr"), TLS: secure, FindToken: f.token(), Region: c.String("region"), Drain: f.duration("drain"),
 	}}
 	return docker.Config{
