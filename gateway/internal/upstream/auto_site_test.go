@@ -73,6 +73,12 @@ func (p *workerPool) do(ctx context.Context, j job) (done bool) {
 	}
 }
 
+// dial succeeds, because the kernel accepts connections even for a program that hangs.
+func (p *workerPool) dial(context.Context) (net.Conn, error) {
+	near, far := net.Pipe()
+	return near, far.Close()
+}
+
 func (p *workerPool) Close() {}
 
 func (p *workerPool) Drain(func(net.Addr) bool) int { return 0 }
@@ -118,7 +124,7 @@ func newBalancedSite(t *testing.T, seed uint64, shape siteShape, settings string
 		address := spec.Address(fmt.Sprint("http://10.0.0.", i+1))
 		destinations = append(destinations, fmt.Sprintf(`"d%02d":{"address":%q,"weight":%d}`, i, address, s.weight(i)))
 		for _, node := range s.nodes {
-			node.registry.pool(address, nil, "", socketConfined).created.Store(&poolClient{upstream: p})
+			node.registry.pool(address, nil, "", socketConfined).created.Store(&poolClient{upstream: p, dial: p.dial})
 		}
 	}
 	for _, node := range s.nodes {
