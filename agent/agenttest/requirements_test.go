@@ -45,6 +45,11 @@ func TestRequirementsHold(t *testing.T) {
 	for seed := first; seed < first+count && !t.Failed(); seed++ {
 		v.scenario = &scenario{site: v.site, Rand: rand.New(rand.NewPCG(seed, 0)), seed: seed, name: fmt.Sprint("s", seed)}
 		v.run(func(*scenario) { v.play() })
+		// Some seeds close everything, so a short run goes on until content has been served.
+		needsMore := v.served == 0 && count > 1 && count < 30
+		if seed == first+count-1 && needsMore {
+			count++
+		}
 	}
 	t.Logf("%d seeds from %d: %d responses with protected content, %d refused by a requirement", count, first, v.served, v.refused)
 	if count > 1 && (v.served == 0 || v.refused == 0) {
