@@ -2,9 +2,11 @@ package upstream
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -22,6 +24,7 @@ var (
 
 	exemptNoTimeToMoveOn = sicknessExemptions.Add("no time to move on", "leaving a vanished host takes a second, which the request lacks")
 	exemptLatency        = sicknessExemptions.Add("latency", "this balancer has no fixed shares")
+	exemptMovedOn        = sicknessExemptions.Add("moved on", "a request that has left a vanished host has half of its time, so its timeout ejects nothing")
 	exemptHangingProbe   = sicknessExemptions.Add("hanging probe", "the breaker's probe may hang at an old instance")
 )
 
@@ -113,6 +116,12 @@ func (s *sickness) sickenMinority() []int {
 		movesOn := mode == "refuse" || (mode == "vanish" && !exemptNoTimeToMoveOn.If(!hasTime))
 		if !movesOn {
 			bound += s.lostUntilEjection(mode, len(sick)) + trials
+		}
+	}
+	someHang := slices.Contains(slices.Collect(maps.Values(modes)), "hang")
+	for _, mode := range modes {
+		if exemptMovedOn.If(someHang && mode == "vanish") {
+			bound += spec.DefaultConsecutiveFailures
 		}
 	}
 	if flaps {
