@@ -70,7 +70,7 @@ func (b *Balancer) cheapest(turn uint64, _ *exchange.Request) int {
 	if first.cost == 1 || b.baseline.NeedsProbe(b.targets[first.index].Load.Record(), now) {
 		return first.index
 	}
-	next := b.shares.randomExcept(first.index)
+	next := b.shares.except(first.index, mix(^turn))
 	if next < 0 {
 		return first.index
 	}

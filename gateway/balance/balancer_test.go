@@ -21,7 +21,7 @@ import (
 	"grapevine/internal/testing/testseed"
 )
 
-var policies = []string{"roundRobin", "random", "leastRequest", "powerOfTwo", "latency", "hash"}
+var policies = []string{"roundRobin", "random", "leastRequest", "powerOfTwo", "latency", "hash", "auto"}
 
 func targetsOf(weights ...int) []balance.Target {
 	targets := make([]balance.Target, len(weights))
@@ -35,6 +35,7 @@ func setLoads(targets []balance.Target, loads ...int) {
 	for i, load := range loads {
 		for range load {
 			targets[i].Load.Begin()
+			targets[i].Load.Record().Begin()
 		}
 	}
 }
@@ -485,12 +486,13 @@ func BenchmarkPick(b *testing.B) {
 		{"leastRequest", "leastRequest", ""},
 		{"powerOfTwo", "powerOfTwo", ""},
 		{"latency", "latency", ""},
+		{"auto", "auto", ""},
 		{"hash-ip", "hash", "ip"},
 		{"hash-header", "hash", "header:X-User"},
 		{"hash-cookie", "hash", "cookie:sid"},
 		{"hash-query", "hash", "query:to"},
 	} {
-		for _, n := range []int{3, 100} {
+		for _, n := range []int{3, 100, 1000} {
 			for _, weights := range []string{"equal", "mixed"} {
 				b.Run(fmt.Sprintf("%s/%d/%s", bm.name, n, weights), func(b *testing.B) {
 					balancer, x, turn := balance.New(bm.policy, spec.HashOn(bm.hashOn), busyTargets(n, weights == "mixed")), request(), uint64(0)

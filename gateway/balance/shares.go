@@ -66,7 +66,10 @@ func (s *shares) targetForTurn(turn uint64) int {
 func (s *shares) random() int { return s.at(rand.Uint64N(s.total)) }
 
 // randomExcept returns a random target other than i, or -1 if there is none.
-func (s *shares) randomExcept(i int) int {
+func (s *shares) randomExcept(i int) int { return s.except(i, rand.Uint64()) }
+
+// except is like randomExcept, for a number that the caller has drawn.
+func (s *shares) except(i int, drawn uint64) int {
 	var begin uint64
 	if i > 0 {
 		begin = s.ends[i-1]
@@ -75,7 +78,7 @@ func (s *shares) randomExcept(i int) int {
 	if width == s.total {
 		return -1
 	}
-	slot := rand.Uint64N(s.total - width)
+	slot, _ := bits.Mul64(drawn, s.total-width)
 	if slot >= begin {
 		slot += width
 	}

@@ -15,6 +15,7 @@ import (
 // serves its clients, so its other destinations are only a reason for advice.
 func (e *examination) checkBackends() {
 	fails := func(d gateway.ForwardDestination) bool { return d.Health == "unhealthy" || d.Health == "ejected" }
+	isAvoided := func(d gateway.ForwardDestination) bool { return d.Failing && !fails(d) }
 	works := func(d gateway.ForwardDestination) bool { return d.Use != "no" && !fails(d) }
 	for _, c := range e.clusters.Clusters {
 		show := "run agent clusters show " + c.ID
@@ -23,6 +24,9 @@ func (e *examination) checkBackends() {
 		}
 		if c.Discover != "" && len(c.Destinations) == 0 {
 			e.add(levelProblem, "start the service, or correct its name in discover; run agent instances list --route "+c.ID, "cluster %s has no destination from %s", c.ID, c.Discover)
+		}
+		if i := slices.IndexFunc(c.Destinations, isAvoided); i >= 0 {
+			e.add(levelAdvice, show, "destination %s of cluster %s loses requests: %s", c.Destinations[i].Address, c.ID, c.Destinations[i].Avoided)
 		}
 		switch i := slices.IndexFunc(c.Destinations, fails); {
 		case i < 0:

@@ -1,6 +1,7 @@
 package autobalance
 
 import (
+	"slices"
 	"fmt"
 	"math/bits"
 	"time"
@@ -67,23 +68,25 @@ func (b *Baseline) explainFailures(r *Record, now time.Duration) string {
 }
 
 func (r *Record) percentFailed() int64 {
-	return 100 * int64(bits.OnesCount64(r.failures.Load())) / r.outcomes.Load()
+	return 100 * int64(bits.OnesCount64(r.failures.Load())) / max(r.outcomes.Load(), 1)
 }
 
 func (b *Baseline) explainSilence(r *Record, now time.Duration) Explanation {
-	unanswered, silence := r.unanswered.Load(), r.silence(now)
-	wasProbed := r.probeAt.Load()-r.silentSince.Load() >= probeBackoff*minProbePause
 	isCurrent := now-r.probeAt.Load() < reportFor
-	if !wasProbed || !isCurrent || b.silence(r, now) == 1 {
+	if !isCurrent || b.silence(r, now) == 1 || !b.hasServedSince(r.silentSince.Load()) {
 		return Explanation{}
 	}
-	for _, other := range b.sample {
-		if other.usual.Load() > 0 && other.servedAt.Load() > r.silentSince.Load() {
-			return Explanation{
-				Why:     fmt.Sprintf("it has answered none of its last %d requests, for %s", unanswered, silence.Round(time.Second)),
-				Failing: unanswered >= hangingRequests && silence >= hangingTime && b.overtaken.Load() == 0,
-			}
-		}
+	unanswered, silence := r.unanswered.Load(), r.silence(now)
+	timesOut := unanswered >= 2 && r.failures.Load()&0b11 == 0b11
+	wasProbed := r.lastBegin.Load()-r.silentSince.Load() >= minProbePause
+	ignoresProbe := wasProbed && (unanswered >= hangingRequests || now-r.lastBegin.Load() > b.longSilence())
+	if !timesOut && !ignoresProbe { // it may be one long poll
+		return Explanation{}
 	}
-	return Explanation{}
+	hangs := unanswered >= hangingRequests && silence >= hangingTime && b.overtaken.Load() == 0
+	return Explanation{Why: fmt.Sprintf("it has answered none of its last %d requests", unanswered), Failing: timesOut || hangs}
+}
+
+func (b *Baseline) hasServedSince(moment time.Duration) bool {
+	return slices.ContainsFunc(b.sample, func(r *Record) bool { return r.usual.Load() > 0 && r.servedAt.Load() > moment })
 }

@@ -130,6 +130,8 @@ func newBalancedSite(t *testing.T, seed uint64, shape siteShape, settings string
 	for _, node := range s.nodes {
 		node.put("gateway/clusters/c", fmt.Sprintf(`{"destinations":{%s},%s}`, strings.Join(destinations, ","), settings))
 		node.put("gateway/routes/r", fmt.Sprintf(`{"path":"/r","cluster":"c","timeout":"%s"}`, spec.Duration(shape.timeout)))
+		node.cluster("c").start()
+		node.cluster("c").state.turn.First().Store(uint64(s.random.Int64())) // all choices of auto follow from it
 	}
 	t.Cleanup(s.clients.Wait)
 	return s

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"os"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -9,7 +10,6 @@ import (
 	"time"
 
 	"grapevine/internal/testing/testseed"
-	"grapevine/internal/testing/testutil"
 )
 
 // situation is a fault that lasts 40 seconds.
@@ -141,16 +141,39 @@ func (s situation) score(t *testing.T, balancer string) (mean score) {
 	return mean
 }
 
+// The other balancers choose by chance, which no seed can repeat. So this comparison is not among the ordinary tests.
 func TestAutoIsAsGoodAsTheBetterBalancer(t *testing.T) {
-	testutil.Slow(t)
+	if os.Getenv("GRAPEVINE_LONG") == "" {
+		t.Skip("takes a minute; runs with make long")
+	}
 	for _, s := range situations {
-		auto, least, latency := s.score(t, "auto"), s.score(t, "leastRequest"), s.score(t, "latency")
+		auto := s.score(t, "auto")
+		least, latency := s.score(t, "leastRequest"), s.score(t, "latency")
 		t.Logf("%-38s auto %5.0f, leastRequest %5.0f, latency %5.0f", s.name, auto, least, latency)
 		if best := min(least.lost, latency.lost); auto.lost > max(1.15*best, best+10) {
 			t.Errorf("%s: auto has lost %.0f requests, and the better balancer %.0f", s.name, auto.lost, best)
 		}
 		if best := min(least.p99, latency.p99); !s.losesRequests && auto.p99 > 1.15*best {
 			t.Errorf("%s: auto has a p99 of %.0f ms, and the better balancer of %.0f", s.name, auto.p99, best)
+		}
+	}
+}
+
+func TestAutoLosesFewRequests(t *testing.T) {
+	limits := map[string]int{"one hangs": 16, "one answers 500": 75, "one answers some with 503": 100} // of about 4,000
+	for _, s := range situations {
+		limit, has := limits[s.name]
+		if !has {
+			continue
+		}
+		for _, timeout := range []time.Duration{5 * time.Second, 30 * time.Second} {
+			shape := usualShape
+			shape.timeout = timeout
+			lost := s.play(t, testseed.First(t), shape, onlyAuto).lost
+			t.Logf("%s, timeout %s: %d lost", s.name, timeout, lost)
+			if lost > limit {
+				t.Errorf("want at most %d", limit)
+			}
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/internal/testing/testseed"
+	"grapevine/internal/testing/testutil"
 )
 
 // onlyAuto has no ejection, which would hide a fault of the balancer.
@@ -66,6 +67,7 @@ func TestAutoAvoidsAnInstanceUntilItRecovers(t *testing.T) {
 }
 
 func TestAutoFollowsTheWeights(t *testing.T) {
+	testutil.Slow(t)
 	for _, weights := range [][]int{{1, 1, 1, 1}, {1, 3}, {1, 2, 2, 5}, {5, 100, 100}} {
 		for _, rate := range []float64{1, 30, 300} {
 			change := func(shape *siteShape) {
@@ -117,7 +119,7 @@ func TestAutoBlamesNoInstanceOfAServiceWithLongPolls(t *testing.T) {
 			}
 		})
 		s.run(time.Minute)
-		s.run(2 * time.Minute)
+		s.run(5 * time.Minute)
 		s.wantShares("with long polls")
 		for _, d := range s.destinations() {
 			if d.Failing {
@@ -125,4 +127,23 @@ func TestAutoBlamesNoInstanceOfAServiceWithLongPolls(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAutoReportsAFailingInstanceWithoutGaps(t *testing.T) {
+	for name, fault := range map[string]func(*job){"hangs": hangs, "500": failsAtOnce} {
+		for _, timeout := range []time.Duration{time.Second, 5 * time.Second, 30 * time.Second} {
+			withOneGateway(t, fmt.Sprint(name, " ", timeout), onlyAuto, func(shape *siteShape) { shape.timeout = timeout }, func(s *balancedSite) {
+				s.setFault(func(instance int, j *job) { atFirst(fault)(instance, j, 0) })
+				s.run(30 * time.Second)
+				for second := range 60 {
+					s.run(time.Second)
+					for i, d := range s.destinations() {
+						if d.Failing != (i == 0) {
+							s.t.Fatalf("in second %d, instance %d has failing=%t: %q", second, i, d.Failing, d.Avoided)
+						}
+					}
+				}
+			})
+		}
+	}
 }

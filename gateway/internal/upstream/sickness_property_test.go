@@ -39,7 +39,7 @@ func TestSickInstancesCostFewRequests(t *testing.T) {
 	for seed := range testseed.Each(t, seeds) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newSickness(t, rand.New(rand.NewPCG(seed, 0)))
+				s := newSickness(t, rand.New(rand.NewPCG(seed, 0)), seed%4 == 0)
 				for range 2 {
 					s.cure(s.sickenMinority())
 				}
@@ -68,8 +68,11 @@ type sickness struct {
 
 func oneOf[T any](r *rand.Rand, values ...T) T { return values[r.IntN(len(values))] }
 
-func newSickness(t *testing.T, r *rand.Rand) *sickness {
+func newSickness(t *testing.T, r *rand.Rand, auto bool) *sickness {
 	settings := `,"loadBalancing":` + oneOf(r, `"roundRobin"`, `"random"`, `"leastRequest"`, `"powerOfTwo"`, `"latency"`, `"hash","hashOn":"path"`)
+	if auto {
+		settings = `,"loadBalancing":"auto"`
+	}
 	settings += oneOf(r, "", withBreaker, withBreaker, withBreakerOn, withBreakerOn, withBreakerOn,
 		`,"resilience":{"circuitBreaker":{"failureThreshold":15,"halfOpenRequests":3}}`,
 		`,"resilience":{"circuitBreaker":{"sampling":"2m"}}`)
