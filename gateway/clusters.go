@@ -55,8 +55,11 @@ func (t *Table) ResetBreaker(id string) (before string, found bool) {
 			return c.ResetBreaker(), true
 		}
 	}
-	r := t.routes.Get(plan.RoutePrefix + id)
-	return "", r != nil && r.lazy != nil
+	lazy := t.routes.Get(plan.RoutePrefix + id).lazyCluster()
+	if lazy != nil && t.Defaults().HasBreaker() {
+		return lazy.Get().ResetBreaker(), true
+	}
+	return "", lazy != nil
 }
 
 // liveClusters yields each live cluster with its layer, except for lazy ones. If a route with backends takes its

@@ -25,6 +25,7 @@ func (g *Gateway) compile(previous *Table, p *plan.Plan) (*Table, *tableChanges)
 		HeadTimeout: time.Duration(timeouts.ClientHead), BodyTimeout: time.Duration(timeouts.ClientBody), WriteTimeout: time.Duration(timeouts.ClientWrite),
 		MaxHead: int(timeouts.MaxHeadBytes), MaxConnections: p.Settings.Edge.MaxConnections, Budget: &g.budget,
 	}
+	g.upstreams.SetDefaults(p.Settings.Defaults) // first, so that a lazy cluster either gets them or is replaced below
 	c := newCompiler(t, previous)
 	for _, f := range g.features {
 		if f.begin != nil {
@@ -32,7 +33,9 @@ func (g *Gateway) compile(previous *Table, p *plan.Plan) (*Table, *tableChanges)
 		}
 	}
 	c.each(plan.ClusterPrefix, c.cluster)
+	c.eachWithOldDefaults(plan.ClusterPrefix, c.cluster)
 	c.each(plan.RoutePrefix, c.route)
+	c.eachWithOldDefaults(plan.RoutePrefix, c.route)
 	t.trie, t.replaced, t.routes, t.clusters = c.routing.Done(), c.replacing.Done(), c.routed.Now(), c.clustered.Now()
 	for _, f := range g.features {
 		if f.finish != nil {

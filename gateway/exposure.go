@@ -18,6 +18,8 @@ type Exposure struct {
 	Trusting  []string     `json:"trusting,omitempty" doc:"names of the listeners whose own trustedProxies may send identity headers, such as X-User-Id"`
 	Notices   []spec.Fault `json:"notices" doc:"remarks on the values in keys and files, for example on a setting that trusts every client"`
 	Upgrade   []spec.Fault `json:"upgrade" doc:"the rows of the upgrade page that apply to the configuration, and without a key those that can't be checked"`
+
+	NoDefaults bool `json:"noDefaults,omitempty" doc:"neither the store nor a file has gateway/config/defaults"`
 }
 
 // Exposure checks every route and value, so call it only on request.
@@ -25,6 +27,7 @@ func (t *Table) Exposure() Exposure {
 	e := Exposure{Open: []string{}, Unlimited: []string{}, Unbound: []string{}, Notices: []spec.Fault{}}
 	e.Trusting = t.trustingListeners()
 	e.Upgrade = t.upgradeNotices()
+	e.NoDefaults = t.Defaults() == nil
 	access := t.plan.Settings.Access
 	everyone := access != nil && includesAll(access.IPAllowList)
 	for key, v := range t.plan.Verdicts.Under(plan.RoutePrefix) {

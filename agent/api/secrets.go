@@ -19,6 +19,9 @@ func (a *API) seal(d spec.Decoded, err error) (spec.Decoded, error) {
 	if err == nil {
 		err = a.checkBackends(&d)
 	}
+	if len(d.BreakersOff) > 0 && a.table().Defaults().HasBreaker() {
+		d.Notices = append(d.Notices, d.BreakersOff...)
+	}
 	value, confidential := d.Value.(spec.Confidential)
 	if err != nil || !confidential {
 		return d, err

@@ -200,6 +200,9 @@ func (p *Plan) Hash() string {
 	if edge := spec.Encode(&p.Settings.Edge); len(edge) > len("{}") {
 		fmt.Fprintf(h, "edge %s\n", edge)
 	}
+	if p.Settings.Defaults != nil {
+		fmt.Fprintf(h, "defaults %s\n", spec.Encode(p.Settings.Defaults))
+	}
 	return hex.EncodeToString(h.Sum(nil)[:8])
 }
 

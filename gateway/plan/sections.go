@@ -25,7 +25,8 @@ var sections = map[string]section{
 		store:     func(s *Settings, v *spec.CORS) { s.CORS = v },
 		ifInvalid: func(_ *planner, s *Settings, _ *spec.CORS) { s.CORS = nil }, // the file may allow more origins
 	},
-	"edge": row[spec.Edge]{store: func(s *Settings, v *spec.Edge) { s.Edge = *v }, references: (*planner).edgeFaults},
+	"defaults": row[spec.Defaults]{store: func(s *Settings, v *spec.Defaults) { s.Defaults = v }},
+	"edge":     row[spec.Edge]{store: func(s *Settings, v *spec.Edge) { s.Edge = *v }, references: (*planner).edgeFaults},
 	"errorPages": row[spec.ErrorPages]{
 		store: func(s *Settings, v *spec.ErrorPages) { s.ErrorPages = v },
 		files: func(p *planner, v *spec.ErrorPages) spec.Faults { return p.pageFaults(ErrorPagesKey, "", v) },

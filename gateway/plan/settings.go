@@ -45,6 +45,10 @@ type Settings struct {
 
 	Compression *spec.Compression // nil: none
 
+	// Defaults is nil if there are none. The clusters of a plan keep their policies as written, because access rules depend
+	// on who has defined a cluster. Only live clusters have the defaults applied.
+	Defaults *spec.Defaults
+
 	Listeners map[spec.ListenerName]Listener // nil: none
 
 	OpenAPI      *spec.OpenAPI // nil: none
@@ -64,6 +68,7 @@ func (p *Plan) SameForRoutes(before *Plan) bool {
 func (s Settings) ofRoutes() Settings {
 	s.ACME = nil
 	s.announce = spec.Announce{}
+	s.Defaults = nil // the compiler finds the routes that they affect
 	s.Edge = spec.Edge{}
 	s.Events = spec.Events{}
 	s.Headers = spec.Headers{}

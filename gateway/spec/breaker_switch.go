@@ -42,10 +42,25 @@ func (d *decoder) breakerSwitch(n *syntax.Tree, v reflect.Value, path string, f 
 }
 
 // noticeDefaultThreshold tells the writer of a breaker without a threshold that the default ignores successes.
-func noticeDefaultThreshold(c *checks) {
+func noticeDefaultThreshold(c *checks, field string) {
 	if c.d.stored {
 		return
 	}
-	c.notice("", "opens after 10 failures, however many requests succeed: to open it only when half of them fail, "+
+	c.notice(field, "opens after 10 failures, however many requests succeed: to open it only when half of them fail, "+
 		"write circuitBreaker: on, or add failureThreshold: 0.5")
+}
+
+// isOff reports whether the value of a breaker is the word off.
+func isOff(n *syntax.Tree) bool { return n.Kind != syntax.Null && expandBreaker(n).Kind == syntax.Null }
+
+// switchesBreakerOff reports whether a cluster or the defaults were written with circuitBreaker: off.
+func switchesBreakerOff(c *checks) bool { return isOff(findIn(c.n, breakerField)) }
+
+// recordBreakerOff prepares the notice for an off that the defaults would override. Only the decoder sees the word, and
+// only its caller knows the defaults.
+func (cl *Cluster) recordBreakerOff(c *checks) {
+	if cl.usesDefaults() && switchesBreakerOff(c) {
+		const problem = "has no effect, because " + DefaultsKey + " gives the cluster a breaker: add useDefaults: false"
+		c.d.breakersOff = append(c.d.breakersOff, c.d.note(findIn(c.n, breakerField).At, breakerField, "off", problem))
+	}
 }

@@ -37,6 +37,7 @@ type Cluster struct {
 	Queue               *Queue               `json:"queue,omitzero" access:"none" owner:"none" since:"3" doc:"let requests beyond maxConnections or maxConcurrent wait for a place; absent: they get 503"`
 	FinishAbandoned     bool                 `json:"finishAbandoned,omitzero" access:"none" owner:"none" since:"4" doc:"if a client leaves, still wait for the head of the backend's response, within the route's timeout, so that the request keeps its place within maxConnections and maxConcurrent"`
 	RefuseLocal         bool                 `json:"refuseLocal,omitzero" access:"none" owner:"none" since:"3" doc:"never connect to a loopback or link-local address, whatever the names of the destinations resolve to"`
+	UseDefaults         *bool                `json:"useDefaults,omitzero" access:"none" owner:"none" since:"8" default:"true" doc:"take loadBalancing, resilience.circuitBreaker and health.passive from gateway/config/defaults, unless the cluster sets them"`
 }
 
 // Queue lets requests wait for a place within the limits of their cluster, first come first served.
@@ -82,7 +83,7 @@ type Affinity struct {
 // Resilience limits the effect of a failing cluster.
 type Resilience struct {
 	Timeout        Duration        `json:"timeout,omitzero" owner:"none" range:"1ms.." doc:"maximum time from the end of the request to the head of the response"`
-	CircuitBreaker *CircuitBreaker `json:"circuitBreaker,omitzero" owner:"none" doc:"stop sending requests to a failing cluster; on is short for {failureThreshold: 0.5}, and off for no breaker"`
+	CircuitBreaker *CircuitBreaker `json:"circuitBreaker,omitzero" owner:"none" doc:"stop sending requests to a failing cluster; on is short for {failureThreshold: 0.5}, and off for no breaker of its own: see useDefaults"`
 	ConnectTimeout Duration        `json:"connectTimeout,omitzero" owner:"none" range:"1ms..1h" since:"3" doc:"maximum time to connect to a destination; default: connect of gateway/config/timeouts"`
 }
 
@@ -179,6 +180,7 @@ func DefaultFailureStatus() []Status { return []Status{502, 503, 504} }
 
 func (cl *Cluster) check(c *checks) {
 	cl.checkHashOn(c)
+	cl.recordBreakerOff(c)
 	if cl.Discover != nil && len(cl.Destinations) > 0 {
 		c.fault("discover", "can't be combined with destinations: remove one of the two")
 	}
@@ -230,7 +232,9 @@ func (b *CircuitBreaker) check(c *checks) {
 		return
 	}
 	if !c.given("failureThreshold") {
-		noticeDefaultThreshold(c)
+		if c.d.key != DefaultsKey { // there, the profile may have the threshold
+			noticeDefaultThreshold(c, "")
+		}
 		return
 	}
 	if t <= 0 || t > most || t > 1 && t != math.Trunc(t) {

@@ -36,6 +36,8 @@ type Decoded struct {
 	Value   any     // *Route, *Cluster, *Maintenance, *Instance, *Tenant or a section such as *Timeouts; nil for a free key
 	JSON    []byte  // canonical; for a free key the original bytes
 	Notices []Fault // remarks on valid but surprising values
+	// BreakersOff has a further notice for a cluster with circuitBreaker: off. It applies if Defaults.HasBreaker.
+	BreakersOff []Fault
 }
 
 // Decode strictly decodes and checks the value of a key. The error is Faults. In that case Decoded contains the
@@ -128,6 +130,7 @@ func wholeFile(t *syntax.Tree, shape any) *Fault {
 // complete adds the canonical form, which may be longer than the original.
 func (d *decoder) complete(v Decoded) (Decoded, error) {
 	v.JSON, v.Notices = Encode(v.Value), inOrder(d.notices)
+	v.BreakersOff = inOrder(d.breakersOff)
 	if fault := d.tooLarge(v.Key, v.JSON); fault != nil {
 		return v, Faults{*fault}
 	}

@@ -31,6 +31,8 @@ type decoder struct {
 	inFile    bool            // the value is in a configuration file, perhaps one for an older version
 	// unwritable are the notices that would be faults if the value were written to the store.
 	unwritable []found
+	// breakersOff are the notices that apply if the defaults have a breaker.
+	breakersOff []found
 	// announcement means that the value may be larger than an ephemeral value, see DecodeAnnouncement.
 	announcement bool
 	// base is the current value in JSON, if the input changes only some of its fields. It is nil if the input is the

@@ -34,6 +34,8 @@ type File struct {
 	Config       map[string]Decoded      // by section
 	Announce     *Instance               // RouteID is set; nil if there is none
 	Notices      Faults
+	// BreakersOff is like that of Decoded. It is a part of Notices instead if the files have defaults with a breaker.
+	BreakersOff Faults
 
 	// NamedListeners are the other entries of the section listeners, and the settings of http and https, by name.
 	NamedListeners map[string]*Listener
@@ -109,6 +111,11 @@ func parseFiles(variables func(string) (string, bool), inputs []Input) (*File, e
 	r.noticeProxies()
 	if faults := inOrder(r.faults); faults != nil {
 		return nil, faults
+	}
+	if defaults, _ := r.file.Config["defaults"].Value.(*Defaults); defaults.HasBreaker() {
+		r.notices = append(r.notices, r.breakersOff...)
+	} else {
+		r.file.BreakersOff = inOrder(r.breakersOff)
 	}
 	r.file.Notices, r.file.places = inOrder(r.notices), syntax.PackPlaces(r.places)
 	return r.file, nil

@@ -26,6 +26,7 @@ type fileReader struct {
 	values   int             // of the files so far, see CountValues
 	usage    usage
 
+	breakersOff []found // see File.BreakersOff
 	postponed   []postponed
 	clientLimit syntax.Entry // the name and the place of a converted section that limits each client
 }
@@ -236,6 +237,7 @@ func (r *fileReader) take(d *decoder) (ok bool) {
 	r.faults = append(r.faults, d.faults...)
 	r.notices = append(r.notices, d.notices...)
 	r.file.unwritable = append(r.file.unwritable, d.unwritable...)
+	r.breakersOff = append(r.breakersOff, d.breakersOff...)
 	return len(d.faults) == 0
 }
 

@@ -217,7 +217,7 @@ func diffFile(s *command.Session, file *spec.File) ([]difference, error) {
 	s.Variables = file.HideVariables()
 	found := differences(stored, values, &masker{file, s.Variables})
 	s.SayNotices(plainCredentials(file, found))
-	return found, nil
+	return found, sayOverriddenBreakers(s, file)
 }
 
 // storedSections returns the stored keys of the sections that the files have. A manager prunes in the others too, because

@@ -9,6 +9,10 @@ listeners:
 #  - cert: fullchain.pem
 #    key: privkey.pem
 
+config:
+  defaults:
+    profile: resilient  # every cluster avoids slow and failing destinations, and has a circuit breaker
+
 routes:
   website:
     path: /{**rest}  # all paths; /shop/{**rest} is /shop and everything below it
@@ -18,7 +22,7 @@ routes:
 
 clusters:
   website:
-    destinations:  # they take turns
+    destinations:  # they share the requests
       one: http://127.0.0.1:3000
       two: http://127.0.0.1:3001
     health:

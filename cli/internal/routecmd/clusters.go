@@ -12,6 +12,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/internal/base/neterror"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -187,6 +188,7 @@ func runClustersShow(s *command.Session) error {
 		if cl.Discover != "" {
 			s.Say("discovers %s", cl.Discover)
 		}
+		sayOrigins(s, cl)
 		if cl.Breaker != nil {
 			sayBreaker(s, cl.Breaker)
 		}
@@ -211,6 +213,15 @@ func runClustersShow(s *command.Session) error {
 		}
 		return t.Write(w, s.Out.Style)
 	})
+}
+
+func sayOrigins(s *command.Session, cl gateway.LiveCluster) {
+	for field, origin := range xslices.ByKey(cl.Origins) {
+		if field == "loadBalancing" {
+			field += " " + cl.Balancing
+		}
+		s.Say("%s comes from %s", field, origin)
+	}
 }
 
 // whyOf returns why a destination fails or gets fewer requests. Too few attempts may have failed to change its health.

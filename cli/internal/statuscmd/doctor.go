@@ -68,6 +68,7 @@ func runDoctor(s *command.Session) error {
 	e.checkProviders()
 	e.checkCluster()
 	e.checkBackends()
+	e.checkDefaults()
 	e.checkInstances()
 	e.checkQueues()
 	e.checkKubernetes()

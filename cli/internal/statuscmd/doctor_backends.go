@@ -8,6 +8,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
+	"grapevine/internal/base/escape"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -35,6 +36,19 @@ func (e *examination) checkBackends() {
 		default:
 			e.add(levelProblem, "start the backend or correct its address; "+show, "cluster %s has no working destination: %s: %s", c.ID, c.Destinations[i].Address, c.Destinations[i].Why)
 		}
+	}
+}
+
+// checkDefaults recommends the profile resilient, unless the operator has chosen defaults, or the node is too old for them.
+func (e *examination) checkDefaults() {
+	var ids []string
+	for _, c := range e.clusters.Clusters {
+		if c.Breaker == nil {
+			ids = append(ids, c.ID)
+		}
+	}
+	if e.exposure.NoDefaults && len(ids) > 0 {
+		e.add(levelAdvice, "run agent config set gateway/config/defaults profile=resilient", "clusters without a circuit breaker: %s", escape.CutList(ids, 5))
 	}
 }
 

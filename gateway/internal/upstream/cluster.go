@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
@@ -19,8 +20,10 @@ import (
 // Cluster is a live cluster of destinations.
 type Cluster struct {
 	ID      string
-	Planned *plan.Cluster
+	Planned *plan.Cluster // its Policy includes the defaults
 
+	written      *spec.Cluster  // the policy without the defaults
+	defaults     *spec.Defaults // may be nil
 	registry     *Registry
 	region       string   // of this node
 	neighbors    []string // regions next to this node's
@@ -46,7 +49,7 @@ type Cluster struct {
 }
 
 // Version identifies the cluster's configuration within this process. A configuration that returns after a change is
-// a new version. Announced instances, timeouts, health checks and limits are not a part of it.
+// a new version. Announced instances, the defaults, timeouts, health checks and limits are not a part of it.
 func (c *Cluster) Version() uint64 { return c.policyDigest() + c.changes }
 
 // countChange continues the count of the replaced cluster, which may be nil.
@@ -55,14 +58,15 @@ func (c *Cluster) countChange(before *Cluster) {
 		return
 	}
 	c.changes = before.changes
-	if c.Planned.Policy != before.Planned.Policy && c.policyDigest() != before.policyDigest() {
+	if c.written != before.written && c.policyDigest() != before.policyDigest() {
 		c.changes++
 	}
 }
 
 func (c *Cluster) policyDigest() uint64 {
 	if c.digest.Load() == 0 {
-		policy := *c.Planned.Policy
+		policy := *cmp.Or(c.written, c.Planned.Policy)
+		policy.UseDefaults = nil
 		policy.Meta, policy.Resilience = spec.Meta{}, nil
 		policy.Health, policy.Queue = nil, nil
 		policy.MaxConnections, policy.MaxConcurrent = 0, 0
@@ -80,8 +84,12 @@ func (c *Cluster) AffinityCookie() string {
 	return c.affinity.cookie
 }
 
+// newCluster returns a cluster without state and destinations. The caller holds r.mu.
 func (r *Registry) newCluster(planned *plan.Cluster) *Cluster {
-	return &Cluster{ID: planned.ID, Planned: planned, registry: r, region: r.o.Region, neighbors: r.o.NeighborRegions}
+	return &Cluster{
+		ID: planned.ID, Planned: r.withDefaults(planned), written: planned.Policy, defaults: r.defaults,
+		registry: r, region: r.o.Region, neighbors: r.o.NeighborRegions,
+	}
 }
 
 // equip gives a cluster its state and its destinations. before is the replaced cluster, or nil. The caller holds r.mu.

@@ -22,14 +22,19 @@ type delay struct {
 }
 
 // mayDelay reports whether a cluster has nothing to do or to take over before its first use. The caller holds r.mu.
-func (r *Registry) mayDelay(planned *plan.Cluster) bool {
-	policy := *planned.Policy
-	policy.Meta, policy.Destinations = spec.Meta{}, nil
+func (r *Registry) mayDelay(planned *plan.Cluster, staysIdle bool) bool {
 	special := func(d plan.Destination) bool {
 		return d != plan.Destination{ID: d.ID, Address: d.Address, Weight: max(d.Weight, 1)} || isSocket(d)
 	}
-	return planned.Named && len(planned.Destinations) > 0 && reflect.ValueOf(&policy).Elem().IsZero() &&
-		!slices.ContainsFunc(planned.Destinations, special) && !r.hasStateFor(planned)
+	onlyAddresses := len(planned.Destinations) > 0 && !hasSettings(planned.Policy) && !slices.ContainsFunc(planned.Destinations, special)
+	return planned.Named && onlyAddresses && !r.hasStateFor(planned, staysIdle)
+}
+
+// hasSettings reports whether a policy does more than list destinations.
+func hasSettings(policy *spec.Cluster) bool {
+	rest := *policy
+	rest.Meta, rest.Destinations = spec.Meta{}, nil
+	return !reflect.ValueOf(&rest).Elem().IsZero()
 }
 
 // isDelayed reports whether the cluster has no state and no destinations yet.
@@ -54,6 +59,7 @@ func (r *Registry) start(c *Cluster) {
 		c.lineup.Store(c.lineUp(time.Now()))
 		r.late = append(r.late, c)
 	} else {
+		r.addLateBreaker(c)
 		c.state.monitor.enter(c)
 	}
 	c.delay.started.Store(true)

@@ -10,7 +10,7 @@ import (
 )
 
 // Lazy builds the cluster of a route's own backends when it is first needed. In a large table, a node never
-// uses most routes. The cluster has the default policy, which does nothing before the first request.
+// uses most routes. The cluster has only the defaults, which do nothing before the first request.
 type Lazy struct {
 	Planned  *plan.Cluster
 	registry *Registry
@@ -21,12 +21,14 @@ type Lazy struct {
 func (r *Registry) Lazy(planned *plan.Cluster, before *Lazy) *Lazy {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	isSame := before != nil && before.Planned.Layer == planned.Layer && slices.Equal(before.Planned.Destinations, planned.Destinations)
+	staysIdle := isSame && before.IsIdle()
 	switch {
-	case planned.Named || r.hasStateFor(planned) || slices.ContainsFunc(planned.Destinations, isSocket): // a socket may have to be reported
+	case planned.Named || r.hasStateFor(planned, staysIdle) || slices.ContainsFunc(planned.Destinations, isSocket): // a socket may have to be reported
 		return nil
 	case before == nil:
 		return &Lazy{Planned: planned, registry: r}
-	case before.Planned.Layer == planned.Layer && slices.Equal(before.Planned.Destinations, planned.Destinations):
+	case isSame:
 		return before
 	default:
 		return nil
@@ -35,9 +37,13 @@ func (r *Registry) Lazy(planned *plan.Cluster, before *Lazy) *Lazy {
 
 // hasStateFor reports whether a cluster would take over the state of its id, or the connections to one of its
 // addresses. That includes all clusters with a policy: it comes from a named cluster with the same id, which is built
-// before the routes. The caller holds r.mu.
-func (r *Registry) hasStateFor(planned *plan.Cluster) bool {
-	return r.states[planned.ID] != nil || slices.ContainsFunc(planned.Destinations, func(d plan.Destination) bool {
+// before the routes. staysIdle means that it replaces an unused cluster with the same addresses, which has no
+// connections to hand over. The caller holds r.mu.
+func (r *Registry) hasStateFor(planned *plan.Cluster, staysIdle bool) bool {
+	if r.states[planned.ID] != nil {
+		return true
+	}
+	return !staysIdle && slices.ContainsFunc(planned.Destinations, func(d plan.Destination) bool {
 		return r.defaultPool(d) != nil
 	})
 }
@@ -46,6 +52,9 @@ func (r *Registry) hasStateFor(planned *plan.Cluster) bool {
 func (r *Registry) defaultPool(d plan.Destination) *pool {
 	return r.pools[newPoolKey(d.Address, &tlsclient.Settings{}, "", socketConfined)]
 }
+
+// IsIdle reports whether the cluster has yet to be built. It returns false for nil.
+func (l *Lazy) IsIdle() bool { return l != nil && l.built.Load() == nil }
 
 // Get returns the cluster, and builds it if necessary. It must be passed to Settle when its route is gone.
 func (l *Lazy) Get() *Cluster {
@@ -65,6 +74,7 @@ func (l *Lazy) build() *Cluster {
 	c := r.newCluster(l.Planned)
 	r.equip(c, nil)
 	r.count(c, 1)
+	r.addLateBreaker(c)
 	c.state.monitor.enter(c)
 	l.built.Store(c)
 	return c
@@ -75,14 +85,19 @@ func (l *Lazy) Status(source string) LiveCluster {
 	if c := l.built.Load(); c != nil {
 		return c.Status(source)
 	}
-	return l.registry.unusedStatus(l.Planned, source)
+	r := l.registry
+	r.mu.Lock()
+	unused := r.newCluster(l.Planned)
+	r.mu.Unlock()
+	return r.unusedStatus(unused, source)
 }
 
-// unusedStatus describes a cluster with the default policy that has had no request.
-func (r *Registry) unusedStatus(planned *plan.Cluster, source string) LiveCluster {
+// unusedStatus describes a cluster without settings of its own that has had no request.
+func (r *Registry) unusedStatus(c *Cluster, source string) LiveCluster {
+	planned := c.Planned
+	s := LiveCluster{ID: c.ID, Source: source, Balancing: planned.Balancing(), Breaker: r.unusedBreaker(planned), Origins: c.defaults.Origins(c.ID, c.written)}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s := LiveCluster{ID: planned.ID, Source: source, Balancing: planned.Balancing()}
 	for _, d := range planned.Destinations {
 		f := ForwardDestination{Address: string(d.Address), Weight: d.Weight, Health: health.Unknown.String(), Use: UseYes}
 		if planned.Named {

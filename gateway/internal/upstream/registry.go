@@ -9,6 +9,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -89,6 +90,9 @@ type Registry struct {
 	lastHealth *health.Policy // of the cluster that was built last
 	late       []*Cluster     // see releaseLate
 	closed     bool
+	defaults   *spec.Defaults // may be nil
+	// defaultPolicy is shared by the clusters that have no settings but the defaults.
+	defaultPolicy *spec.Cluster
 }
 
 // NewRegistry returns a Registry without clusters.
@@ -116,10 +120,12 @@ func (r *Registry) Build(p *plan.Plan, planned *plan.Cluster, before *Cluster) *
 	defer r.mu.Unlock()
 	live := r.newCluster(planned)
 	live.countChange(before)
+	staysIdle := false
 	if before != nil && before.removeDelayed() {
+		staysIdle = slices.Equal(before.Planned.Destinations, planned.Destinations)
 		before = nil
 	}
-	if r.mayDelay(planned) {
+	if r.mayDelay(planned, staysIdle) {
 		live.delay.registry = r
 		return live
 	}

@@ -24,18 +24,19 @@ type LiveCluster struct {
 	MaxConcurrent  int                  `json:"maxConcurrent,omitempty" doc:"maximum of inFlight; absent: no limit"`
 	MaxConnections int                  `json:"maxConnections,omitempty" doc:"maximum of inFlight for each destination; absent: no limit"`
 	Destinations   []ForwardDestination `json:"destinations" doc:"its destinations"`
+	Origins        map[string]string    `json:"origins,omitempty" doc:"if gateway/config/defaults exists: the key or profile that sets loadBalancing, resilience.circuitBreaker and health.passive, by field"`
 }
 
 // Status describes the cluster. source is the layer of the configuration that defines it.
 func (c *Cluster) Status(source string) LiveCluster {
 	if c.isDelayed() {
-		return c.delay.registry.unusedStatus(c.Planned, source)
+		return c.delay.registry.unusedStatus(c, source)
 	}
 	l, policy := c.lineup.Load(), c.Planned.Policy
 	return LiveCluster{
 		ID: c.ID, Source: source, Discover: c.discover(), Balancing: c.Planned.Balancing(), Breaker: c.breaker.explain(), Panic: l.panics, InFlight: c.inFlight(), LongLived: c.state.streams.Load(),
 		MaxConcurrent: policy.MaxConcurrent, MaxConnections: policy.MaxConnections, Adaptive: c.adaptiveLimit(), Queue: c.queue.Status(),
-		Destinations: c.explainDestinations(l),
+		Destinations: c.explainDestinations(l), Origins: c.defaults.Origins(c.ID, c.written),
 	}
 }
 
@@ -68,6 +69,7 @@ func (c *Cluster) explainDestinations(l *lineup) []ForwardDestination {
 
 // ResetBreaker closes the circuit breaker. It returns the breaker's previous state, or "" if the cluster has none.
 func (c *Cluster) ResetBreaker() (before string) {
+	c.start()
 	if c.breaker == nil {
 		return ""
 	}

@@ -146,6 +146,7 @@ var rules = []rule{
 	info(AdminNeeded, nil),
 	info(RequestsTaken, takenRequests),
 	info("file_replaced", eachEdit((*Change).replacesFile)),
+	info("defaults_changed", changedDefaults),
 	info("announcement_hidden", hiddenAnnouncements),
 
 	// Lint
@@ -186,6 +187,7 @@ var rules = []rule{
 	eachValue("no_effect", headersKey, (*linter).lintAddressHeader),
 	eachValue("no_effect", authKey, (*linter).lintProviderPlans),
 	eachValue("no_effect", readyKey, (*linter).lintRequired, plan.ClusterPrefix, plan.RoutePrefix),
+	info("no_effect", overriddenBreakers).ofState(),
 	lintOnly("no_effect", (*linter).unusedPlans),
 	lintOnly("no_effect", (*linter).removedHeaders),
 	lintOnly(RestrictionEnded, (*linter).lintReplacedListeners).warning(),
