@@ -64,6 +64,7 @@ func testOldFollowerAndCommands(t *testing.T, release released.Release) {
 		exit, _, _ := edge.cli("instances", "weight", "shop/p", "9")
 		return exit == 0
 	})
+	leader.must("PUT", "/v1/kv/gateway/config/defaults", `{"profile":"resilient"}`)
 	// The follower applies changes in order, so it has the weight when it serves this route.
 	if out, err := edge.command(old, "config", "set", "gateway/routes/later", "path=/later,respond.body=served").CombinedOutput(); err != nil {
 		t.Fatalf("config set: %v: %s", err, out)

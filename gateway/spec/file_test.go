@@ -141,7 +141,7 @@ func TestParseFilesRefuses(t *testing.T) {
 		{"an id with a slash", "routes:\n  a/b: {path: /, cluster: b}\n", `x.yaml:2:3: gateway/routes/a/b: is not of the form gateway/routes/{routeId}`},
 		{"an empty route", "routes:\n  a:\n", `x.yaml:2:3: gateway/routes/a: is empty`},
 		{"a later section", "config:\n  limits: {}\n", `x.yaml:2:3: gateway/config/limits: section "limits" is reserved for a later version`},
-		{"an unknown section", "config:\n  logger: {}\n", `x.yaml:2:3: gateway/config/logger: unknown section "logger"; there are access, acme, announce, auth, compression, cors, edge, errorPages, events, headers, https, identity, logging, openapi, ready, securityHeaders, tenancy, timeouts, tracing`},
+		{"an unknown section", "config:\n  logger: {}\n", `x.yaml:2:3: gateway/config/logger: unknown section "logger"; there are access, acme, announce, auth, compression, cors, defaults, edge, errorPages, events, headers, https, identity, logging, openapi, ready, securityHeaders, tenancy, timeouts, tracing`},
 		{"cookies", "Authentication: {Cookie: {LoginPath: /l}}\n", `x.yaml:1:18: Authentication.Cookie: sessions need a login at an OpenID provider: add OpenIdConnect with Authority and ClientId; the gateway has no login page of its own: protect the routes with forward authentication (forwardAuth) by the service that has one`},
 		{"an unknown source field", "Gateway:\n  HttpUrls: x\n", `x.yaml:2:3: Gateway: unknown field "HttpUrls" (did you mean "HttpUrl" or "HttpsUrl"?)`},
 		{"a source block with a number", "Gateway: 5\n", `x.yaml:1:1: Gateway: expected fields, not text`},

@@ -30,6 +30,7 @@ var rebuildValues = map[string][]string{
 	"config/auth":            {gatewaytest.Provider(""), gatewaytest.Provider(`,"mode":"optional"`), gatewaytest.Provider(`,"login":{"clientId":"g","clientSecret":"secret:login"}`)},
 	"config/compression":     {`{"algorithms":["gzip"],"minSize":"1B"}`, `{"enabled":false}`},
 	"config/cors":            {`{"origins":["https://app.test"]}`, `{"origins":["https://other.test"]}`},
+	"config/defaults":        {`{"profile":"resilient"}`, `{}`},
 	"config/edge":            {`{"maxBodyBytes":"1B"}`, `{"rate":"all"}`},
 	"config/errorPages":      {`{"pages":{"404":{"html":"one"},"403":{"html":"two"}}}`, `{"pages":{"401":{"html":"three"}}}`},
 	"config/events":          {`{"webhooks":{"w":{"url":"http://127.0.0.1:9","secret":"secret:header"}}}`},
