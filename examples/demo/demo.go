@@ -88,6 +88,7 @@ func (d *demo) start(ctx context.Context) error {
 		func(ctx context.Context) error { return d.up(ctx, d.nodes[1].process, d.nodes[1].proxy) },
 		func(ctx context.Context) error { return d.up(ctx, d.nodes[2].process, d.nodes[2].proxy) },
 		d.awaitVoters,
+		d.setDefaults,
 		func(ctx context.Context) error { return d.route(ctx, "hello", d.backends...) },
 		func(ctx context.Context) error { return d.route(ctx, "orders", d.backends[1]) },
 	} {
@@ -159,6 +160,11 @@ func (d *demo) awaitVoters(ctx context.Context) error {
 		}
 		return voters == len(d.nodes) && d.leader != nil
 	})
+}
+
+func (d *demo) setDefaults(ctx context.Context) error {
+	_, err := d.agent(ctx, "config", "set", "gateway/config/defaults", "profile=resilient", "--wait", "all", "--quiet")
+	return err
 }
 
 func (d *demo) route(ctx context.Context, id string, backends ...string) error {
