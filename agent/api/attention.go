@@ -233,7 +233,8 @@ func backendAttention(report stats.Report) (all []Attention) {
 		switch s.State {
 		case "open", "half-open":
 			s.Why = cmp.Or(s.Why, "too many requests have failed") // older nodes give no reason
-			add(rankBreaker, "breaker_open", s, fmt.Sprintf("The circuit breaker of %s is %s", s.Cluster, s.State))
+			// A half-open breaker counts as open, so that the problem keeps its id during trials.
+			add(rankBreaker, "breaker_open", s, fmt.Sprintf("The circuit breaker of %s is open", s.Cluster))
 		case "unhealthy", "ejected":
 			add(rankDestination, "destination_failing", s, fmt.Sprintf("Destination %s of %s is %s", s.Address, s.Cluster, s.State))
 		default:

@@ -130,3 +130,14 @@ func TestTenantsClusterIsPartOfItsRoute(t *testing.T) {
 		t.Errorf("got %+v", all)
 	}
 }
+
+func TestBreakerStaysOneProblemDuringTrials(t *testing.T) {
+	idIn := func(state string) string {
+		all := backendAttention(stats.Report{Health: []stats.HealthState{{Cluster: "shop", State: state}}})
+		mergeProblems(all, nil)
+		return all[0].ID
+	}
+	if open, halfOpen := idIn("open"), idIn("half-open"); open != halfOpen {
+		t.Errorf("the id is %s while it is open, and %s while it is half-open", open, halfOpen)
+	}
+}

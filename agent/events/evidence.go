@@ -3,6 +3,7 @@ package events
 import (
 	"slices"
 	"time"
+	"unique"
 )
 
 // A problem that no node reports has not necessarily ended. A node forgets its problems when it restarts, and reports
@@ -93,7 +94,7 @@ func (r *reporter) ended(begin Event, members []Member) (reason string, ended bo
 		}
 	}
 	if len(saw) > 0 {
-		witnessed := slices.ContainsFunc(saw, func(p *participant) bool { return !restarted(p) })
+		witnessed := slices.ContainsFunc(saw, func(p *participant) bool { return !restarted(p) && !p.isBehindBreaker(problem) })
 		works, absent := evidenceOf(saw, problem)
 		return "", witnessed || !begin.Kind.needsTraffic() || works || absent
 	}
@@ -105,6 +106,14 @@ func (r *reporter) ended(begin Event, members []Member) (reason string, ended bo
 		return noReport, r.hasQuorum() && (works || absent && (left || r.o.Gateway.Removed(begin)))
 	}
 	return noReport, r.hasQuorum() && left
+}
+
+// isBehindBreaker reports whether a problem is about a destination whose cluster has an open breaker on the node. After
+// an ejection, such a destination can wait for minutes for the request that shows whether it works.
+func (p *participant) isBehindBreaker(problem Problem) bool {
+	return problem.Kind == DestinationFailed && slices.ContainsFunc(p.problems, func(other unique.Handle[Problem]) bool {
+		return other.Value().Kind == BreakerOpened && other.Value().Subject.Cluster == problem.Subject.Cluster
+	})
 }
 
 // noReport is the reason why a problem ends while none of the nodes that saw it is alive.

@@ -36,6 +36,19 @@ func TestRestartEndsNoProblem(t *testing.T) {
 	}
 }
 
+func TestDestinationBehindAnOpenBreakerMustWorkToRecover(t *testing.T) {
+	simulate(t, 1, func(s *simulation) {
+		n := s.nodes[0]
+		breaker := Problem{Kind: BreakerOpened, Subject: Subject{Cluster: failure.Subject.Cluster}}
+		s.change(time.Minute, func() { n.problems, n.evidence = []Problem{failure, breaker}, Untried })
+		s.take()
+		s.change(3*time.Minute, func() { n.problems = []Problem{breaker} })
+		s.want("")
+		s.change(time.Minute, func() { n.evidence = Works })
+		s.want("destination.recovered")
+	})
+}
+
 func TestDeathEndsNoProblem(t *testing.T) {
 	simulate(t, 3, func(s *simulation) {
 		certificate := Subject{Certificate: "a.pem"}

@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// loggedEjections is the number of ejections in a row that are logged as warnings.
+const loggedEjections = 2
+
 type ejectionHistory struct {
 	ejections   int // number of consecutive ejections, which determines how long they last
 	total       int // number of all ejections
@@ -15,6 +18,8 @@ type ejectionHistory struct {
 	timer       *time.Timer // fires at the end of the ejection
 	returnedAt  time.Time   // end of the previous ejection
 	returnCheck *subscription
+	// quiet means that its trials keep failing, which is logged only at the level debug.
+	quiet bool
 }
 
 // reactTo handles a member that has failed often enough.
@@ -37,7 +42,7 @@ func (g *Group) eject(m *Member, why string) (changed bool) {
 	case m.verdict == down: // it is not used anyway, and the checks decide when it is usable again
 		return false
 	}
-	m.onTrial.Store(false)
+	failedTrial := m.onTrial.Swap(false)
 	if g.ejectable() == 0 {
 		return g.spare(m, why)
 	}
@@ -50,6 +55,7 @@ func (g *Group) eject(m *Member, why string) (changed bool) {
 	}
 	m.history.ejections = min(m.history.ejections+1, maxGrowth)
 	m.history.total++
+	m.history.quiet = failedTrial && m.history.ejections > loggedEjections
 	m.history.ejectedFor = p.EjectFor * time.Duration(m.history.ejections)
 	m.history.began = time.Now()
 	m.history.until = m.history.began.Add(m.history.ejectedFor)

@@ -257,6 +257,8 @@ func (m *Member) log(before, next State) {
 	switch {
 	case next == Unhealthy:
 		logger.Warn("destination is unhealthy", "err", m.why)
+	case (before == Ejected || next == Ejected) && m.history.quiet:
+		logger.Debug("destination keeps failing its trials", "state", next.String(), "ejections", m.history.total)
 	case next == Ejected:
 		logger.Warn("destination is ejected", "for", m.history.ejectedFor.String(), "ejections", m.history.total)
 	case before.Usable():

@@ -50,6 +50,10 @@ func (m *Member) PassTrial() {
 		m.failures.Store(0)
 		m.since.Store(time.Now().UnixNano())
 		m.updateFailure()
+		if m.history != nil && m.history.quiet {
+			m.history.quiet = false
+			m.log(Ejected, m.State())
+		}
 		g.ejectSpared()
 	}
 	g.mu.Unlock()
