@@ -77,6 +77,8 @@ type Breaker struct {
 	// phase gets a new value at each state change: an even number if the breaker is now
 	// closed, an odd one otherwise.
 	phase atomic.Uint64
+	// probes counts the probes in progress. It is replaced when their outcomes no longer count.
+	probes atomic.Pointer[atomic.Int64]
 	// hints is the number of other nodes whose breakers are open. early is set if the breaker has opened only because of
 	// them. openedAfter is when it last opened, relative to createdAt.
 	hints       atomic.Int64
@@ -144,22 +146,12 @@ func (b *Breaker) Policy() Policy { return b.policy }
 // Call is a function to call through a Breaker. Frequent callers should keep it, because creating it allocates
 // memory, and calling it does not.
 type Call struct {
-	b     *Breaker
-	do    func() Outcome
-	bound func() (struct{}, error)
+	do      func() Outcome
+	release func() // nil unless it runs as a probe
 }
 
 // NewCall returns a Call of do.
-func NewCall(do func() Outcome) *Call {
-	c := &Call{do: do}
-	c.bound = c.run
-	return c
-}
-
-func (c *Call) run() (struct{}, error) {
-	c.b.reportChanges() // this call may have made the breaker half-open
-	return struct{}{}, c.do().err()
-}
+func NewCall(do func() Outcome) *Call { return &Call{do: do} }
 
 func isClosed(phase uint64) bool { return phase%2 == 0 }
 
@@ -170,19 +162,20 @@ func isClosed(phase uint64) bool { return phase%2 == 0 }
 // state change is ignored.
 func (b *Breaker) Do(c *Call) (passed bool) {
 	phase, m := b.phase.Load(), b.machine.Load()
-	if isClosed(phase) {
-		outcome := Failure
-		defer func() { b.count(m, phase, outcome) }()
-		outcome = c.do()
-		return true
+	if !isClosed(phase) {
+		return b.probe(m, c)
 	}
-	c.b = b
-	_, err := m.Execute(c.bound)
-	b.reportChanges()
-	return err != gobreaker.ErrOpenState && err != gobreaker.ErrTooManyRequests
+	b.run(m, phase, c)
+	return true
 }
 
-// count records the outcome of a call that began while the breaker was closed. If the call ran inside gobreaker, it
+func (b *Breaker) run(m *machine, phase uint64, c *Call) {
+	outcome := Failure
+	defer func() { b.count(m, phase, outcome) }()
+	outcome = c.do()
+}
+
+// count records the outcome of a call that began in a phase. If the call ran inside gobreaker, it
 // would count from the time when it began, so calls to a backend that hangs for longer than the window would never count.
 func (b *Breaker) count(m *machine, phase uint64, outcome Outcome) {
 	if outcome == Void || b.phase.Load() != phase {
@@ -244,6 +237,7 @@ func (b *Breaker) EndBreak() {
 		if before == Open {
 			b.changed(Change{From: Open, To: HalfOpen, At: time.Now()})
 		}
+		b.probes.Store(new(atomic.Int64))
 		b.machine.CompareAndSwap(waiting, b.openMachine(time.Nanosecond))
 	}
 	b.reportChanges()
@@ -257,6 +251,7 @@ func (b *Breaker) changed(c Change) {
 		b.openedAfter.Store(int64(c.At.Sub(b.createdAt)))
 	}
 	b.until.Store(until)
+	b.probes.Store(new(atomic.Int64))
 	next := b.phase.Load()/2*2 + 2
 	if c.To != Closed {
 		next++

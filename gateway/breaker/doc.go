@@ -11,5 +11,5 @@
 // open, it rejects all calls. While it is half-open, it allows a limited number of probes at a time. Only
 // completed calls are counted.
 //
-// A Breaker is safe for concurrent use. An allowed call holds no lock while it runs, and allocates nothing.
+// A Breaker is safe for concurrent use. An allowed call holds no lock while it runs, and only a probe allocates.
 package breaker

@@ -49,6 +49,7 @@ func newClusterBreaker(c *Cluster, logger *slog.Logger, changed *notify.Signal) 
 	if live == nil || live.Policy() != policy {
 		c.state.forgetBreaker()
 		live = c.state.newBreaker(c.ID, policy, logger, changed)
+		c.state.noticeMaintenance(c.registry.Maintenance, c.ID) // an allowed client can start a cluster during one
 	}
 	failing := health.NewStatuses(resilience.CircuitBreaker.Failures())
 	calls := exchange.NewGRPCStatuses(resilience.CircuitBreaker.FailureGRPCStatus)
@@ -65,12 +66,14 @@ func (s *clusterState) forgetBreaker() {
 // newBreaker returns a closed circuit breaker. Each change of its state is logged, counted and signalled.
 func (s *clusterState) newBreaker(cluster string, policy breaker.Policy, logger *slog.Logger, changed *notify.Signal) *liveBreaker {
 	b := &liveBreaker{ledger: newLedger(policy.Window)}
+	trialFailed := false // since the breaker was last closed
 	b.Breaker = breaker.NewWithReview(policy, func(c breaker.Change) {
 		if s.breaker.Load() != b {
 			return
 		}
 		if c.To == breaker.Closed {
 			b.ledger.reset()
+			trialFailed = false
 		}
 		s.metrics.breaker(c)
 		changed.Notify()
@@ -81,7 +84,10 @@ func (s *clusterState) newBreaker(cluster string, policy breaker.Policy, logger 
 		switch {
 		case c.Reset:
 			logger.Info("circuit breaker was reset", attrs...)
+		case trialFailed: // a long outage repeats the same two changes after each break
+			logger.Debug("circuit breaker changed", attrs...)
 		case c.To == breaker.Open:
+			trialFailed = c.From == breaker.HalfOpen
 			logger.Warn("circuit breaker changed", attrs...)
 		default:
 			logger.Info("circuit breaker changed", attrs...)

@@ -24,6 +24,9 @@ func (c *Cluster) Forward(x *exchange.Exchange, w *Policy) {
 	if !c.enterLongLived(x) {
 		return
 	}
+	if c.state.maintained.Load() {
+		c.noticeEndOfMaintenance()
+	}
 	// A maintenance with hold comes before the other stages, so that none of them counts the wait. If it begins later, the
 	// request leaves them, and passes them again afterwards.
 	if c.isUnderMaintenance(x, w) || c.joinsRelease(x, w) || !c.forwardUninterrupted(x, w) {
@@ -78,9 +81,16 @@ type breakerCall struct {
 
 var breakerCalls = sync.Pool{New: func() any {
 	e := new(breakerCall)
-	e.call = breaker.NewCall(func() breaker.Outcome { return e.c.breaker.attribute(e.x, e.c.deliver(e.x, e.policy)) })
+	e.call = breaker.NewCall(e.run)
 	return e
 }}
+
+func (e *breakerCall) run() breaker.Outcome {
+	if release := e.call.Probe(); release != nil && e.x.Request.Body != nil {
+		defer watchUpload(&e.x.Request, release).Stop()
+	}
+	return e.c.breaker.attribute(e.x, e.c.deliver(e.x, e.policy))
+}
 
 // deliver returns the outcome for the circuit breaker.
 func (c *Cluster) deliver(x *exchange.Exchange, w *Policy) breaker.Outcome {

@@ -54,13 +54,41 @@ func (c *Cluster) forwardInTurn(x *exchange.Exchange, w *Policy) bool {
 	return !c.isUnderMaintenance(x, w) && now.forwardUninterrupted(x, w)
 }
 
-// ExpectRelease prepares a cluster for the end of its maintenance, if that has a hold. So the breaker also gets its
+// ExpectRelease prepares a cluster for the end of its maintenance. So the breaker also gets its
 // trial on a node that has held no request.
 func (r *Registry) ExpectRelease(cluster string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if s := r.states[cluster]; s != nil {
 		s.expectRelease(r.Maintenance, cluster)
+		s.noticeMaintenance(r.Maintenance, cluster)
+	}
+}
+
+func (s *clusterState) noticeMaintenance(m Maintenance, cluster string) {
+	if m != nil && m.Refuses(cluster, netip.Addr{}) {
+		s.maintained.Store(true)
+	}
+}
+
+// noticeEndOfMaintenance grants the trials after a window without a hold. Requests call it, because a window
+// can expire without a new table.
+func (c *Cluster) noticeEndOfMaintenance() {
+	if r := c.state.release.Load(); r != nil && r.began.Load() == nil {
+		return // beginRelease grants them
+	}
+	if !c.registry.Maintenance.Refuses(c.ID, netip.Addr{}) && c.state.maintained.Swap(false) {
+		c.grantTrials()
+	}
+}
+
+// grantTrials ends the break and the ejections, because the work during a maintenance may have repaired the service.
+func (c *Cluster) grantTrials() {
+	if c.breaker != nil {
+		c.breaker.EndBreak()
+	}
+	for _, m := range c.members() {
+		m.Restarted()
 	}
 }
 
@@ -81,19 +109,14 @@ func (s *clusterState) expectRelease(m Maintenance, cluster string) *release {
 	}
 }
 
-// beginRelease returns false while the window lasts. Its work may have repaired the service, so the breaker and ejected
-// destinations get their trials at its end.
+// beginRelease returns false while the window lasts.
 func (c *Cluster) beginRelease(r *release) bool {
 	if c.registry.Maintenance.Refuses(c.ID, netip.Addr{}) {
 		return false
 	}
 	r.begin.Do(func() {
-		if c.breaker != nil {
-			c.breaker.EndBreak()
-		}
-		for _, m := range c.members() {
-			m.Restarted()
-		}
+		c.state.maintained.Store(false)
+		c.grantTrials()
 		r.began.Store(new(time.Now()))
 	})
 	return true

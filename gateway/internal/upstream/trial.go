@@ -128,11 +128,16 @@ const trialUpload = 2 * time.Second
 func (t *attempting) attemptTrial(at int) error {
 	defer t.endTrial()
 	if r := &t.x.Request; r.Body != nil {
-		slow := time.AfterFunc(trialUpload, t.endTrial)
-		defer slow.Stop()
-		r.Body = &trialBody{from: r.Body, left: r.ContentLength, slow: slow}
+		defer watchUpload(r, t.endTrial).Stop()
 	}
 	return t.attemptAt(at, &t.policy.bounds, true)
+}
+
+// watchUpload calls admitNext after trialUpload, unless the request's body has been read or the timer is stopped.
+func watchUpload(r *exchange.Request, admitNext func()) *time.Timer {
+	slow := time.AfterFunc(trialUpload, admitNext)
+	r.Body = &trialBody{from: r.Body, left: r.ContentLength, slow: slow}
+	return slow
 }
 
 // trialBody stops a timer when the body has been read.
