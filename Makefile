@@ -334,8 +334,9 @@ bench-release: build ## compare the main rows with the last release, and name ea
 	bin/bench -before bin/agent-before -no-losses -peers grapevine,before -work '$(or $(WORK),^(http[12s]|announced|backend|two|token|features|routes|file|cache))' \
 		$(if $(SWEEPS),-sweeps $(SWEEPS)) $(if $(DURATION),-duration $(DURATION))
 
-bench-faults: build servers ## count the requests that one sick instance costs, beside nginx, HAProxy and Traefik
-	PATH="$(SERVERS)/bin:$$PATH" $(GO) run ./bench/cluster -agent bin/agent -faults
+bench-faults: build ## measure what sick instances cost clients, beside nginx and HAProxy; SMOKE= UPDATE=
+	@.ci/peers $(CURDIR)/.tools/peers
+	PATH="$(CURDIR)/.tools/peers/bin:$$PATH" $(GO) run ./bench/cluster -agent bin/agent -faults $(if $(SMOKE),-smoke) $(if $(UPDATE),-update)
 
 bench-upgrade: build ## count the requests and streams that an upgrade of the gateway costs, beside nginx
 	$(GO) run ./bench/cluster -agent bin/agent -upgrade

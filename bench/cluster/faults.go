@@ -4,226 +4,188 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"net"
+	"math"
+	"math/rand/v2"
 	"net/http"
-	"os"
-	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"grapevine/internal/base/sleep"
 )
 
+// docs/performance.md describes the method with these figures.
 const (
-	healthyFor = 5 * time.Second
-	sickFor    = 80 * time.Second
+	faultGateways  = 3
+	faultRate      = 100 // requests a second, for all gateways together
+	healthyFor     = 6 * time.Second
+	sickFor        = 40 * time.Second
+	clientPatience = 10 * time.Second
+	// situationsAtOnce keeps the run short, and the load light enough for two cores.
+	situationsAtOnce = 4
+	// maxLateness limits the p99 of the delay with which requests are sent. Above it, the results measure the machine.
+	maxLateness = 50 * time.Millisecond
 )
 
-// The ways in which a service is sick.
-const (
-	hangs       = "an instance hangs"
-	answers     = "an instance answers 503"
-	crashes     = "an instance crashes"
-	vanishes    = "a host vanishes"
-	badEndpoint = "one endpoint fails"
-)
-
-// With badEndpoint, one in badShare requests is for badPath, where all instances answer 502. No proxy can serve these
-// requests, so they don't count as lost.
-const (
-	badPath  = "/bad"
-	badShare = 10
-)
-
-// faultProxy is a proxy with a timeout of 5 s. In its texts, LISTEN, ONE, TWO and THREE are addresses, and FILE is the
-// path of config.
-type faultProxy struct{ name, command, config string }
-
-func faultProxies() []faultProxy {
-	const nginx = `daemon off; master_process off; pid FILE.pid; error_log stderr crit; worker_rlimit_nofile 9000; events { worker_connections 8000; }
-http { access_log off; upstream u { server ONE; server TWO; server THREE; keepalive 64; }
-server { listen LISTEN; location / { proxy_pass http://u; proxy_http_version 1.1; proxy_set_header Connection "";
-proxy_connect_timeout 2s; proxy_read_timeout 5s; proxy_next_upstream error timeout http_503; } } }`
-	const haproxy = "global\n maxconn 4000\nlisten l\n mode http\n bind LISTEN\n timeout client 30s\n timeout server 5s\n timeout connect 2s\n" +
-		" option redispatch 1\n option httpchk GET /\n default-server check inter 2s\n server a ONE\n server b TWO\n server c THREE\n"
-	const traefik = `http:
-  routers: {r: {rule: 'PathPrefix("/")', service: s, middlewares: [retry]}}
-  middlewares: {retry: {retry: {attempts: 3}}}
-  serversTransports: {t: {forwardingTimeouts: {dialTimeout: 2s, responseHeaderTimeout: 5s}}}
-  services: {s: {loadBalancer: {serversTransport: t, healthCheck: {path: /, interval: 2s, timeout: 2s},
-    servers: [{url: "http://ONE"}, {url: "http://TWO"}, {url: "http://THREE"}]}}}`
-	ours := func(name, settings string) faultProxy {
-		return faultProxy{name, "AGENT run --dev --http LISTEN --admin 127.0.0.1:0 --socket FILE.sock --config FILE", `routes: {r: {path: "/{**rest}", cluster: c}}
-clusters: {c: {destinations: {a: "http://ONE", b: "http://TWO", c: "http://THREE"}, resilience: {timeout: 5s, circuitBreaker: on}` + settings + "}}"}
-	}
-	const checks = ", health: {active: {path: /, interval: 2s}}"
-	return []faultProxy{
-		{"nginx", "nginx -c FILE", nginx},
-		ours("Grapevine", ""),
-		{"HAProxy with checks", "haproxy -db -f FILE", haproxy},
-		{"Traefik with checks", "traefik --global.checkNewVersion=false --entryPoints.web.address=LISTEN --providers.file.filename=FILE", traefik},
-		ours("Grapevine with checks", checks),
-		ours("also `leastRequest`", checks+", loadBalancing: leastRequest"),
-	}
+// faultRow has the results of a situation, in the order of faultProxies.
+type faultRow struct {
+	situation
+	results []faultResult
 }
 
-// measureFaults prints how many requests each proxy loses while a service with three instances is sick.
+// faultResult is what clients have seen since the fault began.
+type faultResult struct {
+	lost int
+	late figures // how long after its time each request was sent
+	took figures // a lost request counts as clientPatience, so that failing doesn't look fast
+}
+
+// measureFaults prints what each situation costs the clients of each proxy.
 func measureFaults(ctx context.Context, o options, out io.Writer) (err error) {
+	if o.smoke && o.update {
+		return errors.New("-update needs a whole run: leave out -smoke")
+	}
 	if o.agent, err = agentBinary(ctx, o); err != nil {
 		return err
 	}
-	proxies := faultProxies()
-	fmt.Fprint(out, "| fault | requests a second |")
-	for _, p := range proxies {
-		fmt.Fprintf(out, " %s |", p.name)
+	var report faultReport
+	if report.setup, err = describeSetup(ctx, o); err != nil {
+		return err
 	}
-	fmt.Fprintf(out, "\n|---|--:|%s\n", strings.Repeat("--:|", len(proxies)))
-	for _, sickness := range []string{hangs, answers, crashes, vanishes, badEndpoint} {
-		if err := measureSickness(ctx, o, sickness, out); err != nil {
+	for some := range slices.Chunk(situations, situationsAtOnce) {
+		rows, err := measureSituations(ctx, o, some)
+		if err != nil {
 			return err
 		}
+		report.rows = append(report.rows, rows...)
+		fmt.Fprintf(out, "%d of %d situations; 99 %% of the requests were sent within %s of their time\n", len(report.rows), len(situations), short(lateness(rows)))
 	}
-	return ctx.Err()
-}
-
-// measureSickness measures all proxies and rates at the same time, each with its own instances.
-func measureSickness(ctx context.Context, o options, sickness string, out io.Writer) error {
-	rates := []int{10, 500}
-	sites := map[int][]*sickSite{}
-	for _, rate := range rates {
-		for _, p := range faultProxies() {
-			s := &sickSite{sickness: sickness}
-			defer s.close()
-			if err := s.start(ctx, o, p); err != nil {
-				return fmt.Errorf("%s: %w", p.name, err)
-			}
-			sites[rate] = append(sites[rate], s)
-		}
+	fmt.Fprint(out, "\n", report.tables())
+	if late := lateness(report.rows); late > maxLateness && !o.smoke {
+		return fmt.Errorf("requests were sent %s late, so these results are invalid and no file was written: use an idle machine", short(late))
 	}
-	var all sync.WaitGroup
-	for rate, row := range sites {
-		for _, s := range row {
-			all.Go(func() { s.play(ctx, rate) })
-		}
-	}
-	all.Wait()
-	for _, rate := range rates {
-		fmt.Fprintf(out, "| %s | %d |", sickness, rate)
-		for _, s := range sites[rate] {
-			if err := s.host.failure(); err != nil {
-				return err
-			}
-			fmt.Fprintf(out, " %d |", s.lost.Load())
-		}
-		fmt.Fprintln(out)
+	if o.update {
+		return report.update("docs")
 	}
 	return nil
 }
 
-// sickSite is a proxy with three instances, of which the first falls sick.
-type sickSite struct {
-	sickness, address string
-	instances         []*http.Server
-	host              *host // of the first instance
-	proxy             *process
-	sick              atomic.Bool
-	lost              atomic.Int64
+// lateness returns the highest p99 of any cell's delays in sending.
+func lateness(rows []faultRow) (worst time.Duration) {
+	for _, row := range rows {
+		for _, result := range row.results {
+			worst = max(worst, result.late.at(0.99))
+		}
+	}
+	return worst
 }
 
-func (s *sickSite) start(ctx context.Context, o options, p faultProxy) error {
-	var plainTCP net.ListenConfig
-	plainTCP.SetMultipathTCP(false) // Go's default for listeners supports no socket filters
-	var names []string
-	for i, name := range []string{"ONE", "TWO", "THREE"} {
-		listener, err := plainTCP.Listen(ctx, "tcp", "127.0.0.1:0")
-		if err != nil {
-			return err
+// measureSituations measures all proxies in some situations at the same time, each with its own processes and instances.
+func measureSituations(ctx context.Context, o options, some []situation) ([]faultRow, error) {
+	var sites []*faultSite
+	for _, situation := range some {
+		for _, proxy := range faultProxies {
+			site := &faultSite{situation: situation, proxy: proxy}
+			defer site.close()
+			sites = append(sites, site)
 		}
-		if i == 0 {
-			s.host = &host{TCPListener: listener.(*net.TCPListener)}
-			listener = s.host
+	}
+	var all sync.WaitGroup
+	errs := make([]error, len(sites))
+	for i, site := range sites {
+		all.Go(func() { errs[i] = site.describe(site.start(ctx, o)) })
+	}
+	all.Wait()
+	if err := errors.Join(errs...); err != nil {
+		return nil, err
+	}
+	results := make([]faultResult, len(sites))
+	for i, site := range sites {
+		all.Go(func() {
+			results[i] = site.play(ctx, site.service.arrivals(o))
+			errs[i] = site.describe(site.checkProcesses())
+		})
+	}
+	all.Wait()
+	var rows []faultRow
+	for row := range slices.Chunk(results, len(faultProxies)) {
+		rows = append(rows, faultRow{some[len(rows)], row})
+	}
+	return rows, errors.Join(append(errs, ctx.Err())...)
+}
+
+// faultRequest carries its random values, so that all proxies get the same work.
+type faultRequest struct {
+	at      time.Duration // negative before the fault
+	gateway int
+	work    time.Duration
+	luck    float64 // from 0 to 1
+}
+
+// arrivals returns a Poisson process that depends only on the options.
+func (s serviceShape) arrivals(o options) (all []faultRequest) {
+	random := rand.New(rand.NewPCG(o.seed, 1))
+	at, end := -healthyFor, sickFor
+	if o.smoke {
+		at, end = at/10, end/10
+	}
+	for at < end {
+		work := float64(s.work) * math.Exp(s.sigma*random.NormFloat64()-s.sigma*s.sigma/2)
+		all = append(all, faultRequest{at, random.IntN(faultGateways), time.Duration(work), random.Float64()})
+		at += time.Duration(random.ExpFloat64() / faultRate * float64(time.Second))
+	}
+	return all
+}
+
+// play sends each request at its time, whether or not the earlier ones have ended.
+func (s *faultSite) play(ctx context.Context, arrivals []faultRequest) (result faultResult) {
+	var requests sync.WaitGroup
+	var mu sync.Mutex // guards result
+	fault := time.Now().Add(-arrivals[0].at)
+	for _, a := range arrivals {
+		due := fault.Add(a.at)
+		if !sleep.For(ctx, time.Until(due)) {
+			break
 		}
-		server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			switch {
-			case r.URL.Path == badPath:
-				w.WriteHeader(http.StatusBadGateway)
-			case i > 0 || !s.sick.Load():
-			case s.sickness == hangs:
-				<-r.Context().Done()
-			case s.sickness == answers:
-				w.WriteHeader(http.StatusServiceUnavailable)
+		requests.Go(func() {
+			late := time.Since(due)
+			served := s.post(ctx, a)
+			took := time.Since(due)
+			if a.at < 0 {
+				return
 			}
-		})}
-		go server.Serve(listener)
-		s.instances = append(s.instances, server)
-		names = append(names, name, listener.Addr().String())
+			mu.Lock()
+			defer mu.Unlock()
+			result.late = append(result.late, late)
+			if !served || took > clientPatience {
+				result.lost++
+				took = clientPatience
+			}
+			result.took = append(result.took, took)
+		})
 	}
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return err
-	}
-	s.address = free.Addr().String()
-	free.Close()
-	name := fmt.Sprint(free.Addr().(*net.TCPAddr).Port)
-	file := filepath.Join(o.dir, name+".yaml")
-	fill := strings.NewReplacer(append(names, "LISTEN", s.address, "FILE", file, "AGENT", o.agent)...)
-	if err := os.WriteFile(file, []byte(fill.Replace(p.config)), 0o600); err != nil {
-		return err
-	}
-	words := strings.Fields(fill.Replace(p.command))
-	if s.proxy, err = launch(o, name, words[0], words[1:]...); err != nil {
-		return err
-	}
-	return await(ctx, "the first answer", func() bool { return s.post("/") })
-}
-
-func (s *sickSite) close() {
-	if s.proxy != nil {
-		s.proxy.kill()
-	}
-	for _, server := range s.instances {
-		server.Close()
-	}
+	requests.Wait()
+	return result
 }
 
 // post reports whether a request was served. No proxy may repeat a POST that an instance has received.
-func (s *sickSite) post(path string) bool {
-	response, err := slowClient.Post("http://"+s.address+path, "", nil)
+func (s *faultSite) post(ctx context.Context, a faultRequest) bool {
+	ctx, cancel := context.WithTimeout(ctx, clientPatience)
+	defer cancel()
+	body := strings.NewReader(fmt.Sprintf("%d %d %f", a.at, a.work, a.luck))
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+s.gateways[a.gateway]+"/work", body)
+	if err != nil {
+		return false
+	}
+	response, err := slowClient.Do(request)
 	if err != nil {
 		return false
 	}
 	defer response.Body.Close()
 	_, err = io.Copy(io.Discard, response.Body)
 	return err == nil && response.StatusCode == http.StatusOK
-}
-
-// play sends each request at its time, whether or not the earlier ones have ended.
-func (s *sickSite) play(ctx context.Context, rate int) {
-	var requests sync.WaitGroup
-	defer requests.Wait()
-	began, pause := time.Now(), time.Second/time.Duration(rate)
-	defer time.AfterFunc(healthyFor-pause/2, func() {
-		switch s.sickness {
-		case crashes:
-			s.instances[0].Close()
-		case vanishes:
-			s.host.vanish()
-		}
-		s.sick.Store(true)
-	}).Stop()
-	for at := time.Duration(0); at < healthyFor+sickFor && sleep.For(ctx, at-time.Since(began)); at += pause {
-		if s.sickness == badEndpoint && at >= healthyFor && (at/pause)%badShare == 0 {
-			requests.Go(func() { s.post(badPath) })
-			continue
-		}
-		requests.Go(func() {
-			if !s.post("/") {
-				s.lost.Add(1)
-			}
-		})
-	}
 }

@@ -52,6 +52,7 @@ type options struct {
 	payload           int
 	seed              uint64
 	disk, faults      bool
+	smoke, update     bool
 	upgrade           bool
 	agent             string
 	dir               string
@@ -135,7 +136,9 @@ func parse(args []string) (o options, err error) {
 	flags.IntVar(&o.services, "services", 0, "measure only discovery, with this many services of ten endpoints, up to 8,000")
 	flags.IntVar(&o.routes, "routes", 0, "measure only Gateway API, with this many HTTPRoutes")
 	flags.DurationVar(&o.queue, "queue", 0, "measure only a queue with scope cluster, with load for this time; haproxy must be in PATH")
-	flags.BoolVar(&o.faults, "faults", false, "measure only the requests that a sick instance costs; nginx, haproxy and traefik must be in PATH")
+	flags.BoolVar(&o.faults, "faults", false, "measure only the requests that a sick instance costs; the programs of .ci/peers must be in PATH")
+	flags.BoolVar(&o.smoke, "smoke", false, "with -faults: send requests for a tenth of the time, to see that everything runs")
+	flags.BoolVar(&o.update, "update", false, "with -faults: write the results into docs/performance.md and docs/images/faults.svg")
 	flags.BoolVar(&o.upgrade, "upgrade", false, "measure only what clients notice of an upgrade; nginx must be in PATH")
 	flags.StringVar(&o.crds, "crds", "", "with -routes: directory with the CRDs of Gateway API")
 	flags.StringVar(&o.peers, "peers", "grapevine,traefik", "with -routes: the implementations to measure")

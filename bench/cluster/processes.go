@@ -22,6 +22,7 @@ import (
 
 type process struct {
 	name   string
+	log    string // path of its output
 	cmd    *exec.Cmd
 	exited chan struct{}
 	client *http.Client // of its API
@@ -35,7 +36,8 @@ func launch(o options, name, binary string, args ...string) (*process, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	log, err := os.Create(filepath.Join(dir, "log.txt"))
+	p.log = filepath.Join(dir, "log.txt")
+	log, err := os.Create(p.log)
 	if err != nil {
 		return nil, err
 	}
