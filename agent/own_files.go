@@ -16,14 +16,14 @@ const environmentFile = "/etc/default/grapevine"
 // credentialVariables name files with keys and tokens. systemd sets CREDENTIALS_DIRECTORY.
 var credentialVariables = []string{"AGENT_API_TOKEN_FILE", "CONSUL_HTTP_TOKEN_FILE", "CONSUL_CLIENT_KEY", "CREDENTIALS_DIRECTORY"}
 
-// ownPaths returns the paths with the node's data, configuration, private keys and tokens. Unused ones have no name.
+// ownPaths returns the paths with the node's data, access log, configuration, private keys and tokens. Unused ones have no name.
 func (c Config) ownPaths(file *spec.File) (paths []ownfiles.Path) {
 	add := func(kind ownfiles.Kind, names ...string) {
 		for _, name := range names {
 			paths = append(paths, ownfiles.Path{Name: name, Kind: kind})
 		}
 	}
-	add(ownfiles.All, c.dataDir(), environmentFile)
+	add(ownfiles.All, c.dataDir(), c.AccessLogFile, environmentFile)
 	add(ownfiles.Configuration, c.configPaths()...)
 	add(ownfiles.All, c.credentialFiles()...)
 	for _, l := range append(slices.Clip(c.Certificates), c.AdminCertificate) {

@@ -53,6 +53,7 @@ func TestOwnFilesAreNeverServed(t *testing.T) {
 	}
 	c := config(t)
 	c.DataDir, c.ConfigDir = dir+"/data", dir
+	c.AccessLogFile = dir + "/access.log"
 	c.StaticRoots = []string{dir}
 	c.Certificates = []certs.Location{{Cert: dir + "/flag.crt", Key: dir + "/flag.key"}}
 	n := start(t, c)
@@ -72,7 +73,7 @@ func TestOwnFilesAreNeverServed(t *testing.T) {
 	}
 	for _, route := range []string{"/all/", "/first/", "/named/", "/store/"} {
 		expect(200, route, "a.txt www/a.txt flag.crt tls/a.crt later.pem")
-		expect(404, route, "data/identity data/kv.db link/identity gateway.yaml flag.key tls/a.key token a.txt.gz kubeconfig kubetoken")
+		expect(404, route, "data/identity data/kv.db link/identity gateway.yaml flag.key tls/a.key token a.txt.gz kubeconfig kubetoken access.log")
 	}
 	expect(404, "/", "inside/identity single index/ fallback/none page")
 	if r := n.get("http", "/proc"); strings.Contains(r.body, "Pid:") {
