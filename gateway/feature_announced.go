@@ -179,6 +179,8 @@ func (g *Gateway) Effective(routeID string) (route json.RawMessage, notices []st
 		for _, f := range effects.HiddenByProbe(reviewer{t}, r.planned) {
 			notices = append(notices, plan.Short(f))
 		}
+	}
+	if r := t.routes.Get(plan.RoutePrefix + routeID); r != nil && r.planned.InheritsAccess() {
 		notices = append(notices, effects.TakenNotFound(t.ChangeSince(t), r.planned)...)
 	}
 	notices = append(notices, t.socketNotices(routeID)...)

@@ -33,7 +33,8 @@ func (a *API) mergeBase(c *operation.Call, key kv.Key, view kv.View, merge func(
 	}
 	// A copied access rule would override those that the instances announce later.
 	copied := &spec.Route{Hosts: r.Spec.Hosts, Path: r.Spec.Path, PathRemovePrefix: r.Spec.PathRemovePrefix, Cluster: r.Spec.Cluster}
-	copied.InheritAccess = a.allKnowInheritAccess(key)
+	allKnow := a.allKnowInheritAccess(key)
+	copied.InheritAccess = allKnow
 	entry = kv.Entry{Key: key, Value: spec.Encode(copied)}
 	merged, err := merge(entry)
 	if err != nil {
@@ -51,7 +52,19 @@ func (a *API) mergeBase(c *operation.Call, key kv.Key, view kv.View, merge func(
 	if err := a.checkCopyElsewhere(c, view, key, value); err != nil {
 		return entry, nil, err
 	}
-	return entry, []spec.Fault{{Key: string(key), Problem: copiedNotice}}, nil
+	return entry, []spec.Fault{{Key: string(key), Problem: copiedNotice + inheritNotice(key, copied.InheritAccess, allKnow)}}, nil
+}
+
+// inheritNotice continues copiedNotice. It returns "" if the patch itself has turned inheritAccess off.
+func inheritNotice(key kv.Key, inherits, allKnow bool) string {
+	switch {
+	case inherits:
+		return ". inheritAccess is added, so that the restrictions of other routes keep applying; remove it before a downgrade"
+	case !allKnow:
+		return ". inheritAccess is left out because a gateway is older, so the restrictions of other routes don't apply; " +
+			"after the upgrade, run agent config set --merge " + string(key) + " inheritAccess=true"
+	}
+	return ""
 }
 
 // inheritAccessLevel is the first feature level whose gateways can read a route with inheritAccess.

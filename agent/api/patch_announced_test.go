@@ -107,7 +107,13 @@ func TestMergeInheritsAccessUnlessAGatewayIsOlder(t *testing.T) {
 		},
 	} {
 		n := announceShop(t, startNode(t, older))
-		w := want[api.Written](t, n.socket.do("PATCH", announcedShop, shopTimeout), 200)
+		r := n.socket.do("PATCH", announcedShop, shopTimeout)
+		if name == "none" {
+			wantText(t, r, "remove it before a downgrade")
+		} else {
+			wantText(t, r, "agent config set --merge gateway/routes/shop inheritAccess=true")
+		}
+		w := want[api.Written](t, r, 200)
 		if strings.Contains(string(w.Value), `"inheritAccess":true`) != (name == "none") {
 			t.Errorf("older gateway %s: got %s", name, w.Value)
 		}

@@ -68,9 +68,14 @@ func (t *Trie) collectBehind(r *Request, taken *Rule, all *[]*candidate) {
 	slices.SortFunc(*all, (*candidate).compare)
 }
 
-// Hidden returns the configured rule that r would match without announcements, or nil. taken must be announced. The
+// Hidden returns the configured rule that r would match without announcements, or nil. taken must inherit. The
 // arguments are those of Guard.
 func (t *Trie) Hidden(r *Request, taken *Rule, replaced *Trie) *Rule {
+	return t.HiddenFunc(r, taken, replaced, func(*Rule) bool { return true })
+}
+
+// HiddenFunc is like Hidden, but passes over the rules for which counts returns false.
+func (t *Trie) HiddenFunc(r *Request, taken *Rule, replaced *Trie, counts func(*Rule) bool) *Rule {
 	all := candidateLists.Get().(*[]*candidate)
 	defer func() {
 		clear(*all)
@@ -80,7 +85,7 @@ func (t *Trie) Hidden(r *Request, taken *Rule, replaced *Trie) *Rule {
 	replaced.collect(r, all)
 	t.collectBehind(r, taken, all)
 	for _, c := range *all {
-		if v := c.conditions.evaluate(r); v.failed == holds || v.err != nil {
+		if v := c.conditions.evaluate(r); (v.failed == holds || v.err != nil) && counts(c.rule) {
 			return c.rule
 		}
 	}

@@ -15,6 +15,8 @@ import (
 // RestrictionBypassed is the code of a route that undercuts a stricter one.
 const RestrictionBypassed = "restriction_bypassed"
 
+const bypassRemedy = "restrict it too, or close those paths with another route; if it is meant to be more open, set allowAnonymous"
+
 // bypassSearch finds the routes that undercut a stricter one, their guard: they take its requests, or send the same paths to
 // its backend. One of the two must have changed.
 type bypassSearch struct {
@@ -94,9 +96,22 @@ func (s *bypassSearch) report(q *routing.Request, r, guard *plan.Route) bool {
 		problem := fmt.Sprintf("bypasses the restrictions of route %q: it serves the same requests, or the same paths of the backend, to more clients", guard.ID)
 		e := keyEffect(r.Key, problem, guard.Key).as(code)
 		e.guard = guard.Key
+		e.remedy = s.remedyForService(r, guard)
 		s.record(e)
 	}
 	return less && code == ""
+}
+
+// remedyForService says how guard can hold for r, if that is the route of a service. It returns "" otherwise.
+func (s *bypassSearch) remedyForService(r, guard *plan.Route) string {
+	isStoredCopy := r.Layer == plan.LayerOperator && announcedRoute(s.After.Verdicts.Get(r.Key)) != nil
+	switch {
+	case r.InheritsAccess() && closes(guard) && !guard.Restricted && ruleOf(r).Opens(ruleOf(guard)):
+		return "to keep the paths closed, give that route the status 403, which also holds for services"
+	case isStoredCopy && !r.InheritsAccess() && guardsService(guard, ruleOf(r)):
+		return "set inheritAccess=true, " + bypassRemedy
+	}
+	return ""
 }
 
 // isSuspect reports whether a bypass of guard by r would be reported. depth is for isNarrower.

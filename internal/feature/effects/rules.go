@@ -92,8 +92,10 @@ func ofPlans(compare func(before, after *plan.Plan) spec.Faults) func(*Change) [
 
 var rules = []rule{
 	// Access
-	warning(RestrictionBypassed, bypasses, "restrict it too, or close those paths with another route; if it is meant to be more open, set allowAnonymous").ofState(),
+	warning(RestrictionBypassed, bypasses, bypassRemedy).ofState(),
 	warning(requestsOpened, openedRequests, "unless that is intended, give this route the earlier restrictions"),
+	warning(requestsOpened, leftReservations, "unless that is intended, keep inheritAccess"),
+	warning("guard_conflict", conflictingGuards, "").ofState(),
 	warning(requirementRefuses, refusedRoutes, "give the route what the requirement demands, or delete the route").ofState(),
 	warning("tenant_chosen", chosenTenants, "set override: allowlist, which refuses such tokens, or remove claim from resolvers if all users may use all tenants").ofState(),
 	info(demandsReduced, changedDemands),

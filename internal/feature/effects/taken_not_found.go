@@ -11,8 +11,8 @@ import (
 // maxTakenNotFound limits the routes that one announcer is told about.
 const maxTakenNotFound = 5
 
-// TakenNotFound returns a notice for each narrower route with a fixed 404 whose requests an announced route serves after c. The
-// texts are for the service, and so have none of an operator's values.
+// TakenNotFound returns a notice for each narrower route with a fixed 404 whose requests a route that inherits access serves after c.
+// The texts are for the service, and so have none of an operator's values.
 func TakenNotFound(c Change, service *plan.Route) (notices []string) {
 	if c.After.Counts.Refusing == 0 || service.Blocked {
 		return nil
@@ -33,10 +33,11 @@ func TakenNotFound(c Change, service *plan.Route) (notices []string) {
 // servesInPlaceOf reports whether a service serves a request that a configured route would get without announcements.
 func (s *sampler) servesInPlaceOf(service, configured *plan.Route) bool {
 	t := &s.RoutesAfter
+	isComplete := func(rule *routing.Rule) bool { return !rule.InheritAccess }
 	for q := range s.requests(service, configured, samplePaths(ruleOf(service), ruleOf(configured))...) {
 		d := t.Decide(q, t.Match(q))
 		isServed := d.Closed == selection.Open && sameKey(d.Route, service) && hasContent(t.Effective(d.Decision))
-		if isServed && sameKey(routeOf(t.Served.Hidden(q, d.Rule, t.Replaced)), configured) {
+		if isServed && sameKey(routeOf(t.Served.HiddenFunc(q, d.Rule, t.Replaced, isComplete)), configured) {
 			return true
 		}
 	}

@@ -3,6 +3,8 @@
 package selection
 
 import (
+	"cmp"
+
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 )
@@ -108,8 +110,8 @@ func (t *Table) inherit(q *routing.Request, r *Result) {
 	if r.Err != nil {
 		return
 	}
-	if !r.Rule.Announced { // inheritAccess adds only what comes from a guard
-		r.Quota = t.guardWithQuota(r.Decision)
+	if !r.Rule.Announced { // inheritAccess adds quotas, but no standbys, and no unlimitedClients without a quota
+		r.Quota = cmp.Or(t.guardWithQuota(r.Decision), t.hiddenWithQuota(q, r.Rule))
 		return
 	}
 

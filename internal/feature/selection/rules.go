@@ -97,7 +97,7 @@ func (t *Table) quotaRoute(q *routing.Request, service *routing.Rule, guard *pla
 	if !t.Metered {
 		return nil
 	}
-	candidates := [...]*plan.Route{guard, RouteOf(t.Served.Hidden(q, service, t.Replaced)), replacedBy(service)}
+	candidates := [...]*plan.Route{guard, RouteOf(t.Served.Hidden(q, service, t.Replaced)), t.hiddenWithQuota(q, service), replacedBy(service)}
 	for _, r := range candidates {
 		if r != nil && t.Plan.HasQuota(r) {
 			return r
@@ -107,6 +107,19 @@ func (t *Table) quotaRoute(q *routing.Request, service *routing.Rule, guard *pla
 		if r != nil && !r.Blocked && len(r.Spec.UnlimitedClients) > 0 {
 			return r
 		}
+	}
+	return nil
+}
+
+// hiddenWithQuota returns the route behind a service if it has a quota, or nil. It looks past the routes with inheritAccess
+// that have none.
+func (t *Table) hiddenWithQuota(q *routing.Request, service *routing.Rule) *plan.Route {
+	if !t.Metered || t.Plan.Counts.Inheriting == 0 {
+		return nil
+	}
+	counts := func(rule *routing.Rule) bool { return !rule.InheritAccess || t.Plan.HasQuota(RouteOf(rule)) }
+	if r := RouteOf(t.Served.HiddenFunc(q, service, t.Replaced, counts)); r != nil && t.Plan.HasQuota(r) {
+		return r
 	}
 	return nil
 }

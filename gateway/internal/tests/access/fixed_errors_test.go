@@ -40,6 +40,7 @@ func TestFixedErrorsAndServices(t *testing.T) {
 		"catch-all":            {"", "admin hosts: [a.test], ALL, TO, listeners: [internal]\nno hosts: [a.test], order: 1, ALL" + notFound, "200 200 200"},
 		"catch-all regex":      {"", privateAdmin + "no pathRegex: '/.*'" + notFound, "200 200 200"},
 		"404 alone":            {"", notFoundAdmin, "200 200 200" + warned},
+		"merged service":       {"", notFoundAdmin + "web hosts: [a.test], ALL, cluster: web, inheritAccess: true", "200 200 200" + warned},
 		"404 that comes first": {"", "no ADMIN, order: -1" + notFound, "404 404 404"},
 		"403 alone":            {"", "no ADMIN, respond: {status: 403}", "403 200 403"},
 	} {

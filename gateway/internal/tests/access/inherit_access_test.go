@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
 	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/internal/base/finding"
 	"grapevine/kv"
 )
 
@@ -95,6 +97,55 @@ func TestAnnouncedRouteGetsTheGuardOfItsGuard(t *testing.T) {
 		if got := f.Get("/admin/x").StatusCode; got != want {
 			t.Errorf("%s: got %d, want %d", keys, got, want)
 		}
+	}
+}
+
+func TestInheritAccessKeepsTheQuotaOfAnOpenRoute(t *testing.T) {
+	keys := inheritingWords.Replace("policies/p by: all, quota: {limit: 1}\nSHOP\nGUARD, limits: {rate: p}")
+	for _, inFront := range []string{"", `narrow/1 /admin/x hosts ["gateway.test"]`} {
+		f := startWithServices(t, "", keys, "shop/1 /shop\n"+inFront)
+		f.Get("/admin/x").Seen(t)
+		f.WantStatus("/admin/x", 429)
+		f.WantStatus("/other", 200)
+	}
+}
+
+func TestFindingsAboutInheritAccess(t *testing.T) {
+	const (
+		complete = "shop hosts: [gateway.test], ALL, cluster: shop"
+		basic    = "GUARD, credentials: {basic: true}"
+		conflict = "get 503"
+	)
+	for name, c := range map[string]struct {
+		before, write, text string
+		warns, inLint       bool
+	}{
+		"guard last":          {"SHOP, KEY", basic, conflict, true, true},
+		"guard first":         {basic, "SHOP, KEY", conflict, true, true},
+		"known conflict":      {"SHOP, KEY\n" + basic, "SHOP, KEY, timeout: 2m", conflict, false, true},
+		"equal credentials":   {"SHOP, KEY", "GUARD, KEY", conflict, false, false},
+		"guard has priority":  {"SHOP, KEY", basic + ", order: -1", conflict, false, false},
+		"complete route":      {complete, "GUARD, KEY", "inheritAccess=true", true, true},
+		"no service":          {"site hosts: [gateway.test], ALL, TO", "GUARD, KEY", "inheritAccess", false, false},
+		"404 after a service": {"", "no path: /web/admin" + notFound, "status 403", true, true},
+		"404 after a merge":   {"SHOP", notFoundAdmin, "status 403", true, true},
+		"404 and complete":    {complete, notFoundAdmin, "status 403", false, false},
+		"reservation left":    {privateAdmin + "SHOP", complete, "has reserved", true, false},
+		"path still closed":   {privateAdmin + "no ADMIN, order: -1" + notFound + "SHOP", complete, "has reserved", false, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := startWithServices(t, "", inheritingWords.Replace(c.before), "shop/1 /shop\n"+`web/1 /web/{**r} hosts ["a.test"]`)
+			found := reviewedWrite(f, inheritingWrites(t, c.write)...)
+			isWanted := func(f finding.Finding) bool {
+				return f.Severity == finding.Warning && strings.Contains(f.Text+f.Remedy, c.text)
+			}
+			if slices.ContainsFunc(found, isWanted) != c.warns {
+				t.Errorf("the write has %+v; want a warning with %q: %t", found, c.text, c.warns)
+			}
+			if got := fmt.Sprint(f.Gateway.Table().Lint()); strings.Contains(got, c.text) != c.inLint {
+				t.Errorf("lint has %s; want %q in it: %t", got, c.text, c.inLint)
+			}
+		})
 	}
 }
 
