@@ -22,6 +22,10 @@ func (a *API) follow(c *operation.Call, s *stream) (remove func()) {
 		visible := s.visible
 		s.visible = func(e kv.Entry) kv.Entry { return followers.MaintenanceFor(level, visible(e)) }
 	}
+	if level < followers.DefaultsLevel {
+		visible := s.visible
+		s.visible = func(e kv.Entry) kv.Entry { return followers.OlderCluster(visible(e)) }
+	}
 	return a.Followers.Add(followers.Follower{Client: c.Author(), Level: level, Node: a.BareNode().Name})
 }
 

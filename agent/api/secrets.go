@@ -19,8 +19,8 @@ func (a *API) seal(d spec.Decoded, err error) (spec.Decoded, error) {
 	if err == nil {
 		err = a.checkBackends(&d)
 	}
-	if len(d.BreakersOff) > 0 && a.table().Defaults().HasBreaker() {
-		d.Notices = append(d.Notices, d.BreakersOff...)
+	if _, isCluster := d.Value.(*spec.Cluster); isCluster && err == nil {
+		err = a.checkDefaults(&d)
 	}
 	value, confidential := d.Value.(spec.Confidential)
 	if err != nil || !confidential {

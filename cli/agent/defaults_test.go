@@ -3,6 +3,9 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"grapevine/cli/released"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestCommandsExplainDefaults(t *testing.T) {
@@ -28,4 +31,21 @@ func TestCommandsExplainDefaults(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", step.command, got, step.want)
 		}
 	}
+}
+
+func TestDefaultsBesideAnOldReadOnlyEdge(t *testing.T) {
+	t.Parallel()
+	old := released.All()[7].Agent(t)
+	leader := startNode(t, "leader", t.TempDir(), "--gossip", "127.0.0.1:0")
+	_, token, _ := leader.cli("token", "join", "--role", "edge", "--read-only")
+	edge := startNodeOf(t, old, "edge", t.TempDir(), "--gossip", "127.0.0.1:0", "--join", strings.TrimSpace(token))
+	for _, value := range []string{"useDefaults=false", "loadBalancing=auto"} {
+		testutil.Eventually(t, value+" is refused", func() bool {
+			exit, _, stderr := leader.cli("config", "set", "gateway/clusters/shop", value, "--dry-run")
+			return exit != 0 && strings.Contains(stderr, "needs feature level 8")
+		})
+	}
+	leader.must("PUT", "/v1/kv/gateway/config/defaults", `{"profile":"resilient"}`)
+	leader.must("PUT", "/v1/kv/gateway/routes/later", `{"path":"/later","respond":{"body":"served"}}`)
+	testutil.Eventually(t, "the edge serves a later route", func() bool { return connectOnce(edge.proxy, "/later")() == nil })
 }

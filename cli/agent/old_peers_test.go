@@ -65,6 +65,7 @@ func testOldFollowerAndCommands(t *testing.T, release released.Release) {
 		return exit == 0
 	})
 	leader.must("PUT", "/v1/kv/gateway/config/defaults", `{"profile":"resilient"}`)
+	leader.must("PUT", "/v1/kv/gateway/clusters/shop", `{"loadBalancing":"auto","useDefaults":false}`)
 	// The follower applies changes in order, so it has the weight when it serves this route.
 	if out, err := edge.command(old, "config", "set", "gateway/routes/later", "path=/later,respond.body=served").CombinedOutput(); err != nil {
 		t.Fatalf("config set: %v: %s", err, out)

@@ -55,6 +55,27 @@ func MaintenanceFor(level int, e kv.Entry) kv.Entry {
 	return e
 }
 
+// DefaultsLevel is the first feature level whose gateways can read a cluster with useDefaults or the balancer auto.
+const DefaultsLevel = 8
+
+// OlderCluster returns a cluster without the parts that need DefaultsLevel, because an older follower would answer its
+// requests with 503. Other entries are returned as they are.
+func OlderCluster(e kv.Entry) kv.Entry {
+	var fields map[string]json.RawMessage
+	if !kv.Under("gateway/clusters", e.Key) || json.Unmarshal(e.Value, &fields) != nil {
+		return e
+	}
+	all := len(fields)
+	delete(fields, "useDefaults")
+	if string(fields["loadBalancing"]) == `"auto"` {
+		delete(fields, "loadBalancing")
+	}
+	if len(fields) < all {
+		e.Value = spec.Encode(fields)
+	}
+	return e
+}
+
 // maxName limits the names in a notice, in bytes. Other nodes have supplied them.
 const maxName = 100
 

@@ -15,3 +15,15 @@ func TestMaintenanceFor(t *testing.T) {
 		}
 	}
 }
+
+func TestOlderCluster(t *testing.T) {
+	for value, want := range map[string]string{
+		`{"loadBalancing":"auto","http2":"auto"}`:      `{"http2":"auto"}`,
+		`{"loadBalancing":"hash","useDefaults":false}`: `{"loadBalancing":"hash"}`,
+	} {
+		got := OlderCluster(kv.Entry{Key: "gateway/clusters/shop", Value: []byte(value)})
+		if string(got.Value) != want {
+			t.Errorf("%s: got %s, want %s", value, got.Value, want)
+		}
+	}
+}
