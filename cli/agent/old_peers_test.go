@@ -86,7 +86,7 @@ func testOldFollowerAndCommands(t *testing.T, release released.Release) {
 		level = fmt.Sprint(release.Level)
 	}
 	testutil.Eventually(t, "a write through another node names the follower", func() bool {
-		answer := leader.must("PUT", "/v1/kv/gateway/maintenance?dryRun=1", `{"enabled":true,"endStreams":true}`)
+		answer := leader.must("PUT", "/v1/kv/gateway/clusters/other?dryRun=1", `{"loadBalancing":"auto"}`)
 		return strings.Contains(answer, "on node edge (level "+level+")")
 	})
 
