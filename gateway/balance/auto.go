@@ -35,55 +35,71 @@ func (b *Balancer) Baseline(i int) *autobalance.Baseline {
 	return b.baseline
 }
 
-// candidate is a target as policy auto sees it at one moment.
-type candidate struct {
-	index         int
-	weight        float64
-	load, penalty float64
-	cost          float64 // 1 if the target is idle and has no penalty, whatever its weight
-}
+// choice is the state of one pick of policy auto.
+type choice struct {
+	*Balancer
+	now time.Duration
 
-func (b *Balancer) candidate(i int, now time.Duration) candidate {
-	record := b.targets[i].Load.Record()
-	c := candidate{index: i, weight: float64(b.targets[i].Weight)}
-	c.load = float64(b.baseline.Load(record))
-	c.penalty = b.baseline.Penalty(record, now)
-	c.cost = c.penalty * (1 + c.load*b.mean/c.weight)
-	return c
-}
+	// These describe the target whose turn it is.
+	weight, load int64
+	hasPenalty   bool
 
-// mayYieldTo reports whether another target may take the turn of c. Small differences in load don't move requests between
-// different weights, because they would not even out, and the shares would no longer follow the weights.
-func (c candidate) mayYieldTo(other candidate) bool {
-	if c.penalty > 1 || c.weight == other.weight {
-		return true
-	}
-	return c.load > 1+(other.load+1)*c.weight/other.weight
+	best int
+	cost float64 // of best: 1 if it is idle and has no penalty, whatever its weight
 }
 
 // cheapest returns the target whose turn it is, unless another one has a lower cost.
 func (b *Balancer) cheapest(turn uint64, _ *exchange.Request) int {
-	now := b.baseline.Refresh()
 	// Each round begins at another target. Otherwise a client that repeats a few requests would send each always to the same one.
-	shift := mix(turn/b.shares.total) % b.shares.total
-	first := b.candidate(b.shares.targetForTurn(turn+shift), now)
-	if first.cost == 1 || b.baseline.NeedsProbe(b.targets[first.index].Load.Record(), now) {
-		return first.index
+	first := b.shares.targetForTurn(turn + b.shares.slotOf(mix(turn/b.shares.total)))
+	record := b.targets[first].Load.Record()
+	c := choice{Balancer: b, now: b.baseline.Refresh(), best: first}
+	c.weight = int64(b.targets[first].Weight)
+	c.load = b.baseline.Load(record)
+	penalty := b.baseline.Penalty(record, c.now)
+	c.hasPenalty = penalty > 1
+	c.cost = penalty * b.costOfLoad(c.load, c.weight)
+	if c.cost == 1 || b.baseline.NeedsProbe(record, c.now) {
+		return first
 	}
-	next := b.shares.except(first.index, mix(^turn))
-	if next < 0 {
-		return first.index
+
+	// Candidates are drawn by weight. One is certain to be another target, even if the first has nearly all the weight.
+	other := b.shares.except(first, mix(^turn))
+	if other < 0 {
+		return first
 	}
-	best := first
-	start := mix(turn) % b.shares.total
-	for n := range min(maxCandidates, b.shares.total+1) {
-		if other := b.candidate(next, now); other.cost < best.cost && first.mayYieldTo(other) {
-			best = other
-		}
-		if best.cost == 1 {
+	c.consider(other)
+	slot := b.shares.slotOf(mix(turn))
+	for range min(maxCandidates-1, b.shares.total) {
+		if c.cost == 1 {
 			break
 		}
-		next = b.shares.targetForTurn(start + n)
+		c.consider(b.shares.at(slot))
+		slot = b.shares.after(slot)
 	}
-	return best.index
+	return c.best
+}
+
+func (b *Balancer) costOfLoad(load, weight int64) float64 {
+	return 1 + float64(load)*b.mean/float64(weight)
+}
+
+// consider makes a target the best one if it costs less.
+func (c *choice) consider(i int) {
+	record := c.targets[i].Load.Record()
+	load, weight := c.baseline.Load(record), int64(c.targets[i].Weight)
+	cost := c.costOfLoad(load, weight)
+	if cost >= c.cost || !c.mayYieldTo(load, weight) {
+		return
+	}
+	cost *= c.baseline.Penalty(record, c.now)
+	if cost < c.cost {
+		c.best, c.cost = i, cost
+	}
+}
+
+// mayYieldTo reports whether another target may take the turn. Small differences in load don't move requests between
+// different weights, because they would not even out, and the shares would no longer follow the weights.
+func (c *choice) mayYieldTo(load, weight int64) bool {
+	return c.hasPenalty || weight == c.weight || (c.load-1)*weight > (load+1)*c.weight
 }

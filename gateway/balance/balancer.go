@@ -66,6 +66,7 @@ func New(policy string, hashOn spec.HashOn, targets []Target) *Balancer {
 		b.rank = newRank(hashOn, targets)
 	case "auto":
 		b.baseline = b.newBaseline()
+		b.shares.index()
 	}
 	return b
 }

@@ -12,7 +12,8 @@ import (
 type shares struct {
 	ends   []uint64
 	total  uint64
-	stride uint64 // distance between the slots of two consecutive turns
+	stride uint64   // distance between the slots of two consecutive turns
+	owners []uint32 // the target of each slot; nil without index
 }
 
 func newShares(targets []Target) shares {
@@ -32,6 +33,22 @@ func newShares(targets []Target) shares {
 		s.stride = goldenStride(s.total)
 	}
 	return s
+}
+
+// maxIndexed limits the slots for each target up to which index spends memory.
+const maxIndexed = 16
+
+// index replaces the binary search of at with a table, for a policy that looks up many slots in each pick.
+func (s *shares) index() {
+	if s.total > maxIndexed*uint64(len(s.ends)) {
+		return
+	}
+	s.owners = make([]uint32, 0, s.total)
+	for i, end := range s.ends {
+		for uint64(len(s.owners)) < end {
+			s.owners = append(s.owners, uint32(i))
+		}
+	}
 }
 
 // goldenStride returns the number closest to total/φ that is coprime to total. Being coprime, total turns visit
@@ -85,8 +102,26 @@ func (s *shares) except(i int, drawn uint64) int {
 	return s.at(slot)
 }
 
+// slotOf maps a random number to a slot.
+func (s *shares) slotOf(drawn uint64) uint64 {
+	slot, _ := bits.Mul64(drawn, s.total)
+	return slot
+}
+
+// after returns the slot of the next turn.
+func (s *shares) after(slot uint64) uint64 {
+	slot += s.stride
+	if slot >= s.total {
+		slot -= s.total
+	}
+	return slot
+}
+
 // at returns the target that has the slot.
 func (s *shares) at(slot uint64) int {
+	if s.owners != nil {
+		return int(s.owners[slot])
+	}
 	i, _ := slices.BinarySearch(s.ends, slot+1)
 	return i
 }

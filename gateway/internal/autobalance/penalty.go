@@ -53,7 +53,10 @@ func (b *Baseline) silence(r *Record, now time.Duration) float64 {
 	if r.unanswered.Load() <= b.overtaken.Load() { // the others have as many long requests
 		return 1
 	}
-	return max(float64(r.silence(now))/float64(b.longSilence()), 1)
+	if silence, long := r.silence(now), b.longSilence(); silence > long {
+		return float64(silence) / float64(long)
+	}
+	return 1
 }
 
 // longSilence returns from when a silence is unusual. One request can cause a silence, so the limit is higher than for slowness.
