@@ -26,7 +26,7 @@ const (
 	sickFor        = 40 * time.Second
 	clientPatience = 10 * time.Second
 	// situationsAtOnce keeps the run short, and the load light enough for two cores.
-	situationsAtOnce = 4
+	situationsAtOnce = 2
 	// maxLateness limits the p99 of the delay with which requests are sent. Above it, the results measure the machine.
 	maxLateness = 50 * time.Millisecond
 )
