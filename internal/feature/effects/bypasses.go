@@ -105,8 +105,9 @@ func (s *bypassSearch) report(q *routing.Request, r, guard *plan.Route) bool {
 // remedyForService says how guard can hold for r, if that is the route of a service. It returns "" otherwise.
 func (s *bypassSearch) remedyForService(r, guard *plan.Route) string {
 	isStoredCopy := r.Layer == plan.LayerOperator && announcedRoute(s.After.Verdicts.Get(r.Key)) != nil
+	onlyHides := closes(guard) && !guard.Restricted
 	switch {
-	case r.InheritsAccess() && closes(guard) && !guard.Restricted && ruleOf(r).Opens(ruleOf(guard)):
+	case r.InheritsAccess() && onlyHides && ruleOf(r).Opens(ruleOf(guard)):
 		return "to keep the paths closed, give that route the status 403, which also holds for services"
 	case isStoredCopy && !r.InheritsAccess() && guardsService(guard, ruleOf(r)):
 		return "set inheritAccess=true, " + bypassRemedy

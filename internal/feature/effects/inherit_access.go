@@ -57,7 +57,10 @@ func leftReservations(c *Change) []effect {
 	isPrivate := func(rule *routing.Rule) bool { return len(routeOf(rule).Spec.Listeners) > 0 }
 	for _, change := range c.edits() {
 		old, now := change.Old.GetRoute(), change.Now.GetRoute()
-		if old == nil || now == nil || !old.Spec.InheritAccess || now.InheritsAccess() || !hasContent(now) {
+		if old == nil || now == nil {
+			continue
+		}
+		if !old.Spec.InheritAccess || now.InheritsAccess() || !hasContent(now) {
 			continue
 		}
 		own := ruleOf(now)
