@@ -89,7 +89,8 @@ func (c *choice) consider(i int) {
 	record := c.targets[i].Load.Record()
 	load, weight := c.baseline.Load(record), int64(c.targets[i].Weight)
 	cost := c.costOfLoad(load, weight)
-	if cost >= c.cost || !c.mayYieldTo(load, weight) {
+	onlyLooksIdle := !c.hasPenalty && record.OnlyRejects()
+	if cost >= c.cost || onlyLooksIdle || !c.mayYieldTo(load, weight) {
 		return
 	}
 	cost *= c.baseline.Penalty(record, c.now)

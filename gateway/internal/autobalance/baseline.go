@@ -1,6 +1,7 @@
 package autobalance
 
 import (
+	"math"
 	"math/bits"
 	"slices"
 	"sync/atomic"
@@ -25,6 +26,7 @@ type Baseline struct {
 
 	slow               atomicDuration // from when a response is slow; 0 while none has been served
 	overtaken          atomic.Int64   // median
+	longRun            atomic.Int64   // so many long requests in a row are no surprise
 	failures, outcomes atomic.Int64   // sums
 }
 
@@ -64,8 +66,23 @@ func (b *Baseline) compute(now time.Duration) {
 		b.slow.Store(time.Duration(slowFactor*float64(lowerMedian(times))) + slowMargin)
 	}
 	b.overtaken.Store(lowerMedian(overtaken))
+	b.longRun.Store(max(b.overtaken.Load(), b.likelyLongRun()))
 	b.failures.Store(failures)
 	b.outcomes.Store(outcomes)
+}
+
+// likelyLongRun returns the highest number of long requests in a row that has a probability of at least 1 %.
+func (b *Baseline) likelyLongRun() int64 {
+	var long, known float64
+	for _, r := range b.sample {
+		long += float64(bits.OnesCount64(r.waiting.long.Load()))
+		known += float64(r.waiting.known.Load())
+	}
+	if long == 0 {
+		return 0
+	}
+	share := min(long/known, 1-1.0/historySize)
+	return int64(math.Log(0.01) / math.Log(share))
 }
 
 func lowerMedian(values []int64) int64 {

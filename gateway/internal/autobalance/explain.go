@@ -1,9 +1,9 @@
 package autobalance
 
 import (
-	"slices"
 	"fmt"
 	"math/bits"
+	"slices"
 	"time"
 )
 
@@ -78,13 +78,12 @@ func (b *Baseline) explainSilence(r *Record, now time.Duration) Explanation {
 	}
 	unanswered, silence := r.unanswered.Load(), r.silence(now)
 	timesOut := unanswered >= 2 && r.failures.Load()&0b11 == 0b11
-	wasProbed := r.lastBegin.Load()-r.silentSince.Load() >= minProbePause
-	ignoresProbe := wasProbed && (unanswered >= hangingRequests || now-r.lastBegin.Load() > b.longSilence())
-	if !timesOut && !ignoresProbe { // it may be one long poll
+	isLong := unanswered >= hangingRequests && silence >= hangingTime
+	if !timesOut && !isLong { // they may be long polls
 		return Explanation{}
 	}
-	hangs := unanswered >= hangingRequests && silence >= hangingTime && b.overtaken.Load() == 0
-	return Explanation{Why: fmt.Sprintf("it has answered none of its last %d requests", unanswered), Failing: timesOut || hangs}
+	someAreLost := unanswered > r.waiting.active.Load()
+	return Explanation{Why: fmt.Sprintf("it has answered none of its last %d requests", unanswered), Failing: timesOut || someAreLost}
 }
 
 func (b *Baseline) hasServedSince(moment time.Duration) bool {

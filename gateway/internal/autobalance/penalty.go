@@ -16,6 +16,9 @@ const (
 	// Each failure that chance doesn't explain adds failureCost to the penalty, up to maxFailureCost.
 	failureCost    = 4
 	maxFailureCost = 30
+	// Each failure in a row beyond failureRun doubles that. A destination that fails at once is always idle, so with a limited
+	// penalty it would win against busy ones.
+	failureRun = 4
 )
 
 // Penalty returns the factor by which a destination's load counts more than that of the others. It is exactly 1 unless the
@@ -50,7 +53,7 @@ func (b *Baseline) slowness(r *Record, now time.Duration) float64 {
 }
 
 func (b *Baseline) silence(r *Record, now time.Duration) float64 {
-	if r.unanswered.Load() <= b.overtaken.Load() { // the others have as many long requests
+	if r.unanswered.Load() <= b.longRun.Load() {
 		return 1
 	}
 	if silence, long := r.silence(now), b.longSilence(); silence > long {
@@ -66,7 +69,10 @@ func (b *Baseline) errors(r *Record, now time.Duration) float64 {
 	if r.failures.Load() == 0 || r.recovered.Load() {
 		return 1
 	}
-	return faded(1+min(failureCost*b.excessFailures(r), maxFailureCost), now-r.failedAt.Load(), fadeTime)
+	cost := min(failureCost*b.excessFailures(r), maxFailureCost)
+	inARow := bits.TrailingZeros64(^r.failures.Load())
+	cost = math.Ldexp(cost, max(inARow-failureRun, 0))
+	return faded(1+cost, now-r.failedAt.Load(), fadeTime)
 }
 
 // excessFailures returns how many of a destination's failures are beyond its part of all failures, two standard deviations, and one more.

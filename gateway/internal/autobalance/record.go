@@ -18,6 +18,8 @@ const (
 	historySize = 64
 	// slowRun is the number of slow responses in a row that make a destination slow. Fewer may just be expensive requests.
 	slowRun = 4
+	// rejectedRun is the number of 4xx responses in a row after which a destination gets only its own turns.
+	rejectedRun = 3
 	// timesMemory is roughly the number of responses from which the usual time is computed.
 	timesMemory = 32
 
@@ -70,7 +72,8 @@ type Record struct {
 	failures  atomic.Uint64 // bit 0 is set if the latest outcome is a failure
 	outcomes  atomic.Int64  // number of valid bits in failures
 	failedAt  atomicDuration
-	recovered atomic.Bool // a request that began after failedAt has succeeded
+	recovered atomic.Bool  // a request that began after failedAt has succeeded
+	rejected  atomic.Int64 // number of the latest outcomes in a row that are Rejected
 
 	latest           [slowRun]time.Duration
 	shortest, recent atomicDuration // minimum and mean of latest
@@ -105,6 +108,11 @@ func (r *Record) End(began time.Duration, outcome Outcome) {
 	}
 	r.failures.Store(r.failures.Load() << 1)
 	r.outcomes.Store(min(r.outcomes.Load()+1, historySize))
+	if outcome == Rejected {
+		r.rejected.Add(1)
+	} else {
+		r.rejected.Store(0)
+	}
 	if outcome != Lost {
 		r.unanswered.Store(0)
 	}
@@ -112,7 +120,9 @@ func (r *Record) End(began time.Duration, outcome Outcome) {
 		r.markFailure(now)
 		return
 	}
-	r.waiting.overtake(began)
+	if !overtaken {
+		r.waiting.overtake(began)
+	}
 	if began >= r.failedAt.Load() {
 		r.recovered.Store(true)
 	}
@@ -120,6 +130,10 @@ func (r *Record) End(began time.Duration, outcome Outcome) {
 		r.addTime(now-began, now)
 	}
 }
+
+// OnlyRejects reports whether the latest responses have all blamed their clients. Such a destination looks idle, and may
+// be broken.
+func (r *Record) OnlyRejects() bool { return r.rejected.Load() >= rejectedRun }
 
 // FailLate records that a response has failed after it had begun well.
 func (r *Record) FailLate() {

@@ -9,6 +9,9 @@ import (
 // that began one to two seconds later. It is then in no backlog, but probably a long poll or a slow upload.
 type waiting struct {
 	active, overtaken atomic.Int64
+	// long has a bit for each of the latest requests that were answered or overtaken, and it is set for the latter.
+	long  atomic.Uint64
+	known atomic.Int64 // number of valid bits in long
 
 	// Of the active requests, current began in the second that starts at second, and previous in the one before.
 	second            time.Duration
@@ -52,12 +55,19 @@ func (w *waiting) remove(began, now time.Duration) (overtaken bool) {
 	return false
 }
 
-// overtake is called after remove if the request has succeeded.
+// overtake is called after remove if an active request has succeeded.
 func (w *waiting) overtake(began time.Duration) {
+	w.remember(1, 0)
 	older := w.active.Load() - w.current - w.previous
 	if began >= w.second && older > 0 {
 		w.overtakenBefore = w.second - time.Second
 		w.overtaken.Add(older)
 		w.active.Add(-older)
+		w.remember(older, 1<<older-1)
 	}
+}
+
+func (w *waiting) remember(requests int64, bits uint64) {
+	w.long.Store(w.long.Load()<<requests | bits)
+	w.known.Store(min(w.known.Load()+requests, historySize))
 }

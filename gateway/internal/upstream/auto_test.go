@@ -147,3 +147,47 @@ func TestAutoReportsAFailingInstanceWithoutGaps(t *testing.T) {
 		}
 	}
 }
+
+func TestAutoDoesNotTakeFastErrorsForSpareCapacity(t *testing.T) {
+	busy := func(shape *siteShape) {
+		shape.work, shape.workers = 10*time.Second, 1000
+		shape.patience = time.Hour
+	}
+	for status, most := range map[int]int64{500: 80, 404: 600, 429: 600} { // its share is 500 requests
+		withOneGateway(t, fmt.Sprint(status), onlyAuto, busy, func(s *balancedSite) {
+			s.run(30 * time.Second)
+			s.setFault(func(instance int, j *job) {
+				if instance == 0 {
+					j.status, j.work = status, 0
+				}
+			})
+			s.run(30 * time.Second) // until its earlier requests have ended
+			s.t.Logf("at first, the instance got %d requests", s.pools[0].received.Load())
+			s.run(time.Minute)
+			if got := s.pools[0].received.Load(); got > most {
+				s.t.Errorf("the instance got %d requests, want at most %d", got, most)
+			}
+		})
+	}
+}
+
+func TestAutoToleratesMostlyLongPolls(t *testing.T) {
+	quiet := func(shape *siteShape) { shape.rate, shape.patience = 1, time.Hour }
+	withOneGateway(t, "seven in ten", onlyAuto, quiet, func(s *balancedSite) {
+		s.setFault(func(_ int, j *job) {
+			if j.luck < 0.7 {
+				j.waits = 25 * time.Second
+			}
+		})
+		for range 100 {
+			s.run(time.Second)
+			for _, d := range s.destinations() {
+				if d.Failing {
+					s.t.Fatalf("%s fails: %s", d.Address, d.Avoided)
+				}
+			}
+		}
+		s.run(10 * time.Minute)
+		s.wantShares("with long polls")
+	})
+}
