@@ -227,7 +227,7 @@ func backendAttention(report stats.Report) (all []Attention) {
 		all = append(all, a)
 	}
 	for _, s := range report.Flapping {
-		add(rankDestination, "destination_flapping", s, fmt.Sprintf("Destination %s of %s keeps failing and recovering", s.Address, s.Cluster))
+		add(rankDestination, "destination_flapping", s, fmt.Sprintf("Destination %s of %s fails repeatedly", s.Address, s.Cluster))
 	}
 	for _, s := range report.Health {
 		switch s.State {

@@ -91,7 +91,7 @@ func Notice(key kv.Key, added []spec.Newer, connected []Follower) (notice spec.F
 	if names == "" {
 		return spec.Fault{}, false
 	}
-	problem := fmt.Sprintf("needs feature level %d, so these embedded gateways may not apply it: %s; rebuild them", newest.Level, names)
+	problem := fmt.Sprintf("needs feature level %d, so these gateways may not apply it: %s; upgrade or rebuild them", newest.Level, names)
 	return spec.Fault{Key: string(key), Field: newest.Field, Problem: problem}, true
 }
 

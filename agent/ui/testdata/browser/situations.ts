@@ -89,7 +89,7 @@ routeTest(
   'flapping',
   { cluster: 'flapping' },
   { 'clusters/flapping': { destinations: { a: working, b: flapping }, health: { active: { path: '/health', interval: '1s', unhealthyAfter: 1, healthyAfter: 1 } } } },
-  /of flapping keeps failing and recovering/,
+  /of flapping fails repeatedly/,
 )
 routeTest('keys', keyed, {}, /Route keys is refusing.*credentials_wrong/, patient, 'wrong')
 routeTest('quota', { ...keyed, limits: { rate: 'one' } }, { 'policies/one': { by: 'caller', quota: { limit: 1 } } }, /Route quota is refusing.*quota_exceeded/)
