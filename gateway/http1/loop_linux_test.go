@@ -198,7 +198,7 @@ func TestConnectionsInLoopsEnd(t *testing.T) {
 		withAndWithoutTLS(t, name, func(t *testing.T, secure bool) {
 			p := newLoopProxy(t, loopOptions{secure: secure, step: onSpecial(func(x *exchange.Exchange) {
 				x.Response.Status = 204
-				x.OnFinish(nil)
+				x.OnFinish(panicHook{})
 			})})
 			c := p.joined()
 			awaitCount(t, "connections in loops", p.InLoops, 1)
@@ -288,3 +288,7 @@ func TestBodyInMemoryInAndOutsideLoops(t *testing.T) {
 		}
 	}
 }
+
+type panicHook struct{}
+
+func (panicHook) Finished(*exchange.Exchange, error) { panic("on purpose") }

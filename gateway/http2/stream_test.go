@@ -19,6 +19,10 @@ type hook chan error
 
 func (h hook) Finished(_ *exchange.Exchange, err error) { h <- err }
 
+type panicReader struct{}
+
+func (panicReader) Read([]byte) (int, error) { panic("on purpose") }
+
 func TestClientCancels(t *testing.T) {
 	waiting, finished := make(chan struct{}), make(hook, 1)
 	c := dial(t, serve(t, func(x *exchange.Exchange) {
@@ -71,7 +75,7 @@ func TestCutOff(t *testing.T) {
 			text(x, "abc")
 			x.Response.Fields.Add("X", []byte("a\r\nb: c"))
 		case "/panic":
-			stream(x, nil)
+			stream(x, panicReader{})
 		}
 	}))
 	for i, test := range []struct {
