@@ -99,10 +99,10 @@ func validYAML(text []byte, editor func(text []byte, path ...string) error) erro
 func editorSchema(t *testing.T) func(text []byte, path ...string) error {
 	compiler := jsonschema.NewCompiler()
 	document, err := jsonschema.UnmarshalJSON(bytes.NewReader(spec.Schema()))
-	if err = errors.Join(err, compiler.AddResource("schema.json", document)); err != nil {
+	if err = errors.Join(err, compiler.AddResource("file:///schema.json", document)); err != nil {
 		t.Fatal(err)
 	}
-	schema := compiler.MustCompile("schema.json")
+	schema := compiler.MustCompile("file:///schema.json")
 	return func(text []byte, path ...string) error {
 		text, err := yaml.YAMLToJSON(text)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/user"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -94,6 +95,11 @@ func (n *node) must(line string) result {
 
 // steady replaces output that differs from run to run: times, ages, users, paths.
 func steady(text string) string {
+	// A user can have any name, such as "test", so it is replaced only where an author is expected.
+	author := `uid:\d+`
+	if me, err := user.Current(); err == nil {
+		author += "|" + regexp.QuoteMeta(me.Username)
+	}
 	for _, r := range []struct{ pattern, name string }{
 		{`\d{4}-\d\d-\d\dT[0-9:.]+(Z|[+-]\d\d:\d\d)`, "TIME"},
 		{`\b\d+ ms\b`, "N ms"},
@@ -102,7 +108,9 @@ func steady(text string) string {
 		{`unix:///\S+/agent\.sock`, "SOCKET"},
 		{`/\S+/agent\.sock`, "SOCKET"},
 		{`127\.0\.0\.1:\d+`, "ADDRESS"},
-		{`\b(root|uid:\d+)\b`, "USER"},
+		{`(\bby\W+|\b0s +)(` + author + `)\b`, "${1}USER"},
+		{`BY +VALUE`, "BY    VALUE"},
+		{`USER   +`, "USER  "},
 	} {
 		text = regexp.MustCompile(r.pattern).ReplaceAllString(text, r.name)
 	}

@@ -89,7 +89,8 @@ func TestReleaseNeedsTheSignatureOfTheChart(t *testing.T) {
 		tool helm "echo Digest: $digest"
 		tool cosign 'case "$*" in */charts/*) test -e sigstore-is-up ;; esac'
 		tool gh 'touch released'
-		printf 'GO = true\ninclude %s/packaging/rules.mk\n' "$0" >Makefile
+		ln -s "$0/packaging/rules.mk" .
+		printf 'GO = true\ninclude rules.mk\n' >Makefile
 		mkdir packaging
 		ln -s ../tools/helm packaging/check-go`, repository(t))
 	const publish = `PATH=$PWD/tools:$PATH make publish REGISTRY=example.test VERSION=v1.2.0 DOCKER=docker`

@@ -275,7 +275,7 @@ func TestResponsesMatchDescription(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := schemas.AddResource("openapi.json", document); err != nil {
+	if err := schemas.AddResource("file:///openapi.json", document); err != nil {
 		t.Fatal(err)
 	}
 	contracts := contracts()
@@ -292,7 +292,7 @@ func TestResponsesMatchDescription(t *testing.T) {
 					continue
 				}
 				delete(contracts, name)
-				at := fmt.Sprintf("openapi.json#/paths/%s/%s/responses/%s", strings.NewReplacer("~", "~0", "/", "~1", "{", "%7B", "}", "%7D").Replace(path), method, status)
+				at := fmt.Sprintf("file:///openapi.json#/paths/%s/%s/responses/%s", strings.NewReplacer("~", "~0", "/", "~1", "{", "%7B", "}", "%7D").Replace(path), method, status)
 				media := slices.Collect(maps.Keys(response.Content))
 				t.Run(name, func(t *testing.T) { c.check(t, status, media, schemas, at) })
 			}
@@ -311,12 +311,12 @@ func TestAnnouncementIsDescribed(t *testing.T) {
 	schemas := jsonschema.NewCompiler()
 	document, err := jsonschema.UnmarshalJSON(strings.NewReader(text))
 	if err == nil {
-		err = schemas.AddResource("openapi.json", document)
+		err = schemas.AddResource("file:///openapi.json", document)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	schema, err := schemas.Compile("openapi.json#/paths/~1v1~1announce/post/requestBody/content/application~1json/schema")
+	schema, err := schemas.Compile("file:///openapi.json#/paths/~1v1~1announce/post/requestBody/content/application~1json/schema")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,10 +20,10 @@ func TestValuesMatchDescription(t *testing.T) {
 		return value
 	}
 	schemas := jsonschema.NewCompiler()
-	if err := schemas.AddResource("openapi.json", parse(n.tcp.do("GET", "/v1/openapi.json", "").body)); err != nil {
+	if err := schemas.AddResource("file:///openapi.json", parse(n.tcp.do("GET", "/v1/openapi.json", "").body)); err != nil {
 		t.Fatal(err)
 	}
-	response := schemas.MustCompile("openapi.json#/paths/~1v1~1kv~1%7Bkey%7D/get/responses/200/content/application~1json/schema")
+	response := schemas.MustCompile("file:///openapi.json#/paths/~1v1~1kv~1%7Bkey%7D/get/responses/200/content/application~1json/schema")
 	for _, c := range []struct{ name, key, value, wrong string }{
 		{"Route", "routes/a", `{"path":"/a","backends":["http://127.0.0.1:1"],"timeoutMs":500}`, `{"path":"/a","enabled":"on"}`},
 		{"Cluster", "clusters/b", `{"destinations":{"a":"http://127.0.0.1:1"}}`, `{"loadBalancing":"${WAY}"}`},
@@ -35,7 +35,7 @@ func TestValuesMatchDescription(t *testing.T) {
 		if r := n.tcp.do("PUT", "/v1/kv/"+key, c.value, "Content-Type: application/json"); r.status >= 300 {
 			t.Fatal(r.body)
 		}
-		own := schemas.MustCompile("openapi.json#/components/schemas/Config" + c.name)
+		own := schemas.MustCompile("file:///openapi.json#/components/schemas/Config" + c.name)
 		got := n.tcp.do("GET", "/v1/kv/"+key, "").body
 		forReaders, _ := spec.HideCredentials(key, []byte(got))
 		for _, err := range []error{response.Validate(parse(got)), own.Validate(parse(got)), own.Validate(parse(string(forReaders)))} {

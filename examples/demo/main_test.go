@@ -262,7 +262,7 @@ func (d *running) killLine() []string {
 func (d *running) kill() (leader string) {
 	d.t.Helper()
 	line := d.killLine()
-	if out, err := exec.Command("kill", "-9", line[1]).CombinedOutput(); err != nil {
+	if out, err := exec.Command("sh", "-c", "kill -9 "+line[1]).CombinedOutput(); err != nil {
 		d.t.Fatalf("kill: %v\n%s", err, out)
 	}
 	return line[2]

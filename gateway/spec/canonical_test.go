@@ -219,7 +219,7 @@ func compileSchema(t *testing.T, fragment string) *jsonschema.Schema {
 	if err != nil {
 		t.Fatal(err)
 	}
-	schema, err := compiler.Compile("grapevine.json" + fragment)
+	schema, err := compiler.Compile("file:///grapevine.json" + fragment)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -233,7 +233,7 @@ var schemaCompiler = sync.OnceValues(func() (*jsonschema.Compiler, error) {
 		return nil, err
 	}
 	compiler := jsonschema.NewCompiler()
-	return compiler, compiler.AddResource("grapevine.json", document)
+	return compiler, compiler.AddResource("file:///grapevine.json", document)
 })
 
 func TestSchemaOfTheStaticFile(t *testing.T) {
