@@ -1,10 +1,10 @@
 package upstream
 
 import (
-	"os"
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"os"
 	"testing"
 	"testing/synctest"
 	"time"
