@@ -50,7 +50,24 @@ func leftQuotas(c *Change) []effect {
 		}
 		return ""
 	}
-	return moveSearch{sampler: newSampler(c), matters: c.Before.HasQuota, loss: loss, selected: countedBy}.run()
+	search := moveSearch{sampler: newSampler(c), matters: c.Before.HasQuota, loss: loss, selected: countedBy, reported: map[string]bool{}}
+	found := search.run()
+	if c.Before.Counts.Inheriting == 0 {
+		return found
+	}
+	// A route with inheritAccess can have quotas of its own beside those that it inherits.
+	search.selected = func(t *selection.Table, q *routing.Request) *plan.Route {
+		d := t.Decide(q, t.Match(q))
+		inherits := d.Route != nil && d.Closed == selection.Open && d.Route.Spec.InheritAccess
+		switch {
+		case inherits && t.Plan.HasQuota(d.Route):
+			return d.Route
+		case t.Plan == c.Before: // the first search has tried it
+			return nil
+		}
+		return countedBy(t, q)
+	}
+	return search.run()
 }
 
 // countedBy is like checkedBy for quotas, which an announced route also inherits from an open route.
