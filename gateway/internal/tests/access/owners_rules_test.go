@@ -2,6 +2,7 @@ package access_test
 
 import (
 	"cmp"
+	"encoding/json"
 	"maps"
 	"slices"
 	"strconv"
@@ -20,6 +21,7 @@ var (
 	exemptSameRefusal         = ownersExemptions.Add("same refusal", "Explain continues after a refusal, but a real request ends there")
 	exemptInheritedRules      = ownersExemptions.Add("inherited rules", "the old value has decided what an announced route inherits")
 	exemptBlockedAnnouncement = ownersExemptions.Add("blocked announcement", "the old value has blocked an announced route, which refused all requests that it might be meant for")
+	exemptOtherSpelling       = ownersExemptions.Add("other spelling", "the deleted route had blocked an announced one, which therefore also had other letter cases of its path")
 	exemptUnknownTenant       = ownersExemptions.Add("unknown tenant", "whichever route has the request, it is refused for its tenant first")
 	exemptProbeInScope        = ownersExemptions.Add("probe in scope", "a team may serve the gateway's own paths within its hosts and paths")
 	exemptUncoveredProbe      = ownersExemptions.Add("uncovered probe", "the old value had come before another owner's route with serveProbePaths")
@@ -80,6 +82,10 @@ func (c change) violation(r request, before, after outcome) string {
 		return ""
 	}
 	if exemptBlockedAnnouncement.If(kindOf(c.key) == "routes" && strings.Contains(before.Detail+before.problem, "would bypass the access rules of route "+strconv.Quote(plan.IDOf(c.key)))) {
+		return ""
+	}
+	deletesRoute := kindOf(c.key) == "routes" && c.now == nil
+	if exemptOtherSpelling.If(deletesRoute && before.Status != 0 && c.announcesOtherSpelling(before.Route, r.path)) {
 		return ""
 	}
 	if exemptUnknownTenant.If(kindOf(c.key) == "routes" && before.Code == "tenant_unknown" && after.Code == before.Code) {
@@ -153,6 +159,13 @@ func (c change) owned(r request, before outcome) bool {
 func (c change) isAnnounced(id string) bool {
 	_, found := c.Store.View().Get(kv.Key(plan.InstancePrefix + id + "/1"))
 	return found
+}
+
+// announcesOtherSpelling reports whether a service has announced a path, but in another letter case.
+func (c change) announcesOtherSpelling(id, path string) bool {
+	entry, _ := c.Store.View().Get(kv.Key(plan.InstancePrefix + id + "/1"))
+	var instance struct{ Path string }
+	return json.Unmarshal(entry.Value, &instance) == nil && instance.Path != path && strings.EqualFold(instance.Path, path)
 }
 
 // tenantsOf returns the keys of the tenants that had a host before the write.
