@@ -97,6 +97,7 @@ type Edge struct {
 	MaxLongLivedPerClient  int      `json:"maxLongLivedPerClient,omitzero" access:"none" owner:"none" range:"0..10000000" since:"1" doc:"maximum number of concurrent long-lived connections of a client address on a node; 0: unlimited"`
 	MaxBodyBytes           Size     `json:"maxBodyBytes,omitzero" access:"none" owner:"none" since:"2" doc:"maximum size of a request body, for all routes and paths; a route or a tenant can only have a lower limit"`
 	MaxInflightBytes       Size     `json:"maxInflightBytes,omitzero" access:"none" owner:"none" range:"4MiB..1024GiB" since:"2" doc:"budget for the bodies that a node holds in memory; from three quarters on, it stops mirroring bodies and compressing, and when it is full, it rejects new requests"`
+	ProtectMemory          *bool    `json:"protectMemory,omitzero" access:"none" owner:"none" since:"8" doc:"close to the memory limit of the node, refuse new requests for the clusters and directories whose requests hold the most memory; absent: true, also if the section is off"`
 }
 
 // profileLongLived is MaxLongLived in all profiles. Idle connections cost little, so it is far above the limit of requests.
