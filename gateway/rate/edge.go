@@ -139,6 +139,18 @@ func (w *waitLimit) EndWait() {
 	w.waiting.Leave()
 }
 
+// Unbounded returns the WaitLimit for requests whose number the operator has limited elsewhere.
+func (w *waitLimit) Unbounded() exchange.WaitLimit { return (*unboundedWait)(w) }
+
+type unboundedWait Edge
+
+func (w *unboundedWait) BeginWait() bool {
+	w.inside.Leave()
+	return true
+}
+
+func (w *unboundedWait) EndWait() { w.inside.Reenter() }
+
 // take counts a request for its client, or only returns the client's state in a dry run.
 func (e *Edge) take(x *exchange.Exchange) (r Result, known bool) {
 	if e.together != nil {

@@ -31,6 +31,23 @@ func (m *State) Hold(cluster string) (shortest time.Duration) {
 	return shortest
 }
 
+// DefaultMaxHeld is how many requests a node holds for a cluster if the window has no maxHeld.
+const DefaultMaxHeld = 1000
+
+// MaxHeld returns the lowest limit of held requests among a cluster's running maintenances, or 0 if there is none.
+func (m *State) MaxHeld(cluster string) (lowest int) {
+	ws := m.windows.Load()
+	if ws == nil {
+		return 0
+	}
+	for _, w := range ws.byCluster[cluster] {
+		if most := cmp.Or(w.spec.MaxHeld, DefaultMaxHeld); w.active(m.now()) {
+			lowest = min(cmp.Or(lowest, most), most)
+		}
+	}
+	return lowest
+}
+
 // Await waits until no maintenance keeps a request from a cluster. It returns false if ctx ends, or a window's hold is
 // over, counted from began. A window without hold does that at once.
 func (m *State) Await(ctx context.Context, x *exchange.Exchange, cluster string, began time.Time) (admitted bool) {

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// maxHeld is the maximum number of requests that wait for each cluster. Further ones fail at once.
+	// maxHeld is the maximum number of requests that wait for each cluster, unless its maintenance sets another.
 	maxHeld = 1000
 	// holdPause is the pause before a held request tries again. It doubles each time, up to maxHoldPause. Half of
 	// it is random, so that not all requests arrive at a starting service at the same time.

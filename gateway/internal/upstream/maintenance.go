@@ -97,12 +97,14 @@ func (s *clusterState) expectRelease(m Maintenance, cluster string) *release {
 	for {
 		r := s.release.Load()
 		pending := r != nil && r.began.Load() == nil
+		most := m.MaxHeld(cluster)
 		hold := m.Hold(cluster) // read last, so that a window that is just ending gets no second release
 		if hold == 0 {
 			return r
 		}
 		if pending {
 			r.hold.Store(int64(hold))
+			r.maxHeld.Store(int64(most))
 			return r
 		}
 		s.release.CompareAndSwap(r, newRelease())
@@ -133,7 +135,7 @@ func (c *Cluster) joinsRelease(x *exchange.Exchange, w *Policy) bool {
 		return false
 	}
 	held := c.state.held.Now()
-	if held >= maxInRelease || c.registry.stopping.Err() != nil {
+	if held >= r.maxInRelease() || c.registry.stopping.Err() != nil {
 		return false
 	}
 	onTrial := c.breaker != nil && c.breaker.Tripped() && c.breaker.Wait() == 0
@@ -157,10 +159,17 @@ func (t *turn) postpone(x *exchange.Exchange, atLeast time.Duration) bool {
 
 // awaitRelease waits for the end of the maintenance, and then for the request's turn.
 func (c *Cluster) awaitRelease(x *exchange.Exchange, w *Policy) (admitted bool) {
-	t := w.turn
-	places := int64(maxInRelease)
+	t, m := w.turn, c.registry.Maintenance
+	places := int64(2 * maxHeld)
+	if r := c.state.expectRelease(m, c.ID); r != nil {
+		places = r.maxInRelease()
+	}
+	if places > 2*maxHeld {
+		exemptFromWaitLimit(x)
+	}
 	if c.isUnderMaintenance(x, w) {
-		t.wasHeld, places = true, maxHeld
+		t.wasHeld = true
+		places = cmp.Or(int64(m.MaxHeld(c.ID)), places)
 	}
 	switch {
 	case w.includesWait || c.registry.stopping.Err() != nil:
@@ -188,7 +197,6 @@ func (c *Cluster) awaitRelease(x *exchange.Exchange, w *Policy) (admitted bool) 
 		return false
 	}
 
-	m := c.registry.Maintenance
 	t.release = cmp.Or(c.state.expectRelease(m, c.ID), t.release)
 	if !m.Await(ctx, x, c.ID, t.arrived) {
 		return false

@@ -18,14 +18,12 @@ import (
 // probeEvery is how often a release checks whether long polls have taken all turns.
 const probeEvery = time.Second
 
-// maxInRelease leaves room for new requests behind those that were held.
-const maxInRelease = 2 * maxHeld
-
 // release sends the requests that one maintenance has held.
 type release struct {
-	hold  atomic.Int64 // of the window, as a time.Duration
-	begin sync.Once
-	began atomic.Pointer[time.Time] // nil until the window has ended
+	hold    atomic.Int64 // of the window, as a time.Duration
+	maxHeld atomic.Int64 // of the window
+	begin   sync.Once
+	began   atomic.Pointer[time.Time] // nil until the window has ended
 	// A service may accept streams at once, and yet have few workers for its other requests.
 	requests, streams line
 }
@@ -35,6 +33,9 @@ func newRelease() *release {
 	r.requests.pace.turns, r.streams.pace.turns = 1, 1
 	return r
 }
+
+// maxInRelease leaves room for new requests behind those that were held.
+func (r *release) maxInRelease() int64 { return 2 * max(r.maxHeld.Load(), maxHeld) }
 
 // maxHolds limits the duration of a release, in multiples of the hold. At a load of 80 %, a service needs four times the
 // window's length to catch up.

@@ -5,6 +5,10 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/rate"
+	"grapevine/gateway/spec"
 )
 
 func (s *site) wantLost(t *testing.T, want int) {
@@ -176,5 +180,42 @@ func TestExpiredHoldsOpenNoBreaker(t *testing.T) {
 		if lost, rejected := s.lost(); lost > expired || rejected > 0 {
 			t.Errorf("%d requests were lost, %d of them at the breaker; want at most %d and none", lost, rejected, expired)
 		}
+	})
+}
+
+func TestMaxHeld(t *testing.T) {
+	for _, test := range []struct {
+		field      string
+		sent, lost int
+	}{{"", 1010, 10}, {`,"maxHeld":5`, 8, 3}, {`,"maxHeld":2500`, 2510, 10}} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t, 1, 50, 20*time.Millisecond, "", "")
+			s.setWindow(`{"enabled":true,"hold":"20s"` + test.field + `}`)
+			s.send(test.sent, 0)
+			s.reopen()
+			s.send(20, 0)
+			synctest.Wait()
+			want := int64(test.sent - test.lost + 20 - 1) // the first one has been sent
+			if got := s.nodes[0].cluster("c").state.held.Now(); got != want {
+				t.Errorf("%+v: %d requests wait in the release, want %d", test, got, want)
+			}
+			s.wantLost(t, test.lost)
+		})
+	}
+}
+
+func TestRaisedMaxHeldPassesTheLimitOfWaitingRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		edge := rate.NewEdge(&spec.Edge{GlobalConcurrencyLimit: 2}, exchange.Step{}, new(rate.Connections), nil, nil)
+		for hasRoom := true; hasRoom; {
+			x := new(exchange.Exchange)
+			x.Request.Target = []byte("/")
+			hasRoom = edge.Admit(x) && x.BeginWait()
+		}
+		s := newSite(t, 1, 1, time.Millisecond, "", "")
+		s.setWindow(`{"enabled":true,"hold":"20s","maxHeld":20000}`)
+		s.send(5, time.Millisecond, func(x *exchange.Exchange) { edge.Admit(x) })
+		s.reopen()
+		s.wantLost(t, 0)
 	})
 }

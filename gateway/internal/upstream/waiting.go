@@ -17,6 +17,8 @@ type Maintenance interface {
 	Refuses(cluster string, client netip.Addr) bool
 	// Hold returns the hold of a cluster's running maintenance, or 0.
 	Hold(cluster string) time.Duration
+	// MaxHeld returns how many requests a cluster's running maintenance holds, or 0.
+	MaxHeld(cluster string) int
 	// Await waits for the end of a maintenance.
 	Await(ctx context.Context, x *exchange.Exchange, cluster string, began time.Time) (admitted bool)
 	// TurnAway responds to a request because of a maintenance.
@@ -50,6 +52,14 @@ func IsWaiting(by any) bool {
 func (c *Cluster) beginWait(x *exchange.Exchange) bool {
 	x.Hold((*waiter)(c))
 	return x.BeginWait()
+}
+
+// exemptFromWaitLimit keeps x out of the node's limit of waiting requests. That limit would otherwise cap a raised maxHeld,
+// and leave no room in the queues of other clusters.
+func exemptFromWaitLimit(x *exchange.Exchange) {
+	if l, ok := x.WaitLimit.(interface{ Unbounded() exchange.WaitLimit }); ok {
+		x.WaitLimit = l.Unbounded()
+	}
 }
 
 // endWait also renews what may have expired during the wait.
