@@ -78,7 +78,7 @@ var help = command.Help{
 		"routes lint": {"agent routes lint"},
 		"maintenance on": {
 			"agent maintenance on shop --for 30m --reason 'database upgrade'",
-			"agent maintenance on shop --hold 20s --end-streams --wait-idle",
+			"agent maintenance on shop --create --hold 20s --end-streams --wait-idle",
 			"agent maintenance on shop --merge --for 1h",
 			"agent maintenance on --allow 10.0.0.0/8 --yes",
 		},

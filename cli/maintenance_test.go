@@ -86,12 +86,12 @@ func TestWaitIdle(t *testing.T) {
 	}
 }
 
-func TestMaintenanceIsSentAgainIfTheAgentRefusesEndStreams(t *testing.T) {
-	for field, requests := range map[string]int{"endStreams": 2, "hold": 1} {
+func TestMaintenanceIsSentAgainIfTheAgentRefusesAnOptionalField(t *testing.T) {
+	for field, requests := range map[string]int{"endStreams": 2, "maxHeld": 2, "hold": 1} {
 		s := newPrepared(t, map[string]any{
 			"PUT /v1/maintenance/shop": &api.Problem{Status: http.StatusUnprocessableEntity, Faults: []spec.Fault{{Problem: `unknown field "` + field + `"`}}},
 		})
-		r, asked := s.call("maintenance on shop --hold 20s --end-streams")
+		r, asked := s.call("maintenance on shop --hold 20s --end-streams --max-held 9")
 		if len(asked) != requests || strings.Count(r.stderr, "was omitted") != requests-1 {
 			t.Errorf("%s: asked %q, and printed %s", field, asked, r.stderr)
 		}

@@ -49,14 +49,21 @@ const (
 	MaintenanceEnded = maintenance.Ended
 )
 
-// DefaultRetryAfter and DefaultGrace apply if the maintenance doesn't set its own.
+// DefaultRetryAfter, DefaultGrace and DefaultMaxHeld apply if the maintenance doesn't set its own.
 const (
 	DefaultRetryAfter = maintenance.DefaultRetryAfter
 	DefaultGrace      = maintenance.DefaultGrace
+	DefaultMaxHeld    = maintenance.DefaultMaxHeld
 )
 
 // Maintenance lists the maintenances that are switched on: the whole gateway's first, then by cluster.
 func (t *Table) Maintenance() []MaintenanceStatus { return t.windows.Statuses() }
+
+// MaintenanceCounts returns how many requests a maintenance has held and turned away on this node, also if it was
+// recently switched off. local selects the node's own maintenance.
+func (g *Gateway) MaintenanceCounts(cluster string, local bool) (held, turnedAway int64) {
+	return g.maintenance.Counts(cluster, local)
+}
 
 // ForgottenMaintenance lists the maintenances without an end that have lasted for forgottenAfter of gateway/config/events.
 func (t *Table) ForgottenMaintenance(now time.Time) (forgotten []MaintenanceStatus) {

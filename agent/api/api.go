@@ -19,6 +19,7 @@ import (
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/consumerservice"
+	"grapevine/internal/feature/maintenanceservice"
 	"grapevine/internal/feature/outage/outageservice"
 	"grapevine/internal/feature/purge"
 	"grapevine/internal/feature/restart"
@@ -146,6 +147,8 @@ type Options struct {
 	OtherFiles *review.Others
 	// Outages knows whose clients are not served. Nil: no outages are listed.
 	Outages *outageservice.Watcher
+	// Maintenance asks all nodes about a window. Nil: holds are not checked, and the end of a window has no counts.
+	Maintenance *maintenanceservice.Service
 	// Announcers warns before the token of an announcement expires. It may be nil.
 	Announcers *tokenservice.Announcers
 	// ListenerRanges are the addresses at which the node opens listeners of the store.

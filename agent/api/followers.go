@@ -18,7 +18,7 @@ func (a *API) follow(c *operation.Call, s *stream) (remove func()) {
 		visible := s.visible
 		s.visible = func(e kv.Entry) kv.Entry { return followers.FoldWeight(visible(e)) }
 	}
-	if level < followers.EndStreamsLevel {
+	if level < followers.MaxHeldLevel {
 		visible := s.visible
 		s.visible = func(e kv.Entry) kv.Entry { return followers.MaintenanceFor(level, visible(e)) }
 	}

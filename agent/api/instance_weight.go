@@ -15,7 +15,8 @@ type InstanceWeight struct {
 // WeightResult is the response to it.
 type WeightResult struct {
 	InstanceWeight
-	Unreachable []string `json:"unreachable,omitempty" doc:"the names of the nodes that seem to be dead; they learn of the change when they return"`
+	Unreachable []string     `json:"unreachable,omitempty" doc:"the names of the nodes that seem to be dead; they learn of the change when they return"`
+	Notices     []spec.Fault `json:"notices,omitempty" doc:"present if the service is left without a usable instance"`
 }
 
 var weightBody = operation.SmallBody(InstanceWeight{})
@@ -67,5 +68,9 @@ func (a *API) resetWeight(c *operation.Call) error {
 
 func (a *API) answerWeight(c *operation.Call, key kv.Key, w InstanceWeight) error {
 	err := a.Leases.SetWeight(key, w.Weight)
-	return c.Result(WeightResult{w, a.deadNodes("")}, err)
+	result := WeightResult{InstanceWeight: w, Unreachable: a.deadNodes("")}
+	if w.Weight != nil && *w.Weight == 0 {
+		result.Notices = a.noOtherInstance(key, "weight %s reset")
+	}
+	return c.Result(result, err)
 }

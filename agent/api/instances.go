@@ -55,8 +55,16 @@ type Instance struct {
 
 	Advice string `json:"advice,omitempty" doc:"present if some gateways can't serve its route, because that has only loopback addresses of other hosts"`
 
+	LastUsable bool `json:"lastUsable,omitempty" doc:"no other instance of its service is usable; only if the request names a route"`
+
 	EndpointCount int             `json:"endpointCount,omitempty" doc:"the number of endpoints that it announced"`
 	Endpoints     []spec.Endpoint `json:"endpoints,omitempty" doc:"these endpoints; only if the request names a route"`
+}
+
+// DrainResult is the response to POST /v1/instances/{route}/{instance}/drain.
+type DrainResult struct {
+	announcing.Handshake
+	Notices []spec.Fault `json:"notices,omitempty" doc:"present if the service is left without a usable instance"`
 }
 
 // Undrained is the response to DELETE /v1/instances/{route}/{instance}/drain.
@@ -89,7 +97,7 @@ func instanceOperations(a *API) []operation.Operation {
 				"that it sends the instance no more requests, or when the timeout is over; the status is 200 in both cases. The instance stays drained " +
 				"until this is undone or the instance is gone, even if the agent restarts.",
 			Params:    []operation.Param{{Name: "timeout", Text: "how long to wait for the gateways; 30s by default, at most 10m"}},
-			Responses: operation.Responses(announcing.Handshake{}, "the confirmations of the gateways", operation.BadRequest, noSuchInstance, operation.Unreachable),
+			Responses: operation.Responses(DrainResult{}, "the confirmations of the gateways", operation.BadRequest, noSuchInstance, operation.Unreachable),
 		},
 		{
 			Endpoint: endpoint.UndrainInstance, Serve: a.undrainInstance,
@@ -113,6 +121,10 @@ func (a *API) instances(c *operation.Call) error {
 	for _, m := range a.Cluster.Members() {
 		names[m.ID] = m.Node
 	}
+	var usable []string
+	if route := c.Query["route"]; route != "" {
+		usable = a.usableInstances(strings.ToLower(route))
+	}
 	list := InstanceList{Instances: []Instance{}}
 	for entry := range a.Store.View().Under(instancePrefix) {
 		i := newInstance(entry, names)
@@ -122,6 +134,7 @@ func (a *API) instances(c *operation.Call) error {
 		if _, ok := spec.Address(i.Address).Tunnel(); ok && a.Tunnels != nil {
 			i.Tunnel = new(a.Tunnels.Status(entry.Key))
 		}
+		i.LastUsable = len(usable) == 1 && usable[0] == i.Instance
 		i.Use, i.Why = "no", why
 		if s, known := served[entry.Key]; known {
 			i.Serves, i.Use, i.Why = s.Serves, s.Use, s.Why
@@ -222,7 +235,8 @@ func (a *API) drainInstance(c *operation.Call) error {
 	return a.atOwner(c, nil, func(c *operation.Call, key kv.Key) error {
 		ctx, cancel := c.WithTimeout(operatorDrain)
 		defer cancel()
-		return c.Result(a.Leases.Drain(ctx, key, "by "+cmp.Or(c.Author(), "an operator")))
+		handshake, err := a.Leases.Drain(ctx, key, "by "+cmp.Or(c.Author(), "an operator"))
+		return c.Result(DrainResult{handshake, a.noOtherInstance(key, "undrain %s")}, err)
 	})
 }
 

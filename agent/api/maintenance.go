@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,10 +8,10 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/maintenanceservice"
 	"grapevine/internal/keyscope"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
@@ -35,6 +34,8 @@ type MaintenanceChange struct {
 	Applied Applied         `json:"applied" doc:"the nodes that serve it"`
 	DryRun  bool            `json:"dryRun" doc:"nothing was written"`
 	Notices []spec.Fault    `json:"notices" doc:"remarks on the values, for example that one was converted"`
+
+	Counts *maintenanceservice.MaintenanceCounts `json:"counts,omitempty" doc:"the requests that it has affected on the live nodes; only when it is switched off"`
 }
 
 func maintenanceOperations(a *API) []operation.Operation {
@@ -57,15 +58,18 @@ func maintenanceOperations(a *API) []operation.Operation {
 var localParam = operation.Switch("local", "1: change only the node that answers, without a write to the cluster; this works without a quorum")
 
 func begins(a *API, e operation.Endpoint, summary string, notFound operation.Response) operation.Operation {
+	create := operation.Switch("create", "1: only if this maintenance is not running")
+	running := operation.Fails(412, "conflict: with create=1, the maintenance is running")
 	merge := operation.Switch("merge", "1: change only the given fields of the running maintenance; null removes a field")
 	return operation.Operation{
 		Endpoint: e, NeedsGateway: true, Serve: a.beginMaintenance, Summary: summary,
 		Text: "New requests get 503 with Retry-After. The body is a maintenance, and may be empty. The request does the same as writing the key, " +
-			"except that it accepts for, merge and local, the cluster must exist, and until must not be in the past. " +
-			"While a node is too old for endStreams, that field is omitted with a notice.",
-		Params:    append(operation.WriteParams(), localParam, merge, operation.Param{Name: "for", Text: "how long it lasts, such as 30m"}),
+			"except that it accepts for, create, merge and local, the cluster must exist, and until must not be in the past. " +
+			"While a node is too old for endStreams or maxHeld, that field is omitted with a notice. " +
+			"With a hold, notices say what will cost requests, also in a dry run.",
+		Params:    append(operation.WriteParams(), localParam, create, merge, operation.Param{Name: "for", Text: "how long it lasts, such as 30m"}),
 		Body:      &operation.Body{Types: []string{operation.TypeJSON, operation.TypeYAML, operation.TypeShorthand}, Limit: operation.MaxValueBody},
-		Responses: operation.WriteResponses(MaintenanceChange{}, notFound, operation.TooLarge),
+		Responses: operation.WriteResponses(MaintenanceChange{}, notFound, running, operation.TooLarge),
 	}
 }
 
@@ -108,6 +112,9 @@ func (a *API) beginMaintenance(c *operation.Call) error {
 	if err != nil {
 		return err
 	}
+	if c.Query.On("create") && c.Query.On("merge") {
+		return operation.CodeBadRequest.Errorf("create: can't be combined with merge=1, which changes a running maintenance")
+	}
 	if there, hint := a.Gateway.Table().FindCluster(cluster); cluster != "" && !there {
 		if c.Scope().Limited() {
 			hint = "" // it may name another owner's cluster
@@ -121,7 +128,11 @@ func (a *API) beginMaintenance(c *operation.Call) error {
 	}
 	done := MaintenanceChange{Cluster: cluster, Scope: gateway.ScopeAll, On: true}
 	if c.Query.On("local") {
+		author := a.localAuthor(cluster)
 		change := func(present []byte) (_ []byte, err error) {
+			if err := a.checkCreate(c, key, present, author); err != nil {
+				return nil, err
+			}
 			done.Value, done.Notices, err = a.maintenanceOf(c, key, body, present)
 			return done.Value, err
 		}
@@ -144,7 +155,7 @@ type localChanger interface {
 
 // putLocal stores the result of change as this node's own maintenance.
 func (a *API) putLocal(c *operation.Call, cluster string, change func(present []byte) ([]byte, error)) error {
-	if !c.Query.On("merge") {
+	if !readsWindow(c) {
 		value, err := change(nil)
 		if err != nil {
 			return err
@@ -153,22 +164,26 @@ func (a *API) putLocal(c *operation.Call, cluster string, change func(present []
 	}
 	changer, ok := a.Gateway.(localChanger)
 	if !ok {
-		return operation.CodeBadRequest.Errorf("merge: this node's gateway can't change a local maintenance; write the whole value")
+		return operation.CodeBadRequest.Errorf("this node's gateway supports neither merge nor create for a local maintenance; write the whole value")
 	}
 	return changer.ChangeLocal(cluster, change, c.Author())
 }
 
-// errWindowChanged means that a merge has written nothing, because the window was changed after it was read.
+// errWindowChanged means that a merge or a creation has written nothing, because the window was changed after it was read.
 var errWindowChanged = errors.New("the maintenance was changed by another write")
 
 // putMaintenance writes the key of a maintenance, and responds.
 func (a *API) putMaintenance(c *operation.Call, done MaintenanceChange, key kv.Key, body []byte) (err error) {
 	var present kv.Entry
 	var unchanged []kv.Compare
-	if c.Query.On("merge") {
-		if present, unchanged, err = a.windowToMerge(c, key); err != nil {
+	if readsWindow(c) {
+		if present, unchanged, err = a.presentWindow(c, key); err != nil {
 			return err
 		}
+	}
+	author, _ := kv.AuthorOf(present.By)
+	if err := a.checkCreate(c, key, present.Value, author); err != nil {
+		return err
 	}
 	if done.Value, done.Notices, err = a.maintenanceOf(c, key, body, present.Value); err != nil {
 		return err
@@ -176,9 +191,9 @@ func (a *API) putMaintenance(c *operation.Call, done MaintenanceChange, key kv.K
 	return a.changeMaintenance(c, done, kv.Put(key, done.Value), unchanged...)
 }
 
-// windowToMerge returns a key's newest entry, from the store or the files, and the condition that it is unchanged. The entry
+// presentWindow returns a key's newest entry, from the store or the files, and the condition that it is unchanged. The entry
 // is empty if there is none.
-func (a *API) windowToMerge(c *operation.Call, key kv.Key) (entry kv.Entry, unchanged []kv.Compare, err error) {
+func (a *API) presentWindow(c *operation.Call, key kv.Key) (entry kv.Entry, unchanged []kv.Compare, err error) {
 	if err := a.within(c, a.Cluster.Read); err != nil {
 		return entry, nil, err
 	}
@@ -186,7 +201,12 @@ func (a *API) windowToMerge(c *operation.Call, key kv.Key) (entry kv.Entry, unch
 	if stored, there := view.Get(key); there {
 		return stored, []kv.Compare{kv.IfModRev(key, stored.ModRev)}, nil
 	}
-	if a.Gateway.Table().Static().SharedValue(string(key)) != nil {
+	switch inFile := a.Gateway.Table().Static().SharedValue(string(key)); {
+	case inFile == nil:
+	case c.Query.On("create"): // nothing is copied to the store, so the value may use variables
+		m := readWindow(string(key), spec.Encode(inFile))
+		entry = kv.Entry{By: "a configuration file", Value: spec.Encode(&spec.Maintenance{Enabled: m.Enabled, Until: m.Until})}
+	default:
 		entry, err = a.inFiles(key, view)
 	}
 	return entry, []kv.Compare{kv.IfAbsent(key)}, err
@@ -225,55 +245,9 @@ func (a *API) changeMaintenance(c *operation.Call, done MaintenanceChange, op kv
 	done.Applied = w.Applied
 	done.DryRun = w.DryRun
 	done.Notices = operation.JoinFaults(done.Notices, running, w.Notices)
+	a.addEffects(c, &done)
 	c.Answer(w.Status(), done)
 	return nil
-}
-
-// runningMaintenance returns notices on the maintenance that a change will replace, and on those of this node that will
-// keep rejecting its requests after it has ended.
-func (a *API) runningMaintenance(c *operation.Call, change MaintenanceChange) (notices []spec.Fault) {
-	if c.Query.On("merge") {
-		return nil
-	}
-	const remedy = "; --merge changes only the given fields"
-	for _, m := range ownMaintenance(c, a.Gateway.Table().Maintenance()) {
-		key := path.Join(keyscope.MaintenanceKey, m.Cluster)
-		isChanged := m.Cluster == change.Cluster && m.Scope == change.Scope
-		overlaps := m.Cluster == change.Cluster || m.Cluster == "" || change.Cluster == ""
-		switch {
-		case m.State != gateway.MaintenanceOn:
-		case change.On && isChanged && m.Scope == gateway.ScopeAll:
-			notices = append(notices, replacedWindow(key, m, change.Value)...)
-			for _, removed := range a.removedFields(kv.Key(key), change.Value) {
-				removed.Problem += remedy
-				notices = append(notices, removed)
-			}
-		case change.On && isChanged:
-			notices = append(notices, spec.Fault{Key: key, Problem: "this replaces the node's running maintenance, including its end and its page" + remedy})
-		case !change.On && !isChanged && overlaps:
-			command := strings.TrimSpace("agent maintenance off " + m.Cluster)
-			if m.Scope == gateway.ScopeNode {
-				command += " --local --node " + a.BareNode().Name
-			}
-			notices = append(notices, spec.Fault{Key: key, Problem: "another maintenance still rejects requests; end it with " + command})
-		}
-	}
-	return notices
-}
-
-// replacedWindow returns a notice if a value seems to be for other work than the running maintenance, or ends earlier.
-func replacedWindow(key string, running gateway.MaintenanceStatus, value []byte) []spec.Fault {
-	next := readWindow(key, value)
-	endsEarlier := !next.Until.IsZero() && (running.Until == nil || next.Until.Before(*running.Until))
-	if next.Reason == running.Reason && !endsEarlier {
-		return nil
-	}
-	end := "it is switched off"
-	if running.Until != nil {
-		end = running.Until.Format(time.RFC3339)
-	}
-	const text = "this replaces the running maintenance of %s (reason %q), which was to last until %s; when yours ends, requests are served again"
-	return []spec.Fault{{Key: key, Problem: fmt.Sprintf(text, cmp.Or(running.By, "an unknown user"), running.Reason, end)}}
 }
 
 // readWindow returns the zero value unless a key has a valid maintenance.
@@ -312,6 +286,7 @@ func (a *API) changeLocal(c *operation.Call, done *MaintenanceChange, change fun
 	running = append(running, a.unstoredLocal(done.Cluster)...)
 	done.Applied, done.Notices = Applied{Nodes: 1, Of: a.live()}, operation.JoinFaults(done.Notices, running)
 	a.Logger.Info("maintenance of this node changed", "cluster", done.Cluster, "on", done.On, "by", c.Author())
+	a.addEffects(c, done)
 	return c.OK(*done)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -59,16 +60,16 @@ func TestMaintenanceMergeRespectsAConcurrentWrite(t *testing.T) {
 	want[api.Problem](t, n.socket.do("PUT", "/v1/maintenance?merge=1&for=1h", ""), 404)
 }
 
-func TestMaintenanceOmitsEndStreamsForOlderNodes(t *testing.T) {
+func TestMaintenanceOmitsNewerFieldsForOlderNodes(t *testing.T) {
 	n := startNode(t, func(s *setup) {
 		s.Readable = func(string, ...spec.Newer) error {
 			return &api.UpgradeError{Faults: spec.Faults{{Problem: "needs feature level 7"}}}
 		}
 	})
 	for query, omits := range map[string]bool{"": true, "?local=1": false} {
-		got := want[api.MaintenanceChange](t, n.socket.do("PUT", "/v1/maintenance"+query, `{"enabled":true,"endStreams":true}`), 200)
-		omitted := !strings.Contains(string(got.Value), "endStreams")
-		noticed := strings.Contains(fmt.Sprint(got.Notices), "was omitted")
+		got := want[api.MaintenanceChange](t, n.socket.do("PUT", "/v1/maintenance"+query, `{"enabled":true,"endStreams":true,"maxHeld":9}`), 200)
+		omitted := string(got.Value) == `{"enabled":true}`
+		noticed := strings.Count(fmt.Sprint(got.Notices), "was omitted") == 2
 		if omitted != omits || noticed != omits {
 			t.Errorf("%q: got %s with the notices %v", query, got.Value, got.Notices)
 		}
@@ -87,4 +88,20 @@ func TestRollbackKeepsAMaintenanceThatBeganAfterItsPreview(t *testing.T) {
 	if _, there := n.store.View().Get("gateway/maintenance"); !there {
 		t.Error("the maintenance has ended")
 	}
+}
+
+func TestMaintenanceCreateNeverReplacesARunningWindow(t *testing.T) {
+	waiting := make(chan kv.Op, 1)
+	n := startNode(t, func(s *setup) { s.around = func(l api.Log) api.Log { return overtakingLog{l, waiting} } })
+	const create = "/v1/maintenance?create=1"
+	waiting <- kv.Put("gateway/maintenance", []byte(`{"enabled":true,"reason":"faster"}`))
+	testutil.Contains(t, want[api.Problem](t, n.socket.do("PUT", create, ""), 412).Detail, "faster")
+	want[api.Problem](t, n.socket.do("PUT", create+"&dryRun=1", ""), 412)
+	want[api.Problem](t, n.socket.do("PUT", create+"&merge=1", ""), 400)
+	for _, over := range []string{`{"enabled":false}`, `{"enabled":true,"until":"2020-01-01T00:00:00Z"}`} {
+		n.put("gateway/maintenance", over)
+		want[api.MaintenanceChange](t, n.socket.do("PUT", create, ""), 200)
+	}
+	want[api.MaintenanceChange](t, n.socket.do("PUT", create+"&local=1&for=1h", ""), 200)
+	want[api.Problem](t, n.socket.do("PUT", create+"&local=1", ""), 412)
 }

@@ -40,6 +40,7 @@ func maintenanceContracts() map[string]contract {
 				cluster.in(s)
 			}),
 			begin + "400": request("PUT", path+"?for=soon", " ").on(referred),
+			begin + "412": request("PUT", path+"?create=1", " ").on(maintained),
 			begin + "413": request("PUT", path, strings.Repeat(" ", kv.MaxValueBytes+1)).on(referred),
 			begin + "422": request("PUT", path, `{"enabled":false}`).on(referred),
 			end + "200":   request("DELETE", path, "").on(maintained),
@@ -163,7 +164,7 @@ func TestMaintenanceNamesTheRunningOnes(t *testing.T) {
 	const page = `{"enabled":true,"body":"closed"}`
 	for _, step := range []struct{ method, target, body, notice string }{
 		{"PUT", "/shop?for=30m", page, ""},
-		{"PUT", "/shop?for=1h", page, ""},
+		{"PUT", "/shop?for=1h", page, "replaces the running maintenance"},
 		{"PUT", "/shop", "", "removed: body, until"},
 		{"PUT", "/shop?for=1h", "", "was to last until it is switched off"},
 		{"PUT", "/shop?for=2h", `{"enabled":true,"reason":"restore"}`, `(reason "")`},
@@ -180,7 +181,11 @@ func TestMaintenanceNamesTheRunningOnes(t *testing.T) {
 		{"DELETE", "", "", ""},
 	} {
 		got := want[api.MaintenanceChange](t, n.socket.do(step.method, "/v1/maintenance"+step.target, step.body), 200).Notices
-		if len(got) != min(len(step.notice), 1) || !strings.Contains(fmt.Sprint(got), step.notice) {
+		count := min(len(step.notice), 1)
+		if strings.HasPrefix(step.notice, "removed:") { // it follows the notice of the replacement
+			count++
+		}
+		if len(got) != count || !strings.Contains(fmt.Sprint(got), step.notice) {
 			t.Errorf("%s %s: got the notices %v, want %q", step.method, step.target, got, step.notice)
 		}
 	}

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"time"
 
+	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/maintenanceservice"
 	"grapevine/internal/followers"
 	"grapevine/internal/operation"
 	"grapevine/kv"
@@ -50,8 +52,8 @@ func (a *API) maintenanceOf(c *operation.Call, key kv.Key, body, present []byte)
 			Key: string(key), Field: "until", Value: m.Until.Format(time.RFC3339), Problem: "has passed: it is " + now.UTC().Format(time.RFC3339) + " on this node",
 		}}
 	}
-	if m.EndStreams && !c.Query.On("local") {
-		decoded.Notices = append(decoded.Notices, a.omitEndStreams(key, &m)...)
+	if !c.Query.On("local") {
+		decoded.Notices = append(decoded.Notices, a.omitNewerFields(key, &m)...)
 	}
 	return spec.Encode(&m), decoded.Notices, nil
 }
@@ -79,22 +81,55 @@ func (a *API) decodeMaintenance(c *operation.Call, key string, body, present []b
 	return spec.Merge(key, spec.Encode(&running), body, form)
 }
 
+// readsWindow reports whether a request depends on the present value, and so never replaces a running window.
+func readsWindow(c *operation.Call) bool { return c.Query.On("merge") || c.Query.On("create") }
+
+// checkCreate refuses a request with create=1 if present is a running window. An unreadable one may be running.
+func (a *API) checkCreate(c *operation.Call, key kv.Key, present []byte, author string) error {
+	if !c.Query.On("create") || present == nil {
+		return nil
+	}
+	m := readWindow(string(key), present)
+	if _, err := spec.DecodeStored(string(key), present); err == nil && !isRunning(m, a.Now()) {
+		return nil
+	}
+	running := gateway.MaintenanceStatus{By: author, Reason: m.Reason, Until: &m.Until.Time}
+	return operation.CodeConflict.Errorf("%s: %s", key, maintenanceservice.Conflict(running)).About(string(key))
+}
+
+// localAuthor returns who has begun this node's own maintenance of a cluster, or "".
+func (a *API) localAuthor(cluster string) string {
+	for _, m := range a.Gateway.Table().Maintenance() {
+		if m.Cluster == cluster && m.Scope == gateway.ScopeNode {
+			return m.By
+		}
+	}
+	return ""
+}
+
 func isRunning(m spec.Maintenance, now time.Time) bool {
 	return m.Enabled && (m.Until.IsZero() || m.Until.After(now))
 }
 
-// omitEndStreams clears the field and returns a notice if a node is too old for it. That node would ignore the whole window.
-func (a *API) omitEndStreams(key kv.Key, m *spec.Maintenance) []spec.Fault {
+// omitNewerFields clears the optional fields for which a node is too old. That node would ignore the whole window.
+func (a *API) omitNewerFields(key kv.Key, m *spec.Maintenance) (notices []spec.Fault) {
 	if a.Readable == nil {
 		return nil
 	}
-	err := a.Readable(string(key), spec.Newer{Field: "endStreams", Level: followers.EndStreamsLevel})
-	upgrade, isTooOld := errors.AsType[*UpgradeError](err)
-	if !isTooOld {
-		return nil
+	omits := func(field string, level int, effect string) bool {
+		upgrade, isTooOld := errors.AsType[*UpgradeError](a.Readable(string(key), spec.Newer{Field: field, Level: level}))
+		if isTooOld {
+			notice := upgrade.Faults[0]
+			notice.Problem = "was omitted, so " + effect + ". It " + notice.Problem
+			notices = append(notices, notice)
+		}
+		return isTooOld
 	}
-	m.EndStreams = false
-	notice := upgrade.Faults[0]
-	notice.Problem = "was omitted, so streams stay open for the grace period. It " + notice.Problem
-	return []spec.Fault{notice}
+	if m.EndStreams && omits("endStreams", followers.EndStreamsLevel, "streams stay open for the grace period") {
+		m.EndStreams = false
+	}
+	if m.MaxHeld > 0 && omits("maxHeld", followers.MaxHeldLevel, "each node holds up to 1,000 requests") {
+		m.MaxHeld = 0
+	}
+	return notices
 }

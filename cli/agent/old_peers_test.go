@@ -75,7 +75,7 @@ func testOldFollowerAndCommands(t *testing.T, release released.Release) {
 		t.Errorf("the follower has dropped the instance: %v", err)
 	}
 
-	leader.must("PUT", "/v1/maintenance/shop", `{"enabled":true,"hold":"1ms","endStreams":true}`)
+	leader.must("PUT", "/v1/maintenance/shop", `{"enabled":true,"hold":"1ms","endStreams":true,"maxHeld":5}`)
 	testutil.Eventually(t, "the follower answers a held maintenance with 503", func() bool {
 		return strings.Contains(fmt.Sprint(connectOnce(embedded, "/shop/x")()), "503")
 	})

@@ -29,10 +29,11 @@ func FoldWeight(e kv.Entry) kv.Entry {
 	return e
 }
 
-// The first feature levels whose gateways can read a maintenance with hold, and one with endStreams.
+// The first feature levels whose gateways can read a maintenance with hold, endStreams and maxHeld.
 const (
 	holdLevel       = 6
 	EndStreamsLevel = 7
+	MaxHeldLevel    = 8
 )
 
 // MaintenanceFor returns a maintenance without the fields that are too new for a follower's level, because the follower
@@ -48,6 +49,9 @@ func MaintenanceFor(level int, e kv.Entry) kv.Entry {
 	}
 	if level < EndStreamsLevel {
 		delete(fields, "endStreams")
+	}
+	if level < MaxHeldLevel {
+		delete(fields, "maxHeld")
 	}
 	if len(fields) < all {
 		e.Value = spec.Encode(fields)

@@ -7,8 +7,8 @@ import (
 )
 
 func TestMaintenanceFor(t *testing.T) {
-	const whole = `{"enabled":true,"hold":"5s","endStreams":true}`
-	for level, want := range map[int]string{5: `{"enabled":true}`, 6: `{"enabled":true,"hold":"5s"}`, 7: whole} {
+	const whole = `{"enabled":true,"hold":"5s","endStreams":true,"maxHeld":9}`
+	for level, want := range map[int]string{5: `{"enabled":true}`, 6: `{"enabled":true,"hold":"5s"}`, 7: `{"enabled":true,"endStreams":true,"hold":"5s"}`, 8: whole} {
 		got := MaintenanceFor(level, kv.Entry{Key: "gateway/maintenance/shop", Value: []byte(whole)})
 		if string(got.Value) != want {
 			t.Errorf("level %d: got %s, want %s", level, got.Value, want)

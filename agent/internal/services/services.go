@@ -33,6 +33,7 @@ import (
 	"grapevine/internal/feature/dpop/dpopservice"
 	"grapevine/internal/feature/keysetservice"
 	"grapevine/internal/feature/kubernetes/controller"
+	"grapevine/internal/feature/maintenanceservice"
 	"grapevine/internal/feature/outage/outageservice"
 	"grapevine/internal/feature/purge"
 	"grapevine/internal/feature/purge/purgeservice"
@@ -63,6 +64,7 @@ func (s *Set) list() (list []service.Service) {
 	if s.Gateway == nil {
 		return list
 	}
+	s.maintenance = maintenanceservice.New(s.Node, s.Stats)
 	dpopservice.Connect(s.Node)
 	var keys service.Service
 	s.Keys, keys = keysetservice.New(s.Node)
@@ -127,6 +129,7 @@ type Set struct {
 	followers   followers.Registry
 	cluster     *cluster.Node // nil if the node is in none
 	acme        *acme.Manager
+	maintenance *maintenanceservice.Service
 	hostEvents  hostEvents
 	dnsLimiter  dnsprovider.Limiter
 	tracing     *tracing.Exporter
@@ -224,6 +227,7 @@ func (s *Set) Start(env Environment) {
 func (s *Set) AddTo(o *api.Options) {
 	o.Stats, o.Tail, o.Events, o.Purges, o.Rollouts, o.OtherFiles = s.Stats, s.Tail, s.Events, s.Purges, s.Rollouts, s.OtherFiles
 	o.ACME = s.acme
+	o.Maintenance = s.maintenance
 	o.Outages = s.Outages
 	o.Announcers = &s.announcers
 	o.Followers = &s.followers

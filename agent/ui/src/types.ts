@@ -245,6 +245,7 @@ export interface Instance {
   since?: string
   version?: string
   draining: boolean
+  lastUsable?: boolean
   why?: string
 }
 
@@ -252,6 +253,7 @@ export interface Handshake {
   confirmed: number
   of: number
   stragglers: { node: string }[] | null
+  notices?: Fault[]
 }
 
 export interface Entry {

@@ -132,7 +132,10 @@ func (c *Invocation) check(known map[string]Flag) error {
 }
 
 // limitingFlags limit what a change affects, or how long it lasts.
-var limitingFlags = []string{"cas", "for", "hold", "id", "keep", "manager", "node", "prefix", "provider", "role", "route", "session-id", "subject", "tag", "token-id", "ttl", "until", "uses"}
+var limitingFlags = []string{
+	"cas", "for", "hold", "id", "keep", "manager", "max-held", "node", "prefix", "provider", "role", "route",
+	"session-id", "subject", "tag", "token-id", "ttl", "until", "uses",
+}
 
 // IgnoredLimits returns a notice for each limit of a change that has no effect: because it is empty, as is an unset variable of a
 // script, or because a flag with one value has several. They are no errors, because released versions accept them.

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/agent/announcing"
 	"grapevine/agent/api"
 	"grapevine/agent/tunnel"
 	"grapevine/cli/internal/command"
@@ -170,10 +169,11 @@ func changeInstance(s *command.Session, e operation.Endpoint, document, answer a
 }
 
 func runInstancesDrain(s *command.Session) error {
-	var handshake announcing.Handshake
+	var handshake api.DrainResult
 	if err := changeInstance(s, endpoint.DrainInstance, nil, &handshake); err != nil {
 		return err
 	}
+	s.SayNotices(handshake.Notices)
 	if err := s.PrintResult(handshake, s.Arg()); err != nil {
 		return err
 	}
@@ -217,6 +217,7 @@ func runInstancesWeight(s *command.Session) error {
 	if err := changeInstance(s, e, body, &result); err != nil {
 		return err
 	}
+	s.SayNotices(result.Notices)
 	s.Say("%s has %s", instance, done)
 	s.SayUnreachable(result.Unreachable)
 	return s.PrintResult(result, instance)

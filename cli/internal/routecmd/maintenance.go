@@ -15,6 +15,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bom"
+	"grapevine/internal/base/escape"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
@@ -40,17 +41,20 @@ var maintenanceOn = command.Command{
 		"backends. Without CLUSTER, the whole gateway is affected, and the command asks for confirmation.\n" +
 		"The maintenance window ends with agent maintenance off, at --until or after --for, by the cluster's time.\n" +
 		"The command returns when every live node has applied it, unless --wait requires less. Requests may still be in flight\n" +
-		"then. --wait-idle also waits for those, for up to the grace period plus --timeout.",
+		"then. --wait-idle also waits for those, for up to the grace period plus --timeout.\n" +
+		"With --hold, notices say what will cost requests at the present traffic; --dry-run shows them in advance.",
 	Flags: slices.Concat(maintenanceFlags, []command.Flag{
 		{Name: "reason", Usage: "reason, a `TEXT` for clients and the history"},
 		{Name: "for", Usage: "end automatically after `DURATION`"},
 		{Name: "until", Usage: "end automatically at `TIME`, for example 2026-12-01T10:00:00Z"},
 		{Name: "retry-after", Usage: "tell clients to retry after `DURATION` (default 30s)"},
 		{Name: "hold", Usage: "let each new request to CLUSTER wait up to `DURATION` for the end, before it receives 503"},
+		{Name: "max-held", Integer: true, Usage: "hold up to `N` requests on each node (default 1000)"},
 		{Name: "grace", Usage: "let requests in flight continue for `DURATION` (default 30s)"},
 		{Name: "end-streams", Usage: "end WebSockets and event streams immediately, without the grace period"},
 		{Name: "allow", Repeated: true, Usage: "serve clients in `CIDR`; may be repeated"},
 		{Name: "body", Usage: "respond with `TEXT`, HTML or JSON instead of the usual document; @FILE reads a file"},
+		{Name: "create", Usage: "fail if the window is already running, instead of replacing it"},
 		{Name: "merge", Usage: "change only the given fields of the running window; fail if none is running"},
 		{Name: "wait-idle", Usage: "also wait until no node has a request in flight to the destinations"},
 		command.YesFlag,
@@ -60,9 +64,10 @@ var maintenanceOn = command.Command{
 
 var maintenanceOff = command.Command{
 	Name: "off", Usage: "end maintenance mode", ArgsUsage: "[CLUSTER]",
-	Description: "Without CLUSTER, ends maintenance mode for the whole gateway. Single clusters stay in maintenance mode.",
-	Flags:       maintenanceFlags,
-	Run:         runMaintenanceOff,
+	Description: "Without CLUSTER, ends maintenance mode for the whole gateway. Single clusters stay in maintenance mode.\n" +
+		"Prints how many requests the window has held and turned away.",
+	Flags: maintenanceFlags,
+	Run:   runMaintenanceOff,
 }
 
 var maintenanceFlags = []command.Flag{
@@ -93,11 +98,20 @@ func runMaintenanceOn(s *command.Session) error {
 	if s.Bool("wait-idle") && s.String("wait") != "all" {
 		return command.UsageError("maintenance on: --wait-idle waits for all nodes, and can't be used with --wait %s", s.String("wait"))
 	}
-	if r.Body, err = maintenanceBody(s, s.IsSet("end-streams")); err != nil {
+	if s.Bool("create") && s.Bool("merge") {
+		return command.UsageError("maintenance on: --create and --merge can't be used together")
+	}
+	if s.IsSet("max-held") && s.String("hold") == "" && !s.Bool("merge") {
+		return command.UsageError("maintenance on: --max-held has no effect without --hold")
+	}
+	if r.Body, err = maintenanceBody(s, nil); err != nil {
 		return err
 	}
 	if s.Bool("merge") {
 		r.Query.Set("merge", "1")
+	}
+	if s.Bool("create") {
+		r.Query.Set("create", "1")
 	}
 	s.AddFlags(r.Query, "for")
 	if reason := s.String("reason"); reason != "" && !s.Bool("local") {
@@ -108,23 +122,28 @@ func runMaintenanceOn(s *command.Session) error {
 			return err
 		}
 	}
-	err = changeMaintenance(s, r)
-	if !refusesEndStreams(err) {
-		return err
-	}
-	s.Say("notice: --end-streams was omitted, so streams stay open for the grace period. A node is too old for it: upgrade all nodes")
-	if r.Body, err = maintenanceBody(s, false); err != nil {
-		return err
-	}
-	return changeMaintenance(s, r)
+	return beginMaintenance(s, r)
 }
 
-// refusesEndStreams reports whether the agent doesn't know the field, or has learned of an older node too late to omit it.
-func refusesEndStreams(err error) bool {
-	faults, _ := errors.AsType[spec.Faults](err)
-	return slices.ContainsFunc(faults, func(f spec.Fault) bool {
-		return f.Field == "endStreams" || strings.HasPrefix(f.Problem, `unknown field "endStreams"`)
-	})
+// beginMaintenance sends r, and repeats it without the fields for which a node is too old.
+func beginMaintenance(s *command.Session, r command.Request) error {
+	var omitted []string
+	for {
+		err := changeMaintenance(s, r)
+		field := refusedField(err)
+		if field == "" || slices.Contains(omitted, field) {
+			return err
+		}
+		s.Say("notice: %s. A node is too old for it: upgrade all nodes", omittable[field])
+		omitted = append(omitted, field)
+		if r.Body, err = maintenanceBody(s, omitted); err != nil {
+			return err
+		}
+	}
+}
+
+func maintenanceKey(cluster string) string {
+	return strings.TrimSuffix("gateway/maintenance/"+cluster, "/")
 }
 
 func maintenanceTarget(s *command.Session) string {
@@ -135,15 +154,21 @@ func maintenanceTarget(s *command.Session) string {
 }
 
 // maintenanceBody returns the value that the flags describe, after validating it.
-func maintenanceBody(s *command.Session, withEndStreams bool) ([]byte, error) {
+func maintenanceBody(s *command.Session, omitted []string) ([]byte, error) {
 	fields := map[string]any{"enabled": true}
 	for flag, field := range map[string]string{"reason": "reason", "until": "until", "grace": "grace", "hold": "hold", "retry-after": "retryAfter"} {
 		if text := s.String(flag); text != "" {
 			fields[field] = text
 		}
 	}
-	if withEndStreams {
+	if s.IsSet("end-streams") {
 		fields["endStreams"] = s.Bool("end-streams")
+	}
+	if s.IsSet("max-held") {
+		fields["maxHeld"] = s.Int("max-held")
+	}
+	for _, field := range omitted {
+		delete(fields, field)
 	}
 	if allow := s.StringSlice("allow"); len(allow) > 0 {
 		fields["allow"] = allow
@@ -164,10 +189,7 @@ func maintenanceBody(s *command.Session, withEndStreams bool) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	key := "gateway/maintenance"
-	if cluster := s.Arg(); cluster != "" {
-		key += "/" + cluster
-	}
+	key := maintenanceKey(s.Arg())
 	if _, err := spec.Decode(key, value, spec.FormJSON); err != nil {
 		return nil, command.Faulty(key, err)
 	}
@@ -198,7 +220,11 @@ func runMaintenanceOff(s *command.Session) error {
 
 func changeMaintenance(s *command.Session, r command.Request) error {
 	var done api.MaintenanceChange
-	if err := s.Fetch(r, &done); err != nil {
+	err := s.Fetch(r, &done)
+	if command.IsUnknownParameter(err, "create") {
+		err = createAtOlderAgent(s, r, &done)
+	}
+	if err != nil {
 		return err
 	}
 	if !done.On && done.Scope == gateway.ScopeAll {
@@ -213,6 +239,10 @@ func changeMaintenance(s *command.Session, r command.Request) error {
 		state = "on: " + describeWindow(done.Value)
 	}
 	s.Say("maintenance of %s %s", what, state)
+	if c := done.Counts; c != nil {
+		missing := command.When(len(c.Missing) > 0, "; not counted on "+escape.CutList(c.Missing, 5))
+		s.Say("%s held, %d turned away%s", command.Plural(int(c.Held), "request"), c.TurnedAway, missing)
+	}
 	if err := s.PrintResult(done, cmp.Or(done.Cluster, "-")); err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ const (
 // waitIdle waits until the nodes that have applied a maintenance have no requests in flight to its destinations.
 func waitIdle(s *command.Session, done api.MaintenanceChange) error {
 	f := &command.Failure{Code: command.ExitWait, Outcome: command.Written, Next: "agent maintenance status --all"}
-	value := windowTimes{Grace: spec.Duration(gateway.DefaultGrace)}
+	value := struct{ Grace spec.Duration }{spec.Duration(gateway.DefaultGrace)}
 	nodes, err := maintainedNodes(s, done)
 	if err == nil {
 		err = json.Unmarshal(done.Value, &value)
@@ -38,7 +38,6 @@ func waitIdle(s *command.Session, done api.MaintenanceChange) error {
 	}
 	began := time.Now()
 	end := began.Add(time.Duration(value.Grace) + s.Agent.Timeout)
-	stopWatching := watchStreams(s, nodes, done.Cluster, value)
 	reasons := peer.Map(nodes, idleCalls, func(node string) string {
 		for {
 			why, final := whyBusy(s, node, done)
@@ -47,7 +46,6 @@ func waitIdle(s *command.Session, done api.MaintenanceChange) error {
 			}
 		}
 	})
-	stopWatching()
 	if s.Context.Err() != nil {
 		f.Code = command.ExitCode(context.Cause(s.Context))
 	}

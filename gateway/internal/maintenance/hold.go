@@ -51,6 +51,7 @@ func (m *State) MaxHeld(cluster string) (lowest int) {
 // Await waits until no maintenance keeps a request from a cluster. It returns false if ctx ends, or a window's hold is
 // over, counted from began. A window without hold does that at once.
 func (m *State) Await(ctx context.Context, x *exchange.Exchange, cluster string, began time.Time) (admitted bool) {
+	var counted *tally
 	for ctx.Err() == nil {
 		changed := m.changed.Next()
 		w := m.holding(x, cluster)
@@ -64,6 +65,10 @@ func (m *State) Await(ctx context.Context, x *exchange.Exchange, cluster string,
 		next := limit
 		if end := w.spec.Until; !end.IsZero() {
 			next = earlier(next, time.Now().Add(end.Sub(m.now())))
+		}
+		if counted != w.tally {
+			counted = w.tally
+			counted.held.Add(1)
 		}
 		w.tally.waiting.Add(1)
 		waitFor(ctx, changed, next)

@@ -24,6 +24,7 @@ type State struct {
 	now     func() time.Time
 	local   map[string]*window      // by cluster
 	windows atomic.Pointer[Windows] // of the live table, or nil
+	recent  atomic.Pointer[Windows] // see remember
 	changed notify.Signal
 }
 
@@ -40,6 +41,7 @@ func (m *State) Use(p *plan.Plan, now time.Time) *Windows {
 	ws := newWindows(p, maps.Values(m.local), m.windows.Load(), now)
 	if ws != nil {
 		ws.now = m.now
+		m.remember(ws)
 	}
 	m.windows.Store(ws)
 	m.changed.Notify()

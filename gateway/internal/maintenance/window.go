@@ -44,6 +44,7 @@ type window struct {
 // tally counts the effects of a window. It is kept when the window's value changes.
 type tally struct {
 	turnedAway atomic.Int64 // requests that got 503 without being sent
+	held       atomic.Int64 // requests that have waited
 	waiting    atomic.Int64 // requests that it holds now
 	ended      atomic.Int64 // exchanges ended after the grace period
 }

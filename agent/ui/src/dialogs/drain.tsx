@@ -6,13 +6,14 @@ import { finish, openDialog, opens } from './dialog'
 import { review } from './edit'
 
 /** Returns the button that drains an announced instance, or undoes that. */
-export function drainInstanceButton({ route, instance, draining }: Instance): Child {
+export function drainInstanceButton({ route, instance, draining, lastUsable }: Instance): Child {
   const path = ['instances', route, instance, 'drain']
   async function drain() {
-    const { confirmed, of, stragglers } = await call<Handshake>('POST', path)
+    const { confirmed, of, stragglers, notices } = await call<Handshake>('POST', path)
     finish(
       `${instance} is drained on ${confirmed} of ${count(of, 'node')}.`,
       stragglers?.map((s) => s.node),
+      notices,
     )
   }
   async function undrain() {
@@ -24,8 +25,14 @@ export function drainInstanceButton({ route, instance, draining }: Instance): Ch
     ? 'The instance will get requests again.'
     : 'The instance will get no new requests. Requests in flight can finish.'
   const title = `${action.label} ${instance}`
+  const body = (): Child => [
+    <p>{effect}</p>,
+    lastUsable && (
+      <p class="notice warn">This is the last usable instance of {route}, so its requests can fail. Drain it anyway?</p>
+    ),
+  ]
   return (
-    <button aria-label={title} onclick={() => openDialog({ title, body: () => <p>{effect}</p>, action })}>
+    <button aria-label={title} onclick={() => openDialog({ title, body, action })}>
       {action.label}
     </button>
   )

@@ -2,8 +2,8 @@ import { call } from '../api'
 import { Time } from '../components/basics'
 import { h, type Child, type Fields } from '../lib/dom'
 import { activeMaintenances, isTeam, live } from '../live'
-import type { Maintenance } from '../types'
-import { finish, openDialog, write } from './dialog'
+import type { Fault, Maintenance, Receipt } from '../types'
+import { finish, noticeList, openDialog, write } from './dialog'
 
 // In this file, the cluster "" means the whole gateway.
 const subject = (cluster: string) => (cluster ? `cluster ${cluster}` : 'the whole gateway')
@@ -37,12 +37,20 @@ export function maintenanceBanner(m: Maintenance): Child {
 }
 
 function begin(cluster: string): void {
-  function run(field: Fields): Promise<void> {
-    const holding = cluster && field('hold') ? { hold: field('hold'), endStreams: true } : {}
-    return write('PUT', pathOf(cluster), {
-      body: JSON.stringify({ enabled: true, reason: field('reason'), ...holding }),
-      query: { for: field('for'), message: field('reason') },
-    })
+  let checked = '' // the request that the notices are about
+  let notices: Fault[] = []
+  async function run(field: Fields): Promise<void> {
+    const hold = field('hold')
+    const holding = hold ? { hold, endStreams: true, maxHeld: Number(field('maxHeld')) || undefined } : {}
+    const body = JSON.stringify({ enabled: true, reason: field('reason'), grace: field('grace') || undefined, ...holding })
+    const query = { create: 1, for: field('for'), message: field('reason') }
+    if (hold && checked !== body + query.for) {
+      const trial = await call<Receipt>('PUT', pathOf(cluster), { body, query: { ...query, dryRun: 1 } })
+      notices = trial.notices
+      checked = body + query.for
+      if (notices.length > 0) return
+    }
+    return write('PUT', pathOf(cluster), { body, query })
   }
   openDialog({
     title: `Start maintenance of ${subject(cluster)}`,
@@ -55,15 +63,27 @@ function begin(cluster: string): void {
         Ends after <input name="for" value="30m" />
         <small>For example 30m or 2h. If this is empty, you must end it yourself.</small>
       </label>,
-      cluster !== '' && (
+      <label>
+        Grace period <input name="grace" placeholder="30s" autocomplete="off" />
+        <small>How long requests in flight may continue (--grace).</small>
+      </label>,
+      cluster !== '' && [
         <label>
           Hold requests for <input name="hold" autocomplete="off" />
           <small>
             For example 20s. Each request then waits that long for the end, before it gets 503. WebSockets and event
             streams end at once, and their reconnections wait too.
           </small>
-        </label>
-      ),
+        </label>,
+        <label>
+          Hold at most <input name="maxHeld" type="number" min="1" max="100000" placeholder="1000" />
+          <small>The number of waiting requests on each node (--max-held).</small>
+        </label>,
+      ],
+      <div class="stack" aria-live="polite">
+        {noticeList(notices)}
+        {notices.length > 0 && <p>Nothing has started yet. Change the settings, or press the button again to start anyway.</p>}
+      </div>,
     ],
     action: { label: 'Start maintenance', run },
   })

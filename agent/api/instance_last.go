@@ -1,0 +1,41 @@
+package api
+
+import (
+	"slices"
+	"strings"
+
+	"grapevine/gateway/spec"
+	"grapevine/kv"
+)
+
+// usableInstances returns the ids of a service's instances that can get requests. A node without a gateway knows only what
+// they announce.
+func (a *API) usableInstances(route string) (ids []string) {
+	works := map[string]bool{}
+	if a.Gateway != nil {
+		cluster, _ := a.Gateway.Table().Cluster(route)
+		for _, d := range cluster.Destinations {
+			works[d.Instance] = d.Health != "unhealthy" && d.Health != "ejected"
+		}
+	}
+	for entry := range a.Store.View().Under(instancePrefix + route + "/") {
+		i := newInstance(entry, nil)
+		isOffered := !i.Draining && i.Weight > 0 && i.State != "unhealthy"
+		if isOffered && (len(works) == 0 || works[i.Instance]) {
+			ids = append(ids, i.Instance)
+		}
+	}
+	return ids
+}
+
+// noOtherInstance returns a notice if no other instance can take the requests of the one at key. Call it after the change, so
+// that it sees a concurrent one. undo is a subcommand of agent instances, with %s for the instance.
+func (a *API) noOtherInstance(key kv.Key, undo string) []spec.Fault {
+	name := strings.TrimPrefix(string(key), instancePrefix)
+	route, instance, _ := strings.Cut(name, "/")
+	if slices.ContainsFunc(a.usableInstances(route), func(id string) bool { return id != instance }) {
+		return nil
+	}
+	const text = "the service has no other usable instance, so its requests can fail; start one, or undo this with agent instances "
+	return []spec.Fault{{Key: string(key), Problem: text + strings.Replace(undo, "%s", name, 1)}}
+}

@@ -1,0 +1,62 @@
+package api
+
+import (
+	"path"
+	"strings"
+
+	"grapevine/gateway"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/maintenanceservice"
+	"grapevine/internal/keyscope"
+	"grapevine/internal/operation"
+	"grapevine/kv"
+)
+
+// addEffects adds the check of a new window's hold to a response, or the counts of a window that has ended.
+func (a *API) addEffects(c *operation.Call, done *MaintenanceChange) {
+	if a.Maintenance == nil {
+		return
+	}
+	w := maintenanceservice.Window{Cluster: done.Cluster, Local: done.Scope == gateway.ScopeNode}
+	if !done.On {
+		done.Counts = a.Maintenance.Counts(c.R.Context(), w)
+		return
+	}
+	value := readWindow(path.Join(keyscope.MaintenanceKey, done.Cluster), done.Value)
+	notices := a.Maintenance.CheckHold(c.R.Context(), w, value, !done.DryRun)
+	notices = operation.Only(notices, func(f spec.Fault) bool { return c.Owns(f.Key) })
+	done.Notices = append(done.Notices, xslices.First(notices, operation.MaxFindings)...)
+}
+
+// runningMaintenance returns notices on the maintenance that a change will replace, and on those of this node that will
+// keep rejecting its requests after it has ended.
+func (a *API) runningMaintenance(c *operation.Call, change MaintenanceChange) (notices []spec.Fault) {
+	if readsWindow(c) {
+		return nil
+	}
+	const remedy = "; --merge changes only the given fields"
+	for _, m := range ownMaintenance(c, a.Gateway.Table().Maintenance()) {
+		key := path.Join(keyscope.MaintenanceKey, m.Cluster)
+		isChanged := m.Cluster == change.Cluster && m.Scope == change.Scope
+		overlaps := m.Cluster == change.Cluster || m.Cluster == "" || change.Cluster == ""
+		switch {
+		case m.State != gateway.MaintenanceOn:
+		case change.On && isChanged && m.Scope == gateway.ScopeAll:
+			notices = append(notices, spec.Fault{Key: key, Problem: maintenanceservice.Replaced(m)})
+			for _, removed := range a.removedFields(kv.Key(key), change.Value) {
+				removed.Problem += remedy
+				notices = append(notices, removed)
+			}
+		case change.On && isChanged:
+			notices = append(notices, spec.Fault{Key: key, Problem: "this replaces the node's running maintenance, including its end and its page" + remedy})
+		case !change.On && !isChanged && overlaps:
+			command := strings.TrimSpace("agent maintenance off " + m.Cluster)
+			if m.Scope == gateway.ScopeNode {
+				command += " --local --node " + a.BareNode().Name
+			}
+			notices = append(notices, spec.Fault{Key: key, Problem: "another maintenance still rejects requests; end it with " + command})
+		}
+	}
+	return notices
+}

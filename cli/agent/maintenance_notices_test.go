@@ -1,0 +1,94 @@
+package main
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"grapevine/cli/released"
+	"grapevine/internal/testing/testutil"
+)
+
+func wantStderr(t *testing.T, n *clusterNode, line string, exit int, text string) {
+	t.Helper()
+	if code, _, stderr := n.cli(strings.Fields(line)...); code != exit || !strings.Contains(stderr, text) {
+		t.Errorf("%s: got exit %d and %s; want %d and %q", line, code, stderr, exit, text)
+	}
+}
+
+func TestHoldIsCheckedAndCountedOnAnotherNode(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	arrived, finish := make(chan struct{}, 3), make(chan struct{})
+	backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		arrived <- struct{}{}
+		<-finish
+	}))
+	t.Cleanup(backend.Close)
+	nodes := startCluster(t, 3)
+	operator, busy := nodes[0], nodes[2]
+	wantStderr(t, operator, "config set gateway/routes/shop path=/shop,timeout=5m,backends="+backend.URL+" --wait all", 0, "")
+	var clients sync.WaitGroup
+	clients.Go(func() { statusOf(busy, "/shop") })
+	<-arrived
+	const on = "maintenance on shop --create --hold 4m --grace 5m --max-held 1"
+	wantStderr(t, operator, on+" --dry-run", 0, "use --grace 1m")
+	wantStderr(t, operator, on, 0, "use --grace 1m")
+	wantStderr(t, busy, on, 5, "without --create")
+	close(finish)
+
+	clients.Go(func() { statusOf(busy, "/shop") })
+	testutil.Eventually(t, "a request waits", func() bool { return strings.Contains(busy.must("GET", "/v1/maintenance", ""), `"waiting"`) })
+	statusOf(busy, "/shop")
+	statusOf(busy, "/shop")
+	wantStderr(t, operator, "maintenance on shop --merge --reason later", 0, "")
+	wantStderr(t, operator, "maintenance off shop", 0, "1 request held, 2 turned away\n")
+	clients.Wait()
+}
+
+func TestMaintenanceCreateAtAnOlderAgent(t *testing.T) {
+	t.Parallel()
+	n := startNodeOf(t, released.All()[7].Agent(t), "old", t.TempDir(), "--gossip", "127.0.0.1:0")
+	n.must("PUT", "/v1/kv/gateway/routes/shop", `{"path":"/shop","backends":["http://127.0.0.1:1"]}`)
+	const on = "maintenance on shop --create --hold 20s --max-held 5 --for 1h --reason deploy --wait-idle"
+	wantStderr(t, n, on+" --dry-run", 0, "nothing was written")
+	wantStderr(t, n, on+" --local", 1, "too old")
+	wantStderr(t, n, on, 0, "--max-held was omitted")
+	wantStderr(t, n, on, 5, `(reason "deploy")`)
+	for _, over := range []string{`{"enabled":false}`, `{"enabled":true,"until":"2020-01-01T00:00:00Z"}`} {
+		n.must("PUT", "/v1/kv/gateway/maintenance/shop", over)
+		var winners atomic.Int32
+		var runs sync.WaitGroup
+		for range 8 {
+			runs.Go(func() {
+				if exit, _, _ := runCLI(t, "", append(strings.Fields(on), "--addr", "unix://"+n.socket)...); exit == 0 {
+					winners.Add(1)
+				}
+			})
+		}
+		runs.Wait()
+		if got := winners.Load(); got != 1 {
+			t.Errorf("after %s, %d runs have begun a window, want 1", over, got)
+		}
+	}
+}
+
+func TestLastUsableInstanceGivesANotice(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	n := startNode(t, "node", t.TempDir(), "--gossip", "127.0.0.1:0")
+	n.announceShop(agentBinary(t))
+	testutil.Contains(t, n.must("GET", "/v1/instances?route=shop", ""), "lastUsable")
+	backend := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(backend.Close)
+	n.background(agentBinary(t), "announce", "--route", "shop", "--path", "/shop/{**rest}", "--address", backend.URL, "--instance", "q")
+	testutil.Eventually(t, "both are usable", func() bool { return !strings.Contains(n.must("GET", "/v1/instances?route=shop", ""), "lastUsable") })
+	if _, _, stderr := n.cli("instances", "weight", "shop/q", "0"); strings.Contains(stderr, "notice") {
+		t.Errorf("the first of two instances: %s", stderr)
+	}
+	wantStderr(t, n, "instances drain shop/p", 0, "undo this with agent instances undrain shop/p")
+	wantStderr(t, n, "instances weight shop/q 0", 0, "undo this with agent instances weight shop/q reset")
+}

@@ -1,0 +1,166 @@
+package maintenanceservice
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"grapevine/gateway"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/rate"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/escape"
+)
+
+const (
+	// highestMaxHeld is the end of the range of spec.Maintenance.MaxHeld.
+	highestMaxHeld = 100_000
+	// headroom is the factor by which an advised limit exceeds the present need.
+	headroom = 1.5
+)
+
+// CheckHold returns a notice for each reason why a window with a hold will cost requests. inEffect is false in a dry run.
+// The caller must hide the notices whose keys its client doesn't own.
+func (s *Service) CheckHold(ctx context.Context, w Window, m spec.Maintenance, inEffect bool) []spec.Fault {
+	if m.Hold == 0 {
+		return nil
+	}
+	c := newCheck(w.Cluster, m, s.node.Clock.Now())
+	loads, missing := askGateways(ctx, s.node, w, loadCall, loadRequest{
+		Cluster: w.Cluster, FindLong: c.grace >= m.Hold,
+		Closed: inEffect && len(m.Allow) == 0, EndsStreams: m.EndStreams && m.DrainPerSecond == 0,
+	})
+	c.load = highest(loads)
+	c.checkRoom()
+	c.checkInFlight()
+	table := s.node.Gateway.Table()
+	for _, other := range table.Maintenance() {
+		if other.State == gateway.MaintenanceOn {
+			c.closed[other.Cluster] = true
+		}
+	}
+	p := table.ChangeSince(table).After
+	c.checkEdge(p.Settings.Edge.WithProfile())
+	for _, v := range p.Verdicts.Under(plan.RoutePrefix) {
+		if v.Route.Forwards() != nil {
+			c.checkLimits(v.Route)
+			c.checkSplit(v.Route)
+		}
+	}
+	if len(missing) > 0 {
+		c.notice(c.key, "hold", "was not checked against the traffic of nodes that did not answer or run an older version: %s", escape.CutList(missing, 5))
+	}
+	return c.notices
+}
+
+// check compares a window with the load of the busiest nodes.
+type check struct {
+	cluster, key string
+	window       spec.Maintenance
+	grace        spec.Duration
+	seconds      float64         // the longest wait of a request
+	closed       map[string]bool // the clusters under maintenance
+	load         load
+	notices      []spec.Fault
+}
+
+func newCheck(cluster string, m spec.Maintenance, now time.Time) *check {
+	wait := time.Duration(m.Hold)
+	if !m.Until.IsZero() {
+		wait = min(wait, m.Until.Sub(now))
+	}
+	return &check{
+		cluster: cluster, key: plan.MaintenanceKey + "/" + cluster, window: m, closed: map[string]bool{cluster: true},
+		grace: *cmp.Or(m.Grace, new(spec.Duration(gateway.DefaultGrace))), seconds: wait.Seconds(),
+	}
+}
+
+func (c *check) notice(key, field, format string, values ...any) {
+	c.notices = append(c.notices, spec.Fault{Key: key, Field: field, Problem: fmt.Sprintf(format, values...)})
+}
+
+// overflow describes when the held requests exceed a limit, or returns "" if they fit. The limit 0 means none.
+func (c *check) overflow(limit int, perSecond float64) (problem string, advised int) {
+	needed := perSecond * c.seconds
+	if limit == 0 || needed <= float64(limit) {
+		return "", 0
+	}
+	const text = "at %.1f requests a second on a node, held requests reach the limit of %d after %.1fs, and further ones are refused"
+	return fmt.Sprintf(text, perSecond, limit, float64(limit)/perSecond), int(math.Ceil(needed*headroom/100)) * 100
+}
+
+func (c *check) checkRoom() {
+	problem, advised := c.overflow(cmp.Or(c.window.MaxHeld, gateway.DefaultMaxHeld), c.load.Rate)
+	switch {
+	case c.load.Rate*c.seconds > highestMaxHeld:
+		c.notice(c.key, "maxHeld", "%s; no node can hold more than --max-held %d, so shorten the work or add nodes", problem, highestMaxHeld)
+	case problem != "":
+		c.notice(c.key, "maxHeld", "%s; use --max-held %d", problem, min(advised, highestMaxHeld))
+	}
+}
+
+func (c *check) checkInFlight() {
+	hold := c.window.Hold
+	if c.load.HasLong {
+		const text = "a request has been in flight for over %s and may continue for %s, so waiting for it can use up the hold of %s; " +
+			"use --grace %s, which ends it, or a longer --hold"
+		c.notice(c.key, "grace", text, longAfter, c.grace, hold, hold/4)
+	}
+	var drain spec.Duration
+	if perSecond := int64(c.window.DrainPerSecond); perSecond > 0 {
+		drain = spec.Duration((c.load.Streams-1)/perSecond) * spec.Duration(time.Second)
+	}
+	const text = "open WebSockets or event streams would outlast the hold of %s, so held requests will receive 503 if you wait for them; use %s"
+	switch {
+	case c.load.Streams == 0:
+	case !c.window.EndStreams && c.grace+drain >= hold:
+		c.notice(c.key, "", text, hold, "--end-streams, or a --grace shorter than "+c.grace.String())
+	case drain >= hold:
+		c.notice(c.key, "", text, hold, "a higher drainPerSecond")
+	}
+}
+
+func (c *check) checkEdge(e spec.Edge) {
+	const key = "gateway/config/edge"
+	if e.Enabled != nil && !*e.Enabled {
+		return
+	}
+	if problem, advised := c.overflow(e.MaxConnections, c.load.Rate); problem != "" {
+		c.notice(key, "maxConnections", "%s if each has its own connection; raise it to %d", problem, advised)
+	}
+	problem, advised := c.overflow(max(e.GlobalConcurrencyLimit, rate.MaxWaiting), c.load.Rate)
+	if e.GlobalConcurrencyLimit > 0 && problem != "" {
+		c.notice(key, "globalConcurrencyLimit", "%s; raise it to %d", problem, advised)
+	}
+}
+
+func (c *check) checkLimits(r *plan.Route) {
+	limits, perSecond := r.Spec.Limits, c.load.Routes[r.ID]
+	if limits == nil {
+		return
+	}
+	if problem, advised := c.overflow(limits.MaxConcurrent, perSecond); problem != "" {
+		c.notice(r.Key, "limits.maxConcurrent", "%s; raise it to %d, or use the cluster's maxConcurrent, which doesn't count held requests", problem, advised)
+	}
+	if problem, advised := c.overflow(limits.MaxConcurrentPerClient, perSecond); problem != "" {
+		c.notice(r.Key, "limits.maxConcurrentPerClient", "%s if they come from one address; in that case, raise it to %d", problem, advised)
+	}
+}
+
+func (c *check) checkSplit(r *plan.Route) {
+	var open []string
+	isPart := false
+	for i, part := range r.Split {
+		isPart = isPart || part.ID == c.cluster
+		share := r.Spec.Split[i]
+		getsRequests := share.Weight > 0 || len(share.Headers)+len(share.Cookies) > 0
+		if getsRequests && !c.closed[part.ID] {
+			open = append(open, part.ID)
+		}
+	}
+	if isPart && len(open) > 0 {
+		c.notice(r.Key, "split", "still sends requests to %s; put each part that your work affects under maintenance too", escape.CutList(open, 5))
+	}
+}

@@ -1,0 +1,29 @@
+package maintenanceservice
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"grapevine/gateway"
+)
+
+// Conflict says whose running window prevents the creation of another, and how to take it over.
+func Conflict(running gateway.MaintenanceStatus) string {
+	const text = "a maintenance of %s (reason %q) is running until %s; wait for its end, or take it over with agent maintenance on without --create"
+	return describe(text, running)
+}
+
+// Replaced is the notice for a write that replaces a running window.
+func Replaced(running gateway.MaintenanceStatus) string {
+	const text = "this replaces the running maintenance of %s (reason %q), which was to last until %s; when yours ends, requests are served again"
+	return describe(text, running)
+}
+
+func describe(format string, m gateway.MaintenanceStatus) string {
+	end := "it is switched off"
+	if m.Until != nil && !m.Until.IsZero() {
+		end = m.Until.Format(time.RFC3339)
+	}
+	return fmt.Sprintf(format, cmp.Or(m.By, "an unknown user"), m.Reason, end)
+}
