@@ -34,12 +34,16 @@ func (c *Cluster) roundTripToEnd(to transport, x *exchange.Exchange, b bounds) e
 	if client.Err() == nil || (err != nil && isDestinationFailure(err)) {
 		return err
 	}
+	dropLateResponse(x)
+	return &exchange.AttemptError{Phase: x.Ended(), Destination: x.Destination, Err: client.Err()}
+}
+
+func dropLateResponse(x *exchange.Exchange) {
 	if x.Response.Tunnel != nil {
 		x.Response.Tunnel.Close()
 		x.Response.Tunnel = nil
 	}
 	x.DropResponse()
-	return &exchange.AttemptError{Phase: x.Ended(), Destination: x.Destination, Err: client.Err()}
 }
 
 // EndAbandoned ends the attempts whose clients have left, now and later, so that a stop doesn't wait for them.

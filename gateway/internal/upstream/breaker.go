@@ -122,14 +122,8 @@ func (g *clusterBreaker) outcome(x *exchange.Exchange) breaker.Outcome {
 // blamed has the cause of an exchange's failure.
 var blamed exchange.Slot[culprit]
 
-// blame notes the cause of a failure for attribute, and returns the outcome that counts. err is that of the last attempt.
+// blame notes the cause of a failure for attribute, and returns outcome. err is that of the last attempt.
 func (t *attempting) blame(outcome breaker.Outcome, err error) breaker.Outcome {
-	if err != nil && t.c.breaker != nil && t.policy.turn.hasResponded(t.x) {
-		// A release may have caused the timeout itself, and slows down because of it.
-		if failure.PhaseOf(err) == exchange.PhaseTimeout && !t.c.breaker.Tripped() {
-			return breaker.Void
-		}
-	}
 	if outcome == breaker.Failure && t.c.breaker != nil && t.blamed != nil {
 		needed := t.c.subsets != nil && t.c.subsets.standbys == nil && t.l.panics
 		blamed.Set(t.x, culprit{t.blamed.process(), err != nil || t.blamed.rejects(t.x), needed})

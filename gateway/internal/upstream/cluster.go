@@ -130,6 +130,8 @@ type clusterState struct {
 	release  atomic.Pointer[release] // nil except during and shortly after a maintenance with hold
 	copies   limit.Gate              // unfinished copies of requests
 	refs     int32                   // number of live clusters with this state
+	// unfinished counts the requests that were held or have joined a release, and have no response yet.
+	unfinished atomic.Int32
 	// maintained is set from the beginning of a maintenance until the first request after its end.
 	maintained atomic.Bool
 }

@@ -50,6 +50,9 @@ func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
 	if own := c.dedicatedTo(d, x); own != nil {
 		to = own
 	}
+	if left := c.timeInRelease(x, t.policy); left > b.Timeout && !trial {
+		to = &extension{transport: to, client: client, limit: left}
+	}
 	var began time.Duration
 	if d.isAuto {
 		began = d.load.Record().Begin()
@@ -87,6 +90,9 @@ func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
 		c.state.metrics.failed(failure.PhaseOf(err))
 		c.noteRefused(d, err)
 		return err
+	}
+	if client.extensions.Load() > 0 && isServed(x) {
+		client.answeredAt.Store(new(time.Now()))
 	}
 	d.health.Responded(x.Response.Status)
 	return nil

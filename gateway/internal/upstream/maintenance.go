@@ -34,6 +34,8 @@ func (c *Cluster) forwardUninterrupted(x *exchange.Exchange, w *Policy) bool {
 
 // forwardAfterMaintenance sends a request when the maintenance has ended, or responds if it can't wait that long.
 func (c *Cluster) forwardAfterMaintenance(x *exchange.Exchange, w *Policy) {
+	c.state.unfinished.Add(1)
+	defer c.state.unfinished.Add(-1)
 	own := *w
 	own.turn = &turn{arrived: time.Now(), timeout: w.bounds.Timeout, kind: hashOf(&x.Request)}
 	for done := false; !done; {
@@ -214,11 +216,10 @@ func (c *Cluster) awaitRelease(x *exchange.Exchange, w *Policy) (admitted bool) 
 	if l.await(ctx, now, t) {
 		return true
 	}
-	if t.wasHeld || x.Context().Err() != nil {
+	if x.Context().Err() != nil || (t.wasHeld && c.registry.stopping.Err() != nil) {
 		return false
 	}
-	isBypassed := c.state.release.Load() == nil // newer requests are sent without a turn
-	return isBypassed || (t.mayPass() && !l.isSaturated())
+	return !l.isSaturated()
 }
 
 // overtime is how long a request waits for its turn after its hold. It would otherwise spend that time in the service's backlog.

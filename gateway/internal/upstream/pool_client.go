@@ -28,6 +28,9 @@ type poolClient struct {
 	refused   refused     // invalid responses
 	attempts  attempts
 	connector connector
+	// answeredAt is when the address last served a request. It is updated only while attempts with an extension run.
+	answeredAt atomic.Pointer[time.Time]
+	extensions atomic.Int32
 	// vacantAt is when the address last accepted no connection. A new announcement resets it to nil.
 	vacantAt atomic.Pointer[time.Time]
 	// certificates records the rejected certificates. It is nil without TLS.

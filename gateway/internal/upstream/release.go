@@ -72,7 +72,6 @@ type line struct {
 	waiting     []*turn     // ordered by arrival
 	running     []*turn     // ordered by sent
 	responses   []time.Time // since the oldest running request was sent
-	backlog     int         // the length of waiting at the first response
 	silentSince time.Time
 	timer       *time.Timer // calls probe; nil while no request waits
 }
@@ -173,13 +172,9 @@ func (l *line) responded(at int, latency time.Duration) {
 		}
 	}
 	if n := len(l.waiting); n > 0 {
-		needed := latency * time.Duration(n) / time.Duration(l.pace.turns)
-		s.behind = needed > time.Until(l.waiting[n-1].limit)
+		s.needed = latency * time.Duration(n) / time.Duration(l.pace.turns)
+		s.behind = s.needed > time.Until(l.waiting[n-1].limit)
 	}
-	if l.pace.responses == 0 {
-		l.backlog = len(l.waiting)
-	}
-	s.losing = len(l.waiting) > l.backlog+2
 	l.pace.responded(s)
 	l.strained.Store(l.pace.strained)
 	l.fullSpeed.Store(l.pace.isFullSpeed())
@@ -198,18 +193,7 @@ func (l *line) servedBeside(t *turn) int {
 func (l *line) isSaturated() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.pace.strained && !l.pace.isUnloaded()
-}
-
-// hasResponded reports whether the service has answered a request of the request's line.
-func (t *turn) hasResponded(x *exchange.Exchange) bool {
-	if t == nil || t.release == nil {
-		return false
-	}
-	l := t.release.lineFor(x)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.pace.responses > 0
+	return l.pace.saturated
 }
 
 // dispatch gives the free turns to waiting requests. The caller holds mu.

@@ -32,25 +32,21 @@ type pace struct {
 
 	responses     int
 	fastest, last time.Duration // latencies; 0 before the first response
-	proven        int           // the most requests that were served at once without a rise in latency
-	timedOut      bool
-	strained      bool // the last request has taken more than easyShare
+	strained      bool          // the last request has taken more than easyShare
+	saturated     bool          // the last request has shown that the service has no room for those in the line
 }
 
 // sample describes a response.
 type sample struct {
 	latency, timeout time.Duration
-	served           int  // responses during the latency, including this one
-	passed           int  // earlier requests that a probe has overtaken
-	behind           bool // at this pace, holds would run out
-	losing           bool // more requests arrive than leave
+	served           int           // responses during the latency, including this one
+	passed           int           // earlier requests that a probe has overtaken
+	behind           bool          // at this pace, holds would run out
+	needed           time.Duration // for the waiting requests, at this pace
 }
 
 // share returns this node's part of releasedAtOnce.
-func (p *pace) share() int {
-	share := float64(releasedAtOnce/p.nodes) * max(1, float64(p.fastest)/float64(slowResponse))
-	return max(1, int(share))
-}
+func (p *pace) share() int { return max(1, releasedAtOnce/p.nodes) }
 
 // isFullSpeed reports whether the service and the cluster's limits have room for new requests beside the released ones.
 func (p *pace) isFullSpeed() bool {
@@ -65,12 +61,14 @@ func (p *pace) responded(s sample) {
 	p.last = s.latency
 	p.fastest = min(cmp.Or(p.fastest, s.latency), s.latency)
 	p.strained = float64(s.latency) > easyShare*float64(s.timeout)
+	hasSlowedDown := s.latency > p.fastest+p.fastest/2
+	p.saturated = hasSlowedDown && (p.strained || s.latency+s.needed > s.timeout)
 	unloaded := p.isUnloaded()
 	share := easyShare
 	switch {
-	case unloaded && !p.timedOut:
+	case unloaded:
 		share = fullShare
-	case s.behind || s.losing:
+	case s.behind:
 		share = hurriedShare
 	}
 	if target := max(share*float64(s.timeout), float64(p.fastest)); !unloaded && float64(s.latency) > target {
@@ -83,11 +81,8 @@ func (p *pace) responded(s sample) {
 		rounds /= p.nodes
 	}
 	fitting := rounds * (s.served + s.passed)
-	if unloaded {
-		p.proven = max(p.proven, s.served)
-		fitting = max(fitting, p.guess(s))
-	} else if s.losing && !p.strained { // other nodes may have more than their share
-		fitting = max(fitting, s.served+1)
+	if unloaded { // only trying shows whether the service has more workers
+		fitting = max(fitting, 2*s.served)
 	}
 	fitting = min(fitting, p.turns+turnsPerResponse*(1+s.passed))
 	most := p.share()
@@ -97,25 +92,9 @@ func (p *pace) responded(s sample) {
 	p.turns = min(max(p.turns, min(fitting, most)), p.limit)
 }
 
-// guess returns a number of turns that is needed, but may be too high. If the timeout has no room for two responses in a
-// row, only trying shows whether the service has more workers.
-func (p *pace) guess(s sample) int {
-	turns := 0
-	switch {
-	case s.behind:
-		turns = 2 * s.served
-	case s.losing:
-		turns = s.served + 1 + s.served/4
-	}
-	if p.timedOut {
-		return min(turns, p.proven)
-	}
-	return turns
-}
-
 // missedTimeout reports a timeout, and the number of responses that other requests have received meanwhile.
 func (p *pace) missedTimeout(served int) {
-	p.timedOut, p.strained = true, true
+	p.saturated, p.strained = true, true
 	p.lower(served / 2)
 }
 

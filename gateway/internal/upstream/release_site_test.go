@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/maintenance"
+	"grapevine/internal/base/sleep"
 )
 
 // workers is a backend that serves its backlog in order, including the requests that have timed out.
@@ -30,7 +32,7 @@ func (w *workers) RoundTrip(x *exchange.Exchange, b bounds) error {
 	var wait time.Duration
 	switch string(x.Request.Target) {
 	case "/poll":
-		wait = b.Timeout * 9 / 10
+		wait = 27 * time.Second // just within the default timeout
 	case "/events":
 	default:
 		w.mu.Lock()
@@ -40,12 +42,81 @@ func (w *workers) RoundTrip(x *exchange.Exchange, b bounds) error {
 		w.free = slices.Insert(w.free[1:], at, done)
 		w.mu.Unlock()
 	}
-	time.Sleep(min(wait, b.Timeout))
-	if wait > b.Timeout {
+	return awaitResponse(x, b, time.After(wait))
+}
+
+func awaitResponse(x *exchange.Exchange, b bounds, response <-chan time.Time) error {
+	select {
+	case <-response:
+		x.Response.Status = http.StatusOK
+		return nil
+	case <-time.After(b.Timeout + 1): // a response at the last moment wins
 		return &exchange.AttemptError{Phase: exchange.PhaseTimeout, Err: exchange.ErrTimeout}
+	case <-x.Context().Done():
+		return &exchange.AttemptError{Phase: exchange.PhaseClientGone, Err: x.Context().Err()}
 	}
-	x.Response.Status = http.StatusOK
-	return nil
+}
+
+// eventLoop is a backend like Node.js. In each round, it serves all open connections, and accepts only one new one.
+type eventLoop struct {
+	*workers
+	ready, unaccepted chan chan time.Time
+}
+
+func (l *eventLoop) run(ctx context.Context) {
+	for {
+		var round []chan time.Time
+		select {
+		case response := <-l.unaccepted:
+			round = append(round, response)
+		default:
+		}
+		for range len(l.ready) {
+			round = append(round, <-l.ready)
+		}
+		for _, response := range round {
+			time.Sleep(l.takes())
+			response <- time.Now()
+		}
+		if !sleep.For(ctx, l.takes()/50) { // the nodes send their next requests meanwhile
+			return
+		}
+	}
+}
+
+// loopClient has one node's connections to an eventLoop.
+type loopClient struct {
+	*eventLoop
+	idle chan struct{}
+}
+
+func (c loopClient) RoundTrip(x *exchange.Exchange, b bounds) error {
+	if c.mode.Load() != "200" || string(x.Request.Target) == "/events" {
+		return c.workers.RoundTrip(x, b)
+	}
+	response := make(chan time.Time, 1)
+	select {
+	case <-c.idle:
+		c.ready <- response
+	default:
+		c.unaccepted <- response
+	}
+	err := awaitResponse(x, b, response)
+	if err == nil {
+		c.idle <- struct{}{}
+	}
+	return err
+}
+
+func (s *site) useEventLoop(t *testing.T) {
+	const room = 20_000 // for all requests of a test
+	l := &eventLoop{s.backend, make(chan chan time.Time, room), make(chan chan time.Time, room)}
+	var running sync.WaitGroup
+	running.Go(func() { l.run(t.Context()) })
+	t.Cleanup(running.Wait)
+	for _, n := range s.nodes {
+		n.instances[0].client.upstream = loopClient{l, make(chan struct{}, room)}
+	}
 }
 
 type gateways struct {
@@ -134,3 +205,18 @@ type lastEnd struct{ atomic.Pointer[time.Time] }
 func (l *lastEnd) watch(x *exchange.Exchange) { x.OnFinish(l) }
 
 func (l *lastEnd) Finished(*exchange.Exchange, error) { l.Store(new(time.Now())) }
+
+// longestWaits records the longest times of the watched requests.
+type longestWaits struct {
+	mu              sync.Mutex // guards the fields below
+	upstream, total time.Duration
+}
+
+func (l *longestWaits) watch(x *exchange.Exchange) { x.OnFinish(l) }
+
+func (l *longestWaits) Finished(x *exchange.Exchange, _ error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.upstream = max(l.upstream, x.Upstream)
+	l.total = max(l.total, x.Queued+x.Upstream)
+}

@@ -70,16 +70,18 @@ func TestReleaseWithVaryingLatency(t *testing.T) {
 }
 
 func TestReleaseSendsNoBurstWhenHoldsRunOut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSite(t, 1, 2, 250*time.Millisecond, withBreakerOn, `,"timeout":"5s"`)
-		s.close(5 * time.Second)
-		s.send(300, 0)
-		s.reopen()
-		s.lost()
-		if backlog := time.Until(s.backend.free[1]); backlog > 0 {
-			t.Errorf("the service works for another %s on requests that have failed", backlog)
-		}
-	})
+	for _, timeout := range []string{"5s", "30s"} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t, 1, 2, 250*time.Millisecond, withBreakerOn, `,"timeout":"`+timeout+`"`)
+			s.close(5 * time.Second)
+			s.send(900, 0)
+			s.reopen()
+			s.lost()
+			if backlog := time.Until(s.backend.free[1]); backlog > 0 {
+				t.Errorf("the service works for another %s on requests that have failed", backlog)
+			}
+		})
+	}
 }
 
 func TestReleaseWaitsForTheTrial(t *testing.T) {

@@ -136,28 +136,28 @@ func (t *attempting) attemptTrial(at int) error {
 // watchUpload calls admitNext after trialUpload, unless the request's body has been read or the timer is stopped.
 func watchUpload(r *exchange.Request, admitNext func()) *time.Timer {
 	slow := time.AfterFunc(trialUpload, admitNext)
-	r.Body = &trialBody{from: r.Body, left: r.ContentLength, slow: slow}
+	r.Body = &watchedBody{from: r.Body, left: r.ContentLength, ended: func() { slow.Stop() }}
 	return slow
 }
 
-// trialBody stops a timer when the body has been read.
-type trialBody struct {
-	from io.Reader
-	left int64 // negative if the length is unknown
-	slow *time.Timer
+// watchedBody calls ended when the body has been read.
+type watchedBody struct {
+	from  io.Reader
+	left  int64 // negative if the length is unknown
+	ended func()
 }
 
-func (b *trialBody) Read(p []byte) (int, error) {
+func (b *watchedBody) Read(p []byte) (int, error) {
 	n, err := b.from.Read(p)
 	b.left -= int64(n)
 	if err != nil || b.left == 0 {
-		b.slow.Stop()
+		b.ended()
 	}
 	return n, err
 }
 
 // Buffered implements http1.Buffered.
-func (b *trialBody) Buffered() int {
+func (b *watchedBody) Buffered() int {
 	if from, ok := b.from.(interface{ Buffered() int }); ok {
 		return from.Buffered()
 	}
@@ -165,7 +165,7 @@ func (b *trialBody) Buffered() int {
 }
 
 // Rewind implements exchange.Rewinder.
-func (b *trialBody) Rewind() bool {
+func (b *watchedBody) Rewind() bool {
 	from, ok := b.from.(exchange.Rewinder)
 	return ok && from.Rewind()
 }
