@@ -41,7 +41,8 @@ func (m *State) MaxHeld(cluster string) (lowest int) {
 		return 0
 	}
 	for _, w := range ws.byCluster[cluster] {
-		if most := cmp.Or(w.spec.MaxHeld, DefaultMaxHeld); w.active(m.now()) {
+		if w.active(m.now()) {
+			most := cmp.Or(w.spec.MaxHeld, DefaultMaxHeld)
 			lowest = min(cmp.Or(lowest, most), most)
 		}
 	}
