@@ -68,7 +68,15 @@ func (r *route) verified(x *exchange.Exchange) *verifiedRoute {
 }
 
 func (v *verifiedRoute) check(x *exchange.Exchange) bool {
-	return admitUnless(x, v.failure(x, requirement.Delivery{Clusters: v.protectedAs(x), Target: x.Request.Target}))
+	d := requirement.Delivery{Clusters: v.protectedAs(x), Target: x.Request.Target}
+	// A standby's prefix must not lift a requirement that names the paths of the elected instances.
+	if standby := v.planned.Cluster.PrefixStandby(v.planned); standby != nil {
+		elected := requirement.Delivery{Clusters: d.Clusters, Target: standby.ElectedTarget(d.Target)}
+		if requirementsFor(x).Check(x, v.proves, elected, func(*requirement.Rule) {}) != nil {
+			d = elected
+		}
+	}
+	return admitUnless(x, v.failure(x, d))
 }
 
 func (v *verifiedRoute) failure(x *exchange.Exchange, d requirement.Delivery) *requirement.Failure {

@@ -121,22 +121,25 @@ func (f *Fleet) settle(leader *Instance, route *spec.Route) {
 	f.elected = &definition{route: f.route}
 	f.sum = digestOf("fleet %s", spec.Encode(f.route))
 	f.destinations = make([]Destination, 0, len(f.Members))
+	var otherPrefix []*Member
 	for i := range f.Members {
 		m := &f.Members[i]
 		if m.Why != "" {
 			continue
 		}
-		d := m.destination()
-		d.Version = m.Spec.Version
 		if m.shape != leader.shape {
 			m.Why = fmt.Sprintf("it announces %s, but instance %s announces %s", m.definition(), leader.name(), leader.definition())
-			d.Standby, d.Priority = f.standbyFor(m.Instance, leader), 1
-			if d.Standby != nil {
-				f.standbyMembers = append(f.standbyMembers, d)
-				m.Why += isStandbyNote
+			switch {
+			case !m.mayReplace(leader):
+			case segmentsOf(m.Spec.PathRemovePrefix) == segmentsOf(leader.Spec.PathRemovePrefix):
+				f.addStandby(m, leader, isStandbyNote)
+			default:
+				otherPrefix = append(otherPrefix, m)
 			}
 			continue
 		}
+		d := m.destination()
+		d.Version = m.Spec.Version
 		d.Endpoints = f.EndpointsOf(m.Instance)
 		if list := d.Endpoints; list != nil && list.NeedsTokens && !slices.Contains(f.elected.protected, list.Digest) {
 			f.elected.protected = append(f.elected.protected, list.Digest)
@@ -144,6 +147,7 @@ func (f *Fleet) settle(leader *Instance, route *spec.Route) {
 		f.destinations = append(f.destinations, d)
 		f.sum.xor(m.sum)
 	}
+	f.addPrefixStandbys(otherPrefix, leader)
 }
 
 func (i *Instance) destination() Destination {
@@ -214,7 +218,11 @@ func (f *Fleet) notice(key string) *spec.Fault {
 	if silent > most {
 		names = append(names, "…")
 	}
-	return &spec.Fault{Key: key, Problem: fmt.Sprintf("%d of %d instances get no requests: %s", silent, len(f.Members), strings.Join(names, "; "))}
+	state := "get no requests"
+	if f.standbys != nil && !f.electedCanServe() {
+		state = "are not elected, and only standbys can serve"
+	}
+	return &spec.Fault{Key: key, Problem: fmt.Sprintf("%d of %d instances %s: %s", silent, len(f.Members), state, strings.Join(names, "; "))}
 }
 
 // useInstances makes the instances of a fleet the destinations of the cluster, unless an operator has listed others. f

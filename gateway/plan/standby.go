@@ -22,15 +22,29 @@ type Standby struct {
 	endpoints *endpoints.Table // nil if they accept all requests
 	samePath  bool             // as the winner's
 	tokens    *tokens.Rule     // nil if they require none
+
+	kept        int    // segments that only the winner removes; negative if the standby removes more
+	extraPrefix []byte // what only the standby removes
 }
 
-// standbyFor returns the standby of an instance that disagrees with the winner, or nil if it can't replace the winner.
-func (f *Fleet) standbyFor(i, winner *Instance) *Standby {
-	removed := func(i *Instance) int { return len(i.Spec.PathRemovePrefix.Template().Segments) }
-	sharesRequests := removed(i) == removed(winner) && i.Spec.Path.Template().Overlaps(winner.Spec.Path.Template())
-	if !sharesRequests || (i.readOnly() && !winner.readOnly()) {
-		return nil
+// mayReplace reports whether an instance that disagrees with the winner can be a standby.
+func (i *Instance) mayReplace(winner *Instance) bool {
+	lessTrusted := i.readOnly() && !winner.readOnly()
+	return !lessTrusted && i.Spec.Path.Template().Overlaps(winner.Spec.Path.Template())
+}
+
+func (f *Fleet) addStandby(m *Member, winner *Instance, note string) {
+	d := m.destination()
+	d.Version = m.Spec.Version
+	d.Standby, d.Priority = f.standbyFor(m.Instance, winner), 1
+	if d.Standby != nil {
+		f.standbyMembers = append(f.standbyMembers, d)
+		m.Why += note
 	}
+}
+
+// standbyFor returns the standby of an instance, or nil if there are too many.
+func (f *Fleet) standbyFor(i, winner *Instance) *Standby {
 	for _, s := range f.standbys {
 		if s.leader.shape == i.shape && s.leader.Spec.EndpointsDigest == i.Spec.EndpointsDigest {
 			return s
@@ -40,6 +54,8 @@ func (f *Fleet) standbyFor(i, winner *Instance) *Standby {
 		return nil
 	}
 	s := &Standby{leader: i, route: i.route(), samePath: i.Spec.Path.Template().Shape() == winner.Spec.Path.Template().Shape()}
+	s.kept = segmentsOf(winner.Spec.PathRemovePrefix) - segmentsOf(i.Spec.PathRemovePrefix)
+	s.extraPrefix = i.extraPrefix(winner)
 	edit := s.matcher.Edit()
 	edit.Insert(routing.NewRule(f.ID, s.route, nil))
 	s.matcher = edit.Done()
@@ -64,12 +80,16 @@ func (s *Standby) IsCoveredBy(r *Route) bool {
 	return s.tokens == nil || r.meets(&Cluster{claims: s.tokens.Claims})
 }
 
-// WithStandby returns an announced route as it serves the requests that a standby Matches: with the access rules of both.
-// r may be the result for another standby. Without a provider of tokens, it returns r.
+// WithStandby returns an announced route as it serves the requests that a standby Matches: with its prefix, and the access
+// rules of both. r may be the result for another standby. Without a provider of tokens, it returns r.
 func (p *Plan) WithStandby(r *Route, s *Standby) *Route {
 	both, rare := *r, r.parts()
 	rare.standbys = append(slices.Clip(rare.standbys), s)
 	both.rare = &rare
+	if s.HasOwnPrefix() {
+		both.Spec = new(*r.Spec)
+		both.Spec.PathRemovePrefix = s.route.PathRemovePrefix
+	}
 	if s.IsCoveredBy(r) {
 		return &both
 	}
@@ -86,7 +106,7 @@ func (p *Plan) WithStandby(r *Route, s *Standby) *Route {
 // Accepts reports whether the standby may receive a forwarded request that has passed the checks of a route and of the winner's
 // endpoint. Both may be nil.
 func (s *Standby) Accepts(r *Route, passed *endpoints.Endpoint, method string, target []byte) bool {
-	if r == nil || !s.IsCoveredBy(r) || !s.isFor(r) {
+	if !s.serves(r) {
 		return false
 	}
 	if s.endpoints == nil {
@@ -109,12 +129,24 @@ func (s *Standby) Accepts(r *Route, passed *endpoints.Endpoint, method string, t
 	return checked.Mode == spec.ModeRequired && demand.HasClaims(checked.Claims, own.Claims)
 }
 
-func (s *Standby) isFor(r *Route) bool {
-	if r.Layer != LayerAnnounced { // it ignores the hosts of both definitions
+// serves reports whether the requests of a route, which may be nil, are meant for the standby and have its tokens.
+func (s *Standby) serves(r *Route) bool {
+	switch {
+	case r == nil || !s.IsCoveredBy(r):
+		return false
+	case r.Layer == LayerAnnounced:
+		return slices.ContainsFunc(r.parts().standbys, s.hasShapeOf)
+	case s.HasOwnPrefix(): // a configured route keeps its prefix, so that must be the standby's
+		onlyRemoves := r.Spec.PathPrefix == "" && r.Spec.Rewrite == nil
+		isCopy := r.Spec.Path.Template().Shape() == s.route.Path.Template().Shape() && s.HasPrefixOf(r) && onlyRemoves
+		isDirect := slices.ContainsFunc(r.Cluster.Standbys(), s.hasShapeOf) // and not through a split or a mirror
+		return s.samePath && isCopy && isDirect
+	default: // it ignores the hosts of both definitions
 		return s.samePath
 	}
-	return slices.ContainsFunc(r.parts().standbys, func(matched *Standby) bool { return matched.leader.shape == s.leader.shape })
 }
+
+func (s *Standby) hasShapeOf(other *Standby) bool { return s.leader.shape == other.leader.shape }
 
 // Standbys returns those of the cluster's instances. c may be nil.
 func (c *Cluster) Standbys() []*Standby {

@@ -62,5 +62,5 @@ func (c *Cluster) Succeeds(before *Cluster, r *Route) bool {
 	if files != nil && before.MayNameFiles(files, false) && !c.MayNameFiles(files, false) {
 		return false
 	}
-	return c.ClosedTo(r) == ""
+	return c.ClosedTo(r) == "" && c.KeepsPrefix(before, r)
 }

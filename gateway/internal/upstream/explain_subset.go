@@ -35,6 +35,9 @@ func (c *Cluster) explainSubset(f *Forward, x *exchange.Exchange, route *plan.Ro
 		errcode.NoDestination.Predict(x, c.lacksVersion(s.version))
 		return c.lineUpByGrades(slices.Repeat([]int{gradeNone}, len(c.destinations)), time.Now())
 	}
+	if s.onlyStandbys {
+		x.DryRun.Note("no elected instance can serve, so the path has the prefix of a standby")
+	}
 	if e := s.endpoint; e != nil {
 		f.Endpoint = &ForwardEndpoint{Name: e.Name(), TimeoutMs: c.subsets.timeoutOf(e).Milliseconds()}
 		if !route.OverridesEndpoints() {

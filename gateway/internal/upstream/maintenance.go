@@ -49,6 +49,7 @@ func (c *Cluster) forwardInTurn(x *exchange.Exchange, w *Policy) bool {
 	defer func() { w.turn.leave(x, x.Upstream-before) }()
 	admitted := c.awaitRelease(x, w)
 	now := c.state.monitor.newest(c)
+	c.restorePrefix(x, w, now)
 	if !admitted || !c.mayMoveTo(now, w) { // the destinations from before the maintenance may be drained or gone
 		c.turnAway(x)
 		return true

@@ -66,9 +66,9 @@ func (c *Cluster) WhyUnusable() (why string) {
 }
 
 // accepting returns a bit for each standby that may receive a request. route and e may be nil.
-func (s *subsets) accepting(r *exchange.Request, route *plan.Route, e *endpoints.Endpoint) (bits uint64) {
+func (s *subsets) accepting(r *exchange.Request, route *plan.Route, e *endpoints.Endpoint, ownPrefix bool) (bits uint64) {
 	for i, standby := range s.standbys {
-		if standby.Accepts(route, e, r.Method, r.Target) {
+		if standby.HasOwnPrefix() == ownPrefix && standby.Accepts(route, e, r.Method, r.Target) {
 			bits |= 1 << i
 		}
 	}
@@ -86,4 +86,13 @@ func (t *attempting) another(tried []int, err error) int {
 		return next
 	}
 	return -1
+}
+
+// restorePrefix gives a held request the path for the elected instances, if the newer cluster no longer uses its standby. The request
+// has passed the access rules for both paths. w must be the request's own copy.
+func (c *Cluster) restorePrefix(x *exchange.Exchange, w *Policy, now *Cluster) {
+	if !now.Planned.KeepsPrefix(c.Planned, w.route) {
+		x.Request.Target = c.Planned.PrefixStandby(w.route).ElectedTarget(x.Request.Target)
+		w.route = c.Planned.WithElectedPrefix(w.route)
+	}
 }

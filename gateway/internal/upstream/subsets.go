@@ -18,6 +18,7 @@ type subsets struct {
 	versions   map[string]*serviceVersion
 	timeoutCap time.Duration
 	standbys   []*plan.Standby
+	planned    *plan.Cluster
 }
 
 // serviceVersion describes the destinations that have the same version.
@@ -35,7 +36,7 @@ func newSubsets(planned *plan.Cluster, settings *plan.Settings, before *Cluster)
 		return nil
 	}
 	s := &subsets{
-		header: header, versions: map[string]*serviceVersion{"": {}}, standbys: planned.Standbys(),
+		header: header, versions: map[string]*serviceVersion{"": {}}, standbys: planned.Standbys(), planned: planned,
 		timeoutCap: plan.FirstSet(spec.DefaultTimeoutCap, settings.Timeouts.Cap),
 	}
 	if header != "" {
@@ -86,12 +87,16 @@ func (v *serviceVersion) mergeLists(before *Cluster) {
 
 // subset selects the destinations that can get a request.
 type subset struct {
-	version  string              // "": all versions
-	endpoint *endpoints.Endpoint // nil: only destinations without a list
-	standbys uint64              // see subsets.accepting
+	version      string              // "": all versions
+	endpoint     *endpoints.Endpoint // nil: only destinations without a list
+	standbys     uint64              // see subsets.accepting
+	onlyStandbys bool                // the request has the path for a standby with its own prefix
 }
 
 func (s subset) includes(d *plan.Destination, standbys []*plan.Standby) bool {
+	if d.Standby == nil && s.onlyStandbys {
+		return false
+	}
 	if d.Standby != nil && s.standbys&(1<<slices.Index(standbys, d.Standby)) == 0 {
 		return false
 	}
@@ -103,7 +108,8 @@ func (c *Cluster) lineupOf(s subset) *lineup {
 	key := struct {
 		version, lists string
 		standbys       uint64
-	}{version: s.version, standbys: s.standbys}
+		onlyStandbys   bool
+	}{version: s.version, standbys: s.standbys, onlyStandbys: s.onlyStandbys}
 	if s.endpoint != nil {
 		key.lists = s.endpoint.Lists
 	}

@@ -55,8 +55,16 @@ func (s *subsets) admit(x *exchange.Exchange, route *plan.Route) (found subset, 
 	if v == nil {
 		return subset{version: cmp.Or(string(requested), s.defaultVersion)}, false, true
 	}
-	e, ok := v.match(x)
-	return subset{v.name, e, s.accepting(&x.Request, route, e)}, true, ok && authorizeEndpoint(x, e, route)
+	found, ok = s.find(x, v, route)
+	return found, true, ok && authorizeEndpoint(x, found.endpoint, route)
+}
+
+// find returns the subset of a version for a request. If ok is false, find has responded.
+func (s *subsets) find(x *exchange.Exchange, v *serviceVersion, route *plan.Route) (_ subset, ok bool) {
+	standby := s.planned.PrefixStandby(route)
+	ownPrefix := standby != nil
+	e, ok := v.match(x, standby.ElectedTarget(x.Request.Target))
+	return subset{v.name, e, s.accepting(&x.Request, route, e, ownPrefix), ownPrefix}, ok
 }
 
 // lineupFor returns the lineup that send would use for a request, or nil if it would use none. It doesn't check access.
@@ -68,11 +76,11 @@ func (c *Cluster) lineupFor(r *exchange.Request, route *plan.Route) *lineup {
 	if v == nil {
 		return nil
 	}
-	e, ok := v.match(&exchange.Exchange{Request: exchange.Request{Method: r.Method, Target: r.Target}})
+	s, ok := c.subsets.find(&exchange.Exchange{Request: exchange.Request{Method: r.Method, Target: r.Target}}, v, route)
 	if !ok {
 		return nil
 	}
-	return c.lineupOf(subset{v.name, e, c.subsets.accepting(r, route, e)})
+	return c.lineupOf(s)
 }
 
 // requested returns the version that a request asks for, or nil. route is as for admit.
@@ -103,11 +111,11 @@ func (c *Cluster) LacksEndpoint(r *exchange.Request, forwarded []byte) bool {
 }
 
 // match returns the endpoint of a request, or nil if it needs none. If ok is false, match has responded.
-func (v *serviceVersion) match(x *exchange.Exchange) (_ *endpoints.Endpoint, ok bool) {
+func (v *serviceVersion) match(x *exchange.Exchange, target []byte) (_ *endpoints.Endpoint, ok bool) {
 	if v.endpoints == nil {
 		return nil, true
 	}
-	e, allow, err := v.endpoints.Match(x.Request.Method, x.Request.Target)
+	e, allow, err := v.endpoints.Match(x.Request.Method, target)
 	switch {
 	case err != nil:
 		action.Refuse(x, err)
@@ -156,6 +164,6 @@ func (c *Cluster) Endpoint(version, method, target string) (_ *endpoints.Endpoin
 	if c.subsets == nil {
 		return nil, true
 	}
-	x := &exchange.Exchange{Request: exchange.Request{Method: method, Target: []byte(target)}}
-	return cmp.Or(c.subsets.versions[version], c.subsets.versions[""]).match(x)
+	x := &exchange.Exchange{Request: exchange.Request{Method: method}}
+	return cmp.Or(c.subsets.versions[version], c.subsets.versions[""]).match(x, []byte(target))
 }

@@ -33,9 +33,10 @@ func (t *Table) Effective(d Decision) *plan.Route {
 		return known.(*plan.Route)
 	}
 	r := d.Route
-	// Only the first standby adds its access rules. A request that can't reach it moves on to those that require no more.
+	// Only the first standby adds its access rules and its prefix. A request that can't reach it moves on to those that fit them.
 	for i, s := range d.Route.Cluster.Standbys() {
-		if d.Standbys&(1<<i) != 0 && (r == d.Route || s.IsCoveredBy(r)) {
+		fits := s.IsCoveredBy(r) && s.HasPrefixOf(r)
+		if d.Standbys&(1<<i) != 0 && (r == d.Route || fits) {
 			r = t.Plan.WithStandby(r, s)
 		}
 	}

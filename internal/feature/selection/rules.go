@@ -136,7 +136,7 @@ func (t *Table) guardWithQuota(d Decision) (found *plan.Route) {
 
 // standbys returns Decision.Standbys. Those with further access rules are only chosen while no other instances can serve,
 // because these rules don't apply to the others. Nor are they chosen for the trial of an elected instance, which would never
-// recover if these rules rejected all its clients.
+// recover if these rules rejected all its clients. Those with their own prefix come last.
 func (t *Table) standbys(q *routing.Request, r *Result) uint64 {
 	all := r.Route.Cluster.Standbys()
 	if all == nil || t.HealthOf == nil {
@@ -146,8 +146,11 @@ func (t *Table) standbys(q *routing.Request, r *Result) uint64 {
 	if health == nil {
 		return 0
 	}
-	var covered, stricter uint64
+	var covered, stricter, ownPrefix uint64
 	for i, s := range all {
+		if s.HasOwnPrefix() {
+			ownPrefix |= 1 << i
+		}
 		switch {
 		case !health.CanUse(s) || !s.Matches(q):
 		case s.IsCoveredBy(r.Route):
@@ -156,7 +159,7 @@ func (t *Table) standbys(q *routing.Request, r *Result) uint64 {
 			stricter |= 1 << i
 		}
 	}
-	return cmp.Or(covered, stricter)
+	return cmp.Or(covered&^ownPrefix, stricter&^ownPrefix, covered, stricter)
 }
 
 // vacatedService returns the rule of a stopped service that has yielded a request to r, if r is more open. It returns nil otherwise.
