@@ -92,7 +92,7 @@ func writeAttention(c *ClusterStatus) []Attention {
 		return []Attention{{rank: rankWrites, Code: "no_quorum", Title: "Writes have stopped", Cause: cause, Command: "agent doctor"}}
 	case c.Reachable <= c.Voters/2:
 		cause := fmt.Sprintf("%d of %s can be reached, and %d are needed; requests are still served", c.Reachable, count(c.Voters, "voter"), c.Voters/2+1)
-		return []Attention{{rank: rankWrites, Code: "no_quorum", Title: "Writes have stopped", Cause: cause, Command: "agent members"}}
+		return []Attention{{rank: rankWrites, Code: "no_quorum", Title: "Writes have stopped", Cause: cause + "; " + waysToQuorum, Command: "agent members"}}
 	case c.Stale:
 		return []Attention{{rank: rankWrites, Code: "no_leader", Title: "Writes have stopped", Cause: "this node reaches no leader", Command: "agent reachability"}}
 	}

@@ -21,6 +21,8 @@ type NoQuorumError struct {
 	PossibleVoters []string
 }
 
+const waysToQuorum = "start or reconnect the missing voters, or run agent raft recover if they are lost for good"
+
 func (e *NoQuorumError) Error() string {
 	if e.Via != "" {
 		return fmt.Sprintf("this node can't reach the leader %s; node %s can, so send the request there", e.Leader, e.Via)
@@ -38,7 +40,7 @@ func (e *NoQuorumError) Error() string {
 		last += "; votes may have moved to nodes that are down, so start " + strings.Join(e.PossibleVoters, ", ")
 	}
 	if e.Voters > 0 && reachable <= e.Voters/2 {
-		return fmt.Sprintf("no quorum: %s, and %d are needed; %s", voters, e.Voters/2+1, last)
+		return fmt.Sprintf("no quorum: %s, and %d are needed; %s; %s", voters, e.Voters/2+1, last, waysToQuorum)
 	}
 	return fmt.Sprintf("no leader accepted the request in time: %s; %s", voters, last)
 }

@@ -138,7 +138,7 @@ func TestClusterErrors(t *testing.T) {
 		detail string
 		known  bool
 	}{
-		{quorumLost, 503, "no_quorum", "no quorum: 1 of 3 voters can be reached, not edge-2, edge-3, and 2 are needed; the last leader is edge-2", true},
+		{quorumLost, 503, "no_quorum", "no quorum: 1 of 3 voters can be reached, not edge-2, edge-3, and 2 are needed; the last leader is edge-2; start or reconnect the missing voters, or run agent raft recover if they are lost for good", true},
 		{&api.NoQuorumError{Voters: 3, Unreachable: []string{"edge-3"}}, 503, "no_quorum", "no leader accepted the request in time: 2 of 3 voters can be reached, not edge-3; no leader is known", true},
 		{&api.NoQuorumError{}, 503, "no_quorum", "no leader accepted the request in time", true},
 		{&api.UnknownOutcomeError{Err: context.DeadlineExceeded}, 504, "unknown_outcome", "the outcome is unknown, because no node that knows it has answered: context deadline exceeded", false},

@@ -364,6 +364,9 @@ func (m *member) close(ctx context.Context) error {
 		if ctx.Err() == nil {
 			m.announcer.retire(m.left.Load())
 		}
+		if !m.restarts.Load() {
+			m.keepQuorum(ctx)
+		}
 		if m.raft != nil {
 			errs = append(errs, m.raft.Shutdown(ctx))
 		}

@@ -57,7 +57,7 @@ func (m *member) possibleVoters() []string {
 	}
 	var down []string
 	for _, peer := range servers {
-		if other, listed := m.find(peer.Node); !listed || !alive(other) {
+		if !m.isAlive(peer.Node) {
 			down = append(down, peer.Node)
 		}
 	}

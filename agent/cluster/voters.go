@@ -257,6 +257,9 @@ func (m *member) demoteFailed(ctx context.Context, node string) error {
 			return nil
 		}
 		if !sleep.For(hearing, hearingTime/20) {
+			if err := ctx.Err(); err != nil { // the change that needs the demotion would not follow
+				return err
+			}
 			failed, _ := m.serverOf(unreachable[0])
 			return m.change(ctx, consensus.Change{Kind: consensus.Demote, Server: failed.ID})
 		}

@@ -39,6 +39,16 @@ type sentStatus struct {
 	} `json:"cluster,omitempty"`
 }
 
+// status assumes that a node reaches all voters if it doesn't say.
+func (s sentStatus) status() api.Status {
+	st := s.Status
+	if c := s.Cluster; c != nil {
+		st.Cluster = &c.ClusterStatus
+		st.Cluster.Reachable = *cmp.Or(c.Reachable, &c.Voters)
+	}
+	return st
+}
+
 func runStatus(s *command.Session) error {
 	if s.Bool("effective") {
 		return listLimits(s)
@@ -47,10 +57,7 @@ func runStatus(s *command.Session) error {
 	if err := s.Get(endpoint.Status, &sent); err != nil {
 		return err
 	}
-	st := sent.Status
-	if sent.Cluster != nil {
-		st.Cluster = &sent.Cluster.ClusterStatus
-	}
+	st := sent.status()
 	err := command.PrintOne(s.Out, sent, st.Name, func(w io.Writer) error { return writeStatus(w, st, time.Now()) })
 	if err == nil && s.Bool("ready") && !st.Ready {
 		return command.Failed("%s is not ready: %s", st.Name, st.Waiting)
@@ -171,6 +178,9 @@ func addCluster(t *command.Table, c *api.ClusterStatus) {
 	t.Add("role", c.Role+command.Restrictions(c.ReadOnly, false)+", "+led(c.Leader))
 	t.Add("members", fmt.Sprintf("%d of %d alive", c.Alive, c.Members))
 	t.Add("voters", c.Tolerance)
+	if c.Voters > 0 && c.Reachable <= c.Voters/2 {
+		t.Add("quorum", "lost: start or reconnect the missing voters, or run agent raft recover if they are lost for good")
+	}
 	t.Add("applied", fmt.Sprintf("revision %s, %s", command.ShortRev(c.Applied), behind(c)))
 	if c.Stale {
 		t.Add("stale", "yes: there has been no leader for a while, so the configuration may be old")

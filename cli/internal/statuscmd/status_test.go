@@ -1,6 +1,7 @@
 package statuscmd
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
@@ -11,7 +12,7 @@ import (
 )
 
 func TestStatusOfACluster(t *testing.T) {
-	status := api.ClusterStatus{ID: "c1", Role: "voter", Leader: "edge-2", Alive: 3, Members: 3, Voters: 3, Applied: "1.42", Tolerance: "3 voters: writes continue after the loss of 1"}
+	status := api.ClusterStatus{ID: "c1", Role: "voter", Leader: "edge-2", Alive: 3, Members: 3, Voters: 3, Reachable: 3, Applied: "1.42", Tolerance: "3 voters: writes continue after the loss of 1"}
 	for _, test := range []struct {
 		change func(*api.ClusterStatus)
 		want   string
@@ -71,5 +72,24 @@ func TestStatusOfFailingNode(t *testing.T) {
 		"fault    gateway/routes/x: path: is empty\n"
 	if err != nil || b.String() != want {
 		t.Errorf("%v, got\n%swant\n%s", err, b.String(), want)
+	}
+}
+
+func TestStatusNamesTheWaysBackToAQuorum(t *testing.T) {
+	for cluster, want := range map[string]bool{
+		`{"voters":3,"reachableVoters":1}`: true,
+		`{"voters":3,"reachableVoters":2}`: false,
+		`{"voters":1,"reachableVoters":1}`: false,
+		`{"voters":3}`:                     false,
+	} {
+		var sent sentStatus
+		if err := json.Unmarshal([]byte(`{"cluster":`+cluster+`}`), &sent); err != nil {
+			t.Fatal(err)
+		}
+		var text strings.Builder
+		err := writeStatus(&text, sent.status(), time.Now())
+		if err != nil || strings.Contains(text.String(), "agent raft recover") != want {
+			t.Errorf("%s: got the error %v and\n%s", cluster, err, &text)
+		}
 	}
 }

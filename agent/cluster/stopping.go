@@ -1,0 +1,104 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
+	"grapevine/internal/peer"
+	"grapevine/kv/consensus"
+)
+
+const (
+	// keepQuorumFor is longer than hearingTime, and leaves enough of a stop's five seconds to transfer leadership and say goodbye.
+	keepQuorumFor  = 3500 * time.Millisecond
+	keepQuorumPoll = 50 * time.Millisecond
+)
+
+// keepQuorum delays a stop that would end the quorum, until a learner has replaced a voter that is down. It gives up as soon as
+// that is impossible, as when the whole cluster stops.
+func (m *member) keepQuorum(ctx context.Context) {
+	if needed, _ := m.isNeededForQuorum(); !needed || ctx.Err() != nil {
+		return
+	}
+	var promoting sync.WaitGroup
+	defer promoting.Wait()
+	ctx, cancel := context.WithTimeout(ctx, keepQuorumFor)
+	defer cancel()
+	replacements := m.replacements(ctx)
+	promoting.Go(func() { m.promoteOneOf(ctx, replacements) })
+	for {
+		needed, shrinks := m.isNeededForQuorum()
+		canChange := shrinks || slices.ContainsFunc(replacements, m.isAlive)
+		if !needed || !canChange {
+			return
+		}
+		if !sleep.For(ctx, keepQuorumPoll) {
+			m.log.Warn("no learner has got a vote in time: writes stop until a voter returns")
+			return
+		}
+	}
+}
+
+// isNeededForQuorum reports whether this node is one of several voters, and they have a quorum only with it. shrinks means that
+// the quorum is about to become smaller, because the leader demotes a failed voter if their number is even.
+func (m *member) isNeededForQuorum() (needed, shrinks bool) {
+	if !m.inRaft() || m.raft.Role() != consensus.RoleVoter {
+		return false, false
+	}
+	voters, unreachable := m.voters()
+	running := xslices.Without(voters, func(node string) bool { return !m.isAlive(node) })
+	// A new voter counts as unreachable until it has reported its role, so only stopped voters show that the quorum is lost.
+	working := xslices.Without(running, func(node string) bool { return slices.Contains(unreachable, node) })
+	quorum := len(voters)/2 + 1
+	needed = len(voters) > 1 && len(running) >= quorum && len(working) <= quorum
+	return needed, len(voters)%2 == 0 && len(working) < len(voters)
+}
+
+func (m *member) isAlive(node string) bool {
+	other, listed := m.find(node)
+	return listed && alive(other)
+}
+
+// replacements returns the running learners that may vote. If earlier stops have used them up, it returns the nodes that would
+// become the next learners.
+func (m *member) replacements(ctx context.Context) []string {
+	var learners, outside []string
+	for _, other := range m.others() {
+		node := string(other.ID)
+		switch server, inRaft := m.serverOf(node); {
+		case other.ReadOnly || isDemoted(m.store, node):
+		case !inRaft:
+			outside = append(outside, node)
+		case server.Role == consensus.RoleLearner:
+			learners = append(learners, node)
+		}
+	}
+	hasLearners := len(m.raft.Peers()) > m.voterCount()
+	if len(learners) > 0 || !hasLearners {
+		return learners
+	}
+	capable := peer.Map(outside, selvesAtOnce, func(node string) string {
+		response, _ := m.askFit(ctx, node) // a node that doesn't answer has no server id, like an edge
+		return consensus.NodeOf(response.Server)
+	})
+	return slices.DeleteFunc(outside, func(node string) bool { return !slices.Contains(capable, node) })
+}
+
+// promoteOneOf tries until it succeeds or ctx is done. It asks as an operator would, so the leader may be of an earlier release.
+func (m *member) promoteOneOf(ctx context.Context, nodes []string) {
+	goal := m.n.rev()
+	for sleep.For(ctx, keepQuorumPoll) {
+		for _, node := range nodes {
+			if response, err := m.askFit(ctx, node); err != nil || response.isBehind(goal) {
+				continue
+			}
+			if _, err := onLeader(ctx, m, callVoters, voterChange{verbPromote, node}, m.changeVoters); err == nil {
+				return
+			}
+		}
+	}
+}
