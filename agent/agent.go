@@ -310,6 +310,8 @@ func (a *Agent) load(file *spec.File) (err error) {
 		Listeners: a.settings.named.flags, HasListener: a.clusterHasListener, MaxMetricIDs: a.settings.maxMetricIDs,
 		OwnFiles:       a.ownFiles,
 		CacheSize:      a.settings.cacheSize,
+		MemoryLimit:    a.config.protectedMemory(),
+		SocketMemory:   func() int64 { return socketMemory(cgroupStatistics()) },
 		Predecessor:    a.config.predecessor(),
 		LacksRoutes:    a.lacksRoutes,
 		AllowsListener: func(address spec.ListenerURL) error { return a.named.Allows(address) },

@@ -101,6 +101,9 @@ type Config struct {
 	MaxMetricIDs int
 	// CacheSize is the memory for the response cache in bytes. If it is 0, the static file decides; see gateway.Options.
 	CacheSize int64
+	// ProtectMemory keeps requests from exceeding the memory limit of the process's cgroup or machine. The command "agent run"
+	// sets it. See MemoryLimit in gateway.Options.
+	ProtectMemory bool
 
 	// NoGateway disables the proxy. The node announces instances, stores the keys and serves the API. It joins a
 	// cluster as an edge, because voters need a gateway to validate writes.

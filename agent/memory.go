@@ -2,6 +2,9 @@ package agent
 
 import (
 	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
@@ -29,6 +32,46 @@ func nodeMemory() uint64 {
 
 // startMemory is the first result of nodeMemory, which reads files.
 var startMemory = sync.OnceValue(nodeMemory)
+
+// protectedMemory returns MemoryLimit of gateway.Options.
+func (c Config) protectedMemory() int64 {
+	if !c.ProtectMemory {
+		return 0
+	}
+	return int64(startMemory())
+}
+
+// cgroupStatistics returns the path of the file memory.stat of the process's cgroup, or "". Only version 2 of cgroups counts
+// sockets against the limit.
+var cgroupStatistics = sync.OnceValue(func() string {
+	groups, _ := os.ReadFile("/proc/self/cgroup") // only Linux has it
+	group := lineAfter(groups, "0::")
+	if group == "" {
+		return ""
+	}
+	return filepath.Join("/sys/fs/cgroup", group, "memory.stat")
+})
+
+// socketMemory returns the bytes of a cgroup's sockets and their buffers, or 0 if the file doesn't have them. The kernel may hold
+// megabytes for one stalled transfer, so no fixed margin would do.
+func socketMemory(statistics string) (sum int64) {
+	content, _ := os.ReadFile(statistics)
+	for _, name := range []string{"sock ", "slab_unreclaimable "} {
+		bytes, _ := strconv.ParseInt(lineAfter(content, name), 10, 64)
+		sum += bytes
+	}
+	return sum
+}
+
+// lineAfter returns the rest of the first line that begins with prefix, or "".
+func lineAfter(content []byte, prefix string) string {
+	for line := range strings.Lines(string(content)) {
+		if rest, found := strings.CutPrefix(line, prefix); found {
+			return strings.TrimSpace(rest)
+		}
+	}
+	return ""
+}
 
 // defaultStoreSize returns the size of the largest store that the node has memory for, in bytes. If the memory is unknown,
 // it returns MaxStoreSize.

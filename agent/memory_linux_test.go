@@ -63,3 +63,16 @@ func TestMemoryOfCgroup(t *testing.T) {
 		})
 	}
 }
+
+func TestSocketMemory(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "memory.stat")
+	if got := socketMemory(file); got != 0 {
+		t.Errorf("without the file: %d", got)
+	}
+	if err := os.WriteFile(file, []byte("anon 4096\nsock_throttled 7\nsock 8000\nslab_unreclaimable 192\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got := socketMemory(file); got != 8192 {
+		t.Errorf("got %d, want 8192", got)
+	}
+}

@@ -30,7 +30,7 @@ func (t *Table) dispatch(x *exchange.Exchange) {
 	}
 	x.Route = r.id
 	x.OnFinish(t.gateway.metrics.of(r))
-	t.stepsFor(x, r).Serve(x)
+	t.serveWithinMemory(x, r, t.stepsFor(x, r))
 	if t.pageRoutes > 0 {
 		files.VaryByPageView(x)
 	}

@@ -448,7 +448,7 @@ func detailOf(err error, allow []string) string {
 // decideRoute runs the request through the steps of its route.
 func (t *Table) decideRoute(e *Explanation, x *exchange.Exchange, r *route) {
 	x.Route = r.id
-	t.stepsFor(x, r).Explain(x)
+	t.explainedSteps(x, r).Explain(x)
 	chosen := cmp.Or(x.DryRun.Replaced, x.Cluster)
 	e.Tenant, e.Split, e.Maintenance = x.Tenant, t.splitOf(r, chosen), t.windows.Of(x.Cluster)
 	if x.Response.Status == 0 { // no step responded

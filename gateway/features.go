@@ -32,6 +32,7 @@ import (
 	"grapevine/gateway/rate"
 	"grapevine/gateway/routing"
 	"grapevine/internal/feature/block"
+	"grapevine/internal/feature/pressure"
 	"grapevine/internal/feature/requirement"
 	"grapevine/internal/feature/tail"
 	"grapevine/kv"
@@ -56,6 +57,8 @@ func (g *Gateway) listFeatures() []feature {
 		g.limitsFeature(),
 		g.plansFeature(),
 		g.inflightFeature(),
+		g.memoryFeature(),
+		{run: g.collectWhileRefusing},
 		g.credentialsFeature(),
 		g.tokensFeature(),
 		g.loginFeature(),
@@ -91,6 +94,7 @@ type gatewayState struct {
 	variableState
 	challenges  atomic.Pointer[func(host, token string) string] // see SetChallenges
 	budget      inflight.Budget
+	memory      *pressure.Guard // nil without Options.MemoryLimit
 	bodies      bodybuffer.Memory
 	maintenance *maintenance.State
 	// localServices has the stored definitions of the services under a local maintenance. It is replaced, and never changed.

@@ -105,6 +105,11 @@ type Options struct {
 	MaxMetricIDs int
 	// CacheSize is the memory for the response cache in bytes; 0: 256 MiB, or a quarter of the memory limit if that is less.
 	CacheSize int64
+	// MemoryLimit is the memory of the process in bytes. During Run, the gateway keeps its requests from exceeding it, and may
+	// run the garbage collector for that. 0: it doesn't. See protectMemory in gateway/config/edge.
+	MemoryLimit int64
+	// SocketMemory returns how much of MemoryLimit the kernel's buffers for sockets take. It may be nil.
+	SocketMemory func() int64
 	// Now returns the time with which stored times are compared, such as the end of a maintenance. Requests call it, so it
 	// must be fast. Nil: time.Now.
 	Now func() time.Time

@@ -89,7 +89,7 @@ func (c *compiler) steps(r *route) *program {
 		r.files.Step(),
 		r.firstFilesStep(),
 		c.openAPIStep(r),
-		exchange.Step{Name: "cluster", Request: r.chooseCluster},
+		g.clusterStep(r),
 		// After "cluster", because it checks the maintenance of the chosen cluster.
 		r.unlessCached(g.maintenance.OfCluster),
 		// Before the transforms, because the response to TRACE is the request as received.

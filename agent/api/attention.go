@@ -141,6 +141,8 @@ func problemsOf(n NodeStats) (all []Attention) {
 			a.rank, a.Title = rankDisk, "Disk full"
 		case f.Code == "disk_failing":
 			a.rank, a.Title = rankDisk, "Disk fails"
+		case f.Code == "memory_full":
+			a.rank, a.Title = rankDisk, "Memory full"
 		case f.Code == "token_expiring":
 			a.Title, a.Command = "Token expires", "agent token list"
 		case strings.HasPrefix(f.Code, "certificate_"):

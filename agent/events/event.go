@@ -29,6 +29,7 @@ const (
 	DiscoveryFailed      Kind = "discovery.failed"
 	ControllerFailed     Kind = "controller.failed"
 	TokenExpiring        Kind = "token.expiring"
+	MemoryFull           Kind = "memory.full"
 )
 
 // Kinds of the events that report a verdict on a change. No problem begins or ends with them.
@@ -76,6 +77,7 @@ var problemTypes = map[Kind]problemType{
 	CertificateFailed:    {"certificate.recovered", "%s can't be obtained or renewed", "%s no longer fails", false},
 	CertificateExpiring:  {"certificate.replaced", "%s must be replaced", "%s was replaced or removed", false},
 	TokenExpiring:        {"token.unused", "%s must be replaced", "%s no longer keeps a service announced", false},
+	MemoryFull:           {"memory.recovered", "the requests of %s fill the memory of a node", "the requests of %s no longer fill the memory", true},
 	MaintenanceForgotten: {"maintenance.ended", "the maintenance of %s is still on", "the maintenance of %s was ended or replaced", false},
 	ControllerFailed:     {"controller.recovered", "the Kubernetes controller of %s fails", "the Kubernetes controller of %s no longer fails", true},
 	DiscoveryFailed:      {"discovery.recovered", "%s can't discover its instances", "the discovery of %s no longer fails", true},

@@ -43,9 +43,9 @@ type body struct {
 }
 
 // compress replaces the response's body. It returns false if the client gets the original bytes. This happens if the
-// body is too small, if too many other bodies are being compressed, or if the budget for bytes in flight spares no memory.
+// body is too small, if too many other bodies are being compressed, or if no memory can be spared.
 func (p *Policy) compress(x *exchange.Exchange) bool {
-	r, bytes := &x.Response, inflight.Account{Budget: inflight.Of(x)}
+	r, bytes := &x.Response, inflight.AccountOf(x)
 	if !bytes.Try(wholeSize) {
 		return false
 	}

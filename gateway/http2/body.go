@@ -73,6 +73,7 @@ func (b *requestBody) begin(length int64) {
 	b.small, b.left = b.s.free[:0], length
 	b.err, b.errSeen = nil, false
 	b.recv.init()
+	b.recv.withheld = b.s.c.withheld
 }
 
 // receive appends received bytes to the body. The connection's mu is held.

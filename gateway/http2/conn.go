@@ -62,9 +62,10 @@ type conn struct {
 	quiet   sync.Cond
 	cancels int64 // limits the rate of canceled requests, see countCancel
 
-	unread int              // received bytes of all bodies that were not read yet
-	lent   int              // the part of unread that was credited to the window already, see hold
-	bytes  inflight.Account // counts unread
+	unread   int              // received bytes of all bodies that were not read yet
+	lent     int              // the part of unread that was credited to the window already, see lend
+	bytes    inflight.Account // counts unread
+	withheld int              // window.withheld of all request bodies
 
 	lingering []lingering
 	quietAt   int64 // when the last request ended
@@ -156,11 +157,12 @@ func (c *conn) begin(received bool) {
 	defer c.mu.Unlock()
 	c.begun, c.bytes.Budget = true, limits.Budget
 	c.recv.init()
+	c.withheld = c.toWithhold()
 	c.set(&c.headDue, limits.HeadTimeout)
 	c.output()
 	c.out = appendSettings(c.out,
 		setting{settingMaxStreams, uint32(c.s.maxStreams())},
-		setting{settingWindow, firstWindow},
+		setting{settingWindow, uint32(firstWindow - c.withheld)},
 		setting{settingMaxHead, uint32(limits.MaxHead)},
 		setting{settingConnect, 1},
 		setting{settingNoPriorities, 1})

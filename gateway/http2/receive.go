@@ -7,6 +7,8 @@ func (c *conn) receive(n int) (open bool) {
 	c.have += n
 	in := c.in.b[:c.have]
 	c.mu.Lock()
+	c.followPressure()
+	c.lend() // it may have been impossible when the bytes arrived
 	rest, code := c.handleAll(in)
 	if code != codeNone {
 		c.fail(code)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/inflight"
+	"grapevine/internal/feature/pressure"
 )
 
 // grownByCalls is how much the windows of all responses together have grown beyond firstWindow. maxGrown limits it.
@@ -93,7 +95,9 @@ func (k *call) credit(n int) {
 	if k.bytes.Set(k.unread); k.ended || k.closed {
 		return
 	}
-	if k.unread == 0 && k.recv.isDue(n) && grownByCalls.Load() < maxGrown && k.bytes.Budget.Spares(k.recv.size) {
+	if guard := k.bytes.Holder.Guard(); guard.Level() >= pressure.Short {
+		grownByCalls.Add(-int64(k.recv.shrink(n)))
+	} else if k.unread == 0 && k.recv.isDue(n) && k.recv.mayGrow(grownByCalls.Load(), k.bytes.Budget, guard) {
 		grownByCalls.Add(int64(k.recv.grow(largestWindow)))
 	}
 	if k.recv.credit(&k.c.session, k.id, n) {
@@ -105,7 +109,7 @@ func (k *call) credit(n int) {
 func (k *call) dropBody() {
 	k.body.clear()
 	k.bytes.Set(0)
-	k.bytes.Budget = nil
+	k.bytes = inflight.Account{}
 	if grown := k.recv.size - firstWindow; grown > 0 {
 		grownByCalls.Add(-int64(grown))
 	}

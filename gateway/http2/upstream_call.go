@@ -73,7 +73,7 @@ func takeCall(c *clientConn, r *outgoing) *call {
 	k.changed.L, k.canSend.L = &c.mu, &c.mu
 	k.sendWindow, k.progress, k.isHead = c.streamWindow, c.u.now(), r.x.Request.Method == http.MethodHead
 	k.recv.init()
-	k.deadline, k.bytes.Budget = r.deadline, inflight.Of(r.x)
+	k.deadline, k.bytes = r.deadline, inflight.AccountOf(r.x)
 	return k
 }
 

@@ -1,15 +1,22 @@
 package http2
 
+import (
+	"grapevine/gateway/internal/inflight"
+	"grapevine/internal/feature/pressure"
+)
+
 const (
 	// firstWindow is the initial size of the flow-control windows for received data. If the round-trip time is
 	// short, most clients send less than this during one round trip.
 	firstWindow = 256 << 10
+	// narrowWindow replaces firstWindow for request bodies while the process is short of memory.
+	narrowWindow = 32 << 10
 	// largestWindow is the maximum size of each window. It allows about 670 Mbit/s with a round-trip time of 100
 	// ms.
 	largestWindow = 8 << 20
 	// maxGrown limits Server.grown, in bytes. At this limit, the windows of connections don't grow any more.
 	maxGrown = 256 << 20
-	// maxLent limits Server.lent, and maxLentEach the part of one connection. See conn.hold.
+	// maxLent limits Server.lent, and maxLentEach the part of one connection. See conn.lend.
 	maxLent     = 256 << 20
 	maxLentEach = DefaultMaxStreams * firstWindow
 )
@@ -20,6 +27,9 @@ type window struct {
 	size int // maximum number of bytes that the client may send ahead of the reader
 	open int // bytes that the client may send now
 	owed int // bytes that were read, but not yet announced to the client in a window update
+	// withheld is the part of size and open that a setting has taken back. Such bytes are still accepted, because they may have
+	// been sent before the setting arrived.
+	withheld int
 }
 
 func (w *window) init() { *w = window{size: firstWindow, open: firstWindow} }
@@ -38,7 +48,50 @@ func (w *window) credit(c *session, id uint32, n int) (write bool) {
 }
 
 // isDue reports whether a window update is due after n more bytes were read.
-func (w *window) isDue(n int) bool { return w.owed+n >= w.size/2 }
+func (w *window) isDue(n int) bool { return w.owed+n >= (w.size-w.withheld)/2 }
+
+// mayGrow reports whether there is memory for twice the window, if all windows of its kind have grown by so many bytes.
+func (w *window) mayGrow(grown int64, budget *inflight.Budget, guard *pressure.Guard) bool {
+	return grown < min(maxGrown, guard.MaxGrowth()) && budget.Spares(w.size)
+}
+
+// shrink undoes the window's growth by up to n bytes that are about to be credited, and returns by how many.
+func (w *window) shrink(n int) (by int) {
+	by = min(n, w.size-firstWindow)
+	w.size -= by
+	w.owed -= by
+	return by
+}
+
+// followPressure narrows the windows of all request bodies while the process is short of memory, and restores them
+// afterwards. c.mu is held. The caller must make sure that c.out is written.
+func (c *conn) followPressure() {
+	withheld := c.toWithhold()
+	if withheld == c.withheld || c.dead || c.hungUp {
+		return
+	}
+	c.withheld = withheld
+	c.output()
+	if withheld > 0 {
+		for _, l := range c.lingering { // their bodies take no memory, and get no further updates
+			c.out = appendNumber(c.out, frameWindowUpdate, l.id, uint32(withheld))
+		}
+	}
+	c.out = appendSettings(c.out, setting{settingWindow, uint32(firstWindow - withheld)})
+	c.streams.each(func(s *stream) {
+		if !s.ended && !s.gone {
+			s.body.recv.withheld = withheld
+			s.body.recv.credit(&c.session, s.id, 0) // an update may be due now
+		}
+	})
+}
+
+func (c *conn) toWithhold() int {
+	if c.bytes.Budget.Guard().Level() >= pressure.Short {
+		return firstWindow - narrowWindow
+	}
+	return 0
+}
 
 // grow doubles the size of the window, up to most bytes, and returns the number of additional bytes. The next window
 // update tells the client about the additional bytes.
@@ -55,32 +108,44 @@ func (b *requestBody) credit(c *conn, n int) (write bool) {
 		return false
 	}
 	waits, open := b.length == 0, !b.s.ended && !b.s.gone
-	if waits && (c.recv.isDue(n) || b.recv.isDue(n) && b.recv.size == c.recv.size) && c.s.grown.Load() < maxGrown && c.bytes.Budget.Spares(c.recv.size) {
+	isTooSmall := c.recv.isDue(n) || b.recv.isDue(n) && b.recv.size == c.recv.size
+	if waits && isTooSmall && c.recv.mayGrow(c.s.grown.Load(), c.bytes.Budget, c.bytes.Budget.Guard()) {
 		c.s.grown.Add(int64(c.recv.grow(largestWindow)))
 		if c.maxReceived < largeFrame && !c.dead && !c.hungUp { // only now, because such frames need a larger buffer
 			c.output()
 			c.out = appendSettings(c.out, c.allowLargeFrames())
 		}
 	}
-	if waits && open && b.recv.isDue(n) {
+	if c.withheld > 0 {
+		b.recv.shrink(n)
+	} else if waits && open && b.recv.isDue(n) {
 		b.recv.grow(c.recv.size)
 	}
 	write = open && b.recv.credit(&c.session, b.s.id, n)
 	return c.consume(n) || write
 }
 
-// hold records that n more bytes of a body are in memory. Unread bytes may take up a quarter of the connection's
-// window. The rest is credited at once, so that a body that nobody reads doesn't stop the other streams. The window of
-// its own stream still limits it. c.mu is held.
+// hold records that n more bytes of a body are in memory. c.mu is held.
 func (c *conn) hold(n int) {
 	c.unread += n
 	c.bytes.Set(c.unread)
+	c.lend()
+}
+
+// lend lets unread bytes take up a quarter of the connection's window. The rest is credited at once, so that a body that
+// nobody reads doesn't stop the other streams. The window of its own stream still limits it. c.mu is held.
+func (c *conn) lend() {
 	excess := min(c.unread-c.lent-c.recv.size/4, maxLentEach-c.lent)
-	if excess > 0 && c.s.lent.Load() < maxLent && !c.bytes.Budget.Full() {
+	if excess > 0 && c.mayLend() {
 		c.lent += excess
 		c.s.lent.Add(int64(excess))
 		c.recv.credit(&c.session, 0, excess)
 	}
+}
+
+// mayLend is the last to give in to memory pressure, because uploads to healthy backends may share the connection.
+func (c *conn) mayLend() bool {
+	return c.s.lent.Load() < maxLent && !c.bytes.Budget.Full() && c.bytes.Budget.Guard().Level() < pressure.Critical
 }
 
 // consume records that n bytes of a body have left the memory. It returns true if there are frames to write. c.mu is held.

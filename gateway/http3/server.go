@@ -57,6 +57,7 @@ type Server struct {
 	ResetKey *[32]byte
 
 	exchanges stdhttp.Exchanges
+	grown     atomic.Int64 // the sum of windows.grown
 
 	// mu guards the fields below.
 	mu       sync.Mutex
@@ -95,14 +96,14 @@ func (s *Server) Serve(socket net.PacketConn, config *tls.Config) error {
 		StatelessResetKey:   (*quic.StatelessResetKey)(s.ResetKey),
 	}
 	defer transport.Close()
-	listener, err := transport.Listen(http3.ConfigureTLSConfig(config), &quic.Config{
+	listener, err := transport.Listen(http3.ConfigureTLSConfig(config), s.followingPressure(&quic.Config{
 		HandshakeIdleTimeout: s.limits().HeadTimeout / 2, // the whole handshake may take twice as long
 		MaxIdleTimeout:       maxSilence,
 		KeepAlivePeriod:      keepAlivePeriod,
 		MaxIncomingStreams:   maxStreams,
 
-		AllowConnectionWindowIncrease: mayGrow,
-	})
+		AllowConnectionWindowIncrease: s.mayGrow,
+	}))
 	if err != nil {
 		return err
 	}

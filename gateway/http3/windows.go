@@ -7,6 +7,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"grapevine/gateway/internal/inflight"
+	"grapevine/internal/feature/pressure"
 )
 
 // firstWindow is the initial flow-control window of a connection in quic-go.
@@ -26,15 +27,34 @@ type windowsKey struct{}
 func windowsOf(ctx context.Context) *windows { return ctx.Value(windowsKey{}).(*windows) }
 
 // mayGrow implements quic.Config.AllowConnectionWindowIncrease.
-func mayGrow(c *quic.Conn, delta uint64) bool {
+func (s *Server) mayGrow(c *quic.Conn, delta uint64) bool {
 	w := windowsOf(c.Context())
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.account.Budget.Spares(int(delta)) {
+	if !w.account.Budget.Spares(int(delta)) || s.grown.Load() >= w.account.Budget.Guard().MaxGrowth() {
 		return false
 	}
 	w.grown += int64(delta)
+	s.grown.Add(int64(delta))
+	context.AfterFunc(c.Context(), func() { s.grown.Add(-int64(delta)) })
 	return true
+}
+
+// narrowWindow is the initial window of the streams of a connection that begins while the process is short of memory.
+const narrowWindow = 32 << 10
+
+// followingPressure returns a copy of config that applies narrowWindow.
+func (s *Server) followingPressure(config *quic.Config) *quic.Config {
+	narrow := config.Clone()
+	narrow.InitialStreamReceiveWindow = narrowWindow
+	following := config.Clone()
+	following.GetConfigForClient = func(*quic.ClientInfo) (*quic.Config, error) {
+		if s.limits().Budget.Guard().Level() >= pressure.Short {
+			return narrow, nil
+		}
+		return config, nil
+	}
+	return following
 }
 
 // heldBody is the part of one request in windows. A nil heldBody counts nothing.

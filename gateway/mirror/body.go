@@ -7,6 +7,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/inflight"
+	"grapevine/internal/feature/pressure"
 )
 
 // body replaces the body of a mirrored request. It stores all bytes that are read and sent to the backend. After the
@@ -28,7 +29,8 @@ type body struct {
 // the copy is dropped.
 func keepBody(x *exchange.Exchange, d *duplicate, most int, within time.Duration) {
 	length := int(max(x.Request.ContentLength, 0))
-	if d.claim = inflight.Of(x).NewClaim(); !d.claim.Try(length) {
+	d.claim = inflight.NewClaim(inflight.Account{Budget: inflight.Of(x), Holder: pressure.Of(x).Guard().Background()})
+	if !d.claim.Try(length) {
 		d.drop(reasonBudget)
 		return
 	}

@@ -1,11 +1,10 @@
 package rate
 
 import (
-	"math"
-	"runtime/debug"
-	"runtime/metrics"
 	"sync/atomic"
 	"time"
+
+	"grapevine/internal/feature/pressure"
 )
 
 // memory reports whether the process is short of memory. The zero value is ready for use.
@@ -26,14 +25,5 @@ func (m *memory) exceeds(percent int, now time.Time) bool {
 	return m.percent.Load() > int64(percent)
 }
 
-// usedMemory returns how much of the memory limit of the Go runtime is in use, in percent. Garbage doesn't count, because
-// the runtime frees it before it exceeds the limit. Without a limit, it returns 0. Tests replace it.
-var usedMemory = func() int {
-	limit := debug.SetMemoryLimit(-1)
-	if limit == math.MaxInt64 {
-		return 0
-	}
-	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
-	metrics.Read(samples)
-	return int(100 * (samples[0].Value.Uint64() + samples[1].Value.Uint64()) / uint64(max(limit, 1)))
-}
+// usedMemory leaves out garbage, because the runtime frees it before it exceeds its limit. Tests replace it.
+var usedMemory = pressure.LivePercent

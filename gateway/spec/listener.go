@@ -89,6 +89,9 @@ func (l *Listener) check(c *checks) {
 	if l.Edge != nil && l.Edge.MaxInflightBytes > 0 {
 		c.fault("edge.maxInflightBytes", "limits the memory of the whole node: set it in gateway/config/edge")
 	}
+	if l.Edge != nil && l.Edge.ProtectMemory != nil {
+		c.fault("edge.protectMemory", "applies to the whole node: set it in gateway/config/edge")
+	}
 	if name.IsDefault() && l.Edge != nil && l.Edge.MaxConnections > 0 {
 		c.fault("edge.maxConnections", "counts the connections of http and https together: set it in gateway/config/edge")
 	}

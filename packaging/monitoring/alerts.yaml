@@ -58,6 +58,12 @@ groups:
         annotations:
           summary: The disk of node {{ $labels.instance }} fails or hangs.
 
+      - alert: GrapevineMemoryFull
+        expr: max_over_time(grapevine_memory_full_bytes[2m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: The requests of {{ $labels.cluster }}{{ $labels.route }} fill the memory of node {{ $labels.instance }}.
+
       - alert: GrapevineRouteRejected
         expr: |-
           max by (job) (grapevine_table_quarantined_keys) > 0

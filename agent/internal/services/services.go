@@ -35,6 +35,7 @@ import (
 	"grapevine/internal/feature/kubernetes/controller"
 	"grapevine/internal/feature/maintenanceservice"
 	"grapevine/internal/feature/outage/outageservice"
+	"grapevine/internal/feature/pressure/pressureservice"
 	"grapevine/internal/feature/purge"
 	"grapevine/internal/feature/purge/purgeservice"
 	"grapevine/internal/feature/queue/queueservice"
@@ -72,7 +73,7 @@ func (s *Set) list() (list []service.Service) {
 		usageservice.New(s.Node, s.env.UsageFile), usageservice.NewQuotas(s.Node, s.env.QuotasFile),
 		discoveryservice.NewService(s.Node, s.env.OpenSource, s.env.IsNamedListener),
 		controller.NewService(s.Node, s.env.Controller, s.env.IsNamedListener), s.Rollouts.Service(s.Node), purgeservice.NewInvalidations(s.Node),
-		statsservice.History(s.Node, s.Stats))
+		statsservice.History(s.Node, s.Stats), pressureservice.New(s.Node))
 }
 
 // Options describe the node.

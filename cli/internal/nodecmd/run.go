@@ -88,6 +88,7 @@ func runAgent(p *command.Program, c *urfave.Context, config agent.Config) (err e
 	}
 	defer command.ReapOrphans(nil)()
 	agent.LimitMemory()
+	config.ProtectMemory = true
 	return agent.Run(c.Context, config, p.Stderr)
 }
 

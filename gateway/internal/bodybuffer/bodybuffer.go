@@ -35,7 +35,8 @@ func (m *Memory) Step(size int64, patience time.Duration) exchange.Step {
 			return true
 		}
 		exchange.WillBlock(x.Context())
-		b := &body{memory: m, account: inflight.Account{Budget: inflight.Of(x)}}
+		b := &body{memory: m, account: inflight.AccountOf(x)}
+		b.account.Needed = true
 		x.OnFinish(b)
 		switch err := b.collect(r.Body, size, patience); {
 		case b.length > size:

@@ -16,6 +16,7 @@ import (
 	"grapevine/gateway/internal/inflight"
 	"grapevine/gateway/trace"
 	"grapevine/internal/base/panics"
+	"grapevine/internal/feature/pressure"
 	"grapevine/internal/feature/purge"
 )
 
@@ -182,6 +183,7 @@ func copyRequest(ctx context.Context, from *exchange.Exchange) *exchange.Exchang
 	x.Table = from.Table
 	x.OwnCluster = from.OwnCluster
 	inflight.Of(from).Attach(x)
+	pressure.Of(from).Attach(x)
 	r := &from.Request
 	x.Request = exchange.Request{
 		Method: http.MethodGet, Target: bytes.Clone(r.Target), Authority: bytes.Clone(r.Authority), Protocol: r.Protocol, Scheme: r.Scheme,

@@ -1,7 +1,8 @@
 // Package inflight counts the bytes of requests and responses that a gateway holds in memory, and limits their sum.
 //
 // Bytes that have arrived must be held, so they may exceed the budget, and the gateway then rejects new requests.
-// Memory that a request can do without is granted only while the budget has room to spare.
+// Memory that a request can do without is granted only while the budget has room to spare, and the process is not short of
+// memory.
 package inflight
 
 import (
@@ -9,10 +10,23 @@ import (
 	"sync/atomic"
 
 	"grapevine/gateway/exchange"
+	"grapevine/internal/feature/pressure"
 )
 
 // Budget is safe for concurrent use. A nil or zero Budget has no limit, and counts nothing.
-type Budget struct{ limit, used atomic.Int64 }
+type Budget struct {
+	// Memory is for the fronts, which have no exchange to get it from. It may be nil, and must not change during use.
+	Memory      *pressure.Guard
+	limit, used atomic.Int64
+}
+
+// Guard returns Memory, or nil for a nil Budget.
+func (b *Budget) Guard() *pressure.Guard {
+	if b == nil {
+		return nil
+	}
+	return b.Memory
+}
 
 // SetLimit sets the limit in bytes; 0: none.
 func (b *Budget) SetLimit(bytes int64) { b.limit.Store(bytes) }
@@ -49,29 +63,50 @@ func Of(x *exchange.Exchange) *Budget { return budgets.Get(x) }
 
 // Account is one owner's part of a Budget. It is not safe for concurrent use. The owner must end with Set(0).
 type Account struct {
-	Budget *Budget // may be nil
-	held   int64
+	Budget *Budget          // may be nil
+	Holder *pressure.Holder // may be nil
+	// Needed is set if a request may fail without the bytes. Try then grants them until Holder refuses requests.
+	Needed bool
+
+	inBudget, inHolder int64
 }
+
+// AccountOf returns an empty account for bytes of an exchange.
+func AccountOf(x *exchange.Exchange) Account { return Account{Budget: Of(x), Holder: pressure.Of(x)} }
+
+// smallAccount is the size that a holder's estimate of an exchange includes.
+const smallAccount = 64 << 10
 
 // Set records how many bytes the owner holds now.
 func (a *Account) Set(bytes int) {
+	if change := int64(max(0, bytes-smallAccount)) - a.inHolder; change != 0 {
+		a.inHolder += change
+		a.Holder.Add(change)
+	}
 	if !a.Budget.On() {
 		bytes = 0
 	}
-	if change := int64(bytes) - a.held; change != 0 {
-		a.held += change
+	if change := int64(bytes) - a.inBudget; change != 0 {
+		a.inBudget += change
 		a.Budget.used.Add(change)
 	}
 }
 
-// Try is like Set for bytes that are not essential. It changes nothing and returns false unless the budget spares them.
+// Try is like Set for bytes that have not arrived yet. It changes nothing and returns false unless they can be spared.
 func (a *Account) Try(bytes int) bool {
-	more := bytes - int(a.held)
-	if more > 0 && !a.Budget.Spares(more) {
+	more := bytes - int(a.inBudget)
+	if more > 0 && !(a.Budget.Spares(more) && a.hasMemory(bytes)) {
 		return false
 	}
 	a.Set(bytes)
 	return true
+}
+
+func (a *Account) hasMemory(bytes int) bool {
+	if a.Needed {
+		return bytes <= smallAccount || !a.Holder.Refuses()
+	}
+	return a.Holder.Guard().Level() == pressure.Normal
 }
 
 // Claim is an Account that is safe for concurrent use, and holds nothing after its end. A nil Claim counts nothing.
@@ -80,17 +115,17 @@ type Claim struct {
 	account Account
 }
 
-// NewClaim returns a claim on b, or nil if b has no limit. The caller must call End.
-func (b *Budget) NewClaim() *Claim {
-	if !b.On() {
+// NewClaim returns a claim for an empty account, or nil if nothing limits that. The caller must call End.
+func NewClaim(a Account) *Claim {
+	if !a.Budget.On() && a.Holder == nil {
 		return nil
 	}
-	return &Claim{account: Account{Budget: b}}
+	return &Claim{account: a}
 }
 
-// ClaimFor returns a claim that ends with an exchange, or nil if that has no budget.
+// ClaimFor returns a claim for needed bytes, which ends with an exchange. It is nil if nothing limits them.
 func ClaimFor(x *exchange.Exchange) *Claim {
-	c := Of(x).NewClaim()
+	c := NewClaim(Account{Budget: Of(x), Holder: pressure.Of(x), Needed: true})
 	if c != nil {
 		x.OnFinish(c)
 	}
@@ -113,7 +148,7 @@ func (c *Claim) End() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.account.Set(0)
-		c.account.Budget = nil
+		c.account = Account{}
 	}
 }
 

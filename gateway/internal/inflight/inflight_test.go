@@ -6,12 +6,12 @@ func TestBudget(t *testing.T) {
 	var b Budget
 	needed, early := Account{Budget: &b}, Account{Budget: &b}
 	early.Set(1000)
-	if b.Used() != 0 || b.Full() || b.NewClaim() != nil {
+	if b.Used() != 0 || b.Full() || NewClaim(Account{Budget: &b}) != nil {
 		t.Error("a budget without a limit counts")
 	}
 	b.SetLimit(100)
 	early.Set(0)
-	optional := b.NewClaim()
+	optional := NewClaim(Account{Budget: &b})
 	if !optional.Try(75) || optional.Try(76) || b.Full() {
 		t.Errorf("optional bytes must get three quarters, and got %d", b.Used())
 	}

@@ -86,6 +86,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'grapevine_memory_full_bytes{job="good",instance="a",cluster="shop"}', values: 150000000+0x5}
+      - {series: 'grapevine_memory_full_bytes{job="bad",instance="a",cluster="shop"}', values: 150000000+0x20}
+    alert_rule_test:
+      - alertname: GrapevineMemoryFull
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: bad, severity: critical, instance: a, cluster: shop}
+            exp_annotations: {summary: The requests of shop fill the memory of node a.}
+
+  - interval: 1m
+    input_series:
       - {series: 'grapevine_table_quarantined_keys{job="good",instance="a"}', values: 0+0x20}
       - {series: 'grapevine_table_quarantined_keys{job="bad",instance="a"}', values: 1+0x20}
     alert_rule_test:

@@ -1,0 +1,129 @@
+package gateway
+
+import (
+	"context"
+	"runtime"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
+	"grapevine/gateway/internal/failure"
+	"grapevine/gateway/internal/metric"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/pressure"
+)
+
+var memoryFullDesc = prometheus.NewDesc("grapevine_memory_full_bytes",
+	"Estimated bytes that the requests of a cluster, or else of a route, hold. It exists only while they fill this node's memory, and new ones are refused.",
+	[]string{"cluster", "route"}, nil)
+
+func (g *Gateway) memoryFeature() feature {
+	g.memory = pressure.New(g.options.MemoryLimit, g.options.SocketMemory)
+	g.budget.Memory = g.memory
+	f := feature{metrics: metric.List{metric.Computed{Descs: []*prometheus.Desc{memoryFullDesc}, Send: g.collectCulprits}}}
+	if g.memory != nil {
+		f.run = g.memory.Run
+		f.install = func(t *Table) {
+			protect := t.plan.Settings.Edge.ProtectMemory
+			g.memory.Enable(protect == nil || *protect)
+		}
+	}
+	return f
+}
+
+// MemoryGuard is for the agent's alarms. It returns nil without Options.MemoryLimit.
+func (g *Gateway) MemoryGuard() *pressure.Guard { return g.memory }
+
+func (g *Gateway) collectCulprits(ch chan<- prometheus.Metric) {
+	for _, c := range g.memory.Culprits() {
+		ch <- prometheus.MustNewConstMetric(memoryFullDesc, prometheus.GaugeValue, float64(c.Bytes), c.Cluster, c.Route)
+	}
+}
+
+// serveWithinMemory runs the steps of a route, unless the requests that it has sent before fill the memory.
+func (t *Table) serveWithinMemory(x *exchange.Exchange, r *route, steps exchange.Steps) {
+	if t.gateway.admitMemory(x, t.firstOwner(r)) {
+		steps.Serve(x)
+		pressure.CountResponse(x)
+		return
+	}
+	steps.Respond(x)
+	x.Response.Routed = true
+}
+
+// firstOwner returns whom a request counts for until its cluster is chosen. That is the route if the request may get
+// another cluster, or may wait for something else first.
+func (t *Table) firstOwner(r *route) pressure.Owner {
+	waitsFirst := r.auth != nil || r.firstFiles != nil
+	if id := r.clusterID(); id != "" && t.tenancy == nil && !waitsFirst {
+		return pressure.Owner{Cluster: id}
+	}
+	return pressure.Owner{Route: r.id}
+}
+
+// clusterStep returns the step that chooses the cluster, for which the request's memory counts from then on.
+func (g *Gateway) clusterStep(r *route) exchange.Step {
+	return exchange.Step{Name: "cluster", Request: func(x *exchange.Exchange) bool {
+		return r.chooseCluster(x) && g.admitMemory(x, pressure.Owner{Cluster: x.Cluster})
+	}}
+}
+
+// explainedSteps returns the steps for a dry run. They begin with the refusal of serveWithinMemory if there would be one.
+func (t *Table) explainedSteps(x *exchange.Exchange, r *route) exchange.Steps {
+	steps, owner := t.stepsFor(x, r), t.firstOwner(r)
+	if !t.gateway.memory.Refuses(owner) {
+		return steps
+	}
+	admit := func(x *exchange.Exchange) bool { return t.gateway.admitMemory(x, owner) }
+	return exchange.JoinSteps(exchange.Steps{{Name: "memory", Request: admit}}, steps)
+}
+
+// admitMemory responds to a request and returns false if those of its owner fill the memory.
+func (g *Gateway) admitMemory(x *exchange.Exchange, owner pressure.Owner) bool {
+	if !g.memory.On() || g.memory.Admit(x, owner) {
+		return true
+	}
+	if x.DryRun == nil {
+		g.limitMetrics.Shed("memory")
+	}
+	x.DryRun.GovernedBy("the node's memory limit, and protectMemory in " + edgeKey)
+	failure.Unavailable(x, errcode.Overloaded, "The gateway has no memory for further requests to this service.")
+	return false
+}
+
+// collectWhileRefusing collects garbage while maxMemoryPercent is exceeded, until ctx is done. That limit uses the result of the
+// last collection, and refused requests leave too little garbage to cause another one.
+func (g *Gateway) collectWhileRefusing(ctx context.Context) {
+	for ctx.Err() == nil {
+		swapped := g.swapped.Next()
+		percent := g.Table().lowestMemoryPercent()
+		if percent == 0 {
+			select {
+			case <-swapped:
+			case <-ctx.Done():
+			}
+			continue
+		}
+		began := time.Now()
+		if pressure.LivePercent() > percent {
+			runtime.GC()
+		}
+		sleep.For(ctx, max(time.Second, 4*time.Since(began)))
+	}
+}
+
+// lowestMemoryPercent returns the lowest maxMemoryPercent of all listeners, or 0 if none has one.
+func (t *Table) lowestMemoryPercent() int {
+	lowest := t.plan.Settings.Edge.MaxMemoryPercent
+	for _, l := range t.plan.Settings.Listeners {
+		if l.Spec == nil || l.Spec.Edge == nil {
+			continue
+		}
+		if own := l.Spec.Edge.MaxMemoryPercent; own > 0 && (lowest == 0 || own < lowest) {
+			lowest = own
+		}
+	}
+	return lowest
+}

@@ -1,0 +1,78 @@
+package backends_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"grapevine/gateway"
+	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/internal/feature/pressure"
+	"grapevine/internal/testing/testutil"
+)
+
+// The limit is so high that the memory of the tests doesn't matter. The gateway believes that sockets take it.
+func TestMemoryPressure(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	const percent = 10 << 30
+	var sockets atomic.Int64
+	f := gatewaytest.StartWith(t, gatewaytest.NewStore(t), gateway.Options{MemoryLimit: 100 * percent, SocketMemory: sockets.Load})
+	use := func(percentage int64, level pressure.Level) {
+		sockets.Store(percentage * percent)
+		testutil.Eventually(t, "the level changes", func() bool { return f.Gateway.MemoryGuard().Level() == level })
+	}
+	stuck := gatewaytest.NewHeldBackend(t)
+	good := gatewaytest.Serve(t, func(w http.ResponseWriter, r *http.Request) {
+		io.Copy(io.Discard, r.Body)
+		io.WriteString(w, strings.Repeat("text ", 400))
+	})
+	f.Put("gateway/clusters/stuck", gatewaytest.ClusterWithBreaker("", stuck.URL))
+	f.Put("gateway/clusters/good", `{"destinations":{"a":"`+good+`"}}`)
+	f.Routes(map[string]string{
+		"stuck": `{"path":"/stuck","cluster":"stuck","timeout":"10m"}`,
+		"split": `{"path":"/split","split":[{"cluster":"stuck","weight":1},{"cluster":"good","weight":0}]}`,
+		"good":  `{"path":"/good","cluster":"good","compression":{},"bufferRequestBody":"1MiB"}`,
+	})
+	wantServed := func(coding string) {
+		t.Helper()
+		const size = 100 << 10
+		got := f.Raw(fmt.Sprintf("POST /good HTTP/1.1\nHost: a\nAccept-Encoding: gzip\nTransfer-Encoding: chunked\n\n%x\n%s\n0\n\n", size, strings.Repeat("a", size)))
+		if got.StatusCode != 200 || got.Header.Get("Content-Encoding") != coding {
+			t.Errorf("got %d with the coding %q, want %q", got.StatusCode, got.Header.Get("Content-Encoding"), coding)
+		}
+	}
+	wantServed("gzip")
+
+	use(66, pressure.Short)
+	wantServed("")
+	var waiting []<-chan int
+	for range 64 {
+		waiting = append(waiting, f.Occupy(stuck, "/stuck"))
+	}
+
+	use(77, pressure.Full)
+	wantServed("")
+	f.WantStatus("/ready", 200)
+	for _, path := range []string{"/stuck", "/split", "/split"} {
+		f.Get(path).WantProblem(t, 503, "overloaded")
+		if got := f.Explain(path); path == "/stuck" && !strings.Contains(got.Setting, "protectMemory") {
+			t.Errorf("the explanation is %+v", got)
+		}
+	}
+	f.WantMetric(`grapevine_edge_shed_total{reason="memory"}`, 3)
+	f.WantMetric(`grapevine_memory_full_bytes{cluster="stuck",route=""}`, 2<<20)
+
+	f.Put("gateway/config/edge", `{"protectMemory":false}`)
+	wantServed("gzip")
+	waiting = append(waiting, f.Occupy(stuck, "/stuck")) // so the breaker is still closed
+	close(stuck.Release)
+	for _, status := range waiting {
+		if got := <-status; got != 200 {
+			t.Errorf("an admitted request got %d", got)
+		}
+	}
+}

@@ -1,0 +1,198 @@
+// Package pressure keeps requests from taking a process over its memory limit. It measures the memory of the process to
+// decide when to act, and estimates that of the requests to decide whose are refused. See docs/design/http.md#memory-pressure.
+package pressure
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"grapevine/internal/base/xslices"
+)
+
+// Level says how close the requests have brought the process to its limit.
+type Level int32
+
+// Each level includes the measures of the lower ones.
+const (
+	Normal   Level = iota
+	Short          // requests do without the memory that only makes them faster
+	Full           // the holders of the most bytes get no further requests
+	Critical       // each holder gets only an equal part of the memory that is left
+)
+
+// thresholds has the two conditions of each level. The second one keeps a large configuration or cache from causing a level.
+var thresholds = [...]struct {
+	used float64 // the process uses this share of the limit
+	held float64 // the requests hold this multiple of the free memory
+}{
+	Short:    {used: 0.5, held: 0.25},
+	Full:     {used: 0.75, held: 0.5},
+	Critical: {used: 0.82, held: 1},
+}
+
+const (
+	// leastFree is the share of the limit that always counts as free, so that a few requests are admitted on any node.
+	leastFree = 0.04
+	// calmAfter is how long Short outlasts its conditions. Without it, each garbage collection could end the level.
+	calmAfter = 3 * time.Second
+	// reportFor bridges the pauses between refusals that timeouts cause.
+	reportFor   = time.Minute
+	maxCulprits = 10
+)
+
+// Guard is safe for concurrent use. A nil Guard is always at the level Normal.
+type Guard struct {
+	limit   int64
+	sockets func() int64
+	holders sync.Map // the *Holder of each Owner
+
+	off      atomic.Bool
+	level    atomic.Int32
+	room     atomic.Int64 // bytes that are left until the level Full
+	culprits atomic.Pointer[[]Culprit]
+
+	// Only judge uses the fields below.
+	shortAt  time.Time // when the conditions of Short last held
+	capacity int64     // what the requests held when the level became Full; 0 below that level
+}
+
+// Culprit is an owner whose requests are refused, or were until recently.
+type Culprit struct {
+	Owner
+	Bytes int64
+}
+
+// New returns a guard for a limit in bytes, or nil if that is 0. sockets returns how much of the limit the buffers of
+// sockets take, and may be nil. The guard acts only during Run.
+func New(limit int64, sockets func() int64) *Guard {
+	if limit <= 0 {
+		return nil
+	}
+	if sockets == nil {
+		sockets = func() int64 { return 0 }
+	}
+	g := &Guard{limit: limit, sockets: sockets}
+	g.room.Store(limit)
+	return g
+}
+
+// Enable turns the guard on or off. A new guard is on.
+func (g *Guard) Enable(on bool) { g.off.Store(!on) }
+
+// On reports whether requests must be counted.
+func (g *Guard) On() bool { return g != nil && !g.off.Load() }
+
+// Limit returns the limit in bytes.
+func (g *Guard) Limit() int64 { return g.limit }
+
+// Level returns the result of the last measurement.
+func (g *Guard) Level() Level {
+	if !g.On() {
+		return Normal
+	}
+	return Level(g.level.Load())
+}
+
+// MaxGrowth returns by how many bytes the flow-control windows of one server or client may have grown together. A window
+// takes no memory until its reader stalls, and then all of it at once, so this depends on the free memory at any level.
+func (g *Guard) MaxGrowth() int64 {
+	switch {
+	case !g.On():
+		return math.MaxInt64
+	case g.Level() >= Short:
+		return 0
+	}
+	return g.room.Load() / 2
+}
+
+// Culprits returns a few of them, the largest first. The caller must not modify the result.
+func (g *Guard) Culprits() []Culprit {
+	if g.Level() == Normal {
+		return nil
+	}
+	return *g.culprits.Load()
+}
+
+func (g *Guard) share(of float64) int64 { return int64(of * float64(g.limit)) }
+
+// judge sets the level for a process that uses so many bytes, and decides whose requests are refused. sockets is a part
+// of used, which counts as held by requests.
+func (g *Guard) judge(used, sockets int64) {
+	g.room.Store(g.share(thresholds[Full].used) - used)
+	if used < g.share(thresholds[Short].used) && Level(g.level.Load()) == Normal {
+		return
+	}
+	free := max(g.limit-used, g.share(leastFree))
+	load := g.sum()
+	level := g.levelOf(used, free, load.total+sockets)
+	g.refuseFrom(g.cutoff(level, free, load))
+	g.level.Store(int32(level))
+}
+
+// load describes the bytes of all holders.
+type load struct{ total, largest, holders int64 }
+
+func (g *Guard) sum() (l load) {
+	for h := range g.all {
+		h.held = h.estimate()
+		l.total += h.held
+		if h.held > 0 && h.owner != nobody {
+			l.largest = max(l.largest, h.held)
+			l.holders++
+		}
+	}
+	return l
+}
+
+func (g *Guard) levelOf(used, free, held int64) Level {
+	for level := Critical; level > Normal; level-- {
+		if t := thresholds[level]; used >= g.share(t.used) && float64(held) >= t.held*float64(free) {
+			g.shortAt = time.Now()
+			return level
+		}
+	}
+	if time.Since(g.shortAt) < calmAfter {
+		return Short
+	}
+	return Normal
+}
+
+// cutoff returns the bytes from which a holder gets no further requests.
+func (g *Guard) cutoff(level Level, free int64, l load) int64 {
+	if level < Full || l.holders == 0 {
+		g.capacity = 0
+		return math.MaxInt64
+	}
+	g.capacity = cmp.Or(g.capacity, l.total)
+	// The second term spares all holders if it is mostly the memory of mirrors that is held.
+	cutoff := max(l.largest/2, l.total/2/(l.holders+1))
+	switch {
+	case level == Critical:
+		return min(cutoff, free/2/l.holders)
+	case l.total < g.capacity/8*7:
+		// Requests have ended. New ones reuse their memory, long before a measurement shows it as free.
+		return math.MaxInt64
+	}
+	return cutoff
+}
+
+func (g *Guard) refuseFrom(cutoff int64) {
+	var culprits []Culprit
+	now := time.Now()
+	for h := range g.all {
+		refused := h.held >= cutoff && h.owner != nobody
+		h.refused.Store(refused)
+		if refused {
+			h.refusedAt, h.refusedWith = now, h.held
+		}
+		if now.Sub(h.refusedAt) < reportFor && h.held > h.refusedWith/2 {
+			culprits = append(culprits, Culprit{h.owner, h.held})
+		}
+	}
+	slices.SortFunc(culprits, func(a, b Culprit) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	g.culprits.Store(new(xslices.First(culprits, maxCulprits)))
+}

@@ -1,0 +1,118 @@
+package pressure
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"grapevine/gateway/exchange"
+)
+
+const mebibyte = 1 << 20
+
+// The limit is 100 MiB, so each size is also a percentage.
+func TestWhoIsRefused(t *testing.T) {
+	for name, tt := range map[string]struct {
+		used    int64
+		held    map[string]int64
+		level   Level
+		refused string
+	}{
+		"a wrong estimate":          {40, map[string]int64{"a": 200}, Normal, ""},
+		"two thirds":                {67, map[string]int64{"a": 200}, Short, ""},
+		"one stuck cluster":         {76, map[string]int64{"a": 50, "b": 10}, Full, "a"},
+		"two stuck clusters":        {76, map[string]int64{"a": 35, "b": 25, "c": 1}, Full, "a b"},
+		"a second one grows":        {85, map[string]int64{"a": 60, "b": 10, "c": 1}, Critical, "a b"},
+		"a large configuration":     {85, map[string]int64{"a": 2}, Normal, ""},
+		"and a stuck cluster":       {91, map[string]int64{"a": 6, "b": 1}, Full, "a"},
+		"a configuration too large": {110, map[string]int64{"a": 1}, Short, ""},
+		"a stuck mirror":            {76, map[string]int64{"": 40, "a": 1}, Full, ""},
+	} {
+		g := New(100*mebibyte, nil)
+		for cluster, held := range tt.held {
+			g.holder(Owner{Cluster: cluster}).Add(held * mebibyte)
+		}
+		g.judge(tt.used*mebibyte, 0)
+		var refused []string
+		for _, cluster := range []string{"a", "b", "c"} {
+			if !g.Admit(new(exchange.Exchange), Owner{Cluster: cluster}) {
+				refused = append(refused, cluster)
+			}
+		}
+		if got := strings.Join(refused, " "); g.Level() != tt.level || got != tt.refused || len(g.Culprits()) != len(refused) {
+			t.Errorf("%s: level %d refuses %q and names %v, want %d and %q", name, g.Level(), got, g.Culprits(), tt.level, tt.refused)
+		}
+	}
+}
+
+func TestManySmallHoldersAreRefused(t *testing.T) {
+	g := New(100*mebibyte, nil)
+	for i := range 200 {
+		g.holder(Owner{Cluster: fmt.Sprint(i)}).Add(mebibyte / 4)
+	}
+	g.judge(76*mebibyte, 0)
+	if !g.Refuses(Owner{Cluster: "7"}) || len(g.Culprits()) != maxCulprits {
+		t.Errorf("the culprits are %v", g.Culprits())
+	}
+}
+
+func TestAnExchangeCountsForItsLastOwnerUntilItFinishes(t *testing.T) {
+	g := New(100*mebibyte, nil)
+	route, cluster := Owner{Route: "shop"}, Owner{Cluster: "shop"}
+	want := func(when string, ofRoute, ofCluster int64) {
+		t.Helper()
+		if r, c := g.holder(route).estimate()>>10, g.holder(cluster).estimate()>>10; r != ofRoute || c != ofCluster {
+			t.Errorf("%s: %d and %d KiB, want %d and %d", when, r, c, ofRoute, ofCluster)
+		}
+	}
+	x := &exchange.Exchange{Request: exchange.Request{Body: strings.NewReader(""), ContentLength: -1}}
+	g.Admit(x, route)
+	want("an upload", 224, 0)
+	g.Admit(x, cluster)
+	g.Admit(x, cluster)
+	want("with its cluster", 0, 224)
+	x.Response.ContentLength = -1
+	x.Response.Fields.Add("Content-Type", []byte("text/event-stream"))
+	CountResponse(x)
+	g.forgetIdle()
+	want("as a stream", 0, 16)
+	x.Finish(nil)
+	want("at its end", 0, 0)
+	g.forgetIdle()
+	for h := range g.all {
+		t.Errorf("%v is kept", h.owner)
+	}
+}
+
+// The memory of the process stays high here, as it does while pools keep it.
+func TestRefusalsEndWithTheLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := New(100*mebibyte, nil)
+		shop := g.holder(Owner{Cluster: "shop"})
+		shop.Add(60 * mebibyte)
+		var collections atomic.Int64
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go g.run(ctx, func() reading { return reading{used: 78 * mebibyte} }, func() { collections.Add(1) })
+		time.Sleep(time.Second)
+		if !shop.Refuses() || collections.Load() != 1 || g.MaxGrowth() != 0 {
+			t.Errorf("under load: refuses %t, %d collections, growth %d", shop.Refuses(), collections.Load(), g.MaxGrowth())
+		}
+		shop.Add(-10 * mebibyte)
+		time.Sleep(50 * time.Millisecond)
+		if shop.Refuses() || len(g.Culprits()) != 1 {
+			t.Errorf("after some responses: refuses %t, and names %v", shop.Refuses(), g.Culprits())
+		}
+		shop.Add(-50 * mebibyte)
+		time.Sleep(5 * time.Second)
+		collections.Store(0)
+		time.Sleep(time.Minute)
+		if g.Level() != Normal || g.Culprits() != nil || collections.Load() != 0 {
+			t.Errorf("without load: level %d, names %v, %d collections", g.Level(), g.Culprits(), collections.Load())
+		}
+	})
+}

@@ -1,0 +1,121 @@
+package pressure
+
+import (
+	"context"
+	"math"
+	"runtime/debug"
+	"runtime/metrics"
+	"sync"
+	"time"
+
+	"grapevine/internal/base/sleep"
+)
+
+const (
+	// fastestGrowth is about how many bytes of new memory a process can fill in a second.
+	fastestGrowth = 1 << 30
+	// These are the bounds of the pause between two measurements.
+	leastPause, mostPause = 5 * time.Millisecond, time.Second
+	forgetEvery           = 10 * time.Second
+
+	// collectFrom is the share of the limit from which garbage is collected early, so that it causes no refusal, and
+	// collectEach the share that may then be allocated between two collections.
+	collectFrom, collectEach = 0.66, 0.04
+	// collectEvery is the longest pause between these collections. Requests that end allocate nothing.
+	collectEvery = 2 * time.Second
+)
+
+// reading is the memory of the process, in bytes.
+type reading struct {
+	used   int64 // by the Go runtime, including garbage
+	recent int64 // the part of used that was allocated since the last collection
+	spare  int64 // free, but not returned to the system yet
+}
+
+// newMeter returns a function that takes some microseconds, and is not safe for concurrent use.
+func newMeter() func() reading {
+	samples := []metrics.Sample{
+		{Name: "/memory/classes/total:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/gc/heap/live:bytes"},
+	}
+	const total, released, free, objects, live = 0, 1, 2, 3, 4
+	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
+	return func() reading {
+		metrics.Read(samples)
+		return reading{used: value(total) - value(released) - value(free), recent: value(objects) - value(live), spare: value(free)}
+	}
+}
+
+// Run measures the memory until ctx is done.
+func (g *Guard) Run(ctx context.Context) { g.run(ctx, newMeter(), debug.FreeOSMemory) }
+
+func (g *Guard) run(ctx context.Context, measure func() reading, collect func()) {
+	// The measurements must go on during a collection.
+	collections := make(chan struct{})
+	var collector sync.WaitGroup
+	defer collector.Wait()
+	defer close(collections)
+	collector.Go(func() {
+		for range collections {
+			began := time.Now()
+			collect()
+			sleep.For(ctx, time.Since(began)) // leaves CPU time for requests
+		}
+	})
+
+	var collectedAt, forgotAt time.Time
+	for ctx.Err() == nil {
+		if time.Since(forgotAt) >= forgetEvery {
+			g.forgetIdle()
+			forgotAt = time.Now()
+		}
+		if !g.On() {
+			sleep.For(ctx, mostPause)
+			continue
+		}
+		r := measure()
+		sockets := g.sockets()
+		r.used += sockets
+		g.judge(r.used, sockets)
+		if g.needsCollection(r, time.Since(collectedAt)) {
+			select {
+			case collections <- struct{}{}:
+				collectedAt = time.Now()
+			default:
+			}
+		}
+		sleep.For(ctx, g.pause(r.used))
+	}
+}
+
+func (g *Guard) needsCollection(r reading, sinceLast time.Duration) bool {
+	if g.Level() == Normal || r.used+r.spare < g.share(collectFrom) {
+		return false
+	}
+	return r.recent+r.spare >= g.share(collectEach) || sinceLast >= collectEvery
+}
+
+// pause returns the time in which requests could take a quarter of the free memory, or less of it under pressure.
+func (g *Guard) pause(used int64) time.Duration {
+	bytes := (g.limit - used) / 4
+	if g.Level() >= Short {
+		bytes /= 4
+	}
+	pause := time.Duration(float64(bytes) / fastestGrowth * float64(time.Second))
+	return min(max(pause, leastPause), mostPause)
+}
+
+// LivePercent returns how much of the Go runtime's memory limit was in use after the last garbage collection. Without that
+// limit, it returns 0.
+func LivePercent() int {
+	limit := debug.SetMemoryLimit(-1)
+	if limit == math.MaxInt64 {
+		return 0
+	}
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
+	metrics.Read(samples)
+	return int(100 * (samples[0].Value.Uint64() + samples[1].Value.Uint64()) / uint64(max(limit, 1)))
+}
