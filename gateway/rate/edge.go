@@ -119,14 +119,14 @@ func (e *Edge) admitRequest(x *exchange.Exchange) bool {
 	return true
 }
 
-// MaxWaiting is how many requests may wait beside those within globalConcurrencyLimit, unless that limit is higher.
-const MaxWaiting = 10_000
+// maxWaiting is how many requests may wait beside those within globalConcurrencyLimit, unless that limit is higher.
+const maxWaiting = 10_000
 
 // waitLimit keeps waiting requests out of globalConcurrencyLimit, so that one stuck cluster doesn't use it up.
 type waitLimit Edge
 
 func (w *waitLimit) BeginWait() bool {
-	if !w.waiting.Enter(int64(max(MaxWaiting, w.settings.GlobalConcurrencyLimit))) {
+	if !w.waiting.Enter(int64(max(maxWaiting, w.settings.GlobalConcurrencyLimit))) {
 		return false
 	}
 	w.inside.Leave()

@@ -9,7 +9,6 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
-	"grapevine/gateway/rate"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
 )
@@ -129,10 +128,6 @@ func (c *check) checkEdge(e spec.Edge) {
 	}
 	if problem, advised := c.overflow(e.MaxConnections, c.load.Rate); problem != "" {
 		c.notice(key, "maxConnections", "%s if each has its own connection; raise it to %d", problem, advised)
-	}
-	problem, advised := c.overflow(max(e.GlobalConcurrencyLimit, rate.MaxWaiting), c.load.Rate)
-	if e.GlobalConcurrencyLimit > 0 && problem != "" {
-		c.notice(key, "globalConcurrencyLimit", "%s; raise it to %d", problem, advised)
 	}
 }
 

@@ -38,7 +38,7 @@ func TestCheck(t *testing.T) {
 		{edge: `"maxConnections":500`, load: load{Rate: 50}, want: "maxConnections"},
 		{edge: `"enabled":false,"maxConnections":500`, load: load{Rate: 50}},
 		{edge: `"globalConcurrencyLimit":200`, load: load{Rate: 50}},
-		{window: `"maxHeld":20000`, edge: `"globalConcurrencyLimit":200`, load: load{Rate: 600}, want: "limit of 10000"},
+		{window: `"maxHeld":20000`, edge: `"globalConcurrencyLimit":200`, load: load{Rate: 600}},
 	} {
 		m := spec.Maintenance{Hold: spec.Duration(20 * time.Second)}
 		route := &plan.Route{ID: "r", Spec: new(spec.Route)}
