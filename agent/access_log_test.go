@@ -2,6 +2,7 @@ package agent
 
 import (
 	"bytes"
+	"context"
 	"log/slog"
 	"testing"
 	"testing/synctest"
@@ -25,7 +26,8 @@ func TestForcedStopWritesTheAccessLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out slowOutput
 		var log bytes.Buffer
-		a := &Agent{access: accesslog.New(&out), force: make(chan struct{}), logger: slog.New(slog.NewTextHandler(&log, nil))}
+		a := &Agent{access: accesslog.New(&out), logger: slog.New(slog.NewTextHandler(&log, nil))}
+		a.forced, a.force = context.WithCancel(t.Context())
 		stop := a.startAccessLog()
 		a.access.Log(accesslog.NewPolicy(&spec.AccessLog{}), &exchange.Exchange{}, nil)
 		a.Force()

@@ -18,6 +18,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
 	"grapevine/agent/internal/named"
+	"grapevine/agent/internal/proxy"
 	"grapevine/agent/internal/services"
 	"grapevine/agent/mux"
 	"grapevine/agent/restore"
@@ -26,8 +27,6 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/accesslog"
 	"grapevine/gateway/certs"
-	"grapevine/gateway/http1"
-	"grapevine/gateway/http3"
 	"grapevine/gateway/lines"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
@@ -80,10 +79,7 @@ type Agent struct {
 
 	unheard atomic.Bool // the last report to systemd failed
 
-	// front serves the proxy, and doors the other listeners. front is nil without a gateway.
-	front *http1.Server
-	// http3 serves the proxy over HTTP/3. It is nil without an HTTP/3 listener.
-	http3 *http3.Server
+	proxy *proxy.Servers // nil without a gateway
 	// named has the named listeners. It follows the table once followsListeners is set.
 	named            *named.Set
 	followsListeners atomic.Bool
@@ -91,8 +87,9 @@ type Agent struct {
 	hasCluster atomic.Bool
 	servers    map[string]*http.Server
 
-	force     chan struct{}
-	forceOnce sync.Once
+	// forced is done once Force was called.
+	forced context.Context
+	force  context.CancelFunc
 
 	// reloading is held during a reload of the static files. It guards file, the static configuration in use.
 	reloading sync.Mutex
@@ -120,7 +117,8 @@ type Agent struct {
 func New(config Config, w io.Writer) *Agent {
 	config.Drain = cmp.Or(config.Drain, DefaultDrain)
 	logs := newLogs(w, config)
-	a := &Agent{config: config, logs: logs, logger: slog.New(logs), force: make(chan struct{}), left: make(chan struct{}), reloaded: make(chan struct{}, 1)}
+	a := &Agent{config: config, logs: logs, logger: slog.New(logs), left: make(chan struct{}), reloaded: make(chan struct{}, 1)}
+	a.forced, a.force = context.WithCancel(context.Background())
 	a.ownFiles = ownfiles.New()
 	a.keepSubscriptions = DefaultDrain
 	if config.AccessLog != nil {
@@ -353,10 +351,10 @@ func (a *Agent) build() {
 		a.metrics.registry.MustRegister(a.gateway.Collector(), service.Gauge("grapevine_certificate_file_problems",
 			"Certificate files that can't be used. The certificates that were read from them before stay in use.",
 			func() float64 { return float64(len(a.certificateProblems())) }))
-		a.front = a.newFront()
-		if a.listeners.http3 != nil {
-			a.http3 = &http3.Server{Handler: a.gateway, Refuse: a.gateway.Refuse, KeepAlive: a.gateway.KeepAlive, Limits: a.gateway.Limits, ResetKey: a.resetKey()}
-		}
+		a.proxy = proxy.New(proxy.Options{
+			Gateway: a.gateway, HTTP: a.listeners.http, HTTPS: a.listeners.https, HTTP3: a.listeners.http3, Named: a.named,
+			ResetKey: a.resetKey, StopTimeout: a.config.Drain, Logger: a.logger,
+		})
 	}
 	if a.cluster != nil {
 		a.metrics.registry.MustRegister(clusterMetrics{a.cluster})

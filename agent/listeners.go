@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -131,4 +132,13 @@ func isPrivileged(address net.Addr) bool {
 		return a.Port < 1024
 	}
 	return false
+}
+
+// listenFront opens a listener of the proxy. It uses plain TCP, because the proxy uses the sockets' descriptors directly;
+// package net would use MPTCP.
+func listenFront(address string) (net.Listener, error) {
+	var config net.ListenConfig
+	config.SetMultipathTCP(false)
+	listener, err := config.Listen(context.Background(), "tcp", address)
+	return listener, bindError(err)
 }

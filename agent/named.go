@@ -12,6 +12,7 @@ import (
 
 	"grapevine/agent/cluster"
 	"grapevine/agent/internal/named"
+	"grapevine/agent/internal/proxy"
 	"grapevine/gateway"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/plan"
@@ -133,11 +134,7 @@ func (a *Agent) newNamed(taken map[uint16]string) {
 			}
 			return listenFront(address)
 		},
-		Drain: func(server *http1.Server) {
-			if a.drain(fronts{tcp: server}, a.config.Drain, 0) != nil {
-				a.logger.Warn(aborted("removed").Error(), "err", server.Close())
-			}
-		},
+		Drain: func(server *http1.Server) { proxy.StopRemoved(a.forced, server, a.config.Drain, a.logger) },
 	})
 }
 

@@ -19,10 +19,7 @@ func (a *Agent) nodeReport() stats.NodeReport {
 	if ready, why := a.gateway.Ready(); !ready {
 		r.Waiting = why
 	}
-	r.Connections = a.front.Connections() + a.named.Connections()
-	if a.http3 != nil {
-		r.Connections += a.http3.Connections()
-	}
+	r.Connections = a.proxy.Connections()
 	return r
 }
 

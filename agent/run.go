@@ -122,18 +122,11 @@ func (a *Agent) startTasks(t *tasks) {
 	// Start the proxy before the API, because the API reports whether the proxy is ready.
 	if a.gateway != nil {
 		g.run(a.gateway.Run)
-		g.start(func() error { return a.front.Serve(a.listeners.http) })
-		if a.listeners.https != nil {
-			g.start(func() error { return a.front.Serve(a.gateway.Certificates().Listen(a.listeners.https)) })
-		}
-		a.named.Start()
+		a.proxy.Start(g.start)
 		g.run(a.named.Run)
 		g.run(a.certificates.Run)
 		g.run(a.ownFiles.Run)
-		if a.http3 != nil {
-			g.start(func() error { return a.http3.Serve(a.listeners.http3, a.gateway.Certificates().Config()) })
-		}
-		t.proxy.run(func(ctx context.Context) error { return a.gateway.EndOverdue(ctx, a.fronts()) })
+		t.proxy.run(func(ctx context.Context) error { return a.gateway.EndOverdue(ctx, a.proxy) })
 	}
 	for _, run := range a.services.Runners() {
 		g.run(run)
@@ -178,7 +171,7 @@ func (a *Agent) startTasks(t *tasks) {
 }
 
 // Force makes a current or future shutdown wait for nothing.
-func (a *Agent) Force() { a.forceOnce.Do(func() { close(a.force) }) }
+func (a *Agent) Force() { a.force() }
 
 // serve runs a server until it is closed.
 func serve(server *http.Server, listener net.Listener) error {

@@ -3,14 +3,12 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
-	"sync"
+	"net/http"
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/gateway"
+	"grapevine/agent/internal/proxy"
 	"grapevine/internal/base/notify"
-	"grapevine/internal/base/sleep"
 )
 
 // serversTimeout limits the wait for API requests, for all listeners together. Watches have ended by then. A write without a
@@ -36,15 +34,10 @@ func (a *Agent) shutdown(t *tasks, grace time.Duration) error {
 	a.tellStopping(grace)
 	a.logger.Info("agent is stopping", "grace", grace.String(), "drain", a.config.Drain.String())
 
-	// Then wait, so that load balancers notice that the node is not ready. Meanwhile, the listener still accepts
-	// connections. Each HTTP/1.1 connection is closed after its next response, which announces this to the
-	// client. So when the proxy stops later, only connections that were idle during the whole wait are closed
-	// without an announcement.
-	if a.front != nil {
-		a.front.CloseAfterResponses()
-		a.named.CloseAfterResponses()
+	// Then wait, so that load balancers and clients notice.
+	if a.proxy != nil {
+		a.proxy.GiveNotice(a.forced, grace)
 	}
-	a.within(grace, func(ctx context.Context) { <-ctx.Done() })
 
 	// Then stop accepting, and finish the requests in progress. Announced instances are kept for the next start.
 	errs = append(errs, a.stopServing())
@@ -86,42 +79,16 @@ func (a *Agent) shutdown(t *tasks, grace time.Duration) error {
 
 // stopServing stops the proxy, if the node has one, and then ends the leases.
 func (a *Agent) stopServing() (err error) {
-	front := a.fronts()
 	over := time.Now().Add(a.config.Drain)
-	if a.front != nil && a.config.Manager != nil {
-		return a.stopWithStandIn(front, over)
+	if a.proxy != nil && a.config.Manager != nil {
+		stopOld := func() { a.within(a.config.Drain, a.config.predecessor().Stop) } // systemd waits for an old process too
+		return a.proxy.StopWithStandIn(a.forced, stopOld, func() { a.closeLeases(over) })
 	}
-	if a.front != nil {
-		err = a.drain(front, a.config.Drain, min(a.config.Drain, a.keepSubscriptions))
-	}
-	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
-		err = errors.Join(aborted("http"), front.Close())
+	if a.proxy != nil {
+		err = a.proxy.Stop(a.forced, a.keepSubscriptions)
 	}
 	a.closeLeases(over)
 	return err
-}
-
-// spreadSubscriptions is the time over which the ends of subscriptions are spread, so that their clients don't all return
-// at once.
-const spreadSubscriptions = 5 * time.Second
-
-// drain stops a server, and waits up to bound for its requests. Its subscriptions have ended after keep, which may be 0. It
-// returns an error if requests remain.
-func (a *Agent) drain(front front, bound, keep time.Duration) error {
-	var ending sync.WaitGroup
-	defer ending.Wait()
-	running, stop := context.WithCancel(context.Background())
-	defer stop()
-	ctx, cancel := a.untilForced(bound)
-	defer cancel()
-	ending.Go(func() {
-		spread := min(keep, spreadSubscriptions)
-		if sleep.For(ctx, keep-spread) {
-			gateway.EndSubscriptions(ctx, front, spread)
-		}
-		gateway.EndSubscriptions(running, front, 0)
-	})
-	return front.Shutdown(ctx)
 }
 
 // minRelayed is the least time for the requests that other nodes have sent through this node's tunnels. They arrive until
@@ -148,25 +115,15 @@ func (a *Agent) closeCluster(bound time.Duration) error {
 	return a.cluster.Close(ctx)
 }
 
-// stopper is implemented by http.Server and http1.Server.
-type stopper interface {
-	Shutdown(ctx context.Context) error
-	Close() error
-}
-
 // stop closes a server's listener and waits for its requests, up to bound. Then it closes their connections.
-func (a *Agent) stop(name string, server stopper, bound time.Duration) error {
+func (a *Agent) stop(name string, server *http.Server, bound time.Duration) error {
 	ctx, cancel := a.untilForced(bound)
 	defer cancel()
 	err := server.Shutdown(ctx)
 	if err == nil || ctx.Err() == nil {
 		return err
 	}
-	return errors.Join(aborted(name), server.Close())
-}
-
-func aborted(listener string) error {
-	return fmt.Errorf("%s listener: requests were still in progress and were aborted", listener)
+	return errors.Join(proxy.Aborted(name), server.Close())
 }
 
 // within calls stop with a context that is done after d, or when Force is called.
@@ -178,15 +135,7 @@ func (a *Agent) within(d time.Duration, stop func(context.Context)) {
 
 // untilForced returns a context that is done after d, or when Force is called.
 func (a *Agent) untilForced(d time.Duration) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithTimeout(context.Background(), d)
-	go func() {
-		select {
-		case <-a.force:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, cancel
+	return context.WithTimeout(a.forced, d)
 }
 
 // release releases everything that Open has acquired.

@@ -89,7 +89,7 @@ func (a *Agent) parts() []*part {
 		return nil
 	}
 	return []*part{
-		{name: "connections of clients", check: func() { a.front.Connections() }},
+		{name: "connections of clients", check: a.proxy.Ping},
 		{name: "route table", check: a.gateway.AwaitTable},
 	}
 }

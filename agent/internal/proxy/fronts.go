@@ -1,9 +1,8 @@
-package agent
+package proxy
 
 import (
 	"context"
 	"errors"
-	"net"
 	"net/netip"
 
 	"grapevine/agent/internal/named"
@@ -14,13 +13,6 @@ import (
 	"grapevine/internal/peer"
 )
 
-// newFront returns a server for the proxy's TCP listeners.
-func (a *Agent) newFront() *http1.Server {
-	server := a.gateway.Server()
-	server.Logger = a.logger.With("listener", "http")
-	return server
-}
-
 // fronts combines the proxy's servers. Each method applies to all of them.
 type fronts struct {
 	tcp   *http1.Server
@@ -28,12 +20,18 @@ type fronts struct {
 	named *named.Set    // may be nil
 }
 
-func (a *Agent) fronts() fronts { return fronts{a.front, a.http3, a.named} }
-
 type front interface {
-	stopper
+	Shutdown(ctx context.Context) error
+	Close() error
 	gateway.Recaller
 }
+
+func (f fronts) closeAfterResponses() {
+	f.tcp.CloseAfterResponses()
+	f.named.CloseAfterResponses()
+}
+
+func (f fronts) tcpConnections() int { return f.tcp.Connections() + f.named.Connections() }
 
 func (f fronts) all() []front {
 	all := []front{f.tcp}
@@ -59,13 +57,4 @@ func (f fronts) Shutdown(ctx context.Context) error {
 
 func (f fronts) Close() (err error) {
 	return errors.Join(xslices.Map(f.all(), front.Close)...)
-}
-
-// listenFront opens a listener of the proxy. It uses plain TCP, because the proxy uses the sockets' descriptors directly;
-// package net would use MPTCP.
-func listenFront(address string) (net.Listener, error) {
-	var config net.ListenConfig
-	config.SetMultipathTCP(false)
-	listener, err := config.Listen(context.Background(), "tcp", address)
-	return listener, bindError(err)
 }
