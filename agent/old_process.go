@@ -10,12 +10,12 @@ import (
 	"grapevine/agent/cluster"
 	"grapevine/agent/internal/proxy"
 	"grapevine/gateway"
+	"grapevine/internal/base/sleep"
 	"grapevine/internal/feature/restart"
 )
 
 const (
-	// minNotice is the least time for which responses announce the end of their connections before a restart. The most is
-	// ManagedGrace, because no load balancer needs to react.
+	// minNotice is the least time for which responses announce the end of their connections before a restart.
 	minNotice = 1500 * time.Millisecond
 	// These limit the waits during which new connections wait too: for connections through tunnels, and for requests to
 	// the API.
@@ -43,14 +43,16 @@ func (a *Agent) handOver(ctx context.Context, h *restart.Handover, t *tasks) (re
 }
 
 func (o *oldProcess) Prepare(ctx context.Context) {
-	o.restarting.Store(true)
-	var preparing sync.WaitGroup
-	defer preparing.Wait()
-	if o.cluster != nil {
-		preparing.Go(func() { o.within(leaderTimeout, o.cluster.PrepareRestart) })
-	}
+	var notice sync.WaitGroup
+	defer notice.Wait()
 	if o.gateway != nil {
-		o.proxy.GiveNotice(ctx, min(max(o.settings.grace, minNotice), ManagedGrace))
+		notice.Go(func() { o.proxy.GiveNotice(ctx, max(o.settings.grace, minNotice)) })
+		// Other nodes wait for a restart only for a limited time, which a long grace period must not use up.
+		sleep.For(ctx, o.settings.grace-leaderTimeout)
+	}
+	if o.cluster != nil && ctx.Err() == nil {
+		o.restarting.Store(true)
+		o.within(leaderTimeout, o.cluster.PrepareRestart)
 	}
 }
 

@@ -38,7 +38,8 @@ func (r forRestart) Blocks() (map[netip.Prefix]time.Time, <-chan struct{}) {
 }
 
 func (r forRestart) Memory() restart.Memory {
-	m := restart.Memory{Unhealthy: r.g.upstreams.Health.Unhealthy(), Services: r.g.Table().plan.ServiceHistories()}
+	monitor := r.g.upstreams.Health
+	m := restart.Memory{Unhealthy: monitor.Unhealthy(), Ejections: monitor.Ejections(), Services: r.g.Table().plan.ServiceHistories()}
 	if part := r.g.canary.Current(); part != nil && part.Overlay != nil {
 		m.Canary = part.ID
 	}

@@ -167,6 +167,7 @@ func New(o Options) *Gateway {
 		SocketRoots: o.SocketRoots, Labels: g.newLabels("clusters"), HideVariables: g.HideVariables, MayMove: g.mayMove, AwaitTable: g.AwaitTable,
 	})
 	g.upstreams.Health.Inherit(o.Predecessor.State().Unhealthy)
+	g.upstreams.Health.InheritEjections(o.Predecessor.State().Ejections)
 	g.features = g.listFeatures()
 	g.collectors = g.listCollectors()
 	g.front = stdhttp.Front{Handler: g, Refuse: g.Refuse, Exchanges: &g.exchanges}

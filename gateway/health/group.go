@@ -73,6 +73,7 @@ func (g *Group) Enter(policy Policy, members []*Member) {
 			member.applyPolicy()
 		}
 	}
+	g.resumeEjections(members) // after the first policy, whose TLS settings would end them
 	g.begun = true
 	g.mu.Unlock()
 	g.changed()

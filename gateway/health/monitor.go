@@ -12,16 +12,17 @@ import (
 
 // Monitor runs the health checks of all groups.
 type Monitor struct {
-	logger       *slog.Logger
-	ctx          context.Context
-	cancel       context.CancelFunc
-	running      sync.WaitGroup
-	peers        Peers         // nil: this node makes all checks itself
-	wakeFollow   chan struct{} // wakes Follow; one element is enough, because Follow always checks everything
-	followsSince time.Time     // when Follow started; only used by its goroutine
-	resting      atomic.Bool
-	inherited    sync.Map // the reason by memberKey, see Inherit
-	inheritUntil time.Time
+	logger             *slog.Logger
+	ctx                context.Context
+	cancel             context.CancelFunc
+	running            sync.WaitGroup
+	peers              Peers         // nil: this node makes all checks itself
+	wakeFollow         chan struct{} // wakes Follow; one element is enough, because Follow always checks everything
+	followsSince       time.Time     // when Follow started; only used by its goroutine
+	resting            atomic.Bool
+	inherited          sync.Map // the reason by memberKey, see Inherit
+	inheritedEjections sync.Map // restart.Ejection by memberKey
+	inheritUntil       time.Time
 
 	// mu guards the fields below, and the verdicts and subscribers of probes. It is locked after a group's mu,
 	// and no callbacks are called while it is held.

@@ -44,3 +44,47 @@ func (m *Member) inherit(now time.Time) {
 		m.sharedCheck.doubtUntil = now.Add(doubtFor)
 	}
 }
+
+// Ejections returns the members that are ejected, on trial or spared, for InheritEjections in another process.
+func (m *Monitor) Ejections() (list []restart.Ejection) {
+	m.Each(func(member *Member) {
+		member.group.mu.Lock()
+		defer member.group.mu.Unlock()
+		failing := restart.Unhealthy{Cluster: member.group.cluster, Address: member.address, Why: member.requestsWhy}
+		switch {
+		case member.ejected || member.OnTrial():
+			list = append(list, restart.Ejection{Unhealthy: failing, Until: member.history.until, Consecutive: member.history.ejections})
+		case member.Spared():
+			list = append(list, restart.Ejection{Unhealthy: failing, Until: time.Unix(0, member.sparedUntil.Load()), Consecutive: 1})
+		}
+	})
+	return list
+}
+
+// InheritEjections makes members begin as ejected, as far as their policies allow. Call it before any group has members.
+func (m *Monitor) InheritEjections(list []restart.Ejection) {
+	m.inheritUntil = time.Now().Add(inheritFor)
+	for _, e := range list {
+		m.inheritedEjections.Store(memberKey{e.Cluster, e.Address}, e)
+	}
+}
+
+// resumeEjections ejects members for the rest of their inherited ejections. The caller holds mu.
+func (g *Group) resumeEjections(members []*Member) {
+	if time.Now().After(g.monitor.inheritUntil) {
+		return
+	}
+	for _, m := range members {
+		value, found := g.monitor.inheritedEjections.LoadAndDelete(memberKey{g.cluster, m.address})
+		if !found {
+			continue
+		}
+		e := value.(restart.Ejection)
+		g.eject(m, e.Why)
+		if m.ejected {
+			m.history.ejections = e.Consecutive
+			m.history.until = e.Until
+			m.history.timer.Reset(time.Until(e.Until))
+		}
+	}
+}

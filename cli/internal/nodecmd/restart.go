@@ -34,6 +34,7 @@ func runRestart(s *command.Session) error {
 	if err != nil {
 		return err
 	}
+	warnOfAborts(s)
 	var done restart.Restarted
 	r := command.Request{Endpoint: endpoint.Restart, Body: body, Check: "agent status", Large: true} // the node limits each step
 	if err := s.Fetch(r, &done); err != nil {
@@ -42,6 +43,20 @@ func runRestart(s *command.Session) error {
 	s.Say("version %s serves in process %d, after a pause of %s", done.Version, done.PID, command.FormatMillis(done.PauseMs))
 	s.Say("version %s finishes its requests in process %d, for up to %s", done.OldVersion, done.OldPID, s.String("drain"))
 	return s.PrintResult(done, fmt.Sprint(done.PID))
+}
+
+// warnOfAborts names the requests that don't get the time of --drain.
+func warnOfAborts(s *command.Session) {
+	var node api.Node
+	if s.Get(endpoint.Status, &node) != nil {
+		return // the request for the restart reports what is wrong
+	}
+	if node.Listeners["http3"] != "" {
+		s.Say("warning: requests over HTTP/3 are aborted after the node's --stop-timeout, and a browser may then send them again")
+	}
+	if old := node.OldProcess; old != nil {
+		s.Say("warning: process %d of the previous restart has not finished: its streams end now, and its requests are aborted after the node's --stop-timeout", old.PID)
+	}
 }
 
 func restartFailure(err error) error {

@@ -53,6 +53,7 @@ type State struct {
 // Memory is the state of a gateway that is not on disk, and decides where requests go.
 type Memory struct {
 	Unhealthy []Unhealthy `json:"unhealthy,omitempty"`
+	Ejections []Ejection  `json:"ejections,omitempty"`
 	// Services has those that have stopped or crashed, see plan.Plan.ServiceHistories.
 	Services map[string][]byte `json:"services,omitempty"`
 	// Canary is the id of the one that the node serves.
@@ -64,6 +65,15 @@ type Unhealthy struct {
 	Cluster string `json:"cluster"`
 	Address string `json:"address"`
 	Why     string `json:"why"`
+}
+
+// Ejection is a destination that is avoided because its requests have failed.
+type Ejection struct {
+	Unhealthy
+	// Until is when it gets a trial request, which may be in the past.
+	Until time.Time `json:"until"`
+	// Consecutive is the number of its ejections in a row.
+	Consecutive int `json:"consecutive"`
 }
 
 // Orders are the successor's restrictions, which also apply to the exchanges of the old process.

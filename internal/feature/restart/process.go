@@ -98,3 +98,18 @@ func environment() []string {
 	})
 	return append(kept, pairVariable+"=1")
 }
+
+// endsContainer reports whether a process is process 1, or runs below an init such as tini, which exits with its command.
+// initEnviron is the file with the variables of process 1.
+func endsContainer(pid, parent int, initEnviron string) bool {
+	if pid == 1 {
+		return true
+	}
+	variables, err := os.ReadFile(initEnviron)
+	if err != nil { // process 1 belongs to another user
+		startedBySystemd := os.Getenv("INVOCATION_ID") != ""
+		return parent == 1 && os.Getenv("NOTIFY_SOCKET") != "" && !startedBySystemd
+	}
+	// If process 1 was given the same socket, the supervisor is outside the container.
+	return slices.Contains(strings.Split(string(variables), "\x00"), "NOTIFY_SOCKET="+os.Getenv("NOTIFY_SOCKET"))
+}

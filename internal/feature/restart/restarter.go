@@ -99,7 +99,7 @@ func (r *Restarter) Close() { r.end() }
 
 // Restart returns when a successor is ready. ctx can only cancel the checks.
 func (r *Restarter) Restart(ctx context.Context, drain time.Duration) (Restarted, error) {
-	if why := r.unsupported(runtime.GOOS, os.Getpid()); why != "" {
+	if why := r.unsupported(runtime.GOOS, endsContainer(os.Getpid(), os.Getppid(), "/proc/1/environ")); why != "" {
 		return Restarted{}, failure(Unsupported, "%s", why)
 	}
 	if !r.running.TryLock() {
@@ -117,11 +117,11 @@ func (r *Restarter) Restart(ctx context.Context, drain time.Duration) (Restarted
 	return o.done, o.err
 }
 
-func (r *Restarter) unsupported(system string, pid int) string {
+func (r *Restarter) unsupported(system string, endsContainer bool) string {
 	const otherwise = "restart it with its supervisor, one node at a time, behind a load balancer"
 	switch {
-	case pid == 1:
-		return "the agent is process 1, whose exit would end the container; replace the containers one at a time, behind a load balancer"
+	case endsContainer:
+		return "the agent is process 1 or runs below a container's init, so its exit would end the container; replace the containers one at a time, behind a load balancer"
 	case system != "linux":
 		return "a node can hand over to a new process only on Linux; " + otherwise
 	case !r.o.Manager.Listens():

@@ -107,7 +107,7 @@ func TestRestartsOverlap(t *testing.T) {
 	n.try("restart").want(t, 1, "another restart is in progress")
 	request.finish()
 	awaitCleanExit(t, first)
-	testutil.Receive(t, "the second restart", again).want(t, 0, "after a pause of")
+	testutil.Receive(t, "the second restart", again).want(t, 0, "after a pause of", "of the previous restart has not finished", "--stop-timeout")
 	newer.finish()
 	awaitCleanExit(t, second)
 }

@@ -195,6 +195,27 @@ func TestUnhealthyDestinationStaysUnused(t *testing.T) {
 	testutil.Eventually(t, "the destination is used again", func() bool { return c.fetch("POST", "/shop") == "404 " })
 }
 
+func TestEjectedDestinationStaysUnused(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	destination := func(status int) string {
+		return serve(t, "127.0.0.1", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
+	}
+	n := startAlone(t)
+	n.set("clusters/shop", "destinations.a="+destination(200)+",destinations.b="+destination(503)+",health.passive.ejectFor=10m")
+	n.set("routes/shop", "path=/shop,cluster=shop")
+	before := n.plain()
+	testutil.Eventually(t, "the ejection", func() bool {
+		before.fetch("POST", "/shop")
+		return strings.Contains(n.log(), "destination is ejected")
+	})
+	n.restart()
+	after := n.plain()
+	for range 30 {
+		testutil.Contains(t, after.fetch("POST", "/shop"), "200 ")
+	}
+}
+
 func TestAbsentServicesAreRemembered(t *testing.T) {
 	t.Parallel()
 	b := newBackend(t, "127.0.0.1")
