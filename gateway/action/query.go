@@ -28,15 +28,22 @@ func newQuery(s *spec.QueryChanges) *query {
 
 // apply changes a query, which is empty or begins with "?". The result is empty if no parameters are left.
 func (q *query) apply(raw []byte) ([]byte, error) {
-	parsed, err := exchange.ParseQuery(raw)
+	parsed, err := exchange.ParseQueryFor(raw, q.uses)
 	switch {
 	case err != nil:
 		return nil, err
 	case len(q.set) == 0 && !q.removesFrom(parsed):
 		return raw, nil
 	}
-	return q.changed(parsed, len(raw)), nil
+	changed := q.changed(parsed, len(raw))
+	// A server that stops reading early would miss an appended parameter.
+	if _, err := exchange.ParseQueryFor(changed, q.uses); err != nil {
+		return nil, err
+	}
+	return changed, nil
 }
+
+func (q *query) uses(p exchange.Parameter) bool { return q.removes(p) || q.indexOf(p) >= 0 }
 
 func (q *query) removesFrom(parsed exchange.Query) bool {
 	for p := range parsed.All() {

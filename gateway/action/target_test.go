@@ -179,7 +179,7 @@ func TestTargetApplyRefuses(t *testing.T) {
 		{`path=/e/{**r},rewrite.regex=2525,rewrite.to=/`, "/e/%2525", `path "/e/%/": %/ is not a valid escape`},
 		{`path=/e/{**r},rewrite.regex=^/e/%(..)(..),rewrite.to=/%5c$2`, "/e/%25ab", `path "/%5cab": backslash, which some servers read as "/"`},
 		{`path=/{**r},rewrite.regex=.,rewrite.to=/$0$0$0$0$0$0$0$0$0$0$0$0$0$0$0$0`, "/" + strings.Repeat("a", 4095), `path "/` + strings.Repeat("a", 4095) + `": the rewrite makes the path longer than 65536 bytes`},
-		{`path=/{**r},transforms.query.remove=[a]`, "/?b=%z", `query: "%z" is not a valid escape`},
+		{`path=/{**r},transforms.query.remove=[a]`, "/?a=%z", `query: "%z" is not a valid escape`},
 		{`path=/{**r},transforms.query.set.a=1`, "/?b=1;a=2", `query: unescaped ';'`},
 	} {
 		got, err := apply(action.NewTarget(route(t, row.route)), row.raw)

@@ -92,14 +92,14 @@ func Cookie(fields exchange.Fields, name string) []byte {
 	return nil
 }
 
-// parameter returns the raw value of the first query parameter with this name. It returns nil for a query that
-// servers interpret differently.
+// parameter returns the raw value of the first query parameter with this name. It returns nil if servers may
+// differ about this parameter.
 func parameter(target []byte, name string) []byte {
 	mark := bytes.IndexByte(target, '?')
 	if mark < 0 {
 		return nil
 	}
-	query, err := exchange.ParseQuery(target[mark:])
+	query, err := exchange.ParseQueryFor(target[mark:], func(p exchange.Parameter) bool { return p.Named(name) })
 	if err != nil {
 		return nil
 	}

@@ -72,7 +72,8 @@ func TestKeys(t *testing.T) {
 		{"query:id", "/p?", "", ""},
 		{"query:id", "/id=7", "", ""},
 		{"query:id", "/p?a;id=7", "", ""},
-		{"query:id", "/p?id=7&a=%zz", "", ""},
+		{"query:id", "/p?id=7&a=%zz", "", "7"},
+		{"query:id", "/p?a=1;2&id=7", "", "7"},
 	} {
 		k := newKey(tt.hashOn)
 		sum, ok := k.of(&exchange.Request{Target: []byte(tt.target), Fields: headers(tt.head)})
@@ -133,14 +134,14 @@ func FuzzParameter(f *testing.F) {
 	f.Fuzz(func(t *testing.T, target []byte, name string) {
 		got := parameter(target, name)
 		_, raw, _ := strings.Cut(string(target), "?")
-		if _, err := exchange.ParseQuery([]byte("?" + raw)); err != nil {
+		if _, err := exchange.ParseQueryFor([]byte("?"+raw), func(p exchange.Parameter) bool { return p.Named(name) }); err != nil {
 			if got != nil {
-				t.Fatalf("%q: got %q, but ParseQuery returns %v", target, got, err)
+				t.Fatalf("%q: got %q, but ParseQueryFor returns %v", target, got, err)
 			}
 			return
 		}
-		values, err := url.ParseQuery(raw)
-		if err != nil {
+		values, err := url.ParseQuery(raw) // it skips invalid parameters
+		if _, unclear := exchange.ParseQuery([]byte("?" + raw)); err != nil && unclear == nil {
 			t.Fatalf("%q: net/url refuses it: %v", target, err)
 		}
 		if value, err := url.QueryUnescape(string(got)); err != nil || value != values.Get(name) {

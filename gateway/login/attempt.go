@@ -118,7 +118,7 @@ func (s *Sessions) finish(x *exchange.Exchange, p *provider) {
 	}
 	had := s.settings.Load().take(x)
 	_, raw, _ := bytes.Cut(x.Request.Target, []byte("?"))
-	query, err := exchange.ParseQuery(raw)
+	query, err := exchange.ParseQueryFor(raw, isCallbackParameter)
 	state := ""
 	if err == nil {
 		state = only(query, "state")
@@ -137,6 +137,10 @@ func (s *Sessions) finish(x *exchange.Exchange, p *provider) {
 		p.set(x, attemptName(p.cookieName(&x.Request), a.State), "", 0)
 	}
 	showFailure(x, a.Target)
+}
+
+func isCallbackParameter(p exchange.Parameter) bool {
+	return slices.ContainsFunc([]string{"state", "iss", "error", "code"}, p.Named)
 }
 
 // complete answers the first callback of a login. It returns false if the login has failed.

@@ -101,6 +101,9 @@ func readLogoutToken(r *exchange.Request) (token string, err error) {
 		}
 	}
 	form, err := url.ParseQuery(string(body))
+	if err != nil { // form has the valid parameters, and unknown ones must be ignored
+		_, err = exchange.ParseQueryFor(body, func(p exchange.Parameter) bool { return p.Named("logout_token") })
+	}
 	if err != nil || len(form["logout_token"]) != 1 {
 		return "", errors.New("the request needs a form with one logout_token")
 	}

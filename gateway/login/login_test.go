@@ -189,6 +189,8 @@ func TestCallbackBelongsToOneLogin(t *testing.T) {
 		callback = b.begin(shop + "/a")
 		wantCode(t, b.step(with("error", "access_denied")), "403 login_denied")
 		callback = b.begin(shop + "/a")
+		wantCode(t, b.step(with("error", "access_denied")+"&error_description=no;100%"), "403 login_denied")
+		callback = b.begin(shop + "/a")
 		wantCode(t, b.step(with("error", "server_error")), "502 login_failed")
 
 		callback = b.begin(shop + "/a")

@@ -167,8 +167,8 @@ type HeaderChanges struct {
 
 // QueryChanges are applied in the order remove, set.
 type QueryChanges struct {
-	Set    map[string]string `json:"set,omitzero" owner:"none" doc:"set a parameter to this value, replacing any other; ambiguous queries are then refused with 400"`
-	Remove []string          `json:"remove,omitzero" owner:"none" doc:"remove a parameter; ambiguous queries are then refused with 400"`
+	Set    map[string]string `json:"set,omitzero" owner:"none" doc:"set a parameter to this value, replacing any other; a query that is ambiguous about it gets 400"`
+	Remove []string          `json:"remove,omitzero" owner:"none" doc:"remove a parameter; a query that is ambiguous about it gets 400"`
 }
 
 // Limits contains the limits of a route or a tenant. 0 or a missing field means no limit.

@@ -180,7 +180,7 @@ func TestExplainOutcome(t *testing.T) {
 		{"GET /bad", "bad", "route_quarantined", "Route bad has no valid configuration: unknown field \"fromTheFuture\"", 503},
 		{"GET /query?a=%zz", "", "ambiguous_query", `query: "%zz" is not a valid escape`, 400},
 		{"GET /query?a=1&a=2", "", "ambiguous_query", `parameter "a" occurs more than once`, 400},
-		{"GET /r/?a;b", "r", "ambiguous_query", `query: unescaped ';'`, 400},
+		{"GET /r/?a;t", "r", "ambiguous_query", `query: unescaped ';'`, 400},
 		{"GET /write/.-/x", "write", "bad_path", "the rewrite creates a dot segment", 400},
 		{"GET /..", "", "bad_path", `".." climbs above the root`, 400},
 		{"GET /query/admin%2Fx", "", "bad_path", `read it as the path of another route`, 400},

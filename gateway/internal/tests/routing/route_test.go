@@ -173,7 +173,7 @@ func TestAmbiguousQuery(t *testing.T) {
 		"admin":   gatewaytest.Forwarding(`"path":"/{**r}","query":[{"name":"admin","value":"1"}]`, to),
 		"rest":    gatewaytest.Forwarding(`"path":"/{**r}"`, to),
 		"raw":     gatewaytest.Forwarding(`"path":"/raw/{**r}"`, to),
-		"changed": gatewaytest.Forwarding(`"path":"/changed/{**r}","transforms":{"query":{"remove":["hidden"]}}`, to),
+		"changed": gatewaytest.Forwarding(`"path":"/changed/{**r}","transforms":{"query":{"remove":["admin"]}}`, to),
 		"method":  gatewaytest.Forwarding(`"path":"/method/{**r}","methods":["POST"],"query":[{"name":"admin","value":"1"}]`, to),
 	})
 	many := strings.Repeat("p&", 3000) + "hidden=1"
@@ -189,7 +189,7 @@ func TestAmbiguousQuery(t *testing.T) {
 				t.Errorf("the backend got %.80q; want the original query %.80q", got, query)
 			}
 		}
-		f.Get("/changed/?"+query).WantProblem(t, 400, "ambiguous_query")
+		f.WantStatus("/changed/?"+query, status)
 		if got := f.Get("/raw/?" + query).Seen(t).Target; got != "/raw/?"+query {
 			t.Errorf("the backend got %.80q; want the original query %.80q", got, query)
 		}
@@ -585,7 +585,7 @@ func TestResponseHeaders(t *testing.T) {
 		"location": `{"path":"/location","redirect":{"to":"/up"},"transforms":{"response":{"set":{"Location":"/elsewhere","X-Correlation-ID":"mine"}}}}`,
 	})
 	for request, status := range map[string]int{
-		"GET /up": 200, "GET /down": 503, "GET /none": 503, "GET /redirect": 308, "GET /respond": 200, "HEAD /respond": 200, "GET /up?a=%zz": 400,
+		"GET /up": 200, "GET /down": 503, "GET /none": 503, "GET /redirect": 308, "GET /respond": 200, "HEAD /respond": 200, "GET /up?q=%zz": 400,
 	} {
 		got := f.Send(request)
 		if got.StatusCode != status {
@@ -646,10 +646,10 @@ func TestQueryChanges(t *testing.T) {
 		want    map[string]string
 	}{
 		{`{"set":{"a":"1 &","b":"é"}}`, map[string]string{
-			"": "?a=1+%26&b=%C3%A9", "?": "?a=1+%26&b=%C3%A9", "?a=0&c=%2f&a=2": "?a=1+%26&c=%2f&b=%C3%A9", "?x;y": "400", "?%61=0": "?a=1+%26&b=%C3%A9",
+			"": "?a=1+%26&b=%C3%A9", "?": "?a=1+%26&b=%C3%A9", "?a=0&c=%2f&a=2": "?a=1+%26&c=%2f&b=%C3%A9", "?x;a": "400", "?%61=0": "?a=1+%26&b=%C3%A9",
 		}},
 		{`{"remove":["a","d e"]}`, map[string]string{
-			"?a=1&b=%2f&&a&d+e=1&d%20e": "?b=%2f", "?a": "", "?b&&c": "?b&&c", "?A=1": "?A=1", "?": "?", "": "", "?b=%": "400", "?aa=1": "?aa=1",
+			"?a=1&b=%2f&&a&d+e=1&d%20e": "?b=%2f", "?a": "", "?b&&c": "?b&&c", "?A=1": "?A=1", "?": "?", "": "", "?b=%": "?b=%", "?a=%": "400", "?aa=1": "?aa=1",
 		}},
 		{`{"set":{"a":"2"},"remove":["a"]}`, map[string]string{"?a=1&b": "?b&a=2", "": "?a=2"}},
 	} {
