@@ -3,11 +3,13 @@ package importer
 import (
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
+	"grapevine/internal/oldproxy"
 )
 
 // AllPaths is the template that matches every path.
@@ -68,6 +70,14 @@ func (r *Route) CloseIfUnread(n *source.Node) {
 	for _, unread := range n.Unread() {
 		r.Close(unread, "this setting is not converted, and it may restrict access")
 	}
+}
+
+// ApplyDefaults makes the route behave as the old proxy does where its files say nothing.
+func (r *Route) ApplyDefaults(defaults oldproxy.Defaults) {
+	if slices.ContainsFunc(r.Hosts, IsInvalidHost) { // the route will be closed, and lose its hosts
+		defaults.ForwardsProbes = false
+	}
+	defaults.Apply(&r.Route)
 }
 
 // complete adds the fields that every route needs, and removes those that only a forwarding route can have.
@@ -160,6 +170,9 @@ func Intersect[T comparable](a, b []T, covers func(outer, inner T) bool) []T {
 	}
 	return Unique(both)
 }
+
+// IsInvalidHost reports whether a route can't have the host.
+func IsInvalidHost(host spec.Host) bool { return new(spec.Host).UnmarshalText([]byte(host)) != nil }
 
 // CoversHost reports whether outer matches all names that inner matches.
 func CoversHost(outer, inner spec.Host) bool {

@@ -30,6 +30,8 @@ var (
 	IngressNginx = Defaults{Timeout: time.Minute, KeepsSlashes: true, ForwardsProbes: true, AddsOnlyToSuccesses: true, HSTS: "max-age=31536000; includeSubDomains"}
 	// Traefik waits without a limit, for which a route has no value.
 	Traefik = Defaults{Timeout: 24 * time.Hour, ForwardsProbes: true}
+	// YARP's timeout is a setting of its clusters.
+	YARP = Defaults{ForwardsProbes: true}
 )
 
 // Apply completes a route that forwards requests. It keeps what the translator has set. The defaults for headers are left
@@ -81,6 +83,9 @@ func matcher(r *spec.Route) func(path string) bool {
 		return regex.Whole().MatchString
 	}
 	start, _, hasParameter := strings.Cut(string(r.Path), "{")
+	if r.CaseInsensitive {
+		start = strings.ToLower(start)
+	}
 	return func(path string) bool {
 		return path == start || (strings.HasPrefix(path, start) && (hasParameter || start == ""))
 	}

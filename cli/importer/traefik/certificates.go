@@ -110,7 +110,7 @@ func (c *converter) convertResolvers(files []spec.CertificateFiles) {
 		for _, host := range o.hosts {
 			_, isWildcard := host.Wildcard()
 			// A name without a dot could be a word such as routes.
-			isValid := strings.Contains(string(host), ".") && !isInvalid(host)
+			isValid := strings.Contains(string(host), ".") && !importer.IsInvalidHost(host)
 			if isValid && (!isWildcard || acme.Challenge == "dns") {
 				acme.Hosts = append(acme.Hosts, host)
 			} else {

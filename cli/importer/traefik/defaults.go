@@ -17,10 +17,7 @@ func (c *converter) applyDefaults() {
 		if r.hasTimeout {
 			defaults.Timeout = 0
 		}
-		if slices.ContainsFunc(r.Hosts, isInvalid) { // the route will be closed, and lose its hosts
-			defaults.ForwardsProbes = false
-		}
-		defaults.Apply(&r.Route.Route)
+		r.ApplyDefaults(defaults)
 		if r.ServeProbePaths && r.name == "" {
 			hosts = append(hosts, r.Hosts...)
 		}

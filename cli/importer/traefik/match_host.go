@@ -39,8 +39,6 @@ func (r *route) matchHosts(m matcher) (err error) {
 
 func hostOf(name string) spec.Host { return spec.Host(strings.ToLower(strings.TrimSuffix(name, "."))) }
 
-func isInvalid(host spec.Host) bool { return new(spec.Host).UnmarshalText([]byte(host)) != nil }
-
 // isTooDeep reports whether a wildcard covers host in a route, but not in Traefik's Host or in a certificate.
 func isTooDeep(wildcard, host spec.Host) bool {
 	return importer.CoversHost(wildcard, host) && strings.Count(string(host), ".") > strings.Count(string(wildcard), ".")

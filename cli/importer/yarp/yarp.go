@@ -10,6 +10,7 @@ import (
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
+	"grapevine/internal/oldproxy"
 )
 
 type converter struct {
@@ -41,12 +42,30 @@ func Convert(inputs []spec.Input) (*importer.Result, error) {
 		routes = append(routes, c.withEmptyHeaders(c.route(n))...)
 	}
 	c.AddRoutes(routes, func(a, b *importer.Route) int { return c.ranks[a].compare(c.ranks[b]) })
+	c.moveProbes(routes, section)
 	c.edge()
 	c.Note(section, "check the program's code: its middleware and its fallback authorization policy are not in this file")
 	for _, name := range []string{"Urls", "Kestrel"} {
 		c.Omit(c.root.Get(name), "set listeners and certificates in the configuration file of each node")
 	}
 	return c.Finish(c.root), reader.Err()
+}
+
+// moveProbes leaves the paths of probes to the backends of routes without hosts.
+func (c *converter) moveProbes(routes []*importer.Route, from *source.Node) {
+	taken := map[spec.Prefix]bool{}
+	for _, r := range routes {
+		if r.Hosts != nil || r.Cluster == "" {
+			continue
+		}
+		for _, path := range oldproxy.ProbePathsOf(&r.Route) {
+			taken[path] = taken[path] || oldproxy.YieldsProbe(path, strings.ToLower(string(r.Path)))
+		}
+	}
+	if len(taken) > 0 {
+		c.Add("config", "ready", oldproxy.Ready(oldproxy.ProbesWithout(func(path spec.Prefix) bool { return taken[path] })), from)
+		c.Note(from, "a route without hosts matches paths such as /health; the gateway still answers those in config.ready, so probe it there")
+	}
 }
 
 // edge converts the limits for all routes, with the defaults that agent run uses for the same sections.
@@ -131,6 +150,7 @@ func (c *converter) route(n *source.Node) *importer.Route {
 	c.transforms(r, path, cluster)
 	c.authorization(r, n)
 	c.limits(r, n)
+	r.ApplyDefaults(oldproxy.YARP)
 	r.CloseIfUnread(n)
 	n.Skip()
 	if r.IsProtected() || r.RequireAuth {
