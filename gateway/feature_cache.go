@@ -15,10 +15,10 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/identity"
 	"grapevine/gateway/internal/httpcache"
-	"grapevine/gateway/internal/maintenance"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/pressure"
 	"grapevine/internal/feature/purge"
 )
 
@@ -205,7 +205,8 @@ func (r *route) unlessCached(step exchange.Step) exchange.Step {
 }
 
 // forwardStep returns the step that gets the backend's response, through the cache if the route has one.
-func (r *route) forwardStep(m *maintenance.State) exchange.Step {
+func (r *route) forwardStep(g *Gateway) exchange.Step {
+	m := g.maintenance
 	if r.cache == nil {
 		return exchange.Step{Name: "forward", Request: func(x *exchange.Exchange) bool { return r.forward(x, m) }}
 	}
@@ -213,11 +214,16 @@ func (r *route) forwardStep(m *maintenance.State) exchange.Step {
 		refuses := func(client netip.Addr) bool { return m.Refuses("", client) || m.Refuses(x.Cluster, client) }
 		switch {
 		case refuses(netip.Addr{}):
-			if r.planned.Spec.Cache.DuringMaintenance && refuses(x.Request.Client) && r.serveInMaintenance(x) {
+			if r.planned.Spec.Cache.DuringMaintenance && refuses(x.Request.Client) && r.serveStored(x, "maintenance") {
+				return false
+			}
+			if !g.admitMemory(x, pressure.Owner{Cluster: x.Cluster}) {
 				return false
 			}
 			// Admitted clients bypass the cache: they test the backend, and others must not see what they get.
 			return m.OfGateway.Request(x) && m.OfCluster.Request(x) && r.forward(x, m)
+		case !g.admitCached(x, r):
+			return false
 		case x.DryRun != nil:
 			return !r.cache.Explain(x, r.target(x).Predict(r.anyPolicy()).Code != "") && r.forward(x, m)
 		}
@@ -230,11 +236,11 @@ func (r *route) forwardStep(m *maintenance.State) exchange.Step {
 
 const cacheStep = "cache"
 
-func (r *route) serveInMaintenance(x *exchange.Exchange) bool {
+func (r *route) serveStored(x *exchange.Exchange, why string) bool {
 	if x.DryRun != nil {
 		return r.cache.Explain(x, true)
 	}
-	return r.cache.ServeStored(x)
+	return r.cache.ServeStored(x, why)
 }
 
 // invalidationStep returns the step that removes the stored responses which a request has changed.

@@ -54,10 +54,10 @@ func (t *Table) serveWithinMemory(x *exchange.Exchange, r *route, steps exchange
 }
 
 // firstOwner returns whom a request counts for until its cluster is chosen. That is the route if the request may get
-// another cluster, or may wait for something else first.
+// another cluster or none, or may wait for something else first.
 func (t *Table) firstOwner(r *route) pressure.Owner {
-	waitsFirst := r.auth != nil || r.firstFiles != nil
-	if id := r.clusterID(); id != "" && t.tenancy == nil && !waitsFirst {
+	isIndirect := r.auth != nil || r.firstFiles != nil || r.cache != nil
+	if id := r.clusterID(); id != "" && t.tenancy == nil && !isIndirect {
 		return pressure.Owner{Cluster: id}
 	}
 	return pressure.Owner{Route: r.id}
@@ -66,8 +66,22 @@ func (t *Table) firstOwner(r *route) pressure.Owner {
 // clusterStep returns the step that chooses the cluster, for which the request's memory counts from then on.
 func (g *Gateway) clusterStep(r *route) exchange.Step {
 	return exchange.Step{Name: "cluster", Request: func(x *exchange.Exchange) bool {
-		return r.chooseCluster(x) && g.admitMemory(x, pressure.Owner{Cluster: x.Cluster})
+		return r.chooseCluster(x) && (r.cache != nil || g.admitMemory(x, pressure.Owner{Cluster: x.Cluster}))
 	}}
+}
+
+// admitCached does the same for a route with a cache, whose stored responses don't need the cluster.
+func (g *Gateway) admitCached(x *exchange.Exchange, r *route) bool {
+	owner := pressure.Owner{Cluster: x.Cluster}
+	if g.memory.Refuses(owner) && r.serveStored(x, "memory") {
+		return false
+	}
+	return g.admitMemory(x, owner)
+}
+
+// refuseResponse replaces a backend's response. It doesn't ask for a retry, because the request was executed.
+func refuseResponse(x *exchange.Exchange) {
+	x.Fail(errcode.Overloaded.Problem("The service has answered, but the gateway has no memory for the response."))
 }
 
 // explainedSteps returns the steps for a dry run. They begin with the refusal of serveWithinMemory if there would be one.

@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/pressure"
 )
 
 // chooseCluster sets x.Cluster. If the route has no valid configuration, it answers with 503.
@@ -77,6 +78,8 @@ func (r *route) forwarded(x *exchange.Exchange, c *upstream.Cluster, m *maintena
 		r.cache.InvalidateOwn(x)
 	}
 	switch {
+	case !pressure.HasRoomForResponse(x):
+		refuseResponse(x)
 	case x.Response.Status != 0 || !x.Recalled():
 		r.noteStream(x, c)
 	case x.RecalledByBlock():

@@ -324,7 +324,7 @@ func (g *Gateway) Drain() {
 // KeepAlive returns how long an idle client connection is kept open. Use it for http1.Server.KeepAlive.
 func (g *Gateway) KeepAlive() time.Duration {
 	if t := g.table.Load(); t != nil {
-		return plan.FirstSet(spec.DefaultKeepAlive, t.plan.Settings.Timeouts.KeepAlive)
+		return g.memory.KeepAlive(plan.FirstSet(spec.DefaultKeepAlive, t.plan.Settings.Timeouts.KeepAlive))
 	}
 	return spec.DefaultKeepAlive
 }

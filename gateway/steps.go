@@ -120,7 +120,7 @@ func (c *compiler) steps(r *route) *program {
 		// After the mirror, because these headers are for one cluster.
 		action.NewShareRequest(s),
 		// The cache is a part of "forward". So it follows every access check, and stores the backend's own response.
-		secrets.Until(r.forwardStep(g.maintenance)),
+		secrets.Until(r.forwardStep(g)),
 
 		// The steps from here on only change responses.
 

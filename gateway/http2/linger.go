@@ -26,10 +26,11 @@ type lingering struct {
 // tell the client to stop sending, but some clients, such as curl 7.88, would then lose the response. If linger
 // returns false, the caller must send this frame nevertheless. c.mu is held.
 func (c *conn) linger(s *stream) bool {
-	left := s.body.left
+	left, open := s.body.left, int64(s.body.recv.open-c.withheld)
 	// Only a refused upload may need more than its window. After a success, curl 7.88 would send it all and then hang, and
 	// streams such as those of gRPC have no end to wait for.
-	if s.x.Response.Status < 300 && (s.expects || s.head.length < 0 || left > int64(s.body.recv.open-c.withheld)) {
+	needsWindow := s.expects || s.head.length < 0 || left > open
+	if s.x.Response.Status < 300 && needsWindow {
 		return false
 	}
 	if s.head.length < 0 {
@@ -38,7 +39,7 @@ func (c *conn) linger(s *stream) bool {
 	if left > maxDiscarded || len(c.lingering) == maxLingering {
 		return false
 	}
-	if more := left - int64(s.body.recv.open-c.withheld); more > 0 { // otherwise the client would wait for a window update
+	if more := left - open; more > 0 { // otherwise the client would wait for a window update
 		c.output()
 		c.out = appendNumber(c.out, frameWindowUpdate, s.id, uint32(more))
 	}

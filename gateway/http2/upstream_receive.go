@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/internal/errcode"
+	"grapevine/internal/feature/pressure"
 )
 
 // errUnexecuted means that the destination has not executed a request, so it can be sent again whatever its method is.
@@ -108,6 +109,8 @@ func (c *clientConn) handleData(f *frame) errorCode {
 		c.abort(k, codeFlowControl, errFlowControl)
 	case k.left >= 0 && int64(n) > k.left:
 		c.abort(k, codeProtocol, errResponseLong)
+	case k.unread >= maxFrame && k.bytes.Holder.Exhausted(): // its window can't be taken back in time
+		c.abort(k, codeCancel, pressure.ErrExhausted)
 	default:
 		k.recv.open -= f.size
 		k.receive(f.payload)

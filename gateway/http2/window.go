@@ -108,7 +108,7 @@ func (b *requestBody) credit(c *conn, n int) (write bool) {
 		return false
 	}
 	waits, open := b.length == 0, !b.s.ended && !b.s.gone
-	isTooSmall := c.recv.isDue(n) || b.recv.isDue(n) && b.recv.size == c.recv.size
+	isTooSmall := c.recv.isDue(n) || (b.recv.isDue(n) && b.recv.size == c.recv.size)
 	if waits && isTooSmall && c.recv.mayGrow(c.s.grown.Load(), c.bytes.Budget, c.bytes.Budget.Guard()) {
 		c.s.grown.Add(int64(c.recv.grow(largestWindow)))
 		if c.maxReceived < largeFrame && !c.dead && !c.hungUp { // only now, because such frames need a larger buffer

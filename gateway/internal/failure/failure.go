@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
+	"grapevine/internal/feature/pressure"
 )
 
 // RetryAfter asks the client to try again after a second. It is used for failures that may end soon.
@@ -58,6 +59,9 @@ func Refusal(err error) exchange.Refused {
 // because its client has sent too much.
 func BrokenByDestination(x *exchange.Exchange) bool {
 	stream := x.Response.ContentLength < 0
+	if errors.Is(x.BodyErr, pressure.ErrExhausted) {
+		return false
+	}
 	return x.BodyErr != nil && x.Context().Err() == nil && !(stream && errors.Is(x.BodyErr, exchange.ErrTimeout)) &&
 		!errors.Is(x.BodyErr, exchange.ErrBodyTooLarge) && !x.PastDeadline()
 }

@@ -34,7 +34,7 @@ func TestEachPeriodOfAResponseEndsOnTime(t *testing.T) {
 			s.equal("explanation", s.explain("", false), c.explained)
 			s.equal("covers a failure", s.stored("") == "old", c.age < 80)
 			m := s.request("")
-			s.equal("served in a maintenance", s.ServeStored(m.Exchange), c.age < 80)
+			s.equal("served in a maintenance", s.ServeStored(m.Exchange, "maintenance"), c.age < 80)
 			s.equal("in a maintenance", fmt.Sprint(m.status(), " ", m.CacheResult()), c.maintenance)
 			v := s.get("")
 			s.wantPending(c.calls)
@@ -59,7 +59,7 @@ func TestRequestsThatBypassTheCache(t *testing.T) {
 		withSite(t, lines, spec.Cache{}, func(s *site) {
 			s.load("", public, "old")
 			s.equal("explanation", s.explain(lines, false), "bypass: "+why)
-			s.equal("served in a maintenance", s.ServeStored(s.request(lines).Exchange), false)
+			s.equal("served in a maintenance", s.ServeStored(s.request(lines).Exchange, "maintenance"), false)
 			v := s.get(lines)
 			s.answer(public, "new")
 			if lines == ":method: POST" {

@@ -126,9 +126,10 @@ func (p *Policy) Serve(x *exchange.Exchange) {
 }
 
 // ServeStored responds as if the backend failed, without a request to it. It returns false if it has no response.
-func (p *Policy) ServeStored(x *exchange.Exchange) bool {
+// why is the detail in Cache-Status.
+func (p *Policy) ServeStored(x *exchange.Exchange, why string) bool {
 	l, _ := p.look(x)
-	return l != nil && l.serveInsteadOfError("hit", "maintenance")
+	return l != nil && l.serveInsteadOfError("hit", why)
 }
 
 // look returns the lookup for a request, or why it must bypass the cache.

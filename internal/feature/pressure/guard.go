@@ -18,10 +18,11 @@ type Level int32
 
 // Each level includes the measures of the lower ones.
 const (
-	Normal   Level = iota
-	Short          // requests do without the memory that only makes them faster
-	Full           // the holders of the most bytes get no further requests
-	Critical       // each holder gets only an equal part of the memory that is left
+	Normal    Level = iota
+	Short           // requests do without the memory that only makes them faster
+	Full            // the holders of the most bytes get no further requests
+	Critical        // neither do smaller holders that could fill the rest, and connections are not kept idle
+	Exhausted       // these holders lose the large responses that arrive
 )
 
 // thresholds has the two conditions of each level. The second one keeps a large configuration or cache from causing a level.
@@ -29,9 +30,10 @@ var thresholds = [...]struct {
 	used float64 // the process uses this share of the limit
 	held float64 // the requests hold this multiple of the free memory
 }{
-	Short:    {used: 0.5, held: 0.25},
-	Full:     {used: 0.75, held: 0.5},
-	Critical: {used: 0.82, held: 1},
+	Short:     {used: 0.5, held: 0.25},
+	Full:      {used: 0.75, held: 0.5},
+	Critical:  {used: 0.82, held: 1},
+	Exhausted: {used: 0.86, held: 1},
 }
 
 const (
@@ -109,6 +111,15 @@ func (g *Guard) MaxGrowth() int64 {
 	return g.room.Load() / 2
 }
 
+// KeepAlive returns how long a connection that becomes idle now may stay open. Refused clients would keep theirs, and closing
+// them at once would also hit the busy clients of healthy routes.
+func (g *Guard) KeepAlive(usual time.Duration) time.Duration {
+	if g.Level() >= Critical {
+		return min(usual, time.Second)
+	}
+	return usual
+}
+
 // Culprits returns a few of them, the largest first. The caller must not modify the result.
 func (g *Guard) Culprits() []Culprit {
 	if g.Level() == Normal {
@@ -148,8 +159,18 @@ func (g *Guard) sum() (l load) {
 	return l
 }
 
+// sumBelow returns the bytes of the holders that have less than limit each.
+func (g *Guard) sumBelow(limit int64) (sum int64) {
+	for h := range g.all {
+		if h.held < limit {
+			sum += h.held
+		}
+	}
+	return sum
+}
+
 func (g *Guard) levelOf(used, free, held int64) Level {
-	for level := Critical; level > Normal; level-- {
+	for level := Exhausted; level > Normal; level-- {
 		if t := thresholds[level]; used >= g.share(t.used) && float64(held) >= t.held*float64(free) {
 			g.shortAt = time.Now()
 			return level
@@ -171,8 +192,10 @@ func (g *Guard) cutoff(level Level, free int64, l load) int64 {
 	// The second term spares all holders if it is mostly the memory of mirrors that is held.
 	cutoff := max(l.largest/2, l.total/2/(l.holders+1))
 	switch {
-	case level == Critical:
-		return min(cutoff, free/2/l.holders)
+	case level >= Critical && g.sumBelow(free/2) > free: // too many share what is left
+		return min(cutoff, free/l.holders)
+	case level >= Critical:
+		return min(cutoff, free/2)
 	case l.total < g.capacity/8*7:
 		// Requests have ended. New ones reuse their memory, long before a measurement shows it as free.
 		return math.MaxInt64

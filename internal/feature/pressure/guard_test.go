@@ -27,6 +27,8 @@ func TestWhoIsRefused(t *testing.T) {
 		"one stuck cluster":         {76, map[string]int64{"a": 50, "b": 10}, Full, "a"},
 		"two stuck clusters":        {76, map[string]int64{"a": 35, "b": 25, "c": 1}, Full, "a b"},
 		"a second one grows":        {85, map[string]int64{"a": 60, "b": 10, "c": 1}, Critical, "a b"},
+		"a busy healthy cluster":    {83, map[string]int64{"a": 60, "b": 7, "c": 1}, Critical, "a"},
+		"several small ones grow":   {85, map[string]int64{"a": 60, "b": 7, "c": 1, "d": 7, "e": 7}, Critical, "a b d e"},
 		"a large configuration":     {85, map[string]int64{"a": 2}, Normal, ""},
 		"and a stuck cluster":       {91, map[string]int64{"a": 6, "b": 1}, Full, "a"},
 		"a configuration too large": {110, map[string]int64{"a": 1}, Short, ""},
@@ -38,7 +40,7 @@ func TestWhoIsRefused(t *testing.T) {
 		}
 		g.judge(tt.used*mebibyte, 0)
 		var refused []string
-		for _, cluster := range []string{"a", "b", "c"} {
+		for _, cluster := range []string{"a", "b", "c", "d", "e"} {
 			if !g.Admit(new(exchange.Exchange), Owner{Cluster: cluster}) {
 				refused = append(refused, cluster)
 			}
@@ -115,4 +117,19 @@ func TestRefusalsEndWithTheLoad(t *testing.T) {
 			t.Errorf("without load: level %d, names %v, %d collections", g.Level(), g.Culprits(), collections.Load())
 		}
 	})
+}
+
+func TestUntouchedPagesCauseNoEarlyRefusal(t *testing.T) {
+	for resident, want := range map[int64]Level{66: Short, 80: Critical} {
+		synctest.Test(t, func(t *testing.T) {
+			g := New(100*mebibyte, nil)
+			g.holder(Owner{Cluster: "shop"}).Add(60 * mebibyte)
+			measure := func() reading { return reading{used: 85 * mebibyte, resident: resident * mebibyte} }
+			go g.run(t.Context(), measure, func() {})
+			time.Sleep(time.Second)
+			if keepAlive := g.KeepAlive(time.Minute); g.Level() != want || (keepAlive == time.Second) != (want == Critical) {
+				t.Errorf("%d MiB: level %d, want %d; keep-alive %s", resident, g.Level(), want, keepAlive)
+			}
+		})
+	}
 }

@@ -1,6 +1,7 @@
 package pressure
 
 import (
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -28,8 +29,8 @@ const (
 // partBytes has estimates. The thresholds allow for a real size that is three times as large.
 var partBytes = [parts]int64{request: 32 << 10, smallBody: 64 << 10, largeBody: 192 << 10, stream: 16 << 10}
 
-// inlineBody is the size of a body that fits into the buffers of its head.
-const inlineBody = 16 << 10
+// isInline reports whether a body fits into the buffers of its head.
+func isInline(length int64) bool { return 0 <= length && length <= 16<<10 }
 
 // counter counts the exchanges that have a part. It is their hook, so counting allocates nothing.
 type counter struct{ atomic.Int64 }
@@ -89,7 +90,7 @@ func (g *Guard) Admit(x *exchange.Exchange, owner Owner) bool {
 }
 
 // Refuses reports whether Admit would return false for a new request.
-func (g *Guard) Refuses(owner Owner) bool { return g.On() && g.holder(owner).Refuses() }
+func (g *Guard) Refuses(owner Owner) bool { return g.Level() >= Full && g.holder(owner).Refuses() }
 
 // CountResponse corrects the estimate for an exchange whose response has begun.
 func CountResponse(x *exchange.Exchange) {
@@ -105,8 +106,8 @@ func CountResponse(x *exchange.Exchange) {
 
 func (h *Holder) countBody(x *exchange.Exchange, length int64) {
 	switch {
-	case 0 <= length && length <= inlineBody:
-	case 0 <= length && length <= partBytes[smallBody], x.Request.IsGRPC():
+	case isInline(length):
+	case 0 <= length && length <= 2*partBytes[smallBody], x.Request.IsGRPC():
 		h.count(x, smallBody)
 	default:
 		h.count(x, largeBody)
@@ -128,6 +129,22 @@ func (h *Holder) Add(bytes int64) {
 
 // Refuses reports whether the owner's requests may take no more memory.
 func (h *Holder) Refuses() bool { return h != nil && h.refused.Load() && h.guard.On() }
+
+// ErrExhausted ends a response for which there is no memory. It says nothing about the backend.
+var ErrExhausted = errors.New("the gateway has no memory for the response")
+
+// Exhausted reports whether even the owner's admitted requests may take no more memory. A waiting request is small, but a
+// backend that has stalled may answer all of them at once.
+func (h *Holder) Exhausted() bool { return h.Refuses() && h.guard.Level() == Exhausted }
+
+// HasRoomForResponse reports whether the body of an exchange's response may be forwarded.
+func HasRoomForResponse(x *exchange.Exchange) bool {
+	r := &x.Response
+	if r.Body == nil || isInline(r.ContentLength) {
+		return true
+	}
+	return !Of(x).Exhausted() || r.IsStream()
+}
 
 // Guard returns nil for a nil Holder.
 func (h *Holder) Guard() *Guard {

@@ -2,7 +2,9 @@ package pressure
 
 import (
 	"context"
+	"fmt"
 	"math"
+	"os"
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
@@ -23,29 +25,54 @@ const (
 	collectFrom, collectEach = 0.66, 0.04
 	// collectEvery is the longest pause between these collections. Requests that end allocate nothing.
 	collectEvery = 2 * time.Second
+
+	// maxUntouched is the share of the limit up to which allocated pages count although they take no memory yet.
+	maxUntouched = 0.08
 )
 
 // reading is the memory of the process, in bytes.
 type reading struct {
-	used   int64 // by the Go runtime, including garbage
-	recent int64 // the part of used that was allocated since the last collection
-	spare  int64 // free, but not returned to the system yet
+	used     int64 // by the Go runtime, including garbage
+	recent   int64 // the part of used that was allocated since the last collection
+	spare    int64 // free, but not returned to the system yet
+	resident int64 // see residentMemory
+}
+
+// residentMemory returns the bytes that the process has in memory, without mapped files. It returns 0 on other systems than Linux.
+func residentMemory() int64 {
+	var size, resident, shared int64
+	pages, _ := os.ReadFile("/proc/self/statm")
+	if _, err := fmt.Sscan(string(pages), &size, &resident, &shared); err != nil {
+		return 0
+	}
+	return (resident - shared) * int64(os.Getpagesize())
 }
 
 // newMeter returns a function that takes some microseconds, and is not safe for concurrent use.
 func newMeter() func() reading {
+	const (
+		total = iota
+		released
+		free
+		objects
+		live
+	)
 	samples := []metrics.Sample{
-		{Name: "/memory/classes/total:bytes"},
-		{Name: "/memory/classes/heap/released:bytes"},
-		{Name: "/memory/classes/heap/free:bytes"},
-		{Name: "/memory/classes/heap/objects:bytes"},
-		{Name: "/gc/heap/live:bytes"},
+		total:    {Name: "/memory/classes/total:bytes"},
+		released: {Name: "/memory/classes/heap/released:bytes"},
+		free:     {Name: "/memory/classes/heap/free:bytes"},
+		objects:  {Name: "/memory/classes/heap/objects:bytes"},
+		live:     {Name: "/gc/heap/live:bytes"},
 	}
-	const total, released, free, objects, live = 0, 1, 2, 3, 4
 	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
 	return func() reading {
 		metrics.Read(samples)
-		return reading{used: value(total) - value(released) - value(free), recent: value(objects) - value(live), spare: value(free)}
+		return reading{
+			used:     value(total) - value(released) - value(free),
+			recent:   value(objects) - value(live),
+			spare:    value(free),
+			resident: residentMemory(),
+		}
 	}
 }
 
@@ -57,9 +84,8 @@ func (g *Guard) run(ctx context.Context, measure func() reading, collect func())
 	collections := make(chan struct{})
 	var collector sync.WaitGroup
 	defer collector.Wait()
-	defer close(collections)
 	collector.Go(func() {
-		for range collections {
+		for sleep.On(ctx, collections) {
 			began := time.Now()
 			collect()
 			sleep.For(ctx, time.Since(began)) // leaves CPU time for requests
@@ -77,6 +103,9 @@ func (g *Guard) run(ctx context.Context, measure func() reading, collect func())
 			continue
 		}
 		r := measure()
+		if r.resident > 0 {
+			r.used = min(r.used, r.resident+g.share(maxUntouched))
+		}
 		sockets := g.sockets()
 		r.used += sockets
 		g.judge(r.used, sockets)

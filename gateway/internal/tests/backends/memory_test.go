@@ -14,17 +14,57 @@ import (
 	"grapevine/internal/testing/testutil"
 )
 
-// The limit is so high that the memory of the tests doesn't matter. The gateway believes that sockets take it.
-func TestMemoryPressure(t *testing.T) {
+// startWithMemory returns a gateway whose limit is so high that the memory of the tests doesn't matter. use makes it believe that
+// sockets take a part of it.
+func startWithMemory(t *testing.T) (f *gatewaytest.Fixture, use func(percentage int64, level pressure.Level)) {
 	testutil.Slow(t)
 	t.Parallel()
 	const percent = 10 << 30
 	var sockets atomic.Int64
-	f := gatewaytest.StartWith(t, gatewaytest.NewStore(t), gateway.Options{MemoryLimit: 100 * percent, SocketMemory: sockets.Load})
-	use := func(percentage int64, level pressure.Level) {
+	f = gatewaytest.StartWith(t, gatewaytest.NewStore(t), gateway.Options{MemoryLimit: 100 * percent, SocketMemory: sockets.Load})
+	return f, func(percentage int64, level pressure.Level) {
 		sockets.Store(percentage * percent)
 		testutil.Eventually(t, "the level changes", func() bool { return f.Gateway.MemoryGuard().Level() == level })
 	}
+}
+
+func TestStalledBackendAnswersAtTheMemoryLimit(t *testing.T) {
+	f, use := startWithMemory(t)
+	stuck := gatewaytest.NewHeldBackend(t)
+	f.Put("gateway/clusters/shop", gatewaytest.ClusterWithBreaker("", gatewaytest.Serve(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/cached/stored" {
+			w.Header().Set("Cache-Control", "max-age=3600")
+			return
+		}
+		stuck.Hold(w, r)
+		w.Write(make([]byte, 300<<10))
+	})))
+	f.Routes(map[string]string{
+		"large":  `{"path":"/large","cluster":"shop","timeout":"10m"}`,
+		"cached": `{"path":"/cached/{name}","cluster":"shop","cache":{}}`,
+	})
+	f.WantStatus("/cached/stored", 200)
+	var waiting []<-chan int
+	for range 8 {
+		waiting = append(waiting, f.Occupy(stuck, "/large"))
+	}
+	use(90, pressure.Exhausted)
+	f.WantStatus("/cached/stored", 200)
+	f.Get("/cached/other").WantProblem(t, 503, "overloaded")
+	for range waiting[1:] { // the last one keeps the cluster refused
+		stuck.Release <- struct{}{}
+	}
+	f.AwaitMetric(t, `grapevine_requests_total{class="5xx",route="large"}`, 7)
+	use(60, pressure.Short)
+	close(stuck.Release)
+	for _, status := range waiting {
+		<-status
+	}
+	f.WantStatus("/large", 200) // so the breaker is still closed
+}
+
+func TestMemoryPressure(t *testing.T) {
+	f, use := startWithMemory(t)
 	stuck := gatewaytest.NewHeldBackend(t)
 	good := gatewaytest.Serve(t, func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
