@@ -65,6 +65,9 @@ func (g *Gateway) MaintenanceCounts(cluster string, local bool) (held, turnedAwa
 	return g.maintenance.Counts(cluster, local)
 }
 
+// MaintenanceRate estimates how many requests a second a cluster's running maintenance holds or turns away on this node.
+func (g *Gateway) MaintenanceRate(cluster string) float64 { return g.maintenance.ArrivalRate(cluster) }
+
 // ForgottenMaintenance lists the maintenances without an end that have lasted for forgottenAfter of gateway/config/events.
 func (t *Table) ForgottenMaintenance(now time.Time) (forgotten []MaintenanceStatus) {
 	limit := cmp.Or(time.Duration(t.Events().ForgottenAfter), spec.DefaultForgottenAfter)

@@ -188,6 +188,12 @@ func (g *Gateway) mayMove(from, to *plan.Cluster) bool {
 	return !slices.ContainsFunc(set.ProtectedAs(to), func(id string) bool { return !slices.Contains(set.ProtectedAs(from), id) })
 }
 
+func (g *Gateway) mayDeliver(x *exchange.Exchange, r *plan.Route, to *plan.Cluster, target []byte) bool {
+	t := g.Table()
+	d := requirement.Delivery{Clusters: t.requirements.ProtectedAs(to), Target: target}
+	return t.requirements.Check(x, requirement.NewRoute(t.plan.Settings, r), d, func(*requirement.Rule) {}) == nil
+}
+
 // protectsDocument reports whether a requirement selects a service's OpenAPI document. The merged one is the same for all clients.
 func (t *Table) protectsDocument(c *plan.Cluster, host []byte, path string) (protects bool) {
 	d := requirement.Delivery{Clusters: t.requirements.ProtectedAs(c), Target: []byte(path), Aside: true}

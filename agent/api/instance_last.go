@@ -13,9 +13,17 @@ import (
 func (a *API) usableInstances(route string) (ids []string) {
 	works := map[string]bool{}
 	if a.Gateway != nil {
-		cluster, _ := a.Gateway.Table().Cluster(route)
+		table := a.Gateway.Table()
+		cluster, _ := table.Cluster(route)
+		allWork := true
 		for _, d := range cluster.Destinations {
 			works[d.Instance] = d.Health != "unhealthy" && d.Health != "ejected"
+			allWork = allWork && works[d.Instance]
+		}
+		if f := table.ChangeSince(table).After.Verdicts.Get(instancePrefix + route).GetFleet(); f != nil {
+			for _, id := range f.IdleStandbys {
+				works[id] = allWork // a failing instance that still asks for requests keeps them from these standbys
+			}
 		}
 	}
 	for entry := range a.Store.View().Under(instancePrefix + route + "/") {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
@@ -16,7 +17,7 @@ type InstanceWeight struct {
 type WeightResult struct {
 	InstanceWeight
 	Unreachable []string     `json:"unreachable,omitempty" doc:"the names of the nodes that seem to be dead; they learn of the change when they return"`
-	Notices     []spec.Fault `json:"notices,omitempty" doc:"present if the service is left without a usable instance"`
+	Notices     []spec.Fault `json:"notices,omitempty" doc:"present if the service is left without a usable instance, or if keys depend on a prefix on which its instances disagree"`
 }
 
 var weightBody = operation.SmallBody(InstanceWeight{})
@@ -71,6 +72,10 @@ func (a *API) answerWeight(c *operation.Call, key kv.Key, w InstanceWeight) erro
 	result := WeightResult{InstanceWeight: w, Unreachable: a.deadNodes("")}
 	if w.Weight != nil && *w.Weight == 0 {
 		result.Notices = a.noOtherInstance(key, "weight %s reset")
+	}
+	if a.Gateway != nil {
+		table := a.Gateway.Table()
+		result.Notices = append(result.Notices, table.ChangeSince(table).After.PrefixNotice(plan.IDOf(plan.FleetKey(key)))...)
 	}
 	return c.Result(result, err)
 }

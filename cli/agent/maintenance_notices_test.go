@@ -42,6 +42,7 @@ func TestHoldIsCheckedAndCountedOnAnotherNode(t *testing.T) {
 
 	clients.Go(func() { statusOf(busy, "/shop") })
 	testutil.Eventually(t, "a request waits", func() bool { return strings.Contains(busy.must("GET", "/v1/maintenance", ""), `"waiting"`) })
+	wantStderr(t, operator, "maintenance on shop --merge --dry-run", 0, "use --max-held")
 	statusOf(busy, "/shop")
 	statusOf(busy, "/shop")
 	wantStderr(t, operator, "maintenance on shop --merge --reason later", 0, "")
@@ -91,4 +92,23 @@ func TestLastUsableInstanceGivesANotice(t *testing.T) {
 	}
 	wantStderr(t, n, "instances drain shop/p", 0, "undo this with agent instances undrain shop/p")
 	wantStderr(t, n, "instances weight shop/q 0", 0, "undo this with agent instances weight shop/q reset")
+}
+
+func TestWeightBesideAnotherPrefix(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	n := startNode(t, "node", t.TempDir(), "--gossip", "127.0.0.1:0")
+	for version, prefix := range map[string]string{"v1": "/shop", "v2": "/shop/api"} {
+		backend := httptest.NewServer(http.NotFoundHandler())
+		t.Cleanup(backend.Close)
+		n.background(agentBinary(t), "announce", "--route", "shop", "--path", "/shop/api/{**rest}", "--address", backend.URL,
+			"--instance", version, "--version", version, "--path-remove-prefix", prefix)
+	}
+	list := func() string { return n.must("GET", "/v1/instances?route=shop", "") }
+	testutil.Eventually(t, "the standby is usable", func() bool { return strings.Contains(list(), "standby") && !strings.Contains(list(), "lastUsable") })
+	if _, _, stderr := n.cli("instances", "weight", "shop/v2", "0"); strings.Contains(stderr, "notice") {
+		t.Errorf("the standby takes over, but got %s", stderr)
+	}
+	n.must("PUT", "/v1/kv/gateway/requirements/admin", `{"clusters":["shop"],"paths":["/admin"],"ipAllowList":["10.0.0.0/8"]}`)
+	wantStderr(t, n, "instances weight shop/v2 1", 0, "gateway/requirements/admin")
 }

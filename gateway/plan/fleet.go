@@ -15,6 +15,8 @@ import (
 type Fleet struct {
 	ID      string
 	Members []Member // by id
+	// IdleStandbys are the ids of the members with another prefix that become standbys when no elected instance can serve.
+	IdleStandbys []string
 	// route is the announced route, also while the fleet lingers. It is nil if there is none.
 	route          *spec.Route
 	destinations   []Destination // the members that serve, by id

@@ -221,6 +221,9 @@ func (p *Plan) Faults() (faults spec.Faults) {
 func (p *Plan) Notices() (notices spec.Faults) {
 	for _, v := range p.Troubled.Under("") {
 		notices = append(notices, v.Notices...)
+		if v.Fleet != nil {
+			notices = append(notices, p.PrefixNotice(v.Fleet.ID)...)
+		}
 	}
 	return notices
 }

@@ -55,7 +55,7 @@ func (f *Fleet) standbyFor(i, winner *Instance) *Standby {
 	}
 	s := &Standby{leader: i, route: i.route(), samePath: i.Spec.Path.Template().Shape() == winner.Spec.Path.Template().Shape()}
 	s.kept = segmentsOf(winner.Spec.PathRemovePrefix) - segmentsOf(i.Spec.PathRemovePrefix)
-	s.extraPrefix = i.extraPrefix(winner)
+	s.extraPrefix = extraPrefix(i.Spec.PathRemovePrefix, winner.Spec.PathRemovePrefix)
 	edit := s.matcher.Edit()
 	edit.Insert(routing.NewRule(f.ID, s.route, nil))
 	s.matcher = edit.Done()
@@ -135,11 +135,11 @@ func (s *Standby) serves(r *Route) bool {
 	case r == nil || !s.IsCoveredBy(r):
 		return false
 	case r.Layer == LayerAnnounced:
-		return slices.ContainsFunc(r.parts().standbys, s.hasShapeOf)
+		return slices.ContainsFunc(r.parts().standbys, s.hasShapeOf) || s.inherits(r)
 	case s.HasOwnPrefix(): // a configured route keeps its prefix, so that must be the standby's
 		onlyRemoves := r.Spec.PathPrefix == "" && r.Spec.Rewrite == nil
 		isCopy := r.Spec.Path.Template().Shape() == s.route.Path.Template().Shape() && s.HasPrefixOf(r) && onlyRemoves
-		isDirect := slices.ContainsFunc(r.Cluster.Standbys(), s.hasShapeOf) // and not through a split or a mirror
+		isDirect := r.Cluster != nil && r.Cluster.Named && r.Cluster.ID == string(s.route.Cluster) // and not through a split or a mirror
 		return s.samePath && isCopy && isDirect
 	default: // it ignores the hosts of both definitions
 		return s.samePath
@@ -154,4 +154,10 @@ func (c *Cluster) Standbys() []*Standby {
 		return nil
 	}
 	return c.fleet.standbys
+}
+
+// inherits reports whether the standby has arisen while a request of r was waiting, and has the same hosts, path and prefix.
+func (s *Standby) inherits(r *Route) bool {
+	isNew := s.route.Cluster == r.Spec.Cluster && !slices.ContainsFunc(r.Cluster.Standbys(), s.hasShapeOf)
+	return isNew && s.HasPrefixOf(r) && matchesAsMuch(s.route, r.Spec)
 }

@@ -2,9 +2,11 @@ package plan
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/escape"
 	"grapevine/internal/base/rawtarget"
 )
 
@@ -19,10 +21,13 @@ func removeSamePrefix(a, b *spec.Route) bool {
 	return segmentsOf(a.PathRemovePrefix) == segmentsOf(b.PathRemovePrefix)
 }
 
-// extraPrefix returns the part of the path that i removes and the winner keeps.
-func (i *Instance) extraPrefix(winner *Instance) []byte {
-	return rawtarget.CutSegments([]byte(i.Spec.PathRemovePrefix), segmentsOf(winner.Spec.PathRemovePrefix))
+// extraPrefix returns the segments that prefix has beyond the length of other.
+func extraPrefix(prefix, other spec.Path) []byte {
+	return rawtarget.CutSegments([]byte(prefix), segmentsOf(other))
 }
+
+// canRestore reports whether the target for one prefix follows from that for another. The value of a removed parameter is lost.
+func canRestore(from, to spec.Path) bool { return !bytes.ContainsRune(extraPrefix(from, to), '{') }
 
 func (d Destination) declines() bool { return d.Weight == 0 || d.Status == StatusUnhealthy }
 
@@ -37,11 +42,12 @@ func (f *Fleet) addPrefixStandbys(members []*Member, winner *Instance) {
 	for _, m := range members {
 		switch {
 		case m.destination().declines():
-		case bytes.ContainsRune(m.extraPrefix(winner), '{'): // ElectedTarget can't restore the value of a parameter
+		case !canRestore(m.Spec.PathRemovePrefix, winner.Spec.PathRemovePrefix):
 		case needed:
 			f.addStandby(m, winner, otherPrefixNote)
 		default:
 			m.Why += otherPrefixNote
+			f.IdleStandbys = append(f.IdleStandbys, m.ID)
 		}
 	}
 }
@@ -58,12 +64,16 @@ func (s *Standby) ElectedTarget(target []byte) []byte {
 	if s == nil {
 		return target
 	}
+	return replaceSegments(target, s.kept, s.extraPrefix)
+}
+
+func replaceSegments(target []byte, segments int, prefix []byte) []byte {
 	path, _, _ := bytes.Cut(target, []byte("?"))
-	rest := rawtarget.CutSegments(path, s.kept)
+	rest := rawtarget.CutSegments(path, segments)
 	if len(rest) == 0 {
 		rest = []byte("/")
 	}
-	return slices.Concat(s.extraPrefix, rest, target[len(path):])
+	return slices.Concat(prefix, rest, target[len(path):])
 }
 
 // PrefixStandby returns a standby with its own prefix for which a route prepares its requests, or nil. Only standbys with that
@@ -77,21 +87,84 @@ func (c *Cluster) PrefixStandby(r *Route) *Standby {
 	return nil
 }
 
-// KeepsPrefix reports whether c can serve the requests from which an announced route has removed the prefix of a standby of before.
+// KeepsPrefix reports whether the destinations of c, a newer version of before, expect the path that a route has prepared.
 func (c *Cluster) KeepsPrefix(before *Cluster, r *Route) bool {
-	if before.PrefixStandby(r) == nil || r.Layer != LayerAnnounced {
+	switch {
+	case !r.isAnnouncedBy(c):
 		return true
+	case c.fleet == nil:
+		return len(c.Destinations) == 0 || before.PrefixStandby(r) == nil
 	}
-	isElected := c.fleet != nil && removeSamePrefix(c.fleet.route, r.Spec)
-	return isElected || c.PrefixStandby(r) != nil
+	return removeSamePrefix(c.fleet.route, r.Spec) || c.PrefixStandby(r) != nil
 }
 
-// WithElectedPrefix undoes the prefix of WithStandby for a route of c, and keeps its access rules.
-func (c *Cluster) WithElectedPrefix(r *Route) *Route {
-	elected, rare := *r, r.parts()
+func (r *Route) isAnnouncedBy(c *Cluster) bool {
+	return r != nil && r.Layer == LayerAnnounced && r.ID == c.ID
+}
+
+// WithCurrentPrefix returns a copy of an older route with the prefix of the instances that serve now, and the same access rules.
+// It returns nil if r, which may be nil, needs no change or these instances have announced another path.
+func (c *Cluster) WithCurrentPrefix(r *Route) *Route {
+	if !r.isAnnouncedBy(c) || c.fleet == nil {
+		return nil
+	}
+	to, rare := c.fleet.route, r.parts()
 	rare.standbys = nil
-	elected.rare = &rare
-	elected.Spec = new(*r.Spec)
-	elected.Spec.PathRemovePrefix = c.fleet.route.PathRemovePrefix
-	return &elected
+	if !c.fleet.electedCanServe() {
+		for _, s := range slices.Backward(c.Standbys()) { // so that the first one wins
+			if s.serves(r) {
+				return nil
+			}
+			if s.IsCoveredBy(r) && matchesAsMuch(s.route, r.Spec) {
+				to, rare.standbys = s.route, []*Standby{s}
+			}
+		}
+	}
+	unchanged := rare.standbys == nil && removeSamePrefix(to, r.Spec)
+	if unchanged || to.Path.Template().Shape() != r.Spec.Path.Template().Shape() || !canRestore(r.Spec.PathRemovePrefix, to.PathRemovePrefix) {
+		return nil
+	}
+	current := *r
+	current.rare = &rare
+	current.Spec = new(*r.Spec)
+	current.Spec.PathRemovePrefix = to.PathRemovePrefix
+	return &current
+}
+
+// Retarget converts a target that r has prepared to that for a result of WithCurrentPrefix. asked is the client's target.
+func (r *Route) Retarget(current *Route, target, asked []byte) []byte {
+	from, to := r.Spec.PathRemovePrefix, current.Spec.PathRemovePrefix
+	target = replaceSegments(target, segmentsOf(to)-segmentsOf(from), extraPrefix(from, to))
+	path, _, _ := bytes.Cut(target, []byte("?"))
+	asked, _, _ = bytes.Cut(asked, []byte("?"))
+	if len(path) == 1 || bytes.HasSuffix(asked, []byte("/")) {
+		return target
+	}
+	return slices.Concat(bytes.TrimSuffix(path, []byte("/")), target[len(path):]) // r has left a slash in place of an empty path
+}
+
+// PrefixNotice names the keys that depend on a service's prefix, while its instances disagree on that. Otherwise it returns nil.
+func (p *Plan) PrefixNotice(id string) spec.Faults {
+	f := p.fleetOf(id)
+	differs := func(m Member) bool { return m.Problem == "" && !removeSamePrefix(m.route(), f.route) }
+	if !f.hasDestinations() || !slices.ContainsFunc(f.Members, differs) {
+		return nil
+	}
+	var keys []string
+	for _, r := range p.Requirements() {
+		if slices.Contains(r.Clusters, spec.ClusterID(id)) && len(r.Paths)+len(r.ExceptPaths) > 0 {
+			keys = append(keys, r.Key)
+		}
+	}
+	for key, v := range p.Verdicts.Under(RoutePrefix) {
+		if slices.ContainsFunc(v.Route.Forwards(), func(c *Cluster) bool { return c.ID == id }) && v.Route.Layer != LayerAnnounced {
+			keys = append(keys, key)
+		}
+	}
+	if keys == nil {
+		return nil
+	}
+	const text = "the instances remove different prefixes, and these keys depend on the path that they receive: %s; " +
+		"list both spellings in a requirement's paths and exceptPaths, and update a route's pathRemovePrefix when the new instances take over"
+	return spec.Faults{{Key: InstancePrefix + id, Problem: fmt.Sprintf(text, escape.CutList(keys, 20))}}
 }

@@ -3,6 +3,7 @@ package maintenance
 import (
 	"cmp"
 	"context"
+	"net/netip"
 	"time"
 
 	"grapevine/gateway/exchange"
@@ -85,4 +86,16 @@ func (m *State) TurnAway(x *exchange.Exchange, cluster string) {
 	} else { // it has just ended
 		m.AnswerRecalled(x, cluster)
 	}
+}
+
+// ArrivalRate estimates how many requests a second a cluster's running maintenance holds or turns away.
+func (m *State) ArrivalRate(cluster string) float64 {
+	w := m.windows.Load().refusing(cluster, netip.Addr{}, m.now())
+	if w == nil {
+		return 0
+	}
+	age := max(time.Since(w.began).Seconds(), 1)
+	waiting := float64(w.tally.waiting.Load())
+	recent := waiting / min(age, max(time.Duration(w.spec.Hold).Seconds(), 1)) // too low if the hold is full
+	return max(recent, (waiting+float64(w.tally.turnedAway.Load()))/age)
 }

@@ -49,7 +49,7 @@ func (c *Cluster) forwardInTurn(x *exchange.Exchange, w *Policy) bool {
 	defer func() { w.turn.leave(x, x.Upstream-before) }()
 	admitted := c.awaitRelease(x, w)
 	now := c.state.monitor.newest(c)
-	c.restorePrefix(x, w, now)
+	now.adaptPrefix(x, w)
 	if !admitted || !c.mayMoveTo(now, w) { // the destinations from before the maintenance may be drained or gone
 		c.turnAway(x)
 		return true
@@ -209,6 +209,7 @@ func (c *Cluster) awaitRelease(x *exchange.Exchange, w *Policy) (admitted bool) 
 	if t.release == nil {
 		return true
 	}
+	c.state.monitor.newest(c).adaptPrefix(x, w) // so that the new destinations set the pace
 	now := c.newestFor(w)
 	now.beginRelease(t.release)
 	t.limit = t.arrived.Add(time.Duration(t.release.hold.Load()))

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"grapevine/gateway/balance"
+	"grapevine/gateway/exchange"
 	"grapevine/gateway/health"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/internal/shortage"
@@ -43,6 +44,8 @@ type Options struct {
 	HideVariables   func(string) string // for the texts that other nodes get; may be nil
 	// MayMove reports whether a waiting request may move to a newer version of its cluster. It may be nil.
 	MayMove func(from, to *plan.Cluster) bool
+	// MayDeliver reports whether a held request meets the requirements for another target. It is required with announced routes.
+	MayDeliver func(x *exchange.Exchange, r *plan.Route, to *plan.Cluster, target []byte) bool
 	// AwaitTable returns when the clusters of the latest table are settled. It is required with a Maintenance.
 	AwaitTable func()
 }

@@ -88,11 +88,15 @@ func (t *attempting) another(tried []int, err error) int {
 	return -1
 }
 
-// restorePrefix gives a held request the path for the elected instances, if the newer cluster no longer uses its standby. The request
-// has passed the access rules for both paths. w must be the request's own copy.
-func (c *Cluster) restorePrefix(x *exchange.Exchange, w *Policy, now *Cluster) {
-	if !now.Planned.KeepsPrefix(c.Planned, w.route) {
-		x.Request.Target = c.Planned.PrefixStandby(w.route).ElectedTarget(x.Request.Target)
-		w.route = c.Planned.WithElectedPrefix(w.route)
+// adaptPrefix gives a held request the path for the instances that serve now, if it meets the requirements for that path.
+// mayMoveTo checks their tokens, and chooseSubset their endpoints. w must be the request's own copy.
+func (c *Cluster) adaptPrefix(x *exchange.Exchange, w *Policy) {
+	route := c.Planned.WithCurrentPrefix(w.route)
+	if route == nil {
+		return
+	}
+	target := w.route.Retarget(route, x.Request.Target, x.Asked)
+	if c.registry.o.MayDeliver(x, route, c.Planned, target) {
+		x.Request.Target, w.route = target, route
 	}
 }

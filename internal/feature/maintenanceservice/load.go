@@ -46,6 +46,7 @@ func (s *Service) measure(ctx context.Context, r loadRequest) (load, error) {
 			short += traffic.RequestsPerSecond * min(traffic.P99Ms/1000, longAfter.Seconds()) // Little's law
 		}
 	}
+	l.Rate = max(l.Rate, s.node.Gateway.MaintenanceRate(r.Cluster)) // the statistics only count a request when it ends
 	for {
 		table := s.node.Gateway.Table()
 		cluster, _ := table.Cluster(r.Cluster)

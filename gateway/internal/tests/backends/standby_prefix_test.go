@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"strings"
 	"testing"
 
 	"grapevine/gateway"
@@ -142,6 +143,75 @@ func TestHeldRequestGetsThePrefixOfItsInstance(t *testing.T) {
 		f.Delete("gateway/maintenance/shop")
 		if got := end().Body; got != want {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestHeldRequestFollowsAnElection(t *testing.T) {
+	const office = `{"clusters":["shop"],"paths":["/shop/api/admin"],"ipAllowList":["10.0.0.0/8"]}`
+	idle := []string{"weight", "0"}
+	for name, test := range map[string]struct {
+		prefix, rest, want        string // want is empty for 503
+		fields                    []string
+		elected, replaces, merged bool
+	}{
+		"weight 0":     {fields: idle, rest: "/x", want: "v1 /x"},
+		"unhealthy":    {fields: []string{"status", `"unhealthy"`}, rest: "/x", want: "v1 /x"},
+		"other host":   {prefix: "/shop/api", fields: []string{"weight", "0", "hosts", `["b.test"]`}, rest: "/x", want: "v1 /x"},
+		"merged route": {merged: true, fields: idle, rest: "/x", want: "v1 /x"},
+		"rollback":     {elected: true, fields: idle, rest: "/x?a", want: "v1 /x?a"},
+		"beside":       {prefix: "/shop", rest: "/x", want: "v2 /api/x"},
+		"replaced":     {replaces: true, rest: "/x?a", want: "v2 /shop/api/x?a"},
+		"no slash":     {rest: "?a=/", want: "v2 /shop/api?a=/"},
+		"slash":        {rest: "/", want: "v2 /shop/api/"},
+		"requirement":  {replaces: true, rest: "/admin"},
+		"token":        {replaces: true, fields: []string{"requireAuth", "true"}, rest: "/x"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := gatewaytest.Start(t, "")
+			a := gatewaytest.AnnounceTo(t, f)
+			announceVersion(t, a, "v1", "/shop/api")
+			f.Put("gateway/requirements/office", office)
+			if test.elected {
+				announceVersion(t, a, "v2", test.prefix)
+			}
+			if test.merged {
+				f.Put("gateway/routes/shop", `{"path":"/shop/api/{**r}","cluster":"shop","pathRemovePrefix":"/shop/api"}`)
+			}
+			f.Maintain("shop", `{"enabled":true,"hold":"1m"}`)
+			end := f.Begin("/shop/api" + test.rest)
+			awaitWaiting(f, 1)
+			if rate := f.Gateway.MaintenanceRate("shop"); rate < 1.0/60 || rate > 1 {
+				t.Errorf("one held request has the rate %v", rate)
+			}
+			if test.replaces {
+				a.Do(a.Own.Withdraw(gatewaytest.InstanceKey("shop/v1")))
+			}
+			announceVersion(t, a, "v2", test.prefix, test.fields...)
+			f.Delete("gateway/maintenance/shop")
+			got := end()
+			if test.want == "" {
+				got.WantProblem(t, 503, "maintenance")
+			} else if got.Body != test.want {
+				t.Errorf("got %q, want %q", got.Body, test.want)
+			}
+		})
+	}
+}
+
+func TestNoticeNamesTheKeysThatDependOnThePrefix(t *testing.T) {
+	f := gatewaytest.Start(t, "")
+	a := gatewaytest.AnnounceTo(t, f)
+	announceVersion(t, a, "v1", "/shop")
+	for id, paths := range map[string]string{"admin": `"paths":["/admin"],`, "hooks": `"exceptPaths":["/hooks"],`, "all": ""} {
+		f.Put("gateway/requirements/"+id, `{"clusters":["shop"],`+paths+`"ipAllowList":["10.0.0.0/8"]}`)
+	}
+	f.Put("gateway/routes/own", `{"path":"/own","cluster":"shop"}`)
+	const keys = ": gateway/requirements/admin, gateway/requirements/hooks, gateway/routes/own;"
+	for prefix, want := range map[string]bool{"": true, "/shop": false} {
+		announceVersion(t, a, "v2", prefix, "hosts", `["b.test"]`)
+		if got := fmt.Sprint(f.Gateway.Table().Notices()); strings.Contains(got, keys) != want {
+			t.Errorf("prefix %q: got %s", prefix, got)
 		}
 	}
 }
