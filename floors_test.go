@@ -42,6 +42,7 @@ var layers = map[string]layer{
 	"kv/":               store,
 	"internal/keyscope": store,
 
+	"internal/fieldguide":     schema,
 	"gateway/spec":            schema,
 	"gateway/internal/syntax": schema,
 

@@ -130,7 +130,7 @@ func TestFailedOutputAfterAChange(t *testing.T) {
 func TestInvalidCommandLines(t *testing.T) {
 	for _, test := range []struct{ line, want string }{
 		{"", "agent needs a command: run, proxy, init, announce, instances, config, routes, canary, maintenance, clusters, status, events, problems, top, tail, reload, restart, members, join, leave, force-leave, reachability, raft, snapshot, token, keyring, alarms, doctor, debug, certs, consumers, sessions, block, cache, tls, version, completion"},
-		{"config", "config needs a command: get, set, delete, list, watch, validate, import, diff, plan, apply, export, edit, history, rollback, confirm"},
+		{"config", "config needs a command: get, set, fields, delete, list, watch, validate, import, diff, plan, apply, export, edit, history, rollback, confirm"},
 		{"confg", `agent: there is no command "confg" (did you mean "config"?)`},
 		{"config ste k v", `config: there is no command "ste" (did you mean "set"?)`},
 		{"config get", "config get: KEY is missing"},

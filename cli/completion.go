@@ -14,6 +14,7 @@ import (
 	"grapevine/agent"
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/cli/internal/fieldscmd"
 	"grapevine/gateway"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
@@ -30,7 +31,7 @@ var completionScripts embed.FS
 var shells = []string{"bash", "zsh", "fish", "powershell"}
 
 var completion = command.Command{
-	Name: "completion", Usage: "print a shell script that completes commands, flags and keys",
+	Name: "completion", Usage: "print a shell script that completes commands, flags, keys and fields",
 	ArgsUsage: strings.Join(shells, "|"),
 	Description: "bash:        source <(agent completion bash)\n" +
 		"zsh:         source <(agent completion zsh)\n" +
@@ -142,6 +143,8 @@ func arguments(ctx context.Context, call command.Invocation, last string) []stri
 	switch strings.Trim(wanted[len(call.Rest)], "[]") {
 	case "KEY", "PREFIX":
 		return keysLike(ctx, call, last)
+	case "VALUE":
+		return fieldscmd.CompleteValue(call.Rest[0], last)
 	case "NODE":
 		return nodes(ctx, call)
 	case "CLUSTER":

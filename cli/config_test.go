@@ -215,7 +215,7 @@ func TestRefusedWrites(t *testing.T) {
 	}{
 		{
 			"config set gateway/routes/booking path=/x,backends=http://10.0.0.5:80,ordr=1", command.ExitInvalid,
-			"error: gateway/routes/booking: unknown field \"ordr\" (did you mean \"order\"?). Nothing was written.\n",
+			"error: gateway/routes/booking: unknown field \"ordr\" (did you mean \"order\"?); see agent config fields routes. Nothing was written.\n",
 		},
 		{"config set app/x 3 --cas 1", command.ExitConflict, "error: key \"app/x\": is at revision 1.2, so the condition does not hold. Nothing was written.\ntry: agent config list --long app/x\n"},
 		{"config set app/x 3 --create", command.ExitConflict, "error: key \"app/x\": is at revision 1.2, so the condition does not hold. Nothing was written.\ntry: agent config list --long app/x\n"},

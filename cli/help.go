@@ -39,6 +39,7 @@ var help = command.Help{
 		"instances undrain": {"agent instances undrain warehouse/7f3a"},
 		"instances weight":  {"agent instances weight warehouse/7f3a 5", "agent instances weight warehouse/7f3a reset"},
 		"config get":        {"agent config get gateway/routes/shop", "agent config get gateway/routes/shop --at 41 --detail"},
+		"config fields":     {"agent config fields sticky sessions", "agent config fields routes", "agent config fields routes.retry"},
 		"config set": {
 			"agent config set gateway/routes/shop 'path=/shop/{**rest},backends=http://10.0.0.5:80'",
 			"agent config set gateway/routes/shop --merge hosts=shop.example.com --wait all",

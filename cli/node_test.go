@@ -20,9 +20,15 @@ import (
 type node struct {
 	t       *testing.T
 	address string
+	gateway string // the URL of its routes
 }
 
 func startNode(t *testing.T, files ...string) *node {
+	t.Helper()
+	return startNodeWith(t, agent.Config{ConfigFiles: files})
+}
+
+func startNodeWith(t *testing.T, c agent.Config) *node {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "gv") // the path of a socket must be short
 	if err != nil {
@@ -30,9 +36,10 @@ func startNode(t *testing.T, files ...string) *node {
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	socket := filepath.Join(dir, "agent.sock")
-	a := agent.New(agent.Config{
-		Dev: true, Node: "test", ConfigFiles: files, HTTP: "127.0.0.1:0", Admin: "127.0.0.1:0", Socket: socket, Version: "0.0.1",
-	}, io.Discard)
+	c.Dev, c.Socket = true, socket
+	c.Node, c.Version = "test", "0.0.1"
+	c.HTTP, c.Admin = "127.0.0.1:0", "127.0.0.1:0"
+	a := agent.New(c, io.Discard)
 	if err := a.Open(); err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +52,7 @@ func startNode(t *testing.T, files ...string) *node {
 			t.Errorf("the agent returned %v", err)
 		}
 	})
-	return &node{t, "unix://" + socket}
+	return &node{t, "unix://" + socket, "http://" + a.Addresses()["http"]}
 }
 
 // result is the result of a command.

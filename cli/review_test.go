@@ -113,7 +113,7 @@ func TestDiffWithAnOlderNode(t *testing.T) {
 		}},
 	})
 	defer older.Close()
-	n := &node{t, older.URL}
+	n := &node{t: t, address: older.URL}
 	if r := n.callWith(openStaff, "config diff -f -"); r.exit != 1 || len(r.noticeLines()) > 0 {
 		t.Errorf("plain diff: %+v", r)
 	}

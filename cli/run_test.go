@@ -145,7 +145,7 @@ func TestRunReportsUnusableLastGood(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := call("", "run", "--config", "gateway.yaml", "--data-dir", "data", "--keep-last-good")
-	want := "error: gateway.yaml:1:1: unknown field \"routs\" (did you mean \"routes\"?)\n" +
+	want := "error: gateway.yaml:1:1: unknown field \"routs\" (did you mean \"routes\"?); see agent config fields\n" +
 		"  --keep-last-good: there is no saved configuration to fall back to: data/last-good.json does not exist: no start with this flag has accepted a file yet\n"
 	if r.exit != command.ExitInvalid || r.stderr != want {
 		t.Errorf("exit %d\n%s", r.exit, r.stderr)

@@ -6,6 +6,7 @@ import (
 	"grapevine/cli/internal/clustercmd"
 	"grapevine/cli/internal/command"
 	"grapevine/cli/internal/configcmd"
+	"grapevine/cli/internal/fieldscmd"
 	"grapevine/cli/internal/nodecmd"
 	"grapevine/cli/internal/routecmd"
 	"grapevine/cli/internal/statuscmd"
@@ -24,7 +25,7 @@ var commands = command.Command{
 		announcecmd.Announce,
 		routecmd.Instances,
 		{Name: "config", Usage: "read and change configuration", Subcommands: []command.Command{
-			configcmd.Get, configcmd.Set, configcmd.Delete, configcmd.List,
+			configcmd.Get, configcmd.Set, fieldscmd.Fields, configcmd.Delete, configcmd.List,
 			configcmd.Watch, configcmd.Validate, configcmd.Import, configcmd.Diff, configcmd.Plan, configcmd.Apply,
 			configcmd.Export,
 			configcmd.Edit, configcmd.History, configcmd.Rollback, configcmd.Confirm,

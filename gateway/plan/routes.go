@@ -293,7 +293,8 @@ func (p *planner) checkRoute(key, layer string, r *spec.Route) spec.Faults {
 		faults = append(faults, valueFault(key, "cluster", r.Cluster, noSuchCluster))
 	case len(r.Backends) > 0 && p.clashes(IDOf(key), layer):
 		faults = append(faults, valueFault(key, "backends", r.Backends[0],
-			fmt.Sprintf("%s%s lists destinations too, or discovers them; remove them from one of the two", ClusterPrefix, IDOf(key))))
+			fmt.Sprintf("%s%s lists destinations too, or discovers them; to move the backends into a cluster without an outage, "+
+				"give that cluster another id, and then merge backends=null,cluster=ID into the route; see agent config fields weight", ClusterPrefix, IDOf(key))))
 	}
 	return faults
 }

@@ -157,7 +157,7 @@ func TestFaultsOfAliases(t *testing.T) {
 		"x-a: &a {}\nx-b: {<<: *a, <<: *a}\n":   "<< is given twice",
 		"node: {<<: {name: a, name: b}}\n":      `"name" is given twice`,
 		"node: {'<<': {name: a}}\n":             `unknown field "<<"`,
-		"x-a: &a {zzz: 1}\nnode: *a\n":          `a.yaml:1:10: node: unknown field "zzz" (through the alias in line 2)`,
+		"x-a: &a {zzz: 1}\nnode: *a\n":          `a.yaml:1:10: node: unknown field "zzz"; see agent config fields file (through the alias in line 2)`,
 	} {
 		if _, err := ParseFiles(Input{"a.yaml", []byte(text)}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.80q: got %v, want %s", text, err, want)

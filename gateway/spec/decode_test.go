@@ -247,7 +247,7 @@ func TestDecodeLimitsInput(t *testing.T) {
 		{"deep YAML blocks", "gateway/routes/x", deepBlocks(60), "nested deeper than 32 levels"},
 		{"long shorthand", "gateway/routes/x", "path=/" + strings.Repeat("a", 16<<10), "shorthand of 16390 bytes is longer than 16384: write JSON instead"},
 		{"deep shorthand", "gateway/routes/x", strings.Repeat("a.", 100) + "a=1", "nested deeper than 32 levels"},
-		{"long name", "gateway/routes/x", strings.Repeat("a", 1000) + "=1,path=/,cluster=c", `unknown field "` + strings.Repeat("a", 64) + `…"`},
+		{"long name", "gateway/routes/x", strings.Repeat("a", 1000) + "=1,path=/,cluster=c", `unknown field "` + strings.Repeat("a", 64) + `…"; see agent config fields routes`},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			_, err := spec.Decode(row.key, []byte(row.value), spec.FormAuto)
@@ -293,7 +293,7 @@ func ExampleDecode() {
 	// Output:
 	// gateway/routes/booking {"backends":["http://127.0.0.1:5010"],"path":"/booking/{**rest}","timeout":"1.5s"}
 	// gateway/routes/booking: gateway/routes/Booking is converted to lower case
-	// gateway/routes/booking: unknown field "backend" (did you mean "backends"?)
+	// gateway/routes/booking: unknown field "backend" (did you mean "backends"?); see agent config fields routes
 }
 
 func BenchmarkDecode(b *testing.B) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"grapevine/gateway/internal/syntax"
+	"grapevine/internal/fieldguide"
 )
 
 // decoder decodes a tree into the Go value of a shape. After a fault it continues with the next field, so that
@@ -391,7 +392,7 @@ func (d *decoder) list(n *syntax.Tree, v reflect.Value, path string, f *field) {
 			continue
 		}
 		if v.Type().Elem() == reflect.TypeFor[Address]() && strings.HasSuffix(item.Text, " backup") { // as in nginx
-			d.faults[before].Problem += backupHint
+			d.faults[before].Problem += fieldguide.Hint("routes", "", "backup")
 		}
 		if parts := d.partsOf(item, v.Type().Elem(), f); parts != nil {
 			d.faults = d.faults[:before]

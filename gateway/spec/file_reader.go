@@ -130,7 +130,7 @@ func (r *fileReader) gather(t *syntax.Tree, settings bool) {
 			if hint == "" {
 				hint = topLevelHint(e)
 			}
-			r.fault(e.At, "", "unknown field %q%s", syntax.Shorten(e.Name), hint)
+			r.fault(e.At, "", "unknown field %q%s", syntax.Shorten(e.Name), hint+seeFields)
 		}
 		seen[name] = true
 	}

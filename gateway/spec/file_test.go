@@ -132,7 +132,7 @@ func TestParseFilesRefuses(t *testing.T) {
 		},
 		{"no route id in a list", "routes:\n- {path: /b, cluster: b}\n", `x.yaml:2:3: routes: [0]: RouteId is missing`},
 		{"another route id in the value", "routes:\n  b: {routeId: c, path: /b, cluster: b}\n", `x.yaml:2:16: gateway/routes/b: routeId "c": is not the "b" of the key`},
-		{"an unknown field", "route:\n  b: {}\n", `x.yaml:1:1: unknown field "route" (did you mean "routes"?)`},
+		{"an unknown field", "route:\n  b: {}\n", `x.yaml:1:1: unknown field "route" (did you mean "routes"?); see agent config fields`},
 		{"a section twice", "routes: {}\nRoutes: {}\n", `x.yaml:2:1: "Routes" is given twice`},
 		{"no fields", "- 1\n", `x.yaml:1:1: expected fields such as routes, not a list`},
 		{"a text", "hello\n", `x.yaml:1:1: expected fields such as routes, not text`},
@@ -161,8 +161,8 @@ func TestParseFilesRefuses(t *testing.T) {
 		{"a template in braces", "routes:\n  a: {path: /a/{id}, cluster: c}\n", `x.yaml:2:16: not valid YAML: put a path with {parameters} in quotes, as "/a/{**rest}"`},
 		{"a catch-all in braces", "routes:\n  a: {path: /a/{**rest}, cluster: c}\n", `x.yaml:2:16: put a path with {parameters} in quotes, as "/a/{**rest}"`},
 		{"a catch-all alone", "routes:\n  a:\n    path: {*rest}\n", `x.yaml:3:11: put a path with {parameters} in quotes, as "/a/{**rest}"`},
-		{"a route alone", "path: /a\n", `x.yaml:1:1: unknown field "path": a route must be below routes and its id`},
-		{"routes without an indent", "routes:\na:\n  path: /a\n", `x.yaml:2:1: unknown field "a": a route must be indented below routes`},
+		{"a route alone", "path: /a\n", `x.yaml:1:1: unknown field "path": a route must be below routes and its id; see agent config fields`},
+		{"routes without an indent", "routes:\na:\n  path: /a\n", `x.yaml:2:1: unknown field "a": a route must be indented below routes; see agent config fields`},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			_, err := spec.ParseFiles(yaml("x.yaml", row.file))

@@ -10,28 +10,37 @@ import (
 	"strings"
 
 	"grapevine/gateway/internal/syntax"
+	"grapevine/internal/fieldguide"
 )
 
 // This file has the examples with which faults answer a plausible but wrong first try.
 
-const backupHint = ": for a backup server, give its destination in gateway/clusters/ID status=degraded, and the cluster panicPercent=0"
-
 // unknownHint returns advice for a field that the struct at a path doesn't have, or "".
 func (d *decoder) unknownHint(e syntax.Entry, path string, parent reflect.Type) string {
-	hasServers := slices.Contains([]reflect.Type{reflect.TypeFor[Route](), reflect.TypeFor[Cluster](), reflect.TypeFor[Destination]()}, parent)
-	if hasServers && strings.HasPrefix(fold(e.Name), "backup") {
-		return backupHint
+	slip := DidYouMean(e.Name, slipsOf(e.Name, plans[parent].names(), max(1, len(e.Name)/4)))
+	if d.stored {
+		return slip
 	}
+	kind := cmp.Or(fieldguide.KindOf(d.key), "file")
+	see := seeFields + " " + strings.TrimSuffix(kind+"."+fieldguide.TopLevel(path), ".")
 	name, _, _ := strings.Cut(e.Name, "[") // as in headers[0].name
 	if problem := listProblem(e.Value, typeOfField(parent, name), join(path, name)); problem != "" {
-		return ": " + problem
+		return see + "; " + problem // the JSON is easiest to copy from the end
 	}
-	hint := DidYouMean(e.Name, plans[parent].names())
-	if hint == "" && !d.stored && d.root != nil {
-		return d.placeHint(e, path, parent)
+	// A word of the table is a likelier intent than two slips.
+	oneSlip := DidYouMean(e.Name, slipsOf(e.Name, plans[parent].names(), 1))
+	if oneSlip == "" && len(d.faults) < maxShown {
+		if hint := fieldguide.Hint(kind, syntax.Shorten(path), syntax.Shorten(e.Name)); hint != "" {
+			return hint
+		}
 	}
-	return hint
+	if slip == "" && d.root != nil {
+		return d.placeHint(e, path, parent) + see
+	}
+	return slip + see
 }
+
+const seeFields = "; see agent config fields"
 
 // placeHint says where a field belongs that is unknown in the struct at a path, or returns "".
 func (d *decoder) placeHint(e syntax.Entry, path string, parent reflect.Type) string {
@@ -42,10 +51,10 @@ func (d *decoder) placeHint(e syntax.Entry, path string, parent reflect.Type) st
 	}
 	key := ""
 	places := placesOf(names, path, parent)
-	if len(places) == 0 {
+	if len(places) == 0 && typeOfField(d.root, e.Name) != nil { // a deeper field of this name belongs to another feature
 		places = placesOf(names, "", d.root)
 	}
-	if len(places) == 0 && d.root == reflect.TypeFor[Route]() {
+	if len(places) == 0 && parent == reflect.TypeFor[Route]() {
 		places = placesOf(names, "", reflect.TypeFor[Cluster]())
 		key = " in gateway/clusters/ID"
 	}
@@ -96,17 +105,25 @@ func placesOf(names []string, path string, start reflect.Type) map[string]reflec
 // assignment shows how the shorthand sets a value of a type.
 func assignment(path string, t reflect.Type) string {
 	t = pointedTo(t)
-	switch p := plans[t]; {
+	switch {
 	case t == reflect.TypeFor[Destination]():
 		return path + "=" + exampleAddress
 	case t.Kind() == reflect.Map:
 		return assignment(path+".NAME", t.Elem())
-	case t == breakerType || (p != nil && p.bare != nil && p.bare.name == "enabled"):
+	case hasSwitch(t):
 		return path + "=on"
-	case p != nil:
+	case plans[t] != nil:
 		return path + ".FIELD=VALUE"
 	}
 	return path + "=VALUE"
+}
+
+// hasSwitch reports whether on and off can be written in place of a struct's fields.
+func hasSwitch(t reflect.Type) bool {
+	if p := plans[t]; p != nil && p.bare != nil && p.bare.name == "enabled" {
+		return true
+	}
+	return t == breakerType
 }
 
 const exampleAddress = "http://10.0.0.5:8080"

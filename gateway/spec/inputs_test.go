@@ -131,7 +131,7 @@ func TestLineBreakInQuotesIsSpace(t *testing.T) {
 // Faults after a comment are reported at the right line and column.
 func TestFaultPositionsAfterJSONComments(t *testing.T) {
 	_, err := spec.ParseFiles(yaml("f.json", "{ // ä\n  /* ö */ \"rutes\": {},\n}\n"))
-	if want := `f.json:2:11: unknown field "rutes" (did you mean "routes"?)`; err == nil || err.Error() != want {
+	if want := `f.json:2:11: unknown field "rutes" (did you mean "routes"?); see agent config fields`; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
 }

@@ -46,6 +46,12 @@ func near(written string, names iter.Seq[string]) []string {
 	return best
 }
 
+// slipsOf returns the similar names that differ from written by at most so many edits. A field that only shares a part
+// of its name with written usually belongs to another feature.
+func slipsOf(written string, names iter.Seq[string], most int) iter.Seq[string] {
+	return slices.Values(xslices.Without(near(written, names), func(name string) bool { return edits(bare(written), bare(name)) > most }))
+}
+
 // bare returns the part of a name that is compared.
 func bare(name string) string { return strings.TrimLeft(fold(name), "-") }
 

@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
+
+	"grapevine/internal/fieldguide"
 )
 
 // Reference returns the reference page of all keys and fields, in Markdown.
@@ -15,16 +18,13 @@ func Reference() []byte {
 	r.line("Generated from the code by `make generate`. Names are shown in their canonical spelling; PascalCase and snake_case are")
 	r.line("accepted. Every value may also carry `description`, `labels`, `schema: 1` and fields that begin with `x-`. A duration is")
 	r.line("written `5s` or `1m30s`, or as a number if `Ms` or `Seconds` is appended to the field's name. A size is `100MB`, `1KiB`")
-	r.line("or a number of bytes.")
+	r.line("or a number of bytes. `agent config fields` prints these descriptions, and searches them and the [everyday tasks](tasks.md).")
 	r.keys()
 	for _, s := range shapes() {
 		r.shape(s)
 	}
 	r.section("Static file", "`agent run --config FILE`, YAML or JSON: `node`, `listeners`, `certificates`, and `routes`, `clusters`, `consumers`, `tenants`, `policies`, `secrets`, `certs` and `config` with the values above by id or name. Further entries of `listeners` are values of `gateway/listeners/{name}`, and so can `http` and `https` be.")
-	r.head()
-	r.fields("node.", reflect.TypeFor[Node]())
-	r.fields("listeners.", reflect.TypeFor[Listeners]())
-	r.fields(certificatesSection+"[].", reflect.TypeFor[CertificateFiles]())
+	r.table(fileFields())
 	return r.out.Bytes()
 }
 
@@ -70,8 +70,7 @@ func (r *referencePage) shape(s shape) {
 		keys[i] = "`" + key + "`"
 	}
 	r.section(s.name, strings.Join(keys, ", ")+": "+s.about+".")
-	r.head()
-	r.fields("", reflect.TypeOf(s.example))
+	r.table(s.fields())
 }
 
 func (r *referencePage) head() {
@@ -80,17 +79,62 @@ func (r *referencePage) head() {
 	r.line("|---|---|---|---|")
 }
 
-// fields writes the rows of a struct's fields, followed by those of nested structs.
-func (r *referencePage) fields(prefix string, t reflect.Type) {
+// table writes a table for each topic.
+func (r *referencePage) table(fields []fieldguide.Field) {
+	for i, f := range fields {
+		if i == 0 || f.Topic != fields[i-1].Topic {
+			if f.Topic != "" {
+				r.line("")
+				r.line("### " + f.Topic)
+			}
+			r.head()
+		}
+		fmt.Fprintf(&r.out, "| `%s` | %s | %s | %s |\n", f.Name, cell(f.Form), cell(f.Default), cell(f.Meaning))
+	}
+}
+
+// Describe returns the content of Reference as data: each kind of key with its fields, and then the static file.
+func Describe() (all []fieldguide.Kind) {
+	for _, s := range shapes() {
+		all = append(all, fieldguide.Kind{Name: fieldguide.KindOf(s.keys[0]), Keys: s.keys, Meaning: s.about, Fields: s.fields()})
+	}
+	return append(all, fieldguide.Kind{Name: "file", Meaning: "a node's own settings in agent run --config FILE", Fields: fileFields()})
+}
+
+func (s shape) fields() []fieldguide.Field {
+	fields := describeFields("", reflect.TypeOf(s.example))
+	if s.name == "Route" {
+		return fieldguide.ByTopic(fields)
+	}
+	return fields
+}
+
+func fileFields() []fieldguide.Field {
+	return slices.Concat(
+		describeFields("node.", reflect.TypeFor[Node]()),
+		describeFields("listeners.", reflect.TypeFor[Listeners]()),
+		describeFields(certificatesSection+"[].", reflect.TypeFor[CertificateFiles]()),
+	)
+}
+
+// describeFields returns a struct's fields, each followed by those nested in it.
+func describeFields(prefix string, t reflect.Type) (all []fieldguide.Field) {
 	for _, f := range plans[t].fields {
 		if len(f.index) > 1 {
 			continue // of Meta, which every value has
 		}
-		fmt.Fprintf(&r.out, "| `%s%s` | %s | %s | %s |\n", prefix, f.name, f.describe(), cell(f.missing), cell(f.doc))
+		values := slices.Clone(f.enum)
+		if pointedTo(f.typ).Kind() == reflect.Bool {
+			values = []string{"true", "false"}
+		} else if hasSwitch(pointedTo(f.typ)) {
+			values = []string{"on", "off"}
+		}
+		all = append(all, fieldguide.Field{Name: prefix + f.name, Form: f.describe(), Values: values, Default: f.missing, Meaning: f.doc})
 		if inner, suffix := structIn(f.typ); inner != nil {
-			r.fields(prefix+f.name+suffix+".", inner)
+			all = append(all, describeFields(prefix+f.name+suffix+".", inner)...)
 		}
 	}
+	return all
 }
 
 func structIn(t reflect.Type) (inner reflect.Type, suffix string) {
@@ -122,7 +166,7 @@ func (f *field) describe() string {
 	if f.required {
 		kind += ", required"
 	}
-	return cell(kind)
+	return kind
 }
 
 func typeWord(t reflect.Type) string {

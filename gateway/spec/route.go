@@ -64,7 +64,7 @@ type Route struct {
 	RequireTenant *bool `json:"requireTenant,omitzero" access:"require" owner:"none" since:"1" doc:"refuse requests without a tenant; default: required of gateway/config/tenancy"`
 	InheritAccess bool  `json:"inheritAccess,omitzero" access:"inherit" owner:"none" since:"8" doc:"also apply the restrictions of the route that would get a request without this one, as for an announced route; a merge sets it when it copies an announced route"`
 
-	ClientCertificate *RouteCertificate `json:"clientCertificate,omitzero" access:"require" owner:"none" since:"3" doc:"ask the clients of the route's hosts for a certificate, and describe it to the backend in ssl-client-verify, ssl-client-subject-dn and ssl-client-issuer-dn"`
+	ClientCertificate *RouteCertificate `json:"clientCertificate,omitzero" access:"require" owner:"none" since:"3" doc:"ask the clients of the route's hosts for a certificate (mutual TLS, mTLS), and describe it to the backend in ssl-client-verify, ssl-client-subject-dn and ssl-client-issuer-dn"`
 	UnlimitedClients  []CIDR            `json:"unlimitedClients,omitzero" access:"none" owner:"none" since:"3" doc:"client addresses to which limits.rate, limits.secondRate and limits.maxConcurrentPerClient don't apply"`
 
 	Steps []Step `json:"steps,omitzero" access:"require" owner:"none" since:"2" doc:"custom steps of the nodes' program; they run in order, but those for before the authentication first; a gateway that lacks one responds with 503"`

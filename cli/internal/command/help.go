@@ -98,16 +98,21 @@ func section(b *strings.Builder, title string, rows [][]string) {
 	fmt.Fprintf(b, "\n%s\n", title)
 	width := len(slices.MaxFunc(rows, func(a, b []string) int { return len(a[0]) - len(b[0]) })[0])
 	for _, row := range rows {
-		line := fmt.Sprintf("  %-*s ", width, row[0])
-		for word := range strings.FieldsSeq(row[1]) {
-			if len(line)+1+len(word) > helpColumns {
-				fmt.Fprintln(b, line)
-				line = strings.Repeat(" ", width+3)
-			}
-			line += " " + word
-		}
-		fmt.Fprintln(b, line)
+		writeWrapped(b, fmt.Sprintf("  %-*s ", width, row[0]), row[1])
 	}
+}
+
+// writeWrapped writes a label and a text, whose further lines are indented by the label's width.
+func writeWrapped(w io.Writer, label, text string) {
+	line := label
+	for word := range strings.FieldsSeq(text) {
+		if len(line)+1+len(word) > helpColumns {
+			fmt.Fprintln(w, line)
+			line = strings.Repeat(" ", len(label))
+		}
+		line += " " + word
+	}
+	fmt.Fprintln(w, line)
 }
 
 const helpColumns = 120

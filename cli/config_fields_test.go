@@ -1,0 +1,79 @@
+package cli
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"grapevine/cli/internal/command"
+	"grapevine/gateway/spec"
+)
+
+func TestFields(t *testing.T) {
+	for query, want := range map[string]string{
+		"":                             "gateway/policies/{name}",
+		"config":                       "config.tracing",
+		"routes":                       "Access control:\n  ipAllowList",
+		"gateway/config/cors":          "exposeHeaders",
+		"file":                         "node.region",
+		"routes.retry":                 "routes.retry.budgetPercent  (number, 1..100; default: 20)",
+		"Route retry.budget_percent":   "'retry.attempts=2,",
+		"clusters.destinations.weight": "destinations.a.weight=3",
+		"routes.sticky":                "affinity.cookie=",
+		"PROXY-READ-TIMEOUT":           "'timeout=2m'",
+		"rate limiting":                "limits.rate=",
+		"health checks":                "health.active.path=",
+		"slowstart":                    "clusters.slowStart",
+		"opentelemetry collector":      "config.tracing.endpoint",
+		"mtls":                         "routes.clientCertificate",
+		"tasks":                        "compression=on",
+		"--schema":                     string(spec.Schema()),
+	} {
+		if r := call("", words("config fields "+query)...); r.exit != 0 || !strings.Contains(r.stdout, want) {
+			t.Errorf("%s: got %+v, want %q", query, r, want)
+		}
+	}
+	if r := call("", "config", "fields", "stikcy"); r.exit != command.ExitNotFound || !strings.Contains(r.stderr, `"sticky"`) {
+		t.Errorf("a misspelled word: got %+v", r)
+	}
+	var got struct {
+		Fields []struct{ Name, Default string }
+	}
+	r := call("", words("config fields routes.retry.on -o json")...)
+	if json.Unmarshal([]byte(r.stdout), &got) != nil || len(got.Fields) != 1 || got.Fields[0].Default != "connect" {
+		t.Errorf("as JSON: got %+v", r)
+	}
+}
+
+func TestUnknownFieldLeadsToTheRightOne(t *testing.T) {
+	for value, want := range map[string]string{
+		"requestHeaders.X-Env=a": "transforms.request", "allow=10.0.0.1": "ipAllowList", "cache.ttl=1m": "cache.lifetime",
+		"cache.maxAge=1m": "cache.lifetime", "sticky=on": "affinity", "host=a.test": "hosts", "retries=2": "retry.attempts",
+		"cache.origins=a": "routes.cache", "pathology=a": "routes",
+	} {
+		said := call("", "config", "set", "gateway/routes/a", "path=/a,cluster=c,"+value).stderr
+		if strings.Contains(said, "cors") || strings.Contains(said, `"path"`) {
+			t.Errorf("%s leads to another feature: %s", value, said)
+		}
+		_, next, _ := strings.Cut(strings.TrimSuffix(said, ". Nothing was written.\n"), "; see agent ")
+		if shown := call("", words(next)...).stdout; !strings.Contains(said, want) || !strings.Contains(shown, want) {
+			t.Errorf("%s: got %s and then %s, want %s in both", value, said, shown, want)
+		}
+	}
+}
+
+func TestCompletionOfFields(t *testing.T) {
+	for _, c := range []struct{ key, typed, want string }{
+		{"routes/a", "retr", "retry."},
+		{"routes/a", "cac", "cache. cache="},
+		{"routes/a", "cache=o", "cache=on cache=off"},
+		{"routes/a", "path=/a,retry.a", "path=/a,retry.attempts="},
+		{"routes/a", "@", ""},
+		{"clusters/a", "destinations.b.status=dr", "destinations.b.status=draining"},
+		{"config/logging", "level=d", "level=debug"},
+	} {
+		if got := strings.Join(complete(t, "config", "set", "gateway/"+c.key, c.typed), " "); got != c.want {
+			t.Errorf("%s %s: got %q, want %q", c.key, c.typed, got, c.want)
+		}
+	}
+}

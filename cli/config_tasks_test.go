@@ -1,0 +1,108 @@
+package cli
+
+import (
+	"cmp"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"grapevine/agent"
+	"grapevine/cli/internal/fieldscmd"
+	"grapevine/internal/fieldguide"
+)
+
+// exampleNode is a node with the route that the examples assume.
+type exampleNode struct {
+	*node
+	local *strings.Replacer // puts local servers and files in the place of the examples'
+}
+
+func startExampleNode(t *testing.T) exampleNode {
+	t.Helper()
+	www := t.TempDir()
+	if err := os.WriteFile(filepath.Join(www, "index.html"), []byte("home"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	first, second := answering(t, 200, "text/plain", "a"), answering(t, 200, "text/plain", "b")
+	n := exampleNode{startNodeWith(t, agent.Config{StaticRoots: []string{www}}), strings.NewReplacer(
+		"http://10.0.0.5:80", first, "http://10.0.0.6:80", second, "/var/www", www,
+		"authority=https://id.example.com", "issuers=test,providers.main.sharedKeys=secret:jwt",
+		"email=", "directory="+strings.Replace(second, "http", "https", 1)+",email=",
+	)}
+	n.must("config set gateway/secrets/jwt value=" + exampleSigningKey)
+	n.paste(fieldguide.Tasks[0].Commands()[0])
+	return n
+}
+
+// paste runs a line of an example, and returns its output.
+func (n exampleNode) paste(line string) string {
+	n.t.Helper()
+	pipe, args, _ := strings.Cut(n.local.Replace(line), "agent ")
+	stdin := ""
+	if pipe != "" {
+		stdin = words(pipe)[2] // of printf %s TEXT
+	}
+	r := n.callWith(stdin, args)
+	if r.exit != 0 {
+		n.t.Errorf("%s: exit %d\n%s", line, r.exit, r.stderr)
+	}
+	return strings.TrimSpace(r.stdout)
+}
+
+const exampleSigningKey = "0123456789abcdef0123456789abcdef"
+
+func exampleToken() string {
+	encode := base64.RawURLEncoding.EncodeToString
+	signed := encode([]byte(`{"alg":"HS256"}`)) + "." + encode([]byte(`{"iss":"test","aud":"shop","sub":"ann","exp":4102444800}`))
+	mac := hmac.New(sha256.New, []byte(exampleSigningKey))
+	mac.Write([]byte(signed))
+	return signed + "." + encode(mac.Sum(nil))
+}
+
+// The route serves a suitable request after each command of each task.
+func TestEverydayTasks(t *testing.T) {
+	paths := map[string]string{"redirect to another address": "/old/a", "send a fixed response": "/ping", "serve static files": "/site/"}
+	statuses := map[string]int{"redirect to another address": 301, "redirect HTTP to HTTPS": 308}
+	for _, task := range fieldguide.Tasks {
+		t.Run(task.Title, func(t *testing.T) {
+			n := startExampleNode(t)
+			request, err := http.NewRequestWithContext(t.Context(), "GET", n.gateway+cmp.Or(paths[task.Title], "/shop/a"), nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			request.Host, request.Close = "shop.example.com", true
+			request.Header.Set("X-Beta", "1")
+			for _, line := range task.Commands() {
+				switch output := n.paste(line); {
+				case strings.Contains(line, "consumers key"):
+					request.Header.Set("X-API-Key", output)
+				case strings.Contains(line, "consumers password"):
+					request.SetBasicAuth("ann", words(line)[2])
+				case strings.Contains(line, "config/auth"):
+					request.Header.Set("Authorization", "Bearer "+exampleToken())
+				}
+				response, err := new(http.Transport).RoundTrip(request)
+				if err != nil {
+					t.Fatal(err)
+				}
+				response.Body.Close()
+				if want := cmp.Or(statuses[task.Title], 200); response.StatusCode != want {
+					t.Errorf("after %s: got %d, want %d", line, response.StatusCode, want)
+				}
+			}
+		})
+	}
+}
+
+func TestFurtherExamplesAreAccepted(t *testing.T) {
+	n := startExampleNode(t)
+	n.paste("agent config set gateway/config/auth providers.main.authority=https://id.example.com,providers.main.audience=shop")
+	for _, example := range fieldscmd.FurtherExamples() {
+		n.paste(example.Commands()[0] + " --dry-run")
+	}
+}

@@ -1,0 +1,50 @@
+package fieldscmd
+
+import (
+	"strings"
+
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
+	"grapevine/internal/fieldguide"
+)
+
+// CompleteValue returns candidates for the shorthand of a key: typed, with a field's name or value after its last comma.
+// The caller drops those that don't begin with typed.
+func CompleteValue(key, typed string) (candidates []string) {
+	start := strings.LastIndexAny(typed, `,'"`) + 1
+	path, _, hasValue := strings.Cut(typed[start:], "=")
+	for _, k := range spec.Describe() {
+		if k.Name != fieldguide.KindOf(key) {
+			continue
+		}
+		for _, f := range k.Fields {
+			name := typed[:start] + siblingName(f.Name, path)
+			switch {
+			case len(name) == start, strings.HasPrefix(f.Form, "list of fields"): // the shorthand has no such lists
+			case hasValue:
+				candidates = append(candidates, xslices.Map(f.Values, func(value string) string { return name + "=" + value })...)
+			case !strings.HasPrefix(f.Form, "fields") && !strings.HasPrefix(f.Form, "names"):
+				candidates = append(candidates, name+"=")
+			case f.Values != nil:
+				candidates = append(candidates, name+".", name+"=")
+			default:
+				candidates = append(candidates, name+".")
+			}
+		}
+	}
+	return candidates
+}
+
+// siblingName returns a field's name, with each NAME as in path. It returns "" for a field at another depth.
+func siblingName(field, path string) string {
+	names, typed := strings.Split(field, "."), strings.Split(path, ".")
+	if len(names) != len(typed) {
+		return ""
+	}
+	for i, name := range names {
+		if name == "NAME" {
+			names[i] = typed[i]
+		}
+	}
+	return strings.Join(names, ".")
+}

@@ -1,0 +1,86 @@
+package fieldscmd
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
+	"grapevine/internal/fieldguide"
+)
+
+// search returns the tasks and the fields that match a query best.
+func search(query string) answer {
+	const maxTasks, maxFields = 4, 6
+	terms := termsOf(query)
+	tasks := best(fieldguide.Tasks, maxTasks, func(t fieldguide.Task) int {
+		points := score(terms, t.Title+" "+t.Words, t.Value+" "+t.Note)
+		if t.Word(query) != "" {
+			return 3 * points
+		}
+		return points
+	})
+	var fields []fieldguide.Field
+	for _, k := range spec.Describe() {
+		for _, f := range k.Fields {
+			fields = append(fields, qualified(k, f))
+		}
+	}
+	// Among equal matches, the outer fields come first.
+	slices.SortStableFunc(fields, func(a, b fieldguide.Field) int { return strings.Count(a.Name, ".") - strings.Count(b.Name, ".") })
+	fields = best(fields, maxFields, func(f fieldguide.Field) int { return score(terms, f.Name, f.Meaning+" "+f.Form) })
+	return answer{Examples: xslices.Map(tasks, exampleOf), Fields: fields}
+}
+
+// best returns the first items by their points, without those that have at most half of the highest.
+func best[T any](items []T, most int, pointsOf func(T) int) (found []T) {
+	points := xslices.Map(items, pointsOf)
+	highest := slices.Max(points)
+	for len(found) < most && 2*slices.Max(points) > highest {
+		i := slices.Index(points, slices.Max(points))
+		found = append(found, items[i])
+		points[i] = 0
+	}
+	return found
+}
+
+// score rates an item by the terms that it has. Several terms together count most, and names more than the description.
+func score(terms []string, names, description string) int {
+	covered := matches(terms, names+" "+description)
+	return covered * (covered + 2*matches(terms, names))
+}
+
+// matches counts the terms in a text. A long term may be the beginning of a word.
+func matches(terms []string, text string) (count int) {
+	words := termsOf(text)
+	for _, term := range terms {
+		if slices.ContainsFunc(words, func(w string) bool { return w == term || (len(term) > 3 && strings.HasPrefix(w, term)) }) {
+			count++
+		}
+	}
+	return count
+}
+
+var (
+	wholeWord = regexp.MustCompile(`\w[\w-]*`)
+	wordPart  = regexp.MustCompile(`[A-Z]?[a-z0-9]+|[A-Z0-9]+`)
+	stopWords = strings.Fields("a an and by do for from how i in is my of on the to with")
+)
+
+// termsOf returns the stems of a text's words, and of the parts of words such as maxBodyBytes.
+func termsOf(text string) []string {
+	words := wholeWord.FindAllString(text, -1)
+	words = append(words, wordPart.FindAllString(text, -1)...)
+	words = xslices.Without(words, func(w string) bool { return slices.Contains(stopWords, strings.ToLower(w)) })
+	return xslices.Distinct(xslices.Map(words, fieldguide.Stem))
+}
+
+// similarWords suggests words of the table for a misspelled one.
+func similarWords(query string) string {
+	var words []string
+	for _, t := range fieldguide.Tasks {
+		words = append(words, strings.Fields(t.Title+" "+t.Words)...)
+	}
+	return spec.DidYouMean(query, slices.Values(xslices.Distinct(words)))
+}
