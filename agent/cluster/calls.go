@@ -35,10 +35,13 @@ var (
 )
 
 // newClient returns a client for calls to other nodes, by HTTP/1.1 on gv-peer/1.
-func newClient(dial dialFunc) *peer.Client {
-	return &peer.Client{ReadError: readFailure, HTTP: &http.Client{Transport: &http.Transport{
-		DialContext:     func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) },
-		IdleConnTimeout: 90 * time.Second, // as net/http's own
+func newClient(pacer *peer.Pacer, dial dialFunc) *peer.Client {
+	return &peer.Client{ReadError: readFailure, Pacer: pacer, HTTP: &http.Client{Transport: &http.Transport{
+		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
+			return pacer.Dial(ctx, func() (net.Conn, error) { return dial(ctx, address) })
+		},
+		MaxIdleConnsPerHost: 4,                // the periodic calls of several services may overlap
+		IdleConnTimeout:     90 * time.Second, // as net/http's own
 	}}}
 }
 

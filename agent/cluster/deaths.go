@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/agent/identity"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
@@ -120,7 +119,7 @@ type probeResult struct {
 	witness          string // the id of a node that has responded and can be believed, of the highest feature level, or ""
 }
 
-// probe connects to the members. Gossip alone can't tell whether they live, because a node that is cut off needs minutes to find
+// probe calls the members. Gossip alone can't tell whether they live, because a node that is cut off needs minutes to find
 // all others dead.
 func (o *owners) probe(ctx context.Context) (p probeResult) {
 	p.missing = o.unsettled()
@@ -152,7 +151,7 @@ func (o *owners) probe(ctx context.Context) (p probeResult) {
 
 // hasMajority reports whether a node and those of the others that respond are more than half of all. The others are in a random
 // order, and probe returns how many of a range respond. It stops early if the sample is four standard deviations from a half, so that
-// a usual death costs each node of a large cluster only a few connections.
+// a usual death costs each node of a large cluster only a few calls.
 func hasMajority(others int, probe func(from, to int) int) bool {
 	responded := 0
 	for asked := 0; asked < others; {
@@ -169,16 +168,10 @@ func hasMajority(others int, probe func(from, to int) int) bool {
 	return 2*(1+responded) > 1+others
 }
 
-// responds reports whether a node completes a handshake, which works with all releases and proves its id.
+// responds reports whether a node answers a call. A refusal counts too.
 func (o *owners) responds(ctx context.Context, node string) bool {
-	ctx, cancel := context.WithTimeout(ctx, probeTime)
-	defer cancel()
-	conn, err := o.dial(ctx, identity.ProtocolPeer, node)
-	if err != nil {
-		return false
-	}
-	_ = conn.Close() // the handshake is the whole check
-	return true
+	_, err := askAny(ctx, o.roster, peer.Ping.Within(probeTime), node, peer.None{})
+	return err == nil || isAnswer(err)
 }
 
 // settle settles the deaths of those members that are still missing.

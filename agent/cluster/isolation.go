@@ -84,6 +84,9 @@ func (o *owners) noteRecent(owner kv.OwnerID, seen presence, now time.Time) {
 	r, recent := o.recent[owner]
 	switch {
 	case seen == presentNow:
+		if !recent || !r.lost.IsZero() {
+			o.pacer.Heard(byID(owner))
+		}
 		o.recent[owner] = recentMember{met: true}
 		delete(o.settled, owner)
 	case !recent:

@@ -84,8 +84,8 @@ func (n *Node) enter(id *identity.Identity, seeds []string) (err error) {
 		Unlimited: identity.ProtocolTunnel,
 	})
 	m.remote = consensus.NewClient(m.exceptReadOnly(m.dialer(identity.ProtocolPeer)), errorCodec{})
-	m.client = newClient(m.exceptReadOnly(m.dialCall))
-	m.readOnlyClient = newClient(m.dialCall)
+	m.client = newClient(m.pacer, m.exceptReadOnly(m.dialCall))
+	m.readOnlyClient = newClient(m.pacer, m.dialCall)
 	m.lead = &leadership{roster: m.roster, since: time.Now()}
 	m.links = &links{m: m}
 	m.capacity = newCapacity(m.roster, n.o, n.facts)

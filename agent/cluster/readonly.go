@@ -47,6 +47,7 @@ func (r *roster) readOnlyPeer(conn net.Conn) (other identity.Peer, readOnly bool
 func (m *member) guardCalls(router *peer.Router) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		caller, _ := identity.PeerFrom(r.Context())
+		m.pacer.Heard(byID(caller.Node))
 		complete := router.Complete.Load() // before the lookup, because a handler may be added in between
 		switch _, pattern := router.Handler(r); {
 		case pattern == "" && !complete && strings.HasPrefix(r.URL.Path, "/node/"):

@@ -21,10 +21,11 @@ type roster struct {
 	epochs epochs
 	// See clientFor.
 	client, readOnlyClient *peer.Client
+	pacer                  *peer.Pacer // of both clients
 }
 
 func newRoster(node string, store *kv.Store, log *slog.Logger) *roster {
-	return &roster{node: node, store: store, log: log, epochs: epochs{store: store, of: map[gossip.NodeID]string{}}}
+	return &roster{node: node, store: store, log: log, pacer: peer.NewPacer(), epochs: epochs{store: store, of: map[gossip.NodeID]string{}}}
 }
 
 func (r *roster) members() []gossip.Member {

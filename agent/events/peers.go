@@ -83,6 +83,9 @@ func (r *reporter) pollPeer(ctx context.Context, p *participant) {
 	if p.replica || p.unmerged {
 		request.JournalHash = r.current().hash
 	}
+	if !p.replica { // events wait for the replicas
+		ctx = peer.Periodic(ctx)
+	}
 	p.polled = time.Now()
 	response, err := r.call(ctx, p.Member, request)
 	if err != nil {

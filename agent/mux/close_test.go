@@ -59,7 +59,7 @@ func TestConnectionIsNotAccepted(t *testing.T) {
 		a.Listener(identity.ProtocolSpread)
 		a.echo(t, identity.ProtocolPeer)
 		conn := dial(t, b, identity.ProtocolSpread, a.addr)
-		if closedBy(conn, 4*time.Second) {
+		if closedBy(conn, 9*time.Second) {
 			t.Error("closed early")
 		}
 		if !closedBy(conn, 2*time.Second) {

@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	// handshakeTimeout is the time limit of an accepted connection's handshake, including the wait for Accept.
-	handshakeTimeout = 5 * time.Second
+	// handshakeTimeout is the time limit of an accepted connection's handshake, including the wait for Accept. With
+	// less than the other end allows, a busy node would discard handshakes that it has paid for.
+	handshakeTimeout = dialTimeout
 	dialTimeout      = 10 * time.Second
 	// strangerLife is the maximum duration of a connection with an unauthenticated peer. A join takes at most
 	// half of it.

@@ -57,7 +57,7 @@ func TestIncompleteHandshakesDontBlockOthers(t *testing.T) {
 		if open := len(held) - closed; open > 256 {
 			t.Errorf("%d incomplete handshakes are open at once", open)
 		}
-		<-time.After(6 * time.Second)
+		<-time.After(11 * time.Second)
 		for i, conn := range held {
 			if !closedBy(conn, time.Millisecond) {
 				t.Fatalf("incomplete handshake %d exceeds its time limit", i)

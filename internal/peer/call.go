@@ -88,6 +88,8 @@ type Client struct {
 	HTTP *http.Client
 	// ReadError returns the error in a response whose status is not 200.
 	ReadError func(status int, body []byte) error
+	// Pacer may be nil. Otherwise, HTTP must dial through it.
+	Pacer *Pacer
 }
 
 // Do calls the node at an address.
@@ -121,25 +123,37 @@ func (c *Client) do(ctx context.Context, method, address, path string, timeout t
 	} else if timeout > 0 {
 		request.Header.Set(timeoutHeader, timeout.String())
 	}
+	a := c.Pacer.run(ctx, address, func(ctx context.Context) answer { return c.exchange(request.WithContext(ctx), onStep) })
+	switch {
+	case a.err != nil:
+		return a.err
+	case len(a.body) > MaxBytes:
+		return fmt.Errorf("node at %s: %s: the answer has more than %d bytes", address, path, MaxBytes)
+	case a.status != http.StatusOK:
+		return c.ReadError(a.status, a.body)
+	}
+	if err := json.Unmarshal(a.body, out); err != nil {
+		return fmt.Errorf("node at %s: %s: %w", address, path, err)
+	}
+	return nil
+}
+
+// answer is a response, or the reason why there is none.
+type answer struct {
+	status int
+	body   []byte
+	err    error
+}
+
+func (c *Client) exchange(request *http.Request, onStep func()) answer {
 	response, err := c.HTTP.Do(request)
 	if wrapped, is := errors.AsType[*url.Error](err); is {
 		err = wrapped.Err // it names the address itself
 	}
 	if err != nil {
-		return err
+		return answer{err: err}
 	}
 	defer response.Body.Close()
-	data, err := io.ReadAll(io.LimitReader(progress.Reader(response.Body, onStep), MaxBytes+1))
-	switch {
-	case err != nil:
-		return err
-	case len(data) > MaxBytes:
-		return fmt.Errorf("node at %s: %s: the answer has more than %d bytes", address, path, MaxBytes)
-	case response.StatusCode != http.StatusOK:
-		return c.ReadError(response.StatusCode, data)
-	}
-	if err := json.Unmarshal(data, out); err != nil {
-		return fmt.Errorf("node at %s: %s: %w", address, path, err)
-	}
-	return nil
+	body, err := io.ReadAll(io.LimitReader(progress.Reader(response.Body, onStep), MaxBytes+1))
+	return answer{response.StatusCode, body, err}
 }

@@ -137,7 +137,7 @@ func (s *Spreader) Compare(ctx context.Context) {
 	for sleep.For(ctx, retryAfter) {
 		nodes, changed := s.link.Gateways()
 		if others := slices.DeleteFunc(slices.Collect(maps.Keys(nodes)), isUseless); len(others) > 0 {
-			_ = s.sync(ctx, others[rand.IntN(len(others))]) // the next round asks another node
+			_ = s.sync(peer.Periodic(ctx), others[rand.IntN(len(others))]) // the next round asks another node
 		}
 		select {
 		case <-time.After(compareEvery - retryAfter):

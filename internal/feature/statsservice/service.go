@@ -45,7 +45,7 @@ const routeEventsLevel = 4
 func History(n *service.Node, collector *stats.Collector) service.Service {
 	return service.Service{
 		Run: func(ctx context.Context) error {
-			collector.Run(ctx)
+			collector.Run(peer.Periodic(ctx))
 			return nil
 		},
 		Problems: func() (problems []events.Problem) {

@@ -33,7 +33,7 @@ func (q *Quotas) owes(node string) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	p := q.peers.Of[node]
-	return len(q.allPeriods()) > 0 && (p == nil || p.dropped || p.failing)
+	return !q.isEmpty() && (p == nil || p.dropped || p.failing)
 }
 
 // awaits reports whether the counts of a node are still to be fetched.

@@ -34,6 +34,8 @@ type sharing struct {
 type counts interface {
 	// tableIDs returns the values of Query.Table. There are none while nothing is counted.
 	tableIDs() []uint64
+	// isEmpty reports whether another node could fetch nothing from this one.
+	isEmpty() bool
 	// takeDue passes the counts that are to be reported to send, in parts of about fullMessage bytes.
 	takeDue(send func(data []byte))
 	merge(c Counts) error
@@ -98,6 +100,7 @@ type receiver struct {
 
 // Exchange shares the counts with the other nodes until ctx is done. Without tables, it sends nothing.
 func (s *sharing) Exchange(ctx context.Context, link Link, logger *slog.Logger) {
+	ctx = peer.Periodic(ctx)
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	defer s.peers.Wait()
@@ -229,7 +232,7 @@ func (s *sharing) send(ctx context.Context, link Link, self string, p *receiver,
 		p.dropped = false
 		p.sending = len(unsent) > 0
 		s.mu.Unlock()
-		if len(unsent) == 0 && !dropped {
+		if len(unsent) == 0 && (!dropped || s.counts.isEmpty()) {
 			continue
 		}
 		r := Report{Counts: Counts{Clock: s.now(), Data: slices.Concat(unsent...)}}

@@ -138,6 +138,24 @@ func quotasWithRule() *Quotas {
 	return q
 }
 
+// quotasWithCounts has nothing that is due, but a new node must be told to fetch from it.
+func quotasWithCounts() *Quotas {
+	q := quotasWithRule()
+	q.Reserve(keyOf("eve"), testMonth, 10)
+	return q
+}
+
+func TestNewNodeIsToldOfTheCountsThatItMissed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, link := NewSet(), new(fakeLink).setOthers()
+		link.exchange(t, &s.sharing)
+		s.Open("plan", 10, time.Hour).Take(1, time.Now(), false)
+		advance(time.Minute)
+		link.setOthers("a")
+		link.reports.want(t, time.Minute, "a: 0 bytes, incomplete=me")
+	})
+}
+
 func TestNodesExchangeOnlyWhileTheyCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, link := NewSet(), new(fakeLink).setOthers("a")
@@ -145,7 +163,7 @@ func TestNodesExchangeOnlyWhileTheyCount(t *testing.T) {
 		link.reports.want(t, time.Minute)
 		for range 2 {
 			plan := s.Open("plan", 1, time.Hour)
-			link.reports.want(t, time.Minute, "a: 0 bytes, incomplete=me")
+			link.reports.want(t, time.Minute)
 			equal(t, "fetches for a new table", len(link.fetches.after(0)), 1)
 			plan.Close()
 			link.reports.want(t, time.Minute)
@@ -163,15 +181,18 @@ func TestQuotasAreExchangedWhileThereIsARuleOrACount(t *testing.T) {
 		link.exchange(t, &q.sharing)
 		link.reports.want(t, 0)
 		q.SetRules(map[string]Rule{"plan": {}})
-		link.reports.want(t, 0, "a: 0 bytes, incomplete=me")
+		link.reports.want(t, 0)
+		link.fetches.want(t, 0, "a from 0, own=false")
 		q.SetRules(nil)
 		link.reports.want(t, 0)
 		q.Reserve(keyOf("ann"), testMonth, 1)
 		link.reports.want(t, 0, "a: 0 bytes, incomplete=me")
+		link.fetches.after(0)
 		q.expire(func(time.Time) bool { return true })
 		link.reports.want(t, 0)
 		q.SetRules(map[string]Rule{"plan": {}})
-		link.reports.want(t, 0, "a: 0 bytes, incomplete=me")
+		link.reports.want(t, 0)
+		link.fetches.want(t, 0, "a from 0, own=false")
 	})
 }
 
@@ -179,7 +200,7 @@ func TestFailedReportIsRepeatedEachSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var failing atomic.Bool
 		failing.Store(true)
-		q, link := quotasWithRule(), &fakeLink{onReport: failWhile(&failing)}
+		q, link := quotasWithCounts(), &fakeLink{onReport: failWhile(&failing)}
 		link.setOthers("a").exchange(t, &q.sharing)
 		q.enqueue(make([]byte, 3))
 		link.reports.want(t, time.Second-1, "a: 0 bytes, incomplete=me")
@@ -214,7 +235,7 @@ func TestQueueOfANodeHoldsOneMessage(t *testing.T) {
 		11: "a: 12 bytes, incomplete=me",
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			q, link := quotasWithRule(), &fakeLink{onReport: takeASecond}
+			q, link := quotasWithCounts(), &fakeLink{onReport: takeASecond}
 			link.setOthers("a").exchange(t, &q.sharing)
 			link.reports.after(0)
 			q.enqueue(make([]byte, maxMessage-11))
@@ -231,7 +252,7 @@ func TestQueueOfANodeHoldsOneMessage(t *testing.T) {
 func TestOverflowDuringAFailedReportIsAnnounced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var failing atomic.Bool
-		q := quotasWithRule()
+		q := quotasWithCounts()
 		link := &fakeLink{onReport: func() error { return errors.Join(takeASecond(), failWhile(&failing)()) }}
 		link.setOthers("a").exchange(t, &q.sharing)
 		link.reports.after(time.Minute)
@@ -246,7 +267,7 @@ func TestOverflowDuringAFailedReportIsAnnounced(t *testing.T) {
 
 func TestFlushWaitsForReportsWithCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q, link := quotasWithRule(), &fakeLink{onReport: takeASecond}
+		q, link := quotasWithCounts(), &fakeLink{onReport: takeASecond}
 		stop := link.setOthers("a").exchange(t, &q.sharing)
 		flush := func(limit time.Duration) time.Duration {
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
@@ -301,6 +322,8 @@ func (c *fakeCounts) tableIDs() []uint64 {
 	}
 	return []uint64{0}
 }
+
+func (*fakeCounts) isEmpty() bool { return false }
 
 func (c *fakeCounts) takeDue(func([]byte)) {
 	fmt.Fprintln(&c.calls, time.Since(c.began))

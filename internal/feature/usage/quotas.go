@@ -246,6 +246,8 @@ func (q *Quotas) Alarms() (alarms finding.Alarms) {
 // allPeriods returns a map that must not be changed.
 func (q *Quotas) allPeriods() map[Period]*periodCounts { return *q.periods.Load() }
 
+func (q *Quotas) isEmpty() bool { return len(q.allPeriods()) == 0 }
+
 // currentPeriods returns this month and this day.
 func (q *Quotas) currentPeriods() []Period {
 	now := q.Date()

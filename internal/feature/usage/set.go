@@ -28,6 +28,21 @@ func NewSet() *Set {
 
 func (s *Set) tableIDs() []uint64 { return slices.Collect(maps.Keys(*s.tables.Load())) }
 
+func (s *Set) isEmpty() bool {
+	for _, t := range *s.tables.Load() {
+		for i := range t.shards {
+			shard := &t.shards[i]
+			shard.mu.Lock()
+			entries := len(shard.entries)
+			shard.mu.Unlock()
+			if entries > 0 {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // Open returns the table with a name and sets its rule. Tables with the same name count together on all nodes.
 func (s *Set) Open(name string, limit int, window time.Duration) *Table {
 	sum := sha256.Sum256([]byte(name))

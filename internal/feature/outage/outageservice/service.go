@@ -137,7 +137,7 @@ func (w *Watcher) judge(ctx context.Context, others []peer.Member) {
 		if m.Voter {
 			sent = s
 		}
-		r, _ := call.Ask(ctx, w.node.Peers, m.ID, sent) // the others are judged without a silent node
+		r, _ := call.Ask(peer.Periodic(ctx), w.node.Peers, m.ID, sent) // the others are judged without a silent node
 		if m.ReadOnly {
 			r.Older = nil
 		}
