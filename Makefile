@@ -38,7 +38,7 @@ export TMPDIR := /tmp
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help build run demo quick test test-slow test-releases programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-release bench-faults bench-upgrade bench-kubernetes generate screenshots long long-owners long-race long-fake-time long-commands chaos allocs clean portable precompile front-loops front-nethttp slow-first-half slow-second-half slow-others slow-properties protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
+.PHONY: help build run demo quick test test-slow test-releases programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-release bench-faults bench-fleet bench-upgrade bench-kubernetes generate screenshots long long-owners long-race long-fake-time long-commands chaos allocs clean portable precompile front-loops front-nethttp slow-first-half slow-second-half slow-others slow-properties protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
 
 HELP  = Everyday: help build run demo quick test lint fmt generate clean;
 HELP += Further tests: test-slow test-releases test-tools race fronts portable allocs fuzz mutate generated seeds long chaos check vulnerabilities servers;
@@ -337,6 +337,9 @@ bench-release: build ## compare the main rows with the last release, and name ea
 bench-faults: build ## measure what sick instances cost clients, beside nginx and HAProxy; SMOKE= UPDATE=
 	@.ci/peers $(CURDIR)/.tools/peers
 	PATH="$(CURDIR)/.tools/peers/bin:$$PATH" $(GO) run ./bench/cluster -agent bin/agent -faults $(if $(SMOKE),-smoke) $(if $(UPDATE),-update)
+
+bench-fleet: build ## measure what joins, failures and an overload cost a cluster of real nodes, and fail unless it calms down; NODES=30
+	$(GO) run ./bench/cluster -agent bin/agent -fleet $(or $(NODES),30)
 
 bench-upgrade: build ## count the requests and streams that an upgrade of the gateway costs, beside nginx
 	$(GO) run ./bench/cluster -agent bin/agent -upgrade

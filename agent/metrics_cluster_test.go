@@ -27,6 +27,7 @@ func (threeNodes) Standing() api.Standing {
 	return api.Standing{Alarms: []string{"UDP is blocked to edge-2"}}
 }
 
+func (threeNodes) Dials() uint64          { return 0 }
 func (threeNodes) LowestLevel() int       { return 0 }
 func (threeNodes) Counts() gossip.Counts  { return gossip.Counts{} }
 func (threeNodes) Owners() cluster.Owners { return cluster.Owners{} }

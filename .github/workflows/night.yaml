@@ -15,7 +15,7 @@ jobs:
       namespaces: true
       commands: >-
         [".ci/run fronts portable protocols", ".ci/run chaos apps packages", ".ci/run systemd", ".ci/run containers",
-        ".ci/run long", ".ci/run generated releases", ".ci/run seeds", ".ci/run conformance kubernetes apps-full dotnet", ".ci/run vulnerabilities"]
+        ".ci/run long", ".ci/run generated releases", ".ci/run seeds fleet", ".ci/run conformance kubernetes apps-full dotnet", ".ci/run vulnerabilities"]
 
   fuzz:
     uses: ./.github/workflows/linux.yaml

@@ -49,6 +49,14 @@ func newClient(pacer *peer.Pacer, dial dialFunc) *peer.Client {
 // precedence.
 func (n *Node) Router() *peer.Router { return n.router }
 
+// Dials returns the number of attempts to connect to other members so far.
+func (n *Node) Dials() uint64 {
+	if m := n.member.Load(); m != nil {
+		return m.mux.Dials()
+	}
+	return 0
+}
+
 // nodeSuffix makes a host name from the id of a node.
 const nodeSuffix = ".node"
 

@@ -60,6 +60,7 @@ type Mux struct {
 	end      context.CancelFunc
 	workers  sync.WaitGroup // Serve and the handshakes
 	keeps    atomic.Bool    // see KeepUnlimited
+	dials    atomic.Uint64
 
 	// mu guards the fields below.
 	mu        sync.Mutex
@@ -200,6 +201,9 @@ func (m *Mux) forget(c *conn) {
 	}
 }
 
+// Dials returns the number of attempts to connect so far.
+func (m *Mux) Dials() uint64 { return m.dials.Load() }
+
 // Dial opens a connection to any member of the cluster that speaks protocol at address.
 func (m *Mux) Dial(ctx context.Context, protocol, address string) (net.Conn, error) {
 	return m.DialNode(ctx, protocol, address, "")
@@ -210,6 +214,7 @@ func (m *Mux) DialNode(ctx context.Context, protocol, address, node string) (net
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	defer context.AfterFunc(m.life, cancel)()
+	m.dials.Add(1)
 	raw, err := m.o.Dial(ctx, address)
 	if err != nil {
 		return nil, fmt.Errorf("%s at %s: %w", protocol, address, err)

@@ -8,6 +8,7 @@
 //	go run ./bench/cluster -services 5000       only that of services in Kubernetes
 //	go run ./bench/cluster -queue 2m            only that of a shared queue, beside HAProxy
 //	make bench-faults                           only the requests that a sick instance costs, beside other proxies
+//	make bench-fleet                            only what joins, failures and an overload cost many real nodes
 //	make bench-upgrade                          only what clients notice of an upgrade, beside nginx
 //	make bench-kubernetes                       only that of HTTPRoutes, beside Traefik
 //
@@ -46,6 +47,7 @@ type options struct {
 	processes, writes int
 	nodes, changes    int
 	services, routes  int
+	fleet             int
 	crds, peers       string
 	patience, queue   time.Duration
 	pause             time.Duration
@@ -104,6 +106,9 @@ func measure(t *testing.T, o options, out io.Writer) error {
 	if o.faults {
 		return measureFaults(ctx, o, out)
 	}
+	if o.fleet != 0 {
+		return measureFleet(ctx, o, out)
+	}
 	if o.upgrade {
 		return measureUpgrades(ctx, o, out)
 	}
@@ -135,6 +140,7 @@ func parse(args []string) (o options, err error) {
 	flags.IntVar(&o.nodes, "nodes", 100, "number of nodes in the second measurement; 0 skips it")
 	flags.IntVar(&o.services, "services", 0, "measure only discovery, with this many services of ten endpoints, up to 8,000")
 	flags.IntVar(&o.routes, "routes", 0, "measure only Gateway API, with this many HTTPRoutes")
+	flags.IntVar(&o.fleet, "fleet", 0, "measure only joins, failures and an overload, with this many agent processes")
 	flags.DurationVar(&o.queue, "queue", 0, "measure only a queue with scope cluster, with load for this time; haproxy must be in PATH")
 	flags.BoolVar(&o.faults, "faults", false, "measure only the requests that a sick instance costs; the programs of .ci/peers must be in PATH")
 	flags.BoolVar(&o.smoke, "smoke", false, "with -faults: send requests for a tenth of the time, to see that everything runs")

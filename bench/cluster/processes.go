@@ -61,12 +61,15 @@ func startProcess(ctx context.Context, o options, binary string, i int, flags ..
 	if err != nil {
 		return nil, err
 	}
-	socket := filepath.Join(o.dirOf(name), "agent.sock")
-	p.client = &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", socket)
-	}}}
+	p.client = socketClient(filepath.Join(o.dirOf(name), "agent.sock"))
 	err = await(ctx, p.name+" answers", func() bool { return p.call(ctx, http.MethodGet, "/v1/status", "", nil) == nil })
 	return p, err
+}
+
+func socketClient(socket string) *http.Client {
+	return &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", socket)
+	}}}
 }
 
 func (p *process) stop() {
@@ -85,25 +88,28 @@ func (p *process) kill() {
 }
 
 func (p *process) call(ctx context.Context, method, path, body string, out any) error {
+	data, err := p.send(ctx, method, path, body)
+	if err != nil || out == nil {
+		return err
+	}
+	return json.Unmarshal(data, out)
+}
+
+func (p *process) send(ctx context.Context, method, path, body string) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, method, "http://agent"+path, strings.NewReader(body))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	response, err := p.client.Do(request)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer response.Body.Close()
 	data, err := io.ReadAll(response.Body)
-	switch {
-	case err != nil:
-		return err
-	case response.StatusCode/100 != 2:
-		return fmt.Errorf("%s: %s %s: %s: %s", p.name, method, path, response.Status, data)
-	case out == nil:
-		return nil
+	if err == nil && response.StatusCode/100 != 2 {
+		err = fmt.Errorf("%s: %s %s: %s: %s", p.name, method, path, response.Status, data)
 	}
-	return json.Unmarshal(data, out)
+	return data, err
 }
 
 type status struct {
