@@ -75,7 +75,8 @@ func (a *API) answerWeight(c *operation.Call, key kv.Key, w InstanceWeight) erro
 	}
 	if a.Gateway != nil {
 		table := a.Gateway.Table()
-		result.Notices = append(result.Notices, table.ChangeSince(table).After.PrefixNotice(plan.IDOf(plan.FleetKey(key)))...)
+		notices := table.ChangeSince(table).After.PrefixNotice(plan.IDOf(plan.FleetKey(key)))
+		result.Notices = append(result.Notices, ownFaults(c, notices)...)
 	}
 	return c.Result(result, err)
 }

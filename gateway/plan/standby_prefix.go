@@ -2,12 +2,11 @@ package plan
 
 import (
 	"bytes"
-	"fmt"
 	"slices"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/escape"
 	"grapevine/internal/base/rawtarget"
+	"grapevine/internal/base/xslices"
 )
 
 // A request loses its prefix before a destination is chosen, so it can't move between instances that remove different prefixes.
@@ -164,7 +163,11 @@ func (p *Plan) PrefixNotice(id string) spec.Faults {
 	if keys == nil {
 		return nil
 	}
-	const text = "the instances remove different prefixes, and these keys depend on the path that they receive: %s; " +
+	const text = "the instances remove different prefixes, and requirements or routes depend on the path that they receive; " +
 		"list both spellings in a requirement's paths and exceptPaths, and update a route's pathRemovePrefix when the new instances take over"
-	return spec.Faults{{Key: InstancePrefix + id, Problem: fmt.Sprintf(text, escape.CutList(keys, 20))}}
+	notices := spec.Faults{{Key: InstancePrefix + id, Problem: text}}
+	for _, key := range xslices.First(keys, 20) { // one each, because a team may see only those of its own keys
+		notices = append(notices, spec.Fault{Key: key, Problem: "depends on the prefix of service " + id})
+	}
+	return notices
 }

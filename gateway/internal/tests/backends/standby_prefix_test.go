@@ -207,10 +207,16 @@ func TestNoticeNamesTheKeysThatDependOnThePrefix(t *testing.T) {
 		f.Put("gateway/requirements/"+id, `{"clusters":["shop"],`+paths+`"ipAllowList":["10.0.0.0/8"]}`)
 	}
 	f.Put("gateway/routes/own", `{"path":"/own","cluster":"shop"}`)
-	const keys = ": gateway/requirements/admin, gateway/requirements/hooks, gateway/routes/own;"
+	const keys = "gateway/requirements/admin gateway/requirements/hooks gateway/routes/own"
 	for prefix, want := range map[string]bool{"": true, "/shop": false} {
 		announceVersion(t, a, "v2", prefix, "hosts", `["b.test"]`)
-		if got := fmt.Sprint(f.Gateway.Table().Notices()); strings.Contains(got, keys) != want {
+		var got []string
+		for _, notice := range f.Gateway.Table().Notices() {
+			if strings.HasPrefix(notice.Problem, "depends on the prefix") {
+				got = append(got, notice.Key)
+			}
+		}
+		if (strings.Join(got, " ") == keys) != want {
 			t.Errorf("prefix %q: got %s", prefix, got)
 		}
 	}
