@@ -243,7 +243,7 @@ func settle(t *rapid.T, value any) {
 		settleHeaders(v)
 	case *Listener:
 		if v.Edge != nil {
-			v.Edge.MaxInflightBytes = 0
+			v.Edge.MaxInflightBytes, v.Edge.ProtectMemory = 0, nil
 		}
 	case *Policy:
 		if v.CountsCallersTogether() {
