@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -37,4 +38,45 @@ func TestDoctorAdvisesToPruneTokens(t *testing.T) {
 		"POST /v1/tokens/prune": tokenservice.Pruned{Tokens: make([]string, 101)},
 	}).call("doctor")
 	testutil.Contains(t, r.stdout, "101 tokens", "agent token prune")
+}
+
+func TestMergeQuestionsOnlyUnknownNames(t *testing.T) {
+	n := startNode(t)
+	n.must("config set gateway/routes/stock path=/s,backends=" + refusingBackend)
+	for change, want := range map[string]bool{
+		"clusters/stock resilience.circuitBreaker=on": false,
+		"clusters/stokc resilience.circuitBreaker=on": true,
+		"config/defaults profile=resilient":           false,
+	} {
+		if said := n.must("config set --merge gateway/" + change).stderr; strings.Contains(said, "spelling") != want {
+			t.Errorf("%s: %s", change, said)
+		}
+	}
+}
+
+func TestAttemptsAloneGetANotice(t *testing.T) {
+	n := startNode(t)
+	for _, advice := range []string{"retry.on=[connect,reset]", "retry.on=connect"} {
+		testutil.Contains(t, n.must("config set gateway/routes/a path=/a,retry.attempts=2,backends="+refusingBackend).stderr, advice)
+		n.must("config set --merge gateway/routes/a " + advice)
+		if r := n.call("routes lint"); strings.Contains(r.stdout+r.stderr, "retry") {
+			t.Errorf("after %s: %+v", advice, r)
+		}
+	}
+}
+
+func TestAbortedReleaseLeavesNoProblem(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	s := &stage{node: node{t: t}}
+	s.route("respond.body=ok")
+	s.must("config set gateway/clusters/old destinations.a=" + s.backend(200))
+	s.must("config set gateway/clusters/new resilience.circuitBreaker=on,destinations.a=" + s.backend(503))
+	s.split(1, 1)
+	s.followNextStep("breaker_open", "open")
+	s.split(1, 0)
+	testutil.Eventually(t, "the problems end", func() bool {
+		<-time.After(time.Second)
+		return strings.Contains(s.must("problems").stderr, "no problems")
+	})
 }

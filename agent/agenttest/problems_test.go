@@ -130,3 +130,42 @@ func TestProblemOfAMissingDirectory(t *testing.T) {
 		s.expectProblem()
 	})
 }
+
+func TestProblemOfAFrozenBackendNamesIt(t *testing.T) {
+	simulate(t, 1, 0, func(t *testing.T, sim *agenttest.Simulation) {
+		s := newVisitedSite(t, sim, 1)
+		defer s.addServices()()
+		s.repair()
+		s.visit(30)
+		s.faults.Store("a-y", backendHangs)
+		s.visit(45)
+		s.expectProblem("route a-y", "the backend doesn't answer", "agent tail --recent --route a-y")
+	})
+}
+
+func TestProblemOfRefusedPostsEndsWithARepairOrADismissal(t *testing.T) {
+	simulate(t, 1, 1, func(t *testing.T, sim *agenttest.Simulation) {
+		s := newVisitedSite(t, sim, 1)
+		visit := func() {
+			for range 50 {
+				time.Sleep(time.Second)
+				s.get("http://a.test/x")
+				s.node().Gateway.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", "http://a.test/x", nil))
+			}
+		}
+		for range 2 {
+			s.setRoute("a-x", "")
+			visit()
+			s.expectProblem()
+			s.setRoute("a-x", `"methods":["GET"]`)
+			visit()
+			s.expectProblem("warning: Route a-x has lost", "(gateway/routes/a-x)")
+			testutil.Contains(t, string(s.call(s.Nodes[1], "GET", "/v1/stats?attention=1", "")), "route_narrowed")
+		}
+		s.call(s.Nodes[0], "POST", "/v1/problems/dismiss", `{"ids":["route:a-x"]}`)
+		for range 4 {
+			visit()
+			s.expectProblem()
+		}
+	})
+}

@@ -29,6 +29,8 @@ type Attention struct {
 	Dismissible bool   `json:"dismissible,omitempty" doc:"POST /v1/problems/dismiss accepts its id"`
 
 	rank rank
+	// nodes has the names of those on which Command shows the problem, separated by spaces. "" means all.
+	nodes string
 	// The rest is for mergeProblems.
 	routes    string // their ids, separated by spaces
 	service   string
@@ -49,6 +51,7 @@ const (
 	rankFailingRoute
 	rankBreaker // the last critical one
 	rankDegradedRoute
+	rankNarrowedRoute
 	rankCluster
 	rankMaintenance
 	rankFiles
@@ -63,6 +66,8 @@ const (
 
 const (
 	maxAttention = 200
+	// statusCommand shows all alarms of a node. agent doctor leaves out some, and can't ask another node.
+	statusCommand = "agent status"
 	// behindAfter is how long a node may lack a change. Nodes normally have it within milliseconds.
 	behindAfter = 5 * time.Second
 )
@@ -89,7 +94,7 @@ func writeAttention(c *ClusterStatus) []Attention {
 	case c == nil:
 	case c.Voters == 0:
 		const cause = "no working voter is known; requests are still served"
-		return []Attention{{rank: rankWrites, Code: "no_quorum", Title: "Writes have stopped", Cause: cause, Command: "agent doctor"}}
+		return []Attention{{rank: rankWrites, Code: "no_quorum", Title: "Writes have stopped", Cause: cause, Command: statusCommand}}
 	case c.Reachable <= c.Voters/2:
 		cause := fmt.Sprintf("%d of %s can be reached, and %d are needed; requests are still served", c.Reachable, count(c.Voters, "voter"), c.Voters/2+1)
 		return []Attention{{rank: rankWrites, Code: "no_quorum", Title: "Writes have stopped", Cause: cause + "; " + waysToQuorum, Command: "agent members"}}
@@ -112,6 +117,9 @@ func nodeAttention(nodes []NodeStats) (all []Attention) {
 	}
 	for i, a := range all {
 		all[i].Title += ": " + listOf(names[a], len(names[a]))
+		if a.Command == statusCommand {
+			all[i].nodes = strings.Join(names[a], " ")
+		}
 	}
 	return all
 }
@@ -132,10 +140,10 @@ func problemsOf(n NodeStats) (all []Attention) {
 		add(rankNode, "node_drifted", "Node drifted", "it serves the same revision differently from the others", "agent members")
 	}
 	if n.Waiting != "" {
-		add(rankNode, "not_ready", "Node not ready", n.Waiting, "agent doctor")
+		add(rankNode, "not_ready", "Node not ready", n.Waiting, statusCommand)
 	}
 	for _, f := range finding.OrParsed(n.Findings, n.Alarms) {
-		a := Attention{rank: rankAlarm, Code: f.Code, Title: "Alarm", Cause: f.Sentence(), Command: "agent doctor"}
+		a := Attention{rank: rankAlarm, Code: f.Code, Title: "Alarm", Cause: f.Sentence(), Command: statusCommand}
 		switch {
 		case f.Code == "disk_full":
 			a.rank, a.Title = rankDisk, "Disk full"
@@ -226,6 +234,7 @@ func backendAttention(report stats.Report) (all []Attention) {
 		}
 		a.depth, a.asCause = causeOf(s, a.Title, idle)
 		a.address = s.Address
+		a.nodes = strings.Join(s.Nodes, " ")
 		all = append(all, a)
 	}
 	for _, s := range report.Flapping {

@@ -66,7 +66,7 @@ func fileAttention(report stats.Report) (all []Attention) {
 		f := report.MissingFiles[id]
 		title := "Route " + id + " can't open its files" + onSome(report, id, f)
 		all = append(all, Attention{
-			rank: rankFiles, Code: "files_missing", Title: title, Cause: f.Why, Route: id, Command: "agent routes lint",
+			rank: rankFiles, Code: "files_missing", Title: title, Cause: f.Why, Route: id, Command: "agent routes lint", nodes: strings.Join(f.Nodes, " "),
 			ID: problemID("files_missing", id), routes: id, depth: depthFiles, asCause: title + ": " + f.Why,
 		})
 	}

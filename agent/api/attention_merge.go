@@ -47,12 +47,23 @@ func (a *API) problems(c *operation.Call, nodes []NodeStats, routes []stats.Rout
 	if a.LowestLevel != nil && a.LowestLevel() < routeNodesLevel {
 		report.Unhealthy = nil // the older nodes would seem to work
 	}
+	report.Health = a.withoutStaleStates(report)
 	outages := xslices.Map(a.outageGroups(c), outageGroup.attention)
-	all := attentionOf(a.clusterStatus(), nodes, routes, report, slices.Concat(outages, a.serviceAttention(c, asked), a.maintenanceAttention(c)))
+	all := attentionOf(a.clusterStatus(), nodes, routes, report, slices.Concat(outages, a.narrowedAttention(c), a.serviceAttention(c, asked), a.maintenanceAttention(c)))
 	a.addInstanceNodes(all, nodes)
 	a.addFailingClusters(c, all, report)
+	addNodeFlags(all, a.BareNode().Name)
 	mergeProblems(all, a.clustersOf)
 	return xslices.First(all, maxAttention)
+}
+
+// addNodeFlags sends the commands for problems that only other nodes have to one of these nodes.
+func addNodeFlags(all []Attention, self string) {
+	for i, p := range all {
+		if nodes := strings.Fields(p.nodes); len(nodes) > 0 && !slices.Contains(nodes, self) {
+			all[i].Command += " --node " + nodes[0]
+		}
+	}
 }
 
 func (a *API) clustersOf(route string) []string {

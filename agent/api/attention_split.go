@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"grapevine/agent/stats"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
@@ -43,7 +45,32 @@ func clusterAttention(routes []stats.RouteTraffic, report stats.Report) (all []A
 	return all
 }
 
+// withoutStaleStates leaves out the states that only requests can end, of clusters that get none, as after an aborted release.
+func (a *API) withoutStaleStates(report stats.Report) []stats.HealthState {
+	if a.Gateway == nil {
+		return report.Health
+	}
+	table := a.Gateway.Table()
+	p := table.ChangeSince(table).After
+	return operation.Only(report.Health, func(s stats.HealthState) bool {
+		return s.State == "unhealthy" || slices.Contains(report.Clusters.WithFailures, s.Cluster) || !isUnused(p, s.Cluster)
+	})
+}
+
+// isUnused reports whether a plan has a cluster that nothing uses, except for splits that give it the weight 0.
+func isUnused(p *plan.Plan, id string) bool {
+	isEmptyShare := func(s spec.Share) bool { return string(s.Cluster) == id && s.Weight == 0 }
+	for user := range p.Users.Under(id + " ") {
+		r := p.Verdicts.Get(strings.TrimPrefix(user, id+" ")).GetRoute()
+		if r == nil || r.Spec == nil || !slices.ContainsFunc(r.Spec.Split, isEmptyShare) {
+			return false
+		}
+	}
+	return p.Verdicts.Get(plan.ClusterPrefix+id) != nil
+}
+
 // addFailingClusters names the cluster, and the last change, in the entries of routes that fail because of one of their clusters.
+// A narrowed route gets only its last change.
 func (a *API) addFailingClusters(c *operation.Call, all []Attention, report stats.Report) {
 	history := sync.OnceValue(func() []kv.Commit {
 		commits, _ := a.Store.History("gateway/", kv.Rev{}, 0) // only a first revision can be compacted
@@ -52,7 +79,7 @@ func (a *API) addFailingClusters(c *operation.Call, all []Attention, report stat
 	for i := range all {
 		p := &all[i]
 		switch p.rank {
-		case rankCluster:
+		case rankCluster, rankNarrowedRoute:
 		case rankFailingRoute, rankDegradedRoute:
 			id, share := report.FailingCluster(p.Route)
 			if id == "" {

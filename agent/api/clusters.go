@@ -61,7 +61,7 @@ func (a *API) cluster(c *operation.Call) error {
 	if err := c.CoversCluster(c.Rest); err != nil {
 		return err
 	}
-	status, found := a.Gateway.Table().Cluster(strings.ToLower(c.Rest))
+	status, found := a.Gateway.Table().Cluster(canonicalCluster(c.Rest))
 	if !found {
 		return noCluster(c.Rest)
 	}
@@ -76,7 +76,7 @@ func (a *API) resetBreaker(c *operation.Call, doc BreakerReset) error {
 	if doc.Cluster == "" {
 		return operation.CodeBadRequest.Errorf("cluster: is missing")
 	}
-	before, found := a.Gateway.Table().ResetBreaker(strings.ToLower(doc.Cluster))
+	before, found := a.Gateway.Table().ResetBreaker(canonicalCluster(doc.Cluster))
 	switch {
 	case !found:
 		return noCluster(doc.Cluster)
@@ -85,4 +85,9 @@ func (a *API) resetBreaker(c *operation.Call, doc BreakerReset) error {
 	}
 	a.Logger.Info("circuit breaker was reset by an operator", "cluster", doc.Cluster, "before", before, "by", c.Author())
 	return c.OK(BreakerState{Node: a.BareNode().Name, Cluster: doc.Cluster, Before: before})
+}
+
+// canonicalCluster returns the id of a live cluster in its own case, which is lower except in one suffix.
+func canonicalCluster(id string) string {
+	return strings.Replace(strings.ToLower(id), ":forwardauth", ":forwardAuth", 1)
 }

@@ -86,6 +86,17 @@ func (g outageGroup) attention() Attention {
 	return one
 }
 
+func (a *API) narrowedAttention(c *operation.Call) (all []Attention) {
+	for _, id := range operation.Only(a.Outages.NarrowedRoutes(), c.OwnsRoute) {
+		all = append(all, Attention{
+			rank: rankNarrowedRoute, Code: "route_narrowed", Title: "Route " + id + " has lost a part of its requests",
+			Cause: "they fail because it no longer matches them, for example by their method", Command: "agent tail --status 4xx",
+			Route: id, ID: "route:" + id, Dismissible: true,
+		})
+	}
+	return all
+}
+
 func (a *API) outageFindings(c *operation.Call) (all []finding.Finding) {
 	for _, g := range a.outageGroups(c) {
 		o, subjects := g.summary()

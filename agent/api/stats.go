@@ -80,7 +80,7 @@ func (a *API) stats(c *operation.Call) (err error) {
 			return operation.CodeBadRequest.Errorf("routes %q: must be a number of routes, such as 20", text)
 		}
 	}
-	query := stats.Query{Routes: limit > 0, Health: c.Query.On("health"), Cluster: strings.ToLower(c.Query["cluster"]), ShowVariables: c.SeesVariables()}
+	query := stats.Query{Routes: limit > 0, Health: c.Query.On("health"), Cluster: canonicalCluster(c.Query["cluster"]), ShowVariables: c.SeesVariables()}
 	attention := c.Query.On("attention")
 	query.Routes = query.Routes || attention
 	query.Health = query.Health || attention

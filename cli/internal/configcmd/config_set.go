@@ -3,6 +3,7 @@ package configcmd
 import (
 	"net/http"
 	"slices"
+	"strings"
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
@@ -39,7 +40,8 @@ func runConfigSet(s *command.Session) error {
 			f.Code, f.Problem = command.ExitInvalid, f.Problem+": change it there, or write the whole value"
 			return f
 		}
-		if err = create(s, r, &w); err == nil {
+		known := isKnownName(s, r.Key)
+		if err = create(s, r, &w); err == nil && !known {
 			s.Say("notice: %s did not exist, so --merge creates it; if you meant to change a key, check its spelling", w.Key)
 		}
 	}
@@ -47,6 +49,14 @@ func runConfigSet(s *command.Session) error {
 		return err
 	}
 	return printWritten(s, w)
+}
+
+// isKnownName reports whether a missing key can't be a slip: it is a section, or the cluster of a route's backends or of a service.
+func isKnownName(s *command.Session, key string) bool {
+	if id, isCluster := strings.CutPrefix(key, "gateway/clusters/"); isCluster {
+		return s.Get(endpoint.GetCluster.For(id), new(struct{})) == nil
+	}
+	return strings.HasPrefix(key, "gateway/config/")
 }
 
 // printWritten prints the stored value and the receipt.

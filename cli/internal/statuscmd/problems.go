@@ -2,10 +2,8 @@ package statuscmd
 
 import (
 	"cmp"
-	"fmt"
 	"net/url"
 	"regexp"
-	"strings"
 	"time"
 
 	"grapevine/agent/api"
@@ -81,11 +79,14 @@ func relativeTimes(text string, now time.Time) string {
 		if err != nil {
 			return phrase
 		}
-		format := "%s %s ago"
-		if at.After(now) {
-			format = "%s in %s"
+		distance := roughly(now.Sub(at).Abs())
+		switch {
+		case found[1] == "since":
+			return "for " + distance
+		case at.After(now):
+			return "in " + distance
 		}
-		return strings.TrimSpace(fmt.Sprintf(format, found[1], roughly(now.Sub(at).Abs())))
+		return distance + " ago"
 	})
 }
 

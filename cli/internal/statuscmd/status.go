@@ -14,7 +14,6 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/cli/internal/routecmd"
 	"grapevine/gateway"
-	"grapevine/internal/base/finding"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/restart"
 	"grapevine/internal/feature/rollout"
@@ -141,9 +140,7 @@ func writeStatus(w io.Writer, st api.Status, now time.Time) error {
 	if st.Reload != nil && st.Reload.Error != "" {
 		addLines(&t, "reload", "refused "+command.Age(st.Reload.At, now)+" ago: "+st.Reload.Error)
 	}
-	t.AddFacts("alarm", slices.Concat(st.CertificateAlarms, st.ProviderAlarms, st.DiscoveryAlarms, st.ControllerAlarms, st.QuotaAlarms)...)
-	alarms := finding.Alarms(st.Findings)
-	t.AddFacts("alarm", slices.Concat(alarms.Sentences("token_"), alarms.Sentences("access_log_"), alarms.Sentences("restart_"))...)
+	t.AddFacts("alarm", nodeAlarms(st)...)
 	t.Rows = append(t.Rows, routecmd.MaintenanceRows(st.Maintenance, now)...)
 	for _, service := range st.Services {
 		t.Add("service", routecmd.DescribeService(service, now))
@@ -164,6 +161,19 @@ func writeStatus(w io.Writer, st api.Status, now time.Time) error {
 		t.Add("closed", fmt.Sprintf("%d more; agent routes explain URL has the reason for a route", st.MoreClosed))
 	}
 	return t.Write(w, command.Style{})
+}
+
+// nodeAlarms returns the alarms that no other row of the status shows.
+func nodeAlarms(st api.Status) []string {
+	withOwnRows := []string{"no_leader", "files_rejected", "listener_closed", "key_quarantined", "local_maintenance"}
+	all := slices.Concat(st.CertificateAlarms, st.ProviderAlarms, st.DiscoveryAlarms, st.ControllerAlarms, st.QuotaAlarms) // earlier releases send only these
+	for _, f := range st.Findings {
+		ofCluster := st.Cluster != nil && slices.Contains(st.Cluster.Alarms, f.Sentence())
+		if !ofCluster && !slices.Contains(withOwnRows, f.Code) && !slices.Contains(all, f.Sentence()) {
+			all = append(all, f.Sentence())
+		}
+	}
+	return all
 }
 
 // addLines adds a row for each line of a text, such as an error that lists several faults.

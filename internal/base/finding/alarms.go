@@ -23,7 +23,7 @@ var remedies = map[string]string{
 	"files_rejected":           "correct the files, check them with agent config validate, and reload them",
 	"key_quarantined":          "correct the value; agent doctor says how",
 	"listener_closed":          "free the address, or correct the listener",
-	"local_maintenance":        "end it with agent maintenance when the work is done",
+	"local_maintenance":        "end it with agent maintenance off --local when the work is done",
 	"not_ready":                "wait until agent members shows no lag; if it stays, run agent reachability",
 	"provider_failing":         "correct authority and ca in gateway/config/auth, or make the provider reachable",
 	"waiting_for_controller":   "correct what the controller's alarm names; if there is none, wait for its first list",

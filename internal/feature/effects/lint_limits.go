@@ -72,6 +72,13 @@ func (s *linter) cappedTimeout(r *plan.Route) {
 	}
 }
 
+func (s *linter) retryWithoutReasons(r *plan.Route) {
+	if retry := r.Spec.Retry; retry != nil && retry.Attempts > 0 && retry.On == nil {
+		s.report("retry.attempts", "", "alone repeats only requests that reach no backend: "+
+			"set retry.on=[connect,reset] to repeat a GET whose connection breaks too, or retry.on=connect to keep this")
+	}
+}
+
 func (s *linter) lateRetry(r *plan.Route) {
 	retry := r.Spec.Retry
 	if retry == nil || retry.Attempts == 0 || !slices.Contains(retry.On, "timeout") {

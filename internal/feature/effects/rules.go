@@ -177,6 +177,7 @@ var rules = []rule{
 	eachRoute("no_effect", (*linter).unusedLifetime, afterKeys(authKey)),
 	eachRoute("no_effect", (*linter).cappedBody, afterKeys(edgeKey)),
 	eachRoute("no_effect", (*linter).cappedTimeout, afterKeys(timeoutsKey)),
+	eachRoute("no_effect", (*linter).retryWithoutReasons, nil),
 	eachRoute("no_effect", (*linter).lateRetry, afterKeys(timeoutsKey)),
 	eachRoute("no_effect", (*linter).lateComments, afterKeys(timeoutsKey)),
 	eachValue("no_effect", plan.ConsumerPrefix, (*linter).lintConsumer),

@@ -121,6 +121,7 @@ func (f *Former) MoveTo(tally Tally) {
 		if r.lost.Used() {
 			if r.lost.failed.Load() > 9*(r.lost.served.Load()+r.lost.excused.Load()) {
 				r.left = maxSilence
+				tally.Add(subject, Counts{Lost: float64(r.lost.failed.Load())})
 			} else {
 				r.left = min(r.left, minSteps*Step)
 			}

@@ -37,6 +37,8 @@ type Counts struct {
 	Excused float64 `json:"excused,omitzero"`
 	Steps   float64 `json:"steps,omitzero"`
 	Active  float64 `json:"active,omitzero"` // steps with a success
+	// Lost is the part of Failed that a route would have had before it was changed or removed.
+	Lost float64 `json:"lost,omitzero"`
 	// Reason is that of most failures, and Lead its margin.
 	Reason string  `json:"reason,omitzero"`
 	Lead   float64 `json:"lead,omitzero"`
@@ -46,6 +48,7 @@ type Counts struct {
 func (c Counts) plus(weight float64, n Counts) Counts {
 	n.Served += weight * c.Served
 	n.Failed += weight * c.Failed
+	n.Lost += weight * c.Lost
 	n.Excused += weight * c.Excused
 	n.Steps += weight * c.Steps
 	n.Active += weight * c.Active
@@ -100,6 +103,7 @@ type Track struct {
 	// Down is set during an outage, and Recovered after clients were served again.
 	Down      bool `json:"down,omitzero"`
 	Recovered bool `json:"recovered,omitzero"`
+	Loss      Loss `json:"loss,omitzero"`
 }
 
 // Tracks has the subjects with recent successes or an outage.
@@ -113,6 +117,7 @@ func (all Tracks) Next(tally Tally, now time.Time) Tracks {
 	}
 	maps.Copy(next, all)
 	for subject, t := range next {
+		t.countLoss(tally[subject], now)
 		t.advance(tally[subject], now)
 		next[subject] = t
 		if t.Past.Served < forgotten || t.Silence >= maxSilence || (t.Down && now.Sub(t.Noticed) >= maxOutage) {

@@ -57,9 +57,7 @@ func (w *Watcher) List(sees func(kv.Key) bool) (all []Outage) {
 		t, o := tracks[subject], w.about(subject)
 		o.Reason = t.Recent.Reason
 		o.Since = t.Noticed.Add(-outage.Step).UTC().Truncate(time.Second)
-		if strings.HasPrefix(t.Recent.Reason, outage.Handshake) {
-			o.Remedy = "agent certs list"
-		}
+		o.Remedy = nextStep(o.Subject.Route, t.Recent)
 		o.noticed = t.Noticed
 		last, _ := lastChange(commits, t.Noticed, sees)
 		o.after = last.Rev
@@ -72,9 +70,44 @@ func (w *Watcher) List(sees func(kv.Key) bool) (all []Outage) {
 		o := &all[i]
 		affects := w.affecting(o, all)
 		o.addChange(lastChange(commits, o.noticed, func(key kv.Key) bool { return sees(key) && affects(string(key)) }))
-		o.Text = fmt.Sprintf("since %s, requests fail, for example with %s%s", o.Since.Format(time.RFC3339), o.Reason, o.Text)
+		symptom := "requests fail, for example with " + o.Reason
+		if o.Reason == "client_gone" {
+			symptom = "the backend doesn't answer before clients give up (client_gone)"
+		}
+		o.Text = fmt.Sprintf("since %s, %s%s", o.Since.Format(time.RFC3339), symptom, o.Text)
 	}
 	return all
+}
+
+// nextStep returns the command that shows the failures of an outage. route may be "".
+func nextStep(route string, failures outage.Counts) string {
+	command := "agent tail --recent"
+	switch reason := failures.Reason; {
+	case strings.HasPrefix(reason, outage.Handshake):
+		return "agent certs list"
+	case reason == "no_route":
+		return command + " --status 404"
+	case strings.HasPrefix(reason, "status 4"): // nodes don't keep these responses of backends
+		command = "agent tail --" + reason
+	}
+	if route != "" && failures.Lost < failures.Failed/2 { // lost requests have another route, or none
+		command += " --route " + route
+	}
+	return command
+}
+
+// NarrowedRoutes returns the sorted ids of the routes that have lost a part of their requests through a change. w may be nil.
+func (w *Watcher) NarrowedRoutes() (ids []string) {
+	if w == nil {
+		return nil
+	}
+	for subject, t := range w.current().Tracks {
+		if t.Narrowed() {
+			ids = append(ids, strings.TrimPrefix(subject, outage.RoutePrefix))
+		}
+	}
+	slices.Sort(ids)
+	return ids
 }
 
 // FailingRoutes returns the routes whose clients keep coming and fail, even if they are still too few for an outage. w may be nil.
@@ -92,10 +125,9 @@ func (w *Watcher) FailingRoutes() (ids []string) {
 }
 
 func (w *Watcher) about(subject string) Outage {
-	o := Outage{Track: subject, Finding: finding.Finding{Code: "outage", Severity: finding.Critical, Remedy: "agent tail"}}
+	o := Outage{Track: subject, Finding: finding.Finding{Code: "outage", Severity: finding.Critical}}
 	if id, is := strings.CutPrefix(subject, outage.RoutePrefix); is {
 		o.Subject.Route = id
-		o.Remedy += " --route " + id
 	}
 	if host, is := strings.CutPrefix(subject, outage.HostPrefix); is {
 		o.Host, o.Subject.Host = host, host

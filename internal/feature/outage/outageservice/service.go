@@ -26,7 +26,7 @@ var call = peer.Post[state, response]("/node/outages").Within(outage.Step / 2).T
 type state struct {
 	// Began is the start of the oldest node whose knowledge it includes.
 	Began  time.Time     `json:"began"`
-	Tracks outage.Tracks `json:"tracks"` // edges get only the outages
+	Tracks outage.Tracks `json:"tracks"` // edges get only the outages and the narrowed routes
 	Hosts  []string      `json:"hosts"`
 }
 
@@ -63,9 +63,11 @@ func (w *Watcher) current() state {
 }
 
 // down returns the state with only the outages.
-func (s state) down() state {
+func (s state) down() state { return s.only(func(t outage.Track) bool { return t.Down }) }
+
+func (s state) only(keep func(outage.Track) bool) state {
 	s.Tracks = maps.Clone(s.Tracks)
-	maps.DeleteFunc(s.Tracks, func(_ string, t outage.Track) bool { return !t.Down })
+	maps.DeleteFunc(s.Tracks, func(_ string, t outage.Track) bool { return !keep(t) })
 	return s
 }
 
@@ -131,7 +133,7 @@ func (w *Watcher) members() (all []peer.Member) {
 // judge sends the last verdict to the other nodes, and makes the next one from their counts.
 func (w *Watcher) judge(ctx context.Context, others []peer.Member) {
 	s := w.current()
-	forEdges := s.down()
+	forEdges := s.only(func(t outage.Track) bool { return t.Down || t.Narrowed() })
 	responses := peer.Map(others, peer.AllNodes, func(m peer.Member) response {
 		sent := forEdges
 		if m.Voter {

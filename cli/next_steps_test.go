@@ -1,0 +1,183 @@
+package cli
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"grapevine/agent/api"
+	"grapevine/agent/stats"
+	"grapevine/gateway"
+	"grapevine/internal/base/finding"
+	"grapevine/internal/testing/testutil"
+	"grapevine/kv"
+)
+
+// stagedFaults has a way to cause each kind of problem, and a pattern for the output of its next step.
+var stagedFaults = []struct {
+	code, shows string
+	stage       func(*stage)
+}{
+	{"outage", "no_route", func(s *stage) { s.change("hosts=other.test") }},
+	{"outage", "method_not_allowed", func(s *stage) { s.change("methods=PUT") }},
+	{"outage", " 404 ", func(s *stage) { s.change("backends=" + s.backend(404)) }},
+	{"outage", "refused", func(s *stage) { s.change("forwardAuth.url=" + refusingBackend + "/") }},
+	{"route_narrowed", "POST", func(s *stage) { s.change("methods=GET") }},
+	{"route_failing", "refused", func(s *stage) { s.route("backends=" + refusingBackend) }},
+	{"route_degraded", "500", func(s *stage) { s.route("backends=" + s.backend(200, 200, 200, 500)) }},
+	{"route_refusing", "403", func(s *stage) { s.route("ipAllowList=192.0.2.1,backends=" + s.backend(200)) }},
+	{"route_slow", `/shop`, func(s *stage) { s.route("timeout=20s,backends=" + s.backend(slowly)) }},
+	{"overloaded", `globalConcurrencyLimit +1 `, func(s *stage) {
+		s.route("backends=" + s.backend(slowly))
+		s.must("config set gateway/config/edge globalConcurrencyLimit=1")
+	}},
+	{"breaker_open", "open", func(s *stage) {
+		s.route("backends=" + s.backend(503))
+		s.must("config set gateway/clusters/shop resilience.circuitBreaker=on")
+	}},
+	{"cluster_failing", "5xx", func(s *stage) {
+		s.route("backends=" + s.backend(200))
+		s.must("config set gateway/clusters/old destinations.a=" + s.backend(200))
+		s.must("config set gateway/clusters/new destinations.a=" + s.backend(500))
+		s.split(97, 3)
+		for range 4 {
+			s.visit("GET")
+		}
+	}},
+	{"destination_failing", "last \\d+ responses had a 5xx", func(s *stage) {
+		s.route("backends=" + s.backend(500))
+		s.askAnotherNode()
+	}},
+	{"destination_flapping", "unhealthy", func(s *stage) {
+		s.start()
+		s.must("config set gateway/clusters/shop destinations.a=" + s.backend(200, 200, 503, 503))
+		s.must(`config set --merge gateway/clusters/shop {"health":{"active":{"path":"/","interval":"1s","unhealthyAfter":1,"healthyAfter":1}}}`)
+	}},
+	{"service_down", "down", func(s *stage) {
+		s.start()
+		s.announce()()
+	}},
+	{"service_hidden", "hidden", func(s *stage) {
+		s.route("respond.body=ok")
+		s.t.Cleanup(s.announce())
+	}},
+	{"maintenance_forgotten", "revision", func(s *stage) {
+		s.start()
+		s.must("config set gateway/config/events forgottenAfter=1s")
+		s.must("config set gateway/maintenance enabled=true")
+	}},
+	{"files_missing", "static.directory", func(s *stage) {
+		s.start()
+		s.must("config set gateway/routes/shop path=/{**file},static.directory=" + filepath.Join(s.agent.Config.StaticRoots[0], "gone"))
+		s.visit("GET")
+	}},
+	{"not_ready", "no: .*shop", func(s *stage) {
+		s.start()
+		s.must("config set gateway/config/ready require=shop")
+	}},
+	{"local_maintenance", "repairs", func(s *stage) {
+		s.start()
+		s.must("maintenance on --local --reason repairs --yes")
+		s.askAnotherNode()
+	}},
+	{"certificate_not_obtained", "shop.example.com", func(s *stage) {
+		s.start()
+		s.must("config set gateway/config/acme hosts=shop.example.com,directory=" + s.backend(404))
+	}},
+	{"node_down", "dead", (*stage).loseVoter},
+	{"no_quorum", "dead|suspect", (*stage).loseVoter},
+	{"no_leader", "no .*(tcp|tls)", (*stage).loseConnections},
+	{"node_silent", "no .*(tcp|tls)", (*stage).loseConnections},
+	{"queue_without_owner", "no .*(tcp|tls)", (*stage).loseQueueOwner},
+}
+
+func TestNextStepsShowTheFault(t *testing.T) {
+	testutil.Slow(t)
+	var all sync.WaitGroup // they mostly wait, so t.Parallel would run too few at a time
+	for _, fault := range stagedFaults {
+		all.Go(func() {
+			t.Run(fault.code, func(t *testing.T) {
+				s := &stage{node: node{t: t}}
+				fault.stage(s)
+				s.followNextStep(fault.code, fault.shows)
+			})
+		})
+	}
+	all.Wait()
+}
+
+// Most alarms need a broken machine, so this node only claims to have them.
+func TestNextStepsShowEachAlarm(t *testing.T) {
+	store, err := kv.Open(kv.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Close()
+	g := gateway.New(gateway.Options{Source: store})
+	defer g.Close()
+	if err := g.Load(); err != nil {
+		t.Fatal(err)
+	}
+	alarms, _ := documentedProblems(t)
+	for _, code := range alarms {
+		fromOtherData := code == "token_expiring" || code == "key_quarantined" || strings.HasPrefix(code, "certificate_")
+		if isStaged(code) || fromOtherData {
+			continue
+		}
+		text := "the text of " + code
+		self := api.Node{ID: "id", Name: "test", Findings: []finding.Finding{{Code: code, Text: text}}}
+		switch code {
+		case "listener_closed":
+			self.ClosedListeners = map[string]string{"private": text}
+		case "files_rejected":
+			self.Reload = &api.Reload{Error: text}
+		}
+		s := &stage{node: node{t: t}}
+		s.address = s.serve(api.New(api.Options{
+			Store: store, Gateway: g, Logger: slog.New(slog.DiscardHandler),
+			Node:  func() api.Node { return self },
+			Stats: stats.New(stats.Options{ID: "id", State: func() stats.NodeReport { return stats.NodeReport{Findings: self.Findings} }}),
+		}).Handler(api.Socket).ServeHTTP)
+		s.followNextStep(code, text)
+	}
+}
+
+func TestEachKindOfProblemIsStaged(t *testing.T) {
+	alarms, others := documentedProblems(t)
+	if !slices.Contains(alarms, "memory_full") || !slices.Contains(others, "outage") {
+		t.Fatalf("the reference has the alarms %q, and the problems %q", alarms, others)
+	}
+	for _, code := range others {
+		if !isStaged(code) {
+			t.Errorf("stagedFaults lacks %s", code)
+		}
+	}
+}
+
+func isStaged(code string) bool {
+	for _, fault := range stagedFaults {
+		if fault.code == code {
+			return true
+		}
+	}
+	return false
+}
+
+// documentedProblems returns the codes in the last two tables of the reference.
+func documentedProblems(t *testing.T) (alarms, others []string) {
+	page, err := os.ReadFile("../docs/reference/findings.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	codes := func(table string) []string {
+		cells := regexp.MustCompile("(?m)^\\| `[^|]+").FindAllString(table, -1)
+		return regexp.MustCompile(`\w+`).FindAllString(strings.Join(cells, " "), -1)
+	}
+	tables := strings.Split(string(page), "| code | severity |")
+	return codes(tables[len(tables)-2]), codes(tables[len(tables)-1])
+}
