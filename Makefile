@@ -299,7 +299,7 @@ generate: ## build the dashboard, and write the generated reference pages anew
 	$(GO) generate ./...
 
 screenshots: programs ## run the dashboard's browser tests, and save their screenshots in docs/images
-	GRAPEVINE_SCREENSHOTS=$(CURDIR)/docs/images $(GO) test -count=1 -timeout 20m -v -run '^TestDashboard$$' ./agent/ui
+	GRAPEVINE_SCREENSHOTS=$(CURDIR)/docs/images $(GO) test -count=1 -timeout 20m -v -run '^Test(Dashboard|FirstSteps)$$' ./agent/ui
 
 fuzz: ## fuzz each target for FUZZTIME (10s); PACKAGES= names folders, FUZZCORPUS= keeps the corpus in another folder than Go's cache
 	@GO='$(GO)' FUZZTIME=$(FUZZTIME) .ci/fuzz $(PACKAGES)

@@ -102,6 +102,11 @@ func TestDashboard(t *testing.T) {
 	runInBrowser(t, "all.js", "ROUTES="+routes)
 }
 
+func TestFirstSteps(t *testing.T) {
+	t.Parallel()
+	runInBrowser(t, "first_steps.js")
+}
+
 // TestBadSituations saves its screenshots in the directory GRAPEVINE_SITUATIONS, if that is set.
 func TestBadSituations(t *testing.T) {
 	t.Parallel()

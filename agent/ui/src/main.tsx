@@ -5,7 +5,7 @@ import { canaryBanner, unconfirmedBanner } from './components/rollouts'
 import { SignIn, signOut } from './components/signin'
 import { dialogView, resultView, showResult } from './dialogs/dialog'
 import { maintenanceBanner } from './dialogs/maintenance'
-import { h, render, type Child } from './lib/dom'
+import { h, render, restoreFocus, type Child } from './lib/dom'
 import { names, revision } from './lib/format'
 import { activeMaintenances, isTeam, live, needsToken, pollError, refresh, showPage, stopPolling, type Page } from './live'
 import { certificatesPage } from './pages/certificates'
@@ -111,7 +111,7 @@ function draw(): void {
     resultView(),
   ])
   // An element loses the focus when its row moves in a sorted table.
-  if (focused instanceof HTMLElement && focused !== document.activeElement) focused.focus({ preventScroll: true })
+  if (focused instanceof HTMLElement && focused !== document.activeElement) restoreFocus(focused)
 }
 
 function focusFilter(event: KeyboardEvent): void {

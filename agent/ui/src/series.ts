@@ -9,9 +9,16 @@ export const noTraffic: Traffic = { requestsPerSecond: 0, errorsPerSecond: 0, p5
 
 export const errorRatio = (t: Traffic): number => (t.requestsPerSecond ? t.errorsPerSecond / t.requestsPerSecond : 0)
 
-/** Nodes of earlier releases report only errors. */
-export const unservedRatio = (t: Traffic): number =>
-  Math.min(1, Math.max(errorRatio(t), (t.refusedShare ?? 0) + (t.abandonedShare ?? 0) + (t.failedShare ?? 0)))
+const outcomeRatio = (t: Traffic): number => (t.refusedShare ?? 0) + (t.abandonedShare ?? 0) + (t.failedShare ?? 0)
+
+/** Returns the share of the 4xx responses that are no refusals, such as 404. It is rounded, because the shares are. */
+export function otherErrorRatio(t: Traffic): number {
+  const unexplained = 1 - (t.share2xx ?? 0) - (t.share3xx ?? 0) - outcomeRatio(t)
+  return Math.round(1000 * Math.max(0, Math.min(t.share4xx ?? 0, unexplained))) / 1000
+}
+
+/** As for outages, only a status below 400 is a success. Nodes of earlier releases report only errors. */
+export const unservedRatio = (t: Traffic): number => Math.min(1, Math.max(errorRatio(t), outcomeRatio(t) + otherErrorRatio(t)))
 
 /** A route may be named like a property of all objects, such as constructor. */
 export const routeHistories = (stats: Stats): Map<string, PastTraffic[]> => new Map(Object.entries(stats.routeHistory ?? {}))

@@ -73,6 +73,7 @@ export interface Requirement {
 
 export interface Attention {
   id: string
+  code?: string
   partOf?: string
   rootCause?: string
   dismissible?: boolean

@@ -2,7 +2,7 @@
 import { get } from '../api'
 import { h, redraw, type Child } from '../lib/dom'
 import { clock, compact, duration, names, outcomes, percent, revision } from '../lib/format'
-import { live } from '../live'
+import { live, totals } from '../live'
 import { errorRatio, unservedRatio, type Sample, type Series } from '../series'
 import type { Revision } from '../types'
 import { Chart, Scale } from './chart'
@@ -14,6 +14,8 @@ interface Metric {
   leastTop: number
   value(sample: Sample): number
   format(value: number): string
+  /** Returns why the value would mislead, if it would. */
+  unknown?(sample: Sample): string | undefined
   detail?(sample: Sample): Child
   layers?(samples: Sample[], scale: Scale): Child
 }
@@ -40,6 +42,13 @@ function classLegend(s: Sample): Child {
     .map((c) => <span class={`legend ${c.color}`}>{`${c.name} ${compact(c.share(s) * s.requestsPerSecond)}`}</span>)
 }
 
+/** During an outage, clients may fail before they send a request, as in a TLS handshake. */
+function whyUncounted(s: Sample): string | undefined {
+  if (s.requestsPerSecond === 0) return 'no requests arrive'
+  const inOutage = s === totals.samples.at(-1) && live.stats?.attention?.some((a) => a.code === 'outage')
+  return inOutage && unservedRatio(s) === 0 ? 'no requests of the outage arrive' : undefined
+}
+
 export const trafficMetrics: Metric[] = [
   {
     title: 'Requests/s',
@@ -50,7 +59,7 @@ export const trafficMetrics: Metric[] = [
     detail: classLegend,
     layers: classLayers,
   },
-  { title: 'Not served', color: 'red', leastTop: 0.1, value: unservedRatio, format: percent, detail: outcomes },
+  { title: 'Not served', color: 'red', leastTop: 0.1, value: unservedRatio, format: percent, detail: outcomes, unknown: whyUncounted },
   {
     title: 'Latency p99',
     color: 'blue',
@@ -126,12 +135,13 @@ export class Metrics {
     const { samples } = this.series
     const points = samples.map((sample) => ({ at: sample.at, value: metric.value(sample) }))
     const scale = new Scale(points, metric.leastTop)
+    const unknown = shown && metric.unknown?.(shown)
     const vertical = (kind: string, at: number): Child => <path class={kind} d={`M${scale.x(at)} 0V100`} />
     return (
       <section class={`card metric ${metric.color}`} aria-label={metric.title}>
         <h2>{metric.title}</h2>
-        <strong>{shown ? metric.format(metric.value(shown)) : '–'}</strong>
-        <small class="detail">{shown && metric.detail?.(shown)}</small>
+        <strong>{shown && !unknown ? metric.format(metric.value(shown)) : '–'}</strong>
+        <small class="detail">{unknown ?? (shown && metric.detail?.(shown))}</small>
         <div class="plot">
           <small class="axis values">
             <span>{metric.format(scale.top)}</span>

@@ -1,7 +1,7 @@
 // This file shows one modal dialog at a time, and the result of the last change.
 import { ApiError, call, type CallOptions } from '../api'
 import { errorMessage, Faults } from '../components/basics'
-import { h, onSubmit, redraw, type Child, type Fields } from '../lib/dom'
+import { h, onSubmit, redraw, restoreFocus, type Child, type Fields } from '../lib/dom'
 import { count, names, revision } from '../lib/format'
 import { refresh } from '../live'
 import type { Fault, Receipt } from '../types'
@@ -18,11 +18,13 @@ interface Dialog {
 let current: (Dialog & { busy?: boolean; error?: unknown }) | undefined
 let opened = 0
 let result: Child
+let opener: Element | null = null
 
 const element = () => document.querySelector('dialog')
 
 /** Opens a dialog, or replaces the open one. */
 export function openDialog(dialog: Dialog): void {
+  if (!element()?.open) opener = document.activeElement
   current = { ...dialog }
   opened++
   showResult(undefined)
@@ -44,6 +46,7 @@ export const opens = (open: () => Promise<void>) => () =>
 /** Closes the dialog after a change. missing names the nodes that have not confirmed the change. */
 export function finish(message: string, missing: string[] = [], notices: Fault[] = []): void {
   element()?.close()
+  if (opener instanceof HTMLElement) restoreFocus(opener) // an update may have removed it during the change
   refresh()
   showResult([
     <p>{message}</p>,

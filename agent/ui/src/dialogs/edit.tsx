@@ -1,11 +1,11 @@
 // Each edit is first tried as a dry run, and shown for review. It is written only if the key has not changed since
 // the editor was opened.
-import { call, getEntry } from '../api'
+import { ApiError, call, getEntry } from '../api'
 import { href } from '../components/basics'
 import { changesView } from '../components/changes'
 import { h, type Child, type Fields } from '../lib/dom'
 import { valueText } from '../lib/format'
-import type { Entry, KeyChange, Receipt } from '../types'
+import type { Cluster, Entry, KeyChange, Receipt } from '../types'
 import { MessageField, noticeList, openDialog, opens, write } from './dialog'
 
 const examples = {
@@ -41,12 +41,19 @@ const valueField = (text: string) => (
   </label>
 )
 
-export function create(kind: keyof typeof examples, id = '', text = examples[kind]): void {
-  async function run(field: Fields) {
-    const key = `gateway/${kind}s/${field('id').toLowerCase()}`
-    if (await getEntry(key)) throw new Error(`${key} exists already. Choose another id, or edit that ${kind}.`)
-    await review(key, undefined, field('value'), () => create(kind, field('id'), field('value')))
-  }
+type Kind = keyof typeof examples
+
+async function reviewNew(kind: Kind, id: string, text: string): Promise<void> {
+  const key = `gateway/${kind}s/${id.toLowerCase()}`
+  if (await getEntry(key)) throw new Error(`${key} exists already. Choose another id, or edit that ${kind}.`)
+  await review(key, undefined, text, () => create(kind, id, text))
+}
+
+export const createSimpleRoute = (id: string, path: string, backend: string): Promise<void> =>
+  reviewNew('route', id, valueText({ value: { path, backends: [backend] } }))
+
+export function create(kind: Kind, id = '', text = examples[kind]): void {
+  const run = (field: Fields): Promise<void> => reviewNew(kind, field('id'), field('value'))
   openDialog({
     title: `New ${kind}`,
     wide: true,
@@ -65,14 +72,64 @@ function edit(entry: Entry, text = valueText(entry)): void {
   openDialog({ title: `Edit ${entry.key}`, wide: true, body: () => valueField(text), action: { label: 'Review', run } })
 }
 
+/** Returns the button that edits a cluster without a stored key. */
+export function editClusterButton({ id, source }: Cluster): Child {
+  const [route = '', purpose] = id.split(':') // such as shop:forwardAuth, whose settings are in the route
+  async function open(): Promise<void> {
+    if (!purpose) return editSettings(id, source)
+    const entry = await getEntry(`gateway/routes/${route}`)
+    if (!entry) throw new Error(`This cluster is a part of the route ${route}, which comes from a file. Change it there.`)
+    edit(entry)
+  }
+  return (
+    <button class="primary" onclick={opens(open)}>
+      Edit
+    </button>
+  )
+}
+
+const destinationNotes: Record<string, string> = {
+  announced: 'The destinations remain the announced instances.',
+  operator: 'The destinations remain the backends of the route with this id.',
+  static: 'If a file defines this cluster, the stored key takes its place.',
+}
+
+function editSettings(id: string, source: string, text = ''): void {
+  const key = `gateway/clusters/${id}`
+  async function run(field: Fields): Promise<void> {
+    await review(key, undefined, await withFileValue(key, field('value')), () => editSettings(id, source, field('value')))
+  }
+  const body = (): Child => [
+    <p>
+      Write the settings to change, such as <code>{'resilience: {circuitBreaker: on}'}</code>. {destinationNotes[source]}
+    </p>,
+    valueField(text),
+  ]
+  openDialog({ title: `Edit ${key}`, wide: true, body, action: { label: 'Review', run } })
+}
+
+/** Merges text into the value that a file has for a key, if there is one. Otherwise the new key would drop its other fields. */
+async function withFileValue(key: string, text: string): Promise<string> {
+  try {
+    return valueText(await call<Entry>('PATCH', ['kv', ...key.split('/')], { body: text, headers: contentType(text), query: { dryRun: 1 } }))
+  } catch (error) {
+    if (error instanceof ApiError && error.status === 404) return text
+    throw error
+  }
+}
+
+function contentType(text = ''): Record<string, string> {
+  const isJson = /^\{\s*"/.test(text) // YAML can begin with a brace too
+  return { 'Content-Type': isJson ? 'application/json' : 'application/yaml' }
+}
+
 /** Checks a change, and asks for confirmation. Without before, the key must be new. Without body, it is deleted. */
 export async function review(key: string, before?: Entry, body?: string, back?: () => void): Promise<void> {
   const deletes = body === undefined
   const method = deletes ? 'DELETE' : 'PUT'
   const path = ['kv', ...key.split('/')]
   const condition: Record<string, string> = before ? { 'If-Match': `"${before.modRev}"` } : { 'If-None-Match': '*' }
-  const isJson = /^\{\s*"/.test(body ?? '') // YAML can begin with a brace too
-  const headers = { ...condition, 'Content-Type': isJson ? 'application/json' : 'application/yaml' }
+  const headers = { ...condition, ...contentType(body) }
   const trial = await call<Receipt & Entry>(method, path, { body, headers, query: { dryRun: 1 } })
   const change: KeyChange = deletes
     ? { key, change: 'delete', before }

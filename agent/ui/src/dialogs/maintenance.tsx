@@ -14,7 +14,7 @@ export const underMaintenance = (cluster: string): boolean => activeMaintenances
 const mayMaintain = (cluster: string): boolean => cluster !== '' || !isTeam()
 
 export function maintenanceButton(cluster: string): Child {
-  return mayMaintain(cluster) && !underMaintenance(cluster) && <button onclick={() => begin(cluster)}>Start maintenance</button>
+  return mayMaintain(cluster) && !underMaintenance(cluster) && <button data-focus={subject(cluster)} onclick={() => begin(cluster)}>Start maintenance</button>
 }
 
 export function maintenanceBanner(m: Maintenance): Child {
@@ -31,7 +31,7 @@ export function maintenanceBanner(m: Maintenance): Child {
         {m.until ? ['It ends ', <Time at={m.until} />, '.'] : 'It has no end time.'}
         {m.hold && ` Requests wait for up to ${m.hold}. Waiting on this node: ${m.waiting ?? 0}.`}
       </p>
-      {mayMaintain(m.cluster) && <button onclick={() => end(m)}>End maintenance</button>}
+      {mayMaintain(m.cluster) && <button data-focus={subject(m.cluster)} onclick={() => end(m)}>End maintenance</button>}
     </div>
   )
 }

@@ -97,6 +97,13 @@ function setAttributes(element: Element, attributes: Attributes): void {
   renderedAttributes.set(element, attributes)
 }
 
+/** Focuses an element. If it is gone, the one with the same data-focus takes over, or else the page. */
+export function restoreFocus(element: HTMLElement): void {
+  const successor = document.querySelector<HTMLElement>(`[data-focus="${CSS.escape(element.dataset.focus ?? '')}"]`)
+  const next = element.isConnected ? element : (successor ?? document.querySelector('main'))
+  next?.focus({ preventScroll: true })
+}
+
 /** Renders the application again. Call it after each change of state. */
 export const redraw = (): void => void document.dispatchEvent(new Event('redraw'))
 

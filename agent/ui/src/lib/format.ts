@@ -1,3 +1,4 @@
+import { otherErrorRatio } from '../series'
 import type { Traffic } from '../types'
 
 const short = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 })
@@ -11,7 +12,7 @@ export const percent = (ratio: number): string => (ratio > 0 && ratio < 0.0001 ?
 
 /** Lists why requests were not served, such as "3% failed, 40% refused". */
 export function outcomes(t: Traffic): string {
-  const shares = { failed: t.failedShare, abandoned: t.abandonedShare, refused: t.refusedShare }
+  const shares = { failed: t.failedShare, abandoned: t.abandonedShare, refused: t.refusedShare, 'other 4xx': otherErrorRatio(t) }
   return Object.entries(shares)
     .flatMap(([outcome, share]) => (share ? `${percent(share)} ${outcome}` : []))
     .join(', ')
@@ -52,9 +53,10 @@ export function relative(time: string, now = Date.now()): string {
 
 /** Replaces the times in a text by relative ones. */
 export const relativeTimes = (text: string, now: number): string =>
-  text.replace(/\b(?:at |on |(?<=since ))(\d{4}-\d\d-\d\dT[\d:]{8}Z)/g, (phrase: string, time: string): string =>
-    Number.isNaN(Date.parse(time)) ? phrase : relative(time, now),
-  )
+  text.replace(/\b(at|on|since) (\d{4}-\d\d-\d\dT[\d:]{8}Z)/g, (phrase: string, word: string, time: string): string => {
+    if (Number.isNaN(Date.parse(time))) return phrase
+    return word === 'since' ? `for ${relative(time, now).replace(/^in | ago$/, '')}` : relative(time, now)
+  })
 
 /** Lists the first few of total names. */
 export function names(list: string[], total = list.length, limit = 4): string {

@@ -3,7 +3,7 @@ import { Card, Empty, Heading, Hosts, State, Time } from '../components/basics'
 import { ClusterTraffic } from '../components/cluster_traffic'
 import { Table } from '../components/table'
 import { drainCommandButton, drainDestinationButton, drainInstanceButton } from '../dialogs/drain'
-import { entryActions } from '../dialogs/edit'
+import { editClusterButton, entryActions } from '../dialogs/edit'
 import { maintenanceButton } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
 import { count, duration, names } from '../lib/format'
@@ -25,7 +25,8 @@ export function clusterPage(id: string): Page {
     statsQuery: { cluster: id },
     onStats: (stats) => traffic.onStats(stats),
     async load(signal, changed) {
-      if (changed) entry = await getEntry(`gateway/clusters/${id}`, signal).catch(ignoreDenied)
+      const canBeStored = !id.includes(':')
+      if (changed && canBeStored) entry = await getEntry(`gateway/clusters/${id}`, signal).catch(ignoreDenied)
       if (changed || cluster) cluster = await getLive<Cluster>(['clusters', id], signal).catch(ignoreNotFound)
       instances = (await get<{ instances: Instance[] }>(['instances'], { route: id }, signal)).instances
       if (changed) await traffic.load(signal)
@@ -37,7 +38,7 @@ export function clusterPage(id: string): Page {
         detail={cluster && `Source: ${cluster.discover ?? cluster.source} · Balancing: ${cluster.balancing}`}
       >
         {cluster && maintenanceButton(id)}
-        {entry && entryActions(entry)}
+        {entry ? entryActions(entry) : cluster && editClusterButton(cluster)}
       </Heading>,
       cluster?.panic && (
         <p class="notice bad">Too few destinations are healthy, so this node sends requests to all of them.</p>

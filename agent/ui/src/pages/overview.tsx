@@ -1,6 +1,7 @@
 import { attentionCard } from '../components/attention'
 import { Badge, Card, Empty, Heading, Link, Loading, Time, type Tone } from '../components/basics'
 import { Blocks } from '../components/blocks'
+import { firstSteps, needsFirstSteps } from '../components/first_steps'
 import { connectionsMetric, Metrics, trafficMetrics } from '../components/metrics'
 import { Rollouts } from '../components/rollouts'
 import { Pager, Table, trafficColumns, unserved } from '../components/table'
@@ -35,10 +36,11 @@ export function overviewPage(): Page {
     },
     view: () => [
       <Heading title="Overview" detail={live.status && summary(live.status)}>
-        {maintenanceButton('')}
+        {!needsFirstSteps() && maintenanceButton('')}
       </Heading>,
       attentionCard(live.stats && (live.stats.attention ?? []), problems),
       rollouts.view(),
+      needsFirstSteps() && firstSteps(),
       metrics.view(),
       <Card title="Nodes" actions={nodes.input('Filter nodes')}>
         {live.stats ? tiles(live.stats.nodes, nodes) : <Loading />}
@@ -91,7 +93,7 @@ function tile(n: NodeStats): Child {
   const { tone, text } = condition(n)
   const figures = {
     'Req/s': compact(n.requestsPerSecond),
-    'Not served': unserved(n),
+    'Not served': n.requestsPerSecond > 0 ? unserved(n) : '–',
     p99: duration(n.p99Ms),
     Connections: compact(n.connections),
   }

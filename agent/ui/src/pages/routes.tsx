@@ -11,7 +11,7 @@ import { cacheShares, Table, trafficColumns, type Column } from '../components/t
 import { create, entryActions } from '../dialogs/edit'
 import { purgeButton } from '../dialogs/purge'
 import { h, redraw, type Child } from '../lib/dom'
-import { count, names, valueText } from '../lib/format'
+import { count, names, percent, valueText } from '../lib/format'
 import { getLive, live, measuredNodes, type Page } from '../live'
 import { noTraffic, routeHistories, RouteRates, Series } from '../series'
 import type { Entry, Policy, Requirement, Route, RouteTraffic, Stats } from '../types'
@@ -97,11 +97,26 @@ function featureList(r: Route): Child {
 }
 
 function target(r: Route): Child {
-  const [kind, id] = r.target.split(' ')
+  const [kind = '', id] = r.target.split(' ')
+  const rest = r.target.slice(kind.length + 1)
+  if (kind === 'split') return shares(rest)
   if (kind === 'cluster' && id) return [<Link section="clusters" id={id} />, <small>cluster</small>]
-  if (kind?.includes('://') && !r.hidden)
+  if (kind.includes('://') && !r.hidden)
     return [<Link section="clusters" id={r.id} />, <small><Hosts text={names(kind.split(','))} /></small>]
-  return r.target
+  return kind in targetPhrases ? `${targetPhrases[kind]} ${rest}` : names(r.target.split(','))
+}
+
+const targetPhrases: Record<string, string> = { redirect: 'redirects to', respond: 'responds with', files: 'serves' }
+
+/** Shows weights such as "a 4,b 1" as percentages. */
+function shares(weights: string): Child {
+  const parts = weights.split(',').map((part) => part.split(' '))
+  const total = parts.reduce((sum, [, weight]) => sum + Number(weight), 0)
+  return parts.map(([id = '', weight]) => (
+    <div>
+      {percent(Number(weight) / (total || 1))} to <Link section="clusters" id={id} />
+    </div>
+  ))
 }
 
 function onStats(stats: Stats): void {

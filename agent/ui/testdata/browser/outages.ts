@@ -77,9 +77,10 @@ test('the sites have no problems until they break', async () => {
 function outageTest(name: string, node: Agent, cause: RegExp): void {
   test(name, async () => {
     await open(node)
-    await firstScreenNames(node.name, new RegExp(`^critical.*since.*${cause.source}`))
+    await firstScreenNames(node.name, new RegExp(`^critical.*for \\d+ .*${cause.source}`))
     await eventually(async () => assert.equal(await region('Needs attention').locator('li', { hasText: 'are not served' }).count(), 1))
     await shows(region('Needs attention'), 'host localhost')
+    await shows(region('Not served').locator('strong'), node === certificate ? '–' : '100%')
   })
 }
 
@@ -100,7 +101,7 @@ test('an outage links to its change, and ends when clients are served', async ()
 
 test('a failing backend is one entry, with the deepest cause and folded parts', async () => {
   await open(failing)
-  await firstScreenNames('merged', /^criticalClients of.*not servedThe health check of \S+ gets 404.*since \d+ \w+ ago.*Route shop is failing.*breaker of store/)
+  await firstScreenNames('merged', /^criticalClients of.*not servedThe health check of \S+ gets 404.*for \d+ \w+, .*Route shop is failing.*breaker of store/)
   await eventually(async () => assert.equal(await region('Needs attention').locator('li', { hasText: /shop|store/ }).count(), 1))
   const part = page.getByRole('link', { name: /circuit breaker of store/ })
   assert.equal(await part.isVisible(), false)

@@ -28,7 +28,7 @@ test('the charts have axes and status classes, and describe the change under the
   assert.equal(await page.locator('.cursor').count(), 4)
   await page.mouse.move(0, 0)
   await shows(page.locator('.caption'), 'Dashed lines')
-  await screenshot('overview', 'light')
+  await screenshot('problems', 'light')
 })
 
 test('the routes have their state and traffic, and a URL is explained', async () => {
