@@ -118,7 +118,7 @@ func TestNextStepsShowEachAlarm(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer store.Close()
-	g := gateway.New(gateway.Options{Source: store})
+	g := gateway.New(gateway.Options{Source: store, Keeper: store})
 	defer g.Close()
 	if err := g.Load(); err != nil {
 		t.Fatal(err)
@@ -130,7 +130,7 @@ func TestNextStepsShowEachAlarm(t *testing.T) {
 			continue
 		}
 		text := "the text of " + code
-		self := api.Node{ID: "id", Name: "test", Findings: []finding.Finding{{Code: code, Text: text}}}
+		self := api.Node{ID: "id", Name: "test", Findings: []finding.Finding{{Code: code, Severity: finding.Warning, Text: text}}}
 		switch code {
 		case "listener_closed":
 			self.ClosedListeners = map[string]string{"private": text}

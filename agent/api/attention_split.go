@@ -53,11 +53,16 @@ func (a *API) withoutStaleStates(report stats.Report) []stats.HealthState {
 	table := a.Gateway.Table()
 	p := table.ChangeSince(table).After
 	return operation.Only(report.Health, func(s stats.HealthState) bool {
-		return s.State == "unhealthy" || slices.Contains(report.Clusters.WithFailures, s.Cluster) || !isUnused(p, s.Cluster)
+		c := p.Verdicts.Get(plan.ClusterPrefix + s.Cluster).GetCluster()
+		if c == nil || c.Blocked {
+			return true
+		}
+		failsChecks := s.State == "unhealthy" && c.Policy.Health != nil && c.Policy.Health.Active != nil
+		return failsChecks || slices.Contains(report.Clusters.WithFailures, s.Cluster) || !isUnused(p, s.Cluster)
 	})
 }
 
-// isUnused reports whether a plan has a cluster that nothing uses, except for splits that give it the weight 0.
+// isUnused reports whether nothing uses a cluster, except for splits that give it the weight 0.
 func isUnused(p *plan.Plan, id string) bool {
 	isEmptyShare := func(s spec.Share) bool { return string(s.Cluster) == id && s.Weight == 0 }
 	for user := range p.Users.Under(id + " ") {
@@ -66,7 +71,7 @@ func isUnused(p *plan.Plan, id string) bool {
 			return false
 		}
 	}
-	return p.Verdicts.Get(plan.ClusterPrefix+id) != nil
+	return true
 }
 
 // addFailingClusters names the cluster, and the last change, in the entries of routes that fail because of one of their clusters.
