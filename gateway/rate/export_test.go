@@ -10,3 +10,12 @@ func SeedPhases(t *testing.T, random *rand.Rand) {
 	newPhase = random.Float64
 	t.Cleanup(func() { newPhase = rand.Float64 })
 }
+
+// ReportExactly returns the report of an older release after Update, which has each change by a tenth, however small.
+func (s *Shared) ReportExactly(caller string) Report {
+	c := s.caller(caller)
+	if usage := (Usage{c.demand, max(c.level, 0)}); usage.differs(c.reported) {
+		c.reported = usage
+	}
+	return Report{caller: c.reported}
+}

@@ -148,7 +148,7 @@ func (s *Shared) caller(name string) *sharedCaller {
 func (s *Shared) partOf(caller string, c *sharedCaller) part {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	limit, most := s.rule.perSecond(), float64(cmp.Or(s.rule.Burst, s.rule.Limit))
+	limit, most := s.rule.perSecond(), s.rule.burst()
 	longest := max(s.rule.Window.Seconds(), most/limit)
 	if s.nodes == 1 {
 		return part{rate: limit, burst: most, longest: longest}
@@ -176,6 +176,8 @@ func (s *Shared) partOf(caller string, c *sharedCaller) part {
 }
 
 func (r Rule) perSecond() float64 { return float64(r.Limit) / r.Window.Seconds() }
+
+func (r Rule) burst() float64 { return float64(cmp.Or(r.Burst, r.Limit)) }
 
 // evenPart is the fraction of a limit that is divided evenly among the nodes when the requests exceed the limit. So
 // a node that had no requests before can admit some at once.
@@ -220,8 +222,9 @@ const (
 // Update sets the number of nodes and the usage of the other nodes. It returns this node's own usage, to report it to
 // the others. Call it every UpdateEvery.
 func (s *Shared) Update(nodes int, others Report) Report {
+	nodes = max(nodes, 1)
 	s.mu.Lock()
-	s.nodes, s.others = max(nodes, 1), others
+	s.nodes, s.others = nodes, others
 	rule := s.rule
 	s.mu.Unlock()
 	own, now := Report{}, time.Now()
@@ -242,7 +245,8 @@ func (s *Shared) Update(nodes int, others Report) Report {
 		if recent >= negligible {
 			usage.Requests = c.demand
 		}
-		if usage == (Usage{}) || usage.differs(c.reported) {
+		due := usage.differs(c.reported) && rule.needsReport(usage, c.reported, others[name.(string)], nodes)
+		if usage == (Usage{}) || due {
 			c.reported = usage
 		}
 		if c.reported != (Usage{}) {
@@ -253,6 +257,17 @@ func (s *Shared) Update(nodes int, others Report) Report {
 		return true
 	})
 	return own.largest(mostReported)
+}
+
+// needsReport reports whether a change of this node's usage is worth a message to every node. While less than half of the
+// rule is used, the change must exceed the part that every node gets anyway.
+func (r Rule) needsReport(own, reported, others Usage, nodes int) bool {
+	limit, burst := r.perSecond(), r.burst()
+	if own.Requests+others.Requests >= limit/2 || own.Level+others.Level >= burst/2 {
+		return true
+	}
+	tolerance := evenPart / float64(nodes)
+	return math.Abs(own.Requests-reported.Requests) > tolerance*limit || math.Abs(own.Level-reported.Level) > tolerance*burst
 }
 
 // These are numbers of requests in the moving average. Below negligible, other nodes needn't know about a caller.

@@ -1,8 +1,10 @@
 package rate_test
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"grapevine/gateway/rate"
@@ -14,12 +16,14 @@ type fleet struct {
 	nodes   []*simulated
 	now     time.Time
 	reports [][]rate.Report // for each second, the reports of all nodes
+	changes int             // of the reports
 }
 
 type simulated struct {
 	limiter  *rate.Shared
 	load     float64 // requests per second
 	dead     bool
+	older    bool
 	cutOff   bool // keeps the numbers of the moment when it lost the others
 	nodes    int
 	others   rate.Report
@@ -66,7 +70,12 @@ func (f *fleet) second(random *rand.Rand) (admitted int) {
 				}
 			}
 		}
-		if own := n.limiter.Update(n.nodes, n.others); n.reported == nil || own.Differs(n.reported) {
+		own := n.limiter.Update(n.nodes, n.others)
+		if n.older {
+			own = n.limiter.ReportExactly("all")
+		}
+		if own.Differs(n.reported) {
+			f.changes++
 			n.reported = own
 		}
 		sent[i] = n.reported
@@ -139,6 +148,49 @@ func TestSharedLimit(t *testing.T) {
 			t.Logf("%2d nodes, %-17s: %4.0f/s admitted, in the first 10 s %d/s; the limit is %d/s", size, phase.name, mean, first/10, limit)
 			if mean < phase.least || mean > phase.most {
 				t.Errorf("%d nodes, %s: %.0f requests per second were admitted, want %.0f to %.0f", size, phase.name, mean, phase.least, phase.most)
+			}
+		}
+	}
+}
+
+// A limit that is hardly used causes no reports, and a sudden overload is limited as exactly as with them.
+func TestSharedLimitThatIsHardlyUsed(t *testing.T) {
+	for _, c := range []struct{ limit, burst, nodes int }{{600, 600, 3}, {600, 3000, 12}, {3000, 3000, 100}, {600, 5, 12}, {5, 30, 30}} {
+		run := func(older, overloaded int) (changes, admitted int) {
+			synctest.Test(t, func(t *testing.T) {
+				random := rand.New(rand.NewPCG(1, 2))
+				rate.SeedPhases(t, random)
+				f := &fleet{rule: rate.Rule{Limit: c.limit, Window: time.Second, Burst: c.burst}, now: time.Now()}
+				for i := range c.nodes {
+					f.join(0.01 * float64(c.limit) / float64(c.nodes)).older = i >= c.nodes-older
+				}
+				for range 30 {
+					time.Sleep(time.Second)
+					f.second(random)
+				}
+				changes = f.changes
+				for _, n := range f.nodes[:overloaded] {
+					n.load = 4 * float64(c.limit) / float64(overloaded)
+				}
+				for range 8 {
+					time.Sleep(time.Second)
+					admitted += f.second(random)
+				}
+			})
+			return changes, admitted
+		}
+		for _, overloaded := range []int{1, c.nodes} {
+			before, want := run(c.nodes, overloaded)
+			for _, older := range []int{0, c.nodes / 2} {
+				changes, got := run(older, overloaded)
+				name := fmt.Sprintf("%+v, %d older, %d overloaded", c, older, overloaded)
+				t.Logf("%s: %d reports instead of %d, %d admitted instead of %d", name, changes, before, got, want)
+				if older == 0 && c.burst >= 600 && changes > 0 {
+					t.Errorf("%s: %d reports at 1 %% of the limit, want none", name, changes)
+				}
+				if least, most := want*99/100, 8*c.limit+c.burst; got < least || got > most {
+					t.Errorf("%s: %d requests were admitted, want %d to %d", name, got, least, most)
+				}
 			}
 		}
 	}
