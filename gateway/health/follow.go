@@ -2,7 +2,6 @@ package health
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -16,19 +15,23 @@ func (m *Monitor) Follow(ctx context.Context) {
 	}
 	ticker := time.NewTicker(updateInterval)
 	defer ticker.Stop()
+	var peers peerState
 	defer func() {
 		m.Rest()
-		m.update(m.peers.Look())
+		m.update(&peers, m.peers.Look(), true)
 	}()
 	m.followsSince = time.Now()
+	all := true
 	for {
 		look := m.peers.Look()
-		m.update(look)
+		m.update(&peers, look, all)
+		all = false
 		select {
 		case <-look.NodesChanged:
 		case <-look.SaidChanged:
 		case <-m.wakeFollow:
 		case <-ticker.C:
+			all = true
 			continue
 		case <-ctx.Done():
 			return
@@ -43,6 +46,11 @@ func (m *Monitor) Follow(ctx context.Context) {
 // checks before this node stops.
 func (m *Monitor) Rest() {
 	m.resting.Store(true)
+	m.mu.Lock()
+	for subject := range m.shared {
+		m.pending[subject] = struct{}{}
+	}
+	m.mu.Unlock()
 	m.wake()
 }
 
@@ -58,11 +66,50 @@ func (m *Monitor) wake() {
 	}
 }
 
-// update applies the peers' results to all members, and shares new results.
-func (m *Monitor) update(look Outlook) {
-	now, e := time.Now(), newElectorate(look.Self, look.Nodes)
+// schedule makes Follow update the members of a subject.
+func (m *Monitor) schedule(subject Subject) {
+	m.mu.Lock()
+	m.pending[subject] = struct{}{}
+	m.mu.Unlock()
+	m.wake()
+}
+
+// peerState is the sum of all outlooks so far.
+type peerState struct {
+	self       string
+	nodes      []string // sorted
+	electorate electorate
+	said       map[Subject][]Opinion
+}
+
+// add applies an outlook, and reports whether it concerns all subjects.
+func (s *peerState) add(look Outlook) (all bool) {
+	if !look.Partial || s.said == nil {
+		s.said = map[Subject][]Opinion{}
+		all = true
+	}
+	for subject, opinions := range look.Said {
+		if len(opinions) == 0 {
+			delete(s.said, subject)
+		} else {
+			s.said[subject] = opinions
+		}
+	}
+	nodes := slices.Sorted(slices.Values(look.Nodes))
+	if look.Self != s.self || !slices.Equal(nodes, s.nodes) {
+		s.self, s.nodes = look.Self, nodes
+		s.electorate = newElectorate(s.self, nodes)
+		all = true
+	}
+	return all
+}
+
+// update applies the peers' results to the members that a change concerns, or to all, and shares new results.
+func (m *Monitor) update(peers *peerState, look Outlook, all bool) {
+	all = peers.add(look) || all
+	now := time.Now()
 	changed := map[*Group]struct{}{}
-	for _, member := range m.sharing() {
+	for _, member := range m.takePending(look.Said, all) {
 		g := member.group
 		g.mu.Lock()
 		p := member.sharedCheck
@@ -70,7 +117,7 @@ func (m *Monitor) update(look Outlook) {
 			g.mu.Unlock()
 			continue
 		}
-		if member.updateFromPeers(now, e, look.Said[p.subject]) {
+		if member.updateFromPeers(now, peers.electorate, peers.said[p.subject]) {
 			changed[g] = struct{}{}
 		}
 		finding, tell, withdraw := member.finding(now)
@@ -101,25 +148,45 @@ func (m *Monitor) shareResult(p *sharedCheck, f Finding) {
 	p.shareFailed = err != nil
 }
 
-func (m *Monitor) sharing() []*Member {
+// takePending returns the members of the pending subjects and of those in said, or all members with shared checks.
+func (m *Monitor) takePending(said map[Subject][]Opinion, all bool) (members []*Member) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.Collect(maps.Keys(m.shared))
+	pending := m.pending
+	m.pending = map[Subject]struct{}{}
+	if all {
+		for _, sharing := range m.shared {
+			members = append(members, sharing...)
+		}
+		return members
+	}
+	for subject := range said {
+		pending[subject] = struct{}{}
+	}
+	for subject := range pending {
+		members = append(members, m.shared[subject]...)
+	}
+	return members
 }
 
 // share adds a member with shared checks. The caller of share and unshare holds the group's mu.
 func (m *Monitor) share(member *Member) {
+	subject := member.sharedCheck.subject
 	m.mu.Lock()
-	m.shared[member] = struct{}{}
+	m.shared[subject] = append(m.shared[subject], member)
 	m.mu.Unlock()
-	m.wake()
+	m.schedule(subject)
 }
 
 func (m *Monitor) unshare(member *Member) {
+	subject := member.sharedCheck.subject
 	m.mu.Lock()
-	delete(m.shared, member)
+	m.shared[subject] = slices.DeleteFunc(m.shared[subject], func(other *Member) bool { return other == member })
+	if len(m.shared[subject]) == 0 {
+		delete(m.shared, subject)
+	}
 	if member.sharedCheck.shared != unknown {
-		m.gone = append(m.gone, member.sharedCheck.subject)
+		m.gone = append(m.gone, subject)
 	}
 	m.mu.Unlock()
 	m.wake()
@@ -131,10 +198,7 @@ func (m *Monitor) removedSubjects() []Subject {
 	defer m.mu.Unlock()
 	gone := m.gone
 	m.gone = nil
-	for member := range m.shared { // it may have been added again
-		gone = slices.DeleteFunc(gone, func(s Subject) bool { return s == member.sharedCheck.subject })
-	}
-	return gone
+	return slices.DeleteFunc(gone, func(s Subject) bool { return m.shared[s] != nil }) // it may have been added again
 }
 
 // currentVerdict returns the verdict of a subscription's checks, or unknown if there is no current result.

@@ -215,7 +215,7 @@ func (m *Member) handleVerdict(s *subscription, v verdict, why string) {
 		m.update()
 	}
 	if m.sharedCheck != nil {
-		g.monitor.wake()
+		g.monitor.schedule(m.sharedCheck.subject)
 	}
 	g.mu.Unlock()
 	if current {

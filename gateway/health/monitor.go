@@ -17,7 +17,7 @@ type Monitor struct {
 	cancel             context.CancelFunc
 	running            sync.WaitGroup
 	peers              Peers         // nil: this node makes all checks itself
-	wakeFollow         chan struct{} // wakes Follow; one element is enough, because Follow always checks everything
+	wakeFollow         chan struct{} // wakes Follow; one element is enough, because Follow takes all that is pending
 	followsSince       time.Time     // when Follow started; only used by its goroutine
 	resting            atomic.Bool
 	inherited          sync.Map // the reason by memberKey, see Inherit
@@ -38,8 +38,10 @@ type Monitor struct {
 	recoveries map[*Member]recovery
 	// shared contains the members with shared checks. gone contains the subjects of removed members whose
 	// results are still shared.
-	shared map[*Member]struct{}
+	shared map[Subject][]*Member
 	gone   []Subject
+	// pending contains the subjects whose members Follow must update.
+	pending map[Subject]struct{}
 }
 
 // turn ensures that only one check of an address is made at a time.
@@ -54,7 +56,8 @@ type turn struct {
 func NewMonitor(logger *slog.Logger, peers Peers) *Monitor {
 	m := &Monitor{
 		logger: logger, peers: peers, wakeFollow: make(chan struct{}, 1), failing: map[*Member]string{}, recoveries: map[*Member]recovery{},
-		probes: map[Check]*probe{}, turns: map[string]*turn{}, shown: map[*Member]struct{}{}, shared: map[*Member]struct{}{},
+		probes: map[Check]*probe{}, turns: map[string]*turn{}, shown: map[*Member]struct{}{},
+		shared: map[Subject][]*Member{}, pending: map[Subject]struct{}{},
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m

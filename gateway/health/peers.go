@@ -26,6 +26,9 @@ type Outlook struct {
 	Nodes []string
 	// Said contains the results of the other live nodes.
 	Said map[Subject][]Opinion
+	// Partial means that Said has only the subjects that have changed since the previous Look. A subject that has lost
+	// all its results has an empty list.
+	Partial bool
 	// NodesChanged and SaidChanged are closed when Nodes or Said have changed. nil means never.
 	NodesChanged, SaidChanged <-chan struct{}
 }

@@ -43,6 +43,7 @@ type node struct {
 	members []*health.Member
 	log     lines
 	stop    func()
+	said    map[health.Subject][]health.Opinion // at the previous Look
 
 	mu          sync.Mutex
 	checks      map[int][]time.Time // times of the checks, by site
@@ -130,6 +131,16 @@ func (n *node) Look() health.Outlook {
 			if id != n.id && !c.dead[id] && !c.isolated[n.id] {
 				look.Said[subject] = append(look.Said[subject], health.Opinion{Node: id, Up: f.Up, Count: f.Count})
 			}
+		}
+	}
+	before := n.said
+	n.said = maps.Clone(look.Said)
+	look.Partial = before != nil
+	for subject, opinions := range before {
+		if now := look.Said[subject]; now == nil {
+			look.Said[subject] = nil
+		} else if slices.Equal(now, opinions) {
+			delete(look.Said, subject)
 		}
 	}
 	return look

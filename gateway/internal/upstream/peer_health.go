@@ -49,17 +49,10 @@ type peerHealth struct {
 	source Source
 	hide   func(string) string // see Options.HideVariables
 
-	self     string
-	reports  map[kv.Key]*peerReport
-	opinions map[health.Subject][]health.Opinion
-}
-
-// peerReport is a key that was read. opinion is nil if the key is invalid.
-type peerReport struct {
-	mark    kv.Ownership
-	subject health.Subject
-	opinion *health.Opinion
-	seen    bool
+	// These are from the previous Look.
+	looked bool
+	self   string
+	view   kv.View
 }
 
 // newPeerHealth returns nil if there are no peers.
@@ -67,66 +60,52 @@ func newPeerHealth(peers Peers, source Source, hide func(string) string) health.
 	if peers == nil {
 		return nil
 	}
-	return &peerHealth{peers: peers, source: source, hide: hide, reports: map[kv.Key]*peerReport{}}
+	return &peerHealth{peers: peers, source: source, hide: hide}
 }
 
-// Look implements health.Peers. It reads only keys that have changed.
+// Look implements health.Peers. It reads only the subjects that have changed, if the store remembers them.
 func (o *peerHealth) Look() health.Outlook {
-	look := health.Outlook{SaidChanged: o.source.Changed()}
+	look := health.Outlook{SaidChanged: o.source.Changed(), Said: map[health.Subject][]health.Opinion{}}
 	look.Self, look.Nodes, look.NodesChanged = o.peers.Gateways()
-	first := o.opinions == nil
-	changed := first || look.Self != o.self
-	o.self = look.Self
-	for entry := range o.source.View().Under(healthPrefix) {
-		if entry.Own == nil {
-			continue
-		}
-		if first && string(entry.Own.Owner) == o.self { // left over from before a restart
-			_ = o.peers.Withdraw(entry.Key)
-		}
-		h := o.reports[entry.Key]
-		if h == nil || h.mark != *entry.Own {
-			h = newPeerReport(entry)
-			o.reports[entry.Key] = h
-			changed = true
-		}
-		h.seen = true
+	view := o.source.View()
+	keys, remembered := view.ChangedSince(o.view)
+	look.Partial = o.looked && remembered && look.Self == o.self
+	o.self, o.view = look.Self, view
+	if !look.Partial {
+		o.read(healthPrefix, look.Said)
+		o.looked = true
+		return look
 	}
-	for key, h := range o.reports {
-		if !h.seen {
-			delete(o.reports, key)
-			changed = true
+	for _, key := range keys {
+		subject, node, ok := splitHealthKey(key)
+		if _, done := look.Said[subject]; ok && !done && node != o.self {
+			look.Said[subject] = nil
+			o.read(subjectPrefix(subject), look.Said)
 		}
-		h.seen = false
 	}
-	if changed {
-		o.gather()
-	}
-	look.Said = o.opinions
 	return look
 }
 
-func (o *peerHealth) gather() {
-	o.opinions = map[health.Subject][]health.Opinion{}
-	for _, h := range o.reports {
-		if h.opinion != nil && h.opinion.Node != o.self {
-			o.opinions[h.subject] = append(o.opinions[h.subject], *h.opinion)
+// read adds the other nodes' results below a prefix to said. A report counts only if its own node wrote it and is reachable.
+func (o *peerHealth) read(prefix string, said map[health.Subject][]health.Opinion) {
+	for entry := range o.view.Under(prefix) {
+		if entry.Own == nil {
+			continue
+		}
+		if string(entry.Own.Owner) == o.self {
+			if !o.looked { // left over from before a restart
+				_ = o.peers.Withdraw(entry.Key)
+			}
+			continue
+		}
+		subject, node, ok := splitHealthKey(entry.Key)
+		if !ok || node != string(entry.Own.Owner) || entry.Own.Orphaned {
+			continue
+		}
+		if s, err := readHealthReport(entry.Value); err == nil {
+			said[subject] = append(said[subject], health.Opinion{Node: node, Up: s.State == health.Healthy.String(), Count: s.Count})
 		}
 	}
-}
-
-// newPeerReport reads a key. A report counts only if its own node wrote it and is reachable.
-func newPeerReport(entry kv.Entry) *peerReport {
-	h := &peerReport{mark: *entry.Own}
-	subject, node, ok := splitHealthKey(entry.Key)
-	if !ok || node != string(entry.Own.Owner) || entry.Own.Orphaned {
-		return h
-	}
-	if s, err := readHealthReport(entry.Value); err == nil {
-		h.subject = subject
-		h.opinion = &health.Opinion{Node: node, Up: s.State == health.Healthy.String(), Count: s.Count}
-	}
-	return h
 }
 
 func readHealthReport(value []byte) (s healthReport, err error) {
@@ -141,16 +120,19 @@ func readHealthReport(value []byte) (s healthReport, err error) {
 }
 
 func splitHealthKey(key kv.Key) (subject health.Subject, node string, ok bool) {
-	parts := strings.Split(strings.TrimPrefix(string(key), healthPrefix), "/")
-	if len(parts) != 3 {
+	rest, ok := strings.CutPrefix(string(key), healthPrefix)
+	parts := strings.Split(rest, "/")
+	if !ok || len(parts) != 3 {
 		return subject, "", false
 	}
 	return health.Subject{Cluster: parts[0], Question: parts[1]}, parts[2], true
 }
 
 func (o *peerHealth) key(s health.Subject) kv.Key {
-	return kv.Key(healthPrefix + s.Cluster + "/" + s.Question + "/" + o.self)
+	return kv.Key(subjectPrefix(s) + o.self)
 }
+
+func subjectPrefix(s health.Subject) string { return healthPrefix + s.Cluster + "/" + s.Question + "/" }
 
 // maxReason is the maximum length of a shared reason, in bytes.
 const maxReason = 256

@@ -112,20 +112,46 @@ func TestPeerHealth(t *testing.T) {
 		t.Errorf("the node gets its own findings: %+v", got)
 	}
 	p.setState("one", "two", kv.OwnerOrphaned)
-	if got := one.Look().Said; len(got) != 0 {
+	if got := one.Look().Said; len(got) != 2 || opinions(got) != 0 {
 		t.Errorf("findings of an unreachable node: %+v", got)
 	}
 	p.setState("one", "two", kv.OwnerActive)
 	two.Withdraw(subject)
 	p.exchange()
-	if got := one.Look().Said; len(got) != 1 {
+	if got := one.Look().Said; opinions(got) != 1 {
 		t.Errorf("after one finding was withdrawn: %+v", got)
 	}
 	// After a restart, the node's old findings are ignored until it reports them again.
 	p.peersOf("two").Look()
 	p.exchange()
-	if got := one.Look().Said; len(got) != 0 {
+	if got := one.Look().Said; len(got) != 1 || opinions(got) != 0 {
 		t.Errorf("findings from before the restart: %+v", got)
+	}
+}
+
+func opinions(said map[health.Subject][]health.Opinion) (n int) {
+	for _, list := range said {
+		n += len(list)
+	}
+	return n
+}
+
+func TestPeerHealthReadsOnlyChangedSubjects(t *testing.T) {
+	p := newStorePair(t)
+	one := p.peersOf("one")
+	one.Look()
+	own, err := p.stores["two"].Own("two")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, key := range []string{"health/c/01/two", "health/c/02/two", "instances/c/two", "shares/p/two", "nodes/two"} {
+		if err := own.Put(kv.Key("gateway/"+key), []byte(`{"state":"healthy"}`)); err != nil {
+			t.Fatal(err)
+		}
+		p.exchange()
+		if look, want := one.Look(), strings.Count(key, "health"); !look.Partial || len(look.Said) != want {
+			t.Errorf("after %s: %+v, want a partial outlook with %d subjects", key, look, want)
+		}
 	}
 }
 
@@ -186,8 +212,11 @@ func TestPeerHealthConcurrently(t *testing.T) {
 		}
 	})
 	all.Wait()
+	if err := two.Tell(health.Finding{Subject: subject, Count: 200}); err != nil {
+		t.Fatal(err)
+	}
 	p.exchange()
-	if got := one.Look().Said[subject]; len(got) != 1 || got[0].Count != 199 {
+	if got := one.Look().Said[subject]; len(got) != 1 || got[0].Count != 200 {
 		t.Errorf("%+v", got)
 	}
 }
