@@ -109,3 +109,16 @@ func TestDashboardQueriesAreValid(t *testing.T) {
 	}
 	promtool(t, "check", "rules", file)
 }
+
+func TestQueriesNeedNoSeriesThatTheManualDrops(t *testing.T) {
+	advice := regexp.MustCompile(`regex: (.+)`).FindSubmatch(read(t, "../../docs/operations/monitoring.md"))
+	if advice == nil {
+		t.Fatal("the manual has no rule that drops series")
+	}
+	dropped := regexp.MustCompile(string(advice[1]))
+	for _, file := range []string{"alerts.yaml", "dashboard.json"} {
+		if use := dropped.Find(read(t, file)); use != nil {
+			t.Errorf("%s uses %s", file, use)
+		}
+	}
+}
