@@ -145,6 +145,8 @@ func arguments(ctx context.Context, call command.Invocation, last string) []stri
 		return keysLike(ctx, call, last)
 	case "VALUE":
 		return fieldscmd.CompleteValue(call.Rest[0], last)
+	case "WORD...":
+		return fieldscmd.CompleteName(last)
 	case "NODE":
 		return nodes(ctx, call)
 	case "CLUSTER":

@@ -26,6 +26,8 @@ func TestFields(t *testing.T) {
 		"slowstart":                    "clusters.slowStart",
 		"opentelemetry collector":      "config.tracing.endpoint",
 		"mtls":                         "routes.clientCertificate",
+		"sticky cookie":                "clusters.affinity.cookie  (",
+		"regex rewrite":                "routes.rewrite.to  (",
 		"tasks":                        "compression=on",
 		"--schema":                     string(spec.Schema()),
 	} {
@@ -33,8 +35,10 @@ func TestFields(t *testing.T) {
 			t.Errorf("%s: got %+v, want %q", query, r, want)
 		}
 	}
-	if r := call("", "config", "fields", "stikcy"); r.exit != command.ExitNotFound || !strings.Contains(r.stderr, `"sticky"`) {
-		t.Errorf("a misspelled word: got %+v", r)
+	for typed, want := range map[string]string{"stikcy": `"sticky"`, "routes.retyr": `"routes.retry"`} {
+		if r := call("", "config", "fields", typed); r.exit != command.ExitNotFound || !strings.Contains(r.stderr, want) {
+			t.Errorf("%s: got %+v", typed, r)
+		}
 	}
 	var got struct {
 		Fields []struct{ Name, Default string }

@@ -35,6 +35,19 @@ func CompleteValue(key, typed string) (candidates []string) {
 	return candidates
 }
 
+// CompleteName returns the kinds, and the fields at the depth of typed.
+func CompleteName(typed string) (candidates []string) {
+	for _, k := range spec.Describe() {
+		candidates = append(candidates, k.Name)
+	}
+	for _, f := range allFields() {
+		if strings.Count(f.Name, ".") == strings.Count(typed, ".") {
+			candidates = append(candidates, f.Name)
+		}
+	}
+	return append(candidates, "tasks")
+}
+
 // siblingName returns a field's name, with each NAME as in path. It returns "" for a field at another depth.
 func siblingName(field, path string) string {
 	names, typed := strings.Split(field, "."), strings.Split(path, ".")

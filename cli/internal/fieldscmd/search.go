@@ -13,7 +13,7 @@ import (
 // search returns the tasks and the fields that match a query best.
 func search(query string) answer {
 	const maxTasks, maxFields = 4, 6
-	terms := termsOf(query)
+	terms := termsOf(withoutKind(query))
 	tasks := best(fieldguide.Tasks, maxTasks, func(t fieldguide.Task) int {
 		points := score(terms, t.Title+" "+t.Words, t.Value+" "+t.Note)
 		if t.Word(query) != "" {
@@ -21,16 +21,36 @@ func search(query string) answer {
 		}
 		return points
 	})
-	var fields []fieldguide.Field
+	fields := allFields()
+	// Among equal matches, the outer fields come first.
+	slices.SortStableFunc(fields, func(a, b fieldguide.Field) int { return strings.Count(a.Name, ".") - strings.Count(b.Name, ".") })
+	fields = best(fields, maxFields, func(f fieldguide.Field) int {
+		names := f.Name
+		if len(tasks) > 0 && strings.Contains(","+tasks[0].Value, ","+strings.TrimPrefix(f.Name, tasks[0].Kind()+".")+"=") {
+			names += " " + query // the best example sets this field
+		}
+		return score(terms, names, f.Meaning+" "+f.Form)
+	})
+	return answer{Examples: xslices.Map(tasks, exampleOf), Fields: fields}
+}
+
+func allFields() (fields []fieldguide.Field) {
 	for _, k := range spec.Describe() {
 		for _, f := range k.Fields {
 			fields = append(fields, qualified(k, f))
 		}
 	}
-	// Among equal matches, the outer fields come first.
-	slices.SortStableFunc(fields, func(a, b fieldguide.Field) int { return strings.Count(a.Name, ".") - strings.Count(b.Name, ".") })
-	fields = best(fields, maxFields, func(f fieldguide.Field) int { return score(terms, f.Name, f.Meaning+" "+f.Form) })
-	return answer{Examples: xslices.Map(tasks, exampleOf), Fields: fields}
+	return fields
+}
+
+// withoutKind removes the kind from the path of an unknown field, because all fields of that kind would match it.
+func withoutKind(query string) string {
+	for _, k := range spec.Describe() {
+		if rest, found := strings.CutPrefix(query, k.Name+"."); found {
+			return rest
+		}
+	}
+	return query
 }
 
 // best returns the first items by their points, without those that have at most half of the highest.
@@ -76,9 +96,9 @@ func termsOf(text string) []string {
 	return xslices.Distinct(xslices.Map(words, fieldguide.Stem))
 }
 
-// similarWords suggests words of the table for a misspelled one.
+// similarWords suggests fields and words of the table for a misspelled one.
 func similarWords(query string) string {
-	var words []string
+	words := xslices.Map(allFields(), func(f fieldguide.Field) string { return f.Name })
 	for _, t := range fieldguide.Tasks {
 		words = append(words, strings.Fields(t.Title+" "+t.Words)...)
 	}
