@@ -10,7 +10,7 @@ import (
 
 // The keys of a dead majority are not kept forever.
 func TestMissingMemberCountsForADay(t *testing.T) {
-	o := &owners{recent: map[kv.OwnerID]recentMember{}, lives: map[kv.OwnerID]life{"a": {state: kv.OwnerOrphaned}}}
+	o := &owners{roster: new(roster), recent: map[kv.OwnerID]recentMember{}, lives: map[kv.OwnerID]life{"a": {state: kv.OwnerOrphaned}}}
 	start := time.Now()
 	for _, step := range []struct {
 		after  time.Duration
