@@ -36,10 +36,17 @@ func (t *Table) Clusters() []LiveCluster {
 // Cluster returns the live cluster with this id.
 func (t *Table) Cluster(id string) (LiveCluster, bool) {
 	old := t.gateway.options.Predecessor.Destinations()[id]
-	if r := t.routes.Get(plan.RoutePrefix + id); r != nil && r.lazy != nil {
+	r, named := t.routes.Get(plan.RoutePrefix+id), t.clusters.Get(plan.ClusterPrefix+id)
+	if r != nil && r.lazy != nil {
 		return withOldExchanges(r.lazy.Status(r.planned.Layer), old), true
 	}
-	for source, c := range t.liveClusters {
+	if own := r.ownCluster(); own != nil && own.ID == id {
+		return withOldExchanges(own.Status(r.planned.Layer), old), true
+	}
+	if named != nil {
+		return withOldExchanges(named.Status(named.Planned.Layer), old), true
+	}
+	for source, c := range t.liveClusters { // that of a route's mirror or forwardAuth
 		if c.ID == id {
 			return withOldExchanges(c.Status(source), old), true
 		}
