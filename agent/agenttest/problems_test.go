@@ -161,6 +161,9 @@ func TestProblemOfRefusedPostsEndsWithARepairOrADismissal(t *testing.T) {
 			visit()
 			s.expectProblem("warning: Route a-x has lost", "(gateway/routes/a-x)")
 			testutil.Contains(t, string(s.call(s.Nodes[1], "GET", "/v1/stats?attention=1", "")), "route_narrowed")
+			before := s.node().Gateway.Table().Rev().Rev
+			s.setRoute("a-x", `"methods":["GET","PUT"]`)
+			s.expectProblem(fmt.Sprintf("was revision %d ", before))
 		}
 		s.call(s.Nodes[0], "POST", "/v1/problems/dismiss", `{"ids":["route:a-x"]}`)
 		for range 4 {

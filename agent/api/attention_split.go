@@ -11,6 +11,7 @@ import (
 	"grapevine/agent/stats"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
@@ -96,7 +97,12 @@ func (a *API) addFailingClusters(c *operation.Call, all []Attention, report stat
 			continue
 		}
 		keys := []kv.Key{kv.Key(plan.RoutePrefix + p.Route), kv.Key(plan.ClusterPrefix + p.Cluster)}
-		p.addLastChange(history(), operation.Only(keys, c.Sees), a.Now().Add(-recentChange))
+		commits := history()
+		if p.rank == rankNarrowedRoute { // a later change may be the repair
+			noticed := a.Outages.NarrowedSince(p.Route)
+			commits = xslices.Without(commits, func(commit kv.Commit) bool { return commit.At.After(noticed) })
+		}
+		p.addLastChange(commits, operation.Only(keys, c.Sees), a.Now().Add(-recentChange))
 	}
 }
 

@@ -127,7 +127,7 @@ var (
 // These are only in logs, because the client gets no response from the gateway itself.
 var (
 	ResponseBroken     = logged(exchange.ResponseBroken, "idleTimeout"+InRoute+", if the backend was silent")
-	ClientGone         = logged("client_gone", "none; the client closed the connection")
+	ClientGone         = logged("client_gone", "none; the client closed the connection; if it had waited long, look for a slow or hanging backend")
 	ForwardAuthRefused = logged("forward_auth_refused", "the rules of the service in forwardAuth"+InRoute)
 )
 

@@ -5,6 +5,7 @@ import "time"
 // Loss is a series of failed requests that a route matched before a change, such as all its POSTs.
 type Loss struct {
 	Requests float64   `json:"requests,omitzero"` // stays zero if the series is no problem
+	Noticed  time.Time `json:"noticed,omitzero"`  // the end of its first step
 	Last     time.Time `json:"last"`
 }
 
@@ -18,6 +19,9 @@ func (t *Track) countLoss(n Counts, now time.Time) {
 	}
 	ofScanners := t.Past.Reason == "status 404" && n.Lost*t.Past.Steps < 2*t.Past.Failed
 	begins := t.Loss.Last.IsZero() && t.Past.Active >= minActive && !ofScanners
+	if begins {
+		t.Loss.Noticed = now
+	}
 	if begins || t.Loss.Requests > 0 {
 		t.Loss.Requests += n.Lost
 	}

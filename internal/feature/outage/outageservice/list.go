@@ -110,6 +110,11 @@ func (w *Watcher) NarrowedRoutes() (ids []string) {
 	return ids
 }
 
+// NarrowedSince returns when the loss of one of NarrowedRoutes was noticed.
+func (w *Watcher) NarrowedSince(id string) time.Time {
+	return w.current().Tracks[outage.RoutePrefix+id].Loss.Noticed
+}
+
 // FailingRoutes returns the routes whose clients keep coming and fail, even if they are still too few for an outage. w may be nil.
 func (w *Watcher) FailingRoutes() (ids []string) {
 	if w == nil {
