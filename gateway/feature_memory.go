@@ -16,7 +16,7 @@ import (
 )
 
 var memoryFullDesc = prometheus.NewDesc("grapevine_memory_full_bytes",
-	"Estimated bytes that the requests of a cluster, or else of a route, hold. It exists only while they fill this node's memory, and new ones are refused.",
+	"Estimated bytes that the requests of a cluster, or else of a route, hold while they fill this node's memory and new ones are refused. Otherwise there is one series with 0.",
 	[]string{"cluster", "route"}, nil)
 
 func (g *Gateway) memoryFeature() feature {
@@ -37,7 +37,11 @@ func (g *Gateway) memoryFeature() feature {
 func (g *Gateway) MemoryGuard() *pressure.Guard { return g.memory }
 
 func (g *Gateway) collectCulprits(ch chan<- prometheus.Metric) {
-	for _, c := range g.memory.Culprits() {
+	culprits := g.memory.Culprits()
+	if len(culprits) == 0 {
+		culprits = []pressure.Culprit{{}}
+	}
+	for _, c := range culprits {
 		ch <- prometheus.MustNewConstMetric(memoryFullDesc, prometheus.GaugeValue, float64(c.Bytes), c.Cluster, c.Route)
 	}
 }

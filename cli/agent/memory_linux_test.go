@@ -239,7 +239,6 @@ func overloadSmallNode(t *testing.T, random *rand.Rand) {
 		return strings.Contains(problems, "the requests of cluster")
 	})
 	n.awaitText("/v1/events", "memory.full")
-	n.awaitText("/metrics", "grapevine_memory_full_bytes{cluster=")
 
 	leave()
 	clients.Wait()

@@ -167,7 +167,8 @@ func (p *Pacer) begin(address string) (to *callee, backsOff bool) {
 		maps.DeleteFunc(p.callees, func(_ string, c *callee) bool { return now.Sub(c.calledAt) > forgetAfter })
 		p.forgotAt = now
 	}
-	if to = p.callees[address]; to == nil {
+	to = p.callees[address]
+	if to == nil {
 		to = &callee{backoff: sleep.Backoff{Least: leastBackoff, Most: mostBackoff}}
 		for u, most := range maxDials {
 			to.dials[u] = make(chan struct{}, most.each)
@@ -181,7 +182,8 @@ func (p *Pacer) begin(address string) (to *callee, backsOff bool) {
 func (p *Pacer) backOff(c *callee) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if now := time.Now(); !now.Before(c.resumeAt) { // concurrent calls count once
+	now := time.Now()
+	if !now.Before(c.resumeAt) { // concurrent calls count once
 		c.resumeAt = now.Add(c.backoff.Next())
 	}
 }
