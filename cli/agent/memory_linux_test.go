@@ -168,7 +168,7 @@ func overloadSmallNode(t *testing.T, random *rand.Rand) {
 	for id, address := range map[string]string{"healthy": backend.URL, "report": backend.URL, "held": backend.URL, "hanging": hangingBackend(t)} {
 		n.put("routes/"+id, fmt.Sprintf(`{"path":"/%s","timeout":"10m","compression":{},"backends":[%q]}`, id, address))
 	}
-	n.maintenance("on", "held", "--hold", "60s")
+	n.maintenance("on", "held", "--hold", "5m")
 
 	var clients sync.WaitGroup
 	loading, leave := context.WithCancel(t.Context())
@@ -274,7 +274,7 @@ func TestMaxMemoryPercentAdmitsRequestsAfterTheLoad(t *testing.T) {
 	loading, leave := context.WithCancel(t.Context())
 	defer leave()
 	photo := make([]byte, 300<<10)
-	n.maintenance("on", "hanging", "--hold", "60s")
+	n.maintenance("on", "hanging", "--hold", "5m")
 	for isServed() {
 		c := n.newClient("HTTP/2")
 		clients.Go(func() { c.send(loading, "/hanging", photo) })

@@ -33,7 +33,8 @@ func (q *Quotas) owes(node string) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	p := q.peers.Of[node]
-	return !q.isEmpty() && (p == nil || p.dropped || p.failing)
+	mayHaveMissed := p == nil || p.dropped || p.failing
+	return mayHaveMissed && !q.isEmpty()
 }
 
 // awaits reports whether the counts of a node are still to be fetched.
