@@ -43,7 +43,7 @@ endif
 HELP  = Everyday: help build run demo quick test lint fmt generate clean;
 HELP += Further tests: test-slow test-releases test-tools race fronts portable allocs fuzz mutate generated seeds long chaos check vulnerabilities servers;
 HELP += Tests against other programs: protocols conformance conformance-kubernetes apps dotnet try-packages try-systemd try-containers screenshots;
-HELP += Benchmarks: bench bench-peers bench-release bench-faults bench-upgrade bench-kubernetes;
+HELP += Benchmarks: bench bench-peers bench-release bench-faults bench-fleet bench-upgrade bench-kubernetes;
 HELP += Packages and releases: share notices install uninstall deb dist image chart release sign push publish;
 
 help: ## print this list
