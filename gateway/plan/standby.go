@@ -24,7 +24,7 @@ type Standby struct {
 	tokens    *tokens.Rule     // nil if they require none
 
 	kept        int    // segments that only the winner removes; negative if the standby removes more
-	extraPrefix []byte // what only the standby removes
+	extraPrefix string // what only the standby removes
 }
 
 // mayReplace reports whether an instance that disagrees with the winner can be a standby.
@@ -55,7 +55,7 @@ func (f *Fleet) standbyFor(i, winner *Instance) *Standby {
 	}
 	s := &Standby{leader: i, route: i.route(), samePath: i.Spec.Path.Template().Shape() == winner.Spec.Path.Template().Shape()}
 	s.kept = segmentsOf(winner.Spec.PathRemovePrefix) - segmentsOf(i.Spec.PathRemovePrefix)
-	s.extraPrefix = extraPrefix(i.Spec.PathRemovePrefix, winner.Spec.PathRemovePrefix)
+	s.extraPrefix = string(extraPrefix(i.Spec.PathRemovePrefix, winner.Spec.PathRemovePrefix))
 	edit := s.matcher.Edit()
 	edit.Insert(routing.NewRule(f.ID, s.route, nil))
 	s.matcher = edit.Done()

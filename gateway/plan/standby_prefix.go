@@ -63,7 +63,7 @@ func (s *Standby) ElectedTarget(target []byte) []byte {
 	if s == nil {
 		return target
 	}
-	return replaceSegments(target, s.kept, s.extraPrefix)
+	return replaceSegments(target, s.kept, []byte(s.extraPrefix))
 }
 
 func replaceSegments(target []byte, segments int, prefix []byte) []byte {
