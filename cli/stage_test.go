@@ -72,6 +72,7 @@ func (s *stage) follow(line string) (exit int, output string) {
 
 func (s *stage) start() {
 	config := agenttest.Config(s.t, 1)
+	config.Drain = testutil.Timeout
 	config.StaticRoots = []string{s.t.TempDir()}
 	s.agent = agenttest.Run(s.t, config)
 	s.agent.Await("a leader", func() bool { return s.agent.Leader() != "" })
@@ -109,12 +110,13 @@ func (s *stage) visit(method string) {
 	var clients sync.WaitGroup
 	s.t.Cleanup(clients.Wait)
 	url := "http://" + s.agent.Addresses()["http"] + "/shop"
+	// A pool would keep the unused connection of a canceled request, for which the stopping node waits.
+	transport := &http.Transport{DisableKeepAlives: true}
 	clients.Go(func() {
 		for ctx := s.t.Context(); ctx.Err() == nil; <-time.After(300 * time.Millisecond) {
 			clients.Go(func() {
 				r, _ := http.NewRequestWithContext(ctx, method, url, nil)
-				r.Close = true
-				if response, err := http.DefaultClient.Do(r); err == nil {
+				if response, err := transport.RoundTrip(r); err == nil {
 					response.Body.Close()
 				}
 			})
@@ -165,6 +167,7 @@ func (s *stage) pair() (voter *agenttest.Node) {
 	s.t.Cleanup(cutUDP)
 	run := func(i int, join ...string) *agenttest.Node {
 		config := agenttest.Config(s.t, i)
+		config.Drain = testutil.Timeout
 		config.Join, config.Advertise = join, porttest.Reserve(s.t)
 		s.relayTCP(tcp, config.Advertise, config.Gossip)
 		s.relayUDP(udp, config.Advertise, config.Gossip)
