@@ -175,6 +175,10 @@ func (w heldWindow) play(t *testing.T) {
 	isLarge := float64(w.workers)*(1-w.load) >= releasedAtOnce
 	if isLarge && !exemptShortTimeout.If(w.timeout < 5*w.takes) {
 		want := (roundsOf(w.held, releasedAtOnce/w.nodes*w.nodes) + 4) * w.takes
+		if w.broken && w.breaker != "" {
+			// An ended break lasts a nanosecond. In fake time, all held requests meet it, and take one random pause.
+			want += holdPause
+		}
 		if took := backlog.Load().Sub(reopened); took > want {
 			t.Errorf("the backlog took %s, want at most %s", took, want)
 		}
