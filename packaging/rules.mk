@@ -89,7 +89,7 @@ try-packages: deb ## install, start, upgrade and remove the package in a fresh D
 LAST_RELEASE = 71d475a0
 
 try-systemd: deb .tools/grapevine-$(LAST_RELEASE).deb ## follow the install page in a Debian guest with a real systemd; needs root, amd64, mmdebstrap and qemu
-	.ci/guest/build .tools/guest systemd-sysv dbus curl passwd procps mount openssl python3-minimal libpython3-stdlib
+	.ci/guest/build .tools/guest systemd-sysv dbus curl passwd procps mount openssl python3-minimal libpython3-stdlib needrestart
 	.ci/systemd/boot .tools/guest .tools/grapevine-$(LAST_RELEASE).deb $(DEB)
 
 try-containers: build notices servers ## run the Compose files and the chart under traffic, in a guest with Docker and a kubelet; PARTS='compose chart'; needs root, amd64, mmdebstrap and qemu
