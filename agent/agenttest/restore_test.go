@@ -51,6 +51,7 @@ func TestRefusedRestoreChangesNothing(t *testing.T) {
 	leader.Await("both members", func() bool { return leader.Alive() == 2 && edge.Alive() == 2 })
 	const tenant = `{"hosts":["a.test"]}`
 	leader.Set("gateway/tenants/old", tenant, "all")
+	leader.Set("gateway/routes/r", `{"path":"/r","respond":{"body":"works"}}`, "all")
 	entry := func(key, value string) []kv.Entry { return []kv.Entry{{Key: kv.Key(key), Value: []byte(value)}} }
 	toService := entry("gateway/routes/r", `{"path":"/r","cluster":"shop"}`)
 	apps := largeEntries("app/%d", 17)
@@ -72,4 +73,33 @@ func TestRefusedRestoreChangesNothing(t *testing.T) {
 			t.Errorf("got %s, want %q; the first key has the status %d", got, c.want, status)
 		}
 	}
+}
+
+func TestRestoreBeforeItsServicesAreAnnounced(t *testing.T) {
+	n := agenttest.Run(t, agenttest.Config(t, 1))
+	n.Await("a leader", func() bool { return n.Leader() != "" })
+	saved := []kv.Entry{
+		{Key: "gateway/routes/admin", Value: []byte(`{"path":"/admin","cluster":"shop","ipAllowList":["192.0.2.1"]}`)},
+		{Key: "gateway/routes/blog", Value: []byte(`{"path":"/blog","split":[{"cluster":"a","weight":1},{"cluster":"b","weight":1}]}`)},
+		{Key: "gateway/routes/shop", Value: []byte(`{"path":"/shop","cluster":"shop","mirror":{"cluster":"shadow","percent":1},"forwardAuth":{"cluster":"login"}}`)},
+		{Key: "gateway/tenants/acme", Value: []byte(`{"hosts":["acme.test"],"clusters":{"shop":"acme-shop"}}`)},
+	}
+	// A repetition deletes only the cluster of the mirror, which a route can do without once it exists.
+	for _, want := range []string{`"revisions":1`, `"changes":[{"key":"gateway/clusters/shadow"`, `"revisions":0`} {
+		if got := restoreEntries(t, n, saved); !strings.Contains(got, want) {
+			t.Fatalf("got %s, want %s", got, want)
+		}
+	}
+	wantStatus := func(path string, want int) {
+		n.Await(fmt.Sprint(want, " for ", path), func() bool {
+			response, err := http.Get("http://" + n.Addresses()["http"] + path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			response.Body.Close()
+			return response.StatusCode == want
+		})
+	}
+	wantStatus("/admin", 403)
+	wantStatus("/blog", 503)
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strings"
 
 	"grapevine/agent/access"
 	"grapevine/agent/restore"
@@ -160,6 +159,7 @@ func (r *restoration) plan(wanted iter.Seq[kv.Entry], box *secrets.Box) error {
 	}
 	r.abortCanary()
 	r.cancelUndo()
+	r.addAbsentServices()
 	r.txns = restore.Transactions(r.changes)
 	return errs.err()
 }
@@ -226,26 +226,6 @@ func (r *restoration) execute(reason string) error {
 		Applied: w.Applied, DryRun: w.DryRun, Notices: operation.JoinFaults(r.notices, w.Notices), Findings: w.findings, Counts: r.counts != nil,
 	})
 	return nil
-}
-
-// withAnnounceHint adds a remedy to the faults about missing clusters, because an earlier state contains no announcements.
-func withAnnounceHint(err error) error {
-	f := failureOf(err)
-	if f == nil {
-		return err
-	}
-	faults := slices.Clone(f.Problem().Faults)
-	for i, fault := range faults {
-		if strings.HasPrefix(fault.Problem, "no such cluster") {
-			faults[i].Problem += "; if it is an announced service, announce that first, and then repeat this command"
-		}
-	}
-	if slices.Equal(faults, f.Problem().Faults) {
-		return err
-	}
-	hinted := operation.InvalidValues(f.Code, faults)
-	hinted.Detail = strings.Replace(f.Detail, spec.Faults(f.Problem().Faults).Error(), hinted.Detail, 1) // it may have an introduction
-	return hinted
 }
 
 // writeAll writes the transactions in order, and returns the result of the last one.

@@ -1,0 +1,77 @@
+package api
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"grapevine/agent/restore"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
+	"grapevine/kv"
+)
+
+// An earlier state contains no announcements, but its keys may refer to announced services.
+
+// emptyCluster has no settings, and gets the instances that are announced with its id.
+const emptyCluster = "{}"
+
+func lacksCluster(f spec.Fault) bool { return strings.HasPrefix(f.Problem, "no such cluster") }
+
+// addAbsentServices gives an empty cluster to each absent service that a new key refers to. So the access rules of a route
+// are back before its instances. A key that exists already gets none, because it would lose working destinations.
+func (r *restoration) addAbsentServices() {
+	if r.addMissingClusters() {
+		r.addMissingClusters() // a route's mirror is checked only once its other clusters exist
+	}
+}
+
+func (r *restoration) addMissingClusters() (anyMissing bool) {
+	result, err := restore.Result(r.current, restore.Transactions(r.changes))
+	if err != nil || r.Check == nil {
+		return false // the write reports the error
+	}
+	faults, _ := errors.AsType[spec.Faults](r.Check(r.current, result))
+	onlyNewUsers := map[kv.Key]bool{}
+	for _, f := range operation.Only(faults, lacksCluster) {
+		cluster := kv.Key(plan.ClusterPrefix + f.Value)
+		_, userExists := r.current.Get(kv.Key(f.Key))
+		if _, seen := onlyNewUsers[cluster]; !seen || userExists {
+			onlyNewUsers[cluster] = !userExists
+		}
+	}
+	for _, cluster := range slices.Sorted(maps.Keys(onlyNewUsers)) {
+		present, exists := r.current.Get(cluster)
+		switch {
+		case string(present.Value) == emptyCluster: // the request is repeated, and must not delete it
+			r.changes = slices.DeleteFunc(r.changes, func(c restore.Change) bool { return c.Key == cluster })
+		case !exists && onlyNewUsers[cluster] && r.covers(cluster):
+			r.changes = append(r.changes, restore.Change{Key: cluster, After: &kv.Entry{Key: cluster, Value: []byte(emptyCluster)}})
+			r.notice("%s is added without destinations, so its routes respond with 503 until the service is announced; "+
+				"delete this key then, or when a configuration file defines the cluster", cluster)
+		}
+	}
+	return len(onlyNewUsers) > 0
+}
+
+// withAnnounceHint adds a remedy to the faults about missing clusters.
+func withAnnounceHint(err error) error {
+	f := failureOf(err)
+	if f == nil {
+		return err
+	}
+	faults := slices.Clone(f.Problem().Faults)
+	for i, fault := range faults {
+		if lacksCluster(fault) {
+			faults[i].Problem += "; if it is an announced service, announce that first, and then repeat this command"
+		}
+	}
+	if slices.Equal(faults, f.Problem().Faults) {
+		return err
+	}
+	hinted := operation.InvalidValues(f.Code, faults)
+	hinted.Detail = strings.Replace(f.Detail, spec.Faults(f.Problem().Faults).Error(), hinted.Detail, 1) // it may have an introduction
+	return hinted
+}
