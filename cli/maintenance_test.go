@@ -56,6 +56,17 @@ func TestOffSaysThatItCannotListTheNodes(t *testing.T) {
 	}
 }
 
+func TestStrictWaitFailsForANodeThatOnlyTheLeaderMisses(t *testing.T) {
+	applied := api.Applied{Nodes: 1, Of: 1, Unreachable: []string{"edge-2"}}
+	s := newPrepared(t, map[string]any{
+		"PUT /v1/maintenance/shop": api.MaintenanceChange{Cluster: "shop", Scope: "all", On: true, Rev: "1.7", Value: []byte(`{}`), Applied: applied},
+		"GET /v1/members":          api.MemberList{},
+	})
+	if r, _ := s.call("maintenance on shop --wait-idle --strict"); r.exit != 9 || !strings.Contains(r.stderr, "may still forward") {
+		t.Errorf("got exit %d and %s", r.exit, r.stderr)
+	}
+}
+
 func TestWaitIdle(t *testing.T) {
 	for _, test := range []struct {
 		flags, state string
@@ -65,6 +76,7 @@ func TestWaitIdle(t *testing.T) {
 	}{
 		{"", "on", new(int64), 0, "no requests in flight on 1 node"},
 		{"", "on", new(int64), 0, "may still forward requests"},
+		{"--strict", "on", new(int64), 3, "still forward requests: edge-2"},
 		{"--node other", "on", new(int64), 0, "no requests in flight on 1 node"},
 		{"--timeout 2s", "on", new(int64(2)), 9, "edge-1: 2 requests in flight"},
 		{"", "on", nil, 9, "edge-1: its version can't report"},

@@ -13,7 +13,7 @@ import (
 	"grapevine/kv"
 )
 
-// addEffects adds the check of a new window's hold to a response, or the counts of a window that has ended.
+// addEffects adds the checks of a new window to a response, or the counts of a window that has ended.
 func (a *API) addEffects(c *operation.Call, done *MaintenanceChange) {
 	if a.Maintenance == nil {
 		return
@@ -24,7 +24,8 @@ func (a *API) addEffects(c *operation.Call, done *MaintenanceChange) {
 		return
 	}
 	value := readWindow(path.Join(keyscope.MaintenanceKey, done.Cluster), done.Value)
-	notices := a.Maintenance.CheckHold(c.R.Context(), w, value, !done.DryRun)
+	notices := a.Maintenance.CheckUse(w)
+	notices = append(notices, a.Maintenance.CheckHold(c.R.Context(), w, value, !done.DryRun)...)
 	notices = operation.Only(notices, func(f spec.Fault) bool { return c.Owns(f.Key) })
 	done.Notices = append(done.Notices, xslices.First(notices, operation.MaxFindings)...)
 }

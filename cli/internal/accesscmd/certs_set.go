@@ -28,6 +28,7 @@ var certsSet = command.Command{
 		{Name: "password-file", Usage: "read the password of an encrypted key or a PKCS#12 file from `FILE`"},
 		{Name: "default", Usage: "use this certificate for clients that send no host name, or a name without a certificate"},
 		{Name: "backends-only", Usage: "never offer this certificate to clients, because clusters present it to their backends"},
+		{Name: "strict", Usage: "write nothing if the node has a notice, such as that a host loses its valid certificate"},
 	}),
 	Run: runCertsSet,
 }
@@ -59,10 +60,10 @@ func runCertsSet(s *command.Session) error {
 		return err
 	}
 	var w api.Written
-	err = s.Fetch(r, &w)
+	err = s.Write(r, &w)
 	if command.IsNotFound(err) && s.String("cas") == "" { // the certificate does not exist yet
 		r.Endpoint = endpoint.PutKey.For(r.Key)
-		err = s.Fetch(r, &w)
+		err = s.Write(r, &w)
 	}
 	if err != nil {
 		return err

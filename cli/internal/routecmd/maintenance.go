@@ -57,6 +57,7 @@ var maintenanceOn = command.Command{
 		{Name: "create", Usage: "fail if the window is already running, instead of replacing it"},
 		{Name: "merge", Usage: "change only the given fields of the running window; fail if none is running"},
 		{Name: "wait-idle", Usage: "also wait until no node has a request in flight to the destinations"},
+		{Name: "strict", Usage: "write nothing if a dry run has a notice, or if a gateway counts as dead"},
 		command.YesFlag,
 	}),
 	Run: runMaintenanceOn,
@@ -122,7 +123,25 @@ func runMaintenanceOn(s *command.Session) error {
 			return err
 		}
 	}
+	if s.Bool("strict") {
+		if err := requireAllGateways(s); err != nil {
+			return err
+		}
+	}
 	return beginMaintenance(s, r)
+}
+
+// requireAllGateways fails if a gateway would miss the window.
+func requireAllGateways(s *command.Session) error {
+	if s.Bool("local") {
+		return command.UsageError("maintenance on: --local and --strict can't be used together")
+	}
+	_, dead, err := s.Gateways()
+	if len(dead) > 0 {
+		const text = "gateways that count as dead may only be cut off, and still forward requests: %s; if they are down, omit --strict"
+		return command.Invalid(text, escape.CutList(dead, 5)).Try("agent members")
+	}
+	return err
 }
 
 // beginMaintenance sends r, and repeats it without the fields for which a node is too old.
@@ -220,7 +239,7 @@ func runMaintenanceOff(s *command.Session) error {
 
 func changeMaintenance(s *command.Session, r command.Request) error {
 	var done api.MaintenanceChange
-	err := s.Fetch(r, &done)
+	err := s.Write(r, &done)
 	if command.IsUnknownParameter(err, "create") {
 		err = createAtOlderAgent(s, r, &done)
 	}

@@ -61,9 +61,14 @@ func waitIdle(s *command.Session, done api.MaintenanceChange) error {
 		return f
 	}
 	s.Say("no requests in flight on %s after %s", command.Plural(len(nodes), "node"), took)
-	if len(done.Applied.Unreachable) > 0 {
-		s.Say("notice: the nodes that can't be reached may still forward requests; make sure that they are down before you begin")
+	if len(done.Applied.Unreachable) == 0 {
+		return nil
 	}
+	f.Problem = "the nodes that can't be reached may still forward requests; make sure that they are down before you begin"
+	if s.Bool("strict") {
+		return f
+	}
+	s.Say("notice: %s", f.Problem)
 	return nil
 }
 

@@ -48,7 +48,7 @@ func createAtOlderAgent(s *command.Session, r command.Request, done *api.Mainten
 	trial := r
 	trial.Query = maps.Clone(r.Query)
 	trial.Query.Set("dryRun", "1")
-	if err := s.Fetch(trial, done); err != nil {
+	if err := s.Write(trial, done); err != nil {
 		return err
 	}
 	rev, err := replaceableRev(s, done.Cluster)

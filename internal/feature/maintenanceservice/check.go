@@ -20,6 +20,20 @@ const (
 	headroom = 1.5
 )
 
+// CheckUse returns a notice if a window is for a configured cluster that nothing refers to.
+func (s *Service) CheckUse(w Window) []spec.Fault {
+	table := s.node.Gateway.Table()
+	p := table.ChangeSince(table).After
+	for range p.Users.Under(w.Cluster + " ") {
+		return nil
+	}
+	if p.Verdicts.Get(plan.ClusterPrefix+w.Cluster) == nil || p.Verdicts.Get(plan.InstancePrefix+w.Cluster) != nil {
+		return nil
+	}
+	const text = "keeps no request away, because no route of this node uses this cluster; agent routes list shows the cluster of each route"
+	return []spec.Fault{{Key: plan.MaintenanceKey + "/" + w.Cluster, Problem: text}}
+}
+
 // CheckHold returns a notice for each reason why a window with a hold will cost requests. inEffect is false in a dry run.
 // The caller must hide the notices whose keys its client doesn't own.
 func (s *Service) CheckHold(ctx context.Context, w Window, m spec.Maintenance, inEffect bool) []spec.Fault {
