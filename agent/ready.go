@@ -7,6 +7,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/agent/restore"
 )
 
 // bootGrace is how long a starting node waits to hear from its cluster before it accepts traffic with the data from its
@@ -18,10 +19,29 @@ func (a *Agent) unready() string {
 	if why := a.waiting(); why != "" && !a.resumes { // load balancers must not notice a restart
 		return why
 	}
+	if a.hasLostItsCluster() {
+		return "it has no configuration, and another cluster expects a member at its address; see agent status"
+	}
 	if a.certificates != nil && a.certificates.Lacks() {
 		return "a certificate file can't be used, so TLS handshakes would fail; see agent status"
 	}
 	return a.services.Waiting()
+}
+
+// calledWithin is how soon after a node's start the members of its former cluster call it.
+const calledWithin = 10 * time.Minute
+
+// hasLostItsCluster reports whether the node has founded an empty cluster in place of rejoining its own. Calls that have begun
+// later don't count, so that a stranger can't take a working node out of its load balancer.
+func (a *Agent) hasLostItsCluster() bool {
+	if a.cluster == nil || a.gateway == nil {
+		return false
+	}
+	lasting := a.cluster.Refounded()
+	if lasting == 0 || time.Since(a.entered)-lasting > calledWithin {
+		return false
+	}
+	return restore.IsEmpty(a.store.View()) && len(a.gateway.Table().Static().Routes) == 0
 }
 
 // waitingCode returns the code of the reason why the node is not ready. It means nothing for a ready node.
@@ -31,7 +51,7 @@ func (a *Agent) waitingCode() string {
 		return "draining"
 	case a.waiting() != "" && a.config.BootstrapExpect > 0 && a.cluster.Joining():
 		return "waiting_for_nodes"
-	case a.waiting() != "":
+	case a.waiting() != "", a.hasLostItsCluster():
 		return "not_ready"
 	case a.services.Waiting() != "":
 		return "waiting_for_controller"

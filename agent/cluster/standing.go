@@ -74,10 +74,23 @@ func (m *member) alarms(alarms *finding.Alarms) {
 	m.expiryAlarm(alarms)
 }
 
-// refoundedAlarm reports a node that has probably lost its data directory, and has then founded a new cluster.
+// Refounded returns for how long the members of another cluster have called this node, if it has probably lost its data
+// directory and founded a new cluster. Otherwise it returns 0. The callers are not authenticated.
+func (n *Node) Refounded() time.Duration {
+	m, err := n.in()
+	if err != nil {
+		return 0
+	}
+	lasting, _ := m.mux.Rejected()
+	if lasting < troubleAfter || n.o.Join != nil || len(m.members()) > 1 {
+		return 0
+	}
+	return lasting
+}
+
 func (m *member) refoundedAlarm(alarms *finding.Alarms) {
-	lasting, host := m.mux.Rejected()
-	if lasting >= troubleAfter && m.n.o.Join == nil && len(m.members()) == 1 {
+	if m.n.Refounded() > 0 {
+		_, host := m.mux.Rejected()
 		alarms.Add("cluster_not_formed", "if it belongs to that cluster, restart it with --join TOKEN --adopt; otherwise run agent force-leave there",
 			"this node has founded its own cluster, but a node at %s expects a member of another cluster at this address", host)
 	}

@@ -35,6 +35,13 @@ func TestReinstalledFounderRaisesAnAlarm(t *testing.T) {
 		nodes[0].PowerOff()
 		empty := newNode(t, network.Replace(nodes[0].Host)).run()
 		empty.awaitOutput("this node has founded its own cluster", "status")
+		if status, body := fetch(empty.url("/ready")); status != 503 {
+			t.Errorf("without a route, /ready gives %d %s", status, body)
+		}
+		empty.cli("config", "set", "gateway/routes/ping", "path=/ping,respond.body=pong")
+		if status, body := fetch(empty.url("/ready")); status != 200 {
+			t.Errorf("with a route, /ready gives %d %s", status, body)
+		}
 		empty.agent.stop()
 		empty.run("--join", nodes[1].token(), "--adopt")
 		empty.awaitOutput(nodes[2].name(), "members")
