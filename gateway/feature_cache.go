@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -153,7 +154,7 @@ func (t *Table) invalidateElsewhere(x *exchange.Exchange, r *route) {
 func (c *compiler) describeCallers(o *httpcache.Route, r *plan.Route) {
 	s, carriers := r.Spec, []string{"Authorization", "X-API-Key"}
 	o.Identifies = s.ForwardAuth != nil || len(s.Steps) > 0 // these steps may check callers without naming them
-	o.IdentityHeaders = identity.NewNames(append(c.plan.Settings.Identity.Reserved(), carriers...)...)
+	o.IdentityHeaders = identity.NewNames(slices.Concat(c.plan.Settings.Identity.Reserved(), carriers, backendCredentials(s.Cache))...)
 	if o.Consumers = s.Credentials != nil; o.Consumers && s.Credentials.APIKey != nil {
 		carriers, o.KeyQuery = append(carriers, s.Credentials.APIKey.HeaderName()), s.Credentials.APIKey.Query
 	}
@@ -167,6 +168,16 @@ func (c *compiler) describeCallers(o *httpcache.Route, r *plan.Route) {
 		}
 	}
 	o.RemovesFields = o.Identifies || o.Consumers || r.Tokens != nil || len(r.Steps) > 0 || s.ForwardAuthorization != nil || s.Changes != nil && s.Changes.Request != nil
+}
+
+// backendCredentials returns further headers by which backends commonly recognize callers. It omits those in the cache key,
+// which keep callers apart already.
+func backendCredentials(cache *spec.Cache) []string {
+	names := []string{"Api-Key", "Apikey", "Private-Token", "X-Access-Token", "X-Api-Token", "X-Auth-Token", "X-Authorization", "X-Session-Token"}
+	for _, inKey := range cache.Headers {
+		names = slices.DeleteFunc(names, func(name string) bool { return strings.EqualFold(name, string(inKey)) })
+	}
+	return names
 }
 
 // describeOwnFields tells the cache which fields a route adds to its requests.

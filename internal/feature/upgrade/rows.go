@@ -13,6 +13,10 @@ var Releases = []Release{
 			Then:  "announced services and Kubernetes routes no longer get that path. To keep it public, let the route forward to the service in place of `respond`",
 			keys:  errorsBesidePrivate,
 		},
+		{
+			IfYou: "cache responses to requests with a credential such as `X-Auth-Token` or `Api-Key`",
+			Then:  "these requests now have an [identity](../reference/cache.md#identities). To keep caching them, add the header to `cache.headers`",
+		},
 	}},
 	{Commit: "c6fdca9b", Level: 6, Rows: []Row{
 		{

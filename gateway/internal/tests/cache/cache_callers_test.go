@@ -32,6 +32,20 @@ func TestRemovedCredentialsSeparateCallers(t *testing.T) {
 	}
 }
 
+func TestBackendsOwnCredentialsAreNotShared(t *testing.T) {
+	for _, name := range []string{"X-Auth-Token", "private-token", "apikey"} {
+		s := startWithConsumers(t, `"cache":{"lifetime":"5m"}`)
+		s.want("1", "", "/", name+": ann")
+		s.want("2", "", "/", name+": bob")
+		s.want("3", "stored", "/")
+
+		s = startWithConsumers(t, `"cache":{"lifetime":"5m","headers":["`+name+`"]}`)
+		s.want("1", "stored", "/", name+": ann")
+		s.want("2", "stored", "/", name+": bob")
+		s.want("1", "hit", "/", name+": ann")
+	}
+}
+
 func TestPurgeIgnoresAKeyInTheQuery(t *testing.T) {
 	s := startWithConsumers(t, `"credentials":{"apiKey":{"query":"key"}},"cache":{"invalidateAllNodes":true}`)
 	s.want("1", "stored", "/a?key=key-ann&page=1", public)
