@@ -8,8 +8,8 @@ import (
 	"grapevine/kv"
 )
 
-// checkDefaults adds a notice to a cluster whose circuitBreaker: off the defaults override. It refuses a new useDefaults or
-// balancer auto while a read-only edge is too old for them. Unlike a follower, such an edge gets values as they are
+// checkDefaults adds a notice to a cluster whose circuitBreaker: off the defaults override. It refuses new parts of
+// followers.DefaultsLevel while a read-only edge is too old for them. Unlike a follower, such an edge gets values as they are
 // stored, and would answer the cluster's requests with 503.
 func (a *API) checkDefaults(d *spec.Decoded) error {
 	if len(d.BreakersOff) > 0 && a.table().Defaults().HasBreaker() {

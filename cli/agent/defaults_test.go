@@ -39,7 +39,7 @@ func TestDefaultsBesideAnOldReadOnlyEdge(t *testing.T) {
 	leader := startNode(t, "leader", t.TempDir(), "--gossip", "127.0.0.1:0")
 	_, token, _ := leader.cli("token", "join", "--role", "edge", "--read-only")
 	edge := startNodeOf(t, old, "edge", t.TempDir(), "--gossip", "127.0.0.1:0", "--join", strings.TrimSpace(token))
-	for _, value := range []string{"useDefaults=false", "loadBalancing=auto"} {
+	for _, value := range []string{"useDefaults=false", "loadBalancing=auto", "resilience.circuitBreaker.nextTrialAfter=1s"} {
 		testutil.Eventually(t, value+" is refused", func() bool {
 			exit, _, stderr := leader.cli("config", "set", "gateway/clusters/shop", value, "--dry-run")
 			return exit != 0 && strings.Contains(stderr, "needs feature level 8")

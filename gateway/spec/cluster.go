@@ -98,6 +98,8 @@ type CircuitBreaker struct {
 	FailureStatus     []Status `json:"failureStatus,omitzero" owner:"none" default:"502, 503, 504" doc:"status codes that count as failures, in addition to connection errors, timeouts and incomplete responses"`
 
 	FailureGRPCStatus []string `json:"failureGrpcStatus,omitzero" owner:"none" since:"5" enum:"CANCELLED|UNKNOWN|INVALID_ARGUMENT|DEADLINE_EXCEEDED|NOT_FOUND|ALREADY_EXISTS|PERMISSION_DENIED|RESOURCE_EXHAUSTED|FAILED_PRECONDITION|ABORTED|OUT_OF_RANGE|UNIMPLEMENTED|INTERNAL|UNAVAILABLE|DATA_LOSS|UNAUTHENTICATED" doc:"statuses of gRPC calls that count as failures, unless the deadline of the call has passed; default: none"`
+
+	NextTrialAfter Duration `json:"nextTrialAfter,omitzero" access:"none" owner:"none" since:"8" range:"1ms..24h" doc:"a half-open breaker allows another request when one, such as a long poll, has had no response for this long; default: never"`
 }
 
 // Failures returns the status codes that count as failures.

@@ -61,6 +61,7 @@ func (d *Defaults) withProfile() defaultable {
 	breaker := valueOrZero(own.breaker)
 	breaker.FailureThreshold = cmp.Or(breaker.FailureThreshold, resilientFailureThreshold)
 	breaker.BreakDuration = cmp.Or(breaker.BreakDuration, resilientBreakDuration)
+	breaker.NextTrialAfter = cmp.Or(breaker.NextTrialAfter, breaker.BreakDuration)
 	passive := valueOrZero(own.passive)
 	passive.EjectFor = cmp.Or(passive.EjectFor, resilientEjectFor)
 	return defaultable{cmp.Or(own.balancing, resilientBalancing), &breaker, &passive}

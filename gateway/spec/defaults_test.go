@@ -15,12 +15,13 @@ func TestDefaultsFillOnlyAbsentFields(t *testing.T) {
 	}
 	const own = "loadBalancing=roundRobin,resilience.circuitBreaker=on,health.passive=off"
 	const tuned = "resilience.circuitBreaker.breakDuration=9s,health.passive.ejectFor=8s"
+	const fromProfile = ",loadBalancing=auto,resilience.circuitBreaker.failureThreshold=0.5,resilience.circuitBreaker.nextTrialAfter=9s"
 	for _, test := range []struct{ defaults, cluster, want, origin string }{
 		{"{}", "{}", "{}", ""},
 		{"profile=resilient", own, own, "gateway/clusters/c"},
 		{"profile=resilient", "useDefaults=false", "useDefaults=false", ""},
 		{own, "resilience.timeout=1s,health.active.path=/", own + ",resilience.timeout=1s,health.active.path=/", DefaultsKey},
-		{"profile=resilient," + tuned, "{}", tuned + ",loadBalancing=auto,resilience.circuitBreaker.failureThreshold=0.5", "profile resilient in " + DefaultsKey},
+		{"profile=resilient," + tuned, "{}", tuned + fromProfile, "profile resilient in " + DefaultsKey},
 	} {
 		defaults := decoded(DefaultsKey, test.defaults).Value.(*Defaults)
 		written := decoded("gateway/clusters/c", test.cluster)

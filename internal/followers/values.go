@@ -59,7 +59,7 @@ func MaintenanceFor(level int, e kv.Entry) kv.Entry {
 	return e
 }
 
-// DefaultsLevel is the first feature level whose gateways can read a cluster with useDefaults or the balancer auto.
+// DefaultsLevel is the first feature level whose gateways can read a cluster with useDefaults, nextTrialAfter or the balancer auto.
 const DefaultsLevel = 8
 
 // OlderCluster returns a cluster without the parts that need DefaultsLevel, because an older follower would answer its
@@ -74,10 +74,25 @@ func OlderCluster(e kv.Entry) kv.Entry {
 	if string(fields["loadBalancing"]) == `"auto"` {
 		delete(fields, "loadBalancing")
 	}
-	if len(fields) < all {
+	if removeField(fields, "resilience", "circuitBreaker", "nextTrialAfter") || len(fields) < all {
 		e.Value = spec.Encode(fields)
 	}
 	return e
+}
+
+// removeField reports whether the nested field has existed.
+func removeField(fields map[string]json.RawMessage, name string, below ...string) bool {
+	value := fields[name]
+	if len(below) == 0 {
+		delete(fields, name)
+		return value != nil
+	}
+	var inner map[string]json.RawMessage
+	if json.Unmarshal(value, &inner) != nil || !removeField(inner, below[0], below[1:]...) {
+		return false
+	}
+	fields[name] = spec.Encode(inner)
+	return true
 }
 
 // maxName limits the names in a notice, in bytes. Other nodes have supplied them.

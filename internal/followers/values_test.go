@@ -20,6 +20,8 @@ func TestOlderCluster(t *testing.T) {
 	for value, want := range map[string]string{
 		`{"loadBalancing":"auto","http2":"auto"}`:      `{"http2":"auto"}`,
 		`{"loadBalancing":"hash","useDefaults":false}`: `{"loadBalancing":"hash"}`,
+
+		`{"resilience":{"circuitBreaker":{"nextTrialAfter":"1s"},"timeout":"2s"}}`: `{"resilience":{"circuitBreaker":{},"timeout":"2s"}}`,
 	} {
 		got := OlderCluster(kv.Entry{Key: "gateway/clusters/shop", Value: []byte(value)})
 		if string(got.Value) != want {

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"grapevine/gateway/breaker"
@@ -27,7 +28,31 @@ type clusterBreaker struct {
 // liveBreaker is the part of a circuit breaker that outlives tables.
 type liveBreaker struct {
 	*breaker.Breaker
-	ledger *ledger
+	ledger     *ledger
+	unanswered atomic.Pointer[unansweredTrial]
+}
+
+// unansweredTrial may be a long poll. Its clients retry most often, so they would otherwise get the next trial too.
+type unansweredTrial struct {
+	kind  uint64    // see hashOf
+	until time.Time // the end of the other requests' precedence
+}
+
+// watchTrial calls admitNext after wait, unless the timer is stopped.
+func (b *liveBreaker) watchTrial(r *exchange.Request, wait time.Duration, admitNext func()) *time.Timer {
+	kind := hashOf(r)
+	return time.AfterFunc(wait, func() {
+		b.unanswered.Store(&unansweredTrial{kind, time.Now().Add(wait)})
+		admitNext()
+	})
+}
+
+func (b *liveBreaker) prefersOtherTrial(r *exchange.Request) bool {
+	if !b.Tripped() {
+		return false
+	}
+	last := b.unanswered.Load()
+	return last != nil && time.Now().Before(last.until) && last.kind == hashOf(r)
 }
 
 // follow tells the breaker which destinations are in use. Its break ends when all that have opened it are replaced.

@@ -20,7 +20,8 @@ func withBreak(pause string) string {
 }
 
 // likeResilient has the settings of the profile resilient.
-var likeResilient = `,"loadBalancing":"auto","health":{"passive":{"ejectFor":"3s"}}` + withBreak("2s")
+const likeResilient = `,"loadBalancing":"auto","health":{"passive":{"ejectFor":"3s"}},` +
+	`"resilience":{"circuitBreaker":{"failureThreshold":0.5,"breakDuration":"2s","nextTrialAfter":"2s"}}`
 
 // awaitHalfOpen opens the breaker and waits for the end of its break. Then the instances get the mode.
 func (s *service) awaitHalfOpen(mode string) {
@@ -68,6 +69,28 @@ func TestHangingProbeKeepsOthersOut(t *testing.T) {
 		s.awaitHalfOpen("hang")
 		s.run(20, func(x *exchange.Exchange) { x.Request.Body, x.Request.ContentLength = strings.NewReader("a"), 1 })
 		s.wantBetween("probes", &s.instances[0].received, 1, 1)
+	})
+}
+
+const withNextTrial = `,"resilience":{"circuitBreaker":{"nextTrialAfter":"930ms"}}`
+
+func TestUnansweredTrialMakesRoomForTheNext(t *testing.T) {
+	withService(t, 1, withNextTrial, func(s *service) {
+		s.awaitHalfOpen("hang")
+		s.run(3)
+		s.wantBetween("trials", &s.instances[0].received, 3, 3)
+	})
+}
+
+func TestNextTrialPrefersAnotherPath(t *testing.T) {
+	withService(t, 1, withNextTrial, func(s *service) {
+		s.awaitHalfOpen("hang")
+		s.run(3, asPoll)
+		s.wantBetween("trials with the same path", &s.instances[0].received, 2, 2)
+		setMode("200", s.instances...)
+		s.send()
+		time.Sleep(time.Second / 2)
+		s.wantBreaker("after one other request", "closed")
 	})
 }
 

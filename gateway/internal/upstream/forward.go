@@ -61,7 +61,7 @@ func (c *Cluster) forwardWithinLimits(x *exchange.Exchange, w *Policy) {
 func (c *Cluster) deliverUnlessOpen(x *exchange.Exchange, w *Policy) {
 	e := breakerCalls.Get().(*breakerCall)
 	*e = breakerCall{c: c, x: x, policy: w, call: e.call}
-	if !c.breaker.Do(e.call) {
+	if c.breaker.prefersOtherTrial(&x.Request) || !c.breaker.Do(e.call) {
 		awaitsTrial := w.turn != nil && c.breaker.Wait() == 0
 		if !awaitsTrial || !w.turn.postpone(x, w.overtime()) {
 			c.breaker.refuse(x)
@@ -86,8 +86,13 @@ var breakerCalls = sync.Pool{New: func() any {
 }}
 
 func (e *breakerCall) run() breaker.Outcome {
-	if release := e.call.Probe(); release != nil && e.x.Request.Body != nil {
-		defer watchUpload(&e.x.Request, release).Stop()
+	if release := e.call.Probe(); release != nil {
+		if e.x.Request.Body != nil {
+			defer watchUpload(&e.x.Request, release).Stop()
+		}
+		if wait := e.c.Planned.Policy.Resilience.CircuitBreaker.NextTrialAfter; wait > 0 {
+			defer e.c.breaker.watchTrial(&e.x.Request, time.Duration(wait), release).Stop()
+		}
 	}
 	return e.c.breaker.attribute(e.x, e.c.deliver(e.x, e.policy))
 }
