@@ -38,6 +38,7 @@ func (p *Policies) Follow(ctx context.Context, view func() kv.View) {
 		levels.Go(func() { p.followLevel(ctx, peers.LowestLevel) })
 	}
 	f := follower{peers: p.peers, view: view, reported: map[string]Report{}}
+	f.resume(*p.shared.Load())
 	for f.update(*p.shared.Load()); sleep.For(ctx, UpdateEvery); {
 		f.update(*p.shared.Load())
 	}
@@ -47,6 +48,21 @@ type follower struct {
 	peers    Peers // nil: none
 	view     func() kv.View
 	reported map[string]Report // what this node has reported, by policy
+}
+
+// resume continues with the demand that this node has reported before its restart. It would otherwise get the part of an idle node.
+func (f *follower) resume(policies []*policy) {
+	if f.peers == nil {
+		return
+	}
+	self, _, _ := f.peers.Gateways()
+	for _, p := range policies {
+		entry, _ := f.view().Get(keyOf(p.name, self))
+		var s share
+		if json.Unmarshal(entry.Value, &s) == nil {
+			p.shared.resume(s.Callers)
+		}
+	}
 }
 
 func (f *follower) update(policies []*policy) {

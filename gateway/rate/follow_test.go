@@ -21,21 +21,46 @@ type leaderless struct {
 func (n leaderless) Gateways() (string, []string, <-chan struct{}) { return n.id, n.living(), nil }
 func (leaderless) Connected() bool                                 { return false }
 
+func openStoreOf(t *testing.T, node kv.OwnerID) (*kv.Store, *kv.Own) {
+	store, err := kv.Open(kv.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { store.Close() })
+	own, err := store.Own(node)
+	if err == nil {
+		_, err = own.Begin(0)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return store, own
+}
+
+func TestRestartedNodeKeepsItsShare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, own := openStoreOf(t, "a")
+		peers := leaderless{own, "a", func() []string { return []string{"a", "b", "c", "d", "e"} }}
+		before := follower{peers: peers}
+		if err := before.report("p", "a", Report{"": {Requests: 60}}); err != nil {
+			t.Fatal(err)
+		}
+		p := NewPolicies(nil, peers)
+		p.Step("p", &spec.Policy{Limit: 100, Window: spec.Duration(time.Second), By: "all", Scope: "cluster"})
+		go p.Follow(t.Context(), store.View)
+		for i := range 5 * 60 {
+			time.Sleep(time.Second / 60)
+			if !p.byName["p"].shared.Take("", time.Now()).OK {
+				t.Fatalf("request %d is refused below the limit", i)
+			}
+		}
+	})
+}
+
 // Shares follow the traffic without a leader, and the share of a dead node goes to the others.
 func TestSharesNeedNoLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, err := kv.Open(kv.Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer store.Close()
-		own, err := store.Own("b")
-		if err == nil {
-			_, err = own.Begin(0)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		store, own := openStoreOf(t, "b")
 		var mu sync.Mutex
 		living := []string{"b", "a"}
 		list := func() []string { mu.Lock(); defer mu.Unlock(); return living }

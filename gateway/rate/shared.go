@@ -259,6 +259,17 @@ func (s *Shared) Update(nodes int, others Report) Report {
 	return own.largest(mostReported)
 }
 
+// resume takes over the demand of an earlier report. Its levels are omitted, because their age is unknown.
+func (s *Shared) resume(own Report) {
+	for name, usage := range own {
+		c := s.caller(name)
+		c.mu.Lock()
+		c.demand, c.reported.Requests = usage.Requests, usage.Requests
+		c.asked += int(usage.Requests) // for the first Update, which follows at once
+		c.mu.Unlock()
+	}
+}
+
 // needsReport reports whether a change of this node's usage is worth a message to every node. While less than half of the
 // rule is used, the change must exceed the part that every node gets anyway.
 func (r Rule) needsReport(own, reported, others Usage, nodes int) bool {
