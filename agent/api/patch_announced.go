@@ -31,6 +31,11 @@ func (a *API) mergeBase(c *operation.Call, key kv.Key, view kv.View, merge func(
 	if _, err := merge(kv.Entry{Key: key, Value: []byte("{}")}); err == nil { // clients create a complete route as it is
 		return entry, nil, absent
 	}
+	if slices.ContainsFunc(r.Cluster.Standbys(), (*plan.Standby).HasOwnPrefix) {
+		const text = "a merge can't copy the announced route now, because the instances that serve it remove another prefix than " +
+			"the elected ones; finish or undo that rollout first, see agent instances list"
+		return entry, nil, spec.Faults{{Key: string(key), Problem: text}}
+	}
 	// A copied access rule would override those that the instances announce later.
 	copied := &spec.Route{Hosts: r.Spec.Hosts, Path: r.Spec.Path, PathRemovePrefix: r.Spec.PathRemovePrefix, Cluster: r.Spec.Cluster}
 	allKnow := a.allKnowInheritAccess(key)
