@@ -51,6 +51,9 @@ func (n exampleNode) paste(line string) string {
 	if r.exit != 0 {
 		n.t.Errorf("%s: exit %d\n%s", line, r.exit, r.stderr)
 	}
+	if strings.Count(r.stderr, "notice:") > strings.Count(r.stderr, "so --merge creates it") && !strings.Contains(line, "--dry-run") {
+		n.t.Errorf("%s gets a notice:\n%s", line, r.stderr)
+	}
 	return strings.TrimSpace(r.stdout)
 }
 

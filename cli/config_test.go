@@ -345,3 +345,9 @@ func TestDelete(t *testing.T) {
 		t.Errorf("left: %s", r.stdout)
 	}
 }
+
+func TestFirstMergeGetsTheNoticesOfItsText(t *testing.T) {
+	n := startNode(t)
+	n.must("config set gateway/config/defaults profile=resilient")
+	n.want("config set --merge gateway/clusters/shop resilience.circuitBreaker=off", 0, "useDefaults")
+}

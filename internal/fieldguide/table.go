@@ -1,6 +1,6 @@
 package fieldguide
 
-const poolNote = "The cluster needs another id than the route. If gateway/clusters/shop has settings, repeat them in it."
+const poolNote = "The cluster needs another id than the route. If gateway/clusters/shop has settings, move them there, and delete that key. A maintenance then needs the new id."
 
 // Tasks is the table of everyday tasks. It is immutable.
 var Tasks = []Task{
@@ -95,7 +95,7 @@ var Tasks = []Task{
 		"deny denyList blacklist blocklist block ban", "", "",
 	},
 	{
-		"block a path", "routes/closed", "path=/shop/admin/{**rest},respond.status=403",
+		"block a path", "routes/closed", "path=/shop/admin/{**rest},caseInsensitive=true,respond.status=403",
 		"blockPath denyPath forbid", "", "",
 	},
 	{
@@ -140,8 +140,9 @@ var Tasks = []Task{
 		"timeout-tunnel stream_timeout sse websocket", "", "",
 	},
 	{
-		"retry failed requests", "routes/shop", "retry.attempts=2,retry.on=[connect,reset,503],retry.perTryTimeout=10s",
-		"retries maxRetries tries proxy_next_upstream lb_retries redispatch retry.count retry.timeout", "", "",
+		"retry failed requests", "routes/shop", "retry.attempts=2,retry.on=[connect,reset,503]",
+		"retries maxRetries tries proxy_next_upstream lb_retries redispatch retry.count retry.timeout", "",
+		"retry.perTryTimeout limits each attempt, also of requests that can't be retried.",
 	},
 	{
 		"give backends weights", "routes/shop", "backends=null,cluster=shop-pool",

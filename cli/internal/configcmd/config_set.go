@@ -1,6 +1,7 @@
 package configcmd
 
 import (
+	"bytes"
 	"net/http"
 	"slices"
 	"strings"
@@ -86,6 +87,10 @@ func removeNulls(r *command.Request) error {
 	decoded, err := spec.Merge(r.Key, []byte("{}"), r.Body, spec.FormShorthand)
 	if err != nil {
 		return command.Faulty(r.Key, err)
+	}
+	// Some of the node's notices need the original text.
+	if whole, err := spec.Decode(r.Key, r.Body, spec.FormShorthand); err == nil && bytes.Equal(whole.JSON, decoded.JSON) {
+		return nil
 	}
 	if decoded.Value != nil {
 		r.Body = decoded.JSON
