@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -102,4 +104,24 @@ func TestRestoreBeforeItsServicesAreAnnounced(t *testing.T) {
 	}
 	wantStatus("/admin", 403)
 	wantStatus("/blog", 503)
+}
+
+func TestRestoreOverridesNoClusterOfAnotherNodesFile(t *testing.T) {
+	config := agenttest.Config(t, 1)
+	config.ConfigFiles = []string{filepath.Join(t.TempDir(), "gateway.yaml")}
+	if err := os.WriteFile(config.ConfigFiles[0], []byte("clusters: {shop: {destinations: {a: 'http://127.0.0.1:1'}}}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	leader := agenttest.Run(t, config)
+	config = agenttest.Config(t, 2)
+	config.Join = []string{leader.Token("edge")}
+	edge := agenttest.Run(t, config)
+	leader.Await("both members", func() bool { return leader.Alive() == 2 && edge.Alive() == 2 })
+	saved := []kv.Entry{{Key: "gateway/routes/r", Value: []byte(`{"path":"/r","cluster":"shop"}`)}}
+	edge.Await("a restore without the cluster", func() bool { // the edge must have heard of the file
+		restoreEntries(t, edge, saved)
+		route, _ := leader.Call("GET", "/v1/kv/gateway/routes/r", nil, nil)
+		cluster, _ := leader.Call("GET", "/v1/kv/gateway/clusters/shop", nil, nil)
+		return route == 200 && cluster == 404
+	})
 }

@@ -42,7 +42,11 @@ func (r *restoration) addMissingClusters() (anyMissing bool) {
 			onlyNewUsers[cluster] = !userExists
 		}
 	}
-	for _, cluster := range slices.Sorted(maps.Keys(onlyNewUsers)) {
+	missing := slices.Sorted(maps.Keys(onlyNewUsers))
+	if len(missing) == 0 || r.filesDiffer(missing[0]) {
+		return false
+	}
+	for _, cluster := range missing {
 		present, exists := r.current.Get(cluster)
 		switch {
 		case string(present.Value) == emptyCluster: // the request is repeated, and must not delete it
@@ -53,7 +57,13 @@ func (r *restoration) addMissingClusters() (anyMissing bool) {
 				"delete this key then, or when a configuration file defines the cluster", cluster)
 		}
 	}
-	return len(onlyNewUsers) > 0
+	return true
+}
+
+// filesDiffer reports whether another node has other configuration files. An empty cluster would override one of theirs.
+func (r *restoration) filesDiffer(cluster kv.Key) bool {
+	ops := []kv.Op{kv.Put(cluster, []byte(emptyCluster))}
+	return r.OtherFiles != nil && len(r.OtherFiles.Review(r.c.R.Context(), r.current, ops, r.c.Scope())) > 0
 }
 
 // withAnnounceHint adds a remedy to the faults about missing clusters.
