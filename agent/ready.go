@@ -7,7 +7,6 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
-	"grapevine/agent/restore"
 )
 
 // bootGrace is how long a starting node waits to hear from its cluster before it accepts traffic with the data from its
@@ -20,7 +19,7 @@ func (a *Agent) unready() string {
 		return why
 	}
 	if a.hasLostItsCluster() {
-		return "it has no configuration, and another cluster expects a member at its address; see agent status"
+		return "it has no routes, and another cluster expects a member at its address; see agent status"
 	}
 	if a.certificates != nil && a.certificates.Lacks() {
 		return "a certificate file can't be used, so TLS handshakes would fail; see agent status"
@@ -28,20 +27,13 @@ func (a *Agent) unready() string {
 	return a.services.Waiting()
 }
 
-// calledWithin is how soon after a node's start the members of its former cluster call it.
-const calledWithin = 10 * time.Minute
-
-// hasLostItsCluster reports whether the node has founded an empty cluster in place of rejoining its own. Calls that have begun
-// later don't count, so that a stranger can't take a working node out of its load balancer.
+// hasLostItsCluster reports whether the node has founded an empty cluster in place of rejoining its own. A node with any route
+// stays ready, because it may only have got the address of a former member.
 func (a *Agent) hasLostItsCluster() bool {
 	if a.cluster == nil || a.gateway == nil {
 		return false
 	}
-	lasting := a.cluster.Refounded()
-	if lasting == 0 || time.Since(a.entered)-lasting > calledWithin {
-		return false
-	}
-	return restore.IsEmpty(a.store.View()) && len(a.gateway.Table().Static().Routes) == 0
+	return a.cluster.Refounded() && a.gateway.Table().Len() == 0
 }
 
 // waitingCode returns the code of the reason why the node is not ready. It means nothing for a ready node.

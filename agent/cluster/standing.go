@@ -74,22 +74,18 @@ func (m *member) alarms(alarms *finding.Alarms) {
 	m.expiryAlarm(alarms)
 }
 
-// Refounded returns for how long the members of another cluster have called this node, if it has probably lost its data
-// directory and founded a new cluster. Otherwise it returns 0. The callers are not authenticated.
-func (n *Node) Refounded() time.Duration {
+// Refounded reports whether the node has probably lost its data directory, and has then founded a new cluster.
+func (n *Node) Refounded() bool {
 	m, err := n.in()
 	if err != nil {
-		return 0
+		return false
 	}
 	lasting, _ := m.mux.Rejected()
-	if lasting < troubleAfter || n.o.Join != nil || len(m.members()) > 1 {
-		return 0
-	}
-	return lasting
+	return lasting >= troubleAfter && n.o.Join == nil && len(m.members()) == 1
 }
 
 func (m *member) refoundedAlarm(alarms *finding.Alarms) {
-	if m.n.Refounded() > 0 {
+	if m.n.Refounded() {
 		_, host := m.mux.Rejected()
 		alarms.Add("cluster_not_formed", "if it belongs to that cluster, restart it with --join TOKEN --adopt; otherwise run agent force-leave there",
 			"this node has founded its own cluster, but a node at %s expects a member of another cluster at this address", host)
