@@ -53,7 +53,8 @@ func TestStrictRenewalKeepsAWorkingCertificate(t *testing.T) {
 		}
 		return "certs set shop --strict --cert '" + file + "'"
 	}
-	n.must(renewal("shop.test", 60))
+	n.must(renewal("shop.test", 60) + " --cas 0")
+	n.want(renewal("shop.test", 60)+" --cas 0", 5, "")
 	n.must(renewal("shop.test", 89))
 	working := n.must("config get gateway/certs/shop").stdout
 	n.want(renewal("other.test", 89), 3, "clients refuse to connect")

@@ -61,7 +61,8 @@ func runCertsSet(s *command.Session) error {
 	}
 	var w api.Written
 	err = s.Write(r, &w)
-	if command.IsNotFound(err) && s.String("cas") == "" { // the certificate does not exist yet
+	mayCreate := s.String("cas") == "" || s.String("cas") == "0"
+	if command.IsNotFound(err) && mayCreate {
 		r.Endpoint = endpoint.PutKey.For(r.Key)
 		err = s.Write(r, &w)
 	}
