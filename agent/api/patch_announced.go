@@ -57,7 +57,11 @@ func (a *API) mergeBase(c *operation.Call, key kv.Key, view kv.View, merge func(
 	if err := a.checkCopyElsewhere(c, view, key, value); err != nil {
 		return entry, nil, err
 	}
-	return entry, []spec.Fault{{Key: string(key), Problem: copiedNotice + inheritNotice(key, copied.InheritAccess, allKnow)}}, nil
+	notice := copiedNotice + inheritNotice(key, copied.InheritAccess, allKnow)
+	if f := p.Verdicts.Get(plan.InstancePrefix + r.ID).GetFleet(); f != nil && len(f.IdleStandbys) > 0 {
+		notice += ". Instances with another prefix are no longer standbys, so delete this key before you roll back to them"
+	}
+	return entry, []spec.Fault{{Key: string(key), Problem: notice}}, nil
 }
 
 // inheritNotice continues copiedNotice. It returns "" if the patch itself has turned inheritAccess off.

@@ -113,5 +113,5 @@ func TestWeightBesideAnotherPrefix(t *testing.T) {
 	wantStderr(t, n, merge, 3, "finish or undo that rollout")
 	n.must("PUT", "/v1/kv/gateway/requirements/admin", `{"clusters":["shop"],"paths":["/admin"],"ipAllowList":["10.0.0.0/8"]}`)
 	wantStderr(t, n, "instances weight shop/v2 1", 0, "gateway/requirements/admin")
-	wantStderr(t, n, merge, 0, "are copied")
+	wantStderr(t, n, merge, 0, "no longer standbys")
 }
