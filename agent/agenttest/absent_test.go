@@ -159,7 +159,9 @@ func TestEdgesThatCrashInTurnAreSettled(t *testing.T) {
 		wantPurge(t, voters[0], true, append([]string{"node-3"}, names...)...)
 		s.Network.Heal()
 		s.AwaitMembers(3)
-		<-time.After(15 * time.Second)
+		// A round has up to two probes, and each waits 5 s for a dead edge that gossip still lists. The round in progress may
+		// fail, and the next one begins 10 s after it.
+		<-time.After(31 * time.Second)
 		for _, n := range voters {
 			wantPurge(t, n, true, names...)
 			if n.Cluster.Owners().Frozen {
