@@ -1,6 +1,10 @@
 package http1
 
-import "time"
+import (
+	"time"
+
+	"grapevine/internal/feature/pressure"
+)
 
 // workerWait is how long a goroutine waits for a new connection after its last one has ended or was parked.
 const workerWait = time.Second
@@ -20,9 +24,10 @@ func (w workers) serve(c *conn) {
 }
 
 func (w workers) run(c *conn) {
+	memory := c.s.limits().Budget.Guard()
 	c.s.serveConn(c, beginConn)
 	timer := time.NewTimer(workerWait)
-	for {
+	for memory.Level() == pressure.Normal { // see docs/design/http.md#memory-pressure
 		select {
 		case c, open := <-w:
 			timer.Stop()

@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"io"
 	"net"
+	"net/http"
+	"runtime/debug"
+	"strings"
 	"testing"
 
 	xhttp2 "golang.org/x/net/http2"
@@ -66,5 +69,30 @@ func TestUploadsOutlastChangesOfPressure(t *testing.T) {
 	sent := bytes.Repeat([]byte("0123456"), 2<<20)
 	if _, got := post(t, newClient(t, conn), "http://"+address, bytes.NewReader(sent)); !bytes.Equal(got, sent) {
 		t.Errorf("%d of %d bytes have arrived", len(got), len(sent))
+	}
+}
+
+func TestNoWorkerIsReusedUnderPressure(t *testing.T) {
+	nameGoroutine := exchange.HandlerFunc(func(x *exchange.Exchange) { text(x, strings.Fields(string(debug.Stack()))[1]) })
+	address, guard := serveUnderPressure(t, nameGoroutine)
+	limits := http1.Limits{Budget: &inflight.Budget{Memory: guard}}
+	http1Address := accept(t, &http1.Server{Handler: nameGoroutine, Limits: func() http1.Limits { return limits }})
+	for address, client := range map[string]*http.Client{
+		address:      newClient(t, nil),
+		http1Address: {Transport: &http.Transport{DisableKeepAlives: true}},
+	} {
+		isReused := func() bool {
+			const requests = 100
+			goroutines := map[string]bool{}
+			for range requests {
+				_, id := fetch(t, client, "http://"+address)
+				goroutines[id] = true
+			}
+			return len(goroutines) < requests
+		}
+		guard.Enable(false)
+		testutil.Eventually(t, "workers are reused", isReused)
+		guard.Enable(true)
+		testutil.Eventually(t, "workers end", func() bool { return !isReused() })
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/internal/base/notify"
+	"grapevine/internal/feature/pressure"
 )
 
 // DefaultMaxStreams is the default for Server.MaxStreams.
@@ -300,6 +301,7 @@ func (s *Server) sweep(stop, before <-chan struct{}, ended chan<- struct{}) {
 			c.expire(now)
 		}
 		clear(due)
+		s.workers.lowMemory.Store(s.limits().Budget.Guard().Level() >= pressure.Short)
 		if round%trimEvery == 0 {
 			s.workers.trim()
 		}

@@ -17,6 +17,8 @@ type workers struct {
 	// closed means that workers end after their job. It is set before the idle ones are ended, and read with the lock
 	// of their list.
 	closed atomic.Bool
+	// lowMemory also ends workers after their job. See docs/design/http.md#memory-pressure.
+	lowMemory atomic.Bool
 }
 
 // idleWorkers is the idle workers of one processor, or of all.
@@ -63,7 +65,7 @@ func (s *idleWorkers) pass(j job) bool {
 func (w *workers) serve(one *worker, j job) {
 	for ; j != nil; j = <-one.next {
 		j.run()
-		if !w.park(one) {
+		if w.lowMemory.Load() || !w.park(one) {
 			return
 		}
 	}
