@@ -78,7 +78,7 @@ func (r *route) forwarded(x *exchange.Exchange, c *upstream.Cluster, m *maintena
 		r.cache.InvalidateOwn(x)
 	}
 	switch {
-	case !pressure.HasRoomForResponse(x):
+	case !pressure.AdmitResponse(x):
 		refuseResponse(x)
 	case x.Response.Status != 0 || !x.Recalled():
 		r.noteStream(x, c)

@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
 	"grapevine/internal/base/panics"
+	"grapevine/internal/feature/pressure"
 )
 
 var (
@@ -185,7 +186,9 @@ func (t *requestState) sendInPlace(head []byte, body buffered) (err error) {
 // large is not nil if it must be released.
 func (t *requestState) bodyBuffer(head []byte, left int64) (buf []byte, large *buffer) {
 	const least = 4 << 10
-	if left <= int64(cap(head)-len(head)) || len(head) > largeSize-least {
+	space := cap(head) - len(head)
+	isEnough := left <= int64(space) || (space >= least && pressure.Of(&t.x).IsLarge())
+	if isEnough || len(head) > largeSize-least {
 		buf = head[:cap(head)]
 		return buf, nil
 	}
@@ -269,26 +272,28 @@ func (t *requestState) sendLast(p []byte, n int) error {
 const chunkTail = len("\r\n0\r\n\r\n")
 
 func (t *requestState) sendChunks(head []byte) error {
-	large := buffers.Get().(*buffer)
-	defer large.release()
 	if len(head) > largeSize/2 {
 		if err := t.send(head); err != nil {
 			return err
 		}
 		head = nil
 	}
-	at := copy(large.b[:], head)
-	data := large.b[at+ChunkHeadroom : largeSize-chunkTail]
+	buf, large := t.bodyBuffer(head, math.MaxInt64)
+	if large != nil {
+		defer large.release()
+	}
+	at := len(head)
+	data := buf[at+ChunkHeadroom : len(buf)-chunkTail]
 	n, err := t.first(data, int64(len(data)), false)
 	if at > 0 || n > 0 {
-		if err := t.sendBody(chunk(large.b[:], at, n), n); err != nil {
+		if err := t.sendBody(chunk(buf, at, n), n); err != nil {
 			return err
 		}
 	}
-	data = large.b[ChunkHeadroom : largeSize-chunkTail]
+	data = buf[ChunkHeadroom : len(buf)-chunkTail]
 	for err == nil {
 		n, err = t.readBody(data)
-		out := chunk(large.b[:], 0, n)
+		out := chunk(buf, 0, n)
 		if err == io.EOF {
 			out = AppendLastChunk(out, t.x.Response.Trailers)
 		}

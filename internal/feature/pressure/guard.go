@@ -22,7 +22,7 @@ const (
 	Short           // requests do without the memory that only makes them faster
 	Full            // the holders of the most bytes get no further requests
 	Critical        // neither do smaller holders that could fill the rest, and connections are not kept idle
-	Exhausted       // these holders lose the large responses that arrive
+	Exhausted       // these holders lose the new responses that could wait in memory
 )
 
 // thresholds has the two conditions of each level. The second one keeps a large configuration or cache from causing a level.
@@ -52,10 +52,11 @@ type Guard struct {
 	sockets func() int64
 	holders sync.Map // the *Holder of each Owner
 
-	off      atomic.Bool
-	level    atomic.Int32
-	room     atomic.Int64 // bytes that are left until the level Full
-	culprits atomic.Pointer[[]Culprit]
+	off       atomic.Bool
+	level     atomic.Int32
+	room      atomic.Int64 // bytes that are left until the level Full
+	culprits  atomic.Pointer[[]Culprit]
+	responses responses
 
 	// Only judge uses the fields below.
 	shortAt  time.Time // when the conditions of Short last held
@@ -130,6 +131,8 @@ func (g *Guard) Culprits() []Culprit {
 
 func (g *Guard) share(of float64) int64 { return int64(of * float64(g.limit)) }
 
+func (g *Guard) free(used int64) int64 { return max(g.limit-used, g.share(leastFree)) }
+
 // judge sets the level for a process that uses so many bytes, and decides whose requests are refused. sockets is a part
 // of used, which counts as held by requests.
 func (g *Guard) judge(used, sockets int64) {
@@ -137,10 +140,13 @@ func (g *Guard) judge(used, sockets int64) {
 	if used < g.share(thresholds[Short].used) && Level(g.level.Load()) == Normal {
 		return
 	}
-	free := max(g.limit-used, g.share(leastFree))
+	free := g.free(used)
 	load := g.sum()
 	level := g.levelOf(used, free, load.total+sockets)
 	g.refuseFrom(g.cutoff(level, free, load))
+	for h := range g.all {
+		h.large.Store(h.refused.Load() || (level >= Short && h.held > load.largest/2))
+	}
 	g.level.Store(int32(level))
 }
 

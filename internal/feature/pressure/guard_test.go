@@ -133,3 +133,21 @@ func TestUntouchedPagesCauseNoEarlyRefusal(t *testing.T) {
 		})
 	}
 }
+
+func TestStacksKeepRoomForTheirCopies(t *testing.T) {
+	for _, tt := range []struct {
+		used, stacks int64
+		level        Level
+	}{{70, 2, Short}, {70, 30, Full}, {67, 60, Short}} {
+		synctest.Test(t, func(t *testing.T) {
+			g := New(100*mebibyte, nil)
+			g.holder(Owner{Cluster: "shop"}).Add(60 * mebibyte)
+			r := reading{used: tt.used * mebibyte, resident: tt.used * mebibyte, stacks: tt.stacks * mebibyte}
+			go g.run(t.Context(), func() reading { return r }, func() {})
+			synctest.Wait()
+			if g.Level() != tt.level {
+				t.Errorf("%+v: level %d", tt, g.Level())
+			}
+		})
+	}
+}

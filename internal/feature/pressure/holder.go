@@ -29,9 +29,6 @@ const (
 // partBytes has estimates. The thresholds allow for a real size that is three times as large.
 var partBytes = [parts]int64{request: 32 << 10, smallBody: 64 << 10, largeBody: 192 << 10, stream: 16 << 10}
 
-// isInline reports whether a body fits into the buffers of its head.
-func isInline(length int64) bool { return 0 <= length && length <= 16<<10 }
-
 // counter counts the exchanges that have a part. It is their hook, so counting allocates nothing.
 type counter struct{ atomic.Int64 }
 
@@ -48,6 +45,7 @@ type Holder struct {
 	owner   Owner
 	parts   percpu.Shards[[parts]counter]
 	bytes   atomic.Int64 // see Add
+	large   atomic.Bool
 	refused atomic.Bool
 
 	// Only Guard.judge uses the fields below.
@@ -106,7 +104,7 @@ func CountResponse(x *exchange.Exchange) {
 
 func (h *Holder) countBody(x *exchange.Exchange, length int64) {
 	switch {
-	case isInline(length):
+	case 0 <= length && length <= 16<<10: // it fits into the buffers of its head
 	case 0 <= length && length <= 2*partBytes[smallBody], x.Request.IsGRPC():
 		h.count(x, smallBody)
 	default:
@@ -137,14 +135,8 @@ var ErrExhausted = errors.New("the gateway has no memory for the response")
 // backend that has stalled may answer all of them at once.
 func (h *Holder) Exhausted() bool { return h.Refuses() && h.guard.Level() == Exhausted }
 
-// HasRoomForResponse reports whether the body of an exchange's response may be forwarded.
-func HasRoomForResponse(x *exchange.Exchange) bool {
-	r := &x.Response
-	if r.Body == nil || isInline(r.ContentLength) {
-		return true
-	}
-	return !Of(x).Exhausted() || r.IsStream()
-}
+// IsLarge reports whether memory is short, and the owner is one of those whose requests hold the most.
+func (h *Holder) IsLarge() bool { return h != nil && h.large.Load() && h.guard.On() }
 
 // Guard returns nil for a nil Holder.
 func (h *Holder) Guard() *Guard {

@@ -26,14 +26,15 @@ const (
 	// collectEvery is the longest pause between these collections. Requests that end allocate nothing.
 	collectEvery = 2 * time.Second
 
-	// maxUntouched is the share of the limit up to which allocated pages count although they take no memory yet.
-	maxUntouched = 0.08
+	// maxUntouched is the share of the limit up to which pages count although they take no memory yet.
+	maxUntouched = 0.07
 )
 
 // reading is the memory of the process, in bytes.
 type reading struct {
 	used     int64 // by the Go runtime, including garbage
 	recent   int64 // the part of used that was allocated since the last collection
+	stacks   int64 // a part of used
 	spare    int64 // free, but not returned to the system yet
 	resident int64 // see residentMemory
 }
@@ -56,6 +57,7 @@ func newMeter() func() reading {
 		free
 		objects
 		live
+		stacks
 	)
 	samples := []metrics.Sample{
 		total:    {Name: "/memory/classes/total:bytes"},
@@ -63,6 +65,7 @@ func newMeter() func() reading {
 		free:     {Name: "/memory/classes/heap/free:bytes"},
 		objects:  {Name: "/memory/classes/heap/objects:bytes"},
 		live:     {Name: "/gc/heap/live:bytes"},
+		stacks:   {Name: "/memory/classes/heap/stacks:bytes"},
 	}
 	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
 	return func() reading {
@@ -70,6 +73,7 @@ func newMeter() func() reading {
 		return reading{
 			used:     value(total) - value(released) - value(free),
 			recent:   value(objects) - value(live),
+			stacks:   value(stacks),
 			spare:    value(free),
 			resident: residentMemory(),
 		}
@@ -102,12 +106,15 @@ func (g *Guard) run(ctx context.Context, measure func() reading, collect func())
 			sleep.For(ctx, mostPause)
 			continue
 		}
+		measuredResponses := g.responses.Load()
 		r := measure()
 		if r.resident > 0 {
-			r.used = min(r.used, r.resident+g.share(maxUntouched))
+			// A collection may copy each stack to one of half the size, before it frees any.
+			r.used = min(r.used+r.stacks/2, r.resident+g.share(maxUntouched))
 		}
 		sockets := g.sockets()
 		r.used += sockets
+		g.responses.limit.Store(measuredResponses + g.free(r.used)/2/responseBytes)
 		g.judge(r.used, sockets)
 		if g.needsCollection(r, time.Since(collectedAt)) {
 			select {

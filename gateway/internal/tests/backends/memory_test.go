@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -61,6 +62,38 @@ func TestStalledBackendAnswersAtTheMemoryLimit(t *testing.T) {
 		<-status
 	}
 	f.WantStatus("/large", 200) // so the breaker is still closed
+}
+
+// The responses of the largest holder share one small buffer with their heads.
+func TestResponsesStayWholeUnderPressure(t *testing.T) {
+	f, use := startWithMemory(t)
+	stuck := gatewaytest.NewHeldBackend(t)
+	body := strings.Repeat("0123456", 30_000)
+	backend := gatewaytest.Serve(t, func(w http.ResponseWriter, r *http.Request) {
+		padding, err := strconv.Atoi(r.FormValue("padding"))
+		if err != nil {
+			stuck.Hold(w, r)
+			return
+		}
+		w.Header().Set("Padding", strings.Repeat("a", padding))
+		if r.FormValue("framing") == "length" {
+			w.Header().Set("Content-Length", strconv.Itoa(len(body)))
+		}
+		io.WriteString(w, body)
+	})
+	f.Routes(map[string]string{"shop": `{"path":"/shop","timeout":"10m","backends":["` + backend + `"]}`})
+	waiting := f.Occupy(stuck, "/shop")
+	use(60, pressure.Short)
+	for padding := 0; padding < 50_000; padding += 500 {
+		for _, framing := range []string{"length", "chunks"} {
+			got := f.Get(fmt.Sprintf("/shop?padding=%d&framing=%s", padding, framing))
+			if got.Body != body || len(got.Header.Get("Padding")) != padding {
+				t.Fatalf("%s after %d bytes of padding: got %d with %d bytes", framing, padding, got.StatusCode, len(got.Body))
+			}
+		}
+	}
+	close(stuck.Release)
+	<-waiting
 }
 
 func TestMemoryPressure(t *testing.T) {
