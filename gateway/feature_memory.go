@@ -83,11 +83,6 @@ func (g *Gateway) admitCached(x *exchange.Exchange, r *route) bool {
 	return g.admitMemory(x, owner)
 }
 
-// refuseResponse replaces a backend's response. It doesn't ask for a retry, because the request was executed.
-func refuseResponse(x *exchange.Exchange) {
-	x.Fail(errcode.Overloaded.Problem("The service has answered, but the gateway has no memory for the response."))
-}
-
 // explainedSteps returns the steps for a dry run. They begin with the refusal of serveWithinMemory if there would be one.
 func (t *Table) explainedSteps(x *exchange.Exchange, r *route) exchange.Steps {
 	steps, owner := t.stepsFor(x, r), t.firstOwner(r)

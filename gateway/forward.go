@@ -79,7 +79,7 @@ func (r *route) forwarded(x *exchange.Exchange, c *upstream.Cluster, m *maintena
 	}
 	switch {
 	case !pressure.AdmitResponse(x):
-		refuseResponse(x)
+		failure.NoMemory(x)
 	case x.Response.Status != 0 || !x.Recalled():
 		r.noteStream(x, c)
 	case x.RecalledByBlock():

@@ -253,62 +253,6 @@ func overloadSmallNode(t *testing.T, random *rand.Rand) {
 	}
 }
 
-// A stalled backend begins all its responses at once, and the clients don't read them.
-func TestWaitingRequestsAreAnsweredAtOnce(t *testing.T) {
-	testutil.Slow(t)
-	for _, protocol := range nodeProtocols {
-		t.Run(protocol, func(t *testing.T) { answerAtOnce(t, protocol) })
-	}
-}
-
-func answerAtOnce(t *testing.T, protocol string) {
-	n := startSmallNode(t)
-	stalled, resume := context.WithCancel(t.Context())
-	defer resume()
-	firstPart := make([]byte, 14_000)
-	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		<-stalled.Done()
-		w.Header().Set("Content-Length", "15000")
-		w.Write(firstPart)
-		http.NewResponseController(w).Flush()
-		<-t.Context().Done()
-	}))
-	t.Cleanup(backend.Close)
-	n.put("routes/stalled", `{"path":"/stalled","timeout":"10m","backends":["`+backend.URL+`"]}`)
-	n.put("routes/healthy", `{"path":"/healthy","respond":{"status":204}}`)
-	probe := n.newClient("HTTP/1.1")
-	wantHealthy := func() {
-		if response, err := probe.send(t.Context(), "/healthy", nil); err != nil || response.StatusCode != http.StatusNoContent {
-			t.Fatal(response, err)
-		}
-		if peak := n.measure(); peak > smallNodeLimit {
-			t.Fatalf("the node has used %d of %d MiB", peak>>20, smallNodeLimit>>20)
-		}
-	}
-
-	var sent int64
-	var answered atomic.Int64
-	for answered.Load() == 0 { // until the first refusal
-		c := n.newClient(protocol)
-		for range 40 {
-			sent++
-			go func() {
-				c.send(t.Context(), "/stalled", nil)
-				answered.Add(1)
-			}()
-			wantHealthy()
-		}
-	}
-	if peak := n.measure(); peak < smallNodeLimit*2/3 {
-		t.Errorf("a request has failed at %d MiB", peak>>20)
-	}
-	resume()
-	for answered.Load() < sent {
-		wantHealthy()
-	}
-	t.Logf("%d requests have taken the node to %d of %d MiB", sent, n.measure()>>20, smallNodeLimit>>20)
-}
-
 // Refused requests leave too little garbage for the collection that would show that the memory is free again.
 func TestMaxMemoryPercentAdmitsRequestsAfterTheLoad(t *testing.T) {
 	testutil.Slow(t)

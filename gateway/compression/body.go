@@ -6,6 +6,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/inflight"
+	"grapevine/internal/feature/pressure"
 )
 
 // gatherTime is how long the gateway waits for more data before it flushes the encoder. Each flush makes the compressed
@@ -159,7 +160,12 @@ func (b *body) advance(p []byte) {
 		defer input.release()
 		p = input.b[:wholeSize]
 	}
+	isFresh := b.read < wholeSize // most of a new encoder takes no memory until it is used
 	n, paused, err := b.gather(p, !b.pending)
+	if isFresh && !b.bytes.Holder.MayBuffer(encoderSize) {
+		b.err = pressure.ErrExhausted
+		return
+	}
 	b.encode(p[:n], paused, err)
 }
 

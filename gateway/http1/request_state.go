@@ -42,7 +42,8 @@ type requestState struct {
 	skipEmptyLine bool // skip one, before a request
 	parsed        bool // hasWholeRequest has parsed the head already
 
-	broken bool // close the connection after this exchange
+	broken   bool // close the connection after this exchange
+	isPaused bool // the last part of the response was small, so the next one may take long
 
 	// relayInterim is the method value of interim, created once.
 	relayInterim func(status int, fields exchange.Fields)

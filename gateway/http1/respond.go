@@ -85,6 +85,7 @@ func (t *requestState) answer() (plan, error) {
 }
 
 func (t *requestState) respond(p plan) (err error) {
+	t.isPaused = false
 	out := pages.Get().(*page)
 	defer func() {
 		out.release()
@@ -219,11 +220,28 @@ func (t *requestState) first(p []byte, most int64, short bool) (n int, err error
 	return 0, nil
 }
 
+// A stalled backend may resume thousands of responses at once, and only the part of a buffer that was written to takes memory.
+// These are the limits of a read that may wait, while memory is short and otherwise.
+const smallRead, readAfterPause = 2 << 10, 8 << 10
+
+// readSize returns how much of its buffer the next read may fill.
+func (t *requestState) readSize() int {
+	holder := pressure.Of(&t.x)
+	switch {
+	case holder.Refuses(), t.isPaused && holder.IsLarge():
+		return smallRead
+	case t.isPaused, holder.IsLarge():
+		return readAfterPause
+	}
+	return largeSize
+}
+
 // readBody reads the response's body, which may wait for the upstream.
 func (t *requestState) readBody(p []byte) (int, error) {
 	if _, own := t.x.Response.Body.(*attempt); !own { // an attempt knows when it must wait
 		t.c.beforeBlocking()
 	}
+	p = p[:min(len(p), t.readSize())]
 	t.c.beginWait()
 	n, err := t.x.Response.Body.Read(p)
 	t.c.endWait()
@@ -238,6 +256,7 @@ func (t *requestState) readBody(p []byte) (int, error) {
 
 // sendBody writes p, which contains n bytes of the response's body.
 func (t *requestState) sendBody(p []byte, n int) error {
+	t.isPaused = n < smallRead
 	err := t.send(p)
 	if err == nil {
 		t.x.BytesOut += int64(n)

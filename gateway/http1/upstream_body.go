@@ -7,6 +7,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"grapevine/internal/feature/pressure"
 )
 
 // directRead is the minimum size of p for which Read fills it directly from the connection. Smaller reads go
@@ -206,7 +208,11 @@ func (a *attempt) refill() error {
 		a.buf, a.bodyAt = make([]byte, pageSize), 0
 	}
 	begin := a.bodyAt
-	n, err := a.readDirect(a.buf[begin:])
+	space := a.buf[begin:]
+	if pressure.Of(a.x).IsLarge() {
+		space = space[:smallRead]
+	}
+	n, err := a.readDirect(space)
 	if a.from, a.to = begin, begin+n; n > 0 {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"grapevine/gateway/http1/batch"
 	"grapevine/gateway/internal/tlsconn"
 	"grapevine/internal/base/socket"
+	"grapevine/internal/feature/pressure"
 )
 
 // rawIO is the state of sendAndRead and read while they use the link's descriptor.
@@ -151,8 +152,12 @@ func (t *rawIO) sendReady(fd uintptr) (done bool) {
 
 func (t *rawIO) readReady(fd uintptr) (done bool) {
 	if t.in == nil {
+		hasRoom := pressure.Of(t.a.x).MayBuffer(pageSize)
 		t.a.takePage()
 		t.in = t.a.buf
+		if !hasRoom { // thousands of responses may wait for a lock before they are refused
+			t.in = t.in[:smallRead]
+		}
 	}
 	if t.tls != nil {
 		n, err := t.tls.ReadNow(fd, t.in)

@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/feed"
 	"grapevine/internal/base/panics"
+	"grapevine/internal/feature/pressure"
 )
 
 var (
@@ -172,7 +173,8 @@ func (s *stream) sendBody(left int64) error {
 		if err != nil {
 			return err
 		}
-		p := s.c.takePart(capacity > smallPart && (filled || left > smallPart))
+		wantsLarge := capacity > smallPart && (filled || left > smallPart)
+		p := s.c.takePart(wantsLarge && !pressure.Of(&s.x).IsLarge())
 		n, last, err := s.readPart(p.b[:min(capacity, len(p.b))], left)
 		left -= int64(n)
 		filled = n >= smallPart

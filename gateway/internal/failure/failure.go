@@ -65,3 +65,9 @@ func BrokenByDestination(x *exchange.Exchange) bool {
 	return x.BodyErr != nil && x.Context().Err() == nil && !(stream && errors.Is(x.BodyErr, exchange.ErrTimeout)) &&
 		!errors.Is(x.BodyErr, exchange.ErrBodyTooLarge) && !x.PastDeadline()
 }
+
+// NoMemory replaces a backend's response. It doesn't ask for a retry, because the request was executed.
+func NoMemory(x *exchange.Exchange) {
+	x.DropResponse() // first, because an allocation may wait for the garbage collector
+	x.Fail(errcode.Overloaded.Problem("The service has answered, but the gateway has no memory for the response."))
+}

@@ -283,6 +283,9 @@ func (p *Policy) sendCopy(x *exchange.Exchange) {
 func (f *fetch) send() {
 	x := f.x
 	f.policy.sendCopy(x)
+	if !pressure.AdmitResponse(x) { // its client would only find that out much later
+		failure.NoMemory(x)
+	}
 	f.result = result{Forwarding: x.Forwarding(), status: x.Response.Status, length: x.Response.ContentLength}
 	f.answered = f.status != 0 && x.Reason == ""
 	if x.Recording != nil {

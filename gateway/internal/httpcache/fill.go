@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"time"
+
+	"grapevine/internal/feature/pressure"
 )
 
 const (
@@ -21,7 +23,7 @@ func (f *fetch) reserve() bool {
 	if more < 0 {
 		more = min(max(f.reserved, firstBuffer), f.policy.maxBody+1-f.reserved)
 	}
-	if !f.policy.cache.reserve(more, f.reserved+more) {
+	if !pressure.Of(f.x).MayBuffer(more) || !f.policy.cache.reserve(more, f.reserved+more) {
 		return false
 	}
 	f.reserved += more

@@ -56,7 +56,7 @@ type Guard struct {
 	level     atomic.Int32
 	room      atomic.Int64 // bytes that are left until the level Full
 	culprits  atomic.Pointer[[]Culprit]
-	responses responses
+	allowance allowance
 
 	// Only judge uses the fields below.
 	shortAt  time.Time // when the conditions of Short last held
@@ -80,6 +80,7 @@ func New(limit int64, sockets func() int64) *Guard {
 	}
 	g := &Guard{limit: limit, sockets: sockets}
 	g.room.Store(limit)
+	g.allowance.resident = residentMemory
 	return g
 }
 
@@ -145,7 +146,7 @@ func (g *Guard) judge(used, sockets int64) {
 	level := g.levelOf(used, free, load.total+sockets)
 	g.refuseFrom(g.cutoff(level, free, load))
 	for h := range g.all {
-		h.large.Store(h.refused.Load() || (level >= Short && h.held > load.largest/2))
+		h.large.Store(level >= Short && h.held > load.largest/2)
 	}
 	g.level.Store(int32(level))
 }

@@ -120,7 +120,7 @@ func TestRefusalsEndWithTheLoad(t *testing.T) {
 }
 
 func TestUntouchedPagesCauseNoEarlyRefusal(t *testing.T) {
-	for resident, want := range map[int64]Level{66: Short, 80: Critical} {
+	for resident, want := range map[int64]Level{20: Short, 66: Short, 80: Critical} {
 		synctest.Test(t, func(t *testing.T) {
 			g := New(100*mebibyte, nil)
 			g.holder(Owner{Cluster: "shop"}).Add(60 * mebibyte)
@@ -139,15 +139,11 @@ func TestStacksKeepRoomForTheirCopies(t *testing.T) {
 		used, stacks int64
 		level        Level
 	}{{70, 2, Short}, {70, 30, Full}, {67, 60, Short}} {
-		synctest.Test(t, func(t *testing.T) {
-			g := New(100*mebibyte, nil)
-			g.holder(Owner{Cluster: "shop"}).Add(60 * mebibyte)
-			r := reading{used: tt.used * mebibyte, resident: tt.used * mebibyte, stacks: tt.stacks * mebibyte}
-			go g.run(t.Context(), func() reading { return r }, func() {})
-			synctest.Wait()
-			if g.Level() != tt.level {
-				t.Errorf("%+v: level %d", tt, g.Level())
-			}
-		})
+		g := New(100*mebibyte, nil)
+		g.holder(Owner{Cluster: "shop"}).Add(60 * mebibyte)
+		g.apply(reading{used: tt.used * mebibyte, resident: tt.used * mebibyte, stacks: tt.stacks * mebibyte})
+		if g.Level() != tt.level {
+			t.Errorf("%+v: level %d", tt, g.Level())
+		}
 	}
 }

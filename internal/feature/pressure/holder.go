@@ -131,10 +131,6 @@ func (h *Holder) Refuses() bool { return h != nil && h.refused.Load() && h.guard
 // ErrExhausted ends a response for which there is no memory. It says nothing about the backend.
 var ErrExhausted = errors.New("the gateway has no memory for the response")
 
-// Exhausted reports whether even the owner's admitted requests may take no more memory. A waiting request is small, but a
-// backend that has stalled may answer all of them at once.
-func (h *Holder) Exhausted() bool { return h.Refuses() && h.guard.Level() == Exhausted }
-
 // IsLarge reports whether memory is short, and the owner is one of those whose requests hold the most.
 func (h *Holder) IsLarge() bool { return h != nil && h.large.Load() && h.guard.On() }
 

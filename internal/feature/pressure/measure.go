@@ -106,16 +106,8 @@ func (g *Guard) run(ctx context.Context, measure func() reading, collect func())
 			sleep.For(ctx, mostPause)
 			continue
 		}
-		measuredResponses := g.responses.Load()
 		r := measure()
-		if r.resident > 0 {
-			// A collection may copy each stack to one of half the size, before it frees any.
-			r.used = min(r.used+r.stacks/2, r.resident+g.share(maxUntouched))
-		}
-		sockets := g.sockets()
-		r.used += sockets
-		g.responses.limit.Store(measuredResponses + g.free(r.used)/2/responseBytes)
-		g.judge(r.used, sockets)
+		r.used = g.apply(r)
 		if g.needsCollection(r, time.Since(collectedAt)) {
 			select {
 			case collections <- struct{}{}:
@@ -125,6 +117,23 @@ func (g *Guard) run(ctx context.Context, measure func() reading, collect func())
 		}
 		sleep.For(ctx, g.pause(r.used))
 	}
+}
+
+// apply acts on a reading, and returns the bytes that count as used.
+func (g *Guard) apply(r reading) int64 {
+	sockets := g.sockets()
+	allocated := r.used + sockets
+	used := allocated
+	if r.resident > 0 {
+		// A collection may copy each stack to one of half the size, before it frees any.
+		used = min(allocated+r.stacks/2, r.resident+sockets+g.share(maxUntouched))
+	}
+	growth := max(g.share(thresholds[Exhausted].used)-used, g.free(used)/4)
+	g.allowance.maxResident.Store(r.resident + growth)
+	// Short refuses nothing, so all untouched pages count for it. Stalled responses may fill their buffers and encoders at once.
+	used = max(used, min(allocated, g.share(thresholds[Short].used)))
+	g.judge(used, sockets)
+	return used
 }
 
 func (g *Guard) needsCollection(r reading, sinceLast time.Duration) bool {

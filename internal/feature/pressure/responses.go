@@ -1,7 +1,6 @@
 package pressure
 
 import (
-	"strings"
 	"sync/atomic"
 
 	"grapevine/gateway/exchange"
@@ -14,26 +13,40 @@ const (
 	tinyResponse = 1 << 10
 )
 
-// responses counts those of the large holders. When thousands arrive at once, the goroutine that measures may get its turn
-// only after all of them. So each measurement sets a limit that the responses check themselves.
-type responses struct {
-	counter
-	limit atomic.Int64
+// allowance limits the growth of the process between two measurements. When thousands of responses arrive at once, the goroutine
+// that measures may get its turn only after all of them.
+type allowance struct {
+	resident    func() int64
+	maxResident atomic.Int64
+	unchecked   atomic.Int64 // bytes that may be taken before resident is called again
+}
+
+// uncheckedBytes makes the calls of resident cheap, compared with forwarding these bytes.
+const uncheckedBytes = 1 << 20
+
+func (a *allowance) take(bytes int64) bool {
+	if a.unchecked.Add(-bytes) >= 0 {
+		return true
+	}
+	if a.resident()+bytes > a.maxResident.Load() {
+		return false
+	}
+	a.unchecked.Store(uncheckedBytes)
+	return true
+}
+
+// MayBuffer reports whether an admitted request may take more memory for its response. A waiting request is small, but a
+// backend that has stalled may answer all of them at once.
+func (h *Holder) MayBuffer(bytes int64) bool {
+	if !h.IsLarge() && !h.Refuses() {
+		return true
+	}
+	return h.guard.Level() < Exhausted && h.guard.allowance.take(bytes)
 }
 
 // AdmitResponse reports whether the body of an exchange's response may be forwarded.
 func AdmitResponse(x *exchange.Exchange) bool {
-	h := Of(x)
-	if !h.IsLarge() || isSentAtOnce(x) {
-		return true
-	}
-	r := &h.guard.responses
-	if h.Exhausted() || r.Load() >= r.limit.Load() {
-		return false
-	}
-	r.Add(1)
-	x.OnFinish(r)
-	return true
+	return Of(x).MayBuffer(responseBytes) || isSentAtOnce(x)
 }
 
 // isSentAtOnce reports whether a response is unlikely to wait for the backend or for a flow-control window.
@@ -43,8 +56,5 @@ func isSentAtOnce(x *exchange.Exchange) bool {
 		return true
 	}
 	body, isBuffered := r.Body.(interface{ Buffered() []byte })
-	if !isBuffered || int64(len(body.Buffered())) != r.ContentLength {
-		return false
-	}
-	return strings.HasPrefix(x.Request.Protocol, "1.") || r.ContentLength <= tinyResponse
+	return isBuffered && r.ContentLength <= tinyResponse && int64(len(body.Buffered())) == r.ContentLength
 }
