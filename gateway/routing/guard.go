@@ -7,18 +7,22 @@ import (
 
 var candidateLists = sync.Pool{New: func() any { return new([]*candidate) }}
 
+func takeCandidates() *[]*candidate { return candidateLists.Get().(*[]*candidate) }
+
+func releaseCandidates(list *[]*candidate) {
+	clear(*list)
+	*list = (*list)[:0]
+	candidateLists.Put(list)
+}
+
 // Guard returns the restricted rule that r belongs to if the rules that inherit are left aside, or no rule. taken is the
 // result of Match. replaced has the rules that are not in t because announced ones are served in their place.
 //
 // A restricted rule whose conditions fail still guards its paths, unless the rule that matches instead has a path that
 // is as specific. So a request doesn't escape from /admin to a catch-all by using another method.
 func (t *Trie) Guard(r *Request, taken *Rule, replaced *Trie) Match {
-	all := candidateLists.Get().(*[]*candidate)
-	defer func() {
-		clear(*all)
-		*all = (*all)[:0]
-		candidateLists.Put(all)
-	}()
+	all := takeCandidates()
+	defer releaseCandidates(all)
 	replaced.collect(r, all)
 	if !taken.Inherits() {
 		return firstBefore(r, taken, *all)
@@ -30,12 +34,8 @@ func (t *Trie) Guard(r *Request, taken *Rule, replaced *Trie) Match {
 // InheritingGuards calls add for each rule with InheritAccess that Guard would return if it lacked that field. taken must
 // inherit. The other arguments and the error are those of Guard.
 func (t *Trie) InheritingGuards(r *Request, taken *Rule, replaced *Trie, add func(*Rule)) error {
-	all := candidateLists.Get().(*[]*candidate)
-	defer func() {
-		clear(*all)
-		*all = (*all)[:0]
-		candidateLists.Put(all)
-	}()
+	all := takeCandidates()
+	defer releaseCandidates(all)
 	replaced.collect(r, all)
 	t.collectBehind(r, taken, all)
 	for _, c := range *all {
@@ -76,12 +76,8 @@ func (t *Trie) Hidden(r *Request, taken *Rule, replaced *Trie) *Rule {
 
 // HiddenFunc is like Hidden, but passes over the rules for which counts returns false.
 func (t *Trie) HiddenFunc(r *Request, taken *Rule, replaced *Trie, counts func(*Rule) bool) *Rule {
-	all := candidateLists.Get().(*[]*candidate)
-	defer func() {
-		clear(*all)
-		*all = (*all)[:0]
-		candidateLists.Put(all)
-	}()
+	all := takeCandidates()
+	defer releaseCandidates(all)
 	replaced.collect(r, all)
 	t.collectBehind(r, taken, all)
 	for _, c := range *all {
@@ -95,12 +91,8 @@ func (t *Trie) HiddenFunc(r *Request, taken *Rule, replaced *Trie, counts func(*
 // Claim returns the first configured rule with the host and path of r for which guards returns true, whatever its conditions.
 // Otherwise, it returns the result of Reserved. replaced is as for Guard.
 func (t *Trie) Claim(r *Request, replaced *Trie, guards func(*Rule) bool) *Rule {
-	all := candidateLists.Get().(*[]*candidate)
-	defer func() {
-		clear(*all)
-		*all = (*all)[:0]
-		candidateLists.Put(all)
-	}()
+	all := takeCandidates()
+	defer releaseCandidates(all)
 	t.collect(r, all)
 	replaced.collect(r, all)
 	slices.SortFunc(*all, (*candidate).compare)

@@ -56,12 +56,8 @@ func (t *Trie) Reserved(r *Request) *Rule {
 // called then, and returns the rules with listeners as if they ignored case. byError is set if an open route in the place of
 // the fixed error would leave r unreserved. replaced is as for Guard.
 func (t *Trie) Reservation(r *Request, replaced *Trie, folded func() *Trie) (private *Rule, byError bool) {
-	all := candidateLists.Get().(*[]*candidate)
-	defer func() {
-		clear(*all)
-		*all = (*all)[:0]
-		candidateLists.Put(all)
-	}()
+	all := takeCandidates()
+	defer releaseCandidates(all)
 	t.collectEverywhere(r, all)
 	served := *all
 	if private := reservedAmong(r, served, served, (*candidate).standsInFor); private != nil {

@@ -58,12 +58,8 @@ func (r *Request) Now() time.Time {
 // active. taken and replaced are as for Guard, but taken may be nil. Behind a rule that inherits, the search continues for
 // restricted rules, because these would guard it.
 func (t *Trie) Inactive(r *Request, taken *Rule, replaced *Trie, counts func(*Rule) bool) *Rule {
-	all := candidateLists.Get().(*[]*candidate)
-	defer func() {
-		clear(*all)
-		*all = (*all)[:0]
-		candidateLists.Put(all)
-	}()
+	all := takeCandidates()
+	defer releaseCandidates(all)
 	t.collect(r, all)
 	replaced.collect(r, all)
 	slices.SortFunc(*all, (*candidate).compare)

@@ -3,12 +3,8 @@ package routing
 // Vacated returns a vacant rule that would match r in place of taken if it were not vacant, and for which keeps returns true. It
 // returns nil if there is none.
 func (t *Trie) Vacated(r *Request, taken *Rule, keeps func(*Rule) bool) *Rule {
-	all := candidateLists.Get().(*[]*candidate)
-	defer func() {
-		clear(*all)
-		*all = (*all)[:0]
-		candidateLists.Put(all)
-	}()
+	all := takeCandidates()
+	defer releaseCandidates(all)
 	t.collect(r, all)
 	own := firstOfRule(taken, *all)
 	if own == nil {
