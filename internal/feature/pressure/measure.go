@@ -1,6 +1,7 @@
 package pressure
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -129,7 +130,7 @@ func (g *Guard) apply(r reading) int64 {
 		used = min(allocated+r.stacks/2, r.resident+sockets+g.share(maxUntouched))
 	}
 	growth := max(g.share(thresholds[Exhausted].used)-used, g.free(used)/4)
-	g.allowance.maxResident.Store(r.resident + growth)
+	g.allowance.maxResident.Store(cmp.Or(r.resident, used) + growth)
 	// Short refuses nothing, so all untouched pages count for it. Stalled responses may fill their buffers and encoders at once.
 	used = max(used, min(allocated, g.share(thresholds[Short].used)))
 	g.judge(used, sockets)

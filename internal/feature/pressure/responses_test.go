@@ -66,3 +66,13 @@ func TestResponsesBetweenTwoMeasurements(t *testing.T) {
 		t.Error("a response was refused without protection")
 	}
 }
+
+// A process without a free descriptor can't read its size.
+func TestAnIncompleteReadingCostsNoResponse(t *testing.T) {
+	stuck, _ := measured(55)
+	stuck.guard.apply(reading{used: 55 * mebibyte})
+	stuck.guard.allowance.resident = func() int64 { return 55 * mebibyte }
+	if !stuck.MayBuffer(responseBytes) {
+		t.Error("a response was refused at 55 %")
+	}
+}

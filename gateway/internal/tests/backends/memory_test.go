@@ -88,7 +88,7 @@ func TestResponsesStayWholeUnderPressure(t *testing.T) {
 		for _, framing := range []string{"length", "chunks"} {
 			got := f.Get(fmt.Sprintf("/shop?padding=%d&framing=%s", padding, framing))
 			if got.Body != body || len(got.Header.Get("Padding")) != padding {
-				t.Fatalf("%s after %d bytes of padding: got %d with %d bytes", framing, padding, got.StatusCode, len(got.Body))
+				t.Errorf("%s after %d bytes of padding: got %d with %d bytes", framing, padding, got.StatusCode, len(got.Body))
 			}
 		}
 	}
