@@ -4,11 +4,12 @@ package main
 
 import (
 	"context"
+	"encoding/hex"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -20,14 +21,13 @@ type stall struct {
 	protocol       string // of the clients
 	route, cluster string // further fields
 	before, after  int    // bytes of the body
-	stopsAgain     bool   // before the body's last byte
 }
 
 func TestStalledBackendResumes(t *testing.T) {
 	testutil.Slow(t)
 	for name, s := range map[string]stall{
-		"small responses":   {protocol: "HTTP/1.1", after: 14_000, stopsAgain: true},
-		"a client with h2":  {protocol: "HTTP/2", after: 14_000, stopsAgain: true},
+		"small responses":   {protocol: "HTTP/1.1", after: 14_000},
+		"a client with h2":  {protocol: "HTTP/2", after: 14_000},
 		"within the body":   {protocol: "HTTP/1.1", before: 100, after: 80_000},
 		"compression":       {protocol: "HTTP/1.1", before: 100, after: 80_000, route: `"compression":{},`},
 		"a cache":           {protocol: "HTTP/1.1", after: 200_000, route: `"cache":{"lifetime":"1m"},`},
@@ -38,22 +38,21 @@ func TestStalledBackendResumes(t *testing.T) {
 }
 
 func (s stall) serve(t *testing.T, resumed <-chan struct{}) (url string) {
-	body := []byte(strings.Repeat("a", s.after))
+	noise := make([]byte, s.after/2) // it fills the tables of an encoder
+	rand.NewChaCha8([32]byte{}).Read(noise)
+	body := hex.AppendEncode(nil, noise)
 	backend := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain")
-		if s.stopsAgain {
-			w.Header().Set("Content-Length", fmt.Sprint(s.before+s.after+1))
-		}
-		if s.before > 0 {
+		if s.before == 0 {
+			w.Header().Set("Content-Length", fmt.Sprint(s.after+1))
+		} else {
 			w.Write(body[:s.before])
 			http.NewResponseController(w).Flush()
 		}
 		<-resumed
 		w.Write(body)
-		if s.stopsAgain {
-			http.NewResponseController(w).Flush()
-			<-t.Context().Done()
-		}
+		http.NewResponseController(w).Flush()
+		<-t.Context().Done() // so that no response makes room for another
 	}))
 	backend.Config.Protocols = new(http.Protocols)
 	backend.Config.Protocols.SetHTTP1(true)
@@ -84,8 +83,8 @@ func (s stall) run(t *testing.T) {
 	var ended atomic.Int64
 	get := func(c nodeClient, path string) {
 		defer ended.Add(1)
-		if response, err := c.send(t.Context(), path, nil); err == nil && !s.stopsAgain {
-			io.Copy(io.Discard, response.Body)
+		if response, err := c.send(t.Context(), path, nil); err == nil {
+			io.CopyN(io.Discard, response.Body, int64(s.after/4)) // no more than arrives with compression
 		}
 	}
 	for ended.Load() == 0 { // until the first refusal
