@@ -49,6 +49,9 @@ const seventhCommit = "c6fdca9b"
 // eighthCommit is the commit of the eighth release, which has feature level 7.
 const eighthCommit = "71d475a0"
 
+// ninthCommit is the commit of the ninth release, which has feature level 8.
+const ninthCommit = "5ab24338"
+
 // decode is the source of a program that is built inside the source tree of the release.
 //
 //go:embed testdata/decode/main.go
@@ -80,7 +83,17 @@ func (r Release) Decode(t testing.TB) string { return program(t, r.Commit, "deco
 
 // All returns the releases, the oldest first.
 func All() []Release {
-	return []Release{{Commit, 0}, {SecondCommit, 1}, {thirdCommit, 2}, {fourthCommit, 3}, {fifthCommit, 4}, {sixthCommit, 5}, {seventhCommit, 6}, {eighthCommit, 7}}
+	return []Release{
+		{Commit, 0},
+		{SecondCommit, 1},
+		{thirdCommit, 2},
+		{fourthCommit, 3},
+		{fifthCommit, 4},
+		{sixthCommit, 5},
+		{seventhCommit, 6},
+		{eighthCommit, 7},
+		{ninthCommit, 8},
+	}
 }
 
 // Each runs test for each release, as parallel subtests.
