@@ -407,10 +407,7 @@ func TestUnits(t *testing.T) {
 		testutil.Missing(t, "systemd-analyze is not installed")
 	}
 	dir := t.TempDir()
-	script, err := filepath.Abs("sidecar/announce.sh")
-	if err != nil {
-		t.Fatal(err)
-	}
+	const script = "/bin/sh" // the program must exist; the path of the clone may have characters that a unit must escape
 	var units []string
 	for _, name := range []string{"sidecar/warehouse.service", "sidecar/warehouse-announce.service", "systemd/shop.service"} {
 		text, err := os.ReadFile(name)

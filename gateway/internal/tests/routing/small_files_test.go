@@ -3,6 +3,7 @@ package routing_test
 import (
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -15,7 +16,7 @@ func TestFileFromMemoryEqualsThatFromDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := gatewaytest.Start(t, `routes: {files: {path: "/{**rest}", static: {directory: "`+dir+`"}}}`)
+	f := gatewaytest.Start(t, `routes: {files: {path: "/{**rest}", static: {directory: `+strconv.Quote(dir)+`}}}`)
 	get := func() string {
 		a := f.Get("/small_files_test.go", "X-Correlation-Id: same")
 		a.Header.Del("Date")
