@@ -101,6 +101,7 @@ func (b *Balancer) Pick(turn uint64, x *exchange.Request) int {
 // After returns the index of the next destination to try, or -1 if none is left. tried contains the indexes of
 // the destinations that failed. For policy hash and a request with a key, the result is the next best
 // destination for the key, which is the same on all nodes. Otherwise it is the next destination in the list.
+// Policy auto prefers one whose latest request has not failed.
 func (b *Balancer) After(tried []int, x *exchange.Request) int {
 	if b.rank != nil {
 		if key, ok := b.rank.key.of(x); ok {
@@ -111,13 +112,18 @@ func (b *Balancer) After(tried []int, x *exchange.Request) int {
 	if len(tried) > 0 {
 		last = tried[len(tried)-1]
 	}
+	failing := -1 // the first one; neighbors often share a host or a version, and so a fault
 	for i := range b.targets {
 		next := (last + 1 + i) % len(b.targets)
-		if b.targets[next].Weight > 0 && !slices.Contains(tried, next) {
+		switch {
+		case b.targets[next].Weight <= 0 || slices.Contains(tried, next):
+		case b.baseline == nil || !b.targets[next].Load.Record().HasJustFailed():
 			return next
+		case failing < 0:
+			failing = next
 		}
 	}
-	return -1
+	return failing
 }
 
 func (b *Balancer) inTurn(turn uint64, _ *exchange.Request) int { return b.shares.targetForTurn(turn) }

@@ -24,10 +24,9 @@ type Baseline struct {
 	sample      []*Record
 	refreshedAt atomicDuration
 
-	slow               atomicDuration // from when a response is slow; 0 while none has been served
-	overtaken          atomic.Int64   // median
-	longRun            atomic.Int64   // so many long requests in a row are no surprise
-	failures, outcomes atomic.Int64   // sums
+	slow      atomicDuration // from when a response is slow; 0 while none has been served
+	overtaken atomic.Int64   // median
+	longRun   atomic.Int64   // so many long requests in a row are no surprise
 }
 
 // NewBaseline returns the baseline of the destinations that are in use.
@@ -53,22 +52,17 @@ func (b *Baseline) compute(now time.Duration) {
 	b.refreshedAt.Store(now)
 	times := make([]int64, 0, maxSample)
 	overtaken := make([]int64, 0, maxSample)
-	var failures, outcomes int64
 	for _, r := range b.sample {
 		if usual := r.usual.Load(); usual > 0 {
 			times = append(times, int64(usual))
 		}
 		overtaken = append(overtaken, r.waiting.overtaken.Load())
-		failures += int64(bits.OnesCount64(r.failures.Load()))
-		outcomes += r.outcomes.Load()
 	}
 	if len(times) > 0 {
 		b.slow.Store(time.Duration(slowFactor*float64(lowerMedian(times))) + slowMargin)
 	}
 	b.overtaken.Store(lowerMedian(overtaken))
 	b.longRun.Store(max(b.overtaken.Load(), b.likelyLongRun()))
-	b.failures.Store(failures)
-	b.outcomes.Store(outcomes)
 }
 
 // likelyLongRun returns the highest number of long requests in a row that has a probability of at least 1 %.

@@ -19,6 +19,9 @@ const (
 	// Each failure in a row beyond failureRun doubles that. A destination that fails at once is always idle, so with a limited
 	// penalty it would win against busy ones.
 	failureRun = 4
+	// The others count as if they had answered at least assumedOutcomes requests. In a burst, a destination that fails at once
+	// would otherwise take all requests before the first of them has answered.
+	assumedOutcomes = 16
 )
 
 // Penalty returns the factor by which a destination's load counts more than that of the others. It is exactly 1 unless the
@@ -75,15 +78,46 @@ func (b *Baseline) errors(r *Record, now time.Duration) float64 {
 	return faded(1+cost, now-r.failedAt.Load(), fadeTime)
 }
 
-// excessFailures returns how many of a destination's failures are beyond its part of all failures, two standard deviations, and one more.
+// excessFailures compares a destination with the best of the others. It returns how many of its failures are beyond its
+// part of their common failures, two standard deviations, and one more.
 func (b *Baseline) excessFailures(r *Record) float64 {
-	own, all := float64(r.outcomes.Load()), float64(b.outcomes.Load())
-	if all <= own {
+	if len(b.sample) < 2 {
 		return 0
 	}
-	share := min(float64(b.failures.Load())/all, 1)
-	deviation := math.Sqrt(own * share * (1 - share) * (1 - own/all)) // of the hypergeometric distribution
-	return max(float64(bits.OnesCount64(r.failures.Load()))-own*share-2*deviation-1, 0)
+	own, best := r.tally(), b.bestBeside(r)
+	all := own.outcomes + max(best.outcomes, assumedOutcomes)
+	share := min((own.failures+best.failures)/all, 1)
+	deviation := math.Sqrt(own.outcomes * share * (1 - share) * (1 - own.outcomes/all)) // of the hypergeometric distribution
+	return max(own.failures-own.outcomes*share-2*deviation-1, 0)
+}
+
+// tally counts the recent requests of some destinations.
+type tally struct{ failures, outcomes float64 }
+
+func (r *Record) tally() tally {
+	return tally{float64(bits.OnesCount64(r.failures.Load())), float64(r.outcomes.Load())}
+}
+
+func (t *tally) add(other tally) {
+	t.failures += other.failures
+	t.outcomes += other.outcomes
+}
+
+// bestBeside adds up the other destinations that fail no more often than their average. With all of them, a failing majority
+// would count as usual. With only the best one, so would its luck.
+func (b *Baseline) bestBeside(r *Record) (best tally) {
+	var all tally
+	for _, other := range b.sample {
+		if other != r {
+			all.add(other.tally())
+		}
+	}
+	for _, other := range b.sample {
+		if t := other.tally(); other != r && t.failures*all.outcomes <= all.failures*t.outcomes {
+			best.add(t)
+		}
+	}
+	return best
 }
 
 // faded keeps a penalty for the first half of a period, and lowers it to 1 in the second.

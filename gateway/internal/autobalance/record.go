@@ -135,6 +135,9 @@ func (r *Record) End(began time.Duration, outcome Outcome) {
 // be broken.
 func (r *Record) OnlyRejects() bool { return r.rejected.Load() >= rejectedRun }
 
+// HasJustFailed reports whether the latest outcome is a failure.
+func (r *Record) HasJustFailed() bool { return r.failures.Load()&1 == 1 }
+
 // FailLate records that a response has failed after it had begun well.
 func (r *Record) FailLate() {
 	r.mu.Lock()
