@@ -38,7 +38,7 @@ export TMPDIR := /tmp
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help build run demo quick test test-slow test-releases programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-release bench-faults bench-fleet bench-upgrade bench-kubernetes generate screenshots long long-owners long-race long-fake-time long-commands chaos allocs clean portable precompile front-loops front-nethttp slow-first-half slow-second-half slow-others slow-properties protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
+.PHONY: help build run demo quick test test-slow test-releases programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-release bench-faults bench-fleet bench-upgrade bench-kubernetes generate screenshots long long-owners long-race long-fake-time long-commands chaos allocs clean portable precompile front-loops front-nethttp advised-defaults slow-first-half slow-second-half slow-others slow-properties protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
 
 HELP  = Everyday: help build run demo quick test lint fmt generate clean;
 HELP += Further tests: test-slow test-releases test-tools race fronts portable allocs fuzz mutate generated seeds long chaos check vulnerabilities servers;
@@ -184,14 +184,18 @@ chaos: programs ## kill, wipe, fill, replace and move the voters of a cluster wi
 	GRAPEVINE_CHAOS=$(or $(CHAOS),60s) $(GO) test -count=1 -vet=off -timeout $(or $(CHAOS),60s)10m -v -run '^TestClusterChaos$$' ./cli/agent
 
 # Both runs wait for half of their time.
-fronts: ## the tests of the gateway in event loops, and on net/http's server
-	@$(MAKE) -j2 -k front-loops front-nethttp
+fronts: ## the tests of the gateway in event loops, on net/http's server, and with the advised defaults
+	@$(MAKE) -j2 -k front-loops front-nethttp advised-defaults
 
 front-loops:
 	GRAPEVINE_HTTP1_LOOPS=always $(GO) test -count=1 -vet=off -timeout 20m $(RUN_ONCE) $(GATEWAY_TESTS)
 
 front-nethttp:
 	GRAPEVINE_FRONT=nethttp $(GO) test -count=1 -vet=off -timeout 20m $(RUN_ONCE) $(GATEWAY_TESTS)
+
+advised-defaults:
+	GRAPEVINE_DEFAULTS=profile=resilient,retry=on $(GO) test -count=1 -vet=off -timeout 20m -cpu 1 -run 'Canar|Hold|Held|Release|Split|Queue' \
+		./gateway/internal/tests/backends ./gateway/internal/tests/routing ./gateway/internal/upstream ./agent/agenttest
 
 GATEWAY_TESTS = ./gateway/internal/tests/... ./gateway
 

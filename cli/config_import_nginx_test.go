@@ -17,6 +17,7 @@ import (
 	"github.com/rogpeppe/go-internal/txtar"
 
 	"grapevine/cli/internal/nginx"
+	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
 )
@@ -140,6 +141,24 @@ func TestImportOfNginxEndsIncludes(t *testing.T) {
 	for name, text := range map[string]string{"20": "include 19;", "many": "include 0;"} {
 		if _, err := nginx.Convert([]spec.Input{{Name: filepath.Join(dir, name), Data: []byte(text)}}); err == nil || !strings.Contains(err.Error(), "limit") {
 			t.Errorf("%s: got %v, want an error about the limit", text, err)
+		}
+	}
+}
+
+func TestImportOfNginxDeclinesDefaultRetries(t *testing.T) {
+	for directive, declines := range map[string]bool{"proxy_next_upstream off;": true, "proxy_next_upstream_tries 1;": true, "": false} {
+		config := "http { server { listen 80; location / { proxy_pass http://127.0.0.1:1; " + directive + " } } }"
+		result, err := nginx.Convert([]spec.Input{{Name: "nginx.conf", Data: []byte(config)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		g, _ := loadImported(t, result)
+		e, err := g.Table().Explain(gateway.Question{URL: "/"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := e.Forward.Retry; (got != nil && got.Attempts == 0) != declines {
+			t.Errorf("with %q, the route has the retry %+v", directive, got)
 		}
 	}
 }

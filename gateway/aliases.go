@@ -16,6 +16,7 @@ type (
 	Forward              = upstream.Forward
 	ForwardDestination   = upstream.ForwardDestination
 	LastFailure          = upstream.LastFailure
+	ForwardRetry         = upstream.ForwardRetry
 	ForwardBreaker       = upstream.ForwardBreaker
 	QueueStatus          = queue.Status
 	AdaptiveLimit        = upstream.AdaptiveLimit

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/health"
 	"grapevine/gateway/internal/canary"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/plan"
@@ -57,7 +58,8 @@ func (c *compiler) useCanary() {
 	if id := c.gateway.options.NodeID; c.previous.meter != nil && c.previous.meter.Canary == part.ID {
 		c.meter = c.previous.meter
 	} else if c.IsCanary() || rollout.Includes(part.Baseline, id) {
-		c.meter = canary.NewMeter(part.Rollout, c.plan, c.gateway.FailedDestinations())
+		failing := append(c.gateway.FailedDestinations(), c.gateway.upstreams.Avoided()...)
+		c.meter = canary.NewMeter(part.Rollout, c.plan, failing)
 	}
 	switch {
 	case !c.IsCanary() || c.previous.plan == nil:
@@ -119,7 +121,7 @@ func (g *Gateway) CanaryReport(ctx context.Context, q rollout.Question) (r rollo
 				t.meter.Include(plan.IDOf(string(key)))
 			}
 		}
-		r = t.meter.Report(g.FailedDestinations(), t.clustersOf)
+		r = t.meter.Report(append(g.FailedDestinations(), g.avoidedAdditions(t)...), t.clustersOf)
 	}
 	if part := g.canary.Current(); part != nil && part.ID == q.Canary {
 		r.Problem = part.Problem
@@ -131,6 +133,44 @@ func (g *Gateway) CanaryReport(ctx context.Context, q rollout.Question) (r rollo
 		}
 	}
 	return r
+}
+
+// avoidedAdditions returns the destinations that the balancer auto avoids for their failures, except those that the canary's
+// keys would also have without the change. Clients hardly notice them, so the counts of errors don't show them.
+func (g *Gateway) avoidedAdditions(t *Table) []health.Failure {
+	if !t.IsCanary() {
+		return nil
+	}
+	avoided := g.upstreams.Avoided()
+	if len(avoided) == 0 {
+		return nil
+	}
+	_, without := g.plans(t.plan.View, g.source.View()) // the stable table lacks the instances that have started since
+	older := map[string]bool{}
+	for _, key := range t.running.Keys() {
+		for _, c := range clustersBehind(without, string(key)) {
+			for _, d := range c.Destinations {
+				older[string(d.Address)] = true
+			}
+		}
+	}
+	return slices.DeleteFunc(avoided, func(f health.Failure) bool { return older[f.Address] })
+}
+
+// clustersBehind returns the clusters to which the route with a key forwards, or those that the cluster with a key configures.
+func clustersBehind(p *plan.Plan, key string) (clusters []*plan.Cluster) {
+	id := plan.IDOf(key)
+	if v := p.Verdicts.Get(key); v != nil && v.Cluster != nil {
+		clusters = append(clusters, v.Cluster)
+	}
+	if v := p.Verdicts.Get(plan.RoutePrefix + id); v != nil {
+		for _, c := range v.Route.Forwards() {
+			if key == plan.RoutePrefix+id || c.ID == id {
+				clusters = append(clusters, c)
+			}
+		}
+	}
+	return clusters
 }
 
 // clustersOf returns the ids of the clusters to which the route with an id forwards.

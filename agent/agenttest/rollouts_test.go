@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
+	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/testing/defaultstest"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
@@ -31,6 +33,9 @@ type rollouts struct {
 func withRollouts(t *testing.T, f func(t *testing.T, c *rollouts)) {
 	simulate(t, 3, 2, func(t *testing.T, s *agenttest.Simulation) {
 		s.Nodes[0].MustSet(shopKey, respond("/shop", "old"))
+		if defaults, has := defaultstest.AddTo(t, new(spec.File)).Config["defaults"]; has {
+			s.Nodes[0].MustSet(spec.DefaultsKey, string(defaults.JSON))
+		}
 		s.AwaitEqual(time.Second)
 		s.AwaitAll("readiness", time.Minute, func(n *agenttest.Simulated) bool { ready, _ := n.Gateway.Ready(); return ready })
 		f(t, &rollouts{Simulation: s, t: t})

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"errors"
+	"reflect"
 	"slices"
 
 	"grapevine/gateway/spec"
@@ -22,4 +24,26 @@ func (a *API) checkDefaults(d *spec.Decoded) error {
 		return nil
 	}
 	return a.Readable(d.Key, added...)
+}
+
+// checkDefaultRetry refuses a section with retry whose other fields an older read-only edge would miss. Such an edge can't
+// read the section, and keeps its last version without retry.
+func (a *API) checkDefaultRetry(written spec.Defaults) error {
+	if written.Retry == nil || a.Readable == nil {
+		return nil
+	}
+	var stored spec.Defaults
+	entry, _ := a.Store.View().Get(spec.DefaultsKey)
+	if old, err := spec.DecodeStored(spec.DefaultsKey, entry.Value); err == nil {
+		stored = *old.Value.(*spec.Defaults)
+	}
+	stored.Meta, stored.Retry = written.Meta, written.Retry
+	if reflect.DeepEqual(stored, written) {
+		return nil
+	}
+	err := a.Readable(spec.DefaultsKey, spec.Newer{Field: "retry", Level: followers.DefaultRetryLevel})
+	if tooOld, ok := errors.AsType[*UpgradeError](err); ok {
+		tooOld.Faults[0].Problem += ", or write the section without retry, which an older read-only edge then keeps"
+	}
+	return err
 }

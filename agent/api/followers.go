@@ -26,6 +26,10 @@ func (a *API) follow(c *operation.Call, s *stream) (remove func()) {
 		visible := s.visible
 		s.visible = func(e kv.Entry) kv.Entry { return followers.OlderCluster(visible(e)) }
 	}
+	if level < followers.DefaultRetryLevel {
+		visible := s.visible
+		s.visible = func(e kv.Entry) kv.Entry { return followers.WithoutDefaultRetry(visible(e)) }
+	}
 	return a.Followers.Add(followers.Follower{Client: c.Author(), Level: level, Node: a.BareNode().Name})
 }
 

@@ -22,6 +22,9 @@ func (a *API) seal(d spec.Decoded, err error) (spec.Decoded, error) {
 	if _, isCluster := d.Value.(*spec.Cluster); isCluster && err == nil {
 		err = a.checkDefaults(&d)
 	}
+	if defaults, _ := d.Value.(*spec.Defaults); defaults != nil && err == nil {
+		err = a.checkDefaultRetry(*defaults)
+	}
 	value, confidential := d.Value.(spec.Confidential)
 	if err != nil || !confidential {
 		return d, err

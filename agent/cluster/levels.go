@@ -190,11 +190,12 @@ func (m *member) votersLevel(leader string) (lowest int, known bool) {
 
 // Readable is the check of writes for the parts of an ephemeral value, which passes no leader. The error is an
 // *api.UpgradeError. For a maintenance or a route, read-only edges count too: the caller then
-// omits the part, so they hold up no write. They also count for a cluster, whose caller refuses only parts that
-// restrict nothing.
+// omits the part, so they hold up no write. They also count for a cluster and the defaults, whose caller refuses only
+// parts that restrict nothing.
 func (n *Node) Readable(key string, parts ...spec.Newer) error {
 	levels := n.facts().of
-	if kv.Under(keyscope.MaintenanceKey, kv.Key(key)) || kv.Under("gateway/routes", kv.Key(key)) || kv.Under("gateway/clusters", kv.Key(key)) {
+	hasKey := func(prefix string) bool { return kv.Under(prefix, kv.Key(key)) }
+	if slices.ContainsFunc([]string{keyscope.MaintenanceKey, "gateway/routes", "gateway/clusters", spec.DefaultsKey}, hasKey) {
 		levels = n.facts().stated()
 	}
 	for _, part := range parts {

@@ -13,4 +13,4 @@ routes:
 
 clusters:
   hello: # the settings for the backends of the route hello
-    resilience: {circuitBreaker: on}
+    resilience: {circuitBreaker: {failureThreshold: 0.9, breakDuration: 2s}}

@@ -37,7 +37,7 @@ type Cluster struct {
 	Queue               *Queue               `json:"queue,omitzero" access:"none" owner:"none" since:"3" doc:"let requests beyond maxConnections or maxConcurrent wait for a place; absent: they get 503"`
 	FinishAbandoned     bool                 `json:"finishAbandoned,omitzero" access:"none" owner:"none" since:"4" doc:"if a client leaves, still wait for the head of the backend's response, within the route's timeout, so that the request keeps its place within maxConnections and maxConcurrent"`
 	RefuseLocal         bool                 `json:"refuseLocal,omitzero" access:"none" owner:"none" since:"3" doc:"never connect to a loopback or link-local address, whatever the names of the destinations resolve to"`
-	UseDefaults         *bool                `json:"useDefaults,omitzero" access:"none" owner:"none" since:"8" default:"true" doc:"take loadBalancing, resilience.circuitBreaker and health.passive from gateway/config/defaults, unless the cluster sets them"`
+	UseDefaults         *bool                `json:"useDefaults,omitzero" access:"none" owner:"none" since:"8" default:"true" doc:"take loadBalancing, resilience.circuitBreaker and health.passive from gateway/config/defaults, unless the cluster sets them, and retry for the routes that have none"`
 }
 
 // Queue lets requests wait for a place within the limits of their cluster, first come first served.

@@ -123,8 +123,8 @@ func (d *decoder) value(n *syntax.Tree, v reflect.Value, path string, f *field) 
 	}
 	switch {
 	case n.Kind == syntax.Null:
-	case v.Kind() == reflect.Pointer && v.Type().Elem() == breakerType && n.IsScalar():
-		d.breakerSwitch(n, v, path, f)
+	case v.Kind() == reflect.Pointer && n.IsScalar() && switchables[v.Type().Elem()] != nil:
+		d.switched(n, v, path, f)
 	case v.Kind() == reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
 		d.value(n, v.Elem(), path, f)

@@ -15,6 +15,23 @@ type Defaults struct {
 	LoadBalancing string             `json:"loadBalancing,omitzero" access:"none" owner:"none" enum:"roundRobin|random|leastRequest|powerOfTwo|hash|latency|auto" doc:"for clusters without loadBalancing"`
 	Resilience    *DefaultResilience `json:"resilience,omitzero" access:"none" owner:"none" doc:"circuit breaker"`
 	Health        *DefaultHealth     `json:"health,omitzero" access:"none" owner:"none" doc:"ejection after failed requests"`
+	Retry         *DefaultRetry      `json:"retry,omitzero" access:"none" owner:"none" since:"9" doc:"for routes without retry; on is short for {attempts: 2, on: [connect, reset, 500, 502, 503]}"`
+}
+
+// DefaultRetry is a Retry for all routes. Its methods default to the safe ones, because nobody has checked each service.
+type DefaultRetry struct {
+	Attempts      int       `json:"attempts,omitzero" owner:"none" range:"0..10" doc:"further attempts after the first; 0: none"`
+	On            []RetryOn `json:"on,omitzero" owner:"none" default:"connect" doc:"connect (no destination could be reached), reset (no valid response), timeout or a status code"`
+	Methods       []Method  `json:"methods,omitzero" owner:"none" default:"GET, HEAD, OPTIONS" doc:"methods that may be executed twice; must be idempotent, unlike POST and PATCH"`
+	BudgetPercent int       `json:"budgetPercent,omitzero" owner:"none" range:"1..100" default:"20" doc:"maximum percentage of retries among the cluster's requests in flight; three are always allowed"`
+	PerTryTimeout Duration  `json:"perTryTimeout,omitzero" owner:"none" range:"1ms.." doc:"timeout of each attempt, also of requests that can't be repeated; default: timeout"`
+}
+
+func (r *DefaultRetry) check(c *checks) {
+	(*Retry)(r).check(c)
+	if r.Attempts > 0 && !c.given("on") && !c.d.stored {
+		c.notice("attempts", "alone repeats only requests that reach no backend: write retry: on, or list the reasons in retry.on")
+	}
 }
 
 // DefaultResilience is the part of Resilience that Defaults can set.
@@ -30,7 +47,7 @@ type DefaultHealth struct {
 // The profile resilient. docs/reference/backends.md has these values too.
 const (
 	resilientBalancing        = "auto"
-	resilientFailureThreshold = 0.5
+	resilientFailureThreshold = 0.9
 	resilientBreakDuration    = Duration(2 * time.Second)
 	resilientEjectFor         = Duration(3 * time.Second)
 )
@@ -89,6 +106,18 @@ func (d *Defaults) Apply(cl *Cluster) *Cluster {
 		return cl
 	}
 	return &merged
+}
+
+// RetryFor returns the retry of the routes that have none, for their requests to a cluster. It may be nil.
+func (d *Defaults) RetryFor(cl *Cluster) *Retry {
+	if d == nil || d.Retry == nil || !cl.usesDefaults() {
+		return nil
+	}
+	retry := Retry(*d.Retry)
+	if len(retry.Methods) == 0 {
+		retry.Methods = []Method{"GET", "HEAD", "OPTIONS"}
+	}
+	return &retry
 }
 
 // Origins says where a cluster gets each of the fields that the defaults can set. It leaves out those that nothing sets,

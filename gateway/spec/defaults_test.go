@@ -15,7 +15,7 @@ func TestDefaultsFillOnlyAbsentFields(t *testing.T) {
 	}
 	const own = "loadBalancing=roundRobin,resilience.circuitBreaker=on,health.passive=off"
 	const tuned = "resilience.circuitBreaker.breakDuration=9s,health.passive.ejectFor=8s"
-	const fromProfile = ",loadBalancing=auto,resilience.circuitBreaker.failureThreshold=0.5,resilience.circuitBreaker.nextTrialAfter=9s"
+	const fromProfile = ",loadBalancing=auto,resilience.circuitBreaker.failureThreshold=0.9,resilience.circuitBreaker.nextTrialAfter=9s"
 	for _, test := range []struct{ defaults, cluster, want, origin string }{
 		{"{}", "{}", "{}", ""},
 		{"profile=resilient", own, own, "gateway/clusters/c"},
@@ -43,6 +43,8 @@ func TestNoticesOfDefaults(t *testing.T) {
 		{DefaultsKey, "profile=resilient,resilience.circuitBreaker=off", "the profile has a breaker"},
 		{DefaultsKey, "profile=resilient,resilience.circuitBreaker.sampling=1m", ""},
 		{DefaultsKey, "resilience.circuitBreaker.sampling=1m", "opens after 10 failures"},
+		{DefaultsKey, "retry=on", ""},
+		{DefaultsKey, "retry.attempts=2", "write retry: on"},
 		{"gateway/clusters/c", "resilience.circuitBreaker=off", "add useDefaults: false"},
 		{"gateway/clusters/c", "resilience.circuitBreaker=off,useDefaults=false", ""},
 		{"gateway/clusters/c", `{"resilience":{"circuitBreaker":null}}`, ""},
@@ -56,6 +58,26 @@ func TestNoticesOfDefaults(t *testing.T) {
 			if !strings.Contains(got, test.want) || (got == "") != (test.want == "") {
 				t.Errorf("%+v, merged into %q: got %q", test, stored, got)
 			}
+		}
+	}
+}
+
+func TestRetrySwitch(t *testing.T) {
+	const on = `{"retry":{"attempts":2,"on":["connect","reset","500","502","503"]}}`
+	for _, test := range []struct{ stored, patch, want string }{
+		{"{}", "retry=on", on},
+		{on, "retry=off", "{}"},
+		{on, "retry.attempts=1", strings.Replace(on, "2", "1", 1)},
+		{"{}", "retry=maybe", "must be on or off, or have fields such as attempts"},
+		{on, "retry.methods=POST", "is not idempotent"},
+	} {
+		d, err := Merge(DefaultsKey, []byte(test.stored), []byte(test.patch), FormAuto)
+		got := string(d.JSON)
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, test.want) {
+			t.Errorf("%s: got %s, want %s", test.patch, got, test.want)
 		}
 	}
 }

@@ -123,7 +123,7 @@ func hasSwitch(t reflect.Type) bool {
 	if p := plans[t]; p != nil && p.bare != nil && p.bare.name == "enabled" {
 		return true
 	}
-	return t == breakerType
+	return switchables[t] != nil
 }
 
 const exampleAddress = "http://10.0.0.5:8080"

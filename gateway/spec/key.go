@@ -78,7 +78,7 @@ var sections = []section{
 	{"auth", Auth{}, "issuers of tokens", 1},
 	{"compression", Compression{}, "compression of responses", 1},
 	{"cors", CORS{}, "which web pages of other origins may read responses (CORS)", 1},
-	{"defaults", Defaults{}, "balancer, circuit breaker and ejections for all clusters", 8},
+	{"defaults", Defaults{}, "balancer, circuit breaker, ejections and retries for all clusters", 8},
 	{"edge", Edge{}, "limits for all routes together", 1},
 	{"errorPages", ErrorPages{}, "pages that browsers get for errors", 1},
 	{"events", Events{}, "events, and the webhooks that get them", 1},

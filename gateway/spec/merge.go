@@ -22,8 +22,8 @@ func mergeTrees(t *syntax.Tree, patch *syntax.Tree, shape reflect.Type) *syntax.
 	if p := plans[shape]; p != nil && p.bare != nil && patch.IsScalar() { // for example, off changes only the field enabled
 		patch = &syntax.Tree{Kind: syntax.Dict, At: patch.At, Entries: []syntax.Entry{{Name: p.bare.name, At: patch.At, Value: patch}}}
 	}
-	if shape == breakerType && !isOff(patch) { // the decoder must see an off, for its notice
-		patch = expandBreaker(patch)
+	if s := switchables[shape]; s != nil && isOn(patch) { // the decoder must see an off, for its notice
+		patch = s.expand(patch.At)
 	}
 	if patch.Kind != syntax.Dict {
 		return patch

@@ -77,7 +77,7 @@ type Route struct {
 	AskBackend        bool             `json:"askBackend,omitzero" access:"none" owner:"none" since:"1" doc:"forward Expect: 100-continue, so that the backend can refuse an upload before the body is sent; by default the gateway requests the body itself"`
 	Limits            *Limits          `json:"limits,omitzero" access:"none" owner:"none" doc:"limits for requests to the route"`
 	Hold              Duration         `json:"hold,omitzero" access:"none" owner:"none" range:"1ms..5m" since:"1" doc:"how long requests wait if no destination can be reached, for example while a service restarts or a container starts; absent: they fail at once"`
-	Retry             *Retry           `json:"retry,omitzero" access:"none" owner:"none" doc:"when a request is sent again"`
+	Retry             *Retry           `json:"retry,omitzero" access:"none" owner:"none" doc:"when a request is sent again; default: retry of gateway/config/defaults"`
 	Fault             *Injection       `json:"fault,omitzero" access:"none" owner:"none" since:"2" doc:"delay some requests, or let them fail, until a certain time; for testing clients"`
 	Cache             *Cache           `json:"cache,omitzero" access:"none" owner:"none" since:"2" doc:"store responses in the memory of each node, and serve them after all access checks"`
 	CORS              *CORS            `json:"cors,omitzero" access:"grant" owner:"none" since:"1" doc:"which web pages of other origins may read responses (CORS); replaces gateway/config/cors completely"`

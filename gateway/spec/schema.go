@@ -108,7 +108,7 @@ func (d dialect) structSchema(t reflect.Type) object {
 	if p.annotations != nil {
 		s["patternProperties"] = object{"^x-": object{}}
 	}
-	if t == breakerType && d.inFile {
+	if switchables[t] != nil && d.inFile {
 		return object{"anyOf": []object{s, d.typeSchema(reflect.TypeFor[bool](), &field{})}}
 	}
 	if p.bare != nil {

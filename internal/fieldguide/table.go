@@ -142,7 +142,7 @@ var Tasks = []Task{
 	{
 		"retry failed requests", "routes/shop", "retry.attempts=2,retry.on=[connect,reset,503]",
 		"retries maxRetries tries proxy_next_upstream lb_retries redispatch retry.count retry.timeout", "",
-		"retry.perTryTimeout limits each attempt, also of requests that can't be retried.",
+		"retry.perTryTimeout limits each attempt, also of requests that can't be retried. For all routes, set retry=on in gateway/config/defaults.",
 	},
 	{
 		"give backends weights", "routes/shop", "backends=null,cluster=shop-pool",
@@ -191,8 +191,13 @@ var Tasks = []Task{
 		"max_fails fail_timeout fail_duration outlierDetection", "", "",
 	},
 	{
-		"add a circuit breaker", "clusters/shop", "resilience.circuitBreaker=on",
+		"give all clusters a circuit breaker", "config/defaults", "profile=resilient",
 		"breaker", "", "",
+	},
+	{
+		"give one cluster its own circuit breaker", "clusters/shop",
+		"resilience.circuitBreaker.failureThreshold=0.9,resilience.circuitBreaker.breakDuration=2s,resilience.circuitBreaker.nextTrialAfter=2s",
+		"breaker", "", "These are the values of the profile resilient.",
 	},
 	{
 		"set the timeout for connecting", "clusters/shop", "resilience.connectTimeout=2s",

@@ -80,6 +80,19 @@ func OlderCluster(e kv.Entry) kv.Entry {
 	return e
 }
 
+// DefaultRetryLevel is the first feature level whose gateways can read gateway/config/defaults with retry.
+const DefaultRetryLevel = 9
+
+// WithoutDefaultRetry returns gateway/config/defaults without retry, because an older follower would ignore the whole section.
+// Other entries are returned as they are.
+func WithoutDefaultRetry(e kv.Entry) kv.Entry {
+	var fields map[string]json.RawMessage
+	if e.Key == spec.DefaultsKey && json.Unmarshal(e.Value, &fields) == nil && removeField(fields, "retry") {
+		e.Value = spec.Encode(fields)
+	}
+	return e
+}
+
 // removeField reports whether the nested field has existed.
 func removeField(fields map[string]json.RawMessage, name string, below ...string) bool {
 	value := fields[name]

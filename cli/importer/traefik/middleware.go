@@ -16,7 +16,7 @@ const maxMiddlewares = 200
 
 // withoutEffectOnAccess has advice for the middlewares that are not converted, but don't close a route.
 var withoutEffectOnAccess = map[string]string{
-	"circuitbreaker": "set resilience.circuitBreaker: on in the cluster",
+	"circuitbreaker": "set profile: resilient in gateway/config/defaults, which gives each cluster a breaker",
 	"contenttype":    "the gateway doesn't detect content types",
 	"errors":         "set errorPages in the route",
 	"grpcweb":        "the gateway forwards gRPC-Web unchanged",

@@ -30,7 +30,7 @@ config/announce linger=5m
 config/auth providers.main.authority=https://id.example.com,providers.main.audience=shop
 config/compression minSize=2KiB
 config/cors origins=https://app.example.com
-config/defaults profile=resilient
+config/defaults profile=resilient,retry=on
 config/edge permitLimit=600,window=1m
 config/errorPages pages.5xx.html=<h1>Sorry</h1>
 config/https redirect=on minVersion=1.3

@@ -184,10 +184,15 @@ func (c *converter) retry(r *route, p pass, size int) {
 	if d != nil {
 		reasons = d.args
 	}
-	if tries := int(quantity(r.at.one(p.module+"_next_upstream_tries"), sizeUnits, 0)); tries > 0 {
+	tries := int(quantity(r.at.one(p.module+"_next_upstream_tries"), sizeUnits, 0))
+	if tries == 1 || slices.Contains(reasons, "off") {
+		r.Retry = new(spec.Retry) // it declines that of the defaults
+		return
+	}
+	if tries > 0 {
 		attempts = min(attempts, tries-1)
 	}
-	if attempts <= 0 || slices.Contains(reasons, "off") {
+	if attempts <= 0 {
 		return
 	}
 	r.Retry = &spec.Retry{Attempts: attempts, On: []spec.RetryOn{"connect"}}

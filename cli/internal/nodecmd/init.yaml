@@ -12,6 +12,7 @@ listeners:
 config:
   defaults:
     profile: resilient  # every cluster avoids slow and failing destinations, and has a circuit breaker
+    retry: on           # a failed GET is repeated at another destination; leave it out if a GET changes something
 
 routes:
   website:

@@ -226,6 +226,9 @@ func writeForward(b *command.Text, f gateway.Forward) {
 	if f.Breaker != nil {
 		facts.Add("breaker", breakerLine(*f.Breaker))
 	}
+	if f.Retry != nil {
+		facts.Add("retry", retryLine(*f.Retry))
+	}
 	_ = facts.Write(b, command.Style{})
 	t := command.NewTable("DESTINATION", "WEIGHT", "IN FLIGHT", "HEALTH", "USE")
 	for _, d := range f.Destinations {
@@ -250,6 +253,14 @@ func endpointLine(e gateway.ForwardEndpoint) string {
 		parts = append(parts, strings.TrimSuffix("claim "+claim.Type+"="+claim.Value+strings.Join(claim.AllowedValues, " or "), "="))
 	}
 	return strings.Join(parts, ", ")
+}
+
+func retryLine(r gateway.ForwardRetry) string {
+	if r.Attempts == 0 {
+		return "none, from " + r.Origin
+	}
+	const format = "up to %s of %s, after %s; from %s"
+	return fmt.Sprintf(format, command.Plural(r.Attempts, "more attempt"), strings.Join(r.Methods, ", "), strings.Join(r.On, ", "), r.Origin)
 }
 
 func breakerLine(k gateway.ForwardBreaker) string {

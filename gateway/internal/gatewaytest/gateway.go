@@ -26,6 +26,7 @@ import (
 	"grapevine/gateway/http2"
 	"grapevine/gateway/internal/tablepace"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/defaultstest"
 	"grapevine/kv"
 )
 
@@ -104,6 +105,7 @@ func StartWith(t *testing.T, store *kv.Store, o gateway.Options, use ...func(*ga
 // NewFixture returns a gateway without any configuration.
 func NewFixture(t *testing.T, store *kv.Store, o gateway.Options) *Fixture {
 	o.Source, o.Keeper = store, store
+	o.Static = defaultstest.AddTo(t, o.Static)
 	return &Fixture{T: t, Store: store, Gateway: gateway.New(o)}
 }
 

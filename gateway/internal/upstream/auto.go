@@ -1,9 +1,12 @@
 package upstream
 
 import (
+	"maps"
 	"net/http"
+	"slices"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/health"
 	"grapevine/gateway/internal/autobalance"
 	"grapevine/gateway/internal/failure"
 )
@@ -45,4 +48,22 @@ func (l *lineup) explainShare(i int, d *Destination) autobalance.Explanation {
 		return baseline.Explain(d.load.Record())
 	}
 	return autobalance.Explanation{}
+}
+
+// Avoided returns the destinations to which the balancer auto gives fewer requests because they lose some.
+func (r *Registry) Avoided() (avoided []health.Failure) {
+	r.mu.Lock()
+	states := slices.Collect(maps.Values(r.states))
+	r.mu.Unlock()
+	for _, s := range states {
+		for _, c := range s.monitor.clusters() {
+			l := c.lineup.Load()
+			for i, d := range c.destinations {
+				if share := l.explainShare(i, d); share.Failing {
+					avoided = append(avoided, health.Failure{Cluster: c.ID, Address: d.address, Reason: share.Why})
+				}
+			}
+		}
+	}
+	return avoided
 }

@@ -3,6 +3,7 @@ package upstream
 import (
 	"context"
 	"fmt"
+	"io"
 	"math"
 	"math/rand/v2"
 	"net"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
@@ -24,12 +26,19 @@ type job struct {
 	number int
 	work   time.Duration
 	luck   float64 // from 0 to 1
-	status int
+	status int     // 0: the backend aborts the connection
+	isGet  bool
+	sentAt time.Time
+	// sheds means that the backend answers 503 if no worker is free. failsCall puts an error into the trailers of gRPC.
+	sheds, failsCall bool
 	// waits is time that needs no worker, as for a long poll or an upload. streams is the duration of the response's body.
 	waits, streams time.Duration
 }
 
-var jobOf exchange.Slot[job]
+var (
+	jobOf      exchange.Slot[job]
+	failedCall exchange.Slot[bool]
+)
 
 // workerPool is a backend with a limited number of workers, and an unlimited backlog.
 type workerPool struct {
@@ -45,11 +54,17 @@ func (p *workerPool) RoundTrip(x *exchange.Exchange, b bounds) error {
 	if fault := p.site.fault.Load(); fault != nil {
 		(*fault)(p.index, &j)
 	}
+	if j.sheds && len(p.workers) == cap(p.workers) {
+		j.status, j.work = 503, 0
+	}
 	ctx, cancel := context.WithTimeout(x.Context(), b.Timeout)
 	defer cancel()
-	switch {
-	case p.do(ctx, j):
+	switch done := p.do(ctx, j); {
+	case done && j.status == 0:
+		return &exchange.AttemptError{Phase: exchange.PhaseExchange, Err: io.ErrUnexpectedEOF}
+	case done:
 		x.Response.Status = j.status
+		failedCall.Set(x, j.failsCall)
 		return nil
 	case x.Context().Err() != nil:
 		return &exchange.AttemptError{Phase: exchange.PhaseClientGone, Err: x.Context().Err()}
@@ -91,6 +106,8 @@ type siteShape struct {
 	work                         time.Duration
 	sigma                        float64 // of the logarithm of work
 	timeout, patience            time.Duration
+	gets                         float64 // share of the requests; the others are POSTs
+	defaults                     string  // gateway/config/defaults, or ""
 }
 
 // usualShape is that of make bench-faults.
@@ -127,8 +144,12 @@ func newBalancedSite(t *testing.T, seed uint64, shape siteShape, settings string
 			node.registry.pool(address, nil, "", socketConfined).created.Store(&poolClient{upstream: p, dial: p.dial})
 		}
 	}
+	cluster := fmt.Sprintf(`{%s}`, strings.TrimSuffix(`"destinations":{`+strings.Join(destinations, ",")+"},"+settings, ","))
 	for _, node := range s.nodes {
-		node.put("gateway/clusters/c", fmt.Sprintf(`{"destinations":{%s},%s}`, strings.Join(destinations, ","), settings))
+		if shape.defaults != "" {
+			node.setDefaults(shape.defaults)
+		}
+		node.put("gateway/clusters/c", cluster)
 		node.put("gateway/routes/r", fmt.Sprintf(`{"path":"/r","cluster":"c","timeout":"%s"}`, spec.Duration(shape.timeout)))
 		node.cluster("c").start()
 		node.cluster("c").state.turn.First().Store(uint64(s.random.Int64())) // all choices of auto follow from it
@@ -148,9 +169,23 @@ func (s *balancedSite) setFault(fault instanceFault) { s.fault.Store(&fault) }
 
 // clientResults is what clients have seen.
 type clientResults struct {
-	mu   sync.Mutex
-	lost int
-	took []time.Duration
+	mu       sync.Mutex
+	lost     int
+	lostJobs []lostJob
+	took     []time.Duration
+}
+
+type lostJob struct {
+	job
+	inOutage bool // a breaker has refused it, after nine in ten requests had failed
+}
+
+func isRefusedInOutage(c *Cluster, x *exchange.Exchange) bool {
+	if x.Reason != errcode.CircuitOpen.Name {
+		return false
+	}
+	successes, failures := c.breaker.OpenedBy()
+	return failures >= 9*successes
 }
 
 func (r *clientResults) p99() time.Duration {
@@ -167,7 +202,9 @@ func (s *balancedSite) run(period time.Duration) *clientResults {
 	for end := time.Now().Add(period); time.Now().Before(end); {
 		time.Sleep(time.Duration(s.random.ExpFloat64() / s.rate * float64(time.Second)))
 		work := float64(s.work) * math.Exp(s.sigma*s.random.NormFloat64()-s.sigma*s.sigma/2)
-		s.send(job{work: time.Duration(work), luck: s.random.Float64()}, results)
+		j := job{work: time.Duration(work), luck: s.random.Float64()}
+		j.isGet = s.gets > 0 && s.random.Float64() < s.gets
+		s.send(j, results)
 	}
 	return results
 }
@@ -175,6 +212,7 @@ func (s *balancedSite) run(period time.Duration) *clientResults {
 func (s *balancedSite) send(j job, results *clientResults) {
 	s.sent++
 	j.number, j.status = s.sent, 200
+	j.sentAt = time.Now()
 	node := oneOf(s.random, s.nodes...)
 	route := node.plan.Verdicts.Get(plan.RoutePrefix + "r").Route
 	c, policy := node.clusters[route.Cluster], NewPolicy(node.plan.Settings, route, route.Cluster)
@@ -185,12 +223,20 @@ func (s *balancedSite) send(j job, results *clientResults) {
 		x.Reset(ctx)
 		x.Started = time.Now()
 		x.Request.Method, x.Request.Target = "POST", []byte("/r")
+		if j.isGet {
+			x.Request.Method = "GET"
+		}
 		jobOf.Set(x, j)
 		c.Forward(x, &policy)
+		if failedCall.Get(x) {
+			x.Response.RecordGRPCStatus() // the head has none
+			x.Response.Trailers = exchange.Fields{{Name: []byte("grpc-status"), Value: []byte("14")}}
+		}
 		results.mu.Lock()
 		results.took = append(results.took, time.Since(x.Started))
-		if x.Response.Status != 200 {
+		if x.Response.Status != 200 || failedCall.Get(x) {
 			results.lost++
+			results.lostJobs = append(results.lostJobs, lostJob{j, isRefusedInOutage(c, x)})
 		}
 		results.mu.Unlock()
 		time.Sleep(j.streams)

@@ -21,7 +21,7 @@ func withBreak(pause string) string {
 
 // likeResilient has the settings of the profile resilient.
 const likeResilient = `,"loadBalancing":"auto","health":{"passive":{"ejectFor":"3s"}},` +
-	`"resilience":{"circuitBreaker":{"failureThreshold":0.5,"breakDuration":"2s","nextTrialAfter":"2s"}}`
+	`"resilience":{"circuitBreaker":{"failureThreshold":0.9,"breakDuration":"2s","nextTrialAfter":"2s"}}`
 
 // awaitHalfOpen opens the breaker and waits for the end of its break. Then the instances get the mode.
 func (s *service) awaitHalfOpen(mode string) {

@@ -81,7 +81,7 @@ func (g *clusterBreaker) whyOpen() string {
 	}
 	needsHalf := policy.Threshold >= 0.5 && policy.Threshold < 1
 	if successes > failures && !needsHalf {
-		why += "; to open it only when half of them fail, set resilience.circuitBreaker: on"
+		why += "; to open it only in an outage, set its failureThreshold to 0.9"
 	}
 	return why
 }

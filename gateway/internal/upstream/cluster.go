@@ -22,8 +22,8 @@ type Cluster struct {
 	ID      string
 	Planned *plan.Cluster // its Policy includes the defaults
 
-	written      *spec.Cluster  // the policy without the defaults
-	defaults     *spec.Defaults // may be nil
+	written      *spec.Cluster // the policy without the defaults
+	defaults     *liveDefaults
 	registry     *Registry
 	region       string   // of this node
 	neighbors    []string // regions next to this node's
@@ -87,7 +87,7 @@ func (c *Cluster) AffinityCookie() string {
 // newCluster returns a cluster without state and destinations. The caller holds r.mu.
 func (r *Registry) newCluster(planned *plan.Cluster) *Cluster {
 	return &Cluster{
-		ID: planned.ID, Planned: r.withDefaults(planned), written: planned.Policy, defaults: r.defaults,
+		ID: planned.ID, Planned: r.defaults.apply(planned), written: planned.Policy, defaults: r.defaults,
 		registry: r, region: r.o.Region, neighbors: r.o.NeighborRegions,
 	}
 }

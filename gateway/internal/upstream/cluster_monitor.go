@@ -80,6 +80,13 @@ func (r *clusterMonitor) leave(c *Cluster) {
 	}
 }
 
+// clusters returns the live clusters that have a lineup.
+func (r *clusterMonitor) clusters() []*Cluster {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(r.live), func(c *Cluster) bool { return c.lineup.Load() == nil })
+}
+
 // replaced reports whether one of the clusters in later replaces c.
 func replaced(later []*Cluster, c *Cluster) bool {
 	return slices.ContainsFunc(later, func(other *Cluster) bool { return other.Planned.Named == c.Planned.Named })

@@ -5,29 +5,44 @@ import (
 	"grapevine/gateway/spec"
 )
 
+// liveDefaults is gateway/config/defaults, with what all clusters share of it. It is immutable.
+type liveDefaults struct {
+	section *spec.Defaults // may be nil
+	policy  *spec.Cluster  // of the clusters that have no settings of their own
+	retry   *retry         // may be nil
+}
+
 // SetDefaults sets gateway/config/defaults, which may be nil, for the clusters that are built from now on. That includes
 // each Lazy that is still idle. The caller must replace the other clusters.
 func (r *Registry) SetDefaults(d *spec.Defaults) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if d != r.defaults {
-		r.defaults = d
-		r.defaultPolicy = d.Apply(new(spec.Cluster))
+	if d != r.defaults.section {
+		plain := new(spec.Cluster)
+		r.defaults = &liveDefaults{section: d, policy: d.Apply(plain), retry: newRetry(d.RetryFor(plain))}
 	}
 }
 
-// withDefaults returns a cluster whose policy is the one in effect. The caller holds r.mu.
-func (r *Registry) withDefaults(planned *plan.Cluster) *plan.Cluster {
-	if r.defaults == nil {
+// apply returns a cluster whose policy is the one in effect.
+func (d *liveDefaults) apply(planned *plan.Cluster) *plan.Cluster {
+	if d.section == nil {
 		return planned
 	}
 	merged := *planned
 	if hasSettings(planned.Policy) {
-		merged.Policy = r.defaults.Apply(planned.Policy)
+		merged.Policy = d.section.Apply(planned.Policy)
 	} else {
-		merged.Policy = r.defaultPolicy
+		merged.Policy = d.policy
 	}
 	return &merged
+}
+
+// lendsRetry reports whether the requests with a policy get the retry of the defaults.
+func (c *Cluster) lendsRetry(w *Policy) bool {
+	if c.defaults.retry == nil || !w.inheritsRetry {
+		return false
+	}
+	return c.written.UseDefaults == nil || *c.written.UseDefaults
 }
 
 // addLateBreaker gives a cluster that starts at its first use the circuit breaker of the defaults, if they have one.

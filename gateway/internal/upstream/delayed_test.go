@@ -16,6 +16,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/defaultstest"
 	"grapevine/kv"
 )
 
@@ -88,7 +89,8 @@ func (f *fixture) cluster(id string) *Cluster {
 
 // rebuild replaces all clusters.
 func (f *fixture) rebuild() {
-	f.plan = plan.New(nil, new(spec.File), f.store.View(), plan.Environment{LastGood: func(kv.Key) *plan.Version { return nil }})
+	f.plan = plan.New(nil, defaultstest.AddTo(f.t, new(spec.File)), f.store.View(), plan.Environment{LastGood: func(kv.Key) *plan.Version { return nil }})
+	f.registry.SetDefaults(f.plan.Settings.Defaults)
 	built := map[*plan.Cluster]*Cluster{}
 	for _, v := range f.plan.Verdicts.Under("") {
 		planned := v.Cluster
@@ -106,6 +108,16 @@ func (f *fixture) rebuild() {
 func (f *fixture) put(key kv.Key, value string) {
 	f.t.Helper()
 	f.apply(kv.Put(key, []byte(value)))
+}
+
+// setDefaults takes gateway/config/defaults as an operator writes it.
+func (f *fixture) setDefaults(value string) {
+	f.t.Helper()
+	decoded, err := spec.Decode(spec.DefaultsKey, []byte(value), spec.FormAuto)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	f.put(spec.DefaultsKey, string(decoded.JSON))
 }
 
 func (f *fixture) apply(op kv.Op) {

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
 )
 
 // Forward describes what a backend would receive.
@@ -23,6 +24,16 @@ type Forward struct {
 	Target       string               `json:"target" doc:"path and query as forwarded"`
 	Host         string               `json:"host" doc:"Host header as forwarded"`
 	Fields       []string             `json:"fields" doc:"header lines as forwarded, without those that the gateway adds to every request"`
+
+	Retry *ForwardRetry `json:"retry,omitempty" doc:"the retry that applies to the route's requests to this cluster; absent if nothing sets one"`
+}
+
+// ForwardRetry describes when a request is sent again.
+type ForwardRetry struct {
+	Attempts int      `json:"attempts" doc:"further attempts after the first; 0: the route declines retries"`
+	On       []string `json:"on" doc:"the failures that cause a retry"`
+	Methods  []string `json:"methods" doc:"the methods that may be executed twice"`
+	Origin   string   `json:"origin" doc:"the key that sets it: that of the route, or gateway/config/defaults"`
 }
 
 // ForwardDestination describes a destination that may get the request.
@@ -68,19 +79,44 @@ func (c *Cluster) Explain(x *exchange.Exchange, s *plan.Settings, r *plan.Route)
 	l := c.explainSubset(f, x, r)
 	f.Panic, f.Breaker, f.Destinations = l.panics, c.breaker.explain(), c.explainDestinations(l)
 	f.Adaptive = c.adaptiveLimit()
+	f.Retry = c.explainRetry(s, r)
 	if i := c.predictDestination(l, &x.Request); i >= 0 && !c.Planned.ByChance() {
 		f.Chosen = c.destinations[i].address
 	}
 	for _, field := range x.Request.Fields {
 		f.Fields = append(f.Fields, string(field.Name)+": "+string(field.Value))
 	}
-	p := c.predict(l, &x.Request, timeoutOf(s, r, c.Planned, f.Endpoint))
+	p := c.predict(l, &x.Request, c.timeoutOf(s, r, f.Endpoint))
 	if p.Status == 0 {
 		return f, fmt.Sprintf("Route %s forwards the request to cluster %s.", r.ID, c.ID)
 	}
 	detail = fmt.Sprintf("Route %s matches, but %s", r.ID, p.Detail)
 	p.Refuse(x, detail)
 	return f, detail
+}
+
+// policyOf returns the policy with which Forward sends the requests of a route.
+func (c *Cluster) policyOf(s *plan.Settings, r *plan.Route) Policy {
+	w := NewPolicy(s, r, c.Planned)
+	if c.lendsRetry(&w) {
+		w.inherit(c.defaults.retry)
+	}
+	return w
+}
+
+// explainRetry returns nil if neither the route nor the defaults have a retry.
+func (c *Cluster) explainRetry(s *plan.Settings, r *plan.Route) *ForwardRetry {
+	w := c.policyOf(s, r)
+	origin := plan.RoutePrefix + r.ID
+	switch {
+	case w.retry == nil && w.inheritsRetry:
+		return nil
+	case w.retry == nil:
+		return &ForwardRetry{On: []string{}, Methods: []string{}, Origin: origin}
+	case w.inheritsRetry:
+		origin = spec.DefaultsKey
+	}
+	return &ForwardRetry{Attempts: w.retry.attempts, On: slices.Clone(w.retry.reasons), Methods: slices.Clone(w.retry.methods), Origin: origin}
 }
 
 // predictDestination returns the index of the destination that the method first would choose. Unlike first, it does

@@ -19,6 +19,13 @@ func (c *Cluster) Forward(x *exchange.Exchange, w *Policy) {
 	if r := &x.Request; r.Body != nil && (w.ownIdle || r.IsGRPC()) { // streams may pause in both directions
 		r.BodyTimeout = w.bounds.Idle
 	}
+	if c.lendsRetry(w) { // the route's policy can't have it, because idle routes outlast a change of the defaults
+		own := policies.Get().(*Policy)
+		defer policies.Put(own)
+		*own = *w
+		own.inherit(c.defaults.retry)
+		w = own
+	}
 	w.retry.keepBody(&x.Request)
 	// 1. maxLongLived.
 	if !c.enterLongLived(x) {

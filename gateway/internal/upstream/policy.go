@@ -17,8 +17,6 @@ type Policy struct {
 	// total limits the time until the response's head, for all attempts together. It begins with the first
 	// attempt, or at the end of the request.
 	total time.Duration
-	// perTry limits that time for one attempt, unless it is 0.
-	perTry time.Duration
 	// longest is how far the deadline of a gRPC call can extend total. It is 0 if a timeout is configured.
 	longest time.Duration
 	// defaultIdle is set if no idle timeout is configured, and ownIdle if the route has one.
@@ -28,6 +26,8 @@ type Policy struct {
 	// tunnel is the idle timeout of WebSockets, or 0 if none is configured.
 	tunnel time.Duration
 	retry  *retry // nil: retry only requests that reached no destination
+	// inheritsRetry is set if the route has no retry of its own, so that the cluster may lend it that of the defaults.
+	inheritsRetry bool
 	// hold is how long a request waits if no destination can be reached.
 	hold time.Duration
 	// turn is set if the request has waited for a maintenance or its release.
@@ -52,6 +52,7 @@ func NewSidePolicy(s *plan.Settings, client *plan.Route, to *plan.Cluster, timeo
 	w := newPolicy(s, client, &spec.Route{Timeout: spec.Duration(timeout), IdleTimeout: spec.Duration(timeout), Retry: retries}, to, newRetry(retries))
 	w.bounds.Connect = min(w.bounds.Connect, timeout)
 	w.includesWait = true
+	w.inheritsRetry = false
 	return w
 }
 
@@ -73,9 +74,7 @@ func (c *Cluster) ForwardInstead(x *exchange.Exchange, s *plan.Settings, route *
 
 func newPolicy(s *plan.Settings, client *plan.Route, route *spec.Route, to *plan.Cluster, retry *retry) Policy {
 	w := Policy{bounds: s.Bounds(route, to.Policy), retry: retry, hold: time.Duration(route.Hold), route: client}
-	if retry != nil {
-		w.perTry = time.Duration(route.Retry.PerTryTimeout)
-	}
+	w.inheritsRetry = route.Retry == nil
 	w.setTotal(w.bounds.Timeout)
 	if r := to.Policy.Resilience; route.Timeout == 0 && s.Timeouts.Timeout == 0 && (r == nil || r.Timeout == 0) {
 		w.longest = plan.FirstSet(spec.DefaultTimeoutCap, s.Timeouts.Cap)
@@ -95,7 +94,13 @@ func newPolicy(s *plan.Settings, client *plan.Route, route *spec.Route, to *plan
 // setTotal sets the time limit for all attempts together, and derives that of one attempt.
 func (w *Policy) setTotal(total time.Duration) {
 	w.total, w.bounds.Timeout = total, total
-	if w.perTry > 0 {
-		w.bounds.Timeout = min(total, w.perTry)
+	if w.retry != nil && w.retry.perTry > 0 {
+		w.bounds.Timeout = min(total, w.retry.perTry)
 	}
+}
+
+// inherit gives a copy of a route's policy the retry of the defaults.
+func (w *Policy) inherit(r *retry) {
+	w.retry = r
+	w.setTotal(w.total)
 }

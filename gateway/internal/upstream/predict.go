@@ -158,14 +158,16 @@ type timeout struct {
 	setting string
 }
 
-// timeoutOf returns the timeout of a route's requests to a cluster. e may be nil.
-func timeoutOf(s *plan.Settings, r *plan.Route, to *plan.Cluster, e *ForwardEndpoint) timeout {
-	w := NewPolicy(s, r, to)
+// timeoutOf returns the timeout of a route's requests to the cluster. e may be nil.
+func (c *Cluster) timeoutOf(s *plan.Settings, r *plan.Route, e *ForwardEndpoint) timeout {
+	w := c.policyOf(s, r)
 	if e != nil && e.TimeoutMs > 0 {
 		w.setTotal(time.Duration(e.TimeoutMs) * time.Millisecond)
 	}
 	t := timeout{w.bounds.Timeout, "timeout" + errcode.InRoute + ", or in gateway/config/timeouts"}
-	switch resilience := to.Policy.Resilience; {
+	switch resilience := c.Planned.Policy.Resilience; {
+	case w.bounds.Timeout < w.total && w.inheritsRetry:
+		t.setting = "retry.perTryTimeout in " + spec.DefaultsKey
 	case w.bounds.Timeout < w.total:
 		t.setting = "retry.perTryTimeout" + errcode.InRoute
 	case w.total == time.Duration(s.Timeouts.Cap):

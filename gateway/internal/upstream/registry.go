@@ -93,9 +93,7 @@ type Registry struct {
 	lastHealth *health.Policy // of the cluster that was built last
 	late       []*Cluster     // see releaseLate
 	closed     bool
-	defaults   *spec.Defaults // may be nil
-	// defaultPolicy is shared by the clusters that have no settings but the defaults.
-	defaultPolicy *spec.Cluster
+	defaults   *liveDefaults
 }
 
 // NewRegistry returns a Registry without clusters.
@@ -108,7 +106,7 @@ func NewRegistry(o Options) *Registry {
 	}
 	r := &Registry{
 		Health: health.NewMonitor(o.Logger, newPeerHealth(o.Peers, o.Source, o.HideVariables)), o: o, metrics: newMetrics(o.Labels),
-		Queues: queue.NewSet(o.Logger), pools: map[poolKey]*pool{}, states: map[string]*clusterState{},
+		Queues: queue.NewSet(o.Logger), pools: map[poolKey]*pool{}, states: map[string]*clusterState{}, defaults: new(liveDefaults),
 	}
 	r.stopping, r.stop = context.WithCancel(context.Background())
 	r.plain, r.Sockets = r.protected.dialer(), unixsock.NewDialer(o.SocketRoots)

@@ -34,13 +34,15 @@ const (
 	maxRetryPause = time.Second
 )
 
-// retry is a route's retry policy. It is immutable.
+// retry is the retry policy of a route, or of the defaults. It is immutable.
 type retry struct {
 	attempts int
+	reasons  []string // as written; on and status have the same
 	on       [exchange.Phases]bool
 	status   health.Statuses
 	methods  []string
 	percent  int64
+	perTry   time.Duration // 0: only the timeout limits an attempt
 }
 
 var retryPhases = map[spec.RetryOn]exchange.Phase{
@@ -52,7 +54,7 @@ func newRetry(s *spec.Retry) *retry {
 	if s == nil || s.Attempts == 0 {
 		return nil
 	}
-	r := &retry{attempts: s.Attempts, percent: spec.DefaultRetryBudget}
+	r := &retry{attempts: s.Attempts, percent: spec.DefaultRetryBudget, perTry: time.Duration(s.PerTryTimeout)}
 	if s.BudgetPercent > 0 {
 		r.percent = int64(s.BudgetPercent)
 	}
@@ -62,6 +64,7 @@ func newRetry(s *spec.Retry) *retry {
 		on = []spec.RetryOn{"connect"}
 	}
 	for _, reason := range on {
+		r.reasons = append(r.reasons, string(reason))
 		if phase, known := retryPhases[reason]; known {
 			r.on[phase] = true
 		} else {

@@ -36,7 +36,7 @@ func (c *Cluster) Status(source string) LiveCluster {
 	return LiveCluster{
 		ID: c.ID, Source: source, Discover: c.discover(), Balancing: c.Planned.Balancing(), Breaker: c.breaker.explain(), Panic: l.panics, InFlight: c.inFlight(), LongLived: c.state.streams.Load(),
 		MaxConcurrent: policy.MaxConcurrent, MaxConnections: policy.MaxConnections, Adaptive: c.adaptiveLimit(), Queue: c.queue.Status(),
-		Destinations: c.explainDestinations(l), Origins: c.defaults.Origins(c.ID, c.written),
+		Destinations: c.explainDestinations(l), Origins: c.defaults.section.Origins(c.ID, c.written),
 	}
 }
 

@@ -1,9 +1,11 @@
 package effects
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
 
+	"grapevine/gateway/breaker"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
@@ -19,11 +21,15 @@ func changedDefaults(c *Change) []effect {
 	if reflect.DeepEqual(before, after) {
 		return nil
 	}
+	differs := func(policy *spec.Cluster) bool {
+		sameRetry := reflect.DeepEqual(before.RetryFor(policy), after.RetryFor(policy))
+		return !sameRetry || !reflect.DeepEqual(before.Apply(policy), after.Apply(policy))
+	}
 	var ids, keys []string
 	seen := map[string]bool{}
 	for key, v := range c.After.Verdicts.Under("") {
 		for _, cluster := range clustersOf(v) {
-			if !seen[cluster.ID] && !reflect.DeepEqual(before.Apply(cluster.Policy), after.Apply(cluster.Policy)) {
+			if !seen[cluster.ID] && differs(cluster.Policy) {
 				ids = append(ids, cluster.ID)
 				keys = append(keys, key)
 			}
@@ -53,4 +59,59 @@ func overriddenBreakers(c *Change) []effect {
 	}
 	isReplaced := func(f spec.Fault) bool { return c.After.Versions.Get(f.Key) != nil }
 	return effectsOf(xslices.Without(c.After.Static.BreakersOff, isReplaced))
+}
+
+// replacedProfileBreakers finds the new breakers that lose the profile's values without naming others, as circuitBreaker: on does.
+func replacedProfileBreakers(c *Change) (found []effect) {
+	defaults := c.After.Settings.Defaults
+	if defaults == nil || defaults.Profile == "" {
+		return nil
+	}
+	const field = "resilience.circuitBreaker"
+	if hasShortThreshold(defaults) && !hasShortThreshold(c.Before.Settings.Defaults) {
+		profile := breakerOf((&spec.Defaults{Profile: defaults.Profile}).Apply(new(spec.Cluster)))
+		problem := fmt.Sprintf("opens at a failureThreshold of %v, and no longer at the profile's %v", shortThreshold, profile.FailureThreshold)
+		found = append(found, fieldEffect(spec.DefaultsKey, field, "", problem))
+	}
+	inherited := breaker.NewPolicy(breakerOf(defaults.Apply(new(spec.Cluster))))
+	for _, change := range c.changes {
+		own := ownBreaker(c.After.Verdicts.Get(change.Key))
+		if own == nil || own.BreakDuration != 0 || reflect.DeepEqual(own, ownBreaker(c.Before.Verdicts.Get(change.Key))) {
+			continue
+		}
+		policy := breaker.NewPolicy(own)
+		const format = "replaces the profile's whole breaker: breakDuration is %s in place of %s, and failureThreshold %v in place of %v"
+		problem := fmt.Sprintf(format, spec.Duration(policy.Break), spec.Duration(inherited.Break), policy.Threshold, inherited.Threshold)
+		found = append(found, fieldEffect(change.Key, field, "", problem))
+	}
+	return found
+}
+
+// shortThreshold is the failureThreshold for which circuitBreaker: on is short.
+const shortThreshold = 0.5
+
+// hasShortThreshold accepts nil.
+func hasShortThreshold(d *spec.Defaults) bool {
+	if d == nil || d.Resilience == nil || d.Resilience.CircuitBreaker == nil {
+		return false
+	}
+	return d.Resilience.CircuitBreaker.FailureThreshold == shortThreshold
+}
+
+// ownBreaker returns the breaker of a cluster that would otherwise take that of the defaults, or nil. v may be nil.
+func ownBreaker(v *plan.Verdict) *spec.CircuitBreaker {
+	if v == nil || v.Cluster == nil || v.Cluster.Policy == nil {
+		return nil
+	}
+	if use := v.Cluster.Policy.UseDefaults; use != nil && !*use {
+		return nil
+	}
+	return breakerOf(v.Cluster.Policy)
+}
+
+func breakerOf(policy *spec.Cluster) *spec.CircuitBreaker {
+	if policy.Resilience == nil {
+		return nil
+	}
+	return policy.Resilience.CircuitBreaker
 }

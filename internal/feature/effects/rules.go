@@ -149,6 +149,7 @@ var rules = []rule{
 	info(RequestsTaken, takenRequests),
 	info("file_replaced", eachEdit((*Change).replacesFile)),
 	info("defaults_changed", changedDefaults),
+	{code: "profile_replaced", severity: finding.Info, find: replacedProfileBreakers, remedy: "to keep the profile's values, set resilience.circuitBreaker=null"},
 	info("announcement_hidden", hiddenAnnouncements),
 
 	// Lint

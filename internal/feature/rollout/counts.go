@@ -50,7 +50,8 @@ type Report struct {
 	Failing []Failing `json:"failing,omitempty"`
 }
 
-// Failing is a destination that is unhealthy, is ejected or refuses connections. The other destinations hide that from clients.
+// Failing is a destination that is unhealthy, is ejected or refuses connections, or a new one that the balancer avoids for
+// its failures. The other destinations hide that from clients.
 type Failing struct {
 	Subject string `json:"subject"`
 	Address string `json:"address"`

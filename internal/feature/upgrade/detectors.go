@@ -269,3 +269,17 @@ func errorsBesidePrivate(v Values) []string {
 		return wasOpen && !isCatchAll && r.ManagedBy == ""
 	})
 }
+
+// thresholdOfProfile leaves out a section with retry, which was written for a later release.
+func thresholdOfProfile(v Values) []string {
+	type section struct {
+		Profile    string
+		Retry      object
+		Resilience struct {
+			CircuitBreaker struct{ FailureThreshold float64 }
+		}
+	}
+	return matching(v, spec.DefaultsKey, func(s section) bool {
+		return s.Profile != "" && s.Retry == nil && s.Resilience.CircuitBreaker.FailureThreshold == 0
+	})
+}

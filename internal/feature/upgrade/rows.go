@@ -3,6 +3,13 @@ package upgrade
 // Releases is the source of the tables on the upgrade page, which go generate writes. A row is only for a change on
 // which an operator may have to act, and the most dangerous comes first. 1518b88f has only the rows that admit more.
 var Releases = []Release{
+	{Commit: "5ab24338", Level: 8, Rows: []Row{
+		{
+			IfYou: "rely on the breaker of `profile: resilient` to relieve a service of which half the requests fail",
+			Then:  "it now opens when 90 % fail, so that one broken endpoint doesn't close the others. To keep the earlier value, set `resilience.circuitBreaker.failureThreshold: 0.5` in `gateway/config/defaults`",
+			keys:  thresholdOfProfile,
+		},
+	}},
 	{Commit: "71d475a0", Level: 7, Rows: []Row{
 		{
 			IfYou: "serve files or error pages from within the data directory",

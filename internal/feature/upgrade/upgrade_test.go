@@ -51,6 +51,10 @@ func TestDetectors(t *testing.T) {
 		login + `config/tenancy={"claim":"org"}`:                                     "",
 		login:                                                                        "",
 
+		`config/defaults={"profile":"resilient"}`:                                                          "90 % fail",
+		`config/defaults={"profile":"resilient","resilience":{"circuitBreaker":{"failureThreshold":0.5}}}`: "",
+		`config/defaults={"profile":"resilient","retry":{}}`:                                               "",
+
 		private + `routes/x={"path":"/a/b","respond":{"status":404}}`:      "no longer get that path",
 		private + `routes/x={"pathRegex":"/a.*","respond":{"status":410}}`: "no longer get that path",
 		private + `routes/x={"path":"/a/b","respond":{"status":403}}`:      "",

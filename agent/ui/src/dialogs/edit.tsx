@@ -101,7 +101,7 @@ function editSettings(id: string, source: string, text = ''): void {
   }
   const body = (): Child => [
     <p>
-      Write the settings to change, such as <code>{'resilience: {circuitBreaker: on}'}</code>. {destinationNotes[source]}
+      Write the settings to change, such as <code>{'health: {active: {path: /up}}'}</code>. {destinationNotes[source]}
     </p>,
     valueField(text),
   ]

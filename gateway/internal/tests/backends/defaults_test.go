@@ -1,13 +1,16 @@
 package backends_test
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"grapevine/gateway"
 	"grapevine/gateway/internal/gatewaytest"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
@@ -81,4 +84,110 @@ func TestDefaultsKeepCachedResponses(t *testing.T) {
 	if got := calls.Load(); got != 1 {
 		t.Errorf("the backend got %d requests, want 1", got)
 	}
+}
+
+// putAdvised writes the defaults that the README advises.
+func putAdvised(f *gatewaytest.Fixture) {
+	decoded, err := spec.Decode(spec.DefaultsKey, []byte("profile=resilient,retry=on"), spec.FormShorthand)
+	gatewaytest.MustSucceed(f.T, err)
+	f.Put(spec.DefaultsKey, string(decoded.JSON))
+}
+
+// startFailing returns a backend that answers with the status in the query, or with 500.
+func startFailing(t *testing.T) (address string, calls *atomic.Int64) {
+	calls = new(atomic.Int64)
+	return gatewaytest.Serve(t, func(w http.ResponseWriter, r *http.Request) {
+		calls.Add(1)
+		status, _ := strconv.Atoi(cmp.Or(r.URL.RawQuery, "500"))
+		w.WriteHeader(status)
+	}), calls
+}
+
+func TestDefaultRetryReachesRoutesWithoutTheirOwn(t *testing.T) {
+	address, calls := startFailing(t)
+	f := gatewaytest.Start(t, "")
+	destinations := `"destinations":{"a":{"address":"` + address + `"}}`
+	f.Put("gateway/clusters/named", `{`+destinations+`}`)
+	f.Put("gateway/clusters/declines", `{"useDefaults":false,`+destinations+`}`)
+	f.Routes(map[string]string{
+		"idle":     gatewaytest.Forwarding(`"path":"/idle","transforms":{"request":{"set":{"X-A":"1"}}}`, address),
+		"named":    gatewaytest.OnCluster("/named", "named"),
+		"split":    `{"path":"/split","split":[{"cluster":"named","weight":1}]}`,
+		"declines": gatewaytest.OnCluster("/declines", "declines"),
+		"none":     gatewaytest.Forwarding(`"path":"/none","retry":{"attempts":0}`, address),
+		"own":      gatewaytest.Forwarding(`"path":"/own","retry":{"attempts":1,"on":["500"]}`, address),
+	})
+	gatewaytest.AnnounceTo(t, f).Announce("announced/a", "/announced", address)
+	wantAttempts := func(method, target string, want int64) {
+		t.Helper()
+		calls.Store(0)
+		f.Ask(method, target)
+		if got := calls.Load(); got != want {
+			t.Errorf("%s %s has made %d attempts, want %d", method, target, got, want)
+		}
+	}
+	f.Put(spec.DefaultsKey, `{"profile":"resilient"}`)
+	wantAttempts("GET", "/named", 1)
+
+	putAdvised(f)
+	for _, c := range []struct {
+		path, origin string
+		attempts     int64
+	}{
+		{"/idle", spec.DefaultsKey, 3},
+		{"/named", spec.DefaultsKey, 3},
+		{"/split", spec.DefaultsKey, 3},
+		{"/announced", spec.DefaultsKey, 3},
+		{"/declines", "", 1},
+		{"/none", "gateway/routes/none", 1},
+		{"/own", "gateway/routes/own", 2},
+	} {
+		wantAttempts("GET", c.path, c.attempts)
+		got := cmp.Or(f.Explain(c.path).Forward.Retry, new(gateway.ForwardRetry))
+		if got.Origin != c.origin || int64(got.Attempts) != c.attempts-1 {
+			t.Errorf("%s is explained with %+v, want %d retries from %q", c.path, got, c.attempts-1, c.origin)
+		}
+	}
+	for _, method := range []string{"POST", "PUT", "DELETE"} {
+		wantAttempts(method, "/named", 1)
+	}
+	wantAttempts("GET", "/named?429", 1)
+	wantAttempts("GET", "/named?504", 1)
+
+	f.Delete(spec.DefaultsKey)
+	wantAttempts("GET", "/idle", 1)
+}
+
+func TestDefaultRetryLeavesTheGatewaysOwnRequestsAlone(t *testing.T) {
+	failing, calls := startFailing(t)
+	f := gatewaytest.Start(t, "")
+	putAdvised(f)
+	f.Put("gateway/clusters/copies", `{"destinations":{"a":{"address":"`+failing+`"}}}`)
+	f.Put("gateway/routes/auth", `{"path":"/auth","respond":{},"forwardAuth":{"url":"`+failing+`/"}}`)
+	f.Put("gateway/routes/mirrored", gatewaytest.Forwarding(`"path":"/mirrored","mirror":{"cluster":"copies","percent":100}`, gatewaytest.Backend(t, "a")))
+	f.Get("/auth")
+	f.Get("/mirrored")
+	testutil.Eventually(t, "the copy has ended", func() bool {
+		for use, counts := range f.Gateway.Table().ClusterCounts {
+			if use.Cluster == "copies" && slices.Max(counts.ByDuration[:]) > 0 {
+				return true
+			}
+		}
+		return false
+	})
+	if got := calls.Load(); got != 2 {
+		t.Errorf("forwardAuth and the mirror have made %d attempts, want one each", got)
+	}
+}
+
+func TestDefaultPerTryTimeout(t *testing.T) {
+	backend := gatewaytest.NewRecorder(t, func(_ int, _ http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("X-Gateway-Attempt") == "" {
+			<-r.Context().Done()
+		}
+	})
+	f := gatewaytest.Start(t, "")
+	f.Put("gateway/routes/r", gatewaytest.Forwarding(`"path":"/r","timeout":"1m"`, backend.URL))
+	f.Put(spec.DefaultsKey, `{"retry":{"attempts":10,"on":["timeout"],"perTryTimeout":"300ms"}}`)
+	f.WantStatus("/r", 200)
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -234,6 +235,45 @@ func TestEjectionsEndWithTheCanary(t *testing.T) {
 	f.Txn(endCanary)
 	testutil.Eventually(t, "the destination returns", func() bool { return len(f.Gateway.FailedDestinations()) == 0 })
 }
+
+func TestCanaryReportsAvoidedDestinationsThatItAdds(t *testing.T) {
+	const clusterKey = "gateway/clusters/shop"
+	good := gatewaytest.Backend(t, "good")
+	bad := gatewaytest.Serve(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) })
+	onlyGood := `{"destinations":{"a":"` + good + `"}}`
+	both := `{"destinations":{"a":"` + good + `","b":"` + bad + `"}}`
+	onCluster := gatewaytest.OnCluster("/shop", "shop")
+	for name, c := range map[string]struct {
+		cluster, route, key, value string
+		added                      bool
+	}{
+		"to a cluster":            {onlyGood, onCluster, clusterKey, both, true},
+		"to backends":             {"{}", gatewaytest.Route("/shop", good), canaryRoute, gatewaytest.Route("/shop", good, bad), true},
+		"by a move":               {both, responds("old"), canaryRoute, onCluster, true},
+		"older, in a cluster":     {both, onCluster, clusterKey, both[:len(both)-1] + `,"maxConcurrent":9}`, false},
+		"older, behind the route": {both, onCluster, canaryRoute, `{"path":"/shop","cluster":"shop","timeout":"9s"}`, false},
+		"older, in backends":      {"{}", gatewaytest.Route("/shop", good, bad), clusterKey, `{"maxConcurrent":9}`, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := startCanaryNode(t, "me", "config: {defaults: {profile: resilient, retry: on}}")
+			f.Put(clusterKey, c.cluster)
+			f.Put(canaryRoute, c.route)
+			startCanary(f, "a", c.key, c.value)
+			testutil.Eventually(t, "auto avoids the destination", func() bool {
+				return f.Get("/shop").StatusCode == http.StatusOK && slices.ContainsFunc(f.Explain("/shop").Forward.Destinations, isFailing)
+			})
+			got := f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Failing
+			if reported := len(got) == 1 && got[0].Address == bad; reported != c.added {
+				t.Errorf("got %+v, want the destination reported: %t", got, c.added)
+			}
+			if failed := f.Gateway.FailedDestinations(); len(failed) > 0 {
+				t.Errorf("outside the canary, these count as failed: %+v", failed)
+			}
+		})
+	}
+}
+
+func isFailing(d gateway.ForwardDestination) bool { return d.Failing }
 
 // An open subscription is no request that hangs, and its end is not counted again.
 func TestCanaryCountsASubscriptionWhenItBegins(t *testing.T) {

@@ -1,0 +1,230 @@
+package upstream
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"grapevine/internal/testing/exempt"
+	"grapevine/internal/testing/testseed"
+	"grapevine/internal/testing/testutil"
+)
+
+const (
+	profileOnly = "profile=resilient"
+	advised     = "profile=resilient,retry=on"
+)
+
+var (
+	profileExemptions exempt.Set
+
+	exemptOutageByChance = profileExemptions.Add("outage by chance", "of a few requests, nearly all can happen to go to a broken endpoint")
+)
+
+// partialFault is a situation in which a protection can do more harm than good.
+type partialFault struct {
+	name  string
+	shape func(*siteShape) // may be nil
+	fault func(instance int, j *job, since time.Duration)
+	// excuses leaves out the requests that nothing could have served. It may be nil.
+	excuses func(j lostJob, sent time.Duration) bool
+}
+
+// brokenEndpoint answers a share of the requests with a status on all instances.
+func brokenEndpoint(share float64, status int) partialFault {
+	return partialFault{
+		name: fmt.Sprintf("an endpoint with %.0f%% of the requests has the status %d", 100*share, status),
+		fault: func(_ int, j *job, _ time.Duration) {
+			if j.luck < share {
+				j.status, j.work = status, 0
+			}
+		},
+		excuses: func(j lostJob, _ time.Duration) bool { return j.luck < share || exemptOutageByChance.If(j.inOutage) },
+	}
+}
+
+// firstAnswer makes the first instances of a service answer at once with a status.
+func firstAnswer(sick, instances, status int) partialFault {
+	return partialFault{
+		name:  fmt.Sprintf("%d of %d instances answer %d", sick, instances, status),
+		shape: func(s *siteShape) { s.instances = instances },
+		fault: func(instance int, j *job, _ time.Duration) {
+			if instance < sick {
+				j.status, j.work = status, 0
+			}
+		},
+	}
+}
+
+func (p partialFault) atRate(rate float64) partialFault {
+	shape := p.shape
+	p.name += fmt.Sprintf(", at %v requests a second", rate)
+	p.shape = func(s *siteShape) {
+		shape(s)
+		s.rate = rate
+	}
+	return p
+}
+
+func overload(times float64) partialFault {
+	return partialFault{
+		name: fmt.Sprintf("the service sheds %v times its capacity", times),
+		shape: func(s *siteShape) {
+			s.workers = 2
+			s.work = time.Duration(times * float64(s.workers*s.instances) / s.rate * float64(time.Second))
+		},
+		fault: func(_ int, j *job, _ time.Duration) { j.sheds = true },
+	}
+}
+
+// failingDatabase fails a share of the attempts, and not of the requests.
+func failingDatabase(share float64) partialFault {
+	return partialFault{
+		name: fmt.Sprintf("a shared database fails %.0f%% of the attempts", 100*share),
+		fault: func(instance int, j *job, _ time.Duration) {
+			if rand.New(rand.NewPCG(uint64(j.number), uint64(instance))).Float64() < share {
+				j.status = 503
+			}
+		},
+	}
+}
+
+// outage fails all requests for a while. That time is excused, and one break of the profile after it.
+func outage(instances, status int) partialFault {
+	const length, oneBreak = 10 * time.Second, 2 * time.Second
+	return partialFault{
+		name:  fmt.Sprintf("all %d instances have recovered from the status %d", instances, status),
+		shape: func(s *siteShape) { s.instances = instances },
+		fault: func(_ int, j *job, since time.Duration) {
+			if since < length {
+				j.status, j.work = status, 0
+			}
+		},
+		excuses: func(_ lostJob, sent time.Duration) bool { return sent < length+oneBreak },
+	}
+}
+
+var partialFaults = []partialFault{
+	{name: "all are healthy", fault: func(int, *job, time.Duration) {}},
+	brokenEndpoint(0.3, 500),
+	brokenEndpoint(0.6, 503),
+	brokenEndpoint(0.5, 502),
+	brokenEndpoint(0.8, 0),
+	overload(1.2),
+	overload(2.5),
+	failingDatabase(0.6),
+	outage(1, 503),
+	outage(4, 0),
+	firstAnswer(1, 4, 500),
+	firstAnswer(3, 4, 500),
+	firstAnswer(3, 4, 503),
+	firstAnswer(5, 50, 500),
+	firstAnswer(1, 2, 500).atRate(2),
+	firstAnswer(1, 3, 404),
+	firstAnswer(1, 3, 429),
+	{name: "one has errors in the trailers of gRPC", shape: func(s *siteShape) { s.gets = 0 }, fault: atFirst(func(j *job) { j.failsCall = true })},
+}
+
+func (p partialFault) shapeOf(seed uint64) siteShape {
+	r := rand.New(rand.NewPCG(seed, 0))
+	shape := usualShape
+	shape.gets, shape.workers = 0.7, 32
+	shape.gateways = oneOf(r, 1, 1, 3)
+	shape.instances = oneOf(r, 2, 3, 4, 6)
+	shape.rate = oneOf(r, 5.0, 10, 20, 45)
+	if p.shape != nil {
+		p.shape(&shape)
+	}
+	return shape
+}
+
+// lost returns the requests that are lost within 40 seconds, and are not excused.
+func (p partialFault) lost(t *testing.T, seed uint64, shape siteShape, defaults string) (gets, all int) {
+	synctest.Test(t, func(t *testing.T) {
+		shape.defaults = defaults
+		site := newBalancedSite(t, seed, shape, "")
+		site.run(6 * time.Second)
+		began := time.Now()
+		site.setFault(func(instance int, j *job) { p.fault(instance, j, time.Since(began)) })
+		results := site.run(40 * time.Second)
+		site.clients.Wait()
+		for _, j := range results.lostJobs {
+			if p.excuses != nil && p.excuses(j, j.sentAt.Sub(began)) {
+				continue
+			}
+			all++
+			if j.isGet {
+				gets++
+			}
+		}
+	})
+	return gets, all
+}
+
+func TestProfileLosesLittleMoreThanTheDefault(t *testing.T) {
+	profileExemptions.Report(t)
+	seeds := uint64(3)
+	if testutil.Short() {
+		seeds = 1
+	}
+	if os.Getenv("GRAPEVINE_LONG") != "" {
+		seeds = 30
+	}
+	for _, p := range partialFaults {
+		for seed := range testseed.Each(t, seeds) {
+			shape := p.shapeOf(seed)
+			_, plain := p.lost(t, seed, shape, "")
+			_, profile := p.lost(t, seed, shape, profileOnly)
+			_, retrying := p.lost(t, seed, shape, advised)
+			report := t.Logf
+			if max(profile, retrying) > plain+max(plain*15/100, 10) {
+				report = t.Errorf
+			}
+			report("%s; seed %d, %d gateways, %d instances, %v a second: the default loses %d, the profile %d, and with retries %d",
+				p.name, seed, shape.gateways, shape.instances, shape.rate, plain, profile, retrying)
+		}
+	}
+}
+
+func TestAdvisedSettingsLoseFewRequests(t *testing.T) {
+	testutil.Slow(t)
+	for _, c := range []struct {
+		partialFault
+		gets, all int // at most, of about 4,000; without defaults, a failing instance of four costs 1,000
+	}{
+		{firstAnswer(1, 4, 500), 3, 20},
+		{firstAnswer(3, 4, 500), 20, 70},
+		{firstAnswer(5, 50, 500), 10, 45},
+	} {
+		shape := usualShape
+		shape.gets, shape.workers = 0.7, 32
+		c.shape(&shape)
+		gets, all := c.lost(t, testseed.First(t), shape, advised)
+		if gets > c.gets || all > c.all {
+			t.Errorf("%s: lost %d GETs and %d requests in all, want at most %d and %d", c.name, gets, all, c.gets, c.all)
+		}
+	}
+}
+
+// That is how the end of a hold looks: no destination has a history, and the healthy ones answer last.
+func TestAutoAvoidsFastErrorsInTheFirstBurst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shape := usualShape
+		shape.gateways, shape.instances = 1, 3
+		shape.workers = 100
+		site := newBalancedSite(t, testseed.First(t), shape, onlyAuto)
+		site.setFault(func(instance int, j *job) { atFirst(failsAtOnce)(instance, j, 0) })
+		results := new(clientResults)
+		for range 150 {
+			site.send(job{work: time.Second}, results)
+			time.Sleep(2 * time.Millisecond)
+		}
+		site.clients.Wait()
+		if results.lost > 25 {
+			t.Errorf("lost %d of 150 requests, want at most half of the failing instance's share", results.lost)
+		}
+	})
+}
