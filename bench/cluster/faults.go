@@ -22,6 +22,7 @@ import (
 const (
 	faultGateways  = 3
 	faultRate      = 100 // requests a second, for all gateways together
+	getShare       = 0.7 // the other requests are POSTs
 	healthyFor     = 6 * time.Second
 	sickFor        = 40 * time.Second
 	clientPatience = 10 * time.Second
@@ -39,10 +40,12 @@ type faultRow struct {
 
 // faultResult is what clients have seen since the fault began.
 type faultResult struct {
-	lost int
-	late figures // how long after its time each request was sent
-	took figures // a lost request counts as clientPatience, so that failing doesn't look fast
+	lostGets, lostPosts int
+	late                figures // how long after its time each request was sent
+	took                figures // a lost request counts as clientPatience, so that failing doesn't look fast
 }
+
+func (f faultResult) lost() int { return f.lostGets + f.lostPosts }
 
 // measureFaults prints what each situation costs the clients of each proxy.
 func measureFaults(ctx context.Context, o options, out io.Writer) (err error) {
@@ -124,6 +127,7 @@ type faultRequest struct {
 	gateway int
 	work    time.Duration
 	luck    float64 // from 0 to 1
+	isGet   bool
 }
 
 // arrivals returns a Poisson process that depends only on the options.
@@ -135,7 +139,7 @@ func (s serviceShape) arrivals(o options) (all []faultRequest) {
 	}
 	for at < end {
 		work := float64(s.work) * math.Exp(s.sigma*random.NormFloat64()-s.sigma*s.sigma/2)
-		all = append(all, faultRequest{at, random.IntN(faultGateways), time.Duration(work), random.Float64()})
+		all = append(all, faultRequest{at, random.IntN(faultGateways), time.Duration(work), random.Float64(), random.Float64() < getShare})
 		at += time.Duration(random.ExpFloat64() / faultRate * float64(time.Second))
 	}
 	return all
@@ -153,16 +157,16 @@ func (s *faultSite) play(ctx context.Context, arrivals []faultRequest) (result f
 		}
 		requests.Go(func() {
 			late := time.Since(due)
-			served := s.post(ctx, a)
+			served := s.send(ctx, a)
 			took := time.Since(due)
-			if a.at < 0 {
+			if a.at < 0 || a.luck < s.hopeless {
 				return
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			result.late = append(result.late, late)
 			if !served || took > clientPatience {
-				result.lost++
+				result.lose(a)
 				took = clientPatience
 			}
 			result.took = append(result.took, took)
@@ -172,15 +176,27 @@ func (s *faultSite) play(ctx context.Context, arrivals []faultRequest) (result f
 	return result
 }
 
-// post reports whether a request was served. No proxy may repeat a POST that an instance has received.
-func (s *faultSite) post(ctx context.Context, a faultRequest) bool {
+func (f *faultResult) lose(a faultRequest) {
+	if a.isGet {
+		f.lostGets++
+	} else {
+		f.lostPosts++
+	}
+}
+
+// send reports whether a request was served. A proxy may repeat a GET, but no POST that an instance has received.
+func (s *faultSite) send(ctx context.Context, a faultRequest) bool {
 	ctx, cancel := context.WithTimeout(ctx, clientPatience)
 	defer cancel()
-	body := strings.NewReader(fmt.Sprintf("%d %d %f", a.at, a.work, a.luck))
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+s.gateways[a.gateway]+"/work", body)
+	method, body := http.MethodPost, "an order"
+	if a.isGet {
+		method, body = http.MethodGet, ""
+	}
+	request, err := http.NewRequestWithContext(ctx, method, "http://"+s.gateways[a.gateway]+"/work", strings.NewReader(body))
 	if err != nil {
 		return false
 	}
+	request.Header.Set(jobHeader, fmt.Sprintf("%d %d %f", a.at, a.work, a.luck))
 	response, err := slowClient.Do(request)
 	if err != nil {
 		return false

@@ -49,7 +49,7 @@ func describeSetup(ctx context.Context, o options) (string, error) {
 	return fmt.Sprintf("Measured on %s with %s, on %d cores, with seed %d.", date, strings.Join(found, ", "), runtime.NumCPU(), o.seed), nil
 }
 
-// requests returns the number of requests that count, which is the same in each cell.
+// requests returns the number of requests in each cell, including the hopeless ones.
 func (r faultReport) requests() string { return thousands(len(r.rows[0].results[0].took)) }
 
 func (r faultReport) only(losesRequests bool) []faultRow {
@@ -57,14 +57,16 @@ func (r faultReport) only(losesRequests bool) []faultRow {
 }
 
 func (r faultReport) tables() string {
-	lost := faultTable("lost of "+r.requests()+" requests", r.only(true), func(f faultResult) string { return thousands(f.lost) })
+	lost := faultTable("lost GETs + POSTs, of "+r.requests()+" requests", r.only(true), faultResult.losses)
 	return lost + "\n" + faultTable("p99, ms", r.only(false), faultResult.p99) + "\n" + r.setup + "\n"
 }
 
+func (f faultResult) losses() string { return thousands(f.lostGets) + " + " + thousands(f.lostPosts) }
+
 func (f faultResult) p99() string {
 	text := thousands(int(f.took.at(0.99).Milliseconds()))
-	if f.lost > 0 {
-		text += " (" + thousands(f.lost) + " lost)"
+	if f.lost() > 0 {
+		text += " (" + thousands(f.lost()) + " lost)"
 	}
 	return text
 }
@@ -98,8 +100,8 @@ const (
 	chartWidth = 760
 	barsTop    = 66
 	barsLeft   = 390
-	barsWidth  = 315
-	barHeight  = 17
+	barsWidth  = 280
+	barHeight  = 16
 	groupGap   = 14
 )
 
@@ -108,7 +110,7 @@ func (r faultReport) chart() string {
 	rows, most := r.only(true), 1
 	for _, row := range rows {
 		for _, result := range row.results {
-			most = max(most, result.lost)
+			most = max(most, result.lost())
 		}
 	}
 	groupHeight := barHeight*len(faultProxies) + groupGap
@@ -116,7 +118,7 @@ func (r faultReport) chart() string {
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="sans-serif" font-size="12" fill="#222">
 <rect width="100%%" height="100%%" fill="#fff"/>
 <text x="12" y="24" font-size="15" font-weight="bold">Lost requests when instances fail</text>
-<text x="12" y="44" font-size="13" fill="#555">Of %s POSTs through %d gateways to %d instances. Fewer is better.</text>
+<text x="12" y="44" font-size="13" fill="#555">GETs + POSTs, of %s requests through %d gateways to %d instances; 70 %% are GETs. Fewer is better.</text>
 `, chartWidth, barsTop+groupHeight*len(rows), r.requests(), faultGateways, usualService.instances)
 	for i, row := range rows {
 		row.draw(&b, barsTop+groupHeight*i, most)
@@ -132,16 +134,18 @@ func (r faultRow) draw(b *strings.Builder, top, most int) {
 		fmt.Fprintf(b, `<text x="12" y="%d" font-size="14">%s</text>`+"\n", top+12+barHeight*i, html.EscapeString(line))
 	}
 	for i, proxy := range faultProxies {
-		lost := r.results[i].lost
-		width := float64(barsWidth*lost) / float64(most)
+		result := r.results[i]
+		gets := float64(barsWidth*result.lostGets) / float64(most)
+		width := float64(barsWidth*result.lost()) / float64(most)
 		weight := "normal"
 		if proxy.defaults != "" {
 			weight = "bold"
 		}
 		fmt.Fprintf(b, `<g transform="translate(%d %d)" font-weight="%s">`, barsLeft, top+barHeight*i, weight)
 		fmt.Fprintf(b, `<text x="-8" y="11" text-anchor="end">%s</text>`, html.EscapeString(proxy.name))
-		fmt.Fprintf(b, `<rect width="%.1f" height="14" fill="%s"/>`, width, proxy.color)
-		fmt.Fprintf(b, `<text x="%.0f" y="11">%s</text></g>`+"\n", width+5, thousands(lost))
+		fmt.Fprintf(b, `<rect width="%.1f" height="13" fill="%s" opacity="0.55"/>`, width, proxy.color)
+		fmt.Fprintf(b, `<rect width="%.1f" height="13" fill="%s"/>`, gets, proxy.color)
+		fmt.Fprintf(b, `<text x="%.0f" y="11">%s</text></g>`+"\n", width+5, result.losses())
 	}
 }
 

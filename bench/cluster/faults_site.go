@@ -38,12 +38,18 @@ type faultProxy struct {
 
 var faultProxies = []faultProxy{
 	{name: "Grapevine, default", color: "#cbbde0"},
-	{name: "Grapevine, resilient", color: "#6a3fa8", defaults: "profile=resilient"},
-	{name: "nginx, least_conn", color: "#b8b8b8", command: newNginx + " -e stderr -c FILE", config: leastConnNginx, server: "server %s;\n"},
-	{name: "HAProxy, tuned", color: "#777777", command: newHAProxy + " -db -f FILE", config: tunedHAProxy, server: " server %s %[1]s\n"},
+	{name: "Grapevine, advised", color: "#6a3fa8", defaults: "profile=resilient,retry=on"},
+	{name: "nginx, tuned", color: "#b8b8b8", command: newNginx + " -e stderr -c FILE", config: tunedNginx, server: nginxServer},
+	{name: "HAProxy, tuned", color: "#777777", command: newHAProxy + " -db -f FILE", config: tunedHAProxy, server: haproxyServer},
 }
 
-const leastConnNginx = `daemon off;
+// Each instance is also an unchecked backup. Otherwise the peers would refuse all requests once all instances have failed some.
+const (
+	nginxServer   = "server %s;\nserver %[1]s backup max_fails=0;\n"
+	haproxyServer = " server %s %[1]s check inter 2s rise 10 observe layer7 error-limit 2 on-error mark-down\n server backup-%[1]s %[1]s backup\n"
+)
+
+const tunedNginx = `daemon off;
 master_process off;
 user root root; # ignored for other users; the default group may not exist
 pid FILE.pid;
@@ -57,7 +63,7 @@ http {
   scgi_temp_path FILE.temp;
   uwsgi_temp_path FILE.temp;
   upstream u {
-    least_conn;
+    least_time header inflight;
     SERVERS
     keepalive 64;
   }
@@ -69,6 +75,7 @@ http {
       proxy_set_header Connection "";
       proxy_read_timeout TIMEOUTs;
       proxy_next_upstream error timeout http_500 http_503;
+      proxy_next_upstream_tries 3;
     }
   }
 }
@@ -86,7 +93,10 @@ listen l
  balance leastconn
  option redispatch 1
  option httpchk GET /
- default-server check inter 2s observe layer7 error-limit 5 on-error mark-down
+ option allbackups
+ retries 2
+ retry-on all-retryable-errors
+ http-request disable-l7-retry if METH_POST
 SERVERS`
 
 // faultSite is the gateways of one proxy, in front of the instances of one situation.
@@ -123,7 +133,7 @@ func (s *faultSite) start(ctx context.Context, o options) (err error) {
 	}
 	for i := range s.gateways {
 		first := faultRequest{at: -healthyFor, gateway: i, work: s.service.work}
-		if err := await(ctx, "the first answer", func() bool { return s.checkProcesses() != nil || s.post(ctx, first) }); err != nil {
+		if err := await(ctx, "the first answer", func() bool { return s.checkProcesses() != nil || s.send(ctx, first) }); err != nil {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"time"
 
@@ -28,7 +29,11 @@ type job struct {
 	instance int
 	pause    time.Duration // before it takes a worker
 	failure  int           // a status that is sent at once, or 0
+	sheds    bool          // it gets 503 if no worker is free
 }
+
+// jobHeader has the values of a faultRequest.
+const jobHeader = "X-Job"
 
 type situation struct {
 	name    string
@@ -38,12 +43,17 @@ type situation struct {
 	timeout time.Duration
 	// losesRequests means that the lost requests are compared, and not the p99.
 	losesRequests bool
+	// hopeless is the share of the requests that no instance serves. They don't count.
+	hopeless float64
 }
 
 var situations = []situation{
 	{name: "one hangs, but passes its checks", service: usualService, fault: atFirst(hang), losesRequests: true},
 	{name: "one answers 500 at once", service: usualService, fault: atFirst(failAlways), losesRequests: true},
 	{name: "one answers 30 % with 503", service: usualService, fault: atFirst(failSometimes), losesRequests: true},
+	{name: "a bad version answers 500, on three of four", service: usualService, fault: rollOutBadly, losesRequests: true},
+	{name: "a busy endpoint answers 503, and only the others count", service: usualService, fault: breakEndpoint, hopeless: brokenShare, losesRequests: true},
+	{name: "all shed load, at 2.5 times their capacity", service: usualService, fault: overload, losesRequests: true},
 	{name: "all stall for 8 s", service: usualService, fault: stall, losesRequests: true},
 	{name: "all stall for 8 s, with a timeout of 5 s", service: usualService, fault: stall, timeout: 5 * time.Second, losesRequests: true},
 	{name: "all are healthy", service: usualService},
@@ -71,6 +81,27 @@ func failSometimes(j *job) {
 	}
 }
 
+func rollOutBadly(j *job) {
+	if j.instance < 3 {
+		failAlways(j)
+	}
+}
+
+// brokenShare is the broken endpoint's share of the requests.
+const brokenShare = 0.6
+
+func breakEndpoint(j *job) {
+	if j.luck < brokenShare {
+		j.failure = http.StatusServiceUnavailable
+	}
+}
+
+// overload lets the 32 workers of usualService serve 40 requests a second.
+func overload(j *job) {
+	j.work *= 8
+	j.sheds = true
+}
+
 func stall(j *job) { j.pause = 8*time.Second - j.at }
 
 func slowDown(j *job) { j.work *= 5 }
@@ -86,16 +117,20 @@ func pauseInTurn(j *job) {
 func (s situation) instance(index int) http.HandlerFunc {
 	workers := make(chan struct{}, s.service.workers)
 	return func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodPost { // a health check
+		if r.URL.Path == "/" { // a health check
 			return
 		}
+		_, _ = io.Copy(io.Discard, r.Body) // net/http notices a closed connection only after the body
 		j := job{instance: index}
-		if _, err := fmt.Fscan(r.Body, &j.at, &j.work, &j.luck); err != nil {
+		if _, err := fmt.Sscan(r.Header.Get(jobHeader), &j.at, &j.work, &j.luck); err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
 		if s.fault != nil && j.at >= 0 {
 			s.fault(&j)
+		}
+		if j.sheds && len(workers) == cap(workers) {
+			j.failure = http.StatusServiceUnavailable
 		}
 		if j.failure != 0 {
 			w.WriteHeader(j.failure)

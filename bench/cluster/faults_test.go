@@ -39,7 +39,7 @@ func TestUpdateReplacesOnlyItsPart(t *testing.T) {
 	var report faultReport
 	for _, s := range situations {
 		took := figures{time.Second}
-		report.rows = append(report.rows, faultRow{s, []faultResult{{lost: 1002, took: took}, {took: took}, {lost: 30, took: took}, {lost: 400, took: took}}})
+		report.rows = append(report.rows, faultRow{s, []faultResult{{lostGets: 1000, lostPosts: 2, took: took}, {took: took}, {lostPosts: 30, took: took}, {lostGets: 400, took: took}}})
 	}
 	for range 2 {
 		if err := report.update(docs); err != nil {
@@ -47,7 +47,7 @@ func TestUpdateReplacesOnlyItsPart(t *testing.T) {
 		}
 	}
 	page := string(read(docs, "performance.md"))
-	for _, want := range []string{"# Performance", "500 at once | 1,002 | 0 | 30 | 400 |", "healthy | 1,000 (1,002 lost) | 1,000 |", "## Run it"} {
+	for _, want := range []string{"# Performance", "500 at once | 1,000 + 2 | 0 + 0 | 0 + 30 | 400 + 0 |", "healthy | 1,000 (1,002 lost) | 1,000 |", "## Run it"} {
 		if n := strings.Count(page, want); n != 1 {
 			t.Errorf("the page has %q %d times, want once", want, n)
 		}
