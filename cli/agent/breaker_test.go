@@ -52,7 +52,7 @@ func TestBreakerWithOneBadEndpoint(t *testing.T) {
 	want("config diff --check -f "+file, "circuitBreaker: on")
 	want("config apply -f "+file, "circuitBreaker: on")
 	send("200", "200", "502")
-	const why = "10 of its calls failed and 20 succeeded within 1h; to open it only when half of them fail, set resilience.circuitBreaker: on"
+	const why = "10 of its calls failed and 20 succeeded within 1h; to open it only in an outage, set its failureThreshold to 0.9"
 	want("clusters show shop", why, "it opens when 10 of 20 or more calls fail within 1h, however many succeed")
 	want("clusters show shop --all", why)
 	awaitEvent([]*clusterNode{n}, why, "")

@@ -211,6 +211,8 @@ func settle(t *rapid.T, value any) {
 		v.MaxResponseBytes = min(v.MaxResponseBytes, maxCacheResponse)
 	case *Retry:
 		v.Methods = slices.DeleteFunc(v.Methods, func(m Method) bool { return !slices.Contains(idempotent, m) })
+	case *DefaultRetry:
+		v.Methods = slices.DeleteFunc(v.Methods, func(m Method) bool { return !slices.Contains(idempotent, m) })
 	case *Claim:
 		if v.Value != "" {
 			v.AllowedValues = nil

@@ -191,13 +191,9 @@ var Tasks = []Task{
 		"max_fails fail_timeout fail_duration outlierDetection", "", "",
 	},
 	{
-		"give all clusters a circuit breaker", "config/defaults", "profile=resilient",
-		"breaker", "", "",
-	},
-	{
-		"give one cluster its own circuit breaker", "clusters/shop",
+		"add a circuit breaker", "clusters/shop",
 		"resilience.circuitBreaker.failureThreshold=0.9,resilience.circuitBreaker.breakDuration=2s,resilience.circuitBreaker.nextTrialAfter=2s",
-		"breaker", "", "These are the values of the profile resilient.",
+		"breaker", "", "With profile=resilient in gateway/config/defaults, every cluster has this breaker already.",
 	},
 	{
 		"set the timeout for connecting", "clusters/shop", "resilience.connectTimeout=2s",

@@ -19,6 +19,9 @@ func withBreak(pause string) string {
 	return fmt.Sprintf(`,"resilience":{"circuitBreaker":{"failureThreshold":0.5,"breakDuration":%q}}`, pause)
 }
 
+// withoutRetry is for the routes of tests that count the trials at a backend, so that they also hold with a default retry.
+const withoutRetry = `,"retry":{"attempts":0}`
+
 // likeResilient has the settings of the profile resilient.
 const likeResilient = `,"loadBalancing":"auto","health":{"passive":{"ejectFor":"3s"}},` +
 	`"resilience":{"circuitBreaker":{"failureThreshold":0.9,"breakDuration":"2s","nextTrialAfter":"2s"}}`
@@ -98,7 +101,7 @@ func TestMaintenanceWithoutHoldGrantsOneTrial(t *testing.T) {
 	for _, expires := range []bool{false, true} {
 		for mode, want := range map[string]string{"200": "closed", "503": "open"} {
 			synctest.Test(t, func(t *testing.T) {
-				s := newSite(t, 1, 8, time.Millisecond, withBreaker, "")
+				s := newSite(t, 1, 8, time.Millisecond, withBreaker, withoutRetry)
 				node := s.nodes[0]
 				s.sicken()
 				node.resetCounts()

@@ -11,7 +11,7 @@ import (
 )
 
 func TestWhyABreakerIsOpen(t *testing.T) {
-	const remedy = "; to open it only when half of them fail, set resilience.circuitBreaker: on"
+	const remedy = "; to open it only in an outage, set its failureThreshold to 0.9"
 	tenth := strings.Repeat("sssssssssf", 10)
 	for name, c := range map[string]struct {
 		threshold float64

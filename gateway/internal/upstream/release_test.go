@@ -96,7 +96,7 @@ func TestReleaseWaitsForTheTrial(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newSite(t, 1, 50, 1500*time.Millisecond, test.cluster, "")
+				s := newSite(t, 1, 50, 1500*time.Millisecond, test.cluster, withoutRetry)
 				s.sicken()
 				s.close(10 * time.Second)
 				s.backend.mode.Store(test.mode)

@@ -51,7 +51,7 @@ func TestAbandonedTrialDecidesNothing(t *testing.T) {
 }
 
 func TestSlowUploadDoesNotHoldTheTrial(t *testing.T) {
-	withService(t, 3, "", func(s *service) {
+	withService(t, 3, `,"loadBalancing":"roundRobin"`, func(s *service) {
 		recovered := s.putOnTrial()
 		setMode("200", recovered)
 		body, upload := io.Pipe()

@@ -223,7 +223,7 @@ func TestEjectionsEndWithTheCanary(t *testing.T) {
 		}
 	})
 	f := startCanaryNode(t, "me", "")
-	f.Put("gateway/clusters/c", `{"destinations":{"a":"`+picky+`","b":"`+gatewaytest.Backend(t, "b")+`"},"health":{"passive":{"ejectFor":"1h"}}}`)
+	f.Put("gateway/clusters/c", `{"destinations":{"a":"`+picky+`","b":"`+gatewaytest.Backend(t, "b")+`"},"loadBalancing":"roundRobin","health":{"passive":{"ejectFor":"1h"}}}`)
 	f.Put(canaryRoute, `{"path":"/shop","cluster":"c"}`)
 	startCanary(f, "a", canaryRoute, `{"path":"/shop","cluster":"c","pathPrefix":"/wrong"}`)
 	for range 20 {
