@@ -5,7 +5,7 @@ func noticeDefaultThreshold(c *checks, field string) {
 	if c.d.stored {
 		return
 	}
-	c.notice(field, "opens after 10 failures, however many requests succeed: to open it only in an outage, add failureThreshold: 0.9")
+	c.notice(field, "opens after 10 failures, however many requests succeed: to open it only in an outage, add failureThreshold: 0.9, with a short breakDuration such as 2s")
 }
 
 // switchesBreakerOff reports whether a cluster or the defaults were written with circuitBreaker: off.

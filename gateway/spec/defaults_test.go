@@ -44,6 +44,8 @@ func TestNoticesOfDefaults(t *testing.T) {
 		{DefaultsKey, "profile=resilient,resilience.circuitBreaker.sampling=1m", ""},
 		{DefaultsKey, "resilience.circuitBreaker.sampling=1m", "opens after 10 failures"},
 		{DefaultsKey, "retry=on", ""},
+		{"gateway/routes/r", "path=/,cluster=c,retry.perTryTimeout=2s", "repeats nothing without attempts"},
+		{"gateway/routes/r", "path=/,cluster=c,retry.attempts=0", ""},
 		{DefaultsKey, "retry.attempts=2", "write retry: on"},
 		{"gateway/clusters/c", "resilience.circuitBreaker=off", "add useDefaults: false"},
 		{"gateway/clusters/c", "resilience.circuitBreaker=off,useDefaults=false", ""},

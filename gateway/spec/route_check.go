@@ -354,6 +354,10 @@ func (r *Retry) check(c *checks) {
 			c.fault(fmt.Sprintf("methods[%d]", i), "is not idempotent (RFC 9110 §9.2.2): the gateway executes no such request twice")
 		}
 	}
+	isTuned := slices.ContainsFunc([]string{"on", "methods", "budgetPercent", "perTryTimeout"}, c.given)
+	if isTuned && !c.given("attempts") && !c.d.stored {
+		c.notice("", "repeats nothing without attempts: a retry takes no fields from another one")
+	}
 	if slices.Contains(r.On, "timeout") && r.PerTryTimeout == 0 && !c.failed("perTryTimeout") {
 		c.notice("on", "timeout needs perTryTimeout: otherwise the first attempt may use all the time")
 	}

@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/health"
 	"grapevine/gateway/internal/failure"
+	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
 	"grapevine/internal/feature/rollout"
 )
@@ -175,7 +176,7 @@ func (c *counter) add(x *exchange.Exchange) {
 			c.started.Add(1)
 			c.serverErrors.Add(1)
 		}
-	case status >= 500 || failure.BrokenByDestination(x):
+	case status >= 500 || failure.BrokenByDestination(x), upstream.IsRepeatedByDefault(x): // a POST would have failed
 		c.serverErrors.Add(1)
 	case status >= 400:
 		c.clientErrors.Add(1)

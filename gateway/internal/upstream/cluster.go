@@ -124,8 +124,9 @@ type clusterState struct {
 	// breaker is the live cluster's circuit breaker, or nil.
 	breaker  atomic.Pointer[liveBreaker]
 	inside   limit.Gates
-	streams  atomic.Int64            // open WebSockets and event streams
-	retrying limit.Gate              // retries in flight
+	streams  atomic.Int64 // open WebSockets and event streams
+	retrying limit.Gate   // retries in flight
+	debt     retryDebt
 	held     limit.Gate              // requests that wait for a destination, or for the end of a maintenance
 	release  atomic.Pointer[release] // nil except during and shortly after a maintenance with hold
 	copies   limit.Gate              // unfinished copies of requests

@@ -37,14 +37,6 @@ func (d *liveDefaults) apply(planned *plan.Cluster) *plan.Cluster {
 	return &merged
 }
 
-// lendsRetry reports whether the requests with a policy get the retry of the defaults.
-func (c *Cluster) lendsRetry(w *Policy) bool {
-	if c.defaults.retry == nil || !w.inheritsRetry {
-		return false
-	}
-	return c.written.UseDefaults == nil || *c.written.UseDefaults
-}
-
 // addLateBreaker gives a cluster that starts at its first use the circuit breaker of the defaults, if they have one.
 func (r *Registry) addLateBreaker(c *Cluster) {
 	if !hasBreaker(c.Planned.Policy) {

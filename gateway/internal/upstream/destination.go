@@ -104,12 +104,14 @@ func (d *Destination) matches(planned *plan.Destination, timed bool) bool {
 
 // answered records the result of an attempt in the destination's health and, if the balancer needs it, in its
 // load. err is RoundTrip's error. It is called once for each attempt, before the response may be dropped for
-// another attempt. Finished records how a body ended.
-func (d *Destination) answered(x *exchange.Exchange, err error, took time.Duration, trial bool) {
+// another attempt. Finished records how a body ended. excused keeps a failure from counting for its health.
+func (d *Destination) answered(x *exchange.Exchange, err error, took time.Duration, trial, excused bool) {
 	failed := (err != nil && isDestinationFailure(err)) || (err == nil && d.rejects(x))
-	if failed {
+	switch {
+	case excused:
+	case failed:
 		d.failed(x, err, trial)
-	} else if trial && err == nil {
+	case trial && err == nil:
 		d.health.PassTrial()
 	}
 	switch {

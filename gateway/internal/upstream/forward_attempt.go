@@ -79,7 +79,9 @@ func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
 	if d.isAuto {
 		d.load.Record().End(began, d.outcomeForAuto(x, forHealth))
 	}
-	d.answered(x, forHealth, took, trial)
+	// A request that has failed before says little about this destination, unless that can't be reached.
+	mayFailAnywhere := t.isRepeatedByDefault() && !trial && !noDestinationReached(err)
+	d.answered(x, forHealth, took, trial, mayFailAnywhere)
 	client.attempts.sent(&x.Request, b.Timeout, forHealth)
 	if x.Recording != nil {
 		spans.DescribeAttempt(x, err)
@@ -94,7 +96,9 @@ func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
 	if client.extensions.Load() > 0 && isServed(x) {
 		client.answeredAt.Store(new(time.Now()))
 	}
-	d.health.Responded(x.Response.Status)
+	if !mayFailAnywhere || !t.hasFailed(nil) {
+		d.health.Responded(x.Response.Status)
+	}
 	return nil
 }
 
@@ -111,7 +115,9 @@ func (c *Cluster) accept(x *exchange.Exchange, at int) breaker.Outcome {
 	if x.Response.Status == http.StatusUnauthorized {
 		declareBinding(x)
 	}
-	c.affinity.setCookie(x, at)
+	if c.affinity != nil && !c.staysBound(x) {
+		c.affinity.setCookie(x, at)
+	}
 	c.state.metrics.answered()
 	x.OnFinish(c.destinations[at])
 	x.OnFinish(c.state.metrics)

@@ -47,7 +47,7 @@ func newMetrics(labels *metric.Labels) *metrics {
 		transitions:  metric.Counter("grapevine_breaker_transitions_total", "State changes of a cluster's circuit breaker, by new state.", "cluster", "to"),
 		rejected:     metric.Counter("grapevine_breaker_rejected_total", "Requests refused with 503 by the circuit breaker.", "cluster"),
 		retries:      metric.Counter("grapevine_upstream_retries_total", "Retries by a route's retry policy, by the failure that caused them: connect, reset, timeout or status.", "cluster", "reason"),
-		denied:       metric.Counter("grapevine_upstream_retries_denied_total", "Retries not made because the cluster's retry budget was used up.", "cluster"),
+		denied:       metric.Counter("grapevine_upstream_retries_denied_total", "Retries not made because the cluster's retry budget was used up, or because the default retry pauses after retries that failed.", "cluster"),
 		shed:         metric.Counter("grapevine_upstream_shed_total", "Requests refused with 503 because the cluster had reached maxConcurrent, maxLongLived or its adaptive limit, or each of its destinations maxConnections.", "cluster"),
 		held:         metric.Counter("grapevine_upstream_held_total", "Requests that waited because no destination could be reached, see hold of routes.", "cluster"),
 		refused:      metric.Counter("grapevine_upstream_refused_responses_total", "Invalid responses from destinations, by reason. They are not forwarded.", "cluster", "reason"),

@@ -228,3 +228,43 @@ func TestAutoAvoidsFastErrorsInTheFirstBurst(t *testing.T) {
 		}
 	})
 }
+
+func TestFutileRetriesPauseAndEjectNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shape := usualShape
+		shape.gateways, shape.instances = 1, 3
+		shape.defaults = advised + ",health.passive.consecutiveFailures=2,loadBalancing=roundRobin"
+		site := newBalancedSite(t, testseed.First(t), shape, "")
+		site.setFault(func(_ int, j *job) { j.status = max(j.status, int(503*j.luck)) })
+		send := func(requests int, luck float64) {
+			for range requests {
+				site.send(job{isGet: true, luck: luck}, new(clientResults))
+				site.clients.Wait()
+			}
+		}
+		const rounds = 100
+		for range rounds { // each instance gets one request that fails everywhere, and then one that succeeds
+			send(3, 1)
+			if failures := site.nodes[0].registry.Failures(); len(failures) > 0 {
+				t.Fatalf("got %+v, want no ejection", failures)
+			}
+			send(3, 0)
+		}
+		var attempts int64
+		for _, p := range site.pools {
+			attempts += p.received.Load()
+		}
+		if retries := attempts - 6*rounds; retries < 2 || retries > 5 {
+			t.Errorf("got %d retries, want 2 to 5", retries)
+		}
+
+		time.Sleep(futileCost)
+		site.setFault(func(instance int, j *job) { atFirst(failsAtOnce)(instance, j, 0) })
+		site.gets, site.rate = 1, 5
+		results := site.run(10 * time.Second)
+		site.clients.Wait()
+		if results.lost > 0 {
+			t.Errorf("once retries help again, %d GETs are lost", results.lost)
+		}
+	})
+}

@@ -127,8 +127,9 @@ type attempting struct {
 var repeated exchange.Slot[executions]
 
 type executions struct {
-	count int
-	took  time.Duration
+	count     int
+	took      time.Duration
+	byDefault bool // the retry is that of the defaults
 }
 
 // hasFailed reports whether an attempt has ended with an error, or with a status of the retry policy.
@@ -169,6 +170,9 @@ func (t *attempting) retry(at int, err error) (int, error) {
 		}
 		t.upstream = x.Upstream
 		at, err = next, t.attempt(next)
+		if t.isRepeatedByDefault() && !noDestinationReached(err) {
+			t.c.state.debt.record(t.hasFailed(err))
+		}
 	}
 	return at, err
 }
@@ -242,7 +246,7 @@ func (t *attempting) retryTarget(err error) int {
 		return -1
 	case !noDestinationReached(err) && !canReplay(t.x):
 		return -1
-	case !t.takeSlot():
+	case t.isFutile(err), !t.takeSlot():
 		t.c.state.metrics.deniedRetry()
 		return -1
 	}
@@ -261,11 +265,16 @@ func (t *attempting) retryTarget(err error) int {
 	if !noDestinationReached(err) {
 		t.fallback = t.c.idOf(last)
 		before := repeated.Get(t.x)
-		repeated.Set(t.x, executions{count: before.count + 1, took: before.took + t.x.Upstream - t.upstream})
+		repeated.Set(t.x, executions{count: before.count + 1, took: before.took + t.x.Upstream - t.upstream, byDefault: t.policy.inheritsRetry})
 	}
 	t.retries++
 	t.c.state.metrics.retried(retryReason(err))
 	return next
+}
+
+// isFutile reports whether the retry of the defaults pauses for an attempt that may have been executed.
+func (t *attempting) isFutile(err error) bool {
+	return t.policy.inheritsRetry && !noDestinationReached(err) && !t.c.state.debt.allowsRetry()
 }
 
 // canReplay reports whether the request can be sent again unchanged, and rewinds its body.

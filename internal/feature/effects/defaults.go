@@ -80,8 +80,10 @@ func replacedProfileBreakers(c *Change) (found []effect) {
 			continue
 		}
 		policy := breaker.NewPolicy(own)
-		const format = "replaces the profile's whole breaker: breakDuration is %s in place of %s, and failureThreshold %v in place of %v"
-		problem := fmt.Sprintf(format, spec.Duration(policy.Break), spec.Duration(inherited.Break), policy.Threshold, inherited.Threshold)
+		problem := fmt.Sprintf("replaces the profile's whole breaker: breakDuration is %s in place of %s", spec.Duration(policy.Break), spec.Duration(inherited.Break))
+		if policy.Threshold != inherited.Threshold {
+			problem += fmt.Sprintf(", and failureThreshold %v in place of %v", policy.Threshold, inherited.Threshold)
+		}
 		found = append(found, fieldEffect(change.Key, field, "", problem))
 	}
 	return found

@@ -107,12 +107,13 @@ func TestDefaultRetryReachesRoutesWithoutTheirOwn(t *testing.T) {
 	address, calls := startFailing(t)
 	f := gatewaytest.Start(t, "")
 	destinations := `"destinations":{"a":{"address":"` + address + `"}}`
+	f.Put("gateway/clusters/part", `{`+destinations+`}`)
 	f.Put("gateway/clusters/named", `{`+destinations+`}`)
 	f.Put("gateway/clusters/declines", `{"useDefaults":false,`+destinations+`}`)
 	f.Routes(map[string]string{
 		"idle":     gatewaytest.Forwarding(`"path":"/idle","transforms":{"request":{"set":{"X-A":"1"}}}`, address),
 		"named":    gatewaytest.OnCluster("/named", "named"),
-		"split":    `{"path":"/split","split":[{"cluster":"named","weight":1}]}`,
+		"split":    `{"path":"/split","split":[{"cluster":"part","weight":1}]}`,
 		"declines": gatewaytest.OnCluster("/declines", "declines"),
 		"none":     gatewaytest.Forwarding(`"path":"/none","retry":{"attempts":0}`, address),
 		"own":      gatewaytest.Forwarding(`"path":"/own","retry":{"attempts":1,"on":["500"]}`, address),
@@ -190,4 +191,23 @@ func TestDefaultPerTryTimeout(t *testing.T) {
 	f.Put("gateway/routes/r", gatewaytest.Forwarding(`"path":"/r","timeout":"1m"`, backend.URL))
 	f.Put(spec.DefaultsKey, `{"retry":{"attempts":10,"on":["timeout"],"perTryTimeout":"300ms"}}`)
 	f.WantStatus("/r", 200)
+}
+
+func TestDefaultRetryMovesNoSession(t *testing.T) {
+	handler := func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.RawQuery == "once" && r.Header.Get("X-Gateway-Attempt") == "" {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	}
+	f := gatewaytest.Start(t, "")
+	putAdvised(f)
+	f.Put("gateway/clusters/r", `{"affinity":{"cookie":"pin"}}`)
+	f.Put("gateway/routes/r", gatewaytest.Route("/r", gatewaytest.Serve(t, handler), gatewaytest.Serve(t, handler)))
+	pin := f.Get("/r?once").Cookie("pin")
+	if pin == nil {
+		t.Fatal("a new client gets no cookie after a retry")
+	}
+	if got := f.Get("/r?once", "Cookie: pin="+pin.Value); got.StatusCode != http.StatusOK || got.Cookie("pin") != nil {
+		t.Errorf("got %d with the cookie %v, want 200 without a new one", got.StatusCode, got.Cookie("pin"))
+	}
 }

@@ -273,6 +273,20 @@ func TestCanaryReportsAvoidedDestinationsThatItAdds(t *testing.T) {
 	}
 }
 
+func TestCanaryCountsErrorsThatTheDefaultRetryHides(t *testing.T) {
+	flaky := gatewaytest.Serve(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("X-Gateway-Attempt") == "" {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	})
+	f := startCanaryNode(t, "me", "config: {defaults: {retry: on}}")
+	startCanary(f, "a", canaryRoute, gatewaytest.Route("/shop", flaky))
+	f.WantStatus("/shop", http.StatusOK)
+	if got := f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Counts[canaryRoute]; got.ServerErrors != 1 {
+		t.Errorf("got %d errors, want 1", got.ServerErrors)
+	}
+}
+
 func isFailing(d gateway.ForwardDestination) bool { return d.Failing }
 
 // An open subscription is no request that hangs, and its end is not counted again.
