@@ -53,6 +53,8 @@ type Agent struct {
 	id       string
 	started  time.Time
 	entered  time.Time // when the node began to contact its cluster
+	// changedMemory is 0 until the memory limit changes. See memoryLimit.
+	changedMemory atomic.Uint64
 
 	dir     *dataDir // nil: in memory
 	store   *kv.Store
@@ -309,7 +311,7 @@ func (a *Agent) load(file *spec.File) (err error) {
 		OwnFiles:       a.ownFiles,
 		CacheSize:      a.settings.cacheSize,
 		MemoryLimit:    a.config.protectedMemory(),
-		SocketMemory:   func() int64 { return socketMemory(cgroupStatistics()) },
+		SocketMemory:   func() int64 { return socketMemory(cgroupDir()) },
 		Predecessor:    a.config.predecessor(),
 		LacksRoutes:    a.lacksRoutes,
 		AllowsListener: func(address spec.ListenerURL) error { return a.named.Allows(address) },
@@ -449,7 +451,7 @@ func (a *Agent) bareNode() api.Node {
 	return api.Node{
 		ID: a.id, Name: a.settings.node, Region: a.settings.region,
 		Version: a.config.Version, Build: a.config.Build,
-		PID: os.Getpid(), MemoryBytes: startMemory(), StartedAt: a.started, DataDir: absolute(a.settings.dataDir),
+		PID: os.Getpid(), MemoryBytes: a.memoryLimit(), StartedAt: a.started, DataDir: absolute(a.settings.dataDir),
 		Listeners: a.Addresses(), ClosedListeners: closed, Reload: a.reload.Load(), LastGood: a.lastGood.Load(),
 	}
 }

@@ -1,14 +1,21 @@
 package agent
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 
@@ -20,7 +27,7 @@ const MaxStoreSize = kv.MaxSnapshotBytes - 32<<20
 // one replaces the other, and the garbage collector and the gateway need memory too.
 const memoryPerStore = 4
 
-// nodeMemory returns how many bytes of memory the process may use: the limit of its cgroup, or else the memory of the
+// nodeMemory returns the bytes from which the limit of the store is derived: the limit of the cgroup, or else the memory of the
 // machine. It returns 0 if neither is known.
 func nodeMemory() uint64 {
 	memory, err := memlimit.ApplyFallback(memlimit.FromCgroup, memlimit.FromSystem)()
@@ -30,8 +37,59 @@ func nodeMemory() uint64 {
 	return memory
 }
 
-// startMemory is the first result of nodeMemory, which reads files.
-var startMemory = sync.OnceValue(nodeMemory)
+// readMemoryLimit returns from how many bytes on the kernel kills or stalls the process, or 0 if that is unknown. With an error,
+// the true limit may be lower.
+func readMemoryLimit() (limit uint64, err error) {
+	limit, _ = memlimit.FromSystem() // 0 if it is unknown
+	lower := func(to uint64, failure error) {
+		if to > 0 {
+			limit = min(cmp.Or(limit, to), to)
+		}
+		if !errors.Is(failure, memlimit.ErrNoLimit) && !errors.Is(failure, fs.ErrNotExist) {
+			err = errors.Join(err, failure)
+		}
+	}
+	lower(memlimit.FromCgroup())
+	// In a system container, the system call above returns the memory of the host.
+	kibibytes, failure := readNumber("/proc/meminfo", "MemTotal:")
+	lower(kibibytes<<10, failure)
+	for dir := cgroupDir(); strings.HasPrefix(dir, cgroupRoot); dir = filepath.Dir(dir) {
+		lower(readNumber(filepath.Join(dir, "memory.high"), ""))
+	}
+	return limit, err
+}
+
+// startMemory is the first result of readMemoryLimit, which reads files.
+var startMemory = sync.OnceValue(func() uint64 {
+	limit, _ := readMemoryLimit()
+	return limit
+})
+
+// memoryLimitEvery is the pause between two readings of the limit.
+const memoryLimitEvery = 3 * time.Second
+
+// memoryLimit returns the last known limit in bytes, or 0.
+func (a *Agent) memoryLimit() uint64 { return cmp.Or(a.changedMemory.Load(), startMemory()) }
+
+// followMemoryLimit passes the changes of the limit to the garbage collector and the gateway, until ctx is done.
+func (a *Agent) followMemoryLimit(ctx context.Context, read func() (uint64, error)) {
+	for sleep.For(ctx, memoryLimitEvery) {
+		limit, err := read()
+		if err != nil { // an overloaded process may have no descriptor for the files
+			limit = min(limit, a.memoryLimit())
+		}
+		if limit == 0 || limit == a.memoryLimit() {
+			continue
+		}
+		if limitsCollector.Load() {
+			limitCollector(limit)
+		}
+		if a.gateway != nil {
+			a.gateway.MemoryGuard().SetLimit(int64(limit))
+		}
+		a.changedMemory.Store(limit)
+	}
+}
 
 // protectedMemory returns MemoryLimit of gateway.Options.
 func (c Config) protectedMemory() int64 {
@@ -41,26 +99,35 @@ func (c Config) protectedMemory() int64 {
 	return int64(startMemory())
 }
 
-// cgroupStatistics returns the path of the file memory.stat of the process's cgroup, or "". Only version 2 of cgroups counts
-// sockets against the limit.
-var cgroupStatistics = sync.OnceValue(func() string {
+const cgroupRoot = "/sys/fs/cgroup"
+
+// cgroupDir returns the directory of the process's cgroup in version 2, or "". Version 1 has no memory.high, and doesn't count the
+// buffers of sockets against the limit.
+var cgroupDir = sync.OnceValue(func() string {
 	groups, _ := os.ReadFile("/proc/self/cgroup") // only Linux has it
 	group := lineAfter(groups, "0::")
 	if group == "" {
 		return ""
 	}
-	return filepath.Join("/sys/fs/cgroup", group, "memory.stat")
+	return filepath.Join(cgroupRoot, group)
 })
 
-// socketMemory returns the bytes of a cgroup's sockets and their buffers, or 0 if the file doesn't have them. The kernel may hold
+// socketMemory returns the bytes in the buffers of a cgroup's sockets, or 0 if they are unknown. The kernel may hold
 // megabytes for one stalled transfer, so no fixed margin would do.
-func socketMemory(statistics string) (sum int64) {
-	content, _ := os.ReadFile(statistics)
-	for _, name := range []string{"sock ", "slab_unreclaimable "} {
-		bytes, _ := strconv.ParseInt(lineAfter(content, name), 10, 64)
-		sum += bytes
+func socketMemory(cgroup string) int64 {
+	if cgroup == "" {
+		return 0
 	}
-	return sum
+	bytes, _ := readNumber(filepath.Join(cgroup, "memory.stat"), "sock ")
+	return int64(bytes)
+}
+
+// readNumber returns the number after the prefix of a line, or 0 if the file has none there, as with "max".
+func readNumber(file, prefix string) (uint64, error) {
+	content, err := os.ReadFile(file)
+	digits, _, _ := strings.Cut(lineAfter(content, prefix), " ")
+	number, _ := strconv.ParseUint(digits, 10, 64)
+	return number, err
 }
 
 // lineAfter returns the rest of the first line that begins with prefix, or "".
@@ -90,11 +157,21 @@ const memoryShare = 0.9
 // LimitMemory sets the memory limit of the Go runtime, so that the garbage collector works harder before the process
 // reaches the limit of its cgroup or machine. It also limits how much garbage a process with much data collects before it
 // is freed. Call it only from a program, not from a library, because both apply to the whole process. GOMEMLIMIT and GOGC
-// take precedence.
+// take precedence. A running agent keeps the memory limit up to date.
 func LimitMemory() {
-	// If the available memory is unknown, no limit is set.
-	_, _ = memlimit.Set(memlimit.WithRatio(memoryShare), memlimit.WithProvider(memlimit.ApplyFallback(memlimit.FromCgroup, memlimit.FromSystem)))
+	limitsCollector.Store(true)
+	if limit := startMemory(); limit > 0 {
+		limitCollector(limit)
+	}
 	if os.Getenv("GOGC") == "" {
 		limitGarbage()
 	}
+}
+
+// limitsCollector is set by LimitMemory. It is global because the runtime's limit applies to the whole process.
+var limitsCollector atomic.Bool
+
+func limitCollector(limit uint64) {
+	// It only fails for an invalid AUTOMEMLIMIT, and then sets no limit.
+	_, _ = memlimit.Set(memlimit.WithRatio(memoryShare), memlimit.WithProvider(memlimit.Limit(limit)))
 }

@@ -3,14 +3,18 @@
 package agent
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"grapevine/internal/testing/testutil"
 )
@@ -20,14 +24,16 @@ import (
 const rootVariable = "GRAPEVINE_TEST_ROOT"
 
 // The node's memory is the limit of the process's cgroup, version 1 or 2, and the default limit of the store is
-// a part of it. The test starts itself again in a root directory with the files that the kernel would show.
+// a part of it. For the guard, memory.high and MemTotal count too. The test starts itself again in a root directory with the files that the kernel would show.
 func TestMemoryOfCgroup(t *testing.T) {
 	if root := os.Getenv(rootVariable); root != "" {
 		err := syscall.Chroot(root)
-		fmt.Println("result:", nodeMemory(), defaultStoreSize(), err == nil)
+		limit, failure := readMemoryLimit()
+		fmt.Println("result:", nodeMemory(), defaultStoreSize(), err == nil, limit>>20, failure)
 		return
 	}
 	const v1, v2 = "30 23 0:26 / /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory", "30 23 0:26 / /sys/fs/cgroup rw - cgroup2 cgroup rw"
+	lowerLimits := map[string]int{"memory.high": 300, "memory.high of the parent": 300, "MemTotal": 200}
 	for name, files := range map[string]map[string]string{
 		"version 2": {"proc/self/mountinfo": v2, "proc/self/cgroup": "0::/node", "sys/fs/cgroup/node/memory.max": "419430400"},
 		"version 2, limit of the parent": {
@@ -35,6 +41,16 @@ func TestMemoryOfCgroup(t *testing.T) {
 			"sys/fs/cgroup/pod/node/memory.max": "max", "sys/fs/cgroup/pod/memory.max": "419430400",
 		},
 		"version 2 in a container": {"proc/self/mountinfo": v2, "proc/self/cgroup": "0::/", "sys/fs/cgroup/memory.max": "419430400"},
+		"memory.high": {
+			"proc/self/mountinfo": v2, "proc/self/cgroup": "0::/", "sys/fs/cgroup/memory.max": "419430400", "sys/fs/cgroup/memory.high": "314572800",
+		},
+		"memory.high of the parent": {
+			"proc/self/mountinfo": v2, "proc/self/cgroup": "0::/pod/node", "sys/fs/cgroup/pod/node/memory.max": "419430400",
+			"sys/fs/cgroup/pod/node/memory.high": "max", "sys/fs/cgroup/pod/memory.high": "314572800",
+		},
+		"MemTotal": {
+			"proc/self/mountinfo": v2, "proc/self/cgroup": "0::/", "sys/fs/cgroup/memory.max": "419430400", "proc/meminfo": "MemTotal:     204800 kB",
+		},
 		"version 1": {
 			"proc/self/mountinfo": v1, "proc/self/cgroup": "4:memory:/node\n0::/",
 			"sys/fs/cgroup/memory/node/memory.limit_in_bytes": "419430400",
@@ -57,7 +73,8 @@ func TestMemoryOfCgroup(t *testing.T) {
 			if strings.Contains(string(output), "false") {
 				testutil.Missing(t, "only root can change the root directory")
 			}
-			if want := "result: 419430400 104857600 true"; !strings.Contains(string(output), want) {
+			want := fmt.Sprintf("result: 419430400 104857600 true %d <nil>", cmp.Or(lowerLimits[name], 400))
+			if !strings.Contains(string(output), want) {
 				t.Errorf("%s; want %s", output, want)
 			}
 		})
@@ -65,14 +82,53 @@ func TestMemoryOfCgroup(t *testing.T) {
 }
 
 func TestSocketMemory(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "memory.stat")
-	if got := socketMemory(file); got != 0 {
+	cgroup := t.TempDir()
+	if got := socketMemory(cgroup); got != 0 {
 		t.Errorf("without the file: %d", got)
 	}
-	if err := os.WriteFile(file, []byte("anon 4096\nsock_throttled 7\nsock 8000\nslab_unreclaimable 192\n"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(cgroup, "memory.stat"), []byte("anon 4096\nsock_throttled 7\nsock 8000\nslab_unreclaimable 192\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got := socketMemory(file); got != 8192 {
-		t.Errorf("got %d, want 8192", got)
+	if got := socketMemory(cgroup); got != 8000 {
+		t.Errorf("got %d, want 8000", got)
 	}
+}
+
+func TestTheCollectorFollowsTheLimit(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	defer limitsCollector.Store(limitsCollector.Swap(true))
+	const gibibyte = 1 << 30
+	type reading struct {
+		limit uint64
+		err   error
+	}
+	synctest.Test(t, func(t *testing.T) {
+		a, readings := new(Agent), make(chan reading, 1)
+		go a.followMemoryLimit(t.Context(), func() (uint64, error) {
+			r := <-readings
+			return r.limit * gibibyte, r.err
+		})
+		for _, step := range []struct {
+			name            string
+			reading         reading
+			variable        string
+			node, collector uint64
+		}{
+			{"raised", reading{2000, nil}, "", 2000, 1800},
+			{"an incomplete reading", reading{9000, syscall.EMFILE}, "", 2000, 1800},
+			{"lowered", reading{1000, nil}, "", 1000, 900},
+			{"with GOMEMLIMIT", reading{3000, nil}, "900GiB", 3000, 900},
+		} {
+			t.Setenv("GOMEMLIMIT", step.variable)
+			readings <- step.reading
+			time.Sleep(memoryLimitEvery)
+			synctest.Wait()
+			if got := a.memoryLimit() / gibibyte; got != step.node {
+				t.Errorf("%s: the node has %d GiB, want %d", step.name, got, step.node)
+			}
+			if got := uint64(debug.SetMemoryLimit(-1)) / gibibyte; got != step.collector {
+				t.Errorf("%s: the collector has %d GiB, want %d", step.name, got, step.collector)
+			}
+		}
+	})
 }

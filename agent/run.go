@@ -142,6 +142,9 @@ func (a *Agent) startTasks(t *tasks) {
 		garbage.setFree(controllerGarbage)
 	}
 	g.start(func() error { return garbage.giveBack(g.ctx, a.reloaded) })
+	if a.config.ProtectMemory || limitsCollector.Load() {
+		g.Go(func() { a.followMemoryLimit(g.ctx, readMemoryLimit) })
+	}
 	g.run(a.policy.follow)
 	for name, listener := range a.listeners.all() {
 		if server := a.servers[name]; server != nil {

@@ -19,12 +19,15 @@ var memoryFullDesc = prometheus.NewDesc("grapevine_memory_full_bytes",
 	"Estimated bytes that the requests of a cluster, or else of a route, hold while they fill this node's memory and new ones are refused. Otherwise there is one series with 0.",
 	[]string{"cluster", "route"}, nil)
 
+var memoryLevelDesc = prometheus.NewDesc("grapevine_memory_pressure_level",
+	"The level of this node's memory protection, from 0 to 4. From 1 on, some requests lose compression and mirrors. From 2 on, some may be refused.", nil, nil)
+
 func (g *Gateway) memoryFeature() feature {
 	g.memory = pressure.New(g.options.MemoryLimit, g.options.SocketMemory)
 	g.budget.Memory = g.memory
-	f := feature{metrics: metric.List{metric.Computed{Descs: []*prometheus.Desc{memoryFullDesc}, Send: g.collectCulprits}}}
+	f := feature{metrics: metric.List{metric.Computed{Descs: []*prometheus.Desc{memoryFullDesc, memoryLevelDesc}, Send: g.collectMemory}}}
 	if g.memory != nil {
-		f.run = g.memory.Run
+		f.run = func(ctx context.Context) { g.memory.Run(ctx, g.logger) }
 		f.install = func(t *Table) {
 			protect := t.plan.Settings.Edge.ProtectMemory
 			g.memory.Enable(protect == nil || *protect)
@@ -33,10 +36,11 @@ func (g *Gateway) memoryFeature() feature {
 	return f
 }
 
-// MemoryGuard is for the agent's alarms. It returns nil without Options.MemoryLimit.
+// MemoryGuard is for the agent's alarms, and for changes of the limit. It returns nil without Options.MemoryLimit.
 func (g *Gateway) MemoryGuard() *pressure.Guard { return g.memory }
 
-func (g *Gateway) collectCulprits(ch chan<- prometheus.Metric) {
+func (g *Gateway) collectMemory(ch chan<- prometheus.Metric) {
+	ch <- prometheus.MustNewConstMetric(memoryLevelDesc, prometheus.GaugeValue, float64(g.memory.Level()))
 	culprits := g.memory.Culprits()
 	if len(culprits) == 0 {
 		culprits = []pressure.Culprit{{}}

@@ -30,20 +30,20 @@ import (
 // smallNode is an agent that believes in a memory limit. Nothing enforces it, so the test measures the process.
 type smallNode struct {
 	*process
-	https  string
-	config *tls.Config
-	peak   atomic.Int64
+	cgroups string // see fakeCgroups
+	https   string
+	config  *tls.Config
+	peak    atomic.Int64
 }
 
 const smallNodeLimit = 160 << 20
 
-// fakeCgroups returns a directory that can replace /sys/fs/cgroup, for both versions of cgroups.
-func fakeCgroups(t *testing.T) string {
+// fakeCgroups fills a directory that can replace /sys/fs/cgroup, for both versions of cgroups.
+func fakeCgroups(t *testing.T, root string, limit int64) {
 	groups, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		t.Skip("needs cgroups:", err)
 	}
-	root := t.TempDir()
 	for line := range strings.FieldsSeq(string(groups)) {
 		fields := strings.SplitN(line, ":", 3)
 		dir := filepath.Join(root, fields[1], fields[2])
@@ -51,16 +51,16 @@ func fakeCgroups(t *testing.T) string {
 			t.Fatal(err)
 		}
 		for name, prefix := range map[string]string{"max": "", "limit_in_bytes": "", "stat": "hierarchical_memory_limit "} {
-			if err := os.WriteFile(filepath.Join(dir, "memory."+name), fmt.Appendf(nil, "%s%d\n", prefix, smallNodeLimit), 0o600); err != nil {
+			if err := os.WriteFile(filepath.Join(dir, "memory."+name), fmt.Appendf(nil, "%s%d\n", prefix, limit), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	return root
 }
 
-func startSmallNode(t *testing.T) *smallNode {
-	cgroups := fakeCgroups(t)
+func startSmallNode(t *testing.T, flags ...string) *smallNode {
+	cgroups := t.TempDir()
+	fakeCgroups(t, cgroups, smallNodeLimit)
 	confined := func(args ...string) *exec.Cmd {
 		return exec.Command("unshare", append([]string{"-Urm", "sh", "-c", `mount --bind "$0" /sys/fs/cgroup && exec "$@"`, cgroups}, args...)...)
 	}
@@ -70,12 +70,14 @@ func startSmallNode(t *testing.T) *smallNode {
 	authority := certstest.NewAuthority(t, "Test Root")
 	pair := authority.Issue(t, "localhost")
 	dir := t.TempDir()
-	p := startCommand(t, dir, confined(agentBinary(t), "run", "--data-dir", dir, "--http", "127.0.0.1:0", "--https", "127.0.0.1:0", "--admin", "127.0.0.1:0",
-		"--cert", writeFile(t, "cert.pem", pair.CertPEM()), "--key", writeFile(t, "key.pem", pair.KeyPEM())))
+	cmd := confined(agentBinary(t), "run", "--data-dir", dir, "--http", "127.0.0.1:0", "--https", "127.0.0.1:0", "--admin", "127.0.0.1:0",
+		"--cert", writeFile(t, "cert.pem", pair.CertPEM()), "--key", writeFile(t, "key.pem", pair.KeyPEM()))
+	cmd.Args = append(cmd.Args, flags...)
+	p := startCommand(t, dir, cmd)
 	if !strings.Contains(p.must("GET", "/v1/status", ""), fmt.Sprint(smallNodeLimit)) {
 		t.Skip("the cgroups are not mounted as usual")
 	}
-	return &smallNode{process: p, https: p.awaitStatus().Listeners.HTTPS, config: &tls.Config{RootCAs: authority.Pool(), ServerName: "localhost"}}
+	return &smallNode{process: p, cgroups: cgroups, https: p.awaitStatus().Listeners.HTTPS, config: &tls.Config{RootCAs: authority.Pool(), ServerName: "localhost"}}
 }
 
 // measure returns the most anonymous memory that the process has been seen with.

@@ -1,10 +1,6 @@
 package http1
 
-import (
-	"time"
-
-	"grapevine/internal/feature/pressure"
-)
+import "time"
 
 // workerWait is how long a goroutine waits for a new connection after its last one has ended or was parked.
 const workerWait = time.Second
@@ -27,7 +23,7 @@ func (w workers) run(c *conn) {
 	memory := c.s.limits().Budget.Guard()
 	c.s.serveConn(c, beginConn)
 	timer := time.NewTimer(workerWait)
-	for memory.Level() == pressure.Normal { // see docs/design/http.md#memory-pressure
+	for memory.KeepsWorkers() {
 		select {
 		case c, open := <-w:
 			timer.Stop()

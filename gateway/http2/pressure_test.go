@@ -3,6 +3,7 @@ package http2_test
 import (
 	"bytes"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"runtime/debug"
@@ -21,8 +22,8 @@ import (
 
 // serveUnderPressure starts a server that is short of memory whenever the guard is on. At first, it is off.
 func serveUnderPressure(t *testing.T, handler exchange.HandlerFunc) (address string, guard *pressure.Guard) {
-	guard = pressure.New(1000<<30, func() int64 { return 550 << 30 })
-	go guard.Run(t.Context())
+	guard = pressure.New(1000<<30, func() int64 { return 680 << 30 })
+	go guard.Run(t.Context(), slog.New(slog.DiscardHandler))
 	testutil.Eventually(t, "the memory is short", func() bool { return guard.Level() == pressure.Short })
 	guard.Enable(false)
 	limits := http1.Limits{Budget: &inflight.Budget{Memory: guard}}

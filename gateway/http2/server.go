@@ -16,7 +16,6 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/internal/base/notify"
-	"grapevine/internal/feature/pressure"
 )
 
 // DefaultMaxStreams is the default for Server.MaxStreams.
@@ -301,7 +300,7 @@ func (s *Server) sweep(stop, before <-chan struct{}, ended chan<- struct{}) {
 			c.expire(now)
 		}
 		clear(due)
-		s.workers.lowMemory.Store(s.limits().Budget.Guard().Level() >= pressure.Short)
+		s.workers.lowMemory.Store(!s.limits().Budget.Guard().KeepsWorkers())
 		if round%trimEvery == 0 {
 			s.workers.trim()
 		}

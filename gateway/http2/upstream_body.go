@@ -7,7 +7,6 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/inflight"
-	"grapevine/internal/feature/pressure"
 )
 
 // grownByCalls is how much the windows of all responses together have grown beyond firstWindow. maxGrown limits it.
@@ -95,9 +94,9 @@ func (k *call) credit(n int) {
 	if k.bytes.Set(k.unread); k.ended || k.closed {
 		return
 	}
-	if guard := k.bytes.Holder.Guard(); guard.Level() >= pressure.Short {
+	if holder := k.bytes.Holder; holder.ShrinksWindows() {
 		grownByCalls.Add(-int64(k.recv.shrink(n)))
-	} else if k.unread == 0 && k.recv.isDue(n) && k.recv.mayGrow(grownByCalls.Load(), k.bytes.Budget, guard) {
+	} else if k.unread == 0 && k.recv.isDue(n) && k.recv.mayGrow(grownByCalls.Load(), holder.MaxGrowth(), k.bytes.Budget) {
 		grownByCalls.Add(int64(k.recv.grow(largestWindow)))
 	}
 	if k.recv.credit(&k.c.session, k.id, n) {

@@ -1,9 +1,6 @@
 package http2
 
-import (
-	"grapevine/gateway/internal/inflight"
-	"grapevine/internal/feature/pressure"
-)
+import "grapevine/gateway/internal/inflight"
 
 const (
 	// firstWindow is the initial size of the flow-control windows for received data. If the round-trip time is
@@ -51,8 +48,8 @@ func (w *window) credit(c *session, id uint32, n int) (write bool) {
 func (w *window) isDue(n int) bool { return w.owed+n >= (w.size-w.withheld)/2 }
 
 // mayGrow reports whether there is memory for twice the window, if all windows of its kind have grown by so many bytes.
-func (w *window) mayGrow(grown int64, budget *inflight.Budget, guard *pressure.Guard) bool {
-	return grown < min(maxGrown, guard.MaxGrowth()) && budget.Spares(w.size)
+func (w *window) mayGrow(grown, maxGrowth int64, budget *inflight.Budget) bool {
+	return grown < min(maxGrown, maxGrowth) && budget.Spares(w.size)
 }
 
 // shrink undoes the window's growth by up to n bytes that are about to be credited, and returns by how many.
@@ -87,7 +84,7 @@ func (c *conn) followPressure() {
 }
 
 func (c *conn) toWithhold() int {
-	if c.bytes.Budget.Guard().Level() >= pressure.Short {
+	if c.bytes.Budget.Guard().NarrowsWindows() {
 		return firstWindow - narrowWindow
 	}
 	return 0
@@ -109,7 +106,7 @@ func (b *requestBody) credit(c *conn, n int) (write bool) {
 	}
 	waits, open := b.length == 0, !b.s.ended && !b.s.gone
 	isTooSmall := c.recv.isDue(n) || (b.recv.isDue(n) && b.recv.size == c.recv.size)
-	if waits && isTooSmall && c.recv.mayGrow(c.s.grown.Load(), c.bytes.Budget, c.bytes.Budget.Guard()) {
+	if waits && isTooSmall && c.recv.mayGrow(c.s.grown.Load(), c.bytes.Budget.Guard().MaxGrowth(), c.bytes.Budget) {
 		c.s.grown.Add(int64(c.recv.grow(largestWindow)))
 		if c.maxReceived < largeFrame && !c.dead && !c.hungUp { // only now, because such frames need a larger buffer
 			c.output()
@@ -143,9 +140,8 @@ func (c *conn) lend() {
 	}
 }
 
-// mayLend is the last to give in to memory pressure, because uploads to healthy backends may share the connection.
 func (c *conn) mayLend() bool {
-	return c.s.lent.Load() < maxLent && !c.bytes.Budget.Full() && c.bytes.Budget.Guard().Level() < pressure.Critical
+	return c.s.lent.Load() < maxLent && !c.bytes.Budget.Full() && c.bytes.Budget.Guard().LendsWindows()
 }
 
 // consume records that n bytes of a body have left the memory. It returns true if there are frames to write. c.mu is held.

@@ -7,7 +7,6 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"grapevine/gateway/internal/inflight"
-	"grapevine/internal/feature/pressure"
 )
 
 // firstWindow is the initial flow-control window of a connection in quic-go.
@@ -49,7 +48,7 @@ func (s *Server) followingPressure(config *quic.Config) *quic.Config {
 	narrow.InitialStreamReceiveWindow = narrowWindow
 	following := config.Clone()
 	following.GetConfigForClient = func(*quic.ClientInfo) (*quic.Config, error) {
-		if s.limits().Budget.Guard().Level() >= pressure.Short {
+		if s.limits().Budget.Guard().NarrowsWindows() {
 			return narrow, nil
 		}
 		return config, nil

@@ -29,8 +29,9 @@ type body struct {
 // the copy is dropped.
 func keepBody(x *exchange.Exchange, d *duplicate, most int, within time.Duration) {
 	length := int(max(x.Request.ContentLength, 0))
-	d.claim = inflight.NewClaim(inflight.Account{Budget: inflight.Of(x), Holder: pressure.Of(x).Guard().Background()})
-	if !d.claim.Try(length) {
+	holder := pressure.Of(x)
+	d.claim = inflight.NewClaim(inflight.Account{Budget: inflight.Of(x), Holder: holder.Background()})
+	if !holder.Spares(0) || !d.claim.Try(length) {
 		d.drop(reasonBudget)
 		return
 	}

@@ -1,8 +1,8 @@
 // Package inflight counts the bytes of requests and responses that a gateway holds in memory, and limits their sum.
 //
 // Bytes that have arrived must be held, so they may exceed the budget, and the gateway then rejects new requests.
-// Memory that a request can do without is granted only while the budget has room to spare, and the process is not short of
-// memory.
+// Memory that a request can do without is granted only while the budget has room to spare, and its holder may take
+// more memory.
 package inflight
 
 import (
@@ -106,7 +106,7 @@ func (a *Account) hasMemory(bytes int) bool {
 	if a.Needed {
 		return bytes <= smallAccount || !a.Holder.Refuses()
 	}
-	return a.Holder.Guard().Level() == pressure.Normal
+	return a.Holder.Spares(int64(bytes) - a.inHolder)
 }
 
 // Claim is an Account that is safe for concurrent use, and holds nothing after its end. A nil Claim counts nothing.

@@ -19,13 +19,17 @@ type Level int32
 // Each level includes the measures of the lower ones.
 const (
 	Normal    Level = iota
-	Short           // requests do without the memory that only makes them faster
+	Short           // the holders of the most bytes do without the memory that only makes requests faster
 	Full            // the holders of the most bytes get no further requests
 	Critical        // neither do smaller holders that could fill the rest, and connections are not kept idle
 	Exhausted       // these holders lose the new responses that could wait in memory
 )
 
+// twoThirds is the share of the limit from which measures begin that affect all holders.
+const twoThirds = 2.0 / 3
+
 // thresholds has the two conditions of each level. The second one keeps a large configuration or cache from causing a level.
+// Below twoThirds, Short also requires that the requests could fill the rest.
 var thresholds = [...]struct {
 	used float64 // the process uses this share of the limit
 	held float64 // the requests hold this multiple of the free memory
@@ -48,18 +52,20 @@ const (
 
 // Guard is safe for concurrent use. A nil Guard is always at the level Normal.
 type Guard struct {
-	limit   int64
+	limit   atomic.Int64
 	sockets func() int64
 	holders sync.Map // the *Holder of each Owner
 
 	off       atomic.Bool
 	level     atomic.Int32
-	room      atomic.Int64 // bytes that are left until the level Full
+	tight     atomic.Bool  // the level is at least Short, and twoThirds of the limit are filled
+	room      atomic.Int64 // free bytes
 	culprits  atomic.Pointer[[]Culprit]
 	allowance allowance
 
 	// Only judge uses the fields below.
 	shortAt  time.Time // when the conditions of Short last held
+	tightAt  time.Time // the same for tight
 	capacity int64     // what the requests held when the level became Full; 0 below that level
 }
 
@@ -78,7 +84,8 @@ func New(limit int64, sockets func() int64) *Guard {
 	if sockets == nil {
 		sockets = func() int64 { return 0 }
 	}
-	g := &Guard{limit: limit, sockets: sockets}
+	g := &Guard{sockets: sockets}
+	g.limit.Store(limit)
 	g.room.Store(limit)
 	g.allowance.resident = residentMemory
 	return g
@@ -91,35 +98,21 @@ func (g *Guard) Enable(on bool) { g.off.Store(!on) }
 func (g *Guard) On() bool { return g != nil && !g.off.Load() }
 
 // Limit returns the limit in bytes.
-func (g *Guard) Limit() int64 { return g.limit }
+func (g *Guard) Limit() int64 { return g.limit.Load() }
 
-// Level returns the result of the last measurement.
+// SetLimit replaces the limit from the next measurement on. bytes must be positive.
+func (g *Guard) SetLimit(bytes int64) {
+	if g != nil {
+		g.limit.Store(bytes)
+	}
+}
+
+// Level returns the result of the last measurement. It is for reports: each decision has a method of its own.
 func (g *Guard) Level() Level {
 	if !g.On() {
 		return Normal
 	}
 	return Level(g.level.Load())
-}
-
-// MaxGrowth returns by how many bytes the flow-control windows of one server or client may have grown together. A window
-// takes no memory until its reader stalls, and then all of it at once, so this depends on the free memory at any level.
-func (g *Guard) MaxGrowth() int64 {
-	switch {
-	case !g.On():
-		return math.MaxInt64
-	case g.Level() >= Short:
-		return 0
-	}
-	return g.room.Load() / 2
-}
-
-// KeepAlive returns how long a connection that becomes idle now may stay open. Refused clients would keep theirs, and closing
-// them at once would also hit the busy clients of healthy routes.
-func (g *Guard) KeepAlive(usual time.Duration) time.Duration {
-	if g.Level() >= Critical {
-		return min(usual, time.Second)
-	}
-	return usual
 }
 
 // Culprits returns a few of them, the largest first. The caller must not modify the result.
@@ -130,35 +123,56 @@ func (g *Guard) Culprits() []Culprit {
 	return *g.culprits.Load()
 }
 
-func (g *Guard) share(of float64) int64 { return int64(of * float64(g.limit)) }
+func (g *Guard) share(of float64) int64 { return int64(of * float64(g.Limit())) }
 
-func (g *Guard) free(used int64) int64 { return max(g.limit-used, g.share(leastFree)) }
+func (g *Guard) free(used int64) int64 { return max(g.Limit()-used, g.share(leastFree)) }
 
-// judge sets the level for a process that uses so many bytes, and decides whose requests are refused. sockets is a part
-// of used, which counts as held by requests.
-func (g *Guard) judge(used, sockets int64) {
-	g.room.Store(g.share(thresholds[Full].used) - used)
-	if used < g.share(thresholds[Short].used) && Level(g.level.Load()) == Normal {
+// usage is the memory of the process, in bytes. The first three fields include the kernel's part.
+type usage struct {
+	filled    int64 // the pages that take memory now
+	used      int64 // also those that may soon take memory, up to maxUntouched
+	allocated int64 // also all untouched pages
+	sockets   int64 // the buffers of sockets, which count as held by requests
+}
+
+// judge sets the level, and decides which holders are large, and whose requests are refused.
+func (g *Guard) judge(u usage) {
+	free := g.free(u.used)
+	g.room.Store(free)
+	if max(u.used, u.allocated) < g.share(thresholds[Short].used) && Level(g.level.Load()) == Normal {
 		return
 	}
-	free := g.free(used)
 	load := g.sum()
-	level := g.levelOf(used, free, load.total+sockets)
-	g.refuseFrom(g.cutoff(level, free, load))
-	for h := range g.all {
-		h.large.Store(level >= Short && h.held > load.largest/2)
+	held := load.total + u.sockets
+	holdsMuch := float64(held) >= thresholds[Short].held*float64(free)
+	// All untouched pages count here, because stalled responses may fill their buffers and encoders at once.
+	couldFill := u.allocated >= g.share(thresholds[Short].used) && held >= g.free(u.allocated)
+	if holdsMuch && u.filled >= g.share(twoThirds) {
+		g.tightAt = time.Now()
+		g.shortAt = g.tightAt
+	} else if couldFill {
+		g.shortAt = time.Now()
 	}
+	level := g.levelOf(u.used, free, held)
+	g.refuseFrom(g.cutoff(level, free, load))
+	// The level outlasts a load that has ended. The largest holder may then be a healthy one.
+	hasLarge := level >= Short && (holdsMuch || couldFill)
+	for h := range g.all {
+		h.large.Store(hasLarge && h.held > load.largestOfAll/2)
+	}
+	g.tight.Store(time.Since(g.tightAt) < calmAfter)
 	g.level.Store(int32(level))
 }
 
-// load describes the bytes of all holders.
-type load struct{ total, largest, holders int64 }
+// load describes the bytes of the holders. largest and holders leave out those of the background.
+type load struct{ total, largestOfAll, largest, holders int64 }
 
 func (g *Guard) sum() (l load) {
 	for h := range g.all {
 		h.held = h.estimate()
 		l.total += h.held
-		if h.held > 0 && h.owner != nobody {
+		l.largestOfAll = max(l.largestOfAll, h.held)
+		if h.held > 0 && !h.owner.background {
 			l.largest = max(l.largest, h.held)
 			l.holders++
 		}
@@ -177,9 +191,8 @@ func (g *Guard) sumBelow(limit int64) (sum int64) {
 }
 
 func (g *Guard) levelOf(used, free, held int64) Level {
-	for level := Exhausted; level > Normal; level-- {
+	for level := Exhausted; level > Short; level-- {
 		if t := thresholds[level]; used >= g.share(t.used) && float64(held) >= t.held*float64(free) {
-			g.shortAt = time.Now()
 			return level
 		}
 	}
@@ -214,7 +227,7 @@ func (g *Guard) refuseFrom(cutoff int64) {
 	var culprits []Culprit
 	now := time.Now()
 	for h := range g.all {
-		refused := h.held >= cutoff && h.owner != nobody
+		refused := h.held >= cutoff && !h.owner.background
 		h.refused.Store(refused)
 		if refused {
 			h.refusedAt, h.refusedWith = now, h.held

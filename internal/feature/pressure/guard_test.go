@@ -3,6 +3,7 @@ package pressure
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -10,9 +11,19 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/internal/testing/testutil"
 )
 
 const mebibyte = 1 << 20
+
+// holding returns a guard with 100 MiB, and holders with so many MiB. The empty name stands for the mirrors of a cluster.
+func holding(held map[string]int64) *Guard {
+	g := New(100*mebibyte, nil)
+	for cluster, size := range held {
+		g.holder(Owner{Cluster: cluster, background: cluster == ""}).Add(size * mebibyte)
+	}
+	return g
+}
 
 // The limit is 100 MiB, so each size is also a percentage.
 func TestWhoIsRefused(t *testing.T) {
@@ -34,11 +45,8 @@ func TestWhoIsRefused(t *testing.T) {
 		"a configuration too large": {110, map[string]int64{"a": 1}, Short, ""},
 		"a stuck mirror":            {76, map[string]int64{"": 40, "a": 1}, Full, ""},
 	} {
-		g := New(100*mebibyte, nil)
-		for cluster, held := range tt.held {
-			g.holder(Owner{Cluster: cluster}).Add(held * mebibyte)
-		}
-		g.judge(tt.used*mebibyte, 0)
+		g := holding(tt.held)
+		g.apply(reading{used: tt.used * mebibyte})
 		var refused []string
 		for _, cluster := range []string{"a", "b", "c", "d", "e"} {
 			if !g.Admit(new(exchange.Exchange), Owner{Cluster: cluster}) {
@@ -56,7 +64,7 @@ func TestManySmallHoldersAreRefused(t *testing.T) {
 	for i := range 200 {
 		g.holder(Owner{Cluster: fmt.Sprint(i)}).Add(mebibyte / 4)
 	}
-	g.judge(76*mebibyte, 0)
+	g.apply(reading{used: 76 * mebibyte})
 	if !g.Refuses(Owner{Cluster: "7"}) || len(g.Culprits()) != maxCulprits {
 		t.Errorf("the culprits are %v", g.Culprits())
 	}
@@ -99,7 +107,8 @@ func TestRefusalsEndWithTheLoad(t *testing.T) {
 		var collections atomic.Int64
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		go g.run(ctx, func() reading { return reading{used: 78 * mebibyte} }, func() { collections.Add(1) })
+		var log testutil.Log
+		go g.run(ctx, slog.New(slog.NewTextHandler(&log, nil)), func() reading { return reading{used: 78 * mebibyte} }, func() { collections.Add(1) })
 		time.Sleep(time.Second)
 		if !shop.Refuses() || collections.Load() != 1 || g.MaxGrowth() != 0 {
 			t.Errorf("under load: refuses %t, %d collections, growth %d", shop.Refuses(), collections.Load(), g.MaxGrowth())
@@ -116,6 +125,9 @@ func TestRefusalsEndWithTheLoad(t *testing.T) {
 		if g.Level() != Normal || g.Culprits() != nil || collections.Load() != 0 {
 			t.Errorf("without load: level %d, names %v, %d collections", g.Level(), g.Culprits(), collections.Load())
 		}
+		if log.Count("memory is short") != 1 || log.Count("memory is no longer short") != 1 {
+			t.Errorf("want one line for the beginning and one for the end, got:\n%s", log.String())
+		}
 	})
 }
 
@@ -125,7 +137,7 @@ func TestUntouchedPagesCauseNoEarlyRefusal(t *testing.T) {
 			g := New(100*mebibyte, nil)
 			g.holder(Owner{Cluster: "shop"}).Add(60 * mebibyte)
 			measure := func() reading { return reading{used: 85 * mebibyte, resident: resident * mebibyte} }
-			go g.run(t.Context(), measure, func() {})
+			go g.run(t.Context(), slog.New(slog.DiscardHandler), measure, func() {})
 			time.Sleep(time.Second)
 			if keepAlive := g.KeepAlive(time.Minute); g.Level() != want || (keepAlive == time.Second) != (want == Critical) {
 				t.Errorf("%d MiB: level %d, want %d; keep-alive %s", resident, g.Level(), want, keepAlive)
@@ -144,6 +156,27 @@ func TestStacksKeepRoomForTheirCopies(t *testing.T) {
 		g.apply(reading{used: tt.used * mebibyte, resident: tt.used * mebibyte, stacks: tt.stacks * mebibyte})
 		if g.Level() != tt.level {
 			t.Errorf("%+v: level %d", tt, g.Level())
+		}
+	}
+}
+
+func TestKernelObjectsAreUsedButNotHeld(t *testing.T) {
+	for held, want := range map[int64]Level{1: Normal, 30: Critical} {
+		g := holding(map[string]int64{"shop": held})
+		g.apply(reading{used: 40 * mebibyte, resident: 40 * mebibyte, kernel: 44 * mebibyte})
+		if g.Level() != want {
+			t.Errorf("requests hold %d MiB: level %d, want %d", held, g.Level(), want)
+		}
+	}
+}
+
+func TestANewLimitAppliesToTheNextMeasurement(t *testing.T) {
+	g := holding(map[string]int64{"shop": 60})
+	for _, limit := range []int64{100, 1000, 100} {
+		g.SetLimit(limit * mebibyte)
+		g.apply(reading{used: 80 * mebibyte})
+		if refuses := g.Refuses(Owner{Cluster: "shop"}); refuses != (limit == 100) {
+			t.Errorf("a limit of %d MiB: refuses %t", limit, refuses)
 		}
 	}
 }

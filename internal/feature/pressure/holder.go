@@ -10,10 +10,10 @@ import (
 )
 
 // Owner is the cluster that requests wait for, or their route if they have no cluster or none yet.
-type Owner struct{ Cluster, Route string }
-
-// nobody owns the memory that no client waits for. Refusing requests wouldn't free it.
-var nobody Owner
+type Owner struct {
+	Cluster, Route string
+	background     bool // no client waits for the memory, so refusing requests wouldn't free it
+}
 
 // part is something of an exchange that takes memory.
 type part int
@@ -134,20 +134,14 @@ var ErrExhausted = errors.New("the gateway has no memory for the response")
 // IsLarge reports whether memory is short, and the owner is one of those whose requests hold the most.
 func (h *Holder) IsLarge() bool { return h != nil && h.large.Load() && h.guard.On() }
 
-// Guard returns nil for a nil Holder.
-func (h *Holder) Guard() *Guard {
+// Background returns the holder for the owner's memory that no client waits for, such as that of mirrors.
+func (h *Holder) Background() *Holder {
 	if h == nil {
 		return nil
 	}
-	return h.guard
-}
-
-// Background returns the holder for memory that no client waits for, or nil if the guard is off.
-func (g *Guard) Background() *Holder {
-	if !g.On() {
-		return nil
-	}
-	return g.holder(nobody)
+	owner := h.owner
+	owner.background = true
+	return h.guard.holder(owner)
 }
 
 func (h *Holder) estimate() int64 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"math"
 	"os"
 	"runtime/debug"
@@ -23,7 +24,7 @@ const (
 
 	// collectFrom is the share of the limit from which garbage is collected early, so that it causes no refusal, and
 	// collectEach the share that may then be allocated between two collections.
-	collectFrom, collectEach = 0.66, 0.04
+	collectFrom, collectEach = twoThirds, 0.04
 	// collectEvery is the longest pause between these collections. Requests that end allocate nothing.
 	collectEvery = 2 * time.Second
 
@@ -38,6 +39,7 @@ type reading struct {
 	stacks   int64 // a part of used
 	spare    int64 // free, but not returned to the system yet
 	resident int64 // see residentMemory
+	kernel   int64 // the kernel's objects for sockets, without their buffers
 }
 
 // residentMemory returns the bytes that the process has in memory, without mapped files. It returns 0 on other systems than Linux.
@@ -69,6 +71,7 @@ func newMeter() func() reading {
 		stacks:   {Name: "/memory/classes/heap/stacks:bytes"},
 	}
 	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
+	descriptors := descriptorCount{dir: "/proc/self/fd"}
 	return func() reading {
 		metrics.Read(samples)
 		return reading{
@@ -77,14 +80,17 @@ func newMeter() func() reading {
 			stacks:   value(stacks),
 			spare:    value(free),
 			resident: residentMemory(),
+			kernel:   socketBytes * descriptors.read(),
 		}
 	}
 }
 
-// Run measures the memory until ctx is done.
-func (g *Guard) Run(ctx context.Context) { g.run(ctx, newMeter(), debug.FreeOSMemory) }
+// Run measures the memory until ctx is done. It logs when pressure begins and ends.
+func (g *Guard) Run(ctx context.Context, logger *slog.Logger) {
+	g.run(ctx, logger, newMeter(), debug.FreeOSMemory)
+}
 
-func (g *Guard) run(ctx context.Context, measure func() reading, collect func()) {
+func (g *Guard) run(ctx context.Context, logger *slog.Logger, measure func() reading, collect func()) {
 	// The measurements must go on during a collection.
 	collections := make(chan struct{})
 	var collector sync.WaitGroup
@@ -98,7 +104,12 @@ func (g *Guard) run(ctx context.Context, measure func() reading, collect func())
 	})
 
 	var collectedAt, forgotAt time.Time
+	wasShort := false
 	for ctx.Err() == nil {
+		if isShort := g.Level() >= Short; isShort != wasShort {
+			g.logChange(logger, isShort)
+			wasShort = isShort
+		}
 		if time.Since(forgotAt) >= forgetEvery {
 			g.forgetIdle()
 			forgotAt = time.Now()
@@ -120,21 +131,29 @@ func (g *Guard) run(ctx context.Context, measure func() reading, collect func())
 	}
 }
 
+func (g *Guard) logChange(logger *slog.Logger, isShort bool) {
+	if isShort {
+		logger.Warn("memory is short: the clusters that hold the most lose compression and mirrors", "limit", g.Limit(), "free", g.room.Load())
+	} else {
+		logger.Info("memory is no longer short")
+	}
+}
+
 // apply acts on a reading, and returns the bytes that count as used.
 func (g *Guard) apply(r reading) int64 {
 	sockets := g.sockets()
-	allocated := r.used + sockets
-	used := allocated
+	kernel := r.kernel + sockets
+	allocated := r.used + kernel
+	u := usage{filled: allocated, used: allocated, allocated: allocated, sockets: sockets}
 	if r.resident > 0 {
 		// A collection may copy each stack to one of half the size, before it frees any.
-		used = min(allocated+r.stacks/2, r.resident+sockets+g.share(maxUntouched))
+		u.used = min(allocated+r.stacks/2, r.resident+kernel+g.share(maxUntouched))
+		u.filled = min(u.used, r.resident+kernel)
 	}
-	growth := max(g.share(thresholds[Exhausted].used)-used, g.free(used)/4)
-	g.allowance.maxResident.Store(cmp.Or(r.resident, used) + growth)
-	// Short refuses nothing, so all untouched pages count for it. Stalled responses may fill their buffers and encoders at once.
-	used = max(used, min(allocated, g.share(thresholds[Short].used)))
-	g.judge(used, sockets)
-	return used
+	growth := max(g.share(thresholds[Exhausted].used)-u.used, g.free(u.used)/4)
+	g.allowance.maxResident.Store(cmp.Or(r.resident, u.used) + growth)
+	g.judge(u)
+	return u.used
 }
 
 func (g *Guard) needsCollection(r reading, sinceLast time.Duration) bool {
@@ -146,7 +165,7 @@ func (g *Guard) needsCollection(r reading, sinceLast time.Duration) bool {
 
 // pause returns the time in which requests could take a quarter of the free memory, or less of it under pressure.
 func (g *Guard) pause(used int64) time.Duration {
-	bytes := (g.limit - used) / 4
+	bytes := (g.Limit() - used) / 4
 	if g.Level() >= Short {
 		bytes /= 4
 	}

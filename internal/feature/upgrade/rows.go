@@ -12,6 +12,11 @@ var Releases = []Release{
 	}},
 	{Commit: "71d475a0", Level: 7, Rows: []Row{
 		{
+			IfYou: "run nodes that use more than half of their memory",
+			Then: "the clusters whose requests hold the most may now [lose compression and mirrors, or get 503](../reference/backends.md#memory-protection). " +
+				"Add memory, or set `protectMemory: false` in `gateway/config/edge` once all nodes are upgraded",
+		},
+		{
 			IfYou: "serve files or error pages from within the data directory",
 			Then:  "they now count as missing, like the node's configuration, keys and tokens. Move them to another directory first",
 		},

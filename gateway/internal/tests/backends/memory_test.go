@@ -99,14 +99,19 @@ func TestResponsesStayWholeUnderPressure(t *testing.T) {
 func TestMemoryPressure(t *testing.T) {
 	f, use := startWithMemory(t)
 	stuck := gatewaytest.NewHeldBackend(t)
-	good := gatewaytest.Serve(t, func(w http.ResponseWriter, r *http.Request) {
+	backend := gatewaytest.Serve(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/stuck" {
+			stuck.Hold(w, r)
+			return
+		}
 		io.Copy(io.Discard, r.Body)
 		io.WriteString(w, strings.Repeat("text ", 400))
 	})
-	f.Put("gateway/clusters/stuck", gatewaytest.ClusterWithBreaker("", stuck.URL))
-	f.Put("gateway/clusters/good", `{"destinations":{"a":"`+good+`"}}`)
+	f.Put("gateway/clusters/stuck", gatewaytest.ClusterWithBreaker("", backend))
+	f.Put("gateway/clusters/good", `{"destinations":{"a":"`+backend+`"}}`)
 	f.Routes(map[string]string{
 		"stuck": `{"path":"/stuck","cluster":"stuck","timeout":"10m"}`,
+		"text":  `{"path":"/stuck/text","cluster":"stuck","compression":{}}`,
 		"split": `{"path":"/split","split":[{"cluster":"stuck","weight":1},{"cluster":"good","weight":0}]}`,
 		"good":  `{"path":"/good","cluster":"good","compression":{},"bufferRequestBody":"1MiB"}`,
 	})
@@ -119,16 +124,21 @@ func TestMemoryPressure(t *testing.T) {
 		}
 	}
 	wantServed("gzip")
+	f.WantMetric("grapevine_memory_pressure_level{}", 0)
 
-	use(66, pressure.Short)
-	wantServed("")
 	var waiting []<-chan int
 	for range 64 {
 		waiting = append(waiting, f.Occupy(stuck, "/stuck"))
 	}
+	use(66, pressure.Short)
+	wantServed("gzip")
+	if got := f.Get("/stuck/text", "Accept-Encoding: gzip"); got.StatusCode != 200 || got.Header.Get("Content-Encoding") != "" {
+		t.Errorf("the largest holder: got %d with %v, want no compression", got.StatusCode, got.Header)
+	}
 
 	use(77, pressure.Full)
-	wantServed("")
+	wantServed("gzip")
+	f.WantMetric("grapevine_memory_pressure_level{}", 2)
 	f.WantStatus("/ready", 200)
 	for _, path := range []string{"/stuck", "/split", "/split"} {
 		f.Get(path).WantProblem(t, 503, "overloaded")
