@@ -38,7 +38,7 @@ export TMPDIR := /tmp
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help build run demo quick test test-slow test-releases programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-release bench-faults bench-fleet bench-upgrade bench-kubernetes generate screenshots long long-owners long-race long-fake-time long-commands chaos allocs clean portable precompile front-loops front-nethttp advised-defaults slow-first-half slow-second-half slow-others slow-properties protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
+.PHONY: help build run demo quick test test-slow test-releases programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-release bench-against bench-faults bench-fleet bench-upgrade bench-kubernetes generate screenshots long long-owners long-race long-fake-time long-commands chaos allocs clean portable precompile front-loops front-nethttp advised-defaults slow-first-half slow-second-half slow-others slow-properties protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
 
 HELP  = Everyday: help build run demo quick test lint fmt generate clean;
 HELP += Further tests: test-slow test-releases test-tools race fronts portable allocs fuzz mutate generated seeds long chaos check vulnerabilities servers;
@@ -329,12 +329,18 @@ bench-peers: build ## measure beside nginx, HAProxy, Traefik and Varnish; SWEEPS
 	PATH="$(CURDIR)/.tools/peers/bin:$$PATH" bin/bench $(if $(SWEEPS),-sweeps $(SWEEPS)) $(if $(DURATION),-duration $(DURATION)) $(if $(PEERS),-peers '$(PEERS)') \
 		$(if $(WORK),-work '$(WORK)') $(if $(BEFORE),-before '$(BEFORE)') $(if $(SMOKE),-smoke) $(if $(UPDATE),-update)
 
-bench-release: build ## compare the main rows with the last release, and name each loss of more than 3 %; SWEEPS= DURATION= WORK=
-	rm -rf .tools/last-release && mkdir -p .tools/last-release
-	git archive $(LAST_RELEASE) | tar -x -C .tools/last-release
-	$(GO) -C .tools/last-release build -ldflags '$(LDFLAGS) -X grapevine/cli.version=$(LAST_RELEASE)' -o '$(CURDIR)/bin/agent-before' ./cli/agent
-	rm -rf .tools/last-release
+# This base stays when the last release changes, so that small losses can't add up.
+BENCH_BASE = 71d475a0
+
+bench-release: build ## compare the main rows with the last release and a fixed base, and name each loss of more than 3 %; SWEEPS= DURATION= WORK=
 	$(GO) build -o bin/bench ./bench
+	status=0; for base in $(LAST_RELEASE) $(BENCH_BASE); do $(MAKE) bench-against BASE=$$base || status=1; done; exit $$status
+
+bench-against:
+	rm -rf .tools/bench-base && mkdir -p .tools/bench-base
+	git archive $(BASE) | tar -x -C .tools/bench-base
+	$(GO) -C .tools/bench-base build -ldflags '$(LDFLAGS) -X grapevine/cli.version=$(BASE)' -o '$(CURDIR)/bin/agent-before' ./cli/agent
+	rm -rf .tools/bench-base
 	bin/bench -before bin/agent-before -no-losses -peers grapevine,before -work '$(or $(WORK),^(http[12s]|announced|backend|two|token|features|routes|file|cache))' \
 		$(if $(SWEEPS),-sweeps $(SWEEPS)) $(if $(DURATION),-duration $(DURATION))
 
