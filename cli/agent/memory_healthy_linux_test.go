@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -124,15 +123,6 @@ func (n *loadedNode) serve(w http.ResponseWriter, r *http.Request) {
 		n.uploads <- struct{}{}
 	}
 	<-n.t.Context().Done()
-}
-
-// percentFilled includes what the kernel would charge for the sockets.
-func (n *loadedNode) percentFilled() int64 {
-	descriptors, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.cmd.Process.Pid))
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	return 100 * (n.measure() + int64(len(descriptors))*3<<10) / smallNodeLimit
 }
 
 // treatment is what the second route gets.

@@ -95,6 +95,15 @@ func (n *smallNode) measure() int64 {
 	}
 }
 
+// percentFilled returns the peak of the anonymous memory, plus what the kernel would charge for the open sockets.
+func (n *smallNode) percentFilled() int64 {
+	descriptors, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.cmd.Process.Pid))
+	if err != nil {
+		n.t.Error("the node's sockets are unknown:", err)
+	}
+	return 100 * (n.measure() + int64(len(descriptors))*3<<10) / smallNodeLimit
+}
+
 // nodeClient has connections of its own.
 type nodeClient struct {
 	*http.Transport
@@ -177,6 +186,7 @@ func overloadSmallNode(t *testing.T, random *rand.Rand) {
 	defer clients.Wait()
 	defer leave()
 	var refused atomic.Int64
+	firstRefusedAt := sync.OnceValue(n.percentFilled)
 	wait := func(c nodeClient, path string, body []byte) {
 		response, err := c.send(loading, path, body)
 		if err != nil { // the client has left, or was refused during its upload
@@ -191,8 +201,8 @@ func overloadSmallNode(t *testing.T, random *rand.Rand) {
 			return // a hold has run out
 		}
 		refused.Add(1)
-		if peak := n.measure(); peak < smallNodeLimit*2/3 || response.Header.Get("Retry-After") == "" {
-			t.Errorf("%s was refused at %d MiB, with %v", path, peak>>20, response.Header)
+		if percent := firstRefusedAt(); percent < 66 || response.Header.Get("Retry-After") == "" {
+			t.Errorf("%s was refused at %d %%, with %v", path, percent, response.Header)
 		}
 	}
 	var healthy []nodeClient

@@ -95,8 +95,8 @@ func (s stall) run(t *testing.T) {
 			wantHealthy() // it also keeps the pace of the load to that of the machine
 		}
 	}
-	if peak := n.measure(); peak < smallNodeLimit*2/3 {
-		t.Errorf("a request has failed at %d MiB", peak>>20)
+	if percent := n.percentFilled(); percent < 66 {
+		t.Errorf("a request has failed at %d %%", percent)
 	}
 	resume()
 	for ended.Load() < sent {

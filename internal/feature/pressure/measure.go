@@ -133,7 +133,7 @@ func (g *Guard) run(ctx context.Context, logger *slog.Logger, measure func() rea
 
 func (g *Guard) logChange(logger *slog.Logger, isShort bool) {
 	if isShort {
-		logger.Warn("memory is short: the clusters that hold the most lose compression and mirrors", "limit", g.Limit(), "free", g.room.Load())
+		logger.Warn("memory is short: the clusters that hold the most lose compression and mirrors", "limit", g.Limit())
 	} else {
 		logger.Info("memory is no longer short")
 	}
