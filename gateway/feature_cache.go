@@ -228,7 +228,7 @@ func (r *route) forwardStep(g *Gateway) exchange.Step {
 			if r.planned.Spec.Cache.DuringMaintenance && refuses(x.Request.Client) && r.serveStored(x, "maintenance") {
 				return false
 			}
-			if !g.admitMemory(x, pressure.Owner{Cluster: x.Cluster}) {
+			if !g.admitMemory(x, r, pressure.Owner{Cluster: x.Cluster}) {
 				return false
 			}
 			// Admitted clients bypass the cache: they test the backend, and others must not see what they get.

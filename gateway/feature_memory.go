@@ -52,7 +52,7 @@ func (g *Gateway) collectMemory(ch chan<- prometheus.Metric) {
 
 // serveWithinMemory runs the steps of a route, unless the requests that it has sent before fill the memory.
 func (t *Table) serveWithinMemory(x *exchange.Exchange, r *route, steps exchange.Steps) {
-	if t.gateway.admitMemory(x, t.firstOwner(r)) {
+	if t.gateway.admitMemory(x, r, t.firstOwner(r)) {
 		steps.Serve(x)
 		pressure.CountResponse(x)
 		return
@@ -74,7 +74,7 @@ func (t *Table) firstOwner(r *route) pressure.Owner {
 // clusterStep returns the step that chooses the cluster, for which the request's memory counts from then on.
 func (g *Gateway) clusterStep(r *route) exchange.Step {
 	return exchange.Step{Name: "cluster", Request: func(x *exchange.Exchange) bool {
-		return r.chooseCluster(x) && (r.cache != nil || g.admitMemory(x, pressure.Owner{Cluster: x.Cluster}))
+		return r.chooseCluster(x) && (r.cache != nil || g.admitMemory(x, r, pressure.Owner{Cluster: x.Cluster}))
 	}}
 }
 
@@ -84,7 +84,7 @@ func (g *Gateway) admitCached(x *exchange.Exchange, r *route) bool {
 	if g.memory.Refuses(owner) && r.serveStored(x, "memory") {
 		return false
 	}
-	return g.admitMemory(x, owner)
+	return g.admitMemory(x, r, owner)
 }
 
 // explainedSteps returns the steps for a dry run. They begin with the refusal of serveWithinMemory if there would be one.
@@ -93,13 +93,13 @@ func (t *Table) explainedSteps(x *exchange.Exchange, r *route) exchange.Steps {
 	if !t.gateway.memory.Refuses(owner) {
 		return steps
 	}
-	admit := func(x *exchange.Exchange) bool { return t.gateway.admitMemory(x, owner) }
+	admit := func(x *exchange.Exchange) bool { return t.gateway.admitMemory(x, r, owner) }
 	return exchange.JoinSteps(exchange.Steps{{Name: "memory", Request: admit}}, steps)
 }
 
 // admitMemory responds to a request and returns false if those of its owner fill the memory.
-func (g *Gateway) admitMemory(x *exchange.Exchange, owner pressure.Owner) bool {
-	if !g.memory.On() || g.memory.Admit(x, owner) {
+func (g *Gateway) admitMemory(x *exchange.Exchange, r *route, owner pressure.Owner) bool {
+	if !g.memory.On() || g.memory.Admit(x, owner, &r.holders) {
 		return true
 	}
 	if x.DryRun == nil {

@@ -16,6 +16,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/pressure"
 	"grapevine/internal/feature/selection"
 	"grapevine/kv"
 )
@@ -52,6 +53,7 @@ type route struct {
 	rules   []*routing.Rule // one; a blocked route may have none or several
 	policy  routing.Policy
 	metrics atomic.Pointer[routeMetrics] // nil until it is needed, see metrics.of
+	holders pressure.HolderCache
 
 	program atomic.Pointer[program] // nil until a plain route is used, see Table.programOf
 

@@ -48,8 +48,9 @@ func TestWhoIsRefused(t *testing.T) {
 		g := holding(tt.held)
 		g.apply(reading{used: tt.used * mebibyte})
 		var refused []string
+		var cache HolderCache
 		for _, cluster := range []string{"a", "b", "c", "d", "e"} {
-			if !g.Admit(new(exchange.Exchange), Owner{Cluster: cluster}) {
+			if !g.Admit(new(exchange.Exchange), Owner{Cluster: cluster}, &cache) {
 				refused = append(refused, cluster)
 			}
 		}
@@ -80,10 +81,11 @@ func TestAnExchangeCountsForItsLastOwnerUntilItFinishes(t *testing.T) {
 		}
 	}
 	x := &exchange.Exchange{Request: exchange.Request{Body: strings.NewReader(""), ContentLength: -1}}
-	g.Admit(x, route)
+	var cache HolderCache
+	g.Admit(x, route, &cache)
 	want("an upload", 224, 0)
-	g.Admit(x, cluster)
-	g.Admit(x, cluster)
+	g.Admit(x, cluster, &cache)
+	g.Admit(x, cluster, &cache)
 	want("with its cluster", 0, 224)
 	x.Response.ContentLength = -1
 	x.Response.Fields.Add("Content-Type", []byte("text/event-stream"))
@@ -96,6 +98,8 @@ func TestAnExchangeCountsForItsLastOwnerUntilItFinishes(t *testing.T) {
 	for h := range g.all {
 		t.Errorf("%v is kept", h.owner)
 	}
+	g.Admit(new(exchange.Exchange), cluster, &cache)
+	want("a request after a pause", 0, 32)
 }
 
 // The memory of the process stays high here, as it does while pools keep it.

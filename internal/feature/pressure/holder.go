@@ -47,6 +47,7 @@ type Holder struct {
 	bytes   atomic.Int64 // see Add
 	large   atomic.Bool
 	refused atomic.Bool
+	removed atomic.Bool // see forgetIdle
 
 	// Only Guard.judge uses the fields below.
 	held        int64
@@ -64,12 +65,12 @@ func (h *Holder) Attach(x *exchange.Exchange) { holders.Set(x, h) }
 
 // Admit counts an exchange for an owner until it finishes, and no longer for an earlier owner. It returns false if the
 // request must be refused. The guard must be on.
-func (g *Guard) Admit(x *exchange.Exchange, owner Owner) bool {
+func (g *Guard) Admit(x *exchange.Exchange, owner Owner, cache *HolderCache) bool {
 	before := Of(x)
 	if before != nil && before.owner == owner {
 		return true
 	}
-	h := g.holder(owner)
+	h := cache.holder(g, owner)
 	if h.Refuses() {
 		return false
 	}
@@ -162,6 +163,25 @@ func (g *Guard) holder(owner Owner) *Holder {
 	return h.(*Holder)
 }
 
+// HolderCache saves the requests of one route the lookup of their holders. The zero value is ready for use.
+type HolderCache struct{ route, cluster atomic.Pointer[Holder] }
+
+func (c *HolderCache) holder(g *Guard, owner Owner) *Holder {
+	entry := &c.cluster
+	if owner.Cluster == "" {
+		entry = &c.route
+	}
+	h := entry.Load()
+	if h == nil || h.removed.Load() {
+		h = g.holder(owner)
+		entry.Store(h)
+	}
+	if h.owner != owner { // replacing it would make the requests of a split route compete for the entry
+		return g.holder(owner)
+	}
+	return h
+}
+
 func (g *Guard) all(yield func(*Holder) bool) {
 	g.holders.Range(func(_, h any) bool { return yield(h.(*Holder)) })
 }
@@ -171,6 +191,7 @@ func (g *Guard) forgetIdle() {
 	for h := range g.all {
 		if h.estimate() == 0 {
 			g.holders.Delete(h.owner)
+			h.removed.Store(true)
 		}
 	}
 }
