@@ -129,9 +129,9 @@ func (g *Guard) free(used int64) int64 { return max(g.Limit()-used, g.share(leas
 
 // usage is the memory of the process, in bytes. The first three fields include the kernel's part.
 type usage struct {
-	filled    int64 // the pages that take memory now
-	used      int64 // also those that may soon take memory, up to maxUntouched
-	allocated int64 // also all untouched pages
+	filled    int64 // the pages that take memory now, also free ones that the runtime has kept
+	used      int64 // the allocated pages, but untouched ones only up to maxUntouched
+	allocated int64 // all allocated pages
 	sockets   int64 // the buffers of sockets, which count as held by requests
 }
 
@@ -139,7 +139,7 @@ type usage struct {
 func (g *Guard) judge(u usage) {
 	free := g.free(u.used)
 	g.room.Store(free)
-	if max(u.used, u.allocated) < g.share(thresholds[Short].used) && Level(g.level.Load()) == Normal {
+	if max(u.filled, u.used, u.allocated) < g.share(thresholds[Short].used) && Level(g.level.Load()) == Normal {
 		return
 	}
 	load := g.sum()

@@ -184,3 +184,13 @@ func TestANewLimitAppliesToTheNextMeasurement(t *testing.T) {
 		}
 	}
 }
+
+// The runtime knows nothing of the sockets, so it would keep the pages of an earlier load.
+func TestFreePagesAreReturnedWhenSocketsNeedThem(t *testing.T) {
+	g := New(100*mebibyte, func() int64 { return 25 * mebibyte })
+	r := reading{used: 10 * mebibyte, spare: 50 * mebibyte, resident: 60 * mebibyte}
+	r.used = g.apply(r)
+	if !g.needsCollection(r, 0) {
+		t.Errorf("no collection at the level %d", g.Level())
+	}
+}

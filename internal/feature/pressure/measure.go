@@ -146,9 +146,9 @@ func (g *Guard) apply(r reading) int64 {
 	allocated := r.used + kernel
 	u := usage{filled: allocated, used: allocated, allocated: allocated, sockets: sockets}
 	if r.resident > 0 {
+		u.filled = r.resident + kernel
 		// A collection may copy each stack to one of half the size, before it frees any.
-		u.used = min(allocated+r.stacks/2, r.resident+kernel+g.share(maxUntouched))
-		u.filled = min(u.used, r.resident+kernel)
+		u.used = min(allocated+r.stacks/2, u.filled+g.share(maxUntouched))
 	}
 	growth := max(g.share(thresholds[Exhausted].used)-u.used, g.free(u.used)/4)
 	g.allowance.maxResident.Store(cmp.Or(r.resident, u.used) + growth)
