@@ -21,11 +21,11 @@ import (
 // loadedNode is a small node with a healthy load on the route /load, and a second route that compresses and mirrors.
 type loadedNode struct {
 	*smallNode
-	t        *testing.T
-	second   nodeClient
-	mirrored atomic.Int64
-	uploads  chan struct{} // receives a value when the first part of an upload has arrived
-	added    int
+	t          *testing.T
+	second     nodeClient
+	unmirrored atomic.Int64
+	uploads    chan struct{} // receives a value when the first part of an upload has arrived
+	added      int
 }
 
 func TestHealthyLoadsCostASecondRouteNothing(t *testing.T) {
@@ -47,12 +47,14 @@ func TestHealthyLoadsCostASecondRouteNothing(t *testing.T) {
 			n := startLoadedNode(t)
 			n.put("config/edge", `{"protectMemory":false}`)
 			want := n.askSecondRoute()
+			n.awaitMirror()
 			n.put("config/edge", `{"protectMemory":true}`)
 			for n.percentFilled() < 58 {
 				add(n)
 				if got := n.askSecondRoute(); got != want {
 					t.Fatalf("at %d %%: got %+v, and without the protection %+v", n.percentFilled(), got, want)
 				}
+				n.awaitMirror()
 			}
 			t.Logf("%d have filled %d %%", n.added, n.percentFilled())
 		})
@@ -85,7 +87,7 @@ func startLoadedNode(t *testing.T) *loadedNode {
 		backend.CloseClientConnections()
 		backend.Close()
 	})
-	mirror := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { n.mirrored.Add(1) }))
+	mirror := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { n.unmirrored.Add(-1) }))
 	t.Cleanup(mirror.Close)
 	n.put("config/timeouts", `{"keepAlive":"1h","clientBody":"1h"}`)
 	n.put("clusters/mirror", fmt.Sprintf(`{"destinations":{"a":%q}}`, mirror.URL))
@@ -132,12 +134,14 @@ type treatment struct {
 	window uint32
 }
 
-// askSecondRoute also waits for the copy of its request.
 func (n *loadedNode) askSecondRoute() treatment {
-	before := n.mirrored.Load()
+	n.unmirrored.Add(1)
 	response := n.fetch(n.second, "/second", make([]byte, 500))
-	testutil.Eventually(n.t, "the request is mirrored", func() bool { return n.mirrored.Load() > before })
 	return treatment{response.StatusCode, response.Header.Get("Content-Encoding"), n.uploadWindow()}
+}
+
+func (n *loadedNode) awaitMirror() {
+	testutil.Eventually(n.t, "each request of the second route is mirrored", func() bool { return n.unmirrored.Load() == 0 })
 }
 
 func (n *loadedNode) fetch(c nodeClient, path string, body []byte) *http.Response {

@@ -29,7 +29,7 @@ const (
 const twoThirds = 2.0 / 3
 
 // thresholds has the two conditions of each level. The second one keeps a large configuration or cache from causing a level.
-// Below twoThirds, Short also requires that the requests could fill the rest.
+// For Short, used applies if the requests could fill the rest, and held applies from twoThirds on.
 var thresholds = [...]struct {
 	used float64 // the process uses this share of the limit
 	held float64 // the requests hold this multiple of the free memory
@@ -144,7 +144,7 @@ func (g *Guard) judge(u usage) {
 	}
 	load := g.sum()
 	held := load.total + u.sockets
-	holdsMuch := float64(held) >= thresholds[Short].held*float64(free)
+	holdsMuch := float64(held) >= thresholds[Short].held*float64(g.free(max(u.used, u.filled)))
 	// All untouched pages count here, because stalled responses may fill their buffers and encoders at once.
 	couldFill := u.allocated >= g.share(thresholds[Short].used) && held >= g.free(u.allocated)
 	if holdsMuch && u.filled >= g.share(twoThirds) {

@@ -187,10 +187,18 @@ func TestANewLimitAppliesToTheNextMeasurement(t *testing.T) {
 
 // The runtime knows nothing of the sockets, so it would keep the pages of an earlier load.
 func TestFreePagesAreReturnedWhenSocketsNeedThem(t *testing.T) {
-	g := New(100*mebibyte, func() int64 { return 25 * mebibyte })
-	r := reading{used: 10 * mebibyte, spare: 50 * mebibyte, resident: 60 * mebibyte}
+	g := New(100*mebibyte, func() int64 { return 6 * mebibyte })
+	r := reading{used: 10 * mebibyte, spare: 65 * mebibyte, resident: 75 * mebibyte}
 	r.used = g.apply(r)
 	if !g.needsCollection(r, 0) {
 		t.Errorf("no collection at the level %d", g.Level())
+	}
+}
+
+func TestPagesThatTheRuntimeDoesNotKnowCountAsUsed(t *testing.T) {
+	g := holding(map[string]int64{"shop": 20})
+	g.apply(reading{used: 40 * mebibyte, resident: 78 * mebibyte})
+	if g.Level() != Full {
+		t.Errorf("level %d, want %d", g.Level(), Full)
 	}
 }

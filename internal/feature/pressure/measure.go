@@ -149,6 +149,8 @@ func (g *Guard) apply(r reading) int64 {
 		u.filled = r.resident + kernel
 		// A collection may copy each stack to one of half the size, before it frees any.
 		u.used = min(allocated+r.stacks/2, u.filled+g.share(maxUntouched))
+		// The kernel may fill returned pages again, to make huge ones.
+		u.used = max(u.used, u.filled-r.spare)
 	}
 	growth := max(g.share(thresholds[Exhausted].used)-u.used, g.free(u.used)/4)
 	g.allowance.maxResident.Store(cmp.Or(r.resident, u.used) + growth)
