@@ -135,6 +135,23 @@ func TestRefusalsEndWithTheLoad(t *testing.T) {
 	})
 }
 
+func TestASlowCollectionDoesNotDelayTheNext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := holding(map[string]int64{"shop": 60})
+		var collections atomic.Int32
+		collect := func() {
+			if collections.Add(1) == 1 {
+				time.Sleep(time.Minute)
+			}
+		}
+		go g.run(t.Context(), slog.New(slog.DiscardHandler), func() reading { return reading{used: 78 * mebibyte} }, collect)
+		time.Sleep(time.Minute + 2*collectEvery)
+		if got := collections.Load(); got < 2 {
+			t.Errorf("got %d collections, want a second one", got)
+		}
+	})
+}
+
 func TestUntouchedPagesCauseNoEarlyRefusal(t *testing.T) {
 	for resident, want := range map[int64]Level{20: Short, 66: Short, 80: Critical} {
 		synctest.Test(t, func(t *testing.T) {

@@ -99,7 +99,9 @@ func (g *Guard) run(ctx context.Context, logger *slog.Logger, measure func() rea
 		for sleep.On(ctx, collections) {
 			began := time.Now()
 			collect()
-			sleep.For(ctx, time.Since(began)) // leaves CPU time for requests
+			// The pause leaves CPU time for requests. Among thousands of them, a collection mostly waits for its turns, and a pause
+			// as long would leave their garbage in memory after they have ended.
+			sleep.For(ctx, min(time.Since(began), collectEvery))
 		}
 	})
 
