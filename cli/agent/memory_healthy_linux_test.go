@@ -22,6 +22,7 @@ import (
 type loadedNode struct {
 	*smallNode
 	t          *testing.T
+	backend    string
 	second     nodeClient
 	unmirrored atomic.Int64
 	uploads    chan struct{} // receives a value when the first part of an upload has arrived
@@ -61,6 +62,21 @@ func TestHealthyLoadsCostASecondRouteNothing(t *testing.T) {
 	}
 }
 
+func TestIdleStreamsCostTheirOwnClusterNothing(t *testing.T) {
+	testutil.Slow(t)
+	n := startLoadedNode(t)
+	n.put("clusters/app", fmt.Sprintf(`{"destinations":{"a":%q}}`, n.backend))
+	n.put("routes/second", `{"path":"/second","compression":{},"cluster":"app"}`)
+	n.put("routes/load", `{"path":"/load/{kind}","idleTimeout":"1h","cluster":"app"}`)
+	want := n.askSecondRoute()
+	for n.percentFilled() < 40 {
+		n.connect(50, "/load/events", "")
+		if got := n.askSecondRoute(); got != want {
+			t.Fatalf("at %d %%: got %+v, and without the streams %+v", n.percentFilled(), got, want)
+		}
+	}
+}
+
 func TestARaisedLimitEndsRefusals(t *testing.T) {
 	testutil.Slow(t)
 	n := startLoadedNode(t)
@@ -83,6 +99,7 @@ func startLoadedNode(t *testing.T) *loadedNode {
 	backend.Config.Protocols.SetHTTP1(true)
 	backend.Config.Protocols.SetUnencryptedHTTP2(true)
 	backend.Start()
+	n.backend = backend.URL
 	t.Cleanup(func() {
 		backend.CloseClientConnections()
 		backend.Close()

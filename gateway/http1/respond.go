@@ -186,11 +186,16 @@ func (t *requestState) sendInPlace(head []byte, body buffered) (err error) {
 // bodyBuffer returns memory that begins with the head and has space for a part of the body. left is the body's length.
 // large is not nil if it must be released.
 func (t *requestState) bodyBuffer(head []byte, left int64) (buf []byte, large *buffer) {
-	const least = 4 << 10
+	const least, streamBuffer = 4 << 10, 12 << 10
 	space := cap(head) - len(head)
 	isEnough := left <= int64(space) || (space >= least && pressure.Of(&t.x).IsLarge())
 	if isEnough || len(head) > largeSize-least {
 		buf = head[:cap(head)]
+		return buf, nil
+	}
+	if t.x.Response.IsStream() { // it mostly waits, and its untouched buffer would count towards memory pressure
+		buf = make([]byte, len(head)+streamBuffer)
+		copy(buf, head)
 		return buf, nil
 	}
 	large = buffers.Get().(*buffer)

@@ -135,6 +135,21 @@ func TestRefusalsEndWithTheLoad(t *testing.T) {
 	})
 }
 
+func TestAGuardThatWasOffForgetsItsRefusals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := holding(map[string]int64{"shop": 60})
+		go g.run(t.Context(), slog.New(slog.DiscardHandler), func() reading { return reading{used: 90 * mebibyte} }, func() {})
+		time.Sleep(time.Second)
+		g.Enable(false)
+		time.Sleep(calmAfter + 2*mostPause)
+		synctest.Wait()
+		g.Enable(true)
+		if g.Level() != Normal || g.Refuses(Owner{Cluster: "shop"}) {
+			t.Errorf("before the next measurement, the level is %d", g.Level())
+		}
+	})
+}
+
 func TestASlowCollectionDoesNotDelayTheNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := holding(map[string]int64{"shop": 60})

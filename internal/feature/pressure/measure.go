@@ -106,6 +106,7 @@ func (g *Guard) run(ctx context.Context, logger *slog.Logger, measure func() rea
 	})
 
 	var collectedAt, forgotAt time.Time
+	var noHugePages sync.Once
 	wasShort := false
 	for ctx.Err() == nil {
 		if isShort := g.Level() >= Short; isShort != wasShort {
@@ -117,11 +118,15 @@ func (g *Guard) run(ctx context.Context, logger *slog.Logger, measure func() rea
 			forgotAt = time.Now()
 		}
 		if !g.On() {
+			g.judge(usage{}) // the last verdict must not apply when the guard is turned on again
 			sleep.For(ctx, mostPause)
 			continue
 		}
 		r := measure()
 		r.used = g.apply(r)
+		if g.isTight() {
+			noHugePages.Do(disableHugePages)
+		}
 		if g.needsCollection(r, time.Since(collectedAt)) {
 			select {
 			case collections <- struct{}{}:
