@@ -59,6 +59,13 @@ func (m *Monitor) settled(now time.Time) bool {
 	return now.Sub(m.followsSince) >= startupDelay
 }
 
+// round numbers the periods of minShareInterval. A node renews its results when a round begins, because the others then receive
+// them as one change. The rounds of different nodes begin at different moments.
+func (m *Monitor) round(now time.Time, e electorate) int64 {
+	phase := time.Duration(e.self % uint64(minShareInterval))
+	return int64((now.Sub(m.followsSince) + phase) / minShareInterval)
+}
+
 func (m *Monitor) wake() {
 	select {
 	case m.wakeFollow <- struct{}{}:
@@ -108,6 +115,7 @@ func (s *peerState) add(look Outlook) (all bool) {
 func (m *Monitor) update(peers *peerState, look Outlook, all bool) {
 	all = peers.add(look) || all
 	now := time.Now()
+	round := m.round(now, peers.electorate)
 	changed := map[*Group]struct{}{}
 	for _, member := range m.takePending(look.Said, all) {
 		g := member.group
@@ -120,7 +128,7 @@ func (m *Monitor) update(peers *peerState, look Outlook, all bool) {
 		if member.updateFromPeers(now, peers.electorate, peers.said[p.subject]) {
 			changed[g] = struct{}{}
 		}
-		finding, tell, withdraw := member.finding(now)
+		finding, tell, withdraw := member.finding(now, round)
 		g.mu.Unlock()
 		switch {
 		case withdraw:

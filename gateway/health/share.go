@@ -22,7 +22,7 @@ const (
 	handOverTime = 15 * time.Second
 	// doubtFor is how long a node makes its own checks after it had a reason to distrust the others' results.
 	doubtFor = time.Minute
-	// Results are shared again every shareEveryChecks intervals, but not more often than every minShareInterval. The
+	// Results are shared again within shareEveryChecks intervals, or within minShareInterval if that is longer. The
 	// other nodes trust them for trustFactor times as long.
 	shareEveryChecks = 6
 	minShareInterval = time.Minute
@@ -47,7 +47,7 @@ type sharedCheck struct {
 	good        bool // other nodes report success, and none of them a failure
 
 	shared      verdict // the shared result; unknown: none
-	sharedAt    time.Time
+	sharedIn    int64   // the round in which it was last shared, see Monitor.round
 	count       uint64
 	shareFailed bool // the last result could not be shared, which was logged
 }
@@ -170,7 +170,7 @@ func (p *sharedCheck) recentResults(now time.Time, said []Opinion) (good, bad bo
 
 // finding returns the result to share now, if tell is set. withdraw means that the shared result must be
 // withdrawn. The caller holds the group's mu.
-func (m *Member) finding(now time.Time) (f Finding, tell, withdraw bool) {
+func (m *Member) finding(now time.Time, round int64) (f Finding, tell, withdraw bool) {
 	p, found := m.sharedCheck, unknown
 	speaks := p.shared != unknown || p.elected && m.group.monitor.settled(now)
 	if speaks && m.ownChecks != nil && now.Before(p.checksUntil) && !m.group.monitor.resting.Load() {
@@ -181,10 +181,10 @@ func (m *Member) finding(now time.Time) (f Finding, tell, withdraw bool) {
 		p.shared = unknown
 		return f, false, withdraw
 	}
-	if found == p.shared && now.Sub(p.sharedAt) < p.shareInterval() {
+	if found == p.shared && round-p.sharedIn < int64(p.shareInterval()/minShareInterval) {
 		return f, false, false
 	}
-	p.shared, p.sharedAt = found, now
+	p.shared, p.sharedIn = found, round
 	p.count++
 	f = Finding{Subject: p.subject, Address: m.address, Up: found == up, Count: p.count}
 	if !f.Up {

@@ -37,13 +37,14 @@ type cluster struct {
 // node is a node of the cluster.
 type node struct {
 	*health.Group
-	cluster *cluster
-	id      string
-	monitor *health.Monitor
-	members []*health.Member
-	log     lines
-	stop    func()
-	said    map[health.Subject][]health.Opinion // at the previous Look
+	cluster  *cluster
+	id       string
+	monitor  *health.Monitor
+	members  []*health.Member
+	log      lines
+	stop     func()
+	said     map[health.Subject][]health.Opinion // at the previous Look
+	sharedAt []time.Time                         // of each result; the cluster's mu guards it
 
 	mu          sync.Mutex
 	checks      map[int][]time.Time // times of the checks, by site
@@ -162,6 +163,7 @@ func (n *node) Tell(f health.Finding) error {
 			n.cluster.results[f.Subject] = map[string]health.Finding{}
 		}
 		n.cluster.results[f.Subject][n.id] = f
+		n.sharedAt = append(n.sharedAt, time.Now())
 	})
 	return nil
 }
@@ -270,6 +272,38 @@ func TestElectedNodesCheckForAll(t *testing.T) {
 			if r := n.members[0].Report(); r.Asked != true || r.Others == (c.since(0, from)[id] > 0) {
 				t.Errorf("%s: %+v", id, r)
 			}
+		}
+	})
+}
+
+func TestANodeRenewsItsResultsTogether(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
+		c := newCluster(t, 3, 12, sharedChecks(2))
+		for _, s := range c.sites { // gives the results different ages
+			s.is("500")
+			<-time.After(7 * time.Second)
+			s.is("200")
+		}
+		<-time.After(2 * time.Minute)
+		c.change(func() {
+			for _, n := range c.nodes {
+				n.sharedAt = nil
+			}
+		})
+		const minutes = 5
+		<-time.After(minutes * time.Minute)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		seconds := map[int]bool{}
+		for id, n := range c.nodes {
+			moments := slices.CompactFunc(n.sharedAt, func(a, b time.Time) bool { return a.Sub(b).Abs() <= time.Second })
+			if len(moments) != minutes {
+				t.Fatalf("%s has shared results at %d moments, want one in each of %d minutes", id, len(moments), minutes)
+			}
+			seconds[moments[0].Second()] = true
+		}
+		if len(seconds) != len(c.nodes) {
+			t.Errorf("the nodes renew their results in the seconds %v, want a different one for each", seconds)
 		}
 	})
 }
