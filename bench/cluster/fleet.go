@@ -7,23 +7,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
+	"os"
 	"os/exec"
 	"runtime"
-	"slices"
-	"sync"
-	"syscall"
+	"strings"
 	"time"
 
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/testing/hosttest"
 )
 
 const (
-	starveFor = time.Minute
-	// loopsPerCore busy loops leave a few percent of the CPU time to the nodes, which have the lowest priority.
-	loopsPerCore = 8
-	agreeWithin  = 3 * time.Minute
-	calmWithin   = time.Minute
+	agreeWithin = 3 * time.Minute
+	calmWithin  = time.Minute
 	// A fleet is calm if, for calmFor, the average node opens at most calmDials connections a second, and all nodes together use
 	// at most calmShare of the processors.
 	calmFor   = 5 * time.Second
@@ -31,81 +27,63 @@ const (
 	calmShare = 0.75
 )
 
-// fleetStep is something that happens to a fleet.
-type fleetStep struct {
-	name string
-	// prepare is not measured, and may be nil.
-	prepare, play func(context.Context) error
+// fleetParts each have a fleet of their own.
+var fleetParts = map[string]func(context.Context, *fleet, io.Writer) error{
+	"growth":    measureGrowth,
+	"instances": measureManyInstances,
+	"together":  measureTogether,
 }
 
-func measureFleet(ctx context.Context, o options, out io.Writer) error {
-	if o.fleet < 6 || o.fleet > maxFleet {
-		return fmt.Errorf("-fleet %d: must be between 6 and %d", o.fleet, maxFleet)
+// enterFleetNetwork only returns in a network namespace in which all of 10.0.0.0/8 is local. Nodes treat loopback addresses
+// specially: for example, they share no health checks of them.
+func enterFleetNetwork() error {
+	if hosttest.IsInside() {
+		ip := exec.Command("ip", "-batch", "-")
+		ip.Stdin = strings.NewReader("link set lo up\naddress add 10.0.0.1/8 dev lo\n")
+		if said, err := ip.CombinedOutput(); err != nil {
+			return fmt.Errorf("ip, from the package iproute2: %w: %s", err, said)
+		}
+		return nil
 	}
-	f, err := newFleet(ctx, o)
-	if err != nil {
+	again := hosttest.Again(os.Args[1:])
+	again.Stdout, again.Stderr = os.Stdout, os.Stderr
+	if err := again.Run(); err != nil {
+		return fmt.Errorf("running in a network namespace: %w", err)
+	}
+	os.Exit(0)
+	return nil
+}
+
+func measureFleet(ctx context.Context, o options, out io.Writer) (err error) {
+	if o.fleet < 10 || o.fleet > maxFleet {
+		return fmt.Errorf("-fleet %d: must be between 10 and %d", o.fleet, maxFleet)
+	}
+	if o.agent, err = agentBinary(ctx, o); err != nil {
 		return err
 	}
-	defer f.close()
-	var traffic sync.WaitGroup
-	defer traffic.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	for _, n := range f.nodes {
-		traffic.Go(func() { n.sendRequests(ctx) })
-	}
-
-	fmt.Fprintf(out, "%d nodes on %d cores, load average %s. Pairs are the median node and the leader.\n\n", o.fleet, runtime.NumCPU(), loadAverage())
-	fmt.Fprintln(out, "| step | all agree after, s | calm after, s | CPU time, ms | new connections | cores of all when calm |\n|---|--:|--:|--:|--:|--:|")
-	for _, step := range []fleetStep{
-		{name: "all join at once", prepare: f.configure, play: f.join},
-		{name: "a write", play: f.write},
-		{name: "a deploy of seven instances", play: f.deploy},
-		{name: "a maintenance, on and off", play: f.maintain},
-		{name: "a minute of starvation has ended", prepare: starve, play: f.write},
-		{name: "a third dies, with the leader", play: f.killThird},
-		{name: "a cold start", prepare: f.killAll, play: f.startAll},
-	} {
-		if err := f.measure(ctx, step, out); err != nil {
-			return fmt.Errorf("%s: %w", step.name, err)
+	fmt.Fprintf(out, "%d cores, load average %s\n", runtime.NumCPU(), loadAverage())
+	for name := range strings.FieldsSeq(o.parts) {
+		measure := fleetParts[name]
+		if measure == nil {
+			return fmt.Errorf("-parts: %q is none of growth, instances and together", name)
+		}
+		err := withFleet(ctx, o, func(f *fleet) error { return measure(ctx, f, out) })
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	return nil
 }
 
-// measure prints the row of a step. Its costs are those until the fleet is calm.
-func (f *fleet) measure(ctx context.Context, step fleetStep, out io.Writer) error {
-	if step.prepare != nil {
-		if err := step.prepare(ctx); err != nil {
-			return err
-		}
-	}
-	began := time.Now()
+// settle waits until the running nodes agree and are calm.
+func (f *fleet) settle(ctx context.Context) error {
 	agreeing, cancel := context.WithTimeout(ctx, agreeWithin)
 	defer cancel()
-	before, err := f.usage(agreeing)
-	if err != nil {
-		return err
-	}
-	if step.prepare == nil { // otherwise, the nodes have already begun to react
-		began = time.Now()
-	}
-	if err := step.play(agreeing); err != nil {
-		return err
-	}
 	if err := retry(agreeing, f.disagreement); err != nil {
 		return err
 	}
-	agreed := time.Since(began)
-	calm, cores, err := f.awaitCalm(ctx)
-	if err != nil {
-		return fmt.Errorf("all agreed after %.1f s, but %w", agreed.Seconds(), err)
-	}
-	costs := calm.since(before)
-	median, leader := medianCost(costs), costs[f.leader]
-	fmt.Fprintf(out, "| %s | %.2f | %.0f | %d / %d | %d / %d | %.2f |\n", step.name, agreed.Seconds(), calm.at.Sub(began).Seconds(),
-		median.cpu.Milliseconds(), leader.cpu.Milliseconds(), median.dials, leader.dials, cores)
-	return nil
+	_, _, err := f.awaitCalm(ctx)
+	return err
 }
 
 // awaitCalm returns the usage at the beginning of the first calm period, and the cores that the nodes used during it.
@@ -150,112 +128,4 @@ func retry(ctx context.Context, try func(context.Context) error) error {
 			return errors.Join(last, ctx.Err())
 		}
 	}
-}
-
-// configure starts the first node, and writes the configuration.
-func (f *fleet) configure(ctx context.Context) error {
-	first := f.nodes[0]
-	if err := first.start(f.o); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, agreeWithin)
-	defer cancel()
-	err := retry(ctx, func(ctx context.Context) error {
-		return first.call(ctx, http.MethodPost, "/v1/tokens", `{"role":"voter"}`, &f.invitation)
-	})
-	put := func(key, value string) {
-		if err == nil {
-			err = first.call(ctx, http.MethodPut, "/v1/kv/gateway/"+key+"?wait=none", value, nil)
-		}
-	}
-	for i := range fleetServices {
-		put("clusters/"+serviceName(i), `{"health":{"active":{"path":"/health"}}}`)
-	}
-	put("policies/quota", `{"quota":{"limit":100000000},"by":"all"}`)
-	put("policies/shared", `{"limit":600000,"window":"1m","by":"route","scope":"cluster"}`)
-	put("routes/limited", `{"path":"/limited","cluster":"`+serviceName(0)+`","limits":{"rate":"shared","secondRate":"quota"}}`)
-	return err
-}
-
-func (f *fleet) join(ctx context.Context) error {
-	for _, n := range f.nodes[1:] {
-		if err := n.start(f.o, "--join", f.invitation.Token); err != nil {
-			return err
-		}
-	}
-	return f.announceAll(ctx)
-}
-
-func (f *fleet) write(ctx context.Context) error {
-	route := fmt.Sprintf(`{"path":"/written","respond":{"body":%q}}`, time.Now())
-	return retry(ctx, func(ctx context.Context) error {
-		return f.nodes[0].call(ctx, http.MethodPut, "/v1/kv/gateway/routes/written?wait=all", route, nil)
-	})
-}
-
-// deploy replaces one instance after another, each on another node.
-func (f *fleet) deploy(ctx context.Context) error {
-	for slot := range instancesPerNode {
-		n := f.nodes[slot%len(f.nodes)]
-		old := n.instances[slot]
-		if err := n.announce(slot); err != nil {
-			return err
-		}
-		sleep.On(ctx, n.instances[slot].Ready())
-		_, err := old.Drain(ctx)
-		old.kill()
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (f *fleet) maintain(ctx context.Context) error {
-	path := "/v1/maintenance/" + serviceName(0) + "?wait=all"
-	if err := f.nodes[0].call(ctx, http.MethodPut, path, `{"enabled":true,"hold":"20s"}`, nil); err != nil {
-		return err
-	}
-	return f.nodes[0].call(ctx, http.MethodDelete, path, "", nil)
-}
-
-// killThird spares the other voters, so that the quorum survives.
-func (f *fleet) killThird(context.Context) error {
-	others := slices.DeleteFunc(f.running(), func(n *fleetNode) bool { return n.isVoter })
-	f.leader.crash()
-	for _, n := range others[:len(f.nodes)/3-1] {
-		n.crash()
-	}
-	return nil
-}
-
-func (f *fleet) killAll(context.Context) error {
-	f.close()
-	return nil
-}
-
-func (f *fleet) startAll(ctx context.Context) error {
-	for _, n := range f.nodes {
-		if err := n.start(f.o); err != nil {
-			return err
-		}
-	}
-	return f.announceAll(ctx)
-}
-
-func starve(ctx context.Context) error {
-	var loops sync.WaitGroup
-	defer loops.Wait()
-	starving, cancel := context.WithTimeout(ctx, starveFor)
-	defer cancel()
-	for range loopsPerCore * runtime.NumCPU() {
-		loop := exec.CommandContext(starving, "sh", "-c", "while :; do :; done")
-		loop.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-		if err := loop.Start(); err != nil {
-			return err
-		}
-		loops.Go(func() { _ = loop.Wait() }) // it ends by being killed
-	}
-	<-starving.Done()
-	return ctx.Err()
 }

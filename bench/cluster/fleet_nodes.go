@@ -9,9 +9,14 @@ import (
 	"io"
 	"log/slog"
 	"math/rand/v2"
+	"net"
 	"net/http"
-	"net/http/httptest"
+	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"grapevine/agent/api"
@@ -22,67 +27,126 @@ import (
 )
 
 const (
-	maxFleet         = 1000
-	fleetServices    = 200
-	instancesPerNode = 7
+	maxFleet       = 1000
+	usualInstances = 7 // at each node
+	// The nodes of a group have instances of the same services.
+	groupSize = 5
+	// announceEvery leaves the nodes time for their tables and first checks.
+	announceEvery = 20 * time.Millisecond
 	// requestEvery is the average pause between two requests to a node.
 	requestEvery = time.Second
-	// Each node has its own loopback address, so it gets the same ports again after a crash.
-	fleetHTTP, fleetGossip = ":18080", ":17946"
+	// Each node has its own address, so it gets the same ports again after a crash.
+	fleetHTTP, fleetGossip = ":8080", ":7946"
 )
 
 // fleet is a cluster of agent processes. The instances that are announced at them run in this process.
 type fleet struct {
 	o          options
 	nodes      []*fleetNode
+	created    []*fleetNode // also those that are not among nodes, because they stay only for one step
+	each       int          // number of instances at each node
+	check      string       // health.active of all services, in YAML
 	invitation struct{ Token string }
 	leader     *fleetNode // at the last agreement
+
+	// sendRequests starts the requests to a node, which go on until the fleet ends.
+	sendRequests func(*fleetNode)
+	limited      atomic.Bool // the requests count for a quota and a shared limit
+	lost         atomic.Int64
 }
 
 type fleetNode struct {
 	*process           // nil while it doesn't run
-	index              int
+	group              int
 	name, host, socket string
-	instances          [instancesPerNode]*fleetInstance
+	instances          []*fleetInstance
 	isVoter            bool // at the last agreement
 }
 
 type fleetInstance struct {
 	*announce.Announcer
-	server *httptest.Server
+	server *http.Server
 }
 
-func newFleet(ctx context.Context, o options) (f *fleet, err error) {
-	if o.agent, err = agentBinary(ctx, o); err != nil {
-		return nil, err
-	}
-	f = &fleet{o: o}
-	for i := range o.fleet {
-		name := fmt.Sprint("node-", i+1)
-		host := fmt.Sprintf("127.77.%d.%d", i/250, i%250+1)
-		f.nodes = append(f.nodes, &fleetNode{index: i, name: name, host: host, socket: filepath.Join(o.dirOf(name), "agent.sock")})
-	}
-	return f, nil
-}
-
-func (f *fleet) running() []*fleetNode {
-	return xslices.Without(f.nodes, func(n *fleetNode) bool { return n.process == nil })
-}
-
-func (f *fleet) close() {
-	peer.Each(f.running(), maxFleet, func(_ int, n *fleetNode) { n.crash() })
-}
-
-func (n *fleetNode) start(o options, flags ...string) (err error) {
-	args := []string{
-		"-n", "19", o.agent, "run", "--data-dir", o.dirOf(n.name), "--node", n.name,
-		"--http", n.host + fleetHTTP, "--gossip", n.host + fleetGossip, "--admin", "127.0.0.1:0",
-	}
-	if n.process, err = launch(o, n.name, "nice", append(args, flags...)...); err != nil {
+// withFleet calls use with a fleet whose first node runs.
+func withFleet(ctx context.Context, o options, use func(*fleet) error) (err error) {
+	if o.dir, err = os.MkdirTemp(o.dir, ""); err != nil {
 		return err
 	}
-	n.client = socketClient(n.socket)
-	return nil
+	f := &fleet{o: o, check: "{path: /health}"}
+	defer f.close()
+	var traffic sync.WaitGroup
+	defer traffic.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	f.sendRequests = func(n *fleetNode) { traffic.Go(func() { f.request(ctx, n.host) }) }
+
+	first := f.add()
+	if err := f.start(ctx, f.nodes); err != nil {
+		return err
+	}
+	inviting, cancel := context.WithTimeout(ctx, agreeWithin)
+	defer cancel()
+	err = retry(inviting, func(ctx context.Context) error {
+		return first.call(ctx, http.MethodPost, "/v1/tokens", `{"role":"voter"}`, &f.invitation)
+	})
+	if err != nil {
+		return err
+	}
+	if err := f.setInstances(ctx, usualInstances); err != nil {
+		return err
+	}
+	return use(f)
+}
+
+func (f *fleet) newNode(group int) *fleetNode {
+	i := len(f.created)
+	name := fmt.Sprint("node-", i+1)
+	n := &fleetNode{group: group, name: name, host: fmt.Sprintf("10.1.%d.%d", i/250, i%250+1), socket: filepath.Join(f.o.dirOf(name), "agent.sock")}
+	f.created = append(f.created, n)
+	return n
+}
+
+// add returns a further node, which doesn't run yet.
+func (f *fleet) add() *fleetNode {
+	n := f.newNode(len(f.nodes) / groupSize)
+	f.nodes = append(f.nodes, n)
+	f.sendRequests(n)
+	return n
+}
+
+func isDown(n *fleetNode) bool { return n.process == nil }
+
+func (f *fleet) running() []*fleetNode { return xslices.Without(f.nodes, isDown) }
+
+func (f *fleet) close() {
+	peer.Each(xslices.Without(f.created, isDown), maxFleet, func(_ int, n *fleetNode) { n.crash() })
+}
+
+// start starts nodes at the same time, and the instances of each as soon as that responds.
+func (f *fleet) start(ctx context.Context, nodes []*fleetNode, flags ...string) (err error) {
+	for _, n := range nodes {
+		args := []string{
+			"-n", "19", f.o.agent, "run", "--data-dir", f.o.dirOf(n.name), "--node", n.name,
+			"--http", n.host + fleetHTTP, "--gossip", n.host + fleetGossip, "--admin", "127.0.0.1:0",
+		}
+		if n.process, err = launch(f.o, n.name, "nice", append(args, flags...)...); err != nil {
+			return err
+		}
+		n.client = socketClient(n.socket)
+	}
+	ctx, cancel := context.WithTimeout(ctx, agreeWithin)
+	defer cancel()
+	return errors.Join(peer.Map(nodes, maxFleet, func(n *fleetNode) error {
+		if err := retry(ctx, func(ctx context.Context) error { return n.call(ctx, http.MethodGet, "/v1/status", "", nil) }); err != nil {
+			return err
+		}
+		return n.fill(ctx, f.each)
+	})...)
+}
+
+func (f *fleet) join(ctx context.Context, n *fleetNode) error {
+	return f.start(ctx, []*fleetNode{n}, "--join", f.invitation.Token)
 }
 
 // crash is the failure of a host, and so of its instances too.
@@ -90,58 +154,129 @@ func (n *fleetNode) crash() {
 	n.kill()
 	n.process = nil
 	for _, i := range n.instances {
-		if i != nil {
-			i.kill()
-		}
+		i.kill()
 	}
-	clear(n.instances[:])
+	n.instances = nil
 }
 
 func (i *fleetInstance) kill() {
 	_ = i.Close() // only a drain can fail, and there is none
-	i.server.Close()
+	_ = i.server.Close()
 }
 
-func serviceName(i int) string { return fmt.Sprint("service-", i%fleetServices) }
+func serviceName(group, slot int) string { return fmt.Sprintf("service-%d-%d", group, slot) }
 
-// announce starts a new instance. It doesn't stop the one that was in the slot.
-func (n *fleetNode) announce(slot int) error {
-	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	service := serviceName(n.index*instancesPerNode + slot)
+// setInstances gives each node so many instances, all with active health checks. The number can only grow.
+func (f *fleet) setInstances(ctx context.Context, each int) error {
+	nodes := len(f.nodes)
+	if f.each == 0 { // the services of the nodes that join later must have their checks too
+		nodes = f.o.fleet
+	}
+	var clusters strings.Builder
+	clusters.WriteString("clusters:\n")
+	for group := range (nodes + groupSize - 1) / groupSize {
+		for slot := range each {
+			fmt.Fprintf(&clusters, "  %s: {health: {active: %s}}\n", serviceName(group, slot), f.check)
+		}
+	}
+	file := filepath.Join(f.o.dir, "clusters.yaml")
+	if err := os.WriteFile(file, []byte(clusters.String()), 0o600); err != nil {
+		return err
+	}
+	if err := f.command(ctx, "config", "apply", "-f", file); err != nil {
+		return err
+	}
+	f.each = each
+	for _, n := range f.running() {
+		if err := n.fill(ctx, each); err != nil {
+			return err
+		}
+	}
+	return f.settle(ctx)
+}
+
+// fill announces instances until the node has so many.
+func (n *fleetNode) fill(ctx context.Context, instances int) error {
+	for len(n.instances) < instances && ctx.Err() == nil {
+		instance, err := n.announce(len(n.instances))
+		if err != nil {
+			return err
+		}
+		n.instances = append(n.instances, instance)
+		sleep.For(ctx, announceEvery)
+	}
+	return ctx.Err()
+}
+
+// announce starts an instance of one of the group's services.
+func (n *fleetNode) announce(slot int) (*fleetInstance, error) {
+	listener, err := net.Listen("tcp", n.host+":0")
+	if err != nil {
+		return nil, err
+	}
+	server := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
+	go server.Serve(listener)
+	service := serviceName(n.group, slot)
 	announcer, err := announce.Start(context.Background(), announce.Config{
-		Agent: "unix://" + n.socket, Route: service, Path: "/" + service + "/{**rest}", Address: server.URL,
+		Agent: "unix://" + n.socket, Route: service, Path: "/" + service + "/{**rest}", Address: "http://" + listener.Addr().String(),
 		Drain: -1, Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
-		server.Close()
-		return err
+		return nil, errors.Join(err, server.Close())
 	}
-	n.instances[slot] = &fleetInstance{announcer, server}
+	return &fleetInstance{announcer, server}, nil
+}
+
+// request sends requests to a host until ctx is done, and counts those that fail.
+func (f *fleet) request(ctx context.Context, host string) {
+	client := &http.Client{Transport: new(http.Transport), Timeout: clientPatience}
+	defer client.CloseIdleConnections()
+	for sleep.For(ctx, rand.N(2*requestEvery)) {
+		path := "/" + serviceName(0, 0) + "/"
+		if f.limited.Load() {
+			path = "/limited"
+		}
+		response, err := client.Get("http://" + host + fleetHTTP + path)
+		if err == nil {
+			_, err = io.Copy(io.Discard, response.Body)
+			response.Body.Close()
+		}
+		if err != nil || response.StatusCode != http.StatusOK {
+			f.lost.Add(1)
+		}
+	}
+}
+
+// command runs the command line on the first node.
+func (f *fleet) command(ctx context.Context, args ...string) error {
+	said, err := exec.CommandContext(ctx, f.o.agent, append(args, "--addr", "unix://"+f.nodes[0].socket, "--timeout", agreeWithin.String())...).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("agent %s: %w: %s", args[0], err, said)
+	}
 	return nil
 }
 
-// announceAll starts the instances of each node as soon as that responds.
-func (f *fleet) announceAll(ctx context.Context) error {
-	return errors.Join(peer.Map(f.nodes, maxFleet, func(n *fleetNode) error {
-		err := retry(ctx, func(ctx context.Context) error { return n.call(ctx, http.MethodGet, "/v1/status", "", nil) })
-		for slot := 0; slot < instancesPerNode && err == nil; slot++ {
-			err = n.announce(slot)
-		}
-		return err
-	})...)
+// put returns when all nodes serve the value.
+func (f *fleet) put(ctx context.Context, key, value string) error {
+	ctx, cancel := context.WithTimeout(ctx, agreeWithin)
+	defer cancel()
+	return retry(ctx, func(ctx context.Context) error {
+		return f.nodes[0].call(ctx, http.MethodPut, "/v1/kv/gateway/"+key+"?wait=all", value, nil)
+	})
 }
 
-// sendRequests uses the quota and the shared limit until ctx is done. Failures are expected while nodes are down.
-func (n *fleetNode) sendRequests(ctx context.Context) {
-	transport := new(http.Transport)
-	defer transport.CloseIdleConnections()
-	request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.host+fleetHTTP+"/limited", nil) // the URL is valid
-	for sleep.For(ctx, rand.N(2*requestEvery)) {
-		if response, err := transport.RoundTrip(request); err == nil {
-			_, _ = io.Copy(io.Discard, response.Body)
-			response.Body.Close()
-		}
-	}
+func (f *fleet) write(ctx context.Context) error {
+	return f.put(ctx, "routes/written", fmt.Sprintf(`{"path":"/written","respond":{"body":%q}}`, time.Now()))
+}
+
+// useQuota lets all requests count for a quota and a shared limit.
+func (f *fleet) useQuota(ctx context.Context) error {
+	defer f.limited.Store(true)
+	return errors.Join(
+		f.put(ctx, "policies/quota", `{"quota":{"limit":100000000},"by":"all"}`),
+		f.put(ctx, "policies/shared", `{"limit":600000,"window":"1m","by":"route","scope":"cluster"}`),
+		f.put(ctx, "routes/limited", `{"path":"/limited","cluster":"`+serviceName(0, 0)+`","limits":{"rate":"shared","secondRate":"quota"}}`),
+	)
 }
 
 // agreement is what all nodes must see alike.
@@ -155,7 +290,7 @@ type agreement struct {
 // table.
 func (f *fleet) disagreement(ctx context.Context) error {
 	running := f.running()
-	want := agreement{ready: true, alive: len(running), instances: len(running) * instancesPerNode}
+	want := agreement{ready: true, alive: len(running), instances: len(running) * f.each}
 	f.leader = nil
 	for i, n := range running {
 		s := api.Status{Cluster: new(api.ClusterStatus)}

@@ -8,7 +8,7 @@
 //	go run ./bench/cluster -services 5000       only that of services in Kubernetes
 //	go run ./bench/cluster -queue 2m            only that of a shared queue, beside HAProxy
 //	make bench-faults                           only the requests that a sick instance costs, beside other proxies
-//	make bench-fleet                            only what joins, failures and an overload cost many real nodes
+//	make bench-fleet                            only the costs of a node among many real ones
 //	make bench-upgrade                          only what clients notice of an upgrade, beside nginx
 //	make bench-kubernetes                       only that of HTTPRoutes, beside Traefik
 //
@@ -44,22 +44,22 @@ import (
 )
 
 type options struct {
-	processes, writes int
-	nodes, changes    int
-	services, routes  int
-	fleet             int
-	crds, peers       string
-	patience, queue   time.Duration
-	pause             time.Duration
-	payload           int
-	seed              uint64
-	disk, faults      bool
-	smoke, update     bool
-	upgrade           bool
-	agent             string
-	dir               string
-	profile, log      string
-	logger            *slog.Logger
+	processes, writes  int
+	nodes, changes     int
+	services, routes   int
+	fleet              int
+	crds, peers, parts string
+	patience, queue    time.Duration
+	pause              time.Duration
+	payload            int
+	seed               uint64
+	disk, faults       bool
+	smoke, update      bool
+	upgrade            bool
+	agent              string
+	dir                string
+	profile, log       string
+	logger             *slog.Logger
 }
 
 func main() {
@@ -71,6 +71,9 @@ func main() {
 				t.Fatal(err)
 			}
 		})
+	}
+	if err == nil && o.fleet != 0 {
+		err = enterFleetNetwork()
 	}
 	if err == nil {
 		err = measure(nil, o, os.Stdout)
@@ -140,7 +143,8 @@ func parse(args []string) (o options, err error) {
 	flags.IntVar(&o.nodes, "nodes", 100, "number of nodes in the second measurement; 0 skips it")
 	flags.IntVar(&o.services, "services", 0, "measure only discovery, with this many services of ten endpoints, up to 8,000")
 	flags.IntVar(&o.routes, "routes", 0, "measure only Gateway API, with this many HTTPRoutes")
-	flags.IntVar(&o.fleet, "fleet", 0, "measure only joins, failures and an overload, with this many agent processes")
+	flags.IntVar(&o.fleet, "fleet", 0, "measure only the costs of a cluster that grows to this many agent processes")
+	flags.StringVar(&o.parts, "parts", "growth instances together", "with -fleet: the parts to measure")
 	flags.DurationVar(&o.queue, "queue", 0, "measure only a queue with scope cluster, with load for this time; haproxy must be in PATH")
 	flags.BoolVar(&o.faults, "faults", false, "measure only the requests that a sick instance costs; the programs of .ci/peers must be in PATH")
 	flags.BoolVar(&o.smoke, "smoke", false, "with -faults: send requests for a tenth of the time, to see that everything runs")
