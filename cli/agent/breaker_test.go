@@ -49,8 +49,8 @@ func TestBreakerWithOneBadEndpoint(t *testing.T) {
 	}
 
 	write("{sampling: 1h, breakDuration: 1h}")
-	want("config diff --check -f "+file, "circuitBreaker: on")
-	want("config apply -f "+file, "circuitBreaker: on")
+	want("config diff --check -f "+file, "failureThreshold: 0.9")
+	want("config apply -f "+file, "failureThreshold: 0.9")
 	send("200", "200", "502")
 	const why = "10 of its calls failed and 20 succeeded within 1h; to open it only in an outage, set its failureThreshold to 0.9"
 	want("clusters show shop", why, "it opens when 10 of 20 or more calls fail within 1h, however many succeed")

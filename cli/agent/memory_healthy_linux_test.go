@@ -4,16 +4,16 @@ package main
 
 import (
 	"crypto/tls"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
-
-	"golang.org/x/net/http2"
 
 	"grapevine/internal/testing/testutil"
 )
@@ -182,15 +182,27 @@ func (n *loadedNode) uploadWindow() uint32 {
 		n.t.Fatal(err)
 	}
 	defer conn.Close()
-	io.WriteString(conn, http2.ClientPreface)
-	framer := http2.NewFramer(conn, conn)
-	framer.WriteSettings()
-	frame, err := framer.ReadFrame()
-	if err != nil {
+	const (
+		preface           = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+		emptySettings     = "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
+		initialWindowSize = 4 // RFC 9113 §6.5.2
+	)
+	io.WriteString(conn, preface+emptySettings)
+	head := make([]byte, len(emptySettings))
+	if _, err := io.ReadFull(conn, head); err != nil {
 		n.t.Fatal(err)
 	}
-	window, _ := frame.(*http2.SettingsFrame).Value(http2.SettingInitialWindowSize)
-	return window
+	settings := make([]byte, binary.BigEndian.Uint32(head)>>8)
+	if _, err := io.ReadFull(conn, settings); err != nil {
+		n.t.Fatal(err)
+	}
+	for setting := range slices.Chunk(settings, 6) {
+		if binary.BigEndian.Uint16(setting) == initialWindowSize {
+			return binary.BigEndian.Uint32(setting[2:])
+		}
+	}
+	n.t.Fatalf("the settings %x have no window", settings)
+	return 0
 }
 
 // open sends a request on a connection that stays open, and returns the status.

@@ -43,7 +43,8 @@ func TestBreakerWithoutThreshold(t *testing.T) {
 	for _, fields := range []string{`{}`, `{"sampling":"5s"}`} {
 		value := `{"resilience":{"circuitBreaker":` + fields + `}}`
 		written, err := Decode("gateway/clusters/c", []byte(value), FormJSON)
-		if err != nil || string(written.JSON) != value || len(written.Notices) != 1 || !strings.Contains(written.Notices[0].Problem, "failureThreshold: 0.9") {
+		advises := len(written.Notices) == 1 && strings.Contains(written.Notices[0].Problem, "failureThreshold: 0.9")
+		if err != nil || string(written.JSON) != value || !advises {
 			t.Errorf("writing %s: got %s, %v, %v", fields, written.JSON, written.Notices, err)
 		}
 		stored, err := DecodeStored("gateway/clusters/c", []byte(value))
