@@ -211,9 +211,7 @@ func (f *fleet) measureQuota(ctx context.Context, table *growthTable, _ float64)
 	if err := f.useQuota(ctx); err != nil {
 		return err
 	}
-	if err := f.settle(ctx); err != nil {
-		return err
-	}
+	sleep.For(ctx, calmFor) // with the reports, many nodes may need more of the cores than settle accepts
 	rate, err := f.cpuRate(ctx, wait(quotaPeriod))
 	if err != nil {
 		return err
