@@ -86,7 +86,7 @@ func testOldFollowerAndCommands(t *testing.T, release released.Release) {
 		level = fmt.Sprint(release.Level)
 	}
 	testutil.Eventually(t, "a write through another node names the follower", func() bool {
-		answer := leader.must("PUT", "/v1/kv/gateway/clusters/other?dryRun=1", `{"loadBalancing":"auto"}`)
+		answer := leader.must("PUT", "/v1/kv/gateway/config/defaults?dryRun=1", `{"profile":"resilient","retry":{"attempts":1}}`)
 		return strings.Contains(answer, "on node edge (level "+level+")")
 	})
 

@@ -80,6 +80,8 @@ func testUpgrade(t *testing.T, release released.Release) {
 		newerKey, newer = "/v1/kv/gateway/maintenance", `{"enabled":false,"endStreams":true}`
 	case 7:
 		newerKey, newer = "/v1/kv/gateway/config/defaults", `{"profile":"resilient"}`
+	case 8:
+		newerKey, newer = "/v1/kv/gateway/config/defaults", `{"profile":"resilient","retry":{"attempts":1}}`
 	}
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "served") }))
 	defer backend.Close()
