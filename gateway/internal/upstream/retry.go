@@ -250,14 +250,14 @@ func (t *attempting) retryTarget(err error) int {
 		t.c.state.metrics.deniedRetry()
 		return -1
 	}
-	next := t.another(t.tried, err)
+	next := t.anotherForRetry(t.tried, err)
 	if next < 0 && !t.wait() {
 		return -1
 	}
 	last := t.tried[len(t.tried)-1]
 	if next < 0 {
 		t.tried = t.tried[:0]
-		next = t.another([]int{last}, err)
+		next = t.anotherForRetry([]int{last}, err)
 		if next < 0 {
 			next = last
 		}
@@ -270,11 +270,6 @@ func (t *attempting) retryTarget(err error) int {
 	t.retries++
 	t.c.state.metrics.retried(retryReason(err))
 	return next
-}
-
-// isFutile reports whether the retry of the defaults pauses for an attempt that may have been executed.
-func (t *attempting) isFutile(err error) bool {
-	return t.policy.inheritsRetry && !noDestinationReached(err) && !t.c.state.debt.allowsRetry()
 }
 
 // canReplay reports whether the request can be sent again unchanged, and rewinds its body.

@@ -7,8 +7,8 @@ import (
 	"grapevine/gateway/exchange"
 )
 
-// Nobody has chosen the retry of the defaults for a particular service, so it must do no harm if a request fails everywhere. Unlike a
-// route's own retry, it pauses while it doesn't help, ejects no further destinations, and moves no session.
+// The retry of the defaults applies to services for which nobody has chosen it, so it must do no harm if a request fails everywhere.
+// Unlike a route's own retry, it pauses while it doesn't help, ejects no further destinations, moves no session, and uses no backup.
 
 const (
 	// Each retry that fails adds futileCost to a cluster's debt, each one that succeeds takes twice that off, and the debt
@@ -56,4 +56,19 @@ func (t *attempting) isRepeatedByDefault() bool { return t.retries > 0 && IsRepe
 // staysBound reports whether a client keeps its destination, although a retry has gone to another one.
 func (c *Cluster) staysBound(x *exchange.Exchange) bool {
 	return IsRepeatedByDefault(x) && c.HasAffinity(&x.Request)
+}
+
+// isFutile reports whether the retry of the defaults pauses for an attempt that may have been executed.
+func (t *attempting) isFutile(err error) bool {
+	return t.policy.inheritsRetry && !noDestinationReached(err) && !t.c.state.debt.allowsRetry()
+}
+
+// anotherForRetry is like another, but keeps the retry of the defaults from the destinations that are out of use, such as
+// backups and draining instances.
+func (t *attempting) anotherForRetry(tried []int, err error) int {
+	next := t.another(tried, err)
+	if next >= 0 && t.policy.inheritsRetry && t.l.use(next, t.c.destinations[next]) != UseYes {
+		return -1
+	}
+	return next
 }

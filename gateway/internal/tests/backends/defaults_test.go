@@ -182,15 +182,11 @@ func TestDefaultRetryLeavesTheGatewaysOwnRequestsAlone(t *testing.T) {
 }
 
 func TestDefaultPerTryTimeout(t *testing.T) {
-	backend := gatewaytest.NewRecorder(t, func(_ int, _ http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("X-Gateway-Attempt") == "" {
-			<-r.Context().Done()
-		}
-	})
+	hanging := gatewaytest.Serve(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	f := gatewaytest.Start(t, "")
-	f.Put("gateway/routes/r", gatewaytest.Forwarding(`"path":"/r","timeout":"1m"`, backend.URL))
-	f.Put(spec.DefaultsKey, `{"retry":{"attempts":10,"on":["timeout"],"perTryTimeout":"300ms"}}`)
-	f.WantStatus("/r", 200)
+	f.Put("gateway/routes/r", gatewaytest.Forwarding(`"path":"/r","timeout":"1h"`, hanging))
+	f.Put(spec.DefaultsKey, `{"retry":{"attempts":1,"on":["timeout"],"perTryTimeout":"10ms"}}`)
+	f.WantStatus("/r", http.StatusGatewayTimeout)
 }
 
 func TestDefaultRetryMovesNoSession(t *testing.T) {
@@ -209,5 +205,18 @@ func TestDefaultRetryMovesNoSession(t *testing.T) {
 	}
 	if got := f.Get("/r?once", "Cookie: pin="+pin.Value); got.StatusCode != http.StatusOK || got.Cookie("pin") != nil {
 		t.Errorf("got %d with the cookie %v, want 200 without a new one", got.StatusCode, got.Cookie("pin"))
+	}
+}
+
+func TestDefaultRetryLeavesABackupIdle(t *testing.T) {
+	failing, _ := startFailing(t)
+	backup, calls := startFailing(t)
+	f := gatewaytest.Start(t, "")
+	putAdvised(f)
+	f.Put("gateway/clusters/c", `{"panicPercent":0,"destinations":{"a":{"address":"`+failing+`"},"b":{"address":"`+backup+`","status":"degraded"}}}`)
+	f.Put("gateway/routes/r", gatewaytest.OnCluster("/r", "c"))
+	f.WantStatus("/r", 500)
+	if got := calls.Load(); got > 0 {
+		t.Errorf("the backup got %d requests, although the other destination is in use", got)
 	}
 }
