@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -31,7 +32,7 @@ func (m *Monitor) Follow(ctx context.Context) {
 		case <-look.SaidChanged:
 		case <-m.wakeFollow:
 		case <-ticker.C:
-			all = true
+			all = m.scheduleDue(&peers)
 			continue
 		case <-ctx.Done():
 			return
@@ -40,6 +41,17 @@ func (m *Monitor) Follow(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// scheduleDue schedules the members that wait for a time, and reports whether all members need an update. Updating all of them at each
+// tick would make a calm node's work grow with the number of destinations.
+func (m *Monitor) scheduleDue(peers *peerState) (all bool) {
+	m.mu.Lock()
+	maps.Copy(m.pending, peers.waiting)
+	m.mu.Unlock()
+	peers.waiting = nil
+	now := time.Now()
+	return now.Sub(peers.updatedAll) >= updateAllInterval || m.round(now, peers.electorate) != peers.round
 }
 
 // Rest permanently withdraws the results that were shared with the peers, so that others can take over the
@@ -87,6 +99,10 @@ type peerState struct {
 	nodes      []string // sorted
 	electorate electorate
 	said       map[Subject][]Opinion
+
+	waiting    map[Subject]struct{} // those with a member that is not steady
+	updatedAll time.Time
+	round      int64 // at that time
 }
 
 // add applies an outlook, and reports whether it concerns all subjects.
@@ -116,6 +132,12 @@ func (m *Monitor) update(peers *peerState, look Outlook, all bool) {
 	all = peers.add(look) || all
 	now := time.Now()
 	round := m.round(now, peers.electorate)
+	if all {
+		peers.updatedAll, peers.round = now, round
+	}
+	if peers.waiting == nil {
+		peers.waiting = map[Subject]struct{}{}
+	}
 	changed := map[*Group]struct{}{}
 	for _, member := range m.takePending(look.Said, all) {
 		g := member.group
@@ -129,6 +151,9 @@ func (m *Monitor) update(peers *peerState, look Outlook, all bool) {
 			changed[g] = struct{}{}
 		}
 		finding, tell, withdraw := member.finding(now, round)
+		if !member.isSteady(now) {
+			peers.waiting[p.subject] = struct{}{}
+		}
 		g.mu.Unlock()
 		switch {
 		case withdraw:

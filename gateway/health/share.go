@@ -15,8 +15,9 @@ import (
 const (
 	// batchDelay is how long changes of the peers are collected before they are processed.
 	batchDelay = 100 * time.Millisecond
-	// updateInterval is the interval at which timeouts are checked.
-	updateInterval = time.Second
+	// updateInterval is the interval at which timeouts are checked, and updateAllInterval that for steady members.
+	updateInterval    = time.Second
+	updateAllInterval = 10 * time.Second
 	// handOverTime is how long a node continues to check for the others when it is no longer elected. Thus the
 	// short absence of a node causes no changes.
 	handOverTime = 15 * time.Second
@@ -86,7 +87,7 @@ func (m *Member) mustCheck(now time.Time) bool {
 	switch {
 	case !m.group.policy.Value().Asked:
 		return false
-	case p == nil:
+	case p == nil, p.elected:
 		return true
 	case m.verdict == unknown && !m.UsedSince().IsZero(): // it joins a group in use, and the others' result would come late
 		return true
@@ -130,11 +131,14 @@ func (g *Group) doubt(m *Member) bool {
 // has changed. The caller holds the group's mu.
 func (m *Member) updateFromPeers(now time.Time, e electorate, said []Opinion) (changed bool) {
 	p := m.sharedCheck
-	if p.elected = e.elects(p.hash, m.group.policy.Value().Probers); p.elected {
+	wasElected, wasGood := p.elected, p.good // until now, however long ago the last update was
+	p.elected = e.elects(p.hash, m.group.policy.Value().Probers)
+	if p.elected || wasElected {
 		p.checksUntil = now.Add(handOverTime)
 	}
 	good, bad := p.recentResults(now, said)
-	if p.good = good && !bad; p.good {
+	p.good = good && !bad
+	if p.good || wasGood {
 		p.lastSuccess = now
 	}
 	if bad || m.ownChecks != nil && m.verdict == down { // its own failed result is valid until its own checks succeed
@@ -145,6 +149,19 @@ func (m *Member) updateFromPeers(now time.Time, e electorate, said []Opinion) (c
 		m.verdict, m.why = up, ""
 	}
 	return m.update() || changed
+}
+
+// isSteady reports whether the member checks for the others or relies on them, and no short timeout can change that. The caller holds
+// the group's mu.
+func (m *Member) isSteady(now time.Time) bool {
+	p := m.sharedCheck
+	switch {
+	case now.Before(p.doubtUntil):
+		return false
+	case p.elected:
+		return p.shared != unknown
+	}
+	return p.good && m.ownChecks == nil
 }
 
 // recentResults reports whether the other nodes' recent results include a success, and whether they include a

@@ -508,6 +508,41 @@ func TestFlappingNodesCauseNoChanges(t *testing.T) {
 	})
 }
 
+// Steady destinations are seldom updated, but the times that follow a change must not depend on when that last happened.
+func TestTimesAfterAChangeAreExact(t *testing.T) {
+	for _, calm := range []time.Duration{32 * time.Second, 35 * time.Second, 38 * time.Second} {
+		inFakeTime(t, func(t *testing.T) {
+			c := newCluster(t, 3, 12, sharedChecks(1))
+			c.change(func() { c.dead["node2"] = true })
+			<-time.After(calm)
+			c.change(func() { delete(c.dead, "node2") })
+			<-time.After(13 * time.Second)
+			if c.withdrawals() > 0 {
+				t.Errorf("after %s: a node has stopped checking before the end of the handover", calm)
+			}
+			<-time.After(4 * time.Second)
+			if c.withdrawals() == 0 {
+				t.Errorf("after %s: no node has stopped checking at the end of the handover", calm)
+			}
+		})
+	}
+}
+
+// withdrawals counts the results that nodes have shared and no longer share, except those of node2.
+func (c *cluster) withdrawals() (n int) {
+	for site := range c.sites {
+		for _, id := range []string{"node0", "node1"} {
+			sharing := slices.Contains(c.sharingNodes(site), id)
+			c.mu.Lock()
+			if c.everShared[id][fmt.Sprintf("http://site%d", site)] && !sharing {
+				n++
+			}
+			c.mu.Unlock()
+		}
+	}
+	return n
+}
+
 // doubtFor is how long a node makes its own checks after a reason for doubt.
 const doubtFor = time.Minute
 
