@@ -12,6 +12,9 @@ import (
 const (
 	// conflictInterval is the minimum time between two searches for conflicts, each of which reads all instances.
 	conflictInterval = time.Second
+	// Among thousands of instances, the pause is conflictRest times as long as the last search, up to maxConflictInterval.
+	conflictRest        = 100
+	maxConflictInterval = 10 * time.Second
 	// conflictDelay is how long a change must last. During a restart, the old and the new instance overlap briefly.
 	conflictDelay = 2 * time.Second
 )
@@ -34,13 +37,16 @@ type conflictState struct {
 
 // watchConflicts tells the leases about their conflicts until ctx is done.
 func (l *Leases) watchConflicts(ctx context.Context) {
-	for sleep.For(ctx, conflictInterval) {
+	pause := conflictInterval
+	for sleep.For(ctx, pause) {
 		announced := l.receipts.wanted.Next()
 		var owners, table <-chan struct{}
 		if l.Len() > 0 {
 			var conflicts map[kv.Key]Conflict
 			owners = l.o.Store.OwnerChanged()
+			began := time.Now()
 			conflicts, table = l.findConflicts()
+			pause = min(max(conflictInterval, conflictRest*time.Since(began)), maxConflictInterval)
 			if pending := l.tellConflicts(conflicts); pending {
 				continue
 			}
