@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -132,9 +133,27 @@ func (f *fleet) growTo(ctx context.Context, size int) error {
 		if err := f.join(ctx, f.add()); err != nil {
 			return err
 		}
-		sleep.For(ctx, time.Second)
+		if err := f.awaitSpareCPU(ctx); err != nil {
+			return err
+		}
 	}
 	return f.settle(ctx)
+}
+
+// awaitSpareCPU waits for a second in which the nodes use at most calmShare of the cores. The work for further joins would
+// otherwise add up to an overload, which separate hosts wouldn't have.
+func (f *fleet) awaitSpareCPU(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, calmWithin)
+	defer cancel()
+	for {
+		rate, err := f.cpuRate(ctx, wait(time.Second))
+		if err != nil {
+			return fmt.Errorf("%d nodes still use most of the cores: %w", len(f.nodes), err)
+		}
+		if rate/1000*float64(len(f.nodes)) <= calmShare*float64(runtime.NumCPU()) {
+			return nil
+		}
+	}
 }
 
 func wait(period time.Duration) func(context.Context) error {

@@ -32,7 +32,7 @@ const (
 	// The nodes of a group have instances of the same services.
 	groupSize = 5
 	// announceEvery leaves the nodes time for their tables and first checks.
-	announceEvery = 20 * time.Millisecond
+	announceEvery = 150 * time.Millisecond
 	// requestEvery is the average pause between two requests to a node.
 	requestEvery = time.Second
 	// Each node has its own address, so it gets the same ports again after a crash.
@@ -187,10 +187,8 @@ func (f *fleet) setInstances(ctx context.Context, each int) error {
 		return err
 	}
 	f.each = each
-	for _, n := range f.running() {
-		if err := n.fill(ctx, each); err != nil {
-			return err
-		}
+	if err := errors.Join(peer.Map(f.running(), maxFleet, func(n *fleetNode) error { return n.fill(ctx, each) })...); err != nil {
+		return err
 	}
 	return f.settle(ctx)
 }
