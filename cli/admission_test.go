@@ -28,7 +28,7 @@ func TestTokens(t *testing.T) {
 	})
 	s.check(t, "token create ci --role write --prefix app/", 0, "gva1.ci.secret\n", "token ci has the role write for app/, until it is revoked\n",
 		`POST /v1/access {"name":"ci","role":"write","prefixes":["app/"]}`)
-	said := "token 0123456789abcdef admits any number of nodes, each as voter, until 2026-05-02T12:00:00Z\non a new node: agent run --join TOKEN\n"
+	said := "token 0123456789abcdef admits any number of nodes, each as voter, until 2026-05-02T12:00:00Z\non another host: agent run --gossip 0.0.0.0:7946 --join TOKEN\n"
 	s.check(t, "token join", 0, "gvt1.secret\n", said, `POST /v1/tokens {"role":"voter"}`)
 	s.check(t, "token join -q -o name --role edge --ttl 30m --uses 2", 0, "gvt1.secret\n", "", `POST /v1/tokens {"role":"edge","ttl":"30m","uses":2}`)
 	r, _ := s.call("token join -o json -q")

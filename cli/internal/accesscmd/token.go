@@ -4,12 +4,15 @@ package accesscmd
 import (
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/identity"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/escape"
+	"grapevine/internal/base/netaddr"
 	"grapevine/internal/feature/tokenservice"
 	"grapevine/internal/operation/endpoint"
 )
@@ -70,8 +73,23 @@ func runTokenJoin(s *command.Session) error {
 		return err
 	}
 	s.Say("token %s admits %s, each as %s, until %s", made.ID, admits(made.Uses), made.Role+command.Restrictions(made.ReadOnly, made.AllowAnnounce), made.Expires.Format(time.RFC3339))
-	s.Say("on a new node: agent run --join TOKEN")
+	if seed := loopbackSeed(made.Secret); seed != "" {
+		s.Say("warning: the token leads to %s, so only nodes on this host can use it, with --join TOKEN and ports of their own", seed)
+		s.Say("for other hosts, restart this node with --gossip 0.0.0.0:7946, and run agent token join again")
+	} else {
+		s.Say("on another host: agent run --gossip 0.0.0.0:7946 --join TOKEN")
+	}
 	return s.PrintLine(made, made.Secret)
+}
+
+// loopbackSeed returns the first address in a token if no other host can reach any of them, and otherwise "".
+func loopbackSeed(secret string) string {
+	token, err := identity.ParseToken(secret)
+	isReachable := func(seed string) bool { return !netaddr.IsLoopback(seed) }
+	if err != nil || slices.ContainsFunc(token.Seeds, isReachable) { // a newer node may have another format
+		return ""
+	}
+	return token.Seeds[0]
 }
 
 func admits(uses int) string {

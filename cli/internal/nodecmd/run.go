@@ -16,13 +16,13 @@ import (
 )
 
 var Run = command.Command{
-	Name: "run", Usage: "run a node",
+	Name: "run", Usage: "run a node, with its dashboard at http://127.0.0.1:8500/ui/",
 	Description: "Without flags, the node creates a new cluster, with the proxy on :8080, the API on a unix socket and on\n" +
 		"127.0.0.1:8500, and data in ./grapevine-data. SIGHUP reloads the configuration files.\n" +
-		"To add a node to a cluster, run \"agent token join\" on a node of the cluster, and pass the token to --join on the new\n" +
-		"node. A node that is already a member needs no --join.\n" +
-		"To start all nodes with the same flags instead, give each --bootstrap-expect 3, --join with all their addresses or one\n" +
-		"DNS name, and --token-file with the same random secret, such as the output of \"openssl rand -hex 32\".\n" +
+		"To add a host, start the first node with --gossip 0.0.0.0:7946, and run \"agent token join\" there. Then run\n" +
+		"\"agent run --gossip 0.0.0.0:7946 --join TOKEN\" on the new host. A node that is already a member needs no --join.\n" +
+		"To start all nodes with the same flags instead, give each that address, --bootstrap-expect 3, --join with all their\n" +
+		"addresses or one DNS name, and --token-file with the same random secret, such as the output of \"openssl rand -hex 32\".\n" +
 		"A flag takes precedence over its environment variable, for example AGENT_DATA_DIR for --data-dir, and the variable\n" +
 		"over the file. An empty value counts as not set.\n" +
 		"GRAPEVINE_HTTP1_LOOPS=off disables the event loops that serve busy HTTP/1.1 connections.",

@@ -203,6 +203,7 @@ func (e *examination) checkCluster() {
 	}
 	const restore = "start the agents of the other voters, or test the links to them with agent reachability"
 	switch need := cluster.Voters/2 + 1; {
+	case len(finding.Alarms(e.status.Findings).Sentences("not_member")) > 0: // that alarm says why, and there are no voters to restore
 	case cluster.Voters == 0 && len(finding.Alarms(e.status.Findings).Sentences("disk_failing")) > 0:
 		e.add(levelProblem, "repair the disk, and writes continue without a restart", "%s", cluster.Tolerance)
 	case cluster.Reachable < need:
@@ -210,7 +211,11 @@ func (e *examination) checkCluster() {
 	case cluster.Reachable == need && cluster.Reachable < cluster.Voters:
 		e.add(levelAdvice, restore, "%s", cluster.Tolerance)
 	case cluster.Reachable == need:
-		e.add(levelAdvice, "run agent token join, and agent run --join TOKEN on other hosts, until there are three voters", "%s", cluster.Tolerance)
+		fix := "run agent token join, and agent run --gossip 0.0.0.0:7946 --join TOKEN on other hosts, until there are three voters"
+		if onLoopback(e.status.Listeners["gossip"]) {
+			fix = "restart this node with --gossip 0.0.0.0:7946, then " + fix
+		}
+		e.add(levelAdvice, fix, "%s", cluster.Tolerance)
 	}
 }
 

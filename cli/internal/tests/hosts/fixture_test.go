@@ -57,8 +57,7 @@ func start(t *testing.T, h *hosttest.Host, command ...string) *process {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		p.Process.Kill()
-		p.Wait()
+		p.kill()
 		if t.Failed() {
 			t.Logf("%s on %s said\n%s", command, h.IP, &p.log)
 		}
@@ -68,6 +67,11 @@ func start(t *testing.T, h *hosttest.Host, command ...string) *process {
 
 func (p *process) stop() {
 	p.Process.Signal(syscall.SIGTERM)
+	p.Wait()
+}
+
+func (p *process) kill() {
+	p.Process.Kill()
 	p.Wait()
 }
 
@@ -98,11 +102,16 @@ func (n *node) run(flags ...string) *node {
 func (n *node) runProgram(program string, flags ...string) *node {
 	n.t.Helper()
 	n.launch([]string{program}, flags...)
+	n.awaitReady()
+	return n
+}
+
+func (n *node) awaitReady() {
+	n.t.Helper()
 	testutil.Eventually(n.t, n.name()+" is ready", func() bool {
 		status, _ := fetch(n.url("/ready"))
 		return status == http.StatusOK
 	})
-	return n
 }
 
 // launch starts the agent without waiting for it.
