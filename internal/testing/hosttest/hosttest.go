@@ -113,7 +113,10 @@ func (h *Host) Configure(lines ...string) {
 // Disconnect silently drops the host's packets until Connect.
 func (h *Host) Disconnect() { h.must(configure(exec.Command, "link set "+h.link+" nomaster")) }
 
-// Connect undoes Disconnect.
+// Unplug takes the carrier from the host's interface until Connect, as a pulled cable does.
+func (h *Host) Unplug() { h.must(configure(exec.Command, "link set "+h.link+" down")) }
+
+// Connect undoes Disconnect and Unplug.
 func (h *Host) Connect() { h.must(configure(exec.Command, "link set "+h.link+" master hosts up")) }
 
 // PowerOff kills the host's processes. The link goes first, so that no connection is reset.
