@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"testing"
@@ -91,5 +92,31 @@ func TestClustersOfNodesThatDoNotAnswer(t *testing.T) {
 	r, asked := s.call("clusters list --all")
 	if r.exit == 0 || !strings.Contains(r.stderr, "node edge-1: ") || !strings.HasPrefix(r.stdout, "ID ") || len(asked) != 2 {
 		t.Errorf("%+v, asked %q", r, asked)
+	}
+}
+
+func TestADestinationHasOneState(t *testing.T) {
+	for want, d := range map[string]gateway.ForwardDestination{
+		"unhealthy it reports that it is unhealthy": {Health: "unknown", Instance: "a", Status: "unhealthy", ServerErrors: 9},
+		"draining":                           {Health: "healthy", Status: "draining"},
+		"orphaned its node can't be reached": {Health: "unknown", Instance: "a", Orphaned: true},
+		"failing its last 3 responses":       {Health: "healthy", ServerErrors: 3},
+		"ejected connection refused":         {Health: "ejected", Status: "degraded", Why: "connection refused"},
+		"healthy":                            {Health: "unknown", Instance: "a"},
+		"answering":                          {Health: "unknown", Address: "http://used"},
+		"failing on b: a reason":             {Health: "unknown", Instance: "a", Address: "http://sick"},
+		"no answer yet":                      {Health: "unknown"},
+	} {
+		d.Address = cmp.Or(d.Address, "http://a")
+		r, _ := newPrepared(t, map[string]any{
+			"GET /v1/clusters/shop": gateway.LiveCluster{ID: "shop", Destinations: []gateway.ForwardDestination{d}},
+			"GET /v1/stats": api.Stats{Health: []stats.HealthState{
+				{Address: "http://used", State: "unknown", Answering: 1},
+				{Address: "http://sick", State: "unknown", ServerErrors: true, Nodes: []string{"b"}, Why: "a reason"},
+			}},
+		}).call("clusters show shop")
+		if got := strings.Join(strings.Fields(r.stdout), " "); !strings.Contains(got, d.Address+" 0 0 "+want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

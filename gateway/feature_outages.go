@@ -116,6 +116,7 @@ func (t *Table) Dependencies(routeID string) (d outage.Dependencies) {
 	add(plan.RoutePrefix + routeID)
 	r := t.plan.Verdicts.Get(plan.RoutePrefix + routeID).GetRoute()
 	if r == nil || r.Spec == nil {
+		d.Stopped, d.StoppedAt = t.stoppedService(routeID)
 		return d
 	}
 	d.Hosts = r.Spec.Hosts
@@ -130,6 +131,7 @@ func (t *Table) Dependencies(routeID string) (d outage.Dependencies) {
 	for _, id := range d.Clusters {
 		add(plan.ClusterPrefix + id)
 	}
+	d.Stopped, d.StoppedAt = t.stoppedService(d.Clusters...)
 	status := statusOf(r)
 	d.Authenticates = len(status.Requires) > 0
 	for _, name := range status.Policies {

@@ -3,6 +3,7 @@ package gateway
 import (
 	"bytes"
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -38,6 +39,27 @@ func (t *Table) Service(id string) (ServiceStatus, bool) {
 		return ServiceStatus{}, false
 	}
 	return t.serviceStatus(f), true
+}
+
+// stoppedService returns the first of some services that this node has seen stop, and when. It also knows those whose routes have
+// expired, and ignores those whose clusters have configured destinations.
+func (t *Table) stoppedService(ids ...string) (id string, at time.Time) {
+	for _, id := range ids {
+		f := t.plan.Verdicts.Get(plan.InstancePrefix + id).GetFleet()
+		if f == nil || f.LastInstance() == nil || t.hasOwnDestinations(id) {
+			continue
+		}
+		if state, _ := f.State(plan.Observation{}); state == plan.ServiceStopped {
+			return id, f.InactiveSince()
+		}
+	}
+	return "", time.Time{}
+}
+
+// hasOwnDestinations reports whether a cluster has other destinations than announced instances.
+func (t *Table) hasOwnDestinations(id string) bool {
+	c := t.plan.Verdicts.Get(plan.ClusterPrefix + id).GetCluster()
+	return c != nil && slices.ContainsFunc(c.Destinations, func(d plan.Destination) bool { return d.Instance == nil })
 }
 
 func (t *Table) serviceStatus(f *plan.Fleet) ServiceStatus {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -28,6 +29,46 @@ func (s *visitedSite) expectProblem(texts ...string) {
 	}
 	for _, a := range shown {
 		testutil.Contains(s.t, fmt.Sprintf("%s: %s\n%s\n%s", a.Severity, a.Title, cmp.Or(a.RootCause, a.Cause), a.Command), texts...)
+	}
+}
+
+func TestProblemOfAStoppedServiceNamesTheStop(t *testing.T) {
+	for name, route := range map[string]string{"announced": "", "configured": `{"path":"/mail","cluster":"mail"}`} {
+		t.Run(name, func(t *testing.T) {
+			simulateWithEvents(t, 1, func(t *testing.T, sim *agenttest.Simulation) {
+				const instance = "gateway/instances/mail/1"
+				s, n := newVisitedSite(t, sim, 1), sim.Nodes[0]
+				defer s.addServices()()
+				visit := func(seconds int) {
+					for range seconds {
+						time.Sleep(time.Second)
+						s.get("http://mail.test/mail")
+					}
+				}
+				n.MustSet("gateway/config/announce", `{"linger":"30s"}`)
+				s.must(ownKeys(t, n).Put(instance, []byte(`{"path":"/mail","tunnel":true}`)))
+				time.Sleep(time.Second)
+				if route != "" {
+					n.MustSet("gateway/routes/mail", route)
+				}
+				visit(30)
+				stopped := time.Now().UTC().Format("2006-01-02T15:04")
+				s.must(ownKeys(t, n).Drain(instance))
+				time.Sleep(time.Second)
+				s.must(ownKeys(t, n).Withdraw(instance))
+				for _, seconds := range []int{18, 130} { // before and during the outage
+					visit(seconds)
+					s.expectProblem("critical", "the last instance of service mail stopped serving at "+stopped)
+				}
+				var texts string
+				for _, e := range n.Events() {
+					texts += e.Text + "\n"
+				}
+				if !strings.Contains(texts, "route mail answers nobody") || strings.Contains(texts, "route mail no longer fails") {
+					t.Errorf("the events are:\n%s", texts)
+				}
+			})
+		})
 	}
 }
 

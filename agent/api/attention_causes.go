@@ -23,6 +23,9 @@ func shortReason(why string) string {
 	if status, is := strings.CutPrefix(why, checkStatusPrefix); is {
 		return "its health check gets " + status
 	}
+	if evidence, is := strings.CutPrefix(why, "it gets fewer requests: "); is {
+		return evidence + ", so the balancer avoids it"
+	}
 	return neterror.WithoutAddress(why)
 }
 

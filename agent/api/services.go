@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"grapevine/agent/stats"
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/internal/operation"
@@ -70,4 +71,13 @@ func (a *API) serviceAttention(c *operation.Call, asked map[string]bool) (all []
 		all = append(all, one)
 	}
 	return all
+}
+
+// addStops tells the failing routes whose service has stopped. An outage says that itself.
+func (a *API) addStops(all []Attention) {
+	for i, p := range all {
+		if a.Gateway != nil && p.Code == "route_"+stats.Failing {
+			all[i].Cause += a.Gateway.Table().Dependencies(p.Route).Stop()
+		}
+	}
 }

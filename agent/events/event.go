@@ -211,6 +211,9 @@ const notAMember = "it is not a member any more"
 // notReturned is the reason why a problem ends when a service that was down is forgotten, replaced or put under maintenance.
 const notReturned = "its service has not returned"
 
+// removed is the reason why a problem ends when its subject no longer exists.
+const removed = "it was removed"
+
 // notServed is the reason why an outage ends after an hour without requests, after a day, or when all nodes restart.
 const notServed = "its clients were not seen to be served again"
 
@@ -221,7 +224,7 @@ func endEvent(begin Event, reason string) Event {
 	if reason == notAMember { // the node may still be down
 		text = begin.Subject.String() + " is not a member any more"
 	}
-	if reason == notReturned {
+	if reason == notReturned || (reason == removed && begin.Kind == RouteFailed) { // its clients may still fail
 		text = withReason("the failure of "+begin.Subject.String()+" is no longer tracked", reason)
 	}
 	if reason == notServed {

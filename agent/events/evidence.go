@@ -49,7 +49,7 @@ func (r *reporter) endReason(begin Event, reason string) string {
 		return notServed
 	}
 	if r.o.Gateway.Removed(begin) {
-		return "it was removed"
+		return removed
 	}
 	return reason
 }

@@ -165,6 +165,9 @@ func (s eventSource) forgottenMaintenances() (problems []events.Problem) {
 }
 
 func (s eventSource) Removed(e events.Event) bool {
+	if e.Kind == events.RouteFailed {
+		return s.routeRemoved(e)
+	}
 	if e.Kind != events.DestinationFailed && e.Kind != events.BreakerOpened {
 		return false
 	}
@@ -173,6 +176,15 @@ func (s eventSource) Removed(e events.Event) bool {
 		return slices.Contains(e.SeenBy, s.Name)
 	}
 	return lacksSubject(cluster, e.Kind, s.withAddress(cluster, e.Subject))
+}
+
+func (s eventSource) routeRemoved(e events.Event) bool {
+	table := s.Gateway.Table()
+	if slices.ContainsFunc(table.Routes(), func(r gateway.RouteStatus) bool { return r.ID == e.Subject.Route }) {
+		return false
+	}
+	// Otherwise, the route may exist only in the files of other nodes.
+	return slices.Contains(e.SeenBy, s.Name) || table.Dependencies(e.Subject.Route).Stopped != ""
 }
 
 // Evidence implements events.Witness.

@@ -11,7 +11,6 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
-	"grapevine/internal/base/neterror"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
 )
@@ -144,7 +143,7 @@ func queueLine(q gateway.QueueStatus) string {
 }
 
 // The coloured states of breakers and destinations.
-var BrokenStates, HalfOpen = []string{"open*", "unhealthy", "ejected"}, []string{"half-open"}
+var BrokenStates, HalfOpen = []string{"open*", "unhealthy", "ejected", "failing"}, []string{"half-open"}
 
 func healthTable(head ...string) command.Table {
 	return command.Table{Head: head, Bad: BrokenStates, Faint: HalfOpen}
@@ -180,10 +179,11 @@ func runClustersShow(s *command.Session) error {
 	if err := s.Fetch(r, &cl); err != nil {
 		return err
 	}
+	figures := fetchStats(s, id)
 	shown := struct {
 		gateway.LiveCluster
 		Traffic *api.ClusterTraffic `json:"traffic,omitempty"`
-	}{cl, fetchTraffic(s, id)}
+	}{cl, figures.ByCluster}
 	return command.PrintOne(s.Out, shown, cl.ID, func(w io.Writer) error {
 		if cl.Discover != "" {
 			s.Say("discovers %s", cl.Discover)
@@ -193,6 +193,9 @@ func runClustersShow(s *command.Session) error {
 			sayBreaker(s, cl.Breaker)
 		}
 		sayTraffic(s, shown.Traffic)
+		if cl.Panic {
+			s.Say("too few destinations are healthy, so this node sends requests to all of them")
+		}
 		if cl.Adaptive != nil {
 			s.Say("adaptive concurrency: %s", adaptiveLine(*cl.Adaptive))
 		}
@@ -209,7 +212,8 @@ func runClustersShow(s *command.Session) error {
 		}
 		t := healthTable("DESTINATION", "WEIGHT", "INFLIGHT", "HEALTH", "USED", "WHY")
 		for _, d := range cl.Destinations {
-			t.Add(d.Address, fmt.Sprint(d.Weight), inFlight(d.InFlight, cl.MaxConnections), healthWithSource(d), d.Use, whyOf(d))
+			state, why := stateInCluster(d, figures.Health)
+			t.Add(d.Address, fmt.Sprint(d.Weight), inFlight(d.InFlight, cl.MaxConnections), state, d.Use, why)
 		}
 		return t.Write(w, s.Out.Style)
 	})
@@ -222,20 +226,6 @@ func sayOrigins(s *command.Session, cl gateway.LiveCluster) {
 		}
 		s.Say("%s comes from %s", field, origin)
 	}
-}
-
-// whyOf returns why a destination fails or gets fewer requests. Too few attempts may have failed to change its health.
-func whyOf(d gateway.ForwardDestination) string {
-	if d.Why == "" && d.Avoided != "" {
-		return "it gets fewer requests: " + d.Avoided
-	}
-	if f := d.Failure; d.Why == "" && f != nil && f.InARow > 0 {
-		return fmt.Sprintf("the last attempt failed %s ago: %s", command.Age(f.At, time.Now()), neterror.WithoutAddress(f.Cause))
-	}
-	if d.Why == "" && d.ServerErrors > 1 {
-		return fmt.Sprintf("its last %d responses had a 5xx status", d.ServerErrors)
-	}
-	return neterror.WithoutAddress(d.Why)
 }
 
 // runResetBreaker sends a request to each live node in turn, because each node has its own breaker.

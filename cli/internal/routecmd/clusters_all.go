@@ -51,6 +51,7 @@ func showAll(s *command.Session, id string) error {
 	if err != nil {
 		return err
 	}
+	figures := fetchStats(s, id)
 	known := false
 	var remarks []string
 	t := healthTable("DESTINATION", "NODE", "BREAKER", "INFLIGHT", "HEALTH", "USED", "WHY")
@@ -65,7 +66,7 @@ func showAll(s *command.Session, id string) error {
 				remarks = append(remarks, fmt.Sprintf("queue on %s: %s", n.Node, queueLine(*cl.Queue)))
 			}
 			for _, d := range cl.Destinations {
-				t.Add(d.Address, n.Node, breakerState(cl.Breaker), inFlight(d.InFlight, cl.MaxConnections), healthWithSource(d), d.Use, whyOf(d))
+				t.Add(d.Address, n.Node, breakerState(cl.Breaker), inFlight(d.InFlight, cl.MaxConnections), stateOf(d, seenBy(n.Node, figures.Health)), d.Use, whyOf(d))
 			}
 		}
 	}
@@ -74,7 +75,7 @@ func showAll(s *command.Session, id string) error {
 		return fmt.Errorf("cluster %q: no node that answered has it; agent clusters list --all lists all clusters", id)
 	}
 	err = printGrouped(s, answers, t)
-	sayTraffic(s, fetchTraffic(s, id))
+	sayTraffic(s, figures.ByCluster)
 	for _, line := range remarks {
 		s.Say("%s", line)
 	}
@@ -94,17 +95,9 @@ func printGrouped(s *command.Session, answers []nodeClusters, t command.Table) e
 func unhealthyDestinations(cl gateway.LiveCluster) string {
 	var list []string
 	for _, d := range cl.Destinations {
-		if d.Health == "unhealthy" || d.Health == "ejected" {
-			list = append(list, d.Address+" "+d.Health)
+		if state := stateOf(d, nil); slices.Contains(BrokenStates, state) {
+			list = append(list, d.Address+" "+state)
 		}
 	}
 	return strings.Join(list, ", ")
-}
-
-// healthWithSource returns the health of a destination, and whether it is based on the checks of other nodes.
-func healthWithSource(d gateway.ForwardDestination) string {
-	if d.ByOthers {
-		return d.Health + " by others"
-	}
-	return d.Health
 }

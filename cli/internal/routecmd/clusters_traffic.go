@@ -10,15 +10,15 @@ import (
 	"grapevine/internal/operation/endpoint"
 )
 
-// fetchTraffic returns nil, and says why, if there are no figures. The state of a cluster is useful without them.
-func fetchTraffic(s *command.Session, id string) *api.ClusterTraffic {
+// fetchStats says why if there are no figures. The state of a cluster is useful without them.
+func fetchStats(s *command.Session, id string) api.Stats {
 	var stats api.Stats
 	if err := s.Fetch(command.Request{Endpoint: endpoint.Stats, Query: url.Values{"cluster": {id}}}, &stats); err != nil {
 		s.Say("no traffic figures: %v", err)
 	} else if stats.ByCluster == nil {
 		s.Say("no traffic figures: the node runs an older version, which doesn't count requests by cluster")
 	}
-	return stats.ByCluster
+	return stats
 }
 
 func sayTraffic(s *command.Session, traffic *api.ClusterTraffic) {

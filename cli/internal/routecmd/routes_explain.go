@@ -276,10 +276,7 @@ func breakerLine(k gateway.ForwardBreaker) string {
 
 // healthOf describes the health of a destination, with its version, its region and the reason for its state.
 func healthOf(d gateway.ForwardDestination) string {
-	text := d.Health
-	if d.Status != "" && d.Status != "healthy" {
-		text += ", " + d.Status
-	}
+	text := stateOf(d, nil)
 	if d.Version != "" {
 		text += ", version " + d.Version
 	}

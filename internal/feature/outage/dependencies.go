@@ -1,6 +1,10 @@
 package outage
 
-import "grapevine/gateway/spec"
+import (
+	"time"
+
+	"grapevine/gateway/spec"
+)
 
 // Dependencies are the parts of the configuration that a route uses.
 type Dependencies struct {
@@ -8,4 +12,15 @@ type Dependencies struct {
 	Clusters      []string
 	Hosts         []spec.Host // none: any host
 	Authenticates bool
+	// Stopped is an announced service among them whose last instance has drained at StoppedAt, or "".
+	Stopped   string
+	StoppedAt time.Time
+}
+
+// Stop returns a further clause for the description of a failure that says which service has stopped, or "".
+func (d Dependencies) Stop() string {
+	if d.Stopped == "" {
+		return ""
+	}
+	return "; the last instance of service " + d.Stopped + " stopped serving at " + d.StoppedAt.UTC().Format(time.RFC3339)
 }

@@ -1,10 +1,10 @@
-// This file shows the main uses of the gateway on the overview, until there is a route.
+// This file shows the main uses of the gateway on the overview. They are folded once there is a route.
 import { showResult } from '../dialogs/dialog'
 import { createSimpleRoute } from '../dialogs/edit'
 import { maintenanceButton } from '../dialogs/maintenance'
 import { h, onSubmit, type Child, type Fields } from '../lib/dom'
 import { isTeam, live } from '../live'
-import { Card, errorMessage } from './basics'
+import { errorMessage } from './basics'
 
 export const needsFirstSteps = (): boolean => live.status?.table.routes === 0 && !isTeam()
 
@@ -58,8 +58,9 @@ function routeForm(): Child {
 export function firstSteps(): Child {
   const onLoopback = /^(127\.|\[::1\]|$)/.test(live.status?.listeners.gossip ?? '')
   return (
-    <Card title="Get started">
-      <div class="tiles first-steps padded">
+    <details class="card first-steps" open={needsFirstSteps()}>
+      <summary>Get started</summary>
+      <div class="tiles padded">
         <Step title="Add a route">{routeForm()}</Step>
         <Step title="Join more nodes">
           {onLoopback && (
@@ -77,10 +78,10 @@ export function firstSteps(): Child {
           {command("agent announce --route stock --path '/stock/{**rest}' --port 9003 -- PROGRAM")}
         </Step>
         <Step title="Run a maintenance">
-          <p>All nodes answer with 503 until it ends. The page of a cluster has this button for one service.</p>
-          <div>{maintenanceButton('')}</div>
+          <p>All nodes answer with 503 until it ends. The page of a cluster has a button for one service.</p>
+          <div>{needsFirstSteps() ? maintenanceButton('') : command('agent maintenance on')}</div>
         </Step>
       </div>
-    </Card>
+    </details>
   )
 }

@@ -15,10 +15,11 @@ export function clusterPage(id: string): Page {
   let entry: Entry | undefined
   let instances: Instance[] = []
   let loaded = false
-  const destinationTable = newDestinationTable((d) =>
-    entry ? drainDestinationButton(entry, d) : cluster?.source === 'static' && drainCommandButton(cluster, d),
-  )
-  const instanceTable = newInstanceTable()
+  const table = newTable(({ destination, instance }) => {
+    if (instance) return instance.source ? 'Drain it in its source' : !isTeam() && drainInstanceButton(instance)
+    if (entry && destination) return drainDestinationButton(entry, destination)
+    return cluster?.source === 'static' && destination && drainCommandButton(cluster, destination)
+  })
   const traffic = new ClusterTraffic(id)
   return {
     title: `Cluster ${id}`,
@@ -46,17 +47,12 @@ export function clusterPage(id: string): Page {
       breakerNotice(),
       cluster && traffic.charts(),
       <Card title="Destinations">
-        {loaded && !cluster ? (
+        {loaded && !cluster && instances.length === 0 ? (
           <Empty>There is no live cluster with this id.</Empty>
         ) : (
-          destinationTable.view(cluster?.destinations)
+          table.view(loaded ? rowsOf(cluster?.destinations ?? [], instances) : undefined)
         )}
       </Card>,
-      instances.length > 0 && (
-        <Card title={cluster?.discover ? 'Discovered instances' : 'Announced instances'}>
-          {instanceTable.view(instances)}
-        </Card>
-      ),
       traffic.routesCard(),
       cluster?.queue && (
         <Card title="Queue">
@@ -65,7 +61,7 @@ export function clusterPage(id: string): Page {
       ),
       cluster?.breaker && (
         <Card title="Circuit breaker">
-          <div class="padded">{statesByNode(undefined)}</div>
+          <div class="padded">{statesByNode(undefined, (s) => s.state)}</div>
         </Card>
       ),
     ],
@@ -108,55 +104,64 @@ function queueState(id: string, queue: NonNullable<Cluster['queue']>): Child {
 }
 
 /** Shows which nodes see which state of a destination. Without an address, it shows the circuit breaker. */
-function statesByNode(address: string | undefined): Child {
+function statesByNode(address: string | undefined, name: (s: HealthState) => string): Child {
   if (!live.stats) return <span class="muted">Loading…</span>
   return live.stats.health
     .filter((s) => s.address === address)
     .map((s) => (
       <div class="node-state">
-        <State state={stateName(s)} /> {names(s.nodes, s.count, s.nodes.length)}
+        <State state={name(s)} /> {names(s.nodes, s.count, s.nodes.length)}
         {s.why && <small>{s.why}</small>}
       </div>
     ))
 }
 
-/** Without health checks, only requests show whether a destination works. */
-function stateName(s: HealthState): string {
-  if (s.serverErrors || s.avoided) return 'failing'
-  if (s.state !== 'unknown') return s.state
-  return s.answering ? 'answering' : 'no answer yet'
+/** An instance that must get no requests may have no destination. */
+type Row = { address: string; destination?: Destination; instance?: Instance }
+
+function rowsOf(destinations: Destination[], instances: Instance[]): Row[] {
+  const rest = new Map(instances.map((i) => [i.instance, i]))
+  const rows = destinations.map((destination): Row => {
+    const instance = rest.get(destination.instance ?? '')
+    rest.delete(destination.instance ?? '')
+    return { address: destination.address, destination, instance }
+  })
+  return [...rows, ...[...rest.values()].map((instance) => ({ address: instance.address, instance }))]
 }
 
-function newDestinationTable(action: (d: Destination) => Child): Table<Destination> {
-  return new Table<Destination>({
-    columns: [
-      {
-        title: 'Destination',
-        cell: (d: Destination): Child => [<code><Hosts text={d.address} /></code>, (d.name ?? d.instance) && <small>{d.name ?? d.instance}</small>],
-      },
-      {
-        title: 'Weight',
-        cell: (d) => [d.weight, ' ', d.status && d.status !== 'healthy' && <State state={d.status} />],
-      },
-      { title: 'Health by node', cell: (d) => statesByNode(d.address) },
-      { title: 'Action', cell: action, optional: true },
-    ],
-    key: (d) => d.address,
-    empty: 'This cluster has no destinations.',
+/** Combines what a destination declares with what the nodes have seen, as agent clusters show does. */
+function stateOf({ address, destination, instance }: Row): Child {
+  const declared = instance?.state ?? destination?.status ?? ''
+  if (!destination || ['orphaned', 'draining', 'unhealthy'].includes(declared)) {
+    const why = instance?.why ?? (declared === 'unhealthy' && 'it reports that it is unhealthy')
+    return [<State state={declared === 'healthy' ? 'unused' : declared} />, why && <small>{why}</small>]
+  }
+  return statesByNode(address, (s) => {
+    if (s.state === 'unhealthy' || s.state === 'ejected') return s.state
+    if (s.serverErrors || s.avoided) return 'failing'
+    if (declared === 'degraded') return declared
+    if (s.state === 'healthy' || instance) return 'healthy'
+    return s.answering ? 'answering' : 'no answer yet'
   })
 }
 
-function newInstanceTable(): Table<Instance> {
-  return new Table<Instance>({
+function nameOf({ address, destination, instance: i }: Row): Child {
+  const facts = i ? [i.instance, i.version && `version ${i.version}`, i.owner && `at ${i.owner}`, i.source] : [destination?.name]
+  return [
+    <code><Hosts text={address} /></code>,
+    <small>{facts.filter(Boolean).join(' · ')}{i?.since && [' · started ', <Time at={i.since} />]}</small>,
+  ]
+}
+
+function newTable(action: (row: Row) => Child): Table<Row> {
+  return new Table<Row>({
     columns: [
-      { title: 'Instance', cell: (i) => [<b>{i.instance}</b>, <small><Hosts text={i.address} /></small>] },
-      { title: 'State', cell: (i) => [<State state={i.state} />, i.why && <small>{i.why}</small>] },
-      { title: 'Version', cell: (i) => i.version ?? '–' },
-      { title: 'Owner', cell: (i) => [i.owner || '–', i.source && <small>{i.source}</small>] },
-      { title: 'Started', cell: (i) => (i.since ? <Time at={i.since} /> : '–') },
-      { title: 'Action', cell: (i) => (i.source ? 'Drain it in its source' : !isTeam() && drainInstanceButton(i)) },
+      { title: 'Destination', cell: nameOf },
+      { title: 'Weight', cell: (row) => row.destination?.weight ?? '–' },
+      { title: 'State', cell: stateOf },
+      { title: 'Action', cell: action, optional: true },
     ],
-    key: (i) => i.instance,
-    empty: 'No instance is announced.',
+    key: (row) => `${row.address} ${row.instance?.instance}`,
+    empty: 'This cluster has no destinations.',
   })
 }

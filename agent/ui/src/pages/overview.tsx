@@ -40,7 +40,7 @@ export function overviewPage(): Page {
       </Heading>,
       attentionCard(live.stats && (live.stats.attention ?? []), problems),
       rollouts.view(),
-      needsFirstSteps() && firstSteps(),
+      live.status && !isTeam() && firstSteps(),
       metrics.view(),
       <Card title="Nodes" actions={nodes.input('Filter nodes')}>
         {live.stats ? tiles(live.stats.nodes, nodes) : <Loading />}

@@ -18,7 +18,7 @@ const confirm = (name: string): Promise<void> => dialog.getByRole('button', { na
 test('a new node shows the four uses, with commands to copy', async () => {
   await page.context().grantPermissions(['clipboard-read', 'clipboard-write'])
   await page.goto(`http://${first.listeners.admin}/ui/`)
-  await shows(region('Get started'), /Add a route.*Join more nodes.*can’t reach.*agent announce.*Start maintenance/)
+  await shows(page.locator('.first-steps[open]'), /Add a route.*Join more nodes.*can’t reach.*agent announce.*Start maintenance/)
   if (process.env.GRAPEVINE_SITUATIONS) await page.screenshot({ path: `${process.env.GRAPEVINE_SITUATIONS}/new.png`, fullPage: true })
   await inspect('first steps')
   await press('Copy agent token join')
@@ -45,7 +45,10 @@ test('the form adds a route', async () => {
   await page.getByLabel('Backend').fill(await backend(30))
   await press('Review the route')
   await confirm('Save')
-  await region('Get started').waitFor({ state: 'detached' })
+  await page.getByLabel('Backend').waitFor({ state: 'hidden' })
+  await page.getByText('Get started').press('Enter')
+  await shows(page.locator('.first-steps[open]'), /agent token join.*agent announce/)
+  await page.getByText('Get started').press('Enter')
   assert.equal(await first.get('/search'), '200 ok')
 }, /status of 4\d\d/)
 

@@ -127,7 +127,7 @@ test('the clusters show the view of each node', async () => {
   await shows(row(broken), /(unhealthy|ejected) node-/)
   await shows(row(broken), `${broken}c`) // its name
   await go('Clusters', 'orders')
-  await shows(region('Announced instances').locator('tr'), /orders-3.*2\.4\.1node-3/)
+  await shows(region('Destinations').locator('tr'), /orders-3 · version 2\.4\.1 · at node-3.*healthy node-1/)
   await shows(region('Circuit breaker'), 'node-1')
   await screenshot('cluster', 'light')
   await inspect('cluster')

@@ -68,6 +68,23 @@ func (w *Watcher) affecting(o *Outage, all []Outage) func(key string) bool {
 	}
 }
 
+// withStoppedService returns the dependencies of a route whose service's stop explains an outage, or the zero value. A host and the
+// gateway depend on the routes that fail with them.
+func (o Outage) withStoppedService(all []Outage, sees func(kv.Key) bool) outage.Dependencies {
+	if o.Subject.Route != "" {
+		all = []Outage{o}
+	}
+	for _, other := range all {
+		if other.uses.Stopped == "" || !sees(kv.Key(plan.RoutePrefix+other.Subject.Route)) {
+			continue
+		}
+		if o.SharesCause(other) && o.mayUse(other.uses) {
+			return other.uses
+		}
+	}
+	return outage.Dependencies{}
+}
+
 // mayUse reports whether requests of a host or the gateway can reach a route.
 func (o Outage) mayUse(route outage.Dependencies) bool {
 	grant := spec.Grant{Hosts: route.Hosts}

@@ -69,7 +69,12 @@ func (w *Watcher) List(sees func(kv.Key) bool) (all []Outage) {
 	for i := range all {
 		o := &all[i]
 		affects := w.affecting(o, all)
-		o.addChange(lastChange(commits, o.noticed, func(key kv.Key) bool { return sees(key) && affects(string(key)) }))
+		commit, key := lastChange(commits, o.noticed, func(key kv.Key) bool { return sees(key) && affects(string(key)) })
+		uses := o.withStoppedService(all, sees)
+		o.Text = uses.Stop()
+		if uses.Stopped == "" || commit.At.After(uses.StoppedAt) { // a stop explains the outage better than an earlier change
+			o.addChange(commit, key)
+		}
 		symptom := "requests fail, for example with " + o.Reason
 		if o.Reason == "client_gone" {
 			symptom = "the backend doesn't answer before clients give up (client_gone)"
