@@ -61,3 +61,27 @@ func TestStrictRenewalKeepsAWorkingCertificate(t *testing.T) {
 	n.want(renewal("shop.test", -1), 3, "clients refuse to connect")
 	n.want("config get gateway/certs/shop", 0, working)
 }
+
+func TestCertificateWithoutHTTPSGetsANoticeThatIsNotStrict(t *testing.T) {
+	pair := certstest.NewAuthority(t, "Test Root").IssueWith(t, func(*x509.Certificate) {}, "shop.test")
+	file := filepath.Join(t.TempDir(), "shop.pem")
+	if err := os.WriteFile(file, slices.Concat(pair.CertPEM(), pair.KeyPEM()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		config agent.Config
+		flags  string
+		notice bool
+	}{
+		{agent.Config{}, "--strict", true},
+		{agent.Config{Listeners: []string{"internal=http://127.0.0.1:0"}}, "", true},
+		{agent.Config{}, "--backends-only", false},
+		{agent.Config{HTTPS: "127.0.0.1:0"}, "", false},
+		{agent.Config{Listeners: []string{"internal=https://127.0.0.1:0"}}, "", false},
+	} {
+		said := startNodeWith(t, c.config).must("certs set shop --cert '" + file + "' " + c.flags).stderr
+		if strings.Contains(said, "no node serves HTTPS") != c.notice {
+			t.Errorf("with %+v: got %s", c, said)
+		}
+	}
+}

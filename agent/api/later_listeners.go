@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/json"
+	"iter"
 	"maps"
 	"net"
 	"net/netip"
@@ -24,15 +25,9 @@ type listenerSet struct {
 func (a *API) possibleListeners() listenerSet {
 	set, view := a.ownListeners(), a.Store.View()
 	set.ranges = a.ListenerRanges
-	for entry := range view.Under(nodesPrefix) {
-		var facts struct { // of cluster.NodeFacts
-			Address   string
-			Addresses map[string]string
-		}
-		if entry.Own != nil && entry.Key == kv.Key(nodesPrefix+entry.Own.Owner) && json.Unmarshal(entry.Value, &facts) == nil {
-			for name, address := range facts.Addresses {
-				set.add(name, address, facts.Address)
-			}
+	for facts := range listenersOfNodes(view) {
+		for name, address := range facts.Addresses {
+			set.add(name, address, facts.Address)
 		}
 	}
 	for _, s := range rollout.States(view) {
@@ -44,6 +39,24 @@ func (a *API) possibleListeners() listenerSet {
 }
 
 const nodesPrefix = "gateway/nodes/"
+
+// nodeListeners is a part of cluster.NodeFacts.
+type nodeListeners struct {
+	Address   string
+	Addresses map[string]string
+}
+
+func listenersOfNodes(view kv.View) iter.Seq[nodeListeners] {
+	return func(yield func(nodeListeners) bool) {
+		for entry := range view.Under(nodesPrefix) {
+			var facts nodeListeners
+			isOwn := entry.Own != nil && entry.Key == kv.Key(nodesPrefix+entry.Own.Owner)
+			if isOwn && json.Unmarshal(entry.Value, &facts) == nil && !yield(facts) {
+				return
+			}
+		}
+	}
+}
 
 // add ignores listeners that are not named ones. node is an address of the listener's node, or "".
 func (s listenerSet) add(text, address, node string) {

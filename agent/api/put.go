@@ -88,6 +88,9 @@ func (a *API) putUnder(c *operation.Call, p preconditions, key kv.Key, value []b
 }
 
 func (a *API) answerPut(c *operation.Call, status int, key kv.Key, value spec.Decoded, w keyWrite) {
+	if !w.DryRun { // --strict judges a dry run, and it is valid to store certificates first
+		value.Notices = append(value.Notices, a.unservedCertificate(value)...)
+	}
 	shown, encoding := wireValue(value.JSON)
 	c.Answer(status, Written{
 		Key: string(key), Rev: w.Result.Rev.String(), Value: shown, Encoding: encoding,
