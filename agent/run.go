@@ -14,6 +14,7 @@ import (
 
 	"grapevine/agent/cluster"
 	"grapevine/gateway/lines"
+	"grapevine/internal/base/netaddr"
 	"grapevine/internal/base/systemd"
 )
 
@@ -160,7 +161,8 @@ func (a *Agent) startTasks(t *tasks) {
 		g.Go(func() { a.warnWithoutCertificate(g.ctx) })
 	}
 	a.logOpened(a.api.ReachedListeners())
-	a.logger.Info("agent is up", "addresses", a.Addresses(), "id", a.id, "data", a.settings.dataDir, "version", a.config.Version)
+	a.logger.Info("agent is up", "addresses", a.Addresses(), "dashboard", netaddr.DashboardURL(a.Addresses()["admin"]),
+		"id", a.id, "data", a.settings.dataDir, "version", a.config.Version)
 
 	if a.config.Started != nil {
 		a.config.Started(a.Addresses())

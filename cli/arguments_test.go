@@ -46,6 +46,8 @@ func TestParseCommandLines(t *testing.T) {
 		{"join a:1 b:2 -q c:3", "join --quiet -- a:1 b:2 c:3"},
 		{"force-leave a -y", "force-leave --yes -- a"},
 		{"completion bash", "completion -- bash"},
+		{"routes", "routes list --"},
+		{"token -o json", "token list --output=json --"},
 		{"config set --dry-run=false k v", "config set --dry-run=false -- k v"},
 	} {
 		call, err := command.Parse(tree(), strings.Fields(test.line))
@@ -130,7 +132,11 @@ func TestFailedOutputAfterAChange(t *testing.T) {
 func TestInvalidCommandLines(t *testing.T) {
 	for _, test := range []struct{ line, want string }{
 		{"", "agent needs a command: run, proxy, init, announce, instances, config, routes, canary, maintenance, clusters, status, events, problems, top, tail, reload, restart, members, join, leave, force-leave, reachability, raft, snapshot, token, keyring, alarms, doctor, debug, certs, consumers, sessions, block, cache, tls, version, completion"},
-		{"config", "config needs a command: get, set, fields, delete, list, watch, validate, import, diff, plan, apply, export, edit, history, rollback, confirm"},
+		{"maintenance", "maintenance needs a command: on, off, status"},
+		{"rollback 4", `agent: there is no command "rollback"; use agent config rollback`},
+		{"drain", `agent: there is no command "drain"; use agent instances drain`},
+		{"diff", `agent: there is no command "diff"; use agent config diff`},
+		{"export", `agent: there is no command "export"; use agent config export`},
 		{"confg", `agent: there is no command "confg" (did you mean "config"?)`},
 		{"config ste k v", `config: there is no command "ste" (did you mean "set"?)`},
 		{"config get", "config get: KEY is missing"},

@@ -35,6 +35,20 @@ func TestFields(t *testing.T) {
 			t.Errorf("%s: got %+v, want %q", query, r, want)
 		}
 	}
+	for query, want := range map[string]string{
+		"set a route": "forward a path", "add route": "forward a path", "new route": "forward a path", "register a service": "announce a service", "join a node": "join a node",
+		"add a node": "join a node", "maintenance mode": "put a service into maintenance", "roll back": "roll back", "drain a server": "drain a backend",
+		"upstream timeout": "set the timeout for a response", "backend timeout": "set the timeout for a response", "enable gzip": "compress",
+	} {
+		if r := call("", words("config fields "+query)...); !strings.HasPrefix(r.stdout, "Example to "+want) {
+			t.Errorf("%s: got %+v, want %q first", query, r, want)
+		}
+	}
+	for _, query := range []string{"reboot a node", "paint a service", "translate requests", "remove node", "floating ip"} {
+		if r := call("", words("config fields "+query)...); r.exit != command.ExitNotFound {
+			t.Errorf("%s: got %+v, want nothing", query, r)
+		}
+	}
 	for typed, want := range map[string]string{"stikcy": `"sticky"`, "routes.retyr": `"routes.retry"`} {
 		if r := call("", "config", "fields", typed); r.exit != command.ExitNotFound || !strings.Contains(r.stderr, want) {
 			t.Errorf("%s: got %+v", typed, r)

@@ -5,13 +5,18 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/json"
+	"io"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"grapevine/agent"
+	"grapevine/agent/api"
 	"grapevine/cli/internal/fieldscmd"
 	"grapevine/internal/fieldguide"
 )
@@ -29,7 +34,7 @@ func startExampleNode(t *testing.T) exampleNode {
 		t.Fatal(err)
 	}
 	first, second := answering(t, 200, "text/plain", "a"), answering(t, 200, "text/plain", "b")
-	n := exampleNode{startNodeWith(t, agent.Config{StaticRoots: []string{www}}), strings.NewReplacer(
+	n := exampleNode{startNodeWith(t, agent.Config{HTTPS: "127.0.0.1:0", StaticRoots: []string{www}}), strings.NewReplacer(
 		"http://10.0.0.5:80", first, "http://10.0.0.6:80", second, "/var/www", www,
 		"authority=https://id.example.com", "issuers=test,providers.main.sharedKeys=secret:jwt",
 		"email=", "directory="+strings.Replace(second, "http", "https", 1)+",email=",
@@ -73,6 +78,12 @@ func TestEverydayTasks(t *testing.T) {
 	statuses := map[string]int{"redirect to another address": 301, "redirect HTTP to HTTPS": 308}
 	for _, task := range fieldguide.Tasks {
 		t.Run(task.Title, func(t *testing.T) {
+			if task.Key == "" { // other tests run these commands, which need further programs or hosts
+				for _, line := range task.Commands() {
+					checkExample(t, strings.Fields(line)[1], line)
+				}
+				return
+			}
 			n := startExampleNode(t)
 			request, err := http.NewRequestWithContext(t.Context(), "GET", n.gateway+cmp.Or(paths[task.Title], "/shop/a"), nil)
 			if err != nil {
@@ -99,6 +110,70 @@ func TestEverydayTasks(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// task returns the commands of the everyday task with a title.
+func task(t *testing.T, title string) []string {
+	i := slices.IndexFunc(fieldguide.Tasks, func(task fieldguide.Task) bool { return task.Title == title })
+	if i < 0 {
+		t.Fatalf("there is no task %q", title)
+	}
+	return fieldguide.Tasks[i].Commands()
+}
+
+// visit sends a request for shop.example.com, and follows no redirect.
+func (n exampleNode) visit(path string, cookies ...*http.Cookie) (response *http.Response, body string) {
+	n.t.Helper()
+	request, err := http.NewRequestWithContext(n.t.Context(), "GET", n.gateway+path, nil)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	request.Host, request.Close = "shop.example.com", true
+	for _, c := range cookies {
+		request.AddCookie(c)
+	}
+	if response, err = new(http.Transport).RoundTrip(request); err != nil {
+		n.t.Fatal(err)
+	}
+	defer response.Body.Close()
+	data, _ := io.ReadAll(response.Body)
+	return response, string(data)
+}
+
+func TestTasksOnASiteWithAHostAndTwoServices(t *testing.T) {
+	n := startExampleNode(t)
+	n.paste(task(t, "match a host name")[0])
+	n.paste(task(t, "block a path")[0])
+	if response, _ := n.visit("/shop/Admin/users"); response.StatusCode != http.StatusForbidden {
+		t.Errorf("the blocked path answers %s", response.Status)
+	}
+
+	n.paste(strings.ReplaceAll(task(t, "forward a path to backends")[0], "shop", "cart"))
+	cookies := map[string]*http.Cookie{}
+	for _, id := range []string{"shop", "cart"} {
+		n.paste(strings.ReplaceAll(task(t, "keep a client on one backend")[0], "shop", id))
+		response, _ := n.visit("/" + id + "/a")
+		for _, c := range response.Cookies() {
+			cookies[c.Name] = c
+		}
+	}
+	for _, path := range []string{"/shop/a", "/cart/a"} {
+		jar := slices.Collect(maps.Values(cookies))
+		_, first := n.visit(path, jar...)
+		if _, second := n.visit(path, jar...); first != second || len(jar) != 2 {
+			t.Errorf("%s with the cookies %v: got %q and %q", path, jar, first, second)
+		}
+	}
+
+	n.paste(task(t, "redirect HTTP to HTTPS")[0])
+	var status api.Status
+	if err := json.Unmarshal([]byte(n.must("status -o json").stdout), &status); err != nil {
+		t.Fatal(err)
+	}
+	want := strings.Replace(status.Listeners["https"], "127.0.0.1", "https://shop.example.com", 1) + "/shop/a"
+	if response, _ := n.visit("/shop/a"); response.Header.Get("Location") != want {
+		t.Errorf("the redirect leads to %q, want %q", response.Header.Get("Location"), want)
 	}
 }
 

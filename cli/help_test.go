@@ -26,6 +26,11 @@ func TestOverviewFitsAScreen(t *testing.T) {
 	if len(lines) > 50 || slices.ContainsFunc(lines, func(l string) bool { return len(l) > 100 }) {
 		t.Errorf("more than 50 lines or 100 columns:\n%s", text)
 	}
+	for i, name := range []string{"config set", "announce", "maintenance", "token join"} {
+		_, commands, _ := strings.Cut(lines[1+i], ":  ")
+		first, _, _ := strings.Cut(commands, ", ")
+		checkExample(t, name, first)
+	}
 	for _, name := range command.SubcommandNames(tree()) {
 		if n := strings.Count(text, "\n  "+name+" "); n != 1 {
 			t.Errorf("%s is listed %d times: name it in one task in help.go", name, n)

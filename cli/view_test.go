@@ -24,7 +24,7 @@ func TestStatus(t *testing.T) {
 	n := startNode(t)
 	n.must("config set gateway/routes/booking " + bookingRoute)
 	r := n.must("status")
-	for _, want := range []string{"node     test (", "version  0.0.1", "ready    yes", "store    revision 1, 1 key", "table    revision 1, 1 route, hash ", "in memory"} {
+	for _, want := range []string{"node     test (", "version  0.0.1", "ready    yes", "the dashboard is at http://127.0.0.1:", "store    revision 1, 1 key", "table    revision 1, 1 route, hash ", "in memory"} {
 		if !strings.Contains(r.stdout, want) {
 			t.Errorf("status does not contain %q:\n%s", want, r.stdout)
 		}

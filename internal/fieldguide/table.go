@@ -6,8 +6,37 @@ const poolNote = "The cluster needs another id than the route. If gateway/cluste
 var Tasks = []Task{
 	{
 		"forward a path to backends", "routes/shop", "path=/shop/{**rest},backends=[http://10.0.0.5:80,http://10.0.0.6:80]",
-		"proxy_pass reverse_proxy upstream servers service target url location grpc h2c", "",
+		"proxy_pass reverse_proxy upstream servers service target url location grpc h2c setRoute addRoute newRoute createRoute", "",
 		"WebSockets and gRPC need no further field.",
+	},
+	{
+		"announce a service", "", "",
+		"register registerService selfRegistration serviceDiscovery announce instance",
+		"agent announce --route stock --path '/stock/{**rest}' --port 9003 --check-http / -- ./server",
+		"Run it on the host of a node. The service gets requests for as long as it runs and passes its check.",
+	},
+	{
+		"put a service into maintenance", "", "",
+		"maintenance maintenanceMode switchMaintenance downtime",
+		"agent maintenance on shop --reason deploy\nagent maintenance off shop",
+		"With --hold 20s, requests wait instead of receiving 503.",
+	},
+	{
+		"join a node", "", "",
+		"join joinCluster addNode addHost addGateway retry_join bootstrap highAvailability",
+		"agent run --gossip 0.0.0.0:7946\nagent token join\nagent run --gossip 0.0.0.0:7946 --join TOKEN",
+		"Run the first two on the first host, which keeps its routes, and the last one on each further host.",
+	},
+	{
+		"drain a backend", "", "",
+		"drain drainInstance deregister",
+		"agent instances drain stock/INSTANCE",
+		"agent instances list has the ids. In a configured cluster, set destinations.NAME.status=draining.",
+	},
+	{
+		"roll back a change", "", "",
+		"rollback undo revert",
+		"agent config history\nagent config rollback REVISION", "",
 	},
 	{
 		"match a host name", "routes/shop", "hosts=[shop.example.com,*.shop.example.com]",
@@ -51,7 +80,7 @@ var Tasks = []Task{
 	},
 	{
 		"choose the Host that backends receive", "routes/shop", "transforms.request.set.Host=shop.internal",
-		"passHostHeader preserveHost hostHeader hostRewrite changeOrigin", "", "By default, backends receive the client's Host.",
+		"setHost passHostHeader preserveHost hostHeader hostRewrite changeOrigin", "", "By default, backends receive the client's Host.",
 	},
 	{
 		"redirect to another address", "routes/old", "path=/old/{**rest},redirect.to=/shop/{rest},redirect.status=301",
@@ -95,8 +124,9 @@ var Tasks = []Task{
 		"deny denyList blacklist blocklist block ban", "", "",
 	},
 	{
-		"block a path", "routes/closed", "path=/shop/admin/{**rest},caseInsensitive=true,respond.status=403",
-		"blockPath denyPath forbid", "", "",
+		"block a path", "routes/closed", "path=/shop/admin/{**rest},caseInsensitive=true,respond.status=403,order=-1",
+		"blockPath denyPath forbid", "",
+		"It applies to all hosts, unless you add hosts. Its order must be lower than that of the route that serves the path.",
 	},
 	{
 		"require a password", "routes/shop", "credentials.basic=on",
@@ -133,7 +163,7 @@ var Tasks = []Task{
 	},
 	{
 		"set the timeout for a response", "routes/shop", "timeout=2m",
-		"proxy_read_timeout readTimeout requestTimeout responseTimeout responseHeaderTimeout timeout-server", "", "",
+		"proxy_read_timeout readTimeout requestTimeout responseTimeout responseHeaderTimeout upstreamTimeout backendTimeout timeout-server", "", "",
 	},
 	{
 		"keep idle WebSockets and streams open", "routes/shop", "idleTimeout=1h",
@@ -179,8 +209,8 @@ var Tasks = []Task{
 		"ip_hash consistentHash balance-source", "", "",
 	},
 	{
-		"keep a client on one backend", "clusters/shop", "affinity.cookie=backend,affinity.ttl=1h",
-		"sticky stickySessions stickiness sessionAffinity persistence", "", "",
+		"keep a client on one backend", "clusters/shop", "affinity.cookie=shop-backend,affinity.ttl=1h",
+		"sticky stickySessions stickiness sessionAffinity persistence", "", "Give each cluster a cookie with another name.",
 	},
 	{
 		"check the health of backends", "clusters/shop", "health.active.path=/up,health.active.interval=5s",
@@ -209,8 +239,9 @@ var Tasks = []Task{
 		"Certificates are always verified. For a private authority or a self-signed one, see agent config fields clusters.tls.",
 	},
 	{
-		"redirect HTTP to HTTPS", "routes/shop", "httpsOnly=true",
-		"redirectScheme forceHttps sslRedirect httpsRedirect", "", "",
+		"redirect HTTP to HTTPS", "config/https", "redirect=on",
+		"redirectScheme forceHttps sslRedirect httpsRedirect", "",
+		"It redirects to the port of --https; if clients use another, set redirect.port. For one route, set its httpsOnly, which uses redirect.port or 443.",
 	},
 	{
 		"get certificates from Let's Encrypt", "config/acme", "hosts=routes,email=ops@example.com",

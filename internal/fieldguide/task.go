@@ -7,7 +7,7 @@ import (
 // Task is something that users often configure. Its example assumes a route shop for /shop/{**rest}, with backends.
 type Task struct {
 	Title string // continues "to …"
-	Key   string // below gateway/
+	Key   string // below gateway/; "" if First has all commands
 	Value string // is merged into the key
 	// Words are what users of other proxies would try, separated by spaces. No two tasks share one.
 	Words string
@@ -20,7 +20,10 @@ func (t Task) Kind() string { return KindOf("gateway/" + t.Key) }
 
 // Commands returns the lines to paste into a shell.
 func (t Task) Commands() []string {
-	lines := t.First + "\nagent config set --merge gateway/" + t.Key + " '" + t.Value + "'"
+	lines := t.First
+	if t.Key != "" {
+		lines += "\nagent config set --merge gateway/" + t.Key + " '" + t.Value + "'"
+	}
 	return strings.Split(strings.TrimSpace(lines), "\n")
 }
 
@@ -52,6 +55,9 @@ func Hint(kind, path, name string) string {
 		}
 		if t.First != "" {
 			how = "run: " + strings.Join(t.Commands(), " && ")
+		}
+		if t.Key == "" {
+			how = "use a command"
 		}
 		return ": to " + t.Title + ", " + how + "; see agent config fields " + word
 	}

@@ -42,8 +42,8 @@ func Parse(root Command, args []string) (Invocation, error) {
 	}
 	call.Help = call.Help || slices.ContainsFunc(flags, func(f FlagWord) bool { return f.Name == "help" })
 	call.Descend(words)
-	if call.Command.Default != "" && len(call.Rest) == 0 && !call.Help {
-		call.Descend([]string{call.Command.Default})
+	if call.Command.Subcommand("list") != nil && len(call.Rest) == 0 && !call.Help {
+		call.Descend([]string{"list"})
 	}
 	return call, call.check(known)
 }
@@ -196,6 +196,10 @@ func (c *Invocation) noSuchCommand() error {
 var guesses = map[string]string{
 	"agent apply":     "config apply",
 	"agent validate":  "config validate",
+	"agent rollback":  "config rollback",
+	"agent diff":      "config diff",
+	"agent export":    "config export",
+	"agent drain":     "instances drain",
 	"agent explain":   "routes explain",
 	"agent backup":    "snapshot save",
 	"agent logs":      "tail",

@@ -13,7 +13,6 @@ type Command struct {
 
 	Flags       []Flag
 	Subcommands []Command
-	Default     string   // the subcommand that runs if none is named
 	Formats     []string // further values of --output, which Run prints itself
 	OnNode      bool     // it has the flag --node, or all its subcommands have
 	Changes     bool     // it changes something, although it has no --dry-run

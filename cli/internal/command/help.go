@@ -9,6 +9,7 @@ import (
 
 // Help is what the help says besides the descriptions of commands and flags.
 type Help struct {
+	Uses     string // the lines with which the overview begins
 	Tasks    []Task
 	Examples map[string][]string // shell command lines, by the command's full name without the program's
 	// FlagGroups has the titles that divide long lists of flags, by the command and the group's first flag, as in "run --http".
@@ -30,13 +31,10 @@ func (h Help) Write(w io.Writer, call Invocation) error {
 		return err
 	}
 	fmt.Fprintf(&b, "%s - %s\n", full, c.Usage)
-	if len(call.Path) > 0 { // the overview fills a screen
-		b.WriteByte('\n')
-	}
-	fmt.Fprintf(&b, "usage: %s\n", UsageLine(full, c))
 	if len(call.Path) == 0 {
 		h.overview(&b, c)
 	} else {
+		fmt.Fprintf(&b, "\nusage: %s\n", UsageLine(full, c))
 		h.command(&b, c, strings.Join(call.Path, " "))
 	}
 	_, err := io.WriteString(w, b.String())
@@ -44,10 +42,11 @@ func (h Help) Write(w io.Writer, call Invocation) error {
 }
 
 func (h Help) overview(b *strings.Builder, root Command) {
+	fmt.Fprintf(b, "%s\n\nusage: %s\n", h.Uses, UsageLine(ProgramName, root))
 	fmt.Fprintf(b, "\"%s help COMMAND\" describes a command. Other topics: %s.\n", ProgramName, strings.Join(topicNames(), ", "))
 	width := len(slices.MaxFunc(SubcommandNames(root), func(a, b string) int { return len(a) - len(b) }))
 	for _, task := range h.Tasks {
-		fmt.Fprintf(b, "\n%s:\n", task.Title)
+		fmt.Fprintf(b, "%s:\n", task.Title)
 		for _, name := range task.Commands {
 			fmt.Fprintf(b, "  %-*s  %s\n", width, name, root.Subcommand(name).Usage)
 		}

@@ -12,7 +12,7 @@ routes/shop clients=10.0.0.0/8 activeFrom=2040-01-01T00:00:00Z activeUntil=2040-
 routes/shop path=/shop,exactPath=true hosts=shop.example.com,serveProbePaths=true pathPolicy.refuse=encodedSlash allowAnonymous=true forwardAuthorization=false
 routes/shop {"redirects":[{"pathRegex":"/shop/old/(.*)","to":"/shop/$1"}]} staticFirst.directory=/var/www
 routes/shop {"sendFile":{"directories":{"/protected":"/var/www"}}} {"replaceLocation":[{"from":"http://shop.internal/","to":"/shop/"}]}
-routes/shop inheritAccess=true requireTenant=false keepAliveComments=15s upgrades=tcp bufferRequestBody=10MB askBackend=true hold=10s
+routes/shop httpsOnly=true inheritAccess=true requireTenant=false keepAliveComments=15s upgrades=tcp bufferRequestBody=10MB askBackend=true hold=10s
 routes/shop limits.maxConcurrentPerClient=10,unlimitedClients=10.0.0.0/8 fault.delay=2s,fault.percent=1,fault.until=2040-01-01T00:00:00Z
 routes/shop transforms.query.set.source=gateway transforms.cookies.secure=true transforms.request.remove=Cookie
 routes/shop transforms.request.fromRequest.X-Real-IP={client} {"auth":{"claims":[{"type":"role","value":"admin"}]}}
@@ -33,7 +33,7 @@ config/cors origins=https://app.example.com
 config/defaults profile=resilient,retry=on
 config/edge permitLimit=600,window=1m
 config/errorPages pages.5xx.html=<h1>Sorry</h1>
-config/https redirect=on minVersion=1.3
+config/https minVersion=1.3
 config/identity reservedHeaders=X-Forwarded-User
 config/openapi title=Shop
 config/securityHeaders enabled=true

@@ -68,6 +68,11 @@ func best[T any](items []T, most int, pointsOf func(T) int) (found []T) {
 // score rates an item by the terms that it has. Several terms together count most, and names more than the description.
 func score(terms []string, names, description string) int {
 	covered := matches(terms, names+" "+description)
+	specific := xslices.Without(terms, func(term string) bool { return slices.Contains(commonTerms, term) })
+	isNamed := matches(terms, names) == len(terms)
+	if len(terms) > 1 && !isNamed && matches(specific, names+" "+description) == 0 {
+		return 0
+	}
 	return covered * (covered + 2*matches(terms, names))
 }
 
@@ -86,6 +91,9 @@ var (
 	wholeWord = regexp.MustCompile(`\w[\w-]*`)
 	wordPart  = regexp.MustCompile(`[A-Z]?[a-z0-9]+|[A-Z0-9]+`)
 	stopWords = strings.Fields("a an and by do for from how i in is my of on the to with")
+	// commonTerms are in so many descriptions that they count only beside another term, or if an item's names have the whole query.
+	commonTerms = xslices.Map(strings.Fields("add all agent backend change client cluster config delete enable file gateway get host id ip key name new no node one "+
+		"only path port proxy remove request response route run server service set upstream use user"), fieldguide.Stem)
 )
 
 // termsOf returns the stems of a text's words, and of the parts of words such as maxBodyBytes.

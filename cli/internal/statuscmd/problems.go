@@ -14,7 +14,7 @@ import (
 	"grapevine/internal/operation/endpoint"
 )
 
-var Problems = command.Command{Name: "problems", Usage: "list the problems of all nodes, and dismiss intended outages", Default: "list", Subcommands: []command.Command{
+var Problems = command.Command{Name: "problems", Usage: "list the problems of all nodes, and dismiss intended outages", Subcommands: []command.Command{
 	{
 		Name: "list", OnNode: true, Usage: "list the problems that the dashboard shows, the worst first; this is the default",
 		Description: "Problems with one cause are one entry: what is wrong, why, and the next step.\n" +

@@ -14,6 +14,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/cli/internal/routecmd"
 	"grapevine/gateway"
+	"grapevine/internal/base/netaddr"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/restart"
 	"grapevine/internal/feature/rollout"
@@ -130,6 +131,9 @@ func writeStatus(w io.Writer, st api.Status, now time.Time) error {
 	}
 	for name, address := range xslices.ByKey(st.Listeners) {
 		t.Add(name, address)
+	}
+	if url := netaddr.DashboardURL(st.Listeners["admin"]); url != "" {
+		t.Add("ui", "the dashboard is at "+url)
 	}
 	for name, reason := range xslices.ByKey(st.ClosedListeners) {
 		t.Add(name, "not open: "+reason)

@@ -23,3 +23,18 @@ func Reaches(to, listener netip.AddrPort) bool {
 	host, own := to.Addr().Unmap().WithZone(""), listener.Addr().Unmap().WithZone("")
 	return to.Port() == listener.Port() && (host == own || host.IsUnspecified() || own.IsUnspecified() && host.IsLoopback())
 }
+
+// DashboardURL returns where a browser finds the dashboard, given the address of a node's API. The API uses TLS unless it listens on
+// a loopback address. It returns "" if the node has no such listener.
+func DashboardURL(admin string) string {
+	host, port, err := net.SplitHostPort(admin)
+	switch {
+	case err != nil:
+		return ""
+	case IsLoopback(host):
+		return "http://" + admin + "/ui/"
+	case host == "", net.ParseIP(host).IsUnspecified():
+		return "https://localhost:" + port + "/ui/"
+	}
+	return "https://" + admin + "/ui/"
+}
