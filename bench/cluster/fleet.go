@@ -24,7 +24,7 @@ const (
 	// at most calmShare of the processors.
 	calmFor   = 5 * time.Second
 	calmDials = 1
-	calmShare = 0.75
+	calmShare = 0.9
 )
 
 // fleetParts each have a fleet of their own.

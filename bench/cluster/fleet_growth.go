@@ -70,6 +70,9 @@ func measureGrowth(ctx context.Context, f *fleet, out io.Writer) error {
 	sizes := slices.DeleteFunc([]int{10, 30}, func(size int) bool { return size >= f.o.fleet })
 	for _, size := range append(sizes, f.o.fleet) {
 		table.add("the median node among", "%d", size)
+		if err := f.endQuota(ctx); err != nil {
+			return err
+		}
 		if err := f.growTo(ctx, size); err != nil {
 			return fmt.Errorf("growing to %d nodes: %w", size, err)
 		}
@@ -77,7 +80,7 @@ func measureGrowth(ctx context.Context, f *fleet, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		for _, step := range []func(context.Context, *growthTable, float64) error{f.measureNewInstance, f.measureWrite, f.measureQuota, f.measureSickNode} {
+		for _, step := range []func(context.Context, *growthTable, float64) error{f.measureNewInstance, f.measureWrite, f.measureSickNode, f.measureQuota} {
 			if err := step(ctx, table, calm); err != nil {
 				return fmt.Errorf("%d nodes: %w", size, err)
 			}
@@ -140,20 +143,17 @@ func (f *fleet) growTo(ctx context.Context, size int) error {
 	return f.settle(ctx)
 }
 
-// awaitSpareCPU waits for a second in which the nodes use at most calmShare of the cores. The work for further joins would
-// otherwise add up to an overload, which separate hosts wouldn't have.
+// awaitSpareCPU waits up to calmWithin for a second in which the nodes use at most spareShare of the cores. The work for further
+// joins would otherwise add up to an overload, which separate hosts wouldn't have.
 func (f *fleet) awaitSpareCPU(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, calmWithin)
-	defer cancel()
-	for {
+	const spareShare = 0.75
+	for range calmWithin / time.Second {
 		rate, err := f.cpuRate(ctx, wait(time.Second))
-		if err != nil {
-			return fmt.Errorf("%d nodes still use most of the cores: %w", len(f.nodes), err)
-		}
-		if rate/1000*float64(len(f.nodes)) <= calmShare*float64(runtime.NumCPU()) {
-			return nil
+		if err != nil || rate/1000*float64(len(f.nodes)) <= spareShare*float64(runtime.NumCPU()) {
+			return err
 		}
 	}
+	return nil
 }
 
 func wait(period time.Duration) func(context.Context) error {
@@ -236,7 +236,14 @@ func (f *fleet) measureQuota(ctx context.Context, table *growthTable, _ float64)
 		return err
 	}
 	table.add("calm with a quota, ms of CPU time a second", "%.1f", rate)
-	f.limited.Store(false)
+	return nil
+}
+
+// endQuota is no part of measureQuota, because the reports of the largest fleet can take all cores, so that no write succeeds.
+func (f *fleet) endQuota(ctx context.Context) error {
+	if !f.limited.Swap(false) {
+		return nil
+	}
 	for _, key := range []string{"routes/limited", "policies/quota", "policies/shared"} {
 		if err := f.nodes[0].call(ctx, http.MethodDelete, "/v1/kv/gateway/"+key, "", nil); err != nil {
 			return err
