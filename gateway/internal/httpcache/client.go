@@ -80,7 +80,7 @@ func (c *client) await(stale *entry) bool {
 
 // accepts reports whether a response to another request is fresh, and of this request's variant.
 func (l *lookup) accepts(e *entry) bool {
-	if !e.isFresh() {
+	if !e.isFresh() || !l.mayReceive(e) {
 		return false
 	}
 	variant := l.appendVariant(l.key[:l.url], e.vary)

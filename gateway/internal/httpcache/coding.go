@@ -63,7 +63,7 @@ func isOptional(coding []byte) bool {
 // because those are smaller, or else the newest.
 func (l *lookup) findVariant(vary []string) (best *entry) {
 	consider := func(e *entry) {
-		if e == nil || e.audience < l.who {
+		if e == nil || !l.mayReceive(e) {
 			return
 		}
 		if best == nil || (!best.isFresh() && e.received.After(best.received)) {

@@ -52,6 +52,8 @@ type entry struct {
 	users    *users
 	modified time.Time
 	audience audience
+	// shareable is set by public or s-maxage.
+	shareable bool
 
 	received time.Time
 	// The response had the age initial when it was received. The other two count from the end of its lifetime.
@@ -92,6 +94,7 @@ func (e *entry) weight() uint32 {
 func (p *Policy) newEntry(status int, fields exchange.Fields, delay time.Duration, who audience, affinity string) (e *entry, why string) {
 	e = &entry{status: status, fields: fields, received: time.Now(), modified: dateOf(fields, "Last-Modified")}
 	c := p.controlOf(fields)
+	e.shareable = c.public || c.sharedMaxAge != absent
 	p.setTimes(e, c, delay, who)
 	e.vary = words(fields, "Vary")
 	e.tags = words(fields, "Cache-Tag", "Surrogate-Key")
@@ -163,7 +166,7 @@ func (p *Policy) setTimes(e *entry, c control, delay time.Duration, who audience
 	}
 	switch {
 	case !own && e.lifetime > 0:
-	case c.public || c.sharedMaxAge != absent:
+	case e.shareable:
 		e.audience = identified
 	case e.lifetime > 0:
 		e.audience = withCookie

@@ -25,7 +25,7 @@ func (p *Policy) Explain(x *exchange.Exchange, failing bool) bool {
 		case len(x.AskedHost) == 0:
 			note = "; the host is in the key, so give a whole URL"
 		case note == "" && l.get(l.key) != nil:
-			note = "; the stored one is not for requests with a cookie or an identity"
+			note = "; the stored one is not for requests with a cookie, an identity or a header like a credential"
 		}
 		x.DryRun.Note("miss: this node has no response for the request" + note)
 		return false

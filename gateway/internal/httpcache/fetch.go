@@ -329,6 +329,7 @@ func (f *fetch) decide() {
 	}
 	if why == "" || validated {
 		f.entry = e
+		f.varyBySecrets(e)
 		f.personal = e.detach()
 		e.phrase = bytes.Clone(r.Phrase())
 		e.from = f.Destination

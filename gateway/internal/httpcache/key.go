@@ -192,6 +192,9 @@ func (l *lookup) readField(name, value []byte) {
 	case l.policy.IdentityHeaders.Has(name):
 		l.who = identified
 		return
+	case namesSecret(name) && !redirecting.Has(name): // the others are in the key
+		l.hasSecrets = true
+		return
 	case !redirecting.Has(name),
 		exchange.EqualName(name, "X-Forwarded-For"), exchange.EqualName(name, "X-Original-Forwarded-For"),
 		exchange.EqualName(name, "X-Forwarded-Proto") && string(value) == x.Request.Scheme,
@@ -242,9 +245,12 @@ func (l *lookup) readCookies(line []byte) {
 func (r *request) appendVariant(k []byte, vary []string) []byte {
 	for _, name := range vary {
 		k = append(k, '~')
-		if name == acceptEncoding {
+		switch name {
+		case acceptEncoding:
 			k = r.appendCodings(k)
-		} else {
+		case secretsVary:
+			k = r.appendSecrets(k)
+		default:
 			k = r.appendHeader(k, name)
 		}
 	}

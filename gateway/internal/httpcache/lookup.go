@@ -55,7 +55,7 @@ func (l *lookup) find() *entry {
 		l.key = l.appendVariant(l.key, e.vary)
 		return l.findVariant(e.vary)
 	}
-	if e == nil || e.audience < l.who {
+	if e == nil || !l.mayReceive(e) {
 		return nil
 	}
 	return e

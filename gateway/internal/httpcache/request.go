@@ -21,6 +21,7 @@ type request struct {
 	// forwarded has the fields for the backend without the route's own, and received those that the client has sent.
 	forwarded, received exchange.Fields
 	who                 audience
+	hasSecrets          bool // see namesSecret
 	realm               exchange.Realm
 	// digest identifies the caller and its credentials. It is computed when it is first needed, from source, which is then nil.
 	digest [sha256.Size]byte
@@ -95,7 +96,10 @@ func (r *request) detached() request {
 	if r.who >= identified {
 		r.appendCaller(nil)
 	}
-	return request{policy: r.policy, forwarded: cloneFields(r.forwarded), received: cloneFields(r.received), who: r.who, realm: r.realm, digest: r.digest}
+	return request{
+		policy: r.policy, forwarded: cloneFields(r.forwarded), received: cloneFields(r.received),
+		who: r.who, hasSecrets: r.hasSecrets, realm: r.realm, digest: r.digest,
+	}
 }
 
 // hasCredential reports whether the cache knows what identifies the caller. Forward authentication and custom steps may
