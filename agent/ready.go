@@ -19,7 +19,7 @@ func (a *Agent) unready() string {
 		return why
 	}
 	if a.hasLostItsCluster() {
-		return "it has no routes, and another cluster expects a member at its address; see agent status"
+		return "it has no stored configuration, and another cluster expects a member at its address; see agent status"
 	}
 	if a.certificates != nil && a.certificates.Lacks() {
 		return "a certificate file can't be used, so TLS handshakes would fail; see agent status"
@@ -27,13 +27,13 @@ func (a *Agent) unready() string {
 	return a.services.Waiting()
 }
 
-// hasLostItsCluster reports whether the node has founded an empty cluster in place of rejoining its own. A node with any route
-// stays ready, because it may only have got the address of a former member.
+// hasLostItsCluster reports whether the node has founded an empty cluster in place of rejoining its own. An established node
+// with any route stays ready, because it may only have got the address of a former member.
 func (a *Agent) hasLostItsCluster() bool {
 	if a.cluster == nil || a.gateway == nil {
 		return false
 	}
-	return a.cluster.Refounded() && a.gateway.Table().Len() == 0
+	return a.cluster.LostItsKeys() || (a.cluster.Refounded() && a.gateway.Table().Len() == 0)
 }
 
 // waitingCode returns the code of the reason why the node is not ready. It means nothing for a ready node.

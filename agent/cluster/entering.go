@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"grapevine/agent/identity"
 	"grapevine/kv/consensus"
@@ -20,6 +21,9 @@ func (n *Node) found() error {
 	// Set the mark first: after a crash, the node then knows that it was founding a cluster, and does not wait
 	// for a leader to add it.
 	if err := n.markLocal(localFounding); err != nil {
+		return err
+	}
+	if err := n.o.Store.SetLocal(localFounded, time.Now().UTC().AppendFormat(nil, time.RFC3339)); err != nil {
 		return err
 	}
 	id, err := identity.Found(n.identity())
@@ -65,7 +69,7 @@ func (e notAdmitted) Unwrap() error { return e.error }
 // join requests admission until the node is admitted, the refusal is final, or ctx is done.
 func (n *Node) join(ctx context.Context, j *Join) error {
 	// With the mark of an earlier attempt to found a cluster, the node would begin its own log in this one.
-	if err := errors.Join(n.o.Store.DeleteLocal(localFounding), n.markLocal(localNew)); err != nil {
+	if err := errors.Join(n.o.Store.DeleteLocal(localFounding), n.forgetFounding(), n.markLocal(localNew)); err != nil {
 		return err
 	}
 	holds := n.rev().Rev > 0

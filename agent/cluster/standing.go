@@ -74,24 +74,6 @@ func (m *member) alarms(alarms *finding.Alarms) {
 	m.expiryAlarm(alarms)
 }
 
-// Refounded reports whether the node has probably lost its data directory, and has then founded a new cluster.
-func (n *Node) Refounded() bool {
-	m, err := n.in()
-	if err != nil {
-		return false
-	}
-	lasting, _ := m.mux.Rejected()
-	return lasting >= troubleAfter && n.o.Join == nil && len(m.members()) == 1
-}
-
-func (m *member) refoundedAlarm(alarms *finding.Alarms) {
-	if m.n.Refounded() {
-		_, host := m.mux.Rejected()
-		alarms.Add("cluster_not_formed", "if it belongs to that cluster, restart it with --join TOKEN --adopt; otherwise run agent force-leave there",
-			"this node has founded its own cluster, but a node at %s expects a member of another cluster at this address", host)
-	}
-}
-
 // unsentAlarm is how long a snapshot may fail to reach a node before an alarm is raised.
 const unsentAlarm = 10 * time.Second
 

@@ -39,3 +39,10 @@ func (m *Mux) Rejected() (lasting time.Duration, host string) {
 	}
 	return m.rejected.last.Sub(m.rejected.first), m.rejected.host
 }
+
+// RejectedSince returns when the last series of these calls began, or the zero time.
+func (m *Mux) RejectedSince() time.Time {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.rejected.first
+}

@@ -9,6 +9,15 @@ var Releases = []Release{
 			Then:  "it now opens when 90 % fail, so that one broken endpoint doesn't close the others. To keep the earlier value, set `resilience.circuitBreaker.failureThreshold: 0.5` in `gateway/config/defaults`",
 			keys:  thresholdOfProfile,
 		},
+		{
+			IfYou: "cache responses to requests with a changing header whose name contains token, key, auth, session, jwt or secret, such as `X-Playback-Session-Id`",
+			Then: "each value now has [its own copy](../reference/cache.md#identities), so the backend gets more requests. " +
+				"Let the backend mark the responses as `public`, or remove the header with `transforms.request.remove` if the backend doesn't need it",
+		},
+		{
+			IfYou: "start a new single node, with routes only in files, at the address of another cluster's dead member",
+			Then:  "it now becomes [unready](production.md#probes), because it may be that member after the loss of its disk. Run `agent force-leave` in that cluster first, or store any key",
+		},
 	}},
 	{Commit: "71d475a0", Level: 7, Rows: []Row{
 		{

@@ -1,0 +1,97 @@
+package cluster
+
+import (
+	"errors"
+	"time"
+
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
+	"grapevine/internal/keyscope"
+	"grapevine/kv"
+)
+
+// Names of local values of feature level 9. Earlier releases ignore them.
+const (
+	// localFounded is when the node founded its cluster, in RFC 3339.
+	localFounded = "cluster/founded"
+	// localSought is the host of another cluster's node that looked for a member at this address soon after that.
+	localSought = "cluster/sought"
+)
+
+// soughtWithin is how soon after the founding such calls must begin. Anyone can make them, so they must not be able to make an
+// established node unready.
+const soughtWithin = 5 * time.Minute
+
+// Refounded reports whether the node has probably lost its data directory, and has then founded a new cluster.
+func (n *Node) Refounded() bool {
+	m, err := n.in()
+	if err != nil {
+		return false
+	}
+	lasting, _ := m.mux.Rejected()
+	return lasting >= troubleAfter && m.isAlone()
+}
+
+// LostItsKeys reports whether another cluster has looked for a member at this node's address since the node founded its own, and
+// nobody has configured the new cluster or joined it. The node's files would then be served without the store's access rules.
+// A restart doesn't change the result.
+func (n *Node) LostItsKeys() bool {
+	m, err := n.in()
+	if err != nil {
+		return false
+	}
+	return m.soughtBy() != "" && m.isAlone() && !m.hasOperatorsKeys()
+}
+
+// forgetFounding is for a node that joins another cluster.
+func (n *Node) forgetFounding() error {
+	return errors.Join(n.o.Store.DeleteLocal(localFounded), n.o.Store.DeleteLocal(localSought))
+}
+
+func (m *member) isAlone() bool { return m.n.o.Join == nil && len(m.members()) == 1 }
+
+// soughtBy returns the value of localSought, or "". It stores the value once the calls have lasted long enough.
+func (m *member) soughtBy() string {
+	if host, has := m.store.Local(localSought); has {
+		return string(host)
+	}
+	lasting, host := m.mux.Rejected()
+	if lasting < troubleAfter {
+		return ""
+	}
+	text, _ := m.store.Local(localFounded)
+	founded, err := time.Parse(time.RFC3339, string(text))
+	if err != nil || m.mux.RejectedSince().Sub(founded) > soughtWithin { // without the value, it has joined, or is older
+		return ""
+	}
+	if err := m.store.SetLocal(localSought, []byte(host)); err != nil {
+		m.log.Debug("can't record that another cluster expects a member here, so a restart forgets it", "err", err)
+	}
+	return host
+}
+
+// hasOperatorsKeys ignores the keys that nodes write by themselves, and maintenance windows, which configure nothing.
+func (m *member) hasOperatorsKeys() bool {
+	for entry := range m.store.View().Under("") {
+		isIgnored := kv.Under("cluster", entry.Key) || kv.Under(keyscope.MaintenanceKey, entry.Key) || spec.Managed(string(entry.Key))
+		if entry.Own == nil && !isIgnored {
+			return true
+		}
+	}
+	return false
+}
+
+func (m *member) refoundedAlarm(alarms *finding.Alarms) {
+	const (
+		rejoin  = "if it belongs to that cluster, restart it with --join TOKEN --adopt; "
+		problem = "this node has founded its own cluster, but a node at %s expects a member of another cluster at this address"
+	)
+	switch {
+	case m.n.LostItsKeys():
+		alarms.Add("cluster_not_formed", rejoin+"to keep it as a new cluster, run agent force-leave there, and store any key here, as with agent config set app/new-cluster yes",
+			problem, m.soughtBy())
+	case m.n.Refounded():
+		_, host := m.mux.Rejected()
+		alarms.Add("cluster_not_formed", rejoin+"otherwise run agent force-leave there", problem, host)
+	}
+}
