@@ -13,6 +13,7 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/snapshot"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -66,8 +67,8 @@ func TestRefusedRestoreChangesNothing(t *testing.T) {
 		{edge, [][]kv.Entry{largeEntries("app/%d", 23)}, "5.5 MB, the limit of node node-1"},
 		{leader, [][]kv.Entry{apps, entry("app/z", strings.Repeat("x", kv.MaxValueBytes+1))}, "too_large"},
 		{edge, [][]kv.Entry{apps, entry("gateway/tenants/new", tenant)}, "one before the last would be refused"},
-		{leader, [][]kv.Entry{apps, toService}, "announce that first"},
-		{edge, [][]kv.Entry{toService}, "announce that first"},
+		{leader, [][]kv.Entry{apps, toService}, "run agent config set gateway/clusters/shop"},
+		{edge, [][]kv.Entry{toService}, "run agent config set gateway/clusters/shop"},
 		{edge, [][]kv.Entry{apps, entry("cluster/access/tokens/t", "{}")}, "only voters may write"},
 	} {
 		got := restoreEntries(t, c.node, c.entries...)
@@ -124,4 +125,12 @@ func TestRestoreOverridesNoClusterOfAnotherNodesFile(t *testing.T) {
 		cluster, _ := leader.Call("GET", "/v1/kv/gateway/clusters/shop", nil, nil)
 		return route == 200 && cluster == 404
 	})
+
+	saved = []kv.Entry{{Key: "gateway/routes/orders", Value: []byte(`{"path":"/orders","cluster":"orders","ipAllowList":["192.0.2.1"]}`)}}
+	testutil.Contains(t, restoreEntries(t, edge, saved), "run agent config set gateway/clusters/orders '{}'")
+	leader.Set("gateway/clusters/orders", "{}", "all")
+	testutil.Contains(t, restoreEntries(t, edge, saved), `"revisions":1`)
+	if status, _ := leader.Call("GET", "/v1/kv/gateway/clusters/orders", nil, nil); status != 200 {
+		t.Errorf("the empty cluster has the status %d", status)
+	}
 }

@@ -43,15 +43,17 @@ func (r *restoration) addMissingClusters() (anyMissing bool) {
 		}
 	}
 	missing := slices.Sorted(maps.Keys(onlyNewUsers))
-	if len(missing) == 0 || r.filesDiffer(missing[0]) {
+	if len(missing) == 0 {
 		return false
 	}
+	mayAdd := !r.filesDiffer(missing[0])
 	for _, cluster := range missing {
 		present, exists := r.current.Get(cluster)
 		switch {
-		case string(present.Value) == emptyCluster: // the request is repeated, and must not delete it
+		case string(present.Value) == emptyCluster: // an operator or an earlier request has added it
 			r.changes = slices.DeleteFunc(r.changes, func(c restore.Change) bool { return c.Key == cluster })
-		case !exists && onlyNewUsers[cluster] && r.covers(cluster):
+		case exists, !mayAdd:
+		case onlyNewUsers[cluster] && r.covers(cluster):
 			r.changes = append(r.changes, restore.Change{Key: cluster, After: &kv.Entry{Key: cluster, Value: []byte(emptyCluster)}})
 			r.notice("%s is added without destinations, so its routes respond with 503 until the service is announced; "+
 				"delete this key then, or when a configuration file defines the cluster", cluster)
@@ -66,7 +68,8 @@ func (r *restoration) filesDiffer(cluster kv.Key) bool {
 	return r.OtherFiles != nil && len(r.OtherFiles.Review(r.c.R.Context(), r.current, ops, r.c.Scope())) > 0
 }
 
-// withAnnounceHint adds a remedy to the faults about missing clusters.
+// withAnnounceHint adds a remedy to the faults about missing clusters. A service that is announced first would be served without
+// the rules that the restore brings back.
 func withAnnounceHint(err error) error {
 	f := failureOf(err)
 	if f == nil {
@@ -75,7 +78,8 @@ func withAnnounceHint(err error) error {
 	faults := slices.Clone(f.Problem().Faults)
 	for i, fault := range faults {
 		if lacksCluster(fault) {
-			faults[i].Problem += "; if it is an announced service, announce that first, and then repeat this command"
+			faults[i].Problem += "; if it is an announced service, which no node's file defines, run agent config set " + plan.ClusterPrefix + fault.Value +
+				" '{}', and repeat this command before you announce it"
 		}
 	}
 	if slices.Equal(faults, f.Problem().Faults) {
