@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"grapevine/cli/internal/nginx"
 	"grapevine/gateway/spec"
 )
 
@@ -170,6 +171,32 @@ func TestImportOfTraefikAcceptsAllStandardStatusesOfHealthChecks(t *testing.T) {
 	for status, want := range map[string]bool{"200": true, "201": true, "304": true, "308": true, "400": false} {
 		if strings.Contains(got, status) != want {
 			t.Errorf("status %s is accepted: %t, want %t, in %s", status, !want, want, got)
+		}
+	}
+}
+
+func TestImportsNameTheirDifferencesAmongSeveralServers(t *testing.T) {
+	for directive, want := range map[string]bool{"error timeout": true, "error http_502": false} {
+		config := "http { upstream pool { server 127.0.0.1:1; server 127.0.0.1:2; } " +
+			"server { listen 80; location / { proxy_pass http://pool; proxy_next_upstream " + directive + "; } } }"
+		result, err := nginx.Convert([]spec.Input{{Name: "nginx.conf", Data: []byte(config)}})
+		if err != nil || strings.Contains(fmt.Sprint(result.Notices), "retry.perTryTimeout") != want {
+			t.Errorf("%s: got %+v, %v", directive, result, err)
+		}
+	}
+	config := "http { upstream pool { random two; server 127.0.0.1:1; } server { listen 80; location / { proxy_pass http://pool; } } }"
+	result, err := nginx.Convert([]spec.Input{{Name: "nginx.conf", Data: []byte(config)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, text := validImport(t, result); !strings.Contains(text, "powerOfTwo") {
+		t.Errorf("random two has become:\n%s", text)
+	}
+	for label, want := range map[string]bool{"sticky.cookie=true": true, "passhostheader=true": false} {
+		file := "services: {chat: {labels: [traefik.http.routers.chat.rule=Host(`a.test`), traefik.http.services.chat.loadbalancer." + label + "]}}"
+		result, err := importCompose(t, "a", composeFiles{"a": file}, nil)
+		if err != nil || strings.Contains(fmt.Sprint(result.Notices), "grapevine.route") != want {
+			t.Errorf("%s: got %+v, %v", label, result, err)
 		}
 	}
 }

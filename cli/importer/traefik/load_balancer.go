@@ -37,6 +37,10 @@ func (c *converter) loadBalancer(service *source.Node) *importer.Cluster {
 	}
 	if cookie := n.Get("sticky", "cookie"); cookie != nil {
 		cl.Affinity = c.affinity(cookie, "sticky-"+cl.ID)
+		if c.fromLabels[n] && n.Get("server", "url").Text() == "" {
+			c.Note(cookie, "sessions don't stick to one of several replicas, because their host name is one destination; "+
+				"for replicas, use the labels grapevine.route and grapevine.path with agent announce --docker, and set affinity in that cluster")
+		}
 	}
 	if check := n.Get("healthCheck"); check != nil {
 		c.healthCheck(cl, check)

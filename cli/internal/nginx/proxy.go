@@ -202,6 +202,9 @@ func (c *converter) retry(r *route, p pass, size int) {
 			r.Retry.On = importer.Unique(append(r.Retry.On, "reset"))
 		case isStatus:
 			r.Retry.On = importer.Unique(append(r.Retry.On, spec.RetryOn(status)))
+		case reason == "timeout":
+			c.Note(d.Node, "after a timeout of the response, the gateway responds with 504, and tries no other server; "+
+				"for that, add timeout to retry.on, move the route's timeout to retry.perTryTimeout, and give timeout room for all attempts")
 		case reason == "non_idempotent":
 			c.Note(d.Node, "the gateway never executes POST or PATCH twice")
 		}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -147,6 +148,8 @@ func (c *converter) upstream(cl *importer.Cluster, block *directive, scheme stri
 			servers = append(servers, d)
 		case d.Name == "least_conn":
 			cl.LoadBalancing = "leastRequest"
+		case d.Name == "random" && slices.Contains(d.args, "two"):
+			cl.LoadBalancing = "powerOfTwo"
 		case d.Name == "random":
 			cl.LoadBalancing = "random"
 		case d.Name == "ip_hash":
