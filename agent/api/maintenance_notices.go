@@ -21,6 +21,7 @@ func (a *API) addEffects(c *operation.Call, done *MaintenanceChange) {
 	w := maintenanceservice.Window{Cluster: done.Cluster, Local: done.Scope == gateway.ScopeNode}
 	if !done.On {
 		done.Counts = a.Maintenance.Counts(c.R.Context(), w)
+		done.Notices = append(done.Notices, a.Maintenance.CheckRelease(w, done.Counts)...)
 		return
 	}
 	value := readWindow(path.Join(keyscope.MaintenanceKey, done.Cluster), done.Value)

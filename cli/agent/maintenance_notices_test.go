@@ -50,6 +50,26 @@ func TestHoldIsCheckedAndCountedOnAnotherNode(t *testing.T) {
 	clients.Wait()
 }
 
+func TestEndOfAHoldSaysThatNoDestinationIsLeft(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "node", t.TempDir(), "--gossip", "127.0.0.1:0")
+	backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	t.Cleanup(backend.Close)
+	setDestination := "config set gateway/clusters/blue destinations.a=" + backend.URL
+	wantStderr(t, n, setDestination, 0, "")
+	wantStderr(t, n, "config set gateway/routes/shop path=/shop,cluster=blue", 0, "")
+	wantStderr(t, n, "maintenance on blue --hold 4m", 0, "")
+	status := make(chan int, 1)
+	go func() { status <- statusOf(n, "/shop") }()
+	testutil.Eventually(t, "a request waits", func() bool { return strings.Contains(n.must("GET", "/v1/maintenance", ""), `"waiting"`) })
+	wantStderr(t, n, "config set gateway/clusters/blue {}", 0, "")
+	wantStderr(t, n, "maintenance off blue", 0, "keep the cluster, and change its destinations")
+	wantStderr(t, n, setDestination, 0, "")
+	if got := <-status; got != http.StatusOK {
+		t.Errorf("after the advised change, the held request got %d", got)
+	}
+}
+
 func TestMaintenanceCreateAtAnOlderAgent(t *testing.T) {
 	t.Parallel()
 	n := startNodeOf(t, released.All()[7].Agent(t), "old", t.TempDir(), "--gossip", "127.0.0.1:0")

@@ -175,6 +175,9 @@ func (s *bypassSearch) tryOverlap(r, guard *plan.Route) {
 	}
 	if closes(guard) && r.Forwards() != nil && len(guard.Spec.Methods)+len(guard.Spec.Headers)+len(guard.Spec.Query)+len(guard.Spec.Clients) == 0 {
 		s.tryPath(r, guard, paths[0]) // it has no backend, but hides a path of r's
+		for _, other := range rewrittenInto(r, guard, paths[0]) {
+			s.tryPath(r, guard, other)
+		}
 	}
 }
 

@@ -117,17 +117,22 @@ func (s *bypassSearch) receiverIn(g *guardGroup, path string) *plan.Route {
 		return receiver
 	}
 	// The routes have the same paths, so that a path which the first doesn't match costs no sample for each of the others.
-	bare := ruleOf(g.routes[0])
-	bare.Hosts, bare.Conditions = nil, nil
-	alone := new(routing.Trie).Edit()
-	alone.Insert(bare)
-	if alone.Done().Match(&routing.Request{Path: []byte(path), Listener: spec.ListenerHTTP}).Rule != nil {
+	if matchesPath(g.routes[0], path) {
 		if i := slices.IndexFunc(g.routes, func(r *plan.Route) bool { return s.receives(r, r, nil, path) }); i >= 0 {
 			receiver = g.routes[i]
 		}
 	}
 	g.receivers[path] = receiver
 	return receiver
+}
+
+// matchesPath ignores the route's hosts and conditions.
+func matchesPath(r *plan.Route, path string) bool {
+	bare := ruleOf(r)
+	bare.Hosts, bare.Conditions = nil, nil
+	alone := new(routing.Trie).Edit()
+	alone.Insert(bare)
+	return alone.Done().Match(&routing.Request{Path: []byte(path), Listener: spec.ListenerHTTP}).Rule != nil
 }
 
 // entrances returns the routes that may share paths of a backend with a changed one. The list is sorted by target.
@@ -228,7 +233,7 @@ func (s *bypassSearch) tryBackend(r *plan.Route, g *guardGroup) {
 	}
 	s.compared[pair] = true
 	a, b := ruleOf(r), ruleOf(first)
-	own, guarded := samplePaths(a, a), samplePaths(b, b)
+	own, guarded := append(samplePaths(a, a), rewrittenPaths(r.Spec)...), samplePaths(b, b)
 	for _, path := range either(append(samplePaths(a, b), guarded...), translate(own, r, first, guarded[0])) {
 		guard := s.receiverIn(g, path)
 		if guard == nil {
@@ -250,15 +255,13 @@ func translate(paths []string, from, to *plan.Route, model string) (found []stri
 	source, target := action.NewTarget(from.Spec), action.NewTarget(to.Spec)
 	heads := strings.Split(model, "/")
 	for _, path := range paths {
-		wanted, _ := source.Apply([]byte(path), nil)
-		wanted, _, _ = bytes.Cut(wanted, []byte("?"))
+		wanted := forwardedPath(source, path)
+		found = append(found, rewrittenTo(to.Spec, string(wanted))...)
 		tails := strings.Split(string(wanted), "/")
 		for i := range heads {
 			for j := range tails {
 				guess := "/" + strings.Join(slices.Concat(heads[1:i+1], tails[j+1:]), "/")
-				got, _ := target.Apply([]byte(guess), nil)
-				got, _, _ = bytes.Cut(got, []byte("?"))
-				if bytes.EqualFold(got, wanted) && !slices.Contains(found, guess) {
+				if bytes.EqualFold(forwardedPath(target, guess), wanted) && !slices.Contains(found, guess) {
 					found = append(found, guess)
 				}
 			}

@@ -2,9 +2,11 @@ package effects
 
 import (
 	"fmt"
+	"slices"
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/requirement"
 )
 
@@ -60,4 +62,42 @@ func (c *Change) isOn(maintenance *plan.Verdict) bool {
 	}
 	m := maintenance.Good.Value.(*spec.Maintenance)
 	return m.Enabled && (m.Until.IsZero() || m.Until.After(c.Now))
+}
+
+// leftHolds finds the routes that stop sending requests to a cluster whose maintenance holds some. A route that takes over the
+// cluster in the same write counts as a rename.
+func leftHolds(c *Change) (found []effect) {
+	gained := map[string]bool{}
+	for _, change := range c.changes {
+		if change.Old.GetRoute() == nil {
+			for _, id := range receiverIDs(change.Now.GetRoute()) {
+				gained[id] = true
+			}
+		}
+	}
+	for _, change := range c.changes {
+		now := receiverIDs(change.Now.GetRoute())
+		for _, id := range receiverIDs(change.Old.GetRoute()) {
+			isRenamed := change.Now.GetRoute() == nil && gained[id]
+			if !slices.Contains(now, id) && !isRenamed && c.holds(id) {
+				problem := fmt.Sprintf("leaves cluster %q, but the requests that its maintenance holds will still go there", id)
+				found = append(found, keyEffect(change.Key, problem, plan.MaintenanceKey+"/"+id))
+			}
+		}
+	}
+	return found
+}
+
+// receiverIDs returns the ids of the clusters that get requests of a route, which may be nil.
+func receiverIDs(r *plan.Route) []string {
+	if r.Forwards() == nil {
+		return nil
+	}
+	return xslices.Map(receivers(r, destinationsOf), func(c *plan.Cluster) string { return c.ID })
+}
+
+// holds reports whether a cluster's maintenance has held requests before the change.
+func (c *Change) holds(cluster string) bool {
+	window := c.Before.Verdicts.Get(plan.MaintenanceKey + "/" + cluster)
+	return c.isOn(window) && window.Good.Value.(*spec.Maintenance).Hold > 0
 }

@@ -133,6 +133,7 @@ var rules = []rule{
 
 	// Routing and settings
 	warning("maintenance_bypassed", bypassedMaintenance, "unless that is intended, put that cluster under maintenance too").ofState(),
+	{code: "hold_left", severity: finding.Info, find: leftHolds, remedy: "to switch during a hold, keep the cluster, and change its destinations"},
 	warning("redirect_loop", redirectLoops, "change the target, or narrow the route: with exactPath if it adds a slash, or listeners if it changes the scheme").ofState(),
 
 	// Keys, files and nodes

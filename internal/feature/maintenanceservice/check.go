@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"grapevine/gateway"
@@ -31,6 +32,22 @@ func (s *Service) CheckUse(w Window) []spec.Fault {
 		return nil
 	}
 	const text = "keeps no request away, because no route of this node uses this cluster; agent routes list shows the cluster of each route"
+	return []spec.Fault{{Key: plan.MaintenanceKey + "/" + w.Cluster, Problem: text}}
+}
+
+// CheckRelease returns a notice if a window that ends has held requests for a cluster without a destination.
+func (s *Service) CheckRelease(w Window, counts *MaintenanceCounts) []spec.Fault {
+	table := s.node.Gateway.Table()
+	cluster, exists := table.Cluster(w.Cluster)
+	if !exists && table.Dependencies(w.Cluster).Stopped == "" { // the requests keep the destinations of a deleted cluster
+		return nil
+	}
+	takesRequests := func(d gateway.ForwardDestination) bool { return d.Status != plan.StatusDraining && d.Weight > 0 }
+	if counts.Held == 0 || slices.ContainsFunc(cluster.Destinations, takesRequests) {
+		return nil
+	}
+	const text = "the cluster has no destination, so requests that still wait receive 503 unless it gets one within their hold. They are not routed again: " +
+		"to switch during a hold, keep the cluster, and change its destinations, or announce the new version with the same --route"
 	return []spec.Fault{{Key: plan.MaintenanceKey + "/" + w.Cluster, Problem: text}}
 }
 

@@ -46,6 +46,7 @@ func TestFindingsOfChanges(t *testing.T) {
 		asking   = `new ALL, TO, limits: {rate: p}, forwardAuth: {url: "http://127.0.0.1:2", responseHeaders: [X-Org]}`
 		required = "clusters/c destinations: {a: 'http://127.0.0.1:1'}\nrequirements/q clusters: [c], authenticatedBy: ['consumer:*']"
 		ann      = "consumers/ann routes: [staff]\n"
+		held     = "clusters/blue destinations: {a: 'http://127.0.0.1:2'}\nclusters/green destinations: {a: 'http://127.0.0.1:3'}\nold path: /a, cluster: blue\nmaintenance/blue enabled: true, hold: 10s"
 		paused   = "old path: /a, TO\nmaintenance/old enabled: true"
 		office   = "requirements/q hosts: [a.test], ipAllowList: [10.0.0.0/8]"
 		public   = "new hosts: [a.test], ALL, TO, allowAnonymous: true\n"
@@ -109,6 +110,20 @@ func TestFindingsOfChanges(t *testing.T) {
 		"expression":           {part, `new hosts: [a.test], pathRegex: '.*\.(js|css)', order: -1, TO`, bypass},
 		"other expression":     {part, `new hosts: [a.test], pathRegex: '/[a-z]+\.js', order: -1, TO`, ""},
 		"rewrite":              {part, `new path: "/v2/{**r}", rewrite: {regex: "^/v2/(.*)", to: "/$1"}, TO`, bypass},
+		"rewritten prefix":     {part + "new hosts: [a.test], ALL, TO", `new hosts: [a.test], ALL, rewrite: {regex: "^/old/", to: /}, TO`, bypass},
+		"rewritten with group": {part, `new hosts: [a.test], ALL, rewrite: {regex: "^/a/b(/|$)(.*)", to: "/$2"}, TO`, bypass},
+		"removed by a rewrite": {part, `new hosts: [a.test], ALL, rewrite: {regex: "^/old"}, TO`, bypass},
+		"rewritten elsewhere":  {part, `new hosts: [a.test], ALL, rewrite: {regex: "^/old/", to: /new/}, TO`, ""},
+		"rewritten and closed": {closed, `new ALL, rewrite: {regex: "^/old/", to: /}, TO`, bypass},
+		"rewritten inwards":    {part, `new hosts: [a.test], ALL, rewrite: {regex: "^/manage/", to: /admin/}, TO`, bypass},
+		"one path rewritten":   {closed, `new ALL, rewrite: {regex: "^/stats$", to: /admin/stats}, TO`, bypass},
+		"all paths rewritten":  {closed, `new ALL, rewrite: {regex: "^/", to: /v2/}, TO`, ""},
+		"left during a hold":   {held, "old path: /a, cluster: green", "hold_left:old"},
+		"shifted in a hold":    {held, "old path: /a, split: [{cluster: blue, weight: 0}, {cluster: green, weight: 1}]", "hold_left:old"},
+		"replaced in a hold":   {held, "old\nnew path: /a, cluster: green", "hold_left:old"},
+		"renamed in a hold":    {held, "old\nnew path: /a, cluster: blue", ""},
+		"advised for a hold":   {held, "clusters/blue destinations: {a: 'http://127.0.0.1:4'}", ""},
+		"left without a hold":  {strings.Replace(held, ", hold: 10s", "", 1), "old path: /a, cluster: green", ""},
 		"added prefix":         {part, "new hosts: [b.test], ALL, pathPrefix: /admin/users, TO", bypass},
 		"other method":         {"staff ADMIN, methods: [POST], KEY, TO", "new ALL, TO", bypass},
 		"reads and writes":     {"staff ALL, methods: [POST], KEY, TO", "new ALL, methods: [GET], TO", ""},
