@@ -80,7 +80,7 @@ func measureGrowth(ctx context.Context, f *fleet, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		for _, step := range []func(context.Context, *growthTable, float64) error{f.measureNewInstance, f.measureWrite, f.measureSickNode, f.measureQuota} {
+		for _, step := range []func(context.Context, *growthTable, float64) error{f.measureWrite, f.measureSickNode, f.measureNewInstance, f.measureQuota} {
 			if err := step(ctx, table, calm); err != nil {
 				return fmt.Errorf("%d nodes: %w", size, err)
 			}
@@ -190,6 +190,10 @@ func (f *fleet) measureCalm(ctx context.Context, table *growthTable) (rate float
 
 func (f *fleet) measureNewInstance(ctx context.Context, table *growthTable, calm float64) error {
 	var added []*fleetInstance
+	pause := newInstanceEvery
+	if len(f.nodes) > togetherNodes { // two cores can't do the work of so many nodes at that rate
+		pause *= 5
+	}
 	began := time.Now()
 	rate, err := f.cpuRate(ctx, func(ctx context.Context) error {
 		for i := range newInstances {
@@ -198,7 +202,7 @@ func (f *fleet) measureNewInstance(ctx context.Context, table *growthTable, calm
 				return err
 			}
 			added = append(added, instance)
-			sleep.For(ctx, newInstanceEvery)
+			sleep.For(ctx, pause)
 		}
 		return wait(5 * time.Second)(ctx) // for the results of the first checks
 	})

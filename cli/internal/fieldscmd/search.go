@@ -92,8 +92,8 @@ var (
 	wordPart  = regexp.MustCompile(`[A-Z]?[a-z0-9]+|[A-Z0-9]+`)
 	stopWords = strings.Fields("a an and by do for from how i in is my of on the to with")
 	// commonTerms are in so many descriptions that they count only beside another term, or if an item's names have the whole query.
-	commonTerms = xslices.Map(strings.Fields("add all agent backend change client cluster config delete enable file gateway get host id ip key name new no node one "+
-		"only path port proxy remove request response route run server service set upstream use user"), fieldguide.Stem)
+	commonTerms = xslices.Map(strings.Fields("add all backend change client cluster config delete enable file gateway get host id ip key name new no node one "+
+		"only path port proxy remove request response route run server service set upstream use user agent"), fieldguide.Stem)
 )
 
 // termsOf returns the stems of a text's words, and of the parts of words such as maxBodyBytes.
