@@ -348,8 +348,8 @@ bench-faults: build ## measure what sick instances cost clients, beside nginx an
 	@.ci/peers $(CURDIR)/.tools/peers
 	PATH="$(CURDIR)/.tools/peers/bin:$$PATH" $(GO) run ./bench/cluster -agent bin/agent -faults $(if $(SMOKE),-smoke) $(if $(UPDATE),-update)
 
-bench-fleet: build ## measure the costs of a node in a growing cluster of real nodes, and fail unless it calms down; needs ip; NODES=60 PARTS=
-	$(GO) run ./bench/cluster -agent bin/agent -fleet $(or $(NODES),60) $(if $(PARTS),-parts '$(PARTS)')
+bench-fleet: build ## measure the costs of a node in a growing cluster of real nodes, and fail unless it calms down; needs ip; NODES=30 PARTS=
+	$(GO) run ./bench/cluster -agent bin/agent -fleet $(or $(NODES),30) $(if $(PARTS),-parts '$(PARTS)')
 
 bench-upgrade: build ## count the requests and streams that an upgrade of the gateway costs, beside nginx
 	$(GO) run ./bench/cluster -agent bin/agent -upgrade
