@@ -22,7 +22,7 @@ var Releases = []Release{
 	{Commit: "71d475a0", Level: 7, Rows: []Row{
 		{
 			IfYou: "run nodes that use more than half of their memory",
-			Then: "the clusters whose requests hold the most may now [lose compression and mirrors, or get 503](../reference/backends.md#memory-protection). " +
+			Then: "the clusters whose requests hold the most may now [lose compression and mirrors, or get 503](../reference/memory.md#memory-protection). " +
 				"Add memory, or set `protectMemory: false` in `gateway/config/edge` once all nodes are upgraded",
 		},
 		{
