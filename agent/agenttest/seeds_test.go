@@ -25,6 +25,13 @@ import (
 // seeds_properties_test.go. With GRAPEVINE_SEEDS=1, it prints the log of that seed.
 // With GRAPEVINE_DISKS, each seed is a short run with failing disks or damaged files.
 //
+// The faults are cuts in one or both directions, blocked TCP, path MTU black holes, slow links, wrong clocks and dates, new
+// addresses, crashes, restarts, full, failing and lost disks, damaged files, and edges that crash in turn or reach no voter.
+// Between them come the manual's procedures: recovery, restore, adoption, and the replacement of a node.
+//
+// A model of the network decides what each node must achieve while the faults last. After the last fault, all nodes must
+// accept writes, and have no alarm, all voters, an exact queue, the exact bill and a certificate for each host.
+//
 // A seed determines the cluster and the random choices. Only with make seeds does it also determine the order of goroutines.
 //
 // The first seeds, which CI runs, are one for each profile. Each of them goes on until it has taken all steps of its profile.

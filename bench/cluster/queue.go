@@ -29,6 +29,7 @@ const (
 )
 
 // measureQueue compares agents that share a queue with one HAProxy, and with as many HAProxys as there are agents.
+// All three get the same requests at the same time, and each has its own backends, which serve one request at a time.
 func measureQueue(ctx context.Context, o options, out io.Writer) error {
 	processes, err := startProcesses(ctx, o)
 	if err != nil {

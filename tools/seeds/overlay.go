@@ -42,6 +42,7 @@ var edits = []edit{
 	{"runtime/select.go", "return uintptr(unsafe.Pointer(c))", "return c.number"},
 
 	// Keys of maps that may be addresses all get the same hash. A table with such keys can't be split.
+	// So a map with more than 7,168 of them would grow without end.
 	{"internal/runtime/maps/map.go", "typ.Hasher(", "replayHash(typ, "},
 	{"internal/runtime/maps/runtime.go", "typ.Hasher(", "replayHash(typ, "},
 	{"internal/runtime/maps/runtime_fast32.go", "typ.Hasher(", "replayHash(typ, "},

@@ -141,6 +141,10 @@ func (s situation) score(t *testing.T, balancer string) (mean score) {
 	return mean
 }
 
+// TestAutoIsAsGoodAsTheBetterBalancer compares auto with leastRequest and latency in fake time, in situations with random sizes:
+//
+//	GRAPEVINE_LONG=1 go test -v -run AsGoodAs ./gateway/internal/upstream
+//
 // The other balancers choose by chance, which no seed can repeat. So this comparison is not among the ordinary tests.
 func TestAutoIsAsGoodAsTheBetterBalancer(t *testing.T) {
 	if os.Getenv("GRAPEVINE_LONG") == "" {
