@@ -42,6 +42,7 @@ func TestOwnFilesAfterChanges(t *testing.T) {
 		"new root in the data": {"mkdir -p data/a/b; touch data/a/b/c", "data/a/b", "c", errOwn},
 		"data on another disk": {"touch disk/log", "disk", "log", errOwn},
 		"switched root":        {"rm site; ln -s data site", "site", "identity", errOwn},
+		"moved below the root": {"mv data www/a.d; ln -s www/a.d data; touch data/new", "www", "a.d/new", errOwn},
 		"absolute link":        {`ln -s "$PWD/token" www/b`, ".", "www/b", errOwn},
 		"hard link":            {"ln data/identity www/b", "www", "b", errOwn},
 		"replaced by rename":   {"touch new; mv new token", ".", "token", errOwn},
