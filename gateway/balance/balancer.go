@@ -34,25 +34,10 @@ type Balancer struct {
 	baseline *autobalance.Baseline // for policy auto only
 }
 
-// chooser picks a target with a positive weight.
-type chooser func(b *Balancer, turn uint64, x *exchange.Request) int
-
-var policies = map[string]chooser{
-	"":             (*Balancer).inTurn,
-	"roundRobin":   (*Balancer).inTurn,
-	"random":       (*Balancer).byChance,
-	"leastRequest": (*Balancer).leastLoaded,
-	"powerOfTwo":   (*Balancer).betterOfTwo,
-	"latency":      (*Balancer).fasterOfTwo,
-	"hash":         (*Balancer).byHash,
-	"auto":         (*Balancer).cheapest,
-}
-
 // New returns a balancer for the loadBalancing and hashOn of a spec.Cluster. Empty values mean roundRobin and
-// ip. The policies are roundRobin, random, leastRequest, powerOfTwo, latency, hash and auto. New panics for others, so
-// the caller must refuse them.
+// ip. New panics for a policy that spec.Cluster doesn't accept.
 func New(policy string, hashOn spec.HashOn, targets []Target) *Balancer {
-	choose, known := policies[policy]
+	p, known := policies[policy]
 	if !known {
 		panic(fmt.Sprintf("balance: no policy %q", policy))
 	}
@@ -60,13 +45,9 @@ func New(policy string, hashOn spec.HashOn, targets []Target) *Balancer {
 	for i := range targets {
 		targets[i].Weight = max(targets[i].Weight, 0)
 	}
-	b := &Balancer{targets: targets, shares: newShares(targets), choose: choose, mean: meanWeight(targets)}
-	switch policy {
-	case "hash":
-		b.rank = newRank(hashOn, targets)
-	case "auto":
-		b.baseline = b.newBaseline()
-		b.shares.index()
+	b := &Balancer{targets: targets, shares: newShares(targets), choose: p.choose, mean: meanWeight(targets)}
+	if p.prepare != nil {
+		p.prepare(b, hashOn)
 	}
 	return b
 }
@@ -80,10 +61,6 @@ func meanWeight(targets []Target) float64 {
 	}
 	return sum / max(n, 1)
 }
-
-// Timed reports whether a policy uses response times. If it does, the caller must call Answered, Waited or
-// Failed for each request of a Load.
-func Timed(policy string) bool { return policy == "latency" }
 
 // FirstTurn returns a random turn at which to start counting picks. If all nodes started at the same turn, they would
 // choose the same destination at the same moment under even traffic.

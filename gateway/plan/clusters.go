@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"grapevine/gateway/balance"
 	"grapevine/gateway/endpoints"
 	"grapevine/gateway/spec"
 )
@@ -164,7 +165,7 @@ const (
 
 // ByChance reports whether the next destination is unpredictable.
 func (c *Cluster) ByChance() bool {
-	return slices.Contains([]string{"random", "leastRequest", "powerOfTwo", "latency", "auto"}, c.Policy.LoadBalancing)
+	return balance.ByChance(c.Policy.LoadBalancing)
 }
 
 // Balancing returns the load balancing policy as it is written in the configuration.

@@ -29,7 +29,7 @@ type Destination struct {
 	load       *balance.Load
 	priority   uint16
 	needsTimes bool         // the balancer needs response times
-	isAuto     bool         // the balancer needs load.Record
+	recorded   bool         // the balancer needs load.Record
 	listed     atomic.Int32 // number of live clusters that have it
 	health     *health.Member
 	watched    *health.Policy
@@ -45,9 +45,9 @@ type Destination struct {
 func (r *Registry) newDestinations(live, before *Cluster, tls *tlsclient.Settings) []*Destination {
 	made := make([]*Destination, len(live.Planned.Destinations))
 	timed := balance.Timed(live.Planned.Policy.LoadBalancing)
-	isAuto := live.Planned.Policy.LoadBalancing == "auto"
+	recorded := balance.Recorded(live.Planned.Policy.LoadBalancing)
 	same, next := before != nil && *before.watched == *live.watched && before.Planned.Policy.HTTP2 == live.Planned.Policy.HTTP2, 0 // next is an index of before.destinations
-	same = same && isAuto == (before.Planned.Policy.LoadBalancing == "auto")
+	same = same && recorded == balance.Recorded(before.Planned.Policy.LoadBalancing)
 	for i := range made {
 		planned := &live.Planned.Destinations[i]
 		old := (*Destination)(nil)
@@ -63,7 +63,7 @@ func (r *Registry) newDestinations(live, before *Cluster, tls *tlsclient.Setting
 		pool := r.pool(planned.Address, tls, live.Planned.Policy.HTTP2, access)
 		d := &Destination{
 			address: string(planned.Address), weight: planned.Weight, region: unique.Make(planned.Region), status: unique.Make(planned.Status), priority: planned.Priority,
-			pool: pool, checked: pool, needsTimes: timed, isAuto: isAuto, health: r.unchecked, watched: live.watched,
+			pool: pool, checked: pool, needsTimes: timed, recorded: recorded, health: r.unchecked, watched: live.watched,
 			instance: planned.Instance,
 		}
 		if target != planned.Address {
@@ -201,7 +201,7 @@ func (d *Destination) Finished(x *exchange.Exchange, err error) {
 	if why := failure.Refusal(x.BodyErr); why != nil {
 		d.pool.client().refused.record(why)
 	}
-	if d.isAuto && failsAfterHead(x) {
+	if d.recorded && failsAfterHead(x) {
 		d.load.Record().FailLate()
 	}
 	switch {

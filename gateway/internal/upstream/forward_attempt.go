@@ -54,7 +54,7 @@ func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
 		to = &extension{transport: to, client: client, limit: left}
 	}
 	var began time.Duration
-	if d.isAuto {
+	if d.recorded {
 		began = d.load.Record().Begin()
 	}
 	start := time.Since(epoch)
@@ -76,7 +76,7 @@ func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
 	if t.blamed == nil && (err == nil || !isOwnShortage(err)) {
 		t.blamed = d
 	}
-	if d.isAuto {
+	if d.recorded {
 		d.load.Record().End(began, d.outcomeForAuto(x, forHealth))
 	}
 	// A request that has failed before says little about this destination, unless that can't be reached.

@@ -1,0 +1,46 @@
+package balance
+
+import (
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/spec"
+)
+
+// chooser picks a target with a positive weight.
+type chooser func(b *Balancer, turn uint64, x *exchange.Request) int
+
+// traits describes a load balancing policy. The functions ByChance, Timed and Recorded explain the flags.
+type traits struct {
+	choose  chooser
+	prepare func(*Balancer, spec.HashOn) // builds what choose needs; may be nil
+
+	byChance, timed, recorded bool
+}
+
+// policies has each value of loadBalancing in spec.Cluster and spec.Defaults.
+var policies = map[string]traits{
+	"":             {choose: (*Balancer).inTurn},
+	"roundRobin":   {choose: (*Balancer).inTurn},
+	"random":       {choose: (*Balancer).byChance, byChance: true},
+	"leastRequest": {choose: (*Balancer).leastLoaded, byChance: true},
+	"powerOfTwo":   {choose: (*Balancer).betterOfTwo, byChance: true},
+	"latency":      {choose: (*Balancer).fasterOfTwo, byChance: true, timed: true},
+	"hash":         {choose: (*Balancer).byHash, prepare: (*Balancer).prepareHash},
+	"auto":         {choose: (*Balancer).cheapest, prepare: (*Balancer).prepareAuto, byChance: true, recorded: true},
+}
+
+// ByChance reports whether the next pick of a policy is unpredictable.
+func ByChance(policy string) bool { return policies[policy].byChance }
+
+// Timed reports whether a policy uses response times. If it does, the caller must call Answered, Waited or
+// Failed for each request of a Load.
+func Timed(policy string) bool { return policies[policy].timed }
+
+// Recorded reports whether the caller must enter each request in Load.Record for a policy.
+func Recorded(policy string) bool { return policies[policy].recorded }
+
+func (b *Balancer) prepareHash(on spec.HashOn) { b.rank = newRank(on, b.targets) }
+
+func (b *Balancer) prepareAuto(spec.HashOn) {
+	b.baseline = b.newBaseline()
+	b.shares.index()
+}
