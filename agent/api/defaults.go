@@ -10,8 +10,13 @@ import (
 	"grapevine/kv"
 )
 
-// checkDefaults adds a notice to a cluster whose circuitBreaker: off the defaults override. It refuses new parts of
-// followers.DefaultsLevel while a read-only edge is too old for them. Unlike a follower, such an edge gets values as they are
+var (
+	useDefaults  = followers.PartOf[spec.Cluster]("UseDefaults")
+	defaultRetry = followers.PartOf[spec.Defaults]("Retry")
+)
+
+// checkDefaults adds a notice to a cluster whose circuitBreaker: off the defaults override. It refuses new parts with the
+// level of useDefaults while a read-only edge is too old for them. Unlike a follower, such an edge gets values as they are
 // stored, and would answer the cluster's requests with 503.
 func (a *API) checkDefaults(d *spec.Decoded) error {
 	if len(d.BreakersOff) > 0 && a.table().Defaults().HasBreaker() {
@@ -19,7 +24,7 @@ func (a *API) checkDefaults(d *spec.Decoded) error {
 	}
 	old, _ := a.Store.View().Get(kv.Key(d.Key))
 	added := spec.AddedParts(d.Key, old.Value, d.JSON)
-	added = slices.DeleteFunc(added, func(part spec.Newer) bool { return part.Level != followers.DefaultsLevel })
+	added = slices.DeleteFunc(added, func(part spec.Newer) bool { return part.Level != useDefaults.Level })
 	if len(added) == 0 || a.Readable == nil {
 		return nil
 	}
@@ -41,7 +46,7 @@ func (a *API) checkDefaultRetry(written spec.Defaults) error {
 	if reflect.DeepEqual(stored, written) {
 		return nil
 	}
-	err := a.Readable(spec.DefaultsKey, spec.Newer{Field: "retry", Level: followers.DefaultRetryLevel})
+	err := a.Readable(spec.DefaultsKey, defaultRetry)
 	if tooOld, ok := errors.AsType[*UpgradeError](err); ok {
 		tooOld.Faults[0].Problem += ", or write the section without retry, which an older read-only edge then keeps"
 	}

@@ -18,17 +18,9 @@ func (a *API) follow(c *operation.Call, s *stream) (remove func()) {
 		visible := s.visible
 		s.visible = func(e kv.Entry) kv.Entry { return followers.FoldWeight(visible(e)) }
 	}
-	if level < followers.MaxHeldLevel {
+	if level < spec.FeatureLevel {
 		visible := s.visible
-		s.visible = func(e kv.Entry) kv.Entry { return followers.MaintenanceFor(level, visible(e)) }
-	}
-	if level < followers.DefaultsLevel {
-		visible := s.visible
-		s.visible = func(e kv.Entry) kv.Entry { return followers.OlderCluster(visible(e)) }
-	}
-	if level < followers.DefaultRetryLevel {
-		visible := s.visible
-		s.visible = func(e kv.Entry) kv.Entry { return followers.WithoutDefaultRetry(visible(e)) }
+		s.visible = func(e kv.Entry) kv.Entry { return followers.For(level, visible(e)) }
 	}
 	return a.Followers.Add(followers.Follower{Client: c.Author(), Level: level, Node: a.BareNode().Name})
 }

@@ -52,10 +52,11 @@ func (a *API) maintenanceOf(c *operation.Call, key kv.Key, body, present []byte)
 			Key: string(key), Field: "until", Value: m.Until.Format(time.RFC3339), Problem: "has passed: it is " + now.UTC().Format(time.RFC3339) + " on this node",
 		}}
 	}
-	if !c.Query.On("local") {
-		decoded.Notices = append(decoded.Notices, a.omitNewerFields(key, &m)...)
+	if c.Query.On("local") {
+		return spec.Encode(&m), decoded.Notices, nil
 	}
-	return spec.Encode(&m), decoded.Notices, nil
+	readable, omitted := a.omitNewerFields(key, spec.Encode(&m))
+	return readable, append(decoded.Notices, omitted...), nil
 }
 
 func (a *API) decodeMaintenance(c *operation.Call, key string, body, present []byte) (spec.Decoded, error) {
@@ -111,25 +112,19 @@ func isRunning(m spec.Maintenance, now time.Time) bool {
 	return m.Enabled && (m.Until.IsZero() || m.Until.After(now))
 }
 
-// omitNewerFields clears the optional fields for which a node is too old. That node would ignore the whole window.
-func (a *API) omitNewerFields(key kv.Key, m *spec.Maintenance) (notices []spec.Fault) {
-	if a.Readable == nil {
-		return nil
-	}
-	omits := func(field string, level int, effect string) bool {
-		upgrade, isTooOld := errors.AsType[*UpgradeError](a.Readable(string(key), spec.Newer{Field: field, Level: level}))
+// omitNewerFields returns a window without the optional fields for which a node is too old. That node would ignore the whole window.
+func (a *API) omitNewerFields(key kv.Key, value []byte) (rest []byte, notices []spec.Fault) {
+	entry := followers.Omit(kv.Entry{Key: key, Value: value}, func(o followers.Optional) bool {
+		if o.Without == "" || a.Readable == nil {
+			return false
+		}
+		upgrade, isTooOld := errors.AsType[*UpgradeError](a.Readable(string(key), o.Newer))
 		if isTooOld {
 			notice := upgrade.Faults[0]
-			notice.Problem = "was omitted, so " + effect + ". It " + notice.Problem
+			notice.Problem = "was omitted, so " + o.Without + ". It " + notice.Problem
 			notices = append(notices, notice)
 		}
 		return isTooOld
-	}
-	if m.EndStreams && omits("endStreams", followers.EndStreamsLevel, "streams stay open for the grace period") {
-		m.EndStreams = false
-	}
-	if m.MaxHeld > 0 && omits("maxHeld", followers.MaxHeldLevel, "each node holds up to 1,000 requests") {
-		m.MaxHeld = 0
-	}
-	return notices
+	})
+	return entry.Value, notices
 }

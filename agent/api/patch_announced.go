@@ -76,14 +76,12 @@ func inheritNotice(key kv.Key, inherits, allKnow bool) string {
 	return ""
 }
 
-// inheritAccessLevel is the first feature level whose gateways can read a route with inheritAccess.
-const inheritAccessLevel = 8
-
 // allKnowInheritAccess reports whether all members, read-only edges and connected embedded gateways can read the field. The
 // others would respond with 503.
 func (a *API) allKnowInheritAccess(key kv.Key) bool {
-	nodesKnow := a.Readable == nil || a.Readable(string(key), spec.Newer{Field: "inheritAccess", Level: inheritAccessLevel}) == nil
-	return nodesKnow && followers.Below(inheritAccessLevel, a.allFollowers()) == ""
+	part := followers.PartOf[spec.Route]("InheritAccess")
+	nodesKnow := a.Readable == nil || a.Readable(string(key), part) == nil
+	return nodesKnow && followers.Below(part.Level, a.allFollowers()) == ""
 }
 
 func setsTokenRules(r *spec.Route) bool { return r.Auth != nil || r.RequireAuth || r.AllowAnonymous }

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/agent/stats"
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
@@ -51,13 +51,17 @@ func (a *API) goneOnPurpose(id string) bool {
 	return a.Outages.GoneOnPurpose(id, a.Now().Add(-time.Hour)) && !slices.ContainsFunc(table.Routes(), isRoute)
 }
 
+var serviceProblems = map[plan.ServiceState]finding.Kind{plan.ServiceDown: finding.ServiceDown, plan.ServiceHidden: finding.ServiceHidden}
+
 // serviceAttention returns the problems of services. asked has the ids of those that clients ask for.
 func (a *API) serviceAttention(c *operation.Call, asked map[string]bool) (all []Attention) {
 	for _, s := range a.ownServices(c) {
-		if (s.State != plan.ServiceDown && s.State != plan.ServiceHidden) || a.goneOnPurpose(s.ID) {
+		kind, isProblem := serviceProblems[s.State]
+		if !isProblem || a.goneOnPurpose(s.ID) {
 			continue
 		}
-		one := Attention{rank: rankOtherRoute, Code: "service_" + string(s.State), Title: "Service " + s.ID + " is " + string(s.State), Cause: s.Why, Command: "agent instances list --route " + s.ID}
+		one := newAttention(kind, s.Why, s.ID)
+		one.Command += " " + s.ID
 		if a.Gateway.Table().StateBehind(s.ID, "") == plan.ServiceDown { // no configured route or destination has taken over
 			one.routes, one.service = s.ID, s.ID
 			one.depth, one.asCause = depthService, one.Title+": "+s.Why
@@ -65,7 +69,7 @@ func (a *API) serviceAttention(c *operation.Call, asked map[string]bool) (all []
 				one.ID, one.Dismissible = "route:"+s.ID, true
 			}
 			if asked[s.ID] {
-				one.rank = rankFailingRoute
+				one.rank = finding.RankFailingRoute
 			}
 		}
 		all = append(all, one)
@@ -76,7 +80,7 @@ func (a *API) serviceAttention(c *operation.Call, asked map[string]bool) (all []
 // addStops tells the failing routes whose service has stopped. An outage says that itself.
 func (a *API) addStops(all []Attention) {
 	for i, p := range all {
-		if a.Gateway != nil && p.Code == "route_"+stats.Failing {
+		if a.Gateway != nil && p.Code == finding.RouteFailing.Code {
 			all[i].Cause += a.Gateway.Table().Dependencies(p.Route).Stop()
 		}
 	}

@@ -16,7 +16,7 @@ type Cluster struct {
 	Meta
 	Destinations   map[DestinationID]Destination `json:"destinations,omitzero" access:"none" owner:"none" doc:"destinations by name"`
 	Discover       *Discover                     `json:"discover,omitzero" access:"none" owner:"refers:registry" since:"2" doc:"take the destinations from Kubernetes, DNS or Consul; a token with prefixes can't set it"`
-	LoadBalancing  string                        `json:"loadBalancing,omitzero" access:"none" owner:"none" since:"8:auto" enum:"roundRobin|random|leastRequest|powerOfTwo|hash|latency|auto" default:"roundRobin" doc:"how the next destination is chosen"`
+	LoadBalancing  string                        `json:"loadBalancing,omitzero" access:"none" owner:"none" since:"8:auto" omit:"true" enum:"roundRobin|random|leastRequest|powerOfTwo|hash|latency|auto" default:"roundRobin" doc:"how the next destination is chosen"`
 	HashOn         HashOn                        `json:"hashOn,omitzero" access:"none" owner:"none" default:"ip" doc:"part of a request that loadBalancing hash uses: ip, path, header:NAME, cookie:NAME or query:NAME"`
 	Affinity       *Affinity                     `json:"affinity,omitzero" access:"none" owner:"none" doc:"keep each client on the same destination"`
 	Resilience     *Resilience                   `json:"resilience,omitzero" access:"none" owner:"none" doc:"timeout and circuit breaker"`
@@ -37,7 +37,7 @@ type Cluster struct {
 	Queue               *Queue               `json:"queue,omitzero" access:"none" owner:"none" since:"3" doc:"let requests beyond maxConnections or maxConcurrent wait for a place; absent: they get 503"`
 	FinishAbandoned     bool                 `json:"finishAbandoned,omitzero" access:"none" owner:"none" since:"4" doc:"if a client leaves, still wait for the head of the backend's response, within the route's timeout, so that the request keeps its place within maxConnections and maxConcurrent"`
 	RefuseLocal         bool                 `json:"refuseLocal,omitzero" access:"none" owner:"none" since:"3" doc:"never connect to a loopback or link-local address, whatever the names of the destinations resolve to"`
-	UseDefaults         *bool                `json:"useDefaults,omitzero" access:"none" owner:"none" since:"8" default:"true" doc:"take loadBalancing, resilience.circuitBreaker and health.passive from gateway/config/defaults, unless the cluster sets them, and retry for the routes that have none"`
+	UseDefaults         *bool                `json:"useDefaults,omitzero" access:"none" owner:"none" since:"8" omit:"true" default:"true" doc:"take loadBalancing, resilience.circuitBreaker and health.passive from gateway/config/defaults, unless the cluster sets them, and retry for the routes that have none"`
 }
 
 // Queue lets requests wait for a place within the limits of their cluster, first come first served.
@@ -99,7 +99,7 @@ type CircuitBreaker struct {
 
 	FailureGRPCStatus []string `json:"failureGrpcStatus,omitzero" owner:"none" since:"5" enum:"CANCELLED|UNKNOWN|INVALID_ARGUMENT|DEADLINE_EXCEEDED|NOT_FOUND|ALREADY_EXISTS|PERMISSION_DENIED|RESOURCE_EXHAUSTED|FAILED_PRECONDITION|ABORTED|OUT_OF_RANGE|UNIMPLEMENTED|INTERNAL|UNAVAILABLE|DATA_LOSS|UNAUTHENTICATED" doc:"statuses of gRPC calls that count as failures, unless the deadline of the call has passed; default: none"`
 
-	NextTrialAfter Duration `json:"nextTrialAfter,omitzero" access:"none" owner:"none" since:"8" range:"1ms..24h" doc:"a half-open breaker allows another request when one, such as a long poll, has had no response for this long; default: never"`
+	NextTrialAfter Duration `json:"nextTrialAfter,omitzero" access:"none" owner:"none" since:"8" omit:"true" range:"1ms..24h" doc:"a half-open breaker allows another request when one, such as a long poll, has had no response for this long; default: never"`
 }
 
 // Failures returns the status codes that count as failures.

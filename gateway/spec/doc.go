@@ -9,7 +9,8 @@
 //	a range, an enum, required        a tag of the field         range:"1..100" enum:"a|b" required:"true"
 //	fields that depend on each other  a check method             Route, Cluster, TLS
 //
-// Fields and values that nodes of an older release can't read also have the tag since:"1", see NewerParts.
+// Fields and values that nodes of an older release can't read also have the tag since:"1", see NewerParts. If such
+// a node should get the value without the field, it has omit:"true" too.
 //
 // The canonical form (Encode), the JSON Schema (Schema) and the reference page (Reference) are generated from
 // the same types and tags.

@@ -20,9 +20,9 @@ type Maintenance struct {
 	Until          Time      `json:"until,omitzero" access:"none" owner:"none" doc:"when it ends automatically"`
 	Allow          []CIDR    `json:"allow,omitzero" access:"none" owner:"none" doc:"client addresses that are not affected"`
 	Body           string    `json:"body,omitzero" access:"none" owner:"none" doc:"body of the response, instead of the default one"`
-	Hold           Duration  `json:"hold,omitzero" access:"none" owner:"none" range:"1ms..5m" since:"6" doc:"only for a cluster: how long each request waits for the end of the maintenance before it gets 503; absent: it gets 503 at once"`
-	EndStreams     bool      `json:"endStreams,omitzero" access:"none" owner:"none" since:"7" doc:"end WebSockets, and event streams in answer to a GET, without the grace period; drainPerSecond still applies"`
-	MaxHeld        int       `json:"maxHeld,omitzero" access:"none" owner:"none" range:"1..100000" since:"8" doc:"how many requests each node holds for a cluster; further ones get the maintenance response at once; absent: 1,000"`
+	Hold           Duration  `json:"hold,omitzero" access:"none" owner:"none" range:"1ms..5m" since:"6" omit:"true" doc:"only for a cluster: how long each request waits for the end of the maintenance before it gets 503; absent: it gets 503 at once"`
+	EndStreams     bool      `json:"endStreams,omitzero" access:"none" owner:"none" since:"7" omit:"true" without:"streams stay open for the grace period" doc:"end WebSockets, and event streams in answer to a GET, without the grace period; drainPerSecond still applies"`
+	MaxHeld        int       `json:"maxHeld,omitzero" access:"none" owner:"none" range:"1..100000" since:"8" omit:"true" without:"each node holds up to 1,000 requests" doc:"how many requests each node holds for a cluster; further ones get the maintenance response at once; absent: 1,000"`
 }
 
 // check accepts an until in the past, because a stored value must remain valid. It adds a notice that no
