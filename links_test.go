@@ -88,6 +88,48 @@ func anchorsOf(t *testing.T, page string) (anchors []string) {
 	return anchors
 }
 
+// namedFile matches the path of a file or folder of this repository in a code span.
+var namedFile = regexp.MustCompile("`((?:\\.ci|agent|announce|bench|cli|examples|gateway|internal|kv|packaging|tools)/[\\w./-]+)`")
+
+// Each source file and package that a page names exists.
+func TestNamedFilesExist(t *testing.T) {
+	testutil.UsesSources(t)
+	found := 0
+	for _, page := range append(filesBelow(t, "docs", ".md"), "README.md", "CONTRIBUTING.md") {
+		text, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, match := range namedFile.FindAllStringSubmatch(string(text), -1) {
+			name := match[1]
+			if isKey(name) || slices.Contains(absentFiles, name) {
+				continue
+			}
+			found++
+			if _, err := os.Stat(name); err != nil {
+				t.Errorf("%s: %s does not exist", page, name)
+			}
+		}
+	}
+	if found < 50 {
+		t.Errorf("found only %d names", found)
+	}
+}
+
+// absentFiles are named on purpose.
+var absentFiles = []string{
+	"gateway/internal/need/need.go", // the reader of CONTRIBUTING.md creates it
+	"bench/results",                 // the benchmark creates it
+	"gateway/feature_TOPIC.go",      // a pattern
+	"internal/poll",                 // a package of Go
+}
+
+// isKey tells configuration keys, such as gateway/routes/shop, from the files below the folder gateway.
+func isKey(name string) bool {
+	rest, below := strings.CutPrefix(name, "gateway/")
+	return below && path.Ext(rest) != ".go" && !strings.HasPrefix(rest, "internal/")
+}
+
 // The index lists every page of the manual.
 func TestIndex(t *testing.T) {
 	index, err := os.ReadFile("docs/README.md")

@@ -13,7 +13,6 @@ import (
 	"grapevine/internal/base/dirgate"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/base/sleep"
-	"grapevine/internal/feature/effects"
 	"grapevine/kv"
 )
 
@@ -103,10 +102,10 @@ func (a *Agent) certificateProblems() []certs.Problem {
 func (a *Agent) certificateAlarms() (alarms finding.Alarms) {
 	for _, p := range a.certificateProblems() {
 		if p.Text == dirgate.ErrHangs.Error() {
-			alarms.Add("directory_hangs", effects.HangRemedy, "certificates in %s; the previous ones stay in use", p).Subject = p.Path
+			alarms.Add(finding.DirectoryHangs, "certificates in %s; the previous ones stay in use", p).Subject = p.Path
 			continue
 		}
-		f := alarms.Add("certificate_file", "", "certificate file %s", p)
+		f := alarms.Add(finding.CertificateFile, "certificate file %s", p)
 		f.Subject = p.Path
 		if a.certificates.Lacks() {
 			f.Severity = finding.Critical
@@ -120,9 +119,9 @@ func (a *Agent) certificateAlarms() (alarms finding.Alarms) {
 		if c.Layer == certs.ACME { // renewed automatically; the service for ACME reports failures
 			continue
 		}
-		code, verb := "certificate_expiring", "expires"
+		kind, verb := finding.CertificateExpiring, "expires"
 		if now.After(c.NotAfter) {
-			code, verb = "certificate_expired", "expired"
+			kind, verb = finding.CertificateExpired, "expired"
 		}
 		renew := "replace the file"
 		if c.Layer == certs.Keys {
@@ -132,10 +131,10 @@ func (a *Agent) certificateAlarms() (alarms finding.Alarms) {
 				renew = fmt.Sprintf("renew the Secret that %q uses", owner)
 			}
 		}
-		f := alarms.Add(code, renew, "certificate %s (%s) %s on %s", c.Name, c.Source, verb, c.NotAfter.UTC().Format(time.RFC3339))
-		f.Subject = c.Source
+		f := alarms.Add(kind, "certificate %s (%s) %s on %s", c.Name, c.Source, verb, c.NotAfter.UTC().Format(time.RFC3339))
+		f.Subject, f.Remedy = c.Source, renew
 		if now.After(c.NotAfter) {
-			f.Severity, f.Since = finding.Critical, c.NotAfter
+			f.Since = c.NotAfter
 		}
 	}
 	return alarms

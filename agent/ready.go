@@ -7,6 +7,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/internal/base/finding"
 )
 
 // bootGrace is how long a starting node waits to hear from its cluster before it accepts traffic with the data from its
@@ -40,17 +41,17 @@ func (a *Agent) hasLostItsCluster() bool {
 func (a *Agent) waitingCode() string {
 	switch {
 	case a.draining.Load():
-		return "draining"
+		return finding.Draining.Code
 	case a.waiting() != "" && a.config.BootstrapExpect > 0 && a.cluster.Joining():
-		return "waiting_for_nodes"
+		return finding.WaitingForNodes.Code
 	case a.waiting() != "", a.hasLostItsCluster():
-		return "not_ready"
+		return finding.NotReady.Code
 	case a.services.Waiting() != "":
-		return "waiting_for_controller"
+		return finding.WaitingForController.Code
 	case a.unready() != "":
-		return "certificate_file"
+		return finding.CertificateFile.Code
 	}
-	return "waiting_for_destinations"
+	return finding.WaitingForDestinations.Code
 }
 
 // waiting returns the reason why the node may lack changes of its cluster, or "" if there is none. Once the node has been

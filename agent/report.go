@@ -28,18 +28,18 @@ func (a *Agent) nodeAlarms() (alarms finding.Alarms) {
 	if a.cluster != nil {
 		standing := a.cluster.Standing()
 		if standing.Stale {
-			alarms.Add("no_leader", "", "there has been no leader for a while, so the configuration may be old")
+			alarms.Add(finding.NoLeader, "there has been no leader for a while, so the configuration may be old")
 		}
 		alarms = append(alarms, standing.Findings...)
 	}
 	if last := a.lastGood.Load(); last != nil {
-		alarms.Add("files_rejected", "", "the configuration files were rejected at the start: %s", last.Error)
+		alarms.Add(finding.FilesRejected, "the configuration files were rejected at the start: %s", last.Error)
 	}
 	if last := a.reload.Load(); last != nil && last.Error != "" {
-		alarms.Add("files_rejected", "", "the last reload was refused: %s", last.Error)
+		alarms.Add(finding.FilesRejected, "the last reload was refused: %s", last.Error)
 	}
 	if err := a.access.Err(); err != nil {
-		alarms.Add("access_log_failing", "free space, or restore its directory and permissions", "the access log can't be written, so its lines are lost: %v", err)
+		alarms.Add(finding.AccessLogFailing, "the access log can't be written, so its lines are lost: %v", err)
 	}
 	_, closed := a.named.Closed()
 	alarms = slices.Concat(alarms, closed, a.certificateAlarms(), a.edgeToken.Alarms(), a.services.Alarms(), a.config.predecessor().Alarms())
@@ -59,10 +59,10 @@ func tableAlarms(t *gateway.Table) (alarms finding.Alarms) {
 		if m.Cluster != "" {
 			what = "cluster " + m.Cluster
 		}
-		alarms.Add("local_maintenance", "", "%s is under local maintenance", what).Subject = m.Cluster
+		alarms.Add(finding.LocalMaintenance, "%s is under local maintenance", what).Subject = m.Cluster
 	}
 	for _, fault := range t.Faults() {
-		alarms.Add("key_quarantined", "", "%v", fault).Subject = fault.Key
+		alarms.Add(finding.KeyQuarantined, "%v", fault).Subject = fault.Key
 	}
 	return append(alarms, effects.HangingFiles(t.ChangeSince(t).After)...)
 }

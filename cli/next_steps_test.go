@@ -2,13 +2,10 @@ package cli
 
 import (
 	"log/slog"
-	"os"
 	"path/filepath"
-	"regexp"
-	"slices"
-	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"grapevine/agent/api"
 	"grapevine/agent/stats"
@@ -16,6 +13,7 @@ import (
 	"grapevine/internal/base/finding"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
+	"grapevine/kv/consensus"
 )
 
 // stagedFaults has a way to cause each kind of problem, and a pattern for the output of its next step.
@@ -89,6 +87,12 @@ var stagedFaults = []struct {
 		s.start()
 		s.must("config set gateway/config/acme hosts=shop.example.com,directory=" + s.backend(404))
 	}},
+	{"certificate_expired", "shop.example.com.*expired", func(s *stage) { s.certificate(s.expiringIn(-time.Hour)) }},
+	{"certificate_expiring", `shop.example.com.*in \d+m`, func(s *stage) { s.certificate(s.expiringIn(time.Hour)) }},
+	{"certificate_file", "shop.pem", func(s *stage) {
+		file := s.certificate(s.expiringIn(1000 * time.Hour))
+		s.write(file, []byte("damaged"))
+	}},
 	{"node_down", "dead", (*stage).loseVoter},
 	{"no_quorum", "dead|suspect", (*stage).loseVoter},
 	{"no_leader", "no .*(tcp|tls)", (*stage).loseConnections},
@@ -118,15 +122,19 @@ func TestNextStepsShowEachAlarm(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer store.Close()
+	log := consensus.NewSingle(store, func(_, _ kv.View) error { return nil })
+	const invalidKey = "gateway/routes/invalid"
+	if _, err := log.Propose(t.Context(), kv.Txn{Then: []kv.Op{kv.Put(invalidKey, []byte(`{"path": 1}`))}}); err != nil {
+		t.Fatal(err)
+	}
 	g := gateway.New(gateway.Options{Source: store, Keeper: store})
 	defer g.Close()
 	if err := g.Load(); err != nil {
 		t.Fatal(err)
 	}
-	alarms, _ := documentedProblems(t)
-	for _, code := range alarms {
-		fromOtherData := code == "token_expiring" || code == "key_quarantined" || strings.HasPrefix(code, "certificate_")
-		if isStaged(code) || fromOtherData {
+	for _, kind := range finding.AlarmKinds {
+		code := kind.Code
+		if isStaged(code) {
 			continue
 		}
 		text := "the text of " + code
@@ -136,25 +144,27 @@ func TestNextStepsShowEachAlarm(t *testing.T) {
 			self.ClosedListeners = map[string]string{"private": text}
 		case "files_rejected":
 			self.Reload = &api.Reload{Error: text}
+		case "key_quarantined":
+			text = invalidKey
 		}
 		s := &stage{node: node{t: t}}
 		s.address = s.serve(api.New(api.Options{
-			Store: store, Gateway: g, Logger: slog.New(slog.DiscardHandler),
+			Store: store, Log: log, Gateway: g, Logger: slog.New(slog.DiscardHandler),
 			Node:  func() api.Node { return self },
 			Stats: stats.New(stats.Options{ID: "id", State: func() stats.NodeReport { return stats.NodeReport{Findings: self.Findings} }}),
 		}).Handler(api.Socket).ServeHTTP)
+		if kind == finding.TokenExpiring { // its command lists the stored tokens
+			text = "deploy .*announce"
+			s.must("token create deploy --role announce --ttl 1h")
+		}
 		s.followNextStep(code, text)
 	}
 }
 
 func TestEachKindOfProblemIsStaged(t *testing.T) {
-	alarms, others := documentedProblems(t)
-	if !slices.Contains(alarms, "memory_full") || !slices.Contains(others, "outage") {
-		t.Fatalf("the reference has the alarms %q, and the problems %q", alarms, others)
-	}
-	for _, code := range others {
-		if !isStaged(code) {
-			t.Errorf("stagedFaults lacks %s", code)
+	for _, kind := range finding.ProblemKinds {
+		if !isStaged(kind.Code) {
+			t.Errorf("stagedFaults lacks %s", kind.Code)
 		}
 	}
 }
@@ -166,18 +176,4 @@ func isStaged(code string) bool {
 		}
 	}
 	return false
-}
-
-// documentedProblems returns the codes in the last two tables of the reference.
-func documentedProblems(t *testing.T) (alarms, others []string) {
-	page, err := os.ReadFile("../docs/reference/findings.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	codes := func(table string) []string {
-		cells := regexp.MustCompile("(?m)^\\| `[^|]+").FindAllString(table, -1)
-		return regexp.MustCompile(`\w+`).FindAllString(strings.Join(cells, " "), -1)
-	}
-	tables := strings.Split(string(page), "| code | severity |")
-	return codes(tables[len(tables)-2]), codes(tables[len(tables)-1])
 }

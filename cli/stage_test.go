@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -10,6 +11,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,9 +20,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"grapevine/agent"
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/gateway/certs"
+	"grapevine/gateway/certs/certstest"
 	"grapevine/internal/feature/outage"
 	"grapevine/internal/testing/porttest"
 	"grapevine/internal/testing/testutil"
@@ -70,13 +76,38 @@ func (s *stage) follow(line string) (exit int, output string) {
 	return exit, out.String()
 }
 
-func (s *stage) start() {
-	config := agenttest.Config(s.t, 1)
+func (s *stage) start() { s.startWith(agenttest.Config(s.t, 1)) }
+
+func (s *stage) startWith(config agent.Config) {
 	config.Drain = testutil.Timeout
 	config.StaticRoots = []string{s.t.TempDir()}
 	s.agent = agenttest.Run(s.t, config)
 	s.agent.Await("a leader", func() bool { return s.agent.Leader() != "" })
 	s.address = s.agent.Addresses()["admin"]
+}
+
+// expiringIn returns a certificate with its key, as PEM.
+func (s *stage) expiringIn(left time.Duration) []byte {
+	pair := certstest.NewAuthority(s.t, "CA").IssueWith(s.t, func(c *x509.Certificate) {
+		c.NotBefore, c.NotAfter = time.Now().AddDate(0, -3, 0), time.Now().Add(left)
+	}, "shop.example.com")
+	return append(pair.CertPEM(), pair.KeyPEM()...)
+}
+
+// certificate starts a node that serves HTTPS with a certificate from a file.
+func (s *stage) certificate(pem []byte) (file string) {
+	file = filepath.Join(s.t.TempDir(), "shop.pem")
+	s.write(file, pem)
+	config := agenttest.Config(s.t, 1)
+	config.HTTPS, config.Certificates = "127.0.0.1:0", []certs.Location{{Cert: file}}
+	s.startWith(config)
+	return file
+}
+
+func (s *stage) write(file string, content []byte) {
+	if err := os.WriteFile(file, content, 0o600); err != nil {
+		s.t.Fatal(err)
+	}
 }
 
 func (s *stage) askAnotherNode() {

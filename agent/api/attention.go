@@ -28,7 +28,7 @@ type Attention struct {
 	RootCause   string `json:"rootCause,omitempty" doc:"the deepest cause, if one of its parts names it"`
 	Dismissible bool   `json:"dismissible,omitempty" doc:"POST /v1/problems/dismiss accepts its id"`
 
-	rank rank
+	rank finding.Rank
 	// nodes has the names of those on which Command shows the problem, separated by spaces. "" means all.
 	nodes string
 	// The rest is for mergeProblems.
@@ -41,33 +41,13 @@ type Attention struct {
 	asCause   string // the RootCause of the entry that it is a part of
 }
 
-// rank orders the kinds of problems, the worst first.
-type rank int
-
-const (
-	rankOutage rank = iota
-	rankWrites
-	rankCriticalAlarm
-	rankFailingRoute
-	rankBreaker // the last critical one
-	rankDegradedRoute
-	rankNarrowedRoute
-	rankCluster
-	rankMaintenance
-	rankFiles
-	rankDisk
-	rankDeadNode
-	rankNode
-	rankDestination
-	rankAlarm
-	rankOtherRoute
-	rankQueue
-)
+// newAttention returns a problem of a kind. args are those of the kind's title.
+func newAttention(k finding.Kind, cause string, args ...any) Attention {
+	return Attention{rank: k.Rank, Code: k.Code, Title: fmt.Sprintf(k.Title, args...), Cause: cause, Command: k.Command}
+}
 
 const (
 	maxAttention = 200
-	// statusCommand shows all alarms of a node. agent doctor leaves out some, and can't ask another node.
-	statusCommand = "agent status"
 	// behindAfter is how long a node may lack a change. Nodes normally have it within milliseconds.
 	behindAfter = 5 * time.Second
 )
@@ -81,10 +61,7 @@ func attentionOf(cluster *ClusterStatus, nodes []NodeStats, routes []stats.Route
 	}
 	slices.SortStableFunc(all, func(a, b Attention) int { return cmp.Compare(a.rank, b.rank) })
 	for i := range all {
-		all[i].Severity = "warning"
-		if all[i].rank <= rankBreaker {
-			all[i].Severity = "critical"
-		}
+		all[i].Severity = string(all[i].rank.Severity())
 	}
 	return all
 }
@@ -93,13 +70,14 @@ func writeAttention(c *ClusterStatus) []Attention {
 	switch {
 	case c == nil:
 	case c.Voters == 0:
-		const cause = "no working voter is known; requests are still served"
-		return []Attention{{rank: rankWrites, Code: "no_quorum", Title: "Writes have stopped", Cause: cause, Command: statusCommand}}
+		a := newAttention(finding.NoQuorum, "no working voter is known; requests are still served")
+		a.Command = finding.StatusCommand
+		return []Attention{a}
 	case c.Reachable <= c.Voters/2:
 		cause := fmt.Sprintf("%d of %s can be reached, and %d are needed; requests are still served", c.Reachable, count(c.Voters, "voter"), c.Voters/2+1)
-		return []Attention{{rank: rankWrites, Code: "no_quorum", Title: "Writes have stopped", Cause: cause + "; " + waysToQuorum, Command: "agent members"}}
+		return []Attention{newAttention(finding.NoQuorum, cause+"; "+waysToQuorum)}
 	case c.Stale:
-		return []Attention{{rank: rankWrites, Code: "no_leader", Title: "Writes have stopped", Cause: "this node reaches no leader", Command: "agent reachability"}}
+		return []Attention{newAttention(finding.LeaderNotReached, "this node reaches no leader")}
 	}
 	return nil
 }
@@ -117,7 +95,7 @@ func nodeAttention(nodes []NodeStats) (all []Attention) {
 	}
 	for i, a := range all {
 		all[i].Title += ": " + listOf(names[a], len(names[a]))
-		if a.Command == statusCommand {
+		if a.Command == finding.StatusCommand {
 			all[i].nodes = strings.Join(names[a], " ")
 		}
 	}
@@ -125,39 +103,24 @@ func nodeAttention(nodes []NodeStats) (all []Attention) {
 }
 
 func problemsOf(n NodeStats) (all []Attention) {
-	add := func(r rank, code, title, cause, command string) {
-		all = append(all, Attention{rank: r, Code: code, Title: title, Cause: cause, Command: command})
-	}
 	switch {
 	case n.Status == StatusDead:
-		add(rankDeadNode, "node_down", "Node down", "it no longer answers other nodes", "agent members")
+		all = append(all, newAttention(finding.NodeDown, "it no longer answers other nodes"))
 	case n.live() && n.Lag > 0 && n.LagMs >= behindAfter.Milliseconds():
-		add(rankNode, "node_behind", "Node behind", "it serves an older configuration than the others", "agent members")
+		all = append(all, newAttention(finding.MemberBehind, "it serves an older configuration than the others"))
 	case n.Problem != "":
-		add(rankNode, "node_silent", "Node without statistics", n.Problem, "agent reachability")
+		all = append(all, newAttention(finding.NodeSilent, n.Problem))
 	}
 	if n.Drifted {
-		add(rankNode, "node_drifted", "Node drifted", "it serves the same revision differently from the others", "agent members")
+		all = append(all, newAttention(finding.MemberDrifted, "it serves the same revision differently from the others"))
 	}
 	if n.Waiting != "" {
-		add(rankNode, "not_ready", "Node not ready", n.Waiting, statusCommand)
+		all = append(all, newAttention(finding.NodeNotReady, n.Waiting))
 	}
 	for _, f := range finding.OrParsed(n.Findings, n.Alarms) {
-		a := Attention{rank: rankAlarm, Code: f.Code, Title: "Alarm", Cause: f.Sentence(), Command: statusCommand}
-		switch {
-		case f.Code == "disk_full":
-			a.rank, a.Title = rankDisk, "Disk full"
-		case f.Code == "disk_failing":
-			a.rank, a.Title = rankDisk, "Disk fails"
-		case f.Code == "memory_full":
-			a.rank, a.Title = rankDisk, "Memory full"
-		case f.Code == "token_expiring":
-			a.Title, a.Command = "Token expires", "agent token list"
-		case strings.HasPrefix(f.Code, "certificate_"):
-			a.Title, a.Command = "Certificate problem", "agent certs list"
-		}
+		a := newAttention(finding.AlarmKind(f.Code), f.Sentence())
 		if f.Severity == finding.Critical {
-			a.rank = rankCriticalAlarm
+			a.rank = finding.RankCriticalAlarm
 		}
 		all = append(all, a)
 	}
@@ -185,31 +148,29 @@ func edgeAttention(report stats.Report) []Attention {
 	if !report.Overloaded() {
 		return nil
 	}
-	const cause = "it refuses requests because of a limit in gateway/config/edge"
-	return []Attention{{rank: rankFailingRoute, Code: "overloaded", Title: "The gateway is overloaded", Cause: cause, Command: "agent status --effective"}}
+	return []Attention{newAttention(finding.Overloaded, "it refuses requests because of a limit in gateway/config/edge")}
+}
+
+// routeProblems has the kind of problem for each unhealthy condition of a route.
+var routeProblems = map[string]finding.Kind{
+	stats.Failing:  finding.RouteFailing,
+	stats.Degraded: finding.RouteDegraded,
+	stats.Refusing: finding.RouteRefusing,
+	stats.Slow:     finding.RouteSlow,
 }
 
 func routeAttention(routes []stats.RouteTraffic, report stats.Report) (all []Attention) {
 	for _, r := range routes {
-		if r.ID == "" {
+		kind, isProblem := routeProblems[r.Condition]
+		if r.ID == "" || !isProblem {
 			continue
 		}
-		a := Attention{rank: rankOtherRoute, Code: "route_" + r.Condition, Title: "Route " + r.ID + " is " + r.Condition, Cause: r.Why, Route: r.ID, Command: "agent tail --recent --route " + r.ID}
-		a.routes, a.ofBackend = r.ID, r.Condition != stats.Refusing
-		switch r.Condition {
-		case stats.Healthy, "":
-			continue
-		case stats.Failing:
-			a.rank = rankFailingRoute
-		case stats.Degraded:
-			a.rank = rankDegradedRoute
-		case stats.Refusing:
-			a.Title += " requests"
-		case stats.Slow:
-			if median := time.Duration(r.P50Ms) * time.Millisecond; median >= time.Second {
-				a.Cause += fmt.Sprintf("; the median is %s", median.Round(100*time.Millisecond))
-			}
-			a.Command = "agent tail --route " + r.ID
+		a := newAttention(kind, r.Why, r.ID)
+		a.Command += " " + r.ID
+		a.Route, a.routes = r.ID, r.ID
+		a.ofBackend = r.Condition != stats.Refusing
+		if median := time.Duration(r.P50Ms) * time.Millisecond; r.Condition == stats.Slow && median >= time.Second {
+			a.Cause += fmt.Sprintf("; the median is %s", median.Round(100*time.Millisecond))
 		}
 		a.ID = problemID(a.Title) // it stays when the nodes change
 		a.Title += onSome(report, r.ID, report.Unhealthy[r.ID])
@@ -220,16 +181,18 @@ func routeAttention(routes []stats.RouteTraffic, report stats.Report) (all []Att
 
 func backendAttention(report stats.Report) (all []Attention) {
 	listed := map[[2]string]bool{}
-	add := func(r rank, code string, s stats.HealthState, title string) {
+	add := func(s stats.HealthState, kind finding.Kind, args ...any) {
 		if listed[[2]string{s.Cluster, s.Address}] {
 			return
 		}
 		listed[[2]string{s.Cluster, s.Address}] = true
 		cause := strings.TrimSpace(shortReason(s.Why) + " (on " + listOf(s.Nodes, s.Count) + ")")
-		a := Attention{rank: r, Code: code, Title: title, Cause: cause, Cluster: s.Cluster, Command: "agent clusters show " + s.Cluster}
+		a := newAttention(kind, cause, args...)
+		a.Command += " " + s.Cluster
+		a.Cluster = s.Cluster
 		idle := s.ServerErrors && !s.Avoided && !slices.Contains(report.Clusters.WithFailures, s.Cluster)
 		if idle {
-			a.ID = problemID(title) // it stays between rare requests
+			a.ID = problemID(a.Title) // it stays between rare requests
 			a.Title = fmt.Sprintf("Destination %s of %s responded with errors when it was last used", s.Address, s.Cluster)
 		}
 		a.depth, a.asCause = causeOf(s, a.Title, idle)
@@ -238,28 +201,30 @@ func backendAttention(report stats.Report) (all []Attention) {
 		all = append(all, a)
 	}
 	for _, s := range report.Flapping {
-		add(rankDestination, "destination_flapping", s, fmt.Sprintf("Destination %s of %s fails repeatedly", s.Address, s.Cluster))
+		add(s, finding.DestinationFlapping, s.Address, s.Cluster)
 	}
 	for _, s := range report.Health {
 		switch s.State {
 		case "open", "half-open":
 			s.Why = cmp.Or(s.Why, "too many requests have failed") // older nodes give no reason
 			// A half-open breaker counts as open, so that the problem keeps its id during trials.
-			add(rankBreaker, "breaker_open", s, fmt.Sprintf("The circuit breaker of %s is open", s.Cluster))
+			add(s, finding.BreakerOpen, s.Cluster)
 		case "unhealthy", "ejected":
-			add(rankDestination, "destination_failing", s, fmt.Sprintf("Destination %s of %s is %s", s.Address, s.Cluster, s.State))
+			add(s, finding.DestinationFailing, s.Address, s.Cluster, "is "+s.State)
 		default:
 			if s.Avoided {
-				add(rankDestination, "destination_failing", s, fmt.Sprintf("Destination %s of %s loses requests", s.Address, s.Cluster))
+				add(s, finding.DestinationFailing, s.Address, s.Cluster, "loses requests")
 			} else if s.ServerErrors {
-				add(rankDestination, "destination_failing", s, fmt.Sprintf("Destination %s of %s responds with errors", s.Address, s.Cluster))
+				add(s, finding.DestinationFailing, s.Address, s.Cluster, "responds with errors")
 			}
 		}
 	}
 	for _, q := range report.Queues {
 		if q.Alone > 0 {
 			cause := fmt.Sprintf("no owner serves %s, so its limits are not exact", count(q.Alone, "node"))
-			all = append(all, Attention{rank: rankQueue, Code: "queue_without_owner", Title: "The queue of " + q.Cluster + " has no owner", Cause: cause, Cluster: q.Cluster, Command: "agent reachability"})
+			a := newAttention(finding.QueueWithoutOwner, cause, q.Cluster)
+			a.Cluster = q.Cluster
+			all = append(all, a)
 		}
 	}
 	return all

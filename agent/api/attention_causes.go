@@ -11,6 +11,7 @@ import (
 	"grapevine/agent/stats"
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/neterror"
 	"grapevine/internal/operation"
 )
@@ -48,11 +49,17 @@ func causeOf(s stats.HealthState, title string, idle bool) (depth, string) {
 }
 
 // storageDepths has the codes of the problems that belong together when the only voter can't write.
-var storageDepths = map[string]depth{"no_quorum": 0, "no_leader": 0, "raft_stopped": depthRaft, "store_lost": depthRaft, "disk_failing": depthDisk}
+var storageDepths = map[string]depth{
+	finding.NoQuorum.Code:    0,
+	finding.NoLeader.Code:    0,
+	finding.RaftStopped.Code: depthRaft,
+	finding.StoreLost.Code:   depthRaft,
+	finding.DiskFailing.Code: depthDisk,
+}
 
 // blameStorage makes the alarms about a disk or a log the causes of stopped writes.
 func blameStorage(all []Attention) {
-	if !slices.ContainsFunc(all, func(p Attention) bool { return p.rank == rankWrites }) {
+	if !slices.ContainsFunc(all, func(p Attention) bool { return p.rank == finding.RankWrites }) {
 		return
 	}
 	for i := range all {
@@ -67,11 +74,13 @@ func blameStorage(all []Attention) {
 func fileAttention(report stats.Report) (all []Attention) {
 	for _, id := range slices.Sorted(maps.Keys(report.MissingFiles)) {
 		f := report.MissingFiles[id]
-		title := "Route " + id + " can't open its files" + onSome(report, id, f)
-		all = append(all, Attention{
-			rank: rankFiles, Code: "files_missing", Title: title, Cause: f.Why, Route: id, Command: "agent routes lint", nodes: strings.Join(f.Nodes, " "),
-			ID: problemID("files_missing", id), routes: id, depth: depthFiles, asCause: title + ": " + f.Why,
-		})
+		a := newAttention(finding.FilesMissing, f.Why, id)
+		a.ID = problemID(a.Code, id)
+		a.Title += onSome(report, id, f)
+		a.Route, a.routes = id, id
+		a.nodes = strings.Join(f.Nodes, " ")
+		a.depth, a.asCause = depthFiles, a.Title+": "+f.Why
+		all = append(all, a)
 	}
 	return all
 }
@@ -88,10 +97,10 @@ func (a *API) maintenanceAttention(c *operation.Call) (all []Attention) {
 		if m.Reason != "" {
 			cause += " (" + m.Reason + ")"
 		}
-		all = append(all, Attention{
-			rank: rankMaintenance, Code: "maintenance_forgotten", Title: "A maintenance still refuses clients of " + cmp.Or(m.Cluster, "the gateway"),
-			Cause: cause, Cluster: m.Cluster, Command: strings.TrimSpace("agent maintenance off " + m.Cluster),
-		})
+		one := newAttention(finding.MaintenanceForgotten, cause, cmp.Or(m.Cluster, "the gateway"))
+		one.Command = strings.TrimSpace(one.Command + " " + m.Cluster)
+		one.Cluster = m.Cluster
+		all = append(all, one)
 	}
 	return all
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"grapevine/agent/stats"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation"
 )
@@ -101,7 +102,7 @@ func mergeProblems(all []Attention, clustersOf func(route string) []string) {
 		}
 		p.ID = cmp.Or(p.ID, problemID(p.Title))
 		whole := p
-		if at := slices.IndexFunc(topics, func(t string) bool { return wholes[t] != nil }); at >= 0 && p.rank != rankOutage {
+		if at := slices.IndexFunc(topics, func(t string) bool { return wholes[t] != nil }); at >= 0 && p.rank != finding.RankOutage {
 			whole = wholes[topics[at]]
 			p.PartOf = whole.ID
 		}

@@ -11,6 +11,7 @@ import (
 	"grapevine/agent/stats"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation"
 	"grapevine/kv"
@@ -33,11 +34,11 @@ func clusterAttention(routes []stats.RouteTraffic, report stats.Report) (all []A
 		if at < 0 || (fails(routes[at].Condition) && !blamesAnother) {
 			continue
 		}
-		a := Attention{
-			rank: rankCluster, Code: "cluster_failing", Title: fmt.Sprintf("Cluster %s of route %s is %s", u.Cluster, u.Route, condition),
-			Cause: why, Route: u.Route, Cluster: u.Cluster, Command: "agent clusters show " + u.Cluster,
-			ID: problemID("cluster_failing", u.Route, u.Cluster, u.Kind), ofBackend: true,
-		}
+		a := newAttention(finding.ClusterFailing, why, u.Cluster, u.Route, condition)
+		a.ID = problemID(a.Code, u.Route, u.Cluster, u.Kind)
+		a.Command += " " + u.Cluster
+		a.Route, a.Cluster = u.Route, u.Cluster
+		a.ofBackend = true
 		if routes[at].Condition == stats.Slow { // a hanging cluster causes both entries
 			a.routes = u.Route
 		}
@@ -85,8 +86,8 @@ func (a *API) addFailingClusters(c *operation.Call, all []Attention, report stat
 	for i := range all {
 		p := &all[i]
 		switch p.rank {
-		case rankCluster, rankNarrowedRoute:
-		case rankFailingRoute, rankDegradedRoute:
+		case finding.RankCluster, finding.RankNarrowedRoute:
+		case finding.RankFailingRoute, finding.RankDegradedRoute:
 			id, share := report.FailingCluster(p.Route)
 			if id == "" {
 				continue
@@ -98,7 +99,7 @@ func (a *API) addFailingClusters(c *operation.Call, all []Attention, report stat
 		}
 		keys := []kv.Key{kv.Key(plan.RoutePrefix + p.Route), kv.Key(plan.ClusterPrefix + p.Cluster)}
 		commits := history()
-		if p.rank == rankNarrowedRoute { // a later change may be the repair
+		if p.rank == finding.RankNarrowedRoute { // a later change may be the repair
 			noticed := a.Outages.NarrowedSince(p.Route)
 			commits = xslices.Without(commits, func(commit kv.Commit) bool { return commit.At.After(noticed) })
 		}

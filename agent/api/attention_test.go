@@ -11,8 +11,8 @@ import (
 
 func TestSeverityFollowsHarmToClients(t *testing.T) {
 	var alarms finding.Alarms
-	alarms.Add("key_quarantined", "", "this node's disk is full")
-	alarms.Add("quota_full", "", "any text").Severity = finding.Critical
+	alarms.Add(finding.KeyQuarantined, "this node's disk is full")
+	alarms.Add(finding.QuotaFull, "any text")
 	nodes := []NodeStats{
 		{Member: Member{Node: "frozen", Status: StatusDead}},
 		{Member{Node: "new"}, stats.NodeReport{Findings: alarms, Alarms: alarms.Sentences("")}},
@@ -49,14 +49,14 @@ func TestProblemsWithOneCauseAreMerged(t *testing.T) {
 
 func TestStorageIsWhyTheOnlyVoterStopsWrites(t *testing.T) {
 	var alarms finding.Alarms
-	alarms.Add("raft_stopped", "", "damaged log")
-	alarms.Add("disk_failing", "", "I/O error")
+	alarms.Add(finding.RaftStopped, "damaged log")
+	disk := alarms.Add(finding.DiskFailing, "I/O error").Sentence()
 	for _, c := range []struct {
 		cluster ClusterStatus
 		alarms  finding.Alarms
 		want    string
 	}{
-		{ClusterStatus{}, alarms, "Disk fails: a: I/O error"},
+		{ClusterStatus{}, alarms, "Disk fails: a: " + disk},
 		{ClusterStatus{}, alarms[:1], "a: damaged log"},
 		{ClusterStatus{Voters: 1, Reachable: 1}, alarms, ""},
 		{ClusterStatus{Voters: 3, Reachable: 1}, alarms, ""},
@@ -124,7 +124,7 @@ func TestPartialFailureHasOneTruthfulEntry(t *testing.T) {
 }
 
 func TestTenantsClusterIsPartOfItsRoute(t *testing.T) {
-	all := []Attention{{ID: "route", routes: "shop", Cluster: "acme", ofBackend: true}, {Cluster: "acme", rank: rankDestination, depth: depthDestination}}
+	all := []Attention{{ID: "route", routes: "shop", Cluster: "acme", ofBackend: true}, {Cluster: "acme", rank: finding.RankDestination, depth: depthDestination}}
 	mergeProblems(all, func(string) []string { return []string{"base"} })
 	if all[1].PartOf != "route" {
 		t.Errorf("got %+v", all)

@@ -76,10 +76,11 @@ func (g outageGroup) summary() (first outageservice.Outage, subjects string) {
 
 func (g outageGroup) attention() Attention {
 	o, subjects := g.summary()
-	one := Attention{
-		rank: rankOutage, Code: o.Code, Title: "Clients of " + subjects + " are not served", Cause: o.Text, Command: o.Remedy, Route: o.Subject.Route,
-		ID: g.id(), Dismissible: true, routes: strings.Join(g.routes(), " "), ofBackend: o.OfBackend(),
-	}
+	one := newAttention(finding.Outage, o.Text, subjects)
+	one.ID, one.Dismissible = g.id(), true
+	one.Command = o.Remedy
+	one.Route, one.routes = o.Subject.Route, strings.Join(g.routes(), " ")
+	one.ofBackend = o.OfBackend()
 	if o.Change.Rev > 0 {
 		one.Change = o.Change.String()
 	}
@@ -88,11 +89,10 @@ func (g outageGroup) attention() Attention {
 
 func (a *API) narrowedAttention(c *operation.Call) (all []Attention) {
 	for _, id := range operation.Only(a.Outages.NarrowedRoutes(), c.OwnsRoute) {
-		all = append(all, Attention{
-			rank: rankNarrowedRoute, Code: "route_narrowed", Title: "Route " + id + " has lost a part of its requests",
-			Cause: "they fail because it no longer matches them, for example by their method", Command: "agent tail --status 4xx",
-			Route: id, ID: "route:" + id, Dismissible: true,
-		})
+		one := newAttention(finding.RouteNarrowed, "they fail because it no longer matches them, for example by their method", id)
+		one.ID, one.Dismissible = "route:"+id, true
+		one.Route = id
+		all = append(all, one)
 	}
 	return all
 }

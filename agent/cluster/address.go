@@ -31,6 +31,7 @@ func (n *Node) addressAlarms(alarms *finding.Alarms) {
 	if how := n.advertise.How; how == "--advertise" || how == "--gossip" {
 		remedy = "restart the agent with the new address in " + how
 	}
-	alarms.Add("address_lost", "restore the address, or "+remedy,
+	alarm := alarms.Add(finding.AddressLost,
 		"this host no longer has the address %s that this node advertises, so other nodes can reach neither it nor the services that are announced with its address", ip)
+	alarm.Remedy = "restore the address, or " + remedy
 }

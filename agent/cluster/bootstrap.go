@@ -71,7 +71,7 @@ func (n *Node) isSecret(id string) bool { return n.forming != nil && n.forming.T
 func (n *Node) formingAlarms(alarms *finding.Alarms) {
 	if n.forming != nil {
 		if problem := n.forming.Problem(); problem != "" {
-			alarms.Add("cluster_not_formed", "", "%s", problem)
+			alarms.Add(finding.ClusterNotFormed, "%s", problem)
 		}
 	}
 }

@@ -151,7 +151,7 @@ func (r *capacity) diskText() string {
 // alarms adds the problems that need an operator.
 func (r *capacity) alarms(alarms *finding.Alarms) {
 	if r.full() {
-		alarms.Add("disk_full", "free some space, or delete keys", "this node's disk is full: %s", r.diskText())
+		alarms.Add(finding.DiskFull, "this node's disk is full: %s", r.diskText())
 	}
 	*alarms = append(*alarms, r.excess()...)
 }
@@ -160,7 +160,7 @@ func (r *capacity) alarms(alarms *finding.Alarms) {
 func (r *capacity) excess() (alarms finding.Alarms) {
 	size := r.store.View().Size()
 	if limit, node := r.limit(); limit != 0 && size > limit {
-		alarms.Add("store_full", "delete keys, or start that node with a larger --max-store-size",
+		alarms.Add(finding.StoreFull,
 			"the store has %s, but the limit of node %s is %s: only changes that make it smaller are accepted", api.InBytes(size), node, api.InBytes(limit))
 	}
 	return alarms

@@ -191,7 +191,8 @@ func driftAlarm(alarms *finding.Alarms, members []api.Member) {
 		}
 	}
 	if len(names) > 0 {
-		alarms.Add("node_drifted", "compare the faults in agent status --node "+names[0]+" with those of another node",
+		alarm := alarms.Add(finding.NodeDrifted,
 			"configuration drift: the live configuration of %s differs from that of other nodes with the same revision", firstNames(names))
+		alarm.Remedy = "compare the faults in agent status --node " + names[0] + " with those of another node"
 	}
 }

@@ -43,7 +43,7 @@ func (m *member) lostFileAlarm(alarms *finding.Alarms) {
 	if lost == nil || *lost == "" {
 		return
 	}
-	alarms.Add("file_lost", "", "%s was deleted or replaced while it was in use. This node continues from memory, but would start without data next time: "+
+	alarms.Add(finding.FileLost, "%s was deleted or replaced while it was in use. This node continues from memory, but would start without data next time: "+
 		"replace the node (docs/operations/recovery.md)", *lost)
 }
 

@@ -88,7 +88,7 @@ func (r *keyring) alarm(alarms *finding.Alarms) {
 	for _, n := range r.waiting {
 		names = append(names, n.Node)
 	}
-	alarms.Add("rotation_waiting", "see agent keyring list",
+	alarms.Add(finding.RotationWaiting,
 		"the rotation of the gossip key is waiting for %s, and the previous key stays valid until then", strings.Join(names, ", ")).Since = r.since
 }
 

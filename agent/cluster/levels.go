@@ -290,7 +290,7 @@ func (m *member) requirementsAlarm(alarms *finding.Alarms) {
 	}
 	names := followers.Below(followers.RequirementsLevel, gateways)
 	if names != "" && followers.FirstEnforced(m.n.o.Store.View()) != "" {
-		alarms.Add("requirements_ignored", "upgrade them", "these gateways are below feature level 5, and don't enforce requirements: %s", names)
+		alarms.Add(finding.RequirementsIgnored, "these gateways are below feature level 5, and don't enforce requirements: %s", names)
 	}
 }
 

@@ -142,7 +142,7 @@ func TestWritesNeedTheLevelOfTheirParts(t *testing.T) {
 
 func TestLevelOfAReadOnlyEdgeCountsOnlyForOptionalParts(t *testing.T) {
 	simulate(t, "voter readonly", func(t *testing.T, s *simulation) {
-		part := spec.Newer{Level: followers.EndStreamsLevel}
+		part := spec.Newer{Level: followers.PartOf[spec.Maintenance]("EndStreams").Level}
 		must(t, s.a.n.Readable("gateway/maintenance/shop", part))
 		s.b.claim(NodeFacts{Level: 6})
 		testutil.ErrorContains(t, s.a.n.Readable("gateway/maintenance/shop", part), "has 6")

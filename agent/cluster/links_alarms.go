@@ -19,18 +19,14 @@ const (
 // problems returns the nodes that are behind or can't be reached, including this one. The texts don't change while a
 // problem lasts. The subjects are the ids of the nodes.
 func (l *links) problems() (problems finding.Alarms) {
-	const (
-		checkLinks    = "check the links and the disk of that node, with agent reachability and agent doctor"
-		checkFirewall = "check the firewall and the MTU for the port of --gossip, with agent reachability"
-	)
 	m, found := l.m, l.current()
 	self, have := m.node, m.n.rev()
 	if m.gossip.Behind(have) >= behindAfter && !m.lead.leads() {
-		problems.Add("node_behind", checkLinks,
+		problems.Add(finding.NodeBehind,
 			"node %s is behind: it knows of changes that have not arrived within %s, and serves older routes and access rules", m.n.o.Name, behindAfter).Subject = self
 	}
 	if failing := found.inbound.failing; !failing.IsZero() && time.Since(failing) >= troubleAfter {
-		problems.Add("node_unreachable", checkFirewall,
+		problems.Add(finding.NodeUnreachable,
 			"other nodes can't connect to node %s over TCP, so it may miss purges and the counts of rate limits", m.n.o.Name).Subject = self
 	}
 	for id, t := range xslices.ByKey(found.troubled) {
@@ -39,10 +35,10 @@ func (l *links) problems() (problems finding.Alarms) {
 		case time.Since(t.since) < troubleAfter || !alive(other):
 		case t.isBehind && m.gossip.Behind(m.gossip.Applied()[id].Rev) < behindAfter: // it has caught up since the last round
 		case t.isBehind:
-			problems.Add("node_behind", checkLinks,
+			problems.Add(finding.NodeBehind,
 				"node %s is behind: it lacks changes that are older than %s, and serves older routes and access rules", other.Name, behindAfter).Subject = string(id)
 		default:
-			problems.Add("node_unreachable", checkFirewall,
+			problems.Add(finding.NodeUnreachable,
 				"node %s counts as alive, but doesn't respond to node %s over TCP", other.Name, m.n.o.Name).Subject = string(id)
 		}
 	}
@@ -51,8 +47,9 @@ func (l *links) problems() (problems finding.Alarms) {
 
 func (l *links) alarms(alarms *finding.Alarms) {
 	if d := l.current().detour; d.via != "" {
-		alarms.Add("leader_unreachable", "send them to node "+l.m.nameOf(d.via)+", and repair the link with agent reachability",
+		alarm := alarms.Add(finding.LeaderUnreachable,
 			"this node can't reach the leader %s, so its writes fail", l.m.nameOf(d.leader))
+		alarm.Remedy = "send them to node " + l.m.nameOf(d.via) + ", and repair the link with agent reachability"
 	}
 	*alarms = append(*alarms, l.problems()...)
 }
@@ -64,7 +61,7 @@ func (n *Node) NodeProblems() (problems []peer.Problem) {
 		return nil
 	}
 	for _, p := range m.links.problems() {
-		problems = append(problems, peer.Problem{ID: p.Subject, Name: m.nameOf(p.Subject), Reason: p.Text, Behind: p.Code == "node_behind"})
+		problems = append(problems, peer.Problem{ID: p.Subject, Name: m.nameOf(p.Subject), Reason: p.Text, Behind: p.Code == finding.NodeBehind.Code})
 	}
 	return problems
 }

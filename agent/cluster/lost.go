@@ -108,13 +108,14 @@ func (m *member) lackingAlarm(alarms *finding.Alarms) {
 	switch {
 	case !m.n.Lacking():
 	case len(m.others()) > 0:
-		alarms.Add("store_lost", "", "this node's store was lost, and its data has not been restored yet")
+		alarms.Add(finding.StoreLost, "this node's store was lost, and its data has not been restored yet")
 	case m.raft == nil:
-		alarms.Add("store_lost", "start one, or start this node with --join", "this node's store was lost, and no other node with its data was found")
+		alarm := alarms.Add(finding.StoreLost, "this node's store was lost, and no other node with its data was found")
+		alarm.Remedy = "start one, or start this node with --join"
 	case m.inRaft():
-		alarms.Add("store_lost", "", "this node's store was lost, and restoring it from the log needs a quorum")
+		alarms.Add(finding.StoreLost, "this node's store was lost, and restoring it from the log needs a quorum")
 	default:
-		alarms.Add("store_lost", "", "this node's store and Raft log were lost, and no other node was found. If there is none, agent raft recover makes this node writable again, with the data that it has: "+
+		alarms.Add(finding.StoreLost, "this node's store and Raft log were lost, and no other node was found. If there is none, agent raft recover makes this node writable again, with the data that it has: "+
 			"revision %s. Then put the keys back from a backup", m.n.rev())
 	}
 }

@@ -282,11 +282,11 @@ func (m *member) raftAlarm(alarms *finding.Alarms) {
 	awaitsLeader := rejoins > 0 && m.raft.LogEnd() == 0 && m.lead.stale()
 	switch problem := m.raft.Problem(); {
 	case errors.Is(problem, consensus.ErrRejoin):
-		alarms.Add("raft_stopped", remedy, text, problem)
+		alarms.Add(finding.RaftStopped, text, problem).Remedy = remedy
 	case problem != nil:
-		alarms.Add("raft_stopped", "", text, problem)
+		alarms.Add(finding.RaftStopped, text, problem)
 	case awaitsLeader && !m.n.Lacking(): // a lost store has its own alarm
-		alarms.Add("raft_stopped", remedy, text, "it has given up its log, and finds no leader to add it again")
+		alarms.Add(finding.RaftStopped, text, "it has given up its log, and finds no leader to add it again").Remedy = remedy
 	}
 }
 

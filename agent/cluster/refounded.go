@@ -88,10 +88,12 @@ func (m *member) refoundedAlarm(alarms *finding.Alarms) {
 	)
 	switch {
 	case m.n.LostItsKeys():
-		alarms.Add("cluster_not_formed", rejoin+"to keep it as a new cluster, run agent force-leave there, and store any key here, as with agent config set app/new-cluster yes",
+		alarm := alarms.Add(finding.ClusterNotFormed,
 			problem, m.soughtBy())
+		alarm.Remedy = rejoin + "to keep it as a new cluster, run agent force-leave there, and store any key here, as with agent config set app/new-cluster yes"
 	case m.n.Refounded():
 		_, host := m.mux.Rejected()
-		alarms.Add("cluster_not_formed", rejoin+"otherwise run agent force-leave there", problem, host)
+		alarm := alarms.Add(finding.ClusterNotFormed, problem, host)
+		alarm.Remedy = rejoin + "otherwise run agent force-leave there"
 	}
 }

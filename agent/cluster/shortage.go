@@ -40,7 +40,7 @@ func (m *member) shortageAlarm(alarms *finding.Alarms) {
 	if s == nil || !m.lead.leads() || s.term != m.lead.response() || time.Since(s.since) < shortagePatience {
 		return
 	}
-	alarms.Add("too_few_voters", "agent raft promote NODE says why a node can't become one",
+	alarms.Add(finding.TooFewVoters,
 		"the cluster has too few voters: it has %d and needs %d, because %d live nodes may vote", m.voterCount(), s.wanted, s.capable).Since = s.since
 }
 
@@ -66,7 +66,7 @@ func (m *member) possibleVoters() []string {
 
 func (m *member) movedVotesAlarm(alarms *finding.Alarms) {
 	if down := m.possibleVoters(); len(down) > 0 {
-		alarms.Add("voters_down", "start these nodes; if they are lost, see agent raft recover --help",
+		alarms.Add(finding.VotersDown,
 			"no leader is elected, and votes may have moved to nodes that are down: %s", firstNames(down))
 	}
 }

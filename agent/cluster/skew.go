@@ -128,11 +128,11 @@ func describeSkews(nodes []skewed) string {
 // clockAlarms adds the alarms about skews, and about clocks that make handshakes fail.
 func (m *member) clockAlarms(alarms *finding.Alarms) {
 	if nodes, _ := m.skews(); len(nodes) > 0 {
-		alarms.Add("clock_skew", "synchronize the clocks of all nodes, for example with NTP",
+		alarms.Add(finding.ClockSkew,
 			"clock skew: the clock of %s differs from the cluster's time, which is the median of the voters' clocks", describeSkews(nodes))
 	}
 	if c, there := m.id.Untimely(); there {
-		alarms.Add("peer_certificate_untimely", "check the clocks of both nodes, or else see agent status on that node",
+		alarms.Add(finding.PeerCertificateUntimely,
 			"this node can't connect to node %s, whose certificate is valid from %s to %s, but not now according to this node's clock", m.nameOf(c.Node), c.NotBefore.Format(time.RFC3339), c.NotAfter.Format(time.RFC3339))
 	}
 }

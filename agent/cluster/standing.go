@@ -18,7 +18,7 @@ func (n *Node) Standing() api.Standing {
 	var alarms finding.Alarms
 	m, err := n.in()
 	if err != nil {
-		alarms.Add("not_member", "", "%v", err)
+		alarms.Add(finding.NotMember, "%v", err)
 		n.formingAlarms(&alarms)
 		return api.Standing{Stale: true, Alarms: alarms.Sentences(""), Findings: alarms}
 	}
@@ -41,11 +41,11 @@ const certificateAlarm = 30 * 24 * time.Hour
 
 func (m *member) alarms(alarms *finding.Alarms) {
 	if isDenied(m.store, m.node) {
-		alarms.Add("node_revoked", "it can return only as a new node, with another data directory",
+		alarms.Add(finding.NodeRevoked,
 			"this node was revoked: other nodes refuse its connections, so its data gets out of date")
 	}
 	for _, a := range m.contradictions() {
-		alarms.Add("history_conflict", "agent alarms list",
+		alarms.Add(finding.HistoryConflict,
 			"%s: node %s is at revision %s, this one at %s (%d times since %s)",
 			a.Kind, m.nameOf(string(a.Node)), a.Theirs.Rev, a.Ours.Rev, a.Count, a.First.UTC().Format(time.RFC3339)).Since = a.First
 	}
@@ -61,7 +61,7 @@ func (m *member) alarms(alarms *finding.Alarms) {
 	if m.raft != nil {
 		m.raftAlarm(alarms)
 		if err := m.raft.NoRoom(); err != nil {
-			alarms.Add("raft_log_growing", "free some space, or delete keys",
+			alarms.Add(finding.RaftLogGrowing,
 				"Raft's log grows because there is no space for a snapshot: %v", err)
 		}
 	}
@@ -83,7 +83,7 @@ func (m *member) unserved(alarms *finding.Alarms) {
 		return
 	}
 	if problem := m.raft.SnapshotProblem(); problem != nil {
-		alarms.Add("snapshot_failing", "", "this node is the leader but can't create a snapshot, so no node can become a voter or catch up: %v", problem)
+		alarms.Add(finding.SnapshotFailing, "this node is the leader but can't create a snapshot, so no node can become a voter or catch up: %v", problem)
 	}
 	live := map[string]bool{}
 	for _, other := range m.others() {
@@ -91,7 +91,7 @@ func (m *member) unserved(alarms *finding.Alarms) {
 	}
 	for _, peer := range m.raft.Peers() {
 		if peer.Unsent != "" && live[peer.Node] && time.Since(peer.UnsentSince) > unsentAlarm {
-			alarms.Add("snapshot_unsent", "", "node %s can't become a voter: since %s the leader could not send it a snapshot: %s",
+			alarms.Add(finding.SnapshotUnsent, "node %s can't become a voter: since %s the leader could not send it a snapshot: %s",
 				m.nameOf(peer.Node), peer.UnsentSince.UTC().Format(time.RFC3339), peer.Unsent).Since = peer.UnsentSince
 		}
 	}
@@ -114,7 +114,7 @@ func udpAlarm(alarms *finding.Alarms, members []gossip.Member) {
 		}
 	}
 	if len(names) > 0 {
-		alarms.Add("udp_blocked", "open the port of --gossip for UDP in both directions; see agent reachability",
+		alarms.Add(finding.UDPBlocked,
 			"UDP is blocked to %s, which this node reaches only over TCP", firstNames(names))
 	}
 }

@@ -237,9 +237,9 @@ func (m *member) expiryAlarm(alarms *finding.Alarms) {
 	switch {
 	case m.id.Insecure() || left >= certificateAlarm:
 	case left > 0:
-		alarms.Add("node_certificate_expiring", "", "this node's certificate expires in %s and could not be renewed", left.Round(time.Minute))
+		alarms.Add(finding.NodeCertificateExpiring, "this node's certificate expires in %s and could not be renewed", left.Round(time.Minute))
 	default:
-		f := alarms.Add("node_certificate_expired", "if its clock is right, restart it with --join and a valid token",
+		f := alarms.Add(finding.NodeCertificateExpired,
 			"this node's certificate expired at %s, so other nodes refuse its connections", m.id.Expires().UTC().Format(time.RFC3339))
 		if err := m.notAdmitted.Load(); err != nil && *err != nil {
 			f.Remedy += "; the last attempt: " + strings.Join(strings.Fields((*err).Error()), " ")

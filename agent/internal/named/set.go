@@ -289,8 +289,8 @@ func (s *Set) Closed() (why map[string]string, alarms finding.Alarms) {
 	for name, err := range xslices.ByKey(s.closed) {
 		why[string(name)] = err.Error()
 		if !errors.Is(err, errNotAllowed) {
-			f := alarms.Add("listener_closed", "", "listener %s is not open: %v", name, err)
-			f.Subject, f.Severity = string(name), finding.Critical
+			f := alarms.Add(finding.ListenerClosed, "listener %s is not open: %v", name, err)
+			f.Subject = string(name)
 		}
 	}
 	return why, alarms

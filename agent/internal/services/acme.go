@@ -62,7 +62,7 @@ func (s *Set) acmeAlarms() (alarms finding.Alarms) {
 			foreign++
 		}
 		if !status.Origin.IsForeign() || foreign <= maxForeignAlarms {
-			f := alarms.Add("certificate_not_obtained", "", "%s", p)
+			f := alarms.Add(finding.CertificateNotObtained, "%s", p)
 			f.Subject = p.Host
 			// A tenant's host often doesn't lead here yet, and so has no clients.
 			if status.Host != "" && status.NotAfter.IsZero() && !status.Origin.IsForeign() {
@@ -71,8 +71,9 @@ func (s *Set) acmeAlarms() (alarms finding.Alarms) {
 		}
 	}
 	if foreign > maxForeignAlarms {
-		alarms.Add("certificate_not_obtained", "agent certs list has the reasons",
+		alarm := alarms.Add(finding.CertificateNotObtained,
 			"certificates for %d more hosts can't be obtained", foreign-maxForeignAlarms)
+		alarm.Remedy = "agent certs list has the reasons"
 	}
 	return alarms
 }

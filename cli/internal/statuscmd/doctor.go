@@ -203,8 +203,8 @@ func (e *examination) checkCluster() {
 	}
 	const restore = "start the agents of the other voters, or test the links to them with agent reachability"
 	switch need := cluster.Voters/2 + 1; {
-	case len(finding.Alarms(e.status.Findings).Sentences("not_member")) > 0: // that alarm says why, and there are no voters to restore
-	case cluster.Voters == 0 && len(finding.Alarms(e.status.Findings).Sentences("disk_failing")) > 0:
+	case len(finding.Alarms(e.status.Findings).Sentences(finding.NotMember.Code)) > 0: // that alarm says why, and there are no voters to restore
+	case cluster.Voters == 0 && len(finding.Alarms(e.status.Findings).Sentences(finding.DiskFailing.Code)) > 0:
 		e.add(levelProblem, "repair the disk, and writes continue without a restart", "%s", cluster.Tolerance)
 	case cluster.Reachable < need:
 		e.add(levelProblem, restore+"; if they are lost, run agent raft recover", "%s", cluster.Tolerance)

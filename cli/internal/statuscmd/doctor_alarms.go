@@ -12,14 +12,14 @@ import (
 // checkAlarms lists alarms as problems whatever their severity, because scripts depend on the exit code.
 func (e *examination) checkAlarms() {
 	for _, f := range alarmsOf(e.status) {
-		switch f.Code {
-		case "files_rejected", "key_quarantined": // checkNode has better fixes
+		switch finding.AlarmKind(f.Code) {
+		case finding.FilesRejected, finding.KeyQuarantined: // checkNode has better fixes
 			continue
-		case "no_leader", "listener_closed", "edge_token_failing", "local_maintenance": // they don't affect the exit code
+		case finding.NoLeader, finding.ListenerClosed, finding.EdgeTokenFailing, finding.LocalMaintenance: // they don't affect the exit code
 			continue
-		case "certificate_not_obtained":
+		case finding.CertificateNotObtained:
 			f.Remedy = cmp.Or(fixReference(f.Text), f.Remedy)
-		case "provider_failing":
+		case finding.ProviderFailing:
 			if slices.ContainsFunc(e.providers, func(c gateway.ProviderCheck) bool { // which says the same, with a better fix
 				return c.Result == gateway.CheckFailed && (c.Part == "metadata" || c.Part == "keys") && c.Provider == f.Subject
 			}) {
@@ -33,20 +33,20 @@ func (e *examination) checkAlarms() {
 // alarmsOf returns why a node of any release is not ready, and its alarms.
 func alarmsOf(s api.Status) (all finding.Alarms) {
 	if s.WaitingCode != "" {
-		all.Add(s.WaitingCode, "", "the node is not ready: %s", s.Waiting)
+		all.Add(finding.AlarmKind(s.WaitingCode), "the node is not ready: %s", s.Waiting)
 	} else if !s.Ready {
-		all.Parse("not_ready", "the node is not ready: "+s.Waiting)
+		all.Parse(finding.NotReady, "the node is not ready: "+s.Waiting)
 	}
 	if s.Findings != nil {
 		return append(all, s.Findings...)
 	}
-	all.Parse("other", s.QuotaAlarms...)
-	all.Parse("certificate_not_obtained", s.CertificateAlarms...)
-	all.Parse("provider_failing", s.ProviderAlarms...)
-	all.Parse("discovery_failing", s.DiscoveryAlarms...)
-	all.Parse("controller_failing", s.ControllerAlarms...)
+	all.Parse(finding.Other, s.QuotaAlarms...)
+	all.Parse(finding.CertificateNotObtained, s.CertificateAlarms...)
+	all.Parse(finding.ProviderFailing, s.ProviderAlarms...)
+	all.Parse(finding.DiscoveryFailing, s.DiscoveryAlarms...)
+	all.Parse(finding.ControllerFailing, s.ControllerAlarms...)
 	if s.Cluster != nil {
-		all.Parse("other", s.Cluster.Alarms...)
+		all.Parse(finding.Other, s.Cluster.Alarms...)
 	}
 	return all
 }

@@ -14,6 +14,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/cli/internal/routecmd"
 	"grapevine/gateway"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/netaddr"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/restart"
@@ -169,11 +170,11 @@ func writeStatus(w io.Writer, st api.Status, now time.Time) error {
 
 // nodeAlarms returns the alarms that no other row of the status shows.
 func nodeAlarms(st api.Status) []string {
-	withOwnRows := []string{"no_leader", "files_rejected", "listener_closed", "key_quarantined", "local_maintenance"}
+	withOwnRows := []finding.Kind{finding.NoLeader, finding.FilesRejected, finding.ListenerClosed, finding.KeyQuarantined, finding.LocalMaintenance}
 	all := slices.Concat(st.CertificateAlarms, st.ProviderAlarms, st.DiscoveryAlarms, st.ControllerAlarms, st.QuotaAlarms) // earlier releases send only these
 	for _, f := range st.Findings {
 		ofCluster := st.Cluster != nil && slices.Contains(st.Cluster.Alarms, f.Sentence())
-		if !ofCluster && !slices.Contains(withOwnRows, f.Code) && !slices.Contains(all, f.Sentence()) {
+		if !ofCluster && !slices.Contains(withOwnRows, finding.AlarmKind(f.Code)) && !slices.Contains(all, f.Sentence()) {
 			all = append(all, f.Sentence())
 		}
 	}

@@ -12,24 +12,22 @@ var older = regexp.MustCompile(`^(?:(?P<disk_full>this node's disk is full)|(?P<
 	`provider (?P<provider_failing>[^:]+):|the node is not ready: (?:(?P<waiting_for_destinations>required without)|` +
 	`(?P<waiting_for_nodes>.*new nodes)|(?P<waiting_for_controller>the Kubernetes controller)|(?P<draining>.*draining$)))`)
 
-// Parse appends the alarms of a node that sends only sentences. Those of an unknown form get the code otherwise.
-func (a *Alarms) Parse(otherwise string, sentences ...string) {
+// Parse appends the alarms of a node that sends only sentences. Those of an unknown form get the kind otherwise.
+func (a *Alarms) Parse(otherwise Kind, sentences ...string) {
 	for _, text := range sentences {
-		code, found := otherwise, ""
+		kind, found := otherwise, ""
 		for i, part := range older.FindStringSubmatch(text) {
 			if part != "" {
-				code, found = older.SubexpNames()[i], part
+				kind, found = AlarmKind(older.SubexpNames()[i]), part
 			}
 		}
-		f := a.Add(code, "", "%s", text)
-		if at := strings.LastIndex(text, "; "); at >= 0 && remedies[code] == "" {
+		f := a.Add(kind, "%s", text)
+		f.Remedy = kind.quietRemedy()
+		if at := strings.LastIndex(text, "; "); at >= 0 && kind.QuietRemedy == "" {
 			f.Text, f.Remedy = text[:at], text[at+2:]
 		}
-		switch code {
-		case "provider_failing":
+		if kind == ProviderFailing {
 			f.Subject = found
-		case "certificate_expired", "listener_closed", "quota_full":
-			f.Severity = Critical
 		}
 	}
 }
@@ -37,7 +35,7 @@ func (a *Alarms) Parse(otherwise string, sentences ...string) {
 // OrParsed returns the alarms of a report that may have only sentences.
 func OrParsed(alarms Alarms, sentences []string) Alarms {
 	if alarms == nil {
-		alarms.Parse("other", sentences...)
+		alarms.Parse(Other, sentences...)
 	}
 	return alarms
 }

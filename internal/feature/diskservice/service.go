@@ -19,8 +19,6 @@ const (
 	maxRepairPause = 16 * time.Second
 )
 
-const remedy = "repair the disk of its data directory, and the node stores again without a restart; or replace the node"
-
 // New returns the service of any node, also of one without Raft.
 func New(n *service.Node) service.Service {
 	disk := n.Store.Disk()
@@ -40,7 +38,7 @@ func New(n *service.Node) service.Service {
 		},
 		Alarms: func() (alarms finding.Alarms) {
 			if err := disk.Problem(); err != nil {
-				alarms.Add("disk_failing", remedy, "this node can't write to its disk, and keeps changes only in memory: %v", err)
+				alarms.Add(finding.DiskFailing, "this node can't write to its disk, and keeps changes only in memory: %v", err)
 			}
 			return alarms
 		},

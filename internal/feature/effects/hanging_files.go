@@ -11,9 +11,6 @@ import (
 	"grapevine/internal/base/finding"
 )
 
-// HangRemedy is the remedy of the alarm directory_hangs.
-const HangRemedy = "restore the mount or its file server; the node then continues by itself"
-
 // maxHangAlarms keeps a node's report small if many routes share a file system.
 const maxHangAlarms = 100
 
@@ -28,7 +25,7 @@ func HangingFiles(p *plan.Plan) (alarms finding.Alarms) {
 		if len(paths) == 0 || len(alarms) == maxHangAlarms {
 			return
 		}
-		alarm := alarms.Add("directory_hangs", HangRemedy, "%s can't read %q: %v", key, slices.Min(paths), dirgate.ErrHangs)
+		alarm := alarms.Add(finding.DirectoryHangs, "%s can't read %q: %v", key, slices.Min(paths), dirgate.ErrHangs)
 		alarm.Subject = key
 		if refusesClients {
 			alarm.Severity = finding.Critical

@@ -40,7 +40,7 @@ func (c cluster) AskKeys(ctx context.Context, q jwks.Question) (jwks.Answer, err
 // alarms describes the providers whose keys can't be fetched.
 func alarms(m *jwks.Manager) (alarms finding.Alarms) {
 	for _, p := range m.Problems() {
-		f := alarms.Add("provider_failing", "", "provider %s: its keys can't be fetched since %s: %s", p.Provider, p.Since.Format(time.RFC3339), p.Error)
+		f := alarms.Add(finding.ProviderFailing, "provider %s: its keys can't be fetched since %s: %s", p.Provider, p.Since.Format(time.RFC3339), p.Error)
 		f.Subject, f.Since = p.Provider, p.Since
 	}
 	return alarms

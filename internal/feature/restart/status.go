@@ -39,7 +39,7 @@ func (p *Predecessor) Status() *OldProcess {
 // Alarms reports that this process has replaced a successor that failed.
 func (p *Predecessor) Alarms() (alarms finding.Alarms) {
 	if p != nil && p.state.Failure != "" && !isRunning(p.state.Path) {
-		alarms.Add("restart_failed", "install a program that works, and run agent restart; a reboot or a crash would start the one that has failed",
+		alarms.Add(finding.RestartFailed,
 			"the installed program %s isn't running, and version %s serves instead: %s", p.state.Path, p.state.Version, p.state.Failure)
 	}
 	return alarms

@@ -68,8 +68,10 @@ func (a *Announcers) alarms(now time.Time) (alarms finding.Alarms) {
 			kind = "client certificate"
 		}
 		slices.Sort(services[name])
-		alarms.Add("token_expiring", "announce them with a new "+kind, "%s %s expires on %s, which withdraws the instances of %s",
-			kind, name, t.Expires.UTC().Format(time.RFC3339), escape.CutList(slices.Compact(services[name]), 5)).Subject = name
+		alarm := alarms.Add(finding.TokenExpiring, "%s %s expires on %s, which withdraws the instances of %s",
+			kind, name, t.Expires.UTC().Format(time.RFC3339), escape.CutList(slices.Compact(services[name]), 5))
+		alarm.Subject = name
+		alarm.Remedy = "announce them with a new " + kind
 	}
 	return alarms
 }

@@ -3,41 +3,39 @@ package upgrade
 import (
 	"flag"
 	"fmt"
-	"os"
-	"strings"
 	"testing"
+
+	"grapevine/internal/testing/testutil"
 )
 
 //go:generate go test -run ^TestPageIsCurrent$ -update
 
-var update = flag.Bool("update", false, "write the tables of the upgrade page")
+var update = flag.Bool("update", false, "write the tables of the pages on upgrades")
+
+// recentLevel is that of the oldest release whose table is on the upgrade page itself.
+const recentLevel = 7
 
 func TestPageIsCurrent(t *testing.T) {
-	const (
-		path   = "../../../docs/operations/upgrading.md"
-		marker = "<!-- make generate writes the rest from internal/feature/upgrade/rows.go. -->\n"
-	)
-	page, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	opening, _, _ := strings.Cut(string(page), marker)
-	want := []byte(opening + marker)
+	var recent, older string
 	for _, release := range Releases {
-		want = fmt.Appendf(want, "\n### From %s\n\n| if you | then | detected |\n|---|---|---|\n", release.Commit)
-		for _, row := range release.Rows {
-			detected := "yes"
-			if row.keys == nil {
-				detected = "**no**"
-			}
-			want = fmt.Appendf(want, "| %s | %s | %s |\n", row.IfYou, row.Then, detected)
+		if release.Level >= recentLevel {
+			recent += tableOf(release)
+		} else {
+			older += tableOf(release)
 		}
 	}
-	if *update {
-		if err := os.WriteFile(path, want, 0o644); err != nil {
-			t.Fatal(err)
+	testutil.Generated(t, "../../../docs/operations/upgrading.md", "releases", recent, *update)
+	testutil.Generated(t, "../../../docs/reference/older-releases.md", "releases", older, *update)
+}
+
+func tableOf(release Release) string {
+	table := fmt.Sprintf("\n### From %s\n\n| if you | then | detected |\n|---|---|---|\n", release.Commit)
+	for _, row := range release.Rows {
+		detected := "yes"
+		if row.keys == nil {
+			detected = "**no**"
 		}
-	} else if string(page) != string(want) {
-		t.Errorf("%s is not current; run make generate", path)
+		table += fmt.Sprintf("| %s | %s | %s |\n", row.IfYou, row.Then, detected)
 	}
+	return table
 }

@@ -1,7 +1,8 @@
 package upgrade
 
-// Releases is the source of the tables on the upgrade page, which go generate writes. A row is only for a change on
-// which an operator may have to act, and the most dangerous comes first. 1518b88f has only the rows that admit more.
+// Releases is the source of the tables on the upgrade page and in docs/reference/older-releases.md, which go generate
+// writes. A row is only for a change on which an operator may have to act, and the most dangerous comes first.
+// 1518b88f has only the rows that admit more.
 var Releases = []Release{
 	{Commit: "5ab24338", Level: 8, Rows: []Row{
 		{

@@ -220,25 +220,26 @@ func (q *Quotas) Alarms() (alarms finding.Alarms) {
 	for _, p := range q.currentPeriods() {
 		pc := q.allPeriods()[p]
 		if pc != nil && pc.callers.Load() >= q.mostCallers {
-			alarms.Add("quota_full", "remove the quota of their policy until the period ends",
-				"quotas have reached their limit of %d callers in %s, so new callers receive 503", q.mostCallers, p).Severity = finding.Critical
+			alarms.Add(finding.QuotaFull,
+				"quotas have reached their limit of %d callers in %s, so new callers receive 503", q.mostCallers, p)
 		}
 		if pc != nil && pc.crowded.Load() {
-			alarms.Add("quota_inexact", "let nodes keep their data directories when they are replaced",
+			alarms.Add(finding.QuotaInexact,
 				"quotas miss requests in %s, because more than %d nodes have served one caller", p, mostQuotaOrigins)
 		}
 	}
 	if floor := q.dates.floor.Load(); floor != nil && q.Now().Before(*floor) {
-		alarms.Add("quota_clock", "set the clock",
+		alarms.Add(finding.QuotaClock,
 			"the clock is before %s, when this node last saved the counts of quotas, so they use that date",
 			floor.Format(time.DateOnly))
 	}
 	if q.damaged != "" && exists(q.damaged) {
-		alarms.Add("quota_counts_lost", "check agent consumers usage, and delete "+q.damaged,
+		alarm := alarms.Add(finding.QuotaCountsLost,
 			"the saved counts of quotas could not be read, so only those that other nodes know remain")
+		alarm.Remedy = "check agent consumers usage, and delete " + q.damaged
 	}
 	if why := q.saveFailure.Load(); why != nil {
-		alarms.Add("quota_unsaved", "check the data directory", "the counts of quotas can't be saved, so a restart of all nodes would lose requests: %s", *why)
+		alarms.Add(finding.QuotaUnsaved, "the counts of quotas can't be saved, so a restart of all nodes would lose requests: %s", *why)
 	}
 	return alarms
 }

@@ -63,7 +63,7 @@ func TestEachTextOnJoiningWorks(t *testing.T) {
 		}
 	}
 	for name, text := range map[string]func(*node) string{
-		"README":    page("README.md", "To [join nodes]", "To [upgrade"),
+		"README":    page("README.md", "To [join nodes]", "Next, follow"),
 		"guide":     page("docs/operations/cluster.md", "## Join nodes", "host-3$"),
 		"install":   page("docs/operations/install.md", "## Join a cluster", "A member ignores"),
 		"dashboard": page("agent/ui/src/components/first_steps.tsx", "Join more nodes", "</Step>"),

@@ -78,7 +78,7 @@ func (e *EdgeToken) Run(ctx context.Context) error {
 func (e *EdgeToken) Alarms() (alarms finding.Alarms) {
 	if e != nil {
 		if err := e.alarm.Load(); err != nil {
-			alarms.Add("edge_token_failing", "", "the token for edges in %s can't be checked or renewed, so new edges may be unable to join: %v", e.Place, *err)
+			alarms.Add(finding.EdgeTokenFailing, "the token for edges in %s can't be checked or renewed, so new edges may be unable to join: %v", e.Place, *err)
 		}
 	}
 	return alarms

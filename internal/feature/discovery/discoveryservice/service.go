@@ -81,21 +81,21 @@ const maxDiscoveryAlarms = 5
 
 func (w *Watcher) alarms() finding.Alarms {
 	return append(
-		summarizeDiscovery(w.Problems(), "discovery_failing", "cluster %s can't discover its instances: %s", "in all, %d clusters can't discover their instances"),
-		summarizeDiscovery(w.Skipped(), "discovery_skipped", "cluster %s has unusable entries in its source: %s", "in all, %d clusters have unusable entries in their sources")...)
+		summarizeDiscovery(w.Problems(), finding.DiscoveryFailing, "cluster %s can't discover its instances: %s", "in all, %d clusters can't discover their instances"),
+		summarizeDiscovery(w.Skipped(), finding.DiscoverySkipped, "cluster %s has unusable entries in its source: %s", "in all, %d clusters have unusable entries in their sources")...)
 }
 
 // summarizeDiscovery returns alarms in the format one for the first problems, and in the format all if there are more.
-func summarizeDiscovery(problems []Problem, code, one, all string) (alarms finding.Alarms) {
+func summarizeDiscovery(problems []Problem, kind finding.Kind, one, all string) (alarms finding.Alarms) {
 	counts := map[string]int{}
 	for _, p := range problems {
 		counts[p.Source]++
 		if counts[p.Source] <= maxDiscoveryAlarms {
-			alarms.Add(code, "", one, p.Cluster, p.Reason).Subject = p.Cluster
+			alarms.Add(kind, one, p.Cluster, p.Reason).Subject = p.Cluster
 		}
 	}
 	if len(problems) > len(alarms) {
-		alarms.Add(code, "", all, len(problems))
+		alarms.Add(kind, all, len(problems))
 	}
 	return alarms
 }

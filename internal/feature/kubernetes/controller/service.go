@@ -27,7 +27,7 @@ func NewService(n *service.Node, settings *Settings, refuses func(netip.AddrPort
 	var c *Controller
 	alarms := func() (alarms finding.Alarms) {
 		if problem, _ := Problem(n.Store.View(), n.Clock.Now()); problem != "" {
-			alarms.Add("controller_failing", "", "the Kubernetes controller fails, and the generated keys stay in use: %s", problem)
+			alarms.Add(finding.ControllerFailing, "the Kubernetes controller fails, and the generated keys stay in use: %s", problem)
 		}
 		return alarms
 	}

@@ -135,7 +135,7 @@ func (w *Watcher) FailingRoutes() (ids []string) {
 }
 
 func (w *Watcher) about(subject string) Outage {
-	o := Outage{Track: subject, Finding: finding.Finding{Code: "outage", Severity: finding.Critical}}
+	o := Outage{Track: subject, Finding: finding.Finding{Code: finding.Outage.Code, Severity: finding.Outage.Severity}}
 	if id, is := strings.CutPrefix(subject, outage.RoutePrefix); is {
 		o.Subject.Route = id
 	}

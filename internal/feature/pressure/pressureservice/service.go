@@ -11,9 +11,6 @@ import (
 	"grapevine/internal/service"
 )
 
-const remedy = "find out why they wait, such as for a hanging backend or for slow clients; " +
-	"shorten the route's timeout, set its limits.maxConcurrent, or restart the node with more memory"
-
 // New returns the service of a node with a gateway.
 func New(n *service.Node) service.Service {
 	guard := n.Gateway.MemoryGuard()
@@ -24,7 +21,7 @@ func New(n *service.Node) service.Service {
 		Alarms: func() (alarms finding.Alarms) {
 			for _, c := range guard.Culprits() {
 				subject, reason := describe(c)
-				alarm := alarms.Add("memory_full", remedy, "the requests of %s fill the node's memory: %s", subject, reason)
+				alarm := alarms.Add(finding.MemoryFull, "the requests of %s fill the node's memory: %s", subject, reason)
 				alarm.Subject = cmp.Or(c.Cluster, c.Route)
 			}
 			return alarms
