@@ -165,7 +165,14 @@ func (c change) isAnnounced(id string) bool {
 func (c change) announcesOtherSpelling(id, path string) bool {
 	entry, _ := c.Store.View().Get(kv.Key(plan.InstancePrefix + id + "/1"))
 	var instance struct{ Path string }
-	return json.Unmarshal(entry.Value, &instance) == nil && instance.Path != path && strings.EqualFold(instance.Path, path)
+	if json.Unmarshal(entry.Value, &instance) != nil {
+		return false
+	}
+	fixed, _, hasParameters := strings.Cut(instance.Path, "{")
+	if hasParameters {
+		path = path[:min(len(path), len(fixed))]
+	}
+	return fixed != path && strings.EqualFold(fixed, path)
 }
 
 // tenantsOf returns the keys of the tenants that had a host before the write.
