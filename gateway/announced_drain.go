@@ -54,7 +54,7 @@ const drainPoll = 2 * time.Millisecond
 // Drained waits until this node no longer uses a draining instance. This is the case when the live table includes
 // the owner's changes up to mark, and no request to the instance is in flight. While the instance drains, no new
 // request to it can begin. Drained also closes the idle connections to the instance, unless another destination has
-// the same address. If the instance no longer exists or gets no requests from this node, Drained returns nil. If ctx
+// the same address. If the instance no longer exists, Drained returns nil. If ctx
 // ends first, the error wraps ctx's error and describes what is still in use. Drained also returns an error if the
 // instance is not draining.
 func (g *Gateway) Drained(ctx context.Context, instance kv.Key, owner kv.OwnerID, mark kv.OwnerMark) error {
@@ -80,11 +80,14 @@ func (g *Gateway) drainedHere(ctx context.Context, instance kv.Key, owner kv.Own
 	if !g.isDraining(instance) {
 		return g.checkReplaced(instance, owner)
 	}
-	c, d := g.Table().destinationOf(instance)
-	if d == nil {
+	t := g.Table()
+	if t.plan.Instance(instance) == nil {
 		return nil
 	}
-	c.Shut(d)
+	c, d := t.destinationOf(instance)
+	if d != nil {
+		c.Shut(d)
+	}
 	ticker := time.NewTicker(drainPoll)
 	defer ticker.Stop()
 	for {
@@ -103,8 +106,13 @@ func (g *Gateway) drainedHere(ctx context.Context, instance kv.Key, owner kv.Own
 	}
 }
 
-// inUse counts the requests to a shut destination, or else the connections that can't be closed yet.
+// inUse counts the requests to an instance, or else the connections that can't be closed yet. d is its shut destination. That is
+// nil if the instance is no destination any more, for example because it has lost the election by draining.
 func (g *Gateway) inUse(instance kv.Key, d *upstream.Destination) int64 {
+	live, _ := g.Table().destinationOf(instance)
+	if requests := g.upstreams.InFlightAtFormer(instance, live); requests > 0 || d == nil {
+		return requests
+	}
 	if requests := d.InFlight(); requests > 0 {
 		return requests
 	}

@@ -2,15 +2,24 @@ package upstream
 
 import (
 	"maps"
+	"slices"
 	"sync"
 
 	"grapevine/gateway/balance"
+	"grapevine/gateway/plan"
+	"grapevine/kv"
 )
 
 // unlisted has the destinations that may have requests, although no live cluster has them.
 type unlisted struct {
-	mu    sync.Mutex               // guards loads
-	loads map[*balance.Load]string // the values are cluster ids
+	mu    sync.Mutex // guards loads
+	loads map[*balance.Load]former
+}
+
+// former says what an unlisted destination was.
+type former struct {
+	cluster  string
+	instance *plan.Instance // nil for a configured destination
 }
 
 // noteUse must follow each rise of the load of d, and each fall of d.listed.
@@ -22,9 +31,9 @@ func (c *Cluster) noteUse(d *Destination) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.loads == nil {
-		u.loads = map[*balance.Load]string{}
+		u.loads = map[*balance.Load]former{}
 	}
-	u.loads[d.load] = c.ID
+	u.loads[d.load] = former{cluster: c.ID, instance: d.instance}
 }
 
 // list adds n to the number of live clusters that have the destinations.
@@ -38,7 +47,7 @@ func (c *Cluster) list(n int32) {
 func (u *unlisted) dropIdle() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	maps.DeleteFunc(u.loads, func(l *balance.Load, _ string) bool { return l.Now() == 0 })
+	maps.DeleteFunc(u.loads, func(l *balance.Load, _ former) bool { return l.Now() == 0 })
 }
 
 // InFlight counts the requests and streams at the current and former destinations of a cluster, or with "" of all clusters.
@@ -59,7 +68,7 @@ func (r *Registry) InFlight(id string) (n int64) {
 	r.unlisted.mu.Lock()
 	defer r.unlisted.mu.Unlock()
 	for load, of := range r.unlisted.loads {
-		if id == "" || id == of {
+		if id == "" || id == of.cluster {
 			busy[load] = load.Now()
 		}
 	}
@@ -67,6 +76,28 @@ func (r *Registry) InFlight(id string) (n int64) {
 		n += now
 	}
 	return n
+}
+
+// InFlightAtFormer counts the requests and streams that an instance has received while it was a destination, but that live
+// doesn't count. live is the instance's cluster in the live table, or nil.
+func (r *Registry) InFlightAtFormer(instance kv.Key, live *Cluster) (n int64) {
+	r.o.AwaitTable()
+	r.unlisted.mu.Lock()
+	defer r.unlisted.mu.Unlock()
+	for load, of := range r.unlisted.loads {
+		if of.instance != nil && of.instance.Key == instance && !live.hasLoad(load) {
+			n += load.Now()
+		}
+	}
+	return n
+}
+
+// hasLoad reports whether one of the destinations has taken over a load. c may be nil.
+func (c *Cluster) hasLoad(load *balance.Load) bool {
+	if c == nil || c.isDelayed() {
+		return false
+	}
+	return slices.ContainsFunc(c.destinations, func(d *Destination) bool { return d.load == load })
 }
 
 // InFlightByAddress counts the requests and streams at each busy destination of a cluster.

@@ -117,6 +117,35 @@ func TestDrained(t *testing.T) {
 	}
 }
 
+func TestDrainWaitsForAnInstanceThatIsNoDestinationAnyMore(t *testing.T) {
+	for name, successor := range map[string][]string{
+		"another prefix": {"pathRemovePrefix", `"/r"`, "version", `"2"`},
+		"a token":        {"requireAuth", "true", "version", `"2"`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := gatewaytest.AnnounceTo(t, gatewaytest.Start(t, ""))
+			s := newSlowBackend(t, "slow")
+			a.Announce("r/slow", "/r/{**rest}", s.url)
+			var waiting sync.WaitGroup
+			waiting.Go(func() { a.Get("/r/wait") })
+			<-s.entered
+			a.Announce("r/b", "/r/{**rest}", gatewaytest.Backend(t, "b"), successor...)
+			drain(a, "r/slow")
+
+			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+			defer cancel()
+			if err := drained(a, ctx, "r/slow"); err == nil {
+				t.Error("the drain is confirmed while a request is in flight")
+			}
+			close(s.free)
+			waiting.Wait()
+			if err := drained(a, t.Context(), "r/slow"); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
 // A request that began with an older table doesn't reach an instance that has drained since. It goes to another
 // one.
 func TestLateRequestAvoidsDrainedInstance(t *testing.T) {
