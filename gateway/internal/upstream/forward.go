@@ -69,8 +69,7 @@ func (c *Cluster) deliverUnlessOpen(x *exchange.Exchange, w *Policy) {
 	e := breakerCalls.Get().(*breakerCall)
 	*e = breakerCall{c: c, x: x, policy: w, call: e.call}
 	if c.breaker.prefersOtherTrial(&x.Request) || !c.breaker.Do(e.call) {
-		awaitsTrial := w.turn != nil && c.breaker.Wait() == 0
-		if !awaitsTrial || !w.turn.postpone(x, w.overtime()) {
+		if !w.turn.canAwaitTrial(c.breaker.Wait()) || !w.turn.postpone(x, w.overtime()) {
 			c.breaker.refuse(x)
 		}
 	}

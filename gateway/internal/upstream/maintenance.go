@@ -148,6 +148,15 @@ func (c *Cluster) joinsRelease(x *exchange.Exchange, w *Policy) bool {
 	return onTrial || (isBusy && !l.fullSpeed.Load())
 }
 
+// canAwaitTrial reports whether a request waits for a breaker's trial that begins after restOfBreak. A service may fail briefly
+// after its maintenance, so a held request waits for as long as its hold lasts. t may be nil.
+func (t *turn) canAwaitTrial(restOfBreak time.Duration) bool {
+	if t == nil {
+		return false
+	}
+	return restOfBreak == 0 || (t.wasHeld && restOfBreak < time.Until(t.limit))
+}
+
 // postpone makes a request that can't be sent yet line up again after a pause, so that it keeps no other waiting. It
 // returns false if the window's hold is over, and the request has waited for atLeast since the window's end.
 func (t *turn) postpone(x *exchange.Exchange, atLeast time.Duration) bool {

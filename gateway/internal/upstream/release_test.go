@@ -111,6 +111,24 @@ func TestReleaseWaitsForTheTrial(t *testing.T) {
 	}
 }
 
+// Without a breaker, only the requests that reach the failing service would be lost.
+func TestHeldRequestsOutlastABreak(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1, 50, 100*time.Millisecond, withBreakerOn, withoutRetry)
+		s.close(time.Minute)
+		s.backend.mode.Store("503")
+		s.send(100, 0)
+		s.reopen()
+		time.Sleep(time.Second)
+		failed := int(s.backend.received.Load())
+		if failed == 0 || failed > 50 {
+			t.Errorf("%d requests have reached the failing service, want the breaker to open after a few", failed)
+		}
+		s.backend.mode.Store("200")
+		s.wantLost(t, failed)
+	})
+}
+
 func TestReleaseBeginsSmallAtALateInstance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, 1, 2, 250*time.Millisecond, withBreakerOn, `,"timeout":"5s"`)
