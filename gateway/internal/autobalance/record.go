@@ -46,7 +46,7 @@ type Outcome int
 const (
 	// Served is a response that is no error.
 	Served Outcome = iota
-	// Rejected is a response that blames the client. Its time says nothing about the destination's speed.
+	// Rejected is a response that blames the client, or sends it elsewhere. Its time says nothing about the destination's speed.
 	Rejected
 	// Failed is a response with an error of the server.
 	Failed

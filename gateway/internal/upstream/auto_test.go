@@ -153,7 +153,7 @@ func TestAutoDoesNotTakeFastErrorsForSpareCapacity(t *testing.T) {
 		shape.work, shape.workers = 10*time.Second, 1000
 		shape.patience = time.Hour
 	}
-	for status, most := range map[int]int64{500: 80, 404: 600, 429: 600} { // its share is 500 requests
+	for status, most := range map[int]int64{500: 80, 302: 600, 404: 600, 429: 600} { // its share is 500 requests
 		withOneGateway(t, fmt.Sprint(status), onlyAuto, busy, func(s *balancedSite) {
 			s.run(30 * time.Second)
 			s.setFault(func(instance int, j *job) {
