@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1/loop"
 	"grapevine/gateway/internal/dialwatch"
+	"grapevine/gateway/internal/resend"
 )
 
 // attempt is one exchange with a destination. It is also the response's body, and lives until that is closed.
@@ -236,7 +237,8 @@ func (a *attempt) mayRepeat(err error) bool {
 	case !a.wrote:
 		return a.sender == nil
 	}
-	return !a.bodyRead && a.sender == nil && exchange.IsIdempotent(a.x.Request.Method)
+	isUnchanged := !a.bodyRead && a.sender == nil
+	return isUnchanged && exchange.IsIdempotent(a.x.Request.Method) && resend.AfterLoss(a.x)
 }
 
 // repeatable reports whether the request can be sent again if a reused connection ends

@@ -16,6 +16,7 @@ import (
 	"grapevine/gateway/internal/dialwatch"
 	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/inflight"
+	"grapevine/gateway/internal/resend"
 	"grapevine/internal/base/sleep"
 )
 
@@ -134,7 +135,10 @@ func (r *outgoing) mayRepeat(err error) bool {
 		return false
 	}
 	reset, _ := errors.AsType[*exchange.ResetError](err)
-	return reset != nil && errorCode(reset.Code) == codeCalm || errors.Is(err, ErrLost) && !r.u.o.ReportLost
+	if reset != nil && errorCode(reset.Code) == codeCalm {
+		return true
+	}
+	return errors.Is(err, ErrLost) && !r.u.o.ReportLost && resend.AfterLoss(r.x)
 }
 
 // timeToConnect returns how long the request may still wait for a destination to accept it. The first call starts this

@@ -48,7 +48,7 @@ func (e *examination) checkDefaults() {
 		}
 	}
 	if e.exposure.NoDefaults && len(ids) > 0 {
-		e.add(levelAdvice, "run agent config set gateway/config/defaults profile=resilient,retry=on; leave out retry=on if a GET must never run twice", "clusters without a circuit breaker: %s", escape.CutList(ids, 5))
+		e.add(levelAdvice, "run agent config set gateway/config/defaults profile=resilient,retry=on; leave out retry=on if GETs have side effects", "clusters without a circuit breaker: %s", escape.CutList(ids, 5))
 	}
 }
 

@@ -23,6 +23,7 @@ type clusterBreaker struct {
 	*liveBreaker
 	failing      health.Statuses
 	failingCalls exchange.GRPCStatuses
+	onlyOutages  bool // it is the breaker of the profile
 }
 
 // liveBreaker is the part of a circuit breaker that outlives tables.
@@ -30,6 +31,7 @@ type liveBreaker struct {
 	*breaker.Breaker
 	ledger     *ledger
 	unanswered atomic.Pointer[unansweredTrial]
+	endpoint   loneEndpoint
 }
 
 // unansweredTrial may be a long poll. Its clients retry most often, so they would otherwise get the next trial too.
@@ -78,7 +80,7 @@ func newClusterBreaker(c *Cluster, logger *slog.Logger, changed *notify.Signal) 
 	}
 	failing := health.NewStatuses(resilience.CircuitBreaker.Failures())
 	calls := exchange.NewGRPCStatuses(resilience.CircuitBreaker.FailureGRPCStatus)
-	return &clusterBreaker{cluster: c, liveBreaker: live, failing: failing, failingCalls: calls}
+	return &clusterBreaker{cluster: c, liveBreaker: live, failing: failing, failingCalls: calls, onlyOutages: c.hasBreakerOfProfile()}
 }
 
 // forgetBreaker removes the circuit breaker. The results of requests that it let pass are ignored.
@@ -158,10 +160,24 @@ func (t *attempting) blame(outcome breaker.Outcome, err error) breaker.Outcome {
 
 // attribute charges a failed request to its destination, and returns the outcome that counts.
 func (g *clusterBreaker) attribute(x *exchange.Exchange, outcome breaker.Outcome) breaker.Outcome {
-	if outcome == breaker.Failure && !g.ledger.charge(blamed.Get(x)) {
+	if g.onlyOutages && outcome == breaker.Success {
+		g.endpoint.succeeded(hashOf(&x.Request))
+	}
+	if outcome != breaker.Failure {
+		return outcome
+	}
+	if g.isLoneFailure(x) || !g.ledger.charge(blamed.Get(x)) {
 		return breaker.Void
 	}
 	return outcome
+}
+
+// isLoneFailure reports whether the profile's breaker ignores a failure, because the rest of the service works.
+func (g *clusterBreaker) isLoneFailure(x *exchange.Exchange) bool {
+	if !g.onlyOutages || unreached(x) {
+		return false
+	}
+	return g.endpoint.failed(hashOf(&x.Request)) && !g.Tripped()
 }
 
 // failAfterHead counts a failure of the destination that has sent the response.

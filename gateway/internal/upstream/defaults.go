@@ -51,6 +51,15 @@ func hasBreaker(policy *spec.Cluster) bool {
 	return policy.Resilience != nil && policy.Resilience.CircuitBreaker != nil
 }
 
+// hasBreakerOfProfile reports whether nobody has set the threshold of the cluster's breaker, which must exist.
+func (c *Cluster) hasBreakerOfProfile() bool {
+	if c.written == nil || hasBreaker(c.written) || c.defaults.section.Profile == "" {
+		return false
+	}
+	own := c.defaults.section.Resilience
+	return own == nil || own.CircuitBreaker == nil || own.CircuitBreaker.FailureThreshold == 0
+}
+
 // unusedBreaker describes the circuit breaker that a cluster gets at its first use, or returns nil.
 func (r *Registry) unusedBreaker(planned *plan.Cluster) *ForwardBreaker {
 	if !hasBreaker(planned.Policy) {

@@ -115,7 +115,7 @@ func (c *Cluster) accept(x *exchange.Exchange, at int) breaker.Outcome {
 	if x.Response.Status == http.StatusUnauthorized {
 		declareBinding(x)
 	}
-	if c.affinity != nil && !c.staysBound(x) {
+	if c.affinity != nil {
 		c.affinity.setCookie(x, at)
 	}
 	c.state.metrics.answered()

@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/spec"
 	"grapevine/internal/testing/exempt"
 	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
@@ -227,6 +229,58 @@ func TestAutoAvoidsFastErrorsInTheFirstBurst(t *testing.T) {
 			t.Errorf("lost %d of 150 requests, want at most half of the failing instance's share", results.lost)
 		}
 	})
+}
+
+func TestSlowFutileRetriesTakeLittleOfAWorker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const requests, gap, took = 200, 7 * time.Second, time.Second
+		var debt retryDebt
+		var busy time.Duration
+		for range requests {
+			if debt.allowsRetry() {
+				debt.record(true, took)
+				busy += took
+			}
+			time.Sleep(gap)
+		}
+		if share := 100 * busy / (requests * gap); share < 1 || share > 3 {
+			t.Errorf("retries have taken %d %% of the time, want about 2 %%", share)
+		}
+	})
+}
+
+// A cache can leave a backend with little else than its broken endpoint.
+func TestProfileTellsABrokenEndpointFromAnOutage(t *testing.T) {
+	to := func(path string) func(*exchange.Exchange) {
+		return func(x *exchange.Exchange) { x.Request.Target = []byte(path) }
+	}
+	for name, test := range map[string]struct{ defaults, want string }{
+		"the profile":   {`{"profile":"resilient"}`, "closed"},
+		"own threshold": {`{"profile":"resilient","resilience":{"circuitBreaker":{"failureThreshold":0.9,"breakDuration":"1h"}}}`, "open"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newService(t, 1, "")
+				s.put(spec.DefaultsKey, test.defaults)
+				for range 10 {
+					s.send(to("/checkout"))
+					s.run(3, to(badEndpoint))
+				}
+				s.clients.Wait()
+				s.wantBreaker("with one broken endpoint", test.want)
+				if test.want == "closed" {
+					s.wantBetween("rejected requests", &s.rejected, 0, 0)
+				}
+
+				setMode("503", s.instances...)
+				s.run(12, to("/checkout"))
+				s.resetCounts()
+				s.run(4, to("/checkout"))
+				s.clients.Wait()
+				s.wantBetween("rejected requests in an outage", &s.rejected, 35, 40)
+			})
+		})
+	}
 }
 
 func TestFutileRetriesPauseAndEjectNothing(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/health"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/headers"
+	"grapevine/gateway/internal/resend"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/feature/queue"
@@ -171,7 +172,7 @@ func (t *attempting) retry(at int, err error) (int, error) {
 		t.upstream = x.Upstream
 		at, err = next, t.attempt(next)
 		if t.isRepeatedByDefault() && !noDestinationReached(err) {
-			t.c.state.debt.record(t.hasFailed(err))
+			t.c.state.debt.record(t.hasFailed(err), x.Upstream-t.upstream)
 		}
 	}
 	return at, err
@@ -224,7 +225,7 @@ func (t *attempting) next(err error) int {
 			return -1
 		}
 	}
-	if lostInTunnel(t.x, err) {
+	if lostInTunnel(t.x, err) && t.mayResendLost() {
 		if next := t.another(t.tried, err); next >= 0 {
 			return next
 		}
@@ -234,6 +235,14 @@ func (t *attempting) next(err error) int {
 		}
 	}
 	return t.retryTarget(err)
+}
+
+// mayResendLost limits the repeats at direct HTTP/2 backends, which report the same error as a tunnel. The tunnels of many
+// instances can end together with one node, so their loss says nothing about the request.
+func (t *attempting) mayResendLost() bool {
+	last := t.c.destinations[t.tried[len(t.tried)-1]]
+	isTunnel := last.instance != nil && last.instance.Spec.Tunnel
+	return isTunnel || resend.AfterLoss(t.x)
 }
 
 // retryTarget returns the index of the destination for the next retry, or -1 if the route's policy allows none.

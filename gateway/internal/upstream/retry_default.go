@@ -1,10 +1,13 @@
 package upstream
 
 import (
+	"strings"
 	"sync"
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/failure"
+	"grapevine/gateway/internal/resend"
 )
 
 // The retry of the defaults applies to services for which nobody has chosen it, so it must do no harm if a request fails everywhere.
@@ -15,6 +18,9 @@ const (
 	// shrinks with time. There are no retries while it is above maxDebt, so they go on if a third of them succeed.
 	futileCost = 5 * time.Second
 	maxDebt    = 3 * futileCost
+	// A slow retry that fails costs a multiple of its time instead, so that such retries take about 2 % of one worker.
+	slowCostFactor = 50
+	maxFutileCost  = 2 * time.Minute
 )
 
 // retryDebt is safe for concurrent use. The zero value has no debt.
@@ -29,15 +35,18 @@ func (d *retryDebt) allowsRetry() bool {
 	return time.Until(d.paidAt) <= maxDebt
 }
 
-func (d *retryDebt) record(failed bool) {
+// record enters a retry that has kept a backend busy for took.
+func (d *retryDebt) record(failed bool, took time.Duration) {
+	cost := min(max(futileCost, slowCostFactor*took), maxFutileCost)
 	change := -2 * futileCost
 	if failed {
-		change = futileCost
+		change = cost
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	debt := max(time.Until(d.paidAt), 0) + change
-	d.paidAt = time.Now().Add(min(debt, maxDebt+futileCost)) // a burst of failures must not cause a long pause
+	debt := max(time.Until(d.paidAt), 0)
+	most := max(debt, maxDebt+cost) // a burst of failures must not cause a long pause
+	d.paidAt = time.Now().Add(min(debt+change, most))
 }
 
 // lendsRetry reports whether the requests with a policy get the retry of the defaults.
@@ -53,14 +62,26 @@ func IsRepeatedByDefault(x *exchange.Exchange) bool { return repeated.Get(x).byD
 
 func (t *attempting) isRepeatedByDefault() bool { return t.retries > 0 && IsRepeatedByDefault(t.x) }
 
-// staysBound reports whether a client keeps its destination, although a retry has gone to another one.
-func (c *Cluster) staysBound(x *exchange.Exchange) bool {
-	return IsRepeatedByDefault(x) && c.HasAffinity(&x.Request)
+// keepsSession reports whether a request belongs to one destination. Another would not know its session, and might begin a new one.
+func (c *Cluster) keepsSession(r *exchange.Request) bool {
+	policy := c.Planned.Policy
+	hashesURL := policy.HashOn == "path" || strings.HasPrefix(string(policy.HashOn), "query:")
+	return c.HasAffinity(r) || (policy.LoadBalancing == "hash" && !hashesURL)
 }
 
-// isFutile reports whether the retry of the defaults pauses for an attempt that may have been executed.
+// isFutile reports whether the retry of the defaults is left out after an attempt that may have been executed.
 func (t *attempting) isFutile(err error) bool {
-	return t.policy.inheritsRetry && !noDestinationReached(err) && !t.c.state.debt.allowsRetry()
+	if !t.policy.inheritsRetry || noDestinationReached(err) {
+		return false
+	}
+	if t.c.keepsSession(&t.x.Request) {
+		return true
+	}
+	isLost := err != nil && failure.PhaseOf(err) == exchange.PhaseExchange
+	if isLost && !resend.AfterLoss(t.x) {
+		return true
+	}
+	return !t.c.state.debt.allowsRetry()
 }
 
 // anotherForRetry is like another, but keeps the retry of the defaults from the destinations that are out of use, such as

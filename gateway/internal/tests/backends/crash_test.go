@@ -1,0 +1,65 @@
+package backends_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"testing"
+
+	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/spec"
+)
+
+// startCrashing starts a backend that crashes at a request with a query, while crashes is below most.
+func startCrashing(t *testing.T, crashes *atomic.Int32, most int32) (address string) {
+	server := httptest.NewUnstartedServer(nil)
+	server.Config.Handler = http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.RawQuery != "" && crashes.Load() < most {
+			crashes.Add(1)
+			server.Listener.Close()
+			server.CloseClientConnections()
+		}
+	})
+	server.Config.Protocols = new(http.Protocols)
+	server.Config.Protocols.SetHTTP1(true)
+	server.Config.Protocols.SetUnencryptedHTTP2(true)
+	server.Start()
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+func TestRequestCrashesAtMostTwoBackends(t *testing.T) {
+	const backends = 4
+	for _, test := range []struct {
+		name         string
+		most         int32
+		status, want int
+	}{
+		{"one crashes by chance", 1, http.StatusOK, 1},
+		{"the request crashes each", backends, http.StatusBadGateway, 2},
+	} {
+		for _, http2 := range []string{"off", "on"} {
+			for _, defaults := range []string{`{}`, `{"retry":"on"}`} {
+				t.Run(fmt.Sprintf("%s, http2 %s, %s", test.name, http2, defaults), func(t *testing.T) {
+					var crashes atomic.Int32
+					var addresses []string
+					for range backends {
+						addresses = append(addresses, startCrashing(t, &crashes, test.most))
+					}
+					f := gatewaytest.Start(t, "")
+					f.Put(spec.DefaultsKey, defaults)
+					f.Put("gateway/clusters/r", `{"http2":"`+http2+`"}`)
+					f.Put("gateway/routes/r", gatewaytest.Route("/r", addresses...))
+					for range backends { // so that each has a connection to reuse
+						f.WantStatus("/r", http.StatusOK)
+					}
+					f.WantStatus("/r?crash", test.status)
+					if got := int(crashes.Load()); got != test.want {
+						t.Errorf("%d backends have crashed, want %d", got, test.want)
+					}
+				})
+			}
+		}
+	}
+}
