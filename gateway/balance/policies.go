@@ -38,6 +38,15 @@ func Timed(policy string) bool { return policies[policy].timed }
 // Recorded reports whether the caller must enter each request in Load.Record for a policy.
 func Recorded(policy string) bool { return policies[policy].recorded }
 
+// Hashes reports whether the policy is hash, and a request has the part that it uses.
+func (b *Balancer) Hashes(x *exchange.Request) bool {
+	if b.rank == nil {
+		return false
+	}
+	_, ok := b.rank.key.of(x)
+	return ok
+}
+
 func (b *Balancer) prepareHash(on spec.HashOn) { b.rank = newRank(on, b.targets) }
 
 func (b *Balancer) prepareAuto(spec.HashOn) {

@@ -46,8 +46,10 @@ type Outcome int
 const (
 	// Served is a response that is no error.
 	Served Outcome = iota
-	// Rejected is a response that blames the client, or sends it elsewhere. Its time says nothing about the destination's speed.
+	// Rejected is a response that blames the client. Its time says nothing about the destination's speed.
 	Rejected
+	// Redirected may lead to an error page, but is also the usual response of some services, so its time counts.
+	Redirected
 	// Failed is a response with an error of the server.
 	Failed
 	// Lost means that there is no response, because of the destination.
@@ -73,7 +75,7 @@ type Record struct {
 	outcomes  atomic.Int64  // number of valid bits in failures
 	failedAt  atomicDuration
 	recovered atomic.Bool  // a request that began after failedAt has succeeded
-	rejected  atomic.Int64 // number of the latest outcomes in a row that are Rejected
+	rejected  atomic.Int64 // number of the latest outcomes in a row that are Rejected or Redirected
 
 	latest           [slowRun]time.Duration
 	shortest, recent atomicDuration // minimum and mean of latest
@@ -108,7 +110,7 @@ func (r *Record) End(began time.Duration, outcome Outcome) {
 	}
 	r.failures.Store(r.failures.Load() << 1)
 	r.outcomes.Store(min(r.outcomes.Load()+1, historySize))
-	if outcome == Rejected {
+	if outcome == Rejected || outcome == Redirected {
 		r.rejected.Add(1)
 	} else {
 		r.rejected.Store(0)
@@ -126,12 +128,12 @@ func (r *Record) End(began time.Duration, outcome Outcome) {
 	if began >= r.failedAt.Load() {
 		r.recovered.Store(true)
 	}
-	if outcome == Served && !overtaken {
+	if outcome != Rejected && !overtaken {
 		r.addTime(now-began, now)
 	}
 }
 
-// OnlyRejects reports whether the latest responses have all blamed their clients. Such a destination looks idle, and may
+// OnlyRejects reports whether the latest responses have all blamed or redirected their clients. Such a destination looks idle, and may
 // be broken.
 func (r *Record) OnlyRejects() bool { return r.rejected.Load() >= rejectedRun }
 

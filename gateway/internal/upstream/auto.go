@@ -23,10 +23,10 @@ func (d *Destination) outcomeForAuto(x *exchange.Exchange, err error) autobalanc
 		return autobalance.Abandoned
 	case x.Response.Status >= http.StatusInternalServerError, failsCall(x, failedCalls), d.rejects(x):
 		return autobalance.Failed
-	case x.Response.Status == http.StatusNotModified:
-		return autobalance.Served
-	case x.Response.Status >= http.StatusMultipleChoices, x.Response.GRPCStatus.IsError():
+	case x.Response.Status >= http.StatusBadRequest, x.Response.GRPCStatus.IsError():
 		return autobalance.Rejected
+	case x.Response.Status >= http.StatusMultipleChoices && x.Response.Status != http.StatusNotModified:
+		return autobalance.Redirected
 	}
 	return autobalance.Served
 }

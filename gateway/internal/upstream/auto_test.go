@@ -171,6 +171,22 @@ func TestAutoDoesNotTakeFastErrorsForSpareCapacity(t *testing.T) {
 	}
 }
 
+func TestAutoAvoidsASlowInstanceOfAServiceThatRedirects(t *testing.T) {
+	quiet := func(shape *siteShape) { shape.instances, shape.rate = 3, 10 }
+	withOneGateway(t, "302", onlyAuto, quiet, func(s *balancedSite) {
+		s.setFault(func(instance int, j *job) {
+			j.status, j.work = 302, 20*time.Millisecond
+			if instance == 0 {
+				j.work = 600 * time.Millisecond
+			}
+		})
+		s.run(time.Minute)
+		if got := s.pools[0].received.Load(); got > 50 {
+			s.t.Errorf("the slow instance got %d requests, want at most a quarter of its share of 200", got)
+		}
+	})
+}
+
 func TestAutoToleratesMostlyLongPolls(t *testing.T) {
 	quiet := func(shape *siteShape) { shape.rate, shape.patience = 1, time.Hour }
 	withOneGateway(t, "seven in ten", onlyAuto, quiet, func(s *balancedSite) {

@@ -23,7 +23,7 @@ type clusterBreaker struct {
 	*liveBreaker
 	failing      health.Statuses
 	failingCalls exchange.GRPCStatuses
-	onlyOutages  bool // it is the breaker of the profile
+	lone         *loneEndpoint // nil unless it is the breaker of the profile
 }
 
 // liveBreaker is the part of a circuit breaker that outlives tables.
@@ -80,7 +80,11 @@ func newClusterBreaker(c *Cluster, logger *slog.Logger, changed *notify.Signal) 
 	}
 	failing := health.NewStatuses(resilience.CircuitBreaker.Failures())
 	calls := exchange.NewGRPCStatuses(resilience.CircuitBreaker.FailureGRPCStatus)
-	return &clusterBreaker{cluster: c, liveBreaker: live, failing: failing, failingCalls: calls, onlyOutages: c.hasBreakerOfProfile()}
+	b := &clusterBreaker{cluster: c, liveBreaker: live, failing: failing, failingCalls: calls}
+	if c.hasBreakerOfProfile() {
+		b.lone = &live.endpoint
+	}
+	return b
 }
 
 // forgetBreaker removes the circuit breaker. The results of requests that it let pass are ignored.
@@ -160,24 +164,11 @@ func (t *attempting) blame(outcome breaker.Outcome, err error) breaker.Outcome {
 
 // attribute charges a failed request to its destination, and returns the outcome that counts.
 func (g *clusterBreaker) attribute(x *exchange.Exchange, outcome breaker.Outcome) breaker.Outcome {
-	if g.onlyOutages && outcome == breaker.Success {
-		g.endpoint.succeeded(hashOf(&x.Request))
-	}
-	if outcome != breaker.Failure {
-		return outcome
-	}
-	if g.isLoneFailure(x) || !g.ledger.charge(blamed.Get(x)) {
+	g.lone.observe(x, outcome)
+	if outcome == breaker.Failure && !g.ledger.charge(blamed.Get(x)) {
 		return breaker.Void
 	}
 	return outcome
-}
-
-// isLoneFailure reports whether the profile's breaker ignores a failure, because the rest of the service works.
-func (g *clusterBreaker) isLoneFailure(x *exchange.Exchange) bool {
-	if !g.onlyOutages || unreached(x) {
-		return false
-	}
-	return g.endpoint.failed(hashOf(&x.Request)) && !g.Tripped()
 }
 
 // failAfterHead counts a failure of the destination that has sent the response.

@@ -126,7 +126,7 @@ type clusterState struct {
 	inside   limit.Gates
 	streams  atomic.Int64 // open WebSockets and event streams
 	retrying limit.Gate   // retries in flight
-	debt     retryDebt
+	debts    retryDebts
 	held     limit.Gate              // requests that wait for a destination, or for the end of a maintenance
 	release  atomic.Pointer[release] // nil except during and shortly after a maintenance with hold
 	copies   limit.Gate              // unfinished copies of requests

@@ -68,13 +68,17 @@ func (c *Cluster) forwardWithinLimits(x *exchange.Exchange, w *Policy) {
 func (c *Cluster) deliverUnlessOpen(x *exchange.Exchange, w *Policy) {
 	e := breakerCalls.Get().(*breakerCall)
 	*e = breakerCall{c: c, x: x, policy: w, call: e.call}
-	if c.breaker.prefersOtherTrial(&x.Request) || !c.breaker.Do(e.call) {
-		if !w.turn.canAwaitTrial(c.breaker.Wait()) || !w.turn.postpone(x, w.overtime()) {
-			c.breaker.refuse(x)
-		}
-	}
+	passed := !c.breaker.prefersOtherTrial(&x.Request) && c.breaker.Do(e.call)
 	*e = breakerCall{call: e.call}
 	breakerCalls.Put(e)
+	switch {
+	case passed:
+	case c.breaker.lone.spares(&x.Request):
+		c.breaker.lone.observe(x, c.deliver(x, w))
+	case w.turn.canAwaitTrial(c.breaker.Wait()) && w.turn.postpone(x, w.overtime()):
+	default:
+		c.breaker.refuse(x)
+	}
 }
 
 // breakerCall is a request that passes the circuit breaker.

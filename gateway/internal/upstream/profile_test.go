@@ -234,12 +234,15 @@ func TestAutoAvoidsFastErrorsInTheFirstBurst(t *testing.T) {
 func TestSlowFutileRetriesTakeLittleOfAWorker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const requests, gap, took = 200, 7 * time.Second, time.Second
-		var debt retryDebt
+		var debts retryDebts
 		var busy time.Duration
 		for range requests {
-			if debt.allowsRetry() {
-				debt.record(true, took)
+			if debts.allowsRetry(took) {
+				debts.record(true, took)
 				busy += took
+			}
+			if !debts.allowsRetry(time.Millisecond) {
+				t.Fatal("slow retries have paused the fast ones")
 			}
 			time.Sleep(gap)
 		}
@@ -254,9 +257,12 @@ func TestProfileTellsABrokenEndpointFromAnOutage(t *testing.T) {
 	to := func(path string) func(*exchange.Exchange) {
 		return func(x *exchange.Exchange) { x.Request.Target = []byte(path) }
 	}
-	for name, test := range map[string]struct{ defaults, want string }{
-		"the profile":   {`{"profile":"resilient"}`, "closed"},
-		"own threshold": {`{"profile":"resilient","resilience":{"circuitBreaker":{"failureThreshold":0.9,"breakDuration":"1h"}}}`, "open"},
+	for name, test := range map[string]struct {
+		defaults    string
+		least, most int // served checkouts
+	}{
+		"the profile":   {`{"profile":"resilient"}`, 10, 10},
+		"own threshold": {`{"profile":"resilient","resilience":{"circuitBreaker":{"failureThreshold":0.9,"breakDuration":"1h"}}}`, 0, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -267,15 +273,13 @@ func TestProfileTellsABrokenEndpointFromAnOutage(t *testing.T) {
 					s.run(3, to(badEndpoint))
 				}
 				s.clients.Wait()
-				s.wantBreaker("with one broken endpoint", test.want)
-				if test.want == "closed" {
-					s.wantBetween("rejected requests", &s.rejected, 0, 0)
-				}
+				s.wantBetween("served checkouts", &s.instances[0].served, test.least, test.most)
+				s.wantBetween("rejected requests for the broken endpoint", &s.rejected, 100, 310)
 
 				setMode("503", s.instances...)
-				s.run(12, to("/checkout"))
+				s.run(12)
 				s.resetCounts()
-				s.run(4, to("/checkout"))
+				s.run(4)
 				s.clients.Wait()
 				s.wantBetween("rejected requests in an outage", &s.rejected, 35, 40)
 			})

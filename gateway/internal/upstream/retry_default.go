@@ -18,10 +18,36 @@ const (
 	// shrinks with time. There are no retries while it is above maxDebt, so they go on if a third of them succeed.
 	futileCost = 5 * time.Second
 	maxDebt    = 3 * futileCost
-	// A slow retry that fails costs a multiple of its time instead, so that such retries take about 2 % of one worker.
+	// A retry that fails after more than slowAttempt costs a multiple of its time instead, so that such retries take about 2 % of
+	// one worker.
+	slowAttempt    = 250 * time.Millisecond
 	slowCostFactor = 50
 	maxFutileCost  = 2 * time.Minute
 )
+
+// retryDebts keeps the debt of slow attempts apart, because it can last for minutes.
+type retryDebts struct{ fast, slow retryDebt }
+
+// allowsRetry reports whether an attempt that has failed after took is repeated.
+func (d *retryDebts) allowsRetry(took time.Duration) bool {
+	if took > slowAttempt {
+		return d.slow.allowsRetry()
+	}
+	return d.fast.allowsRetry()
+}
+
+// record enters a retry that has kept a backend busy for took. A success pays both debts, because it may be fast after a slow failure.
+func (d *retryDebts) record(failed bool, took time.Duration) {
+	switch {
+	case !failed:
+		d.fast.record(false, 0)
+		d.slow.record(false, 0)
+	case took > slowAttempt:
+		d.slow.record(true, min(slowCostFactor*took, maxFutileCost))
+	default:
+		d.fast.record(true, futileCost)
+	}
+}
 
 // retryDebt is safe for concurrent use. The zero value has no debt.
 type retryDebt struct {
@@ -35,9 +61,8 @@ func (d *retryDebt) allowsRetry() bool {
 	return time.Until(d.paidAt) <= maxDebt
 }
 
-// record enters a retry that has kept a backend busy for took.
-func (d *retryDebt) record(failed bool, took time.Duration) {
-	cost := min(max(futileCost, slowCostFactor*took), maxFutileCost)
+// record enters a retry. cost is its debt if it has failed.
+func (d *retryDebt) record(failed bool, cost time.Duration) {
 	change := -2 * futileCost
 	if failed {
 		change = cost
@@ -63,10 +88,10 @@ func IsRepeatedByDefault(x *exchange.Exchange) bool { return repeated.Get(x).byD
 func (t *attempting) isRepeatedByDefault() bool { return t.retries > 0 && IsRepeatedByDefault(t.x) }
 
 // keepsSession reports whether a request belongs to one destination. Another would not know its session, and might begin a new one.
-func (c *Cluster) keepsSession(r *exchange.Request) bool {
-	policy := c.Planned.Policy
-	hashesURL := policy.HashOn == "path" || strings.HasPrefix(string(policy.HashOn), "query:")
-	return c.HasAffinity(r) || (policy.LoadBalancing == "hash" && !hashesURL)
+func (t *attempting) keepsSession() bool {
+	r, hashOn := &t.x.Request, t.c.Planned.Policy.HashOn
+	hashesURL := hashOn == "path" || strings.HasPrefix(string(hashOn), "query:")
+	return t.c.HasAffinity(r) || (!hashesURL && t.l.balancer.Hashes(r))
 }
 
 // isFutile reports whether the retry of the defaults is left out after an attempt that may have been executed.
@@ -74,14 +99,14 @@ func (t *attempting) isFutile(err error) bool {
 	if !t.policy.inheritsRetry || noDestinationReached(err) {
 		return false
 	}
-	if t.c.keepsSession(&t.x.Request) {
+	if t.keepsSession() {
 		return true
 	}
 	isLost := err != nil && failure.PhaseOf(err) == exchange.PhaseExchange
 	if isLost && !resend.AfterLoss(t.x) {
 		return true
 	}
-	return !t.c.state.debt.allowsRetry()
+	return !t.c.state.debts.allowsRetry(t.x.Upstream - t.upstream)
 }
 
 // anotherForRetry is like another, but keeps the retry of the defaults from the destinations that are out of use, such as

@@ -206,7 +206,7 @@ func TestDefaultRetryMovesNoSession(t *testing.T) {
 	if got := f.Get("/r?once", "Cookie: pin="+pin.Value); got.StatusCode != http.StatusInternalServerError || got.Cookie("pin") != nil {
 		t.Errorf("got %d with the cookie %v, want the 500 of its own instance", got.StatusCode, got.Cookie("pin"))
 	}
-	for hashOn, status := range map[string]int{"ip": 500, "cookie:session": 500, "path": 200} {
+	for hashOn, status := range map[string]int{"ip": 500, "cookie:session": 500, "cookie:absent": 200, "path": 200} {
 		f.Put("gateway/clusters/r", `{"loadBalancing":"hash","hashOn":"`+hashOn+`"}`)
 		if got := f.Get("/r?once", "Cookie: session=1"); got.StatusCode != status {
 			t.Errorf("hashed on %s: got %d, want %d", hashOn, got.StatusCode, status)
