@@ -32,7 +32,9 @@ func TestMemoryOfUse(t *testing.T) {
 		routes[fmt.Sprint("r", i)] = gatewaytest.Route(fmt.Sprint("/", i), to)
 	}
 	f.Routes(routes)
-	f.Get(fmt.Sprint("/", n))
+	for range n { // so that what the first requests allocate once, for example in each event loop, counts for no route
+		f.Get(fmt.Sprint("/", n))
+	}
 	keep := func(conn net.Conn, err error) net.Conn {
 		if err != nil {
 			t.Fatal(err)

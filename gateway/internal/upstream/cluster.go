@@ -124,13 +124,13 @@ type clusterState struct {
 	// breaker is the live cluster's circuit breaker, or nil.
 	breaker  atomic.Pointer[liveBreaker]
 	inside   limit.Gates
-	streams  atomic.Int64 // open WebSockets and event streams
-	retrying limit.Gate   // retries in flight
-	debts    retryDebts
-	held     limit.Gate              // requests that wait for a destination, or for the end of a maintenance
-	release  atomic.Pointer[release] // nil except during and shortly after a maintenance with hold
-	copies   limit.Gate              // unfinished copies of requests
-	refs     int32                   // number of live clusters with this state
+	streams  atomic.Int64               // open WebSockets and event streams
+	retrying limit.Gate                 // retries in flight
+	debts    atomic.Pointer[retryDebts] // nil before the first retry, which most clusters never make
+	held     limit.Gate                 // requests that wait for a destination, or for the end of a maintenance
+	release  atomic.Pointer[release]    // nil except during and shortly after a maintenance with hold
+	copies   limit.Gate                 // unfinished copies of requests
+	refs     int32                      // number of live clusters with this state
 	// unfinished counts the requests that were held or have joined a release, and have no response yet.
 	unfinished atomic.Int32
 	// maintained is set from the beginning of a maintenance until the first request after its end.

@@ -233,7 +233,11 @@ func TestAutoAvoidsFastErrorsInTheFirstBurst(t *testing.T) {
 
 func TestSlowFutileRetriesTakeLittleOfAWorker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const requests, gap, took = 200, 7 * time.Second, time.Second
+		const (
+			requests = 200
+			gap      = 7 * time.Second
+			took     = time.Second
+		)
 		var debts retryDebts
 		var busy time.Duration
 		for range requests {

@@ -172,7 +172,7 @@ func (t *attempting) retry(at int, err error) (int, error) {
 		t.upstream = x.Upstream
 		at, err = next, t.attempt(next)
 		if t.isRepeatedByDefault() && !noDestinationReached(err) {
-			t.c.state.debts.record(t.hasFailed(err), x.Upstream-t.upstream)
+			t.c.state.retryDebts().record(t.hasFailed(err), x.Upstream-t.upstream)
 		}
 	}
 	return at, err

@@ -28,6 +28,13 @@ const (
 // retryDebts keeps the debt of slow attempts apart, because it can last for minutes.
 type retryDebts struct{ fast, slow retryDebt }
 
+func (s *clusterState) retryDebts() *retryDebts {
+	if s.debts.Load() == nil {
+		s.debts.CompareAndSwap(nil, new(retryDebts))
+	}
+	return s.debts.Load()
+}
+
 // allowsRetry reports whether an attempt that has failed after took is repeated.
 func (d *retryDebts) allowsRetry(took time.Duration) bool {
 	if took > slowAttempt {
@@ -106,7 +113,7 @@ func (t *attempting) isFutile(err error) bool {
 	if isLost && !resend.AfterLoss(t.x) {
 		return true
 	}
-	return !t.c.state.debts.allowsRetry(t.x.Upstream - t.upstream)
+	return !t.c.state.retryDebts().allowsRetry(t.x.Upstream - t.upstream)
 }
 
 // anotherForRetry is like another, but keeps the retry of the defaults from the destinations that are out of use, such as
