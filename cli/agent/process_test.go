@@ -209,10 +209,18 @@ func (p *process) stop() {
 	}
 }
 
+// awaitText waits until the resource at path exists and contains all parts. A key that was written on another node
+// may not have arrived yet.
 func (p *process) awaitText(path string, parts ...string) {
 	p.t.Helper()
 	testutil.Eventually(p.t, fmt.Sprint(path, " has ", parts), func() bool {
-		body := p.must("GET", path, "")
+		code, body, err := p.api("GET", path, "")
+		if err == nil && code == http.StatusNotFound {
+			return false
+		}
+		if err != nil || !done(code) {
+			p.t.Fatalf("GET %s: %d %s %v", path, code, body, err)
+		}
 		return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(body, part) })
 	})
 }
