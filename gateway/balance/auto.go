@@ -50,8 +50,7 @@ type choice struct {
 
 // cheapest returns the target whose turn it is, unless another one has a lower cost.
 func (b *Balancer) cheapest(turn uint64, _ *exchange.Request) int {
-	// Each round begins at another target. Otherwise a client that repeats a few requests would send each always to the same one.
-	first := b.shares.targetForTurn(turn + b.shares.slotOf(mix(turn/b.shares.total)))
+	first := b.shares.targetForTurn(turn + b.shiftFor(turn))
 	record := b.targets[first].Load.Record()
 	c := choice{Balancer: b, now: b.baseline.Refresh(), best: first}
 	c.weight = int64(b.targets[first].Weight)
@@ -78,6 +77,26 @@ func (b *Balancer) cheapest(turn uint64, _ *exchange.Request) int {
 		slot = b.shares.after(slot)
 	}
 	return c.best
+}
+
+// shiftFor returns by how many turns the order of the current round is shifted. Each round begins at another target. Otherwise a
+// client that repeats a few requests would send each always to the same one.
+//
+// The order is kept if the last turn has begun a stream. Streams don't count as load, so a target could otherwise get its next
+// one right away, while another target has none.
+func (b *Balancer) shiftFor(turn uint64) uint64 {
+	shift := b.shift.Load()
+	total := b.shares.total
+	if turn%total != 0 {
+		return shift
+	}
+	last := b.shares.targetForTurn(shift + total - 1)
+	if b.targets[last].Load.Record().HasJustBegunStream() {
+		return shift
+	}
+	shift = b.shares.slotOf(mix(turn / total))
+	b.shift.Store(shift)
+	return shift
 }
 
 func (b *Balancer) costOfLoad(load, weight int64) float64 {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/autobalance"
@@ -23,7 +24,7 @@ type Target struct {
 	Load *Load
 }
 
-// Balancer picks one of its targets. It is immutable.
+// Balancer picks one of its targets. Its targets never change, and it is safe for concurrent use.
 type Balancer struct {
 	targets []Target
 	shares  shares
@@ -31,7 +32,9 @@ type Balancer struct {
 	rank    *rank   // for policy hash only
 	mean    float64 // average of the positive weights
 
-	baseline *autobalance.Baseline // for policy auto only
+	// These are for policy auto only.
+	baseline *autobalance.Baseline
+	shift    atomic.Uint64
 }
 
 // New returns a balancer for the loadBalancing and hashOn of a spec.Cluster. Empty values mean roundRobin and

@@ -70,6 +70,7 @@ type Record struct {
 	lastBegin   atomicDuration
 	lastEnd     atomicDuration
 	probeAt     atomicDuration
+	streaming   atomic.Bool // no response has finished since the latest one was served
 
 	failures  atomic.Uint64 // bit 0 is set if the latest outcome is a failure
 	outcomes  atomic.Int64  // number of valid bits in failures
@@ -104,6 +105,7 @@ func (r *Record) End(began time.Duration, outcome Outcome) {
 	defer r.mu.Unlock()
 	now := Now()
 	r.lastEnd.Store(now)
+	r.streaming.Store(outcome == Served)
 	overtaken := r.waiting.remove(began, now)
 	if outcome == Abandoned {
 		return
@@ -132,6 +134,13 @@ func (r *Record) End(began time.Duration, outcome Outcome) {
 		r.addTime(now-began, now)
 	}
 }
+
+// Finish records that the body of a response has ended.
+func (r *Record) Finish() { r.streaming.Store(false) }
+
+// HasJustBegunStream reports whether the latest response is still being sent. It ignores older ones, such as idle WebSockets, and
+// is also false once one of those has ended.
+func (r *Record) HasJustBegunStream() bool { return r.streaming.Load() }
 
 // OnlyRejects reports whether the latest responses have all blamed or redirected their clients. Such a destination looks idle, and may
 // be broken.

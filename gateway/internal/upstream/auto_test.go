@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -109,6 +110,56 @@ func TestAutoIgnoresLongRequests(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Round robin loses none of these requests.
+func TestAutoTakesInstancesInOrderWhileTheyStream(t *testing.T) {
+	for _, instances := range []int{2, 3, 5} {
+		change := func(shape *siteShape) { shape.instances = instances }
+		withOneGateway(t, fmt.Sprint(instances), onlyAuto, change, func(s *balancedSite) {
+			s.clients.Wait()
+			time.Sleep(time.Minute) // for the penalties of chance to end
+			streamTime := time.Duration(instances)*time.Second - 500*time.Millisecond
+			freeAt := make([]time.Time, instances)
+			s.setFault(func(instance int, j *job) {
+				if time.Now().Before(freeAt[instance]) {
+					j.status = 503
+				}
+				freeAt[instance] = time.Now().Add(streamTime)
+			})
+			results := new(clientResults)
+			for range 100 {
+				s.send(job{streams: streamTime}, results)
+				time.Sleep(time.Second)
+			}
+			s.clients.Wait()
+			if results.lost > 0 {
+				s.t.Errorf("instances that serve one stream at a time have refused %d of 100 requests", results.lost)
+			}
+		})
+	}
+}
+
+func TestAutoSpreadsARepeatedSequenceBesideIdleStreams(t *testing.T) {
+	withOneGateway(t, "every fourth", onlyAuto, nil, func(s *balancedSite) {
+		for range 3 * s.instances {
+			s.send(job{streams: time.Hour}, new(clientResults))
+			time.Sleep(time.Second)
+		}
+		fourths := make([]int, s.instances)
+		s.setFault(func(instance int, j *job) {
+			if j.number%4 == 0 {
+				fourths[instance]++
+			}
+		})
+		for range 1600 {
+			s.send(job{}, new(clientResults))
+			time.Sleep(time.Second)
+		}
+		if slices.Max(fourths) > 200 {
+			s.t.Errorf("the instances got %d of every fourth request, want about 100 each", fourths)
+		}
+	})
 }
 
 func TestAutoBlamesNoInstanceOfAServiceWithLongPolls(t *testing.T) {

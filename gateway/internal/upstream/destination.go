@@ -201,8 +201,11 @@ func (d *Destination) Finished(x *exchange.Exchange, err error) {
 	if why := failure.Refusal(x.BodyErr); why != nil {
 		d.pool.client().refused.record(why)
 	}
-	if d.recorded && failsAfterHead(x) {
-		d.load.Record().FailLate()
+	if d.recorded {
+		d.load.Record().Finish()
+		if failsAfterHead(x) {
+			d.load.Record().FailLate()
+		}
 	}
 	switch {
 	case failure.BrokenByDestination(x):
