@@ -1,6 +1,7 @@
 package main
 
 import (
+	"crypto/rand"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"grapevine/agent/agenttest"
+	"grapevine/announce"
 	"grapevine/internal/testing/dockertest"
 	"grapevine/internal/testing/testutil"
 )
@@ -89,6 +91,7 @@ func TestTwoAnnouncersRestartInTurn(t *testing.T) {
 	start := func(i int) {
 		w := startWrapped(t, []string{"DOCKER_HOST=" + engine.Host()}, "--addr", "http://"+nodes[i].Addresses()["admin"], "--docker", "--drain", "1m")
 		testutil.Eventually(t, "the announcement", func() bool { return strings.Count(w.output.String(), "msg=announced") >= 2 })
+		awaitAnnouncementsOf(t, nodes[i], nodes[1-i]) // a command changes only the copies that its node knows
 		announcers[i] = w
 	}
 	await := func(status int) {
@@ -119,6 +122,23 @@ func TestTwoAnnouncersRestartInTurn(t *testing.T) {
 	run.want("instances list -o json", 0, `"operatorWeight": 7`)
 	first.MustCall("DELETE", "/v1/instances/app/a/drain", nil, nil)
 	await(http.StatusOK)
+}
+
+// awaitAnnouncementsOf waits until other has all that has been announced at owner. No API lists the hidden copies of an instance,
+// but a node's announcements arrive in order, so it is enough to wait for a further one.
+func awaitAnnouncementsOf(t *testing.T, owner, other *agenttest.Node) {
+	t.Helper()
+	backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer backend.Close()
+	route := "marker-" + strings.ToLower(rand.Text())
+	marker, err := announce.Start(t.Context(), announce.Config{
+		Agent: "http://" + owner.Addresses()["admin"], Route: route, Path: "/" + route, Address: backend.URL,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer marker.Close()
+	other.Await("the marker", func() bool { got, _ := other.Get("/" + route); return got == http.StatusOK })
 }
 
 func TestEachRouteOfAContainerNeedsAGrant(t *testing.T) {
