@@ -50,9 +50,11 @@ type choice struct {
 
 // cheapest returns the target whose turn it is, unless another one has a lower cost.
 func (b *Balancer) cheapest(turn uint64, _ *exchange.Request) int {
-	first := b.shares.targetForTurn(turn + b.shiftFor(turn))
+	now := b.baseline.Refresh()
+	position := turn + b.shiftFor(turn)
+	first := b.shares.targetForTurn(position)
 	record := b.targets[first].Load.Record()
-	c := choice{Balancer: b, now: b.baseline.Refresh(), best: first}
+	c := choice{Balancer: b, now: now, best: first}
 	c.weight = int64(b.targets[first].Weight)
 	c.load = b.baseline.Load(record)
 	penalty := b.baseline.Penalty(record, c.now)
@@ -60,6 +62,15 @@ func (b *Balancer) cheapest(turn uint64, _ *exchange.Request) int {
 	c.cost = penalty * b.costOfLoad(c.load, c.weight)
 	if c.cost == 1 || b.baseline.NeedsProbe(record, c.now) {
 		return first
+	}
+
+	// Among streams, the next target has waited longest for a request. It moves up, so that it doesn't get two in a row.
+	if b.baseline.Streams() {
+		c.consider(b.shares.targetForTurn(position + 1))
+		if c.cost == 1 {
+			b.shift.Add(1)
+			return c.best
+		}
 	}
 
 	// Candidates are drawn by weight. One is certain to be another target, even if the first has nearly all the weight.
@@ -79,22 +90,17 @@ func (b *Balancer) cheapest(turn uint64, _ *exchange.Request) int {
 	return c.best
 }
 
-// shiftFor returns by how many turns the order of the current round is shifted. Each round begins at another target. Otherwise a
-// client that repeats a few requests would send each always to the same one.
+// shiftFor returns by how many turns the order is shifted. Each round begins at another target. Otherwise a client that repeats a
+// few requests would send each always to the same one.
 //
-// The order is kept if the last turn has begun a stream. Streams don't count as load, so a target could otherwise get its next
-// one right away, while another target has none.
+// The order is kept while targets begin streams. Streams don't count as load, so a target could otherwise get its next one right
+// away, while another target has none.
 func (b *Balancer) shiftFor(turn uint64) uint64 {
-	shift := b.shift.Load()
 	total := b.shares.total
-	if turn%total != 0 {
-		return shift
+	if turn%total != 0 || b.baseline.Streams() {
+		return b.shift.Load()
 	}
-	last := b.shares.targetForTurn(shift + total - 1)
-	if b.targets[last].Load.Record().HasJustBegunStream() {
-		return shift
-	}
-	shift = b.shares.slotOf(mix(turn / total))
+	shift := b.shares.slotOf(mix(turn / total))
 	b.shift.Store(shift)
 	return shift
 }

@@ -27,6 +27,7 @@ type Baseline struct {
 	slow      atomicDuration // from when a response is slow; 0 while none has been served
 	overtaken atomic.Int64   // median
 	longRun   atomic.Int64   // so many long requests in a row are no surprise
+	streams   atomic.Bool
 }
 
 // NewBaseline returns the baseline of the destinations that are in use.
@@ -61,9 +62,14 @@ func (b *Baseline) compute(now time.Duration) {
 	if len(times) > 0 {
 		b.slow.Store(time.Duration(slowFactor*float64(lowerMedian(times))) + slowMargin)
 	}
+	b.streams.Store(slices.ContainsFunc(b.sample, func(r *Record) bool { return r.streaming.Load() }))
 	b.overtaken.Store(lowerMedian(overtaken))
 	b.longRun.Store(max(b.overtaken.Load(), b.likelyLongRun()))
 }
+
+// Streams reports whether the latest response of some destination is still being sent. Older responses, such as idle WebSockets,
+// don't count.
+func (b *Baseline) Streams() bool { return b.streams.Load() }
 
 // likelyLongRun returns the highest number of long requests in a row that has a probability of at least 1 %.
 func (b *Baseline) likelyLongRun() int64 {

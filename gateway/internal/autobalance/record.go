@@ -138,10 +138,6 @@ func (r *Record) End(began time.Duration, outcome Outcome) {
 // Finish records that the body of a response has ended.
 func (r *Record) Finish() { r.streaming.Store(false) }
 
-// HasJustBegunStream reports whether the latest response is still being sent. It ignores older ones, such as idle WebSockets, and
-// is also false once one of those has ended.
-func (r *Record) HasJustBegunStream() bool { return r.streaming.Load() }
-
 // OnlyRejects reports whether the latest responses have all blamed or redirected their clients. Such a destination looks idle, and may
 // be broken.
 func (r *Record) OnlyRejects() bool { return r.rejected.Load() >= rejectedRun }

@@ -239,7 +239,9 @@ func (s *balancedSite) send(j job, results *clientResults) {
 			results.lostJobs = append(results.lostJobs, lostJob{j, isRefusedInOutage(c, x)})
 		}
 		results.mu.Unlock()
-		time.Sleep(j.streams)
+		if x.Response.Status == 200 {
+			time.Sleep(j.streams)
+		}
 		x.Finish(nil)
 	})
 }

@@ -112,29 +112,49 @@ func TestAutoIgnoresLongRequests(t *testing.T) {
 	}
 }
 
-// Round robin loses none of these requests.
+// Round robin loses no request at a healthy instance here.
 func TestAutoTakesInstancesInOrderWhileTheyStream(t *testing.T) {
-	for _, instances := range []int{2, 3, 5} {
-		change := func(shape *siteShape) { shape.instances = instances }
-		withOneGateway(t, fmt.Sprint(instances), onlyAuto, change, func(s *balancedSite) {
+	for _, c := range []struct {
+		name               string
+		instances, healthy int
+		untilHead          time.Duration
+	}{
+		{"two", 2, 2, 0},
+		{"three", 3, 3, 0},
+		{"five", 5, 5, 0},
+		{"the head comes after the next request", 5, 5, 2500 * time.Millisecond},
+		{"one of four fails", 4, 3, 0},
+	} {
+		change := func(shape *siteShape) { shape.instances = c.instances }
+		withOneGateway(t, c.name, onlyAuto, change, func(s *balancedSite) {
 			s.clients.Wait()
 			time.Sleep(time.Minute) // for the penalties of chance to end
-			streamTime := time.Duration(instances)*time.Second - 500*time.Millisecond
-			freeAt := make([]time.Time, instances)
+			busyFor := time.Duration(c.healthy)*time.Second - 500*time.Millisecond
+			freeAt := make([]time.Time, c.instances)
+			refused := 0
 			s.setFault(func(instance int, j *job) {
-				if time.Now().Before(freeAt[instance]) {
-					j.status = 503
+				switch {
+				case instance >= c.healthy:
+					failsAtOnce(j)
+				case time.Now().Before(freeAt[instance]):
+					refused++
+					failsAtOnce(j)
+				default:
+					freeAt[instance] = time.Now().Add(busyFor)
 				}
-				freeAt[instance] = time.Now().Add(streamTime)
 			})
-			results := new(clientResults)
-			for range 100 {
-				s.send(job{streams: streamTime}, results)
-				time.Sleep(time.Second)
+			send := func(requests int) {
+				for range requests {
+					s.send(job{waits: c.untilHead, streams: busyFor - c.untilHead}, new(clientResults))
+					time.Sleep(time.Second)
+				}
 			}
+			send(30) // until the node has seen a stream, and the failures
+			refused = 0
+			send(300)
 			s.clients.Wait()
-			if results.lost > 0 {
-				s.t.Errorf("instances that serve one stream at a time have refused %d of 100 requests", results.lost)
+			if refused > 0 {
+				s.t.Errorf("instances that serve one stream at a time have refused %d of 300 requests", refused)
 			}
 		})
 	}
