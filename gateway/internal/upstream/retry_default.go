@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"net/http"
 	"strings"
 	"sync"
 	"time"
@@ -109,11 +110,19 @@ func (t *attempting) isFutile(err error) bool {
 	if t.keepsSession() {
 		return true
 	}
-	isLost := err != nil && failure.PhaseOf(err) == exchange.PhaseExchange
-	if isLost && !resend.AfterLoss(t.x) {
+	if t.mayHaveCrashedBackend(err) && !resend.AfterLoss(t.x) {
 		return true
 	}
 	return !t.c.state.retryDebts().allowsRetry(t.x.Upstream - t.upstream)
+}
+
+// mayHaveCrashedBackend reports whether the backend has ended the connection in place of a response. A proxy in between, such as
+// a sidecar or the announcer of a tunnel, reports that with the status 502.
+func (t *attempting) mayHaveCrashedBackend(err error) bool {
+	if err != nil {
+		return failure.PhaseOf(err) == exchange.PhaseExchange
+	}
+	return t.x.Response.Status == http.StatusBadGateway
 }
 
 // anotherForRetry is like another, but keeps the retry of the defaults from the destinations that are out of use, such as

@@ -2,13 +2,16 @@ package backends_test
 
 import (
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"sync/atomic"
 	"testing"
 
 	"grapevine/gateway/internal/gatewaytest"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/localproxy"
 )
 
 // startCrashing starts a backend that crashes at a request with a query, while crashes is below most.
@@ -61,5 +64,26 @@ func TestRequestCrashesAtMostTwoBackends(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+// A sidecar, or the announcer of a tunnel, reports a crash with the status 502.
+func TestRequestCrashesAtMostTwoBackendsBehindProxies(t *testing.T) {
+	const backends = 4
+	var crashes atomic.Int32
+	var addresses []string
+	for range backends {
+		program, err := url.Parse(startCrashing(t, &crashes, backends))
+		if err != nil {
+			t.Fatal(err)
+		}
+		addresses = append(addresses, gatewaytest.Serve(t, localproxy.New(program, "r", slog.New(slog.DiscardHandler)).ServeHTTP))
+	}
+	f := gatewaytest.Start(t, "")
+	f.Put(spec.DefaultsKey, `{"retry":"on"}`)
+	f.Put("gateway/routes/r", gatewaytest.Route("/r", addresses...))
+	f.WantStatus("/r?crash", http.StatusBadGateway)
+	if got := crashes.Load(); got != 2 {
+		t.Errorf("%d backends have crashed, want 2", got)
 	}
 }
