@@ -74,7 +74,7 @@ func (c *Cluster) deliverUnlessOpen(x *exchange.Exchange, w *Policy) {
 	switch {
 	case passed:
 	case c.breaker.lone.spares(&x.Request):
-		c.breaker.lone.observe(x, c.deliver(x, w))
+		c.breaker.lone.observeSpared(x, c.deliver(x, w))
 	case w.turn.canAwaitTrial(c.breaker.Wait()) && w.turn.postpone(x, w.overtime()):
 	default:
 		c.breaker.refuse(x)

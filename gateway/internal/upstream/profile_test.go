@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"grapevine/gateway/breaker"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/exempt"
@@ -329,4 +331,66 @@ func TestFutileRetriesPauseAndEjectNothing(t *testing.T) {
 			t.Errorf("once retries help again, %d GETs are lost", results.lost)
 		}
 	})
+}
+
+func TestProfileSparesTheOtherEndpoints(t *testing.T) {
+	to := func(format string) func(*exchange.Exchange) {
+		id := 0
+		return func(x *exchange.Exchange) {
+			id++
+			x.Request.Target = []byte(strings.ReplaceAll(format, "ID", fmt.Sprint("a", id)))
+		}
+	}
+	for _, c := range []struct{ name, broken, healthy, stray string }{
+		{"the broken path has ids", "/users/ID/orders/ID" + badEndpoint, "/users/ID/cart", ""},
+		{"another path fails now and then", badEndpoint, "/checkout", "/other" + badEndpoint},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newService(t, 1, "")
+				s.put(spec.DefaultsKey, `{"profile":"resilient"}`)
+				broken, healthy := to(c.broken), to(c.healthy)
+				for round := range 10 {
+					s.send(healthy)
+					s.run(2, broken)
+					if c.stray != "" && round > 3 {
+						s.send(to(c.stray))
+					}
+					s.run(1, broken)
+				}
+				s.clients.Wait()
+				s.wantBetween("served requests", &s.instances[0].served, 10, 10)
+				s.wantBetween("rejected requests for the broken endpoint", &s.rejected, 100, 300)
+
+				setMode("503", s.instances...)
+				s.run(1, healthy)
+				s.resetCounts()
+				s.run(4, healthy)
+				s.clients.Wait()
+				s.wantBetween("rejected requests in an outage", &s.rejected, 35, 40)
+			})
+		})
+	}
+}
+
+func TestOneBrokenIDLeavesTheOthersOpen(t *testing.T) {
+	var l loneEndpoint
+	get := func(path string) *exchange.Exchange {
+		x := new(exchange.Exchange)
+		x.Request.Method, x.Request.Target = "GET", []byte(path)
+		return x
+	}
+	want := func(when string, spared bool) {
+		t.Helper()
+		if got := l.spares(&get("/items/3").Request); got != spared {
+			t.Errorf("%s: a third id is spared: %t, want %t", when, got, spared)
+		}
+	}
+	l.observe(get("/items/1"), breaker.Failure)
+	want("after one id has failed", true)
+	l.observe(get("/items/2"), breaker.Failure)
+	l.observe(get("/cart"), breaker.Success)
+	want("after two ids have failed", false)
+	l.observe(get("/items/2"), breaker.Success)
+	want("after an id has succeeded", true)
 }
