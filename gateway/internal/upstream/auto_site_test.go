@@ -29,6 +29,8 @@ type job struct {
 	status int     // 0: the backend aborts the connection
 	isGet  bool
 	sentAt time.Time
+	// attempt is set when the job reaches a backend.
+	attempt int
 	// sheds means that the backend answers 503 if no worker is free. failsCall puts an error into the trailers of gRPC.
 	sheds, failsCall bool
 	// waits is time that needs no worker, as for a long poll or an upload. streams is the duration of the response's body.
@@ -51,6 +53,7 @@ type workerPool struct {
 func (p *workerPool) RoundTrip(x *exchange.Exchange, b bounds) error {
 	p.received.Add(1)
 	j := jobOf.Get(x)
+	j.attempt = x.Attempts
 	if fault := p.site.fault.Load(); fault != nil {
 		(*fault)(p.index, &j)
 	}

@@ -84,12 +84,13 @@ func overload(times float64) partialFault {
 	}
 }
 
-// failingDatabase fails a share of the attempts, and not of the requests.
+// failingDatabase fails a share of the attempts, and not of the requests. The same attempts fail whichever instance gets
+// them, or the balancers would differ by chance.
 func failingDatabase(share float64) partialFault {
 	return partialFault{
 		name: fmt.Sprintf("a shared database fails %.0f%% of the attempts", 100*share),
-		fault: func(instance int, j *job, _ time.Duration) {
-			if rand.New(rand.NewPCG(uint64(j.number), uint64(instance))).Float64() < share {
+		fault: func(_ int, j *job, _ time.Duration) {
+			if rand.New(rand.NewPCG(uint64(j.number), uint64(j.attempt))).Float64() < share {
 				j.status = 503
 			}
 		},
