@@ -65,7 +65,7 @@ func (b *Balancer) cheapest(turn uint64, _ *exchange.Request) int {
 	}
 
 	// Among streams, the next target has waited longest for a request. It moves up, so that it doesn't get two in a row.
-	if b.baseline.Streams() {
+	if b.baseline.OnlyStreams() {
 		c.consider(b.shares.targetForTurn(position + 1))
 		if c.cost == 1 {
 			b.shift.Add(1)
@@ -93,11 +93,11 @@ func (b *Balancer) cheapest(turn uint64, _ *exchange.Request) int {
 // shiftFor returns by how many turns the order is shifted. Each round begins at another target. Otherwise a client that repeats a
 // few requests would send each always to the same one.
 //
-// The order is kept while targets begin streams. Streams don't count as load, so a target could otherwise get its next one right
+// The order is kept if all responses are streams. They don't count as load, so a target could otherwise get its next one right
 // away, while another target has none.
 func (b *Balancer) shiftFor(turn uint64) uint64 {
 	total := b.shares.total
-	if turn%total != 0 || b.baseline.Streams() {
+	if turn%total != 0 || b.baseline.OnlyStreams() {
 		return b.shift.Load()
 	}
 	shift := b.shares.slotOf(mix(turn / total))

@@ -27,7 +27,8 @@ type Baseline struct {
 	slow      atomicDuration // from when a response is slow; 0 while none has been served
 	overtaken atomic.Int64   // median
 	longRun   atomic.Int64   // so many long requests in a row are no surprise
-	streams   atomic.Bool
+
+	onlyStreams atomic.Bool
 }
 
 // NewBaseline returns the baseline of the destinations that are in use.
@@ -62,14 +63,13 @@ func (b *Baseline) compute(now time.Duration) {
 	if len(times) > 0 {
 		b.slow.Store(time.Duration(slowFactor*float64(lowerMedian(times))) + slowMargin)
 	}
-	b.streams.Store(slices.ContainsFunc(b.sample, func(r *Record) bool { return r.streaming.Load() }))
+	b.onlyStreams.Store(!slices.ContainsFunc(b.sample, func(r *Record) bool { return r.brief.Load() }))
 	b.overtaken.Store(lowerMedian(overtaken))
 	b.longRun.Store(max(b.overtaken.Load(), b.likelyLongRun()))
 }
 
-// Streams reports whether the latest response of some destination is still being sent. Older responses, such as idle WebSockets,
-// don't count.
-func (b *Baseline) Streams() bool { return b.streams.Load() }
+// OnlyStreams reports whether no destination has lately sent an ordinary response. That is also so before the first one has ended.
+func (b *Baseline) OnlyStreams() bool { return b.onlyStreams.Load() }
 
 // likelyLongRun returns the highest number of long requests in a row that has a probability of at least 1 %.
 func (b *Baseline) likelyLongRun() int64 {

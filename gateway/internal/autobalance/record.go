@@ -22,6 +22,8 @@ const (
 	rejectedRun = 3
 	// timesMemory is roughly the number of responses from which the usual time is computed.
 	timesMemory = 32
+	// minStream is the time from which the body of a response is a stream.
+	minStream = 250 * time.Millisecond
 
 	// A silent destination gets its next request after probeBackoff times its silence, within these limits.
 	probeBackoff  = 8
@@ -70,13 +72,14 @@ type Record struct {
 	lastBegin   atomicDuration
 	lastEnd     atomicDuration
 	probeAt     atomicDuration
-	streaming   atomic.Bool // no response has finished since the latest one was served
 
 	failures  atomic.Uint64 // bit 0 is set if the latest outcome is a failure
 	outcomes  atomic.Int64  // number of valid bits in failures
 	failedAt  atomicDuration
 	recovered atomic.Bool  // a request that began after failedAt has succeeded
 	rejected  atomic.Int64 // number of the latest outcomes in a row that are Rejected or Redirected
+
+	brief atomic.Bool // a successful response that was no stream has ended, and no stream or failure since
 
 	latest           [slowRun]time.Duration
 	shortest, recent atomicDuration // minimum and mean of latest
@@ -105,7 +108,6 @@ func (r *Record) End(began time.Duration, outcome Outcome) {
 	defer r.mu.Unlock()
 	now := Now()
 	r.lastEnd.Store(now)
-	r.streaming.Store(outcome == Served)
 	overtaken := r.waiting.remove(began, now)
 	if outcome == Abandoned {
 		return
@@ -135,8 +137,8 @@ func (r *Record) End(began time.Duration, outcome Outcome) {
 	}
 }
 
-// Finish records that the body of a response has ended.
-func (r *Record) Finish() { r.streaming.Store(false) }
+// Finish records how long the body of a successful response has taken.
+func (r *Record) Finish(took time.Duration) { r.brief.Store(took < minStream) }
 
 // OnlyRejects reports whether the latest responses have all blamed or redirected their clients. Such a destination looks idle, and may
 // be broken.
@@ -156,6 +158,7 @@ func (r *Record) markFailure(now time.Duration) {
 	r.failures.Store(r.failures.Load() | 1)
 	r.failedAt.Store(now)
 	r.recovered.Store(false)
+	r.brief.Store(false)
 }
 
 func (r *Record) addTime(took, now time.Duration) {

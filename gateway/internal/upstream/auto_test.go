@@ -182,6 +182,32 @@ func TestAutoSpreadsARepeatedSequenceBesideIdleStreams(t *testing.T) {
 	})
 }
 
+func TestAutoSpreadsTheStreamsOfEqualVisits(t *testing.T) {
+	for _, instances := range []int{2, 4} {
+		change := func(shape *siteShape) { shape.instances = instances }
+		withOneGateway(t, fmt.Sprint(instances), onlyAuto, change, func(s *balancedSite) {
+			const visits = 400
+			streams := make([]int, instances)
+			s.setFault(func(instance int, j *job) {
+				if j.streams > 0 {
+					streams[instance]++
+				}
+			})
+			for range visits {
+				for range instances - 1 {
+					s.send(job{}, new(clientResults))
+					time.Sleep(time.Second)
+				}
+				s.send(job{streams: time.Hour}, new(clientResults))
+				time.Sleep(time.Second)
+			}
+			if share := visits / instances; slices.Max(streams) > share*3/2 {
+				s.t.Errorf("the instances got %d streams, want about %d each", streams, share)
+			}
+		})
+	}
+}
+
 func TestAutoBlamesNoInstanceOfAServiceWithLongPolls(t *testing.T) {
 	withOneGateway(t, "every fifth", onlyAuto, func(shape *siteShape) { shape.patience = time.Hour }, func(s *balancedSite) {
 		s.setFault(func(_ int, j *job) {

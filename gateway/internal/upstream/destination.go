@@ -202,10 +202,7 @@ func (d *Destination) Finished(x *exchange.Exchange, err error) {
 		d.pool.client().refused.record(why)
 	}
 	if d.recorded {
-		d.load.Record().Finish()
-		if failsAfterHead(x) {
-			d.load.Record().FailLate()
-		}
+		d.finishForAuto(x)
 	}
 	switch {
 	case failure.BrokenByDestination(x):
