@@ -16,7 +16,7 @@ type loneEndpoint struct {
 	path    atomic.Uint64 // see hashOf
 	pattern atomic.Uint64 // see patternOf
 
-	anyID   atomic.Bool // several paths with the pattern have failed, and none has succeeded since
+	anyID   atomic.Bool // the last two failed requests differ only in their ids
 	spreads atomic.Bool // since the last success, another endpoint has failed, or no destination was reached
 	excused atomic.Bool // since the last success, the failure of a spared request was ignored
 }
@@ -25,7 +25,7 @@ func (l *loneEndpoint) observe(x *exchange.Exchange, outcome breaker.Outcome) {
 	switch {
 	case l == nil:
 	case outcome == breaker.Success:
-		l.succeeded(&x.Request)
+		l.succeeded()
 	case outcome == breaker.Failure:
 		l.failed(x)
 	}
@@ -42,13 +42,10 @@ func (l *loneEndpoint) observeSpared(x *exchange.Exchange, outcome breaker.Outco
 }
 
 // succeeded reads before it writes, because nearly all requests call it.
-func (l *loneEndpoint) succeeded(r *exchange.Request) {
+func (l *loneEndpoint) succeeded() {
 	if l.spreads.Load() || l.excused.Load() {
 		l.spreads.Store(false)
 		l.excused.Store(false)
-	}
-	if l.anyID.Load() && patternOf(r) == l.pattern.Load() {
-		l.anyID.Store(false)
 	}
 }
 
@@ -56,9 +53,7 @@ func (l *loneEndpoint) failed(x *exchange.Exchange) {
 	path, pattern := hashOf(&x.Request), patternOf(&x.Request)
 	pathBefore := l.path.Swap(path)
 	patternBefore := l.pattern.Swap(pattern)
-	if pathBefore != path {
-		l.anyID.Store(patternBefore == pattern)
-	}
+	l.anyID.Store(pathBefore != path && patternBefore == pattern)
 	if unreached(x) || (patternBefore != 0 && patternBefore != pattern) {
 		l.spreads.Store(true)
 	}

@@ -392,6 +392,6 @@ func TestOneBrokenIDLeavesTheOthersOpen(t *testing.T) {
 	l.observe(get("/items/2"), breaker.Failure)
 	l.observe(get("/cart"), breaker.Success)
 	want("after two ids have failed", false)
-	l.observe(get("/items/2"), breaker.Success)
-	want("after an id has succeeded", true)
+	l.observe(get("/items/2"), breaker.Failure)
+	want("while only the second id fails", true)
 }
