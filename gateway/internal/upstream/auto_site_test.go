@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"grapevine/gateway/exchange"
@@ -247,6 +248,13 @@ func (s *balancedSite) send(j job, results *clientResults) {
 		}
 		x.Finish(nil)
 	})
+}
+
+// sendAndPause sends one job of evenly spaced traffic. Its call of the fault happens before the return, so the fault needs no lock.
+func (s *balancedSite) sendAndPause(j job) {
+	s.send(j, new(clientResults))
+	synctest.Wait()
+	time.Sleep(time.Second)
 }
 
 // wantShares checks that each instance has got its weight's share of the last run, within a fifth.

@@ -145,8 +145,7 @@ func TestAutoTakesInstancesInOrderWhileTheyStream(t *testing.T) {
 			})
 			send := func(requests int) {
 				for range requests {
-					s.send(job{waits: c.untilHead, streams: busyFor - c.untilHead}, new(clientResults))
-					time.Sleep(time.Second)
+					s.sendAndPause(job{waits: c.untilHead, streams: busyFor - c.untilHead})
 				}
 			}
 			send(30) // until the node has seen a stream, and the failures
@@ -163,8 +162,7 @@ func TestAutoTakesInstancesInOrderWhileTheyStream(t *testing.T) {
 func TestAutoSpreadsARepeatedSequenceBesideIdleStreams(t *testing.T) {
 	withOneGateway(t, "every fourth", onlyAuto, nil, func(s *balancedSite) {
 		for range 3 * s.instances {
-			s.send(job{streams: time.Hour}, new(clientResults))
-			time.Sleep(time.Second)
+			s.sendAndPause(job{streams: time.Hour})
 		}
 		fourths := make([]int, s.instances)
 		s.setFault(func(instance int, j *job) {
@@ -173,8 +171,7 @@ func TestAutoSpreadsARepeatedSequenceBesideIdleStreams(t *testing.T) {
 			}
 		})
 		for range 1600 {
-			s.send(job{}, new(clientResults))
-			time.Sleep(time.Second)
+			s.sendAndPause(job{})
 		}
 		if slices.Max(fourths) > 200 {
 			s.t.Errorf("the instances got %d of every fourth request, want about 100 each", fourths)
@@ -195,11 +192,9 @@ func TestAutoSpreadsTheStreamsOfEqualVisits(t *testing.T) {
 			})
 			for range visits {
 				for range instances - 1 {
-					s.send(job{}, new(clientResults))
-					time.Sleep(time.Second)
+					s.sendAndPause(job{})
 				}
-				s.send(job{streams: time.Hour}, new(clientResults))
-				time.Sleep(time.Second)
+				s.sendAndPause(job{streams: time.Hour})
 			}
 			if share := visits / instances; slices.Max(streams) > share*3/2 {
 				s.t.Errorf("the instances got %d streams, want about %d each", streams, share)
