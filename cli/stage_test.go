@@ -263,7 +263,14 @@ func (s *stage) loseVoter() {
 // loseQueueOwner sends requests to a node that can't reach the owner of its queue.
 func (s *stage) loseQueueOwner() {
 	voter := s.pair()
-	s.must("config set gateway/clusters/shop maxConcurrent=2,queue.scope=cluster,destinations.a=" + s.backend(200))
+	setQueue := "config set gateway/clusters/shop maxConcurrent=2,queue.scope=cluster,destinations.a=" + s.backend(200)
+	s.agent.Await("a write through the new edge", func() bool {
+		r := s.call(setQueue)
+		if r.exit != 0 && r.exit != command.ExitNoQuorum {
+			s.t.Fatalf("%s: exit %d\n%s", setQueue, r.exit, r.stderr)
+		}
+		return r.exit == 0
+	})
 	s.must("config set gateway/routes/shop --wait all path=/shop,cluster=shop")
 	if strings.Contains(s.must("clusters show shop").stderr, "node-2 counts") {
 		s.agent, s.address = voter, voter.Addresses()["admin"]
