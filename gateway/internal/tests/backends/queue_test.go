@@ -142,7 +142,8 @@ func TestQueueFollowsTheDestinations(t *testing.T) {
 	endSecond := s.next("b/2")
 	endFirst <- 200
 	wantStatuses(t, 200, first)
-	f.WantMetric(queueWaiting, 1)
+	// The third request may get the place at a before it notices the change. It then returns the place, and waits again.
+	f.AwaitMetric(t, queueWaiting, 1)
 	endSecond <- 200
 	s.next("b/3") <- 200
 	wantStatuses(t, 200, second, third)
