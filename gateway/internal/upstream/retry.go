@@ -240,13 +240,9 @@ func (t *attempting) next(err error) int {
 // mayResendLost limits the repeats at direct HTTP/2 backends, which report the same error as a tunnel. The tunnels of many
 // instances can end together with one node, so their loss says nothing about the request.
 func (t *attempting) mayResendLost() bool {
-	return t.usedTunnel() || resend.AfterLoss(t.x)
-}
-
-// usedTunnel reports whether the latest attempt went through a tunnel.
-func (t *attempting) usedTunnel() bool {
 	last := t.c.destinations[t.tried[len(t.tried)-1]]
-	return last.instance != nil && last.instance.Spec.Tunnel
+	isTunnel := last.instance != nil && last.instance.Spec.Tunnel
+	return isTunnel || resend.AfterLoss(t.x)
 }
 
 // retryTarget returns the index of the destination for the next retry, or -1 if the route's policy allows none.

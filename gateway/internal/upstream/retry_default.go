@@ -116,13 +116,13 @@ func (t *attempting) isFutile(err error) bool {
 	return !t.c.state.retryDebts().allowsRetry(t.x.Upstream - t.upstream)
 }
 
-// mayHaveCrashedBackend reports whether the backend has ended the connection in place of a response. The announcer of a tunnel
-// reports that with the status 502. So does a sidecar, but also during each deploy, and then a further retry helps.
+// mayHaveCrashedBackend reports whether the backend has ended the connection in place of a response. A proxy in between, such as
+// a sidecar or the announcer of a tunnel, reports that with the status 502.
 func (t *attempting) mayHaveCrashedBackend(err error) bool {
 	if err != nil {
 		return failure.PhaseOf(err) == exchange.PhaseExchange
 	}
-	return t.x.Response.Status == http.StatusBadGateway && t.usedTunnel()
+	return t.x.Response.Status == http.StatusBadGateway
 }
 
 // anotherForRetry is like another, but keeps the retry of the defaults from the destinations that are out of use, such as

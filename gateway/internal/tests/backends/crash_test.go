@@ -67,38 +67,23 @@ func TestRequestCrashesAtMostTwoBackends(t *testing.T) {
 	}
 }
 
-// The announcer of a tunnel reports a crash with the status 502.
-func TestRequestCrashesAtMostTwoBackendsBehindTunnels(t *testing.T) {
+// A sidecar, or the announcer of a tunnel, reports a crash with the status 502.
+func TestRequestCrashesAtMostTwoBackendsBehindProxies(t *testing.T) {
 	const backends = 4
 	var crashes atomic.Int32
-	tunnels := instanceDialer{}
-	for _, instance := range []string{"shop/t", "shop/u", "shop/v", "shop/w"} {
+	var addresses []string
+	for range backends {
 		program, err := url.Parse(startCrashing(t, &crashes, backends))
 		if err != nil {
 			t.Fatal(err)
 		}
-		tunnels[instance] = tunnelTo(t, localproxy.New(program, "shop", slog.New(slog.DiscardHandler)).ServeHTTP)
-	}
-	a := gatewaytest.StartWithTunnel(t, tunnels)
-	for instance := range tunnels {
-		a.Do(a.Own.Put(gatewaytest.InstanceKey(instance), []byte(`{"path":"/shop","tunnel":true}`)))
-	}
-	a.Put(spec.DefaultsKey, `{"retry":"on"}`)
-	a.WantStatus("/shop?crash", http.StatusBadGateway)
-	if got := crashes.Load(); got != 2 {
-		t.Errorf("%d backends have crashed, want 2", got)
-	}
-}
-
-func TestRequestPassesTwoSidecarsWithoutBackend(t *testing.T) {
-	var attempts atomic.Int32
-	sidecar := func(w http.ResponseWriter, _ *http.Request) {
-		if attempts.Add(1) <= 2 {
-			w.WriteHeader(http.StatusBadGateway)
-		}
+		addresses = append(addresses, gatewaytest.Serve(t, localproxy.New(program, "r", slog.New(slog.DiscardHandler)).ServeHTTP))
 	}
 	f := gatewaytest.Start(t, "")
 	f.Put(spec.DefaultsKey, `{"retry":"on"}`)
-	f.Put("gateway/routes/r", gatewaytest.Route("/r", gatewaytest.Serve(t, sidecar), gatewaytest.Serve(t, sidecar), gatewaytest.Serve(t, sidecar)))
-	f.WantStatus("/r", http.StatusOK)
+	f.Put("gateway/routes/r", gatewaytest.Route("/r", addresses...))
+	f.WantStatus("/r?crash", http.StatusBadGateway)
+	if got := crashes.Load(); got != 2 {
+		t.Errorf("%d backends have crashed, want 2", got)
+	}
 }
