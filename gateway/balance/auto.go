@@ -90,8 +90,8 @@ func (b *Balancer) cheapest(turn uint64, _ *exchange.Request) int {
 	return c.best
 }
 
-// shiftFor returns by how many turns the order is shifted. Each round begins at another target. Otherwise a client that repeats a
-// few requests would send each always to the same one.
+// shiftFor returns by how many turns the order is shifted. Half of the rounds skip one turn. Otherwise a client that repeats a
+// few requests would send each always to the same target. A larger shift could give a target two turns in a row.
 //
 // The order is kept if all responses are streams. They don't count as load, so a target could otherwise get its next one right
 // away, while another target has none.
@@ -100,9 +100,7 @@ func (b *Balancer) shiftFor(turn uint64) uint64 {
 	if turn%total != 0 || b.baseline.OnlyStreams() {
 		return b.shift.Load()
 	}
-	shift := b.shares.slotOf(mix(turn / total))
-	b.shift.Store(shift)
-	return shift
+	return b.shift.Add(mix(turn/total) % 2)
 }
 
 func (b *Balancer) costOfLoad(load, weight int64) float64 {

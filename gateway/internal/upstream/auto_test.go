@@ -159,6 +159,28 @@ func TestAutoTakesInstancesInOrderWhileTheyStream(t *testing.T) {
 	}
 }
 
+// Short bodies are no streams, so the order changes between rounds. Round robin loses no request here.
+func TestAutoGivesAnInstanceTimeUntilItsNextTurn(t *testing.T) {
+	for _, instances := range []int{3, 5, 10} {
+		change := func(shape *siteShape) { shape.instances = instances }
+		withOneGateway(t, fmt.Sprint(instances), onlyAuto, change, func(s *balancedSite) {
+			s.clients.Wait()
+			time.Sleep(time.Minute) // for the penalties of chance to end
+			var order []int
+			s.setFault(func(instance int, _ *job) { order = append(order, instance) })
+			for range 300 {
+				s.sendAndPause(job{streams: 200 * time.Millisecond})
+			}
+			s.clients.Wait()
+			for i, instance := range order {
+				if before := order[max(0, i-instances+2):i]; slices.Contains(before, instance) {
+					s.t.Fatalf("instance %d got a request right after those to %d", instance, before)
+				}
+			}
+		})
+	}
+}
+
 func TestAutoSpreadsARepeatedSequenceBesideIdleStreams(t *testing.T) {
 	withOneGateway(t, "every fourth", onlyAuto, nil, func(s *balancedSite) {
 		for range 3 * s.instances {

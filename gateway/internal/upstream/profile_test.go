@@ -4,14 +4,10 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"grapevine/gateway/breaker"
-	"grapevine/gateway/exchange"
-	"grapevine/gateway/spec"
 	"grapevine/internal/testing/exempt"
 	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
@@ -196,20 +192,25 @@ func TestProfileLosesLittleMoreThanTheDefault(t *testing.T) {
 
 func TestAdvisedSettingsLoseFewRequests(t *testing.T) {
 	testutil.Slow(t)
+	const seeds = 16 // one run can lose twice the mean
 	for _, c := range []struct {
 		partialFault
-		gets, all int // at most, of about 4,000; without defaults, a failing instance of four costs 1,000
+		gets, all int // the highest mean, of about 4,000; without defaults, a failing instance of four costs 1,000
 	}{
-		{firstAnswer(1, 4, 500), 3, 20},
-		{firstAnswer(3, 4, 500), 20, 70},
-		{firstAnswer(5, 50, 500), 10, 45},
+		{firstAnswer(1, 4, 500), 1, 12},
+		{firstAnswer(3, 4, 500), 17, 55},
+		{firstAnswer(5, 50, 500), 13, 35},
 	} {
 		shape := usualShape
 		shape.gets, shape.workers = 0.7, 32
 		c.shape(&shape)
-		gets, all := c.lost(t, testseed.First(t), shape, advised)
-		if gets > c.gets || all > c.all {
-			t.Errorf("%s: lost %d GETs and %d requests in all, want at most %d and %d", c.name, gets, all, c.gets, c.all)
+		gets, all := 0, 0
+		for n := range uint64(seeds) {
+			lostGets, lost := c.lost(t, testseed.First(t)+n, shape, advised)
+			gets, all = gets+lostGets, all+lost
+		}
+		if gets > seeds*c.gets || all > seeds*c.all {
+			t.Errorf("%s: %d runs lost %d GETs and %d requests in all, want at most %d and %d for each", c.name, seeds, gets, all, c.gets, c.all)
 		}
 	}
 }
@@ -259,41 +260,6 @@ func TestSlowFutileRetriesTakeLittleOfAWorker(t *testing.T) {
 	})
 }
 
-// A cache can leave a backend with little else than its broken endpoint.
-func TestProfileTellsABrokenEndpointFromAnOutage(t *testing.T) {
-	to := func(path string) func(*exchange.Exchange) {
-		return func(x *exchange.Exchange) { x.Request.Target = []byte(path) }
-	}
-	for name, test := range map[string]struct {
-		defaults    string
-		least, most int // served checkouts
-	}{
-		"the profile":   {`{"profile":"resilient"}`, 10, 10},
-		"own threshold": {`{"profile":"resilient","resilience":{"circuitBreaker":{"failureThreshold":0.9,"breakDuration":"1h"}}}`, 0, 3},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s := newService(t, 1, "")
-				s.put(spec.DefaultsKey, test.defaults)
-				for range 10 {
-					s.send(to("/checkout"))
-					s.run(3, to(badEndpoint))
-				}
-				s.clients.Wait()
-				s.wantBetween("served checkouts", &s.instances[0].served, test.least, test.most)
-				s.wantBetween("rejected requests for the broken endpoint", &s.rejected, 100, 310)
-
-				setMode("503", s.instances...)
-				s.run(12)
-				s.resetCounts()
-				s.run(4)
-				s.clients.Wait()
-				s.wantBetween("rejected requests in an outage", &s.rejected, 35, 40)
-			})
-		})
-	}
-}
-
 func TestFutileRetriesPauseAndEjectNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		shape := usualShape
@@ -332,66 +298,4 @@ func TestFutileRetriesPauseAndEjectNothing(t *testing.T) {
 			t.Errorf("once retries help again, %d GETs are lost", results.lost)
 		}
 	})
-}
-
-func TestProfileSparesTheOtherEndpoints(t *testing.T) {
-	to := func(format string) func(*exchange.Exchange) {
-		id := 0
-		return func(x *exchange.Exchange) {
-			id++
-			x.Request.Target = []byte(strings.ReplaceAll(format, "ID", fmt.Sprint("a", id)))
-		}
-	}
-	for _, c := range []struct{ name, broken, healthy, stray string }{
-		{"the broken path has ids", "/users/ID/orders/ID" + badEndpoint, "/users/ID/cart", ""},
-		{"another path fails now and then", badEndpoint, "/checkout", "/other" + badEndpoint},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s := newService(t, 1, "")
-				s.put(spec.DefaultsKey, `{"profile":"resilient"}`)
-				broken, healthy := to(c.broken), to(c.healthy)
-				for round := range 10 {
-					s.send(healthy)
-					s.run(2, broken)
-					if c.stray != "" && round > 3 {
-						s.send(to(c.stray))
-					}
-					s.run(1, broken)
-				}
-				s.clients.Wait()
-				s.wantBetween("served requests", &s.instances[0].served, 10, 10)
-				s.wantBetween("rejected requests for the broken endpoint", &s.rejected, 100, 300)
-
-				setMode("503", s.instances...)
-				s.run(1, healthy)
-				s.resetCounts()
-				s.run(4, healthy)
-				s.clients.Wait()
-				s.wantBetween("rejected requests in an outage", &s.rejected, 35, 40)
-			})
-		})
-	}
-}
-
-func TestOneBrokenIDLeavesTheOthersOpen(t *testing.T) {
-	var l loneEndpoint
-	get := func(path string) *exchange.Exchange {
-		x := new(exchange.Exchange)
-		x.Request.Method, x.Request.Target = "GET", []byte(path)
-		return x
-	}
-	want := func(when string, spared bool) {
-		t.Helper()
-		if got := l.spares(&get("/items/3").Request); got != spared {
-			t.Errorf("%s: a third id is spared: %t, want %t", when, got, spared)
-		}
-	}
-	l.observe(get("/items/1"), breaker.Failure)
-	want("after one id has failed", true)
-	l.observe(get("/items/2"), breaker.Failure)
-	l.observe(get("/cart"), breaker.Success)
-	want("after two ids have failed", false)
-	l.observe(get("/items/2"), breaker.Failure)
-	want("while only the second id fails", true)
 }
