@@ -3,82 +3,199 @@ package upstream
 import (
 	"bytes"
 	"hash/maphash"
+	"slices"
+	"sync"
 	"sync/atomic"
 
 	"grapevine/gateway/breaker"
 	"grapevine/gateway/exchange"
 )
 
-// loneEndpoint tells one broken endpoint from an outage. A ratio can't do that if the endpoint gets nearly all requests, as
-// when a cache answers the others. A nil loneEndpoint spares no request.
-type loneEndpoint struct {
-	// These describe the last failed request, and are 0 before the first.
-	path    atomic.Uint64 // see hashOf
-	pattern atomic.Uint64 // see patternOf
+// Limits of the lists of loneEndpoint.
+const (
+	maxFailedPaths   = 8
+	maxWorkingScopes = 64
+)
 
-	anyID   atomic.Bool // the last two failed requests differ only in their ids
-	spreads atomic.Bool // since the last success, another endpoint has failed, or no destination was reached
-	excused atomic.Bool // since the last success, the failure of a spared request was ignored
+// loneEndpoint tells broken endpoints from an outage. A ratio can't do that if they get nearly all requests, as when a cache
+// answers the others. A nil loneEndpoint spares no request.
+type loneEndpoint struct {
+	justFailed atomic.Bool // otherwise a success is not recorded, so that a healthy cluster needs no lock
+
+	mu      sync.Mutex
+	last    endpointKey // of the last failed request
+	failed  []uint64    // the paths of the latest failures in a row that had the pattern of last
+	working []uint64    // the scopes in which a request has succeeded, and none has failed since
+	anyID   bool        // the paths in failed are so different that all ids seem to fail
+	spreads bool        // since the last success, another pattern has failed, or no destination was reached
+	excused bool        // since the last success, the failure of a spared request was ignored
+	retrial bool        // a trial has failed, and no other endpoint has been tried since
 }
 
 func (l *loneEndpoint) observe(x *exchange.Exchange, outcome breaker.Outcome) {
 	switch {
 	case l == nil:
-	case outcome == breaker.Success:
-		l.succeeded()
+	case outcome == breaker.Success && l.justFailed.Load():
+		l.recordSuccess(keyOf(&x.Request))
 	case outcome == breaker.Failure:
-		l.failed(x)
+		l.recordFailure(keyOf(&x.Request), unreached(x))
 	}
 }
 
 // observeSpared is like observe, but ignores a single failure. Healthy endpoints have those too, and once they are refused, they
 // rarely get a trial with which to prove their health.
 func (l *loneEndpoint) observeSpared(x *exchange.Exchange, outcome breaker.Outcome) {
-	mayBeChance := outcome == breaker.Failure && !unreached(x)
-	if mayBeChance && l.excused.CompareAndSwap(false, true) {
+	switch {
+	case outcome == breaker.Success:
+		l.recordSuccess(keyOf(&x.Request))
+	case outcome == breaker.Failure && (unreached(x) || !l.excuse()):
+		l.recordFailure(keyOf(&x.Request), unreached(x))
+	}
+}
+
+// excuse returns true once after each success.
+func (l *loneEndpoint) excuse() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	isFirst := !l.excused
+	l.excused = true
+	return isFirst
+}
+
+func (l *loneEndpoint) recordSuccess(k endpointKey) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.justFailed.Store(false)
+	l.spreads, l.excused = false, false
+	if slices.Contains(l.failed, k.path) { // the earlier failures may belong to an outage that has ended
+		l.failed = append(l.failed[:0], l.last.path)
+	}
+	l.working = slices.DeleteFunc(l.working, k.isIn)
+	for _, scope := range slices.Compact(k.scopes[:]) {
+		l.working = appendLatest(l.working, scope, maxWorkingScopes)
+	}
+}
+
+func (l *loneEndpoint) recordFailure(k endpointKey, isUnreached bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.justFailed.Store(true)
+	if len(l.failed) > 0 && k.pattern != l.last.pattern {
+		l.spreads = true
+		l.failed = l.failed[:0]
+	}
+	l.failed = appendLatest(l.failed, k.path, maxFailedPaths)
+	l.anyID = len(l.failed) > 1 && k.path != l.last.path && countDistinct(l.failed) > len(l.failed)/2
+	l.last = k
+	l.working = slices.DeleteFunc(l.working, k.isIn)
+	if isUnreached {
+		l.spreads = true
+		l.working = l.working[:0]
+	}
+}
+
+// spares reports whether a request passes an open breaker, because only other endpoints fail.
+func (l *loneEndpoint) spares(r *exchange.Request) bool {
+	if l == nil {
+		return false
+	}
+	k := keyOf(r)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case !l.differsFromLast(k), slices.Contains(l.failed, k.path):
+		return false
+	case l.spreads:
+		return slices.ContainsFunc(l.working, k.isIn)
+	}
+	return true
+}
+
+// trialFailed allows one retrial. The busiest endpoint gets nearly all trials, so the others might never show that an outage
+// has ended.
+func (l *loneEndpoint) trialFailed(x *exchange.Exchange) {
+	if l == nil {
 		return
 	}
-	l.observe(x, outcome)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.retrial = !unreached(x)
 }
 
-// succeeded reads before it writes, because nearly all requests call it.
-func (l *loneEndpoint) succeeded() {
-	if l.spreads.Load() || l.excused.Load() {
-		l.spreads.Store(false)
-		l.excused.Store(false)
-	}
-}
-
-func (l *loneEndpoint) failed(x *exchange.Exchange) {
-	path, pattern := hashOf(&x.Request), patternOf(&x.Request)
-	pathBefore := l.path.Swap(path)
-	patternBefore := l.pattern.Swap(pattern)
-	l.anyID.Store(pathBefore != path && patternBefore == pattern)
-	if unreached(x) || (patternBefore != 0 && patternBefore != pattern) {
-		l.spreads.Store(true)
-	}
-}
-
-// spares reports whether a request passes an open breaker, because only another endpoint fails.
-func (l *loneEndpoint) spares(r *exchange.Request) bool {
-	switch {
-	case l == nil, l.spreads.Load(), l.path.Load() == 0:
+// takeRetrial reports whether a request passes as the trial of another endpoint.
+func (l *loneEndpoint) takeRetrial(r *exchange.Request) bool {
+	if l == nil {
 		return false
-	case l.anyID.Load():
-		return patternOf(r) != l.pattern.Load()
 	}
-	return hashOf(r) != l.path.Load()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.retrial || !l.differsFromLast(keyOf(r)) {
+		return false
+	}
+	l.retrial = false
+	return true
 }
 
-// patternOf is like hashOf, but is the same for paths that differ only in ids. Any segment with a digit counts as an id.
-func patternOf(r *exchange.Request) uint64 {
+// differsFromLast reports whether a request is for another endpoint than the last failed one. It needs l.mu.
+func (l *loneEndpoint) differsFromLast(k endpointKey) bool {
+	switch {
+	case len(l.failed) == 0:
+		return false
+	case l.anyID:
+		return k.pattern != l.last.pattern
+	}
+	return k.path != l.last.path
+}
+
+// appendLatest appends a hash, and drops the oldest one if the list has reached its limit.
+func appendLatest(list []uint64, hash uint64, limit int) []uint64 {
+	if len(list) == limit {
+		list = slices.Delete(list, 0, 1)
+	}
+	return append(list, hash)
+}
+
+func countDistinct(list []uint64) int {
+	count := 0
+	for i, hash := range list {
+		if !slices.Contains(list[:i], hash) {
+			count++
+		}
+	}
+	return count
+}
+
+// endpointKey has hashes of a request's method and path.
+type endpointKey struct {
+	path    uint64 // see hashOf
+	pattern uint64 // the same for paths that differ only in ids
+	// scopes are the patterns of the first one, two and three segments, and of all. They relate paths that contain names
+	// in place of ids.
+	scopes [4]uint64
+}
+
+func keyOf(r *exchange.Request) endpointKey {
+	k := endpointKey{path: hashOf(r), pattern: maphash.String(seed, r.Method)}
 	path, _, _ := bytes.Cut(r.Target, []byte("?"))
-	hash := maphash.String(seed, r.Method)
-	for segment := range bytes.SplitSeq(path, []byte("/")) {
-		if bytes.ContainsAny(segment, "0123456789") {
+	depth := 0
+	for segment := range bytes.SplitSeq(bytes.TrimPrefix(path, []byte("/")), []byte("/")) {
+		if isID(segment) {
 			segment = nil
 		}
-		hash = 31*hash + maphash.Bytes(seed, segment)
+		k.pattern = 31*k.pattern + maphash.Bytes(seed, segment)
+		for i := min(depth, len(k.scopes)-1); i < len(k.scopes); i++ {
+			k.scopes[i] = k.pattern
+		}
+		depth++
 	}
-	return hash
+	return k
+}
+
+func (k endpointKey) isIn(scope uint64) bool { return slices.Contains(k.scopes[:], scope) }
+
+// isID reports whether a segment has a digit, and is not a version such as v2.
+func isID(segment []byte) bool {
+	const digits = "0123456789"
+	isVersion := string(bytes.TrimRight(segment, digits+".")) == "v"
+	return !isVersion && bytes.ContainsAny(segment, digits)
 }

@@ -76,6 +76,8 @@ func (c *Cluster) deliverUnlessOpen(x *exchange.Exchange, w *Policy) {
 	case c.breaker.lone.spares(&x.Request):
 		c.breaker.lone.observeSpared(x, c.deliver(x, w))
 	case w.turn.canAwaitTrial(c.breaker.Wait()) && w.turn.postpone(x, w.overtime()):
+	case c.breaker.lone.takeRetrial(&x.Request):
+		c.breaker.lone.observeSpared(x, c.deliver(x, w))
 	default:
 		c.breaker.refuse(x)
 	}
@@ -96,7 +98,8 @@ var breakerCalls = sync.Pool{New: func() any {
 }}
 
 func (e *breakerCall) run() breaker.Outcome {
-	if release := e.call.Probe(); release != nil {
+	release := e.call.Probe()
+	if release != nil {
 		if e.x.Request.Body != nil {
 			defer watchUpload(&e.x.Request, release).Stop()
 		}
@@ -104,7 +107,11 @@ func (e *breakerCall) run() breaker.Outcome {
 			defer e.c.breaker.watchTrial(&e.x.Request, time.Duration(wait), release).Stop()
 		}
 	}
-	return e.c.breaker.attribute(e.x, e.c.deliver(e.x, e.policy))
+	outcome := e.c.breaker.attribute(e.x, e.c.deliver(e.x, e.policy))
+	if release != nil && outcome == breaker.Failure {
+		e.c.breaker.lone.trialFailed(e.x)
+	}
+	return outcome
 }
 
 // deliver returns the outcome for the circuit breaker.

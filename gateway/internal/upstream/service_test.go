@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -28,6 +29,8 @@ type instance struct {
 	fields  string       // further fields of its destination
 	mode    atomic.Value // hang, refuse, reset, vanish, or a status
 	client  *poolClient
+	// brokenPaths fail like badEndpoint. It may be nil.
+	brokenPaths *regexp.Regexp
 	// connecting and handshake are the durations of these steps. If both are 0, requests find open connections.
 	connecting, handshake time.Duration
 	// received counts the requests that it has accepted, and served those with status 200.
@@ -49,7 +52,7 @@ func (i *instance) RoundTrip(x *exchange.Exchange, b bounds) error {
 		}
 		mode = strings.Replace(mode, "vanish", "200", 1) // it has returned meanwhile
 	}
-	if mode == "200" && strings.HasSuffix(string(x.Request.Target), badEndpoint) {
+	if mode == "200" && i.isBroken(string(x.Request.Target)) {
 		mode = "502"
 	}
 	i.received.Add(1)
@@ -76,6 +79,10 @@ func (i *instance) RoundTrip(x *exchange.Exchange, b bounds) error {
 
 // badEndpoint ends the paths that fail at all instances.
 const badEndpoint = "/bad"
+
+func (i *instance) isBroken(path string) bool {
+	return strings.HasSuffix(path, badEndpoint) || (i.brokenPaths != nil && i.brokenPaths.MatchString(path))
+}
 
 func (i *instance) connect(ctx context.Context, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
