@@ -22,14 +22,15 @@ const (
 type loneEndpoint struct {
 	justFailed atomic.Bool // otherwise a success is not recorded, so that a healthy cluster needs no lock
 
-	mu      sync.Mutex
-	last    endpointKey // of the last failed request
-	failed  []uint64    // the paths of the latest failures in a row that had the pattern of last
-	working []uint64    // the scopes in which a request has succeeded, and none has failed since
-	anyID   bool        // the paths in failed are so different that all ids seem to fail
-	spreads bool        // since the last success, another pattern has failed, or no destination was reached
-	excused bool        // since the last success, the failure of a spared request was ignored
-	retrial bool        // a trial has failed, and no other endpoint has been tried since
+	mu         sync.Mutex
+	last       endpointKey // of the last failed request
+	failed     []uint64    // the paths of the latest failures in a row that had the family of last
+	working    []uint64    // the scopes in which a request has succeeded, and none has failed since
+	anyID      bool        // the paths in failed are so different that all ids seem to fail
+	spreads    bool        // since the last success, another family has failed, or no destination was reached
+	anyVersion bool        // since the last success, another pattern in the family of last has failed
+	excused    bool        // since the last success, the failure of a spared request was ignored
+	retrial    bool        // a trial has failed, and no other endpoint has been tried since
 }
 
 func (l *loneEndpoint) observe(x *exchange.Exchange, outcome breaker.Outcome) {
@@ -66,7 +67,9 @@ func (l *loneEndpoint) recordSuccess(k endpointKey) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.justFailed.Store(false)
-	l.spreads, l.excused = false, false
+	l.spreads = false
+	l.anyVersion = false
+	l.excused = false
 	if slices.Contains(l.failed, k.path) { // the earlier failures may belong to an outage that has ended
 		l.failed = append(l.failed[:0], l.last.path)
 	}
@@ -80,9 +83,13 @@ func (l *loneEndpoint) recordFailure(k endpointKey, isUnreached bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.justFailed.Store(true)
-	if len(l.failed) > 0 && k.pattern != l.last.pattern {
+	switch {
+	case len(l.failed) == 0:
+	case k.family != l.last.family:
 		l.spreads = true
 		l.failed = l.failed[:0]
+	case k.pattern != l.last.pattern:
+		l.anyVersion = true
 	}
 	l.failed = appendLatest(l.failed, k.path, maxFailedPaths)
 	l.anyID = len(l.failed) > 1 && k.path != l.last.path && countDistinct(l.failed) > len(l.failed)/2
@@ -105,7 +112,7 @@ func (l *loneEndpoint) spares(r *exchange.Request) bool {
 	switch {
 	case !l.differsFromLast(k), slices.Contains(l.failed, k.path):
 		return false
-	case l.spreads:
+	case l.spreads, l.anyVersion && k.family == l.last.family:
 		return slices.ContainsFunc(l.working, k.isIn)
 	}
 	return true
@@ -169,20 +176,28 @@ func countDistinct(list []uint64) int {
 type endpointKey struct {
 	path    uint64 // see hashOf
 	pattern uint64 // the same for paths that differ only in ids
+	family  uint64 // the same for paths that differ only in ids and versions
 	// scopes are the patterns of the first one, two and three segments, and of all. They relate paths that contain names
 	// in place of ids.
 	scopes [4]uint64
 }
 
 func keyOf(r *exchange.Request) endpointKey {
-	k := endpointKey{path: hashOf(r), pattern: maphash.String(seed, r.Method)}
+	method := maphash.String(seed, r.Method)
+	k := endpointKey{path: hashOf(r), pattern: method, family: method}
 	path, _, _ := bytes.Cut(r.Target, []byte("?"))
 	depth := 0
 	for segment := range bytes.SplitSeq(bytes.TrimPrefix(path, []byte("/")), []byte("/")) {
-		if isID(segment) {
-			segment = nil
+		k.pattern *= 31
+		k.family *= 31
+		hash := maphash.Bytes(seed, segment)
+		switch {
+		case isVersion(segment):
+			k.pattern += hash
+		case !bytes.ContainsAny(segment, digits): // otherwise it is an id
+			k.pattern += hash
+			k.family += hash
 		}
-		k.pattern = 31*k.pattern + maphash.Bytes(seed, segment)
 		for i := min(depth, len(k.scopes)-1); i < len(k.scopes); i++ {
 			k.scopes[i] = k.pattern
 		}
@@ -193,9 +208,9 @@ func keyOf(r *exchange.Request) endpointKey {
 
 func (k endpointKey) isIn(scope uint64) bool { return slices.Contains(k.scopes[:], scope) }
 
-// isID reports whether a segment has a digit, and is not a version such as v2.
-func isID(segment []byte) bool {
-	const digits = "0123456789"
-	isVersion := string(bytes.TrimRight(segment, digits+".")) == "v"
-	return !isVersion && bytes.ContainsAny(segment, digits)
+const digits = "0123456789"
+
+// isVersion reports whether a segment looks like v2 or v1.4.
+func isVersion(segment []byte) bool {
+	return string(bytes.TrimRight(segment, digits+".")) == "v"
 }

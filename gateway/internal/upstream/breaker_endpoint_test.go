@@ -127,14 +127,17 @@ func TestProfileServesHealthyPathsAmongBrokenOnes(t *testing.T) {
 		broken, healthy []string
 		outage          string // the mode of a complete outage before
 	}{
-		"two endpoints":        {broken: []string{"/pay/bad", "/refund/bad"}, healthy: []string{"/shop", "/cart/ID"}},
-		"slugs":                {broken: []string{"/pay/SLUG/bad"}, healthy: []string{"/shop"}},
-		"slugs on both sides":  {broken: []string{"/pay/SLUG/bad"}, healthy: []string{"/shop/SLUG"}},
-		"a version of the API": {broken: []string{"/v1/orders/ID"}, healthy: []string{"/v2/orders/ID"}},
-		"a few ids":            {broken: []string{"/items/7", "/items/8", "/items/9"}, healthy: []string{"/items/ID"}},
-		"after errors":         {broken: []string{"/pay/ID/bad"}, healthy: []string{"/shop/ID"}, outage: "503"},
-		"after a crash":        {broken: []string{"/pay/ID/bad"}, healthy: []string{"/shop/ID"}, outage: "refuse"},
-		"one id, after errors": {broken: []string{"/items/7"}, healthy: []string{"/items/1", "/items/2", "/items/3"}, outage: "503"},
+		"two endpoints":         {broken: []string{"/pay/bad", "/refund/bad"}, healthy: []string{"/shop", "/cart/ID"}},
+		"slugs":                 {broken: []string{"/pay/SLUG/bad"}, healthy: []string{"/shop"}},
+		"slugs on both sides":   {broken: []string{"/pay/SLUG/bad"}, healthy: []string{"/shop/SLUG"}},
+		"a version of the API":  {broken: []string{"/v1/orders/ID"}, healthy: []string{"/v2/orders/ID"}},
+		"two versions":          {broken: []string{"/v1/pay/bad", "/v2/pay/bad"}, healthy: []string{"/SLUG"}},
+		"two versions of three": {broken: []string{"/v1/orders/ID", "/v1.1/orders/ID"}, healthy: []string{"/v2/orders/ID"}},
+		"many versions":         {broken: []string{"/files/v1.2.ID/bad"}, healthy: []string{"/SLUG"}},
+		"a few ids":             {broken: []string{"/items/7", "/items/8", "/items/9"}, healthy: []string{"/items/ID"}},
+		"after errors":          {broken: []string{"/pay/ID/bad"}, healthy: []string{"/shop/ID"}, outage: "503"},
+		"after a crash":         {broken: []string{"/pay/ID/bad"}, healthy: []string{"/shop/ID"}, outage: "refuse"},
+		"one id, after errors":  {broken: []string{"/items/7"}, healthy: []string{"/items/1", "/items/2", "/items/3"}, outage: "503"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -142,7 +145,7 @@ func TestProfileServesHealthyPathsAmongBrokenOnes(t *testing.T) {
 				s.put(spec.DefaultsKey, `{"profile":"resilient"}`)
 				s.rate = 15
 				only := s.instances[0]
-				only.brokenPaths = regexp.MustCompile(`^/v1/|^/items/[789]$`)
+				only.brokenPaths = regexp.MustCompile(`^/v1[./]|^/items/[789]$`)
 				broken, healthy := toEach(c.broken...), toEach(c.healthy...)
 				play := func(rounds int) {
 					s.resetCounts()
