@@ -4,6 +4,7 @@ package kubetest
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"strings"
@@ -61,8 +62,11 @@ func addAddresses(t testing.TB) {
 	t.Helper()
 	// On loopback, an IPv4 address makes its whole prefix local, but an IPv6 address doesn't.
 	script := "link set lo up\naddress replace 192.0.2.1/24 dev lo\n"
+	var ipv6 []string
 	for i := 1; i <= 0xff; i++ {
-		script += fmt.Sprintf("address replace 2001:db8::%x/128 dev lo nodad\n", i)
+		address := fmt.Sprintf("2001:db8::%x", i)
+		ipv6 = append(ipv6, address)
+		script += "address replace " + address + "/128 dev lo nodad\n"
 	}
 	cmd := exec.Command("ip", "-batch", "-")
 	cmd.Stdin = strings.NewReader(script)
@@ -72,4 +76,18 @@ func addAddresses(t testing.TB) {
 		}
 		testutil.Missing(t, "addresses can't be added in a network namespace: %v: %s", err, output)
 	}
+	// Even with nodad, the kernel adds the route to an IPv6 address in the background, possibly after ip has exited.
+	for _, address := range ipv6 {
+		testutil.Eventually(t, "a route to "+address, func() bool { return hasRoute(address) })
+	}
+}
+
+// hasRoute sends no packet: connecting a UDP socket only looks up the route.
+func hasRoute(address string) bool {
+	conn, err := net.Dial("udp", net.JoinHostPort(address, "9"))
+	if err != nil {
+		return false
+	}
+	conn.Close()
+	return true
 }
