@@ -61,7 +61,8 @@ func (b *Baseline) explainFailures(r *Record, now time.Duration) string {
 		}
 	}
 	usual := lowerMedian(others)
-	if r.percentFailed() < failingFactor*usual && r.percentFailed() < usual+50 {
+	// The median is 0 also if all fail now and then, because a history is too short to show such a rate.
+	if r.percentFailed() < failingFactor*max(usual, 1) && r.percentFailed() < usual+50 {
 		return ""
 	}
 	return fmt.Sprintf("%d of its last %d requests failed, and about %d%% at the others", bits.OnesCount64(history), r.outcomes.Load(), usual)

@@ -79,7 +79,7 @@ func (b *Baseline) errors(r *Record, now time.Duration) float64 {
 }
 
 // excessFailures compares a destination with the best of the others. It returns how many of its failures are beyond its
-// part of their common failures, two standard deviations, and one more.
+// part of their common failures, what chance can explain, and one more.
 func (b *Baseline) excessFailures(r *Record) float64 {
 	if len(b.sample) < 2 {
 		return 0
@@ -88,7 +88,15 @@ func (b *Baseline) excessFailures(r *Record) float64 {
 	all := own.outcomes + max(best.outcomes, assumedOutcomes)
 	share := min((own.failures+best.failures)/all, 1)
 	deviation := math.Sqrt(own.outcomes * share * (1 - share) * (1 - own.outcomes/all)) // of the hypergeometric distribution
-	return max(own.failures-own.outcomes*share-2*deviation-1, 0)
+	byChance := toleratedDeviations(best) * deviation
+	return max(own.failures-own.outcomes*share-byChance-1, 0)
+}
+
+// toleratedDeviations grows from 2 for one other destination to almost 5 for a full sample. Among many equal destinations,
+// some are always unlucky, and the best ones are those that have been lucky.
+func toleratedDeviations(best tally) float64 {
+	histories := max(best.outcomes/historySize, 1)
+	return 1 + math.Sqrt(histories)
 }
 
 // tally counts the recent requests of some destinations.

@@ -91,6 +91,33 @@ func TestAutoFollowsTheWeights(t *testing.T) {
 	}
 }
 
+// Round robin gives each instance its share here, and reports none.
+func TestAutoBlamesNoInstanceForCommonFailures(t *testing.T) {
+	testutil.Slow(t)
+	many := func(shape *siteShape) { shape.instances, shape.rate = 20, 80 }
+	for _, failing := range []float64{0.01, 0.25, 0.5} {
+		withOneGateway(t, fmt.Sprint(failing), onlyAuto, many, func(s *balancedSite) {
+			s.setFault(func(_ int, j *job) {
+				if j.luck < failing {
+					failsAtOnce(j)
+				}
+			})
+			s.run(15 * time.Minute)
+			s.wantShares("with failures at all instances")
+			reports := 0
+			for range 100 {
+				s.run(3 * time.Second)
+				if len(s.nodes[0].registry.Avoided()) > 0 {
+					reports++
+				}
+			}
+			if reports > 15 {
+				s.t.Errorf("an instance was reported as failing at %d of 100 moments, want at most 15", reports)
+			}
+		})
+	}
+}
+
 func TestAutoIgnoresLongRequests(t *testing.T) {
 	change := func(shape *siteShape) {
 		shape.rate, shape.sigma = 10, 0
@@ -317,7 +344,7 @@ func TestAutoToleratesMostlyLongPolls(t *testing.T) {
 				}
 			}
 		}
-		s.run(10 * time.Minute)
+		s.run(time.Hour) // chance alone can move a fifth of a few hundred requests
 		s.wantShares("with long polls")
 	})
 }
