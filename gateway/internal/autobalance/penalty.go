@@ -95,20 +95,28 @@ func (b *Baseline) excessFailures(r *Record) float64 {
 // toleratedDeviations grows from 2 for one other destination to almost 5 for a full sample. Among many equal destinations,
 // some are always unlucky, and the best ones are those that have been lucky.
 func toleratedDeviations(best tally) float64 {
-	histories := max(best.outcomes/historySize, 1)
-	return 1 + math.Sqrt(histories)
+	return 1 + math.Sqrt(max(best.destinations, 1))
 }
 
 // tally counts the recent requests of some destinations.
-type tally struct{ failures, outcomes float64 }
+type tally struct {
+	failures, outcomes float64
+	destinations       float64 // those with any outcome
+}
 
 func (r *Record) tally() tally {
-	return tally{float64(bits.OnesCount64(r.failures.Load())), float64(r.outcomes.Load())}
+	outcomes := float64(r.outcomes.Load())
+	return tally{
+		failures:     float64(bits.OnesCount64(r.failures.Load())),
+		outcomes:     outcomes,
+		destinations: min(outcomes, 1),
+	}
 }
 
 func (t *tally) add(other tally) {
 	t.failures += other.failures
 	t.outcomes += other.outcomes
+	t.destinations += other.destinations
 }
 
 // bestBeside adds up the other destinations that fail no more often than their average. With all of them, a failing majority

@@ -118,6 +118,35 @@ func TestAutoBlamesNoInstanceForCommonFailures(t *testing.T) {
 	}
 }
 
+// A node that has just started has seen only a few requests of each instance.
+func TestAutoBlamesNoInstanceOnAShortHistory(t *testing.T) {
+	const nodes = 30
+	shape := usualShape
+	shape.gateways, shape.instances, shape.rate = 1, 40, 24
+	blaming := 0
+	for node := range uint64(nodes) {
+		synctest.Test(t, func(t *testing.T) {
+			s := newBalancedSite(t, testseed.First(t)*nodes+node, shape, onlyAuto)
+			s.setFault(func(_ int, j *job) {
+				if j.luck < 0.02 {
+					failsAtOnce(j)
+				}
+			})
+			for range 30 {
+				s.run(2 * time.Second)
+				if len(s.nodes[0].registry.Avoided()) > 0 {
+					blaming++
+					return
+				}
+			}
+		})
+	}
+	t.Logf("%d of %d nodes have reported an instance as failing in their first minute", blaming, nodes)
+	if blaming > nodes/2 {
+		t.Error("want at most half of them")
+	}
+}
+
 func TestAutoIgnoresLongRequests(t *testing.T) {
 	change := func(shape *siteShape) {
 		shape.rate, shape.sigma = 10, 0
