@@ -122,7 +122,9 @@ func TestAutoBlamesNoInstanceForCommonFailures(t *testing.T) {
 func TestAutoBlamesNoInstanceOnAShortHistory(t *testing.T) {
 	const nodes = 30
 	shape := usualShape
-	shape.gateways, shape.instances, shape.rate = 1, 40, 24
+	shape.gateways = 1
+	shape.instances = 40
+	shape.rate = 24
 	blaming := 0
 	for node := range uint64(nodes) {
 		synctest.Test(t, func(t *testing.T) {
