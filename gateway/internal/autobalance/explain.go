@@ -50,7 +50,11 @@ func (b *Baseline) Explain(r *Record) Explanation {
 func (b *Baseline) explainFailures(r *Record, now time.Duration) string {
 	history := r.failures.Load()
 	isOver := bits.TrailingZeros64(history) >= recoveryRun || now-r.failedAt.Load() >= reportFor
-	if isOver || b.excessFailures(r) == 0 {
+	if isOver {
+		return ""
+	}
+	best := b.bestBeside(r)
+	if b.excessFailures(r, best, best.destinations) == 0 {
 		return ""
 	}
 	// The median keeps two failing destinations from hiding each other.

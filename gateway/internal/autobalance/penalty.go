@@ -72,7 +72,10 @@ func (b *Baseline) errors(r *Record, now time.Duration) float64 {
 	if r.failures.Load() == 0 || r.recovered.Load() {
 		return 1
 	}
-	cost := min(failureCost*b.excessFailures(r), maxFailureCost)
+	// Peers with short histories count only in part. A wrong penalty costs less than a late one.
+	best := b.bestBeside(r)
+	excess := b.excessFailures(r, best, best.outcomes/historySize)
+	cost := min(failureCost*excess, maxFailureCost)
 	inARow := bits.TrailingZeros64(^r.failures.Load())
 	cost = math.Ldexp(cost, max(inARow-failureRun, 0))
 	return faded(1+cost, now-r.failedAt.Load(), fadeTime)
@@ -80,22 +83,19 @@ func (b *Baseline) errors(r *Record, now time.Duration) float64 {
 
 // excessFailures compares a destination with the best of the others. It returns how many of its failures are beyond its
 // part of their common failures, what chance can explain, and one more.
-func (b *Baseline) excessFailures(r *Record) float64 {
+//
+// Among many equal destinations, some are always unlucky, and the best ones are those that have been lucky. So chance explains
+// from 2 standard deviations for one peer to almost 5 for a full sample.
+func (b *Baseline) excessFailures(r *Record, best tally, peers float64) float64 {
 	if len(b.sample) < 2 {
 		return 0
 	}
-	own, best := r.tally(), b.bestBeside(r)
+	own := r.tally()
 	all := own.outcomes + max(best.outcomes, assumedOutcomes)
 	share := min((own.failures+best.failures)/all, 1)
 	deviation := math.Sqrt(own.outcomes * share * (1 - share) * (1 - own.outcomes/all)) // of the hypergeometric distribution
-	byChance := toleratedDeviations(best) * deviation
+	byChance := (1 + math.Sqrt(max(peers, 1))) * deviation
 	return max(own.failures-own.outcomes*share-byChance-1, 0)
-}
-
-// toleratedDeviations grows from 2 for one other destination to almost 5 for a full sample. Among many equal destinations,
-// some are always unlucky, and the best ones are those that have been lucky.
-func toleratedDeviations(best tally) float64 {
-	return 1 + math.Sqrt(max(best.destinations, 1))
 }
 
 // tally counts the recent requests of some destinations.
