@@ -86,7 +86,7 @@ try-packages: deb ## install, start, upgrade and remove the package in a fresh D
 	ARCH=$(ARCH) VERSION=0.0.0~earlier $(NFPM) package --packager deb --config packaging/nfpm.yaml --target bin/deb/earlier.deb
 	GRAPEVINE_RELEASES=1 GRAPEVINE_PACKAGES=$(CURDIR)/bin/deb $(GO) test -count=1 -vet=off -timeout 30m -v ./packaging
 
-LAST_RELEASE = 5ab24338
+LAST_RELEASE = b2459f8d
 
 try-systemd: deb .tools/grapevine-$(LAST_RELEASE).deb ## follow the install page in a Debian guest with a real systemd; needs root, amd64, mmdebstrap and qemu
 	.ci/guest/build .tools/guest systemd-sysv dbus curl passwd procps mount openssl python3-minimal libpython3-stdlib needrestart

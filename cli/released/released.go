@@ -52,6 +52,9 @@ const eighthCommit = "71d475a0"
 // ninthCommit is the commit of the ninth release, which has feature level 8.
 const ninthCommit = "5ab24338"
 
+// tenthCommit is the commit of the tenth release, which has feature level 9.
+const tenthCommit = "b2459f8d"
+
 // decode is the source of a program that is built inside the source tree of the release.
 //
 //go:embed testdata/decode/main.go
@@ -93,6 +96,7 @@ func All() []Release {
 		{seventhCommit, 6},
 		{eighthCommit, 7},
 		{ninthCommit, 8},
+		{tenthCommit, 9},
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // FeatureLevel is the feature level of this program: the highest one whose values it can read.
-const FeatureLevel = 9
+const FeatureLevel = 10
 
 // Newer is a part of a value that nodes below a certain feature level can't read.
 type Newer struct {
