@@ -9,6 +9,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/effects"
 	"grapevine/internal/feature/selection"
 	"grapevine/kv"
@@ -94,6 +95,15 @@ type reviewer struct{ *Table }
 
 func (r reviewer) IsProbe(name spec.ListenerName, path spec.Path) bool {
 	return r.probesOn(name).byPath[strings.ToLower(string(path))] != noProbe
+}
+
+func (r reviewer) ReadinessPaths(name spec.ListenerName) (paths []string) {
+	for path, kind := range xslices.ByKey(r.probesOn(name).byPath) {
+		if kind == probeReady {
+			paths = append(paths, path)
+		}
+	}
+	return paths
 }
 
 func (r reviewer) ServesHTTPS() bool { return r.gateway.httpsPort.Load() != 0 }

@@ -75,6 +75,8 @@ type Node interface {
 	PlaceInFile(key string) string
 	FindCluster(id string) (there bool, hint string)
 	IsProbe(spec.ListenerName, spec.Path) bool
+	// ReadinessPaths returns the sorted paths at which a listener says whether the node is ready, in lower case.
+	ReadinessPaths(spec.ListenerName) []string
 	// HidesHeader reports whether the conditions of routes never see a header that a client sends.
 	HidesHeader(name string) bool
 	// ListsProxies reports whether a listener has trustedProxies. TrustsProxies also counts trustAllProxies; own may be nil.
