@@ -3,13 +3,11 @@
 package hosts
 
 import (
-	"io"
+	"fmt"
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
-	"slices"
-	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,85 +16,16 @@ import (
 	"grapevine/internal/testing/testutil"
 )
 
-const floatingIP = "192.0.2.100"
-
-// floating is a cluster whose hosts run keepalived with the example's file.
-type floating struct {
-	t           *testing.T
-	nodes       []*node
-	keepaliveds []*process
-	notify      string // the socket of the supervisor that agent restart needs
-}
-
-func startFloating(t *testing.T, network *hosttest.Network) *floating {
-	f := &floating{t: t}
-	example, err := os.ReadFile("../../../../examples/keepalived/keepalived.conf")
-	if err != nil {
-		t.Fatal(err)
-	}
-	f.notify = newNode(t, nil).dir + "/notify"
-	supervisor, err := net.ListenPacket("unixgram", f.notify)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { supervisor.Close() })
-	go io.Copy(io.Discard, supervisor.(net.Conn))
-	for _, priority := range []string{"priority 150", "priority 100", "priority 50"} {
-		n := newNode(t, network.Add())
-		n.port = "80"
-		if len(f.nodes) == 0 {
-			f.run(n)
-		} else {
-			f.run(n, "--join", f.nodes[0].token())
-		}
-		f.nodes = append(f.nodes, n)
-		file := n.dir + "/keepalived.conf"
-		if err := os.WriteFile(file, []byte(strings.Replace(string(example), "priority 150", priority, 1)), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		f.keepaliveds = append(f.keepaliveds, start(t, n.Host, "keepalived", "--dont-fork", "--log-console", "--no-syslog", "--vrrp",
-			"--use-file", file, "--pid", n.dir+"/keepalived.pid", "--vrrp_pid", n.dir+"/vrrp.pid"))
-	}
-	f.nodes[0].awaitOutput("3 voters:", "status")
-	f.nodes[0].cli("config", "set", "gateway/routes/ping", "path=/ping,respond.body=pong", "--wait", "all")
-	return f
-}
-
-// run starts a node without a grace period, which would hide the gap after a stop.
-func (f *floating) run(n *node, flags ...string) {
-	n.launch([]string{"env", "NOTIFY_SOCKET=" + f.notify, programs.Path(f.t, "agent")}, append(flags, "--grace", "0s")...)
-	n.awaitReady()
-}
-
-// holder waits until one host has the address and the others stand by, and returns its node.
-func (f *floating) holder() *node {
-	f.t.Helper()
-	states := make([]string, len(f.nodes))
-	testutil.Eventually(f.t, "one host has the address, and two stand by", func() bool {
-		for i, k := range f.keepaliveds {
-			entered := strings.Split(k.log.String(), "Entering ")
-			states[i], _, _ = strings.Cut(entered[len(entered)-1], " ")
-		}
-		return slices.Equal(slices.Sorted(slices.Values(states)), []string{"BACKUP", "BACKUP", "MASTER"})
-	})
-	return f.nodes[slices.Index(states, "MASTER")]
-}
-
-// moves counts how often a host has taken the address.
-func (f *floating) moves() (count int) {
-	for _, k := range f.keepaliveds {
-		count += strings.Count(k.log.String(), "Entering MASTER")
-	}
-	return count
-}
+// noProbes has the settings of a listener that leaves the paths of probes to its routes.
+const noProbes = "probes.live=[],probes.ready=[],probes.startup=[]"
 
 // awaitService returns how long clients of the address are not served.
-func (f *floating) awaitService() time.Duration {
-	f.t.Helper()
+func awaitService(t *testing.T) time.Duration {
+	t.Helper()
 	impatient := &http.Client{Timeout: 200 * time.Millisecond, Transport: client.Transport}
 	began := time.Now()
-	testutil.Eventually(f.t, "the address is served", func() bool {
-		response, err := impatient.Post("http://"+floatingIP+"/ping", "text/plain", nil)
+	testutil.Eventually(t, "the address is served", func() bool {
+		response, err := impatient.Get("http://" + floatingIP + "/ready")
 		if err != nil {
 			return false
 		}
@@ -106,56 +35,138 @@ func (f *floating) awaitService() time.Duration {
 	return time.Since(began)
 }
 
-// wantNoMove fails if the address moves during an action, or in the time that keepalived needs to react to it.
-func (f *floating) wantNoMove(what string, action func()) {
-	f.t.Helper()
-	before := f.moves()
-	action()
-	f.holder()
-	time.Sleep(3 * time.Second)
-	if f.moves() != before {
-		f.t.Errorf("%s has moved the address", what)
+// withEachAPI runs a test with the values of --admin for an API without TLS and with it.
+func withEachAPI(t *testing.T, test func(t *testing.T, network *hosttest.Network, admin string)) {
+	t.Parallel()
+	needsKeepalived(t)
+	for name, admin := range map[string]string{"plain": "127.0.0.1:8500", "TLS": ":8500"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			hosttest.Run(t, func(network *hosttest.Network) { test(t, network, admin) })
+		})
 	}
-	f.awaitService()
 }
 
-func TestFloatingAddress(t *testing.T) {
-	t.Parallel()
-	if _, err := exec.LookPath("keepalived"); err != nil || os.Getuid() != 0 {
-		testutil.Missing(t, "it needs keepalived, and root to run the check as another user")
-	}
-	hosttest.Run(t, func(network *hosttest.Network) {
-		f := startFloating(t, network)
-		holder := f.holder()
-		f.awaitService()
-		f.wantNoMove("a maintenance", func() {
-			holder.cli("maintenance", "on", "--yes")
-			time.Sleep(3 * time.Second)
-			holder.cli("maintenance", "off")
-		})
-		restart := func(n *node) { f.run(n) }
+func TestFloatingAddressLeavesAFailedNode(t *testing.T) {
+	withEachAPI(t, func(t *testing.T, network *hosttest.Network, admin string) {
+		f := newFloating(t)
+		run := func(n *node) { n.run("--admin", admin, "--grace", "0s") } // a grace period would hide the gap after a stop
+		for _, priority := range []string{"150", "100", "50"} {
+			n := newNode(t, network.Add())
+			n.port = "80"
+			run(n)
+			f.add(n, priority)
+		}
 		for _, fault := range []struct {
 			name       string
 			begin, end func(*node)
+			goal       time.Duration
 		}{
-			{"a stop", func(n *node) { n.agent.stop() }, restart},
-			{"a kill", func(n *node) { n.agent.kill() }, restart},
-			{"a pulled cable", func(n *node) { n.Unplug() }, func(n *node) { n.Connect() }},
+			{"a stop", func(n *node) { n.agent.stop() }, run, 2 * time.Second},
+			{"a kill", func(n *node) { n.agent.kill() }, run, 2 * time.Second},
+			{"a pulled cable", func(n *node) { n.Unplug() }, func(n *node) { n.Connect() }, 2 * time.Second},
+			{"a freeze", freeze, func(n *node) { n.agent.Process.Signal(syscall.SIGCONT) }, 5 * time.Second},
 		} {
-			// A busy machine can delay a try, but can't make a wrong configuration faster.
-			const goal, tries = 2 * time.Second, 5
 			gap := time.Hour
-			for try := 0; gap > goal && try < tries; try++ {
-				holder = f.holder()
+			for try := 0; gap > fault.goal && try < tries; try++ {
+				holder := f.holder()
+				awaitService(t)
 				fault.begin(holder)
-				gap = f.awaitService()
+				gap = awaitService(t)
 				t.Logf("after %s, clients were served again in %s", fault.name, gap.Round(time.Millisecond))
-				f.wantNoMove("the return after "+fault.name, func() { fault.end(holder) })
+				before := f.takeovers()
+				fault.end(holder)
+				f.holder()
+				awaitChecks()
+				if f.takeovers() != before {
+					t.Errorf("the return after %s has moved the address", fault.name)
+				}
 			}
-			if gap > goal {
-				t.Errorf("after %s, clients were never served again within %s", fault.name, goal)
+			if gap > fault.goal {
+				t.Errorf("after %s, clients were never served again within %s", fault.name, fault.goal)
 			}
 		}
-		f.wantNoMove("agent restart", func() { f.holder().cli("restart") })
+	})
+}
+
+// freeze returns when the agent no longer runs.
+func freeze(n *node) {
+	n.agent.Process.Signal(syscall.SIGSTOP)
+	syscall.Wait4(n.agent.Process.Pid, nil, syscall.WUNTRACED, nil)
+}
+
+// restartSlowly adds two seconds to the pause of agent restart. program is the link by which the agent was started.
+// A script takes its place until the new process starts.
+func restartSlowly(n *node, program string) {
+	const script = `#!/bin/sh
+case "$*" in *--check*) exec %[1]s "$@" ;; esac
+sleep 2
+ln -sf %[1]s "$0"
+exec "$0" "$@"
+`
+	writeFile(n.t, program+".new", fmt.Sprintf(script, programs.Path(n.t, "agent")), 0o700)
+	if err := os.Rename(program+".new", program); err != nil {
+		n.t.Fatal(err)
+	}
+	n.cli("restart")
+	if _, err := os.Readlink(program); err != nil {
+		n.t.Fatalf("the restart has not run the script: %v", err)
+	}
+}
+
+func TestFloatingAddressStaysWithAReadyNode(t *testing.T) {
+	withEachAPI(t, func(t *testing.T, network *hosttest.Network, admin string) {
+		f := newFloating(t)
+		n := newNode(t, network.Add())
+		n.port = "80"
+		program := n.dir + "/agent"
+		if err := os.Symlink(programs.Path(t, "agent"), program); err != nil {
+			t.Fatal(err)
+		}
+		n.launch(f.supervised(program), "--admin", admin, "--grace", "0s")
+		n.awaitReady()
+		f.add(n, "150")
+		n.cli("config", "set", "gateway/routes/all", "path=/{**rest},respond.body=ready")
+
+		f.wantNoMove("a maintenance", func() {
+			n.cli("maintenance", "on", "--yes")
+			awaitChecks()
+			n.cli("maintenance", "off")
+		})
+		f.wantNoMove("the limit of connections", func() {
+			n.cli("config", "set", "gateway/config/edge", "maxConnections=5")
+			for range 10 {
+				idle, err := net.Dial("tcp", floatingIP+":80")
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer idle.Close()
+			}
+			awaitChecks()
+			n.cli("config", "delete", "gateway/config/edge")
+		})
+		f.wantNoMove("a slow restart", func() { restartSlowly(n, program) })
+		f.wantNoMove("a listener without probes", func() { n.cli("config", "set", "gateway/listeners/http", noProbes) })
+		f.wantNoMove("a slow restart without probes", func() { restartSlowly(n, program) })
+
+		n.cli("config", "set", "gateway/config/ready", "require=[missing]")
+		n.await("/health/ready", "ready")
+		testutil.Eventually(t, "an unready node loses the address, although a route answers the probe", func() bool { return f.state(n) == "FAULT" })
+		awaitChecks()
+		if lines := n.agent.log.Lines("HTTP request to an HTTPS server"); len(lines) > 0 {
+			t.Errorf("the check fills the node's log: %q", lines)
+		}
+	})
+}
+
+func TestFloatingAddressNeedsNoAPI(t *testing.T) {
+	t.Parallel()
+	needsKeepalived(t)
+	hosttest.Run(t, func(network *hosttest.Network) {
+		n := newNode(t, network.Add())
+		n.port = "80"
+		n.run("--admin", n.IP+":8500")
+		newFloating(t).add(n, "150")
+		awaitService(t)
 	})
 }
