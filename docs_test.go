@@ -146,7 +146,7 @@ var triedBy = map[string]string{
 	"examples/go-tunnel":          "examples/manual_test.go TestManual",
 	"examples/go-service":         "examples/examples_test.go TestLife",
 	"examples/grpc":               "examples/recipes_test.go TestRecipes",
-	"examples/keepalived":         "cli/internal/tests/hosts/floating_test.go TestFloatingAddress",
+	"examples/keepalived":         "cli/internal/tests/hosts/site_test.go TestAdvisedSite",
 	"examples/laptop":             "cli/agent/laptop_test.go TestMakeRun",
 	"examples/node":               "examples/examples_test.go TestLife",
 	"examples/python":             "examples/examples_test.go TestLife",
