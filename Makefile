@@ -24,7 +24,8 @@ ifeq ($(findstring -dwarf=false,$(GOFLAGS)),)
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false $(if $(word 2,$(CURDIR)),,-toolexec=$(CURDIR)/.ci/toolexec)
 endif
 
-# A plain go test skips the slow tests. Here, only the targets that pass -short do.
+# A plain go test skips the slow tests, and those that need other programs. Here, the targets that pass -short skip the
+# slow ones, and only make test skips both: see testutil.Slow and testutil.Extended.
 export GRAPEVINE_SLOW := 1
 
 # Generated tests always try the same cases, unless SEED selects others.
@@ -38,10 +39,10 @@ export TMPDIR := /tmp
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help build run demo quick test test-slow test-releases programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-release bench-against bench-faults bench-fleet bench-upgrade bench-kubernetes generate screenshots long long-owners long-race long-fake-time long-commands chaos allocs clean portable precompile front-loops front-nethttp advised-defaults slow-first-half slow-second-half slow-others slow-properties protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
+.PHONY: help build run demo quick test test-short test-slow test-releases programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-release bench-against bench-faults bench-fleet bench-upgrade bench-kubernetes generate screenshots long long-owners long-race long-fake-time long-commands chaos allocs clean portable precompile front-loops front-nethttp advised-defaults slow-first-half slow-second-half slow-others slow-properties protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
 
 HELP  = Everyday: help build run demo quick test lint fmt generate clean;
-HELP += Further tests: test-slow test-releases test-tools race fronts portable allocs fuzz mutate generated seeds long chaos check vulnerabilities servers;
+HELP += Further tests: test-short test-slow test-releases test-tools race fronts portable allocs fuzz mutate generated seeds long chaos check vulnerabilities servers;
 HELP += Tests against other programs: protocols conformance conformance-kubernetes apps dotnet try-packages try-systemd try-containers screenshots;
 HELP += Benchmarks: bench bench-peers bench-release bench-faults bench-fleet bench-upgrade bench-kubernetes;
 HELP += Packages and releases: share notices install uninstall deb dist image chart release sign push publish;
@@ -66,14 +67,14 @@ include packaging/rules.mk
 
 # What tests start as processes, built once for all packages. Package cli/programs has the same list.
 PROGRAMS = bin/test
-test test-slow test-releases race long generated chaos protocols conformance apps screenshots: export GRAPEVINE_PROGRAMS = $(CURDIR)/$(PROGRAMS)
+test test-short test-slow test-releases race long generated chaos protocols conformance apps screenshots: export GRAPEVINE_PROGRAMS = $(CURDIR)/$(PROGRAMS)
 
 programs:
 	@mkdir -p $(PROGRAMS)
 	$(GO) build -buildvcs=false -ldflags '-s -w' -o $(PROGRAMS)/ ./cli/agent ./examples/demo ./examples/echo ./examples/gateway ./examples/go-service
 
 SERVERS = $(CURDIR)/.tools/servers
-test test-slow test-releases race long generated conformance-kubernetes try-packages try-containers chart push: export PATH := $(SERVERS)/bin:$(PATH)
+test-short test-slow test-releases race long generated conformance-kubernetes try-packages try-containers chart push: export PATH := $(SERVERS)/bin:$(PATH)
 
 servers: ## install a Kubernetes API server, Consul, Traefik, dnsmasq, Knot DNS and the tools for manifests; tests skip without them
 	@.ci/servers $(SERVERS)
@@ -84,14 +85,17 @@ PACKAGES_AT_ONCE = $$(($$(getconf _NPROCESSORS_ONLN) * 3 / 2))
 RUN_TESTS = $(GO) test -vet=off -timeout 60m -cpu 1 -p $(PACKAGES_AT_ONCE)
 
 # Most tests have a small heap, and would collect it all the time. In the other targets, the agent chooses GOGC itself.
-test: programs ## all packages in their short form, in a few minutes: what to wait for before you push; SEED= generates other cases
+test: programs ## all packages, with only Go and our own programs, in a few minutes: what to wait for before you push; SEED= generates other cases
+	GRAPEVINE_SLOW= GOGC=400 $(RUN_TESTS) -short $(SLOWEST) ./...
+
+test-short: programs ## make test with its longer cases, and with the tests that use other installed programs
 	GOGC=400 $(RUN_TESTS) -short $(SLOWEST) ./...
 
 # It doesn't build the programs first, because most packages don't need them.
 quick: lint-lines ## packed lines, and the tests of the changed packages and of the suite nearest to each; BASE= is the commit to compare with
 	@packages=$$(.ci/changed $(BASE)) && GOGC=400 $(RUN_TESTS) -short . $$packages
 
-test-slow: programs ## the packages with tests that make test skips: real browsers, long simulations, the manual's commands and the earlier releases
+test-slow: programs ## the packages with tests that make test skips: other programs, long simulations, the manual's commands and the earlier releases
 	@GRAPEVINE_RELEASES=1 $(MAKE) -j3 -k slow-first-half slow-second-half slow-others slow-properties
 
 test-releases: programs ## mixed clusters with each earlier release; make test-slow runs some only with the first and the last two
@@ -113,7 +117,9 @@ slow-properties:
 
 FIRST_HALF = ^Test[A-O]
 
-SLOW = $(call packages_of,$(call files_with,released\.Each|npm\.Chromium|testutil\.Slow|hosttest\.Run))
+# The tests of these helpers' users can skip in make test. tools_test.go checks the list.
+SKIPPING = released|npm|hosttest|kubetest|servertest|consultest|dnsmasqtest|knottest|glewlwydtest|oidctest
+SLOW = $(call packages_of,$(call files_with,testutil\.(Slow|Extended|Tool)|/($(SKIPPING))"))
 PROPERTIES = $(call files_with,testseed\.Check)
 GENERATED = $(call files_with,testseed\.)
 
@@ -137,7 +143,7 @@ RUN_ONCE = -skip '^(TestOthersRequestsAreUnaffected|TestHiddenValuesStayHidden|T
 ARITHMETIC = crypto/ecdh $(addprefix crypto/internal/fips140/,bigmod edwards25519/... mlkem nistec/...) golang.org/x/crypto/blowfish
 RACE = -race $(foreach package,$(ARITHMETIC),-gcflags '$(package)=-dwarf=false -race=false -d=checkptr=0')
 
-race: programs ## make test with the race detector, which needs gcc; RACE_SKIP= lists packages to leave out
+race: programs ## make test-short with the race detector, which needs gcc; RACE_SKIP= lists packages to leave out
 	@command -v $${CC:-gcc} >/dev/null || { echo "the race detector needs a C compiler: apt-get install gcc, or dnf install gcc"; exit 1; }
 	CGO_ENABLED=1 $(GO) test -short $(RACE) -vet=off $(RUN_ONCE) -timeout 20m -p $(PACKAGES_AT_ONCE) $(call except,$(FAKE_TIME) $(RACE_SKIP),$(SLOWEST) ./...)
 	CGO_ENABLED=1 $(GO) test -short $(RACE) -vet=off $(RUN_ONCE) -timeout 20m -cpu 1 -p $(PACKAGES_AT_ONCE) $(FAKE_TIME)

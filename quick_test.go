@@ -12,9 +12,7 @@ import (
 func suitesOf(t *testing.T, packages ...string) (string, error) {
 	t.Helper()
 	testutil.UsesSources(t)
-	if _, err := exec.LookPath("bash"); err != nil {
-		testutil.Missing(t, "make quick needs bash")
-	}
+	testutil.Tool(t, "bash")
 	out, err := exec.Command(".ci/changed", append([]string{"--suites"}, packages...)...).CombinedOutput()
 	return strings.TrimSpace(string(out)), err
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -35,9 +34,7 @@ func TestMain(m *testing.M) {
 // smokeOptions returns the options of the smallest run: only Grapevine, without programs from outside this repository.
 func smokeOptions(t *testing.T, work string) options {
 	t.Helper()
-	if _, err := exec.LookPath("taskset"); err != nil {
-		t.Skipf("%v: can't bind processes to CPUs", err)
-	}
+	testutil.Tool(t, "taskset")
 	if cpus, err := allowedCPUs(); err != nil || len(cpus) < 2 {
 		t.Skipf("CPUs %v, %v: the benchmark needs two", cpus, err)
 	}
@@ -71,9 +68,7 @@ func TestSmoke(t *testing.T) {
 func TestPublicClients(t *testing.T) {
 	testutil.Slow(t)
 	for _, program := range []string{"nginx", "haproxy", "wrk", "h2load"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skip(err)
-		}
+		testutil.Tool(t, program)
 	}
 	o := smokeOptions(t, "^(backend/h2|http2/post|features|file/link)$")
 	t.Chdir("..")

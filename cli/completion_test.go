@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"grapevine/internal/testing/testutil"
 )
 
 func complete(t *testing.T, words ...string) []string {
@@ -93,13 +95,15 @@ func TestCompletionScripts(t *testing.T) {
 		if r.exit != 0 || !strings.Contains(r.stdout, completeCommand) {
 			t.Errorf("%s: %+v", shell, r)
 		}
-		if _, err := exec.LookPath(shell); err != nil || shell == "powershell" {
+		if shell == "powershell" {
 			continue
 		}
-		check := exec.Command(shell, "-n")
-		check.Stdin = strings.NewReader(r.stdout)
-		if out, err := check.CombinedOutput(); err != nil {
-			t.Errorf("%s -n: %v\n%s", shell, err, out)
-		}
+		t.Run(shell, func(t *testing.T) {
+			check := exec.Command(testutil.Tool(t, shell), "-n")
+			check.Stdin = strings.NewReader(r.stdout)
+			if out, err := check.CombinedOutput(); err != nil {
+				t.Errorf("%s -n: %v\n%s", shell, err, out)
+			}
+		})
 	}
 }

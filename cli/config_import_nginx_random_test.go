@@ -13,7 +13,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -33,9 +32,7 @@ import (
 // difference needs a notice for a line that the request has passed, or an entry in knownDifferences.
 func TestImportOfRandomSitesRespondsLikeNginx(t *testing.T) {
 	testutil.NeedsLoopbackNetwork(t)
-	if _, err := exec.LookPath("nginx"); err != nil {
-		testutil.Missing(t, "nginx is not installed")
-	}
+	testutil.Tool(t, "nginx")
 	var count uint64
 	switch {
 	case os.Getenv("GRAPEVINE_LONG") != "":

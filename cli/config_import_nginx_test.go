@@ -26,9 +26,7 @@ import (
 // A line that ends with => STATUS is for a request that the gateway answers with that status, unlike nginx.
 func TestImportedRoutesRespondLikeNginx(t *testing.T) {
 	testutil.NeedsLoopbackNetwork(t)
-	if _, err := exec.LookPath("nginx"); err != nil {
-		testutil.Missing(t, "nginx is not installed")
-	}
+	testutil.Tool(t, "nginx")
 	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		t.Fatal(err)

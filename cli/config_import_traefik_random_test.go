@@ -20,7 +20,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
@@ -33,9 +32,7 @@ import (
 func TestImportOfRandomSitesRespondsLikeTraefik(t *testing.T) {
 	testutil.Slow(t)
 	testutil.NeedsLoopbackNetwork(t)
-	if _, err := exec.LookPath("traefik"); err != nil {
-		testutil.Missing(t, "traefik is not installed: run make servers")
-	}
+	testutil.Tool(t, "traefik")
 	count := uint64(3)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		count = 40
@@ -151,7 +148,6 @@ func startTraefik(t *testing.T, site traefikSite) proxyClient {
 	// With socket activation, Traefik needs no free ports, and requests wait until it has started.
 	cmd := exec.Command("sh", "-c", "LISTEN_PID=$$ LISTEN_FDS=2 LISTEN_FDNAMES=web:websecure exec traefik --configFile=traefik.yaml")
 	cmd.Dir, cmd.Env = dir, []string{"PATH=" + os.Getenv("PATH")}
-	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
 	addresses := map[string]net.Addr{}
 	var inherited []io.Closer
 	for _, scheme := range []string{"http", "https"} {
@@ -164,26 +160,15 @@ func startTraefik(t *testing.T, site traefikSite) proxyClient {
 		cmd.ExtraFiles = append(cmd.ExtraFiles, socket)
 		inherited = append(inherited, listener, socket)
 	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		cmd.Process.Kill()
-		cmd.Wait()
-	})
+	traefik := testutil.Start(t, cmd)
 	for _, socket := range inherited { // so that requests fail if Traefik does
 		socket.Close()
 	}
 	client := newProxyClient(t, addresses)
 	// Traefik replaces the routers of its entry points one after the other.
 	for _, url := range []string{"https://file.ready/", "https://docker.ready/", "http://file.ready/", "http://docker.ready/"} {
-		deadline := time.Now().Add(testutil.Timeout)
-		for !client.isReady(url, strings.HasPrefix(url, "http:") && bytes.Contains(indented(site.static), []byte("redirections"))) {
-			if time.Now().After(deadline) {
-				t.Fatalf("Traefik doesn't serve %s", url)
-			}
-			time.Sleep(20 * time.Millisecond)
-		}
+		redirects := strings.HasPrefix(url, "http:") && bytes.Contains(indented(site.static), []byte("redirections"))
+		traefik.Await(t, "Traefik serves "+url, func() bool { return client.isReady(url, redirects) })
 	}
 	return client
 }

@@ -20,9 +20,7 @@ func TestManual(t *testing.T) {
 			t.Errorf("the manual has no section %q", title)
 		}
 	}
-	if _, err := exec.LookPath("man"); err != nil {
-		testutil.Missing(t, "man is not installed")
-	}
+	testutil.Tool(t, "man")
 	check := exec.Command("man", "--warnings", "--local-file", "-")
 	check.Stdin = strings.NewReader(r.stdout)
 	check.Env = append(check.Environ(), "MANWIDTH=100", "LC_ALL=C.UTF-8")

@@ -85,7 +85,7 @@ func TestCustomStep(t *testing.T) {
 		}
 	}
 	command(0, "step only-callers: reached", "routes", "explain", "/r", "--header", "X-API-Key: key-of-ann")
-	if err := node.end(t, syscall.SIGTERM); err != nil {
+	if err := end(t, node, syscall.SIGTERM); err != nil {
 		t.Errorf("the node exited with %v", err)
 	}
 }

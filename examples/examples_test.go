@@ -3,7 +3,6 @@ package examples
 
 import (
 	"bytes"
-	"context"
 	"encoding/pem"
 	"flag"
 	"fmt"
@@ -45,8 +44,8 @@ var all = []example{
 	{"python", "python3", func(_ *testing.T, port string) *exec.Cmd {
 		return exec.Command("python3", "python/service.py", "--port", port, "--address", "http://127.0.0.1:"+port)
 	}},
-	{"node", "node", func(_ *testing.T, port string) *exec.Cmd {
-		return exec.Command("node", "node/service.js", port)
+	{"node", "node", func(t *testing.T, port string) *exec.Cmd {
+		return exec.Command(testutil.Tool(t, "node"), "node/service.js", port)
 	}},
 	{"dotnet", "dotnet", dotnetService},
 	{"sidecar", "curl", func(t *testing.T, port string) *exec.Cmd {
@@ -63,8 +62,10 @@ var all = []example{
 	}},
 }
 
-// withoutProxy is for curl and Python, which would otherwise send requests for loopback to the proxy of the machine.
-const withoutProxy = "no_proxy=localhost,127.0.0.1,::1,.test,example.com"
+var environmentOfTools = []string{
+	"no_proxy=localhost,127.0.0.1,::1,.test,example.com", // curl and Python would send these requests to the machine's proxy
+	"PYTHONDONTWRITEBYTECODE=1",                          // Python would leave __pycache__ in the clone
+}
 
 func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "6"); err != nil { // the tests spend most of their time waiting
@@ -97,46 +98,22 @@ func freePort(t *testing.T) string {
 	return port
 }
 
-// process is a running example.
-type process struct {
-	*exec.Cmd
-	output *testutil.Log
-	ended  chan error
-}
-
 // run starts a command in its own process group, which is killed after the test.
-func run(t *testing.T, cmd *exec.Cmd, env ...string) *process {
+func run(t *testing.T, cmd *exec.Cmd, env ...string) *testutil.Process {
 	t.Helper()
 	testutil.UsesSources(t)
-	p := &process{Cmd: cmd, output: &testutil.Log{}, ended: make(chan error, 1)}
-	cmd.Env = append(append(os.Environ(), withoutProxy), env...)
-	cmd.Stdout, cmd.Stderr = p.output, p.output
+	cmd.Env = append(append(os.Environ(), environmentOfTools...), env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.WaitDelay = time.Second // child processes may keep the output open
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() { p.ended <- cmd.Wait() }()
-	t.Cleanup(func() {
-		syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
-		if t.Failed() {
-			t.Logf("%s said\n%s", cmd, p.output)
-		}
-	})
-	return p
+	return testutil.Start(t, cmd)
 }
 
 // end sends a signal and waits for the exit.
-func (p *process) end(t *testing.T, signal os.Signal) error {
+func end(t *testing.T, p *testutil.Process, signal os.Signal) error {
 	t.Helper()
 	p.Process.Signal(signal)
-	select {
-	case err := <-p.ended:
-		return err
-	case <-time.After(patience):
-		t.Fatalf("%s: has not exited within %v after %v", p, patience, signal)
-		return nil
-	}
+	testutil.Receive(t, fmt.Sprint(p, " exits after ", signal), p.Exited)
+	return p.Wait()
 }
 
 // each runs a subtest for each example whose program is installed.
@@ -144,25 +121,25 @@ func each(t *testing.T, test func(*testing.T, example)) {
 	for _, e := range all {
 		t.Run(e.name, func(t *testing.T) {
 			t.Parallel()
-			if !isInstalled(e.needs) {
-				testutil.Missing(t, "%s is not installed, which examples/%s needs", e.needs, e.name)
-			}
+			need(t, e.needs)
 			test(t, e)
 		})
 	}
 }
 
-func wait(t *testing.T, agent *announcetest.Agent, what string, wanted func([]announcetest.Instance) bool) {
+// wait waits until the agent has the wanted instances, as long as the example runs.
+func wait(t *testing.T, p *testutil.Process, agent *announcetest.Agent, what string, wanted func([]announcetest.Instance) bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	if err := agent.Wait(ctx, wanted); err != nil {
-		t.Fatalf("%s: %v", what, err)
-	}
+	p.Await(t, what, func() bool { return wanted(agent.Instances()) })
 }
 
-func one(all []announcetest.Instance) bool  { return len(all) == 1 }
-func none(all []announcetest.Instance) bool { return len(all) == 0 }
+// awaitWithdrawal waits until the agent has noticed the end of an example.
+func awaitWithdrawal(t *testing.T, agent *announcetest.Agent) {
+	t.Helper()
+	testutil.Eventually(t, "withdrawn", func() bool { return len(agent.Instances()) == 0 })
+}
+
+func one(all []announcetest.Instance) bool { return len(all) == 1 }
 
 func get(t *testing.T, url string) string {
 	t.Helper()
@@ -186,22 +163,22 @@ func TestLife(t *testing.T) {
 	each(t, func(t *testing.T, e example) {
 		agent := announcetest.Start(t)
 		p := run(t, e.command(t, freePort(t)), environment(agent)...)
-		wait(t, agent, "announced", one)
+		wait(t, p, agent, "announced", one)
 		before := agent.Instances()[0]
 		if body := get(t, before.Address+"/x"); !strings.HasPrefix(body, "hello from") || !strings.HasSuffix(body, ": /x\n") {
 			t.Errorf("%s answers %q", before.Address, body)
 		}
 		agent.Cut("warehouse")
-		wait(t, agent, "announced again", func(all []announcetest.Instance) bool {
+		wait(t, p, agent, "announced again", func(all []announcetest.Instance) bool {
 			return one(all) && all[0].Lease != before.Lease
 		})
 		if after := agent.Instances()[0]; after.Key() != before.Key() || after.Address != before.Address {
 			t.Errorf("%+v before, %+v after", before, after)
 		}
-		if err := p.end(t, syscall.SIGTERM); err != nil || agent.Drains("warehouse") != 1 {
+		if err := end(t, p, syscall.SIGTERM); err != nil || agent.Drains("warehouse") != 1 {
 			t.Errorf("%v, %d drains", err, agent.Drains("warehouse"))
 		}
-		wait(t, agent, "withdrawn", none)
+		awaitWithdrawal(t, agent)
 	})
 }
 
@@ -224,13 +201,13 @@ func TestTokenTLSAndStartTime(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := run(t, e.command(t, freePort(t)), "AGENT_ADDR="+server.URL)
-		testutil.Eventually(t, "an unknown CA is rejected", func() bool { return strings.Contains(p.output.String(), "certificate") })
+		p.Log.Await(t, "certificate")
 		p = run(t, e.command(t, freePort(t)), "AGENT_ADDR="+server.URL, "AGENT_CA_FILE="+ca, "ANNOUNCE_TOKEN=secret")
-		wait(t, agent, "announced", one)
+		wait(t, p, agent, "announced", one)
 		if agent.Instances()[0].StartedAt == "" {
 			t.Error("startedAt is missing")
 		}
-		if err := p.end(t, syscall.SIGTERM); err != nil || agent.Drains("warehouse") != 1 {
+		if err := end(t, p, syscall.SIGTERM); err != nil || agent.Drains("warehouse") != 1 {
 			t.Errorf("%v, %d drains", err, agent.Drains("warehouse"))
 		}
 	})
@@ -240,18 +217,12 @@ func TestTokenTLSAndStartTime(t *testing.T) {
 func TestPythonSignalAtEveryLine(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
-	if _, err := exec.LookPath("python3"); err != nil {
-		testutil.Missing(t, "python3 is not installed")
-	}
+	testutil.Tool(t, "python3")
 	cmd := exec.Command("python3", "testdata/signal_every_line.py", "python/service.py", "--port", freePort(t))
 	p := run(t, cmd, "AGENT_ADDR=unix://"+filepath.Join(socketDir(t), "agent.sock"))
-	select {
-	case err := <-p.ended:
-		if err != nil {
-			t.Error(err)
-		}
-	case <-time.After(patience):
-		t.Fatalf("%s has not exited within %v", p, patience)
+	testutil.Receive(t, "the script exits", p.Exited)
+	if err := p.Wait(); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -261,12 +232,12 @@ func TestKill(t *testing.T) {
 	each(t, func(t *testing.T, e example) {
 		agent := announcetest.Start(t)
 		p := run(t, e.command(t, freePort(t)), environment(agent)...)
-		wait(t, agent, "announced", one)
+		wait(t, p, agent, "announced", one)
 		if e.name == "sidecar" { // systemd kills all of a unit's processes
 			syscall.Kill(-p.Process.Pid, syscall.SIGKILL)
 		}
-		p.end(t, syscall.SIGKILL)
-		wait(t, agent, "withdrawn", none)
+		end(t, p, syscall.SIGKILL)
+		awaitWithdrawal(t, agent)
 		if n := agent.Drains("warehouse"); n != 0 {
 			t.Errorf("%d drains", n)
 		}
@@ -280,14 +251,14 @@ func TestRefused(t *testing.T) {
 		agent := announcetest.Start(t)
 		agent.Refuse(&announcetest.Problem{Status: 403, Code: "denied", Detail: "no grant for route warehouse"})
 		p := run(t, e.command(t, freePort(t)), environment(agent)...)
-		if err := <-p.ended; err == nil || !strings.Contains(p.output.String(), "no grant for route warehouse") {
+		if err := p.Wait(); err == nil || !strings.Contains(p.Log.String(), "no grant for route warehouse") {
 			t.Errorf("refused: %v", err)
 		}
 		agent.Refuse(nil)
 		p = run(t, e.command(t, freePort(t)), environment(agent)...)
-		wait(t, agent, "announced", one)
+		wait(t, p, agent, "announced", one)
 		agent.Send("warehouse", "withdrawn", "an operator said so")
-		if err := <-p.ended; err == nil || !strings.Contains(p.output.String(), "an operator said so") {
+		if err := p.Wait(); err == nil || !strings.Contains(p.Log.String(), "an operator said so") {
 			t.Errorf("withdrawn: %v", err)
 		}
 	})
@@ -299,13 +270,13 @@ func TestMistakenPolicy(t *testing.T) {
 	each(t, func(t *testing.T, e example) {
 		agent := announcetest.Start(t)
 		p := run(t, e.command(t, freePort(t)), environment(agent)...)
-		wait(t, agent, "announced", one)
+		wait(t, p, agent, "announced", one)
 		agent.Refuse(&announcetest.Problem{Status: 403, Code: "denied", Detail: "still no grant"})
 		agent.Raw("warehouse", `{"event":"withdrawn","reason":"no grant","retry":true}`+"\n")
 		agent.Send("warehouse", "restarting", "this ends the response")
-		testutil.Eventually(t, "it has tried again", func() bool { return strings.Contains(p.output.String(), "still no grant") })
+		p.Log.Await(t, "still no grant")
 		agent.Refuse(nil)
-		wait(t, agent, "announced again", one)
+		wait(t, p, agent, "announced again", one)
 	})
 }
 
@@ -339,10 +310,10 @@ func TestTemporaryRefusal(t *testing.T) {
 		p := run(t, e.command(t, freePort(t)), "AGENT_ADDR=unix://"+socket, "AGENT_SOCKET="+socket)
 		select {
 		case <-accepted:
-		case err := <-p.ended:
-			t.Fatalf("it ended after %d attempts: %v", attempts.Load(), err)
+		case <-p.Exited:
+			t.Fatalf("it ended after %d attempts: %v", attempts.Load(), p.Wait())
 		}
-		wait(t, agent, "announced", one)
+		wait(t, p, agent, "announced", one)
 	})
 }
 
@@ -355,16 +326,16 @@ func TestNoAgent(t *testing.T) {
 		env := []string{"AGENT_ADDR=unix://" + socket, "AGENT_SOCKET=" + socket}
 		port := freePort(t)
 		p := run(t, e.command(t, port), env...)
-		awaitAnswer(t, "http://127.0.0.1:"+port)
+		awaitAnswer(t, p, "http://127.0.0.1:"+port)
 		if e.name != "sidecar" { // the sidecar does not run the service
-			if err := p.end(t, syscall.SIGTERM); err != nil {
+			if err := end(t, p, syscall.SIGTERM); err != nil {
 				t.Error(err)
 			}
 			p = run(t, e.command(t, freePort(t)), env...)
 		}
 		defer agent.Listen(t, socket)()
-		wait(t, agent, "announced", one)
-		if err := p.end(t, syscall.SIGTERM); err != nil || agent.Drains("warehouse") != 1 {
+		wait(t, p, agent, "announced", one)
+		if err := end(t, p, syscall.SIGTERM); err != nil || agent.Drains("warehouse") != 1 {
 			t.Errorf("%v, %d drains", err, agent.Drains("warehouse"))
 		}
 	})
@@ -385,27 +356,18 @@ func socketDir(t *testing.T) string {
 	return dir
 }
 
-func awaitAnswer(t *testing.T, url string) {
+func awaitAnswer(t *testing.T, p *testutil.Process, url string) {
 	t.Helper()
-	for deadline := time.After(patience); ; {
-		if response, err := http.Get(url); err == nil {
-			response.Body.Close()
-			return
-		}
-		select {
-		case <-time.After(5 * time.Millisecond):
-		case <-deadline:
-			t.Fatalf("%s does not respond within %v", url, patience)
-		}
-	}
+	p.Await(t, url+" responds", func() bool {
+		response, err := http.Get(url)
+		return err == nil && response.Body.Close() == nil
+	})
 }
 
 // systemd accepts the unit files.
 func TestUnits(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("systemd-analyze"); err != nil {
-		testutil.Missing(t, "systemd-analyze is not installed")
-	}
+	testutil.Tool(t, "systemd-analyze")
 	dir := t.TempDir()
 	const script = "/bin/sh" // the program must exist; the path of the clone may have characters that a unit must escape
 	var units []string

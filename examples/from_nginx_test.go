@@ -17,21 +17,22 @@ import (
 
 var nginxBlock = regexp.MustCompile("(?s)```nginx\n(.*?)```")
 
+// temporaryPaths replaces directories that only root can create. nginx resolves these paths below its prefix.
+const temporaryPaths = "client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;\n"
+
 // docs/guides/migrate.md#nginx shows a configuration for nginx, and an equivalent configuration for the gateway. nginx and
 // the gateway respond in the same way.
 func TestComingFromNginx(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("nginx"); err != nil {
-		testutil.Missing(t, "nginx is not installed")
-	}
+	testutil.Tool(t, "nginx")
 	page, err := os.ReadFile(guides + "migrate.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir, backends := t.TempDir(), names(t, "9000", "9001")
-	run(t, exec.Command(programs.Path(t, "echo"), "127.0.0.1:"+backends["9000"], "127.0.0.1:"+backends["9001"]))
+	echo := run(t, exec.Command(programs.Path(t, "echo"), "127.0.0.1:"+backends["9000"], "127.0.0.1:"+backends["9001"]))
 	for _, port := range backends {
-		awaitAnswer(t, "http://127.0.0.1:"+port) // if a backend refused the first connection, nginx would stop using it
+		awaitAnswer(t, echo, "http://127.0.0.1:"+port) // if a backend refused the first connection, nginx would stop using it
 	}
 	var ports []string
 	for _, side := range []struct {
@@ -39,7 +40,7 @@ func TestComingFromNginx(t *testing.T) {
 		file, head, tail string
 		command          func(file string) *exec.Cmd
 	}{
-		{nginxBlock, "nginx.conf", "pid nginx.pid; events {} http { access_log off;\n", "}\n", func(file string) *exec.Cmd {
+		{nginxBlock, "nginx.conf", "pid nginx.pid; events {} http { access_log off;\n" + temporaryPaths, "}\n", func(file string) *exec.Cmd {
 			return exec.Command("nginx", "-p", dir, "-c", file, "-e", "stderr", "-g", "daemon off; master_process off;")
 		}},
 		{yamlBlock, "shop.yaml", "", "", func(file string) *exec.Cmd {
@@ -60,8 +61,7 @@ func TestComingFromNginx(t *testing.T) {
 		if err := os.WriteFile(file, []byte(side.head+text+side.tail), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		run(t, side.command(file))
-		awaitAnswer(t, "http://127.0.0.1:"+own["8080"])
+		awaitAnswer(t, run(t, side.command(file)), "http://127.0.0.1:"+own["8080"])
 		ports = append(ports, own["8080"])
 	}
 	for _, path := range []string{"/", "/cart?id=1", "/api/items/7?x=%2F", "/old", "/older"} {

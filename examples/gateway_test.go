@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"grapevine/cli/programs"
+	"grapevine/internal/testing/testutil"
 )
 
 // A custom gateway serves the routes of operators and of announced services. If the agent is killed, it continues, even
@@ -21,7 +22,7 @@ func TestGateway(t *testing.T) {
 	agent := startAgent(t, dir, port)
 	socket := filepath.Join(dir, "grapevine-data", "agent.sock")
 	env := "AGENT_ADDR=unix://" + socket
-	embed := func() *process {
+	embed := func() *testutil.Process {
 		p := run(t, exec.Command(programs.Path(t, "gateway"), "-listen", "127.0.0.1:"+mine, "-data", filepath.Join(dir, "mine.db")), env)
 		awaitReady(t, p, mine)
 		return p
@@ -42,16 +43,16 @@ func TestGateway(t *testing.T) {
 	served(t, mine, "/one/x", "backend /one/x", patience)
 	address := freePort(t)
 	service := run(t, all[0].command(t, address), env)
-	awaitServing(t, socket, "http://127.0.0.1:"+address)
+	awaitServing(t, service, socket, "http://127.0.0.1:"+address)
 	served(t, mine, "/warehouse/x", "hello from go: /x\n", patience)
 
-	agent.end(t, syscall.SIGKILL)
+	end(t, agent, syscall.SIGKILL)
 	for range 20 {
 		served(t, mine, "/one/x", "backend /one/x", 0)
 		served(t, mine, "/warehouse/x", "hello from go: /x\n", 0)
 	}
-	if err := gateway.end(t, syscall.SIGTERM); err != nil {
-		t.Errorf("the gateway exited with %v\n%s", err, gateway.output)
+	if err := end(t, gateway, syscall.SIGTERM); err != nil {
+		t.Errorf("the gateway exited with %v\n%s", err, gateway.Log)
 	}
 	gateway = embed()
 	served(t, mine, "/one/x", "backend /one/x", 0)
@@ -62,13 +63,13 @@ func TestGateway(t *testing.T) {
 	served(t, mine, "/two/x", "backend /two/x", patience)
 	served(t, mine, "/warehouse/x", "hello from go: /x\n", 0)
 
-	awaitServing(t, socket, "http://127.0.0.1:"+address)
-	if err := service.end(t, syscall.SIGTERM); err != nil {
-		t.Errorf("the service exited with %v\n%s", err, service.output)
+	awaitServing(t, service, socket, "http://127.0.0.1:"+address)
+	if err := end(t, service, syscall.SIGTERM); err != nil {
+		t.Errorf("the service exited with %v\n%s", err, service.Log)
 	}
 	served(t, mine, "/warehouse/x", "", patience)
-	if err := gateway.end(t, syscall.SIGTERM); err != nil {
-		t.Errorf("the gateway exited with %v\n%s", err, gateway.output)
+	if err := end(t, gateway, syscall.SIGTERM); err != nil {
+		t.Errorf("the gateway exited with %v\n%s", err, gateway.Log)
 	}
 }
 

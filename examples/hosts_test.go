@@ -4,7 +4,6 @@ package examples
 
 import (
 	"fmt"
-	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -31,9 +30,7 @@ type threeHosts struct {
 func onThreeHosts(t *testing.T, test func(*threeHosts)) {
 	t.Parallel()
 	for _, program := range []string{"curl", "python3", "node"} {
-		if _, err := exec.LookPath(program); err != nil {
-			testutil.Missing(t, "%s is not installed", program)
-		}
+		testutil.Tool(t, program)
 	}
 	hosttest.Run(t, func(network *hosttest.Network) {
 		h := new(threeHosts)

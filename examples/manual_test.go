@@ -94,9 +94,7 @@ var otherPrograms = regexp.MustCompile(`(?m)^\$ .*?\b(curl|openssl|python3|node 
 func newLaptop(t *testing.T, page string) *laptop {
 	for _, found := range otherPrograms.FindAllStringSubmatch(page, -1) {
 		program := strings.Fields(found[1])[0]
-		if !isInstalled(program) {
-			testutil.Missing(t, "%s is not installed", program)
-		}
+		need(t, program)
 		if program == "go" {
 			testutil.Slow(t)
 		}
@@ -115,10 +113,10 @@ func newLaptop(t *testing.T, page string) *laptop {
 	for _, program := range []string{"agent", "echo", "gateway", "go-service"} {
 		link(t, l.dir, program, programs.Path(t, program))
 	}
-	run(t, exec.Command(programs.Path(t, "echo"), "127.0.0.1:"+l.ports["5010"], "127.0.0.1:"+l.ports["5011"], "127.0.0.1:"+l.ports["5012"]))
-	awaitAnswer(t, "http://127.0.0.1:"+l.ports["5010"])
-	awaitAnswer(t, "http://127.0.0.1:"+l.ports["5011"])
-	awaitAnswer(t, "http://127.0.0.1:"+l.ports["5012"])
+	echo := run(t, exec.Command(programs.Path(t, "echo"), "127.0.0.1:"+l.ports["5010"], "127.0.0.1:"+l.ports["5011"], "127.0.0.1:"+l.ports["5012"]))
+	for _, port := range []string{"5010", "5011", "5012"} {
+		awaitAnswer(t, echo, "http://127.0.0.1:"+l.ports[port])
+	}
 	runAgent(t, l.dir, l.ports["8080"], "--config", "examples/laptop/gateway.yaml")
 	return l
 }
@@ -186,7 +184,7 @@ func checkout(t *testing.T) string {
 }
 
 // startAgent starts an agent in dir, like `make run`, and waits until it is ready.
-func startAgent(t *testing.T, dir, port string) *process {
+func startAgent(t *testing.T, dir, port string) *testutil.Process {
 	t.Helper()
 	link(t, dir, "agent", programs.Path(t, "agent"))
 	return runAgent(t, dir, port)
@@ -205,7 +203,7 @@ func link(t *testing.T, dir, name, path string) {
 }
 
 // runAgent starts or restarts the agent of dir.
-func runAgent(t *testing.T, dir, port string, flags ...string) *process {
+func runAgent(t *testing.T, dir, port string, flags ...string) *testutil.Process {
 	t.Helper()
 	cmd := exec.Command(programs.Path(t, "agent"), "run", "--data-dir", "grapevine-data",
 		"--http", "127.0.0.1:"+port, "--admin", "127.0.0.1:0", "--gossip", "127.0.0.1:0")
@@ -216,23 +214,12 @@ func runAgent(t *testing.T, dir, port string, flags ...string) *process {
 }
 
 // awaitReady waits until a gateway is ready.
-func awaitReady(t *testing.T, p *process, port string) {
+func awaitReady(t *testing.T, p *testutil.Process, port string) {
 	t.Helper()
-	for deadline := time.After(patience); ; {
+	p.Await(t, "the gateway is ready", func() bool {
 		response, err := http.Get("http://127.0.0.1:" + port + "/ready")
-		if err == nil {
-			if response.Body.Close(); response.StatusCode == http.StatusOK {
-				return
-			}
-		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-deadline:
-			t.Fatalf("%s is not ready within %v", p, patience)
-		case err := <-p.ended:
-			t.Fatalf("%s exited: %v\n%s", p, err, p.output)
-		}
-	}
+		return err == nil && response.Body.Close() == nil && response.StatusCode == http.StatusOK
+	})
 }
 
 // portNames maps the ports that the pages show to free ports.

@@ -30,23 +30,27 @@ func TestRollingReplacement(t *testing.T) {
 	startAgent(t, dir, port)
 	socket := filepath.Join(dir, "grapevine-data", "agent.sock")
 	env := "AGENT_ADDR=unix://" + socket
-	start := func(e example) *process {
+	start := func(e example) *testutil.Process {
 		address := freePort(t)
 		p := run(t, e.command(t, address), env)
-		awaitServing(t, socket, "http://127.0.0.1:"+address)
+		awaitServing(t, p, socket, "http://127.0.0.1:"+address)
 		return p
 	}
-	old := []*process{start(all[0]), start(all[0]), start(all[0])}
+	old := []*testutil.Process{start(all[0]), start(all[0]), start(all[0])}
 	load := begin(t, "http://127.0.0.1:"+port+"/warehouse/x")
 	for n := range replacements {
 		e := all[n%4] // the service of the sidecar is a separate process
-		if !isInstalled(e.needs) {
-			t.Logf("%s is not installed; using go instead", e.needs)
+		isInstalled := false
+		t.Run("needs "+e.needs, func(t *testing.T) {
+			need(t, e.needs)
+			isInstalled = true
+		})
+		if !isInstalled {
 			e = all[0]
 		}
 		next := start(e)
-		if err := old[0].end(t, syscall.SIGTERM); err != nil {
-			t.Errorf("replacement %d: %v\n%s", n+1, err, old[0].output)
+		if err := end(t, old[0], syscall.SIGTERM); err != nil {
+			t.Errorf("replacement %d: %v\n%s", n+1, err, old[0].Log)
 		}
 		old = append(old[1:], next)
 	}
@@ -65,21 +69,12 @@ func TestRollingReplacement(t *testing.T) {
 }
 
 // awaitServing waits until the agent's gateway has an instance as a destination.
-func awaitServing(t *testing.T, socket, address string) {
+func awaitServing(t *testing.T, p *testutil.Process, socket, address string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	for {
-		served, last := servedBy(ctx, socket, address)
-		if served {
-			return
-		}
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-ctx.Done():
-			t.Fatalf("%s is not served within %v: %v", address, patience, last)
-		}
-	}
+	p.Await(t, address+" is served", func() bool {
+		served, _ := servedBy(t.Context(), socket, address) // an error means not yet
+		return served
+	})
 }
 
 // load is a set of clients. Each sends one request after the other on a keep-alive connection.

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -83,13 +84,13 @@ type shell struct {
 func startShell(t *testing.T, dir string, env ...string) *shell {
 	t.Helper()
 	testutil.UsesSources(t)
-	return startShellWith(t, exec.Command("bash"), dir, env...)
+	return startShellWith(t, exec.Command(testutil.Tool(t, "bash")), dir, env...)
 }
 
 func startShellWith(t *testing.T, cmd *exec.Cmd, dir string, env ...string) *shell {
 	t.Helper()
 	cmd.Dir, cmd.SysProcAttr = dir, testutil.Bound(&syscall.SysProcAttr{Setpgid: true})
-	cmd.Env = append(append(os.Environ(), withoutProxy, "PATH="+filepath.Join(dir, "bin")+":"+os.Getenv("PATH")), env...)
+	cmd.Env = slices.Concat(os.Environ(), environmentOfTools, []string{"PATH=" + filepath.Join(dir, "bin") + ":" + os.Getenv("PATH")}, env)
 	commands, err := cmd.StdinPipe()
 	must(t, err)
 	statuses, err := cmd.StdoutPipe()

@@ -11,9 +11,7 @@ import (
 func render(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	testutil.UsesSources(t)
-	if _, err := exec.LookPath("helm"); err != nil {
-		testutil.Missing(t, "helm is not in the PATH; make servers installs it")
-	}
+	testutil.Tool(t, "helm")
 	cmd := exec.Command("helm", append([]string{"template", "./helm", "--namespace", "inner", "--api-versions", "gateway.networking.k8s.io/v1"}, args...)...)
 	cmd.Env = []string{"HOME=" + t.TempDir()}
 	out, err := cmd.CombinedOutput()

@@ -29,15 +29,13 @@ func TestMain(m *testing.M) {
 func inNamespace(t *testing.T, tools ...string) bool {
 	t.Helper()
 	for _, tool := range tools {
-		if _, err := exec.LookPath(tool); err != nil {
-			testutil.Missing(t, "%s is not in the PATH; make servers installs it", tool)
-		}
+		testutil.Tool(t, tool)
 	}
 	t.Parallel()
 	if !kubetest.InNamespace(t) {
 		return false
 	}
-	if out, err := exec.Command("unshare", "--mount", "--uts", "mount", "--bind", t.TempDir(), t.TempDir()).CombinedOutput(); err != nil {
+	if out, err := exec.Command(testutil.Tool(t, "unshare"), "--mount", "--uts", "mount", "--bind", t.TempDir(), t.TempDir()).CombinedOutput(); err != nil {
 		testutil.Missing(t, "directories can't be mounted in a namespace: %v: %s", err, out)
 	}
 	return true

@@ -69,9 +69,7 @@ func debian(t *testing.T) string {
 	if _, err := os.Stat(dir); err == nil {
 		return dir
 	}
-	if _, err := exec.LookPath("debootstrap"); err != nil {
-		testutil.Missing(t, "debootstrap is not installed; it makes the Debian into which the package is installed")
-	}
+	testutil.Tool(t, "debootstrap")
 	draft := dir + ".new"
 	run(t, ".", "rm", "-rf", draft)
 	run(t, ".", "debootstrap", "--variant=minbase", "bookworm", draft)

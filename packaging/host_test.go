@@ -17,6 +17,7 @@ import (
 
 	"grapevine/internal/base/systemd"
 	"grapevine/internal/testing/sdtest"
+	"grapevine/internal/testing/testutil"
 )
 
 // host is a Debian system in a directory. systemd doesn't run there. Instead, the methods start and stop do what
@@ -34,7 +35,7 @@ type host struct {
 // run runs a command in the host as root, and returns its output.
 func (h *host) run(args ...string) string {
 	h.t.Helper()
-	cmd := exec.Command("chroot", append([]string{h.root}, args...)...)
+	cmd := exec.Command(testutil.Tool(h.t, "chroot"), append([]string{h.root}, args...)...)
 	cmd.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C", "DEBIAN_FRONTEND=noninteractive"}
 	out, err := cmd.CombinedOutput()
 	if err != nil {

@@ -2,7 +2,6 @@ package packaging
 
 import (
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -11,9 +10,7 @@ import (
 
 // The agent notices a rotation because its file has been moved.
 func TestLogsAreRotated(t *testing.T) {
-	if _, err := exec.LookPath("logrotate"); err != nil {
-		testutil.Missing(t, "logrotate is not installed")
-	}
+	testutil.Tool(t, "logrotate")
 	shipped, err := os.ReadFile("logrotate")
 	if err != nil {
 		t.Fatal(err)

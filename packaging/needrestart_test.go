@@ -1,16 +1,13 @@
 package packaging
 
 import (
-	"os/exec"
 	"testing"
 
 	"grapevine/internal/testing/testutil"
 )
 
 func TestNeedrestartIgnoresOnlyOurProgram(t *testing.T) {
-	if _, err := exec.LookPath("perl"); err != nil {
-		testutil.Missing(t, "perl is not installed; needrestart is written in it")
-	}
+	testutil.Tool(t, "perl")
 	testutil.UsesSources(t)
 	const printIgnored = `
 		our %nrconf = (blacklist => [qr(^/usr/bin/sudo$)]);

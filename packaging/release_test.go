@@ -13,9 +13,7 @@ import (
 )
 
 func TestVersionsRankAsCommitsDo(t *testing.T) {
-	if _, err := exec.LookPath("dpkg"); err != nil {
-		testutil.Missing(t, "dpkg is not installed; it compares versions")
-	}
+	testutil.Tool(t, "dpkg")
 	previous := "0.0.0"
 	for _, described := range []string{"v1.1.0", "v1.2.0-rc.1", "v1.2.0-rc.1-3-g1a63fd8", "v1.2.0-rc.2", "v1.2.0-rc.10", "v1.2.0", "v1.2.0-3-g1a63fd8", "v1.2.1"} {
 		version := strings.TrimSpace(run(t, ".", "./version", described))
@@ -56,9 +54,7 @@ func TestOutdatedGoIsRefused(t *testing.T) {
 }
 
 func TestBillsOfMaterialsCoverUnpackedFiles(t *testing.T) {
-	if _, err := exec.LookPath("dpkg-deb"); err != nil {
-		testutil.Missing(t, "dpkg-deb is not installed; it builds and unpacks the package")
-	}
+	testutil.Tool(t, "dpkg-deb")
 	dir := t.TempDir()
 	// The stand-in for syft lists the directory that it gets.
 	run(t, dir, "sh", "-ec", `

@@ -18,9 +18,7 @@ const maxExposure = 2.0
 
 func needAnalyze(t *testing.T) {
 	t.Helper()
-	if _, err := exec.LookPath("systemd-analyze"); err != nil {
-		testutil.Missing(t, "systemd-analyze is not installed")
-	}
+	testutil.Tool(t, "systemd-analyze")
 }
 
 func TestServiceIsHardened(t *testing.T) {

@@ -28,7 +28,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: stable
-      - run: make test
+      - run: make test-short
 
   macos:
     runs-on: macos-latest
@@ -40,4 +40,4 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
-      - run: make test
+      - run: make test-short

@@ -84,7 +84,7 @@ func runInBrowser(t *testing.T, file string, env ...string) {
 			t.Fatal(err)
 		}
 	}
-	node := exec.CommandContext(t.Context(), "node", "--test-reporter=spec", "built/"+file)
+	node := exec.CommandContext(t.Context(), testutil.Tool(t, "node"), "--test-reporter=spec", "built/"+file)
 	node.Dir = dir
 	node.Env = slices.Concat(os.Environ(), env, []string{"CHROMIUM=" + chromium, "PROGRAM=" + programs.Path(t, "agent")})
 	node.Stdout, node.Stderr = t.Output(), t.Output()

@@ -33,7 +33,7 @@ func TestAnnounceDocker(t *testing.T) {
 	if code := w.code(); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
-	if !strings.Contains(w.output.String(), "msg=drained") {
+	if !strings.Contains(w.Log.String(), "msg=drained") {
 		t.Error("the container was not drained")
 	}
 	testutil.Eventually(t, "the container is gone", func() bool { return len(p.listed()) == 0 })
@@ -90,7 +90,7 @@ func TestTwoAnnouncersRestartInTurn(t *testing.T) {
 	var announcers [2]*wrapped
 	start := func(i int) {
 		w := startWrapped(t, []string{"DOCKER_HOST=" + engine.Host()}, "--addr", "http://"+nodes[i].Addresses()["admin"], "--docker", "--drain", "1m")
-		testutil.Eventually(t, "the announcement", func() bool { return strings.Count(w.output.String(), "msg=announced") >= 2 })
+		w.Await(t, "the announcement", func() bool { return strings.Count(w.Log.String(), "msg=announced") >= 2 })
 		awaitAnnouncementsOf(t, nodes[i], nodes[1-i]) // a command changes only the copies that its node knows
 		announcers[i] = w
 	}
@@ -107,7 +107,7 @@ func TestTwoAnnouncersRestartInTurn(t *testing.T) {
 		for i, w := range announcers {
 			w.signal(syscall.SIGTERM)
 			w.code()
-			testutil.Contains(t, w.output.String(), "msg=drained")
+			testutil.Contains(t, w.Log.String(), "msg=drained")
 			await(status)
 			start(i)
 		}
@@ -151,8 +151,8 @@ func TestEachRouteOfAContainerNeedsAGrant(t *testing.T) {
 	}})
 	token := writeFile(t, "token", []byte("granted"))
 	w := startWrapped(t, []string{"DOCKER_HOST=" + engine.Host()}, "--addr", "unix://"+p.socket, "--docker", "--token-file", token)
-	testutil.Eventually(t, "the refusal", func() bool { return strings.Contains(w.output.String(), "route=shop-ui") })
-	testutil.Contains(t, w.output.String(), "msg=announced")
+	w.Await(t, "the refusal", func() bool { return strings.Contains(w.Log.String(), "route=shop-ui") })
+	testutil.Contains(t, w.Log.String(), "msg=announced")
 	p.awaitText("/v1/instances", `"instances":[]`)
-	testutil.Eventually(t, "the drain", func() bool { return strings.Contains(w.output.String(), "msg=drained") })
+	w.Await(t, "the drain", func() bool { return strings.Contains(w.Log.String(), "msg=drained") })
 }

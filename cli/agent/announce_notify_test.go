@@ -59,7 +59,7 @@ func TestWrapperMessages(t *testing.T) {
 		args = append(args, strings.Fields(row.flags)...)
 		w := startWrapped(t, []string{"NOTIFY_SOCKET=" + row.socket}, append(args, "--", "sh", "-c", row.script)...)
 		w.code()
-		if !strings.Contains(w.output.String(), row.want) {
+		if !strings.Contains(w.Log.String(), row.want) {
 			t.Errorf("%q: the output lacks %q", row.flags, row.want)
 		}
 	}

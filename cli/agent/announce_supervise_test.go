@@ -24,7 +24,7 @@ func TestAnnounceStopsTheServerOfAScript(t *testing.T) {
 	if code := w.code(); code != 143 {
 		t.Errorf("exit code %d, want that of the script", code)
 	}
-	if said := w.output.String(); !strings.Contains(said, "service got terminated") || strings.Contains(said, "already answers") {
+	if said := w.Log.String(); !strings.Contains(said, "service got terminated") || strings.Contains(said, "already answers") {
 		t.Error("want a signal for the server, and no warning about its port")
 	}
 }
@@ -38,7 +38,7 @@ func TestAnnounceAgainAfterSIGQUIT(t *testing.T) {
 		"--drain", "1m", "--", "sh", "-c", "trap '' QUIT; echo trapped; exec sleep 600")
 	servesAfter := func(text string) {
 		testutil.Eventually(t, text, func() bool {
-			return strings.Contains(w.output.String(), text) && p.listed()[server.URL] == "x/i healthy"
+			return strings.Contains(w.Log.String(), text) && p.listed()[server.URL] == "x/i healthy"
 		})
 	}
 	servesAfter("the port already answers")
@@ -47,7 +47,7 @@ func TestAnnounceAgainAfterSIGQUIT(t *testing.T) {
 	servesAfter("announcing it again")
 	w.signal(syscall.SIGTERM)
 	w.code()
-	if n := strings.Count(w.output.String(), "msg=drained"); n != 2 {
+	if n := strings.Count(w.Log.String(), "msg=drained"); n != 2 {
 		t.Errorf("%d drains, want one for each signal", n)
 	}
 }

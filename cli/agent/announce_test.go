@@ -59,40 +59,28 @@ func runService(address string) {
 
 // wrapped is a running process of agent announce.
 type wrapped struct {
-	t      *testing.T
-	cmd    *exec.Cmd
-	output *testutil.Log
-	exited chan struct{}
+	*testutil.Process
+	t *testing.T
 }
 
 // startWrapped starts agent announce with a command. env is added to its environment.
 func startWrapped(t *testing.T, env []string, args ...string) *wrapped {
 	t.Helper()
-	w := &wrapped{t: t, cmd: exec.Command(agentBinary(t), append([]string{"announce"}, args...)...), output: &testutil.Log{}, exited: make(chan struct{})}
-	w.cmd.Env = append(os.Environ(), env...)
-	w.cmd.Stdout, w.cmd.Stderr = w.output, w.output
-	w.cmd.SysProcAttr = testutil.Bound(&syscall.SysProcAttr{})
-	if err := w.cmd.Start(); err != nil {
-		t.Fatal(err)
+	cmd := exec.Command(agentBinary(t), append([]string{"announce"}, args...)...)
+	cmd.Env = append(os.Environ(), env...)
+	w := &wrapped{Process: testutil.Start(t, cmd), t: t}
+	if testutil.Portable { // only Linux kills the command together with its parent
+		t.Cleanup(func() {
+			cmd.Process.Signal(syscall.SIGTERM)
+			<-w.Exited
+		})
 	}
-	go func() { w.cmd.Wait(); close(w.exited) }()
-	t.Cleanup(func() {
-		if testutil.Portable { // only Linux kills the command together with its parent
-			w.cmd.Process.Signal(syscall.SIGTERM)
-		} else {
-			w.cmd.Process.Kill()
-		}
-		<-w.exited
-		if t.Failed() {
-			t.Logf("output of agent announce:\n%s", w.output)
-		}
-	})
 	return w
 }
 
 func (w *wrapped) signal(s os.Signal) {
 	w.t.Helper()
-	if err := w.cmd.Process.Signal(s); err != nil {
+	if err := w.Cmd.Process.Signal(s); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -101,11 +89,11 @@ func (w *wrapped) signal(s os.Signal) {
 func (w *wrapped) code() int {
 	w.t.Helper()
 	select {
-	case <-w.exited:
+	case <-w.Exited:
 	case <-time.After(waitTimeout):
 		w.t.Fatal("agent announce does not exit")
 	}
-	return w.cmd.ProcessState.ExitCode()
+	return w.ProcessState.ExitCode()
 }
 
 // service starts this test binary as a service with its own address, below agent announce.
@@ -203,13 +191,13 @@ func TestAnnounceWrapsAService(t *testing.T) {
 	testutil.Eventually(t, "the instance is announced", func() bool { return p.listed()["http://"+address] == "warehouse/one healthy" })
 	for _, s := range []syscall.Signal{syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2} {
 		w.signal(s)
-		testutil.Eventually(t, "the service gets "+s.String(), func() bool { return strings.Contains(w.output.String(), "service got "+s.String()) })
+		w.Await(t, "the service gets "+s.String(), func() bool { return strings.Contains(w.Log.String(), "service got "+s.String()) })
 	}
 	w.signal(syscall.SIGTERM)
 	if code := w.code(); code != serviceExit {
 		t.Errorf("exit code %d", code)
 	}
-	said := w.output.String()
+	said := w.Log.String()
 	if drained := strings.Index(said, "msg=drained"); drained < 0 || drained > strings.Index(said, "service got terminated") {
 		t.Error("the service got the signal before the drain was complete")
 	}
@@ -235,7 +223,7 @@ func TestAnnounceWaitsForAHost(t *testing.T) {
 		if code := w.code(); code != 1 {
 			t.Errorf("probe without --wait-host: exit code %d", code)
 		}
-		if strings.Contains(w.output.String(), "it answers 421 Misdirected Request") {
+		if strings.Contains(w.Log.String(), "it answers 421 Misdirected Request") {
 			break
 		}
 		if bound > waitTimeout {

@@ -144,7 +144,7 @@ func TestAnnouncementPolicyOfTheWrapper(t *testing.T) {
 	}
 	flags := []string{"--addr", "unix://" + p.socket, "--route", "x", "--path", "/x", "--address", "http://127.0.0.1:1"}
 	refused := startWrapped(t, nil, append(flags, "--", "sleep", "60")...)
-	if code := refused.code(); code != 125 || !strings.Contains(refused.output.String(), "gateway/config/announce does not allow clients without a token") {
+	if code := refused.code(); code != 125 || !strings.Contains(refused.Log.String(), "gateway/config/announce does not allow clients without a token") {
 		t.Errorf("exit %d", code)
 	}
 	granted := startWrapped(t, nil, append(append([]string{"--token-file", token}, flags...), "--", "sleep", "60")...)
@@ -153,10 +153,10 @@ func TestAnnouncementPolicyOfTheWrapper(t *testing.T) {
 	p.setPolicy(`{"default":"deny"}`)
 	testutil.Eventually(t, "the instance is gone", func() bool { return len(p.listed()) == 0 })
 	testutil.Eventually(t, "agent announce logs the reason", func() bool {
-		return strings.Contains(granted.output.String(), "does not allow clients with token hash")
+		return strings.Contains(granted.Log.String(), "does not allow clients with token hash")
 	})
 	select {
-	case <-granted.exited:
+	case <-granted.Exited:
 		t.Error("the command has exited")
 	default:
 	}

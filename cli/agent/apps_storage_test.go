@@ -19,7 +19,7 @@ import (
 
 func testS3(a *app) {
 	a.need("weed", "python3")
-	if exec.Command("python3", "-c", "import boto3").Run() != nil {
+	if exec.Command(testutil.Tool(a, "python3"), "-c", "import boto3").Run() != nil {
 		testutil.Missing(a, "boto3 is not installed")
 	}
 	address := porttest.Reserve(a)
@@ -61,7 +61,7 @@ func testEtcd(a *app) {
 			return a.run(stdin, nil, "etcdctl", append(flags, args...)...)
 		}
 		follow := func(args ...string) *bufio.Scanner {
-			cmd := exec.CommandContext(a.Context(), "etcdctl", append(flags, args...)...)
+			cmd := exec.CommandContext(a.Context(), testutil.Tool(a, "etcdctl"), append(flags, args...)...)
 			cmd.Stderr = a.Output()
 			out, err := cmd.StdoutPipe()
 			if err == nil {
@@ -105,7 +105,7 @@ func testGit(a *app) {
 			"GIT_AUTHOR_NAME=a", "GIT_AUTHOR_EMAIL=a@example.com", "GIT_COMMITTER_NAME=a", "GIT_COMMITTER_EMAIL=a@example.com",
 		}, "git", append([]string{"-C", a.dir, "-c", "core.compression=0", "-c", "init.defaultBranch=main"}, args...)...)
 	}
-	program, _ := exec.LookPath("git")
+	program := testutil.Tool(a, "git")
 	backend := &cgi.Handler{Path: program, Args: []string{"http-backend"}, Env: []string{"GIT_PROJECT_ROOT=" + a.dir, "GIT_HTTP_EXPORT_ALL=1", "REMOTE_USER=a"}}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.TransferEncoding = nil // package cgi refuses chunked bodies, but git reads them to their end

@@ -55,9 +55,7 @@ func (a *app) megabytes() int {
 
 func (a *app) need(programs ...string) {
 	for _, program := range programs {
-		if _, err := exec.LookPath(program); err != nil {
-			testutil.Missing(a, "%s is not installed", program)
-		}
+		testutil.Tool(a, program)
 	}
 }
 

@@ -37,7 +37,7 @@ func testGunicorn(a *app) {
 			curl("/upload", "--upload-file", large) +
 			curl("/upload", "--upload-file", large, "--header", "Transfer-Encoding: chunked") +
 			fmt.Sprintln(checksumOf(strings.NewReader(curl(fmt.Sprint("/download?", a.megabytes())))))
-		stream := exec.CommandContext(a.Context(), "curl", append(flags, origin+"/stream")...)
+		stream := exec.CommandContext(a.Context(), testutil.Tool(a, "curl"), append(flags, origin+"/stream")...)
 		stream.SysProcAttr = testutil.Bound(&syscall.SysProcAttr{})
 		out, err := stream.StdoutPipe()
 		if err == nil {
@@ -59,7 +59,7 @@ func testPrometheus(a *app) {
 	chromium := npm.Chromium(a.T)
 	pages := filepath.Join(npm.Compile(a, "browser", os.DirFS("testdata/browser")), "built/prometheus.js")
 	start := func(name string, flags ...string) (origin string) {
-		program, _ := exec.LookPath("prometheus")
+		program := testutil.Tool(a, "prometheus")
 		assets := filepath.Join(program, "../../share/prometheus/web")
 		if _, err := os.Stat(assets); err != nil {
 			testutil.Missing(a, "the test needs Debian's prometheus, with its pages")

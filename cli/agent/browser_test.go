@@ -19,6 +19,7 @@ import (
 
 	"grapevine/gateway/certs/certstest"
 	"grapevine/internal/testing/npm"
+	"grapevine/internal/testing/testutil"
 )
 
 // TestBrowser runs the tests in testdata/browser, which send requests to the gateway from a real browser. The expected
@@ -35,7 +36,7 @@ func TestBrowser(t *testing.T) {
 	site.addAPI(site.addStreams())
 	site.addFiles(files)
 
-	node := exec.CommandContext(t.Context(), "node", filepath.Join(dir, "built/all.js"))
+	node := exec.CommandContext(t.Context(), testutil.Tool(t, "node"), filepath.Join(dir, "built/all.js"))
 	node.Env = append(os.Environ(), "CHROMIUM="+chromium, "HTTP_PORT="+portOf(p.proxy), "HTTPS_PORT="+portOf(p.awaitStatus().Listeners.HTTPS))
 	output, err := node.CombinedOutput()
 	if t.Logf("%s", output); err != nil {

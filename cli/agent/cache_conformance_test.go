@@ -11,6 +11,7 @@ import (
 
 	"grapevine/internal/testing/npm"
 	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/testutil"
 )
 
 // cacheFailures are the required and optimal tests of http-cache-tests that fail, by reason.
@@ -40,7 +41,7 @@ func TestCacheConformance(t *testing.T) {
 	suite := filepath.Join(npm.Install(t, "http-cache-tests", os.DirFS(files)), "node_modules", "http-cache-tests")
 	p, origin := startAgent(t, t.TempDir()), porttest.Reserve(t)
 	p.put("routes/suite", fmt.Sprintf(`{"path":"/{**rest}","backends":["http://%s"],"cache":"on"}`, origin))
-	node := exec.CommandContext(t.Context(), "node", "--no-warnings", files+"/run.mjs", suite, portOf(origin), "http://127.0.0.1:"+portOf(p.proxy))
+	node := exec.CommandContext(t.Context(), testutil.Tool(t, "node"), "--no-warnings", files+"/run.mjs", suite, portOf(origin), "http://127.0.0.1:"+portOf(p.proxy))
 	node.Stderr = t.Output()
 	output, err := node.Output()
 	if err != nil {

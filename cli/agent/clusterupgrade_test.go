@@ -11,7 +11,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 
 	"grapevine/cli/released"
@@ -54,16 +53,9 @@ func testClusterUpgrade(t *testing.T, release released.Release) {
 		{name: "haproxy", args: []string{"-db", "-f"}, rate: newConnections},
 		{name: "nginx", args: []string{"-e", "stderr", "-c"}, rate: newConnections / 5},
 	} {
-		if _, err := exec.LookPath(b.name); err != nil {
-			t.Logf("%s is not installed", b.name)
-			continue
-		}
 		nodes[0].must("PUT", "/v1/kv/gateway/routes/"+b.name+"?wait=all", fmt.Sprintf(`{"path":"/%s","backends":[%q]}`, b.name, backend.URL))
 		b.start(t, nodes)
 		balancers = append(balancers, b)
-	}
-	if balancers == nil {
-		testutil.Missing(t, "neither haproxy nor nginx is installed")
 	}
 
 	upgrade := func(n *clusterNode, program string) {
@@ -152,22 +144,9 @@ func (b *balancer) start(t *testing.T, nodes []*clusterNode) {
 		t.Fatal(err)
 	}
 
-	cmd := exec.Command(b.name, append(b.args, path)...)
-	said := &testutil.Log{}
-	cmd.Stdout, cmd.Stderr = said, said
-	cmd.SysProcAttr = testutil.Bound(&syscall.SysProcAttr{Setpgid: true})
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		cmd.Process.Kill()
-		cmd.Wait()
-		if t.Failed() {
-			t.Logf("%s said:\n%s", b.name, said)
-		}
-	})
+	p := testutil.Start(t, exec.Command(testutil.Tool(t, b.name), append(b.args, path)...))
 	ask := connectOnce(address, "/"+b.name)
-	testutil.Eventually(t, b.name+" responds", func() bool { return ask() == nil })
+	p.Await(t, b.name+" responds", func() bool { return ask() == nil })
 	b.load = visit(t, b.name, b.rate, ask)
 }
 

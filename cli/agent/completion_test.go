@@ -28,9 +28,7 @@ func TestShellsCompleteWithinQuotes(t *testing.T) {
 		"fish": {"--no-config", "-c", "agent completion fish | source; complete -C $argv[1]"},
 	} {
 		t.Run(shell, func(t *testing.T) {
-			if _, err := exec.LookPath(shell); err != nil {
-				testutil.Missing(t, "%s is not installed", shell)
-			}
+			testutil.Tool(t, shell)
 			for _, typed := range []string{"gateway/routes/shop 'path=/a,pathRem", `'gateway/routes/shop' "path=/a,pathRem`, "gateway/routes/shop path=/a,pathRem"} {
 				cmd := exec.Command(shell, append(args, "agent config set "+typed)...)
 				cmd.Env = append(os.Environ(), path, "HOME="+t.TempDir())

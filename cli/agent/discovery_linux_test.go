@@ -202,11 +202,7 @@ func TestDiscoveryInConsul(t *testing.T) {
 	follower := porttest.Reserve(t)
 	own := exec.Command(programs.Path(t, "gateway"), "-listen", follower)
 	own.Env, own.Dir = append(os.Environ(), "AGENT_ADDR=unix://"+p.socket), t.TempDir()
-	if err := own.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { own.Process.Kill(); own.Wait() })
-	testutil.Eventually(t, "a gateway that follows the agent serves the instance", func() bool {
+	testutil.Start(t, own).Await(t, "a gateway that follows the agent serves the instance", func() bool {
 		body, _ := askOnce(follower, "/warehouse/x")
 		return body == "one"
 	})

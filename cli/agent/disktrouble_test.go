@@ -67,14 +67,11 @@ func servesAll(t *testing.T, n *clusterNode) {
 
 func hangs(t *testing.T, nodes []*clusterNode, leader *clusterNode) {
 	_ = strace(t, leader.dir) // skips the test if strace can't be used
-	hang := exec.Command("strace", "-f", "-o", "/dev/null", "-p", fmt.Sprint(leader.cmd.Process.Pid),
-		"-e", "trace=fdatasync,fsync", "-e", "inject=fdatasync,fsync:delay_enter=20000000")
-	if err := hang.Start(); err != nil {
-		t.Fatal(err)
-	}
+	hang := testutil.Start(t, exec.Command(testutil.Tool(t, "strace"), "-f", "-o", "/dev/null", "-p", fmt.Sprint(leader.cmd.Process.Pid),
+		"-e", "trace=fdatasync,fsync", "-e", "inject=fdatasync,fsync:delay_enter=20000000"))
 	defer hang.Wait()
 	defer hang.Process.Signal(syscall.SIGINT)
-	testutil.Eventually(t, "strace blocks the node's disk", func() bool {
+	hang.Await(t, "strace blocks the node's disk", func() bool {
 		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", leader.cmd.Process.Pid))
 		return err == nil && !strings.Contains(string(status), "TracerPid:\t0\n")
 	})

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"grapevine/internal/testing/testutil"
 )
@@ -19,21 +18,22 @@ func TestStopWhileReadingFiles(t *testing.T) {
 	if err := syscall.Mkfifo(file, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var output testutil.Log
-	cmd := exec.Command(agentBinary(t), "run", "--dev", "--http", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--config", file)
-	cmd.Stderr = &output
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
+	p := testutil.Start(t, exec.Command(agentBinary(t), "run", "--dev", "--http", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--config", file))
+	defer awaitReader(t, p, file).Close()
+	p.Process.Signal(syscall.SIGTERM)
+	testutil.Receive(t, "the agent exits", p.Exited)
+	if err := p.Wait(); err != nil || !strings.Contains(p.Log.String(), "stopped before it was ready") {
+		t.Errorf("%v:\n%s", err, p.Log)
 	}
-	kill := time.AfterFunc(time.Minute, func() { cmd.Process.Kill() })
-	defer kill.Stop()
-	writer, err := os.OpenFile(file, os.O_WRONLY, 0) // returns when the agent has opened it, too
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer writer.Close()
-	cmd.Process.Signal(syscall.SIGTERM)
-	if err := cmd.Wait(); err != nil || !strings.Contains(output.String(), "stopped before it was ready") {
-		t.Errorf("%v:\n%s", err, &output)
-	}
+}
+
+// awaitReader waits until a process has opened a named pipe, and returns the end for writing.
+func awaitReader(t *testing.T, p *testutil.Process, pipe string) (writer *os.File) {
+	t.Helper()
+	p.Await(t, "the pipe is opened", func() bool {
+		var err error
+		writer, err = os.OpenFile(pipe, os.O_WRONLY|syscall.O_NONBLOCK, 0)
+		return err == nil
+	})
+	return writer
 }

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 
 	"grapevine/gateway/certs/certstest"
@@ -249,31 +248,8 @@ func startNginxServer(t *testing.T, service http.Handler, secure *backendTLS) (a
 
 // startListening runs a program until the test ends, and waits until it listens on address.
 func startListening(t *testing.T, address, program string, args ...string) {
-	if _, err := exec.LookPath(program); err != nil {
-		testutil.Missing(t, "%s is not installed", program)
-	}
-	cmd, said, exited := exec.Command(program, args...), new(testutil.Log), make(chan struct{})
-	cmd.Stdout, cmd.Stderr = said, said
-	cmd.SysProcAttr = testutil.Bound(&syscall.SysProcAttr{})
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() {
-		defer close(exited)
-		cmd.Wait()
-	}()
-	t.Cleanup(func() {
-		cmd.Process.Kill()
-		if <-exited; t.Failed() {
-			t.Logf("%s said:\n%s", program, said)
-		}
-	})
-	testutil.Eventually(t, program+" listens", func() bool {
-		select {
-		case <-exited:
-			t.Fatalf("%s has exited", program)
-		default:
-		}
+	p := testutil.Start(t, exec.Command(testutil.Tool(t, program), args...))
+	p.Await(t, program+" listens", func() bool {
 		conn, err := net.Dial("tcp", address)
 		return err == nil && conn.Close() == nil
 	})

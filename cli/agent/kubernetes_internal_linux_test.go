@@ -60,9 +60,7 @@ const (
 // TestSecondAddress runs the guide's example with the chart's classes, Services and flags.
 func TestSecondAddress(t *testing.T) {
 	testutil.Slow(t)
-	if _, err := exec.LookPath("helm"); err != nil {
-		testutil.Missing(t, "helm is not in the PATH; make servers installs it")
-	}
+	testutil.Tool(t, "helm")
 	t.Setenv("GRAPEVINE_PROGRAMS", filepath.Dir(agentBinary(t))) // the namespace has no network to build them with
 	var older string
 	t.Run("build the release without bound classes", func(t *testing.T) { older = released.All()[4].Agent(t) })

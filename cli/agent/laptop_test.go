@@ -16,6 +16,7 @@ import (
 
 // The script of make run serves its route from the echo backends, and leaves no process behind.
 func TestMakeRun(t *testing.T) {
+	testutil.Tool(t, "bash")
 	dir, proxy := t.TempDir(), porttest.Reserve(t)
 	addresses := strings.NewReplacer(`":8080"`, proxy, "127.0.0.1:5010", porttest.Reserve(t), "127.0.0.1:5011", porttest.Reserve(t), "127.0.0.1:5012", porttest.Reserve(t))
 	err := errors.Join(os.MkdirAll(filepath.Join(dir, "examples/laptop"), 0o700), os.Symlink(binaries(t), filepath.Join(dir, "bin")))
@@ -28,27 +29,21 @@ func TestMakeRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd, output := exec.Command(filepath.Join(dir, "examples/laptop/run")), &testutil.Log{}
+	cmd := exec.Command(filepath.Join(dir, "examples/laptop/run"))
 	cmd.Env = append(os.Environ(), "AGENT_ADMIN=127.0.0.1:0", "AGENT_GOSSIP=127.0.0.1:0")
-	cmd.Stdout, cmd.Stderr = output, output
-	cmd.SysProcAttr = testutil.Bound(&syscall.SysProcAttr{Setpgid: true})
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	script := testutil.Start(t, cmd)
 	defer func() {
 		cmd.Process.Signal(syscall.SIGTERM)
-		if err := cmd.Wait(); err != nil {
+		if err := script.Wait(); err != nil {
 			t.Errorf("make run exited with %v", err)
-		}
-		if t.Failed() {
-			t.Logf("make run said:\n%s", output)
 		}
 		if syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) == nil {
 			t.Error("make run left processes behind")
 		}
 	}()
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	testutil.Eventually(t, "the route is served", func() bool {
+	script.Await(t, "the route is served", func() bool {
 		response, err := client.Get("http://" + proxy + "/hello/world")
 		return err == nil && response.Body.Close() == nil && response.StatusCode == http.StatusOK
 	})

@@ -22,6 +22,7 @@ import (
 	"grapevine/gateway/keyset/oidctest"
 	"grapevine/internal/testing/glewlwydtest"
 	"grapevine/internal/testing/npm"
+	"grapevine/internal/testing/testutil"
 )
 
 // Users log in with Chromium at real providers, through a cluster of three nodes. The settings are those of
@@ -143,7 +144,7 @@ func (l *loginTest) browse(script string, env ...string) {
 		l.t.Fatal(err)
 	}
 	defer requests.Close()
-	node, output := exec.CommandContext(l.t.Context(), "node", script), l.t.Output()
+	node, output := exec.CommandContext(l.t.Context(), testutil.Tool(l.t, "node"), script), l.t.Output()
 	node.Env, node.Stdout, node.Stderr, node.ExtraFiles = append(os.Environ(), env...), output, output, []*os.File{theirs}
 	node.Cancel = func() error { return node.Process.Signal(os.Interrupt) } // so that it ends the browser
 	answers, err := node.StdinPipe()

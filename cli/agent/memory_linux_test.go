@@ -62,7 +62,7 @@ func startSmallNode(t *testing.T, flags ...string) *smallNode {
 	cgroups := t.TempDir()
 	fakeCgroups(t, cgroups, smallNodeLimit)
 	confined := func(args ...string) *exec.Cmd {
-		return exec.Command("unshare", append([]string{"-Urm", "sh", "-c", `mount --bind "$0" /sys/fs/cgroup && exec "$@"`, cgroups}, args...)...)
+		return exec.Command(testutil.Tool(t, "unshare"), append([]string{"-Urm", "sh", "-c", `mount --bind "$0" /sys/fs/cgroup && exec "$@"`, cgroups}, args...)...)
 	}
 	if out, err := confined("true").CombinedOutput(); err != nil {
 		t.Skipf("needs a mount namespace: %v: %s", err, out)

@@ -19,16 +19,9 @@ import (
 )
 
 // background runs a program that connects to a node, until the test ends.
-func (p *process) background(program string, args ...string) {
+func (p *process) background(program string, args ...string) *testutil.Process {
 	p.t.Helper()
-	cmd := p.command(program, args...)
-	if err := cmd.Start(); err != nil {
-		p.t.Fatal(err)
-	}
-	p.t.Cleanup(func() {
-		cmd.Process.Kill()
-		cmd.Wait()
-	})
+	return testutil.Start(p.t, p.command(program, args...))
 }
 
 func (p *process) command(program string, args ...string) *exec.Cmd {
@@ -41,8 +34,8 @@ func (p *process) command(program string, args ...string) *exec.Cmd {
 func (p *process) announceShop(program string) {
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "served") }))
 	p.t.Cleanup(backend.Close)
-	p.background(program, "announce", "--route", "shop", "--path", "/shop/{**rest}", "--address", backend.URL, "--instance", "p")
-	testutil.Eventually(p.t, "the instance is served", func() bool { return connectOnce(p.proxy, "/shop/x")() == nil })
+	announcer := p.background(program, "announce", "--route", "shop", "--path", "/shop/{**rest}", "--address", backend.URL, "--instance", "p")
+	announcer.Await(p.t, "the instance is served", func() bool { return connectOnce(p.proxy, "/shop/x")() == nil })
 }
 
 // An embedded gateway and the commands of an earlier release work with today's cluster.

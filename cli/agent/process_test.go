@@ -51,7 +51,7 @@ type process struct {
 	socket string
 	proxy  string // host:port
 	output *testutil.Log
-	exited chan struct{}
+	exited <-chan struct{}
 }
 
 // startAgent starts the agent on a data directory, and waits until it is ready.
@@ -69,29 +69,17 @@ func startCommand(t *testing.T, dir string, cmd *exec.Cmd) *process {
 // startWithOutput is like startAgent, with a separate standard output. With nil, it goes to the log.
 func startWithOutput(t *testing.T, dir string, cmd *exec.Cmd, stdout io.Writer) *process {
 	t.Helper()
-	p := &process{t: t, cmd: cmd, socket: filepath.Join(dir, "agent.sock"), output: &testutil.Log{}, exited: make(chan struct{})}
-	cmd.Stdout, cmd.Stderr = p.output, p.output
-	if stdout != nil {
-		cmd.Stdout = stdout
-	}
+	cmd.Stdout = stdout
 	if cmd.SysProcAttr == nil {
 		cmd.SysProcAttr = &syscall.SysProcAttr{}
 	}
-	testutil.Bound(cmd.SysProcAttr).Setpgid = true
+	cmd.SysProcAttr.Setpgid = true
+	started := testutil.Start(t, cmd)
+	p := &process{t: t, cmd: cmd, socket: filepath.Join(dir, "agent.sock"), output: started.Log, exited: started.Exited}
 	p.client = &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", p.socket)
 	}}}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() { cmd.Wait(); close(p.exited) }()
-	t.Cleanup(func() {
-		p.client.CloseIdleConnections()
-		p.kill()
-		if t.Failed() {
-			t.Logf("agent said:\n%s", p.output)
-		}
-	})
+	t.Cleanup(p.client.CloseIdleConnections)
 	p.proxy = p.awaitStatus().Listeners.HTTP
 	return p
 }

@@ -24,10 +24,7 @@ const slowClients = 100
 // All connections of slowhttptest are closed within the time limits, and another client is not affected.
 func TestSlowClients(t *testing.T) {
 	t.Parallel() // it spends its time waiting for slow clients
-	tool, err := exec.LookPath("slowhttptest")
-	if err != nil {
-		testutil.Missing(t, "slowhttptest is not installed (Debian: apt-get install slowhttptest)")
-	}
+	tool := testutil.Tool(t, "slowhttptest")
 	large := bytes.Repeat([]byte("x"), 32<<20)
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)

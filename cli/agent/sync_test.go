@@ -16,10 +16,7 @@ import (
 // strace returns a command that runs the agent under strace. It skips the test if that is not possible.
 func strace(t *testing.T, dir string, options ...string) *exec.Cmd {
 	t.Helper()
-	path, err := exec.LookPath("strace")
-	if err != nil {
-		testutil.Missing(t, "strace is not installed")
-	}
+	path := testutil.Tool(t, "strace")
 	if out, err := exec.Command(path, "-o", "/dev/null", "true").CombinedOutput(); err != nil {
 		testutil.Missing(t, "strace does not work here: %v %s", err, out)
 	}

@@ -306,8 +306,8 @@ func TestTunnelWithToken(t *testing.T) {
 		"--addr", "https://127.0.0.1" + admin[strings.LastIndex(admin, ":"):], "--ca-file", save("tls", "ca", "--pem"),
 		"--tunnel", "--route", "warehouse", "--path", "/warehouse/{**rest}", "--address", server.URL,
 	}
-	if w := startWrapped(t, nil, args...); w.code() == 0 || !strings.Contains(w.output.String(), "needs a token") {
-		t.Errorf("without a token: %s", w.output)
+	if w := startWrapped(t, nil, args...); w.code() == 0 || !strings.Contains(w.Log.String(), "needs a token") {
+		t.Errorf("without a token: %s", w.Log)
 	}
 	startWrapped(t, nil, append(args, "--token-file", save("token", "create", "shop", "--role", "announce"))...)
 	awaitServing(t, []*clusterNode{n}, 1)

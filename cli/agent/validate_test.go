@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"grapevine/internal/testing/testutil"
 )
 
 // manyRoutes returns how many routes a large configuration file has.
@@ -88,16 +90,15 @@ func TestValidateAFileFullOfFaults(t *testing.T) {
 		if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		cmd := exec.Command(agentBinary(t), "config", "validate", pipe)
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
+		p := testutil.Start(t, exec.Command(agentBinary(t), "config", "validate", pipe))
+		writer := awaitReader(t, p, pipe)
 		if err := os.WriteFile(pipe, routes, 0); err != nil { // returns when the command has read nearly all
 			t.Fatal(err)
 		}
-		cmd.Process.Signal(signal)
-		_ = cmd.Wait() // the caller checks the exit code
-		if code := cmd.ProcessState.ExitCode(); code != 128+int(signal) {
+		writer.Close()
+		p.Process.Signal(signal)
+		<-p.Exited
+		if code := p.ProcessState.ExitCode(); code != 128+int(signal) {
 			t.Errorf("after %v it exited with %d", signal, code)
 		}
 	}

@@ -27,9 +27,7 @@ func read(t *testing.T, file string) []byte {
 func promtool(t *testing.T, args ...string) {
 	t.Helper()
 	testutil.UsesSources(t)
-	if _, err := exec.LookPath("promtool"); err != nil {
-		testutil.Missing(t, "needs promtool, which is part of Prometheus")
-	}
+	testutil.Tool(t, "promtool")
 	if out, err := exec.CommandContext(t.Context(), "promtool", args...).CombinedOutput(); err != nil {
 		t.Fatalf("promtool %s: %v\n%s", strings.Join(args, " "), err, out)
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"grapevine/internal/testing/npm"
+	"grapevine/internal/testing/testutil"
 )
 
 //go:embed testdata
@@ -40,7 +41,7 @@ func run(t testing.TB, dir, name string, args ...string) *program {
 	if err != nil {
 		t.Fatal(err)
 	}
-	node := exec.Command("node", append([]string{"--input-type=module", "-e", string(script), "--"}, args...)...)
+	node := exec.Command(testutil.Tool(t, "node"), append([]string{"--input-type=module", "-e", string(script), "--"}, args...)...)
 	node.Dir = dir
 	problems := &strings.Builder{}
 	node.Stderr = problems

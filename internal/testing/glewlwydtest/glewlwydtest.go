@@ -5,7 +5,6 @@
 package glewlwydtest
 
 import (
-	"bytes"
 	"fmt"
 	"net/http"
 	"net/http/cookiejar"
@@ -15,16 +14,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"grapevine/internal/testing/porttest"
 	"grapevine/internal/testing/testutil"
 )
-
-// startTimeout is the timeout for the start.
-const startTimeout = 5 * time.Minute
 
 // Server is a running Glewlwyd.
 type Server struct {
@@ -49,7 +43,7 @@ func Start(t testing.TB, externalURL string) *Server {
 	jar, _ := cookiejar.New(nil) // never fails
 	transport := &http.Transport{DisableKeepAlives: true}
 	s := &Server{t: t, api: "http://" + address + "/api", client: &http.Client{Jar: jar, Transport: transport}}
-	s.awaitStart(run(t, filepath.Join(usr, "bin/glewlwyd"), "--config-file", settings))
+	s.awaitStart(testutil.Start(t, exec.Command(filepath.Join(usr, "bin/glewlwyd"), "--config-file", settings)))
 	s.call("POST", "/auth/", object{"username": "admin", "password": "password"}) // the account in the package's schema
 	// By default, each password takes a quarter of a second.
 	s.change("/mod/user/database", func(parameters object) { parameters["pbkdf2-iterations"] = 1000 })
@@ -93,14 +87,9 @@ database = { type = "sqlite3"; path = "%[4]s" }
 // installation returns the package's directory usr.
 func installation(t testing.TB) string {
 	t.Helper()
-	if _, err := exec.LookPath("sqlite3"); err != nil {
-		testutil.Missing(t, "sqlite3 is not installed, which glewlwyd needs")
-	}
-	program, err := exec.LookPath("glewlwyd")
+	testutil.Tool(t, "sqlite3")
+	program, err := filepath.EvalSymlinks(testutil.Tool(t, "glewlwyd"))
 	if err != nil {
-		testutil.Missing(t, "glewlwyd is not installed")
-	}
-	if program, err = filepath.EvalSymlinks(program); err != nil {
 		t.Fatal(err)
 	}
 	return filepath.Dir(filepath.Dir(program))
@@ -120,39 +109,10 @@ func createDatabase(t testing.TB, usr, path string) {
 	}
 }
 
-// run starts a program that is killed at the end of the test.
-func run(t testing.TB, program string, args ...string) (exited <-chan struct{}) {
-	t.Helper()
-	cmd, output, done := exec.Command(program, args...), &bytes.Buffer{}, make(chan struct{})
-	cmd.Stdout, cmd.Stderr = output, output
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // a test that times out runs no cleanup
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() { cmd.Wait(); close(done) }()
-	t.Cleanup(func() {
-		cmd.Process.Kill()
-		<-done
-		if t.Failed() {
-			t.Logf("glewlwyd said:\n%s", output)
-		}
-	})
-	return done
-}
-
-func (s *Server) awaitStart(exited <-chan struct{}) {
+func (s *Server) awaitStart(p *testutil.Process) {
 	s.t.Helper()
-	for deadline := time.After(startTimeout); ; {
-		if response, err := s.client.Get(s.api); err == nil {
-			response.Body.Close()
-			return
-		}
-		select {
-		case <-exited:
-			s.t.Fatal("glewlwyd has exited")
-		case <-deadline:
-			s.t.Fatal("glewlwyd does not listen")
-		case <-time.After(10 * time.Millisecond):
-		}
-	}
+	p.Await(s.t, "glewlwyd listens", func() bool {
+		response, err := s.client.Get(s.api)
+		return err == nil && response.Body.Close() == nil
+	})
 }

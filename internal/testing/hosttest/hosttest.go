@@ -31,11 +31,8 @@ type Network struct {
 func Run(t *testing.T, test func(*Network)) {
 	t.Helper()
 	testutil.Slow(t)
-	for _, program := range []string{"ip", "nsenter"} {
-		if _, err := exec.LookPath(program); err != nil {
-			testutil.Missing(t, "%s is not installed", program)
-		}
-	}
+	testutil.Tool(t, "ip")
+	testutil.Tool(t, "nsenter")
 	if !InNamespace(t) {
 		return
 	}

@@ -39,17 +39,15 @@ type Server struct {
 	token  string // the administrator's
 	client *http.Client
 	args   []string
-	etcd   *process
-	api    *process
+	etcd   *testutil.Process
+	api    *testutil.Process
 }
 
 // Start starts etcd and the API server on loopback, and stops them at the end of the test. It takes about five seconds.
 // It skips the test if a program is missing.
 func Start(t testing.TB) *Server {
 	t.Helper()
-	if err := findPrograms(); err != nil {
-		testutil.Missing(t, "%v", err)
-	}
+	needPrograms(t)
 	address, etcd, peer := porttest.Reserve(t), "http://"+porttest.Reserve(t), "http://"+porttest.Reserve(t)
 	s := &Server{URL: "https://" + address, t: t, dir: t.TempDir(), token: rand.Text()}
 	authority := certstest.NewAuthority(t, "kubetest")
@@ -68,26 +66,23 @@ func Start(t testing.TB) *Server {
 	}
 	s.etcd = s.run("etcd", "--data-dir", filepath.Join(s.dir, "etcd"), "--unsafe-no-fsync", "--listen-client-urls", etcd,
 		"--advertise-client-urls", etcd, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer)
-	t.Cleanup(s.etcd.kill)
 	t.Cleanup(s.Stop)
 	s.Restart()
 	return s
 }
 
-// findPrograms returns an error unless the PATH has the programs of a Server and the given ones.
-func findPrograms(more ...string) error {
-	for _, name := range append([]string{"kube-apiserver", "etcd", "kubectl"}, more...) {
-		if _, err := exec.LookPath(name); err != nil {
-			return fmt.Errorf("%s is not in the PATH; `make servers` installs the servers for the tests that make runs", name)
-		}
+// needPrograms skips the test unless the programs of a Server are installed.
+func needPrograms(t testing.TB) {
+	t.Helper()
+	for _, name := range []string{"kube-apiserver", "etcd", "kubectl"} {
+		testutil.Tool(t, name)
 	}
-	return nil
 }
 
 // Stop kills the API server, if it runs. etcd keeps the data.
 func (s *Server) Stop() {
 	if s.api != nil {
-		s.api.kill()
+		s.api.Kill()
 	}
 	s.client.CloseIdleConnections()
 }
@@ -107,12 +102,12 @@ func (s *Server) Restart() {
 			return
 		}
 		select {
-		case <-s.etcd.ended:
-			s.t.Fatalf("etcd has ended:\n%s", &s.etcd.log)
-		case <-s.api.ended:
-			s.t.Fatalf("the API server has ended:\n%s", &s.api.log)
+		case <-s.etcd.Exited:
+			s.t.Fatal("etcd has ended")
+		case <-s.api.Exited:
+			s.t.Fatal("the API server has ended")
 		case <-deadline:
-			s.t.Fatalf("the API server is not ready: %v\n%s", err, &s.api.log)
+			s.t.Fatalf("the API server is not ready: %v", err)
 		case <-time.After(50 * time.Millisecond):
 		}
 	}
@@ -218,33 +213,13 @@ func (s *Server) write(data []byte) string {
 	return path
 }
 
-type process struct {
-	cmd   *exec.Cmd
-	log   testutil.Log
-	ended chan struct{}
-}
-
 func command(name string, args ...string) *exec.Cmd {
 	cmd := exec.Command(name, args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // a test that times out runs no cleanup
 	return cmd
 }
 
-func (s *Server) run(name string, args ...string) *process {
+func (s *Server) run(name string, args ...string) *testutil.Process {
 	s.t.Helper()
-	p := &process{cmd: command(name, args...), ended: make(chan struct{})}
-	p.cmd.Stdout, p.cmd.Stderr = &p.log, &p.log
-	if err := p.cmd.Start(); err != nil {
-		s.t.Fatal(err)
-	}
-	go func() {
-		p.cmd.Wait()
-		close(p.ended)
-	}()
-	return p
-}
-
-func (p *process) kill() {
-	p.cmd.Process.Kill()
-	<-p.ended
+	return testutil.Start(s.t, exec.Command(name, args...))
 }

@@ -29,9 +29,8 @@ func InNamespace(t *testing.T) bool {
 		addAddresses(t)
 		return true
 	}
-	if err := findPrograms("ip"); err != nil {
-		testutil.Missing(t, "%v", err)
-	}
+	needPrograms(t)
+	testutil.Tool(t, "ip")
 	return hosttest.InNamespace(t)
 }
 
@@ -41,17 +40,18 @@ func Main(run func(*testing.T)) {
 	if hosttest.IsInside() {
 		all := func(_, _ string) (bool, error) { return true, nil }
 		testing.Main(all, []testing.InternalTest{{Name: "main", F: func(t *testing.T) {
+			t.Cleanup(func() {
+				if t.Skipped() {
+					t.Fail()
+				}
+			})
 			addAddresses(t)
 			run(t)
 		}}}, nil, nil)
 	}
 	cmd := hosttest.Again(os.Args[1:])
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-	err := findPrograms("ip")
-	if err == nil {
-		err = cmd.Run()
-	}
-	if err != nil {
+	if err := cmd.Run(); err != nil {
 		fmt.Fprintln(os.Stderr, "running in a network namespace:", err)
 		os.Exit(1)
 	}
@@ -68,12 +68,9 @@ func addAddresses(t testing.TB) {
 		ipv6 = append(ipv6, address)
 		script += "address replace " + address + "/128 dev lo nodad\n"
 	}
-	cmd := exec.Command("ip", "-batch", "-")
+	cmd := exec.Command(testutil.Tool(t, "ip"), "-batch", "-")
 	cmd.Stdin = strings.NewReader(script)
 	if output, err := cmd.CombinedOutput(); err != nil {
-		if !testing.Testing() {
-			t.Fail()
-		}
 		testutil.Missing(t, "addresses can't be added in a network namespace: %v: %s", err, output)
 	}
 	// Even with nodad, the kernel adds the route to an IPv6 address in the background, possibly after ip has exited.

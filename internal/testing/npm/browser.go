@@ -14,13 +14,7 @@ import (
 func Chromium(t *testing.T) string {
 	t.Helper()
 	testutil.Slow(t)
-	for _, name := range []string{"chromium", "chromium-browser", "google-chrome"} {
-		if path, err := exec.LookPath(name); err == nil {
-			return path
-		}
-	}
-	testutil.Missing(t, "chromium is not installed")
-	return ""
+	return testutil.Tool(t, "chromium", "chromium-browser", "google-chrome")
 }
 
 // Compile installs the packages of a TypeScript project, and compiles a copy of it. It returns the copy's directory.

@@ -19,11 +19,8 @@ import (
 // CI, and is skipped elsewhere.
 func Install(t testing.TB, name string, files fs.FS) (dir string) {
 	t.Helper()
-	for _, program := range []string{"node", "npm"} {
-		if _, err := exec.LookPath(program); err != nil {
-			testutil.Missing(t, "needs %s for %s: %v", program, name, err)
-		}
-	}
+	testutil.Tool(t, "node")
+	testutil.Tool(t, "npm")
 	lock, err := fs.ReadFile(files, "package-lock.json")
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,8 @@ import (
 
 // Log collects the output of a logger or a process, and can be read at the same time. The zero value is empty.
 type Log struct {
+	complete <-chan struct{} // is closed at the end of the process that writes the log, if Start has made it
+
 	mu   sync.Mutex // guards text
 	text strings.Builder
 }
@@ -39,11 +41,15 @@ func (l *Log) Lines(parts ...string) (found []string) {
 	return found
 }
 
-// Await waits until the log contains part.
+// Await waits until the log contains part. For the log of a Process, it ends the test as soon as the process has ended.
 func (l *Log) Await(t testing.TB, part string) {
 	t.Helper()
-	for deadline := time.Now().Add(Timeout); !strings.Contains(l.String(), part); <-time.After(time.Millisecond) {
-		if time.Now().After(deadline) {
+	for deadline := time.Now().Add(Timeout); ; <-time.After(time.Millisecond) {
+		isComplete := isClosed(l.complete)
+		if strings.Contains(l.String(), part) {
+			return
+		}
+		if isComplete || time.Now().After(deadline) {
 			t.Fatalf("%q was not logged:\n%s", part, l)
 		}
 	}

@@ -18,3 +18,12 @@ func Slow(t testing.TB) {
 		t.Skip("is slow; runs with make test-slow, or with GRAPEVINE_SLOW=1 and without -short")
 	}
 }
+
+// Extended skips a test unless GRAPEVINE_SLOW is set, which all targets but make test do. Unlike with Slow, the test also runs
+// with -short, as in make race. make test-slow runs the packages that call it. A benchmark's program is never skipped.
+func Extended(t testing.TB) {
+	t.Helper()
+	if testing.Testing() && os.Getenv("GRAPEVINE_SLOW") == "" {
+		t.Skip("is long or needs another program; runs with make test-slow, or with GRAPEVINE_SLOW=1")
+	}
+}

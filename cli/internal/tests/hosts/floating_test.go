@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -121,8 +120,9 @@ func (f *floating) wantNoMove(what string, action func()) {
 
 func TestFloatingAddress(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("keepalived"); err != nil || os.Getuid() != 0 {
-		testutil.Missing(t, "it needs keepalived, and root to run the check as another user")
+	testutil.Tool(t, "keepalived")
+	if os.Getuid() != 0 {
+		testutil.Missing(t, "it needs root to run the check as another user")
 	}
 	hosttest.Run(t, func(network *hosttest.Network) {
 		f := startFloating(t, network)

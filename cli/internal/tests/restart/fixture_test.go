@@ -104,7 +104,12 @@ func (n *node) start(flags []string) {
 			t.Logf("%s said\n%s", n.name, n.log())
 		}
 	})
-	n.await("readiness", func(said string) bool { return strings.Contains(said, `"ready": true`) }, "status", "-o", "json")
+	n.await("readiness", func(said string) bool {
+		if ended, _ := syscall.Wait4(n.pid(), nil, syscall.WNOHANG, nil); ended > 0 {
+			t.Fatalf("%s has exited", n.name)
+		}
+		return strings.Contains(said, `"ready": true`)
+	}, "status", "-o", "json")
 }
 
 const goodFile = "routes: {file: {path: /file, respond: {body: file}}}"

@@ -91,9 +91,7 @@ func TestCombinedLog(t *testing.T) {
 	if got := loggedUpTo(t, path, "\n"); !want.MatchString(got) {
 		t.Errorf("got %s", got)
 	}
-	if _, err := exec.LookPath("goaccess"); err != nil {
-		testutil.Missing(t, "goaccess")
-	}
+	testutil.Tool(t, "goaccess")
 	out, err := exec.Command("goaccess", path, "--no-global-config", "--log-format=COMBINED", "-o", "json").Output()
 	var report struct{ General map[string]any }
 	if json.Unmarshal(out, &report) != nil || report.General["valid_requests"] != 1.0 || report.General["bandwidth"] != 5.0 {
