@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -32,11 +31,8 @@ type floating struct {
 
 func needsKeepalived(t *testing.T) {
 	t.Helper()
-	for _, program := range []string{"keepalived", "curl"} {
-		if _, err := exec.LookPath(program); err != nil {
-			testutil.Missing(t, "%s is not installed", program)
-		}
-	}
+	testutil.Tool(t, "keepalived")
+	testutil.Tool(t, "curl")
 	if os.Getuid() != 0 {
 		testutil.Missing(t, "it needs root, because keepalived runs its check as another user")
 	}
