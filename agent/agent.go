@@ -341,6 +341,7 @@ func (a *Agent) build() {
 	a.restarter = a.newRestarter()
 	options := api.Options{
 		Store: a.store, Node: a.node, BareNode: a.bareNode, Logger: a.logger, Secrets: a.secrets, Reload: a.Reload, Metrics: scrape, Observe: a.metrics.observe, Leases: a.leases, Waiting: a.waiting, Level: cluster.FeatureLevel,
+		Outside:    a.outside,
 		Restart:    a.restarter.Restart,
 		Archive:    a.store.Archive,
 		Tunnels:    a.services.Tunnels,

@@ -89,7 +89,7 @@ func (o *oldProcess) StopAccepting() (since time.Time) {
 }
 
 func (o *oldProcess) Release() (state restart.State, keys int) {
-	wasCurrent := o.waiting() == ""
+	wasCurrent := o.outdated() == ""
 	o.services.Tunnels.Linger(o.leases.Close)
 	o.api.Close()
 	over, cancel := context.WithCancel(context.Background())

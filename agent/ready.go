@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -16,6 +17,9 @@ const bootGrace = 5 * time.Second
 
 // unready returns the reason why the gateway should not get traffic yet, or "". The gateway has more reasons of its own.
 func (a *Agent) unready() string {
+	if why := a.outside(); why != "" {
+		return why
+	}
 	if why := a.waiting(); why != "" && !a.resumes { // load balancers must not notice a restart
 		return why
 	}
@@ -27,6 +31,24 @@ func (a *Agent) unready() string {
 	}
 	return a.services.Waiting()
 }
+
+// outside returns the reason why no change of its cluster reaches the node any more, or "". Unlike the reasons of waiting,
+// it lasts until an operator acts, so nothing may wait for its end.
+func (a *Agent) outside() string {
+	switch {
+	case a.cluster == nil:
+		return ""
+	case a.cluster.HasLeft():
+		return "it has left its cluster; see agent status"
+	case a.cluster.Revoked():
+		return "it was revoked by its cluster; see agent status"
+	}
+	return ""
+}
+
+// outdated returns the reason why the node's store may be out of date, or "". It determines whether a node without a
+// gateway is ready.
+func (a *Agent) outdated() string { return cmp.Or(a.outside(), a.waiting()) }
 
 // hasLostItsCluster reports whether the node has founded an empty cluster in place of rejoining its own. An established node
 // with any route stays ready, because it may only have got the address of a former member.
@@ -42,6 +64,10 @@ func (a *Agent) waitingCode() string {
 	switch {
 	case a.draining.Load():
 		return finding.Draining.Code
+	case a.outside() != "" && a.cluster.HasLeft():
+		return finding.NotMember.Code
+	case a.outside() != "":
+		return finding.NodeRevoked.Code
 	case a.waiting() != "" && a.config.BootstrapExpect > 0 && a.cluster.Joining():
 		return finding.WaitingForNodes.Code
 	case a.waiting() != "", a.hasLostItsCluster():

@@ -13,7 +13,7 @@ import (
 func (a *Agent) nodeReport() stats.NodeReport {
 	r := stats.NodeReport{Findings: a.nodeAlarms(), CertificateExpires: a.earliestExpiry()}
 	if a.gateway == nil {
-		r.Waiting = a.waiting()
+		r.Waiting = a.outdated()
 		return r
 	}
 	if ready, why := a.gateway.Ready(); !ready {

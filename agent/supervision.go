@@ -97,7 +97,7 @@ func (a *Agent) parts() []*part {
 // statusText describes the node for `systemctl status`.
 func (a *Agent) statusText() string {
 	if a.gateway == nil {
-		if why := a.waiting(); why != "" {
+		if why := a.outdated(); why != "" {
 			return "Not ready: " + why
 		}
 		return "Running without a gateway"

@@ -105,6 +105,8 @@ type Options struct {
 	// Waiting returns why the node may lack changes of its cluster, or "" if it is up to date. On a node without
 	// a Gateway it determines whether the node is ready. Nil: always up to date.
 	Waiting func() string
+	// Outside returns why the node is no longer in its cluster, or "". A node without a Gateway is then not ready. It may be nil.
+	Outside func() string
 	// Reclaiming returns how much time services have left to announce themselves again after a restart of the agent. Nil: none.
 	Reclaiming func() time.Duration
 	// Leases are the instances announced on this node; nil: none can be.

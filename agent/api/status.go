@@ -83,6 +83,11 @@ func (a *API) isReady() (bool, string) {
 	if a.Gateway != nil {
 		return a.Gateway.Ready()
 	}
+	if a.Outside != nil {
+		if why := a.Outside(); why != "" {
+			return false, why
+		}
+	}
 	why := a.Waiting()
 	return why == "", why
 }

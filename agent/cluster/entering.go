@@ -15,7 +15,7 @@ import (
 // found creates a cluster with this node as its only voter.
 func (n *Node) found() error {
 	if left, has := n.o.Store.Local(localLeft); has {
-		n.outside = fmt.Errorf("this node has left cluster %s", left)
+		n.stayOutside(string(left))
 		return nil
 	}
 	// Set the mark first: after a crash, the node then knows that it was founding a cluster, and does not wait

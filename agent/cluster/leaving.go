@@ -10,6 +10,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
+	"grapevine/internal/base/finding"
 	"grapevine/kv"
 )
 
@@ -88,6 +89,19 @@ func (n *Node) Leave(ctx context.Context) error {
 	}
 	return nil
 }
+
+// stayOutside keeps a starting node out of the cluster that it has left.
+func (n *Node) stayOutside(cluster string) {
+	n.hasLeft = true
+	n.outside = refusef("this node has left cluster %s; start it with --join to return, or %s", cluster, finding.NewClusterRemedy)
+}
+
+// HasLeft reports whether the node had left its cluster when it started, and was not told to join one.
+func (n *Node) HasLeft() bool { return n.hasLeft }
+
+// Revoked reports whether the node's own store has its revocation. A node that was cut off before it received that change
+// doesn't know: refusals of other nodes prove nothing, because they also have other causes.
+func (n *Node) Revoked() bool { return isDenied(n.o.Store, n.o.ID) }
 
 // ForceLeave: see api.Cluster.
 func (n *Node) ForceLeave(ctx context.Context, node string, revoke bool) error {

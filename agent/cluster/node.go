@@ -27,6 +27,7 @@ type Node struct {
 	advertise mux.Advertised
 	wasLocal  bool          // the host had the advertised address at the start
 	role      identity.Role // that it has, or will have after it has joined
+	hasLeft   bool          // see HasLeft; only New sets it
 	router    *peer.Router
 	member    atomic.Pointer[member] // nil if not in a cluster
 	entered   chan struct{}          // closed when member is set
@@ -151,7 +152,7 @@ func (n *Node) resume(id *identity.Identity) error {
 		return nil
 	}
 	if left, has := n.o.Store.Local(localLeft); has && string(left) == id.Cluster().ID().String() && n.o.Join == nil {
-		n.outside = refusef("this node has left cluster %s; start it with --join to return", left)
+		n.stayOutside(string(left))
 		return nil
 	}
 	if n.o.Join == nil {

@@ -40,7 +40,7 @@ func (n *Node) Standing() api.Standing {
 const certificateAlarm = 30 * 24 * time.Hour
 
 func (m *member) alarms(alarms *finding.Alarms) {
-	if isDenied(m.store, m.node) {
+	if m.n.Revoked() {
 		alarms.Add(finding.NodeRevoked,
 			"this node was revoked: other nodes refuse its connections, so its data gets out of date")
 	}

@@ -149,8 +149,9 @@ func runJoin(s *command.Session) error {
 
 var Leave = command.Command{
 	Name: "leave", Usage: "remove this node from the cluster, and stop its agent",
-	Description: "A voter hands over its vote first. The node returns if it is started with --join. Without that flag, it serves its\n" +
-		"last configuration alone, so take it out of your load balancer. On a terminal, the command asks for confirmation.",
+	Description: "A voter hands over its vote first. The node returns if it is started with --join. Without that flag, it still\n" +
+		"answers requests with its last configuration, but is not ready, so load balancers that check its readiness send it none.\n" +
+		"On a terminal, the command asks for confirmation.",
 	Flags: []command.Flag{
 		command.YesFlag,
 	},

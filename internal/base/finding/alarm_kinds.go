@@ -158,11 +158,15 @@ var (
 	})
 )
 
+// NewClusterRemedy is the alternative to joining again, for a node that is outside its cluster.
+const NewClusterRemedy = `copy its data to a new cluster (docs/operations/recovery.md, "A new cluster from what is left")`
+
 // Membership and Raft.
 var (
 	NotMember = alarm(Kind{
-		Code:    "not_member",
-		Meaning: "the node has not joined a cluster",
+		Code:        "not_member",
+		QuietRemedy: "read the log of the agent; if the node has left its cluster, start it with --join",
+		Meaning:     "the node has not joined a cluster, or has left it",
 	})
 	ClusterNotFormed = alarm(Kind{
 		Code:        "cluster_not_formed",
@@ -171,7 +175,7 @@ var (
 	})
 	NodeRevoked = alarm(Kind{
 		Code:    "node_revoked",
-		Remedy:  "it can return only as a new node, with another data directory",
+		Remedy:  "start it with --join and another data directory to return as a new node, or " + NewClusterRemedy,
 		Meaning: "the node was revoked",
 	})
 	NoLeader = alarm(Kind{
@@ -278,7 +282,7 @@ var Other = alarm(Kind{
 	Meaning: "the node has sent the alarm's text without a code",
 })
 
-// Reasons why a node is not ready. CertificateFile is one too.
+// Reasons why a node is not ready. CertificateFile, NotMember and NodeRevoked are reasons too.
 var (
 	Draining = waiting(Kind{
 		Code:        "draining",
