@@ -66,7 +66,10 @@ func (f *floating) add(n *node, priority string) {
 
 // state returns MASTER for the host that has the address, BACKUP for one that stands by, and FAULT if the check fails.
 func (f *floating) state(n *node) string {
-	entered := strings.Split(strings.ToUpper(f.keepaliveds[n].log.String()), "ENTERING ")
+	entered := strings.Split(f.keepaliveds[n].log.String(), "Entering ")
+	if len(entered) == 1 {
+		return "FAULT" // keepalived doesn't log its first state
+	}
 	state, _, _ := strings.Cut(entered[len(entered)-1], " ")
 	return state
 }

@@ -62,7 +62,8 @@ var checklist = []advice{
 	{
 		begins: "Protect all clusters",
 		follow: func(s *site) {
-			s.shell(strings.Trim(s.readme("`agent config set gateway/config/defaults ", "`. Leave", " #"), "`"))
+			line := s.readme("`agent config set gateway/config/defaults ")
+			s.shell(strings.Split(line, "`")[1])
 		},
 	},
 	{
@@ -116,6 +117,7 @@ func (s *site) serveHTTPS() {
 	roots.AppendCertsFromPEM([]byte(s.shell("agent certs create site --host " + floatingIP + " --wait all")))
 	s.traffic.tls = &tls.Config{RootCAs: roots}
 	s.shell("agent config set --merge gateway/config/https redirect=on --wait all")
+	testutil.Contains(s.t, s.shell("curl --silent --noproxy '*' --head http://"+floatingIP+"/page"), "308 Permanent Redirect")
 }
 
 func (s *site) limitRoute(id string) {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/testing/hosttest"
@@ -122,8 +123,9 @@ func (s *site) rebootFormerMember() {
 		_, body := fetch("http://" + n.IP + ":9000/internal")
 		return body == "internal"
 	})
+	s.keepaliveds[n].log.Await(s.t, "VRRP_Script(ready)")
+	time.Sleep(5 * time.Second) // a member without a leader would be ready after this time
 	awaitChecks()
-	awaitChecks() // a node without a leader becomes ready only after five seconds
 	if status, state := probe(n), s.state(n); status != http.StatusServiceUnavailable || state != "FAULT" {
 		s.t.Errorf("the node that has left: got the readiness %d and keepalived's state %s, want 503 and FAULT", status, state)
 	}
