@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"grapevine/cli/internal/command"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -118,6 +119,7 @@ func TestDiffConcealsVariables(t *testing.T) {
 
 // One revision can contain thousands of keys, up to the limit of a transaction.
 func TestApplyMany(t *testing.T) {
+	testutil.Extended(t)
 	n := startNode(t)
 	many := func(count int) string {
 		var b strings.Builder

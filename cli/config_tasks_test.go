@@ -19,6 +19,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/fieldscmd"
 	"grapevine/internal/fieldguide"
+	"grapevine/internal/testing/testutil"
 )
 
 // exampleNode is a node with the route that the examples assume.
@@ -74,6 +75,7 @@ func exampleToken() string {
 
 // The route serves a suitable request after each command of each task.
 func TestEverydayTasks(t *testing.T) {
+	testutil.Extended(t)
 	paths := map[string]string{"redirect to another address": "/old/a", "send a fixed response": "/ping", "serve static files": "/site/"}
 	statuses := map[string]int{"redirect to another address": 301, "redirect HTTP to HTTPS": 308}
 	for _, task := range fieldguide.Tasks {

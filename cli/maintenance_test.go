@@ -10,6 +10,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testutil"
 )
 
 // The counts differ between nodes, so --all has a row for each node.
@@ -68,6 +69,7 @@ func TestStrictWaitFailsForANodeThatOnlyTheLeaderMisses(t *testing.T) {
 }
 
 func TestWaitIdle(t *testing.T) {
+	testutil.Extended(t)
 	for _, test := range []struct {
 		flags, state string
 		inFlight     *int64

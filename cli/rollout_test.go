@@ -39,6 +39,7 @@ func TestRolloutFlags(t *testing.T) {
 }
 
 func TestConfirmWithin(t *testing.T) {
+	testutil.Extended(t)
 	n := startNode(t)
 	want := func(line string, exit int, part string) {
 		t.Helper()

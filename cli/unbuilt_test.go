@@ -21,6 +21,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testutil"
 )
 
 //go:generate go test -run ^TestUnbuiltPageIsCurrent$ -update
@@ -146,6 +147,7 @@ var samples = map[string]string{
 // This version supports every flag that the help lists. It may reject a value, but not because the flag is for a
 // later version.
 func TestEveryListedFlagIsSupported(t *testing.T) {
+	testutil.Extended(t)
 	t.Chdir(t.TempDir())
 	t.Setenv("VISUAL", "true") // config edit finds the key that config set has written
 	n := startNode(t)

@@ -246,6 +246,7 @@ func TestKill(t *testing.T) {
 
 // If the announcement is rejected or withdrawn, the example exits with an error that says why.
 func TestRefused(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	each(t, func(t *testing.T, e example) {
 		agent := announcetest.Start(t)

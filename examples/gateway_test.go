@@ -17,6 +17,7 @@ import (
 // A custom gateway serves the routes of operators and of announced services. If the agent is killed, it continues, even
 // after its own restart, and follows the agent again when that is back.
 func TestGateway(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	dir, port, mine := t.TempDir(), freePort(t), freePort(t)
 	agent := startAgent(t, dir, port)

@@ -34,6 +34,7 @@ import (
 //
 // TestOthersRequestsAreUnaffected in gateway/internal/tests/access tries far more writes of tokens, on one gateway.
 func TestRejectedRequestsStayRejected(t *testing.T) {
+	testutil.Extended(t)
 	count := uint64(30)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		count = 200

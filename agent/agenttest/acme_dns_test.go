@@ -17,6 +17,7 @@ import (
 
 // The wildcard of example.org is delegated to the provider's zone. The orders begin with a wrong key.
 func TestWildcardsWithKnot(t *testing.T) {
+	testutil.Extended(t)
 	const wrongKey = "d3Jvbmcga2V5"
 	knot := knottest.Start(t, "_acme-challenge.example.org. CNAME org.acme.example.com.")
 	server := acmetest.Start(t, acmetest.Options{Lookup: knot.TXT})

@@ -21,6 +21,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/agent/events"
+	"grapevine/internal/testing/testutil"
 )
 
 // useAuthority starts Pebble, for which all names lead to a node except those that begin with missing. It adds the
@@ -74,6 +75,7 @@ func awaitHost(n *agenttest.Node, host, state, reason string) {
 
 // All nodes serve announced hosts and those of tenants, and know their states. The next leader keeps the budget.
 func TestCertificatesForAnnouncementsAndTenants(t *testing.T) {
+	testutil.Extended(t)
 	nodes := startHTTPS(t, 3)
 	leader := nodes[0].Leader()
 	others := slices.DeleteFunc(slices.Clone(nodes), func(n *agenttest.Node) bool { return n.Config.Node == leader })
@@ -102,6 +104,7 @@ func TestCertificatesForAnnouncementsAndTenants(t *testing.T) {
 }
 
 func TestEventsOfHosts(t *testing.T) {
+	testutil.Extended(t)
 	n := startHTTPS(t, 1)[0]
 	useAuthority(t, n, object{"hosts": []string{"tenants"}, "weeklyBudget": 1})
 	n.Set("gateway/tenants/a", `{"hosts":["a.example.com","b.example.com","missing.example.com"]}`, "all")
@@ -124,6 +127,7 @@ func TestEventsOfHosts(t *testing.T) {
 }
 
 func TestCustomerWhoHasLeftCausesNoAlert(t *testing.T) {
+	testutil.Extended(t)
 	n := startHTTPS(t, 1)[0]
 	useAuthority(t, n, object{"hosts": []string{"tenants"}})
 	hasMetric := func() bool {
@@ -146,6 +150,7 @@ func TestCustomerWhoHasLeftCausesNoAlert(t *testing.T) {
 
 // Before feature level 3, the word tenants was a host like any other.
 func TestCertificateForTheHostTenantsIsKept(t *testing.T) {
+	testutil.Extended(t)
 	n := startHTTPS(t, 1)[0]
 	n.Set("gateway/routes/r", `{"hosts":["tenants"],"path":"/","respond":{}}`, "all")
 	useAuthority(t, n, object{"hosts": []string{"routes", "tenants", "announced"}})

@@ -13,6 +13,7 @@ import (
 	"grapevine/agent/acme/acmetest"
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
+	"grapevine/internal/testing/testutil"
 )
 
 // portOf returns the port of one of a node's listeners.
@@ -46,6 +47,7 @@ func certificateFor(n *agenttest.Node, host string) string {
 // The leader obtains certificates, another node answers the ACME server's challenges, and all nodes serve the
 // certificates. If the leader dies, the next leader obtains the missing certificates.
 func TestACMEInACluster(t *testing.T) {
+	testutil.Extended(t)
 	nodes := startHTTPS(t, 3)
 	leader := nodes[0].Leader()
 	var asked, first *agenttest.Node
@@ -100,6 +102,7 @@ func TestACMEInACluster(t *testing.T) {
 }
 
 func TestACMEThroughANamedListener(t *testing.T) {
+	testutil.Extended(t)
 	config := agenttest.Config(t, 1)
 	config.ListenerRanges = []string{"127.0.0.1:0"}
 	n := agenttest.Run(t, config)

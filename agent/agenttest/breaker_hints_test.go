@@ -9,9 +9,11 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/gateway"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestBreakerHints(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))
 	defer backend.Close()

@@ -144,6 +144,7 @@ func (c *turnover) run(rounds int, pause, quiet time.Duration) footprint {
 
 // What is deleted leaves nothing behind. The long form has an hour of changes.
 func TestChurnLeavesNothing(t *testing.T) {
+	testutil.Extended(t)
 	rounds, pause, fill := 60, time.Second, 0
 	quiet := 2 * time.Minute
 	if os.Getenv("GRAPEVINE_LONG") != "" {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"grapevine/agent/agenttest"
+	"grapevine/internal/testing/testutil"
 )
 
 // All nodes serve a route that was written on one of them.
@@ -30,6 +31,7 @@ func TestThreeNodesVote(t *testing.T) {
 
 // When the leader stops, another node becomes the leader and accepts writes.
 func TestLeaderStops(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	nodes := agenttest.Start(t, 3)
 	nodes[0].Await("three voters", func() bool { return nodes[0].Voters() == 3 })
@@ -46,6 +48,7 @@ func TestLeaderStops(t *testing.T) {
 
 // When the leader leaves the cluster, another node becomes the leader, and the member list no longer has the old one.
 func TestLeaderLeaves(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	nodes := agenttest.Start(t, 3)
 	nodes[1].Await("three voters and a leader", func() bool { return nodes[1].Voters() == 3 && nodes[1].Leader() != "" })

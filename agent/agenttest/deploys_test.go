@@ -29,6 +29,7 @@ import (
 // Each seed plays deploys of the service shop on three nodes, beside maintenances with and without hold, other routes, restarts and joins.
 // deploys_rules_test.go has what must hold after each step. deploys_faults_test.go plays faults that pass.
 func TestDeploys(t *testing.T) {
+	testutil.Extended(t)
 	deployExemptions.Report(t)
 	count := uint64(12)
 	if os.Getenv("GRAPEVINE_LONG") != "" {

@@ -362,6 +362,7 @@ func TestResolverWithoutTheNameKeepsTheList(t *testing.T) {
 }
 
 func TestTakeoverAfterARestartOfConsulKeepsTheList(t *testing.T) {
+	testutil.Extended(t)
 	discover(t, `{"consul":{"service":"shop"}}`, []bool{true, true}, func(t *testing.T, d discovering) {
 		d.await("a2", "none")
 		d.hold("a2", time.Minute) // the age in the alarm doesn't include this

@@ -248,6 +248,7 @@ func TestDiskWithLogThatCannotBeOpened(t *testing.T) {
 }
 
 func TestWrongChecksumAtTheStart(t *testing.T) {
+	testutil.Extended(t)
 	for name, fault := range map[string]diskFault{
 		"working disk":  {},
 		"failing store": {file: storeFile, times: lasting},
@@ -313,6 +314,7 @@ func TestWrongChecksumInNeededSnapshot(t *testing.T) {
 }
 
 func TestWrongChecksumOnRunningVoters(t *testing.T) {
+	testutil.Extended(t)
 	for name, damaged := range map[string]int{"the others have a quorum": 1, "one other is left": 2, "all": 3} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, 3, 0, func(t *testing.T, s *agenttest.Simulation) {

@@ -14,11 +14,13 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/gateway/certs/certstest"
+	"grapevine/internal/testing/testutil"
 )
 
 // All nodes serve a certificate that an operator has set, and its private key appears in no data directory, log
 // or API response. A restarted node still serves the certificate.
 func TestCertificateOnAllNodes(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	nodes := startHTTPS(t, 3)
 	root := certstest.NewAuthority(t, "root")

@@ -164,6 +164,7 @@ func TestRotationWaitsForLiveNodes(t *testing.T) {
 
 // A revoked node does not get the next key from any node.
 func TestRevocationReplacesTheKey(t *testing.T) {
+	testutil.Extended(t)
 	inFakeTime(t, func(t *testing.T) {
 		network := memnet.New(1)
 		s := agenttest.Simulate(t, network, 3)

@@ -37,6 +37,7 @@ func providers(issuer string) string {
 
 // The keys of a provider can be read but not written. They are deleted with the provider.
 func TestKeySetOfProvider(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	server := oidctest.Start(t)
 	n := agenttest.Start(t, 1)[0]
@@ -93,6 +94,7 @@ func TestProviderWithPrivateAuthority(t *testing.T) {
 // unknown key ids cause only one fetch of the provider's keys. At the end, a node restarts while the provider is
 // down, and still accepts valid tokens.
 func TestTokensDuringRotation(t *testing.T) {
+	testutil.Extended(t)
 	server := oidctest.Start(t)
 	nodes := agenttest.Start(t, 3)
 	nodes[0].Set("gateway/config/auth", providers(server.Issuer), "all")
@@ -233,6 +235,7 @@ func refresh(t *testing.T, n *agenttest.Simulated) string {
 
 // Unknown key ids at all nodes cause one fetch for each cooldown in the whole cluster.
 func TestUnknownKeysInACluster(t *testing.T) {
+	testutil.Extended(t)
 	withProvider(t, func(t *testing.T, s *agenttest.Simulation, server *oidctest.Server) {
 		before := server.Fetches()
 		var asking sync.WaitGroup

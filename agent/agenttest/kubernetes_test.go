@@ -140,6 +140,7 @@ func awaitIngress(n *agenttest.Node, name string, present bool) (found gateway.R
 
 // The controller runs on an edge.
 func TestOwnershipOfGeneratedKeys(t *testing.T) {
+	testutil.Extended(t)
 	backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer backend.Close()
 	kubernetes := startAPIServer(t, backend.URL)
@@ -225,6 +226,7 @@ func TestOwnershipOfGeneratedKeys(t *testing.T) {
 }
 
 func TestNewClusterIsReadyAfterItsFirstList(t *testing.T) {
+	testutil.Extended(t)
 	kubernetes := startAPIServer(t, "http://127.0.0.1:1")
 	kubernetes.down.Store(true)
 	config := agenttest.Config(t, 1)

@@ -14,6 +14,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/testutil"
 )
 
 // writers is a voter and an edge, and a token for the keys of the team.
@@ -99,6 +100,7 @@ const (
 )
 
 func TestTokensAndPendingValues(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	w := startWriters(t, "", nil)
 	w.call(w.voter, w.team, "PUT "+teamKey+asCanary, refund, 200, "")
@@ -126,6 +128,7 @@ func TestTokensAndPendingValues(t *testing.T) {
 }
 
 func TestWritesNamePendingValues(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	w := startWriters(t, "", nil)
 	w.write("PUT "+shopKey, closedShop, "")
@@ -183,6 +186,7 @@ func TestBypassOfARouteInAnotherNodesFile(t *testing.T) {
 }
 
 func TestFilesThatOpenARouteHaveANotice(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	address := porttest.Reserve(t)
 	w := startWriters(t, `{"routes":{"adm":{"path":"/adm/{**r}","listeners":["internal"],"cluster":"adm"}},"clusters":{"adm":{}}}`, nil)
@@ -256,6 +260,7 @@ func TestListenersThatOpenLaterAreNoBackendsOfTokens(t *testing.T) {
 }
 
 func TestWritesThatPublishAService(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	w := startWriters(t, "", nil)
 	lease, err := http.Post("http://"+w.voter.Addresses()["admin"]+"/v1/announce", "application/json",

@@ -9,6 +9,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/keyscope"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -47,6 +48,7 @@ func destination(port string) string {
 }
 
 func TestUndoIsNotMoreOpenThanBeforeAndAfter(t *testing.T) {
+	testutil.Extended(t)
 	const otherKey, policyKey = "gateway/routes/other", "gateway/policies/p"
 	toCluster := func(fields string) kv.Op { return put(shopKey, `{"path":"/shop",`+fields+`"cluster":"shop"}`) }
 	limited := func(name string) kv.Op {
@@ -136,6 +138,7 @@ func TestCanaryThatReliesOnARemovedRestrictionIsAborted(t *testing.T) {
 }
 
 func TestPendingValuesOfATokenDontOpenALaterRoute(t *testing.T) {
+	testutil.Extended(t)
 	for _, kind := range []rollout.Kind{rollout.Canary, rollout.Unconfirmed} {
 		for _, earlier := range [][]kv.Op{nil, {put("gateway/routes/a", `{"path":"/pay/{**r}","methods":["PUT"],`+elsewhere+`,"respond":{}}`)}} {
 			withTwoNodes(t, func(t *testing.T, c *rollouts) {
@@ -173,6 +176,7 @@ func TestRecordWithoutAScopeHasThatOfItsKeys(t *testing.T) {
 }
 
 func TestBaselineKeepsItsWatcher(t *testing.T) {
+	testutil.Extended(t)
 	for _, op := range []kv.Op{put(shopCluster, `{"discover":{"kubernetes":{"service":"next"}}}`), put(shopCluster, destination("1"))} {
 		for _, promote := range []bool{false, true} {
 			discover(t, inKubernetes, []bool{false, true}, func(t *testing.T, d discovering) {
@@ -202,6 +206,7 @@ func TestBaselineKeepsItsWatcher(t *testing.T) {
 }
 
 func TestUndoPublishesNoServiceThatWasNeverPublic(t *testing.T) {
+	testutil.Extended(t)
 	for _, wasPublic := range []bool{false, true} {
 		withTwoNodes(t, func(t *testing.T, c *rollouts) {
 			leases, end := startLeases(t, c.Nodes[0])

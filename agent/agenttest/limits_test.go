@@ -14,6 +14,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/memnet"
 )
@@ -47,6 +48,7 @@ func hasAlarm(n *agenttest.Simulated, part string) bool {
 // The node with the least memory limits the size of the store, whichever node writes. At the limit, writes
 // that would make the store larger are refused with an error that names the node.
 func TestLimitOfTheStore(t *testing.T) {
+	testutil.Extended(t)
 	var limits [4]atomic.Int64 // 0: the node reports no limit, like one of the first release
 	limits[1].Store(1 << 20)
 	limits[3].Store(20_000)
@@ -98,6 +100,7 @@ func TestLimitOfTheStore(t *testing.T) {
 
 // A leader whose disk is full hands over to another voter. If all disks are full, deletes are still accepted.
 func TestFullDiskLosesLeadership(t *testing.T) {
+	testutil.Extended(t)
 	var free [4]atomic.Uint64
 	for i := range free {
 		free[i].Store(50 << 30)
@@ -136,6 +139,7 @@ func TestFullDiskLosesLeadership(t *testing.T) {
 // If the disk of a follower is full, it stores no more of raft's entries, and so keeps the space that deletes
 // need. It still serves every change. When there is space again, it votes again, with the same log.
 func TestFollowerWithAFullDisk(t *testing.T) {
+	testutil.Extended(t)
 	var free [4]atomic.Uint64
 	for i := range free {
 		free[i].Store(50 << 30)

@@ -153,6 +153,7 @@ func TestVoterWithoutLinkToTheLeaderTakesASnapshot(t *testing.T) {
 }
 
 func TestNodeWithoutLinkToTheLeaderNamesAnother(t *testing.T) {
+	testutil.Extended(t)
 	simulate(t, 3, 1, func(t *testing.T, s *agenttest.Simulation) {
 		leader, followers := leaderAndFollowers(s)
 		cut, other := []*agenttest.Simulated{followers[0], s.Nodes[3]}, followers[1]
@@ -209,6 +210,7 @@ func TestNodeThatAcceptsNoTCPIsReported(t *testing.T) {
 }
 
 func TestLeaderThatAcceptsNoTCPHandsOver(t *testing.T) {
+	testutil.Extended(t)
 	for _, isAlsoCut := range []bool{false, true} {
 		t.Run(fmt.Sprint("also cut from a follower ", isAlsoCut), func(t *testing.T) {
 			simulate(t, 3, 0, func(t *testing.T, s *agenttest.Simulation) {
@@ -250,6 +252,7 @@ func TestNodeThatStaysBehindIsReported(t *testing.T) {
 
 // This link is too slow to deliver the write in a minute, but calls succeed.
 func TestOthersReportANodeThatIsBehind(t *testing.T) {
+	testutil.Extended(t)
 	simulateWithEvents(t, 1, func(t *testing.T, s *agenttest.Simulation) {
 		leader, edge := s.Nodes[0], s.Nodes[1]
 		s.Network.SetLink(leader.IP, edge.IP, memnet.Link{BitsPerSecond: 100_000})

@@ -14,6 +14,7 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/gateway/login/logintest"
+	"grapevine/internal/testing/testutil"
 )
 
 // shop is a cluster whose route /shop needs a login or a token.
@@ -105,6 +106,7 @@ func (s *shop) want(what string, header http.Header, statuses string) {
 }
 
 func TestClusterRenewsASessionOnce(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	s := startShop(t, 3)
 	for _, want := range []string{"[200 200 200]", "[200 200]"} {

@@ -10,12 +10,14 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
+	"grapevine/internal/testing/testutil"
 )
 
 // TestManyKeysLetANodeJoinAndServe measures how long a new node takes from its start until it serves the last route
 // of a cluster with 100,000 keys. It uses real time, sockets and disks. Routes cost more time than other keys,
 // because the node also compiles them into its table.
 func TestManyKeysLetANodeJoinAndServe(t *testing.T) {
+	testutil.Extended(t)
 	for _, tt := range []struct {
 		name         string
 		keys, routes int

@@ -132,6 +132,7 @@ func TestLearnerReplacesOnlyVoter(t *testing.T) {
 
 // A revoked node gets no further changes, and can't join again.
 func TestRevokedNodeIsExcluded(t *testing.T) {
+	testutil.Extended(t)
 	simulate(t, 3, 1, func(t *testing.T, s *agenttest.Simulation) {
 		out := s.Nodes[3]
 		s.Nodes[0].MustSet("app/a", "1")
@@ -390,6 +391,7 @@ func TestAdoptionContinuesAfterCrash(t *testing.T) {
 
 // A node that joined with an edge token can't become a voter, even if its options request it.
 func TestEdgeTokenAllowsNoVoter(t *testing.T) {
+	testutil.Extended(t)
 	simulate(t, 3, 0, func(t *testing.T, s *agenttest.Simulation) {
 		edge := s.Add().Joins(s.Nodes[0].Token("edge")).Start()
 		edge.Await("to be in", 10*time.Second, func() bool { return edge.Alive() == 4 })

@@ -122,6 +122,7 @@ func (s *visitedSite) harmlessEvents(name string) []func() {
 
 // Each week has all events in a random order, one a day. The hours between them are left out.
 func TestHealthyMonthHasNoOutage(t *testing.T) {
+	testutil.Extended(t)
 	weeks := 4
 	if testutil.Short() {
 		weeks = 2

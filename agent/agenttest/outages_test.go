@@ -149,6 +149,7 @@ func (s *visitedSite) repair() {
 }
 
 func TestOutagesAreListedWhileClientsAreNotServed(t *testing.T) {
+	testutil.Extended(t)
 	seeds := uint64(12)
 	if testutil.Short() {
 		seeds = 4

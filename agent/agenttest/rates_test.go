@@ -8,11 +8,13 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/gateway/rate"
+	"grapevine/internal/testing/testutil"
 )
 
 // A rate limit applies to the cluster as a whole. If all requests arrive at one node, this node admits as many
 // requests as the limit allows. The other nodes then don't admit the full limit again.
 func TestLimitOfAllNodes(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	const limit = 30
 	nodes := agenttest.Start(t, 3)

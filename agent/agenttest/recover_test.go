@@ -64,6 +64,7 @@ func refusesRecovery(t *testing.T, n *agenttest.Simulated, why string) {
 // Two of three voters are lost. The third fetches the newest data from an edge, and becomes the only voter in the
 // next epoch. The edge follows it, and so do the lost voters when they come back with their old disks.
 func TestRecover(t *testing.T) {
+	testutil.Extended(t)
 	simulate(t, 3, 1, func(t *testing.T, s *agenttest.Simulation) {
 		s.AwaitVoters(3)
 		refusesRecovery(t, s.Nodes[0], "is the leader")

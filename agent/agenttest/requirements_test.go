@@ -33,6 +33,7 @@ var (
 // A protected backend sees no request that fails its requirement, and no such client sees its content, whatever is
 // written by anyone but an administrator. Each client says truthfully who it is, in a header that only the backend reads.
 func TestRequirementsHold(t *testing.T) {
+	testutil.Extended(t)
 	requirementExemptions.Report(t)
 	count := uint64(10)
 	if os.Getenv("GRAPEVINE_LONG") != "" {

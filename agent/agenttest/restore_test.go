@@ -45,6 +45,7 @@ func restoreEntries(t *testing.T, n *agenttest.Node, entries ...[]kv.Entry) stri
 
 // Most of these snapshots need two transactions, and one of them would be refused.
 func TestRefusedRestoreChangesNothing(t *testing.T) {
+	testutil.Extended(t)
 	config := agenttest.Config(t, 1)
 	config.MaxStoreSize = 5_500_000
 	leader := agenttest.Run(t, config)

@@ -36,6 +36,7 @@ import (
 //
 // The first seeds, which CI runs, are one for each profile. Each of them goes on until it has taken all steps of its profile.
 func TestSeeds(t *testing.T) {
+	testutil.Extended(t)
 	if raceEnabled {
 		t.Skip("is too slow with the race detector; runs without it")
 	}

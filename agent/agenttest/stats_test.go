@@ -9,9 +9,11 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestStatsOfAllNodes(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	nodes := agenttest.Start(t, 3)
 	nodes[0].Set("gateway/routes/good", `{"path":"/good","respond":{"body":"hello"}}`, "all")
@@ -34,6 +36,7 @@ func TestStatsOfAllNodes(t *testing.T) {
 }
 
 func TestProblemOfASplitNamesTheClusterAndTheChange(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	backend := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(backend.Close)

@@ -14,6 +14,7 @@ import (
 	"grapevine/agent/cluster"
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
+	"grapevine/internal/testing/testutil"
 )
 
 var refusingStep = gateway.StepFactory{Name: "refuse", New: gateway.WithSettings(func(s struct{ Status int }) (exchange.Step, error) {
@@ -31,6 +32,7 @@ func routeWithStep(path string, status int) string {
 }
 
 func TestCustomStepsInACluster(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	var nodes []*agenttest.Node
 	add := func(role string, change func(*agent.Config)) *agenttest.Node {

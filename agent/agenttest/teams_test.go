@@ -14,6 +14,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/internal/feature/tail"
+	"grapevine/internal/testing/testutil"
 )
 
 // ask sends a request that must get a status, and decodes the response into out, which may be nil.
@@ -38,6 +39,7 @@ func (h tokenHolder) ask(request, body string, status int, out any) {
 
 // The team calls the first node, and the second one serves the requests.
 func TestTeamShowsAndChangesOnlyWhatItOwns(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	nodes := agenttest.Start(t, 2)
 	first, second := nodes[0], nodes[1]

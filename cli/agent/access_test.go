@@ -13,10 +13,12 @@ import (
 
 	"grapevine/agent/identity"
 	"grapevine/announce"
+	"grapevine/internal/testing/testutil"
 )
 
 // The API on an address that other hosts can reach needs TLS and a token, and rejects what web pages can send.
 func TestAPIForOtherHosts(t *testing.T) {
+	testutil.Extended(t)
 	dir := t.TempDir()
 	p := startCommand(t, dir, exec.Command(agentBinary(t), "run", "--data-dir", dir, "--http", "127.0.0.1:0", "--admin", "0.0.0.0:0", "--gossip", "127.0.0.1:0"))
 	run := func(args ...string) string {

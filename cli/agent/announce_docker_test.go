@@ -16,6 +16,7 @@ import (
 
 // agent announce --docker announces a container that has labels. The gateway then forwards requests to the container.
 func TestAnnounceDocker(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	p := startAgent(t, t.TempDir())
 	inside := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { w.Write([]byte("from the container")) }))
@@ -40,6 +41,7 @@ func TestAnnounceDocker(t *testing.T) {
 }
 
 func TestStatesOfAContainer(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	p := startAgent(t, t.TempDir())
 	engine := dockertest.Start(t)
@@ -77,6 +79,7 @@ func TestStatesOfAContainer(t *testing.T) {
 }
 
 func TestTwoAnnouncersRestartInTurn(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	run, first, second := startForCanaries(t)
 	nodes := []*agenttest.Node{first, second}
@@ -142,6 +145,7 @@ func awaitAnnouncementsOf(t *testing.T, owner, other *agenttest.Node) {
 }
 
 func TestEachRouteOfAContainerNeedsAGrant(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	p := startAgent(t, t.TempDir())
 	p.setPolicy(`{"default":"deny","grants":[{"token":"` + hashOf("granted") + `","routes":["shop"]}]}`)

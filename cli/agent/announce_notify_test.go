@@ -41,6 +41,7 @@ func TestWrapperNotifiesAfterTheAnnouncement(t *testing.T) {
 }
 
 func TestWrapperNotifiesWithoutAnAgent(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	awaitNotify(t, testutil.RefusingURL())
 }

@@ -15,6 +15,7 @@ import (
 )
 
 func TestAnnounceStopsTheServerOfAScript(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	p, address := startAgent(t, t.TempDir()), porttest.Reserve(t)
 	w := startWrapped(t, []string{serviceVariable + "=" + address}, "--addr", "unix://"+p.socket, "--route", "x", "--path", "/x",
@@ -30,6 +31,7 @@ func TestAnnounceStopsTheServerOfAScript(t *testing.T) {
 }
 
 func TestAnnounceAgainAfterSIGQUIT(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	p := startAgent(t, t.TempDir())
 	server := httptest.NewServer(http.NotFoundHandler())
@@ -53,6 +55,7 @@ func TestAnnounceAgainAfterSIGQUIT(t *testing.T) {
 }
 
 func TestResumeKeepsTheDrainOfAnOperator(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	const address, drain = "http://127.0.0.1:1", "/v1/instances/x/i/drain"
 	p := startAgent(t, t.TempDir())

@@ -146,6 +146,7 @@ func TestPortFollowsTheAgentToANewAddress(t *testing.T) {
 }
 
 func TestAnnounceReturnsExitCode(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	dir := t.TempDir()
 	plain := filepath.Join(dir, "plain")
@@ -254,6 +255,7 @@ func TestServiceEndsWithAnnounce(t *testing.T) {
 
 // An agent that is restarted or killed still has the same instance afterwards.
 func TestInstancesSurviveAgentRestart(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	dir := t.TempDir()
 	p := startAgent(t, dir)
@@ -328,5 +330,19 @@ func TestDrainFromAnyNode(t *testing.T) {
 	}
 	if code, _, said := p.cli("instances", "drain", "warehouse/two"); code != 4 {
 		t.Errorf("drain of an instance that does not exist: exit %d, %s", code, said)
+	}
+}
+
+func TestAllNodesServeAnAnnouncedService(t *testing.T) {
+	t.Parallel()
+	nodes := startCluster(t, 3)
+	w, _ := service(t, nodes[1].process)
+	for _, n := range nodes {
+		w.Await(t, n.name+" serves the route", func() bool { return statusOf(n, "/warehouse/x") == http.StatusOK })
+	}
+	w.signal(syscall.SIGTERM)
+	w.code()
+	for _, n := range nodes {
+		testutil.Eventually(t, n.name+" has no instance", func() bool { return len(n.listed()) == 0 })
 	}
 }

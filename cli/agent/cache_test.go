@@ -40,6 +40,7 @@ func newLoadClient(t *testing.T) *http.Client {
 
 // Under load, three nodes serve nothing that was purged, and cover the loss of their backend.
 func TestCacheOnThreeNodes(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	var version atomic.Int64
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -16,6 +16,7 @@ import (
 	"grapevine/agent/events"
 	"grapevine/cli"
 	"grapevine/gateway"
+	"grapevine/internal/testing/testutil"
 )
 
 const shopKey = "gateway/routes/shop"
@@ -50,6 +51,7 @@ func startForCanaries(t *testing.T) (run commands, leader, other *agenttest.Node
 }
 
 func TestCanaryCommands(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	run, leader, other := startForCanaries(t)
 	bodies := func(want string) {
@@ -131,6 +133,7 @@ func TestCanaryCommands(t *testing.T) {
 
 // The command waits for the verdict, whoever gives it.
 func TestCommandWaitsForTheVerdict(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	run, leader, _ := startForCanaries(t)
 	for action, exit := range map[string]int{"promote": 0, "abort": 12} {

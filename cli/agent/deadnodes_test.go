@@ -82,6 +82,7 @@ func TestVotesOfDeadNodes(t *testing.T) {
 
 // Without a quorum, a command ends long before its --timeout, and reports whether it has written.
 func TestNoQuorumEndsACommand(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel() // it spends its time waiting for elections
 	nodes := startCluster(t, 3)
 	leader := awaitLeader(t, nodes)

@@ -25,6 +25,7 @@ const (
 // If there are more connections than file descriptors, the agent waits without spinning until it can accept again, and
 // answers the request in progress. When the connections close, it works as before.
 func TestDescriptorsRunOut(t *testing.T) {
+	testutil.Extended(t)
 	testutil.NeedsLinux(t, "/proc")
 	t.Parallel() // it waits
 	held, release := make(chan struct{}), make(chan struct{})

@@ -126,6 +126,7 @@ func TestEventsOfThreeNodes(t *testing.T) {
 
 // Each part of a node reports its problems with their reasons.
 func TestSourcesOfEvents(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/shop" {

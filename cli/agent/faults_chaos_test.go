@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"grapevine/internal/testing/testseed"
+	"grapevine/internal/testing/testutil"
 )
 
 // wildFaults are the faults of a backend.
@@ -85,6 +86,7 @@ type chaos struct {
 // other keys, resets breakers and starts maintenances. No request to the other two clusters fails or needs a
 // retry.
 func TestFaultsStayInTheirClusters(t *testing.T) {
+	testutil.Extended(t)
 	duration := 4 * time.Second
 	if long {
 		duration = 60 * time.Second

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"grapevine/internal/testing/testutil"
 )
 
 // paused is how long a process is stopped. The other nodes consider its node dead before it ends.
@@ -57,6 +59,7 @@ func (n *clusterNode) owned(key string) (orphaned, there bool) {
 // none of its ephemeral keys: the other nodes show them the whole time, serve every request, and consider the agent alive
 // again once it continues.
 func TestPitfall20PausedAgentKeepsItsKeys(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel() // it spends its time waiting for the other nodes
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "served") }))
 	defer backend.Close()

@@ -501,6 +501,7 @@ func keepsItsPlace(t *testing.T, nodes []*clusterNode) {
 
 // A maintenance with an end time ends without a leader and without other nodes.
 func TestMaintenanceEndsWithoutALeader(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel() // it spends its time waiting for the end
 	b := newBehaving(t)
 	nodes := startCluster(t, 3)

@@ -82,6 +82,7 @@ func TestSlowClients(t *testing.T) {
 
 // A client that sends its request head line by line is disconnected after a while, even if it keeps sending.
 func TestSlowHead(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel() // it waits for the disconnect
 	p := startAgent(t, t.TempDir())
 	conn, err := net.Dial("tcp", p.proxy)

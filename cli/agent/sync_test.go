@@ -74,6 +74,7 @@ func countSyncedReplies(t *testing.T, trace string) (replies int) {
 // If the disk fails to sync, the write is not acknowledged and not visible. Reads and the proxy continue, and
 // earlier acknowledged writes exist after a restart.
 func TestFailingSyncIsNotAcknowledged(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	dir := t.TempDir()
 	p := startAgent(t, dir)

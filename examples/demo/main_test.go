@@ -28,6 +28,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestDemo(t *testing.T) {
+	testutil.Extended(t)
 	testutil.NeedsLoopbackNetwork(t)
 	dir := t.TempDir()
 	if err := os.Symlink(programs.Folder(t, "agent", "demo", "echo"), filepath.Join(dir, "bin")); err != nil {

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"grapevine/internal/testing/testutil"
 )
 
 // crowd returns n members with realistic ids, of which voters are in raft.
@@ -127,6 +129,7 @@ func TestTreesWithDeadNodes(t *testing.T) {
 
 // When a node joins, leaves or becomes the leader, few nodes change their neighbours.
 func TestTreesChangeLittle(t *testing.T) {
+	testutil.Extended(t)
 	withoutRace(t)
 	members := crowd(500, 5)
 	before := graph(members, members[0].ID)

@@ -102,6 +102,7 @@ func status(n, owner *node) kv.OwnerStatus {
 
 // Announced, draining and withdrawn instances are visible on all nodes after a few hops.
 func TestAnnouncementsSpread(t *testing.T) {
+	testutil.Extended(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		o := withOwners(c)
 		o.start(t, 9)
@@ -252,6 +253,7 @@ func TestTwentyFiveOwnersConverge(t *testing.T) {
 // Pitfall 13 in docs/design/replication.md#known-pitfalls: a key that is withdrawn while other nodes are disconnected,
 // for however long, does not return.
 func TestPitfall13DeletedWhilePartitionedStaysDeleted(t *testing.T) {
+	testutil.Extended(t)
 	withoutRace(t)
 	size := 3
 	if long() {

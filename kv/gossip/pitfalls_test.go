@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -29,6 +30,7 @@ func fill(t *testing.T, writer *node, keys int) {
 // Pitfall 9: new nodes could not join when the state was larger than memberlist's limit for push/pull. This test
 // uses real time and real sockets.
 func TestPitfall9ManyKeysLetANewNodeJoin(t *testing.T) {
+	testutil.Extended(t)
 	withoutRace(t)
 	for _, keys := range []int{100_000, 200_000} {
 		if keys > 100_000 && !long() {

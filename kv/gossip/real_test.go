@@ -135,6 +135,7 @@ func (o *owners) wantDigests(t *testing.T, within time.Duration) time.Duration {
 // roster, and with faults at the end. Because that is expensive, it uses few nodes: a hundred with
 // GRAPEVINE_LONG, or the number in GRAPEVINE_REAL. The limits are the same.
 func TestRealMembership(t *testing.T) {
+	testutil.Extended(t)
 	withoutRace(t)
 	size := 20
 	if long() {
@@ -160,6 +161,7 @@ func TestRealMembership(t *testing.T) {
 // TestIdleCost measures the traffic of idle nodes, including memberlist's probes and its full exchanges, which
 // grow with the number of members.
 func TestIdleCost(t *testing.T) {
+	testutil.Extended(t)
 	withoutRace(t)
 	size := 20
 	if long() {

@@ -22,6 +22,7 @@ const equalWithin = 2 * time.Second
 // TestSeeds runs a random schedule of writes, crashes, partitions and packet loss for each seed, on 3 to 25
 // nodes. Afterwards all nodes soon have the same state, with all changes of leaders and owners.
 func TestSeeds(t *testing.T) {
+	testutil.Extended(t)
 	seeds := uint64(10)
 	switch {
 	case long():

@@ -50,6 +50,7 @@ func TestFailedCheckChangesNothing(t *testing.T) {
 }
 
 func TestBadUpgradeUndoesItself(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ script, reason string }{
 		"exits":            {"exit 1", "has exited"},
@@ -82,6 +83,7 @@ func TestBadUpgradeUndoesItself(t *testing.T) {
 
 // The check can't know that another program has a port, so neither program starts.
 func TestNodeReturnsWhenItsFileIsCorrected(t *testing.T) {
+	testutil.Extended(t)
 	n, b := underTraffic(t)
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -98,6 +100,7 @@ func TestNodeReturnsWhenItsFileIsCorrected(t *testing.T) {
 }
 
 func TestRestartsOverlap(t *testing.T) {
+	testutil.Extended(t)
 	n, b := underTraffic(t, "--stop-timeout", "10m")
 	stream, request := b.open(n.plain(), "shop", "events"), b.open(n.plain(), "shop", "download")
 	first := n.restart()
@@ -113,6 +116,7 @@ func TestRestartsOverlap(t *testing.T) {
 }
 
 func TestOldProcessEnds(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		drain  string

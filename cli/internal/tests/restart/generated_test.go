@@ -25,6 +25,7 @@ import (
 // the quota is exact.
 
 func TestRestartsOfOneNode(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	rounds := 10
 	if testutil.Short() {

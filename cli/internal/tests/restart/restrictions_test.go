@@ -56,6 +56,7 @@ func (r restricted) end(operator *node, client string) {
 }
 
 func TestRestrictionsCoverTheOldProcess(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	b := newBackend(t, "127.0.0.1")
 	n := startAlone(t)
@@ -121,6 +122,7 @@ func TestSilentOldProcessIsBusyUntilItIsKilled(t *testing.T) {
 }
 
 func TestHeldRequestPreventsRestart(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	b := newBackend(t, "127.0.0.1")
 	n := startAlone(t)
@@ -138,6 +140,7 @@ func TestHeldRequestPreventsRestart(t *testing.T) {
 
 // The request arrives during the notice. If a slow machine delays it beyond that, the new process holds it.
 func TestHoldThatBeginsDuringRestartLosesNothing(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	b := newBackend(t, "127.0.0.1")
 	n := startAlone(t, "--grace", "5s", "--stop-timeout", "1s")
@@ -217,6 +220,7 @@ func TestEjectedDestinationStaysUnused(t *testing.T) {
 }
 
 func TestAbsentServicesAreRemembered(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	b := newBackend(t, "127.0.0.1")
 	n := startAlone(t)
