@@ -10,7 +10,6 @@ import (
 	"log"
 	"net/http"
 	"os"
-	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
@@ -43,35 +42,19 @@ func TestMain(m *testing.M) {
 func service(name, listen string) []string { return []string{os.Args[0], "serve", name, listen} }
 
 // process is a running command with its output.
-type process struct {
-	*exec.Cmd
-	log testutil.Log
-}
+type process struct{ *testutil.Process }
 
 func start(t *testing.T, h *hosttest.Host, command ...string) *process {
 	t.Helper()
-	p := &process{Cmd: h.Command(command[0], command[1:]...)}
-	p.Stdout, p.Stderr = &p.log, &p.log
-	p.WaitDelay = time.Second
-	if err := p.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		p.kill()
-		if t.Failed() {
-			t.Logf("%s on %s said\n%s", command, h.IP, &p.log)
-		}
-	})
-	return p
+	cmd := h.Command(command[0], command[1:]...)
+	cmd.WaitDelay = time.Second
+	return &process{testutil.Start(t, cmd)}
 }
+
+func (p *process) signal(s os.Signal) { p.Cmd.Process.Signal(s) }
 
 func (p *process) stop() {
-	p.Process.Signal(syscall.SIGTERM)
-	p.Wait()
-}
-
-func (p *process) kill() {
-	p.Process.Kill()
+	p.signal(syscall.SIGTERM)
 	p.Wait()
 }
 
@@ -108,7 +91,7 @@ func (n *node) runProgram(program string, flags ...string) *node {
 
 func (n *node) awaitReady() {
 	n.t.Helper()
-	testutil.Eventually(n.t, n.name()+" is ready", func() bool {
+	n.agent.Await(n.t, n.name()+" is ready", func() bool {
 		status, _ := fetch(n.url("/ready"))
 		return status == http.StatusOK
 	})

@@ -63,9 +63,9 @@ func TestFloatingAddressLeavesAFailedNode(t *testing.T) {
 			goal       time.Duration
 		}{
 			{"a stop", func(n *node) { n.agent.stop() }, run, 2 * time.Second},
-			{"a kill", func(n *node) { n.agent.kill() }, run, 2 * time.Second},
+			{"a kill", func(n *node) { n.agent.Kill() }, run, 2 * time.Second},
 			{"a pulled cable", func(n *node) { n.Unplug() }, func(n *node) { n.Connect() }, 2 * time.Second},
-			{"a freeze", freeze, func(n *node) { n.agent.Process.Signal(syscall.SIGCONT) }, 5 * time.Second},
+			{"a freeze", freeze, func(n *node) { n.agent.signal(syscall.SIGCONT) }, 5 * time.Second},
 		} {
 			gap := time.Hour
 			for try := 0; gap > fault.goal && try < tries; try++ {
@@ -91,8 +91,8 @@ func TestFloatingAddressLeavesAFailedNode(t *testing.T) {
 
 // freeze returns when the agent no longer runs.
 func freeze(n *node) {
-	n.agent.Process.Signal(syscall.SIGSTOP)
-	syscall.Wait4(n.agent.Process.Pid, nil, syscall.WUNTRACED, nil)
+	n.agent.signal(syscall.SIGSTOP)
+	syscall.Wait4(n.agent.Cmd.Process.Pid, nil, syscall.WUNTRACED, nil)
 }
 
 // restartSlowly adds two seconds to the pause of agent restart. program is the link by which the agent was started.
@@ -153,7 +153,7 @@ func TestFloatingAddressStaysWithAReadyNode(t *testing.T) {
 		n.await("/health/ready", "ready")
 		testutil.Eventually(t, "an unready node loses the address, although a route answers the probe", func() bool { return f.state(n) == "FAULT" })
 		awaitChecks()
-		if lines := n.agent.log.Lines("HTTP request to an HTTPS server"); len(lines) > 0 {
+		if lines := n.agent.Log.Lines("HTTP request to an HTTPS server"); len(lines) > 0 {
 			t.Errorf("the check fills the node's log: %q", lines)
 		}
 	})

@@ -54,7 +54,7 @@ func TestRestartInAHeldMaintenanceLosesNoRequest(t *testing.T) {
 			n.await("/shop", "old")
 		}
 		stop := postNumbers(t, nodes, 8)
-		old.log.Await(t, "received <100>")
+		old.Log.Await(t, "received <100>")
 
 		operator.cli("maintenance", "on", "shop", "--hold", "5m", "--wait-idle")
 		if response, err := client.Post("http://"+host.IP+":9000", "", strings.NewReader("idle")); err == nil {
@@ -63,20 +63,20 @@ func TestRestartInAHeldMaintenanceLosesNoRequest(t *testing.T) {
 		testutil.Eventually(t, "all clients wait", func() bool { return strings.Count(operator.cli("maintenance", "status", "--all"), "8, up to 5m") == 3 })
 		old.stop()
 		next := host.announce("shop", service("new", ":9001"), "--port", "9001")
-		next.log.Await(t, "announced")
+		next.Log.Await(t, "announced")
 		for _, n := range nodes {
 			testutil.Eventually(t, "the new instance is known", func() bool { return strings.Contains(n.cli("instances", "list"), ":9001") })
 		}
-		_, afterIdle, found := strings.Cut(old.log.String()+next.log.String(), "received <idle>")
+		_, afterIdle, found := strings.Cut(old.Log.String()+next.Log.String(), "received <idle>")
 		if !found || strings.Contains(afterIdle, "received <") {
 			t.Errorf("requests have arrived during the maintenance: %s", afterIdle)
 		}
 
 		operator.cli("maintenance", "off", "shop")
-		testutil.Eventually(t, "traffic flows again", func() bool { return next.log.Count("received <") > 100 })
+		testutil.Eventually(t, "traffic flows again", func() bool { return next.Log.Count("received <") > 100 })
 		sent := stop()
 		next.stop()
-		received := old.log.String() + next.log.String()
+		received := old.Log.String() + next.Log.String()
 		for number := range sent {
 			if got := strings.Count(received, fmt.Sprintf("received <%d>", number+1)); got != 1 {
 				t.Errorf("request %d has arrived %d times", number+1, got)

@@ -35,7 +35,7 @@ func TestMemberKeepsTheAddressOfABridge(t *testing.T) {
 	hosttest.Run(t, func(network *hosttest.Network) {
 		n := newNode(t, withDocker(network.Add())).runProgram(old)
 		for range 2 {
-			testutil.Eventually(t, "the node has published its address", func() bool { return strings.Contains(n.agent.log.String(), "announcing ephemeral keys") })
+			testutil.Eventually(t, "the node has published its address", func() bool { return strings.Contains(n.agent.Log.String(), "announcing ephemeral keys") })
 			n.agent.stop()
 			n.run()
 			testutil.Contains(t, n.cli("members"), "172.17.0.1:7946")

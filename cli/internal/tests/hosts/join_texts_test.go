@@ -115,7 +115,7 @@ func TestJoinWithAnotherHostsLoopbackNamesTheRemedy(t *testing.T) {
 		for _, gossip := range []string{"127.0.0.1:7946", "0.0.0.0:7946", second.IP + ":7946"} {
 			second.runPlain("--gossip "+gossip, "--join "+token)
 			testutil.Eventually(t, "the node has named the remedy twice", func() bool {
-				return strings.Count(second.agent.log.String(), "restart that node with --gossip 0.0.0.0:7946") >= 2
+				return strings.Count(second.agent.Log.String(), "restart that node with --gossip 0.0.0.0:7946") >= 2
 			})
 		}
 
@@ -127,7 +127,7 @@ func TestJoinWithAnotherHostsLoopbackNamesTheRemedy(t *testing.T) {
 		}
 		second.runPlain("--gossip 0.0.0.0:7946", "--join "+second.IP+":7946,"+first.IP+":7946", "--token-file "+file)
 		second.awaitReady()
-		if log := second.agent.log.String(); strings.Contains(log, "restart that node") {
+		if log := second.agent.Log.String(); strings.Contains(log, "restart that node") {
 			t.Errorf("with another host among its seeds, the node said:\n%s", log)
 		}
 	})

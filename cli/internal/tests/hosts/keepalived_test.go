@@ -66,7 +66,7 @@ func (f *floating) add(n *node, priority string) {
 
 // state returns MASTER for the host that has the address, BACKUP for one that stands by, and FAULT if the check fails.
 func (f *floating) state(n *node) string {
-	entered := strings.Split(f.keepaliveds[n].log.String(), "Entering ")
+	entered := strings.Split(f.keepaliveds[n].Log.String(), "Entering ")
 	if len(entered) == 1 {
 		return "FAULT" // keepalived doesn't log its first state
 	}
@@ -91,7 +91,7 @@ func (f *floating) holder() (holder *node) {
 // takeovers counts how often a host has taken the address.
 func (f *floating) takeovers() (count int) {
 	for _, k := range f.started {
-		count += k.log.Count("Entering MASTER")
+		count += k.Log.Count("Entering MASTER")
 	}
 	return count
 }

@@ -37,8 +37,8 @@ func TestLoopbackAddressIsUsedOnlyOnItsHost(t *testing.T) {
 			nodes[2].await("/"+route, "no_destination")
 		}
 
-		announcer.log.Await(t, "2 of 4 gateways")
-		testutil.Contains(t, announcer.log.String(), "--port", "--tunnel")
+		announcer.Log.Await(t, "2 of 4 gateways")
+		testutil.Contains(t, announcer.Log.String(), "--port", "--tunnel")
 		for _, n := range []*node{a, b} {
 			testutil.Contains(t, n.cli("instances", "list"), "2 of 4 gateways", "--port", "--tunnel")
 			doctor := n.command("doctor")
@@ -106,24 +106,24 @@ func TestPortIsCheckedAtTheAnnouncedAddress(t *testing.T) {
 		}
 
 		hidden := a.announce("blog", service("blog", loopback), "--port", "9000")
-		hidden.log.Await(t, "only on loopback")
-		testutil.Contains(t, hidden.log.String(), "private address", "--tunnel")
+		hidden.Log.Await(t, "only on loopback")
+		testutil.Contains(t, hidden.Log.String(), "private address", "--tunnel")
 		testutil.Contains(t, a.cli("instances", "list"), a.IP+":9000")
-		if served.log.Count("only on loopback") > 0 {
-			t.Errorf("a reachable service is warned: %s", &served.log)
+		if served.Log.Count("only on loopback") > 0 {
+			t.Errorf("a reachable service is warned: %s", served.Log)
 		}
 
 		moving := start(t, a.Host, service("wiki", "127.0.0.1:9002")...)
 		announcer := a.announce("wiki", nil, "--port", "9002")
-		announcer.log.Await(t, "only on loopback")
+		announcer.Log.Await(t, "only on loopback")
 		moving.stop()
-		announcer.log.Await(t, "fails its check")
+		announcer.Log.Await(t, "fails its check")
 		start(t, a.Host, service("wiki", a.IP+":9002")...)
-		announcer.log.Await(t, "passes its check again")
+		announcer.Log.Await(t, "passes its check again")
 
 		a.agent.stop()
 		early := a.announce("mail", service("mail", a.IP+":9003"), "--port", "9003")
-		early.log.Await(t, "component=announce") // it has passed its check, and looks for the agent
+		early.Log.Await(t, "component=announce") // it has passed its check, and looks for the agent
 		a.run()
 		a.await("/mail", "mail")
 	})

@@ -22,7 +22,7 @@ func TestNextOwnerOfADeadHostsAddressGetsNoRequests(t *testing.T) {
 
 		dead.PowerOff()
 		for _, n := range living { // they notice it without any request
-			n.agent.log.Await(t, "instance gets no more requests")
+			n.agent.Log.Await(t, "instance gets no more requests")
 		}
 		next := network.Replace(dead.Host)
 		private := start(t, next, service("private", ":9000")...)

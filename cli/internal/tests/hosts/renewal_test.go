@@ -49,7 +49,7 @@ func TestServiceOutlivesItsTokensAndAMistakenPolicy(t *testing.T) {
 			renew(i + 1)
 			testutil.Eventually(t, "the new token is used", func() bool {
 				everywhere(serves)
-				return min(shop.log.Count("with a new token"), blog.log.Count("with a new token")) > i
+				return min(shop.Log.Count("with a new token"), blog.Log.Count("with a new token")) > i
 			})
 			first.cli("token", "revoke", fmt.Sprint("renewal", i))
 			everywhere(serves)

@@ -70,8 +70,8 @@ func TestRebootWithdrawsTheInstancesOfItsHost(t *testing.T) {
 		const withBootID = `mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@"`
 		n.launch([]string{"unshare", "--mount", "sh", "-c", withBootID, bootID, programs.Path(t, "agent")})
 		testutil.Eventually(t, "the instance is gone", func() bool { return strings.HasPrefix(n.get("/shop"), "no_") })
-		n.agent.log.Await(t, "agent is up") // the log can arrive later than a response
-		if got := n.agent.log.Count("its host has rebooted"); got != 1 {
+		n.agent.Log.Await(t, "agent is up") // the log can arrive later than a response
+		if got := n.agent.Log.Count("its host has rebooted"); got != 1 {
 			t.Errorf("%d instances were withdrawn at the start, want only the local one", got)
 		}
 	})

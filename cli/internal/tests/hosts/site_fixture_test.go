@@ -86,7 +86,7 @@ func (s *site) addHost(priority string) *node {
 	}
 	s.nodes = append(s.nodes, n)
 	s.boot(n, priority)
-	testutil.Eventually(s.t, n.name()+" is ready", func() bool { return probe(n) == http.StatusOK })
+	n.agent.Await(s.t, n.name()+" is ready", func() bool { return probe(n) == http.StatusOK })
 	return n
 }
 
@@ -104,7 +104,7 @@ func probe(n *node) int {
 // startBackend starts a service in the office, and waits until it answers.
 func (s *site) startBackend(name, port string) *process {
 	p := start(s.t, s.office, service(name, ":"+port)...)
-	testutil.Eventually(s.t, name+" answers", func() bool {
+	p.Await(s.t, name+" answers", func() bool {
 		_, body := fetch("http://" + s.office.IP + ":" + port)
 		return body == name
 	})

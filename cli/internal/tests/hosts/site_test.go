@@ -123,7 +123,7 @@ func (s *site) rebootFormerMember() {
 		_, body := fetch("http://" + n.IP + ":9000/internal")
 		return body == "internal"
 	})
-	s.keepaliveds[n].log.Await(s.t, "VRRP_Script(ready)")
+	s.keepaliveds[n].Log.Await(s.t, "VRRP_Script(ready)")
 	time.Sleep(5 * time.Second) // a member without a leader would be ready after this time
 	awaitChecks()
 	if status, state := probe(n), s.state(n); status != http.StatusServiceUnavailable || state != "FAULT" {
