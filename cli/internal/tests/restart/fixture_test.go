@@ -47,6 +47,7 @@ type node struct {
 	name, dir          string
 	http, https, named string
 	command            func(string, ...string) *exec.Cmd
+	args               []string
 	main               atomic.Int64
 }
 
@@ -96,15 +97,22 @@ func (n *node) start(flags []string) {
 		"--http", n.http, "--https", n.https, "--cert", n.file("cert.pem"), "--listener", "named=http://" + n.named,
 		"--listener", "local=unix://" + n.file("local.sock"),
 	}
-	cmd := n.command(n.file("program"), append(args, flags...)...)
-	cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+n.file("notify"))
-	n.main.Store(int64(n.launch(cmd)))
+	n.args = append(args, flags...)
+	n.run()
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("%s said\n%s", n.name, n.log())
 		}
 	})
 	n.await("readiness", func(said string) bool { return strings.Contains(said, `"ready": true`) }, "status", "-o", "json")
+}
+
+// run starts the agent as its supervisor does, without waiting for it.
+func (n *node) run() {
+	cmd := n.command(n.file("program"), n.args...)
+	cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+n.file("notify"))
+	n.main.Store(0) // the new process may report before its id is known here
+	n.main.Store(int64(n.launch(cmd)))
 }
 
 const goodFile = "routes: {file: {path: /file, respond: {body: file}}}"
