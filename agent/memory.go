@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,7 +16,9 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
+	"grapevine/gateway"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/pressure"
 	"grapevine/kv"
 )
 
@@ -65,30 +68,75 @@ var startMemory = sync.OnceValue(func() uint64 {
 	return limit
 })
 
-// memoryLimitEvery is the pause between two readings of the limit.
-const memoryLimitEvery = 3 * time.Second
+const (
+	// memoryLimitEvery is the pause between two readings of the limit.
+	memoryLimitEvery = 3 * time.Second
+	// sharedLimitEvery replaces it while the old process of a restart has memory, most of which it returns within a second.
+	sharedLimitEvery = 250 * time.Millisecond
+	// leastOwnShare is the share of the limit that a process may use, however much the old process has.
+	leastOwnShare = 0.125
+)
 
 // memoryLimit returns the last known limit in bytes, or 0.
 func (a *Agent) memoryLimit() uint64 { return cmp.Or(a.changedMemory.Load(), startMemory()) }
 
-// followMemoryLimit passes the changes of the limit to the garbage collector and the gateway, until ctx is done.
-func (a *Agent) followMemoryLimit(ctx context.Context, read func() (uint64, error)) {
-	for sleep.For(ctx, memoryLimitEvery) {
+// followMemoryLimit passes the changes of the limit to the garbage collector and the gateway, until ctx is done. readOld returns
+// how much of the limit the old process of a restart takes.
+func (a *Agent) followMemoryLimit(ctx context.Context, read, readOld func() (uint64, error)) {
+	taken, _ := readOld() // 0 if it is unknown
+	applied := a.memoryLimit()
+	for sleep.For(ctx, memoryPause(taken)) {
 		limit, err := read()
 		if err != nil { // an overloaded process may have no descriptor for the files
 			limit = min(limit, a.memoryLimit())
 		}
-		if limit == 0 || limit == a.memoryLimit() {
+		if now, err := readOld(); err == nil {
+			taken = now
+		}
+		own := max(limit-min(taken, limit), uint64(leastOwnShare*float64(limit)))
+		isUnchanged := limit == a.memoryLimit() && own == applied
+		if limit == 0 || isUnchanged {
 			continue
 		}
 		if limitsCollector.Load() {
-			limitCollector(limit)
+			limitCollectorToPart(limit, own)
 		}
 		if a.gateway != nil {
-			a.gateway.MemoryGuard().SetLimit(int64(limit))
+			a.gateway.MemoryGuard().SetLimit(int64(own))
 		}
 		a.changedMemory.Store(limit)
+		applied = own
 	}
+}
+
+func memoryPause(takenByOld uint64) time.Duration {
+	if takenByOld > 0 {
+		return sharedLimitEvery
+	}
+	return memoryLimitEvery
+}
+
+// oldProcessMemory returns the bytes that the old process of a restart has in memory, without mapped files. It returns 0 once that
+// process has ended, because another one may then get its id.
+func (a *Agent) oldProcessMemory() (uint64, error) {
+	old := a.config.predecessor()
+	if !old.Runs() {
+		return 0, nil
+	}
+	kibibytes, err := readNumber("/proc/"+strconv.Itoa(old.State().PID)+"/status", "RssAnon:")
+	return kibibytes << 10, err
+}
+
+// releaseMemory empties the cache of an old process, and returns its free memory to the system, until ctx is done. It repeats
+// that because exchanges keep ending, and a process without new requests would keep their memory for minutes.
+func (a *Agent) releaseMemory(ctx context.Context) error {
+	pause := sleep.Backoff{Least: time.Second, Most: time.Minute}
+	for ctx.Err() == nil {
+		a.gateway.PurgeCache(gateway.Purge{Prefix: "/"})
+		debug.FreeOSMemory()
+		sleep.For(ctx, pause.Next())
+	}
+	return nil
 }
 
 // protectedMemory returns MemoryLimit of gateway.Options.
@@ -174,4 +222,16 @@ var limitsCollector atomic.Bool
 func limitCollector(limit uint64) {
 	// It only fails for an invalid AUTOMEMLIMIT, and then sets no limit.
 	_, _ = memlimit.Set(memlimit.WithRatio(memoryShare), memlimit.WithProvider(memlimit.Limit(limit)))
+}
+
+// limitCollectorToPart leaves the sizes that are derived from the collector's limit, such as that of the cache, as they are with the
+// whole limit.
+func limitCollectorToPart(whole, part uint64) {
+	limitCollector(whole)
+	if part == whole {
+		pressure.SetNominalLimit(0)
+		return
+	}
+	pressure.SetNominalLimit(debug.SetMemoryLimit(-1))
+	limitCollector(part)
 }

@@ -11,11 +11,14 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"grapevine/gateway"
+	"grapevine/internal/feature/pressure"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -107,7 +110,7 @@ func TestTheCollectorFollowsTheLimit(t *testing.T) {
 		go a.followMemoryLimit(t.Context(), func() (uint64, error) {
 			r := <-readings
 			return r.limit * gibibyte, r.err
-		})
+		}, a.oldProcessMemory)
 		for _, step := range []struct {
 			name            string
 			reading         reading
@@ -128,6 +131,54 @@ func TestTheCollectorFollowsTheLimit(t *testing.T) {
 			}
 			if got := uint64(debug.SetMemoryLimit(-1)) / gibibyte; got != step.collector {
 				t.Errorf("%s: the collector has %d GiB, want %d", step.name, got, step.collector)
+			}
+		}
+	})
+}
+
+func TestTheOldProcessReducesOnlyTheLimitsOfCollectorAndGuard(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	defer limitsCollector.Store(limitsCollector.Swap(true))
+	t.Setenv("GOMEMLIMIT", "")
+	const gibibyte = 1 << 30
+	type reading struct {
+		taken uint64
+		err   error
+	}
+	a := &Agent{gateway: gateway.New(gateway.Options{MemoryLimit: gibibyte})}
+	defer a.gateway.Close()
+	synctest.Test(t, func(t *testing.T) {
+		var old atomic.Pointer[reading]
+		old.Store(&reading{taken: 1})
+		readLimit := func() (uint64, error) { return 800 * gibibyte, nil }
+		readOld := func() (uint64, error) { return old.Load().taken * gibibyte, old.Load().err }
+		go a.followMemoryLimit(t.Context(), readLimit, readOld)
+		for _, step := range []struct {
+			name string
+			old  reading
+			own  int64
+		}{
+			{"with its cache", reading{500, nil}, 300},
+			{"without its cache", reading{100, nil}, 700},
+			{"a failed reading", reading{0, syscall.EMFILE}, 700},
+			{"more than the limit", reading{900, nil}, 100},
+			{"it has ended", reading{0, nil}, 800},
+		} {
+			old.Store(&step.old)
+			time.Sleep(sharedLimitEvery)
+			synctest.Wait()
+			for _, limit := range []struct {
+				of        string
+				got, want int64
+			}{
+				{"the guard", a.gateway.MemoryGuard().Limit(), step.own},
+				{"the collector", debug.SetMemoryLimit(-1), step.own * 9 / 10},
+				{"the node", int64(a.memoryLimit()), 800},
+				{"the cache and maxMemoryPercent", pressure.NominalLimit(), 720},
+			} {
+				if got := limit.got / gibibyte; got != limit.want {
+					t.Errorf("%s: the limit of %s is %d GiB, want %d", step.name, limit.of, got, limit.want)
+				}
 			}
 		}
 	})

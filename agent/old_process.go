@@ -148,6 +148,7 @@ func (o *oldProcess) Finish(ctx context.Context, unsubscribe <-chan time.Duratio
 			}
 			return nil
 		})
+		o.tasks.proxy.run(o.releaseMemory)
 		o.paused.Finish(o.patience)
 		o.gateway.Close() // its idle connections would keep tunnels open
 	}

@@ -144,7 +144,7 @@ func (a *Agent) startTasks(t *tasks) {
 	}
 	g.start(func() error { return garbage.giveBack(g.ctx, a.reloaded) })
 	if a.config.ProtectMemory || limitsCollector.Load() {
-		g.Go(func() { a.followMemoryLimit(g.ctx, readMemoryLimit) })
+		g.Go(func() { a.followMemoryLimit(g.ctx, readMemoryLimit, a.oldProcessMemory) })
 	}
 	g.run(a.policy.follow)
 	for name, listener := range a.listeners.all() {

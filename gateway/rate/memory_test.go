@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 	"testing"
 	"time"
+
+	"grapevine/internal/feature/pressure"
 )
 
 func TestMemoryLimit(t *testing.T) {
@@ -34,6 +36,12 @@ func TestUsedMemory(t *testing.T) {
 	debug.SetMemoryLimit(640 << 20)
 	if used := usedMemory(); used < 10 || used > 30 {
 		t.Errorf("64 of 640 MiB, and a little more, are %d %%", used)
+	}
+	pressure.SetNominalLimit(640 << 20)
+	defer pressure.SetNominalLimit(0)
+	debug.SetMemoryLimit(128 << 20)
+	if used := usedMemory(); used < 10 || used > 30 {
+		t.Errorf("while the runtime's limit is reduced, they are %d %%", used)
 	}
 	runtime.KeepAlive(data)
 }

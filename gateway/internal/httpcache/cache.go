@@ -9,7 +9,6 @@ import (
 	"context"
 	"iter"
 	"log/slog"
-	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/maypok86/otter/v2"
 
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/pressure"
 )
 
 const (
@@ -70,7 +70,7 @@ func New(size int64, logger *slog.Logger) *Cache {
 }
 
 func (c *Cache) open() {
-	c.size = cmp.Or(c.size, min(defaultSize, debug.SetMemoryLimit(-1)/4))
+	c.size = cmp.Or(c.size, min(defaultSize, pressure.NominalLimit()/4))
 	c.fetches = map[*fetch]struct{}{}
 	c.joinable = map[string]*fetch{}
 	c.entries = otter.Must(&otter.Options[string, *entry]{

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"math"
 	"os"
 	"runtime/debug"
 	"runtime/metrics"
@@ -180,16 +179,4 @@ func (g *Guard) pause(used int64) time.Duration {
 	}
 	pause := time.Duration(float64(bytes) / fastestGrowth * float64(time.Second))
 	return min(max(pause, leastPause), mostPause)
-}
-
-// LivePercent returns how much of the Go runtime's memory limit was in use after the last garbage collection. Without that
-// limit, it returns 0.
-func LivePercent() int {
-	limit := debug.SetMemoryLimit(-1)
-	if limit == math.MaxInt64 {
-		return 0
-	}
-	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
-	metrics.Read(samples)
-	return int(100 * (samples[0].Value.Uint64() + samples[1].Value.Uint64()) / uint64(max(limit, 1)))
 }

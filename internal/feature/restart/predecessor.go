@@ -116,6 +116,9 @@ func (p *Predecessor) limitTo(limit time.Duration) {
 
 func (p *Predecessor) isGone() bool { return p == nil || notify.IsClosed(p.gone) }
 
+// Runs reports whether there is such a process, and it has not ended.
+func (p *Predecessor) Runs() bool { return !p.isGone() }
+
 // State returns what the process has passed on.
 func (p *Predecessor) State() State {
 	if p == nil {
