@@ -1,6 +1,7 @@
 package effects
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -66,6 +67,22 @@ func missedByRequirements(c *Change) (found []effect) {
 			if _, isWildcard := host.Wildcard(); !isWildcard && !servesAll && !served[host] && !all.CoversHosts(host) {
 				found = append(found, fieldEffect(r.Key, "hosts", string(host), "no route serves it"))
 			}
+		}
+	}
+	return found
+}
+
+// openBelowRequirements finds the paths of requirements, such as /admin, that may have been meant to include those below them.
+func openBelowRequirements(c *Change) (found []effect) {
+	if c.Requirements == nil {
+		return nil
+	}
+	for r := range c.routes(c.touches(plan.RequirementPrefix)) {
+		for _, literal := range c.Requirements.OpenBelow(r) {
+			problem := fmt.Sprintf("doesn't select the paths below it, which route %q may serve", r.ID)
+			e := fieldEffect(literal.Rule.Key, "paths", string(literal.Path), problem, r.Key)
+			e.remedy = "to protect them too, write " + strings.TrimSuffix(string(literal.Path), "/") + "/**"
+			found = append(found, e)
 		}
 	}
 	return found

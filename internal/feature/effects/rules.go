@@ -128,6 +128,7 @@ var rules = []rule{
 	warning("requirement_weakened", leftBehind, "let it name the cluster, or delete it"),
 	warning("requirement_misses", missedByRequirements, "try a request with agent routes explain").ofState(),
 	warning("requirement_misses", unknownInRequirements, "check its spelling").ofState(),
+	info("requirement_literal_path", openBelowRequirements).ofState(),
 	warning("tenant_on_all_hosts", tenantsOnAllHosts, "check that you trust whoever runs them"),
 	warning("requirement_misses", unprotectedAddresses, "name the service with cluster, or add this route's cluster to the requirement").ofState(),
 

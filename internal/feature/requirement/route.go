@@ -2,6 +2,7 @@ package requirement
 
 import (
 	"cmp"
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
@@ -115,28 +116,43 @@ type Relation struct {
 
 // Of returns the rules that may select requests of a route. It doesn't consider the clusters of tenants.
 func (s *Set) Of(route *plan.Route) (found []Relation) {
-	if s == nil || route.Blocked || route.Spec.Redirect != nil || route.Spec.OnlyRedirects() {
-		return nil
-	}
-	sent, forwarded := pathsOf(route.Spec)
-	var named, protected []string
-	for _, c := range route.Forwards() {
-		named, protected = append(named, c.ID), append(protected, s.ProtectedAs(c)...)
-	}
-	for _, r := range s.rules {
-		someHosts, allHosts := r.selectsHosts(route.Spec.Hosts)
-		if !someHosts || !r.hasCluster(protected) {
-			continue
-		}
-		paths := sent
-		if r.Clusters != nil {
-			paths = forwarded
-		}
-		if some, all := r.selectsPaths(paths); some {
-			found = append(found, Relation{r, all && allHosts && r.Tenants == nil, !r.hasCluster(named)})
+	for related, paths := range s.ignoringPaths(route) {
+		if some, all := related.selectsPaths(paths); some {
+			related.All = related.All && all
+			found = append(found, related)
 		}
 	}
 	return found
+}
+
+// ignoringPaths is like Of for rules without paths and exceptPaths. It also yields the paths of the route that each rule reads.
+func (s *Set) ignoringPaths(route *plan.Route) iter.Seq2[Relation, pattern] {
+	return func(yield func(Relation, pattern) bool) {
+		if s == nil || route.Blocked {
+			return
+		}
+		if route.Spec.Redirect != nil || route.Spec.OnlyRedirects() {
+			return
+		}
+		sent, forwarded := pathsOf(route.Spec)
+		var named, protected []string
+		for _, c := range route.Forwards() {
+			named, protected = append(named, c.ID), append(protected, s.ProtectedAs(c)...)
+		}
+		for _, r := range s.rules {
+			someHosts, allHosts := r.selectsHosts(route.Spec.Hosts)
+			if !someHosts || !r.hasCluster(protected) {
+				continue
+			}
+			paths := sent
+			if r.Clusters != nil {
+				paths = forwarded
+			}
+			if !yield(Relation{r, allHosts && r.Tenants == nil, !r.hasCluster(named)}, paths) {
+				return
+			}
+		}
+	}
 }
 
 // pathsOf returns patterns that have all paths which a route receives, and which it forwards.

@@ -54,6 +54,8 @@ func TestFindingsOfChanges(t *testing.T) {
 		reduced  = "demands_reduced:new"
 		unserved = "requests_unserved:new"
 		bypass   = "restriction_bypassed:new"
+		literal  = "requirements/q ipAllowList: [10.0.0.0/8], paths: [/admin]"
+		below    = "requirement_literal_path:q"
 	)
 	for name, c := range map[string]struct{ before, write, want string }{
 		"weaker requirement":   {host + office, "new hosts: [a.test], path: /export, TO", reduced},
@@ -118,6 +120,15 @@ func TestFindingsOfChanges(t *testing.T) {
 		"rewritten inwards":    {part, `new hosts: [a.test], ALL, rewrite: {regex: "^/manage/", to: /admin/}, TO`, bypass},
 		"one path rewritten":   {closed, `new ALL, rewrite: {regex: "^/stats$", to: /admin/stats}, TO`, bypass},
 		"all paths rewritten":  {closed, `new ALL, rewrite: {regex: "^/", to: /v2/}, TO`, ""},
+		"literal path":         {site, literal, below},
+		"route below literal":  {literal, "new path: /Admin/users, TO", below},
+		"known route below":    {site + literal, "new hosts: [a.test], ALL, TO, timeout: 1s", ""},
+		"only literal served":  {"new path: /admin, TO\nother path: '/administer/{**r}', TO", literal, ""},
+		"literal elsewhere":    {site, literal + ", hosts: [b.test]", "requirement_misses:q"},
+		"literal and below":    {site, strings.Replace(literal, "/admin", "/admin, '/admin/**'", 1), ""},
+		"each route is listed": {"new path: /admin/users, TO", strings.Replace(literal, "/admin", "/admin, /admin/users", 1), ""},
+		"exempt below literal": {site, literal + ", exceptPaths: ['/admin/{page}/**']", ""},
+		"literal of a backend": {"clusters/c destinations: {a: 'http://127.0.0.1:1'}\nnew path: /x, pathPrefix: /admin, cluster: c", literal + ", clusters: [c]", below},
 		"left during a hold":   {held, "old path: /a, cluster: green", "hold_left:old"},
 		"shifted in a hold":    {held, "old path: /a, split: [{cluster: blue, weight: 0}, {cluster: green, weight: 1}]", "hold_left:old"},
 		"replaced in a hold":   {held, "old\nnew path: /a, cluster: green", "hold_left:old"},
