@@ -39,7 +39,7 @@ export TMPDIR := /tmp
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help build run demo quick test test-short test-slow test-releases programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-release bench-against bench-faults bench-fleet bench-upgrade bench-kubernetes generate screenshots long long-owners long-race long-fake-time long-commands chaos allocs clean portable precompile front-loops front-nethttp advised-defaults slow-first-half slow-second-half slow-others slow-properties protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
+.PHONY: help build run demo quick test test-short test-slow test-releases programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-release bench-against bench-faults bench-fleet bench-upgrade bench-kubernetes generate screenshots long long-owners long-race long-fake-time long-commands chaos allocs clean portable precompile front-loops front-nethttp advised-defaults slow-first-half slow-second-half slow-others slow-extended slow-properties protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
 
 HELP  = Everyday: help build run demo quick test lint fmt generate clean;
 HELP += Further tests: test-short test-slow test-releases test-tools race fronts portable allocs fuzz mutate generated seeds long chaos check vulnerabilities servers;
@@ -96,7 +96,7 @@ quick: lint-lines ## packed lines, and the tests of the changed packages and of 
 	@packages=$$(.ci/changed $(BASE)) && GOGC=400 $(RUN_TESTS) -short . $$packages
 
 test-slow: programs ## the packages with tests that make test skips: other programs, long simulations, the manual's commands and the earlier releases
-	@GRAPEVINE_RELEASES=1 $(MAKE) -j3 -k slow-first-half slow-second-half slow-others slow-properties
+	@GRAPEVINE_RELEASES=1 $(MAKE) -j3 -k slow-first-half slow-second-half slow-others slow-extended slow-properties
 
 test-releases: programs ## mixed clusters with each earlier release; make test-slow runs some only with the first and the last two
 	GRAPEVINE_RELEASES=all $(RUN_TESTS) $$(grep -rl 'released\.EachPeer' --include='*_test.go' . | xargs -n1 dirname | sort -u)
@@ -111,15 +111,19 @@ slow-second-half:
 slow-others:
 	$(RUN_TESTS) -p 2 $(filter-out ./agent/agenttest,$(filter $(SLOW),$(SLOWEST)) $(SLOW))
 
+slow-extended:
+	$(RUN_TESTS) -p 1 -short $(filter-out $(SLOW),$(EXTENDED))
+
 # With -short, rapid tries a fifth of its cases, and half of its steps.
 slow-properties:
 	$(RUN_TESTS) -p 1 $(call tests_in,$(PROPERTIES)) $(filter-out $(SLOW),$(call packages_of,$(PROPERTIES)))
 
 FIRST_HALF = ^Test[A-O]
 
-# The tests of these helpers' users can skip in make test. tools_test.go checks the list.
+SLOW = $(call packages_of,$(call files_with,released\.Each|npm\.Chromium|testutil\.Slow|hosttest\.Run))
+EXTENDED = $(call packages_of,$(call files_with,testutil\.(Extended|Tool)|/($(SKIPPING))"))
+# These helpers skip a test in make test. tools_test.go checks the list.
 SKIPPING = released|npm|hosttest|kubetest|servertest|consultest|dnsmasqtest|knottest|glewlwydtest|oidctest
-SLOW = $(call packages_of,$(call files_with,testutil\.(Slow|Extended|Tool)|/($(SKIPPING))"))
 PROPERTIES = $(call files_with,testseed\.Check)
 GENERATED = $(call files_with,testseed\.)
 

@@ -78,9 +78,9 @@ func testOldFollowerAndCommands(t *testing.T, release released.Release) {
 	if release.Level >= 4 {
 		level = fmt.Sprint(release.Level)
 	}
-	testutil.Eventually(t, "a write through another node names the follower", func() bool {
+	testutil.Eventually(t, "a write through another node names the follower if it can't read the value", func() bool {
 		answer := leader.must("PUT", "/v1/kv/gateway/config/defaults?dryRun=1", `{"profile":"resilient","retry":{"attempts":1}}`)
-		return strings.Contains(answer, "on node edge (level "+level+")")
+		return strings.Contains(answer, "on node edge (level "+level+")") == (release.Level < levelOfConfiguration)
 	})
 
 	for _, args := range readingCommands(release) {

@@ -54,6 +54,9 @@ func writeEverywhere(t *testing.T, nodes []*clusterNode, round string) {
 	}
 }
 
+// levelOfConfiguration is the highest feature level that a field or value of the configuration has.
+const levelOfConfiguration = 9
+
 // Nodes of an earlier release and of this version join each other, and nodes of both lead the cluster in turn. Then the old
 // nodes are upgraded one after another while requests and writes continue.
 func TestUpgradeFromEachRelease(t *testing.T) {
@@ -63,7 +66,8 @@ func TestUpgradeFromEachRelease(t *testing.T) {
 
 func testUpgrade(t *testing.T, release released.Release) {
 	old, issuer := release.Agent(t), newIssuer(t)
-	// The release can't read this value.
+	// The release can't read this value, unless it reads the whole configuration of today.
+	readsAll := release.Level >= levelOfConfiguration
 	method, newerKey, newer := "PUT", "/v1/kv/gateway/config/timeouts", `{"keepAlive":"5m"}`
 	switch release.Level {
 	case 1:
@@ -117,7 +121,7 @@ func testUpgrade(t *testing.T, release released.Release) {
 	has := fmt.Sprintf("(%s) has %d", release.Commit, release.Level)
 	named := fmt.Sprintf("needs feature level %d; nodes old-1 %s, old-3 %[2]s, old-edge %[2]s", release.Level+1, has)
 	refused := code == http.StatusConflict && strings.Contains(body, `"needs_upgrade"`) && strings.Contains(body, named)
-	if err != nil || !refused {
+	if err != nil || refused == readsAll {
 		t.Errorf("write of a newer value beside old nodes: %d %s %v", code, body, err)
 	}
 
@@ -162,6 +166,9 @@ func testUpgrade(t *testing.T, release released.Release) {
 	all = append(all, late)
 	first.await("all nodes", func(s clusterStatus) bool { return s.Alive == 6 })
 	writeEverywhere(t, all, "late")
+	if readsAll {
+		return
+	}
 	stored := newerKey
 	if method == "POST" {
 		stored += "/search"
