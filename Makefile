@@ -33,8 +33,9 @@ ifdef SEED
 export GRAPEVINE_SEED := $(SEED)
 endif
 
-# The temporary directory of macOS is so deep that the paths of the tests' unix sockets would be too long.
-ifeq ($(shell uname -s),Darwin)
+# In a deep temporary directory, such as that of macOS, the paths of the tests' unix sockets would be too long. Some tests
+# also put its path into commands without quotes.
+ifneq ($(shell printf '%s\n' "$$TMPDIR" | grep -E '[^[:alnum:]/._-]|.{20}'),)
 export TMPDIR := /tmp
 endif
 
@@ -82,7 +83,8 @@ servers: ## install a Kubernetes API server, Consul, Traefik, dnsmasq, Knot DNS 
 # Many tests wait, so three packages run at a time for every two processors. Each uses one: with more, fake time takes
 # a quarter more CPU time. make race uses all processors, except for FAKE_TIME.
 PACKAGES_AT_ONCE = $$(($$(getconf _NPROCESSORS_ONLN) * 3 / 2))
-RUN_TESTS = $(GO) test -vet=off -timeout 60m -cpu 1 -p $(PACKAGES_AT_ONCE)
+# The tests must not get the settings for the user's own agent, such as a token.
+RUN_TESTS = env $(addprefix -u ,$(filter AGENT_% ANNOUNCE_%,$(.VARIABLES))) $(GO) test -vet=off -timeout 60m -cpu 1 -p $(PACKAGES_AT_ONCE)
 
 # Most tests have a small heap, and would collect it all the time. In the other targets, the agent chooses GOGC itself.
 test: programs ## all packages, with only Go and our own programs, in a few minutes: what to wait for before you push; SEED= generates other cases

@@ -39,7 +39,7 @@ func testSources(t *testing.T) map[string]string {
 func TestOnlyToolFindsPrograms(t *testing.T) {
 	usual := []string{"go", "git", "make", "sh", "sleep"}
 	lookup := regexp.MustCompile(`LookPath|filepath\.SplitList|command -v`)
-	started := regexp.MustCompile(`exec\.Command(?:\(|Context\([^,]+, )"([^"/]+)"`)
+	started := regexp.MustCompile(`exec\.Command(?:\(|Context\([^,]+, )"(?:/usr|/opt)?(?:/local)?(?:/s?bin/)?([^"/]+)"`)
 	for pkg, text := range testSources(t) {
 		if found := lookup.FindString(text); found != "" && pkg != "internal/testing/testutil" {
 			t.Errorf("the tests of %s contain %s: use testutil.Tool instead", pkg, found)

@@ -28,8 +28,8 @@ func TestAnnounceDocker(t *testing.T) {
 		Ports: map[string][]string{"8080/tcp": {address}},
 	})
 	w := startWrapped(t, []string{"DOCKER_HOST=" + engine.Host()}, "--addr", "unix://"+p.socket, "--docker")
-	testutil.Eventually(t, "the container is announced", func() bool { return p.listed()[inside.URL] == "shop/4f2d0c7a91be healthy" })
-	testutil.Eventually(t, "the container gets requests", func() bool { return p.ask(t.Context(), "GET", "/shop/x", "").body == "from the container" })
+	w.Await(t, "the container is announced", func() bool { return p.listed()[inside.URL] == "shop/4f2d0c7a91be healthy" })
+	w.Await(t, "the container gets requests", func() bool { return p.ask(t.Context(), "GET", "/shop/x", "").body == "from the container" })
 	w.signal(syscall.SIGTERM)
 	if code := w.code(); code != 0 {
 		t.Errorf("exit code %d", code)

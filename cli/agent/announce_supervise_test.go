@@ -20,7 +20,7 @@ func TestAnnounceStopsTheServerOfAScript(t *testing.T) {
 	p, address := startAgent(t, t.TempDir()), porttest.Reserve(t)
 	w := startWrapped(t, []string{serviceVariable + "=" + address}, "--addr", "unix://"+p.socket, "--route", "x", "--path", "/x",
 		"--address", "http://"+address, "--wait-http", "/", "--", "sh", "-c", `"$0"; true`, os.Args[0])
-	testutil.Eventually(t, "the instance is announced", func() bool { return len(p.listed()) == 1 })
+	w.Await(t, "the instance is announced", func() bool { return len(p.listed()) == 1 })
 	w.signal(syscall.SIGTERM)
 	if code := w.code(); code != 143 {
 		t.Errorf("exit code %d, want that of the script", code)
@@ -39,7 +39,7 @@ func TestAnnounceAgainAfterSIGQUIT(t *testing.T) {
 	w := startWrapped(t, nil, "--addr", "unix://"+p.socket, "--route", "x", "--instance", "i", "--path", "/x", "--address", server.URL,
 		"--drain", "1m", "--", "sh", "-c", "trap '' QUIT; echo trapped; exec sleep 600")
 	servesAfter := func(text string) {
-		testutil.Eventually(t, text, func() bool {
+		w.Await(t, text, func() bool {
 			return strings.Contains(w.Log.String(), text) && p.listed()[server.URL] == "x/i healthy"
 		})
 	}

@@ -135,12 +135,13 @@ func TestPortFollowsTheAgentToANewAddress(t *testing.T) {
 	testutil.NeedsLoopbackNetwork(t)
 	t.Parallel()
 	dir := t.TempDir()
+	var w *wrapped
 	for _, ip := range []string{"127.0.0.1", "127.0.0.2"} {
 		p := startAgent(t, dir, "--gossip", "127.0.0.1:0", "--advertise", ip)
-		if ip == "127.0.0.1" {
-			startWrapped(t, nil, "--addr", "unix://"+p.socket, "--route", "x", "--path", "/x", "--port", "9")
+		if w == nil {
+			w = startWrapped(t, nil, "--addr", "unix://"+p.socket, "--route", "x", "--path", "/x", "--port", "9")
 		}
-		testutil.Eventually(t, "the instance at "+ip, func() bool { return p.listed()["http://"+ip+":9"] != "" })
+		w.Await(t, "the instance at "+ip, func() bool { return p.listed()["http://"+ip+":9"] != "" })
 		p.stop()
 	}
 }
@@ -189,7 +190,7 @@ func TestAnnounceWrapsAService(t *testing.T) {
 	t.Parallel()
 	p := startAgent(t, t.TempDir())
 	w, address := service(t, p, "--instance", "one")
-	testutil.Eventually(t, "the instance is announced", func() bool { return p.listed()["http://"+address] == "warehouse/one healthy" })
+	w.Await(t, "the instance is announced", func() bool { return p.listed()["http://"+address] == "warehouse/one healthy" })
 	for _, s := range []syscall.Signal{syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2} {
 		w.signal(s)
 		w.Await(t, "the service gets "+s.String(), func() bool { return strings.Contains(w.Log.String(), "service got "+s.String()) })
@@ -231,8 +232,8 @@ func TestAnnounceWaitsForAHost(t *testing.T) {
 			t.Fatal("the error does not contain the response of the service")
 		}
 	}
-	startWrapped(t, nil, append(flags, "--wait-host", "shop.internal", "--wait-timeout", "60s")...)
-	testutil.Eventually(t, "the instance is announced", func() bool { return len(p.listed()) == 1 })
+	w := startWrapped(t, nil, append(flags, "--wait-host", "shop.internal", "--wait-timeout", "60s")...)
+	w.Await(t, "the instance is announced", func() bool { return len(p.listed()) == 1 })
 }
 
 // The service is killed if agent announce is killed, and withdrawn at once.
@@ -241,7 +242,7 @@ func TestServiceEndsWithAnnounce(t *testing.T) {
 	t.Parallel()
 	p := startAgent(t, t.TempDir())
 	w, address := service(t, p)
-	testutil.Eventually(t, "the instance is announced", func() bool { return len(p.listed()) == 1 })
+	w.Await(t, "the instance is announced", func() bool { return len(p.listed()) == 1 })
 	w.signal(syscall.SIGKILL)
 	testutil.Eventually(t, "the service is gone", func() bool {
 		conn, err := net.Dial("tcp", address)
@@ -259,9 +260,9 @@ func TestInstancesSurviveAgentRestart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	p := startAgent(t, dir)
-	_, address := service(t, p, "--instance", "one")
+	w, address := service(t, p, "--instance", "one")
 	want := "warehouse/one healthy"
-	testutil.Eventually(t, "the instance is announced", func() bool { return p.listed()["http://"+address] == want })
+	w.Await(t, "the instance is announced", func() bool { return p.listed()["http://"+address] == want })
 	p.awaitInstancesOnDisk()
 	for _, end := range []func(){p.stop, func() { p.kill() }} {
 		end()
@@ -274,7 +275,7 @@ func TestInstancesSurviveAgentRestart(t *testing.T) {
 				break
 			}
 		}
-		testutil.Eventually(t, "its client is back", func() bool { return leasesOf(p) == 1 })
+		w.Await(t, "its client is back", func() bool { return leasesOf(p) == 1 })
 		p.awaitInstancesOnDisk()
 	}
 }
@@ -311,8 +312,8 @@ func leasesOf(p *process) int {
 func TestDrainFromAnyNode(t *testing.T) {
 	t.Parallel()
 	p := startAgent(t, t.TempDir())
-	_, address := service(t, p, "--instance", "one")
-	testutil.Eventually(t, "the instance is announced", func() bool { return len(p.listed()) == 1 })
+	w, address := service(t, p, "--instance", "one")
+	w.Await(t, "the instance is announced", func() bool { return len(p.listed()) == 1 })
 	if code, _, said := p.cli("instances", "drain", "warehouse/one"); code != 0 || !strings.Contains(said, "1 of 1 gateways confirmed") {
 		t.Errorf("drain: exit %d, %s", code, said)
 	}

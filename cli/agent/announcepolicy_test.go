@@ -148,11 +148,11 @@ func TestAnnouncementPolicyOfTheWrapper(t *testing.T) {
 		t.Errorf("exit %d", code)
 	}
 	granted := startWrapped(t, nil, append(append([]string{"--token-file", token}, flags...), "--", "sleep", "60")...)
-	testutil.Eventually(t, "the instance is announced", func() bool { return len(p.listed()) == 1 })
+	granted.Await(t, "the instance is announced", func() bool { return len(p.listed()) == 1 })
 	// If a policy withdraws the instance, the process continues, because it may do other work.
 	p.setPolicy(`{"default":"deny"}`)
 	testutil.Eventually(t, "the instance is gone", func() bool { return len(p.listed()) == 0 })
-	testutil.Eventually(t, "agent announce logs the reason", func() bool {
+	granted.Await(t, "agent announce logs the reason", func() bool {
 		return strings.Contains(granted.Log.String(), "does not allow clients with token hash")
 	})
 	select {

@@ -16,7 +16,6 @@ import (
 
 // The script of make run serves its route from the echo backends, and leaves no process behind.
 func TestMakeRun(t *testing.T) {
-	testutil.Tool(t, "bash")
 	dir, proxy := t.TempDir(), porttest.Reserve(t)
 	addresses := strings.NewReplacer(`":8080"`, proxy, "127.0.0.1:5010", porttest.Reserve(t), "127.0.0.1:5011", porttest.Reserve(t), "127.0.0.1:5012", porttest.Reserve(t))
 	err := errors.Join(os.MkdirAll(filepath.Join(dir, "examples/laptop"), 0o700), os.Symlink(binaries(t), filepath.Join(dir, "bin")))
