@@ -210,6 +210,9 @@ func runForceLeave(s *command.Session) error {
 		also = ", its certificate is refused, and the gossip key is being replaced"
 	}
 	s.Say("%s was removed from the cluster%s", gone.Node, also)
+	if gone.Revoked {
+		s.Say("stop its agent, and keepalived if its host runs it: the node may not learn of the revocation, and then stays ready with old routes")
+	}
 	if len(gone.Exposed) > 0 {
 		s.Say("it could read these secrets; replace them if someone else may have its data:")
 		for _, key := range gone.Exposed {
