@@ -24,7 +24,21 @@ import (
 
 // TestMain checks for leaked goroutines. It ignores those that raft leaks when it stops without answering them.
 func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/raft.(*deferError).Error"))
+	goleak.VerifyTestMain(afterProbes{m}, goleak.IgnoreAnyFunction("github.com/hashicorp/raft.(*deferError).Error"))
+}
+
+// afterProbes lets memberlist finish its last probes of stopped nodes, which take longer than goleak waits.
+type afterProbes struct{ *testing.M }
+
+func (m afterProbes) Run() int {
+	code := m.M.Run()
+	for began := time.Now(); time.Since(began) < time.Minute; {
+		leaks := goleak.Find()
+		if leaks == nil || !strings.Contains(leaks.Error(), "(*Memberlist).probeNode") {
+			break
+		}
+	}
+	return code
 }
 
 // patience limits waits for events that normally happen immediately.
