@@ -90,6 +90,25 @@ func TestNodeThatHasLeftIsUnreadyUntilItJoins(t *testing.T) {
 	}
 }
 
+func TestNodeThatHasLeftIsUnreadyWhileItCannotJoin(t *testing.T) {
+	founder := agenttest.Start(t, 1)[0]
+	founder.Set("gateway/routes/shop", shopRoute, "all")
+	config := agenttest.Config(t, 2)
+	config.Join = []string{founder.Token("edge")}
+	n := agenttest.Run(t, config)
+	awaitReady(n)
+	n.MustCall(http.MethodPost, "/v1/leave", "{}", nil)
+	n.Stop()
+	founder.Stop()
+
+	n = n.Again()
+	testutil.Contains(t, statusOf(n).Waiting, "it has not joined its cluster yet")
+	n.Stop()
+
+	n.Config.Join = nil
+	wantOutside(t, n.Again(), "not_member", "it has left its cluster")
+}
+
 func TestRevokedNodeIsUnready(t *testing.T) {
 	n := agenttest.Start(t, 1)[0]
 	n.Set("gateway/routes/shop", shopRoute, "all")

@@ -89,7 +89,7 @@ func (a *Agent) waiting() string {
 	why := ""
 	switch standing := a.cluster.Standing(); {
 	case a.cluster.CaughtUp():
-	case a.cluster.Joining() && standing.Cluster == "":
+	case a.cluster.Joining() && standing.Cluster == "", a.cluster.Returning():
 		why = "it has not joined its cluster yet"
 		if n := a.config.BootstrapExpect; n > 0 {
 			why += fmt.Sprintf(": it is waiting for a member, or for %d new nodes; agent status names them", n)

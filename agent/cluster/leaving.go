@@ -99,6 +99,9 @@ func (n *Node) stayOutside(cluster string) {
 // HasLeft reports whether the node had left its cluster when it started, and was not told to join one.
 func (n *Node) HasLeft() bool { return n.hasLeft }
 
+// Returning reports whether the node has left its cluster, and is Joining.
+func (n *Node) Returning() bool { return n.Joining() && n.hasLocal(localLeft) }
+
 // Revoked reports whether the node's own store has its revocation. A node that was cut off before it received that change
 // doesn't know: refusals of other nodes prove nothing, because they also have other causes.
 func (n *Node) Revoked() bool { return isDenied(n.o.Store, n.o.ID) }

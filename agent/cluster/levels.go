@@ -64,7 +64,7 @@ func (n *Node) OldestLevel() int {
 	if m := n.member.Load(); m != nil {
 		return min(m.id.Cluster().FoundedAtLevel(), m.lowestLevel())
 	}
-	return 0
+	return n.foundedAt
 }
 
 // check validates a write on the leader: the gateway must accept it, the store must have room for it, and all

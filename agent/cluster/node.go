@@ -28,6 +28,7 @@ type Node struct {
 	wasLocal  bool          // the host had the advertised address at the start
 	role      identity.Role // that it has, or will have after it has joined
 	hasLeft   bool          // see HasLeft; only New sets it
+	foundedAt int           // the feature level of its cluster's founder, or 0; only New sets it
 	router    *peer.Router
 	member    atomic.Pointer[member] // nil if not in a cluster
 	entered   chan struct{}          // closed when member is set
@@ -120,6 +121,7 @@ func New(o Options) (_ *Node, err error) {
 		}
 		return n, n.orServe(n.found())
 	}
+	n.foundedAt = id.Cluster().FoundedAtLevel()
 	n.joining.Store(n.hasLocal(localNew))
 	if err := n.noteLostStore(); err != nil {
 		return nil, err
@@ -151,7 +153,9 @@ func (n *Node) resume(id *identity.Identity) error {
 		n.outside, n.adopts = errAdopting, id
 		return nil
 	}
-	if left, has := n.o.Store.Local(localLeft); has && string(left) == id.Cluster().ID().String() && n.o.Join == nil {
+	left, _ := n.o.Store.Local(localLeft)
+	hasLeft := string(left) == id.Cluster().ID().String()
+	if hasLeft && n.o.Join == nil {
 		n.stayOutside(string(left))
 		return nil
 	}
@@ -163,8 +167,8 @@ func (n *Node) resume(id *identity.Identity) error {
 			n.o.Logger.Warn("the join token is for a read-only edge, but this node is a member already and keeps its rights: " +
 				"remove it with agent force-leave --revoke, and let it join with an empty --data-dir")
 		}
-		if err := n.o.Store.DeleteLocal(localLeft); err != nil {
-			return err
+		if hasLeft {
+			n.joining.Store(true) // awaitCluster deletes localLeft
 		}
 		return n.enterWhole(id, n.o.Join.seeds())
 	}

@@ -171,7 +171,7 @@ func (j *Join) seeds() []string {
 const (
 	// localFounding is set while a node founds a cluster.
 	localFounding = "cluster/founding"
-	// localLeft contains the id of the cluster that the node has left.
+	// localLeft contains the id of the cluster that the node has left, until it serves the configuration of a cluster again.
 	localLeft = "cluster/left"
 	// localServer is the number of raft folders that the node has had, in decimal.
 	localServer = "cluster/server"

@@ -62,6 +62,11 @@ func (m *member) awaitCluster(ctx context.Context) {
 	if ctx.Err() != nil {
 		return
 	}
+	if n.Returning() && !m.left.Load() { // it may have left again meanwhile
+		if err := n.o.Store.DeleteLocal(localLeft); err != nil {
+			n.o.Logger.Warn("can't record that this node has returned to its cluster, so the next start needs --join again", "err", err)
+		}
+	}
 	n.caughtUp.Store(true)
 	if !empty {
 		return
