@@ -77,11 +77,16 @@ func openBelowRequirements(c *Change) (found []effect) {
 	if c.Requirements == nil {
 		return nil
 	}
+	seen := map[requirement.LiteralPath]bool{}
 	for r := range c.routes(c.touches(plan.RequirementPrefix)) {
 		for _, literal := range c.Requirements.OpenBelow(r) {
-			problem := fmt.Sprintf("doesn't select the paths below it, which route %q may serve", r.ID)
-			e := fieldEffect(literal.Rule.Key, "paths", string(literal.Path), problem, r.Key)
-			e.remedy = "to protect them too, write " + strings.TrimSuffix(string(literal.Path), "/") + "/**"
+			if seen[literal] {
+				continue
+			}
+			seen[literal] = true
+			// Only the remedy names the route, so that newIn doesn't take a further route for a new effect.
+			e := fieldEffect(literal.Rule.Key, "paths", string(literal.Path), "doesn't select the paths below it", r.Key)
+			e.remedy = fmt.Sprintf("route %q may serve them: to protect them too, write %s/**", r.ID, strings.TrimSuffix(string(literal.Path), "/"))
 			found = append(found, e)
 		}
 	}
@@ -108,11 +113,11 @@ func weakenedRequirements(c *Change) (found []effect) {
 	if !c.touches(plan.RequirementPrefix) {
 		return nil
 	}
-	after := c.After.Requirements()
-	for _, was := range c.Before.Requirements() {
-		keeps := func(is *plan.Requirement) bool {
-			return selectsAll(is.Clusters, was.Clusters) && selectsAll(is.Hosts, was.Hosts) && selectsAll(is.Tenants, was.Tenants) &&
-				selectsAll(is.Paths, was.Paths) && spec.AsStrict(demandsOf(is), demandsOf(was))
+	after := c.Requirements.Rules()
+	for _, was := range c.RequirementsBefore.Rules() {
+		keeps := func(is *requirement.Rule) bool {
+			hasTargets := selectsAll(is.Clusters, was.Clusters) && selectsAll(is.Hosts, was.Hosts) && selectsAll(is.Tenants, was.Tenants)
+			return hasTargets && is.SelectsPathsOf(was) && spec.AsStrict(demandsOf(is), demandsOf(was))
 		}
 		if was.Mode != spec.ModeObserve && !slices.ContainsFunc(after, keeps) {
 			found = append(found, keyEffect(was.Key, "protects less than before: requests that it has rejected now depend on their routes alone"))
@@ -125,10 +130,11 @@ func selectsAll[T comparable](is, was []T) bool {
 	return is == nil || (was != nil && !slices.ContainsFunc(was, func(value T) bool { return !slices.Contains(is, value) }))
 }
 
-func demandsOf(r *plan.Requirement) *spec.Requirement {
-	demands := r.Requirement
+func demandsOf(r *requirement.Rule) *spec.Requirement {
+	demands := r.Requirement.Requirement
 	demands.Clusters, demands.Hosts = nil, nil
-	demands.Tenants, demands.Paths = nil, nil
+	demands.Tenants = nil
+	demands.Paths, demands.ExceptPaths = nil, nil
 	return &demands
 }
 

@@ -56,3 +56,17 @@ func (r *Rule) missesBelow(literal, served pattern) bool {
 	covers := func(listed pattern) bool { return below.isIn(listed.fold()) || served.isIn(listed.fold()) }
 	return served.overlaps(below) && !slices.ContainsFunc(r.paths, covers) && !slices.ContainsFunc(r.exceptPaths, covers)
 }
+
+// SelectsPathsOf reports whether r surely selects every path that other selects.
+func (r *Rule) SelectsPathsOf(other *Rule) bool {
+	if (r.Clusters == nil) != (other.Clusters == nil) { // one reads the client's path, and one the backend's
+		return r.paths == nil && r.exceptPaths == nil
+	}
+	hasPaths := r.paths == nil || (other.paths != nil && allIn(other.paths, r.paths))
+	return hasPaths && allIn(r.exceptPaths, other.exceptPaths)
+}
+
+// allIn reports whether each of patterns is in one of others.
+func allIn(patterns, others []pattern) bool {
+	return !slices.ContainsFunc(patterns, func(p pattern) bool { return !slices.ContainsFunc(others, p.isIn) })
+}

@@ -100,6 +100,14 @@ func (s *Set) Next(before, p *plan.Plan, verifier Verifier) *Set {
 	return &Set{index: s.index}
 }
 
+// Rules returns the rules, which the caller must not change.
+func (s *Set) Rules() []*Rule {
+	if s == nil {
+		return nil
+	}
+	return s.rules
+}
+
 // DependsOn reports whether a change may alter what the set selects or demands.
 func (s *Set) DependsOn(c plan.Change) bool {
 	return s.keys[c.Key] || strings.HasPrefix(c.Key, plan.RequirementPrefix)

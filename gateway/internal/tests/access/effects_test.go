@@ -123,6 +123,7 @@ func TestFindingsOfChanges(t *testing.T) {
 		"literal path":         {site, literal, below},
 		"route below literal":  {literal, "new path: /Admin/users, TO", below},
 		"known route below":    {site + literal, "new hosts: [a.test], ALL, TO, timeout: 1s", ""},
+		"second route below":   {site + literal, "other hosts: [b.test], ALL, TO", ""},
 		"only literal served":  {"new path: /admin, TO\nother path: '/administer/{**r}', TO", literal, ""},
 		"literal elsewhere":    {site, literal + ", hosts: [b.test]", "requirement_misses:q"},
 		"literal and below":    {site, strings.Replace(literal, "/admin", "/admin, '/admin/**'", 1), ""},
@@ -172,6 +173,50 @@ func TestFindingsOfChanges(t *testing.T) {
 			}
 			if faults := f.Gateway.Table().Faults(); strings.Join(slices.Compact(got), " ") != c.want || len(faults) > 0 {
 				t.Errorf("got %+v and the faults %v, want %q", found, faults, c.want)
+			}
+		})
+	}
+}
+
+func TestOneNoticeForEachLiteralPath(t *testing.T) {
+	f, _ := gatewaytest.StartIssuer(t, "")
+	f.Txn(writesOf(t, "a hosts: [a.test], ALL, TO\nb hosts: [b.test], ALL, TO")...)
+	found := reviewedWrite(f, writesOf(t, "requirements/q ipAllowList: [10.0.0.0/8], paths: [/admin, /metrics]")...)
+	if len(found) != 2 || found[0].Text == found[1].Text {
+		t.Errorf("got %+v, want one finding for each path", found)
+	}
+}
+
+func TestRequirementIsWeakenedIfItLosesPaths(t *testing.T) {
+	for _, c := range []struct {
+		before, after string
+		weakened      bool
+	}{
+		{"paths: [/admin]", "paths: ['/admin/**']", false},
+		{"paths: [/admin/a, '/admin/{id}/**']", "paths: ['/Admin/**']", false},
+		{"paths: [/admin]", "paths: ['/{page}']", false},
+		{"paths: [/admin]", "", false},
+		{"paths: ['/admin/**']", "paths: [/admin]", true},
+		{"paths: ['/admin/**']", "paths: ['/admin/{id}/**']", true},
+		{"paths: ['/{page}']", "paths: [/admin]", true},
+		{"paths: [/admin, /administer]", "paths: ['/admin/**']", true},
+		{"", "paths: ['/admin/**']", true},
+		{"clusters: [c], paths: [/admin]", "paths: ['/admin/**']", true},
+		{"clusters: [c], paths: [/admin]", "", false},
+		{"exceptPaths: ['/public/**']", "exceptPaths: [/public/a]", false},
+		{"exceptPaths: ['/public/**']", "", false},
+		{"exceptPaths: [/public]", "exceptPaths: ['/public/**']", true},
+		{"exceptPaths: ['/public/**']", "exceptPaths: [/Public/a]", true},
+		{"", "exceptPaths: [/public]", true},
+	} {
+		t.Run(c.before+" to "+c.after, func(t *testing.T) {
+			const key = "requirements/q hosts: [a.test], ipAllowList: [10.0.0.0/8], "
+			f, _ := gatewaytest.StartIssuer(t, "")
+			f.Txn(writesOf(t, key+c.before)...)
+			found := reviewedWrite(f, writesOf(t, key+c.after)...)
+			got := slices.ContainsFunc(found, func(each finding.Finding) bool { return each.Code == "requirement_weakened" })
+			if got != c.weakened {
+				t.Errorf("weakened is %t, want %t: %+v", got, c.weakened, found)
 			}
 		})
 	}
