@@ -195,6 +195,10 @@ func (d *decoder) expectFields(n *syntax.Tree, shape any, path string) {
 	case Credentials, APIKey:
 		shown = &syntax.Tree{At: n.At} // the value is probably a key or a password
 		hint = ": write credentials.apiKey.header=X-API-Key, and create keys with: agent consumers key NAME"
+	case Retry:
+		if isOff(n) {
+			hint = ": to repeat no request of this route, write retry: {attempts: 0}, or retry.attempts=0"
+		}
 	}
 	d.fault(shown, path, "expected fields, not %s%s", n.Kind, hint)
 }

@@ -16,6 +16,7 @@ import (
 	"grapevine/gateway/internal/resend"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/queue"
 )
 
@@ -108,10 +109,11 @@ type attempting struct {
 	x         *exchange.Exchange
 	policy    *Policy
 	l         *lineup
-	tried     []int             // indexes of the destinations that were tried in this round
-	fallback  queue.Destination // receives the current retry if no other can be reached; may be 0
-	deadline  time.Time         // time limit for the response's head
-	upstream  time.Duration     // x.Upstream before the last attempt
+	tried     []int               // indexes of the destinations that were tried in this round
+	fallback  queue.Destination   // receives the current retry if no other can be reached; may be 0
+	resting   []queue.Destination // have sent Retry-After; only for the retry of the defaults
+	deadline  time.Time           // time limit for the response's head
+	upstream  time.Duration       // x.Upstream before the last attempt
 	retries   int
 	holdsSlot bool // it uses a slot of the retry budget
 	pause     time.Duration
@@ -217,7 +219,7 @@ func (t *attempting) next(err error) int {
 		if next := t.another(t.tried, err); next >= 0 {
 			return next
 		}
-		if next := t.c.indexOf(t.l, t.fallback); next >= 0 && t.wait() {
+		if next := t.c.indexOf(t.l, t.fallback); next >= 0 && !t.rests(next) && t.wait() {
 			t.fallback = 0
 			return next
 		}
@@ -259,17 +261,16 @@ func (t *attempting) retryTarget(err error) int {
 		t.c.state.metrics.deniedRetry()
 		return -1
 	}
-	next := t.anotherForRetry(t.tried, err)
-	if next < 0 && !t.wait() {
-		return -1
-	}
 	last := t.tried[len(t.tried)-1]
+	if t.policy.inheritsRetry && err == nil && t.x.Response.Fields.Has("Retry-After") {
+		t.resting = append(t.resting, t.c.idOf(last))
+	}
+	next := t.anotherForRetry(t.tried, err)
 	if next < 0 {
-		t.tried = t.tried[:0]
-		next = t.anotherForRetry([]int{last}, err)
-		if next < 0 {
-			next = last
-		}
+		next = t.beginRound(last, err)
+	}
+	if next < 0 {
+		return -1
 	}
 	if !noDestinationReached(err) {
 		t.fallback = t.c.idOf(last)
@@ -278,6 +279,21 @@ func (t *attempting) retryTarget(err error) int {
 	}
 	t.retries++
 	t.c.state.metrics.retried(retryReason(err))
+	return next
+}
+
+// beginRound pauses after all destinations were tried, and returns the one that is tried again first, or -1. That is the last
+// one only if there is no other.
+func (t *attempting) beginRound(last int, err error) int {
+	resting := xslices.Without(t.tried, func(i int) bool { return !t.rests(i) })
+	next := t.anotherForRetry(append(resting, last), err)
+	if next < 0 && !t.rests(last) {
+		next = last
+	}
+	if next < 0 || !t.wait() {
+		return -1
+	}
+	t.tried = resting
 	return next
 }
 

@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -12,7 +13,8 @@ import (
 )
 
 // The retry of the defaults applies to services for which nobody has chosen it, so it must do no harm if a request fails everywhere.
-// Unlike a route's own retry, it pauses while it doesn't help, ejects no further destinations, moves no session, and uses no backup.
+// Unlike a route's own retry, it pauses while it doesn't help, ejects no further destinations, moves no session, uses no backup,
+// and doesn't return to a destination that has sent Retry-After.
 
 const (
 	// Each retry that fails adds futileCost to a cluster's debt, each one that succeeds takes twice that off, and the debt
@@ -134,3 +136,6 @@ func (t *attempting) anotherForRetry(tried []int, err error) int {
 	}
 	return next
 }
+
+// rests reports whether a destination has answered this request with Retry-After.
+func (t *attempting) rests(i int) bool { return slices.Contains(t.resting, t.c.idOf(i)) }
