@@ -30,9 +30,12 @@ type job struct {
 	status int     // 0: the backend aborts the connection
 	isGet  bool
 	sentAt time.Time
+	// path follows /r, and length is that of the body.
+	path   string
+	length int64
 	// attempt is set when the job reaches a backend.
 	attempt int
-	// sheds means that the backend answers 503 if no worker is free. failsCall puts an error into the trailers of gRPC.
+	// sheds means that the backend answers 503 if no worker is free, or during the body of its last response. failsCall puts an error into the trailers of gRPC.
 	sheds, failsCall bool
 	// waits is time that needs no worker, as for a long poll or an upload. streams is the duration of the response's body.
 	waits, streams time.Duration
@@ -49,6 +52,7 @@ type workerPool struct {
 	index    int
 	workers  chan struct{}
 	received atomic.Int64
+	freeAt   atomic.Int64 // the end of its last body, in Unix nanoseconds
 }
 
 func (p *workerPool) RoundTrip(x *exchange.Exchange, b bounds) error {
@@ -58,8 +62,11 @@ func (p *workerPool) RoundTrip(x *exchange.Exchange, b bounds) error {
 	if fault := p.site.fault.Load(); fault != nil {
 		(*fault)(p.index, &j)
 	}
-	if j.sheds && len(p.workers) == cap(p.workers) {
+	isFull := len(p.workers) == cap(p.workers) || time.Now().UnixNano() < p.freeAt.Load()
+	if j.sheds && isFull {
 		j.status, j.work = 503, 0
+	} else {
+		p.freeAt.Store(time.Now().Add(j.streams).UnixNano())
 	}
 	ctx, cancel := context.WithTimeout(x.Context(), b.Timeout)
 	defer cancel()
@@ -110,8 +117,9 @@ type siteShape struct {
 	work                         time.Duration
 	sigma                        float64 // of the logarithm of work
 	timeout, patience            time.Duration
-	gets                         float64 // share of the requests; the others are POSTs
-	defaults                     string  // gateway/config/defaults, or ""
+	gets                         float64    // share of the requests; the others are POSTs
+	defaults                     string     // gateway/config/defaults, or ""
+	complete                     func(*job) // changes each job of run before it is sent; may be nil
 }
 
 // usualShape is that of make bench-faults.
@@ -181,15 +189,15 @@ type clientResults struct {
 
 type lostJob struct {
 	job
-	inOutage bool // a breaker has refused it, after nine in ten requests had failed
+	inOutage bool // a breaker has refused it, after all requests had failed
 }
 
 func isRefusedInOutage(c *Cluster, x *exchange.Exchange) bool {
 	if x.Reason != errcode.CircuitOpen.Name {
 		return false
 	}
-	successes, failures := c.breaker.OpenedBy()
-	return failures >= 9*successes
+	successes, _ := c.breaker.OpenedBy()
+	return successes == 0
 }
 
 func (r *clientResults) p99() time.Duration {
@@ -208,6 +216,9 @@ func (s *balancedSite) run(period time.Duration) *clientResults {
 		work := float64(s.work) * math.Exp(s.sigma*s.random.NormFloat64()-s.sigma*s.sigma/2)
 		j := job{work: time.Duration(work), luck: s.random.Float64()}
 		j.isGet = s.gets > 0 && s.random.Float64() < s.gets
+		if s.complete != nil {
+			s.complete(&j)
+		}
 		s.send(j, results)
 	}
 	return results
@@ -226,7 +237,8 @@ func (s *balancedSite) send(j job, results *clientResults) {
 		x := new(exchange.Exchange)
 		x.Reset(ctx)
 		x.Started = time.Now()
-		x.Request.Method, x.Request.Target = "POST", []byte("/r")
+		x.Request.Method, x.Request.Target = "POST", []byte("/r"+j.path)
+		x.Request.ContentLength = j.length
 		if j.isGet {
 			x.Request.Method = "GET"
 		}

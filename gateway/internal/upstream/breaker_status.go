@@ -31,7 +31,7 @@ func (g *clusterBreaker) explain() *ForwardBreaker {
 	if g == nil {
 		return nil
 	}
-	f := &ForwardBreaker{State: g.State().String(), OpensWhen: opensWhen(g.Policy()), Counted: g.counted(), Why: g.whyOpen()}
+	f := &ForwardBreaker{State: g.State().String(), OpensWhen: g.opensWhen(), Counted: g.counted(), Why: g.whyOpen()}
 	f.Successes, f.Failures = g.Counts()
 	if !g.Tripped() {
 		dismissed, _ := g.ledger.review()
@@ -45,8 +45,12 @@ func (g *clusterBreaker) explain() *ForwardBreaker {
 	return f
 }
 
-func opensWhen(p breaker.Policy) string {
+func (g *clusterBreaker) opensWhen() string {
+	p := g.Policy()
 	window := spec.Duration(p.Window)
+	if g.extra != nil {
+		return fmt.Sprintf("all of %d or more calls fail within %s", p.Minimum, window)
+	}
 	if p.Threshold < 1 {
 		return fmt.Sprintf("%.6g%% of %d or more calls fail within %s", 100*p.Threshold, p.Minimum, window)
 	}

@@ -11,12 +11,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/testutil"
+	promtest "github.com/prometheus/client_golang/prometheus/testutil"
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/defaultstest"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -48,6 +49,7 @@ type fixture struct {
 	t        *testing.T
 	store    *kv.Store
 	registry *Registry
+	log      *testutil.Log
 	plan     *plan.Plan
 	clusters map[*plan.Cluster]*Cluster
 }
@@ -57,7 +59,8 @@ func newFixture(t *testing.T) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &fixture{t: t, store: store, registry: NewRegistry(Options{Logger: slog.New(slog.DiscardHandler)})}
+	log := new(testutil.Log)
+	f := &fixture{t: t, store: store, log: log, registry: NewRegistry(Options{Logger: slog.New(slog.NewTextHandler(log, nil))})}
 	t.Cleanup(func() {
 		f.registry.Close()
 		store.Close()
@@ -266,13 +269,13 @@ grapevine_breaker_transitions_total{cluster="booking",to="closed"} 1
 grapevine_breaker_transitions_total{cluster="booking",to="half-open"} 1
 grapevine_breaker_transitions_total{cluster="booking",to="open"} 1
 `
-		if err := testutil.CollectAndCompare(f.registry.Collector(), strings.NewReader(want), rejected, "grapevine_breaker_transitions_total"); err != nil {
+		if err := promtest.CollectAndCompare(f.registry.Collector(), strings.NewReader(want), rejected, "grapevine_breaker_transitions_total"); err != nil {
 			t.Error(err)
 		}
 		for _, key := range []kv.Key{"routes/booking", "routes/other", "routes/more", "clusters/booking"} {
 			f.apply(kv.Delete("gateway/" + key))
 		}
-		if n := testutil.CollectAndCount(f.registry.Collector(), rejected, "grapevine_breaker_state", "grapevine_breaker_transitions_total"); n != 0 {
+		if n := promtest.CollectAndCount(f.registry.Collector(), rejected, "grapevine_breaker_state", "grapevine_breaker_transitions_total"); n != 0 {
 			t.Errorf("%d series of a removed cluster are left", n)
 		}
 	}, bad, good)

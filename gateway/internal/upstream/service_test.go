@@ -27,7 +27,7 @@ import (
 type instance struct {
 	address spec.Address
 	fields  string       // further fields of its destination
-	mode    atomic.Value // hang, refuse, reset, vanish, or a status
+	mode    atomic.Value // hang, refuse, reset, vanish, a status, or one with Retry-After such as "503 for 30"
 	client  *poolClient
 	// brokenPaths fail like badEndpoint. It may be nil.
 	brokenPaths *regexp.Regexp
@@ -73,7 +73,12 @@ func (i *instance) RoundTrip(x *exchange.Exchange, b bounds) error {
 	case mode == "200":
 		i.served.Add(1)
 	}
-	x.Response.Status, _ = strconv.Atoi(mode)
+	status, pause, hasPause := strings.Cut(mode, " for ")
+	x.Response.Status, _ = strconv.Atoi(status)
+	x.Response.Fields = nil
+	if hasPause {
+		x.Response.Fields = exchange.Fields{{Name: []byte("retry-after"), Value: []byte(pause)}}
+	}
 	return nil
 }
 

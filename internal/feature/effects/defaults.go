@@ -68,9 +68,8 @@ func replacedProfileBreakers(c *Change) (found []effect) {
 		return nil
 	}
 	const field = "resilience.circuitBreaker"
-	if hasShortThreshold(defaults) && !hasShortThreshold(c.Before.Settings.Defaults) {
-		profile := breakerOf((&spec.Defaults{Profile: defaults.Profile}).Apply(new(spec.Cluster)))
-		problem := fmt.Sprintf("opens at a failureThreshold of %v, and no longer at the profile's %v", shortThreshold, profile.FailureThreshold)
+	if writtenThreshold(defaults) == shortThreshold && writtenThreshold(c.Before.Settings.Defaults) != shortThreshold {
+		problem := fmt.Sprintf("opens at a failureThreshold of %v, and no longer only when all requests fail", shortThreshold)
 		found = append(found, fieldEffect(spec.DefaultsKey, field, "", problem))
 	}
 	inherited := breaker.NewPolicy(breakerOf(defaults.Apply(new(spec.Cluster))))
@@ -82,7 +81,7 @@ func replacedProfileBreakers(c *Change) (found []effect) {
 		policy := breaker.NewPolicy(own)
 		problem := fmt.Sprintf("replaces the profile's whole breaker: breakDuration is %s in place of %s", spec.Duration(policy.Break), spec.Duration(inherited.Break))
 		if policy.Threshold != inherited.Threshold {
-			problem += fmt.Sprintf(", and failureThreshold %v in place of %v", policy.Threshold, inherited.Threshold)
+			problem += fmt.Sprintf(", and failureThreshold %v in place of %s", policy.Threshold, thresholdText(defaults))
 		}
 		found = append(found, fieldEffect(change.Key, field, "", problem))
 	}
@@ -92,12 +91,20 @@ func replacedProfileBreakers(c *Change) (found []effect) {
 // shortThreshold is the failureThreshold for which circuitBreaker: on is short.
 const shortThreshold = 0.5
 
-// hasShortThreshold accepts nil.
-func hasShortThreshold(d *spec.Defaults) bool {
+// writtenThreshold returns the failureThreshold of the defaults without their profile, or 0. It accepts nil.
+func writtenThreshold(d *spec.Defaults) float64 {
 	if d == nil || d.Resilience == nil || d.Resilience.CircuitBreaker == nil {
-		return false
+		return 0
 	}
-	return d.Resilience.CircuitBreaker.FailureThreshold == shortThreshold
+	return d.Resilience.CircuitBreaker.FailureThreshold
+}
+
+// thresholdText describes the failureThreshold of defaults with a profile.
+func thresholdText(d *spec.Defaults) string {
+	if written := writtenThreshold(d); written != 0 {
+		return fmt.Sprint(written)
+	}
+	return "all requests"
 }
 
 // ownBreaker returns the breaker of a cluster that would otherwise take that of the defaults, or nil. v may be nil.

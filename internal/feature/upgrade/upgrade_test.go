@@ -51,7 +51,7 @@ func TestDetectors(t *testing.T) {
 		login + `config/tenancy={"claim":"org"}`:                                     "",
 		login:                                                                        "",
 
-		`config/defaults={"profile":"resilient"}`:                                                          "90 % fail",
+		`config/defaults={"profile":"resilient"}`:                                                          "when all fail",
 		`config/defaults={"profile":"resilient","resilience":{"circuitBreaker":{"failureThreshold":0.5}}}`: "",
 		`config/defaults={"profile":"resilient","retry":{}}`:                                               "",
 
