@@ -29,7 +29,7 @@ var (
 	consoleBlock = regexp.MustCompile("(?ms)^```console\n(.*?)^```")
 	commandLine  = regexp.MustCompile(`(?m)^\$ ((?:.*\\\n)*.*)\n((?:(?:[^$\n].*)?\n)*)`)
 	yamlFile     = regexp.MustCompile("(?ms)^```yaml\n# (\\S+\\.yaml)\n(.*?)^```")
-	onlyReads    = regexp.MustCompile(`^(curl|cat|grep|bin/grpc call|agent (status|members|doctor|routes|clusters (list|show)|instances list|certs list|tail --recent|events|config diff))\b`)
+	onlyReads    = regexp.MustCompile(`^(curl|cat|grep|bin/grpc call|agent (status|members|doctor|problems|routes|clusters (list|show)|instances list|certs list|tail --recent|events|config diff))\b`)
 	varying      = regexp.MustCompile(`\b[0-9a-f]{32}\b|\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?Z?|\b\d\d:\d\d:\d\d(\.\d+)?|\b(?:in|another) (\d+[hm])*[\d.]+ ?(ms|µs|s)\b|\b\w+ ago\b`)
 	byJobNumber  = regexp.MustCompile(`\b(kill|wait)\b[^;|&]* %\d`)
 	blanks       = regexp.MustCompile(`[ \t]+`)
