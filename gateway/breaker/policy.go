@@ -70,3 +70,9 @@ func (p Policy) isEager() bool {
 	}
 	return p.Threshold < defaultThreshold
 }
+
+// allCalls is the threshold of the profile resilient.
+const allCalls = 0.999999
+
+// needsAllToFail reports whether one success in the window keeps the breaker closed, also if other nodes give hints.
+func (p Policy) needsAllToFail() bool { return p.Threshold == allCalls }

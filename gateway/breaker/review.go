@@ -16,6 +16,9 @@ func (b *Breaker) trips(c gobreaker.Counts) bool {
 	own := b.policy.trips(c, failures)
 	b.early.Store(!own)
 	_, hinted := b.Hints()
+	if b.policy.needsAllToFail() && c.TotalSuccesses > 0 {
+		hinted = false
+	}
 	opens := own || (hinted && min(int(c.ConsecutiveFailures), failures) >= hintedFailures)
 	if contained {
 		opens = own && b.policy.isEager()

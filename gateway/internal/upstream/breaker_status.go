@@ -38,6 +38,9 @@ func (g *clusterBreaker) explain() *ForwardBreaker {
 		f.Failures = max(f.Failures-dismissed, 0)
 	}
 	f.OpenElsewhere, f.Hinted = g.Hints()
+	if g.extra != nil && f.Successes > 0 {
+		f.Hinted = false
+	}
 	f.OpenedEarly = g.OpenedEarly()
 	if f.State == breaker.Open.String() {
 		f.OpenForMs = g.Wait().Milliseconds()
