@@ -95,7 +95,7 @@ func (l *Lazy) Status(source string) LiveCluster {
 // unusedStatus describes a cluster without settings of its own that has had no request.
 func (r *Registry) unusedStatus(c *Cluster, source string) LiveCluster {
 	planned := c.Planned
-	s := LiveCluster{ID: c.ID, Source: source, Balancing: planned.Balancing(), Breaker: r.unusedBreaker(planned), Origins: c.defaults.section.Origins(c.ID, c.written)}
+	s := LiveCluster{ID: c.ID, Source: source, Balancing: planned.Balancing(), Breaker: r.unusedBreaker(c), Origins: c.defaults.section.Origins(c.ID, c.written)}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, d := range planned.Destinations {
