@@ -74,7 +74,7 @@ type compiler struct {
 	// rebuildAll is set if a change affects all routes and clusters.
 	rebuildAll bool
 	changes    tableChanges
-	spare      *routeState // for the next route
+	nextState  *routeState // for the next route
 	policies   map[string]*spec.Policy
 
 	routing   *routing.Edit
@@ -194,10 +194,10 @@ func (c *compiler) forget(key string, before *route) {
 }
 
 func (c *compiler) newRoute(planned *plan.Route, before *route) *route {
-	if c.spare == nil {
-		c.spare = new(routeState)
+	if c.nextState == nil {
+		c.nextState = new(routeState)
 	}
-	r := &route{id: planned.ID, planned: planned, routeState: c.spare}
+	r := &route{id: planned.ID, planned: planned, routeState: c.nextState}
 	if before != nil { // a request with the previous table may still be the first
 		r.metrics.Store(c.gateway.metrics.of(before))
 	}
@@ -222,7 +222,7 @@ func (c *compiler) newRoute(planned *plan.Route, before *route) *route {
 	if r.resource = c.newResource(r); *r.routeState == noState {
 		r.routeState = &noState
 	} else {
-		c.spare = nil
+		c.nextState = nil
 	}
 	if !isPlain(planned) {
 		r.program.Store(c.newProgram(r))

@@ -109,8 +109,8 @@ func searchSeries(list []*clusterSeries, cluster string, kind useKind) (index in
 	})
 }
 
-// spareSeries is how many series a route may gain, beyond doubling them, before those of deleted clusters are removed.
-const spareSeries = 8
+// extraSeries is how many series a route may gain, beyond doubling them, before those of deleted clusters are removed.
+const extraSeries = 8
 
 // seriesOf locks and allocates only for the first request.
 func (r *routeMetrics) seriesOf(s *routeSeries, cluster string, kind useKind) *clusterSeries {
@@ -121,7 +121,7 @@ func (r *routeMetrics) seriesOf(s *routeSeries, cluster string, kind useKind) *c
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := slices.Clone(s.byCluster())
-	if len(next) >= 2*s.keptClusters+spareSeries {
+	if len(next) >= 2*s.keptClusters+extraSeries {
 		t := r.metrics.table.Load()
 		for _, c := range next {
 			if c.cluster != r.id && !t.hasClusterFor(r.id, c.cluster) { // a rollback may bring back its own backends

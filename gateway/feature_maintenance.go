@@ -105,7 +105,7 @@ func (g *Gateway) EndOverdue(ctx context.Context, front Recaller) error {
 	}
 	var blocks sync.WaitGroup
 	blocks.Go(func() { g.blocks.EndExchanges(ctx, recall) })
-	g.maintenance.EndOverdue(ctx, recall, upstream.Holder)
+	g.maintenance.EndOverdue(ctx, recall, upstream.ClusterOf)
 	blocks.Wait()
 	return nil
 }

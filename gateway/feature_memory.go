@@ -99,7 +99,7 @@ func (t *Table) explainedSteps(x *exchange.Exchange, r *route) exchange.Steps {
 
 // admitMemory responds to a request and returns false if those of its owner fill the memory.
 func (g *Gateway) admitMemory(x *exchange.Exchange, r *route, owner pressure.Owner) bool {
-	if !g.memory.On() || g.memory.Admit(x, owner, &r.holders) {
+	if !g.memory.On() || g.memory.Admit(x, owner, &r.consumers) {
 		return true
 	}
 	if x.DryRun == nil {

@@ -92,7 +92,7 @@ func (r forRestart) drain(instance kv.Key) int64 {
 func countExchanges(recall restart.Recall) restart.Report {
 	report := restart.Report{Clusters: map[string]int64{}, Instances: map[string]int64{}}
 	recall(func(by any, _ netip.Addr) bool {
-		cluster, isStream := upstream.Holder(by)
+		cluster, isStream := upstream.ClusterOf(by)
 		if isStream {
 			report.Streams++
 		} else {

@@ -27,7 +27,7 @@ func (r *route) noteStream(x *exchange.Exchange, c *upstream.Cluster) {
 	}
 	action.SendComments(x, time.Duration(r.planned.Spec.KeepAliveComments))
 	limit.BeginStream(x)
-	c.HoldStream(x)
+	c.BeginStream(x)
 	counts := r.metrics.Load()
 	counts.streams(1)
 	x.OnFinish((*openStream)(counts))
@@ -59,7 +59,7 @@ func EndSubscriptions(ctx context.Context, front Recaller, over time.Duration) {
 // ctx is done, it also ends those that begin later. For a stop, use EndSubscriptions.
 func EndStreams(ctx context.Context, front Recaller) {
 	isStream := func(by any, _ netip.Addr) bool {
-		_, is := upstream.Holder(by)
+		_, is := upstream.ClusterOf(by)
 		return is
 	}
 	for {

@@ -48,12 +48,12 @@ type Table struct {
 }
 
 type route struct {
-	id      string
-	planned *plan.Route
-	rules   []*routing.Rule // one; a blocked route may have none or several
-	policy  routing.Policy
-	metrics atomic.Pointer[routeMetrics] // nil until it is needed, see metrics.of
-	holders pressure.HolderCache
+	id        string
+	planned   *plan.Route
+	rules     []*routing.Rule // one; a blocked route may have none or several
+	policy    routing.Policy
+	metrics   atomic.Pointer[routeMetrics] // nil until it is needed, see metrics.of
+	consumers pressure.ConsumerCache
 
 	program atomic.Pointer[program] // nil until a plain route is used, see Table.programOf
 

@@ -19,11 +19,11 @@ type gate struct {
 	logger *slog.Logger
 
 	// mu guards the fields below, and those of all places.
-	mu    sync.Mutex
-	full  bool // the limit was reached and logged
-	count int
-	next  uint64 // number of the next place
-	held  map[string][]*place
+	mu       sync.Mutex
+	full     bool // the limit was reached and logged
+	count    int
+	next     uint64 // number of the next place
+	bySource map[string][]*place
 }
 
 // place is a connection's slot in the gate.
@@ -36,7 +36,7 @@ type place struct {
 }
 
 func newGate(logger *slog.Logger) *gate {
-	return &gate{logger: logger, held: map[string][]*place{}}
+	return &gate{logger: logger, bySource: map[string][]*place{}}
 }
 
 func (g *gate) enter(conn net.Conn) *place {
@@ -49,17 +49,17 @@ func (g *gate) enter(conn net.Conn) *place {
 	p.number = g.next
 	g.next++
 	g.count++
-	g.held[p.source] = append(g.held[p.source], p)
+	g.bySource[p.source] = append(g.bySource[p.source], p)
 	return p
 }
 
 // evict makes room for a connection. The caller holds mu.
 func (g *gate) evict() {
 	var worst *place
-	for _, places := range g.held {
+	for _, places := range g.bySource {
 		oldest, most := places[0], 0
 		if worst != nil {
-			most = len(g.held[worst.source])
+			most = len(g.bySource[worst.source])
 		}
 		if len(places) > most || len(places) == most && oldest.number < worst.number {
 			worst = oldest
@@ -76,15 +76,15 @@ func (g *gate) evict() {
 
 // remove releases a slot, if it is still taken. The caller holds mu.
 func (g *gate) remove(p *place) {
-	places := g.held[p.source]
+	places := g.bySource[p.source]
 	i := slices.Index(places, p)
 	if i < 0 {
 		return
 	}
 	if places = slices.Delete(places, i, i+1); len(places) == 0 {
-		delete(g.held, p.source)
+		delete(g.bySource, p.source)
 	} else {
-		g.held[p.source] = places
+		g.bySource[p.source] = places
 	}
 	g.count--
 	if g.count < maxStrangers/2 {

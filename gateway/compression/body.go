@@ -44,7 +44,7 @@ type body struct {
 }
 
 // compress replaces the response's body. It returns false if the client gets the original bytes. This happens if the
-// body is too small, if too many other bodies are being compressed, or if no memory can be spared.
+// body is too small, if too many other bodies are being compressed, or if memory is short.
 func (p *Policy) compress(x *exchange.Exchange) bool {
 	r, bytes := &x.Response, inflight.AccountOf(x)
 	if !bytes.Try(wholeSize) {
@@ -162,7 +162,7 @@ func (b *body) advance(p []byte) {
 	}
 	isFresh := b.read < wholeSize // most of a new encoder takes no memory until it is used
 	n, paused, err := b.gather(p, !b.pending)
-	if isFresh && !b.bytes.Holder.MayBuffer(encoderSize) {
+	if isFresh && !b.bytes.Consumer.MayBuffer(encoderSize) {
 		b.err = pressure.ErrExhausted
 		return
 	}

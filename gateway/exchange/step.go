@@ -36,7 +36,7 @@ func JoinSteps(lists ...Steps) Steps {
 			}
 		}
 	}
-	return append(Steps(nil), used...) // without spare capacity, since each route keeps its steps
+	return append(Steps(nil), used...) // without unused capacity, since each route keeps its steps
 }
 
 // Serve calls Request of each step until one answers, and then Response of all steps,

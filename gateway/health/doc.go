@@ -7,7 +7,8 @@
 //	           checks succeed   │     the time is over and a check succeeds
 //	                         Unknown (usable too)
 //
-// After an ejection, a destination is also on trial until a request succeeds: see Member.OnTrial.
+// After an ejection, a destination is also on trial until a request succeeds: see Member.OnTrial. A failing
+// destination that Policy.MaxPercent keeps in use is spared: see Member.Spared.
 //
 // A Group holds the health of one cluster's destinations, and a Member the health of one address. They outlive
 // the tables that use them, so that unrelated changes don't reset them. The Monitor runs the checks. Groups with

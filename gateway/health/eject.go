@@ -9,6 +9,16 @@ import (
 // loggedEjections is the number of ejections in a row that are logged as warnings.
 const loggedEjections = 2
 
+// The values of Member.ejection, which says what failed requests have done to a member.
+const (
+	notEjected = iota
+	ejected    // it is out of use until the ejection ends
+	onTrial    // its ejection has ended, and no request has succeeded since
+	spared     // it has failed often enough to be ejected, but Policy.MaxPercent allows no further ejection
+)
+
+func (m *Member) isEjected() bool { return m.ejection.Load() == ejected }
+
 type ejectionHistory struct {
 	ejections   int // number of consecutive ejections, which determines how long they last
 	total       int // number of all ejections
@@ -37,16 +47,15 @@ func (g *Group) reactTo(m *Member, why string) {
 func (g *Group) eject(m *Member, why string) (changed bool) {
 	p := g.policy.Value()
 	switch {
-	case m.users == 0 || m.ejected || p.Failures == 0:
+	case m.users == 0 || m.isEjected() || p.Failures == 0:
 		return false
 	case m.verdict == down: // it is not used anyway, and the checks decide when it is usable again
 		return false
 	}
-	failedTrial := m.onTrial.Swap(false)
+	failedTrial := m.ejection.CompareAndSwap(onTrial, notEjected)
 	if g.ejectable() == 0 {
 		return g.spare(m, why)
 	}
-	m.spared.Store(false)
 	if m.history == nil {
 		m.history = new(ejectionHistory)
 	}
@@ -59,7 +68,8 @@ func (g *Group) eject(m *Member, why string) (changed bool) {
 	m.history.ejectedFor = p.EjectFor * time.Duration(m.history.ejections)
 	m.history.began = time.Now()
 	m.history.until = m.history.began.Add(m.history.ejectedFor)
-	m.ejected, m.requestsWhy = true, why
+	m.ejection.Store(ejected)
+	m.requestsWhy = why
 	m.history.timer = time.AfterFunc(m.history.ejectedFor, m.endEjection)
 	g.monitor.show(m)
 	m.update()
@@ -73,14 +83,14 @@ func (g *Group) spare(m *Member, why string) (changed bool) {
 		m.requestsWhy = why
 	}
 	m.sparedUntil.Store(time.Now().Add(g.policy.Value().EjectFor).UnixNano())
-	wasSpared := m.spared.Swap(true)
+	wasSpared := m.ejection.Swap(spared) == spared
 	m.updateFailure()
 	g.monitor.show(m)
 	if wasSpared {
 		return false
 	}
 	for _, other := range g.members.all {
-		if other.ejected && other.history.began.UnixNano() < m.failingSince.Load() {
+		if other.isEjected() && other.history.began.UnixNano() < m.failingSince.Load() {
 			other.history.ejections = max(other.history.ejections-1, 0) // an early trial must not prolong the next ejection
 			other.shortenEjection(0)
 		}
@@ -100,7 +110,7 @@ func (g *Group) ejectSpared() {
 
 // shortenEjection makes an ejection end within a time, if there is one. The caller holds the group's mu.
 func (m *Member) shortenEjection(within time.Duration) {
-	if !m.ejected {
+	if !m.isEjected() {
 		return
 	}
 	h := m.history
@@ -125,7 +135,7 @@ func (m *Monitor) EndEjections(since time.Time) {
 	m.mu.Unlock()
 	for _, member := range failing {
 		member.group.mu.Lock()
-		if member.ejected && member.history.began.After(since) {
+		if member.isEjected() && member.history.began.After(since) {
 			member.shortenEjection(0)
 		}
 		member.group.mu.Unlock()
@@ -137,7 +147,7 @@ func (m *Monitor) EndEjections(since time.Time) {
 func (m *Member) endEjection() {
 	g := m.group
 	g.mu.Lock()
-	if !m.ejected || m.history.returnCheck != nil || time.Now().Before(m.history.until) { // the timer is from an earlier ejection
+	if !m.isEjected() || m.history.returnCheck != nil || time.Now().Before(m.history.until) { // the timer is from an earlier ejection
 		g.mu.Unlock()
 		return
 	}
@@ -171,8 +181,8 @@ func (m *Member) returnToUse() {
 	m.group.monitor.unsubscribe(m.history.returnCheck)
 	m.history.returnCheck = nil
 	m.history.timer.Stop()
-	m.onTrial.Store(true)
-	m.ejected, m.history.returnedAt = false, time.Now()
+	m.ejection.Store(onTrial)
+	m.history.returnedAt = time.Now()
 	m.update()
 }
 
@@ -194,7 +204,7 @@ func (m *Member) Report() Report {
 	r := Report{
 		Cluster: m.group.cluster, Address: m.address, State: m.State(), Why: m.why, Asked: m.ownChecks != nil || m.sharedCheck != nil, Others: m.ownChecks == nil && m.sharedCheck != nil,
 	}
-	if (m.Refuses() || m.spared.Load()) && r.State.Usable() {
+	if (m.Refuses() || m.Spared()) && r.State.Usable() {
 		r.State, r.Why = Unhealthy, m.requestsWhy
 	}
 	if m.OnTrial() && r.State.Usable() {
@@ -203,7 +213,7 @@ func (m *Member) Report() Report {
 	if m.history != nil {
 		r.Ejections = m.history.total
 	}
-	if m.ejected {
+	if m.isEjected() {
 		r.Until, r.Why = m.history.until, m.requestsWhy
 	}
 	return r

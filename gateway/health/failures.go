@@ -92,7 +92,7 @@ func (m *Member) updateFailure() {
 	case m.users == 0:
 	case m.State() == Unhealthy:
 		reason = "the health check fails: " + m.why
-	case m.ejected || m.Refuses() || m.spared.Load():
+	case m.isEjected() || m.Refuses() || m.Spared():
 		reason = m.requestsWhy
 	}
 	m.group.monitor.setFailure(m, reason)

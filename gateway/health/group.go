@@ -104,7 +104,7 @@ func (g *Group) Close() {
 func (g *Group) Ejectable() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.placesBeside(func(m *Member) bool { return m.ejected })
+	return g.placesBeside((*Member).isEjected)
 }
 
 func (g *Group) ejectable() int { return g.placesBeside((*Member).countsAsEjected) }

@@ -36,10 +36,9 @@ type Member struct {
 	failures atomic.Int32 // consecutive failed requests
 	refusals atomic.Int32 // consecutive failed requests that got no connection
 	refuses  atomic.Bool
-	spared   atomic.Bool // it has failed often enough to be ejected, but the others can't replace it
-	served   atomic.Bool // the last request succeeded
-	onTrial  atomic.Bool
-	tried    atomic.Bool // a trial request is in flight
+	served   atomic.Bool   // the last request succeeded
+	ejection atomic.Uint32 // notEjected, ejected, onTrial or spared; it changes only under the group's mu
+	tried    atomic.Bool   // a trial request is in flight
 	state    atomic.Uint32
 	since    atomic.Int64 // Unix time in nanoseconds, see UsedSince
 	// sparedUntil is when the ejection of a spared member would end, in the same form.
@@ -50,7 +49,6 @@ type Member struct {
 
 	// The group's mu guards the fields below.
 	users       int32
-	ejected     bool
 	reconnected bool // it has accepted a connection after it refused them
 	retargeted  bool // the checks don't have the target yet
 	verdict     verdict
@@ -94,9 +92,9 @@ func (m *Member) Succeeded() {
 	if !m.served.Load() {
 		m.served.Store(true)
 	}
-	if m.spared.Load() {
+	if m.Spared() {
 		m.group.mu.Lock()
-		m.spared.Store(false)
+		m.ejection.CompareAndSwap(spared, notEjected)
 		m.updateFailure()
 		m.group.mu.Unlock()
 		m.group.changed()
@@ -152,8 +150,7 @@ func (m *Member) leave() {
 		m.history.returnCheck = nil
 		m.history.timer.Stop()
 	}
-	m.ejected = false
-	m.onTrial.Store(false)
+	m.ejection.Store(notEjected)
 	m.group.monitor.hide(m)
 }
 
@@ -161,20 +158,19 @@ func (m *Member) leave() {
 // once.
 func (m *Member) reconnect() {
 	m.stopConnecting()
-	if m.ejected {
+	if m.isEjected() {
 		m.returnToUse()
 	}
-	m.onTrial.Store(false)
+	m.ejection.Store(notEjected)
 }
 
 func (m *Member) applyPolicy() {
 	p := m.group.policy.Value()
-	if p.Failures == 0 && m.ejected {
-		m.returnToUse()
-	}
 	if p.Failures == 0 {
-		m.onTrial.Store(false)
-		m.spared.Store(false)
+		if m.isEjected() {
+			m.returnToUse()
+		}
+		m.ejection.Store(notEjected)
 		m.updateFailure()
 	}
 	m.retargeted = false
@@ -227,7 +223,7 @@ func (m *Member) handleVerdict(s *subscription, v verdict, why string) {
 func (m *Member) update() bool {
 	next := Unknown
 	switch {
-	case m.ejected:
+	case m.isEjected():
 		next = Ejected
 	case m.verdict == down:
 		next = Unhealthy

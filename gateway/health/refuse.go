@@ -65,7 +65,7 @@ func (m *Member) connected(s *subscription, v verdict, _ string) {
 	if over {
 		m.reconnected = true
 		m.stopConnecting()
-		if m.ejected { // the pause grows, because requests may fail to connect where the monitor can
+		if m.isEjected() { // the pause grows, because requests may fail to connect where the monitor can
 			m.shortenEjection(time.Duration(m.history.ejections-1) * connectEvery)
 		}
 		g.monitor.logger.Info("destination accepts connections again", "cluster", g.cluster, "destination", m.address)
@@ -82,6 +82,6 @@ func (m *Member) stopConnecting() {
 	m.connects = nil
 	m.refusals.Store(0)
 	m.refuses.Store(false)
-	m.spared.Store(false)
+	m.ejection.CompareAndSwap(spared, notEjected)
 	m.updateFailure()
 }

@@ -52,7 +52,7 @@ func (m *Monitor) Ejections() (list []restart.Ejection) {
 		defer member.group.mu.Unlock()
 		failing := restart.Unhealthy{Cluster: member.group.cluster, Address: member.address, Why: member.requestsWhy}
 		switch {
-		case member.ejected || member.OnTrial():
+		case member.isEjected() || member.OnTrial():
 			list = append(list, restart.Ejection{Unhealthy: failing, Until: member.history.until, Consecutive: member.history.ejections})
 		case member.Spared():
 			list = append(list, restart.Ejection{Unhealthy: failing, Until: time.Unix(0, member.sparedUntil.Load()), Consecutive: 1})
@@ -81,7 +81,7 @@ func (g *Group) resumeEjections(members []*Member) {
 		}
 		e := value.(restart.Ejection)
 		g.eject(m, e.Why)
-		if m.ejected {
+		if m.isEjected() {
 			m.history.ejections = e.Consecutive
 			m.history.until = e.Until
 			m.history.timer.Reset(time.Until(e.Until))

@@ -12,10 +12,10 @@ import (
 const trialKeepsPlace = time.Minute
 
 // OnTrial reports whether no request has succeeded since the member's ejection has ended.
-func (m *Member) OnTrial() bool { return m.onTrial.Load() }
+func (m *Member) OnTrial() bool { return m.ejection.Load() == onTrial }
 
 // Spared reports whether the member keeps failing, and only Policy.MaxPercent prevents its ejection.
-func (m *Member) Spared() bool { return m.spared.Load() }
+func (m *Member) Spared() bool { return m.ejection.Load() == spared }
 
 // WantsTrial reports whether BeginTrial would succeed. A spared member waits as long as an ejected one.
 func (m *Member) WantsTrial() bool {
@@ -45,8 +45,7 @@ func (m *Member) PassTrial() {
 	g.mu.Lock()
 	passed := m.OnTrial() || m.Spared()
 	if passed {
-		m.onTrial.Store(false)
-		m.spared.Store(false)
+		m.ejection.Store(notEjected)
 		m.failures.Store(0)
 		m.since.Store(time.Now().UnixNano())
 		m.updateFailure()
@@ -78,5 +77,5 @@ func (m *Member) countsAsEjected() bool {
 	if m.OnTrial() {
 		return m.tried.Load() || time.Since(m.history.returnedAt) < trialKeepsPlace
 	}
-	return m.ejected
+	return m.isEjected()
 }

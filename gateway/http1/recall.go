@@ -34,7 +34,7 @@ func (s *Server) Unforwarded() (n int) {
 		return 1
 	}
 	for _, c := range s.all() {
-		if c.relay.Load() == nil && !c.exchangeCtx.Load().IsHeld() { // this includes all connections with HTTP/2
+		if c.relay.Load() == nil && !c.exchangeCtx.Load().HasOwner() { // this includes all connections with HTTP/2
 			n++
 		}
 	}

@@ -79,7 +79,7 @@ func (t *requestState) init(page []byte) {
 	t.head.Fields = t.x.Request.Fields
 }
 
-// shrink releases t, and returns a state with the same request and no spare memory, because a tunnel keeps it for long.
+// shrink releases t, and returns a state with the same request and no unused memory, because a tunnel keeps it for long.
 // The request's head must just have been read.
 func (t *requestState) shrink() *requestState {
 	defer t.release()

@@ -231,11 +231,11 @@ const smallRead, readAfterPause = 2 << 10, 8 << 10
 
 // readSize returns how much of its buffer the next read may fill.
 func (t *requestState) readSize() int {
-	holder := pressure.Of(&t.x)
+	consumer := pressure.Of(&t.x)
 	switch {
-	case holder.Refuses(), t.isPaused && holder.IsLarge():
+	case consumer.Refuses(), t.isPaused && consumer.IsLarge():
 		return smallRead
-	case t.isPaused, holder.IsLarge():
+	case t.isPaused, consumer.IsLarge():
 		return readAfterPause
 	}
 	return largeSize

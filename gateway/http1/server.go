@@ -137,7 +137,7 @@ type Limits struct {
 	MaxConnections int
 	// NoHTTP2 refuses HTTP/2 without TLS, even if the server's HTTP2 is set.
 	NoHTTP2 bool
-	// Budget counts the request bodies that servers for HTTP/2 and HTTP/3 hold. Only package gateway sets it.
+	// Budget counts the request bodies that servers for HTTP/2 and HTTP/3 buffer. Only package gateway sets it.
 	Budget *inflight.Budget
 }
 

@@ -41,7 +41,7 @@ func (c *conn) handleData(f *frame) errorCode {
 	s.expects = s.expects && n == 0
 	if n > 0 {
 		b.receive(f.payload)
-		c.hold(n)
+		c.noteBuffered(n)
 		c.countData()
 	}
 	if end {

@@ -244,7 +244,7 @@ func (s *Server) Forwarded() (n int) {
 	for _, c := range s.all() {
 		c.mu.Lock()
 		forwarded := c.leaving >= finishing
-		c.streams.each(func(each *stream) { forwarded = forwarded && each.ctx.IsHeld() })
+		c.streams.each(func(each *stream) { forwarded = forwarded && each.ctx.HasOwner() })
 		c.mu.Unlock()
 		if forwarded {
 			n++

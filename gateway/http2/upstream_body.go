@@ -94,9 +94,9 @@ func (k *call) credit(n int) {
 	if k.bytes.Set(k.unread); k.ended || k.closed {
 		return
 	}
-	if holder := k.bytes.Holder; holder.ShrinksWindows() {
+	if consumer := k.bytes.Consumer; consumer.ShrinksWindows() {
 		grownByCalls.Add(-int64(k.recv.shrink(n)))
-	} else if k.unread == 0 && k.recv.isDue(n) && k.recv.mayGrow(grownByCalls.Load(), holder.MaxGrowth(), k.bytes.Budget) {
+	} else if k.unread == 0 && k.recv.isDue(n) && k.recv.mayGrow(grownByCalls.Load(), consumer.MaxGrowth(), k.bytes.Budget) {
 		grownByCalls.Add(int64(k.recv.grow(largestWindow)))
 	}
 	if k.recv.credit(&k.c.session, k.id, n) {

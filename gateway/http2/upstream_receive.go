@@ -109,7 +109,7 @@ func (c *clientConn) handleData(f *frame) errorCode {
 		c.abort(k, codeFlowControl, errFlowControl)
 	case k.left >= 0 && int64(n) > k.left:
 		c.abort(k, codeProtocol, errResponseLong)
-	case k.unread+n >= maxFrame && k.bytes.Holder.IsLarge() && !k.bytes.Holder.MayBuffer(int64(n)): // its window can't be taken back in time
+	case k.unread+n >= maxFrame && k.bytes.Consumer.IsLarge() && !k.bytes.Consumer.MayBuffer(int64(n)): // its window can't be taken back in time
 		c.abort(k, codeCancel, pressure.ErrExhausted)
 	default:
 		k.recv.open -= f.size

@@ -49,7 +49,7 @@ func (w *window) isDue(n int) bool { return w.owed+n >= (w.size-w.withheld)/2 }
 
 // mayGrow reports whether there is memory for twice the window, if all windows of its kind have grown by so many bytes.
 func (w *window) mayGrow(grown, maxGrowth int64, budget *inflight.Budget) bool {
-	return grown < min(maxGrown, maxGrowth) && budget.Spares(w.size)
+	return grown < min(maxGrown, maxGrowth) && budget.HasRoomFor(w.size)
 }
 
 // shrink undoes the window's growth by up to n bytes that are about to be credited, and returns by how many.
@@ -122,8 +122,8 @@ func (b *requestBody) credit(c *conn, n int) (write bool) {
 	return c.consume(n) || write
 }
 
-// hold records that n more bytes of a body are in memory. c.mu is held.
-func (c *conn) hold(n int) {
+// noteBuffered records that n more bytes of a body are in memory. c.mu is held.
+func (c *conn) noteBuffered(n int) {
 	c.unread += n
 	c.bytes.Set(c.unread)
 	c.lend()

@@ -69,8 +69,8 @@ func (c *conn) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r.Body, r.ContentLength = http.NoBody, 0
 		body.ended.Store(true)
 	}
-	body.held = c.windows.hold(r.ContentLength)
-	defer body.held.update(0, false, true)
+	body.counted = c.windows.count(r.ContentLength)
+	defer body.counted.update(0, false, true)
 	complete := false
 	defer func() {
 		response.limit() // for the trailers
@@ -102,7 +102,7 @@ type requestBody struct {
 	within    time.Duration
 	first     []byte // the byte that isEmpty has read, until Read returns it
 	response  *responseWriter
-	held      *heldBody
+	counted   *countedBody
 	ended     atomic.Bool // the body was read to its end
 
 	// mu guards the fields below. It is held while the read deadline is set, and while a 100 is sent.
@@ -172,9 +172,9 @@ func (b *requestBody) Read(p []byte) (int, error) {
 		return n, nil
 	}
 	b.prepareRead()
-	b.held.update(0, true, false)
+	b.counted.update(0, true, false)
 	n, err := b.ReadCloser.Read(p)
-	b.held.update(n, false, err != nil)
+	b.counted.update(n, false, err != nil)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		err = exchange.ErrTimeout
 	} else if err == io.EOF {

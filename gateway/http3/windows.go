@@ -15,10 +15,10 @@ const firstWindow = 768 << 10
 // windows counts the memory of a connection's request bodies. quic-go doesn't tell how many bytes it holds. So a
 // connection counts with what its client may have sent: the rest of the bodies that nobody waits for, up to its window.
 type windows struct {
-	mu      sync.Mutex // guards the other fields, and those of all its heldBody values
+	mu      sync.Mutex // guards the other fields, and those of all its countedBody values
 	account inflight.Account
 	grown   int64 // growth of the window
-	bodies  int64 // the sum of heldBody.counted
+	bodies  int64 // the sum of countedBody.counted
 }
 
 type windowsKey struct{}
@@ -30,7 +30,7 @@ func (s *Server) mayGrow(c *quic.Conn, delta uint64) bool {
 	w := windowsOf(c.Context())
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.account.Budget.Spares(int(delta)) || s.grown.Load() >= w.account.Budget.Guard().MaxGrowth() {
+	if !w.account.Budget.HasRoomFor(int(delta)) || s.grown.Load() >= w.account.Budget.Guard().MaxGrowth() {
 		return false
 	}
 	w.grown += int64(delta)
@@ -56,18 +56,18 @@ func (s *Server) followingPressure(config *quic.Config) *quic.Config {
 	return following
 }
 
-// heldBody is the part of one request in windows. A nil heldBody counts nothing.
-type heldBody struct {
+// countedBody is the part of one request in windows. A nil countedBody counts nothing.
+type countedBody struct {
 	w             *windows
 	left, counted int64
 }
 
-// hold begins to count a body of a length, which is negative if it is unknown.
-func (w *windows) hold(length int64) *heldBody {
+// count begins to count a body of a length, which is negative if it is unknown.
+func (w *windows) count(length int64) *countedBody {
 	if length == 0 || !w.account.Budget.On() {
 		return nil
 	}
-	b := &heldBody{w: w, left: length}
+	b := &countedBody{w: w, left: length}
 	if length < 0 {
 		b.left = 1 << 62
 	}
@@ -76,7 +76,7 @@ func (w *windows) hold(length int64) *heldBody {
 }
 
 // update records that n more bytes were read, whether a read now waits for the client, and whether the body has ended.
-func (b *heldBody) update(n int, waits, ended bool) {
+func (b *countedBody) update(n int, waits, ended bool) {
 	if b == nil {
 		return
 	}

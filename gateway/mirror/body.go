@@ -29,9 +29,9 @@ type body struct {
 // the copy is dropped.
 func keepBody(x *exchange.Exchange, d *duplicate, most int, within time.Duration) {
 	length := int(max(x.Request.ContentLength, 0))
-	holder := pressure.Of(x)
-	d.claim = inflight.NewClaim(inflight.Account{Budget: inflight.Of(x), Holder: holder.Background()})
-	if !holder.Spares(0) || !d.claim.Try(length) {
+	consumer := pressure.Of(x)
+	d.claim = inflight.NewClaim(inflight.Account{Budget: inflight.Of(x), Consumer: consumer.Background()})
+	if !consumer.HasRoomFor(0) || !d.claim.Try(length) {
 		d.drop(reasonBudget)
 		return
 	}

@@ -29,7 +29,7 @@ type Sample struct {
 	total     budget
 	unmatched Quota
 
-	// mu guards the fields below, and Quota.held.
+	// mu guards the fields below, and Quota.sampled.
 	mu       sync.Mutex
 	owners   [sets][ways]*Quota // nil: the slot is free
 	requests [sets][ways]request
@@ -37,8 +37,8 @@ type Sample struct {
 
 // Quota is a route's share of a Sample. The zero value is ready for use.
 type Quota struct {
-	budget budget
-	held   int // number of its requests in the sample
+	budget  budget
+	sampled int // number of its requests in the sample
 }
 
 // budget counts the recorded requests of one second. Concurrent requests can exceed a limit slightly.
@@ -90,9 +90,9 @@ func (s *Sample) add(x *exchange.Exchange, target []byte, quota *Quota, pattern 
 		return
 	}
 	if old := s.owners[set][way]; old != nil {
-		old.held--
+		old.sampled--
 	}
-	quota.held++
+	quota.sampled++
 	s.owners[set][way], s.requests[set][way] = quota, r
 }
 
@@ -129,8 +129,8 @@ func (s *Sample) slotFor(set uint32, r *request, quota *Quota) int {
 		switch {
 		case owner == nil || slots[way].expired(r.at):
 			return way
-		case owner != quota && owner.held <= quota.held:
-		case best < 0, owner.held > owners[best].held, owner.held == owners[best].held && slots[way].at < slots[best].at:
+		case owner != quota && owner.sampled <= quota.sampled:
+		case best < 0, owner.sampled > owners[best].sampled, owner.sampled == owners[best].sampled && slots[way].at < slots[best].at:
 			best = way
 		}
 	}

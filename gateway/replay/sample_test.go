@@ -128,8 +128,8 @@ func TestConcurrentUse(t *testing.T) {
 		})
 	}
 	clients.Wait()
-	if n := s.count("/"); n != quota.held {
-		t.Errorf("the sample has %d requests, but the quota counts %d", n, quota.held)
+	if n := s.count("/"); n != quota.sampled {
+		t.Errorf("the sample has %d requests, but the quota counts %d", n, quota.sampled)
 	}
 }
 

@@ -54,16 +54,16 @@ func (e *Exchanges) begin(parent context.Context) (ctx context.Context, l exchan
 		return parent, nil, func() {}
 	}
 	ctx, cancel := context.WithCancel(parent)
-	held, s := &leash{cancel: cancel}, e.shards.Local()
+	own, s := &leash{cancel: cancel}, e.shards.Local()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.all == nil {
 		s.all = map[*leash]struct{}{}
 	}
-	s.all[held] = struct{}{}
-	return ctx, held, func() {
+	s.all[own] = struct{}{}
+	return ctx, own, func() {
 		s.mu.Lock()
-		delete(s.all, held)
+		delete(s.all, own)
 		s.mu.Unlock()
 		cancel()
 	}

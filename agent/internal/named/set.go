@@ -46,14 +46,14 @@ type Set struct {
 	// running counts the goroutines that serve or drain a listener.
 	running sync.WaitGroup
 
-	mu      sync.Mutex // guards the fields below
-	wanted  []gateway.ListenerStatus
-	sockets map[string]*socket // by socketKey
-	held    map[string]bool    // keys of the sockets that Reserve keeps open
-	open    map[spec.ListenerName]*listener
-	closed  map[spec.ListenerName]error // why wanted listeners are not open
-	servers map[*http1.Server]bool      // including those that drain
-	state   state
+	mu       sync.Mutex // guards the fields below
+	wanted   []gateway.ListenerStatus
+	sockets  map[string]*socket // by socketKey
+	reserved map[string]bool    // keys of the sockets that Reserve keeps open
+	open     map[spec.ListenerName]*listener
+	closed   map[spec.ListenerName]error // why wanted listeners are not open
+	servers  map[*http1.Server]bool      // including those that drain
+	state    state
 }
 
 type state int
@@ -86,19 +86,19 @@ func New(o Options) *Set {
 func (s *Set) Reserve(own []gateway.ListenerStatus) (release func(), failed map[spec.ListenerName]error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.held, failed = map[string]bool{}, map[spec.ListenerName]error{}
+	s.reserved, failed = map[string]bool{}, map[spec.ListenerName]error{}
 	for i, l := range own {
 		if j := slices.IndexFunc(own[:i], func(other gateway.ListenerStatus) bool { return socketKey(other) == socketKey(l) }); j >= 0 {
 			failed[l.Name] = fmt.Errorf("listener %s has the same address", own[j].Name)
 		} else if _, err := s.socketFor(l); err != nil {
 			failed[l.Name] = err
 		}
-		s.held[socketKey(l)] = true
+		s.reserved[socketKey(l)] = true
 	}
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.held = nil
+		s.reserved = nil
 		s.closeUnused(nil)
 	}, failed
 }

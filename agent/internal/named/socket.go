@@ -98,7 +98,7 @@ func (s *Set) closeUnused(needed map[string]gateway.ListenerStatus) {
 		used = append(used, l.socket)
 	}
 	for key, k := range s.sockets {
-		if _, is := needed[key]; is || s.held[key] || slices.Contains(used, k) {
+		if _, is := needed[key]; is || s.reserved[key] || slices.Contains(used, k) {
 			continue
 		}
 		delete(s.sockets, key)

@@ -9,9 +9,12 @@ import (
 	"grapevine/internal/oldproxy"
 )
 
+// The gateway answers the paths of probes, such as /health, itself. Traefik passes them to its routers like any other path.
+// A route with hosts gets them through serveProbePaths. A route without hosts only gets them if the probes give them up.
+
 // applyDefaults makes the routes behave as Traefik does where its files say nothing.
 func (c *converter) applyDefaults() {
-	var hosts []spec.Host
+	var probeHosts []spec.Host // their backends receive the paths of probes
 	for _, r := range c.routes {
 		defaults := oldproxy.Traefik
 		if r.hasTimeout {
@@ -19,39 +22,43 @@ func (c *converter) applyDefaults() {
 		}
 		r.ApplyDefaults(defaults)
 		if r.ServeProbePaths && r.name == "" {
-			hosts = append(hosts, r.Hosts...)
+			probeHosts = append(probeHosts, r.Hosts...)
 		}
 	}
 	c.moveProbes()
 	for _, r := range c.routes {
 		if r.Hosts == nil && r.Redirect != nil && r.name == "" && r.Path == importer.AllPaths {
-			c.redirectProbePaths(r, importer.Unique(hosts))
+			c.redirectProbePaths(r, importer.Unique(probeHosts))
 		}
 	}
 }
 
-// redirectProbePaths repeats a redirect of all hosts for those whose backends receive the paths of probes. Otherwise,
-// a monitor that relies on the redirect would get the gateway's own response.
+// redirectProbePaths adds a copy of r, a redirect without hosts, that names hosts and so also redirects the paths of probes.
+// Otherwise, a monitor that relies on the redirect would get the gateway's own response.
 func (c *converter) redirectProbePaths(r *route, hosts []spec.Host) {
 	for _, other := range c.routes {
-		takesAll := other.Path == importer.AllPaths && len(other.Headers) == 1 && other.Methods == nil && other.Query == nil && other.Clients == nil
-		if takesAll && c.usesTLS && other.scheme == r.scheme && other.name == "" && other.priority > r.priority && r.From.Spend(len(hosts)) {
-			hosts = slices.DeleteFunc(hosts, func(h spec.Host) bool { return slices.Contains(other.Hosts, h) }) // its one header is the scheme, so they never reach r
+		// With TLS, a single condition on a header is the one that selects the scheme.
+		onlyNeedsScheme := c.usesTLS && len(other.Headers) == 1 && other.Methods == nil && other.Query == nil && other.Clients == nil
+		comesFirst := other.scheme == r.scheme && other.name == "" && other.priority > r.priority
+		if other.Path == importer.AllPaths && onlyNeedsScheme && comesFirst && r.From.Spend(len(hosts)) {
+			// Requests for the hosts of other never reach r.
+			hosts = slices.DeleteFunc(hosts, func(h spec.Host) bool { return slices.Contains(other.Hosts, h) })
 		}
 	}
 	if len(hosts) == 0 || r.IsProtected() {
 		return
 	}
-	named := &route{Route: c.NewRoute(r.ID+"-probes", r.From), priority: r.priority, precedes: r.precedes}
-	named.Route.Route = r.Route.Route
-	named.Hosts, named.ServeProbePaths = hosts, true
-	c.routes = append(c.routes, named)
+	withHosts := &route{Route: c.NewRoute(r.ID+"-probes", r.From), priority: r.priority, precedes: r.precedes}
+	withHosts.Route.Route = r.Route.Route
+	withHosts.Hosts = hosts
+	withHosts.ServeProbePaths = true
+	c.routes = append(c.routes, withHosts)
 }
 
-// moveProbes leaves the paths of probes to the backends of routes without hosts.
+// moveProbes writes config.ready without the paths of probes that routes without hosts must pass to their backends.
 func (c *converter) moveProbes() {
 	taken := map[spec.Prefix]bool{}
-	var from *source.Node
+	var from *source.Node // the last router that matches the path of a probe
 	for _, r := range c.routes {
 		if r.Hosts != nil || (r.Cluster == "" && r.Split == nil) {
 			continue

@@ -60,10 +60,10 @@ func (m *Memory) Step(size int64, patience time.Duration) exchange.Step {
 var errFull = errors.New("the memory for bodies is used up")
 
 type body struct {
-	memory       *Memory
-	account      inflight.Account
-	pages        net.Buffers
-	length, held int64
+	memory           *Memory
+	account          inflight.Account
+	pages            net.Buffers
+	length, capacity int64
 }
 
 // collect reads until an error, or until the body exceeds size.
@@ -73,10 +73,10 @@ func (b *body) collect(from io.Reader, size int64, patience time.Duration) (err 
 		share = b.account.Budget.Limit() / 2
 	}
 	for err == nil && b.length <= size {
-		if b.length == b.held {
+		if b.length == b.capacity {
 			more := min(max(b.length, minPage), maxPage, size+1-b.length)
-			b.held += more
-			if b.memory.used.Add(more) > share+1 || !b.account.Try(int(b.held)) { // one byte shows whether the body ends
+			b.capacity += more
+			if b.memory.used.Add(more) > share+1 || !b.account.Try(int(b.capacity)) { // one byte shows whether the body ends
 				return errFull
 			}
 			b.pages = append(b.pages, make([]byte, 0, more))
@@ -95,6 +95,6 @@ func (b *body) collect(from io.Reader, size int64, patience time.Duration) (err 
 
 // Finished implements exchange.Hook.
 func (b *body) Finished(*exchange.Exchange, error) {
-	b.memory.used.Add(-b.held)
+	b.memory.used.Add(-b.capacity)
 	b.account.Set(0)
 }

@@ -40,8 +40,8 @@ const (
 	longPeriod  = 5 * time.Second
 )
 
-// heldSize is the size of the buffer for a source that can only wait in Read.
-const heldSize = 4 << 10
+// blockingReadSize is the size of the buffer for a source that can only wait in Read.
+const blockingReadSize = 4 << 10
 
 type buffer [32 << 10]byte
 
@@ -127,9 +127,9 @@ func (f *Feed) Wake() {
 func (f *Feed) copy(source io.Reader) (err error) {
 	awaiter, awaits := source.(Awaiter)
 	if !awaits {
-		held := make([]byte, heldSize)
+		buffer := make([]byte, blockingReadSize)
 		for err == nil {
-			err = f.copyOnce(source, held)
+			err = f.copyOnce(source, buffer)
 		}
 	}
 	for err == nil {

@@ -39,7 +39,7 @@ type Cache struct {
 	index   index
 	scopes  atomic.Uint64 // the last id
 	filling atomic.Int64  // bytes of the bodies that are being fetched
-	held    atomic.Int64  // bytes of the large bodies that only clients keep in memory
+	pinned  atomic.Int64  // bytes of the large bodies that only clients keep in memory
 	workers sync.WaitGroup
 	share   atomic.Pointer[func(url string)] // see OnInvalidation
 

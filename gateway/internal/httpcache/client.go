@@ -18,9 +18,9 @@ type client struct {
 	fetch  *fetch // nil once the client has left it
 	leads  bool
 	at     int64 // in the body
-	// source is the exchange whose body the client reads directly: the fetch's if it is not shared, or that of spare.
-	source *exchange.Exchange
-	spare  *spare
+	// source is the exchange whose body the client reads directly: the fetch's if it is not shared, or that of fallback.
+	source   *exchange.Exchange
+	fallback *fallback
 	// stopCancel is set if the client has taken the fetch's own response.
 	stopCancel func() bool
 }
@@ -63,7 +63,7 @@ func (c *client) await(stale *entry) bool {
 	case e != nil:
 		if l.respondHead(e, e.age(), f.length) {
 			x.Response.Body = c
-			c.spare = f.newSpare(x)
+			c.fallback = f.newFallback(x)
 		} else {
 			c.Finished(x, nil)
 		}
@@ -87,8 +87,8 @@ func (l *lookup) accepts(e *entry) bool {
 	return e.key == string(l.appendCoding(variant, e))
 }
 
-// HoldsFetch reports whether a hook keeps a request to the backend open.
-func HoldsFetch(h exchange.Hook) bool {
+// KeepsFetchOpen reports whether a hook keeps a request to the backend open.
+func KeepsFetchOpen(h exchange.Hook) bool {
 	_, is := h.(*client)
 	return is
 }
@@ -223,10 +223,10 @@ func (c *client) ReadWithin(p []byte, d time.Duration) (n int, err error) {
 		if n, err = c.readShared(p); err != errBehind {
 			return n, err
 		}
-		if err = c.spare.resume(c.fetch, c.at); err != nil {
+		if err = c.fallback.resume(c.fetch, c.at); err != nil {
 			return 0, err
 		}
-		c.source = c.spare.x
+		c.source = c.fallback.x
 	}
 	from := &c.source.Response
 	timed, ok := from.Body.(interface {
@@ -247,8 +247,8 @@ func (c *client) readShared(p []byte) (int, error) {
 	s := &c.fetch.body
 	x := c.lookup.x
 	n, err := s.read(x.Context(), p, &c.at)
-	if c.spare != nil {
-		c.spare.sum.Write(p[:n])
+	if c.fallback != nil {
+		c.fallback.sum.Write(p[:n])
 	}
 	if err == io.EOF && s.trailers != nil {
 		x.Response.Trailers = cloneFields(s.trailers)
@@ -279,8 +279,8 @@ func (c *client) Finished(x *exchange.Exchange, err error) {
 	if c.source != nil {
 		c.source.BodyErr, c.source.BytesOut = x.BodyErr, x.BytesOut
 	}
-	if c.spare != nil {
-		c.spare.x.Finish(err)
+	if c.fallback != nil {
+		c.fallback.x.Finish(err)
 	}
 	if c.leads {
 		f.released <- err

@@ -24,14 +24,15 @@ const (
 	// maxRefreshes limits the fetches that no client waits for, and that no limit of a route counts.
 	maxRefreshes = 256
 	tooLarge     = "its body is larger than cache.maxResponseBytes, or than an eighth of the node's cache"
-	// A note keeps the requests for a URL from waiting for each other, until a response could be stored. That isn't
-	// noticed for a body of unknown length, so such a note ends sooner.
+	// A note is an entry that says why a URL's response was not stored (also known as hit-for-miss). While it exists, requests
+	// for the URL don't wait for each other. A storable response replaces it. The cache doesn't notice when a body of unknown
+	// length has become small enough, so the note for a large body expires sooner.
 	noteLifetime     = purge.MaxAge
 	tooLargeLifetime = 10 * time.Minute
 )
 
 // fetch is a request to the backend whose response may be stored. It has its own exchange and goroutine, so that it
-// doesn't depend on the client that has started it, which is its leader.
+// outlasts the client that has started it. That client is the leader. Others that want the same response join the fetch.
 type fetch struct {
 	request    // of the leader
 	x          *exchange.Exchange
@@ -45,17 +46,18 @@ type fetch struct {
 
 	// Cache.mu guards these.
 	resource
-	stale      *entry // the response that it replaces, or nil; only the fetch's goroutine changes it
-	slot       string
-	tagged     bool     // the tags are known
-	purgedTags []string // until then
+	stale      *entry   // the response that it replaces, or nil; only the fetch's goroutine changes it
+	slot       string   // its key in Cache.joinable
+	tagged     bool     // the response has arrived, so its tags are known
+	purgedTags []string // the tags that were purged before that
 
-	// head is closed when these are set. Without an entry, only the leader gets the response, from x.
+	// head is closed when the response's head has arrived, and the fields of this group are set. If entry is nil, only the
+	// leader gets the response, and reads it from x.
 	head     chan struct{}
 	entry    *entry
 	shared   bool            // all clients may get the entry
 	personal exchange.Fields // for the leader, see entry.detach
-	// outdated means that there is no response: a 304 was for another one than stale.
+	// outdated means that there is no usable response: the backend has sent a 304 that doesn't match stale.
 	outdated bool
 	result
 
@@ -63,7 +65,7 @@ type fetch struct {
 	ended         chan struct{}
 	whole, broken bool
 	body          stream
-	reserved      int64 // for the body; it counts in Cache.filling until then
+	reserved      int64 // bytes for the body, which count in Cache.filling while it arrives
 
 	// released receives the result of the leader's exchange, when it no longer needs x.
 	released chan error
@@ -81,8 +83,8 @@ type result struct {
 	spans    []trace.Span
 }
 
-// join returns a client of the fetch for the request, and starts one if there is none. stale is the result of find. It
-// returns nil if a response has been stored since.
+// join makes the request a client of the running fetch for its response, or the leader of a new one. stale is what find
+// has returned. If another response has been stored since then, join returns nil.
 func (l *lookup) join(stale *entry) *client {
 	c := l.policy.cache
 	exchange.WillBlock(l.x.Context())
@@ -95,21 +97,22 @@ func (l *lookup) join(stale *entry) *client {
 		}
 		f = c.joinable[string(l.slot())]
 	}
-	own := &client{lookup: l, fetch: f, leads: f == nil}
-	if own.leads {
-		own.fetch = l.newFetch(stale)
-		own.fetch.leader = l.x
+	leads := f == nil
+	if leads {
+		f = l.newFetch(stale)
+		f.leader = l.x
 		if l.x.OnReached != nil {
-			own.fetch.x.OnReached = own.fetch.relayReached
+			f.x.OnReached = f.relayReached
 		}
 		if l.x.Recording != nil {
-			own.fetch.x.Recording = &trace.Recording{Spans: slices.Clone(l.x.Recording.Spans[:1])}
+			f.x.Recording = &trace.Recording{Spans: slices.Clone(l.x.Recording.Spans[:1])}
 		}
 	}
-	own.fetch.body.join(&own.at)
+	own := &client{lookup: l, fetch: f, leads: leads}
+	f.body.join(&own.at)
 	l.x.OnFinish(own)
-	if own.leads {
-		own.fetch.start(!l.alone)
+	if leads {
+		f.start(!l.alone)
 	}
 	return own
 }
@@ -141,8 +144,14 @@ func (l *lookup) refresh(stale *entry) {
 func (l *lookup) newFetch(stale *entry) *fetch {
 	from := l.x
 	f := &fetch{
-		request: l.detached(), url: string(l.key[:l.url]), slot: string(l.slot()), affinity: l.cluster.AffinityCookie(), stale: stale,
-		head: make(chan struct{}), ended: make(chan struct{}), released: make(chan error, 1),
+		request:  l.detached(),
+		url:      string(l.key[:l.url]),
+		slot:     string(l.slot()),
+		affinity: l.cluster.AffinityCookie(),
+		stale:    stale,
+		head:     make(chan struct{}),
+		ended:    make(chan struct{}),
+		released: make(chan error, 1),
 	}
 	f.scope = l.policy.scope
 	f.at, _ = f.locate(from.AskedHost, from.Asked) // the request has been routed by them
@@ -226,8 +235,8 @@ func (f *fetch) start(joinable bool) {
 	}
 }
 
-// retire keeps the fetch from further clients and from storing its response. It reports whether it could still do so.
-// The caller holds Cache.mu.
+// retire unregisters the fetch, so that no further client joins it. It reports whether the response may still be stored:
+// the fetch was not retired before, and the entry that it replaces was not removed. The caller holds Cache.mu.
 func (f *fetch) retire() (active bool) {
 	c := f.policy.cache
 	_, active = c.fetches[f]
@@ -250,10 +259,10 @@ func (f *fetch) run() {
 	close(f.head)
 	var err error
 	switch {
-	case f.outdated:
+	case f.outdated: // there is no body
 	case f.shared && !f.whole:
 		err = f.fill()
-	case f.entry == nil && !f.background:
+	case f.entry == nil && !f.background: // the leader reads the body from x
 		err = <-f.released
 	}
 	f.x.Finish(err)
@@ -283,22 +292,23 @@ func (p *Policy) sendCopy(x *exchange.Exchange) {
 func (f *fetch) send() {
 	x := f.x
 	f.policy.sendCopy(x)
-	if !pressure.AdmitResponse(x) { // its client would only find that out much later
+	if !pressure.AdmitResponse(x) { // fail now, because its client would notice the lack of memory much later
 		failure.NoMemory(x)
 	}
 	f.result = result{Forwarding: x.Forwarding(), status: x.Response.Status, length: x.Response.ContentLength}
 	f.answered = f.status != 0 && x.Reason == ""
 	if x.Recording != nil {
 		f.spans = slices.Clone(x.Recording.Spans[1:])
-		if len(f.spans) > 0 && f.spans[len(f.spans)-1].End.IsZero() {
-			f.spans[len(f.spans)-1].End = time.Now()
+		last := len(f.spans) - 1
+		if last >= 0 && f.spans[last].End.IsZero() {
+			f.spans[last].End = time.Now()
 		}
 	}
 }
 
 func (f *fetch) failed() bool { return f.status == 0 || isFailure(f.status) }
 
-// decide determines who gets the response, and stores what is known from its head.
+// decide determines from the response's head whether it is stored, and which clients get it.
 func (f *fetch) decide() {
 	p := f.policy
 	c := p.cache
@@ -312,6 +322,7 @@ func (f *fetch) decide() {
 	} else if r.Body == nil || status == http.StatusNoContent {
 		f.length = 0
 	}
+	// why is the reason not to store the response, or "". lifetime is that of the note which records the reason.
 	e, why := p.newEntry(status, fields, f.Upstream, f.who, f.affinity)
 	lifetime := noteLifetime
 	switch {
@@ -319,7 +330,7 @@ func (f *fetch) decide() {
 		why, lifetime = "the request failed with "+f.x.FailureReason(context.Canceled), 0
 	case !validated && isFailure(status) && (why != "" || f.stale.coversErrors()):
 		why, lifetime = "the backend failed", 0
-	case why != "":
+	case why != "": // newEntry's reason comes before the following ones
 	case len(r.Trailers) > 0:
 		why = "it has trailers"
 	case f.length > p.maxBody:
@@ -346,7 +357,7 @@ func (f *fetch) decide() {
 		e.users = f.stale.users
 		f.whole = true
 	}
-	if why != "" || validated {
+	if why != "" || validated { // no body will be stored
 		defer close(f.ended)
 	}
 
@@ -359,7 +370,8 @@ func (f *fetch) decide() {
 	}
 }
 
-// store stores a validated entry, or a note that lives for lifetime, or lets further clients join while the body
+// store records the result of decide, unless the response was purged meanwhile. If why is set, it stores a note for lifetime.
+// A validated entry is stored at once. Otherwise the fetch is registered again, so that clients can join while the body
 // arrives. The caller holds Cache.mu.
 func (f *fetch) store(e *entry, why string, lifetime time.Duration, validated bool) {
 	c := f.policy.cache
@@ -367,7 +379,8 @@ func (f *fetch) store(e *entry, why string, lifetime time.Duration, validated bo
 	f.tags = e.tags
 	f.tagged = true
 	active := f.retire()
-	if !active || slices.ContainsFunc(f.purgedTags, func(tag string) bool { return slices.Contains(e.tags, tag) }) {
+	isOwnTag := func(tag string) bool { return slices.Contains(e.tags, tag) }
+	if !active || slices.ContainsFunc(f.purgedTags, isOwnTag) {
 		if why == "" && !validated {
 			c.filling.Add(-f.reserved)
 			f.entry = nil
@@ -380,8 +393,8 @@ func (f *fetch) store(e *entry, why string, lifetime time.Duration, validated bo
 	}
 	f.shared = true
 	c.entries.Invalidate(f.slot)
-	if len(e.vary) > 0 {
-		c.put(&entry{key: f.url, resource: resource{scope: f.scope, at: f.at, aliases: f.aliases}, vary: e.vary})
+	if len(e.vary) > 0 { // the entry at the plain URL tells lookups which fields select a variant
+		c.put(&entry{key: f.url, resource: f.withoutTags(), vary: e.vary})
 	}
 	if validated {
 		c.put(e)
@@ -397,5 +410,5 @@ func (f *fetch) store(e *entry, why string, lifetime time.Duration, validated bo
 
 // note stores why the response was not stored. The caller holds Cache.mu.
 func (f *fetch) note(why string, lifetime time.Duration) {
-	f.policy.cache.put(&entry{key: f.slot, resource: resource{scope: f.scope, at: f.at, aliases: f.aliases}, note: why, received: time.Now(), lifetime: lifetime})
+	f.policy.cache.put(&entry{key: f.slot, resource: f.withoutTags(), note: why, received: time.Now(), lifetime: lifetime})
 }

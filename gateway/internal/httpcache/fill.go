@@ -117,7 +117,7 @@ func (f *fetch) end(data []byte, err error) {
 	f.whole = err == io.EOF && f.body.trailers == nil
 	f.broken = err != nil && err != io.EOF
 	if f.whole && f.length < 0 {
-		data = bytes.Clone(data) // without the spare capacity
+		data = bytes.Clone(data) // without the unused capacity
 	}
 	users := c.newUsers(data)
 	if f.whole {

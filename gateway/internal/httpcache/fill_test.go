@@ -138,7 +138,7 @@ func TestBodiesInTransitShareAQuarterOfTheCache(t *testing.T) {
 		wantHeld := func(n int) {
 			t.Helper()
 			synctest.Wait()
-			s.equal("held", s.cache.held.Load(), int64(n))
+			s.equal("pinned", s.cache.pinned.Load(), int64(n))
 		}
 		s.load("/hit", tagged, large)
 		time.Sleep(time.Minute)
@@ -221,7 +221,7 @@ func TestWindowKeepsReadersInItsSecondHalf(t *testing.T) {
 			start := time.Now()
 			data, err := w.slide(context.Background())
 			s.equal("wait, length, capacity and error", fmt.Sprint(time.Since(start), len(data), cap(data), err), fmt.Sprint(c.waits, c.kept, c.buffer, nil))
-			s.equal("counts as held", s.cache.held.Load() > 0, c.buffer > smallBody)
+			s.equal("counts as pinned", s.cache.pinned.Load() > 0, c.buffer > smallBody)
 			n, err := w.read(context.Background(), nil, &slow)
 			s.equal("is behind", n == 0 && err == errBehind, c.kept == 0)
 			w.leave(&fast)

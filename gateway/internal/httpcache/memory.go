@@ -6,11 +6,11 @@ import "sync/atomic"
 const smallBody = 64 << 10
 
 // reserve reports whether there is memory for further bytes of a body that is being fetched, which then has total
-// bytes. Large bodies also make room for those that slow clients hold, so that these can't multiply.
+// bytes. Large bodies also make room for those that slow clients keep in memory, so that these can't multiply.
 func (c *Cache) reserve(bytes, total int64) bool {
 	used := c.filling.Add(bytes)
 	if total > smallBody {
-		used += c.held.Load()
+		used += c.pinned.Load()
 	}
 	if used > c.size/4 {
 		c.filling.Add(-bytes)
@@ -19,12 +19,12 @@ func (c *Cache) reserve(bytes, total int64) bool {
 	return true
 }
 
-// users counts the stored entries and the readers of a large body. While it has only readers, it counts in Cache.held.
+// users counts the stored entries and the readers of a large body. While it has only readers, it counts in Cache.pinned.
 // It is nil for a small body.
 type users struct {
-	held  *atomic.Int64
-	size  int64
-	count atomic.Int64
+	pinned *atomic.Int64
+	size   int64
+	count  atomic.Int64
 }
 
 // The units of users.count.
@@ -37,18 +37,18 @@ func (c *Cache) newUsers(body []byte) *users {
 	if cap(body) <= smallBody {
 		return nil
 	}
-	return &users{held: &c.held, size: int64(cap(body))}
+	return &users{pinned: &c.pinned, size: int64(cap(body))}
 }
 
 func (u *users) add(n int64) {
 	if u == nil {
 		return
 	}
-	isHeld := func(count int64) bool { return 0 < count && count < oneEntry }
+	isPinned := func(count int64) bool { return 0 < count && count < oneEntry }
 	switch now := u.count.Add(n); {
-	case isHeld(now) && !isHeld(now-n):
-		u.held.Add(u.size)
-	case !isHeld(now) && isHeld(now-n):
-		u.held.Add(-u.size)
+	case isPinned(now) && !isPinned(now-n):
+		u.pinned.Add(u.size)
+	case !isPinned(now) && isPinned(now-n):
+		u.pinned.Add(-u.size)
 	}
 }

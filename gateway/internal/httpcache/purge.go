@@ -19,6 +19,11 @@ type resource struct {
 	tags    []string
 }
 
+func (r resource) withoutTags() resource {
+	r.tags = nil
+	return r
+}
+
 // forwardedHosts returns the hosts in X-Forwarded-Host, except for own. Behind a proxy that changes Host, purges name
 // one of them.
 func forwardedHosts(fields exchange.Fields, own string) (hosts []string) {

@@ -117,7 +117,7 @@ func (r *request) hasCredential(x *exchange.Exchange) bool {
 // appendCaller appends the digest of the caller.
 func (r *request) appendCaller(k []byte) []byte {
 	if r.source != nil {
-		// The description is only needed for a moment, so it uses the spare memory of the key.
+		// The description is only needed for a moment, so it uses the unused capacity of the key.
 		described := r.describeCaller(k)
 		r.digest = sha256.Sum256(described[len(k):])
 		r.source = nil

@@ -41,10 +41,10 @@ func (l *lookup) respondHead(e *entry, age time.Duration, length int64) bool {
 	x.DropResponse()
 	l.fields = append(l.fields[:0], e.fields...)
 	l.fields.Add("Age", x.Keep(strconv.AppendInt(x.Scratch(), int64(age/time.Second), 10)))
-	const spare = 12 // for the fields of later steps
-	l.fields = append(l.fields, make(exchange.Fields, spare)...)
+	const extra = 12 // for the fields of later steps
+	l.fields = append(l.fields, make(exchange.Fields, extra)...)
 	r.Status = e.status
-	r.Fields = l.fields[:len(l.fields)-spare]
+	r.Fields = l.fields[:len(l.fields)-extra]
 	r.ContentLength = length
 	r.StoredFrom = e.from
 	r.SetPhrase(e.phrase)

@@ -83,7 +83,7 @@ func (s *site) close() {
 	c.Close()
 	open := slices.ContainsFunc(s.calls, func(c *call) bool { return !c.finished })
 	s.equal("open calls, fetches, slots, refreshes, reserved and held bytes",
-		fmt.Sprint(open, len(c.fetches), len(c.joinable), c.refreshing, c.filling.Load(), c.held.Load()), "false 0 0 0 0 0")
+		fmt.Sprint(open, len(c.fetches), len(c.joinable), c.refreshing, c.filling.Load(), c.pinned.Load()), "false 0 0 0 0 0")
 }
 
 func (s *site) equal(what string, got, want any) {

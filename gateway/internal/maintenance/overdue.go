@@ -31,15 +31,15 @@ func (ws *Windows) overdue(now time.Time) (overdue []*window, next time.Time) {
 
 // round is one check of all exchanges in flight.
 type round struct {
-	now     time.Time
-	overdue []*window
-	holder  Holder
-	drained map[*window]int // the number of WebSockets and event streams that each window has ended
+	now       time.Time
+	overdue   []*window
+	clusterOf ClusterOf
+	drained   map[*window]int // the number of WebSockets and event streams that each window has ended
 }
 
 // recalls reports whether one of the windows ends a client's exchange, whose owner is by.
 func (r *round) recalls(by any, client netip.Addr) bool {
-	cluster, isStream := r.holder(by)
+	cluster, isStream := r.clusterOf(by)
 	if cluster == "" {
 		return false
 	}
@@ -91,19 +91,19 @@ func waitFor(ctx context.Context, changed <-chan struct{}, moment time.Time) boo
 	return true
 }
 
-// Holder returns the cluster of an exchange, given its owner (see Exchange.Hold), and whether the exchange is a
+// ClusterOf returns the cluster of an exchange, given its owner (see Exchange.Hold), and whether the exchange is a
 // WebSocket or an event stream. The cluster is "" for other owners.
-type Holder func(by any) (cluster string, stream bool)
+type ClusterOf func(by any) (cluster string, stream bool)
 
 // EndOverdue ends the exchanges that are in flight after the grace period, and with endStreams the subscriptions before
 // that, until ctx is done. recall ends the exchanges that match.
-func (m *State) EndOverdue(ctx context.Context, recall func(match func(by any, client netip.Addr) bool), holder Holder) {
+func (m *State) EndOverdue(ctx context.Context, recall func(match func(by any, client netip.Addr) bool), clusterOf ClusterOf) {
 	var looked time.Time
 	for {
 		changed, now := m.changed.Next(), time.Now()
 		overdue, next := m.windows.Load().overdue(now)
 		if len(overdue) > 0 && !now.Before(looked.Add(RecallEvery)) {
-			r := round{now: now, overdue: overdue, holder: holder, drained: map[*window]int{}}
+			r := round{now: now, overdue: overdue, clusterOf: clusterOf, drained: map[*window]int{}}
 			recall(r.recalls)
 			looked = now
 		}

@@ -27,7 +27,7 @@ type affinity struct {
 	conditional bool
 }
 
-// cookieLines holds the value of Set-Cookie for http and for https.
+// cookieLines has the value of Set-Cookie for http and for https.
 type cookieLines struct{ plain, secure []byte }
 
 // affinityName is the length of a cookie value before encoding, in bytes. 96 bits are enough to keep the values

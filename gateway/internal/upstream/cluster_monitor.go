@@ -11,7 +11,7 @@ import (
 	"grapevine/internal/feature/queue"
 )
 
-// clusterMonitor holds the live clusters with the same id, and updates their lineups when a destination's health
+// clusterMonitor tracks the live clusters with the same id, and updates their lineups when a destination's health
 // changes.
 type clusterMonitor struct {
 	id      string

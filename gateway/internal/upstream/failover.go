@@ -15,7 +15,7 @@ import (
 // has connected first. See docs/design/backends.md#hosts-that-vanish.
 
 const (
-	// minSilence is the least time after which silence is held against a destination. TCP repeats a lost SYN after a second
+	// minSilence is the least time after which silence counts against a destination. TCP repeats a lost SYN after a second
 	// (RFC 6298 §2.1).
 	minSilence = time.Second
 	// alternativeDelay is how long to wait for one alternative before the next is dialed too (RFC 8305 §5).

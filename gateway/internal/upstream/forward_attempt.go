@@ -127,8 +127,8 @@ func (c *Cluster) accept(x *exchange.Exchange, at int) breaker.Outcome {
 	return c.breaker.outcome(x)
 }
 
-// HoldsPlace reports whether a hook keeps a place at a destination, or within the cluster's maxConcurrent.
-func (c *Cluster) HoldsPlace(h exchange.Hook) bool {
+// OccupiesPlace reports whether a hook keeps a place at a destination, or within the cluster's maxConcurrent.
+func (c *Cluster) OccupiesPlace(h exchange.Hook) bool {
 	switch h.(type) {
 	case *Destination, *queuedHook:
 		return true

@@ -50,7 +50,7 @@ func (c *Cluster) hold(x *exchange.Exchange, w *Policy, outcome breaker.Outcome)
 		c.endWait(x, w)
 		x.DropResponse()
 		if !slept {
-			failAttempt(x, &exchange.AttemptError{Phase: x.Ended(), Err: x.Context().Err()})
+			failCanceled(x)
 			return breaker.Void
 		}
 		if c.isUnderMaintenance(x, w) {

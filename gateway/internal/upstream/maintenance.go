@@ -11,14 +11,16 @@ import (
 	"grapevine/internal/base/sleep"
 )
 
-// A maintenance with hold lets requests wait for its end. See docs/design/backends.md#maintenance-mode.
+// A maintenance with hold lets requests wait for its end. Its window is the time in which it applies. After the window, a
+// release sends the waiting requests at a pace that the service can take: each waits in a line for its turn (see release.go).
+// See docs/design/backends.md#maintenance-mode.
 
-// interrupted is set, in place of a response, if a maintenance has begun before the request could be sent, or
-// the request is postponed.
+// interrupted marks a request that has no response and must wait: a maintenance began before it could be sent, or it
+// was postponed.
 var interrupted exchange.Slot[bool]
 
-// forwardUninterrupted returns false if the request was interrupted. It then has no response, and no place
-// within the cluster's limits.
+// forwardUninterrupted forwards a request, and returns false if it was interrupted. The request then has no response,
+// and no longer counts for the cluster's limits.
 func (c *Cluster) forwardUninterrupted(x *exchange.Exchange, w *Policy) bool {
 	x.Hold(c)
 	c.forwardWithinLimits(x, w)
@@ -26,7 +28,7 @@ func (c *Cluster) forwardUninterrupted(x *exchange.Exchange, w *Policy) bool {
 		return true
 	}
 	interrupted.Set(x, false)
-	x.FinishHooks(c.HoldsPlace)
+	x.FinishHooks(c.OccupiesPlace)
 	queued.Set(x, nil)
 	x.Reason, x.Cause = "", nil
 	return false
@@ -43,22 +45,22 @@ func (c *Cluster) forwardAfterMaintenance(x *exchange.Exchange, w *Policy) {
 	}
 }
 
-// forwardInTurn returns false if the request must wait again.
+// forwardInTurn waits for the request's turn and forwards it. It returns false if the request must wait again.
 func (c *Cluster) forwardInTurn(x *exchange.Exchange, w *Policy) bool {
 	before := x.Upstream
 	defer func() { w.turn.leave(x, x.Upstream-before) }()
 	admitted := c.awaitRelease(x, w)
-	now := c.state.monitor.newest(c)
-	now.adaptPrefix(x, w)
-	if !admitted || !c.mayMoveTo(now, w) { // the destinations from before the maintenance may be drained or gone
+	newest := c.state.monitor.newest(c)
+	newest.adaptPrefix(x, w)
+	if !admitted || !c.mayMoveTo(newest, w) { // the destinations from before the maintenance may be drained or gone
 		c.turnAway(x)
 		return true
 	}
-	return !c.isUnderMaintenance(x, w) && now.forwardUninterrupted(x, w)
+	return !c.isUnderMaintenance(x, w) && newest.forwardUninterrupted(x, w)
 }
 
-// ExpectRelease prepares a cluster for the end of its maintenance. So the breaker also gets its
-// trial on a node that has held no request.
+// ExpectRelease prepares a cluster for the end of its maintenance, so that its breaker allows a trial request
+// afterwards even if this node has held no request.
 func (r *Registry) ExpectRelease(cluster string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -95,26 +97,27 @@ func (c *Cluster) grantTrials() {
 	}
 }
 
-// expectRelease returns the release of the current window, or else of the last one. It may be nil.
+// expectRelease returns the release that will follow the current window, and creates it if necessary. Without a window
+// that holds requests, it returns the last release, or nil.
 func (s *clusterState) expectRelease(m Maintenance, cluster string) *release {
 	for {
 		r := s.release.Load()
 		pending := r != nil && r.began.Load() == nil
-		most := m.MaxHeld(cluster)
+		heldLimit := m.MaxHeld(cluster)
 		hold := m.Hold(cluster) // read last, so that a window that is just ending gets no second release
 		if hold == 0 {
 			return r
 		}
 		if pending {
 			r.hold.Store(int64(hold))
-			r.maxHeld.Store(int64(most))
+			r.maxHeld.Store(int64(heldLimit))
 			return r
 		}
 		s.release.CompareAndSwap(r, newRelease())
 	}
 }
 
-// beginRelease returns false while the window lasts.
+// beginRelease starts r, unless it has begun already. It returns false while the window lasts.
 func (c *Cluster) beginRelease(r *release) bool {
 	if c.registry.Maintenance.Refuses(c.ID, netip.Addr{}) {
 		return false
@@ -141,11 +144,11 @@ func (c *Cluster) joinsRelease(x *exchange.Exchange, w *Policy) bool {
 	if held >= r.maxInRelease() || c.registry.stopping.Err() != nil {
 		return false
 	}
-	onTrial := c.breaker != nil && c.breaker.Tripped() && c.breaker.Wait() == 0
+	breakerAwaitsTrial := c.breaker != nil && c.breaker.Tripped() && c.breaker.Wait() == 0
 	l := r.lineFor(x)
 	hasLimit := c.Planned.Policy.MaxConcurrent > 0 || c.Planned.Policy.MaxConnections > 0 // released requests may fill it
 	isBusy := held > 0 || l.strained.Load() || hasLimit
-	return onTrial || (isBusy && !l.fullSpeed.Load())
+	return breakerAwaitsTrial || (isBusy && !l.fullSpeed.Load())
 }
 
 // canAwaitTrial reports whether a request waits for a breaker's trial that begins after restOfBreak. A service may fail briefly
@@ -157,8 +160,8 @@ func (t *turn) canAwaitTrial(restOfBreak time.Duration) bool {
 	return restOfBreak == 0 || (t.wasHeld && restOfBreak < time.Until(t.limit))
 }
 
-// postpone makes a request that can't be sent yet line up again after a pause, so that it keeps no other waiting. It
-// returns false if the window's hold is over, and the request has waited for atLeast since the window's end.
+// postpone sends a request back to the line after a pause, so that it doesn't block others while it can't be sent. It returns
+// false if the request has waited long enough: its hold is over, and atLeast has passed since the end of the window.
 func (t *turn) postpone(x *exchange.Exchange, atLeast time.Duration) bool {
 	if !time.Now().Before(t.limit) && time.Since(t.freed) >= atLeast {
 		return false
@@ -169,35 +172,41 @@ func (t *turn) postpone(x *exchange.Exchange, atLeast time.Duration) bool {
 	return true
 }
 
-// awaitRelease waits for the end of the maintenance, and then for the request's turn.
+// awaitRelease counts a request as waiting, until the maintenance has ended and the request has its turn. It reports whether
+// the request may be sent.
 func (c *Cluster) awaitRelease(x *exchange.Exchange, w *Policy) (admitted bool) {
 	t, m := w.turn, c.registry.Maintenance
-	places := int64(2 * maxHeld)
+	maxWaiting := int64(2 * maxHeld)
 	if r := c.state.expectRelease(m, c.ID); r != nil {
-		places = r.maxInRelease()
+		maxWaiting = r.maxInRelease()
 	}
-	if places > 2*maxHeld {
+	if maxWaiting > 2*maxHeld { // the operator has raised the limit
 		exemptFromWaitLimit(x)
 	}
 	if c.isUnderMaintenance(x, w) {
 		t.wasHeld = true
-		places = cmp.Or(int64(m.MaxHeld(c.ID)), places)
+		maxWaiting = cmp.Or(int64(m.MaxHeld(c.ID)), maxWaiting)
 	}
 	switch {
 	case w.includesWait || c.registry.stopping.Err() != nil:
 		return false
-	case !t.freed.IsZero(): // it has had a place
+	case !t.freed.IsZero(): // it has waited before, so the limit doesn't apply again
 		c.state.held.Reenter()
-	case !c.state.held.Enter(places):
-		return t.mayPass()
+	case !c.state.held.Enter(maxWaiting):
+		return t.maySkipLine()
 	}
 	defer c.state.held.Leave()
 	if !c.beginWait(x) {
-		return t.mayPass()
+		return t.maySkipLine()
 	}
 	defer c.endWait(x, w)
 	defer func(start time.Time) { x.Queued += time.Since(start) }(time.Now())
+	return c.awaitWindowAndTurn(x, w)
+}
 
+// awaitWindowAndTurn does the waiting of awaitRelease. It ends early if the client leaves, the node stops, or the
+// request's deadline passes.
+func (c *Cluster) awaitWindowAndTurn(x *exchange.Exchange, w *Policy) bool {
 	exchange.WillBlock(x.Context())
 	ctx, cancel := context.WithCancel(x.Context())
 	defer cancel()
@@ -205,10 +214,12 @@ func (c *Cluster) awaitRelease(x *exchange.Exchange, w *Policy) (admitted bool) 
 	if left, ok := x.TimeLeft(); ok {
 		defer time.AfterFunc(left, cancel).Stop()
 	}
+
+	// First wait for the end of the window. A postponed request begins with its pause.
+	t, m := w.turn, c.registry.Maintenance
 	if t.pause > 0 && !sleep.For(ctx, t.pause/2+rand.N(t.pause/2)) {
 		return false
 	}
-
 	t.release = cmp.Or(c.state.expectRelease(m, c.ID), t.release)
 	if !m.Await(ctx, x, c.ID, t.arrived) {
 		return false
@@ -218,31 +229,35 @@ func (c *Cluster) awaitRelease(x *exchange.Exchange, w *Policy) (admitted bool) 
 	if t.release == nil {
 		return true
 	}
+
+	// Then wait in the line of the release, until the hold and the overtime are over.
 	c.state.monitor.newest(c).adaptPrefix(x, w) // so that the new destinations set the pace
-	now := c.newestFor(w)
-	now.beginRelease(t.release)
+	newest := c.newestFor(w)
+	newest.beginRelease(t.release)
 	t.limit = t.arrived.Add(time.Duration(t.release.hold.Load()))
 	defer time.AfterFunc(max(time.Until(t.limit), 0)+w.overtime(), cancel).Stop()
 	l := t.release.lineFor(x)
-	if l.await(ctx, now, t) {
+	if l.await(ctx, newest, t) {
 		return true
 	}
 	if x.Context().Err() != nil || (t.wasHeld && c.registry.stopping.Err() != nil) {
 		return false
 	}
-	return !l.isSaturated()
+	return !l.isSaturated() // a request whose time has run out is still sent, unless the service can take no more
 }
 
-// overtime is how long a request waits for its turn after its hold. It would otherwise spend that time in the service's backlog.
+// overtime is how long a request may wait for its turn after its hold has run out.
+// It would otherwise spend that time in the service's backlog.
 func (w *Policy) overtime() time.Duration { return w.total / 2 }
 
-// mayPass reports whether the request is sent without a turn if it can't wait for one.
-func (t *turn) mayPass() bool { return !t.wasHeld && t.pause == 0 }
+// maySkipLine reports whether a request that can't wait is sent at once. That applies if it was neither held nor postponed.
+func (t *turn) maySkipLine() bool { return !t.wasHeld && t.pause == 0 }
 
+// turnAway responds to a request whose wait has ended without a turn.
 func (c *Cluster) turnAway(x *exchange.Exchange) {
 	switch {
 	case x.Context().Err() != nil:
-		failAttempt(x, &exchange.AttemptError{Phase: x.Ended(), Err: x.Context().Err()})
+		failCanceled(x)
 	case x.PastDeadline():
 		failDeadline(x)
 	default:

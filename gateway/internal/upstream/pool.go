@@ -46,7 +46,7 @@ func newPoolKey(address spec.Address, settings *tlsclient.Settings, http2 string
 	return poolKey{address, unique.Make(o)}
 }
 
-// pool holds the connections to one address. It exists while a table needs it.
+// pool has the connections to one address. It exists while a table needs it.
 type pool struct {
 	key         poolKey
 	registry    *Registry

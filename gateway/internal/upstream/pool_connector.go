@@ -21,15 +21,15 @@ type connector struct {
 	verifying atomic.Bool // see Destination.verify
 
 	// mu guards the fields below.
-	mu       sync.Mutex
-	openedAt time.Duration // when the last connection has opened, since epoch
-	pending  bool          // a dial has begun since then
-	spares   []net.Conn    // from dialAhead
+	mu        sync.Mutex
+	openedAt  time.Duration // when the last connection has opened, since epoch
+	pending   bool          // a dial has begun since then
+	predialed []net.Conn    // from dialAhead
 }
 
-// dial returns a spare connection, or opens one.
+// dial returns a connection from dialAhead, or opens one.
 func (c *connector) dial(ctx context.Context) (net.Conn, error) {
-	if conn := c.takeSpare(func(net.Conn) bool { return true }); conn != nil {
+	if conn := c.takePredialed(func(net.Conn) bool { return true }); conn != nil {
 		return conn, nil
 	}
 	return c.open(ctx)
@@ -77,24 +77,24 @@ func (c *connector) dialAhead(ctx context.Context) bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.spares = append(c.spares, conn)
+	c.predialed = append(c.predialed, conn)
 	time.AfterFunc(exchange.SafeIdle, func() { // the request may have ended, or found an idle connection
-		if c.takeSpare(func(spare net.Conn) bool { return spare == conn }) != nil {
+		if c.takePredialed(func(each net.Conn) bool { return each == conn }) != nil {
 			conn.Close()
 		}
 	})
 	return true
 }
 
-// takeSpare removes and returns the oldest spare connection that is wanted, or nil.
-func (c *connector) takeSpare(wanted func(net.Conn) bool) net.Conn {
+// takePredialed removes and returns the oldest predialed connection that is wanted, or nil.
+func (c *connector) takePredialed(wanted func(net.Conn) bool) net.Conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	i := slices.IndexFunc(c.spares, wanted)
+	i := slices.IndexFunc(c.predialed, wanted)
 	if i < 0 {
 		return nil
 	}
-	conn := c.spares[i]
-	c.spares = slices.Delete(c.spares, i, i+1)
+	conn := c.predialed[i]
+	c.predialed = slices.Delete(c.predialed, i, i+1)
 	return conn
 }

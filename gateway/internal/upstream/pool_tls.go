@@ -21,8 +21,8 @@ type negotiator struct {
 	connect  health.Dial
 	config   *tls.Config // offers both protocols
 	required bool        // the address must choose HTTP/2
-	// spare is the connection whose handshake has just chosen HTTP/1.1, or nil.
-	spare atomic.Pointer[tlsconn.Conn]
+	// negotiated is the connection whose handshake has just chosen HTTP/1.1, or nil.
+	negotiated atomic.Pointer[tlsconn.Conn]
 }
 
 func handshake(ctx context.Context, connect health.Dial, config *tls.Config) (*tlsconn.Conn, error) {
@@ -47,20 +47,20 @@ func (n *negotiator) dialHTTP2(ctx context.Context) (net.Conn, error) {
 		conn.Close()
 		return nil, http2.ErrNoHTTP2
 	}
-	if old := n.spare.Swap(conn); old != nil {
+	if old := n.negotiated.Swap(conn); old != nil {
 		old.Close()
 	}
 	time.AfterFunc(exchange.SafeIdle, func() { // the request may have ended, or found an idle connection
-		if n.spare.CompareAndSwap(conn, nil) {
+		if n.negotiated.CompareAndSwap(conn, nil) {
 			conn.Close()
 		}
 	})
 	return nil, errChoseHTTP1
 }
 
-// dialHTTP1 returns the spare connection, or one on which http1.Upstream does the handshake.
+// dialHTTP1 returns the negotiated connection, or one on which http1.Upstream does the handshake.
 func (n *negotiator) dialHTTP1(ctx context.Context) (net.Conn, error) {
-	if conn := n.spare.Swap(nil); conn != nil {
+	if conn := n.negotiated.Swap(nil); conn != nil {
 		return conn, nil
 	}
 	return n.connect(ctx)

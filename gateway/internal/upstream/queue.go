@@ -226,8 +226,8 @@ func (t *attempting) first() (int, error) {
 	if !c.queuesForDestinations() {
 		return c.first(t.l, &x.Request), nil
 	}
-	if held := c.indexOf(t.l, c.inQueue(x).Destination()); held >= 0 {
-		return held, nil
+	if assigned := c.indexOf(t.l, c.inQueue(x).Destination()); assigned >= 0 {
+		return assigned, nil
 	}
 	return t.reserve(c.first(t.l, &x.Request))
 }
@@ -255,11 +255,11 @@ func (t *attempting) reserve(next int) (int, error) {
 	if t.c != c && !t.c.Admit(x, t.policy.route) {
 		return next, errAnswered
 	}
-	held := c.inQueue(x).Destination()
-	if held == 0 || held == t.c.idOf(next) || t.c.queue != c.queue {
+	assigned := c.inQueue(x).Destination()
+	if assigned == 0 || assigned == t.c.idOf(next) || t.c.queue != c.queue {
 		return next, nil
 	}
-	if i := t.c.indexOf(t.l, held); i >= 0 {
+	if i := t.c.indexOf(t.l, assigned); i >= 0 {
 		return i, nil
 	}
 	return t.reserve(next) // the destination has left since it was granted

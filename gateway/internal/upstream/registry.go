@@ -1,8 +1,3 @@
-// Package upstream has the live clusters: their connections, health, balancing, limits, retries and circuit breakers.
-//
-//	forward.go  Cluster.Forward  limits and circuit breaker of the cluster
-//	            Cluster.send     picks a destination, and retries with others (retry.go)
-//	            attemptAt        sends the request to one destination (pool.go)
 package upstream
 
 import (

@@ -82,7 +82,7 @@ type turn struct {
 	arrived time.Time
 	wasHeld bool          // false if it has arrived after the window
 	limit   time.Time     // the end of its hold
-	freed   time.Time     // when no window kept it any longer
+	freed   time.Time     // when its first wait for the window ended
 	pause   time.Duration // before it lines up again; 0 unless it was postponed
 	timeout time.Duration // of one attempt
 	kind    uint64        // see hashOf

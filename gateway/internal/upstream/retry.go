@@ -115,7 +115,7 @@ type attempting struct {
 	deadline  time.Time           // time limit for the response's head
 	upstream  time.Duration       // x.Upstream before the last attempt
 	retries   int
-	holdsSlot bool // it uses a slot of the retry budget
+	hasBudget bool // it uses a slot of the retry budget
 	pause     time.Duration
 	redialed  bool   // it was sent to the same instance again after a lost tunnel
 	endTrial  func() // nil unless the first attempt is a trial
@@ -308,14 +308,14 @@ func canReplay(x *exchange.Exchange) bool {
 
 // takeSlot reserves a slot in the cluster's retry budget. end frees it.
 func (t *attempting) takeSlot() bool {
-	if !t.holdsSlot {
-		t.holdsSlot = t.c.state.retrying.Enter(max(minRetryBudget, t.policy.retry.percent*t.c.inFlight()/100))
+	if !t.hasBudget {
+		t.hasBudget = t.c.state.retrying.Enter(max(minRetryBudget, t.policy.retry.percent*t.c.inFlight()/100))
 	}
-	return t.holdsSlot
+	return t.hasBudget
 }
 
 func (t *attempting) end() {
-	if t.holdsSlot {
+	if t.hasBudget {
 		t.c.state.retrying.Leave()
 	}
 }

@@ -6,21 +6,22 @@ import (
 	"grapevine/gateway/plan"
 )
 
-// The instances of a plan.Standby are backups with a lower priority, and only in the subsets of the requests that they accept.
+// If the instances of a service announce different definitions, the plan elects one of these. The instances of each other definition
+// form a plan.Standby. They are backups for the elected instances, but only for requests that their own definition accepts.
+// In this file, a nil *plan.Standby means the elected instances.
 
 // works reports whether a destination is expected to serve a new request.
 func (c *Cluster) works(d *Destination) bool { return c.grade(d) < gradeLeaving && !d.health.Spared() }
 
-// workingStandbys returns the standbys that have a working instance, and nil for the elected instances.
+// workingStandbys returns the set of standbys that have a usable instance. It includes nil if an elected instance is usable.
 func (c *Cluster) workingStandbys() map[*plan.Standby]bool {
 	working := map[*plan.Standby]bool{}
 	for i, d := range c.destinations {
-		if c.works(d) && !d.health.OnTrial() {
-			working[c.Planned.Destinations[i].Standby] = true
-		}
-		// Only a request that may use a standby can be its trial.
-		if s := c.Planned.Destinations[i].Standby; s != nil && c.grade(d) < gradeLeaving {
-			working[s] = true
+		standby := c.Planned.Destinations[i].Standby
+		isProven := c.works(d) && !d.health.OnTrial()
+		// A standby's instance counts even if it is unproven. Otherwise no request would reach it, and it could pass no trial.
+		if isProven || (standby != nil && c.grade(d) < gradeLeaving) {
+			working[standby] = true
 		}
 	}
 	return working
@@ -39,8 +40,8 @@ func (c *Cluster) AwaitsTrial() bool {
 	return false
 }
 
-// reserveTrial lets an attempt count as the trial of a destination that has got it for lack of others. So AwaitsTrial doesn't
-// keep further requests from the standbys while that destination hangs. It may return nil.
+// reserveTrial marks an attempt as the trial of d, which was chosen only because no other destination was usable. AwaitsTrial
+// then ignores d, so further requests go to the standbys while the attempt hangs. It returns nil if it has reserved nothing.
 func (c *Cluster) reserveTrial(d *Destination) (release func()) {
 	if c.Planned.Standbys() == nil {
 		return nil
@@ -65,7 +66,8 @@ func (c *Cluster) WhyUnusable() (why string) {
 	return why
 }
 
-// accepting returns a bit for each standby that may receive a request. route and e may be nil.
+// accepting returns a mask in which bit i is set if s.standbys[i] may receive a request. It considers only the standbys
+// whose HasOwnPrefix equals ownPrefix. route and e may be nil.
 func (s *subsets) accepting(r *exchange.Request, route *plan.Route, e *endpoints.Endpoint, ownPrefix bool) (bits uint64) {
 	for i, standby := range s.standbys {
 		if standby.HasOwnPrefix() == ownPrefix && standby.Accepts(route, e, r.Method, r.Target) {
@@ -75,8 +77,8 @@ func (s *subsets) accepting(r *exchange.Request, route *plan.Route, e *endpoints
 	return bits
 }
 
-// another returns the index of a destination that has not been tried, or -1. A standby replaces instances that can't be reached,
-// but neither those that are full nor those that have failed one request.
+// another returns the index of a destination that has not been tried, or -1. err is the result of the last attempt.
+// The request moves to a standby only if that attempt reached no destination. A full destination or a failed response is not enough.
 func (t *attempting) another(tried []int, err error) int {
 	next := t.l.after(tried, &t.x.Request)
 	if next < 0 || t.l.keepsClients[next] || t.c.Planned.Destinations[next].Standby == nil {
@@ -88,8 +90,9 @@ func (t *attempting) another(tried []int, err error) int {
 	return -1
 }
 
-// adaptPrefix gives a held request the path for the instances that serve now, if it meets the requirements for that path.
-// mayMoveTo checks their tokens, and chooseSubset their endpoints. w must be the request's own copy.
+// adaptPrefix rewrites the path of a held request if the instances that serve now expect another prefix, and the request
+// meets the access rules for the new path. mayMoveTo checks the tokens of these instances, and chooseSubset their endpoints.
+// It changes w, which must be the request's own copy.
 func (c *Cluster) adaptPrefix(x *exchange.Exchange, w *Policy) {
 	route := c.Planned.WithCurrentPrefix(w.route)
 	if route == nil {
@@ -97,6 +100,7 @@ func (c *Cluster) adaptPrefix(x *exchange.Exchange, w *Policy) {
 	}
 	target := w.route.Retarget(route, x.Request.Target, x.Asked)
 	if c.registry.o.MayDeliver(x, route, c.Planned, target) {
-		x.Request.Target, w.route = target, route
+		x.Request.Target = target
+		w.route = route
 	}
 }

@@ -9,8 +9,8 @@ import (
 // The owner of any other exchange is a *Cluster.
 type stream Cluster
 
-// HoldStream marks an exchange as a WebSocket or an event stream, and counts it until it ends.
-func (c *Cluster) HoldStream(x *exchange.Exchange) {
+// BeginStream marks an exchange as a WebSocket or an event stream, and counts it until it ends.
+func (c *Cluster) BeginStream(x *exchange.Exchange) {
 	c.start()
 	x.HoldStream((*stream)(c))
 	c.state.streams.Add(1)
@@ -20,15 +20,15 @@ func (c *Cluster) HoldStream(x *exchange.Exchange) {
 	x.OnFinish((*streamOfCluster)(c.state))
 }
 
-// Holder returns the id of the cluster that owns an exchange, or "", and whether the exchange is long-lived.
-func Holder(by any) (id string, isStream bool) {
+// ClusterOf returns the id of the cluster that owns an exchange, or "", and whether the exchange is long-lived.
+func ClusterOf(by any) (id string, isStream bool) {
 	switch c := by.(type) {
 	case *Cluster:
 		return c.ID, false
 	case *stream:
 		return c.ID, true
 	case *exchange.Subscription:
-		return Holder(c.Owner)
+		return ClusterOf(c.Owner)
 	}
 	return "", false
 }

@@ -72,3 +72,8 @@ func (c *Cluster) endWait(x *exchange.Exchange, w *Policy) {
 		x.OnRetry(x)
 	}
 }
+
+// failCanceled responds to a request whose context has ended during a wait.
+func failCanceled(x *exchange.Exchange) {
+	failAttempt(x, &exchange.AttemptError{Phase: x.Ended(), Err: x.Context().Err()})
+}

@@ -161,8 +161,8 @@ func (l *Context) Hold(by any, client netip.Addr) {
 	l.mu.Unlock()
 }
 
-// IsHeld reports whether Hold was called for the present request.
-func (l *Context) IsHeld() bool {
+// HasOwner reports whether Hold was called for the present request.
+func (l *Context) HasOwner() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.by != nil

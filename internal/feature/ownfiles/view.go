@@ -15,11 +15,12 @@ import (
 // ErrReplaced means that a path no longer leads to what was opened. The caller should open it again.
 var ErrReplaced = errors.New("was replaced while it was opened")
 
-// View recognizes the own files at a served directory or single file. It is immutable. A nil View recognizes none.
+// View recognizes the node's own files, such as its keys, within one served directory or file, so that they are not served.
+// It is immutable. A nil View recognizes none.
 type View struct {
 	index      *index
-	real       string
-	candidates []Path
+	real       string // the served path, without symbolic links
+	candidates []Path // the own paths that may overlap with it
 }
 
 type viewKey struct {
@@ -28,7 +29,8 @@ type viewKey struct {
 	modified int64
 }
 
-// View returns the view for a directory or file that was opened at path. Usually it uses no file system. It may return ErrReplaced.
+// View returns the view for a directory or file that was opened at path. Views are cached, so it rarely accesses
+// the file system. It may return ErrReplaced.
 func (s *Set) View(path string, opened fs.FileInfo) (*View, error) {
 	if s == nil {
 		return nil, nil
@@ -52,19 +54,20 @@ func (s *Set) View(path string, opened fs.FileInfo) (*View, error) {
 	return v, nil
 }
 
+// candidatesFor returns the own paths that may overlap with a directory.
 func (x *index) candidatesFor(dir resolution) (candidates []Path) {
 	for _, t := range x.targets {
 		if t.mayOverlap(dir) {
 			candidates = append(candidates, t.Path)
 		}
 	}
-	if info, err := os.Stat(dir.real); err == nil { // it may be mounted at two paths
+	if info, err := os.Stat(dir.real); err == nil { // a second mount has another path, but the same id
 		candidates = appendNew(candidates, x.byID[idOf(info)])
 	}
 	return candidates
 }
 
-// appendNew doesn't write to the array of paths, which requests share.
+// appendNew appends the elements of more that paths lacks. It never writes to the array of paths, which requests share.
 func appendNew(paths, more []Path) []Path {
 	paths = slices.Clip(paths)
 	for _, p := range more {
@@ -75,7 +78,8 @@ func appendNew(paths, more []Path) []Path {
 	return paths
 }
 
-// MayHave reports whether a file that was served before must be checked again. It uses no file system.
+// MayHave reports whether a file has the id of an own file. If so, it must be checked again, even if it was served before.
+// MayHave doesn't access the file system.
 func (s *Set) MayHave(info fs.FileInfo) bool {
 	return s != nil && s.index.Load().byID[idOf(info)] != nil
 }
@@ -102,22 +106,23 @@ func (v *View) Has(f File) bool {
 	if len(candidates) == 0 {
 		return false
 	}
-	place := ancestryOf(filepath.Join(v.real, f.Name), f.Info)
-	return slices.ContainsFunc(candidates, func(p Path) bool { return p.includes(f, place) })
+	ancestors := ancestryOf(filepath.Join(v.real, f.Name), f.Info)
+	return slices.ContainsFunc(candidates, func(p Path) bool { return p.includes(f, ancestors) })
 }
 
-func (p Path) includes(f File, place ancestry) bool {
+// includes reports whether f is at or below p, and is of the kind that p protects.
+func (p Path) includes(f File, ancestors ancestry) bool {
 	if f.Info.IsDir() && p.Kind != All {
 		return false
 	}
-	depth := place.depthBelow(p.Name)
+	depth := ancestors.depthBelow(p.Name)
 	switch {
 	case depth < 0:
 		return false
 	case p.Kind == Keys:
 		return hasPrivateKey(f.Content, f.Info.Size())
-	case p.Kind == Configuration && depth > 0:
-		return depth == 1 && IsConfiguration(filepath.Base(place[0].path))
+	case p.Kind == Configuration && depth > 0: // only the files directly in the directory count
+		return depth == 1 && IsConfiguration(filepath.Base(ancestors[0].path))
 	}
 	return true
 }
@@ -140,11 +145,13 @@ func ancestryOf(path string, info fs.FileInfo) ancestry {
 	return all
 }
 
-// depthBelow returns 0 if a path leads to the file, 1 if it leads to its directory, and so on, or else -1. Names recognize a file
-// that has been replaced since it was opened, and ids recognize hard links and mounts.
+// depthBelow returns how many levels the file is below path: 0 if path is the file itself, 1 if it is the file's directory,
+// and so on. It returns -1 if the file is elsewhere. It compares names, to recognize a file that was replaced after it was
+// opened, and also ids, to recognize hard links and mounts.
 func (a ancestry) depthBelow(path string) int {
 	resolved := resolve(path).real
 	if len(a) > 1 && filepath.Base(resolved) == filepath.Base(a[0].path) {
+		// The same name in the same directory, which may be mounted at another path.
 		if parent, _ := os.Stat(filepath.Dir(resolved)); os.SameFile(parent, a[1].info) {
 			return 0
 		}
@@ -153,7 +160,8 @@ func (a ancestry) depthBelow(path string) int {
 	return slices.IndexFunc(a, func(at ancestor) bool { return at.path == resolved || os.SameFile(at.info, info) })
 }
 
-// FindIn returns an existing own path in a directory. It returns "" if there is none, or the directory hangs.
+// FindIn returns an own path within dir that exists and has secrets. It returns "" if there is none, or if the file system
+// doesn't respond.
 func (s *Set) FindIn(dir string) string {
 	if s == nil {
 		return ""
@@ -170,6 +178,7 @@ func (s *Set) FindIn(dir string) string {
 	return found
 }
 
+// hasSecrets reports whether p exists. A file of the kind Keys must also contain a private key.
 func (p Path) hasSecrets() bool {
 	info, err := os.Stat(p.Name)
 	if err != nil {

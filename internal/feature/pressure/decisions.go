@@ -5,33 +5,33 @@ import (
 	"time"
 )
 
-// Spares reports whether the owner's requests may take further bytes that they can do without, such as for compression.
-func (h *Holder) Spares(bytes int64) bool {
-	if h.IsLarge() || h.Refuses() {
+// HasRoomFor reports whether the owner's requests may take further bytes that they can do without, such as for compression.
+func (c *Consumer) HasRoomFor(bytes int64) bool {
+	if c.IsLarge() || c.Refuses() {
 		return false
 	}
-	if h == nil || !h.guard.isTight() {
+	if c == nil || !c.guard.isTight() {
 		return true
 	}
-	// This keeps such bytes from getting a small holder refused.
-	return float64(h.bytes.Load()+bytes) <= thresholds[Short].held*float64(h.guard.room.Load())
+	// This keeps such bytes from getting a small consumer refused.
+	return float64(c.bytes.Load()+bytes) <= thresholds[Short].requests*float64(c.guard.room.Load())
 }
 
 // ShrinksWindows reports whether the flow-control windows of the owner's responses must give up their growth.
-func (h *Holder) ShrinksWindows() bool { return !h.Spares(0) }
+func (c *Consumer) ShrinksWindows() bool { return !c.HasRoomFor(0) }
 
 // MaxGrowth returns by how many bytes the flow-control windows of all responses may have grown together. A window takes no memory
 // until its reader stalls, and then all of it at once, so this depends on the free memory at any level.
-func (h *Holder) MaxGrowth() int64 {
-	if h == nil {
+func (c *Consumer) MaxGrowth() int64 {
+	if c == nil {
 		return math.MaxInt64
 	}
-	return h.guard.maxGrowth()
+	return c.guard.maxGrowth()
 }
 
-// The decisions below are for connections and workers, which serve all holders.
+// The decisions below are for connections and workers, which serve all consumers.
 
-// MaxGrowth is like Holder.MaxGrowth for the connections of one server.
+// MaxGrowth is like Consumer.MaxGrowth for the connections of one server.
 func (g *Guard) MaxGrowth() int64 {
 	if g.NarrowsWindows() {
 		return 0

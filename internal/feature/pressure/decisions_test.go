@@ -29,11 +29,11 @@ func TestWhoLosesWhat(t *testing.T) {
 		g.apply(reading{used: tt.allocated * mebibyte, resident: tt.resident * mebibyte})
 		var losers []string
 		for _, cluster := range []string{"a", "b"} {
-			h := g.holder(Owner{Cluster: cluster})
-			if !h.Spares(mebibyte) {
+			h := g.consumer(Owner{Cluster: cluster})
+			if !h.HasRoomFor(mebibyte) {
 				losers = append(losers, cluster)
 			}
-			if !h.Background().Spares(mebibyte) {
+			if !h.Background().HasRoomFor(mebibyte) {
 				t.Errorf("%s: the mirrors of %s hold nothing, and get no memory", name, cluster)
 			}
 		}
@@ -50,10 +50,10 @@ func TestWhoLosesWhat(t *testing.T) {
 
 func TestAStuckMirrorGetsNoMoreMemory(t *testing.T) {
 	g := holding(nil)
-	mirrors := g.holder(Owner{Cluster: "shop"}).Background()
+	mirrors := g.consumer(Owner{Cluster: "shop"}).Background()
 	mirrors.Add(50 * mebibyte)
 	g.apply(reading{used: 55 * mebibyte})
-	if mirrors.Spares(1) {
+	if mirrors.HasRoomFor(1) {
 		t.Error("the largest holder gets memory")
 	}
 }
@@ -62,9 +62,9 @@ func TestAHealthyClusterIsNotLargeAfterALoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := holding(map[string]int64{"stuck": 60, "healthy": 1})
 		g.apply(reading{used: 70 * mebibyte})
-		g.holder(Owner{Cluster: "stuck"}).Add(-60 * mebibyte)
+		g.consumer(Owner{Cluster: "stuck"}).Add(-60 * mebibyte)
 		g.apply(reading{used: 60 * mebibyte})
-		if g.holder(Owner{Cluster: "healthy"}).ShrinksWindows() {
+		if g.consumer(Owner{Cluster: "healthy"}).ShrinksWindows() {
 			t.Error("the healthy cluster loses its windows")
 		}
 		if g.KeepsWorkers() {

@@ -19,25 +19,25 @@ type Level int32
 // Each level includes the measures of the lower ones.
 const (
 	Normal    Level = iota
-	Short           // the holders of the most bytes do without the memory that only makes requests faster
-	Full            // the holders of the most bytes get no further requests
-	Critical        // neither do smaller holders that could fill the rest, and connections are not kept idle
-	Exhausted       // these holders lose the new responses that could wait in memory
+	Short           // the largest consumers do without the memory that only makes requests faster
+	Full            // the largest consumers get no further requests
+	Critical        // neither do smaller consumers that could fill the rest, and connections are not kept idle
+	Exhausted       // these consumers lose the new responses that could wait in memory
 )
 
-// twoThirds is the share of the limit from which measures begin that affect all holders.
+// twoThirds is the share of the limit from which measures begin that affect all consumers.
 const twoThirds = 2.0 / 3
 
 // thresholds has the two conditions of each level. The second one keeps a large configuration or cache from causing a level.
-// For Short, used applies if the requests could fill the rest, and held applies from twoThirds on.
+// For Short, the first applies if the requests could fill the rest, and the second from twoThirds on.
 var thresholds = [...]struct {
-	used float64 // the process uses this share of the limit
-	held float64 // the requests hold this multiple of the free memory
+	used     float64 // the process uses this share of the limit
+	requests float64 // the requests use this multiple of the free memory
 }{
-	Short:     {used: 0.5, held: 0.25},
-	Full:      {used: 0.75, held: 0.5},
-	Critical:  {used: 0.82, held: 1},
-	Exhausted: {used: 0.86, held: 1},
+	Short:     {used: 0.5, requests: 0.25},
+	Full:      {used: 0.75, requests: 0.5},
+	Critical:  {used: 0.82, requests: 1},
+	Exhausted: {used: 0.86, requests: 1},
 }
 
 const (
@@ -52,9 +52,9 @@ const (
 
 // Guard is safe for concurrent use. A nil Guard is always at the level Normal.
 type Guard struct {
-	limit   atomic.Int64
-	sockets func() int64
-	holders sync.Map // the *Holder of each Owner
+	limit     atomic.Int64
+	sockets   func() int64
+	consumers sync.Map // the *Consumer of each Owner
 
 	off       atomic.Bool
 	level     atomic.Int32
@@ -64,9 +64,9 @@ type Guard struct {
 	allowance allowance
 
 	// Only judge uses the fields below.
-	shortAt  time.Time // when the conditions of Short last held
+	shortAt  time.Time // when the conditions of Short were last met
 	tightAt  time.Time // the same for tight
-	capacity int64     // what the requests held when the level became Full; 0 below that level
+	capacity int64     // what the requests used when the level became Full; 0 below that level
 }
 
 // Culprit is an owner whose requests are refused, or were until recently.
@@ -132,10 +132,10 @@ type usage struct {
 	filled    int64 // the pages that take memory now, also free ones that the runtime has kept
 	used      int64 // the allocated pages, but untouched ones only up to maxUntouched
 	allocated int64 // all allocated pages
-	sockets   int64 // the buffers of sockets, which count as held by requests
+	sockets   int64 // the buffers of sockets, which count as memory of requests
 }
 
-// judge sets the level, and decides which holders are large, and whose requests are refused.
+// judge sets the level, and decides which consumers are large, and whose requests are refused.
 func (g *Guard) judge(u usage) {
 	free := g.free(u.used)
 	g.room.Store(free)
@@ -143,56 +143,56 @@ func (g *Guard) judge(u usage) {
 		return
 	}
 	load := g.sum()
-	held := load.total + u.sockets
-	holdsMuch := float64(held) >= thresholds[Short].held*float64(g.free(max(u.used, u.filled)))
+	byRequests := load.total + u.sockets
+	usesMuch := float64(byRequests) >= thresholds[Short].requests*float64(g.free(max(u.used, u.filled)))
 	// All untouched pages count here, because stalled responses may fill their buffers and encoders at once.
-	couldFill := u.allocated >= g.share(thresholds[Short].used) && held >= g.free(u.allocated)
-	if holdsMuch && u.filled >= g.share(twoThirds) {
+	couldFill := u.allocated >= g.share(thresholds[Short].used) && byRequests >= g.free(u.allocated)
+	if usesMuch && u.filled >= g.share(twoThirds) {
 		g.tightAt = time.Now()
 		g.shortAt = g.tightAt
 	} else if couldFill {
 		g.shortAt = time.Now()
 	}
-	level := g.levelOf(u.used, free, held)
+	level := g.levelOf(u.used, free, byRequests)
 	g.refuseFrom(g.cutoff(level, free, load))
-	// The level outlasts a load that has ended. The largest holder may then be a healthy one.
-	hasLarge := level >= Short && (holdsMuch || couldFill)
-	for h := range g.all {
-		h.large.Store(hasLarge && h.held > load.largestOfAll/2)
+	// The level outlasts a load that has ended. The largest consumer may then be a healthy one.
+	hasLarge := level >= Short && (usesMuch || couldFill)
+	for c := range g.all {
+		c.large.Store(hasLarge && c.estimated > load.largestOfAll/2)
 	}
 	g.tight.Store(time.Since(g.tightAt) < calmAfter)
 	g.level.Store(int32(level))
 }
 
-// load describes the bytes of the holders. largest and holders leave out those of the background.
-type load struct{ total, largestOfAll, largest, holders int64 }
+// load describes the bytes of the consumers. largest and consumers leave out those of the background.
+type load struct{ total, largestOfAll, largest, consumers int64 }
 
 func (g *Guard) sum() (l load) {
-	for h := range g.all {
-		h.held = h.estimate()
-		l.total += h.held
-		l.largestOfAll = max(l.largestOfAll, h.held)
-		if h.held > 0 && !h.owner.background {
-			l.largest = max(l.largest, h.held)
-			l.holders++
+	for c := range g.all {
+		c.estimated = c.estimate()
+		l.total += c.estimated
+		l.largestOfAll = max(l.largestOfAll, c.estimated)
+		if c.estimated > 0 && !c.owner.background {
+			l.largest = max(l.largest, c.estimated)
+			l.consumers++
 		}
 	}
 	return l
 }
 
-// sumBelow returns the bytes of the holders that have less than limit each.
+// sumBelow returns the bytes of the consumers that have less than limit each.
 func (g *Guard) sumBelow(limit int64) (sum int64) {
-	for h := range g.all {
-		if h.held < limit {
-			sum += h.held
+	for c := range g.all {
+		if c.estimated < limit {
+			sum += c.estimated
 		}
 	}
 	return sum
 }
 
-func (g *Guard) levelOf(used, free, held int64) Level {
+func (g *Guard) levelOf(used, free, byRequests int64) Level {
 	for level := Exhausted; level > Short; level-- {
-		if t := thresholds[level]; used >= g.share(t.used) && float64(held) >= t.held*float64(free) {
+		if t := thresholds[level]; used >= g.share(t.used) && float64(byRequests) >= t.requests*float64(free) {
 			return level
 		}
 	}
@@ -202,18 +202,18 @@ func (g *Guard) levelOf(used, free, held int64) Level {
 	return Normal
 }
 
-// cutoff returns the bytes from which a holder gets no further requests.
+// cutoff returns the bytes from which a consumer gets no further requests.
 func (g *Guard) cutoff(level Level, free int64, l load) int64 {
-	if level < Full || l.holders == 0 {
+	if level < Full || l.consumers == 0 {
 		g.capacity = 0
 		return math.MaxInt64
 	}
 	g.capacity = cmp.Or(g.capacity, l.total)
-	// The second term spares all holders if it is mostly the memory of mirrors that is held.
-	cutoff := max(l.largest/2, l.total/2/(l.holders+1))
+	// With the second term, no consumer is refused if mirrors use most of the memory.
+	cutoff := max(l.largest/2, l.total/2/(l.consumers+1))
 	switch {
 	case level >= Critical && g.sumBelow(free/2) > free: // too many share what is left
-		return min(cutoff, free/l.holders)
+		return min(cutoff, free/l.consumers)
 	case level >= Critical:
 		return min(cutoff, free/2)
 	case l.total < g.capacity/8*7:
@@ -226,14 +226,14 @@ func (g *Guard) cutoff(level Level, free int64, l load) int64 {
 func (g *Guard) refuseFrom(cutoff int64) {
 	var culprits []Culprit
 	now := time.Now()
-	for h := range g.all {
-		refused := h.held >= cutoff && !h.owner.background
-		h.refused.Store(refused)
+	for c := range g.all {
+		refused := c.estimated >= cutoff && !c.owner.background
+		c.refused.Store(refused)
 		if refused {
-			h.refusedAt, h.refusedWith = now, h.held
+			c.refusedAt, c.refusedWith = now, c.estimated
 		}
-		if now.Sub(h.refusedAt) < reportFor && h.held > h.refusedWith/2 {
-			culprits = append(culprits, Culprit{h.owner, h.held})
+		if now.Sub(c.refusedAt) < reportFor && c.estimated > c.refusedWith/2 {
+			culprits = append(culprits, Culprit{c.owner, c.estimated})
 		}
 	}
 	slices.SortFunc(culprits, func(a, b Culprit) int { return cmp.Compare(b.Bytes, a.Bytes) })

@@ -16,11 +16,11 @@ import (
 
 const mebibyte = 1 << 20
 
-// holding returns a guard with 100 MiB, and holders with so many MiB. The empty name stands for the mirrors of a cluster.
+// holding returns a guard with 100 MiB, and consumers with so many MiB. The empty name stands for the mirrors of a cluster.
 func holding(held map[string]int64) *Guard {
 	g := New(100*mebibyte, nil)
 	for cluster, size := range held {
-		g.holder(Owner{Cluster: cluster, background: cluster == ""}).Add(size * mebibyte)
+		g.consumer(Owner{Cluster: cluster, background: cluster == ""}).Add(size * mebibyte)
 	}
 	return g
 }
@@ -48,7 +48,7 @@ func TestWhoIsRefused(t *testing.T) {
 		g := holding(tt.held)
 		g.apply(reading{used: tt.used * mebibyte})
 		var refused []string
-		var cache HolderCache
+		var cache ConsumerCache
 		for _, cluster := range []string{"a", "b", "c", "d", "e"} {
 			if !g.Admit(new(exchange.Exchange), Owner{Cluster: cluster}, &cache) {
 				refused = append(refused, cluster)
@@ -63,7 +63,7 @@ func TestWhoIsRefused(t *testing.T) {
 func TestManySmallHoldersAreRefused(t *testing.T) {
 	g := New(100*mebibyte, nil)
 	for i := range 200 {
-		g.holder(Owner{Cluster: fmt.Sprint(i)}).Add(mebibyte / 4)
+		g.consumer(Owner{Cluster: fmt.Sprint(i)}).Add(mebibyte / 4)
 	}
 	g.apply(reading{used: 76 * mebibyte})
 	if !g.Refuses(Owner{Cluster: "7"}) || len(g.Culprits()) != maxCulprits {
@@ -76,12 +76,12 @@ func TestAnExchangeCountsForItsLastOwnerUntilItFinishes(t *testing.T) {
 	route, cluster := Owner{Route: "shop"}, Owner{Cluster: "shop"}
 	want := func(when string, ofRoute, ofCluster int64) {
 		t.Helper()
-		if r, c := g.holder(route).estimate()>>10, g.holder(cluster).estimate()>>10; r != ofRoute || c != ofCluster {
+		if r, c := g.consumer(route).estimate()>>10, g.consumer(cluster).estimate()>>10; r != ofRoute || c != ofCluster {
 			t.Errorf("%s: %d and %d KiB, want %d and %d", when, r, c, ofRoute, ofCluster)
 		}
 	}
 	x := &exchange.Exchange{Request: exchange.Request{Body: strings.NewReader(""), ContentLength: -1}}
-	var cache HolderCache
+	var cache ConsumerCache
 	g.Admit(x, route, &cache)
 	want("an upload", 224, 0)
 	g.Admit(x, cluster, &cache)
@@ -106,7 +106,7 @@ func TestAnExchangeCountsForItsLastOwnerUntilItFinishes(t *testing.T) {
 func TestRefusalsEndWithTheLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := New(100*mebibyte, nil)
-		shop := g.holder(Owner{Cluster: "shop"})
+		shop := g.consumer(Owner{Cluster: "shop"})
 		shop.Add(60 * mebibyte)
 		var collections atomic.Int64
 		ctx, stop := context.WithCancel(t.Context())
@@ -141,7 +141,7 @@ func TestAGuardThatWasOffForgetsItsRefusals(t *testing.T) {
 		go g.run(t.Context(), slog.New(slog.DiscardHandler), func() reading { return reading{used: 90 * mebibyte} }, func() {})
 		time.Sleep(time.Second)
 		g.Enable(false)
-		time.Sleep(calmAfter + 2*mostPause)
+		time.Sleep(calmAfter + 2*maxPause)
 		synctest.Wait()
 		g.Enable(true)
 		if g.Level() != Normal || g.Refuses(Owner{Cluster: "shop"}) {
@@ -171,7 +171,7 @@ func TestUntouchedPagesCauseNoEarlyRefusal(t *testing.T) {
 	for resident, want := range map[int64]Level{20: Short, 66: Short, 80: Critical} {
 		synctest.Test(t, func(t *testing.T) {
 			g := New(100*mebibyte, nil)
-			g.holder(Owner{Cluster: "shop"}).Add(60 * mebibyte)
+			g.consumer(Owner{Cluster: "shop"}).Add(60 * mebibyte)
 			measure := func() reading { return reading{used: 85 * mebibyte, resident: resident * mebibyte} }
 			go g.run(t.Context(), slog.New(slog.DiscardHandler), measure, func() {})
 			time.Sleep(time.Second)
@@ -188,7 +188,7 @@ func TestStacksKeepRoomForTheirCopies(t *testing.T) {
 		level        Level
 	}{{70, 2, Short}, {70, 30, Full}, {67, 60, Short}} {
 		g := New(100*mebibyte, nil)
-		g.holder(Owner{Cluster: "shop"}).Add(60 * mebibyte)
+		g.consumer(Owner{Cluster: "shop"}).Add(60 * mebibyte)
 		g.apply(reading{used: tt.used * mebibyte, resident: tt.used * mebibyte, stacks: tt.stacks * mebibyte})
 		if g.Level() != tt.level {
 			t.Errorf("%+v: level %d", tt, g.Level())
@@ -220,7 +220,7 @@ func TestANewLimitAppliesToTheNextMeasurement(t *testing.T) {
 // The runtime knows nothing of the sockets, so it would keep the pages of an earlier load.
 func TestFreePagesAreReturnedWhenSocketsNeedThem(t *testing.T) {
 	g := New(100*mebibyte, func() int64 { return 6 * mebibyte })
-	r := reading{used: 10 * mebibyte, spare: 65 * mebibyte, resident: 75 * mebibyte}
+	r := reading{used: 10 * mebibyte, idle: 65 * mebibyte, resident: 75 * mebibyte}
 	r.used = g.apply(r)
 	if !g.needsCollection(r, 0) {
 		t.Errorf("no collection at the level %d", g.Level())

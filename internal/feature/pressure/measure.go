@@ -18,16 +18,20 @@ const (
 	// fastestGrowth is about how many bytes of new memory a process can fill in a second.
 	fastestGrowth = 1 << 30
 	// These are the bounds of the pause between two measurements.
-	leastPause, mostPause = 5 * time.Millisecond, time.Second
-	forgetEvery           = 10 * time.Second
+	minPause, maxPause = 5 * time.Millisecond, time.Second
+	// forgetEvery is the interval at which consumers without requests are removed.
+	forgetEvery = 10 * time.Second
 
-	// collectFrom is the share of the limit from which garbage is collected early, so that it causes no refusal, and
-	// collectEach the share that may then be allocated between two collections.
-	collectFrom, collectEach = twoThirds, 0.04
-	// collectEvery is the longest pause between these collections. Requests that end allocate nothing.
+	// collectFrom is the share of the limit from which the guard forces garbage collections, so that garbage causes no refusal.
+	collectFrom = twoThirds
+	// collectEach is the share of the limit that may be allocated between two forced collections.
+	collectEach = 0.04
+	// collectEvery is the longest pause between them. Requests that end leave garbage without allocating anything, so
+	// collectEach alone would not free it.
 	collectEvery = 2 * time.Second
 
-	// maxUntouched is the share of the limit up to which pages count although they take no memory yet.
+	// maxUntouched limits how much allocated but never written memory counts as used, as a share of the limit. The kernel
+	// provides a page only at its first use.
 	maxUntouched = 0.07
 )
 
@@ -36,7 +40,7 @@ type reading struct {
 	used     int64 // by the Go runtime, including garbage
 	recent   int64 // the part of used that was allocated since the last collection
 	stacks   int64 // a part of used
-	spare    int64 // free, but not returned to the system yet
+	idle     int64 // free, but not returned to the system yet
 	resident int64 // see residentMemory
 	kernel   int64 // the kernel's objects for sockets, without their buffers
 }
@@ -51,7 +55,7 @@ func residentMemory() int64 {
 	return (resident - shared) * int64(os.Getpagesize())
 }
 
-// newMeter returns a function that takes some microseconds, and is not safe for concurrent use.
+// newMeter returns a function that measures the process. That takes some microseconds, and is not safe for concurrent use.
 func newMeter() func() reading {
 	const (
 		total = iota
@@ -77,7 +81,7 @@ func newMeter() func() reading {
 			used:     value(total) - value(released) - value(free),
 			recent:   value(objects) - value(live),
 			stacks:   value(stacks),
-			spare:    value(free),
+			idle:     value(free),
 			resident: residentMemory(),
 			kernel:   socketBytes * descriptors.read(),
 		}
@@ -90,7 +94,7 @@ func (g *Guard) Run(ctx context.Context, logger *slog.Logger) {
 }
 
 func (g *Guard) run(ctx context.Context, logger *slog.Logger, measure func() reading, collect func()) {
-	// The measurements must go on during a collection.
+	// Collections run in their own goroutine, because the measurements must go on meanwhile.
 	collections := make(chan struct{})
 	var collector sync.WaitGroup
 	defer collector.Wait()
@@ -98,8 +102,8 @@ func (g *Guard) run(ctx context.Context, logger *slog.Logger, measure func() rea
 		for sleep.On(ctx, collections) {
 			began := time.Now()
 			collect()
-			// The pause leaves CPU time for requests. Among thousands of them, a collection mostly waits for its turns, and a pause
-			// as long would leave their garbage in memory after they have ended.
+			// Pause for as long as the collection took, to leave CPU time for requests. The pause is capped, because under heavy
+			// load a collection mostly waits for the scheduler, and garbage would stay in memory long after the load.
 			sleep.For(ctx, min(time.Since(began), collectEvery))
 		}
 	})
@@ -118,7 +122,7 @@ func (g *Guard) run(ctx context.Context, logger *slog.Logger, measure func() rea
 		}
 		if !g.On() {
 			g.judge(usage{}) // the last verdict must not apply when the guard is turned on again
-			sleep.For(ctx, mostPause)
+			sleep.For(ctx, maxPause)
 			continue
 		}
 		r := measure()
@@ -130,7 +134,7 @@ func (g *Guard) run(ctx context.Context, logger *slog.Logger, measure func() rea
 			select {
 			case collections <- struct{}{}:
 				collectedAt = time.Now()
-			default:
+			default: // the collector is busy or pauses
 			}
 		}
 		sleep.For(ctx, g.pause(r.used))
@@ -145,19 +149,20 @@ func (g *Guard) logChange(logger *slog.Logger, isShort bool) {
 	}
 }
 
-// apply acts on a reading, and returns the bytes that count as used.
+// apply updates the level and the allowed growth from a reading. It returns the bytes that count as used.
 func (g *Guard) apply(r reading) int64 {
 	sockets := g.sockets()
 	kernel := r.kernel + sockets
 	allocated := r.used + kernel
 	u := usage{filled: allocated, used: allocated, allocated: allocated, sockets: sockets}
-	if r.resident > 0 {
+	if r.resident > 0 { // only Linux reports it
 		u.filled = r.resident + kernel
-		// A collection may copy each stack to one of half the size, before it frees any.
+		// Leave room for a collection, which may copy each stack to one of half the size before it frees any.
 		u.used = min(allocated+r.stacks/2, u.filled+g.share(maxUntouched))
-		// The kernel may fill returned pages again, to make huge ones.
-		u.used = max(u.used, u.filled-r.spare)
+		// Resident memory can exceed what the runtime knows of, because the kernel refills returned pages to form huge pages.
+		u.used = max(u.used, u.filled-r.idle)
 	}
+	// Until the next measurement, the process may grow up to the level Exhausted, or by a quarter of the free memory.
 	growth := max(g.share(thresholds[Exhausted].used)-u.used, g.free(u.used)/4)
 	g.allowance.maxResident.Store(cmp.Or(r.resident, u.used) + growth)
 	g.judge(u)
@@ -165,18 +170,19 @@ func (g *Guard) apply(r reading) int64 {
 }
 
 func (g *Guard) needsCollection(r reading, sinceLast time.Duration) bool {
-	if g.Level() == Normal || r.used+r.spare < g.share(collectFrom) {
+	if g.Level() == Normal || r.used+r.idle < g.share(collectFrom) {
 		return false
 	}
-	return r.recent+r.spare >= g.share(collectEach) || sinceLast >= collectEvery
+	return r.recent+r.idle >= g.share(collectEach) || sinceLast >= collectEvery
 }
 
-// pause returns the time in which requests could take a quarter of the free memory, or less of it under pressure.
+// pause returns the time until the next measurement. In that time, requests can fill at most a quarter of the free memory,
+// or a sixteenth under pressure.
 func (g *Guard) pause(used int64) time.Duration {
 	bytes := (g.Limit() - used) / 4
 	if g.Level() >= Short {
 		bytes /= 4
 	}
 	pause := time.Duration(float64(bytes) / fastestGrowth * float64(time.Second))
-	return min(max(pause, leastPause), mostPause)
+	return min(max(pause, minPause), maxPause)
 }

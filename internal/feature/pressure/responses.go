@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// responseBytes is about what the buffers of a large holder's response take.
+	// responseBytes is about what the buffers of a large consumer's response take.
 	responseBytes = 32 << 10
 	// tinyResponse is about the size of the error that would replace a response.
 	tinyResponse = 1 << 10
@@ -37,11 +37,11 @@ func (a *allowance) take(bytes int64) bool {
 
 // MayBuffer reports whether an admitted request may take more memory for its response. A waiting request is small, but a
 // backend that has stalled may answer all of them at once.
-func (h *Holder) MayBuffer(bytes int64) bool {
-	if !h.IsLarge() && !h.Refuses() {
+func (c *Consumer) MayBuffer(bytes int64) bool {
+	if !c.IsLarge() && !c.Refuses() {
 		return true
 	}
-	return h.guard.Level() < Exhausted && h.guard.allowance.take(bytes)
+	return c.guard.Level() < Exhausted && c.guard.allowance.take(bytes)
 }
 
 // AdmitResponse reports whether the body of an exchange's response may be forwarded.

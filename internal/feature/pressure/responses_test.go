@@ -7,7 +7,7 @@ import (
 )
 
 // answered returns an exchange with a response whose body may not have arrived completely.
-func answered(h *Holder, arrived int, length int64) *exchange.Exchange {
+func answered(h *Consumer, arrived int, length int64) *exchange.Exchange {
 	x := new(exchange.Exchange)
 	h.Attach(x)
 	x.Respond(200, "text/plain", make([]byte, arrived))
@@ -15,12 +15,12 @@ func answered(h *Holder, arrived int, length int64) *exchange.Exchange {
 	return x
 }
 
-// measured returns two holders of a guard with 100 MiB.
-func measured(used int64) (stuck, healthy *Holder) {
+// measured returns two consumers of a guard with 100 MiB.
+func measured(used int64) (stuck, healthy *Consumer) {
 	g := New(100*mebibyte, nil)
-	stuck = g.holder(Owner{Cluster: "stuck"})
+	stuck = g.consumer(Owner{Cluster: "stuck"})
 	stuck.Add(60 * mebibyte)
-	healthy = g.holder(Owner{Cluster: "healthy"})
+	healthy = g.consumer(Owner{Cluster: "healthy"})
 	healthy.Add(mebibyte)
 	g.apply(reading{used: used * mebibyte, resident: used * mebibyte})
 	return stuck, healthy
@@ -51,7 +51,7 @@ func TestResponsesBetweenTwoMeasurements(t *testing.T) {
 	stuck, healthy := measured(55)
 	resident := int64(55 * mebibyte)
 	stuck.guard.allowance.resident = func() int64 { return resident }
-	isAdmitted := func(h *Holder) bool { return AdmitResponse(answered(h, 0, -1)) }
+	isAdmitted := func(h *Consumer) bool { return AdmitResponse(answered(h, 0, -1)) }
 	for resident < 100*mebibyte && isAdmitted(stuck) {
 		resident += 9 << 10
 	}

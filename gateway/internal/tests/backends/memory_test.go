@@ -64,7 +64,7 @@ func TestStalledBackendAnswersAtTheMemoryLimit(t *testing.T) {
 	f.WantStatus("/large", 200) // so the breaker is still closed
 }
 
-// The responses of the largest holder share one small buffer with their heads.
+// The responses of the largest consumer share one small buffer with their heads.
 func TestResponsesStayWholeUnderPressure(t *testing.T) {
 	f, use := startWithMemory(t)
 	stuck := gatewaytest.NewHeldBackend(t)

@@ -38,9 +38,9 @@ type keys struct {
 	fence  kv.Rev // of spec.ControllerKey, after the last write that this session knows
 	stored map[kv.Key]*generated
 	round  uint64 // counts the comparisons
-	// deleting are the keys that the last write tried to delete. spared are those that the next attempt leaves.
+	// deleting are the keys that the last write tried to delete. retained are those that the next attempt leaves.
 	deleting []kv.Key
-	spared   map[kv.Key]bool
+	retained map[kv.Key]bool
 }
 
 // generated describes a generated key in the view.
@@ -52,7 +52,7 @@ type generated struct {
 }
 
 func newKeys(o *Options) *keys {
-	k := &keys{Options: o, stored: map[kv.Key]*generated{}, spared: map[kv.Key]bool{}}
+	k := &keys{Options: o, stored: map[kv.Key]*generated{}, retained: map[kv.Key]bool{}}
 	k.refresh()
 	k.fence = k.revOf(spec.ControllerKey)
 	return k
@@ -190,7 +190,7 @@ func (k *keys) compare(wanted []kuberoutes.Key, skipped map[kv.Key]bool) (change
 	}
 	k.deleting = nil
 	for key, old := range k.stored {
-		if old.round != k.round && !k.spared[key] {
+		if old.round != k.round && !k.retained[key] {
 			entry, _ := k.view.Get(key)
 			changes, k.deleting = append(changes, change{Change: restore.Change{Key: key, Before: &entry}, owner: old.owner}), append(k.deleting, key)
 		}
@@ -198,9 +198,9 @@ func (k *keys) compare(wanted []kuberoutes.Key, skipped map[kv.Key]bool) (change
 	return changes, faults
 }
 
-// spare keeps the keys that an operator's keys still need, if the faults are about those. It reports whether there are any.
+// retain keeps the keys that an operator's keys still need, if the faults are about those. It reports whether there are any.
 // Routes are always deleted, because nothing refers to them.
-func (k *keys) spare(faults spec.Faults) bool {
+func (k *keys) retain(faults spec.Faults) bool {
 	needed := xslices.Without(k.deleting, func(key kv.Key) bool { return kv.Under(plan.RoutePrefix, key) })
 	named := xslices.Without(needed, func(key kv.Key) bool {
 		return !slices.ContainsFunc(faults, func(f spec.Fault) bool { return strings.Contains(f.Value+f.Problem, plan.IDOf(string(key))) })
@@ -209,7 +209,7 @@ func (k *keys) spare(faults spec.Faults) bool {
 		needed = named
 	}
 	for _, key := range needed {
-		k.spared[key] = true
+		k.retained[key] = true
 	}
 	return len(needed) > 0
 }

@@ -116,7 +116,7 @@ func (c *Controller) awaitLists(ctx context.Context, r *resources) bool {
 }
 
 // waits reports whether a change of an operator's key may let the session write more.
-func (s *session) waits() bool { return len(s.rejected)+len(s.keys.spared) > 0 }
+func (s *session) waits() bool { return len(s.rejected)+len(s.keys.retained) > 0 }
 
 // reconcile writes the differences between the store and the translation, and returns the translation. It begins without
 // earlier rejections, because their cause may be in any resource or key.
@@ -130,7 +130,7 @@ func (s *session) reconcile(ctx context.Context) (_ kuberoutes.Output, err error
 		}
 	}()
 	rejected, skipped := map[kuberoutes.Ref]string{}, map[kv.Key]bool{}
-	clear(s.keys.spared)
+	clear(s.keys.retained)
 	for ctx.Err() == nil {
 		out, err := s.translation(rejected)
 		if err == nil {
@@ -179,7 +179,7 @@ func (s *session) blame(faults spec.Faults, wanted []kuberoutes.Key, rejected ma
 			rejected[k.Owner] = reasonOf(f)
 		}
 	}
-	return differs || s.keys.spare(faults)
+	return differs || s.keys.retain(faults)
 }
 
 // translation returns the translation of the present resources, or errOutdated.

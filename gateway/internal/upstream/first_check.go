@@ -8,7 +8,7 @@ import (
 
 func (d *Destination) awaitsFirstCheck() bool { return d.health.AwaitsFirstCheck() }
 
-// preferChecked holds back the destinations that await their first check, if enough others have passed theirs. They
+// preferChecked postpones the use of the destinations that await their first check, if enough others have passed theirs. They
 // still count as usable, so that they cause no panic.
 func (c *Cluster) preferChecked(grades []int) {
 	if !slices.ContainsFunc(c.destinations, (*Destination).awaitsFirstCheck) {

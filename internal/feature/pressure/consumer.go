@@ -39,8 +39,8 @@ func isCounter(h exchange.Hook) bool {
 	return is
 }
 
-// Holder counts the memory of one owner's requests. A nil Holder counts nothing, and refuses nothing.
-type Holder struct {
+// Consumer counts the memory of one owner's requests. A nil Consumer counts nothing, and refuses nothing.
+type Consumer struct {
 	guard   *Guard
 	owner   Owner
 	parts   percpu.Shards[[parts]counter]
@@ -50,28 +50,28 @@ type Holder struct {
 	removed atomic.Bool // see forgetIdle
 
 	// Only Guard.judge uses the fields below.
-	held        int64
+	estimated   int64 // the result of estimate at the last measurement
 	refusedAt   time.Time
 	refusedWith int64
 }
 
-var holders exchange.Slot[*Holder]
+var consumers exchange.Slot[*Consumer]
 
-// Of returns the holder that has admitted an exchange, or nil.
-func Of(x *exchange.Exchange) *Holder { return holders.Get(x) }
+// Of returns the consumer that has admitted an exchange, or nil.
+func Of(x *exchange.Exchange) *Consumer { return consumers.Get(x) }
 
-// Attach makes h the holder of an exchange that works for an admitted one.
-func (h *Holder) Attach(x *exchange.Exchange) { holders.Set(x, h) }
+// Attach makes c the consumer of an exchange that works for an admitted one.
+func (c *Consumer) Attach(x *exchange.Exchange) { consumers.Set(x, c) }
 
 // Admit counts an exchange for an owner until it finishes, and no longer for an earlier owner. It returns false if the
 // request must be refused. The guard must be on.
-func (g *Guard) Admit(x *exchange.Exchange, owner Owner, cache *HolderCache) bool {
+func (g *Guard) Admit(x *exchange.Exchange, owner Owner, cache *ConsumerCache) bool {
 	before := Of(x)
 	if before != nil && before.owner == owner {
 		return true
 	}
-	h := cache.holder(g, owner)
-	if h.Refuses() {
+	c := cache.consumer(g, owner)
+	if c.Refuses() {
 		return false
 	}
 	if x.DryRun != nil {
@@ -80,74 +80,74 @@ func (g *Guard) Admit(x *exchange.Exchange, owner Owner, cache *HolderCache) boo
 	if before != nil {
 		x.FinishHooks(isCounter)
 	}
-	h.Attach(x)
-	h.count(x, request)
+	c.Attach(x)
+	c.count(x, request)
 	if r := &x.Request; r.Body != nil {
-		h.countBody(x, r.ContentLength)
+		c.countBody(x, r.ContentLength)
 	}
 	return true
 }
 
 // Refuses reports whether Admit would return false for a new request.
-func (g *Guard) Refuses(owner Owner) bool { return g.Level() >= Full && g.holder(owner).Refuses() }
+func (g *Guard) Refuses(owner Owner) bool { return g.Level() >= Full && g.consumer(owner).Refuses() }
 
 // CountResponse corrects the estimate for an exchange whose response has begun.
 func CountResponse(x *exchange.Exchange) {
-	switch h := Of(x); {
-	case h == nil:
+	switch c := Of(x); {
+	case c == nil:
 	case x.Response.IsStream():
 		x.FinishHooks(isCounter)
-		h.count(x, stream)
+		c.count(x, stream)
 	case x.Response.Body != nil:
-		h.countBody(x, x.Response.ContentLength)
+		c.countBody(x, x.Response.ContentLength)
 	}
 }
 
-func (h *Holder) countBody(x *exchange.Exchange, length int64) {
+func (c *Consumer) countBody(x *exchange.Exchange, length int64) {
 	switch {
 	case 0 <= length && length <= 16<<10: // it fits into the buffers of its head
 	case 0 <= length && length <= 2*partBytes[smallBody], x.Request.IsGRPC():
-		h.count(x, smallBody)
+		c.count(x, smallBody)
 	default:
-		h.count(x, largeBody)
+		c.count(x, largeBody)
 	}
 }
 
-func (h *Holder) count(x *exchange.Exchange, p part) {
-	c := &h.parts.Local()[p]
-	c.Add(1)
-	x.OnFinish(c)
+func (c *Consumer) count(x *exchange.Exchange, p part) {
+	n := &c.parts.Local()[p]
+	n.Add(1)
+	x.OnFinish(n)
 }
 
 // Add counts bytes that the estimates don't include, such as those of an encoder. A negative number releases them.
-func (h *Holder) Add(bytes int64) {
-	if h != nil {
-		h.bytes.Add(bytes)
+func (c *Consumer) Add(bytes int64) {
+	if c != nil {
+		c.bytes.Add(bytes)
 	}
 }
 
 // Refuses reports whether the owner's requests may take no more memory.
-func (h *Holder) Refuses() bool { return h != nil && h.refused.Load() && h.guard.On() }
+func (c *Consumer) Refuses() bool { return c != nil && c.refused.Load() && c.guard.On() }
 
 // ErrExhausted ends a response for which there is no memory. It says nothing about the backend.
 var ErrExhausted = errors.New("the gateway has no memory for the response")
 
-// IsLarge reports whether memory is short, and the owner is one of those whose requests hold the most.
-func (h *Holder) IsLarge() bool { return h != nil && h.large.Load() && h.guard.On() }
+// IsLarge reports whether memory is short, and the owner is one of those whose requests use the most.
+func (c *Consumer) IsLarge() bool { return c != nil && c.large.Load() && c.guard.On() }
 
-// Background returns the holder for the owner's memory that no client waits for, such as that of mirrors.
-func (h *Holder) Background() *Holder {
-	if h == nil {
+// Background returns the consumer for the owner's memory that no client waits for, such as that of mirrors.
+func (c *Consumer) Background() *Consumer {
+	if c == nil {
 		return nil
 	}
-	owner := h.owner
+	owner := c.owner
 	owner.background = true
-	return h.guard.holder(owner)
+	return c.guard.consumer(owner)
 }
 
-func (h *Holder) estimate() int64 {
-	bytes := h.bytes.Load()
-	for counters := range h.parts.All {
+func (c *Consumer) estimate() int64 {
+	bytes := c.bytes.Load()
+	for counters := range c.parts.All {
 		for p := range counters {
 			bytes += counters[p].Load() * partBytes[p]
 		}
@@ -155,43 +155,43 @@ func (h *Holder) estimate() int64 {
 	return bytes
 }
 
-func (g *Guard) holder(owner Owner) *Holder {
-	h, found := g.holders.Load(owner)
+func (g *Guard) consumer(owner Owner) *Consumer {
+	c, found := g.consumers.Load(owner)
 	if !found {
-		h, _ = g.holders.LoadOrStore(owner, &Holder{guard: g, owner: owner})
+		c, _ = g.consumers.LoadOrStore(owner, &Consumer{guard: g, owner: owner})
 	}
-	return h.(*Holder)
+	return c.(*Consumer)
 }
 
-// HolderCache saves the requests of one route the lookup of their holders. The zero value is ready for use.
-type HolderCache struct{ route, cluster atomic.Pointer[Holder] }
+// ConsumerCache saves the requests of one route the lookup of their consumers. The zero value is ready for use.
+type ConsumerCache struct{ route, cluster atomic.Pointer[Consumer] }
 
-func (c *HolderCache) holder(g *Guard, owner Owner) *Holder {
-	entry := &c.cluster
+func (cc *ConsumerCache) consumer(g *Guard, owner Owner) *Consumer {
+	entry := &cc.cluster
 	if owner.Cluster == "" {
-		entry = &c.route
+		entry = &cc.route
 	}
-	h := entry.Load()
-	if h == nil || h.removed.Load() {
-		h = g.holder(owner)
-		entry.Store(h)
+	c := entry.Load()
+	if c == nil || c.removed.Load() {
+		c = g.consumer(owner)
+		entry.Store(c)
 	}
-	if h.owner != owner { // replacing it would make the requests of a split route compete for the entry
-		return g.holder(owner)
+	if c.owner != owner { // replacing it would make the requests of a split route compete for the entry
+		return g.consumer(owner)
 	}
-	return h
+	return c
 }
 
-func (g *Guard) all(yield func(*Holder) bool) {
-	g.holders.Range(func(_, h any) bool { return yield(h.(*Holder)) })
+func (g *Guard) all(yield func(*Consumer) bool) {
+	g.consumers.Range(func(_, c any) bool { return yield(c.(*Consumer)) })
 }
 
-// forgetIdle removes the holders without requests. A request that is admitted at the same moment is missing from the estimate.
+// forgetIdle removes the consumers without requests. A request that is admitted at the same moment is missing from the estimate.
 func (g *Guard) forgetIdle() {
-	for h := range g.all {
-		if h.estimate() == 0 {
-			g.holders.Delete(h.owner)
-			h.removed.Store(true)
+	for c := range g.all {
+		if c.estimate() == 0 {
+			g.consumers.Delete(c.owner)
+			c.removed.Store(true)
 		}
 	}
 }

@@ -53,17 +53,7 @@ func (u *unlisted) dropIdle() {
 // InFlight counts the requests and streams at the current and former destinations of a cluster, or with "" of all clusters.
 func (r *Registry) InFlight(id string) (n int64) {
 	busy := map[*balance.Load]int64{} // successive versions of a destination share a load
-	for _, m := range r.monitors(id) {
-		m.mu.Lock()
-		for _, c := range m.live {
-			for _, d := range c.destinations {
-				if now := d.load.Now(); now > 0 {
-					busy[d.load] = now
-				}
-			}
-		}
-		m.mu.Unlock()
-	}
+	r.eachBusy(id, func(d *Destination, load int64) { busy[d.load] = load })
 	// These come second, because a destination is added here before its cluster leaves the monitor.
 	r.unlisted.mu.Lock()
 	defer r.unlisted.mu.Unlock()
@@ -103,18 +93,23 @@ func (c *Cluster) hasLoad(load *balance.Load) bool {
 // InFlightByAddress counts the requests and streams at each busy destination of a cluster.
 func (r *Registry) InFlightByAddress(id string) map[string]int64 {
 	busy := map[string]int64{}
+	r.eachBusy(id, func(d *Destination, load int64) { busy[d.address] = load })
+	return busy
+}
+
+// eachBusy calls visit, under the monitor's lock, for each live destination of a cluster that has requests or streams.
+func (r *Registry) eachBusy(id string, visit func(*Destination, int64)) {
 	for _, m := range r.monitors(id) {
 		m.mu.Lock()
 		for _, c := range m.live {
 			for _, d := range c.destinations {
-				if now := d.load.Now(); now > 0 {
-					busy[d.address] = now
+				if load := d.load.Now(); load > 0 {
+					visit(d, load)
 				}
 			}
 		}
 		m.mu.Unlock()
 	}
-	return busy
 }
 
 func (r *Registry) monitors(id string) (list []*clusterMonitor) {
