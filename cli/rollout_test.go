@@ -15,8 +15,8 @@ func TestRolloutFlags(t *testing.T) {
 	for flags, want := range map[string]string{
 		"--manual":                          "--manual: needs --canary",
 		"--canary 10% --confirm-within 5m":  "--canary and --confirm-within can't be used together",
-		"--canary 100%":                     `--canary "100%": a percentage must be above 0% and below 100%`,
-		"--canary NaN%":                     `--canary "NaN%": a percentage must be above 0% and below 100%`,
+		"--canary 101%":                     `--canary "101%": a percentage must be above 0% and up to 100%`,
+		"--canary NaN%":                     `--canary "NaN%": a percentage must be above 0% and up to 100%`,
 		"--canary=":                         `--canary "": must be a percentage such as 10%, or nodes such as gw-1,gw-2`,
 		"--confirm-within 5":                `--confirm-within "5": must be a duration from 1s to 24h, such as 5m`,
 		"--confirm-within 25h":              `--confirm-within "25h": must be a duration from 1s to 24h, such as 5m`,
@@ -30,7 +30,7 @@ func TestRolloutFlags(t *testing.T) {
 			}
 		}
 	}
-	if r := n.callWith(shopFile, "config apply -f - --canary 10%"); r.exit != command.ExitFailure || !strings.Contains(r.stderr, "use --confirm-within instead") {
+	if r := n.callWith(shopFile, "config apply -f - --canary 10%"); r.exit != command.ExitFailure || !strings.Contains(r.stderr, "use --canary 100% or --confirm-within instead") {
 		t.Errorf("a canary on one node: exit %d, %s", r.exit, r.stderr)
 	}
 	if r := n.must("config list -o name"); strings.TrimSpace(r.stdout) != "" {

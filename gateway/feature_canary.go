@@ -24,6 +24,7 @@ import (
 type canaryTable struct {
 	running *rollout.Rollout // nil: there is no canary
 	meter   *canary.Meter    // nil unless the leader compares this node
+	inLead  bool             // the meter counts the baseline of a canary on all nodes
 	// stable is the last table without the canary's values. It is nil unless this table has them, and if it is the first.
 	stable *Table
 }
@@ -46,7 +47,7 @@ func (g *Gateway) canaryFeature() feature {
 // view returns the configuration that this node should serve. The caller holds g.mu.
 func (g *Gateway) view() kv.View { return g.canary.View(g.source.View()) }
 
-// IsCanary reports whether the table has the values of a canary, which most nodes of its revision don't serve.
+// IsCanary reports whether the table has the values of a canary, which are not those of its revision.
 func (t *Table) IsCanary() bool { return t.plan.View.Overlay() != nil }
 
 func (c *compiler) useCanary() {
@@ -54,12 +55,11 @@ func (c *compiler) useCanary() {
 	if part == nil {
 		return
 	}
-	c.running = part.Rollout
+	c.running, c.inLead = part.Rollout, part.Waiting
 	if id := c.gateway.options.NodeID; c.previous.meter != nil && c.previous.meter.Canary == part.ID {
 		c.meter = c.previous.meter
-	} else if c.IsCanary() || rollout.Includes(part.Baseline, id) {
-		failing := append(c.gateway.FailedDestinations(), c.gateway.upstreams.Avoided()...)
-		c.meter = canary.NewMeter(part.Rollout, c.plan, failing)
+	} else if c.IsCanary() || part.Waiting || rollout.Includes(part.Baseline, id) {
+		c.meter = canary.NewMeter(part.Rollout, c.plan, c.gateway.failedOrAvoided())
 	}
 	switch {
 	case !c.IsCanary() || c.previous.plan == nil:
@@ -68,6 +68,24 @@ func (c *compiler) useCanary() {
 	default:
 		c.stable = c.previous
 	}
+}
+
+func (g *Gateway) failedOrAvoided() []health.Failure {
+	return append(g.FailedDestinations(), g.upstreams.Avoided()...)
+}
+
+// followLead updates the baseline, and installs the new values if the leader says so. It returns the live table.
+func (g *Gateway) followLead(q rollout.Question) *Table {
+	if t := g.Table(); t.inLead && t.meter.Canary == q.Canary {
+		t.meter.KeepBaseline(g.failedOrAvoided())
+		if q.Apply {
+			g.mu.Lock()
+			g.canary.Apply(q.Canary)
+			g.mu.Unlock()
+			g.refresh()
+		}
+	}
+	return g.Table()
 }
 
 // measure counts a request for the canary. It is called after choose, with the request's original target.
@@ -110,7 +128,7 @@ const busyWithin = 300 * time.Millisecond
 
 // CanaryReport answers the leader's question during a canary, or that of the node that starts one.
 func (g *Gateway) CanaryReport(ctx context.Context, q rollout.Question) (r rollout.Report) {
-	t := g.Table()
+	t := g.followLead(q)
 	if q.Canary == "" {
 		before := t.requests()
 		sleep.For(ctx, busyWithin)
@@ -122,6 +140,7 @@ func (g *Gateway) CanaryReport(ctx context.Context, q rollout.Question) (r rollo
 			}
 		}
 		r = t.meter.Report(append(g.FailedDestinations(), g.avoidedAdditions(t)...), t.clustersOf)
+		r.Waiting = t.inLead
 	}
 	if part := g.canary.Current(); part != nil && part.ID == q.Canary {
 		r.Problem = part.Problem
@@ -208,6 +227,11 @@ func (t *Table) CanaryNote() string {
 	switch r := t.running; {
 	case r == nil:
 		return ""
+	case t.inLead:
+		return fmt.Sprintf("this node serves the old values of %s, and counts its requests as the baseline; the new ones apply at %s",
+			rollout.List(r.Keys()), r.LeadEnd(r.Deadline).UTC().Format(time.RFC3339))
+	case t.IsCanary() && r.Lead > 0:
+		return fmt.Sprintf("this node serves the new values of %s; the baseline is the %s before they applied", rollout.List(r.Keys()), r.Lead)
 	case t.IsCanary():
 		return fmt.Sprintf("this node serves the new values of %s; other nodes serve the old ones", rollout.List(r.Keys()))
 	default:

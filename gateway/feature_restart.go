@@ -40,7 +40,8 @@ func (r forRestart) Blocks() (map[netip.Prefix]time.Time, <-chan struct{}) {
 func (r forRestart) Memory() restart.Memory {
 	monitor := r.g.upstreams.Health
 	m := restart.Memory{Unhealthy: monitor.Unhealthy(), Ejections: monitor.Ejections(), Services: r.g.Table().plan.ServiceHistories()}
-	if part := r.g.canary.Current(); part != nil && part.Overlay != nil {
+	// The baseline of a canary with a lead is in this process, so the next one must not resume it.
+	if part := r.g.canary.Current(); part != nil && part.Overlay != nil && part.Lead == 0 {
 		m.Canary = part.ID
 	}
 	return m

@@ -226,7 +226,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 // stops its timer.
 func (g *Gateway) due() (fires <-chan time.Time, stop func()) {
 	until := g.Table().plan.LingersUntil()
-	if part := g.canary.Current(); part != nil && part.Overlay != nil && (until.IsZero() || part.Until.Before(until)) {
+	if part := g.canary.Current(); part != nil && !part.Until.IsZero() && (until.IsZero() || part.Until.Before(until)) {
 		until = part.Until
 	}
 	if until.IsZero() {

@@ -149,6 +149,8 @@ export interface Rollout {
   baseline?: { name: string }[]
   manual?: boolean
   periodMs?: number
+  appliesAt?: string
+  waiting?: boolean
   measuredMs?: number
   comparisons?: Comparison[]
   problem?: string

@@ -85,10 +85,17 @@ func writeCanary(w io.Writer, r *api.Rollout, style command.Style) error {
 		{"canary", fmt.Sprintf("%s, started by %s in revision %s", r.ID, r.By, command.ShortRev(r.Rev))},
 		{"keys", rollout.List(r.Keys)},
 		{"nodes", rollout.Names(r.Nodes)},
-		{"baseline", rollout.Names(r.Baseline)},
+		{"baseline", baselineOf(r)},
 		{"state", canaryState(r)},
 	}
 	return writeFigures(w, rows, r.Comparisons, style)
+}
+
+func baselineOf(r *api.Rollout) string {
+	if r.AppliesAt.IsZero() {
+		return rollout.Names(r.Baseline)
+	}
+	return fmt.Sprintf("the %s before the change applies at %s", command.FormatDuration(time.Duration(r.PeriodMs)*time.Millisecond), r.AppliesAt.Local().Format(time.TimeOnly))
 }
 
 func canaryState(r *api.Rollout) string {
@@ -97,6 +104,8 @@ func canaryState(r *api.Rollout) string {
 	switch {
 	case r.Problem != "":
 		state = "no figures: " + r.Problem
+	case r.Waiting:
+		state = "measuring the baseline with the old values"
 	case r.MeasuredMs == 0:
 		state = "warming up"
 	case r.Manual:

@@ -18,7 +18,7 @@ import (
 // rolloutOptions are the flags that start a canary or an unconfirmed change, with their parameters in the API.
 var rolloutOptions = []struct{ flag, param, usage string }{
 	{"confirm-within", "confirmWithin", "revert the change unless agent config confirm follows within `DURATION`"},
-	{"canary", "canary", "serve the change only on `NODES` at first, such as 10% or gw-1,gw-2, and wait for the verdict; exit with 12 if it is aborted"},
+	{"canary", "canary", "serve the change only on `NODES` at first, such as 10% or gw-1,gw-2, and wait for the verdict; 100% compares all nodes with the period before; exit with 12 if it is aborted"},
 	{"manual", "manual", "with --canary: return immediately, and leave the verdict to agent canary promote or abort"},
 	{"canary-period", "canaryPeriod", "measure the canary for `DURATION` before it is promoted (default: 1m)"},
 	{"canary-timeout", "canaryTimeout", "abort the canary unless it is promoted within `DURATION` (default: 10m or twice the period; with --manual 1h)"},
@@ -76,7 +76,7 @@ type written struct {
 func finishWrite(s *command.Session, w written, result any, names ...string) error {
 	r := w.started
 	if r != nil && r.Nodes != nil {
-		s.Say("canary on %s, compared with %s", rollout.Names(r.Nodes), rollout.Names(r.Baseline))
+		s.Say("canary on %s, compared with %s", rollout.Names(r.Nodes), baselineOf(r))
 	}
 	if r != nil && r.Nodes != nil && !r.Manual && !w.dryRun {
 		s.Say("revision %s; waiting for the verdict, at most until %s", command.ShortRev(w.rev), r.Deadline.Local().Format(time.TimeOnly))

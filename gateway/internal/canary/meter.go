@@ -24,7 +24,10 @@ type Meter struct {
 	all    *counter
 	// These maps are immutable, and have the canary's own keys. A counter can be in several places: see rollout.OtherKeys.
 	routes, clusters, tenants map[string]*counter // by id
-	failedBefore              map[[2]string]bool  // cluster and address
+
+	mu           sync.Mutex                // guards failedBefore and before
+	failedBefore map[[2]string]bool        // cluster and address
+	before       map[string]rollout.Counts // as of the last call of KeepBaseline; the map is immutable
 
 	adding   sync.Mutex
 	affected atomic.Pointer[map[string]*counter] // further routes by id; the map is immutable
@@ -39,9 +42,7 @@ func NewMeter(r *rollout.Rollout, p *plan.Plan, failing []health.Failure) *Meter
 	}
 	m.all = &counter{meter: m, subject: rollout.AllRequests}
 	m.affected.Store(&map[string]*counter{})
-	for _, f := range failing {
-		m.failedBefore[[2]string{f.Cluster, f.Address}] = true
-	}
+	m.KeepBaseline(failing)
 	byPrefix := map[string]map[string]*counter{plan.RoutePrefix: m.routes, plan.ClusterPrefix: m.clusters, plan.TenantPrefix: m.tenants}
 	var c *counter
 	for i, key := range r.Keys() {
@@ -95,16 +96,33 @@ func (m *Meter) Observe(x *exchange.Exchange, before, route string) {
 	}
 }
 
-// Report returns the counts since the meter was created. clustersOf returns the ids of the clusters of a route.
-func (m *Meter) Report(failing []health.Failure, clustersOf func(route string) []string) rollout.Report {
-	r := rollout.Report{Since: m.since, Counts: map[string]rollout.Counts{}}
+// KeepBaseline records that the requests so far, and the failures of these destinations, belong to the old values.
+func (m *Meter) KeepBaseline(failing []health.Failure) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.before = m.counts()
+	for _, f := range failing {
+		m.failedBefore[[2]string{f.Cluster, f.Address}] = true
+	}
+}
+
+func (m *Meter) counts() map[string]rollout.Counts {
+	bySubject := map[string]rollout.Counts{}
 	for _, counters := range []map[string]*counter{{"": m.all}, m.routes, m.clusters, m.tenants, *m.affected.Load()} {
 		for _, c := range counters {
 			if counts := c.counts(); counts.Started+counts.Requests() > 0 {
-				r.Counts[c.subject] = counts
+				bySubject[c.subject] = counts
 			}
 		}
 	}
+	return bySubject
+}
+
+// Report returns the counts since the meter was created. clustersOf returns the ids of the clusters of a route.
+func (m *Meter) Report(failing []health.Failure, clustersOf func(route string) []string) rollout.Report {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r := rollout.Report{Since: m.since, Counts: m.counts(), Before: m.before}
 	if len(failing) == 0 {
 		return r
 	}

@@ -41,7 +41,9 @@ type Part struct {
 	// Overlay is nil unless the node serves the new values. If it should but doesn't, Problem says why.
 	Overlay *kv.Overlay
 	Problem string
-	// Until is when the node stops serving them.
+	// Waiting is set while the node keeps the old values until Node.Apply.
+	Waiting bool
+	// Until is when the node stops serving the new values, or waiting. It is zero if the node does neither.
 	Until time.Time
 }
 
@@ -60,7 +62,7 @@ func (n *Node) View(stored kv.View) kv.View {
 		part = n.join(rollout.Canary.Read(stored))
 		n.part.Store(part)
 	}
-	if part.Overlay != nil && !time.Now().Before(part.Until) {
+	if !part.Until.IsZero() && !time.Now().Before(part.Until) {
 		n.Withdraw("the deadline has passed by its clock")
 	}
 	return stored.With(n.Current().Overlay)
@@ -76,9 +78,24 @@ func (n *Node) join(r *rollout.Rollout) *Part {
 		return part
 	}
 	// The result has a monotonic reading, so the timeout holds even if the wall clock is wrong.
-	part.Overlay, part.Until = r.Overlay(), time.Now().Add(min(r.Timeout, r.Deadline.Sub(n.Now())))
+	part.Until = time.Now().Add(min(r.Timeout, r.Deadline.Sub(n.Now())))
+	if r.Lead > 0 {
+		part.Waiting = true
+		return part
+	}
+	return n.serve(r, part.Until)
+}
+
+func (n *Node) serve(r *rollout.Rollout, until time.Time) *Part {
 	n.Logger.Info("this node serves a canary", "canary", r.ID, "keys", rollout.List(r.Keys()), "deadline", r.Deadline.UTC().Format(time.RFC3339))
-	return part
+	return &Part{Rollout: r, Overlay: r.Overlay(), Until: until}
+}
+
+// Apply adds the new values to later views, if the node waits in the canary with this id.
+func (n *Node) Apply(id string) {
+	if part := n.part.Load(); part != nil && part.ID == id && part.Waiting {
+		n.part.Store(n.serve(part.Rollout, part.Until))
+	}
 }
 
 // markUsed ensures that the node uses a canary only once, because its values may have crashed the process.
@@ -105,10 +122,10 @@ func (n *Node) markUsed(id string) (problem string) {
 // Withdraw makes the node serve the old values for the rest of the canary. It reports whether it served the new ones.
 func (n *Node) Withdraw(problem string) bool {
 	part := n.part.Load()
-	if part == nil || part.Overlay == nil {
+	if part == nil || part.Until.IsZero() {
 		return false
 	}
 	n.part.Store(&Part{Rollout: part.Rollout, Problem: problem})
 	n.Logger.Warn("this node does not serve the canary", "canary", part.ID, "reason", problem)
-	return true
+	return part.Overlay != nil
 }

@@ -31,6 +31,8 @@ type Question struct {
 	// are the keys of the change.
 	Canary string   `json:"canary,omitempty"`
 	Keys   []kv.Key `json:"keys,omitempty"`
+	// Apply ends the Record.Lead. No node ends it by its own clock, because without a leader nobody could abort a bad change.
+	Apply bool `json:"apply,omitempty"`
 }
 
 // Report is a gateway's state with regard to a canary.
@@ -46,6 +48,9 @@ type Report struct {
 	// Since is when the counts began, by the node's clock. It is zero while the live table doesn't know the canary.
 	Since  time.Time         `json:"since,omitzero"`
 	Counts map[string]Counts `json:"counts,omitempty"` // by subject; none without requests
+	// Before are the counts of the Record.Lead. Waiting is set until the node serves the new values.
+	Before  map[string]Counts `json:"before,omitempty"`
+	Waiting bool              `json:"waiting,omitempty"`
 	// Failing are the first destinations of the counted routes and clusters that this node doesn't use.
 	Failing []Failing `json:"failing,omitempty"`
 }

@@ -1,7 +1,7 @@
 // Package rollout defines how the store holds a change that may undo itself: a canary, which only some nodes serve, or an
 // unconfirmed change, which all serve until its deadline. See docs/design/changes.md.
 //
-// Keys and values are formats of feature level 2.
+// Keys and values are formats of feature level 2, unless a field says otherwise.
 package rollout
 
 import (
@@ -17,6 +17,9 @@ import (
 
 // Level is the first feature level whose nodes know rollouts.
 const Level = 2
+
+// LeadLevel is the first feature level whose nodes know Record.Lead.
+const LeadLevel = 10
 
 // Kind is the prefix of a rollout's keys. There is at most one rollout of each kind.
 type Kind string
@@ -56,7 +59,17 @@ type Record struct {
 	Baseline []Node `json:"baseline,omitempty"`
 	Manual   bool   `json:"manual,omitempty"`
 	Limits   Limits `json:"limits,omitzero"`
+
+	// Lead is the first period of a canary on all nodes, in which they keep the old values. Their requests in that time are
+	// the baseline, and Baseline is empty. It is a part of Timeout, and of feature level 10.
+	Lead time.Duration `json:"lead,omitempty"`
+	// NeedsTraffic aborts the canary if only Nodes have requests. It needs no feature level: a leader below level 10 drops or
+	// ignores it, and waits for the deadline.
+	NeedsTraffic bool `json:"needsTraffic,omitempty"`
 }
+
+// LeadEnd returns when the Lead ends, given the deadline by some clock.
+func (r *Record) LeadEnd(deadline time.Time) time.Time { return deadline.Add(r.Lead - r.Timeout) }
 
 // Node is a gateway that takes part in a canary.
 type Node struct {

@@ -91,7 +91,9 @@ export function unconfirmedBanner(r: Rollout): Child {
 }
 
 /** A deadline can pass while the cluster has no leader. */
-const deadline = (r: Rollout): Child => (Date.parse(r.deadline) > Date.now() ? <Time at={r.deadline} /> : 'shortly')
+const deadline = (r: Rollout): Child => upcoming(r.deadline)
+
+const upcoming = (at: string): Child => (Date.parse(at) > Date.now() ? <Time at={at} /> : 'shortly')
 
 function facts(r: Rollout): Child {
   const group = (nodes: Rollout['nodes'] = []) => names(nodes.map((n) => n.name))
@@ -99,7 +101,7 @@ function facts(r: Rollout): Child {
     Keys: keyList(r.keys),
     'Started by': [`${r.by} in revision ${revision(r.rev)}`, r.message && <small>{r.message}</small>],
     'Canary nodes': group(r.nodes),
-    Baseline: group(r.baseline),
+    Baseline: r.appliesAt ? `The ${period(r.periodMs ?? 0)} before the change` : group(r.baseline),
     State: state(r),
     Deadline: ['Aborted ', deadline(r), ' unless it is promoted', r.manual && ' by hand'],
   }
@@ -115,8 +117,9 @@ function facts(r: Rollout): Child {
   )
 }
 
-function state({ problem, manual, measuredMs = 0, periodMs = 0 }: Rollout): Child {
+function state({ problem, manual, waiting, appliesAt, measuredMs = 0, periodMs = 0 }: Rollout): Child {
   if (problem) return <span class="warn">No figures: {problem}</span>
+  if (waiting && appliesAt) return ['Measuring the baseline with the old values; the change applies ', upcoming(appliesAt)]
   if (measuredMs === 0) return 'Warming up'
   const measured = `Measured for ${period(measuredMs)}`
   if (manual) return `${measured}, waiting for a manual decision`

@@ -90,6 +90,13 @@ test('a canary is promoted', async () => {
   assert.equal(await storedBody(), 'new')
 })
 
+test('a canary on all nodes shows its phase and its baseline', async () => {
+  await eventually(() => tryRoute({ body: 'later' }, { canary: '100%', canaryPeriod: '5h' }))
+  await shows(canary, /BaselineThe 5.* before the change.*Measuring the baseline with the old values; the change applies in 5 hours/)
+  await first.call('POST', '/v1/canary/abort?timeout=3m')
+  await canary.waitFor({ state: 'detached' })
+})
+
 test('a change is confirmed', async () => {
   await go('Clusters')
   await tryRoute({ body: 'kept' }, { confirmWithin: '5h', message: '<b>Risky</b>' })

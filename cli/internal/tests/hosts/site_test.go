@@ -3,8 +3,11 @@
 package hosts
 
 import (
+	"context"
 	"net/http"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,6 +31,9 @@ var siteSteps = []siteStep{
 	{name: "a route", run: (*site).addRoute},
 	{name: "a deploy", run: (*site).deploy},
 	{name: "a hold", run: (*site).migrate},
+	{name: "a canary with a typo", run: (*site).tryTypo},
+	{name: "a harmless canary", run: (*site).tryHarmlessChange},
+	{name: "restarts during canaries", run: (*site).restartDuringCanaries, repeatable: true},
 	{name: "a restart of the first host", run: restartOf(0), repeatable: true},
 	{name: "a restart of the second host", run: restartOf(1), repeatable: true},
 	{name: "a restart of the third host", run: restartOf(2), repeatable: true},
@@ -94,6 +100,43 @@ func (s *site) migrate() {
 	})
 	s.shop = s.startBackend("shop 2", "5012")
 	s.shell(s.readme("agent maintenance off shop"))
+}
+
+// canary changes shop with a canary on all nodes, at 50 requests a second. It returns the output, and the exit code in its last line.
+func (s *site) canary(change string) string {
+	ctx, stop := context.WithCancel(s.t.Context())
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	defer stop()
+	for range 2 { // the three steady clients send the other 30
+		sending.Go(func() { s.traffic.repeat(ctx, "HTTP/1.1", "POST", "/shop/cart", "shop", new(atomic.Int64)) })
+	}
+	// The latency depends on what else the machine does.
+	return s.shell("agent config set --merge gateway/routes/shop " + change + " --canary 100% --canary-period 10s --max-slowdown 100 --wait all; echo exit $?")
+}
+
+// tryTypo may lose the requests of ten seconds.
+func (s *site) tryTypo() {
+	testutil.Contains(s.t, s.canary("backends=http://"+s.office.IP+":5021"), "canary aborted: gateway/routes/shop", "exit 12")
+	lost := s.traffic.settle()
+	s.t.Logf("the typo has lost %d requests", len(lost))
+	if len(lost) == 0 || len(lost) > 10*50 {
+		s.t.Errorf("the typo has lost %d requests, want 1 to 500", len(lost))
+	}
+}
+
+func (s *site) tryHarmlessChange() {
+	testutil.Contains(s.t, s.canary("timeout=3m"), "canary promoted", "exit 0")
+}
+
+// restartDuringCanaries restarts a node in each phase of a canary on all nodes. Its baseline ends with the old process.
+func (s *site) restartDuringCanaries() {
+	for period, state := range map[string]string{"1h": "measuring the baseline", "1s": "measured for"} {
+		s.shell("agent config set --merge gateway/routes/shop timeout=4m --canary 100% --manual --wait all --canary-period " + period)
+		s.nodes[1].awaitOutput(state, "canary", "status")
+		s.shellOn(s.nodes[0], "agent restart")
+		testutil.Contains(s.t, s.shell("agent canary status --await; echo exit $?"), "canary aborted: node "+s.nodes[0].name(), "exit 12")
+	}
 }
 
 func restartOf(host int) func(*site) {

@@ -3,6 +3,7 @@
 package hosts
 
 import (
+	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -30,20 +31,24 @@ type traffic struct {
 // Only a POST shows each loss, because clients and the gateway repeat a GET.
 func (tr *traffic) add(method, path, service string) {
 	for _, kind := range []string{"new connections", "HTTP/1.1", "HTTP/2"} {
-		transport := &http.Transport{TLSClientConfig: tr.tls.Clone(), DisableKeepAlives: kind == "new connections", ForceAttemptHTTP2: kind == "HTTP/2"}
 		served := new(atomic.Int64)
 		tr.served = append(tr.served, served)
 		var running sync.WaitGroup
 		tr.t.Cleanup(running.Wait)
-		running.Go(func() {
-			for ; tr.t.Context().Err() == nil; time.Sleep(100 * time.Millisecond) {
-				if err := tr.send(transport, method, path, service); err != nil {
-					tr.lose(fmt.Sprintf("%s %s %s over %s: %v", time.Now().Format(time.StampMilli), method, path, kind, err))
-					continue
-				}
-				served.Add(1)
-			}
-		})
+		running.Go(func() { tr.repeat(tr.t.Context(), kind, method, path, service, served) })
+	}
+}
+
+// repeat sends ten requests a second, until ctx is done.
+func (tr *traffic) repeat(ctx context.Context, kind, method, path, service string, served *atomic.Int64) {
+	transport := &http.Transport{TLSClientConfig: tr.tls.Clone(), DisableKeepAlives: kind == "new connections", ForceAttemptHTTP2: kind == "HTTP/2"}
+	defer transport.CloseIdleConnections()
+	for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+		if err := tr.send(transport, method, path, service); err != nil {
+			tr.lose(fmt.Sprintf("%s %s %s over %s: %v", time.Now().Format(time.StampMilli), method, path, kind, err))
+			continue
+		}
+		served.Add(1)
 	}
 }
 

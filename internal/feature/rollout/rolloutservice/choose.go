@@ -31,6 +31,8 @@ type Selection struct {
 	Percent float64
 }
 
+func (s Selection) isAll() bool { return s.Percent == 100 }
+
 // candidate is a live gateway.
 type candidate struct {
 	Member
@@ -44,8 +46,8 @@ func (d *Decider) Choose(ctx context.Context, s Selection, keys []kv.Key) (nodes
 	defer cancel()
 	members := d.o.Members()
 	gateways := xslices.Without(members, func(m Member) bool { return !m.Alive || !m.Gateway })
-	if len(gateways) < 2 {
-		return nil, nil, nil, errors.New("a canary needs at least two live gateways, so that one keeps the old values; use --confirm-within instead")
+	if len(gateways) < 2 && !s.isAll() {
+		return nil, nil, nil, errors.New("a canary on some nodes needs at least two live gateways, so that one keeps the old values; " + otherForms)
 	}
 	q := rollout.Question{Keys: xslices.First(keys, rollout.MaxSubjects)}
 	candidates := peer.Map(gateways, peer.AllNodes, func(m Member) candidate {
@@ -55,6 +57,10 @@ func (d *Decider) Choose(ctx context.Context, s Selection, keys []kv.Key) (nodes
 		}
 		return candidate{m, report}
 	})
+	if s.isAll() {
+		nodes, notices, err = chooseAll(candidates)
+		return nodes, nil, notices, err
+	}
 	xslices.Shuffle(candidates)
 	return chooseTrusted(s, candidates, spareVoters(members))
 }
@@ -97,9 +103,9 @@ func choose(s Selection, candidates []candidate, spare int) (nodes, baseline []r
 	baseline = baselineFor(nodes, ready)
 	switch {
 	case len(nodes) == 0:
-		return nil, nil, nil, fmt.Errorf("none of the %d ready gateways can serve a canary: one must keep the old values, and writes must continue if the canary nodes fail; use --confirm-within instead", len(ready))
+		return nil, nil, nil, fmt.Errorf("none of the %d ready gateways can serve a canary: one must keep the old values, and writes must continue if the canary nodes fail; %s", len(ready), otherForms)
 	case len(baseline) == 0:
-		return nil, nil, nil, errors.New("at least one ready gateway must keep the old values; name fewer nodes, or use --confirm-within")
+		return nil, nil, nil, errors.New("at least one ready gateway must keep the old values; name fewer nodes, or " + otherForms)
 	case s.Nodes == nil && len(nodes) < wanted:
 		notices = append(notices, fmt.Sprintf("the canary has %d of %d gateways and not %d: it leaves out the leader, a quorum of the voters and one node in each region, and has at most %d nodes",
 			len(nodes), len(ready), wanted, maxNodes))

@@ -156,6 +156,7 @@ func (d *Decider) superviseCanary(ctx context.Context, r *rollout.Rollout, deadl
 	d.progress.Store(nil)
 	view := d.o.Store.View()
 	t := newTrial(r, view)
+	t.leadEnd = r.LeadEnd(deadline)
 	overwritten := slices.DeleteFunc(r.Keys(), func(key kv.Key) bool { return !isOverwritten(view, r, key) })
 	for next := time.Now(); sleep.For(ctx, time.Until(next)); {
 		next = time.Now().Add(roundInterval)

@@ -67,6 +67,9 @@ type Rollout struct {
 	Manual   bool           `json:"manual,omitempty" doc:"the figures neither promote nor abort the canary"`
 	PeriodMs int64          `json:"periodMs,omitempty" doc:"how long the canary is measured before it is promoted automatically"`
 
+	AppliesAt time.Time `json:"appliesAt,omitzero" doc:"with canary=100%: when the nodes begin to serve it; their requests until then are the baseline"`
+	Waiting   bool      `json:"waiting,omitempty" doc:"in the response to GET /v1/canary: appliesAt is still to come"`
+
 	MeasuredMs  int64                `json:"measuredMs,omitempty" doc:"how long the current leader has measured; absent while the nodes warm up"`
 	Comparisons []rollout.Comparison `json:"comparisons,omitempty" doc:"the first 20 of the leader's figures, the worst first"`
 	Problem     string               `json:"problem,omitempty" doc:"why the leader's figures are not available"`
@@ -148,6 +151,7 @@ func showRollout(c *operation.Call, d *Decider, kind rollout.Kind) error {
 	status.Hidden = r != nil && c.CoversKeys(r.Keys()) != nil
 	if r != nil && !status.Hidden {
 		status.Running = Describe(r)
+		status.Running.Waiting = c.Node.Now().Before(status.Running.AppliesAt)
 		if kind == rollout.Canary && d != nil {
 			ctx, cancel := context.WithTimeout(c.R.Context(), progressTimeout)
 			defer cancel()
@@ -172,10 +176,14 @@ func showRollout(c *operation.Call, d *Decider, kind rollout.Kind) error {
 // Describe returns the document of a stored rollout.
 func Describe(r *rollout.Rollout) *Rollout {
 	by, _ := kv.AuthorOf(r.Start.By)
-	return &Rollout{
+	described := &Rollout{
 		ID: r.ID, Rev: r.Start.ModRev.String(), By: by, Message: r.Start.Message, Deadline: r.Deadline, Keys: r.Keys(),
 		Nodes: r.Nodes, Baseline: r.Baseline, Manual: r.Manual, PeriodMs: r.Limits.Period.Milliseconds(),
 	}
+	if r.Lead > 0 {
+		described.AppliesAt = r.LeadEnd(r.Deadline)
+	}
+	return described
 }
 
 func endRollout(c *operation.Call, kind rollout.Kind, txn func(*rollout.Rollout, string) kv.Txn) error {

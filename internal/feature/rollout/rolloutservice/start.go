@@ -53,7 +53,7 @@ var canaryParams = []operation.Param{
 func ChangeParams() []operation.Param {
 	return slices.Concat(operation.WriteParams(), []operation.Param{
 		{Name: "confirmWithin", Text: "revert the change unless POST /v1/confirm follows within this time; 1s to 24h"},
-		{Name: "canary", Text: "serve the change only on some gateways at first: a percentage, or names or ids of nodes, separated by commas"},
+		{Name: "canary", Text: "serve the change only on some gateways at first: a percentage, or names or ids of nodes, separated by commas; 100% compares all gateways with the period before"},
 	}, canaryParams)
 }
 
@@ -103,8 +103,8 @@ func ParseStart(q operation.Query) (s *Start, err error) {
 
 func parseSelection(text string) (s Selection, err error) {
 	if number, is := strings.CutSuffix(text, "%"); is {
-		if s.Percent, err = strconv.ParseFloat(number, 64); err != nil || !(s.Percent > 0 && s.Percent < 100) {
-			return s, operation.CodeBadRequest.Errorf("canary %.80q: a percentage must be above 0%% and below 100%%", text)
+		if s.Percent, err = strconv.ParseFloat(number, 64); err != nil || !(s.Percent > 0 && s.Percent <= 100) {
+			return s, operation.CodeBadRequest.Errorf("canary %.80q: a percentage must be above 0%% and up to 100%%", text)
 		}
 		return s, nil
 	}
@@ -142,6 +142,10 @@ func (s *Start) parseLimits(q operation.Query) error {
 	}
 	if !s.record.Manual && s.record.Timeout < l.Period+minCanaryMargin {
 		return operation.CodeBadRequest.Errorf("canaryTimeout %s: must exceed canaryPeriod, which is %s, by at least %s", s.record.Timeout, l.Period, minCanaryMargin)
+	}
+	if s.selection.isAll() {
+		s.record.Lead = l.Period
+		s.record.Timeout += l.Period
 	}
 	return nil
 }
@@ -185,6 +189,9 @@ func (s *Start) Propose(c *operation.Call, d *Decider, t kv.Txn, dryRun bool) (k
 		if field := c.Scope().NewerField(); field != "" {
 			parts = append(parts, spec.Newer{Field: "scope." + field, Level: keyscope.Level})
 		}
+		if s.record.Lead > 0 {
+			parts = append(parts, spec.Newer{Field: "canary=100%", Level: rollout.LeadLevel})
+		}
 		if err := c.Node.Readable(string(s.kind.Key()), parts...); err != nil {
 			return kv.Result{}, err
 		}
@@ -198,7 +205,7 @@ func (s *Start) Propose(c *operation.Call, d *Decider, t kv.Txn, dryRun bool) (k
 		if err != nil || len(trial.Changed) == 0 {
 			return trial, err
 		}
-		if err := s.chooseNodes(c, d, ChangedKeys(trial.Changed)); err != nil {
+		if err := s.chooseNodes(c, d, operation.BranchOf(t, trial), ChangedKeys(trial.Changed)); err != nil {
 			return kv.Result{}, err
 		}
 	}
@@ -216,7 +223,7 @@ func (s *Start) Propose(c *operation.Call, d *Decider, t kv.Txn, dryRun bool) (k
 	return c.Node.Propose(c, t, dryRun)
 }
 
-func (s *Start) chooseNodes(c *operation.Call, d *Decider, keys []kv.Key) (err error) {
+func (s *Start) chooseNodes(c *operation.Call, d *Decider, ops []kv.Op, keys []kv.Key) (err error) {
 	for _, key := range keys {
 		if err := CheckKey(s.kind, key); err != nil {
 			return err
@@ -225,6 +232,16 @@ func (s *Start) chooseNodes(c *operation.Call, d *Decider, keys []kv.Key) (err e
 	var notices []string
 	if s.record.Nodes, s.record.Baseline, notices, err = d.Choose(c.R.Context(), s.selection, keys); err != nil {
 		return operation.CodeRefused.Errorf("%v", err)
+	}
+	if !s.selection.isAll() {
+		// Whoever names the nodes or decides by hand may direct the requests too. New and deleted keys need none on the baseline.
+		strict := s.selection.Nodes == nil && !s.record.Manual && changesValue(c.Node.View(), ops, keys)
+		switch problem, refuse := d.checkTraffic(c.R.Context(), &s.record, strict); {
+		case refuse:
+			return operation.CodeRefused.Errorf("%s", problem)
+		case problem != "":
+			notices = append(notices, problem)
+		}
 	}
 	for _, notice := range notices {
 		s.notices = append(s.notices, spec.Fault{Problem: notice})
@@ -255,7 +272,7 @@ func Note(c *operation.Call, w *operation.WriteResult, s *Start, t kv.Txn, befor
 			}
 		}
 		slices.Sort(w.Result.Changed)
-		w.Notices = slices.Concat(s.notices, stillOpen(c.Node.Table(), before, ops, w.Result.Changed))
+		w.Notices = slices.Concat(s.notices, s.stillOpen(c.Node.Table(), before, ops, w.Result.Changed))
 	} else if slices.Contains(all, rollout.Canary.Key()) && !isEnd(t, rollout.Canary) {
 		w.Notices = append(w.Notices, spec.Fault{Problem: endOfCanary(before, ops, w.DryRun)})
 	}
@@ -266,8 +283,8 @@ func Note(c *operation.Call, w *operation.WriteResult, s *Start, t kv.Txn, befor
 	if s == nil {
 		return nil
 	}
+	s.record.Deadline = c.Node.Now().Add(s.record.Timeout).UTC().Truncate(time.Second)
 	started := Describe(&rollout.Rollout{Record: s.record, Start: kv.Entry{ModRev: w.Result.Rev, By: t.By, Message: t.Message}})
-	started.Deadline = c.Node.Now().Add(s.record.Timeout).UTC().Truncate(time.Second)
 	started.Keys = w.Result.Changed
 	return started
 }
@@ -319,7 +336,7 @@ func endOfCanary(before kv.View, ops []kv.Op, dryRun bool) string {
 }
 
 // stillOpen returns a notice if keys of a canary reject requests that the other nodes still accept.
-func stillOpen(table *gateway.Table, before kv.View, ops []kv.Op, keys []kv.Key) []spec.Fault {
+func (s *Start) stillOpen(table *gateway.Table, before kv.View, ops []kv.Op, keys []kv.Key) []spec.Fault {
 	result, _ := review.After(before, ops) // the leader has accepted these operations
 	tightened := xslices.Without(keys, func(key kv.Key) bool {
 		old, _ := before.Get(key)
@@ -329,6 +346,9 @@ func stillOpen(table *gateway.Table, before kv.View, ops []kv.Op, keys []kv.Key)
 	if len(tightened) == 0 {
 		return nil
 	}
-	return []spec.Fault{{Problem: "the canary restricts or removes " + rollout.List(tightened) +
-		", but the other nodes still serve the old, more open configuration until it is promoted; if that is urgent, write it without a canary"}}
+	open := "the other nodes still serve the old, more open configuration until it is promoted"
+	if s.record.Lead > 0 {
+		open = "all nodes still serve the old, more open configuration until it applies"
+	}
+	return []spec.Fault{{Problem: "the canary restricts or removes " + rollout.List(tightened) + ", but " + open + "; if that is urgent, write it without a canary"}}
 }

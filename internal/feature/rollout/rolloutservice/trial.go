@@ -47,12 +47,16 @@ type trial struct {
 	counting    bool
 	measured    time.Duration
 	comparisons []rollout.Comparison
+	canaryOnly  streak
+
+	leadEnd time.Time // by the leader's clock
+	applies bool      // the lead is over, so the nodes are told to serve the new values
 }
 
 type participant struct {
 	rollout.Node
 	isCanary bool
-	heard    time.Time      // when it last reported that it serves the new values, or when the trial began
+	heard    time.Time      // when it last reported on this canary, or when the trial began
 	last     rollout.Report // from which its next requests are counted; zero before the counting begins
 }
 
@@ -83,7 +87,7 @@ func newTrial(r *rollout.Rollout, current kv.View) *trial {
 
 // question names the routes that some nodes count, so that all do.
 func (t *trial) question() rollout.Question {
-	q := rollout.Question{Canary: t.ID}
+	q := rollout.Question{Canary: t.ID, Apply: t.applies}
 	for name, s := range t.subjects {
 		if s.role == affected {
 			q.Keys = append(q.Keys, kv.Key(name))
@@ -94,14 +98,23 @@ func (t *trial) question() rollout.Question {
 
 // round takes the replies of the participants.
 func (t *trial) round(replies []reply, now time.Time) verdict {
-	serving := true
+	reported, waiting := true, 0
 	for i := range t.Nodes {
 		if failure := t.nodes[i].failure(replies[i], now); failure != "" {
 			return verdict{reason: fmt.Sprintf("node %s %s", t.nodes[i].Name, failure)}
 		}
-		serving = serving && t.nodes[i].heard.Equal(now) && !replies[i].Since.IsZero()
+		reported = reported && t.nodes[i].heard.Equal(now) && !replies[i].Since.IsZero()
+		if replies[i].Waiting {
+			waiting++
+		}
 	}
-	if serving && t.began.IsZero() {
+	if reported && t.Lead > 0 && t.began.IsZero() {
+		t.applies = t.applies || waiting < len(t.Nodes) // an earlier leader may have ended the lead
+		if v := t.followLead(replies, now); v.reason != "" {
+			return v
+		}
+	}
+	if reported && waiting == 0 && t.began.IsZero() {
 		t.began = now.Add(warmUp - roundInterval/2) // rounds are not exactly on time
 	}
 	if t.began.IsZero() || now.Before(t.began) {
@@ -136,6 +149,14 @@ func (p *participant) failure(r reply, now time.Time) string {
 	return "has not begun to serve it within " + maxSilence.String()
 }
 
+// subject returns the subject with a name that a node has reported, or nil if there are too many.
+func (t *trial) subject(name string) *subject {
+	if t.subjects[name] == nil && len(t.subjects) < maxSubjects {
+		t.subjects[name] = &subject{role: affected}
+	}
+	return t.subjects[name]
+}
+
 // count adds the requests since the previous round.
 func (t *trial) count(replies []reply) {
 	recent := map[string]*sample{}
@@ -144,10 +165,7 @@ func (t *trial) count(replies []reply) {
 		// A restarted node counts from zero.
 		if continues := !now.Since.IsZero() && now.Since.Equal(p.last.Since); continues {
 			for name, counts := range now.Counts {
-				if t.subjects[name] == nil && len(t.subjects) < maxSubjects {
-					t.subjects[name] = &subject{role: affected}
-				}
-				if s, before := t.subjects[name], p.last.Counts[name]; s != nil && counts.Follows(&before) {
+				if s, before := t.subject(name), p.last.Counts[name]; s != nil && counts.Follows(&before) {
 					recent[name] = cmp.Or(recent[name], &sample{})
 					recent[name].of(p).Add(&counts, &before)
 					s.all.of(p).Add(&counts, &before)
@@ -158,8 +176,15 @@ func (t *trial) count(replies []reply) {
 			p.last = now
 		}
 	}
+	if round := recent[rollout.AllRequests]; round != nil {
+		t.canaryOnly.add(round)
+	}
 	for name, round := range recent {
-		if s := t.subjects[name]; sum(round.canary).Requests()+sum(round.canary).Started > 0 {
+		s := t.subjects[name]
+		if t.Lead > 0 {
+			round.baseline = s.all.baseline
+		}
+		if sum(round.canary).Requests()+sum(round.canary).Started > 0 {
 			s.countWorse(round, t.Limits)
 		}
 	}
@@ -168,9 +193,11 @@ func (t *trial) count(replies []reply) {
 // findFailing notes the destinations that only the change can have made fail.
 func (t *trial) findFailing(replies []reply) {
 	known, found := map[string]bool{}, map[string]string{}
-	for _, r := range replies[len(t.Nodes):] {
+	for i, r := range replies {
 		for _, f := range r.Failing {
-			known[f.Address] = true
+			if i >= len(t.Nodes) || (t.Lead > 0 && f.Old) { // it fails on the baseline
+				known[f.Address] = true
+			}
 		}
 	}
 	for i, n := range t.Nodes {
@@ -219,6 +246,8 @@ func (t *trial) judge() verdict {
 		return verdict{reason: abort}
 	case good && t.measured >= t.Limits.Period:
 		return verdict{promote: true, reason: fmt.Sprintf("within the limits for %s", t.measured.Round(time.Second))}
+	case !good && t.NeedsTraffic && t.canaryOnly.isLong():
+		return verdict{reason: oneSided(t.Nodes, t.Baseline)}
 	}
 	return verdict{}
 }

@@ -36,6 +36,27 @@ type scenario struct {
 	manual  bool
 	change  func(*rollout.Rollout)
 	isNew   bool // the key doesn't exist, so the baseline has no requests for it
+	// serves reports whether a node has clients; nil: all have.
+	serves func(node int, since time.Duration) bool
+}
+
+// second returns the counts of one second's requests to a node.
+func (b behavior) second(random *rand.Rand, rate, speed float64) (c rollout.Counts) {
+	for at := random.ExpFloat64(); at < rate; at += random.ExpFloat64() {
+		c.Started++
+		switch x := random.Float64(); {
+		case x < b.errors:
+			c.ServerErrors++
+		case x < b.errors+b.clientErrors:
+			c.ClientErrors++
+		case x < b.errors+b.clientErrors+b.hangs:
+		case x > 1-b.cached:
+			c.Cached++
+		default:
+			c.ByDuration[rollout.BucketOf(time.Duration(float64(b.median)*speed*math.Exp(0.7*random.NormFloat64())))]++
+		}
+	}
+	return c
 }
 
 func onCanary(b behavior) func(int, time.Duration) behavior {
@@ -82,21 +103,7 @@ func (s scenario) run(t *testing.T, seed uint64) (verdict, time.Duration) {
 		speed[i], counts[i] = 0.9+0.2*random.Float64(), map[string]rollout.Counts{}
 	}
 	serve := func(node int, rate float64, b behavior, subjects ...string) {
-		var c rollout.Counts
-		for at := random.ExpFloat64(); at < rate/5; at += random.ExpFloat64() {
-			c.Started++
-			switch x := random.Float64(); {
-			case x < b.errors:
-				c.ServerErrors++
-			case x < b.errors+b.clientErrors:
-				c.ClientErrors++
-			case x < b.errors+b.clientErrors+b.hangs:
-			case x > 1-b.cached:
-				c.Cached++
-			default:
-				c.ByDuration[rollout.BucketOf(time.Duration(float64(b.median)*speed[node]*math.Exp(0.7*random.NormFloat64())))]++
-			}
-		}
+		c := b.second(random, rate/5, speed[node])
 		for _, name := range subjects {
 			sum := counts[node][name]
 			sum.Add(&c, &rollout.Counts{})
@@ -110,10 +117,12 @@ func (s scenario) run(t *testing.T, seed uint64) (verdict, time.Duration) {
 			if s.of != nil {
 				b = s.of(i, since)
 			}
-			if i == 0 || !s.isNew {
-				serve(i, s.rate, b, shop, rollout.AllRequests)
+			if s.serves == nil || s.serves(i, since) {
+				if i == 0 || !s.isNew {
+					serve(i, s.rate, b, shop, rollout.AllRequests)
+				}
+				serve(i, s.busy, usual, rollout.AllRequests)
 			}
-			serve(i, s.busy, usual, rollout.AllRequests)
 			replies[i].Report = rollout.Report{Since: began, Counts: maps.Clone(counts[i])}
 		}
 		if v := trial.round(replies, began.Add(since)); v.reason != "" {

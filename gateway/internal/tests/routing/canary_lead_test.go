@@ -1,0 +1,46 @@
+package routing_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/internal/feature/rollout"
+	"grapevine/internal/testing/testutil"
+	"grapevine/kv"
+)
+
+func TestLeadOfACanaryIsItsBaseline(t *testing.T) {
+	failing := httptest.NewServer(http.NotFoundHandler())
+	defer failing.Close()
+	route := `{"path":"/shop","backends":["` + gatewaytest.Backend(t, "a") + `","` + failing.URL + `"]`
+	f := startCanaryNode(t, "me", "")
+	f.Put(canaryRoute, route+"}")
+	record, _ := json.Marshal(rollout.Record{ID: "a", Lead: time.Minute, Timeout: time.Hour, Deadline: time.Now().Add(time.Hour), Nodes: []rollout.Node{{ID: "me"}}})
+	f.Txn(append(canaryOps("a", time.Time{}, canaryRoute, route+`,"timeout":"9s"}`)[1:], kv.Put(rollout.Canary.Key(), record))...)
+
+	failing.Close()
+	var sent uint64
+	testutil.Eventually(t, "the destination fails", func() bool {
+		f.Get("/shop")
+		sent++
+		return len(f.Gateway.FailedDestinations()) > 0
+	})
+	f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "other", Apply: true})
+	if f.Gateway.Table().IsCanary() {
+		t.Fatal("the node serves the new values before the leader says so")
+	}
+
+	f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a", Apply: true})
+	f.Get("/shop")
+	r := f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a", Apply: true})
+	if got := r.Before[canaryRoute].Started; got != sent || r.Waiting || !f.Gateway.Table().IsCanary() {
+		t.Errorf("got a baseline of %d requests and waiting=%t, want %d and the new values", got, r.Waiting, sent)
+	}
+	if len(r.Failing) != 1 || !r.Failing[0].Old {
+		t.Errorf("got %+v, want one destination that has failed before the change", r.Failing)
+	}
+}
