@@ -48,6 +48,7 @@ func TestDefaultsReachEveryKindOfCluster(t *testing.T) {
 			wantForwarded()
 			for _, id := range ids {
 				testutil.Eventually(t, "the breaker of "+id+" is open", func() bool { return slices.Contains(f.Gateway.OpenBreakers(), id) })
+				f.WantStatus("/"+id, 502) // the trial of its kind
 				f.Get("/"+id).WantProblem(t, 503, "circuit_open")
 				if before, _ := f.Gateway.Table().ResetBreaker(id); before != "open" {
 					t.Errorf("%s: the reset found the state %q, want open", id, before)
