@@ -180,7 +180,8 @@ func isFinal(err error) bool {
 }
 
 func (a *Announcer) connect(ctx context.Context) (*lease, error) {
-	p, err := reach.Locate("Agent", a.nextAgent())
+	hasCredentials := a.config.TLS != nil || a.config.Token != "" || a.config.FindToken != nil
+	p, err := reach.LocateFor("Agent", a.nextAgent(), hasCredentials)
 	if err != nil {
 		return nil, err
 	}
@@ -191,6 +192,9 @@ func (a *Announcer) connect(ctx context.Context) (*lease, error) {
 	it := a.try()
 	it.Address = address
 	l, accepted, err := a.openWithToken(ctx, p, it)
+	if errors.Is(err, http.ErrSchemeMismatch) {
+		err = fmt.Errorf("%w; for an address without TLS, write http://%s", err, p.Address)
+	}
 	if err != nil {
 		a.mu.Lock()
 		defer a.mu.Unlock()

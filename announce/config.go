@@ -30,6 +30,7 @@ type Config struct {
 	// Agent is the address of the agent: unix:///path/agent.sock, http://host:port or https://host:port. If it is empty, the
 	// environment variable AGENT_ADDR is used, else the first existing socket of ./grapevine-data/agent.sock and
 	// /run/grapevine/agent.sock, else http://127.0.0.1:8500. The address is determined again for each attempt.
+	// With a token or TLS, host:port means https, unless the host is loopback.
 	Agent string
 	// Fallbacks are the addresses of other agents of the cluster, for a service with a tunnel. If an agent stops or
 	// can't be reached, the service connects to the next one and stays there.

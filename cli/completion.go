@@ -195,7 +195,7 @@ func askAgent(ctx context.Context, c command.Invocation, r command.Request, answ
 			address = f.Value
 		}
 	}
-	place, err := command.Locate(address)
+	place, err := command.Locate(address, false)
 	if err == nil {
 		_ = command.NewClient(place, completionTimeout).Fetch(ctx, r, answer)
 	}

@@ -144,7 +144,7 @@ func TestApplyMany(t *testing.T) {
 // If a key is changed between the comparison and the write, nothing is written.
 func TestApplyIsOvertaken(t *testing.T) {
 	n := startNode(t)
-	place, err := command.Locate(n.address)
+	place, err := command.Locate(n.address, false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -290,10 +290,13 @@ func (r AccessRequest) token(now time.Time) (t access.Token, err error) {
 			return t, operation.CodeBadRequest.Errorf("prefix %.80q: must be the start of a key, such as gateway/routes/ or gateway/routes/shop-*", prefix)
 		}
 	}
-	if len(r.Prefixes) > 0 && (t.Role == access.RoleAdmin || t.Role == access.RoleAnnounce) {
-		return t, operation.CodeBadRequest.Errorf("prefixes: can be set only for the roles read and write, not for %s", t.Role)
-	}
 	scope := operation.ScopeOf(&t)
+	if scope.IsTeam() && t.Role == access.RoleAnnounce {
+		return t, operation.CodeBadRequest.Errorf("hosts and paths: can't be set for the role announce; create the token without them, and allow them in a grant: see agent config fields config.announce.grants")
+	}
+	if (len(r.Prefixes) > 0 || scope.IsTeam()) && (t.Role == access.RoleAdmin || t.Role == access.RoleAnnounce) {
+		return t, operation.CodeBadRequest.Errorf("prefixes, hosts and paths: can be set only for the roles read and write, not for %s", t.Role)
+	}
 	if scope.IsTeam() && !scope.Limited() {
 		return t, operation.CodeBadRequest.Errorf("hosts and paths: need prefixes, which say which routes are the token's own; add --prefix")
 	}

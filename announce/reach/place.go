@@ -72,6 +72,25 @@ func Locate(field, address string) (Place, error) {
 	return p, err
 }
 
+// LocateFor is like Locate, for a client that may have a token, a certificate authority or a certificate. If it has such
+// credentials, host:port means https://host:port unless the host is loopback, because an agent's API has TLS there.
+func LocateFor(field, address string, hasCredentials bool) (Place, error) {
+	p, err := Locate(field, address)
+	written := cmp.Or(address, os.Getenv("AGENT_ADDR"))
+	lacksScheme := p.Network == "tcp" && withScheme(written) != written
+	if hasCredentials && lacksScheme && !isLoopback(p.Address) {
+		p.Base = "https" + strings.TrimPrefix(p.Base, "http")
+	}
+	return p, err
+}
+
+// isLoopback doesn't resolve names, because the answer could differ from that for the connection.
+func isLoopback(address string) bool {
+	host, _, _ := net.SplitHostPort(address) // parse has joined them
+	ip := net.ParseIP(host)
+	return ip.IsLoopback() || ip.IsUnspecified() || strings.EqualFold(host, "localhost")
+}
+
 // exists also counts a socket that the user may not see, unless the working directory itself is closed, as after sudo -u.
 func exists(path string) bool {
 	if _, err := os.Stat("."); err != nil && !filepath.IsAbs(path) {

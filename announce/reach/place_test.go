@@ -94,3 +94,27 @@ func TestAddresses(t *testing.T) {
 		}
 	}
 }
+
+func TestCredentialsNeverCrossTheNetworkWithoutTLSByDefault(t *testing.T) {
+	for address, want := range map[string]string{
+		"192.0.2.1:8500":        "https://192.0.2.1:8500",
+		"[2001:db8::1]:8500":    "https://[2001:db8::1]:8500",
+		"node-1:8500":           "https://node-1:8500",
+		"http://192.0.2.1:8500": "http://192.0.2.1:8500",
+		"127.0.0.2:8500":        "http://127.0.0.2:8500",
+		"[::1]:8500":            "http://[::1]:8500",
+		"LocalHost:8500":        "http://LocalHost:8500",
+		":8500":                 "http://127.0.0.1:8500",
+		"/run/agent:8500":       "unix:///run/agent:8500",
+	} {
+		t.Setenv("AGENT_ADDR", address)
+		for _, given := range []string{address, ""} {
+			if got, err := LocateFor("--addr", given, true); err != nil || got.String() != want {
+				t.Errorf("%q with AGENT_ADDR=%s: got %s, %v; want %s", given, address, got, err, want)
+			}
+		}
+		if got, err := LocateFor("--addr", address, false); err != nil || strings.HasPrefix(got.String(), "https:") {
+			t.Errorf("%s without credentials: got %s, %v", address, got, err)
+		}
+	}
+}

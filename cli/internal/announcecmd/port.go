@@ -12,11 +12,16 @@ import (
 
 	"grapevine/agent/access"
 	"grapevine/agent/api"
+	"grapevine/announce"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
 )
+
+// portOnOtherHost is the error at the API's address for other hosts, where announcers may not list the members.
+const portOnOtherHost = "--port and --docker need the address of the agent's host, which this token may not ask for: " +
+	"run the command on that host, or announce the service with --address or --tunnel"
 
 // announcedPort is the address of a service with --port.
 type announcedPort struct {
@@ -131,7 +136,7 @@ func (w *Wrapping) hostOfAgent(ctx context.Context) (string, error) {
 }
 
 func (w *Wrapping) askForHost(ctx context.Context, token string) (string, error) {
-	place, err := command.Locate(w.Config.Agent)
+	place, err := command.Locate(w.Config.Agent, w.Config.TLS != nil || w.Config.FindToken != nil)
 	if err != nil {
 		return "", err
 	}
@@ -148,6 +153,9 @@ func (w *Wrapping) askForHost(ctx context.Context, token string) (string, error)
 	if isForAPI && command.ExitCode(err) == command.ExitDenied {
 		client.Token = "" // the role announce can't read members, but local clients may need no token for that
 		err = client.Fetch(ctx, request, &list)
+	}
+	if token != "" && command.ExitCode(err) == command.ExitDenied {
+		return "", &announce.RefusedError{Agent: place.String(), Status: http.StatusForbidden, Code: "denied", Detail: portOnOtherHost}
 	}
 	if err != nil {
 		return "", err

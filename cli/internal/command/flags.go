@@ -41,7 +41,7 @@ func (f Flag) parser() urfave.Flag {
 var GlobalFlags = []Flag{
 	{
 		Name: "addr", EnvVars: []string{"AGENT_ADDR"},
-		Usage: "`ADDRESS` of the agent: unix:///path or host:port",
+		Usage: "`ADDRESS` of the agent: unix:///path, a URL, or host:port, which with a token or certificate is https unless on loopback",
 	},
 	{
 		Name: "api-token-file", EnvVars: []string{"AGENT_API_TOKEN_FILE"},

@@ -52,7 +52,7 @@ func newSession(c *urfave.Context, p *Program, declared Command) (*Session, erro
 	if err != nil || timeout <= 0 {
 		return nil, UsageError("--timeout %q: not a duration above zero, like 10s or 1m%s", c.String("timeout"), days.Hint(c.String("timeout")))
 	}
-	place, err := Locate(c.String("addr"))
+	place, err := Locate(c.String("addr"), c.String("api-token-file")+c.String("ca-file")+c.String("cert-file") != "")
 	if err != nil {
 		return nil, err
 	}
@@ -137,8 +137,8 @@ func readWord(r io.Reader) (word string) {
 }
 
 // Locate finds the agent that --addr names, or the local one if it is empty.
-func Locate(address string) (reach.Place, error) {
-	p, err := reach.Locate("--addr", address)
+func Locate(address string, hasCredentials bool) (reach.Place, error) {
+	p, err := reach.LocateFor("--addr", address, hasCredentials)
 	if err != nil {
 		return p, UsageError("%s", err)
 	}
@@ -166,6 +166,7 @@ type Program struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	Steps          []gateway.StepFactory
+	Commands       Command // the root of all commands
 	// BuildVersion is the version of the program, and BuildSource names its commit.
 	BuildVersion, BuildSource string
 }

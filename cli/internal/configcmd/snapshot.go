@@ -30,9 +30,10 @@ import (
 
 var Snapshot = command.Command{Name: "snapshot", Usage: "back up and restore the keys of a cluster", Subcommands: []command.Command{
 	{
-		Name: "save", OnNode: true, Usage: "write all keys of the running cluster to a file", ArgsUsage: "FILE",
+		Name: "save", OnNode: true, Usage: "write a backup of all keys of the running cluster to a file", ArgsUsage: "FILE",
 		Description: "FILE is replaced only by a complete and verified snapshot; - is the standard output. Secrets stay encrypted.\n" +
-			"Without --secrets-key, only this cluster can decrypt them, and only until its gossip key is rotated.",
+			"Without --secrets-key, only this cluster can decrypt them, and only until its gossip key is rotated.\n" +
+			"Create the key once with openssl rand -hex 32, and keep it apart from the snapshots.",
 		Flags: slices.Concat(snapshotFlags, []command.Flag{
 			{Name: "stale", Usage: "save what the node has, even if it lacks the newest writes; needs no quorum"},
 		}),
@@ -68,7 +69,7 @@ func readSecretsKey(s *command.Session) (snapshot.Key, error) {
 	name := s.String("secrets-key")
 	text, err := bounded.ReadFile(name, bounded.Credential)
 	if err != nil {
-		return "", command.Unreadable("--secrets-key "+name, err)
+		return "", command.Unreadable("--secrets-key "+name, err).Try("for a new backup, create a key and keep it apart: openssl rand -hex 32 >" + name)
 	}
 	key, err := snapshot.ParseKey(secrettext.Of(text))
 	if err != nil {
