@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 
@@ -44,7 +45,7 @@ func TestFields(t *testing.T) {
 			t.Errorf("%s: got %+v, want %q first", query, r, want)
 		}
 	}
-	for _, query := range []string{"reboot a node", "paint a service", "translate requests", "remove node", "floating ip"} {
+	for _, query := range []string{"reboot a node", "paint a service", "translate requests", "floating ip"} {
 		if r := call("", words("config fields "+query)...); r.exit != command.ExitNotFound {
 			t.Errorf("%s: got %+v, want nothing", query, r)
 		}
@@ -60,6 +61,25 @@ func TestFields(t *testing.T) {
 	r := call("", words("config fields routes.retry.on -o json")...)
 	if json.Unmarshal([]byte(r.stdout), &got) != nil || len(got.Fields) != 1 || got.Fields[0].Default != "connect" {
 		t.Errorf("as JSON: got %+v", r)
+	}
+}
+
+// Each command is found by its summary, and by the words of its name in reverse order.
+func TestSearchFindsEachCommand(t *testing.T) {
+	queries := map[string]string{"revoke token": "token revoke", "remove node": "leave", "backup": "snapshot save"}
+	for _, row := range command.CommandRows(tree(), nil) {
+		summary, _, _ := strings.Cut(row[1], ";")
+		queries[strings.ReplaceAll(summary, "--", "")] = row[0]
+		name := slices.DeleteFunc(strings.Fields(row[0]), func(word string) bool { return word != strings.ToLower(word) })
+		slices.Reverse(name)
+		if len(name) > 1 {
+			queries[strings.Join(name, " ")] = row[0]
+		}
+	}
+	for query, want := range queries {
+		if r := call("", "config", "fields", query); !strings.Contains(r.stdout, "  agent "+want) {
+			t.Errorf("%q doesn't find agent %s: %.400s%s", query, want, r.stdout, r.stderr)
+		}
 	}
 }
 

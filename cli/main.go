@@ -68,7 +68,8 @@ func runProgram(ctx context.Context, p *command.Program, args []string) (exit in
 	if slices.Equal(args, []string{"--version"}) {
 		args = []string{"version"}
 	}
-	call, err := command.Parse(tree(), args)
+	p.Commands = tree()
+	call, err := command.Parse(p.Commands, args)
 	switch {
 	case err != nil:
 	case call.Help:

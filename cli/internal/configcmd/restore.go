@@ -142,7 +142,7 @@ func printRestored(s *command.Session, result api.Restored) error {
 }
 
 var Rollback = command.Command{
-	Name: "rollback", OnNode: true, Usage: "write the values of an earlier revision again", ArgsUsage: "REV",
+	Name: "rollback", OnNode: true, Usage: "restore changed and deleted keys from an earlier revision", ArgsUsage: "REV",
 	Description: "Undoes all changes after REV with one new revision, so a rollback can be undone too. Prints the difference and asks\n" +
 		"first. Credentials stay as they are unless --include names them, because earlier ones may have been revoked.",
 	Flags: restoreFlags, Run: runConfigRollback,

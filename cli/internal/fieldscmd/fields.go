@@ -13,7 +13,7 @@ import (
 )
 
 var Fields = command.Command{
-	Name: "fields", Usage: "describe the fields of values, or search them and everyday tasks", ArgsUsage: "[WORD...]",
+	Name: "fields", Usage: "describe the fields of values, or search them, everyday tasks and commands", ArgsUsage: "[WORD...]",
 	Description: "Without a word, it lists the kinds of keys. A kind, such as routes, lists its fields. A field, such as routes.retry,\n" +
 		"is described with the fields in it and an example. The word tasks lists everyday tasks with their commands. Other\n" +
 		"words are searched for, and may be those of nginx, Traefik, Caddy or HAProxy. It needs no node.",
@@ -54,11 +54,11 @@ func run(s *command.Session) error {
 	}
 	a, found := lookUp(query)
 	if !found {
-		a = search(query)
+		a = search(query, s.Commands)
 	}
 	names := a.names()
 	if len(names) == 0 {
-		return command.Fail(command.ExitNotFound, "no field or task matches %q%s", query, similarWords(query)).Try("agent config fields tasks")
+		return command.Fail(command.ExitNotFound, "no field, task or command matches %q%s", query, similarWords(query)).Try("agent config fields tasks")
 	}
 	return command.PrintSummary(s.Out, a, names, func(w io.Writer) error {
 		var text command.Text

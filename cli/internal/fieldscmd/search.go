@@ -5,13 +5,14 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/fieldguide"
 )
 
-// search returns the tasks and the fields that match a query best.
-func search(query string) answer {
+// search returns the tasks, the commands below root and the fields that match a query best.
+func search(query string, root command.Command) answer {
 	const maxTasks, maxFields = 4, 6
 	terms := termsOf(withoutKind(query))
 	tasks := best(fieldguide.Tasks, maxTasks, func(t fieldguide.Task) int {
@@ -31,7 +32,26 @@ func search(query string) answer {
 		}
 		return score(terms, names, f.Meaning+" "+f.Form)
 	})
-	return answer{Examples: xslices.Map(tasks, exampleOf), Fields: fields}
+	examples, commands := xslices.Map(tasks, exampleOf), searchCommands(terms, root)
+	if len(tasks) > 0 && matches(terms, tasks[0].Title+" "+tasks[0].Words) == len(terms) {
+		return answer{Examples: append(examples, commands...), Fields: fields}
+	}
+	return answer{Examples: append(commands, examples...), Fields: fields}
+}
+
+// searchCommands returns the commands whose names and summaries have the most terms. One term of several is not enough.
+func searchCommands(terms []string, root command.Command) []example {
+	const maxCommands = 3
+	all := xslices.Map(command.CommandRows(root, []string{command.ProgramName}), func(row []string) example {
+		return example{Task: row[1], Commands: row[:1]}
+	})
+	return best(all, maxCommands, func(e example) int {
+		covered := matches(terms, e.Commands[0]+" "+e.Task)
+		if covered < min(len(terms), 2) {
+			return 0
+		}
+		return covered * (2*covered + matches(terms, e.Commands[0]))
+	})
 }
 
 func allFields() (fields []fieldguide.Field) {
