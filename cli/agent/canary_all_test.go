@@ -73,7 +73,7 @@ func TestCanariesBesideLevel9(t *testing.T) {
 	leader.want(change+"100%", 1, "needs feature level 10", "node old (")
 
 	old.keepBusy()
-	const oneSided = "requests reach old but not new, so the canary can't be compared with the baseline; use --canary 100% or --confirm-within"
+	const oneSided = "no requests reach new, although other nodes have clients, so the canary can't be compared with the baseline; use --canary 100% or --confirm-within"
 	leader.awaitOutput(change+"50%", "error: "+oneSided) // on a busy machine, a try may be aborted and not refused
 	for _, allowed := range []string{
 		change + "old",

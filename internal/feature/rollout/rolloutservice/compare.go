@@ -159,7 +159,7 @@ func (r role) signals(baseline *rollout.Counts, l rollout.Limits) (signals []sig
 			{name: "4xx or 5xx responses", count: allErrors, limit: allErrorIncrease},
 			{name: "unfinished requests", count: unfinished, of: started, limit: allErrorIncrease},
 		}
-	case r == created:
+	case r == created, r == deleted:
 		signals = []signal{
 			{name: "4xx or 5xx responses", count: allErrors, limit: newErrors, absolute: true},
 			{name: "unfinished requests", count: unfinished, of: started, limit: newUnfinished, absolute: true},
@@ -221,7 +221,9 @@ func (s *subject) countWorse(round *sample, l rollout.Limits) {
 		if g.absolute {
 			baseline.p = 0
 		}
-		if canary.p-baseline.p > g.limit {
+		// Only better requests show that it was a burst. Clients that wait for a backend that hangs send none for a long time.
+		continues := canary.n == 0 && s.worseRounds[g.key()] > 0
+		if continues || canary.p-baseline.p > g.limit {
 			rounds[g.key()] = s.worseRounds[g.key()] + 1
 		}
 	}

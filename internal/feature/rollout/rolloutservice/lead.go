@@ -57,11 +57,23 @@ func (t *trial) followLead(replies []reply, now time.Time) verdict {
 func (t *trial) baselineProblem() (problem string) {
 	for name, s := range xslices.ByKey(t.subjects) { // keys come last, and so take precedence
 		n := sum(s.all.baseline).Requests()
-		needed := s.role == changed || s.role == wholeNode || (s.role != affected && n > 0)
+		needsEvidence := s.role == changed || s.role == wholeNode
+		needed := needsEvidence || (s.role != affected && n > 0)
 		if needed && n < minRequests {
 			problem = fmt.Sprintf("%s: too few requests before the change, which no client has got: %d in %s, and %d are needed; use a longer --canary-period, or --confirm-within",
 				name, n, t.Lead, minRequests)
 		}
 	}
 	return problem
+}
+
+// limitsOf raises the limit for 5xx responses by those of the lead if they exceed it, so that they aren't blamed on the change.
+func (t *trial) limitsOf(s *subject) rollout.Limits {
+	limits := t.Limits
+	if before := sum(s.all.baseline); t.Lead > 0 && before.Requests() > 0 {
+		if failed := float64(before.ServerErrors) / float64(before.Requests()); failed > limits.Errors {
+			limits.Errors += failed
+		}
+	}
+	return limits
 }

@@ -83,6 +83,18 @@ func TestDecisionsOnAllNodes(t *testing.T) {
 	}
 }
 
+func TestErrorsOfTheLeadAreNotBlamedOnTheChange(t *testing.T) {
+	failing := func(share float64) behavior { return behavior{median: usual.median, errors: share} }
+	for _, c := range []struct {
+		before, after float64
+		promote       bool
+	}{{0.15, 0.15, true}, {1, 1, true}, {1, 0, true}, {0.15, 0.5, false}, {0, 0.15, false}} {
+		if v, _ := (scenario{rate: 500}).runOnAll(t, 1, failing(c.before), failing(c.after)); v.promote != c.promote {
+			t.Errorf("%+v: got %q", c, v.reason)
+		}
+	}
+}
+
 func TestManualCanaryOnAllNodesNeedsNoRequests(t *testing.T) {
 	v, served := scenario{manual: true}.runOnAll(t, 1, usual, usual)
 	if !strings.Contains(v.reason, "nobody has promoted it") || served < defaultCanaryTimeout-roundInterval {
@@ -112,7 +124,8 @@ func TestChooseAll(t *testing.T) {
 	candidates, _ := gateways("c::voter a::leader b::unready r:")
 	candidates[3].ReadOnly = true
 	nodes, notices, err := chooseAll(candidates)
-	if err != nil || rollout.Names(nodes) != "a, c" || len(notices) != 1 || !strings.HasSuffix(notices[0], ": b, r") {
+	hasNotice := len(notices) == 1 && strings.HasSuffix(notices[0], ": b, r")
+	if err != nil || rollout.Names(nodes) != "a, c" || !hasNotice {
 		t.Errorf("got %v, %q, %v; want a and c, and a notice on b and r", nodes, notices, err)
 	}
 	if _, _, err := chooseAll(candidates[3:]); err == nil {

@@ -29,8 +29,8 @@ const (
 
 const otherForms = "use --canary 100% or --confirm-within instead"
 
-func oneSided(busy, idle []rollout.Node) string {
-	return fmt.Sprintf("requests reach %s but not %s, so the canary can't be compared with the baseline; %s", rollout.Names(busy), rollout.Names(idle), otherForms)
+func oneSided(idle []rollout.Node) string {
+	return fmt.Sprintf("no requests reach %s, although other nodes have clients, so the canary can't be compared with the baseline; %s", rollout.Names(idle), otherForms)
 }
 
 // probeTraffic returns for each group in how many probes its busiest node has had requests. It stops once both have had some.
@@ -61,12 +61,13 @@ func (d *Decider) probeTraffic(ctx context.Context, r *rollout.Record) (canary, 
 // idle; in an idle one, an operator may send test requests to one group after the other.
 func (d *Decider) checkTraffic(ctx context.Context, r *rollout.Record, strict bool) (problem string, refuse bool) {
 	canary, baseline := d.probeTraffic(ctx, r)
-	r.NeedsTraffic = strict && canary+baseline > 0
+	hasClients := min(canary, baseline) > 0 || max(canary, baseline) >= steadyProbes // a monitor alone is not enough
+	r.NeedsTraffic = strict && hasClients
 	switch {
 	case canary >= steadyProbes && baseline == 0:
-		return oneSided(r.Nodes, r.Baseline), strict
+		return oneSided(r.Baseline), strict
 	case baseline >= steadyProbes && canary == 0:
-		return oneSided(r.Baseline, r.Nodes), false
+		return oneSided(r.Nodes), false
 	}
 	return "", false
 }

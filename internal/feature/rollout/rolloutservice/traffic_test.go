@@ -18,12 +18,12 @@ func TestCheckTraffic(t *testing.T) {
 		refuse, needs    bool
 	}{
 		{steady, steady, true, "", false, true},
-		{steady, never, true, "requests reach a but not b", true, true},
-		{"0011011111", never, true, "requests reach a but not b", true, true},
-		{steady, never, false, "requests reach a but not b", false, false},
-		{never, steady, true, "requests reach b but not a", false, true},
+		{steady, never, true, "no requests reach b", true, true},
+		{"0011011111", never, true, "no requests reach b", true, true},
+		{steady, never, false, "no requests reach b", false, false},
+		{never, steady, true, "no requests reach a", false, true},
 		{steady, "0000000001", true, "", false, true},
-		{"1010010100", never, true, "", false, true},
+		{"1010010100", never, true, "", false, false},
 		{"0001111111", never, true, "", false, false},
 	} {
 		answers := map[string]*strings.Reader{"a": strings.NewReader(c.canary), "b": strings.NewReader(c.baseline)}
@@ -56,5 +56,34 @@ func TestTrafficMovesToTheCanaryNodes(t *testing.T) {
 		if v, _ := (scenario{rate: 2, change: needsTraffic}).run(t, seed); strings.Contains(v.reason, otherForms) {
 			t.Errorf("few requests to all nodes, seed %d: got %q", seed, v.reason)
 		}
+	}
+}
+
+func TestDeletingAUsedRouteIsUndoneWithoutABaseline(t *testing.T) {
+	v, took := scenario{
+		rate:   250,
+		change: func(r *rollout.Rollout) { r.Changes[0].Deleted = true },
+		of:     onCanary(behavior{clientErrors: 1}),
+		serves: func(node int, _ time.Duration) bool { return node == 0 },
+	}.run(t, 1)
+	if !strings.Contains(v.reason, "100.0% 4xx") || took > 10*time.Second {
+		t.Errorf("got %q after %s, want an abort within 10s", v.reason, took)
+	}
+}
+
+// A fixed number of clients sends nothing between their timeouts.
+func TestHangIsUndoneThoughMostRoundsAreEmpty(t *testing.T) {
+	v, took := scenario{
+		rate: 250,
+		of: func(node int, since time.Duration) behavior {
+			if node == 0 {
+				return behavior{hangs: 1}
+			}
+			return usual
+		},
+		serves: func(node int, since time.Duration) bool { return node > 0 || since%(10*time.Second) == 0 },
+	}.run(t, 1)
+	if !strings.Contains(v.reason, "unfinished") || took > 15*time.Second {
+		t.Errorf("got %q after %s, want an abort within 15s", v.reason, took)
 	}
 }

@@ -184,9 +184,7 @@ func (t *trial) count(replies []reply) {
 		if t.Lead > 0 {
 			round.baseline = s.all.baseline
 		}
-		if sum(round.canary).Requests()+sum(round.canary).Started > 0 {
-			s.countWorse(round, t.Limits)
-		}
+		s.countWorse(round, t.limitsOf(s))
 	}
 }
 
@@ -224,7 +222,7 @@ func (t *trial) judge() verdict {
 	var abort string
 	good := true
 	for name, s := range xslices.ByKey(t.subjects) {
-		c, lasting := s.compare(name, t.Limits)
+		c, lasting := s.compare(name, t.limitsOf(s))
 		if lasting && (abort == "" || name != rollout.AllRequests) {
 			abort = name + ": " + c.Detail
 		}
@@ -247,7 +245,7 @@ func (t *trial) judge() verdict {
 	case good && t.measured >= t.Limits.Period:
 		return verdict{promote: true, reason: fmt.Sprintf("within the limits for %s", t.measured.Round(time.Second))}
 	case !good && t.NeedsTraffic && t.canaryOnly.isLong():
-		return verdict{reason: oneSided(t.Nodes, t.Baseline)}
+		return verdict{reason: oneSided(t.Baseline)}
 	}
 	return verdict{}
 }
@@ -256,13 +254,17 @@ var verdicts = []string{rollout.Worse, rollout.TooFew, rollout.Inconclusive, rol
 
 // expire returns the verdict at the deadline.
 func (t *trial) expire() verdict {
-	reason := fmt.Sprintf("no evidence for it within %s", t.Timeout)
+	timeout := t.Timeout - t.Lead
+	reason := fmt.Sprintf("no evidence for it within %s", timeout)
 	switch {
 	case t.Manual:
-		reason = fmt.Sprintf("nobody has promoted it within %s", t.Timeout)
+		reason = fmt.Sprintf("nobody has promoted it within %s", timeout)
 	case len(t.comparisons) > 0 && t.comparisons[0].Verdict != rollout.Good:
 		c := t.comparisons[0]
 		reason += ": " + c.Subject + ": " + cmp.Or(c.Detail, c.Verdict)
+		if t.Lead > 0 && c.Verdict == rollout.Inconclusive {
+			reason += "; a longer --canary-period gives the baseline more"
+		}
 	}
 	return verdict{reason: reason}
 }
