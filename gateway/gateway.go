@@ -226,7 +226,9 @@ func (g *Gateway) Run(ctx context.Context) error {
 // stops its timer.
 func (g *Gateway) due() (fires <-chan time.Time, stop func()) {
 	until := g.Table().plan.LingersUntil()
-	if part := g.canary.Current(); part != nil && !part.Until.IsZero() && (until.IsZero() || part.Until.Before(until)) {
+	part := g.canary.Current()
+	canaryExpires := part != nil && !part.Until.IsZero()
+	if canaryExpires && (until.IsZero() || part.Until.Before(until)) {
 		until = part.Until
 	}
 	if until.IsZero() {

@@ -294,7 +294,8 @@ func (r AccessRequest) token(now time.Time) (t access.Token, err error) {
 	if scope.IsTeam() && t.Role == access.RoleAnnounce {
 		return t, operation.CodeBadRequest.Errorf("hosts and paths: can't be set for the role announce; create the token without them, and allow them in a grant: see agent config fields config.announce.grants")
 	}
-	if (len(r.Prefixes) > 0 || scope.IsTeam()) && (t.Role == access.RoleAdmin || t.Role == access.RoleAnnounce) {
+	isLimited := len(r.Prefixes) > 0 || scope.IsTeam()
+	if isLimited && (t.Role == access.RoleAdmin || t.Role == access.RoleAnnounce) {
 		return t, operation.CodeBadRequest.Errorf("prefixes, hosts and paths: can be set only for the roles read and write, not for %s", t.Role)
 	}
 	if scope.IsTeam() && !scope.Limited() {

@@ -38,9 +38,11 @@ func (c *converter) applyDefaults() {
 func (c *converter) redirectProbePaths(r *route, hosts []spec.Host) {
 	for _, other := range c.routes {
 		// With TLS, a single condition on a header is the one that selects the scheme.
-		onlyNeedsScheme := c.usesTLS && len(other.Headers) == 1 && other.Methods == nil && other.Query == nil && other.Clients == nil
+		hasOtherConditions := other.Methods != nil || other.Query != nil || other.Clients != nil
+		onlyNeedsScheme := c.usesTLS && len(other.Headers) == 1 && !hasOtherConditions
+		takesAll := other.Path == importer.AllPaths && onlyNeedsScheme
 		comesFirst := other.scheme == r.scheme && other.name == "" && other.priority > r.priority
-		if other.Path == importer.AllPaths && onlyNeedsScheme && comesFirst && r.From.Spend(len(hosts)) {
+		if takesAll && comesFirst && r.From.Spend(len(hosts)) {
 			// Requests for the hosts of other never reach r.
 			hosts = slices.DeleteFunc(hosts, func(h spec.Host) bool { return slices.Contains(other.Hosts, h) })
 		}
