@@ -87,10 +87,10 @@ func (c *routeCounters) count(x *exchange.Exchange, err error, took time.Duratio
 		return
 	case outcome == exchange.OutcomeRefused:
 		c.addReason(outcome, cmp.Or(x.Reason, FixedResponse), 1)
-	case outcome == exchange.OutcomeFailed && x.EndReason(err) == "":
+	case outcome == exchange.OutcomeFailed && x.FailureReason(err) == "":
 		c.addReason(outcome, "status "+strconv.Itoa(x.Response.Status), 1)
 	case outcome == exchange.OutcomeFailed:
-		c.addReason(outcome, x.EndReason(err), 1)
+		c.addReason(outcome, x.FailureReason(err), 1)
 	}
 	c.values.Add(outcomeCounters+int(outcome), 1)
 }

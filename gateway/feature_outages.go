@@ -20,7 +20,7 @@ func (r *routeMetrics) countResult(s *routeSeries, x *exchange.Exchange, err err
 	case x.Reason == errcode.Maintenance.Name, x.Fixed && x.Response.Status == 410:
 		result = outage.Excused
 	case x.Response.Status >= 400 || x.Outcome(err) != exchange.OutcomeServed:
-		result = outage.Failure(x.Response.Status, x.EndReason(err))
+		result = outage.Failure(x.Response.Status, x.FailureReason(err))
 	case r.id == "" || x.Request.Method == "OPTIONS":
 		return // a redirect to HTTPS or a preflight would hide that the next request fails
 	}

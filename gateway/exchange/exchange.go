@@ -4,10 +4,12 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"io"
 	"log/slog"
 	"net/netip"
 	"slices"
+	"syscall"
 	"time"
 
 	"grapevine/gateway/trace"
@@ -410,6 +412,8 @@ func (x *Exchange) FailureReason(err error) string {
 	case x.Reason != "" || err == nil:
 		return x.Reason
 	case x.Context().Err() != nil:
+		return reasonClientGone
+	case x.BodyErr == nil && (errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)): // a write has noticed it first
 		return reasonClientGone
 	default:
 		return ResponseBroken

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -65,6 +66,25 @@ func TestSameField(t *testing.T) {
 	} {
 		if got := SameField([]byte(tt.a), tt.b); got != tt.want {
 			t.Errorf("SameField(%q, %q) = %v", tt.a, tt.b, got)
+		}
+	}
+}
+
+func TestFailureReasonOfAWriteToAClientThatHasLeft(t *testing.T) {
+	for _, c := range []struct {
+		err, bodyErr error
+		want         string
+	}{
+		{syscall.EPIPE, nil, "client_gone"},
+		{syscall.ECONNRESET, nil, "client_gone"},
+		{syscall.ECONNRESET, syscall.ECONNRESET, ResponseBroken},
+		{ErrTimeout, nil, ResponseBroken},
+	} {
+		var x Exchange
+		x.Reset(t.Context())
+		x.BodyErr = c.bodyErr
+		if got := x.FailureReason(c.err); got != c.want {
+			t.Errorf("%v, with %v from the backend: got %q, want %q", c.err, c.bodyErr, got, c.want)
 		}
 	}
 }

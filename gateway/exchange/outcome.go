@@ -1,10 +1,6 @@
 package exchange
 
-import (
-	"errors"
-	"syscall"
-	"time"
-)
+import "time"
 
 // Outcome is how a request has ended. See docs/design/layout.md#outcomes.
 type Outcome uint8
@@ -37,7 +33,7 @@ func (x *Exchange) Outcome(err error) Outcome {
 		return OutcomeRefused
 	case status == 0:
 		return OutcomeAbandoned
-	case status >= 500 || x.EndReason(err) == ResponseBroken:
+	case status >= 500 || x.FailureReason(err) == ResponseBroken:
 		return OutcomeFailed
 	case status < 300 && x.Reason != "" && x.Reason != reasonClientGone: // the gateway has cut off the response
 		return OutcomeFailed
@@ -47,14 +43,10 @@ func (x *Exchange) Outcome(err error) Outcome {
 
 const reasonClientGone = "client_gone"
 
-// EndReason is FailureReason, but also recognizes that the client has left if a write has noticed it before the context.
-func (x *Exchange) EndReason(err error) string {
-	reason := x.FailureReason(err)
-	if reason == ResponseBroken && x.BodyErr == nil && (errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)) {
-		return reasonClientGone
-	}
-	return reason
-}
+// EndReason calls FailureReason.
+//
+// Deprecated: Use FailureReason.
+func (x *Exchange) EndReason(err error) string { return x.FailureReason(err) }
 
 // isRefusal reports whether an error of the gateway is the result of a rule or a limit. A test in package errcode lists the
 // result for each code with a status from 500 on.

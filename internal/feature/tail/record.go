@@ -60,7 +60,7 @@ type outcome struct {
 }
 
 func outcomeOf(x *exchange.Exchange, err error) outcome {
-	return outcome{x, err, cmp.Or(x.Response.Status, statusClientGone), x.EndReason(err)}
+	return outcome{x, err, cmp.Or(x.Response.Status, statusClientGone), x.FailureReason(err)}
 }
 
 // isOwnError reports whether the gateway has responded with an error, or has cut the response off.
