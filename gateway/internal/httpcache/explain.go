@@ -2,6 +2,7 @@ package httpcache
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"grapevine/gateway/exchange"
@@ -21,11 +22,14 @@ func (p *Policy) Explain(x *exchange.Exchange, failing bool) bool {
 		note = fmt.Sprintf("; %s ago, a response was not stored because %s", time.Since(n.received).Round(time.Second), n.note)
 	}
 	if e == nil {
-		switch {
+		switch secrets := l.unsharedSecrets(); {
 		case len(x.AskedHost) == 0:
 			note = "; the host is in the key, so give a whole URL"
+		case note == "" && secrets != nil:
+			note = "; a header that looks like a credential (" + strings.Join(secrets, ", ") +
+				") gets a copy for each value, unless the response has public or s-maxage in Cache-Control"
 		case note == "" && l.get(l.key) != nil:
-			note = "; the stored one is not for requests with a cookie, an identity or a header like a credential"
+			note = "; the stored one is not for requests with a cookie or an identity"
 		}
 		x.DryRun.Note("miss: this node has no response for the request" + note)
 		return false
@@ -48,4 +52,21 @@ func (p *Policy) Explain(x *exchange.Exchange, failing bool) bool {
 	}
 	l.respond(e, age)
 	return true
+}
+
+// unsharedSecrets returns the names of the request's headers that keep it from the stored responses of its URL.
+func (l *lookup) unsharedSecrets() (names []string) {
+	stored := l.get(l.key[:l.url])
+	if stored == nil || stored.shareable {
+		return nil
+	}
+	if stored.status == 0 && !stored.variesBySecrets() { // it only lists the headers that select a variant
+		return nil
+	}
+	for _, f := range l.forwarded {
+		if namesSecret(f.Name) {
+			names = append(names, string(f.Name))
+		}
+	}
+	return names
 }

@@ -81,11 +81,26 @@ func TestExplanationOfAMiss(t *testing.T) {
 		s.Explain(v.Exchange, false)
 		s.equal("no host", v.DryRun.Steps[0].Note, miss+"; the host is in the key, so give a whole URL")
 		s.load("", fresh, "old")
-		s.equal("a user", s.explain("X-User: ann", false), miss+"; the stored one is not for requests with a cookie, an identity or a header like a credential")
+		s.equal("a user", s.explain("X-User: ann", false), miss+"; the stored one is not for requests with a cookie or an identity")
 		s.load("X-User: ann", private, "own")
 		time.Sleep(3 * time.Second)
 		s.equal("with a note", s.explain("X-User: ann", false), miss+"; 3s ago, a response was not stored because it has Cache-Control: private")
 	})
+}
+
+func TestExplanationNamesHeadersThatLookLikeCredentials(t *testing.T) {
+	const want = "miss: this node has no response for the request; a header that looks like a credential (X-Xsrf-Token) " +
+		"gets a copy for each value, unless the response has public or s-maxage in Cache-Control"
+	for _, first := range []string{"", "X-Xsrf-Token: a"} {
+		withSite(t, "", spec.Cache{}, func(s *site) {
+			s.load(first, fresh, "old")
+			s.equal("another value", s.explain("X-Xsrf-Token: b", false), want)
+		})
+		withSite(t, "", spec.Cache{}, func(s *site) {
+			s.load(first, public, "old")
+			s.equal("as advised", s.explain("X-Xsrf-Token: b", false), "hit: the stored response is fresh for another 1m0s => old")
+		})
+	}
 }
 
 // Requests for a URL whose response was not stored don't wait for each other, until one could have been stored.
