@@ -33,7 +33,12 @@ func (e *examination) checkAlarms() {
 // alarmsOf returns why a node of any release is not ready, and its alarms.
 func alarmsOf(s api.Status) (all finding.Alarms) {
 	if s.WaitingCode != "" {
-		all.Add(finding.AlarmKind(s.WaitingCode), "the node is not ready: %s", s.Waiting)
+		unready := all.Add(finding.AlarmKind(s.WaitingCode), "the node is not ready: %s", s.Waiting)
+		for _, f := range s.Findings {
+			if f.Code == finding.ClusterNotFormed.Code && s.WaitingCode == finding.NotReady.Code { // waiting would not end it
+				unready.Remedy = f.Remedy
+			}
+		}
 	} else if !s.Ready {
 		all.Parse(finding.NotReady, "the node is not ready: "+s.Waiting)
 	}

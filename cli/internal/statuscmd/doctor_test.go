@@ -6,6 +6,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/gateway"
+	"grapevine/internal/base/finding"
 )
 
 // A majority of the voters must be alive.
@@ -44,5 +45,18 @@ func TestDoctorFindsADistantOwner(t *testing.T) {
 		if !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("%+v: got %q, want %q", q, got, want)
 		}
+	}
+}
+
+func TestDoctorDoesNotTellAFounderWithoutItsDiskToWait(t *testing.T) {
+	const rejoin = "restart it with --join TOKEN --adopt"
+	var status api.Status
+	status.WaitingCode = finding.NotReady.Code
+	if got := alarmsOf(status)[0].Remedy; !strings.HasPrefix(got, "wait until") {
+		t.Errorf("without an alarm, the advice is %q", got)
+	}
+	status.Findings = []finding.Finding{{Code: finding.ClusterNotFormed.Code, Remedy: rejoin}}
+	if got := alarmsOf(status)[0].Remedy; got != rejoin {
+		t.Errorf("the first advice is %q, want %q", got, rejoin)
 	}
 }
