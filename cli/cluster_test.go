@@ -319,8 +319,11 @@ func TestReachability(t *testing.T) {
 	s.check(t, "reachability", 0, "FROM    edge-1  edge-2\nedge-1  -       ok\nedge-2  ok      -\n", "", "GET /v1/reachability")
 	s.check(t, "reachability -o name", 0, "edge-1 edge-2\nedge-2 edge-1\n", "", "GET /v1/reachability")
 	s = newPrepared(t, map[string]any{"GET /v1/reachability": api.Reachability{Pairs: []api.Reach{}}})
-	s.check(t, "reachability", 0, "", "there are no other nodes\n", "GET /v1/reachability")
+	s.check(t, "reachability", 0, "", "no other node is alive\n", "GET /v1/reachability")
 	s.check(t, "reachability -o json", 0, "[]\n", "", "GET /v1/reachability")
+	s = newPrepared(t, map[string]any{"GET /v1/reachability": api.Reachability{Dead: []string{"edge-2", "edge-3"}}})
+	s.check(t, "reachability", 0, "", "no other node is alive\n"+
+		"dead nodes are not probed: edge-2, edge-3; start them, or check their network and the port of --gossip\n", "GET /v1/reachability")
 }
 
 func TestPeers(t *testing.T) {

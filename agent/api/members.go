@@ -45,6 +45,8 @@ type Gone struct {
 // Reachability is the response to GET /v1/reachability.
 type Reachability struct {
 	Pairs []Reach `json:"pairs" doc:"by the name of the node that probed, then by that of the other"`
+
+	Dead []string `json:"dead,omitempty" doc:"the dead nodes"`
 }
 
 // live returns the number of live nodes that run a gateway, and so can serve a change.
@@ -146,7 +148,7 @@ func (a *API) removeMember(ctx context.Context, node string, revoke bool) (unrea
 func (a *API) reachability(c *operation.Call) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		pairs, err := a.Cluster.Reachability(ctx)
-		return Reachability{Pairs: orEmpty(pairs)}, err
+		return Reachability{Pairs: orEmpty(pairs), Dead: a.deadNodes("")}, err
 	})
 }
 

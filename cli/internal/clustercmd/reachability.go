@@ -8,6 +8,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/base/escape"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
 )
@@ -28,11 +29,14 @@ func runReachability(s *command.Session) error {
 	name := func(r api.Reach) string { return r.From + " " + r.To }
 	err := command.PrintList(s.Out, found.Pairs, name, func(w io.Writer) error {
 		if len(found.Pairs) == 0 {
-			s.Say("there are no other nodes")
+			s.Say("no other node is alive")
 			return nil
 		}
 		return writeReachability(w, found.Pairs, s.Out.Style)
 	})
+	if len(found.Dead) > 0 {
+		s.Say("dead nodes are not probed: %s; start them, or check their network and the port of --gossip", escape.CutList(found.Dead, 10))
+	}
 	broken := len(xslices.Without(found.Pairs, func(r api.Reach) bool { return reachWord(r) == reachOK }))
 	if err == nil && broken > 0 {
 		err = command.Failed("%d of %s failed", broken, command.Plural(len(found.Pairs), "connection"))
