@@ -33,3 +33,10 @@ func TestAlarms(t *testing.T) {
 	s.check(t, "alarms settle edge-4 --keep both -y", 2, "", "error: --keep \"both\": neither cluster nor node; agent alarms show edge-4 explains both. Nothing was changed.\ntry: agent alarms settle --help\n")
 	s.check(t, "alarms settle edge-4 --keep cluster", 10, "", "error: edge-4 discards its data and gets the cluster's? Refused without --yes, because there is no terminal to confirm on. Nothing was changed.\n")
 }
+
+func TestAlarmsShowDoesNotAdviseSettlingWithARecoveredCluster(t *testing.T) {
+	s := newPrepared(t, map[string]any{"GET /v1/alarms/c": api.Difference{Node: "c", Ours: "1.2", Theirs: "2.3", Voter: true}})
+	s.check(t, "alarms show c", 0, "", "c is at revision 2.3, and the node that answered is at 1.2; differences: 0 keys\n"+
+		"the cluster was recovered without these voters. Stop all of them but one, which then follows the cluster; "+
+		"then start the others. If there is only one, restart it\nno key differs\n", "GET /v1/alarms/c")
+}

@@ -45,9 +45,13 @@ func (m *member) alarms(alarms *finding.Alarms) {
 			"this node was revoked: other nodes refuse its connections, so its data gets out of date")
 	}
 	for _, a := range m.contradictions() {
-		alarms.Add(finding.HistoryConflict,
+		alarm := alarms.Add(finding.HistoryConflict,
 			"%s: node %s is at revision %s, this one at %s (%d times since %s)",
-			a.Kind, m.nameOf(string(a.Node)), a.Theirs.Rev, a.Ours.Rev, a.Count, a.First.UTC().Format(time.RFC3339)).Since = a.First
+			a.Kind, m.nameOf(string(a.Node)), a.Theirs.Rev, a.Ours.Rev, a.Count, a.First.UTC().Format(time.RFC3339))
+		alarm.Since = a.First
+		if a.Kind == gossip.EpochAhead && m.stopsWrites(a) { // agent alarms settle would be refused
+			alarm.Remedy = finding.RecoveredRemedy
+		}
 	}
 	m.links.alarms(alarms)
 	udpAlarm(alarms, m.gossip.Members())

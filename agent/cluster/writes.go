@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"grapevine/agent/api"
+	"grapevine/internal/base/finding"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
 )
@@ -127,8 +128,7 @@ func (m *member) sound() error {
 			continue
 		}
 		if a.Kind == gossip.EpochAhead {
-			return refusef("%s: node %s is in epoch %d: the cluster was recovered without these voters. Stop all of them but one, "+
-				"which then follows the cluster; then start the others. If there is only one, restart it", a.Kind, m.nameOf(string(a.Node)), a.Theirs.Rev.Epoch)
+			return refusef("%s: node %s is in epoch %d: %s", a.Kind, m.nameOf(string(a.Node)), a.Theirs.Rev.Epoch, finding.RecoveredRemedy)
 		}
 		name := m.nameOf(string(a.Node))
 		return refusef("%s: voter %s is at revision %s and this leader at %s, and no writes are accepted until an operator settles this: agent alarms show %s",

@@ -6,7 +6,9 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/operation/endpoint"
+	"grapevine/kv"
 )
 
 var Alarms = command.Command{Name: "alarms", Usage: "show and resolve conflicts between the histories of nodes", Subcommands: []command.Command{
@@ -68,15 +70,25 @@ func runAlarmsShow(s *command.Session) error {
 	if len(d.Keys) == 0 && d.Ours == d.Theirs {
 		return command.PrintList(s.Out, d.Keys, nil, command.PrintNothing)
 	}
-	s.Say("agent alarms settle %s --keep cluster: %s gets the cluster's data, and keeps a copy of its own beside its store", d.Node, d.Node)
-	if d.Voter {
-		s.Say("agent alarms settle %s --keep node: write the keys below to the cluster with the values of %s, which then gets the cluster's data", d.Node, d.Node)
-	}
+	sayRemedies(s, d)
 	t := command.NewTable("KEY", "IS")
 	for _, k := range d.Keys {
 		t.Add(k.Key, k.Is)
 	}
 	return command.PrintTable(s, d.Keys, t, "no key differs")
+}
+
+func sayRemedies(s *command.Session, d api.Difference) {
+	ours, _ := kv.ParseRev(d.Ours, 0) // nodes send valid revisions
+	theirs, _ := kv.ParseRev(d.Theirs, 0)
+	if d.Voter && theirs.Epoch > ours.Epoch {
+		s.Say("%s", finding.RecoveredRemedy)
+		return
+	}
+	s.Say("agent alarms settle %s --keep cluster: %s gets the cluster's data, and keeps a copy of its own beside its store", d.Node, d.Node)
+	if d.Voter {
+		s.Say("agent alarms settle %s --keep node: write the keys below to the cluster with the values of %s, which then gets the cluster's data", d.Node, d.Node)
+	}
 }
 
 func runAlarmsSettle(s *command.Session) error {

@@ -161,6 +161,10 @@ var (
 // NewClusterRemedy is the alternative to joining again, for a node that is outside its cluster.
 const NewClusterRemedy = `copy its data to a new cluster (docs/operations/recovery.md, "A new cluster from what is left")`
 
+// RecoveredRemedy is for the voters that return after agent raft recover.
+const RecoveredRemedy = "the cluster was recovered without these voters. Stop all of them but one, " +
+	"which then follows the cluster; then start the others. If there is only one, restart it"
+
 // Membership and Raft.
 var (
 	NotMember = alarm(Kind{
