@@ -44,6 +44,9 @@ func (a *Agent) nodeAlarms() (alarms finding.Alarms) {
 	_, closed := a.named.Closed()
 	alarms = slices.Concat(alarms, closed, a.certificateAlarms(), a.edgeToken.Alarms(), a.services.Alarms(), a.config.predecessor().Alarms())
 	if a.gateway != nil {
+		if a.gateway.LacksDescriptors() {
+			alarms.Add(finding.DescriptorsExhausted, "this node is out of file descriptors, so connections to clients, backends and other nodes fail")
+		}
 		alarms = append(alarms, tableAlarms(a.gateway.Table())...)
 	}
 	a.alarmStarts.Fill(alarms)

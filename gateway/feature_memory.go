@@ -39,6 +39,9 @@ func (g *Gateway) memoryFeature() feature {
 // MemoryGuard is for the agent's alarms, and for changes of the limit. It returns nil without Options.MemoryLimit.
 func (g *Gateway) MemoryGuard() *pressure.Guard { return g.memory }
 
+// LacksDescriptors reports whether connections have recently failed or waited because the process had no free file descriptor.
+func (g *Gateway) LacksDescriptors() bool { return g.upstreams.Reserve.Exhausted() }
+
 func (g *Gateway) collectMemory(ch chan<- prometheus.Metric) {
 	ch <- prometheus.MustNewConstMetric(memoryLevelDesc, prometheus.GaugeValue, float64(g.memory.Level()))
 	culprits := g.memory.Culprits()

@@ -18,6 +18,8 @@ const (
 	// freeEvery is the pause after closing connections has not helped yet. Those of HTTP/2 take a while to end.
 	freeEvery = 250 * time.Millisecond
 	maxWait   = 2 * time.Second
+	// exhaustedFor bridges the pauses between clients.
+	exhaustedFor = 30 * time.Second
 )
 
 // ErrTimeout replaces the timeout of a request that was waiting for a descriptor.
@@ -49,6 +51,8 @@ type Reserve struct {
 	servers sync.Map    // the keys are *func() int
 	helped  atomic.Bool // an operation has got its descriptor since triedAt
 
+	emptyAt atomic.Pointer[time.Time] // when Free last found no idle connection
+
 	// mu guards the times when makeRoom last looked for idle connections, and when it last found some.
 	mu               sync.Mutex
 	triedAt, freedAt time.Time
@@ -65,7 +69,16 @@ func (r *Reserve) Free() (closed int) {
 	for closeIdle := range r.servers.Range {
 		closed += (*closeIdle.(*func() int))()
 	}
+	if closed == 0 {
+		r.emptyAt.Store(new(time.Now()))
+	}
 	return closed
+}
+
+// Exhausted reports whether a connection has recently lacked a descriptor while no idle one could give way.
+func (r *Reserve) Exhausted() bool {
+	at := r.emptyAt.Load()
+	return at != nil && time.Since(*at) < exhaustedFor
 }
 
 // Retry repeats open while it fails with a shortage and idle connections give way. It leaves half of ctx's time for the

@@ -61,3 +61,23 @@ func TestRetryGivesUp(t *testing.T) {
 		})
 	}
 }
+
+func TestReserveIsExhaustedOnlyWithoutIdleConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r shortage.Reserve
+		withdraw := r.Offer(func() int { return 1 })
+		r.Free()
+		if r.Exhausted() {
+			t.Error("exhausted, although an idle connection gave way")
+		}
+		withdraw()
+		r.Free()
+		if !r.Exhausted() {
+			t.Error("not exhausted without idle connections")
+		}
+		time.Sleep(time.Minute)
+		if r.Exhausted() {
+			t.Error("still exhausted after a minute")
+		}
+	})
+}

@@ -65,6 +65,11 @@ var (
 		QuietRemedy: "end it with agent maintenance off --local when the work is done",
 		Meaning:     "maintenance mode is on for only this node",
 	})
+	DescriptorsExhausted = alarm(Kind{
+		Code: "descriptors_exhausted", Severity: Critical, Title: "Too many open files",
+		Remedy:  "restart it with a higher limit on open files (LimitNOFILE in the systemd unit, or ulimit -n)",
+		Meaning: "connections lack file descriptors",
+	})
 	MemoryFull = alarm(Kind{
 		Code: "memory_full", Rank: RankResources, Title: "Memory full",
 		Remedy: "find out why they wait, such as for a hanging backend or for slow clients; " +
