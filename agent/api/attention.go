@@ -196,6 +196,9 @@ func backendAttention(report stats.Report) (all []Attention) {
 			a.Title = fmt.Sprintf("Destination %s of %s responded with errors when it was last used", s.Address, s.Cluster)
 		}
 		a.depth, a.asCause = causeOf(s, a.Title, idle)
+		if s.Count < len(report.Nodes) {
+			a.asCause += fmt.Sprintf(" (on %d of %d nodes: %s)", s.Count, len(report.Nodes), listOf(s.Nodes, s.Count))
+		}
 		a.address = s.Address
 		a.nodes = strings.Join(s.Nodes, " ")
 		all = append(all, a)

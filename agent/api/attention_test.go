@@ -141,3 +141,18 @@ func TestBreakerStaysOneProblemDuringTrials(t *testing.T) {
 		t.Errorf("the id is %s while it is open, and %s while it is half-open", open, halfOpen)
 	}
 }
+
+func TestRootCauseNamesTheNodesThatSeeIt(t *testing.T) {
+	const cause = "Destination 10.0.0.4 of shop is unhealthy: no route to host"
+	for want, nodes := range map[string][]string{cause + " (on 1 of 2 nodes: b)": {"b"}, cause: {"a", "b"}} {
+		report := stats.Report{Nodes: map[string]stats.NodeReport{"a": {}, "b": {}}, Health: []stats.HealthState{
+			{Cluster: "shop", State: "open", Count: len(nodes), Nodes: nodes},
+			{Cluster: "shop", Address: "10.0.0.4", State: "unhealthy", Why: "no route to host", Count: len(nodes), Nodes: nodes},
+		}}
+		all := attentionOf(nil, nil, nil, report, nil)
+		mergeProblems(all, nil)
+		if all[0].RootCause != want {
+			t.Errorf("got %q, want %q", all[0].RootCause, want)
+		}
+	}
+}
