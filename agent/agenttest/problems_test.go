@@ -213,3 +213,14 @@ func TestProblemOfRefusedPostsEndsWithARepairOrADismissal(t *testing.T) {
 		}
 	})
 }
+
+func TestProblemOfDestinationsSaysHowManyFail(t *testing.T) {
+	simulate(t, 1, 0, func(t *testing.T, sim *agenttest.Simulation) {
+		s := newVisitedSite(t, sim, 1)
+		s.Nodes[0].MustSet("gateway/clusters/shop", `{"health":{"active":{"path":"/up","interval":"1s"}},
+			"destinations":{"a":"unix:///nonexistent/a","b":"unix:///nonexistent/b","c":"unix:///nonexistent/c"}}`)
+		s.Nodes[0].MustSet("gateway/routes/shop", `{"path":"/shop","cluster":"shop"}`)
+		time.Sleep(20 * time.Second)
+		s.expectProblem("; 3 of 3 destinations fail")
+	})
+}

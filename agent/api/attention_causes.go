@@ -105,6 +105,30 @@ func (a *API) maintenanceAttention(c *operation.Call) (all []Attention) {
 	return all
 }
 
+// addDestinationCounts tells the problems of destinations how many of their cluster fail, if there are several.
+func (a *API) addDestinationCounts(all []Attention) {
+	if a.Gateway == nil {
+		return
+	}
+	failing := map[string][]*Attention{} // by cluster
+	for i, p := range all {
+		if p.address != "" && p.depth != depthOldErrors {
+			failing[p.Cluster] = append(failing[p.Cluster], &all[i])
+		}
+	}
+	for id, entries := range failing {
+		if len(entries) < 2 {
+			continue
+		}
+		cluster, _ := a.Gateway.Table().Cluster(id) // other nodes may have more destinations
+		share := fmt.Sprintf("; %d of %d destinations fail", len(entries), max(len(entries), len(cluster.Destinations)))
+		for _, p := range entries {
+			p.Cause += share
+			p.asCause += share
+		}
+	}
+}
+
 // addInstanceNodes adds to the problems of services and their destinations where the instances were announced.
 func (a *API) addInstanceNodes(all []Attention, nodes []NodeStats) {
 	if a.Gateway == nil {

@@ -52,6 +52,7 @@ func (a *API) problems(c *operation.Call, nodes []NodeStats, routes []stats.Rout
 	outages := xslices.Map(a.outageGroups(c), outageGroup.attention)
 	all := attentionOf(a.clusterStatus(), nodes, routes, report, slices.Concat(outages, a.narrowedAttention(c), a.serviceAttention(c, asked), a.maintenanceAttention(c)))
 	a.addStops(all)
+	a.addDestinationCounts(all)
 	a.addInstanceNodes(all, nodes)
 	a.addFailingClusters(c, all, report)
 	addNodeFlags(all, a.BareNode().Name)
