@@ -66,9 +66,11 @@ func (g *Gateway) TakeResults(hosts []string) outage.Tally {
 		r := routeOf(rule)
 		if live := t.routes.Get(r.planned.Key); live != r {
 			g.metrics.former.Remember(*rule, live == nil)
+		} else if before := g.metrics.usedIn; before != t.trie && t.trie.Shadowing(rule) != nil && before.Shadowing(rule) == nil {
+			g.metrics.former.Remember(*rule, true)
 		}
 	}
-	g.metrics.usedRules = nil
+	g.metrics.usedRules, g.metrics.usedIn = nil, t.trie
 	takers := g.metrics.former.FindTakers(t.trie)
 	for _, r := range t.routes.Under("") {
 		m := r.metrics.Load()
@@ -118,6 +120,12 @@ func (t *Table) Dependencies(routeID string) (d outage.Dependencies) {
 	if r == nil || r.Spec == nil {
 		d.Stopped, d.StoppedAt = t.stoppedService(routeID)
 		return d
+	}
+	if live := t.routes.Get(r.Key); live != nil && len(live.rules) > 0 {
+		if by := t.shadowing(live); by != nil {
+			d.HiddenBy = string(by.ID)
+			d.Keys = append(d.Keys, plan.RoutePrefix+d.HiddenBy)
+		}
 	}
 	d.Hosts = r.Spec.Hosts
 	if r.Spec.Cluster != "" { // it may have been deleted

@@ -24,6 +24,7 @@ type metrics struct {
 	table  atomic.Pointer[Table] // the live one
 	// usedRules are those of the routes that had had a request at the last TakeResults.
 	usedRules []*routing.Rule
+	usedIn    *routing.Trie // the routes at that time
 
 	labels    *metric.Labels
 	unmatched routeSeries // of requests without a route

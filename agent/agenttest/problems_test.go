@@ -224,3 +224,28 @@ func TestProblemOfDestinationsSaysHowManyFail(t *testing.T) {
 		s.expectProblem("; 3 of 3 destinations fail")
 	})
 }
+
+func TestProblemOfAHiddenRouteLastsWhileItsRequestsFail(t *testing.T) {
+	simulate(t, 1, 0, func(t *testing.T, sim *agenttest.Simulation) {
+		s, n := newVisitedSite(t, sim, 1), sim.Nodes[0]
+		visit := func() {
+			for range 50 {
+				time.Sleep(time.Second)
+				s.get("http://c.test/api")
+				s.get("http://c.test/other")
+			}
+		}
+		hide := func(status int) {
+			n.MustSet("gateway/routes/site", fmt.Sprintf(`{"path":"/{**rest}","order":-1,"respond":{"status":%d}}`, status))
+		}
+		n.MustSet("gateway/routes/other", `{"path":"/other","order":-2,"respond":{"body":"ok"}}`)
+		n.MustSet("gateway/routes/api", `{"path":"/api","respond":{"body":"ok"}}`)
+		visit()
+		hide(404)
+		visit()
+		s.expectProblem("Clients of route api are not served", "route site gets all requests of route api", "(gateway/routes/site)")
+		hide(200)
+		visit()
+		s.expectProblem()
+	})
+}

@@ -12,6 +12,7 @@ type Dependencies struct {
 	Clusters      []string
 	Hosts         []spec.Host // none: any host
 	Authenticates bool
+	HiddenBy      string // the route that gets all its requests, or ""
 	// Stopped is an announced service among them whose last instance has drained at StoppedAt, or "".
 	Stopped   string
 	StoppedAt time.Time

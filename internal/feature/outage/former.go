@@ -25,7 +25,7 @@ type Former struct {
 
 type formerRule struct {
 	rule    routing.Rule
-	removed bool          // its route no longer exists
+	removed bool          // its route no longer exists, or is shadowed
 	left    time.Duration // until it is forgotten
 	lost    Counter
 	sample  atomic.Pointer[lostRequest]
@@ -38,7 +38,7 @@ type lostRequest struct {
 	takenBy spec.RouteID // "": it had no route
 }
 
-// Remember adds a rule that has left the table.
+// Remember adds a rule that has left the table, or that another one has begun to shadow.
 func (f *Former) Remember(rule routing.Rule, removed bool) {
 	rule.Value = nil // release the route
 	f.rules = append(f.rules, &formerRule{rule: rule, removed: removed, left: maxPause})

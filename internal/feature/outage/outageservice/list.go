@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/agent/events"
+	"grapevine/gateway/plan"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/outage"
 	"grapevine/kv"
@@ -78,6 +79,9 @@ func (w *Watcher) List(sees func(kv.Key) bool) (all []Outage) {
 		symptom := "requests fail, for example with " + o.Reason
 		if o.Reason == "client_gone" {
 			symptom = "the backend doesn't answer before clients give up (client_gone)"
+		}
+		if by := o.uses.HiddenBy; by != "" && sees(kv.Key(plan.RoutePrefix+by)) {
+			symptom += fmt.Sprintf("; route %s gets all requests of route %s", by, o.Subject.Route)
 		}
 		o.Text = fmt.Sprintf("since %s, %s%s", o.Since.Format(time.RFC3339), symptom, o.Text)
 	}
