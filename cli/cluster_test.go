@@ -360,3 +360,9 @@ func TestWaitInVainNamesTheCause(t *testing.T) {
 		}
 	}
 }
+
+func TestTokenRevokeNamesTheServicesThatItEnds(t *testing.T) {
+	s := newPrepared(t, map[string]any{"DELETE /v1/access/ci": api.RevokedAccess{Services: []string{"pay", "shop"}}})
+	s.check(t, "token revoke ci", 0, "", "token ci was revoked\n"+
+		"this withdraws the instances of pay, shop that it has announced; to keep them, announce them with a new token\n", "DELETE /v1/access/ci")
+}

@@ -174,6 +174,7 @@ type NewAccess struct {
 type RevokedAccess struct {
 	Revoked
 	Unreachable []string `json:"unreachable,omitempty" doc:"the names of the nodes that seem to be dead; if they are only cut off, they accept the token until they return"`
+	Services    []string `json:"services,omitempty" doc:"the services it announced"`
 }
 
 // Access describes a token for the API.
@@ -340,6 +341,7 @@ func (a *API) revokeAccess(c *operation.Call) error {
 		return operation.CodeNotFound.Errorf("token %.80q: does not exist", c.Rest)
 	}
 	return a.ask(c, func(ctx context.Context) (any, error) {
+		services := a.Announcers.ServicesOf(ctx, c.Rest)
 		_, err := a.Log.Propose(ctx, kv.Txn{
 			Then: []kv.Op{kv.Delete(kv.Key(access.Prefix + c.Rest))}, ID: c.ID, By: c.By(), At: a.Now(), Message: fmt.Sprintf("token %s revoked", c.Rest),
 		})
@@ -347,6 +349,6 @@ func (a *API) revokeAccess(c *operation.Call) error {
 			c.Audited = true
 			a.Logger.Info("audit: token revoked", "by", c.Author(), "token", c.Rest)
 		}
-		return RevokedAccess{Revoked{ID: c.Rest}, a.deadNodes("")}, err
+		return RevokedAccess{Revoked{ID: c.Rest}, a.deadNodes(""), services}, err
 	})
 }

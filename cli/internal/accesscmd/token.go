@@ -149,6 +149,9 @@ func runTokenRevoke(s *command.Session) error {
 		return err
 	}
 	s.Say("token %s was revoked", id)
+	if len(result.Services) > 0 {
+		s.Say("this withdraws the instances of %s that it has announced; to keep them, announce them with a new token", escape.CutList(result.Services, 10))
+	}
 	s.SayUnreachable(result.Unreachable)
 	return s.PrintResult(result, id)
 }

@@ -2,6 +2,7 @@
 package tokenservice
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"time"
@@ -20,6 +21,7 @@ import (
 // Announcers knows the tokens with which services are announced to this node. The zero value is ready for use.
 type Announcers struct {
 	uses sync.Map // a set of *use
+	node *service.Node
 }
 
 type use struct {
@@ -29,7 +31,7 @@ type use struct {
 
 // Add records that a token keeps a service announced, until end is called. a and token may be nil.
 func (a *Announcers) Add(token *access.Token, service string) (end func()) {
-	if a == nil || token == nil || token.Expires.IsZero() {
+	if a == nil || token == nil {
 		return func() {}
 	}
 	u := &use{token, service}
@@ -37,8 +39,10 @@ func (a *Announcers) Add(token *access.Token, service string) (end func()) {
 	return func() { a.uses.Delete(u) }
 }
 
-// Service returns the alarms, their events and the metric.
+// Service returns the alarms, their events and the metric. It also answers ServicesOf for other nodes.
 func (a *Announcers) Service(n *service.Node) service.Service {
+	a.node = n
+	callServices.Serve(n.Router, func(_ context.Context, token string) ([]string, error) { return a.ownServices(token), nil })
 	alarms := func() finding.Alarms { return a.alarms(n.Clock.Now()) }
 	gauge := service.Gauge("grapevine_expiring_tokens", "Tokens and client certificates that keep services announced to this node, and expire soon. `agent status` names them.",
 		func() float64 { return float64(len(alarms())) })
@@ -57,7 +61,7 @@ func (a *Announcers) alarms(now time.Time) (alarms finding.Alarms) {
 	tokens, services := map[string]*access.Token{}, map[string][]string{}
 	for key := range a.uses.Range {
 		u := key.(*use)
-		if t := u.token; t.Expires.Sub(now) <= min(certs.ExpiryWarning, t.Expires.Sub(t.Created)/3) {
+		if t := u.token; !t.Expires.IsZero() && t.Expires.Sub(now) <= min(certs.ExpiryWarning, t.Expires.Sub(t.Created)/3) {
 			tokens[t.Name] = t
 			services[t.Name] = append(services[t.Name], u.service)
 		}

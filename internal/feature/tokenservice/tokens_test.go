@@ -1,11 +1,13 @@
 package tokenservice
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"grapevine/agent/access"
 	"grapevine/agent/identity"
+	"grapevine/internal/service"
 	"grapevine/kv"
 )
 
@@ -48,5 +50,18 @@ func TestUsedUpTokenStaysWhileItsNodeMayNeedIt(t *testing.T) {
 		if got := admitsNobody(entry, used.Add(c.after), c.stays); got != c.spent {
 			t.Errorf("%s: got %t", name, got)
 		}
+	}
+}
+
+func TestServicesOfAToken(t *testing.T) {
+	a := Announcers{node: &service.Node{}}
+	ci := &access.Token{Name: "ci"}
+	a.Add(ci, "shop")
+	a.Add(ci, "shop")
+	a.Add(ci, "blog")
+	a.Add(ci, "ended")()
+	a.Add(&access.Token{Name: "other"}, "mail")
+	if got := a.ServicesOf(t.Context(), "ci"); !slices.Equal(got, []string{"blog", "shop"}) {
+		t.Errorf("got %q", got)
 	}
 }
