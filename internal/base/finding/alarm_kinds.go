@@ -65,6 +65,11 @@ var (
 		QuietRemedy: "end it with agent maintenance off --local when the work is done",
 		Meaning:     "maintenance mode is on for only this node",
 	})
+	DescriptorsExhausted = alarm(Kind{
+		Code: "descriptors_exhausted", Severity: Critical, Title: "Too many open files",
+		Remedy:  "restart it with a higher limit on open files (LimitNOFILE in the systemd unit, or ulimit -n)",
+		Meaning: "connections lack file descriptors",
+	})
 	MemoryFull = alarm(Kind{
 		Code: "memory_full", Rank: RankResources, Title: "Memory full",
 		Remedy: "find out why they wait, such as for a hanging backend or for slow clients; " +
@@ -160,6 +165,10 @@ var (
 
 // NewClusterRemedy is the alternative to joining again, for a node that is outside its cluster.
 const NewClusterRemedy = `copy its data to a new cluster (docs/operations/recovery.md, "A new cluster from what is left")`
+
+// RecoveredRemedy is for the voters that return after agent raft recover.
+const RecoveredRemedy = "the cluster was recovered without these voters. Stop all of them but one, " +
+	"which then follows the cluster; then start the others. If there is only one, restart it"
 
 // Membership and Raft.
 var (
