@@ -18,6 +18,7 @@ type comparison struct {
 	request, site string
 	want, got     observation
 	isSecondPort  bool
+	kind          backendKind
 	passed        []string // the lines of the locations that nginx has chosen
 }
 
@@ -96,6 +97,20 @@ func (c *comparison) ignore(headers ...string) {
 	}
 }
 
+// allowOwnHeaders removes the values of ownHeaders that only the gateway has passed on.
+func (c *comparison) allowOwnHeaders() {
+	for name, values := range ownHeaders {
+		rest, passed := strings.CutPrefix(c.got.header.Get(name), values[0])
+		if !passed || strings.HasPrefix(c.want.header.Get(name), values[0]) {
+			continue
+		}
+		c.got.header.Del(name)
+		if rest != "" {
+			c.got.header.Set(name, strings.TrimPrefix(rest, ", "))
+		}
+	}
+}
+
 // accept makes the results equal if the gateway has responded as the manual says.
 func (c *comparison) accept(asDocumented bool) {
 	if asDocumented {
@@ -154,11 +169,13 @@ var knownDifferences = []struct {
 	}},
 	{"Files accept only GET and HEAD", func(c *comparison) {
 		isOwn := c.want.backend == nil && slices.Contains([]int{301, 404, 405}, c.want.status)
-		c.accept(c.method() != "GET" && c.method() != "HEAD" && isOwn && (c.got.status == 404 || c.got.status == 405 || c.got.backend != nil || c.isFile() || c.got.status == 413))
+		isForwarded := c.got.backend != nil || (c.kind == stoppedBackend && c.got.status == 503)
+		c.accept(c.method() != "GET" && c.method() != "HEAD" && isOwn && (c.got.status == 404 || c.got.status == 405 || isForwarded || c.isFile() || c.got.status == 413))
 	}},
 	{"After `X-Accel-Redirect`", func(c *comparison) {
 		if strings.Contains(c.request, "do=send") && c.isFile() && c.got.backend != nil {
 			c.want.backend, c.got.backend = nil, nil
+			c.allowOwnHeaders()
 			c.ignore("X-Backend", "X-Hidden", "Server", "X-C", "X-D", "X-E", "Cache-Control", "Content-Encoding")
 		}
 	}},
@@ -171,6 +188,26 @@ var knownDifferences = []struct {
 		if addsSlash := strings.HasPrefix(c.got.body, "See ./") || c.method() == "HEAD" && c.got.status == 301; addsSlash && strings.Contains(c.site, "last;") &&
 			strings.Contains(c.want.header.Get("Location"), "/?") && strings.Contains(c.got.header.Get("Location"), c.url().Path+"/?") {
 			c.want.header.Set("Location", c.got.header.Get("Location")) // nginx has the rewritten path
+		}
+	}},
+	{"503 with `Retry-After`, not 502", func(c *comparison) {
+		if c.kind == stoppedBackend && c.want.status == 502 && c.got.status == 503 {
+			c.want.status = 503
+			c.want.header.Set("Retry-After", "1")
+		}
+	}},
+	{"also applies after another `error_page`", func(c *comparison) {
+		c.accept(c.want.status == 503 && c.got.status == 503 && c.hasPassed("error_page 404 = @app") && strings.Contains(c.got.body, "error.html"))
+	}},
+	{"keep the backend's headers", func(c *comparison) {
+		if c.want.backend == nil && c.got.backend != nil && c.got.status >= 400 {
+			c.allowOwnHeaders()
+		}
+	}},
+	{"a failed `auth_request` with 503", func(c *comparison) {
+		if c.kind == stoppedBackend && c.want.status == 500 && c.got.status == 503 && strings.Contains(c.site, "auth_request /check") {
+			c.want.status = 503
+			c.ignore("Retry-After")
 		}
 	}},
 	{"Errors and redirects of the gateway have other bodies", func(c *comparison) {

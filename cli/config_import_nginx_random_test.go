@@ -11,7 +11,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -43,11 +42,16 @@ func TestImportOfRandomSitesRespondsLikeNginx(t *testing.T) {
 		count = 40
 	}
 	nginxExemptions.Report(t)
-	var tally nginxTally
+	tallies := map[backendKind]*nginxTally{plainBackend: {}, stoppedBackend: {}, headersBackend: {}}
 	for seed := range testseed.Each(t, count) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { compareWithNginx(t, seed, &tally) })
+		for _, kind := range backendKinds {
+			t.Run(fmt.Sprint(seed, "/", kind), func(t *testing.T) { compareWithNginx(t, seed, kind, tallies[kind]) })
+		}
 	}
-	t.Logf("%+v", tally)
+	for kind, tally := range tallies {
+		t.Logf("%s: %+v", kind, *tally)
+	}
+	tally := *tallies[plainBackend]
 	if testseed.Count(t, count) > 10 && (tally.noticed*20 > tally.requests || tally.forwarded*10 < tally.requests) {
 		t.Errorf("the comparison says too little: %+v", tally)
 	}
@@ -58,10 +62,10 @@ type nginxTally struct{ requests, forwarded, noticed int }
 
 const moreHeadersModule = "/usr/lib/nginx/modules/ngx_http_headers_more_filter_module.so"
 
-func compareWithNginx(t *testing.T, seed uint64, tally *nginxTally) {
+func compareWithNginx(t *testing.T, seed uint64, kind backendKind, tally *nginxTally) {
 	_, noModule := os.Stat(moreHeadersModule)
 	generator, dir := &nginxGenerator{Rand: rand.New(rand.NewPCG(seed, 0)), moreHeaders: noModule == nil}, writeSiteFiles(t)
-	text := strings.NewReplacer("DIR", dir, "a.invalid", siteBackend(t, "a"), "b.invalid", siteBackend(t, "b")).Replace(generator.config())
+	text := strings.NewReplacer("DIR", dir, "a.invalid", siteBackend(t, kind, "a"), "b.invalid", siteBackend(t, kind, "b")).Replace(generator.config())
 	site := strings.NewReplacer("PORT", "80", "SECOND", "8081", "TRACE", "", "SHOW", "").Replace(text)
 	result, err := nginx.Convert([]spec.Input{{Name: "site.conf", Data: []byte(site)}})
 	if err != nil {
@@ -71,7 +75,7 @@ func compareWithNginx(t *testing.T, seed uint64, tally *nginxTally) {
 	ours, theirs := []net.Addr{serveOn(t, g.Server()), serveOn(t, g.ListenerServer("http-8081"))}, startTracingNginx(t, dir, text, noModule == nil)
 	for id := range 100 {
 		request, port := generator.request(id), generator.IntN(5)/4
-		c := comparison{request: request, want: observe(t, theirs[port], request), got: observe(t, ours[port], request), site: site, isSecondPort: port == 1}
+		c := comparison{request: request, want: observe(t, theirs[port], request), got: observe(t, ours[port], request), site: site, isSecondPort: port == 1, kind: kind}
 		tally.requests++
 		if c.want.backend != nil {
 			tally.forwarded++
@@ -100,6 +104,9 @@ func hasNotice(result *importer.Result, site string, lines []string, want observ
 		if strings.Contains(m.Text, "errors get all values") && want.status >= 400 && len(lines) > 0 { // a location inherits add_header
 			location, _ := strconv.Atoi(lines[0])
 			applies = applies || serverOf(site, location) == serverOf(site, m.Line)
+		}
+		if strings.Contains(m.Text, "a private download") {
+			return false // knownDifferences removes exactly this difference
 		}
 		return applies && !strings.HasPrefix(m.Text, "info: ")
 	})
@@ -182,8 +189,8 @@ type seenRequest struct {
 
 // siteBackend describes each request in the header X-Seen. The query can ask it for a redirect, a file or an error. Its
 // path /auth accepts the requests with X-Key, unless they are for a style sheet.
-func siteBackend(t *testing.T, name string) (host string) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+func siteBackend(t *testing.T, kind backendKind, name string) (host string) {
+	return kind.start(t, func(w http.ResponseWriter, r *http.Request) {
 		var body []byte
 		// After an unbuffered upload, the GET of nginx's internal redirect can announce a body that never comes.
 		if r.Method == http.MethodGet && r.ContentLength != 0 {
@@ -208,9 +215,7 @@ func siteBackend(t *testing.T, name string) (host string) {
 			w.WriteHeader(http.StatusNotFound)
 		}
 		io.WriteString(w, strings.Repeat("backend\n", 40))
-	}))
-	t.Cleanup(server.Close)
-	return server.Listener.Addr().String()
+	})
 }
 
 // observation is a response, and the request that a backend has received for it.

@@ -160,3 +160,52 @@ func TestImportOfNginxDeclinesDefaultRetries(t *testing.T) {
 		}
 	}
 }
+
+func TestImportedPageFor502IsShownWhileTheBackendIsDown(t *testing.T) {
+	dir := writeSiteFiles(t)
+	busy := plainBackend.start(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "busy", http.StatusServiceUnavailable) })
+	for _, c := range []struct {
+		directives, whileDown string
+		hasNotice             bool
+	}{
+		{"", "www/error.html", false},
+		{"error_page 503 /a/error.html;", "www/a/error.html", true},
+		{"proxy_intercept_errors on;", "no-healthy-destination", true},
+	} {
+		config := fmt.Sprintf("server { listen 80; root %s/www; error_page 502 /error.html; %s location /down { proxy_pass http://%s; } location /busy { proxy_pass http://%s; } }",
+			dir, c.directives, stoppedBackend.start(t, nil), busy)
+		result, err := nginx.Convert([]spec.Input{{Name: "site.conf", Data: []byte(config)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		g, _ := loadImported(t, result)
+		server := serveOn(t, g.Server())
+		testutil.Contains(t, observe(t, server, "GET http://a.test/down").body, c.whileDown)
+		testutil.Contains(t, observe(t, server, "GET http://a.test/busy").body, "busy")
+		if notices := fmt.Sprint(result.Notices); strings.Contains(notices, "clients get 503") != c.hasNotice {
+			t.Errorf("with %q, the notices are %s", c.directives, notices)
+		}
+	}
+}
+
+func TestImportOfNginxWarnsOfCachedDownloads(t *testing.T) {
+	for _, c := range []struct {
+		inServer, inLocation string
+		hasNotice            bool
+	}{
+		{"", "expires 30d;", true},
+		{"", "add_header Cache-Control public;", true},
+		{"", "add_header X-A 1;", false},
+		{"", "expires 30d; proxy_ignore_headers X-Accel-Redirect;", false},
+		{"expires 30d;", "", false}, // nginx applies it to the files too
+	} {
+		config := fmt.Sprintf("server { listen 80; root /www; %s location /vault/ { internal; } location / { %s proxy_pass http://a.invalid; } }", c.inServer, c.inLocation)
+		result, err := nginx.Convert([]spec.Input{{Name: "site.conf", Data: []byte(config)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if notices := fmt.Sprint(result.Notices); strings.Contains(notices, "a private download") != c.hasNotice {
+			t.Errorf("%s has the notices %s", config, notices)
+		}
+	}
+}

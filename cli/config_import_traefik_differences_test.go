@@ -281,6 +281,27 @@ var traefikDifferences = []traefikDifference{
 			c.want.Header.Del("X-Content-Type-Options")
 		}
 	}},
+	{"503 with `Retry-After` and no sticky cookie", func(c *traefikComparison) {
+		if c.want.Status == 502 && c.got.Status == 503 && c.want.Backend == nil {
+			c.want.Status = 503
+			c.want.Header.Set("Retry-After", "1")
+			c.want.Header.Del("Set-Cookie")
+		}
+	}},
+	{"`forwardAuth` gives 503, not 500", func(c *traefikComparison) {
+		if c.want.Status == 500 && c.got.Status == 503 && c.isWritten("forwardAuth") {
+			c.want.Status = 503
+			c.ignore("Retry-After")
+		}
+	}},
+	{"The backend's own CORS headers are dropped", func(c *traefikComparison) {
+		for name, values := range ownHeaders {
+			isDropped := strings.HasPrefix(name, "Access-Control-") && c.want.Header.Get(name) == values[0] && c.got.Header.Get(name) == ""
+			if isDropped && c.isWritten("accessControlAllowOriginList") {
+				c.want.Header.Del(name)
+			}
+		}
+	}},
 	{"307 or 308 for redirects", func(c *traefikComparison) {
 		if other := map[int]int{301: 308, 302: 307}[c.want.Status]; c.want.Backend == nil && other != 0 {
 			c.want.Status = other

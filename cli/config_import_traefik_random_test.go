@@ -38,11 +38,16 @@ func TestImportOfRandomSitesRespondsLikeTraefik(t *testing.T) {
 		count = 40
 	}
 	traefikExemptions.Report(t)
-	var tally traefikTally
+	tallies := map[backendKind]*traefikTally{plainBackend: {}, stoppedBackend: {}, headersBackend: {}}
 	for seed := range testseed.Each(t, count) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { compareWithTraefik(t, seed, &tally) })
+		for _, kind := range backendKinds {
+			t.Run(fmt.Sprint(seed, "/", kind), func(t *testing.T) { compareWithTraefik(t, seed, kind, tallies[kind]) })
+		}
 	}
-	t.Logf("%+v", tally)
+	for kind, tally := range tallies {
+		t.Logf("%s: %+v", kind, *tally)
+	}
+	tally := *tallies[plainBackend]
 	if testseed.Count(t, count) > 1 && (tally.closed*5 > tally.requests || tally.forwarded*5 < tally.requests) {
 		t.Errorf("the comparison says too little: %+v", tally)
 	}
@@ -53,8 +58,8 @@ type traefikTally struct{ requests, forwarded, closed int }
 
 var containerHost = regexp.MustCompile(`app-r\d+:`)
 
-func compareWithTraefik(t *testing.T, seed uint64, tally *traefikTally) {
-	generator := &traefikGenerator{Rand: rand.New(rand.NewPCG(seed, 0)), backends: []string{traefikBackend(t, "a"), traefikBackend(t, "b")}}
+func compareWithTraefik(t *testing.T, seed uint64, kind backendKind, tally *traefikTally) {
+	generator := &traefikGenerator{Rand: rand.New(rand.NewPCG(seed, 0)), backends: []string{traefikBackend(t, kind, "a"), traefikBackend(t, kind, "b")}}
 	site := generator.site()
 	services := mapping{}
 	for name := range site.containers {
@@ -247,8 +252,8 @@ type forwardedRequest struct {
 
 // traefikBackend describes each request in the header X-Seen. The query can ask it for a redirect or an error. Its path
 // /auth accepts the requests with X-Key.
-func traefikBackend(t *testing.T, name string) (host string) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+func traefikBackend(t *testing.T, kind backendKind, name string) (host string) {
+	return kind.start(t, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		w.Header().Set("Content-Type", "text/plain")
 		if r.URL.Path == "/auth" {
@@ -268,9 +273,7 @@ func traefikBackend(t *testing.T, name string) (host string) {
 			w.WriteHeader(http.StatusNotFound)
 		}
 		io.WriteString(w, strings.Repeat("backend\n", 200))
-	}))
-	t.Cleanup(server.Close)
-	return server.Listener.Addr().String()
+	})
 }
 
 // proxyResponse is a response, and the request that a backend has received for it.

@@ -81,14 +81,32 @@ func (c *converter) errorPages(r *route) {
 			}
 		}
 	}
+	intercepts := r.forwards() && r.at.isOn(strings.TrimSuffix(r.at.pass().Name, "pass")+"intercept_errors")
+	if r.forwards() {
+		c.addOutagePage(r, pages, intercepts)
+	}
 	switch {
 	case r.Respond != nil:
 		if page, has := pages[spec.StatusClass(strconv.Itoa(r.Respond.Status))]; has {
 			c.Note(r.at.all("error_page")[0].Node, "routes with a fixed response of status %d don't send %s", r.Respond.Status, page.File)
 		}
 	case len(pages) > 0:
-		r.ErrorPages = &spec.ErrorPages{Pages: pages, ForAll: true, Backends: r.forwards() && r.at.isOn(strings.TrimSuffix(r.at.pass().Name, "pass")+"intercept_errors")}
+		r.ErrorPages = &spec.ErrorPages{Pages: pages, ForAll: true, Backends: intercepts}
 	}
+}
+
+// addOutagePage uses the page for 502 for 503 too, because that is the gateway's status while no backend can be reached.
+// It doesn't if the route intercepts errors, because the page would then replace a backend's own 503.
+func (c *converter) addOutagePage(r *route, pages map[spec.StatusClass]spec.ErrorPage, intercepts bool) {
+	page, has := pages["502"]
+	if !has || pages["503"] == page {
+		return
+	}
+	if _, taken := pages["503"]; taken || intercepts {
+		c.Note(r.at.all("error_page")[0].Node, "while no backend can be reached, clients get 503 and not %s; to send it, make it the page for 503 too", page.File)
+		return
+	}
+	pages["503"] = page
 }
 
 // fileOf returns the HTML file that the server has for a path, or "".

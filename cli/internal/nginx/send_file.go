@@ -47,6 +47,11 @@ func (c *converter) sendFiles(r *route) {
 		r.hideHeader("X-Accel-Redirect")
 		return
 	}
+	hasOtherHeaders := func(l location) bool { return l.differsIn(r.at.scope, "expires", "add_header") }
+	if caching := c.cacheControl(r.flow); caching != "" && slices.ContainsFunc(all.locations, hasOtherHeaders) {
+		c.Note(r.at.Node, "files that X-Accel-Redirect names also get Cache-Control: %s, so a private download can become public; "+
+			"if the backend sends such files, remove that header from the route", caching)
+	}
 	r.SendFile = &spec.SendFile{Directories: directories}
 }
 
