@@ -54,3 +54,31 @@ func TestInstanceWeightAppliesOnAllNodes(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 }
+
+// The command also goes to a node that has sent the instance no request.
+func TestInstanceThatFailsIsListedAsFailing(t *testing.T) {
+	nodes := agenttest.Start(t, 2)
+	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }))
+	defer backend.Close()
+	admin := "http://" + strings.TrimPrefix(nodes[0].Addresses()["admin"], "http://")
+	response, err := http.Post(admin+"/v1/announce", "application/json", strings.NewReader(`{"routeId":"w","instanceId":"a","path":"/w","address":"`+backend.URL+`"}`))
+	if err != nil || response.StatusCode != http.StatusOK {
+		t.Fatal(response, err)
+	}
+	defer response.Body.Close()
+	for _, n := range nodes {
+		address := n.Addresses()["admin"]
+		testutil.Eventually(t, "the list says failing", func() bool {
+			nodes[0].Get("/w")
+			return strings.Contains(call("", "instances", "list", "--addr", address).stdout, "failing")
+		})
+		testutil.Contains(t, call("", "instances", "list", "-o", "json", "--addr", address).stdout, `"state": "healthy"`, `"condition": "failing"`)
+	}
+	figures, err := http.Get(admin + "/v1/stats?cluster=w")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer figures.Body.Close()
+	text, _ := io.ReadAll(figures.Body)
+	testutil.Contains(t, strings.ReplaceAll(string(text), " ", ""), `"condition":"failing"`)
+}

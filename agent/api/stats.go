@@ -107,7 +107,7 @@ func (a *API) stats(c *operation.Call) (err error) {
 	routes := report.Busiest()
 	s := Stats{
 		At: time.Now(), Rev: a.Store.View().Rev().String(), Traffic: report.Traffic(), Nodes: nodeStats(members, report),
-		Routes: xslices.First(routes, limit), Health: orEmpty(report.Health), Truncated: report.Truncated,
+		Routes: xslices.First(routes, limit), Health: a.withConditions(report.Health), Truncated: report.Truncated,
 		Queues: report.Queues,
 	}
 	for _, n := range s.Nodes {

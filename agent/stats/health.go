@@ -23,6 +23,8 @@ type HealthState struct {
 
 	ServerErrors bool `json:"serverErrors,omitempty" doc:"its last three or more responses had a 5xx status, which has not changed its state"`
 	Avoided      bool `json:"avoided,omitempty" doc:"the balancer auto gives it fewer requests because it loses more of them than the others, which has not changed its state"`
+
+	Condition string `json:"condition,omitempty" doc:"the destination's state for people, which includes what it declares: orphaned, draining, unhealthy, ejected, failing, degraded, healthy, answering or no answer yet"`
 }
 
 // healthOf returns the states that q selects from the clusters of one node.

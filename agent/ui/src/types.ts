@@ -46,9 +46,7 @@ export interface HealthState {
   why?: string
   count: number
   nodes: string[]
-  answering?: number
-  serverErrors?: boolean
-  avoided?: boolean
+  condition?: string
 }
 
 export interface RouteTraffic extends Traffic {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"grapevine/agent/api"
+	"grapevine/agent/stats"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/internal/operation/endpoint"
@@ -66,7 +67,7 @@ func showAll(s *command.Session, id string) error {
 				remarks = append(remarks, fmt.Sprintf("queue on %s: %s", n.Node, queueLine(*cl.Queue)))
 			}
 			for _, d := range cl.Destinations {
-				t.Add(d.Address, n.Node, breakerState(cl.Breaker), inFlight(d.InFlight, cl.MaxConnections), stateOf(d, seenBy(n.Node, figures.Health)), d.Use, whyOf(d))
+				t.Add(d.Address, n.Node, breakerState(cl.Breaker), inFlight(d.InFlight, cl.MaxConnections), stats.ConditionOf(d, seenBy(n.Node, figures.Health)), d.Use, whyOf(d))
 			}
 		}
 	}
@@ -95,7 +96,7 @@ func printGrouped(s *command.Session, answers []nodeClusters, t command.Table) e
 func unhealthyDestinations(cl gateway.LiveCluster) string {
 	var list []string
 	for _, d := range cl.Destinations {
-		if state := stateOf(d, nil); slices.Contains(BrokenStates, state) {
+		if state := stats.ConditionOf(d, nil); slices.Contains(BrokenStates, state) {
 			list = append(list, d.Address+" "+state)
 		}
 	}

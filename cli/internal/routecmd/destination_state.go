@@ -14,48 +14,19 @@ import (
 	"grapevine/internal/base/neterror"
 )
 
-// failingAfter is the number of responses with 5xx in a row from which the statistics report a destination.
-const failingAfter = 3
-
-// stateOf combines what a destination declares with what a node has seen, as the dashboard's page of a cluster does.
-// seen has states of the cluster's destinations from the statistics, and is nil without them.
-func stateOf(d gateway.ForwardDestination, seen []stats.HealthState) string {
-	answers := func(s stats.HealthState) bool { return s.Address == d.Address && s.Answering > 0 }
-	switch {
-	case d.Orphaned:
-		return "orphaned"
-	case d.Status == plan.StatusDraining, d.Status == plan.StatusUnhealthy:
-		return d.Status
-	case d.Health == "unhealthy", d.Health == "ejected":
-		return d.Health
-	case d.Failing, d.ServerErrors >= failingAfter:
-		return "failing"
-	case d.Status == plan.StatusDegraded:
-		return d.Status
-	case d.ByOthers:
-		return d.Health + " by others"
-	case d.Health == "healthy", d.Instance != "":
-		return "healthy"
-	case seen == nil:
-		return d.Health
-	case slices.ContainsFunc(seen, answers):
-		return "answering"
-	}
-	return "no answer yet"
-}
-
-// stateInCluster is stateOf and whyOf for one node, unless only other nodes see a failure, as when they get all requests.
+// stateInCluster is stats.ConditionOf and whyOf for one node, unless only other nodes see a failure, as when they get all requests.
 func stateInCluster(d gateway.ForwardDestination, seen []stats.HealthState) (state, why string) {
-	state = stateOf(d, seen)
+	state = stats.ConditionOf(d, seen)
 	if slices.Contains([]string{"orphaned", "draining", "unhealthy", "ejected", "failing"}, state) {
 		return state, whyOf(d)
 	}
 	for _, s := range seen {
-		if s.ServerErrors || s.Avoided {
-			s.State = "failing"
+		if s.Address != d.Address {
+			continue
 		}
-		if s.Address == d.Address && slices.Contains(BrokenStates, s.State) {
-			return s.State, "on " + escape.CutList(s.Nodes, 4) + ": " + neterror.WithoutAddress(s.Why)
+		there := cmp.Or(s.Condition, s.ConditionOf(d)) // older nodes don't send it
+		if slices.Contains(BrokenStates, there) {
+			return there, "on " + escape.CutList(s.Nodes, 4) + ": " + neterror.WithoutAddress(s.Why)
 		}
 	}
 	return state, whyOf(d)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/stats"
 	"grapevine/agent/tunnel"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
@@ -23,7 +24,7 @@ const instanceHelp = "INSTANCE is a route and an instance, as warehouse/7f3a."
 var Instances = command.Command{Name: "instances", Usage: "show the instances of services, and drain announced ones or set their weights", Subcommands: []command.Command{
 	{
 		Name: "list", OnNode: true, Usage: "list the announced and discovered instances, as seen by one node",
-		Description: "STATE is healthy, degraded, unhealthy, draining, or orphaned (its agent can't be reached).\n" +
+		Description: "STATE is healthy, degraded, draining, orphaned (its agent can't be reached), or, on any node, failing, ejected or unhealthy.\n" +
 			"USED is whether this node sends requests to the instance: yes, no, or last (only if no other instance can be\n" +
 			"reached), and why. TUNNEL is the state of a tunnel, and the round-trip time between the instance and its owner.\n" +
 			"The owner also shows the last heartbeat: use --node. SOURCE is the system that lists a discovered instance. Its\n" +
@@ -64,6 +65,7 @@ func runInstancesList(s *command.Session) error {
 	if err := s.Fetch(r, &list); err != nil {
 		return err
 	}
+	addConditions(s, list.Instances)
 	name := func(i listedInstance) string { return i.Route + "/" + i.Instance.Instance }
 	err := command.PrintNamedTable(s, list.Instances, name, instanceTable(list.Instances, time.Now()), "no instances are announced")
 	advised := ""
@@ -81,6 +83,22 @@ func runInstancesList(s *command.Session) error {
 	return err
 }
 
+// addConditions asks for the failures that any node sees, because the node that answers may get no requests.
+func addConditions(s *command.Session, instances []listedInstance) {
+	var figures api.Stats
+	if err := s.Fetch(command.Request{Endpoint: endpoint.Stats, Query: url.Values{"health": {"1"}}}, &figures); err != nil {
+		s.Say("the states lack the failures that gateways have seen: %v", err)
+	}
+	seen := map[string][]stats.HealthState{}
+	for _, state := range figures.Health {
+		seen[state.Cluster] = append(seen[state.Cluster], state)
+	}
+	for n, i := range instances {
+		d := gateway.ForwardDestination{Address: i.Address, Instance: i.Instance.Instance, Status: i.State, Orphaned: i.Orphaned}
+		instances[n].Condition, _ = stateInCluster(d, seen[i.Route])
+	}
+}
+
 // DescribeService returns a sentence about a service that is not serving.
 func DescribeService(s gateway.ServiceStatus, now time.Time) string {
 	if s.State == plan.ServiceMaintenance {
@@ -94,6 +112,8 @@ type listedInstance struct {
 	api.Instance
 	Use    string `json:"use,omitempty"`
 	Weight *int   `json:"weight,omitempty"`
+
+	Condition string `json:"condition"`
 }
 
 func (i listedInstance) advice() string {
@@ -106,7 +126,7 @@ func (i listedInstance) advice() string {
 func instanceTable(instances []listedInstance, now time.Time) command.Table {
 	t := command.Table{
 		Head: []string{"ROUTE", "INSTANCE", "ADDRESS", "STATE", "OWNER", "SINCE", "VERSION", "USED"},
-		Bad:  []string{"unhealthy", "orphaned"}, Faint: []string{"draining", "degraded"},
+		Bad:  []string{"unhealthy", "ejected", "failing", "orphaned"}, Faint: []string{"draining", "degraded"},
 	}
 	for _, i := range instances {
 		used := i.Use
@@ -116,7 +136,7 @@ func instanceTable(instances []listedInstance, now time.Time) command.Table {
 		if i.Why != "" {
 			used += ": " + i.Why
 		}
-		t.Add(i.Route, i.Instance.Instance, cmp.Or(i.Address, "-"), i.State, cmp.Or(i.Owner, "-"), command.Age(i.Since, now), cmp.Or(i.Version, "-"), used)
+		t.Add(i.Route, i.Instance.Instance, cmp.Or(i.Address, "-"), i.Condition, cmp.Or(i.Owner, "-"), command.Age(i.Since, now), cmp.Or(i.Version, "-"), used)
 	}
 	addColumn := func(name string, cell func(listedInstance) string) {
 		at := len(t.Head) - 1 // before USED, which can be long

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/stats"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
@@ -276,7 +277,7 @@ func breakerLine(k gateway.ForwardBreaker) string {
 
 // healthOf describes the health of a destination, with its version, its region and the reason for its state.
 func healthOf(d gateway.ForwardDestination) string {
-	text := stateOf(d, nil)
+	text := stats.ConditionOf(d, nil)
 	if d.Version != "" {
 		text += ", version " + d.Version
 	}

@@ -26,7 +26,10 @@ const maxParts = 20
 
 function title(a: Attention): Child {
   const page = (a.route && href('routes', a.route)) || (a.cluster && href('clusters', a.cluster))
-  return page ? <a href={page}>{a.title}</a> : a.title
+  // An alarm without a title of its own is named by its code, as in "Listener closed: gw3".
+  const kind = (a.code ?? 'alarm').replaceAll('_', ' ').replace(/^./, (first) => first.toUpperCase())
+  const text = a.code === 'other' ? a.title : a.title.replace(/^Alarm\b/, kind)
+  return page ? <a href={page}>{text}</a> : text
 }
 
 const sentence = (text: string = ''): Child => <Hosts text={relativeTimes(text, Date.now() + live.clockAheadMs)} />

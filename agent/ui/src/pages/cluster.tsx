@@ -8,7 +8,7 @@ import { maintenanceButton } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
 import { count, duration, names } from '../lib/format'
 import { getLive, isTeam, live, type Page } from '../live'
-import type { Cluster, Destination, Entry, HealthState, Instance } from '../types'
+import type { Cluster, Destination, Entry, Instance } from '../types'
 
 export function clusterPage(id: string): Page {
   let cluster: Cluster | undefined
@@ -61,7 +61,7 @@ export function clusterPage(id: string): Page {
       ),
       cluster?.breaker && (
         <Card title="Circuit breaker">
-          <div class="padded">{statesByNode(undefined, (s) => s.state)}</div>
+          <div class="padded">{statesByNode()}</div>
         </Card>
       ),
     ],
@@ -104,13 +104,13 @@ function queueState(id: string, queue: NonNullable<Cluster['queue']>): Child {
 }
 
 /** Shows which nodes see which state of a destination. Without an address, it shows the circuit breaker. */
-function statesByNode(address: string | undefined, name: (s: HealthState) => string): Child {
+function statesByNode(address?: string): Child {
   if (!live.stats) return <span class="muted">Loading…</span>
   return live.stats.health
     .filter((s) => s.address === address)
     .map((s) => (
       <div class="node-state">
-        <State state={name(s)} /> {names(s.nodes, s.count, s.nodes.length)}
+        <State state={s.condition ?? s.state} /> {names(s.nodes, s.count, s.nodes.length)}
         {s.why && <small>{s.why}</small>}
       </div>
     ))
@@ -129,20 +129,14 @@ function rowsOf(destinations: Destination[], instances: Instance[]): Row[] {
   return [...rows, ...[...rest.values()].map((instance) => ({ address: instance.address, instance }))]
 }
 
-/** Combines what a destination declares with what the nodes have seen, as agent clusters show does. */
+/** A destination that is out of service is so on all nodes, so they are not listed. */
 function stateOf({ address, destination, instance }: Row): Child {
   const declared = instance?.state ?? destination?.status ?? ''
   if (!destination || ['orphaned', 'draining', 'unhealthy'].includes(declared)) {
     const why = instance?.why ?? (declared === 'unhealthy' && 'it reports that it is unhealthy')
     return [<State state={declared === 'healthy' ? 'unused' : declared} />, why && <small>{why}</small>]
   }
-  return statesByNode(address, (s) => {
-    if (s.state === 'unhealthy' || s.state === 'ejected') return s.state
-    if (s.serverErrors || s.avoided) return 'failing'
-    if (declared === 'degraded') return declared
-    if (s.state === 'healthy' || instance) return 'healthy'
-    return s.answering ? 'answering' : 'no answer yet'
-  })
+  return statesByNode(address)
 }
 
 function nameOf({ address, destination, instance: i }: Row): Child {

@@ -118,6 +118,12 @@ test('a certificate that can’t be renewed', async () => {
   await remove(['config/acme'])
 })
 
+test('the title of an alarm says what is wrong', async () => {
+  await third.call('PUT', '/v1/maintenance?local=1')
+  await firstScreenNames('alarm', /Local maintenance: gw-3/)
+  await third.call('DELETE', '/v1/maintenance?local=1')
+})
+
 test('a full disk', async () => {
   const { bavail, bsize } = await statfs('gw-3')
   await writeFile('gw-3/filler', Buffer.alloc(bavail * bsize - (4 << 20)))

@@ -1,0 +1,38 @@
+package api
+
+import (
+	"grapevine/agent/stats"
+	"grapevine/gateway"
+)
+
+// withConditions returns a copy of states, which are sorted by cluster, with the conditions of the destinations. The node
+// that answers derives them, so that the states from older nodes have them too.
+func (a *API) withConditions(states []stats.HealthState) []stats.HealthState {
+	all := []stats.HealthState{}
+	var declared map[string]gateway.ForwardDestination
+	for i, s := range states {
+		if i == 0 || s.Cluster != states[i-1].Cluster {
+			declared = a.destinationsByAddress(s.Cluster)
+		}
+		if s.Address != "" {
+			s.Condition = s.ConditionOf(declared[s.Address])
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+// destinationsByAddress prefers the destination that gets requests, if several have the same address.
+func (a *API) destinationsByAddress(id string) map[string]gateway.ForwardDestination {
+	if a.Gateway == nil {
+		return nil
+	}
+	all := map[string]gateway.ForwardDestination{}
+	cluster, _ := a.Gateway.Table().Cluster(id)
+	for _, d := range cluster.Destinations {
+		if all[d.Address].Use != "yes" {
+			all[d.Address] = d
+		}
+	}
+	return all
+}

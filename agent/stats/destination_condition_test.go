@@ -1,0 +1,30 @@
+package stats
+
+import (
+	"testing"
+
+	"grapevine/gateway"
+)
+
+func TestConditionOfADestination(t *testing.T) {
+	for _, c := range []struct {
+		seen     HealthState
+		declared gateway.ForwardDestination
+		want     string
+	}{
+		{HealthState{State: "unknown"}, gateway.ForwardDestination{}, "no answer yet"},
+		{HealthState{State: "unknown", Answering: 1}, gateway.ForwardDestination{}, "answering"},
+		{HealthState{State: "unknown"}, gateway.ForwardDestination{Instance: "a"}, "healthy"},
+		{HealthState{State: "healthy"}, gateway.ForwardDestination{Status: "degraded"}, "degraded"},
+		{HealthState{State: "healthy", Avoided: true}, gateway.ForwardDestination{Status: "degraded"}, "failing"},
+		{HealthState{State: "healthy", ServerErrors: true}, gateway.ForwardDestination{Instance: "a"}, "failing"},
+		{HealthState{State: "ejected"}, gateway.ForwardDestination{}, "ejected"},
+		{HealthState{State: "ejected"}, gateway.ForwardDestination{Status: "draining"}, "draining"},
+		// What the answering node has seen itself doesn't count for others.
+		{HealthState{State: "healthy"}, gateway.ForwardDestination{Health: "ejected", ServerErrors: 5}, "healthy"},
+	} {
+		if got := c.seen.ConditionOf(c.declared); got != c.want {
+			t.Errorf("%+v of %+v: got %q, want %q", c.seen, c.declared, got, c.want)
+		}
+	}
+}
