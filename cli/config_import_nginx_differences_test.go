@@ -170,7 +170,9 @@ var knownDifferences = []struct {
 	{"Files accept only GET and HEAD", func(c *comparison) {
 		isOwn := c.want.backend == nil && slices.Contains([]int{301, 404, 405}, c.want.status)
 		isForwarded := c.got.backend != nil || (c.kind == stoppedBackend && c.got.status == 503)
-		c.accept(c.method() != "GET" && c.method() != "HEAD" && isOwn && (c.got.status == 404 || c.got.status == 405 || isForwarded || c.isFile() || c.got.status == 413))
+		isRead := c.method() == "GET" || c.method() == "HEAD"
+		isExpected := slices.Contains([]int{404, 405, 413}, c.got.status) || isForwarded || c.isFile()
+		c.accept(!isRead && isOwn && isExpected)
 	}},
 	{"After `X-Accel-Redirect`", func(c *comparison) {
 		if strings.Contains(c.request, "do=send") && c.isFile() && c.got.backend != nil {
@@ -197,7 +199,8 @@ var knownDifferences = []struct {
 		}
 	}},
 	{"also applies after another `error_page`", func(c *comparison) {
-		c.accept(c.want.status == 503 && c.got.status == 503 && c.hasPassed("error_page 404 = @app") && strings.Contains(c.got.body, "error.html"))
+		isOutage := c.want.status == 503 && c.got.status == 503
+		c.accept(isOutage && c.hasPassed("error_page 404 = @app") && strings.Contains(c.got.body, "error.html"))
 	}},
 	{"keep the backend's headers", func(c *comparison) {
 		if c.want.backend == nil && c.got.backend != nil && c.got.status >= 400 {
@@ -205,7 +208,8 @@ var knownDifferences = []struct {
 		}
 	}},
 	{"a failed `auth_request` with 503", func(c *comparison) {
-		if c.kind == stoppedBackend && c.want.status == 500 && c.got.status == 503 && strings.Contains(c.site, "auth_request /check") {
+		isDown := c.kind == stoppedBackend && strings.Contains(c.site, "auth_request /check")
+		if isDown && c.want.status == 500 && c.got.status == 503 {
 			c.want.status = 503
 			c.ignore("Retry-After")
 		}
