@@ -31,7 +31,7 @@ func (t *Table) serve(x *exchange.Exchange) {
 	t.correlate(x)
 	// After the id, which is logged, and before the first possible response.
 	t.logAccess(x)
-	// Before a route can remove the proof.
+	// Before a route can remove the DPoP proof, which contains the nonce.
 	var nonce string
 	if t.verifiesProofs {
 		nonce = dpop.NonceOf(x.Request.Fields)
@@ -98,7 +98,7 @@ func (t *Table) answer(x *exchange.Exchange, usesTLS bool) {
 		t.https.Respond(x, int(t.gateway.httpsPort.Load()))
 		return
 	}
-	// Only the answers above are for clients without a required certificate.
+	// A client that lacks a required certificate can get only the responses above.
 	if t.refuseInvalidListener(x) || t.https.RefuseUncertified(x, usesTLS) || t.refuseDistrusted(x) {
 		x.OnFinish(t.unmatched)
 		return

@@ -33,7 +33,8 @@ func (r *routeMetrics) countResult(s *routeSeries, x *exchange.Exchange, err err
 	}
 }
 
-// countForFormerRoute counts a finished request of a route, such as a catch-all, for the route that had it before.
+// countForFormerRoute also counts a request that route id has served, for example as a catch-all, for the route that
+// matched such requests before a configuration change.
 func (t *Table) countForFormerRoute(x *exchange.Exchange, id string, result outage.Result) {
 	r := t.routes.Get(plan.RoutePrefix + id)
 	path, query, ok := t.routedPath(x.Asked)
@@ -42,7 +43,7 @@ func (t *Table) countForFormerRoute(x *exchange.Exchange, id string, result outa
 	}
 	asked := x.Request
 	asked.Authority = x.AskedHost
-	_, _ = t.matchAs(matchOptions{method: asked.Method, lost: result, takenBy: r}, &asked, path, query) // it has been routed before
+	_, _ = t.matchAs(matchOptions{method: asked.Method, lost: result, takenBy: r}, &asked, path, query) // with lost set, this only counts the request
 }
 
 func (m *metrics) countLost(q *routing.Request, takenBy *route, result outage.Result) {

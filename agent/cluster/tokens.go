@@ -127,7 +127,7 @@ func (n *Node) token(id string) (identity.TokenRecord, bool) {
 	return record, err == nil
 }
 
-// newJoinServer returns the door that admits new nodes.
+// newJoinServer returns the server that admits new nodes.
 func (m *member) newJoinServer() *identity.Door {
 	return identity.NewDoor(identity.DoorOptions{
 		Self: m.id, Token: m.n.joinToken, Use: m.useToken, Holder: m.holder, Check: m.checkJoin,
@@ -225,7 +225,7 @@ func (m *member) askWithToken(ctx context.Context) ([]byte, error) {
 		return nil, errors.New("the node was started without a join token")
 	}
 	seeds := slices.Clone(n.o.Join.seeds())
-	xslices.Shuffle(seeds) // a silent one may use up the time
+	xslices.Shuffle(seeds) // an unresponsive seed may use up the timeout, so vary the order
 	return m.id.AskWithToken(ctx, identity.Joining{
 		Token: n.o.Join.Token, Seeds: seeds, Version: n.o.Version, Level: FeatureLevel, Address: n.address(), Dial: n.o.Port.Dial,
 	})

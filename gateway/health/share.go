@@ -89,14 +89,14 @@ func (m *Member) mustCheck(now time.Time) bool {
 		return false
 	case p == nil, p.elected:
 		return true
-	case m.verdict == unknown && !m.UsedSince().IsZero(): // it joins a group in use, and the others' result would come late
+	case m.verdict == unknown && !m.UsedSince().IsZero(): // a new destination of a group in use can't wait for other nodes' results
 		return true
 	}
 	return now.Before(p.checksUntil) || now.Before(p.doubtUntil) || !p.good && now.Sub(p.lastSuccess) >= p.maxSilence()
 }
 
-// presumed returns the initial verdict for new checks. If the destination was healthy and there is no doubt, it
-// takes the usual number of failures to change that.
+// presumed returns the verdict with which this node's own checks start. A healthy destination stays up until the usual
+// number of checks has failed, unless this node currently distrusts the shared results.
 func (m *Member) presumed(now time.Time) verdict {
 	if m.sharedCheck != nil && m.verdict == up && !now.Before(m.sharedCheck.doubtUntil) {
 		return up

@@ -19,7 +19,7 @@ type test struct {
 	pkg, dir, program, name string
 
 	took    time.Duration
-	reaches map[int]bool // the changes that would make a difference in it
+	reaches map[int]bool // the numbers of the changes (mutations) that could affect this test
 }
 
 func (t *test) String() string { return t.pkg + "." + t.name }
@@ -73,7 +73,7 @@ func (t *test) trace(ctx context.Context, limit time.Duration) error {
 	return nil
 }
 
-// passes reports whether the test ends without a failure, in about its usual time. The change with the number 0 is none.
+// passes reports whether the test ends without a failure, in about its usual time. Change 0 means the unchanged code.
 func (t *test) passes(ctx context.Context, change int) bool {
 	return t.run(ctx, 3*t.took+5*time.Second, fmt.Sprint("MUTANT=", change)) == nil
 }
@@ -81,8 +81,8 @@ func (t *test) passes(ctx context.Context, change int) bool {
 // nearby is the number of changes before and after one that probably belong to the same feature.
 const nearby = 30
 
-// reaching returns the tests that reach the change. Those come first that are quick, and that reach nearby changes which few others
-// reach: hundreds of tests pass through some lines, and only these are about them.
+// reaching returns the tests that reach the change, the most relevant first. A test ranks higher if it is quick, and if it
+// reaches nearby changes that few other tests reach. Hundreds of tests execute some lines, but few of them check those lines.
 func reaching(tests []*test, c change) []*test {
 	those := func(number int) []*test {
 		return slices.DeleteFunc(slices.Clone(tests), func(t *test) bool { return !t.reaches[number] })

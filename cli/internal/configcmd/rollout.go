@@ -104,7 +104,7 @@ func finishWrite(s *command.Session, w written, result any, names ...string) err
 	return s.Receipt(w.rev, w.applied)
 }
 
-// awaitPromotion gives --wait its meaning for a revision that the leader has written.
+// awaitPromotion waits until the nodes that --wait asks for serve rev, in which the leader has promoted the canary.
 func awaitPromotion(s *command.Session, rev string) error {
 	status, err := canaryStatus(s, url.Values{"atLeast": {rev}, "wait": {s.Share.String()}})
 	if err != nil || status.Applied == nil {
@@ -113,7 +113,8 @@ func awaitPromotion(s *command.Session, rev string) error {
 	return s.Receipt(rev, *status.Applied)
 }
 
-// pendingNotices warn that keys without differences may change by themselves soon. own is the rollout that the command
+// pendingNotices warns of a running canary or an unconfirmed change, which may soon alter keys that show no differences
+// now. own is the rollout that the command
 // has started, or nil. The result is never nil.
 func pendingNotices(s *command.Session, own *api.Rollout) []spec.Fault {
 	notices := []spec.Fault{}

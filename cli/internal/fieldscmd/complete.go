@@ -8,7 +8,8 @@ import (
 	"grapevine/internal/fieldguide"
 )
 
-// CompleteValue returns candidates for the shorthand of a key: typed, with a field's name or value after its last comma.
+// CompleteValue returns shell completions for a key's value in the shorthand a=1,b=2. Each is the text of typed up to
+// its last comma or quote, followed by a field's name, or by its name and a value.
 // The caller drops those that don't begin with typed.
 func CompleteValue(key, typed string) (candidates []string) {
 	start := strings.LastIndexAny(typed, `,'"`) + 1
@@ -48,7 +49,8 @@ func CompleteName(typed string) (candidates []string) {
 	return append(candidates, "tasks")
 }
 
-// siblingName returns a field's name, with each NAME as in path. It returns "" for a field at another depth.
+// siblingName returns a field's dotted name, with each placeholder NAME replaced by the same segment of path. It returns
+// "" if the two have different numbers of segments.
 func siblingName(field, path string) string {
 	names, typed := strings.Split(field, "."), strings.Split(path, ".")
 	if len(names) != len(typed) {

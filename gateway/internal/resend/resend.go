@@ -1,4 +1,4 @@
-// Package resend keeps a request that crashes its backend from visiting all others.
+// Package resend prevents a request that crashes one backend from being resent to all the others.
 package resend
 
 import "grapevine/gateway/exchange"
@@ -7,7 +7,8 @@ import "grapevine/gateway/exchange"
 var firstLostAt exchange.Slot[string]
 
 // AfterLoss notes that the current destination has received x, and has ended the connection without a response. It reports
-// whether x may be sent again unasked. At one destination, that may be an idle timeout or a stop. At two, x is the likely cause.
+// whether x may be resent automatically. Losses at one destination may be due to an idle timeout or a shutdown. After a loss
+// at a second destination, x itself is the likely cause.
 func AfterLoss(x *exchange.Exchange) bool {
 	if first := firstLostAt.Get(x); first != "" {
 		return first == x.Destination

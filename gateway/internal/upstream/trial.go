@@ -9,8 +9,9 @@ import (
 	"grapevine/gateway/exchange"
 )
 
-// A destination is unproven while it is on trial after an ejection, or keeps failing without one. If others can take its
-// requests, it only gets trial requests: those that the balancer would have given it, one at a time.
+// A destination is unproven while it is on trial after an ejection, or is spared: it keeps failing, but the limit on
+// ejections prevents its ejection. If others can take its requests, it only gets trial requests: those that the balancer
+// would have given it, one at a time.
 
 func (d *Destination) isUnproven() bool { return d.health.OnTrial() || d.health.Spared() }
 
@@ -65,7 +66,8 @@ func (c *Cluster) replaceSpared(l *lineup, grades []int) {
 	l.balancer = balance.New(c.Planned.Policy.LoadBalancing, c.Planned.Policy.HashOn, targets)
 }
 
-// backups returns the best of the working destinations that a lineup leaves idle. grades are those before any preference.
+// backups returns the best of the working destinations that a lineup leaves idle. grades must not have been
+// changed by arrange.
 func (c *Cluster) backups(l *lineup, grades []int) (best []int) {
 	for _, i := range l.rest {
 		d := c.destinations[i]
@@ -91,7 +93,8 @@ func (c *Cluster) trialFor(l *lineup, r *exchange.Request) int {
 	if chosen < 0 || wants(chosen) {
 		return chosen
 	}
-	// Such a request would fail anyway. With affinity or a hash, there may be no other for a trial.
+	// A request for a spared destination would probably fail anyway, so use it to try another one. With affinity or
+	// hashing, the balancer may never choose that one.
 	if c.destinations[chosen].health.Spared() {
 		for i := range c.destinations {
 			if wants(i) {
@@ -106,7 +109,7 @@ func (c *Cluster) trialFor(l *lineup, r *exchange.Request) int {
 func (t *attempting) beginTrial() int {
 	c := t.c
 	var i int
-	if c.queuesForDestinations() { // awaitTurn has offered it
+	if c.queuesForDestinations() { // awaitTurn has already made the trial destination the queue's first choice
 		i = c.indexOf(t.l.trials, c.inQueue(t.x).Destination())
 	} else {
 		i = c.trialFor(t.l, &t.x.Request)

@@ -13,7 +13,7 @@ type Dependencies struct {
 	Hosts         []spec.Host // none: any host
 	Authenticates bool
 	HiddenBy      string // the route that gets all its requests, or ""
-	// Stopped is an announced service among them whose last instance has drained at StoppedAt, or "".
+	// Stopped is the id of an announced service that the route uses, and whose last instance drained at StoppedAt, or "".
 	Stopped   string
 	StoppedAt time.Time
 }

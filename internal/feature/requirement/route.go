@@ -12,7 +12,7 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// Route is a route, with what its checks prove.
+// Route is a planned route, with the facts about its authentication that rules are checked against.
 type Route struct {
 	*plan.Route
 	// AuthTarget is the path and the query that it requests from its authentication service.
@@ -65,7 +65,8 @@ var truthful = map[string]spec.RequestText{
 // forgeable matches the headers with which a client could describe another request.
 var forgeable = regexp.MustCompile(`(?i)^x[-_](forwarded|original|rewrite)[-_]`)
 
-// misstatingField returns a field with which a route may tell its service something else than the backend receives, or "".
+// misstatingField returns the forwardAuth field that could make the authentication service see a different request than
+// the backend does, or "". hostIsTrue means that the configured Host header names the service's real origin.
 func misstatingField(r *spec.Route, hostIsTrue bool) string {
 	for name, text := range r.ForwardAuth.FromRequest {
 		if name == "Host" && hostIsTrue {
@@ -155,7 +156,8 @@ func (s *Set) ignoringPaths(route *plan.Route) iter.Seq2[Relation, pattern] {
 	}
 }
 
-// pathsOf returns patterns that have all paths which a route receives, and which it forwards.
+// pathsOf returns two patterns: sent matches every path that clients can send to the route, and forwarded every path
+// that its backend can receive.
 func pathsOf(r *spec.Route) (sent, forwarded pattern) {
 	sent = newPattern(r.Path.Template())
 	sent.below = sent.below || r.PathRegex != ""

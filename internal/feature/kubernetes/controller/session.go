@@ -25,7 +25,8 @@ const (
 	maxReason   = 1000 // bytes; an event's message has at most 1 KiB
 )
 
-// session is the work on one set of lists. It writes nothing while one of them is out of date.
+// session is one run of the controller, with its own copy of the Kubernetes objects: one list for each kind. It writes
+// nothing while a list is out of date.
 type session struct {
 	*Options
 	resources *resources
@@ -33,10 +34,11 @@ type session struct {
 	keys      *keys
 	service   kuberoutes.Name           // PublishedService with its namespace
 	rejected  map[kuberoutes.Ref]string // by the last reconcile
-	unopened  []spec.ListenerName       // that the last translation has waited for
+	unopened  []spec.ListenerName       // listeners that no node had opened at the last translation
 }
 
-// session returns its first error. Its goroutines are added to tasks, and end with ctx. They report errors to fail.
+// session runs a session until ctx is done or an error occurs.
+// Its goroutines are added to tasks, and end with ctx. They report errors to fail.
 func (c *Controller) session(ctx context.Context, fail func(error), tasks *sync.WaitGroup) error {
 	preparing, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -115,7 +117,7 @@ func (c *Controller) awaitLists(ctx context.Context, r *resources) bool {
 	return false
 }
 
-// waits reports whether a change of an operator's key may let the session write more.
+// waits reports whether resources were rejected or deletions postponed. A change to an operator's key may resolve both.
 func (s *session) waits() bool { return len(s.rejected)+len(s.keys.retained) > 0 }
 
 // reconcile writes the differences between the store and the translation, and returns the translation. It begins without
