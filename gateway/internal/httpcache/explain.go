@@ -31,6 +31,9 @@ func (p *Policy) Explain(x *exchange.Exchange, failing bool) bool {
 		case note == "" && l.get(l.key) != nil:
 			note = "; the stored one is not for requests with a cookie or an identity"
 		}
+		if names := l.headerNames(p.IdentityHeaders.Has); names != nil && note != "" {
+			note += "; the request's identity is in " + strings.Join(names, ", ")
+		}
 		x.DryRun.Note("miss: this node has no response for the request" + note)
 		return false
 	}
@@ -55,7 +58,7 @@ func (p *Policy) Explain(x *exchange.Exchange, failing bool) bool {
 }
 
 // unsharedSecrets returns the names of the request's headers that keep it from the stored responses of its URL.
-func (l *lookup) unsharedSecrets() (names []string) {
+func (l *lookup) unsharedSecrets() []string {
 	stored := l.get(l.key[:l.url])
 	if stored == nil || stored.shareable {
 		return nil
@@ -63,8 +66,13 @@ func (l *lookup) unsharedSecrets() (names []string) {
 	if stored.status == 0 && !stored.variesBySecrets() { // it only lists the headers that select a variant
 		return nil
 	}
+	return l.headerNames(namesSecret)
+}
+
+// headerNames returns the names of the forwarded headers that match.
+func (l *lookup) headerNames(matches func(name []byte) bool) (names []string) {
 	for _, f := range l.forwarded {
-		if namesSecret(f.Name) {
+		if matches(f.Name) {
 			names = append(names, string(f.Name))
 		}
 	}

@@ -74,6 +74,7 @@ func TestRequestsThatBypassTheCache(t *testing.T) {
 
 func TestExplanationOfAMiss(t *testing.T) {
 	const miss = "miss: this node has no response for the request"
+	const named = "; the request's identity is in X-User"
 	withSite(t, "", spec.Cache{}, func(s *site) {
 		s.equal("nothing stored", s.explain("", false), miss)
 		v := s.request("")
@@ -81,10 +82,10 @@ func TestExplanationOfAMiss(t *testing.T) {
 		s.Explain(v.Exchange, false)
 		s.equal("no host", v.DryRun.Steps[0].Note, miss+"; the host is in the key, so give a whole URL")
 		s.load("", fresh, "old")
-		s.equal("a user", s.explain("X-User: ann", false), miss+"; the stored one is not for requests with a cookie or an identity")
+		s.equal("a user", s.explain("X-User: ann", false), miss+"; the stored one is not for requests with a cookie or an identity"+named)
 		s.load("X-User: ann", private, "own")
 		time.Sleep(3 * time.Second)
-		s.equal("with a note", s.explain("X-User: ann", false), miss+"; 3s ago, a response was not stored because it has Cache-Control: private")
+		s.equal("with a note", s.explain("X-User: ann", false), miss+"; 3s ago, a response was not stored because it has Cache-Control: private"+named)
 	})
 }
 
