@@ -293,7 +293,8 @@ func (r AccessRequest) token(now time.Time) (t access.Token, err error) {
 	}
 	scope := operation.ScopeOf(&t)
 	if scope.IsTeam() && t.Role == access.RoleAnnounce {
-		return t, operation.CodeBadRequest.Errorf("hosts and paths: can't be set for the role announce; create the token without them, and allow them in a grant: see agent config fields config.announce.grants")
+		return t, operation.CodeBadRequest.Errorf("hosts and paths: can't be set for the role announce; create the token without them, and allow them in a grant. " +
+			"The first grant ends all announcements from other hosts that have none, unless default is allow: see agent config fields config.announce.grants")
 	}
 	isLimited := len(r.Prefixes) > 0 || scope.IsTeam()
 	if isLimited && (t.Role == access.RoleAdmin || t.Role == access.RoleAnnounce) {

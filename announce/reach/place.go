@@ -129,7 +129,7 @@ func parse(field, address string) (Place, error) {
 	u, err := url.Parse(withScheme(address))
 	switch {
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "":
-		return Place{}, fmt.Errorf("%s %q: not like unix:///path/agent.sock or %s", field, address, DefaultAgent)
+		return Place{}, fmt.Errorf("%s %q: not like unix:///path/agent.sock, HOST:PORT or %s", field, address, DefaultAgent)
 	}
 	port := map[string]string{"http": "80", "https": "443"}[u.Scheme]
 	return Place{Network: "tcp", Address: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port)), Base: u.Scheme + "://" + u.Host}, nil

@@ -91,7 +91,8 @@ func (w *Wrapping) warnIfOnlyOnLoopback(ctx context.Context) {
 	onLoopback := false
 	for address != "" && !accepts(ctx, address) && ctx.Err() == nil {
 		if onLoopback {
-			w.Config.Logger.Warn("the service listens only on loopback, so the gateways can't reach it: let it listen on a private address of this host, or use --tunnel", "announced", address)
+			w.Config.Logger.Warn("the service listens only on loopback, or not on the agent's host, so the gateways can't reach it: "+
+				"let it listen on the announced address, or use --address or --tunnel", "announced", address)
 			return
 		}
 		onLoopback = accepts(ctx, "127.0.0.1:"+port) || accepts(ctx, "[::1]:"+port)

@@ -90,7 +90,7 @@ func (c *Client) handshakeFailure(f *Failure, err error) bool {
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	switch {
 	case errors.Is(err, http.ErrSchemeMismatch):
-		f.Problem, f.Next = c.Place.String()+": this address does not use TLS", "--addr http://"+host
+		f.Problem, f.Next = c.Place.String()+": this address does not use TLS: it is not the API's port, or a token would be sent to it unencrypted", "--addr http://"+host
 	case untrusted && c.caFile == "":
 		f.Problem, f.Next = fmt.Sprintf("%s: the node's certificate can't be verified without --ca-file: %v", c.Place, RootCause(err)), authorityAdvice
 	case untrusted:

@@ -34,7 +34,7 @@ func (e *examination) checkBackends() {
 		case slices.ContainsFunc(c.Destinations, works):
 			e.add(levelAdvice, show, "destination %s of cluster %s is %s: %s", c.Destinations[i].Address, c.ID, c.Destinations[i].Health, c.Destinations[i].Why)
 		default:
-			e.add(levelProblem, "start the backend or correct its address; "+show, "cluster %s has no working destination: %s: %s", c.ID, c.Destinations[i].Address, c.Destinations[i].Why)
+			e.add(levelProblem, "start the backend, or correct its address or its health check; "+show, "cluster %s has no working destination: %s: %s", c.ID, c.Destinations[i].Address, c.Destinations[i].Why)
 		}
 	}
 }

@@ -135,7 +135,7 @@ func (o *office) followAnnounce(n *node) {
 		o.t.Fatal(err)
 	}
 	o.save("server", fmt.Sprintf("#!/bin/sh\nexec '%s' serve shop :${PORT:-3000}\n", program))
-	o.advises("agent token create shop --role announce --host shop.example.com", "create the token without them", "grant")
+	o.advises("agent token create shop --role announce --host shop.example.com", "create the token without them", "The first grant ends")
 	o.succeeds("agent token create shop --role announce >shop.token")
 	examples := o.examples("announce")
 	withPort, withTunnel := examples[0], examples[1]
