@@ -92,7 +92,7 @@ func (w *Wrapping) warnIfOnlyOnLoopback(ctx context.Context) {
 	for address != "" && !accepts(ctx, address) && ctx.Err() == nil {
 		if onLoopback {
 			w.Config.Logger.Warn("the service listens only on loopback, or not on the agent's host, so the gateways can't reach it: "+
-				"let it listen on the announced address, or use --address or --tunnel", "announced", address)
+				"let it listen on a private address of the agent's host, or use --address or --tunnel", "announced", address)
 			return
 		}
 		onLoopback = accepts(ctx, "127.0.0.1:"+port) || accepts(ctx, "[::1]:"+port)
