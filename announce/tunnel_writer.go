@@ -19,12 +19,12 @@ const (
 type gatheringConn struct {
 	net.Conn
 
-	mu      sync.Mutex // guards the fields below
-	written sync.Cond
-	pending []byte
-	spare   []byte
-	writing bool  // flush is running
-	err     error // of an earlier write
+	mu       sync.Mutex // guards the fields below
+	written  sync.Cond
+	pending  []byte
+	reusable []byte
+	writing  bool  // flush is running
+	err      error // of an earlier write
 }
 
 func newGatheringConn(conn net.Conn) *gatheringConn {
@@ -62,11 +62,11 @@ func (c *gatheringConn) flush() {
 			c.mu.Lock()
 		}
 		out := c.pending
-		c.pending = c.spare[:0]
+		c.pending = c.reusable[:0]
 		c.mu.Unlock()
 		_, err := c.Conn.Write(out)
 		c.mu.Lock()
-		c.spare, c.err = out, err
+		c.reusable, c.err = out, err
 		c.written.Broadcast()
 	}
 	c.writing = false

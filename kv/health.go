@@ -73,7 +73,7 @@ func (s *Store) Repair() error {
 				return err
 			}
 		}
-		return s.saveHeldLocals()
+		return s.savePendingLocals()
 	})
 }
 

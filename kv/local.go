@@ -96,8 +96,8 @@ func (s *Store) checkLocals(values map[string][]byte) error {
 	defer s.pending.mu.Unlock()
 	maps.DeleteFunc(values, func(name string, value []byte) bool {
 		_, there := s.Local(name)
-		_, isHeld := s.pending.locals[name]
-		return value == nil && !there && !isHeld
+		_, isPending := s.pending.locals[name]
+		return value == nil && !there && !isPending
 	})
 	return nil
 }

@@ -24,7 +24,7 @@ func (s *Store) SetLocalsAhead(values map[string][]byte) error {
 	s.local.Store(withLocals(s.local.Load(), values))
 	b.mu.Unlock()
 	if isFirst {
-		s.startSaver(func() { _ = s.useDisk(s.saveHeldLocals) })
+		s.startSaver(func() { _ = s.useDisk(s.savePendingLocals) })
 	}
 	return nil
 }
@@ -32,23 +32,23 @@ func (s *Store) SetLocalsAhead(values map[string][]byte) error {
 // AwaitLocals returns nil when the file has the values of all earlier calls of SetLocalsAhead. It returns an error if the disk
 // fails, or within a few seconds if it hangs.
 func (s *Store) AwaitLocals() error {
-	if len(s.pending.heldLocals()) == 0 {
+	if len(s.pending.unsavedLocals()) == 0 {
 		return nil
 	}
-	return s.tryDisk(s.saveHeldLocals)
+	return s.tryDisk(s.savePendingLocals)
 }
 
-func (b *pendingChanges) heldLocals() map[string][]byte {
+func (b *pendingChanges) unsavedLocals() map[string][]byte {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return maps.Clone(b.locals)
 }
 
-// saveHeldLocals writes the local values that are only in memory, until there are none. The caller holds saving.
-func (s *Store) saveHeldLocals() error {
+// savePendingLocals writes the local values that are only in memory, until there are none. The caller holds saving.
+func (s *Store) savePendingLocals() error {
 	b := &s.pending
-	for held := b.heldLocals(); len(held) > 0; held = b.heldLocals() {
-		if err := s.disk.saveLocals(held); err != nil {
+	for unsaved := b.unsavedLocals(); len(unsaved) > 0; unsaved = b.unsavedLocals() {
+		if err := s.disk.saveLocals(unsaved); err != nil {
 			return err
 		}
 		b.mu.Lock()

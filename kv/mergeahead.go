@@ -16,7 +16,7 @@ import (
 //
 // MergeAhead returns the same errors as Merge, except those of the disk.
 func (s *Store) MergeAhead(commits ...Commit) error {
-	return s.merge(commits, s.saveOrHold)
+	return s.merge(commits, s.saveOrDefer)
 }
 
 // SaveAhead writes the commits that MergeAhead could not write to a full disk. Errors are those of Merge.
@@ -34,9 +34,9 @@ func (b *pendingChanges) waitsForSpace() bool {
 	return len(b.unsaved) > 0 && b.unsaved[0].isDifference() && errors.Is(b.failed, ErrDiskFull)
 }
 
-// saveOrHold writes the unsaved changes and one more, or keeps them in memory if the disk is full, fails or hangs. The caller
+// saveOrDefer writes the unsaved changes and one more, or keeps them in memory if the disk is full, fails or hangs. The caller
 // holds writing.
-func (s *Store) saveOrHold(change fileChange) error {
+func (s *Store) saveOrDefer(change fileChange) error {
 	b := &s.pending
 	wasFull := b.waitsForSpace()
 	b.mu.Lock()

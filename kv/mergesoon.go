@@ -89,7 +89,7 @@ func (b *pendingChanges) mustFlush() bool {
 	return b.failed != nil || len(b.unsaved) >= maxUnsaved
 }
 
-func (b *pendingChanges) holdsAny() bool {
+func (b *pendingChanges) hasAny() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.unsaved)+len(b.locals) > 0
@@ -210,14 +210,14 @@ func (s *Store) finish() error {
 	s.savers.Wait()
 	return s.useDisk(func() error {
 		reported := s.pending.lastError() != nil
-		if s.disk.failed != nil && s.pending.holdsAny() {
+		if s.disk.failed != nil && s.pending.hasAny() {
 			_ = s.writeAnew() // the disk may work again
 		}
 		err := s.catchUp()
 		if reported {
 			err = nil
 		}
-		_ = s.saveHeldLocals() // they are left only after an error, which AwaitLocals has returned
+		_ = s.savePendingLocals() // they are left only after an error, which AwaitLocals has returned
 		return errors.Join(err, s.disk.close())
 	})
 }

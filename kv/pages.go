@@ -46,15 +46,15 @@ type pageChecker struct {
 	// onlyMarks makes the checker only find the pages that are in use. It then skips the
 	// content of a bucket's leaves (inBucket), so the file must have been checked before.
 	onlyMarks, inBucket bool
-	// spare holds page buffers for reuse. Otherwise each page would need a new one.
-	spare [][]byte
+	// reusable are page buffers that are no longer in use. Otherwise each page would need a new one.
+	reusable [][]byte
 }
 
-// buffer returns a spare buffer if it is large enough, else a new one.
+// buffer returns a reusable buffer if it is large enough, else a new one.
 func (c *pageChecker) buffer(size int64) []byte {
-	if last := len(c.spare) - 1; last >= 0 {
-		b := c.spare[last]
-		c.spare = c.spare[:last]
+	if last := len(c.reusable) - 1; last >= 0 {
+		b := c.reusable[last]
+		c.reusable = c.reusable[:last]
 		if int64(cap(b)) >= size {
 			return b[:size]
 		}
@@ -99,7 +99,7 @@ func (c *pageChecker) tree(id uint64, low, high []byte) error {
 	if err != nil {
 		return err
 	}
-	defer func() { c.spare = append(c.spare, page) }()
+	defer func() { c.reusable = append(c.reusable, page) }()
 	switch flags := native.Uint16(page[8:]); flags {
 	case flagBranch:
 		return c.branch(id, page, low, high)

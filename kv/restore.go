@@ -45,7 +45,7 @@ func (s *Store) restore(snapshot *Snapshot, over *Head) error {
 	save := s.save
 	if over != nil {
 		next.archive = now.archive.skip(now.view, next.view)
-		save = s.saveOrHold
+		save = s.saveOrDefer
 	}
 	if s.disk != nil {
 		if err := save(fileChange{old: now, next: next, replaces: true}); err != nil {

@@ -52,19 +52,19 @@ func tolerance(voters, reachable int, stale bool) string {
 	if reachable < voters {
 		who = fmt.Sprintf("%d of %s can be reached", reachable, count(voters, "voter"))
 	}
-	switch spare := reachable - need; {
+	switch margin := reachable - need; {
 	case voters == 0:
 		return "no voter is known: nothing can be written"
-	case spare < 0:
+	case margin < 0:
 		return fmt.Sprintf("%s, and %d are needed: writes have stopped", who, need)
 	case stale:
 		return who + ", but this node follows no leader"
 	case voters == 1:
 		return who + ": losing it stops writes"
-	case spare == 0:
+	case margin == 0:
 		return who + ": losing one of them stops writes"
 	default:
-		return fmt.Sprintf("%s: writes continue after the loss of %d", who, spare)
+		return fmt.Sprintf("%s: writes continue after the loss of %d", who, margin)
 	}
 }
 

@@ -92,8 +92,8 @@ func (r *capacity) full() bool {
 	return r.isFull
 }
 
-// holds returns an error if a file that grows by this size would take the space that deletes need.
-func (r *capacity) holds(bytes int64) error {
+// checkRoom returns an error if a file that grows by this size would take the space that deletes need.
+func (r *capacity) checkRoom(bytes int64) error {
 	r.look()
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -72,8 +72,8 @@ func (n *Node) join(ctx context.Context, j *Join) error {
 	if err := errors.Join(n.o.Store.DeleteLocal(localFounding), n.forgetFounding(), n.markLocal(localNew)); err != nil {
 		return err
 	}
-	holds := n.rev().Rev > 0
-	if holds {
+	hasData := n.rev().Rev > 0
+	if hasData {
 		if err := n.markAdoption(adoption{j.Token.Cluster.String(), j.seeds()}); err != nil {
 			return err
 		}
@@ -88,7 +88,7 @@ func (n *Node) join(ctx context.Context, j *Join) error {
 	}
 	n.o.Logger.Info("joined a cluster", "cluster", id.Cluster().ID().String(), "role", string(id.Role()))
 	seeds := slices.Concat(joined.Seeds, j.seeds())
-	if holds {
+	if hasData {
 		err = n.adopt(id, seeds)
 	} else {
 		err = n.beginAnew()

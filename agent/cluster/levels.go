@@ -190,7 +190,7 @@ func (m *member) votersLevel(leader string) (lowest int, known bool) {
 
 // Readable is the check of writes for the parts of an ephemeral value, which passes no leader. The error is an
 // *api.UpgradeError. For a maintenance or a route, read-only edges count too: the caller then
-// omits the part, so they hold up no write. They also count for a cluster and the defaults, whose caller refuses only
+// omits the part, so they block no write. They also count for a cluster and the defaults, whose caller refuses only
 // parts that restrict nothing.
 func (n *Node) Readable(key string, parts ...spec.Newer) error {
 	levels := n.facts().of
@@ -249,7 +249,7 @@ func newerPartsOfToken(value []byte) []spec.Newer {
 }
 
 // Followers returns the oldest embedded gateways of the other live nodes, and the older read-only edges, whose level
-// holds up no write either.
+// blocks no write either.
 func (n *Node) Followers() (all []followers.Follower) {
 	m := n.member.Load()
 	if m == nil {

@@ -11,8 +11,8 @@ import (
 const (
 	// unlistedTime is how long the keys of an owner that is not a member stay hidden.
 	unlistedTime = 10 * time.Second
-	// holdTime is how long the keys of a node that announced a restart remain unchanged.
-	holdTime = 30 * time.Second
+	// restartGrace is how long the keys of a node that announced a restart remain unchanged.
+	restartGrace = 30 * time.Second
 	// orphanTTL is how long the keys of an unreachable node are shown.
 	orphanTTL = 60 * time.Second
 	// hiddenTime is how long they are then kept, in case the node comes back unchanged.
@@ -40,9 +40,9 @@ type life struct {
 	purge  bool
 }
 
-// next returns the state after a period in which an owner had this presence. held means that the owner has
+// next returns the state after a period in which an owner had this presence. restarting means that the owner has
 // announced a restart, and frozen that this node may be cut off.
-func (l life) next(seen presence, held, frozen bool, passed time.Duration) life {
+func (l life) next(seen presence, restarting, frozen bool, passed time.Duration) life {
 	switch seen {
 	case presentNow:
 		return life{state: kv.OwnerActive}
@@ -58,7 +58,7 @@ func (l life) next(seen presence, held, frozen bool, passed time.Duration) life 
 		if !l.lost {
 			l.lost, l.waited = true, 0
 		}
-		if held && l.waited < holdTime {
+		if restarting && l.waited < restartGrace {
 			return l
 		}
 		return life{state: kv.OwnerOrphaned}

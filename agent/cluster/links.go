@@ -258,7 +258,7 @@ func (l *links) couldLead(ctx context.Context, voter consensus.Peer, others []co
 	})
 }
 
-// countVoters calls holds for all voters at once, and returns how often it was true.
-func countVoters(voters []consensus.Peer, holds func(consensus.Peer) bool) int {
-	return len(xslices.Except(peer.Map(voters, peer.AllNodes, holds), false))
+// countVoters calls test for all voters at once, and returns how often it was true.
+func countVoters(voters []consensus.Peer, test func(consensus.Peer) bool) int {
+	return len(xslices.Except(peer.Map(voters, peer.AllNodes, test), false))
 }

@@ -161,7 +161,7 @@ func (m *member) raftOptions(server string) consensus.Options {
 	n := m.n
 	return consensus.Options{
 		Node: n.o.ID, Server: server, Address: n.address(), Patience: leaderTimeout, Voters: m.voters,
-		Store: n.o.Store, Check: m.check, Amend: n.o.Amend, Admit: m.sound, Permit: m.permit, Sign: m.id.Authority().Sign, Dir: n.file("raft"), Room: m.capacity.holds,
+		Store: n.o.Store, Check: m.check, Amend: n.o.Amend, Admit: m.sound, Permit: m.permit, Sign: m.id.Authority().Sign, Dir: n.file("raft"), Room: m.capacity.checkRoom,
 		Listener: m.mux.Listener(identity.ProtocolRaft), Dial: m.dialer(identity.ProtocolRaft),
 		Resolve: m.addressOfServer, Remote: m.remote, OnLeadership: m.lead.changed,
 		Logger: n.o.Logger, Timing: n.o.Timing, KeepTrying: true,

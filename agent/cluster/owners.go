@@ -122,12 +122,12 @@ func (o *owners) look(now time.Time) (calm bool) {
 	for _, m := range o.members() {
 		seen[kv.OwnerID(m.ID)] = presenceOf(m)
 	}
-	held := map[kv.OwnerID]kv.OwnerStatus{}
+	statuses := map[kv.OwnerID]kv.OwnerStatus{}
 	for _, status := range o.store.Owners() {
 		if _, listed := seen[status.Owner]; !listed {
 			seen[status.Owner] = noMember
 		}
-		held[status.Owner] = status
+		statuses[status.Owner] = status
 		if status.Mark.ReadOnly() {
 			o.markReadOnly(gossip.NodeID(status.Owner))
 		}
@@ -135,12 +135,12 @@ func (o *owners) look(now time.Time) (calm bool) {
 	for owner, s := range seen {
 		if owner != o.self {
 			o.noteRemoval(owner, s)
-			o.decide(owner, s, held[owner], passed)
+			o.decide(owner, s, statuses[owner], passed)
 			o.noteRecent(owner, s, now)
 		}
 	}
 	o.forget(seen)
-	o.count(held)
+	o.count(statuses)
 	if o.counts.Orphaned == 0 {
 		o.freeze(false)
 	}
@@ -212,14 +212,14 @@ func (o *owners) forget(seen map[kv.OwnerID]presence) {
 	}
 }
 
-func (o *owners) count(held map[kv.OwnerID]kv.OwnerStatus) {
+func (o *owners) count(statuses map[kv.OwnerID]kv.OwnerStatus) {
 	o.counts.Active, o.counts.Orphaned, o.counts.Hidden = 1, 0, 0 // this node
 	for owner, l := range o.lives {
 		switch {
 		case l.purge:
 		case l.state == kv.OwnerActive:
 			o.counts.Active++
-		case held[owner].Purged: // only the store remembers that it has left
+		case statuses[owner].Purged: // only the store remembers that it has left
 		case l.state == kv.OwnerOrphaned:
 			o.counts.Orphaned++
 		default:

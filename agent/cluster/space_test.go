@@ -24,7 +24,7 @@ func smallDisk(c *capacity, dir string) (free *atomic.Uint64) {
 
 func TestReserveIsGivenUpForTheLastBytes(t *testing.T) {
 	c := new(capacity)
-	must(t, errors.Join(c.holds(1), c.reserve())) // without a data directory
+	must(t, errors.Join(c.checkRoom(1), c.reserve())) // without a data directory
 	path := filepath.Join(t.TempDir(), reserveFile)
 	must(t, os.WriteFile(path, nil, 0o600))
 	free := smallDisk(c, filepath.Dir(path))
@@ -35,10 +35,10 @@ func TestReserveIsGivenUpForTheLastBytes(t *testing.T) {
 		return 1600, free.Load() + 100, nil
 	}
 	free.Store(100)
-	must(t, c.holds(50))
-	testutil.ErrorContains(t, c.holds(51), "has 100 bytes free, but Raft needs 101 bytes")
+	must(t, c.checkRoom(50))
+	testutil.ErrorContains(t, c.checkRoom(51), "has 100 bytes free, but Raft needs 101 bytes")
 	free.Store(99)
-	must(t, c.holds(149))
+	must(t, c.checkRoom(149))
 	expect(t, giveUpReserve(c.dir, 1600, 0), false)
 	c.disk = func(string) (size, left uint64, err error) { return 0, 0, os.ErrPermission }
 	c.look()

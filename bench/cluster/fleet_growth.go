@@ -136,20 +136,20 @@ func (f *fleet) growTo(ctx context.Context, size int) error {
 		if err := f.join(ctx, f.add()); err != nil {
 			return err
 		}
-		if err := f.awaitSpareCPU(ctx); err != nil {
+		if err := f.awaitIdleCPU(ctx); err != nil {
 			return err
 		}
 	}
 	return f.settle(ctx)
 }
 
-// awaitSpareCPU waits up to calmWithin for a second in which the nodes use at most spareShare of the cores. The work for further
+// awaitIdleCPU waits up to calmWithin for a second in which the nodes use at most maxShare of the cores. The work for further
 // joins would otherwise add up to an overload, which separate hosts wouldn't have.
-func (f *fleet) awaitSpareCPU(ctx context.Context) error {
-	const spareShare = 0.75
+func (f *fleet) awaitIdleCPU(ctx context.Context) error {
+	const maxShare = 0.75
 	for range calmWithin / time.Second {
 		rate, err := f.cpuRate(ctx, wait(time.Second))
-		if err != nil || rate/1000*float64(len(f.nodes)) <= spareShare*float64(runtime.NumCPU()) {
+		if err != nil || rate/1000*float64(len(f.nodes)) <= maxShare*float64(runtime.NumCPU()) {
 			return err
 		}
 	}

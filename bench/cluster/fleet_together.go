@@ -91,7 +91,7 @@ func (f *fleet) joinAll(ctx context.Context) error {
 	return f.start(ctx, f.nodes[1:], "--join", f.invitation.Token)
 }
 
-// killThird spares the other voters, so that the quorum survives.
+// killThird leaves the other voters running, so that the quorum survives.
 func (f *fleet) killThird(context.Context) error {
 	others := slices.DeleteFunc(f.running(), func(n *fleetNode) bool { return n.isVoter })
 	f.leader.crash()

@@ -34,11 +34,11 @@ type ejectionHistory struct {
 
 // reactTo handles a member that has failed often enough.
 func (g *Group) reactTo(m *Member, why string) {
-	doubted := g.doubt(m)
+	checksChanged := g.distrustPeers(m)
 	g.mu.Lock()
 	changed := g.eject(m, why)
 	g.mu.Unlock()
-	if changed || doubted {
+	if changed || checksChanged {
 		g.changed()
 	}
 }

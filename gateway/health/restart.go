@@ -41,7 +41,7 @@ func (m *Member) inherit(now time.Time) {
 	m.verdict, m.why = down, why.(string)
 	m.updateSharing()
 	if m.sharedCheck != nil {
-		m.sharedCheck.doubtUntil = now.Add(doubtFor)
+		m.sharedCheck.distrustUntil = now.Add(distrustFor)
 	}
 }
 

@@ -21,8 +21,8 @@ const (
 	// handOverTime is how long a node continues to check for the others when it is no longer elected. Thus the
 	// short absence of a node causes no changes.
 	handOverTime = 15 * time.Second
-	// doubtFor is how long a node makes its own checks after it had a reason to distrust the others' results.
-	doubtFor = time.Minute
+	// distrustFor is how long a node makes its own checks after it had a reason to distrust the others' results.
+	distrustFor = time.Minute
 	// Results are shared again within shareEveryChecks intervals, or within minShareInterval if that is longer. The
 	// other nodes trust them for trustFactor times as long.
 	shareEveryChecks = 6
@@ -40,12 +40,12 @@ type sharedCheck struct {
 	hash    uint64 // of the check's id
 	check   Check
 
-	checksUntil time.Time // when this node stops checking for the others; zero if it never did
-	doubtUntil  time.Time
-	lastSuccess time.Time // when another node last reported success, or when this state was created
-	received    map[string]receivedResult
-	elected     bool
-	good        bool // other nodes report success, and none of them a failure
+	checksUntil   time.Time // when this node stops checking for the others; zero if it never did
+	distrustUntil time.Time
+	lastSuccess   time.Time // when another node last reported success, or when this state was created
+	received      map[string]receivedResult
+	elected       bool
+	good          bool // other nodes report success, and none of them a failure
 
 	shared      verdict // the shared result; unknown: none
 	sharedIn    int64   // the round in which it was last shared, see Monitor.round
@@ -92,13 +92,13 @@ func (m *Member) mustCheck(now time.Time) bool {
 	case m.verdict == unknown && !m.UsedSince().IsZero(): // a new destination of a group in use can't wait for other nodes' results
 		return true
 	}
-	return now.Before(p.checksUntil) || now.Before(p.doubtUntil) || !p.good && now.Sub(p.lastSuccess) >= p.maxSilence()
+	return now.Before(p.checksUntil) || now.Before(p.distrustUntil) || !p.good && now.Sub(p.lastSuccess) >= p.maxSilence()
 }
 
 // presumed returns the verdict with which this node's own checks start. A healthy destination stays up until the usual
 // number of checks has failed, unless this node currently distrusts the shared results.
 func (m *Member) presumed(now time.Time) verdict {
-	if m.sharedCheck != nil && m.verdict == up && !now.Before(m.sharedCheck.doubtUntil) {
+	if m.sharedCheck != nil && m.verdict == up && !now.Before(m.sharedCheck.distrustUntil) {
 		return up
 	}
 	return unknown
@@ -114,16 +114,16 @@ func (p *sharedCheck) shareInterval() time.Duration {
 	return max(shareEveryChecks*p.check.Interval, minShareInterval)
 }
 
-// doubt makes this node run its own checks for a while, because its own requests fail. It reports whether the
+// distrustPeers makes this node run its own checks for a while, because its own requests fail. It reports whether the
 // state has changed.
-func (g *Group) doubt(m *Member) bool {
+func (g *Group) distrustPeers(m *Member) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if m.sharedCheck == nil || m.users == 0 {
 		return false
 	}
 	now := time.Now()
-	m.sharedCheck.doubtUntil = now.Add(doubtFor)
+	m.sharedCheck.distrustUntil = now.Add(distrustFor)
 	return m.updateChecks(now)
 }
 
@@ -142,7 +142,7 @@ func (m *Member) updateFromPeers(now time.Time, e electorate, said []Opinion) (c
 		p.lastSuccess = now
 	}
 	if bad || m.ownChecks != nil && m.verdict == down { // its own failed result is valid until its own checks succeed
-		p.doubtUntil = now.Add(doubtFor)
+		p.distrustUntil = now.Add(distrustFor)
 	}
 	changed = m.updateChecks(now)
 	if m.ownChecks == nil && p.good {
@@ -156,7 +156,7 @@ func (m *Member) updateFromPeers(now time.Time, e electorate, said []Opinion) (c
 func (m *Member) isSteady(now time.Time) bool {
 	p := m.sharedCheck
 	switch {
-	case now.Before(p.doubtUntil):
+	case now.Before(p.distrustUntil):
 		return false
 	case p.elected:
 		return p.shared != unknown

@@ -450,7 +450,7 @@ func TestOwnFailuresOutrankPeerResults(t *testing.T) {
 		if got := cut.members[0].State(); got != health.Unhealthy {
 			t.Errorf("after failed requests and a failed check: %v; want unhealthy", got)
 		}
-		<-time.After(2 * doubtFor)
+		<-time.After(2 * distrustFor)
 		if got := cut.members[0].State(); got != health.Unhealthy {
 			t.Errorf("the node's own result did not last until its next change: %v; want unhealthy", got)
 		}
@@ -543,8 +543,8 @@ func (c *cluster) withdrawals() (n int) {
 	return n
 }
 
-// doubtFor is how long a node makes its own checks after a reason for doubt.
-const doubtFor = time.Minute
+// distrustFor is how long a node makes its own checks after a reason to distrust its peers.
+const distrustFor = time.Minute
 
 // After taking over the checks, a node does not consider a destination unhealthy after one failure, because it
 // was healthy before.

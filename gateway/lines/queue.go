@@ -69,18 +69,18 @@ func (q *Queue) Run(ctx context.Context) error {
 		defer ticker.Stop()
 		tick = ticker.C
 	}
-	var spare []byte
+	var reusable []byte
 	told := uint64(0)
 	for {
 		select {
 		case <-q.wake:
 		case <-tick:
 		case <-ctx.Done():
-			_, err := q.flush(spare)
+			_, err := q.flush(reusable)
 			return err
 		}
 		var err error
-		spare, err = q.flush(spare)
+		reusable, err = q.flush(reusable)
 		if dropped := q.Dropped(); err == nil && dropped > told && q.Resumed != nil && q.hasCapacity() {
 			q.Resumed(dropped - told)
 			told = dropped
@@ -96,8 +96,8 @@ func (q *Queue) hasCapacity() bool {
 	return len(q.pending) < MaxPending
 }
 
-// flush writes the pending lines and returns their buffer, to be used again as spare.
-func (q *Queue) flush(spare []byte) ([]byte, error) {
+// flush writes the pending lines and returns their buffer, which the next call can reuse.
+func (q *Queue) flush(reusable []byte) ([]byte, error) {
 	for c := range q.collected.All {
 		c.mu.Lock()
 		q.spill(c)
@@ -105,7 +105,7 @@ func (q *Queue) flush(spare []byte) ([]byte, error) {
 	}
 	q.mu.Lock()
 	lines := q.pending
-	q.pending = spare[:0]
+	q.pending = reusable[:0]
 	q.mu.Unlock()
 	if len(lines) == 0 {
 		return lines, nil

@@ -88,7 +88,7 @@ func (f *Fleet) protectedLists() []string {
 func (p *planner) bypassedGuards(f *Fleet) spec.Faults {
 	rule := routing.NewRule(f.ID, f.route, nil)
 	rule.Announced = true
-	// The root of a host overlaps with all routes without hosts. Their rules hold for each request that they would get.
+	// The root of a host overlaps with all routes without hosts. Their rules apply to each request that they would get.
 	opens := func(guard *routing.Rule) bool {
 		return (len(rule.Hosts) == 0 || len(guard.Hosts) > 0) && rule.Opens(guard)
 	}

@@ -12,8 +12,8 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// holdElection settles a fleet with the definition of one of the candidates, unless a maintenance keeps an earlier one.
-func (p *planner) holdElection(f *Fleet, candidates []*Instance) {
+// runElection settles a fleet with the definition of one of the candidates, unless a maintenance keeps an earlier one.
+func (p *planner) runElection(f *Fleet, candidates []*Instance) {
 	winner := elect(candidates)
 	kept := p.keptAgainst(f.ID, winner)
 	if kept != nil {

@@ -93,7 +93,7 @@ func (p *planner) validateFleet(key string) *Verdict {
 	}
 	v := &Verdict{Fleet: f}
 	if len(sound) > 0 {
-		p.holdElection(f, preferTrusted(sound))
+		p.runElection(f, preferTrusted(sound))
 	}
 	p.noteDue(key, p.completeFleet(f))
 	if f.keeps == keepNothing {

@@ -16,7 +16,7 @@ import (
 func (r *Route) InheritsAccess() bool { return r.Layer == LayerAnnounced || r.Spec.InheritAccess }
 
 // inheritFromFile adds the restrictions of the file's route with the same id to a stored route with inheritAccess. As for an
-// announced route, they hold under any path. static may be nil.
+// announced route, they apply under any path. static may be nil.
 func (p *planner) inheritFromFile(key string, static *spec.Route, v *Verdict) {
 	if static == nil || v.Route == nil || !v.Route.Spec.InheritAccess {
 		return

@@ -30,7 +30,7 @@ func isSpecific(r *spec.Route) bool {
 	return len(r.Hosts) > 0 || r.NamesPaths()
 }
 
-// MoreOpen reports whether r may admit a request that another route rejects, if the conditions of both hold. If r is
+// MoreOpen reports whether r may admit a request that another route rejects, if the conditions of both are met. If r is
 // nil, it stands for a route without restrictions.
 func (p *Plan) MoreOpen(r, other *Route) bool {
 	return demand.Lost(p.Demands(other), p.Demands(r), demand.ForProxy) != 0

@@ -173,7 +173,7 @@ func (v *Verdict) rules() []*routing.Rule {
 		return v.Route.Rules(v.Route)
 	}
 	announced := v.Route
-	if v.Replaced.Restricted { // the restrictions hold for the service under any path
+	if v.Replaced.Restricted { // the restrictions apply to the service under any path
 		merged := *announced.WithRestrictionsOf(v.Replaced)
 		merged.Restricted = true
 		announced = &merged

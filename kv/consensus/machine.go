@@ -300,12 +300,12 @@ type ownSnapshot struct {
 	machine  *machine
 	content  *kv.Snapshot
 	restores uint64 // of the machine, when content was taken
-	holding  bool   // machine.replacing
+	locked   bool   // whether Persist has locked machine.replacing
 }
 
 func (s *ownSnapshot) Persist(sink raft.SnapshotSink) error {
 	s.machine.replacing <- struct{}{}
-	s.holding = true
+	s.locked = true
 	if s.machine.restores.Load() != s.restores {
 		return errors.Join(errOvertaken, sink.Cancel())
 	}
@@ -314,7 +314,7 @@ func (s *ownSnapshot) Persist(sink raft.SnapshotSink) error {
 
 // Release is called after raft has recorded the snapshot and shortened its log.
 func (s *ownSnapshot) Release() {
-	if s.holding {
+	if s.locked {
 		<-s.machine.replacing
 	}
 }

@@ -25,14 +25,14 @@ const (
 //
 // A cluster of one capable node has one voter. A cluster of two has a voter and a learner, since two voters
 // can't write when either is lost. Clusters of three to six nodes have three voters, and larger ones have five,
-// spread over regions. Up to two more learners are spares. Call Decide again after the step is committed.
+// spread over regions. Up to two more learners are standbys. Call Decide again after the step is committed.
 //
 // There is no step without a quorum, and none that would lose the quorum. No step makes the quorum larger while a
 // voter is unhealthy: a dead voter is removed when its replacement is ready, and then that gets the vote. A node that
-// left is removed immediately. A demoted node counts as not capable, and may remain a learner in addition to the spares.
+// left is removed immediately. A demoted node counts as not capable, and may remain a learner in addition to the standbys.
 func Decide(s Standing) (step Change, why string, ok bool) {
 	d := &decider{Standing: s, voterSet: s.voters(), learnerSet: s.learners()}
-	d.want, d.spares = sizes(s.capable())
+	d.want, d.standbys = sizes(s.capable())
 	if count(d.voterSet, isHealthy) < quorum(len(d.voterSet)) {
 		return Change{}, "", false
 	}
@@ -51,7 +51,7 @@ func Decide(s Standing) (step Change, why string, ok bool) {
 type decider struct {
 	Standing
 	voterSet, learnerSet []voter
-	want, spares         int
+	want, standbys       int
 }
 
 // missing returns the number of votes to assign.
@@ -262,9 +262,9 @@ func (d *decider) standbyLearners() []voter {
 	return xslices.Without(d.learnerSet, func(l voter) bool { return l.Demoted })
 }
 
-// addLearner adds a learner that is to become a voter or a spare.
+// addLearner adds a learner that is to become a voter or a standby.
 func (d *decider) addLearner() (Change, string, bool) {
-	if len(d.standbyLearners()) >= d.missing()+d.spares {
+	if len(d.standbyLearners()) >= d.missing()+d.standbys {
 		return noStep()
 	}
 	var fit []Member
@@ -277,7 +277,7 @@ func (d *decider) addLearner() (Change, string, bool) {
 		return noStep()
 	}
 	best := slices.MinFunc(fit, byRegion(regions(slices.Concat(d.voterSet, d.learnerSet))))
-	step, why, ok := newStep(AddLearner, best.Server, "the cluster needs %d more voters and %d spare learners", d.missing(), d.spares)
+	step, why, ok := newStep(AddLearner, best.Server, "the cluster needs %d more voters and %d spare learners", d.missing(), d.standbys)
 	step.Address = best.Address
 	return step, why, ok
 }
@@ -289,7 +289,7 @@ func (d *decider) isServer(m Member) bool {
 
 // removeSurplusLearner removes a surplus learner when all voters are healthy.
 func (d *decider) removeSurplusLearner() (Change, string, bool) {
-	if count(d.voterSet, isHealthy) < len(d.voterSet) || len(d.standbyLearners()) <= d.missing()+d.spares {
+	if count(d.voterSet, isHealthy) < len(d.voterSet) || len(d.standbyLearners()) <= d.missing()+d.standbys {
 		return noStep()
 	}
 	surplus := slices.DeleteFunc(d.standbyLearners(), func(l voter) bool { return l.health == unknown })
@@ -300,7 +300,7 @@ func (d *decider) removeSurplusLearner() (Change, string, bool) {
 	worst := slices.MaxFunc(surplus, func(a, b voter) int {
 		return cmp.Or(cmp.Compare(byNeed[a.Region], byNeed[b.Region]), cmp.Compare(a.ID, b.ID))
 	})
-	return newStep(Remove, worst.ID, "the cluster needs only %d spare learners", d.spares)
+	return newStep(Remove, worst.ID, "the cluster needs only %d spare learners", d.standbys)
 }
 
 // balanceRegions promotes a learner in a region that has at least two voters fewer than another. Afterwards

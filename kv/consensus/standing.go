@@ -179,7 +179,7 @@ func WantedVoters(capable int) int {
 
 // sizes returns the number of voters, and of additional learners, for a number of capable nodes. Two voters are
 // worse than one, because losing either stops writes.
-func sizes(capable int) (voters, spares int) {
+func sizes(capable int) (voters, standbys int) {
 	switch {
 	case capable <= 1:
 		return 1, 0

@@ -28,15 +28,15 @@ func (k *Keys) Copies(key Key) (all []Entry) {
 
 // copiesOf returns the other active owners that have a copy of the value of original, which may be nil.
 func (k *Keys) copiesOf(key Key, original *ownerLog) (copies []*ownerLog) {
-	holders := k.holders[key]
-	if k.describe == nil || original == nil || len(holders) < 2 || len(holders) > maxCopies {
+	claimants := k.claimants[key]
+	if k.describe == nil || original == nil || len(claimants) < 2 || len(claimants) > maxCopies {
 		return nil
 	}
 	wanted, _ := k.describe(original.entry(key))
 	if wanted == "" || original.mark.ReadOnly() {
 		return nil
 	}
-	for _, l := range holders {
+	for _, l := range claimants {
 		if l == original || l.state != Active || l.mark.ReadOnly() {
 			continue
 		}
@@ -50,7 +50,7 @@ func (k *Keys) copiesOf(key Key, original *ownerLog) (copies []*ownerLog) {
 // bestCopy returns the owner that is shown in place of best, or best itself.
 func (k *Keys) bestCopy(key Key, best *ownerLog) *ownerLog {
 	for _, l := range k.copiesOf(key, best) {
-		if l.held > 0 && best.held == 0 { // its value may be outdated
+		if l.restartSeq > 0 && best.restartSeq == 0 { // its value may be outdated
 			continue
 		}
 		_, rank := k.describe(l.entry(key))

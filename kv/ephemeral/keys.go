@@ -25,15 +25,15 @@ type Keys struct {
 	publish func(iter.Seq[Entry]) // see Open
 	keeping sync.Mutex            // held while KeepOwned runs
 
-	mu      sync.Mutex // guards the fields below
-	owners  map[OwnerID]*ownerLog
-	states  map[OwnerID]State // set by SetOwner
-	holders map[Key][]*ownerLog
-	floors  []OwnerID     // purged owners, oldest first
-	sum     uint64        // see OwnerDigest
-	bytes   int           // total size of the keys of other nodes
-	refused uint64        // changes rejected because a limit was reached
-	draw    func() uint64 // returns random numbers
+	mu        sync.Mutex // guards the fields below
+	owners    map[OwnerID]*ownerLog
+	states    map[OwnerID]State // set by SetOwner
+	claimants map[Key][]*ownerLog
+	floors    []OwnerID     // purged owners, oldest first
+	sum       uint64        // see OwnerDigest
+	bytes     int           // total size of the keys of other nodes
+	refused   uint64        // changes rejected because a limit was reached
+	draw      func() uint64 // returns random numbers
 	// maxBytes is MaxBytes, except in tests.
 	maxBytes   int
 	changed    notify.Signal                                  // fires when sum changes
@@ -52,7 +52,7 @@ type Keys struct {
 // error is a *RecordError.
 func Open(disk Disk, publish func(iter.Seq[Entry])) (*Keys, error) {
 	k := &Keys{
-		disk: disk, publish: publish, owners: map[OwnerID]*ownerLog{}, states: map[OwnerID]State{}, holders: map[Key][]*ownerLog{},
+		disk: disk, publish: publish, owners: map[OwnerID]*ownerLog{}, states: map[OwnerID]State{}, claimants: map[Key][]*ownerLog{},
 		draw: mathrand.Uint64, maxBytes: MaxBytes, dirty: map[string]bool{},
 	}
 	return k, k.load()
@@ -163,14 +163,14 @@ func (k *Keys) assemble(c Change) (whole *Change, gap bool, err error) {
 // change calls f, which modifies the log and returns the affected keys. Then it publishes their entries.
 func (k *Keys) change(l *ownerLog, f func() []Key) {
 	k.sum ^= l.digest()
-	before, held, incarnation, purged := l.bytes, l.held > 0, l.mark.Incarnation, l.purged
+	before, wasRestarting, incarnation, purged := l.bytes, l.restartSeq > 0, l.mark.Incarnation, l.purged
 	touched := f()
 	if !k.isSelf(l.owner) {
 		k.bytes += l.bytes - before
 	}
 	k.sum ^= l.digest()
-	k.hold(l, touched)
-	if held != (l.held > 0) { // another owner may now win each of its keys
+	k.indexClaims(l, touched)
+	if wasRestarting != (l.restartSeq > 0) { // another owner may now win each of its keys
 		touched = slices.AppendSeq(slices.Clip(touched), maps.Keys(l.live))
 	}
 	k.expose(touched)
@@ -181,18 +181,18 @@ func (k *Keys) change(l *ownerLog, f func() []Key) {
 	k.changed.Notify()
 }
 
-// hold updates k.holders for keys that changed in the log.
-func (k *Keys) hold(l *ownerLog, keys []Key) {
+// indexClaims updates k.claimants for keys that changed in the log.
+func (k *Keys) indexClaims(l *ownerLog, keys []Key) {
 	for _, key := range keys {
-		holders := k.holders[key]
-		i := slices.Index(holders, l)
+		claimants := k.claimants[key]
+		i := slices.Index(claimants, l)
 		switch there := l.live[key] != nil; {
 		case there && i < 0:
-			k.holders[key] = append(slices.Clip(holders), l)
-		case !there && i >= 0 && len(holders) == 1:
-			delete(k.holders, key)
+			k.claimants[key] = append(slices.Clip(claimants), l)
+		case !there && i >= 0 && len(claimants) == 1:
+			delete(k.claimants, key)
 		case !there && i >= 0:
-			k.holders[key] = slices.Delete(slices.Clone(holders), i, i+1)
+			k.claimants[key] = slices.Delete(slices.Clone(claimants), i, i+1)
 		}
 	}
 }
@@ -226,7 +226,7 @@ func (l *ownerLog) entry(key Key) Entry {
 // owner, and to an equal one whose key arrived first.
 func (k *Keys) winner(key Key) (best *ownerLog) {
 	var own *ownerLog
-	for _, l := range k.holders[key] {
+	for _, l := range k.claimants[key] {
 		if l.state.shown() && (l.state == Active || !l.live[key].silent) && (best == nil || l.beats(best)) {
 			best = l
 		}
@@ -256,8 +256,8 @@ func (l *ownerLog) beats(other *ownerLog) bool {
 		return other.mark.ReadOnly()
 	case l.state != other.state:
 		return l.state == Active
-	case (l.held > 0) != (other.held > 0):
-		return l.held == 0
+	case (l.restartSeq > 0) != (other.restartSeq > 0):
+		return l.restartSeq == 0
 	case l.mark.ReadOnly():
 		return false
 	case l.mark.Incarnation != other.mark.Incarnation:

@@ -13,15 +13,15 @@ import (
 
 // ownerLog is the state of one owner. Keys.mu guards it.
 //
-// Its content (mark, held, live) depends only on the owner and the mark: a change is applied completely or not
+// Its content (mark, restartSeq, live) depends only on the owner and the mark: a change is applied completely or not
 // at all, and results in the owner's own state at that mark. So two nodes with the same mark have the same
 // state, regardless of how they received it.
 type ownerLog struct {
-	owner OwnerID
-	mark  Mark
-	held  uint64
-	live  map[Key]*claim
-	bytes int // total claim.size of live
+	owner      OwnerID
+	mark       Mark
+	restartSeq uint64 // see Change.Held
+	live       map[Key]*claim
+	bytes      int // total claim.size of live
 	// claims and deletes are sorted by seq. A claim that is no longer in live is stale. Stale claims are removed
 	// when there are many.
 	claims  []*claim
@@ -94,7 +94,7 @@ func (l *ownerLog) remember(d ownerDelete) {
 func (l *ownerLog) replace(c Change) (touched []Key) {
 	old := l.live
 	l.live, l.bytes, l.claims, l.deletes = make(map[Key]*claim, len(c.Ops)), 0, nil, nil
-	l.mark, l.held = Mark{Incarnation: c.Incarnation}, c.Held
+	l.mark, l.restartSeq = Mark{Incarnation: c.Incarnation}, c.Held
 	for _, op := range c.Ops { // contains deletes if these are the owner's first operations, not a list of its keys
 		l.do(op)
 		touched = append(touched, op.Key)
@@ -111,7 +111,7 @@ func (l *ownerLog) extend(c Change) (touched []Key) {
 			touched = append(touched, op.Key)
 		}
 	}
-	l.mark.Seq, l.held = c.Seq, c.Held
+	l.mark.Seq, l.restartSeq = c.Seq, c.Held
 	return touched
 }
 
@@ -149,7 +149,7 @@ func (l *ownerLog) since(mark Mark) *Change {
 	if !l.spread() || mark.Compare(l.mark) >= 0 {
 		return nil
 	}
-	c := &Change{Owner: l.owner, Incarnation: l.mark.Incarnation, Seq: l.mark.Seq, Held: l.held}
+	c := &Change{Owner: l.owner, Incarnation: l.mark.Incarnation, Seq: l.mark.Seq, Held: l.restartSeq}
 	if mark.Incarnation == l.mark.Incarnation && mark.Seq >= l.base {
 		c.From = mark.Seq
 	}

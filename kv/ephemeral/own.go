@@ -51,8 +51,8 @@ type Own struct {
 
 // madeOp is one change of this node: an operation, or the announcement of a restart if op is nil.
 type madeOp struct {
-	op   *Op
-	held uint64
+	op         *Op
+	restartSeq uint64
 }
 
 // Own returns the writer of this node's own keys. Every call must have the same owner. Errors: ErrOtherOwner, or
@@ -97,7 +97,7 @@ func (o *Own) renumber(mark Mark) {
 	l := o.log
 	old := slices.Clone(l.claims)
 	live := l.live
-	l.mark, l.held, l.deletes, l.claims, l.live, l.bytes = mark, 0, nil, nil, make(map[Key]*claim, len(live)), 0
+	l.mark, l.restartSeq, l.deletes, l.claims, l.live, l.bytes = mark, 0, nil, nil, make(map[Key]*claim, len(live)), 0
 	for _, c := range old {
 		if live[c.key] == c {
 			l.mark.Seq++
@@ -222,13 +222,13 @@ func (o *Own) Hold() error {
 	o.all.mu.Lock()
 	defer o.all.mu.Unlock()
 	l := o.log
-	if l.held > 0 || l.mark.Incarnation == 0 {
+	if l.restartSeq > 0 || l.mark.Incarnation == 0 {
 		return nil
 	}
 	o.all.change(l, func() []Key {
 		l.mark.Seq++
-		l.held = l.mark.Seq
-		o.note(madeOp{held: l.held})
+		l.restartSeq = l.mark.Seq
+		o.note(madeOp{restartSeq: l.restartSeq})
 		return nil
 	})
 	return nil
@@ -265,7 +265,7 @@ func (o *Own) step(key Key, f func(*claim) (*Op, error)) error {
 		l.mark.Seq++
 		op.Seq = l.mark.Seq
 		l.do(*op)
-		o.note(madeOp{op: op, held: l.held})
+		o.note(madeOp{op: op, restartSeq: l.restartSeq})
 		return []Key{key}
 	})
 	return nil

@@ -188,7 +188,7 @@ func (o *Own) take() (changes []Change) {
 				c.Ops = append(c.Ops, *op)
 				size += len(op.Key) + len(op.Value)
 			}
-			c.Held = steps[0].held
+			c.Held = steps[0].restartSeq
 			c.Seq++
 			steps = steps[1:]
 		}

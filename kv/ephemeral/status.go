@@ -54,7 +54,7 @@ func (k *Keys) Owners() []Status {
 	defer k.mu.Unlock()
 	all := make([]Status, 0, len(k.owners))
 	for owner, l := range xslices.ByKey(k.owners) {
-		all = append(all, Status{Owner: owner, Mark: l.mark, State: l.state, Keys: len(l.live), Held: l.held > 0, Purged: l.purged})
+		all = append(all, Status{Owner: owner, Mark: l.mark, State: l.state, Keys: len(l.live), Held: l.restartSeq > 0, Purged: l.purged})
 	}
 	return all
 }
@@ -130,7 +130,7 @@ func (k *Keys) PurgeOwner(owner OwnerID) {
 	}
 	k.change(l, func() []Key {
 		gone := slices.Collect(maps.Keys(l.live))
-		l.live, l.bytes, l.claims, l.deletes, l.held = map[Key]*claim{}, 0, nil, nil, 0
+		l.live, l.bytes, l.claims, l.deletes, l.restartSeq = map[Key]*claim{}, 0, nil, nil, 0
 		l.purged = true
 		return gone
 	})
@@ -167,14 +167,14 @@ func (k *Keys) Duplicates(prefix string) map[Key]OwnerID {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	found := map[Key]OwnerID{}
-	for key, holders := range k.holders {
-		if len(holders) < 2 || !strings.HasPrefix(string(key), prefix) {
+	for key, claimants := range k.claimants {
+		if len(claimants) < 2 || !strings.HasPrefix(string(key), prefix) {
 			continue
 		}
 		shown := k.winner(key)
 		copies := k.copiesOf(key, shown)
-		for _, l := range holders {
-			wanted := l.state == Active && l.held == 0 && !l.live[key].draining && !slices.Contains(copies, l)
+		for _, l := range claimants {
+			wanted := l.state == Active && l.restartSeq == 0 && !l.live[key].draining && !slices.Contains(copies, l)
 			if wanted && !bytes.Equal(l.live[key].value, shown.live[key].value) {
 				found[key] = shown.owner
 			}

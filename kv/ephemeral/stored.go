@@ -74,7 +74,7 @@ func (k *Keys) record(name string) []byte {
 	if key == "" {
 		e.U64(l.mark.Incarnation)
 		e.U64(l.mark.Seq)
-		e.U64(l.held)
+		e.U64(l.restartSeq)
 		e.Flag(l.purged)
 		return e.Buf
 	}
@@ -116,7 +116,7 @@ func (k *Keys) load() error {
 		}
 		if key == "" {
 			l := newOwnerLog(owner)
-			l.mark, l.held, l.purged, l.state = Mark{d.U64(), d.U64()}, d.U64(), d.Flag(), Orphaned
+			l.mark, l.restartSeq, l.purged, l.state = Mark{d.U64(), d.U64()}, d.U64(), d.Flag(), Orphaned
 			l.base = l.mark.Seq
 			k.owners[owner] = l
 			if l.purged {
@@ -147,7 +147,7 @@ func (k *Keys) load() error {
 	for _, l := range k.owners {
 		k.sum ^= l.digest()
 		k.bytes += l.bytes
-		k.hold(l, slices.Collect(maps.Keys(l.live)))
+		k.indexClaims(l, slices.Collect(maps.Keys(l.live)))
 	}
 	k.expose(shown)
 	return nil

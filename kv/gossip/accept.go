@@ -164,7 +164,7 @@ func (p *Peer) takePush(from Member, c changes, packet bool) error {
 	}
 	p.knows(from, c.stream, c.upTo)
 	if !follows(relate(ours, c.since)) {
-		p.held.keep(c)
+		p.reorder.add(c)
 		if !packet {
 			p.consider(from, s, c.upTo, true)
 		}
@@ -185,7 +185,7 @@ func (p *Peer) apply(from Member, s Stream, c changes) error {
 	before := s.Head()
 	err := s.Apply(c.list)
 	if err == nil {
-		p.applyHeld(s)
+		p.applyBuffered(s)
 	}
 	after := s.Head()
 	if relate(before, after) == newer {

@@ -39,7 +39,7 @@ type Peer struct {
 	connected  chan struct{} // semaphore for accepted connections
 	puller     *puller
 	planes     []*planeState // one for each plane
-	held       held
+	reorder    reorderBuffer
 	knownPeers knownPeers
 	listing    chan struct{} // semaphore for changing or closing memberlist, see lockList
 

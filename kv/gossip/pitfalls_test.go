@@ -75,8 +75,8 @@ func TestPitfall15NoBacklogWhenAlone(t *testing.T) {
 		if len(f.list) > maxFlood || f.bytes > maxFloodBytes || f.first < 900_000 {
 			t.Errorf("%d changes of %d bytes are buffered, %d were dropped", len(f.list), f.bytes, f.first)
 		}
-		if len(alone.peer.held.list) > 0 || len(alone.peer.links) > 0 || len(alone.peer.inbox) > 0 {
-			t.Error("some changes are held")
+		if len(alone.peer.reorder.list) > 0 || len(alone.peer.links) > 0 || len(alone.peer.inbox) > 0 {
+			t.Error("some changes are buffered")
 		}
 	})
 }
@@ -138,7 +138,7 @@ func TestEarlyChangesAreHeld(t *testing.T) {
 		}
 		stream := Operators(c.leader().store, verify)
 		var pushes []changes
-		for i := range maxHeld + 50 {
+		for i := range maxBuffered + 50 {
 			since := stream.Head()
 			commit := c.leader().write(t, kv.Put("a", fmt.Append(nil, i)))
 			pushes = append(pushes, changes{stream: OperatorStream, since: since, upTo: stream.Head(), list: [][]byte{kv.AppendCommit(nil, commit)}})
@@ -149,8 +149,8 @@ func TestEarlyChangesAreHeld(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := len(us.peer.held.list); got != maxHeld {
-			t.Errorf("%d are held, want %d", got, maxHeld)
+		if got := len(us.peer.reorder.list); got != maxBuffered {
+			t.Errorf("%d are buffered, want %d", got, maxBuffered)
 		}
 		// The held changes are the latest. When the missing ones arrive, they are applied too.
 		for i := range 50 {
@@ -161,8 +161,8 @@ func TestEarlyChangesAreHeld(t *testing.T) {
 		if got := us.store.View().Head(); got.Hash != stream.Head().Hash {
 			t.Errorf("at %s, want %s", got.Rev, stream.Head().Rev)
 		}
-		if us.peer.held.bytes != 0 || len(us.peer.held.list) != 0 {
-			t.Errorf("%d are still held, %d bytes", len(us.peer.held.list), us.peer.held.bytes)
+		if us.peer.reorder.bytes != 0 || len(us.peer.reorder.list) != 0 {
+			t.Errorf("%d are still buffered, %d bytes", len(us.peer.reorder.list), us.peer.reorder.bytes)
 		}
 	})
 }

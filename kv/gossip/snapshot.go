@@ -55,7 +55,7 @@ func (p *Peer) takeSnapshot(c *connection, from Member, s Stream, body []byte) e
 	}
 	p.count(&p.counts.Snapshots, 1)
 	head := s.Head()
-	p.applyHeld(s)
+	p.applyBuffered(s)
 	p.knows(from, s.ID(), head)
 	p.log.Info("snapshot restored", "from", string(from.ID), "stream", int(s.ID()), "rev", head.Rev.String())
 	return nil

@@ -180,7 +180,7 @@ func (l *Limiter) watch(now time.Time) {
 		l.fastAt, l.slow = now, 0
 	}
 	switch {
-	case l.baseline == 0 || w.mean() <= l.target() || l.state == watching && w.mean()-2*w.doubt() <= l.target():
+	case l.baseline == 0 || w.mean() <= l.target() || l.state == watching && w.mean()-2*w.standardError() <= l.target():
 		l.release()
 		l.averaged, l.calmFor = l.averaged+1, l.calmFor+now.Sub(w.start)
 		l.baseline += (min(w.mean(), cmp.Or(l.target(), w.mean())) - l.baseline) * max(1/l.averaged, min(now.Sub(w.start).Seconds()/memory.Seconds(), 0.5))
@@ -192,7 +192,7 @@ func (l *Limiter) watch(now time.Time) {
 		l.state, l.since, l.probe = limiting, now, probe{kind: first}
 		l.limit = float64(l.inFlight.Now() + 1)
 		l.adjust(now)
-	case w.mean()-2*w.doubt() > 1.2*l.high:
+	case w.mean()-2*w.standardError() > 1.2*l.high:
 		l.since, l.high = now, w.mean()
 	case now.Sub(l.since) >= acceptAfter:
 		l.release()

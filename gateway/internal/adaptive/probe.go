@@ -73,9 +73,9 @@ func (l *Limiter) probing(now time.Time, latency time.Duration) bool {
 	before := l.baseline
 	switch {
 	case w.n < minProbeSamples:
-	case w.mean()+w.doubt() < l.baseline:
-		l.baseline = max(w.mean()+w.doubt(), l.baseline/2)
-	case p.kind == regular && w.mean()-w.doubt() > l.baseline+0.8*(l.target()-l.baseline): // less load hasn't helped
+	case w.mean()+w.standardError() < l.baseline:
+		l.baseline = max(w.mean()+w.standardError(), l.baseline/2)
+	case p.kind == regular && w.mean()-w.standardError() > l.baseline+0.8*(l.target()-l.baseline): // less load hasn't helped
 		l.baseline = w.mean()
 	}
 	l.judgedAt.Store(now.UnixNano())

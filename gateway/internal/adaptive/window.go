@@ -23,8 +23,10 @@ func (w *window) add(latency, accepted float64) {
 // also jumps between a fast and a slow path.
 func (w *window) mean() float64 { return w.sum / w.n }
 
-// doubt is the standard error of the mean. It is large if fast and slow paths are mixed.
-func (w *window) doubt() float64 { return math.Sqrt(max(w.squares/w.n-w.mean()*w.mean(), 0) / w.n) }
+// standardError is that of the mean. It is large if fast and slow paths are mixed.
+func (w *window) standardError() float64 {
+	return math.Sqrt(max(w.squares/w.n-w.mean()*w.mean(), 0) / w.n)
+}
 
 // span is the mean latency of the requests in flight at some moment, among which slow ones prevail. A change of the
 // limit takes about this long to have an effect.

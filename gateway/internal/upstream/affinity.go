@@ -79,7 +79,7 @@ func (c *Cluster) HasAffinity(x *exchange.Request) bool {
 		return false
 	}
 	i := c.affinity.indexOf(x)
-	return i >= 0 && c.lineup.Load().keepsClients[i]
+	return i >= 0 && c.lineup.Load().sticky[i]
 }
 
 // indexOf returns the index of the destination that the request's cookie names, or -1.
@@ -123,7 +123,7 @@ func (c *Cluster) own(l *lineup, x *exchange.Request) int {
 		return i
 	}
 	if c.affinity != nil {
-		if i := c.affinity.indexOf(x); i >= 0 && l.keepsClients[i] {
+		if i := c.affinity.indexOf(x); i >= 0 && l.sticky[i] {
 			return i
 		}
 	}

@@ -71,7 +71,7 @@ func (c *Cluster) boundDestination(l *lineup, r *exchange.Request) int {
 			continue
 		}
 		for i, d := range c.destinations {
-			if d.pool == b.pool && l.keepsClients[i] {
+			if d.pool == b.pool && l.sticky[i] {
 				return i
 			}
 		}

@@ -54,8 +54,8 @@ func newRoster(live []*Cluster, group *health.Group) roster {
 	for _, c := range live {
 		l := c.lineup.Load()
 		for i, d := range c.destinations {
-			r.inUse[d.process()] = r.inUse[d.process()] || l.keepsClients[i]
-			r.serves = r.serves || l.keepsClients[i]
+			r.inUse[d.process()] = r.inUse[d.process()] || l.sticky[i]
+			r.serves = r.serves || l.sticky[i]
 		}
 		r.checked = c.watched.Asked || c.watched.Failures > 0
 		r.removable = max(r.removable, min(group.Ejectable(), c.dispensable()))

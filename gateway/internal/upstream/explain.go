@@ -123,7 +123,7 @@ func (c *Cluster) explainRetry(s *plan.Settings, r *plan.Route) *ForwardRetry {
 // not advance the balancer.
 func (c *Cluster) predictDestination(l *lineup, x *exchange.Request) int {
 	if c.affinity != nil {
-		if i := c.affinity.indexOf(x); i >= 0 && l.keepsClients[i] {
+		if i := c.affinity.indexOf(x); i >= 0 && l.sticky[i] {
 			return i
 		}
 	}
@@ -132,9 +132,9 @@ func (c *Cluster) predictDestination(l *lineup, x *exchange.Request) int {
 
 func (l *lineup) use(i int, d *Destination) string {
 	switch {
-	case slices.Contains(l.rest, i), l.refuses[i] && l.keepsClients[i]:
+	case slices.Contains(l.rest, i), l.refuses[i] && l.sticky[i]:
 		return UseLast
-	case l.keepsClients[i] && d.weight > 0:
+	case l.sticky[i] && d.weight > 0:
 		return UseYes
 	default:
 		return UseNo

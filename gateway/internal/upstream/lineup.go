@@ -19,8 +19,8 @@ type lineup struct {
 	balancer *balance.Balancer
 	// rest are the destinations to try if none of the balancer's can be reached, the best first.
 	rest []int
-	// keepsClients reports for each destination whether clients with its affinity cookie stay on it.
-	keepsClients []bool
+	// sticky reports for each destination whether clients with its affinity cookie stay on it.
+	sticky []bool
 	// noneUsable means that there are destinations, but none is usable.
 	noneUsable bool
 	// panics means that so few destinations are healthy that all are used.
@@ -114,7 +114,7 @@ func (c *Cluster) arrange(grades []int, now time.Time) *lineup {
 	c.preferDirect(grades)
 	c.preferPriority(grades)
 	c.preferChecked(grades)
-	l := &lineup{turn: &c.state.turn, keepsClients: make([]bool, len(grades)), refuses: make([]bool, len(grades))}
+	l := &lineup{turn: &c.state.turn, sticky: make([]bool, len(grades)), refuses: make([]bool, len(grades))}
 	last := c.lastGrade(grades)
 	l.panics = last >= gradeBad
 	targets := make([]balance.Target, len(grades))
@@ -126,12 +126,12 @@ func (c *Cluster) arrange(grades []int, now time.Time) *lineup {
 			l.rest = append(l.rest, i)
 		}
 		l.refuses[i] = d.health.Refuses()
-		l.keepsClients[i] = grades[i] < gradeLeaving || targets[i].Weight > 0
+		l.sticky[i] = grades[i] < gradeLeaving || targets[i].Weight > 0
 	}
 	slices.SortStableFunc(l.rest, func(a, b int) int {
 		return cmp.Or(grades[a]-grades[b], cmp.Compare(c.destinations[a].priority, c.destinations[b].priority))
 	})
-	l.noneUsable = !slices.Contains(l.keepsClients, true) && (slices.ContainsFunc(grades, func(grade int) bool { return grade == gradeBad || grade == gradeRefusing }) ||
+	l.noneUsable = !slices.Contains(l.sticky, true) && (slices.ContainsFunc(grades, func(grade int) bool { return grade == gradeBad || grade == gradeRefusing }) ||
 		slices.ContainsFunc(c.destinations, (*Destination).notAllowed) || slices.ContainsFunc(c.destinations, (*Destination).isVacated))
 	l.rampingUp = c.slowStart(targets, now)
 	l.balancer = balance.New(c.Planned.Policy.LoadBalancing, c.Planned.Policy.HashOn, targets)

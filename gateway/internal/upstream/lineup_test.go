@@ -123,11 +123,11 @@ func TestLineup(t *testing.T) {
 // is in panic.
 func TestAffinityDestinations(t *testing.T) {
 	c := newLinedUpCluster(t, spec.Cluster{}, "a region=eu", "b region=us", "c status=degraded", "d bad", "e status=draining", "f weight=0", "g region=eu")
-	if got := fmt.Sprint(c.lineUp(time.Now()).keepsClients); got != "[true true true false false false true]" {
+	if got := fmt.Sprint(c.lineUp(time.Now()).sticky); got != "[true true true false false false true]" {
 		t.Errorf("destinations that keep their clients: %s", got)
 	}
 	c = newLinedUpCluster(t, spec.Cluster{}, "a bad", "b bad", "c status=draining")
-	if got := fmt.Sprint(c.lineUp(time.Now()).keepsClients); got != "[true true false]" {
+	if got := fmt.Sprint(c.lineUp(time.Now()).sticky); got != "[true true false]" {
 		t.Errorf("destinations that keep their clients in a panic: %s", got)
 	}
 }

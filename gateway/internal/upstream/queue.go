@@ -168,7 +168,7 @@ func (c *Cluster) choicesAfter(l *lineup, first int, tried []int) []queue.Destin
 			if l.avoids(i, c.destinations[i]) { // one that fails at once always has a free place
 				continue
 			}
-			if own := c.rank(l, i); l.keepsClients[i] && !slices.Contains(tried, i) && best <= own && own <= worst {
+			if own := c.rank(l, i); l.sticky[i] && !slices.Contains(tried, i) && best <= own && own <= worst {
 				choices = append(choices, c.idOf(i))
 			}
 		}
@@ -195,7 +195,7 @@ func (c *Cluster) idOf(i int) queue.Destination {
 // indexOf returns the index of a usable destination, or -1.
 func (c *Cluster) indexOf(l *lineup, id queue.Destination) int {
 	for i := 0; id != 0 && i < len(c.destinations); i++ {
-		if l.keepsClients[i] && c.idOf(i) == id {
+		if l.sticky[i] && c.idOf(i) == id {
 			return i
 		}
 	}

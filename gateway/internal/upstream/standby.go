@@ -81,7 +81,7 @@ func (s *subsets) accepting(r *exchange.Request, route *plan.Route, e *endpoints
 // The request moves to a standby only if that attempt reached no destination. A full destination or a failed response is not enough.
 func (t *attempting) another(tried []int, err error) int {
 	next := t.l.after(tried, &t.x.Request)
-	if next < 0 || t.l.keepsClients[next] || t.c.Planned.Destinations[next].Standby == nil {
+	if next < 0 || t.l.sticky[next] || t.c.Planned.Destinations[next].Standby == nil {
 		return next
 	}
 	if noDestinationReached(err) && err != errFull {

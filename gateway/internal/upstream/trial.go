@@ -55,10 +55,10 @@ func (c *Cluster) replaceSpared(l *lineup, grades []int) {
 		return
 	}
 	for _, i := range failing {
-		l.keepsClients[i] = false
+		l.sticky[i] = false
 	}
 	for _, i := range backups {
-		l.keepsClients[i] = true
+		l.sticky[i] = true
 	}
 	l.rest = slices.DeleteFunc(l.rest, func(i int) bool { return targets[i].Weight > 0 })
 	l.rest = append(l.rest, failing...)
@@ -87,7 +87,7 @@ func (c *Cluster) trialFor(l *lineup, r *exchange.Request) int {
 		return -1
 	}
 	wants := func(i int) bool {
-		return l.trials.keepsClients[i] && !l.keepsClients[i] && c.destinations[i].health.WantsTrial()
+		return l.trials.sticky[i] && !l.sticky[i] && c.destinations[i].health.WantsTrial()
 	}
 	chosen := c.first(l.trials, r)
 	if chosen < 0 || wants(chosen) {
@@ -114,7 +114,7 @@ func (t *attempting) beginTrial() int {
 	} else {
 		i = c.trialFor(t.l, &t.x.Request)
 	}
-	if i < 0 || t.l.keepsClients[i] {
+	if i < 0 || t.l.sticky[i] {
 		return -1
 	}
 	t.endTrial = c.destinations[i].health.BeginTrial()

@@ -32,7 +32,7 @@ func (r *Rule) unmet(x *exchange.Exchange, route *Route) string {
 	case r.IPAllowList != nil && !isUnknown && !r.clients.Accepts(client):
 		return "the client's address is not in its ipAllowList"
 	case r.ways != nil && !slices.ContainsFunc(r.ways, func(w way) bool { return w.hasAuthenticated(x, route) }):
-		return "the route has not authenticated the caller with one of its authenticatedBy" + route.doubt
+		return "the route has not authenticated the caller with one of its authenticatedBy" + route.caveat
 	case r.Claims != nil && (x.Identity == nil || !r.trustsClaimsOf(x.Identity.Provider)):
 		return "its claims need a token or a session of its providers"
 	case r.RequireProof && (!dpop.Proven(x) || !r.trustsClaimsOf(x.Identity.Provider)):
@@ -105,7 +105,7 @@ func (r *Rule) NeverMetBy(route *Route) string {
 	case s.IPAllowList != nil && r.clients.RefusesAll(s.IPAllowList):
 		return "ipAllowList"
 	case r.ways != nil && !slices.ContainsFunc(r.ways, func(w way) bool { return w.isPossibleOn(route) }):
-		return "authenticatedBy" + route.doubt
+		return "authenticatedBy" + route.caveat
 	case r.Claims != nil && (route.provider() == "" || !r.trustsClaimsOf(route.provider())):
 		return "claims"
 	case r.RequireProof && (!route.verifiesProofs || !r.trustsClaimsOf(route.provider())):

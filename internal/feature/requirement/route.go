@@ -19,7 +19,7 @@ type Route struct {
 	AuthTarget []byte
 
 	service            string // as in authenticatedBy; "" if the route has none, or its decision doesn't count
-	doubt              string // why the service's decision may not count
+	caveat             string // why the service's decision may not count
 	changesPath        bool
 	mayHaveCertificate bool
 	verifiesProofs     bool
@@ -50,7 +50,7 @@ func NewRoute(settings *plan.Settings, planned *plan.Route) *Route {
 	}
 	r.changesPath = r.Spec.Rewrite != nil || r.Spec.PathPrefix != "" || r.Spec.PathRemovePrefix != ""
 	if field != "" || r.changesPath {
-		r.doubt = " (with " + cmp.Or(field, "a changed path") + ", forwardAuth decides about another request than the backend receives)"
+		r.caveat = " (with " + cmp.Or(field, "a changed path") + ", forwardAuth decides about another request than the backend receives)"
 	}
 	return r
 }

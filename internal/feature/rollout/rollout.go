@@ -1,4 +1,4 @@
-// Package rollout defines how the store holds a change that may undo itself: a canary, which only some nodes serve, or an
+// Package rollout defines how the store keeps a change that may undo itself: a canary, which only some nodes serve, or an
 // unconfirmed change, which all serve until its deadline. See docs/design/changes.md.
 //
 // Keys and values are formats of feature level 2, unless a field says otherwise.
@@ -111,8 +111,8 @@ type Rollout struct {
 	Changes []kv.Effect
 	// Kept are the keys of an unconfirmed change that a later write has changed. They are not in Changes.
 	Kept []kv.Key
-	// Held are those of Kept that no write has changed, but whose undo would admit too much after a later write.
-	Held []kv.Key
+	// Pinned are those of Kept that no write has changed, but whose undo would admit too much after a later write.
+	Pinned []kv.Key
 }
 
 // Read returns the rollout of a kind, or nil. A record that can't be decoded has no nodes, and its deadline has passed.
@@ -135,7 +135,7 @@ func (k Kind) Read(view kv.View) *Rollout {
 		case keptPrefix:
 			r.Kept = append(r.Kept, entry.Key)
 			if len(entry.Value) > 0 {
-				r.Held = append(r.Held, entry.Key)
+				r.Pinned = append(r.Pinned, entry.Key)
 			}
 		}
 	}
@@ -195,14 +195,14 @@ func Keep(change kv.Effect) []kv.Op {
 	return []kv.Op{kv.Delete(Unconfirmed.Stage(change).Key), kv.Put(kv.Key(Unconfirmed)+keptPrefix+change.Entry.Key, nil)}
 }
 
-// Hold is like Keep, and also adds the key to Rollout.Held. Nodes below feature level 3 ignore that.
-func Hold(change kv.Effect) []kv.Op {
+// Pin is like Keep, and also adds the key to Rollout.Pinned. Nodes below feature level 3 ignore that.
+func Pin(change kv.Effect) []kv.Op {
 	ops := Keep(change)
 	ops[1].Value = []byte(`"held"`)
 	return ops
 }
 
-// Owns reports whether a key belongs to a rollout or an outcome. If it holds a change, changed is the key of that change.
+// Owns reports whether a key belongs to a rollout or an outcome. If it contains a change, changed is the key of that change.
 func Owns(key kv.Key) (changed kv.Key, owned bool) {
 	for _, k := range [...]Kind{Canary, Unconfirmed} {
 		if rest, below := strings.CutPrefix(string(key), string(k)); below {

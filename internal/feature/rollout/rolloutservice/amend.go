@@ -229,12 +229,12 @@ func (w *write) followUnconfirmed() {
 		for _, change := range touched {
 			w.Ops = append(w.Ops, rollout.Keep(change)...)
 		}
-		w.hold(r, w.unsafeKeys(r), len(r.Changes)-len(touched))
+		w.pin(r, w.unsafeKeys(r), len(r.Changes)-len(touched))
 	}
 }
 
-// hold exempts sorted keys of an unconfirmed change from being reverted. If they are all that are left, the change ends.
-func (w *write) hold(r *rollout.Rollout, keys []kv.Key, left int) {
+// pin exempts sorted keys of an unconfirmed change from being reverted. If they are all that are left, the change ends.
+func (w *write) pin(r *rollout.Rollout, keys []kv.Key, left int) {
 	if len(keys) == 0 {
 		return
 	}
@@ -246,7 +246,7 @@ func (w *write) hold(r *rollout.Rollout, keys []kv.Key, left int) {
 	w.Message = strings.TrimPrefix(w.Message+"; "+reason+", and is left out", "; ")
 	for _, change := range r.Changes {
 		if _, found := slices.BinarySearch(keys, change.Entry.Key); found {
-			w.Ops = append(w.Ops, rollout.Hold(change)...)
+			w.Ops = append(w.Ops, rollout.Pin(change)...)
 		}
 	}
 }

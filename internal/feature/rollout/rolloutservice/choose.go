@@ -62,11 +62,11 @@ func (d *Decider) Choose(ctx context.Context, s Selection, keys []kv.Key) (nodes
 		return nodes, nil, notices, err
 	}
 	xslices.Shuffle(candidates)
-	return chooseTrusted(s, candidates, spareVoters(members))
+	return chooseTrusted(s, candidates, failureTolerance(members))
 }
 
-// spareVoters returns how many more voters can fail without the loss of the quorum.
-func spareVoters(members []Member) int {
+// failureTolerance returns how many more voters can fail without the loss of the quorum.
+func failureTolerance(members []Member) int {
 	all, alive := 0, 0
 	for _, m := range members {
 		if m.Voter {
@@ -79,7 +79,7 @@ func spareVoters(members []Member) int {
 	return alive - (all/2 + 1)
 }
 
-func choose(s Selection, candidates []candidate, spare int) (nodes, baseline []rollout.Node, notices []string, err error) {
+func choose(s Selection, candidates []candidate, tolerance int) (nodes, baseline []rollout.Node, notices []string, err error) {
 	lacks := func(has bool) int {
 		if has {
 			return 0
@@ -92,10 +92,10 @@ func choose(s Selection, candidates []candidate, spare int) (nodes, baseline []r
 	ready := xslices.Without(candidates, func(c candidate) bool { return c.Unready != "" })
 	wanted := len(s.Nodes)
 	if s.Nodes != nil {
-		nodes, err = named(s.Nodes, candidates, spare)
+		nodes, err = named(s.Nodes, candidates, tolerance)
 	} else {
 		wanted = int(math.Ceil(s.Percent * float64(len(ready)) / 100))
-		nodes = spread(ready, min(wanted, len(ready)-1, maxNodes), spare)
+		nodes = spread(ready, min(wanted, len(ready)-1, maxNodes), tolerance)
 	}
 	if err != nil {
 		return nil, nil, nil, err
@@ -123,7 +123,7 @@ func choose(s Selection, candidates []candidate, spare int) (nodes, baseline []r
 }
 
 // named returns the nodes that an operator has listed.
-func named(names []string, candidates []candidate, spare int) (nodes []rollout.Node, err error) {
+func named(names []string, candidates []candidate, tolerance int) (nodes []rollout.Node, err error) {
 	if len(names) > maxNodes {
 		return nil, fmt.Errorf("a canary has at most %d nodes", maxNodes)
 	}
@@ -144,8 +144,8 @@ func named(names []string, candidates []candidate, spare int) (nodes []rollout.N
 		case rollout.Includes(nodes, matches[0].ID):
 			continue
 		case matches[0].Voter:
-			spare--
-			if spare < 0 {
+			tolerance--
+			if tolerance < 0 {
 				return nil, fmt.Errorf("node %s is one voter too many: if the canary nodes failed, nobody could abort it; name edges or learners instead", matches[0].Name)
 			}
 		}
@@ -155,7 +155,7 @@ func named(names []string, candidates []candidate, spare int) (nodes []rollout.N
 }
 
 // spread chooses up to n nodes, in proportion to the sizes of the regions. ready is sorted by preference.
-func spread(ready []candidate, n, spare int) (nodes []rollout.Node) {
+func spread(ready []candidate, n, tolerance int) (nodes []rollout.Node) {
 	size, taken, chosen := map[string]int{}, map[string]int{}, map[string]bool{}
 	for _, c := range ready {
 		size[c.Region]++
@@ -170,7 +170,7 @@ func spread(ready []candidate, n, spare int) (nodes []rollout.Node) {
 	}
 	next := func(mayTakeLast bool) (best *candidate) {
 		for i, c := range ready {
-			eligible := !chosen[c.ID] && !c.Leader && (!c.Voter || spare > 0) && (mayTakeLast || taken[c.Region]+1 < size[c.Region])
+			eligible := !chosen[c.ID] && !c.Leader && (!c.Voter || tolerance > 0) && (mayTakeLast || taken[c.Region]+1 < size[c.Region])
 			if eligible && (best == nil || claim(c) > claim(*best)) {
 				best = &ready[i]
 			}
@@ -186,7 +186,7 @@ func spread(ready []candidate, n, spare int) (nodes []rollout.Node) {
 			break
 		}
 		if c.Voter {
-			spare--
+			tolerance--
 		}
 		nodes, chosen[c.ID] = append(nodes, c.Node), true
 		taken[c.Region]++

@@ -51,7 +51,7 @@ func TestChoose(t *testing.T) {
 		{"a::leader:unready b:", Selection{Nodes: []string{"b"}}, "at least one ready gateway must keep the old values"},
 	} {
 		candidates, members := gateways(c.nodes)
-		nodes, baseline, notices, err := choose(c.Selection, candidates, spareVoters(members))
+		nodes, baseline, notices, err := choose(c.Selection, candidates, failureTolerance(members))
 		got := strings.Join(append([]string{rollout.Names(nodes)}, notices...), " | ")
 		if err != nil {
 			got = err.Error()

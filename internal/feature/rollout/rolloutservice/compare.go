@@ -91,7 +91,7 @@ func (s *sample) reference(region string, g signal) *rollout.Counts {
 // share is a proportion, and the number of requests from which it is estimated.
 type share struct{ p, n float64 }
 
-// bounds returns Wilson's score interval, which also holds for few requests and shares near 0 or 1.
+// bounds returns Wilson's score interval, which is also valid for few requests and shares near 0 or 1.
 func (s share) bounds(z float64) (low, high float64) {
 	if s.n == 0 {
 		return 0, 1

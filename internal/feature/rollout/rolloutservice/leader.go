@@ -207,7 +207,7 @@ func (d *Decider) end(ctx context.Context, r *rollout.Rollout, v verdict) bool {
 		// Nothing happens if the promotion was written after all.
 		v.reason = fmt.Sprintf("the promotion has failed: %v", err)
 	}
-	return d.write(ctx, Abortion(r, v.reason)) == nil
+	return d.write(ctx, AbortTxn(r, v.reason)) == nil
 }
 
 // Promotion returns the transaction that promotes a canary.
@@ -215,8 +215,8 @@ func Promotion(r *rollout.Rollout, reason string) kv.Txn {
 	return r.End(r.Changes, "canary promoted: "+oneLine(reason)+origin(r))
 }
 
-// Abortion returns the transaction that aborts a canary.
-func Abortion(r *rollout.Rollout, reason string) kv.Txn {
+// AbortTxn returns the transaction that aborts a canary.
+func AbortTxn(r *rollout.Rollout, reason string) kv.Txn {
 	return r.End(nil, "canary aborted: "+oneLine(reason)+origin(r))
 }
 

@@ -132,7 +132,7 @@ func Operations(d *Decider) []operation.Operation {
 	return []operation.Operation{
 		show(ShowCanary, rollout.Canary, "The running canary with the figures of both groups of nodes"),
 		end(PromoteCanary, rollout.Canary, "Write the values of the canary for all nodes", byHand(Promotion)),
-		end(AbortCanary, rollout.Canary, "Discard the values of the canary", byHand(Abortion)),
+		end(AbortCanary, rollout.Canary, "Discard the values of the canary", byHand(AbortTxn)),
 		show(ShowUnconfirmed, rollout.Unconfirmed, "The change that waits for its confirmation"),
 		end(Confirm, rollout.Unconfirmed, "Keep the change that was written with confirmWithin", Confirmation),
 	}

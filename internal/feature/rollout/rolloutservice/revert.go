@@ -35,7 +35,7 @@ func (d *Decider) superviseUnconfirmed(ctx context.Context, first *rollout.Rollo
 // writes have changed, those that these writes need, and those whose undo would then admit too much.
 func (d *Decider) reversion(view kv.View, r *rollout.Rollout) kv.Txn {
 	var changes []restore.Change
-	kept := xslices.Without(r.Kept, func(key kv.Key) bool { return slices.Contains(r.Held, key) })
+	kept := xslices.Without(r.Kept, func(key kv.Key) bool { return slices.Contains(r.Pinned, key) })
 	for _, old := range r.Changes {
 		change := restore.Change{Key: old.Entry.Key}
 		if isOverwritten(view, r, change.Key) {
@@ -55,7 +55,7 @@ func (d *Decider) reversion(view kv.View, r *rollout.Rollout) kv.Txn {
 		undo = restore.Transactions(changes)[0] // the start was refused unless they fit into one
 	}
 	t := r.End(nil, "")
-	valid, needed, held := d.safePart(view, undo.Then, d.hidingKeys(view, r))
+	valid, needed, pinned := d.safePart(view, undo.Then, d.hidingKeys(view, r))
 	for _, old := range r.Changes { // a later write deletes the saved value of its key
 		t.Compare = append(t.Compare, kv.Compare{Key: rollout.Unconfirmed.Stage(old).Key, Target: kv.TargetAbsent, Op: kv.NotEqual})
 	}
@@ -67,9 +67,9 @@ func (d *Decider) reversion(view kv.View, r *rollout.Rollout) kv.Txn {
 	if len(needed) > 0 {
 		t.Message += "; kept " + rollout.List(needed) + ", because the configuration would be invalid otherwise"
 	}
-	held = append(held, r.Held...)
-	if len(held) > 0 {
-		t.Message += "; kept " + rollout.List(held) + ", because the configuration would admit too much otherwise"
+	pinned = append(pinned, r.Pinned...)
+	if len(pinned) > 0 {
+		t.Message += "; kept " + rollout.List(pinned) + ", because the configuration would admit too much otherwise"
 	}
 	return t
 }

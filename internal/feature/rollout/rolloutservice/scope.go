@@ -67,6 +67,6 @@ func scopeOf(r *rollout.Rollout, view kv.View) (scope keyscope.Scope) {
 // followCanaryStart keeps a token's undo from intruding on the values of a canary that starts.
 func (w *write) followCanaryStart() {
 	if r := rollout.Unconfirmed.Read(w.current); r != nil {
-		w.hold(r, w.intrusiveKeys(r), len(r.Changes))
+		w.pin(r, w.intrusiveKeys(r), len(r.Changes))
 	}
 }

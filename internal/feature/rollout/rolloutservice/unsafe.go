@@ -45,9 +45,9 @@ func pendingEdits(view kv.View, changes []kv.Effect) (edits []review.Edit) {
 }
 
 // safePart returns those of the operations of an undo that keep the configuration valid, and that don't admit too much
-// without the others. It leaves out the keys in held. It also returns the keys that it has left out for either reason.
-func (d *Decider) safePart(view kv.View, ops []kv.Op, held []kv.Key) (safe []kv.Op, needed, unsafe []kv.Key) {
-	for unsafe = held; ; {
+// without the others. It leaves out the keys in pinned. It also returns the keys that it has left out for either reason.
+func (d *Decider) safePart(view kv.View, ops []kv.Op, pinned []kv.Key) (safe []kv.Op, needed, unsafe []kv.Key) {
+	for unsafe = pinned; ; {
 		wanted := xslices.Without(ops, func(op kv.Op) bool { return slices.Contains(unsafe, op.Key) })
 		safe, needed = d.validPart(view, nil, wanted), nil
 		undone := keysOf(safe)
