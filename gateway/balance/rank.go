@@ -7,6 +7,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/splitmix"
 )
 
 // rank orders the targets for each key by weighted rendezvous hashing: each target gets a pseudorandom number
@@ -64,12 +65,5 @@ func (r *rank) best(key uint64, tried []int) int {
 // draw returns a pseudorandom number greater than 0 and less than 1. The number consists of 52 random bits and a
 // final 1, so it is never 0, and a float64 represents it exactly.
 func draw(key, address uint64) float64 {
-	return (float64(mix(key^address)>>12) + 0.5) / (1 << 52)
-}
-
-// mix is the finalizer of SplitMix64, as in java.util.SplittableRandom.
-func mix(h uint64) uint64 {
-	h = (h ^ h>>30) * 0xbf58476d1ce4e5b9
-	h = (h ^ h>>27) * 0x94d049bb133111eb
-	return h ^ h>>31
+	return (float64(splitmix.Mix(key^address)>>12) + 0.5) / (1 << 52)
 }

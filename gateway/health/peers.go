@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+
+	"grapevine/internal/base/splitmix"
 )
 
 // Peers shares the results of health checks with the other nodes, so that only a few nodes need to make them. It
@@ -97,20 +99,13 @@ func hashOf(text string) uint64 {
 // highest are chosen. So nodes with the same view of the cluster agree, and adding or removing a node only
 // affects its own checks.
 func (e electorate) elects(subject uint64, n int) bool {
-	mine, higher := mix(e.self^subject), 0
+	mine, higher := splitmix.Mix(e.self^subject), 0
 	for _, other := range e.others {
-		if mix(other^subject) > mine {
+		if splitmix.Mix(other^subject) > mine {
 			if higher++; higher >= n {
 				return false
 			}
 		}
 	}
 	return true
-}
-
-// mix is the finalizer of SplitMix64, as in java.util.SplittableRandom.
-func mix(h uint64) uint64 {
-	h = (h ^ h>>30) * 0xbf58476d1ce4e5b9
-	h = (h ^ h>>27) * 0x94d049bb133111eb
-	return h ^ h>>31
 }

@@ -29,12 +29,7 @@ func (o *Own) Restrict(check func(Key) error) {
 
 // OwnDelta is OwnerDelta on a read-only owner: it returns only the changes of this node.
 func (k *Keys) OwnDelta(vector []byte) (changes iter.Seq[[]byte], behind bool, err error) {
-	theirs, err := decodeVector(vector)
-	if err != nil {
-		return nil, false, err
-	}
-	changes, behind = k.delta(theirs, k.isSelf)
-	return changes, behind, nil
+	return k.delta(vector, k.isSelf)
 }
 
 // OwnerDeltaFor is OwnerDelta for the vector of a read-only owner. The vector can't dispute this node's mark, and behind

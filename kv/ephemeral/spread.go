@@ -53,24 +53,23 @@ func (k *Keys) omitFloors(vector map[OwnerID]vectorEntry) {
 // lacks at the time of the call. behind reports whether the other node has changes that this one lacks. An error
 // means that the vector is invalid.
 func (k *Keys) OwnerDelta(vector []byte) (changes iter.Seq[[]byte], behind bool, err error) {
-	theirs, err := decodeVector(vector)
-	if err != nil {
-		return nil, false, err
-	}
-	changes, behind = k.delta(theirs, anyOwner)
-	return changes, behind, nil
+	return k.delta(vector, anyOwner)
 }
 
 func anyOwner(OwnerID) bool { return true }
 
 // delta is OwnerDelta for the changes of some owners. It holds mu while it calls include.
-func (k *Keys) delta(theirs map[OwnerID]vectorEntry, include func(OwnerID) bool) (changes iter.Seq[[]byte], behind bool) {
+func (k *Keys) delta(vector []byte, include func(OwnerID) bool) (changes iter.Seq[[]byte], behind bool, err error) {
+	theirs, err := decodeVector(vector)
+	if err != nil {
+		return nil, false, err
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for owner, at := range theirs {
 		behind = behind || k.lacks(owner, at)
 	}
-	return k.lackedBy(theirs, include), behind
+	return k.lackedBy(theirs, include), behind, nil
 }
 
 // lackedBy returns the changes that a node with this vector lacks. The caller holds mu.

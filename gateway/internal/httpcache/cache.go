@@ -15,6 +15,7 @@ import (
 
 	"github.com/maypok86/otter/v2"
 
+	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/feature/pressure"
 )
@@ -92,18 +93,9 @@ func capacity(size int64) int64 { return max(size/2, min(size*2/3, size-64<<20))
 // Used returns a channel that is closed when the first route uses the cache.
 func (c *Cache) Used() <-chan struct{} { return c.used }
 
-func isClosed(done <-chan struct{}) bool {
-	select {
-	case <-done:
-		return true
-	default:
-		return false
-	}
-}
-
 // Usage returns the number of entries and their size.
 func (c *Cache) Usage() (entries int, bytes uint64) {
-	if !isClosed(c.used) {
+	if !notify.IsClosed(c.used) {
 		return 0, 0
 	}
 	return c.entries.EstimatedSize(), c.entries.WeightedSize()

@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
+	"grapevine/internal/base/notify"
 )
 
 // client is a request that waits for a fetch. It is also the body of a response that is still arriving.
@@ -50,7 +51,7 @@ func (c *client) await(stale *entry) bool {
 	if needsWhole && !c.wait(f.ended) {
 		return true
 	}
-	ended := isClosed(f.ended)
+	ended := notify.IsClosed(f.ended)
 	failed := (f.failed() && e == nil) || (ended && f.broken)
 	if failed && l.serveInsteadOfError(c.failureStatus(), "stale-if-error") {
 		c.Finished(x, nil)
@@ -267,7 +268,7 @@ func (c *client) Finished(x *exchange.Exchange, err error) {
 	}
 	c.fetch = nil // which may have a large body
 	wasLast := f.body.leave(&c.at)
-	if wasLast && !f.background && !isClosed(f.head) {
+	if wasLast && !f.background && !notify.IsClosed(f.head) {
 		c.lookup.policy.cache.mu.Lock()
 		f.retire()
 		c.lookup.policy.cache.mu.Unlock()

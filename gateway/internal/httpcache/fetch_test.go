@@ -17,6 +17,7 @@ import (
 	"grapevine/gateway/internal/inflight"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/trace"
+	"grapevine/internal/base/notify"
 	"grapevine/internal/feature/purge"
 )
 
@@ -311,7 +312,7 @@ func TestValidationForSeveralClients(t *testing.T) {
 	})
 	validate("replaced", func(s *site, first, second *visit) {
 		body := s.stream(fresh, 3)
-		s.equal("who has a head", fmt.Sprint(isClosed(first.served), isClosed(second.served)), "true false")
+		s.equal("who has a head", fmt.Sprint(notify.IsClosed(first.served), notify.IsClosed(second.served)), "true false")
 		body.send("new")
 		body.end(io.EOF)
 		second.want("206 n [fwd=stale; fwd-status=200; collapsed] collapsed")

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/routing"
+	"grapevine/internal/base/notify"
 	"grapevine/internal/feature/purge"
 )
 
@@ -91,7 +92,7 @@ const collectionSuffix = "/#*"
 
 // Purge removes responses, and keeps those that are being fetched from being stored. An invalid purge removes all.
 func (c *Cache) Purge(p purge.Purge) {
-	if !isClosed(c.used) {
+	if !notify.IsClosed(c.used) {
 		return
 	}
 	if collection, is := strings.CutSuffix(p.URL, collectionSuffix); is {

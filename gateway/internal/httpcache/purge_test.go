@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/notify"
 	"grapevine/internal/feature/purge"
 )
 
@@ -137,8 +138,8 @@ func TestSweepKeepsOnlyWhatCanBeUsed(t *testing.T) {
 func TestUnusedCacheIsEmpty(t *testing.T) {
 	c := New(0, nil)
 	c.Purge(purge.Purge{})
-	if entries, size := c.Usage(); entries != 0 || size != 0 || isClosed(c.Used()) {
-		t.Errorf("got %d entries with %d bytes, used: %t", entries, size, isClosed(c.Used()))
+	if entries, size := c.Usage(); entries != 0 || size != 0 || notify.IsClosed(c.Used()) {
+		t.Errorf("got %d entries with %d bytes, used: %t", entries, size, notify.IsClosed(c.Used()))
 	}
 }
 

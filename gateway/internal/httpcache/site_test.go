@@ -19,6 +19,7 @@ import (
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/notify"
 )
 
 // Heads of responses, with the status in the first line.
@@ -331,7 +332,7 @@ func (v *visit) status() string { return strings.TrimPrefix(v.field("Cache-Statu
 func (v *visit) want(want string) {
 	v.s.t.Helper()
 	got := "waits"
-	if isClosed(v.served) {
+	if notify.IsClosed(v.served) {
 		got = fmt.Sprintf("%d %s [%s] %s", v.Response.Status, v.read(1<<20), v.status(), v.CacheResult())
 	}
 	v.s.equal("response", got, want)

@@ -29,7 +29,7 @@ func (s *waitStage) EndWait() {
 // While the fetch waits, x doesn't belong to cluster, so that the end of a grace period doesn't end it.
 func (s *waitStage) follow(x *exchange.Exchange, cluster any, done <-chan struct{}) bool {
 	defer x.Hold(cluster)
-	for !isClosed(done) && x.Context().Err() == nil {
+	for !notify.IsClosed(done) && x.Context().Err() == nil {
 		changed := s.changed.Next()
 		waits := s.waits.Load()
 		if waits && !x.BeginWait() {
@@ -49,5 +49,5 @@ func (s *waitStage) follow(x *exchange.Exchange, cluster any, done <-chan struct
 			x.EndWait()
 		}
 	}
-	return isClosed(done)
+	return notify.IsClosed(done)
 }

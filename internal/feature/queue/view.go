@@ -1,6 +1,10 @@
 package queue
 
-import "slices"
+import (
+	"slices"
+
+	"grapevine/internal/base/splitmix"
+)
 
 // Node is a node that may own queues.
 type Node struct{ ID, Name, Region string }
@@ -41,17 +45,10 @@ func (v *View) ownerOf(queue, region string) (owner Node) {
 		if restricted && n.Region != region {
 			continue
 		}
-		score := mix(name ^ mix(uint64(DestinationAt(n.ID))))
+		score := splitmix.Mix(name ^ splitmix.Mix(uint64(DestinationAt(n.ID)))) // FNV alone would give similar names similar scores
 		if score >= best {
 			owner, best = n, score
 		}
 	}
 	return owner
-}
-
-// mix is the finalizer of SplitMix64. FNV alone would give similar names similar scores.
-func mix(x uint64) uint64 {
-	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
-	x = (x ^ x>>27) * 0x94d049bb133111eb
-	return x ^ x>>31
 }
