@@ -28,3 +28,13 @@ func TestConditionOfADestination(t *testing.T) {
 		}
 	}
 }
+
+func TestInstanceThatReportsAFailureFails(t *testing.T) {
+	state, failing := destinationHealth(gateway.ForwardDestination{Health: "unknown", Instance: "a", Status: "unhealthy"}, "")
+	if !failing || state.State != "unhealthy" || state.Why != "it reports that it is unhealthy" {
+		t.Errorf("an instance: got %+v, and failing=%t", state, failing)
+	}
+	if _, failing := destinationHealth(gateway.ForwardDestination{Health: "unknown", Status: "unhealthy"}, ""); failing {
+		t.Error("a status that an operator has configured counts as a failure")
+	}
+}

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/health"
+	"grapevine/gateway/plan"
 )
 
 // HealthState lists the nodes that see a destination or a circuit breaker in the same state.
@@ -75,6 +76,9 @@ func destinationHealth(d gateway.ForwardDestination, failure string) (s HealthSt
 // destinationState returns the state of d and its reason. failure is why d fails, or "". A destination that accepts no
 // connections counts as unhealthy. It may not be ejected, for example because it is the only one of its cluster.
 func destinationState(d gateway.ForwardDestination, failure string) (state, why string) {
+	if d.Instance != "" && d.Status == plan.StatusUnhealthy { // for other destinations, an operator has set that status
+		failure = cmp.Or(failure, "it reports that it is unhealthy")
+	}
 	switch {
 	case failure == "" || d.Health == "unhealthy":
 		return d.Health, d.Why

@@ -8,6 +8,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
+	"grapevine/gateway/plan"
 	"grapevine/internal/base/escape"
 	"grapevine/internal/operation/endpoint"
 )
@@ -15,7 +16,10 @@ import (
 // checkBackends reports open circuit breakers and failing destinations. A cluster with a working destination still
 // serves its clients, so its other destinations are only a reason for advice.
 func (e *examination) checkBackends() {
-	fails := func(d gateway.ForwardDestination) bool { return d.Health == "unhealthy" || d.Health == "ejected" }
+	reportsFailure := func(d gateway.ForwardDestination) bool { return d.Instance != "" && d.Status == plan.StatusUnhealthy }
+	fails := func(d gateway.ForwardDestination) bool {
+		return d.Health == "unhealthy" || d.Health == "ejected" || reportsFailure(d)
+	}
 	isAvoided := func(d gateway.ForwardDestination) bool { return d.Failing && !fails(d) }
 	works := func(d gateway.ForwardDestination) bool { return d.Use != "no" && !fails(d) }
 	for _, c := range e.clusters.Clusters {
@@ -29,12 +33,18 @@ func (e *examination) checkBackends() {
 		if i := slices.IndexFunc(c.Destinations, isAvoided); i >= 0 {
 			e.add(levelAdvice, show, "destination %s of cluster %s loses requests: %s", c.Destinations[i].Address, c.ID, c.Destinations[i].Avoided)
 		}
-		switch i := slices.IndexFunc(c.Destinations, fails); {
-		case i < 0:
-		case slices.ContainsFunc(c.Destinations, works):
-			e.add(levelAdvice, show, "destination %s of cluster %s is %s: %s", c.Destinations[i].Address, c.ID, c.Destinations[i].Health, c.Destinations[i].Why)
-		default:
-			e.add(levelProblem, "start the backend, or correct its address or its health check; "+show, "cluster %s has no working destination: %s: %s", c.ID, c.Destinations[i].Address, c.Destinations[i].Why)
+		i := slices.IndexFunc(c.Destinations, fails)
+		if i < 0 {
+			continue
+		}
+		d := c.Destinations[i]
+		if reportsFailure(d) {
+			d.Health, d.Why = d.Status, "it reports that it is unhealthy"
+		}
+		if slices.ContainsFunc(c.Destinations, works) {
+			e.add(levelAdvice, show, "destination %s of cluster %s is %s: %s", d.Address, c.ID, d.Health, d.Why)
+		} else {
+			e.add(levelProblem, "start the backend, or correct its address or its health check; "+show, "cluster %s has no working destination: %s: %s", c.ID, d.Address, d.Why)
 		}
 	}
 }

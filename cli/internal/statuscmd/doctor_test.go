@@ -60,3 +60,25 @@ func TestDoctorDoesNotTellAFounderWithoutItsDiskToWait(t *testing.T) {
 		t.Errorf("the first advice is %q, want %q", got, rejoin)
 	}
 }
+
+func TestDoctorFindsAnInstanceThatReportsAFailure(t *testing.T) {
+	healthy := gateway.ForwardDestination{Address: "http://a", Instance: "a", Health: "unknown", Status: "healthy", Use: "yes"}
+	sick := gateway.ForwardDestination{Address: "http://b", Instance: "b", Health: "unknown", Status: "unhealthy", Use: "last"}
+	configured := gateway.ForwardDestination{Address: "http://c", Health: "unknown", Status: "unhealthy", Use: "last"}
+	for want, destinations := range map[string][]gateway.ForwardDestination{
+		"advice: destination http://b of cluster shop is unhealthy: it reports that it is unhealthy":  {healthy, sick},
+		"problem: cluster shop has no working destination: http://b: it reports that it is unhealthy": {sick},
+		"": {healthy, configured},
+	} {
+		var e examination
+		e.clusters.Clusters = []gateway.LiveCluster{{ID: "shop", Destinations: destinations}}
+		e.checkBackends()
+		got := ""
+		for _, f := range e.findings {
+			got += f.Level + ": " + f.What
+		}
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
