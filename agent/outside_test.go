@@ -2,6 +2,7 @@ package agent_test
 
 import (
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -135,4 +136,22 @@ func TestMemberThatOthersRefuseIsReady(t *testing.T) {
 	n.Stop()
 	founder.MustCall(http.MethodDelete, "/v1/members/"+id+"?revoke=1", nil, nil)
 	awaitReady(n.Again())
+}
+
+// An empty node would otherwise take a floating address from the nodes that have the routes.
+func TestFounderWithoutItsDiskIsUnreadyAtTheFirstCall(t *testing.T) {
+	nodes := agenttest.Start(t, 2)
+	nodes[0].Stop()
+	nodes[1].Stop()
+	nodes[0].Config.DataDir = filepath.Join(t.TempDir(), "data")
+	founder := nodes[0].Again()
+	awaitReady(founder)
+
+	other := nodes[1].Again()
+	founder.Await("a call of its former cluster", founder.Cluster().Sought)
+	other.Stop()
+	testutil.Contains(t, statusOf(founder).Waiting, "another cluster expects a member")
+
+	founder.Set("gateway/routes/shop", shopRoute, "all")
+	awaitReady(founder)
 }

@@ -51,12 +51,13 @@ func (a *Agent) outside() string {
 func (a *Agent) outdated() string { return cmp.Or(a.outside(), a.waiting()) }
 
 // hasLostItsCluster reports whether the node has founded an empty cluster in place of rejoining its own. An established node
-// with any route stays ready, because it may only have got the address of a former member.
+// with any route stays ready, because it may only have got the address of a former member. One without routes has nothing to
+// serve, so it doesn't wait for further calls: meanwhile it would take clients from the other nodes.
 func (a *Agent) hasLostItsCluster() bool {
 	if a.cluster == nil || a.gateway == nil {
 		return false
 	}
-	return a.cluster.LostItsKeys() || (a.cluster.Refounded() && a.gateway.Table().Len() == 0)
+	return a.cluster.LostItsKeys() || (a.cluster.Sought() && a.gateway.Table().Len() == 0)
 }
 
 // waitingCode returns the code of the reason why the node is not ready. It means nothing for a ready node.

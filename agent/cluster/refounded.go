@@ -32,6 +32,16 @@ func (n *Node) Refounded() bool {
 	return lasting >= troubleAfter && m.isAlone()
 }
 
+// Sought is like Refounded, but is true from the first call of the other cluster. Anyone can make such a call.
+func (n *Node) Sought() bool {
+	m, err := n.in()
+	if err != nil {
+		return false
+	}
+	_, host := m.mux.Rejected()
+	return host != "" && m.isAlone()
+}
+
 // LostItsKeys reports whether another cluster has looked for a member at this node's address since the node founded its own, and
 // nobody has configured the new cluster or joined it. The node's files would then be served without the store's access rules.
 // A restart doesn't change the result.
