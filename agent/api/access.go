@@ -75,11 +75,13 @@ func (a *API) authorize(c *operation.Call, op operation.Operation) error {
 		return err
 	}
 	harmless := op.Role == operation.Anonymous || op.Role == access.RoleRead || op.Allows.WithoutLeader
-	if harmless || c.Token.Hash == "" || a.CutOff == nil || a.CutOff() <= cutOffAfter {
+	mayBeRevoked := c.Token.Hash != "" && a.CutOff != nil && a.CutOff() > cutOffAfter
+	// A client of the socket has all rights without a token, so a refusal would protect nothing.
+	if harmless || !mayBeRevoked || c.Listener == Socket {
 		return nil
 	}
 	return operation.CodeNoQuorum.Errorf("this node has had no contact with the cluster's leader for %s, so it can't check whether token %q was revoked: "+
-		"until it finds a leader, tokens can only read; try again later, or on another node", a.CutOff().Round(time.Second), c.Token.Name)
+		"until it finds a leader, tokens can only read; try another node, or this node's unix socket on its host", a.CutOff().Round(time.Second), c.Token.Name)
 }
 
 // allows checks the role and the prefixes of the request's token.

@@ -311,6 +311,13 @@ func TestTokensOnANodeThatIsCutOff(t *testing.T) {
 	if r := n.tcp.do("GET", "/v1/kv/app/x", "", token); r.status != 200 || r.body != "1" {
 		t.Errorf("get: %+v", r)
 	}
+	// The socket needs no token, so a service that sends one there can still announce itself. Its role still counts.
+	lease := n.socket.open("POST", "/v1/announce", instance, token)
+	defer lease.Body.Close()
+	if lease.StatusCode != 200 {
+		t.Errorf("announcement on the socket: status %d, want 200", lease.StatusCode)
+	}
+	problem(t, n.socket.do("POST", "/v1/announce", instance, reader), 403, "denied")
 }
 
 // A node that is still fetching its cluster's data may not have a valid token yet.

@@ -133,7 +133,7 @@ func downloadSnapshot(s *command.Session) (data []byte, summary snapshotSummary,
 		r.Query.Set("consistency", "linearizable")
 	}
 	if data, err = s.Agent.Do(s.Context, r); err != nil {
-		if command.ExitCode(err) == command.ExitNoQuorum {
+		if command.ExitCode(err) == command.ExitNoQuorum && !s.Bool("stale") {
 			command.AsFailure(err).Next = "--stale, to save what this node has"
 		}
 		return nil, summary, err
