@@ -115,8 +115,9 @@ func TestClusterChanges(t *testing.T) {
 	})
 	s.check(t, "join 10.0.0.3:7946 edge-4:7946", 0, "", "connected: 3 of 4 nodes are alive\n",
 		`POST /v1/members/join {"addresses":["10.0.0.3:7946","edge-4:7946"]}`)
-	s.check(t, "leave", 0, "", "edge-1 has left the cluster; its agent stops\n", `POST /v1/leave {}`)
-	s.check(t, "leave --yes -o name", 0, "edge-1\n", "edge-1 has left the cluster; its agent stops\n", `POST /v1/leave {}`)
+	const left = "edge-1 has left the cluster; its agent stops\nit returns if it starts with --join or AGENT_JOIN, so remove these settings from its host\n"
+	s.check(t, "leave", 0, "", left, `POST /v1/leave {}`)
+	s.check(t, "leave --yes -o name", 0, "edge-1\n", left, `POST /v1/leave {}`)
 	s.check(t, "force-leave edge-3 --yes", 0, "", "edge-3 was removed from the cluster\n", "DELETE /v1/members/edge-3")
 	s.check(t, "force-leave edge/4 --revoke -y", 0, "", "edge/4 was removed from the cluster, its certificate is refused, and the gossip key is being replaced\n"+
 		"stop its agent, and keepalived if its host runs it: the node may not learn of the revocation, and then stays ready with old routes\n", "DELETE /v1/members/edge%2F4?revoke=1")
@@ -180,6 +181,11 @@ func TestChangesThatFail(t *testing.T) {
 			"config set app/x 1", "PUT /v1/kv/app/x",
 			api.Problem{Status: 504, Code: "unknown_outcome", Detail: "the leader went"},
 			command.ExitFailure, "error: the leader went. The change may have been written.\ntry: agent config list --long app/x\n",
+		},
+		{
+			"snapshot save - --stale", "GET /v1/snapshot",
+			api.Problem{Status: 503, Code: "no_quorum", Detail: "tokens can only read", NothingWritten: true},
+			command.ExitNoQuorum, "error: tokens can only read\ntry: agent members\n",
 		},
 		{
 			"config get app/x --node edge-2", "GET /v1/kv/app/x",

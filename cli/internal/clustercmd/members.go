@@ -173,6 +173,7 @@ func runLeave(s *command.Session) error {
 		return err
 	}
 	s.Say("%s has left the cluster; its agent stops", gone.Node)
+	s.Say("it returns if it starts with --join or AGENT_JOIN, so remove these settings from its host")
 	s.SayUnreachable(gone.Unreachable)
 	return s.PrintResult(gone, gone.Node)
 }
