@@ -90,6 +90,9 @@ func (g *Gateway) followLead(q rollout.Question) *Table {
 
 // measure counts a request for the canary. It is called after choose, with the request's original target.
 func (t *Table) measure(x *exchange.Exchange, target []byte, r *route) {
+	if t.isUnderMaintenance(r) { // its refusals and waits say nothing about the change
+		return
+	}
 	var before, now string
 	if r != nil {
 		now = r.id
@@ -102,6 +105,16 @@ func (t *Table) measure(x *exchange.Exchange, target []byte, r *route) {
 		}
 	}
 	t.meter.Observe(x, before, now)
+}
+
+// isUnderMaintenance reports whether a maintenance applies to the whole gateway, or to a cluster of r. r may be nil.
+func (t *Table) isUnderMaintenance(r *route) bool {
+	if t.windows == nil || r == nil {
+		return false
+	}
+	now := t.now()
+	isClosed := func(c *plan.Cluster) bool { return t.windows.ActiveFor(c.ID, now) }
+	return t.windows.ActiveFor("", now) || slices.ContainsFunc(r.planned.Forwards(), isClosed)
 }
 
 // faultsOfCanary returns the faults that a canary's values cause on this node, for example together with its files. The

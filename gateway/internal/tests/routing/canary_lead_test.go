@@ -44,3 +44,34 @@ func TestLeadOfACanaryIsItsBaseline(t *testing.T) {
 		t.Errorf("got %+v, want one destination that has failed before the change", r.Failing)
 	}
 }
+
+// Otherwise the refusals would excuse as many errors of the change, or be blamed on it.
+func TestCanaryIgnoresRequestsDuringAMaintenance(t *testing.T) {
+	route := `{"path":"/shop","backends":["` + gatewaytest.Backend(t, "a") + `"]`
+	f := startCanaryNode(t, "me", "")
+	f.Put(canaryRoute, route+"}")
+	f.Put("gateway/routes/other", `{"path":"/other","respond":{"body":"ok"}}`)
+	startCanary(f, "a", canaryRoute, route+`,"timeout":"9s"}`)
+	started := func(subject string) uint64 {
+		return f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Counts[subject].Started
+	}
+
+	f.Put("gateway/maintenance/shop", `{"enabled":true}`)
+	f.Get("/shop")
+	f.Get("/other")
+	if shop, all := started(canaryRoute), started(rollout.AllRequests); shop != 0 || all != 1 {
+		t.Errorf("during the maintenance, %d requests count for the route and %d for the node, want 0 and 1", shop, all)
+	}
+
+	f.Put("gateway/maintenance/shop", `{"enabled":false}`)
+	f.Get("/shop")
+	if got := started(canaryRoute); got != 1 {
+		t.Errorf("after the maintenance, %d requests count, want 1", got)
+	}
+
+	f.Put("gateway/maintenance", `{"enabled":true}`)
+	f.Get("/other")
+	if got := started(rollout.AllRequests); got != 2 {
+		t.Errorf("during a maintenance of the gateway, %d requests count for the node, want the earlier 2", got)
+	}
+}

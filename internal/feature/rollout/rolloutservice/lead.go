@@ -60,7 +60,7 @@ func (t *trial) baselineProblem() (problem string) {
 		needsEvidence := s.role == changed || s.role == wholeNode
 		needed := needsEvidence || (s.role != affected && n > 0)
 		if needed && n < minRequests {
-			problem = fmt.Sprintf("%s: too few requests before the change, which no client has got: %d in %s, and %d are needed; use a longer --canary-period, or --confirm-within",
+			problem = fmt.Sprintf("%s: too few requests before the change, which no client has got: %d in %s, and %d are needed outside a maintenance; use a longer --canary-period, or --confirm-within",
 				name, n, t.Lead, minRequests)
 		}
 	}
