@@ -26,6 +26,7 @@ func (a *API) addEffects(c *operation.Call, done *MaintenanceChange) {
 	}
 	value := readWindow(path.Join(keyscope.MaintenanceKey, done.Cluster), done.Value)
 	notices := a.Maintenance.CheckUse(w)
+	notices = append(notices, a.Maintenance.CheckSplits(w)...)
 	notices = append(notices, a.Maintenance.CheckHold(c.R.Context(), w, value, !done.DryRun)...)
 	notices = operation.Only(notices, func(f spec.Fault) bool { return c.Owns(f.Key) })
 	done.Notices = append(done.Notices, xslices.First(notices, operation.MaxFindings)...)

@@ -70,6 +70,16 @@ func TestEndOfAHoldSaysThatNoDestinationIsLeft(t *testing.T) {
 	}
 }
 
+func TestMaintenanceNamesTheOpenPartsOfASplit(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "node", t.TempDir(), "--gossip", "127.0.0.1:0")
+	wantStderr(t, n, "config set gateway/clusters/blue destinations.a=http://127.0.0.1:1", 0, "")
+	wantStderr(t, n, "config set gateway/clusters/green destinations.a=http://127.0.0.1:2", 0, "")
+	wantStderr(t, n, `config set gateway/routes/shop {"path":"/shop","split":[{"cluster":"blue","weight":1},{"cluster":"green","weight":1}]}`, 0, "")
+	wantStderr(t, n, "maintenance on blue", 0, "still sends requests to green")
+	wantStderr(t, n, "maintenance on green --strict", 0, "")
+}
+
 func TestMaintenanceCreateAtAnOlderAgent(t *testing.T) {
 	t.Parallel()
 	n := startNodeOf(t, released.All()[7].Agent(t), "old", t.TempDir(), "--gossip", "127.0.0.1:0")

@@ -35,6 +35,41 @@ func (s *Service) CheckUse(w Window) []spec.Fault {
 	return []spec.Fault{{Key: plan.MaintenanceKey + "/" + w.Cluster, Problem: text}}
 }
 
+// CheckSplits returns a notice for each route that a window closes only in part. The caller must hide the notices whose keys
+// its client doesn't own.
+func (s *Service) CheckSplits(w Window) (notices []spec.Fault) {
+	table := s.node.Gateway.Table()
+	closed := map[string]bool{w.Cluster: true}
+	for _, other := range table.Maintenance() {
+		if other.State == gateway.MaintenanceOn {
+			closed[other.Cluster] = true
+		}
+	}
+	for _, v := range table.ChangeSince(table).After.Verdicts.Under(plan.RoutePrefix) {
+		if open := openParts(v.Route, w.Cluster, closed); len(open) > 0 {
+			problem := "still sends requests to " + escape.CutList(open, 5) + "; put each part that your work affects under maintenance too"
+			notices = append(notices, spec.Fault{Key: v.Route.Key, Field: "split", Problem: problem})
+		}
+	}
+	return notices
+}
+
+// openParts returns the clusters that still get requests of a route, if its split includes the given cluster.
+func openParts(r *plan.Route, cluster string, closed map[string]bool) (open []string) {
+	isCluster := func(part *plan.Cluster) bool { return part.ID == cluster }
+	if !slices.ContainsFunc(r.Forwards(), isCluster) {
+		return nil
+	}
+	for i, part := range r.Split {
+		share := r.Spec.Split[i]
+		getsRequests := share.Weight > 0 || len(share.Headers)+len(share.Cookies) > 0
+		if getsRequests && !closed[part.ID] {
+			open = append(open, part.ID)
+		}
+	}
+	return open
+}
+
 // CheckRelease returns a notice if a window that ends has held requests for a cluster without a destination.
 func (s *Service) CheckRelease(w Window, counts *MaintenanceCounts) []spec.Fault {
 	table := s.node.Gateway.Table()
@@ -66,17 +101,11 @@ func (s *Service) CheckHold(ctx context.Context, w Window, m spec.Maintenance, i
 	c.checkRoom()
 	c.checkInFlight()
 	table := s.node.Gateway.Table()
-	for _, other := range table.Maintenance() {
-		if other.State == gateway.MaintenanceOn {
-			c.closed[other.Cluster] = true
-		}
-	}
 	p := table.ChangeSince(table).After
 	c.checkEdge(p.Settings.Edge.WithProfile())
 	for _, v := range p.Verdicts.Under(plan.RoutePrefix) {
 		if v.Route.Forwards() != nil {
 			c.checkLimits(v.Route)
-			c.checkSplit(v.Route)
 		}
 	}
 	if len(missing) > 0 {
@@ -87,13 +116,12 @@ func (s *Service) CheckHold(ctx context.Context, w Window, m spec.Maintenance, i
 
 // check compares a window with the load of the busiest nodes.
 type check struct {
-	cluster, key string
-	window       spec.Maintenance
-	grace        spec.Duration
-	seconds      float64         // the longest wait of a request
-	closed       map[string]bool // the clusters under maintenance
-	load         load
-	notices      []spec.Fault
+	key     string
+	window  spec.Maintenance
+	grace   spec.Duration
+	seconds float64 // the longest wait of a request
+	load    load
+	notices []spec.Fault
 }
 
 func newCheck(cluster string, m spec.Maintenance, now time.Time) *check {
@@ -102,7 +130,7 @@ func newCheck(cluster string, m spec.Maintenance, now time.Time) *check {
 		wait = min(wait, m.Until.Sub(now))
 	}
 	return &check{
-		cluster: cluster, key: plan.MaintenanceKey + "/" + cluster, window: m, closed: map[string]bool{cluster: true},
+		key: plan.MaintenanceKey + "/" + cluster, window: m,
 		grace: *cmp.Or(m.Grace, new(spec.Duration(gateway.DefaultGrace))), seconds: wait.Seconds(),
 	}
 }
@@ -172,21 +200,5 @@ func (c *check) checkLimits(r *plan.Route) {
 	}
 	if problem, advised := c.overflow(limits.MaxConcurrentPerClient, perSecond); problem != "" {
 		c.notice(r.Key, "limits.maxConcurrentPerClient", "%s if they come from one address; in that case, raise it to %d", problem, advised)
-	}
-}
-
-func (c *check) checkSplit(r *plan.Route) {
-	var open []string
-	isPart := false
-	for i, part := range r.Split {
-		isPart = isPart || part.ID == c.cluster
-		share := r.Spec.Split[i]
-		getsRequests := share.Weight > 0 || len(share.Headers)+len(share.Cookies) > 0
-		if getsRequests && !c.closed[part.ID] {
-			open = append(open, part.ID)
-		}
-	}
-	if isPart && len(open) > 0 {
-		c.notice(r.Key, "split", "still sends requests to %s; put each part that your work affects under maintenance too", escape.CutList(open, 5))
 	}
 }

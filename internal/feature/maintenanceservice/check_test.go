@@ -32,9 +32,6 @@ func TestCheck(t *testing.T) {
 		{route: `"limits":{"maxConcurrent":300}`, load: routed},
 		{route: `"limits":{"maxConcurrent":50}`, load: routed, want: "raise it to 500"},
 		{route: `"limits":{"maxConcurrentPerClient":50}`, load: routed, want: "one address"},
-		{route: `"split":[{"cluster":"shop","weight":1},{"cluster":"next","weight":1}]`, want: "to next;"},
-		{route: `"split":[{"cluster":"shop","weight":1},{"cluster":"next","weight":0}]`},
-		{route: `"split":[{"cluster":"a","weight":1},{"cluster":"b","weight":1}]`},
 		{edge: `"maxConnections":500`, load: load{Rate: 50}, want: "maxConnections"},
 		{edge: `"enabled":false,"maxConnections":500`, load: load{Rate: 50}},
 		{edge: `"globalConcurrencyLimit":200`, load: load{Rate: 50}},
@@ -48,18 +45,35 @@ func TestCheck(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for _, share := range route.Spec.Split {
-			route.Split = append(route.Split, &plan.Cluster{ID: string(share.Cluster)})
-		}
 		c := newCheck("shop", m, time.Unix(0, 0))
 		c.load = highest([]load{test.load, test.load, {}})
 		c.checkRoom()
 		c.checkInFlight()
 		c.checkEdge(edge)
 		c.checkLimits(route)
-		c.checkSplit(route)
 		if len(c.notices) != min(1, len(test.want)) || !strings.Contains(fmt.Sprint(c.notices), test.want) {
 			t.Errorf("%+v: got %v", test, c.notices)
+		}
+	}
+}
+
+func TestOpenPartsOfASplit(t *testing.T) {
+	closed := map[string]bool{"shop": true, "old": true}
+	for split, want := range map[string]string{
+		`[{"cluster":"shop","weight":1},{"cluster":"next","weight":1}]`: "next",
+		`[{"cluster":"shop","weight":1},{"cluster":"next","weight":0}]`: "",
+		`[{"cluster":"shop","weight":1},{"cluster":"old","weight":1}]`:  "",
+		`[{"cluster":"a","weight":1},{"cluster":"b","weight":1}]`:       "",
+	} {
+		route := &plan.Route{Spec: new(spec.Route)}
+		if err := json.Unmarshal([]byte(split), &route.Spec.Split); err != nil {
+			t.Fatal(err)
+		}
+		for _, share := range route.Spec.Split {
+			route.Split = append(route.Split, &plan.Cluster{ID: string(share.Cluster)})
+		}
+		if got := strings.Join(openParts(route, "shop", closed), " "); got != want {
+			t.Errorf("%s: got %q, want %q", split, got, want)
 		}
 	}
 }
