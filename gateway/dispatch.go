@@ -169,7 +169,11 @@ func (t *Table) matchAs(o matchOptions, req *exchange.Request, path requestPath,
 		t.gateway.metrics.countLost(&q.Request, o.takenBy, o.lost)
 		return match{}, nil
 	}
-	result := t.selection.Match(&q.Request)
+	// This is selection.Match. Its stack frame would make the stacks of HTTP/2's workers grow once more.
+	result := t.selection.Served.Match(&q.Request)
+	if t.selection.OpenAPI != nil {
+		result = t.selection.PreferOpenAPI(&q.Request, result)
+	}
 	taken, err := t.routeFor(&q.Request, result)
 	if err != nil {
 		return match{}, err

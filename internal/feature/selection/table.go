@@ -61,12 +61,12 @@ func (t *Table) Match(q *routing.Request) routing.Match {
 	if t.OpenAPI == nil {
 		return t.Served.Match(q)
 	}
-	return t.preferOpenAPI(q, t.Served.Match(q))
+	return t.PreferOpenAPI(q, t.Served.Match(q))
 }
 
-// preferOpenAPI returns the built-in route if q asks for the merged document, and otherwise found. A route that names
-// the path has precedence. A catch-all has not, since it would hide the document on most gateways.
-func (t *Table) preferOpenAPI(q *routing.Request, found routing.Match) routing.Match {
+// PreferOpenAPI returns the built-in route if q asks for the merged document, and otherwise found. A route that names
+// the path has precedence. A catch-all has not, since it would hide the document on most gateways. t.OpenAPI must not be nil.
+func (t *Table) PreferOpenAPI(q *routing.Request, found routing.Match) routing.Match {
 	isForDocument := string(q.Path) == OpenAPIJSON || string(q.Path) == OpenAPIYAML
 	if !isForDocument || (found.Rule != nil && RouteOf(found.Rule).Spec.NamesPaths()) {
 		return found
@@ -81,5 +81,5 @@ func (t *Table) preferRestrictedOpenAPI(q *routing.Request, found routing.Match)
 	if t.OpenAPI == nil || !t.Plan.Settings.OpenAPIRoute.Restricted {
 		return found
 	}
-	return t.preferOpenAPI(q, found)
+	return t.PreferOpenAPI(q, found)
 }
