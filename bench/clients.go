@@ -60,7 +60,7 @@ func (p *plan) runPublic(ctx context.Context, s setup, duration time.Duration) (
 		}
 		program, parse = "h2load", func(out string) (row, error) { return parseH2load(out, s.http2()) }
 		interruptAfter += stopTimeout // it never ends if a handshake takes longer than the slice
-		if p.run.Smoke {
+		if p.run.Smoke || s.counted {
 			interruptAfter += time.Minute
 		}
 	}

@@ -11,12 +11,24 @@ import (
 const toleratedRatio = 0.97
 
 // losses returns an error that names each row whose whole confidence interval is below toleratedRatio, or that
-// has too few figures to tell.
+// has too few figures to tell. If the instructions of a row were counted, they decide in place of its time.
 func (r run) losses() (err error) {
 	for _, w := range r.present(func(w work) bool { return w.kind == cpuCost }) {
-		if e := ratio(r.of(w, beforeName), r.of(w, oursName)); e.high < toleratedRatio || e.low == 0 {
+		e := ratio(r.of(w, beforeName), r.of(w, oursName))
+		instructions, counted := r.Instructions[w.name]
+		switch {
+		case counted && instructions < toleratedRatio:
+			err = errors.Join(err, fmt.Errorf("%s: before ÷ Grapevine is %s, and %.3f in instructions", w.name, e, instructions))
+		case !counted && (e.high < toleratedRatio || e.low == 0):
 			err = errors.Join(err, fmt.Errorf("%s: before ÷ Grapevine is %s", w.name, e))
 		}
 	}
 	return err
+}
+
+// needsRecount reports whether a row for files has lost time. These rows can differ by a tenth between two builds that run
+// nearly the same instructions.
+func (r run) needsRecount(w work) bool {
+	e := ratio(r.of(w, beforeName), r.of(w, oursName))
+	return w.file && e.low > 0 && e.high < toleratedRatio
 }

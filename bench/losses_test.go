@@ -5,6 +5,7 @@ package main
 import (
 	"slices"
 	"testing"
+	"time"
 )
 
 func TestLosses(t *testing.T) {
@@ -24,6 +25,26 @@ func TestLosses(t *testing.T) {
 		found := run{rows: slices.Concat(series(w, oursName, 100), c.before)}
 		if err := found.losses(); (err != nil) != c.lost {
 			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestInstructionsDecideARowForFiles(t *testing.T) {
+	files := allWork[slices.IndexFunc(allWork, func(w work) bool { return w.file })]
+	timed := func(w work, before time.Duration) run {
+		return run{rows: slices.Concat(series(w, oursName, 100), series(w, beforeName, before))}
+	}
+	if timed(files, 98).needsRecount(files) || timed(allWork[0], 90).needsRecount(allWork[0]) {
+		t.Error("a row is recounted that has not lost time, or is not for files")
+	}
+	found := timed(files, 90)
+	if !found.needsRecount(files) {
+		t.Error("a slower row for files is not recounted")
+	}
+	for instructions, lost := range map[float64]bool{0.98: false, 0.96: true} {
+		found.Instructions = map[string]float64{files.name: instructions}
+		if err := found.losses(); (err != nil) != lost {
+			t.Errorf("with %v in instructions: got %v", instructions, err)
 		}
 	}
 }

@@ -236,10 +236,11 @@ func newPlan(o options, progress io.Writer) (*plan, error) {
 		return nil, err
 	}
 	p := &plan{
-		work: chosen, sweeps: o.sweeps, duration: o.duration, dir: dir, self: self, progress: progress, cert: filepath.Join(dir, "cert.pem"),
+		work: chosen, noLosses: o.noLosses, sweeps: o.sweeps, duration: o.duration, dir: dir, self: self, progress: progress, cert: filepath.Join(dir, "cert.pem"),
 		load: strconv.Itoa(cpus[0]), proxies: strconv.Itoa(cpus[1]),
 		run: run{Start: time.Now(), Command: o.command, Sweeps: o.sweeps, Each: o.duration, CPUs: len(cpus), Go: runtime.Version(), Model: cpuModel(), Smoke: o.smoke},
 	}
+	p.run.Instructions = map[string]float64{}
 	if err := errors.Join(p.choosePeers(o), writeCert(p.cert)); err != nil {
 		os.RemoveAll(dir)
 		return nil, err

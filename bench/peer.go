@@ -30,6 +30,7 @@ type setup struct {
 	cert      string     // PEM file with a certificate and its key
 	issuer    *issuer
 	syslog    net.Addr
+	counted   bool // see peer
 }
 
 func (s setup) url(path string) string {
@@ -63,6 +64,7 @@ type peer struct {
 	file    string
 	version string // the argument that prints the version
 	isFor   func(work) bool
+	counted bool // it runs under callgrind
 	// configure writes the configuration. It returns the arguments that serve it, and the text of the configuration.
 	configure func(setup) (args []string, config string, err error)
 	// change adds the last route of the setup to a running peer, in the way that is recommended for production.

@@ -21,6 +21,7 @@ import (
 type plan struct {
 	work     []work
 	peers    []peer
+	noLosses bool
 	sweeps   int
 	duration time.Duration
 	dir      string // directory for all files
@@ -68,6 +69,11 @@ func (p *plan) measure(ctx context.Context) (err error) {
 		}
 		if err := p.measureGroup(ctx, p.work[:same]); err != nil {
 			return err
+		}
+		if p.noLosses && p.run.needsRecount(p.work[0]) {
+			if err := p.recount(ctx, p.work[0]); err != nil {
+				return err
+			}
 		}
 		p.work = p.work[same:]
 	}
@@ -137,6 +143,7 @@ func (p *plan) start(ctx context.Context, which peer, w work, upstream int) (*ru
 		return nil, err
 	}
 	s := setup{work: w, dir: dir, upstream: upstream, prefixes: prefixes(w.routes), cert: p.cert, issuer: p.issuer, site: p.site(w), peer: which.name, syslog: p.syslog.Addr()}
+	s.counted = which.counted
 	for _, port := range []*int{&s.port, &s.plainPort, &s.admin} {
 		if *port, err = freePort(); err != nil {
 			return nil, err
@@ -168,6 +175,9 @@ func (p *plan) launch(ctx context.Context, r *running) error {
 	command := append([]string{r.peer.file}, args...)
 	if r.peer.name == "traefik" && w.kind != idleConns && w.kind != waiting {
 		command = append([]string{"env", "GOGC=400"}, command...) // as Grapevine sets it for a small heap
+	}
+	if r.peer.counted {
+		command = slices.Concat(underCallgrind, command)
 	}
 	r.process, err = start(cpus, r.setup.dir, command)
 	if err != nil {

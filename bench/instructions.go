@@ -1,0 +1,85 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+)
+
+// countedRequests is the least number of requests over which instructions are counted. They cause a few garbage collections.
+const countedRequests = 30_000
+
+// underCallgrind runs a Go program with a counter of its instructions. Valgrind can't follow the signals that preempt goroutines.
+var underCallgrind = []string{"env", "GODEBUG=asyncpreemptoff=1", "valgrind", "--tool=callgrind", "--fair-sched=yes", "--callgrind-out-file=callgrind"}
+
+var callgrindTotal = regexp.MustCompile(`(?m)^totals: (\d+)$`)
+
+// recount counts the instructions of both builds for a row that has lost time.
+func (p *plan) recount(ctx context.Context, w work) error {
+	if _, err := lookPath("valgrind"); err != nil {
+		return err
+	}
+	counts := map[string]float64{}
+	for _, which := range p.peers {
+		if which.name != oursName && which.name != beforeName {
+			continue
+		}
+		count, err := p.countInstructions(ctx, which, w)
+		if err != nil {
+			return fmt.Errorf("counting the instructions of %s for %s: %w", which.name, w.name, err)
+		}
+		counts[which.name] = count
+		fmt.Fprintf(p.progress, "%s: %s runs %.0f instructions for a request\n", w.name, which.name, count)
+	}
+	p.run.Instructions[w.name] = counts[beforeName] / counts[oursName]
+	return nil
+}
+
+// countInstructions returns the instructions that a warm peer runs in user space for one request. The work must need no backend.
+func (p *plan) countInstructions(ctx context.Context, which peer, w work) (float64, error) {
+	const unusedPort = 1
+	which.counted = true
+	r, err := p.start(ctx, which, w, unusedPort)
+	if err != nil {
+		return 0, err
+	}
+	defer r.stop()
+	p.loadOn(ctx, r, w) // lets pools and caches fill
+	if err := controlCallgrind(ctx, r, "--zero"); err != nil {
+		return 0, err
+	}
+	requests := 0
+	for requests < countedRequests {
+		got := p.loadOn(ctx, r, w)
+		if got.hasProblem() || got.Failed > 0 || got.Requests == 0 {
+			return 0, fmt.Errorf("%d of %d requests failed %s", got.Failed, got.Requests, got.Problem)
+		}
+		requests += got.Requests
+	}
+	if err := controlCallgrind(ctx, r, "--dump"); err != nil {
+		return 0, err
+	}
+	profile, err := os.ReadFile(filepath.Join(r.setup.dir, "callgrind.1"))
+	if err != nil {
+		return 0, err
+	}
+	total := callgrindTotal.FindSubmatch(profile)
+	if total == nil {
+		return 0, errors.New("callgrind wrote no total")
+	}
+	return float64(number(string(total[1]))) / float64(requests), nil
+}
+
+func controlCallgrind(ctx context.Context, r *running, option string) error {
+	out, err := exec.CommandContext(ctx, "callgrind_control", option, fmt.Sprint(r.process.cmd.Process.Pid)).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("callgrind_control %s: %w: %s", option, err, out)
+	}
+	return nil
+}
