@@ -27,6 +27,9 @@ func (g *Gateway) maintenanceFeature() feature {
 		},
 		install: func(t *Table) {
 			t.windows = g.maintenance.Use(t.plan, t.builtAt)
+			for _, copied := range t.listeners {
+				copied.windows = t.windows
+			}
 			if t.windows != nil {
 				g.upstreams.Queues.Changed()
 			}

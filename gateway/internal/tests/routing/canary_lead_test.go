@@ -50,6 +50,7 @@ func TestCanaryIgnoresRequestsDuringAMaintenance(t *testing.T) {
 	route := `{"path":"/shop","backends":["` + gatewaytest.Backend(t, "a") + `"]`
 	f := startCanaryNode(t, "me", "")
 	f.Put(canaryRoute, route+"}")
+	f.Put("gateway/listeners/internal", `{"address":"http://127.0.0.1:1"}`) // each listener then has its own table
 	f.Put("gateway/routes/other", `{"path":"/other","respond":{"body":"ok"}}`)
 	startCanary(f, "a", canaryRoute, route+`,"timeout":"9s"}`)
 	started := func(subject string) uint64 {
