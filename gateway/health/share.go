@@ -92,7 +92,8 @@ func (m *Member) mustCheck(now time.Time) bool {
 	case m.verdict == unknown && !m.UsedSince().IsZero(): // a new destination of a group in use can't wait for other nodes' results
 		return true
 	}
-	return now.Before(p.checksUntil) || now.Before(p.distrustUntil) || !p.good && now.Sub(p.lastSuccess) >= p.maxSilence()
+	isSilent := !p.good && now.Sub(p.lastSuccess) >= p.maxSilence()
+	return now.Before(p.checksUntil) || now.Before(p.distrustUntil) || isSilent
 }
 
 // presumed returns the verdict with which this node's own checks start. A healthy destination stays up until the usual

@@ -163,7 +163,8 @@ func (k *Keys) assemble(c Change) (whole *Change, gap bool, err error) {
 // change calls f, which modifies the log and returns the affected keys. Then it publishes their entries.
 func (k *Keys) change(l *ownerLog, f func() []Key) {
 	k.sum ^= l.digest()
-	before, wasRestarting, incarnation, purged := l.bytes, l.restartSeq > 0, l.mark.Incarnation, l.purged
+	before, wasRestarting := l.bytes, l.restartSeq > 0
+	incarnation, purged := l.mark.Incarnation, l.purged
 	touched := f()
 	if !k.isSelf(l.owner) {
 		k.bytes += l.bytes - before

@@ -90,10 +90,17 @@ func (l *ownerLog) remember(d ownerDelete) {
 	}
 }
 
+// empty removes the log's keys, its deletes and an announced restart. Its mark stays.
+func (l *ownerLog) empty() {
+	l.live, l.bytes = map[Key]*claim{}, 0
+	l.claims, l.deletes = nil, nil
+	l.restartSeq = 0
+}
+
 // replace replaces the log's content with a change that begins at 0. It returns the old and the new keys.
 func (l *ownerLog) replace(c Change) (touched []Key) {
 	old := l.live
-	l.live, l.bytes, l.claims, l.deletes = make(map[Key]*claim, len(c.Ops)), 0, nil, nil
+	l.empty()
 	l.mark, l.restartSeq = Mark{Incarnation: c.Incarnation}, c.Held
 	for _, op := range c.Ops { // contains deletes if these are the owner's first operations, not a list of its keys
 		l.do(op)

@@ -97,7 +97,8 @@ func (o *Own) renumber(mark Mark) {
 	l := o.log
 	old := slices.Clone(l.claims)
 	live := l.live
-	l.mark, l.restartSeq, l.deletes, l.claims, l.live, l.bytes = mark, 0, nil, nil, make(map[Key]*claim, len(live)), 0
+	l.mark = mark
+	l.empty()
 	for _, c := range old {
 		if live[c.key] == c {
 			l.mark.Seq++

@@ -130,7 +130,7 @@ func (k *Keys) PurgeOwner(owner OwnerID) {
 	}
 	k.change(l, func() []Key {
 		gone := slices.Collect(maps.Keys(l.live))
-		l.live, l.bytes, l.claims, l.deletes, l.restartSeq = map[Key]*claim{}, 0, nil, nil, 0
+		l.empty()
 		l.purged = true
 		return gone
 	})

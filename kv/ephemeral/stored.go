@@ -116,7 +116,10 @@ func (k *Keys) load() error {
 		}
 		if key == "" {
 			l := newOwnerLog(owner)
-			l.mark, l.restartSeq, l.purged, l.state = Mark{d.U64(), d.U64()}, d.U64(), d.Flag(), Orphaned
+			l.mark = Mark{d.U64(), d.U64()}
+			l.restartSeq = d.U64()
+			l.purged = d.Flag()
+			l.state = Orphaned
 			l.base = l.mark.Seq
 			k.owners[owner] = l
 			if l.purged {

@@ -180,7 +180,7 @@ func (l *Limiter) watch(now time.Time) {
 		l.fastAt, l.slow = now, 0
 	}
 	switch {
-	case l.baseline == 0 || w.mean() <= l.target() || l.state == watching && w.mean()-2*w.standardError() <= l.target():
+	case l.baseline == 0, w.mean() <= l.target(), l.state == watching && w.mean()-2*w.standardError() <= l.target():
 		l.release()
 		l.averaged, l.calmFor = l.averaged+1, l.calmFor+now.Sub(w.start)
 		l.baseline += (min(w.mean(), cmp.Or(l.target(), w.mean())) - l.baseline) * max(1/l.averaged, min(now.Sub(w.start).Seconds()/memory.Seconds(), 0.5))
