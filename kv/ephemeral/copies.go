@@ -29,7 +29,8 @@ func (k *Keys) Copies(key Key) (all []Entry) {
 // copiesOf returns the other active owners that have a copy of the value of original, which may be nil.
 func (k *Keys) copiesOf(key Key, original *ownerLog) (copies []*ownerLog) {
 	claimants := k.claimants[key]
-	if k.describe == nil || original == nil || len(claimants) < 2 || len(claimants) > maxCopies {
+	mayHaveCopies := len(claimants) >= 2 && len(claimants) <= maxCopies
+	if k.describe == nil || original == nil || !mayHaveCopies {
 		return nil
 	}
 	wanted, _ := k.describe(original.entry(key))

@@ -174,7 +174,8 @@ func (k *Keys) Duplicates(prefix string) map[Key]OwnerID {
 		shown := k.winner(key)
 		copies := k.copiesOf(key, shown)
 		for _, l := range claimants {
-			wanted := l.state == Active && l.restartSeq == 0 && !l.live[key].draining && !slices.Contains(copies, l)
+			isRunning := l.state == Active && l.restartSeq == 0
+			wanted := isRunning && !l.live[key].draining && !slices.Contains(copies, l)
 			if wanted && !bytes.Equal(l.live[key].value, shown.live[key].value) {
 				found[key] = shown.owner
 			}

@@ -44,11 +44,12 @@ func (b *reorderBuffer) following(s Stream) (next changes, ok bool) {
 	head := s.Head()
 	b.bytes = 0
 	b.list = slices.DeleteFunc(b.list, func(c changes) bool {
-		if c.stream == s.ID() && !ok && relate(head, c.upTo) == newer && follows(relate(head, c.since)) {
-			next, ok = c, true
+		switch {
+		case c.stream != s.ID():
+		case relate(head, c.upTo) != newer:
 			return true
-		}
-		if c.stream == s.ID() && relate(head, c.upTo) != newer {
+		case !ok && follows(relate(head, c.since)):
+			next, ok = c, true
 			return true
 		}
 		for _, change := range c.list {

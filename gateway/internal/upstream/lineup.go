@@ -131,8 +131,10 @@ func (c *Cluster) arrange(grades []int, now time.Time) *lineup {
 	slices.SortStableFunc(l.rest, func(a, b int) int {
 		return cmp.Or(grades[a]-grades[b], cmp.Compare(c.destinations[a].priority, c.destinations[b].priority))
 	})
-	l.noneUsable = !slices.Contains(l.sticky, true) && (slices.ContainsFunc(grades, func(grade int) bool { return grade == gradeBad || grade == gradeRefusing }) ||
-		slices.ContainsFunc(c.destinations, (*Destination).notAllowed) || slices.ContainsFunc(c.destinations, (*Destination).isVacated))
+	if !slices.Contains(l.sticky, true) {
+		someFail := slices.Contains(grades, gradeBad) || slices.Contains(grades, gradeRefusing)
+		l.noneUsable = someFail || slices.ContainsFunc(c.destinations, (*Destination).notAllowed) || slices.ContainsFunc(c.destinations, (*Destination).isVacated)
+	}
 	l.rampingUp = c.slowStart(targets, now)
 	l.balancer = balance.New(c.Planned.Policy.LoadBalancing, c.Planned.Policy.HashOn, targets)
 	return l

@@ -168,7 +168,8 @@ func (c *Cluster) choicesAfter(l *lineup, first int, tried []int) []queue.Destin
 			if l.avoids(i, c.destinations[i]) { // one that fails at once always has a free place
 				continue
 			}
-			if own := c.rank(l, i); l.sticky[i] && !slices.Contains(tried, i) && best <= own && own <= worst {
+			isCandidate := l.sticky[i] && !slices.Contains(tried, i)
+			if own := c.rank(l, i); isCandidate && best <= own && own <= worst {
 				choices = append(choices, c.idOf(i))
 			}
 		}

@@ -170,7 +170,9 @@ func spread(ready []candidate, n, tolerance int) (nodes []rollout.Node) {
 	}
 	next := func(mayTakeLast bool) (best *candidate) {
 		for i, c := range ready {
-			eligible := !chosen[c.ID] && !c.Leader && (!c.Voter || tolerance > 0) && (mayTakeLast || taken[c.Region]+1 < size[c.Region])
+			keepsQuorum := !c.Leader && (!c.Voter || tolerance > 0)
+			keepsRegion := mayTakeLast || taken[c.Region]+1 < size[c.Region]
+			eligible := !chosen[c.ID] && keepsQuorum && keepsRegion
 			if eligible && (best == nil || claim(c) > claim(*best)) {
 				best = &ready[i]
 			}
