@@ -26,7 +26,9 @@ func (a *API) addEffects(c *operation.Call, done *MaintenanceChange) {
 	}
 	value := readWindow(path.Join(keyscope.MaintenanceKey, done.Cluster), done.Value)
 	notices := a.Maintenance.CheckUse(w)
-	notices = append(notices, a.Maintenance.CheckSplits(w)...)
+	if value.Hold > 0 || !done.DryRun { // otherwise --strict would refuse the first part of each split
+		notices = append(notices, a.Maintenance.CheckSplits(w)...)
+	}
 	notices = append(notices, a.Maintenance.CheckHold(c.R.Context(), w, value, !done.DryRun)...)
 	notices = operation.Only(notices, func(f spec.Fault) bool { return c.Owns(f.Key) })
 	done.Notices = append(done.Notices, xslices.First(notices, operation.MaxFindings)...)

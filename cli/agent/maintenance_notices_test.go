@@ -76,7 +76,7 @@ func TestMaintenanceNamesTheOpenPartsOfASplit(t *testing.T) {
 	wantStderr(t, n, "config set gateway/clusters/blue destinations.a=http://127.0.0.1:1", 0, "")
 	wantStderr(t, n, "config set gateway/clusters/green destinations.a=http://127.0.0.1:2", 0, "")
 	wantStderr(t, n, `config set gateway/routes/shop {"path":"/shop","split":[{"cluster":"blue","weight":1},{"cluster":"green","weight":1}]}`, 0, "")
-	wantStderr(t, n, "maintenance on blue", 0, "still sends requests to green")
+	wantStderr(t, n, "maintenance on blue --strict", 0, "still sends requests to green")
 	wantStderr(t, n, "maintenance on green --strict", 0, "")
 }
 
