@@ -17,6 +17,7 @@ import (
 	"grapevine/internal/base/diskwatch"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/feature/selection"
 	"grapevine/kv"
 )
 
@@ -107,14 +108,20 @@ func (t *Table) measure(x *exchange.Exchange, target []byte, r *route) {
 	t.meter.Observe(x, before, now)
 }
 
-// isUnderMaintenance reports whether a maintenance applies to the whole gateway, or to a cluster of r. r may be nil.
+// isUnderMaintenance reports whether a maintenance applies to the whole gateway, or to a cluster that gets requests of r.
+// r may be nil.
 func (t *Table) isUnderMaintenance(r *route) bool {
 	if t.windows == nil || r == nil {
 		return false
 	}
 	now := t.now()
-	isClosed := func(c *plan.Cluster) bool { return t.windows.ActiveFor(c.ID, now) }
-	return t.windows.ActiveFor("", now) || slices.ContainsFunc(r.planned.Forwards(), isClosed)
+	for i, c := range r.planned.Forwards() {
+		getsRequests := r.planned.Cluster != nil || selection.CanChoose(&r.planned.Spec.Split[i])
+		if getsRequests && t.windows.ActiveFor(c.ID, now) {
+			return true
+		}
+	}
+	return t.windows.ActiveFor("", now)
 }
 
 // faultsOfCanary returns the faults that a canary's values cause on this node, for example together with its files. The

@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/grants"
+	"grapevine/internal/feature/selection"
 )
 
 const announceKey = "gateway/config/announce"
@@ -124,9 +125,8 @@ func (s *sampler) keepsRequests(old, now *plan.Route) bool {
 // receivers returns the clusters that get a route's requests. If no share of a split can get any, it returns all.
 func receivers(r *plan.Route, destinations func(*plan.Cluster) []plan.Destination) (clusters []*plan.Cluster) {
 	for i, share := range r.Spec.Split {
-		isChosen := share.Weight > 0 || len(share.Headers)+len(share.Cookies) > 0
 		isSkipped := share.Optional && len(destinations(r.Split[i])) == 0
-		if isChosen && !isSkipped {
+		if selection.CanChoose(&share) && !isSkipped {
 			clusters = append(clusters, r.Split[i])
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
+	"grapevine/internal/feature/selection"
 )
 
 const (
@@ -61,9 +62,7 @@ func openParts(r *plan.Route, cluster string, closed map[string]bool) (open []st
 		return nil
 	}
 	for i, part := range r.Split {
-		share := r.Spec.Split[i]
-		getsRequests := share.Weight > 0 || len(share.Headers)+len(share.Cookies) > 0
-		if getsRequests && !closed[part.ID] {
+		if selection.CanChoose(&r.Spec.Split[i]) && !closed[part.ID] {
 			open = append(open, part.ID)
 		}
 	}

@@ -76,3 +76,20 @@ func TestCanaryIgnoresRequestsDuringAMaintenance(t *testing.T) {
 		t.Errorf("during a maintenance of the gateway, %d requests count for the node, want the earlier 2", got)
 	}
 }
+
+func TestCanaryCountsASplitWhoseIdlePartIsUnderMaintenance(t *testing.T) {
+	f := startCanaryNode(t, "me", "")
+	for _, id := range []string{"blue", "green"} {
+		f.Put("gateway/clusters/"+id, `{"destinations":{"a":"`+gatewaytest.Backend(t, id)+`"}}`)
+	}
+	route := `{"path":"/shop","split":[{"cluster":"blue","weight":0},{"cluster":"green","weight":1}]`
+	f.Put(canaryRoute, route+"}")
+	startCanary(f, "a", canaryRoute, route+`,"timeout":"9s"}`)
+	for _, id := range []string{"blue", "green"} {
+		f.Put("gateway/maintenance/"+id, `{"enabled":true}`)
+		f.Get("/shop")
+		if got := f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Counts[canaryRoute].Started; got != 1 {
+			t.Errorf("with %s under maintenance, %d requests count, want only the first", id, got)
+		}
+	}
+}
