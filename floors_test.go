@@ -194,14 +194,14 @@ func isFixture(pkg string) bool {
 
 // A feature reaches other nodes through peer.Cluster, so package cluster needs to know none.
 func TestClusterNamesNoFeature(t *testing.T) {
-	ofHooks := regexp.MustCompile(`^grapevine/agent/(events|jwks|stats)$`)
+	ofFeature := regexp.MustCompile(`^grapevine/agent/(events|jwks|stats)$`)
 	for _, s := range sources(t) {
-		if s.pkg != "agent/cluster" || s.isTest() || path.Base(s.file) == "deprecated.go" {
+		if s.pkg != "agent/cluster" || s.isTest() {
 			continue
 		}
 		for _, imported := range s.imports {
 			isFeature := strings.HasPrefix(imported, module+"/internal/feature/") && path.Base(imported) != "bootstrap" // that forms the cluster
-			if isFeature || ofHooks.MatchString(imported) && path.Base(s.file) != "options.go" {
+			if isFeature || ofFeature.MatchString(imported) {
 				t.Errorf("%s imports %s: declare the calls in the feature's folder", s.file, imported)
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/internal/operation"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -231,7 +232,7 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 		}
 		written++
 	}
-	if p := decode[api.Problem](t, refused); refused.status != 507 || p.Code != "disk_full" || !p.NothingWritten {
+	if p := decode[operation.Problem](t, refused); refused.status != 507 || p.Code != "disk_full" || !p.NothingWritten {
 		t.Fatalf("after %d writes: %s", written, refused)
 	}
 	s := decode[api.Status](t, n.get("admin", "/v1/status"))

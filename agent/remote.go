@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 
-	"grapevine/agent/api"
 	"grapevine/gateway/certs"
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/feature/effects"
+	"grapevine/internal/operation"
 )
 
 // remote reports whether other hosts can reach the API. If they can, the API uses TLS and every request needs a
@@ -82,9 +82,9 @@ func (a *Agent) apiCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 }
 
 // adminListener returns the kind of the API's TCP listener, which determines the checks of its requests.
-func (a *Agent) adminListener() api.Door {
+func (a *Agent) adminListener() operation.Door {
 	if a.settings.remote() {
-		return api.Remote
+		return operation.Remote
 	}
-	return api.TCP
+	return operation.TCP
 }

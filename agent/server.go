@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/agent/api"
 	"grapevine/internal/base/panics"
+	"grapevine/internal/operation"
 )
 
 const (
@@ -31,7 +31,7 @@ func newServer(name string, handler http.Handler, logger *slog.Logger) *http.Ser
 		ReadHeaderTimeout:            headTimeout,
 		IdleTimeout:                  idleTimeout,
 		MaxHeaderBytes:               maxHead,
-		ConnContext:                  api.ConnContext,
+		ConnContext:                  operation.ConnContext,
 		DisableGeneralOptionsHandler: true,
 		ErrorLog:                     slog.NewLogLogger(logger.With("listener", name).Handler(), slog.LevelWarn),
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/api"
+	"grapevine/internal/feature/rollout/rolloutservice"
 )
 
 // The operator's Ctrl-C, or a pipeline that is canceled, must neither promote nor abort.
@@ -23,7 +23,7 @@ func TestInterruptLeavesTheCanaryRunning(t *testing.T) {
 			close(polled)
 		}
 		w.Header().Set("Content-Type", "application/json")
-		json.NewEncoder(w).Encode(api.RolloutStatus{Rev: "1.2", Running: &api.Rollout{ID: "a", Rev: "1.2", Deadline: time.Now().Add(time.Hour)}})
+		json.NewEncoder(w).Encode(rolloutservice.RolloutStatus{Rev: "1.2", Running: &rolloutservice.Rollout{ID: "a", Rev: "1.2", Deadline: time.Now().Add(time.Hour)}})
 	}))
 	defer agent.Close()
 	w := startWatch(t, agent.Listener.Addr().String(), "canary status --await")

@@ -13,6 +13,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/clustercmd"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation"
 )
 
 // prepared is a fake agent with fixed responses. It records the requests.
@@ -24,7 +25,7 @@ type prepared struct {
 	asked []string
 }
 
-// newPrepared starts a fake agent. The responses are documents by method and path. An *api.Problem is sent with
+// newPrepared starts a fake agent. The responses are documents by method and path. An *operation.Problem is sent with
 // its status, anything else with 200.
 func newPrepared(t *testing.T, answers map[string]any) *prepared {
 	t.Helper()
@@ -38,7 +39,7 @@ func newPrepared(t *testing.T, answers map[string]any) *prepared {
 		s.mu.Unlock()
 		status, mime := http.StatusOK, "application/json"
 		answer := answers[r.Method+" "+r.URL.Path]
-		if p, ok := answer.(*api.Problem); ok {
+		if p, ok := answer.(*operation.Problem); ok {
 			status, mime = p.Status, "application/problem+json"
 		}
 		w.Header().Set("Content-Type", mime)
@@ -110,7 +111,7 @@ func TestClusterChanges(t *testing.T) {
 		"POST /v1/raft/promote":              api.RoleChange{Node: "edge-3", Role: "voter"},
 		"POST /v1/raft/demote":               api.RoleChange{Node: "edge-3", Role: "learner"},
 		"DELETE /v1/tokens/0123456789abcdef": api.Revoked{ID: "0123456789abcdef"},
-		"DELETE /v1/access/0123456789abcdef": &api.Problem{Status: 404, Code: "not_found"},
+		"DELETE /v1/access/0123456789abcdef": &operation.Problem{Status: 404, Code: "not_found"},
 		"DELETE /v1/access/ci":               api.Revoked{ID: "ci"},
 	})
 	s.check(t, "join 10.0.0.3:7946 edge-4:7946", 0, "", "connected: 3 of 4 nodes are alive\n",
@@ -138,58 +139,58 @@ func TestClusterChanges(t *testing.T) {
 func TestChangesThatFail(t *testing.T) {
 	for _, test := range []struct {
 		line, request string
-		problem       api.Problem
+		problem       operation.Problem
 		exit          int
 		stderr        string
 	}{
 		{
 			"raft demote edge-1", "POST /v1/raft/demote",
-			api.Problem{Status: 503, Code: "no_quorum", Detail: "no quorum: 1 of 3 voters can be reached", NothingWritten: true},
+			operation.Problem{Status: 503, Code: "no_quorum", Detail: "no quorum: 1 of 3 voters can be reached", NothingWritten: true},
 			command.ExitNoQuorum, "error: no quorum: 1 of 3 voters can be reached. Nothing was changed.\ntry: agent members\n",
 		},
 		{
 			"raft demote edge-1", "POST /v1/raft/demote",
-			api.Problem{Status: 504, Code: "unknown_outcome", Detail: "the leader went"},
+			operation.Problem{Status: 504, Code: "unknown_outcome", Detail: "the leader went"},
 			command.ExitFailure, "error: the leader went. The change may have been made.\ntry: agent raft list-peers\n",
 		},
 		{
 			"raft promote edge-9", "POST /v1/raft/promote",
-			api.Problem{Status: 404, Code: "not_found", Detail: `node "edge-9": there is none`, NothingWritten: true},
+			operation.Problem{Status: 404, Code: "not_found", Detail: `node "edge-9": there is none`, NothingWritten: true},
 			command.ExitNotFound, "error: node \"edge-9\": there is none. Nothing was changed.\ntry: agent raft list-peers\n",
 		},
 		{
 			"force-leave edge-2 --yes", "DELETE /v1/members/edge-2",
-			api.Problem{Status: 409, Code: "refused", Detail: `node "edge-2": is alive`, NothingWritten: true},
+			operation.Problem{Status: 409, Code: "refused", Detail: `node "edge-2": is alive`, NothingWritten: true},
 			command.ExitFailure, "error: node \"edge-2\": is alive. Nothing was changed.\ntry: agent members\n",
 		},
 		{
 			"join a:1", "POST /v1/members/join",
-			api.Problem{Status: 502, Code: "node_unreachable", Detail: "a:1: connection refused", NothingWritten: true},
+			operation.Problem{Status: 502, Code: "node_unreachable", Detail: "a:1: connection refused", NothingWritten: true},
 			command.ExitUnreachable, "error: a:1: connection refused. Nothing was changed.\ntry: agent members\n",
 		},
 		{
 			"token join --role admin", "POST /v1/tokens",
-			api.Problem{Status: 400, Code: "bad_request", Detail: `role "admin": must be voter or edge`, NothingWritten: true},
+			operation.Problem{Status: 400, Code: "bad_request", Detail: `role "admin": must be voter or edge`, NothingWritten: true},
 			command.ExitInvalid, "error: role \"admin\": must be voter or edge. Nothing was changed.\ntry: agent token join --help\n",
 		},
 		{
 			"token join", "POST /v1/tokens",
-			api.Problem{Status: 504, Code: "unknown_outcome", Detail: "the leader went"},
+			operation.Problem{Status: 504, Code: "unknown_outcome", Detail: "the leader went"},
 			command.ExitFailure, "error: the leader went. The change may have been made.\ntry: agent token list\n",
 		},
 		{
 			"config set app/x 1", "PUT /v1/kv/app/x",
-			api.Problem{Status: 504, Code: "unknown_outcome", Detail: "the leader went"},
+			operation.Problem{Status: 504, Code: "unknown_outcome", Detail: "the leader went"},
 			command.ExitFailure, "error: the leader went. The change may have been written.\ntry: agent config list --long app/x\n",
 		},
 		{
 			"snapshot save - --stale", "GET /v1/snapshot",
-			api.Problem{Status: 503, Code: "no_quorum", Detail: "tokens can only read", NothingWritten: true},
+			operation.Problem{Status: 503, Code: "no_quorum", Detail: "tokens can only read", NothingWritten: true},
 			command.ExitNoQuorum, "error: tokens can only read\ntry: agent members\n",
 		},
 		{
 			"config get app/x --node edge-2", "GET /v1/kv/app/x",
-			api.Problem{Status: 502, Code: "node_unreachable", Detail: `node "edge-2": can't be reached`, NothingWritten: true},
+			operation.Problem{Status: 502, Code: "node_unreachable", Detail: `node "edge-2": can't be reached`, NothingWritten: true},
 			command.ExitUnreachable, "error: node \"edge-2\": can't be reached\ntry: agent members\n",
 		},
 	} {
@@ -228,35 +229,35 @@ func TestLostAnswerOfAChange(t *testing.T) {
 func TestReceiptsOfACluster(t *testing.T) {
 	for _, test := range []struct {
 		line    string
-		applied api.Applied
+		applied operation.Applied
 		exit    int
 		stderr  string
 	}{
-		{"--wait all", api.Applied{Nodes: 3, Of: 3, Ms: 9, Slowest: "edge-3"}, 0, "revision 12, applied by 3/3 nodes in 9 ms (slowest: edge-3)\n"},
-		{"--wait 50%", api.Applied{Nodes: 2, Of: 3, Ms: 1234, Slowest: "edge-2"}, 0, "revision 12, applied by 2/3 nodes in 1.2 s (slowest: edge-2)\n"},
+		{"--wait all", operation.Applied{Nodes: 3, Of: 3, Ms: 9, Slowest: "edge-3"}, 0, "revision 12, applied by 3/3 nodes in 9 ms (slowest: edge-3)\n"},
+		{"--wait 50%", operation.Applied{Nodes: 2, Of: 3, Ms: 1234, Slowest: "edge-2"}, 0, "revision 12, applied by 2/3 nodes in 1.2 s (slowest: edge-2)\n"},
 		{
 			"--wait all --timeout 5s",
-			api.Applied{Nodes: 2, Of: 3, Ms: 5003, Slowest: "edge-2", Missing: []string{"edge-3"}},
+			operation.Applied{Nodes: 2, Of: 3, Ms: 5003, Slowest: "edge-2", Missing: []string{"edge-3"}},
 			command.ExitWait,
 			"error: revision 12, applied by 2/3 nodes after 5 s; not yet: edge-3. The change was written.\ntry: agent members\n",
 		},
 		{
 			"--wait 100%",
-			api.Applied{Nodes: 1, Of: 3, Ms: 10_000, Missing: []string{"edge-2", "edge-3"}},
+			operation.Applied{Nodes: 1, Of: 3, Ms: 10_000, Missing: []string{"edge-2", "edge-3"}},
 			command.ExitWait,
 			"error: revision 12, applied by 1/3 nodes after 10 s; not yet: edge-2, edge-3. The change was written.\ntry: agent members\n",
 		},
-		{"--wait local", api.Applied{Nodes: 1, Of: 3, Ms: 3}, 0, "revision 12, live on this node in 3 ms\n"},
-		{"--node edge-2", api.Applied{Nodes: 1, Of: 3, Ms: 3}, 0, "revision 12, live on edge-2 in 3 ms\n"},
-		{"--node edge-2", api.Applied{Of: 3, Ms: 3}, command.ExitWait, "error: revision 12: not live on edge-2 in time. The change was written.\ntry: agent status\n"},
-		{"--wait none", api.Applied{Of: 3}, 0, "revision 12, committed\n"},
-		{"--wait all", api.Applied{Nodes: 1, Of: 1, Ms: 3}, 0, "revision 12, live on this node in 3 ms\n"},
+		{"--wait local", operation.Applied{Nodes: 1, Of: 3, Ms: 3}, 0, "revision 12, live on this node in 3 ms\n"},
+		{"--node edge-2", operation.Applied{Nodes: 1, Of: 3, Ms: 3}, 0, "revision 12, live on edge-2 in 3 ms\n"},
+		{"--node edge-2", operation.Applied{Of: 3, Ms: 3}, command.ExitWait, "error: revision 12: not live on edge-2 in time. The change was written.\ntry: agent status\n"},
+		{"--wait none", operation.Applied{Of: 3}, 0, "revision 12, committed\n"},
+		{"--wait all", operation.Applied{Nodes: 1, Of: 1, Ms: 3}, 0, "revision 12, live on this node in 3 ms\n"},
 		// On a node without a gateway.
-		{"--wait all", api.Applied{Nodes: 1, Of: 1, Ms: 3, Slowest: "edge-1", NoGateway: true}, 0, "revision 12, applied by 1/1 nodes in 3 ms (slowest: edge-1)\n"},
-		{"", api.Applied{Nodes: 1, Of: 1, Ms: 3, NoGateway: true}, 0, "revision 12, stored by this node in 3 ms; it runs no gateway, and other nodes serve the change\n"},
+		{"--wait all", operation.Applied{Nodes: 1, Of: 1, Ms: 3, Slowest: "edge-1", NoGateway: true}, 0, "revision 12, applied by 1/1 nodes in 3 ms (slowest: edge-1)\n"},
+		{"", operation.Applied{Nodes: 1, Of: 1, Ms: 3, NoGateway: true}, 0, "revision 12, stored by this node in 3 ms; it runs no gateway, and other nodes serve the change\n"},
 		{
 			"--node host-4",
-			api.Applied{Of: 1, Ms: 3, NoGateway: true},
+			operation.Applied{Of: 1, Ms: 3, NoGateway: true},
 			command.ExitWait,
 			"error: revision 12: not stored by host-4 in time. The change was written.\ntry: agent status\n",
 		},
@@ -356,7 +357,7 @@ func TestSpan(t *testing.T) {
 
 func TestWaitInVainNamesTheCause(t *testing.T) {
 	s := newPrepared(t, map[string]any{
-		"PUT /v1/kv/app/x": api.Written{Key: "app/x", Rev: "1.12", Value: []byte("1"), Applied: api.Applied{Nodes: 1, Of: 5, Missing: []string{"a", "b", "c", "d"}}},
+		"PUT /v1/kv/app/x": api.Written{Key: "app/x", Rev: "1.12", Value: []byte("1"), Applied: operation.Applied{Nodes: 1, Of: 5, Missing: []string{"a", "b", "c", "d"}}},
 		"GET /v1/members":  api.MemberList{Members: []api.Member{{Node: "a", Status: "alive", Lag: 2}, {Node: "b", Status: "suspect"}, {Node: "c", Status: "dead"}}},
 	})
 	r, _ := s.call("config set app/x 1 --wait all")

@@ -10,6 +10,7 @@ import (
 	"grapevine/agent/stats"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
+	"grapevine/internal/operation"
 )
 
 func TestClusters(t *testing.T) {
@@ -87,7 +88,7 @@ func (s *prepared) checkAll(t *testing.T, line, stdout string, alsoAsked ...stri
 func TestClustersOfNodesThatDoNotAnswer(t *testing.T) {
 	s := newPrepared(t, map[string]any{
 		"GET /v1/members":  api.MemberList{Members: []api.Member{{Node: "edge-1", Status: "alive"}, {Node: "door", Status: "alive", NoGateway: true}}},
-		"GET /v1/clusters": &api.Problem{Status: 503, Code: "unreachable", Detail: "the node can't be reached"},
+		"GET /v1/clusters": &operation.Problem{Status: 503, Code: "unreachable", Detail: "the node can't be reached"},
 	})
 	r, asked := s.call("clusters list --all")
 	if r.exit == 0 || !strings.Contains(r.stderr, "node edge-1: ") || !strings.HasPrefix(r.stdout, "ID ") || len(asked) != 2 {

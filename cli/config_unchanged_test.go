@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/operation"
 )
 
 func TestNothingToWriteIsConfirmed(t *testing.T) {
@@ -16,7 +18,7 @@ func TestNothingToWriteIsConfirmed(t *testing.T) {
 	}
 	s := newPrepared(t, map[string]any{
 		"GET /v1/kv":     api.Listing{Entries: []api.Envelope{{Key: "gateway/routes/a", Value: []byte(`{"cluster":"a","path":"/a"}`)}}},
-		"GET /v1/canary": api.RolloutStatus{Rev: "1.7", Applied: &api.Applied{Nodes: 1, Of: 2, Missing: []string{"late"}}},
+		"GET /v1/canary": rolloutservice.RolloutStatus{Rev: "1.7", Applied: &operation.Applied{Nodes: 1, Of: 2, Missing: []string{"late"}}},
 	})
 	for line, want := range map[string]struct {
 		exit    int

@@ -8,6 +8,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
 )
 
 func TestDoctor(t *testing.T) {
@@ -89,8 +90,8 @@ func TestDoctorTriesProviders(t *testing.T) {
 			{Provider: "other", Part: "keys", Result: "ok"},
 			{Provider: "other", Part: "login", Result: "unclear", Problem: "is odd", Fix: "log in"},
 		}}, []string{"problem provider main: metadata: is down start it", "advice provider other: login: is odd log in"}},
-		{&api.Problem{Status: 404, Code: "not_found"}, []string{"problem provider main: its keys", "advice the providers of tokens were not tried: version old"}},
-		{&api.Problem{Status: 403, Code: "denied"}, []string{"problem provider main: its keys", "advice the providers of tokens were not tried: this token"}},
+		{&operation.Problem{Status: 404, Code: "not_found"}, []string{"problem provider main: its keys", "advice the providers of tokens were not tried: version old"}},
+		{&operation.Problem{Status: 403, Code: "denied"}, []string{"problem provider main: its keys", "advice the providers of tokens were not tried: this token"}},
 	} {
 		r, _ := newPrepared(t, map[string]any{
 			"GET /v1/status":  api.Status{Node: api.Node{Version: "old", ProviderAlarms: []string{"provider main: its keys can't be fetched"}}, Ready: true, Table: api.TableStatus{Rev: "1.2"}},

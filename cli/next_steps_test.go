@@ -11,6 +11,7 @@ import (
 	"grapevine/agent/stats"
 	"grapevine/gateway"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/operation"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -152,7 +153,7 @@ func TestNextStepsShowEachAlarm(t *testing.T) {
 			Store: store, Log: log, Gateway: g, Logger: slog.New(slog.DiscardHandler),
 			Node:  func() api.Node { return self },
 			Stats: stats.New(stats.Options{ID: "id", State: func() stats.NodeReport { return stats.NodeReport{Findings: self.Findings} }}),
-		}).Handler(api.Socket).ServeHTTP)
+		}).Handler(operation.Socket).ServeHTTP)
 		if kind == finding.TokenExpiring { // its command lists the stored tokens
 			text = "deploy .*announce"
 			s.must("token create deploy --role announce --ttl 1h")

@@ -19,7 +19,7 @@ import (
 	"grapevine/announce"
 	"grapevine/cli/internal/announcecmd"
 	"grapevine/cli/internal/command"
-	"grapevine/gateway"
+	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
 )
@@ -40,7 +40,7 @@ func TestUnbuiltPageIsCurrent(t *testing.T) {
 			fmt.Fprintf(&b, "\n## %s\n\n- %s\n", title, strings.Join(lines, "\n- "))
 		}
 	}
-	list("In a file or as a key", gateway.Unbuilt())
+	list("In a file or as a key", plan.Unbuilt())
 	list("Listeners", unbuiltListeners(t))
 	list("Flags, and their environment variables", unbuiltFlags())
 	if *update {
@@ -54,7 +54,7 @@ func TestUnbuiltPageIsCurrent(t *testing.T) {
 }
 
 func TestUnbuiltKeysAreReserved(t *testing.T) {
-	for _, line := range gateway.Unbuilt() {
+	for _, line := range plan.Unbuilt() {
 		key := strings.Split(line, "`")[1]
 		if _, err := spec.Decode(key, []byte("{}"), spec.FormJSON); !strings.Contains(fmt.Sprint(err), "later version") {
 			t.Errorf("%s: %v", key, err)

@@ -13,6 +13,7 @@ import (
 	"grapevine/agent/announcing"
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/internal/operation"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -22,7 +23,7 @@ func wantAll(t *testing.T, n *agenttest.Simulated, method, path, body string, su
 	w, r := httptest.NewRecorder(), httptest.NewRequest(method, path+"?wait=all", strings.NewReader(body))
 	r.Header.Set("Content-Type", "application/json")
 	n.AdminHandler().ServeHTTP(w, r)
-	var got struct{ Applied api.Applied }
+	var got struct{ Applied operation.Applied }
 	if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/announcing"
 	"grapevine/gateway"
+	"grapevine/gateway/plan"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -215,7 +216,7 @@ func (m *manyAgents) withdraw(t *testing.T) {
 			t.Errorf("%s has %d routes without destinations; want %d", n.Name, got, m.each)
 		}
 	}
-	m.s.Nodes[0].Await("no route", gateway.DefaultLinger+time.Second, func() bool {
+	m.s.Nodes[0].Await("no route", plan.DefaultLinger+time.Second, func() bool {
 		return !slices.ContainsFunc(m.s.Nodes[:m.gateways], func(n *agenttest.Simulated) bool { return n.Gateway.Table().Len() > 0 })
 	})
 	for _, n := range m.s.Nodes[:living] {

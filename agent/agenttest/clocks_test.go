@@ -16,6 +16,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
 	"grapevine/internal/feature/revocation"
+	"grapevine/internal/feature/revocation/revocationservice"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
@@ -107,7 +108,7 @@ func TestRevocationWithASlowClock(t *testing.T) {
 		}
 		restartWithClock(edge, -5*time.Minute)
 		began := time.Now()
-		var made api.NewRevocation
+		var made revocationservice.NewRevocation
 		if w := revoke(); json.Unmarshal(w.Body.Bytes(), &made) != nil || made.At.Before(began.Add(-time.Second)) || made.At.After(time.Now()) {
 			t.Errorf("through a slow edge at %s: %d %s", began, w.Code, w.Body)
 		}

@@ -23,6 +23,7 @@ import (
 	"grapevine/announce/reach"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 	"grapevine/kv/memnet"
 )
@@ -115,7 +116,7 @@ func (p *passingFaults) startAPI() {
 	p.setPolicy()
 	handler := api.New(api.Options{
 		Store: n.Store, Leases: leases, Logger: slog.New(slog.DiscardHandler), Node: func() api.Node { return api.Node{ID: n.ID, Name: n.Name} },
-	}).Handler(api.Socket)
+	}).Handler(operation.Socket)
 	mux := http.NewServeMux()
 	mux.Handle("/", handler)
 	mux.HandleFunc("PATCH /v1/announce/{lease}", func(w http.ResponseWriter, r *http.Request) {

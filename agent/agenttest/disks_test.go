@@ -22,6 +22,7 @@ import (
 	"grapevine/agent/cluster"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/operation"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -397,7 +398,7 @@ func TestDiskErrorWithoutRaftTellsWhetherAWriteMayAppear(t *testing.T) {
 		handler := api.New(api.Options{
 			Store: store, Log: consensus.NewSingle(store, nil), Gateway: s.Nodes[0].Gateway, Logger: slog.New(slog.DiscardHandler),
 			Node: func() api.Node { return api.Node{} },
-		}).Handler(api.Socket)
+		}).Handler(operation.Socket)
 		for _, want := range []bool{false, true} { // only the first write reaches the file
 			w := httptest.NewRecorder()
 			handler.ServeHTTP(w, httptest.NewRequest(http.MethodPut, "/v1/kv/app/x", strings.NewReader("1")))

@@ -12,8 +12,9 @@ import (
 	"time"
 
 	"grapevine/agent/announcing"
-	"grapevine/agent/api"
 	"grapevine/agent/stats"
+	"grapevine/internal/feature/statsservice"
+	"grapevine/internal/operation"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
@@ -127,14 +128,17 @@ func (s *standIns) measureWrites() {
 		reporting.Go(s.report)
 		ctx, cancel := context.WithTimeout(s.t.Context(), 10*time.Second)
 		defer cancel()
-		if r := s.node.Cluster.Await(ctx, rev, api.Everybody); r.Nodes != s.size+1 || r.Of != r.Nodes {
+		if r := s.node.Cluster.Await(ctx, rev, operation.Everybody); r.Nodes != s.size+1 || r.Of != r.Nodes {
 			s.t.Errorf("%d of %d nodes serve the write, want %d", r.Nodes, r.Of, s.size+1)
 		}
 	})
 }
 
 func (s *standIns) measureCalls() {
-	collector := stats.New(stats.Options{ID: s.node.ID, Ask: s.node.Cluster.AskStats, State: func() stats.NodeReport { return stats.NodeReport{} }})
+	ask := func(ctx context.Context, node string, r stats.Request) (stats.Report, error) {
+		return statsservice.Ask(ctx, s.node.Cluster.Link(), s.node.Name, node, r)
+	}
+	collector := stats.New(stats.Options{ID: s.node.ID, Ask: ask, State: func() stats.NodeReport { return stats.NodeReport{} }})
 	s.measure("a query for statistics", 1, 9000, func(int) {
 		var others []string
 		for _, m := range s.node.Cluster.Members() {

@@ -13,6 +13,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
 	"grapevine/agent/events"
+	"grapevine/internal/operation"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -317,7 +318,7 @@ func TestNodeWithoutLinkToTheLeaderConfirms(t *testing.T) {
 		cutBetween(s, leader, s.Nodes[3])
 		for _, asked := range []*agenttest.Simulated{leader, followers[1]} {
 			ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
-			r := asked.Cluster.Await(ctx, asked.MustSet("gateway/routes/r", respond("/r", asked.ID)), api.Everybody)
+			r := asked.Cluster.Await(ctx, asked.MustSet("gateway/routes/r", respond("/r", asked.ID)), operation.Everybody)
 			cancel()
 			if r.Nodes != 4 || !s.Equal() {
 				t.Errorf("got %+v, want that 4 nodes have the change", r)

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 	"grapevine/agent/identity"
 	"grapevine/internal/feature/purge"
 	"grapevine/internal/feature/purge/purgeservice"
+	"grapevine/internal/feature/revocation/revocationservice"
 	"grapevine/internal/peer"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
@@ -361,16 +363,24 @@ func TestReadOnlyEdgeIsNotAsked(t *testing.T) {
 		stolen := s.Add().Joins(s.Nodes[0].Token(readOnlyEdge))
 		stolen.Change = func(o *cluster.Options) {
 			o.SkipOwnChecks = true
-			o.RenewSession = func(context.Context, json.RawMessage) (json.RawMessage, error) {
-				t.Error("it was asked to renew a session")
-				return nil, peer.ErrStarting
-			}
 			o.API = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "token:", r.Header.Get("Authorization")) })
 		}
 		stolen.Start()
 		s.AwaitMembers(3)
+		var asked atomic.Int32
+		revocationservice.CallRenew.Serve(stolen.Cluster.Router(), func(context.Context, json.RawMessage) (json.RawMessage, error) {
+			asked.Add(1)
+			return nil, peer.ErrStarting
+		})
+		revocationservice.CallRenew.Local(stolen.Cluster.Router())(t.Context(), nil)
+		if asked.Swap(0) != 1 {
+			t.Fatal("the edge has another handler for renewals")
+		}
 		for i := range 30 {
-			s.Nodes[1].Cluster.RenewSession(t.Context(), fmt.Sprint(i), json.RawMessage("{}"))
+			revocationservice.Renew(t.Context(), s.Nodes[1].Cluster.Link(), false, fmt.Sprint(i), json.RawMessage("{}"))
+		}
+		if asked.Load() > 0 {
+			t.Error("it was asked to renew a session")
 		}
 		forward, err := s.Nodes[0].Cluster.Ask(stolen.Name)
 		if err != nil {

@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"grapevine/agent/api"
 	"grapevine/gateway/tokens/jwttest"
 	"grapevine/internal/base/outbound"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 	"grapevine/kv/memnet"
 )
@@ -99,7 +99,7 @@ func (c *adminClient) close() {
 type adminResponse struct {
 	status         int
 	Rev            string
-	Applied        api.Applied
+	Applied        operation.Applied
 	Code, Detail   string
 	NothingWritten bool
 }

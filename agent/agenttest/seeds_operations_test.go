@@ -11,6 +11,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/internal/feature/purge"
+	"grapevine/internal/feature/revocation/revocationservice"
 	"grapevine/kv"
 )
 
@@ -195,7 +196,7 @@ func (r *seedRun) revoke() {
 	e := seedEffect{name: "the revocation of " + subject, property: revocationsHold, through: r.client(), holds: func(n *seedNode) bool {
 		return n.get("/private", token).Code != http.StatusOK
 	}}
-	r.command(e, "/v1/revocations?timeout=10s", api.RevocationRequest{Subject: subject}, r.chance(0.7), nil)
+	r.command(e, "/v1/revocations?timeout=10s", revocationservice.RevocationRequest{Subject: subject}, r.chance(0.7), nil)
 }
 
 // timeIsUnknown reports whether the clock of a sole voter is wrong, and the other nodes can't have told it so yet.

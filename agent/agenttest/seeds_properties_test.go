@@ -10,6 +10,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/purge"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -150,7 +151,7 @@ func (n *seedNode) has(rev kv.Rev) bool { return n.served().Compare(rev) >= 0 }
 
 // checkTrueOnAll checks a command that has just reported success for all nodes. That means all live nodes, so a node with a
 // fault may be left out. But a node that is cut off must not take itself for the cluster.
-func (r *seedRun) checkTrueOnAll(e seedEffect, sent time.Time, applied api.Applied) {
+func (r *seedRun) checkTrueOnAll(e seedEffect, sent time.Time, applied operation.Applied) {
 	cutOff := !e.through.cutOffSince.IsZero() && r.changed.Before(sent)
 	for _, n := range r.running() {
 		live := slices.Contains(e.through.group, n) && !n.heardSince.IsZero() && sent.Sub(n.heardSince) > recoveryTime/2

@@ -15,6 +15,7 @@ import (
 
 	"grapevine/agent/access"
 	"grapevine/agent/api"
+	"grapevine/internal/operation"
 )
 
 // token creates an access token, and returns the header for requests that use it.
@@ -182,7 +183,7 @@ func TestWhoSeesHashes(t *testing.T) {
 		"/v1/kv/gateway/config/announce", "/v1/kv/cluster/access/viewer", "/v1/kv?prefix=cluster/access/",
 	} {
 		for role, token := range tokens {
-			headers := []string{"Connection: " + api.RoleHeader + ", close"} // must not remove the role on the way to another node
+			headers := []string{"Connection: " + operation.RoleHeader + ", close"} // must not remove the role on the way to another node
 			if token != "" {
 				headers = append(headers, token)
 			}

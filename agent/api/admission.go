@@ -109,7 +109,7 @@ func (a *API) keyring(c *operation.Call) error {
 	return a.answerKeyring(c, a.Cluster.Keyring)
 }
 
-func (a *API) rotateKeys(c *operation.Call, _ Nothing) error {
+func (a *API) rotateKeys(c *operation.Call, _ operation.Nothing) error {
 	return a.answerKeyring(c, a.Cluster.RotateKeys)
 }
 

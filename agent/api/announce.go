@@ -108,7 +108,7 @@ func (a *API) leases(c *operation.Call) (*announcing.Leases, error) {
 	switch {
 	case a.Leases == nil:
 		return nil, operation.CodeRefused.Errorf("this node does not accept announcements")
-	case c.Listener == Peers:
+	case c.Listener == operation.Peers:
 		return nil, operation.CodeRefused.Errorf("a lease exists only on the node where the instance was announced, so requests for it can't be forwarded")
 	}
 	return a.Leases, nil
@@ -138,7 +138,7 @@ func (a *API) announce(c *operation.Call) error {
 	if operation.OnTCP(c.Listener) {
 		wanted.From = c.R.RemoteAddr
 	}
-	wanted.Remote = c.Listener == Remote
+	wanted.Remote = c.Listener == operation.Remote
 	lease, accepted, err := leases.Announce(c.R.Context(), wanted, announcing.HashToken(bearer(c.R)))
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"grapevine/agent/restore"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/kubernetes/controller"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -81,10 +82,10 @@ func TestArchiveHasOnlyTheGateway(t *testing.T) {
 	n.put("app/x", "1")
 	n.merge(3, writeOfACME)
 	for _, path := range []string{"history?since=1", "history?since=1&prefix=app", "diff?from=1&prefix=cluster/", "kv/gateway/routes/shop?at=1"} {
-		want[api.Problem](t, n.socket.do("GET", "/v1/"+path, ""), 410)
+		want[operation.Problem](t, n.socket.do("GET", "/v1/"+path, ""), 410)
 	}
 	for _, query := range []string{"prefix=app", "include=tokens", "include=all"} {
-		want[api.Problem](t, n.socket.do("POST", "/v1/rollback?to=0&"+query, ""), 410)
+		want[operation.Problem](t, n.socket.do("POST", "/v1/rollback?to=0&"+query, ""), 410)
 	}
 	h := want[api.History](t, n.socket.do("GET", "/v1/history?exclude=cluster/&limit=1", ""), 200)
 	if len(h.Revisions) != 1 || described(h.Revisions[0].Changes) != "create gateway/routes/shop" || h.More {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"grapevine/internal/base/finding"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -24,7 +25,7 @@ type Cluster interface {
 	Members() []Member
 	// Await returns when share of the live nodes serves rev or a later revision, or when ctx is done. share is
 	// always a percentage.
-	Await(ctx context.Context, rev kv.Rev, share Share) Receipt
+	Await(ctx context.Context, rev kv.Rev, share operation.Share) Receipt
 	// Read returns when this node's store has everything committed before the call.
 	Read(ctx context.Context) error
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -62,7 +63,7 @@ func (t *trio) call(ctx context.Context, format string, args ...any) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.did = append(t.did, fmt.Sprintf(format, args...))
-	t.asker = api.Author(ctx)
+	t.asker = operation.Author(ctx)
 	return nil
 }
 
@@ -80,7 +81,7 @@ func (t *trio) Members() []api.Member {
 	return slices.Clone(t.members)
 }
 
-func (t *trio) Await(ctx context.Context, rev kv.Rev, share api.Share) api.Receipt {
+func (t *trio) Await(ctx context.Context, rev kv.Rev, share operation.Share) api.Receipt {
 	_ = t.call(ctx, "await %s %s", rev, share)
 	if t.receipt != nil {
 		return *t.receipt

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/internal/feature/outage/outageservice"
+	"grapevine/internal/operation"
 	"grapevine/internal/peer"
 	"grapevine/internal/service"
 	"grapevine/kv"
@@ -122,7 +123,7 @@ func clusterContracts() map[string]contract {
 	inStore := func(s *setup) { s.Store = storeWith("gateway/consumers/ann") }
 	resetOn := func(nodes int) func(*setup) {
 		return func(s *setup) {
-			s.ResetQuotas = func(context.Context, string) (int64, api.Applied) { return 1, api.Applied{Nodes: nodes, Of: 2} }
+			s.ResetQuotas = func(context.Context, string) (int64, operation.Applied) { return 1, operation.Applied{Nodes: nodes, Of: 2} }
 		}
 	}
 	revokeKeys, reset := request("POST", "/v1/consumers/ann/revoke", "{}"), request("POST", "/v1/consumers/ann/reset", "{}")

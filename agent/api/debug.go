@@ -39,7 +39,7 @@ func (a *API) debugBundle(c *operation.Call) error {
 	switch {
 	case err != nil || cpu < 0 || cpu > bundle.MaxProfile:
 		return operation.CodeBadRequest.Errorf("cpu %q: must be a duration of at most %s, such as 30s", c.Query["cpu"], bundle.MaxProfile)
-	case cpu > 0 && c.Listener != Socket:
+	case cpu > 0 && c.Listener != operation.Socket:
 		return operation.CodeBadRequest.Errorf("cpu: %v", errNoProfiles)
 	}
 	ctx, cancel := a.host.UntilClosed(c.R.Context())
@@ -50,7 +50,7 @@ func (a *API) debugBundle(c *operation.Call) error {
 	if a.Debug != nil {
 		a.Debug(b)
 	}
-	if c.Listener == Socket {
+	if c.Listener == operation.Socket {
 		b.AddProfiles(ctx, cpu)
 	} else {
 		b.Missing("profiles", errNoProfiles)
@@ -118,8 +118,8 @@ func (a *API) bundleHistory(b *bundle.Bundle) {
 
 // serveProfile responds to a request for a profile, and reports whether the request was one. Only the unix socket serves
 // profiles, because they slow the node down and reveal its internals.
-func (a *API) serveProfile(listener Door, w http.ResponseWriter, r *http.Request) bool {
-	if listener != Socket || r.Method != http.MethodGet || !strings.HasPrefix(r.URL.Path, bundle.ProfilePath) {
+func (a *API) serveProfile(listener operation.Door, w http.ResponseWriter, r *http.Request) bool {
+	if listener != operation.Socket || r.Method != http.MethodGet || !strings.HasPrefix(r.URL.Path, bundle.ProfilePath) {
 		return false
 	}
 	ctx, cancel := a.host.UntilClosed(r.Context())

@@ -54,13 +54,13 @@ func TestOperationWithoutDecisionIsRefused(t *testing.T) {
 // decisions lists the clients that may use an operation.
 func decisions(op operation.Operation) string {
 	var allowed []string
-	if new(API).authenticate(&operation.Call{Listener: Remote, R: httptest.NewRequest(op.Method, "/", nil)}, op) == nil {
+	if new(API).authenticate(&operation.Call{Listener: operation.Remote, R: httptest.NewRequest(op.Method, "/", nil)}, op) == nil {
 		allowed = append(allowed, "anonymous")
 	}
 	for _, role := range []access.Role{access.RoleRead, access.RoleWrite, access.RoleAnnounce, access.RoleAdmin} {
 		allows := func(cutOff time.Duration, key, prefix string, prefixes ...string) bool {
 			a := &API{Options: Options{CutOff: func() time.Duration { return cutOff }}}
-			c := &operation.Call{Listener: Remote, R: httptest.NewRequest(op.Method, "/", nil), Rest: key, Query: operation.Query{"prefix": prefix}}
+			c := &operation.Call{Listener: operation.Remote, R: httptest.NewRequest(op.Method, "/", nil), Rest: key, Query: operation.Query{"prefix": prefix}}
 			c.Token = &access.Token{Name: "t", Hash: "h", Role: role, Prefixes: prefixes}
 			return a.authorize(c, op) == nil
 		}

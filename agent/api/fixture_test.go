@@ -24,6 +24,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/internal/feature/purge"
 	"grapevine/internal/feature/tail"
+	"grapevine/internal/operation"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -81,8 +82,8 @@ func startNode(t *testing.T, changes ...func(*setup)) *node {
 	}
 	n.open(&s)
 	n.api = api.New(s.Options)
-	n.tcp = n.serve(api.TCP, "tcp", "127.0.0.1:0")
-	n.socket = n.serve(api.Socket, "unix", filepath.Join(t.TempDir(), "s"))
+	n.tcp = n.serve(operation.TCP, "tcp", "127.0.0.1:0")
+	n.socket = n.serve(operation.Socket, "unix", filepath.Join(t.TempDir(), "s"))
 	t.Cleanup(n.leases.Close)
 	t.Cleanup(n.api.Close) // before the servers stop, because it ends their watches
 	return n
@@ -168,13 +169,13 @@ func (n *node) background(part func(context.Context)) {
 	n.t.Cleanup(func() { cancel(); wg.Wait() })
 }
 
-func (n *node) serve(kind api.Door, network, address string) *client {
+func (n *node) serve(kind operation.Door, network, address string) *client {
 	n.t.Helper()
 	listener, err := net.Listen(network, address)
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	server := &http.Server{Handler: n.api.Handler(kind), ConnContext: api.ConnContext, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, 0)}
+	server := &http.Server{Handler: n.api.Handler(kind), ConnContext: operation.ConnContext, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, 0)}
 	n.background(func(context.Context) { server.Serve(listener) })
 	n.t.Cleanup(func() { server.Close() })
 	return newClient(n.t, listener.Addr())
@@ -258,9 +259,9 @@ func want[T any](t *testing.T, r reply, status int) T {
 }
 
 // problem fails the test unless the response is a problem with the code.
-func problem(t *testing.T, r reply, status int, code string) api.Problem {
+func problem(t *testing.T, r reply, status int, code string) operation.Problem {
 	t.Helper()
-	p := want[api.Problem](t, r, status)
+	p := want[operation.Problem](t, r, status)
 	if p.Code != code || p.Title != code || p.Status != status || p.Type != "urn:grapevine:"+strings.ReplaceAll(code, "_", "-") {
 		t.Errorf("problem %s, want code %s and status %d", r.body, code, status)
 	}

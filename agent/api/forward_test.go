@@ -15,12 +15,13 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/internal/operation"
 )
 
 // through forwards requests to another node's API over real connections, and records their queries.
 func through(t *testing.T, n *node, passed *[]string) http.Handler {
 	t.Helper()
-	peers := n.api.Handler(api.Peers)
+	peers := n.api.Handler(operation.Peers)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		*passed = append(*passed, r.URL.RawQuery)
 		peers.ServeHTTP(w, r)
@@ -135,7 +136,7 @@ func TestForwardingFails(t *testing.T) {
 // A forwarded request is not forwarded again, so it can't go back and forth between two nodes.
 func TestRequestIsForwardedOnlyOnce(t *testing.T) {
 	n := startNode(t, newTrio().in)
-	peers := n.api.Handler(api.Peers)
+	peers := n.api.Handler(operation.Peers)
 	for query, status := range map[string]int{"node=edge-2": 508, "node=edge-1": 200, "": 200, "node=nobody": 404} {
 		w := httptest.NewRecorder()
 		peers.ServeHTTP(w, httptest.NewRequest("GET", "/v1/status?"+query, nil))
@@ -149,12 +150,12 @@ func TestRequestIsForwardedOnlyOnce(t *testing.T) {
 // because the kernel reports the user.
 func TestAuthorOnTCPIsMarked(t *testing.T) {
 	n := startNode(t)
-	socket := want[api.Written](t, n.socket.do("PUT", "/v1/kv/app/socket", "1", api.UserHeader+": eve"), 201)
+	socket := want[api.Written](t, n.socket.do("PUT", "/v1/kv/app/socket", "1", operation.UserHeader+": eve"), 201)
 	for name, by := range map[string]string{
 		"anna": "tcp:127.0.0.1 (unverified: anna)", `CORP\anna`: `tcp:127.0.0.1 (unverified: CORP\anna)`, "": "tcp:127.0.0.1",
 		"anna) root (": "tcp:127.0.0.1", strings.Repeat("a", 65): "tcp:127.0.0.1",
 	} {
-		n.tcp.do("PUT", "/v1/kv/app/x", `"`+strings.Repeat("x", len(name))+`"`, api.UserHeader+": "+name)
+		n.tcp.do("PUT", "/v1/kv/app/x", `"`+strings.Repeat("x", len(name))+`"`, operation.UserHeader+": "+name)
 		if e := want[api.Envelope](t, n.tcp.do("GET", "/v1/kv/app/x?detail", ""), 200); e.By != by {
 			t.Errorf("%q: by %q; want %q", name, e.By, by)
 		}
@@ -169,17 +170,17 @@ func TestAuthorOfAnotherNode(t *testing.T) {
 	cluster := newTrio()
 	n := startNode(t, cluster.in)
 	r := httptest.NewRequest("PUT", "/v1/kv/app/x", strings.NewReader("1"))
-	r.Header.Set(api.AuthorHeader, "ada")
-	n.api.Handler(api.Peers).ServeHTTP(httptest.NewRecorder(), r)
-	n.socket.do("PUT", "/v1/kv/app/y", "1", api.AuthorHeader+": eve")
-	n.tcp.do("PUT", "/v1/kv/app/z", "1", api.AuthorHeader+": eve")
+	r.Header.Set(operation.AuthorHeader, "ada")
+	n.api.Handler(operation.Peers).ServeHTTP(httptest.NewRecorder(), r)
+	n.socket.do("PUT", "/v1/kv/app/y", "1", operation.AuthorHeader+": eve")
+	n.tcp.do("PUT", "/v1/kv/app/z", "1", operation.AuthorHeader+": eve")
 	r = httptest.NewRequest("POST", "/v1/tokens", strings.NewReader("{}"))
-	r.Header.Set(api.AuthorHeader, "ada")
-	n.api.Handler(api.Peers).ServeHTTP(httptest.NewRecorder(), r)
+	r.Header.Set(operation.AuthorHeader, "ada")
+	n.api.Handler(operation.Peers).ServeHTTP(httptest.NewRecorder(), r)
 	if cluster.asker != "ada" {
 		t.Errorf("the token was requested by %q", cluster.asker)
 	}
-	n.socket.do("POST", "/v1/tokens", "{}", api.AuthorHeader+": eve")
+	n.socket.do("POST", "/v1/tokens", "{}", operation.AuthorHeader+": eve")
 	if cluster.asker == "" || cluster.asker == "eve" {
 		t.Errorf("the token was requested by %q", cluster.asker)
 	}

@@ -105,7 +105,7 @@ func checkAddress(address string) error {
 	return nil
 }
 
-func (a *API) leave(c *operation.Call, _ Nothing) error {
+func (a *API) leave(c *operation.Call, _ operation.Nothing) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		return Gone{Node: a.BareNode().Name, Unreachable: a.deadNodes("")}, a.Cluster.Leave(ctx)
 	})

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/internal/operation"
 )
 
 // quorumLost is the error of a node that has lost contact with its voters.
@@ -330,29 +331,29 @@ func TestFindMember(t *testing.T) {
 func TestShare(t *testing.T) {
 	for _, c := range []struct {
 		word       string
-		share      api.Share
+		share      operation.Share
 		of3, of100 int
 	}{
-		{"none", api.Nobody, 0, 0},
-		{"local", api.Local, 1, 1},
-		{"all", api.Everybody, 3, 100},
+		{"none", operation.Nobody, 0, 0},
+		{"local", operation.Local, 1, 1},
+		{"all", operation.Everybody, 3, 100},
 		{"1%", 1, 1, 1},
 		{"33%", 33, 1, 33},
 		{"34%", 34, 2, 34},
 		{"50%", 50, 2, 50},
 		{"67%", 67, 3, 67},
-		{"100%", api.Everybody, 3, 100},
+		{"100%", operation.Everybody, 3, 100},
 	} {
-		share, err := api.ParseShare(c.word)
+		share, err := operation.ParseShare(c.word)
 		if err != nil || share != c.share || share.Of(3) != c.of3 || share.Of(100) != c.of100 {
 			t.Errorf("%s: %v (%v) is %d of 3 and %d of 100", c.word, share, err, share.Of(3), share.Of(100))
 		}
-		if again, err := api.ParseShare(share.String()); again != share || err != nil {
+		if again, err := operation.ParseShare(share.String()); again != share || err != nil {
 			t.Errorf("%s reads as %v, %v", share, again, err)
 		}
 	}
 	for _, word := range []string{"", "0%", "101%", "-1%", "+5%", "5", "%", "1.5%", "ALL", "128%", "1000000%"} {
-		if share, err := api.ParseShare(word); err == nil {
+		if share, err := operation.ParseShare(word); err == nil {
 			t.Errorf("%q reads as %v", word, share)
 		}
 	}

@@ -119,7 +119,7 @@ func responses(op operation.Operation, s schemas) object {
 	}
 	responses["default"] = object{
 		"description": "any other problem, for example internal: an error in the agent",
-		"content":     object{"application/problem+json": object{"schema": s.of(Problem{})}},
+		"content":     object{"application/problem+json": object{"schema": s.of(operation.Problem{})}},
 	}
 	return responses
 }
@@ -137,7 +137,7 @@ func mediaType(a operation.Response) string {
 	switch a.Document.(type) {
 	case nil:
 		return a.Media
-	case Problem:
+	case operation.Problem:
 		return "application/problem+json"
 	default:
 		return operation.TypeJSON

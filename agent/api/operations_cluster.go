@@ -27,7 +27,7 @@ func memberOperations(a *API) []operation.Operation {
 			Summary:   "Take this node out of the cluster",
 			Text:      "A voter hands over its vote first. Afterwards the agent stops.",
 			Params:    operation.OnlyTimeout,
-			Body:      operation.SmallBody(Nothing{}),
+			Body:      operation.SmallBody(operation.Nothing{}),
 			Responses: operation.ChangeResponses(Gone{}, "the node has left, and its agent stops"),
 		},
 		{
@@ -97,7 +97,7 @@ func recoveryOperations(a *API) []operation.Operation {
 			Text: "For a cluster that has permanently lost a majority of its voters. Begins the next epoch with the data of this node. Data that no reachable " +
 				"node has is lost.",
 			Params:    operation.OnlyTimeout,
-			Body:      operation.SmallBody(Nothing{}),
+			Body:      operation.SmallBody(operation.Nothing{}),
 			Responses: operation.ChangeResponses(Recovery{}, "this node is the leader"),
 		},
 	}
@@ -159,7 +159,7 @@ func admissionOperations(a *API) []operation.Operation {
 			Text: "This happens in phases, each of which starts once all live nodes have finished the one before. The response comes when the rotation is " +
 				"complete, or shortly before the timeout; the rotation then continues in the background.",
 			Params:    operation.OnlyTimeout,
-			Body:      operation.SmallBody(Nothing{}),
+			Body:      operation.SmallBody(operation.Nothing{}),
 			Responses: operation.ChangeResponses(Keyring{}, "the progress of the rotation"),
 		},
 		{

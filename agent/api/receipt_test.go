@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -19,17 +20,17 @@ func TestReceipts(t *testing.T) {
 		wait    string
 		receipt *api.Receipt
 		status  int
-		applied api.Applied
+		applied operation.Applied
 		did     []string
 	}{
-		{"", nil, 201, api.Applied{Nodes: 1, Of: 2}, nil},
-		{"?wait=local", nil, 201, api.Applied{Nodes: 1, Of: 2}, nil},
-		{"?wait=none", nil, 201, api.Applied{Of: 2}, nil},
-		{"?wait=all&dryRun", nil, 200, api.Applied{Of: 2}, nil},
-		{"?wait=all", nil, 201, api.Applied{Nodes: 2, Of: 2, Ms: 9, Slowest: "edge-2"}, []string{"await 1.1 all"}},
-		{"?wait=all", behind, 202, api.Applied{Nodes: 2, Of: 3, Ms: 5000, Slowest: "edge-2", Missing: []string{"edge-3"}}, []string{"await 1.1 all"}},
-		{"?wait=67%25", behind, 202, api.Applied{Nodes: 2, Of: 3, Ms: 5000, Slowest: "edge-2", Missing: []string{"edge-3"}}, []string{"await 1.1 67%"}},
-		{"?wait=50%25", behind, 201, api.Applied{Nodes: 2, Of: 3, Ms: 5000, Slowest: "edge-2", Missing: []string{"edge-3"}}, []string{"await 1.1 50%"}},
+		{"", nil, 201, operation.Applied{Nodes: 1, Of: 2}, nil},
+		{"?wait=local", nil, 201, operation.Applied{Nodes: 1, Of: 2}, nil},
+		{"?wait=none", nil, 201, operation.Applied{Of: 2}, nil},
+		{"?wait=all&dryRun", nil, 200, operation.Applied{Of: 2}, nil},
+		{"?wait=all", nil, 201, operation.Applied{Nodes: 2, Of: 2, Ms: 9, Slowest: "edge-2"}, []string{"await 1.1 all"}},
+		{"?wait=all", behind, 202, operation.Applied{Nodes: 2, Of: 3, Ms: 5000, Slowest: "edge-2", Missing: []string{"edge-3"}}, []string{"await 1.1 all"}},
+		{"?wait=67%25", behind, 202, operation.Applied{Nodes: 2, Of: 3, Ms: 5000, Slowest: "edge-2", Missing: []string{"edge-3"}}, []string{"await 1.1 67%"}},
+		{"?wait=50%25", behind, 201, operation.Applied{Nodes: 2, Of: 3, Ms: 5000, Slowest: "edge-2", Missing: []string{"edge-3"}}, []string{"await 1.1 50%"}},
 	} {
 		cluster := newTrio()
 		cluster.receipt = c.receipt
@@ -48,7 +49,7 @@ func TestReceipts(t *testing.T) {
 // For a node without a gateway, a change is applied as soon as it is stored. The receipt says that the node has
 // no gateway.
 func TestReceiptsWithoutAGateway(t *testing.T) {
-	for wait, applied := range map[string]api.Applied{
+	for wait, applied := range map[string]operation.Applied{
 		"local": {Nodes: 1, Of: 2, NoGateway: true},
 		"all":   {Nodes: 2, Of: 2, Ms: 9, Slowest: "edge-2", NoGateway: true},
 		"none":  {Of: 2, NoGateway: true},

@@ -129,7 +129,7 @@ func rowsOf(op operation.Operation) []row {
 	slices.SortStableFunc(answers, func(a, b operation.Response) int { return a.Status - b.Status })
 	for _, a := range answers {
 		status := strconv.Itoa(a.Status)
-		if _, problem := a.Document.(Problem); !problem {
+		if _, problem := a.Document.(operation.Problem); !problem {
 			if a.Status != http.StatusAccepted { // its body is described with 200
 				status += named(" ", a.Document)
 			}

@@ -10,9 +10,9 @@ import (
 
 	"grapevine/agent/announcing"
 	"grapevine/agent/tunnel"
-	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/feature/queue"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/feature/tail"
 )
@@ -32,7 +32,7 @@ func nameOf(t reflect.Type) string {
 		return "Announcement" // the name Instance is taken by the instances that the API lists
 	case reflect.TypeFor[tunnel.Status]():
 		return "Tunnel" // the name Status is taken by the status of a node
-	case reflect.TypeFor[gateway.QueueStatus]():
+	case reflect.TypeFor[queue.Status]():
 		return "QueueStatus"
 	case reflect.TypeFor[rollout.Outcome]():
 		return "RolloutOutcome"

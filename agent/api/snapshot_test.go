@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -75,7 +76,7 @@ func TestRestoreOfALargeSnapshot(t *testing.T) {
 	saved := old.socket.do("GET", "/v1/snapshot", "").body
 
 	const path = "/v1/snapshot?timeout=5m"
-	if p := want[api.Problem](t, fresh.socket.do("PUT", path, saved), 504); p.NothingWritten || !strings.Contains(p.Detail, "after 1 of 2 revisions") {
+	if p := want[operation.Problem](t, fresh.socket.do("PUT", path, saved), 504); p.NothingWritten || !strings.Contains(p.Detail, "after 1 of 2 revisions") {
 		t.Errorf("%+v", p)
 	}
 	done := want[api.Restored](t, fresh.socket.do("PUT", path, saved), 200)

@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
 )
@@ -27,8 +28,8 @@ type Stats struct {
 	Maintenance []gateway.MaintenanceStatus `json:"maintenance,omitempty" doc:"what is under maintenance on the node that answers"`
 	Truncated   bool                        `json:"truncated,omitempty" doc:"routes, health or byCluster is incomplete, because there are more than 10,000 routes with requests, 1,000 states or 1,000 uses; the totals are complete"`
 
-	Canary      *Rollout `json:"canary,omitempty" doc:"the running canary, without its figures"`
-	Unconfirmed *Rollout `json:"unconfirmed,omitempty" doc:"the change that is reverted unless it is confirmed"`
+	Canary      *rolloutservice.Rollout `json:"canary,omitempty" doc:"the running canary, without its figures"`
+	Unconfirmed *rolloutservice.Rollout `json:"unconfirmed,omitempty" doc:"the change that is reverted unless it is confirmed"`
 
 	Attention []Attention    `json:"attention,omitempty" doc:"the 200 most serious problems, the worst first; only with the parameter attention"`
 	History   []TrafficPoint `json:"history,omitempty" doc:"the totals of up to an hour in steps of ten seconds, the newest last; only with the parameter history, and not for a team"`

@@ -96,7 +96,7 @@ func (a *API) planRecovery(c *operation.Call) error {
 	})
 }
 
-func (a *API) recoverCluster(c *operation.Call, _ Nothing) error {
+func (a *API) recoverCluster(c *operation.Call, _ operation.Nothing) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		plan, err := a.Cluster.Recover(ctx)
 		return plan.withoutNil(), err

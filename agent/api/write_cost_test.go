@@ -11,6 +11,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/gateway"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 )
@@ -84,7 +85,7 @@ func serveManyRoutes(b *testing.B, restriction string) *httptest.Server {
 		Node: func() api.Node { return api.Node{ID: nodeID} },
 	})
 	b.Cleanup(a.Close)
-	server := httptest.NewServer(a.Handler(api.TCP))
+	server := httptest.NewServer(a.Handler(operation.TCP))
 	b.Cleanup(server.Close)
 	return server
 }

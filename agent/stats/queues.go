@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"grapevine/gateway"
+	"grapevine/internal/feature/queue"
 )
 
 // QueueState is the queue of a cluster on all nodes.
@@ -16,7 +16,7 @@ type QueueState struct {
 }
 
 // queuesOf returns the queues of one node that are worth reporting.
-func queuesOf(statuses map[string]*gateway.QueueStatus) (states []QueueState) {
+func queuesOf(statuses map[string]*queue.Status) (states []QueueState) {
 	for cluster, s := range statuses {
 		state := QueueState{Cluster: cluster, Waiting: s.Waiting, WaitMs: s.WaitMs}
 		if s.Alone {

@@ -4,11 +4,11 @@ import (
 	"slices"
 	"testing"
 
-	"grapevine/gateway"
+	"grapevine/internal/feature/queue"
 )
 
 func TestQueuesOfAllNodesAreAddedUp(t *testing.T) {
-	type statuses = map[string]*gateway.QueueStatus
+	type statuses = map[string]*queue.Status
 	got := merge(
 		Report{Queues: queuesOf(statuses{"a": {Waiting: 1, WaitMs: 5}, "b": {Waiting: 2, WaitMs: 70}, "idle": {}})},
 		Report{Queues: queuesOf(statuses{"a": {Alone: true}, "b": {Waiting: 3, WaitMs: 20}})},

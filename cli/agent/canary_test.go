@@ -16,6 +16,8 @@ import (
 	"grapevine/agent/events"
 	"grapevine/cli"
 	"grapevine/gateway"
+	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/operation"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -139,11 +141,11 @@ func TestCommandWaitsForTheVerdict(t *testing.T) {
 	for action, exit := range map[string]int{"promote": 0, "abort": 12} {
 		ended := make(chan error, 1)
 		go func() {
-			var status api.RolloutStatus
+			var status rolloutservice.RolloutStatus
 			for status.Running == nil && t.Context().Err() == nil {
 				leader.Call("GET", "/v1/canary", nil, &status)
 			}
-			_, err := leader.Call("POST", "/v1/canary/"+action, api.Nothing{}, nil)
+			_, err := leader.Call("POST", "/v1/canary/"+action, operation.Nothing{}, nil)
 			ended <- err
 		}()
 		run.want("config set "+shopKey+" path=/shop,respond.body=new --canary 50% --wait all -o json", exit, `"result": "`+action, map[int]string{0: "applied by 2/2 nodes"}[exit])

@@ -43,11 +43,6 @@ func (x *Exchange) Outcome(err error) Outcome {
 
 const reasonClientGone = "client_gone"
 
-// EndReason calls FailureReason.
-//
-// Deprecated: Use FailureReason.
-func (x *Exchange) EndReason(err error) string { return x.FailureReason(err) }
-
 // isRefusal reports whether an error of the gateway is the result of a rule or a limit. A test in package errcode lists the
 // result for each code with a status from 500 on.
 func isRefusal(code string, status int) bool {

@@ -177,5 +177,5 @@ func isHost(name string) bool { return strings.EqualFold(name, "host") }
 
 func isVia(name string) bool { return strings.EqualFold(name, "via") }
 
-// isAttempt reports whether name is gateway.AttemptHeader, maybe spelled with "_".
+// isAttempt reports whether name is headers.Attempt, maybe spelled with "_".
 func isAttempt(name string) bool { return cgiName(HeaderName(name)) == "x-gateway-attempt" }

@@ -64,8 +64,6 @@ const (
 )
 
 // NewUpstream returns an upstream for an origin such as http://10.0.0.5:8080.
-//
-// Deprecated: Use http1.NewUpstream or http2.NewUpstream.
 func NewUpstream(origin *url.URL, options UpstreamOptions) *Upstream {
 	u := &Upstream{scheme: origin.Scheme, host: origin.Host, protocol: options.Protocol, send: options.Send}
 	var secure *tls.Config

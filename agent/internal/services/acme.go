@@ -11,12 +11,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/agent/acme"
-	"grapevine/agent/api"
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/base/secrettext"
+	"grapevine/internal/operation"
 	"grapevine/internal/service"
 	"grapevine/kv"
 )
@@ -49,7 +49,7 @@ func (s *Set) acmeService() service.Service {
 	}
 }
 
-const everyNode api.Share = 100
+const everyNode operation.Share = 100
 
 // maxForeignAlarms limits the alarms for the hosts of tenants and announcements, of which thousands may fail.
 const maxForeignAlarms = 10

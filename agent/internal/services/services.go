@@ -48,6 +48,7 @@ import (
 	"grapevine/internal/feature/tokenservice"
 	"grapevine/internal/feature/usage/usageservice"
 	"grapevine/internal/followers"
+	"grapevine/internal/operation"
 	"grapevine/internal/peer"
 	"grapevine/internal/service"
 	"grapevine/kv"
@@ -240,7 +241,7 @@ func (s *Set) AddTo(o *api.Options) {
 }
 
 // ResetQuotas implements consumerservice.Reset.
-func (s *Set) ResetQuotas(ctx context.Context, consumer string) (int64, api.Applied) {
+func (s *Set) ResetQuotas(ctx context.Context, consumer string) (int64, operation.Applied) {
 	return usageservice.Reset(ctx, s.Node, consumer)
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"time"
 
-	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/feature/revocation/revocationservice"
 )
@@ -32,13 +31,13 @@ var Sessions = command.Command{Name: "sessions", OnNode: true, Usage: "end the s
 }}
 
 func runSessionsRevoke(s *command.Session) error {
-	wanted := api.RevocationRequest{
+	wanted := revocationservice.RevocationRequest{
 		Subject: s.String("subject"), SessionID: s.String("session-id"), TokenID: s.String("token-id"), Provider: s.String("provider"), TTL: s.String("ttl"),
 	}
 	if name := cmp.Or(wanted.Subject, wanted.SessionID, wanted.TokenID); name == "" || name != wanted.Subject+wanted.SessionID+wanted.TokenID {
 		return command.UsageError("sessions revoke: needs exactly one of --subject, --session-id and --token-id")
 	}
-	var made api.NewRevocation
+	var made revocationservice.NewRevocation
 	r := s.WriteRequest(revocationservice.RevokeSessions, "agent sessions revoked", "agent sessions revoke --help")
 	if err := s.Change(r, wanted, &made); err != nil {
 		return err
@@ -53,7 +52,7 @@ func runSessionsRevoke(s *command.Session) error {
 	return s.Receipt(made.Rev, made.Applied)
 }
 
-func revokedName(r api.Revocation) string {
+func revokedName(r revocationservice.Revocation) string {
 	switch {
 	case r.TokenID != "":
 		return "the token " + r.TokenID
@@ -64,7 +63,7 @@ func revokedName(r api.Revocation) string {
 }
 
 func runSessionsRevoked(s *command.Session) error {
-	var list api.RevocationList
+	var list revocationservice.RevocationList
 	if err := s.Get(revocationservice.ListRevocations, &list); err != nil {
 		return err
 	}
@@ -74,6 +73,6 @@ func runSessionsRevoked(s *command.Session) error {
 			cmp.Or(r.Subject, "-"), cmp.Or(r.SessionID, "-"), cmp.Or(r.TokenID, "-"), cmp.Or(r.Provider, "all"), command.Age(r.At, now), r.Expires.Format(time.RFC3339), r.By,
 		)
 	}
-	name := func(r api.Revocation) string { return cmp.Or(r.TokenID, r.SessionID, r.Subject) }
+	name := func(r revocationservice.Revocation) string { return cmp.Or(r.TokenID, r.SessionID, r.Subject) }
 	return command.PrintNamedTable(s, list.Revocations, name, t, "no revocations")
 }

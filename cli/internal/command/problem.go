@@ -8,14 +8,14 @@ import (
 	"net/http"
 	"strings"
 
-	"grapevine/agent/api"
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
 func responseFailure(r Request, response *http.Response, body []byte) error {
-	var p api.Problem
+	var p operation.Problem
 	mime, _, _ := strings.Cut(response.Header.Get("Content-Type"), ";")
 	if err := plainToTLS(response, body); err != nil {
 		return err
@@ -97,7 +97,7 @@ func allowedCommand(r Request, prefixes []string) string {
 }
 
 // isMissing reports whether the key of a request does not exist. A conflict has the revision of a key that does.
-func isMissing(p api.Problem) bool {
+func isMissing(p operation.Problem) bool {
 	return p.Code == "not_found" || p.Code == "conflict" && p.Rev == ""
 }
 
@@ -110,7 +110,7 @@ func NotAnAgent(r Request, why string) error {
 }
 
 // sentence returns the error message of the agent, preceded by the key if the message doesn't contain it.
-func sentence(p api.Problem) string {
+func sentence(p operation.Problem) string {
 	if p.Key == "" || strings.Contains(p.Detail, p.Key) {
 		return p.Detail
 	}

@@ -14,7 +14,6 @@ import (
 	urfave "github.com/urfave/cli/v2"
 
 	"grapevine/agent/access"
-	"grapevine/agent/api"
 	"grapevine/agent/identity"
 	"grapevine/announce/reach"
 	"grapevine/gateway"
@@ -22,6 +21,7 @@ import (
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/base/days"
 	"grapevine/internal/base/secrettext"
+	"grapevine/internal/operation"
 )
 
 // Session has what most commands need: the command line, the client of the agent, and the output for data.
@@ -31,7 +31,7 @@ type Session struct {
 	Agent *Client
 	Out   Output
 	Quiet bool
-	Share api.Share // of the flag --wait, if the command has it
+	Share operation.Share // of the flag --wait, if the command has it
 
 	// Previewed has the notices that were printed before a write. SayNotices doesn't repeat them.
 	Previewed []spec.Fault
@@ -75,7 +75,7 @@ func newSession(c *urfave.Context, p *Program, declared Command) (*Session, erro
 		s.Agent.trace = p.Stderr
 	}
 	if declared.HasFlag("wait") {
-		if s.Share, err = api.ParseShare(c.String("wait")); err != nil {
+		if s.Share, err = operation.ParseShare(c.String("wait")); err != nil {
 			return nil, UsageError("--wait %v", err)
 		}
 	}

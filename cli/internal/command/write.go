@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"grapevine/agent/api"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
 	"grapevine/internal/operation"
@@ -44,7 +43,7 @@ func waitFlag(byDefault string) Flag {
 func (s *Session) WriteRequest(e operation.Endpoint, check, next string) Request {
 	r := Request{
 		Endpoint: e, Query: url.Values{"wait": {s.Share.String()}}, Header: http.Header{},
-		Check: check, Next: next, Bounded: true, Waits: s.Share != api.Nobody,
+		Check: check, Next: next, Bounded: true, Waits: s.Share != operation.Nobody,
 	}
 	if s.Bool("dry-run") {
 		r.Query.Set("dryRun", "1")
@@ -87,14 +86,14 @@ func Compare(h http.Header, cas string) error {
 }
 
 // Receipt prints the revision of a write, and where it is live.
-func (s *Session) Receipt(rev string, applied api.Applied) error {
+func (s *Session) Receipt(rev string, applied operation.Applied) error {
 	defer s.SayUnreachable(applied.Unreachable)
 	share := s.Share
 	number, nodes := ShortRev(rev), fmt.Sprintf("%d/%d nodes", applied.Nodes, applied.Of)
 	switch {
-	case share == api.Nobody:
+	case share == operation.Nobody:
 		s.Say("revision %s, committed", number)
-	case share == api.Local && applied.Nodes == 0:
+	case share == operation.Local && applied.Nodes == 0:
 		return &Failure{
 			Code: ExitWait, Outcome: Written, Next: "agent status",
 			Problem: fmt.Sprintf("revision %s: not %s %s in time", number, appliedVerb(applied), s.Place()),
@@ -102,9 +101,9 @@ func (s *Session) Receipt(rev string, applied api.Applied) error {
 	case applied.Nodes < share.Of(applied.Of):
 		return NotYet(applied.Missing, "revision %s, applied by %s after %s; not yet: %s",
 			number, nodes, FormatMillis(applied.Ms), cmp.Or(strings.Join(applied.Missing, ", "), "unknown"))
-	case share == api.Local && applied.NoGateway:
+	case share == operation.Local && applied.NoGateway:
 		s.Say("revision %s, stored by %s in %s; it runs no gateway, and other nodes serve the change", number, s.Place(), FormatMillis(applied.Ms))
-	case share == api.Local || applied.Of == 1 && !applied.NoGateway:
+	case share == operation.Local || applied.Of == 1 && !applied.NoGateway:
 		s.Say("revision %s, live on %s in %s", number, s.Place(), FormatMillis(applied.Ms))
 	default:
 		s.Say("revision %s, applied by %s in %s (slowest: %s)", number, nodes, FormatMillis(applied.Ms), cmp.Or(applied.Slowest, "unknown"))
@@ -122,7 +121,7 @@ func (s *Session) SayUnreachable(names []string) {
 func someNames(names []string) string { return escape.CutList(names, 10) }
 
 // appliedVerb returns the verb for a change on the node that responds: a node without a gateway only stores it.
-func appliedVerb(applied api.Applied) string {
+func appliedVerb(applied operation.Applied) string {
 	if applied.NoGateway {
 		return "stored by"
 	}

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"strings"
 
-	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/feature/purge"
 	"grapevine/internal/feature/purge/purgeservice"
+	"grapevine/internal/operation"
 )
 
 var Cache = command.Command{Name: "cache", Usage: "remove responses from the cache of routes", Subcommands: []command.Command{
@@ -34,7 +34,7 @@ func runCachePurge(s *command.Session) error {
 	if err := wanted.Check(); err != nil {
 		return command.UsageError("cache purge: %v", err)
 	}
-	var done api.Purged
+	var done purgeservice.Purged
 	r := s.WriteRequest(purgeservice.PurgeCache, "agent routes explain URL", "agent cache purge --help")
 	if err := s.Change(r, wanted, &done); err != nil {
 		return err
@@ -49,7 +49,7 @@ func runCachePurge(s *command.Session) error {
 		return command.NotYet(a.Missing, "%s purged on %d/%d nodes after %s; not yet: %s", wanted, a.Nodes, a.Of, took, cmp.Or(strings.Join(a.Missing, ", "), "unknown"))
 	case a.Of == 1 && !a.NoGateway:
 		s.Say("%s purged on %s in %s", wanted, s.Place(), took)
-	case s.Share == api.Local || s.Share == api.Nobody:
+	case s.Share == operation.Local || s.Share == operation.Nobody:
 		s.Say("%s purged on %s in %s; the other nodes follow", wanted, s.Place(), took)
 	default:
 		s.Say("%s purged on %d/%d nodes in %s (slowest: %s)", wanted, a.Nodes, a.Of, took, cmp.Or(a.Slowest, "unknown"))

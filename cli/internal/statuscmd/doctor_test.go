@@ -7,6 +7,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/gateway"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/feature/queue"
 )
 
 // A majority of the voters must be alive.
@@ -28,7 +29,7 @@ func TestDoctorCountsVoters(t *testing.T) {
 }
 
 func TestDoctorFindsADistantOwner(t *testing.T) {
-	for q, want := range map[gateway.QueueStatus]string{
+	for q, want := range map[queue.Status]string{
 		{RoundTripMs: 300, HeldMs: 100}:                     "unused for 75%",
 		{RoundTripMs: 300, HeldMs: 100, OwnerRegion: "far"}: "unused for 75%",
 		{RoundTripMs: 300, HeldMs: 5000}:                    "",
