@@ -21,6 +21,8 @@ type Keeper interface {
 	SetLocal(name string, value []byte) error
 	DeleteLocal(name string) error
 	LocalUnder(prefix string) iter.Seq2[string, []byte]
+	// AwaitLocals returns when the values that were set are on disk, or with the reason why they are not.
+	AwaitLocals() error
 }
 
 const keepPrefix = "quarantine/"

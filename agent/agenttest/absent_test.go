@@ -125,7 +125,7 @@ func TestDeadMajorityCanBeRemovedAfterARestart(t *testing.T) {
 				t.Errorf("%s is listed as %q", n.Name, got)
 			}
 			ctx, cancel := within(10 * time.Second)
-			if err := voters[0].Cluster.ForceLeave(ctx, n.Name, false); err != nil {
+			if _, err := voters[0].Cluster.RemoveMember(ctx, n.Name, false); err != nil {
 				t.Error(err)
 			}
 			cancel()
@@ -205,7 +205,7 @@ func TestOnlyForceLeaveCountsAsARemoval(t *testing.T) {
 		s.Partition(s.Nodes[1]) // it misses the removal
 		ctx, cancel := within(10 * time.Second)
 		defer cancel()
-		if err := voter.Cluster.ForceLeave(ctx, removed.Name, false); err != nil {
+		if _, err := voter.Cluster.RemoveMember(ctx, removed.Name, false); err != nil {
 			t.Fatal(err)
 		}
 		<-time.After(30 * time.Second)

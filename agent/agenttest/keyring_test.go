@@ -175,7 +175,7 @@ func TestRevocationReplacesTheKey(t *testing.T) {
 		s.AwaitMembers(4)
 		ctx, cancel := within(30 * time.Second)
 		defer cancel()
-		if err := s.Nodes[1].Cluster.ForceLeave(ctx, out.ID, true); err != nil {
+		if _, err := s.Nodes[1].Cluster.RemoveMember(ctx, out.ID, true); err != nil {
 			t.Fatal(err)
 		}
 		wantOneKey(t, s.Nodes[0], 1, 3, 30*time.Second)

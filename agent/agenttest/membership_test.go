@@ -90,7 +90,7 @@ func TestRefusedRemovalsChangeNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := voter.MustSet("app/a", "1")
-		for _, err := range []error{learner.Cluster.ForceLeave(t.Context(), voter.ID, true), voter.Cluster.Demote(t.Context(), edge.Name)} {
+		for _, err := range []error{forceLeave(t.Context(), learner.Cluster, voter.ID, true), voter.Cluster.Demote(t.Context(), edge.Name)} {
 			if !errors.As(err, new(*api.RefusedError)) {
 				t.Errorf("got %v; want a refusal", err)
 			}
@@ -109,7 +109,7 @@ func TestLearnerReplacesOnlyVoter(t *testing.T) {
 			return voter.Cluster.Demote(ctx, voter.ID)
 		},
 		"revoke": func(ctx context.Context, voter, learner *agenttest.Simulated) error {
-			return learner.Cluster.ForceLeave(ctx, voter.ID, true)
+			return forceLeave(ctx, learner.Cluster, voter.ID, true)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -139,7 +139,7 @@ func TestRevokedNodeIsExcluded(t *testing.T) {
 		s.AwaitEqual(2 * time.Second)
 		ctx, cancel := within(10 * time.Second)
 		defer cancel()
-		if err := s.Nodes[1].Cluster.ForceLeave(ctx, out.ID, true); err != nil {
+		if _, err := s.Nodes[1].Cluster.RemoveMember(ctx, out.ID, true); err != nil {
 			t.Fatal(err)
 		}
 		<-time.After(5 * time.Second)
@@ -240,20 +240,20 @@ func TestForceLeave(t *testing.T) {
 		ctx, cancel := within(5 * time.Minute)
 		defer cancel()
 		var refused *api.RefusedError
-		if err := s.Nodes[1].Cluster.ForceLeave(ctx, dead.Name, false); !errors.As(err, &refused) {
+		if _, err := s.Nodes[1].Cluster.RemoveMember(ctx, dead.Name, false); !errors.As(err, &refused) {
 			t.Errorf("force-leave of a live node: %v", err)
 		}
 		dead.Crash()
 		by := s.Nodes[1]
 		by.Await("the node is dead", time.Minute, func() bool { return status(by, dead) == api.StatusDead })
-		if err := by.Cluster.ForceLeave(ctx, dead.Name, false); err != nil {
+		if _, err := by.Cluster.RemoveMember(ctx, dead.Name, false); err != nil {
 			t.Fatal(err)
 		}
 		s.AwaitAll("the node is not a member", 10*time.Second, func(n *agenttest.Simulated) bool {
 			return status(n, dead) != api.StatusDead && !isPeer(n, dead)
 		})
 		var missing *api.NotFoundError
-		if err := by.Cluster.ForceLeave(ctx, "nobody", false); !errors.As(err, &missing) {
+		if _, err := by.Cluster.RemoveMember(ctx, "nobody", false); !errors.As(err, &missing) {
 			t.Errorf("force-leave of a missing node: %v", err)
 		}
 	})
@@ -283,7 +283,7 @@ func TestForceLeaveOfReplacedHost(t *testing.T) {
 				})
 				ctx, cancel := within(time.Minute)
 				defer cancel()
-				if err := by.Cluster.ForceLeave(ctx, back.Name, revoke); err != nil {
+				if _, err := by.Cluster.RemoveMember(ctx, back.Name, revoke); err != nil {
 					t.Fatal(err)
 				}
 				s.AwaitVoters(3)
@@ -418,4 +418,10 @@ func TestEdgeTokenAllowsNoVoter(t *testing.T) {
 			t.Errorf("an edge token for a node that wants to vote: %v", err)
 		}
 	})
+}
+
+// forceLeave removes a node, and ignores which members were not told.
+func forceLeave(ctx context.Context, by *cluster.Node, node string, revoke bool) error {
+	_, err := by.RemoveMember(ctx, node, revoke)
+	return err
 }

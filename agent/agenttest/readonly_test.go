@@ -452,7 +452,7 @@ func TestJoiningWithReadOnlyEdges(t *testing.T) {
 		readOnly.Crash()
 		voter.Await("the death", time.Minute, func() bool { return voter.Alive() == 1 })
 		want("an older node beside a dead read-only edge", join(edgeToken, older, node), identity.ReasonLevel)
-		if err := voter.Cluster.ForceLeave(t.Context(), readOnly.Name, false); err != nil {
+		if _, err := voter.Cluster.RemoveMember(t.Context(), readOnly.Name, false); err != nil {
 			t.Fatal(err)
 		}
 		if err := join(edgeToken, older, node); err != nil {

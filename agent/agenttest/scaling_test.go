@@ -148,7 +148,7 @@ func TestMissingVoterIsNamedAfterRestarts(t *testing.T) {
 		s.AwaitAll("the voter is named", time.Second, isNamed)
 		ctx, cancel := within(20 * time.Second)
 		defer cancel()
-		if err := rest[0].Cluster.ForceLeave(ctx, missing.Name, false); err != nil {
+		if _, err := rest[0].Cluster.RemoveMember(ctx, missing.Name, false); err != nil {
 			t.Fatal(err)
 		}
 		s.AwaitAll("it is gone", 10*time.Second, func(n *agenttest.Simulated) bool { return len(n.Cluster.Members()) == 2 })

@@ -64,7 +64,7 @@ func (r *seedRun) operator(n *seedNode) *seedNode {
 func (r *seedRun) joinAnew(n *seedNode, start func(*seedNode)) {
 	old, operator := n.ID, r.operator(n)
 	remove := func() {
-		r.retry("force-leave of the old "+n.Name, func(ctx context.Context) error { return operator.Cluster.ForceLeave(ctx, old, false) })
+		r.retry("force-leave of the old "+n.Name, func(ctx context.Context) error { return forceLeave(ctx, operator.Cluster, old, false) })
 	}
 	removesFirst := r.chance(0.5)
 	if removesFirst {
@@ -218,7 +218,7 @@ func (r *seedRun) removeNeededVoter() {
 	i := r.random.IntN(2)
 	needed, operator := voters[i], voters[1-i]
 	commands := []func(context.Context) error{
-		func(ctx context.Context) error { return operator.Cluster.ForceLeave(ctx, needed.ID, true) },
+		func(ctx context.Context) error { return forceLeave(ctx, operator.Cluster, needed.ID, true) },
 		needed.Cluster.Leave,
 	}
 	if !needed.Cluster.Leads() {

@@ -41,7 +41,7 @@ func TestEdgesCantChangeTheCluster(t *testing.T) {
 		if _, _, err := edge.Cluster.CreateToken(ctx, api.TokenWish{Role: "voter"}); !errors.As(err, &refused) || !strings.Contains(err.Error(), voter.IP) {
 			t.Errorf("creating a token on an edge: %v", err)
 		}
-		if err := edge.Cluster.ForceLeave(ctx, voter.Name, true); !errors.As(err, &refused) {
+		if _, err := edge.Cluster.RemoveMember(ctx, voter.Name, true); !errors.As(err, &refused) {
 			t.Errorf("revoking a voter on an edge: %v", err)
 		}
 		if err := edge.Cluster.Demote(ctx, voter.Name); !errors.As(err, &refused) {

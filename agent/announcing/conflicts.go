@@ -19,16 +19,6 @@ const (
 	conflictDelay = 2 * time.Second
 )
 
-// conflictFinder is a Gateway that knows which instances lose their requests to others, and why.
-type conflictFinder interface {
-	Conflicts() (unused, displacing map[kv.Key]string, changed <-chan struct{})
-}
-
-// duplicateFinder is a Store that knows the keys that several nodes announce.
-type duplicateFinder interface {
-	Duplicates(prefix string) map[kv.Key]kv.OwnerID
-}
-
 // conflictState is a lease's part in watchConflicts. The zero Conflict means none.
 type conflictState struct {
 	told, seen Conflict
@@ -63,8 +53,8 @@ func (l *Leases) watchConflicts(ctx context.Context) {
 // findConflicts returns the worst conflict of each instance, and a channel that is closed when the gateway's table changes.
 func (l *Leases) findConflicts() (all map[kv.Key]Conflict, changed <-chan struct{}) {
 	var unused, displacing map[kv.Key]string
-	if g, ok := l.o.Gateway.(conflictFinder); ok {
-		unused, displacing, changed = g.Conflicts()
+	if l.o.Gateway != nil {
+		unused, displacing, changed = l.o.Gateway.Conflicts()
 	}
 	all = map[kv.Key]Conflict{}
 	for key, why := range l.LoopbackAdvice(l.onLoopback()) {
@@ -76,14 +66,12 @@ func (l *Leases) findConflicts() (all map[kv.Key]Conflict, changed <-chan struct
 	for key, why := range unused {
 		all[key] = Conflict{EventConflict, ConflictUnused, why}
 	}
-	if store, ok := l.o.Store.(duplicateFinder); ok {
-		const why = "an instance with the same id is announced at another node, and only one of them is used; give each its own instance id"
-		for key, used := range store.Duplicates(prefix) {
-			if used != l.o.Node {
-				all[key] = Conflict{EventConflict, ConflictUnused, why}
-			} else if unused[key] == "" {
-				all[key] = Conflict{EventConflict, ConflictDisplacing, why}
-			}
+	const why = "an instance with the same id is announced at another node, and only one of them is used; give each its own instance id"
+	for key, used := range l.o.Store.Duplicates(prefix) {
+		if used != l.o.Node {
+			all[key] = Conflict{EventConflict, ConflictUnused, why}
+		} else if unused[key] == "" {
+			all[key] = Conflict{EventConflict, ConflictDisplacing, why}
 		}
 	}
 	return all, changed

@@ -67,6 +67,10 @@ type effective struct{}
 
 func (effective) WaitOwned(context.Context, kv.OwnerID, kv.OwnerMark) error { return nil }
 
+func (effective) Conflicts() (unused, displacing map[kv.Key]string, changed <-chan struct{}) {
+	return nil, nil, nil
+}
+
 func (effective) Effective(route string) (json.RawMessage, []string) {
 	return json.RawMessage(fmt.Sprintf(`{"id":%q}`, route)), []string{"a notice"}
 }
@@ -130,6 +134,8 @@ func (g *gateways) wait(ctx context.Context, node string) error {
 func (g *gateways) Applied(ctx context.Context, node string, _ kv.OwnerMark) error {
 	return g.wait(ctx, node)
 }
+
+func (*gateways) AbsentGateways() ([]announcing.Node, bool) { return nil, false }
 
 func (g *gateways) Drained(ctx context.Context, node string, _ kv.Key, _ kv.OwnerMark) error {
 	return g.wait(ctx, node)

@@ -19,10 +19,8 @@ func (l *Leases) LoopbackAdvice(instances []kv.Key) map[kv.Key]string {
 	hosts := hostlocal.Locator{View: l.o.Store.View(), Self: l.o.Node, IsLocal: l.o.IsLocal}
 	routeOf := func(key kv.Key) string { return path.Base(path.Dir(string(key))) }
 	byRoute := map[string]string{}
-	if store, ok := l.o.Store.(duplicateFinder); ok {
-		for key := range store.Duplicates(prefix) { // the view lacks some of their hosts, and they are reported as duplicates
-			byRoute[routeOf(key)] = ""
-		}
+	for key := range l.o.Store.Duplicates(prefix) { // the view lacks some of their hosts, and they are reported as duplicates
+		byRoute[routeOf(key)] = ""
 	}
 	advice := map[kv.Key]string{}
 	for _, key := range instances {

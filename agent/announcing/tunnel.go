@@ -48,7 +48,7 @@ func (l *Lease) Accept(id string, upgrade func() (net.Conn, error)) error {
 	return l.tunnel.Accept(id, upgrade)
 }
 
-// tunnelLease implements tunnel.Lease and tunnel.HTTP2Lease.
+// tunnelLease implements tunnel.Lease.
 type tunnelLease struct{ *Lease }
 
 func (l tunnelLease) Dial(id string, protocol tunneled.Protocol) (cancel func()) {

@@ -48,8 +48,9 @@ type Cluster interface {
 	Join(ctx context.Context, addresses []string) error
 	// Leave removes this node from the cluster. After it returns nil, the agent stops as after SIGTERM.
 	Leave(ctx context.Context) error
-	// ForceLeave removes a node that can't leave itself. With revoke, its certificate is rejected from then on.
-	ForceLeave(ctx context.Context, node string, revoke bool) error
+	// RemoveMember removes a node that can't leave itself. With revoke, its certificate is rejected from then on. It returns
+	// the names of the live nodes that could not be told.
+	RemoveMember(ctx context.Context, node string, revoke bool) (unreached []string, err error)
 	// Reachability lets each live node probe all others, and returns the results by pairs.
 	Reachability(ctx context.Context) ([]Reach, error)
 
@@ -77,6 +78,8 @@ type Cluster interface {
 	// Ask returns a handler that forwards requests to the API of another node (Peers). It must keep
 	// AuthorHeader and RoleHeader, and use RefuseAsked if the node can't be reached.
 	Ask(node string) (http.Handler, error)
+	// Detour returns a node to ask in place of one that this node can't reach, or "".
+	Detour(ctx context.Context, node string) string
 }
 
 // Standing is a node's own state in its cluster.

@@ -128,9 +128,11 @@ func (t *trio) Join(ctx context.Context, addresses []string) error {
 
 func (t *trio) Leave(ctx context.Context) error { return t.call(ctx, "leave") }
 
-func (t *trio) ForceLeave(ctx context.Context, node string, revoke bool) error {
-	return t.call(ctx, "force-leave %s %t", node, revoke)
+func (t *trio) RemoveMember(ctx context.Context, node string, revoke bool) ([]string, error) {
+	return nil, t.call(ctx, "force-leave %s %t", node, revoke)
 }
+
+func (*trio) Detour(context.Context, string) string { return "" }
 
 func (t *trio) Reachability(ctx context.Context) ([]api.Reach, error) {
 	ok, cut := &api.Probe{OK: true, Us: 180}, &api.Probe{Problem: "connection refused"}

@@ -123,7 +123,9 @@ func clusterContracts() map[string]contract {
 	inStore := func(s *setup) { s.Store = storeWith("gateway/consumers/ann") }
 	resetOn := func(nodes int) func(*setup) {
 		return func(s *setup) {
-			s.ResetQuotas = func(context.Context, string) (int64, operation.Applied) { return 1, operation.Applied{Nodes: nodes, Of: 2} }
+			s.ResetQuotas = func(context.Context, string) (int64, operation.Applied) {
+				return 1, operation.Applied{Nodes: nodes, Of: 2}
+			}
 		}
 	}
 	revokeKeys, reset := request("POST", "/v1/consumers/ann/revoke", "{}"), request("POST", "/v1/consumers/ann/reset", "{}")

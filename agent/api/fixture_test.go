@@ -158,6 +158,7 @@ func (n *node) openLeases(s *setup) {
 type noGateways struct{}
 
 func (noGateways) Gateways() ([]announcing.Node, <-chan struct{})              { return nil, nil }
+func (noGateways) AbsentGateways() ([]announcing.Node, bool)                   { return nil, false }
 func (noGateways) Applied(context.Context, string, kv.OwnerMark) error         { return nil }
 func (noGateways) Drained(context.Context, string, kv.Key, kv.OwnerMark) error { return nil }
 
@@ -278,6 +279,8 @@ const booking = `{"backends":["http://127.0.0.1:5010"],"path":"/booking/{**catch
 
 // silentGateway is a purge.Link to one other node, which confirms nothing.
 type silentGateway struct{ purge.Link }
+
+func (silentGateway) Absent() ([]string, bool) { return nil, false }
 
 func (silentGateway) Gateways() (map[string]string, <-chan struct{}) {
 	return map[string]string{nodeID: "this", "other": "other"}, nil

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/internal/feature/copies"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
@@ -19,7 +18,7 @@ const copyTimeout = 5 * time.Second
 // atAllCopies executes a request on each node that announces the instance. The client receives the response of shown, whose
 // copy gateways use. Other failures are only logged, because the second announcer is there for when a node is down.
 func (a *API) atAllCopies(c *operation.Call, key kv.Key, shown kv.OwnerID, execute func(*operation.Call, kv.OwnerID) error) error {
-	all := copies.Of(a.Store, key)
+	all := a.Store.Copies(key)
 	if len(all) == 0 {
 		return execute(c, shown)
 	}

@@ -123,7 +123,7 @@ func (a *API) forceLeave(c *operation.Call) error {
 	}
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		gone := Gone{Node: m.Node, Revoked: revoke}
-		unreached, err := a.removeMember(ctx, m.ID, revoke)
+		unreached, err := a.Cluster.RemoveMember(ctx, m.ID, revoke)
 		unreached = append(unreached, a.deadNodes(m.ID)...)
 		gone.Unreachable = xslices.Distinct(unreached)
 		if revoke {
@@ -131,18 +131,6 @@ func (a *API) forceLeave(c *operation.Call) error {
 		}
 		return gone, err
 	})
-}
-
-// memberRemover is a Cluster that also reports which live nodes it could not tell of a removal.
-type memberRemover interface {
-	RemoveMember(ctx context.Context, node string, revoke bool) (unreached []string, err error)
-}
-
-func (a *API) removeMember(ctx context.Context, node string, revoke bool) (unreached []string, err error) {
-	if remover, is := a.Cluster.(memberRemover); is {
-		return remover.RemoveMember(ctx, node, revoke)
-	}
-	return nil, a.Cluster.ForceLeave(ctx, node, revoke)
 }
 
 func (a *API) reachability(c *operation.Call) error {

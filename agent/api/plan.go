@@ -1,8 +1,6 @@
 package api
 
 import (
-	"context"
-
 	"grapevine/gateway/replay"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
@@ -12,11 +10,6 @@ import (
 // PlanRequest is the body of POST /v1/plan.
 type PlanRequest struct {
 	Operations []Op `json:"operations" doc:"the change, as in the field then of a transaction"`
-}
-
-// replayer is a Gateway that samples requests.
-type replayer interface {
-	Replay(ctx context.Context, ops []kv.Op) (replay.Report, error)
 }
 
 func planOperations(a *API) []operation.Operation {
@@ -37,8 +30,7 @@ func planOperations(a *API) []operation.Operation {
 
 func (a *API) plan(c *operation.Call) error {
 	c.Audited = true // nothing is changed
-	g, ok := a.Gateway.(replayer)
-	if !ok {
+	if a.Gateway == nil {
 		return operation.CodeRefused.Errorf("the gateway of node %q does not sample requests", a.BareNode().Name)
 	}
 	var doc PlanRequest
@@ -53,5 +45,5 @@ func (a *API) plan(c *operation.Call) error {
 	if _, err := a.propose(c, trial, true); err != nil {
 		return err
 	}
-	return c.Result(g.Replay(c.R.Context(), trial.Then))
+	return c.Result(a.Gateway.Replay(c.R.Context(), trial.Then))
 }

@@ -3,8 +3,6 @@ package api
 import (
 	"context"
 
-	"grapevine/gateway/plan"
-	"grapevine/gateway/spec"
 	"grapevine/internal/feature/block"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout"
@@ -64,13 +62,8 @@ func (a *API) reviewer() review.Node {
 	n := review.Of(nil)
 	n.Table = a.table()
 	n.ClientOf = a.Leases.ClientOf
-	if g, ok := a.Gateway.(intrusionFinder); ok {
-		n.Find = g.IntrusionsOf
+	if a.Gateway != nil {
+		n.Find = a.Gateway.IntrusionsOf
 	}
 	return n
-}
-
-// intrusionFinder is a Gateway that also knows the routes of its files.
-type intrusionFinder interface {
-	IntrusionsOf(current, candidate kv.View, w plan.Writer) (spec.Faults, error)
 }

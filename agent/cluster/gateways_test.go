@@ -48,7 +48,9 @@ func TestReceiptNamesTheNodesThatLackARevision(t *testing.T) {
 		a, b := s.a, s.b
 		c := s.c
 		rev := s.write(kv.Put("cluster/x", []byte("1")))
-		await := func(n *testNode, share operation.Share) api.Receipt { return n.n.Await(within(t, time.Second), rev, share) }
+		await := func(n *testNode, share operation.Share) api.Receipt {
+			return n.n.Await(within(t, time.Second), rev, share)
+		}
 		a.n.Served(rev, "same")
 		time.AfterFunc(100*time.Millisecond, func() { b.n.Served(rev, "same") })
 		time.AfterFunc(300*time.Millisecond, func() { a.n.Served(rev.Next(), "same") })

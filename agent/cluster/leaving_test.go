@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"testing"
@@ -18,22 +19,22 @@ func TestForceLeave(t *testing.T) {
 		unseen := testID(9)
 		must(t, a.n.Join(ctx, []string{s.c.address()}))
 		testutil.ErrorContains(t, a.n.Join(within(t, time.Second), []string{"10.0.0.1:1"}), "no node of this cluster answered")
-		testutil.ErrorContains(t, a.n.ForceLeave(ctx, "c", false), "would rejoin")
-		testutil.ErrorContains(t, s.c.n.ForceLeave(ctx, unseen, true), "edge")
+		testutil.ErrorContains(t, forceLeave(ctx, a.n, "c", false), "would rejoin")
+		testutil.ErrorContains(t, forceLeave(ctx, s.c.n, unseen, true), "edge")
 		for node, revoke := range map[string]bool{unseen: false, "no id!": true} {
-			expect(t, errors.As(a.n.ForceLeave(ctx, node, revoke), new(*api.NotFoundError)), true)
+			expect(t, errors.As(forceLeave(ctx, a.n, node, revoke), new(*api.NotFoundError)), true)
 		}
 		must(t, a.change(ctx, consensus.Change{Kind: consensus.AddLearner, Server: unseen, Address: "10.0.0.9:7946"}))
-		must(t, a.n.ForceLeave(ctx, unseen, false))
+		must(t, forceLeave(ctx, a.n, unseen, false))
 		s.b.stop()
 		_, resolved := a.addressOfServer(s.b.node)
 		expect(t, resolved, false)
-		must(t, a.n.ForceLeave(ctx, "b", false))
+		must(t, forceLeave(ctx, a.n, "b", false))
 		expect(t, []any{a.configuration(t), a.view(s.b).Status, isDenied(a.store, s.b.node)}, []any{"a:voter*", gossip.Left, false})
 
-		must(t, a.n.ForceLeave(ctx, unseen, true))
+		must(t, forceLeave(ctx, a.n, unseen, true))
 		expect(t, isDenied(a.store, unseen), true)
-		must(t, a.n.ForceLeave(ctx, s.c.node, true))
+		must(t, forceLeave(ctx, a.n, s.c.node, true))
 		s.spread()
 		testutil.Contains(t, s.c.n.Standing().Alarms[0], "this node was revoked")
 		a.startTasks()
@@ -91,4 +92,10 @@ func TestServerThatWasRemovedWhileAwayRejoins(t *testing.T) {
 		pass(5 * time.Second)
 		expect(t, []any{b.inRaft(), b.log.Count("the leader has removed this server"), b.renaming.TryLock()}, []any{false, 1, true})
 	})
+}
+
+// forceLeave removes a node, and ignores which members were not told.
+func forceLeave(ctx context.Context, by *Node, node string, revoke bool) error {
+	_, err := by.RemoveMember(ctx, node, revoke)
+	return err
 }

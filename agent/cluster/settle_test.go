@@ -69,7 +69,7 @@ func TestKeysOfAContradictingLearnerAreKept(t *testing.T) {
 		b.stop()
 		expect(t, timed(func() { a.awaitStop(ctx, b.node) }), 50*time.Millisecond)
 		testutil.ErrorContains(t, errorOf(a.n.Difference(ctx, "b")), "must be alive")
-		must(t, a.n.ForceLeave(ctx, "b", false))
+		must(t, forceLeave(ctx, a.n, "b", false))
 		expect(t, a.contradictions(), nil)
 	})
 }

@@ -21,31 +21,18 @@ const (
 	Down    Evidence = "down" // the subject depends on an announced service that is down
 )
 
-// Witness is implemented by a Gateway that can tell whether the subject of a problem works.
-type Witness interface {
-	Evidence(Problem) Evidence
-}
-
 // needsTraffic reports whether a node may notice a problem of this kind only when it gets requests.
 func (k Kind) needsTraffic() bool { return k == DestinationFailed || k == BreakerOpened }
 
 // followsService reports whether a problem of this kind lasts while the service behind its subject is down.
 func (k Kind) followsService() bool { return k.needsTraffic() || k == RouteFailed }
 
-// serviceWitness is a Gateway that knows whether a subject depends on an announced service that is serving, and
-// whether it has recovered from an outage.
-type serviceWitness interface {
-	Serves(Subject) bool
-	Recovered(Subject) bool
-}
-
 // endReason returns why a problem has ended. reason is the result of ended.
 func (r *reporter) endReason(begin Event, reason string) string {
-	w, ok := r.o.Gateway.(serviceWitness)
-	if ok && r.wasDown[begin.ID] && !w.Serves(begin.Subject) {
+	if r.wasDown[begin.ID] && !r.o.Gateway.Serves(begin.Subject) {
 		return notReturned
 	}
-	if ok && begin.Kind == OutageBegan && !w.Recovered(begin.Subject) {
+	if begin.Kind == OutageBegan && !r.o.Gateway.Recovered(begin.Subject) {
 		return notServed
 	}
 	if r.o.Gateway.Removed(begin) {

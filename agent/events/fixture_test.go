@@ -148,6 +148,9 @@ func (n *node) Problems() []Problem {
 	return slices.Clone(locked(n, func() []Problem { return n.problems }))
 }
 func (n *node) Removed(Event) bool        { return false }
+func (n *node) Serves(Subject) bool       { return true }
+func (n *node) Recovered(Subject) bool    { return true }
+func (n *node) Verdicts() []Event         { return nil }
 func (n *node) Evidence(Problem) Evidence { return locked(n, func() Evidence { return n.evidence }) }
 
 func (n *node) Leader() string {

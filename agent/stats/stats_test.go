@@ -28,17 +28,19 @@ type testNode struct {
 	reads, calls atomic.Int64
 }
 
-func (n *testNode) RequestCounts() map[string]gateway.RequestCounts {
+func (n *testNode) AllRequestCounts(yield func(string, gateway.RequestCounts) bool) {
 	n.reads.Add(1)
 	ms := uint64(time.Since(n.since).Milliseconds())
 	c := gateway.RequestCounts{Errors: ms / 100}
 	c.ByDuration[n.bucket] = ms / 10
-	counts := map[string]gateway.RequestCounts{}
 	for i := range n.routes {
-		counts[fmt.Sprint("route-", i)] = c
+		if !yield(fmt.Sprint("route-", i), c) {
+			return
+		}
 	}
-	return counts
 }
+
+func (*testNode) ClusterCounts(func(gateway.ClusterUse, gateway.RequestCounts) bool) {}
 
 func (n *testNode) Clusters() []gateway.LiveCluster {
 	d := gateway.ForwardDestination{Address: "http://a", Health: n.health, Why: "status 500"}

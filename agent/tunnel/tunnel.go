@@ -31,20 +31,16 @@ var ErrNoDial = errors.New("no gateway waits for this connection: its id is wron
 type Lease interface {
 	// Dial asks the instance for a connection. cancel takes the request back if it has not been sent yet.
 	Dial(id string, protocol tunneled.Protocol) (cancel func())
-	// Lose ends the lease because its tunnel has failed.
-	Lose(reason string)
-}
-
-// HTTP2Lease is a Lease that can tell its instance about the setting http2 of its cluster.
-type HTTP2Lease interface {
 	// DialOnlyHTTP2 is Dial for a connection whose requests must all reach the service over HTTP/2.
 	DialOnlyHTTP2(id string) (cancel func())
+	// Lose ends the lease because its tunnel has failed.
+	Lose(reason string)
 }
 
 // purpose is what a gateway needs a connection for.
 type purpose struct {
 	Protocol  tunneled.Protocol `json:"protocol"`
-	OnlyHTTP2 bool              `json:"onlyHttp2,omitempty"` // see HTTP2Lease
+	OnlyHTTP2 bool              `json:"onlyHttp2,omitempty"` // see Lease.DialOnlyHTTP2
 }
 
 // Tunnel is the tunnel of an instance that is announced at this node.
@@ -169,8 +165,8 @@ func (t *Tunnel) dial(ctx context.Context, p purpose) (net.Conn, error) {
 }
 
 func (t *Tunnel) ask(id string, p purpose) (cancel func()) {
-	if lease, ok := t.lease.(HTTP2Lease); ok && p.OnlyHTTP2 {
-		return lease.DialOnlyHTTP2(id)
+	if p.OnlyHTTP2 {
+		return t.lease.DialOnlyHTTP2(id)
 	}
 	return t.lease.Dial(id, p.Protocol)
 }

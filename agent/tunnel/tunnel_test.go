@@ -40,6 +40,8 @@ func (i *instance) Dial(id string, _ tunneled.Protocol) func() {
 	return func() {}
 }
 
+func (i *instance) DialOnlyHTTP2(id string) func() { return i.Dial(id, tunneled.HTTP2) }
+
 func (i *instance) serve(c net.Conn) {
 	io.CopyN(io.Discard, c, int64(len(http2.ClientPreface)))
 	frames, left := http2.NewFramer(c, c), i.heartbeats

@@ -49,12 +49,6 @@ func (s *Sessions) logOutByProvider(x *exchange.Exchange, p *provider) {
 	forbidCaching(x)
 }
 
-// LogoutPasser is a Cluster whose node may not write revocations.
-type LogoutPasser interface {
-	// PassLogout sends a logout token to a node that responds with Sessions.LogOut. It replaces Revoke.
-	PassLogout(ctx context.Context, provider, token string) error
-}
-
 // LogOut verifies a logout token that another node has received, and stores its revocation.
 func (s *Sessions) LogOut(ctx context.Context, provider, token string) error {
 	p := s.settings.Load().providers[provider]
@@ -87,8 +81,8 @@ func (s *Sessions) storeLogout(ctx context.Context, l logout) error {
 	case s.revoked.Len() >= maxRevocations:
 		return errors.New("the list of revocations is full: shorten login.lifetime")
 	}
-	if passer, ok := (*cluster).(LogoutPasser); ok {
-		return passer.PassLogout(ctx, l.Provider, l.token)
+	if (*cluster).ReadOnly() {
+		return (*cluster).PassLogout(ctx, l.Provider, l.token)
 	}
 	return (*cluster).Revoke(ctx, l.Entry, l.id)
 }
@@ -111,7 +105,7 @@ func readLogoutToken(r *exchange.Request) (token string, err error) {
 }
 
 func (s *Sessions) verifyLogout(ctx context.Context, p *provider, token string) (logout, error) {
-	claims, err := s.verifySigned(ctx, p, token)
+	claims, err := s.verifier.VerifyMessage(ctx, p.Name, token, p.ClientID)
 	if err != nil {
 		return logout{}, err
 	}

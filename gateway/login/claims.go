@@ -100,7 +100,7 @@ func (s *Sessions) userinfo(ctx context.Context, p *provider, d *keyset.Document
 		return nil, fmt.Errorf("the response of the userinfo endpoint: %w", err)
 	}
 	if kind, _, _ := mime.ParseMediaType(response.Header.Get("Content-Type")); kind == "application/jwt" {
-		claims, err = s.verifySigned(ctx, p, string(bytes.TrimSpace(body)))
+		claims, err = s.verifier.VerifyMessage(ctx, p.Name, string(bytes.TrimSpace(body)), p.ClientID)
 	} else {
 		decoder := json.NewDecoder(bytes.NewReader(body))
 		decoder.UseNumber()
@@ -115,15 +115,4 @@ func (s *Sessions) userinfo(ctx context.Context, p *provider, d *keyset.Document
 		return nil, rejection{errors.New("the userinfo endpoint describes another user than the ID token")}
 	}
 	return claims, nil
-}
-
-// verifySigned returns the claims of a provider's signed message to the gateway.
-func (s *Sessions) verifySigned(ctx context.Context, p *provider, token string) (map[string]any, error) {
-	verifier, ok := s.verifier.(interface {
-		VerifyMessage(ctx context.Context, provider, token, audience string) (map[string]any, error)
-	})
-	if !ok {
-		return nil, errors.New("this gateway can verify only ID tokens")
-	}
-	return verifier.VerifyMessage(ctx, p.Name, token, p.ClientID)
 }

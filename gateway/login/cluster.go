@@ -16,6 +16,10 @@ type Cluster interface {
 	Renew(ctx context.Context, session string, request json.RawMessage) (answer json.RawMessage, alone func() bool)
 	// Revoke stores a provider's logout for all nodes. id identifies the provider's request.
 	Revoke(ctx context.Context, e *revocation.Entry, id string) error
+	// ReadOnly reports whether this node may not write revocations, and must call PassLogout in place of Revoke.
+	ReadOnly() bool
+	// PassLogout sends a logout token to a node that responds with Sessions.LogOut.
+	PassLogout(ctx context.Context, provider, token string) error
 }
 
 // SetCluster connects the sessions to the other nodes. Without it, each gateway renews sessions by itself, and refuses

@@ -148,6 +148,10 @@ func (m member) Renew(ctx context.Context, _ string, request json.RawMessage) (a
 
 func (member) Revoke(context.Context, *revocation.Entry, string) error { return errors.ErrUnsupported }
 
+func (member) ReadOnly() bool { return false }
+
+func (member) PassLogout(context.Context, string, string) error { return errors.ErrUnsupported }
+
 // refresh is the keyset.Refresh of a node that has no Document yet.
 func (s *site) refresh(context.Context, string) (*keyset.Document, error) {
 	s.known.Store(true)
@@ -160,6 +164,10 @@ func (s *site) Get(provider, authority string) *keyset.Document {
 		return nil
 	}
 	return s.provider.Document()
+}
+
+func (*site) VerifyMessage(context.Context, string, string, string) (map[string]any, error) {
+	return nil, errors.ErrUnsupported
 }
 
 // Verify implements login.Verifier. The package tokens has the tests for signatures.

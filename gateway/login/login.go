@@ -25,10 +25,12 @@ import (
 	"grapevine/internal/feature/revocation"
 )
 
-// Verifier verifies ID tokens.
+// Verifier verifies ID tokens and other signed messages of providers.
 type Verifier interface {
 	// Verify checks the signature, the issuer, the audience and the times of a provider's token.
 	Verify(ctx context.Context, provider, token, audience string) (*exchange.Identity, error)
+	// VerifyMessage checks a provider's signed message to a client, such as a logout token, and returns its claims.
+	VerifyMessage(ctx context.Context, provider, token, audience string) (map[string]any, error)
 }
 
 // Documents returns the endpoints of providers, or nil while they are unknown.

@@ -14,6 +14,7 @@ import (
 type noCounter struct{}
 
 func (noCounter) Limited(string)      {}
+func (noCounter) Forget(string)       {}
 func (noCounter) Shed(string)         {}
 func (noCounter) Unattributed(string) {}
 

@@ -2,12 +2,6 @@ package rate
 
 import "sync"
 
-// Forgetter is implemented by a Counter that keeps something for each policy.
-type Forgetter interface {
-	// Forget is called when a policy is removed. Its requests are no longer counted then.
-	Forget(policy string)
-}
-
 // tally passes the events of a policy to a Counter until the policy is removed. Requests that are in flight then must
 // not create its metrics again.
 type tally struct {
@@ -30,7 +24,5 @@ func (t *tally) remove() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.removed = true
-	if f, ok := t.counter.(Forgetter); ok {
-		f.Forget(t.policy)
-	}
+	t.counter.Forget(t.policy)
 }

@@ -187,7 +187,7 @@ func (s eventSource) routeRemoved(e events.Event) bool {
 	return slices.Contains(e.SeenBy, s.Name) || table.Dependencies(e.Subject.Route).Stopped != ""
 }
 
-// Evidence implements events.Witness.
+// Evidence implements events.Gateway.
 func (s eventSource) Evidence(p events.Problem) events.Evidence {
 	cluster, found := s.Gateway.Table().Cluster(p.Subject.Cluster)
 	p.Subject = s.withAddress(cluster, p.Subject)
@@ -229,7 +229,7 @@ func lacksSubject(c gateway.LiveCluster, kind events.Kind, subject events.Subjec
 	return !slices.ContainsFunc(c.Destinations, func(d gateway.ForwardDestination) bool { return d.Address == subject.Destination })
 }
 
-// Verdicts implements events.Historian.
+// Verdicts implements events.Gateway.
 func (s eventSource) Verdicts() []events.Event {
 	quotas, hosts := s.quotaEvents.Events(s.Gateway.Usage().Quotas, s.Gateway.HideVariables), s.hostEvents.since(s.Clock.Now().Add(-hostEventLifetime))
 	return slices.Concat(quotas, rolloutservice.Verdicts(s.Store.View()), hosts)

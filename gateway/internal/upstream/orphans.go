@@ -30,10 +30,6 @@ const (
 
 var errVacated = errors.New("its node is dead and its address has stopped accepting connections; it needs that node's return or a new announcement")
 
-// isolatable is implemented by Peers that know whether this node may be cut off from the majority. Without it, no
-// instance is vacated.
-type isolatable interface{ CutOff() bool }
-
 // orphan is the state of an orphaned announcement. It outlives tables, because a hidden key can return.
 type orphan struct {
 	instance  *plan.Instance
@@ -140,8 +136,7 @@ func (r *Registry) trackOrphan(d, old *Destination) {
 }
 
 func (r *Registry) mayBeCutOff() bool {
-	peers, knows := r.o.Peers.(isolatable)
-	return !knows || peers.CutOff()
+	return r.o.Peers == nil || r.o.Peers.CutOff()
 }
 
 // vacate reports whether it has changed the orphan.

@@ -22,6 +22,8 @@ type Peers interface {
 	// Put and Withdraw change ephemeral keys of this node, see kv.Own.
 	Put(key kv.Key, value []byte) error
 	Withdraw(keys ...kv.Key) error
+	// CutOff reports whether this node may be cut off from the majority. No instance is vacated then.
+	CutOff() bool
 }
 
 // Source provides the keys of all nodes. Call Changed before View, so that no change is missed.

@@ -65,6 +65,8 @@ type testPeers struct {
 	id string
 }
 
+func (testPeers) CutOff() bool { return true }
+
 func (n testPeers) Gateways() (string, []string, <-chan struct{}) {
 	return n.id, []string{"one", "two"}, nil
 }

@@ -124,6 +124,8 @@ type gateways struct {
 	count int
 }
 
+func (gateways) CutOff() bool { return true }
+
 func (g gateways) Gateways() (string, []string, <-chan struct{}) {
 	return "", make([]string, g.count), nil
 }

@@ -51,19 +51,15 @@ func Describe(hosts *hostlocal.Locator, e ephemeral.Entry) (subject string, rank
 	return hosts.HostOf(address, e.Owner).Qualify(string(rest)), rank
 }
 
-// Of is kv.Store.Copies. Other stores have no copies.
-func Of(store any, key kv.Key) []ephemeral.Entry {
-	if s, ok := store.(interface {
-		Copies(kv.Key) []ephemeral.Entry
-	}); ok {
-		return s.Copies(key)
-	}
-	return nil
+// Store has the copies of instances.
+type Store interface {
+	// Copies returns the copies of an instance that has several, first the one that is used.
+	Copies(kv.Key) []ephemeral.Entry
 }
 
 // At returns one node's copy of an instance that has several.
-func At(store any, key kv.Key, node kv.OwnerID) (entry kv.Entry, found bool) {
-	for _, e := range Of(store, key) {
+func At(store Store, key kv.Key, node kv.OwnerID) (entry kv.Entry, found bool) {
+	for _, e := range store.Copies(key) {
 		if e.Owner == node {
 			return kv.Entry{Key: key, Value: e.Value, Own: &e.Ownership}, true
 		}

@@ -22,9 +22,9 @@ const (
 
 // BatchLink is the way to the other nodes for an Invalidator.
 type BatchLink interface {
-	AbsentLink
-	// Gateways: see Link.
+	// Gateways and Absent: see Link.
 	Gateways() (nodes map[string]string, changed <-chan struct{})
+	Absent() (names []string, cutOff bool)
 	// Send passes a batch to Batch.Apply on a node. It has a time limit.
 	Send(ctx context.Context, node string, b Batch) error
 }

@@ -45,6 +45,10 @@ func (link) Gateways() (map[string]string, <-chan struct{}) {
 	return map[string]string{"a": "A", "b": "B", "c": "C"}, nil
 }
 
+func (link) Absent() ([]string, bool) { return nil, false }
+
+func (link) Relays(string) bool { return true }
+
 func (l link) Call(_ context.Context, node string, m purge.Message) (purge.Message, error) {
 	l.mu.Lock()
 	cut, log := l.cut == node || l.cut == l.self, l.logs[node]

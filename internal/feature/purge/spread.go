@@ -24,19 +24,13 @@ const (
 type Link interface {
 	// Gateways returns the names of the live nodes with a gateway by id, and a channel that is closed when they change.
 	Gateways() (nodes map[string]string, changed <-chan struct{})
+	// Absent returns the names of the gateways that don't count as alive. cutOff means that they are probably alive, and so
+	// count as missing.
+	Absent() (names []string, cutOff bool)
+	// Relays reports whether a node passes on the purges of others.
+	Relays(node string) bool
 	// Call passes a message to Log.Answer on a node. It has a time limit.
 	Call(ctx context.Context, node string, m Message) (Message, error)
-}
-
-// AbsentLink is a Link that also knows the gateways that don't count as alive.
-type AbsentLink interface {
-	// Absent returns their names. cutOff means that they are probably alive, and so count as missing.
-	Absent() (names []string, cutOff bool)
-}
-
-// RelayLink is a Link on which not all nodes pass on the purges of others.
-type RelayLink interface {
-	Relays(node string) bool
 }
 
 // Spreader sends the purges of a node to all others, and fetches theirs.
@@ -80,11 +74,8 @@ func (s *Spreader) Purge(ctx context.Context, p Purge, enough func(Receipt) bool
 		return time.Time{}, id == s.self
 	}
 	wait := peer.Wait{
-		Gateways: s.link.Gateways, Enough: enough,
+		Gateways: s.link.Gateways, Absent: s.link.Absent, Enough: enough,
 		Progress: func(map[string]string) (peer.Confirmed, <-chan struct{}) { return hasPurge, s.confirmed.Next() },
-	}
-	if link, knows := s.link.(AbsentLink); knows {
-		wait.Absent = link.Absent
 	}
 	return wait.Run(ctx)
 }
@@ -132,8 +123,7 @@ func (s *Spreader) sync(ctx context.Context, id string) error {
 
 // Compare fetches missed purges from random nodes until ctx is done. That covers purges whose node has stopped.
 func (s *Spreader) Compare(ctx context.Context) {
-	link, selects := s.link.(RelayLink)
-	isUseless := func(id string) bool { return id == s.self || selects && !link.Relays(id) }
+	isUseless := func(id string) bool { return id == s.self || !s.link.Relays(id) }
 	for sleep.For(ctx, retryAfter) {
 		nodes, changed := s.link.Gateways()
 		if others := slices.DeleteFunc(slices.Collect(maps.Keys(nodes)), isUseless); len(others) > 0 {

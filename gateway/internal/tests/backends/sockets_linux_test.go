@@ -55,6 +55,8 @@ func sayProtocol(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Proto
 // quietPeers is a cluster in which OwnNode has a neighbor that reports nothing.
 type quietPeers struct{}
 
+func (quietPeers) CutOff() bool { return true }
+
 func (quietPeers) Gateways() (string, []string, <-chan struct{}) {
 	return gatewaytest.OwnNode, []string{gatewaytest.OwnNode, "node2"}, nil
 }

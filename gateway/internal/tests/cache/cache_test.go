@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"strconv"
 	"strings"
@@ -116,7 +117,7 @@ func TestCacheHit(t *testing.T) {
 	}
 	s.want("2", "fwd=bypass", "/a", `If-Match: "v1"`)
 	s.want("3", "fwd=request", "/b", fresh, "Cache-Control: no-store")
-	if c := s.Gateway.Table().RequestCounts()["r"]; c.CacheHits < 2 || c.CacheMisses != 1 || c.CacheStale != 0 {
+	if c := maps.Collect(s.Gateway.Table().AllRequestCounts)["r"]; c.CacheHits < 2 || c.CacheMisses != 1 || c.CacheStale != 0 {
 		t.Errorf("counts: %+v", c)
 	}
 }

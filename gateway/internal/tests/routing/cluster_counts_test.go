@@ -143,7 +143,7 @@ func TestGeneratedCountsOfClustersMatchTheirBackends(t *testing.T) {
 		got, want = countsByCluster(f), maps.Clone(l.counts)
 		return maps.Equal(got, want)
 	})
-	testutil.Eventually(t, "the route has the counts of its clients", func() bool { return byClass(f.Gateway.Table().RequestCounts()["r"]) == clients })
+	testutil.Eventually(t, "the route has the counts of its clients", func() bool { return byClass(maps.Collect(f.Gateway.Table().AllRequestCounts)["r"]) == clients })
 }
 
 func TestRouteKeepsTheCountsOfDeletedClusters(t *testing.T) {
@@ -156,7 +156,7 @@ func TestRouteKeepsTheCountsOfDeletedClusters(t *testing.T) {
 		f.Delete(fmt.Sprint("gateway/clusters/v", i))
 	}
 	f.AwaitMetric(t, `grapevine_requests_total{class="5xx",route="r"}`, releases)
-	if got := f.Gateway.Table().RequestCounts()["r"].Reasons.Failed; got["no_destination"] != releases {
+	if got := maps.Collect(f.Gateway.Table().AllRequestCounts)["r"].Reasons.Failed; got["no_destination"] != releases {
 		t.Errorf("got the reasons %v", got)
 	}
 	if kept := countsByCluster(f); len(kept) > releases/2 {

@@ -2,6 +2,7 @@ package routing_test
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 
 	"grapevine/gateway"
@@ -26,7 +27,7 @@ func TestMetricsMergeRoutesAndClustersPastTheLimit(t *testing.T) {
 	for i, id := range []string{"a", "b", "c", "d"} {
 		f.Get("/" + id)
 		await(`grapevine_metrics_merged{kind="routes"}`, float64(max(0, i-1)))
-		testutil.Eventually(t, "the request is counted", func() bool { return len(f.Gateway.Table().RequestCounts()) == i+1 })
+		testutil.Eventually(t, "the request is counted", func() bool { return len(maps.Collect(f.Gateway.Table().AllRequestCounts)) == i+1 })
 	}
 	await(`grapevine_requests_total{class="2xx",route="b"}`, 1)
 	await(`grapevine_requests_total{class="2xx",route="(other)"}`, 2)
@@ -63,7 +64,7 @@ func TestCountsOfWaitingRequests(t *testing.T) {
 	streams, _ := gatewaytest.StreamBackend(t)
 	f.Put("gateway/routes/held", gatewaytest.Route("/held", held.URL))
 	f.Put("gateway/routes/s", gatewaytest.Route("/s", streams))
-	counts := func(id string) gateway.RequestCounts { return f.Gateway.Table().RequestCounts()[id] }
+	counts := func(id string) gateway.RequestCounts { return maps.Collect(f.Gateway.Table().AllRequestCounts)[id] }
 	f.OpenStream("Accept: text/event-stream")
 	status := f.Occupy(held, "/held")
 	first := counts("held")
@@ -92,7 +93,7 @@ func TestFixedErrorIsARefusal(t *testing.T) {
 	f.Get("/closed")
 	f.AwaitMetric(t, `grapevine_requests_unserved_total{outcome="failed",route="closed"}`, 1)
 	testutil.Eventually(t, "the refusal is counted", func() bool {
-		c := f.Gateway.Table().RequestCounts()["retired"]
+		c := maps.Collect(f.Gateway.Table().AllRequestCounts)["retired"]
 		return c.Reasons != nil && c.Reasons.Refused[gateway.FixedResponse] == 1 && c.Errors == 1
 	})
 }
@@ -100,7 +101,7 @@ func TestFixedErrorIsARefusal(t *testing.T) {
 func TestCountsWithoutARouteOutliveAWrite(t *testing.T) {
 	f := gatewaytest.Start(t, "")
 	f.Get("/nowhere")
-	counted := func() bool { return f.Gateway.Table().RequestCounts()[""].Status4xx == 1 }
+	counted := func() bool { return maps.Collect(f.Gateway.Table().AllRequestCounts)[""].Status4xx == 1 }
 	testutil.Eventually(t, "the request is counted", counted)
 	f.Put("gateway/routes/r", `{"path":"/r","respond":{"body":"ok"}}`)
 	if !counted() {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/gateway/login"
 	"grapevine/internal/feature/revocation"
 	"grapevine/internal/peer"
 	"grapevine/internal/service"
@@ -26,11 +25,7 @@ var callLogout = peer.Post[logoutToken, peer.None]("/node/logout").OfLeader().Fr
 // New returns the service.
 func New(n *service.Node) service.Service {
 	sessions := n.Gateway.Sessions()
-	if n.ReadOnly() {
-		sessions.SetCluster(readOnlySessions{sessionCluster{n}})
-	} else {
-		sessions.SetCluster(sessionCluster{n})
-	}
+	sessions.SetCluster(sessionCluster{n})
 	CallRenew.Serve(n.Router, sessions.Renew)
 	callLogout.Serve(n.Router, func(ctx context.Context, l logoutToken) (peer.None, error) {
 		return peer.None{}, sessions.LogOut(ctx, l.Provider, l.Token)
@@ -66,13 +61,8 @@ func (n sessionCluster) Revoke(ctx context.Context, e *revocation.Entry, id stri
 	return n.Gateway.Wait(ctx, result.Rev)
 }
 
-// readOnlySessions implements login.LogoutPasser.
-type readOnlySessions struct{ sessionCluster }
-
-var _ login.LogoutPasser = readOnlySessions{}
-
 // PassLogout lets the leader verify the token and write its revocation. It returns when this node serves that.
-func (n readOnlySessions) PassLogout(ctx context.Context, provider, token string) error {
+func (n sessionCluster) PassLogout(ctx context.Context, provider, token string) error {
 	if _, err := callLogout.AskLeader(ctx, n.Peers, logoutToken{provider, token}); err != nil {
 		return err
 	}
