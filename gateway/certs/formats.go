@@ -13,7 +13,8 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/internal/base/bom"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // Types of PEM blocks (RFC 7468).
@@ -35,7 +36,7 @@ var (
 
 // read adds the content of one file.
 func (m *material) read(data []byte) error {
-	data, _ = bom.Decode(data)
+	data, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
 	m.spent = 0
 	switch {
 	case len(bytes.TrimSpace(data)) == 0:

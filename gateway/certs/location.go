@@ -13,7 +13,9 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/internal/base/bom"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
 	"grapevine/internal/base/xslices"
 )
 
@@ -81,7 +83,7 @@ const maxPassword = 1024
 // passwordIn returns the password in f, without the byte order mark and the line end that editors add. It returns "" for
 // the zero file.
 func passwordIn(f file) (string, error) {
-	text, _ := bom.Decode(f.data)
+	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), f.data)
 	password, err := strings.TrimRight(string(text), "\r\n"), f.err
 	switch {
 	case f.path == "":

@@ -11,6 +11,9 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
 	"grapevine/gateway/spec"
 )
 
@@ -40,10 +43,11 @@ const maxValues = 500_000
 func parse(data []byte) (document, error) {
 	var value any
 	var err error
+	data, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
 	if spec.CountValues(data) > maxValues {
 		return nil, fmt.Errorf("the document has more than %d values, which is the limit", maxValues)
 	}
-	if text := bytes.TrimLeft(data, "\uFEFF \t\r\n"); bytes.HasPrefix(text, []byte("{")) {
+	if text := bytes.TrimLeft(data, " \t\r\n"); bytes.HasPrefix(text, []byte("{")) {
 		decoder := json.NewDecoder(bytes.NewReader(text))
 		decoder.UseNumber() // a float64 would change large integers
 		if err = decoder.Decode(&value); err == nil && !spec.Embeds(text) {

@@ -6,8 +6,10 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
 	"grapevine/gateway/internal/syntax"
-	"grapevine/internal/base/bom"
 )
 
 const (
@@ -53,28 +55,20 @@ func endsInNumber(host string) bool {
 func StrictJSON(data []byte) []byte { return syntax.StrictJSON(data) }
 
 // asUTF8 returns the text in UTF-8, without a byte order mark. It converts UTF-16 if
-// the text has a byte order mark.
-func asUTF8(data []byte) ([]byte, error) {
-	text, wasUTF16 := bom.Decode(data)
-	switch {
-	case wasUTF16 && len(data)%2 != 0:
-		return nil, errors.New("is incomplete UTF-16: save it as UTF-8")
-	case wasUTF16 && bytes.ContainsRune(text, utf8.RuneError):
-		return nil, errors.New("is not valid UTF-16: save it as UTF-8")
-	case len(data) > 1 && (data[0] == 0) != (data[1] == 0): // in UTF-16, every second byte of English text is 0
-		return nil, errors.New("is UTF-16 without a byte order mark: save it as UTF-8")
-	}
-	return text, nil
+// the text has a byte order mark. Invalid characters of UTF-16 become U+FFFD.
+func asUTF8(data []byte) []byte {
+	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), data) // these decoders never fail
+	return text
 }
 
 // Text returns the content of a text file in UTF-8. It removes a byte order mark and converts UTF-16, as for
-// configuration files. Any other encoding is an error.
+// configuration files. Any other encoding, and a NUL character, is an error.
 func Text(data []byte) (string, error) {
-	data, err := asUTF8(data)
-	if err == nil && !utf8.Valid(data) {
-		err = errNotUTF8
+	data = asUTF8(data)
+	if !utf8.Valid(data) || bytes.IndexByte(data, 0) >= 0 {
+		return "", errNotUTF8
 	}
-	return string(data), err
+	return string(data), nil
 }
 
 var errNotUTF8 = errors.New("is not UTF-8: save the file as UTF-8")

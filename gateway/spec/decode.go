@@ -176,10 +176,7 @@ func (fs Faults) withKey(key string) Faults {
 }
 
 func parseAs(s syntax.Source, data []byte, form Form, buffer *syntax.TreeBuffer) (*syntax.Tree, Faults) {
-	data, err := asUTF8(data)
-	if err != nil {
-		return nil, Faults{faultAt(syntax.Place{Source: s, Line: 1, Column: 1}, "%v", err)}
-	}
+	data = asUTF8(data)
 	if !utf8.Valid(data) {
 		at := (&syntax.Cursor{Place: syntax.Place{Source: s, Line: 1, Column: 1}}).Seek(data, invalidUTF8(data))
 		return nil, Faults{faultAt(at, "%v", errNotUTF8)}

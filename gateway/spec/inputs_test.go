@@ -146,14 +146,20 @@ func TestYAMLInJSONFileIsReported(t *testing.T) {
 }
 
 func TestOtherEncodingIsReported(t *testing.T) {
-	for data, want := range map[string]string{
-		"r\x00o\x00u\x00":          "f.yaml:1:1: is UTF-16 without a byte order mark: save it as UTF-8",
-		"\xff\xfer\x00o":           "f.yaml:1:1: is incomplete UTF-16: save it as UTF-8",
-		"\xff\xfe\x00\xd8r\x00":    "f.yaml:1:1: is not valid UTF-16: save it as UTF-8",
-		"node:\n  name: b\xfcro\n": "f.yaml:2:10: is not UTF-8: save the file as UTF-8",
-	} {
-		if _, err := spec.ParseFiles(yaml("f.yaml", data)); err == nil || err.Error() != want {
-			t.Errorf("%q: got %v, want %s", data, err, want)
+	_, err := spec.ParseFiles(yaml("f.yaml", "node:\n  name: b\xfcro\n"))
+	if want := "f.yaml:2:10: is not UTF-8: save the file as UTF-8"; err == nil || err.Error() != want {
+		t.Errorf("got %v, want %s", err, want)
+	}
+}
+
+func TestUTF16WithoutByteOrderMarkIsRefused(t *testing.T) {
+	for _, order := range []binary.AppendByteOrder{binary.LittleEndian, binary.BigEndian} {
+		data := utf16Text(order, docsRoute)[2:]
+		if _, err := spec.ParseFiles(yaml("f.yaml", data)); err == nil {
+			t.Errorf("%s: it is read as a configuration", order)
+		}
+		if _, err := spec.Text([]byte(data)); err == nil {
+			t.Errorf("%s: it is read as text", order)
 		}
 	}
 }

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/credentials"
@@ -121,7 +124,8 @@ func readPassword(s *command.Session, name string) (password []byte, err error) 
 	if err != nil {
 		return nil, command.UsageError("consumers password: %v", err)
 	}
-	password = bytes.TrimRight(bytes.TrimPrefix(password, []byte("\ufeff")), "\r\n")
+	password, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), password)
+	password = bytes.TrimRight(password, "\r\n")
 	if len(password) == 0 { // blanks may be meant
 		return nil, command.UsageError("consumers password: the password is empty")
 	}

@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
@@ -27,7 +30,7 @@ func (c *converter) parse(input spec.Input, parents []string) []*directive {
 	if len(input.Data) > maxFile || !root.Spend(len(input.Data)) {
 		return nil
 	}
-	text := strings.TrimPrefix(string(input.Data), "\ufeff")
+	text, _, _ := transform.String(unicode.BOMOverride(transform.Nop), string(input.Data))
 	root.FindInvisible(text)
 	return c.expand(parse(root, text), append(slices.Clip(parents), input.Name))
 }

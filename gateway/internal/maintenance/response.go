@@ -8,6 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
@@ -21,7 +24,7 @@ func (w *window) refuse(x *exchange.Exchange, now time.Time) {
 func (w *window) answer(x *exchange.Exchange, now time.Time) {
 	seconds := int(math.Ceil(w.retryAfter(now).Seconds()))
 	retryAfter := exchange.Field{Name: []byte("Retry-After"), Value: strconv.AppendInt(nil, int64(seconds), 10)}
-	body := strings.TrimPrefix(w.spec.Body, "\ufeff") // a byte order mark would hide the type
+	body, _, _ := transform.String(unicode.BOMOverride(transform.Nop), w.spec.Body) // a byte order mark would hide the type
 	if body == "" {
 		x.Fail(errcode.Maintenance.Problem(w.detail(), retryAfter))
 		return

@@ -5,6 +5,9 @@ import (
 	"bytes"
 	"regexp"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // wideASCII matches what Windows PowerShell writes with ">". The two bytes of the byte order mark are not UTF-8, so the
@@ -20,5 +23,6 @@ func Of(data []byte) string {
 	if !utf8.Valid(data) {
 		return string(data)
 	}
-	return string(bytes.TrimSpace(bytes.TrimPrefix(data, []byte("\ufeff"))))
+	data, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	return string(bytes.TrimSpace(data))
 }

@@ -6,7 +6,8 @@ import (
 	"encoding/asn1"
 	"io"
 
-	"grapevine/internal/base/bom"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // maxKeyFile is the size of the largest file from which package certs reads a key.
@@ -22,7 +23,7 @@ func hasPrivateKey(content io.ReaderAt, size int64) bool {
 	if _, err := content.ReadAt(data, 0); err != nil {
 		return true
 	}
-	data, _ = bom.Decode(data)
+	data, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
 	return bytes.Contains(data, []byte("PRIVATE KEY-----")) || beginsWithVersion(data) || isEncryptedPKCS8(data)
 }
 

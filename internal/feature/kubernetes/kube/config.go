@@ -14,8 +14,9 @@ import (
 	"slices"
 
 	"go.yaml.in/yaml/v3"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
-	"grapevine/internal/base/bom"
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/base/secrettext"
 	"grapevine/internal/base/xslices"
@@ -151,7 +152,7 @@ var lineNumber = regexp.MustCompile(`line \d+: `)
 
 // parseKubeconfig makes the paths in the file relative to dir.
 func parseKubeconfig(data []byte, dir string) (k kubeconfig, err error) {
-	data, _ = bom.Decode(data)
+	data, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
 	if value := any(nil); json.Unmarshal(data, &value) == nil {
 		data, _ = json.MarshalIndent(value, "", " ") // without the escape \/, which the YAML parser rejects
 	}
