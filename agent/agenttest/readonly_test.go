@@ -365,13 +365,15 @@ func TestReadOnlyEdgeIsNotAsked(t *testing.T) {
 			o.SkipOwnChecks = true
 			o.API = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "token:", r.Header.Get("Authorization")) })
 		}
+		var asked atomic.Int32
+		stolen.Serve = func(r *peer.Router) {
+			revocationservice.CallRenew.Serve(r, func(context.Context, json.RawMessage) (json.RawMessage, error) {
+				asked.Add(1)
+				return nil, peer.ErrStarting
+			})
+		}
 		stolen.Start()
 		s.AwaitMembers(3)
-		var asked atomic.Int32
-		revocationservice.CallRenew.Serve(stolen.Cluster.Router(), func(context.Context, json.RawMessage) (json.RawMessage, error) {
-			asked.Add(1)
-			return nil, peer.ErrStarting
-		})
 		revocationservice.CallRenew.Local(stolen.Cluster.Router())(t.Context(), nil)
 		if asked.Swap(0) != 1 {
 			t.Fatal("the edge has another handler for renewals")
