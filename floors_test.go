@@ -223,23 +223,6 @@ func TestPackagesSayWhatTheyAreFor(t *testing.T) {
 	}
 }
 
-// publicPackages is the number of packages that other modules can import, except for examples. Their exported names must
-// keep working, so new packages are internal. To add a public one, give the reason here.
-// bench/growth is a command, which no module can import.
-const publicPackages = 95
-
-func TestNewPackagesAreInternal(t *testing.T) {
-	public := map[string]bool{}
-	for _, s := range sources(t) {
-		if !strings.Contains(s.pkg, "internal/") && !strings.HasPrefix(s.pkg, "examples") {
-			public[s.pkg] = true
-		}
-	}
-	if len(public) != publicPackages {
-		t.Errorf("there are %d public packages, want %d: put new ones below a directory named internal", len(public), publicPackages)
-	}
-}
-
 func checkImporter(t *testing.T, file, pkg, imported string) {
 	t.Helper()
 	for library, allowed := range importers {

@@ -2,7 +2,6 @@ package grapevine
 
 import (
 	"os"
-	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -50,29 +49,6 @@ func TestOnlyToolFindsPrograms(t *testing.T) {
 			if !slices.Contains(usual, program) && !asksTool.MatchString(text) {
 				t.Errorf("the tests of %s start %s: find it with testutil.Tool", pkg, program)
 			}
-		}
-	}
-}
-
-// make test-slow must run what make test skips. It finds those packages by the helpers that they import.
-func TestMakefileKnowsTheHelpersThatSkip(t *testing.T) {
-	makefile, err := os.ReadFile("Makefile")
-	if err != nil {
-		t.Fatal(err)
-	}
-	listed := string(regexp.MustCompile(`(?m)^SKIPPING = (.*)$`).FindSubmatch(makefile)[1])
-	skips := regexp.MustCompile(`testutil\.(Slow|Extended|Tool)\(|/(` + listed + `)"`)
-	for _, s := range sources(t) {
-		isListed := slices.ContainsFunc(strings.Split(listed, "|"), func(name string) bool { return strings.Contains(s.pkg, "/"+name) })
-		if s.isTest() || !isHelper(s.pkg) || isListed {
-			continue
-		}
-		text, err := os.ReadFile(s.file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if skips.Match(text) {
-			t.Errorf("%s can skip a test: add %s to SKIPPING in the Makefile", s.file, path.Base(s.pkg))
 		}
 	}
 }

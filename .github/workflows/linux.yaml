@@ -46,7 +46,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # tests and lint build the earlier releases
+          fetch-depth: 0 # tests build earlier releases
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@v2
         with:

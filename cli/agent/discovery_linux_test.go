@@ -117,6 +117,7 @@ func (d *deployment) replace(nodes []*clusterNode, load *traffic) {
 }
 
 // The first node is the leader, and has no credentials.
+// GRAPEVINE_LONG raises the request rate.
 func TestDiscoveryInKubernetes(t *testing.T) {
 	testutil.Slow(t)
 	t.Setenv("GRAPEVINE_PROGRAMS", binaries(t)) // the namespace has no network to build them with

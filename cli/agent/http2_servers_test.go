@@ -47,6 +47,7 @@ func (b *backendTLS) cluster(address string) string {
 }
 
 // The HTTP/2 servers of Go, Node.js and nginx work as backends, with and without TLS.
+// GRAPEVINE_LONG enlarges the bodies.
 func TestHTTP2Servers(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()

@@ -56,6 +56,7 @@ spec:
 `
 
 // The first node is the leader, and has neither the controller nor credentials.
+// GRAPEVINE_LONG raises the request rate.
 func TestIngressController(t *testing.T) {
 	testutil.Slow(t)
 	t.Setenv("GRAPEVINE_PROGRAMS", binaries(t)) // the namespace has no network to build them with

@@ -11,7 +11,7 @@ func Short() bool {
 	return testing.Short() || os.Getenv("GRAPEVINE_SLOW") == ""
 }
 
-// Slow skips a test if Short is true. make test-slow runs the packages that call it.
+// Slow skips a test if Short is true.
 func Slow(t testing.TB) {
 	t.Helper()
 	if Short() {
@@ -20,7 +20,7 @@ func Slow(t testing.TB) {
 }
 
 // Extended skips a test unless GRAPEVINE_SLOW is set, which all targets but make test do. Unlike with Slow, the test also runs
-// with -short, as in make race. make test-slow runs the packages that call it. A benchmark's program is never skipped.
+// with -short, as in make race. A benchmark's program is never skipped.
 func Extended(t testing.TB) {
 	t.Helper()
 	if testing.Testing() && os.Getenv("GRAPEVINE_SLOW") == "" {
