@@ -22,14 +22,9 @@ func (c Config) parse(inputs []spec.Input) (*spec.File, settings, error) {
 	return file, s, err
 }
 
-// Check parses static files as an agent does at its start. It returns the configuration and the routing table that results
-// from the files alone. It opens no listener and no data directory. The error is the one that would end the start.
-func Check(inputs ...spec.Input) (*spec.File, *gateway.Table, error) {
-	return CheckWith(nil, inputs...)
-}
-
-// CheckWith is like Check for a program with custom steps.
-func CheckWith(steps []gateway.StepFactory, inputs ...spec.Input) (*spec.File, *gateway.Table, error) {
+// Check parses static files as an agent with these custom steps does at its start. It returns the configuration and the routing
+// table that results from the files alone. It opens no listener and no data directory. The error is the one that would end the start.
+func Check(steps []gateway.StepFactory, inputs ...spec.Input) (*spec.File, *gateway.Table, error) {
 	file, settings, err := Config{}.parse(inputs)
 	if err != nil {
 		return nil, nil, err

@@ -13,11 +13,11 @@ import (
 
 func TestCheckKnowsOnlyTheGivenSteps(t *testing.T) {
 	input := spec.Input{Name: "a.yaml", Data: []byte("routes: {r: {path: /, respond: {}, steps: [{name: own}]}}")}
-	if _, _, err := agent.Check(input); err == nil || !strings.Contains(err.Error(), "has no custom steps") {
+	if _, _, err := agent.Check(nil, input); err == nil || !strings.Contains(err.Error(), "has no custom steps") {
 		t.Errorf("without the step: got %v", err)
 	}
 	own := gateway.StepFactory{Name: "own", New: func(json.RawMessage) (exchange.Step, error) { return exchange.Step{}, nil }}
-	if _, _, err := agent.CheckWith([]gateway.StepFactory{own}, input); err != nil {
+	if _, _, err := agent.Check([]gateway.StepFactory{own}, input); err != nil {
 		t.Errorf("with the step: %v", err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 // Runs a node in memory, on ports that the system chooses, and adds a route.
 func ExampleAgent() {
 	node := agent.New(agent.Config{Dev: true, HTTP: "127.0.0.1:0", Admin: "127.0.0.1:0"}, io.Discard)
-	if err := node.Open(); err != nil {
+	if err := node.Open(context.Background()); err != nil {
 		fmt.Println(err)
 		return
 	}

@@ -67,7 +67,7 @@ func start(t *testing.T, config agent.Config) *node {
 	t.Helper()
 	n := &node{t: t, log: new(testutil.Log), done: make(chan error, 1)}
 	n.Agent = agent.New(config, n.log)
-	if err := n.Open(); err != nil {
+	if err := n.Open(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(context.Background())
@@ -106,7 +106,7 @@ func (n *node) wait() error {
 func fails(t *testing.T, config agent.Config, code int) string {
 	t.Helper()
 	a := agent.New(config, new(testutil.Log))
-	err := a.Open()
+	err := a.Open(t.Context())
 	if err == nil {
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()

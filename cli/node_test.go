@@ -40,7 +40,7 @@ func startNodeWith(t *testing.T, c agent.Config) *node {
 	c.Node, c.Version = "test", "0.0.1"
 	c.HTTP, c.Admin = "127.0.0.1:0", "127.0.0.1:0"
 	a := agent.New(c, io.Discard)
-	if err := a.Open(); err != nil {
+	if err := a.Open(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(context.Background())

@@ -19,7 +19,6 @@ import (
 	"grapevine/announce"
 	"grapevine/cli/internal/announcecmd"
 	"grapevine/cli/internal/command"
-	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
 )
@@ -27,6 +26,9 @@ import (
 //go:generate go test -run ^TestUnbuiltPageIsCurrent$ -update
 
 const unbuiltPage = "../docs/reference/not-yet.md"
+
+// unbuiltKeys lists in Markdown the keys that this version refuses.
+var unbuiltKeys = []string{"`gateway/acme` and the keys below it", "`gateway/config/limits`"}
 
 // isUnbuilt reports whether an error says that this version lacks a feature, rather than that the input is wrong.
 func isUnbuilt(text string) bool { return strings.Contains(text, "this version") }
@@ -40,7 +42,7 @@ func TestUnbuiltPageIsCurrent(t *testing.T) {
 			fmt.Fprintf(&b, "\n## %s\n\n- %s\n", title, strings.Join(lines, "\n- "))
 		}
 	}
-	list("In a file or as a key", plan.Unbuilt())
+	list("In a file or as a key", unbuiltKeys)
 	list("Listeners", unbuiltListeners(t))
 	list("Flags, and their environment variables", unbuiltFlags())
 	if *update {
@@ -54,7 +56,7 @@ func TestUnbuiltPageIsCurrent(t *testing.T) {
 }
 
 func TestUnbuiltKeysAreReserved(t *testing.T) {
-	for _, line := range plan.Unbuilt() {
+	for _, line := range unbuiltKeys {
 		key := strings.Split(line, "`")[1]
 		if _, err := spec.Decode(key, []byte("{}"), spec.FormJSON); !strings.Contains(fmt.Sprint(err), "later version") {
 			t.Errorf("%s: %v", key, err)
@@ -99,7 +101,7 @@ func opened(t *testing.T, config agent.Config) error {
 	t.Helper()
 	config.Dev = true
 	a := agent.New(config, io.Discard)
-	if err := a.Open(); err != nil {
+	if err := a.Open(t.Context()); err != nil {
 		return err
 	}
 	a.Force()

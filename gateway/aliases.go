@@ -8,14 +8,11 @@ type Peers = upstream.Peers
 // These types describe clusters and their destinations. docs/reference/api.md lists their fields. They are aliases
 // because packages outside gateway/ can't import upstream.
 type (
-	LiveCluster          = upstream.LiveCluster
-	Forward              = upstream.Forward
-	ForwardDestination   = upstream.ForwardDestination
-	LastFailure          = upstream.LastFailure
-	ForwardRetry         = upstream.ForwardRetry
-	ForwardBreaker       = upstream.ForwardBreaker
-	AdaptiveLimit        = upstream.AdaptiveLimit
-	ForwardEndpoint      = upstream.ForwardEndpoint
-	RefusedResponses     = upstream.RefusedResponses
-	RejectedCertificates = upstream.RejectedCertificates
+	LiveCluster        = upstream.LiveCluster
+	Forward            = upstream.Forward
+	ForwardDestination = upstream.ForwardDestination
+	ForwardRetry       = upstream.ForwardRetry
+	ForwardBreaker     = upstream.ForwardBreaker
+	AdaptiveLimit      = upstream.AdaptiveLimit
+	ForwardEndpoint    = upstream.ForwardEndpoint
 )

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
+	"grapevine/internal/testing/kvtest"
 	"grapevine/kv"
 )
 
@@ -39,7 +40,7 @@ func TestOneOfManyInstances(t *testing.T) {
 			case 0:
 				put(i, 2)
 			case 1:
-				if err := own.Drain(key(i)); err != nil {
+				if err := kvtest.Drain(store, own, key(i)); err != nil {
 					t.Fatal(err)
 				}
 			default:

@@ -13,8 +13,10 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/kvtest"
 	"grapevine/internal/testing/testseed"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 // After random changes by instances and operators, the gateway serves what a simple model computes from all
@@ -88,17 +90,17 @@ func changeSomething(t *rapid.T, store *kv.Store, own *kv.Own, seq *uint64) {
 	case 0, 1, 2:
 		noError(t, own.Put(key, value))
 	case 3:
-		noError(t, own.Drain(key))
+		noError(t, kvtest.Drain(store, own, key))
 	case 4:
 		noError(t, own.Withdraw(key))
 	case 5:
 		store.SetOwner("node2", kv.OwnerActive)
 		*seq++
-		op := kv.OwnerOp{Seq: *seq, Key: key, Value: value, Deleted: rapid.Bool().Draw(t, "deleted")}
+		op := ephemeral.Op{Seq: *seq, Key: key, Value: value, Deleted: rapid.Bool().Draw(t, "deleted")}
 		if op.Deleted {
 			op.Value = nil
 		}
-		_, _, err := store.ApplyOwned([][]byte{kv.AppendOwnerChange(nil, kv.OwnerChange{Owner: "node2", Incarnation: 1, From: *seq - 1, Seq: *seq, Ops: []kv.OwnerOp{op}})})
+		_, _, err := store.ApplyOwned([][]byte{ephemeral.AppendChange(nil, kv.OwnerChange{Owner: "node2", Incarnation: 1, From: *seq - 1, Seq: *seq, Ops: []ephemeral.Op{op}})})
 		noError(t, err)
 	case 6:
 		store.SetOwner("node2", rapid.SampledFrom([]kv.OwnerState{kv.OwnerActive, kv.OwnerOrphaned, kv.OwnerHidden}).Draw(t, "state"))

@@ -40,14 +40,9 @@ func worsened(before, after *plan.Plan) error {
 	return nil
 }
 
-// Intrusions is IntrusionsOf for a writer without hosts and paths. owns reports whether a key belongs to the writer.
-func (g *Gateway) Intrusions(current, candidate kv.View, owns func(key string) bool) (spec.Faults, error) {
-	return g.IntrusionsOf(current, candidate, plan.Writer{Owns: owns})
-}
-
-// IntrusionsOf returns a fault for each key with which a write of w affects another owner; see plan.Writer.Intrusions.
+// Intrusions returns a fault for each key with which a write of w affects another owner; see plan.Writer.Intrusions.
 // If g is nil, only the keys in the store are known. The error is that of Check for patterns that are too large.
-func (g *Gateway) IntrusionsOf(current, candidate kv.View, w plan.Writer) (spec.Faults, error) {
+func (g *Gateway) Intrusions(current, candidate kv.View, w plan.Writer) (spec.Faults, error) {
 	if err := spec.CheckPatterns(written(current, candidate)); err != nil {
 		return nil, err
 	}

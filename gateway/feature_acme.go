@@ -2,8 +2,6 @@ package gateway
 
 import (
 	"bytes"
-	"maps"
-	"slices"
 	"strings"
 
 	"grapevine/gateway/exchange"
@@ -36,18 +34,6 @@ func (t *Table) answerChallenge(x *exchange.Exchange) bool {
 
 // ACME returns the section gateway/config/acme, or nil.
 func (t *Table) ACME() *spec.ACME { return t.plan.Settings.ACME }
-
-// Hosts returns the exact hosts of the live routes of operators and files, sorted. Announced and generated hosts are left
-// out, as are those of named listeners. These are the hosts of the word routes, see ACMEHosts.
-func (t *Table) Hosts() []string {
-	hosts := map[string]bool{}
-	for _, host := range t.operatorsHosts((*spec.Route).OnDefaultListener) {
-		if _, wildcard := host.Wildcard(); !wildcard {
-			hosts[string(host)] = true
-		}
-	}
-	return slices.Sorted(maps.Keys(hosts))
-}
 
 // Secret returns the content of the secret or certificate that ref names, or nil if there is no valid one.
 func (t *Table) Secret(ref spec.TLSRef) []byte { return t.plan.Material(ref) }

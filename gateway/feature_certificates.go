@@ -63,7 +63,7 @@ func (t *Table) refuseMisdirected(x *exchange.Exchange) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
-	if strings.EqualFold(host, r.ServerName) || t.gateway.certs.CoversOn(r.Listener, r.ServerName, host) {
+	if strings.EqualFold(host, r.ServerName) || t.gateway.certs.Covers(r.Listener, r.ServerName, host) {
 		return false
 	}
 	x.OnFinish(t.unmatched)

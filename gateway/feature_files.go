@@ -43,7 +43,7 @@ func (r *route) namedFileStep() exchange.Step {
 	if r.namedFiles == nil {
 		return exchange.Step{}
 	}
-	step := r.namedFiles.StepIf(func(x *exchange.Exchange) bool {
+	step := r.namedFiles.Step(func(x *exchange.Exchange) bool {
 		c := r.target(x)
 		return c != nil && c.Planned.MayNameFiles(r.planned.Spec.SendFile, x.OwnCluster != nil)
 	})

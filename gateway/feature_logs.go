@@ -36,7 +36,7 @@ func (g *Gateway) accessLogFeature() feature {
 			if s == nil && log.HasFile() {
 				s = new(spec.AccessLog)
 			}
-			if policy := accesslog.NewPolicyWith(s, defaults...); log != nil && policy != nil {
+			if policy := accesslog.NewPolicy(s, defaults...); log != nil && policy != nil {
 				c.access = &access{logger: log, policy: policy}
 				if len(s.RequestHeaders)+len(s.ResponseHeaders) > 0 {
 					c.maskCredentials()

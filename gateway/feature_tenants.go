@@ -15,7 +15,6 @@ import (
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tenancy"
-	"grapevine/kv"
 )
 
 type tenantTable struct {
@@ -158,15 +157,6 @@ func (r *route) useTenantCluster(x *exchange.Exchange, key string) bool {
 	}
 	x.OwnCluster = own
 	return true
-}
-
-// NewlyShared returns a notice for each route on which a change moves a tenant from its own cluster to a shared one. t is
-// nil on a node without a gateway, and the result is then empty.
-func (t *Table) NewlyShared(before, after kv.View) spec.Faults {
-	if t == nil || t.tenancy == nil {
-		return nil
-	}
-	return plan.NewlyShared(t.plansOf(before, after))
 }
 
 // CallerSettings returns gateway/config/auth and gateway/config/tenancy, each of which may be nil. The caller must not

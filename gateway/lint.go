@@ -27,12 +27,6 @@ func (t *Table) located(found []spec.Fault) []spec.Fault {
 	return found
 }
 
-// LintValue is like Lint, but checks a value that is being written. It finds settings that have no effect in
-// combination with the other keys of the live table.
-func (t *Table) LintValue(key string, value any) []spec.Fault {
-	return effects.LintValue(t.ChangeSince(t), spec.Decoded{Key: key, Value: value})
-}
-
 // PlaceInFile returns the configuration file and the line that define a key. It returns "" if no file defines
 // the key.
 func (t *Table) PlaceInFile(key string) string {

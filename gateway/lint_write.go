@@ -7,13 +7,6 @@ import (
 	"grapevine/kv"
 )
 
-// LintWrite is like Lint, but only for what the keys of a write cause. pending are the operations of the write if the table
-// doesn't have them yet.
-func (t *Table) LintWrite(keys []kv.Key, pending []kv.Op) []spec.Fault {
-	caused := effects.LintChange(t.changeOfKeys(keys, pending))
-	return append(caused, effects.LintChange(t.with(pending).ChangeSince(t))...).Faults()
-}
-
 // changeOfKeys returns the change from a store without the keys.
 func (t *Table) changeOfKeys(keys []kv.Key, pending []kv.Op) effects.Change {
 	var deletes, puts []kv.Op
@@ -27,17 +20,9 @@ func (t *Table) changeOfKeys(keys []kv.Key, pending []kv.Op) effects.Change {
 	return without.with(append(puts, pending...)).ChangeSince(without)
 }
 
-// NewlyClosed returns a notice for each route that a change closes by taking a host or a name from a tenant. t is nil on
-// a node without a gateway, and the result is then empty.
-func (t *Table) NewlyClosed(before, after kv.View) spec.Faults {
-	if t == nil || t.tenancy == nil {
-		return nil
-	}
-	return effects.Review(t.Change(before, after), effects.TenantMissing).Faults()
-}
-
-// Bypasses returns the findings of LintWrite about open routes that bypass restricted ones, without positions in files. t is
-// nil on a node without a gateway, and the result is then empty.
+// Bypasses returns the open routes that bypass restricted ones because of the keys of a write, without positions in files.
+// pending are the operations of the write if the table doesn't have them yet. t is nil on a node without a gateway, and the
+// result is then empty.
 func (t *Table) Bypasses(keys []kv.Key, pending []kv.Op) []spec.Fault {
 	if t == nil {
 		return nil

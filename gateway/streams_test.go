@@ -2,11 +2,6 @@ package gateway_test
 
 import (
 	"context"
-	"errors"
-	"io"
-	"net"
-	"net/http"
-	"net/http/httptest"
 	"net/netip"
 	"slices"
 	"testing"
@@ -15,8 +10,6 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/spec"
-	"grapevine/kv"
 )
 
 // heldExchanges is a front that has only the owners of its exchanges.
@@ -44,41 +37,5 @@ func TestEndsOfSubscriptionsAreSpread(t *testing.T) {
 				t.Errorf("after %d s, %d subscriptions are left, want %d", seconds, got, want)
 			}
 		})
-	}
-}
-
-func TestEndStreamsEndsTheAnswerToAPost(t *testing.T) {
-	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Content-Type", "text/event-stream")
-		w.(http.Flusher).Flush()
-		<-r.Context().Done()
-	}))
-	defer backend.Close()
-	file, err := spec.ParseFiles(spec.Input{Name: "a.yaml", Data: []byte(`routes: {a: {path: /, idleTimeout: 1h, backends: ["` + backend.URL + `"]}}`)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	store, err := kv.Open(kv.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer store.Close()
-	g := gateway.New(gateway.Options{Source: store, Keeper: store, Static: file})
-	defer g.Close()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err := errors.Join(err, g.Load()); err != nil {
-		t.Fatal(err)
-	}
-	front := g.Server()
-	go front.Serve(listener)
-	defer front.Close()
-	response, err := http.Post("http://"+listener.Addr().String(), "", nil)
-	if err != nil || response.StatusCode != http.StatusOK {
-		t.Fatalf("got %v, %v", response, err)
-	}
-	defer response.Body.Close()
-	go gateway.EndStreams(t.Context(), front)
-	if _, err := io.ReadAll(response.Body); err == nil {
-		t.Error("the answer looks complete")
 	}
 }

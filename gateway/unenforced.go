@@ -31,11 +31,6 @@ func (t *Table) Published(before, after kv.View) spec.Faults {
 	return plan.Published(t.plansOf(before, after))
 }
 
-// PublishedSince is like Published, for the change from an earlier table.
-func (t *Table) PublishedSince(earlier *Table) spec.Faults {
-	return plan.Published(earlier.plan, t.plan)
-}
-
 // ValueInEffect returns the decoded value of a key, from the files if stored is nil. It returns nil if there is none, or if it
 // is invalid or disabled. t is nil on a node without a gateway. The caller must not modify the result.
 func (t *Table) ValueInEffect(key string, stored []byte) any {

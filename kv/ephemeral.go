@@ -10,7 +10,6 @@ type (
 	OwnerState  = ephemeral.State
 	OwnerStatus = ephemeral.Status
 	OwnerChange = ephemeral.Change
-	OwnerOp     = ephemeral.Op
 	Ownership   = ephemeral.Ownership
 )
 
@@ -18,7 +17,6 @@ const (
 	MaxOwnedValueBytes = ephemeral.MaxValueBytes
 	MaxOwnedKeys       = ephemeral.MaxKeys
 	MaxOwners          = ephemeral.MaxOwners
-	MaxOwnerBytes      = ephemeral.MaxOwnerBytes
 	MaxOwnedBytes      = ephemeral.MaxBytes
 
 	OwnerUnlisted = ephemeral.Unlisted
@@ -27,14 +25,8 @@ const (
 	OwnerHidden   = ephemeral.Hidden
 )
 
-// ErrOtherOwner is returned when Store.Own is called with a second owner.
-var ErrOtherOwner = ephemeral.ErrOtherOwner
-
 // Ephemeral reports whether a key belongs to one node, see ephemeral.Is. All other keys are operators' keys.
 func Ephemeral(key Key) bool { return ephemeral.Is(key) }
-
-// AppendOwnerChange appends the wire form of a change.
-func AppendOwnerChange(buf []byte, c OwnerChange) []byte { return ephemeral.AppendChange(buf, c) }
 
 // DecodeOwnerChange decodes and validates a change.
 func DecodeOwnerChange(b []byte) (OwnerChange, error) { return ephemeral.DecodeChange(b) }

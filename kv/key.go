@@ -2,11 +2,8 @@ package kv
 
 import "grapevine/kv/keypath"
 
-// Limits of a key.
-const (
-	MaxKeyBytes    = keypath.MaxBytes
-	MaxKeySegments = keypath.MaxSegments
-)
+// MaxKeyBytes is the maximum length of a key.
+const MaxKeyBytes = keypath.MaxBytes
 
 type (
 	// Key identifies an entry, see keypath.Key. Except for ephemeral keys, this package gives its segments no meaning.

@@ -174,6 +174,3 @@ func (t Token) Allows(role Role) bool {
 		return role == t.Role
 	}
 }
-
-// Covers reports whether the token may use a key, or all keys under a prefix.
-func (t Token) Covers(key string) bool { return t.scope().Covers(key) }

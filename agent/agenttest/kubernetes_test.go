@@ -269,7 +269,7 @@ func TestKubernetesFlags(t *testing.T) {
 	} {
 		config := agenttest.Config(t, 1)
 		change(&config)
-		testutil.ErrorContains(t, agent.New(config, io.Discard).Open(), want)
+		testutil.ErrorContains(t, agent.New(config, io.Discard).Open(t.Context()), want)
 	}
 	config := agenttest.Config(t, 1)
 	config.KubernetesAddresses = []string{"127.0.0.1/32"}

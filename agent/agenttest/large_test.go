@@ -17,6 +17,7 @@ import (
 	"grapevine/internal/operation"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 // usage is the work of this process so far.
@@ -175,7 +176,7 @@ func (s *standIns) measureLimit() {
 	s.node.MustSet("gateway/routes/limited", `{"path":"/limited","respond":{},"limits":{"rate":"shared"}}`)
 	share := func(i, requests int) []byte {
 		value := fmt.Appendf(nil, `{"callers":{"limited":{"requests":%d,"level":1}}}`, requests)
-		return s.change(i, kv.OwnerOp{Key: kv.Key("gateway/shares/shared/" + standInID(i)), Value: value})
+		return s.change(i, ephemeral.Op{Key: kv.Key("gateway/shares/shared/" + standInID(i)), Value: value})
 	}
 	for i := range s.size {
 		s.apply(share(i, 50))

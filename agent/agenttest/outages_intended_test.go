@@ -12,6 +12,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/gateway"
+	"grapevine/internal/testing/kvtest"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
@@ -76,7 +77,7 @@ func (s *visitedSite) harmlessEvents(name string) []func() {
 			preview()
 			dismiss()
 			s.staysCalm(20, url)
-			s.must(ownKeys(s.t, n).Drain(instance))
+			s.must(kvtest.Drain(n.Store, ownKeys(s.t, n), instance))
 			s.staysCalm(5, url)
 			s.must(ownKeys(s.t, n).Withdraw(instance))
 			s.staysCalm(90, url)

@@ -239,7 +239,7 @@ func TestPitfall23PortInUse(t *testing.T) {
 		config := agenttest.Config(t, 1)
 		config.Gossip = address
 		a := agent.New(config, io.Discard)
-		if err := a.Open(); err == nil || !strings.Contains(err.Error(), address) || !strings.Contains(err.Error(), "already in use") {
+		if err := a.Open(t.Context()); err == nil || !strings.Contains(err.Error(), address) || !strings.Contains(err.Error(), "already in use") {
 			t.Errorf("%s: %v", address, err)
 		}
 	}

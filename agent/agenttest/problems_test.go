@@ -15,6 +15,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/gateway"
+	"grapevine/internal/testing/kvtest"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -53,7 +54,7 @@ func TestProblemOfAStoppedServiceNamesTheStop(t *testing.T) {
 				}
 				visit(30)
 				stopped := time.Now().UTC().Format("2006-01-02T15:04")
-				s.must(ownKeys(t, n).Drain(instance))
+				s.must(kvtest.Drain(n.Store, ownKeys(t, n), instance))
 				time.Sleep(time.Second)
 				s.must(ownKeys(t, n).Withdraw(instance))
 				for _, seconds := range []int{18, 130} { // before and during the outage

@@ -17,6 +17,7 @@ import (
 	"grapevine/agent/snapshot"
 	"grapevine/internal/feature/consumerservice"
 	"grapevine/internal/testing/testutil"
+	"grapevine/kv"
 )
 
 func (s *market) saveSnapshot(n *agenttest.Simulated) []byte {
@@ -136,7 +137,7 @@ func TestExportNamesWhatItLacks(t *testing.T) {
 		}
 		wantNamed := func(when string) {
 			t.Helper()
-			saved, err := snapshot.Read(bytes.NewReader(s.saveSnapshot(a)))
+			saved, err := snapshot.Scan(bytes.NewReader(s.saveSnapshot(a)), func(kv.Entry) error { return nil })
 			if got := lacking(); !slices.Equal(got, []string{b.Name}) || err != nil || saved.IncompleteCounts != b.Name {
 				t.Errorf("%s: the export lacks %q, and the snapshot %q, %v", when, got, saved.IncompleteCounts, err)
 			}

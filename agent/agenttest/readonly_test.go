@@ -25,6 +25,7 @@ import (
 	"grapevine/internal/peer"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 const (
@@ -212,9 +213,9 @@ func TestReadOnlyEdgeSendsEveryKey(t *testing.T) {
 				forged := kv.OwnerChange{Owner: kv.OwnerID(owner), Incarnation: own.Mark().Incarnation}
 				for key := range readOnlyKeys {
 					forged.Seq++
-					forged.Ops = append(forged.Ops, kv.OwnerOp{Seq: forged.Seq, Key: kv.Key(strings.ReplaceAll(key, "NODE", owner)), Value: []byte("{}")})
+					forged.Ops = append(forged.Ops, ephemeral.Op{Seq: forged.Seq, Key: kv.Key(strings.ReplaceAll(key, "NODE", owner)), Value: []byte("{}")})
 				}
-				if fresh, _, err := stolen.Store.ApplyOwned([][]byte{kv.AppendOwnerChange(nil, forged)}); err != nil || len(fresh) != 1 {
+				if fresh, _, err := stolen.Store.ApplyOwned([][]byte{ephemeral.AppendChange(nil, forged)}); err != nil || len(fresh) != 1 {
 					t.Fatalf("forging: %v", err)
 				}
 			}

@@ -24,6 +24,7 @@ import (
 	"grapevine/agent/identity"
 	"grapevine/agent/stats"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 	"grapevine/kv/memnet"
 )
 
@@ -174,7 +175,7 @@ func (s *standIns) join(members, instances int) {
 			Name: name, Version: "0.0.1", Role: "edge", Address: fmt.Sprint(ip, ":", nodePort), Level: cluster.FeatureLevel,
 			Addresses: map[string]string{"http": fmt.Sprint(ip, ":80")}, MaxStoreSize: 1 << 30,
 		})
-		ops := []kv.OwnerOp{{Key: kv.Key("gateway/nodes/" + id), Value: facts}}
+		ops := []ephemeral.Op{{Key: kv.Key("gateway/nodes/" + id), Value: facts}}
 		for j := range instances {
 			ops = append(ops, standInInstance(i, j))
 		}
@@ -187,22 +188,22 @@ func (s *standIns) join(members, instances int) {
 	s.apply(changes...)
 }
 
-func standInInstance(owner, j int) kv.OwnerOp {
+func standInInstance(owner, j int) ephemeral.Op {
 	route := fmt.Sprintf("shop-%d-%d", owner/100, j)
-	return kv.OwnerOp{
+	return ephemeral.Op{
 		Key:   kv.Key(fmt.Sprintf("gateway/instances/%s/i-%d", route, owner)),
 		Value: fmt.Appendf(nil, `{"path":"/%s/{**rest}","address":"http://10.9.%d.%d:%d"}`, route, owner>>8, owner&0xff, 1000+j),
 	}
 }
 
 // change returns the next change of a stand-in's keys.
-func (s *standIns) change(i int, ops ...kv.OwnerOp) []byte {
+func (s *standIns) change(i int, ops ...ephemeral.Op) []byte {
 	owner := kv.OwnerID(standInID(i))
 	mark, _ := s.node.Store.OwnerMark(owner)
 	for j := range ops {
 		ops[j].Seq = mark.Seq + uint64(j) + 1
 	}
-	return kv.AppendOwnerChange(nil, kv.OwnerChange{Owner: owner, Incarnation: 1, From: mark.Seq, Seq: mark.Seq + uint64(len(ops)), Ops: ops})
+	return ephemeral.AppendChange(nil, kv.OwnerChange{Owner: owner, Incarnation: 1, From: mark.Seq, Seq: mark.Seq + uint64(len(ops)), Ops: ops})
 }
 
 func (s *standIns) apply(changes ...[]byte) {

@@ -63,7 +63,7 @@ func (a *API) reviewer() review.Node {
 	n.Table = a.table()
 	n.ClientOf = a.Leases.ClientOf
 	if a.Gateway != nil {
-		n.Find = a.Gateway.IntrusionsOf
+		n.Find = a.Gateway.Intrusions
 	}
 	return n
 }

@@ -12,6 +12,7 @@ import (
 	"grapevine/internal/base/notify"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 	"grapevine/kv/gossip"
 )
 
@@ -73,7 +74,7 @@ func (r *ownersRig) see(after time.Duration, statuses ...gossip.Status) (calm bo
 // hold announces a restart of x.
 func (r *ownersRig) hold() {
 	change := kv.OwnerChange{Owner: "x", Incarnation: 1 << 20, From: 1, Seq: 2, Held: 2}
-	must(r.t, errorOf2(r.store.ApplyOwned([][]byte{kv.AppendOwnerChange(nil, change)})))
+	must(r.t, errorOf2(r.store.ApplyOwned([][]byte{ephemeral.AppendChange(nil, change)})))
 }
 
 // run runs a task until stop is called or the test ends.

@@ -11,6 +11,7 @@ import (
 	"grapevine/internal/peer"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 // Other nodes learn the role only from the incarnation.
@@ -46,7 +47,7 @@ func TestKeysThatAReadOnlyEdgeMayOwn(t *testing.T) {
 		}
 	}
 	for facts, valid := range map[string]bool{`{}`: true, `{"allowAnnounce":true}`: false, `[]`: false} {
-		change := kv.OwnerChange{Owner: "a", Incarnation: 1 << 48, Ops: []kv.OwnerOp{{Key: nodePrefix + "a", Value: []byte(facts)}}}
+		change := kv.OwnerChange{Owner: "a", Incarnation: 1 << 48, Ops: []ephemeral.Op{{Key: nodePrefix + "a", Value: []byte(facts)}}}
 		from := identity.Peer{Node: "a", Role: identity.ReadOnlyEdge}
 		expect(t, checkReadOnlyChange(from, change) == nil, valid)
 		change.Ops[0].Deleted = true
@@ -114,7 +115,7 @@ func TestRightsOfEachRole(t *testing.T) {
 		testutil.Contains(t, refusal("new", identity.ReadOnlyEdge, 3), "node b () has 2")
 
 		plane := &restrictedPlane{Plane: a.plane(), m: a.member, from: c.id.Self()}
-		foreign := kv.AppendOwnerChange(nil, kv.OwnerChange{Owner: "x", Incarnation: 1 << 20, Seq: 1})
+		foreign := ephemeral.AppendChange(nil, kv.OwnerChange{Owner: "x", Incarnation: 1 << 20, Seq: 1})
 		fresh, _, err := plane.Apply([][]byte{foreign, foreign})
 		expect(t, []any{len(fresh), err, a.log.Count("that it may not make")}, []any{0, nil, 1})
 		testutil.ErrorContains(t, errorOf2(plane.Apply([][]byte{{1}})), "")

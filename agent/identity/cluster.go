@@ -113,9 +113,6 @@ func (c *Cluster) ID() ClusterID { return c.id }
 // Fingerprint returns the SHA-256 of the CA's certificate. It authenticates the cluster.
 func (c *Cluster) Fingerprint() Fingerprint { return sha256.Sum256(c.ca.Raw) }
 
-// Certificate returns the CA's certificate in DER. The bytes must not be modified.
-func (c *Cluster) Certificate() []byte { return c.ca.Raw }
-
 // name returns the DNS name that all nodes of the cluster share.
 func (c *Cluster) name() string { return c.id.String() + nameSuffix }
 

@@ -91,3 +91,28 @@ func EncodeTokenBody(front, seeds []byte) string {
 	data = binary.BigEndian.AppendUint32(data, tokenSum(data))
 	return TokenPrefix + base64.RawURLEncoding.EncodeToString(data)
 }
+
+// Provision returns the identity file that a new node would have after joining. i must be a voter.
+func (i *Identity) Provision(node string, role Role) ([]byte, error) {
+	o := Options{Node: node}
+	key, err := newKey()
+	if err != nil {
+		return nil, err
+	}
+	der, err := i.authority.issue(node, role, publicOf(key), i.time())
+	if err != nil {
+		return nil, err
+	}
+	a := admission{cluster: i.cluster, certificate: der, gossip: i.GossipKeys()}
+	if role == Voter {
+		a.caKey, a.voterKey = i.authority.caKey, i.authority.voterKey
+	}
+	made, err := o.take(key, Peer{node, role, PublicKey(publicOf(key))}, a)
+	if err != nil {
+		return nil, err
+	}
+	return made.now.Load().encode()
+}
+
+// Certificate returns the CA's certificate in DER. The bytes must not be modified.
+func (c *Cluster) Certificate() []byte { return c.ca.Raw }

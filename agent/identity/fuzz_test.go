@@ -45,9 +45,6 @@ func FuzzTokenBody(f *testing.F) {
 		if token.Encode() != text {
 			t.Errorf("%q is decoded as %q", text, token.Encode())
 		}
-		if _, err := json.Marshal(token.Info(time.Now())); err != nil {
-			t.Error(err)
-		}
 	})
 }
 

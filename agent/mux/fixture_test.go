@@ -1,6 +1,7 @@
 package mux_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -80,14 +81,24 @@ func members(t *testing.T) (first, second *identity.Identity) {
 	return first, member(t, first, 2, identity.Voter)
 }
 
-// member returns the identity of another node of a cluster.
+// member returns the identity of another node of a cluster. It joins in a network of its own.
 func member(t *testing.T, of *identity.Identity, n int, role identity.Role) *identity.Identity {
 	t.Helper()
-	data, err := of.Provision(nodeID(n), role)
+	network := memnet.New(1)
+	seed := open(t, network.Host("10.0.0.1"), "10.0.0.1", of)
+	token, record, err := of.Cluster().NewToken(identity.TokenOptions{Role: role, Seeds: []string{seed.addr}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	id, err := identity.Open(identity.Options{Path: secretFile(t, data), Node: nodeID(n)})
+	door := identity.NewDoor(identity.DoorOptions{
+		Self:  of,
+		Token: func(string) (identity.TokenRecord, bool) { return record, true },
+		Use:   func(context.Context, string, string, identity.PublicKey) error { return nil },
+	})
+	server := door.Server()
+	go server.Serve(seed.Listener(identity.ProtocolJoin))
+	defer server.Close()
+	id, _, err := identity.Join(t.Context(), identity.Options{Node: nodeID(n)}, identity.Joining{Token: token, Dial: network.Host("10.0.0.2").Dial})
 	if err != nil {
 		t.Fatal(err)
 	}

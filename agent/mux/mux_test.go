@@ -7,23 +7,12 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"grapevine/agent/identity"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv/memnet"
 )
-
-func secretFile(t *testing.T, data []byte) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "identity.pem")
-	if err := os.WriteFile(path, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
 
 func TestEachProtocolHasItsListener(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *memnet.Network) {

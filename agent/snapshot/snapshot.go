@@ -88,22 +88,9 @@ func Write(w io.Writer, h Header, entries []kv.Entry) error {
 
 var errNoSnapshot = errors.New("is not a file from agent snapshot save, nor a node's lkg-EPOCH-REV.snap")
 
-// Read reads a whole snapshot and verifies its checksum. The text of an error is meant to follow the name of the file.
-// A small file can need a gigabyte of memory, so use Scan for files from outside.
-func Read(r io.Reader) (Snapshot, error) {
-	var entries []kv.Entry
-	s, err := Scan(r, func(e kv.Entry) error {
-		entries = append(entries, e)
-		return nil
-	})
-	if err == nil {
-		s.Entries = entries
-	}
-	return s, err
-}
-
-// Scan is like Read, but passes the entries to each instead of keeping them. They are only valid if Scan succeeds. An error
-// of each ends the scan, and is returned unchanged.
+// Scan reads a snapshot, verifies its checksum, and passes the entries to each without keeping them. They are only valid if
+// Scan succeeds. An error of each ends the scan, and is returned unchanged. The text of other errors is meant to follow the
+// name of the file.
 func Scan(r io.Reader, each func(kv.Entry) error) (Snapshot, error) {
 	input := bufio.NewReader(bounded.Reader(r, MaxBytes))
 	magic, err := input.Peek(len(asideMagic))

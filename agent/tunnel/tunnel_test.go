@@ -17,6 +17,7 @@ import (
 
 	"grapevine/gateway/tunneled"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 const shop = instancePrefix + "shop/1"
@@ -166,8 +167,8 @@ func TestShutdownWaitsForConnections(t *testing.T) {
 func TestRelayDoesNotLoop(t *testing.T) {
 	withHub(t, func(t *testing.T, h *Hub) {
 		h.o.Store.SetOwner("b", kv.OwnerActive)
-		op := kv.OwnerOp{Seq: 1, Key: prefix + "shop/1/b", Value: []byte(`{"id":"x","generation":1}`)}
-		h.o.Store.ApplyOwned([][]byte{kv.AppendOwnerChange(nil, kv.OwnerChange{Owner: "b", Incarnation: 1, Seq: 1, Ops: []kv.OwnerOp{op}})})
+		op := ephemeral.Op{Seq: 1, Key: prefix + "shop/1/b", Value: []byte(`{"id":"x","generation":1}`)}
+		h.o.Store.ApplyOwned([][]byte{ephemeral.AppendChange(nil, kv.OwnerChange{Owner: "b", Incarnation: 1, Seq: 1, Ops: []ephemeral.Op{op}})})
 		hops := 0
 		h.o.DialNode = func(context.Context, string) (net.Conn, error) {
 			hops++

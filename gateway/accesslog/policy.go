@@ -20,11 +20,9 @@ type Policy struct {
 	masked   *identity.Names
 }
 
-// NewPolicy returns the policy for a configuration section, or nil if that is nil or disabled.
-func NewPolicy(s *spec.AccessLog) *Policy { return NewPolicyWith(s) }
-
-// NewPolicyWith is like NewPolicy, with further fields among the defaults.
-func NewPolicyWith(s *spec.AccessLog, defaults ...string) *Policy {
+// NewPolicy returns the policy for a configuration section, or nil if that is nil or disabled. defaults are further
+// fields among the default ones.
+func NewPolicy(s *spec.AccessLog, defaults ...string) *Policy {
 	if s == nil || s.Enabled != nil && !*s.Enabled {
 		return nil
 	}

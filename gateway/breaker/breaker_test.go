@@ -83,7 +83,7 @@ func TestThreshold(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				tt.policy.Window, tt.policy.Break, tt.policy.Probes = time.Second, time.Second, 1
 				var told told
-				b := breaker.New(tt.policy, told.tell)
+				b := breaker.New(tt.policy, told.tell, nil)
 				call(b, tt.good, breaker.Success)
 				call(b, tt.void, breaker.Void)
 				call(b, tt.failures-1, breaker.Failure)
@@ -102,7 +102,7 @@ func TestThreshold(t *testing.T) {
 
 // Calls in progress don't count: with a hundred of them and few completed ones, the minimum is not reached.
 func TestCallsInProgressDoNotCount(t *testing.T) {
-	b := breaker.New(breaker.Policy{Threshold: 1, Minimum: 20, Window: time.Minute, Break: time.Minute, Probes: 1}, func(breaker.Change) {})
+	b := breaker.New(breaker.Policy{Threshold: 1, Minimum: 20, Window: time.Minute, Break: time.Minute, Probes: 1}, func(breaker.Change) {}, nil)
 	release := make(chan struct{})
 	var began, ended sync.WaitGroup
 	for range 100 {
@@ -127,7 +127,7 @@ func TestCallsInProgressDoNotCount(t *testing.T) {
 // Failures that are older than the window are forgotten, a tenth of it at a time.
 func TestWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := breaker.New(sample, func(breaker.Change) {})
+		b := breaker.New(sample, func(breaker.Change) {}, nil)
 		for range 100 { // nine in each window of 10 s
 			call(b, 9, breaker.Failure)
 			call(b, 20, breaker.Success)
@@ -153,7 +153,7 @@ func TestWindow(t *testing.T) {
 func TestBreakAndProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var told told
-		b := breaker.New(sample, told.tell)
+		b := breaker.New(sample, told.tell, nil)
 		if wait := b.Wait(); wait != 0 {
 			t.Errorf("Wait of a closed breaker returns %s", wait)
 		}
@@ -187,7 +187,7 @@ func TestProbesAreCapped(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			policy := sample
 			policy.Probes = probes
-			b := breaker.New(policy, func(breaker.Change) {})
+			b := breaker.New(policy, func(breaker.Change) {}, nil)
 			call(b, 20, breaker.Failure)
 			<-time.After(policy.Break + 1)
 			var now, most, passed, refused atomic.Int64
@@ -229,7 +229,7 @@ func TestProbesAreCapped(t *testing.T) {
 // There are never more probes than allowed, whatever the calls do, and a failed probe opens the breaker again.
 func TestLateEndsDoNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := breaker.New(sample, func(breaker.Change) {})
+		b := breaker.New(sample, func(breaker.Change) {}, nil)
 		release := make(chan breaker.Outcome)
 		late := func() { b.Do(breaker.NewCall(func() breaker.Outcome { return <-release })) }
 		go late()
@@ -255,7 +255,7 @@ func TestLateEndsDoNotCount(t *testing.T) {
 func TestCallsLongerThanTheWindow(t *testing.T) {
 	for _, end := range []breaker.Outcome{breaker.Failure, breaker.Success, breaker.Void} {
 		synctest.Test(t, func(t *testing.T) {
-			b := breaker.New(breaker.NewPolicy(&spec.CircuitBreaker{}), func(breaker.Change) {})
+			b := breaker.New(breaker.NewPolicy(&spec.CircuitBreaker{}), func(breaker.Change) {}, nil)
 			var calls sync.WaitGroup
 			for range 19 {
 				calls.Go(func() {
@@ -277,7 +277,7 @@ func TestCallsLongerThanTheWindow(t *testing.T) {
 }
 
 func TestFail(t *testing.T) {
-	b := breaker.New(breaker.Policy{Threshold: 2, Minimum: 2, Window: time.Minute, Break: time.Minute, Probes: 1}, func(breaker.Change) {})
+	b := breaker.New(breaker.Policy{Threshold: 2, Minimum: 2, Window: time.Minute, Break: time.Minute, Probes: 1}, func(breaker.Change) {}, nil)
 	b.Fail()
 	if b.Fail(); b.State() != breaker.Open {
 		t.Errorf("the breaker is %s", b.State())
@@ -287,7 +287,7 @@ func TestFail(t *testing.T) {
 func TestReset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var told told
-		b := breaker.New(sample, told.tell)
+		b := breaker.New(sample, told.tell, nil)
 		release := make(chan struct{})
 		go b.Do(breaker.NewCall(func() breaker.Outcome {
 			<-release
@@ -313,7 +313,7 @@ func TestReset(t *testing.T) {
 // The outcome of a call that began before a reset is ignored.
 func TestResetDuringCalls(t *testing.T) {
 	var told told
-	b := breaker.New(breaker.Policy{Threshold: 1, Minimum: 1, Window: time.Minute, Break: time.Minute, Probes: 1}, told.tell)
+	b := breaker.New(breaker.Policy{Threshold: 1, Minimum: 1, Window: time.Minute, Break: time.Minute, Probes: 1}, told.tell, nil)
 	if !b.Do(breaker.NewCall(func() breaker.Outcome {
 		b.Reset()
 		return breaker.Failure
@@ -327,7 +327,7 @@ func TestResetDuringCalls(t *testing.T) {
 
 // A panic counts as a failure, and is passed on.
 func TestPanic(t *testing.T) {
-	b := breaker.New(breaker.Policy{Threshold: 1, Minimum: 1, Window: time.Minute, Break: time.Minute, Probes: 1}, func(breaker.Change) {})
+	b := breaker.New(breaker.Policy{Threshold: 1, Minimum: 1, Window: time.Minute, Break: time.Minute, Probes: 1}, func(breaker.Change) {}, nil)
 	func() {
 		defer func() {
 			if cause := recover(); cause != "boom" {
@@ -342,7 +342,7 @@ func TestPanic(t *testing.T) {
 }
 
 func TestCallAllocatesNothing(t *testing.T) {
-	b := breaker.New(sample, func(breaker.Change) {})
+	b := breaker.New(sample, func(breaker.Change) {}, nil)
 	c := breaker.NewCall(func() breaker.Outcome { return breaker.Success })
 	if n := testing.AllocsPerRun(100, func() { b.Do(c) }); n > 0 {
 		t.Errorf("%v allocations", n)
@@ -350,7 +350,7 @@ func TestCallAllocatesNothing(t *testing.T) {
 }
 
 func BenchmarkDo(b *testing.B) {
-	br := breaker.New(sample, func(breaker.Change) {})
+	br := breaker.New(sample, func(breaker.Change) {}, nil)
 	b.ReportAllocs()
 	b.RunParallel(func(pb *testing.PB) {
 		c := breaker.NewCall(func() breaker.Outcome { return breaker.Success })

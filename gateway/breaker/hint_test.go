@@ -27,7 +27,7 @@ func TestHints(t *testing.T) {
 		"without any traffic": {0, "ffffffffffffffffffffww", true, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b := breaker.New(breaker.NewPolicy(&spec.CircuitBreaker{}), func(breaker.Change) {})
+			b := breaker.New(breaker.NewPolicy(&spec.CircuitBreaker{}), func(breaker.Change) {}, nil)
 			b.SetHints(c.hints)
 			for _, call := range c.calls {
 				if call == 'w' {

@@ -113,7 +113,7 @@ func TestChoiceOfAUsableCertificate(t *testing.T) {
 func TestConnectionWithASubstituteCoversItsHosts(t *testing.T) {
 	store := NewStore()
 	store.Set(Keys, []*Certificate{sketch("old", -1, "a.x.test", "old.test"), sketch("wildcard", 60, "*.x.test")})
-	if !store.Covers("a.x.test", "b.x.test") || store.Covers("a.x.test", "old.test") {
+	if !store.Covers(defaultListener, "a.x.test", "b.x.test") || store.Covers(defaultListener, "a.x.test", "old.test") {
 		t.Error("the hosts of the expired certificate count, not those of the one that is served")
 	}
 }

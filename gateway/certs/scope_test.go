@@ -67,11 +67,11 @@ func TestScopesDecideWhereACertificateIsOffered(t *testing.T) {
 		{"both.test", "second.test"}: true, {"both.test", "a.test"}: false, {"alias.test", "A.test"}: true, {"alias.test", "x.test"}: false,
 		{"old.test", "old.test"}: true, {"old.test", "default.test"}: false, {"unknown.test", "default.test"}: true,
 	} {
-		if store.Covers(hosts[0], hosts[1]) != want {
+		if store.Covers(defaultListener, hosts[0], hosts[1]) != want {
 			t.Errorf("Covers%q is %t", hosts, !want)
 		}
 	}
-	if NewStore().Covers("a.test", "a.test") || !store.HasOwn("inner") || store.HasOwn("https") || store.HasOwn("other") {
+	if NewStore().Covers(defaultListener, "a.test", "a.test") || !store.HasOwn("inner") || store.HasOwn("https") || store.HasOwn("other") {
 		t.Error("an empty store covers a host, or HasOwn is wrong")
 	}
 }

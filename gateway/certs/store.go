@@ -374,14 +374,9 @@ func forServers(c *Certificate) bool {
 	return len(usages) == 0 || slices.Contains(usages, x509.ExtKeyUsageServerAuth) || slices.Contains(usages, x509.ExtKeyUsageAny)
 }
 
-// Covers reports whether the certificate for serverName is also valid for host.
-func (s *Store) Covers(serverName, host string) bool {
-	return s.CoversOn(defaultListener, serverName, host)
-}
-
-// CoversOn is like Covers for a listener of ListenAs. A certificate with a Scope covers the hosts for which it is the
-// first choice.
-func (s *Store) CoversOn(listener, serverName, host string) bool {
+// Covers reports whether the certificate for serverName on a listener of ListenAs is also valid for host. A certificate
+// with a Scope covers the hosts for which it is the first choice.
+func (s *Store) Covers(listener, serverName, host string) bool {
 	t := s.table.Load()
 	usable := func(c *Certificate) bool { return c.usableAt(time.Now()) }
 	first := func(host string) []*Certificate {

@@ -72,13 +72,9 @@ func (b *withoutTrailer) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Step returns the step that replaces a response with the file that it names, or the zero Step if n is nil.
-func (n *Named) Step() exchange.Step {
-	return n.StepIf(func(*exchange.Exchange) bool { return true })
-}
-
-// StepIf is like Step, but responds with 404 unless the backend that has named the file is trusted.
-func (n *Named) StepIf(trusted func(*exchange.Exchange) bool) exchange.Step {
+// Step returns the step that replaces a response with the file that it names, or the zero Step if n is nil. The step
+// responds with 404 unless the backend that has named the file is trusted.
+func (n *Named) Step(trusted func(*exchange.Exchange) bool) exchange.Step {
 	if n == nil {
 		return exchange.Step{}
 	}

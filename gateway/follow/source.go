@@ -92,6 +92,8 @@ func (s *Source) View() kv.View { return s.mirror.View() }
 func (s *Source) Changed() <-chan struct{} { return s.mirror.Changed() }
 
 // Status returns the current status.
+//
+//unused:keep it is the only way for an embedded gateway to see that its configuration is stale
 func (s *Source) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()

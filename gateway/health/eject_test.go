@@ -10,7 +10,7 @@ import (
 
 func fail(m *health.Member, n int) {
 	for range n {
-		m.Failed()
+		m.Failed(0, nil)
 	}
 }
 
@@ -23,7 +23,7 @@ func TestEjection(t *testing.T) {
 		g.members[0].Succeeded()
 		fail(g.members[0], 4)
 		g.want("unknown unknown")
-		g.members[0].Failed()
+		g.members[0].Failed(0, nil)
 		g.want("ejected unknown")
 		g.members[0].Succeeded() // a request that began earlier
 		fail(g.members[0], 10)   // other requests

@@ -106,11 +106,8 @@ func (m *Member) Succeeded() {
 }
 
 // Failed reports a request that failed because of the destination. Too many consecutive failures eject the
-// member.
-func (m *Member) Failed() { m.FailedWith(0, nil) }
-
-// FailedWith is like Failed, with the cause for Monitor.Failures: an error, or else the status of the response.
-func (m *Member) FailedWith(status int, err error) {
+// member. The cause, for Monitor.Failures, is err, or else the status of the response.
+func (m *Member) Failed(status int, err error) {
 	m.served.Store(false)
 	n := m.failures.Add(1)
 	if n == 1 {

@@ -16,7 +16,7 @@ func TestRefusing(t *testing.T) {
 		m := g.members[0]
 		refuse := func(times int) {
 			for range times {
-				m.Failed()
+				m.Failed(0, nil)
 				m.Refused(errors.New("connection refused"))
 			}
 		}

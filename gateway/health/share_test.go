@@ -443,7 +443,7 @@ func TestOwnFailuresOutrankPeerResults(t *testing.T) {
 		<-time.After(10 * time.Second)
 		c.want(0, health.Healthy)
 		for range spec.DefaultConsecutiveFailures {
-			cut.members[0].Failed()
+			cut.members[0].Failed(0, nil)
 		}
 		<-time.After(1500 * time.Millisecond)
 		c.want(0, health.Healthy, cut.id)

@@ -61,7 +61,7 @@ func (m *Member) PassTrial() {
 	}
 }
 
-// FailTrial replaces FailedWith for a request that began during the trial. It ejects the member again.
+// FailTrial replaces Failed for a request that began during the trial. It ejects the member again.
 func (m *Member) FailTrial(status int, err error) {
 	m.served.Store(false)
 	m.group.mu.Lock()

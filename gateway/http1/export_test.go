@@ -93,3 +93,16 @@ const SmallRequest = smallRequest
 func HoldsPage(x *exchange.Exchange) bool {
 	return x.Request.Body.(*requestBody).t.borrowed != nil
 }
+
+// Parse parses a head as an Upstream does.
+func (h *ResponseHead) Parse(b []byte, seen int, method string) (n int, err error) {
+	return h.parseUpTo(maxResponseHead, b, seen, method)
+}
+
+// ServeConn serves one connection until it ends, and closes it. A TLS handshake is included in the time limit
+// for the first head.
+func (s *Server) ServeConn(conn net.Conn) {
+	if c := s.admit(conn, false); c != nil {
+		s.serveConn(c, beginConn)
+	}
+}

@@ -2,43 +2,13 @@ package http1
 
 import "net/http"
 
-// ResponseHead is the head of a response. The zero value is ready for Parse, and can be reused.
+// ResponseHead is the head of a response. The zero value is ready for parsing, and can be reused.
 type ResponseHead struct {
 	Head
 	// Status is from 100 to 599.
 	Status int
 	// Phrase is the reason phrase, which may be empty.
 	Phrase []byte
-}
-
-// Parse parses the head at the beginning of b. method is the request's. seen, n and the error are as in
-// RequestHead.Parse. Heads with a status below 200, except 101, are followed by another head.
-func (h *ResponseHead) Parse(b []byte, seen int, method string) (n int, err error) {
-	if seen == 0 || canEnd(b, seen) {
-		h.reset(false)
-		h.Phrase = nil
-		if n, err = h.parse(b, method); n != 0 || err != nil {
-			return n, err
-		}
-	}
-	if len(b) >= MaxHead {
-		return 0, errHeadSize
-	}
-	return 0, nil
-}
-
-func (h *ResponseHead) parse(b []byte, method string) (n int, err error) {
-	pos, err := h.parseLine(b)
-	if err != nil || pos == 0 {
-		return 0, err
-	}
-	if n, err = h.parseFields(b, pos); err != nil || n == 0 {
-		return 0, err
-	}
-	if n > MaxHead {
-		return 0, errHeadSize
-	}
-	return n, h.finish(method)
 }
 
 // parseLine parses the status line (RFC 9112 §4). Some servers omit the space after the status if there is no

@@ -88,7 +88,8 @@ func (a *attempt) fill() error {
 	return err
 }
 
-// parseUpTo is like Parse, with a limit for the head's size.
+// parseUpTo parses the head at the beginning of b, whose size most limits. method is the request's. seen, n and the error
+// are as in RequestHead.Parse. Heads with a status below 200, except 101, are followed by another head.
 func (h *ResponseHead) parseUpTo(most int, b []byte, seen int, method string) (n int, err error) {
 	if seen == 0 || canEnd(b, seen) {
 		h.reset(false)

@@ -51,18 +51,17 @@ const (
 type errorCode uint32
 
 const (
-	codeNone            errorCode = 0x0
-	codeProtocol        errorCode = 0x1
-	codeInternal        errorCode = 0x2
-	codeFlowControl     errorCode = 0x3
-	codeSettingsTimeout errorCode = 0x4
-	codeStreamClosed    errorCode = 0x5
-	codeFrameSize       errorCode = 0x6
-	codeRefused         errorCode = 0x7
-	codeCancel          errorCode = 0x8
-	codeCompression     errorCode = 0x9
-	codeCalm            errorCode = 0xb
-	codeHTTP1Required   errorCode = 0xd
+	codeNone          errorCode = 0x0
+	codeProtocol      errorCode = 0x1
+	codeInternal      errorCode = 0x2
+	codeFlowControl   errorCode = 0x3
+	codeStreamClosed  errorCode = 0x5
+	codeFrameSize     errorCode = 0x6
+	codeRefused       errorCode = 0x7
+	codeCancel        errorCode = 0x8
+	codeCompression   errorCode = 0x9
+	codeCalm          errorCode = 0xb
+	codeHTTP1Required errorCode = 0xd
 )
 
 // frame is a received frame. payload is only valid while the frame is being handled.

@@ -50,6 +50,8 @@ func withRawCalls(conn net.PacketConn) net.PacketConn {
 }
 
 // ReadBatch is like that of ipv4.PacketConn, for messages with one buffer. Only one goroutine may call it.
+//
+//unused:keep quic-go calls it through an unexported interface
 func (c *rawUDP) ReadBatch(messages []ipv4.Message, flags int) (int, error) {
 	messages = messages[:min(len(messages), maxBatch)]
 	for i, m := range messages {

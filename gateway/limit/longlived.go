@@ -67,6 +67,3 @@ var longLivedRetry = exchange.Field{Name: []byte("Retry-After"), Value: []byte("
 func FailLongLived(x *exchange.Exchange, detail string) {
 	x.Fail(errcode.TooManyConnections.Problem(detail, longLivedRetry))
 }
-
-// CodeLongLived is the problem code of FailLongLived.
-const CodeLongLived = errcode.NameOfTooManyConnections

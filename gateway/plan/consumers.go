@@ -1,8 +1,6 @@
 package plan
 
 import (
-	"strings"
-
 	"grapevine/gateway/spec"
 )
 
@@ -44,17 +42,4 @@ func (p *Plan) ConsumerOf(key string, v *Verdict) *spec.Consumer {
 		return v.Good.Value.(*spec.Consumer)
 	}
 	return p.Static.Consumers[IDOf(key)]
-}
-
-// SameConsumers reports whether both plans have the same consumers. It returns false if before is nil.
-func (p *Plan) SameConsumers(before *Plan) bool {
-	if before == nil {
-		return false
-	}
-	for c := range p.Since(before) {
-		if strings.HasPrefix(c.Key, ConsumerPrefix) {
-			return false
-		}
-	}
-	return true
 }

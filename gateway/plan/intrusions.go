@@ -10,11 +10,6 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// Intrusions is Writer.Intrusions for a writer without hosts and paths.
-func Intrusions(before, after *Plan, owns func(key string) bool) spec.Faults {
-	return Writer{Owns: owns}.Intrusions(before, after)
-}
-
 // Intrusions returns faults for the keys with which a write of w affects another owner, or exceeds the hosts and paths of
 // a team. Each problem is a predicate of the fault's field, or of its key if it has no field. See
 // docs/design/security.md#owners.

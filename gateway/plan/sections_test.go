@@ -2,24 +2,31 @@ package plan
 
 import (
 	"reflect"
-	"regexp"
+	"strings"
 	"testing"
 
 	"grapevine/gateway/spec"
 )
 
 func TestEverySectionHasARow(t *testing.T) {
-	found := regexp.MustCompile("(?m)^\\| `"+configPrefix+"(\\w+)`").FindAllStringSubmatch(string(spec.Reference()), -1)
+	var found []string
+	for _, kind := range spec.Describe() {
+		for _, key := range kind.Keys {
+			if name, isSection := strings.CutPrefix(key, configPrefix); isSection {
+				found = append(found, name)
+			}
+		}
+	}
 	if len(found) != len(sections) {
 		t.Errorf("spec has %d sections, but there are %d rows", len(found), len(sections))
 	}
-	for _, match := range found {
-		decoded, _ := spec.DecodeStored(configPrefix+match[1], []byte("{}"))
-		row := sections[match[1]]
+	for _, name := range found {
+		decoded, _ := spec.DecodeStored(configPrefix+name, []byte("{}"))
+		row := sections[name]
 		if row == nil {
-			t.Errorf("section %s has no row", match[1])
+			t.Errorf("section %s has no row", name)
 		} else if stored := reflect.ValueOf(row).FieldByName("store").Type().In(1); stored != reflect.TypeOf(decoded.Value) {
-			t.Errorf("the row of section %s stores a %s, want %T", match[1], stored, decoded.Value)
+			t.Errorf("the row of section %s stores a %s, want %T", name, stored, decoded.Value)
 		}
 	}
 }

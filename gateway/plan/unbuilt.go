@@ -2,8 +2,3 @@ package plan
 
 // unsupported is the problem of a setting that this version reads but does not support. It is refused, never ignored.
 const unsupported = "this version does not support it yet"
-
-// Unbuilt lists in Markdown what this version refuses.
-func Unbuilt() []string {
-	return []string{"`gateway/acme` and the keys below it", "`gateway/config/limits`"}
-}

@@ -3,6 +3,7 @@ package rate
 import (
 	"math/rand/v2"
 	"testing"
+	"time"
 )
 
 // SeedPhases makes the shared limiters of a test repeatable.
@@ -19,3 +20,9 @@ func (s *Shared) ReportExactly(caller string) Report {
 	}
 	return Report{caller: c.reported}
 }
+
+// Take is take for a request that counts.
+func (l *Limiter) Take(caller uint64, at time.Time) Result { return l.take(caller, at, true) }
+
+// Take is take for a request that counts.
+func (s *Shared) Take(caller string, at time.Time) Result { return s.take(caller, at, true) }

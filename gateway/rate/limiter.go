@@ -103,12 +103,8 @@ func (s *shard) rescale(now time.Duration, scale float64) {
 	}
 }
 
-// Take counts a request of a caller, unless it exceeds the limit. The caller is a result of Address or Text.
-func (l *Limiter) Take(caller uint64, at time.Time) Result { return l.take(caller, at, true) }
-
-// Peek returns what Take would return, without counting the request.
-func (l *Limiter) Peek(caller uint64, at time.Time) Result { return l.take(caller, at, false) }
-
+// take reports whether a request of a caller is within the limit. If so, and if count is set, it counts the request.
+// The caller is a result of Address or Text.
 func (l *Limiter) take(caller uint64, at time.Time, count bool) Result {
 	rule := l.now.Load()
 	s := &l.shards[caller%shards]

@@ -84,9 +84,7 @@ func (s *Shared) SetRule(rule Rule) {
 	})
 }
 
-// Take counts a request of a caller, unless it exceeds this node's part of the limit.
-func (s *Shared) Take(caller string, at time.Time) Result { return s.take(caller, at, true) }
-
+// take is like Limiter.take, for this node's part of the limit.
 func (s *Shared) take(caller string, at time.Time, count bool) Result {
 	c := s.caller(caller)
 	c.mu.Lock()

@@ -30,7 +30,7 @@ func TestDNSProvider(t *testing.T) {
 		if got := d.Value.(*spec.ACME).DNSProvider; got.Zone != "example.com" || got.RFC2136 != nil && got.RFC2136.KeyName != "acme" {
 			t.Errorf("%s: the names are not in canonical form: %s", provider, d.JSON)
 		}
-		if got, want := spec.SecretUses(d.Value), (spec.SecretUse{Field: field, Key: "gateway/secrets/t"}); len(got) != 1 || got[0] != want {
+		if got, want := spec.NameUses(d.Value, spec.RefersToSecret), (spec.NameUse{Field: field, Kind: spec.RefersToSecret, Name: "gateway/secrets/t"}); len(got) != 1 || got[0] != want {
 			t.Errorf("%s: uses %v, want %v", provider, got, want)
 		}
 		if newer := spec.NewerParts(key, d.JSON); len(newer) == 0 || newer[len(newer)-1].Level != 3 {

@@ -215,9 +215,6 @@ func (t Template) HasPrefix(prefix Template) bool {
 // Literals returns the number of literal segments.
 func (t Template) Literals() int { return t.count(Literal) }
 
-// Parameters returns the number of parameters, not counting a catch-all.
-func (t Template) Parameters() int { return t.count(Parameter) }
-
 // CatchAll reports whether the last segment is a catch-all.
 func (t Template) CatchAll() bool { return t.count(CatchAll) > 0 }
 

@@ -86,8 +86,8 @@ func TestTemplateHasPrefix(t *testing.T) {
 
 func TestTemplateCounts(t *testing.T) {
 	got := template(t, "/a/{b}/c/{d}/{**e}")
-	if got.Literals() != 2 || got.Parameters() != 2 || !got.CatchAll() {
-		t.Errorf("%d literals, %d parameters, catch-all %v", got.Literals(), got.Parameters(), got.CatchAll())
+	if got.Literals() != 2 || !got.CatchAll() {
+		t.Errorf("%d literals, catch-all %v", got.Literals(), got.CatchAll())
 	}
 }
 

@@ -19,9 +19,6 @@ import (
 	"grapevine/internal/base/socket"
 )
 
-// MaxResponseHead limits the size of a response's head.
-const MaxResponseHead = 256 << 10
-
 // Upstream sends exchanges to one destination, with the upstreams of the packages http1 and http2.
 // It is safe for concurrent use.
 type Upstream struct {

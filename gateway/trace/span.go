@@ -26,6 +26,8 @@ type Kind int
 
 const (
 	// Server is the kind of a span for a client's request.
+	//
+	//unused:keep it names the zero value
 	Server Kind = iota
 	// Client is the kind of a span for an attempt to send a request to a destination.
 	Client

@@ -40,6 +40,8 @@ func (r *Router) Handle(pattern string, handler http.Handler) {
 func (r *Router) HandleFunc(pattern string, handler http.HandlerFunc) { r.Handle(pattern, handler) }
 
 // Patterns returns all patterns, so that a test can make every call.
+//
+//unused:keep the test of read-only edges is in another package
 func (r *Router) Patterns() (patterns []string) {
 	for pattern := range r.patterns.Range {
 		patterns = append(patterns, pattern.(string))

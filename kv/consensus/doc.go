@@ -1,6 +1,6 @@
 // Package consensus replicates operators' writes with Raft, so that all nodes apply them in the same order.
 //
-// A write is a kv.Txn. It passes through a Log, which resolves it against the newest view into a kv.Commit,
+// A write is a kv.Txn. It passes through a log, which resolves it against the newest view into a kv.Commit,
 // validates the resulting view, makes the commit durable, and merges it into the store. Writes are processed one
 // at a time, so that two writes that are valid alone can't make an invalid combination.
 //

@@ -1,20 +1,8 @@
 package consensus
 
 import (
-	"context"
-
 	"grapevine/kv"
 )
-
-// Log puts operators' writes into one order. A Result without Succeeded and without an error means that the
-// transaction's compares failed.
-type Log interface {
-	// Propose returns when the write is durable and in the store, or refused. ctx's error means it was not
-	// tried.
-	Propose(ctx context.Context, t kv.Txn) (kv.Result, error)
-	// Trial does the same as Propose but writes nothing. Its Result is what Propose would return.
-	Trial(ctx context.Context, t kv.Txn) (kv.Result, error)
-}
 
 // Check validates the view that a write would create. current is the view that it would replace. An error
 // refuses the write, and is returned to the proposer unchanged.

@@ -14,7 +14,7 @@ import (
 	"grapevine/kv"
 )
 
-// Raft is the Log of a cluster's node. Raft orders the writes, and every server of the cluster merges the same
+// Raft is the log of a cluster's node. Raft orders the writes, and every server of the cluster merges the same
 // commits into its store.
 //
 //	Propose ─► leader: resolve ─► check ─► sign ─► raft ─► machine ─► Store.Merge

@@ -12,7 +12,8 @@ import (
 // 4,096 commits were made in between.
 //
 // Errors: the refusal by Check, Admit or the store; an *UnavailableError if no leader accepted the write; an
-// *UnknownError if a leader may have executed it. The last two wrap ctx's error if it is done. See Log.
+// *UnknownError if a leader may have executed it. The last two wrap ctx's error if it is done.
+// A Result without Succeeded and without an error means that the transaction's compares failed.
 func (r *Raft) Propose(ctx context.Context, t kv.Txn) (kv.Result, error) {
 	return r.requests().propose(ctx, t, func(ctx context.Context, t kv.Txn) (kv.Result, error) {
 		return r.proposeHere(ctx, 0, t)
@@ -41,7 +42,7 @@ func (r *Raft) requests() requests {
 	return requests{route: route{leader: r.leader, voters: voters, quit: r.quit, timeout: r.o.Patience}, store: r.o.Store, remote: r.o.Remote}
 }
 
-// Edge is the Log of a node that is not in raft. It calls the leader. Its store gets commits by gossip.
+// Edge is the log of a node that is not in raft. It calls the leader. Its store gets commits by gossip.
 type Edge struct {
 	Store  *kv.Store
 	Remote Remote

@@ -7,7 +7,7 @@ import (
 	"grapevine/kv"
 )
 
-// Single is the Log of a standalone node.
+// Single is the log of a standalone node.
 //
 // Writes that arrive while the disk is busy wait in a queue. The first caller that gets its turn writes all of
 // them with one sync.
@@ -22,7 +22,7 @@ type Single struct {
 	turn chan struct{}
 }
 
-// NewSingle returns the Log of a store. Nothing else may merge into the store. A nil check accepts all writes.
+// NewSingle returns the log of a store. Nothing else may merge into the store. A nil check accepts all writes.
 func NewSingle(store *kv.Store, check Check) *Single {
 	return &Single{store: store, check: check, turn: make(chan struct{}, 1)}
 }

@@ -170,16 +170,6 @@ func (o *Own) put(key Key, value []byte, draining bool) error {
 	})
 }
 
-// Drain makes all nodes stop giving new work to a key. It does nothing if the key does not exist.
-func (o *Own) Drain(key Key) error {
-	return o.step(key, func(c *claim) (*Op, error) {
-		if c == nil || c.draining {
-			return nil, nil
-		}
-		return &Op{Key: key, Value: c.value, Draining: true}, nil
-	})
-}
-
 // Withdraw removes keys. It ignores those that don't exist.
 func (o *Own) Withdraw(keys ...Key) error {
 	for _, key := range keys {

@@ -72,7 +72,7 @@ func (m *mesh) act(t *rapid.T) {
 	case "withdraw":
 		err = own.Withdraw(key)
 	case "drain":
-		err = own.Drain(key)
+		err = own.PutDraining(key, fmt.Append(nil, m.step))
 	case "hold":
 		err = own.Hold()
 	case "begin":

@@ -13,7 +13,7 @@ func TestOwnedKeysSurviveRestart(t *testing.T) {
 	other, of := ownerNode(t, "b")
 	announce(t, of, instance+"b1", "1")
 	announce(t, of, instance+"b2", "1")
-	if err := of.Drain(instance + "b2"); err != nil {
+	if err := of.PutDraining(instance+"b2", []byte("1")); err != nil {
 		t.Fatal(err)
 	}
 	s := startNode(t, d)

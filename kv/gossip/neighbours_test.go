@@ -66,7 +66,7 @@ func TestTreesReachAllNodes(t *testing.T) {
 		degrees, most := 0, 0
 		for id, neighbours := range g {
 			degrees, most = degrees+len(neighbours), max(most, len(neighbours))
-			if len(neighbours) > MaxNeighbours || slices.Contains(neighbours, id) {
+			if len(neighbours) > trees*(fanOut+1) || slices.Contains(neighbours, id) {
 				t.Errorf("%d nodes: %s selects %v", size, id, neighbours)
 			}
 			for _, other := range neighbours {

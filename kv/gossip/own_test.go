@@ -112,7 +112,7 @@ func TestAnnouncementsSpread(t *testing.T) {
 		for i, n := range o.nodes {
 			o.put(t, n, i, "1")
 			slowest = max(slowest, o.wantEqual(t, time.Second))
-			if err := o.own[n].Drain(instanceKey(n, i)); err != nil {
+			if err := o.own[n].PutDraining(instanceKey(n, i), []byte("1")); err != nil {
 				t.Fatal(err)
 			}
 			slowest = max(slowest, o.wantEqual(t, time.Second))
@@ -144,7 +144,7 @@ func (o *owners) ownAct(t tb, a act) bool {
 			o.put(t, n, i, fmt.Sprint(a.bits))
 		}
 	case "drain":
-		err = own.Drain(instanceKey(n, a.n))
+		err = own.PutDraining(instanceKey(n, a.n), fmt.Append(nil, a.bits))
 	case "withdraw":
 		err = own.Withdraw(instanceKey(n, a.n))
 	case "withdrawAll":

@@ -4,7 +4,8 @@ import "iter"
 
 // Plane is like a Stream, but consists of many sequences of changes instead of one. Each owner creates its own
 // sequence, and every node replicates all of them. There is no common head: two nodes may each have changes that
-// the other lacks. The plane defines the format and the order of changes. A change has at most MaxChangeBytes.
+// the other lacks. The plane defines the format and the order of changes. A change has at most 1 MiB,
+// because it is sent in one frame.
 //
 //	heads    the digest, 8 bytes; nodes with equal digests have the same changes
 //	pushes   new changes, made or received, go to the neighbours immediately
@@ -32,10 +33,5 @@ type Plane interface {
 	Apply(changes [][]byte) (fresh [][]byte, gap bool, err error)
 }
 
-// Limits of a Plane's data.
-const (
-	// MaxChangeBytes is the maximum size of a change, because it is sent in one frame.
-	MaxChangeBytes = 1 << 20
-	// MaxVectorBytes is the maximum size of a vector: 40 bytes for each of 25,000 owners.
-	MaxVectorBytes = 1 << 20
-)
+// MaxVectorBytes is the maximum size of a vector: 40 bytes for each of 25,000 owners.
+const MaxVectorBytes = 1 << 20

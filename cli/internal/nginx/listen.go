@@ -39,6 +39,7 @@ func (c *converter) servers() (servers []*server) {
 type reach int
 
 const (
+	//unused:keep it names the zero value
 	private reach = iota
 	loopback
 	public

@@ -74,8 +74,8 @@ var (
 	TokenKeysUnavailable      = served(503, "token_keys_unavailable", "authority and ca"+inProvider+"; agent doctor tries them", "the token can't be checked, because the keys of its issuer can't be fetched")
 	ConnectTimeout            = served(504, "connect_timeout", "connect"+inTimeouts, "no destination could be reached in time, or did not respond in time")
 	Timeout                   = served(504, "timeout", "timeout"+InRoute+", or in gateway/config/timeouts", likePrevious)
-	DeadlineExceeded          = served(504, exchange.DeadlineExceeded, "none; the client sets the deadline with grpc-timeout", "the [deadline](../guides/protocols.md#grpc) of a gRPC call has passed")
-	HTTP1Required             = served(505, exchange.ReasonHTTP1Required, "http2"+inHTTPS, "the request has [credentials for its connection](../guides/protocols.md#ntlm-negotiate-and-kerberos), and came over HTTP/2 or HTTP/3. Clients receive a reset of the stream that asks for HTTP/1.1; the log has this status")
+	_                         = served(504, exchange.DeadlineExceeded, "none; the client sets the deadline with grpc-timeout", "the [deadline](../guides/protocols.md#grpc) of a gRPC call has passed")
+	_                         = served(505, exchange.ReasonHTTP1Required, "http2"+inHTTPS, "the request has [credentials for its connection](../guides/protocols.md#ntlm-negotiate-and-kerberos), and came over HTTP/2 or HTTP/3. Clients receive a reset of the stream that asks for HTTP/1.1; the log has this status")
 	LoopDetected              = served(508, "loop_detected", "backends"+InRoute, "the request has passed five Grapevine gateways: a route leads back to the gateway")
 )
 
@@ -126,7 +126,7 @@ var (
 
 // These are only in logs, because the client gets no response from the gateway itself.
 var (
-	ResponseBroken     = logged(exchange.ResponseBroken, "idleTimeout"+InRoute+", if the backend was silent")
+	_                  = logged(exchange.ResponseBroken, "idleTimeout"+InRoute+", if the backend was silent")
 	ClientGone         = logged("client_gone", "none; the client closed the connection; if it had waited long, look for a slow or hanging backend")
 	ForwardAuthRefused = logged("forward_auth_refused", "the rules of the service in forwardAuth"+InRoute)
 )

@@ -12,6 +12,8 @@ const interval = 20 * time.Millisecond
 type offKey struct{}
 
 // Off returns a context with which Gateway.Run builds each table at once.
+//
+//unused:keep package gatewaytest needs it
 func Off(ctx context.Context) context.Context { return context.WithValue(ctx, offKey{}, true) }
 
 // Interval returns the minimum time between two tables of a gateway that runs with ctx.

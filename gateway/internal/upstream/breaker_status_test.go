@@ -28,7 +28,7 @@ func TestWhyABreakerIsOpen(t *testing.T) {
 		"on with hints":  {0.5, 2, "ssssfff", "3 of its calls failed and 4 succeeded within 10s, while it was open on other nodes"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b := breaker.New(breaker.NewPolicy(&spec.CircuitBreaker{FailureThreshold: c.threshold}), func(breaker.Change) {})
+			b := breaker.New(breaker.NewPolicy(&spec.CircuitBreaker{FailureThreshold: c.threshold}), func(breaker.Change) {}, nil)
 			b.SetHints(c.hints)
 			for _, call := range c.calls {
 				switch call {

@@ -46,7 +46,7 @@ func newLinedUpCluster(t *testing.T, policy spec.Cluster, destinations ...string
 	group.Enter(p, c.members())
 	for i, text := range destinations {
 		if strings.Contains(text, " bad") {
-			c.destinations[i].health.Failed()
+			c.destinations[i].health.Failed(0, nil)
 		}
 	}
 	return c

@@ -61,7 +61,7 @@ func (d *Destination) verify(ctx context.Context) {
 			return
 		}
 		if err := client.afterShortage(d.connectTimeout(), start); !isOwnShortage(err) {
-			d.health.FailedWith(0, err)
+			d.health.Failed(0, err)
 			d.health.Refused(err)
 		}
 	}()

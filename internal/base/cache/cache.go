@@ -63,6 +63,8 @@ func (c *Cache[K, V]) Put(key K, value V, size int, until time.Time) {
 func (c *Cache[K, V]) Delete(key K) { c.store.delete(key) }
 
 // Len returns the number of entries, including expired ones.
+//
+//unused:keep the tests of other packages check their limits with it
 func (c *Cache[K, V]) Len() int { return c.store.len() }
 
 func (s *store) find(key any) *entry {

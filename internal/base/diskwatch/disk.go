@@ -39,6 +39,8 @@ type Disk struct {
 }
 
 // SetHook replaces the hook. nil removes it.
+//
+//unused:keep the tests of other packages inject faults with it
 func (d *Disk) SetHook(hook Hook) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -71,14 +71,6 @@ func (s *Shards[T]) Spread() {
 	s.more.CompareAndSwap(nil, &more)
 }
 
-// Len returns the number of shards.
-func (s *Shards[T]) Len() int {
-	if more := s.more.Load(); more != nil {
-		return 1 + len(*more)
-	}
-	return 1
-}
-
 // All yields each shard.
 func (s *Shards[T]) All(yield func(*T) bool) {
 	if !yield(&s.first) {

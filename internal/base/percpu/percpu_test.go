@@ -64,3 +64,11 @@ func TestANumberKeepsItsShard(t *testing.T) {
 		t.Errorf("the shards have %v, want %v", got, want)
 	}
 }
+
+// Len returns the number of shards.
+func (s *Shards[T]) Len() int {
+	if more := s.more.Load(); more != nil {
+		return 1 + len(*more)
+	}
+	return 1
+}

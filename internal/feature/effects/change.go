@@ -54,8 +54,7 @@ type Change struct {
 	certificates *certificateChange
 	// changes has the verdicts that differ. A rule that starts from them costs nothing for the other routes.
 	changes []plan.Change
-	all     bool          // set by Lint
-	written *spec.Decoded // set by LintValue
+	all     bool // set by Lint
 	linter  *linter
 
 	edited     *[]plan.Change    // see edits

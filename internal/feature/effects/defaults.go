@@ -54,7 +54,7 @@ func clustersOf(v *plan.Verdict) []*plan.Cluster {
 
 // overriddenBreakers finds the clusters in the node's files whose circuitBreaker: off the stored defaults override.
 func overriddenBreakers(c *Change) []effect {
-	if c.written != nil || !c.After.Settings.Defaults.HasBreaker() {
+	if !c.After.Settings.Defaults.HasBreaker() {
 		return nil
 	}
 	isReplaced := func(f spec.Fault) bool { return c.After.Versions.Get(f.Key) != nil }

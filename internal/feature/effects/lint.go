@@ -10,7 +10,6 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
-	"grapevine/kv"
 )
 
 const (
@@ -26,19 +25,6 @@ const (
 func Lint(c Change) Report {
 	c.all, c.changes = true, slices.Collect(c.After.Since(nil))
 	return c.run(isState)
-}
-
-// LintChange is Review with only the rules about a state.
-func LintChange(c Change) Report {
-	c.changes = slices.Collect(c.After.Since(c.Before))
-	return slices.DeleteFunc(c.run(isState), func(f Result) bool { return IsStrict(f.Code) })
-}
-
-// LintValue returns the findings about a single value that is not in the plans.
-func LintValue(c Change, value spec.Decoded) spec.Faults {
-	c.written = &value
-	stored, _ := c.After.View.Get(kv.Key(value.Key))
-	return append(c.replacesFile(value.Key, stored.Value, []byte{}), c.run(isState).Faults()...)
 }
 
 func isState(r rule) bool { return r.state }
@@ -174,9 +160,6 @@ func eachValueAfter[T any](code, prefix string, find func(*linter, T), wide caus
 				find(s, typed)
 			}
 		}
-		if s.written != nil {
-			check(s.written.Key, s.written.Value)
-		}
 		for key, v := range s.verdicts(prefix, wide(s.Change)) {
 			switch {
 			case v.Route != nil:
@@ -192,7 +175,7 @@ func eachValueAfter[T any](code, prefix string, find func(*linter, T), wide caus
 
 // layer says where the value of s.key comes from.
 func (s *linter) layer() string {
-	if s.written == nil && s.plan.Versions.Get(s.key) == nil {
+	if s.plan.Versions.Get(s.key) == nil {
 		return plan.LayerStatic
 	}
 	return plan.LayerOperator

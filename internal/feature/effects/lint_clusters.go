@@ -66,9 +66,6 @@ func (s *linter) usesOf(id string) (used, named bool) {
 }
 
 func (s *linter) lintCluster(_ *spec.Cluster) {
-	if s.written != nil {
-		return
-	}
 	c := s.plan.Verdicts.Get(s.key).Cluster
 	used, named := s.usesOf(c.ID)
 	switch {

@@ -217,8 +217,8 @@ func (c *Change) authenticatedBy(key string) spec.Faults {
 	return nil
 }
 
-// LostPlan returns a notice if consumers lose their plan because the value of a key changes. The arguments are those of Unenforced.
-func (c *Change) LostPlan(key string, before, after []byte) spec.Faults {
+// lostPlan returns a notice if consumers lose their plan because the value of a key changes. The arguments are those of Unenforced.
+func (c *Change) lostPlan(key string, before, after []byte) spec.Faults {
 	isPlan := func(p *plan.Plan, stored []byte) bool {
 		policy, _ := c.InEffect(p, key, stored).(*spec.Policy)
 		return policy != nil && policy.By == "caller"

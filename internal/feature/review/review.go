@@ -19,7 +19,7 @@ import (
 // Node reviews writes with one node's files.
 type Node struct {
 	Table *gateway.Table // nil on a node without a gateway
-	// Find is gateway.Gateway.IntrusionsOf.
+	// Find is gateway.Gateway.Intrusions.
 	Find func(current, candidate kv.View, w plan.Writer) (spec.Faults, error)
 	// ClientOf is that of effects.Change.
 	ClientOf func(kv.Key) (grants.Client, bool)
@@ -27,7 +27,7 @@ type Node struct {
 
 // Of returns the Node with the live table of a gateway, which may be nil.
 func Of(g *gateway.Gateway) Node {
-	n := Node{Find: g.IntrusionsOf}
+	n := Node{Find: g.Intrusions}
 	if g != nil {
 		n.Table = g.Table()
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/plan"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
@@ -138,7 +139,8 @@ func TestTenantMovesToSharedClusterWithNotice(t *testing.T) {
 		f.Put("gateway/tenants/globex", `{}`)
 		table, before := f.Gateway.Table(), f.Store.View()
 		f.Txn(tt.ops...)
-		for _, got := range [][2]string{{fmt.Sprint(table.NewlyShared(before, f.Store.View())), tt.notice}, {fmt.Sprint(f.Gateway.Table().Lint()), tt.lint}} {
+		change := table.Change(before, f.Store.View())
+		for _, got := range [][2]string{{fmt.Sprint(plan.NewlyShared(change.Before, change.After)), tt.notice}, {fmt.Sprint(f.Gateway.Table().Lint()), tt.lint}} {
 			if !strings.Contains(got[0], got[1]) || strings.Contains(got[0], "shared cluster") != (got[1] != "") {
 				t.Errorf("%s %s: got %s, want %q", tt.ops[0].Key, tt.ops[0].Value, got[0], got[1])
 			}
@@ -153,5 +155,6 @@ clusters: {shop: {}, next: {}, own: {}}
 tenants: {acme: {clusters: {shop: own}}}`)
 	f.Put("gateway/routes/r", `{"path":"/r","split":[{"cluster":"shop","weight":1},{"cluster":"next","weight":1}]}`)
 	after, _ := viewAfter(f, kv.Put("gateway/routes/r", []byte(`{"path":"/r","cluster":"next"}`)))
-	testutil.Contains(t, fmt.Sprint(f.Gateway.Table().NewlyShared(f.Store.View(), after)), "the tenant acme to the shared cluster next")
+	change := f.Gateway.Table().Change(f.Store.View(), after)
+	testutil.Contains(t, fmt.Sprint(plan.NewlyShared(change.Before, change.After)), "the tenant acme to the shared cluster next")
 }

@@ -10,11 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/gateway"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/internal/gatewaytest"
-	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
+	"grapevine/kv"
 )
 
 func TestOriginsOfHostsForACME(t *testing.T) {
@@ -83,17 +84,21 @@ config:
 }
 
 func TestNoticesOnSettingsForTLS(t *testing.T) {
-	f := gatewaytest.Start(t, `listeners: {internal: "http://127.0.0.1:0"}`)
+	file := gatewaytest.Parse(t, `listeners: {internal: "http://127.0.0.1:0"}`)
+	f := gatewaytest.StartWith(t, gatewaytest.NewStore(t), gateway.Options{Static: file, Secrets: gatewaytest.PlainSecrets{}})
 	first := gatewaytest.ReadCertificate(t, "m", certstest.NewAuthority(t, "own").Issue(t, "m.test"))
 	first.Default = true
 	f.Gateway.Certificates().Set(certs.Keys, []*certs.Certificate{first})
+	pair := certstest.NewAuthority(t, "other").Issue(t, "other.test")
+	second := fmt.Appendf(nil, `{"cert":%q,"key":%q,"default":true}`, pair.CertPEM(), pair.KeyPEM())
 	for name, want := range map[string]int{"a": 0, "m": 0, "z": 1} {
-		if got := f.Gateway.Table().LintValue("gateway/certs/"+name, &spec.Certificate{Default: true}); len(got) != want {
+		if got := f.LintWrite(kv.Put(kv.Key("gateway/certs/"+name), second)); len(got) != want {
 			t.Errorf("%s as a second default: got %v, want %d notices", name, got, want)
 		}
 	}
-	required := &spec.HTTPS{ClientCertificates: &spec.ClientCertificates{CA: "secret:ca"}}
-	testutil.Contains(t, fmt.Sprint(f.Gateway.Table().LintValue("gateway/config/https", required)), "the listener internal has no TLS")
+	f.Put("gateway/certs/ca", fmt.Sprintf(`{"cert":%q}`, certstest.NewAuthority(t, "clients").CertPEM()))
+	required := kv.Put("gateway/config/https", []byte(`{"clientCertificates":{"ca":"certs:ca"}}`))
+	testutil.Contains(t, fmt.Sprint(f.LintWrite(required)), "the listener internal has no TLS")
 }
 
 func TestHostsForACMEFromFiles(t *testing.T) {

@@ -44,7 +44,7 @@ routes:
 			t.Errorf("another method and a preflight: got %v, want %v", got, want)
 		}
 	}
-	if found, hosts := f.Gateway.Table().Lint(), f.Gateway.Table().Hosts(); len(found)+len(hosts) > 0 {
+	if found, hosts := f.Gateway.Table().Lint(), f.ACMEHosts(); len(found)+len(hosts) > 0 {
 		t.Errorf("lint finds %v, and ACME would order %v", found, hosts)
 	}
 	if e, err := f.Gateway.Table().Explain(gateway.Question{URL: "/same"}); err != nil || len(e.Candidates) != 1 {

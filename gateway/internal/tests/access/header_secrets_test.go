@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
@@ -121,7 +122,7 @@ func TestClusterOfHiddenRouteWithSecretIsAnIntrusion(t *testing.T) {
 	gatewaytest.MustSucceed(t, err)
 	candidate, err := view.Apply(commit)
 	gatewaytest.MustSucceed(t, err)
-	faults, err := f.Gateway.Intrusions(view, candidate, func(key string) bool { return !strings.Contains(key, "/secrets/") })
+	faults, err := f.Gateway.Intrusions(view, candidate, plan.Writer{Owns: func(key string) bool { return !strings.Contains(key, "/secrets/") }})
 	if err != nil || len(faults) != 1 || faults[0].Problem != "receives gateway/secrets/api from gateway/routes/r" {
 		t.Errorf("got %v, %v", faults, err)
 	}
@@ -149,7 +150,7 @@ func TestReferencesInHeaders(t *testing.T) {
 		`{"path":"/r","respond":{"headers":{"X-A":"secret:a"}}}`, `{"path":"/r","cluster":"c","securityHeaders":{"headers":{"X-A":"secret:a"}}}`,
 	} {
 		d, err := spec.Decode(key, []byte(value), spec.FormJSON)
-		if err != nil || len(d.Notices) != 1 || !strings.Contains(d.Notices[0].Problem, "is sent as it is written") || spec.SecretUses(d.Value) != nil {
+		if err != nil || len(d.Notices) != 1 || !strings.Contains(d.Notices[0].Problem, "is sent as it is written") || spec.NameUses(d.Value, spec.RefersToSecret) != nil {
 			t.Errorf("%s: %v, %v", value, d.Notices, err)
 		}
 	}

@@ -49,7 +49,7 @@ func TestLintOfBypasses(t *testing.T) {
 			for i, first := range ops {
 				second := ops[1-i]
 				f.Txn(first, kv.Delete(second.Key))
-				if found := f.Gateway.Table().LintWrite([]kv.Key{second.Key}, []kv.Op{second}); reports(found) != c.want {
+				if found := f.LintWrite(second); reports(found) != c.want {
 					t.Errorf("writing %s: got %v, want a bypass: %t", second.Key, found, c.want)
 				}
 			}

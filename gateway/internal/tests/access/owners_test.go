@@ -65,7 +65,7 @@ func wantRefusal(f *gatewaytest.Fixture, w plan.Writer, key, value, want string)
 		op = kv.Delete(op.Key)
 	}
 	candidate, _ := viewAfter(f, op)
-	got, err := f.Gateway.IntrusionsOf(f.Store.View(), candidate, w)
+	got, err := f.Gateway.Intrusions(f.Store.View(), candidate, w)
 	if err != nil || (len(got) == 0) != (want == "") || !strings.Contains(got.Error(), want) {
 		f.T.Errorf("hosts %v, paths %v: %s %.200s: got %q, %v; want %q", w.Hosts, w.Paths, key, value, got, err, want)
 	}
@@ -408,7 +408,7 @@ func BenchmarkIntrusions(b *testing.B) {
 		gatewaytest.MustSucceed(b, err)
 		b.Run(fmt.Sprint(routes, " routes"), func(b *testing.B) {
 			for b.Loop() {
-				if faults, err := g.IntrusionsOf(store.View(), candidate, withHost); err != nil || faults != nil {
+				if faults, err := g.Intrusions(store.View(), candidate, withHost); err != nil || faults != nil {
 					b.Fatal(faults, err)
 				}
 			}

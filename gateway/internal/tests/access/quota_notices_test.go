@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/plan"
 )
 
 func TestNoticesAboutQuotas(t *testing.T) {
@@ -67,7 +68,8 @@ func TestNoticesAboutQuotas(t *testing.T) {
 		} else {
 			f.Put("gateway/"+row.key, row.value)
 		}
-		notices := f.Gateway.Table().QuotaNotices(before, f.Store.View())
+		change := f.Gateway.Table().Change(before, f.Store.View())
+		notices := plan.QuotaNotices(change.Before, change.After)
 		if got := fmt.Sprint(notices); (len(notices) == 0) != (row.want == "") || !strings.Contains(got, row.want) {
 			t.Errorf("%s = %s: got %s, want %q", row.key, row.value, got, row.want)
 		}

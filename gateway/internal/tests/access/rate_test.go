@@ -11,7 +11,6 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/internal/gatewaytest"
-	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
 
@@ -89,13 +88,15 @@ func TestExplainedLimitRecovers(t *testing.T) {
 // If a rate limit counts requests by tenant, but requests have no tenants, Lint returns a notice.
 func TestTenantLimitWithoutTenancy(t *testing.T) {
 	f := gatewaytest.Start(t, "")
-	policy := &spec.Policy{Limit: 1, By: "tenant"}
-	f.Put("gateway/policies/fair", `{"limit":1,"by":"tenant"}`)
-	if written, all := f.Gateway.Table().LintValue("gateway/policies/fair", policy), f.Gateway.Table().Lint(); len(written) != 1 || len(all) != 1 {
+	policy := kv.Put("gateway/policies/fair", []byte(`{"limit":1,"by":"tenant"}`))
+	written := f.LintWrite(policy)
+	f.Txn(policy)
+	if all := f.Gateway.Table().Lint(); len(written) != 1 || len(all) != 1 {
 		t.Errorf("without tenancy: %v, %v", written, all)
 	}
 	f.Put("gateway/config/tenancy", `{"domain":"example.com"}`)
-	if written, all := f.Gateway.Table().LintValue("gateway/policies/fair", policy), f.Gateway.Table().Lint(); len(written)+len(all) != 0 {
+	written = f.LintWrite(kv.Put("gateway/policies/other", policy.Value))
+	if all := f.Gateway.Table().Lint(); len(written)+len(all) != 0 {
 		t.Errorf("with tenancy: %v, %v", written, all)
 	}
 }

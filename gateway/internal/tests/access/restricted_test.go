@@ -7,6 +7,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/plan"
 	"grapevine/kv"
 )
 
@@ -273,7 +274,7 @@ func wantIntrusion(f *gatewaytest.Fixture, key, value, from string) {
 	if err != nil {
 		f.T.Fatal(err)
 	}
-	got, err := f.Gateway.Intrusions(view, candidate, func(key string) bool { return strings.Contains(key, "/team") })
+	got, err := f.Gateway.Intrusions(view, candidate, plan.Writer{Owns: func(key string) bool { return strings.Contains(key, "/team") }})
 	if err != nil || (len(got) == 0) != (from == "") || !strings.Contains(got.Error(), from) {
 		f.T.Errorf("%s %s: got %q, %v; want an intrusion into %q", key, value, got, err, from)
 	}

@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/internal/gatewaytest"
 	"grapevine/gateway/spec"
+	"grapevine/kv"
 )
 
 func TestCertificatesWithHostsAndListeners(t *testing.T) {
@@ -27,8 +28,9 @@ routes: {all: {path: /, listeners: [https, own, shared], respond: {}}}
 	put("exact", `,"hosts":["exact.test"],"listeners":["own"]`)
 	put("rest", `,"listeners":["own"]`)
 	put("standard", "")
-	misspelled := &spec.Certificate{Listeners: []spec.ListenerName{"own", "onw"}}
-	if found := f.Gateway.Table().LintValue("gateway/certs/lost", misspelled); len(found) != 1 || found[0].Value != "onw" {
+	lost := ca.Issue(t, "lost.test")
+	misspelled := fmt.Appendf(nil, `{"cert":%q,"key":%q,"listeners":["own","onw"]}`, lost.CertPEM(), lost.KeyPEM())
+	if found := f.LintWrite(kv.Put("gateway/certs/lost", misspelled)); len(found) != 1 || found[0].Value != "onw" {
 		t.Errorf("want one notice for the misspelled listener, got %v", found)
 	}
 	addresses := map[spec.ListenerName]string{"https": f.ListenTLS()}

@@ -17,7 +17,6 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/gatewaytest"
-	"grapevine/gateway/spec"
 	"grapevine/internal/testing/exempt"
 	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
@@ -501,9 +500,9 @@ func TestLintTenants(t *testing.T) {
 	if lines := f.Lint(); len(lines) > 0 {
 		t.Errorf("found %v", lines)
 	}
-	typo := &spec.Tenant{Clusters: map[spec.ClusterID]spec.ClusterID{"bookings": "acme-pool", "booking": "acme-pool"}}
+	typo := kv.Put("gateway/tenants/acme", []byte(`{"clusters":{"bookings":"acme-pool","booking":"acme-pool"}}`))
 	const notice = `gateway/tenants/acme: clusters.bookings "acme-pool": has no effect: no route forwards to a cluster of this name`
-	if found := f.Gateway.Table().LintValue("gateway/tenants/acme", typo); spec.Faults(found).Error() != notice {
+	if found := f.LintWrite(typo); found.Error() != notice {
 		t.Errorf("before the write: %v", found)
 	}
 	f.Put("gateway/tenants/acme", `{"clusters":{"bookings":"acme-pool"}}`)

@@ -90,7 +90,8 @@ routes: {r: {path: /r, respond: {}, forwardAuth: {cluster: auth}}}`)
 	e := plan.Environment{LastGood: func(kv.Key) *plan.Version { return nil }}
 	before, after := plan.New(nil, file, view, e), plan.New(nil, file, written, e)
 	for prefix, want := range map[string]int{"gateway/clusters/": 1, "gateway/": 0} {
-		if got := plan.Intrusions(before, after, func(key string) bool { return strings.HasPrefix(key, prefix) }); len(got) != want {
+		writer := plan.Writer{Owns: func(key string) bool { return strings.HasPrefix(key, prefix) }}
+		if got := writer.Intrusions(before, after); len(got) != want {
 			t.Errorf("with the prefix %s: got %v, want %d faults", prefix, got, want)
 		}
 	}

@@ -9,12 +9,14 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/internal/testing/kvtest"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 func drain(a *gatewaytest.Announcer, name string) {
 	a.T.Helper()
-	a.Do(a.Own.Drain(gatewaytest.InstanceKey(name)))
+	a.Do(kvtest.Drain(a.Store, a.Own, gatewaytest.InstanceKey(name)))
 }
 
 func withdraw(a *gatewaytest.Announcer, name string) {
@@ -23,14 +25,14 @@ func withdraw(a *gatewaytest.Announcer, name string) {
 }
 
 // other applies changes by another owner, as if they came from another node.
-func other(a *gatewaytest.Announcer, owner kv.OwnerID, seq uint64, ops ...kv.OwnerOp) {
+func other(a *gatewaytest.Announcer, owner kv.OwnerID, seq uint64, ops ...ephemeral.Op) {
 	a.T.Helper()
 	a.Store.SetOwner(owner, kv.OwnerActive)
 	for i := range ops {
 		ops[i].Seq = seq - uint64(len(ops)-1-i)
 	}
 	change := kv.OwnerChange{Owner: owner, Incarnation: 1, From: seq - uint64(len(ops)), Seq: seq, Ops: ops}
-	if _, gap, err := a.Store.ApplyOwned([][]byte{kv.AppendOwnerChange(nil, change)}); err != nil || gap {
+	if _, gap, err := a.Store.ApplyOwned([][]byte{ephemeral.AppendChange(nil, change)}); err != nil || gap {
 		a.T.Fatal(gap, err)
 	}
 	settle(a)
@@ -313,7 +315,7 @@ func TestAddressAnnouncedAgain(t *testing.T) {
 	withdraw(a, "new/2")
 	wantServed(a, "/old", 1, "moved")
 	// The same happens if the other instance was announced to another node, unless that instance is orphaned.
-	other(a, "node2", 1, kv.OwnerOp{Key: gatewaytest.InstanceKey("new/2"), Value: []byte(gatewaytest.Values("/new", address, f, v))})
+	other(a, "node2", 1, ephemeral.Op{Key: gatewaytest.InstanceKey("new/2"), Value: []byte(gatewaytest.Values("/new", address, f, v))})
 	wantServed(a, "/new", 1, "moved")
 	a.Store.SetOwner("node2", kv.OwnerOrphaned)
 	settle(a)
@@ -343,7 +345,7 @@ func TestInstanceStates(t *testing.T) {
 	a.Announce("r/b", "/r", gatewaytest.Backend(t, "b"), "status", `"unhealthy"`)
 	wantServed(a, "/r", 4, "a")
 	withdraw(a, "r/b")
-	other(a, "node2", 1, kv.OwnerOp{Key: gatewaytest.InstanceKey("r/c"), Value: []byte(gatewaytest.Values("/r", gatewaytest.Backend(t, "c")))})
+	other(a, "node2", 1, ephemeral.Op{Key: gatewaytest.InstanceKey("r/c"), Value: []byte(gatewaytest.Values("/r", gatewaytest.Backend(t, "c")))})
 	wantServed(a, "/r", 4, "c")
 	a.Store.SetOwner("node2", kv.OwnerOrphaned)
 	settle(a)
@@ -446,7 +448,7 @@ routes:
 	if got := a.Get("/admin/x", "Host: a.test"); got.StatusCode != 403 {
 		t.Errorf("a restricted path on an announced host: got %d, want 403", got.StatusCode)
 	}
-	if got := a.Gateway.Table().Hosts(); !slices.Equal(got, []string{"file.test", "www.test"}) {
+	if got := a.ACMEHosts(); !slices.Equal(got, []string{"file.test", "www.test"}) {
 		t.Errorf("certificates would be ordered for %q", got)
 	}
 	if got := a.Gateway.Table().Exposure().Open; !slices.Equal(got, []string{"a", "b", "www"}) {

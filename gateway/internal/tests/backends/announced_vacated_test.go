@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/internal/gatewaytest"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 type isolatablePeers struct{ cutOff atomic.Bool }
@@ -40,7 +41,7 @@ func announceClosedPort(t *testing.T, cluster string) *reusedAddress {
 	r.Announcer = gatewaytest.AnnounceTo(t, gatewaytest.StartWith(t, gatewaytest.NewStore(t), gateway.Options{Peers: &r.peers}))
 	r.putValid("gateway/clusters/r", cluster)
 	value := gatewaytest.Values("/r", r.address, "openapi", `"/doc"`)
-	other(r.Announcer, "node2", 1, kv.OwnerOp{Key: gatewaytest.InstanceKey("r/1"), Value: []byte(value)})
+	other(r.Announcer, "node2", 1, ephemeral.Op{Key: gatewaytest.InstanceKey("r/1"), Value: []byte(value)})
 	return r
 }
 

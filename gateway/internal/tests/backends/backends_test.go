@@ -20,6 +20,7 @@ import (
 	"golang.org/x/net/http2"
 
 	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/internal/testing/kvtest"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -567,7 +568,7 @@ func drainWaitsForRequests(t *trial) {
 	slow := t.begin(t.request("GET", "/slow", nil))
 	t.wantNext(slow, "begun")
 	t.want(t.ask("GET", ""), 200, "begun") // leaves an idle connection in HTTP/1.1
-	gatewaytest.MustSucceed(t, t.front.Own.Drain(gatewaytest.InstanceKey(t.instance())))
+	gatewaytest.MustSucceed(t, kvtest.Drain(t.front.Store, t.front.Own, gatewaytest.InstanceKey(t.instance())))
 	t.change()
 	ended, cancel := context.WithCancel(t.ctx)
 	cancel()

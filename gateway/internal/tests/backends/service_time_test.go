@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/internal/gatewaytest"
 	"grapevine/gateway/plan"
+	"grapevine/internal/testing/kvtest"
 	"grapevine/kv"
 )
 
@@ -97,7 +98,7 @@ func TestServiceStaysDown(t *testing.T) {
 		s.wantAfter(61*time.Minute, "", "site")
 
 		s.AnnounceShop("a", "http://127.0.0.1:1")
-		s.Do(s.Own.Drain(gatewaytest.InstanceKey("shop/a")))
+		drain(s.Announcer, "shop/a")
 		s.crash()
 		s.wantAfter(29*time.Second, plan.ServiceStopped, "no_destination")
 		s.wantAfter(2*time.Second, "", "site")
@@ -123,7 +124,7 @@ func TestClusterStaysWhileARouteRefersToIt(t *testing.T) {
 
 func TestMaintenanceOfAStoppedService(t *testing.T) {
 	withTimedShop(t, func(s *timedShop) {
-		s.Do(s.Own.Drain(gatewaytest.InstanceKey("shop/a")))
+		drain(s.Announcer, "shop/a")
 		time.Sleep(2 * time.Hour) // the hour begins when the instance leaves
 		s.crash()
 		for range 2 {
@@ -146,8 +147,9 @@ func TestStoppedServicesLeaveRoomForACrashedOne(t *testing.T) {
 	withTimedShop(t, func(s *timedShop) {
 		const stopped, limit = 1010, 1000
 		announce := func(key kv.Key) error { return s.Own.Put(key, fmt.Appendf(nil, `{"path":"/%s","tunnel":true}`, key)) }
+		drain := func(key kv.Key) error { return kvtest.Drain(s.Store, s.Own, key) }
 		withdraw := func(key kv.Key) error { return s.Own.Withdraw(key) }
-		for _, step := range []func(kv.Key) error{announce, s.Own.Drain, withdraw} {
+		for _, step := range []func(kv.Key) error{announce, drain, withdraw} {
 			var err error
 			for i := range stopped {
 				err = errors.Join(err, step(gatewaytest.InstanceKey(fmt.Sprintf("s%d/a", i))))

@@ -39,12 +39,12 @@ func TestFileTakesOverAtTheLastDrain(t *testing.T) {
 		a := gatewaytest.AnnounceTo(t, f)
 		a.AnnounceShop("a", namedBackend(t, "a"))
 		wantBodies(t, f, "a", "/shop/")
-		a.Do(a.Own.Drain(gatewaytest.InstanceKey("shop/a")))
+		drain(a, "shop/a")
 		wantBodies(t, f, "file", "/shop/")
 		a.Do(a.Own.Withdraw(gatewaytest.InstanceKey("shop/a")))
 
 		a.AnnounceShop("b", namedBackend(t, "b"), "requireAuth", "true")
-		a.Do(a.Own.Drain(gatewaytest.InstanceKey("shop/b")))
+		drain(a, "shop/b")
 		f.WantStatus("/shop/", 401)
 	}
 }
@@ -55,7 +55,7 @@ func TestDrainKeepsProtectedEndpoints(t *testing.T) {
 	a := gatewaytest.AnnounceTo(t, f)
 	f.Put("gateway/routes/shop-old", gatewaytest.Route("/shop/{**r}", namedBackend(t, "old")))
 	a.AnnounceShop("a", namedBackend(t, "a"), "endpointsDigest", a.Listed(gatewaytest.ShopEndpoints))
-	a.Do(a.Own.Drain(gatewaytest.InstanceKey("shop/a")))
+	drain(a, "shop/a")
 	f.WantStatus("/shop/orders/export", 401)
 	a.Do(a.Own.Withdraw(gatewaytest.InstanceKey("shop/a")))
 	f.WantStatus("/shop/orders/export", 503)

@@ -18,9 +18,9 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/internal/gatewaytest"
-	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 // socketDir returns a directory whose path is short enough for sockets.
@@ -178,7 +178,7 @@ func TestSocketsThatAreNotAllowed(t *testing.T) {
 			t.Errorf("%s: the log has %s", id, log)
 		}
 	}
-	notices := f.Gateway.Table().LintValue("gateway/routes/new", &spec.Route{Backends: []spec.Address{spec.Address(outside)}})
+	notices := f.LintWrite(kv.Put("gateway/routes/new", []byte(gatewaytest.Route("/new", outside))))
 	testutil.Contains(t, fmt.Sprint(notices), "--socket-root")
 
 	f.Put("gateway/routes/outside", gatewaytest.Route("/outside", outside, allowed))
@@ -200,7 +200,7 @@ func TestAnnouncedSockets(t *testing.T) {
 	address, _ := serveSocket(t, dir+"/app/s", sayProtocol)
 	outside, _ := serveSocket(t, dir+"/s", sayProtocol)
 	a := gatewaytest.AnnounceTo(t, gatewaytest.StartWith(t, gatewaytest.NewStore(t), gateway.Options{SocketRoots: []string{dir + "/app"}, Peers: quietPeers{}}))
-	other(a, "node2", 1, kv.OwnerOp{Key: gatewaytest.InstanceKey("shop/far"), Value: []byte(gatewaytest.Values("/shop", address, "startedAt", `"2020-01-02T00:00:00Z"`))})
+	other(a, "node2", 1, ephemeral.Op{Key: gatewaytest.InstanceKey("shop/far"), Value: []byte(gatewaytest.Values("/shop", address, "startedAt", `"2020-01-02T00:00:00Z"`))})
 	a.Get("/shop").WantProblem(t, 503, "no_destination")
 	a.Announce("shop/near", "/shop", address, "startedAt", `"2020-01-01T00:00:00Z"`)
 	if got := a.Get("/shop"); got.StatusCode != 200 {

@@ -52,7 +52,7 @@ func TestGeneratedRouteBlocksNoOperator(t *testing.T) {
 	if err := f.Check(kv.Delete("gateway/clusters/c"), kv.Put(spec.ControllerKey, []byte("{}"))); err == nil {
 		t.Error("the controller may break its own route")
 	}
-	if hosts := f.Gateway.Table().Hosts(); len(hosts) > 0 {
+	if hosts := f.ACMEHosts(); len(hosts) > 0 {
 		t.Errorf("certificates would be ordered for %q", hosts)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/internal/gatewaytest"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/effects"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
@@ -42,16 +43,13 @@ func TestWriteDoesNotGrowWithTheTable(t *testing.T) {
 		for prefix, value := range kinds {
 			for i := n; i < n+3; i++ { // the least of three, because other goroutines allocate too
 				key, value := fmt.Sprint(prefix, "o", i), value(i)
-				decoded, err := spec.DecodeStored(key, []byte(value))
-				if err != nil {
-					t.Fatal(err)
-				}
 				bytes := testutil.Allocated(func() {
 					if err := f.Check(kv.Put(kv.Key(key), []byte(value))); err != nil {
 						t.Fatal(err)
 					}
-					f.Gateway.Table().LintValue(key, decoded.Value)
+					table, before := f.Gateway.Table(), f.Store.View()
 					f.Put(key, value)
+					effects.Review(table.Change(before, f.Store.View()))
 				})
 				if i == n || bytes < all[prefix] {
 					all[prefix] = bytes

@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/internal/gatewaytest"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/effects"
 	"grapevine/kv"
 )
 
@@ -127,11 +128,12 @@ func TestTraps(t *testing.T) {
 				if err := f.Check(last); err != nil {
 					t.Fatal(err)
 				}
-				want("dry run of "+string(last.Key), f.Gateway.Table().LintWrite([]kv.Key{last.Key}, []kv.Op{last}))
+				want("dry run of "+string(last.Key), f.LintWrite(last))
+				before := f.Store.View()
 				f.Txn(last)
-				want("write of "+string(last.Key), f.Gateway.Table().LintWrite([]kv.Key{last.Key}, nil))
+				want("write of "+string(last.Key), f.LintChange(before, f.Store.View()))
 				want("lint", f.Gateway.Table().Lint())
-				if found := f.Gateway.Table().LintWrite([]kv.Key{"gateway/routes/unrelated", "gateway/consumers/unrelated"}, nil); found != nil {
+				if found := f.LintWrite(putOf(`clusters/unrelated {"destinations":{"a":"http://127.0.0.1:4"}}`)); len(found) > 0 {
 					t.Errorf("an unrelated write has %q", found)
 				}
 				slices.Reverse(values)
@@ -171,11 +173,7 @@ func TestTrapsOfSectionsAndTenants(t *testing.T) {
 		f := startWithListeners(t, t.TempDir(), "{}") // client certificates would close a plain one, with another notice
 		f.Txn(putOf(tt.before), putOf(`config/edge {"maxBodyBytes":"1MB"}`))
 		write := putOf(tt.value)
-		decoded, err := spec.DecodeStored(string(write.Key), write.Value)
-		if err != nil {
-			t.Fatal(err)
-		}
-		notices := f.Gateway.Table().LintValue(decoded.Key, decoded.Value)
+		notices := f.LintWrite(write)
 		f.Txn(write)
 		for _, found := range []spec.Faults{notices, f.Gateway.Table().Lint()} {
 			if len(found) != min(len(tt.want), 1) || !strings.Contains(found.Error(), tt.want) {
@@ -201,7 +199,7 @@ func TestChangeOfATenantClosesARoute(t *testing.T) {
 			putOf(`routes/r {"path":"/","hosts":["a.test","api.t.test"],"respond":{}}`), putOf(`routes/closed {"path":"/","hosts":["c.test"],"respond":{}}`))
 		before := f.Store.View()
 		f.Txn(tt.change)
-		found := f.Gateway.Table().NewlyClosed(before, f.Store.View())
+		found := effects.Review(f.Gateway.Table().Change(before, f.Store.View()), effects.TenantMissing).Faults()
 		if len(found) != min(len(tt.want), 1) || !strings.Contains(found.Error(), tt.want) {
 			t.Errorf("%s %s: got %q, want %q", tt.change.Key, tt.change.Value, found, tt.want)
 		}

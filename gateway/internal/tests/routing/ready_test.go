@@ -155,7 +155,7 @@ func TestRequiredClusterWithoutActiveChecksHasANotice(t *testing.T) {
 		return strings.Contains(fmt.Sprint(found), "set health.active in gateway/clusters/shop")
 	}
 	onWrite := func(key kv.Key, value string) bool {
-		return asks(f.Gateway.Table().LintWrite([]kv.Key{key}, []kv.Op{kv.Put(key, []byte(value))}))
+		return asks(f.LintWrite(kv.Put(key, []byte(value))))
 	}
 	const required, checked = `{"require":["shop"]}`, `{"health":{"active":{}}}`
 	if !onWrite("gateway/config/ready", required) || asks(f.Gateway.Table().Lint()) {
