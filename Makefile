@@ -69,6 +69,7 @@ lint: tools ## check formatting, mistakes, dead code and workflows
 	$(call silent,$(TOOL) gofumpt -l .)
 	.tools/vet ./...
 	$(TOOL) staticcheck ./...
+	.tools/unused grapevine/announce
 	$(call silent,$(TOOL) deadcode -test ./...)
 	$(GO) mod tidy -diff
 	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yaml
@@ -84,7 +85,7 @@ clean: ## remove built files and local data
 	rm -rf bin grapevine-data .demo .tools
 
 tools:
-	$(GO) -C tools build -o ../.tools/ ./mutate ./seeds ./vet
+	$(GO) -C tools build -o ../.tools/ ./mutate ./seeds ./unused ./vet
 
 test test-short test-slow test-data race long generated chaos protocols conformance apps screenshots: export GRAPEVINE_PROGRAMS = $(CURDIR)/bin/test
 
