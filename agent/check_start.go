@@ -1,17 +1,20 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
 	"net"
+	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -40,7 +43,31 @@ func CheckStart(config Config, log io.Writer) (err error) {
 	if err := a.checkTable(); err != nil {
 		return err
 	}
-	return errors.Join(a.checkCertificates(), a.checkListeners(), a.checkAdvertise(), a.checkMembership())
+	return errors.Join(a.checkCertificates(), a.checkListeners(), a.checkAdvertise(), a.checkMembership(), a.checkLeaderRelease())
+}
+
+var errNotRunning = errors.New("no node answers on the socket")
+
+// askRunningNode sends a GET to the node that runs at this node's socket, and returns the body of the response. The error
+// may be errNotRunning.
+func (a *Agent) askRunningNode(path string) (io.ReadCloser, error) {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, "unix", a.settings.socket.value)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", errNotRunning, err)
+		}
+		return conn, nil
+	}
+	client := http.Client{Timeout: 2 * time.Minute, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+	response, err := client.Get("http://agent" + path)
+	if err != nil {
+		return nil, err
+	}
+	if response.StatusCode != http.StatusOK {
+		response.Body.Close()
+		return nil, fmt.Errorf("the running node has answered %s", response.Status)
+	}
+	return response.Body, nil
 }
 
 func (a *Agent) checkCertificates() error {

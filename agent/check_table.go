@@ -1,12 +1,8 @@
 package agent
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"io/fs"
-	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -58,19 +54,12 @@ func (a *Agent) peekNodeID() (found bool, err error) {
 
 // copyRunningKeys copies the gateway's keys from the node at the socket. It takes a snapshot, because other reads hide secrets.
 func (a *Agent) copyRunningKeys() error {
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", a.settings.socket.value)
-	}
-	client := http.Client{Timeout: 2 * time.Minute, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
-	response, err := client.Get("http://agent" + endpoint.SaveSnapshot.Path)
+	body, err := a.askRunningNode(endpoint.SaveSnapshot.Path)
 	if err != nil {
 		return err
 	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("the node has answered %s", response.Status)
-	}
-	_, err = snapshot.Scan(response.Body, func(e kv.Entry) error {
+	defer body.Close()
+	_, err = snapshot.Scan(body, func(e kv.Entry) error {
 		if !kv.Under("gateway", e.Key) {
 			return nil
 		}

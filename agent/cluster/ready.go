@@ -35,8 +35,9 @@ const (
 	instancesTime = unlistedTime + 5*time.Second
 )
 
-// awaitCluster returns when the node serves everything that its cluster serves, or when ctx is done.
-func (m *member) awaitCluster(ctx context.Context) {
+// awaitCluster returns when the node serves everything that its cluster serves, or when ctx is done. After an error the
+// node must stop.
+func (m *member) awaitCluster(ctx context.Context) error {
 	n := m.n
 	empty := n.Joining() || n.Lacking()
 	if !empty {
@@ -49,8 +50,11 @@ func (m *member) awaitCluster(ctx context.Context) {
 			m.reachMissing(ctx)
 		}
 		if !sleep.For(ctx, catchUpEvery) {
-			return
+			return nil
 		}
+	}
+	if err := m.checkLeaderRelease(ctx); err != nil {
+		return err
 	}
 	timing, cancel := context.WithTimeout(ctx, catchUpCall)
 	_ = m.measureTime(timing) // windows and schedules need it; after an error, the node's own clock is used for a moment
@@ -59,16 +63,22 @@ func (m *member) awaitCluster(ctx context.Context) {
 	rev := n.rev()
 	for n.o.Gateway != nil && n.serves().rev.Compare(rev) < 0 && sleep.For(ctx, catchUpEvery/10) {
 	}
-	if ctx.Err() != nil {
-		return
+	if ctx.Err() == nil {
+		m.noteCaughtUp(empty, rev)
 	}
+	return nil
+}
+
+// noteCaughtUp records that the node serves its cluster's state. wasEmpty means that it has started without that state.
+func (m *member) noteCaughtUp(wasEmpty bool, rev kv.Rev) {
+	n := m.n
 	if n.Returning() && !m.left.Load() { // it may have left again meanwhile
 		if err := n.o.Store.DeleteLocal(localLeft); err != nil {
 			n.o.Logger.Warn("can't record that this node has returned to its cluster, so the next start needs --join again", "err", err)
 		}
 	}
 	n.caughtUp.Store(true)
-	if !empty {
+	if !wasEmpty {
 		return
 	}
 	n.joining.Store(false)
@@ -162,8 +172,7 @@ func (m *member) awaitInstances(ctx context.Context) {
 	}
 }
 
-// askInstances returns instanceMarks of the leader or, if that is this node or unknown, of another node. Nodes below
-// feature level 2 return none.
+// askInstances returns instanceMarks of the leader or, if that is this node or unknown, of another node.
 func (m *member) askInstances(ctx context.Context) (map[kv.OwnerID]kv.OwnerMark, error) {
 	others, leader := slices.DeleteFunc(m.others(), isReadOnly), m.lead.response().Node
 	if len(others) == 0 && leader != m.node {

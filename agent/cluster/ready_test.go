@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -18,7 +19,7 @@ func TestNodeIsReadyWhenItServesTheStateOfItsCluster(t *testing.T) {
 		expect(t, b.n.CaughtUp(), false)
 		b.n.lacking.Store(true) // such a node waits without a limit
 		must(t, b.store.SetLocal(localLacking, []byte("yes")))
-		b.resume(b.awaitCluster)
+		b.resume(func(ctx context.Context) { _ = b.awaitCluster(ctx) })
 		pass(31 * time.Second)
 		b.n.Served(rev, "same")
 		pass(time.Second)

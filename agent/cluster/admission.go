@@ -19,7 +19,8 @@ func (m *member) checkJoin(request *identity.JoinRequest) *identity.Refusal {
 		}
 	}
 	if request.Level < spec.MinLevel {
-		return refuse(identity.ReasonLevel, "version %s is too old for this cluster: install the version of its nodes", request.Version)
+		return refuse(identity.ReasonLevel, "version %s is too old for this cluster: upgrade this node to release %s or later first",
+			request.Version, spec.PreviousRelease)
 	}
 	return nil
 }

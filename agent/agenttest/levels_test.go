@@ -1,0 +1,143 @@
+package agenttest_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"grapevine/agent/agenttest"
+	"grapevine/agent/api"
+	"grapevine/agent/cluster"
+	"grapevine/agent/identity"
+	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testutil"
+)
+
+const tooOldAlarm = "may ignore access rules"
+
+// runsLevel restarts a node, which then reports a feature level. All simulated nodes have the same version.
+func runsLevel(n *agenttest.Simulated, level int) {
+	n.Stop()
+	n.Change = func(o *cluster.Options) {
+		o.Restart = func() (bool, int) { return false, level }
+	}
+	n.Start()
+}
+
+func TestOnlyThePreviousReleaseAndLaterOnesJoin(t *testing.T) {
+	simulate(t, 1, 0, func(t *testing.T, s *agenttest.Simulation) {
+		join := func(level int) error {
+			joining := identity.Joining{Level: level, Version: "old", Token: s.Nodes[0].Token("edge"), Dial: s.Network.Host("10.0.0.99").Dial}
+			_, _, err := identity.Join(t.Context(), identity.Options{Node: "01h00000000000000000000099"}, joining)
+			return err
+		}
+		refusal, refused := errors.AsType[*identity.Refusal](join(spec.MinLevel - 1))
+		if !refused || refusal.Reason != identity.ReasonLevel {
+			t.Fatalf("an older release: got %v, want a refusal", refusal)
+		}
+		testutil.Contains(t, refusal.Message, "version old", spec.PreviousRelease)
+		if err := join(spec.MinLevel); err != nil {
+			t.Errorf("the previous release: %v", err)
+		}
+	})
+}
+
+// wantOnlyUrgentWrites checks that writer refuses an operator's value because of old, and accepts the other writes.
+func wantOnlyUrgentWrites(t *testing.T, writer, old *agenttest.Simulated) {
+	t.Helper()
+	awaitAlarm(writer, tooOldAlarm, 10*time.Second)
+	_, err := writer.Set("gateway/routes/new", respond("/new", "new"), 10*time.Second)
+	if !errors.As(err, new(*api.UpgradeError)) || !strings.Contains(err.Error(), "upgrade or stop node "+old.Name) {
+		t.Errorf("a route: got %v, want that %s needs an upgrade", err, old.Name)
+	}
+	writer.MustSet("gateway/maintenance", `{"enabled":true}`)
+	writer.MustSet("app/free", "1")
+	if _, err := writer.Delete("gateway/routes/stored", 10*time.Second); err != nil {
+		t.Errorf("a deletion: %v", err)
+	}
+}
+
+func TestOlderMemberStopsOperatorsValues(t *testing.T) {
+	for name, end := range map[string]func(*agenttest.Simulated){
+		"until it is stopped":  (*agenttest.Simulated).Stop,
+		"until it is upgraded": func(n *agenttest.Simulated) { runsLevel(n, spec.MinLevel) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
+				leader, edge := s.Nodes[0], s.Nodes[1]
+				leader.MustSet("gateway/routes/stored", respond("/stored", "stored"))
+				runsLevel(edge, spec.MinLevel-1)
+				wantOnlyUrgentWrites(t, leader, edge)
+				end(edge)
+				leader.Await("the end of the alarm", 10*time.Second, func() bool { return !hasAlarm(leader, tooOldAlarm) })
+				leader.MustSet("gateway/routes/new", respond("/new", "new"))
+			})
+		})
+	}
+}
+
+func TestOlderLeaderEndsOnlyAStartingNode(t *testing.T) {
+	simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
+		leader, edge := s.Nodes[0], s.Nodes[1]
+		leader.MustSet("gateway/routes/stored", respond("/stored", "stored"))
+		edge.Await("the start", time.Minute, edge.Cluster.CaughtUp)
+		runsLevel(leader, spec.MinLevel-1)
+		s.AwaitLeader(time.Minute)
+		wantOnlyUrgentWrites(t, edge, leader)
+		if err, ended := edge.Ended(); ended {
+			t.Fatalf("the running node has ended: %v", err)
+		}
+
+		edge.Stop()
+		edge.Start()
+		var err error
+		edge.Await("the exit", time.Minute, func() (ended bool) {
+			err, ended = edge.Ended()
+			return ended
+		})
+		if !errors.As(err, new(*cluster.UnsupportedLeaderError)) || edge.Cluster.CaughtUp() {
+			t.Fatalf("got %v, want an exit before the node is ready", err)
+		}
+		testutil.Contains(t, err.Error(), leader.Name, "upgrade all nodes to release "+spec.PreviousRelease, "stop all nodes")
+	})
+}
+
+// After a stop of all nodes, the store has the facts of their old processes, and here even the same version.
+func TestStoredFactsOfALeaderDoNotEndANode(t *testing.T) {
+	simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
+		leader, edge := s.Nodes[0], s.Nodes[1]
+		edge.Await("the start", time.Minute, edge.Cluster.CaughtUp)
+		runsLevel(leader, spec.MinLevel-1)
+		awaitAlarm(edge, tooOldAlarm, time.Minute)
+		edge.Stop()
+		runsLevel(leader, spec.FeatureLevel)
+		edge.Start()
+		edge.Await("the start", time.Minute, edge.Cluster.CaughtUp)
+		edge.MustSet("gateway/routes/new", respond("/new", "new"))
+	})
+}
+
+func TestOlderReadOnlyEdgeCausesOnlyTheAlarm(t *testing.T) {
+	simulate(t, 1, 0, func(t *testing.T, s *agenttest.Simulation) {
+		s.Grow(1, readOnlyEdge)
+		leader := s.Nodes[0]
+		runsLevel(s.Nodes[1], spec.MinLevel-1)
+		awaitAlarm(leader, tooOldAlarm, 10*time.Second)
+		leader.MustSet("gateway/routes/new", respond("/new", "new"))
+	})
+}
+
+func TestUndoPassesBesideAnOlderMember(t *testing.T) {
+	simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
+		leader := s.Nodes[0]
+		const key = "gateway/routes/r"
+		leader.MustSet(key, respond("/r", "good"))
+		good := leader.Get(key)
+		c := &rollouts{Simulation: s, t: t}
+		c.unconfirmed(put(key, respond("/r", "bad")))
+		runsLevel(s.Nodes[1], spec.MinLevel-1)
+		awaitAlarm(leader, tooOldAlarm, 10*time.Second)
+		leader.Await("the undo", 2*time.Minute, func() bool { return leader.Get(key) == good })
+	})
+}
