@@ -41,7 +41,7 @@ func TestDebianPackage(t *testing.T) {
 	if os.Getuid() != 0 {
 		testutil.Missing(t, "needs root, for chroot and namespaces")
 	}
-	release := released.Agent(t)
+	release := released.At(0).Agent(t)
 	root, err := os.MkdirTemp("", "debian")
 	if err != nil {
 		t.Fatal(err)

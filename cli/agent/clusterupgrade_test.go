@@ -18,16 +18,11 @@ import (
 	"grapevine/internal/testing/testutil"
 )
 
-// A cluster of an earlier release is upgraded node by node. HAProxy and nginx forward requests to the cluster, with the
-// configuration from docs/guides/behind-a-proxy.md. No request is lost, although the first release has no grace period: a
-// node closes its listener as soon as it is stopped.
+// A cluster of the previous release is upgraded node by node. HAProxy and nginx forward requests to the cluster, with the
+// configuration from docs/guides/behind-a-proxy.md. No request is lost.
 func TestClusterUpgradeLosesNoRequest(t *testing.T) {
 	t.Parallel() // most of the time, the test waits for nodes to start
-	released.EachPeer(t, testClusterUpgrade)
-}
-
-func testClusterUpgrade(t *testing.T, release released.Release) {
-	old := release.Agent(t)
+	old := released.Previous().Agent(t)
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "served") }))
 	defer backend.Close()
 

@@ -219,50 +219,46 @@ func TestDiscoveryInConsul(t *testing.T) {
 	testutil.Contains(t, explained, "consul warehouse lists no instance that can get requests")
 }
 
-// An earlier release forwards the keys of a list in several parts, and stays a member.
+// The previous release forwards the keys of a list in several parts, and stays a member.
 func TestDiscoveryInDNSBesideARelease(t *testing.T) {
-	released.EachPeer(t, func(t *testing.T, release released.Release) {
-		const name = "_http._tcp.warehouse.test"
-		records := func(pod string) []string {
-			port, _ := startPod(t, pod, "127.0.0.1:0")
-			lines := []string{dnsmasqtest.Host("pod.test", "127.0.0.1"), dnsmasqtest.SRV(name, "pod.test", port, 1, 1), dnsmasqtest.Host("backup.test", "127.0.0.2")}
-			for i := range 100 { // never used
-				lines = append(lines, dnsmasqtest.SRV(name, "backup.test", 1+i, 2, 1))
-			}
-			return lines
+	program := released.Previous().Agent(t)
+	const name = "_http._tcp.warehouse.test"
+	records := func(pod string) []string {
+		port, _ := startPod(t, pod, "127.0.0.1:0")
+		lines := []string{dnsmasqtest.Host("pod.test", "127.0.0.1"), dnsmasqtest.SRV(name, "pod.test", port, 1, 1), dnsmasqtest.Host("backup.test", "127.0.0.2")}
+		for i := range 100 { // never used
+			lines = append(lines, dnsmasqtest.SRV(name, "backup.test", 1+i, 2, 1))
 		}
-		dns := dnsmasqtest.Start(t, records("first")...)
-		file := filepath.Join(t.TempDir(), "config.yaml")
-		config := `{routes: {warehouse: ` + discoveringRoute + `}, clusters: {warehouse: {discover: {dns: ` + name + `}}}}`
-		if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
-			t.Fatal(err)
+		return lines
+	}
+	dns := dnsmasqtest.Start(t, records("first")...)
+	file := filepath.Join(t.TempDir(), "config.yaml")
+	config := `{routes: {warehouse: ` + discoveringRoute + `}, clusters: {warehouse: {discover: {dns: ` + name + `}}}}`
+	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	old := startNodeOf(t, program, "old", t.TempDir(), "--gossip", "127.0.0.1:0")
+	var nodes []*clusterNode
+	for i, server := range []string{"off", dns.Address} {
+		nodes = append(nodes, startNode(t, fmt.Sprint("new-", i), t.TempDir(), "--gossip", "127.0.0.1:0", "--join", old.token("voter"), "--config", file, "--discovery-dns", server))
+	}
+	awaitPod := func(pod string) {
+		for _, n := range nodes {
+			testutil.Eventually(t, n.name+" serves "+pod, func() bool {
+				body, _ := askOnce(n.proxy, "/warehouse/x")
+				return body == pod
+			})
 		}
-		old := startNodeOf(t, release.Agent(t), "old", t.TempDir(), "--gossip", "127.0.0.1:0")
-		var nodes []*clusterNode
-		for i, server := range []string{"off", dns.Address} {
-			nodes = append(nodes, startNode(t, fmt.Sprint("new-", i), t.TempDir(), "--gossip", "127.0.0.1:0", "--join", old.token("voter"), "--config", file, "--discovery-dns", server))
-		}
-		awaitPod := func(pod string) {
-			for _, n := range nodes {
-				testutil.Eventually(t, n.name+" serves "+pod, func() bool {
-					body, _ := askOnce(n.proxy, "/warehouse/x")
-					return body == pod
-				})
-			}
-		}
-		awaitPod("first")
-		dns.Set(records("second")...)
-		awaitPod("second")
-		dns.Stop()
-		nodes[0].awaitText("/v1/status", "the last list is served")
-		nodes[0].wantServed("second")
-		testutil.Eventually(t, "the release has the second part", func() bool {
-			_, keys, _ := old.cli("config", "list", "gateway/nodes/discovered/")
-			return strings.Contains(keys, "/0001")
-		})
-		old.must("PUT", "/v1/kv/gateway/routes/other?wait=all", `{"path":"/other","respond":{"status":200}}`)
-		if code, body, _ := nodes[0].api("PUT", "/v1/kv/gateway/clusters/c", `{"discover":{"dns":{"srv":"`+name+`"}}}`); done(code) != (release.Level >= 2) {
-			t.Errorf("the field needs level 2, and beside a node of level %d its write returned %d: %s", release.Level, code, body)
-		}
+	}
+	awaitPod("first")
+	dns.Set(records("second")...)
+	awaitPod("second")
+	dns.Stop()
+	nodes[0].awaitText("/v1/status", "the last list is served")
+	nodes[0].wantServed("second")
+	testutil.Eventually(t, "the release has the second part", func() bool {
+		_, keys, _ := old.cli("config", "list", "gateway/nodes/discovered/")
+		return strings.Contains(keys, "/0001")
 	})
+	old.must("PUT", "/v1/kv/gateway/routes/other?wait=all", `{"path":"/other","respond":{"status":200}}`)
 }

@@ -18,7 +18,6 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/cli/released"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/internal/testing/kubetest"
 	"grapevine/internal/testing/testutil"
@@ -62,8 +61,6 @@ func TestSecondAddress(t *testing.T) {
 	testutil.Slow(t)
 	testutil.Tool(t, "helm")
 	t.Setenv("GRAPEVINE_PROGRAMS", filepath.Dir(agentBinary(t))) // the namespace has no network to build them with
-	var older string
-	t.Run("build the release without bound classes", func(t *testing.T) { older = released.All()[4].Agent(t) })
 	if !kubetest.InNamespace(t) {
 		return
 	}
@@ -90,19 +87,6 @@ func TestSecondAddress(t *testing.T) {
 			}
 		}
 	}
-	if older != "" {
-		t.Log("an older controller serves neither the internal classes nor the rule with a login")
-		n := startNodeOf(t, older, "old", t.TempDir(), flags...)
-		awaitAnswer(t, publicTLS, "wiki.example.com", "", "public 500")
-		awaitStatus("gateway/public", programmed, "True")
-		awaitStatus("gateway/internal", "", "")
-		wantPrivate(n)
-		if routes := n.must("GET", "/v1/routes", ""); strings.Contains(routes, "internal") || strings.Contains(routes, "nas.test") {
-			t.Errorf("the routes are %s", routes)
-		}
-		n.stop()
-	}
-
 	n := startNode(t, "new", t.TempDir(), flags...)
 	awaitAnswer(t, publicTLS, "wiki.example.com", "", "public 401")
 	awaitAnswer(t, publicTLS+"/?signed-in", "wiki.example.com", "", "public 200 wiki")

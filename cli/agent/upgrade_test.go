@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"grapevine/cli/released"
-	"grapevine/internal/testing/testutil"
 )
 
 // token creates a join token for a role.
@@ -32,6 +31,17 @@ func lead(t *testing.T, nodes []*clusterNode, to *clusterNode) {
 	if leader := awaitLeader(t, nodes); leader != to {
 		t.Fatalf("the leader is %s, want %s", leader.name, to.name)
 	}
+}
+
+// statusOf returns the status of a GET request to the node's proxy.
+func (n *clusterNode) statusOf(path string) int {
+	n.t.Helper()
+	response, err := http.Get("http://" + n.proxy + path)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	response.Body.Close()
+	return response.StatusCode
 }
 
 // writeEverywhere writes through each node, and checks that all nodes serve each write.
@@ -54,39 +64,11 @@ func writeEverywhere(t *testing.T, nodes []*clusterNode, round string) {
 	}
 }
 
-// levelOfConfiguration is the highest feature level that a field or value of the configuration has.
-const levelOfConfiguration = 9
-
-// Nodes of an earlier release and of this version join each other, and nodes of both lead the cluster in turn. Then the old
+// Nodes of the previous release and of this version join each other, and nodes of both lead the cluster in turn. Then the old
 // nodes are upgraded one after another while requests and writes continue.
-func TestUpgradeFromEachRelease(t *testing.T) {
+func TestRollingUpgrade(t *testing.T) {
 	t.Parallel() // it spends its time waiting for elections
-	released.Each(t, testUpgrade)
-}
-
-func testUpgrade(t *testing.T, release released.Release) {
-	old, issuer := release.Agent(t), newIssuer(t)
-	// The release can't read this value, unless it reads the whole configuration of today.
-	readsAll := release.Level >= levelOfConfiguration
-	method, newerKey, newer := "PUT", "/v1/kv/gateway/config/timeouts", `{"keepAlive":"5m"}`
-	switch release.Level {
-	case 1:
-		newerKey, newer = "/v1/kv/gateway/config/auth", providerOf(issuer, `,"issuers":["https://other.test"]`)
-	case 2:
-		newerKey, newer = "/v1/kv/gateway/config/events", fmt.Sprintf(`{"webhooks":{"ops":{"url":%q,"kinds":["node.behind"]}}}`, issuer.URL)
-	case 3:
-		method, newerKey, newer = "POST", "/v1/access", teamToken
-	case 4:
-		newerKey, newer = "/v1/kv/gateway/clusters/checked", `{"health":{"active":{"port":9000}}}`
-	case 5:
-		newerKey, newer = "/v1/kv/gateway/clusters/checked", `{"health":{"passive":{"countMissedDeadlines":true}}}`
-	case 6:
-		newerKey, newer = "/v1/kv/gateway/maintenance", `{"enabled":false,"endStreams":true}`
-	case 7:
-		newerKey, newer = "/v1/kv/gateway/config/defaults", `{"profile":"resilient"}`
-	case 8:
-		newerKey, newer = "/v1/kv/gateway/config/defaults", `{"profile":"resilient","retry":{"attempts":1}}`
-	}
+	old := released.Previous().Agent(t)
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "served") }))
 	defer backend.Close()
 
@@ -113,17 +95,6 @@ func testUpgrade(t *testing.T, release released.Release) {
 	writeEverywhere(t, all, "old-leads")
 	lead(t, voters, second)
 	writeEverywhere(t, all, "new-leads")
-	writer := edges[1]
-	if method == "POST" { // only voters create tokens
-		writer = second
-	}
-	code, body, err := writer.api(method, newerKey, newer)
-	has := fmt.Sprintf("(%s) has %d", release.Commit, release.Level)
-	named := fmt.Sprintf("needs feature level %d; nodes old-1 %s, old-3 %[2]s, old-edge %[2]s", release.Level+1, has)
-	refused := code == http.StatusConflict && strings.Contains(body, `"needs_upgrade"`) && strings.Contains(body, named)
-	if err != nil || refused == readsAll {
-		t.Errorf("write of a newer value beside old nodes: %d %s %v", code, body, err)
-	}
 
 	w := &clusterWriter{acknowledged: map[string]string{}}
 	for _, n := range []*clusterNode{first, third, edges[0]} {
@@ -141,49 +112,12 @@ func testUpgrade(t *testing.T, release released.Release) {
 		tasks.Wait()
 	}
 	writeEverywhere(t, all, "all-new")
-	testutil.Eventually(t, "a newer value is accepted", func() bool {
-		if method == "POST" {
-			code, body, err = first.api(method, newerKey, newer)
-		} else {
-			code, body, err = edges[0].api(method, newerKey+"?wait=all", newer)
-		}
-		return done(code)
-	})
 	for _, n := range all {
 		w.check(t, n)
 	}
-
-	if release.Level != 1 { // otherwise, the newer value has the provider
-		first.must("PUT", "/v1/kv/gateway/config/auth", providerOf(issuer, ""))
-	}
-	testutil.Eventually(t, "the keys of the provider are stored", func() bool {
-		code, _, err := edges[0].api("GET", "/v1/kv/gateway/jwks/main", "")
-		return err == nil && code == http.StatusOK
-	})
-
-	// An old node that joins later serves what it can read. From then on, new values that it can't read are rejected again.
-	late := startNodeOf(t, old, "late", t.TempDir(), append(gossip, "--join", first.token("edge"))...)
-	all = append(all, late)
-	first.await("all nodes", func(s clusterStatus) bool { return s.Alive == 6 })
-	writeEverywhere(t, all, "late")
-	if readsAll {
-		return
-	}
-	stored := newerKey
-	if method == "POST" {
-		stored += "/search"
-		checkTeamTokenIsRejected(t, first, late, secretIn(t, body))
-	} else {
-		first.must("PUT", newerKey, `{"description":"changed",`+newer[1:]) // accepted, because the stored value has the newer field already
-	}
-	testutil.Eventually(t, "the late node's feature level is known", func() bool {
-		first.must("DELETE", stored, "")
-		code, body, err = first.api(method, newerKey, newer)
-		return err == nil && code == http.StatusConflict && strings.Contains(body, "node late "+has+": upgrade it first")
-	})
 }
 
-// teamToken is a request for a token whose prefix all releases understand, but not its host.
+// teamToken is a request for a token with a prefix and a host.
 const teamToken = `{"name":"search","role":"write","prefixes":["gateway/routes/search"],"hosts":["search.example.com"]}`
 
 func secretIn(t *testing.T, response string) string {
@@ -196,10 +130,10 @@ func secretIn(t *testing.T, response string) string {
 }
 
 // writeAsTeam writes the route of teamToken with its secret, and returns the status.
-func (n *clusterNode) writeAsTeam(secret, query string) int {
+func (n *clusterNode) writeAsTeam(secret string) int {
 	n.t.Helper()
 	route := strings.NewReader(`{"hosts":["search.example.com"],"path":"/","respond":{}}`)
-	request, err := http.NewRequest("PUT", "http://agent/v1/kv/gateway/routes/search"+query, route)
+	request, err := http.NewRequest("PUT", "http://agent/v1/kv/gateway/routes/search", route)
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -212,62 +146,12 @@ func (n *clusterNode) writeAsTeam(secret, query string) int {
 	return response.StatusCode
 }
 
-// checkTeamTokenIsRejected checks that an old node executes no write of a team, whether from the client or from another node.
-func checkTeamTokenIsRejected(t *testing.T, current, old *clusterNode, secret string) {
-	t.Helper()
-	if status := old.writeAsTeam(secret, ""); status != http.StatusUnauthorized {
-		t.Errorf("write of a team on the old node: %d, want 401", status)
-	}
-	if status := current.writeAsTeam(secret, "?node="+old.name); status != http.StatusBadRequest {
-		t.Errorf("write of a team that is forwarded to the old node: %d, want 400", status)
-	}
-	if status := current.writeAsTeam(secret, ""); !done(status) {
-		t.Errorf("write of a team on a current node: %d", status)
-	}
-}
-
-// providerOf returns the section auth with one provider. fields is empty or begins with a comma.
-func providerOf(issuer *httptest.Server, fields string) string {
-	return fmt.Sprintf(`{"providers":{"main":{"authority":%q,"requireHttpsMetadata":false%s}}}`, issuer.URL, fields)
-}
-
-// newIssuer starts a provider of tokens with one public key, the example of RFC 7517 §A.1.
-func newIssuer(t *testing.T) *httptest.Server {
-	var server *httptest.Server
-	server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/keys" {
-			io.WriteString(w, `{"keys":[{"kty":"EC","crv":"P-256","x":"MKBCTNIcKUSDii11ySs3526iDZ8AiTo7Tu6KPAqv7D4","y":"4Etl6SRW2YiLUrN5vfvVHuhp7x8PxltmWWlbbM4IFyM","kid":"1"}]}`)
-			return
-		}
-		fmt.Fprintf(w, `{"issuer":%q,"jwks_uri":%q}`, server.URL, server.URL+"/keys")
-	}))
-	t.Cleanup(server.Close)
-	return server
-}
-
-// An earlier release starts on the data directory of this version, in which nothing is lost. Routes with newer features answer 503
-// until this version is back.
-func TestDowngradeToEachRelease(t *testing.T) {
+// The previous release starts on the data directory of this version, after a stop or a crash, and nothing is lost.
+func TestDowngrade(t *testing.T) {
 	t.Parallel() // it spends its time waiting for starts
-	released.Each(t, testDowngrade)
-}
-
-func testDowngrade(t *testing.T, release released.Release) {
-	old, dir := release.Agent(t), t.TempDir()
-	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "served") }))
-	defer backend.Close()
+	old, dir := released.Previous().Agent(t), t.TempDir()
 	n := startNode(t, "node-1", dir, "--gossip", "127.0.0.1:0")
 	n.must("PUT", "/v1/kv/gateway/routes/plain", `{"path":"/plain","respond":{"body":"x"}}`)
-	field, served := `"askBackend":true`, http.StatusOK
-	if release.Level > 0 {
-		n.must("PUT", "/v1/kv/gateway/config/auth", providerOf(newIssuer(t), ""))
-		field, served = `"auth":{"tokenQuery":"token"}`, http.StatusUnauthorized
-	}
-	downgraded := http.StatusServiceUnavailable
-	if release.Level >= 2 { // no field of a route needs a higher level
-		downgraded = served
-	}
-	n.must("PUT", "/v1/kv/gateway/routes/newer", fmt.Sprintf(`{"path":"/newer","backends":[%q],%s}`, backend.URL, field))
 	secret := secretIn(t, n.must("POST", "/v1/access", teamToken))
 	w := &clusterWriter{acknowledged: map[string]string{}}
 	write := func() {
@@ -280,35 +164,22 @@ func testDowngrade(t *testing.T, release released.Release) {
 		}
 		w.check(t, n)
 	}
-	get := func(path string) int {
-		t.Helper()
-		response, err := http.Get("http://" + n.proxy + path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		response.Body.Close()
-		return response.StatusCode
-	}
 	write()
 	for _, next := range []struct {
 		program string
 		kill    bool
-		newer   int // the status of the newer route
-	}{{old, false, downgraded}, {agentBinary(t), false, served}, {old, true, downgraded}, {agentBinary(t), true, served}} {
+	}{{old, false}, {agentBinary(t), false}, {old, true}, {agentBinary(t), true}} {
 		if next.kill {
 			n.kill()
 		} else {
 			n.stop()
 		}
 		n = startNodeOf(t, next.program, n.name, dir, "--gossip", n.gossip)
-		if plain, newer := get("/plain"), get("/newer"); plain != 200 || newer != next.newer {
-			t.Errorf("%s returned %d and %d, want 200 and %d", next.program, plain, newer, next.newer)
+		if status := n.statusOf("/plain"); status != http.StatusOK {
+			t.Errorf("%s returned %d for the route", next.program, status)
 		}
-		if release.Level > 0 { // the first release has no tokens
-			knowsTeams := next.program != old || release.Level >= 4
-			if status := n.writeAsTeam(secret, ""); done(status) != knowsTeams {
-				t.Errorf("%s returned %d for the write of a team", next.program, status)
-			}
+		if status := n.writeAsTeam(secret); !done(status) {
+			t.Errorf("%s returned %d for the write of a team", next.program, status)
 		}
 		w.check(t, n)
 		write()

@@ -1,6 +1,6 @@
 //go:build unix
 
-// Package released provides tests with binaries of earlier releases, to run them in one cluster with the current
+// Package released provides tests with binaries of earlier releases, to open their data and to run them beside the current
 // version. They are built once, from the history of this repository, into the user's cache directory. That compiles
 // the whole release, which takes longer than the tests. So the tests are skipped in an ordinary run; make test-slow
 // runs them.
@@ -17,7 +17,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -25,49 +24,10 @@ import (
 	"grapevine/internal/testing/testutil"
 )
 
-// Commit is the commit of the first release.
-const Commit = "d12cb4c"
-
-// SecondCommit is the commit of the second release, which has feature level 1.
-const SecondCommit = "8c76434a"
-
-// thirdCommit is the commit of the third release, which has feature level 2.
-const thirdCommit = "1518b88f"
-
-// fourthCommit is the commit of the fourth release, which has feature level 3.
-const fourthCommit = "ea05ba83"
-
-// fifthCommit is the commit of the fifth release, which has feature level 4.
-const fifthCommit = "6a819fd8"
-
-// sixthCommit is the commit of the sixth release, which has feature level 5.
-const sixthCommit = "0410ce16"
-
-// seventhCommit is the commit of the seventh release, which has feature level 6.
-const seventhCommit = "c6fdca9b"
-
-// eighthCommit is the commit of the eighth release, which has feature level 7.
-const eighthCommit = "71d475a0"
-
-// ninthCommit is the commit of the ninth release, which has feature level 8.
-const ninthCommit = "5ab24338"
-
-// tenthCommit is the commit of the tenth release, which has feature level 9.
-const tenthCommit = "b2459f8d"
-
 // decode is the source of a program that is built inside the source tree of the release.
 //
 //go:embed testdata/decode/main.go
 var decode []byte
-
-// Agent returns the path of the agent binary built from Commit.
-func Agent(t testing.TB) string { return program(t, Commit, "agent") }
-
-// SecondAgent returns the path of the agent binary built from SecondCommit.
-func SecondAgent(t testing.TB) string { return program(t, SecondCommit, "agent") }
-
-// Decode returns the path of a program that reports whether the release can read a stored value: see testdata/decode.
-func Decode(t testing.TB) string { return program(t, Commit, "decode") }
 
 // Release is an earlier release.
 type Release struct {
@@ -81,39 +41,30 @@ func (r Release) Agent(t testing.TB) string { return program(t, r.Commit, "agent
 // Gateway returns the path of the release's examples/gateway, which follows an agent.
 func (r Release) Gateway(t testing.TB) string { return program(t, r.Commit, "gateway") }
 
-// Decode is like the function Decode, for this release.
+// Decode returns the path of a program that reports whether the release can read a stored value: see testdata/decode.
 func (r Release) Decode(t testing.TB) string { return program(t, r.Commit, "decode") }
 
-// All returns the releases, the oldest first.
-func All() []Release {
-	return []Release{
-		{Commit, 0},
-		{SecondCommit, 1},
-		{thirdCommit, 2},
-		{fourthCommit, 3},
-		{fifthCommit, 4},
-		{sixthCommit, 5},
-		{seventhCommit, 6},
-		{eighthCommit, 7},
-		{ninthCommit, 8},
-		{tenthCommit, 9},
-	}
+// commits has the commit of each release, by its feature level.
+var commits = []string{
+	"d12cb4c", "8c76434a", "1518b88f", "ea05ba83", "6a819fd8", "0410ce16", "c6fdca9b", "71d475a0", "5ab24338", "b2459f8d", "8252664c",
 }
 
-// Each runs test for each release, as parallel subtests.
-func Each(t *testing.T, test func(*testing.T, Release)) { each(t, All(), test) }
+// At returns the release with a feature level.
+func At(level int) Release { return Release{commits[level], level} }
 
-// EachPeer is like Each, for tests that only run a release beside today's nodes. It selects the first release and the last
-// two, unless GRAPEVINE_RELEASES is "all". Tests that open the data of a release must use Each.
-func EachPeer(t *testing.T, test func(*testing.T, Release)) {
-	releases := All()
-	if os.Getenv("GRAPEVINE_RELEASES") != "all" {
-		releases = slices.Delete(releases, 1, len(releases)-2)
+// Previous returns the last release, which is the only one that can share a cluster with the current version.
+func Previous() Release { return At(len(commits) - 1) }
+
+// Each runs test for the first and the last release, as parallel subtests. With GRAPEVINE_RELEASES=all, it runs it for
+// every release.
+func Each(t *testing.T, test func(*testing.T, Release)) {
+	releases := []Release{At(0), Previous()}
+	if os.Getenv("GRAPEVINE_RELEASES") == "all" {
+		releases = nil
+		for level := range commits {
+			releases = append(releases, At(level))
+		}
 	}
-	each(t, releases, test)
-}
-
-func each(t *testing.T, releases []Release, test func(*testing.T, Release)) {
 	for _, r := range releases {
 		t.Run(r.Commit, func(t *testing.T) {
 			t.Parallel()

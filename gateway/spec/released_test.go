@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -25,11 +24,9 @@ type stored struct {
 	Value json.RawMessage `json:"value"`
 }
 
-// Nodes of an earlier release must be able to read every stored value, unless it contains a field whose tag since is
-// above their feature level.
-func TestReleasesReadWhatIsStored(t *testing.T) { released.Each(t, testReleaseReads) }
-
-func testReleaseReads(t *testing.T, release released.Release) {
+// Nodes of the previous release must be able to read every stored value, unless it contains a part with the tag since.
+func TestReleasesReadWhatIsStored(t *testing.T) {
+	release := released.Previous()
 	program := release.Decode(t)
 	var all []stored
 	var in bytes.Buffer
@@ -55,24 +52,16 @@ func testReleaseReads(t *testing.T, release released.Release) {
 		if err := answers.Decode(&problem); err != nil {
 			t.Fatal(err)
 		}
-		newer := slices.DeleteFunc(NewerParts(value.Key, value.Value), func(p Newer) bool { return p.Level <= release.Level })
+		newer := NewerParts(value.Key, value.Value)
 		switch {
 		case told[problem]:
 		case problem != "" && len(newer) == 0:
 			t.Errorf("%s refuses a field without the tag since:\n%s\n%s", release.Commit, value.Value, problem)
 			told[problem] = true
-		case problem == "" && len(withoutRefused(newer)) > 0:
+		case problem == "" && len(newer) > 0:
 			t.Errorf("%s accepts a field with the tag since: %+v\n%s", release.Commit, newer, value.Value)
 		}
 	}
-}
-
-// refusedFields are the fields that the first release can read, but refuses because it lacks the feature. "" stands for
-// whole keys.
-var refusedFields = []string{"tls", "requireAuth", "auth", "claims", "forwardAuthorization", "limits.rate", "limits.maxLongLived", "http2", "mirror", "cors", "type", "static", "compression", "tunnel", "scope", ""}
-
-func withoutRefused(parts []Newer) []Newer {
-	return slices.DeleteFunc(parts, func(p Newer) bool { return slices.Contains(refusedFields, p.Field) })
 }
 
 // The tests of the first release generated these values, see random_test.go there.
@@ -94,7 +83,7 @@ func TestValuesOfTheFirstReleaseAreRead(t *testing.T) {
 		if _, err := DecodeStored(value.Key, value.Value); err != nil {
 			t.Errorf("%s\n%v", value.Value, err)
 		}
-		if newer := withoutRefused(NewerParts(value.Key, value.Value)); len(newer) > 0 {
+		if newer := NewerParts(value.Key, value.Value); len(newer) > 0 {
 			t.Errorf("%s: %+v is reported as newer", value.Value, newer)
 		}
 	}

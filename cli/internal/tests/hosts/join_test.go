@@ -31,7 +31,7 @@ func TestHostsWithDockerAndAPublicAddressJoin(t *testing.T) {
 
 func TestMemberKeepsTheAddressOfABridge(t *testing.T) {
 	t.Parallel()
-	old := released.All()[5].Agent(t)
+	old := released.At(0).Agent(t)
 	hosttest.Run(t, func(network *hosttest.Network) {
 		n := newNode(t, withDocker(network.Add())).runProgram(old)
 		for range 2 {

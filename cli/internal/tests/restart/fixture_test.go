@@ -49,6 +49,8 @@ type node struct {
 	command            func(string, ...string) *exec.Cmd
 	args               []string
 	main               atomic.Int64
+	// programs are those of its start and of its next restarts. After the last, it runs the current version.
+	programs []string
 }
 
 // startAlone starts a node on loopback.
@@ -58,11 +60,12 @@ func startAlone(t *testing.T, flags ...string) *node {
 	return n
 }
 
-// startCluster starts three voters on separate hosts.
-func startCluster(t *testing.T, network *hosttest.Network) (nodes []*node) {
+// startCluster starts three voters on separate hosts, each with the programs of node.programs.
+func startCluster(t *testing.T, network *hosttest.Network, programs ...string) (nodes []*node) {
 	for i := range 3 {
 		h := network.Add()
 		n := &node{t: t, name: fmt.Sprint("node-", i), command: h.Command, http: h.IP + ":8080", https: h.IP + ":8443", named: h.IP + ":9000"}
+		n.programs = programs
 		flags := []string{"--gossip", h.IP + ":7946"}
 		if i > 0 {
 			_, token, _ := strings.Cut(nodes[0].cli("token", "join"), "gvt1.")
@@ -186,8 +189,12 @@ func (n *node) receive(report string, sender []byte) {
 func (n *node) pid() int { return int(n.main.Load()) }
 
 func (n *node) installAgent() {
+	next := programs.Path(n.t, "agent")
+	if len(n.programs) > 0 {
+		next, n.programs = n.programs[0], n.programs[1:]
+	}
 	os.Remove(n.file("program"))
-	must(n.t, os.Symlink(programs.Path(n.t, "agent"), n.file("program")))
+	must(n.t, os.Symlink(next, n.file("program")))
 }
 
 func (n *node) install(program string) {

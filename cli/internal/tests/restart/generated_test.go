@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/cli/programs"
+	"grapevine/cli/released"
 	"grapevine/gateway/login/logintest"
 	"grapevine/internal/testing/hosttest"
 	"grapevine/internal/testing/testseed"
@@ -43,6 +45,18 @@ func TestRestartsOfThreeHosts(t *testing.T) {
 	hosttest.Run(t, func(network *hosttest.Network) { playRestarts(t, hosttest.OwnIP, startCluster(t, network), rounds) })
 }
 
+func TestRestartsFromThePreviousReleaseAndBack(t *testing.T) {
+	t.Parallel()
+	old, current := released.Previous().Agent(t), programs.Path(t, "agent")
+	hosttest.Run(t, func(network *hosttest.Network) {
+		nodes := startCluster(t, network, old, current, old)
+		playRestarts(t, hosttest.OwnIP, nodes, 2)
+		for _, n := range nodes {
+			testutil.Contains(t, n.cli("status"), released.Previous().Commit)
+		}
+	})
+}
+
 func playRestarts(t *testing.T, ip string, nodes []*node, rounds int) {
 	random := rand.New(rand.NewPCG(testseed.First(t), 0))
 	b := newBackend(t, ip)
@@ -59,6 +73,7 @@ func playRestarts(t *testing.T, ip string, nodes []*node, rounds int) {
 	}
 	for range rounds {
 		for _, i := range random.Perm(len(nodes)) {
+			nodes[i].installAgent()
 			playRestart(b, random, nodes, nodes[i])
 			if t.Failed() {
 				return

@@ -18,8 +18,8 @@ const (
 
 // change is an intended difference from the last release.
 type change struct {
-	// what describes the change. If needsAction, it is a part of exactly one row of the upgrade page, below the heading
-	// of the last release. Other changes have no row.
+	// what describes the change. If needsAction, it is a part of exactly one row in the first section of
+	// CHANGELOG.md. Other changes have no row.
 	what        string
 	needsAction bool
 	reason      reason
@@ -27,13 +27,13 @@ type change struct {
 	matches func(difference) bool
 }
 
-func TestAcceptedChangesAreOnTheUpgradePage(t *testing.T) {
-	page, err := os.ReadFile("../../../../docs/operations/upgrading.md")
+func TestAcceptedChangesAreInTheChangelog(t *testing.T) {
+	page, err := os.ReadFile("../../../../CHANGELOG.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	heading := "### From " + lastRelease().Commit
-	_, section, _ := strings.Cut(string(page), heading+"\n") // a release without rows has no heading
+	const heading = "## Unreleased"
+	_, section, _ := strings.Cut(string(page), heading)
 	section, _, _ = strings.Cut(section, "\n#")
 	for _, c := range acceptedChanges {
 		rows := 0

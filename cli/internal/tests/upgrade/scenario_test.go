@@ -50,7 +50,7 @@ type scenario struct {
 }
 
 // newScenario generates a configuration that may have faults, and no requests yet.
-func newScenario(t *testing.T, seed uint64, level int) *scenario {
+func newScenario(t *testing.T, seed uint64) *scenario {
 	// The path of t.TempDir can be too long for a unix socket.
 	dir, err := os.MkdirTemp("", "upgrade")
 	if err != nil {
@@ -60,7 +60,6 @@ func newScenario(t *testing.T, seed uint64, level int) *scenario {
 	s := &scenario{servers: startServers(t), dir: dir, listeners: map[string]string{}}
 	s.values = &values{
 		Rand:     rand.New(rand.NewPCG(seed, 0)),
-		level:    level,
 		types:    typePools(s.servers),
 		fields:   fieldPools(s.servers, dir),
 		favoured: map[string]bool{},

@@ -11,11 +11,11 @@
 package upgrade
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"grapevine/cli/programs"
@@ -33,13 +33,13 @@ func TestMain(m *testing.M) {
 
 func TestUpgradeKeepsBehaviour(t *testing.T) {
 	testutil.Slow(t)
-	before, level := oldProgram(t)
+	before := oldProgram(t)
 	after := newProgram(t)
 	exemptions := countAcceptedChanges(t)
 	for _, seed := range seeds(t) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
-			s := newScenario(t, seed, level)
+			s := newScenario(t, seed)
 			before.prune(t, s)
 			s.addRequests()
 			report(t, seed, s, unacceptedDifferences(t, s, before, after, exemptions))
@@ -47,24 +47,8 @@ func TestUpgradeKeepsBehaviour(t *testing.T) {
 	}
 }
 
-func lastRelease() released.Release {
-	all := released.All()
-	return all[len(all)-1]
-}
-
-// oldProgram also returns the feature level: that of the release whose commit is in GRAPEVINE_OLD, or else of the last.
-func oldProgram(t *testing.T) (p program, level int) {
-	name := os.Getenv("GRAPEVINE_OLD")
-	if name == "" {
-		name = lastRelease().Commit
-	}
-	level = lastRelease().Level
-	for _, r := range released.All() {
-		if strings.Contains(name, r.Commit) {
-			level = r.Level
-		}
-	}
-	return namedProgram(t, name), level
+func oldProgram(t *testing.T) program {
+	return namedProgram(t, cmp.Or(os.Getenv("GRAPEVINE_OLD"), released.Previous().Commit))
 }
 
 func newProgram(t *testing.T) program {

@@ -19,7 +19,6 @@ import (
 // are often invalid in some part; see prune.
 type values struct {
 	*rand.Rand
-	level  int // the feature level of the old program; newer fields are left out
 	types  map[string][]any
 	fields map[string][]any
 	least  float64 // the lowest probability that a field is set
@@ -57,11 +56,10 @@ func fieldsOf(t reflect.Type) (fields []field) {
 	return fields
 }
 
-// level returns the feature level that added the field.
-func (f field) level() int {
-	first, _, _ := strings.Cut(f.Tag.Get("since"), ",")
-	level, _ := strconv.Atoi(first) // 0 for "1:a", where only a value is new
-	return level
+// isNew reports whether the last release lacks the field. A tag such as "11:a" means that only a value is new.
+func (f field) isNew() bool {
+	since := f.Tag.Get("since")
+	return since != "" && !strings.Contains(since, ":")
 }
 
 func (f field) stopsRequests() bool {
@@ -80,7 +78,7 @@ func (v *values) object(t reflect.Type) object {
 	o := object{}
 	fields := fieldsOf(t)
 	for _, f := range fields {
-		if f.level() <= v.level && v.chance(max(v.least, v.frequency(f, len(fields)))) {
+		if !f.isNew() && v.chance(max(v.least, v.frequency(f, len(fields)))) {
 			o[f.name] = v.value(f.Type, f)
 		}
 	}
