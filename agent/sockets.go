@@ -90,8 +90,7 @@ func (p proxySockets) openPackets(address string) (net.PacketConn, error) {
 	return net.ListenPacket("udp", address)
 }
 
-// store passes the proxy's TCP sockets to systemd, except for those that systemd already keeps. It doesn't pass the UDP
-// socket, because earlier releases don't start with one.
+// store passes the proxy's TCP sockets to systemd, except for those that systemd already keeps.
 func (p proxySockets) store(l *listeners) error {
 	var errs []error
 	for name, listener := range map[string]net.Listener{"http": l.http, "https": l.https} {

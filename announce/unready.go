@@ -12,8 +12,7 @@ import (
 // SetUnready says whether the instance must get no requests, not even if no other one is healthy. An unready instance keeps its
 // route, and a drain or a weight that an operator has set. The value also applies to later announcements.
 //
-// If the connection to the agent is lost, SetUnready waits for a new one until ctx ends. An agent of an earlier release causes a
-// *RefusedError; drain the instance then. Calls must not overlap.
+// If the connection to the agent is lost, SetUnready waits for a new one until ctx ends. Calls must not overlap.
 func (a *Announcer) SetUnready(ctx context.Context, unready bool) error {
 	before := a.unready.Swap(unready)
 	return a.patch(ctx, "unready", heartbeat{Unready: &unready}, func() { a.unready.Store(before) })

@@ -68,7 +68,6 @@ func gatewaySettings(s setup) (object, error) {
 	cluster["destinations"] = object{"one": object{"address": fmt.Sprintf("%s://127.0.0.1:%d", scheme, s.upstream)}}
 	if s.announced {
 		delete(cluster, "destinations")
-		// This is the long form of "on", which releases below feature level 6 don't know.
 		cluster["resilience"] = object{"circuitBreaker": object{"failureThreshold": 0.5}}
 	}
 	if s.logged() {

@@ -16,7 +16,7 @@ import (
 func TestClusters(t *testing.T) {
 	booking := gateway.LiveCluster{
 		ID: "booking", Source: "operator", Balancing: "roundRobin", InFlight: 3, LongLived: 2, MaxConcurrent: 10, MaxConnections: 5,
-		Breaker: &gateway.ForwardBreaker{State: "open", OpenForMs: 12_000}, Destinations: []gateway.ForwardDestination{
+		Breaker: &gateway.ForwardBreaker{State: "open", OpenForMs: 12_000, OpensWhen: "half of the calls fail", Counted: "5xx responses"}, Destinations: []gateway.ForwardDestination{
 			{Address: "http://10.0.0.1:80", Weight: 1, InFlight: 3, Health: "healthy", ByOthers: true, Use: "yes"},
 			{Address: "http://10.0.0.2:80", Weight: 1, Health: "ejected", Use: "last", Why: "10.0.0.2:80: connect: dial tcp 10.0.0.2:80: connect: connection refused"},
 		},
@@ -45,8 +45,9 @@ func TestClusters(t *testing.T) {
 		"http://10.0.0.1:80  1       3/5       healthy by others  yes\n"+
 		"http://10.0.0.2:80  1       0/5       ejected            last  connection refused\n",
 		"breaker open for another 12s, 0 calls succeeded and 0 failed\n"+
+			"it opens when half of the calls fail\nfailures are 5xx responses\n"+
 			"traffic of this token's routes: 8.0 requests/s; 2xx 25%, 3xx 0%, 4xx 0%, 5xx 25%; refused 0%, abandoned 50%, failed 25%; p50 3.0ms, p99 40.0ms\n"+
-			"no traffic figures from edge-3, because of an older version or a missing answer\n", "GET /v1/clusters/booking", "GET /v1/stats?cluster=booking")
+			"no traffic figures from edge-3, which did not answer\n", "GET /v1/clusters/booking", "GET /v1/stats?cluster=booking")
 	s.checkAll(t, "clusters list --all", ""+
 		"ID       NODE    BREAKER               USED  INFLIGHT             PROBLEMS\n"+
 		"booking  edge-1  open for another 12s  1/2   3/10 (2 long-lived)  http://10.0.0.2:80 ejected\n"+
@@ -112,8 +113,8 @@ func TestADestinationHasOneState(t *testing.T) {
 		r, _ := newPrepared(t, map[string]any{
 			"GET /v1/clusters/shop": gateway.LiveCluster{ID: "shop", Destinations: []gateway.ForwardDestination{d}},
 			"GET /v1/stats": api.Stats{Health: []stats.HealthState{
-				{Address: "http://used", State: "unknown", Answering: 1},
-				{Address: "http://sick", State: "unknown", ServerErrors: true, Nodes: []string{"b"}, Why: "a reason"},
+				{Address: "http://used", State: "unknown", Answering: 1, Condition: "answering"},
+				{Address: "http://sick", State: "unknown", ServerErrors: true, Condition: "failing", Nodes: []string{"b"}, Why: "a reason"},
 			}},
 		}).call("clusters show shop")
 		if got := strings.Join(strings.Fields(r.stdout), " "); !strings.Contains(got, d.Address+" 0 0 "+want) {

@@ -8,18 +8,23 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/operation"
 )
 
 func TestDoctor(t *testing.T) {
+	var alarms finding.Alarms
+	alarms.Add(finding.CertificateExpiring, "certificate shop (gateway/certs/shop) expires on 2026-01-01").Remedy = "run agent certs set shop --cert FILE"
+	alarms.Add(finding.CertificateNotObtained, `gateway/config/acme: macKey "secret:gone": the key does not exist`)
+	alarms.Add(finding.ProviderFailing, "provider main: its keys can't be fetched since 2026-01-01T00:00:00Z: the response has status 500")
+	alarms.Add(finding.DiskFull, "this node's disk is full: 1 MB")
 	answers := map[string]any{
 		"GET /v1/status": api.Status{
 			Node: api.Node{
+				Findings: alarms,
 				PID: 7, Listeners: map[string]string{"http": "0.0.0.0:8080", "admin": "10.0.0.1:8500", "metrics": "127.0.0.1:9"},
-				CertificateAlarms: []string{"certificate shop (gateway/certs/shop) expires on 2026-01-01; run agent certs set shop --cert FILE", `gateway/config/acme: macKey "secret:gone": the key does not exist`},
-				ProviderAlarms:    []string{"provider main: its keys can't be fetched since 2026-01-01T00:00:00Z: the response has status 500"},
 			},
-			Ready: true, Cluster: &api.ClusterStatus{Voters: 3, Reachable: 2, Tolerance: "2 of 3 voters can be reached: losing one of them stops writes", Alarms: []string{"this node's disk is full: 1 MB; free some space, or delete keys"}},
+			Ready: true, Cluster: &api.ClusterStatus{Voters: 3, Reachable: 2, Tolerance: "2 of 3 voters can be reached: losing one of them stops writes"},
 			Table: api.TableStatus{Rev: "1.2", Faults: []spec.Fault{{Key: "gateway/clusters/a", Field: "tls.ca", Value: "certs:root", Problem: "there is no key gateway/certs/root"}, {Key: "gateway/routes/x", Problem: "is bad"}}},
 		},
 		"GET /v1/members":          api.MemberList{Members: []api.Member{{Node: "edge-1", Role: "voter", Status: "alive"}, {Node: "edge-2", Role: "voter", Status: "dead"}}},
@@ -81,6 +86,8 @@ func TestDoctor(t *testing.T) {
 }
 
 func TestDoctorTriesProviders(t *testing.T) {
+	var alarms finding.Alarms
+	alarms.Add(finding.ProviderFailing, "provider main: its keys can't be fetched").Subject = "main"
 	for _, row := range []struct {
 		answer any
 		want   []string
@@ -90,13 +97,13 @@ func TestDoctorTriesProviders(t *testing.T) {
 			{Provider: "other", Part: "keys", Result: "ok"},
 			{Provider: "other", Part: "login", Result: "unclear", Problem: "is odd", Fix: "log in"},
 		}}, []string{"problem provider main: metadata: is down start it", "advice provider other: login: is odd log in"}},
-		{&operation.Problem{Status: 404, Code: "not_found"}, []string{"problem provider main: its keys", "advice the providers of tokens were not tried: version old"}},
+		{&operation.Problem{Status: 500, Detail: "it broke"}, []string{"problem provider main: its keys", "advice the providers of tokens were not tried: it broke"}},
 		{&operation.Problem{Status: 403, Code: "denied"}, []string{"problem provider main: its keys", "advice the providers of tokens were not tried: this token"}},
 	} {
 		r, _ := newPrepared(t, map[string]any{
-			"GET /v1/status":  api.Status{Node: api.Node{Version: "old", ProviderAlarms: []string{"provider main: its keys can't be fetched"}}, Ready: true, Table: api.TableStatus{Rev: "1.2"}},
-			"GET /v1/members": api.MemberList{}, "GET /v1/kv": api.Listing{Keys: []string{"gateway/config/auth"}}, "GET /v1/exposure": gateway.Exposure{Upgrade: []spec.Fault{}},
-			"POST /v1/providers/check": row.answer, "GET /buildinfo.json": api.BuildInfo{Level: spec.FeatureLevel},
+			"GET /v1/status":  api.Status{Node: api.Node{Findings: alarms}, Ready: true, Table: api.TableStatus{Rev: "1.2"}},
+			"GET /v1/members": api.MemberList{}, "GET /v1/kv": api.Listing{Keys: []string{"gateway/config/auth"}}, "GET /v1/exposure": gateway.Exposure{},
+			"POST /v1/providers/check": row.answer,
 		}).call("doctor")
 		text := strings.Join(strings.Fields(r.stdout), " ")
 		if !strings.Contains(text, row.want[0]) || !strings.Contains(text, row.want[1]) || strings.Count(r.stdout, "\n") != 3 {

@@ -8,22 +8,24 @@ import (
 
 const someStats = `{"rev":"1.7","requestsPerSecond":1203,"errorsPerSecond":1,"p50Ms":0.54,"p99Ms":48.2,"connections":12,
 "nodes":[
- {"node":"a","status":"alive","leader":true,"requestsPerSecond":1203,"errorsPerSecond":1,"p50Ms":0.54,"p99Ms":48.2,"connections":12,"certificateExpires":"2030-01-02T00:00:00Z"},
+ {"node":"a","status":"alive","leader":true,"failedShare":0.0008,"requestsPerSecond":1203,"errorsPerSecond":1,"p50Ms":0.54,"p99Ms":48.2,"connections":12,"certificateExpires":"2030-01-02T00:00:00Z"},
  {"node":"b","status":"alive"},
  {"node":"c","status":"dead","problem":"the node is dead"}],
 "routes":[
  {"id":"shop","requestsPerSecond":1200,"p50Ms":0.5,"p99Ms":9},
  {"id":"","requestsPerSecond":2,"p50Ms":0.5,"p99Ms":1},
- {"id":"pay","requestsPerSecond":1,"errorsPerSecond":1,"p50Ms":20,"p99Ms":50}],
-"health":[{"cluster":"pay","state":"open","count":2}]}`
+ {"id":"pay","requestsPerSecond":1,"errorsPerSecond":1,"failedShare":1,"p50Ms":20,"p99Ms":50}],
+"attention":[
+ {"severity":"critical","title":"The circuit breaker of pay is open","cause":"on 2 nodes","command":"agent clusters show pay"}]}`
 
 func TestTop(t *testing.T) {
 	const want = `2 of 3 nodes reporting, revision 7, led by a
 1203 requests/s, <0.1% errors, p50 0.5ms, p99 48ms, 12 connections
 
-PROBLEM     DETAILS
-open        circuit breaker of pay, on 2 nodes
-no figures  c: the node is dead
+PROBLEM   DETAILS
+critical  The circuit breaker of pay is open
+          on 2 nodes
+          next: agent clusters show pay
 
 NODE    STATUS  LAG  REQ/S  ERRORS  UNSERVED  P50    P99   CONNS  CERT EXPIRES
 c       dead    0    -      -       -         -      -     -      -

@@ -69,7 +69,7 @@ type tokenFields Token
 // MarshalJSON returns the form in the store.
 func (t Token) MarshalJSON() ([]byte, error) {
 	stored := storedToken{tokenFields: tokenFields(t)}
-	if t.scope().NewerField() != "" {
+	if !t.scope().HasOnlyPrefixes() {
 		stored.ScopedHash = t.Hash
 		stored.Hash = ""
 	}

@@ -52,9 +52,8 @@ func (m *Manager) readPair(view kv.View, name kv.Key, before pair) pair {
 	return p
 }
 
-// readPairs returns the usable certificates of all authorities by their certificateKey. A leader of feature level 1
-// writes a private key and its certificate one after the other. While they don't match, the result contains the pair
-// from before.
+// readPairs returns the usable certificates of all authorities by their certificateKey. While a stored pair can't
+// be used, the result contains the one from before.
 func (m *Manager) readPairs(view kv.View, before map[kv.Key]pair) map[kv.Key]pair {
 	all := make(map[kv.Key]pair, len(before))
 	for entry := range view.Under(certificatesPrefix) {

@@ -208,7 +208,7 @@ func (h *host) untilDue(ctx context.Context) time.Duration {
 	return h.until(due)
 }
 
-// readMetadata takes what the server has said when it issued leaf. If a node of feature level 1 was interrupted, the
+// readMetadata takes what the server has said when it issued leaf. In data that feature level 1 has stored, the
 // file may be missing or describe the previous certificate.
 func (h *host) readMetadata(view kv.View, leaf *x509.Certificate) {
 	h.account, h.advice, h.nextQuery = "", acme.RenewalInfo{}, time.Time{}

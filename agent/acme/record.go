@@ -8,8 +8,7 @@ import (
 	"grapevine/kv"
 )
 
-// progressPrefix has the records of hosts that have not failed. Nodes of all feature levels raise an alarm for each key
-// below problemsPrefix.
+// progressPrefix has the records of hosts that have not failed. Each key below problemsPrefix raises an alarm.
 const progressPrefix = "cluster/acme-hosts"
 
 func progressKey(host string) kv.Key { return kv.Key(progressPrefix + "/" + safe(host)) }

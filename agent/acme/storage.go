@@ -15,14 +15,14 @@ import (
 )
 
 // Prefix is the prefix of the keys with accounts, certificates and challenges. Their names and contents are those of
-// the files of the library certmagic, with which nodes of feature level 1 read and write them.
+// the files of the library certmagic.
 const Prefix = "cluster/acme/"
 
 const (
 	certificatesPrefix = Prefix + "certificates"
 	serversPrefix      = Prefix + "acme" // accounts and challenges
 	challengeFolder    = "/challenge_tokens/"
-	locksPrefix        = "cluster/acme-locks" // only nodes of feature level 1 write these keys
+	locksPrefix        = "cluster/acme-locks" // left in the data of feature level 1
 )
 
 var (

@@ -31,7 +31,6 @@ type sale struct{ consumer, period string }
 
 func openMarket(t *testing.T, s *agenttest.Simulation, quota int, consumers ...string) *market {
 	first := s.Nodes[0]
-	first.Await("feature level 3", time.Minute, func() bool { return first.Cluster.LowestLevel() >= 3 })
 	first.MustSet("gateway/policies/plan", fmt.Sprintf(`{"by":"caller","quota":{"limit":%d}}`, quota))
 	first.MustSet("gateway/routes/api", `{"path":"/api","respond":{},"credentials":{"apiKey":{}}}`)
 	for _, name := range consumers {

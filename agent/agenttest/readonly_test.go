@@ -415,28 +415,15 @@ func TestJoiningWithReadOnlyEdges(t *testing.T) {
 			}
 		}
 		const node = "01h00000000000000000000099"
-		current, older := identity.Joining{Level: cluster.FeatureLevel}, identity.Joining{}
+		current := identity.Joining{Level: cluster.FeatureLevel}
 		for _, role := range []identity.Role{identity.Voter, identity.Edge, identity.AnnouncingEdge} {
 			altered := token
 			altered.Role = role
 			want("a token altered to "+string(role), join(altered, current, node), identity.ReasonRole)
 		}
 
-		key := "gateway/nodes/" + edge.ID
-		<-time.After(5 * time.Second)
-		facts := edge.Get(key)
-		mustPut(t, edge, key, `{"name":"old","level":2}`)
-		<-time.After(time.Second)
-		want("beside an older node", join(token, current, node), identity.ReasonLevel)
-		if _, _, err := voter.Cluster.CreateToken(t.Context(), api.TokenWish{Role: "edge", ReadOnly: true}); err == nil || !strings.Contains(err.Error(), "old () has 2") {
-			t.Errorf("a token beside an older node: %v", err)
-		}
-		mustPut(t, edge, key, facts)
-		<-time.After(time.Second)
-
 		s.Grow(1, readOnlyEdge)
 		readOnly := s.Nodes[2]
-		want("an older node", join(edgeToken, older, node), identity.ReasonLevel)
 		// A read-only edge forwards no join, so this succeeds only if it has redirected the node without seeing the token.
 		current.Seeds = []string{readOnly.IP + ":7946"}
 		readOnly.Await("the tokens", time.Minute, func() bool { return readOnly.Cluster.CaughtUp() })
@@ -450,17 +437,6 @@ func TestJoiningWithReadOnlyEdges(t *testing.T) {
 		voter.Start()
 		s.AwaitLeader(time.Minute)
 		want("the id of an edge", join(token, identity.Joining{Level: cluster.FeatureLevel}, edge.ID), identity.ReasonTaken)
-
-		readOnly.Await("the voter", time.Minute, func() bool { return readOnly.Alive() == 2 })
-		readOnly.Crash()
-		voter.Await("the death", time.Minute, func() bool { return voter.Alive() == 1 })
-		want("an older node beside a dead read-only edge", join(edgeToken, older, node), identity.ReasonLevel)
-		if _, err := voter.Cluster.RemoveMember(t.Context(), readOnly.Name, false); err != nil {
-			t.Fatal(err)
-		}
-		if err := join(edgeToken, older, node); err != nil {
-			t.Errorf("an older node after the removal: %v", err)
-		}
 	})
 }
 

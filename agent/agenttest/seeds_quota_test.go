@@ -17,7 +17,6 @@ type seedBill struct {
 
 func (r *seedRun) openBill() {
 	first := r.nodes[0]
-	first.Await("feature level 3", time.Minute, func() bool { return first.Cluster.LowestLevel() >= 3 })
 	first.MustSet("gateway/policies/billed", `{"by":"all","quota":{"limit":1000000}}`)
 	first.MustSet("gateway/routes/billed", `{"path":"/billed","respond":{},"limits":{"rate":"billed"}}`)
 	r.bill.isOpen = true

@@ -5,8 +5,7 @@ import (
 	"grapevine/gateway"
 )
 
-// withConditions returns a copy of states, which are sorted by cluster, with the conditions of the destinations. The node
-// that answers derives them, so that the states from older nodes have them too.
+// withConditions returns a copy of states, which are sorted by cluster, with the conditions of the destinations.
 func (a *API) withConditions(states []stats.HealthState) []stats.HealthState {
 	all := []stats.HealthState{}
 	var declared map[string]gateway.ForwardDestination

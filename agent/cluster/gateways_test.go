@@ -69,13 +69,6 @@ func TestReceiptNamesTheNodesThatLackARevision(t *testing.T) {
 		pass(time.Second)
 		a.n.Served(rev.Next(), "same")
 		expect(t, sentenceAbout(driftAlarm, a.list()), "")
-
-		c.stop()
-		a.respond(callAwait, api.Receipt{Nodes: 2, Of: 2})
-		a.claim(NodeFacts{Level: 3})
-		expect(t, await(b, 100).Unreachable, nil)
-		a.claim(NodeFacts{Level: 2}) // it doesn't name the dead nodes itself
-		expect(t, await(b, 100), api.Receipt{Nodes: 2, Of: 2, Unreachable: []string{"c"}})
 	})
 }
 

@@ -21,13 +21,13 @@ const (
 	recentTime = 24 * time.Hour
 	// maxGoneAsked is the maximum number of owners in a call of callGone.
 	maxGoneAsked = 4096
-	// localRecent, followed by the id of a member that was recently alive, is the name of a local value. From feature level
-	// 4, that is settledMark if its death is settled, and otherwise empty.
+	// localRecent, followed by the id of a member that was recently alive, is the name of a local value. That
+	// is settledMark if its death is settled, and otherwise empty.
 	localRecent = "cluster/recent/"
 	settledMark = "settled"
 )
 
-// callGone returns those of the owners whose keys a node has hidden or dropped. It exists from feature level 3.
+// callGone returns those of the owners whose keys a node has hidden or dropped.
 var callGone = peer.Post[[]kv.OwnerID, []kv.OwnerID]("/node/gone")
 
 // recentMember is a member that this node has seen alive, and whose keys it still shows.

@@ -104,15 +104,11 @@ func TestRightsOfEachRole(t *testing.T) {
 			testutil.ErrorContains(t, errorOf(b.n.Propose(t.Context(), kv.Txn{Else: []kv.Op{op}})), "only voters may write this key")
 		}
 
-		refusal := func(node string, role identity.Role, level int) string {
-			return fmt.Sprint(a.checkJoin(&identity.JoinRequest{Node: node, Role: role, Level: level}))
+		refusal := func(node string, role identity.Role) string {
+			return fmt.Sprint(a.checkJoin(&identity.JoinRequest{Node: node, Role: role, Level: FeatureLevel}))
 		}
-		expect(t, refusal(c.node, identity.ReadOnlyEdge, 3), "<nil>")
-		testutil.Contains(t, refusal(c.node, identity.Edge, 3), "can't become read-only, or stop being so")
-		testutil.Contains(t, refusal("new", identity.Edge, 2), "first remove nodes c, d")
-		b.claim(NodeFacts{Level: 2})
-		expect(t, refusal("new", identity.Edge, 3), "<nil>")
-		testutil.Contains(t, refusal("new", identity.ReadOnlyEdge, 3), "node b () has 2")
+		expect(t, refusal(c.node, identity.ReadOnlyEdge), "<nil>")
+		testutil.Contains(t, refusal(c.node, identity.Edge), "can't become read-only, or stop being so")
 
 		plane := &restrictedPlane{Plane: a.plane(), m: a.member, from: c.id.Self()}
 		foreign := ephemeral.AppendChange(nil, kv.OwnerChange{Owner: "x", Incarnation: 1 << 20, Seq: 1})

@@ -45,7 +45,7 @@ func TestCandidatesForAVote(t *testing.T) {
 		clear(all.seen)
 		c.respond(callSelf, selfResponse{Server: c.node, Problem: "no disk"})
 		expect(t, find(c.node).Broken, true)
-		c.respond(callSelf, selfResponse{Server: c.node})
+		c.respond(callSelf, selfResponse{Server: c.node, Rev: a.self().Rev})
 		pass(10 * time.Second)
 		expect(t, find(c.node).Broken, true)
 		pass(1)

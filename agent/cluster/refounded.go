@@ -10,7 +10,7 @@ import (
 	"grapevine/kv"
 )
 
-// Names of local values of feature level 9. Earlier releases ignore them.
+// Names of local values.
 const (
 	// localFounded is when the node founded its cluster, in RFC 3339.
 	localFounded = "cluster/founded"

@@ -88,7 +88,7 @@ func (m *member) replacements(ctx context.Context) []string {
 	return slices.DeleteFunc(outside, func(node string) bool { return !slices.Contains(capable, node) })
 }
 
-// promoteOneOf tries until it succeeds or ctx is done. It asks as an operator would, so the leader may be of an earlier release.
+// promoteOneOf tries until it succeeds or ctx is done.
 func (m *member) promoteOneOf(ctx context.Context, nodes []string) {
 	goal := m.n.rev()
 	for sleep.For(ctx, keepQuorumPoll) {

@@ -45,7 +45,7 @@ func TestChangeThatWouldChangeNothingIsMade(t *testing.T) {
 }
 
 func TestPositionOfANode(t *testing.T) {
-	for rev, want := range map[string]bool{"": false, "garbage": true, "1.9": true, "2.4": true, "2.5": false, "2.6": false} {
+	for rev, want := range map[string]bool{"": true, "garbage": true, "1.9": true, "2.4": true, "2.5": false, "2.6": false} {
 		expect(t, []any{rev, selfResponse{Rev: rev}.isBehind(kv.Rev{Epoch: 2, Rev: 5})}, []any{rev, want})
 	}
 	store := emptyStore(t)

@@ -14,7 +14,7 @@ type Cluster interface {
 	Leader() string
 	// Members returns a new list of all known nodes, including this one.
 	Members() []Member
-	// Reports returns false for a node that can't take part, because it has no gateway or runs an older version.
+	// Reports returns false for a node that can't take part, because it has no gateway.
 	Reports(node string) bool
 	// Call calls Recorder.Answer on another node.
 	Call(ctx context.Context, to Member, request Request) (Response, error)

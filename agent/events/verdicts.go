@@ -17,7 +17,7 @@ func (r *reporter) verdicts() (entries []entry) {
 		if !isRecent || slices.ContainsFunc(j.Entries, func(known entry) bool { return known.ID == e.ID }) {
 			continue
 		}
-		// Nodes of all feature levels regard an event without Resolves as an open problem.
+		// An event without Resolves would be an open problem.
 		e.Resolves = e.ID
 		entries = append(entries, entry{Event: e, Problem: e.Kind})
 	}

@@ -35,7 +35,7 @@ type JoinRequest struct {
 	Version string    `json:"version"` // of its program
 	Address string    `json:"address"` // that it will advertise, host:port; "" to use the observed one
 	Time    time.Time `json:"time"`    // by its clock
-	// Level is the feature level of its program. Programs below level 3 send none.
+	// Level is the feature level of its program.
 	Level int `json:"level,omitempty"`
 	// Forwarded is set by a node that forwards the request. It is forwarded only once.
 	Forwarded bool `json:"forwarded,omitempty"`

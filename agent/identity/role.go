@@ -17,7 +17,7 @@ const (
 	Voter Role = "voter"
 	// Edge serves, gossips and announces, and never votes.
 	Edge Role = "edge"
-	// ReadOnlyEdge serves, and other nodes let it change nothing. Nodes below feature level 3 reject its certificate.
+	// ReadOnlyEdge serves, and other nodes let it change nothing.
 	ReadOnlyEdge Role = "read-only-edge"
 	// AnnouncingEdge is a ReadOnlyEdge that may announce instances.
 	AnnouncingEdge Role = "read-only-announcing-edge"

@@ -84,8 +84,8 @@ func (m *Manager) leads() bool { return m.o.Cluster == nil || m.o.Cluster.Leads(
 func (m *Manager) alone() bool { return m.o.Cluster != nil && m.o.Cluster.CutOff() > 0 }
 
 // missingFor is how long a node waits for the leader to write the keys of a provider before it fetches them for
-// itself. The leader can't write them if the provider is only in the files of other nodes, if it can't reach the
-// provider, or if a node of an old version is in the cluster.
+// itself. The leader can't write them if the provider is only in the files of other nodes, or if it can't reach the
+// provider.
 const missingFor = 30 * time.Second
 
 // fetches reports whether this node fetches a provider's keys periodically.

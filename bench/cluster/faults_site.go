@@ -165,7 +165,7 @@ func (s *faultSite) startGrapevine(ctx context.Context, o options) (err error) {
 	return s.configSet(ctx, o, "gateway/config/defaults", s.proxy.defaults)
 }
 
-// configSet repeats the command until the new cluster has raised its feature level.
+// configSet repeats the command until the new cluster accepts it.
 func (s *faultSite) configSet(ctx context.Context, o options, key, value string) error {
 	socket := filepath.Join(o.dirOf(s.processes[0].name), "agent.sock")
 	var said []byte

@@ -155,7 +155,7 @@ func (s *slowSite) useAgents(ctx context.Context, processes []*process) error {
 		{"clusters/plain", `{` + destinations + `}`},
 		{"routes/plain", `{"path":"/plain","cluster":"plain"}`},
 	} {
-		var refusal error // until the cluster has raised its feature level
+		var refusal error // until the new cluster accepts writes
 		err := await(ctx, "the write of "+write[0], func() bool {
 			refusal = processes[0].call(ctx, http.MethodPut, "/v1/kv/gateway/"+write[0]+"?wait=all", write[1], nil)
 			return refusal == nil

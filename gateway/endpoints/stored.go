@@ -15,7 +15,7 @@ import (
 )
 
 // Prefix begins the keys of stored lists: Prefix{routeId}/{digest}/{nodeId}/{part}. The keys are below gateway/nodes/
-// because nodes of the first release forward only the kinds of ephemeral keys that they know.
+// because nodes forward only the kinds of ephemeral keys that they know.
 const Prefix = "gateway/nodes/endpoints/"
 
 // RouteOf returns the id of the route that a key belongs to, or "" if the key is not a part of a list.

@@ -58,7 +58,7 @@ type Finding struct {
 // id returns an identifier that is the same on all nodes for equal checks.
 func (c Check) id() string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %d %d %d %d", c.Address, c.Path, c.Host, c.Statuses, c.Interval, c.Timeout, c.Rise, c.Fall))
-	if c.TLS != "" { // checks without TLS must have the same id as in the first release
+	if c.TLS != "" { // the previous release must compute the same id
 		sum = sha256.Sum256(append(sum[:], c.TLS...))
 	}
 	if c.HTTP2 {

@@ -41,7 +41,7 @@ type Document struct {
 	EndSessionEndpoint    string `json:"endSessionEndpoint,omitempty"`
 
 	// SecretInBody means that the provider offers client_secret_post for its token endpoint, but not
-	// client_secret_basic. Nodes below feature level 2 ignore it.
+	// client_secret_basic.
 	SecretInBody bool `json:"secretInBody,omitempty"`
 	// IntrospectionSecretInBody is the same for the introspection endpoint.
 	IntrospectionSecretInBody bool `json:"introspectionSecretInBody,omitempty"`

@@ -28,7 +28,7 @@ type attempt struct {
 	Verifier string `json:"verifier,omitempty"` // for PKCE (RFC 7636); "" once the login is complete
 	Target   string `json:"target"`             // page to return to
 	Ends     int64  `json:"ends"`
-	// Access is set if the page needs the access token. It is of feature level 2.
+	// Access is set if the page needs the access token.
 	Access bool `json:"access,omitempty"`
 }
 

@@ -13,7 +13,7 @@ type Cluster interface {
 	// Renew sends a request to the node that is responsible for a session, which responds with Sessions.Renew. All nodes
 	// choose the same one. The answer is nil if that is this node, or if no node responds. alone reports whether no other
 	// node can have renewed the session.
-	Renew(ctx context.Context, session string, request json.RawMessage) (answer json.RawMessage, alone func() bool)
+	Renew(ctx context.Context, session string, request json.RawMessage) (answer json.RawMessage, alone bool)
 	// Revoke stores a provider's logout for all nodes. id identifies the provider's request.
 	Revoke(ctx context.Context, e *revocation.Entry, id string) error
 	// ReadOnly reports whether this node may not write revocations, and must call PassLogout in place of Revoke.
@@ -26,7 +26,7 @@ type Cluster interface {
 // back-channel logouts.
 func (s *Sessions) SetCluster(c Cluster) { s.cluster.Store(&c) }
 
-// renewalMessage is the request and the response of a renewal on another node. It needs feature level 2.
+// renewalMessage is the request and the response of a renewal on another node.
 type renewalMessage struct {
 	Provider string `json:"provider"`
 	// Purpose is the provider's purpose, which differs while a change of the settings is on its way.
@@ -45,8 +45,7 @@ func (p *provider) message(o outcome, access bool) (json.RawMessage, error) {
 }
 
 // renewInCluster renews a session on the node that is responsible for it. alone is as in Cluster.
-func (s *Sessions) renewInCluster(ctx context.Context, p *provider, old *session, access bool) (o outcome, alone func() bool) {
-	alone = func() bool { return false }
+func (s *Sessions) renewInCluster(ctx context.Context, p *provider, old *session, access bool) (o outcome, alone bool) {
 	request, err := p.message(outcome{session: old}, access)
 	if cluster := s.cluster.Load(); cluster != nil && err == nil {
 		var answer json.RawMessage

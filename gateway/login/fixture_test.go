@@ -136,14 +136,14 @@ type member struct {
 	self *login.Sessions
 }
 
-func (m member) Renew(ctx context.Context, _ string, request json.RawMessage) (answer json.RawMessage, alone func() bool) {
+func (m member) Renew(ctx context.Context, _ string, request json.RawMessage) (answer json.RawMessage, alone bool) {
 	if m.self != m.nodes[0] && !m.apart {
 		var err error
 		if answer, err = m.nodes[0].Renew(ctx, request); err != nil {
 			m.t.Error(err)
 		}
 	}
-	return answer, func() bool { return !m.apart }
+	return answer, !m.apart
 }
 
 func (member) Revoke(context.Context, *revocation.Entry, string) error { return errors.ErrUnsupported }

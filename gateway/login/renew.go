@@ -32,7 +32,7 @@ func (s *Sessions) renew(ctx context.Context, p *provider, old *session, access 
 	}
 	exchange.WillBlock(ctx)
 	o, alone := s.renewInCluster(ctx, p, known.session, access)
-	if !o.ended || alone() {
+	if !o.ended || alone {
 		s.renewals.learn(key, o)
 	} else if now := s.now(); now.Unix() < old.Confirmed && now.Before(time.Unix(old.Renew, 0).Add(doubtTime)) {
 		s.renewals.forget(key)

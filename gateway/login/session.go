@@ -35,7 +35,7 @@ type head struct {
 	// Renew is when the provider must be asked again.
 	Renew int64 `json:"renew"`
 
-	// The fields below are of feature level 2. Earlier nodes drop them when they write the cookie.
+	// The cookies of feature level 1 lack the fields below.
 
 	// ID stays the same in all renewals, and Round counts them.
 	ID    string `json:"id,omitempty"`

@@ -33,9 +33,6 @@ func TestDNSProvider(t *testing.T) {
 		if got, want := spec.NameUses(d.Value, spec.RefersToSecret), (spec.NameUse{Field: field, Kind: spec.RefersToSecret, Name: "gateway/secrets/t"}); len(got) != 1 || got[0] != want {
 			t.Errorf("%s: uses %v, want %v", provider, got, want)
 		}
-		if newer := spec.NewerParts(key, d.JSON); len(newer) == 0 || newer[len(newer)-1].Level != 3 {
-			t.Errorf("%s: the newer parts are %v, want the last at level 3", provider, newer)
-		}
 	}
 	for provider, want := range map[string]string{
 		`"zone":"example.com"`:            "give one of rfc2136, cloudflare",

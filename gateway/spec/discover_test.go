@@ -19,8 +19,8 @@ func TestDiscover(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", value, err)
 		}
-		if got, newer := d.Value.(*spec.Cluster).Discover.String(), spec.NewerParts(key, d.JSON); got != want || len(newer) != 1 || newer[0].Level != 2 {
-			t.Errorf("%s: got %q and %v, want %q at level 2", value, got, newer, want)
+		if got := d.Value.(*spec.Cluster).Discover.String(); got != want {
+			t.Errorf("%s: got %q, want %q", value, got, want)
 		}
 	}
 	for value, want := range map[string]string{

@@ -16,7 +16,6 @@ func (f *File) Encode() []byte {
 	sections := map[string]any{
 		"node": f.Node, "listeners": f.ListenersSection(), certificatesSection: f.Certificates, "routes": f.Routes, "clusters": f.Clusters, "config": config,
 	}
-	// Older versions don't know these sections.
 	if len(f.Consumers) > 0 {
 		sections["consumers"] = f.Consumers
 	}
@@ -35,7 +34,7 @@ func (f *File) Encode() []byte {
 	if len(f.Certs) > 0 {
 		sections["certs"] = f.Certs
 	}
-	if len(f.variables) > 0 { // so that their values can still be hidden; older versions ignore the field
+	if len(f.variables) > 0 { // so that their values can still be hidden
 		sections["x-variables"] = f.variables
 	}
 	return Encode(sections)

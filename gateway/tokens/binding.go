@@ -69,7 +69,7 @@ func (i *issuer) allowsUncheckedBinding() bool {
 }
 
 // UseFile provides the section of this node's files, which may be nil. Its allowUncheckedBinding applies even if the store
-// replaces the section, because the store can't have that field while the cluster has older nodes. Call it before Use.
+// replaces the section. Call it before Use.
 func (c *Checker) UseFile(auth *spec.Auth) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"sync"
 )
 
-// LevelHeader is the header in which a follower states its feature level. Agents of earlier releases ignore it.
+// LevelHeader is the header in which a follower states its feature level.
 const LevelHeader = "Grapevine-Level"
 
 // maxListed limits the followers that a node tells others about, and that a notice names.
@@ -19,7 +19,7 @@ const maxListed = 5
 // Follower describes the followers of one node that have the same client and level.
 type Follower struct {
 	Client string `json:"client"`          // as the author of a write would be named
-	Level  int    `json:"level,omitempty"` // 0 if it states none, as all releases below level 4 do
+	Level  int    `json:"level,omitempty"` // 0 if it states none
 	Node   string `json:"-"`               // the name of the node that it follows
 }
 

@@ -96,7 +96,7 @@ func checkRole(r Role) error {
 	return nil
 }
 
-// Flags of an encoded Meta. Nodes below feature level 3 ignore a member with flagReadOnly.
+// Flags of an encoded Meta.
 const (
 	flagNoGateway = 1 << iota
 	flagReadOnly

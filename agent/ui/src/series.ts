@@ -17,8 +17,8 @@ export function otherErrorRatio(t: Traffic): number {
   return Math.round(1000 * Math.max(0, Math.min(t.share4xx ?? 0, unexplained))) / 1000
 }
 
-/** As for outages, only a status below 400 is a success. Nodes of earlier releases report only errors. */
-export const unservedRatio = (t: Traffic): number => Math.min(1, Math.max(errorRatio(t), outcomeRatio(t) + otherErrorRatio(t)))
+/** As for outages, only a status below 400 is a success. */
+export const unservedRatio = (t: Traffic): number => Math.min(1, outcomeRatio(t) + otherErrorRatio(t))
 
 /** A route may be named like a property of all objects, such as constructor. */
 export const routeHistories = (stats: Stats): Map<string, PastTraffic[]> => new Map(Object.entries(stats.routeHistory ?? {}))

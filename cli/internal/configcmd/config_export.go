@@ -75,7 +75,7 @@ func runConfigExport(s *command.Session) error {
 		}
 		entries[id] = value
 	}
-	// Earlier releases don't know this section, so an empty one is only written to replace an older export.
+	// Few sites have requirements, so an empty section is only written to replace an older export.
 	_, err := os.Stat(filepath.Join(s.String("file"), "requirements.yaml"))
 	if len(sections["requirements"].(map[string]any)) == 0 && (err != nil || s.String("file") == "") {
 		delete(sections, "requirements")

@@ -24,9 +24,8 @@ func stateInCluster(d gateway.ForwardDestination, seen []stats.HealthState) (sta
 		if s.Address != d.Address {
 			continue
 		}
-		there := cmp.Or(s.Condition, s.ConditionOf(d)) // older nodes don't send it
-		if slices.Contains(BrokenStates, there) {
-			return there, "on " + escape.CutList(s.Nodes, 4) + ": " + neterror.WithoutAddress(s.Why)
+		if slices.Contains(BrokenStates, s.Condition) {
+			return s.Condition, "on " + escape.CutList(s.Nodes, 4) + ": " + neterror.WithoutAddress(s.Why)
 		}
 	}
 	return state, whyOf(d)

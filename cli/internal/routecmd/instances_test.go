@@ -13,13 +13,9 @@ func TestInstancesUsed(t *testing.T) {
 		"yes":                     {Serves: true, Use: "yes"},
 		"last: it is draining":    {Serves: true, Use: "last", Draining: true, Why: "it is draining"},
 		"no: another has its key": {Use: "no", Why: "another has its key"},
-		// Agents of d12cb4c don't send Use:
-		"yes ": {Serves: true},
-		"no":   {Serves: true, Draining: true},
-		"no: ": {Why: ""},
 	} {
-		rows := instanceTable([]listedInstance{{Instance: i, Use: i.Use}}, time.Now()).Rows
-		if got := rows[0][len(rows[0])-1]; got != strings.TrimRight(want, ": ") {
+		rows := instanceTable([]listedInstance{{Instance: i}}, time.Now()).Rows
+		if got := rows[0][len(rows[0])-1]; got != want {
 			t.Errorf("%+v: %q, want %q", i, got, want)
 		}
 	}
@@ -27,7 +23,7 @@ func TestInstancesUsed(t *testing.T) {
 
 func TestPanicModeIsExplained(t *testing.T) {
 	for use, explained := range map[string]bool{"yes": true, "last": false, "no": false} {
-		advice := listedInstance{Instance: api.Instance{Route: "shop", State: "unhealthy"}, Use: use}.advice()
+		advice := listedInstance{Instance: api.Instance{Route: "shop", State: "unhealthy", Use: use}}.advice()
 		if strings.Contains(advice, "panicPercent=0 in gateway/clusters/shop") != explained {
 			t.Errorf("used %s: %q", use, advice)
 		}

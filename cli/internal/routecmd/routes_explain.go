@@ -80,7 +80,7 @@ func sayListener(s *command.Session, target string) {
 func sayLastFailure(s *command.Session, route string) {
 	var report tail.Report
 	r := command.Request{Endpoint: tailservice.Failures, Query: url.Values{"route": {route}, "status": {"5xx"}, "limit": {"1"}}}
-	if s.Fetch(r, &report) != nil || len(report.Requests) == 0 { // an older agent has no such list
+	if s.Fetch(r, &report) != nil || len(report.Requests) == 0 {
 		return
 	}
 	if last := report.Requests[0]; time.Since(last.At) < time.Minute {

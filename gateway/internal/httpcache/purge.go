@@ -86,8 +86,8 @@ func (s *selector) selects(r *resource) bool {
 	return s.at.Path == r.at.Path && r.label(s.at) == r.label(r.at)
 }
 
-// collectionSuffix turns the URL of an invalidation into that of a collection with all its members. Earlier releases
-// ignore the fragment, and no valid purge of an operator ends with it.
+// collectionSuffix turns the URL of an invalidation into that of a collection with all its members. No valid
+// purge of an operator ends with it.
 const collectionSuffix = "/#*"
 
 // Purge removes responses, and keeps those that are being fetched from being stored. An invalid purge removes all.

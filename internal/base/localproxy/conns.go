@@ -4,9 +4,6 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"slices"
-
-	"grapevine/internal/base/connauth"
 )
 
 // A gateway sends the requests of a client that has authenticated its connection (RFC 4559 §6) on an HTTP/1.1 connection
@@ -39,21 +36,12 @@ func (p *Proxy) ConnState(conn net.Conn, state http.ConnState) {
 }
 
 // byConn is a transport that uses shared connections only for requests that can't leave a login on them.
-type byConn struct{ shared, once *http.Transport }
-
-func newByConn(http2 bool) byConn {
-	t := byConn{newTransport(http2), newTransport(http2)}
-	t.once.DisableKeepAlives = true
-	return t
-}
+type byConn struct{ shared *http.Transport }
 
 func (t byConn) RoundTrip(r *http.Request) (*http.Response, error) {
 	own, _ := r.Context().Value(connKey{}).(*http.Transport)
-	switch {
-	case own != nil && r.ProtoMajor == 1 && !isGRPC(r):
+	if own != nil && r.ProtoMajor == 1 && !isGRPC(r) {
 		return own.RoundTrip(r)
-	case slices.ContainsFunc(r.Header["Authorization"], func(v string) bool { return connauth.Named([]byte(v)) }): // from an older gateway
-		return t.once.RoundTrip(r)
 	}
 	return t.shared.RoundTrip(r)
 }

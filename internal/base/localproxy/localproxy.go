@@ -26,7 +26,7 @@ type Proxy struct {
 func New(origin *url.URL, defaultHost string, log *slog.Logger) *Proxy {
 	proxy := &httputil.ReverseProxy{
 		Rewrite:   func(r *httputil.ProxyRequest) { rewrite(r, origin, defaultHost) },
-		Transport: newByConn(false),
+		Transport: byConn{newTransport(false)},
 		ErrorLog:  slog.NewLogLogger(log.Handler(), slog.LevelWarn),
 		// Responses of unknown length are flushed at once. This interval is for slow responses with a known length.
 		FlushInterval: 10 * time.Millisecond,
@@ -38,7 +38,7 @@ func New(origin *url.URL, defaultHost string, log *slog.Logger) *Proxy {
 		},
 	}
 	http2 := *proxy
-	http2.Transport = newByConn(true)
+	http2.Transport = byConn{newTransport(true)}
 	// A gRPC response without a body must be a single frame, so no timer may flush its head.
 	grpc := http2
 	grpc.FlushInterval = 0

@@ -22,8 +22,7 @@ const (
 	recheckAfter = time.Minute
 )
 
-// version finds programs that speak only HTTP/1.1 although their cluster has http2: on. They keep getting HTTP/1.1,
-// because they work in this way with the release 8c76434a.
+// version finds programs that speak only HTTP/1.1 although their cluster has http2: on. They get HTTP/1.1.
 type version struct {
 	origin *url.URL
 	log    *slog.Logger

@@ -15,7 +15,7 @@ import (
 	"grapevine/agent/identity"
 )
 
-// Path is served on gv-join/1, from feature level 2 on. The bodies are envelopes with a request and a response.
+// Path is served on gv-join/1. The bodies are envelopes with a request and a response.
 const Path = "/cluster/bootstrap"
 
 const (

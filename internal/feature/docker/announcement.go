@@ -36,10 +36,7 @@ func (w *watcher) begin(t *tracked, routes []settings) *announcement {
 			<-previous.done
 			a.refusal, a.refusedRoute = previous.refusal, previous.refusedRoute
 		}
-		for again := true; again; {
-			sick := a.keep(live, w.Announce, log)
-			again = sick && a.awaitHealth(true, nil)
-		}
+		a.keep(live, w.Announce, log)
 	})
 	return a
 }
@@ -69,17 +66,15 @@ func (a *announcement) awaitHealth(wanted bool, ended <-chan struct{}) bool {
 	}
 }
 
-// reportHealth passes the container's health on until the announcement is drained or ends. It returns true earlier if the
-// container is unhealthy, and the agent is too old to keep it.
-func (a *announcement) reportHealth(g *group, log *slog.Logger) (sick bool) {
+// reportHealth passes the container's health on until the announcement is drained or ends.
+func (a *announcement) reportHealth(g *group, log *slog.Logger) {
 	for healthy := false; a.awaitHealth(healthy, g.whole.Done()); healthy = !healthy {
 		if err := g.setUnready(!healthy); err != nil {
 			log.Info("the agent has not accepted the container's health; withdrawing the container", "err", err)
-			return !healthy
+			return
 		}
 		log.Info("the container's health has changed", "healthy", healthy)
 	}
-	return false
 }
 
 // isKept reports whether the announcement is still in progress and is not being drained.
@@ -93,8 +88,8 @@ func (a *announcement) isKept() bool {
 }
 
 // keep announces the container. It returns when the announcement has been drained, when the context live ends, or when
-// the agent refuses the announcement. sick is the result of reportHealth.
-func (a *announcement) keep(live context.Context, shared announce.Config, log *slog.Logger) (sick bool) {
+// the agent refuses the announcement.
+func (a *announcement) keep(live context.Context, shared announce.Config, log *slog.Logger) {
 	g := newGroup(a.drained, log)
 	defer g.stop(live, cmp.Or(shared.Drain, announce.DefaultDrain))
 	for _, route := range inStartOrder(a.routes, a.refusedRoute) {
@@ -104,14 +99,13 @@ func (a *announcement) keep(live context.Context, shared announce.Config, log *s
 				a.refusal = refusal
 			}
 			a.refusedRoute = route.Route
-			return false
+			return
 		}
 		if g.whole.Err() != nil {
 			break
 		}
 	}
 	a.refusal = ""
-	sick = a.reportHealth(g, log)
+	a.reportHealth(g, log)
 	a.refusedRoute = g.endedRoute()
-	return sick
 }

@@ -108,7 +108,7 @@ func (s *Service) CheckHold(ctx context.Context, w Window, m spec.Maintenance, i
 		}
 	}
 	if len(missing) > 0 {
-		c.notice(c.key, "hold", "was not checked against the traffic of nodes that did not answer or run an older version: %s", escape.CutList(missing, 5))
+		c.notice(c.key, "hold", "was not checked against the traffic of nodes that did not answer: %s", escape.CutList(missing, 5))
 	}
 	return c.notices
 }

@@ -35,7 +35,7 @@ type Window struct {
 type MaintenanceCounts struct {
 	Held       int64    `json:"held" doc:"requests that have waited for its end"`
 	TurnedAway int64    `json:"turnedAway" doc:"requests that it has answered with 503 until its end, at once or after their hold"`
-	Missing    []string `json:"missing,omitempty" doc:"names of the live nodes whose requests are not included: they did not answer, or run an older version"`
+	Missing    []string `json:"missing,omitempty" doc:"names of the live nodes whose requests are not included, because they did not answer"`
 }
 
 // Service is safe for concurrent use.

@@ -8,7 +8,7 @@ const (
 	maxBatchBytes = 256 << 10
 )
 
-// Batch has the URLs that writes have invalidated on a node. It is a format on the wire, from feature level 3.
+// Batch has the URLs that writes have invalidated on a node. It is a format on the wire.
 type Batch struct {
 	URLs [][]byte `json:"urls"` // not strings, because a query need not be UTF-8
 }

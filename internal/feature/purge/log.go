@@ -24,7 +24,7 @@ const (
 	maxOriginBytes = 64
 )
 
-// Message tells another node which purges this one has applied. It is a format on the wire, from feature level 2.
+// Message tells another node which purges this one has applied. It is a format on the wire.
 type Message struct {
 	// Heads has an element for each process that has made purges.
 	Heads map[string]Head `json:"heads,omitempty"`
@@ -44,7 +44,7 @@ type Record struct {
 	Origin string `json:"origin"`
 	Seq    uint64 `json:"seq"`
 	Purge
-	// Routes carries Purge.Only, from feature level 4.
+	// Routes carries Purge.Only.
 	Routes keyscope.Routes `json:"routes,omitempty"`
 }
 

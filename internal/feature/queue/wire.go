@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A stream has one JSON object on each line: updates to the owner, and replies from it. The format is of feature level 3.
+// A stream has one JSON object on each line: updates to the owner, and replies from it.
 // An update has the whole state of a request and replaces the previous one. So a lost grant, or one that crosses an update,
 // needs no repair, and a new stream or a new owner only needs the latest update of each request.
 
@@ -37,7 +37,7 @@ type update struct {
 	Version uint64 `json:"version,omitempty"`
 	// Queue is empty if the request was closed, or has another owner now.
 	Queue string `json:"queue,omitempty"`
-	// Region is Settings.OwnerRegion. It is of feature level 4.
+	// Region is Settings.OwnerRegion.
 	Region string `json:"region,omitempty"`
 	state
 	// Age is how long the request has been in the queue. It is no time of day, because clocks may differ.

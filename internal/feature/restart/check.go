@@ -43,7 +43,7 @@ func (p *Process) check(ctx context.Context) error {
 	}
 	_ = link.Conn.(interface{ CloseRead() error }).CloseRead() // so that receive returns only what has arrived
 	if first, _ := link.receive(); first.Hello == nil {
-		return failure(Unsupported, "%s can't take over from a running process, as is the case with earlier releases; %s", p.path, useManager)
+		return failure(Unsupported, "%s can't take over from a running process; %s", p.path, useManager)
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 	"grapevine/kv"
 )
 
-// Prefix is the prefix of the keys with an Entry. They need feature level 2.
+// Prefix is the prefix of the keys with an Entry.
 const Prefix = "gateway/revocations/"
 
 // LogoutEvent is the member of the claim events that makes a token a logout token.

@@ -11,8 +11,7 @@ import (
 	"grapevine/kv"
 )
 
-// outcomePrefix is followed by the id of a rollout. It is not below gateway/, where nodes of a lower feature level
-// would quarantine the keys long after the rollout.
+// outcomePrefix is followed by the id of a rollout.
 const outcomePrefix = "cluster/outcomes/"
 
 const (

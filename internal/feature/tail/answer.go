@@ -33,7 +33,7 @@ func (b *Batch) keepNewest(limit int) {
 	b.Requests, b.Dropped = b.Requests[excess:], b.Dropped+excess
 }
 
-// Keep removes the records that are nil or don't match a valid filter, of which an older node ignores some fields.
+// Keep removes the records that are nil or don't match a valid filter. A read-only edge may send any.
 func (b *Batch) Keep(f Filter) {
 	m, _ := f.compile()
 	b.Requests = slices.DeleteFunc(b.Requests, m.rejects)

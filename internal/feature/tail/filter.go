@@ -20,13 +20,13 @@ type Filter struct {
 	Client string `json:"client,omitempty"`
 	// ID is a correlation id.
 	ID string `json:"id,omitempty"`
-	// Consumer is the name of a consumer. Nodes below feature level 5 ignore it, and Since too: see Batch.Keep.
+	// Consumer is the name of a consumer.
 	Consumer string `json:"consumer,omitempty"`
 	// Since is a duration before now, or a time as in RFC 3339.
 	Since string `json:"since,omitempty"`
-	// Only has the routes of a team. Nodes below feature level 4 ignore it.
+	// Only has the routes of a team.
 	Only keyscope.Routes `json:"only,omitempty"`
-	// ShowVariables selects nothing. Without it, nodes from feature level 3 on hide the values of their files' variables.
+	// ShowVariables selects nothing. Without it, nodes hide the values of their files' variables.
 	ShowVariables bool `json:"showVariables,omitempty"`
 }
 

@@ -9,7 +9,7 @@ import (
 	"grapevine/internal/peer"
 )
 
-// callServices exists from feature level 10. Its timeout is short, because a revocation waits for the answers.
+// The timeout of callServices is short, because a revocation waits for the answers.
 var callServices = peer.Post[string, []string]("/node/token/services").Within(500 * time.Millisecond)
 
 // ServicesOf returns the sorted services that a token keeps announced. It leaves out the nodes that don't answer. a may be nil.

@@ -20,7 +20,7 @@ type Query struct {
 	OnlyOwn bool `json:"onlyOwn,omitempty"`
 	// Consumer asks Quotas only for the current counts of this consumer.
 	Consumer string `json:"consumer,omitempty"`
-	// Lacks asks Quotas only whether the node with this id lacks some of its counts. Nodes below feature level 4 ignore it.
+	// Lacks asks Quotas only whether the node with this id lacks some of its counts.
 	Lacks string `json:"lacks,omitempty"`
 }
 

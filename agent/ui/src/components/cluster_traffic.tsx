@@ -39,7 +39,7 @@ function rowsWith(configured: Use[]): Row[] {
 
 function missingNotice(): Child {
   const missing = live.stats?.byCluster?.missing
-  return missing && <p class="notice">{`The figures by cluster lack the requests of ${names(missing)}, because of an older version or a missing answer.`}</p>
+  return missing && <p class="notice">{`The figures by cluster lack the requests of ${names(missing)}, which did not answer.`}</p>
 }
 
 export class ClusterTraffic {

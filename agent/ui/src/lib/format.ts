@@ -18,7 +18,6 @@ export function outcomes(t: Traffic): string {
     .join(', ')
 }
 
-/** Nodes of earlier releases don't know durations below 1 ms exactly. */
 export function duration(ms: number): string {
   if (ms === 0) return '–'
   if (ms < 1) return '<1 ms'

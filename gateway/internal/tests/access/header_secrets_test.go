@@ -137,13 +137,6 @@ func TestReferencesInHeaders(t *testing.T) {
 		if got := spec.HeaderValue(value).WithSecrets(func(r spec.SecretRef) string { return "<" + string(r[len("secret:"):]) + ">" }); got != want {
 			t.Errorf("%s: got %s, want %s", value, got, want)
 		}
-		parts := spec.NewerParts(key, fmt.Appendf(nil, forwards, "request", "X-A", value))
-		if len(parts) != strings.Count(want, "<") || len(parts) > 0 && parts[0].Level != 2 {
-			t.Errorf("%s: newer parts %v", value, parts)
-		}
-	}
-	if parts := spec.NewerParts(key, fmt.Appendf(nil, forwards, "request", "Host", "secret:8080")); parts != nil {
-		t.Errorf("a host is taken for a secret: %v", parts)
 	}
 	for _, value := range []string{
 		fmt.Sprintf(forwards, "response", "X-A", "secret:a"), fmt.Sprintf(forwards, "query", "key", "secret:a"), fmt.Sprintf(forwards, "request", "X-A", "secret: a"),

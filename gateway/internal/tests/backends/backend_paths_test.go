@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"grapevine/gateway/internal/gatewaytest"
-	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
 
@@ -201,9 +200,6 @@ func TestKeepDotSegments(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "can't be combined") {
 			t.Errorf("with %s: %v", change, err)
 		}
-	}
-	if newer := spec.NewerParts("gateway/routes/r", []byte(gatewaytest.Forwarding(`"path":"/",`+both, to))); len(newer) != 2 || newer[1].Level != 2 {
-		t.Errorf("got %+v; want level 2 for dotSegment", newer)
 	}
 }
 

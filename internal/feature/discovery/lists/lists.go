@@ -4,7 +4,7 @@
 //	gateway/nodes/discovered/TARGET/NODE              the head of a copy, with the instances if they fit
 //	gateway/nodes/discovered/TARGET/NODE/DIGEST/PART  otherwise the instances, in parts
 //
-// The keys are below gateway/nodes/ because earlier releases forward only the kinds of ephemeral keys that they know.
+// The keys are below gateway/nodes/ because nodes forward only the kinds of ephemeral keys that they know.
 package lists
 
 import (

@@ -10,7 +10,7 @@ import (
 	"grapevine/internal/service"
 )
 
-// Nodes serve call from feature level 6. A client waits for it, and only needs another nonce if it fails.
+// A client waits for this call, and only needs another nonce if it fails.
 var call = peer.Post[dpop.Use, dpop.Verdict]("/node/proof").FromReadOnly().Within(time.Second)
 
 // Connect joins the ledger of a node's gateway to those of its cluster.

@@ -81,7 +81,7 @@ type state struct {
 	Working bool      `json:"working,omitzero"`
 	Problem string    `json:"problem,omitzero"`
 	Since   time.Time `json:"since,omitzero"` // of the problem
-	// Concludes means that the node writes a record before it is Working. Older versions don't.
+	// Concludes is always set. Without it, gateways of the previous release would not wait for the first routes.
 	Concludes bool `json:"concludes,omitzero"`
 }
 

@@ -110,8 +110,7 @@ func (k *keys) write(ctx context.Context, wanted []kuberoutes.Key, skipped map[k
 	}
 	first, rest, awaited := k.divide(changes)
 	early, late := transactions(first), transactions(rest)
-	// Without this check, the first transactions would be written and undone again and again. Also, the faults of a leader
-	// below feature level 6 lack Brief.
+	// Without this check, the first transactions would be written and undone again and again.
 	if all := slices.Concat(early, late); len(all) > 0 {
 		result, err := restore.Result(k.view, all)
 		if err == nil {

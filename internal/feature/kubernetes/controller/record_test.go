@@ -38,8 +38,6 @@ func TestWhoAwaitsTheFirstKeys(t *testing.T) {
 		}
 	}
 	want("no controller is known", true, false)
-	report(`{"working":true}`)
-	want("an older version works", false, false)
 	report(`{"working":true,"concludes":true}`)
 	want("the state comes before the keys", true, true)
 

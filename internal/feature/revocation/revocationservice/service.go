@@ -19,7 +19,7 @@ type logoutToken struct {
 	Token    string `json:"token"`
 }
 
-// Nodes serve callLogout from feature level 3. The provider decides the result, so read-only edges may make it.
+// The provider decides the result of this call, so read-only edges may make it.
 var callLogout = peer.Post[logoutToken, peer.None]("/node/logout").OfLeader().FromReadOnly()
 
 // New returns the service.
@@ -39,9 +39,9 @@ func New(n *service.Node) service.Service {
 // sessionCluster implements login.Cluster.
 type sessionCluster struct{ *service.Node }
 
-func (n sessionCluster) Renew(ctx context.Context, session string, request json.RawMessage) (json.RawMessage, func() bool) {
+func (n sessionCluster) Renew(ctx context.Context, session string, request json.RawMessage) (json.RawMessage, bool) {
 	if n.Peers == nil {
-		return nil, func() bool { return true }
+		return nil, true
 	}
 	return Renew(ctx, n.Peers, n.ReadOnly(), session, request)
 }

@@ -111,7 +111,7 @@ func (w *write) start(kind rollout.Kind) (*consensus.Amendment, error) {
 	if kind == rollout.Canary {
 		w.Ops, w.Message = nil, withReason("canary on "+rollout.Names(record.Nodes), w.Message)
 	}
-	// A leader of a lower feature level may have left keys of an earlier rollout.
+	// The stored data of an earlier release may have keys of another rollout.
 	w.Ops = slices.Concat(w.Ops, []kv.Op{kv.DeleteRange(string(kind)), kv.Put(kind.Key(), value)}, staged)
 	if kind == rollout.Canary {
 		w.followCanaryStart()

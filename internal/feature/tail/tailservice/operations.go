@@ -103,7 +103,7 @@ func followTail(c *operation.Call, collector *tail.Collector) error {
 			connected = true
 		}
 		for _, record := range r.Requests {
-			record.Hide(c.Hide) // also for older nodes, which hide nothing but often have the same variables
+			record.Hide(c.Hide) // another node hides only the values of its own variables
 		}
 		s.Event("report", "", ownRequests(c, r))
 		return s.Flush()
@@ -114,7 +114,7 @@ func followTail(c *operation.Call, collector *tail.Collector) error {
 	return err
 }
 
-// ownRequests applies OwnRecord to a report. Older nodes send the requests of all routes.
+// ownRequests applies OwnRecord to a report.
 func ownRequests(c *operation.Call, r tail.Report) tail.Report {
 	own := []*tail.Record{}
 	for _, record := range r.Requests {

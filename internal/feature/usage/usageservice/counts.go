@@ -14,8 +14,7 @@ import (
 	"grapevine/kv"
 )
 
-// SnapshotPrefix begins the keys of a snapshot that contain counts. They are never in the store, and releases below feature
-// level 4 skip them.
+// SnapshotPrefix begins the keys of a snapshot that contain counts. They are never in the store.
 const SnapshotPrefix = "cluster/quotas/"
 
 // MaxSnapshotBytes limits the counts in a snapshot. A node can't save more.

@@ -13,7 +13,7 @@ import (
 	"grapevine/internal/service"
 )
 
-// Nodes serve these calls from feature level 3. Read-only edges enforce quotas too, and are believed about their own requests.
+// Read-only edges enforce quotas too, and are believed about their own requests.
 var (
 	callQuotaReport = peer.Post[usage.Report, peer.None]("/node/quotas").Within(timeout).ToReadOnly().FromReadOnly()
 	callQuotaPage   = peer.Post[usage.Query, usage.Page]("/node/quotas/page").Within(timeout).ToReadOnly().FromReadOnly()
