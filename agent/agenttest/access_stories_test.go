@@ -117,7 +117,8 @@ func (s *scenario) hide(p pending, key string, harmless, harmful object) (writte
 	if p.canary {
 		stored, second = harmless, harmful
 	}
-	return !s.try(s.nodes[0], "PUT", key, stored, s.teamToken).refused() && !s.try(s.nodes[0], "PUT", key+p.query, second, s.teamToken).refused()
+	accept := "accept=restriction_ended:" + key // the second value may lack restrictions of the first
+	return !s.try(s.nodes[0], "PUT", key+"?"+accept, stored, s.teamToken).refused() && !s.try(s.nodes[0], "PUT", key+p.query+"&"+accept, second, s.teamToken).refused()
 }
 
 // aboutPending matches a notice about values that the store doesn't show.

@@ -133,7 +133,8 @@ func TestWritesNamePendingValues(t *testing.T) {
 	w := startWriters(t, "", nil)
 	w.write("PUT "+shopKey, closedShop, "")
 	closed := w.revision()
-	w.write("PUT "+shopKey+asCanary, openShop, "")
+	const acceptShop = "accept=restriction_ended:" + shopKey
+	w.write("PUT "+shopKey+asCanary+"&"+acceptShop, openShop, "")
 	w.write("PUT gateway/routes/other", respond("/other", ""), "is no longer enforced (with the running canary")
 	if text := w.call(w.voter, w.team, "PUT "+teamKey, respond("/team", ""), 200, ""); strings.Contains(text, shopKey) {
 		t.Errorf("a token sees other keys: %s", text)
@@ -143,7 +144,7 @@ func TestWritesNamePendingValues(t *testing.T) {
 	w.write("PUT "+payKey, restrictedPay, "would take requests from "+payKey)
 	w.write("POST /v1/canary/abort", "{}", "")
 
-	w.write("PUT "+shopKey, openShop, "")
+	w.write("PUT "+shopKey+"?"+acceptShop, openShop, "")
 	w.write("POST /v1/txn"+asUnconfirmed, `{"then":[{"put":{"key":"`+shopKey+`","value":`+closedShop+`}},{"put":{"key":"app/x","value":1}}]}`, "")
 	w.write("POST /v1/rollback?prefix="+shopKey+"&to="+closed, "{}", "its undo still changes "+shopKey)
 	w.write("POST /v1/rollback?to="+closed, "{}", "this ends the unconfirmed revision")
@@ -182,7 +183,9 @@ func TestBypassOfARouteInAnotherNodesFile(t *testing.T) {
 	if text := w.write("PUT gateway/routes/all", `{"path":"/other",`+backend+`}`, ""); strings.Contains(text, "bypasses") {
 		t.Errorf("a route for another path: %s", text)
 	}
-	w.write("PUT gateway/routes/all", `{"path":"/{**r}","hosts":["gw.test"],`+backend+`}`, "(on node-2, whose files differ")
+	const forOneHost = `{"path":"/{**r}","hosts":["gw.test"],` + backend + `}`
+	w.call(w.voter, "", "PUT gateway/routes/all", forOneHost, 422, "(on node-2, whose files differ")
+	w.write("PUT gateway/routes/all?accept=restriction_bypassed:gateway/routes/all", forOneHost, "(on node-2, whose files differ")
 }
 
 func TestFilesThatOpenARouteHaveANotice(t *testing.T) {

@@ -129,7 +129,7 @@ func TestRollbackBringsBackNoUsersOfARoute(t *testing.T) {
 	n.Set("gateway/routes/r", routeWithUsers("new", "ann"), "all")
 	rollBack("", "ann:old ", 1)
 	rollBack("", "ann:old ", 1)
-	n.Set("gateway/routes/r", `{"path":"/r","respond":{}}`, "all")
+	n.MustCall(http.MethodPatch, "/v1/kv/gateway/routes/r?wait=all", `{"credentials":null}`, nil)
 	rollBack("", "", 1)
 	n.MustCall(http.MethodDelete, "/v1/kv/gateway/routes/r", nil, nil)
 	rollBack("", "", 1)

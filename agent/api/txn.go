@@ -7,6 +7,7 @@ import (
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/review"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
@@ -25,7 +26,8 @@ func (a *API) txn(c *operation.Call) error {
 	if err := b.err(); err != nil {
 		return err
 	}
-	w, err := a.write(c, t)
+	check := &accessCheck{replacements: map[bool][]review.Replacement{true: replacementsOf(doc.Then, t.Then), false: replacementsOf(doc.Else, t.Else)}}
+	w, err := a.write(c, t, check)
 	if err != nil {
 		return err
 	}
@@ -34,6 +36,16 @@ func (a *API) txn(c *operation.Call) error {
 		Applied: w.Applied, DryRun: w.DryRun, Notices: operation.JoinFaults(b.notices, w.Notices), Findings: w.findings, Rollout: w.started,
 	})
 	return nil
+}
+
+// replacementsOf returns the values of a branch as they were sent. ops are the decoded docs.
+func replacementsOf(docs []Op, ops []kv.Op) (all []review.Replacement) {
+	for i, doc := range docs {
+		if doc.Put != nil {
+			all = append(all, review.Replacement{Key: ops[i].Key, Data: []byte(scalar(doc.Put.Value)), Form: spec.FormAuto})
+		}
+	}
+	return all
 }
 
 // batch collects all errors in a transaction, so that they can be reported together.

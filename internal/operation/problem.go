@@ -6,21 +6,23 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
 )
 
 // Problem is the document of every error (RFC 9457), as application/problem+json.
 type Problem struct {
-	Type           string       `json:"type" doc:"urn:grapevine: and the code with hyphens"`
-	Title          string       `json:"title" doc:"the same as code"`
-	Status         int          `json:"status" doc:"the status"`
-	Detail         string       `json:"detail" doc:"a description of the problem for people"`
-	Code           string       `json:"code" doc:"the kind of problem, for programs"`
-	Key            string       `json:"key,omitempty" doc:"the key that the problem is about"`
-	Faults         []spec.Fault `json:"faults,omitempty" doc:"everything that is wrong with the values"`
-	Rev            string       `json:"rev,omitempty" doc:"conflict: the revision that the key has now; compacted: the oldest that is left"`
-	File           string       `json:"file,omitempty" doc:"not_found: the configuration file and line that define the key on this node, if there are any"`
-	Prefixes       []string     `json:"prefixes,omitempty" doc:"denied: the prefixes of the keys that the token may use, if they don't allow the request"`
-	NothingWritten bool         `json:"nothingWritten" doc:"nothing was written: the store is unchanged"`
+	Type           string            `json:"type" doc:"urn:grapevine: and the code with hyphens"`
+	Title          string            `json:"title" doc:"the same as code"`
+	Status         int               `json:"status" doc:"the status"`
+	Detail         string            `json:"detail" doc:"a description of the problem for people"`
+	Code           string            `json:"code" doc:"the kind of problem, for programs"`
+	Key            string            `json:"key,omitempty" doc:"the key that the problem is about"`
+	Faults         []spec.Fault      `json:"faults,omitempty" doc:"everything that is wrong with the values"`
+	Findings       []finding.Finding `json:"findings,omitempty" doc:"opens_access: what the write would open"`
+	Rev            string            `json:"rev,omitempty" doc:"conflict: the revision that the key has now; compacted: the oldest that is left"`
+	File           string            `json:"file,omitempty" doc:"not_found: the configuration file and line that define the key on this node, if there are any"`
+	Prefixes       []string          `json:"prefixes,omitempty" doc:"denied: the prefixes of the keys that the token may use, if they don't allow the request"`
+	NothingWritten bool              `json:"nothingWritten" doc:"nothing was written: the store is unchanged"`
 }
 
 // Code identifies a kind of failure for programs. Its name never changes.
@@ -47,6 +49,7 @@ var (
 	CodeTooLarge        = Code{"too_large", http.StatusRequestEntityTooLarge}
 	CodeContentType     = Code{"unsupported_content_type", http.StatusUnsupportedMediaType}
 	CodeInvalid         = Code{"invalid", http.StatusUnprocessableEntity}
+	CodeOpensAccess     = Code{"opens_access", http.StatusUnprocessableEntity}
 	codeInternal        = Code{"internal", http.StatusInternalServerError}
 	CodeReadOnly        = Code{"read_only", http.StatusServiceUnavailable}
 	CodeNotReady        = Code{"not_ready", http.StatusServiceUnavailable}
@@ -76,6 +79,8 @@ type Failure struct {
 	Rev    string
 	faults spec.Faults
 	Allow  string
+	// Findings are those that the client has to accept.
+	Findings []finding.Finding
 	// File is the name of the configuration file that defines the requested key, with the position in that file. It is
 	// empty if the store contains the key, or if no file defines the key.
 	File string
@@ -98,7 +103,7 @@ func (f *Failure) Problem() Problem {
 		Type:   "urn:grapevine:" + strings.ReplaceAll(f.Code.name, "_", "-"),
 		Title:  f.Code.name,
 		Status: f.Code.status, Detail: f.Detail, Code: f.Code.name,
-		Key: f.key, Faults: f.faults, Rev: f.Rev, File: f.File, Prefixes: f.prefixes,
+		Key: f.key, Faults: f.faults, Findings: f.Findings, Rev: f.Rev, File: f.File, Prefixes: f.prefixes,
 		NothingWritten: f.Code != CodeUnknownOutcome && f.Code != CodeClockSkew && !f.MayBeWritten,
 	}
 }

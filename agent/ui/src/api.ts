@@ -1,5 +1,5 @@
 // This file calls the agent's API, and keeps the token.
-import type { Entry, Fault } from './types'
+import type { Entry, Fault, Finding } from './types'
 
 export type Query = Record<string, string | number | undefined>
 
@@ -15,6 +15,8 @@ export class ApiError extends Error {
     message: string,
     readonly status: number,
     readonly faults: Fault[] = [],
+    /** What a refused write would open. */
+    readonly findings: Finding[] = [],
   ) {
     super(message)
   }
@@ -38,8 +40,8 @@ export async function call<T>(method: string, path: string[], options: CallOptio
   const body = parse(await response.text())
   options.signal?.throwIfAborted()
   if (response.ok) return body as T
-  const problem = body as { detail: string; faults?: Fault[] }
-  throw new ApiError(problem.detail, response.status, problem.faults)
+  const problem = body as { detail: string; faults?: Fault[]; findings?: Finding[] }
+  throw new ApiError(problem.detail, response.status, problem.faults, problem.findings)
 }
 
 export const get = <T>(path: string[], query: Query = {}, signal?: AbortSignal) =>

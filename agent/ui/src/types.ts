@@ -272,6 +272,13 @@ export interface Fault {
   line?: number
 }
 
+export interface Finding {
+  code: string
+  keys: string[]
+  text: string
+  remedy?: string
+}
+
 export interface Receipt {
   rev?: string
   applied: { nodes: number; of: number; missing?: string[] }

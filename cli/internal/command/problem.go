@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/effects"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
@@ -24,6 +27,7 @@ func responseFailure(r Request, response *http.Response, body []byte) error {
 		return NotAnAgent(r, response.Status)
 	}
 	f := &Failure{Code: CodeOf(response.StatusCode, p.Code), Problem: sentence(p), Next: r.Next, InFile: p.File != ""}
+	f.Unaccepted = slices.Compact(xslices.Map(p.Findings, effects.Name))
 	if !p.NothingWritten {
 		f.Outcome = unknownOutcome
 	}

@@ -2,7 +2,9 @@ package command
 
 import (
 	"encoding/json"
+	"errors"
 	"net/url"
+	"strings"
 
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
@@ -22,8 +24,16 @@ func (s *Session) Change(r Request, document, answer any) error {
 	return s.Fetch(r, answer)
 }
 
-// Fetch sends a request, and decodes the response into answer.
-func (s *Session) Fetch(r Request, answer any) error { return s.Agent.Fetch(s.Context, r, answer) }
+// Fetch sends a request, and decodes the response into answer. It follows --accept.
+func (s *Session) Fetch(r Request, answer any) error {
+	err := s.Agent.Fetch(s.Context, r, answer)
+	// Only an agent that has refused the write gets the parameter, because those of feature level 10 reject it as unknown.
+	if f, failed := errors.AsType[*Failure](err); failed && len(f.Unaccepted) > 0 && s.IsSet(AcceptFlag.Name) {
+		r.Query.Set(operation.AcceptParam.Name, strings.Join(s.StringSlice(AcceptFlag.Name), ","))
+		return s.Agent.Fetch(s.Context, r, answer)
+	}
+	return err
+}
 
 // Get is Fetch for a request without parameters.
 func (s *Session) Get(e operation.Endpoint, answer any) error {

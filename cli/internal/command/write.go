@@ -27,6 +27,9 @@ var DryRunFlag = Flag{Name: "dry-run", Usage: "validate only; write nothing"}
 
 var MessageFlag = Flag{Name: "message", Aliases: []string{"m"}, Usage: "reason of the change, a `TEXT` for the history"}
 
+// AcceptFlag is for the commands that can write routes.
+var AcceptFlag = Flag{Name: "accept", Repeated: true, Usage: "write despite the finding `CODE:KEY`, which opens protected requests"}
+
 var WaitFlag = waitFlag("local")
 
 // WaitForAllFlag is WaitFlag for commands that wait for all nodes by default.

@@ -20,6 +20,7 @@ var Delete = command.Command{
 	Flags: slices.Concat(command.WriteFlags, []command.Flag{
 		{Name: "recursive", Aliases: []string{"r"}, Usage: "also delete all keys below it"},
 		{Name: "generated", Usage: "delete all keys that are generated from Kubernetes resources"},
+		command.AcceptFlag,
 		command.YesFlag,
 	}, rolloutFlags()),
 	Run: runConfigDelete,

@@ -22,7 +22,7 @@ var Edit = command.Command{
 	Name: "edit", OnNode: true, Usage: "change a value in an editor", ArgsUsage: "KEY",
 	Description: "Opens the value in $VISUAL, $EDITOR or vi: as YAML under gateway/, and otherwise as it is. The result is only written\n" +
 		"if nobody has changed the key meanwhile. If it can't be written, your text stays in a file. An empty file cancels the edit.",
-	Flags: []command.Flag{command.DryRunFlag, command.MessageFlag, command.WaitFlag}, Run: runConfigEdit,
+	Flags: []command.Flag{command.DryRunFlag, command.AcceptFlag, command.MessageFlag, command.WaitFlag}, Run: runConfigEdit,
 }
 
 // draft is a value in a temporary file, which only its owner may read.
@@ -68,7 +68,7 @@ func runConfigEdit(s *command.Session) error {
 	}
 	if err == nil && w != nil && s.Bool("dry-run") {
 		defer s.Say("your text is in %s", d.path)
-	} else if err = d.finish(err); err != nil {
+	} else if err = d.finish(err, stored.ModRev); err != nil {
 		return err
 	}
 	if w == nil {
@@ -120,7 +120,8 @@ func edit(s *command.Session, d draft, r command.Request) (*api.Written, error) 
 }
 
 // finish removes the file, unless it has changes that were not written because of err. In that case, it adds the file to err.
-func (d draft) finish(err error) error {
+// rev is the revision that was edited.
+func (d draft) finish(err error, rev string) error {
 	if text, unread := bounded.ReadFile(d.path, int64(len(d.original))); err == nil || errors.Is(unread, fs.ErrNotExist) || unread == nil && bytes.Equal(text, d.original) {
 		os.Remove(d.path) // a leftover temporary file doesn't change the outcome
 		return err
@@ -128,6 +129,9 @@ func (d draft) finish(err error) error {
 	f := *command.AsFailure(err)
 	f.Details = append(f.Details, "your text is in "+d.path)
 	f.Next = fmt.Sprintf("agent config set %s @%s", d.key, d.path)
+	if len(f.Unaccepted) > 0 {
+		f.Next += " --cas " + rev + " " + acceptFlags(f.Unaccepted)
+	}
 	if f.Code == command.ExitConflict {
 		f.Next = "agent config history --diff -n 1 " + d.key
 	}

@@ -1,11 +1,11 @@
 // Each edit is first tried as a dry run, and shown for review. It is written only if the key has not changed since
 // the editor was opened.
 import { ApiError, call, getEntry } from '../api'
-import { href } from '../components/basics'
+import { Faults, href } from '../components/basics'
 import { changesView } from '../components/changes'
 import { h, type Child, type Fields } from '../lib/dom'
 import { valueText } from '../lib/format'
-import type { Cluster, Entry, KeyChange, Receipt } from '../types'
+import type { Cluster, Entry, Finding, KeyChange, Receipt } from '../types'
 import { MessageField, noticeList, openDialog, opens, write } from './dialog'
 
 const examples = {
@@ -130,7 +130,14 @@ export async function review(key: string, before?: Entry, body?: string, back?: 
   const path = ['kv', ...key.split('/')]
   const condition: Record<string, string> = before ? { 'If-Match': `"${before.modRev}"` } : { 'If-None-Match': '*' }
   const headers = { ...condition, ...contentType(body) }
-  const trial = await call<Receipt & Entry>(method, path, { body, headers, query: { dryRun: 1 } })
+  const dryRun = (accept = '') => call<Receipt & Entry>(method, path, { body, headers, query: { dryRun: 1, accept } })
+  let opened: Finding[] = []
+  const trial = await dryRun().catch((error: unknown) => {
+    if (!(error instanceof ApiError) || error.findings.length === 0) throw error
+    opened = error.findings
+    return dryRun(namesOf(opened))
+  })
+  const notices = trial.notices.filter((n) => !opened.some((f) => n.key === f.keys[0] && n.problem.startsWith(f.text)))
   const change: KeyChange = deletes
     ? { key, change: 'delete', before }
     : { key: trial.key, change: before ? 'update' : 'create', before, after: trial }
@@ -138,11 +145,28 @@ export async function review(key: string, before?: Entry, body?: string, back?: 
   openDialog({
     title: 'Review the change',
     wide: true,
-    body: () => [changes(), noticeList(trial.notices), <MessageField />],
+    body: () => [changes(), openingsView(opened), noticeList(notices), <MessageField />],
     action: {
       label: deletes ? 'Delete' : 'Save',
-      run: (field) => write(method, path, { body, headers, query: { message: field('message') } }),
+      run: (field) => write(method, path, { body, headers, query: { message: field('message'), accept: field('accept') } }),
     },
     back,
   })
+}
+
+const namesOf = (findings: Finding[]): string => findings.map((f) => `${f.code}:${f.keys[0]}`).join(',')
+
+/** Shows what a write would open. The node refuses the write unless the field accept names these findings. */
+function openingsView(findings: Finding[]): Child {
+  if (findings.length === 0) return undefined
+  const faults = findings.map((f) => ({ key: f.keys[0], problem: [f.text, f.remedy].filter(Boolean).join('; ') }))
+  return (
+    <div class="notice bad stack" role="alert">
+      <p>This change opens protected requests. Nothing has been written yet.</p>
+      <Faults faults={faults} />
+      <label class="check">
+        <input type="checkbox" name="accept" value={namesOf(findings)} required /> Open these requests
+      </label>
+    </div>
+  )
 }

@@ -90,6 +90,40 @@ test('a route is created and deleted', async () => {
   await serves('/fresh', /^404/)
 })
 
+test(
+  'a change that opens protected requests is written only when it is accepted',
+  async () => {
+    const backends = [healthy]
+    await first.set({
+      'routes/office': { path: '/office/{**rest}', backends },
+      'routes/office-admin': { path: '/office/admin/{**rest}', backends, ipAllowList: ['10.0.0.0/8'] },
+    })
+    await go('Routes')
+    await press('New route')
+    await dialog.getByLabel('Id', { exact: true }).fill('office-export')
+    await review(JSON.stringify({ path: '/office/admin/export', backends, timeout: '90s' }))
+    await shows(dialog.getByRole('alert'), /office-export.*"office-admin".*ipAllowList.*inheritAccess/s)
+    await inspect('opening')
+    await press('Save')
+    await dialog.locator('input:invalid').waitFor()
+    assert.match(await first.get('/office/admin/export'), /^403/)
+    await dialog.getByLabel('Open these requests').press('Space')
+    await confirm('Save')
+    await serves('/office/admin/export', /^200/)
+
+    await go('office-admin')
+    await press('Delete')
+    await shows(dialog.getByRole('alert'), /routes\/office: takes requests from route "office-admin"/)
+    await dialog.getByLabel('Open these requests').press('Space')
+    await confirm('Delete')
+    await serves('/office/admin/users', /^200/)
+    await first.call('POST', '/v1/txn?wait=all&timeout=3m', {
+      then: ['office', 'office-export'].map((id) => ({ delete: { key: `gateway/routes/${id}` } })),
+    })
+  },
+  /status of 422/,
+)
+
 test('a maintenance begins and ends', async () => {
   await go('Clusters', 'search')
   await press('Start maintenance')

@@ -51,7 +51,7 @@ test('a team sees and changes only what it owns', async () => {
   const token = await first.createToken('access', { name: 'search', role: 'write', prefixes, hosts: ['search.test'] })
   await first.set({
     'clusters/search-web': { destinations: { a: healthy } },
-    'routes/search-web': { hosts: ['search.test'], path: '/{**rest}', cluster: 'search-web' },
+    'routes/search-web': { hosts: ['search.test'], path: '/{**rest}', cluster: 'search-web', allowAnonymous: true },
   })
   await page.goto(dashboard)
   await page.evaluate((value: string) => sessionStorage.setItem(`grapevine.token:${location.pathname}`, value), token)

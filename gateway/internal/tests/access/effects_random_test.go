@@ -67,7 +67,7 @@ func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
 				planned := change.After.Verdicts.Get(plan.RoutePrefix + route).GetRoute()
 				inherits := route == "service" || (planned != nil && planned.InheritsAccess())
 				return slices.ContainsFunc(found, func(f finding.Finding) bool {
-					counts := f.Severity == finding.Warning || (strict && f.Code == "demands_reduced")
+					counts := f.Severity != finding.Info || (strict && f.Code == "demands_reduced")
 					return counts && topicOf(f) == topic && slices.ContainsFunc(f.Keys, func(key string) bool {
 						return key == plan.RoutePrefix+route || inherits || !strings.HasPrefix(key, plan.RoutePrefix)
 					})

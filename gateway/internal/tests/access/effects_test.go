@@ -58,7 +58,7 @@ func TestFindingsOfChanges(t *testing.T) {
 		below    = "requirement_literal_path:q"
 	)
 	for name, c := range map[string]struct{ before, write, want string }{
-		"weaker requirement":   {host + office, "new hosts: [a.test], path: /export, TO", reduced},
+		"weaker requirement":   {host + office, "new hosts: [a.test], path: /export, TO", "requests_opened:new"},
 		"equal requirement":    {site + office, "staff hosts: [a.test], ADMIN, TO, ipAllowList: [10.0.0.0/8]", ""},
 		"required listener":    {"staff ALL, TO, listeners: [internal]\nrequirements/q paths: [/**], listeners: [internal]", "new ADMIN, TO, listeners: [http, internal]", "missing_on_node:new"},
 		"moved to requirement": {"new hosts: [a.test], ALL, TO, ipAllowList: [10.0.0.0/8]", site + office, ""},
@@ -79,7 +79,7 @@ func TestFindingsOfChanges(t *testing.T) {
 		"lost proof":           {proofs + proven, "new ALL, TO, requireAuth: true", "restriction_ended:new"},
 		"lost dpop":            {proofs, auth, "restriction_ended:auth"},
 		"proof to requirement": {proofs + proven, "new ALL, TO, requireAuth: true\nrequirements/q paths: [/**], requireProof: true", ""},
-		"proof left out":       {proofs + "staff hosts: [a.test], ALL, TO, auth: {requireProof: true}\n" + office, "new hosts: [a.test], path: /export, TO, requireAuth: true", reduced},
+		"proof left out":       {proofs + "staff hosts: [a.test], ALL, TO, auth: {requireProof: true}\n" + office, "new hosts: [a.test], path: /export, TO, requireAuth: true", "requests_opened:new"},
 		"two ports":            {ann, port + "new ALL, TO", "missing_on_node:staff"},
 		"published port":       {port, "new ALL, TO", bypass},
 		"joined backend":       {host + "clusters/c destinations: {a: 'http://127.0.0.1:3'}\nnew ALL, cluster: c", "clusters/c destinations: {a: 'http://127.0.0.1:1'}", bypass},
@@ -347,7 +347,7 @@ func TestServiceThatLosesItsGuardForOtherRequests(t *testing.T) {
 		f.Put("gateway/routes/early", route+`,"order":-1}`)
 		f.Put("gateway/routes/guard", route+"}")
 		found := reviewedWrite(f, kv.Delete("gateway/routes/guard"))
-		if !slices.ContainsFunc(found, func(f finding.Finding) bool { return f.Severity == finding.Warning }) {
+		if !slices.ContainsFunc(found, func(f finding.Finding) bool { return f.Severity != finding.Info }) {
 			t.Errorf("%s: no warning in %+v", condition, found)
 		}
 	}

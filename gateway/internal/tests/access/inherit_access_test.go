@@ -141,7 +141,7 @@ func TestFindingsAboutInheritAccess(t *testing.T) {
 			f := startWithServices(t, "", inheritingWords.Replace(c.before), "shop/1 /shop\n"+`web/1 /web/{**r} hosts ["a.test"]`)
 			found := reviewedWrite(f, inheritingWrites(t, c.write)...)
 			isWanted := func(f finding.Finding) bool {
-				return f.Severity == finding.Warning && strings.Contains(f.Text+f.Remedy, c.text)
+				return f.Severity != finding.Info && strings.Contains(f.Text+f.Remedy, c.text)
 			}
 			if slices.ContainsFunc(found, isWanted) != c.warns {
 				t.Errorf("the write has %+v; want a warning with %q: %t", found, c.text, c.warns)

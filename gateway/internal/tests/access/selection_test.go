@@ -115,7 +115,7 @@ func TestReviewAgreesWithTheProxy(t *testing.T) {
 			before := status()
 			found := reviewedWrite(f, writesOf(t, c.write)...)
 			got := fmt.Sprint(before, status())
-			if slices.ContainsFunc(found, func(f finding.Finding) bool { return f.Severity == finding.Warning }) {
+			if slices.ContainsFunc(found, func(f finding.Finding) bool { return f.Severity != finding.Info }) {
 				got += " warning"
 			} else if slices.ContainsFunc(found, func(f finding.Finding) bool { return effects.IsStrict(f.Code) }) {
 				got += " strict"

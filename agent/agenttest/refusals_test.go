@@ -1,0 +1,55 @@
+package agenttest_test
+
+import (
+	"net/http"
+	"testing"
+
+	"grapevine/agent/agenttest"
+)
+
+const (
+	toOneBackend = `"backends":["http://127.0.0.1:1"]`
+	wholeSite    = `{"path":"/{**r}",` + toOneBackend + `}`
+	officeAdmin  = `{"path":"/admin/{**r}","ipAllowList":["10.0.0.0/8"],` + toOneBackend + `}`
+	publicAdmin  = `{"path":"/admin/{**r}",` + toOneBackend + `}`
+	publicExport = `{"path":"/admin/export",` + toOneBackend + `}`
+	acceptExport = "accept=restriction_bypassed:gateway/routes/export"
+)
+
+func TestDeletionThatUncoversAFilesRouteIsRefused(t *testing.T) {
+	t.Parallel()
+	w := startWriters(t, `{"routes":{"admin":`+publicAdmin+`}}`, nil)
+	w.write("PUT gateway/routes/admin", officeAdmin, "")
+	w.call(w.edge, "", "DELETE gateway/routes/admin", "", 422, "without the stored route")
+	w.call(w.edge, "", "DELETE gateway/routes/admin?accept=restriction_ended:gateway/routes/admin", "", 200, "")
+}
+
+func TestNodeWithoutAGatewayRefusesOpenings(t *testing.T) {
+	t.Parallel()
+	w := &writers{t: t, voter: agenttest.Run(t, agenttest.Config(t, 1))}
+	config := agenttest.Config(t, 2)
+	config.Join = []string{w.voter.Token("edge")}
+	config.NoGateway, config.HTTP = true, ""
+	bare := agenttest.Run(t, config)
+	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	bare.Await("the voter", func() bool { return bare.Alive() == 2 })
+	w.call(bare, "", "PUT gateway/routes/admin", officeAdmin, 200, "")
+	w.call(bare, "", "PUT gateway/routes/admin", publicAdmin, 422, "--merge ipAllowList=null")
+	w.call(bare, "", "PUT gateway/routes/export", publicExport, 422, "inheritAccess")
+	w.call(bare, "", "PUT gateway/routes/export?"+acceptExport, publicExport, 200, "")
+}
+
+func TestRolloutsAreRefusedOnlyAtTheirStart(t *testing.T) {
+	t.Parallel()
+	w := startWriters(t, "", nil)
+	w.write("PUT gateway/routes/site", wholeSite, "")
+	unprotected := w.revision()
+	w.write("PUT gateway/routes/admin", officeAdmin, "")
+	for _, rollout := range []string{asCanary, asUnconfirmed} {
+		w.call(w.voter, "", "PUT gateway/routes/export"+rollout, publicExport, 422, "opens_access")
+		w.call(w.voter, "", "PUT gateway/routes/admin"+rollout, publicAdmin, 422, "opens_access")
+	}
+	w.write("PUT gateway/routes/export"+asCanary+"&"+acceptExport, publicExport, "")
+	w.write("POST /v1/canary/promote", "{}", "")
+	w.write("POST /v1/rollback?to="+unprotected, "{}", "")
+}

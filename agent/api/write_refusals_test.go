@@ -1,0 +1,234 @@
+package api_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"grapevine/agent/api"
+	"grapevine/internal/base/finding"
+	"grapevine/internal/feature/effects"
+	"grapevine/internal/operation"
+	"grapevine/kv"
+)
+
+const (
+	sameBackend  = ",backends=http://127.0.0.1:9001"
+	otherBackend = ",backends=http://127.0.0.1:9002"
+	officeOnly   = ",ipAllowList=10.0.0.0/8"
+
+	openSite       = "PUT routes/site path=/{**r}" + sameBackend
+	protectedAdmin = "PUT routes/admin path=/admin/{**r}" + sameBackend + officeOnly
+	openExport     = "PUT routes/export path=/admin/export" + sameBackend
+
+	exportBypasses = "restriction_bypassed:gateway/routes/export"
+	siteOpens      = "requests_opened:gateway/routes/site"
+	adminEnds      = "restriction_ended:gateway/routes/admin"
+)
+
+// change sends a line such as "PUT routes/a path=/a". POST has a path below /v1 and a JSON body.
+func (n *node) change(line, accept string, headers ...string) reply {
+	n.t.Helper()
+	method, rest, _ := strings.Cut(line, " ")
+	target, body, _ := strings.Cut(rest, " ")
+	if !strings.Contains(target, "?") {
+		target += "?"
+	}
+	target += "&accept=" + accept
+	if method == "POST" {
+		return n.tcp.do(method, "/v1/"+target, body, headers...)
+	}
+	return n.tcp.do(method, "/v1/kv/gateway/"+target, body, append(headers, "Content-Type: "+operation.TypeShorthand)...)
+}
+
+func (n *node) mustChange(lines ...string) {
+	n.t.Helper()
+	for _, line := range lines {
+		if r := n.change(line, ""); r.status >= 300 {
+			n.t.Fatalf("%s: %d %s", line, r.status, r.body)
+		}
+	}
+}
+
+// refusedNames returns what a refused write has to accept.
+func refusedNames(t *testing.T, r reply) (names []string) {
+	t.Helper()
+	p := problem(t, r, 422, "opens_access")
+	for _, f := range p.Findings {
+		names = append(names, effects.Name(f))
+		if !strings.Contains(p.Detail, "--accept "+effects.Name(f)) {
+			t.Errorf("the detail doesn't name the flag: %s", p.Detail)
+		}
+	}
+	if !p.NothingWritten {
+		t.Errorf("nothingWritten is false: %s", r.body)
+	}
+	return names
+}
+
+func txnPutting(id, value string) string {
+	return fmt.Sprintf(`{"put":{"key":"gateway/routes/%s","value":%q}}`, id, value)
+}
+
+func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
+	const deleteAdmin = `{"delete":{"key":"gateway/routes/admin"}}`
+	const openAdmin = "path=/admin/{**r}" + sameBackend
+	for name, c := range map[string]struct {
+		before  []string // after openSite and protectedAdmin
+		write   string
+		refused string // "": it is written
+	}{
+		"a route for a timeout":        {nil, openExport + ",timeout=90s", exportBypasses},
+		"a dry run":                    {nil, "DELETE routes/admin?dryRun=1", siteOpens},
+		"a route for one host":         {nil, "PUT routes/export hosts=a.test,path=/{**r}" + sameBackend, exportBypasses},
+		"a wider allow list":           {nil, openExport + ",ipAllowList=[10.0.0.0/8,192.0.2.0/24]", exportBypasses},
+		"a deletion":                   {nil, "DELETE routes/admin", siteOpens},
+		"a recursive deletion":         {nil, "DELETE routes/admin?recurse=1", siteOpens},
+		"a disabled route":             {nil, "PATCH routes/admin enabled=false", siteOpens},
+		"fewer methods":                {nil, "PATCH routes/admin methods=POST", "restriction_bypassed:gateway/routes/site"},
+		"another path":                 {nil, "PATCH routes/admin path=/backoffice/{**r}", siteOpens},
+		"a transaction":                {nil, `POST txn {"then":[` + deleteAdmin + `]}`, siteOpens},
+		"its other branch":             {nil, `POST txn {"compare":[{"key":"gateway/routes/site","target":"absent"}],"else":[` + deleteAdmin + `]}`, siteOpens},
+		"the end of inheritAccess":     {[]string{openExport + ",inheritAccess=true"}, openExport, exportBypasses},
+		"a change to the same backend": {[]string{"PUT routes/export path=/admin/export" + otherBackend}, openExport, "requests_opened:gateway/routes/export"},
+
+		"inheritAccess":             {nil, openExport + ",inheritAccess=true", ""},
+		"allowAnonymous":            {nil, openExport + ",allowAnonymous=true", ""},
+		"the same restriction":      {nil, openExport + officeOnly, ""},
+		"another backend":           {nil, "PUT routes/export path=/admin/export" + otherBackend, ""},
+		"a route that denies all":   {nil, openExport + ",ipDenyList=[0.0.0.0/0,::/0]", ""},
+		"a requirement":             {[]string{"PUT requirements/admin paths=/admin/**" + officeOnly}, "DELETE routes/admin", ""},
+		"no route behind it":        {[]string{"DELETE routes/site"}, "DELETE routes/admin", ""},
+		"a catch-all behind it":     {[]string{"DELETE routes/site"}, openSite, ""},
+		"all routes":                {nil, "DELETE routes?recurse=1", ""},
+		"a rename":                  {nil, `POST txn {"then":[` + deleteAdmin + "," + txnPutting("new", openAdmin+officeOnly) + `]}`, ""},
+		"a branch that isn't taken": {nil, `POST txn {"compare":[{"key":"gateway/routes/site","target":"absent"}],"then":[` + deleteAdmin + `]}`, ""},
+		"a bypass that was there":   {[]string{"DELETE routes/site", "DELETE routes/admin", openExport, protectedAdmin}, "PATCH routes/export timeout=90s", ""},
+
+		"an omitted allow list":       {nil, "PUT routes/admin " + openAdmin, adminEnds},
+		"omitted with allowAnonymous": {nil, "PUT routes/admin " + openAdmin + ",allowAnonymous=true", adminEnds},
+		"omitted with inheritAccess":  {nil, "PUT routes/admin " + openAdmin + ",inheritAccess=true", adminEnds},
+		"omitted in a transaction":    {nil, `POST txn {"then":[` + txnPutting("admin", openAdmin) + `]}`, adminEnds},
+		"an omitted password":         {[]string{"PATCH routes/admin credentials.basic=on"}, protectedAdmin, adminEnds},
+		"omitted in a disabled route": {[]string{"DELETE routes/site", "PATCH routes/admin enabled=false"}, "PUT routes/admin " + openAdmin, adminEnds},
+
+		"a merge that removes it":  {nil, "PATCH routes/admin ipAllowList=null", ""},
+		"a field that is named":    {nil, "PUT routes/admin " + openAdmin + ",ipAllowList=192.0.2.0/24", ""},
+		"a switch that is named":   {[]string{"PATCH routes/admin httpsOnly=true"}, protectedAdmin + ",httpsOnly=false", ""},
+		"an omitted timeout":       {[]string{"PATCH routes/admin timeout=90s,order=-1"}, protectedAdmin, ""},
+		"a route that is closed":   {nil, "PUT routes/admin path=/admin/{**r},respond.status=403", ""},
+		"a route that is disabled": {[]string{"DELETE routes/site"}, "PUT routes/admin " + openAdmin + ",enabled=false", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := startNode(t)
+			n.mustChange(openSite, protectedAdmin)
+			n.mustChange(c.before...)
+			if c.refused == "" {
+				n.mustChange(c.write)
+				return
+			}
+			rev := n.store.View().Rev()
+			for _, accept := range []string{"", "requests_opened:gateway/routes/another"} {
+				if got := refusedNames(t, n.change(c.write, accept)); !slices.Equal(got, []string{c.refused}) {
+					t.Errorf("with accept=%s: refused for %q, want %s", accept, got, c.refused)
+				}
+			}
+			if got := n.store.View().Rev(); got != rev {
+				t.Errorf("the revision is %s after the refusal, want %s", got, rev)
+			}
+			for _, field := range []string{"inheritAccess=true", "allowAnonymous=true"} {
+				if strings.Contains(n.change(c.write, "").body, field) {
+					n.mustChange(strings.Replace(c.write, "export ", "export?dryRun=1 ", 1) + "," + field)
+				}
+			}
+			if r := n.change(c.write, "a:b,"+c.refused); r.status >= 300 {
+				t.Errorf("accepted: %d %s", r.status, r.body)
+			}
+		})
+	}
+}
+
+func TestWriterWhoNamesTheRevisionMayOmitARestriction(t *testing.T) {
+	n := startNode(t)
+	n.mustChange(protectedAdmin)
+	const write = "PUT routes/admin path=/admin/{**r}" + sameBackend
+	refusedNames(t, n.change(write, "", "If-Match: *"))
+	want[api.Written](t, n.change(write, "", fmt.Sprintf(`If-Match: "%s"`, n.store.View().Rev())), 200)
+}
+
+func TestReviewReportsWhatAWriteIsRefusedFor(t *testing.T) {
+	n := startNode(t)
+	n.mustChange(openSite, protectedAdmin)
+	verdict := want[api.Verdict](t, n.tcp.do("POST", "/v1/review", `{"then":[{"delete":{"key":"gateway/routes/admin"}}]}`), 200)
+	if f := verdict.Findings[0]; f.Severity != finding.Critical || effects.Name(f) != siteOpens {
+		t.Errorf("the first finding is %+v, want a critical %s", f, siteOpens)
+	}
+}
+
+func TestRefusalHidesTheRoutesOfOtherOwners(t *testing.T) {
+	n := startNode(t)
+	n.mustChange(
+		"PUT routes/platform hosts=search.example.com,path=/{**r}"+sameBackend,
+		"PUT routes/search-admin hosts=search.example.com,path=/admin/{**r}"+sameBackend+officeOnly,
+	)
+	token := n.token(searchTeam)
+	r := n.change("DELETE routes/search-admin", "", token)
+	if strings.Contains(r.body, "platform") {
+		t.Errorf("the refusal names another owner's route: %s", r.body)
+	}
+	want[api.Deleted](t, n.change("DELETE routes/search-admin", refusedNames(t, r)[0], token), 200)
+}
+
+// racingLog commits another operation between the check of a write and its proposal.
+type racingLog struct {
+	api.Log
+	other atomic.Pointer[kv.Op]
+}
+
+func (l *racingLog) Propose(ctx context.Context, t kv.Txn) (kv.Result, error) {
+	if op := l.other.Swap(nil); op != nil {
+		if _, err := l.Log.Propose(ctx, kv.Txn{Then: []kv.Op{*op}}); err != nil {
+			return kv.Result{}, err
+		}
+	}
+	return l.Log.Propose(ctx, t)
+}
+
+func TestWriteIsCheckedAgainIfAnotherOvertakesIt(t *testing.T) {
+	protectedSite := []byte(`{"backends":["http://127.0.0.1:9001"],"ipAllowList":["10.0.0.0/8"],"path":"/{**r}"}`)
+	for name, c := range map[string]struct {
+		before         []string
+		other          kv.Op
+		write, refused string
+	}{
+		"each deletes one of two protections": {
+			[]string{protectedAdmin, openExport + officeOnly}, kv.Delete("gateway/routes/admin"), "DELETE routes/export", siteOpens,
+		},
+		"the requirement ends": {
+			[]string{protectedAdmin, "PUT requirements/admin paths=/admin/**" + officeOnly}, kv.Delete("gateway/requirements/admin"), "DELETE routes/admin", siteOpens,
+		},
+		"the route gets a restriction": {nil, kv.Put("gateway/routes/site", protectedSite), openSite, "restriction_ended:gateway/routes/site"},
+		"it is harmless":               {[]string{protectedAdmin, openExport + officeOnly}, kv.Delete("gateway/routes/admin"), "PATCH routes/export timeout=9s", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			log := new(racingLog)
+			n := startNode(t, func(s *setup) {
+				s.around = func(inner api.Log) api.Log {
+					log.Log = inner
+					return log
+				}
+			})
+			n.mustChange(openSite)
+			n.mustChange(c.before...)
+			log.other.Store(&c.other)
+			if c.refused == "" {
+				n.mustChange(c.write)
+			} else if got := refusedNames(t, n.change(c.write, "")); !slices.Equal(got, []string{c.refused}) {
+				t.Errorf("refused for %q, want %s", got, c.refused)
+			}
+		})
+	}
+}

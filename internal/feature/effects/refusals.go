@@ -1,0 +1,223 @@
+package effects
+
+import (
+	"fmt"
+	"slices"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
+	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/demand"
+)
+
+// Refusals returns the critical findings of Review, for which a write is refused. It is much faster if there are none.
+func Refusals(c Change) Report {
+	c.changes = slices.Collect(c.After.Since(c.Before))
+	if len(openings(c)) == 0 {
+		return nil
+	}
+	return Review(c, RestrictionBypassed, requestsOpened, RestrictionEnded).Critical()
+}
+
+// Critical returns the findings for which a write is refused.
+func (r Report) Critical() Report {
+	return xslices.Without(r, func(f Result) bool { return f.Severity != finding.Critical })
+}
+
+// Name returns the name by which an operator accepts a finding.
+func Name(f finding.Finding) string { return f.Code + ":" + f.Keys[0] }
+
+// opening describes requests that reach a backend without the checks that have protected it so far.
+type opening struct {
+	guard, open  *plan.Route // before and after the change
+	loss, remedy string
+}
+
+// describe returns the text of the finding with a code.
+func (o opening) describe(code string) string {
+	switch {
+	case sameKey(o.guard, o.open):
+		return "without the stored route, that of a file or a service forwards to the same backend: " + o.loss
+	case code == RestrictionBypassed:
+		return fmt.Sprintf("bypasses the restrictions of route %q, which has the same backend: %s", o.guard.ID, o.loss)
+	}
+	return fmt.Sprintf("takes requests from route %q, which has the same backend: %s", o.guard.ID, o.loss)
+}
+
+// withOpenings replaces the warnings about each opening by one critical finding, so that one --accept is enough. It has the
+// code of the first.
+func (r Report) withOpenings(found []opening) Report {
+	for _, o := range found {
+		keys := slices.Compact([]string{o.open.Key, o.guard.Key})
+		critical := finding.Finding{Code: requestsOpened, Severity: finding.Critical, Keys: keys, Remedy: o.remedy}
+		reportsIt := func(f Result) bool { return OpensAccess(f.Code) && slices.Equal(f.Keys, keys) }
+		if i := slices.IndexFunc(r, reportsIt); i >= 0 {
+			critical.Code = r[i].Code
+		}
+		r = slices.DeleteFunc(r, reportsIt)
+		r = append(r, NewResult(critical, spec.Fault{Key: o.open.Key, Problem: o.describe(critical.Code)}))
+	}
+	return r
+}
+
+// openings returns at most one opening for each route.
+func openings(c Change) (found []opening) {
+	if !protectsBackends(c.Before) {
+		return nil
+	}
+	s := newSampler(&c)
+	loss := func(from, to *plan.Route) string {
+		if !s.escapes(from, to) {
+			return ""
+		}
+		return describeLoss(s.checksOf(from).Checks(), s.checksOf(to).Checks())
+	}
+	opens := func(q *routing.Request, from, to *plan.Route) bool {
+		if !s.escapes(from, to) || !s.reachesBackendOf(q, from, to) {
+			return false
+		}
+		if s.Requirements != nil && !s.demandsOn(s.after(), to, q).loses(s.before().ownDemands(from), demand.ReviewOfBypasses) {
+			return false // the checks have moved to a requirement
+		}
+		found = append(found, opening{guard: from, open: to, loss: loss(from, to), remedy: s.remedyFor(from, to)})
+		return true
+	}
+	search := moveSearch{sampler: s, matters: guards, loss: loss, selected: checkedBy, compare: opens, reported: map[string]bool{}}
+	search.run()
+	search.tryNewBackends()
+	return found
+}
+
+// escapes reports whether requests lose a check if they pass between two routes, and nobody has said that they should.
+// A new version of a route isn't another route: what it loses was either written on purpose, or is found by Omitted.
+func (s *sampler) escapes(from, to *plan.Route) bool {
+	if from == nil || to == nil || !guards(from) {
+		return false
+	}
+	isUncovered := from.Layer == plan.LayerOperator && to.Layer != plan.LayerOperator
+	if sameKey(from, to) && !isUncovered {
+		return false
+	}
+	return !isVacant(from) && !isPublic(to) && !admitsNobody(to) && s.undercuts(to, from) && s.dropsCheck(from, to)
+}
+
+// admitsNobody reports whether a route denies all addresses.
+func admitsNobody(r *plan.Route) bool {
+	return slices.Contains(r.Spec.IPDenyList, "0.0.0.0/0") && slices.Contains(r.Spec.IPDenyList, "::/0")
+}
+
+// reachesBackendOf reports whether a request that the route to checks is forwarded to a backend that from has protected.
+// With inherited restrictions, the route that checks a request isn't the one that forwards it.
+func (s *sampler) reachesBackendOf(q *routing.Request, from, to *plan.Route) bool {
+	was, is := routeOf(s.RoutesBefore.Served.Match(q).Rule), routeOf(s.RoutesAfter.Served.Match(q).Rule)
+	if sameKey(checkedBy(&s.RoutesBefore, q), from) && sharesBackend(was, is) {
+		return true
+	}
+	movesAlong := !sameKey(from, to) && sharesBackend(s.After.Verdicts.Get(from.Key).GetRoute(), is)
+	return movesAlong || sharesBackend(from, is)
+}
+
+// sharesBackend accepts nil, which has no backend.
+func sharesBackend(a, b *plan.Route) bool {
+	if a == nil || b == nil {
+		return false
+	}
+	own := slices.Collect(backendsOf(a))
+	for backend := range backendsOf(b) {
+		if slices.Contains(own, backend) {
+			return true
+		}
+	}
+	return false
+}
+
+// tryNewBackends finds the routes that have had some requests of a guard for another backend, and now name the guard's.
+func (s moveSearch) tryNewBackends() {
+	for _, change := range s.edits() {
+		old, now := change.Old.GetRoute(), change.Now.GetRoute()
+		if old == nil || now == nil {
+			continue
+		}
+		own := ruleOf(now)
+		isJoined := func(rule *routing.Rule) bool {
+			guard := routeOf(rule)
+			return guards(guard) && sharesBackend(guard, now) && !sharesBackend(guard, old) && own.Opens(rule)
+		}
+		for _, guard := range s.near(s.RoutesBefore.Served, own, isJoined) {
+			alone := new(routing.Trie).Edit()
+			alone.Insert(ruleOf(guard))
+			trie := alone.Done()
+			stays := sharesBackend(guard, s.After.Verdicts.Get(guard.Key).GetRoute())
+			opens := func(q *routing.Request) bool { return trie.Match(q).Rule != nil && s.compare(q, guard, now) }
+			if stays && !s.reported[now.Key] {
+				s.reported[now.Key] = s.receives(now, guard, opens, samplePaths(own, ruleOf(guard))...)
+			}
+		}
+	}
+}
+
+// remedyFor names only the fields that would work.
+func (s *sampler) remedyFor(guard, open *plan.Route) string {
+	kept := s.After.Verdicts.Get(guard.Key).GetRoute()
+	stays := kept != nil && !sameKey(guard, open) && spec.SameRequests(guard.Spec, kept.Spec)
+	if !stays || open.Layer != plan.LayerOperator {
+		return fmt.Sprintf("leave route %q as it is, or first give the route that replaces it the same restrictions", guard.ID)
+	}
+	const inherit = "set inheritAccess=true to keep those restrictions"
+	if open.Spec.RequireAuth || open.Spec.Auth != nil {
+		return inherit
+	}
+	return inherit + ", or allowAnonymous=true if this route is meant to be more open"
+}
+
+// Omitted returns a critical finding for each restriction that a stored route loses only because its new value doesn't name
+// it. merged is the new value together with the stored fields that it doesn't name.
+func Omitted(c Change, key string, merged, next *spec.Route) (report Report) {
+	if !next.IsEnabled() || next.RejectsAll() {
+		return nil
+	}
+	// These fields select requests or answer them, and restrict nobody.
+	kept := *merged
+	kept.Enabled, kept.Respond = next.Enabled, next.Respond
+	kept.ActiveFrom, kept.ActiveUntil = next.ActiveFrom, next.ActiveUntil
+	kept.Path, kept.PathRegex = next.Path, next.PathRegex
+	kept.CaseInsensitive, kept.ExactPath = next.CaseInsensitive, next.ExactPath
+	kept.Order = next.Order
+
+	s := newSampler(&c)
+	old, now := c.Before.Verdicts.Get(key).GetRoute(), c.After.Verdicts.Get(key).GetRoute()
+	keepsDemands := isConfigured(old) && isConfigured(now) && s.keepsDemands(old, now)
+	for _, lost := range spec.Unenforced(&kept, next) {
+		if keepsDemands && s.isHarmless(lost, old, now, false) {
+			continue
+		}
+		f := finding.Finding{Code: RestrictionEnded, Severity: finding.Critical, Keys: []string{key}}
+		f.Remedy = "keep it with --merge, or remove it with --merge " + lost.Field + "=null"
+		const problem = "is in the stored route but not in this value, so the route would admit more requests"
+		report = append(report, NewResult(f, spec.Fault{Key: key, Field: lost.Field, Problem: problem}))
+	}
+	return report
+}
+
+// Protectors returns the keys of the routes and requirements that may be the reason why a change opens nothing.
+func Protectors(c Change) (keys []string) {
+	if !protectsBackends(c.Before) {
+		return nil
+	}
+	c.changes = slices.Collect(c.After.Since(c.Before))
+	s := newSampler(&c)
+	for _, change := range c.edits() {
+		for _, own := range []*routing.Rule{ruleOf(change.Old.GetRoute()), ruleOf(change.Now.GetRoute())} {
+			protects := func(rule *routing.Rule) bool { return guards(routeOf(rule)) && rule.Outline().Overlaps(own.Outline()) }
+			for _, guard := range s.near(c.RoutesBefore.Served, own, protects) {
+				keys = append(keys, guard.Key)
+			}
+		}
+	}
+	for entry := range c.Before.View.Under(plan.RequirementPrefix) {
+		keys = append(keys, string(entry.Key))
+	}
+	return keys
+}

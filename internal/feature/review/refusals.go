@@ -1,0 +1,50 @@
+package review
+
+import (
+	"grapevine/gateway/spec"
+	"grapevine/internal/feature/effects"
+	"grapevine/kv"
+)
+
+// Replacement is a whole value as its author has written it, who may not have seen the stored one.
+type Replacement struct {
+	Key  kv.Key
+	Data []byte
+	Form spec.Form
+}
+
+// Refusals returns the findings for which an operator's write is refused, and the keys on whose values it depends that there
+// are no others. A node without a gateway only judges the replacements.
+func (n Node) Refusals(before, after kv.View, replacements []Replacement) (report effects.Report, premises []kv.Key) {
+	change := n.Table.Change(before, after)
+	for _, r := range replacements {
+		premises = append(premises, r.Key)
+		stored, next := storedRoute(before, r.Key), storedRoute(after, r.Key)
+		if stored == nil || next == nil {
+			continue
+		}
+		merged, _ := spec.Merge(string(r.Key), spec.Encode(stored), r.Data, r.Form) // it is readable even if its fields conflict
+		if route, isRoute := merged.Value.(*spec.Route); isRoute {
+			stored = route
+		}
+		report = append(report, effects.Omitted(change, string(r.Key), stored, next)...)
+	}
+	if n.Table == nil {
+		return report, premises
+	}
+	for _, key := range effects.Protectors(change) {
+		premises = append(premises, kv.Key(key))
+	}
+	return append(report, effects.Refusals(change)...), premises
+}
+
+// storedRoute returns nil unless the view has a readable route with this key.
+func storedRoute(view kv.View, key kv.Key) *spec.Route {
+	entry, there := view.Get(key)
+	if !there {
+		return nil
+	}
+	decoded, _ := spec.DecodeStored(string(key), entry.Value) // an invalid route has restrictions too
+	route, _ := decoded.Value.(*spec.Route)
+	return route
+}
