@@ -52,7 +52,7 @@ func (a *API) foundElsewhere(reports []review.Report, own effects.Report) (found
 			problem := fmt.Sprintf("not compared with the files of %s, whose restrictions it may lift: %v", r.Nodes, r.Err)
 			found = append(found, effects.Of(effects.NotReviewed, spec.Fault{Problem: problem})...)
 		}
-		for _, f := range append(r.Findings, effects.Of(effects.RestrictionEnded, append(r.Opened, r.Bypasses...)...).Findings()...) {
+		for _, f := range r.Findings {
 			if known[f.Keys[0]+f.Text] || (f.Severity == finding.Info && !effects.IsStrict(f.Code) && a.Gateway != nil) {
 				continue
 			}

@@ -19,7 +19,7 @@ type (
 	state struct {
 		Rev       string `json:"rev"`
 		EpochID   string `json:"epochId"`
-		ReclaimMs *int64 `json:"reclaimMs,omitempty"` // missing if the agent is older
+		ReclaimMs int64  `json:"reclaimMs,omitempty"` // missing if the agent is older
 	}
 	change struct {
 		Key      string          `json:"key"`
@@ -72,17 +72,10 @@ func (s state) point() (rev kv.Rev, epochID [16]byte, err error) {
 	return rev, [16]byte(id), nil
 }
 
-// reclaimTime is how long services have to announce themselves again after an agent
-// restarts, if the agent does not send reclaimMs.
-const reclaimTime = 15 * time.Second
-
 // reclaim returns how long services that were announced before the agent restarted may
 // take to announce themselves again.
 func (s state) reclaim() time.Duration {
-	if s.ReclaimMs == nil {
-		return reclaimTime
-	}
-	return min(time.Duration(max(*s.ReclaimMs, 0)), maxReclaimMs) * time.Millisecond
+	return min(time.Duration(max(s.ReclaimMs, 0)), maxReclaimMs) * time.Millisecond
 }
 
 // maxReclaimMs limits the reclaimMs that an agent may send. It is a minute, which is

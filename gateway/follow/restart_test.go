@@ -37,7 +37,6 @@ func TestKeepsInstancesWhileServicesComeBack(t *testing.T) {
 		until     time.Duration // when those not announced again disappear; the agent sends an event each second
 	}{
 		"restarted just now":      {strings.Replace(after, `"reclaimMs":0`, `"reclaimMs":12000`, 1), "1? 2? 3?", 12 * time.Second},
-		"an older agent":          {strings.Replace(after, `,"reclaimMs":0`, "", 1), "1? 2? 3?", 15 * time.Second},
 		"no restart":              {after, "", 0},
 		"a time that is too long": {strings.Replace(after, `"reclaimMs":0`, `"reclaimMs":9000000000000000000`, 1), "1? 2? 3?", time.Minute},
 		"a negative time":         {strings.Replace(after, `"reclaimMs":0`, `"reclaimMs":-1`, 1), "", 0},

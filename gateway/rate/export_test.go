@@ -12,7 +12,7 @@ func SeedPhases(t *testing.T, random *rand.Rand) {
 	t.Cleanup(func() { newPhase = rand.Float64 })
 }
 
-// ReportExactly returns the report of an older release after Update, which has each change by a tenth, however small.
+// ReportExactly returns a report after Update that has each change by a tenth, however small.
 func (s *Shared) ReportExactly(caller string) Report {
 	c := s.caller(caller)
 	if usage := (Usage{c.demand, max(c.level, 0)}); usage.differs(c.reported) {

@@ -145,7 +145,6 @@ func TestContainersAreAnnouncedWhileTheyRun(t *testing.T) {
 	}
 }
 
-// Like an agent of an earlier release, that of announcetest rejects unready instances.
 func TestOnlyHealthyContainersAreAnnounced(t *testing.T) {
 	t.Parallel()
 	h := start(t)
@@ -157,7 +156,6 @@ func TestOnlyHealthyContainersAreAnnounced(t *testing.T) {
 	both := []string{"shop/a http://10.0.0.1:1001", "shop/b http://10.0.0.1:1002"}
 	for i, change := range []struct{ away, back func() }{
 		{func() {}, func() { h.docker.SetHealth("a", "healthy") }},
-		{func() { h.docker.SetHealth("a", "unhealthy") }, func() { h.docker.SetHealth("a", "healthy") }},
 		{func() { h.docker.Pause("a") }, func() { h.docker.Unpause("a") }},
 		{func() { h.docker.Kill("a", 15) }, func() { h.docker.Die("a"); h.docker.Restart("a") }},
 	} {

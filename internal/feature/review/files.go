@@ -24,7 +24,7 @@ import (
 )
 
 // FilesPrefix is followed by the id of a node whose files have values that keys can replace. The ephemeral key has their
-// Digest. It is of feature level 3.
+// Digest.
 const FilesPrefix = "gateway/nodes/files/"
 
 // Digest returns a JSON string that is equal for files with the same shared values and settings of listeners, or "" if they
@@ -50,7 +50,7 @@ func Digest(file *spec.File) string {
 type Question struct {
 	Ops   []Op           `json:"ops"`
 	Scope keyscope.Scope `json:"scope,omitzero"` // absent: the author may write all keys
-	// Findings is set from feature level 5. Earlier nodes ignore it.
+	// Findings is always set, because the previous release otherwise answers in another form.
 	Findings bool `json:"findings,omitempty"`
 }
 
@@ -63,11 +63,8 @@ type Op struct {
 
 // Answer is what a write does together with a node's files. Each list of faults has up to maxFaults elements.
 type Answer struct {
-	Opened     []spec.Fault `json:"opened,omitempty"`
-	Intrusions []spec.Fault `json:"intrusions,omitempty"`
-	Bypasses   []spec.Fault `json:"bypasses,omitempty"`
-	// Findings replaces Opened and Bypasses if the question asks for it.
-	Findings []finding.Finding `json:"findings,omitempty"`
+	Intrusions []spec.Fault      `json:"intrusions,omitempty"`
+	Findings   []finding.Finding `json:"findings,omitempty"`
 }
 
 const (
@@ -101,17 +98,13 @@ func (n Node) Answer(ctx context.Context, current kv.View, q Question) (a Answer
 	}
 	if err == nil {
 		keys, _ := candidate.ChangedSince(current) // it is the next revision
-		if q.Findings {
-			a.Findings = n.Effects(ctx, current, candidate, keys, keyscope.Scope{}).Findings()
-		} else {
-			a.Opened, a.Bypasses = n.Opened(current, candidate, keys), n.Table.Bypasses(keys, ops)
-		}
+		a.Findings = n.Effects(ctx, current, candidate, keys, keyscope.Scope{}).Findings()
 	}
 	return a.printable(), err
 }
 
 func (a Answer) printable() Answer {
-	limited := Answer{Opened: printable(a.Opened), Intrusions: printable(a.Intrusions), Bypasses: printable(a.Bypasses)}
+	limited := Answer{Intrusions: printable(a.Intrusions)}
 	for _, f := range xslices.First(a.Findings, effects.MaxFindings) {
 		f.Text, f.Remedy = line(f.Text), line(f.Remedy)
 		if len(f.Keys) > 0 {
@@ -180,7 +173,7 @@ func (o *Others) Review(ctx context.Context, view kv.View, ops []kv.Op, scope ke
 		case digests[i] == "" && o.NoGateway:
 			r.NoFiles = true
 			r.Answer, r.Err = o.askOne(ctx, nodes, Question{Ops: q.Ops, Findings: true})
-		case digests[i] == "": // or their release doesn't say, so that they may have files that allow the write
+		case digests[i] == "":
 			r.Answer, r.Err = Of(nil).Answer(ctx, view, Question{Ops: q.Ops})
 		default:
 			r.Answer, r.Err = o.askOne(ctx, nodes, q)

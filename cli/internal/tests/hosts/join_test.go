@@ -31,7 +31,7 @@ func TestHostsWithDockerAndAPublicAddressJoin(t *testing.T) {
 
 func TestMemberKeepsTheAddressOfABridge(t *testing.T) {
 	t.Parallel()
-	old := released.At(0).Agent(t)
+	old := released.At(5).Agent(t) // the last release that chose such an address
 	hosttest.Run(t, func(network *hosttest.Network) {
 		n := newNode(t, withDocker(network.Add())).runProgram(old)
 		for range 2 {

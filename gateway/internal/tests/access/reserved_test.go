@@ -142,7 +142,7 @@ func TestTrustedProxiesMaySendIdentityHeaders(t *testing.T) {
 	}
 }
 
-// The file of a node can trust a proxy, for example while the cluster still has nodes of an older release.
+// The file of a node can trust a proxy.
 func TestTrustedProxiesOfFile(t *testing.T) {
 	f := gatewaytest.Start(t, "config: {identity: {trustHeaders: true}, headers: {trustedProxies: [loopback]}}")
 	f.Put("gateway/routes/r", gatewaytest.Route("/{**r}", gatewaytest.Backend(t, "b")))
