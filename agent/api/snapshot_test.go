@@ -3,14 +3,19 @@ package api_test
 import (
 	"context"
 	"encoding/json"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"grapevine/agent/api"
+	"grapevine/internal/feature/block"
+	"grapevine/internal/feature/revocation"
 	"grapevine/internal/operation"
 	"grapevine/kv"
+	"grapevine/kv/consensus"
 )
 
 const (
@@ -91,5 +96,47 @@ func TestRestoreOfALargeSnapshot(t *testing.T) {
 	}
 	if done.Revisions != 2 || fresh.store.View().Len() != 0 {
 		t.Errorf("%d keys are left after %d revisions", fresh.store.View().Len(), done.Revisions)
+	}
+}
+
+func TestSnapshotKeepsRevocationsAndBlocks(t *testing.T) {
+	const revoked, expired = revocation.Prefix + "a", revocation.Prefix + "b"
+	clients := netip.MustParsePrefix("198.51.100.0/24")
+	later := time.Now().Add(time.Hour)
+	old, fresh, inUse := startNode(t), startNode(t), startNode(t)
+	old.put("gateway/routes/a", `{"path":"/a","respond":{}}`)
+	inUse.put("gateway/routes/b", `{"path":"/b","respond":{}}`)
+	bans := kv.Txn{Then: []kv.Op{
+		(&revocation.Entry{Subject: "ann", Expires: later}).Put(revoked),
+		(&revocation.Entry{Subject: "bob", Expires: time.Unix(1, 0)}).Put(expired),
+		block.Entry{Until: later}.Put(clients),
+	}}
+	before := old.socket.do("GET", "/v1/snapshot", "").body
+	if _, err := consensus.NewSingle(old.store, nil).Propose(t.Context(), bans); err != nil {
+		t.Fatal(err)
+	}
+	saved := old.socket.do("GET", "/v1/snapshot", "").body
+
+	want[api.Restored](t, fresh.socket.do("PUT", "/v1/snapshot", saved), 200)
+	want[api.Restored](t, inUse.socket.do("PUT", "/v1/snapshot", saved), 200)
+	want[api.Restored](t, old.socket.do("PUT", "/v1/snapshot", before), 200)
+
+	for _, c := range []struct {
+		name string
+		n    *node
+		key  kv.Key
+		want bool
+	}{
+		{"a new cluster", fresh, revoked, true},
+		{"a new cluster", fresh, expired, false},
+		{"a new cluster", fresh, block.Key(clients), true},
+		{"a cluster in use", inUse, revoked, true},
+		{"a cluster in use", inUse, block.Key(clients), false},
+		{"after an older snapshot", old, revoked, true},
+		{"after an older snapshot", old, block.Key(clients), true},
+	} {
+		if _, got := c.n.store.View().Get(c.key); got != c.want {
+			t.Errorf("%s: has %s: got %t, want %t", c.name, c.key, got, c.want)
+		}
 	}
 }

@@ -95,7 +95,8 @@ func (c Change) rank() int {
 	if shrinks && !kv.Under("gateway", c.Key) && !kv.Under("cluster", c.Key) {
 		return -1
 	}
-	if c.After != nil && KindOf(c.Key) == Requirements { // a restore that is repeated after an interruption finds no empty cluster
+	protects := KindOf(c.Key) == Requirements || isBan(c.Key)
+	if c.After != nil && protects { // a restore that is repeated after an interruption finds no empty cluster
 		return 0
 	}
 	i := slices.IndexFunc(writeOrder, func(prefix string) bool { return kv.Under(prefix, c.Key) })

@@ -43,6 +43,7 @@ var Snapshot = command.Command{Name: "snapshot", Usage: "back up and restore the
 		Name: "restore", OnNode: true, Usage: "restore the keys of a snapshot; certificates and credentials need --include", ArgsUsage: "FILE",
 		Description: "Works in the same cluster and in a new one. Keys that the snapshot doesn't have are deleted. Prints the difference\n" +
 			"and asks first. Credentials stay as they are unless --include names them; a new cluster needs --include all.\n" +
+			"Revocations are only added. Blocks are added only to a cluster without stored routes, clusters and requirements.\n" +
 			"FILE can also be an lkg-EPOCH-REV.snap, in which a node has put its data aside.",
 		Flags: slices.Concat(snapshotFlags, restoreFlags), Run: runSnapshotRestore,
 	},
@@ -217,7 +218,7 @@ func summarizeSnapshot(r io.Reader) (snapshotSummary, error) {
 	summary := snapshotSummary{Prefixes: map[string]int{}}
 	content, err := snapshot.Scan(r, func(e kv.Entry) error {
 		summary.Counts = summary.Counts || strings.HasPrefix(string(e.Key), usageservice.SnapshotPrefix)
-		if !restore.Restorable(e.Key) {
+		if !restore.InSnapshot(e.Key) {
 			return nil
 		}
 		summary.keys = append(summary.keys, string(e.Key))

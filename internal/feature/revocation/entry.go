@@ -50,8 +50,8 @@ func (e *Entry) Put(key kv.Key) kv.Op {
 	return kv.Put(key, value)
 }
 
-// decode returns nil if a value is no Entry. Only nodes write these keys.
-func decode(value []byte) *Entry {
+// Decode returns nil if a value is no Entry. Only nodes write these keys.
+func Decode(value []byte) *Entry {
 	e := new(Entry)
 	if json.Unmarshal(value, e) != nil {
 		return nil
@@ -63,7 +63,7 @@ func decode(value []byte) *Entry {
 func All(view kv.View) iter.Seq2[kv.Entry, *Entry] {
 	return func(yield func(kv.Entry, *Entry) bool) {
 		for stored := range view.Under(strings.TrimSuffix(Prefix, "/")) {
-			if e := decode(stored.Value); e != nil && !yield(stored, e) {
+			if e := Decode(stored.Value); e != nil && !yield(stored, e) {
 				return
 			}
 		}

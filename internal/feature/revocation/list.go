@@ -59,7 +59,7 @@ func (l *List) Read(view kv.View) {
 			e.change(old, func(list []*Entry) []*Entry { return xslices.Except(list, old) })
 		}
 		stored, _ := view.Get(key)
-		if added := decode(stored.Value); added != nil {
+		if added := Decode(stored.Value); added != nil {
 			l.entries[key] = added
 			e.change(added, func(list []*Entry) []*Entry { return append(slices.Clip(list), added) })
 		}
