@@ -137,7 +137,7 @@ func TestImportOfNginxSites(t *testing.T) {
 			site: "proxy_cache_path DIR keys_zone=z:1m inactive=1h; server { location / {" + passToA + "proxy_cache z; proxy_cache_valid 200 10m;" +
 				"proxy_cache_use_stale error updating; proxy_no_cache $cookie_jwt; proxy_cache_bypass $cookie_jwt; } }",
 			requests: []string{
-				"GET http://any/ | X-A: 1 => 200 a / | Got-X-A: 1", "GET http://any/ | X-A: 2 => 200 a / | Got-X-A: 1",
+				"GET http://any/ | Referer: 1 => 200 a / | Got-Referer: 1", "GET http://any/ | Referer: 2 => 200 a / | Got-Referer: 1",
 				"GET http://any/ | Cookie: a=1; jwt=2 => 200 a / | Cache-Status:",
 			},
 			texts: []string{"lifetime: 10m", "staleIfError: 1h", "staleWhileRevalidate: 1h"},

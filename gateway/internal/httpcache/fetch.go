@@ -340,7 +340,7 @@ func (f *fetch) decide() {
 	}
 	if why == "" || validated {
 		f.entry = e
-		f.varyBySecrets(e)
+		f.varyImplicitly(e)
 		f.personal = e.detach()
 		e.phrase = bytes.Clone(r.Phrase())
 		e.from = f.Destination

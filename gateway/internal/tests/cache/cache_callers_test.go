@@ -114,6 +114,7 @@ func TestHitNeedsTheClaimsOfATenantsEndpoint(t *testing.T) {
 	p := startTwins(t)
 	p.site.Store(&twinSite{seed: 1, cache: new(spec.Cache), control: "public, max-age=3600"})
 	p.cached.Put("gateway/routes/r", `{"path":"/app/{**rest}","cluster":"shop","cache":"on","auth":{"mode":"optional"}}`)
+	p.cached.Put("gateway/config/tenancy", `{"domain":"tenants.test","resolvers":["subdomain"]}`)
 	const target, tenant = "/app/1/report", "Host: acme.tenants.test"
 	if a := p.cached.Get(target, append(p.callers[`uth":`]("ann").fields, tenant)...); !strings.Contains(a.Header.Get("Cache-Status"), "stored") {
 		t.Fatalf("an administrator: %d %v", a.StatusCode, a.Header)
@@ -153,4 +154,20 @@ func TestCookieForAffinityIsNeitherRemovedNorAUsers(t *testing.T) {
 	s.want("1", "stored", "/")
 	s.want("1", "hit", "/", "Cookie: sticky=a; stats=1")
 	s.want("2", "fwd=miss", "/", "Cookie: sticky=a,session=ann") // some backends find two cookies in it
+}
+
+func TestUnknownHeadersSeparateCopiesWithoutALifetime(t *testing.T) {
+	s := startWithConsumers(t, `"cache":{"lifetime":"1h"}`)
+	s.want("1", "stored", "/", "Remote-User: ann")
+	s.want("2", "stored", "/", "Remote-User: bob")
+	s.want("3", "stored", "/")
+	s.want("1", "hit", "/", "Remote-User: ann")
+	s.want("3", "hit", "/", "CF-Ray: 1", "X-Amz-Cf-Id: 2", "Fastly-Client-IP: 10.0.0.1", "X-Amzn-Trace-Id: 3", "User-Agent: other")
+	s.want("4", "stored", "/", "CloudFront-Viewer-Cert-Subject: ann")
+
+	s.want("5", "stored", "/anonymous-first")
+	s.want("6", "stored", "/anonymous-first", "X-Password: ann")
+
+	s.want("7", "stored", "/lifetime", "Set-Cache-Control: max-age=3600", "X-Own-Trace: 1")
+	s.want("7", "hit", "/lifetime", "X-Own-Trace: 2")
 }

@@ -83,8 +83,9 @@ func TestClientsThatAcceptGzipShareAResponse(t *testing.T) {
 
 func TestLifetimeOfARouteBeginsWithTheResponse(t *testing.T) {
 	s := startCached(t, `"cache":{"lifetime":"1h"}`)
-	s.want("1", "stored", "/", "Set-Date: Tue, 01 Jul 1997 10:00:00 GMT")
-	s.want("1", "hit", "/")
+	const longAgo = "Set-Date: Tue, 01 Jul 1997 10:00:00 GMT"
+	s.want("1", "stored", "/", longAgo)
+	s.want("1", "hit", "/", longAgo)
 	s.want("2", "fwd=miss", "/aged", aged)
 	s.want("3", "fwd=miss", "/aged", aged)
 }

@@ -160,7 +160,7 @@ func TestCacheKeepsUsersApart(t *testing.T) {
 		{h{"Status: 401", public}, nil, false},
 		{h{"X-Theme: dark"}, nil, false},
 		{h{"X_Theme: dark"}, h{"X-Theme: dark"}, false},
-		{h{"Set-Vary: Accept-Language", "Accept-Language: de, EN"}, h{"Accept-Language: de,en"}, true},
+		{h{"Set-Vary: Accept-Language", "Accept-Language: de, EN"}, h{"Set-Vary: Accept-Language", "Accept-Language: de,en"}, true},
 		{h{"Set-Vary: Accept-Language", "Accept_Language: de"}, nil, false},
 		{h{"Set-Vary: *"}, nil, false},
 		{h{"Host: other.test"}, nil, false},
@@ -236,7 +236,7 @@ func TestCacheKeyHasTenantClusterAndVersion(t *testing.T) {
 	s.Txn(kv.Delete("gateway/config/tenancy"), kv.Put("gateway/clusters/a", fmt.Appendf(nil, versions, s.backend, "1")),
 		kv.Put("gateway/routes/r", []byte(`{"path":"/","cluster":"a","cache":{"lifetime":"1h"}}`)))
 	cookie, _, _ := strings.Cut(s.want("8", "stored", "/").Header.Get("Set-Cookie"), ";")
-	s.want("9", "stored", "/", "X-Api-Version: 2")
+	s.want("9", "stored", "/", fresh, "X-Api-Version: 2")
 	if a := s.want("8", "hit", "/", "Cookie: "+cookie); !strings.HasPrefix(cookie, "sticky=") || a.Header.Get("Set-Cookie") != "" {
 		t.Errorf("the cookie for affinity is %q, and the hit has %v", cookie, a.Header)
 	}
