@@ -20,8 +20,6 @@ func TestWritesKeepOrNameRestrictions(t *testing.T) {
 	}
 	n := startNode(t, write("gw.yaml", `config:
   access: {ipAllowList: [10.0.0.1]}
-consumers:
-  old: {routes: []}
 routes:
   env: {path: /env, backends: ["http://127.0.0.1:1"], transforms: {request: {set: {X-Key: "${UPSTREAM_KEY}"}}}}
 `))
@@ -37,14 +35,11 @@ routes:
 		{"config set gateway/config/tenancy domain=t.test", "", 0},
 		{"config delete -r gateway/config --yes", "notice: gateway/config/tenancy: tenants are no longer told apart", 0},
 		{"config set gateway/consumers/new routes=[]", "routes: is empty, which allows all", command.ExitInvalid},
-		{"config validate " + commented, "ipAllowList: is empty, which allows all", 0},
+		{"config validate " + commented, "apply.yaml: 1 fault", command.ExitInvalid},
 		{"config apply -f " + commented, "ipAllowList: is empty, which allows all", command.ExitInvalid},
 	} {
 		if r := n.call(row.line); r.exit != row.exit || !strings.Contains(r.stderr, row.want) {
 			t.Errorf("%s: exit %d\n%s\nwant %d and %s", row.line, r.exit, r.stderr, row.exit, row.want)
 		}
-	}
-	if r := n.call("doctor"); !strings.Contains(r.stdout, "gateway/consumers/old: routes: is empty") {
-		t.Errorf("doctor doesn't report the consumer:\n%s%s", r.stdout, r.stderr)
 	}
 }

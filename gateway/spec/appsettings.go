@@ -82,6 +82,8 @@ func (r *fileReader) apply(m move, t *syntax.Tree, e syntax.Entry) {
 	switch {
 	case m.needs != nil && !slices.ContainsFunc(e.Value.Entries, func(e syntax.Entry) bool { return containsFolded(m.needs, e.Name) }):
 		r.others = append(r.others, m.from)
+	case m.convert != nil && e.Value.Omitted:
+		r.fault(e.At, m.from, noValue)
 	case m.convert != nil && e.Value.Kind == syntax.Null:
 	case m.convert != nil && e.Value.Kind != syntax.Dict && !strings.HasSuffix(m.from, "TenantResolver"):
 		r.fault(e.At, m.from, "expected fields, not %s", e.Value.Kind)

@@ -19,9 +19,6 @@ type Step struct {
 const maxSteps = 16
 
 func (r *Route) checkSteps(c *checks) {
-	if n := findIn(c.n, "steps"); n != c.n && n.Omitted {
-		c.rejectEmpty("steps", "has no value, so no step runs: list one, or remove the field")
-	}
 	if len(r.Steps) > maxSteps {
 		c.fault("steps", "has %d steps; the maximum is %d", len(r.Steps), maxSteps)
 	}

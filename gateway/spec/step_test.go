@@ -34,7 +34,7 @@ routes:
 
 func TestStepsThatAreCommentedOut(t *testing.T) {
 	_, err := Decode("gateway/routes/r", []byte("path: /\nrespond: {}\nsteps:\n# - name: a\n"), FormYAML)
-	if err == nil || !strings.Contains(err.Error(), "no step runs") {
+	if err == nil || !strings.Contains(err.Error(), "steps: has no value") {
 		t.Errorf("got %v", err)
 	}
 }
