@@ -220,7 +220,7 @@ func warningsOf(file *spec.File) (err error) {
 	change := effects.Change{Before: empty, After: loaded, Now: time.Now()}
 	change.RoutesBefore = selection.Table{Plan: empty, Served: new(routing.Trie), Cache: new(selection.Cache)}
 	change.RoutesAfter = selection.Table{Plan: loaded, Served: trie.Done(), Cache: new(selection.Cache)}
-	for _, f := range effects.Review(change, effects.RestrictionBypassed, "tenant_chosen", "limit_miscounts", "redirect_loop") {
+	for _, f := range effects.Review(change, effects.RestrictionBypassed, "limit_miscounts", "redirect_loop") {
 		err = errors.Join(err, f.Notice)
 	}
 	return err

@@ -19,6 +19,7 @@ import (
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/rawtarget"
+	"grapevine/internal/feature/selection"
 	"grapevine/internal/feature/tail"
 )
 
@@ -357,7 +358,18 @@ func (q Question) exchange() (x *exchange.Exchange, path requestPath, query []by
 func (t *Table) candidates(ask *routing.Request, taken *route) []Candidate {
 	list := []Candidate{}
 	var winner *routing.Candidate
-	claim := t.selection.Decide(ask, t.trie.Match(ask)).Claim
+	decided := t.selection.Decide(ask, t.trie.Match(ask))
+	claim := decided.Claim
+	whyTaken := "first route whose conditions are met"
+	if evading := decided.Evading; evading != nil {
+		list = append(list, Candidate{
+			ID: evading.ID, Order: int(evading.Spec.Order), Path: pathOf(evading.Spec), Source: evading.Layer, ManagedBy: evading.Spec.ManagedBy,
+			State: candidateFailed, Why: "its backend may ignore case, and the path in lower case has stricter rules",
+		})
+		ask = new(*ask)
+		ask.Path = selection.AppendLowerCase(nil, ask.Path)
+		whyTaken = "first route for the path in lower case"
+	}
 	for _, c := range t.trie.Candidates(ask) {
 		r := c.Rule.Value.(*route)
 		row := Candidate{
@@ -375,12 +387,15 @@ func (t *Table) candidates(ask *routing.Request, taken *route) []Candidate {
 			winner = &c
 		case row.Why == "":
 			winner = &c
-			row.State, row.Why = candidateTaken, "first route whose conditions are met"
+			row.State, row.Why = candidateTaken, whyTaken
 			if taken == nil || r.id != taken.id {
 				row.State, row.Why = candidateFailed, "it would be taken, but the request is refused"
 			}
 		}
-		list = append(list, row)
+		isListed := row.State == candidateLater && r.planned == decided.Evading
+		if !isListed {
+			list = append(list, row)
+		}
 	}
 	return list
 }

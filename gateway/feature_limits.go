@@ -115,7 +115,8 @@ func (c *compiler) rateLimits(r *route, s *spec.Route, identified bool) (steps e
 		case hasPlans && policy.By == "caller":
 			besidePlan = append(besidePlan, exceptFor(s.UnlimitedClients, c.rateStep(r, name, policy)))
 		default:
-			steps = append(steps, exceptFor(s.UnlimitedClients, c.rateStep(r, name, policy)))
+			step := rate.WithCredentialsOf(s, c.rateStep(r, name, policy))
+			steps = append(steps, exceptFor(s.UnlimitedClients, step))
 		}
 	}
 	if hasPlans { // in this order, a caller beyond one limit uses up no wider one, such as that of its tenant

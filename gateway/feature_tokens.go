@@ -15,6 +15,7 @@ import (
 	"grapevine/gateway/keyset"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tokens"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/secrettext"
 	"grapevine/internal/feature/dpop"
 	"grapevine/internal/feature/revocation"
@@ -78,6 +79,15 @@ func (g *Gateway) tokensFeature() feature {
 
 // Proofs returns the record of used DPoP proofs, so that a node can connect it to its cluster.
 func (g *Gateway) Proofs() *dpop.Ledger { return g.tokens.Proofs() }
+
+// RefusalAlarms returns the alarms about valid tokens that were recently refused, probably for lack of a setting.
+func (g *Gateway) RefusalAlarms() finding.Alarms {
+	alarms := g.tokens.Alarms()
+	if t := g.Table(); t != nil {
+		alarms = append(alarms, t.tenancy.Alarms()...)
+	}
+	return alarms
+}
 
 // KeySets returns the public keys of the providers in gateway/config/auth.
 func (g *Gateway) KeySets() *keyset.Sets { return &g.keys }

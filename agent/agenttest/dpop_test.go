@@ -25,7 +25,7 @@ func TestProofPassesOnceInACluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.MustSet("gateway/secrets/k", fmt.Sprintf(`{"value":%q}`, sealed))
-		a.MustSet("gateway/config/auth", `{"providers":{"app":{"keys":["secret:k"],"issuers":["app"],"dpop":true}}}`)
+		a.MustSet("gateway/config/auth", `{"providers":{"app":{"keys":["secret:k"],"issuers":["app"],"audience":"shop","dpop":true}}}`)
 		a.MustSet("gateway/routes/r", `{"path":"/x","respond":{},"auth":{"requireProof":true}}`)
 		send := func(n *agenttest.Simulated, proof string) (passed bool, nonce string) {
 			w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/x", nil)

@@ -32,7 +32,7 @@ func hasKeys(n *agenttest.Node) bool {
 }
 
 func providers(issuer string) string {
-	return fmt.Sprintf(`{"providers":{"main":{"authority":%q,"requireHttpsMetadata":false}}}`, issuer)
+	return fmt.Sprintf(`{"providers":{"main":{"authority":%q,"audience":%q,"requireHttpsMetadata":false}}}`, issuer, oidctest.Audience)
 }
 
 // The keys of a provider can be read but not written. They are deleted with the provider.

@@ -30,7 +30,7 @@ func startShop(t *testing.T, nodes int) *shop {
 	t.Cleanup(server.Close)
 	s.provider = logintest.New(t, server.URL)
 	s.nodes[0].Set("gateway/secrets/shop", `{"value":"`+logintest.ClientSecret+`"}`, "all")
-	s.nodes[0].Set("gateway/config/auth", `{"providers":{"main":{"authority":"`+server.URL+`","requireHttpsMetadata":false,
+	s.nodes[0].Set("gateway/config/auth", `{"providers":{"main":{"authority":"`+server.URL+`","audience":"`+logintest.ClientID+`","requireHttpsMetadata":false,
 		"login":{"clientId":"`+logintest.ClientID+`","clientSecret":"secret:shop"}}}}`, "all")
 	s.nodes[0].Set("gateway/routes/shop", `{"path":"/shop","respond":{"body":"hello"},"auth":{"login":true}}`, "all")
 	return s

@@ -71,7 +71,7 @@ func (e *Edge) Admit(x *exchange.Exchange) bool {
 	if most := int64(e.settings.MaxBodyBytes); most > 0 && !limit.AdmitBody(x, most, "maxBodyBytes"+inEdge) {
 		return false
 	}
-	if exempt(x.Request.Target) {
+	if isWellKnown(x) {
 		return e.further.Request == nil || e.further.Request(x) // only its quota applies
 	}
 	if most := e.settings.MaxMemoryPercent; most > 0 && e.memory.exceeds(most, timeOf(x)) {

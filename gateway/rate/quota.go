@@ -101,7 +101,7 @@ func (p *policy) checkQuota(x *exchange.Exchange) bool {
 	return i.admits(x, verdict)
 }
 
-// admitExempt applies the policy to a request below /.well-known. There, only the quota applies, and only to identified callers: a
+// admitExempt applies the policy to a request for which isExempt holds. Only the quota applies, and only to identified callers: a
 // customer must not get free requests from a backend that ignores the path.
 func (p *policy) admitExempt(x *exchange.Exchange) bool {
 	switch {

@@ -33,7 +33,7 @@ const (
 	anyEnding    ending = iota
 	withoutSlash        // also the path "/"
 	withSlash
-	asInRegex // checked by Rule.matchesRegex
+	asInRegex // checked by Rule.MatchesRegex
 )
 
 func endingOf[T ~string | ~[]byte](path T) ending {

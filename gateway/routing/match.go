@@ -159,7 +159,7 @@ func (s *search) matches(c *candidate) bool {
 		return false
 	}
 	if c.rule.Regex != nil {
-		return len(s.Path) >= len(c.pattern) && string(s.Path[:len(c.pattern)]) == c.pattern && c.rule.matchesRegex(s.Path)
+		return len(s.Path) >= len(c.pattern) && string(s.Path[:len(c.pattern)]) == c.pattern && c.rule.MatchesRegex(s.Path)
 	}
 	return c.matches(s.compared)
 }

@@ -30,7 +30,7 @@ func TestAuthenticationOfDotNet(t *testing.T) {
 		{
 			"the claim with the roles",
 			`"JwtBearer": {"Authority": "https://id.example", "Mode": "optional", "TokenValidationParameters": {"RoleClaimType": "groups", "ValidateAudience": false}}`,
-			`auth={"providers":{"main":{"authority":"https://id.example","mode":"optional"}}}` + "\n" + `identity={"headers":{"X-User-Id":"sub","X-User-Roles":"groups"}}`,
+			`auth={"providers":{"main":{"audience":"*","authority":"https://id.example","mode":"optional"}}}` + "\n" + `identity={"headers":{"X-User-Id":"sub","X-User-Roles":"groups"}}`,
 		},
 		{
 			"a login",

@@ -71,7 +71,6 @@ func TestSettingsOfDotNet(t *testing.T) {
 	}
 	wantNotices := "appsettings.json:1:1: Authentication.Schemes.Bearer, Serilog, AllowedHosts, FeatureFlags: ignored, because it is not for the gateway\n" +
 		"appsettings.json:4:49: Authentication.JwtBearer: all routes without AllowAnonymous need a token; Mode can change that\n" +
-		"appsettings.json:4:49: gateway/config/auth: providers.main.audience: is missing: tokens that the issuer made for other services are accepted\n" +
 		"appsettings.json:5:43: routes: docs, shop: paths are case-sensitive here, but ASP.NET ignored case; " +
 		"set CaseInsensitive in each route: true to keep that, or false to remove this notice\n" +
 		"appsettings.json:6:42: gateway/routes/docs: backends are not used: the cluster of the same name has destinations"

@@ -44,7 +44,7 @@ const (
 type Tenancy struct {
 	Meta
 	Enabled   *bool    `json:"enabled,omitzero" access:"require" owner:"none" default:"true" bare:"true" doc:"false disables the section; on and off can be written in place of all fields"`
-	Resolvers []string `json:"resolvers,omitzero" access:"exact" owner:"none" enum:"claim|host|subdomain|path|header" doc:"sources of the tenant's name; the first that has one wins: claim of the caller's token or session, host (the tenants' own hosts), subdomain of domain, path after pathPrefix, header; default: this order, with subdomain only if domain is set, and path only if pathPrefix is set"`
+	Resolvers []string `json:"resolvers,omitzero" access:"exact" owner:"none" enum:"claim|host|subdomain|path|header" doc:"sources of the tenant's name; the first that has one wins: claim of the caller's token or session, host (the tenants' own hosts), subdomain of domain, path after pathPrefix, header; default: this order, with subdomain only if domain is set, and path only if pathPrefix is set. A token or session without the claim gets 403 where a later host, subdomain or path names a tenant"`
 	Required  bool     `json:"required,omitzero" access:"require" owner:"none" doc:"refuse requests without a tenant, except on routes with requireTenant: false"`
 
 	Claim              string     `json:"claim,omitzero" access:"exact" owner:"none" default:"tenant_id" doc:"claim with the tenant's name"`

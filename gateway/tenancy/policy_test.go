@@ -262,3 +262,40 @@ func TestBackendGetsOnlyTheGatewaysHeader(t *testing.T) {
 		}
 	}
 }
+
+func TestTokenWithoutATenantChoosesNone(t *testing.T) {
+	const refused = "403 tenant_override_forbidden"
+	none := map[string]any{}
+	s := newSite(spec.Tenancy{Domain: "app.test", PathPrefix: "/t", TrustHeader: true, AdminClaim: &spec.Claim{Type: "support"}})
+	s.check(t,
+		answer{visit{claims: none}, ""},
+		answer{visit{host: "acme.test"}, "acme"},
+		answer{visit{claims: none, header: "beta", proxy: true}, "beta"},
+		answer{visit{claims: none, host: "acme.test", granted: "acme"}, "acme"},
+		answer{visit{claims: map[string]any{"support": true}, host: "acme.test"}, "acme"},
+		answer{visit{claims: map[string]any{"allowed_tenants": "acme"}, host: "acme.test"}, "acme"},
+		answer{visit{claims: none, host: "acme.test", dry: true}, refused},
+	)
+	if alarms := s.Alarms(); alarms != nil {
+		t.Errorf("before the first refused request: got the alarms %v", alarms)
+	}
+	for i, v := range []visit{
+		{claims: none, host: "acme.test"},
+		{claims: none, host: "beta.app.test"},
+		{claims: of(""), path: "beta"},
+		{claims: none, host: "acme.test", granted: "beta"},
+		{claims: none, host: "acme.test", header: "acme"},
+		{claims: map[string]any{"allowed_tenants": "beta"}, host: "acme.test"},
+	} {
+		s.check(t, answer{v, refused})
+		if logged := strings.Contains(s.audit.String(), "resolvers"); logged != (i == 0) {
+			t.Errorf("refusal %d: logged %q, want a line for the first one only", i, s.audit.String())
+		}
+		if alarms := s.Alarms(); len(alarms) != 1 || !strings.Contains(alarms[0].Remedy, "resolvers") {
+			t.Errorf("refusal %d: got the alarms %v, want one that names resolvers", i, alarms)
+		}
+	}
+	for _, resolvers := range [][]string{{"host"}, {"host", "claim"}} {
+		newSite(spec.Tenancy{Resolvers: resolvers}).check(t, answer{visit{claims: none, host: "acme.test"}, "acme"})
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/keyset"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/percpu"
 	"grapevine/internal/feature/dpop"
 	"grapevine/internal/feature/revocation"
@@ -33,6 +34,8 @@ type issuer struct {
 	// introspector is nil if the provider is not asked about tokens.
 	introspector atomic.Pointer[introspector]
 	counts       percpu.Shards[[len(results)]atomic.Uint64]
+	// audienceRefusals are the requests that were refused with errNoAudience.
+	audienceRefusals finding.Episode
 
 	mu         sync.Mutex // guards refreshing and changes of current
 	refreshing *refreshing

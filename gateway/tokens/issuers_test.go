@@ -8,7 +8,7 @@ import (
 
 // Access tokens and ID tokens may have any of the provider's issuers.
 func TestIssuers(t *testing.T) {
-	f := newFixture(t, &spec.Provider{Issuers: []string{"issuer.test", "https://sts.test/{tenantid}/"}}, nil)
+	f := newFixture(t, &spec.Provider{Audience: "client", Issuers: []string{"issuer.test", "https://sts.test/{tenantid}/"}}, nil)
 	check := func(want bool, claims, header map[string]any) {
 		t.Helper()
 		claims["aud"] = "client"

@@ -276,7 +276,10 @@ func TestKnownTokenEnds(t *testing.T) {
 		want("expired", short, "401 token_invalid")
 
 		token := f.issuer.Token(map[string]any{"aud": "shop"})
+		f.use(&spec.Provider{Audience: spec.AnyAudience})
 		want("new", token, "ok")
+		f.use(&spec.Provider{})
+		want("no audience", token, "401 token_invalid")
 		f.use(&spec.Provider{Audience: "pay"})
 		want("another audience", token, "401 token_invalid")
 		f.use(&spec.Provider{Audience: "shop"})

@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/demand"
+	"grapevine/internal/feature/selection"
 )
 
 // RestrictionBypassed is the code of a route that undercuts a stricter one.
@@ -197,18 +198,26 @@ func (s *bypassSearch) tryPath(r, guard *plan.Route, path string) {
 		}
 		// Only the part that r doesn't name can have another case.
 		named := min(len(literalStart(r.Spec.Path)), len(path))
-		q.Path = []byte(path[:named] + strings.ToUpper(path[named:]))
+		q.Path = []byte(path[:named] + inOtherCase(path[named:]))
 		if !guards(taker) || sameKey(taker, r) || !sameKey(checkedBy(&s.RoutesAfter, q), r) {
 			continue
 		}
 		code, less := s.weigh(q, r, taker)
 		if pair := (bypass{"", taker.Key, code}); less && !s.reported[pair] {
 			s.reported[pair] = true
-			e := keyEffect(taker.Key, "another route forwards the same paths in capital letters without these restrictions, and many backends ignore case")
+			e := keyEffect(taker.Key, "another route forwards the same paths in another case without these restrictions, and many backends ignore case")
 			e.remedy = "set caseInsensitive: true"
 			s.record(e.as(code))
 		}
 	}
+}
+
+// inOtherCase prefers lower case, which evades a route whose path has capitals. A route without any also gets the other spellings.
+func inOtherCase(path string) string {
+	if lower := string(selection.AppendLowerCase(nil, []byte(path))); lower != path {
+		return lower
+	}
+	return strings.ToUpper(path)
 }
 
 func literalStart(path spec.Path) string {

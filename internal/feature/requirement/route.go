@@ -2,7 +2,6 @@ package requirement
 
 import (
 	"cmp"
-	"iter"
 	"regexp"
 	"slices"
 	"strings"
@@ -117,43 +116,33 @@ type Relation struct {
 
 // Of returns the rules that may select requests of a route. It doesn't consider the clusters of tenants.
 func (s *Set) Of(route *plan.Route) (found []Relation) {
-	for related, paths := range s.ignoringPaths(route) {
-		if some, all := related.selectsPaths(paths); some {
-			related.All = related.All && all
-			found = append(found, related)
+	if s == nil || route.Blocked {
+		return nil
+	}
+	if route.Spec.Redirect != nil || route.Spec.OnlyRedirects() {
+		return nil
+	}
+	sent, forwarded := pathsOf(route.Spec)
+	var named, protected []string
+	for _, c := range route.Forwards() {
+		named = append(named, c.ID)
+		protected = append(protected, s.ProtectedAs(c)...)
+	}
+	for _, r := range s.rules {
+		someHosts, allHosts := r.selectsHosts(route.Spec.Hosts)
+		if !someHosts || !r.hasCluster(protected) {
+			continue
+		}
+		paths := sent
+		if r.Clusters != nil {
+			paths = forwarded
+		}
+		if somePaths, allPaths := r.selectsPaths(paths); somePaths {
+			all := allHosts && allPaths && r.Tenants == nil
+			found = append(found, Relation{r, all, !r.hasCluster(named)})
 		}
 	}
 	return found
-}
-
-// ignoringPaths is like Of for rules without paths and exceptPaths. It also yields the paths of the route that each rule reads.
-func (s *Set) ignoringPaths(route *plan.Route) iter.Seq2[Relation, pattern] {
-	return func(yield func(Relation, pattern) bool) {
-		if s == nil || route.Blocked {
-			return
-		}
-		if route.Spec.Redirect != nil || route.Spec.OnlyRedirects() {
-			return
-		}
-		sent, forwarded := pathsOf(route.Spec)
-		var named, protected []string
-		for _, c := range route.Forwards() {
-			named, protected = append(named, c.ID), append(protected, s.ProtectedAs(c)...)
-		}
-		for _, r := range s.rules {
-			someHosts, allHosts := r.selectsHosts(route.Spec.Hosts)
-			if !someHosts || !r.hasCluster(protected) {
-				continue
-			}
-			paths := sent
-			if r.Clusters != nil {
-				paths = forwarded
-			}
-			if !yield(Relation{r, allHosts && r.Tenants == nil, !r.hasCluster(named)}, paths) {
-				return
-			}
-		}
-	}
 }
 
 // pathsOf returns two patterns: sent matches every path that clients can send to the route, and forwarded every path

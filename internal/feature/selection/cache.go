@@ -14,6 +14,7 @@ import (
 type Cache struct {
 	effective sync.Map // from Decision to *plan.Route
 	moreOpen  sync.Map // from [2]*plan.Route to bool
+	evades    sync.Map // from [2]Decision to bool
 
 	guardLists sync.Map // from guardList to *guardList
 

@@ -97,7 +97,12 @@ func sweep(value any) any {
 	switch v := value.(type) {
 	case object:
 		for name := range v {
+			list, _ := v[name].([]any)
 			v[name] = sweep(v[name])
+			// Files with some empty lists are refused, and a program that doesn't start has nothing to compare.
+			if kept, _ := v[name].([]any); len(list) > 0 && len(kept) == 0 {
+				delete(v, name)
+			}
 		}
 	case []any:
 		kept := []any{}

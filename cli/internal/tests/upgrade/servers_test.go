@@ -19,8 +19,9 @@ import (
 )
 
 const (
-	// numberHeader has the number of a request. Backends repeat it, which shows whose response the cache has sent.
-	numberHeader = "Test-Request"
+	// numberHeader has the number of a request. Backends repeat it, which shows whose response the cache has sent. The cache
+	// must know the name, or it would keep a copy for each value.
+	numberHeader = "Request-Id"
 	// answerHeader has the index in answers of the response that a request wants.
 	answerHeader = "Test-Answer"
 	// probePath is the path of active health checks. They come at random times, and so are not recorded.

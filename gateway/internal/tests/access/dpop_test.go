@@ -70,7 +70,7 @@ func TestDPoPProofs(t *testing.T) {
 	f.Get("/x", proxied).WantProblem(t, 401, "invalid_dpop_proof")
 	f.Put("gateway/config/headers", `{"trustedProxies":["loopback"]}`)
 	wantProofAccepted(t, f.Get("/x", proxied))
-	f.Put("gateway/config/tenancy", `{"pathPrefix":"/t","acceptUnknown":true}`)
+	f.Put("gateway/config/tenancy", `{"resolvers":["path"],"acceptUnknown":true}`)
 	wantProofAccepted(t, f.Get("/t/a/x", with(fields{"htu": "http://gateway.test/t/a/x"}, nil)))
 }
 

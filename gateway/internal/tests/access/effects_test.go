@@ -54,8 +54,6 @@ func TestFindingsOfChanges(t *testing.T) {
 		reduced  = "demands_reduced:new"
 		unserved = "requests_unserved:new"
 		bypass   = "restriction_bypassed:new"
-		literal  = "requirements/q ipAllowList: [10.0.0.0/8], paths: [/admin]"
-		below    = "requirement_literal_path:q"
 	)
 	for name, c := range map[string]struct{ before, write, want string }{
 		"weaker requirement":   {host + office, "new hosts: [a.test], path: /export, TO", "requests_opened:new"},
@@ -120,16 +118,6 @@ func TestFindingsOfChanges(t *testing.T) {
 		"rewritten inwards":    {part, `new hosts: [a.test], ALL, rewrite: {regex: "^/manage/", to: /admin/}, TO`, bypass},
 		"one path rewritten":   {closed, `new ALL, rewrite: {regex: "^/stats$", to: /admin/stats}, TO`, bypass},
 		"all paths rewritten":  {closed, `new ALL, rewrite: {regex: "^/", to: /v2/}, TO`, ""},
-		"literal path":         {site, literal, below},
-		"route below literal":  {literal, "new path: /Admin/users, TO", below},
-		"known route below":    {site + literal, "new hosts: [a.test], ALL, TO, timeout: 1s", ""},
-		"second route below":   {site + literal, "other hosts: [b.test], ALL, TO", ""},
-		"only literal served":  {"new path: /admin, TO\nother path: '/administer/{**r}', TO", literal, ""},
-		"literal elsewhere":    {site, literal + ", hosts: [b.test]", "requirement_misses:q"},
-		"literal and below":    {site, strings.Replace(literal, "/admin", "/admin, '/admin/**'", 1), ""},
-		"each route is listed": {"new path: /admin/users, TO", strings.Replace(literal, "/admin", "/admin, /admin/users", 1), ""},
-		"exempt below literal": {site, literal + ", exceptPaths: ['/admin/{page}/**']", ""},
-		"literal of a backend": {"clusters/c destinations: {a: 'http://127.0.0.1:1'}\nnew path: /x, pathPrefix: /admin, cluster: c", literal + ", clusters: [c]", below},
 		"left during a hold":   {held, "old path: /a, cluster: green", "hold_left:old"},
 		"shifted in a hold":    {held, "old path: /a, split: [{cluster: blue, weight: 0}, {cluster: green, weight: 1}]", "hold_left:old"},
 		"replaced in a hold":   {held, "old\nnew path: /a, cluster: green", "hold_left:old"},
@@ -139,17 +127,18 @@ func TestFindingsOfChanges(t *testing.T) {
 		"added prefix":         {part, "new hosts: [b.test], ALL, pathPrefix: /admin/users, TO", bypass},
 		"other method":         {"staff ADMIN, methods: [POST], KEY, TO", "new ALL, TO", bypass},
 		"reads and writes":     {"staff ALL, methods: [POST], KEY, TO", "new ALL, methods: [GET], TO", ""},
-		"capitals":             {site, "staff hosts: [a.test], ADMIN, KEY, TO", "restriction_bypassed:staff"},
+		"capitals":             {site, "staff hosts: [a.test], ADMIN, KEY, TO", ""},
+		"protected capitals":   {site, "staff hosts: [a.test], path: '/Admin/{**r}', KEY, TO", "restriction_bypassed:staff"},
+		"only capitals":        {site, "staff hosts: [a.test], path: '/OPS/{**r}', KEY, TO", "restriction_bypassed:staff"},
 		"any case":             {site, part, ""},
 		"closed path":          {"new ALL, TO", closed, ""},
-		"closed in one case":   {"new ALL, TO", "closed ADMIN, respond: {status: 403}", "restriction_bypassed:closed"},
+		"closed in one case":   {"new ALL, TO", "closed ADMIN, respond: {status: 403}", ""},
 		"closed on one host":   {site + "closed hosts: [a.test], ADMIN, respond: {status: 403}", "new hosts: [a.test, b.test], ALL, TO", bypass},
 		"deleted 404":          {closed + "new ALL, TO", "closed", "requests_opened:new"},
 		"without the claim":    {auth + "staff hosts: [a.test], ALL, TO, auth: {claims: [{type: role, value: x}]}", "new ALL, TO, requireAuth: true", bypass},
 		"other spelling":       {auth + "staff ALL, TO, requireAuth: true", "new ADMIN, TO, auth: {provider: staff}, upgrades: [tcp]", ""},
 		"other kind of check":  {auth + host, "new hosts: [b.test], ALL, TO, requireAuth: true", ""},
 		"default provider":     {auth + "new ALL, TO, requireAuth: true", "config/auth providers: {staff: " + provider + ", main: " + provider + "}", "requests_opened:new"},
-		"token without tenant": {auth, "config/tenancy domain: a.test", "tenant_chosen:tenancy"},
 		"allowlist of tenants": {auth, "config/tenancy domain: a.test, override: allowlist", ""},
 		"out of a quota":       {metered, "new path: /export, KEY, TO", "quota_left:new"},
 		"within a quota":       {metered, "new path: /export, KEY, TO, limits: {rate: p}", ""},
@@ -178,15 +167,6 @@ func TestFindingsOfChanges(t *testing.T) {
 	}
 }
 
-func TestOneNoticeForEachLiteralPath(t *testing.T) {
-	f, _ := gatewaytest.StartIssuer(t, "")
-	f.Txn(writesOf(t, "a hosts: [a.test], ALL, TO\nb hosts: [b.test], ALL, TO")...)
-	found := reviewedWrite(f, writesOf(t, "requirements/q ipAllowList: [10.0.0.0/8], paths: [/admin, /metrics]")...)
-	if len(found) != 2 || found[0].Text == found[1].Text {
-		t.Errorf("got %+v, want one finding for each path", found)
-	}
-}
-
 func TestRequirementIsWeakenedIfItLosesPaths(t *testing.T) {
 	for _, c := range []struct {
 		before, after string
@@ -196,7 +176,7 @@ func TestRequirementIsWeakenedIfItLosesPaths(t *testing.T) {
 		{"paths: [/admin/a, '/admin/{id}/**']", "paths: ['/Admin/**']", false},
 		{"paths: [/admin]", "paths: ['/{page}']", false},
 		{"paths: [/admin]", "", false},
-		{"paths: ['/admin/**']", "paths: [/admin]", true},
+		{"paths: ['/admin/**']", "paths: [/admin]", false},
 		{"paths: ['/admin/**']", "paths: ['/admin/{id}/**']", true},
 		{"paths: ['/{page}']", "paths: [/admin]", true},
 		{"paths: [/admin, /administer]", "paths: ['/admin/**']", true},

@@ -26,12 +26,12 @@ func TestFixedErrorsAndServices(t *testing.T) {
 		"404":                  {"", privateAdmin + notFoundAdmin, "404 404 404"},
 		"410":                  {"", privateAdmin + "no ADMIN, caseInsensitive: true, respond: {status: 410}", "404 404 404"},
 		"403":                  {"", privateAdmin + "no ADMIN, caseInsensitive: true, respond: {status: 403}", "403 403 403"},
-		"403 for one method":   {"", privateAdmin + "no ADMIN, order: -1, methods: [PUT], respond: {status: 403}", "404 200 404"},
+		"403 for one method":   {"", privateAdmin + "no ADMIN, order: -1, methods: [PUT], respond: {status: 403}", "404 404 404"},
 		"no error":             {"", privateAdmin + "no ADMIN, respond: {}", "200 200 200"},
-		"one case":             {"", privateAdmin + "no ADMIN, respond: {status: 404}", "404 200 404"},
+		"one case":             {"", privateAdmin + "no ADMIN, respond: {status: 404}", "404 404 404"},
 		"expression":           {"", privateAdmin + "no pathRegex: '/admin/[xy]'" + notFound, "404 404 404"},
 		"private expression":   {"", "admin pathRegex: '/Admin(/.*)?', TO, listeners: [internal]\n" + notFoundAdmin, "404 404 404"},
-		"expired":              {"", privateAdmin + "no ADMIN, activeUntil: '2001-01-01T00:00:00Z'" + notFound, "404 200 404"},
+		"expired":              {"", privateAdmin + "no ADMIN, activeUntil: '2001-01-01T00:00:00Z'" + notFound, "404 404 404"},
 		"replaced":             {"routes: {web: {path: '/admin/{**r}'" + strings.TrimSpace(notFound) + "}}", privateAdmin, "404 404 404"},
 		"generated route":      {"", privateAdmin + notFoundAdmin + "k hosts: [a.test], order: -1, ALL, respond: {}, managedBy: kubernetes", "404 404 404"},
 		"wider than private":   {"", "admin path: /admin/x, TO, listeners: [internal]\n" + notFoundAdmin, "404 404 200" + warned},
@@ -42,7 +42,7 @@ func TestFixedErrorsAndServices(t *testing.T) {
 		"404 alone":            {"", notFoundAdmin, "200 200 200" + warned},
 		"merged service":       {"", notFoundAdmin + "web hosts: [a.test], ALL, cluster: web, inheritAccess: true", "200 200 200" + warned},
 		"404 that comes first": {"", "no ADMIN, order: -1" + notFound, "404 404 404"},
-		"403 alone":            {"", "no ADMIN, respond: {status: 403}", "403 200 403"},
+		"403 alone":            {"", "no ADMIN, respond: {status: 403}", "403 403 403"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := startWithHostService(t, c.file, c.keys)

@@ -21,6 +21,7 @@ var (
 	exemptSameRefusal         = ownersExemptions.Add("same refusal", "Explain continues after a refusal, but a real request ends there")
 	exemptInheritedRules      = ownersExemptions.Add("inherited rules", "the old value has decided what an announced route inherits")
 	exemptBlockedAnnouncement = ownersExemptions.Add("blocked announcement", "the old value has blocked an announced route, which refused all requests that it might be meant for")
+	exemptLowerCase           = ownersExemptions.Add("lower case", "the written route matches the path, and leaves it to the stricter route of its lower case")
 	exemptOtherSpelling       = ownersExemptions.Add("other spelling", "the deleted route had blocked an announced one, which therefore also had other letter cases of its path")
 	exemptUnknownTenant       = ownersExemptions.Add("unknown tenant", "whichever route has the request, it is refused for its tenant first")
 	exemptProbeInScope        = ownersExemptions.Add("probe in scope", "a team may serve the gateway's own paths within its hosts and paths")
@@ -132,6 +133,9 @@ func (c change) owned(r request, before outcome) bool {
 		keys = append(keys, c.tenantsOf(r.host)...)
 	}
 	if exemptWrittenKey.If(slices.Contains(keys, c.key)) || exemptDisabledTenant.If(before.Code == "tenant_disabled" && strings.Contains(before.Detail, " "+plan.IDOf(c.key)+" ")) {
+		return true
+	}
+	if exemptLowerCase.If(plan.RoutePrefix+before.passedOnBy() == c.key) {
 		return true
 	}
 	id := plan.IDOf(c.key)
@@ -323,12 +327,20 @@ func (c change) isCandidate(o outcome) bool {
 	return slices.ContainsFunc(o.Candidates, func(candidate gateway.Candidate) bool { return plan.RoutePrefix+candidate.ID == c.key })
 }
 
+// passedOnBy returns the route that matches the path as it is spelled, if the request goes to the route of its lower case.
+func (o outcome) passedOnBy() string {
+	if len(o.Candidates) > 0 && strings.Contains(o.Candidates[0].Why, "the path in lower case has stricter rules") {
+		return o.Candidates[0].ID
+	}
+	return ""
+}
+
 // decides reports whether the written key serves, guards or refuses a request, itself or through a route that uses it.
 func (c change) decides(o outcome) bool {
 	id := plan.IDOf(c.key)
 	isWritten := func(route string) bool { return route == id || mentions(c.valueOf(plan.RoutePrefix+route), id) }
 	if o.Route != "" {
-		return isWritten(o.Route) || isWritten(o.RestrictedBy)
+		return isWritten(o.Route) || isWritten(o.RestrictedBy) || exemptLowerCase.If(o.passedOnBy() != "" && isWritten(o.passedOnBy()))
 	}
 	isAmbiguous := o.Status == 400 // another reading of the path has another route, which is no candidate
 	return isAmbiguous || slices.ContainsFunc(o.Candidates, func(candidate gateway.Candidate) bool { return isWritten(candidate.ID) })

@@ -15,7 +15,7 @@ func TestCallersOfDifferentOriginsHaveTheirOwnLimits(t *testing.T) {
 			f, main := gatewaytest.StartIssuer(t, "")
 			other := jwttest.New("https://other.test")
 			f.Put("gateway/jwks/other", other.Document())
-			f.Put("gateway/config/auth", `{"providers":{"main":{"authority":"https://issuer.test","issuers":["https://second.test"]},"other":{"authority":"https://other.test"}}}`)
+			f.Put("gateway/config/auth", `{"providers":{"main":{"authority":"https://issuer.test","audience":"shop","issuers":["https://second.test"]},"other":{"authority":"https://other.test","audience":"shop"}}}`)
 			f.Put("gateway/consumers/1001", `{"keys":["`+gatewaytest.KeyHash("k")+`"]}`)
 			f.Put("gateway/policies/p", `{"limit":1,"window":"24h","by":"caller","scope":"`+scope+`"}`)
 			service := func() string {

@@ -56,7 +56,7 @@ func TestRequirementsSelect(t *testing.T) {
 			"a/admin a/ADMIN/ a/%61dmin/x a/%2561dmin/x a//admin a/admin;a/x a/admin%2Fx a/admin./x a/admin%20/x a/x/../admin a/;x%2Fy/admin a/t/acme/admin a/adm%C4%B1n",
 			"a/ a/administrator a/x/admin a/x%2Fadmin a/x?/admin prefixed/x",
 		},
-		`"paths":["/u/{id}/key"]`:                     {"a/u/1/key a/u/a%2Fb/key/ a/u/;/key", "a/u/1 a/u/1/key/x"},
+		`"paths":["/u/{id}/key"]`:                     {"a/u/1/key a/u/a%2Fb/key/ a/u/;/key a/u/1/key/x", "a/u/1 a/u/1/keys"},
 		`"paths":["/**"],"exceptPaths":["/hooks/**"]`: {"a/ a/Hooks/x a/%68ooks/x a/hooks;/x a/hooks/../x a/hooks/%252e%252e/x a/hooksx", "a/hooks a/hooks/a%20b a/t/acme/hooks/x"},
 	} {
 		f.Put("gateway/requirements/r", "{"+selectors+","+never+"}")

@@ -237,7 +237,7 @@ func TestTenantByClaim(t *testing.T) {
 	f := gatewaytest.StartTenants(t, `{"domain":"example.com"}`, callers)
 	f.Get("/booking/1", `X-Claims: {"tenant_id":"acme"}`).WantTenant(t, "acme", "acme")
 	f.Get("/booking/1", `X-Claims: {"tenant_id":"globex"}`, "Host: acme.example.com", "X-Tenant-Id: acme").WantTenant(t, "shared", "globex")
-	f.Get("/booking/1", `X-Claims: {"other":"globex"}`, "Host: acme.example.com").WantTenant(t, "acme", "acme")
+	f.Get("/booking/1", `X-Claims: {"other":"globex"}`, "Host: acme.example.com").WantProblem(t, 403, "tenant_override_forbidden")
 	for _, claims := range []string{`{"tenant_id":"typo"}`, `{"tenant_id":["acme","globex"]}`, `{"tenant_id":{}}`, `{"tenant_id":7}`} {
 		f.Get("/booking/1", "X-Claims: "+claims, "Host: acme.example.com").WantProblem(t, 403, "tenant_unknown")
 	}
