@@ -14,6 +14,8 @@ import (
 // listeners are the listeners of a node; unused ones are nil.
 type listeners struct {
 	http, https, admin, metrics, socket net.Listener
+	// userSocket stands in for admin where the system can't name the user of a TCP connection.
+	userSocket net.Listener
 	// http3 is the UDP socket of the HTTP/3 server. The server closes the socket when it stops.
 	http3 net.PacketConn
 	// cluster has no listener if the node is in no cluster. cluster.Node closes it.
@@ -93,7 +95,11 @@ func (l *listeners) close() error {
 			errs = append(errs, err)
 		}
 	}
-	for _, listener := range l.all() {
+	open := l.all()
+	if l.userSocket != nil {
+		open["userSocket"] = l.userSocket
+	}
+	for _, listener := range open {
 		if err := listener.Close(); !errors.Is(err, net.ErrClosed) {
 			errs = append(errs, err)
 		}

@@ -6,9 +6,11 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"path/filepath"
 	"syscall"
 	"time"
 
+	"grapevine/announce/reach"
 	"grapevine/internal/base/socket"
 )
 
@@ -49,6 +51,22 @@ func listenSharedSocket(path string, isShared func() bool) (net.Listener, error)
 		return nil, errors.Join(err, listener.Close())
 	}
 	return socketListener{listener, path, isShared}, nil
+}
+
+// listenUserSocket opens the socket through which the node's user reaches the API's loopback address without a token.
+func listenUserSocket(address net.Addr) (net.Listener, error) {
+	path, err := reach.UserSocket(address.String())
+	if err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return nil, err
+	}
+	listener, err := listenSocket(path)
+	if err != nil {
+		return nil, fmt.Errorf("socket %q: %w", path, err)
+	}
+	return timeoutListener{listener}, nil
 }
 
 func longSocketPath(path string) error {

@@ -24,7 +24,7 @@ type Announcement struct {
 	Instance  spec.Instance
 	// From is the client's network address, or empty.
 	From string
-	// Remote is set if it came through the API's address for other hosts.
+	// Remote is set if it came from another host, or from a user who may not open the agent's unix socket.
 	Remote bool
 	// Notices describe values that were accepted but interpreted differently.
 	Notices []string

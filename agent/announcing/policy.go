@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"slices"
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/grants"
@@ -35,6 +36,20 @@ func allowed(policy *spec.Announce, a Announcement, token string) error {
 		problem += fmt.Sprintf(" for the hosts %q: that needs a grant that lists them in hosts", hosts)
 	}
 	return &DeniedError{problem}
+}
+
+// HasGrant reports whether the policy has a grant for a token. l may be nil.
+func (l *Leases) HasGrant(token string) bool {
+	if l == nil {
+		return false
+	}
+	if l.o.ReadPolicy != nil {
+		l.o.ReadPolicy()
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	client := grants.Client{Token: HashToken(token)}
+	return l.policy != nil && slices.ContainsFunc(l.policy.Grants, client.Holds)
 }
 
 // ClientOf returns who has announced an instance, if its lease is on this node. l may be nil.

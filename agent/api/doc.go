@@ -3,8 +3,8 @@
 // All operations are in one table (operations.go). The dispatcher, /v1/openapi.json, docs/reference/api.md and
 // the contract test use that table, so they always agree.
 //
-// There are three kinds of listeners. On the unix socket, the file mode determines who is trusted. On TCP no
-// client is trusted, because web pages can make a browser send requests to loopback: every request must have a
+// There are three kinds of listeners. On the unix socket, the file mode determines who is trusted. On TCP, other
+// users need a token. And because web pages can make a browser send requests to loopback, every request must have a
 // loopback Host and no foreign Origin, and a write must have a content type that HTML forms can't send. The
 // third kind is for other nodes of the cluster: with ?node=, an operator's request is forwarded to another node,
 // but never to a third one.

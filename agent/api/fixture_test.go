@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -172,11 +173,30 @@ func (n *node) background(part func(context.Context)) {
 
 func (n *node) serve(kind operation.Door, network, address string) *client {
 	n.t.Helper()
+	if testutil.Portable {
+		return n.serveWith(connOf(os.Geteuid(), true), kind, network, address)
+	}
+	return n.serveWith(operation.ConnContext, kind, network, address)
+}
+
+// connContext is the type of http.Server.ConnContext.
+type connContext = func(context.Context, net.Conn) context.Context
+
+// connOf is like operation.ConnContext, with a fixed result of the search for the client's user.
+func connOf(uid int, found bool) connContext {
+	return func(ctx context.Context, conn net.Conn) context.Context {
+		findUser := operation.FindUser(func() (int, bool) { return uid, found })
+		return context.WithValue(operation.ConnContext(ctx, conn), operation.UserKey{}, findUser)
+	}
+}
+
+func (n *node) serveWith(connect connContext, kind operation.Door, network, address string) *client {
+	n.t.Helper()
 	listener, err := net.Listen(network, address)
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	server := &http.Server{Handler: n.api.Handler(kind), ConnContext: operation.ConnContext, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, 0)}
+	server := &http.Server{Handler: n.api.Handler(kind), ConnContext: connect, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, 0)}
 	n.background(func(context.Context) { server.Serve(listener) })
 	n.t.Cleanup(func() { server.Close() })
 	return newClient(n.t, listener.Addr())

@@ -53,7 +53,7 @@ const referenceHead = `# HTTP API
 <!-- Generated from the table in agent/api/operations.go by go generate ./agent/api. Do not edit. -->
 
 Each node serves the API on a unix socket (mode 0660) and on TCP, by default at 127.0.0.1:8500. "/v1/openapi.json" describes
-it in OpenAPI 3.1.
+it in OpenAPI 3.1. [Security](../operations/security.md) says who needs a token.
 
 - A revision is "epoch.number", such as "1.1842"; in requests, "1842" means the current epoch. The ETag of a value is its revision.
 - The slashes of a key are not escaped in a path.

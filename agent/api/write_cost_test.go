@@ -85,7 +85,7 @@ func serveManyRoutes(b *testing.B, restriction string) *httptest.Server {
 		Node: func() api.Node { return api.Node{ID: nodeID} },
 	})
 	b.Cleanup(a.Close)
-	server := httptest.NewServer(a.Handler(operation.TCP))
+	server := httptest.NewServer(a.Handler(operation.Socket))
 	b.Cleanup(server.Close)
 	return server
 }

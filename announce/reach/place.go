@@ -148,7 +148,25 @@ func withScheme(address string) string {
 // Dial connects to an agent. Tests replace it.
 type Dial func(context.Context, Place) (net.Conn, error)
 
-// DialPlace is the default Dial.
+// DialPlace is the default Dial. It prefers the UserSocket of a loopback address, because that needs no token.
 func DialPlace(ctx context.Context, p Place) (net.Conn, error) {
-	return new(net.Dialer).DialContext(ctx, p.Network, p.Address)
+	var dialer net.Dialer
+	isLocalPort := p.Network == "tcp" && isLoopback(p.Address) && strings.HasPrefix(p.Base, "http:")
+	if path, err := UserSocket(p.Address); isLocalPort && err == nil {
+		if conn, err := dialer.DialContext(ctx, "unix", path); err == nil {
+			return conn, nil
+		}
+	}
+	return dialer.DialContext(ctx, p.Network, p.Address)
+}
+
+// UserSocket returns the path of the unix socket that this user's agent offers in place of its loopback address host:port. An
+// agent opens it only where the system can't name the user of a TCP connection, as on macOS.
+func UserSocket(address string) (string, error) {
+	dir, err := os.UserCacheDir()
+	if err != nil {
+		return "", err
+	}
+	address = strings.Replace(address, "localhost:", "127.0.0.1:", 1)
+	return filepath.Join(dir, "grapevine", address), nil
 }

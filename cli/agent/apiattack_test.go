@@ -42,7 +42,7 @@ type zeros struct{}
 
 func (zeros) Read(p []byte) (int, error) { return len(p), nil }
 
-// Web pages in an operator's browser can reach the API on loopback, and other users of the host can, too.
+// Web pages in an operator's browser can reach the API on loopback.
 func TestAttacksOnTheAPIOnLoopback(t *testing.T) {
 	p := startAgent(t, t.TempDir())
 	admin := p.awaitStatus().Listeners.Admin

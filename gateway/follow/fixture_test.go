@@ -79,6 +79,11 @@ func (a *fakeAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	stays := held || a.asked >= len(a.answers)-1
 	a.asked++
 	a.mu.Unlock()
+	if answer == "unauthorized" {
+		w.WriteHeader(http.StatusUnauthorized)
+		fmt.Fprint(w, `{"code":"unauthorized","detail":"send a token"}`)
+		return
+	}
 	if answer == "refuse" {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		fmt.Fprint(w, `{"code":"not_ready","detail":"it has just started"}`)

@@ -41,6 +41,9 @@ func refusal(response *http.Response) error {
 	body, _ := io.ReadAll(io.LimitReader(response.Body, maxProblem)) // an incomplete body is still useful
 	var problem struct{ Code, Detail string }
 	if json.Unmarshal(body, &problem) == nil && problem.Detail != "" {
+		if problem.Code == "unauthorized" {
+			return errNeedsToken
+		}
 		return fmt.Errorf("%d %s: %s", response.StatusCode, problem.Code, problem.Detail)
 	}
 	return fmt.Errorf("%s: not a response of an agent: %.200q", response.Status, body)

@@ -32,13 +32,17 @@ var (
 	errNoAnswer = fmt.Errorf("no answer within %v", connectTimeout)
 	errSilent   = fmt.Errorf("no data from the agent for %v", idleTimeout)
 	errClosed   = errors.New("the agent closed the connection")
+
+	errNeedsToken = errors.New("the agent asks for a token, which an embedded gateway can't send: " +
+		"set AGENT_ADDR to unix://PATH of the agent's socket, and run as a user who may open it, such as a member of the group grapevine")
 )
 
 // Options are the options for New. The zero value follows the agent on this host.
 type Options struct {
 	// Agent is unix:///path/agent.sock or http://host:port. If it is "", the environment variable AGENT_ADDR is
 	// used, else the first existing socket of ./grapevine-data/agent.sock and /run/grapevine/agent.sock, else
-	// http://127.0.0.1:8500. This is determined again for each attempt.
+	// http://127.0.0.1:8500. This is determined again for each attempt. A Source sends no token, so its user must be
+	// allowed to open the agent's socket.
 	Agent string
 	// Store saves the received state as local values, so that it can be served after a restart, before the agent
 	// is reached. It may also be the gateway's Keeper. If it is nil, nothing is saved.

@@ -234,6 +234,18 @@ func TestLogsAnOutageOnce(t *testing.T) {
 	}
 }
 
+// The agent's own remedy is a token, for which a Source has no option.
+func TestNamesTheSocketIfTheAgentAsksForAToken(t *testing.T) {
+	var log bytes.Buffer
+	agent := startAgent(t, "unauthorized", state("1.5", here))
+	s := run(t, follow.Options{Agent: agent.URL, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	s.untilAt("1.5")
+	s.stop()
+	if text := log.String(); !strings.Contains(text, "of the agent's socket") {
+		t.Errorf("the log is\n%s", text)
+	}
+}
+
 func TestRefusesAddresses(t *testing.T) {
 	for address, want := range map[string]string{
 		"h":          "not like",

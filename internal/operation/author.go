@@ -7,8 +7,10 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
+	"grapevine/internal/base/localuser"
 	"grapevine/kv"
 )
 
@@ -36,12 +38,33 @@ type AuthorKey struct{}
 // ConnKey is the context key of the connection itself without its wrappers, set by ConnContext.
 type ConnKey struct{}
 
-// ConnContext is for the servers of an API. It determines the author once for each connection.
+// UserKey is the context key of the FindUser of a connection, set by ConnContext.
+type UserKey struct{}
+
+// FindUser returns the user at the other end of a loopback connection.
+type FindUser func() (uid int, found bool)
+
+// ConnContext is for the servers of an API. It determines the author and the user once for each connection.
 func ConnContext(ctx context.Context, conn net.Conn) context.Context {
 	if wrapped, ok := conn.(interface{ NetConn() net.Conn }); ok {
 		conn = wrapped.NetConn()
 	}
-	return context.WithValue(context.WithValue(ctx, AuthorKey{}, peerName(conn)), ConnKey{}, conn)
+	// The lookup waits for the first request that needs it, because this function delays the next Accept.
+	findUser := sync.OnceValues(func() (int, bool) { return localuser.Of(conn) })
+	ctx = context.WithValue(ctx, UserKey{}, FindUser(findUser))
+	ctx = context.WithValue(ctx, AuthorKey{}, peerName(conn))
+	return context.WithValue(ctx, ConnKey{}, conn)
+}
+
+// MayOpen reports whether the client on loopback is known to be a user who may open the node's unix socket. socket is ""
+// if the node has none.
+func (c *Call) MayOpen(socket string) bool {
+	findUser, ok := c.R.Context().Value(UserKey{}).(FindUser)
+	if !ok {
+		return false
+	}
+	uid, found := findUser()
+	return found && localuser.MayOpen(uid, socket)
 }
 
 // By returns the value of kv.Txn.By for the request: its author, and the node that received it.

@@ -62,7 +62,7 @@ func (s *runSettings) flags() []runFlag {
 		textFlag("kubernetes-publish-service", &s.KubernetesPublishService, "write the addresses of the Service `NAMESPACE/NAME` to the status of Ingresses; NAME alone is in the namespace of this node"),
 		listFlag("static-root", &s.StaticRoots, "allow routes in the store to serve the files below `DIRECTORY`; may be repeated (default: only routes in this node's configuration files can serve files)"),
 		listFlag("socket-root", &s.SocketRoots, "allow routes in the store and announced services to use the unix sockets below `DIRECTORY`; may be repeated (default: only this node's configuration files can name sockets)"),
-		textFlag("admin", &s.Admin, "listen on `ADDRESS` for requests to the API; addresses other than loopback use TLS, and require tokens or client certificates"),
+		textFlag("admin", &s.Admin, "listen on `ADDRESS` for requests to the API; users who may not open --socket need tokens; addresses other than loopback use TLS, and always require tokens or client certificates"),
 		textFlag("admin-cert", &s.AdminCertificate.Cert, "certificate `FILE` for an --admin address other than loopback (default: the node's certificate, issued by the cluster)"),
 		textFlag("admin-key", &s.AdminCertificate.Key, "private key `FILE`, unless --admin-cert contains the key"),
 		textFlag("admin-client-ca", &s.AdminClientCA, "accept client certificates instead of tokens, if the certificate authority in `FILE` has issued them"),
