@@ -146,7 +146,7 @@ func TestDPoPWithRealProviderAndClient(t *testing.T) {
 	t.Parallel()
 	provider := oidctest.Start(t)
 	f := gatewaytest.Start(t, "")
-	f.Put("gateway/config/auth", `{"providers":{"main":{"authority":"`+provider.Issuer+`","requireHttpsMetadata":false,"dpop":true}}}`)
+	f.Put("gateway/config/auth", `{"providers":{"main":{"authority":"`+provider.Issuer+`","audience":"`+oidctest.Audience+`","requireHttpsMetadata":false,"dpop":true}}}`)
 	f.Put("gateway/routes/r", `{"path":"/x","respond":{"body":"paid"},"auth":{"requireProof":true,"resourceMetadata":true}}`)
 	get := provider.DPoPClient()
 	for _, want := range []string{"nonce", "200 paid", "200 paid"} {

@@ -39,6 +39,7 @@ var (
 	exemptPublicHalf      = warningsExemptions.Add("public half", "a route with allowAnonymous for GET is no longer narrower than a guard that has lost POST")
 	exemptStrictFinding   = warningsExemptions.Add("strict finding", "with a requirement, allowAnonymous or a closed path, a strict finding replaces the warning")
 	exemptSameChecks      = warningsExemptions.Add("same checks", "a closed path is served again with all checks of the route that closed it")
+	exemptFirstAudience   = warningsExemptions.Add("first audience", "a provider without an audience gets one, and so accepts the tokens for it")
 	exemptSameRequirement = warningsExemptions.Add("same requirement", "a closed path is served again under a requirement, to a request that the closing route would admit")
 )
 
@@ -95,7 +96,9 @@ func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
 				}
 				isNarrow := isPublic && !isForEverything(stored.Value)
 				meetsRequirement := old.byRequirement && strings.Contains(requests[i].head, "Bearer") && strings.Contains(string(required.Value), "provider")
-				if old.refused && !warned(now.route, "access") && !exemptPublicRoute.If(isNarrow) && !exemptMetRequirement.If(meetsRequirement) {
+				hasNewAudience := old.status == 401 && strings.Contains(requests[i].head, "Bearer") && getsFirstAudience(change, now.route)
+				isOpened := old.refused && !warned(now.route, "access")
+				if isOpened && !exemptPublicRoute.If(isNarrow) && !exemptMetRequirement.If(meetsRequirement) && !exemptFirstAudience.If(hasNewAudience) {
 					rt.Fatalf("opened: %q was %+v and is %+v; findings: %+v", requests[i], old, now, found)
 				}
 				if old.status == 200 && !strings.Contains(now.quota, old.quota) && !warned(now.route, "quota") {
@@ -112,6 +115,20 @@ func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
 		}
 		w.checkRenamesAndSplits(rt)
 	})
+}
+
+// getsFirstAudience reports whether a change sets the audience of a route's provider, which had none.
+func getsFirstAudience(change effects.Change, route string) bool {
+	before, after := change.Before.Settings.Auth, change.After.Settings.Auth
+	if before == nil || after == nil {
+		return false
+	}
+	name := after.Default() // for a route that inherits its rule
+	if r := change.After.Verdicts.Get(plan.RoutePrefix + route).GetRoute(); r != nil && r.Tokens != nil {
+		name = spec.Name(r.Tokens.Provider)
+	}
+	was, is := before.Providers[name], after.Providers[name]
+	return was != nil && is != nil && was.Audience == "" && is.Audience != ""
 }
 
 // wouldAdmit reports whether a request has the address and the kind of credential that a generated route asks for.
