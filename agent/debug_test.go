@@ -146,6 +146,9 @@ func TestProfilesOnlyOnSocket(t *testing.T) {
 	c.Metrics = "127.0.0.1:0"
 	n := start(t, c)
 	for listener, want := range map[string]int{"socket": 200, "admin": 404, "metrics": 404, "http": 404} {
+		if listener == "admin" && testutil.Portable {
+			continue // the client is led to a socket
+		}
 		if r := n.get(listener, "/debug/pprof/heap"); r.status != want {
 			t.Errorf("%s: status %d, want %d", listener, r.status, want)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"grapevine/agent"
+	"grapevine/agent/agenttest"
 )
 
 // Runs a node in memory, on ports that the system chooses, and adds a route.
@@ -29,7 +30,7 @@ func ExampleAgent() {
 		return
 	}
 	request.Header.Set("Content-Type", "application/json")
-	response, err := http.DefaultClient.Do(request)
+	response, err := agenttest.Client.Do(request)
 	if err != nil {
 		fmt.Println(err)
 		return

@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"grapevine/agent"
+	"grapevine/announce/reach"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -127,7 +128,8 @@ func client(t *testing.T, network, address string) *http.Client {
 	transport := &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, network, address)
+			// Like a command, so that the API's port needs no token on macOS either.
+			return reach.DialPlace(ctx, reach.Place{Network: network, Address: address, Base: "http://" + address})
 		},
 	}
 	t.Cleanup(transport.CloseIdleConnections)

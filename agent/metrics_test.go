@@ -118,8 +118,7 @@ func TestAPIRequestsAreCounted(t *testing.T) {
 	a := opened(t)
 	for _, path := range []string{"/v1/status", "/v1/status", "/nothing"} {
 		request := httptest.NewRequest("GET", path, nil)
-		request.Host = "localhost"
-		a.servers["admin"].Handler.ServeHTTP(httptest.NewRecorder(), request)
+		a.servers["socket"].Handler.ServeHTTP(httptest.NewRecorder(), request)
 	}
 	err := testutil.GatherAndCompare(a.metrics.registry, strings.NewReader(`
 # HELP grapevine_api_requests_total API requests answered, by operation (empty if the path is unknown) and status.

@@ -24,7 +24,7 @@ func TestInstanceWeightAppliesOnAllNodes(t *testing.T) {
 		body := `{"routeId":"w","instanceId":"` + id + `","path":"/w","address":"` + backend.URL + `"}`
 		r, _ := http.NewRequestWithContext(ctx, "POST", "http://"+strings.TrimPrefix(nodes[0].Addresses()["admin"], "http://")+"/v1/announce", strings.NewReader(body))
 		r.Header.Set("Content-Type", "application/json")
-		response, err := http.DefaultClient.Do(r)
+		response, err := agenttest.Client.Do(r)
 		if err != nil || response.StatusCode != http.StatusOK {
 			t.Fatal(response, err)
 		}

@@ -173,7 +173,7 @@ func (s *site) callAPI(n *agenttest.Node, method, path, body, token string) *htt
 	if r.Header.Set("Content-Type", "application/json"); token != "" {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
-	response, err := http.DefaultClient.Do(r)
+	response, err := agenttest.Client.Do(r)
 	if err != nil {
 		s.t.Fatal(err)
 	}

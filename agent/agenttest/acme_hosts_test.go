@@ -42,7 +42,7 @@ func useAuthority(t testing.TB, n *agenttest.Node, section object) {
 func announceHostTo(t *testing.T, n *agenttest.Node, id, host, backend string) {
 	t.Helper()
 	body := encode(object{"routeId": id, "hosts": []string{host}, "path": "/{**rest}", "address": backend})
-	response, err := http.Post("http://"+n.Addresses()["admin"]+"/v1/announce", "application/json", strings.NewReader(body))
+	response, err := agenttest.Client.Post("http://"+n.Addresses()["admin"]+"/v1/announce", "application/json", strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -192,7 +192,7 @@ func plant(t *testing.T) *plantedSite {
 // announce keeps an instance announced until the test ends.
 func (s *plantedSite) announce() {
 	instance := `{"routeId":"nemesis-service","instanceId":"nemesis","address":"http://127.0.0.1:1","path":"/service"}`
-	response, err := http.Post("http://"+s.node.Addresses()["admin"]+"/v1/announce", "application/json", strings.NewReader(instance))
+	response, err := agenttest.Client.Post("http://"+s.node.Addresses()["admin"]+"/v1/announce", "application/json", strings.NewReader(instance))
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -369,7 +369,7 @@ func (c *markSeeker) send(method, target, body string) (string, error) {
 	}
 	request.Header.Set("Authorization", "Bearer "+c.token)
 	request.Header.Set("Content-Type", "application/json")
-	response, err := http.DefaultClient.Do(request)
+	response, err := agenttest.Client.Do(request)
 	if err != nil {
 		return "", err
 	}

@@ -69,7 +69,7 @@ func (w *writers) call(n *agenttest.Node, token, request, body string, status in
 	if r.Header.Set("Content-Type", "application/json"); token != "" {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
-	response, err := http.DefaultClient.Do(r)
+	response, err := agenttest.Client.Do(r)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -193,7 +193,7 @@ func TestFilesThatOpenARouteHaveANotice(t *testing.T) {
 	t.Parallel()
 	address := porttest.Reserve(t)
 	w := startWriters(t, `{"routes":{"adm":{"path":"/adm/{**r}","listeners":["internal"],"cluster":"adm"}},"clusters":{"adm":{}}}`, nil)
-	lease, err := http.Post("http://"+w.edge.Addresses()["admin"]+"/v1/announce", "application/json",
+	lease, err := agenttest.Client.Post("http://"+w.edge.Addresses()["admin"]+"/v1/announce", "application/json",
 		strings.NewReader(`{"routeId":"adm","path":"/adm/{**r}","address":"http://127.0.0.1:1"}`))
 	if err != nil {
 		t.Fatal(err)
@@ -266,7 +266,7 @@ func TestWritesThatPublishAService(t *testing.T) {
 	testutil.Extended(t)
 	t.Parallel()
 	w := startWriters(t, "", nil)
-	lease, err := http.Post("http://"+w.voter.Addresses()["admin"]+"/v1/announce", "application/json",
+	lease, err := agenttest.Client.Post("http://"+w.voter.Addresses()["admin"]+"/v1/announce", "application/json",
 		strings.NewReader(`{"routeId":"adm","path":"/adm/{**r}","address":"http://127.0.0.1:1"}`))
 	if err != nil {
 		t.Fatal(err)

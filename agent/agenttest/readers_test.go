@@ -35,7 +35,7 @@ func (h tokenHolder) open(path string) io.ReadCloser {
 	h.t.Cleanup(cancel)
 	request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+h.node.Addresses()["admin"]+path, nil)
 	request.Header.Set("Authorization", "Bearer "+h.token)
-	response, err := http.DefaultClient.Do(request)
+	response, err := agenttest.Client.Do(request)
 	if err != nil || response.StatusCode != 200 {
 		h.t.Fatalf("%s: %v, %v", path, response, err)
 	}

@@ -34,7 +34,7 @@ func restoreEntries(t *testing.T, n *agenttest.Node, entries ...[]kv.Entry) stri
 	}
 	request, _ := http.NewRequest("PUT", "http://"+n.Addresses()["admin"]+"/v1/snapshot?timeout=5m&include=tokens", &file)
 	request.Header.Set("Content-Type", "application/octet-stream")
-	response, err := http.DefaultClient.Do(request)
+	response, err := agenttest.Client.Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}

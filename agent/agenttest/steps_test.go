@@ -132,7 +132,7 @@ func tokenCannotShadow(t *testing.T, voter, n *agenttest.Node) {
 	for _, value := range []string{`{"path":"/r","order":-1,"respond":{}}`, strings.Replace(routeWithStep("/r", 400), "{", `{"order":-1,`, 1)} {
 		request, _ := http.NewRequestWithContext(t.Context(), http.MethodPut, "http://"+n.Addresses()["admin"]+"/v1/kv/gateway/routes/team", strings.NewReader(value))
 		request.Header = http.Header{"Content-Type": {"application/json"}, "Authorization": {"Bearer " + token.Secret}}
-		response, err := http.DefaultClient.Do(request)
+		response, err := agenttest.Client.Do(request)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -24,7 +24,7 @@ func (h tokenHolder) ask(request, body string, status int, out any) {
 	r, _ := http.NewRequestWithContext(h.t.Context(), method, "http://"+h.node.Addresses()["admin"]+path, strings.NewReader(body))
 	r.Header.Set("Authorization", "Bearer "+h.token)
 	r.Header.Set("Content-Type", "application/json")
-	response, err := http.DefaultClient.Do(r)
+	response, err := agenttest.Client.Do(r)
 	if err != nil {
 		h.t.Fatal(err)
 	}
