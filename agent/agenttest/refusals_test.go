@@ -24,6 +24,14 @@ func TestDeletionThatUncoversAFilesRouteIsRefused(t *testing.T) {
 	w.call(w.edge, "", "DELETE gateway/routes/admin?accept=restriction_ended:gateway/routes/admin", "", 200, "")
 }
 
+func TestWriteThatReplacesAFilesProtectedRouteIsRefused(t *testing.T) {
+	t.Parallel()
+	w := startWriters(t, `{"routes":{"admin":`+officeAdmin+`}}`, nil)
+	w.call(w.edge, "", "PUT gateway/routes/admin", publicAdmin, 422, "replaces the route of a file")
+	w.call(w.edge, "", "PUT gateway/routes/admin?dryRun=1", officeAdmin, 200, "")
+	w.call(w.edge, "", "PATCH gateway/routes/admin", `{"ipAllowList":null}`, 200, "")
+}
+
 func TestNodeWithoutAGatewayRefusesOpenings(t *testing.T) {
 	t.Parallel()
 	w := &writers{t: t, voter: agenttest.Run(t, agenttest.Config(t, 1))}

@@ -76,7 +76,7 @@ func (a *API) patchOnce(c *operation.Call, key kv.Key, merge func(kv.Entry) (spe
 	if err != nil {
 		return false, err
 	}
-	w, err := a.write(c, kv.Txn{Compare: []kv.Compare{read}, Then: []kv.Op{kv.Put(key, value.JSON)}}, new(accessCheck))
+	w, err := a.write(c, kv.Txn{Compare: []kv.Compare{read}, Then: []kv.Op{kv.Put(key, value.JSON)}}, &accessCheck{merged: key})
 	switch {
 	case err != nil:
 		return false, err

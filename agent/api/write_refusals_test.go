@@ -76,6 +76,7 @@ func txnPutting(id, value string) string {
 func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
 	const deleteAdmin = `{"delete":{"key":"gateway/routes/admin"}}`
 	const openAdmin = "path=/admin/{**r}" + sameBackend
+	onOneHost := []string{"DELETE routes/site", "PATCH routes/admin hosts=a.test"}
 	for name, c := range map[string]struct {
 		before  []string // after openSite and protectedAdmin
 		write   string
@@ -83,7 +84,7 @@ func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
 	}{
 		"a route for a timeout":        {nil, openExport + ",timeout=90s", exportBypasses},
 		"a dry run":                    {nil, "DELETE routes/admin?dryRun=1", siteOpens},
-		"a route for one host":         {nil, "PUT routes/export hosts=a.test,path=/{**r}" + sameBackend, exportBypasses},
+		"a route for one host":         {nil, "PUT routes/export path=/{**r},hosts=a.test" + sameBackend, exportBypasses},
 		"a wider allow list":           {nil, openExport + ",ipAllowList=[10.0.0.0/8,192.0.2.0/24]", exportBypasses},
 		"a deletion":                   {nil, "DELETE routes/admin", siteOpens},
 		"a recursive deletion":         {nil, "DELETE routes/admin?recurse=1", siteOpens},
@@ -94,19 +95,26 @@ func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
 		"its other branch":             {nil, `POST txn {"compare":[{"key":"gateway/routes/site","target":"absent"}],"else":[` + deleteAdmin + `]}`, siteOpens},
 		"the end of inheritAccess":     {[]string{openExport + ",inheritAccess=true"}, openExport, exportBypasses},
 		"a change to the same backend": {[]string{"PUT routes/export path=/admin/export" + otherBackend}, openExport, "requests_opened:gateway/routes/export"},
+		"a route without its hosts":    {onOneHost, openExport + ",timeout=90s", exportBypasses},
+		"a catch-all for all hosts":    {onOneHost, openSite, "restriction_bypassed:gateway/routes/site"},
 
-		"inheritAccess":             {nil, openExport + ",inheritAccess=true", ""},
-		"allowAnonymous":            {nil, openExport + ",allowAnonymous=true", ""},
-		"the same restriction":      {nil, openExport + officeOnly, ""},
-		"another backend":           {nil, "PUT routes/export path=/admin/export" + otherBackend, ""},
-		"a route that denies all":   {nil, openExport + ",ipDenyList=[0.0.0.0/0,::/0]", ""},
-		"a requirement":             {[]string{"PUT requirements/admin paths=/admin/**" + officeOnly}, "DELETE routes/admin", ""},
-		"no route behind it":        {[]string{"DELETE routes/site"}, "DELETE routes/admin", ""},
-		"a catch-all behind it":     {[]string{"DELETE routes/site"}, openSite, ""},
-		"all routes":                {nil, "DELETE routes?recurse=1", ""},
-		"a rename":                  {nil, `POST txn {"then":[` + deleteAdmin + "," + txnPutting("new", openAdmin+officeOnly) + `]}`, ""},
-		"a branch that isn't taken": {nil, `POST txn {"compare":[{"key":"gateway/routes/site","target":"absent"}],"then":[` + deleteAdmin + `]}`, ""},
-		"a bypass that was there":   {[]string{"DELETE routes/site", "DELETE routes/admin", openExport, protectedAdmin}, "PATCH routes/export timeout=90s", ""},
+		"its hosts and inheritAccess":   {onOneHost, openExport + ",hosts=a.test,inheritAccess=true", ""},
+		"another host of the backend":   {onOneHost, openSite + ",hosts=b.test", ""},
+		"another path for all hosts":    {onOneHost, "PUT routes/blog path=/blog" + sameBackend, ""},
+		"another backend for all hosts": {onOneHost, "PUT routes/export path=/admin/export" + otherBackend, ""},
+		"a host that was open":          {[]string{"DELETE routes/site", "PATCH routes/admin hosts=a.test", openSite + ",allowAnonymous=true"}, openExport, ""},
+		"inheritAccess":                 {nil, openExport + ",inheritAccess=true", ""},
+		"allowAnonymous":                {nil, openExport + ",allowAnonymous=true", ""},
+		"the same restriction":          {nil, openExport + officeOnly, ""},
+		"another backend":               {nil, "PUT routes/export path=/admin/export" + otherBackend, ""},
+		"a route that denies all":       {nil, openExport + ",ipDenyList=[0.0.0.0/0,::/0]", ""},
+		"a requirement":                 {[]string{"PUT requirements/admin paths=/admin/**" + officeOnly}, "DELETE routes/admin", ""},
+		"no route behind it":            {[]string{"DELETE routes/site"}, "DELETE routes/admin", ""},
+		"a catch-all behind it":         {[]string{"DELETE routes/site"}, openSite, ""},
+		"all routes":                    {nil, "DELETE routes?recurse=1", ""},
+		"a rename":                      {nil, `POST txn {"then":[` + deleteAdmin + "," + txnPutting("new", openAdmin+officeOnly) + `]}`, ""},
+		"a branch that isn't taken":     {nil, `POST txn {"compare":[{"key":"gateway/routes/site","target":"absent"}],"then":[` + deleteAdmin + `]}`, ""},
+		"a bypass that was there":       {[]string{"DELETE routes/site", "DELETE routes/admin", openExport, protectedAdmin}, "PATCH routes/export timeout=90s", ""},
 
 		"an omitted allow list":       {nil, "PUT routes/admin " + openAdmin, adminEnds},
 		"omitted with allowAnonymous": {nil, "PUT routes/admin " + openAdmin + ",allowAnonymous=true", adminEnds},
@@ -140,9 +148,13 @@ func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
 				t.Errorf("the revision is %s after the refusal, want %s", got, rev)
 			}
 			for _, field := range []string{"inheritAccess=true", "allowAnonymous=true"} {
-				if strings.Contains(n.change(c.write, "").body, field) {
-					n.mustChange(strings.Replace(c.write, "export ", "export?dryRun=1 ", 1) + "," + field)
+				refusal := n.change(c.write, "").body
+				if strings.Contains(refusal, "the same hosts and this one "+field) {
+					field += ",hosts=a.test"
+				} else if !strings.Contains(refusal, field) {
+					continue
 				}
+				n.mustChange(strings.Replace(c.write, " path=", "?dryRun=1 path=", 1) + "," + field)
 			}
 			if r := n.change(c.write, "a:b,"+c.refused); r.status >= 300 {
 				t.Errorf("accepted: %d %s", r.status, r.body)

@@ -167,9 +167,7 @@ func (s *bypassSearch) tryOverlap(r, guard *plan.Route) {
 	if s.reported[bypass{open: r.Key, guard: guard.Key}] || !s.undercuts(r, guard) || !s.isSuspect(r, guard, sentDepth) {
 		return
 	}
-	alone := new(routing.Trie).Edit()
-	alone.Insert(ruleOf(guard))
-	trie := alone.Done()
+	trie := trieOf(guard)
 	paths := samplePaths(ruleOf(r), ruleOf(guard))
 	if s.receives(r, guard, func(q *routing.Request) bool { return trie.Match(q).Rule != nil && s.report(q, r, guard) }, paths...) {
 		return

@@ -32,12 +32,15 @@ func Name(f finding.Finding) string { return f.Code + ":" + f.Keys[0] }
 // opening describes requests that reach a backend without the checks that have protected it so far.
 type opening struct {
 	guard, open  *plan.Route // before and after the change
+	code         string      // of its finding, unless a warning reports it under another one
 	loss, remedy string
 }
 
 // describe returns the text of the finding with a code.
 func (o opening) describe(code string) string {
 	switch {
+	case sameKey(o.guard, o.open) && o.open.Layer == plan.LayerOperator:
+		return "replaces the route of a file or a service, which has the same backend: " + o.loss
 	case sameKey(o.guard, o.open):
 		return "without the stored route, that of a file or a service forwards to the same backend: " + o.loss
 	case code == RestrictionBypassed:
@@ -51,7 +54,7 @@ func (o opening) describe(code string) string {
 func (r Report) withOpenings(found []opening) Report {
 	for _, o := range found {
 		keys := slices.Compact([]string{o.open.Key, o.guard.Key})
-		critical := finding.Finding{Code: requestsOpened, Severity: finding.Critical, Keys: keys, Remedy: o.remedy}
+		critical := finding.Finding{Code: o.code, Severity: finding.Critical, Keys: keys, Remedy: o.remedy}
 		reportsIt := func(f Result) bool { return OpensAccess(f.Code) && slices.Equal(f.Keys, keys) }
 		if i := slices.IndexFunc(r, reportsIt); i >= 0 {
 			critical.Code = r[i].Code
@@ -74,6 +77,7 @@ func openings(c Change) (found []opening) {
 		}
 		return describeLoss(s.checksOf(from).Checks(), s.checksOf(to).Checks())
 	}
+	code := requestsOpened
 	opens := func(q *routing.Request, from, to *plan.Route) bool {
 		if !s.escapes(from, to) || !s.reachesBackendOf(q, from, to) {
 			return false
@@ -81,23 +85,25 @@ func openings(c Change) (found []opening) {
 		if s.Requirements != nil && !s.demandsOn(s.after(), to, q).loses(s.before().ownDemands(from), demand.ReviewOfBypasses) {
 			return false // the checks have moved to a requirement
 		}
-		found = append(found, opening{guard: from, open: to, loss: loss(from, to), remedy: s.remedyFor(from, to)})
+		found = append(found, opening{guard: from, open: to, code: code, loss: loss(from, to), remedy: s.remedyFor(from, to)})
 		return true
 	}
 	search := moveSearch{sampler: s, matters: guards, loss: loss, selected: checkedBy, compare: opens, reported: map[string]bool{}}
 	search.run()
 	search.tryNewBackends()
+	code = RestrictionBypassed
+	search.tryFurtherHosts()
 	return found
 }
 
 // escapes reports whether requests lose a check if they pass between two routes, and nobody has said that they should.
-// A new version of a route isn't another route: what it loses was either written on purpose, or is found by Omitted.
+// A new version of a stored route isn't another route: what it loses was either written on purpose, or is found by Omitted.
 func (s *sampler) escapes(from, to *plan.Route) bool {
 	if from == nil || to == nil || !guards(from) {
 		return false
 	}
-	isUncovered := from.Layer == plan.LayerOperator && to.Layer != plan.LayerOperator
-	if sameKey(from, to) && !isUncovered {
+	isStored := func(r *plan.Route) bool { return r.Layer == plan.LayerOperator }
+	if sameKey(from, to) && isStored(from) == isStored(to) {
 		return false
 	}
 	return !isVacant(from) && !isPublic(to) && !admitsNobody(to) && s.undercuts(to, from) && s.dropsCheck(from, to)
@@ -146,9 +152,7 @@ func (s moveSearch) tryNewBackends() {
 			return guards(guard) && sharesBackend(guard, now) && !sharesBackend(guard, old) && own.Opens(rule)
 		}
 		for _, guard := range s.near(s.RoutesBefore.Served, own, isJoined) {
-			alone := new(routing.Trie).Edit()
-			alone.Insert(ruleOf(guard))
-			trie := alone.Done()
+			trie := trieOf(guard)
 			stays := sharesBackend(guard, s.After.Verdicts.Get(guard.Key).GetRoute())
 			opens := func(q *routing.Request) bool { return trie.Match(q).Rule != nil && s.compare(q, guard, now) }
 			if stays && !s.reported[now.Key] {
@@ -158,14 +162,57 @@ func (s moveSearch) tryNewBackends() {
 	}
 }
 
+// tryFurtherHosts finds the routes that match a guard's requests, and lose them only because the guard names their host.
+// A client then gets past the guard by sending another host.
+func (s moveSearch) tryFurtherHosts() {
+	for _, change := range s.edits() {
+		now := change.Now.GetRoute()
+		own := ruleOf(now)
+		isCovered := func(rule *routing.Rule) bool {
+			guard := routeOf(rule)
+			return guard.Spec.Hosts != nil && s.loss(guard, now) != "" && sharesBackend(guard, now) && rule.Outline().Overlaps(own.Outline())
+		}
+		for _, guard := range s.near(s.RoutesBefore.Served, own, isCovered) {
+			kept := s.After.Verdicts.Get(guard.Key).GetRoute()
+			if kept != nil && guards(kept) && !s.reported[now.Key] {
+				s.reported[now.Key] = s.opensByHost(guard, now)
+			}
+		}
+	}
+}
+
+// opensByHost reports whether a request of guard newly reaches its backend through open, if it is sent for a host of open.
+func (s moveSearch) opensByHost(guard, open *plan.Route) bool {
+	ofGuard, ofOpen := trieOf(guard), trieOf(open)
+	for q := range s.requests(open, guard, samplePaths(ruleOf(open), ruleOf(guard))...) {
+		if ofGuard.Match(q).Rule == nil || ofOpen.Match(q).Rule == nil {
+			continue
+		}
+		for _, host := range either(open.Spec.Hosts, nil) {
+			q.Host = sampleHost(host)
+			wasOpen := sharesBackend(routeOf(s.RoutesBefore.Served.Match(q).Rule), guard)
+			if !wasOpen && sameKey(checkedBy(&s.RoutesAfter, q), open) && s.compare(q, guard, open) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // remedyFor names only the fields that would work.
 func (s *sampler) remedyFor(guard, open *plan.Route) string {
 	kept := s.After.Verdicts.Get(guard.Key).GetRoute()
 	stays := kept != nil && !sameKey(guard, open) && spec.SameRequests(guard.Spec, kept.Spec)
+	if sameKey(guard, open) && open.Layer == plan.LayerOperator {
+		return "change it with --merge, which keeps those restrictions, or set allowAnonymous=true if it is meant to be more open"
+	}
 	if !stays || open.Layer != plan.LayerOperator {
 		return fmt.Sprintf("leave route %q as it is, or first give the route that replaces it the same restrictions", guard.ID)
 	}
-	const inherit = "set inheritAccess=true to keep those restrictions"
+	inherit := "set inheritAccess=true to keep those restrictions"
+	if guard.Spec.Hosts != nil && !slices.Equal(guard.Spec.Hosts, open.Spec.Hosts) {
+		inherit = "give both routes the same hosts and this one inheritAccess=true to keep those restrictions"
+	}
 	if open.Spec.RequireAuth || open.Spec.Auth != nil {
 		return inherit
 	}

@@ -88,7 +88,7 @@ func (s *sampler) requests(r, other *plan.Route, paths ...string) iter.Seq[*rout
 		for n := range len(paths) * len(hosts) * len(methods) * len(clients) * len(listeners) {
 			q := &routing.Request{
 				Path:     []byte(pick(paths, &n)),
-				Host:     []byte(strings.Replace(string(pick(hosts, &n)), "*", unnamed, 1)),
+				Host:     sampleHost(pick(hosts, &n)),
 				Method:   string(pick(methods, &n)),
 				Client:   pick(clients, &n).Prefix().Addr(),
 				Listener: pick(listeners, &n),
@@ -100,6 +100,17 @@ func (s *sampler) requests(r, other *plan.Route, paths ...string) iter.Seq[*rout
 			}
 		}
 	}
+}
+
+func sampleHost(pattern spec.Host) []byte {
+	return []byte(strings.Replace(string(pattern), "*", unnamed, 1))
+}
+
+// trieOf returns a trie that has only the rule of r.
+func trieOf(r *plan.Route) *routing.Trie {
+	alone := new(routing.Trie).Edit()
+	alone.Insert(ruleOf(r))
+	return alone.Done()
 }
 
 // either returns the values of both lists. If both accept any value, it returns the zero value, which no route names.

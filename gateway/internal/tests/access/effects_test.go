@@ -249,8 +249,8 @@ func TestReviewOfManySites(t *testing.T) {
 		t.Errorf("a new destination needs samples: %v", found.Notices())
 	}
 	opened := change("s9 hosts: [s9.test, www.s9.test], ALL, cluster: c")
-	if found := effects.Review(opened); len(found) != 2 || found[0].Code != effects.RestrictionBypassed {
-		t.Errorf("a second host: got %v, want a bypass for each kind of guard", found.Notices())
+	if found := effects.Review(opened); len(found) != 3 || len(found.Critical()) != 1 || found[0].Code != effects.RestrictionBypassed {
+		t.Errorf("a second host: got %v, want a refusal, and a bypass for each kind of guard", found.Notices())
 	}
 	done := make(chan struct{})
 	close(done)
