@@ -12,6 +12,7 @@ import (
 	"grapevine/agent/identity"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
+	"grapevine/kv"
 )
 
 const tooOldAlarm = "may ignore access rules"
@@ -99,7 +100,7 @@ func TestOlderLeaderEndsOnlyAStartingNode(t *testing.T) {
 		if !errors.As(err, new(*cluster.UnsupportedLeaderError)) || edge.Cluster.CaughtUp() {
 			t.Fatalf("got %v, want an exit before the node is ready", err)
 		}
-		testutil.Contains(t, err.Error(), leader.Name, "upgrade all nodes to release "+spec.PreviousRelease, "stop all nodes")
+		testutil.Contains(t, err.Error(), leader.Name, "upgrade all older nodes to release "+spec.PreviousRelease, "stop all nodes")
 	})
 }
 
@@ -139,5 +140,49 @@ func TestUndoPassesBesideAnOlderMember(t *testing.T) {
 		runsLevel(s.Nodes[1], spec.MinLevel-1)
 		awaitAlarm(leader, tooOldAlarm, 10*time.Second)
 		leader.Await("the undo", 2*time.Minute, func() bool { return leader.Get(key) == good })
+	})
+}
+
+const anyAudience = `{"providers":{"a":{"authority":"https://10.9.0.1","audience":"*"}}}`
+
+func TestNewValueWaitsForThePreviousRelease(t *testing.T) {
+	simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
+		leader, edge := s.Nodes[0], s.Nodes[1]
+		for _, old := range s.Nodes {
+			runsLevel(old, spec.MinLevel)
+			s.AwaitLeader(time.Minute)
+			s.AwaitAll("the old level", time.Minute, func(n *agenttest.Simulated) bool {
+				return strings.Contains(n.Get("gateway/nodes/"+old.ID), `"level":10`)
+			})
+			for _, writer := range s.Nodes {
+				if _, err := writer.Set("gateway/config/auth", anyAudience, 10*time.Second); !errors.As(err, new(*api.UpgradeError)) {
+					t.Errorf("through %s beside %s: got %v, want that it needs an upgrade", writer.Name, old.Name, err)
+				}
+			}
+			edge.MustSet("gateway/routes/new", respond("/new", old.Name))
+			runsLevel(old, spec.FeatureLevel)
+		}
+		s.AwaitAll("the new level", time.Minute, func(n *agenttest.Simulated) bool { return n.Cluster.LowestLevel() == spec.FeatureLevel })
+		leader.MustSet("gateway/config/auth", anyAudience)
+	})
+}
+
+// A node that lacks the leader's facts, as after a start, sends it no value that needs a feature level.
+func TestNewValueWaitsForTheLeadersLevel(t *testing.T) {
+	simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
+		leader, edge := s.Nodes[0], s.Nodes[1]
+		<-time.After(5 * time.Second)
+		key := "gateway/nodes/" + leader.ID
+		facts, own := leader.Get(key), ownKeys(t, leader)
+		if err := own.Withdraw(kv.Key(key)); err != nil {
+			t.Fatal(err)
+		}
+		edge.Await("no facts", 5*time.Second, func() bool { return edge.Get(key) == "" })
+		edge.MustSet("gateway/routes/b", respond("/b", "b"))
+		if _, err := edge.Set("gateway/config/auth", anyAudience, 10*time.Second); !errors.As(err, new(*api.NotReadyError)) {
+			t.Errorf("got %v, want that the node is not ready", err)
+		}
+		time.AfterFunc(time.Second, func() { _ = own.Put(kv.Key(key), []byte(facts)) })
+		edge.MustSet("gateway/config/auth", anyAudience)
 	})
 }

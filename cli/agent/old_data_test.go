@@ -185,7 +185,7 @@ func wantExit(t *testing.T, cmd *exec.Cmd, parts ...string) {
 
 // checkRollingUpgradeIsRefused tries this version on one node. The release then runs on that node's data again.
 func (c *oldCluster) checkRollingUpgradeIsRefused() {
-	ways := []string{"upgrade all nodes to release " + spec.PreviousRelease, "stop all nodes"}
+	ways := []string{"upgrade all older nodes to release " + spec.PreviousRelease, "stop all nodes"}
 	for _, n := range append([]*clusterNode{c.edge}, c.voters...) {
 		wantExit(c.t, n.commandToRun(agentBinary(c.t), "--check"), ways...)
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"grapevine/cli/released"
+	"grapevine/internal/testing/testutil"
 )
 
 // token creates a join token for a role.
@@ -95,6 +96,10 @@ func TestRollingUpgrade(t *testing.T) {
 	writeEverywhere(t, all, "old-leads")
 	lead(t, voters, second)
 	writeEverywhere(t, all, "new-leads")
+	const newKey, newValue = "/v1/kv/gateway/config/auth", `{"providers":{"a":{"authority":"https://127.0.0.1:1","audience":"*"}}}`
+	if code, body, _ := edges[1].api("PUT", newKey, newValue); code != http.StatusConflict || !strings.Contains(body, "needs feature level 11; nodes old-1") {
+		t.Errorf("a new value beside old nodes: %d %s", code, body)
+	}
 
 	w := &clusterWriter{acknowledged: map[string]string{}}
 	for _, n := range []*clusterNode{first, third, edges[0]} {
@@ -112,6 +117,10 @@ func TestRollingUpgrade(t *testing.T) {
 		tasks.Wait()
 	}
 	writeEverywhere(t, all, "all-new")
+	testutil.Eventually(t, "the new value is accepted", func() bool {
+		code, _, _ := edges[0].api("PUT", newKey, newValue)
+		return done(code)
+	})
 	for _, n := range all {
 		w.check(t, n)
 	}
