@@ -81,6 +81,7 @@ const listedInManual = "docs/reference/import.md lists this difference"
 var (
 	nginxExemptions exempt.Set
 
+	exemptCapitals         = nginxExemptions.Add("capitals", "the gateway refuses a path with capitals as it refuses its lower case")
 	exemptNoticedLine      = nginxExemptions.Add("noticed line", "the import has a notice for a line that the request has passed")
 	exemptKnownDifferences = func() (all []*exempt.Exemption) {
 		for _, difference := range knownDifferences {

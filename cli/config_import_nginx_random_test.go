@@ -90,10 +90,19 @@ func compareWithNginx(t *testing.T, seed uint64, kind backendKind, tally *nginxT
 		case c.isEqual():
 		case exemptNoticedLine.If(!opens && hasNotice(result, site, passed, c.want)):
 			tally.noticed++
+		case exemptCapitals.If(isRefusedLikeLowerCase(t, ours[port], request, c.got)):
 		default:
 			t.Fatalf("port %d, lines %v: %s\nnginx    %v\nimported %v\n%s\n%s", port, passed, request, c.want, c.got, numbered(site), converted)
 		}
 	}
+}
+
+// isRefusedLikeLowerCase reports whether a request's path has capitals, and the gateway refuses it in the same way without them.
+func isRefusedLikeLowerCase(t *testing.T, gateway net.Addr, request string, got observation) bool {
+	url := strings.Fields(request)[1]
+	path, _, _ := strings.Cut(url, "?")
+	lower := strings.Replace(request, path, strings.ToLower(path), 1)
+	return lower != request && got.isRefusal() && observe(t, gateway, lower).status == got.status
 }
 
 // hasNotice reports whether a notice is about one of the lines, or about a rewrite of a server. Some notices explain no difference.

@@ -12,6 +12,7 @@ var acceptedChanges = []change{
 	{what: "have a provider without `audience`", needsAction: true, reason: closedHole, matches: refusesAudience},
 	{what: "without the tenant's claim", needsAction: true, reason: closedHole, matches: refusesTokenWithoutTenant},
 	{what: "adds its own changing header", needsAction: true, reason: closedHole, matches: separatesByUnknownHeader},
+	{what: "a response that wasn't stored keeps only its own variant out of the cache", reason: correctedResult, matches: storesOtherVariant},
 }
 
 // sendsToken reports whether a request has a token. All of them name an audience.
@@ -52,4 +53,16 @@ func separatesByUnknownHeader(d difference) bool {
 		return false
 	}
 	return slices.ContainsFunc(unknownHeaders, func(name string) bool { return earlier.header(name) != d.request.header(name) })
+}
+
+func storesOtherVariant(d difference) bool {
+	const status = "header Cache-Status"
+	isNewlyStored := slices.Equal(d.aspects(), []string{status}) && d.before[status] == `["grapevine; fwd=miss"]` &&
+		d.after[status] == `["grapevine; fwd=miss; stored"]`
+	if !isNewlyStored || !strings.Contains(d.after["header Cache-Control"], "max-age") {
+		return false
+	}
+	return slices.ContainsFunc(d.scenario.requests, func(other request) bool {
+		return other.uri == d.request.uri && other.header(answerHeader) != d.request.header(answerHeader)
+	})
 }
