@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"grapevine/cli/internal/command"
+	"grapevine/internal/testing/testutil"
 )
 
 const bookingRoute = `'path=/booking/{**catch-all},pathRemovePrefix=/booking,backends=http://127.0.0.1:5010'`
@@ -142,6 +143,14 @@ func TestSetMergeNull(t *testing.T) {
 			t.Errorf("%s\n%s", test.line, r.stderr)
 		}
 	}
+}
+
+// The manual shows settings in YAML's flow style.
+func TestSetMergeInFlowStyle(t *testing.T) {
+	n := startNode(t)
+	n.must("config set gateway/routes/a path=/,backends=http://127.0.0.1:1")
+	r := n.must("config set --merge gateway/routes/a '{limits: {maxConcurrent: 5}}'")
+	testutil.Contains(t, r.stderr, `{"backends":["http://127.0.0.1:1"],"limits":{"maxConcurrent":5},"path":"/"}`)
 }
 
 // A value that has no effect together with the other keys is stored with a notice.

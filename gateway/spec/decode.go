@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"regexp"
 	"unicode/utf8"
 
 	"grapevine/gateway/internal/syntax"
@@ -21,8 +22,7 @@ const (
 type Form int
 
 const (
-	// FormAuto detects the format of a command-line argument: text that begins with { [ or " is JSON. Other text is
-	// shorthand if it is one line, else YAML.
+	// FormAuto detects the format with DetectForm.
 	FormAuto Form = iota
 	FormJSON
 	// FormYAML accepts JSON too, and shorthand if the document is a single plain line.
@@ -187,16 +187,34 @@ func parseAs(s syntax.Source, data []byte, form Form, buffer *syntax.TreeBuffer)
 	if bytes.HasPrefix(bytes.TrimSpace(data), []byte("```")) {
 		return nil, Faults{faultAt(syntax.Place{Source: s, Line: 1, Column: 1}, "begins with ```, which is Markdown: remove that line and the last one")}
 	}
+	if form == FormAuto {
+		form = DetectForm(data)
+	}
 	switch form {
 	case FormJSON:
 		return parsed(s.JSONInto(buffer, data))
 	case FormYAML:
 		return parseAnyYAML(s, data)
-	case FormShorthand:
-		return parsed(s.Shorthand(data))
 	default:
-		return parseAuto(s, data)
+		return parsed(s.Shorthand(data))
 	}
+}
+
+// flowField matches text that begins with a field in YAML's flow style. JSON would have the field's name in quotes.
+var flowField = regexp.MustCompile(`^[\[\s]*{\s*[\w.-]+:\s`)
+
+// DetectForm returns the format of a command-line argument. Text that begins with { [ or " is JSON, unless it is in YAML's
+// flow style. Other text is shorthand if it is one line, else YAML.
+func DetectForm(data []byte) Form {
+	text := bytes.TrimSpace(data)
+	isBracketed := len(text) > 0 && bytes.IndexByte([]byte(`{["`), text[0]) >= 0
+	switch {
+	case isBracketed && !flowField.Match(text):
+		return FormJSON
+	case isBracketed || bytes.IndexByte(text, '\n') >= 0:
+		return FormYAML
+	}
+	return FormShorthand
 }
 
 func invalidUTF8(data []byte) int {
@@ -208,18 +226,6 @@ func invalidUTF8(data []byte) int {
 		i += size
 	}
 	return -1
-}
-
-func parseAuto(s syntax.Source, data []byte) (*syntax.Tree, Faults) {
-	text := bytes.TrimSpace(data)
-	switch {
-	case bytes.IndexByte([]byte(`{["`), text[0]) >= 0:
-		return parsed(s.JSON(data))
-	case bytes.IndexByte(text, '\n') >= 0:
-		return parseAnyYAML(s, data)
-	default:
-		return parsed(s.Shorthand(data))
-	}
 }
 
 // parseAnyYAML parses YAML, and also JSON and single-line shorthand.

@@ -33,6 +33,7 @@ func TestDecodeAcceptsEveryForm(t *testing.T) {
 		"snake_case":  `{"path":"/booking/{**catch-all}","path_remove_prefix":"/booking/","backends":["HTTP://127.0.0.1:5010/","http://127.0.0.1:5011"],"timeout_seconds":5}`,
 		"nulls":       `{"path":"/booking/{**catch-all}","pathRegex":null,"pathRemovePrefix":"/booking","pathPrefix":"","backends":["http://127.0.0.1:5010","http://127.0.0.1:5011"],"timeout":"5000ms","cors":null,"order":0}`,
 		"yaml":        "path: /booking/{**catch-all}\npathRemovePrefix: /booking\nbackends:\n- http://127.0.0.1:5010\n- 'http://127.0.0.1:5011'\ntimeout: 5s # enough\n",
+		"yaml flow":   `{path: "/booking/{**catch-all}", pathRemovePrefix: /booking, backends: [http://127.0.0.1:5010, http://127.0.0.1:5011], timeout: 5s}`,
 		"byte order":  "\ufeffpath: /booking/{**catch-all}\r\npathRemovePrefix: /booking\r\nbackends: [http://127.0.0.1:5010, http://127.0.0.1:5011]\r\ntimeout: 5s\r\n",
 		"yaml header": "---\npath: /booking/{*catch-all}\npathRemovePrefix: /booking\nbackends: [http://127.0.0.1:5010, http://127.0.0.1:5011]\ntimeout: \"5s\"\n...\n",
 	} {

@@ -53,6 +53,7 @@ func flagsTopic(Command) string {
 const valuesTopic = `The VALUE of agent config set has one of these forms:
   path=/a,cluster=shop     shorthand
   '{"path":"/a"}'          JSON, if it begins with {, [ or "
+  '{path: /a}'             YAML in flow style, with a space after each colon
   text on several lines    YAML
   @FILE                    a file with JSON or YAML
   -                        the standard input, with JSON or YAML

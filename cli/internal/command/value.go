@@ -24,7 +24,7 @@ func ReadValue(word string, stdin io.Reader) (Value, error) {
 	}
 	name, isFile := strings.CutPrefix(word, "@")
 	if !isFile {
-		return Value{Data: []byte(word), Form: argumentForm(word)}, nil
+		return Value{Data: []byte(word), Form: spec.DetectForm([]byte(word))}, nil
 	}
 	file, err := os.Open(name)
 	if err != nil {
@@ -32,18 +32,6 @@ func ReadValue(word string, stdin io.Reader) (Value, error) {
 	}
 	defer file.Close()
 	return ReadDocument(name, file)
-}
-
-// argumentForm detects the format of an argument, like spec.FormAuto.
-func argumentForm(word string) spec.Form {
-	word = strings.TrimSpace(word)
-	switch {
-	case word != "" && strings.Contains(`{["`, word[:1]):
-		return spec.FormJSON
-	case strings.Contains(word, "\n"):
-		return spec.FormYAML
-	}
-	return spec.FormShorthand
 }
 
 // ReadDocument reads a document, up to the maximum size of a value.
