@@ -64,6 +64,32 @@ func withTarget(m *dns.Msg, target string, code int) {
 	m.Answer = append(m.Answer, records("s.test. SRV 10 1 80 "+target)...)
 }
 
+func TestRecordsThatAServerSilentlyLeavesOut(t *testing.T) {
+	for name, c := range map[string]struct {
+		overUDP, overTCP int // records; 0: no response
+		want             int
+	}{
+		"a full datagram":      {overUDP: 25, overTCP: 40, want: 40},
+		"a server without TCP": {overUDP: 25, want: 25},
+		"a small datagram":     {overUDP: 3, overTCP: 40, want: 3},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			source := inMemory(t, func(network string, m *dns.Msg) bool {
+				count := map[string]int{"udp": c.overUDP, "tcp": c.overTCP}[network]
+				for port := range count {
+					m.Answer = append(m.Answer, records(fmt.Sprintf("s.test. SRV 0 1 %d a.test.", port+1))...)
+				}
+				m.Extra = records("a.test. A 192.0.2.1")
+				return count > 0
+			})
+			list := reporttest.Start(t, source, Target{"s.test"}).Next()
+			if got := strings.Count(list, "healthy"); got != c.want {
+				t.Errorf("%s: %d instances, want %d: %s", name, got, c.want, list)
+			}
+		})
+	}
+}
+
 func TestLostQueryIsSentAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var queries atomic.Int32
