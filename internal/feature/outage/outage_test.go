@@ -18,21 +18,22 @@ func TestRule(t *testing.T) {
 	healthy, broken := phase{10 * time.Minute, Counts{Served: 100}, false}, mix(0, 100, "status 500")
 	down := phase{30 * time.Second, broken, true}
 	for name, phases := range map[string][]phase{
-		"short":             {healthy, {25 * time.Second, broken, false}, healthy},
-		"recovery":          {healthy, down, {Step, healthy.step, false}, down},
-		"a day":             {healthy, {23 * time.Hour, broken, true}, {time.Hour + Step, broken, false}, {time.Hour, broken, false}},
-		"silence":           {healthy, down, {59 * time.Minute, Counts{}, true}, {time.Minute, Counts{}, false}},
-		"few requests":      {healthy, {19 * Step, mix(0, 1, "x"), false}, {Step, mix(0, 1, "x"), true}},
-		"a tenth":           {healthy, {time.Minute, mix(11, 89, "x"), false}},
-		"below a tenth":     {healthy, {time.Hour, mix(9, 91, "x"), true}},
-		"in stages":         {healthy, {time.Hour, mix(20, 80, "status 500"), false}, down},
-		"flood":             {healthy, {time.Hour, mix(100, 1e5, "rate_limited"), false}, down},
-		"night":             {healthy, {time.Hour, Counts{Served: 1}, false}, {time.Hour, Counts{}, false}, {time.Hour, broken, false}},
-		"scanner remains":   {{time.Hour, mix(100, 30, "no_route"), false}, {time.Hour, mix(0, 35, "no_route"), false}},
-		"scanner's success": {{Step, Counts{Served: 30}, false}, {time.Hour, broken, false}},
-		"retired":           {healthy, down, {time.Minute, Counts{Excused: 91, Failed: 9}, false}, {time.Hour, Counts{Excused: 9, Failed: 1}, false}},
-		"partly retired":    {healthy, down, {time.Minute, Counts{Excused: 80, Failed: 20}, true}},
-		"maintenance":       {healthy, {2 * time.Hour, Counts{Excused: 100, Failed: 30}, false}, down},
+		"short":              {healthy, {25 * time.Second, broken, false}, healthy},
+		"recovery":           {healthy, down, {Step, healthy.step, false}, down},
+		"a day":              {healthy, {23 * time.Hour, broken, true}, {time.Hour + Step, broken, false}, {time.Hour, broken, false}},
+		"silence":            {healthy, down, {59 * time.Minute, Counts{}, true}, {time.Minute, Counts{}, false}},
+		"a limit is reached": {healthy, {time.Minute, mix(0, 100, "rate_limited"), true}, {25 * time.Second, Counts{}, true}, {Step, Counts{}, false}, down},
+		"few requests":       {healthy, {19 * Step, mix(0, 1, "x"), false}, {Step, mix(0, 1, "x"), true}},
+		"a tenth":            {healthy, {time.Minute, mix(11, 89, "x"), false}},
+		"below a tenth":      {healthy, {time.Hour, mix(9, 91, "x"), true}},
+		"in stages":          {healthy, {time.Hour, mix(20, 80, "status 500"), false}, down},
+		"flood":              {healthy, {time.Hour, mix(100, 1e5, "rate_limited"), false}, down},
+		"night":              {healthy, {time.Hour, Counts{Served: 1}, false}, {time.Hour, Counts{}, false}, {time.Hour, broken, false}},
+		"scanner remains":    {{time.Hour, mix(100, 30, "no_route"), false}, {time.Hour, mix(0, 35, "no_route"), false}},
+		"scanner's success":  {{Step, Counts{Served: 30}, false}, {time.Hour, broken, false}},
+		"retired":            {healthy, down, {time.Minute, Counts{Excused: 91, Failed: 9}, false}, {time.Hour, Counts{Excused: 9, Failed: 1}, false}},
+		"partly retired":     {healthy, down, {time.Minute, Counts{Excused: 80, Failed: 20}, true}},
+		"maintenance":        {healthy, {2 * time.Hour, Counts{Excused: 100, Failed: 30}, false}, down},
 	} {
 		var tracks Tracks
 		now, wasDown := time.Now(), false

@@ -143,7 +143,7 @@ func (t *Track) advance(n Counts, now time.Time) {
 		t.Recent = t.Recent.plus(0.5, n)
 		if n.Served > 0 && !t.collapsed() {
 			*t = Track{Past: t.Past, Recovered: true}
-		} else if t.Recent.mostlyExcused() {
+		} else if t.Recent.mostlyExcused() || t.hasEndedWithItsLoad() {
 			*t = Track{Past: t.Past}
 		}
 		return
@@ -164,6 +164,15 @@ func (t *Track) advance(n Counts, now time.Time) {
 	case enough:
 		t.Down, t.Recovered = true, false
 	}
+}
+
+// ofLoad are the reasons of failures that the number of requests has caused.
+var ofLoad = []string{"rate_limited", "status 429", "overloaded", "queue_full", "queue_timeout"}
+
+// hasEndedWithItsLoad reports whether the requests that caused the failures have stopped. Any other failure would
+// also meet the next client.
+func (t *Track) hasEndedWithItsLoad() bool {
+	return t.Silence >= minSteps*Step && slices.Contains(ofLoad, t.Recent.Reason)
 }
 
 // expected scales a count of Past to the length of Recent.
