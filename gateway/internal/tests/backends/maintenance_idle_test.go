@@ -21,6 +21,9 @@ func TestInFlightIncludesFormerDestinations(t *testing.T) {
 			t.Errorf("cluster %q: got %d, want %d", cluster, got, want)
 		}
 	}
+	if listed, _ := f.Gateway.Table().Cluster("r"); listed.InFlight != 2 {
+		t.Errorf("the list of clusters shows %d requests, want 2", listed.InFlight)
+	}
 	close(old.Release)
 	close(now.Release)
 	<-first
