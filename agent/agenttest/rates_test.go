@@ -18,7 +18,7 @@ func TestLimitOfAllNodes(t *testing.T) {
 	t.Parallel()
 	const limit = 30
 	nodes := agenttest.Start(t, 3)
-	nodes[0].Set("gateway/policies/shared", `{"limit":30,"window":"24h","by":"route","scope":"cluster"}`, "all")
+	nodes[0].Set("gateway/policies/shared", `{"limit":30,"window":"24h","burst":30,"by":"route","scope":"cluster"}`, "all")
 	nodes[0].Set("gateway/routes/r", `{"path":"/r","respond":{},"limits":{"rate":"shared"}}`, "all")
 	client := &http.Client{}
 	defer client.CloseIdleConnections()
@@ -119,6 +119,36 @@ func TestLimitOfACallerOnAllNodes(t *testing.T) {
 	}
 	nodes[0].Set("gateway/config/edge", `{"permitLimit":3,"window":"24h","scope":"cluster"}`, "all")
 	useUp("/free")
+}
+
+func TestLongWindowRemembersAStoppedNode(t *testing.T) {
+	t.Parallel()
+	nodes := agenttest.Start(t, 3)
+	ways := []string{"route", "all"}
+	for _, by := range ways {
+		nodes[0].Set("gateway/policies/"+by, `{"limit":3,"window":"24h","by":"`+by+`","scope":"cluster"}`, "all")
+		nodes[0].Set("gateway/routes/"+by, `{"path":"/`+by+`","respond":{},"limits":{"rate":"`+by+`"}}`, "all")
+	}
+	nodes[0].Set("gateway/routes/other", `{"path":"/other","respond":{},"limits":{"rate":"route"}}`, "all")
+	for _, by := range ways {
+		for i := range 3 {
+			if got, _ := nodes[2].Get("/" + by); got != 200 {
+				t.Fatalf("by %s: request %d got %d", by, i, got)
+			}
+		}
+		nodes[1].Await("the counts of the other node", func() bool {
+			var e struct{ Status int }
+			nodes[1].MustCall("GET", "/v1/routes/explain?url=/"+by, nil, &e)
+			return e.Status == 429
+		})
+	}
+	nodes[2].Stop()
+	nodes[1].Await("the stop", func() bool { return nodes[1].Alive() == 2 })
+	for path, want := range map[string]int{"/route": 429, "/all": 429, "/other": 200} {
+		if got, _ := nodes[1].Get(path); got != want {
+			t.Errorf("%s: got %d, want %d", path, got, want)
+		}
+	}
 }
 
 func TestLimitOfACallerSurvivesARestart(t *testing.T) {
