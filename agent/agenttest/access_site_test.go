@@ -23,6 +23,7 @@ import (
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/tokens/jwttest"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/testing/porttest"
 )
 
@@ -182,9 +183,10 @@ func (s *site) callAPI(n *agenttest.Node, method, path, body, token string) *htt
 
 // outcome is the API's response to a write.
 type outcome struct {
-	status  int
-	Rev     string
-	Notices json.RawMessage
+	status   int
+	Rev      string
+	Notices  json.RawMessage
+	Findings []finding.Finding
 }
 
 func (o outcome) refused() bool { return o.status >= 300 }

@@ -274,8 +274,17 @@ func (s *scenario) set(key string, value object) {
 	s.deleteLater(key)
 }
 
+// deleteLater deletes a key at the end of the scenario, whatever that opens.
 func (s *scenario) deleteLater(key string) {
-	s.undo = append(s.undo, func() { s.nodes[0].Call("DELETE", "/v1/kv/"+key+"?wait=all", nil, nil) })
+	s.undo = append(s.undo, func() {
+		var accepted []string
+		for _, f := range s.send(s.nodes[0], "DELETE", "/v1/kv/"+key, nil, "").Findings {
+			accepted = append(accepted, f.Code+":"+f.Keys[0])
+		}
+		if len(accepted) > 0 {
+			s.send(s.nodes[0], "DELETE", "/v1/kv/"+key+"?accept="+strings.Join(accepted, ","), nil, "")
+		}
+	})
 }
 
 // recordRejections asks the first node over HTTPS, on a new connection.
