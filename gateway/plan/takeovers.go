@@ -70,7 +70,7 @@ func (c *writeCheck) routeProblem(key string) string {
 	}
 	const remedy = "choose other paths or hosts, or let an administrator write it first"
 	now := c.contenderOf(r)
-	if guard := now.intruded(keepsAccess(r, old)); guard != nil {
+	if guard := now.intruded(keepsAccess(r, old) && !closesOutsidePeriod(r, old)); guard != nil {
 		return fmt.Sprintf("would take requests from %s, which restricts access; %s", guard.Key, remedy)
 	}
 	if problem := now.reservationProblem(); problem != "" {
@@ -100,6 +100,11 @@ func keepsAccess(r, old *Route) bool {
 func addsChecks(r, old *Route) bool {
 	newlyRestricts := r.Spec.RestrictsAccess() && !old.Spec.RestrictsAccess()
 	return newlyRestricts || !old.requires(r.Tokens)
+}
+
+// closesOutsidePeriod reports whether a route refuses the requests that an older one left to the next route while it was inactive.
+func closesOutsidePeriod(r, old *Route) bool {
+	return old.Spec.IsScheduled() && addsChecks(r, old)
 }
 
 // isDefaultForTeam reports whether another owner's rule gets requests of the team only because it is for more hosts or
@@ -255,7 +260,8 @@ func (c contender) isWritersAlready(rival *routing.Rule) bool {
 		if own.Inherits() && !c.rule.Inherits() { // the rival has guarded these requests
 			return false
 		}
-		return own.Shields(c.rule, rival) && !c.plan.MoreOpen(c.route, own.Value.(*Route))
+		old := own.Value.(*Route)
+		return own.Shields(c.rule, rival) && !c.plan.MoreOpen(c.route, old) && !closesOutsidePeriod(c.route, old)
 	})
 }
 

@@ -22,7 +22,7 @@ var (
 	exemptInheritedRules      = ownersExemptions.Add("inherited rules", "the old value has decided what an announced route inherits")
 	exemptBlockedAnnouncement = ownersExemptions.Add("blocked announcement", "the old value has blocked an announced route, which refused all requests that it might be meant for")
 	exemptLowerCase           = ownersExemptions.Add("lower case", "the written route matches the path, and leaves it to the stricter route of its lower case")
-	exemptOtherSpelling       = ownersExemptions.Add("other spelling", "the deleted route had blocked an announced one, which therefore also had other letter cases of its path")
+	exemptOtherSpelling       = ownersExemptions.Add("other spelling", "the old value has blocked an announced route, which therefore also had other letter cases of its path")
 	exemptUnknownTenant       = ownersExemptions.Add("unknown tenant", "whichever route has the request, it is refused for its tenant first")
 	exemptProbeInScope        = ownersExemptions.Add("probe in scope", "a team may serve the gateway's own paths within its hosts and paths")
 	exemptUncoveredProbe      = ownersExemptions.Add("uncovered probe", "the old value had come before another owner's route with serveProbePaths")
@@ -85,8 +85,8 @@ func (c change) violation(r request, before, after outcome) string {
 	if exemptBlockedAnnouncement.If(kindOf(c.key) == "routes" && strings.Contains(before.Detail+before.problem, "would bypass the access rules of route "+strconv.Quote(plan.IDOf(c.key)))) {
 		return ""
 	}
-	deletesRoute := kindOf(c.key) == "routes" && c.now == nil
-	if exemptOtherSpelling.If(deletesRoute && before.Status != 0 && c.announcesOtherSpelling(before.Route, r.path)) {
+	replacesRoute := kindOf(c.key) == "routes" && c.old != nil
+	if exemptOtherSpelling.If(replacesRoute && before.Status != 0 && c.announcesOtherSpelling(before.Route, r.path)) {
 		return ""
 	}
 	if exemptUnknownTenant.If(kindOf(c.key) == "routes" && before.Code == "tenant_unknown" && after.Code == before.Code) {

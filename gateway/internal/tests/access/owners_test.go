@@ -285,6 +285,16 @@ func TestIntrusionsIntoAnnouncedAndGeneratedRoutes(t *testing.T) {
 	}
 }
 
+// An inactive route passes its requests on. With a restriction, it would answer them with 404.
+func TestTokenClosesNoRequestsWithAnInactiveRoute(t *testing.T) {
+	t.Parallel()
+	f := gatewaytest.Start(t, `routes: {admin: {path: "/admin/{**r}", respond: {}, ipAllowList: [10.0.0.0/8]}}`)
+	const expired = `{"path":"/{**r}","order":-1,"respond":{},"activeUntil":"2001-01-01T00:00:00Z"`
+	f.Put("gateway/routes/own", expired+"}")
+	wantRefusal(f, withPrefixes, "routes/own", expired+`,"description":"text"}`, "")
+	wantRefusal(f, withPrefixes, "routes/own", expired+`,"ipAllowList":["192.0.2.0/24"]}`, "routes/admin")
+}
+
 // Each written route comes after the catch-all, and so gets no request itself.
 func TestTokenLiftsNoReservation(t *testing.T) {
 	t.Parallel()
