@@ -163,6 +163,8 @@ func (c *comparison) requirement(f *field, before, after reflect.Value, path str
 			c.lose(path, "", notEnforced)
 		}
 	case !isSet(before):
+		c.weaker = c.weaker || f.isAnyAudience(after)
+	case f.isAnyAudience(before):
 	case f.typ == reflect.TypeFor[[]Step]():
 		c.steps(before.Interface().([]Step), after.Interface().([]Step), path)
 	case before.Kind() == reflect.Slice || before.Kind() == reflect.Map:
@@ -174,6 +176,11 @@ func (c *comparison) requirement(f *field, before, after reflect.Value, path str
 	default:
 		c.lose(path, describe(before), notEnforced)
 	}
+}
+
+// isAnyAudience reports whether v is the value of a provider's audience that requires less than all others.
+func (f *field) isAnyAudience(v reflect.Value) bool {
+	return f.name == "audience" && v.String() == AnyAudience
 }
 
 func (c *comparison) allowList(before, after reflect.Value, path string) {
