@@ -77,6 +77,7 @@ func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
 	const deleteAdmin = `{"delete":{"key":"gateway/routes/admin"}}`
 	const openAdmin = "path=/admin/{**r}" + sameBackend
 	onOneHost := []string{"DELETE routes/site", "PATCH routes/admin hosts=a.test"}
+	onOwnCluster := []string{"PUT clusters/slow destinations.a.address=http://127.0.0.1:9002", "PUT routes/export path=/admin/export,cluster=slow"}
 	for name, c := range map[string]struct {
 		before  []string // after openSite and protectedAdmin
 		write   string
@@ -97,9 +98,14 @@ func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
 		"a change to the same backend": {[]string{"PUT routes/export path=/admin/export" + otherBackend}, openExport, "requests_opened:gateway/routes/export"},
 		"a route without its hosts":    {onOneHost, openExport + ",timeout=90s", exportBypasses},
 		"a catch-all for all hosts":    {onOneHost, openSite, "restriction_bypassed:gateway/routes/site"},
+		"a catch-all for another host": {onOneHost, openSite + ",hosts=b.test", "restriction_bypassed:gateway/routes/site"},
+		"a cluster that joins it":      {onOwnCluster, "PUT clusters/slow destinations.a.address=http://127.0.0.1:9001", "requests_opened:gateway/routes/export"},
 
 		"its hosts and inheritAccess":   {onOneHost, openExport + ",hosts=a.test,inheritAccess=true", ""},
-		"another host of the backend":   {onOneHost, openSite + ",hosts=b.test", ""},
+		"a host beside a protected one": {[]string{"DELETE routes/site", "PATCH routes/admin hosts=a.test,path=/{**r}"}, openSite + ",hosts=b.test", ""},
+		"a host with other paths there": {onOneHost, openSite + ",hosts=b.test,pathPrefix=/public", ""},
+		"a host that the guard has too": {[]string{"DELETE routes/site", "PATCH routes/admin hosts=[a.test,b.test]"}, openSite + ",hosts=b.test", ""},
+		"a cluster that stays apart":    {onOwnCluster, "PUT clusters/slow destinations.a.address=http://127.0.0.1:9003", ""},
 		"another path for all hosts":    {onOneHost, "PUT routes/blog path=/blog" + sameBackend, ""},
 		"another backend for all hosts": {onOneHost, "PUT routes/export path=/admin/export" + otherBackend, ""},
 		"a host that was open":          {[]string{"DELETE routes/site", "PATCH routes/admin hosts=a.test", openSite + ",allowAnonymous=true"}, openExport, ""},
@@ -154,7 +160,9 @@ func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
 				} else if !strings.Contains(refusal, field) {
 					continue
 				}
-				n.mustChange(strings.Replace(c.write, " path=", "?dryRun=1 path=", 1) + "," + field)
+				if strings.HasPrefix(c.write, "PUT routes/") {
+					n.mustChange(strings.Replace(c.write, " path=", "?dryRun=1 path=", 1) + "," + field)
+				}
 			}
 			if r := n.change(c.write, "a:b,"+c.refused); r.status >= 300 {
 				t.Errorf("accepted: %d %s", r.status, r.body)

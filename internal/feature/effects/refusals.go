@@ -1,9 +1,11 @@
 package effects
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 
+	"grapevine/gateway/action"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
@@ -85,7 +87,7 @@ func openings(c Change) (found []opening) {
 		if s.Requirements != nil && !s.demandsOn(s.after(), to, q).loses(s.before().ownDemands(from), demand.ReviewOfBypasses) {
 			return false // the checks have moved to a requirement
 		}
-		found = append(found, opening{guard: from, open: to, code: code, loss: loss(from, to), remedy: s.remedyFor(from, to)})
+		found = append(found, opening{guard: from, open: to, code: code, loss: loss(from, to), remedy: s.remedyFor(from, to, code)})
 		return true
 	}
 	search := moveSearch{sampler: s, matters: guards, loss: loss, selected: checkedBy, compare: opens, reported: map[string]bool{}}
@@ -139,11 +141,18 @@ func sharesBackend(a, b *plan.Route) bool {
 	return false
 }
 
-// tryNewBackends finds the routes that have had some requests of a guard for another backend, and now name the guard's.
+// gainsBackend reports whether a route forwards to a backend that its old version didn't have.
+func gainsBackend(old, now *plan.Route) bool {
+	had := slices.Collect(backendsOf(old))
+	return slices.ContainsFunc(slices.Collect(backendsOf(now)), func(backend string) bool { return !slices.Contains(had, backend) })
+}
+
+// tryNewBackends finds the routes that have had some requests of a guard for another backend, and now have the guard's,
+// because they or their clusters have changed.
 func (s moveSearch) tryNewBackends() {
-	for _, change := range s.edits() {
+	for _, change := range s.changes {
 		old, now := change.Old.GetRoute(), change.Now.GetRoute()
-		if old == nil || now == nil {
+		if old == nil || now == nil || !gainsBackend(old, now) {
 			continue
 		}
 		own := ruleOf(now)
@@ -162,17 +171,22 @@ func (s moveSearch) tryNewBackends() {
 	}
 }
 
-// tryFurtherHosts finds the routes that match a guard's requests, and lose them only because the guard names their host.
-// A client then gets past the guard by sending another host.
+// tryFurtherHosts finds the routes that let a client get past a guard by sending another host.
 func (s moveSearch) tryFurtherHosts() {
 	for _, change := range s.edits() {
 		now := change.Now.GetRoute()
 		own := ruleOf(now)
+		if own == nil {
+			continue
+		}
+		onAllHosts := *own
+		onAllHosts.Hosts = nil
 		isCovered := func(rule *routing.Rule) bool {
 			guard := routeOf(rule)
-			return guard.Spec.Hosts != nil && s.loss(guard, now) != "" && sharesBackend(guard, now) && rule.Outline().Overlaps(own.Outline())
+			return guard.Spec.Hosts != nil && guards(guard) && sharesBackend(guard, now) && s.loss(guard, now) != "" && rule.Outline().Overlaps(own.Outline())
 		}
-		for _, guard := range s.near(s.RoutesBefore.Served, own, isCovered) {
+		// The finding names a guard of the route's own hosts, if there is one.
+		for _, guard := range append(s.near(s.RoutesBefore.Served, own, isCovered), s.near(s.RoutesBefore.Served, &onAllHosts, isCovered)...) {
 			kept := s.After.Verdicts.Get(guard.Key).GetRoute()
 			if kept != nil && guards(kept) && !s.reported[now.Key] {
 				s.reported[now.Key] = s.opensByHost(guard, now)
@@ -182,10 +196,14 @@ func (s moveSearch) tryFurtherHosts() {
 }
 
 // opensByHost reports whether a request of guard newly reaches its backend through open, if it is sent for a host of open.
+// A route that has only other hosts is a second way in on purpose, unless the guard singles out some of its paths.
 func (s moveSearch) opensByHost(guard, open *plan.Route) bool {
 	ofGuard, ofOpen := trieOf(guard), trieOf(open)
+	singlesOut := sentDepth(guard) > sentDepth(open)
 	for q := range s.requests(open, guard, samplePaths(ruleOf(open), ruleOf(guard))...) {
-		if ofGuard.Match(q).Rule == nil || ofOpen.Match(q).Rule == nil {
+		path := string(q.Path)
+		isSamePath := bytes.Equal(forwardedPath(action.NewTarget(guard.Spec), path), forwardedPath(action.NewTarget(open.Spec), path))
+		if ofGuard.Match(q).Rule == nil || (ofOpen.Match(q).Rule == nil && !(singlesOut && isSamePath)) {
 			continue
 		}
 		for _, host := range either(open.Spec.Hosts, nil) {
@@ -200,7 +218,7 @@ func (s moveSearch) opensByHost(guard, open *plan.Route) bool {
 }
 
 // remedyFor names only the fields that would work.
-func (s *sampler) remedyFor(guard, open *plan.Route) string {
+func (s *sampler) remedyFor(guard, open *plan.Route, code string) string {
 	kept := s.After.Verdicts.Get(guard.Key).GetRoute()
 	stays := kept != nil && !sameKey(guard, open) && spec.SameRequests(guard.Spec, kept.Spec)
 	if sameKey(guard, open) && open.Layer == plan.LayerOperator {
@@ -209,14 +227,20 @@ func (s *sampler) remedyFor(guard, open *plan.Route) string {
 	if !stays || open.Layer != plan.LayerOperator {
 		return fmt.Sprintf("leave route %q as it is, or first give the route that replaces it the same restrictions", guard.ID)
 	}
-	inherit := "set inheritAccess=true to keep those restrictions"
-	if guard.Spec.Hosts != nil && !slices.Equal(guard.Spec.Hosts, open.Spec.Hosts) {
-		inherit = "give both routes the same hosts and this one inheritAccess=true to keep those restrictions"
+	byHost := code == RestrictionBypassed
+	keep := "set inheritAccess=true to keep those restrictions"
+	switch {
+	case byHost && sentDepth(guard) > sentDepth(open):
+		keep = fmt.Sprintf("to keep its paths protected, first let route %q apply to all hosts of this one", guard.ID)
+	case byHost && sentDepth(guard) == sentDepth(open):
+		keep = fmt.Sprintf("give this route hosts that route %q doesn't have", guard.ID)
+	case guard.Spec.Hosts != nil && !slices.Equal(guard.Spec.Hosts, open.Spec.Hosts):
+		keep = "give both routes the same hosts and this one inheritAccess=true to keep those restrictions"
 	}
 	if open.Spec.RequireAuth || open.Spec.Auth != nil {
-		return inherit
+		return keep
 	}
-	return inherit + ", or allowAnonymous=true if this route is meant to be more open"
+	return keep + ", or set allowAnonymous=true if those requests are meant to be more open"
 }
 
 // Omitted returns a critical finding for each restriction that a stored route loses only because its new value doesn't name

@@ -267,8 +267,8 @@ func TestFortyBypassesAreOneLine(t *testing.T) {
 	}
 	earlier := f.Gateway.Table()
 	f.Txn(writesOf(t, "new hosts: [b.test], ALL, TO")...)
-	if report := effects.Review(f.Gateway.Table().ChangeSince(earlier)); len(report) != 40 || len(report.Notices()) != 1 {
-		t.Errorf("got %d findings in the lines %v", len(report), report.Notices())
+	if report := effects.Review(f.Gateway.Table().ChangeSince(earlier)); len(report) != 40 || len(report.Notices()) != 2 {
+		t.Errorf("got %d findings in the lines %v, want the refusal and one line", len(report), report.Notices())
 	}
 }
 
