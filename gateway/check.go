@@ -40,6 +40,14 @@ func worsened(before, after *plan.Plan) error {
 	return nil
 }
 
+// NewerUses returns, by key, the parts of a write whose feature level depends on other keys. See plan.NewlyFormed.
+func (g *Gateway) NewerUses(current, candidate kv.View) map[string][]spec.Newer {
+	if spec.CheckPatterns(written(current, candidate)) != nil { // Check refuses the write
+		return nil
+	}
+	return plan.NewlyFormed(g.plans(current, candidate))
+}
+
 // Intrusions returns a fault for each key with which a write of w affects another owner; see plan.Writer.Intrusions.
 // If g is nil, only the keys in the store are known. The error is that of Check for patterns that are too large.
 func (g *Gateway) Intrusions(current, candidate kv.View, w plan.Writer) (spec.Faults, error) {

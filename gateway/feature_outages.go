@@ -139,6 +139,9 @@ func (t *Table) Dependencies(routeID string) (d outage.Dependencies) {
 	}
 	for _, id := range d.Clusters {
 		add(plan.ClusterPrefix + id)
+		if id != routeID && t.plan.Verdicts.Get(plan.ClusterPrefix+id).GetCluster().IsFormed() {
+			d.Keys = append(d.Keys, plan.RoutePrefix+id)
+		}
 	}
 	d.Stopped, d.StoppedAt = t.stoppedService(d.Clusters...)
 	status := statusOf(r)

@@ -171,7 +171,7 @@ func describeCluster(c *plan.Cluster) string {
 	if more := len(c.Destinations) - most; more > 0 {
 		addresses = append(addresses, fmt.Sprintf("and %d more", more))
 	}
-	if !c.Named {
+	if !c.Named || c.IsFormed() {
 		return strings.Join(addresses, " ")
 	}
 	return fmt.Sprintf("cluster %s (%s)", c.ID, strings.Join(addresses, " "))

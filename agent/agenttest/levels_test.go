@@ -186,3 +186,19 @@ func TestNewValueWaitsForTheLeadersLevel(t *testing.T) {
 		edge.MustSet("gateway/config/auth", anyAudience)
 	})
 }
+
+func TestNamingBackendsNeedsTheLevelOnAllNodes(t *testing.T) {
+	simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
+		const key, hook = "gateway/routes/hook", `{"path":"/hook","cluster":"shop"}`
+		leader, edge := s.Nodes[0], s.Nodes[1]
+		leader.MustSet("gateway/routes/shop", `{"path":"/shop","backends":["http://10.0.0.50"]}`)
+		runsLevel(edge, spec.MinLevel)
+		leader.Await("the lower level", 10*time.Second, func() bool { return leader.Cluster.Readable(key, spec.Newer{Level: spec.FeatureLevel}) != nil })
+		if _, err := leader.Set(key, hook, 10*time.Second); !errors.As(err, new(*api.UpgradeError)) {
+			t.Errorf("got %v, want that %s needs an upgrade", err, edge.Name)
+		}
+		runsLevel(edge, spec.FeatureLevel)
+		leader.Await("the new level", 10*time.Second, func() bool { return leader.Cluster.LowestLevel() == spec.FeatureLevel })
+		leader.MustSet(key, hook)
+	})
+}

@@ -22,7 +22,8 @@ func (a *API) checkNotConfigured(c *operation.Call, status string) error {
 	p := a.Gateway.Table().Change(view, view).After
 	cluster := p.Verdicts.Get(key).GetCluster()
 	isNamed := func(d plan.Destination) bool { return d.ID == name && d.Instance == nil }
-	if cluster == nil || cluster.Discovery != nil || !slices.ContainsFunc(cluster.Destinations, isNamed) {
+	isListed := cluster != nil && cluster.Discovery == nil && !cluster.IsFormed()
+	if !isListed || !slices.ContainsFunc(cluster.Destinations, isNamed) {
 		return nil
 	}
 	change := fmt.Sprintf("destinations.%s.status=%s", name, status)

@@ -32,6 +32,7 @@ func Worsened(before, after *Plan, touched func(key string) bool) spec.Faults {
 		if faults := c.worsened(touched(c.Key)); faults != nil && counts(c.Key) {
 			worse = append(worse, faults...)
 		}
+		worse = append(worse, after.lostBackends(c, counts)...)
 	}
 	if _, faults := after.passedHeaders(counts); len(faults) > 0 {
 		_, known := before.passedHeaders(counts)

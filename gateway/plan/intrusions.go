@@ -2,6 +2,7 @@ package plan
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -62,6 +63,10 @@ func (c *writeCheck) written() iter.Seq[writtenKey] {
 				continue
 			}
 			k := writtenKey{key: change.Key, old: c.before.staticValue(change.Key), existed: change.Old != nil, exists: change.Now != nil}
+			if !c.Owns(RoutePrefix + IDOf(k.key)) { // another owner's backends entrust nothing to the owner of the cluster's key
+				k.existed = k.existed && !c.before.isOnlyFormed(k.key)
+				k.exists = k.exists && !c.after.isOnlyFormed(k.key)
+			}
 			if old != nil {
 				k.old = old.Value
 			}
@@ -135,7 +140,7 @@ func (c *writeCheck) keyProblem(k writtenKey) string {
 	case isMaintenance(k.key) && c.IsTeam() && !c.ownsRequestsOf(MaintainedCluster(k.key)):
 		return "applies to a cluster or route outside the token's prefixes"
 	case k.isUnder(RoutePrefix):
-		if problem := c.foreignCheckSecret(k); problem != "" {
+		if problem := cmp.Or(c.foreignCheckSecret(k), c.backendsProblem(k)); problem != "" {
 			return problem
 		}
 	case k.isUnder(TenantPrefix):
@@ -165,10 +170,44 @@ func (c *writeCheck) keyProblem(k writtenKey) string {
 	}
 }
 
-// clusterProblem describes what a cluster would get from another owner's route, or returns "".
-func (c *writeCheck) clusterProblem(k writtenKey) string {
-	id := IDOf(k.key)
+// backendsProblem describes what the changed backends of a route would get from other owners as a cluster, or returns "".
+func (c *writeCheck) backendsProblem(k writtenKey) string {
+	id, backends := IDOf(k.key), backendsIn(k.now)
+	if len(backends) == 0 || slices.Equal(backends, backendsIn(k.old)) || !c.after.mayBeFormed(id) {
+		return ""
+	}
+	cluster := ClusterPrefix + id
+	isEntrusted := len(backendsIn(k.old)) > 0 || (c.Owns(cluster) && c.before.isConfigured(cluster))
+	if !isEntrusted {
+		if user := c.foreignSenderTo(id); user != "" {
+			return "has backends that would be the cluster that " + user + " already refers to" + askAdministrator
+		}
+	}
+	return c.trustProblem(id, id)
+}
+
+// foreignSenderTo returns another owner's route or tenant that sends requests to a cluster, or may do so later, or "".
+func (c *writeCheck) foreignSenderTo(id string) string {
+	for key := range c.after.keysNaming(id) {
+		if !c.Owns(key) {
+			return key
+		}
+	}
+	for routeID, r := range c.after.Static.Routes { // a route that hides one of them can be deleted
+		if key := RoutePrefix + routeID; namesCluster(key, r, id) && !c.Owns(key) {
+			return key
+		}
+	}
+	return ""
+}
+
+// trustProblem describes a secret or an authentication that another owner's route leaves to a cluster, or returns "". It ignores
+// the route with the id except.
+func (c *writeCheck) trustProblem(id, except string) string {
 	for routeID, r := range c.after.possibleUsers(id) {
+		if routeID == except {
+			continue
+		}
 		for _, ref := range secretsFor(r, routeID, spec.ClusterID(id)) {
 			if secret := spec.TLSRef(ref).Key(); !c.Owns(secret) {
 				return fmt.Sprintf("receives %s from %s%s", secret, RoutePrefix, routeID)
@@ -177,6 +216,14 @@ func (c *writeCheck) clusterProblem(k writtenKey) string {
 		if r.ForwardAuth != nil && string(r.ForwardAuth.Cluster) == id && !c.Owns(RoutePrefix+routeID) {
 			return "is the authentication service of " + RoutePrefix + routeID + "; let an administrator write it"
 		}
+	}
+	return ""
+}
+
+// clusterProblem describes what a cluster would get from another owner's route, or returns "".
+func (c *writeCheck) clusterProblem(k writtenKey) string {
+	if problem := c.trustProblem(IDOf(k.key), ""); problem != "" {
+		return problem
 	}
 	r := c.routeWithClusterID(k.key)
 	switch {

@@ -43,7 +43,7 @@ func (p *planner) authCluster(r *Route) *Cluster {
 	return p.withBackends(id, r.Layer, []spec.Address{address}, nil)
 }
 
-// authClusterFaults returns a fault unless a key or a file defines the cluster of a route's forward authentication.
+// authClusterFaults returns a fault unless a key, a file or a route's backends define the cluster of a route's forward authentication.
 // Otherwise, any service could take the place of a missing cluster.
 func (p *planner) authClusterFaults(key string, f *spec.ForwardAuth) spec.Faults {
 	if f == nil || f.Cluster == "" {
@@ -52,7 +52,7 @@ func (p *planner) authClusterFaults(key string, f *spec.ForwardAuth) spec.Faults
 	id := string(f.Cluster)
 	problem := noSuchCluster
 	if c := p.lookUp(id); c != nil {
-		if c.Policy != defaultPolicy || c.Blocked {
+		if c.Policy != defaultPolicy || c.Blocked || c.formed {
 			return nil
 		}
 		problem = "is only announced, so any service could become the authentication service: write " + ClusterPrefix + id +

@@ -130,6 +130,8 @@ func (p *planner) validateTenant(key string) *Verdict {
 		faults = append(faults, p.tenantRateFaults(key, t.Spec)...)
 		missing = p.missingClusters(key, t.Spec)
 	}
+	p.dependOnNamed(key)
+	slices.Sort(p.lookedUp)
 	v := &Verdict{Tenant: t, Looked: p.lookedUp, Faults: append(faults, missing...)}
 	v.Quarantined = len(v.Faults) > 0
 	if len(faults) > 0 {
@@ -172,7 +174,6 @@ func (p *planner) missingClusters(key string, t *spec.Tenant) (faults spec.Fault
 		}
 	}
 	xslices.SortBy(faults, func(f spec.Fault) string { return f.Field })
-	slices.Sort(p.lookedUp)
 	return faults
 }
 

@@ -100,7 +100,7 @@ func (r *Registry) unusedStatus(c *Cluster, source string) LiveCluster {
 	defer r.mu.Unlock()
 	for _, d := range planned.Destinations {
 		f := ForwardDestination{Address: string(d.Address), Weight: d.Weight, Health: health.Unknown.String(), Use: UseYes}
-		if planned.Named {
+		if planned.Named && !planned.IsFormed() {
 			f.Name = d.ID
 		}
 		if p := r.defaultPool(d); p != nil {

@@ -77,7 +77,7 @@ func (s *linter) lintCluster(_ *spec.Cluster) {
 		s.report("destinations", "", "there are none, so every request gets 503")
 	}
 	s.add(c.CheckNotices()...)
-	if c.Discovery != nil { // its destinations are not a part of the configuration
+	if c.Discovery != nil || c.IsFormed() { // its destinations are not a part of this key
 		return
 	}
 	weight := 0
@@ -103,7 +103,8 @@ func (s *linter) lintAddresses(field string, c *plan.Cluster) {
 }
 
 func (s *linter) lintBackends(r *plan.Route) {
-	if r.Cluster != nil && !r.Cluster.Named {
+	isFirst := r.Cluster.IsFormed() && r.Cluster.ID == r.ID
+	if isFirst || (r.Cluster != nil && !r.Cluster.Named) {
 		s.lintAddresses("backends.", r.Cluster)
 	}
 }

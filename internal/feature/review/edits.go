@@ -60,6 +60,7 @@ type effect struct {
 	rules   []*routing.Rule // of both versions
 	uses    []string        // keys of the clusters and the rate limit of the new version
 	newUses bool            // they differ from those of the old version
+	moves   string          // key of the cluster that its backends are, if they change
 }
 
 func (n Node) effectOf(edit Edit) effect {
@@ -117,7 +118,10 @@ func (e *effect) setRoute(old, next *spec.Route) {
 	default:
 		e.weakens, e.uses = !spec.AsStrict(next, old) || !spec.SameRequests(next, old), usedBy(id, next)
 		e.newUses = !slices.Equal(e.uses, usedBy(id, old))
-		e.redirects = e.newUses || !slices.Equal(old.Backends, next.Backends)
+		if !slices.Equal(old.Backends, next.Backends) {
+			e.moves = plan.ClusterPrefix + id
+		}
+		e.redirects = e.newUses || e.moves != ""
 	}
 	if old != nil && old.Respond != nil && (next == nil || next.Respond == nil) { // a fixed response can close a path
 		e.weakens = true
@@ -157,15 +161,22 @@ func (e *effect) compounds(other *effect) bool {
 	switch {
 	case e.rules == nil && other.rules != nil:
 		return other.compounds(e)
+	case e.opens(other.moves), other.opens(e.moves): // a route, and the backends that it names
+		return true
 	case other.rules != nil: // two routes
 		return e.weakens && other.weakens && slices.ContainsFunc(e.rules, func(a *routing.Rule) bool {
 			return slices.ContainsFunc(other.rules, func(b *routing.Rule) bool { return overlap(a, b) })
 		})
 	case e.rules != nil && other.redirects: // a route, and a cluster or a rate limit
-		return (e.weakens || e.newUses) && slices.Contains(e.uses, string(other.Key))
+		return e.opens(string(other.Key))
 	}
 	// Sections, listeners and tenants can affect any request.
 	return e.weakens && (other.weakens || other.redirects) || e.redirects && other.weakens
+}
+
+// opens reports whether the edit of a route may send more requests to the cluster or the rate limit with a key.
+func (e *effect) opens(key string) bool {
+	return (e.weakens || e.newUses) && slices.Contains(e.uses, key)
 }
 
 // overlap reports whether two rules may match the same request. It ignores their conditions, including the listeners.

@@ -101,8 +101,7 @@ clusters: {c: {destinations: {a: 'http://127.0.0.1:1', b: 'http://127.0.0.1:2'}}
 	}
 }
 
-// A cluster without destinations is the policy of the route with the same id, unless a route refers to the
-// cluster.
+// A cluster without destinations is the policy of the route with the same id. It is only empty if that has no backends.
 func TestLintOfEmptyClusters(t *testing.T) {
 	const to = "http://127.0.0.1:1"
 	f := gatewaytest.Start(t, "")
@@ -115,11 +114,11 @@ func TestLintOfEmptyClusters(t *testing.T) {
 	}
 	empty := []string{"gateway/clusters/x: destinations: there are none, so every request gets 503"}
 	f.Put("gateway/routes/z", `{"path":"/z","cluster":"x"}`)
-	f.Get("/z").WantProblem(t, 503, "no_destination")
-	if got := f.Lint(); !slices.Equal(got, empty) {
-		t.Errorf("notices %q; want %q, for z", got, empty)
+	if got := f.Lint(); got != nil {
+		t.Errorf("notices %q; want none, because z has the backends of x", got)
 	}
 	f.Put("gateway/routes/x", `{"path":"/x","cluster":"y"}`)
+	f.Get("/z").WantProblem(t, 503, "no_destination")
 	if got := f.Lint(); !slices.Equal(got, empty) {
 		t.Errorf("notices %q; want %q, for z alone", got, empty)
 	}
