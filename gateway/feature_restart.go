@@ -40,8 +40,16 @@ func (r forRestart) Blocks() (map[netip.Prefix]time.Time, <-chan struct{}) {
 func (r forRestart) Memory() restart.Memory {
 	monitor := r.g.upstreams.Health
 	m := restart.Memory{Unhealthy: monitor.Unhealthy(), Ejections: monitor.Ejections(), Services: r.g.Table().plan.ServiceHistories()}
-	// The baseline of a canary with a lead is in this process, so the next one must not resume it.
-	if part := r.g.canary.Current(); part != nil && part.Overlay != nil && part.Lead == 0 {
+	part, t := r.g.canary.Current(), r.g.Table()
+	takesPart := part != nil && !part.Until.IsZero()
+	if !takesPart || t.meter == nil || t.meter.Canary != part.ID {
+		return m
+	}
+	if t.inLead {
+		t.meter.KeepBaseline(r.g.failedOrAvoided())
+	}
+	m.CanaryPart = t.meter.Handover(t.inLead)
+	if part.Lead == 0 { // the previous release would resume a lead without its baseline
 		m.Canary = part.ID
 	}
 	return m

@@ -75,3 +75,16 @@ func TestCanaryOnAllNodesNeedsRequestsAndALeader(t *testing.T) {
 		}
 	})
 }
+
+func TestCanaryOnAllNodesEndsWithoutQuorum(t *testing.T) {
+	withRollouts(t, func(t *testing.T, c *rollouts) {
+		c.traffic(c.Nodes[2])
+		c.canaryOnAll(put(shopKey, respond("/shop", "new")))
+		time.Sleep(lead + 2*time.Second)
+		c.want("new", nil, "")
+		c.Nodes[0].Crash()
+		c.Nodes[1].Crash()
+		time.Sleep(rollout.Lease + 5*time.Second)
+		c.want("old", nil, "")
+	})
+}

@@ -249,12 +249,12 @@ func TestCanaryWithoutQuorum(t *testing.T) {
 		canary := c.canary(true, put(shopKey, respond("/shop", "new")))
 		c.Nodes[0].Crash()
 		c.Nodes[1].Crash()
-		time.Sleep(58 * time.Second)
+		time.Sleep(rollout.Lease - 2*time.Second)
 		c.want("old", canary, "new")
-		time.Sleep(2 * time.Second)
+		time.Sleep(7 * time.Second) // a leader takes a moment to notice that it is alone
 		c.want("old", nil, "")
 		c.Nodes[0].Start()
-		c.awaitEnd(time.Minute, rollout.Aborted, "")
+		c.awaitEnd(30*time.Second, rollout.Aborted, "lease")
 		c.want("old", nil, "")
 	})
 }

@@ -116,7 +116,8 @@ func TestCanaryEndsOnANodeWithAWrongClock(t *testing.T) {
 			began := time.Now()
 			f.Txn(canaryOps("a", began.Add(time.Hour+behind), canaryRoute, responds("new"))...)
 			for f.Gateway.Table().IsCanary() && time.Since(began) < 2*time.Hour {
-				time.Sleep(time.Minute)
+				f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}) // renews the lease
+				time.Sleep(rollout.Lease / 2)
 			}
 			if took := time.Since(began); took < lasts || took > lasts+2*time.Minute {
 				t.Errorf("with a clock that is %s behind, the canary lasts %s; want %s", behind, took, lasts)

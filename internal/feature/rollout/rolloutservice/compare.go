@@ -150,8 +150,15 @@ func slow(q, factor float64) func(c, usual *rollout.Counts, ofCanary bool) float
 	}
 }
 
+// hasLatency reports whether a baseline has enough successful requests to compare durations with.
+func hasLatency(baseline *rollout.Counts) bool {
+	n := baseline.Successes()
+	return n >= minRequests || 2*n > baseline.Requests()
+}
+
 // signals returns what is checked for a subject.
-func (r role) signals(baseline *rollout.Counts, l rollout.Limits) (signals []signal) {
+func (s *subject) signals(l rollout.Limits) (signals []signal) {
+	r, baseline := s.role, sum(s.all.baseline)
 	switch {
 	case baseline.Requests() > 0:
 		signals = []signal{
@@ -165,7 +172,7 @@ func (r role) signals(baseline *rollout.Counts, l rollout.Limits) (signals []sig
 			{name: "unfinished requests", count: unfinished, of: started, limit: newUnfinished, absolute: true},
 		}
 	}
-	if n := baseline.Successes(); n >= minRequests || 2*n > baseline.Requests() {
+	if hasLatency(baseline) && !s.ignoresLatency {
 		signals = append(signals,
 			signal{name: "median", count: slow(0.5, l.Slowdown), limit: slowIncrease, of: timed},
 			signal{name: "p90", count: slow(0.9, l.Slowdown), limit: slowIncrease, of: timed})
@@ -216,7 +223,7 @@ func (g signal) excess(canary, baseline share, z float64) (low, high float64) {
 // countWorse counts for each signal whether the requests of one round exceed its limit, however few they are.
 func (s *subject) countWorse(round *sample, l rollout.Limits) {
 	rounds := map[signalKey]int{}
-	for _, g := range s.role.signals(sum(s.all.baseline), l) {
+	for _, g := range s.signals(l) {
 		canary, baseline := g.shares(round, &s.all)
 		if g.absolute {
 			baseline.p = 0
@@ -234,7 +241,7 @@ func (s *subject) countWorse(round *sample, l rollout.Limits) {
 func (s *subject) compare(name string, l rollout.Limits) (c rollout.Comparison, lasting bool) {
 	c = rollout.Comparison{Subject: name, Canary: sum(s.all.canary).Figures(), Baseline: sum(s.all.baseline).Figures(), Verdict: rollout.Good}
 	hasBaseline := c.Baseline.Requests > 0
-	for _, g := range s.role.signals(sum(s.all.baseline), l) {
+	for _, g := range s.signals(l) {
 		canary, baseline := g.shares(&s.all, &s.all)
 		low, _ := g.excess(canary, baseline, abortZ)
 		_, high := g.excess(canary, baseline, promoteZ)
