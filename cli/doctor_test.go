@@ -22,7 +22,7 @@ func TestDoctor(t *testing.T) {
 		"GET /v1/status": api.Status{
 			Node: api.Node{
 				Findings: alarms,
-				PID: 7, Listeners: map[string]string{"http": "0.0.0.0:8080", "admin": "10.0.0.1:8500", "metrics": "127.0.0.1:9"},
+				PID:      7, Listeners: map[string]string{"http": "0.0.0.0:8080", "admin": "10.0.0.1:8500", "metrics": "127.0.0.1:9"},
 			},
 			Ready: true, Cluster: &api.ClusterStatus{Voters: 3, Reachable: 2, Tolerance: "2 of 3 voters can be reached: losing one of them stops writes"},
 			Table: api.TableStatus{Rev: "1.2", Faults: []spec.Fault{{Key: "gateway/clusters/a", Field: "tls.ca", Value: "certs:root", Problem: "there is no key gateway/certs/root"}, {Key: "gateway/routes/x", Problem: "is bad"}}},
