@@ -5,10 +5,13 @@ package restore
 
 import (
 	"bytes"
+	"cmp"
 	"iter"
 	"slices"
 
 	"grapevine/agent/secrets"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
@@ -60,7 +63,9 @@ func Size(changes ...Change) (ops, bytes int) {
 // written in order. A transaction only succeeds if its keys still have the revisions in Change.Before.
 func Transactions(changes []Change) (txns []kv.Txn) {
 	ops, bytes := 0, 0
-	for _, c := range slices.SortedStableFunc(slices.Values(changes), func(a, b Change) int { return a.rank() - b.rank() }) {
+	named := namedRoutes(changes)
+	byRank := func(a, b Change) int { return a.rank(named[a.Key]) - b.rank(named[b.Key]) }
+	for _, c := range slices.SortedStableFunc(slices.Values(changes), byRank) {
 		moreOps, moreBytes := Size(c)
 		if ops, bytes = ops+moreOps, bytes+moreBytes; txns == nil || ops > kv.MaxTxnOps || bytes > kv.MaxTxnBytes {
 			txns, ops, bytes = append(txns, kv.Txn{}), moreOps, moreBytes
@@ -81,6 +86,25 @@ func (c Change) addTo(t *kv.Txn) {
 	t.Compare, t.Then = append(t.Compare, compare), append(t.Then, op)
 }
 
+// namedRoutes returns the keys of the routes whose backends may be the cluster of a changed route or tenant. It returns nil if
+// the changes fit into one transaction, in which the order doesn't matter.
+func namedRoutes(changes []Change) map[kv.Key]bool {
+	if ops, bytes := Size(changes...); ops <= kv.MaxTxnOps && bytes <= kv.MaxTxnBytes {
+		return nil
+	}
+	named := map[kv.Key]bool{}
+	for _, c := range changes {
+		if !kv.Under(plan.RoutePrefix, c.Key) && !kv.Under(plan.TenantPrefix, c.Key) {
+			continue
+		}
+		decoded, _ := spec.DecodeStored(string(c.Key), cmp.Or(c.After, c.Before).Value) // the write reports an invalid value
+		for _, id := range plan.ClustersNamed(string(c.Key), decoded.Value) {
+			named[kv.Key(plan.RoutePrefix+id)] = true
+		}
+	}
+	return named
+}
+
 // writeOrder lists prefixes so that a key comes before the keys that refer to it.
 var writeOrder = []string{
 	"gateway/secrets", "gateway/certs", "gateway/policies", "gateway/listeners", "gateway/clusters", "gateway/config", "gateway/consumers",
@@ -89,8 +113,8 @@ var writeOrder = []string{
 
 // rank returns the position of a change among several transactions. Keys are written in writeOrder, and then deleted in the
 // opposite order. So no key refers to a missing key in between. Nothing refers to the keys of applications, so those that
-// free space come first.
-func (c Change) rank() int {
+// free space come first. isCluster is set for a route whose backends are the cluster of other keys.
+func (c Change) rank(isCluster bool) int {
 	shrinks := c.After == nil || c.Before != nil && len(c.After.Value) < len(c.Before.Value)
 	if shrinks && !kv.Under("gateway", c.Key) && !kv.Under("cluster", c.Key) {
 		return -1
@@ -100,6 +124,9 @@ func (c Change) rank() int {
 		return 0
 	}
 	i := slices.IndexFunc(writeOrder, func(prefix string) bool { return kv.Under(prefix, c.Key) })
+	if isCluster {
+		i = slices.Index(writeOrder, requirementsPrefix) // the last place before tenants and routes
+	}
 	if c.After == nil {
 		return 2*len(writeOrder) - i
 	}
