@@ -282,7 +282,7 @@ func TestFaultsOfBackends(t *testing.T) {
 		trip := func(stays string) {
 			t.Helper()
 			p.put("clusters/broken", fmt.Sprintf(`{"destinations":{"a":%q},"resilience":{"circuitBreaker":
-				{"failureThreshold":5,"minimumThroughput":5,"sampling":"1h","breakDuration":%q,"halfOpenRequests":2}}}`, b.url, stays))
+				{"failureThreshold":5,"minimumThroughput":5,"sampling":"1h","breakDuration":%q,"nextTrialAfter":"1h","halfOpenRequests":2}}}`, b.url, stays))
 			p.put("routes/broken", `{"path":"/broken","cluster":"broken"}`)
 			b.mode.Store("503")
 			for range 5 {

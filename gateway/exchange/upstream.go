@@ -48,6 +48,8 @@ type AttemptError struct {
 	Phase       Phase
 	Destination string
 	Err         error
+	// Answered means that a part of a response has arrived.
+	Answered bool
 }
 
 func (e *AttemptError) Error() string {

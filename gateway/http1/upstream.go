@@ -83,8 +83,9 @@ func (u *Upstream) RoundTrip(x *exchange.Exchange, b exchange.Bounds) error {
 		return nil
 	}
 	phase, err := a.failure(err)
+	answered := a.answered
 	a.end()
-	return &exchange.AttemptError{Phase: phase, Destination: u.destination, Err: err}
+	return &exchange.AttemptError{Phase: phase, Destination: u.destination, Err: err, Answered: answered}
 }
 
 func (u *Upstream) connect(ctx context.Context, bound time.Duration) (*link, error) {

@@ -85,6 +85,14 @@ func TestUnansweredTrialMakesRoomForTheNext(t *testing.T) {
 	})
 }
 
+func TestUnansweredTrialLastsOneBreakByDefault(t *testing.T) {
+	withService(t, 1, `,"resilience":{"circuitBreaker":{"breakDuration":"930ms"}}`, func(s *service) {
+		s.awaitHalfOpen("hang")
+		s.run(3)
+		s.wantBetween("trials", &s.instances[0].received, 3, 3)
+	})
+}
+
 func TestNextTrialPrefersAnotherPath(t *testing.T) {
 	withService(t, 1, withNextTrial, func(s *service) {
 		s.awaitHalfOpen("hang")

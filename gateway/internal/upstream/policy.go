@@ -25,7 +25,7 @@ type Policy struct {
 	defaultConnect bool
 	// tunnel is the idle timeout of WebSockets, or 0 if none is configured.
 	tunnel time.Duration
-	retry  *retry // nil: retry only requests that reached no destination
+	retry  *retry // nil: retry only requests that reached no destination, and see afterBreak
 	// inheritsRetry is set if the route has no retry of its own, so that the cluster may lend it that of the defaults.
 	inheritsRetry bool
 	// hold is how long a request waits if no destination can be reached.

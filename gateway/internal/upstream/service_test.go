@@ -27,7 +27,7 @@ import (
 type instance struct {
 	address spec.Address
 	fields  string       // further fields of its destination
-	mode    atomic.Value // hang, refuse, reset, vanish, a status, or one with Retry-After such as "503 for 30"
+	mode    atomic.Value // hang, refuse, reset, partial, vanish, a status, or one with Retry-After such as "503 for 30"
 	client  *poolClient
 	// brokenPaths fail like badEndpoint. It may be nil.
 	brokenPaths *regexp.Regexp
@@ -70,6 +70,8 @@ func (i *instance) RoundTrip(x *exchange.Exchange, b bounds) error {
 		return &exchange.AttemptError{Phase: exchange.PhaseTimeout, Err: exchange.ErrTimeout}
 	case mode == "reset":
 		return &exchange.AttemptError{Phase: exchange.PhaseExchange, Err: syscall.ECONNRESET}
+	case mode == "partial":
+		return &exchange.AttemptError{Phase: exchange.PhaseExchange, Err: io.ErrUnexpectedEOF, Answered: true}
 	case mode == "200":
 		i.served.Add(1)
 	}

@@ -343,3 +343,25 @@ func TestBreakerCountsRequests(t *testing.T) {
 		}
 	}
 }
+
+func TestGetGoesToAnotherInstanceOnlyIfNothingWasAnswered(t *testing.T) {
+	for answer, want := range map[string]int64{"": 2, "HTTP/1.1 200 OK\r\n": 1, "not HTTP\r\n\r\n": 1} {
+		var executions atomic.Int64
+		breaks := func(w http.ResponseWriter, _ *http.Request) {
+			executions.Add(1)
+			conn, _, err := http.NewResponseController(w).Hijack()
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			io.WriteString(conn, answer)
+			conn.Close()
+		}
+		f := gatewaytest.Start(t, "")
+		f.Put("gateway/routes/r", gatewaytest.Route("/r", gatewaytest.Serve(t, breaks), gatewaytest.Serve(t, breaks), gatewaytest.Serve(t, breaks)))
+		f.WantStatus("/r", http.StatusBadGateway)
+		if got := executions.Load(); got != want {
+			t.Errorf("after %q: got %d executions, want %d", answer, got, want)
+		}
+	}
+}
