@@ -168,7 +168,7 @@ CHAOS ?= 60s
 chaos: programs ## kill, wipe and replace nodes under traffic; CHAOS=60s SEED=
 	GRAPEVINE_CHAOS=$(CHAOS) $(UNCACHED) -timeout $(CHAOS)10m -v -run '^TestClusterChaos$$' ./cli/agent
 
-fronts: ## test event loops, net/http's server and the advised defaults
+fronts: ## test event loops, net/http's server, and the profile with retries
 	@$(MAKE) -j2 -k front-loops front-nethttp advised-defaults
 
 front-loops: export GRAPEVINE_HTTP1_LOOPS = always

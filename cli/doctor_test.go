@@ -37,7 +37,7 @@ func TestDoctor(t *testing.T) {
 			{ID: "open", Breaker: &gateway.ForwardBreaker{State: "open"}},
 		}},
 		"GET /v1/exposure": gateway.Exposure{
-			Open: []string{"a", "b", "c", "d", "e", "f"}, Unlimited: []string{"a"}, Unbound: []string{"partner"}, NoDefaults: true,
+			Open: []string{"a", "b", "c", "d", "e", "f"}, Unlimited: []string{"a"}, Unbound: []string{"partner"},
 			Notices: []spec.Fault{
 				{File: "gateway.yaml", Line: 3, Column: 1, Key: "gateway/config/headers", Field: "trustAllProxies", Problem: "every client can claim any address"},
 				{Key: "gateway/config/auth", Field: "providers.main.audience", Problem: "is missing: tokens for others are accepted"},
@@ -63,7 +63,6 @@ func TestDoctor(t *testing.T) {
 		"problem  node edge-2 is dead":                                                                 "agent force-leave edge-2",
 		"advice   2 of 3 voters can be reached: losing one of them stops":                              "start the agents of the other voters",
 		"advice   routes that anyone can use: a, b, c, d, e and 1 more":                                "set requireAuth, credentials, forwardAuth or ipAllowList",
-		"advice   clusters without a circuit breaker: down, half ":                                     "gateway/config/defaults profile=resilient",
 		"advice   routes without limits: a ":                                                           "limits.maxConcurrent",
 		"advice   consumers that may use all routes: partner":                                          "set routes in gateway/consumers/NAME",
 		"advice   gateway.yaml:3:1: gateway/config/headers: trustAllProxies":                           "list the addresses of your proxies in trustedProxies, and remove trustAllProxies in gateway.yaml, run agent config validate, and kill -HUP 7",

@@ -46,7 +46,7 @@ func (r forRestart) Memory() restart.Memory {
 		return m
 	}
 	if t.inLead {
-		t.meter.KeepBaseline(r.g.failedOrAvoided())
+		t.meter.KeepBaseline(r.g.failedOrAvoided(part.Rollout))
 	}
 	m.CanaryPart = t.meter.Handover(t.inLead)
 	if part.Lead == 0 { // the previous release would resume a lead without its baseline

@@ -18,7 +18,7 @@ func (d *demo) explain() {
 	others := slices.DeleteFunc(slices.Clone(d.nodes), func(n *node) bool { return n == d.leader })
 	d.say(`
 Backends are at %[1]s. The routes hello and orders lead to them, and each node gets 10 requests a second.
-gateway/config/defaults has profile=resilient, so every cluster avoids bad backends and has a circuit breaker.
+gateway/config/defaults has profile=resilient, so every cluster has a circuit breaker.
 The dashboard is at http://%[3]s/ui/.
 Data and logs are in %[2]s. In another shell, in this folder:
 

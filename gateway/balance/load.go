@@ -37,6 +37,8 @@ func (l *Load) End() { l.n.Add(-1) }
 // Now returns the number of requests in flight.
 func (l *Load) Now() int64 { return l.n.Load() }
 
+func (l *Load) hasRecord() bool { return l.record.Load() != nil }
+
 // Record returns the measurements for policy auto, which the gateway reports each request to. The first call creates them.
 func (l *Load) Record() *autobalance.Record {
 	if l.record.Load() == nil {

@@ -25,7 +25,7 @@ var policies = map[string]traits{
 	"powerOfTwo":   {choose: (*Balancer).betterOfTwo, byChance: true},
 	"latency":      {choose: (*Balancer).fasterOfTwo, byChance: true, timed: true},
 	"hash":         {choose: (*Balancer).byHash, prepare: (*Balancer).prepareHash},
-	"auto":         {choose: (*Balancer).cheapest, prepare: (*Balancer).prepareAuto, byChance: true, recorded: true},
+	"auto":         {choose: (*Balancer).cheapest, prepare: (*Balancer).prepareAuto, recorded: true},
 }
 
 // ByChance reports whether the next pick of a policy is unpredictable.
@@ -50,6 +50,6 @@ func (b *Balancer) Hashes(x *exchange.Request) bool {
 func (b *Balancer) prepareHash(on spec.HashOn) { b.rank = newRank(on, b.targets) }
 
 func (b *Balancer) prepareAuto(spec.HashOn) {
-	b.baseline = b.newBaseline()
+	b.isAuto = true
 	b.shares.index()
 }

@@ -59,6 +59,7 @@ func (d *Discovery) destinations() (used, unused []Destination) {
 		to := Destination{
 			ID: i.ID, Address: spec.Address(cmp.Or(d.Spec.Scheme, i.Scheme, "http") + "://" + i.Address.String()),
 			Weight: i.Weight, Priority: i.Priority, Region: i.Region, Version: i.Version, Status: i.Status,
+			Weighted: i.Weight != 1, // registries report 1 if nobody has written a weight
 		}
 		if i.Status == StatusUnhealthy || i.Status == lists.Refused {
 			unused = append(unused, to)

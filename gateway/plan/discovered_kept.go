@@ -55,7 +55,8 @@ func (p *planner) followInstance(d *Destination) bool {
 	}
 	current := now.destination()
 	d.Instance = now
-	d.Status, d.Weight = current.Status, current.Weight
+	d.Status = current.Status
+	d.Weight, d.Weighted = current.Weight, current.Weighted
 	sameRules := now.defines == old.defines && now.Spec.EndpointsDigest == old.Spec.EndpointsDigest
 	return sameRules && now.Spec.Address == old.Spec.Address && now.Spec.StartedAt.Equal(old.Spec.StartedAt.Time)
 }

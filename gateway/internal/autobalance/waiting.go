@@ -10,8 +10,9 @@ import (
 type waiting struct {
 	active, overtaken atomic.Int64
 	// long has a bit for each of the latest requests that were answered or overtaken, and it is set for the latter.
-	long  atomic.Uint64
-	known atomic.Int64 // number of valid bits in long
+	long       atomic.Uint64
+	known      atomic.Int64   // number of valid bits in long
+	overtookAt atomicDuration // 0 until a request is overtaken
 
 	// Of the active requests, current began in the second that starts at second, and previous in the one before.
 	second            time.Duration
@@ -61,10 +62,16 @@ func (w *waiting) overtake(began time.Duration) {
 	older := w.active.Load() - w.current - w.previous
 	if began >= w.second && older > 0 {
 		w.overtakenBefore = w.second - time.Second
+		w.overtookAt.Store(began)
 		w.overtaken.Add(older)
 		w.active.Add(-older)
 		w.remember(older, 1<<older-1)
 	}
+}
+
+func (w *waiting) hasOvertakenSince(moment time.Duration) bool {
+	at := w.overtookAt.Load()
+	return at != 0 && at > moment
 }
 
 func (w *waiting) remember(requests int64, bits uint64) {

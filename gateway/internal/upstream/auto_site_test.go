@@ -112,7 +112,7 @@ func (p *workerPool) Drain(func(net.Addr) bool) int { return 0 }
 // siteShape is the size of a balancedSite, and its traffic.
 type siteShape struct {
 	gateways, instances, workers int
-	weights                      []int   // nil: equal
+	weights                      []int   // nil: none is written
 	rate                         float64 // requests a second, at random times
 	work                         time.Duration
 	sigma                        float64 // of the logarithm of work
@@ -151,7 +151,11 @@ func newBalancedSite(t *testing.T, seed uint64, shape siteShape, settings string
 		p := &workerPool{site: s, index: i, workers: make(chan struct{}, shape.workers)}
 		s.pools = append(s.pools, p)
 		address := spec.Address(fmt.Sprint("http://10.0.0.", i+1))
-		destinations = append(destinations, fmt.Sprintf(`"d%02d":{"address":%q,"weight":%d}`, i, address, s.weight(i)))
+		destination := fmt.Sprintf("%q", address)
+		if shape.weights != nil {
+			destination = fmt.Sprintf(`{"address":%q,"weight":%d}`, address, shape.weights[i])
+		}
+		destinations = append(destinations, fmt.Sprintf(`"d%02d":%s`, i, destination))
 		for _, node := range s.nodes {
 			node.registry.pool(address, nil, "", socketConfined).created.Store(&poolClient{upstream: p, dial: p.dial})
 		}

@@ -24,7 +24,7 @@ type delay struct {
 // mayDelay reports whether a cluster has nothing to do or to take over before its first use. The caller holds r.mu.
 func (r *Registry) mayDelay(planned *plan.Cluster, staysIdle bool) bool {
 	special := func(d plan.Destination) bool {
-		return d != plan.Destination{ID: d.ID, Address: d.Address, Weight: max(d.Weight, 1)} || isSocket(d)
+		return d != plan.Destination{ID: d.ID, Address: d.Address, Weight: max(d.Weight, 1), Weighted: d.Weighted} || isSocket(d)
 	}
 	onlyAddresses := len(planned.Destinations) > 0 && !hasSettings(planned.Policy) && !slices.ContainsFunc(planned.Destinations, special)
 	return planned.Named && onlyAddresses && !r.hasStateFor(planned, staysIdle)

@@ -35,7 +35,8 @@ func TestDestinationReuse(t *testing.T) {
 	}{
 		{what: "nothing changed", cluster: "destinations: {" + a + ", " + b + "}", same: true, load: true},
 		{what: "address of a", cluster: "destinations: {a: {address: 'http://a.test:2'}, " + b + "}", same: true, load: true},
-		{what: "a removed", cluster: "destinations: {" + b + "}", same: true, load: true},
+		{what: "a removed, so that nothing is measured", cluster: "destinations: {" + b + "}", load: true},
+		{what: "a renamed", cluster: "destinations: {aa: {address: 'http://a.test:1'}, " + b + "}", same: true, load: true},
 		{what: "aa added before b", cluster: "destinations: {" + a + ", aa: {address: 'http://aa.test:1'}, " + b + "}", same: true, load: true},
 		{what: "weight of b", cluster: "destinations: {" + a + ", b: {address: 'http://b.test:1', weight: 3}}", load: true},
 		{what: "status of b", cluster: "destinations: {" + a + ", b: {address: 'http://b.test:1', weight: 2, status: degraded}}", load: true},

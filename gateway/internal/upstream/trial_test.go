@@ -11,6 +11,9 @@ import (
 	"grapevine/gateway/exchange"
 )
 
+// inTurn keeps sending requests to a sick instance, which the balancer auto would avoid before it is ejected.
+const inTurn = `,"loadBalancing":"roundRobin"`
+
 func withService(t *testing.T, instances int, settings string, test func(*service)) {
 	synctest.Test(t, func(t *testing.T) { test(newService(t, instances, settings)) })
 }
@@ -27,7 +30,7 @@ func (s *service) putOnTrial() *instance {
 func TestFrozenInstanceGetsOneTrial(t *testing.T) {
 	withBody := func(x *exchange.Exchange) { x.Request.Body, x.Request.ContentLength = strings.NewReader("a"), 1 }
 	for _, settings := range []string{"", `,"maxConnections":9,"queue":{}`, `,"panicPercent":0`} {
-		withService(t, 3, settings, func(s *service) {
+		withService(t, 3, inTurn+settings, func(s *service) {
 			frozen := s.putOnTrial()
 			s.run(60, withBody)
 			s.wantBetween("lost requests", &s.lost, 1, 1)
@@ -39,7 +42,7 @@ func TestFrozenInstanceGetsOneTrial(t *testing.T) {
 }
 
 func TestAbandonedTrialDecidesNothing(t *testing.T) {
-	withService(t, 3, "", func(s *service) {
+	withService(t, 3, inTurn, func(s *service) {
 		frozen := s.putOnTrial()
 		s.run(10, func(x *exchange.Exchange) {
 			ctx, cancel := context.WithTimeout(x.Context(), time.Second)
@@ -51,7 +54,7 @@ func TestAbandonedTrialDecidesNothing(t *testing.T) {
 }
 
 func TestSlowUploadDoesNotHoldTheTrial(t *testing.T) {
-	withService(t, 3, `,"loadBalancing":"roundRobin"`, func(s *service) {
+	withService(t, 3, inTurn, func(s *service) {
 		recovered := s.putOnTrial()
 		setMode("200", recovered)
 		body, upload := io.Pipe()
@@ -98,7 +101,7 @@ func TestBackupReplacesSparedDestinations(t *testing.T) {
 func TestRecoveredInstanceMakesRoomForTheNextEjection(t *testing.T) {
 	for _, seconds := range []int{3, 15, 40, 100} {
 		for _, settings := range []string{"", `,"affinity":{"cookie":"a"}`, `,"affinity":{"cookie":"a"},"maxConnections":9,"queue":{}`} {
-			withService(t, 3, withBreaker+settings, func(s *service) {
+			withService(t, 3, inTurn+withBreaker+settings, func(s *service) {
 				for n, i := range s.instances {
 					stick := func(x *exchange.Exchange) {
 						if a := s.cluster("c").affinity; a != nil {
@@ -127,7 +130,7 @@ func TestBreakerOpensIfEjectionCannotHelp(t *testing.T) {
 		"a majority":               {withBreaker, "503", 2},
 		"no limit of the ejection": {withBreaker + `,"health":{"passive":{"maxEjectedPercent":100}}`, "503", 3},
 	} {
-		withService(t, 3, tt.settings, func(s *service) {
+		withService(t, 3, inTurn+tt.settings, func(s *service) {
 			setMode(tt.mode, s.instances[:tt.sick]...)
 			s.run(5)
 			s.wantBreaker("with "+name, "open")

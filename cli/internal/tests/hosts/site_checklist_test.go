@@ -60,13 +60,6 @@ var checklist = []advice{
 		},
 	},
 	{
-		begins: "Protect all clusters",
-		follow: func(s *site) {
-			line := s.readme("`agent config set gateway/config/defaults ")
-			s.shell(strings.Split(line, "`")[1])
-		},
-	},
-	{
 		begins: "Give routes a [`timeout`]",
 		follow: func(s *site) {
 			s.limitRoute(importedRoute)

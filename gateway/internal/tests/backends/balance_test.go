@@ -523,7 +523,7 @@ func TestExplainedBalancing(t *testing.T) {
 	f.Put("gateway/routes/r", `{"path":"/{**r}","cluster":"c"}`)
 	address := gatewaytest.Backend(t, "a")
 	for policy, want := range map[string]string{
-		"": "roundRobin", "roundRobin": "roundRobin", "random": "random", "leastRequest": "leastRequest", "powerOfTwo": "powerOfTwo", "latency": "latency",
+		"": "auto", "roundRobin": "roundRobin", "random": "random", "leastRequest": "leastRequest", "powerOfTwo": "powerOfTwo", "latency": "latency",
 		"hash": "hash on ip", "hash path": "hash on path", "hash cookie:id": "hash on cookie:id",
 	} {
 		f.Put("gateway/clusters/c", clusterOf(policy, map[string]int{"a": 7}, map[string]string{"a": address}))

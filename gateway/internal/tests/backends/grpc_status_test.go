@@ -32,7 +32,7 @@ func TestGRPCStatusOfBackends(t *testing.T) {
 		} {
 			t.Run(header+settings, func(t *testing.T) {
 				f := gatewaytest.Start(t, "")
-				f.Put("gateway/clusters/c", fmt.Sprintf(`{"destinations":{"a":%q,"b":%q},%s}`, sick, healthy, settings))
+				f.Put("gateway/clusters/c", fmt.Sprintf(`{"destinations":{"a":%q,"b":%q},"loadBalancing":"roundRobin",%s}`, sick, healthy, settings))
 				f.Put("gateway/routes/r", gatewaytest.OnCluster("/r", "c"))
 				for range 30 {
 					f.GrpcStatus("/r", nil)

@@ -256,7 +256,7 @@ func TestCanaryReportsAvoidedDestinationsThatItAdds(t *testing.T) {
 		"older, in backends":      {"{}", gatewaytest.Route("/shop", good, bad), clusterKey, `{"maxConcurrent":9}`, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := startCanaryNode(t, "me", "config: {defaults: {profile: resilient, retry: on}}")
+			f := startCanaryNode(t, "me", "config: {defaults: {retry: on}}")
 			f.Put(clusterKey, c.cluster)
 			f.Put(canaryRoute, c.route)
 			startCanary(f, "a", c.key, c.value)

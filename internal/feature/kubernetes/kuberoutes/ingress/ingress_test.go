@@ -231,6 +231,7 @@ func TestAnnotations(t *testing.T) {
 		"limit-rps=2\nlimit-rpm=60": `"secondRate":"k8s.ing.a.i.1m.`,
 		"limit-connections=3\nlimit-whitelist=10.0.0.0/8": `"unlimitedClients":["10.0.0.0/8"]`,
 		"limit-connections=3":                             `"maxConcurrentPerClient":3`,
+		"load-balance=round_robin":                        `"loadBalancing":"roundRobin"`,
 		"load-balance=ewma":                               `"loadBalancing":"latency"`,
 		"upstream-hash-by=$http_x_user":                   `"hashOn":"header:X-User"`,
 		"proxy-connect-timeout=7":                         `"connectTimeout":"7s"`,
