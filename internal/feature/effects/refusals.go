@@ -12,6 +12,7 @@ import (
 	"grapevine/internal/base/finding"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/demand"
+	"grapevine/internal/feature/selection"
 )
 
 // Refusals returns the critical findings of Review, for which a write is refused. It is much faster if there are none.
@@ -120,25 +121,11 @@ func admitsNobody(r *plan.Route) bool {
 // With inherited restrictions, the route that checks a request isn't the one that forwards it.
 func (s *sampler) reachesBackendOf(q *routing.Request, from, to *plan.Route) bool {
 	was, is := routeOf(s.RoutesBefore.Served.Match(q).Rule), routeOf(s.RoutesAfter.Served.Match(q).Rule)
-	if sameKey(checkedBy(&s.RoutesBefore, q), from) && sharesBackend(was, is) {
+	if sameKey(checkedBy(&s.RoutesBefore, q), from) && selection.ShareBackend(was, is) {
 		return true
 	}
-	movesAlong := !sameKey(from, to) && sharesBackend(s.After.Verdicts.Get(from.Key).GetRoute(), is)
-	return movesAlong || sharesBackend(from, is)
-}
-
-// sharesBackend accepts nil, which has no backend.
-func sharesBackend(a, b *plan.Route) bool {
-	if a == nil || b == nil {
-		return false
-	}
-	own := slices.Collect(backendsOf(a))
-	for backend := range backendsOf(b) {
-		if slices.Contains(own, backend) {
-			return true
-		}
-	}
-	return false
+	movesAlong := !sameKey(from, to) && selection.ShareBackend(s.After.Verdicts.Get(from.Key).GetRoute(), is)
+	return movesAlong || selection.ShareBackend(from, is)
 }
 
 // gainsBackend reports whether a route forwards to a backend that its old version didn't have.
@@ -158,11 +145,11 @@ func (s moveSearch) tryNewBackends() {
 		own := ruleOf(now)
 		isJoined := func(rule *routing.Rule) bool {
 			guard := routeOf(rule)
-			return guards(guard) && sharesBackend(guard, now) && !sharesBackend(guard, old) && own.Opens(rule)
+			return guards(guard) && selection.ShareBackend(guard, now) && !selection.ShareBackend(guard, old) && own.Opens(rule)
 		}
 		for _, guard := range s.near(s.RoutesBefore.Served, own, isJoined) {
 			trie := trieOf(guard)
-			stays := sharesBackend(guard, s.After.Verdicts.Get(guard.Key).GetRoute())
+			stays := selection.ShareBackend(guard, s.After.Verdicts.Get(guard.Key).GetRoute())
 			opens := func(q *routing.Request) bool { return trie.Match(q).Rule != nil && s.compare(q, guard, now) }
 			if stays && !s.reported[now.Key] {
 				s.reported[now.Key] = s.receives(now, guard, opens, samplePaths(own, ruleOf(guard))...)
@@ -183,7 +170,7 @@ func (s moveSearch) tryFurtherHosts() {
 		onAllHosts.Hosts = nil
 		isCovered := func(rule *routing.Rule) bool {
 			guard := routeOf(rule)
-			return guard.Spec.Hosts != nil && guards(guard) && sharesBackend(guard, now) && s.loss(guard, now) != "" && rule.Outline().Overlaps(own.Outline())
+			return guard.Spec.Hosts != nil && guards(guard) && selection.ShareBackend(guard, now) && s.loss(guard, now) != "" && rule.Outline().Overlaps(own.Outline())
 		}
 		// The finding names a guard of the route's own hosts, if there is one.
 		for _, guard := range append(s.near(s.RoutesBefore.Served, own, isCovered), s.near(s.RoutesBefore.Served, &onAllHosts, isCovered)...) {
@@ -208,7 +195,7 @@ func (s moveSearch) opensByHost(guard, open *plan.Route) bool {
 		}
 		for _, host := range either(open.Spec.Hosts, nil) {
 			q.Host = sampleHost(host)
-			wasOpen := sharesBackend(routeOf(s.RoutesBefore.Served.Match(q).Rule), guard)
+			wasOpen := selection.ShareBackend(routeOf(s.RoutesBefore.Served.Match(q).Rule), guard)
 			if !wasOpen && sameKey(checkedBy(&s.RoutesAfter, q), open) && s.compare(q, guard, open) {
 				return true
 			}

@@ -55,7 +55,7 @@ func (t *Table) evades(d, other Decision) bool {
 	}
 	// A route that refuses all requests hides a path of any backend, and the backend of an invalid route is unknown.
 	guardsAny := demand.Closes(other.Route.Spec) || (other.Route.Blocked && other.Route.Restricted)
-	result := guardsAny || (t.isStricter(other, d) && shareBackend(d.Route, other.Route))
+	result := guardsAny || (t.isStricter(other, d) && ShareBackend(d.Route, other.Route))
 	t.Cache.evades.Store(pair, result)
 	return result
 }
@@ -78,17 +78,19 @@ func admitsStrangers(r *plan.Route) bool {
 	return !r.Blocked && !needsToken && r.Spec.AdmitsStrangers()
 }
 
-// shareBackend reports whether two routes forward to the same cluster or address.
-func shareBackend(a, b *plan.Route) bool {
-	backends := map[string]bool{}
+// ShareBackend reports whether two routes forward to the same named cluster or address. nil has no backend.
+func ShareBackend(a, b *plan.Route) bool {
+	addresses := map[spec.Address]bool{}
 	for _, c := range a.Forwards() {
-		backends[c.ID] = true
+		if c.Named && slices.ContainsFunc(b.Forwards(), func(other *plan.Cluster) bool { return other.Named && other.ID == c.ID }) {
+			return true
+		}
 		for _, d := range c.Destinations {
-			backends[string(d.Address)] = true
+			addresses[d.Address] = true
 		}
 	}
 	return slices.ContainsFunc(b.Forwards(), func(c *plan.Cluster) bool {
-		return backends[c.ID] || slices.ContainsFunc(c.Destinations, func(d plan.Destination) bool { return backends[string(d.Address)] })
+		return slices.ContainsFunc(c.Destinations, func(d plan.Destination) bool { return addresses[d.Address] })
 	})
 }
 
