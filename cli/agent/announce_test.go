@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/testing/porttest"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
@@ -99,12 +100,7 @@ func (w *wrapped) code() int {
 // service starts this test binary as a service with its own address, below agent announce.
 func service(t *testing.T, p *process, args ...string) (*wrapped, string) {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := listener.Addr().String()
-	listener.Close()
+	address := porttest.Reserve(t)
 	_, port, _ := net.SplitHostPort(address)
 	args = append([]string{
 		"--addr", "unix://" + p.socket, "--route", "warehouse", "--path", "/warehouse/{**rest}", "--port", port, "--wait-http", "/ready",
