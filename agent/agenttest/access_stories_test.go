@@ -183,7 +183,7 @@ func (s *scenario) rollBackPending() {
 	s.recordRejections()
 	if p.canary {
 		p.end = "/v1/canary/abort" // a promotion is the operator's newer decision
-		s.try(s.nodes[0], "PUT", r.key()+p.query, r.value, "")
+		s.try(s.nodes[0], "PUT", r.key()+p.query+"&accept=restriction_ended:"+r.key(), r.value, "")
 	} else {
 		s.set(r.key(), r.value)
 		s.try(s.nodes[0], "PUT", r.key()+p.query, closed, "")

@@ -267,11 +267,11 @@ func (s *scenario) restriction(ofRoute bool) restriction {
 	return pick(s, slices.DeleteFunc(slices.Clone(s.all), func(r restriction) bool { return (r.section == "") != ofRoute })...)
 }
 
-// set writes a key as the operator.
+// set writes a key as the operator, who accepts that the value lacks restrictions of the stored one.
 func (s *scenario) set(key string, value object) {
-	s.note("set %s %s", key, encode(value))
-	s.nodes[0].Set(key, encode(value), "all")
-	s.deleteLater(key)
+	if s.try(s.nodes[0], "PUT", key+"?accept=restriction_ended:"+key, value, "").refused() {
+		s.t.Fatalf("seed %d: a write was refused:\n%s", s.seed, strings.Join(s.history, "\n"))
+	}
 }
 
 // deleteLater deletes a key at the end of the scenario, whatever that opens.
