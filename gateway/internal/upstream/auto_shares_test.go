@@ -3,6 +3,7 @@ package upstream
 import (
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -118,7 +119,7 @@ func TestAvoidedFollowsTheToleranceOfACanary(t *testing.T) {
 	} {
 		withOneGateway(t, name, "", evenShape(4, nil), func(s *balancedSite) {
 			s.setFaultOfFirst(c.fault)
-			s.run(8 * time.Second)
+			s.runTrialOfFirst(20, c.tolerance)
 			var got, want []string
 			for _, f := range s.nodes[0].registry.Avoided(c.tolerance) {
 				got = append(got, f.Address)
@@ -131,6 +132,32 @@ func TestAvoidedFollowsTheToleranceOfACanary(t *testing.T) {
 			}
 		})
 	}
+}
+
+// runTrialOfFirst sends requests for some seconds, during which a canary adds the first destination. It reports whether that
+// destination was ever reported to the canary.
+func (s *balancedSite) runTrialOfFirst(seconds int, t autobalance.Tolerance) (reported bool) {
+	registry := s.nodes[0].registry
+	for range seconds {
+		s.run(time.Second)
+		registry.ProlongTrials(map[string]bool{s.destinations()[0].Address: true})
+		reported = reported || len(registry.Avoided(t)) > 0
+	}
+	return reported
+}
+
+func TestCanaryLetsANewDestinationWarmUp(t *testing.T) {
+	withOneGateway(t, "its first 20 responses are slow", "", evenShape(4, nil), func(s *balancedSite) {
+		var requests atomic.Int64
+		s.setFaultOfFirst(func(j *job) {
+			if requests.Add(1) <= 20 {
+				takes(100 * time.Millisecond)(j)
+			}
+		})
+		if reported := s.runTrialOfFirst(10, autobalance.Tolerance{Slowdown: 1.5}); reported || requests.Load() < 64 {
+			s.t.Errorf("reported: %t, after %d requests; want no report, and its share", reported, requests.Load())
+		}
+	})
 }
 
 func TestSoleDestinationIsNotMeasured(t *testing.T) {
