@@ -33,6 +33,7 @@ type traefikComparison struct {
 	request   string
 	url       *url.URL
 	want, got proxyResponse
+	lowerCase proxyResponse // the gateway's response for the path in lower case; zero if the path has no capitals
 	result    *importer.Result
 	settings  string           // of Traefik's router, its middlewares and its services, as JSON
 	notices   []source.Message // about these
@@ -379,6 +380,10 @@ var traefikDifferences = []traefikDifference{
 		if strings.HasPrefix(c.request, "HEAD") && c.isWritten("compress") {
 			c.ignore("Content-Encoding")
 		}
+	}},
+	{"A path with capitals is refused", func(c *traefikComparison) {
+		isRefusal := c.got.Status == 401 || c.got.Status == 403
+		c.accept(isRefusal && c.lowerCase.Status == c.got.Status)
 	}},
 	{"405 for a wrong method", func(c *traefikComparison) {
 		c.accept(c.want.Status == 404 && c.want.Backend == nil && c.got.Status == 405)

@@ -80,6 +80,9 @@ func compareWithTraefik(t *testing.T, seed uint64, kind backendKind, tally *trae
 	for range 400 {
 		request := generator.request()
 		c := newTraefikComparison(site, result, request, theirs.ask(t, request), ours.ask(t, request))
+		if lower := strings.ToLower(c.url.Path); lower != c.url.Path {
+			c.lowerCase = ours.ask(t, strings.Replace(request, c.url.Path, lower, 1))
+		}
 		tally.requests++
 		if c.got.Backend != nil {
 			tally.forwarded++
