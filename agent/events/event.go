@@ -114,9 +114,9 @@ type Subject struct {
 	NodeID      string `json:"nodeId,omitempty" doc:"id of the node, in the events whose kind begins with node"`
 	Change      string `json:"change,omitempty" doc:"the first keys of a canary or a reverted change"`
 	Policy      string `json:"policy,omitempty" doc:"name of the policy with the quota"`
-	Route       string `json:"route,omitempty" since:"4" doc:"id of the route"`
-	Host        string `json:"host,omitempty" since:"5" doc:"host that clients ask for"`
-	Token       string `json:"token,omitempty" since:"7" doc:"name of the API token or client certificate"`
+	Route       string `json:"route,omitempty" doc:"id of the route"`
+	Host        string `json:"host,omitempty" doc:"host that clients ask for"`
+	Token       string `json:"token,omitempty" doc:"name of the API token or client certificate"`
 }
 
 func (s Subject) String() string {
