@@ -129,13 +129,15 @@ func (s *site) tryHarmlessChange() {
 	testutil.Contains(s.t, s.canary("timeout=3m"), "canary promoted", "exit 0")
 }
 
-// restartDuringCanaries restarts a node in each phase of a canary on all nodes. Its baseline ends with the old process.
+// restartDuringCanaries restarts a node in each phase of a canary on all nodes. The new process goes on with it.
 func (s *site) restartDuringCanaries() {
 	for period, state := range map[string]string{"1h": "measuring the baseline", "1s": "measured for"} {
 		s.shell("agent config set --merge gateway/routes/shop timeout=4m --canary 100% --manual --wait all --canary-period " + period)
 		s.nodes[1].awaitOutput(state, "canary", "status")
 		s.shellOn(s.nodes[0], "agent restart")
-		testutil.Contains(s.t, s.shell("agent canary status --await; echo exit $?"), "canary aborted: node "+s.nodes[0].name(), "exit 12")
+		time.Sleep(3 * time.Second) // the leader asks the node every second
+		testutil.Contains(s.t, s.shell("agent canary status"), state)
+		s.shell("agent canary abort")
 	}
 }
 
