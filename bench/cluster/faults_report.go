@@ -138,7 +138,7 @@ func (r faultRow) draw(b *strings.Builder, top, most int) {
 		gets := float64(barsWidth*result.lostGets) / float64(most)
 		width := float64(barsWidth*result.lost()) / float64(most)
 		weight := "normal"
-		if proxy.defaults != "" {
+		if i == 0 {
 			weight = "bold"
 		}
 		fmt.Fprintf(b, `<g transform="translate(%d %d)" font-weight="%s">`, barsLeft, top+barHeight*i, weight)

@@ -37,8 +37,8 @@ type faultProxy struct {
 }
 
 var faultProxies = []faultProxy{
-	{name: "Grapevine, default", color: "#cbbde0"},
-	{name: "Grapevine, advised", color: "#6a3fa8", defaults: "profile=resilient,retry=on"},
+	{name: "Grapevine, default", color: "#6a3fa8"},
+	{name: "Grapevine, with retries", color: "#cbbde0", defaults: "profile=resilient,retry=on"},
 	{name: "nginx, tuned", color: "#b8b8b8", command: newNginx + " -e stderr -c FILE", config: tunedNginx, server: nginxServer},
 	{name: "HAProxy, tuned", color: "#777777", command: newHAProxy + " -db -f FILE", config: tunedHAProxy, server: haproxyServer},
 }
