@@ -140,8 +140,11 @@ func (c change) owned(r request, before outcome) bool {
 	}
 	id := plan.IDOf(c.key)
 	switch kindOf(c.key) {
-	case "routes", "tenants":
-		return exemptOwnRoute.If(kindOf(c.key) == "routes" && slices.ContainsFunc(keys[:2], c.party.owns))
+	case "tenants":
+		return false
+	case "routes":
+		usesBackends := c.old["backends"] != nil && before.cluster() == id && before.Route != id
+		return exemptOwnRoute.If(slices.ContainsFunc(keys[:2], c.party.owns)) || exemptReferencedKey.If(usesBackends)
 	case "maintenance", "clusters":
 		hasSameID := before.Route == id || before.RestrictedBy == id
 		if exemptOwnService.If(slices.ContainsFunc(keys, c.party.owns)) || exemptRouteWithTheSameId.If(hasSameID && c.old != nil && !c.party.isTeam()) {
