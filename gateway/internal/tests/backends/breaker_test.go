@@ -231,7 +231,8 @@ func TestHalfOpenUnderLoad(t *testing.T) {
 		<-release
 		now.Add(-1)
 	})
-	f.Put("gateway/clusters/c", clusterWithBriefBreak(backend))
+	// By default, a trial that outlasts the break makes room for another one.
+	f.Put("gateway/clusters/c", strings.Replace(clusterWithBriefBreak(backend), `"breakDuration":`, `"nextTrialAfter":"1h","breakDuration":`, 1))
 	f.Put("gateway/routes/c", gatewaytest.OnCluster("/c", "c"))
 	for range 3 {
 		f.Get("/c")
