@@ -33,7 +33,8 @@ func TestReinstalledFounderRaisesAnAlarm(t *testing.T) {
 	hosttest.Run(t, func(network *hosttest.Network) {
 		nodes := startCluster(t, network, 3)
 		nodes[0].PowerOff()
-		empty := newNode(t, network.Replace(nodes[0].Host)).run()
+		empty := newNode(t, network.Replace(nodes[0].Host))
+		empty.launch([]string{programs.Path(t, "agent")}) // it is never ready if its old cluster calls at once
 		empty.awaitOutput("this node has founded its own cluster", "status")
 		if status, body := fetch(empty.url("/ready")); status != 503 {
 			t.Errorf("without a route, /ready gives %d %s", status, body)
