@@ -17,8 +17,8 @@ type Failure struct {
 func (m *Monitor) Failures() (failures []Failure) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for member, reason := range m.failing {
-		failures = append(failures, Failure{Cluster: member.group.cluster, Address: member.address, Reason: reason})
+	for member, f := range m.failing {
+		failures = append(failures, Failure{Cluster: member.group.cluster, Address: member.address, Reason: f.reason})
 	}
 	return failures
 }
@@ -40,17 +40,28 @@ func (g *Group) Works(address string) bool {
 	return m.served.Load() || m.reconnected || (m.State() == Healthy && !m.OnTrial())
 }
 
+// failure is the present failure of a member.
+type failure struct {
+	reason  string
+	planned bool // it began during a maintenance or a recheck, and so doesn't count as flapping
+}
+
 // setFailure records why a member fails. An empty reason means that it does not fail. The caller holds the group's mu.
 func (m *Monitor) setFailure(member *Member, reason string) {
+	planned := member.group.IsRechecking() || (m.IsMaintained != nil && m.IsMaintained(member.group.cluster))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	before, failed := m.failing[member]
+	if failed {
+		planned = before.planned
+	}
 	last := m.recoveries[member]
 	switch {
 	case member.users == 0:
 		delete(m.recoveries, member)
+	case planned:
 	case failed && reason == "":
-		last.at, last.reason = time.Now(), before
+		last.at, last.reason = time.Now(), before.reason
 		m.recoveries[member] = last
 	case !failed && reason != "" && time.Since(last.at) < flapWithin:
 		last.relapsed = time.Now()
@@ -59,7 +70,7 @@ func (m *Monitor) setFailure(member *Member, reason string) {
 	if reason == "" {
 		delete(m.failing, member)
 	} else {
-		m.failing[member] = reason
+		m.failing[member] = failure{reason: reason, planned: planned}
 	}
 }
 

@@ -25,8 +25,8 @@ func (m *Monitor) firstDelay(c Check) time.Duration {
 	return delay
 }
 
-// AwaitsFirstCheck reports whether the member is new and its active check has no result yet. That ends after the
-// check's timeout at the latest.
+// AwaitsFirstCheck reports whether the member is new or rechecked, and its active check has no result yet. That ends after
+// the check's timeout at the latest.
 func (m *Member) AwaitsFirstCheck() bool { return m.firstWait.Load() != nil }
 
 // beginFirstWait makes AwaitsFirstCheck true. Its caller, and that of endFirstWait, holds the group's mu.

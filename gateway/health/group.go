@@ -17,7 +17,8 @@ type Group struct {
 	// limit is the number of consecutive failed requests after which the group reacts. Reaching it ejects the member
 	// or, if the policy never ejects, makes this node distrust its peers' results. 0 means that failures have no
 	// effect.
-	limit atomic.Int32
+	limit   atomic.Int32
+	recheck atomic.Pointer[recheck] // the latest one, or nil
 
 	// mu guards the fields below, and the fields of all members except their atomic fields.
 	mu      sync.Mutex
@@ -95,6 +96,7 @@ func (g *Group) Leave(members []*Member) {
 func (g *Group) Close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.endRecheck()
 	for _, member := range g.members.all {
 		member.leave()
 	}

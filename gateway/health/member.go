@@ -131,6 +131,7 @@ func (m *Member) enter(fresh bool) {
 		m.inherit(time.Now())
 	}
 	m.applyPolicy()
+	m.recheck()
 }
 
 func (m *Member) leave() {

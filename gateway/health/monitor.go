@@ -12,6 +12,9 @@ import (
 
 // Monitor runs the health checks of all groups.
 type Monitor struct {
+	// IsMaintained reports whether a cluster is under maintenance. It may be nil, must not block, and must be set before the first use.
+	IsMaintained func(cluster string) bool
+
 	logger             *slog.Logger
 	ctx                context.Context
 	cancel             context.CancelFunc
@@ -34,7 +37,7 @@ type Monitor struct {
 	// shown contains the members that Each yields.
 	shown map[*Member]struct{}
 	// failing contains the members that Failures returns, with the reasons.
-	failing    map[*Member]string
+	failing    map[*Member]failure
 	recoveries map[*Member]recovery
 	// shared contains the members with shared checks. gone contains the subjects of removed members whose
 	// results are still shared.
@@ -55,7 +58,7 @@ type turn struct {
 // itself. Otherwise the caller must run Follow.
 func NewMonitor(logger *slog.Logger, peers Peers) *Monitor {
 	m := &Monitor{
-		logger: logger, peers: peers, wakeFollow: make(chan struct{}, 1), failing: map[*Member]string{}, recoveries: map[*Member]recovery{},
+		logger: logger, peers: peers, wakeFollow: make(chan struct{}, 1), failing: map[*Member]failure{}, recoveries: map[*Member]recovery{},
 		probes: map[Check]*probe{}, turns: map[string]*turn{}, shown: map[*Member]struct{}{},
 		shared: map[Subject][]*Member{}, pending: map[Subject]struct{}{},
 	}
@@ -95,11 +98,10 @@ func (m *Monitor) start(c Check, dial Dial) *probe {
 	}
 	t.probes++
 	ctx, cancel := context.WithCancel(m.ctx)
-	p := &probe{monitor: m, check: c, checker: newChecker(c, dial), turn: t, stop: cancel}
+	p := &probe{monitor: m, check: c, checker: newChecker(c, dial), turn: t, timer: time.NewTimer(m.firstDelay(c)), stop: cancel}
 	m.probes[c] = p
 	if m.ctx.Err() == nil {
-		wait := m.firstDelay(c)
-		m.running.Go(func() { p.run(ctx, wait) })
+		m.running.Go(func() { p.run(ctx) })
 	}
 	return p
 }

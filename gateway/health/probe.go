@@ -24,14 +24,17 @@ type probe struct {
 	check   Check
 	checker *checker
 	turn    *turn
+	timer   *time.Timer // for the next check
 	stop    context.CancelFunc
 	skipped atomic.Bool // this node could not make the last check, so other nodes must not rely on the verdict
 
 	// The monitor's mu guards the fields below.
-	subscribers []*subscription
-	verdict     verdict
-	why         string
-	answered    bool // there has been a result, so verdict is not just presumed
+	subscribers  []*subscription
+	verdict      verdict
+	why          string
+	answered     bool      // there has been a result, so verdict is not just presumed
+	hurriedAt    time.Time // the start of the latest recheck
+	hurriesUntil time.Time // the end of the latest recheck
 }
 
 type subscription struct {
@@ -45,31 +48,44 @@ type subscription struct {
 // destinations are not synchronized.
 const jitter = 0.1
 
-func (p *probe) run(ctx context.Context, wait time.Duration) {
+func (p *probe) run(ctx context.Context) {
 	streak := 0 // consecutive successes if positive, else failures
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
+	defer p.timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-timer.C:
+		case <-p.timer.C:
 		}
 		begun := time.Now()
 		err := p.checkInTurn(ctx)
 		if ctx.Err() != nil {
 			return
 		}
+		if p.wasHurried(begun) { // the result may be from before the restart; hurry has set the timer
+			continue
+		}
 		p.skipped.Store(shortage.Is(err))
 		if p.skipped.Load() {
-			timer.Reset(min(p.check.Interval, connectEvery))
+			p.timer.Reset(min(p.check.Interval, connectEvery))
 			continue
 		}
 		streak = updateStreak(streak, err == nil)
 		p.count(streak, err)
-		spread := 1 - jitter + 2*jitter*rand.Float64()
-		timer.Reset(time.Duration(float64(p.check.Interval)*spread) - time.Since(begun))
+		p.scheduleNext(begun)
 	}
+}
+
+// scheduleNext sets the timer after a check that began at the given time.
+func (p *probe) scheduleNext(begun time.Time) {
+	p.monitor.mu.Lock()
+	defer p.monitor.mu.Unlock()
+	interval := p.check.Interval
+	if p.verdict != up && begun.Before(p.hurriesUntil) {
+		interval = min(interval, recheckInterval)
+	}
+	spread := 1 - jitter + 2*jitter*rand.Float64()
+	p.timer.Reset(time.Duration(float64(interval)*spread) - time.Since(begun))
 }
 
 func updateStreak(streak int, good bool) int {
