@@ -7,7 +7,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -222,10 +221,10 @@ func (r *route) forwardStep(g *Gateway) exchange.Step {
 		return exchange.Step{Name: "forward", Request: func(x *exchange.Exchange) bool { return r.forward(x, m) }}
 	}
 	return exchange.Step{Name: cacheStep, Request: func(x *exchange.Exchange) bool {
-		refuses := func(client netip.Addr) bool { return m.Refuses("", client) || m.Refuses(x.Cluster, client) }
 		switch {
-		case refuses(netip.Addr{}):
-			if r.planned.Spec.Cache.DuringMaintenance && refuses(x.Request.Client) && r.serveStored(x, "maintenance") {
+		case m.RefusesSome(x):
+			_, isKeptOut := m.Keeps(x, x.Cluster)
+			if r.planned.Spec.Cache.DuringMaintenance && isKeptOut && r.serveStored(x, "maintenance") {
 				return false
 			}
 			if !g.admitMemory(x, r, pressure.Owner{Cluster: x.Cluster}) {

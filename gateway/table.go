@@ -166,7 +166,7 @@ func (t *Table) status(r *route) RouteStatus {
 	for _, related := range t.requirements.Of(r.planned) {
 		row.Requirements = slices.Compact(append(row.Requirements, related.ID))
 	}
-	row.Maintenance = t.windows.ActiveFor(r.clusterID(), t.now())
+	row.Maintenance = t.windows.ActiveFor(r.clusterID(), t.now()) || t.windows.ActiveForRoute(r.id, t.now())
 	if row.State != stateLive {
 		return row
 	}

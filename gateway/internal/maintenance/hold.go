@@ -11,11 +11,15 @@ import (
 
 // holding returns the window with the shortest hold among those that keep a request from a cluster, or nil.
 func (m *State) holding(x *exchange.Exchange, cluster string) *window {
-	ws, now := m.windows.Load(), m.now()
+	ws := m.windows.Load()
+	if ws == nil {
+		return nil
+	}
+	now := m.now()
 	if w := ws.refusing("", x.Request.Client, now); w != nil {
 		return w
 	}
-	return ws.refusing(cluster, x.Request.Client, now)
+	return ws.refusingRequest(x, cluster, now)
 }
 
 // Hold returns the shortest hold of a cluster's running maintenances, or 0 if none of them has one.

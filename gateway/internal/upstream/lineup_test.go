@@ -25,7 +25,7 @@ func newLinedUpCluster(t *testing.T, policy spec.Cluster, destinations ...string
 	t.Cleanup(monitor.Close)
 	group := monitor.NewGroup("c", func() {})
 	t.Cleanup(group.Close)
-	c := &Cluster{ID: "c", Planned: &plan.Cluster{Policy: &policy}, region: "eu", state: &clusterState{}}
+	c := &Cluster{ID: "c", Planned: &plan.Cluster{Policy: &policy}, region: "eu", state: &clusterState{monitor: &clusterMonitor{health: group}}}
 	for _, text := range destinations {
 		words := strings.Fields(text)
 		d := &Destination{region: unique.Make(""), status: unique.Make(""), address: words[0], weight: 1, load: &balance.Load{}, pool: &pool{}, health: group.Member(words[0], nil)}

@@ -41,6 +41,8 @@ type Options struct {
 	MayMove func(from, to *plan.Cluster) bool
 	// MayDeliver reports whether a held request meets the requirements for another target. It is required with announced routes.
 	MayDeliver func(x *exchange.Exchange, r *plan.Route, to *plan.Cluster, target []byte) bool
+	// FindMove returns the live version of a route and its cluster, if only the cluster has changed. It is required with a Maintenance.
+	FindMove func(*plan.Route) (*plan.Route, *Cluster)
 	// AwaitTable returns when the clusters of the latest table are settled. It is required with a Maintenance.
 	AwaitTable func()
 }
@@ -105,6 +107,7 @@ func NewRegistry(o Options) *Registry {
 	}
 	r.stopping, r.stop = context.WithCancel(context.Background())
 	r.plain, r.Sockets = r.protected.dialer(), unixsock.NewDialer(o.SocketRoots)
+	r.Health.IsMaintained = r.isMaintained
 	r.unchecked = r.Health.NewGroup("", func() {}).Member("", nil)
 	return r
 }

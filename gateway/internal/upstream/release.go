@@ -20,6 +20,7 @@ const probeEvery = time.Second
 
 // release sends the requests that one maintenance has held.
 type release struct {
+	window  string       // the id of the maintenance: that of the cluster, or of a route that uses the cluster
 	hold    atomic.Int64 // of the window, as a time.Duration
 	maxHeld atomic.Int64 // of the window
 	begin   sync.Once
@@ -28,8 +29,8 @@ type release struct {
 	requests, streams line
 }
 
-func newRelease() *release {
-	r := new(release)
+func newRelease(window string) *release {
+	r := &release{window: window}
 	r.requests.pace.turns, r.streams.pace.turns = 1, 1
 	return r
 }

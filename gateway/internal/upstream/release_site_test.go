@@ -13,6 +13,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/maintenance"
+	"grapevine/gateway/plan"
 	"grapevine/internal/base/sleep"
 )
 
@@ -144,6 +145,7 @@ func newSite(t *testing.T, nodes, workerCount int, takes time.Duration, cluster,
 		n.put("gateway/routes/r", `{"path":"/r","cluster":"c"`+route+`}`)
 		n.registry.o.Peers = gateways{count: nodes}
 		n.registry.o.AwaitTable = func() {}
+		n.registry.o.FindMove = func(*plan.Route) (*plan.Route, *Cluster) { return nil, nil }
 		n.registry.Maintenance = maintenance.New(nil, time.Now)
 		n.instances[0].client.upstream = s.backend
 		s.backend.instance = n.instances[0]

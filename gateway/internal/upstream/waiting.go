@@ -15,6 +15,8 @@ import (
 type Maintenance interface {
 	// Refuses reports whether the maintenance of a cluster keeps a client out. "" is the whole gateway.
 	Refuses(cluster string, client netip.Addr) bool
+	// Keeps reports whether a maintenance keeps a request from a cluster, and returns the id that the maintenance has.
+	Keeps(x *exchange.Exchange, cluster string) (id string, keeps bool)
 	// Hold returns the hold of a cluster's running maintenance, or 0.
 	Hold(cluster string) time.Duration
 	// MaxHeld returns how many requests a cluster's running maintenance holds, or 0.
@@ -35,7 +37,14 @@ func (c *Cluster) isUnderMaintenance(x *exchange.Exchange, w *Policy) bool {
 	if m == nil || w.route == nil {
 		return false
 	}
-	return m.Refuses("", x.Request.Client) || m.Refuses(c.ID, x.Request.Client)
+	_, keeps := m.Keeps(x, c.ID)
+	return keeps
+}
+
+// isMaintained reports whether a maintenance keeps unknown clients from a cluster.
+func (r *Registry) isMaintained(cluster string) bool {
+	m := r.Maintenance
+	return m != nil && (m.Refuses("", netip.Addr{}) || m.Refuses(cluster, netip.Addr{}))
 }
 
 // waiter marks a cluster as the owner of an exchange that waits (see Exchange.Hold). A block ends such an exchange, but the

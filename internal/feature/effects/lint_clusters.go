@@ -14,23 +14,11 @@ import (
 func (s *linter) lintRequired(ready *spec.Ready) {
 	for _, required := range ready.Require {
 		id := string(required)
-		if c := plannedCluster(s.plan, id); c != nil && isUnwatched(c) {
+		if c := s.plan.ClusterWithID(id); c != nil && isUnwatched(c) {
 			s.report("require", id, fmt.Sprintf(
 				"the node stays ready when this cluster's destinations are down, because nothing checks them: set health.active in %s%s", plan.ClusterPrefix, id))
 		}
 	}
-}
-
-// plannedCluster returns the cluster with an id, preferably one with destinations, or nil.
-func plannedCluster(p *plan.Plan, id string) *plan.Cluster {
-	named := p.Verdicts.Get(plan.ClusterPrefix + id).GetCluster()
-	if named != nil && named.HasOwnDestinations() {
-		return named
-	}
-	if r := p.Verdicts.Get(plan.RoutePrefix + id).GetRoute(); r != nil && r.Cluster != nil && r.Cluster.ID == id {
-		return r.Cluster
-	}
-	return named
 }
 
 // isUnwatched reports whether a dead destination remains in a cluster as a healthy one. Announced instances leave with

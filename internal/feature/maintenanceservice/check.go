@@ -29,7 +29,7 @@ func (s *Service) CheckUse(w Window) []spec.Fault {
 	for range p.Users.Under(w.Cluster + " ") {
 		return nil
 	}
-	if p.Verdicts.Get(plan.ClusterPrefix+w.Cluster) == nil || p.Verdicts.Get(plan.InstancePrefix+w.Cluster) != nil {
+	if p.Verdicts.Get(plan.ClusterPrefix+w.Cluster) == nil || p.Verdicts.Get(plan.InstancePrefix+w.Cluster) != nil || p.IsMaintainedAsRoute(w.Cluster) {
 		return nil
 	}
 	const text = "keeps no request away, because no route of this node uses this cluster; agent routes list shows the cluster of each route"
@@ -80,8 +80,8 @@ func (s *Service) CheckRelease(w Window, counts *MaintenanceCounts) []spec.Fault
 	if counts.Held == 0 || slices.ContainsFunc(cluster.Destinations, takesRequests) {
 		return nil
 	}
-	const text = "the cluster has no destination, so requests that still wait receive 503 unless it gets one within their hold. They are not routed again: " +
-		"to switch during a hold, keep the cluster, and change its destinations, or announce the new version with the same --route"
+	const text = "the cluster has no destination, so requests that still wait for it receive 503 unless it gets one within their hold. " +
+		"To switch during a hold, change only the route's cluster or the cluster's destinations, or announce the new version with the same --route"
 	return []spec.Fault{{Key: plan.MaintenanceKey + "/" + w.Cluster, Problem: text}}
 }
 

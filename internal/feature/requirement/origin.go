@@ -50,6 +50,6 @@ func discovers(c *spec.Cluster, origin spec.Address) bool {
 		return false
 	}
 	name := strings.TrimSuffix(strings.TrimSuffix(origin.Hostname(), "."), ".cluster.local")
-	hasPort := service.Port == "" || strings.HasSuffix(EndpointOf(origin), ":"+c.Labels[ServicePortLabel])
+	hasPort := service.Port == "" || strings.HasSuffix(origin.Endpoint(), ":"+c.Labels[ServicePortLabel])
 	return hasPort && name == service.Service+"."+cmp.Or(service.Namespace, "default")+".svc"
 }

@@ -2,13 +2,16 @@ package backends_test
 
 import (
 	"fmt"
+	"math"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"grapevine/gateway"
 	"grapevine/gateway/internal/gatewaytest"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/block"
@@ -63,6 +66,40 @@ func TestHeldRequestsGoToTheNewDestination(t *testing.T) {
 			wantStatuses(t, 200, held...)
 		})
 	}
+}
+
+// The regular checks are an hour apart, and so have not noticed the restart. Two of the three backends never finish starting.
+func TestHeldRequestsWaitForTheHealthCheck(t *testing.T) {
+	t.Parallel()
+	var failingChecks [3]atomic.Int32
+	var addresses []any
+	for i := range failingChecks {
+		addresses = append(addresses, gatewaytest.Serve(t, func(w http.ResponseWriter, r *http.Request) {
+			if failingChecks[i].Load() <= 0 {
+				return
+			}
+			w.WriteHeader(http.StatusServiceUnavailable)
+			if r.URL.Path == "/up" {
+				failingChecks[i].Add(-1)
+			} else {
+				t.Errorf("backend %d got a request while it was starting", i)
+			}
+		}))
+	}
+	const cluster = `{"destinations":{"a":%q,"b":%q,"c":%q},"health":{"active":{"path":"/up","interval":"1h","timeout":"5m"}}}`
+	f := startQueue(t, fmt.Sprintf(cluster, addresses...), "")
+	testutil.Eventually(t, "the first checks have passed", func() bool {
+		c, _ := f.Gateway.Table().Cluster("c")
+		return !slices.ContainsFunc(c.Destinations, func(d gateway.ForwardDestination) bool { return d.Health != "healthy" })
+	})
+	f.Put(holdKey, holdLong)
+	held := []func() gatewaytest.Answer{f.Begin("/1"), f.Begin("/2"), f.Begin("/3")}
+	awaitWaiting(f, 3)
+	for i, count := range []int32{2, math.MaxInt32, math.MaxInt32} {
+		failingChecks[i].Store(count)
+	}
+	f.Delete(holdKey)
+	wantStatuses(t, 200, held...)
 }
 
 func TestWhatEndsAHeldRequest(t *testing.T) {

@@ -60,12 +60,12 @@ func TestMaintenanceOfOneCluster(t *testing.T) {
 		f.Delete("gateway/maintenance/booking")
 		f.WantStatus("/booking/1", 200)
 	}
-	f.Maintain("shop-pool", "on") // a maintenance is defined for the cluster, not for the route
+	f.Maintain("shop-pool", "on")
 	f.WantStatus("/shop/1", 503)
 	f.WantStatus("/booking/1", 200)
 	f.Maintain("shop", "on")
 	f.Delete("gateway/maintenance/shop-pool")
-	f.WantStatus("/shop/1", 200)
+	f.WantStatus("/shop/1", 503) // no cluster has that id
 }
 
 func TestMaintenanceOfTheGateway(t *testing.T) {
