@@ -10,6 +10,7 @@ import (
 	"grapevine/agent/snapshot"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
+	"grapevine/kv/consensus"
 )
 
 func historyContracts() map[string]contract {
@@ -21,7 +22,6 @@ func historyContracts() map[string]contract {
 		"diff 400":         request("GET", "/v1/diff?to=9", ""),
 		"diff 410":         request("GET", "/v1/diff?from=1", "").with(forgetful).on(overwritten),
 		"rollback 410":     request("POST", "/v1/rollback?to=1", "{}").with(forgetful).on(overwritten),
-		"rollback 413":     request("POST", "/v1/rollback?to=0", "{}").on(func(n *node) { n.fill("app/%d", "1", 5001) }),
 		"saveSnapshot 200": request("GET", "/v1/snapshot", "").on(stored),
 		"saveSnapshot 400": request("GET", "/v1/snapshot", "", api.SecretsKeyHeader+": short"),
 		"saveSnapshot 503": request("GET", "/v1/snapshot?consistency=linearizable", "").with(clustered(quorumLost)),
@@ -131,6 +131,19 @@ func TestRollbackOverManyRevisions(t *testing.T) {
 	done := want[api.Restored](t, n.socket.do("POST", "/v1/rollback?to=1&timeout=5m", ""), 200)
 	if got := n.gateway.Table().Hash(); got != hash || done.Rev != "1.1002" {
 		t.Errorf("revision %s has the hash %v, want 1.1002 with %v", done.Rev, got, hash)
+	}
+}
+
+func TestRollbackRestoresWhatOneRequestHasDeleted(t *testing.T) {
+	n := startNode(t)
+	n.fill("gateway/routes/r%d", `{"path":"/%d","respond":{}}`, 5100)
+	before, hash := n.store.View().Rev(), n.gateway.Table().Hash()
+	if _, err := consensus.NewSingle(n.store, nil).Propose(t.Context(), kv.Txn{Then: []kv.Op{kv.DeleteRange("gateway/routes/")}}); err != nil {
+		t.Fatal(err)
+	}
+	done := want[api.Restored](t, n.socket.do("POST", "/v1/rollback?timeout=5m&to="+before.String(), ""), 200)
+	if done.Revisions != 2 || n.gateway.Table().Hash() != hash {
+		t.Errorf("after %d revisions, the table differs", done.Revisions)
 	}
 }
 

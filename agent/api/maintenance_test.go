@@ -191,21 +191,21 @@ func TestMaintenanceNamesTheRunningOnes(t *testing.T) {
 	}
 }
 
-func TestRollbackNamesTheMaintenancesThatItSwitches(t *testing.T) {
+func TestRollbackSwitchesOnlyTheMaintenancesThatItsPrefixNames(t *testing.T) {
 	n := startNode(t)
 	n.put("gateway/maintenance", `{"enabled":true,"until":"2020-01-01T00:00:00Z"}`)
 	n.put("gateway/maintenance", `{"enabled":true}`)
 	n.put("gateway/maintenance", `{"enabled":true,"reason":"deploy"}`)
 	for _, step := range []struct{ query, notice string }{
-		{"to=2", ""},
-		{"to=1&dryRun=1", "this ends the running maintenance gateway/maintenance"},
-		{"to=1&keepMaintenance=1", "stays as it is"},
-		{"to=1", "add --keep-maintenance"},
-		{"to=3&keepMaintenance=1", "stays as it is"},
-		{"to=3&dryRun=1", "this begins the maintenance gateway/maintenance"},
+		{"to=1", "stays as it is"},
+		{"to=1&prefix=gateway", "stays as it is"},
+		{"to=1&prefix=gateway/maintenance&keepMaintenance=1", "stays as it is"},
+		{"to=1&prefix=gateway/maintenance", "this ends the running maintenance gateway/maintenance"},
+		{"to=3", "stays as it is"},
+		{"to=3&prefix=gateway/maintenance", "this begins the maintenance gateway/maintenance"},
 	} {
 		got := fmt.Sprint(want[api.Restored](t, n.socket.do("POST", "/v1/rollback?"+step.query, ""), 200).Notices)
-		if !strings.Contains(got, step.notice) || (step.notice == "" && got != "[]") {
+		if !strings.Contains(got, step.notice) {
 			t.Errorf("%s: got the notices %s, want %q", step.query, got, step.notice)
 		}
 	}

@@ -99,6 +99,19 @@ func TestRestoreOfALargeSnapshot(t *testing.T) {
 	}
 }
 
+func TestOnlyAnEmptyClusterGetsTheMaintenancesOfASnapshot(t *testing.T) {
+	old, fresh, inUse := startNode(t), startNode(t), startNode(t)
+	old.put("gateway/maintenance", `{"enabled":true}`)
+	inUse.put("gateway/routes/b", `{"path":"/b","respond":{}}`)
+	saved := old.socket.do("GET", "/v1/snapshot", "").body
+	for n, closes := range map[*node]bool{fresh: true, inUse: false} {
+		want[api.Restored](t, n.socket.do("PUT", "/v1/snapshot", saved), 200)
+		if _, got := n.store.View().Get("gateway/maintenance"); got != closes {
+			t.Errorf("has the maintenance: got %t, want %t", got, closes)
+		}
+	}
+}
+
 func TestSnapshotKeepsRevocationsAndBlocks(t *testing.T) {
 	const revoked, expired = revocation.Prefix + "a", revocation.Prefix + "b"
 	clients := netip.MustParsePrefix("198.51.100.0/24")

@@ -48,8 +48,8 @@ func same(key kv.Key, a, b []byte) bool {
 	return bytes.Equal(a, b) || secrets.Has(key, a) && bytes.Equal(secrets.Redact(a), secrets.Redact(b))
 }
 
-// Size returns what the changes count towards kv.MaxTxnOps and kv.MaxTxnBytes.
-func Size(changes ...Change) (ops, bytes int) {
+// size returns what the changes count towards kv.MaxTxnOps and kv.MaxTxnBytes.
+func size(changes ...Change) (ops, bytes int) {
 	for _, c := range changes {
 		bytes += 2 * len(c.Key)
 		if c.After != nil {
@@ -66,7 +66,7 @@ func Transactions(changes []Change) (txns []kv.Txn) {
 	named := namedRoutes(changes)
 	byRank := func(a, b Change) int { return a.rank(named[a.Key]) - b.rank(named[b.Key]) }
 	for _, c := range slices.SortedStableFunc(slices.Values(changes), byRank) {
-		moreOps, moreBytes := Size(c)
+		moreOps, moreBytes := size(c)
 		if ops, bytes = ops+moreOps, bytes+moreBytes; txns == nil || ops > kv.MaxTxnOps || bytes > kv.MaxTxnBytes {
 			txns, ops, bytes = append(txns, kv.Txn{}), moreOps, moreBytes
 		}
@@ -89,7 +89,7 @@ func (c Change) addTo(t *kv.Txn) {
 // namedRoutes returns the keys of the routes whose backends may be the cluster of a changed route or tenant. It returns nil if
 // the changes fit into one transaction, in which the order doesn't matter.
 func namedRoutes(changes []Change) map[kv.Key]bool {
-	if ops, bytes := Size(changes...); ops <= kv.MaxTxnOps && bytes <= kv.MaxTxnBytes {
+	if ops, bytes := size(changes...); ops <= kv.MaxTxnOps && bytes <= kv.MaxTxnBytes {
 		return nil
 	}
 	named := map[kv.Key]bool{}

@@ -304,6 +304,7 @@ export interface Revision {
 
 export interface Restored extends Receipt {
   base: string
+  revisions: number
   changes: KeyChange[]
   skipped: KeyChange[]
 }

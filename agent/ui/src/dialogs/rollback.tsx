@@ -7,10 +7,8 @@ import { MessageField, noticeList, openDialog, write } from './dialog'
 
 /** Previews a rollback of the keys under prefix. The rollback fails if one of them changes after the preview. */
 export async function rollback(to: string, prefix: string): Promise<void> {
-  // Maintenances are rolled back only on purpose, from their own history.
-  const keepMaintenance = /^gateway\/maintenance(\/|$)/.test(prefix) ? undefined : 1
-  const query = { to, prefix, keepMaintenance }
-  const { base, changes, skipped, notices } = await call<Restored>('POST', ['rollback'], {
+  const query = { to, prefix }
+  const { base, revisions, changes, skipped, notices } = await call<Restored>('POST', ['rollback'], {
     body: '{}',
     query: { ...query, dryRun: 1 },
   })
@@ -24,11 +22,11 @@ export async function rollback(to: string, prefix: string): Promise<void> {
     body: () => [
       differs && (
         <p>
-          This writes a new revision that changes {count(changes.length, 'key')}
+          This changes {count(changes.length, 'key')} in {count(revisions, 'new revision')}
           {prefix && ` under ${prefix}`}.
         </p>
       ),
-      preview(),
+      revisions > 1 ? <p>The difference is too large to show: {names(changes.map((c) => c.key))}.</p> : preview(),
       skipped.length > 0 && (
         <p class="notice warn">
           These credentials differ too, but stay as they are: {names(skipped.map((s) => s.key))}.

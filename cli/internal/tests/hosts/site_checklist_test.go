@@ -89,7 +89,7 @@ var checklist = []advice{
 		follow: func(s *site) {
 			s.shell("umask 077 && head -c 32 /dev/urandom | base64 >backup.key")
 			s.shell("agent snapshot save grapevine.snap --secrets-key backup.key")
-			s.shell("agent snapshot restore grapevine.snap --secrets-key backup.key --keep-maintenance --yes")
+			s.shell("agent snapshot restore grapevine.snap --secrets-key backup.key --yes")
 		},
 		leftOut: "the schedule",
 	},
