@@ -31,6 +31,7 @@ func TestMaintenanceOfAnUnusedCluster(t *testing.T) {
 
 	n.must("config set gateway/clusters/pool destinations.a=" + refusingBackend)
 	n.must("config set --merge gateway/routes/shop backends=null,cluster=pool")
+	n.must("config set --merge gateway/clusters/shop destinations.a=http://127.0.0.1:2")
 	n.want("maintenance on shop"+flags, 3, "no route of this node uses")
 	n.want("maintenance off shop", 4, "")
 	n.want("maintenance on shop", 0, "no route of this node uses")
