@@ -94,7 +94,13 @@ var stagedFaults = []struct {
 		file := s.certificate(s.expiringIn(1000 * time.Hour))
 		s.write(file, []byte("damaged"))
 	}},
-	{"node_down", "dead", (*stage).loseVoter},
+	{"node_down", "dead", func(s *stage) {
+		s.agent = s.pair()
+		s.address = s.agent.Addresses()["admin"]
+		s.cutTCP()
+		s.cutUDP()
+	}},
+	{"node_cut_off", "no .*(tcp|tls)", (*stage).loseVoter},
 	{"no_quorum", "dead|suspect", (*stage).loseVoter},
 	{"no_leader", "no .*(tcp|tls)", (*stage).loseConnections},
 	{"node_silent", "no .*(tcp|tls)", (*stage).loseConnections},

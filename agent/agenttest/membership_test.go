@@ -168,6 +168,26 @@ func TestRevokedNodeIsExcluded(t *testing.T) {
 	})
 }
 
+// A voter leaves Raft before its revocation is written, and so never receives that change.
+func TestRevokedVoterIsUnready(t *testing.T) {
+	simulate(t, 3, 0, func(t *testing.T, s *agenttest.Simulation) {
+		out := s.Nodes[2]
+		<-time.After(10 * time.Second)
+		ctx, cancel := within(10 * time.Second)
+		defer cancel()
+		if _, err := s.Nodes[1].Cluster.RemoveMember(ctx, out.ID, true); err != nil {
+			t.Fatal(err)
+		}
+		wasTold := out.Cluster.Revoked()
+		<-time.After(time.Second)
+		out.Crash()
+		out.Start()
+		if !wasTold || !out.Cluster.Revoked() {
+			t.Errorf("it knows of its revocation: %t, and after a restart: %t", wasTold, out.Cluster.Revoked())
+		}
+	})
+}
+
 // A voter and an edge leave, and disappear from the members and from raft.
 func TestLeave(t *testing.T) {
 	simulate(t, 4, 1, func(t *testing.T, s *agenttest.Simulation) {

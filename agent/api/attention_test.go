@@ -7,6 +7,7 @@ import (
 
 	"grapevine/agent/stats"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/base/xslices"
 )
 
 func TestSeverityFollowsHarmToClients(t *testing.T) {
@@ -65,6 +66,26 @@ func TestStorageIsWhyTheOnlyVoterStopsWrites(t *testing.T) {
 		mergeProblems(all, nil)
 		if all[0].RootCause != c.want || strings.Contains(all[0].Cause, "0 of 0") {
 			t.Errorf("got %+v, want the root cause %q", all[0], c.want)
+		}
+	}
+}
+
+func TestNodeThatReachesNobodySuspectsItself(t *testing.T) {
+	nodes := []NodeStats{{Member: Member{Node: "b", Status: StatusDead}}}
+	codes := func(all []Attention) string {
+		return strings.Join(xslices.Map(all, func(a Attention) string { return a.Code }), " ")
+	}
+	for _, test := range []struct {
+		cluster ClusterStatus
+		want    string
+	}{
+		{ClusterStatus{Alive: 1, Members: 3, Voters: 3, Reachable: 1}, "node_cut_off no_quorum"},
+		{ClusterStatus{Alive: 1, Members: 2, Voters: 1, Stale: true}, "node_cut_off no_quorum"},
+		{ClusterStatus{Alive: 1, Members: 2, Voters: 1, Reachable: 1}, "node_down"},
+		{ClusterStatus{Alive: 2, Members: 3, Voters: 3, Reachable: 2}, "node_down"},
+	} {
+		if got := codes(attentionOf(&test.cluster, nodes, nil, stats.Report{}, nil)); got != test.want {
+			t.Errorf("%+v: got %s, want %s", test.cluster, got, test.want)
 		}
 	}
 }

@@ -21,6 +21,8 @@ import (
 type Cluster interface {
 	// Standing returns the node's own state in the cluster, without calling other nodes.
 	Standing() Standing
+	// Stale returns Standing.Stale alone, and is cheap enough for probes.
+	Stale() bool
 	// Members returns the known nodes including this one, by name, without calling other nodes.
 	Members() []Member
 	// Await returns when share of the live nodes serves rev or a later revision, or when ctx is done. share is

@@ -75,6 +75,8 @@ func (t *trio) calls() []string {
 
 func (t *trio) Standing() api.Standing { return t.standing }
 
+func (t *trio) Stale() bool { return t.standing.Stale }
+
 func (t *trio) Members() []api.Member {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -20,6 +20,16 @@ type ClusterStatus struct {
 	Alarms    []string `json:"alarms" doc:"what an operator should look at"`
 }
 
+// CutOffRemedy is the advice for a node that IsCutOff.
+const CutOffRemedy = "check this host's network, and that its firewall admits the gossip port over TCP and UDP; " +
+	"ask another node before you remove a node or recover the cluster"
+
+// IsCutOff reports whether the node reaches none of the others, and so is more likely to have the fault than they are. A leader
+// with only one other node has no reason to think so. c may be nil.
+func (c *ClusterStatus) IsCutOff() bool {
+	return c != nil && c.Alive == 1 && (c.Members > 2 || c.Members == 2 && c.Stale)
+}
+
 // clusterStatus returns nil for a node without a cluster.
 func (a *API) clusterStatus() *ClusterStatus {
 	if _, none := a.Cluster.(withoutCluster); none {

@@ -81,7 +81,11 @@ func (n *Node) join(ctx context.Context, j *Join) error {
 	id, joined, err := identity.Join(ctx, n.identity(), identity.Joining{
 		Token: j.Token, Seeds: j.Seeds, Role: n.o.Role, Version: n.o.Version, Level: FeatureLevel, Address: n.address(),
 		Adopt: true, // mayGiveUp has checked it
-		Dial:  n.seedDialer(j.seeds()), Logger: n.o.Logger,
+		Dial:  n.seedDialer(j.seeds()),
+		Failed: func(err error) {
+			n.o.Logger.Warn("not admitted yet", "err", err)
+			n.noteObstacle(errJoining, err)
+		},
 	})
 	if err != nil {
 		return notAdmitted{err}

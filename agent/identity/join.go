@@ -9,7 +9,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"slices"
 	"time"
@@ -39,9 +38,10 @@ type Joining struct {
 	Level   int    // the program's feature level
 	Address string // that the node will advertise; "" to use the observed one
 	// Adopt allows the node to leave its current cluster. Its identity there is lost.
-	Adopt  bool
-	Dial   func(ctx context.Context, address string) (net.Conn, error)
-	Logger *slog.Logger // nil: none
+	Adopt bool
+	Dial  func(ctx context.Context, address string) (net.Conn, error)
+	// Failed is called with the error of each round that is repeated. It may be nil.
+	Failed func(error)
 }
 
 // Joined is the additional result of a join.
@@ -71,7 +71,9 @@ func Join(ctx context.Context, o Options, j Joining) (*Identity, Joined, error) 
 		if refused && refusal.Final() || unknown == maxUnknown {
 			return nil, Joined{}, fmt.Errorf("joining cluster %s: %w", j.Token.Cluster, err)
 		}
-		cmp.Or(j.Logger, slog.New(slog.DiscardHandler)).Warn("not admitted yet", "err", err)
+		if j.Failed != nil {
+			j.Failed(err)
+		}
 		if waits.Wait(ctx) != nil {
 			return nil, Joined{}, fmt.Errorf("joining cluster %s: %w", j.Token.Cluster, err)
 		}

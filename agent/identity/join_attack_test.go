@@ -96,8 +96,7 @@ func TestInterceptedJoinDoesNotRevealSecret(t *testing.T) {
 		addr, heard := n.intercept(7, found(t, 7))
 		first := n.startNode(1, found(t, 1), nil)
 		token := first.issue(t, identity.TokenOptions{Role: identity.Edge, Seeds: []string{addr, first.addr}})
-		log := new(testutil.Log)
-		if _, _, err := n.join(2, identity.Options{}, identity.Joining{Token: token, Logger: logger(log)}); err != nil {
+		if _, _, err := n.join(2, identity.Options{}, identity.Joining{Token: token}); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

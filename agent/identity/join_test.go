@@ -166,7 +166,7 @@ func TestJoinRetriesUntilSeedResponds(t *testing.T) {
 			n.startNode(1, id, nil).set(record)
 		}()
 		log := new(testutil.Log)
-		if _, _, err := n.join(2, identity.Options{}, identity.Joining{Token: token, Logger: logger(log)}); err != nil {
+		if _, _, err := n.join(2, identity.Options{}, identity.Joining{Token: token, Failed: func(err error) { fmt.Fprintln(log, err) }}); err != nil {
 			t.Fatal(err)
 		}
 		if !strings.Contains(log.String(), "10.0.0.8:7946") || !strings.Contains(log.String(), "10.0.0.1:7946") {

@@ -89,6 +89,31 @@ func TestFloatingAddressLeavesAFailedNode(t *testing.T) {
 	})
 }
 
+func TestFloatingAddressLeavesANodeThatIsOutOfTouch(t *testing.T) {
+	t.Parallel()
+	needsKeepalived(t)
+	hosttest.Run(t, func(network *hosttest.Network) {
+		f := newFloating(t)
+		nodes := startCluster(t, network, 3)
+		for _, n := range nodes {
+			n.agent.stop()
+			n.run("--admin", ":8500") // there, other paths need a token
+			f.add(n, "")
+		}
+		first := f.holder()
+		first.Configure("rule add sport 7946 blackhole", "rule add dport 7946 blackhole")
+		testutil.Eventually(t, "another host has the address", func() bool { return f.holder() != first })
+		first.awaitOutput("This node reaches no other node", "problems")
+
+		for _, n := range nodes {
+			if n != first {
+				n.PowerOff()
+			}
+		}
+		testutil.Eventually(t, "the last host has the address", func() bool { return f.state(first) == "MASTER" })
+	})
+}
+
 // freeze returns when the agent no longer runs.
 func freeze(n *node) {
 	n.agent.signal(syscall.SIGSTOP)

@@ -22,6 +22,8 @@ func TestJoiningNodeDoesNotDenyThatRoutesExist(t *testing.T) {
 		next := newNode(t, network.Add())
 		next.launch([]string{programs.Path(t, "agent")}, "--join", first.token())
 		next.await("/ping", "not_ready")
+		next.awaitOutput(first.IP+":7946", "status")
+		next.awaitOutput(first.IP+":7946", "problems")
 		first.Connect()
 		next.await("/ping", "pong")
 		next.await("/other", "no_route")
