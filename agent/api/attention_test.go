@@ -71,20 +71,23 @@ func TestStorageIsWhyTheOnlyVoterStopsWrites(t *testing.T) {
 }
 
 func TestNodeThatReachesNobodySuspectsItself(t *testing.T) {
-	nodes := []NodeStats{{Member: Member{Node: "b", Status: StatusDead}}}
+	dead := NodeStats{Member: Member{Status: StatusDead}}
+	stopped := NodeStats{Member: Member{Status: StatusDead, Stopped: true}}
 	codes := func(all []Attention) string {
 		return strings.Join(xslices.Map(all, func(a Attention) string { return a.Code }), " ")
 	}
 	for _, test := range []struct {
 		cluster ClusterStatus
+		others  []NodeStats
 		want    string
 	}{
-		{ClusterStatus{Alive: 1, Members: 3, Voters: 3, Reachable: 1}, "node_cut_off no_quorum"},
-		{ClusterStatus{Alive: 1, Members: 2, Voters: 1, Stale: true}, "node_cut_off no_quorum"},
-		{ClusterStatus{Alive: 1, Members: 2, Voters: 1, Reachable: 1}, "node_down"},
-		{ClusterStatus{Alive: 2, Members: 3, Voters: 3, Reachable: 2}, "node_down"},
+		{ClusterStatus{Alive: 1, Voters: 3, Reachable: 1}, []NodeStats{dead, dead}, "node_cut_off no_quorum"},
+		{ClusterStatus{Alive: 1, Voters: 3, Reachable: 1, Stale: true}, []NodeStats{stopped, stopped}, "no_quorum node_down"},
+		{ClusterStatus{Alive: 1, Voters: 1, Stale: true}, []NodeStats{dead}, "node_cut_off no_quorum"},
+		{ClusterStatus{Alive: 1, Voters: 1, Reachable: 1}, []NodeStats{dead}, "node_down"},
+		{ClusterStatus{Alive: 2, Voters: 1, Reachable: 1}, []NodeStats{dead, dead}, "node_down"},
 	} {
-		if got := codes(attentionOf(&test.cluster, nodes, nil, stats.Report{}, nil)); got != test.want {
+		if got := codes(attentionOf(&test.cluster, test.others, nil, stats.Report{}, nil)); got != test.want {
 			t.Errorf("%+v: got %s, want %s", test.cluster, got, test.want)
 		}
 	}

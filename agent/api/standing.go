@@ -1,6 +1,10 @@
 package api
 
-import "fmt"
+import (
+	"fmt"
+
+	"grapevine/internal/operation"
+)
 
 // ClusterStatus is the cluster's part of a Status.
 type ClusterStatus struct {
@@ -24,10 +28,11 @@ type ClusterStatus struct {
 const CutOffRemedy = "check this host's network, and that its firewall admits the gossip port over TCP and UDP; " +
 	"ask another node before you remove a node or recover the cluster"
 
-// IsCutOff reports whether the node reaches none of the others, and so is more likely to have the fault than they are. A leader
-// with only one other node has no reason to think so. c may be nil.
-func (c *ClusterStatus) IsCutOff() bool {
-	return c != nil && c.Alive == 1 && (c.Members > 2 || c.Members == 2 && c.Stale)
+// IsCutOff reports whether the node reaches none of the members that should be running, and so is more likely to have the fault
+// than they are. A leader that misses only one has no reason to think so. c may be nil.
+func (c *ClusterStatus) IsCutOff(members []Member) bool {
+	missing := len(operation.Only(members, func(m Member) bool { return !m.Self && !m.IsOff() }))
+	return c != nil && c.Alive == 1 && (missing > 1 || (missing == 1 && c.Stale))
 }
 
 // clusterStatus returns nil for a node without a cluster.

@@ -27,13 +27,7 @@ func localWindows(s *command.Session, listNodes func() (live, dead []string, err
 	}
 	ctx, cancel := context.WithTimeout(s.Context, localWindowsTimeout)
 	defer cancel()
-	lists := peer.Map(nodes, idleCalls, func(node string) *api.MaintenanceList {
-		var list api.MaintenanceList
-		if s.Agent.Fetch(ctx, command.Request{Endpoint: endpoint.ListMaintenance, Query: url.Values{"node": {node}}}, &list) != nil {
-			return nil
-		}
-		return &list
-	})
+	lists := peer.Map(nodes, idleCalls, func(node string) *api.MaintenanceList { return askWindows(ctx, s, node) })
 	var silent []string
 	for i, list := range lists {
 		if list == nil {
@@ -52,6 +46,15 @@ func localWindows(s *command.Session, listNodes func() (live, dead []string, err
 		notices = append(notices, notAsked(escape.CutList(silent, 5)))
 	}
 	return notices
+}
+
+// askWindows returns the maintenances of a node, or nil if it doesn't answer.
+func askWindows(ctx context.Context, s *command.Session, node string) *api.MaintenanceList {
+	var list api.MaintenanceList
+	if s.Agent.Fetch(ctx, command.Request{Endpoint: endpoint.ListMaintenance, Query: url.Values{"node": {node}}}, &list) != nil {
+		return nil
+	}
+	return &list
 }
 
 func notAsked(nodes string) spec.Fault {

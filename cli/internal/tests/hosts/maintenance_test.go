@@ -21,6 +21,16 @@ func TestWaitIdleWithABrokenLinkAndASharedName(t *testing.T) {
 	})
 }
 
+func TestWaitIdleIgnoresANodeThatHasStopped(t *testing.T) {
+	t.Parallel()
+	hosttest.Run(t, func(network *hosttest.Network) {
+		nodes := startCluster(t, network, 2)
+		nodes[1].agent.stop()
+		nodes[0].awaitOutput(`"stopped": true`, "members", "-o", "json")
+		nodes[0].wantOutput("no requests in flight on 1 node", "maintenance", "on", "--yes", "--wait-idle", "--timeout", "1m")
+	})
+}
+
 func TestOffNamesTheLocalWindowOfAnotherNode(t *testing.T) {
 	t.Parallel()
 	hosttest.Run(t, func(network *hosttest.Network) {
