@@ -24,13 +24,7 @@ func (v View) ChangedSince(before View) (keys []Key, ok bool) {
 	if !ok {
 		return nil, false
 	}
-	own, remembered := v.own.trail.since(before.own.mark, v.own.mark)
-	if !remembered {
-		for was, is := range before.own.keys.differences(v.own.keys) {
-			own = append(own, cmp.Or(is, was).Key)
-		}
-	}
-	if len(own) > 0 {
+	if own := v.OwnedChangedSince(before); len(own) > 0 {
 		keys = append(keys, own...)
 		slices.Sort(keys)
 	}
@@ -39,6 +33,17 @@ func (v View) ChangedSince(before View) (keys []Key, ok bool) {
 		keys = xslices.Distinct(keys)
 	}
 	return keys, true
+}
+
+// OwnedChangedSince is ChangedSince for the ephemeral keys alone. before may be any view, also the zero View.
+func (v View) OwnedChangedSince(before View) []Key {
+	keys, remembered := v.own.trail.since(before.own.mark, v.own.mark)
+	if !remembered {
+		for was, is := range before.own.keys.differences(v.own.keys) {
+			keys = append(keys, cmp.Or(is, was).Key)
+		}
+	}
+	return keys
 }
 
 // since returns the keys that changed between two hashes. end must be the hash of the view that t belongs to.
