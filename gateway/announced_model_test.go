@@ -56,9 +56,24 @@ func TestAnnouncedModel(t *testing.T) {
 			samePlan(t, g.live, anew)
 			table, _ := New(Options{}).compile(nil, anew)
 			sameTable(t, g.Table(), table)
+			sameMissed(t, g.Table(), table)
 			checkReferences(t, g)
 		}
 	})
+}
+
+func sameMissed(t *rapid.T, got, want *Table) {
+	describe := func(table *Table) (all []string) {
+		for _, path := range []string{"/a/x", "/a/b", "/b"} {
+			for _, c := range cmp.Or(table.missed, &missedServices{rules: new(routing.Trie)}).rules.Candidates(&routing.Request{Path: []byte(path)}) {
+				all = append(all, path+" "+string(c.Rule.ID))
+			}
+		}
+		return all
+	}
+	if !slices.Equal(describe(got), describe(want)) {
+		t.Fatalf("the missed services are %q; want %q", describe(got), describe(want))
+	}
 }
 
 // checkSuccessors checks that an announced route without active instances takes no requests from one with the same path.
@@ -86,6 +101,12 @@ func changeSomething(t *rapid.T, store *kv.Store, own *kv.Own, seq *uint64) {
 	value := fmt.Appendf(nil, `{"path":%q,"address":"http://h%d:1","version":%q,"requireAuth":%t}`,
 		rapid.SampledFrom([]string{"/a/{**rest}", "/b", "/a/b"}).Draw(t, "path"), rapid.IntRange(1, 5).Draw(t, "address"),
 		rapid.SampledFrom([]string{"", "1.0.0", "1.10.0"}).Draw(t, "version"), rapid.IntRange(0, 7).Draw(t, "auth") == 0)
+	switch rapid.IntRange(0, 5).Draw(t, "kind") {
+	case 0:
+		value = []byte(`{"path":"/b","starting":true}`)
+	case 1:
+		value = fmt.Appendf(value[:len(value)-1], `,"ranks":[{"route":%q,"rank":1}]}`, id)
+	}
 	switch rapid.IntRange(0, 8).Draw(t, "what") {
 	case 0, 1, 2:
 		noError(t, own.Put(key, value))
@@ -140,7 +161,7 @@ type model struct{ lingering map[string]bool }
 
 type claim struct {
 	Path, Address, Version string
-	RequireAuth            bool
+	RequireAuth, Starting  bool
 	key                    string
 	own                    kv.Ownership
 }
@@ -154,6 +175,9 @@ func (m *model) check(t *rapid.T, g *Gateway, view kv.View) {
 	for entry := range view.Under("gateway/instances") {
 		s := claim{key: string(entry.Key), own: *entry.Own}
 		noError(t, json.Unmarshal(entry.Value, &s))
+		if s.Starting {
+			continue
+		}
 		id := strings.Split(s.key, "/")[2]
 		all[id], byAddress[s.Address] = append(all[id], s), append(byAddress[s.Address], s)
 	}

@@ -172,13 +172,13 @@ func (t *Table) explain(q Question) (Explanation, error) {
 	e.Match = string(path.Canonical)
 	found, err := t.match(&matched, path, query)
 	if !admitted {
-		found.route = nil
+		found.route, found.missed = nil, nil
 	}
 	var instead *route
 	var service spec.RouteID
-	if found.route != nil {
-		service = spec.RouteID(found.route.id)
-		instead = t.filesInstead(x, &matched, found.route, path, query)
+	if first := cmp.Or(found.route, found.missed); first != nil {
+		service = spec.RouteID(first.id)
+		instead = t.filesInstead(x, &matched, first, path, query)
 		found.route = cmp.Or(instead, found.route)
 	}
 	ask := &routing.Request{
@@ -430,6 +430,9 @@ func (t *Table) decide(e *Explanation, x *exchange.Exchange, kind probe, found m
 		return
 	}
 	e.Status, e.Code, e.Detail = x.Response.Status, x.Reason, detailOf(err, found.allow)
+	if found.missed != nil {
+		e.Detail, e.Setting = t.explainMissed(found.missed.id), "the announcements of route "+found.missed.id
+	}
 	if bad, ok := errors.AsType[*routing.PathError](err); ok && bad.Setting != "" {
 		e.Setting = bad.Setting + errcode.InRoute
 	}

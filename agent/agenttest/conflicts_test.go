@@ -59,7 +59,6 @@ func TestAnnouncersLearnOfConflicts(t *testing.T) {
 		there, endThere := startLeases(t, s.Nodes[1])
 		defer endThere()
 		for _, row := range []struct{ first, second, reason, status string }{
-			{"orders a /p 1 1", "invoices b /p 2 1", "comes first", `"id":"orders","state":"hidden"`},
 			{"u a /u 3 1", "v b /v 3 1", "same address", `"id":"u","state":"hidden"`},
 			{"vote a /old 4 1", "vote b /new 5 2", "elect", "1 of 2 instances get no requests"},
 			{"twin a /twin 6 1", "twin a /twin 7 1", "same id", `"duplicateInstances":["twin/a"]`},
@@ -79,6 +78,15 @@ func TestAnnouncersLearnOfConflicts(t *testing.T) {
 			winner.Close()
 			wantConflicts(t, loser, "ended")
 		}
+
+		// The later service loses, although its id comes first.
+		first := announceAs(t, here, "orders a /p 1 1")
+		wantConflicts(t, first, "")
+		later := announceAs(t, there, "invoices b /p 2 1")
+		testutil.Contains(t, wantConflicts(t, later, "unused"), `"orders" comes first`)
+		wantConflicts(t, first, "displacing")
+		first.Close()
+		wantConflicts(t, later, "ended")
 
 		// A rolling deploy, and a restart at the same address.
 		old := announceAs(t, here, "shop a /shop 8 1")

@@ -201,6 +201,38 @@ func TestDismissalOfADeletedRouteIncludesItsHost(t *testing.T) {
 	})
 }
 
+func TestDismissalReleasesThePathsOfACrashedService(t *testing.T) {
+	simulate(t, 1, 1, func(t *testing.T, sim *agenttest.Simulation) {
+		const instance = "gateway/instances/mail/1"
+		s, n := newVisitedSite(t, sim, 1), sim.Nodes[0]
+		n.MustSet("gateway/routes/all", respond("/{**rest}", "site"))
+		crash := func() {
+			s.must(ownKeys(t, n).Put(instance, []byte(`{"path":"/mail","tunnel":true}`)))
+			time.Sleep(time.Second)
+			s.must(ownKeys(t, n).Withdraw(instance))
+			time.Sleep(2 * time.Minute)
+		}
+		dismiss := func() { s.call(sim.Nodes[1], "POST", "/v1/problems/dismiss", `{"ids":["route:mail"]}`) }
+		want := func(when string, status int) {
+			for _, node := range sim.Nodes {
+				w := httptest.NewRecorder()
+				node.Gateway.ServeHTTP(w, httptest.NewRequest("POST", "http://mail.test/mail", nil))
+				if w.Code != status {
+					t.Errorf("%s: %s responds with %d, want %d", when, node.Name, w.Code, status)
+				}
+			}
+		}
+		crash()
+		want("after the crash", 503)
+		dismiss()
+		want("after the dismissal", 200)
+		crash()
+		want("after a crash within a minute of the dismissal", 200)
+		crash()
+		want("after a later crash", 503)
+	})
+}
+
 func TestCrashedServiceWithFewClientsStaysCritical(t *testing.T) {
 	simulate(t, 1, 0, func(t *testing.T, sim *agenttest.Simulation) {
 		const instance = "gateway/instances/rare/1"

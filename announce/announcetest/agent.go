@@ -106,16 +106,23 @@ func (a *Agent) Addr() string { return a.addr }
 // ServeHTTP implements the part of the agent's API for announcements.
 func (a *Agent) ServeHTTP(w http.ResponseWriter, r *http.Request) { a.mux.ServeHTTP(w, r) }
 
-// Instances returns the announced instances by key.
+// Instances returns the announced instances by key, without placeholders.
 func (a *Agent) Instances() []Instance {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var all []Instance
 	for _, l := range a.leases {
-		all = append(all, l.instance)
+		if !l.instance.Starting {
+			all = append(all, l.instance)
+		}
 	}
 	slices.SortFunc(all, func(x, y Instance) int { return cmp.Compare(x.Key(), y.Key()) })
 	return all
+}
+
+// Starting reports whether a route has a placeholder.
+func (a *Agent) Starting(routeID string) bool {
+	return slices.ContainsFunc(a.of(routeID), func(l *lease) bool { return l.instance.Starting })
 }
 
 // Wait waits until the announced instances satisfy a condition.

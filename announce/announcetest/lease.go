@@ -28,7 +28,8 @@ type Announcement struct {
 	AllowAnonymous   bool              `json:"allowAnonymous"`
 	Claims           []Claim           `json:"claims"`
 	Address          string            `json:"address"`
-	Tunnel           bool              `json:"tunnel"` // this agent sends no requests through it
+	Tunnel           bool              `json:"tunnel"`   // this agent sends no requests through it
+	Starting         bool              `json:"starting"` // it is a placeholder
 	Version          string            `json:"version"`
 	Region           string            `json:"region"`
 	Weight           *int              `json:"weight"`
@@ -180,8 +181,9 @@ func (a *Agent) read(r *http.Request) (Announcement, *Problem) {
 	if a.refusal != nil {
 		return it, a.refusal
 	}
+	needsAddress := !it.Tunnel && !it.Starting
 	for _, field := range []struct{ name, value string }{{"routeId", it.RouteID}, {"path", it.Path}, {"address", it.Address}} {
-		if field.value == "" && (field.name != "address" || !it.Tunnel) {
+		if field.value == "" && (field.name != "address" || needsAddress) {
 			return it, &Problem{http.StatusUnprocessableEntity, "invalid", field.name + ": is missing"}
 		}
 	}

@@ -142,6 +142,39 @@ func TestPortFollowsTheAgentToANewAddress(t *testing.T) {
 	}
 }
 
+// The service has stopped cleanly each time before its next version starts.
+func TestVersionThatFailsToStartLeavesItsServiceDown(t *testing.T) {
+	testutil.Extended(t)
+	t.Parallel()
+	p := startAgent(t, t.TempDir())
+	start := func(args ...string) *wrapped {
+		return startWrapped(t, nil, append([]string{"--addr", "unix://" + p.socket, "--route", "x", "--path", "/x", "--address", "http://127.0.0.1:1"}, args...)...)
+	}
+	await := func(text string) {
+		t.Helper()
+		testutil.Eventually(t, text, func() bool {
+			_, body, _ := p.api("GET", "/v1/instances", "")
+			return strings.Contains(body, text)
+		})
+	}
+	stop := func(w *wrapped) {
+		w.signal(syscall.SIGTERM)
+		w.code()
+		await("its last instance has drained")
+	}
+	running := start("--", "sleep", "60")
+	await("serving")
+	stop(running)
+	starting := start("--wait-http", "/", "--", "sleep", "60")
+	await("its next instance is still starting")
+	if listed := p.listed(); len(listed) > 0 {
+		t.Errorf("the placeholder is listed: %v", listed)
+	}
+	stop(starting)
+	start("--", "/nowhere/nothing").code()
+	await("its last instance is gone")
+}
+
 func TestAnnounceReturnsExitCode(t *testing.T) {
 	testutil.Extended(t)
 	t.Parallel()

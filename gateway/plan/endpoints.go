@@ -45,8 +45,8 @@ func (f *Fleet) EndpointsOf(i *Instance) *endpoints.List {
 	return f.lists[i.Spec.EndpointsDigest]
 }
 
-// FormerEndpoints returns the endpoints that the last instances of a lingering fleet had. It returns nil if they
-// accepted all requests, or if the fleet doesn't linger. f may be nil.
+// FormerEndpoints returns the endpoints that the last instances of a fleet had. It returns nil if they
+// accepted all requests, or if the fleet has destinations. f may be nil.
 func (f *Fleet) FormerEndpoints() *endpoints.Table {
 	if f == nil {
 		return nil
@@ -54,7 +54,7 @@ func (f *Fleet) FormerEndpoints() *endpoints.Table {
 	return f.formerEndpoints
 }
 
-// lastEndpoints returns the result of FormerEndpoints for the fleet that lingers after f.
+// lastEndpoints returns the result of FormerEndpoints for the fleet that follows f.
 func (f *Fleet) lastEndpoints() *endpoints.Table {
 	if !f.hasDestinations() {
 		return f.formerEndpoints

@@ -4,8 +4,6 @@ import (
 	"encoding/json"
 	"sync/atomic"
 	"time"
-
-	"grapevine/gateway/spec"
 )
 
 // serviceHistory is what a node knows only in memory about a service without destinations. A restart passes it to the next
@@ -29,7 +27,7 @@ func (p *Plan) ServiceHistories() map[string][]byte {
 			continue
 		}
 		h := serviceHistory{State: f.state, Since: f.since, Left: f.left, Asked: f.asked.Load(), LingersUntil: f.Until}
-		h.serviceRecord = serviceRecord{Route: spec.Encode(f.elected.route), Protected: f.elected.protected, Beaten: f.elected.beaten}
+		h.encode(f.elected)
 		all[f.ID], _ = json.Marshal(h) // it has only valid JSON and plain values
 	}
 	return all

@@ -17,6 +17,7 @@ var itemExamples = map[reflect.Type]string{
 	reflect.TypeFor[[]Endpoint]():     `{"method": "GET", "path": "/orders/{id}"}`,
 	reflect.TypeFor[[]Grant]():        `{"token": "SHA-256 OF THE TOKEN", "routes": ["shop"], "paths": ["/shop/**"]}`,
 	reflect.TypeFor[[]Match]():        `{"name": "X-Beta", "value": "1"}`,
+	reflect.TypeFor[Ranks]():          `{"route": "shop", "rank": 1}`,
 	reflect.TypeFor[[]RedirectRule](): `{"pathRegex": "/old/(.*)", "to": "/new/$1"}`,
 	reflect.TypeFor[[]Replacement]():  `{"from": "/old", "to": "/new"}`,
 	reflect.TypeFor[[]Share]():        `{"cluster": "blue", "weight": 90}, {"cluster": "green", "weight": 10}`,

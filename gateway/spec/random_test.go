@@ -608,7 +608,8 @@ func settleTarget(t *rapid.T, r *Route) {
 func settleInstance(i *Instance) {
 	i.RouteID, i.InstanceID, i.PathRemovePrefix = "", "", ""
 	i.AllowAnonymous = i.AllowAnonymous && !i.RequireAuth && len(i.Claims) == 0
-	i.Tunnel = i.Address == ""
+	i.Starting = i.Starting && i.Address == ""
+	i.Tunnel = i.Address == "" && !i.Starting
 	if !time.Time.IsZero(i.StartedAt.Time) {
 		i.StartedAt.Time = i.StartedAt.UTC()
 	}

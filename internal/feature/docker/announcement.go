@@ -20,7 +20,8 @@ type announcement struct {
 	// refusedRoute is the id of the route that the agent has refused or withdrawn. It is read like refusal.
 	refusedRoute string
 
-	health chan bool // capacity 1: the latest health of the container, until the goroutine has read it
+	starting bool      // the container has only placeholders until it is healthy
+	health   chan bool // capacity 1: the latest health of the container, until the goroutine has read it
 }
 
 // begin starts an announcement. The announcement takes effect when the container's previous announcement has ended.
@@ -28,6 +29,7 @@ func (w *watcher) begin(t *tracked, routes []settings) *announcement {
 	live, end := context.WithCancel(context.Background())
 	a := &announcement{routes: routes, end: end, done: make(chan struct{}), health: make(chan bool, 1)}
 	a.drained, a.drain = context.WithCancel(live)
+	a.starting = !t.last.isHealthy()
 	previous, log := t.live, t.log
 	w.announced.Go(func() {
 		defer close(a.done)
@@ -92,7 +94,20 @@ func (a *announcement) isKept() bool {
 func (a *announcement) keep(live context.Context, shared announce.Config, log *slog.Logger) {
 	g := newGroup(a.drained, log)
 	defer g.stop(live, cmp.Or(shared.Drain, announce.DefaultDrain))
-	for _, route := range inStartOrder(a.routes, a.refusedRoute) {
+	routes := inStartOrder(a.routes, a.refusedRoute)
+	if a.starting {
+		for i, route := range routes {
+			config := shared
+			config.Route, config.Hosts, config.Path = route.Route, route.Hosts, route.Path
+			placeholder := announce.StartPlaceholder(config)
+			routes[i].OnChange = placeholder.OnChange
+			defer func() { placeholder.End(a.drained.Err() != nil && live.Err() == nil) }()
+		}
+		if !a.awaitHealth(true, nil) {
+			return
+		}
+	}
+	for _, route := range routes {
 		if err := g.start(live, route, shared); err != nil {
 			if refusal := err.Error(); live.Err() == nil && refusal != a.refusal {
 				log.Error("the container is not announced", "err", err, "route", route.Route)

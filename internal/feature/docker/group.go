@@ -69,6 +69,9 @@ func (g *group) start(live context.Context, route settings, shared announce.Conf
 	pending, accepted := context.WithCancel(g.whole)
 	defer accepted()
 	config.OnChange = func(s announce.Status) {
+		if route.OnChange != nil {
+			route.OnChange(s)
+		}
 		if s.State == announce.Ended {
 			g.cancel()
 		} else if s.State != announce.Connecting {

@@ -301,12 +301,10 @@ func (w *watcher) apply(ctx context.Context, id string, e event) error {
 		t.drain()
 		return nil
 	}
-	if c.isHealthy() {
+	if c.isHealthy() || t.live == nil || !t.live.isKept() {
 		w.announce(t, routes)
 	}
-	if t.live != nil {
-		t.live.setHealth(c.isHealthy())
-	}
+	t.live.setHealth(c.isHealthy())
 	return nil
 }
 

@@ -172,6 +172,29 @@ func TestOnlyHealthyContainersAreAnnounced(t *testing.T) {
 	h.announced(both[0])
 }
 
+func TestStartingContainerHasAPlaceholder(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		then   func(*dockertest.Engine)
+		drains int
+	}{
+		"healthy": {func(e *dockertest.Engine) { e.SetHealth("a", "healthy") }, 0},
+		"dies":    {func(e *dockertest.Engine) { e.Die("a") }, 0},
+		"stopped": {func(e *dockertest.Engine) { e.Kill("a", 15) }, 1},
+	} {
+		h := start(t)
+		c := shop("a", "1001")
+		c.Health = "starting"
+		h.docker.Run(c)
+		testutil.Eventually(t, name+": a placeholder", func() bool { return h.agent.Starting("shop") })
+		test.then(h.docker)
+		testutil.Eventually(t, name+": no placeholder", func() bool { return !h.agent.Starting("shop") })
+		if got := h.agent.Drains("shop"); got != test.drains {
+			t.Errorf("%s: %d drains, want %d", name, got, test.drains)
+		}
+	}
+}
+
 // The default id of the route is the name of the container.
 func TestRenamedContainer(t *testing.T) {
 	t.Parallel()

@@ -173,6 +173,8 @@ var neverSet = map[string]string{
 	"Instance.openapi":           "is fetched at any time",
 	"Instance.operatorWeight":    setByAgent,
 	"Instance.pathRemovePrefix":  setByGenerator,
+	"Instance.ranks":             setByAgent,
+	"Instance.starting":          "has no address",
 	"Instance.routeId":           setByGenerator,
 	"Instance.startedAt":         setByGenerator,
 	"Instance.tunnel":            "needs a client for tunnels",

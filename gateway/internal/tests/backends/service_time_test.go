@@ -17,6 +17,9 @@ import (
 	"grapevine/kv"
 )
 
+// keptFromSite is a part of the answer for a service whose route has expired.
+const keptFromSite = "down, or is still starting"
+
 // timedShop is a gateway in fake time, with a catch-all and one instance of the service shop.
 type timedShop struct {
 	*gatewaytest.Announcer
@@ -79,7 +82,7 @@ func TestLingerBeginsAtTheEndOfAMaintenance(t *testing.T) {
 				}
 				s.wantAfter(48*time.Hour-time.Second, plan.ServiceMaintenance, "maintenance")
 				s.wantAfter(30*time.Second, plan.ServiceDown, "no_destination")
-				s.wantAfter(2*time.Second, plan.ServiceDown, "site")
+				s.wantAfter(2*time.Second, plan.ServiceDown, keptFromSite)
 			})
 		}
 	}
@@ -89,7 +92,7 @@ func TestServiceStaysDown(t *testing.T) {
 	withTimedShop(t, func(s *timedShop) {
 		s.crash()
 		for range 24 {
-			s.wantAfter(59*time.Minute, plan.ServiceDown, "site")
+			s.wantAfter(59*time.Minute, plan.ServiceDown, keptFromSite)
 		}
 		s.wantAfter(25*time.Minute, "", "site")
 
@@ -158,7 +161,7 @@ func TestStoppedServicesLeaveRoomForACrashedOne(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		s.crash()
-		s.wantAfter(time.Minute, plan.ServiceDown, "site")
+		s.wantAfter(time.Minute, plan.ServiceDown, keptFromSite)
 		known := 0
 		for i := range stopped {
 			if there, _ := s.Gateway.Table().FindCluster(fmt.Sprint("s", i)); there {

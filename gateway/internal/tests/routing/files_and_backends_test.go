@@ -128,6 +128,12 @@ func TestFilesSurviveAnnouncedEndpoints(t *testing.T) {
 	check(whileGone)
 	f.Put("gateway/config/announce", `{"linger":"1h"}`) // all routes are built again
 	check(whileGone)
+	f.Put("gateway/config/announce", `{"linger":"1ms"}`)
+	a.AnnounceShop("1", to, "endpointsDigest", a.Listed(`[{"method":"GET","path":"/{id}/items"}]`))
+	a.Do(a.Own.Withdraw(gatewaytest.InstanceKey("shop/1")))
+	testutil.Eventually(t, "the route expires", func() bool { return f.Explain("/shop/7/items").Route == "" })
+	check(whileGone)
+	f.Put("gateway/config/announce", `{"linger":"1h"}`)
 	a.AnnounceShop("1", to)
 	a.Do(a.Own.Withdraw(gatewaytest.InstanceKey("shop/1")))
 	check(map[string]string{"GET /shop/app.js": "503"}) // without a list, the service had all its paths

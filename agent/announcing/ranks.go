@@ -1,0 +1,178 @@
+package announcing
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/sleep"
+	"grapevine/kv"
+)
+
+// Services with the same host and path are ranked in the order of their arrival. See docs/design/services.md#ranks.
+
+const (
+	ranksLevel = 11
+	// maxRanks limits the ranks of other services in an instance's value.
+	maxRanks     = 8
+	catchUpEvery = 20 * time.Millisecond
+)
+
+// awaitOthers delays a new instance while the node may not know the services that run already.
+func (l *Leases) awaitOthers(ctx context.Context, key kv.Key) {
+	if _, known := l.o.Store.View().Get(key); known || l.o.CatchingUp == nil {
+		return
+	}
+	for l.o.CatchingUp() && sleep.For(ctx, catchUpEvery) {
+	}
+}
+
+// hasOlderNodes reports whether a node may be unable to read ranks and placeholders. That is also so while this node starts.
+func (l *Leases) hasOlderNodes() bool { return l.o.Level != nil && l.o.Level() < ranksLevel }
+
+// ranksFor returns the ranks of an announcement, or nil if no service comes before it.
+func (l *Leases) ranksFor(a *Announcement) (ranks spec.Ranks) {
+	if a.Instance.Starting {
+		return nil
+	}
+	if l.hasOlderNodes() {
+		before, _ := l.stored(a.Key)
+		return cmp.Or(before, new(spec.Instance)).Ranks
+	}
+	l.rivals.follow(l.o.Store.View())
+	own := spec.RouteID(a.Route)
+	for _, at := range matchesOf(a.Instance.Hosts, a.Instance.Path) {
+		for _, r := range l.rivals.upTo(own, at) {
+			i := slices.IndexFunc(ranks, func(other spec.Rank) bool { return other.Route == r.Route && other.Rank == r.Rank })
+			if i >= 0 {
+				ranks[i].Hosts = append(ranks[i].Hosts, at.host)
+			} else if r.Route == own || len(ranks) < maxRanks {
+				ranks = append(ranks, spec.Rank{Route: r.Route, Rank: r.Rank, Hosts: []spec.Host{at.host}})
+			}
+		}
+	}
+	for i, r := range ranks {
+		if len(r.Hosts) >= len(a.Instance.Hosts) {
+			ranks[i].Hosts = nil
+		}
+	}
+	return ranks
+}
+
+// dropUnreadableRanks removes the ranks of all leases after the downgrade of a node, which would not use their instances.
+func (l *Leases) dropUnreadableRanks() {
+	if l.o.Readable == nil || l.o.Readable(prefix, spec.Newer{Level: ranksLevel}) == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, lease := range l.byKey {
+		if instance := &lease.announcement.Instance; instance.Ranks != nil {
+			instance.Ranks = nil
+			_ = lease.write() // a smaller value exceeds no limit
+			l.receipts.wanted.Notify()
+		}
+	}
+}
+
+// match is a host, or "" for any host, with the shape of a path.
+type match struct {
+	host spec.Host
+	path string
+}
+
+func matchesOf(hosts []spec.Host, path spec.Path) (all []match) {
+	if len(hosts) == 0 {
+		hosts = []spec.Host{""}
+	}
+	for _, host := range hosts {
+		all = append(all, match{host, path.Template().Shape()})
+	}
+	return all
+}
+
+// statedRank is the rank of the service route, according to one instance of the service by.
+type statedRank struct {
+	by, route spec.RouteID
+	rank      int
+}
+
+// rivals is an index of the instances of all nodes. A node without a gateway has no route table that could be asked instead.
+type rivals struct {
+	view  kv.View
+	ranks map[match][]statedRank
+}
+
+// follow updates the index with the instances that have changed since the last call.
+func (x *rivals) follow(view kv.View) {
+	for _, key := range view.OwnedChangedSince(x.view) {
+		for at, r := range statedRanks(x.view, key) {
+			i := slices.Index(x.ranks[at], r)
+			x.ranks[at] = slices.Delete(x.ranks[at], i, i+1)
+			if len(x.ranks[at]) == 0 {
+				delete(x.ranks, at)
+			}
+		}
+		for at, r := range statedRanks(view, key) {
+			x.ranks[at] = append(x.ranks[at], r)
+		}
+	}
+	x.view = view
+}
+
+// statedRanks yields the ranks that the instance at a key states for each of its hosts. That of its own service is always among them.
+func statedRanks(view kv.View, key kv.Key) iter.Seq2[match, statedRank] {
+	return func(yield func(match, statedRank) bool) {
+		entry, there := view.Get(key)
+		ids, isInstance := strings.CutPrefix(string(key), prefix)
+		if !there || !isInstance {
+			return
+		}
+		decoded, err := spec.DecodeStored(string(key), entry.Value)
+		i, _ := decoded.Value.(*spec.Instance)
+		if err != nil || i == nil || i.Starting {
+			return
+		}
+		id, _, _ := strings.Cut(ids, "/")
+		by := spec.RouteID(id)
+		for _, at := range matchesOf(i.Hosts, i.Path) {
+			for _, r := range append(i.Ranks, spec.Rank{Route: by}) {
+				if r.AppliesTo(at.host) && !yield(at, statedRank{by, r.Route, r.Rank}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// upTo returns the ranks of the services that come before the service own, and its own rank unless that is 0. A service that
+// no instance knows comes last. Absent services are included only if own has named them before.
+func (x *rivals) upTo(own spec.RouteID, at match) (ranks spec.Ranks) {
+	known, named := map[spec.RouteID]int{}, map[spec.RouteID]bool{}
+	last := 0
+	for _, r := range x.ranks[at] {
+		known[r.route] = max(known[r.route], r.rank)
+		named[r.route] = named[r.route] || r.by == r.route || r.by == own
+		last = max(last, r.rank+1)
+	}
+	rank, isKnown := known[own]
+	if !isKnown {
+		rank = last
+	}
+	order := func(a, b spec.Rank) int { return cmp.Or(cmp.Compare(a.Rank, b.Rank), cmp.Compare(a.Route, b.Route)) }
+	self := spec.Rank{Route: own, Rank: rank}
+	for route, rank := range known {
+		if other := (spec.Rank{Route: route, Rank: rank}); named[route] && order(other, self) < 0 {
+			ranks = append(ranks, other)
+		}
+	}
+	slices.SortFunc(ranks, order)
+	if rank > 0 {
+		ranks = append(ranks, self)
+	}
+	return ranks
+}

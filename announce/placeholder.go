@@ -1,0 +1,62 @@
+package announce
+
+import (
+	"context"
+	"log/slog"
+	"time"
+)
+
+// placeholderWithin limits how long Placeholder.End waits for the gateways.
+const placeholderWithin = 2 * time.Second
+
+// Placeholder stands for an instance that is still starting. If the service has run before, its requests get 503 instead of
+// going to a broader route. A placeholder gets no requests.
+type Placeholder struct {
+	life     context.Context
+	withdraw context.CancelFunc
+	started  chan *Announcer // receives nil if the agent has refused it
+}
+
+// StartPlaceholder announces a placeholder for the instance with a Config, and doesn't wait. The caller must call End. Errors are
+// left to the instance's own announcement, because a cluster with nodes of an older release refuses every placeholder.
+func StartPlaceholder(c Config) *Placeholder {
+	p := &Placeholder{started: make(chan *Announcer, 1)}
+	p.life, p.withdraw = context.WithCancel(context.Background())
+	go func() {
+		a, _ := Start(p.life, Config{ // it has its own id, because that of the instance may still belong to the previous version
+			Agent: c.Agent, TLS: c.TLS, Token: c.Token, FindToken: c.FindToken, Route: c.Route, Hosts: c.Hosts, Path: c.Path,
+			Drain: -1, Logger: slog.New(slog.DiscardHandler), starting: true,
+		})
+		p.started <- a
+	}()
+	return p
+}
+
+// OnChange is for the instance's Config.OnChange. It withdraws the placeholder once all gateways serve the instance.
+func (p *Placeholder) OnChange(s Status) {
+	if s.Applied > 0 && s.Applied >= s.Of {
+		p.withdraw()
+	}
+}
+
+// End withdraws the placeholder, and must be called once. A service without instances is then down, unless stopped says that its
+// start was interrupted on purpose.
+func (p *Placeholder) End(stopped bool) {
+	defer p.withdraw()
+	defer time.AfterFunc(placeholderWithin, p.withdraw).Stop()
+	a := <-p.started
+	if a == nil {
+		return
+	}
+	defer a.Close()
+	if a.Status().State == Connecting {
+		return
+	}
+	select { // a gateway would not notice a placeholder that comes and goes between two of its tables
+	case <-a.Ready():
+	case <-a.Done():
+	}
+	if stopped && p.life.Err() == nil {
+		_, _ = a.Drain(p.life) // a gateway that misses the drain calls the service down, which loses no request
+	}
+}

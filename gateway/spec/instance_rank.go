@@ -1,0 +1,27 @@
+package spec
+
+import "slices"
+
+// Rank is the position of a service among those that announce the same host and path. The lowest rank gets the requests.
+type Rank struct {
+	Route RouteID `json:"route" owner:"none" required:"true" doc:"route id of the service"`
+	Rank  int     `json:"rank,omitzero" owner:"none" doc:"its rank; the lowest gets the requests"`
+	Hosts []Host  `json:"hosts,omitzero" owner:"none" doc:"the hosts for which it has this rank; empty: all hosts of the instance"`
+}
+
+// Ranks are the ranks of an instance's own service, and of the services that come before it.
+type Ranks []Rank
+
+// AppliesTo reports whether the rank holds for one of the instance's hosts.
+func (r Rank) AppliesTo(host Host) bool { return len(r.Hosts) == 0 || slices.Contains(r.Hosts, host) }
+
+// Of returns the rank of a service for a host, or 0 if it has none. Instances that have not seen each other can disagree. The
+// highest rank then counts, because missing knowledge only makes a rank too low.
+func (all Ranks) Of(route RouteID, host Host) (rank int) {
+	for _, r := range all {
+		if r.Route == route && r.AppliesTo(host) {
+			rank = max(rank, r.Rank)
+		}
+	}
+	return rank
+}
