@@ -85,16 +85,18 @@ func (r forRestart) Obey(o restart.Orders, recall restart.Recall) restart.Report
 	}
 	for _, instance := range o.Draining {
 		report.Instances[instance] = r.drain(kv.Key(instance))
+		if g.hasWrites(kv.Key(instance)) {
+			report.Busy = append(report.Busy, instance)
+		}
 	}
 	return report
 }
 
 func (r forRestart) drain(instance kv.Key) int64 {
 	c, d := r.g.Table().destinationOf(instance)
-	if d == nil {
-		return 0
+	if d != nil {
+		c.Shut(d)
 	}
-	c.Shut(d)
 	return r.g.inUse(instance, d)
 }
 

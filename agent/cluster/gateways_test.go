@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/gateway"
 	"grapevine/internal/operation"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
@@ -32,6 +33,8 @@ func TestGatewaysSayWhyTheyDontServeAChange(t *testing.T) {
 			testutil.ErrorContains(t, a.n.Drained(within(t, time.Second), b.node, instance, mark), "still has requests")
 		})
 		expect(t, took, 800*time.Millisecond)
+		b.gateway.fail(gateway.ErrBusy)
+		expect(t, a.n.Drained(t.Context(), b.node, instance, mark), gateway.ErrBusy)
 		closed := errors.New("closed")
 		b.gateway.fail(closed)
 		testutil.ErrorContains(t, a.n.Drained(t.Context(), b.node, instance, mark), "closed")

@@ -9,7 +9,9 @@ import (
 // Load counts the requests in flight to a destination and, if they are reported, their response times. It
 // belongs to the destination, not to a Balancer, and must not be copied. The zero Load is ready to use.
 type Load struct {
-	n            atomic.Int64
+	n atomic.Int64
+	// Writes counts those of the requests that have no response yet, and can't be repeated. The balancers don't use it.
+	Writes       atomic.Int32
 	responseTime responseTime
 	record       atomic.Pointer[autobalance.Record]
 }

@@ -82,6 +82,19 @@ func (r *Registry) InFlightAtFormer(instance kv.Key, live *Cluster) (n int64) {
 	return n
 }
 
+// HasWrites reports whether an instance owes the response to a request that can't be repeated, such as a POST. live is its
+// destination in the live table, or nil.
+func (r *Registry) HasWrites(instance kv.Key, live *Destination) bool {
+	r.unlisted.mu.Lock()
+	defer r.unlisted.mu.Unlock()
+	for load, of := range r.unlisted.loads {
+		if of.instance != nil && of.instance.Key == instance && load.Writes.Load() > 0 {
+			return true
+		}
+	}
+	return live != nil && live.load.Writes.Load() > 0
+}
+
 // hasLoad reports whether one of the destinations has taken over a load. c may be nil.
 func (c *Cluster) hasLoad(load *balance.Load) bool {
 	if c == nil || c.isDelayed() {

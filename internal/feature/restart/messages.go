@@ -107,6 +107,8 @@ type Report struct {
 	// Clusters has the exchanges by cluster, and with "" of all. Instances has those of Orders.Draining.
 	Clusters  map[string]int64 `json:"clusters,omitempty"`
 	Instances map[string]int64 `json:"instances,omitempty"`
+	// Busy lists those of Instances that have not yet answered a write.
+	Busy []string `json:"busy,omitempty"`
 	// Destinations has the exchanges by cluster and address.
 	Destinations map[string]map[string]int64 `json:"destinations,omitempty"`
 }

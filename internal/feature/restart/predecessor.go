@@ -239,17 +239,17 @@ func (p *Predecessor) Destinations() map[string]map[string]int64 {
 	return report.Destinations
 }
 
-// Drain stops the use of an instance, and counts the exchanges with it like InFlight.
-func (p *Predecessor) Drain(instance string) int64 {
+// Drain stops the use of an instance, and counts the exchanges with it like InFlight. busy means that one is an unanswered write.
+func (p *Predecessor) Drain(instance string) (open int64, busy bool) {
 	if p.isGone() {
-		return 0
+		return 0, false
 	}
 	p.mu.Lock()
 	p.draining[instance] = true
 	p.mu.Unlock()
 	report, ok := p.ask()
 	if !ok {
-		return max(report.Instances[instance], 1)
+		return max(report.Instances[instance], 1), false
 	}
 	if report.Instances[instance] == 0 { // it stays unused there
 		p.mu.Lock()
@@ -257,9 +257,9 @@ func (p *Predecessor) Drain(instance string) int64 {
 		p.mu.Unlock()
 	}
 	if open, counted := report.Instances[instance]; counted || p.isGone() {
-		return open
+		return open, slices.Contains(report.Busy, instance)
 	}
-	return 1 // another call has just taken the instance out of the orders
+	return 1, false // another call has just taken the instance out of the orders
 }
 
 // Stop makes the process stop as after SIGTERM, and waits for its end, or until ctx is done. While it is the main process, Stop

@@ -146,6 +146,44 @@ func TestDrainWaitsForAnInstanceThatIsNoDestinationAnyMore(t *testing.T) {
 	}
 }
 
+func TestDrainReportsAnUnansweredWrite(t *testing.T) {
+	for name, row := range map[string]struct {
+		method    string
+		successor []string
+		busy      bool
+	}{
+		"a write":                    {"POST", nil, true},
+		"a write to a former winner": {"POST", []string{"requireAuth", "true", "version", `"2"`}, true},
+		"a long poll":                {"GET", nil, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := gatewaytest.AnnounceTo(t, gatewaytest.Start(t, ""))
+			s := newSlowBackend(t, "slow")
+			a.Announce("r/slow", "/r/{**rest}", s.url)
+			var waiting sync.WaitGroup
+			waiting.Go(func() { a.Ask(row.method, "/r/wait") })
+			<-s.entered
+			a.Announce("r/b", "/r/{**rest}", gatewaytest.Backend(t, "b"), row.successor...)
+			drain(a, "r/slow")
+
+			ctx := t.Context()
+			if !row.busy { // only an unanswered write ends the call early
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithCancel(ctx)
+				cancel()
+			}
+			if err := drained(a, ctx, "r/slow"); err == nil || errors.Is(err, gateway.ErrBusy) != row.busy {
+				t.Errorf("got %v, want an error that is ErrBusy: %t", err, row.busy)
+			}
+			close(s.free)
+			waiting.Wait()
+			if err := drained(a, t.Context(), "r/slow"); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
 // A request that began with an older table doesn't reach an instance that has drained since. It goes to another
 // one.
 func TestLateRequestAvoidsDrainedInstance(t *testing.T) {
