@@ -28,6 +28,11 @@ func TestFailedWaitsNameUnreachableNodes(t *testing.T) {
 	wantUnreachable(t, "instances drain shop/a", "POST /v1/instances/shop/a/drain", applied, command.ExitWait)
 }
 
+func TestDrainFailsWithoutAnUnreachableGateway(t *testing.T) {
+	answer := map[string]any{"confirmed": 2, "of": 2, "unreachable": []string{"edge-9"}}
+	wantUnreachable(t, "instances drain shop/a", "POST /v1/instances/shop/a/drain", answer, command.ExitWait)
+}
+
 func TestChangesNameUnreachableNodes(t *testing.T) {
 	for line, request := range map[string]string{
 		"force-leave edge-3 --yes":    "DELETE /v1/members/edge-3",
