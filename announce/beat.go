@@ -50,6 +50,8 @@ type heartbeat struct {
 	ErrorRate *float64 `json:"errorRate,omitempty"`
 	Unready   *bool    `json:"unready,omitempty"`
 	Resume    bool     `json:"resume,omitempty"`
+
+	ExitStatus *int `json:"exitStatus,omitempty"`
 }
 
 // beat sends heartbeats until the lease ends. Errors are only logged: if the agent is gone, the lease ends too.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"grapevine/agent/announcing"
+	"grapevine/gateway"
 	"grapevine/kv"
 )
 
@@ -24,6 +25,7 @@ type node struct {
 	store    *kv.Store
 	own      *kv.Own
 	gateways *gateways
+	crashes  []announcing.Crash
 }
 
 // bubble runs f with a node, in fake time.
@@ -50,6 +52,7 @@ func newNode(t *testing.T, most int) *node {
 	n := &node{t: t, store: store, own: own, gateways: newGateways("a", "b", "c")}
 	n.Leases = announcing.New(announcing.Options{
 		Node: self, Region: "eu", Own: own, Store: store, Gateway: effective{}, Gateways: n.gateways, Logger: quiet(), Most: most,
+		OnCrash: func(c announcing.Crash) { n.crashes = append(n.crashes, c) },
 	})
 	var tasks sync.WaitGroup
 	leases := n.Leases // a test may replace n.Leases
@@ -81,6 +84,8 @@ type gateways struct {
 	living  []announcing.Node
 	changed chan struct{}
 	done    map[string]chan struct{} // closed when the gateway confirms
+	// busyUntil is when the instance answers its last write.
+	busyUntil time.Time
 }
 
 func newGateways(names ...string) *gateways {
@@ -138,6 +143,11 @@ func (g *gateways) Applied(ctx context.Context, node string, _ kv.OwnerMark) err
 func (*gateways) AbsentGateways() ([]announcing.Node, bool) { return nil, false }
 
 func (g *gateways) Drained(ctx context.Context, node string, _ kv.Key, _ kv.OwnerMark) error {
+	if time.Until(g.busyUntil) > 500*time.Millisecond {
+		time.Sleep(500 * time.Millisecond)
+		return gateway.ErrBusy
+	}
+	time.Sleep(time.Until(g.busyUntil))
 	return g.wait(ctx, node)
 }
 

@@ -38,18 +38,24 @@ func allowed(policy *spec.Announce, a Announcement, token string) error {
 	return &DeniedError{problem}
 }
 
-// HasGrant reports whether the policy has a grant for a token. l may be nil.
-func (l *Leases) HasGrant(token string) bool {
+// Policy returns the policy that is in effect, from the store or the node's files, or nil. l may be nil.
+func (l *Leases) Policy() *spec.Announce {
 	if l == nil {
-		return false
+		return nil
 	}
 	if l.o.ReadPolicy != nil {
 		l.o.ReadPolicy()
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	return l.policy
+}
+
+// HasGrant reports whether the policy has a grant for a token. l may be nil.
+func (l *Leases) HasGrant(token string) bool {
+	policy := l.Policy()
 	client := grants.Client{Token: HashToken(token)}
-	return l.policy != nil && slices.ContainsFunc(l.policy.Grants, client.Holds)
+	return policy != nil && slices.ContainsFunc(policy.Grants, client.Holds)
 }
 
 // ClientOf returns who has announced an instance, if its lease is on this node. l may be nil.

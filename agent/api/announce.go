@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"net"
 	"net/http"
@@ -17,11 +18,8 @@ import (
 	"grapevine/internal/operation/endpoint"
 )
 
-// Default time limits of a drain handshake.
-const (
-	clientDrain   = 5 * time.Second
-	operatorDrain = 30 * time.Second
-)
+// operatorDrain is the default time limit of an operator's drain.
+const operatorDrain = 30 * time.Second
 
 // typeLines is the media type of JSON objects separated by newlines.
 const typeLines = "application/x-ndjson"
@@ -33,7 +31,7 @@ type Beaten struct {
 
 func leaseOperations(a *API) []operation.Operation {
 	noSuchLease := operation.Fails(404, "not_found: there is no such lease, or it has ended")
-	drainTimeout := operation.Param{Name: "timeout", Text: "how long to wait for the gateways; 5s by default, at most 10m"}
+	drainTimeout := operation.Param{Name: "timeout", Text: "how long to wait for the gateways, at most 10m; by default 5s, and longer while a write, such as a POST, is unanswered"}
 	return []operation.Operation{
 		{
 			Endpoint: endpoint.Announce, Serve: a.announce, Endless: true,
@@ -83,6 +81,18 @@ func leaseOperations(a *API) []operation.Operation {
 			Responses: []operation.Response{{Status: 204, Text: "it is withdrawn"}, noSuchLease},
 		},
 	}
+}
+
+// checkFirstGrant refuses a first grant without a default while services are announced, because from then on, all services of
+// other hosts need a grant.
+func (a *API) checkFirstGrant(key string, written *spec.Announce) error {
+	old := cmp.Or(a.Leases.Policy(), new(spec.Announce))
+	isFirst := len(written.Grants) > 0 && len(old.Grants) == 0 && old.Default != "deny"
+	if !isFirst || written.Default != "" || isEmpty(a.Store.View().Under(instancePrefix)) {
+		return nil
+	}
+	return invalidValue(key, "default", "is missing, so the first grant would withdraw each service that announces itself from another host without one: "+
+		"write default: allow, and remove it or change it to deny when all services have grants")
 }
 
 func announceFailure(err error) *operation.Failure {
@@ -147,7 +157,11 @@ func (a *API) announce(c *operation.Call) error {
 	defer a.Announcers.Add(c.Token, plan.IDOf(plan.FleetKey(wanted.Key)))()
 	c.W.Header().Set("Content-Type", typeLines)
 	c.W.Header().Set("Cache-Control", "no-store")
-	return tell(c, lease, accepted)
+	err = tell(c, lease, accepted)
+	if context.Cause(c.R.Context()) == errTokenEnded {
+		lease.Revoke()
+	}
+	return err
 }
 
 // tell sends events until the last one, or until the client is gone, which is no error.
@@ -230,8 +244,12 @@ func beat(c *operation.Call, lease *announcing.Lease) error {
 }
 
 func drainLease(c *operation.Call, lease *announcing.Lease) error {
-	ctx, cancel := c.WithTimeout(clientDrain)
-	defer cancel()
+	ctx := c.R.Context()
+	if c.Timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, c.Timeout)
+		defer cancel()
+	}
 	return c.Result(lease.Drain(ctx, announcing.ByClient, "its process is about to end"))
 }
 

@@ -14,7 +14,7 @@ type Cluster interface {
 	Leader() string
 	// Members returns a new list of all known nodes, including this one.
 	Members() []Member
-	// Reports returns false for a node that can't take part, because it has no gateway.
+	// Reports returns false for a node that can't be the reporter or a replica, because it has no gateway.
 	Reports(node string) bool
 	// Call calls Recorder.Answer on another node.
 	Call(ctx context.Context, to Member, request Request) (Response, error)
@@ -39,8 +39,8 @@ func participants(c Cluster) (replicas, others []Member) {
 	xslices.SortBy(members, func(m Member) string { return m.ID })
 	for _, m := range members {
 		switch {
-		case !m.Alive || !c.Reports(m.ID):
-		case m.ReadOnly:
+		case !m.Alive:
+		case m.ReadOnly || !c.Reports(m.ID): // a node without a gateway reports only crashes
 			readOnly = append(readOnly, m)
 		case m.Voter:
 			voters = append(voters, m)

@@ -52,10 +52,13 @@ const (
 	CertificateServed  Kind = "certificate.served"
 )
 
+// InstanceCrashed is the kind of the event that reports a Crash. No problem begins or ends with it.
+const InstanceCrashed Kind = "instance.crashed"
+
 // outageExpired ends an outage without a recovery.
 const outageExpired Kind = "outage.expired"
 
-var verdictKinds = []Kind{CanaryPromoted, CanaryAborted, ChangeReverted, CertificateWaiting, CertificateOrdered, CertificateServed, QuotaWarning, QuotaExhausted}
+var verdictKinds = []Kind{CanaryPromoted, CanaryAborted, ChangeReverted, CertificateWaiting, CertificateOrdered, CertificateServed, QuotaWarning, QuotaExhausted, InstanceCrashed}
 
 // problemType describes the two events of a problem.
 type problemType struct {
@@ -173,13 +176,13 @@ type Event struct {
 	SeenBy     []string            `json:"seenBy,omitempty" doc:"names of up to five nodes that saw the problem first"`
 	Callers    []string            `json:"callers,omitempty" doc:"those that have reached the threshold of a quota: the name of a consumer, or a text such as tenant acme or user ann of main"`
 	Reporter   string              `json:"reporter" doc:"name of the node that recorded it"`
-	Resolves   string              `json:"resolves,omitempty" doc:"id of the event with which the problem began; absent: a problem begins with this event; its own id: it reports a verdict on a change, the state of a host, or a quota"`
+	Resolves   string              `json:"resolves,omitempty" doc:"id of the event with which the problem began; absent: a problem begins with this event; its own id: it reports a verdict on a change, the state of a host, a quota, or a crash"`
 	Deliveries map[string]Delivery `json:"deliveries,omitempty" doc:"state of the delivery to each webhook"`
 }
 
-// IsBad reports whether a problem begins with the event, a change has failed, or a quota runs out.
+// IsBad reports whether a problem begins with the event, a change has failed, an instance has crashed, or a quota runs out.
 func (e Event) IsBad() bool {
-	return e.Resolves == "" || e.Kind == CanaryAborted || e.Kind == ChangeReverted || e.Subject.Policy != ""
+	return e.Resolves == "" || slices.Contains([]Kind{CanaryAborted, ChangeReverted, InstanceCrashed}, e.Kind) || e.Subject.Policy != ""
 }
 
 // Delivery is the state of one event for one webhook.

@@ -40,6 +40,7 @@ type node struct {
 	deaf                bool // it reaches the others, but knows no leader
 	listed              bool // gossip lists it as alive, even if it is dead
 	problems            []Problem
+	crashes             []Crash
 	evidence            Evidence // for all subjects
 }
 
@@ -58,7 +59,8 @@ func simulate(t *testing.T, size int, test func(*simulation)) {
 }
 
 func (n *node) start() {
-	r := New(Options{ID: n.name, Name: n.name, Cluster: n, Gateway: n, File: n.file, Logger: slog.New(slog.DiscardHandler)})
+	crashes := func() []Crash { return locked(n, func() []Crash { return n.crashes }) }
+	r := New(Options{ID: n.name, Name: n.name, Cluster: n, Gateway: n, Crashes: crashes, File: n.file, Logger: slog.New(slog.DiscardHandler)})
 	n.change(0, func() { n.recorder, n.dead = r, false })
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

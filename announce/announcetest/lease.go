@@ -1,6 +1,7 @@
 package announcetest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -74,6 +75,7 @@ type Heartbeat struct {
 type Straggler struct {
 	Node string `json:"node"`
 	Why  string `json:"why"`
+	Busy bool   `json:"busy,omitempty"` // it waits for the response to a write
 }
 
 // Problem is an error response.
@@ -249,7 +251,7 @@ func (a *Agent) patch(w http.ResponseWriter, r *http.Request) {
 }
 
 func (a *Agent) drain(w http.ResponseWriter, r *http.Request) {
-	timeout, err := time.ParseDuration(r.FormValue("timeout"))
+	timeout, err := time.ParseDuration(cmp.Or(r.FormValue("timeout"), "5s"))
 	if err != nil {
 		(&Problem{http.StatusBadRequest, "bad_request", "timeout: " + err.Error()}).answer(w)
 		return

@@ -40,10 +40,16 @@ func TestWrapperNotifiesAfterTheAnnouncement(t *testing.T) {
 	}
 }
 
-func TestWrapperNotifiesWithoutAnAgent(t *testing.T) {
+func TestWrapperIsNotReadyWithoutAnAgent(t *testing.T) {
 	testutil.Extended(t)
 	t.Parallel()
-	awaitNotify(t, testutil.RefusingURL())
+	// A report to this socket would be logged as an error.
+	w := startWrapped(t, []string{"NOTIFY_SOCKET=/nowhere"},
+		"--addr", testutil.RefusingURL(), "--route", "shop", "--path", "/", "--address", testutil.RefusingURL(), "--notify")
+	w.Log.Await(t, "no gateway has confirmed the announcement")
+	if w.Log.Count("can't be reported") > 0 {
+		t.Error("ready without an announcement")
+	}
 }
 
 func TestWrapperMessages(t *testing.T) {

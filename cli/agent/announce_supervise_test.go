@@ -83,3 +83,31 @@ func TestResumeKeepsTheDrainOfAnOperator(t *testing.T) {
 		testutil.Eventually(t, "the instance serves", func() bool { return p.listed()[address] == "x/i healthy" })
 	}
 }
+
+func TestCrashOfACommandIsAnEvent(t *testing.T) {
+	testutil.Extended(t)
+	t.Parallel()
+	p := startAgent(t, t.TempDir())
+	w := startWrapped(t, nil, "--addr", "unix://"+p.socket, "--route", "x", "--instance", "i", "--path", "/x", "--address", "http://127.0.0.1:1",
+		"--", "sh", "-c", "trap 'exit 3' USR1; echo trapped; while :; do sleep 0.1; done")
+	w.Log.Await(t, "trapped")
+	w.Log.Await(t, "msg=announced")
+	w.signal(syscall.SIGUSR1)
+	testutil.Eventually(t, "an event names the instance and its exit status", func() bool {
+		_, said, _ := p.cli("events")
+		return strings.Contains(said, "instance x/i on node") && strings.Contains(said, "exit status 3")
+	})
+}
+
+func TestStopWithoutTheAgentFails(t *testing.T) {
+	t.Parallel()
+	p := startAgent(t, t.TempDir())
+	w, _ := service(t, p, "--drain", "50ms")
+	w.Log.Await(t, "msg=announced")
+	p.stop()
+	w.signal(syscall.SIGTERM)
+	if code := w.code(); code != 125 {
+		t.Errorf("exit code %d, want 125", code)
+	}
+	testutil.Contains(t, w.Log.String(), "without a drain")
+}

@@ -131,13 +131,16 @@ func TestPortFollowsTheAgentToANewAddress(t *testing.T) {
 	testutil.NeedsLoopbackNetwork(t)
 	t.Parallel()
 	dir := t.TempDir()
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	_, port, _ := net.SplitHostPort(server.Listener.Addr().String())
 	var w *wrapped
 	for _, ip := range []string{"127.0.0.1", "127.0.0.2"} {
 		p := startAgent(t, dir, "--gossip", "127.0.0.1:0", "--advertise", ip)
 		if w == nil {
-			w = startWrapped(t, nil, "--addr", "unix://"+p.socket, "--route", "x", "--path", "/x", "--port", "9")
+			w = startWrapped(t, nil, "--addr", "unix://"+p.socket, "--route", "x", "--path", "/x", "--port", port)
 		}
-		w.Await(t, "the instance at "+ip, func() bool { return p.listed()["http://"+ip+":9"] != "" })
+		w.Await(t, "the instance at "+ip, func() bool { return p.listed()["http://"+ip+":"+port] != "" })
 		p.stop()
 	}
 }

@@ -77,7 +77,7 @@ public sealed class Announcement(
         draining = true; // in case the agent restarts now
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancel);
         limit.CancelAfter(DrainTimeout + TimeSpan.FromSeconds(1));
-        while (mayBeKnown && !await TryDrainAsync(limit.Token))
+        while (mayBeKnown && !await TryDrainAsync(limit))
         {
             if (!await PauseAsync(TimeSpan.FromSeconds(0.1), limit.Token))
             {
@@ -207,8 +207,9 @@ public sealed class Announcement(
         }
     }
 
-    private async Task<bool> TryDrainAsync(CancellationToken cancel)
+    private async Task<bool> TryDrainAsync(CancellationTokenSource limit)
     {
+        var cancel = limit.Token;
         if (lease is not { } held)
         {
             return false;
@@ -218,7 +219,16 @@ public sealed class Announcement(
             var path = $"/v1/announce/{held}/drain?timeout={(long)DrainTimeout.TotalMilliseconds}ms";
             using var response = await agent.PostAsync(path, null, cancel);
             var answer = await response.EnsureSuccessStatusCode().Content.ReadAsStringAsync(cancel);
-            var hasStragglers = JsonNode.Parse(answer)?["stragglers"] is JsonArray { Count: > 0 };
+            var stragglers = JsonNode.Parse(answer)?["stragglers"] as JsonArray ?? new JsonArray();
+            foreach (var straggler in stragglers)
+            {
+                if ((bool?)straggler?["busy"] == true) // a write is unanswered
+                {
+                    limit.CancelAfter(DrainTimeout + TimeSpan.FromSeconds(1));
+                    return false;
+                }
+            }
+            var hasStragglers = stragglers.Count > 0;
             log.Log(hasStragglers ? LogLevel.Warning : LogLevel.Information, "Drained: {Answer}", answer);
             return true;
         }

@@ -108,17 +108,19 @@ class Announcement {
   }
 
   // drain resolves when the gateways send no more requests, and have none in progress and no open connection, or after
-  // the timeout in ms. The value is the response of the agent.
+  // the timeout in ms, which unanswered writes prolong. The value is the response of the agent.
   async drain(timeout = 5000) {
     if (!this.known) return { confirmed: 0, of: 0, stragglers: [] } // no agent has the instance
     this.instance.status = 'draining' // in case the agent restarts now
-    for (const end = Date.now() + timeout; ; ) {
+    for (let end = Date.now() + timeout; ; ) {
       try {
         const path = `/v1/announce/${this.lease}/drain?timeout=${Math.max(1, end - Date.now())}ms`
         const response = await send(this.open('POST', path))
         const text = await textOf(response)
-        if (response.statusCode === 200) return JSON.parse(text)
-        throw new Error(text)
+        if (response.statusCode !== 200) throw new Error(text)
+        const answer = JSON.parse(text)
+        if (!answer.stragglers.some((s) => s.busy)) return answer
+        end = Date.now() + 2000
       } catch (error) {
         if (Date.now() >= end) throw error
         await new Promise((resolve) => setTimeout(resolve, 100)) // until the agent is back

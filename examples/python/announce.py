@@ -94,7 +94,7 @@ class Announcement:
     def drain(self, timeout=5.0):
         """Waits until the gateways send no more requests, and have none in progress and no open connection.
 
-        Says whether all have confirmed that in time. Afterwards the process may end.
+        Says whether all have confirmed that in time. Unanswered writes prolong the timeout. Afterwards the process may end.
         """
         if not self._known:
             return True
@@ -102,7 +102,10 @@ class Announcement:
         end = time.monotonic() + timeout
         while time.monotonic() < end:
             try:
-                return self._ask_to_drain(end - time.monotonic())
+                stragglers = self._ask_to_drain(end - time.monotonic())
+                if not any(s.get("busy") for s in stragglers):
+                    return not stragglers
+                end = time.monotonic() + 2
             except (OSError, http.client.HTTPException, ValueError, LookupError) as err:
                 log.warning("drain: %s", err)
                 time.sleep(0.1)  # until the agent is back
@@ -116,7 +119,7 @@ class Announcement:
         finally:
             connection.close()
         log.info("drain: %s", answer)
-        return not answer["stragglers"]
+        return answer["stragglers"]
 
     def _run(self):
         pause = 0.1

@@ -2,14 +2,13 @@
 # Announces a service while this script runs. The service needs no changes. SIGTERM drains it first.
 # Needs curl.
 #
-#   announce.sh warehouse.json        AGENT_SOCKET (/run/grapevine/agent.sock), DRAIN (5s)
+#   announce.sh warehouse.json        AGENT_SOCKET (/run/grapevine/agent.sock), DRAIN (5s, and longer for writes)
 #
 # The file is the body of POST /v1/announce. Give it an instanceId, so that it is the same instance after a restart of
 # the agent.
 set -u
 instance=$1
 socket=${AGENT_SOCKET:-/run/grapevine/agent.sock}
-drain=${DRAIN:-5s}
 events=$(mktemp)
 curl=
 accepted=
@@ -36,7 +35,7 @@ stop() {
 		sleep 0.1
 	done
 	if [ -n "$(lease)" ]; then
-		curl -sS -X POST --unix-socket "$socket" "http://agent/v1/announce/$(lease)/drain?timeout=$drain"
+		curl -sS -X POST --unix-socket "$socket" "http://agent/v1/announce/$(lease)/drain${DRAIN:+?timeout=$DRAIN}"
 	fi
 	kill "$curl" 2>/dev/null # closing the connection withdraws the instance
 	rm -f "$events"

@@ -22,7 +22,7 @@ import (
 
 // eventService records when problems begin and end, and sends these events to webhooks.
 func (s *Set) eventService() service.Service {
-	o := events.Options{ID: s.ID, Name: s.Name, File: s.env.EventsFile, Logger: s.Logger, Clock: s.Clock}
+	o := events.Options{ID: s.ID, Name: s.Name, File: s.env.EventsFile, Logger: s.Logger, Clock: s.Clock, Crashes: s.Crashes.Events}
 	if s.cluster != nil {
 		o.Cluster = eventservice.Cluster{Cluster: s.Peers}
 	}

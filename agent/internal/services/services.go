@@ -28,6 +28,7 @@ import (
 	"grapevine/internal/base/clock"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/block/blockservice"
+	"grapevine/internal/feature/crashservice"
 	"grapevine/internal/feature/discovery/discoveryservice"
 	"grapevine/internal/feature/diskservice"
 	"grapevine/internal/feature/dpop/dpopservice"
@@ -62,7 +63,7 @@ func (s *Set) list() (list []service.Service) {
 	s.Purges, purges = purgeservice.New(s.Node)
 	s.OtherFiles = review.NewOthers(s.Node)
 	list = append(list, s.revisionService(), service.Service{Run: s.Tunnels.Run}, s.eventService(), purges, outages, s.OtherFiles.Service(s.Node), queueservice.New(s.Node), blockservice.New(s.Node))
-	list = append(list, s.announcers.Service(s.Node), diskservice.New(s.Node))
+	list = append(list, s.announcers.Service(s.Node), diskservice.New(s.Node), service.Service{Alarms: s.Crashes.Alarms})
 	if s.Gateway == nil {
 		return list
 	}
@@ -117,6 +118,7 @@ type Set struct {
 	*service.Node
 	Tunnels  *tunnel.Hub
 	Rollouts *rolloutservice.Decider
+	Crashes  *crashservice.Crashes
 	// Start sets these fields. Keys is nil without a gateway, and OtherFiles without a cluster.
 	Keys       *jwks.Manager
 	Stats      *stats.Collector
@@ -149,6 +151,7 @@ func New(o Options) (s *Set, err error) {
 		ID: o.ID, Name: o.Name, Version: o.Version, Store: o.Store, Secrets: o.Secrets, Logger: o.Logger, Clock: clock.New(o.Now), Router: new(peer.Router),
 	}}
 	s.Check = s.check
+	s.Crashes = crashservice.New(s.Node)
 	s.keepsTracing = make(chan struct{})
 	s.Rollouts = rolloutservice.Of(s.Node) // the log needs it from its first write on
 	s.Tunnels, err = tunnel.New(tunnel.Options{Node: kv.OwnerID(o.ID), Store: o.Store, DialNode: s.dialRelay, Logger: o.Logger, OnlyHTTP2: s.onlyHTTP2})

@@ -1,9 +1,9 @@
 package docker
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
+	"sync/atomic"
 
 	"grapevine/announce"
 )
@@ -21,6 +21,8 @@ type announcement struct {
 	refusedRoute string
 
 	health chan bool // capacity 1: the latest health of the container, until the goroutine has read it
+	// exitStatus is nil unless the container has been seen to exit.
+	exitStatus atomic.Pointer[int]
 }
 
 // begin starts an announcement. The announcement takes effect when the container's previous announcement has ended.
@@ -91,7 +93,7 @@ func (a *announcement) isKept() bool {
 // the agent refuses the announcement.
 func (a *announcement) keep(live context.Context, shared announce.Config, log *slog.Logger) {
 	g := newGroup(a.drained, log)
-	defer g.stop(live, cmp.Or(shared.Drain, announce.DefaultDrain))
+	defer g.stop(live, shared.Drain, &a.exitStatus)
 	for _, route := range inStartOrder(a.routes, a.refusedRoute) {
 		if err := g.start(live, route, shared); err != nil {
 			if refusal := err.Error(); live.Err() == nil && refusal != a.refusal {

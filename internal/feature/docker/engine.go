@@ -104,6 +104,7 @@ type container struct {
 	State struct {
 		Status    string // created, running, paused, restarting, removing, exited or dead
 		StartedAt string
+		ExitCode  *int                     // of the last run
 		Health    *struct{ Status string } // nil: no health check
 	}
 	Config struct {

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"grapevine/announce"
@@ -103,11 +104,16 @@ func (g *group) endedRoute() string {
 	return ""
 }
 
-// stop drains all routes before it withdraws any, so that none gets the requests of another.
-func (g *group) stop(live context.Context, timeout time.Duration) {
+// stop drains all routes before it withdraws any, so that none gets the requests of another. With the timeout 0, it waits
+// as long as announce.Config.Drain does by default.
+func (g *group) stop(live context.Context, timeout time.Duration, exitStatus *atomic.Pointer[int]) {
 	defer g.cancel()
-	ctx, cancel := context.WithTimeout(live, timeout)
-	defer cancel()
+	ctx := live
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(live, timeout)
+		defer cancel()
+	}
 	var drains sync.WaitGroup
 	for _, m := range g.members {
 		if m.Err() != nil || live.Err() != nil { // the announcer has logged the reason, or the container has died
@@ -121,6 +127,9 @@ func (g *group) stop(live context.Context, timeout time.Duration) {
 	}
 	drains.Wait()
 	for _, m := range slices.Backward(g.members) {
+		if status := exitStatus.Load(); status != nil && live.Err() != nil {
+			m.CloseAfterExit(*status)
+		}
 		_ = m.Close() // Close only returns errors of its own drain, which is disabled
 	}
 }

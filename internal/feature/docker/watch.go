@@ -282,6 +282,9 @@ func (w *watcher) apply(ctx context.Context, id string, e event) error {
 	t.noteSignal(e)
 	t.shares, t.owner = false, ""
 	if c.State.Status != "running" && c.State.Status != "paused" {
+		if t.live != nil {
+			t.live.exitStatus.Store(c.State.ExitCode)
+		}
 		t.gone()
 		return nil
 	}

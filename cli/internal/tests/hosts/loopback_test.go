@@ -100,33 +100,33 @@ func TestPortIsCheckedAtTheAnnouncedAddress(t *testing.T) {
 	hosttest.Run(t, func(network *hosttest.Network) {
 		nodes := startCluster(t, network, 2)
 		a := nodes[0]
-		served := a.announce("shop", service("shop", a.IP+":9001"), "--port", "9001")
+		a.announce("shop", service("shop", a.IP+":9001"), "--port", "9001")
 		for _, n := range nodes {
 			n.await("/shop", "shop")
 		}
 
 		hidden := a.announce("blog", service("blog", loopback), "--port", "9000")
-		hidden.Log.Await(t, "only on loopback")
-		testutil.Contains(t, hidden.Log.String(), "private address", "--tunnel")
-		testutil.Contains(t, a.cli("instances", "list"), a.IP+":9000")
-		if served.Log.Count("only on loopback") > 0 {
-			t.Errorf("a reachable service is warned: %s", served.Log)
-		}
-
-		moving := start(t, a.Host, service("wiki", "127.0.0.1:9002")...)
-		announcer := a.announce("wiki", nil, "--port", "9002")
-		announcer.Log.Await(t, "only on loopback")
-		moving.stop()
-		announcer.Log.Await(t, "fails its check")
-		start(t, a.Host, service("wiki", a.IP+":9002")...)
-		announcer.Log.Await(t, "passes its check again")
+		wantMisplaced(t, hidden)
 
 		a.agent.stop()
 		early := a.announce("mail", service("mail", a.IP+":9003"), "--port", "9003")
 		early.Log.Await(t, "component=announce") // it has passed its check, and looks for the agent
+		hidden = a.announce("wiki", service("wiki", "127.0.0.1:9002"), "--port", "9002")
+		hidden.Log.Await(t, "component=announce")
 		a.run()
 		a.await("/mail", "mail")
+		wantMisplaced(t, hidden)
 	})
+}
+
+// wantMisplaced waits until agent announce fails, because its program doesn't listen at the announced address.
+func wantMisplaced(t *testing.T, p *process) {
+	t.Helper()
+	p.Log.Await(t, "use --address or --tunnel")
+	p.Wait()
+	if code := p.ProcessState.ExitCode(); code != 125 {
+		t.Errorf("exit code %d, want 125: %s", code, p.Log)
+	}
 }
 
 func TestHostsShareNoChecksOfLoopbackAddresses(t *testing.T) {

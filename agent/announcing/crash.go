@@ -1,0 +1,38 @@
+package announcing
+
+import (
+	"grapevine/gateway/spec"
+	"grapevine/kv"
+)
+
+// Crash is the end of an instance's connection without a drain.
+type Crash struct {
+	Route, Instance string
+	Address         spec.Address // empty with a tunnel
+	ExitStatus      *int         // nil if it is unknown
+
+	owner   kv.OwnerID
+	started spec.Time // as the client sent it
+}
+
+func (l *Lease) noteCrash() {
+	l.leases.mu.Lock()
+	defer l.leases.mu.Unlock()
+	a, o := &l.announcement, &l.leases.o
+	hadNoRequests := a.Instance.Unready && l.exitStatus == nil
+	if l.ended || l.draining != "" || hadNoRequests || o.OnCrash == nil {
+		return
+	}
+	o.OnCrash(Crash{Route: a.Route, Instance: a.ID, Address: a.Instance.Address, ExitStatus: l.exitStatus, owner: o.Node, started: l.sentStart})
+}
+
+// Survived reports whether only the connection was lost: the view has the same process again, or has the instance from another node.
+func (c Crash) Survived(view kv.View) bool {
+	entry, there := view.Get(kv.Key(prefix + c.Route + "/" + c.Instance))
+	if c.ExitStatus != nil || !there || entry.Own == nil {
+		return false
+	}
+	decoded, _ := spec.DecodeStored(string(entry.Key), entry.Value) // it was validated when it was announced
+	instance, _ := decoded.Value.(*spec.Instance)
+	return entry.Own.Owner != c.owner || (instance != nil && instance.StartedAt.Equal(c.started.Time))
+}

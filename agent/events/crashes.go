@@ -1,0 +1,46 @@
+package events
+
+import (
+	"fmt"
+	"slices"
+
+	"grapevine/internal/base/xslices"
+)
+
+// maxCrashes limits the crashes that the reporter takes from the report of one node.
+const maxCrashes = 100
+
+// Crash is the end of an announced instance without a drain.
+type Crash struct {
+	ID       string `json:"id"` // of its event
+	Cluster  string `json:"cluster"`
+	Instance string `json:"instance"`
+	Address  string `json:"address,omitempty"`
+	Reason   string `json:"reason"`
+}
+
+// crashes returns the entries for the crashes that the nodes have newly reported, unless an earlier reporter has recorded them.
+func (r *reporter) crashes() (entries []entry) {
+	known := r.current().Entries
+	for _, p := range r.peers {
+		for _, c := range p.newCrashes {
+			if slices.ContainsFunc(known, func(e entry) bool { return e.ID == shorten(c.ID) }) {
+				continue
+			}
+			e := Event{ID: shorten(c.ID), Resolves: shorten(c.ID), Kind: InstanceCrashed, Reason: shorten(c.Reason)}
+			e.Subject = Subject{Cluster: shorten(c.Cluster), Destination: shorten(c.Address), Node: p.Name}
+			e.Text = shorten(fmt.Sprintf("instance %s/%s on node %s has crashed: %s", c.Cluster, c.Instance, p.Name, c.Reason))
+			entries = append(entries, entry{Event: e, Problem: e.Kind})
+		}
+		p.newCrashes = nil
+	}
+	return entries
+}
+
+// noteCrashes takes the list of a node's new report. A crash is offered only once, because a full journal drops its event.
+func (p *participant) noteCrashes(reported []Crash) {
+	reported = xslices.First(reported, maxCrashes)
+	isOld := func(c Crash) bool { return slices.Contains(p.crashes, c) }
+	p.newCrashes = append(p.newCrashes, xslices.Without(reported, isOld)...)
+	p.crashes = reported
+}
