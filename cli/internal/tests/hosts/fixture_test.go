@@ -27,6 +27,7 @@ func TestMain(m *testing.M) {
 			if body, _ := io.ReadAll(r.Body); len(body) > 0 {
 				log.Printf("received <%s>", body)
 			}
+			awaitRelease(r)
 			io.WriteString(w, os.Args[2])
 		}
 		log.Fatal(http.ListenAndServe(os.Args[3], http.HandlerFunc(answer)))

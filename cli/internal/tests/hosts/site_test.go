@@ -30,6 +30,8 @@ type siteStep struct {
 var siteSteps = []siteStep{
 	{name: "a route", run: (*site).addRoute},
 	{name: "a deploy", run: (*site).deploy},
+	{name: "a deploy under slow POSTs", run: (*site).deployUnderSlowWrites},
+	{name: "a release on loopback", run: (*site).deployOnLoopback},
 	{name: "a hold", run: (*site).migrate},
 	{name: "a canary with a typo", run: (*site).tryTypo},
 	{name: "a harmless canary", run: (*site).tryHarmlessChange},
