@@ -1,9 +1,9 @@
 package docker
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
+	"sync/atomic"
 
 	"grapevine/announce"
 )
@@ -22,6 +22,8 @@ type announcement struct {
 
 	starting bool      // the container has only placeholders until it is healthy
 	health   chan bool // capacity 1: the latest health of the container, until the goroutine has read it
+	// exitStatus is nil unless the container has been seen to exit.
+	exitStatus atomic.Pointer[int]
 }
 
 // begin starts an announcement. The announcement takes effect when the container's previous announcement has ended.
@@ -93,7 +95,7 @@ func (a *announcement) isKept() bool {
 // the agent refuses the announcement.
 func (a *announcement) keep(live context.Context, shared announce.Config, log *slog.Logger) {
 	g := newGroup(a.drained, log)
-	defer g.stop(live, cmp.Or(shared.Drain, announce.DefaultDrain))
+	defer g.stop(live, shared.Drain, &a.exitStatus)
 	routes := inStartOrder(a.routes, a.refusedRoute)
 	if a.starting {
 		for i, route := range routes {
