@@ -63,10 +63,8 @@ func (c *Crashes) isInMaintenance(route string) bool {
 	for _, key := range []string{"gateway/maintenance", "gateway/maintenance/" + route} {
 		entry, _ := c.node.Store.View().Get(kv.Key(key))
 		decoded, err := spec.DecodeStored(key, entry.Value)
-		if m, ok := decoded.Value.(*spec.Maintenance); ok && err == nil && m.Enabled {
-			if m.Until.IsZero() || c.node.Clock.Now().Before(m.Until.Time) {
-				return true
-			}
+		if m, ok := decoded.Value.(*spec.Maintenance); ok && err == nil && m.IsOn(c.node.Clock.Now()) {
+			return true
 		}
 	}
 	return c.node.Gateway != nil && slices.ContainsFunc(c.node.Gateway.Table().Maintenance(), func(m gateway.MaintenanceStatus) bool {
