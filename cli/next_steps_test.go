@@ -100,7 +100,7 @@ var stagedFaults = []struct {
 		s.cutTCP()
 		s.cutUDP()
 	}},
-	{"node_cut_off", "no .*(tcp|tls)", (*stage).loseVoter},
+	{"node_cut_off", "dead", (*stage).loseVoter},
 	{"no_quorum", "dead|suspect", (*stage).loseVoter},
 	{"no_leader", "no .*(tcp|tls)", (*stage).loseConnections},
 	{"node_silent", "no .*(tcp|tls)", (*stage).loseConnections},
