@@ -100,9 +100,16 @@ func (g *Gateway) ReleaseServices(goneOnPurpose func(id string, since time.Time)
 	if t == nil || t.missed == nil {
 		return
 	}
+	anyReleased := false
 	for id, s := range t.missed.byID.Under("") {
-		if goneOnPurpose(id, s.fleet.InactiveSince()) {
+		if !s.fleet.IsReleased() && goneOnPurpose(id, s.fleet.InactiveSince()) {
 			s.fleet.Release()
+			anyReleased = true
 		}
+	}
+	if anyReleased { // the leader updates the stored records with each table
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		_ = g.renew() // otherwise the next table does that
 	}
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -27,6 +28,17 @@ func TestAnnounceStopsTheServerOfAScript(t *testing.T) {
 	}
 	if said := w.Log.String(); !strings.Contains(said, "service got terminated") || strings.Contains(said, "already answers") {
 		t.Error("want a signal for the server, and no warning about its port")
+	}
+}
+
+func TestAnnounceReportsNoReadinessForAnotherProcess(t *testing.T) {
+	t.Parallel()
+	leftover := httptest.NewServer(http.NotFoundHandler())
+	defer leftover.Close()
+	_, port, _ := net.SplitHostPort(leftover.Listener.Addr().String())
+	w := startWrapped(t, nil, "--addr", "unix:///missing.sock", "--route", "x", "--path", "/x", "--port", port, "--notify", "--", "true")
+	if code := w.code(); code != 125 || !strings.Contains(w.Log.String(), "another process already listens") {
+		t.Errorf("exit code %d after %s", code, w.Log)
 	}
 }
 

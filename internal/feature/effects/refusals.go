@@ -18,10 +18,10 @@ import (
 // Refusals returns the critical findings of Review, for which a write is refused. It is much faster if there are none.
 func Refusals(c Change) Report {
 	c.changes = slices.Collect(c.After.Since(c.Before))
-	if len(openings(c)) == 0 {
+	if len(openings(c)) == 0 && len(bypassedMaintenance(&c)) == 0 {
 		return nil
 	}
-	return Review(c, RestrictionBypassed, requestsOpened, RestrictionEnded).Critical()
+	return Review(c, RestrictionBypassed, requestsOpened, RestrictionEnded, maintenanceBypassed).Critical()
 }
 
 // Critical returns the findings for which a write is refused.

@@ -1,9 +1,11 @@
 package backends_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
+	"grapevine/gateway"
 	"grapevine/gateway/internal/gatewaytest"
 	"grapevine/gateway/plan"
 	"grapevine/internal/testing/kvtest"
@@ -56,6 +58,31 @@ func TestCrashedServiceKeepsItsPathsOnlyFromBroaderRoutes(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestNodeThatStartsKnowsTheServicesThatAreDown(t *testing.T) {
+	withTimedShop(t, func(s *timedShop) {
+		s.crash()
+		s.wantAfter(time.Minute, plan.ServiceDown, keptFromSite)
+		s.Put(plan.ServicePrefix+"shop", string(s.Gateway.Table().ServiceRecords()["shop"]))
+		s.restart()
+		s.wantAfter(time.Minute, plan.ServiceDown, keptFromSite)
+		s.dismiss("shop")
+		if records := s.Gateway.Table().ServiceRecords(); len(records) > 0 {
+			s.T.Errorf("after a dismissal, it still needs %s", records)
+		}
+	})
+}
+
+func TestLoopbackRouteBypassesTheMaintenanceOfAService(t *testing.T) {
+	withTimedShop(t, func(s *timedShop) {
+		s.Announce("wiki/a", "/wiki", "http://192.0.2.1:9000")
+		s.Announce("blog/a", "/blog", "http://192.0.2.2:9000")
+		s.Put("gateway/routes/hook", gatewaytest.Route("/hook", "http://127.0.0.1:9000"))
+		if got := s.Gateway.Table().Bypasses("wiki", gateway.ScopeAll); !slices.Equal(got, []string{"gateway/routes/hook"}) {
+			s.T.Errorf("got %q", got)
+		}
+	})
 }
 
 func TestExplanationNamesTheMissedService(t *testing.T) {
