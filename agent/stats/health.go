@@ -30,9 +30,9 @@ type HealthState struct {
 
 // healthOf returns the states that q selects from the clusters of one node.
 func healthOf(node string, clusters []gateway.LiveCluster, failures []health.Failure, q Query) (states []HealthState) {
-	reasons := map[[2]string]string{} // by cluster and address
+	failureOf := map[[2]string]health.Failure{} // by cluster and address
 	for _, f := range failures {
-		reasons[[2]string{f.Cluster, f.Address}] = f.Reason
+		failureOf[[2]string{f.Cluster, f.Address}] = f
 	}
 	for _, c := range clusters {
 		add := func(s HealthState, failing bool) {
@@ -46,7 +46,9 @@ func healthOf(node string, clusters []gateway.LiveCluster, failures []health.Fai
 			add(HealthState{State: c.Breaker.State, Why: c.Breaker.Why}, c.Breaker.State != "closed")
 		}
 		for _, d := range c.Destinations {
-			add(destinationHealth(d, reasons[[2]string{c.ID, d.Address}]))
+			failure := failureOf[[2]string{c.ID, d.Address}]
+			state, failing := destinationHealth(d, failure.Reason)
+			add(state, failing && !failure.Expected && d.Status != plan.StatusDraining)
 		}
 	}
 	// Several destinations of a cluster can have the same address, but the node must count only once.

@@ -1,7 +1,9 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 )
@@ -10,17 +12,25 @@ import (
 type Failure struct {
 	Cluster, Address string
 	Reason           string
+	// Expected means that nobody needs to act: the cluster is under maintenance, or the destination may only be restarting.
+	Expected bool
 }
 
 // Failures returns the destinations that currently fail, in no particular order. Its cost does not depend on the
 // number of healthy destinations.
 func (m *Monitor) Failures() (failures []Failure) {
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	for member, f := range m.failing {
-		failures = append(failures, Failure{Cluster: member.group.cluster, Address: member.address, Reason: f.reason})
+	failing := maps.Clone(m.failing)
+	m.mu.Unlock()
+	for member, f := range failing {
+		expected := time.Since(f.gapBegan) < longGap || m.isMaintained(member)
+		failures = append(failures, Failure{Cluster: member.group.cluster, Address: member.address, Reason: f.reason, Expected: expected})
 	}
 	return failures
+}
+
+func (m *Monitor) isMaintained(member *Member) bool {
+	return m.IsMaintained != nil && m.IsMaintained(member.group.cluster)
 }
 
 // Works reports whether the member with an address passes its health check, has served its last request successfully,
@@ -42,18 +52,20 @@ func (g *Group) Works(address string) bool {
 
 // failure is the present failure of a member.
 type failure struct {
-	reason  string
-	planned bool // it began during a maintenance or a recheck, and so doesn't count as flapping
+	reason   string
+	planned  bool      // it began during a maintenance or a recheck, and so doesn't count as flapping
+	gapBegan time.Time // zero unless it began with a gap
 }
 
 // setFailure records why a member fails. An empty reason means that it does not fail. The caller holds the group's mu.
 func (m *Monitor) setFailure(member *Member, reason string) {
-	planned := member.group.IsRechecking() || (m.IsMaintained != nil && m.IsMaintained(member.group.cluster))
+	planned := member.group.IsRechecking() || m.isMaintained(member)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	before, failed := m.failing[member]
+	gapBegan := cmp.Or(member.gap, new(gap)).began
 	if failed {
-		planned = before.planned
+		planned, gapBegan = before.planned, before.gapBegan
 	}
 	last := m.recoveries[member]
 	switch {
@@ -70,7 +82,7 @@ func (m *Monitor) setFailure(member *Member, reason string) {
 	if reason == "" {
 		delete(m.failing, member)
 	} else {
-		m.failing[member] = failure{reason: reason, planned: planned}
+		m.failing[member] = failure{reason: reason, planned: planned, gapBegan: gapBegan}
 	}
 }
 

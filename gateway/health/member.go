@@ -60,7 +60,7 @@ type Member struct {
 	history *ejectionHistory // nil before the first ejection
 	target  *checkTarget     // nil for the zero Target
 
-	connects *subscription // to the monitor's connection attempts while the member refuses connections
+	gap *gap // nil unless a connection was refused, and the monitor has made none since
 }
 
 // State returns the current state.

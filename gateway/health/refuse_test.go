@@ -2,6 +2,8 @@ package health_test
 
 import (
 	"errors"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -45,4 +47,40 @@ func TestRefusing(t *testing.T) {
 			t.Errorf("%d more connection attempts", n-tried)
 		}
 	})
+}
+
+// A balancer may send no further request after the first refusal.
+func TestOnlyALongGapIsUnexpected(t *testing.T) {
+	for _, test := range []struct {
+		refusals       int
+		gap            time.Duration
+		maintained     bool
+		wantUnexpected bool
+	}{
+		{refusals: 1, gap: time.Minute, wantUnexpected: true},
+		{refusals: 20, gap: time.Minute, wantUnexpected: true},
+		{refusals: 1, gap: 5 * time.Second},
+		{refusals: 20, gap: 5 * time.Second},
+		{refusals: 20, gap: time.Minute, maintained: true},
+	} {
+		inFakeTime(t, func(t *testing.T) {
+			s := newSite("refuse")
+			g := watch(t, health.PolicyOf(nil), s, newSite("200"))
+			g.monitor.IsMaintained = func(string) bool { return test.maintained }
+			defer time.AfterFunc(test.gap, func() { s.is("200") }).Stop()
+			for range test.refusals {
+				g.members[0].Failed(0, nil)
+				g.members[0].Refused(errors.New("connection refused"))
+			}
+			isUnexpected := func(f health.Failure) bool { return !f.Expected && strings.Contains(f.Reason, "refused") }
+			got := false
+			for range 100 {
+				<-time.After(100 * time.Millisecond)
+				got = got || slices.ContainsFunc(g.monitor.Failures(), isUnexpected)
+			}
+			if got != test.wantUnexpected {
+				t.Errorf("%+v: got %t within ten seconds", test, got)
+			}
+		})
+	}
 }
