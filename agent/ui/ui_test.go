@@ -86,7 +86,7 @@ func runInBrowser(t *testing.T, file string, env ...string) {
 	}
 	node := exec.CommandContext(t.Context(), testutil.Tool(t, "node"), "--test-reporter=spec", "built/"+file)
 	node.Dir = dir
-	node.Env = slices.Concat(os.Environ(), env, []string{"CHROMIUM=" + chromium, "PROGRAM=" + programs.Path(t, "agent")})
+	node.Env = slices.Concat(os.Environ(), []string{"CHROMIUM=" + chromium, "PROGRAM=" + programs.Path(t, "agent")}, env)
 	node.Stdout, node.Stderr = t.Output(), t.Output()
 	if err := node.Run(); err != nil {
 		t.Error(err)

@@ -6,13 +6,14 @@ import { chromium, type Locator } from 'playwright-core'
 import { atEnd, eventually, patience } from './nodes.js'
 
 const screenshots = process.env.GRAPEVINE_SCREENSHOTS
+const nodeIP = process.env.NODE_IP ?? '127.0.0.1'
 export const desktop = { width: 1280, height: 720 }
 export const phone = { width: 390, height: 844 }
 
 const browser = await chromium.launch({
   executablePath: process.env.CHROMIUM,
   timeout: patience,
-  args: ['--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1', '--font-render-hinting=none', '--disable-gpu'],
+  args: [`--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE ${nodeIP}`, '--font-render-hinting=none', '--disable-gpu'],
 })
 atEnd(() => browser.close())
 
