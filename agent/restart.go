@@ -79,7 +79,7 @@ func (a *Agent) takeOver(ctx context.Context) bool {
 		a.logger.Warn("the service manager may not have the present sockets", "err", err)
 	}
 	if a.cluster != nil {
-		a.cluster.TellRestart()
+		a.cluster.TellFacts()
 	}
 	return true
 }

@@ -152,12 +152,12 @@ func FindGone(members []Member, node string, revoke bool) (Member, error) {
 		switch {
 		case m.ID == node && m.Self:
 			return m, &RefusedError{fmt.Sprintf("node %q: is this node; to remove it, use agent leave", m.Node)}
-		case m.ID == node && m.live() && !revoke:
+		case m.ID == node && m.Live() && !revoke:
 			return m, &RefusedError{fmt.Sprintf("node %q: is %s and would rejoin; run agent leave on it, or revoke it", m.Node, m.Status)}
 		case m.ID == node:
 			return m, nil
 		case m.Node != node:
-		case m.live():
+		case m.Live():
 			live = append(live, m)
 		case m.Status == StatusLeft:
 			left = append(left, m)
@@ -209,9 +209,9 @@ func byAddress(members []Member) []Member {
 		case !taken:
 			at[m.Address] = len(rows)
 			rows = append(rows, m)
-		case rows[i].live() && m.live():
+		case rows[i].Live() && m.Live():
 			rows = append(rows, m) // one of them has moved, and its new address will be known soon
-		case rows[i].live() || !m.live() && m.ID < rows[i].ID: // ids grow with time
+		case rows[i].Live() || !m.Live() && m.ID < rows[i].ID: // ids grow with time
 			rows[i].Replaces = max(rows[i].Replaces, m.ID)
 		default:
 			m.Replaces = max(rows[i].Replaces, rows[i].ID)

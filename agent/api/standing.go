@@ -34,7 +34,7 @@ func (a *API) clusterStatus() *ClusterStatus {
 		if m.Status != StatusLeft {
 			status.Members++
 		}
-		if m.live() {
+		if m.Live() {
 			status.Alive++
 		}
 		if m.Self {

@@ -33,7 +33,7 @@ func clusterTraffic(r stats.ClusterReport, nodes []NodeStats, ownsCluster bool) 
 		t.Uses = append(t.Uses, UseTraffic{u.ClusterUse, u.Traffic()})
 	}
 	for _, n := range nodes {
-		if n.live() && !n.NoGateway && !slices.Contains(r.Nodes, n.ID) {
+		if n.Live() && !n.NoGateway && !slices.Contains(r.Nodes, n.ID) {
 			t.Missing = append(t.Missing, n.Node)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 // restartAwaited is how long other nodes wait for a node that restarts, even if it seems to be dead.
 const restartAwaited = 5 * time.Minute
 
-// TellRestart announces the result of Options.Restart, which has changed.
-func (n *Node) TellRestart() {
+// TellFacts announces a new result of Options.Restart or Options.DrainedSince.
+func (n *Node) TellFacts() {
 	if m := n.member.Load(); m != nil {
 		m.tellFacts()
 	}
@@ -23,7 +23,7 @@ func (n *Node) TellRestart() {
 
 // PrepareRestart transfers leadership, and waits until the other gateways know about the restart, or ctx is done.
 func (n *Node) PrepareRestart(ctx context.Context) {
-	n.TellRestart()
+	n.TellFacts()
 	if n.Leads() {
 		_ = n.member.Load().raft.TransferLeadership(ctx, "") // without it, the others elect a leader, or there are none
 	}

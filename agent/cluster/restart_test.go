@@ -20,7 +20,7 @@ func TestSuccessorAnnouncesTheOldLevelUntilItIsReady(t *testing.T) {
 		n := d.current
 		expect(t, n.facts().of[n.o.ID].Level, FeatureLevel-1)
 		ready.Store(true)
-		n.TellRestart()
+		n.TellFacts()
 		expect(t, n.facts().of[n.o.ID].Level, FeatureLevel)
 		expect(t, n.facts().of[n.o.ID].RestartingUntil, 0)
 	})

@@ -29,6 +29,8 @@ type conn struct {
 	server   http3.Server
 	windows  *windows
 	stats    func() quic.ConnectionStats
+	opened   time.Time
+	dismiss  func()       // begins leave
 	busy     atomic.Int64 // requests in progress
 	ended    atomic.Int64 // when the last request ended, after epoch; 0 if none has
 	answered atomic.Int64 // the same for requests that the handler has answered, except subscriptions

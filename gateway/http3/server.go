@@ -58,6 +58,7 @@ type Server struct {
 
 	exchanges stdhttp.Exchanges
 	grown     atomic.Int64 // the sum of windows.grown
+	admitting sync.Mutex   // held while new connections are delayed
 
 	// mu guards the fields below.
 	mu       sync.Mutex
@@ -142,6 +143,8 @@ var errTooMany = errors.New("too many connections")
 
 // admit refuses a new connection if MaxConnections connections are open.
 func (s *Server) admit(ctx context.Context, _ *quic.ClientInfo) (context.Context, error) {
+	s.admitting.Lock() // quic-go queues the packets of other new connections meanwhile, and serves the open ones
+	defer s.admitting.Unlock()
 	limits := s.limits()
 	if most := limits.MaxConnections; most > 0 && s.Connections() >= most {
 		return nil, errTooMany
@@ -152,6 +155,8 @@ func (s *Server) admit(ctx context.Context, _ *quic.ClientInfo) (context.Context
 func (s *Server) serve(accepted *quic.Conn) {
 	c := newConn(s)
 	c.windows, c.stats = windowsOf(accepted.Context()), accepted.ConnectionStats
+	c.opened = time.Now()
+	c.dismiss = sync.OnceFunc(func() { go c.leave(accepted.Context()) }) // it ends with the connection
 	s.mu.Lock()
 	s.conns[c] = struct{}{}
 	stopped := s.stopped

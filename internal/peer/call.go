@@ -81,8 +81,6 @@ type StatusError int
 func (e StatusError) Error() string { return fmt.Sprintf("status %d", int(e)) }
 
 // ErrUnknownCall is the response of a node whose version lacks a call.
-//
-//unused:keep the next new call needs it for nodes of the previous release
 const ErrUnknownCall StatusError = http.StatusNotFound
 
 // Client sends calls.

@@ -69,6 +69,15 @@ func (n *Node) Leads() bool { return n.Cluster == nil || n.Cluster.Leads() }
 // ReadOnly reports whether this node is a read-only edge.
 func (n *Node) ReadOnly() bool { return n.Cluster != nil && n.Cluster.ReadOnly() }
 
+// IsDrained reports whether an operator has taken the host of a member out.
+func (n *Node) IsDrained(id string) bool {
+	if n.Peers == nil {
+		return false
+	}
+	facts, _ := n.Peers.Facts(id)
+	return facts.Drained
+}
+
 // KnowsTime reports whether Clock shows the cluster's time.
 func (n *Node) KnowsTime() bool { return n.Cluster == nil || n.Cluster.KnowsTime() }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"time"
 
 	"grapevine/agent/internal/named"
 	"grapevine/gateway"
@@ -20,10 +21,16 @@ type fronts struct {
 	named *named.Set    // may be nil
 }
 
-type front interface {
+type stopper interface {
 	Shutdown(ctx context.Context) error
-	Close() error
 	gateway.Recaller
+}
+
+type front interface {
+	stopper
+	Close() error
+	Dismiss()
+	Open(before time.Time, at []netip.Addr) int
 }
 
 func (f fronts) closeAfterResponses() {

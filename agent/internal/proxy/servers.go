@@ -1,10 +1,11 @@
-// Package proxy owns the servers through which clients reach a node's gateway. A stop and a restart are two lists of its
-// steps:
+// Package proxy owns the servers through which clients reach a node's gateway. A stop, a restart and a drain are lists of
+// its steps:
 //
 //	stop     GiveNotice, then Stop or StopWithStandIn
 //	restart  GiveNotice, Sockets, StopHTTP3, Pause, StandIn if no other process serves, Finish
+//	drain    GiveNotice, Delay while a floating address moves, Dismiss, and WithdrawNotice at its end
 //
-// One goroutine takes the steps, and each stops waiting when its context is done. Any goroutine may count and recall.
+// One goroutine takes the steps of a list, and each stops waiting when its context is done. Any goroutine may count and recall.
 package proxy
 
 import (
@@ -85,6 +86,9 @@ func (s *Servers) Ping() { s.main.tcp.Connections() }
 
 // Recall implements gateway.Recaller.
 func (s *Servers) Recall(match func(by any, client netip.Addr) bool) int { return s.main.Recall(match) }
+
+// MinNotice is the least time for which responses announce the end of their connections, before idle ones are closed.
+const MinNotice = 1500 * time.Millisecond
 
 // GiveNotice waits for grace, while the listeners still accept connections. From now on, each HTTP/1.1 connection is closed
 // after its next response, which announces this to the client. So when the servers stop, only connections that were idle

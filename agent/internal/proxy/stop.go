@@ -29,13 +29,13 @@ func StopRemoved(ctx context.Context, server *http1.Server, timeout time.Duratio
 	}
 }
 
-// spreadSubscriptions is the time over which the ends of subscriptions are spread, so that their clients don't all return
+// SpreadSubscriptions is the time over which the ends of subscriptions are spread, so that their clients don't all return
 // at once.
-const spreadSubscriptions = 5 * time.Second
+const SpreadSubscriptions = 5 * time.Second
 
 // drain stops a server, and waits up to bound for its requests. Its subscriptions have ended after keep, which may be 0. It
 // returns an error if requests remain.
-func drain(ctx context.Context, front front, bound, keep time.Duration) error {
+func drain(ctx context.Context, front stopper, bound, keep time.Duration) error {
 	var ending sync.WaitGroup
 	defer ending.Wait()
 	running, stop := context.WithCancel(context.Background())
@@ -43,7 +43,7 @@ func drain(ctx context.Context, front front, bound, keep time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, bound)
 	defer cancel()
 	ending.Go(func() {
-		spread := min(keep, spreadSubscriptions)
+		spread := min(keep, SpreadSubscriptions)
 		if sleep.For(ctx, keep-spread) {
 			gateway.EndSubscriptions(ctx, front, spread)
 		}

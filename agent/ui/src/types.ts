@@ -29,6 +29,7 @@ export interface Member {
   readOnly?: boolean
   drifted?: boolean
   canary?: boolean
+  drainedSince?: string
 }
 
 export interface NodeStats extends Member, Traffic {

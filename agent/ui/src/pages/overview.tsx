@@ -60,6 +60,7 @@ function summary({ cluster, table }: Status): string {
 
 /** Returns the most serious condition of a node. */
 function condition(n: NodeStats): { tone: Tone; text: string } {
+  if (n.drainedSince) return { tone: 'warn', text: n.status === 'alive' ? 'drained' : 'drained, off' }
   if (n.status !== 'alive') return { tone: n.status === 'suspect' ? 'warn' : 'bad', text: n.status }
   if (n.drifted) return { tone: 'bad', text: 'drifted' }
   if (n.waiting) return { tone: 'bad', text: 'not ready' }

@@ -57,6 +57,8 @@ type Options struct {
 	Store   *kv.Store
 	Secrets *secrets.Box
 	Clock   *clock.Clock
+	// Yields reports whether the node must leave the work to another one, although none works yet. Optional.
+	Yields func() bool
 	// Connect returns a client, which the controller closes.
 	Connect func() (*kube.Client, error)
 	Kinds   []*kuberoutes.Kind
@@ -215,6 +217,9 @@ func (c *Controller) awaitTurn(ctx context.Context) bool {
 
 // outranked reports whether this node must leave the work to another. A node that returns doesn't displace a working one.
 func (c *Controller) outranked() bool {
+	if c.o.Yields != nil && c.o.Yields() {
+		return true
+	}
 	for node, s := range states(c.o.Store.View()) {
 		if s.Working && node != c.o.Node && (node < c.o.Node || !c.Working()) {
 			return true

@@ -1,0 +1,145 @@
+package drain
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"grapevine/agent/api"
+	"grapevine/internal/feature/kubernetes/controller"
+)
+
+const (
+	// quietFor is how long no request must have arrived before the host can be switched off.
+	quietFor = 2 * time.Second
+	// stateTimeout limits the wait of State for a change.
+	stateTimeout = 3 * time.Second
+)
+
+// progress says how far Run has executed a decision.
+type progress struct {
+	of *decision // nil while the node takes traffic
+	// clients and instances say what these steps wait for, and are empty when they are done.
+	clients, instances string
+	unmoved            []string
+	standsIn           bool
+	failure            string
+}
+
+// activity is a count of finished requests, and the time since which it is known to have this value.
+type activity struct {
+	finished uint64
+	since    time.Time
+}
+
+func (d *Drainer) current() progress {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.progress
+}
+
+func (d *Drainer) report(change func(*progress)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	change(&d.progress)
+	d.changed.Notify()
+}
+
+// note records something that the drain can't move.
+func (d *Drainer) note(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(d.current().unmoved, text) {
+		d.report(func(p *progress) { p.unmoved = append(slices.Clip(p.unmoved), text) })
+	}
+}
+
+// Noticed reports whether load balancers and clients have had their time to notice that the node is not ready.
+func (d *Drainer) Noticed() bool {
+	p := d.current()
+	return p.of != nil && p.clients == ""
+}
+
+// State implements api.Drainer.
+func (d *Drainer) State(ctx context.Context, seen string) (state api.DrainState) {
+	waiting, cancel := context.WithTimeout(ctx, stateTimeout)
+	defer cancel()
+	d.until(waiting, func() bool {
+		state = d.state(ctx)
+		return state.WaitsFor != seen || state.WaitsFor == ""
+	})
+	return state
+}
+
+// state asks the other nodes again at the end, because one may have failed since the drain began.
+func (d *Drainer) state(ctx context.Context) api.DrainState {
+	decided, p := d.decision.Load(), d.current()
+	if decided == nil {
+		return api.DrainState{Failure: p.failure}
+	}
+	state := api.DrainState{Since: decided.Since, Unmoved: slices.Clip(p.unmoved)}
+	switch requests := d.awaitedRequests(decided); {
+	case p.standsIn:
+		state.WaitsFor = "another gateway to become ready"
+	case p.of != decided:
+		state.WaitsFor = "its clients to move"
+	default:
+		state.WaitsFor = cmp.Or(p.clients, p.instances, requests, d.awaitedDuty())
+	}
+	if state.WaitsFor != "" && (p.clients != "" || p.instances == "") {
+		return state
+	}
+	s := d.survey(ctx)
+	if len(s.old) > 0 {
+		state.Unmoved = append(state.Unmoved, "nodes of the previous release end no streams to this node's instances, leave shared queues with it, and report it as down: "+strings.Join(s.old, ", "))
+	}
+	if losses := d.losses(s); decided.Forced {
+		state.Unmoved = append(state.Unmoved, losses...)
+	} else if len(losses) > 0 {
+		state.WaitsFor = cmp.Or(state.WaitsFor, "the cluster: "+strings.Join(losses, "; "))
+	}
+	state.Done = state.WaitsFor == ""
+	return state
+}
+
+// awaitedRequests returns "" if no client uses this node any more.
+func (d *Drainer) awaitedRequests(decided *decision) string {
+	if d.n.Proxy == nil {
+		return ""
+	}
+	var finished uint64
+	for _, counts := range d.n.Gateway.Table().AllRequestCounts {
+		for _, n := range counts.ByDuration {
+			finished += n
+		}
+	}
+	before := time.Now()
+	if decided.Last { // new clients keep coming
+		before = decided.Since
+	}
+	open := d.n.Proxy.Open(before, nil)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if finished != d.requests.finished || d.requests.since.IsZero() {
+		d.requests = activity{finished, time.Now()}
+	}
+	switch {
+	case open > 0:
+		return "the requests in progress"
+	case time.Since(d.requests.since) < quietFor && !decided.Last:
+		return "clients and load balancers to stop sending requests"
+	}
+	return ""
+}
+
+// awaitedDuty returns "" unless the node does work for the cluster that another node is about to take.
+func (d *Drainer) awaitedDuty() string {
+	if len(d.successors()) > 0 {
+		return "another voter to take the leadership"
+	}
+	if controller.MustYield(d.n.Node) {
+		return "another node to run the Kubernetes controller"
+	}
+	return ""
+}

@@ -1,0 +1,35 @@
+package http3
+
+import (
+	"net/netip"
+	"time"
+)
+
+// Dismiss tells the present clients to send no more requests. Unlike Shutdown, it still accepts connections.
+func (s *Server) Dismiss() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		c.dismiss()
+	}
+}
+
+// Open is like http1.Server.Open after Dismiss, but for all local addresses. It leaves out the connections whose clients have had
+// time to read the last response, because some clients keep those open without using them.
+func (s *Server) Open(before time.Time, _ []netip.Addr) (n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		inUse := c.busy.Load() > 0 || isWithin(keepForEnd, c.ended.Load()) || time.Since(c.opened) < keepForEnd
+		if inUse && c.opened.Before(before) {
+			n++
+		}
+	}
+	return n
+}
+
+// Delay leaves the first packets of new connections unanswered until end is called, so that clients repeat them.
+func (s *Server) Delay() (end func()) {
+	s.admitting.Lock()
+	return s.admitting.Unlock
+}
