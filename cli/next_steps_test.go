@@ -95,6 +95,10 @@ var stagedFaults = []struct {
 		s.write(file, []byte("damaged"))
 	}},
 	{"node_down", "dead", (*stage).loseVoter},
+	{"node_drained", "drained for", func(s *stage) {
+		s.start()
+		s.agent.MustCall("POST", "/v1/drain", api.DrainRequest{Force: true}, nil)
+	}},
 	{"no_quorum", "dead|suspect", (*stage).loseVoter},
 	{"no_leader", "no .*(tcp|tls)", (*stage).loseConnections},
 	{"node_silent", "no .*(tcp|tls)", (*stage).loseConnections},

@@ -30,6 +30,7 @@ func (s *Server) Open(before time.Time, _ []netip.Addr) (n int) {
 
 // Delay leaves the first packets of new connections unanswered until end is called, so that clients repeat them.
 func (s *Server) Delay() (end func()) {
-	s.admitting.Lock()
-	return s.admitting.Unlock
+	ended := make(chan struct{})
+	s.delay.Store(&ended)
+	return func() { close(ended) }
 }

@@ -123,3 +123,30 @@ func TestShutdownDoesNotWaitLongForAClientThatIsGone(t *testing.T) {
 		})
 	}
 }
+
+func TestDismissedClientWaitsDuringADelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &http3.Server{Handler: exchange.HandlerFunc(func(x *exchange.Exchange) { text(x, "hello") })}
+		_, client, url := simulate(t, s)
+		get := func() time.Duration {
+			began := time.Now()
+			response, err := client.Get(url)
+			receive(t, response, err)
+			return time.Since(began)
+		}
+		get()
+		end := s.Delay()
+		if took := get(); took > time.Second {
+			t.Errorf("a request on an open connection took %v", took)
+		}
+		s.Dismiss()
+		time.Sleep(3 * time.Second)
+		if open := s.Open(time.Now(), nil); open != 0 {
+			t.Errorf("%d connections are open after Dismiss", open)
+		}
+		time.AfterFunc(3*time.Second, end)
+		if took := get(); took < 3*time.Second {
+			t.Errorf("a new connection took %v, want it to wait for the end of the delay", took)
+		}
+	})
+}

@@ -57,8 +57,8 @@ type Server struct {
 	ResetKey *[32]byte
 
 	exchanges stdhttp.Exchanges
-	grown     atomic.Int64 // the sum of windows.grown
-	admitting sync.Mutex   // held while new connections are delayed
+	grown     atomic.Int64                  // the sum of windows.grown
+	delay     atomic.Pointer[chan struct{}] // closed at the end of the last Delay
 
 	// mu guards the fields below.
 	mu       sync.Mutex
@@ -143,8 +143,9 @@ var errTooMany = errors.New("too many connections")
 
 // admit refuses a new connection if MaxConnections connections are open.
 func (s *Server) admit(ctx context.Context, _ *quic.ClientInfo) (context.Context, error) {
-	s.admitting.Lock() // quic-go queues the packets of other new connections meanwhile, and serves the open ones
-	defer s.admitting.Unlock()
+	if ended := s.delay.Load(); ended != nil {
+		<-*ended // quic-go queues the packets of other new connections meanwhile, and serves the open ones
+	}
 	limits := s.limits()
 	if most := limits.MaxConnections; most > 0 && s.Connections() >= most {
 		return nil, errTooMany

@@ -10,6 +10,13 @@ groups:
         annotations:
           summary: A node of the cluster is dead.
 
+      - alert: GrapevineDrainForgotten
+        expr: max by (job) (grapevine_cluster_members{status="drained"}) > 0
+        for: 4h
+        labels: {severity: warning}
+        annotations:
+          summary: A node has been drained for four hours.
+
       - alert: GrapevineNodeBehind
         expr: |-
           grapevine_cluster_behind_revisions > 0 and changes(grapevine_kv_revision[2m]) == 0
@@ -32,6 +39,8 @@ groups:
           and ignoring (reachable)
           (grapevine_cluster_voters{reachable="yes"} - ignoring (reachable) grapevine_cluster_voters{reachable="no"} <= 2)
           and ignoring (reachable) grapevine_cluster_leads == 1
+          unless ignoring (reachable)
+          grapevine_cluster_voters{reachable="no"} <= ignoring (reachable) grapevine_cluster_drained_absent_voters
         for: 5m
         labels: {severity: critical}
         annotations:

@@ -40,6 +40,7 @@ func (d *Drainer) moveAddresses(ctx context.Context, forced bool) error {
 		return nil
 	}
 	for attempt := 1; ctx.Err() == nil; attempt++ {
+		d.awaits("the floating address %s to move", addresses)
 		d.n.Proxy.GiveNotice(ctx, proxy.MinNotice)
 		if d.release(ctx, addresses, forced) {
 			return d.checkTakeover(ctx, addresses)
@@ -47,9 +48,7 @@ func (d *Drainer) moveAddresses(ctx context.Context, forced bool) error {
 		if attempt == maxAttempts {
 			return fmt.Errorf("requests that take more than %s keep arriving at the floating address %s; --yes cuts them off", finishTimeout, addresses)
 		}
-		d.report(func(p *progress) {
-			p.clients = fmt.Sprintf("long requests at the floating address %s; --yes cuts them off", addresses)
-		})
+		d.awaits("long requests at the floating address %s; --yes cuts them off", addresses)
 		d.n.Proxy.AwaitClosed(ctx, time.Now(), addresses)
 	}
 	return ctx.Err()

@@ -48,6 +48,11 @@ func (d *Drainer) report(change func(*progress)) {
 	d.changed.Notify()
 }
 
+// awaits records what the clients' move waits for.
+func (d *Drainer) awaits(format string, args ...any) {
+	d.report(func(p *progress) { p.clients = fmt.Sprintf(format, args...) })
+}
+
 // note records something that the drain can't move.
 func (d *Drainer) note(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(d.current().unmoved, text) {

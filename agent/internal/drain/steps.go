@@ -63,12 +63,13 @@ func (d *Drainer) moveClients(ctx context.Context, decided *decision) error {
 	}
 	d.unready.Store(true)
 	if d.n.Proxy != nil {
+		d.awaits("load balancers to notice that the node is not ready")
 		d.n.Proxy.GiveNotice(ctx, max(d.n.Grace, minGrace))
 	}
 	if ctx.Err() != nil {
 		return nil
 	}
-	d.report(func(p *progress) { p.clients = "" })
+	d.awaits("")
 	if d.n.Proxy != nil {
 		d.n.Proxy.Dismiss(ctx, proxy.SpreadSubscriptions)
 	}

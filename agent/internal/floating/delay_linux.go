@@ -67,21 +67,34 @@ func tcpAddress(fd int) netip.AddrPort {
 	return netip.AddrPort{}
 }
 
+// family has the constants that differ between IPv4 and IPv6.
+type family struct{ id, level, ttl, minTTL int }
+
+var (
+	ipv4 = family{unix.AF_INET, unix.IPPROTO_IP, unix.IP_TTL, unix.IP_MINTTL}
+	ipv6 = family{unix.AF_INET6, unix.IPPROTO_IPV6, unix.IPV6_UNICAST_HOPS, unix.IPV6_MINHOPCOUNT}
+)
+
+const maxTTL = 255
+
 // block listens at an address with a queue of one connection, and fills the queue.
 func (d *delay) block(at netip.AddrPort) error {
 	var name unix.Sockaddr = &unix.SockaddrInet6{Addr: at.Addr().As16(), Port: int(at.Port())}
-	family := unix.AF_INET6
+	family := ipv6
 	if at.Addr().Is4() {
-		name, family = &unix.SockaddrInet4{Addr: at.Addr().As4(), Port: int(at.Port())}, unix.AF_INET
+		name, family = &unix.SockaddrInet4{Addr: at.Addr().As4(), Port: int(at.Port())}, ipv4
 	}
-	listener, err := d.open(family)
+	listener, err := d.open(family.id)
 	if err != nil {
 		return err
 	}
-	filler, err := d.open(family)
+	filler, err := d.open(family.id)
 	if err != nil {
 		return err
 	}
+	// A client that took the place before the filler would be reset later. Hardly any client's packets arrive with this TTL.
+	_ = unix.SetsockoptInt(listener, family.level, family.minTTL, maxTTL)
+	_ = unix.SetsockoptInt(filler, family.level, family.ttl, maxTTL)
 	_ = unix.SetsockoptInt(listener, unix.SOL_SOCKET, unix.SO_REUSEPORT, 1) // otherwise Bind fails
 	if err := unix.Bind(listener, name); err != nil {
 		return os.NewSyscallError("bind", err)

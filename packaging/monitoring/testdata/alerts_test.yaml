@@ -14,6 +14,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'grapevine_cluster_members{job="good",instance="a",status="drained"}', values: 0x200 1+0x100}
+      - {series: 'grapevine_cluster_members{job="bad",instance="a",status="drained"}', values: 1+0x300}
+    alert_rule_test:
+      - alertname: GrapevineDrainForgotten
+        eval_time: 290m
+        exp_alerts:
+          - exp_labels: {job: bad, severity: warning}
+            exp_annotations: {summary: A node has been drained for four hours.}
+
+  - interval: 1m
+    input_series:
       - {series: 'grapevine_cluster_behind_revisions{job="good",instance="a"}', values: 1+0x20}
       - {series: 'grapevine_cluster_behind_revisions{job="bad",instance="a"}', values: 1+0x20}
       - {series: 'grapevine_kv_revision{job="good",instance="a"}', values: 1+1x20}
@@ -42,6 +53,11 @@ tests:
       - {series: 'grapevine_cluster_voters{job="bad",instance="a",reachable="no"}', values: 1+0x20}
       - {series: 'grapevine_cluster_voters{job="good",instance="a",reachable="yes"}', values: 4+0x20}
       - {series: 'grapevine_cluster_voters{job="bad",instance="a",reachable="yes"}', values: 2+0x20}
+      - {series: 'grapevine_cluster_voters{job="drained",instance="a",reachable="no"}', values: 1+0x20}
+      - {series: 'grapevine_cluster_voters{job="drained",instance="a",reachable="yes"}', values: 2+0x20}
+      - {series: 'grapevine_cluster_drained_absent_voters{job="drained",instance="a"}', values: 1+0x20}
+      - {series: 'grapevine_cluster_drained_absent_voters{job="bad",instance="a"}', values: 0+0x20}
+      - {series: 'grapevine_cluster_leads{job="drained",instance="a"}', values: 1+0x20}
       - {series: 'grapevine_cluster_leads{job="good",instance="a"}', values: 1+0x20}
       - {series: 'grapevine_cluster_leads{job="bad",instance="a"}', values: 1+0x20}
     alert_rule_test:

@@ -37,6 +37,7 @@ var siteSteps = []siteStep{
 	{name: "a restart of the first host", run: restartOf(0), repeatable: true},
 	{name: "a restart of the second host", run: restartOf(1), repeatable: true},
 	{name: "a restart of the third host", run: restartOf(2), repeatable: true},
+	{name: "a drain and a reboot of each host", run: (*site).drainEachHost, mayMove: true},
 	{name: "a fourth host that joins", run: (*site).join},
 	{name: "the founder that leaves", run: (*site).leave, mayMove: true},
 	{name: "its reboot", run: (*site).rebootFormerMember},

@@ -1,0 +1,191 @@
+package agent_test
+
+import (
+	"bufio"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"grapevine/agent/agenttest"
+	"grapevine/agent/api"
+	"grapevine/gateway/certs"
+	"grapevine/gateway/certs/certstest"
+	"grapevine/internal/testing/testutil"
+)
+
+func readyVoters(t *testing.T) []*agenttest.Node {
+	nodes := agenttest.Start(t, 3)
+	for _, n := range nodes {
+		n.Await("three voters", func() bool {
+			return statusOf(n).Cluster.Reachable == 3 && !slices.ContainsFunc(n.Members(), func(m agenttest.Member) bool { return m.Role != "voter" })
+		})
+		awaitReady(n)
+	}
+	return nodes
+}
+
+// drain returns the reason for a refusal, or "".
+func drain(n *agenttest.Node, force bool) string {
+	if _, err := n.Call(http.MethodPost, "/v1/drain", api.DrainRequest{Force: force}, nil); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+func mustDrain(t *testing.T, n *agenttest.Node, force bool) {
+	t.Helper()
+	if refusal := drain(n, force); refusal != "" {
+		t.Fatalf("%s: %s", n.Config.Node, refusal)
+	}
+	n.Await("unreadiness", func() bool { return statusOf(n).WaitingCode == "drained" })
+}
+
+func awaitDrain(n *agenttest.Node, holds func(api.DrainState) bool) (state api.DrainState) {
+	n.Await("the state of the drain", func() bool {
+		seen := url.QueryEscape(state.WaitsFor)
+		state = api.DrainState{}
+		n.MustCall(http.MethodGet, "/v1/drain?seen="+seen, nil, &state)
+		return holds(state)
+	})
+	return state
+}
+
+func isDone(s api.DrainState) bool { return s.Done }
+
+// announceAt holds an instance of a service until the test ends, and waits until all nodes know it.
+func announceAt(t *testing.T, n *agenttest.Node, route, address string, all []*agenttest.Node) {
+	t.Helper()
+	body := fmt.Sprintf(`{"routeId":%q,"instanceId":%q,"hosts":["127.0.0.1"],"path":"/{**rest}","address":%q}`, route, n.Config.Node, address)
+	response, err := agenttest.Client.Post("http://"+n.Addresses()["admin"]+"/v1/announce", "application/json", strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { response.Body.Close() })
+	for lines := bufio.NewScanner(response.Body); !strings.Contains(lines.Text(), fmt.Sprintf(`"nodes":%d`, len(all))); {
+		if !lines.Scan() {
+			t.Fatalf("%s: status %d, %v", body, response.StatusCode, lines.Err())
+		}
+	}
+}
+
+func TestDrainRefusesWhatTheClusterNeeds(t *testing.T) {
+	t.Parallel()
+	nodes := readyVoters(t)
+	announceAt(t, nodes[0], "solo", backend(t, "solo"), nodes)
+	testutil.Contains(t, drain(nodes[0], false), "no other node has a usable instance of solo")
+	if !statusOf(nodes[0]).Ready {
+		t.Error("a refused drain has made the node unready")
+	}
+
+	var refusals [2]string
+	var both sync.WaitGroup
+	for i, n := range nodes[1:] {
+		both.Go(func() { refusals[i] = drain(n, false) })
+	}
+	both.Wait()
+	if (refusals[0] == "") == (refusals[1] == "") {
+		t.Fatalf("two drains at once: got the refusals %q, want exactly one", refusals)
+	}
+	testutil.Contains(t, refusals[0]+refusals[1], "1 of 3 voters would remain")
+
+	mustDrain(t, nodes[1], true)
+	mustDrain(t, nodes[2], true)
+	testutil.Contains(t, drain(nodes[0], false), "no other node is ready")
+	mustDrain(t, nodes[0], true)
+}
+
+func TestDrainOutlastsARestartAndGivesWayIfTheOthersAreGone(t *testing.T) {
+	t.Parallel()
+	nodes := readyVoters(t)
+	n, other := nodes[0], nodes[1]
+	mustDrain(t, n, false)
+	other.Await("another leader", func() bool { return other.Leader() != "" && !n.Cluster().Leads() })
+	isDrained := func() bool {
+		return slices.ContainsFunc(other.Cluster().Members(), func(m api.Member) bool { return m.Node == "node-1" && !m.DrainedSince.IsZero() })
+	}
+	other.Await("the drain is known", isDrained)
+	n.Stop()
+	other.Await("the stop is known", func() bool { return other.Alive() == 2 })
+	if !isDrained() {
+		t.Error("the stopped node is not shown as drained")
+	}
+	n = n.Again()
+	if s := statusOf(n); s.Ready || s.WaitingCode != "drained" {
+		t.Errorf("after a restart: ready is %t with the code %q, want false with drained", s.Ready, s.WaitingCode)
+	}
+
+	n.Await("all members", func() bool { return n.Alive() == 3 })
+	nodes[1].Stop()
+	nodes[2].Stop()
+	awaitReady(n)
+	awaitDrain(n, func(s api.DrainState) bool { return s.WaitsFor == "another gateway to become ready" })
+	nodes[1] = nodes[1].Again()
+	n.Await("unreadiness", func() bool { return !statusOf(n).Ready })
+	nodes[1].Stop()
+	n.MustCall(http.MethodPost, "/v1/undrain", "{}", nil)
+	awaitReady(n)
+}
+
+func TestDrainEndsStreamsThroughOtherNodes(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	nodes := readyVoters(t)
+	release := make(chan struct{})
+	announceAt(t, nodes[0], "feed", startStreamBackend(t, release), nodes)
+	socket := connectionKinds[0].open(t, '1', nodes[1].Addresses()["http"])
+	download := connectionKind{method: "GET"}.open(t, '1', nodes[2].Addresses()["http"])
+	announceAt(t, nodes[1], "feed", backend(t, "second"), nodes)
+	mustDrain(t, nodes[0], false)
+	if got := socket(); got != closeFrame {
+		t.Errorf("the WebSocket ended with %q, want a close frame", got)
+	}
+	awaitDrain(nodes[0], func(s api.DrainState) bool {
+		return strings.Contains(s.WaitsFor, "node-3") && strings.Contains(s.WaitsFor, "feed/node-1")
+	})
+	close(release)
+	if got := download(); got != "last" {
+		t.Errorf("the download ended with %q, want last", got)
+	}
+	awaitDrain(nodes[0], isDone)
+	if _, body := nodes[0].Get("/"); !strings.Contains(body, "second") {
+		t.Errorf("the drained node answered %q, want the second instance", body)
+	}
+}
+
+func TestDrainEndsSubscriptionsAndWaitsForRequestsInEachProtocol(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	release := make(chan struct{})
+	pair := certstest.NewAuthority(t, "Test Root").Issue(t, "shop.example.com")
+	c := agenttest.Config(t, 1)
+	c.HTTPS, c.HTTP3 = "127.0.0.1:0", "127.0.0.1:0"
+	c.Certificates = []certs.Location{{Cert: file(t, "shop.pem", string(pair.CertPEM())+string(pair.KeyPEM()))}}
+	c.ConfigFiles = []string{file(t, "gateway.yaml", fmt.Sprintf("routes: {all: {path: /, upgrades: [SPDY/3.1], backends: [%q]}}", startStreamBackend(t, release)))}
+	n := agenttest.Run(t, c)
+	listeners := map[rune]string{'1': "http", '2': "http", '3': "http3"}
+	checks := map[bool][]func(){}
+	for _, k := range connectionKinds {
+		for _, protocol := range k.protocols {
+			rest := k.open(t, protocol, n.Addresses()[listeners[protocol]])
+			checks[k.subscribes] = append(checks[k.subscribes], func() {
+				if got, want := rest(), k.end("drain"); got != want {
+					t.Errorf("%s in HTTP/%c ended with %q, want %q", k.name, protocol, got, want)
+				}
+			})
+		}
+	}
+	mustDrain(t, n, true)
+	for _, check := range checks[true] {
+		check()
+	}
+	awaitDrain(n, func(s api.DrainState) bool { return s.WaitsFor == "the requests in progress" })
+	close(release)
+	for _, check := range checks[false] {
+		check()
+	}
+	testutil.Contains(t, strings.Join(awaitDrain(n, isDone).Unmoved, "\n"), "no other node is ready")
+}
