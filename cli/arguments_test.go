@@ -67,7 +67,7 @@ func TestEmptyWordsAreArguments(t *testing.T) {
 
 // A new flag of a command that changes something must be a limit, or be listed here.
 func TestLimitsOfChangesAreNeverIgnoredSilently(t *testing.T) {
-	others := strings.Fields(`message reason wait body grace drain retry-after canary canary-period canary-timeout confirm-within
+	others := strings.Fields(`message reason wait body grace drain deadline retry-after canary canary-period canary-timeout confirm-within
 		max-error-increase max-errors max-slowdown max-latency secrets-key key password-file`)
 	var visit func(c command.Command, path []string)
 	visit = func(c command.Command, path []string) {
@@ -131,10 +131,10 @@ func TestFailedOutputAfterAChange(t *testing.T) {
 
 func TestInvalidCommandLines(t *testing.T) {
 	for _, test := range []struct{ line, want string }{
-		{"", "agent needs a command: run, proxy, init, announce, instances, config, routes, canary, maintenance, clusters, status, events, problems, top, tail, reload, restart, members, join, leave, force-leave, reachability, raft, snapshot, token, keyring, alarms, doctor, debug, certs, consumers, sessions, block, cache, tls, version, completion"},
+		{"", "agent needs a command: run, proxy, init, announce, instances, config, routes, canary, maintenance, clusters, status, events, problems, top, tail, reload, restart, drain, undrain, members, join, leave, force-leave, reachability, raft, snapshot, token, keyring, alarms, doctor, debug, certs, consumers, sessions, block, cache, tls, version, completion"},
 		{"maintenance", "maintenance needs a command: on, off, status"},
 		{"rollback 4", `agent: there is no command "rollback"; use agent config rollback`},
-		{"drain", `agent: there is no command "drain"; use agent instances drain`},
+		{"purge", `agent: there is no command "purge"; use agent cache purge`},
 		{"diff", `agent: there is no command "diff"; use agent config diff`},
 		{"export", `agent: there is no command "export"; use agent config export`},
 		{"confg", `agent: there is no command "confg" (did you mean "config"?)`},

@@ -30,7 +30,7 @@ func TestCompletion(t *testing.T) {
 		want  []string
 	}{
 		{[]string{""}, []string{
-			"run", "proxy", "init", "announce", "instances", "config", "routes", "canary", "maintenance", "clusters", "status", "events", "problems", "top", "tail", "reload", "restart", "members", "join", "leave", "force-leave", "reachability", "raft", "snapshot", "token", "keyring", "alarms", "doctor", "debug", "certs", "consumers", "sessions", "block", "cache", "tls",
+			"run", "proxy", "init", "announce", "instances", "config", "routes", "canary", "maintenance", "clusters", "status", "events", "problems", "top", "tail", "reload", "restart", "drain", "undrain", "members", "join", "leave", "force-leave", "reachability", "raft", "snapshot", "token", "keyring", "alarms", "doctor", "debug", "certs", "consumers", "sessions", "block", "cache", "tls",
 			"version", "completion",
 		}},
 		{[]string{"co"}, []string{"config", "consumers", "completion"}},

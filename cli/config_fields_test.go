@@ -40,12 +40,13 @@ func TestFields(t *testing.T) {
 		"set a route": "forward a path", "add route": "forward a path", "new route": "forward a path", "register a service": "announce a service", "join a node": "join a node",
 		"add a node": "join a node", "maintenance mode": "put a service into maintenance", "roll back": "roll back", "drain a server": "drain a backend",
 		"upstream timeout": "set the timeout for a response", "backend timeout": "set the timeout for a response", "enable gzip": "compress",
+		"reboot a node": "take a host out", "reboot": "take a host out", "cordon": "take a host out",
 	} {
 		if r := call("", words("config fields "+query)...); !strings.HasPrefix(r.stdout, "Example to "+want) {
 			t.Errorf("%s: got %+v, want %q first", query, r, want)
 		}
 	}
-	for _, query := range []string{"reboot a node", "paint a service", "translate requests", "floating ip"} {
+	for _, query := range []string{"paint a service", "translate requests", "floating ip"} {
 		if r := call("", words("config fields "+query)...); r.exit != command.ExitNotFound {
 			t.Errorf("%s: got %+v, want nothing", query, r)
 		}

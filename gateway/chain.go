@@ -81,6 +81,7 @@ func (t *Table) answer(x *exchange.Exchange, usesTLS bool) {
 		t.answerProbe(x, kind)
 		return
 	}
+	t.gateway.noteArrival(x)
 	// Before redirects and authentication, which ACME servers can't pass.
 	if t.answerChallenge(x) {
 		return

@@ -107,9 +107,9 @@ func TestChangesThatEdgesMayMake(t *testing.T) {
 		}
 	}
 	for want, got := range map[string][]string{
-		"abortCanary confirm deleteKey patchKey promoteCanary putKey review transact validate":                                                                                   forwarded,
-		"announce beat checkProviders drainInstance drainLease joinMembers leave reload resetInstanceWeight restart setInstanceWeight testWebhook undrainInstance withdrawLease": onReadOnly,
-		"beginClusterMaintenance beginMaintenance endClusterMaintenance endMaintenance":                                                                                          locally,
+		"abortCanary confirm deleteKey patchKey promoteCanary putKey review transact validate":                                                                                                         forwarded,
+		"announce beat checkProviders drainInstance drainLease drainNode joinMembers leave reload resetInstanceWeight restart setInstanceWeight testWebhook undrainInstance undrainNode withdrawLease": onReadOnly,
+		"beginClusterMaintenance beginMaintenance endClusterMaintenance endMaintenance":                                                                                                                locally,
 	} {
 		if got := strings.Join(slices.Sorted(slices.Values(got)), " "); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)

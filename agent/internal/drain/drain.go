@@ -60,9 +60,8 @@ type Drainer struct {
 	unready  atomic.Bool
 	changed  notify.Signal // the decision or the progress has changed
 
-	mu       sync.Mutex // guards the fields below
+	mu       sync.Mutex // guards progress
 	progress progress
-	requests activity
 }
 
 // Open reads the stored decision. Call it before the node accepts probes, or joins its cluster.
@@ -215,6 +214,7 @@ func (d *Drainer) putBack() {
 		d.n.Leases.DrainAll(false)
 		if d.n.Proxy != nil {
 			d.n.Proxy.WithdrawNotice()
+			d.n.Gateway.WatchArrivals(false)
 		}
 		d.unready.Store(false)
 	}

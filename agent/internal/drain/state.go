@@ -29,12 +29,6 @@ type progress struct {
 	failure            string
 }
 
-// activity is a count of finished requests, and the time since which it is known to have this value.
-type activity struct {
-	finished uint64
-	since    time.Time
-}
-
 func (d *Drainer) current() progress {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -84,15 +78,17 @@ func (d *Drainer) state(ctx context.Context) api.DrainState {
 		return api.DrainState{Failure: p.failure}
 	}
 	state := api.DrainState{Since: decided.Since, Unmoved: slices.Clip(p.unmoved)}
-	switch requests := d.awaitedRequests(decided); {
+	switch {
 	case p.standsIn:
 		state.WaitsFor = "another gateway to become ready"
 	case p.of != decided:
 		state.WaitsFor = "its clients to move"
 	default:
-		state.WaitsFor = cmp.Or(p.clients, p.instances, requests, d.awaitedDuty())
+		state.WaitsFor = cmp.Or(p.clients, p.instances, d.awaitedRequests(decided), d.awaitedDuty())
 	}
-	if state.WaitsFor != "" && (p.clients != "" || p.instances == "") {
+	// A node of the previous release may be the reason for a wait for instances.
+	awaitsInstances := p.clients == "" && p.instances != ""
+	if state.WaitsFor != "" && !awaitsInstances {
 		return state
 	}
 	s := d.survey(ctx)
@@ -113,26 +109,14 @@ func (d *Drainer) awaitedRequests(decided *decision) string {
 	if d.n.Proxy == nil {
 		return ""
 	}
-	var finished uint64
-	for _, counts := range d.n.Gateway.Table().AllRequestCounts {
-		for _, n := range counts.ByDuration {
-			finished += n
-		}
-	}
 	before := time.Now()
 	if decided.Last { // new clients keep coming
 		before = decided.Since
 	}
-	open := d.n.Proxy.Open(before, nil)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if finished != d.requests.finished || d.requests.since.IsZero() {
-		d.requests = activity{finished, time.Now()}
-	}
 	switch {
-	case open > 0:
+	case d.n.Proxy.Open(before, nil) > 0:
 		return "the requests in progress"
-	case time.Since(d.requests.since) < quietFor && !decided.Last:
+	case time.Since(d.n.Gateway.LastArrival()) < quietFor && !decided.Last:
 		return "clients and load balancers to stop sending requests"
 	}
 	return ""

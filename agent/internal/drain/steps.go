@@ -63,6 +63,7 @@ func (d *Drainer) moveClients(ctx context.Context, decided *decision) error {
 	}
 	d.unready.Store(true)
 	if d.n.Proxy != nil {
+		d.n.Gateway.WatchArrivals(true)
 		d.awaits("load balancers to notice that the node is not ready")
 		d.n.Proxy.GiveNotice(ctx, max(d.n.Grace, minGrace))
 	}

@@ -42,8 +42,8 @@ func (h Help) Write(w io.Writer, call Invocation) error {
 }
 
 func (h Help) overview(b *strings.Builder, root Command) {
-	fmt.Fprintf(b, "%s\n\nusage: %s\n", h.Uses, UsageLine(ProgramName, root))
-	fmt.Fprintf(b, "\"%s help COMMAND\" describes a command. Other topics: %s.\n", ProgramName, strings.Join(topicNames(), ", "))
+	fmt.Fprintf(b, "%s\nusage: %s, or ", h.Uses, UsageLine(ProgramName, root))
+	fmt.Fprintf(b, "%s help COMMAND|%s\n", ProgramName, strings.Join(topicNames(), "|"))
 	width := len(slices.MaxFunc(SubcommandNames(root), func(a, b string) int { return len(a) - len(b) }))
 	for _, task := range h.Tasks {
 		fmt.Fprintf(b, "%s:\n", task.Title)

@@ -41,5 +41,6 @@ func (s *site) drainAndReboot(n *node) {
 	s.shellOn(n, s.readme("agent undrain"))
 	n.agent.Await(s.t, n.name()+" is ready", func() bool { return probe(n) == http.StatusOK })
 	s.holder()
-	other.awaitOutput("no problems", "problems")
+	testutil.Eventually(s.t, "no node is drained", func() bool { return !strings.Contains(other.cli("members"), "drained") })
+	other.awaitOutput("3 voters:", "status")
 }

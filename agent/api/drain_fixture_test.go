@@ -1,0 +1,26 @@
+package api_test
+
+import (
+	"context"
+	"time"
+
+	"grapevine/agent/api"
+)
+
+// neededNode is a Drainer that needs force.
+type neededNode struct{}
+
+func lastNode(s *setup) { s.Drainer = neededNode{} }
+
+func (neededNode) Drain(_ context.Context, force bool) error {
+	if force {
+		return nil
+	}
+	return &api.RefusedError{Reason: "no other node is ready"}
+}
+
+func (neededNode) Undrain(context.Context) error { return nil }
+
+func (neededNode) State(context.Context, string) api.DrainState {
+	return api.DrainState{Since: time.Now(), Done: true, Unmoved: []string{"no other node is ready"}}
+}

@@ -1,0 +1,32 @@
+package gateway
+
+import (
+	"time"
+
+	"grapevine/gateway/exchange"
+)
+
+// WatchArrivals begins or ends recording the time for LastArrival.
+func (g *Gateway) WatchArrivals(on bool) {
+	var last *time.Time
+	if on {
+		last = new(time.Now())
+	}
+	g.lastArrival.Store(last)
+}
+
+// LastArrival returns when the last request from another host arrived, or else when WatchArrivals began. Probes don't count.
+// Without WatchArrivals, it returns the present time.
+func (g *Gateway) LastArrival() time.Time {
+	if last := g.lastArrival.Load(); last != nil {
+		return *last
+	}
+	return time.Now()
+}
+
+// noteArrival ignores loopback, from which keepalived's check reaches a route if the listener has no probes.
+func (g *Gateway) noteArrival(x *exchange.Exchange) {
+	if last := g.lastArrival.Load(); last != nil && !x.Request.Peer.Addr().IsLoopback() {
+		g.lastArrival.CompareAndSwap(last, new(time.Now()))
+	}
+}
