@@ -81,6 +81,10 @@ func TestDrainRefusesWhatTheClusterNeeds(t *testing.T) {
 		t.Error("a refused drain has made the node unready")
 	}
 
+	nodes[0].MustCall(http.MethodPut, "/v1/kv/gateway/routes/shop?canary=node-2&manual=1&wait=all", shopRoute, nil)
+	testutil.Contains(t, drain(nodes[1], false), "the node serves a canary")
+	nodes[0].MustCall(http.MethodPost, "/v1/canary/abort?wait=all", "{}", nil)
+
 	var refusals [2]string
 	var both sync.WaitGroup
 	for i, n := range nodes[1:] {

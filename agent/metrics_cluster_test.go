@@ -3,6 +3,7 @@ package agent
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
@@ -12,7 +13,7 @@ import (
 	"grapevine/kv/gossip"
 )
 
-// threeNodes is a cluster with a dead node, and one that is reachable only over TCP.
+// threeNodes is a cluster with a dead node, a drained one, and one that is reachable only over TCP.
 type threeNodes struct{}
 
 func (threeNodes) Members() []api.Member {
@@ -20,6 +21,7 @@ func (threeNodes) Members() []api.Member {
 		{Node: "edge-1", Status: api.StatusAlive, Self: true},
 		{Node: "edge-2", Status: api.StatusAlive, UDPBlocked: true},
 		{Node: "edge-3", Status: api.StatusDead},
+		{Node: "voter-1", Status: api.StatusDead, Role: "voter", DrainedSince: time.Now()},
 	}
 }
 
@@ -40,16 +42,20 @@ func TestMetricsReportBlockedUDP(t *testing.T) {
 # HELP grapevine_cluster_alarms Problems that an operator should look at; agent status lists them.
 # TYPE grapevine_cluster_alarms gauge
 grapevine_cluster_alarms 1
-# HELP grapevine_cluster_members Nodes of the cluster that this node knows, by status (alive, suspect, dead, left).
+# HELP grapevine_cluster_drained_absent_voters Voters that are drained, and stopped or switched off.
+# TYPE grapevine_cluster_drained_absent_voters gauge
+grapevine_cluster_drained_absent_voters 1
+# HELP grapevine_cluster_members Nodes of the cluster that this node knows, by status (alive, suspect, dead, left, drained). A drained node counts only as drained.
 # TYPE grapevine_cluster_members gauge
 grapevine_cluster_members{status="alive"} 2
 grapevine_cluster_members{status="dead"} 1
+grapevine_cluster_members{status="drained"} 1
 grapevine_cluster_members{status="left"} 0
 grapevine_cluster_members{status="suspect"} 0
 # HELP grapevine_cluster_udp_blocked_members Live members that this node reaches only over TCP because UDP is blocked; agent reachability shows where.
 # TYPE grapevine_cluster_udp_blocked_members gauge
 grapevine_cluster_udp_blocked_members 1
-`), "grapevine_cluster_udp_blocked_members", "grapevine_cluster_members", "grapevine_cluster_alarms")
+`), "grapevine_cluster_udp_blocked_members", "grapevine_cluster_members", "grapevine_cluster_alarms", "grapevine_cluster_drained_absent_voters")
 	if err != nil {
 		t.Error(err)
 	}

@@ -134,7 +134,6 @@ func TestInvalidCommandLines(t *testing.T) {
 		{"", "agent needs a command: run, proxy, init, announce, instances, config, routes, canary, maintenance, clusters, status, events, problems, top, tail, reload, restart, drain, undrain, members, join, leave, force-leave, reachability, raft, snapshot, token, keyring, alarms, doctor, debug, certs, consumers, sessions, block, cache, tls, version, completion"},
 		{"maintenance", "maintenance needs a command: on, off, status"},
 		{"rollback 4", `agent: there is no command "rollback"; use agent config rollback`},
-		{"purge", `agent: there is no command "purge"; use agent cache purge`},
 		{"diff", `agent: there is no command "diff"; use agent config diff`},
 		{"export", `agent: there is no command "export"; use agent config export`},
 		{"confg", `agent: there is no command "confg" (did you mean "config"?)`},

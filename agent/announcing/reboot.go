@@ -8,12 +8,12 @@ import (
 )
 
 // WithdrawLocal withdraws the instances from before the agent's start that ran on this host. Call it after a reboot, which has
-// ended their programs: their ports may now belong to a program that is still starting, or to another one. Draining instances
-// stay, so that an operator's drain does.
+// ended their programs: their ports may now belong to a program that is still starting, or to another one. An instance that an
+// operator has drained with Drain stays, so that its drain does.
 func (l *Leases) WithdrawLocal() {
 	for _, key := range l.o.Own.Pending() {
-		instance, entry := l.stored(key)
-		if instance != nil && !entry.Own.Draining && l.isOnThisHost(instance.Address) {
+		instance, _ := l.stored(key)
+		if instance != nil && !l.drainedBefore(key) && l.isOnThisHost(instance.Address) {
 			_ = l.o.Own.Withdraw(key) // withdrawing can't fail
 			l.o.Logger.Info("instance is withdrawn", "key", string(key), "reason", "its host has rebooted")
 		}

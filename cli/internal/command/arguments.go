@@ -199,7 +199,6 @@ var guesses = map[string]string{
 	"agent rollback":  "config rollback",
 	"agent diff":      "config diff",
 	"agent export":    "config export",
-	"agent drain":     "instances drain",
 	"agent explain":   "routes explain",
 	"agent backup":    "snapshot save",
 	"agent logs":      "tail",
