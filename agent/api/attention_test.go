@@ -7,6 +7,7 @@ import (
 
 	"grapevine/agent/stats"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/base/xslices"
 )
 
 func TestSeverityFollowsHarmToClients(t *testing.T) {
@@ -65,6 +66,29 @@ func TestStorageIsWhyTheOnlyVoterStopsWrites(t *testing.T) {
 		mergeProblems(all, nil)
 		if all[0].RootCause != c.want || strings.Contains(all[0].Cause, "0 of 0") {
 			t.Errorf("got %+v, want the root cause %q", all[0], c.want)
+		}
+	}
+}
+
+func TestNodeThatReachesNobodySuspectsItself(t *testing.T) {
+	dead := NodeStats{Member: Member{Status: StatusDead}}
+	stopped := NodeStats{Member: Member{Status: StatusDead, Stopped: true}}
+	codes := func(all []Attention) string {
+		return strings.Join(xslices.Map(all, func(a Attention) string { return a.Code }), " ")
+	}
+	for _, test := range []struct {
+		cluster ClusterStatus
+		others  []NodeStats
+		want    string
+	}{
+		{ClusterStatus{Alive: 1, Voters: 3, Reachable: 1}, []NodeStats{dead, dead}, "node_cut_off no_quorum"},
+		{ClusterStatus{Alive: 1, Voters: 3, Reachable: 1, Stale: true}, []NodeStats{stopped, stopped}, "no_quorum node_down"},
+		{ClusterStatus{Alive: 1, Voters: 1, Stale: true}, []NodeStats{dead}, "node_cut_off no_quorum"},
+		{ClusterStatus{Alive: 1, Voters: 1, Reachable: 1}, []NodeStats{dead}, "node_down"},
+		{ClusterStatus{Alive: 2, Voters: 1, Reachable: 1}, []NodeStats{dead, dead}, "node_down"},
+	} {
+		if got := codes(attentionOf(&test.cluster, test.others, nil, stats.Report{}, nil)); got != test.want {
+			t.Errorf("%+v: got %s, want %s", test.cluster, got, test.want)
 		}
 	}
 }

@@ -1,6 +1,10 @@
 package api
 
-import "fmt"
+import (
+	"fmt"
+
+	"grapevine/internal/operation"
+)
 
 // ClusterStatus is the cluster's part of a Status.
 type ClusterStatus struct {
@@ -18,6 +22,17 @@ type ClusterStatus struct {
 	Tolerance string   `json:"tolerance" doc:"what the loss of voters would do, in words"`
 	Stale     bool     `json:"stale" doc:"the node has not heard from a leader for a while, so what it serves may be out of date"`
 	Alarms    []string `json:"alarms" doc:"what an operator should look at"`
+}
+
+// CutOffRemedy is the advice for a node that IsCutOff.
+const CutOffRemedy = "check this host's network, and that its firewall admits the gossip port over TCP and UDP; " +
+	"ask another node before you remove a node or recover the cluster"
+
+// IsCutOff reports whether the node reaches none of the members that should be running, and so is more likely to have the fault
+// than they are. A leader that misses only one has no reason to think so. c may be nil.
+func (c *ClusterStatus) IsCutOff(members []Member) bool {
+	missing := len(operation.Only(members, func(m Member) bool { return !m.Self && !m.IsOff() }))
+	return c != nil && c.Alive == 1 && (missing > 1 || (missing == 1 && c.Stale))
 }
 
 // clusterStatus returns nil for a node without a cluster.

@@ -305,6 +305,7 @@ export interface Revision {
 
 export interface Restored extends Receipt {
   base: string
+  revisions: number
   changes: KeyChange[]
   skipped: KeyChange[]
 }

@@ -22,6 +22,8 @@ func TestJoiningNodeDoesNotDenyThatRoutesExist(t *testing.T) {
 		next := newNode(t, network.Add())
 		next.launch([]string{programs.Path(t, "agent")}, "--join", first.token())
 		next.await("/ping", "not_ready")
+		next.awaitOutput(first.IP+":7946", "status")
+		next.awaitOutput(first.IP+":7946", "problems")
 		first.Connect()
 		next.await("/ping", "pong")
 		next.await("/other", "no_route")
@@ -33,7 +35,8 @@ func TestReinstalledFounderRaisesAnAlarm(t *testing.T) {
 	hosttest.Run(t, func(network *hosttest.Network) {
 		nodes := startCluster(t, network, 3)
 		nodes[0].PowerOff()
-		empty := newNode(t, network.Replace(nodes[0].Host)).run()
+		empty := newNode(t, network.Replace(nodes[0].Host))
+		empty.launch([]string{programs.Path(t, "agent")}) // it is never ready if its old cluster calls at once
 		empty.awaitOutput("this node has founded its own cluster", "status")
 		if status, body := fetch(empty.url("/ready")); status != 503 {
 			t.Errorf("without a route, /ready gives %d %s", status, body)
