@@ -100,7 +100,7 @@ var stagedFaults = []struct {
 		s.cutTCP()
 		s.cutUDP()
 	}},
-	{"node_cut_off", "no .*(tcp|tls)", (*stage).loseVoter},
+	{"node_cut_off", "dead", (*stage).loseVoter},
 	{"node_drained", "drained for", func(s *stage) {
 		s.start()
 		s.agent.MustCall("POST", "/v1/drain", api.DrainRequest{Force: true}, nil)

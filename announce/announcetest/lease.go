@@ -1,6 +1,7 @@
 package announcetest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -28,7 +29,8 @@ type Announcement struct {
 	AllowAnonymous   bool              `json:"allowAnonymous"`
 	Claims           []Claim           `json:"claims"`
 	Address          string            `json:"address"`
-	Tunnel           bool              `json:"tunnel"` // this agent sends no requests through it
+	Tunnel           bool              `json:"tunnel"`   // this agent sends no requests through it
+	Starting         bool              `json:"starting"` // it is a placeholder
 	Version          string            `json:"version"`
 	Region           string            `json:"region"`
 	Weight           *int              `json:"weight"`
@@ -74,6 +76,7 @@ type Heartbeat struct {
 type Straggler struct {
 	Node string `json:"node"`
 	Why  string `json:"why"`
+	Busy bool   `json:"busy,omitempty"` // it waits for the response to a write
 }
 
 // Problem is an error response.
@@ -180,8 +183,9 @@ func (a *Agent) read(r *http.Request) (Announcement, *Problem) {
 	if a.refusal != nil {
 		return it, a.refusal
 	}
+	needsAddress := !it.Tunnel && !it.Starting
 	for _, field := range []struct{ name, value string }{{"routeId", it.RouteID}, {"path", it.Path}, {"address", it.Address}} {
-		if field.value == "" && (field.name != "address" || !it.Tunnel) {
+		if field.value == "" && (field.name != "address" || needsAddress) {
 			return it, &Problem{http.StatusUnprocessableEntity, "invalid", field.name + ": is missing"}
 		}
 	}
@@ -249,7 +253,7 @@ func (a *Agent) patch(w http.ResponseWriter, r *http.Request) {
 }
 
 func (a *Agent) drain(w http.ResponseWriter, r *http.Request) {
-	timeout, err := time.ParseDuration(r.FormValue("timeout"))
+	timeout, err := time.ParseDuration(cmp.Or(r.FormValue("timeout"), "5s"))
 	if err != nil {
 		(&Problem{http.StatusBadRequest, "bad_request", "timeout: " + err.Error()}).answer(w)
 		return

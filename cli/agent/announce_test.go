@@ -131,15 +131,51 @@ func TestPortFollowsTheAgentToANewAddress(t *testing.T) {
 	testutil.NeedsLoopbackNetwork(t)
 	t.Parallel()
 	dir := t.TempDir()
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	_, port, _ := net.SplitHostPort(server.Listener.Addr().String())
 	var w *wrapped
 	for _, ip := range []string{"127.0.0.1", "127.0.0.2"} {
 		p := startAgent(t, dir, "--gossip", "127.0.0.1:0", "--advertise", ip)
 		if w == nil {
-			w = startWrapped(t, nil, "--addr", "unix://"+p.socket, "--route", "x", "--path", "/x", "--port", "9")
+			w = startWrapped(t, nil, "--addr", "unix://"+p.socket, "--route", "x", "--path", "/x", "--port", port)
 		}
-		w.Await(t, "the instance at "+ip, func() bool { return p.listed()["http://"+ip+":9"] != "" })
+		w.Await(t, "the instance at "+ip, func() bool { return p.listed()["http://"+ip+":"+port] != "" })
 		p.stop()
 	}
+}
+
+// The service has stopped cleanly each time before its next version starts.
+func TestVersionThatFailsToStartLeavesItsServiceDown(t *testing.T) {
+	testutil.Extended(t)
+	t.Parallel()
+	p := startAgent(t, t.TempDir())
+	start := func(args ...string) *wrapped {
+		return startWrapped(t, nil, append([]string{"--addr", "unix://" + p.socket, "--route", "x", "--path", "/x", "--address", "http://127.0.0.1:1"}, args...)...)
+	}
+	await := func(text string) {
+		t.Helper()
+		testutil.Eventually(t, text, func() bool {
+			_, body, _ := p.api("GET", "/v1/instances", "")
+			return strings.Contains(body, text)
+		})
+	}
+	stop := func(w *wrapped) {
+		w.signal(syscall.SIGTERM)
+		w.code()
+		await("its last instance has drained")
+	}
+	running := start("--", "sleep", "60")
+	await("serving")
+	stop(running)
+	starting := start("--wait-http", "/", "--", "sleep", "60")
+	await("its next instance is still starting")
+	if listed := p.listed(); len(listed) > 0 {
+		t.Errorf("the placeholder is listed: %v", listed)
+	}
+	stop(starting)
+	start("--", "/nowhere/nothing").code()
+	await("its last instance is gone")
 }
 
 func TestAnnounceReturnsExitCode(t *testing.T) {

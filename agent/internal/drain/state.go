@@ -95,6 +95,12 @@ func (d *Drainer) state(ctx context.Context) api.DrainState {
 	if len(s.old) > 0 {
 		state.Unmoved = append(state.Unmoved, "nodes of the previous release end no streams to this node's instances, leave shared queues with it, and report it as down: "+strings.Join(s.old, ", "))
 	}
+	for _, m := range s.members {
+		mayServe := !m.Live() && !m.IsOff() && !m.NoGateway && m.DrainedSince.IsZero()
+		if mayServe && d.n.Leases.Len() > 0 {
+			state.Unmoved = append(state.Unmoved, "node "+m.Node+" is dead; if it is only cut off, it still uses this node's instances")
+		}
+	}
 	if losses := d.losses(s); decided.Forced {
 		state.Unmoved = append(state.Unmoved, losses...)
 	} else if len(losses) > 0 {

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"grapevine/announce"
@@ -69,6 +70,9 @@ func (g *group) start(live context.Context, route settings, shared announce.Conf
 	pending, accepted := context.WithCancel(g.whole)
 	defer accepted()
 	config.OnChange = func(s announce.Status) {
+		if route.OnChange != nil {
+			route.OnChange(s)
+		}
 		if s.State == announce.Ended {
 			g.cancel()
 		} else if s.State != announce.Connecting {
@@ -103,11 +107,16 @@ func (g *group) endedRoute() string {
 	return ""
 }
 
-// stop drains all routes before it withdraws any, so that none gets the requests of another.
-func (g *group) stop(live context.Context, timeout time.Duration) {
+// stop drains all routes before it withdraws any, so that none gets the requests of another. With the timeout 0, it waits
+// as long as announce.Config.Drain does by default.
+func (g *group) stop(live context.Context, timeout time.Duration, exitStatus *atomic.Pointer[int]) {
 	defer g.cancel()
-	ctx, cancel := context.WithTimeout(live, timeout)
-	defer cancel()
+	ctx := live
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(live, timeout)
+		defer cancel()
+	}
 	var drains sync.WaitGroup
 	for _, m := range g.members {
 		if m.Err() != nil || live.Err() != nil { // the announcer has logged the reason, or the container has died
@@ -121,6 +130,9 @@ func (g *group) stop(live context.Context, timeout time.Duration) {
 	}
 	drains.Wait()
 	for _, m := range slices.Backward(g.members) {
+		if status := exitStatus.Load(); status != nil && live.Err() != nil {
+			m.CloseAfterExit(*status)
+		}
 		_ = m.Close() // Close only returns errors of its own drain, which is disabled
 	}
 }

@@ -282,6 +282,9 @@ func (w *watcher) apply(ctx context.Context, id string, e event) error {
 	t.noteSignal(e)
 	t.shares, t.owner = false, ""
 	if c.State.Status != "running" && c.State.Status != "paused" {
+		if t.live != nil {
+			t.live.exitStatus.Store(c.State.ExitCode)
+		}
 		t.gone()
 		return nil
 	}
@@ -301,12 +304,10 @@ func (w *watcher) apply(ctx context.Context, id string, e event) error {
 		t.drain()
 		return nil
 	}
-	if c.isHealthy() {
+	if c.isHealthy() || t.live == nil || !t.live.isKept() {
 		w.announce(t, routes)
 	}
-	if t.live != nil {
-		t.live.setHealth(c.isHealthy())
-	}
+	t.live.setHealth(c.isHealthy())
 	return nil
 }
 
