@@ -79,16 +79,23 @@ func (d *Drainer) survey(ctx context.Context) survey {
 
 func (d *Drainer) isLastReady(s survey) bool { return d.n.Gateway != nil && !s.anyReady }
 
+func (d *Drainer) voters() []string {
+	if d.n.Member == nil {
+		return nil
+	}
+	return d.n.Member.Voters()
+}
+
 // losses returns what the cluster would lose with this host.
 func (d *Drainer) losses(s survey) (losses []string) {
 	if d.isLastReady(s) {
 		losses = append(losses, "no other node is ready")
 	}
-	voters := xslices.Without(s.members, func(m api.Member) bool { return m.Role != "voter" })
-	votes := slices.ContainsFunc(voters, func(m api.Member) bool { return m.Self })
-	left := len(xslices.Without(voters, func(m api.Member) bool { return !slices.Contains(s.staying, m.ID) }))
-	if total := d.n.API.Cluster.Standing().Voters; votes && left <= total/2 {
-		losses = append(losses, fmt.Sprintf("%d of %d voters would remain, and the quorum is %d", left, total, total/2+1))
+	if voters := d.voters(); slices.Contains(voters, d.n.ID) {
+		left := len(xslices.Without(voters, func(id string) bool { return !slices.Contains(s.staying, id) }))
+		if quorum := len(voters)/2 + 1; left < quorum {
+			losses = append(losses, fmt.Sprintf("%d of %d voters would remain, and the quorum is %d", left, len(voters), quorum))
+		}
 	}
 	if routes := slices.DeleteFunc(d.n.Leases.Services(), func(route string) bool { return d.n.API.HasInstanceAt(route, s.staying) }); len(routes) > 0 {
 		losses = append(losses, "no other node has a usable instance of "+strings.Join(routes, ", "))

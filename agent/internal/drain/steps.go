@@ -3,6 +3,7 @@ package drain
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -144,8 +145,10 @@ func (d *Drainer) successors() (ids []string) {
 	if d.n.Member == nil || !d.n.Member.Leads() {
 		return nil
 	}
+	voters := d.voters()
 	for _, m := range d.n.Member.Members() {
-		if canLead := m.Role == "voter" && m.Status == api.StatusAlive; canLead && m.DrainedSince.IsZero() {
+		canLead := slices.Contains(voters, m.ID) && m.Status == api.StatusAlive
+		if canLead && m.DrainedSince.IsZero() {
 			ids = append(ids, m.ID)
 		}
 	}
