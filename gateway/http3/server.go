@@ -57,7 +57,8 @@ type Server struct {
 	ResetKey *[32]byte
 
 	exchanges stdhttp.Exchanges
-	grown     atomic.Int64 // the sum of windows.grown
+	grown     atomic.Int64                  // the sum of windows.grown
+	delay     atomic.Pointer[chan struct{}] // closed at the end of the last Delay
 
 	// mu guards the fields below.
 	mu       sync.Mutex
@@ -142,6 +143,9 @@ var errTooMany = errors.New("too many connections")
 
 // admit refuses a new connection if MaxConnections connections are open.
 func (s *Server) admit(ctx context.Context, _ *quic.ClientInfo) (context.Context, error) {
+	if ended := s.delay.Load(); ended != nil {
+		<-*ended // quic-go queues the packets of other new connections meanwhile, and serves the open ones
+	}
 	limits := s.limits()
 	if most := limits.MaxConnections; most > 0 && s.Connections() >= most {
 		return nil, errTooMany
@@ -152,6 +156,8 @@ func (s *Server) admit(ctx context.Context, _ *quic.ClientInfo) (context.Context
 func (s *Server) serve(accepted *quic.Conn) {
 	c := newConn(s)
 	c.windows, c.stats = windowsOf(accepted.Context()), accepted.ConnectionStats
+	c.opened = time.Now()
+	c.dismiss = sync.OnceFunc(func() { go c.leave(accepted.Context()) }) // it ends with the connection
 	s.mu.Lock()
 	s.conns[c] = struct{}{}
 	stopped := s.stopped
