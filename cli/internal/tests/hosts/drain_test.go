@@ -31,7 +31,7 @@ func TestDrainNamesWhatCannotMove(t *testing.T) {
 		n.cli("config", "delete", "gateway/routes/local", "--yes")
 
 		f := newFloating(t)
-		f.add(n, "150") // no other host runs keepalived
+		f.add(n) // no other host runs keepalived
 		f.holder()
 		testutil.Contains(t, n.refusedDrain(), "no other host has taken the floating address "+floatingIP)
 		n.awaitReady()

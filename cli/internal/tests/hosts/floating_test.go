@@ -51,11 +51,11 @@ func TestFloatingAddressLeavesAFailedNode(t *testing.T) {
 	withEachAPI(t, func(t *testing.T, network *hosttest.Network, admin string) {
 		f := newFloating(t)
 		run := func(n *node) { n.run("--admin", admin, "--grace", "0s") } // a grace period would hide the gap after a stop
-		for _, priority := range []string{"150", "100", "50"} {
+		for range 3 {
 			n := newNode(t, network.Add())
 			n.port = "80"
 			run(n)
-			f.add(n, priority)
+			f.add(n)
 		}
 		for _, fault := range []struct {
 			name       string
@@ -98,7 +98,7 @@ func TestFloatingAddressLeavesANodeThatIsOutOfTouch(t *testing.T) {
 		for _, n := range nodes {
 			n.agent.stop()
 			n.run("--admin", ":8500") // there, other paths need a token
-			f.add(n, "")
+			f.add(n)
 		}
 		first := f.holder()
 		first.Configure("rule add sport 7946 blackhole", "rule add dport 7946 blackhole")
@@ -150,7 +150,7 @@ func TestFloatingAddressStaysWithAReadyNode(t *testing.T) {
 		}
 		n.launch(f.supervised(program), "--admin", admin, "--grace", "0s")
 		n.awaitReady()
-		f.add(n, "150")
+		f.add(n)
 		n.cli("config", "set", "gateway/routes/all", "path=/{**rest},respond.body=ready")
 
 		f.wantNoMove("a maintenance", func() {
@@ -191,7 +191,7 @@ func TestFloatingAddressNeedsNoAPI(t *testing.T) {
 		n := newNode(t, network.Add())
 		n.port = "80"
 		n.run("--admin", n.IP+":8500")
-		newFloating(t).add(n, "150")
+		newFloating(t).add(n)
 		awaitService(t)
 	})
 }

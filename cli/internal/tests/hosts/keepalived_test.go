@@ -54,10 +54,10 @@ func (f *floating) supervised(program string) []string {
 	return []string{"env", "NOTIFY_SOCKET=" + f.notify, program}
 }
 
-// add starts keepalived on a host, for the first time or after a reboot. Only the priority differs from the example.
-func (f *floating) add(n *node, priority string) {
+// add starts keepalived on a host, for the first time or after a reboot.
+func (f *floating) add(n *node) {
 	file := n.dir + "/keepalived.conf"
-	writeFile(f.t, file, strings.Replace(readFile(f.t, "examples/keepalived/keepalived.conf"), "priority 150", "priority "+priority, 1), 0o600)
+	writeFile(f.t, file, readFile(f.t, "examples/keepalived/keepalived.conf"), 0o600)
 	pids := f.t.TempDir()
 	f.keepaliveds[n] = start(f.t, n.Host, "keepalived", "--dont-fork", "--log-console", "--no-syslog", "--vrrp",
 		"--use-file", file, "--pid", pids+"/keepalived.pid", "--vrrp_pid", pids+"/vrrp.pid")

@@ -4,8 +4,6 @@ package hosts
 
 import (
 	"net/http"
-	"slices"
-	"strconv"
 	"strings"
 
 	"grapevine/internal/base/xslices"
@@ -33,7 +31,7 @@ func (s *site) drainAndReboot(n *node) {
 	}
 
 	n.Connect()
-	s.boot(n, strconv.Itoa(150-50*slices.Index(s.nodes, n)))
+	s.boot(n)
 	testutil.Eventually(s.t, n.name()+" is up, and still drained", func() bool { return probe(n) == http.StatusServiceUnavailable })
 	if s.stock[n] != nil {
 		s.stock[n] = s.announceStock(n, "stock 2", "9004")

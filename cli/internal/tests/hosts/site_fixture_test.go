@@ -48,8 +48,8 @@ func startSite(t *testing.T, network *hosttest.Network) *site {
 		floating: newFloating(t), network: network, flags: map[*node][]string{},
 		office: network.Add(), dir: t.TempDir(), stock: map[*node]*process{}, traffic: &traffic{t: t},
 	}
-	for _, priority := range []string{"150", "100", "50"} {
-		s.addHost(priority)
+	for range 3 {
+		s.addHost()
 	}
 	founder := s.nodes[0]
 	founder.awaitOutput("3 voters:", "status")
@@ -73,7 +73,7 @@ func startSite(t *testing.T, network *hosttest.Network) *site {
 }
 
 // addHost starts a node and keepalived on a new host. It joins the other nodes, if there are any.
-func (s *site) addHost(priority string) *node {
+func (s *site) addHost() *node {
 	n := newNode(s.t, s.network.Add())
 	n.port = "80"
 	for _, line := range checklist {
@@ -85,14 +85,14 @@ func (s *site) addHost(priority string) *node {
 		s.flags[n] = append(s.flags[n], "--join", s.nodes[0].token())
 	}
 	s.nodes = append(s.nodes, n)
-	s.boot(n, priority)
+	s.boot(n)
 	n.agent.Await(s.t, n.name()+" is ready", func() bool { return probe(n) == http.StatusOK })
 	return n
 }
 
-func (s *site) boot(n *node, priority string) {
+func (s *site) boot(n *node) {
 	n.launch(s.supervised(programs.Path(s.t, "agent")), s.flags[n]...)
-	s.add(n, priority)
+	s.add(n)
 }
 
 // probe returns the status of a node's readiness on its private listener, or 0.

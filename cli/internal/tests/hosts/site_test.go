@@ -149,7 +149,7 @@ func restartOf(host int) func(*site) {
 }
 
 func (s *site) join() {
-	n := s.addHost("25")
+	n := s.addHost()
 	n.awaitOutput("shop", "routes", "list")
 }
 
@@ -166,7 +166,7 @@ func (s *site) leave() {
 func (s *site) rebootFormerMember() {
 	n := s.former
 	n.Connect()
-	s.boot(n, "150")
+	s.boot(n)
 	testutil.Eventually(s.t, "the node answers requests", func() bool {
 		_, body := fetch("http://" + n.IP + ":9000/internal")
 		return body == "internal"
