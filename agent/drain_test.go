@@ -81,6 +81,10 @@ func TestDrainRefusesWhatTheClusterNeeds(t *testing.T) {
 		t.Error("a refused drain has made the node unready")
 	}
 
+	nodes[2].MustCall(http.MethodPut, "/v1/maintenance?local=1", `{"enabled":true}`, nil)
+	testutil.Contains(t, drain(nodes[1], false), "local maintenance refuses them: node-3")
+	nodes[2].MustCall(http.MethodDelete, "/v1/maintenance?local=1", nil, nil)
+
 	nodes[0].MustCall(http.MethodPut, "/v1/kv/gateway/routes/shop?canary=node-2&manual=1&wait=all", shopRoute, nil)
 	testutil.Contains(t, drain(nodes[1], false), "the node serves a canary")
 	nodes[0].MustCall(http.MethodPost, "/v1/canary/abort?wait=all", "{}", nil)
@@ -132,6 +136,26 @@ func TestDrainOutlastsARestartAndGivesWayIfTheOthersAreGone(t *testing.T) {
 	nodes[1].Stop()
 	n.MustCall(http.MethodPost, "/v1/undrain", "{}", nil)
 	awaitReady(n)
+}
+
+func TestDrainedInstanceServesWhileItsServiceHasNoOther(t *testing.T) {
+	t.Parallel()
+	nodes := readyVoters(t)
+	awaitAnswer := func(name string) {
+		nodes[2].Await("an answer of "+name, func() bool {
+			_, body := nodes[2].Get("/")
+			return strings.Contains(body, name)
+		})
+	}
+	announceAt(t, nodes[0], "shop", backend(t, "first"), nodes)
+	announceAt(t, nodes[1], "shop", backend(t, "second"), nodes)
+	mustDrain(t, nodes[0], false)
+	nodes[1].MustCall(http.MethodPost, "/v1/instances/shop/node-2/drain", "{}", nil)
+	awaitDrain(nodes[0], func(s api.DrainState) bool { return s.WaitsFor == "another node to have a usable instance of shop" })
+	awaitAnswer("first")
+	announceAt(t, nodes[2], "shop", backend(t, "third"), nodes)
+	awaitDrain(nodes[0], isDone)
+	awaitAnswer("third")
 }
 
 func TestDrainEndsStreamsThroughOtherNodes(t *testing.T) {

@@ -121,7 +121,7 @@ func TestClusterChanges(t *testing.T) {
 	s.check(t, "leave --yes -o name", 0, "edge-1\n", left, `POST /v1/leave {}`)
 	s.check(t, "force-leave edge-3 --yes", 0, "", "edge-3 was removed from the cluster\n", "DELETE /v1/members/edge-3")
 	s.check(t, "force-leave edge/4 --revoke -y", 0, "", "edge/4 was removed from the cluster, its certificate is refused, and the gossip key is being replaced\n"+
-		"stop its agent: if it is cut off, it has not learned of the revocation, and stays ready with old routes\n", "DELETE /v1/members/edge%2F4?revoke=1")
+		"stop and disable its agent: if it is cut off or stopped now, it will not learn of the revocation, and is ready with old routes\n", "DELETE /v1/members/edge%2F4?revoke=1")
 	s.check(t, "force-leave edge-3", command.ExitRefused, "",
 		"error: remove edge-3 from the cluster? Refused without --yes, because there is no terminal to confirm on. Nothing was changed.\n")
 	s.check(t, "force-leave edge-3 --revoke", command.ExitRefused, "",

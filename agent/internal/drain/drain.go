@@ -187,25 +187,6 @@ func (d *Drainer) until(ctx context.Context, holds func() bool) bool {
 	return false
 }
 
-// standsIn reports whether the drained node must serve, because all gateways that are not drained are gone. Once it serves, it
-// goes on until one of them is ready.
-func (d *Drainer) standsIn(ctx context.Context, decided *decision) bool {
-	if decided.Last || d.n.Gateway == nil {
-		return false
-	}
-	var alive, gone bool
-	for _, m := range d.n.API.Cluster.Members() {
-		if !m.Self && !m.NoGateway && m.DrainedSince.IsZero() {
-			alive = alive || m.Live()
-			gone = gone || !m.Live()
-		}
-	}
-	if alive {
-		return d.current().standsIn && d.isLastReady(d.survey(ctx))
-	}
-	return gone
-}
-
 // putBack undoes takeOut.
 func (d *Drainer) putBack() {
 	drained := d.decision.Load() != nil

@@ -12,6 +12,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/internal/floating"
+	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/xslices"
@@ -29,6 +30,8 @@ type availability struct {
 	Stays    bool         `json:"stays"`
 	Ready    bool         `json:"ready"`
 	Floating []netip.Addr `json:"floating,omitempty"`
+	// Closed means that the node has a local maintenance, during which it stays ready.
+	Closed bool `json:"closed,omitempty"`
 }
 
 // availability responds to callAvailability. If both nodes are about to be drained, the one with the lower id waits for the
@@ -40,6 +43,9 @@ func (d *Drainer) availability(ctx context.Context, asker string) (a availabilit
 	a.Stays = !d.intends.Load() && d.decision.Load() == nil
 	if d.n.Gateway != nil {
 		a.Ready, _ = d.n.Gateway.Ready()
+		a.Closed = slices.ContainsFunc(d.n.Gateway.Table().Maintenance(), func(m gateway.MaintenanceStatus) bool {
+			return m.Scope == gateway.ScopeNode && m.State == gateway.MaintenanceOn
+		})
 		a.Floating, _ = floating.Addresses() // the asker also tries the addresses
 	}
 	return a, nil
@@ -51,6 +57,7 @@ type survey struct {
 	staying  []string // ids
 	anyReady bool
 	floating []netip.Addr
+	closed   []string // the names of the ready nodes with a local maintenance
 	old      []string // the names of the nodes of the previous release
 }
 
@@ -72,6 +79,9 @@ func (d *Drainer) survey(ctx context.Context) survey {
 			s.staying = append(s.staying, m.ID)
 			s.anyReady = s.anyReady || a.Ready
 		}
+		if a.Stays && a.Ready && a.Closed {
+			s.closed = append(s.closed, m.Node)
+		}
 		s.floating = append(s.floating, a.Floating...)
 	}
 	return s
@@ -91,13 +101,16 @@ func (d *Drainer) losses(s survey) (losses []string) {
 	if d.isLastReady(s) {
 		losses = append(losses, "no other node is ready")
 	}
+	if d.n.Gateway != nil && len(s.closed) > 0 {
+		losses = append(losses, "its clients may move to a node whose local maintenance refuses them: "+strings.Join(s.closed, ", "))
+	}
 	if voters := d.voters(); slices.Contains(voters, d.n.ID) {
 		left := len(xslices.Without(voters, func(id string) bool { return !slices.Contains(s.staying, id) }))
 		if quorum := len(voters)/2 + 1; left < quorum {
 			losses = append(losses, fmt.Sprintf("%d of %d voters would remain, and the quorum is %d", left, len(voters), quorum))
 		}
 	}
-	if routes := slices.DeleteFunc(d.n.Leases.Services(), func(route string) bool { return d.n.API.HasInstanceAt(route, s.staying) }); len(routes) > 0 {
+	if routes := d.servicesOnlyHere(s.staying); len(routes) > 0 {
 		losses = append(losses, "no other node has a usable instance of "+strings.Join(routes, ", "))
 	}
 	view := d.n.Store.View()

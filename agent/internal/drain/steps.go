@@ -8,11 +8,13 @@ import (
 	"sync"
 	"time"
 
+	"grapevine/agent/announcing"
 	"grapevine/agent/api"
 	"grapevine/agent/internal/proxy"
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/peer"
 	"grapevine/kv"
 )
@@ -32,7 +34,7 @@ func (d *Drainer) takeOut(ctx context.Context, decided *decision) {
 	})
 	var steps sync.WaitGroup
 	defer steps.Wait()
-	steps.Go(func() { d.drainInstances(ctx) })
+	steps.Go(func() { d.drainInstances(ctx, decided) })
 	steps.Go(func() { d.passLeadership(ctx) })
 	if err := d.moveClients(ctx, decided); err != nil && ctx.Err() == nil {
 		d.fail(decided, err)
@@ -78,29 +80,36 @@ func (d *Drainer) moveClients(ctx context.Context, decided *decision) error {
 	return nil
 }
 
-// drainInstances returns when no gateway uses an instance of this node.
-func (d *Drainer) drainInstances(ctx context.Context) {
-	d.n.Leases.DrainAll(true)
+// drainInstances keeps requests away from the instances of this node until ctx is done, except while their service needs them.
+func (d *Drainer) drainInstances(ctx context.Context, decided *decision) {
 	for ctx.Err() == nil {
-		round, end := context.WithTimeout(ctx, instancesRound)
-		var ending sync.WaitGroup
-		ending.Go(func() { d.endStreamsEverywhere(round) })
-		instance, stragglers := d.n.Leases.InUse(round)
-		end()
-		ending.Wait()
-		if instance == "" {
-			d.report(func(p *progress) { p.instances = "" })
-			return
+		needed := d.neededServices(decided)
+		d.n.Leases.DrainAll(true, needed...)
+		waitsFor := "another node to have a usable instance of " + strings.Join(needed, ", ")
+		if len(needed) == 0 {
+			waitsFor = d.awaitUnused(ctx)
 		}
-		var users []string
-		for _, s := range stragglers {
-			users = append(users, s.Node)
+		d.report(func(p *progress) { p.instances = waitsFor })
+		if waitsFor == "" || len(needed) > 0 {
+			d.until(ctx, func() bool { return !slices.Equal(needed, d.neededServices(decided)) })
 		}
-		name := strings.TrimPrefix(string(instance), plan.InstancePrefix)
-		d.report(func(p *progress) {
-			p.instances = fmt.Sprintf("%s to finish the requests and streams to the instance %s", strings.Join(users, ", "), name)
-		})
 	}
+}
+
+// awaitUnused waits for one round until no gateway uses an instance of this node. It returns what is still missing, or "".
+func (d *Drainer) awaitUnused(ctx context.Context) string {
+	var ending sync.WaitGroup
+	defer ending.Wait()
+	round, end := context.WithTimeout(ctx, instancesRound)
+	defer end()
+	ending.Go(func() { d.endStreamsEverywhere(round) })
+	instance, stragglers := d.n.Leases.InUse(round)
+	if instance == "" {
+		return ""
+	}
+	users := xslices.Map(stragglers, func(s announcing.Straggler) string { return s.Node })
+	name := strings.TrimPrefix(string(instance), plan.InstancePrefix)
+	return fmt.Sprintf("%s to finish the requests and streams to the instance %s", strings.Join(users, ", "), name)
 }
 
 // callEndStreams has the id of a drained node.

@@ -38,3 +38,21 @@ func TestDrainNamesWhatCannotMove(t *testing.T) {
 		f.holder()
 	})
 }
+
+func TestDrainedNodeServesOnlyIfTheOthersAreReallyGone(t *testing.T) {
+	t.Parallel()
+	hosttest.Run(t, func(network *hosttest.Network) {
+		nodes := startCluster(t, network, 3)
+		n := nodes[2]
+		n.cli("drain", "--timeout", "1m")
+		n.Configure("rule add sport 7946 blackhole", "rule add dport 7946 blackhole")
+		n.awaitOutput("This node reaches no other node", "problems")
+		awaitChecks() // a slow machine only makes the test less strict
+		if n.agent.Log.Count("the node takes traffic again") > 0 {
+			t.Error("it serves beside healthy nodes")
+		}
+		nodes[0].PowerOff()
+		nodes[1].PowerOff()
+		n.awaitReady()
+	})
+}
