@@ -32,6 +32,19 @@ func hiddenAnnouncements(c *Change) (found []effect) {
 	return found
 }
 
+// hiddenInstances finds the clusters whose new destinations replace the instances of the announced service with their id.
+func hiddenInstances(c *Change) (found []effect) {
+	for _, change := range c.changes {
+		old, now := change.Old.GetCluster(), change.Now.GetCluster()
+		wasAnnounced := old != nil && old.Layer == plan.LayerAnnounced && len(old.Destinations) > 0
+		if wasAnnounced && now != nil && now.Layer == plan.LayerOperator && now.HasOwnDestinations() {
+			const text = "takes all requests from the announced instances of service %q; to keep them, choose another id, or write no destinations"
+			found = append(found, keyEffect(change.Key, fmt.Sprintf(text, now.ID)))
+		}
+	}
+	return found
+}
+
 // announcedRoute returns a verdict's announced route, served or hidden, or nil. v may be nil.
 func announcedRoute(v *plan.Verdict) *spec.Route {
 	if v == nil {
