@@ -73,7 +73,7 @@ var readOnlyCalls = map[string]bool{
 
 	"GET /node/self": false, "POST /node/voters": false, "POST /node/settle": false, "POST /node/yield": false, "POST /node/forget": false, "POST /node/removed": false,
 	"POST /node/tail": false, "POST /node/outages": false, "POST /node/outages/dismiss": false, "POST /node/canary": false, "POST /node/review": false, "POST /node/invalidations": false,
-	"POST /node/maintenance/load": false, "POST /node/maintenance/counts": false, "POST /node/token/services": false,
+	"POST /node/maintenance/load": false, "POST /node/maintenance/counts": false, "POST /node/maintenance/local": false, "POST /node/token/services": false,
 	"POST /peer/v1/propose": false, "POST /peer/v1/trial": false, "POST /peer/v1/later": false,
 	"POST /cluster/join": false, "POST /cluster/voters": false, "POST /cluster/later": false,
 	"GET /v1/snapshot": false, "PUT /v1/kv/gateway/routes/a": false, "POST /v1/txn": false, "PUT /v1/maintenance": false,

@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"io"
@@ -57,6 +58,7 @@ func idle(o *setup) { o.idle = true }
 
 // setup contains the options that a test can change.
 type setup struct {
+	gateways announcing.Gateways // those that confirm a drain; nil: there are none
 	api.Options
 	kv   kv.Options
 	idle bool
@@ -149,7 +151,7 @@ func (n *node) openLeases(s *setup) {
 		n.t.Fatal(err)
 	}
 	n.t.Cleanup(func() { tunnels.Shutdown(n.t.Context(), false, n.leases.Close) })
-	n.leases = announcing.New(announcing.Options{Node: nodeID, Own: own, Store: n.store, Gateways: noGateways{}, Logger: s.Logger, Most: s.most, Tunnels: tunnels})
+	n.leases = announcing.New(announcing.Options{Node: nodeID, Own: own, Store: n.store, Gateways: cmp.Or[announcing.Gateways](s.gateways, noGateways{}), Logger: s.Logger, Most: s.most, Tunnels: tunnels})
 	s.Leases = n.leases
 	n.background(func(context.Context) { n.leases.Run() })
 	n.t.Cleanup(n.leases.Close)

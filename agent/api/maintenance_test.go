@@ -45,7 +45,11 @@ func maintenanceContracts() map[string]contract {
 			begin + "422": request("PUT", path, `{"enabled":false}`).on(referred),
 			end + "200":   request("DELETE", path, "").on(maintained),
 			end + "400":   request("DELETE", path+"?local=1&wait=all", ""),
-			end + "404":   request("DELETE", path, ""),
+			end + "412": {send: func(n *node) reply {
+				maintained(n)
+				return n.socket.do("DELETE", path, "", `If-Match: "1.999"`)
+			}},
+			end + "404": request("DELETE", path, ""),
 			end + "202": request("DELETE", path+"?wait=all", "").on(maintained).with(func(s *setup) {
 				cluster := newTrio()
 				cluster.receipt = &api.Receipt{Nodes: 1, Of: 2, Missing: []string{"edge-2"}}

@@ -69,19 +69,26 @@ func openParts(r *plan.Route, cluster string, closed map[string]bool) (open []st
 	return open
 }
 
-// CheckRelease returns a notice if a window that ends has held requests for a cluster without a destination.
+// CheckRelease returns a notice if the cluster of a window that ends has no usable destination.
 func (s *Service) CheckRelease(w Window, counts *MaintenanceCounts) []spec.Fault {
 	table := s.node.Gateway.Table()
 	cluster, exists := table.Cluster(w.Cluster)
 	if !exists && table.Dependencies(w.Cluster).Stopped == "" { // the requests keep the destinations of a deleted cluster
 		return nil
 	}
-	takesRequests := func(d gateway.ForwardDestination) bool { return d.Status != plan.StatusDraining && d.Weight > 0 }
-	if counts.Held == 0 || slices.ContainsFunc(cluster.Destinations, takesRequests) {
+	isUsed := func(d gateway.ForwardDestination) bool { return d.Use != "no" && d.Status != plan.StatusDraining }
+	var text string
+	switch hasUsable := slices.ContainsFunc(cluster.Destinations, isUsed); {
+	case hasUsable && !cluster.Panic:
 		return nil
+	case hasUsable:
+		text = "too few destinations of the cluster are healthy, so its requests can still fail"
+	case counts.Held == 0:
+		text = "the cluster has no usable destination, so clients still receive 503 until it gets one"
+	default:
+		text = "the cluster has no destination, so requests that still wait for it receive 503 unless it gets one within their hold. " +
+			"To switch during a hold, change only the route's cluster or the cluster's destinations, or announce the new version with the same --route"
 	}
-	const text = "the cluster has no destination, so requests that still wait for it receive 503 unless it gets one within their hold. " +
-		"To switch during a hold, change only the route's cluster or the cluster's destinations, or announce the new version with the same --route"
 	return []spec.Fault{{Key: plan.MaintenanceKey + "/" + w.Cluster, Problem: text}}
 }
 

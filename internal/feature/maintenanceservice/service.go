@@ -23,6 +23,7 @@ const (
 var (
 	loadCall   = peer.Post[loadRequest, load]("/node/maintenance/load").ToReadOnly()
 	countsCall = peer.Post[Window, MaintenanceCounts]("/node/maintenance/counts").ToReadOnly()
+	localCall  = peer.Post[struct{}, localWindows]("/node/maintenance/local").ToReadOnly()
 )
 
 // Window identifies a maintenance.
@@ -49,6 +50,7 @@ func New(n *service.Node, collector *stats.Collector) *Service {
 	s := &Service{node: n, stats: collector}
 	loadCall.Serve(n.Router, s.measure)
 	countsCall.Serve(n.Router, s.count)
+	localCall.Serve(n.Router, s.listLocal)
 	return s
 }
 

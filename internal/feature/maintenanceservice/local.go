@@ -1,0 +1,52 @@
+package maintenanceservice
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"grapevine/gateway"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/escape"
+	"grapevine/internal/base/xslices"
+)
+
+// localWindows lists the running maintenances that affect only one node.
+type localWindows struct {
+	ID       string   `json:"id"`
+	Name     string   `json:"name"`
+	Clusters []string `json:"clusters"` // "" is the whole gateway
+}
+
+func (s *Service) listLocal(context.Context, struct{}) (localWindows, error) {
+	own := localWindows{ID: s.node.ID, Name: s.node.Name}
+	for _, m := range s.node.Gateway.Table().Maintenance() {
+		if m.Scope == gateway.ScopeNode && m.State == gateway.MaintenanceOn {
+			own.Clusters = append(own.Clusters, m.Cluster)
+		}
+	}
+	return own, nil
+}
+
+// CheckOtherNodes returns a notice for each maintenance of another node that rejects the requests of a window, and one for
+// the nodes that don't answer.
+func (s *Service) CheckOtherNodes(ctx context.Context, w Window) (notices []spec.Fault) {
+	nodes, missing := askGateways(ctx, s.node, w, localCall, struct{}{})
+	xslices.SortBy(nodes, func(n localWindows) string { return n.Name })
+	for _, n := range nodes {
+		for _, cluster := range n.Clusters {
+			if n.ID != s.node.ID && Overlap(cluster, w.Cluster) {
+				const text = "node %s still rejects requests; end its own maintenance with %s --local --node %[1]s"
+				notices = append(notices, spec.Fault{Problem: fmt.Sprintf(text, n.Name, strings.TrimSpace("agent maintenance off "+cluster))})
+			}
+		}
+	}
+	if len(missing) > 0 {
+		problem := "could not ask " + escape.CutList(missing, 5) + " about local maintenances; check with agent maintenance status --all"
+		notices = append(notices, spec.Fault{Problem: problem})
+	}
+	return notices
+}
+
+// Overlap reports whether the maintenances of two clusters have requests in common. "" is the whole gateway.
+func Overlap(a, b string) bool { return a == b || a == "" || b == "" }
