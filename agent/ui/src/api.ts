@@ -1,5 +1,5 @@
 // This file calls the agent's API, and keeps the token.
-import type { Entry, Fault, Finding } from './types'
+import type { Entry, Fault, Finding, Problem } from './types'
 
 export type Query = Record<string, string | number | undefined>
 
@@ -22,6 +22,9 @@ export class ApiError extends Error {
   }
 }
 
+/** The error of a write that the node may have executed. */
+export class UnknownOutcome extends Error {}
+
 /** This is longer than the time limits of the API, so it only ends calls to a node that hangs. */
 const timeoutMs = 45_000
 
@@ -31,18 +34,43 @@ const tokenKey = `grapevine.token:${location.pathname}`
 export const token = (): string => sessionStorage.getItem(tokenKey) ?? ''
 export const setToken = (value: string): void => sessionStorage.setItem(tokenKey, value)
 
+/** Whether the page holds data from the API. */
+let hasRead = false
+
+/** Removes all that the page has read. Only a reload does that reliably. The fragment goes too, because it can name a route. */
+export function forgetData(): void {
+  document.documentElement.hidden = true
+  history.replaceState(null, '', location.pathname)
+  location.reload()
+}
+
+// The browser can restore a page from its cache after the session has ended in a later one.
+addEventListener('pageshow', (event) => event.persisted && location.reload())
+
 /** Calls a path below /v1/, and returns the response's document. */
 export async function call<T>(method: string, path: string[], options: CallOptions = {}): Promise<T> {
   const response = await send(method, path, options)
-  if (!response.headers.get('Content-Type')?.includes('json')) {
-    throw new ApiError(`The response has the status ${response.status}, and is not from the API.`, response.status)
-  }
-  const body = parse(await response.text())
+  const { status } = response
+  // A token that is no longer valid gets 401. A client certificate gets 403, even for the status.
+  const sessionHasEnded = status === 401 || (status === 403 && path[0] === 'status' && !options.query?.node)
+  if (sessionHasEnded && hasRead) forgetData()
+  const body = await response.text().then(parse).catch(() => undefined) // a proxy's page, or a part of a document
   options.signal?.throwIfAborted()
-  if (response.ok) return body as T
-  const problem = body as { detail: string; faults?: Fault[]; findings?: Finding[] }
-  throw new ApiError(problem.detail, response.status, problem.faults, problem.findings)
+  if (response.ok && body) {
+    hasRead = true
+    return body as T
+  }
+  const problem = body as Problem | undefined
+  const writes = isWrite(method, options.query)
+  if (problem?.nothingWritten === undefined) {
+    const text = `The response has the status ${status}, and is incomplete or not from the API.`
+    throw writes && (response.ok || status >= 500) ? new UnknownOutcome(text) : new ApiError(text, status)
+  }
+  if (writes && !problem.nothingWritten) throw new UnknownOutcome(problem.detail)
+  throw new ApiError(problem.detail, status, problem.faults, problem.findings)
 }
+
+const isWrite = (method: string, query: Query = {}): boolean => method !== 'GET' && !query.dryRun
 
 export const get = <T>(path: string[], query: Query = {}, signal?: AbortSignal) =>
   call<T>('GET', path, { query, signal })
@@ -75,8 +103,8 @@ async function send(
       signal: signal ? AbortSignal.any([signal, timeout]) : timeout,
     })
   } catch (cause) {
-    const writes = method !== 'GET' && !query.dryRun
-    throw new Error(`The node does not answer.${writes ? ' The change may have been made.' : ''}`, { cause })
+    if (isWrite(method, query)) throw new UnknownOutcome('The node does not answer.', { cause })
+    throw new Error('The node does not answer.', { cause })
   }
 }
 

@@ -118,6 +118,8 @@ export interface Maintenance {
   state: 'on' | 'ended'
   reason?: string
   by: string
+  since: string
+  rev?: string
   until?: string
   hold?: string
   waiting?: number
@@ -131,6 +133,9 @@ export interface Status {
   closedListeners?: Record<string, string>
   unconfirmed?: Rollout
   team?: boolean
+  role?: string
+  hosts?: string[]
+  paths?: string[]
   maintenance: Maintenance[] | null
   cluster?: { alive: number; members: number; tolerance: string }
 }
@@ -243,6 +248,8 @@ export interface Instance {
   address: string
   state: string
   owner: string
+  ownerId: string
+  drain?: Handshake
   since?: string
   version?: string
   draining: boolean
@@ -250,11 +257,10 @@ export interface Instance {
   why?: string
 }
 
-export interface Handshake {
+export interface Handshake extends Remarks {
   confirmed: number
   of: number
-  stragglers: { node: string }[] | null
-  notices?: Fault[]
+  stragglers: { node: string; why: string }[] | null
 }
 
 export interface Entry {
@@ -279,9 +285,23 @@ export interface Finding {
   remedy?: string
 }
 
+export interface Problem {
+  detail: string
+  faults?: Fault[]
+  findings?: Finding[]
+  nothingWritten: boolean
+}
+
+/** What the response to any change can say besides its result. */
+export interface Remarks {
+  applied?: Receipt['applied']
+  unreachable?: string[]
+  notices?: Fault[]
+}
+
 export interface Receipt {
   rev?: string
-  applied: { nodes: number; of: number; missing?: string[] }
+  applied: { nodes: number; of: number; missing?: string[]; unreachable?: string[] }
   notices: Fault[]
 }
 

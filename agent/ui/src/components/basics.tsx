@@ -1,4 +1,4 @@
-import { ApiError } from '../api'
+import { ApiError, UnknownOutcome } from '../api'
 import { h, type Child } from '../lib/dom'
 import { relative } from '../lib/format'
 import type { Fault } from '../types'
@@ -66,12 +66,16 @@ export function Card(p: { title: string; actions?: Child; children: Child }) {
 export function Faults({ faults }: { faults: Fault[] }) {
   return (
     <ul>
-      {faults.map((f) => (
-        <li>
-          {f.line !== undefined && `Line ${f.line}: `}
-          <code>{[f.key, f.field, f.value && JSON.stringify(f.value)].filter(Boolean).join(' ')}</code>: {f.problem}
-        </li>
-      ))}
+      {faults.map((f) => {
+        const subject = [f.key, f.field, f.value && JSON.stringify(f.value)].filter(Boolean).join(' ')
+        return (
+          <li>
+            {f.line !== undefined && `Line ${f.line}: `}
+            {subject && [<code>{subject}</code>, ': ']}
+            {f.problem}
+          </li>
+        )
+      })}
     </ul>
   )
 }
@@ -82,6 +86,7 @@ export function errorMessage(error: unknown, advice?: string): Child {
   return (
     <div class="notice bad" role="alert">
       {faults.length > 0 ? <Faults faults={faults} /> : <p>{error instanceof Error ? error.message : String(error)}</p>}
+      {error instanceof UnknownOutcome && <p>The change may have been made.</p>}
       {advice && <p>{advice}</p>}
     </div>
   )

@@ -1,5 +1,5 @@
 // This file shows the main uses of the gateway on the overview. They are folded once there is a route.
-import { showResult } from '../dialogs/dialog'
+import { mayWrite, showResult } from '../dialogs/dialog'
 import { createSimpleRoute } from '../dialogs/edit'
 import { maintenanceButton } from '../dialogs/maintenance'
 import { h, onSubmit, type Child, type Fields } from '../lib/dom'
@@ -61,7 +61,7 @@ export function firstSteps(): Child {
     <details class="card first-steps" open={needsFirstSteps()}>
       <summary>Get started</summary>
       <div class="tiles padded">
-        <Step title="Add a route">{routeForm()}</Step>
+        {mayWrite() && <Step title="Add a route">{routeForm()}</Step>}
         <Step title="Join more nodes">
           {onLoopback && (
             <p>

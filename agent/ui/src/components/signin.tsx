@@ -1,4 +1,4 @@
-import { setToken, token } from '../api'
+import { forgetData, setToken, token } from '../api'
 import { h, onSubmit, redraw, type Fields } from '../lib/dom'
 import { pollError, refresh } from '../live'
 import { errorMessage } from './basics'
@@ -9,10 +9,10 @@ function signIn(field: Fields): void {
   redraw()
 }
 
-/** Forgets the token. The reload also removes all data that was read with it. */
+/** Forgets the token, and all data that was read with it. */
 export function signOut(): void {
   setToken('')
-  location.reload()
+  forgetData()
 }
 
 /** Names the node if it is on loopback with another port than the default, where the command would not find it. */

@@ -1,21 +1,40 @@
 // This file shows one modal dialog at a time, and the result of the last change.
-import { ApiError, call, type CallOptions } from '../api'
+import { ApiError, call, UnknownOutcome, type CallOptions } from '../api'
 import { errorMessage, Faults } from '../components/basics'
 import { h, onSubmit, redraw, restoreFocus, type Child, type Fields } from '../lib/dom'
 import { count, names, revision } from '../lib/format'
-import { refresh } from '../live'
-import type { Fault, Receipt } from '../types'
+import { Poller } from '../lib/poller'
+import { live, refresh } from '../live'
+import type { Fault, Receipt, Remarks } from '../types'
+import { discardDrafts, enterForm, placeFaults, restoreDraft, saveDraft } from './form'
+
+export { MessageField } from './form'
 
 interface Dialog {
   title: string
+  /** Identifies the typed text, which returns when a dialog with this name opens again. The default is the title. */
+  name?: string
   wide?: boolean
   body(): Child
   /** The main button. If run fails, the dialog stays open and shows the error. */
   action?: { label: string; run(field: Fields): Promise<void> }
   back?(): void
+  /** Runs repeatedly while the dialog is open. */
+  poll?(signal: AbortSignal): Promise<void>
 }
 
-let current: (Dialog & { busy?: boolean; error?: unknown }) | undefined
+interface State {
+  busy?: boolean
+  /** The error of the action, unless the fields show it. */
+  error?: unknown
+  /** An earlier run of the action has had an unknown outcome. */
+  mayHaveWritten?: boolean
+  /** The fields have text from an earlier time. */
+  resumed?: boolean
+}
+
+let current: (Dialog & State) | undefined
+let poller: Poller | undefined
 let opened = 0
 let result: Child
 let opener: Element | null = null
@@ -24,13 +43,39 @@ const element = () => document.querySelector('dialog')
 
 /** Opens a dialog, or replaces the open one. */
 export function openDialog(dialog: Dialog): void {
-  if (!element()?.open) opener = document.activeElement
-  current = { ...dialog }
+  const isFirst = !element()?.open
+  if (isFirst) opener = document.activeElement
+  const hasDraft = enterForm(dialog.name ?? dialog.title, isFirst)
+  current = { ...dialog, resumed: isFirst && hasDraft }
   opened++
+  poller?.stop()
+  poller = dialog.poll && new Poller(dialog.poll)
+  void poller?.start()
   showResult(undefined)
+  restoreDraft()
   element()?.showModal()
-  element()?.querySelector<HTMLElement>('input, textarea, footer button')?.focus()
+  element()?.querySelector<HTMLElement>('input:not([type=hidden]), textarea, footer button')?.focus()
   element()?.scrollTo(0, 0) // the focused field may be below a long preview
+}
+
+/** Closes the dialog, and discards its text. Escape keeps the text, because it is easily pressed by mistake. */
+function close(): void {
+  discardDrafts()
+  poller?.stop()
+  element()?.close()
+}
+
+export const mayWrite = (): boolean => live.status !== undefined && live.status.role !== 'read'
+
+/** Returns a button that leads to a change, or nothing if the token may only read. */
+export function writeButton(label: string, onclick: () => void, attributes: Record<string, string> = {}): Child {
+  return (
+    mayWrite() && (
+      <button onclick={onclick} {...attributes}>
+        {label}
+      </button>
+    )
+  )
 }
 
 /** Shows a message until the user dismisses it. */
@@ -43,31 +88,26 @@ export function showResult(message: Child): void {
 export const opens = (open: () => Promise<void>) => () =>
   open().catch((error: unknown) => showResult(errorMessage(error)))
 
-/** Closes the dialog after a change. missing names the nodes that have not confirmed the change. */
-export function finish(message: string, missing: string[] = [], notices: Fault[] = []): void {
-  element()?.close()
+/** Closes the dialog after a change, and shows a message with the remarks of the server's response. */
+export function finish(message: string, { applied, unreachable = applied?.unreachable, notices = [] }: Remarks = {}): void {
+  close()
   if (opener instanceof HTMLElement) restoreFocus(opener) // an update may have removed it during the change
   refresh()
   showResult([
     <p>{message}</p>,
-    missing.length > 0 && <p class="warn">Not confirmed by {names(missing)}.</p>,
+    applied?.missing && <p class="warn">Not yet confirmed by {names(applied.missing)}.</p>,
+    unreachable && <p class="warn">Not confirmed by nodes that can’t be reached: {names(unreachable)}.</p>,
     noticeList(notices),
   ])
 }
 
 /** Writes to the store, waits for all nodes, and shows the receipt. */
 export async function write(method: string, path: string[], options: CallOptions = {}): Promise<void> {
-  const {
-    rev = '',
-    applied,
-    notices,
-  } = await call<Receipt>(method, path, { ...options, query: { ...options.query, wait: 'all' } })
-  finish(
-    `Revision ${revision(rev)} is live on ${applied.nodes} of ${count(applied.of, 'node')}.`,
-    applied.missing,
-    notices,
-  )
+  const receipt = await call<Receipt>(method, path, { ...options, query: { ...options.query, wait: 'all' } })
+  finish(`Revision ${revision(receipt.rev ?? '')} is live ${onNodes(receipt)}.`, receipt)
 }
+
+export const onNodes = ({ applied }: Receipt): string => `on ${applied.nodes} of ${count(applied.of, 'node')}`
 
 export const noticeList = (notices: Fault[]): Child =>
   notices.length > 0 && (
@@ -76,21 +116,18 @@ export const noticeList = (notices: Fault[]): Child =>
     </div>
   )
 
-export const MessageField = () => (
-  <label>
-    Reason, for the history <input name="message" maxlength="250" autocomplete="off" />
-  </label>
-)
-
 async function submit(field: Fields): Promise<void> {
   const dialog = current
   if (!dialog?.action || dialog.busy) return
   dialog.busy = true
   dialog.error = undefined
+  placeFaults(undefined)
   redraw()
-  dialog.error = await dialog.action.run(field).catch((error: unknown) => error)
+  const error = await dialog.action.run(field).catch((error: unknown) => error)
   dialog.busy = false
-  if (dialog.error && !element()?.open) result = errorMessage(dialog.error)
+  dialog.mayHaveWritten ||= error instanceof UnknownOutcome
+  if (error && !element()?.open) result = errorMessage(error)
+  else if (!placeFaults(error)) dialog.error = error
   redraw()
 }
 
@@ -98,21 +135,32 @@ function stayOpenIfBusy(event: Event): void {
   if (current?.busy) event.preventDefault()
 }
 
-const conflictAdvice =
-  'Someone else has changed this in the meantime. Nothing was written. Cancel, and start again from the current state.'
+function stopPollingIfClosed(): void {
+  if (!element()?.open) poller?.stop()
+}
+
+export const isConflict = (error: unknown): boolean => error instanceof ApiError && error.status === 412
+
+function conflictAdvice({ error, mayHaveWritten, back }: Dialog & State): string | undefined {
+  if (!isConflict(error)) return undefined
+  const cause = mayHaveWritten
+    ? 'This has changed in the meantime, perhaps by your earlier attempt. Nothing more was written.'
+    : 'Someone else has changed this in the meantime. Nothing was written.'
+  return `${cause} ${back ? 'Go back to your text, and review it again.' : 'Cancel, and start again from the current state.'}`
+}
 
 export function dialogView(): Child {
-  const conflict = current?.error instanceof ApiError && current.error.status === 412
   return (
-    <dialog class={current?.wide && 'wide'} aria-label={current?.title} oncancel={stayOpenIfBusy}>
+    <dialog class={current?.wide && 'wide'} aria-label={current?.title} oncancel={stayOpenIfBusy} onclose={stopPollingIfClosed}>
       {current && (
-        <form key={String(opened)} class="stack" onsubmit={onSubmit(submit)}>
+        <form key={String(opened)} class="stack" onsubmit={onSubmit(submit)} oninput={saveDraft}>
           <h2>{current.title}</h2>
+          {current.resumed && <p class="muted">This is the text that you typed earlier. Cancel discards it.</p>}
           {current.body()}
-          {errorMessage(current.error, conflict ? conflictAdvice : undefined)}
+          {errorMessage(current.error ?? poller?.error, conflictAdvice(current))}
           <footer class="row">
-            <button type="button" disabled={current.busy} onclick={() => element()?.close()}>
-              Cancel
+            <button type="button" disabled={current.busy} onclick={close}>
+              {current.poll ? 'Close' : 'Cancel'}
             </button>
             {current.back && (
               <button type="button" disabled={current.busy} onclick={current.back}>

@@ -2,12 +2,12 @@ import { call } from '../api'
 import { h, type Child } from '../lib/dom'
 import { names } from '../lib/format'
 import type { Attention } from '../types'
-import { finish, openDialog } from './dialog'
+import { finish, openDialog, writeButton } from './dialog'
 
 async function dismiss(id: string): Promise<void> {
   const body = JSON.stringify({ ids: [id] })
   const done = await call<{ subjects: string[]; unreachable?: string[] }>('POST', ['problems', 'dismiss'], { body })
-  finish(`Dismissed ${names(done.subjects)}.`, done.unreachable)
+  finish(`Dismissed ${names(done.subjects)}.`, done)
 }
 
 /** Returns the button that makes all nodes forget an outage. */
@@ -17,5 +17,5 @@ export function dismissButton(problem: Attention): Child {
     <p>If this is intended, all nodes can forget it. It is reported again only after clients have been served. Routing doesn’t change.</p>,
   ]
   const action = { label: 'Dismiss on all nodes', run: (): Promise<void> => dismiss(problem.id) }
-  return <button onclick={() => openDialog({ title: 'Dismiss the problem', body, action })}>Dismiss as intended</button>
+  return writeButton('Dismiss as intended', () => openDialog({ title: 'Dismiss the problem', body, action }))
 }

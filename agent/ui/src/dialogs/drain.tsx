@@ -1,28 +1,27 @@
-import { call } from '../api'
+import { call, get } from '../api'
 import { h, type Child } from '../lib/dom'
 import { count, valueText } from '../lib/format'
-import type { Cluster, Destination, Entry, Handshake, Instance } from '../types'
-import { finish, openDialog, opens } from './dialog'
+import type { Cluster, Destination, Entry, Handshake, Instance, Remarks } from '../types'
+import { finish, noticeList, openDialog, opens, writeButton } from './dialog'
 import { review } from './edit'
 
-/** Returns the button that drains an announced instance, or undoes that. */
-export function drainInstanceButton({ route, instance, draining, lastUsable }: Instance): Child {
+/** Returns the button that drains an announced instance, or those that undo the drain and show its progress. */
+export function drainInstanceButton(target: Instance): Child {
+  const { route, instance, draining, lastUsable } = target
   const path = ['instances', route, instance, 'drain']
   async function drain() {
-    const { confirmed, of, stragglers, notices } = await call<Handshake>('POST', path)
-    finish(
-      `${instance} is drained on ${confirmed} of ${count(of, 'node')}.`,
-      stragglers?.map((s) => s.node),
-      notices,
-    )
+    // The drain continues after the timeout.
+    const handshake = await call<Handshake>('POST', path, { query: { timeout: '1s' } })
+    if (isComplete(handshake)) finishDrain(instance, handshake)
+    else showProgress(target, handshake)
   }
   async function undrain() {
-    await call('DELETE', path)
-    finish(`${instance} gets requests again.`)
+    const remarks = await call<Remarks>('DELETE', path)
+    finish(`${instance} ${remarks.notices ? 'no longer drains' : 'gets requests again'}.`, remarks)
   }
   const action = draining ? { label: 'Undrain', run: undrain } : { label: 'Drain', run: drain }
   const effect = draining
-    ? 'The instance will get requests again.'
+    ? 'The drain will end. The result says whether the instance gets requests again.'
     : 'The instance will get no new requests. Requests in flight can finish.'
   const title = `${action.label} ${instance}`
   const body = (): Child => [
@@ -32,10 +31,45 @@ export function drainInstanceButton({ route, instance, draining, lastUsable }: I
     ),
   ]
   return (
-    <button aria-label={title} onclick={() => openDialog({ title, body, action })}>
-      {action.label}
-    </button>
+    <div class="row">
+      {writeButton(action.label, () => openDialog({ title, body, action }), { 'aria-label': title })}
+      {draining && (
+        <button aria-label={`Progress of ${instance}`} onclick={() => showProgress(target)}>
+          Progress
+        </button>
+      )}
+    </div>
   )
+}
+
+const isComplete = (handshake: Handshake): boolean => handshake.confirmed === handshake.of
+
+function finishDrain(instance: string, handshake: Handshake): void {
+  const advice = handshake.unreachable ? 'A node that is cut off may still send it requests.' : 'It is safe to stop it.'
+  finish(`${instance} is drained on ${handshake.confirmed} of ${count(handshake.of, 'node')}. ${advice}`, handshake)
+}
+
+/** Shows what a drain waits for, until it ends. It only reads, because another POST would repeat a drain that was undone. */
+function showProgress({ route, instance, ownerId }: Instance, first?: Handshake): void {
+  const notices = first?.notices
+  let progress = first
+  async function poll(signal: AbortSignal): Promise<void> {
+    const { instances } = await get<{ instances: Instance[] }>(['instances'], { route, node: ownerId }, signal)
+    const now = instances.find((i) => i.instance === instance)
+    progress = now?.drain
+    if (!now) finish(`${instance} is no longer announced.`)
+    else if (!now.draining) finish(`Somebody has undone the drain of ${instance}, so don’t stop it.`)
+    else if (progress && isComplete(progress)) finishDrain(instance, { ...progress, notices })
+  }
+  const body = (): Child => [
+    <div class="stack" aria-live="polite">
+      <p>Don’t stop {instance} yet. {progress ? 'The drain waits for these nodes:' : 'Its node has not reported the progress.'}</p>
+      <ul>{progress?.stragglers?.map((s) => <li>{`${s.node}: ${s.why}`}</li>)}</ul>
+    </div>,
+    noticeList(notices ?? []),
+    <p class="muted">The drain continues if you close this. The button Progress opens it again.</p>,
+  ]
+  openDialog({ title: `Draining ${instance}`, body, poll })
 }
 
 interface StoredCluster {
@@ -53,13 +87,7 @@ export function drainDestinationButton(entry: Entry, { address }: Destination): 
     return review(entry.key, entry, valueText({ value: { ...cluster, destinations } }))
   }
   const label = draining ? 'Undrain' : 'Drain'
-  return (
-    matches.length > 0 && (
-      <button aria-label={`${label} ${address}`} onclick={opens(change)}>
-        {label}
-      </button>
-    )
-  )
+  return matches.length > 0 && writeButton(label, opens(change), { 'aria-label': `${label} ${address}` })
 }
 
 /** Returns the button that shows how to change the status of a destination that a file's cluster lists. */

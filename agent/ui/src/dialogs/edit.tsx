@@ -1,17 +1,26 @@
 // Each edit is first tried as a dry run, and shown for review. It is written only if the key has not changed since
-// the editor was opened.
+// the review.
 import { ApiError, call, getEntry } from '../api'
 import { Faults, href } from '../components/basics'
 import { changesView } from '../components/changes'
 import { h, type Child, type Fields } from '../lib/dom'
-import { valueText } from '../lib/format'
+import { revision, valueText } from '../lib/format'
+import { live } from '../live'
 import type { Cluster, Entry, Finding, KeyChange, Receipt } from '../types'
-import { MessageField, noticeList, openDialog, opens, write } from './dialog'
+import { finish, isConflict, noticeList, openDialog, opens, write, writeButton } from './dialog'
+import { Field, MessageField, valueField } from './form'
 
-const examples = {
-  route: 'path: /shop/{**rest}\nbackends:\n  - http://127.0.0.1:9001',
-  cluster: 'destinations:\n  a:\n    address: http://127.0.0.1:9001',
+type Kind = 'route' | 'cluster'
+
+/** Returns a value to begin with. A route has a host and a path that the token may claim. */
+function example(kind: Kind): string {
+  if (kind === 'cluster') return 'destinations:\n  a:\n    address: http://127.0.0.1:9001'
+  const host = live.status?.hosts?.[0]
+  const path = live.status?.paths?.[0]?.replace(/\/\*\*$/, '/{**rest}') ?? '/shop/{**rest}'
+  return `${host ? `hosts: ["${host}"]\n` : ''}path: ${path}\nbackends:\n  - http://127.0.0.1:9001`
 }
+
+const primary = { class: 'primary' }
 
 /** Returns the buttons that edit and delete a stored key, and a link to its history. */
 export function entryActions({ key }: Entry): Child {
@@ -19,10 +28,8 @@ export function entryActions({ key }: Entry): Child {
     <a class="button" href={href('history', key)}>
       History
     </a>,
-    <button onclick={opens(async () => review(key, await readAgain(key)))}>Delete</button>,
-    <button class="primary" onclick={opens(async () => edit(await readAgain(key)))}>
-      Edit
-    </button>,
+    writeButton('Delete', opens(async () => review(key, await readAgain(key)))),
+    writeButton('Edit', opens(async () => edit(await readAgain(key))), primary),
   ]
 }
 
@@ -32,44 +39,47 @@ async function readAgain(key: string): Promise<Entry> {
   return entry
 }
 
-const valueField = (text: string) => (
-  <label>
-    Value, as JSON or YAML{' '}
-    <textarea name="value" rows="16" spellcheck="false" required>
-      {text}
-    </textarea>
-  </label>
-)
+/** The API would answer a wrong id with the rule for all keys, which allows more. */
+const idPattern = /^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$/i
+const idRule = 'must have 1 to 63 letters, digits, dots, hyphens and underscores, with a letter or digit at both ends'
 
-type Kind = keyof typeof examples
+const idError = (problem: string) => new ApiError(problem, 400, [{ field: 'id', problem }])
 
-async function reviewNew(kind: Kind, id: string, text: string): Promise<void> {
+async function reviewNew(kind: Kind, id: string, text: string, back: () => void): Promise<void> {
   const key = `gateway/${kind}s/${id.toLowerCase()}`
-  if (await getEntry(key)) throw new Error(`${key} exists already. Choose another id, or edit that ${kind}.`)
-  await review(key, undefined, text, () => create(kind, id, text))
+  if (!idPattern.test(id)) throw idError(idRule)
+  if (await getEntry(key)) throw idError(`this ${kind} exists already; choose another id, or edit it`)
+  await review(key, undefined, text, { back })
 }
 
-export const createSimpleRoute = (id: string, path: string, backend: string): Promise<void> =>
-  reviewNew('route', id, valueText({ value: { path, backends: [backend] } }))
+export function createSimpleRoute(id: string, path: string, backend: string): Promise<void> {
+  const text = valueText({ value: { path, backends: [backend] } })
+  return reviewNew('route', id, text, () => create('route', id, text))
+}
 
-export function create(kind: Kind, id = '', text = examples[kind]): void {
-  const run = (field: Fields): Promise<void> => reviewNew(kind, field('id'), field('value'))
+export const createButton = (kind: Kind): Child => writeButton(`New ${kind}`, () => create(kind, '', example(kind)), primary)
+
+function create(kind: Kind, id: string, text: string): void {
+  const run = (field: Fields): Promise<void> => reviewNew(kind, field('id'), field('value'), () => create(kind, id, text))
   openDialog({
     title: `New ${kind}`,
+    name: `New ${kind} ${id}`,
     wide: true,
     body: () => [
-      <label>
-        Id <input name="id" value={id} autocomplete="off" required />
-      </label>,
+      <Field label="Id" name="id">
+        <input name="id" value={id} autocomplete="off" required />
+      </Field>,
       valueField(text),
     ],
     action: { label: 'Review', run },
   })
 }
 
-function edit(entry: Entry, text = valueText(entry)): void {
-  const run = (field: Fields) => review(entry.key, entry, field('value'), () => edit(entry, field('value')))
-  openDialog({ title: `Edit ${entry.key}`, wide: true, body: () => valueField(text), action: { label: 'Review', run } })
+function edit(entry: Entry): void {
+  const run = (field: Fields) => reviewText(entry.key, field('rev'), field('value'), () => edit(entry))
+  // As a field, the revision stays with the typed text when the editor is opened again.
+  const body = (): Child => [<input type="hidden" name="rev" value={entry.modRev} />, valueField(valueText(entry))]
+  openDialog({ title: `Edit ${entry.key}`, wide: true, body, action: { label: 'Review', run } })
 }
 
 /** Returns the button that edits a cluster without a stored key. */
@@ -81,11 +91,7 @@ export function editClusterButton({ id, source }: Cluster): Child {
     if (!entry) throw new Error(`This cluster is a part of the route ${route}, which comes from a file. Change it there.`)
     edit(entry)
   }
-  return (
-    <button class="primary" onclick={opens(open)}>
-      Edit
-    </button>
-  )
+  return writeButton('Edit', opens(open), primary)
 }
 
 const destinationNotes: Record<string, string> = {
@@ -94,18 +100,18 @@ const destinationNotes: Record<string, string> = {
   static: 'If a file defines this cluster, the stored key takes its place.',
 }
 
-function editSettings(id: string, source: string, text = ''): void {
+function editSettings(id: string, source: string): void {
   const key = `gateway/clusters/${id}`
   async function run(field: Fields): Promise<void> {
-    await review(key, undefined, await withFileValue(key, field('value')), () => editSettings(id, source, field('value')))
+    await reviewText(key, '', await withFileValue(key, field('value')), () => editSettings(id, source))
   }
   const body = (): Child => [
     <p>
       Write the settings to change, such as <code>{'health: {active: {path: /up}}'}</code>. {destinationNotes[source]}
     </p>,
-    valueField(text),
+    valueField(''),
   ]
-  openDialog({ title: `Edit ${key}`, wide: true, body, action: { label: 'Review', run } })
+  openDialog({ title: `Edit ${key}`, name: `Settings of ${key}`, wide: true, body, action: { label: 'Review', run } })
 }
 
 /** Merges text into the value that a file has for a key, if there is one. Otherwise the new key would drop its other fields. */
@@ -119,12 +125,24 @@ async function withFileValue(key: string, text: string): Promise<string> {
 }
 
 function contentType(text = ''): Record<string, string> {
-  const isJson = /^\{\s*"/.test(text) // YAML can begin with a brace too
+  const isJson = /^\s*\{\s*"/.test(text) // YAML can begin with a brace too
   return { 'Content-Type': isJson ? 'application/json' : 'application/yaml' }
 }
 
+/** Reviews typed text against the key's present value. seenRev is the revision with which the user has begun, or "". */
+async function reviewText(key: string, seenRev: string, text: string, back: () => void): Promise<void> {
+  const present = await getEntry(key)
+  await review(key, present, text, { back, overtaken: (present?.modRev ?? '') !== seenRev })
+}
+
+interface Editor {
+  back?(): void
+  /** The key has changed since the editor was opened. */
+  overtaken?: boolean
+}
+
 /** Checks a change, and asks for confirmation. Without before, the key must be new. Without body, it is deleted. */
-export async function review(key: string, before?: Entry, body?: string, back?: () => void): Promise<void> {
+export async function review(key: string, before?: Entry, body?: string, { back, overtaken }: Editor = {}): Promise<void> {
   const deletes = body === undefined
   const method = deletes ? 'DELETE' : 'PUT'
   const path = ['kv', ...key.split('/')]
@@ -141,15 +159,28 @@ export async function review(key: string, before?: Entry, body?: string, back?: 
   const change: KeyChange = deletes
     ? { key, change: 'delete', before }
     : { key: trial.key, change: before ? 'update' : 'create', before, after: trial }
+  /** Ends the dialog if the key is as the change would leave it, for example after a write whose response was lost. */
+  function finishIfDone(present?: Entry): boolean {
+    const isDone = valueText(present) === valueText(change.after)
+    if (isDone) finish(present ? `This value is stored already, in revision ${revision(present.modRev)}.` : `${key} is deleted already.`)
+    return isDone
+  }
+  async function run(field: Fields): Promise<void> {
+    try {
+      await write(method, path, { body, headers, query: { message: field('message'), accept: field('accept') } })
+    } catch (error) {
+      if (!isConflict(error) || !finishIfDone(await getEntry(key))) throw error
+    }
+  }
+  if (finishIfDone(before)) return
   const changes = changesView([change])
+  const warning = 'Someone else has changed this since you began. “Before” is the present state, and your text replaces it.'
   openDialog({
     title: 'Review the change',
+    name: `${method} ${key}`,
     wide: true,
-    body: () => [changes(), openingsView(opened), noticeList(notices), <MessageField />],
-    action: {
-      label: deletes ? 'Delete' : 'Save',
-      run: (field) => write(method, path, { body, headers, query: { message: field('message'), accept: field('accept') } }),
-    },
+    body: () => [overtaken && <p class="notice warn">{warning}</p>, changes(), openingsView(opened), noticeList(notices), <MessageField />],
+    action: { label: deletes ? 'Delete' : 'Save', run },
     back,
   })
 }
@@ -162,7 +193,7 @@ function openingsView(findings: Finding[]): Child {
   const faults = findings.map((f) => ({ key: f.keys[0], problem: [f.text, f.remedy].filter(Boolean).join('; ') }))
   return (
     <div class="notice bad stack" role="alert">
-      <p>This change opens protected requests. Nothing has been written yet.</p>
+      <p>This change lets requests past an access rule or a maintenance. Nothing has been written yet.</p>
       <Faults faults={faults} />
       <label class="check">
         <input type="checkbox" name="accept" value={namesOf(findings)} required /> Open these requests

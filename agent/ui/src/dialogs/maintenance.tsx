@@ -1,9 +1,10 @@
-import { call } from '../api'
+import { ApiError, call } from '../api'
 import { Time } from '../components/basics'
 import { h, type Child, type Fields } from '../lib/dom'
-import { activeMaintenances, isTeam, live } from '../live'
+import { activeMaintenances, getLive, isTeam, live } from '../live'
 import type { Fault, Maintenance, Receipt } from '../types'
-import { finish, noticeList, openDialog, write } from './dialog'
+import { finish, noticeList, onNodes, openDialog, opens, write, writeButton } from './dialog'
+import { Field } from './form'
 
 // In this file, the cluster "" means the whole gateway.
 const subject = (cluster: string) => (cluster ? `cluster ${cluster}` : 'the whole gateway')
@@ -14,7 +15,7 @@ export const underMaintenance = (cluster: string): boolean => activeMaintenances
 const mayMaintain = (cluster: string): boolean => cluster !== '' || !isTeam()
 
 export function maintenanceButton(cluster: string): Child {
-  return mayMaintain(cluster) && !underMaintenance(cluster) && <button data-focus={subject(cluster)} onclick={() => begin(cluster)}>Start maintenance</button>
+  return mayMaintain(cluster) && !underMaintenance(cluster) && writeButton('Start maintenance', () => begin(cluster), { 'data-focus': subject(cluster) })
 }
 
 export function maintenanceBanner(m: Maintenance): Child {
@@ -31,7 +32,7 @@ export function maintenanceBanner(m: Maintenance): Child {
         {m.until ? ['It ends ', <Time at={m.until} />, '.'] : 'It has no end time.'}
         {m.hold && ` Requests wait for up to ${m.hold}. Waiting on this node: ${m.waiting ?? 0}.`}
       </p>
-      {mayMaintain(m.cluster) && <button data-focus={subject(m.cluster)} onclick={() => end(m)}>End maintenance</button>}
+      {mayMaintain(m.cluster) && writeButton('End maintenance', opens(() => end(m)), { 'data-focus': subject(m.cluster) })}
     </div>
   )
 }
@@ -56,29 +57,29 @@ function begin(cluster: string): void {
     title: `Start maintenance of ${subject(cluster)}`,
     body: () => [
       <p>All nodes will answer new requests to {subject(cluster)} with 503.</p>,
-      <label>
-        Reason, which clients see <input name="reason" maxlength="250" autocomplete="off" required />
-      </label>,
-      <label>
-        Ends after <input name="for" value="30m" />
+      <Field label="Reason, which clients see" name="reason">
+        <input name="reason" maxlength="250" autocomplete="off" required />
+      </Field>,
+      <Field label="Ends after" name="for">
+        <input name="for" value="30m" />
         <small>For example 30m or 2h. If this is empty, you must end it yourself.</small>
-      </label>,
-      <label>
-        Grace period <input name="grace" placeholder="30s" autocomplete="off" />
+      </Field>,
+      <Field label="Grace period" name="grace">
+        <input name="grace" placeholder="30s" autocomplete="off" />
         <small>How long requests in flight may continue (--grace).</small>
-      </label>,
+      </Field>,
       cluster !== '' && [
-        <label>
-          Hold requests for <input name="hold" autocomplete="off" />
+        <Field label="Hold requests for" name="hold">
+          <input name="hold" autocomplete="off" />
           <small>
             For example 20s. Each request then waits that long for the end, before it gets 503. WebSockets and event
             streams end at once, and their reconnections wait too.
           </small>
-        </label>,
-        <label>
-          Hold at most <input name="maxHeld" type="number" min="1" max="100000" placeholder="1000" />
+        </Field>,
+        <Field label="Hold at most" name="maxHeld">
+          <input name="maxHeld" type="number" min="1" max="100000" placeholder="1000" />
           <small>The number of waiting requests on each node (--max-held).</small>
-        </label>,
+        </Field>,
       ],
       <div class="stack" aria-live="polite">
         {noticeList(notices)}
@@ -89,15 +90,31 @@ function begin(cluster: string): void {
   })
 }
 
-function end({ cluster, scope }: Maintenance): void {
+const describe = (m: Maintenance): string =>
+  `${m.by || 'An unknown user'} has started the maintenance ${m.reason ? `with the reason “${m.reason}”` : 'without a reason'}.`
+
+/** Ends the window that the user has seen, and no other one that has replaced it. */
+async function end(seen: Maintenance): Promise<void> {
+  const { cluster, scope } = seen
+  const isLocal = scope === 'node'
+  const query = isLocal ? { local: 1, node: live.gatewayNode } : { wait: 'all', message: 'end of maintenance' }
+  const { notices } = await call<Receipt>('DELETE', pathOf(cluster), { query: { ...query, dryRun: 1 } })
   async function run() {
-    if (scope === 'all') return write('DELETE', pathOf(cluster), { query: { message: 'end of maintenance' } })
-    await call('DELETE', pathOf(cluster), { query: { local: 1, node: live.gatewayNode } })
-    finish('The maintenance has ended.')
+    const { maintenance } = await getLive<{ maintenance: Maintenance[] }>(['maintenance'])
+    const now = maintenance.find((m) => m.cluster === cluster && m.scope === scope)
+    if (!now) return finish('This maintenance has ended already.')
+    if (now.rev !== seen.rev || now.since !== seen.since) throw new ApiError(`It has been replaced. ${describe(now)}`, 412)
+    const headers: Record<string, string> = isLocal ? {} : { 'If-Match': `"${seen.rev}"` }
+    const receipt = await call<Receipt>('DELETE', pathOf(cluster), { query, headers })
+    finish(`The maintenance has ended ${isLocal ? 'on this node' : onNodes(receipt)}.`, receipt)
   }
   openDialog({
     title: `End maintenance of ${subject(cluster)}`,
-    body: () => <p>Requests to {subject(cluster)} will be served again.</p>,
+    body: () => [
+      <p>{describe(seen)}</p>,
+      <p>It will no longer reject requests.{notices.length > 0 && ' But they can still fail:'}</p>,
+      noticeList(notices),
+    ],
     action: { label: 'End maintenance', run },
   })
 }

@@ -1,8 +1,8 @@
 import { call } from '../api'
 import { h, type Child, type Fields } from '../lib/dom'
-import { count } from '../lib/format'
 import type { Receipt } from '../types'
-import { finish, openDialog } from './dialog'
+import { finish, onNodes, openDialog, writeButton } from './dialog'
+import { Field } from './form'
 
 const kinds: Record<string, string> = {
   url: 'One URL',
@@ -13,8 +13,8 @@ const kinds: Record<string, string> = {
 
 async function purge(kind: string, value: string): Promise<void> {
   const options = { body: JSON.stringify({ [kind]: value }), query: { wait: 'all' } }
-  const { applied } = await call<Receipt>('POST', ['cache', 'purge'], options)
-  finish(`The responses are purged on ${applied.nodes} of ${count(applied.of, 'node')}.`, applied.missing)
+  const receipt = await call<Receipt>('POST', ['cache', 'purge'], options)
+  finish(`The responses are purged ${onNodes(receipt)}.`, receipt)
 }
 
 function fields(): Child {
@@ -27,10 +27,10 @@ function fields(): Child {
         ))}
       </select>
     </label>,
-    <label>
-      URL, tag or route <input name="value" autocomplete="off" spellcheck="false" required />
+    <Field label="URL, tag or route" name="value">
+      <input name="value" autocomplete="off" spellcheck="false" required />
       <small>A path alone, such as /news, selects all hosts.</small>
-    </label>,
+    </Field>,
   ]
 }
 
@@ -38,5 +38,5 @@ function fields(): Child {
 export function purgeButton(route?: string): Child {
   const run = (field: Fields): Promise<void> => (route ? purge('route', route) : purge(field('kind'), field('value')))
   const body = (): Child => (route ? <p>All nodes will remove the cached responses of {route}.</p> : fields())
-  return <button onclick={() => openDialog({ title: 'Purge the cache', body, action: { label: 'Purge', run } })}>Purge cache</button>
+  return writeButton('Purge cache', () => openDialog({ title: 'Purge the cache', name: `Purge ${route}`, body, action: { label: 'Purge', run } }))
 }

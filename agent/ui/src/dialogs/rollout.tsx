@@ -3,7 +3,7 @@
 import { h, type Child, type Fields } from '../lib/dom'
 import { names, revision } from '../lib/format'
 import type { Rollout } from '../types'
-import { MessageField, openDialog, write } from './dialog'
+import { MessageField, openDialog, write, writeButton } from './dialog'
 
 /** The API lists as many keys in an outcome. */
 const maxKeys = 20
@@ -31,5 +31,5 @@ export function confirmButton(r: Rollout): Child {
 function endButton({ id }: Rollout, path: string[], label: string, title: string, effect: Child): Child {
   const run = (field: Fields) => write('POST', path, { body: '{}', query: { id, message: field('message') } })
   const open = () => openDialog({ title, body: () => [effect, <MessageField />], action: { label, run } })
-  return <button onclick={open}>{label}</button>
+  return writeButton(label, open)
 }

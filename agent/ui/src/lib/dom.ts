@@ -107,14 +107,18 @@ export function restoreFocus(element: HTMLElement): void {
 /** Renders the application again. Call it after each change of state. */
 export const redraw = (): void => void document.dispatchEvent(new Event('redraw'))
 
-/** Returns the text in the form field with this name. */
+/** Returns the text in the form field with this name. It is trimmed, except in a text area, where indents and lines count. */
 export type Fields = (name: string) => string
 
 /** Returns a handler for the submit event of a form. */
 export function onSubmit(submit: (field: Fields) => void): Handler {
   return (event) => {
     event.preventDefault()
-    const data = new FormData(event.target as HTMLFormElement)
-    submit((name) => String(data.get(name) ?? '').trim())
+    const form = event.target as HTMLFormElement
+    const data = new FormData(form)
+    submit((name) => {
+      const text = String(data.get(name) ?? '')
+      return form.elements.namedItem(name) instanceof HTMLTextAreaElement ? text : text.trim()
+    })
   }
 }

@@ -1,6 +1,6 @@
 import { Badge, Card, Heading, Hosts, Link, State } from '../components/basics'
 import { Table } from '../components/table'
-import { create } from '../dialogs/edit'
+import { createButton } from '../dialogs/edit'
 import { underMaintenance } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
 import { count, duration, names } from '../lib/format'
@@ -96,9 +96,7 @@ export function clustersPage(): Page {
         title="Clusters"
         detail={clusters && `${count(clusters.length, 'cluster')}, with the failures seen by ${measuredNodes()}`}
       >
-        <button class="primary" onclick={() => create('cluster')}>
-          New cluster
-        </button>
+        {createButton('cluster')}
       </Heading>,
       <Card title="All clusters" actions={table.pager.input('Filter clusters')}>
         {table.view(clusters?.toSorted(failingFirst))}

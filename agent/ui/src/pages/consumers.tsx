@@ -1,7 +1,7 @@
 import { call, get } from '../api'
 import { Badge, Card, Heading, href } from '../components/basics'
 import { Table, type Column } from '../components/table'
-import { finish, openDialog, write } from '../dialogs/dialog'
+import { finish, onNodes, openDialog, write, writeButton } from '../dialogs/dialog'
 import { h, onSubmit, type Child } from '../lib/dom'
 import { count, percent } from '../lib/format'
 import { live, type Page } from '../live'
@@ -41,19 +41,15 @@ function used(u: Usage): Child {
 
 function action(label: string, name: string, effect: string, run: () => Promise<void>): Child {
   const title = `${label} ${name}`
-  return (
-    <button aria-label={title} onclick={() => openDialog({ title, body: () => <p>{effect}</p>, action: { label, run } })}>
-      {label}
-    </button>
-  )
+  return writeButton(label, () => openDialog({ title, body: () => <p>{effect}</p>, action: { label, run } }), { 'aria-label': title })
 }
 
 function actions({ name, state, current }: Usage): Child {
   if (state === 'deleted' || state === 'invalid') return undefined
   const query = { node: live.gatewayNode }
   async function reset(): Promise<void> {
-    const { applied } = await call<Receipt>('POST', ['consumers', name, 'reset'], { query, body: '{}' })
-    finish(`The quotas of ${name} are reset on ${applied.nodes} of ${count(applied.of, 'node')}.`, applied.missing)
+    const receipt = await call<Receipt>('POST', ['consumers', name, 'reset'], { query, body: '{}' })
+    finish(`The quotas of ${name} are reset ${onNodes(receipt)}.`, receipt)
   }
   const revoke = (): Promise<void> => write('POST', ['consumers', name, 'revoke'], { query, body: '{}' })
   return (

@@ -8,7 +8,7 @@ import { ListenersAndPolicies } from '../components/listeners'
 import { Metrics, trafficMetrics } from '../components/metrics'
 import { Requirements } from '../components/requirements'
 import { cacheShares, Table, trafficColumns, type Column } from '../components/table'
-import { create, entryActions } from '../dialogs/edit'
+import { createButton, entryActions } from '../dialogs/edit'
 import { purgeButton } from '../dialogs/purge'
 import { h, redraw, type Child } from '../lib/dom'
 import { count, names, percent, valueText } from '../lib/format'
@@ -146,9 +146,7 @@ export function routesPage(): Page {
     view: () => [
       <Heading title="Routes" detail={routes && `${count(routes.length, 'route')}, with the traffic of ${measuredNodes()}`}>
         {routes?.some((route) => route.cache) && purgeButton()}
-        <button class="primary" onclick={() => create('route')}>
-          New route
-        </button>
+        {createButton('route')}
       </Heading>,
       explain(),
       <Card title="All routes" actions={[stateFilter(), table.pager.input('Filter routes')]}>

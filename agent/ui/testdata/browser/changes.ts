@@ -138,7 +138,7 @@ test('a maintenance begins and ends', async () => {
   await shows(page.getByRole('region', { name: 'Explain a URL' }), /responds with 503 maintenance.*maintenance off search/s)
   await go('Clusters', 'search')
   await press('End maintenance')
-  await confirm('End maintenance')
+  await confirm('End maintenance', /has ended on/)
   await serves('/search', /^200/)
 
   await press('Start maintenance')
@@ -155,7 +155,7 @@ test('a maintenance begins and ends', async () => {
   await confirm('Start maintenance')
   await shows(page.locator('.notice'), /Requests wait for up to 5m\. Waiting on this node: \d/)
   await press('End maintenance')
-  await confirm('End maintenance')
+  await confirm('End maintenance', /has ended on/)
   await serves('/search', /^200/)
 })
 

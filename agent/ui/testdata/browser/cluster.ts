@@ -125,7 +125,7 @@ async function behindProxy(node: Agent): Promise<string> {
     const { method, headers, url = '' } = incoming
     if (!url.startsWith(prefix)) return void response.writeHead(404).end()
     const target = new URL(url.slice(prefix.length), `http://${node.listeners.admin}`)
-    if (method !== 'GET') target.searchParams.set('timeout', '3m')
+    if (method !== 'GET' && !target.searchParams.has('timeout')) target.searchParams.set('timeout', '3m')
     const outgoing = request(target, { method, headers }, (answer) =>
       answer.pipe(response.writeHead(answer.statusCode ?? 502, answer.headers)),
     )

@@ -1,0 +1,24 @@
+// This file contains the steps that the tests of dialogs share.
+import { dialog, page } from './browser.js'
+import { dashboard, first } from './cluster.js'
+
+let loads = 0
+
+/** Loads a page anew, so that a test doesn't wait for the next poll. */
+export async function load(path: string, token?: string): Promise<void> {
+  if (token !== undefined) {
+    await page.evaluate((value) => sessionStorage.setItem(`grapevine.token:${location.pathname}`, value), token)
+  }
+  await page.goto(`${dashboard}/?load=${++loads}#/${path}`)
+}
+
+/** Presses a button of the dialog. */
+export const choose = (name: string): Promise<void> => dialog.getByRole('button', { name, exact: true }).press('Enter')
+
+export const stored = (key: string) => first.call<{ modRev: string }>('GET', `/v1/kv/gateway/${key}?detail=1`)
+
+export async function remove(...keys: string[]): Promise<void> {
+  await first.call('POST', '/v1/txn?wait=all&timeout=3m', { then: keys.map((key) => ({ delete: { key: `gateway/${key}` } })) })
+}
+
+export const responding = (id: string, body: string) => ({ path: `/${id}`, respond: { body } })
