@@ -34,7 +34,7 @@ func TestCompletion(t *testing.T) {
 			"version", "completion",
 		}},
 		{[]string{"co"}, []string{"config", "consumers", "completion"}},
-		{[]string{"config", ""}, []string{"get", "set", "fields", "delete", "list", "watch", "validate", "import", "diff", "plan", "apply", "export", "edit", "history", "rollback", "confirm"}},
+		{[]string{"config", ""}, []string{"get", "set", "fields", "delete", "list", "watch", "validate", "import", "diff", "plan", "apply", "export", "edit", "history", "rollback", "undo", "confirm"}},
 		{[]string{"-q", "config", "l"}, []string{"list"}},
 		{[]string{"--addr", n.address, "config", "l"}, []string{"list"}},
 		{[]string{"config", "set", "--d"}, []string{"--dry-run"}},

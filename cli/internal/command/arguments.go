@@ -197,6 +197,7 @@ var guesses = map[string]string{
 	"agent apply":     "config apply",
 	"agent validate":  "config validate",
 	"agent rollback":  "config rollback",
+	"agent undo":      "config undo",
 	"agent diff":      "config diff",
 	"agent export":    "config export",
 	"agent drain":     "instances drain",

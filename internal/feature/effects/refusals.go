@@ -233,11 +233,32 @@ func (s *sampler) remedyFor(guard, open *plan.Route, code string) string {
 // Omitted returns a critical finding for each restriction that a stored route loses only because its new value doesn't name
 // it. merged is the new value together with the stored fields that it doesn't name.
 func Omitted(c Change, key string, merged, next *spec.Route) (report Report) {
+	for _, field := range lostRestrictions(c, key, merged, next) {
+		f := finding.Finding{Code: RestrictionEnded, Severity: finding.Critical, Keys: []string{key}}
+		f.Remedy = "keep it with --merge, or remove it with --merge " + field + "=null"
+		const problem = "is in the stored route but not in this value, so the route would admit more requests"
+		report = append(report, NewResult(f, spec.Fault{Key: key, Field: field, Problem: problem}))
+	}
+	return report
+}
+
+// Undone returns a critical finding for each restriction that a stored route loses by getting its earlier value.
+func Undone(c Change, key string, stored, earlier *spec.Route) (report Report) {
+	for _, field := range lostRestrictions(c, key, stored, earlier) {
+		f := finding.Finding{Code: RestrictionEnded, Severity: finding.Critical, Keys: []string{key}}
+		const problem = "restricts less after the undo, so the route would admit more requests"
+		report = append(report, NewResult(f, spec.Fault{Key: key, Field: field, Problem: problem}))
+	}
+	return report
+}
+
+// lostRestrictions returns the fields of a route whose restrictions its next value doesn't enforce.
+func lostRestrictions(c Change, key string, route, next *spec.Route) (fields []string) {
 	if !next.IsEnabled() || next.RejectsAll() {
 		return nil
 	}
 	// These fields select requests or answer them, and restrict nobody.
-	kept := *merged
+	kept := *route
 	kept.Enabled, kept.Respond = next.Enabled, next.Respond
 	kept.ActiveFrom, kept.ActiveUntil = next.ActiveFrom, next.ActiveUntil
 	kept.Path, kept.PathRegex = next.Path, next.PathRegex
@@ -251,12 +272,9 @@ func Omitted(c Change, key string, merged, next *spec.Route) (report Report) {
 		if keepsDemands && s.isHarmless(lost, old, now, false) {
 			continue
 		}
-		f := finding.Finding{Code: RestrictionEnded, Severity: finding.Critical, Keys: []string{key}}
-		f.Remedy = "keep it with --merge, or remove it with --merge " + lost.Field + "=null"
-		const problem = "is in the stored route but not in this value, so the route would admit more requests"
-		report = append(report, NewResult(f, spec.Fault{Key: key, Field: lost.Field, Problem: problem}))
+		fields = append(fields, lost.Field)
 	}
-	return report
+	return fields
 }
 
 // Protectors returns the keys of the routes and requirements that may be the reason why a change opens nothing.

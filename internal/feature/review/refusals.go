@@ -9,7 +9,7 @@ import (
 // Replacement is a whole value as its author has written it, who may not have seen the stored one.
 type Replacement struct {
 	Key  kv.Key
-	Data []byte
+	Data []byte // nil for the earlier value in an undo
 	Form spec.Form
 }
 
@@ -21,6 +21,10 @@ func (n Node) Refusals(before, after kv.View, replacements []Replacement) (repor
 		premises = append(premises, r.Key)
 		stored, next := storedRoute(before, r.Key), storedRoute(after, r.Key)
 		if stored == nil || next == nil {
+			continue
+		}
+		if r.Data == nil {
+			report = append(report, effects.Undone(change, string(r.Key), stored, next)...)
 			continue
 		}
 		merged, _ := spec.Merge(string(r.Key), spec.Encode(stored), r.Data, r.Form) // it is readable even if its fields conflict

@@ -1,0 +1,104 @@
+package api
+
+import (
+	"fmt"
+
+	"grapevine/agent/restore"
+	"grapevine/gateway/plan"
+	"grapevine/internal/base/xslices"
+	"grapevine/internal/feature/review"
+	"grapevine/internal/feature/rollout"
+	"grapevine/internal/keyscope"
+	"grapevine/internal/operation"
+	"grapevine/kv"
+)
+
+// An undo is a rollback to the revision before a change, for the keys of that change alone.
+
+func (a *API) undo(c *operation.Call) error {
+	r, err := a.readRestoration(c)
+	if err != nil {
+		return err
+	}
+	rev, err := a.revisionIn(c, "undo", kv.Rev{})
+	if err != nil {
+		return err
+	}
+	if err := r.planUndo(rev); err != nil {
+		return err
+	}
+	if err := r.checkBase(); err != nil {
+		return err
+	}
+	return r.execute(fmt.Sprintf("undo of revision %d", rev.Rev))
+}
+
+// planUndo computes the transactions that undo a revision.
+func (r *restoration) planUndo(rev kv.Rev) error {
+	before, after, _, err := r.statesAt(r.prefix, r.previous(rev), rev)
+	if err != nil {
+		return err
+	}
+	r.undone = map[kv.Key]bool{}
+	for _, c := range restore.Diff(r.c.Seen(before), r.c.Seen(after)) {
+		if _, isRecord := rollout.Owns(c.Key); !isRecord {
+			r.undone[c.Key] = true
+		}
+	}
+	// A key that has its earlier value again is no conflict, so that an interrupted undo can be repeated.
+	wanted := restore.Diff(r.entries(r.current), r.selected(before))
+	selected, skipped := restore.Select(wanted, r.include)
+	selected = r.withoutKept(selected)
+	writes := keysOf(selected)
+	left := xslices.Without(wanted, func(c restore.Change) bool { return writes[c.Key] })
+	if len(selected) == 0 {
+		return nothingToUndo(rev, left)
+	}
+	since := restore.Diff(r.selected(after), r.entries(r.current))
+	if since = operation.Only(since, func(c restore.Change) bool { return writes[c.Key] }); len(since) > 0 {
+		const format = "revision %d can't be undone, because a later one has changed %s; undo that one first, or edit the value"
+		return operation.CodeConflict.Errorf(format, rev.Rev, listKeys(since)).About(string(since[0].Key))
+	}
+	named := keysOf(skipped)
+	if left = xslices.Without(left, func(c restore.Change) bool { return named[c.Key] }); len(left) > 0 {
+		r.notice("not undone, because a rollback skips such keys: %s", listKeys(left))
+	}
+	r.check = &accessCheck{restored: replacedRoutes(selected)}
+	return r.plan(r.selected(before), r.Secrets)
+}
+
+// nothingToUndo returns the failure of an undo that would write no key. skipped has the keys that still differ.
+func nothingToUndo(rev kv.Rev, skipped []restore.Change) error {
+	if len(skipped) == 0 {
+		return operation.CodeRefused.Errorf("revision %d has nothing to undo: no key of the configuration differs because of it", rev.Rev)
+	}
+	remedy := ""
+	if kind := restore.KindIn(skipped[0].Key); kind != "" {
+		remedy = "; add --include " + string(kind)
+	} else if kv.Under(keyscope.MaintenanceKey, skipped[0].Key) {
+		remedy = "; name the maintenance with --prefix"
+	}
+	return operation.CodeRefused.Errorf("revision %d has only keys that a rollback skips: %s%s", rev.Rev, listKeys(skipped), remedy)
+}
+
+// replacedRoutes returns a replacement for each route among the changes.
+func replacedRoutes(changes []restore.Change) (all []review.Replacement) {
+	for _, c := range changes {
+		if kv.Under(plan.RoutePrefix, c.Key) {
+			all = append(all, review.Replacement{Key: c.Key})
+		}
+	}
+	return all
+}
+
+func keysOf(changes []restore.Change) map[kv.Key]bool {
+	keys := map[kv.Key]bool{}
+	for _, c := range changes {
+		keys[c.Key] = true
+	}
+	return keys
+}
+
+func listKeys(changes []restore.Change) string {
+	return rollout.List(xslices.Map(changes, func(c restore.Change) kv.Key { return c.Key }))
+}
