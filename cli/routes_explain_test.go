@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"grapevine/cli/internal/command"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestRoutesExplain(t *testing.T) {
@@ -70,4 +71,21 @@ func TestRoutesLint(t *testing.T) {
 	if r := n.must("routes list"); !strings.Contains(r.stdout, "shadowed: ") {
 		t.Errorf("a shadowed route is not listed:\n%s", r.stdout)
 	}
+}
+
+func TestDisabledRouteIsListedAndNamed(t *testing.T) {
+	n := startNode(t)
+	n.must("config set gateway/routes/blog path=/news,methods=GET,respond.body=x,enabled=false")
+	testutil.Contains(t, n.must("routes list").stdout, "\nblog ", " disabled\n")
+	r := n.call("routes explain /news")
+	if r.exit != command.ExitNotFound || r.stderr != "error: GET /news: route blog is disabled\n" {
+		t.Errorf("%+v", r)
+	}
+	for _, other := range []string{"/other", "POST /news"} {
+		if r := n.call("routes explain " + other); strings.Contains(r.stdout+r.stderr, "disabled") {
+			t.Errorf("%s: %+v", other, r)
+		}
+	}
+	n.must("config set gateway/routes/rest path=/{**rest},respond.body=x")
+	testutil.Contains(t, n.must("routes explain /news").stdout, "taken by route rest", "it would match, but enabled is false")
 }

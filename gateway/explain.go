@@ -26,7 +26,7 @@ import (
 // Question is a hypothetical request for Explain.
 type Question struct {
 	Method string // "" is GET
-	// URL is absolute, or a path and query for any host.
+	// URL is absolute, or a path and query for any host. Without a scheme it is http; ws and wss ask for a WebSocket.
 	URL    string
 	Fields exchange.Fields
 	// Client is the address that client conditions are checked against. The zero Addr meets none.
@@ -81,7 +81,7 @@ type Candidate struct {
 	Path      string `json:"path" doc:"path template, or ~ and a regular expression"`
 	Source    string `json:"source" doc:"operator, announced or static"`
 	ManagedBy string `json:"managedBy,omitempty" doc:"the resource from which the route is generated, if any"`
-	State     string `json:"state" doc:"taken (the request matches it), failed (a condition is not met) or later (it comes after the taken route)"`
+	State     string `json:"state" doc:"taken (the request matches it), failed (a condition is not met), later (it comes after the taken route) or disabled (it would match; these come last)"`
 	Why       string `json:"why" doc:"the failed condition, the rule because of which it comes later, or why it is taken"`
 }
 
@@ -105,6 +105,7 @@ const (
 
 // Explain describes what the table would do with a request. It returns an error if the URL is invalid.
 func (t *Table) Explain(q Question) (Explanation, error) {
+	q = q.withHTTPScheme()
 	e, err := t.explain(q)
 	if e.Code != "" {
 		e.Setting = errcode.Setting(e.Code, e.Setting, e.owners())
@@ -125,7 +126,7 @@ func (e *Explanation) owners() errcode.Owners {
 		o.Cluster = e.Forward.Cluster
 	}
 	for _, c := range e.Candidates { // the last route that was tried has caused the error
-		if e.Route == "" && c.State != candidateLater {
+		if e.Route == "" && c.State != candidateLater && c.State != StateDisabled {
 			o.Route = c.ID
 		}
 	}
@@ -189,7 +190,7 @@ func (t *Table) explain(q Question) (Explanation, error) {
 		ask.Method, ask.Announced = cors.Announced(&x.Request)
 	}
 	if found.route == nil || found.route.planned != t.plan.Settings.OpenAPIRoute {
-		e.Candidates = t.candidates(ask, found.route)
+		e.Candidates = append(t.candidates(ask, found.route), t.disabledCandidates(ask)...)
 	}
 	if found.route != nil {
 		found.route.confirmUpgrade(&x.Request)
@@ -316,6 +317,33 @@ func (t *Table) explainEdge(e *Explanation, x *exchange.Exchange) bool {
 	return false
 }
 
+// withHTTPScheme returns the request that curl sends for a URL without a scheme, or for that of a WebSocket.
+func (q Question) withHTTPScheme() Question {
+	scheme, rest, found := strings.Cut(q.URL, ":/")
+	switch scheme = strings.ToLower(scheme); {
+	case q.URL == "" || q.URL[0] == '/':
+	case !found || strings.ContainsAny(scheme, "/?#"):
+		q.URL = "http://" + q.URL
+	case scheme == "ws" || scheme == "wss":
+		q.URL = "http" + strings.TrimPrefix(scheme, "ws") + ":/" + rest
+		if !q.Fields.Has("Upgrade") {
+			q.Fields = append(slices.Clip(q.Fields),
+				exchange.Field{Name: []byte("Connection"), Value: []byte("Upgrade")},
+				exchange.Field{Name: []byte("Upgrade"), Value: []byte("websocket")})
+		}
+	}
+	return q
+}
+
+// DisabledRoute returns the id of a disabled route that would match a request which no route takes, or "".
+func (e *Explanation) DisabledRoute() string {
+	i := slices.IndexFunc(e.Candidates, func(c Candidate) bool { return c.State == StateDisabled })
+	if i < 0 || e.Route != "" || e.Status != http.StatusNotFound {
+		return ""
+	}
+	return e.Candidates[i].ID
+}
+
 func (q Question) exchange() (x *exchange.Exchange, path requestPath, query []byte, err error) {
 	target, _, _ := strings.Cut(q.URL, "#") // clients don't send the fragment
 	authority, scheme := "", "http"
@@ -323,7 +351,7 @@ func (q Question) exchange() (x *exchange.Exchange, path requestPath, query []by
 		before, rest, found := strings.Cut(target, "://")
 		scheme = strings.ToLower(before)
 		if !found || scheme != "http" && scheme != "https" {
-			return nil, path, nil, fmt.Errorf("url %q: is neither an http or https URL nor a path that begins with /", q.URL)
+			return nil, path, nil, fmt.Errorf("url %q: must begin with a host, with /, or with http://, https://, ws:// or wss://", q.URL)
 		}
 		if authority, target = rest, "/"; rest == "" || rest[0] == '/' {
 			return nil, path, nil, fmt.Errorf("url %q: has no host", q.URL)

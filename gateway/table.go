@@ -120,7 +120,7 @@ type RouteStatus struct {
 	Source      string   `json:"source" doc:"operator, announced or static"`
 	ManagedBy   string   `json:"managedBy,omitempty" doc:"the resource from which the route is generated, if any"`
 	Rev         string   `json:"rev" doc:"revision of the key; empty for announced and static routes"`
-	State       string   `json:"state" doc:"live, shadowed (gets no requests), inactive (outside activeFrom and activeUntil) or invalid"`
+	State       string   `json:"state" doc:"live, shadowed (gets no requests), inactive (outside activeFrom and activeUntil), disabled or invalid"`
 	Problem     string   `json:"problem,omitempty" doc:"why it is shadowed, inactive or invalid"`
 	Maintenance bool     `json:"maintenance,omitempty" doc:"under maintenance: only admitted clients are served"`
 	Hidden      bool     `json:"hidden,omitempty" doc:"shadowed because a route of a higher layer has the same id"`

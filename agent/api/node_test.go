@@ -91,7 +91,7 @@ func TestExplainInvalidRequest(t *testing.T) {
 		{"url=", `query parameter "url": is missing`},
 		{"url=/&url=/", `query parameter "url": is given 2 times`},
 		{"url=/&path=/", `query parameter "path": is unknown; known: url, method, header, listener, client`},
-		{"url=x", `url "x": `},
+		{"url=ftp://x", `url "ftp://x": `},
 		{"url=http://a+b/", `url "http://a b/": `},
 		{"url=ftp://a/", `url "ftp://a/": `},
 		{"url=/%25zz", `url "/%zz": `},

@@ -22,6 +22,7 @@ import (
 var RoutesExplain = command.Command{
 	Name: "explain", Usage: "explain which route receives a request, and why", ArgsUsage: "[METHOD] URL",
 	Description: "Nothing is sent to a backend. URL is absolute, or a path for any host, and METHOD is GET unless it is given.\n" +
+		"As with curl, a URL without a scheme is http, and ws:// or wss:// asks for a WebSocket.\n" +
 		"Prints the status that a client would receive now, the reason and the setting that governs an error. Then follow\n" +
 		"the routes in the order in which they are tried, and what a backend would receive. For a 404, it names the nearest routes.\n" +
 		"Exits with 4 if no route matches, unless the gateway responds itself, such as to health probes.",
@@ -54,6 +55,8 @@ func runRoutesExplain(s *command.Session) error {
 		problem := "no route matches"
 		if e.Status == http.StatusBadRequest {
 			problem = "it is rejected before it reaches a route"
+		} else if id := e.DisabledRoute(); id != "" {
+			problem = "route " + id + " is disabled"
 		}
 		return command.Fail(command.ExitNotFound, "%s %s: %s", e.Method, e.Host+e.Path, problem)
 	}
@@ -64,6 +67,9 @@ func runRoutesExplain(s *command.Session) error {
 // node through another port.
 func sayListener(s *command.Session, target string) {
 	var status api.Status
+	if !strings.HasPrefix(target, "/") && !strings.Contains(target, "://") {
+		target = "http://" + target
+	}
 	u, err := url.Parse(target)
 	if err != nil || u.Port() == "" || s.Get(endpoint.Status, &status) != nil {
 		return
@@ -187,7 +193,7 @@ func taker(e gateway.Explanation) string {
 func candidateTable(candidates []gateway.Candidate) command.Table {
 	t := command.Table{
 		Head: []string{"#", "ID", "ORDER", "HOST", "PATH", "SOURCE", "STATE", "WHY"},
-		Good: []string{"taken"}, Bad: []string{"failed"}, Faint: []string{"later"},
+		Good: []string{"taken"}, Bad: []string{"failed"}, Faint: []string{"later", gateway.StateDisabled},
 	}
 	for i, c := range candidates {
 		t.Add(

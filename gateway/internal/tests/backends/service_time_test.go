@@ -135,6 +135,9 @@ func TestMaintenanceOfAStoppedService(t *testing.T) {
 			if there, _ := s.Gateway.Table().FindCluster("shop"); !there || len(s.Gateway.Table().Services()) > 0 {
 				s.T.Fatal("the service must be known, but not listed")
 			}
+			if absent := s.Gateway.Table().AbsentServices(); len(absent) != 1 || absent[0].State != plan.ServiceStopped {
+				s.T.Errorf("got the absent services %+v, want shop as stopped", absent)
+			}
 			s.Put("gateway/maintenance/shop", `{"enabled":true}`)
 			s.wantAfter(2*time.Hour, plan.ServiceMaintenance, "maintenance")
 			s.Delete("gateway/maintenance/shop")
@@ -142,6 +145,9 @@ func TestMaintenanceOfAStoppedService(t *testing.T) {
 		s.wantAfter(61*time.Minute, "", "site")
 		if there, _ := s.Gateway.Table().FindCluster("shop"); there {
 			s.T.Error("the service is known after an hour")
+		}
+		if absent := s.Gateway.Table().AbsentServices(); len(absent) > 0 {
+			s.T.Errorf("got the absent services %+v after an hour", absent)
 		}
 	})
 }

@@ -97,6 +97,9 @@ func TestExplainCandidates(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		if e.Match == "/a/b" {
+			tt.want = append(tt.want, "off disabled: it would match, but enabled is false")
+		}
 		if diff := cmp.Diff(tt.want, rows(e)); diff != "" {
 			t.Errorf("%q (-want +got):\n%s", tt.request, diff)
 		}
@@ -244,6 +247,11 @@ func TestQuestions(t *testing.T) {
 		"http://shop.test/#x":      "shop.test / / shop",
 		"http://shop.test/a/../b":  "shop.test /a/../b /b shop",
 		"http://[::1]:80/":         "[::1] / / r",
+		"shop.test/a":              "shop.test /a /a shop",
+		"shop.test:8080":           "shop.test / / shop",
+		"shop.test?u=http://a":     "shop.test / /?u=http://a shop",
+		"ws://shop.test/a":         "shop.test /a /a shop",
+		"WSS://shop.test/a":        "shop.test /a /a shop",
 		"//shop.test/a":            " //shop.test/a /shop.test/a r",
 	} {
 		e, err := f.Gateway.Table().Explain(gateway.Question{URL: url})
@@ -256,11 +264,9 @@ func TestQuestions(t *testing.T) {
 		}
 	}
 	for url, want := range map[string]string{
-		"":                     "is neither an http or https URL nor a path",
-		"a/b":                  "is neither an http or https URL nor a path",
-		"shop.test/a":          "is neither an http or https URL nor a path",
-		"ftp://shop.test/":     "is neither an http or https URL nor a path",
-		"http:/shop.test":      "is neither an http or https URL nor a path",
+		"":                     "must begin with a host",
+		"ftp://shop.test/":     "must begin with a host",
+		"http:/shop.test":      "must begin with a host",
 		"http://user@shop/":    `host "user@shop" is not a valid name`,
 		"http://sh op/":        `host "sh op" is not a valid name`,
 		"http://[::1/":         `host "[::1" is not a valid name`,
@@ -329,6 +335,17 @@ func TestExplainSeesWhatRoutesSee(t *testing.T) {
 		got := f.Send(tt.request)
 		if outcome := fmt.Sprint(got.StatusCode); outcome != tt.want && got.Outcome(t) != tt.want {
 			t.Errorf("%q: got %d %s; want %s", tt.request, got.StatusCode, got.Body, tt.want)
+		}
+	}
+}
+
+func TestWebSocketURLAsksForAnUpgrade(t *testing.T) {
+	f := gatewaytest.Start(t, "")
+	f.Put("gateway/routes/r", gatewaytest.Forwarding(`"path":"/r"`, "http://127.0.0.1:1"))
+	f.Put("gateway/config/https", `{"redirect":true}`) // WebSockets are exempt
+	for url, want := range map[string]string{"ws://a.test/r": "r", "a.test/r": ""} {
+		if e, err := f.Gateway.Table().Explain(gateway.Question{URL: url}); err != nil || e.Route != want {
+			t.Errorf("%s: got route %q, %v; want %q", url, e.Route, err, want)
 		}
 	}
 }
