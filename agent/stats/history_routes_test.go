@@ -28,3 +28,15 @@ func TestRouteHistoryIsBoundedAndAddedUp(t *testing.T) {
 		}
 	})
 }
+
+func TestHistorySaysSinceWhenEachNodeCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, collect := newCluster(2)
+		time.Sleep(time.Minute)
+		for id, n := range collect(Query{History: true}).Nodes {
+			if uptime := time.Duration(n.UptimeMs) * time.Millisecond; uptime.Truncate(HistoryStep) != time.Minute {
+				t.Errorf("node %s: got the uptime %s, want a minute", id, uptime)
+			}
+		}
+	})
+}
