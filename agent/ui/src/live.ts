@@ -53,8 +53,8 @@ async function loadStatus(signal: AbortSignal): Promise<Status> {
   const { members } = await get<{ members: Member[] }>(['members'], {}, signal)
   const gateway = (state: Member['status']) => members.find((m) => m.status === state && !m.noGateway)?.id
   live.gatewayNode = gateway('alive') ?? gateway('suspect')
-  const { table, maintenance, listeners, closedListeners } = await getLive<Status>(['status'], signal)
-  return { ...status, table, maintenance, listeners, closedListeners }
+  const { table, maintenance, services, listeners, closedListeners } = await getLive<Status>(['status'], signal)
+  return { ...status, table, maintenance, services, listeners, closedListeners }
 }
 
 async function loadPage(signal: AbortSignal): Promise<void> {
@@ -69,15 +69,20 @@ async function loadStats(signal: AbortSignal): Promise<void> {
   const history = Number(totals.hasGap || !live.stats)
   live.stats = await get<Stats>(['stats'], { ...live.page.statsQuery, history }, signal)
   live.clockAheadMs = Date.parse(live.stats.at) - Date.now()
-  if (live.stats.history) totals.setHistory(live.stats.history)
+  if (live.stats.history) totals.setHistory(live.stats.history, live.stats.nodes)
   totals.add(live.stats, live.stats.connections)
   live.page.onStats?.(live.stats)
 }
 
-// The statistics have their own poller, because a slow node can delay them for seconds.
-const pollers = [new Poller(loadPage), new Poller(loadStats)]
+// The statistics have their own poller, because a slow node can delay them for up to six seconds.
+const pollers = [new Poller(loadPage, 5000), new Poller(loadStats, 8000)]
 
 export const pollError = (): unknown => pollers.find((poller) => poller.error)?.error
+
+export const isDenied = (error: unknown): boolean => error instanceof ApiError && error.status === 403
+
+/** Reports whether the page may show an earlier state. A refusal is a current answer. */
+export const isOutdated = (): boolean => pollers.some(({ error }) => error && !isDenied(error))
 
 export const needsToken = (): boolean => pollers.some(({ error }) => error instanceof ApiError && error.status === 401)
 
@@ -88,7 +93,8 @@ export function refresh(): void {
   loadedVersion = ''
   stopPolling()
   for (const poller of pollers) {
-    poller.error = undefined
+    // A refusal may belong to another page or token. A silent node stays so until it answers.
+    if (poller.error instanceof ApiError && poller.error.status < 500) poller.error = undefined
     if (!document.hidden) void poller.start()
   }
 }

@@ -7,7 +7,7 @@ import { dialogView, resultView, showResult } from './dialogs/dialog'
 import { maintenanceBanner } from './dialogs/maintenance'
 import { h, render, restoreFocus, type Child } from './lib/dom'
 import { names, revision } from './lib/format'
-import { activeMaintenances, isTeam, live, needsToken, pollError, refresh, showPage, stopPolling, type Page } from './live'
+import { activeMaintenances, isOutdated, isTeam, live, needsToken, pollError, refresh, showPage, stopPolling, type Page } from './live'
 import { certificatesPage } from './pages/certificates'
 import { clusterPage } from './pages/cluster'
 import { clustersPage } from './pages/clusters'
@@ -75,7 +75,7 @@ function topBar(): Child {
             {status.name} · revision {revision(status.rev)}
           </span>
         )}
-        {status && (pollError() ? <Badge tone="bad">Outdated</Badge> : <Badge tone="good">Live</Badge>)}
+        {status && (isOutdated() ? <Badge tone="bad">Outdated</Badge> : <Badge tone="good">Live</Badge>)}
         <ThemeSelect />
         {token() && <button onclick={signOut}>Sign out</button>}
       </div>
@@ -83,10 +83,15 @@ function topBar(): Child {
   )
 }
 
+/** It stays in view while the page scrolls. */
+function pollWarning(): Child {
+  const message = errorMessage(pollError(), isOutdated() ? 'This page may be outdated. It keeps trying to update.' : undefined)
+  return message && <div class="poll-warning">{message}</div>
+}
+
 function banners(): Child {
   const missing = live.stats?.nodes.filter((n) => n.problem).map((n) => n.node) ?? []
   return [
-    errorMessage(pollError(), 'This page may be outdated. It keeps trying to update.'),
     missing.length > 0 && <p class="notice warn">The statistics don’t include {names(missing)}.</p>,
     live.stats?.truncated && (
       <p class="notice warn">
@@ -104,7 +109,8 @@ function draw(): void {
   const focused = document.activeElement
   render(document.body, [
     topBar(),
-    <main key={String(visits)} tabindex="-1">
+    !needsToken() && pollWarning(),
+    <main key={String(visits)} tabindex="-1" class={!needsToken() && isOutdated() && 'outdated'}>
       {needsToken() ? <SignIn /> : [banners(), live.page?.view()]}
     </main>,
     dialogView(),

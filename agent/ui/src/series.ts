@@ -1,5 +1,5 @@
 // The nodes keep the history of their totals and of the busiest routes. The other charts show what the browser has received.
-import type { PastTraffic, Stats, Traffic } from './types'
+import type { NodeStats, PastTraffic, Stats, Traffic } from './types'
 
 const retentionMs = 5 * 60_000
 const historyMs = 60 * 60_000
@@ -31,7 +31,12 @@ export interface Point {
 export interface Sample extends Traffic {
   at: number
   connections: number
+  /** The nodes that have no figures for this time, because they have started since. */
+  lacks?: string[]
 }
+
+const startedAfter = (point: PastTraffic, nodes: NodeStats[]): string[] =>
+  nodes.filter((n) => n.uptimeMs && n.uptimeMs < point.agoMs).map((n) => n.node)
 
 /** The recent traffic of the cluster, or of one route. */
 export class Series {
@@ -53,8 +58,8 @@ export class Series {
     return Date.now() - (this.samples.at(-1)?.at ?? 0) > historyStepMs
   }
 
-  setHistory(history: PastTraffic[]): void {
-    this.samples = history.map((point) => ({ ...point, at: Date.now() - point.agoMs }))
+  setHistory(history: PastTraffic[], nodes: NodeStats[]): void {
+    this.samples = history.map((point) => ({ ...point, at: Date.now() - point.agoMs, lacks: startedAfter(point, nodes) }))
   }
 }
 
@@ -70,7 +75,8 @@ export class RouteRates {
     const now = Date.now()
     if (stats.routeHistory) this.past.clear()
     for (const [id, history] of routeHistories(stats)) {
-      const points = history.map((p) => ({ at: now - p.agoMs, value: p.requestsPerSecond }))
+      const complete = history.filter((p) => startedAfter(p, stats.nodes).length === 0)
+      const points = complete.map((p) => ({ at: now - p.agoMs, value: p.requestsPerSecond }))
       this.past.set(id, points)
     }
     const current = new Map(stats.routes.map((route) => [route.id, route.requestsPerSecond]))

@@ -37,6 +37,7 @@ export interface NodeStats extends Member, Traffic {
   waiting?: string
   alarms?: string[]
   certificateExpires?: string
+  uptimeMs?: number
 }
 
 export interface HealthState {
@@ -123,6 +124,12 @@ export interface Maintenance {
   waiting?: number
 }
 
+export interface Service {
+  id: string
+  state: string
+  why?: string
+}
+
 export interface Status {
   name: string
   rev: string
@@ -132,6 +139,8 @@ export interface Status {
   unconfirmed?: Rollout
   team?: boolean
   maintenance: Maintenance[] | null
+  /** The announced services that don't serve. */
+  services?: Service[]
   cluster?: { alive: number; members: number; tolerance: string }
 }
 

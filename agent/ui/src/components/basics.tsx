@@ -1,14 +1,15 @@
 import { ApiError } from '../api'
 import { h, type Child } from '../lib/dom'
 import { relative } from '../lib/format'
+import { isDenied, pollError } from '../live'
 import type { Fault } from '../types'
 
 export type Tone = 'good' | 'warn' | 'bad' | 'plain' | 'accent'
 
 const statesByTone: [Tone, string[]][] = [
   ['good', ['live', 'healthy', 'answering', 'closed', 'taken', 'create', 'ok', 'promoted', 'confirmed']],
-  ['warn', ['shadowed', 'maintenance', 'draining', 'degraded', 'orphaned', 'half-open', 'inconclusive', 'refusing', 'slow', 'warning']],
-  ['bad', ['invalid', 'unhealthy', 'ejected', 'open', 'failed', 'delete', 'worse', 'aborted', 'reverted', 'failing', 'critical']],
+  ['warn', ['shadowed', 'maintenance', 'draining', 'degraded', 'orphaned', 'half-open', 'inconclusive', 'refusing', 'slow', 'warning', 'stopped']],
+  ['bad', ['invalid', 'unhealthy', 'ejected', 'open', 'failed', 'delete', 'worse', 'aborted', 'reverted', 'failing', 'critical', 'down']],
 ]
 
 export const toneOf = (state: string): Tone => statesByTone.find(([, states]) => states.includes(state))?.[0] ?? 'plain'
@@ -37,7 +38,13 @@ export const Hosts = ({ text }: { text: string }) => (
 
 export const Empty = (p: { children: Child }) => <p class="empty">{p.children}</p>
 
-export const Loading = () => <Empty>Loading…</Empty>
+/** Says why data is missing. */
+export function loadingText(): string {
+  if (!pollError()) return 'Loading…'
+  return isDenied(pollError()) ? 'Your token may not read this.' : 'This is not loaded yet.'
+}
+
+export const Loading = () => <Empty>{loadingText()}</Empty>
 
 export function Heading(p: { title: string; detail?: Child; children?: Child }) {
   return (

@@ -21,7 +21,7 @@ const isSplit = (r: Route): boolean => r.target.startsWith('split ')
 
 /** Returns the clusters that a route's configuration names, with their weights in a split. */
 function clustersOf(r: Route): Map<string, string | undefined> {
-  if (r.hidden) return new Map()
+  if (r.hidden || r.state === 'disabled') return new Map()
   const [kind, ...words] = r.target.split(' ')
   if (words.length === 0) return new Map([[r.id, undefined]]) // its own backends
   if (kind !== 'split' && kind !== 'cluster') return new Map()
@@ -67,9 +67,9 @@ export class ClusterTraffic {
     await this.metrics.load(signal)
   }
 
-  onStats({ byCluster }: Stats): void {
+  onStats({ byCluster, nodes }: Stats): void {
     if (!byCluster) return
-    if (byCluster.history) this.series.setHistory(byCluster.history)
+    if (byCluster.history) this.series.setHistory(byCluster.history, nodes)
     this.series.add(byCluster.total)
   }
 

@@ -1,4 +1,4 @@
-import { get } from '../api'
+import { get, type Query } from '../api'
 import { h, onSubmit, redraw, type Child, type Fields } from '../lib/dom'
 import { live } from '../live'
 import type { Explanation } from '../types'
@@ -9,8 +9,8 @@ const methods = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE', 'HEAD', 'OPTIONS']
 
 /** Returns the named listener that has the port of a URL, if there is one. */
 function listenerAt(url: string): string | undefined {
-  const parsed = URL.parse(url)
-  const port = parsed && (parsed.port || { 'http:': '80', 'https:': '443' }[parsed.protocol])
+  const parsed = URL.parse(/^\/|^\w+:\//.test(url) ? url : `http://${url}`)
+  const port = parsed && (parsed.port || (parsed.protocol.match(/^(https|wss):/) ? '443' : '80'))
   return namedListeners().find((l) => port && l.address?.endsWith(`:${port}`))?.name
 }
 
@@ -27,16 +27,24 @@ function listenerSelect(): Child {
   )
 }
 
-/** Returns a view that explains how a request would be routed. */
-export function explainView(): () => Child {
+/** Returns a view that explains how a request would be routed, and a function that keeps its answer current. */
+export function explainer(): { view(): Child; load(signal: AbortSignal): Promise<void> } {
+  let question: Query | undefined
   let result: Child
+  async function load(signal?: AbortSignal): Promise<void> {
+    const asked = question
+    if (!asked) return
+    const query = { ...asked, node: live.gatewayNode }
+    const answer = await get<Explanation>(['routes', 'explain'], query, signal).then(explanation, errorMessage)
+    if (asked === question && !signal?.aborted) result = answer
+  }
   async function explain(field: Fields) {
     const listener = field('listener') || listenerAt(field('url'))
-    const query = { method: field('method'), url: field('url'), header: field('header'), listener, node: live.gatewayNode }
-    result = await get<Explanation>(['routes', 'explain'], query).then(explanation, errorMessage)
+    question = { method: field('method'), url: field('url'), header: field('header'), listener }
+    await load()
     redraw()
   }
-  return () => (
+  const view = () => (
     <Card title="Explain a URL">
       <form class="row padded" onsubmit={onSubmit(explain)}>
         <select name="method" aria-label="Method">
@@ -59,6 +67,7 @@ export function explainView(): () => Child {
       <div aria-live="polite">{result && <div class="padded stack divided">{result}</div>}</div>
     </Card>
   )
+  return { view, load }
 }
 
 function explanation(e: Explanation): Child {

@@ -29,7 +29,7 @@ export const namedListeners = (): Listener[] => listeners().filter((l) => !defau
 /** Returns how many routes use each name. */
 function tally(routes: Route[], namesOf: (r: Route) => string[]): Map<string, number> {
   const counts = new Map<string, number>()
-  for (const name of routes.filter((r) => !r.hidden).flatMap(namesOf)) counts.set(name, (counts.get(name) ?? 0) + 1)
+  for (const name of routes.filter((r) => !r.hidden && r.state !== 'disabled').flatMap(namesOf)) counts.set(name, (counts.get(name) ?? 0) + 1)
   return counts
 }
 

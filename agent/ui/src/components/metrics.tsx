@@ -115,12 +115,14 @@ export class Metrics {
     const near = changes.filter((r) => distance(timeOf(r)) <= reach * (end - start))
     const hint = changes.length > 0 ? 'Dashed lines are changes of the configuration.' : 'Point at a chart for earlier values.'
     const pointed = this.pointer !== undefined && shown && `At ${clock(shown.at)}`
+    const lacks = samples[0]?.lacks ?? []
     return (
       <div>
         <div class="metrics">{this.metrics.map((metric) => this.card(metric, shown, changes))}</div>
         <small class="caption">
           {pointed ? [pointed, near.length > 0 && `: ${names(near.map(describe), near.length, 2)}`] : hint}
         </small>
+        {lacks.length > 0 && <small>The shaded time lacks any requests that {names(lacks)} got before the last start.</small>}
       </div>
     )
   }
@@ -136,6 +138,7 @@ export class Metrics {
     const points = samples.map((sample) => ({ at: sample.at, value: metric.value(sample) }))
     const scale = new Scale(points, metric.leastTop)
     const unknown = shown && metric.unknown?.(shown)
+    const gapEnd = samples[0]?.lacks?.length && (samples.find((s) => !s.lacks?.length) ?? samples.at(-1))
     const vertical = (kind: string, at: number): Child => <path class={kind} d={`M${scale.x(at)} 0V100`} />
     return (
       <section class={`card metric ${metric.color}`} aria-label={metric.title}>
@@ -151,6 +154,7 @@ export class Metrics {
           <div onpointerdown={this.point} onpointermove={this.point} onpointerleave={this.point}>
             <Chart points={points} scale={scale}>
               {metric.layers?.(samples, scale)}
+              {gapEnd ? <path class="gap" d={`M0 0H${scale.x(gapEnd.at)}V100H0Z`} /> : undefined}
               <path class="grid" d="M0 0H100M0 50H100M0 100H100" />
               {changes.map((r) => vertical('mark', timeOf(r)))}
               {this.pointer !== undefined && shown && vertical('cursor', shown.at)}

@@ -154,10 +154,10 @@ export async function review(key: string, before?: Entry, body?: string, back?: 
   })
 }
 
-const namesOf = (findings: Finding[]): string => findings.map((f) => `${f.code}:${f.keys[0]}`).join(',')
+export const namesOf = (findings: Finding[]): string => findings.map((f) => `${f.code}:${f.keys[0]}`).join(',')
 
 /** Shows what a write would open. The node refuses the write unless the field accept names these findings. */
-function openingsView(findings: Finding[]): Child {
+export function openingsView(findings: Finding[]): Child {
   if (findings.length === 0) return undefined
   const faults = findings.map((f) => ({ key: f.keys[0], problem: [f.text, f.remedy].filter(Boolean).join('; ') }))
   return (

@@ -1,5 +1,5 @@
 import { ApiError, get, getEntry } from '../api'
-import { Card, Empty, Heading, Hosts, State, Time } from '../components/basics'
+import { Card, Empty, Heading, Hosts, loadingText, State, Time } from '../components/basics'
 import { ClusterTraffic } from '../components/cluster_traffic'
 import { Table } from '../components/table'
 import { drainCommandButton, drainDestinationButton, drainInstanceButton } from '../dialogs/drain'
@@ -7,13 +7,15 @@ import { editClusterButton, entryActions } from '../dialogs/edit'
 import { maintenanceButton } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
 import { count, duration, names } from '../lib/format'
-import { getLive, isTeam, live, type Page } from '../live'
-import type { Cluster, Destination, Entry, Instance } from '../types'
+import { getLive, isDenied, isTeam, live, type Page } from '../live'
+import type { Cluster, Destination, Entry, Instance, Service } from '../types'
+import { loadClusters } from './clusters'
 
 export function clusterPage(id: string): Page {
   let cluster: Cluster | undefined
   let entry: Entry | undefined
   let instances: Instance[] = []
+  let service: Service | undefined
   let loaded = false
   const table = newTable(({ destination, instance }) => {
     if (instance) return instance.source ? 'Drain it in its source' : !isTeam() && drainInstanceButton(instance)
@@ -29,6 +31,7 @@ export function clusterPage(id: string): Page {
       const canBeStored = !id.includes(':')
       if (changed && canBeStored) entry = await getEntry(`gateway/clusters/${id}`, signal).catch(ignoreDenied)
       if (changed || cluster) cluster = await getLive<Cluster>(['clusters', id], signal).catch(ignoreNotFound)
+      if (changed) service = cluster ? undefined : (await loadClusters(signal)).absent?.find((s) => s.id === id)
       instances = (await get<{ instances: Instance[] }>(['instances'], { route: id }, signal)).instances
       if (changed) await traffic.load(signal)
       loaded = true
@@ -38,7 +41,7 @@ export function clusterPage(id: string): Page {
         title={`Cluster ${id}`}
         detail={cluster && `Source: ${cluster.discover ?? cluster.source} · Balancing: ${cluster.balancing}`}
       >
-        {cluster && maintenanceButton(id)}
+        {(cluster || service) && maintenanceButton(id)}
         {entry ? entryActions(entry) : cluster && editClusterButton(cluster)}
       </Heading>,
       cluster?.panic && (
@@ -48,7 +51,7 @@ export function clusterPage(id: string): Page {
       cluster && traffic.charts(),
       <Card title="Destinations">
         {loaded && !cluster && instances.length === 0 ? (
-          <Empty>There is no live cluster with this id.</Empty>
+          <Empty>{service ? `This service is ${service.state}: ${service.why}.` : 'There is no live cluster with this id.'}</Empty>
         ) : (
           table.view(loaded ? rowsOf(cluster?.destinations ?? [], instances) : undefined)
         )}
@@ -77,7 +80,7 @@ function breakerNotice(): Child {
 
 /** A team can own the backends of a route without owning any key of a cluster. */
 function ignoreDenied(error: unknown): undefined {
-  if (!(error instanceof ApiError && error.status === 403)) throw error
+  if (!isDenied(error)) throw error
 }
 
 function ignoreNotFound(error: unknown): undefined {
@@ -85,7 +88,7 @@ function ignoreNotFound(error: unknown): undefined {
 }
 
 function queueState(id: string, queue: NonNullable<Cluster['queue']>): Child {
-  if (!live.stats) return <span class="muted">Loading…</span>
+  if (!live.stats) return <span class="muted">{loadingText()}</span>
   const state = live.stats.queues?.find((q) => q.cluster === id)
   return [
     <div class="node-state">
@@ -105,7 +108,7 @@ function queueState(id: string, queue: NonNullable<Cluster['queue']>): Child {
 
 /** Shows which nodes see which state of a destination. Without an address, it shows the circuit breaker. */
 function statesByNode(address?: string): Child {
-  if (!live.stats) return <span class="muted">Loading…</span>
+  if (!live.stats) return <span class="muted">{loadingText()}</span>
   return live.stats.health
     .filter((s) => s.address === address)
     .map((s) => (

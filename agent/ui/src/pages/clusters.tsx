@@ -5,10 +5,14 @@ import { underMaintenance } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
 import { count, duration, names } from '../lib/format'
 import { getLive, live, measuredNodes, type Page } from '../live'
-import type { Cluster, HealthState } from '../types'
+import type { Cluster, HealthState, Service } from '../types'
 
 /** The failing destinations and the breakers that are not closed, by cluster. */
 let failures = new Map<string, HealthState[]>()
+/** The services that have stopped or crashed, by id. */
+let absent = new Map<string, Service>()
+
+export const loadClusters = (signal: AbortSignal) => getLive<{ clusters: Cluster[]; absent?: Service[] }>(['clusters'], signal)
 
 const addresses = (c: Cluster): string[] => c.destinations.map((d) => (d.name ? `${d.name} (${d.address})` : d.address))
 
@@ -44,7 +48,10 @@ function health(c: Cluster): Child {
   const selfReported = c.destinations.filter((d) => d.status === 'unhealthy')
   const failing = new Set([...(failures.get(c.id) ?? []), ...selfReported].flatMap((d) => d.address ?? [])).size
   const draining = c.destinations.filter((d) => d.status === 'draining').length
+  const service = absent.get(c.id)
+  if (c.destinations.length === 0 && service && !underMaintenance(c.id)) return [<State state={service.state} />, <small>{service.why}</small>]
   if (c.destinations.length === 0) return <Badge tone="bad">no destinations</Badge>
+  if (draining === c.destinations.length) return <Badge tone="bad">all draining</Badge>
   return [
     failing > 0 ? (
       <Badge tone="bad">
@@ -89,7 +96,11 @@ export function clustersPage(): Page {
       failures = Map.groupBy(stats.health, (s) => s.cluster)
     },
     async load(signal, changed) {
-      if (changed) clusters = (await getLive<{ clusters: Cluster[] }>(['clusters'], signal)).clusters
+      if (!changed) return
+      const list = await loadClusters(signal)
+      absent = new Map(list.absent?.map((s) => [s.id, s]))
+      const gone = [...absent.keys()].filter((id) => !list.clusters.some((c) => c.id === id))
+      clusters = [...list.clusters, ...gone.map((id) => ({ id, source: 'announced', balancing: '–', destinations: [] }))]
     },
     view: () => [
       <Heading

@@ -2,15 +2,32 @@ import { get } from '../api'
 import { Card, Empty, errorMessage, Heading, href, Loading, Time } from '../components/basics'
 import { changesView } from '../components/changes'
 import { opens } from '../dialogs/dialog'
-import { rollback } from '../dialogs/rollback'
+import { rollback, undo } from '../dialogs/rollback'
 import { h, onSubmit, redraw, type Child } from '../lib/dom'
 import { names, revision } from '../lib/format'
-import { refresh, type Page } from '../live'
+import { isDenied, refresh, type Page } from '../live'
 import type { KeyChange, Revision } from '../types'
 
 interface History {
   revisions: Revision[]
   more: boolean
+  oldest: string
+  oldestArchived?: string
+}
+
+/** The keys that nodes keep for themselves. They are shown only if the filter names them. */
+const records = /^(cluster|gateway\/canary)(\/|$)/
+
+/** Returns the key of the route whose id is the filter, if the history has it. Any other filter is a prefix. */
+async function prefixOf(filter: string, signal: AbortSignal): Promise<string> {
+  if (!/^[\w.-]+$/.test(filter)) return filter
+  const prefix = `gateway/routes/${filter.toLowerCase()}`
+  try {
+    return (await get<History>(['history'], { prefix, limit: 1 }, signal)).revisions.length > 0 ? prefix : filter
+  } catch (error) {
+    if (isDenied(error)) return filter
+    throw error
+  }
 }
 
 /** Shows the revisions that changed a key under a prefix. */
@@ -21,13 +38,16 @@ export class HistoryPage implements Page {
   private cursors: string[] = []
   private selected?: { revision: Revision; changes: () => Child }
 
-  constructor(private prefix: string) {}
+  private prefix = ''
+
+  constructor(private filter: string) {}
 
   async load(signal: AbortSignal, changed: boolean): Promise<void> {
     if (!changed) return
+    this.prefix = await prefixOf(this.filter, signal)
     this.history = await get<History>(
       ['history'],
-      { prefix: this.prefix, exclude: this.prefix ? undefined : 'cluster/', limit: 25, before: this.cursors.at(-1) },
+      { prefix: this.prefix, exclude: records.test(this.prefix) ? undefined : 'cluster/', limit: 25, before: this.cursors.at(-1) },
       signal,
     )
     const [newest] = this.history.revisions
@@ -41,9 +61,9 @@ export class HistoryPage implements Page {
           <input
             type="search"
             name="prefix"
-            aria-label="Key or prefix"
-            placeholder="Key or prefix"
-            value={this.prefix}
+            aria-label="Route id, key or prefix"
+            placeholder="Route id, key or prefix"
+            value={this.filter}
           />
           <button>Filter</button>
         </form>
@@ -60,9 +80,8 @@ export class HistoryPage implements Page {
     this.selected = selected
     redraw()
     try {
-      selected.changes = changesView(
-        (await get<{ changes: KeyChange[] }>(['diff'], { to: r.rev, prefix: this.prefix })).changes,
-      )
+      const { changes } = await get<{ changes: KeyChange[] }>(['diff'], { to: r.rev, prefix: this.prefix })
+      selected.changes = changesView(changes.filter((c) => records.test(this.prefix) || !records.test(c.key)))
     } catch (error) {
       selected.changes = () => errorMessage(error)
     }
@@ -74,11 +93,19 @@ export class HistoryPage implements Page {
     refresh()
   }
 
-  private list({ revisions, more }: History): Child {
+  private list({ revisions, more, oldest, oldestArchived }: History): Child {
     const last = revisions.at(-1)
-    if (!last) return <Empty>No revision has changed {this.prefix ? `a key under ${this.prefix}` : 'a key'}.</Empty>
+    const start = revision(oldestArchived ?? oldest)
+    const beginning = !more && start !== '0' && (
+      <small class="padded divided">
+        This node’s history begins after revision {start}. A node that joined earlier may have older ones.
+      </small>
+    )
+    const keys = this.prefix ? `a key under ${this.prefix}` : 'a key'
+    if (!last) return [<Empty>No revision {beginning && `after ${start} `}has changed {keys}.</Empty>, beginning]
     return [
       <ol class="revisions">{revisions.map((r) => this.item(r))}</ol>,
+      beginning,
       (more || this.cursors.length > 0) && (
         <div class="row pager">
           <button disabled={this.cursors.length === 0} onclick={() => this.turnTo(this.cursors.slice(0, -1))}>
@@ -109,9 +136,12 @@ export class HistoryPage implements Page {
   }
 
   private detail(r: Revision, changes: Child): Child {
-    const button = <button onclick={opens(() => rollback(r.rev, this.prefix))}>Roll back to this revision</button>
+    const buttons = [
+      <button onclick={opens(() => undo(r.rev, this.prefix))}>Undo this change</button>,
+      <button onclick={opens(() => rollback(r.rev, this.prefix))}>Roll back to this revision</button>,
+    ]
     return (
-      <Card title={`Revision ${revision(r.rev)}`} actions={button}>
+      <Card title={`Revision ${revision(r.rev)}`} actions={buttons}>
         <div class="padded stack">
           <p>
             <b>{r.reason}</b>

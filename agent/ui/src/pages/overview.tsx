@@ -8,7 +8,7 @@ import { Pager, Table, trafficColumns, unserved } from '../components/table'
 import { maintenanceButton } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
 import { compact, count, duration, revision } from '../lib/format'
-import { isTeam, live, totals, type Page } from '../live'
+import { isOutdated, isTeam, live, totals, type Page } from '../live'
 import type { NodeStats, RouteTraffic, Status } from '../types'
 
 export function overviewPage(): Page {
@@ -60,6 +60,7 @@ function summary({ cluster, table }: Status): string {
 
 /** Returns the most serious condition of a node. */
 function condition(n: NodeStats): { tone: Tone; text: string } {
+  if (isOutdated()) return { tone: 'plain', text: 'unknown' }
   if (n.status !== 'alive') return { tone: n.status === 'suspect' ? 'warn' : 'bad', text: n.status }
   if (n.drifted) return { tone: 'bad', text: 'drifted' }
   if (n.waiting) return { tone: 'bad', text: 'not ready' }

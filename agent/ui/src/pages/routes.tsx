@@ -2,7 +2,7 @@ import { getEntry } from '../api'
 import { Card, Empty, Heading, Hosts, Link, State } from '../components/basics'
 import { Chart } from '../components/chart'
 import { RouteClusters } from '../components/cluster_traffic'
-import { explainView } from '../components/explain'
+import { explainer } from '../components/explain'
 import { RecentFailures } from '../components/failures'
 import { ListenersAndPolicies } from '../components/listeners'
 import { Metrics, trafficMetrics } from '../components/metrics'
@@ -12,9 +12,9 @@ import { create, entryActions } from '../dialogs/edit'
 import { purgeButton } from '../dialogs/purge'
 import { h, redraw, type Child } from '../lib/dom'
 import { count, names, percent, valueText } from '../lib/format'
-import { getLive, live, measuredNodes, type Page } from '../live'
+import { getLive, live, measuredNodes, pollError, type Page } from '../live'
 import { noTraffic, routeHistories, RouteRates, Series } from '../series'
-import type { Entry, Policy, Requirement, Route, RouteTraffic, Stats } from '../types'
+import type { Entry, Policy, Requirement, Route, RouteTraffic, Service, Stats } from '../types'
 
 /** This is more than the API ever returns. */
 const statsQuery = { routes: 20_000 }
@@ -24,13 +24,21 @@ const rates = new RouteRates()
 let traffic = new Map<string, RouteTraffic>()
 let wantedState = ''
 
-const states = ['failing', 'degraded', 'refusing', 'slow', 'healthy', 'idle', 'maintenance', 'invalid', 'shadowed']
+const states = ['failing', 'degraded', 'refusing', 'slow', 'healthy', 'idle', 'maintenance', 'stopped', 'down', 'invalid', 'shadowed', 'disabled']
+
+/** Returns the service that gets the requests of a route, if it has stopped or is down. */
+function absentService(r: Route): Service | undefined {
+  const isTarget = ({ id }: Service) => r.target === `cluster ${id}` || (r.source === 'announced' && r.id === id)
+  return live.status?.services?.find((s) => ['stopped', 'down'].includes(s.state) && isTarget(s))
+}
 
 /** A live route has the condition of its recent requests, if the nodes report one. */
 function stateOf(r: Route): string {
   if (r.state !== 'live') return r.state
   if (r.maintenance) return 'maintenance'
-  if (!live.stats) return 'loading'
+  const service = absentService(r)
+  if (service) return service.state
+  if (!live.stats) return pollError() ? 'live' : 'loading'
   const recent = traffic.get(r.id)
   if (recent) return recent.condition ?? 'live'
   return live.stats.truncated ? 'live' : 'idle'
@@ -39,7 +47,7 @@ function stateOf(r: Route): string {
 const isWanted = (r: Route): boolean => !wantedState || stateOf(r) === wantedState
 
 function stateCell(r: Route): Child {
-  const why = r.problem ?? (r.state === 'live' && traffic.get(r.id)?.why)
+  const why = r.problem ?? (r.state === 'live' && (absentService(r)?.why ?? traffic.get(r.id)?.why))
   const share = r.hidden ? 0 : (traffic.get(r.id)?.observedShare ?? 0)
   const observed = share > 0 && <small>a requirement would refuse {Math.ceil(100 * share)}%</small>
   return [<State state={stateOf(r)} />, why && <small>{why}</small>, observed, featureList(r)]
@@ -101,7 +109,7 @@ function target(r: Route): Child {
   const rest = r.target.slice(kind.length + 1)
   if (kind === 'split') return shares(rest)
   if (kind === 'cluster' && id) return [<Link section="clusters" id={id} />, <small>cluster</small>]
-  if (kind.includes('://') && !r.hidden)
+  if (kind.includes('://') && !r.hidden && r.state !== 'disabled')
     return [<Link section="clusters" id={r.id} />, <small><Hosts text={names(kind.split(','))} /></small>]
   return kind in targetPhrases ? `${targetPhrases[kind]} ${rest}` : names(r.target.split(','))
 }
@@ -128,7 +136,7 @@ const loadRoutes = (signal: AbortSignal) => getLive<{ routes: Route[]; policies?
 
 export function routesPage(): Page {
   let routes: Route[] | undefined
-  const explain = explainView()
+  const explain = explainer()
   const shared = new ListenersAndPolicies()
   const requirements = new Requirements()
   traffic = new Map()
@@ -137,6 +145,7 @@ export function routesPage(): Page {
     statsQuery,
     onStats,
     async load(signal, changed) {
+      await explain.load(signal)
       if (!changed) return
       const list = await loadRoutes(signal)
       routes = list.routes
@@ -150,7 +159,7 @@ export function routesPage(): Page {
           New route
         </button>
       </Heading>,
-      explain(),
+      explain.view(),
       <Card title="All routes" actions={[stateFilter(), table.pager.input('Filter routes')]}>
         {wantedState && routes && !routes.some(isWanted) ? <Empty>No route is {wantedState}.</Empty> : table.view(routes?.filter(isWanted))}
       </Card>,
@@ -170,7 +179,7 @@ export function routePage(id: string): Page {
   const sources = new Table<Route>({
     columns: [...columns, { title: 'Cache', optional: true, cell: (r) => !r.hidden && cacheShares(traffic.get(id)) }],
     key,
-    empty: 'This route does not exist, or is disabled.',
+    empty: 'This route does not exist.',
   })
   const generated = () => {
     const owner = routes?.find((route) => route.managedBy)?.managedBy
@@ -184,7 +193,7 @@ export function routePage(id: string): Page {
     onStats(stats) {
       onStats(stats)
       const history = routeHistories(stats).get(id)
-      if (history) series.setHistory(history)
+      if (history) series.setHistory(history, stats.nodes)
       if (traffic.has(id) || !stats.truncated) series.add(traffic.get(id) ?? noTraffic)
     },
     async load(signal, changed) {
@@ -200,7 +209,7 @@ export function routePage(id: string): Page {
         {entry && !generated() && entryActions(entry)}
       </Heading>,
       <Card title="Live state">{sources.view(routes)}</Card>,
-      clusters.view(routes?.find((route) => !route.hidden)),
+      clusters.view(routes?.find((route) => !route.hidden && route.state !== 'disabled')),
       metrics.view(),
       failures.view(),
       entry && (

@@ -4,6 +4,7 @@ import './changes.js'
 import './rollouts.js'
 import './consumers.js'
 import './certificates.js'
+import './truth.js'
 import './operations.js'
 import { cleanUp } from './nodes.js'
 
