@@ -38,6 +38,7 @@ export interface NodeStats extends Member, Traffic {
   waiting?: string
   alarms?: string[]
   certificateExpires?: string
+  uptimeMs?: number
 }
 
 export interface HealthState {
@@ -126,6 +127,12 @@ export interface Maintenance {
   waiting?: number
 }
 
+export interface Service {
+  id: string
+  state: string
+  why?: string
+}
+
 export interface Status {
   name: string
   rev: string
@@ -138,6 +145,8 @@ export interface Status {
   hosts?: string[]
   paths?: string[]
   maintenance: Maintenance[] | null
+  /** The announced services that don't serve. */
+  services?: Service[]
   cluster?: { alive: number; members: number; tolerance: string }
 }
 

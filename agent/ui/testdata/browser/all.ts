@@ -7,6 +7,7 @@ import './certificates.js'
 import './results.js'
 import './forms.js'
 import './sessions.js'
+import './truth.js'
 import './operations.js'
 import { cleanUp } from './nodes.js'
 
