@@ -71,7 +71,7 @@ var readOnlyCalls = map[string]bool{
 	"POST /node/events": true, "POST /node/keyset": true, "POST /node/session": true, "POST /node/logout": true,
 	"POST /peer/v1/read": true, "POST /cluster/renew": true,
 
-	"GET /node/self": false, "POST /node/voters": false, "POST /node/settle": false, "POST /node/yield": false, "POST /node/forget": false, "POST /node/removed": false,
+	"GET /node/self": false, "POST /node/voters": false, "POST /node/settle": false, "POST /node/yield": false, "POST /node/forget": false, "POST /node/revoked": false, "POST /node/removed": false,
 	"POST /node/tail": false, "POST /node/outages": false, "POST /node/outages/dismiss": false, "POST /node/canary": false, "POST /node/review": false, "POST /node/invalidations": false,
 	"POST /node/maintenance/load": false, "POST /node/maintenance/counts": false, "POST /node/maintenance/local": false, "POST /node/token/services": false,
 	"POST /peer/v1/propose": false, "POST /peer/v1/trial": false, "POST /peer/v1/later": false,

@@ -123,7 +123,7 @@ func TestTeamShowsAndChangesOnlyWhatItOwns(t *testing.T) {
 	}
 	var restored api.Restored
 	team.ask("POST /v1/rollback?wait=all&to="+before.Revisions[0].Rev, "{}", 200, &restored)
-	if len(restored.Changes) != 1 || restored.Changes[0].Key != "gateway/maintenance/search-web" {
+	if len(restored.Changes) > 0 {
 		t.Errorf("the rollback to a revision before the keys of others has changed %+v", restored.Changes)
 	}
 
