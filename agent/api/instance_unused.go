@@ -2,11 +2,9 @@ package api
 
 import (
 	"fmt"
-	"slices"
 
 	"grapevine/gateway"
 	"grapevine/internal/feature/maintenanceservice"
-	"grapevine/internal/keyscope"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
@@ -18,8 +16,12 @@ func (a *API) whyUnused(c *operation.Call, key kv.Key) string {
 		return "gets no requests: it is no longer announced"
 	}
 	i := newInstance(entry, nil)
+	var table *gateway.Table
+	if a.Gateway != nil {
+		table = a.Gateway.Table()
+	}
 	switch {
-	case a.isMaintained(i.Route):
+	case maintenanceservice.Applies(i.Route, a.Store.View(), table, a.Now()):
 		return "gets no requests until the maintenance ends; agent maintenance status shows it"
 	case i.Weight == 0:
 		return "gets no requests: its weight is 0"
@@ -40,18 +42,4 @@ func (a *API) whyUnused(c *operation.Call, key kv.Key) string {
 		}
 	}
 	return ""
-}
-
-// isMaintained reports whether a cluster, or the whole gateway, is under maintenance on this node.
-func (a *API) isMaintained(cluster string) bool {
-	if a.Gateway != nil {
-		return slices.ContainsFunc(a.Gateway.Table().Maintenance(), func(m gateway.MaintenanceStatus) bool {
-			return m.State == gateway.MaintenanceOn && maintenanceservice.Overlap(m.Cluster, cluster)
-		})
-	}
-	return slices.ContainsFunc([]string{keyscope.MaintenanceKey, keyscope.MaintenanceKey + "/" + cluster}, func(key string) bool {
-		entry, _ := a.Store.View().Get(kv.Key(key))
-		window := readWindow(key, entry.Value)
-		return window.IsOn(a.Now())
-	})
 }

@@ -14,10 +14,9 @@ import (
 	"grapevine/agent/announcing"
 	"grapevine/agent/events"
 	"grapevine/gateway"
-	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/feature/maintenanceservice"
 	"grapevine/internal/service"
-	"grapevine/kv"
 )
 
 const (
@@ -58,18 +57,12 @@ func (c *Crashes) Add(what announcing.Crash) {
 	c.list = c.list[max(0, len(c.list)-maxCrashes):]
 }
 
-// isInMaintenance reads the store, because the node may have no gateway. Only a gateway has local maintenances.
 func (c *Crashes) isInMaintenance(route string) bool {
-	for _, key := range []string{"gateway/maintenance", "gateway/maintenance/" + route} {
-		entry, _ := c.node.Store.View().Get(kv.Key(key))
-		decoded, err := spec.DecodeStored(key, entry.Value)
-		if m, ok := decoded.Value.(*spec.Maintenance); ok && err == nil && m.IsOn(c.node.Clock.Now()) {
-			return true
-		}
+	var table *gateway.Table
+	if c.node.Gateway != nil {
+		table = c.node.Gateway.Table()
 	}
-	return c.node.Gateway != nil && slices.ContainsFunc(c.node.Gateway.Table().Maintenance(), func(m gateway.MaintenanceStatus) bool {
-		return m.State == gateway.MaintenanceOn && (m.Cluster == "" || m.Cluster == route)
-	})
+	return maintenanceservice.Applies(route, c.node.Store.View(), table, c.node.Clock.Now())
 }
 
 // recent returns the crashes within window that are certain.

@@ -33,6 +33,8 @@ interface State {
   resumed?: boolean
 }
 
+const pollLimitMs = 5000
+
 let current: (Dialog & State) | undefined
 let poller: Poller | undefined
 let opened = 0
@@ -49,7 +51,7 @@ export function openDialog(dialog: Dialog): void {
   current = { ...dialog, resumed: isFirst && hasDraft }
   opened++
   poller?.stop()
-  poller = dialog.poll && new Poller(dialog.poll)
+  poller = dialog.poll && new Poller(dialog.poll, pollLimitMs)
   void poller?.start()
   showResult(undefined)
   restoreDraft()

@@ -14,7 +14,7 @@ async function dismiss(id: string): Promise<void> {
 export function dismissButton(problem: Attention): Child {
   const body = (): Child => [
     <p>{problem.title}.</p>,
-    <p>If this is intended, all nodes can forget it. It is reported again only after clients have been served. Routing doesn’t change.</p>,
+    <p>If this is intended, all nodes can forget it. It is reported again only after clients have been served. Broader routes then get the requests of a service that is down.</p>,
   ]
   const action = { label: 'Dismiss on all nodes', run: (): Promise<void> => dismiss(problem.id) }
   return writeButton('Dismiss as intended', () => openDialog({ title: 'Dismiss the problem', body, action }))

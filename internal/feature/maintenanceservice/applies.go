@@ -1,0 +1,28 @@
+package maintenanceservice
+
+import (
+	"slices"
+	"time"
+
+	"grapevine/gateway"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/kv"
+)
+
+// Applies reports whether a cluster, or the whole gateway, is under maintenance on this node. table is nil on a node without a
+// gateway, which knows only the stored maintenances.
+func Applies(cluster string, view kv.View, table *gateway.Table, now time.Time) bool {
+	isStored := func(key string) bool {
+		entry, _ := view.Get(kv.Key(key))
+		decoded, err := spec.DecodeStored(key, entry.Value)
+		m, isWindow := decoded.Value.(*spec.Maintenance)
+		return err == nil && isWindow && m.IsOn(now)
+	}
+	if isStored(plan.MaintenanceKey) || isStored(plan.MaintenanceKey+"/"+cluster) {
+		return true
+	}
+	return table != nil && slices.ContainsFunc(table.Maintenance(), func(m gateway.MaintenanceStatus) bool {
+		return m.State == gateway.MaintenanceOn && Overlap(m.Cluster, cluster)
+	})
+}
