@@ -99,7 +99,7 @@ const gatewayFixture, gatewayTests = "gateway/internal/gatewaytest", "gateway/in
 // library can be replaced in one place. A final slash stands for everything in a folder.
 var importers = map[string][]string{
 	"github.com/letsencrypt/pebble/v2":      {"agent/acme/acmetest"},
-	"github.com/miekg/dns":                  {"agent/acme/acmetest", "internal/feature/discovery/dnssrv", "agent/internal/dnsprovider", "internal/testing/knottest"},
+	"github.com/miekg/dns":                  {"agent/acme/acmetest", "internal/feature/discovery/dnssrv", "agent/internal/dnsprovider", "internal/testing/knottest", "internal/testing/srvtest"},
 	"github.com/libdns":                     {"agent/internal/dnsprovider"},
 	"github.com/mholt/acmez/v3":             {"agent/acme"},
 	"github.com/maypok86/otter/v2":          {"gateway/internal/httpcache"},
