@@ -20,9 +20,10 @@ func (a *API) whyUnused(c *operation.Call, key kv.Key) string {
 	if a.Gateway != nil {
 		table = a.Gateway.Table()
 	}
+	node := a.BareNode().Name
 	switch {
 	case maintenanceservice.Applies(i.Route, a.Store.View(), table, a.Now()):
-		return "gets no requests until the maintenance ends; agent maintenance status shows it"
+		return "gets no requests until the maintenance ends on node " + node + "; agent maintenance status shows it"
 	case i.Weight == 0:
 		return "gets no requests: its weight is 0"
 	case a.Gateway == nil && i.State == "unhealthy":
@@ -30,7 +31,6 @@ func (a *API) whyUnused(c *operation.Call, key kv.Key) string {
 	case a.Gateway == nil:
 		return ""
 	}
-	node := a.BareNode().Name
 	ctx, cancel := c.WithTimeout(a.WaitBound)
 	defer cancel()
 	if a.Gateway.WaitOwned(ctx, entry.Own.Owner, kv.OwnerMark{}) != nil {

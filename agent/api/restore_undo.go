@@ -74,9 +74,9 @@ func nothingToUndo(rev kv.Rev, skipped []restore.Change) error {
 	}
 	remedy := ""
 	if kind := restore.KindIn(skipped[0].Key); kind != "" {
-		remedy = "; add --include " + string(kind)
+		remedy = fmt.Sprintf("; run agent config undo %d --include %s", rev.Rev, kind)
 	} else if kv.Under(keyscope.MaintenanceKey, skipped[0].Key) {
-		remedy = "; name the maintenance with --prefix"
+		remedy = fmt.Sprintf("; run agent config undo %d --prefix %s", rev.Rev, skipped[0].Key)
 	}
 	return operation.CodeRefused.Errorf("revision %d has only keys that a rollback skips: %s%s", rev.Rev, listKeys(skipped), remedy)
 }

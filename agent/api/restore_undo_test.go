@@ -63,7 +63,7 @@ func TestUndoNamesSkippedKeys(t *testing.T) {
 
 	r = n.socket.do("POST", "/v1/rollback?undo=1", "")
 	problem(t, r, 409, "refused")
-	testutil.Contains(t, r.body, "only keys that a rollback skips: gateway/maintenance/shop, gateway/secrets/s")
+	testutil.Contains(t, r.body, "only keys that a rollback skips: gateway/maintenance/shop, gateway/secrets/s; run agent config undo 1 --prefix gateway/maintenance/shop")
 	want[api.Restored](t, n.socket.do("POST", "/v1/rollback?undo=1&include=secrets", ""), 200)
 }
 
