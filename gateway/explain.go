@@ -353,7 +353,7 @@ func (q Question) exchange() (x *exchange.Exchange, path requestPath, query []by
 		if !found || scheme != "http" && scheme != "https" {
 			return nil, path, nil, fmt.Errorf("url %q: must begin with a host, with /, or with http://, https://, ws:// or wss://", q.URL)
 		}
-		if authority, target = rest, "/"; rest == "" || rest[0] == '/' {
+		if authority, target = rest, "/"; rest == "" || rest[0] == '/' || rest[0] == '?' {
 			return nil, path, nil, fmt.Errorf("url %q: has no host", q.URL)
 		}
 		if end := strings.IndexAny(rest, "/?"); end >= 0 {

@@ -120,7 +120,7 @@ var badInputs = []badInput{
 	cmd(3, `method "get"|in upper case|GET`, "routes", "explain", "get", "/"),
 	cmd(3, `method "G T"`, "routes", "explain", "G T", "/"),
 	cmd(3, `method "/"`, "routes", "explain", "/", "GET"),
-	cmd(3, `url "booking/42"|/`, "routes", "explain", "booking/42"),
+	cmd(3, `url "http://?a=1"|has no host`, "routes", "explain", "?a=1"),
 	cmd(3, `url "ftp://h/"`, "routes", "explain", "ftp://h/"),
 	cmd(3, `url "http://a b/"`, "routes", "explain", "http://a b/"),
 	cmd(3, `url "/%zz"|%zz`, "routes", "explain", "/%zz"),

@@ -562,7 +562,8 @@ func (a *attacked) validate(target, host string, seen outcome) error {
 
 // agreesWithExplain compares the outcome with the explanation of the agent.
 func (a *attacked) agreesWithExplain(target, host string, seen outcome) error {
-	if exemptNoURL.If(strings.ContainsAny(target, "# ")) {
+	beginsWithHost := !strings.HasPrefix(target, "/") && !strings.Contains(target, "://") // as curl reads it
+	if exemptNoURL.If(strings.ContainsAny(target, "# ") || beginsWithHost) {
 		return nil
 	}
 	asked := target
