@@ -199,8 +199,10 @@ func TestDrainEndsSubscriptionsAndWaitsForRequestsInEachProtocol(t *testing.T) {
 	for _, k := range connectionKinds {
 		for _, protocol := range k.protocols {
 			rest := k.open(t, protocol, n.Addresses()[listeners[protocol]])
+			ended := make(chan string, 1)
+			go func() { ended <- rest() }() // at once, because closing a QUIC connection discards what is unread
 			checks[k.subscribes] = append(checks[k.subscribes], func() {
-				if got, want := rest(), k.end("drain"); got != want {
+				if got, want := testutil.Receive(t, "the end", ended), k.end("drain"); got != want {
 					t.Errorf("%s in HTTP/%c ended with %q, want %q", k.name, protocol, got, want)
 				}
 			})

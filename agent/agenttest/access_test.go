@@ -385,7 +385,11 @@ func (s *scenario) announce(id, path string, hosts ...string) {
 	if _, err := bufio.NewReader(response.Body).ReadString('\n'); err != nil || response.StatusCode != http.StatusOK {
 		s.t.Fatalf("seed %d: %s: status %d, %v", s.seed, body, response.StatusCode, err)
 	}
-	s.undo = append(s.undo, func() { response.Body.Close() })
+	s.undo = append(s.undo, func() {
+		// After a crash, the service would keep its requests from the routes of later scenarios.
+		s.nodes[0].MustCall("POST", "/v1/instances/"+id+"/one/drain", "{}", nil)
+		response.Body.Close()
+	})
 	s.awaitRoute(id, true)
 }
 

@@ -146,12 +146,11 @@ func (c *turnover) run(rounds int, pause, quiet time.Duration) footprint {
 func TestChurnLeavesNothing(t *testing.T) {
 	testutil.Extended(t)
 	rounds, pause, fill := 60, time.Second, 0
-	quiet := 2 * time.Minute
+	quiet := time.Hour + 2*time.Minute // for an hour, the nodes remember each service that is down
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		rounds, pause, fill = 900, 4*time.Second, kv.KeptRequests
-		quiet += time.Hour // for so long, a node remembers each service that is down
 	} else if testutil.Short() {
-		rounds = 15
+		rounds, quiet = 15, 2*time.Minute
 	}
 	backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer backend.Close()

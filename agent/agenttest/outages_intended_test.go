@@ -146,6 +146,7 @@ func TestHealthyMonthHasNoOutage(t *testing.T) {
 		time.Sleep(48 * time.Hour) // the last tokens expire
 		n.Start()
 		s.AwaitLeader(time.Minute)
+		time.Sleep(time.Hour + time.Minute) // the records of the previews that were down expire
 		s.call(n, "POST", "/v1/tokens/prune?dryRun=1", "{}")
 		grown := n.Store.View().Len()
 		s.call(n, "POST", "/v1/tokens/prune", "{}")

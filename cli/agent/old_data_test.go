@@ -93,7 +93,7 @@ func (c *oldCluster) store() {
 	}{
 		{0, "PUT", "/v1/kv/app/free", "any text"},
 		{0, "PUT", "/v1/kv/gateway/clusters/shop", fmt.Sprintf(`{"destinations":{"a":{"address":%q}}}`, backend.URL)},
-		{0, "PUT", "/v1/kv/gateway/clusters/closed", fmt.Sprintf(`{"destinations":{"a":{"address":%q}}}`, backend.URL)},
+		{0, "PUT", "/v1/kv/gateway/clusters/closed", `{"destinations":{"a":{"address":"http://127.0.0.1:1"}}}`},
 		{0, "PUT", "/v1/kv/gateway/routes/shop", `{"path":"/shop/{**rest}","cluster":"shop"}`},
 		{0, "PUT", "/v1/kv/gateway/routes/closed", `{"path":"/closed","cluster":"closed"}`},
 		{0, "PUT", "/v1/kv/gateway/maintenance/closed", `{"enabled":true}`},

@@ -54,10 +54,10 @@ func nodeWithAllMetrics(t *testing.T) *agenttest.Node {
 		n.Set("gateway/clusters/"+id, fmt.Sprintf(`{"destinations":{"one":%q},"health":{"active":{"path":"/up"}},
 			"resilience":{"circuitBreaker":{"failureThreshold":1,"minimumThroughput":1}}}`, backend.URL), "all")
 	}
-	n.Set("gateway/maintenance/paused", `{"enabled":true,"until":"2200-01-01T00:00:00Z"}`, "all")
 	n.Set("gateway/policies/few", `{"limit":1,"window":"24h"}`, "all")
 	n.Set("gateway/routes/shop", `{"path":"/shop","cluster":"shop"}`, "all")
 	n.Set("gateway/routes/limited", `{"path":"/limited","limits":{"rate":"few"},"respond":{}}`, "all")
+	n.Set("gateway/maintenance/paused", `{"enabled":true,"until":"2200-01-01T00:00:00Z"}`, "all")
 	return n
 }
 

@@ -7,7 +7,10 @@ let loads = 0
 /** Loads a page anew, so that a test doesn't wait for the next poll. */
 export async function load(path: string, token?: string): Promise<void> {
   if (token !== undefined) {
-    await page.evaluate((value) => sessionStorage.setItem(`grapevine.token:${location.pathname}`, value), token)
+    // Only when the present page ends, because its polls would use the token too.
+    await page.evaluate((value) => {
+      addEventListener('pagehide', () => sessionStorage.setItem(`grapevine.token:${location.pathname}`, value))
+    }, token)
   }
   await page.goto(`${dashboard}/?load=${++loads}#/${path}`)
 }

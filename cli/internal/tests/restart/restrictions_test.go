@@ -19,7 +19,8 @@ type restricted struct{ graced, idle, drained, blocked *long }
 func openRestricted(b *backend, operator, n *node) restricted {
 	operator.set("config/timeouts", "timeout=10m")
 	for _, route := range []string{"graced", "idle", "blocked"} {
-		b.route(operator, route)
+		// With one address for all, each route would bypass the maintenances of the others.
+		operator.set("routes/"+route, "path=/"+route+"/{**rest},backends="+serve(b.t, b.ip, b))
 	}
 	operator.announce("drained", b.url)
 	n.awaitRoute("drained")

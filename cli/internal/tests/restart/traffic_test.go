@@ -25,7 +25,7 @@ import (
 // backend answers numbered requests, each of which may arrive only once. The last segment of the path says how.
 type backend struct {
 	t       *testing.T
-	url     string
+	ip, url string
 	last    atomic.Int64
 	arrived sync.Map // by number
 	ends    sync.Map // the channel that ends a long exchange, by number
@@ -41,7 +41,7 @@ func serve(t *testing.T, ip string, handler http.Handler) (url string) {
 }
 
 func newBackend(t *testing.T, ip string) *backend {
-	b := &backend{t: t}
+	b := &backend{t: t, ip: ip}
 	b.url = serve(t, ip, b)
 	return b
 }

@@ -48,7 +48,7 @@ var (
 	exemptHostOfTheTeam       = ownersExemptions.Add("host of the team", "the token names the host")
 	exemptHostWithoutTenant   = ownersExemptions.Add("host without tenant", "the request was refused because no tenant had the host")
 	exemptUnnamedHost         = ownersExemptions.Add("unnamed host", "a tenant may take a host that no other owner has named")
-	exemptNoRoute             = ownersExemptions.Add("no route", "nobody had the request, and the written key has it now")
+	exemptNoRoute             = ownersExemptions.Add("no route", "nobody had the request, and the written key has it now, or still nobody")
 	exemptClosedByGuard       = ownersExemptions.Add("closed by guard", "the same route still guards the request, and refuses it")
 	exemptDefaultRoute        = ownersExemptions.Add("default route", "a restricted route for all hosts and paths reserves none of them")
 	exemptEarlierOverlap      = ownersExemptions.Add("earlier overlap", "a route that already matched the request gets no new notice")
@@ -352,7 +352,8 @@ func (c change) decides(o outcome) bool {
 func (c change) takenFromRoute(before, after outcome) string {
 	isClosedByGuard := after.Code == "no_route" && after.RestrictedBy == before.RestrictedBy && after.RestrictedBy != ""
 	wasUnrouted := before.Route == "" || before.Code == "no_route"
-	if exemptNoRoute.If(wasUnrouted && c.decides(after)) || exemptClosedByGuard.If(isClosedByGuard) {
+	staysClosed := before.Code == "no_route" && after.Code == "no_route" // where two routes close a path, Explain names one
+	if exemptNoRoute.If(wasUnrouted && (c.decides(after) || staysClosed)) || exemptClosedByGuard.If(isClosedByGuard) {
 		return ""
 	}
 	route, matched := c.routeOf(before)
