@@ -96,7 +96,7 @@ test(
     await node.set({ 'routes/office': { ...office, ipAllowList: ['10.0.0.0/8'] } }, 'Close the office')
     await open(node, 'history')
     await undo('Close the office')
-    await shows(dialog.getByRole('alert'), /opens protected requests.*ipAllowList/)
+    await shows(dialog.getByRole('alert'), /past an access rule.*ipAllowList/)
     await serves('/office', /^403/)
     await dialog.getByLabel('Open these requests').press('Space')
     await press('Undo')
