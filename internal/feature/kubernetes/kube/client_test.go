@@ -73,7 +73,7 @@ func (f *fixture) config(cluster, user string) string {
 contexts: [{name: x, context: {cluster: c, user: u}}]
 clusters: [{name: c, cluster: {%s}}, {name: unused, cluster: {insecure-skip-tls-verify: true}}]
 users: [{name: u, user: {%s}}]
-`, strings.ReplaceAll(cluster, "URL", `"`+f.URL+`"`), user))
+`, strings.ReplaceAll(cluster, "server: URL", `server: "`+f.URL+`"`), user))
 }
 
 func load(t *testing.T, path string) *Client {
