@@ -137,13 +137,6 @@ func changeSomething(t *rapid.T, store *kv.Store, own *kv.Own, seq *uint64) {
 	}
 }
 
-func noError(t *rapid.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func write(t *rapid.T, store *kv.Store, key kv.Key, value string) {
 	op := kv.Put(key, []byte(value))
 	if value == "" {

@@ -74,16 +74,13 @@ func (t *Table) ResetBreaker(id string) (before string, found bool) {
 func (t *Table) liveClusters(yield func(source string, c *upstream.Cluster) bool) {
 	for key, c := range t.clusters.Under("") {
 		r := t.routes.Get(plan.RoutePrefix + strings.TrimPrefix(key, plan.ClusterPrefix))
-		hasOwn := r != nil && r.cluster != nil && r.cluster != c && r.cluster.ID == c.ID
+		hasOwn := r != nil && r.cluster.ownCluster() != nil && r.cluster.id == c.ID
 		if !hasOwn && !yield(c.Planned.Layer, c) {
 			return
 		}
 	}
 	for _, r := range t.routes.Under("") {
-		if c := r.cluster; c != nil && !c.Planned.Named && !yield(r.planned.Layer, c) {
-			return
-		}
-		for _, c := range [...]*upstream.Cluster{r.ownAuthCluster(), r.ownMirror} {
+		for _, c := range [...]*upstream.Cluster{r.cluster.ownCluster(), r.ownAuthCluster(), r.ownMirror} {
 			if c != nil && !yield(r.planned.Layer, c) {
 				return
 			}

@@ -18,7 +18,7 @@ import (
 // compile does not release what only the previous table used. After the new table has gone live, the caller must pass
 // the changes to settle.
 func (g *Gateway) compile(previous *Table, p *plan.Plan) (*Table, *tableChanges) {
-	t := &Table{gateway: g, now: g.options.Now, plan: p, hash: p.Hash(), builtAt: time.Now(), probes: probePaths(&p.Settings.Ready), unmatched: g.metrics.route("")}
+	t := &Table{id: new(tableID), gateway: g, now: g.options.Now, plan: p, hash: p.Hash(), builtAt: time.Now(), probes: probePaths(&p.Settings.Ready), unmatched: g.metrics.route("")}
 	timeouts := &p.Settings.Timeouts
 	t.clientLimits = http1.Limits{
 		NoHTTP2:     p.Settings.HTTPS.HTTP2 == "off",
@@ -34,15 +34,16 @@ func (g *Gateway) compile(previous *Table, p *plan.Plan) (*Table, *tableChanges)
 	}
 	c.each(plan.ClusterPrefix, c.cluster)
 	c.eachWithOldDefaults(plan.ClusterPrefix, c.cluster)
+	t.clusters, t.handles = c.clustered.Now(), c.handled.Now()
 	c.each(plan.RoutePrefix, c.route)
 	c.eachWithOldDefaults(plan.RoutePrefix, c.route)
-	t.trie, t.replaced, t.routes, t.clusters = c.routing.Done(), c.replacing.Done(), c.routed.Now(), c.clustered.Now()
+	t.trie, t.replaced, t.routes = c.routing.Done(), c.replacing.Done(), c.routed.Now()
 	for _, f := range g.features {
 		if f.finish != nil {
 			f.finish(c)
 		}
 	}
-	t.late = &compiler{Table: t, clustered: t.clusters.Edit()}
+	t.late = &compiler{Table: t}
 	t.selection = t.newSelection()
 	if t.selection.HasRules() {
 		t.decided = &decidedRoutes{compiler: t.late}
@@ -76,11 +77,13 @@ type compiler struct {
 	changes    tableChanges
 	nextState  *routeState // for the next route
 	policies   map[string]*spec.Policy
+	recached   map[string]bool // keys of the named clusters for indexCachedAddresses
 
 	routing   *routing.Edit
 	replacing *routing.Edit
 	routed    *index.Edit[*route]
 	clustered *index.Edit[*upstream.Cluster]
+	handled   *index.Edit[*clusterHandle]
 }
 
 func newCompiler(t, previous *Table) *compiler {
@@ -91,7 +94,8 @@ func newCompiler(t, previous *Table) *compiler {
 	if c.rebuildAll {
 		base = &Table{}
 	}
-	c.routing, c.replacing, c.routed, c.clustered = base.trie.Edit(), base.replaced.Edit(), base.routes.Edit(), base.clusters.Edit()
+	c.routing, c.replacing, c.routed = base.trie.Edit(), base.replaced.Edit(), base.routes.Edit()
+	c.clustered, c.handled = base.clusters.Edit(), base.handles.Edit()
 	return c
 }
 
@@ -124,13 +128,18 @@ func (c *compiler) cluster(key string, now *plan.Verdict) {
 		c.release(before)
 		c.clustered.Del(key)
 	}
-	if now != nil && !now.Cluster.Blocked {
-		// A lazy cluster with the same id shares the state. If it were built later, it would overwrite the new settings.
-		if r := c.previous.routes.Get(plan.RoutePrefix + now.Cluster.ID); r != nil && r.lazy != nil {
-			r.lazy.Get()
-		}
-		c.clustered.Set(key, c.newCluster(now.Cluster, before))
+	if now == nil || now.Cluster.Blocked {
+		c.handled.Del(key)
+		return
 	}
+	if c.handled.Get(key) == nil {
+		c.handled.Set(key, &clusterHandle{id: now.Cluster.ID})
+	}
+	// A lazy cluster with the same id shares the state. If it were built later, it would overwrite the new settings.
+	if r := c.previous.routes.Get(plan.RoutePrefix + now.Cluster.ID); r != nil && r.lazy != nil {
+		r.lazy.Get()
+	}
+	c.clustered.Set(key, c.newCluster(now.Cluster, before))
 }
 
 func (c *compiler) route(key string, now *plan.Verdict) {
@@ -207,8 +216,8 @@ func (c *compiler) newRoute(planned *plan.Route, before *route) *route {
 	case planned.Split != nil:
 		r.split = c.newSplit(planned, before.splits())
 	case planned.Cluster != nil:
-		if r.lazy = c.gateway.upstreams.Lazy(planned.Cluster, before.lazyCluster()); r.lazy == nil {
-			r.cluster = c.clusterOf(planned, before)
+		if r.lazy = c.gateway.upstreams.Lazy(c.plan.Resolve(planned.Cluster), before.lazyCluster()); r.lazy == nil {
+			r.cluster = c.handleOf(planned.Cluster, before.ownCluster())
 		}
 	}
 	if !planned.Blocked {

@@ -70,7 +70,7 @@ func (c *routeCounters) count(x *exchange.Exchange, err error, took time.Duratio
 	c.values.Add(durationCounters+bucket, 1)
 	c.values.Add(latencyCounters+latencyBucket(took), 1)
 	c.values.Add(microsCounter, uint64(max(0, took+time.Microsecond/2)/time.Microsecond))
-	if x.Table != nil && requirement.Observed(x) != nil {
+	if requirement.Observed(x) != nil {
 		c.values.Add(observedCounter, 1)
 	}
 	if x.Slow {

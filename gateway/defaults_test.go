@@ -13,7 +13,7 @@ func TestDefaultsLeaveIdleClustersIdle(t *testing.T) {
 	g, change := startLazy(t)
 	change(kv.Put(namedKey, []byte(`{"destinations":{"a":{"address":"http://127.0.0.1:1"}}}`)))
 	change(kv.Put(plan.RoutePrefix+"used", []byte(`{"path":"/used","backends":["http://127.0.0.1:1"]}`)))
-	g.Table().routes.Get(plan.RoutePrefix + "used").liveCluster()
+	g.Table().routes.Get(plan.RoutePrefix + "used").ownCluster()
 	idle := g.Table().routes.Get(lazyKey)
 
 	change(kv.Put(spec.DefaultsKey, []byte(`{"profile":"resilient"}`)))
@@ -26,7 +26,7 @@ func TestDefaultsLeaveIdleClustersIdle(t *testing.T) {
 		t.Errorf("clusters were built without a request: %v", refs)
 	}
 
-	g.Table().routes.Get(lazyKey).liveCluster()
+	g.Table().routes.Get(lazyKey).ownCluster()
 	g.Table().clusters.Get(namedKey).Destination(0)
 	for i, used := range g.Table().Clusters() {
 		if used.Breaker == nil || !reflect.DeepEqual(used, unused[i]) {

@@ -429,6 +429,7 @@ func (t *Table) candidates(ask *routing.Request, taken *route) []Candidate {
 }
 
 func (t *Table) decide(e *Explanation, x *exchange.Exchange, kind probe, found match, err error, path requestPath, query []byte) {
+	x.Table = t
 	switch {
 	case x.Request.Method == "CONNECT":
 		e.Status, e.Code, e.Detail = 501, errcode.MethodNotSupported.Name, "CONNECT is not supported."

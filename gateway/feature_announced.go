@@ -75,7 +75,7 @@ func (t *Table) StateBehind(routeID, clusterID string) plan.ServiceState {
 		if r.Cluster == nil {
 			return ""
 		}
-		c, id = r.Cluster, r.Cluster.ID
+		c, id = t.plan.Resolve(r.Cluster), r.Cluster.ID
 	}
 	if c != nil && c.Layer != plan.LayerAnnounced && len(c.Destinations) > 0 {
 		return ""
@@ -135,12 +135,12 @@ func (t *Table) whyUnused(f *plan.Fleet, problemOf func(*plan.Route) string) str
 		switch {
 		case user != nil && user.Tenant != nil && !user.Tenant.Blocked && t.tenancy != nil:
 			return ""
-		case r == nil || r.Cluster != c && !slices.Contains(r.Split, c):
+		case r == nil || r.Cluster != c.Ref && !slices.Contains(r.Split, c.Ref):
 		case r.Blocked:
 			why = "route " + r.ID + " is not served: " + problemOf(r)
-		case r.Cluster == c && t.requirements.Refuses(t.plan.Settings, r):
+		case r.Cluster == c.Ref && t.requirements.Refuses(r):
 			refused = true
-		case r.Cluster == c || c.ClosedTo(r) == "":
+		case r.Cluster == c.Ref || c.ClosedTo(r) == "":
 			return ""
 		}
 	}

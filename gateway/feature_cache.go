@@ -18,6 +18,7 @@ import (
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/pressure"
 	"grapevine/internal/feature/purge"
 )
@@ -46,9 +47,10 @@ var (
 func (g *Gateway) cacheFeature() feature {
 	g.responses = httpcache.New(g.options.CacheSize, g.logger)
 	return feature{
-		route: (*compiler).useCache,
-		begin: func(c *compiler) { c.cached = c.previous.cached },
-		count: (*compiler).indexCache,
+		route:  (*compiler).useCache,
+		begin:  func(c *compiler) { c.cached, c.recached = c.previous.cached, map[string]bool{} },
+		finish: (*compiler).indexCachedAddresses,
+		count:  (*compiler).indexCache,
 		run: func(ctx context.Context) {
 			g.responses.Run(ctx, func(id string) *httpcache.Policy {
 				if r := g.Table().routes.Get(plan.RoutePrefix + id); r != nil {
@@ -109,16 +111,19 @@ func (r *route) sendForCache(x *exchange.Exchange) {
 	r.send(x)
 }
 
-// indexCache lists a route with a cache under its clusters and their addresses. Routes with invalidateAllNodes come first.
+// indexCache lists a route with a cache under the ids of its clusters, and under the addresses of its own backends.
+// Routes with invalidateAllNodes come first.
 func (c *compiler) indexCache(r *route, n int) {
 	if r.cache == nil {
 		return
 	}
 	edit := c.cached.Edit()
-	for _, cluster := range r.planned.Forwards() {
-		backends := []string{cluster.ID}
-		for _, d := range cluster.Destinations {
-			backends = append(backends, string(d.Address))
+	for _, ref := range r.planned.Forwards() {
+		backends := []string{ref.ID}
+		if ref.Named {
+			c.recached[plan.ClusterPrefix+ref.ID] = true
+		} else {
+			backends = append(backends, addressesOf(c.plan.Resolve(ref))...)
 		}
 		for _, backend := range backends {
 			key := fmt.Sprintln(backend, !r.planned.Spec.Cache.InvalidateAllNodes, r.id)
@@ -130,6 +135,46 @@ func (c *compiler) indexCache(r *route, n int) {
 		}
 	}
 	c.cached = edit.Now()
+}
+
+// indexCachedAddresses lists the first route with a cache of each named cluster under that cluster's addresses.
+func (c *compiler) indexCachedAddresses() {
+	if c.previous.cached.Len()+c.cached.Len() == 0 {
+		return
+	}
+	c.each(plan.ClusterPrefix, func(key string, _ *plan.Verdict) { c.recached[key] = true })
+	edit := c.cached.Edit()
+	for key := range c.recached {
+		entries, _ := c.previous.addressEntries(key)
+		for _, entry := range entries {
+			edit.Del(entry)
+		}
+		entries, policy := c.addressEntries(key)
+		for _, entry := range entries {
+			edit.Set(entry, policy)
+		}
+	}
+	c.cached = edit.Now()
+}
+
+// addressEntries returns the entries of indexCachedAddresses for the named cluster with a key.
+func (t *Table) addressEntries(key string) (entries []string, policy *httpcache.Policy) {
+	id := plan.IDOf(key)
+	for first, policy := range t.cached.Under(id + " ") {
+		for _, address := range addressesOf(t.plan.Verdicts.Get(key).GetCluster()) {
+			entries = append(entries, address+strings.TrimPrefix(first, id)+id)
+		}
+		return entries, policy
+	}
+	return nil, nil
+}
+
+// addressesOf returns the addresses of a cluster, which may be nil.
+func addressesOf(c *plan.Cluster) []string {
+	if c == nil {
+		return nil
+	}
+	return xslices.Map(c.Destinations, func(d plan.Destination) string { return string(d.Address) })
 }
 
 // invalidateElsewhere handles a write on a route without a cache, whose backend may have one on another route.

@@ -60,35 +60,35 @@ func (r *route) namedFileStep() exchange.Step {
 
 // noteEndpoints prepares an announced route for Table.filesInstead.
 func (c *compiler) noteEndpoints(r *route) {
-	if len(r.planned.Cluster.Destinations) == 0 {
+	if len(c.plan.Resolve(r.planned.Cluster).Destinations) == 0 {
 		r.formerEndpoints = c.plan.Verdicts.Get(plan.InstancePrefix + r.id).GetFleet().FormerEndpoints()
 	}
-	if r.formerEndpoints != nil || r.cluster.HasSubsets() {
+	if r.formerEndpoints != nil || r.planned.Cluster.HasSubsets {
 		r.endpointPath = action.NewTarget(r.planned.Spec)
 	}
 }
 
 // lacksEndpoint reports whether the service of an announced route has no endpoint for a request, or had none before its last
 // instance left.
-func (r *route) lacksEndpoint(matched *exchange.Request, forwarded []byte) bool {
+func (t *Table) lacksEndpoint(r *route, matched *exchange.Request, forwarded []byte) bool {
 	if r.formerEndpoints == nil {
-		return r.cluster.HasSubsets() && r.cluster.LacksEndpoint(matched, forwarded)
+		return r.planned.Cluster.HasSubsets && r.cluster.in(t).LacksEndpoint(matched, forwarded)
 	}
 	e, _, err := r.formerEndpoints.Match(matched.Method, forwarded)
 	return e == nil && err == nil
 }
 
 // isOfService reports whether a service announces the route, or the route replaces that one and sends to the service.
-func (r *route) isOfService() bool {
+func (t *Table) isOfService(r *route) bool {
 	c := r.planned.Cluster
-	return r.planned.Layer == plan.LayerAnnounced || (c != nil && c.ID == r.id && c.Layer == plan.LayerAnnounced)
+	return r.planned.Layer == plan.LayerAnnounced || (c != nil && c.ID == r.id && t.plan.Resolve(c).Layer == plan.LayerAnnounced)
 }
 
 // filesInstead returns the route with files that takes a request from the route r, or nil. That is the case if services
 // announce r but no endpoint for the request, the files would receive it without announcements, and they have a file or
 // a page for it. With pageViewsFirst, they also take the page views that have an endpoint. matched is the request by which r was chosen.
 func (t *Table) filesInstead(x *exchange.Exchange, matched *exchange.Request, r *route, path requestPath, query []byte) *route {
-	mayBePage := t.pageRoutes > 0 && r.isOfService()
+	mayBePage := t.pageRoutes > 0 && t.isOfService(r)
 	if (r.endpointPath == nil && !mayBePage) || t.static.Len() == 0 || (matched.Method != "GET" && matched.Method != "HEAD") {
 		return nil
 	}
@@ -99,7 +99,7 @@ func (t *Table) filesInstead(x *exchange.Exchange, matched *exchange.Request, r 
 	isUnlisted := false
 	if r.endpointPath != nil {
 		forwarded, err := r.endpointPath.Apply(sent, nil)
-		isUnlisted = err == nil && r.lacksEndpoint(matched, forwarded)
+		isUnlisted = err == nil && t.lacksEndpoint(r, matched, forwarded)
 	}
 	if !isUnlisted && !mayBePage {
 		return nil

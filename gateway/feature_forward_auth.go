@@ -27,7 +27,7 @@ func (g *Gateway) forwardAuthFeature() feature {
 // authService is the forward authentication service of a route. The gateway treats the service like a backend: the
 // service has a cluster with connections, health checks and limits.
 type authService struct {
-	cluster *upstream.Cluster
+	cluster *clusterHandle
 	policy  upstream.Policy
 	path    spec.Path // of the route that names the service
 }
@@ -37,23 +37,18 @@ func (c *compiler) useAuthService(r, before *route) {
 	if planned.Blocked || planned.Auth == nil {
 		return
 	}
-	s := &authService{path: planned.Spec.Path}
-	if planned.Auth.Named {
-		s.cluster = c.clustered.Get(plan.ClusterPrefix + planned.Auth.ID)
-	} else {
-		s.cluster = c.newCluster(planned.Auth, before.configured().ownAuthCluster())
-	}
+	s := &authService{path: planned.Spec.Path, cluster: c.handleOf(planned.Auth, before.configured().ownAuthCluster())}
 	timeout := plan.FirstSet(spec.DefaultForwardAuthTimeout, planned.Spec.ForwardAuth.Timeout)
-	s.policy = upstream.NewSidePolicy(c.plan.Settings, nil, planned.Auth, timeout, &spec.Retry{Attempts: 1, On: []spec.RetryOn{"reset"}})
+	s.policy = upstream.NewSidePolicy(c.plan.Settings, nil, planned.Auth.Policy, timeout, &spec.Retry{Attempts: 1, On: []spec.RetryOn{"reset"}})
 	r.auth = s
 }
 
 // ownAuthCluster returns the cluster that exists only for the route's forward authentication, or nil. r may be nil.
 func (r *route) ownAuthCluster() *upstream.Cluster {
-	if r == nil || r.auth == nil || r.auth.cluster.Planned.Named {
+	if r == nil || r.auth == nil {
 		return nil
 	}
-	return r.auth.cluster
+	return r.auth.cluster.ownCluster()
 }
 
 func (r *route) forwardAuth(s *spec.Route, g *Gateway) forwardauth.Steps {
@@ -76,13 +71,13 @@ func (r *route) forwardAuth(s *spec.Route, g *Gateway) forwardauth.Steps {
 
 // explain reports to a dry run if the service is expected to make no decision.
 func (a *authService) explain(x *exchange.Exchange) {
-	if p := a.cluster.Predict(&a.policy); p.Status != 0 {
+	if p := a.cluster.in(tableOf(x)).Predict(&a.policy); p.Status != 0 {
 		p.Status, p.Code, p.Setting = 503, errcode.ForwardAuthFailed.Name, ""
 		p.Refuse(x, "Route "+x.Route+" needs the decision of a service, but "+p.Detail)
 	}
 }
 
 func (r *route) sendForAuth(x *exchange.Exchange) {
-	r.metrics.Load().countOnFinish(x, r.auth.cluster.ID, kindAuth)
-	r.auth.cluster.Forward(x, &r.auth.policy)
+	r.metrics.Load().countOnFinish(x, r.auth.cluster.id, kindAuth)
+	r.auth.cluster.in(tableOf(x)).Forward(x, &r.auth.policy)
 }

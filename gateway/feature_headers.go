@@ -45,7 +45,7 @@ func (t *Table) useTrust(own *spec.Listener) {
 
 // listedProxies implements tenancy.Options.OwnProxies. A dry run counts as a request of a listed proxy, if there is one.
 func listedProxies(x *exchange.Exchange) func(netip.Addr) bool {
-	t := x.Table.(*Table)
+	t := tableOf(x)
 	if x.DryRun != nil {
 		return func(netip.Addr) bool { return t.trust.Listed.Any() }
 	}

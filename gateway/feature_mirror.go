@@ -1,8 +1,6 @@
 package gateway
 
 import (
-	"cmp"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/gateway/exchange"
@@ -71,7 +69,7 @@ const maxCopies = 256
 // mirrorTarget is a cluster that gets copies of a route's requests. It implements mirror.Target.
 type mirrorTarget struct {
 	cluster *upstream.Cluster
-	policy  upstream.Policy
+	policy  *upstream.Policy
 	counts  *routeMetrics
 }
 
@@ -80,7 +78,7 @@ func (t *mirrorTarget) Leave()      { t.cluster.Copies().Leave() }
 
 func (t *mirrorTarget) Send(x *exchange.Exchange) {
 	t.counts.countOnFinish(x, t.cluster.ID, kindMirror)
-	t.cluster.Forward(x, &t.policy)
+	t.cluster.Forward(x, t.policy)
 }
 
 // mirroring contains the mirror settings of a route. For each request, it chooses the cluster that gets the copy.
@@ -90,7 +88,8 @@ type mirroring struct {
 	mayCopyTo   func(*exchange.Exchange, *plan.Cluster) bool
 	maintenance *maintenance.State
 	settings    *plan.Settings
-	target      *mirrorTarget // nil if the mirror's cluster can't be used
+	cluster     *clusterHandle
+	policy      *upstream.Policy // nil if the mirror's cluster can't be used
 }
 
 // mirror returns the step that copies requests to another cluster.
@@ -99,39 +98,45 @@ func (c *compiler) mirror(r *route, s *spec.Route) exchange.Step {
 		return exchange.Step{}
 	}
 	m := &mirroring{route: r.planned, counts: c.gateway.metrics.of(r), mayCopyTo: r.mayCopyTo, maintenance: c.gateway.maintenance, settings: c.plan.Settings}
-	m.target = m.to(cmp.Or(r.ownMirror, c.clustered.Get(plan.ClusterPrefix+string(s.Mirror.Cluster))), (*plan.Cluster).ClosedTo)
+	m.cluster = c.handles.Get(plan.ClusterPrefix + string(s.Mirror.Cluster))
+	if r.ownMirror != nil {
+		m.cluster = &clusterHandle{id: r.ownMirror.ID, own: r.ownMirror}
+	}
+	m.policy = m.policyFor(m.cluster.in(c.Table), (*plan.Cluster).ClosedTo)
 	return mirror.New(s.Mirror, mirror.Options{
 		Share: r.mirrored, Copies: c.gateway.copies, Choose: m.choose, Counter: mirrorCounter{&c.gateway.mirrorState, c.gateway.metrics.of(r)}, Logger: c.gateway.logger,
 		Complete: headers.NewSecrets(r.planned.SecretHeaders(), true, c.plan.HeaderSecret).Insert,
 	})
 }
 
-// to returns the target for a cluster, or nil if the cluster is nil or must not get the route's requests.
-func (m *mirroring) to(c *upstream.Cluster, closed func(*plan.Cluster, *plan.Route) string) *mirrorTarget {
+// policyFor returns the policy for copies to a cluster, or nil if the cluster is nil or must not get the route's requests.
+func (m *mirroring) policyFor(c *upstream.Cluster, closed func(*plan.Cluster, *plan.Route) string) *upstream.Policy {
 	if c == nil || c.Planned.Replaced() || closed(c.Planned, m.route) != "" {
 		return nil
 	}
-	return &mirrorTarget{c, upstream.NewSidePolicy(m.settings, m.route, c.Planned, mirror.Timeout(m.route.Spec.Mirror), nil), m.counts}
+	return new(upstream.NewSidePolicy(m.settings, m.route, c.Planned.Policy, mirror.Timeout(m.route.Spec.Mirror), nil))
 }
 
 // choose returns the cluster for the copy of a request, or the reason why the request is not copied. If a
 // tenant's own cluster serves the request, the copy may only go to another cluster of this tenant, because other
 // clusters may belong to other tenants.
 func (m *mirroring) choose(x *exchange.Exchange) (mirror.Target, string) {
-	target, id := m.target, string(m.route.Spec.Mirror.Cluster)
+	id := string(m.route.Spec.Mirror.Cluster)
+	cluster, policy := m.cluster.in(tableOf(x)), m.policy
 	if own, replaces := x.Clusters[id]; replaces {
-		target, id = m.to(x.Table.(*Table).clusters.Get(own), (*plan.Cluster).ClosedToTenantOf), plan.IDOf(own)
+		id, cluster = plan.IDOf(own), tableOf(x).clusters.Get(own)
+		policy = m.policyFor(cluster, (*plan.Cluster).ClosedToTenantOf)
 	} else if x.OwnCluster != nil {
 		return nil, "tenant_cluster"
 	}
-	if target == nil {
+	if policy == nil {
 		return nil, "cluster_unavailable"
 	}
 	if m.maintenance.Refuses(id, x.Request.Client) || m.maintenance.Refuses("", x.Request.Client) { // see unlessCached
 		return nil, errcode.Maintenance.Name
 	}
-	if !m.mayCopyTo(x, target.cluster.Planned) {
+	if !m.mayCopyTo(x, cluster.Planned) {
 		return nil, errcode.RequirementUnmet.Name
 	}
-	return target, ""
+	return &mirrorTarget{cluster, policy, m.counts}, ""
 }

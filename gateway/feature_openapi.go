@@ -107,7 +107,7 @@ func (t *Table) routesTo(c *upstream.Cluster) (routes []*route) {
 	hasShare := func(s spec.Share) bool { return string(s.Cluster) == c.ID && s.Weight > 0 }
 	for name := range t.plan.Users.Under(c.ID + " " + plan.RoutePrefix) {
 		r := t.routes.Get(strings.TrimPrefix(name, c.ID+" "))
-		if r != nil && r.planned.Spec.OnDefaultListener() && (r.cluster == c || r.split != nil && slices.ContainsFunc(r.planned.Spec.Split, hasShare)) {
+		if r != nil && r.planned.Spec.OnDefaultListener() && (r.cluster.in(t) == c || r.split != nil && slices.ContainsFunc(r.planned.Spec.Split, hasShare)) {
 			routes = append(routes, r)
 		}
 	}

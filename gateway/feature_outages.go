@@ -132,7 +132,7 @@ func (t *Table) Dependencies(routeID string) (d outage.Dependencies) {
 	if r.Spec.Cluster != "" { // it may have been deleted
 		d.Clusters = append(d.Clusters, string(r.Spec.Cluster))
 	}
-	for _, c := range append([]*plan.Cluster{r.Cluster, r.Auth}, r.Split...) {
+	for _, c := range append([]*plan.ClusterRef{r.Cluster, r.Auth}, r.Split...) {
 		if c != nil && !slices.Contains(d.Clusters, c.ID) {
 			d.Clusters = append(d.Clusters, c.ID)
 		}

@@ -34,9 +34,8 @@ func (t *Table) stepsFor(x *exchange.Exchange, r *route) exchange.Steps {
 	if t.requirements == nil || r.planned.Blocked {
 		return p.steps
 	}
-	x.Table = t
 	if p.verified.Load() == nil {
-		v := &verifiedRoute{route: r, proves: requirement.NewRoute(t.plan.Settings, r.planned)}
+		v := &verifiedRoute{route: r, proves: requirement.NewRoute(t.plan, r.planned)}
 		v.steps = slices.Insert(slices.Clone(p.steps), p.verifyAt, exchange.Step{Name: "requirements", Request: v.check})
 		p.verified.Store(v)
 	}
@@ -70,7 +69,7 @@ func (r *route) verified(x *exchange.Exchange) *verifiedRoute {
 func (v *verifiedRoute) check(x *exchange.Exchange) bool {
 	d := requirement.Delivery{Clusters: v.protectedAs(x), Target: x.Request.Target}
 	// A standby's prefix must not lift a requirement that names the paths of the elected instances.
-	if standby := v.planned.Cluster.PrefixStandby(v.planned); standby != nil {
+	if standby := v.prefixStandby(tableOf(x).plan); standby != nil {
 		elected := requirement.Delivery{Clusters: d.Clusters, Target: standby.ElectedTarget(d.Target)}
 		if requirementsFor(x).Check(x, v.proves, elected, func(*requirement.Rule) {}) != nil {
 			d = elected
@@ -79,8 +78,16 @@ func (v *verifiedRoute) check(x *exchange.Exchange) bool {
 	return admitUnless(x, v.failure(x, d))
 }
 
+// prefixStandby is plan.Cluster.PrefixStandby for the route's cluster.
+func (v *verifiedRoute) prefixStandby(p *plan.Plan) *plan.Standby {
+	if p.Counts.WithStandby == 0 {
+		return nil
+	}
+	return p.Resolve(v.planned.Cluster).PrefixStandby(v.planned)
+}
+
 func (v *verifiedRoute) failure(x *exchange.Exchange, d requirement.Delivery) *requirement.Failure {
-	t := x.Table.(*Table)
+	t := tableOf(x)
 	return t.requirements.Check(x, v.proves, d, func(r *requirement.Rule) {
 		t.gateway.metrics.of(v.route).count(t.gateway.unmet, r.ID, cmp.Or(r.Mode, "enforce"))
 	})
@@ -96,10 +103,11 @@ func (r *route) protectedAs(x *exchange.Exchange) (ids []string) {
 	if x.Cluster != "" && x.OwnCluster == nil {
 		return r.verified(x).memo.ProtectedAs(set, r.target(x).Planned)
 	}
-	for _, c := range r.planned.Forwards() {
+	p := tableOf(x).plan
+	for _, c := range p.ClustersOf(r.planned) {
 		own := x.Clusters[c.ID]
 		if x.Cluster == "" || x.Cluster == plan.IDOf(own) {
-			ids = slices.Concat(ids, set.ProtectedAs(c), set.ProtectedAs(x.Table.(*Table).plan.Verdicts.Get(own).GetCluster()))
+			ids = slices.Concat(ids, set.ProtectedAs(c), set.ProtectedAs(p.Verdicts.Get(own).GetCluster()))
 		}
 	}
 	return ids
@@ -148,7 +156,7 @@ func (r *route) mayCopyTo(x *exchange.Exchange, chosen *plan.Cluster) bool {
 	if v == nil {
 		return true
 	}
-	t := x.Table.(*Table)
+	t := tableOf(x)
 	named := t.plan.Verdicts.Get(plan.ClusterPrefix + string(r.planned.Spec.Mirror.Cluster)).GetCluster()
 	ids := slices.Concat(t.requirements.ProtectedAs(chosen), t.requirements.ProtectedAs(named))
 	return v.failure(x, requirement.Delivery{Clusters: ids, Target: x.Request.Target, Aside: true}) == nil
@@ -162,7 +170,7 @@ func (r *route) confined(ask func(*exchange.Exchange) bool) func(*exchange.Excha
 		if v == nil || set.NamesServiceOf(v.proves) {
 			return ask(x)
 		}
-		d := requirement.Delivery{Clusters: set.ProtectedAs(r.auth.cluster.Planned), Target: v.proves.AuthTarget, Aside: true}
+		d := requirement.Delivery{Clusters: set.ProtectedAs(r.auth.cluster.in(tableOf(x)).Planned), Target: v.proves.AuthTarget, Aside: true}
 		if !v.proves.NeedsOnlyStatus() {
 			return admitUnless(x, v.failure(x, d)) && ask(x)
 		}
@@ -191,7 +199,7 @@ func (g *Gateway) mayMove(from, to *plan.Cluster) bool {
 func (g *Gateway) mayDeliver(x *exchange.Exchange, r *plan.Route, to *plan.Cluster, target []byte) bool {
 	t := g.Table()
 	d := requirement.Delivery{Clusters: t.requirements.ProtectedAs(to), Target: target}
-	return t.requirements.Check(x, requirement.NewRoute(t.plan.Settings, r), d, func(*requirement.Rule) {}) == nil
+	return t.requirements.Check(x, requirement.NewRoute(t.plan, r), d, func(*requirement.Rule) {}) == nil
 }
 
 // protectsDocument reports whether a requirement selects a service's OpenAPI document. The merged one is the same for all clients.

@@ -49,10 +49,10 @@ func (c *compiler) useTenancy(shed func()) {
 	c.tenancy = c.previous.tenancy
 	if c.rebuildAll {
 		c.tenancy = tenancy.New(c.plan.Settings.Tenancy, tenancy.Options{
-			Tenants: func(x *exchange.Exchange) *tenancy.Tenants { return x.Table.(*Table).tenants }, Logger: c.gateway.logger,
+			Tenants: func(x *exchange.Exchange) *tenancy.Tenants { return tableOf(x).tenants }, Logger: c.gateway.logger,
 			OwnProxies: listedProxies,
 			Rate: func(x *exchange.Exchange, policy string) bool {
-				step, there := x.Table.(*Table).tenantRates[policy]
+				step, there := tableOf(x).tenantRates[policy]
 				return !there || step.Request(x) // if the policy is invalid, requests are not limited
 			},
 		})
@@ -72,9 +72,6 @@ func (t *Table) takeTenant(x *exchange.Exchange, path *requestPath, query []byte
 	if t.tenancy == nil {
 		return
 	}
-	// All steps of a request use this table, even if a new table goes live in the meantime. Otherwise, the tenant's
-	// cluster could be missing.
-	x.Table = t
 	name, removed := t.tenancy.InPath(path.Canonical)
 	x.PathTenant = name
 	if removed == 0 {
@@ -137,7 +134,7 @@ func (p *requestPath) cut(removed int) {
 // useTenantCluster replaces the route's cluster with the tenant's own cluster, which has this key. If the tenant's
 // cluster can't be used, the request is refused, because the route's cluster could have other tenants' data.
 func (r *route) useTenantCluster(x *exchange.Exchange, key string) bool {
-	own := x.Table.(*Table).clusters.Get(key)
+	own := tableOf(x).clusters.Get(key)
 	if x.DryRun != nil {
 		x.DryRun.Replaced = x.Cluster
 		x.DryRun.Note(fmt.Sprintf("%s instead of %s, for tenant %s", plan.IDOf(key), x.Cluster, x.Tenant))

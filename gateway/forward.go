@@ -36,11 +36,11 @@ func (r *route) chooseCluster(x *exchange.Exchange) bool {
 // forwarding to it. The cluster is nil if the route doesn't forward requests.
 func (r *route) chosen(x *exchange.Exchange) (*upstream.Cluster, *upstream.Policy) {
 	if r.split == nil {
-		return r.liveCluster(), &r.program.Load().forwardPolicy
+		return r.liveCluster(tableOf(x)), &r.program.Load().forwardPolicy
 	}
 	for i := range r.split.parts {
-		if p := &r.split.parts[i]; p.cluster != nil && p.cluster.ID == x.Cluster {
-			return p.cluster, &p.forwardPolicy
+		if p := &r.split.parts[i]; p.cluster != nil && p.cluster.id == x.Cluster {
+			return p.cluster.in(tableOf(x)), &p.forwardPolicy
 		}
 	}
 	return nil, nil
@@ -66,7 +66,7 @@ func (r *route) send(x *exchange.Exchange) *upstream.Cluster {
 	c, policy := r.chosen(x)
 	if own, replaces := x.OwnCluster.(*upstream.Cluster); replaces {
 		c = own
-		c.ForwardInstead(x, x.Table.(*Table).plan.Settings, r.planned, r.anyPolicy())
+		c.ForwardInstead(x, tableOf(x).plan.Settings, r.planned, r.anyPolicy())
 	} else {
 		c.Forward(x, policy)
 	}
@@ -92,7 +92,7 @@ func (r *route) forwarded(x *exchange.Exchange, c *upstream.Cluster, m *maintena
 func (r *route) affinityCookies() (names []string) {
 	clusters := r.planned.Split
 	if r.planned.Cluster != nil {
-		clusters = []*plan.Cluster{r.planned.Cluster}
+		clusters = []*plan.ClusterRef{r.planned.Cluster}
 	}
 	for _, c := range clusters {
 		if c.Policy.Affinity != nil {
@@ -102,20 +102,23 @@ func (r *route) affinityCookies() (names []string) {
 	return names
 }
 
-// liveCluster returns the route's cluster, and builds it if necessary. It returns nil if the route has none.
-func (r *route) liveCluster() *upstream.Cluster {
+// liveCluster returns the route's cluster in a table, and builds it if necessary. It returns nil if the route has none.
+func (r *route) liveCluster(t *Table) *upstream.Cluster {
 	if r.lazy != nil {
 		return r.lazy.Get()
 	}
-	return r.cluster
+	return r.cluster.in(t)
 }
 
 // ownCluster is like liveCluster, but returns nil for a named cluster. r may be nil.
 func (r *route) ownCluster() *upstream.Cluster {
-	if r == nil || r.cluster != nil && r.cluster.Planned.Named {
+	switch {
+	case r == nil:
 		return nil
+	case r.lazy != nil:
+		return r.lazy.Get()
 	}
-	return r.liveCluster()
+	return r.cluster.ownCluster()
 }
 
 // clusterID returns the id of the route's cluster, or "".
@@ -126,19 +129,16 @@ func (r *route) clusterID() string {
 	if r.cluster == nil {
 		return ""
 	}
-	return r.cluster.ID
+	return r.cluster.id
 }
 
 // subsetStep returns the step that refuses requests for unknown endpoints, and callers that lack an endpoint's claims.
 // It returns the zero Step if no cluster of the route can have subsets.
 func (c *compiler) subsetStep(r *route) exchange.Step {
-	hasSubsets := func(planned *plan.Cluster) bool {
-		live := c.clustered.Get(plan.ClusterPrefix + planned.ID)
-		return live.HasSubsets()
-	}
+	hasSubsets := func(ref *plan.ClusterRef) bool { return ref.HasSubsets }
 	// A tenant's own cluster checks the requests that it gets, but a hit in the cache doesn't reach it.
 	tenantsCached := r.cache != nil && c.tenancy != nil
-	if tenantsCached || r.cluster.HasSubsets() || slices.ContainsFunc(r.planned.Split, hasSubsets) {
+	if tenantsCached || slices.ContainsFunc(r.planned.Forwards(), hasSubsets) {
 		return exchange.Step{Name: "version and endpoint", Request: func(x *exchange.Exchange) bool { return r.target(x).Admit(x, r.planned) }}
 	}
 	return exchange.Step{}
@@ -151,14 +151,6 @@ func (r *route) target(x *exchange.Exchange) *upstream.Cluster {
 	}
 	c, _ := r.chosen(x)
 	return c
-}
-
-// clusterOf returns the live cluster of a route: a named cluster, or the cluster of the route's own backends.
-func (c *compiler) clusterOf(planned *plan.Route, before *route) *upstream.Cluster {
-	if planned.Cluster.Named {
-		return c.clustered.Get(plan.ClusterPrefix + planned.Cluster.ID)
-	}
-	return c.newCluster(planned.Cluster, before.ownCluster())
 }
 
 // newCluster builds a live cluster that takes over the state of before, which may be nil.

@@ -51,7 +51,7 @@ func TestLazyClusterHasTheStatusOfABuiltOne(t *testing.T) {
 	if len(references(g)) > 0 {
 		t.Error("the cluster was built without a request")
 	}
-	want := table.routes.Get(lazyKey).liveCluster().Status(plan.LayerOperator)
+	want := table.routes.Get(lazyKey).ownCluster().Status(plan.LayerOperator)
 	if !reflect.DeepEqual(one, want) || !reflect.DeepEqual(all, []LiveCluster{want}) {
 		t.Errorf("got %+v and %+v, want %+v", one, all, want)
 	}
@@ -72,17 +72,17 @@ func TestLazyClusterOfAReplacedRoute(t *testing.T) {
 				old := g.Table().routes.Get(lazyKey)
 				var requests sync.WaitGroup
 				for range concurrent {
-					requests.Go(func() { old.liveCluster().Destination(1).Drain(old.liveCluster().Destination(1)) })
+					requests.Go(func() { old.ownCluster().Destination(1).Drain(old.ownCluster().Destination(1)) })
 				}
 				change(op)
 				requests.Wait()
-				now, first := g.Table().routes.Get(lazyKey), old.liveCluster().Destination(0)
-				if c := now.liveCluster(); c != nil {
+				now, first := g.Table().routes.Get(lazyKey), old.ownCluster().Destination(0)
+				if c := now.ownCluster(); c != nil {
 					if peek(c.Destination(0), "load").Addr().Pointer() != peek(first, "load").Addr().Pointer() || isRetired(peek(first, "pool")) {
 						t.Error("the new table doesn't share the load and the connections")
 					}
-					if !reflect.DeepEqual(c.Planned, now.planned.Cluster) {
-						t.Errorf("got the cluster %+v, want %+v", c.Planned, now.planned.Cluster)
+					if want := g.live.Resolve(now.planned.Cluster); !reflect.DeepEqual(c.Planned, want) {
+						t.Errorf("got the cluster %+v, want %+v", c.Planned, want)
 					}
 				}
 				change(kv.Delete(lazyKey))
@@ -98,7 +98,7 @@ func TestLazyClusterOfADeletedRoute(t *testing.T) {
 	g, change := startLazy(t)
 	old := g.Table().routes.Get(lazyKey)
 	change(kv.Delete(lazyKey))
-	if !isRetired(peek(old.liveCluster().Destination(0), "pool")) || len(references(g)) > 0 {
+	if !isRetired(peek(old.ownCluster().Destination(0), "pool")) || len(references(g)) > 0 {
 		t.Error("a request with the previous table has left resources behind")
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"grapevine/gateway/internal/httpcache"
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
@@ -169,10 +170,20 @@ func sameTable(t *rapid.T, got, want *Table) {
 			t.Fatalf("%s goes to %s; want %s", path, got.describeRoute(g), want.describeRoute(w))
 		}
 	}
+	for key, r := range want.routes.Under("") {
+		if g, w := got.describeRoute(got.routes.Get(key)), want.describeRoute(r); g != w {
+			t.Fatalf("%s is %s; want %s", key, g, w)
+		}
+	}
+	if g, w := maps.Collect(got.cached.Under("")), maps.Collect(want.cached.Under("")); !maps.EqualFunc(g, w, sameCachedRoute) {
+		t.Fatalf("the routes with a cache are listed as %v; want %v", g, w)
+	}
 	if got.routes.Len() != want.routes.Len() || got.clusters.Len() != want.clusters.Len() {
 		t.Fatalf("%d routes, %d clusters; want %d, %d", got.routes.Len(), got.clusters.Len(), want.routes.Len(), want.clusters.Len())
 	}
 }
+
+func sameCachedRoute(a, b *httpcache.Policy) bool { return a.ID == b.ID }
 
 // describeRoute returns everything about a route that affects requests.
 func (t *Table) describeRoute(r *route) string {
@@ -187,12 +198,19 @@ func (t *Table) describeRoute(r *route) string {
 	if limits := r.planned.Spec.Limits; limits != nil && !r.planned.Blocked {
 		text += fmt.Sprint(" ", limits.MaxConcurrent, limits.MaxBodyBytes)
 	}
+	text += fmt.Sprint(" ", r.planned.Tokens, r.planned.Blocked, r.ownMirror != nil)
+	if r.auth != nil {
+		text += fmt.Sprint(" auth ", addressesOf(r.auth.cluster.in(t).Planned))
+	}
 	if r.split != nil {
 		for _, p := range r.split.parts {
-			text += fmt.Sprint(" part ", peek(p.cluster, "ID"))
+			text += fmt.Sprint(" part ", p.weighted)
+			if c := p.cluster.in(t); c != nil {
+				text += fmt.Sprint(c.ID, addressesOf(c.Planned))
+			}
 		}
 	}
-	if c := r.liveCluster(); c != nil {
+	if c := r.liveCluster(t); c != nil {
 		status := c.Status("")
 		text += fmt.Sprint(" ", status.Balancing, peek(c, "breaker", "Breaker", "policy"), peek(c, "breaker", "failing"))
 		for _, d := range status.Destinations {
@@ -252,7 +270,7 @@ func checkReferences(t *rapid.T, g *Gateway) {
 	}
 	for _, r := range g.Table().routes.Under("") {
 		if r.cluster != nil && !r.planned.Cluster.Named || r.lazy != nil && !peek(r.lazy, "built", "v").IsZero() {
-			count(r.liveCluster())
+			count(r.ownCluster())
 		}
 	}
 	if got := references(g); !maps.Equal(got, want) {

@@ -162,7 +162,7 @@ func (t *Table) findCluster(id string) *upstream.Cluster {
 		return named
 	}
 	if r := t.routes.Get(plan.RoutePrefix + id); r != nil && r.clusterID() == id {
-		return r.liveCluster()
+		return r.liveCluster(t)
 	}
 	return named
 }

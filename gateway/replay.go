@@ -115,7 +115,7 @@ func (t *Table) try(q *replay.Request) (result replay.Result, valid bool) {
 
 // describeTarget sets result.Target, and adds the keys of the clusters that can get the request.
 func (t *Table) describeTarget(result *replay.Result, r *route, q *replay.Request, tenant string) {
-	clusters, weights := r.possibleClusters(&exchange.Request{Fields: q.Fields})
+	clusters, weights := t.possibleClusters(r, &exchange.Request{Fields: q.Fields})
 	if len(clusters) == 0 {
 		result.Target, _, _ = strings.Cut(targetOf(r.planned), "?")
 		return
@@ -133,17 +133,17 @@ func (t *Table) describeTarget(result *replay.Result, r *route, q *replay.Reques
 }
 
 // possibleClusters returns the clusters that can get a request. If there are several, it also returns their weights.
-func (r *route) possibleClusters(req *exchange.Request) (clusters []*plan.Cluster, weights []int) {
+func (t *Table) possibleClusters(r *route, req *exchange.Request) (clusters []*plan.Cluster, weights []int) {
 	if r.clusterID() != "" {
-		return []*plan.Cluster{r.planned.Cluster}, nil
+		return t.plan.ClustersOf(r.planned), nil
 	}
 	for i := 0; r.split != nil && i < len(r.split.parts); i++ {
 		switch p, weight := &r.split.parts[i], r.planned.Spec.Split[i].Weight; {
 		case p.cluster == nil:
 		case p.matches(req):
-			return []*plan.Cluster{p.cluster.Planned}, nil
+			return []*plan.Cluster{p.cluster.in(t).Planned}, nil
 		case weight > 0:
-			clusters, weights = append(clusters, p.cluster.Planned), append(weights, weight)
+			clusters, weights = append(clusters, p.cluster.in(t).Planned), append(weights, weight)
 		}
 	}
 	return clusters, weights

@@ -29,12 +29,12 @@ type decidedRoutes struct {
 func (t *Table) newSelection() selection.Table {
 	return selection.Table{
 		Plan: t.plan, Served: t.trie, Replaced: t.replaced, OpenAPI: t.openAPI,
-		Metered: t.planSteps.any(), HealthOf: healthOf, Cache: new(selection.Cache),
+		Metered: t.planSteps.any(), HealthOf: t.healthOf, Cache: new(selection.Cache),
 	}
 }
 
-func healthOf(rule *routing.Rule) selection.Health {
-	if cluster := routeOf(rule).cluster; cluster != nil {
+func (t *Table) healthOf(rule *routing.Rule) selection.Health {
+	if cluster := routeOf(rule).cluster.in(t); cluster != nil {
 		return cluster
 	}
 	return nil

@@ -24,7 +24,7 @@ type split struct {
 
 // part is one cluster of a split. cluster is nil if it gets no requests.
 type part struct {
-	cluster          *upstream.Cluster
+	cluster          *clusterHandle
 	weighted         bool // it gets requests that meet no condition
 	sticky           bool
 	forwardPolicy    upstream.Policy
@@ -40,13 +40,13 @@ func (c *compiler) newSplit(planned *plan.Route, before *split) *split {
 	}
 	var targets []balance.Target
 	for i, share := range planned.Spec.Split {
-		cluster := planned.Split[i]
+		cluster := c.plan.Resolve(planned.Split[i])
 		p := part{sticky: share.Sticky, headers: routing.NewMatches(share.Headers), cookies: routing.NewMatches(share.Cookies)}
 		target := balance.Target{Address: cluster.ID}
 		if cluster.ClosedTo(planned) == "" && !(share.Optional && len(cluster.Destinations) == 0) {
 			target.Weight, p.weighted = share.Weight, share.Weight > 0
-			p.cluster = c.clustered.Get(plan.ClusterPrefix + cluster.ID)
-			p.forwardPolicy = upstream.NewPolicy(c.plan.Settings, planned, cluster)
+			p.cluster = c.handleOf(cluster.Ref, nil)
+			p.forwardPolicy = upstream.NewPolicy(c.plan.Settings, planned, cluster.Policy)
 		}
 		s.hasConditions = s.hasConditions || p.sticky || len(p.headers)+len(p.cookies) > 0
 		s.parts, targets = append(s.parts, p), append(targets, target)
@@ -60,10 +60,10 @@ func (c *compiler) newSplit(planned *plan.Route, before *split) *split {
 }
 
 // choose returns the part for a request, or nil. The caller counts the turns.
-func (s *split) choose(turn uint64, x *exchange.Request) *part {
+func (s *split) choose(t *Table, turn uint64, x *exchange.Request) *part {
 	if s.hasConditions {
 		for i := range s.parts {
-			if p := &s.parts[i]; p.sticky && p.cluster != nil && p.cluster.HasAffinity(x) {
+			if p := &s.parts[i]; p.sticky && p.cluster != nil && p.cluster.in(t).HasAffinity(x) {
 				return p
 			}
 		}
@@ -74,7 +74,7 @@ func (s *split) choose(turn uint64, x *exchange.Request) *part {
 		}
 	}
 	for i := range s.parts {
-		if p := &s.parts[i]; p.weighted && p.cluster != nil && p.cluster.IsBound(x) {
+		if p := &s.parts[i]; p.weighted && p.cluster != nil && p.cluster.in(t).IsBound(x) {
 			return p
 		}
 	}
@@ -102,15 +102,16 @@ func (p *part) matches(x *exchange.Request) bool {
 
 // choose returns the cluster for a request, or nil if there is none. A dry run does not advance the turns.
 func (r *route) choose(x *exchange.Exchange) *upstream.Cluster {
+	t := tableOf(x)
 	if r.split == nil {
-		return r.liveCluster()
+		return r.liveCluster(t)
 	}
 	turn := r.split.turn.Load()
 	if x.DryRun == nil {
 		turn = r.split.turn.Add(1) - 1
 	}
-	if p := r.split.choose(turn, &x.Request); p != nil {
-		return p.cluster
+	if p := r.split.choose(t, turn, &x.Request); p != nil {
+		return p.cluster.in(t)
 	}
 	return nil
 }
@@ -139,7 +140,7 @@ func (t *Table) splitOf(r *route, chosen string) (parts []SplitPart) {
 		if r.split == nil {
 			break
 		}
-		c := r.split.parts[i].cluster
+		c := r.split.parts[i].cluster.in(t)
 		parts = append(parts, SplitPart{
 			Cluster: string(share.Cluster), Weight: share.Weight, Conditional: len(share.Headers)+len(share.Cookies) > 0,
 			Chosen: c != nil && c.ID == chosen, Maintenance: t.windows.ActiveFor(string(share.Cluster), now),

@@ -193,7 +193,7 @@ func (c *compiler) newProgram(r *route) *program {
 	c.gateway.metrics.of(r) // the steps rely on them
 	p := c.steps(r)
 	if planned := r.planned; !planned.Blocked && planned.Cluster != nil {
-		p.forwardPolicy = upstream.NewPolicy(c.plan.Settings, planned, planned.Cluster)
+		p.forwardPolicy = upstream.NewPolicy(c.plan.Settings, planned, planned.Cluster.Policy)
 	}
 	return p
 }

@@ -24,6 +24,7 @@ import (
 // Table is an immutable route table with everything that a request needs.
 type Table struct {
 	now       func() time.Time // Options.Now
+	id        *tableID
 	gateway   *Gateway
 	plan      *plan.Plan
 	hash      string
@@ -38,6 +39,7 @@ type Table struct {
 	replaced  *routing.Trie                // the routes of files that announced routes replace
 	routes    index.Map[*route]            // by key
 	clusters  index.Map[*upstream.Cluster] // named clusters by key
+	handles   index.Map[*clusterHandle]    // for the same keys
 	probes    probeSet
 	// clientLimits are the limits for clients in gateway/config/timeouts.
 	clientLimits http1.Limits
@@ -58,7 +60,7 @@ type route struct {
 	program atomic.Pointer[program] // nil until a plain route is used, see Table.programOf
 
 	// A route that forwards has one of cluster, lazy and split. A blocked route has none of them.
-	cluster *upstream.Cluster
+	cluster *clusterHandle
 	lazy    *upstream.Lazy
 	split   *split
 

@@ -51,8 +51,8 @@ type Exchange struct {
 	// Clusters contains the keys of the tenant's own clusters, by the ids of the clusters that they replace. It is
 	// immutable.
 	Clusters map[string]string
-	// Table is the routing table that serves the exchange. It is set only if a step needs it. OwnCluster is the
-	// tenant's own live cluster, which replaces the cluster of the route. Only package gateway uses these two fields.
+	// Table is the routing table that serves the exchange. OwnCluster is the tenant's own live cluster, which replaces
+	// the cluster of the route. Only package gateway reads these two fields.
 	Table, OwnCluster any
 	// SetCookies contains values of Set-Cookie fields for the client. A later step adds these fields to the
 	// response, no matter whether the response comes from the backend or the gateway.

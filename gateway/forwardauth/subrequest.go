@@ -32,7 +32,7 @@ func (a *checker) subrequest(x *exchange.Exchange) *exchange.Exchange {
 	q.Reset(x.Context())
 	q.Started, q.CorrelationID, q.Route = x.Started, x.CorrelationID, x.Route
 	q.TraceID, q.Recording, q.AuthRequest = x.TraceID, x.Recording, true
-	q.WaitLimit = x.WaitLimit
+	q.WaitLimit, q.Table = x.WaitLimit, x.Table
 	from, to := &x.Request, &q.Request
 	to.Method, to.Target, to.Authority, to.Protocol, to.Scheme = cmp.Or(string(a.spec.Method), "GET"), a.Target, a.Host, from.Protocol, from.Scheme
 	to.Peer, to.Client, to.Conn = from.Peer, from.Client, from.Conn

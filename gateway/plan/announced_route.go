@@ -71,7 +71,7 @@ func (p *Plan) OpensService(r, service *Route) bool {
 	if (service.Blocked && requiresToken(service.Spec)) || p.MoreOpen(r, service) {
 		return true
 	}
-	protected := cmp.Or(service.parts().fleet, cmp.Or(service.Cluster, new(Cluster)).fleet).protectedLists()
+	protected := cmp.Or(service.parts().fleet, cmp.Or(p.Resolve(service.Cluster), new(Cluster)).fleet).protectedLists()
 	return protected != nil && (r == nil || !slices.Equal(protected, r.parts().fleet.protectedLists()))
 }
 

@@ -108,7 +108,7 @@ func (p *planner) predecessor(c Change) *Cluster {
 			continue
 		}
 		if _, maintained := p.maintenanceEnd(r.Cluster.ID); !maintained || r.Cluster.ID == IDOf(c.Key) {
-			return r.Cluster
+			return r.Cluster.own
 		}
 	}
 	return nil
@@ -137,7 +137,7 @@ func (p *planner) mayKeep(key string, from *Cluster) bool {
 				return false
 			}
 		case now != nil && !now.Blocked && (uses || ofTenant):
-			if !sameAccess(old, now) || !p.sameMaterial(change.Now) || (uses && !sameUse(old, now, from, c)) {
+			if !sameAccess(old, now) || !p.sameMaterial(change.Now) || (uses && !p.sameUse(old, now, from, c)) {
 				return false
 			}
 		case old != nil && old.Restricted && !sameAccess(old, now): // its requests may now match a route of the cluster
@@ -174,11 +174,11 @@ func sameAccess(a, b *Route) bool {
 }
 
 // sameUse reports whether the route old has used the destinations of from wherever the route now uses c.
-func sameUse(old, now *Route, from, c *Cluster) bool {
+func (p *planner) sameUse(old, now *Route, from, c *Cluster) bool {
 	if !from.Named {
-		own := old.Cluster
-		return now.Cluster == c && own != nil && own.Policy == from.Policy && slices.Equal(own.Destinations, from.Destinations)
+		own := p.before.Resolve(old.Cluster)
+		return now.Cluster == c.Ref && own != nil && own.Policy == from.Policy && slices.Equal(own.Destinations, from.Destinations)
 	}
-	forwards := func(r *Route, to *Cluster) bool { return r.Cluster == to || slices.Contains(r.Split, to) }
+	forwards := func(r *Route, to *Cluster) bool { return r.Cluster == to.Ref || slices.Contains(r.Split, to.Ref) }
 	return from.ClosedTo(old) == "" && (forwards(old, from) || !forwards(now, c))
 }

@@ -86,7 +86,7 @@ func (r *Route) OverridesEndpoints() bool {
 
 // acceptTokensForEndpoints makes a route identify callers by their tokens, if endpoints of its clusters require that.
 func (p *planner) acceptTokensForEndpoints(r *Route, v *Verdict) {
-	needed := r.Cluster.hasProtectedEndpoints() || slices.ContainsFunc(r.Split, (*Cluster).hasProtectedEndpoints)
+	needed := r.Cluster.hasProtectedEndpoints() || slices.ContainsFunc(r.Split, (*ClusterRef).hasProtectedEndpoints)
 	if !needed || r.Blocked || r.OverridesEndpoints() || identifiesByToken(r) {
 		return
 	}
@@ -101,6 +101,4 @@ func (p *planner) acceptTokensForEndpoints(r *Route, v *Verdict) {
 }
 
 // hasProtectedEndpoints reports whether an endpoint requires a token. c may be nil.
-func (c *Cluster) hasProtectedEndpoints() bool {
-	return c != nil && slices.ContainsFunc(c.Destinations, func(d Destination) bool { return d.Endpoints != nil && d.Endpoints.NeedsTokens })
-}
+func (c *ClusterRef) hasProtectedEndpoints() bool { return c != nil && c.protectsEndpoints }

@@ -88,7 +88,7 @@ func (c *writeCheck) foreignCheckSecret(k writtenKey) string {
 func checkedAddresses(v *Verdict) (targets []spec.Address) {
 	c := v.Cluster
 	if v.Route != nil && v.Route.Cluster != nil && !v.Route.Cluster.Named {
-		c = v.Route.Cluster
+		c = v.Route.Cluster.own
 	}
 	if c == nil {
 		return nil

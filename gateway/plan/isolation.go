@@ -12,13 +12,13 @@ import (
 
 // A tenant replaces clusters by their ids. So it reaches the cluster of all tenants as soon as a route uses another id.
 
-// Forwards returns the clusters to which the route forwards its requests. r may be nil.
-func (r *Route) Forwards() []*Cluster {
+// Forwards returns references to the clusters to which the route forwards its requests. r may be nil.
+func (r *Route) Forwards() []*ClusterRef {
 	switch {
 	case r == nil || r.Blocked:
 		return nil
 	case r.Cluster != nil:
-		return []*Cluster{r.Cluster}
+		return []*ClusterRef{r.Cluster}
 	}
 	return r.Split
 }

@@ -26,7 +26,7 @@ func (c *Cluster) asConfigured(id string) *Cluster {
 	own.Named = false
 	own.Blocked = c.Blocked
 	own.TLS = c.TLS
-	return own
+	return own.withRef()
 }
 
 // authCluster returns the cluster of the route's forward authentication, or nil.

@@ -156,8 +156,8 @@ func (c *Cluster) Standbys() []*Standby {
 	return c.fleet.standbys
 }
 
-// inherits reports whether the standby has arisen while a request of r was waiting, and has the same hosts, path and prefix.
+// inherits reports whether the standby has arisen while a request of the announced route r was waiting, and has the same hosts, path and prefix.
 func (s *Standby) inherits(r *Route) bool {
-	isNew := s.route.Cluster == r.Spec.Cluster && !slices.ContainsFunc(r.Cluster.Standbys(), s.hasShapeOf)
+	isNew := s.route.Cluster == r.Spec.Cluster && !slices.ContainsFunc(r.parts().fleet.standbys, s.hasShapeOf)
 	return isNew && s.HasPrefixOf(r) && matchesAsMuch(s.route, r.Spec)
 }

@@ -156,7 +156,7 @@ func (p *Plan) PrefixNotice(id string) spec.Faults {
 		}
 	}
 	for key, v := range p.Verdicts.Under(RoutePrefix) {
-		if slices.ContainsFunc(v.Route.Forwards(), func(c *Cluster) bool { return c.ID == id }) && v.Route.Layer != LayerAnnounced {
+		if slices.ContainsFunc(v.Route.Forwards(), func(c *ClusterRef) bool { return c.ID == id }) && v.Route.Layer != LayerAnnounced {
 			keys = append(keys, key)
 		}
 	}

@@ -117,7 +117,7 @@ func (o Outcome) hasRoute() bool {
 // isChanged reports whether the key of a route or of one of its clusters is changed.
 func (c comparison) isChanged(r *plan.Route) bool {
 	_, changed := c.fields[r.Key]
-	return changed || slices.ContainsFunc(append([]*plan.Cluster{r.Cluster}, r.Split...), func(cluster *plan.Cluster) bool {
+	return changed || slices.ContainsFunc(append([]*plan.ClusterRef{r.Cluster}, r.Split...), func(cluster *plan.ClusterRef) bool {
 		return cluster != nil && len(c.fields[plan.ClusterPrefix+cluster.ID]) > 0
 	})
 }

@@ -17,7 +17,7 @@ import (
 
 // Route is what the cache needs of a route.
 type Route struct {
-	// ProtectedAs returns the clusters whose requirements apply to a request that has a Table. They are a part of the key, so
+	// ProtectedAs returns the clusters whose requirements apply to a request. They are a part of the key, so
 	// that a response doesn't outlast the address which protects it.
 	ProtectedAs func(*exchange.Exchange) []string
 

@@ -18,7 +18,7 @@ func TestAdaptiveLimitRejects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := NewRegistry(Options{Logger: slog.New(slog.DiscardHandler)})
 		defer r.Close()
-		c := r.Build(&plan.Plan{Settings: &plan.Settings{}}, &plan.Cluster{ID: "c", Policy: &spec.Cluster{AdaptiveConcurrency: &spec.AdaptiveConcurrency{}}}, nil)
+		c := r.Build(&plan.Plan{Settings: &plan.Settings{}}, &plan.Cluster{ID: "c", Ref: new(plan.ClusterRef), Policy: &spec.Cluster{AdaptiveConcurrency: &spec.AdaptiveConcurrency{}}}, nil)
 		r.Settle([]*Cluster{c}, nil)
 		for latency := time.Millisecond; c.adaptiveLimit().Limit == 0; latency += time.Millisecond {
 			c.limiter.Enter(time.Now())

@@ -234,7 +234,7 @@ func (s *balancedSite) send(j job, results *clientResults) {
 	j.sentAt = time.Now()
 	node := oneOf(s.random, s.nodes...)
 	route := node.plan.Verdicts.Get(plan.RoutePrefix + "r").Route
-	c, policy := node.clusters[route.Cluster], NewPolicy(node.plan.Settings, route, route.Cluster)
+	c, policy := node.clusters[node.plan.Resolve(route.Cluster)], NewPolicy(node.plan.Settings, route, route.Cluster.Policy)
 	s.clients.Go(func() {
 		ctx, cancel := context.WithTimeout(s.t.Context(), s.patience)
 		defer cancel()

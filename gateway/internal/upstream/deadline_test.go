@@ -33,7 +33,7 @@ func TestLimitsOfACallWithADeadline(t *testing.T) {
 		"route above own cap":       {all: spec.Timeouts{Cap: second}, route: spec.Route{Timeout: hour}, left: h, want: bounds{Timeout: s, Idle: 5 * m, Connect: 5 * s}},
 		"per try":                   {route: spec.Route{Retry: &spec.Retry{Attempts: 1, PerTryTimeout: second}}, left: m, want: bounds{Timeout: s, Idle: m, Connect: 5 * s}},
 	} {
-		w := NewPolicy(&plan.Settings{Timeouts: test.all}, &plan.Route{Spec: &test.route}, &plan.Cluster{Policy: &test.cluster})
+		w := NewPolicy(&plan.Settings{Timeouts: test.all}, &plan.Route{Spec: &test.route}, &test.cluster)
 		if w.setDeadline(test.left); w.bounds != test.want {
 			t.Errorf("%s: got %+v, want %+v", name, w.bounds, test.want)
 		}

@@ -97,7 +97,7 @@ func (c *Cluster) Explain(x *exchange.Exchange, s *plan.Settings, r *plan.Route)
 
 // policyOf returns the policy with which Forward sends the requests of a route.
 func (c *Cluster) policyOf(s *plan.Settings, r *plan.Route) Policy {
-	w := NewPolicy(s, r, c.Planned)
+	w := NewPolicy(s, r, c.Planned.Policy)
 	if c.lendsRetry(&w) {
 		w.inherit(c.defaults.retry)
 	}

@@ -42,13 +42,13 @@ type Policy struct {
 const continueAfter = time.Second
 
 // NewPolicy returns the policy for the requests of a route's clients to a cluster.
-func NewPolicy(s *plan.Settings, route *plan.Route, to *plan.Cluster) Policy {
+func NewPolicy(s *plan.Settings, route *plan.Route, to *spec.Cluster) Policy {
 	return newPolicy(s, route, route.Spec, to, newRetry(route.Spec.Retry))
 }
 
 // NewSidePolicy returns the policy for requests that the gateway makes up, such as copies. client is the route whose
 // access rules they have passed, or nil. retries may be nil.
-func NewSidePolicy(s *plan.Settings, client *plan.Route, to *plan.Cluster, timeout time.Duration, retries *spec.Retry) Policy {
+func NewSidePolicy(s *plan.Settings, client *plan.Route, to *spec.Cluster, timeout time.Duration, retries *spec.Retry) Policy {
 	w := newPolicy(s, client, &spec.Route{Timeout: spec.Duration(timeout), IdleTimeout: spec.Duration(timeout), Retry: retries}, to, newRetry(retries))
 	w.bounds.Connect = min(w.bounds.Connect, timeout)
 	w.includesWait = true
@@ -67,19 +67,19 @@ var policies = sync.Pool{New: func() any { return new(Policy) }}
 // ForwardInstead is like Forward for a cluster that replaces the one for which a route's policy w was made.
 func (c *Cluster) ForwardInstead(x *exchange.Exchange, s *plan.Settings, route *plan.Route, w *Policy) {
 	own := policies.Get().(*Policy)
-	*own = newPolicy(s, route, route.Spec, c.Planned, w.retry)
+	*own = newPolicy(s, route, route.Spec, c.Planned.Policy, w.retry)
 	c.Forward(x, own)
 	policies.Put(own)
 }
 
-func newPolicy(s *plan.Settings, client *plan.Route, route *spec.Route, to *plan.Cluster, retry *retry) Policy {
-	w := Policy{bounds: s.Bounds(route, to.Policy), retry: retry, hold: time.Duration(route.Hold), route: client}
+func newPolicy(s *plan.Settings, client *plan.Route, route *spec.Route, to *spec.Cluster, retry *retry) Policy {
+	w := Policy{bounds: s.Bounds(route, to), retry: retry, hold: time.Duration(route.Hold), route: client}
 	w.inheritsRetry = route.Retry == nil
 	w.setTotal(w.bounds.Timeout)
-	if r := to.Policy.Resilience; route.Timeout == 0 && s.Timeouts.Timeout == 0 && (r == nil || r.Timeout == 0) {
+	if r := to.Resilience; route.Timeout == 0 && s.Timeouts.Timeout == 0 && (r == nil || r.Timeout == 0) {
 		w.longest = plan.FirstSet(spec.DefaultTimeoutCap, s.Timeouts.Cap)
 	}
-	if r := to.Policy.Resilience; r == nil || r.ConnectTimeout == 0 {
+	if r := to.Resilience; r == nil || r.ConnectTimeout == 0 {
 		w.defaultConnect = s.Timeouts.Connect == 0
 	}
 	w.defaultIdle = route.IdleTimeout == 0 && s.Timeouts.IdleTimeout == 0

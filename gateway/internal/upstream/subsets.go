@@ -31,10 +31,10 @@ type serviceVersion struct {
 
 // newSubsets returns nil if every destination can get every request. before is the replaced cluster, or nil.
 func newSubsets(planned *plan.Cluster, settings *plan.Settings, before *Cluster) *subsets {
-	header := planned.Policy.Versions.HeaderName()
-	if header == "" && planned.Standbys() == nil && !slices.ContainsFunc(planned.Destinations, func(d plan.Destination) bool { return d.Endpoints != nil }) {
+	if !planned.Ref.HasSubsets {
 		return nil
 	}
+	header := planned.Policy.Versions.HeaderName()
 	s := &subsets{
 		header: header, versions: map[string]*serviceVersion{"": {}}, standbys: planned.Standbys(), planned: planned,
 		timeoutCap: plan.FirstSet(spec.DefaultTimeoutCap, settings.Timeouts.Cap),

@@ -69,7 +69,7 @@ func droppedFields(announced *spec.Route, r *plan.Route) (fields []string) {
 	if prefix := announced.PathRemovePrefix; prefix != "" && prefix != r.Spec.PathRemovePrefix {
 		fields = append(fields, "pathRemovePrefix="+string(prefix))
 	}
-	if !slices.ContainsFunc(r.Forwards(), func(c *plan.Cluster) bool { return c.Named && c.ID == r.ID }) {
+	if !slices.ContainsFunc(r.Forwards(), func(c *plan.ClusterRef) bool { return c.Named && c.ID == r.ID }) {
 		fields = append(fields, "cluster="+r.ID)
 	}
 	if announced.RequireAuth && !needsToken(r) {

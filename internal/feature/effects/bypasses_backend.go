@@ -22,9 +22,9 @@ type entrance struct {
 }
 
 // backendsOf yields the backends of a route: the ids of its named clusters, and the addresses of their destinations.
-func backendsOf(r *plan.Route) iter.Seq[string] {
+func backendsOf(p *plan.Plan, r *plan.Route) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for _, c := range r.Forwards() {
+		for _, c := range p.ClustersOf(r) {
 			if c.Named && !yield(c.ID) {
 				return
 			}
@@ -55,8 +55,8 @@ func (s *bypassSearch) addJoined() {
 	gained := map[string][]*plan.Route{} // by address
 	for _, change := range s.changes {
 		if r := change.Now.GetRoute(); r != nil && s.changed[r.Key] == nil {
-			had := slices.Collect(backendsOf(change.Old.GetRoute()))
-			for backend := range backendsOf(r) {
+			had := slices.Collect(backendsOf(s.Before, change.Old.GetRoute()))
+			for backend := range backendsOf(s.After, r) {
 				if !slices.Contains(had, backend) {
 					gained[backend] = append(gained[backend], r)
 				}
@@ -67,7 +67,7 @@ func (s *bypassSearch) addJoined() {
 		if len(gained) == 0 {
 			return
 		}
-		for backend := range backendsOf(other) {
+		for backend := range backendsOf(s.After, other) {
 			if routes := gained[backend]; routes != nil && !slices.Equal(other.Forwards(), routes[0].Forwards()) {
 				for _, r := range routes {
 					s.changed[r.Key] = r
@@ -140,7 +140,7 @@ func (s *bypassSearch) entrances() (list []entrance, routes map[entrance][]*plan
 	shared := map[string]string{} // by backend, the beginning that the paths of all changed routes have
 	for _, r := range s.changed {
 		start := startAtBackend(r.Spec)
-		for backend := range backendsOf(r) {
+		for backend := range backendsOf(s.After, r) {
 			shared[backend] = cmp.Or(shared[backend], start)
 			if shared[backend] != start {
 				shared[backend] = "/"
@@ -149,7 +149,7 @@ func (s *bypassSearch) entrances() (list []entrance, routes map[entrance][]*plan
 	}
 	routes = map[entrance][]*plan.Route{}
 	for _, v := range s.After.Verdicts.Under(plan.RoutePrefix) {
-		for backend := range backendsOf(v.Route) {
+		for backend := range backendsOf(s.After, v.Route) {
 			wanted := shared[backend]
 			if wanted == "" {
 				continue

@@ -28,7 +28,7 @@ func changedDefaults(c *Change) []effect {
 	var ids, keys []string
 	seen := map[string]bool{}
 	for key, v := range c.After.Verdicts.Under("") {
-		for _, cluster := range clustersOf(v) {
+		for _, cluster := range clustersOf(c.After, v) {
 			if !seen[cluster.ID] && differs(cluster.Policy) {
 				ids = append(ids, cluster.ID)
 				keys = append(keys, key)
@@ -44,10 +44,10 @@ func changedDefaults(c *Change) []effect {
 }
 
 // clustersOf returns the served clusters that a key defines or uses.
-func clustersOf(v *plan.Verdict) []*plan.Cluster {
+func clustersOf(p *plan.Plan, v *plan.Verdict) []*plan.Cluster {
 	clusters := []*plan.Cluster{v.Cluster}
 	if r := v.Route; r != nil && !r.Blocked {
-		clusters = append(clusters, r.Cluster, r.Auth, r.OwnMirror())
+		clusters = append(clusters, p.Resolve(r.Cluster), p.Resolve(r.Auth), r.OwnMirror())
 	}
 	return slices.DeleteFunc(clusters, func(c *plan.Cluster) bool { return c == nil || c.Blocked })
 }

@@ -24,7 +24,7 @@ func (in side) ownDemands(r *plan.Route) *demands { return &demands{Set: in.plan
 
 func (d *demands) add(p *plan.Plan, r *plan.Route, rule *requirement.Rule) {
 	d.required = true
-	if rule.NeverMetBy(requirement.NewRoute(p.Settings, r)) != "" {
+	if rule.NeverMetBy(requirement.NewRoute(p, r)) != "" {
 		d.Refused, d.unmet = true, rule
 		return
 	}
@@ -55,7 +55,7 @@ func (in side) enforcedOn(r *plan.Route) []requirement.Relation {
 func (s *sampler) demandsOn(in side, r *plan.Route, q *routing.Request) (least *demands) {
 	serving := cmp.Or(routeOf(in.trie.Match(q).Rule), r) // the trie lacks the route of the OpenAPI document
 	target, _ := action.NewTarget(serving.Spec).Apply(q.Path, nil)
-	clusters := serving.Forwards()
+	clusters := in.plan.ClustersOf(serving)
 	if clusters == nil {
 		clusters = []*plan.Cluster{nil}
 	}

@@ -30,7 +30,7 @@ func (c *Change) keepsRoute(change plan.Change) bool {
 
 // sameProtection reports whether requirements take the clusters of two versions of a route for the same ones.
 func (c *Change) sameProtection(old, now *plan.Route) bool {
-	return slices.EqualFunc(old.Forwards(), now.Forwards(), func(was, is *plan.Cluster) bool {
+	return slices.EqualFunc(c.Before.ClustersOf(old), c.After.ClustersOf(now), func(was, is *plan.Cluster) bool {
 		return slices.Equal(c.RequirementsBefore.ProtectedAs(was), c.Requirements.ProtectedAs(is))
 	})
 }

@@ -35,7 +35,7 @@ func isUnwatched(c *plan.Cluster) bool {
 
 // usesOf reports whether a route uses at least the policy of a named cluster, and whether it also sends requests to its destinations.
 func (s *linter) usesOf(id string) (used, named bool) {
-	is := func(c *plan.Cluster) bool { return c != nil && c.Named && c.ID == id }
+	is := func(c *plan.ClusterRef) bool { return c != nil && c.Named && c.ID == id }
 	for user := range s.plan.Users.Under(id + " ") {
 		v := s.plan.Verdicts.Get(strings.TrimPrefix(user, id+" "))
 		switch r := v.Route; {
@@ -91,9 +91,10 @@ func (s *linter) lintAddresses(field string, c *plan.Cluster) {
 }
 
 func (s *linter) lintBackends(r *plan.Route) {
-	isFirst := r.Cluster.IsFormed() && r.Cluster.ID == r.ID
-	if isFirst || (r.Cluster != nil && !r.Cluster.Named) {
-		s.lintAddresses("backends.", r.Cluster)
+	c := s.plan.Resolve(r.Cluster)
+	isFirst := c.IsFormed() && c.ID == r.ID
+	if isFirst || (c != nil && !c.Named) {
+		s.lintAddresses("backends.", c)
 	}
 }
 

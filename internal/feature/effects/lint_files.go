@@ -59,7 +59,7 @@ func (s *linter) closedDownloads(r *plan.Route) {
 	if r.Spec.SendFile == nil {
 		return
 	}
-	for _, c := range r.Forwards() {
+	for _, c := range s.plan.ClustersOf(r) {
 		switch {
 		case !c.MayNameFiles(r.Spec.SendFile, false):
 			s.report("sendFile.allowFrom", "", fmt.Sprintf(problem, "an instance that is announced for", c.ID, spec.FromAnnounced))

@@ -83,7 +83,7 @@ func (s *linter) canNameTenant(source string, hosts []spec.Host, r *plan.Route) 
 	tenancy := s.plan.Settings.Tenancy
 	switch source {
 	case spec.TenantByClaim:
-		return r.Tokens != nil || len(r.Steps) > 0 || slices.ContainsFunc(r.Forwards(), hasEndpoints)
+		return r.Tokens != nil || len(r.Steps) > 0 || slices.ContainsFunc(s.plan.ClustersOf(r), hasEndpoints)
 	case spec.TenantByHost:
 		if len(hosts) > 0 {
 			return slices.ContainsFunc(hosts, s.tenantHosts().overlap)
@@ -168,7 +168,7 @@ func (s *linter) closedToTenant(r *plan.Route) {
 	if len(r.SecretHeaders()) == 0 {
 		return
 	}
-	for _, c := range r.Forwards() {
+	for _, c := range s.plan.ClustersOf(r) {
 		for _, own := range s.ownClustersOn(c) {
 			v := s.plan.Verdicts.Get(own)
 			if v != nil && v.Cluster != nil && v.Cluster.ClosedTo(r) != v.Cluster.ClosedToTenantOf(r) {
@@ -190,7 +190,7 @@ func (s *linter) liveTenants(yield func(string, *spec.Tenant) bool) {
 
 // forwardsTo reports whether a route forwards requests to a cluster. A tenant can replace such a cluster with its own.
 func (s *linter) forwardsTo(cluster string) bool {
-	is := func(c *plan.Cluster) bool { return c != nil && c.ID == cluster }
+	is := func(c *plan.ClusterRef) bool { return c != nil && c.ID == cluster }
 	for user := range s.plan.Users.Under(cluster + " " + plan.RoutePrefix) {
 		r := s.plan.Verdicts.Get(strings.TrimPrefix(user, cluster+" ")).Route
 		if r != nil && (is(r.Cluster) || slices.ContainsFunc(r.Split, is) || (r.Spec.Mirror != nil && string(r.Spec.Mirror.Cluster) == cluster)) {

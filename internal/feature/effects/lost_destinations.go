@@ -95,11 +95,11 @@ func (s *sampler) strandedAt(r *plan.Route, destinations func(*plan.Cluster) []p
 	worked := func(cluster *plan.Cluster) bool {
 		return canServe(cluster, cluster.Destinations) && !s.isMaintained(s.Before, cluster.ID)
 	}
-	for _, cluster := range receivers(r, destinations) {
+	for _, cluster := range receivers(s.After, r, destinations) {
 		if cluster.Discovery != nil || canServe(cluster, destinations(cluster)) || s.isMaintained(s.After, cluster.ID) {
 			continue
 		}
-		earlier := receivers(old, destinationsOf)
+		earlier := receivers(s.Before, old, destinationsOf)
 		if i := slices.IndexFunc(earlier, func(was *plan.Cluster) bool { return was.ID == cluster.ID }); i >= 0 {
 			earlier = earlier[i : i+1]
 		}
@@ -123,15 +123,15 @@ func (s *sampler) keepsRequests(old, now *plan.Route) bool {
 }
 
 // receivers returns the clusters that get a route's requests. If no share of a split can get any, it returns all.
-func receivers(r *plan.Route, destinations func(*plan.Cluster) []plan.Destination) (clusters []*plan.Cluster) {
+func receivers(p *plan.Plan, r *plan.Route, destinations func(*plan.Cluster) []plan.Destination) (clusters []*plan.Cluster) {
 	for i, share := range r.Spec.Split {
-		isSkipped := share.Optional && len(destinations(r.Split[i])) == 0
+		isSkipped := share.Optional && len(destinations(p.Resolve(r.Split[i]))) == 0
 		if selection.CanChoose(&share) && !isSkipped {
-			clusters = append(clusters, r.Split[i])
+			clusters = append(clusters, p.Resolve(r.Split[i]))
 		}
 	}
 	if clusters == nil {
-		return r.Forwards()
+		return p.ClustersOf(r)
 	}
 	return clusters
 }

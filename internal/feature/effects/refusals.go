@@ -121,17 +121,28 @@ func admitsNobody(r *plan.Route) bool {
 // With inherited restrictions, the route that checks a request isn't the one that forwards it.
 func (s *sampler) reachesBackendOf(q *routing.Request, from, to *plan.Route) bool {
 	was, is := routeOf(s.RoutesBefore.Served.Match(q).Rule), routeOf(s.RoutesAfter.Served.Match(q).Rule)
-	if sameKey(checkedBy(&s.RoutesBefore, q), from) && selection.ShareBackend(was, is) {
+	reached := s.After.ClustersOf(is)
+	if sameKey(checkedBy(&s.RoutesBefore, q), from) && selection.ShareBackend(s.Before.ClustersOf(was), reached) {
 		return true
 	}
-	movesAlong := !sameKey(from, to) && selection.ShareBackend(s.After.Verdicts.Get(from.Key).GetRoute(), is)
-	return movesAlong || selection.ShareBackend(from, is)
+	movesAlong := !sameKey(from, to) && selection.ShareBackend(s.After.ClustersOf(s.After.Verdicts.Get(from.Key).GetRoute()), reached)
+	return movesAlong || selection.ShareBackend(s.Before.ClustersOf(from), reached)
+}
+
+// reachesOldBackend reports whether a route after the change forwards to a backend that old had before it.
+func (c *Change) reachesOldBackend(old, now *plan.Route) bool {
+	return selection.ShareBackend(c.Before.ClustersOf(old), c.After.ClustersOf(now))
+}
+
+// sharedBackend reports whether two routes had a backend in common before the change.
+func (c *Change) sharedBackend(a, b *plan.Route) bool {
+	return selection.ShareBackend(c.Before.ClustersOf(a), c.Before.ClustersOf(b))
 }
 
 // gainsBackend reports whether a route forwards to a backend that its old version didn't have.
-func gainsBackend(old, now *plan.Route) bool {
-	had := slices.Collect(backendsOf(old))
-	return slices.ContainsFunc(slices.Collect(backendsOf(now)), func(backend string) bool { return !slices.Contains(had, backend) })
+func (c *Change) gainsBackend(old, now *plan.Route) bool {
+	had := slices.Collect(backendsOf(c.Before, old))
+	return slices.ContainsFunc(slices.Collect(backendsOf(c.After, now)), func(backend string) bool { return !slices.Contains(had, backend) })
 }
 
 // tryNewBackends finds the routes that have had some requests of a guard for another backend, and now have the guard's,
@@ -139,17 +150,17 @@ func gainsBackend(old, now *plan.Route) bool {
 func (s moveSearch) tryNewBackends() {
 	for _, change := range s.changes {
 		old, now := change.Old.GetRoute(), change.Now.GetRoute()
-		if old == nil || now == nil || !gainsBackend(old, now) {
+		if old == nil || now == nil || !s.gainsBackend(old, now) {
 			continue
 		}
 		own := ruleOf(now)
 		isJoined := func(rule *routing.Rule) bool {
 			guard := routeOf(rule)
-			return guards(guard) && selection.ShareBackend(guard, now) && !selection.ShareBackend(guard, old) && own.Opens(rule)
+			return guards(guard) && s.reachesOldBackend(guard, now) && !s.sharedBackend(guard, old) && own.Opens(rule)
 		}
 		for _, guard := range s.near(s.RoutesBefore.Served, own, isJoined) {
 			trie := trieOf(guard)
-			stays := selection.ShareBackend(guard, s.After.Verdicts.Get(guard.Key).GetRoute())
+			stays := s.reachesOldBackend(guard, s.After.Verdicts.Get(guard.Key).GetRoute())
 			opens := func(q *routing.Request) bool { return trie.Match(q).Rule != nil && s.compare(q, guard, now) }
 			if stays && !s.reported[now.Key] {
 				s.reported[now.Key] = s.receives(now, guard, opens, samplePaths(own, ruleOf(guard))...)
@@ -170,7 +181,7 @@ func (s moveSearch) tryFurtherHosts() {
 		onAllHosts.Hosts = nil
 		isCovered := func(rule *routing.Rule) bool {
 			guard := routeOf(rule)
-			return guard.Spec.Hosts != nil && guards(guard) && selection.ShareBackend(guard, now) && s.loss(guard, now) != "" && rule.Outline().Overlaps(own.Outline())
+			return guard.Spec.Hosts != nil && guards(guard) && s.reachesOldBackend(guard, now) && s.loss(guard, now) != "" && rule.Outline().Overlaps(own.Outline())
 		}
 		// The finding names a guard of the route's own hosts, if there is one.
 		for _, guard := range append(s.near(s.RoutesBefore.Served, own, isCovered), s.near(s.RoutesBefore.Served, &onAllHosts, isCovered)...) {
@@ -195,7 +206,7 @@ func (s moveSearch) opensByHost(guard, open *plan.Route) bool {
 		}
 		for _, host := range either(open.Spec.Hosts, nil) {
 			q.Host = sampleHost(host)
-			wasOpen := selection.ShareBackend(routeOf(s.RoutesBefore.Served.Match(q).Rule), guard)
+			wasOpen := s.sharedBackend(routeOf(s.RoutesBefore.Served.Match(q).Rule), guard)
 			if !wasOpen && sameKey(checkedBy(&s.RoutesAfter, q), open) && s.compare(q, guard, open) {
 				return true
 			}

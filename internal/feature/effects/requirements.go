@@ -21,7 +21,7 @@ func refusedRoutes(c *Change) (found []effect) {
 	}
 	for r := range c.routes(c.affectsRequirements()) {
 		for _, related := range c.Requirements.Of(r) {
-			field := related.NeverMetBy(requirement.NewRoute(c.After.Settings, r))
+			field := related.NeverMetBy(requirement.NewRoute(c.After, r))
 			if field == "" || !related.All || !related.Enforced() || !hasContent(r) {
 				continue
 			}
@@ -41,7 +41,7 @@ func unprotectedAddresses(c *Change) (found []effect) {
 		return nil
 	}
 	for r := range c.routes(slices.ContainsFunc(c.changes, c.Requirements.DependsOn)) {
-		for _, cluster := range r.Forwards() {
+		for _, cluster := range c.After.ClustersOf(r) {
 			for _, missing := range c.Requirements.Missing(cluster) {
 				problem := fmt.Sprintf("is not protected by requirement %q, because it lists an address that the protected service only announces", missing.ID)
 				found = append(found, keyEffect(r.Key, problem, missing.Key))

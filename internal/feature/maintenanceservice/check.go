@@ -57,7 +57,7 @@ func (s *Service) CheckSplits(w Window) (notices []spec.Fault) {
 
 // openParts returns the clusters that still get requests of a route, if its split includes the given cluster.
 func openParts(r *plan.Route, cluster string, closed map[string]bool) (open []string) {
-	isCluster := func(part *plan.Cluster) bool { return part.ID == cluster }
+	isCluster := func(part *plan.ClusterRef) bool { return part.ID == cluster }
 	if !slices.ContainsFunc(r.Forwards(), isCluster) {
 		return nil
 	}

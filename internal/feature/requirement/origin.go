@@ -40,7 +40,7 @@ func leadsOnlyTo(c *plan.Cluster, origin spec.Address) bool {
 			return false
 		}
 	}
-	return len(c.Destinations) > 0
+	return len(c.Destinations) > 0 && c.Layer != plan.LayerAnnounced // the next instance may have any address
 }
 
 // discovers reports whether a cluster has the instances of the Kubernetes Service and the port that origin names.

@@ -25,8 +25,8 @@ type Route struct {
 }
 
 // NewRoute takes a route that is not blocked.
-func NewRoute(settings *plan.Settings, planned *plan.Route) *Route {
-	r := &Route{Route: planned}
+func NewRoute(p *plan.Plan, planned *plan.Route) *Route {
+	r, settings := &Route{Route: planned}, p.Settings
 	if settings.Auth != nil {
 		provider := settings.Auth.Providers[spec.Name(r.provider())]
 		r.verifiesProofs = provider != nil && provider.DPoP
@@ -42,7 +42,7 @@ func NewRoute(settings *plan.Settings, planned *plan.Route) *Route {
 	}
 	address, target := auth.URL.Split()
 	r.AuthTarget = []byte(cmp.Or(string(auth.Path), target))
-	origin := originOf(planned.Auth, string(auth.FromRequest["Host"]))
+	origin := originOf(p.Resolve(planned.Auth), string(auth.FromRequest["Host"]))
 	field := misstatingField(r.Spec, origin != "")
 	if field == "" {
 		r.service = cmp.Or(origin, string(address)+string(auth.Cluster)) + string(r.AuthTarget)
@@ -124,7 +124,7 @@ func (s *Set) Of(route *plan.Route) (found []Relation) {
 	}
 	sent, forwarded := pathsOf(route.Spec)
 	var named, protected []string
-	for _, c := range route.Forwards() {
+	for _, c := range s.plan.ClustersOf(route) {
 		named = append(named, c.ID)
 		protected = append(protected, s.ProtectedAs(c)...)
 	}

@@ -35,7 +35,7 @@ func (t *Table) Effective(d Decision) *plan.Route {
 	}
 	r := d.Route
 	// Only the first standby adds its access rules and its prefix. A request that can't reach it moves on to those that fit them.
-	for i, s := range d.Route.Cluster.Standbys() {
+	for i, s := range t.Plan.Resolve(d.Route.Cluster).Standbys() {
 		fits := s.IsCoveredBy(r) && s.HasPrefixOf(r)
 		if d.Standbys&(1<<i) != 0 && (r == d.Route || fits) {
 			r = t.Plan.WithStandby(r, s)

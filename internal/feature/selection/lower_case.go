@@ -55,7 +55,7 @@ func (t *Table) evades(d, other Decision) bool {
 	}
 	// A route that refuses all requests hides a path of any backend, and the backend of an invalid route is unknown.
 	guardsAny := demand.Closes(other.Route.Spec) || (other.Route.Blocked && other.Route.Restricted)
-	result := guardsAny || (t.isStricter(other, d) && ShareBackend(d.Route, other.Route))
+	result := guardsAny || (t.isStricter(other, d) && ShareBackend(t.Plan.ClustersOf(d.Route), t.Plan.ClustersOf(other.Route)))
 	t.Cache.evades.Store(pair, result)
 	return result
 }
@@ -78,18 +78,18 @@ func admitsStrangers(r *plan.Route) bool {
 	return !r.Blocked && !needsToken && r.Spec.AdmitsStrangers()
 }
 
-// ShareBackend reports whether two routes forward to the same named cluster or address. nil has no backend.
-func ShareBackend(a, b *plan.Route) bool {
+// ShareBackend reports whether two results of Plan.ClustersOf have a named cluster or an address in common.
+func ShareBackend(a, b []*plan.Cluster) bool {
 	addresses := map[spec.Address]bool{}
-	for _, c := range a.Forwards() {
-		if c.Named && slices.ContainsFunc(b.Forwards(), func(other *plan.Cluster) bool { return other.Named && other.ID == c.ID }) {
+	for _, c := range a {
+		if c.Named && slices.ContainsFunc(b, func(other *plan.Cluster) bool { return other.Named && other.ID == c.ID }) {
 			return true
 		}
 		for _, d := range c.Destinations {
 			addresses[d.Address] = true
 		}
 	}
-	return slices.ContainsFunc(b.Forwards(), func(c *plan.Cluster) bool {
+	return slices.ContainsFunc(b, func(c *plan.Cluster) bool {
 		return slices.ContainsFunc(c.Destinations, func(d plan.Destination) bool { return addresses[d.Address] })
 	})
 }

@@ -138,12 +138,12 @@ func (t *Table) guardWithQuota(d Decision) (found *plan.Route) {
 // because these rules don't apply to the others. Nor are they chosen for the trial of an elected instance, which would never
 // recover if these rules rejected all its clients. Those with their own prefix come last.
 func (t *Table) standbys(q *routing.Request, r *Result) uint64 {
-	all := r.Route.Cluster.Standbys()
-	if all == nil || t.HealthOf == nil {
+	ref := r.Route.Cluster
+	if ref == nil || !ref.HasSubsets || t.Plan.Counts.WithStandby == 0 || t.HealthOf == nil {
 		return 0
 	}
-	health := t.HealthOf(r.Rule)
-	if health == nil {
+	all, health := t.Plan.Resolve(ref).Standbys(), t.HealthOf(r.Rule)
+	if all == nil || health == nil {
 		return 0
 	}
 	var covered, stricter, ownPrefix uint64

@@ -1,0 +1,121 @@
+package plan
+
+import (
+	"reflect"
+	"slices"
+
+	"grapevine/gateway/spec"
+)
+
+// ClusterRef is a route's reference to a cluster. It has no destinations, so the route stays the same when an instance
+// comes or goes. Plan.Resolve returns the cluster with the destinations that it has in a plan.
+type ClusterRef struct {
+	ID     string
+	Policy *spec.Cluster
+	Named  bool
+	// HasSubsets is set if a request's version or endpoint, or a standby, may limit the choice of destinations.
+	HasSubsets bool
+
+	protectsEndpoints bool     // an endpoint requires a token
+	own               *Cluster // the cluster itself, unless it is named
+}
+
+// withRef completes a cluster whose destinations are known.
+func (c *Cluster) withRef() *Cluster {
+	ref := &ClusterRef{ID: c.ID, Policy: c.Policy, Named: c.Named, HasSubsets: c.Policy.Versions.HeaderName() != "" || c.Standbys() != nil}
+	for _, d := range c.Destinations {
+		if d.Endpoints != nil {
+			ref.HasSubsets = true
+			ref.protectsEndpoints = ref.protectsEndpoints || d.Endpoints.NeedsTokens
+		}
+	}
+	if !c.Named {
+		ref.own = c
+	}
+	c.Ref = ref
+	return c
+}
+
+// Resolve returns the cluster to which one of the plan's routes refers. It returns nil for nil.
+func (p *Plan) Resolve(ref *ClusterRef) *Cluster {
+	switch {
+	case ref == nil:
+		return nil
+	case ref.Named:
+		return p.Verdicts.Get(ClusterPrefix + ref.ID).GetCluster()
+	}
+	return ref.own
+}
+
+// ClustersOf returns the clusters to which one of the plan's routes forwards its requests. r may be nil.
+func (p *Plan) ClustersOf(r *Route) (clusters []*Cluster) {
+	for _, ref := range r.Forwards() {
+		clusters = append(clusters, p.Resolve(ref))
+	}
+	return clusters
+}
+
+// updateCluster validates a cluster, and returns the keys of the routes that must then be validated again.
+func (p *planner) updateCluster(key string) (routes []string) {
+	old, v := p.verdictEdit.Get(key).GetCluster(), p.validateCluster(key)
+	p.record(key, v)
+	now := v.GetCluster()
+	if now != nil {
+		now.withRef()
+	}
+	if !sameForRoutes(old, now) {
+		return p.usersOf(IDOf(key), RoutePrefix)
+	}
+	now.Ref = old.Ref
+	if !sameSource(old, now) {
+		routes = p.usersOf(key, RoutePrefix)
+	}
+	if own := RoutePrefix + now.ID; slices.Contains(p.verdictEdit.Get(own).dependencies(), now.ID) {
+		routes = append(routes, own) // it may copy the cluster, or compete with its destinations
+	}
+	return routes
+}
+
+// sameForRoutes reports whether two versions of a named cluster agree in everything that all its routes depend on. Either
+// may be nil. The destinations of a formed cluster count, because the review of a write starts from the changed routes.
+func sameForRoutes(a, b *Cluster) bool {
+	if a == nil || b == nil || a.formed || b.formed {
+		return false
+	}
+	return *a.Ref == *b.Ref && a.Blocked == b.Blocked && a.guarded == b.guarded && reflect.DeepEqual(a.claims, b.claims)
+}
+
+// sameSource reports whether two versions of a cluster get their destinations from the same source, and both have
+// some or none. For example, that is false when the first instance of a service arrives, and true for the second one.
+func sameSource(a, b *Cluster) bool {
+	return a.Layer == b.Layer && (len(a.Destinations) == 0) == (len(b.Destinations) == 0)
+}
+
+// dependOnSources records that a route must be validated again if sameSource is false for one of its clusters. Few
+// routes need that: the source decides who gets secrets, copies and authentication requests, and who gets an optional share.
+func (p *planner) dependOnSources(r *spec.Route) {
+	hasSecrets := r.SecretHeaders() != nil
+	depend := func(id spec.ClusterID, needed bool) {
+		if id != "" && needed {
+			p.depends(ClusterPrefix + string(id))
+		}
+	}
+	depend(r.Cluster, hasSecrets)
+	for _, share := range r.Split {
+		depend(share.Cluster, hasSecrets || share.Optional)
+	}
+	if r.Mirror != nil {
+		depend(r.Mirror.Cluster, true)
+	}
+	if r.ForwardAuth != nil {
+		depend(r.ForwardAuth.Cluster, true)
+	}
+}
+
+// dependencies returns Looked. v may be nil.
+func (v *Verdict) dependencies() []string {
+	if v == nil {
+		return nil
+	}
+	return v.Looked
+}
