@@ -88,6 +88,9 @@ func measure(ctx context.Context, args []string, out io.Writer) error {
 	if err := o.table(ctx, out, destinationColumns, []row{{"a new destination", measureDestination}}, o.routes); err != nil {
 		return err
 	}
+	if err := o.table(ctx, out, serviceColumns, serviceChanges, o.routes); err != nil {
+		return err
+	}
 	if err := o.table(ctx, out, objectColumns, objects, o.objects); err != nil {
 		return err
 	}

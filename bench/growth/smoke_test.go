@@ -32,7 +32,10 @@ func TestSmallRun(t *testing.T) {
 			t.Errorf("no row %q with the agent's memory in:\n%s", want, &out)
 		}
 	}
-	for _, want := range []string{"one key | 20", "a new destination | 20", "entries of one list | 3", "policies with a quota | 3"} {
+	for _, want := range []string{
+		"one key | 20", "a new destination | 20", "an instance comes | 20", "a maintenance begins or ends | 20",
+		"entries of one list | 3", "policies with a quota | 3", "with wildcard names | 3", "a third ignore case | 3",
+	} {
 		if !regexp.MustCompile(regexp.QuoteMeta(want) + ` \| [0-9.]+ m?s \|`).MatchString(out.String()) {
 			t.Errorf("no row %q with a time in:\n%s", want, &out)
 		}

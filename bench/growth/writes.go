@@ -8,9 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -64,19 +61,24 @@ func measureWrites(ctx context.Context, a *agent, n int) (cells []string, _ erro
 
 var destinationColumns = []string{"write of a cluster", "routes", "duration", "CPU time"}
 
-// measureDestination returns the medians for adding a destination to the cluster of n routes, two thirds of them restricted.
-func measureDestination(ctx context.Context, a *agent, n int) ([]string, error) {
+// mixedRoutes returns a file with n routes to the cluster app. Two thirds of them are restricted, and a third ignores case.
+func mixedRoutes(n int, backend string) string {
 	parts := []string{
 		`/{**rest}", credentials: {apiKey: {}}`,
 		`/docs", allowAnonymous: true`,
 		`/admin/{**rest}", credentials: {apiKey: {}}, ipAllowList: [10.0.0.0/8], caseInsensitive: true`,
 	}
-	config := fmt.Appendf(nil, "clusters:\n  app: {destinations: {a: %q}}\nroutes:\n", a.backend)
+	config := fmt.Appendf(nil, "clusters:\n  app: {destinations: {a: %q}}\nroutes:\n", backend)
 	for i := range n {
 		config = fmt.Appendf(config, "  r%d: {hosts: [api.example.test, '*.example.test'], cluster: app, path: \"/s%d%s}\n", i, i/len(parts), parts[i%len(parts)])
 	}
+	return string(config)
+}
+
+// measureDestination returns the medians for adding a destination to the cluster of mixedRoutes.
+func measureDestination(ctx context.Context, a *agent, n int) ([]string, error) {
 	m := &meter{agent: a}
-	m.begin(ctx, string(config))
+	m.begin(ctx, mixedRoutes(n, a.backend))
 	destinations := map[string]string{"a": a.backend}
 	var elapsed, cpu []time.Duration
 	for i := range a.writes {
@@ -100,51 +102,4 @@ func (a *agent) put(ctx context.Context, key string, value any) error {
 	put := map[string]any{"put": map[string]any{"key": "gateway/" + key, "value": value}}
 	_, err := a.call(ctx, http.MethodPost, "/v1/txn", map[string]any{"then": []any{put}})
 	return err
-}
-
-var commandColumns = []string{"command", "number", "duration"}
-
-var commands = []row{
-	{"config apply, entries of one list", measureList},
-	{"consumers usage --all, policies with a quota", measureUsage},
-}
-
-func measureList(ctx context.Context, a *agent, n int) ([]string, error) {
-	text := []byte("routes:\n  r:\n    path: /\n    respond: {}\n    ipDenyList:\n")
-	for i := range n {
-		text = fmt.Appendf(text, "    - 10.%d.%d.%d/32\n", i>>16, i>>8&255, i&255)
-	}
-	file := filepath.Join(a.home, "list.yaml")
-	if err := os.WriteFile(file, text, 0o600); err != nil {
-		return nil, err
-	}
-	if _, err := a.start(ctx, "routes: {}"); err != nil {
-		return nil, err
-	}
-	return a.timeCommand(ctx, "config", "apply", "-f", file, "--yes")
-}
-
-// measureUsage lists the counts of n policies, each of which has counted one request.
-func measureUsage(ctx context.Context, a *agent, n int) ([]string, error) {
-	routes, policies := []byte("routes:\n"), []byte("policies:\n")
-	for i := range n {
-		routes = fmt.Appendf(routes, "  r%d: {path: /s%d/x, backends: [%q], limits: {rate: p%d}}\n", i, i, a.backend, i)
-		policies = fmt.Appendf(policies, "  p%d: {by: all, quota: {limit: 10}}\n", i)
-	}
-	if _, err := a.start(ctx, string(routes)+string(policies)); err != nil {
-		return nil, err
-	}
-	if err := a.requestEach(ctx, n); err != nil {
-		return nil, err
-	}
-	return a.timeCommand(ctx, "consumers", "usage", "--all")
-}
-
-func (a *agent) timeCommand(ctx context.Context, args ...string) ([]string, error) {
-	cmd := exec.CommandContext(ctx, a.agent, append(args, "--addr", "unix://"+filepath.Join(a.home, "agent.sock"))...)
-	began := time.Now()
-	if said, err := cmd.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("%w: %.500s", err, said)
-	}
-	return []string{seconds(time.Since(began))}, nil
 }
