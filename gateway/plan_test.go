@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -140,6 +141,12 @@ func samePlan(t *rapid.T, got, want *plan.Plan) {
 	for key, v := range want.Verdicts.Under("") {
 		if now := got.Verdicts.Get(key); now == nil || now.Sum != v.Sum || now.Good != nil && v.Good != nil && now.Good.Rev != v.Good.Rev {
 			t.Fatalf("%s: %+v; want %+v", key, now, v)
+		}
+	}
+	for _, c := range want.Verdicts.Under(plan.RoutePrefix) {
+		addresses := plan.AddressesOf(want.ClustersOf(c.Route))
+		if g, w := got.RoutesNear(addresses, ""), want.RoutesNear(addresses, ""); !slices.Equal(g, w) {
+			t.Fatalf("the routes near %v are %v; want %v", addresses, g, w)
 		}
 	}
 	if got.Verdicts.Len() != want.Verdicts.Len() || got.Versions.Len() != want.Versions.Len() || got.Troubled.Len() != want.Troubled.Len() {

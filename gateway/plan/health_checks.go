@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -86,10 +87,7 @@ func (c *writeCheck) foreignCheckSecret(k writtenKey) string {
 
 // checkedAddresses returns the addresses, other than the destinations' own, at which a key's destinations are checked.
 func checkedAddresses(v *Verdict) (targets []spec.Address) {
-	c := v.Cluster
-	if v.Route != nil && v.Route.Cluster != nil && !v.Route.Cluster.Named {
-		c = v.Route.Cluster.own
-	}
+	c := cmp.Or(v.ownCluster(), v.Cluster)
 	if c == nil {
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/selection"
 )
 
@@ -40,13 +41,17 @@ func (s *Service) CheckUse(w Window) []spec.Fault {
 // its client doesn't own.
 func (s *Service) CheckSplits(w Window) (notices []spec.Fault) {
 	table := s.node.Gateway.Table()
+	p := table.ChangeSince(table).After
+	if p.Counts.Splitting == 0 {
+		return nil
+	}
 	closed := map[string]bool{w.Cluster: true}
 	for _, other := range table.Maintenance() {
 		if other.State == gateway.MaintenanceOn {
 			closed[other.Cluster] = true
 		}
 	}
-	for _, v := range table.ChangeSince(table).After.Verdicts.Under(plan.RoutePrefix) {
+	for _, v := range p.Verdicts.Under(plan.RoutePrefix) {
 		if open := openParts(v.Route, w.Cluster, closed); len(open) > 0 {
 			problem := "still sends requests to " + escape.CutList(open, 5) + "; put each part that your work affects under maintenance too"
 			notices = append(notices, spec.Fault{Key: v.Route.Key, Field: "split", Problem: problem})
@@ -109,9 +114,9 @@ func (s *Service) CheckHold(ctx context.Context, w Window, m spec.Maintenance, i
 	table := s.node.Gateway.Table()
 	p := table.ChangeSince(table).After
 	c.checkEdge(p.Settings.Edge.WithProfile())
-	for _, v := range p.Verdicts.Under(plan.RoutePrefix) {
-		if v.Route.Forwards() != nil {
-			c.checkLimits(v.Route)
+	for id := range xslices.ByKey(c.load.Routes) {
+		if r := p.Verdicts.Get(plan.RoutePrefix + id).GetRoute(); r.Forwards() != nil {
+			c.checkLimits(r)
 		}
 	}
 	if len(missing) > 0 {
