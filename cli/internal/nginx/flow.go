@@ -156,19 +156,16 @@ func (c *converter) enter(f flow, l location) {
 	case l.addsSlash:
 		c.redirect(f, l.directive, nginxconf.Redirection{Status: 301, To: escape(l.text) + "/", KeepsQuery: true})
 	default:
-		c.run(f, l.script(), c.serve)
+		c.runLocation(f)
 	}
 }
 
-// serve continues a flow after the script of its location.
-func (c *converter) serve(f flow) {
-	if f.rewrite != nil && f.rewrite.relocates {
-		c.locate(f.relocated())
-		return
-	}
+// runLocation continues a flow with the script of its location. nginx chooses the block of limit_except before that,
+// so the methods that it doesn't list skip the script.
+func (c *converter) runLocation(f flow) {
 	limit := single(f.at.own["limit_except"])
 	if limit == nil {
-		c.content(f)
+		c.run(f, f.at.script(), c.serve)
 		return
 	}
 	var listed conditions
@@ -179,9 +176,18 @@ func (c *converter) serve(f flow) {
 		}
 	}
 	if part, some := f.and(listed); some {
-		c.content(part)
+		c.run(part, f.at.script(), c.serve)
 	}
 	c.content(f.in(c.newScope(limit, f.at.scope)))
+}
+
+// serve continues a flow after the script of its location.
+func (c *converter) serve(f flow) {
+	if f.rewrite != nil && f.rewrite.relocates {
+		c.locate(f.relocated())
+		return
+	}
+	c.content(f)
 }
 
 // content adds the rules that forward the requests of a flow, or respond with files.
