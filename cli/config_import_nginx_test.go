@@ -209,3 +209,27 @@ func TestImportOfNginxWarnsOfCachedDownloads(t *testing.T) {
 		}
 	}
 }
+
+func TestImportedAliasBypassesOnlyRestrictions(t *testing.T) {
+	const site = `server { listen 80; %s
+		location / { proxy_pass http://a.invalid; }
+		location /robots.txt { alias /www/robots.txt; }
+		location /static { alias /www/files; }
+		location /static2 { proxy_pass http://b.invalid; }
+		location ~ \.php$ { proxy_pass http://b.invalid; } }`
+	for more, want := range map[string]bool{
+		"":                                  false,
+		"allow 10.0.0.0/8; deny all;":       false,
+		"location /hidden/ { return 404; }": true,
+		"location /private { alias /www/private; allow 10.0.0.0/8; deny all; }": true,
+	} {
+		result, err := nginx.Convert([]spec.Input{{Name: "site.conf", Data: fmt.Appendf(nil, site, more)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		file, _ := validImport(t, result)
+		if findings := fmt.Sprint(gateway.LintFile(file)); strings.Contains(findings, "bypasses") != want {
+			t.Errorf("with %q, the findings are %s", more, findings)
+		}
+	}
+}

@@ -140,7 +140,10 @@ func (c *converter) static(f flow, tried files) {
 			part.paths.kind = exact
 		}
 		c.static(part, tried)
-		c.protect(f, respondWith(404))
+		c.protect(f, func(r *route) {
+			r.Respond = &spec.Respond{Status: 404}
+			r.AllowAnonymous = true // it hides nothing, so the routes before it bypass nothing
+		})
 		return
 	}
 	if tried.index == "" && (f.rewrite == nil || f.rewrite.result.kind != exact) {

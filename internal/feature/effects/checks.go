@@ -53,7 +53,10 @@ func (c *checks) loses(other *checks, counted demand.Loss) bool {
 // addsTo reports whether c keeps out strangers in a way that other doesn't. Neither is then the stricter one.
 func (c *checks) addsTo(other *checks) bool { return other.loses(c, demand.ReviewOfAlternatives) }
 
-func closes(r *plan.Route) bool { return demand.Closes(r.Spec) }
+// closes reports whether a route exists to refuse its requests. A 404 that is marked as public hides nothing.
+func closes(r *plan.Route) bool {
+	return demand.Closes(r.Spec) && !(isPublic(r) && r.Spec.Respond.Status == 404)
+}
 
 // hasContent reports whether a route answers with more than an error or a redirect.
 func hasContent(r *plan.Route) bool {
