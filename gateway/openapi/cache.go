@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway/action"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/bounded"
 )
 
 const (
@@ -171,7 +172,8 @@ func (c *Cache) keep(d *cached, data []byte) error {
 		}
 	}
 	errFull := fmt.Errorf("the documents of all services would exceed the limit of %d MiB or %d values", maxKept>>20, maxKeptValues)
-	if bytes > maxKept || values+min(maxValues, spec.CountValues(data)) > maxKeptValues {
+	written, _ := bounded.CountValues(data)
+	if bytes > maxKept || values+min(maxValues, written) > maxKeptValues {
 		return errFull
 	}
 	parsed, err := newSource(data)

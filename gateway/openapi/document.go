@@ -15,6 +15,7 @@ import (
 	"golang.org/x/text/transform"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/bounded"
 )
 
 // Documents are generic JSON values, so that unknown fields and extensions are kept.
@@ -44,7 +45,7 @@ func parse(data []byte) (document, error) {
 	var value any
 	var err error
 	data, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
-	if spec.CountValues(data) > maxValues {
+	if values, _ := bounded.CountValues(data); values > maxValues {
 		return nil, fmt.Errorf("the document has more than %d values, which is the limit", maxValues)
 	}
 	if text := bytes.TrimLeft(data, " \t\r\n"); bytes.HasPrefix(text, []byte("{")) {

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"grapevine/gateway/spec"
+	"grapevine/internal/base/bounded"
 	"grapevine/internal/base/xslices"
 )
 
@@ -14,7 +14,7 @@ import (
 type source struct {
 	document
 	bytes      int    // as fetched
-	values     int    // see spec.CountValues; aliases count as what they stand for
+	values     int    // see bounded.CountValues; aliases count as what they stand for
 	base       string // the path of its first server
 	operations []operation
 	tags       map[string]any      // by name
@@ -38,7 +38,8 @@ func newSource(data []byte) (*source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &source{document: d, bytes: len(data), values: max(spec.CountValues(data), countValues(object(d))), tags: map[string]any{}, children: map[string][]string{}}
+	written, _ := bounded.CountValues(data)
+	s := &source{document: d, bytes: len(data), values: max(written, countValues(object(d))), tags: map[string]any{}, children: map[string][]string{}}
 	for _, tag := range asList(d["tags"]) {
 		if name := asText(asObject(tag)["name"]); s.tags[name] == nil {
 			s.tags[name] = tag

@@ -150,6 +150,9 @@ func (r *fileReader) byRouteID(t *syntax.Tree) *syntax.Tree {
 	}
 	routes := &syntax.Tree{Kind: syntax.Dict, At: t.At}
 	for i, item := range t.Items {
+		if r.stops(item.At) {
+			break
+		}
 		if item = r.convertType(item, i, len(t.Items)); item == nil {
 			continue
 		}

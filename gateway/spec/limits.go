@@ -38,38 +38,6 @@ func (d *decoder) stop(at syntax.Place, path, problem string, args ...any) {
 	d.faults, d.stopped = append(d.faults, d.note(at, path, "", fmt.Sprintf(problem, args...))), true
 }
 
-// CountValues estimates how many values a document has, without the memory that parsing them takes. In JSON, it counts the
-// commas and brackets outside of texts. In other formats it also counts those in texts, since only a parser can find these.
-func CountValues(data []byte) int {
-	if json.Valid(data) {
-		return CountJSON(data, jsonDepth)
-	}
-	var values, opened, closed, quotes int
-	before := byte('\n')
-	for i, c := range data {
-		switch c {
-		case ',':
-			values++
-		case '[', '{':
-			opened++
-		case ']', '}':
-			closed++
-		case '"', '\'':
-			quotes++
-		case ':', '-':
-			if i+1 == len(data) || data[i+1] <= ' ' {
-				values++
-			}
-		case '#', '&', '*', '!', '?', '|', '>', '%', '.': // these begin a token
-			if before <= ' ' || before == ',' {
-				values++
-			}
-		}
-		before = c
-	}
-	return max(values+max(opened, closed), quotes/2)
-}
-
 // CountJSON returns about the number of values in the outer levels of JSON. The fields of the root are on level 1.
 func CountJSON(data []byte, levels int) int {
 	values, _ := scanJSON(data, levels)

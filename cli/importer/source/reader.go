@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	maxValues = 2_000_000 // of a file, see spec.CountValues
+	maxValues = 2_000_000 // of a file, see bounded.CountValues
 	// These limits end the expansion of YAML aliases that contain themselves, or that multiply at each level.
 	maxDepth   = 64
 	maxAliased = 1_000_000 // values in addition to those that are written out
@@ -83,7 +83,10 @@ var (
 )
 
 func (n *Node) parse(text string) {
-	values := spec.CountValues([]byte(text))
+	values, denseLine := bounded.CountValues([]byte(text))
+	if n.isDense(denseLine) {
+		return
+	}
 	if values > maxValues {
 		n.exceed(fmt.Sprintf("has more than %d values, which is the limit", maxValues))
 		return
@@ -101,6 +104,15 @@ func (n *Node) parse(text string) {
 	default:
 		n.parseYAML(text)
 	}
+}
+
+// isDense reports whether bounded.CountValues has returned a line, and then records that as the exceeded limit.
+func (n *Node) isDense(line int) bool {
+	if line > 0 {
+		n.Line = line
+		n.exceed(bounded.TooDense)
+	}
+	return line > 0
 }
 
 // exceed records that the file of n exceeds a limit.

@@ -8,12 +8,20 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
+
+	"grapevine/internal/base/bounded"
 )
 
 // longKey matches a key with more than maxDepth parts. The decoder would create a map for each.
 var longKey = regexp.MustCompile(`(?:\.[ \t]*(?:[\w-]+|"(?:[^"\\\n]|\\.)*"|'[^'\n]*')[ \t]*){` + strconv.Itoa(maxDepth) + `}`)
 
+// partsAsItems lets each part of a key count as a value.
+var partsAsItems = strings.NewReplacer("=", ",", ".", ",")
+
 func (n *Node) parseTOML(data []byte) {
+	if _, line := bounded.CountValues([]byte(partsAsItems.Replace(string(data)))); n.isDense(line) {
+		return
+	}
 	if longKey.Match(data) {
 		n.exceed(tooDeep)
 		return

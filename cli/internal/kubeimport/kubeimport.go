@@ -16,6 +16,8 @@ import (
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/yamltext"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 	"grapevine/internal/feature/kubernetes/kuberoutes/all"
 	"grapevine/internal/feature/kubernetes/kuberoutes/ingress"
@@ -75,11 +77,20 @@ func (r *reader) read(input spec.Input) error {
 	if err != nil {
 		return err
 	}
+	switch values, denseLine := bounded.CountValues([]byte(text)); {
+	case denseLine > 0:
+		return fmt.Errorf("line %d: %s", denseLine, bounded.TooDense)
+	case values > spec.MaxFileValues:
+		return fmt.Errorf("has more than %d values, which is the limit: split the file", spec.MaxFileValues)
+	}
 	for decoder := yaml.NewDecoder(strings.NewReader(text)); ; {
 		var document yaml.Node
 		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
+			return err
+		}
+		if err := yamltext.CheckNames(&document); err != nil {
 			return err
 		}
 		quoteKeys(&document)

@@ -46,3 +46,21 @@ func Fields(n *yaml.Node, depth int, spend func(n *yaml.Node, depth int) error, 
 
 // Resolve returns the node that n stands for.
 func Resolve(n *yaml.Node) *yaml.Node { return cmp.Or(n.Alias, n) }
+
+// CheckNames returns an error if a mapping in n repeats a name. Call it before n.Decode, which keeps a message for each
+// pair of equal names, and so takes quadratic memory.
+func CheckNames(n *yaml.Node) error {
+	seen := map[string]bool{}
+	for i, child := range n.Content {
+		if n.Kind == yaml.MappingNode && i%2 == 0 {
+			if seen[child.Value] {
+				return fmt.Errorf("line %d: the name %.40q is repeated: remove one", child.Line, child.Value)
+			}
+			seen[child.Value] = true
+		}
+		if err := CheckNames(child); err != nil {
+			return err
+		}
+	}
+	return nil
+}

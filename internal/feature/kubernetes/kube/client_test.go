@@ -149,11 +149,12 @@ func TestInvalidKubeconfig(t *testing.T) {
 		wantError(t, err, c.want, f.dir)
 	}
 	for content, want := range map[string]string{
-		"":                   "current-context is not set",
-		"current-context: x": `context "x" is not defined`,
-		"{current-context: x, contexts: [{name: x, context: {cluster: c}}]}":                                 `cluster "c" is not defined`,
+		"": "current-context is not set",
+		"a: [" + strings.Repeat("a,", 1<<20) + "]":                           "line 1: too many short values",
+		"current-context: x":                                                 `context "x" is not defined`,
+		"{current-context: x, contexts: [{name: x, context: {cluster: c}}]}": `cluster "c" is not defined`,
 		"{current-context: x, contexts: [{name: x, context: {cluster: c, user: u}}], clusters: [{name: c}]}": `user "u" is not defined`,
-		strings.Repeat("#", maxKubeconfig+1):                                                                 "limit of 8 MiB",
+		strings.Repeat("#", maxKubeconfig+1): "limit of 8 MiB",
 	} {
 		_, err := Load(f.write("config", content))
 		wantError(t, err, want)
@@ -353,4 +354,13 @@ func FuzzKubeconfig(f *testing.F) {
 			_ = check(k.Clusters[0].Cluster, k.Users[0].User)
 		}
 	})
+}
+
+func TestRepeatedNamesOfKubeconfigTakeLittleMemory(t *testing.T) {
+	var err error
+	took := testutil.Allocated(func() { _, err = parseKubeconfig([]byte(strings.Repeat("a: 1\n", 2000)), "") })
+	wantError(t, err, "line 2: ", "a repeated field")
+	if took > 20<<20 {
+		t.Errorf("it has allocated %d MiB", took>>20)
+	}
 }

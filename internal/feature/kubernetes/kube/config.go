@@ -20,6 +20,7 @@ import (
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/base/secrettext"
 	"grapevine/internal/base/xslices"
+	"grapevine/internal/base/yamltext"
 )
 
 const (
@@ -153,10 +154,18 @@ var lineNumber = regexp.MustCompile(`line \d+: `)
 // parseKubeconfig makes the paths in the file relative to dir.
 func parseKubeconfig(data []byte, dir string) (k kubeconfig, err error) {
 	data, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
-	if value := any(nil); json.Unmarshal(data, &value) == nil {
-		data, _ = json.MarshalIndent(value, "", " ") // without the escape \/, which the YAML parser rejects
+	if _, denseLine := bounded.CountValues(data); denseLine > 0 {
+		return k, fmt.Errorf("line %d: %s", denseLine, bounded.TooDense)
 	}
-	if err := yaml.Unmarshal(data, &k); err != nil {
+	if value := any(nil); json.Unmarshal(data, &value) == nil {
+		data, _ = json.MarshalIndent(value, "", "") // without the escape \/, which the YAML parser rejects
+	}
+	var document yaml.Node
+	err = cmp.Or(yaml.Unmarshal(data, &document), yamltext.CheckNames(&document))
+	if err == nil {
+		err = document.Decode(&k)
+	}
+	if err != nil {
 		// The parser's message may quote a credential.
 		return k, fmt.Errorf("%sinvalid YAML or JSON, a repeated field, or a value of the wrong type", lineNumber.FindString(err.Error()))
 	}
