@@ -42,6 +42,15 @@ func (n *testNode) AllRequestCounts(yield func(string, gateway.RequestCounts) bo
 
 func (*testNode) ClusterCounts(func(gateway.ClusterUse, gateway.RequestCounts) bool) {}
 
+func (n *testNode) Cluster(id string) (gateway.LiveCluster, bool) {
+	for _, c := range n.Clusters() {
+		if c.ID == id {
+			return c, true
+		}
+	}
+	return gateway.LiveCluster{}, false
+}
+
 func (n *testNode) Clusters() []gateway.LiveCluster {
 	d := gateway.ForwardDestination{Address: "http://a", Health: n.health, Why: "status 500"}
 	return []gateway.LiveCluster{{ID: "shop", Breaker: &gateway.ForwardBreaker{State: "closed"}, Destinations: []gateway.ForwardDestination{d, d}}}

@@ -98,7 +98,7 @@ func (f *fixture) rebuild() {
 	for _, v := range f.plan.Verdicts.Under("") {
 		planned := v.Cluster
 		if v.Route != nil {
-			planned = v.Route.Cluster
+			planned = f.plan.Resolve(v.Route.Cluster)
 		}
 		if planned != nil && built[planned] == nil {
 			built[planned] = f.registry.Build(f.plan, planned, f.cluster(planned.ID))
@@ -147,7 +147,7 @@ func (f *fixture) getWhen(target string) (status int, retryAfter string) {
 	x.Reset(f.t.Context())
 	x.Request.Method, x.Request.Target, x.Request.Authority = "GET", []byte(target), []byte("h")
 	route := f.plan.Verdicts.Get(plan.RoutePrefix + target[1:]).Route
-	f.clusters[route.Cluster].Forward(x, new(NewPolicy(f.plan.Settings, route, route.Cluster)))
+	f.clusters[f.plan.Resolve(route.Cluster)].Forward(x, new(NewPolicy(f.plan.Settings, route, route.Cluster.Policy)))
 	defer x.Finish(nil)
 	return x.Response.Status, string(x.Response.Fields.Get("Retry-After"))
 }

@@ -199,7 +199,7 @@ func setMode(mode string, instances ...*instance) {
 // send starts a request, which change may modify.
 func (s *service) send(change ...func(*exchange.Exchange)) {
 	route := s.plan.Verdicts.Get(plan.RoutePrefix + "r").Route
-	c, policy := s.clusters[route.Cluster], NewPolicy(s.plan.Settings, route, route.Cluster)
+	c, policy := s.clusters[s.plan.Resolve(route.Cluster)], NewPolicy(s.plan.Settings, route, route.Cluster.Policy)
 	x := new(exchange.Exchange)
 	x.Reset(s.t.Context())
 	x.Request.Method, x.Request.Target = "GET", fmt.Append(nil, "/", s.sent.Add(1))
