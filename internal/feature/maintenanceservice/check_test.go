@@ -70,7 +70,7 @@ func TestOpenPartsOfASplit(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, share := range route.Spec.Split {
-			route.Split = append(route.Split, &plan.Cluster{ID: string(share.Cluster)})
+			route.Split = append(route.Split, &plan.ClusterRef{ID: string(share.Cluster)})
 		}
 		if got := strings.Join(openParts(route, "shop", closed), " "); got != want {
 			t.Errorf("%s: got %q, want %q", split, got, want)
