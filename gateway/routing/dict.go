@@ -50,6 +50,17 @@ var seed = maphash.MakeSeed()
 // hashOf is a variable so that tests can force collisions.
 var hashOf = func(key []byte) uint64 { return maphash.Bytes(seed, key) }
 
+// prefixHash returns a hash of a text that ignores ASCII case. A search computes it for all prefixes of a path in one pass.
+func prefixHash(text string) (hash uint64) {
+	for i := range len(text) {
+		hash = extendHash(hash, text[i])
+	}
+	return hash
+}
+
+// extendHash returns the prefixHash of a text that is longer by b. It is a step of FNV-1a.
+func extendHash(hash uint64, b byte) uint64 { return (hash ^ uint64(b|0x20)) * 1099511628211 }
+
 // find returns the index in slots at which the lowest bits of a hash belong, and their bit in used.
 func (b *branch[T]) find(hash uint64) (i int, bit uint16) {
 	bit = 1 << (hash % (1 << levelBits))

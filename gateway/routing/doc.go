@@ -6,5 +6,5 @@
 // The rules have a total order that doesn't depend on the request (candidate.compare). So a simple matcher can try
 // one candidate after another. The tests compare the faster Trie with such a matcher.
 //
-// Values of this package are immutable and safe for concurrent use.
+// Except for Edit and Neighbors, values of this package are immutable and safe for concurrent use.
 package routing

@@ -93,7 +93,7 @@ func (g *group) shadowing(c *candidate) *candidate {
 			}
 		}
 	}
-	return shadowing(g.expressions.all(), c)
+	return shadowing(g.expressions.get(prefixHash(c.rule.prefix)).all(), c)
 }
 
 // shadowing searches the templates that match every path that the segments match.

@@ -105,11 +105,23 @@ func (s *search) group(g *group, pattern []byte) {
 	}
 	s.host, s.compared = pattern, s.path
 	s.node(g.exact, s.path)
-	s.list(g.expressions)
+	if g.expressions != nil {
+		s.expressions(g)
+	}
 	if g.folded != nil {
 		var buffer [256]byte
 		s.compared = lower(s.path, buffer[:0])
 		s.node(g.folded, s.compared)
+	}
+}
+
+// expressions searches the rules with pathRegex whose literal prefix the path begins with.
+func (s *search) expressions(g *group) {
+	var hash uint64
+	s.list(g.expressions.get(hash))
+	for _, b := range s.Path[:min(len(s.Path), g.longest)] {
+		hash = extendHash(hash, b)
+		s.list(g.expressions.get(hash))
 	}
 }
 
@@ -159,7 +171,7 @@ func (s *search) matches(c *candidate) bool {
 		return false
 	}
 	if c.rule.Regex != nil {
-		return len(s.Path) >= len(c.pattern) && string(s.Path[:len(c.pattern)]) == c.pattern && c.rule.MatchesRegex(s.Path)
+		return c.rule.MatchesRegex(s.Path)
 	}
 	return c.matches(s.compared)
 }

@@ -53,7 +53,7 @@ func (r *Rule) Outline() spec.Template {
 	}
 	var t spec.Template
 	// The last segment of the prefix may be incomplete.
-	if segments := strings.Split(literalPrefix(r.Regex), "/"); len(segments) > 2 {
+	if segments := strings.Split(r.prefix, "/"); len(segments) > 2 {
 		for _, text := range segments[1 : len(segments)-1] {
 			t.Segments = append(t.Segments, spec.Segment{Kind: spec.Literal, Text: text})
 		}
@@ -101,7 +101,12 @@ func literalPrefix(re *regexp.Regexp) string {
 	read = func(part *syntax.Regexp) bool {
 		switch part.Op {
 		case syntax.OpLiteral:
-			prefix = append(prefix, part.Rune...)
+			for _, c := range part.Rune {
+				if c <= ' ' || c > '~' { // it may be a byte of a pattern, or have a case that only Unicode knows
+					return false
+				}
+				prefix = append(prefix, c)
+			}
 			return true
 		case syntax.OpConcat, syntax.OpCapture:
 			return !slices.ContainsFunc(part.Sub, func(sub *syntax.Regexp) bool { return !read(sub) })

@@ -19,39 +19,6 @@ func (t *Trie) ShadowedBy(rules []*Rule, limit int) []*Rule {
 	return v.found
 }
 
-// Near returns the rules that may share a host and a path with r, which need not be in t. It may return further rules.
-func (t *Trie) Near(r *Rule) (near []*Rule) {
-	v := &victims{limit: 1, wide: true, wider: true, fold: r.Fold || r.Regex != nil}
-	seen := map[*Rule]bool{}
-	v.covers = func(d *candidate) bool {
-		if !seen[d.rule] {
-			near = append(near, d.rule)
-		}
-		if len(r.Hosts) > 1 || len(d.rule.Hosts) > 1 { // it may be found again for each host
-			seen[d.rule] = true
-		}
-		return false
-	}
-	segments := r.Outline().Segments
-	search := func(g *group) {
-		if g != nil {
-			v.node(g.exact, segments, false)
-			v.node(g.folded, segments, true)
-			v.list(g.expressions)
-		}
-	}
-	for _, c := range candidates(r) {
-		if c.host.kind() != exactHost {
-			t.eachGroup(search)
-			break
-		}
-		for _, g := range t.covering(c.host) {
-			search(g)
-		}
-	}
-	return near
-}
-
 // maxVisits is the number of steps after which one pass over all rules replaces the searches for single rules, which
 // could take quadratic time together. It is a variable for tests.
 var maxVisits = 500_000
@@ -83,8 +50,10 @@ func (v *victims) search(c *candidate) {
 			v.node(g.exact, c.rule.Path.Segments, false)
 			v.node(g.folded, c.rule.Path.Segments, true)
 		}
-		if c.rule.Regex != nil || c.rule.Path.Literals() == 0 {
-			v.list(g.expressions)
+		if c.rule.Regex != nil {
+			v.list(g.expressions.get(prefixHash(c.rule.prefix)))
+		} else if c.rule.Path.Literals() == 0 {
+			g.expressions.each(v.list)
 		}
 	}
 	switch kind := c.host.kind(); {
@@ -110,7 +79,7 @@ func (v *victims) searchOnce(rules []*Rule) {
 	v.trie.eachGroup(func(g *group) {
 		v.node(g.exact, everyPath, false)
 		v.node(g.folded, everyPath, true)
-		v.list(g.expressions)
+		g.expressions.each(v.list)
 	})
 }
 

@@ -19,8 +19,9 @@ type group struct {
 	host   host  // shared by all candidates, so that it stays in the cache
 	exact  *node // tree for case-sensitive paths
 	folded *node // tree for paths in lower case
-	// expressions are the rules with pathRegex, ranked.
-	expressions *list
+	// expressions has the rules with pathRegex, by the prefixHash of their literal prefixes. No prefix is longer than longest.
+	expressions *branch[*list]
+	longest     int
 	edit        *edit
 }
 
@@ -128,7 +129,9 @@ func (e *Edit) changed(g *group, c *candidate, do func(*group, *edit, *candidate
 func (g *group) insert(e *edit, c *candidate) {
 	switch {
 	case c.rule.Regex != nil:
-		g.expressions = g.expressions.with(e, c)
+		hash := prefixHash(c.rule.prefix)
+		g.expressions = setValue(g.expressions, e, hash, g.expressions.get(hash).with(e, c))
+		g.longest = max(g.longest, len(c.rule.prefix))
 	case c.rule.Fold:
 		g.folded = g.folded.insert(e, 0, c)
 	default:
@@ -139,7 +142,12 @@ func (g *group) insert(e *edit, c *candidate) {
 func (g *group) remove(e *edit, c *candidate) {
 	switch {
 	case c.rule.Regex != nil:
-		g.expressions = g.expressions.without(e, c)
+		hash := prefixHash(c.rule.prefix)
+		if rest := g.expressions.get(hash).without(e, c); rest != nil {
+			g.expressions = setValue(g.expressions, e, hash, rest)
+		} else {
+			g.expressions = deleteValue(g.expressions, e, hash)
+		}
 	case c.rule.Fold:
 		g.folded = g.folded.remove(e, 0, c)
 	default:

@@ -56,6 +56,8 @@ type Change struct {
 	changes []plan.Change
 	all     bool // set by Lint
 	linter  *linter
+	// neighbors has the searches of near, which get faster with use.
+	neighbors map[*routing.Trie]*routing.Neighbors
 
 	edited     *[]plan.Change    // see edits
 	renamed    map[string]string // see origins

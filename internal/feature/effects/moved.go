@@ -17,7 +17,13 @@ func (s *sampler) near(trie *routing.Trie, rule *routing.Rule, counts func(*rout
 	if rule == nil || !s.spend() {
 		return nil
 	}
-	all := trie.Near(rule)
+	if s.neighbors == nil {
+		s.neighbors = map[*routing.Trie]*routing.Neighbors{}
+	}
+	if s.neighbors[trie] == nil {
+		s.neighbors[trie] = trie.Neighbors()
+	}
+	all := s.neighbors[trie].Near(rule)
 	s.work = max(s.work-len(all)/rulesPerSample, 1)
 	for _, other := range all {
 		if other.ID != rule.ID && counts(other) && selects(routeOf(other)) {
