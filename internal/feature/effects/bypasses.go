@@ -55,10 +55,9 @@ func searchBypasses(c *Change, strict bool) *bypassSearch {
 	s := &bypassSearch{sampler: newSampler(c), changed: map[string]*plan.Route{}, reported: map[bypass]bool{}, compared: map[comparison]bool{}}
 	s.strict = strict
 	for _, change := range c.edits() {
-		r := change.Now.GetRoute()
-		if rule := ruleOf(r); rule != nil && s.work > 0 {
+		if r := change.Now.GetRoute(); r != nil && selects(r) && s.work > 0 {
 			s.changed[r.Key] = r
-			s.searchOverlaps(r, rule)
+			s.searchOverlaps(r, ruleOf(r))
 		}
 	}
 	s.addJoined()

@@ -25,6 +25,9 @@ func shadowedRoutes(c *Change) (found []effect) {
 		changed = append(changed, c.RoutesAfter.Served.ShadowedBy(changed, maxHidden)...)
 	}
 	for _, rule := range changed {
+		if c.isDone() {
+			break
+		}
 		if r, by := routeOf(rule), c.RoutesAfter.Served.Shadowing(rule); by != nil && !r.Blocked {
 			problem := fmt.Sprintf("gets no requests: route %q comes first and matches all of them; change the order of one route, or delete one", by.ID)
 			found = append(found, keyEffect(r.Key, problem))

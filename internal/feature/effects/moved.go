@@ -57,6 +57,9 @@ func (s moveSearch) run() []effect {
 		break
 	}
 	for _, change := range s.edits() {
+		if s.work == 0 {
+			break
+		}
 		old, now := change.Old.GetRoute(), change.Now.GetRoute()
 		was, is := ruleOf(old), ruleOf(now)
 		stays := false

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 
 	"grapevine/gateway/action"
 	"grapevine/gateway/plan"
@@ -16,9 +17,10 @@ import (
 )
 
 // Refusals returns the critical findings of Review, for which a write is refused. It is much faster if there are none.
+// If c.Done is closed, some may be missing.
 func Refusals(c Change) Report {
 	c.changes = slices.Collect(c.After.Since(c.Before))
-	if len(openings(c)) == 0 && len(bypassedMaintenance(&c)) == 0 {
+	if found, gaveUp := openings(c); len(found) == 0 && !gaveUp && len(bypassedMaintenance(&c)) == 0 {
 		return nil
 	}
 	return Review(c, RestrictionBypassed, requestsOpened, RestrictionEnded, maintenanceBypassed).Critical()
@@ -29,8 +31,13 @@ func (r Report) Critical() Report {
 	return xslices.Without(r, func(f Result) bool { return f.Severity != finding.Critical })
 }
 
-// Name returns the name by which an operator accepts a finding.
-func Name(f finding.Finding) string { return f.Code + ":" + f.Keys[0] }
+// Name returns the name by which an operator accepts a finding: its code, and its first key if it has one.
+func Name(f finding.Finding) string { return strings.TrimSuffix(f.Code+":"+f.Keys[0], ":") }
+
+// IsAccepted reports whether one of the names is that of f. After a code without a key, a colon is optional.
+func IsAccepted(f finding.Finding, names []string) bool {
+	return slices.Contains(names, Name(f)) || slices.Contains(names, Name(f)+":")
+}
 
 // opening describes requests that reach a backend without the checks that have protected it so far.
 type opening struct {
@@ -68,10 +75,10 @@ func (r Report) withOpenings(found []opening) Report {
 	return r
 }
 
-// openings returns at most one opening for each route.
-func openings(c Change) (found []opening) {
+// openings returns at most one opening for each route. gaveUp is set if the search has ended early, so that there may be more.
+func openings(c Change) (found []opening, gaveUp bool) {
 	if !protectsBackends(c.Before) {
-		return nil
+		return nil, false
 	}
 	s := newSampler(&c)
 	loss := func(from, to *plan.Route) string {
@@ -96,7 +103,7 @@ func openings(c Change) (found []opening) {
 	search.tryNewBackends()
 	code = RestrictionBypassed
 	search.tryFurtherHosts()
-	return found
+	return found, s.work == 0
 }
 
 // escapes reports whether requests lose a check if they pass between two routes, and nobody has said that they should.
@@ -160,26 +167,89 @@ func (s moveSearch) tryNewBackends() {
 
 // tryFurtherHosts finds the routes that let a client get past a guard by sending another host.
 func (s moveSearch) tryFurtherHosts() {
+	var edited []*routing.Rule
 	for _, change := range s.edits() {
-		now := change.Now.GetRoute()
-		own := ruleOf(now)
-		if own == nil {
-			continue
-		}
-		onAllHosts := *own
-		onAllHosts.Hosts = nil
-		isCovered := func(rule *routing.Rule) bool {
-			guard := routeOf(rule)
-			return guard.Spec.Hosts != nil && guards(guard) && selection.ShareBackend(guard, now) && s.loss(guard, now) != "" && rule.Outline().Overlaps(own.Outline())
-		}
-		// The finding names a guard of the route's own hosts, if there is one.
-		for _, guard := range append(s.near(s.RoutesBefore.Served, own, isCovered), s.near(s.RoutesBefore.Served, &onAllHosts, isCovered)...) {
-			kept := s.After.Verdicts.Get(guard.Key).GetRoute()
-			if kept != nil && guards(kept) && !s.reported[now.Key] {
-				s.reported[now.Key] = s.opensByHost(guard, now)
-			}
+		if now := change.Now.GetRoute(); now != nil && selects(now) && now.Forwards() != nil && !isPublic(now) {
+			edited = append(edited, ruleOf(now))
 		}
 	}
+	if edited == nil {
+		return
+	}
+	byBackend := s.guardsByBackend(edited)
+	for _, own := range edited {
+		now := routeOf(own)
+		isCovered := func(rule *routing.Rule) bool {
+			guard := routeOf(rule)
+			return s.guardsHosts(rule) && s.loss(guard, now) != "" && selection.ShareBackend(guard, now) && rule.Outline().Overlaps(own.Outline())
+		}
+		// The finding names a guard of the route's own hosts, if there is one.
+		var nearby []*plan.Route
+		if own.Hosts != nil {
+			nearby = s.near(s.RoutesBefore.Served, own, isCovered)
+		}
+		for _, guard := range append(nearby, s.near(byBackend, onBackends(now), isCovered)...) {
+			s.reported[now.Key] = s.reported[now.Key] || s.opensByHost(guard, now)
+		}
+	}
+}
+
+// guardsHosts reports whether a rule from before the change is a guard for certain hosts, and remains a guard.
+func (s *sampler) guardsHosts(rule *routing.Rule) bool {
+	guard := routeOf(rule)
+	if guard.Spec.Hosts == nil || !guards(guard) {
+		return false
+	}
+	kept := s.After.Verdicts.Get(guard.Key).GetRoute()
+	return kept != nil && guards(kept)
+}
+
+// guardsByBackend returns a trie of the guards for certain hosts whose paths the edited rules may have, see onBackends. A few
+// guards stand for all that differ only in their hosts. Otherwise each site would be compared with all others.
+func (s *sampler) guardsByBackend(edited []*routing.Rule) *routing.Trie {
+	common := edited[0].Outline().Segments
+	for _, rule := range edited {
+		own, n := rule.Outline().Segments, 0
+		for n < min(len(own), len(common)) && own[n] == common[n] && own[n].Kind != spec.CatchAll {
+			n++
+		}
+		common = common[:n]
+	}
+	all := &routing.Rule{Path: spec.Template{Segments: append(slices.Clip(common), spec.Segment{Kind: spec.CatchAll})}}
+	all.Fold = slices.ContainsFunc(edited, func(r *routing.Rule) bool { return r.Fold || r.Regex != nil })
+
+	type class struct {
+		checks         *checks
+		vacant         bool
+		spec, backends string
+	}
+	count := map[class]int{}
+	trie := new(routing.Trie).Edit()
+	for _, guard := range s.near(s.RoutesBefore.Served, all, s.guardsHosts) {
+		rule, bare := onBackends(guard), *guard.Spec
+		bare.Hosts, bare.Labels = nil, nil
+		c := class{s.checksOf(guard), isVacant(guard), string(spec.Encode(&bare)), strings.Join(rule.Hosts, " ")}
+		count[c]++
+		if count[c] <= 2 && rule.Hosts != nil { // one of the two may be the edited route itself
+			trie.Insert(rule)
+		}
+	}
+	return trie.Done()
+}
+
+// onBackends returns the rule of a route with its clusters and addresses as the hosts. Such rules are near if they share a backend.
+func onBackends(r *plan.Route) *routing.Rule {
+	rule := ruleOf(r)
+	rule.Hosts = nil
+	for _, c := range r.Forwards() {
+		if c.Named {
+			rule.Hosts = append(rule.Hosts, c.ID)
+		}
+		for _, d := range c.Destinations {
+			rule.Hosts = append(rule.Hosts, string(d.Address))
+		}
+	}
+	return rule
 }
 
 // opensByHost reports whether a request of guard newly reaches its backend through open, if it is sent for a host of open.

@@ -1,6 +1,8 @@
 package review
 
 import (
+	"context"
+
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/effects"
 	"grapevine/kv"
@@ -14,9 +16,10 @@ type Replacement struct {
 }
 
 // Refusals returns the findings for which an operator's write is refused, and the keys on whose values it depends that there
-// are no others. A node without a gateway only judges the replacements.
-func (n Node) Refusals(before, after kv.View, replacements []Replacement) (report effects.Report, premises []kv.Key) {
+// are no others. A node without a gateway only judges the replacements. The error is that of ctx, whose end leaves the findings incomplete.
+func (n Node) Refusals(ctx context.Context, before, after kv.View, replacements []Replacement) (report effects.Report, premises []kv.Key, err error) {
 	change := n.Table.Change(before, after)
+	change.Done = ctx.Done()
 	for _, r := range replacements {
 		premises = append(premises, r.Key)
 		stored, next := storedRoute(before, r.Key), storedRoute(after, r.Key)
@@ -34,12 +37,13 @@ func (n Node) Refusals(before, after kv.View, replacements []Replacement) (repor
 		report = append(report, effects.Omitted(change, string(r.Key), stored, next)...)
 	}
 	if n.Table == nil {
-		return report, premises
+		return report, premises, nil
 	}
 	for _, key := range effects.Protectors(change) {
 		premises = append(premises, kv.Key(key))
 	}
-	return append(report, effects.Refusals(change)...), premises
+	report = append(report, effects.Refusals(change)...)
+	return report, premises, ctx.Err()
 }
 
 // storedRoute returns nil unless the view has a readable route with this key.
