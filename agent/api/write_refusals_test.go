@@ -252,3 +252,41 @@ func TestWriteIsCheckedAgainIfAnotherOvertakesIt(t *testing.T) {
 		})
 	}
 }
+
+// putRoutes returns a line for change that writes n routes with the fields in format, and then the further operations.
+func putRoutes(prefix string, n int, format string, further ...string) string {
+	var ops []string
+	for i := range n {
+		ops = append(ops, fmt.Sprintf(`{"put":{"key":"gateway/routes/%s%d","value":{%s,"backends":["http://127.0.0.1:9001"]}}}`, prefix, i, fmt.Sprintf(format, i)))
+	}
+	return `POST txn {"then":[` + strings.Join(append(ops, further...), ",") + `]}`
+}
+
+func TestManySitesHideNoOpening(t *testing.T) {
+	n := startNode(t)
+	n.mustChange(putRoutes("admin", 300, `"hosts":["*.s%d.test"],"path":"/admin/{**r}","caseInsensitive":true,"ipAllowList":["10.0.0.0/8"]`))
+	const site = `"hosts":["*.s%d.test"],"path":"/{**r}"`
+	export := `{"put":{"key":"gateway/routes/zz","value":{"hosts":["other.test"],"path":"/{**r}","backends":["http://127.0.0.1:9001"]}}}`
+	want := []string{"restriction_bypassed:gateway/routes/zz"}
+	if got := refusedNames(t, n.change(putRoutes("site", 300, site, export), "")); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	n.mustChange(putRoutes("site", 300, site))
+}
+
+func TestUnfinishedReviewRefusesTheWrite(t *testing.T) {
+	n := startNode(t)
+	// Each pair of these routes needs a sample for each of the methods, although the open one gets no request.
+	var methods []string
+	for i := range 200 {
+		methods = append(methods, fmt.Sprintf(`"M%d"`, i))
+	}
+	n.mustChange(putRoutes("guard", 12, `"hosts":["a.test"],"path":"/%d/{**r}","ipAllowList":["10.0.0.0/8"]`))
+	write := putRoutes("open", 12, `"hosts":["a.test"],"path":"/{x}/%d","order":1,"methods":[`+strings.Join(methods, ",")+`]`)
+	if got := refusedNames(t, n.change(write, "")); !slices.Equal(got, []string{effects.NotReviewed}) {
+		t.Errorf("got %v, want only not_reviewed", got)
+	}
+	if r := n.change(write, effects.NotReviewed); r.status != 200 {
+		t.Errorf("with accept: %d %s", r.status, r.body)
+	}
+}

@@ -1,6 +1,9 @@
 package routing
 
 import (
+	"cmp"
+	"maps"
+	"net/url"
 	"slices"
 	"sort"
 	"strings"
@@ -10,16 +13,19 @@ import (
 
 // Neighbors finds the rules of a trie that may share requests with other rules. It must be used by one goroutine.
 //
-// The trie has only hashes, so a walk for a wildcard, a parameter or another case tries all hosts or segments. That is
-// fast enough for a few rules. For many, Neighbors sorts the rules by their keys once, and searches these.
+// It searches sorted keys, see keyOf. At first, these are of the rules that a walk in the trie finds, so that a small change
+// costs little in a large table. But the trie has only hashes, and a walk for a wildcard, a parameter or another case tries
+// all hosts or segments. So after maxWalk steps, the keys of all rules are sorted once.
 type Neighbors struct {
 	trie    *Trie
 	steps   int // nodes, candidates and keys that all searches have read
 	sorted  []keyed
+	hasAll  bool                 // sorted has all rules of the trie
 	skipped map[position][]keyed // see skipSegment
+	divider field                // the one that most rules ask for, such as the header with a tenant's name
 }
 
-// maxWalk is the number of steps after which the sorted keys replace the trie. It is a variable for tests.
+// maxWalk is the number of steps after which the keys of all rules replace the walks. It is a variable for tests.
 var maxWalk = 5000
 
 // keyed is a rule with the key of one of its hosts, or with the rest of that key. See keyOf.
@@ -34,64 +40,88 @@ type position struct {
 	depth int
 }
 
+// field is a header or a query parameter.
+type field struct {
+	name    string
+	inQuery bool
+}
+
 // Neighbors returns a search in t.
 func (t *Trie) Neighbors() *Neighbors { return &Neighbors{trie: t} }
 
 // Near returns the rules that may share a host and a path with r, which need not be in the trie. It may return further rules.
-func (n *Neighbors) Near(r *Rule) (near []*Rule) {
-	seen := map[*Rule]bool{}
-	add := func(other *Rule) {
-		if !seen[other] {
-			seen[other] = true
-			near = append(near, other)
-		}
+// It may leave out those that ask for another value of a field than r, see fixedValues.
+func (n *Neighbors) Near(r *Rule) []*Rule {
+	switch {
+	case n.hasAll:
+	case n.steps < maxWalk:
+		n.sort(n.walk(r))
+	default:
+		n.sort(n.walk(&Rule{Path: spec.Template{Segments: everyPath}}))
+		n.hasAll = true
 	}
+	near := ruleSet{}
 	for _, c := range places(r) {
-		if n.steps < maxWalk {
-			n.walk(c.host, r, add)
-			continue
-		}
-		if n.skipped == nil {
-			n.sort()
-		}
-		n.search(n.sorted, 0, keyOf(c.host, r), add)
+		n.search(n.sorted, 0, n.keyOf(c.host, r), near)
 	}
-	return near
+	return near.byID()
 }
 
-// walk passes the rules to add that the trie has near the paths of r on the hosts h.
-func (n *Neighbors) walk(h host, r *Rule, add func(*Rule)) {
+type ruleSet map[*Rule]bool
+
+func (s ruleSet) byID() []*Rule {
+	return slices.SortedFunc(maps.Keys(s), func(a, b *Rule) int { return cmp.Compare(a.ID, b.ID) })
+}
+
+// walk returns the rules that the trie has near the hosts and the outline of r.
+func (n *Neighbors) walk(r *Rule) []*Rule {
+	found := ruleSet{}
 	v := &victims{limit: 1, wide: true, wider: true, fold: r.Fold || r.Regex != nil}
 	v.covers = func(d *candidate) bool {
-		add(d.rule)
+		found[d.rule] = true
 		return false
 	}
 	segments := r.Outline().Segments
 	visit := func(g *group) {
-		n.steps++
-		if g != nil && (h.covers(g.host) || g.host.covers(h)) {
+		if g != nil {
 			v.node(g.exact, segments, false)
 			v.node(g.folded, segments, true)
 			g.expressions.each(v.list)
 		}
 	}
-	if h.kind() == exactHost {
-		for _, g := range n.trie.covering(h) {
+	for _, c := range places(r) {
+		if c.host.kind() != exactHost {
+			n.trie.eachGroup(func(g *group) {
+				v.visited++
+				if c.host.covers(g.host) || g.host.covers(c.host) {
+					visit(g)
+				}
+			})
+			continue
+		}
+		for _, g := range n.trie.covering(c.host) {
 			visit(g)
 		}
-	} else {
-		n.trie.eachGroup(visit)
 	}
 	n.steps += v.visited
+	return found.byID()
 }
 
-// sort fills n.sorted with all rules of the trie.
-func (n *Neighbors) sort() {
-	seen := map[*Rule]bool{}
-	n.walk("", &Rule{Path: spec.Template{Segments: everyPath}}, func(r *Rule) { seen[r] = true })
-	for r := range seen {
+// sort makes rules the ones that search looks at.
+func (n *Neighbors) sort(rules []*Rule) {
+	n.sorted = nil
+	uses := map[field]int{}
+	for _, r := range rules {
+		for f := range r.fixedValues {
+			uses[f]++
+			if uses[f] > uses[n.divider] {
+				n.divider = f
+			}
+		}
+	}
+	for _, r := range rules {
 		for _, c := range places(r) {
-			n.sorted = append(n.sorted, keyed{keyOf(c.host, r), r})
+			n.sorted = append(n.sorted, keyed{n.keyOf(c.host, r), r})
 		}
 	}
 	slices.SortFunc(n.sorted, keyed.compare)
@@ -100,14 +130,34 @@ func (n *Neighbors) sort() {
 
 func (k keyed) compare(other keyed) int { return strings.Compare(k.key, other.key) }
 
-// keyOf returns a host pattern backwards, and then the path of a rule in lower case. So the host is a first segment whose
-// wildcard is at its end, and anySegment stands for the rest of a segment. The key ends with anyRest or endOfPath.
-func keyOf(h host, r *Rule) string {
+// fixedValues yields the fields for which the rule accepts only one value. It yields none for a rule that is subject to
+// guards or reservations, because these hold whatever their conditions.
+func (r *Rule) fixedValues(yield func(field, string) bool) {
+	if r.Conditions == nil || r.Inherits() || r.Managed {
+		return
+	}
+	for i, c := range slices.Concat(r.Conditions.Headers, r.Conditions.Query) {
+		if len(c.Values) == 1 && !yield(field{c.Name, i >= len(r.Conditions.Headers)}, c.Values[0]) {
+			return
+		}
+	}
+}
+
+// keyOf returns segments in lower case: a host pattern backwards, the rule's value of n.divider, and its path. anySegment
+// stands for the rest of a segment, such as the wildcard of the host. The key ends with anyRest or endOfPath.
+func (n *Neighbors) keyOf(h host, r *Rule) string {
 	key := []byte(h)
 	slices.Reverse(key)
 	if h.kind() != exactHost {
 		key = append(key, anySegment)
 	}
+	value := string(rune(anySegment))
+	for f, fixed := range r.fixedValues {
+		if f == n.divider {
+			value = url.QueryEscape(fixed)
+		}
+	}
+	key = append(key, "/"+value...)
 	switch {
 	case r.Regex != nil:
 		key = append(key, "/"+strings.TrimPrefix(r.prefix, "/")+string(rune(anyRest))...)
@@ -119,23 +169,23 @@ func keyOf(h host, r *Rule) string {
 	return string(lower(key, nil))
 }
 
-// search passes the rules to add whose keys may match the same text as key, after their first depth bytes.
-func (n *Neighbors) search(keys []keyed, depth int, key string, add func(*Rule)) {
+// search adds the rules to near whose keys may match the same text as key, after their first depth bytes.
+func (n *Neighbors) search(keys []keyed, depth int, key string, near ruleSet) {
 	n.steps++
 	switch {
 	case len(keys) == 0:
 	case key == "" || key[0] == anyRest:
 		n.steps += len(keys)
 		for _, k := range keys {
-			add(k.rule)
+			near[k.rule] = true
 		}
 	case key[0] == anySegment:
-		n.search(n.skipSegment(keys, depth), 0, key[1:], add)
+		n.search(n.skipSegment(keys, depth), 0, key[1:], near)
 	default:
-		n.search(withByte(keys, depth, anyRest), depth+1, "", add)
-		n.search(withByte(keys, depth, key[0]), depth+1, key[1:], add)
+		n.search(withByte(keys, depth, anyRest), depth+1, "", near)
+		n.search(withByte(keys, depth, key[0]), depth+1, key[1:], near)
 		if rest := afterSegment(key); rest != "" {
-			n.search(withByte(keys, depth, anySegment), depth+1, rest, add)
+			n.search(withByte(keys, depth, anySegment), depth+1, rest, near)
 		}
 	}
 }

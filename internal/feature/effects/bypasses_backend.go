@@ -178,6 +178,7 @@ func (s *bypassSearch) searchBackends() {
 		changed[e] = xslices.Without(all, func(r *plan.Route) bool { return s.changed[r.Key] == nil })
 	}
 	groups, changedGroups := map[entrance][]*guardGroup{}, map[entrance][]*guardGroup{}
+	tries := map[entrance]openRoutes{}
 	compare := func(open, strict entrance) {
 		own, wanted := open.checks, strict.checks
 		// Another kind of check is a second way in on purpose, unless the strict route singles out some of its paths.
@@ -193,21 +194,11 @@ func (s *bypassSearch) searchBackends() {
 			groups[strict] = s.groupsOf(xslices.Without(routes[strict], hasTwin))
 			changedGroups[strict] = s.groupsOf(xslices.Without(changed[strict], hasTwin))
 		}
-		for _, r := range routes[open] {
-			if !s.judges(r) {
-				continue
-			}
-			others := changedGroups[strict]
-			if s.changed[r.Key] != nil {
-				others = groups[strict]
-			}
-			for _, g := range others {
-				if !s.spend() {
-					return
-				}
-				s.tryBackend(r, g)
-			}
+		if _, known := tries[open]; !known {
+			tries[open] = s.triesOf(routes[open])
 		}
+		s.tryGroups(tries[open].changed, groups[strict])
+		s.tryGroups(tries[open].unchanged, changedGroups[strict])
 	}
 	touched := xslices.Without(list, func(e entrance) bool { return len(changed[e]) == 0 })
 	for i, wide := range list {
@@ -221,6 +212,44 @@ func (s *bypassSearch) searchBackends() {
 			}
 			compare(wide, narrow)
 			compare(narrow, wide)
+		}
+	}
+}
+
+// openRoutes has the routes of an entrance that a search judges, by their paths at the backend.
+type openRoutes struct{ changed, unchanged *routing.Trie }
+
+func (s *bypassSearch) triesOf(routes []*plan.Route) openRoutes {
+	changed, unchanged := new(routing.Trie).Edit(), new(routing.Trie).Edit()
+	for _, r := range routes {
+		switch {
+		case !s.judges(r) || !selects(r):
+		case s.changed[r.Key] != nil:
+			changed.Insert(atBackend(r))
+		default:
+			unchanged.Insert(atBackend(r))
+		}
+	}
+	return openRoutes{changed.Done(), unchanged.Done()}
+}
+
+// atBackend returns a rule that matches at least the paths which a route forwards, in any case.
+func atBackend(r *plan.Route) *routing.Rule {
+	paths := &spec.Route{Path: r.Spec.Path, PathRegex: r.Spec.PathRegex, CaseInsensitive: true}
+	if r.Spec.Rewrite != nil || r.Spec.PathPrefix != "" || r.Spec.PathRemovePrefix != "" {
+		paths = &spec.Route{Path: "/{**rest}"}
+	}
+	return routing.NewRule(r.ID, paths, r)
+}
+
+// tryGroups compares each group with the routes of a trie that may have its paths at the backend.
+func (s *bypassSearch) tryGroups(open *routing.Trie, groups []*guardGroup) {
+	for _, g := range groups {
+		for _, r := range s.near(open, atBackend(g.routes[0]), func(*routing.Rule) bool { return true }) {
+			if !s.spend() {
+				return
+			}
+			s.tryBackend(r, g)
 		}
 	}
 }

@@ -23,6 +23,10 @@ func (s *sampler) near(trie *routing.Trie, rule *routing.Rule, counts func(*rout
 	if s.neighbors[trie] == nil {
 		s.neighbors[trie] = trie.Neighbors()
 	}
+	if r := routeOf(rule); r.InheritsAccess() || r.Spec.ManagedBy != "" { // its guards may have any conditions
+		rule = new(*rule)
+		rule.Conditions = nil
+	}
 	all := s.neighbors[trie].Near(rule)
 	s.work = max(s.work-len(all)/rulesPerSample, 1)
 	for _, other := range all {

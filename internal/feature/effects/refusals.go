@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"grapevine/gateway/action"
 	"grapevine/gateway/plan"
@@ -135,18 +136,46 @@ func (s *sampler) reachesBackendOf(q *routing.Request, from, to *plan.Route) boo
 	return movesAlong || selection.ShareBackend(from, is)
 }
 
-// gainsBackend reports whether a route forwards to a backend that its old version didn't have.
-func gainsBackend(old, now *plan.Route) bool {
+// gainsBackend reports whether a route forwards to a backend that counts, and that its old version didn't have.
+func gainsBackend(old, now *plan.Route, counts func(backend string) bool) bool {
 	had := slices.Collect(backendsOf(old))
-	return slices.ContainsFunc(slices.Collect(backendsOf(now)), func(backend string) bool { return !slices.Contains(had, backend) })
+	return slices.ContainsFunc(slices.Collect(backendsOf(now)), func(backend string) bool { return !slices.Contains(had, backend) && counts(backend) })
+}
+
+// guardedBackends returns the backends of the guards before the change.
+func (c *Change) guardedBackends() map[string]bool {
+	guarded := map[string]bool{}
+	for _, v := range c.Before.Verdicts.Under(plan.RoutePrefix) {
+		if v.Route != nil && guards(v.Route) {
+			for _, backend := range allBackendsOf(v.Route) {
+				guarded[backend] = true
+			}
+		}
+	}
+	return guarded
+}
+
+// allBackendsOf is like backendsOf, but has all destinations.
+func allBackendsOf(r *plan.Route) (backends []string) {
+	for _, c := range r.Forwards() {
+		if c.Named {
+			backends = append(backends, c.ID)
+		}
+		for _, d := range c.Destinations {
+			backends = append(backends, string(d.Address))
+		}
+	}
+	return backends
 }
 
 // tryNewBackends finds the routes that have had some requests of a guard for another backend, and now have the guard's,
 // because they or their clusters have changed.
 func (s moveSearch) tryNewBackends() {
+	guarded := sync.OnceValue(s.guardedBackends)
+	isGuarded := func(backend string) bool { return guarded()[backend] }
 	for _, change := range s.changes {
 		old, now := change.Old.GetRoute(), change.Now.GetRoute()
-		if old == nil || now == nil || !gainsBackend(old, now) {
+		if old == nil || now == nil || !gainsBackend(old, now, isGuarded) {
 			continue
 		}
 		own := ruleOf(now)
@@ -215,7 +244,8 @@ func (s *sampler) guardsByBackend(edited []*routing.Rule) *routing.Trie {
 		}
 		common = common[:n]
 	}
-	all := &routing.Rule{Path: spec.Template{Segments: append(slices.Clip(common), spec.Segment{Kind: spec.CatchAll})}}
+	all := &routing.Rule{Value: edited[0].Value}
+	all.Path.Segments = append(slices.Clip(common), spec.Segment{Kind: spec.CatchAll})
 	all.Fold = slices.ContainsFunc(edited, func(r *routing.Rule) bool { return r.Fold || r.Regex != nil })
 
 	type class struct {
@@ -240,15 +270,7 @@ func (s *sampler) guardsByBackend(edited []*routing.Rule) *routing.Trie {
 // onBackends returns the rule of a route with its clusters and addresses as the hosts. Such rules are near if they share a backend.
 func onBackends(r *plan.Route) *routing.Rule {
 	rule := ruleOf(r)
-	rule.Hosts = nil
-	for _, c := range r.Forwards() {
-		if c.Named {
-			rule.Hosts = append(rule.Hosts, c.ID)
-		}
-		for _, d := range c.Destinations {
-			rule.Hosts = append(rule.Hosts, string(d.Address))
-		}
-	}
+	rule.Hosts = allBackendsOf(r)
 	return rule
 }
 

@@ -253,9 +253,16 @@ func TestReviewOfManySites(t *testing.T) {
 	if found := effects.Review(opened); len(found) != 3 || len(found.Critical()) != 1 || found[0].Code != effects.RestrictionBypassed {
 		t.Errorf("a second host: got %v, want a refusal, and a bypass for each kind of guard", found.Notices())
 	}
+	opened.Budget = 1
+	if found := effects.Refusals(opened); len(found) != 1 || effects.Name(found[0].Finding) != effects.NotReviewed {
+		t.Errorf("without a budget: got %v, want a refusal as not reviewed", found.Notices())
+	}
 	done := make(chan struct{})
 	close(done)
 	opened.Done = done
+	if found := effects.Refusals(opened); len(found) > 0 {
+		t.Errorf("a review that runs out of time refuses: %v", found.Notices())
+	}
 	if found := effects.Review(opened).Visible(func(string) bool { return false }); len(found) != 1 || found[0].Code != effects.NotReviewed {
 		t.Errorf("after the end of its request: got %v", found.Notices())
 	}
