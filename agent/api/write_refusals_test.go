@@ -264,7 +264,7 @@ func putRoutes(prefix string, n int, format string, further ...string) string {
 
 func TestManySitesHideNoOpening(t *testing.T) {
 	n := startNode(t)
-	n.mustChange(putRoutes("admin", 300, `"hosts":["*.s%d.test"],"path":"/admin/{**r}","caseInsensitive":true,"ipAllowList":["10.0.0.0/8"]`))
+	n.mustChange(putRoutes("admin", 300, `"hosts":["*.s%d.test"],"path":"/admin/{**r}","caseInsensitive":true,"ipAllowList":["fd00::%[1]d"]`))
 	const site = `"hosts":["*.s%d.test"],"path":"/{**r}"`
 	export := `{"put":{"key":"gateway/routes/zz","value":{"hosts":["other.test"],"path":"/{**r}","backends":["http://127.0.0.1:9001"]}}}`
 	want := []string{"restriction_bypassed:gateway/routes/zz"}

@@ -205,23 +205,39 @@ func (s moveSearch) tryFurtherHosts() {
 	if edited == nil {
 		return
 	}
-	byBackend := s.guardsByBackend(edited)
+	byBackend, alike := s.guardsByBackend(edited)
+	anyChecks := s
+	anyChecks.compare = func(*routing.Request, *plan.Route, *plan.Route) bool { return true }
 	for _, own := range edited {
 		now := routeOf(own)
+		try := func(guard *plan.Route) {
+			if !s.reported[now.Key] && !sameKey(guard, now) && s.loss(guard, now) != "" && s.spend() {
+				s.reported[now.Key] = s.opensByHost(guard, now)
+			}
+		}
 		isCovered := func(rule *routing.Rule) bool {
-			guard := routeOf(rule)
-			return s.guardsHosts(rule) && s.loss(guard, now) != "" && selection.ShareBackend(guard, now) && rule.Outline().Overlaps(own.Outline())
+			return s.guardsHosts(rule) && selection.ShareBackend(routeOf(rule), now) && rule.Outline().Overlaps(own.Outline())
 		}
-		// The finding names a guard of the route's own hosts, if there is one.
-		var nearby []*plan.Route
-		if own.Hosts != nil {
-			nearby = s.near(s.RoutesBefore.Served, own, isCovered)
+		if own.Hosts != nil { // the finding names a guard of the route's own hosts, if there is one
+			for _, guard := range s.near(s.RoutesBefore.Served, own, isCovered) {
+				try(guard)
+			}
 		}
-		for _, guard := range append(nearby, s.near(byBackend, onBackends(now), isCovered)...) {
-			s.reported[now.Key] = s.reported[now.Key] || s.opensByHost(guard, now)
+		wanted := onBackends(now)
+		wanted.ID = "" // near would leave out a group that begins with the route's earlier version
+		for _, first := range s.near(byBackend, wanted, isCovered) {
+			if len(alike[first]) > guardsPerKind && !anyChecks.opensByHost(first, now) {
+				continue
+			}
+			for _, guard := range alike[first] {
+				try(guard)
+			}
 		}
 	}
 }
+
+// guardsPerKind is how many guards stand for all that differ only in their hosts. One of them may be the edited route itself.
+const guardsPerKind = 2
 
 // guardsHosts reports whether a rule from before the change is a guard for certain hosts, and remains a guard.
 func (s *sampler) guardsHosts(rule *routing.Rule) bool {
@@ -233,9 +249,9 @@ func (s *sampler) guardsHosts(rule *routing.Rule) bool {
 	return kept != nil && guards(kept)
 }
 
-// guardsByBackend returns a trie of the guards for certain hosts whose paths the edited rules may have, see onBackends. A few
-// guards stand for all that differ only in their hosts. Otherwise each site would be compared with all others.
-func (s *sampler) guardsByBackend(edited []*routing.Rule) *routing.Trie {
+// guardsByBackend groups the guards for certain hosts whose paths the edited rules may have, so that a site is not compared
+// with all others. The guards of a group differ only in hosts and checks. The trie has the first of each, see onBackends.
+func (s *sampler) guardsByBackend(edited []*routing.Rule) (_ *routing.Trie, alike map[*plan.Route][]*plan.Route) {
 	common := edited[0].Outline().Segments
 	for _, rule := range edited {
 		own, n := rule.Outline().Segments, 0
@@ -248,23 +264,33 @@ func (s *sampler) guardsByBackend(edited []*routing.Rule) *routing.Trie {
 	all.Path.Segments = append(slices.Clip(common), spec.Segment{Kind: spec.CatchAll})
 	all.Fold = slices.ContainsFunc(edited, func(r *routing.Rule) bool { return r.Fold || r.Regex != nil })
 
-	type class struct {
-		checks         *checks
-		vacant         bool
-		spec, backends string
+	type group struct{ paths, conditions, backends string }
+	type member struct {
+		group
+		kind
+		vacant bool
 	}
-	count := map[class]int{}
+	first, count := map[group]*plan.Route{}, map[member]int{}
+	alike = map[*plan.Route][]*plan.Route{}
 	trie := new(routing.Trie).Edit()
 	for _, guard := range s.near(s.RoutesBefore.Served, all, s.guardsHosts) {
-		rule, bare := onBackends(guard), *guard.Spec
-		bare.Hosts, bare.Labels = nil, nil
-		c := class{s.checksOf(guard), isVacant(guard), string(spec.Encode(&bare)), strings.Join(rule.Hosts, " ")}
-		count[c]++
-		if count[c] <= 2 && rule.Hosts != nil { // one of the two may be the edited route itself
-			trie.Insert(rule)
+		own, k := guard.Spec, s.kindOf(guard)
+		conditions := spec.Route{
+			Methods: own.Methods, Headers: own.Headers, Query: own.Query, Clients: own.Clients, Listeners: own.Listeners,
+			ActiveFrom: own.ActiveFrom, ActiveUntil: own.ActiveUntil,
+		}
+		g := group{k.paths, string(spec.Encode(&conditions)), strings.Join(allBackendsOf(guard), " ")}
+		if first[g] == nil && g.backends != "" {
+			first[g] = guard
+			trie.Insert(onBackends(guard))
+		}
+		m := member{g, k, isVacant(guard)}
+		count[m]++
+		if count[m] <= guardsPerKind {
+			alike[first[g]] = append(alike[first[g]], guard)
 		}
 	}
-	return trie.Done()
+	return trie.Done(), alike
 }
 
 // onBackends returns the rule of a route with its clusters and addresses as the hosts. Such rules are near if they share a backend.
