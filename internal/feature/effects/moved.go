@@ -17,7 +17,17 @@ func (s *sampler) near(trie *routing.Trie, rule *routing.Rule, counts func(*rout
 	if rule == nil || !s.spend() {
 		return nil
 	}
-	all := trie.Near(rule)
+	if s.neighbors == nil {
+		s.neighbors = map[*routing.Trie]*routing.Neighbors{}
+	}
+	if s.neighbors[trie] == nil {
+		s.neighbors[trie] = trie.Neighbors()
+	}
+	if r := routeOf(rule); r.InheritsAccess() || r.Spec.ManagedBy != "" { // its guards may have any conditions
+		rule = new(*rule)
+		rule.Conditions = nil
+	}
+	all := s.neighbors[trie].Near(rule)
 	s.work = max(s.work-len(all)/rulesPerSample, 1)
 	for _, other := range all {
 		if other.ID != rule.ID && counts(other) && selects(routeOf(other)) {
@@ -51,6 +61,9 @@ func (s moveSearch) run() []effect {
 		break
 	}
 	for _, change := range s.edits() {
+		if s.work == 0 {
+			break
+		}
 		old, now := change.Old.GetRoute(), change.Now.GetRoute()
 		was, is := ruleOf(old), ruleOf(now)
 		stays := false

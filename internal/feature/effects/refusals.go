@@ -1,11 +1,11 @@
 package effects
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
+	"strings"
+	"sync"
 
-	"grapevine/gateway/action"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
@@ -16,9 +16,10 @@ import (
 )
 
 // Refusals returns the critical findings of Review, for which a write is refused. It is much faster if there are none.
+// If c.Done is closed, some may be missing.
 func Refusals(c Change) Report {
 	c.changes = slices.Collect(c.After.Since(c.Before))
-	if len(openings(c)) == 0 && len(bypassedMaintenance(&c)) == 0 {
+	if found, gaveUp := openings(c); len(found) == 0 && !gaveUp && len(bypassedMaintenance(&c)) == 0 {
 		return nil
 	}
 	return Review(c, RestrictionBypassed, requestsOpened, RestrictionEnded, maintenanceBypassed).Critical()
@@ -29,8 +30,13 @@ func (r Report) Critical() Report {
 	return xslices.Without(r, func(f Result) bool { return f.Severity != finding.Critical })
 }
 
-// Name returns the name by which an operator accepts a finding.
-func Name(f finding.Finding) string { return f.Code + ":" + f.Keys[0] }
+// Name returns the name by which an operator accepts a finding: its code, and its first key if it has one.
+func Name(f finding.Finding) string { return strings.TrimSuffix(f.Code+":"+f.Keys[0], ":") }
+
+// IsAccepted reports whether one of the names is that of f. After a code without a key, a colon is optional.
+func IsAccepted(f finding.Finding, names []string) bool {
+	return slices.Contains(names, Name(f)) || slices.Contains(names, Name(f)+":")
+}
 
 // opening describes requests that reach a backend without the checks that have protected it so far.
 type opening struct {
@@ -68,10 +74,10 @@ func (r Report) withOpenings(found []opening) Report {
 	return r
 }
 
-// openings returns at most one opening for each route.
-func openings(c Change) (found []opening) {
+// openings returns at most one opening for each route. gaveUp is set if the search has ended early, so that there may be more.
+func openings(c Change) (found []opening, gaveUp bool) {
 	if !protectsBackends(c.Before) {
-		return nil
+		return nil, false
 	}
 	s := newSampler(&c)
 	loss := func(from, to *plan.Route) string {
@@ -96,7 +102,7 @@ func openings(c Change) (found []opening) {
 	search.tryNewBackends()
 	code = RestrictionBypassed
 	search.tryFurtherHosts()
-	return found
+	return found, s.work == 0
 }
 
 // escapes reports whether requests lose a check if they pass between two routes, and nobody has said that they should.
@@ -139,18 +145,46 @@ func (c *Change) sharedBackend(a, b *plan.Route) bool {
 	return selection.ShareBackend(c.Before.ClustersOf(a), c.Before.ClustersOf(b))
 }
 
-// gainsBackend reports whether a route forwards to a backend that its old version didn't have.
-func (c *Change) gainsBackend(old, now *plan.Route) bool {
+// gainsBackend reports whether a route forwards to a backend that counts, and that its old version didn't have.
+func (c *Change) gainsBackend(old, now *plan.Route, counts func(backend string) bool) bool {
 	had := slices.Collect(backendsOf(c.Before, old))
-	return slices.ContainsFunc(slices.Collect(backendsOf(c.After, now)), func(backend string) bool { return !slices.Contains(had, backend) })
+	return slices.ContainsFunc(slices.Collect(backendsOf(c.After, now)), func(backend string) bool { return !slices.Contains(had, backend) && counts(backend) })
+}
+
+// guardedBackends returns the backends of the guards before the change.
+func (c *Change) guardedBackends() map[string]bool {
+	guarded := map[string]bool{}
+	for _, v := range c.Before.Verdicts.Under(plan.RoutePrefix) {
+		if v.Route != nil && guards(v.Route) {
+			for _, backend := range allBackendsOf(c.Before, v.Route) {
+				guarded[backend] = true
+			}
+		}
+	}
+	return guarded
+}
+
+// allBackendsOf is like backendsOf, but has all destinations.
+func allBackendsOf(p *plan.Plan, r *plan.Route) (backends []string) {
+	for _, c := range p.ClustersOf(r) {
+		if c.Named {
+			backends = append(backends, c.ID)
+		}
+		for _, d := range c.Destinations {
+			backends = append(backends, string(d.Address))
+		}
+	}
+	return backends
 }
 
 // tryNewBackends finds the routes that have had some requests of a guard for another backend, and now have the guard's,
 // because they or their clusters have changed.
 func (s moveSearch) tryNewBackends() {
+	guarded := sync.OnceValue(s.guardedBackends)
+	isGuarded := func(backend string) bool { return guarded()[backend] }
 	for _, change := range s.changes {
 		old, now := change.Old.GetRoute(), change.Now.GetRoute()
-		if old == nil || now == nil || !s.gainsBackend(old, now) {
+		if old == nil || now == nil || !s.gainsBackend(old, now, isGuarded) {
 			continue
 		}
 		own := ruleOf(now)
@@ -167,52 +201,6 @@ func (s moveSearch) tryNewBackends() {
 			}
 		}
 	}
-}
-
-// tryFurtherHosts finds the routes that let a client get past a guard by sending another host.
-func (s moveSearch) tryFurtherHosts() {
-	for _, change := range s.edits() {
-		now := change.Now.GetRoute()
-		own := ruleOf(now)
-		if own == nil {
-			continue
-		}
-		onAllHosts := *own
-		onAllHosts.Hosts = nil
-		isCovered := func(rule *routing.Rule) bool {
-			guard := routeOf(rule)
-			return guard.Spec.Hosts != nil && guards(guard) && s.reachesOldBackend(guard, now) && s.loss(guard, now) != "" && rule.Outline().Overlaps(own.Outline())
-		}
-		// The finding names a guard of the route's own hosts, if there is one.
-		for _, guard := range append(s.near(s.RoutesBefore.Served, own, isCovered), s.near(s.RoutesBefore.Served, &onAllHosts, isCovered)...) {
-			kept := s.After.Verdicts.Get(guard.Key).GetRoute()
-			if kept != nil && guards(kept) && !s.reported[now.Key] {
-				s.reported[now.Key] = s.opensByHost(guard, now)
-			}
-		}
-	}
-}
-
-// opensByHost reports whether a request of guard newly reaches its backend through open, if it is sent for a host of open.
-// A route that has only other hosts is a second way in on purpose, unless the guard singles out some of its paths.
-func (s moveSearch) opensByHost(guard, open *plan.Route) bool {
-	ofGuard, ofOpen := trieOf(guard), trieOf(open)
-	singlesOut := sentDepth(guard) > sentDepth(open)
-	for q := range s.requests(open, guard, samplePaths(ruleOf(open), ruleOf(guard))...) {
-		path := string(q.Path)
-		isSamePath := bytes.Equal(forwardedPath(action.NewTarget(guard.Spec), path), forwardedPath(action.NewTarget(open.Spec), path))
-		if ofGuard.Match(q).Rule == nil || (ofOpen.Match(q).Rule == nil && !(singlesOut && isSamePath)) {
-			continue
-		}
-		for _, host := range either(open.Spec.Hosts, nil) {
-			q.Host = sampleHost(host)
-			wasOpen := s.sharedBackend(routeOf(s.RoutesBefore.Served.Match(q).Rule), guard)
-			if !wasOpen && sameKey(checkedBy(&s.RoutesAfter, q), open) && s.compare(q, guard, open) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // remedyFor names only the fields that would work.

@@ -191,12 +191,13 @@ export const namesOf = (findings: Finding[]): string => findings.map((f) => `${f
 export function openingsView(findings: Finding[]): Child {
   if (findings.length === 0) return undefined
   const faults = findings.map((f) => ({ key: f.keys[0], problem: [f.text, f.remedy].filter(Boolean).join('; ') }))
+  const isCertain = findings.some((f) => f.code !== 'not_reviewed')
   return (
     <div class="notice bad stack" role="alert">
-      <p>This change lets requests past an access rule or a maintenance. Nothing has been written yet.</p>
+      <p>This change {isCertain ? 'lets' : 'may let'} requests past an access rule or a maintenance. Nothing has been written yet.</p>
       <Faults faults={faults} />
       <label class="check">
-        <input type="checkbox" name="accept" value={namesOf(findings)} required /> Open these requests
+        <input type="checkbox" name="accept" value={namesOf(findings)} required /> {isCertain ? 'Open these requests' : 'Write it without a review'}
       </label>
     </div>
   )
