@@ -15,7 +15,7 @@ import (
 //
 // It searches sorted keys, see keyOf. At first, these are of the rules that a walk in the trie finds, so that a small change
 // costs little in a large table. But the trie has only hashes, and a walk for a wildcard, a parameter or another case tries
-// all hosts or segments. So after maxWalk steps, the keys of all rules are sorted once.
+// all hosts or segments. So when the walks have cost as much as that will, the keys of all rules are sorted once.
 type Neighbors struct {
 	trie    *Trie
 	steps   int // nodes, candidates and keys that all searches have read
@@ -25,8 +25,8 @@ type Neighbors struct {
 	divider field                // the one that most rules ask for, such as the header with a tenant's name
 }
 
-// maxWalk is the number of steps after which the keys of all rules replace the walks. It is a variable for tests.
-var maxWalk = 5000
+// walkPerRule is about how many steps of a walk cost as much as sorting the keys of one rule. It is a variable for tests.
+var walkPerRule = 8
 
 // keyed is a rule with the key of one of its hosts, or with the rest of that key. See keyOf.
 type keyed struct {
@@ -54,7 +54,7 @@ func (t *Trie) Neighbors() *Neighbors { return &Neighbors{trie: t} }
 func (n *Neighbors) Near(r *Rule) []*Rule {
 	switch {
 	case n.hasAll:
-	case n.steps < maxWalk:
+	case n.steps < walkPerRule*n.trie.size:
 		n.sort(n.walk(r))
 	default:
 		n.sort(n.walk(&Rule{Path: spec.Template{Segments: everyPath}}))

@@ -13,7 +13,7 @@ import (
 )
 
 func TestNearHasAllRulesThatShareARequest(t *testing.T) {
-	defer func(before int) { maxWalk = before }(maxWalk)
+	defer func(before int) { walkPerRule = before }(walkPerRule)
 	paths := []string{"/"}
 	for i := 0; len(paths) < 1+4+16+64; i++ {
 		for _, segment := range []string{"/a", "/b", "/A", "/ab"} {
@@ -22,7 +22,7 @@ func TestNearHasAllRulesThatShareARequest(t *testing.T) {
 	}
 	paths = append(paths, "/a/", "/a/b/", "/a/b/a/b", "/A/a/a/a/b")
 	testseed.Check(t, func(t *rapid.T) {
-		maxWalk = rapid.SampledFrom([]int{0, 0, 1 << 30}).Draw(t, "maxWalk")
+		walkPerRule = rapid.SampledFrom([]int{0, 0, 1 << 20}).Draw(t, "walkPerRule")
 		var rules []*Rule
 		for i := range 25 {
 			r := drawRule(t, fmt.Sprint("r", i))

@@ -13,6 +13,7 @@ type Trie struct {
 	hosts, wildcards *branch[*group]
 	any              *group
 	lastOrder        int // no rule has a higher order
+	size             int // the number of rules
 }
 
 type group struct {
@@ -76,6 +77,7 @@ func (e *Edit) Done() *Trie { return &e.trie }
 // Insert adds a rule. The trie must not contain its id yet.
 func (e *Edit) Insert(r *Rule) {
 	e.trie.lastOrder = max(e.trie.lastOrder, r.Order)
+	e.trie.size++
 	for _, c := range candidates(r) {
 		e.change(c, (*group).insert)
 	}
@@ -83,6 +85,7 @@ func (e *Edit) Insert(r *Rule) {
 
 // Remove removes a rule that was inserted.
 func (e *Edit) Remove(r *Rule) {
+	e.trie.size--
 	for _, c := range candidates(r) {
 		e.change(c, (*group).remove)
 	}

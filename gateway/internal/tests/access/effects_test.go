@@ -260,6 +260,9 @@ func TestReviewOfManySites(t *testing.T) {
 	done := make(chan struct{})
 	close(done)
 	opened.Done = done
+	if found := effects.Lint(opened); slices.ContainsFunc(found, func(f effects.Result) bool { return f.Code != effects.NotReviewed }) {
+		t.Errorf("a lint goes on after the end of its request: %v", found.Notices())
+	}
 	if found := effects.Refusals(opened); len(found) > 0 {
 		t.Errorf("a review that runs out of time refuses: %v", found.Notices())
 	}
