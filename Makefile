@@ -57,7 +57,7 @@ TEST = $(GO) test -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) * 3 / 2))
 RUN_TESTS = env $(addprefix -u ,$(filter AGENT_% ANNOUNCE_%,$(.VARIABLES))) $(TEST) -timeout 60m -cpu 1
 UNCACHED = $(GO) test -vet=off -count=1 -timeout 20m
 # The slowest packages start first.
-ALL = ./agent/agenttest ./cli/agent ./gateway/internal/tests/backends ./kv/gossip ./examples ./gateway/http1 ./kv/consensus ./...
+ALL = ./agent/agenttest ./cli/agent ./gateway/tests/backends ./kv/gossip ./examples ./gateway/http1 ./kv/consensus ./...
 
 test: programs ## test all packages, without other programs
 	GRAPEVINE_SLOW= GOGC=400 $(RUN_TESTS) -short $(ALL)
@@ -89,7 +89,7 @@ tools:
 
 test test-short test-slow test-data race long generated chaos protocols conformance apps screenshots: export GRAPEVINE_PROGRAMS = $(CURDIR)/bin/test
 
-# cli/programs has the same list.
+# internal/testing/programs has the same list.
 programs:
 	$(GO) build -buildvcs=false -ldflags '-s -w' -o bin/test/ ./cli/agent ./examples/demo ./examples/echo ./examples/gateway ./examples/go-service
 
@@ -133,7 +133,7 @@ RUN_ONCE = -skip '^(TestOthersRequestsAreUnaffected|TestHiddenValuesStayHidden|T
 ARITHMETIC = crypto/ecdh $(addprefix crypto/internal/fips140/,bigmod edwards25519/... mlkem nistec/...) golang.org/x/crypto/blowfish
 RACE = -race $(foreach package,$(ARITHMETIC),-gcflags '$(package)=-dwarf=false -race=false -d=checkptr=0')
 # Go 1.26's race detector can crash if two threads fire one synctest bubble's timers.
-FAKE_TIME = ./agent/agenttest ./kv/consensus ./kv/gossip ./agent/acme ./agent/cluster ./gateway/internal/httpcache ./gateway/internal/upstream ./internal/feature/usage ./internal/feature/queue
+FAKE_TIME = ./agent/agenttest ./kv/consensus ./kv/gossip ./agent/acme ./agent/cluster ./gateway/httpcache ./gateway/upstream ./gateway/limit/usage ./gateway/upstream/queue
 
 race: programs ## test-short with the race detector; RACE_SKIP= omits packages; needs gcc
 	CGO_ENABLED=1 $(TEST) -short $(RACE) $(RUN_ONCE) -timeout 20m $(call except,$(FAKE_TIME) $(RACE_SKIP),$(ALL))
@@ -144,7 +144,7 @@ HAS_LONG = $(call packages_of,$(LONG_FILES))
 RUN_LONG = GRAPEVINE_LONG=1 GRAPEVINE_RELEASES=1 GRAPEVINE_CLI=process $(UNCACHED) -timeout 120m $(call tests_in,$(LONG_FILES))
 # These are too slow for the race detector.
 COMMANDS = ./cli/agent ./cli ./agent/ui ./examples
-SIMULATIONS = $(FAKE_TIME) ./gateway/rate ./internal/feature/bootstrap
+SIMULATIONS = $(FAKE_TIME) ./gateway/limit/rate ./agent/cluster/bootstrap
 OWNERS_MODEL = TestOthersRequestsAreUnaffected
 
 long: programs ## the long forms of tests; SEED=
@@ -160,7 +160,7 @@ long-commands:
 	$(RUN_LONG) $(COMMANDS)
 
 long-owners:
-	$(RUN_LONG) -cpu 1 -run $(OWNERS_MODEL) ./gateway/internal/tests/access
+	$(RUN_LONG) -cpu 1 -run $(OWNERS_MODEL) ./gateway/tests/access
 
 CHAOS ?= 60s
 
@@ -174,13 +174,14 @@ fronts: ## test event loops, net/http's server, and the profile with retries
 front-loops: export GRAPEVINE_HTTP1_LOOPS = always
 front-nethttp: export GRAPEVINE_FRONT = nethttp
 front-loops front-nethttp:
-	$(UNCACHED) $(RUN_ONCE) ./gateway/internal/tests/... ./gateway
+	$(UNCACHED) $(RUN_ONCE) ./gateway/tests/... ./gateway
 
 advised-defaults:
 	GRAPEVINE_DEFAULTS=profile=resilient,retry=on $(UNCACHED) -cpu 1 -run 'Canar|Hold|Held|Release|Split|Queue' \
-		./gateway/internal/tests/backends ./gateway/internal/tests/routing ./gateway/internal/upstream ./agent/agenttest
+		./gateway/tests/backends ./gateway/tests/routing ./gateway/upstream ./agent/agenttest
 
-REQUEST_PATH = ./gateway/internal/tests/backends ./gateway/internal/tests/protocols ./gateway ./gateway/http1/... ./gateway/http2 ./gateway/stdhttp ./gateway/certs ./gateway/internal/tlsconn ./internal/base/socket
+REQUEST_PATH = ./gateway/tests/backends ./gateway/tests/protocols ./gateway ./gateway/http1 ./gateway/http2 ./gateway/stdhttp ./gateway/certs \
+	$(addprefix ./gateway/protocol/,batch epoll eventloop tlsconn) ./internal/base/socket
 
 portable: tools ## test without Linux's features, and vet for macOS
 	GOOS=darwin GOARCH=arm64 .tools/vet ./...
@@ -202,10 +203,10 @@ seeds: tools ## simulate random faults; SEED=1 SEEDS=500 TWICE=1 DISKS=1 JOBS=
 fuzz: ## run each fuzz target; FUZZTIME=10s PACKAGES= FUZZCORPUS=
 	@.ci/fuzz $(PACKAGES)
 
-DECIDING = ./agent/access ./gateway/credentials ./gateway/tokens ./gateway/tenancy ./gateway/internal/httpcache \
-	./internal/feature/usage ./internal/feature/queue ./agent/acme ./gateway/certs ./agent/cluster ./kv/consensus ./kv \
-	./gateway/routing ./gateway/http1 ./gateway/internal/upstream ./gateway/health ./gateway/plan
-DECIDING_TESTS = ./gateway ./gateway/internal/tests/... ./agent ./agent/api ./agent/agenttest
+DECIDING = ./agent/apitoken ./gateway/auth/credentials ./gateway/auth/jwtauth ./gateway/steps/tenancy ./gateway/httpcache \
+	./gateway/limit/usage ./gateway/upstream/queue ./agent/acme ./gateway/certs ./agent/cluster ./kv/consensus ./kv \
+	./gateway/routing ./gateway/http1 ./gateway/upstream ./gateway/upstream/health ./gateway/plan
+DECIDING_TESTS = ./gateway ./gateway/tests/... ./agent ./agent/api ./agent/agenttest
 
 # A broken loop can allocate without end.
 mutate: tools ## see whether tests notice broken lines; PACKAGES= TESTS= CHANGES=13 SEED= ONLY= RUN=
@@ -225,7 +226,7 @@ protocols: programs ## the public suites for HTTP/2 and the cache
 
 conformance: programs ## the same, with gRPC, WebSockets and slow clients
 	$(GO) build -modfile=tools/go.mod -o bin/conformance/ github.com/summerwind/h2spec/cmd/h2spec google.golang.org/grpc/interop/client
-	GRAPEVINE_LONG=1 $(UNCACHED) -v -p 1 ./cli/agent ./gateway/internal/tests/protocols \
+	GRAPEVINE_LONG=1 $(UNCACHED) -v -p 1 ./cli/agent ./gateway/tests/protocols \
 		-run '^Test(H2spec|GRPCConformance|CacheConformance|HTTP2Servers|SlowClients|WebSocketsOfAnAgentThatStops|WebSocketIsTransparent)$$'
 
 SUITE = $(GO) -C conformance/kubernetes

@@ -18,12 +18,12 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"grapevine/gateway"
+	"grapevine/gateway/analysis"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/plan/selection"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/effects"
-	"grapevine/internal/feature/selection"
 	"grapevine/kv"
 )
 
@@ -217,10 +217,10 @@ func warningsOf(file *spec.File) (err error) {
 			}
 		}
 	}
-	change := effects.Change{Before: empty, After: loaded, Now: time.Now()}
+	change := analysis.Change{Before: empty, After: loaded, Now: time.Now()}
 	change.RoutesBefore = selection.Table{Plan: empty, Served: new(routing.Trie), Cache: new(selection.Cache)}
 	change.RoutesAfter = selection.Table{Plan: loaded, Served: trie.Done(), Cache: new(selection.Cache)}
-	for _, f := range effects.Review(change, effects.RestrictionBypassed, "limit_miscounts", "redirect_loop") {
+	for _, f := range analysis.Review(change, analysis.RestrictionBypassed, "limit_miscounts", "redirect_loop") {
 		err = errors.Join(err, f.Notice)
 	}
 	return err

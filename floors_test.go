@@ -14,120 +14,57 @@ import (
 
 const module = "grapevine"
 
-// A layer is a group of packages that may import each other and those of lower layers. See docs/design/layout.md#layers.
-type layer int
+// layers has the top folders from the lowest to the highest. A package may import those of its own layer and of the lower
+// ones. Programs and fixtures, which are in the other folders, may import all. See docs/design/layout.md#layers.
+var layers = []string{"internal/base", "announce", "kv", "gateway", "agent", "cli"}
 
-const (
-	base     layer = iota // helpers, calls between nodes, and the client for services
-	store                 // the replicated keys
-	schema                // the syntax and the fields of the configuration
-	parts                 // the parts of the proxy, and the state of features
-	proxy                 // the route table, and serving it
-	services              // what a node does beside serving requests, and the operations of features
-	api                   // the HTTP API
-	cluster               // a node's membership
-	node                  // builds, starts and stops one node
-	programs              // commands, examples, benchmarks and fixtures
-)
-
-var layerNames = []string{"base", "store", "schema", "parts", "proxy", "services", "api", "cluster", "node", "programs"}
-
-// layers has the layer of each package, or with a final slash of everything in a folder. The longest match counts. In
-// internal/feature, the packages whose names end with "service" are in the layer services.
-var layers = map[string]layer{
-	"internal/base/": base,
-	"internal/peer":  base,
-	"announce/":      base,
-
-	"kv/":               store,
-	"internal/keyscope": store,
-
-	"internal/fieldguide":     schema,
-	"gateway/spec":            schema,
-	"gateway/internal/syntax": schema,
-
-	"gateway/":           parts,
-	"internal/feature/":  parts,
-	"internal/pathregex": parts,
-	"internal/nginxconf": parts,
-	"internal/oldproxy":  parts,
-	"internal/followers": parts,
-
-	"gateway":                      proxy,
-	"gateway/follow":               proxy,
-	"gateway/internal/gatewaytest": proxy,
-	"gateway/internal/tests/":      proxy,
-
-	"agent/":                                 services,
-	"agent/internal/dnsprovider":             services,
-	"internal/service":                       services,
-	"internal/operation/":                    services,
-	"internal/feature/review":                services,
-	"internal/feature/bootstrap":             services,
-	"internal/feature/kubernetes/controller": services,
-
-	"agent/api":                            api,
-	"internal/feature/bootstrap/joinstore": api,
-
-	"agent/cluster": cluster,
-
-	"agent":           node,
-	"agent/internal/": node,
-	"agent/agenttest": node,
-
-	"cli/":              programs,
-	"examples/":         programs,
-	"bench/":            programs,
-	"packaging/":        programs,
-	"internal/testing/": programs,
+// layerOf returns the index in layers of a package's folder, or len(layers) for a program or a fixture.
+func layerOf(pkg string) int {
+	for i, folder := range layers {
+		if isIn(folder, pkg) {
+			return i
+		}
+	}
+	return len(layers)
 }
 
-func layerOf(pkg string) (l layer, known bool) {
-	if strings.HasPrefix(pkg, "internal/feature/") && strings.HasSuffix(pkg, "service") {
-		return services, true
-	}
-	l, known = layers[pkg]
-	for dir := pkg; !known && dir != "."; dir = path.Dir(dir) {
-		l, known = layers[dir+"/"]
-	}
-	return l, known
-}
+func isIn(folder, pkg string) bool { return strings.HasPrefix(pkg+"/", folder+"/") }
 
-const gatewayFixture, gatewayTests = "gateway/internal/gatewaytest", "gateway/internal/tests/"
+const gatewayFixture, gatewayTests = "gateway/gatewaytest", "gateway/tests/"
 
 // importers lists the packages that may import each third-party library, so that a
 // library can be replaced in one place. A final slash stands for everything in a folder.
 var importers = map[string][]string{
 	"github.com/letsencrypt/pebble/v2":      {"agent/acme/acmetest"},
-	"github.com/miekg/dns":                  {"agent/acme/acmetest", "internal/feature/discovery/dnssrv", "agent/internal/dnsprovider", "internal/testing/knottest", "internal/testing/srvtest"},
-	"github.com/libdns":                     {"agent/internal/dnsprovider"},
+	"github.com/miekg/dns":                  {"agent/acme/acmetest", "agent/service/discoveryservice/dnssrv", "agent/acme/dnsprovider", "internal/testing/knottest", "internal/testing/srvtest"},
+	"github.com/libdns":                     {"agent/acme/dnsprovider"},
 	"github.com/mholt/acmez/v3":             {"agent/acme"},
-	"github.com/maypok86/otter/v2":          {"gateway/internal/httpcache"},
-	"github.com/sony/gobreaker/v2":          {"gateway/breaker"},
+	"github.com/maypok86/otter/v2":          {"gateway/httpcache"},
+	"github.com/sony/gobreaker/v2":          {"gateway/upstream/breaker"},
 	"github.com/hashicorp/memberlist":       {"kv/gossip"},
 	"github.com/pires/go-proxyproto":        {"gateway/http1"},
-	"github.com/klauspost/compress":         {"kv/gossip", "gateway/compression", gatewayFixture, gatewayTests},
+	"github.com/klauspost/compress":         {"kv/gossip", "gateway/steps/compression", gatewayFixture, gatewayTests},
 	"github.com/KimMachineGun/automemlimit": {"agent"},
 	"go.etcd.io/bbolt":                      {"kv", "kv/consensus"},
 	"github.com/hashicorp/raft":             {"kv/consensus"},
 	"github.com/hashicorp/go-hclog":         {"kv/consensus"},
-	"github.com/pelletier/go-toml/v2":       {"cli/importer/source"},
-	"go.yaml.in/yaml/v3":                    {"cli/internal/kubeimport", "cli/importer/source", "gateway/openapi", "gateway/spec", "internal/base/yamltext", "packaging/monitoring", "internal/testing/kubetest/conformance", "internal/feature/kubernetes/kube"},
+	"github.com/pelletier/go-toml/v2":       {"cli/internal/importer/source"},
+	"go.yaml.in/yaml/v3":                    {"cli/internal/importer/kubeimport", "cli/internal/importer/source", "gateway/steps/openapi", "gateway/spec", "internal/base/yamltext", "packaging/monitoring", "internal/testing/kubetest/conformance", "agent/kubernetes/kube"},
 	"github.com/urfave/cli/v2":              {"cli", "cli/internal/"},
-	"github.com/goccy/go-yaml":              {"gateway/internal/syntax", "gateway/spec", "cli", "cli/internal/command", "cli/internal/configcmd"},
-	"github.com/prometheus/client_golang":   {"gateway", "gateway/internal/metric", "gateway/internal/upstream", "gateway/internal/maintenance", "agent", "agent/api", "agent/internal/services", "internal/service", "internal/feature/", gatewayFixture, gatewayTests},
-	"github.com/prometheus/client_model":    {"gateway/internal/metric", "gateway", gatewayFixture, gatewayTests},
-	"github.com/golang-jwt/jwt/v5":          {"internal/feature/dpop", "internal/feature/dpop/dpoptest", "gateway/identity", "gateway/tokens", "gateway/tokens/jwttest"},
-	"github.com/MicahParks/keyfunc/v3":      {"gateway/tokens"},
-	"github.com/MicahParks/jwkset":          {"internal/feature/dpop", "gateway/keyset", "gateway/tokens", "gateway/tokens/jwttest"},
+	"github.com/goccy/go-yaml":              {"gateway/spec/syntax", "gateway/spec", "cli", "cli/internal/command", "cli/internal/configcmd"},
+	"github.com/prometheus/client_golang":   {"gateway", "gateway/telemetry/metric", "gateway/upstream", "gateway/maintenance", "agent", "agent/api", "agent/wiring", "agent/service/", "agent/drain", "agent/kubernetes/controller", gatewayFixture, gatewayTests},
+	"github.com/prometheus/client_model":    {"gateway/telemetry/metric", "gateway", gatewayFixture, gatewayTests},
+	"github.com/golang-jwt/jwt/v5":          {"gateway/auth/dpop", "gateway/auth/dpop/dpoptest", "gateway/auth/identity", "gateway/auth/jwtauth", "gateway/auth/jwtauth/jwttest"},
+	"github.com/MicahParks/keyfunc/v3":      {"gateway/auth/jwtauth"},
+	"github.com/MicahParks/jwkset":          {"gateway/auth/dpop", "gateway/auth/keyset", "gateway/auth/jwtauth", "gateway/auth/jwtauth/jwttest"},
 	"go.opentelemetry.io":                   {"agent/tracing", "examples/spans"},
-	"golang.org/x/crypto":                   {"gateway/credentials", "gateway/certs"},
-	"golang.org/x/net":                      {"agent/acme", "gateway/names", "gateway/spec", "gateway/http2/hpack", "gateway/http2", "gateway/http3", gatewayFixture, gatewayTests, "agent/tunnel", "bench/wire", "agent"}, // gateway/http2 and agent: only in tests
-	"github.com/quic-go/quic-go":            {"gateway/http3", "bench/wire", gatewayFixture, gatewayTests, "cli/agent", "agent", "agent/agenttest"},                                                                        // all but the first two: only in tests
+	"golang.org/x/crypto":                   {"gateway/auth/credentials", "gateway/certs"},
+	"golang.org/x/net":                      {"agent/acme", "gateway/upstream/resolver", "gateway/spec", "gateway/http2/hpack", "gateway/http2", "gateway/http3", gatewayFixture, gatewayTests, "agent/service/tunnelservice", "bench/internal/wire", "agent"}, // gateway/http2 and agent: only in tests
+	"github.com/quic-go/quic-go":            {"gateway/http3", "bench/internal/wire", gatewayFixture, gatewayTests, "cli/agent", "agent", "agent/agenttest"},                                                                                                   // all but the first two: only in tests
 	"github.com/quic-go/qpack":              {"gateway/http3", gatewayFixture, gatewayTests},
 	"google.golang.org/grpc":                {"examples/grpc", "cli/agent"}, // cli/agent: only in tests
-	"golang.org/x/term":                     {"cli/screen"},
-	"golang.org/x/oauth2":                   {"gateway/login"},
+	"golang.org/x/term":                     {"cli/internal/screen"},
+	"golang.org/x/oauth2":                   {"gateway/auth/login"},
 	"golang.org/x/mod":                      {"gateway/plan"},
 	"software.sslmate.com/src/go-pkcs12":    {"gateway/certs"},
 	"github.com/coder/websocket":            {gatewayFixture, gatewayTests, "cli/agent"}, // their tests
@@ -170,38 +107,32 @@ func sources(t *testing.T) (all []source) {
 	return all
 }
 
-func TestFloors(t *testing.T) {
+func TestLayers(t *testing.T) {
 	for _, s := range sources(t) {
-		own, known := layerOf(s.pkg)
-		if !known {
-			t.Errorf("%s: package %s has no layer; move it into a folder that floors_test.go lists", s.file, s.pkg)
+		if isIn("internal", s.pkg) && !isIn("internal/base", s.pkg) && !isIn("internal/testing", s.pkg) {
+			t.Errorf("%s: internal has only base and testing; move the package to the lowest layer that imports it", s.file)
 		}
 		for _, imported := range s.imports {
 			checkImporter(t, s.file, s.pkg, imported)
 			checkStandard(t, s.file, s.pkg, imported)
 			pkg, ours := strings.CutPrefix(imported, module+"/")
-			isForTests := s.isTest() || strings.HasSuffix(s.pkg, "test")
-			if other, _ := layerOf(pkg); ours && other > own && !(isForTests && isFixture(pkg)) {
-				t.Errorf("%s: %s (layer %s) may not import %s (layer %s)", s.file, s.pkg, layerNames[own], pkg, layerNames[other])
+			usesFixture := isIn("internal/testing", pkg) && (s.isTest() || strings.HasSuffix(s.pkg, "test"))
+			if ours && layerOf(pkg) > layerOf(s.pkg) && !usesFixture {
+				t.Errorf("%s: %s may not import %s, which is in a higher layer", s.file, s.pkg, pkg)
 			}
 		}
 	}
 }
 
-func isFixture(pkg string) bool {
-	return strings.HasPrefix(pkg, "internal/testing/") || pkg == "cli/programs" || pkg == "cli/released"
-}
-
 // A feature reaches other nodes through peer.Cluster, so package cluster needs to know none.
 func TestClusterNamesNoFeature(t *testing.T) {
-	ofFeature := regexp.MustCompile(`^grapevine/agent/(events|jwks|stats)$`)
+	ofFeature := regexp.MustCompile(`^grapevine/agent/(events|stats|service/.+)$`)
 	for _, s := range sources(t) {
 		if s.pkg != "agent/cluster" || s.isTest() {
 			continue
 		}
 		for _, imported := range s.imports {
-			isFeature := strings.HasPrefix(imported, module+"/internal/feature/") && path.Base(imported) != "bootstrap" // that forms the cluster
-			if isFeature || ofFeature.MatchString(imported) {
+			if ofFeature.MatchString(imported) {
 				t.Errorf("%s imports %s: declare the calls in the feature's folder", s.file, imported)
 			}
 		}
@@ -243,8 +174,8 @@ func checkImporter(t *testing.T, file, pkg, imported string) {
 func checkStandard(t *testing.T, file, pkg, imported string) {
 	t.Helper()
 	first, _, _ := strings.Cut(imported, "/")
-	ours := first == module && imported != module+"/announce/reach"
-	if (pkg == "announce" || pkg == "announce/reach") && !strings.HasSuffix(file, "_test.go") && (strings.Contains(first, ".") || ours) {
+	ours := first == module && imported != module+"/internal/base/reach"
+	if (pkg == "announce" || pkg == "internal/base/reach") && !strings.HasSuffix(file, "_test.go") && (strings.Contains(first, ".") || ours) {
 		t.Errorf("%s: %s depends on the standard library alone, and may not import %s", file, pkg, imported)
 	}
 }

@@ -118,7 +118,7 @@ func TestNamedFilesExist(t *testing.T) {
 
 // absentFiles are named on purpose.
 var absentFiles = []string{
-	"gateway/internal/need/need.go", // the reader of CONTRIBUTING.md creates it
+	"gateway/steps/need/need.go", // the reader of CONTRIBUTING.md creates it
 	"bench/results",                 // the benchmark creates it
 	"gateway/feature_TOPIC.go",      // a pattern
 	"internal/poll",                 // a package of Go

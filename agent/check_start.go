@@ -18,9 +18,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"grapevine/agent/mux"
+	"grapevine/agent/cluster/bootstrap/joinstore"
+	"grapevine/agent/cluster/mux"
 	"grapevine/gateway/certs"
-	"grapevine/internal/feature/bootstrap/joinstore"
 )
 
 // CheckStart checks settings, files and certificates as a start would, and writes warnings to log. It changes nothing, and

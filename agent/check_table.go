@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"grapevine/agent/operation/endpoint"
 	"grapevine/agent/snapshot"
 	"grapevine/gateway/spec"
-	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 

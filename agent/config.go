@@ -6,9 +6,9 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
+	"grapevine/gateway/restart"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/systemd"
-	"grapevine/internal/feature/restart"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -6,11 +6,11 @@ import (
 
 	"github.com/prometheus/common/expfmt"
 
-	"grapevine/agent/bundle"
+	"grapevine/agent/debugbundle"
 )
 
 // addToBundle adds the latest log lines and the metrics to a debug bundle.
-func (a *Agent) addToBundle(b *bundle.Bundle) {
+func (a *Agent) addToBundle(b *debugbundle.Bundle) {
 	b.AddLog(&a.logs.recent)
 	var text strings.Builder
 	families, err := a.metrics.registry.Gather() // it returns the other metrics if one fails

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/agent/bundle"
+	"grapevine/agent/debugbundle"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/internal/testing/testutil"
 )
@@ -45,7 +45,7 @@ func TestDebugBundleHasNoSecrets(t *testing.T) {
 	}
 	testutil.Contains(t, n.log.String(), "hush-message", "hush-path")
 
-	files, err := bundle.Read(strings.NewReader(n.get("socket", "/v1/debug/bundle?cpu=10ms").body))
+	files, err := debugbundle.Read(strings.NewReader(n.get("socket", "/v1/debug/bundle?cpu=10ms").body))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,14 +7,14 @@ import (
 	"os"
 	"slices"
 
+	"grapevine/agent/kubernetes/kube"
+	"grapevine/agent/service/discoveryservice"
+	"grapevine/agent/service/discoveryservice/consul"
+	"grapevine/agent/service/discoveryservice/dnssrv"
+	"grapevine/agent/service/discoveryservice/kubernetes"
+	"grapevine/gateway/discovery"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/netaddr"
-	"grapevine/internal/feature/discovery"
-	"grapevine/internal/feature/discovery/consul"
-	"grapevine/internal/feature/discovery/discoveryservice"
-	"grapevine/internal/feature/discovery/dnssrv"
-	"grapevine/internal/feature/discovery/kubernetes"
-	"grapevine/internal/feature/kubernetes/kube"
+	"grapevine/internal/base/netutil"
 )
 
 // openSource returns a source of instances. Its address and credentials come only from this node's environment and flags.
@@ -96,7 +96,7 @@ func (a adapter[T]) Close() {
 func (a *Agent) isNamedListener(to netip.AddrPort) bool {
 	for _, address := range a.named.Addresses() {
 		own, err := netip.ParseAddrPort(address)
-		if err == nil && netaddr.Reaches(to, own) {
+		if err == nil && netutil.Reaches(to, own) {
 			return true
 		}
 	}

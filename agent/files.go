@@ -10,9 +10,9 @@ import (
 	"strings"
 	"syscall"
 
+	"grapevine/gateway/files/protected"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/bounded"
-	"grapevine/internal/feature/ownfiles"
+	"grapevine/internal/base/userinput"
 )
 
 // readFiles reads the static files. It returns the configuration, which is empty if there are no files, and the settings
@@ -32,7 +32,7 @@ func (c Config) readInputs() ([]spec.Input, error) {
 	}
 	inputs := slices.Clone(c.Static)
 	var problems []error
-	var files bounded.Configuration
+	var files userinput.Configuration
 	for _, name := range names {
 		data, err := files.ReadFile(name)
 		if err != nil {
@@ -94,7 +94,7 @@ func DirectoryFiles(dir string) (files, others []string, err error) {
 	entries, err := os.ReadDir(dir)
 	for _, entry := range entries {
 		switch name := entry.Name(); {
-		case ownfiles.IsConfiguration(name):
+		case protected.IsConfiguration(name):
 			files = append(files, filepath.Join(dir, name))
 		case !strings.HasPrefix(name, "."):
 			others = append(others, name)

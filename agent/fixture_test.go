@@ -19,7 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"grapevine/agent"
-	"grapevine/announce/reach"
+	"grapevine/internal/base/reach"
 	"grapevine/internal/testing/testutil"
 )
 

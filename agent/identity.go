@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/agent/identity"
-	"grapevine/internal/base/fsync"
+	"grapevine/agent/nodeauth"
+	"grapevine/internal/base/diskwatch/fsync"
 )
 
 // nodeID returns the node's id, and creates it at the first start.
@@ -27,7 +27,7 @@ func (d *dataDir) nodeID(now time.Time) (string, error) {
 		return "", dataDirError(d.path, err)
 	}
 	id := strings.TrimSpace(string(data))
-	if identity.CheckNodeID(id) != nil {
+	if nodeauth.CheckNodeID(id) != nil {
 		return "", fmt.Errorf("node id %q: %.40q is not a node id; restore the file from a backup, or remove it to make this a new node", path, id)
 	}
 	return id, nil

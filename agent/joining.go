@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"grapevine/agent/cluster"
-	"grapevine/agent/identity"
-	"grapevine/internal/base/bounded"
-	"grapevine/internal/base/secrettext"
-	"grapevine/internal/feature/bootstrap"
-	"grapevine/internal/feature/bootstrap/joinstore"
+	"grapevine/agent/cluster/bootstrap"
+	"grapevine/agent/cluster/bootstrap/joinstore"
+	"grapevine/agent/nodeauth"
+	"grapevine/internal/base/userinput"
+	"grapevine/internal/base/userinput/secrettext"
 )
 
 // DefaultGossip is the default address for other nodes. With --dev there is no default.
@@ -24,7 +24,7 @@ const DefaultGossip = "127.0.0.1:7946"
 
 type clusterSettings struct {
 	join *cluster.Join // nil: found a cluster, unless the node is in one
-	role identity.Role // empty: the token's role
+	role nodeauth.Role // empty: the token's role
 	// noToken is why the token file can't be used, on a node that doesn't need it.
 	noToken error
 }
@@ -47,16 +47,16 @@ func (r *resolver) resolveCluster(c Config) (s clusterSettings) {
 	switch c.Voter {
 	case "", VoterAuto:
 	case VoterYes:
-		s.role = identity.Voter
+		s.role = nodeauth.Voter
 	case VoterNo:
-		s.role = identity.Edge
+		s.role = nodeauth.Edge
 	default:
 		r.misuse("--voter %q: must be %s, %s or %s", c.Voter, VoterAuto, VoterYes, VoterNo)
 	}
 	if c.NoGateway && s.join != nil {
-		s.role = identity.Edge
+		s.role = nodeauth.Edge
 	}
-	if s.role == identity.Edge && s.join == nil && err == nil {
+	if s.role == nodeauth.Edge && s.join == nil && err == nil {
 		r.misuse("--voter no: a node that founds a cluster is a voter; use --join")
 	}
 	if c.LeaveOnStop && c.inMemory() && s.join == nil {
@@ -120,7 +120,7 @@ func isMember(dir string) bool {
 	if dir == "" {
 		return false
 	}
-	keys, err := identity.StoredGossipKeys(filepath.Join(dir, "identity"))
+	keys, err := nodeauth.StoredGossipKeys(filepath.Join(dir, "identity"))
 	return err == nil && len(keys) > 0
 }
 
@@ -134,7 +134,7 @@ func readBootstrap(c Config) (*cluster.Join, error) {
 	switch {
 	case c.BootstrapExpect < 1 || c.BootstrapExpect > bootstrap.MaxNodes:
 		return nil, fmt.Errorf("%s: not a number of nodes from 1 to %d", flag, bootstrap.MaxNodes)
-	case len(c.Join) == 0 || c.TokenFile+c.KeepSecret == "" || slices.ContainsFunc(c.Join, func(word string) bool { return strings.HasPrefix(word, identity.TokenPrefix) }):
+	case len(c.Join) == 0 || c.TokenFile+c.KeepSecret == "" || slices.ContainsFunc(c.Join, func(word string) bool { return strings.HasPrefix(word, nodeauth.TokenPrefix) }):
 		return nil, fmt.Errorf("%s: needs --join with the addresses of all nodes or a DNS name for them, such as nodes.example.com:7946, "+
 			"and --token-file with their shared secret; openssl rand -hex 32 prints one, or --keep-secret generates it", flag)
 	case len(c.Join) > bootstrap.MaxNodes || !hasName && len(c.Join) < c.BootstrapExpect-1:
@@ -148,10 +148,10 @@ func readBootstrap(c Config) (*cluster.Join, error) {
 	case c.KeepSecret != "":
 		return &cluster.Join{Seeds: c.Join, Expect: c.BootstrapExpect}, nil // fetchSecret adds the secret
 	}
-	text, err := bounded.ReadFile(c.TokenFile, bounded.Credential)
+	text, err := userinput.ReadFile(c.TokenFile, userinput.Credential)
 	secret := secrettext.Of(text)
 	if err = cmp.Or(withoutPath(err), bootstrap.CheckSecret(secret)); err != nil {
-		return nil, tokenFileError{fmt.Errorf("--token-file %q: %w", identity.WithoutSecret(c.TokenFile), err)}
+		return nil, tokenFileError{fmt.Errorf("--token-file %q: %w", nodeauth.WithoutSecret(c.TokenFile), err)}
 	}
 	return &cluster.Join{Seeds: c.Join, Expect: c.BootstrapExpect, Secret: secret}, nil
 }
@@ -163,27 +163,27 @@ func readJoin(join []string, file string) (*cluster.Join, error) {
 		return nil, nil
 	case len(join) == 0:
 		return tokenOf(file, nil)
-	case strings.HasPrefix(join[0], identity.TokenPrefix):
+	case strings.HasPrefix(join[0], nodeauth.TokenPrefix):
 		if len(join) > 1 || file != "" {
 			return nil, errors.New("--join: give either one token, or addresses with --token-file")
 		}
-		token, err := identity.ParseToken(join[0])
+		token, err := nodeauth.ParseToken(join[0])
 		if err != nil {
 			return nil, fmt.Errorf("--join: %w", err)
 		}
 		return &cluster.Join{Token: token}, nil
 	case file == "":
-		return nil, tokenFileError{fmt.Errorf("--join %q: addresses need --token-file; or give the token that agent token join printed", identity.WithoutSecret(strings.Join(join, ",")))}
+		return nil, tokenFileError{fmt.Errorf("--join %q: addresses need --token-file; or give the token that agent token join printed", nodeauth.WithoutSecret(strings.Join(join, ",")))}
 	}
 	return tokenOf(file, join)
 }
 
 func tokenOf(file string, seeds []string) (*cluster.Join, error) {
-	text, err := bounded.ReadFile(file, bounded.Credential)
+	text, err := userinput.ReadFile(file, userinput.Credential)
 	if err != nil {
-		return nil, tokenFileError{fmt.Errorf("--token-file %q: %w", identity.WithoutSecret(file), withoutPath(err))}
+		return nil, tokenFileError{fmt.Errorf("--token-file %q: %w", nodeauth.WithoutSecret(file), withoutPath(err))}
 	}
-	token, err := identity.ParseToken(secrettext.Of(text))
+	token, err := nodeauth.ParseToken(secrettext.Of(text))
 	if err != nil && bootstrap.CheckSecret(secrettext.Of(text)) == nil {
 		err = fmt.Errorf("%w; if the file has the shared secret of new nodes, add --bootstrap-expect", err)
 	}

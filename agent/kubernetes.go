@@ -8,9 +8,9 @@ import (
 	"regexp"
 	"strings"
 
+	"grapevine/agent/kubernetes/controller"
+	"grapevine/agent/kubernetes/kuberoutes"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/kubernetes/controller"
-	"grapevine/internal/feature/kubernetes/kuberoutes"
 )
 
 // maxControllerName is the limit of an IngressClass, in bytes. That of a GatewayClass is higher.

@@ -11,7 +11,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/diskwatch"
-	"grapevine/internal/base/fsync"
+	"grapevine/internal/base/diskwatch/fsync"
 )
 
 // lastGoodFile is the file in the data directory with the last accepted static configuration. Its variables are filled in,

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"testing"
 
-	"grapevine/announce/reach"
+	"grapevine/internal/base/reach"
 	"grapevine/internal/testing/testutil"
 )
 

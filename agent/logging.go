@@ -8,7 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"grapevine/agent/bundle"
+	"grapevine/agent/debugbundle"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
 	"grapevine/internal/base/systemd"
@@ -34,8 +34,8 @@ const (
 // logSwitch is shared by all handlers of an agent.
 type logSwitch struct {
 	level  slog.LevelVar
-	format atomic.Int32 // a logFormat
-	recent bundle.Log   // the latest lines, for debug bundles
+	format atomic.Int32    // a logFormat
+	recent debugbundle.Log // the latest lines, for debug bundles
 
 	// mu guards the level of journal, until the line is written.
 	mu      sync.Mutex

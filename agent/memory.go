@@ -17,8 +17,8 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
 	"grapevine/gateway"
+	"grapevine/gateway/overload/pressure"
 	"grapevine/internal/base/sleep"
-	"grapevine/internal/feature/pressure"
 	"grapevine/kv"
 )
 

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"grapevine/gateway"
-	"grapevine/internal/feature/pressure"
+	"grapevine/gateway/overload/pressure"
 	"grapevine/internal/testing/testutil"
 )
 

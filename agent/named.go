@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"grapevine/agent/cluster"
-	"grapevine/agent/internal/named"
-	"grapevine/agent/internal/proxy"
+	proxy "grapevine/agent/listeners"
+	"grapevine/agent/listeners/named"
 	"grapevine/gateway"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/plan"

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"grapevine/gateway/lines"
+	"grapevine/internal/base/logqueue"
 )
 
 // accessTimeout limits how long the agent waits for the output of the access log to accept the last lines.
@@ -15,7 +15,7 @@ const accessTimeout = 2 * time.Second
 const logTimeout = 2 * time.Second
 
 // startLog writes log lines until stop is called. stop waits for the last lines, up to logTimeout.
-func (a *Agent) startLog(queue *lines.Queue) (stop func()) {
+func (a *Agent) startLog(queue *logqueue.Queue) (stop func()) {
 	logger := slog.New(a.logs)
 	queue.Resumed = func(dropped uint64) {
 		logger.Warn("log lines were dropped because the output was too slow", "dropped", dropped)

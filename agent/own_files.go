@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/agent/kubernetes/kube"
+	"grapevine/gateway/files/protected"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/kubernetes/kube"
-	"grapevine/internal/feature/ownfiles"
 )
 
 // environmentFile has the variables of the packaged service, such as its join token.
@@ -17,22 +17,22 @@ const environmentFile = "/etc/default/grapevine"
 var credentialVariables = []string{"AGENT_API_TOKEN_FILE", "CONSUL_HTTP_TOKEN_FILE", "CONSUL_CLIENT_KEY", "CREDENTIALS_DIRECTORY"}
 
 // ownPaths returns the paths with the node's data, access log, configuration, private keys and tokens. Unused ones have no name.
-func (c Config) ownPaths(file *spec.File) (paths []ownfiles.Path) {
-	add := func(kind ownfiles.Kind, names ...string) {
+func (c Config) ownPaths(file *spec.File) (paths []protected.Path) {
+	add := func(kind protected.Kind, names ...string) {
 		for _, name := range names {
-			paths = append(paths, ownfiles.Path{Name: name, Kind: kind})
+			paths = append(paths, protected.Path{Name: name, Kind: kind})
 		}
 	}
-	add(ownfiles.All, c.dataDir(), c.AccessLogFile, environmentFile)
-	add(ownfiles.Configuration, c.configPaths()...)
-	add(ownfiles.All, c.credentialFiles()...)
+	add(protected.All, c.dataDir(), c.AccessLogFile, environmentFile)
+	add(protected.Configuration, c.configPaths()...)
+	add(protected.All, c.credentialFiles()...)
 	for _, l := range append(slices.Clip(c.Certificates), c.AdminCertificate) {
-		add(ownfiles.All, l.Key, l.PasswordFile)
-		add(ownfiles.Keys, l.Cert, l.Directory)
+		add(protected.All, l.Key, l.PasswordFile)
+		add(protected.Keys, l.Cert, l.Directory)
 	}
 	for _, l := range file.Certificates {
-		add(ownfiles.All, l.Key, l.PasswordFile)
-		add(ownfiles.Keys, l.Cert, l.Directory)
+		add(protected.All, l.Key, l.PasswordFile)
+		add(protected.Keys, l.Cert, l.Directory)
 	}
 	return paths
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/agent/api"
+	"grapevine/agent/service"
+	"grapevine/gateway/analysis"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/notify"
-	"grapevine/internal/feature/effects"
-	"grapevine/internal/service"
 )
 
 // Outcomes of a reload in the metrics.
@@ -95,7 +95,7 @@ func (a *Agent) reloadFiles() (opened spec.Faults, err error) {
 		change.ClientOf = a.leases.ClientOf
 		change.EarlierCertificates = change.Certificates.With(certs.Keys, nil) // a copy, with the files that are replaced next
 		useCertificates()
-		opened = append(effects.Of(effects.ListenerReached, opened...), effects.Review(change)...).Notices()
+		opened = append(analysis.Of(analysis.ListenerReached, opened...), analysis.Review(change)...).Notices()
 	}
 	a.policy.setStatic(file)
 	a.file = file

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 
+	"grapevine/agent/operation"
+	"grapevine/gateway/analysis"
 	"grapevine/gateway/certs"
-	"grapevine/internal/base/bounded"
-	"grapevine/internal/feature/effects"
-	"grapevine/internal/operation"
+	"grapevine/internal/base/userinput"
 )
 
 // remote reports whether other hosts can reach the API. If they can, the API uses TLS and every request needs a
@@ -59,7 +59,7 @@ func (a *Agent) clientAuthorities() (*x509.CertPool, error) {
 	if file.value == "" {
 		return nil, nil
 	}
-	data, err := bounded.ReadFile(file.value, bounded.Credential)
+	data, err := userinput.ReadFile(file.value, userinput.Credential)
 	if err != nil {
 		return nil, exit(exitInvalid, file.refuse(withoutPath(err).Error()))
 	}
@@ -67,7 +67,7 @@ func (a *Agent) clientAuthorities() (*x509.CertPool, error) {
 	if err != nil {
 		return nil, exit(exitInvalid, file.refuse(err.Error()))
 	}
-	if effects.HasRevocationList(data) {
+	if analysis.HasRevocationList(data) {
 		a.logger.Warn("the revocation list in --admin-client-ca is ignored: to shut a client out, replace the authority", "file", file.value)
 	}
 	return authorities, nil

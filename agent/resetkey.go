@@ -9,7 +9,7 @@ import (
 	"io/fs"
 	"os"
 
-	"grapevine/internal/base/fsync"
+	"grapevine/internal/base/diskwatch/fsync"
 )
 
 // resetKey returns the key of stateless resets for HTTP/3, or nil if the node can't keep one across a restart.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"grapevine/agent/cluster"
-	"grapevine/internal/feature/restart"
+	"grapevine/gateway/restart"
 )
 
 // This file connects a running node to package restart. old_process.go has what the node does once a restart has begun.

@@ -4,7 +4,7 @@ import (
 	"crypto/rand"
 	"path/filepath"
 
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/agent/secrets"
 )
 
@@ -17,7 +17,7 @@ func (a *Agent) openSecrets() (err error) {
 		a.secrets, err = secrets.NewBox(key)
 		return err
 	}
-	keys, err := identity.StoredGossipKeys(filepath.Join(a.settings.dataDir, "identity"))
+	keys, err := nodeauth.StoredGossipKeys(filepath.Join(a.settings.dataDir, "identity"))
 	if err != nil {
 		return err
 	}

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"grapevine/agent/operation"
 	"grapevine/internal/base/panics"
-	"grapevine/internal/operation"
 )
 
 const (

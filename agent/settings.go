@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"grapevine/agent/kubernetes/controller"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/netaddr"
+	"grapevine/internal/base/netutil"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/feature/kubernetes/controller"
 )
 
 // settings can't change while the node runs. Flags take precedence over files, and files over defaults.
@@ -306,7 +306,7 @@ func (r *resolver) err() error {
 }
 
 // isLocal reports whether a listener is off, or only reachable from this host.
-func isLocal(address string) bool { return address == "" || netaddr.IsLoopback(address) }
+func isLocal(address string) bool { return address == "" || netutil.IsLoopback(address) }
 
 // misuse records a problem of the flags.
 func (r *resolver) misuse(format string, args ...any) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/agent/internal/proxy"
+	proxy "grapevine/agent/listeners"
 	"grapevine/internal/base/notify"
 )
 

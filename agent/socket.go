@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/announce/reach"
+	"grapevine/internal/base/reach"
 	"grapevine/internal/base/socket"
 )
 

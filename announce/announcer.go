@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"grapevine/announce/reach"
+	"grapevine/internal/base/reach"
 )
 
 // Announcer keeps one instance announced. It is created by Start.

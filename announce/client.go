@@ -10,7 +10,7 @@ import (
 	"net/url"
 	"sync/atomic"
 
-	"grapevine/announce/reach"
+	"grapevine/internal/base/reach"
 )
 
 // proxyFor returns the proxy of a request, or nil. Tests replace it.

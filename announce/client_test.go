@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/announce/reach"
+	"grapevine/internal/base/reach"
 )
 
 func TestOnlyTunnelsUseTheProxy(t *testing.T) {

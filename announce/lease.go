@@ -12,7 +12,7 @@ import (
 	"net/url"
 	"time"
 
-	"grapevine/announce/reach"
+	"grapevine/internal/base/reach"
 )
 
 const (

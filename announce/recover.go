@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"grapevine/announce/reach"
+	"grapevine/internal/base/reach"
 )
 
 // hurriedPause is the maximum pause between attempts while the instance drains, because its process is about to

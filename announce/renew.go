@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"grapevine/announce/reach"
+	"grapevine/internal/base/reach"
 )
 
 // tokenPoll is the interval at which Config.FindToken is called.

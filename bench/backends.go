@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"os"
 
-	"grapevine/bench/wire"
+	"grapevine/bench/internal/wire"
 )
 
 // startBackend starts the backend of w on the CPU of the load client.

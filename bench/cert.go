@@ -15,7 +15,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/bench/wire"
+	"grapevine/bench/internal/wire"
 )
 
 // writeCert creates a self-signed ECDSA P-256 certificate for wire.Host and 127.0.0.1. The file contains the

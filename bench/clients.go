@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/bench/wire"
+	"grapevine/bench/internal/wire"
 )
 
 // browserFields are what Chrome sends with a page's request to an API of the same site.

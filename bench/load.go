@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/bench/wire"
+	"grapevine/bench/internal/wire"
 )
 
 // runLoad runs this program's own load client. It calls warm between the warm-up and the measurement. Closing

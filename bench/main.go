@@ -33,7 +33,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/bench/wire"
+	"grapevine/bench/internal/wire"
 )
 
 func main() {

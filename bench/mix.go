@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"grapevine/bench/wire"
+	"grapevine/bench/internal/wire"
 )
 
 // The sizes of the mix grow by a constant factor, so that no threshold of a proxy can fit them.

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/bench/wire"
+	"grapevine/bench/internal/wire"
 	"grapevine/internal/base/sleep"
 )
 

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"grapevine/bench/wire"
+	"grapevine/bench/internal/wire"
 )
 
 // haproxy runs as master and worker, with one thread per CPU.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"syscall"
 
-	"grapevine/bench/wire"
+	"grapevine/bench/internal/wire"
 )
 
 // nginx runs one worker process for each CPU. Its free version can't check tokens. A build for HTTP/3 is measured only with

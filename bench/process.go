@@ -20,7 +20,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/bench/wire"
+	"grapevine/bench/internal/wire"
 )
 
 const (

@@ -5,7 +5,7 @@ package main
 import (
 	"time"
 
-	"grapevine/bench/wire"
+	"grapevine/bench/internal/wire"
 )
 
 // row is one measurement. It is one line of the raw results.

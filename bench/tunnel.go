@@ -12,7 +12,7 @@ import (
 	"strconv"
 
 	"grapevine/announce"
-	"grapevine/bench/wire"
+	"grapevine/bench/internal/wire"
 )
 
 // services are the possible values of work.service. They are the ways in which the gateway reaches one Go service.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/bench/wire"
+	"grapevine/bench/internal/wire"
 )
 
 // kind is what a work measures.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/cli/internal/accesscmd"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/certs/certstest"
@@ -61,7 +61,7 @@ func TestTokens(t *testing.T) {
 }
 
 func TestCertificates(t *testing.T) {
-	founder, err := identity.Found(identity.Options{Node: "01j00000000000000000000000"})
+	founder, err := nodeauth.Found(nodeauth.Options{Node: "01j00000000000000000000000"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/agent/service/rolloutservice"
 )
 
 // The operator's Ctrl-C, or a pipeline that is canceled, must neither promote nor abort.

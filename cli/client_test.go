@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"testing"
 
-	"grapevine/announce/reach"
+	"grapevine/agent/operation"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/operation"
+	"grapevine/internal/base/reach"
 )
 
 func TestExitCodesOfProblems(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation"
 	"grapevine/cli/internal/clustercmd"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/operation"
 )
 
 // prepared is a fake agent with fixed responses. It records the requests.

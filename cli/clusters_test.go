@@ -7,10 +7,10 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation"
 	"grapevine/agent/stats"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
-	"grapevine/internal/operation"
 )
 
 func TestClusters(t *testing.T) {

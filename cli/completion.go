@@ -13,11 +13,11 @@ import (
 
 	"grapevine/agent"
 	"grapevine/agent/api"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
 	"grapevine/cli/internal/fieldscmd"
 	"grapevine/gateway"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/operation/endpoint"
 )
 
 // completeCommand is called by the completion scripts of the shells. The help does not list it.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/cli/importer"
-	"grapevine/cli/importer/traefik"
+	"grapevine/cli/internal/importer"
+	"grapevine/cli/internal/importer/traefik"
 	"grapevine/gateway/spec"
 )
 

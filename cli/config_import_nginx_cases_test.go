@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/cli/importer"
-	"grapevine/cli/internal/nginx"
+	"grapevine/cli/internal/importer"
+	"grapevine/cli/internal/importer/nginx"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"

@@ -18,9 +18,9 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/cli/importer"
-	"grapevine/cli/importer/source"
-	"grapevine/cli/internal/nginx"
+	"grapevine/cli/internal/importer"
+	"grapevine/cli/internal/importer/nginx"
+	"grapevine/cli/internal/importer/source"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testseed"

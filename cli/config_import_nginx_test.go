@@ -16,7 +16,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/txtar"
 
-	"grapevine/cli/internal/nginx"
+	"grapevine/cli/internal/importer/nginx"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/cli/internal/nginx"
+	"grapevine/cli/internal/importer/nginx"
 	"grapevine/gateway/spec"
 )
 

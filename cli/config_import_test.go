@@ -10,11 +10,11 @@ import (
 
 	"github.com/rogpeppe/go-internal/txtar"
 
-	"grapevine/cli/importer"
-	"grapevine/cli/importer/traefik"
-	"grapevine/cli/importer/yarp"
 	"grapevine/cli/internal/configcmd"
-	"grapevine/cli/internal/nginx"
+	"grapevine/cli/internal/importer"
+	"grapevine/cli/internal/importer/nginx"
+	"grapevine/cli/internal/importer/traefik"
+	"grapevine/cli/internal/importer/yarp"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/kv"

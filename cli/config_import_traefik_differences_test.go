@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/cli/importer"
-	"grapevine/cli/importer/source"
+	"grapevine/cli/internal/importer"
+	"grapevine/cli/internal/importer/source"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/exempt"
 )

@@ -21,7 +21,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/cli/importer"
+	"grapevine/cli/internal/importer"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"

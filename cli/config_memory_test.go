@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/cli/internal/kubeimport"
+	"grapevine/cli/internal/importer/kubeimport"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
 )

@@ -18,7 +18,7 @@ import (
 	"grapevine/agent"
 	"grapevine/agent/api"
 	"grapevine/cli/internal/fieldscmd"
-	"grapevine/internal/fieldguide"
+	"grapevine/gateway/spec/fieldguide"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
-	"grapevine/internal/feature/rollout/rolloutservice"
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
+	"grapevine/agent/service/rolloutservice"
 )
 
 func TestNothingToWriteIsConfirmed(t *testing.T) {

@@ -5,11 +5,11 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
-	"grapevine/internal/operation"
 )
 
 func TestDoctor(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation"
 	"grapevine/agent/stats"
 	"grapevine/gateway"
 	"grapevine/internal/base/finding"
-	"grapevine/internal/operation"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/internal/feature/tokenservice"
+	"grapevine/agent/service/tokenservice"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -26,7 +26,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
-	"grapevine/internal/feature/outage"
+	"grapevine/gateway/telemetry/outage"
 	"grapevine/internal/testing/porttest"
 	"grapevine/internal/testing/testutil"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"grapevine/cli/internal/command"
-	"grapevine/internal/base/revision"
+	"grapevine/internal/base/buildinfo"
 )
 
 // version is set by the linker (-X grapevine/cli.version=...). If it is empty, versionOf determines the version.
@@ -34,7 +34,7 @@ func runVersion(s *command.Session) error {
 }
 
 func thisBuild() build {
-	source := revision.Read()
+	source := buildinfo.Read()
 	return build{
 		Version: cmp.Or(version, versionOf(source.Module, source.Commit, source.Modified)),
 		Commit:  source.Commit, Modified: source.Modified,

@@ -20,8 +20,8 @@ import (
 	"time"
 
 	"grapevine/announce/announcetest"
-	"grapevine/cli/programs"
 	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/programs"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/cli/programs"
+	"grapevine/internal/testing/programs"
 )
 
 var (

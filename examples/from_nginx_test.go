@@ -11,7 +11,7 @@ import (
 	"regexp"
 	"testing"
 
-	"grapevine/cli/programs"
+	"grapevine/internal/testing/programs"
 	"grapevine/internal/testing/testutil"
 )
 

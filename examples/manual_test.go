@@ -17,9 +17,9 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/cli/programs"
+	"grapevine/gateway/auth/jwtauth/jwttest"
 	"grapevine/gateway/certs/certstest"
-	"grapevine/gateway/tokens/jwttest"
+	"grapevine/internal/testing/programs"
 	"grapevine/internal/testing/testutil"
 )
 

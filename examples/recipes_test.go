@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"grapevine/agent/acme/acmetest"
-	"grapevine/gateway/login/logintest"
+	"grapevine/gateway/auth/login/logintest"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"grapevine/gateway"
-	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/gatewaytest"
 	"grapevine/kv"
 )
 

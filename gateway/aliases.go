@@ -1,6 +1,6 @@
 package gateway
 
-import "grapevine/gateway/internal/upstream"
+import "grapevine/gateway/upstream"
 
 // Peers are the other nodes. Its methods are safe for concurrent use and don't block.
 type Peers = upstream.Peers

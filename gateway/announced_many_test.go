@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/upstream"
 	"grapevine/internal/testing/kvtest"
 	"grapevine/kv"
 )

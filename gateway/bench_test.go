@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"grapevine/gateway"
-	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/gatewaytest"
 	"grapevine/kv"
 )
 

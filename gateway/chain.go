@@ -4,21 +4,21 @@ import (
 	"errors"
 	"runtime/debug"
 
+	"grapevine/gateway/auth/dpop"
+	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/failure"
-	"grapevine/gateway/internal/headers"
-	"grapevine/gateway/rate"
+	"grapevine/gateway/limit/rate"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/steps/headers"
+	"grapevine/internal/base/httpsyntax"
 	"grapevine/internal/base/panics"
-	"grapevine/internal/base/rawtarget"
-	"grapevine/internal/feature/dpop"
 )
 
 // serve runs the steps that every request passes around those of its route. Their order is defined here and in answer.
 // They are called one after another instead of nested, which keeps the stack of a waiting request small.
 func (t *Table) serve(x *exchange.Exchange) {
 	// First, so that no step and no backend sees a path that is not ASCII.
-	x.Request.Target = rawtarget.EscapePath(x.Request.Target)
+	x.Request.Target = httpsyntax.EscapePath(x.Request.Target)
 	t.access.noteRequest(x)
 	// Before any field is set, so that a client's Connection header can't remove the gateway's own fields.
 	headers.RemoveHopByHop(x)

@@ -3,9 +3,9 @@ package gateway
 import (
 	"cmp"
 
+	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
-	"grapevine/internal/feature/kubernetes/kuberoutes"
 )
 
 const (
@@ -39,7 +39,7 @@ func (t *Table) Closed() (first []ClosedResource, more int) {
 	return first, len(seen) - len(first)
 }
 
-func isClosed(r *spec.Route) bool { return r.ManagedBy != "" && r.Labels[kuberoutes.Closed] == "true" }
+func isClosed(r *spec.Route) bool { return r.ManagedBy != "" && r.Labels[plan.LabelClosed] == "true" }
 
 // whyClosed returns "" unless the route is closed. The reason may quote what a namespace has written.
 func whyClosed(r *spec.Route) string {

@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/upstream"
 )
 
 // clusterHandle leads from a route to its live cluster. Tables share a route even if they have different versions of its

@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"grapevine/gateway/endpoints"
+	"grapevine/gateway/announced/endpoints"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/kvtest"

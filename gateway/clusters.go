@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/gateway/health"
-	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
-	"grapevine/internal/feature/queue"
+	"grapevine/gateway/upstream"
+	"grapevine/gateway/upstream/health"
+	"grapevine/gateway/upstream/queue"
 )
 
 // Clusters lists the live clusters by id: named clusters, and the clusters of routes with their own backends.

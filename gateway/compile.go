@@ -7,11 +7,11 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
-	"grapevine/gateway/index"
-	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/upstream"
+	"grapevine/internal/base/sortedmap"
 )
 
 // compile builds a live table from a plan. The table shares all unchanged parts with previous, which may be nil.
@@ -81,9 +81,9 @@ type compiler struct {
 
 	routing   *routing.Edit
 	replacing *routing.Edit
-	routed    *index.Edit[*route]
-	clustered *index.Edit[*upstream.Cluster]
-	handled   *index.Edit[*clusterHandle]
+	routed    *sortedmap.Edit[*route]
+	clustered *sortedmap.Edit[*upstream.Cluster]
+	handled   *sortedmap.Edit[*clusterHandle]
 }
 
 func newCompiler(t, previous *Table) *compiler {

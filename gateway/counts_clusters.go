@@ -6,12 +6,12 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/telemetry/metric/sparse"
+	"grapevine/gateway/upstream"
 	"grapevine/internal/base/percpu"
-	"grapevine/internal/base/sparse"
 )
 
 // ClusterUse identifies the requests of one kind that a route sends to a cluster.

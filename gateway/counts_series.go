@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"grapevine/gateway/auth/requirement"
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/telemetry/metric/sparse"
+	"grapevine/gateway/telemetry/outage"
 	"grapevine/internal/base/percpu"
-	"grapevine/internal/base/sparse"
-	"grapevine/internal/feature/outage"
-	"grapevine/internal/feature/requirement"
 )
 
 // routeSeries counts the requests of a route. Prometheus's own counters and histogram would take far more memory.

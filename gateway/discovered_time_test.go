@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/gatewaytest"
 )
 
 func TestKeptDestinationsExpire(t *testing.T) {

@@ -32,7 +32,7 @@
 //	limits         limit, rate
 //	responses      action, files, errorpages, compression, openapi, internal/httpcache, internal/errcode
 //	backends       internal/upstream, balance, breaker, health, names, tlsclient, tunneled, mirror
-//	observation    accesslog, lines, trace, replay, and the module's internal/feature/tail
+//	observation    accesslog, lines, trace, replay, and the module's gateway/telemetry/tail
 //
 // All exported methods are safe for concurrent use, except that Use must come before Load.
 package gateway

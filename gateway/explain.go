@@ -9,18 +9,18 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/gateway/cors"
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/headers"
-	"grapevine/gateway/internal/https"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/plan/selection"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/rawtarget"
-	"grapevine/internal/feature/selection"
-	"grapevine/internal/feature/tail"
+	"grapevine/gateway/steps/cors"
+	"grapevine/gateway/steps/headers"
+	"grapevine/gateway/steps/https"
+	"grapevine/gateway/telemetry/tail"
+	"grapevine/internal/base/httpsyntax"
 )
 
 // Question is a hypothetical request for Explain.
@@ -367,7 +367,7 @@ func (q Question) exchange() (x *exchange.Exchange, path requestPath, query []by
 		return nil, path, nil, fmt.Errorf("url %q: write %q as escapes, as a client does", q.URL, target[i:i+1])
 	}
 	x = &exchange.Exchange{Request: exchange.Request{
-		Method: strings.ToUpper(cmp.Or(q.Method, "GET")), Authority: []byte(authority), Target: rawtarget.EscapePath([]byte(target)), Scheme: scheme,
+		Method: strings.ToUpper(cmp.Or(q.Method, "GET")), Authority: []byte(authority), Target: httpsyntax.EscapePath([]byte(target)), Scheme: scheme,
 		Fields: slices.Clone(q.Fields), Client: q.Client.Unmap(),
 	}}
 	if exchange.EqualName(q.Fields.Get("Upgrade"), "websocket") {

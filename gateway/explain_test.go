@@ -13,7 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"grapevine/gateway"
-	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/gatewaytest"
 	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"

@@ -3,14 +3,14 @@ package gateway
 import (
 	"strings"
 
-	"grapevine/gateway/cors"
-	"grapevine/gateway/credentials"
+	"grapevine/gateway/auth/credentials"
+	"grapevine/gateway/auth/ipfilter"
+	"grapevine/gateway/errcode"
+	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/failure"
-	"grapevine/gateway/ipfilter"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/steps/cors"
 )
 
 // clientAddresses returns the step that refuses clients by their address. It uses the lists for all routes and the

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/https"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/steps/https"
 )
 
 // SetChallenges sets the function that returns the response to an http-01 challenge. The function returns "" for an

@@ -10,11 +10,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"grapevine/gateway/internal/metric"
-	"grapevine/gateway/internal/upstream"
+	"grapevine/gateway/analysis"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/effects"
+	"grapevine/gateway/telemetry/metric"
+	"grapevine/gateway/upstream"
 	"grapevine/kv"
 )
 
@@ -176,12 +176,12 @@ func (g *Gateway) Effective(routeID string) (route json.RawMessage, notices []st
 		}
 	}
 	if r := t.routes.Get(plan.RoutePrefix + routeID); r != nil && r.planned.Layer == plan.LayerAnnounced {
-		for _, f := range effects.HiddenByProbe(reviewer{t}, r.planned) {
+		for _, f := range analysis.HiddenByProbe(reviewer{t}, r.planned) {
 			notices = append(notices, plan.Short(f))
 		}
 	}
 	if r := t.routes.Get(plan.RoutePrefix + routeID); r != nil && r.planned.InheritsAccess() {
-		notices = append(notices, effects.TakenNotFound(t.ChangeSince(t), r.planned)...)
+		notices = append(notices, analysis.TakenNotFound(t.ChangeSince(t), r.planned)...)
 	}
 	notices = append(notices, t.socketNotices(routeID)...)
 	for _, prefix := range [...]string{plan.InstancePrefix, plan.ClusterPrefix, plan.RoutePrefix} {

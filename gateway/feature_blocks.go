@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/gateway/auth/block"
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/https"
 	"grapevine/gateway/plan"
-	"grapevine/internal/feature/block"
+	"grapevine/gateway/steps/https"
 	"grapevine/kv"
 )
 

@@ -12,15 +12,15 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"grapevine/gateway/auth/identity"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/identity"
-	"grapevine/gateway/internal/httpcache"
-	"grapevine/gateway/internal/metric"
+	"grapevine/gateway/httpcache"
+	"grapevine/gateway/httpcache/purge"
+	"grapevine/gateway/overload/pressure"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/telemetry/metric"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/feature/pressure"
-	"grapevine/internal/feature/purge"
 )
 
 // Purge selects responses in the cache, see Gateway.PurgeCache.

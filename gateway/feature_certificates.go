@@ -7,12 +7,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/gateway/certs"
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/https"
-	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
+	"grapevine/gateway/steps/https"
+	"grapevine/gateway/telemetry/metric"
 )
 
 type certificateState struct {

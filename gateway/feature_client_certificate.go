@@ -6,15 +6,15 @@ import (
 	"strings"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/index"
-	"grapevine/gateway/internal/https"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/steps/https"
+	"grapevine/internal/base/sortedmap"
 )
 
 // clientCertificateTable lists the routes with clientCertificate.
 type clientCertificateTable struct {
-	verifying        index.Map[*route] // by key
-	verifyingChanged bool              // since the previous table
+	verifying        sortedmap.Map[*route] // by key
+	verifyingChanged bool                  // since the previous table
 }
 
 func (g *Gateway) clientCertificateFeature() feature {

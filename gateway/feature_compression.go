@@ -3,10 +3,10 @@ package gateway
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"grapevine/gateway/compression"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/steps/compression"
+	"grapevine/gateway/telemetry/metric"
 )
 
 func (g *Gateway) compressionFeature() feature {

@@ -5,9 +5,9 @@ import (
 	"iter"
 	"strings"
 
-	"grapevine/gateway/internal/upstream"
+	"grapevine/gateway/discovery/lists"
 	"grapevine/gateway/plan"
-	"grapevine/internal/feature/discovery/lists"
+	"grapevine/gateway/upstream"
 	"grapevine/kv"
 )
 

@@ -1,12 +1,12 @@
 package gateway
 
 import (
-	"grapevine/gateway/action"
-	"grapevine/gateway/errorpages"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/files"
-	"grapevine/gateway/internal/httpcache"
+	"grapevine/gateway/files/errorpages"
+	"grapevine/gateway/httpcache"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/steps/action"
 )
 
 func (g *Gateway) filesFeature() feature {

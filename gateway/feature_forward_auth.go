@@ -3,13 +3,13 @@ package gateway
 import (
 	"cmp"
 
+	"grapevine/gateway/auth/forwardauth"
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/forwardauth"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/headers"
-	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/steps/headers"
+	"grapevine/gateway/upstream"
 )
 
 func (g *Gateway) forwardAuthFeature() feature {

@@ -4,11 +4,11 @@ import (
 	"net/netip"
 	"slices"
 
+	"grapevine/gateway/auth/identity"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/identity"
-	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/steps/headers"
 )
 
 type headerTable struct {

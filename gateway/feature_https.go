@@ -4,7 +4,7 @@ import (
 	"maps"
 	"sync/atomic"
 
-	"grapevine/gateway/internal/https"
+	"grapevine/gateway/steps/https"
 )
 
 type httpsState struct {

@@ -4,10 +4,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/inject"
-	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/limit"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/steps/inject"
+	"grapevine/gateway/telemetry/metric"
 )
 
 type injectionState struct {

@@ -7,14 +7,14 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"grapevine/gateway/errcode"
+	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/failure"
-	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/limit"
-	"grapevine/gateway/rate"
+	"grapevine/gateway/limit/rate"
+	"grapevine/gateway/limit/usage"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/usage"
+	"grapevine/gateway/telemetry/metric"
 )
 
 type limitState struct {

@@ -9,14 +9,14 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"grapevine/gateway/errcode"
+	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/failure"
-	"grapevine/gateway/internal/metric"
-	"grapevine/gateway/rate"
+	"grapevine/gateway/limit/rate"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/telemetry/metric"
 )
 
 // Each listener with a name or with settings has a shallow copy of the table, in which its settings replace those of

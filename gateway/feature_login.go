@@ -3,11 +3,11 @@ package gateway
 import (
 	"slices"
 
+	"grapevine/gateway/auth/jwtauth"
+	"grapevine/gateway/auth/login"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/login"
 	"grapevine/gateway/spec"
-	"grapevine/gateway/tokens"
-	"grapevine/internal/base/secrettext"
+	"grapevine/internal/base/userinput/secrettext"
 )
 
 // loginFeature must come after tokensFeature.
@@ -75,7 +75,7 @@ func (t *Table) hasInvalidAuth() bool {
 }
 
 // login returns the step that checks the sessions of browsers.
-func (c *compiler) login(s *spec.Route, rule *tokens.Rule) exchange.Step {
+func (c *compiler) login(s *spec.Route, rule *jwtauth.Rule) exchange.Step {
 	if !usesLogin(s) || rule == nil {
 		return exchange.Step{}
 	}

@@ -10,15 +10,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/gateway/accesslog"
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/headers"
-	"grapevine/gateway/internal/metric"
-	"grapevine/gateway/internal/spans"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/tail"
+	"grapevine/gateway/steps/headers"
+	"grapevine/gateway/telemetry/metric"
+	"grapevine/gateway/telemetry/spans"
+	"grapevine/gateway/telemetry/tail"
 )
 
 func (g *Gateway) accessLogFeature() feature {

@@ -7,12 +7,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"grapevine/gateway/errcode"
+	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/failure"
-	"grapevine/gateway/internal/metric"
+	"grapevine/gateway/overload/pressure"
+	"grapevine/gateway/telemetry/metric"
 	"grapevine/internal/base/sleep"
-	"grapevine/internal/feature/pressure"
 )
 
 var memoryFullDesc = prometheus.NewDesc("grapevine_memory_full_bytes",

@@ -3,15 +3,15 @@ package gateway
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/headers"
-	"grapevine/gateway/internal/maintenance"
-	"grapevine/gateway/internal/metric"
-	"grapevine/gateway/internal/upstream"
-	"grapevine/gateway/mirror"
+	"grapevine/gateway/maintenance"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/steps/headers"
+	"grapevine/gateway/steps/mirror"
+	"grapevine/gateway/telemetry/metric"
+	"grapevine/gateway/upstream"
 )
 
 type mirrorState struct {

@@ -5,15 +5,15 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/gateway/errcode"
+	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/failure"
-	"grapevine/gateway/internal/upstream"
-	"grapevine/gateway/openapi"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/plan/selection"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/selection"
+	"grapevine/gateway/steps/openapi"
+	"grapevine/gateway/upstream"
 )
 
 func (g *Gateway) openAPIFeature() feature {

@@ -4,11 +4,11 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
-	"grapevine/internal/feature/outage"
+	"grapevine/gateway/telemetry/outage"
 )
 
 // countResult counts what the client of a finished exchange has got. s is nil if the route has been removed.

@@ -7,13 +7,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"grapevine/gateway/action"
+	"grapevine/gateway/auth/requirement"
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/https"
-	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/plan"
-	"grapevine/internal/feature/requirement"
+	"grapevine/gateway/steps/action"
+	"grapevine/gateway/steps/https"
+	"grapevine/gateway/telemetry/metric"
 )
 
 func (g *Gateway) requirementsFeature() feature {

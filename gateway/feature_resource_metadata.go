@@ -6,10 +6,10 @@ import (
 	"slices"
 	"sync"
 
+	"grapevine/gateway/auth/jwtauth"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
-	"grapevine/gateway/tokens"
 )
 
 func (g *Gateway) resourceMetadataFeature() feature {
@@ -18,7 +18,7 @@ func (g *Gateway) resourceMetadataFeature() feature {
 
 // resource is what a route with auth.resourceMetadata needs to serve its metadata.
 type resource struct {
-	*tokens.Resource
+	*jwtauth.Resource
 	// addresses refuses the clients that the route refuses by their address. It may be the zero Step.
 	addresses exchange.Step
 }
@@ -32,7 +32,7 @@ func (c *compiler) newResource(r *route) *resource {
 		return nil
 	}
 	provider := c.plan.Settings.Auth.Providers[spec.Name(rule.Provider)] // without it, the route is blocked
-	return &resource{tokens.NewResource(s, rule.Claims, provider), c.clientAddresses(r, s)}
+	return &resource{jwtauth.NewResource(s, rule.Claims, provider), c.clientAddresses(r, s)}
 }
 
 // resourceChallenge returns the step that names the route's metadata in WWW-Authenticate.
@@ -40,13 +40,13 @@ func resourceChallenge(s *spec.Route) exchange.Step {
 	if !describesResource(s) {
 		return exchange.Step{}
 	}
-	return exchange.Step{Name: "resource metadata", Response: tokens.NameResource}
+	return exchange.Step{Name: "resource metadata", Response: jwtauth.NameResource}
 }
 
 // answerResource responds to a request for the metadata of a route, and reports whether it was one. Other requests for
 // these paths go to the routes, whose backends may have their own metadata.
 func (t *Table) answerResource(x *exchange.Exchange) bool {
-	path, is := bytes.CutPrefix(x.Request.Target, []byte(tokens.ResourcePath))
+	path, is := bytes.CutPrefix(x.Request.Target, []byte(jwtauth.ResourcePath))
 	if !is || len(t.resourcePaths()) == 0 {
 		return false
 	}
@@ -96,7 +96,7 @@ func (t *Table) findResourcePaths() (paths []string) {
 		if !describesResource(r.configured().planned.Spec) {
 			continue
 		}
-		if base := tokens.BasePath(r.configured().planned.Spec); !slices.Contains(paths, base) {
+		if base := jwtauth.BasePath(r.configured().planned.Spec); !slices.Contains(paths, base) {
 			if paths = append(paths, base); len(paths) > maxResourcePaths {
 				break
 			}

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"time"
 
-	"grapevine/gateway/internal/upstream"
-	"grapevine/internal/feature/restart"
+	"grapevine/gateway/restart"
+	"grapevine/gateway/upstream"
 	"grapevine/kv"
 )
 

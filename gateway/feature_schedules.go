@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/routing"
 )
 

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/customstep"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/steps/customstep"
 )
 
 // StepFactory makes a custom step for Options.Steps. Gateway.Check refuses a route whose step is missing there, or

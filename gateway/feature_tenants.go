@@ -6,15 +6,15 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"grapevine/gateway/action"
+	"grapevine/gateway/errcode"
+	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/failure"
-	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
-	"grapevine/gateway/tenancy"
+	"grapevine/gateway/steps/action"
+	"grapevine/gateway/steps/tenancy"
+	"grapevine/gateway/telemetry/metric"
 )
 
 type tenantTable struct {

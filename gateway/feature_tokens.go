@@ -10,22 +10,22 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"grapevine/gateway/auth/dpop"
+	"grapevine/gateway/auth/jwtauth"
+	"grapevine/gateway/auth/keyset"
+	"grapevine/gateway/auth/revocation"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/metric"
-	"grapevine/gateway/keyset"
 	"grapevine/gateway/spec"
-	"grapevine/gateway/tokens"
+	"grapevine/gateway/telemetry/metric"
 	"grapevine/internal/base/finding"
-	"grapevine/internal/base/secrettext"
-	"grapevine/internal/feature/dpop"
-	"grapevine/internal/feature/revocation"
+	"grapevine/internal/base/userinput/secrettext"
 	"grapevine/kv"
 )
 
 type tokenState struct {
 	keys        keyset.Sets
 	refreshKeys keyset.Refresh // for a token with an unknown key id
-	tokens      *tokens.Checker
+	tokens      *jwtauth.Checker
 	revoked     revocation.List
 }
 
@@ -72,7 +72,7 @@ func (g *Gateway) tokensFeature() feature {
 			return d, err
 		}
 	}
-	g.tokens = tokens.NewChecker(&g.keys, g.refreshKeys, g.logger)
+	g.tokens = jwtauth.NewChecker(&g.keys, g.refreshKeys, g.logger)
 	g.tokens.UseRevocations(&g.revoked)
 	return f
 }
@@ -154,7 +154,7 @@ func queryToken(s *spec.Route) exchange.Step {
 	if s.Auth == nil || s.Auth.TokenQuery == "" {
 		return exchange.Step{}
 	}
-	return tokens.FromQuery(s.Auth.TokenQuery)
+	return jwtauth.FromQuery(s.Auth.TokenQuery)
 }
 
 // forwardQueryToken returns the step for auth.forwardQueryToken.
@@ -183,7 +183,7 @@ func (t *Table) dropQueryToken(x *exchange.Exchange) {
 	}
 	found, _ := t.match(&x.Request, path, query) // with an error, there is no route
 	if r := cmp.Or(found.route, found.other); r != nil && r.planned.Spec.Auth != nil && r.planned.Spec.Auth.TokenQuery != "" {
-		tokens.TakeFromQuery(x, r.planned.Spec.Auth.TokenQuery)
+		jwtauth.TakeFromQuery(x, r.planned.Spec.Auth.TokenQuery)
 	}
 }
 

@@ -5,14 +5,14 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/gateway/errcode"
+	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/failure"
-	"grapevine/gateway/internal/maintenance"
-	"grapevine/gateway/internal/upstream"
+	"grapevine/gateway/maintenance"
+	"grapevine/gateway/overload/pressure"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/pressure"
+	"grapevine/gateway/upstream"
 )
 
 // chooseCluster sets x.Cluster. If the route has no valid configuration, it answers with 503.

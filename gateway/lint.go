@@ -3,16 +3,16 @@ package gateway
 import (
 	"fmt"
 
+	"grapevine/gateway/analysis"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/effects"
 )
 
 // Lint finds configuration that works but is probably a mistake: routes that get no requests, clusters that no
 // route uses, duplicate destinations, paths hidden by probes, consumers of missing routes, and hosts without a
 // certificate. It checks every route, so call it only on request.
 func (t *Table) Lint() []spec.Fault {
-	found := append(spec.Faults{}, effects.Lint(t.ChangeSince(t)).Faults()...)
+	found := append(spec.Faults{}, analysis.Lint(t.ChangeSince(t)).Faults()...)
 	return t.located(found)
 }
 

@@ -3,7 +3,7 @@ package gateway_test
 import (
 	"testing"
 
-	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/gatewaytest"
 )
 
 func TestMain(m *testing.M) { gatewaytest.Main(m) }

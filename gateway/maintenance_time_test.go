@@ -10,7 +10,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/gatewaytest"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )

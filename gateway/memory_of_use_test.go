@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"grapevine/gateway"
-	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/gatewaytest"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -6,14 +6,14 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"grapevine/gateway/analysis/replay"
+	"grapevine/gateway/auth/block"
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/metric"
-	"grapevine/gateway/replay"
 	"grapevine/gateway/routing"
+	"grapevine/gateway/telemetry/metric"
+	"grapevine/gateway/telemetry/outage"
 	"grapevine/internal/base/percpu"
-	"grapevine/internal/feature/block"
-	"grapevine/internal/feature/outage"
 )
 
 // metrics are those of tables and routes. The metrics of a route exist while a table contains it.

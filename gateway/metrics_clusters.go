@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"grapevine/gateway/internal/metric"
+	"grapevine/gateway/telemetry/metric"
 )
 
 var (

@@ -4,17 +4,17 @@ import (
 	"fmt"
 	"time"
 
-	"grapevine/gateway/action"
-	"grapevine/gateway/index"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
+	"grapevine/gateway/steps/action"
+	"grapevine/internal/base/sortedmap"
 )
 
 // missedServices are the services that have crashed or are starting again. They notice their requests, and keep them from
 // broader routes, also after their own routes have expired.
 type missedServices struct {
 	rules *routing.Trie
-	byID  index.Map[*missedService]
+	byID  sortedmap.Map[*missedService]
 }
 
 type missedService struct {

@@ -11,11 +11,11 @@ import (
 
 	"pgregory.net/rapid"
 
-	"grapevine/gateway/internal/httpcache"
-	"grapevine/gateway/internal/upstream"
+	"grapevine/gateway/httpcache"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/upstream"
 	"grapevine/internal/testing/testseed"
 	"grapevine/kv"
 )

@@ -6,9 +6,9 @@ import (
 	"encoding/json"
 	"strings"
 
+	"grapevine/gateway/errcode"
+	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/spec"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/gateway/keyset"
+	"grapevine/gateway/auth/keyset"
 	"grapevine/gateway/spec"
 )
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"grapevine/gateway/files"
-	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/upstream"
 )
 
 // Readiness describes whether a node should get traffic, and why. It contains no addresses, because it is

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/gateway/credentials"
+	"grapevine/gateway/analysis/replay"
+	"grapevine/gateway/auth/credentials"
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/plan"
-	"grapevine/gateway/replay"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )

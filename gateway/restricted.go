@@ -7,13 +7,13 @@ import (
 	"slices"
 	"sync"
 
-	"grapevine/gateway/cors"
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/plan/selection"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/selection"
+	"grapevine/gateway/steps/cors"
 )
 
 // decidedRoutes has the routes that serve the decisions of package selection: copies of routes with what they

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/gatewaytest"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )

@@ -5,11 +5,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"grapevine/gateway/balance"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
+	"grapevine/gateway/upstream"
+	"grapevine/gateway/upstream/balance"
 )
 
 // split distributes a route's requests among clusters: first by conditions, then by weight. Requests never move

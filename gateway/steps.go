@@ -5,15 +5,15 @@ import (
 	"reflect"
 	"sync/atomic"
 
-	"grapevine/gateway/action"
-	"grapevine/gateway/cors"
-	"grapevine/gateway/errorpages"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/headers"
-	"grapevine/gateway/internal/https"
-	"grapevine/gateway/internal/upstream"
+	"grapevine/gateway/files/errorpages"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/steps/action"
+	"grapevine/gateway/steps/cors"
+	"grapevine/gateway/steps/headers"
+	"grapevine/gateway/steps/https"
+	"grapevine/gateway/upstream"
 )
 
 // steps returns the steps of a route. A request passes them from top to bottom until

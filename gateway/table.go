@@ -11,13 +11,13 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
-	"grapevine/gateway/index"
-	"grapevine/gateway/internal/upstream"
+	"grapevine/gateway/overload/pressure"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/plan/selection"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/pressure"
-	"grapevine/internal/feature/selection"
+	"grapevine/gateway/upstream"
+	"grapevine/internal/base/sortedmap"
 	"grapevine/kv"
 )
 
@@ -35,11 +35,11 @@ type Table struct {
 	late      *compiler        // for what requests build on first use; it has no previous table
 	trie      *routing.Trie
 	selection selection.Table
-	decided   *decidedRoutes               // nil if each request simply gets its match
-	replaced  *routing.Trie                // the routes of files that announced routes replace
-	routes    index.Map[*route]            // by key
-	clusters  index.Map[*upstream.Cluster] // named clusters by key
-	handles   index.Map[*clusterHandle]    // for the same keys
+	decided   *decidedRoutes                   // nil if each request simply gets its match
+	replaced  *routing.Trie                    // the routes of files that announced routes replace
+	routes    sortedmap.Map[*route]            // by key
+	clusters  sortedmap.Map[*upstream.Cluster] // named clusters by key
+	handles   sortedmap.Map[*clusterHandle]    // for the same keys
 	probes    probeSet
 	// clientLimits are the limits for clients in gateway/config/timeouts.
 	clientLimits http1.Limits

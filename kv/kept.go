@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"grapevine/internal/base/diskwatch"
-	"grapevine/internal/base/fsync"
+	"grapevine/internal/base/diskwatch/fsync"
 )
 
 // keptStates is the number of replaced states kept beside a store's file. The latest ones are kept.

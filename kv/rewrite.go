@@ -12,7 +12,7 @@ import (
 
 	"grapevine/internal/base/btree"
 	"grapevine/internal/base/diskwatch"
-	"grapevine/internal/base/fsync"
+	"grapevine/internal/base/diskwatch/fsync"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
-	"grapevine/cli/programs"
 	"grapevine/internal/testing/kubetest"
+	"grapevine/internal/testing/programs"
 	"grapevine/internal/testing/servertest"
 	"grapevine/internal/testing/testutil"
 )

@@ -20,9 +20,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"grapevine/agent/identity"
+	"grapevine/agent/cluster/bootstrap/joinstore"
+	"grapevine/agent/nodeauth"
 	"grapevine/gateway/certs/certstest"
-	"grapevine/internal/feature/bootstrap/joinstore"
 	"grapevine/internal/testing/kubetest"
 	"grapevine/internal/testing/testutil"
 )
@@ -295,8 +295,8 @@ func (k installation) checkDiscovery(voter, edge *container) {
 // checkRenewal revokes the edges' token. A voter that starts checks it at once.
 func (k installation) checkRenewal(voter *container) {
 	old := k.secret("grapevine-edge-token")["token"]
-	token, err := identity.ParseToken(old)
-	if err != nil || token.Role != identity.Edge || time.Until(token.Expires) > 24*time.Hour {
+	token, err := nodeauth.ParseToken(old)
+	if err != nil || token.Role != nodeauth.Edge || time.Until(token.Expires) > 24*time.Hour {
 		k.t.Fatalf("got a token for %q until %v, %v", token.Role, token.Expires, err)
 	}
 	testutil.Eventually(k.t, "the token to be revoked", func() bool {

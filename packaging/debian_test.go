@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"grapevine/cli/released"
+	"grapevine/internal/testing/released"
 	"grapevine/internal/testing/sdtest"
 	"grapevine/internal/testing/testutil"
 )

@@ -23,8 +23,8 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/peer"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/peer"
 )
 
 // The check does what the authority will do: it connects to a host at the port of a challenge. A node proves that it

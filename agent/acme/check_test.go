@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/internal/dnsprovider"
+	"grapevine/agent/acme/dnsprovider"
 	"grapevine/gateway/spec"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/mholt/acmez/v3/acme"
 
-	"grapevine/agent/internal/dnsprovider"
+	"grapevine/agent/acme/dnsprovider"
 	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )

@@ -10,7 +10,7 @@ import (
 
 	"grapevine/agent/acme"
 	"grapevine/agent/acme/acmetest"
-	"grapevine/agent/internal/dnsprovider"
+	"grapevine/agent/acme/dnsprovider"
 	"grapevine/internal/testing/cloudflaretest"
 	"grapevine/internal/testing/knottest"
 	"grapevine/internal/testing/testutil"

@@ -17,7 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"grapevine/agent/internal/dnsprovider"
+	"grapevine/agent/acme/dnsprovider"
 	"grapevine/agent/secrets"
 	"grapevine/gateway/certs"
 	"grapevine/kv"

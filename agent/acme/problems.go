@@ -8,7 +8,7 @@ import (
 	"path"
 	"time"
 
-	"grapevine/agent/internal/dnsprovider"
+	"grapevine/agent/acme/dnsprovider"
 	"grapevine/kv"
 )
 

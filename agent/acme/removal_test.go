@@ -10,7 +10,7 @@ import (
 
 	"github.com/mholt/acmez/v3/acme"
 
-	"grapevine/agent/internal/dnsprovider"
+	"grapevine/agent/acme/dnsprovider"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"

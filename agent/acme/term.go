@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/pace"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/sleep/pace"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )

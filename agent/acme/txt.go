@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/agent/internal/dnsprovider"
+	"grapevine/agent/acme/dnsprovider"
 	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )

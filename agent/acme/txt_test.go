@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/internal/dnsprovider"
+	"grapevine/agent/acme/dnsprovider"
 	"grapevine/internal/testing/cloudflaretest"
 )
 

@@ -13,7 +13,7 @@ import (
 	"grapevine/agent/announcing"
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
 	"grapevine/internal/testing/testutil"
 )
 

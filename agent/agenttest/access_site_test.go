@@ -18,11 +18,11 @@ import (
 	"github.com/quic-go/quic-go/http3"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/gateway"
+	"grapevine/gateway/auth/jwtauth/jwttest"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
-	"grapevine/gateway/tokens/jwttest"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/testing/porttest"
 )
@@ -45,7 +45,7 @@ type site struct {
 	issuer           *jwttest.Issuer
 	authority        *certstest.Authority
 	kubernetes       *apiServer
-	stolen           *identity.Identity // of the read-only edge
+	stolen           *nodeauth.Identity // of the read-only edge
 	teamToken        string             // may write gateway/routes/team and gateway/clusters/team
 	hostToken        string             // may write gateway/routes/site-* for the host site.test
 }
@@ -115,11 +115,11 @@ func startSiteWith(t *testing.T, backend http.HandlerFunc) *site {
 }
 
 // identityIn reads a node's key and certificate from its disk, as a thief would.
-func identityIn(t *testing.T, n *agenttest.Node) *identity.Identity {
+func identityIn(t *testing.T, n *agenttest.Node) *nodeauth.Identity {
 	t.Helper()
 	members := n.Members()
 	self := members[slices.IndexFunc(members, func(m agenttest.Member) bool { return m.Node == n.Config.Node })]
-	id, err := identity.Open(identity.Options{Path: filepath.Join(n.Config.DataDir, "identity"), Node: self.ID})
+	id, err := nodeauth.Open(nodeauth.Options{Path: filepath.Join(n.Config.DataDir, "identity"), Node: self.ID})
 	if err != nil {
 		t.Fatal(err)
 	}

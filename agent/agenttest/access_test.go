@@ -32,7 +32,7 @@ import (
 // protocols, with other spellings of their paths. After that, it plays some of the stories in access_stories_test.go, in
 // which the order of writes matters.
 //
-// TestOthersRequestsAreUnaffected in gateway/internal/tests/access tries far more writes of tokens, on one gateway.
+// TestOthersRequestsAreUnaffected in gateway/tests/access tries far more writes of tokens, on one gateway.
 func TestRejectedRequestsStayRejected(t *testing.T) {
 	testutil.Extended(t)
 	count := uint64(30)

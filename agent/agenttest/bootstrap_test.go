@@ -8,8 +8,8 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/cluster"
-	"grapevine/agent/identity"
-	"grapevine/kv/memnet"
+	"grapevine/agent/nodeauth"
+	"grapevine/internal/testing/memnet"
 )
 
 // Nodes with the same options form one cluster, and a node that has lost its disk returns to it.
@@ -37,7 +37,7 @@ func TestBootstrapExpect(t *testing.T) {
 
 		s.Partition(a)
 		a.Crash()
-		a.Wipe(identity.Token{}).Start()
+		a.Wipe(nodeauth.Token{}).Start()
 		<-time.After(time.Minute)
 		if id := a.Cluster.Standing().Cluster; id != "" {
 			t.Fatalf("without a disk and cut off, it is in cluster %s", id)

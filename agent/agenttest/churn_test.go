@@ -13,9 +13,9 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
-	"grapevine/kv/memnet"
 )
 
 // footprint is what the nodes of a simulation hold.

@@ -15,12 +15,12 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
-	"grapevine/internal/feature/revocation"
-	"grapevine/internal/feature/revocation/revocationservice"
-	"grapevine/internal/feature/rollout"
+	"grapevine/agent/service/revocationservice"
+	"grapevine/gateway/auth/revocation"
+	"grapevine/gateway/rollout"
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
-	"grapevine/kv/memnet"
 )
 
 const fiveYears = 5 * 365 * 24 * time.Hour

@@ -19,13 +19,13 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/announcing"
 	"grapevine/agent/api"
+	"grapevine/agent/operation"
 	goclient "grapevine/announce"
-	"grapevine/announce/reach"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
-	"grapevine/internal/operation"
+	"grapevine/internal/base/reach"
+	"grapevine/internal/testing/memnet"
 	"grapevine/kv"
-	"grapevine/kv/memnet"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
-	"grapevine/kv/memnet"
+	"grapevine/internal/testing/memnet"
 )
 
 // A gateway that is busy builds one table for several changes, and so can't tell which came first.

@@ -19,11 +19,11 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
-	"grapevine/gateway/tunneled"
+	"grapevine/gateway/tunnel"
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
-	"grapevine/kv/memnet"
 )
 
 // Each seed plays deploys of the service shop on three nodes, beside maintenances with and without hold, other routes, restarts and joins.
@@ -173,7 +173,7 @@ func (d *deploys) serveInstances() {
 }
 
 // Dial implements tunneled.Dialer.
-func (d *deploys) Dial(ctx context.Context, name string, _ tunneled.Protocol) (net.Conn, context.Context, error) {
+func (d *deploys) Dial(ctx context.Context, name string, _ tunnel.Protocol) (net.Conn, context.Context, error) {
 	if _, refuses := d.refusing.Load(name); refuses {
 		return nil, nil, syscall.ECONNREFUSED
 	}

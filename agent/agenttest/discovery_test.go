@@ -12,11 +12,11 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/gateway"
+	"grapevine/gateway/discovery"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/discovery"
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
-	"grapevine/kv/memnet"
 )
 
 // fakeSource is what one node sees of a source. All services have the same instances.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/gateway/tokens/jwttest"
-	"grapevine/internal/feature/dpop/dpoptest"
+	"grapevine/gateway/auth/dpop/dpoptest"
+	"grapevine/gateway/auth/jwtauth/jwttest"
 )
 
 func TestProofPassesOnceInACluster(t *testing.T) {

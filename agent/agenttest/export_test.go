@@ -3,18 +3,18 @@ package agenttest
 import (
 	"time"
 
-	"grapevine/agent/tunnel"
+	"grapevine/agent/service/discoveryservice"
+	"grapevine/agent/service/rolloutservice"
+	"grapevine/agent/service/tunnelservice"
 	"grapevine/gateway"
-	"grapevine/internal/feature/discovery/discoveryservice"
-	"grapevine/internal/feature/purge"
-	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/gateway/httpcache/purge"
 )
 
 // Rollouts returns the node's part in canaries.
 func (n *Simulated) Rollouts() *rolloutservice.Decider { return n.services.Rollouts }
 
 // Tunnels returns the node's tunnels.
-func (n *Simulated) Tunnels() *tunnel.Hub { return n.services.Tunnels }
+func (n *Simulated) Tunnels() *tunnelservice.Hub { return n.services.Tunnels }
 
 // Purges returns the node's part in purges.
 func (n *Simulated) Purges() *purge.Spreader { return n.services.Purges }

@@ -11,8 +11,8 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
-	"grapevine/kv/memnet"
 )
 
 // After a crash of the leader, the cluster accepts writes again within seconds, through voters and edges.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"grapevine/agent/agenttest"
-	"grapevine/gateway/tokens/jwttest"
+	"grapevine/gateway/auth/jwtauth/jwttest"
 )
 
 func TestTokensWithoutDiscovery(t *testing.T) {

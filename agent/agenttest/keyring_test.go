@@ -11,9 +11,9 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
-	"grapevine/kv/memnet"
 )
 
 // keyringOf returns the state of the gossip keys according to a node.
@@ -180,11 +180,11 @@ func TestRevocationReplacesTheKey(t *testing.T) {
 		}
 		wantOneKey(t, s.Nodes[0], 1, 3, 30*time.Second)
 		<-time.After(time.Minute)
-		id, err := identity.Open(identity.Options{Path: filepath.Join(dir, "identity"), Node: out.ID})
+		id, err := nodeauth.Open(nodeauth.Options{Path: filepath.Join(dir, "identity"), Node: out.ID})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if its := identity.GossipKeyID(id.GossipKeys()[0]); its == keyringOf(t, s.Nodes[0]).Keys[0] {
+		if its := nodeauth.GossipKeyID(id.GossipKeys()[0]); its == keyringOf(t, s.Nodes[0]).Keys[0] {
 			t.Error("the revoked node has the next key")
 		}
 		out.Stop()
@@ -193,7 +193,7 @@ func TestRevocationReplacesTheKey(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			conn, _, err := id.Client(t.Context(), raw, identity.ProtocolPeer, "")
+			conn, _, err := id.Client(t.Context(), raw, nodeauth.ProtocolPeer, "")
 			if err == nil {
 				request, _ := http.NewRequest(http.MethodGet, "http://node/node/keys", nil)
 				if err = request.Write(conn); err == nil {

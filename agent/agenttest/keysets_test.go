@@ -18,11 +18,11 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
-	"grapevine/gateway/keyset"
-	"grapevine/gateway/keyset/oidctest"
-	"grapevine/gateway/tokens/jwttest"
+	"grapevine/gateway/auth/jwtauth/jwttest"
+	"grapevine/gateway/auth/keyset"
+	"grapevine/gateway/auth/keyset/oidctest"
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
-	"grapevine/kv/memnet"
 )
 
 // hasKeys reports whether a node has the keys of the provider main.

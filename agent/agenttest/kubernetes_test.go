@@ -21,8 +21,8 @@ import (
 	"grapevine/agent"
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
+	"grapevine/agent/kubernetes/kuberoutes"
 	"grapevine/gateway"
-	"grapevine/internal/feature/kubernetes/kuberoutes"
 	"grapevine/internal/testing/porttest"
 	"grapevine/internal/testing/testutil"
 )

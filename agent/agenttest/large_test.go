@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"grapevine/agent/announcing"
+	"grapevine/agent/operation"
 	"grapevine/agent/stats"
-	"grapevine/internal/feature/statsservice"
-	"grapevine/internal/operation"
+	"grapevine/agent/stats/statsservice"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/ephemeral"

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/internal/feature/rollout"
-	"grapevine/internal/keyscope"
+	"grapevine/gateway/rollout"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
+	"grapevine/kv/keyscope"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
@@ -29,12 +29,12 @@ func runsLevel(n *agenttest.Simulated, level int) {
 func TestOnlyThePreviousReleaseAndLaterOnesJoin(t *testing.T) {
 	simulate(t, 1, 0, func(t *testing.T, s *agenttest.Simulation) {
 		join := func(level int) error {
-			joining := identity.Joining{Level: level, Version: "old", Token: s.Nodes[0].Token("edge"), Dial: s.Network.Host("10.0.0.99").Dial}
-			_, _, err := identity.Join(t.Context(), identity.Options{Node: "01h00000000000000000000099"}, joining)
+			joining := nodeauth.Joining{Level: level, Version: "old", Token: s.Nodes[0].Token("edge"), Dial: s.Network.Host("10.0.0.99").Dial}
+			_, _, err := nodeauth.Join(t.Context(), nodeauth.Options{Node: "01h00000000000000000000099"}, joining)
 			return err
 		}
-		refusal, refused := errors.AsType[*identity.Refusal](join(spec.MinLevel - 1))
-		if !refused || refusal.Reason != identity.ReasonLevel {
+		refusal, refused := errors.AsType[*nodeauth.Refusal](join(spec.MinLevel - 1))
+		if !refused || refusal.Reason != nodeauth.ReasonLevel {
 			t.Fatalf("an older release: got %v, want a refusal", refusal)
 		}
 		testutil.Contains(t, refusal.Message, "version old", spec.PreviousRelease)

@@ -13,11 +13,11 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
 	"grapevine/agent/events"
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
-	"grapevine/kv/memnet"
 )
 
 // leaderAndFollowers returns the leader and the other voters.

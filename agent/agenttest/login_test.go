@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/gateway/login/logintest"
+	"grapevine/gateway/auth/login/logintest"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -12,10 +12,10 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
-	"grapevine/kv/memnet"
 )
 
 func within(d time.Duration) (context.Context, context.CancelFunc) {
@@ -214,7 +214,7 @@ func TestLeave(t *testing.T) {
 				left = n
 			}
 		}
-		left.Joins(identity.Token{}).Change = func(o *cluster.Options) { o.Join = nil }
+		left.Joins(nodeauth.Token{}).Change = func(o *cluster.Options) { o.Join = nil }
 		left.Start()
 		<-time.After(time.Minute)
 		if _, err := left.Set("app/a", "2", time.Second); err == nil || !strings.Contains(err.Error(), "has left") {
@@ -431,7 +431,7 @@ func TestEdgeTokenAllowsNoVoter(t *testing.T) {
 		edge.MustSet("app/a", "1") // any node may write configuration
 
 		bold := s.Add().Joins(s.Nodes[0].Token("edge"))
-		bold.Change = func(o *cluster.Options) { o.Role = identity.Voter }
+		bold.Change = func(o *cluster.Options) { o.Role = nodeauth.Voter }
 		bold.Start()
 		bold.Await("to be refused", 30*time.Second, func() bool { _, ended := bold.Ended(); return ended })
 		if err, _ := bold.Ended(); err == nil || !strings.Contains(err.Error(), "edge") {

@@ -17,7 +17,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/gateway"
 	"grapevine/gateway/certs/certstest"
-	"grapevine/gateway/tunneled"
+	"grapevine/gateway/tunnel"
 	"grapevine/kv"
 )
 
@@ -75,7 +75,7 @@ func (s *visitedSite) addServices() (stop func()) {
 }
 
 // Dial implements tunneled.Dialer.
-func (s *visitedSite) Dial(ctx context.Context, name string, _ tunneled.Protocol) (net.Conn, context.Context, error) {
+func (s *visitedSite) Dial(ctx context.Context, name string, _ tunnel.Protocol) (net.Conn, context.Context, error) {
 	if fault, _ := s.faults.Load(name[:3]); fault == backendCrashed {
 		return nil, nil, syscall.ECONNREFUSED
 	}

@@ -14,8 +14,8 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
+	"grapevine/agent/service/consumerservice"
 	"grapevine/agent/snapshot"
-	"grapevine/internal/feature/consumerservice"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )

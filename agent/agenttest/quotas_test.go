@@ -15,7 +15,7 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/cluster"
-	"grapevine/internal/feature/consumerservice"
+	"grapevine/agent/service/consumerservice"
 	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 )

@@ -7,7 +7,7 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
-	"grapevine/gateway/rate"
+	"grapevine/gateway/limit/rate"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -18,19 +18,19 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
-	"grapevine/agent/identity"
-	"grapevine/internal/feature/purge"
-	"grapevine/internal/feature/purge/purgeservice"
-	"grapevine/internal/feature/revocation/revocationservice"
-	"grapevine/internal/peer"
+	"grapevine/agent/nodeauth"
+	"grapevine/agent/service/purgeservice"
+	"grapevine/agent/service/revocationservice"
+	"grapevine/gateway/httpcache/purge"
+	"grapevine/internal/base/peer"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/ephemeral"
 )
 
 const (
-	readOnlyEdge   = string(identity.ReadOnlyEdge)
-	announcingEdge = string(identity.AnnouncingEdge)
+	readOnlyEdge   = string(nodeauth.ReadOnlyEdge)
+	announcingEdge = string(nodeauth.AnnouncingEdge)
 )
 
 // addStolen adds a read-only edge that skips its own checks, and waits until all nodes know its role.
@@ -45,9 +45,9 @@ func addStolen(s *agenttest.Simulation, role string) *agenttest.Simulated {
 	return n
 }
 
-func identityOf(t *testing.T, n *agenttest.Simulated) *identity.Identity {
+func identityOf(t *testing.T, n *agenttest.Simulated) *nodeauth.Identity {
 	t.Helper()
-	id, err := identity.Open(identity.Options{Path: n.File("identity"), Node: n.ID})
+	id, err := nodeauth.Open(nodeauth.Options{Path: n.File("identity"), Node: n.ID})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,17 +128,17 @@ func TestReadOnlyEdgeMakesEveryCall(t *testing.T) {
 				conn, _, err := id.Client(t.Context(), raw, protocol, "")
 				return conn, err
 			}
-			if conn, err := dial(identity.ProtocolRaft); err == nil {
+			if conn, err := dial(nodeauth.ProtocolRaft); err == nil {
 				if _, err := conn.Read(make([]byte, 1)); !strings.Contains(fmt.Sprint(err), "bad certificate") {
 					t.Errorf("a connection for Raft: %v", err)
 				}
 			}
 			err := id.Renew(t.Context(), func(ctx context.Context, request []byte) ([]byte, error) {
-				conn, err := dial(identity.ProtocolPeer)
+				conn, err := dial(nodeauth.ProtocolPeer)
 				if err != nil {
 					return nil, err
 				}
-				return identity.AskToRenew(ctx, conn, request)
+				return nodeauth.AskToRenew(ctx, conn, request)
 			})
 			if renewed := identityOf(t, stolen).Role(); err != nil || string(renewed) != role {
 				t.Errorf("after a renewal: role %s, %v", renewed, err)
@@ -401,25 +401,25 @@ func TestJoiningWithReadOnlyEdges(t *testing.T) {
 	simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
 		voter, edge := s.Nodes[0], s.Nodes[1]
 		token, edgeToken := voter.Token(readOnlyEdge), voter.Token("edge")
-		join := func(token identity.Token, j identity.Joining, node string) error {
+		join := func(token nodeauth.Token, j nodeauth.Joining, node string) error {
 			ctx, cancel := within(20 * time.Second)
 			defer cancel()
 			j.Token, j.Dial = token, s.Network.Host("10.0.0.99").Dial
-			_, _, err := identity.Join(ctx, identity.Options{Node: node}, j)
+			_, _, err := nodeauth.Join(ctx, nodeauth.Options{Node: node}, j)
 			return err
 		}
-		want := func(what string, err error, reason identity.Reason) {
+		want := func(what string, err error, reason nodeauth.Reason) {
 			t.Helper()
-			if refusal, is := errors.AsType[*identity.Refusal](err); !is || refusal.Reason != reason {
+			if refusal, is := errors.AsType[*nodeauth.Refusal](err); !is || refusal.Reason != reason {
 				t.Errorf("%s: got %v, want %s", what, err, reason)
 			}
 		}
 		const node = "01h00000000000000000000099"
-		current := identity.Joining{Level: cluster.FeatureLevel}
-		for _, role := range []identity.Role{identity.Voter, identity.Edge, identity.AnnouncingEdge} {
+		current := nodeauth.Joining{Level: cluster.FeatureLevel}
+		for _, role := range []nodeauth.Role{nodeauth.Voter, nodeauth.Edge, nodeauth.AnnouncingEdge} {
 			altered := token
 			altered.Role = role
-			want("a token altered to "+string(role), join(altered, current, node), identity.ReasonRole)
+			want("a token altered to "+string(role), join(altered, current, node), nodeauth.ReasonRole)
 		}
 
 		s.Grow(1, readOnlyEdge)
@@ -436,7 +436,7 @@ func TestJoiningWithReadOnlyEdges(t *testing.T) {
 		voter.Stop()
 		voter.Start()
 		s.AwaitLeader(time.Minute)
-		want("the id of an edge", join(token, identity.Joining{Level: cluster.FeatureLevel}, edge.ID), identity.ReasonTaken)
+		want("the id of an edge", join(token, nodeauth.Joining{Level: cluster.FeatureLevel}, edge.ID), nodeauth.ReasonTaken)
 	})
 }
 

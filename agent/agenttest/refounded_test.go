@@ -7,7 +7,7 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/cluster"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -21,7 +21,7 @@ func TestFounderThatHasLostItsDisk(t *testing.T) {
 					other.Stop()
 				}
 				founder.Change = func(o *cluster.Options) { o.Join = nil }
-				founder.Wipe(identity.Token{}).Start()
+				founder.Wipe(nodeauth.Token{}).Start()
 				if !soon {
 					time.Sleep(6 * time.Minute)
 					other.Start()

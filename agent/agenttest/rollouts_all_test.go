@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/feature/rollout"
-	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/agent/service/rolloutservice"
+	"grapevine/gateway/rollout"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )

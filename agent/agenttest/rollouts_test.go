@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
+	"grapevine/agent/service/rolloutservice"
+	"grapevine/gateway/rollout"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
-	"grapevine/internal/feature/rollout"
-	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/testing/defaultstest"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"

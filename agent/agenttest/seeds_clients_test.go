@@ -13,11 +13,11 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"grapevine/gateway/tokens/jwttest"
+	"grapevine/agent/operation"
+	"grapevine/gateway/auth/jwtauth/jwttest"
 	"grapevine/internal/base/outbound"
-	"grapevine/internal/operation"
+	"grapevine/internal/testing/memnet"
 	"grapevine/kv"
-	"grapevine/kv/memnet"
 )
 
 // seedOrigin is the backend, the token issuer and the ACME server of a run. Each response of the backend has a higher

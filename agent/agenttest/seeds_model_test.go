@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/kv/memnet"
+	"grapevine/internal/testing/memnet"
 )
 
 // networkModel is the sum of the current faults. The properties use it to decide what a node can do, and never rely on the

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/internal/feature/purge"
-	"grapevine/internal/feature/revocation/revocationservice"
+	"grapevine/agent/service/revocationservice"
+	"grapevine/gateway/httpcache/purge"
 	"grapevine/kv"
 )
 

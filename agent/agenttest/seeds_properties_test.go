@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation"
+	"grapevine/gateway/httpcache/purge"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/feature/purge"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"grapevine/gateway/upstream/queue"
 	"grapevine/internal/base/sleep"
-	"grapevine/internal/feature/queue"
 )
 
 const (

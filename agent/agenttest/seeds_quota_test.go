@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	counts "grapevine/internal/feature/usage"
+	counts "grapevine/gateway/limit/usage"
 )
 
 // seedBill is what the nodes have served on a route with a quota.

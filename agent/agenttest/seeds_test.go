@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv/consensus"
-	"grapevine/kv/memnet"
 )
 
 // TestSeeds runs random faults and operations on a cluster of 3 to 50 nodes for each seed, and checks the properties in

@@ -11,10 +11,10 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
-	"grapevine/kv/memnet"
 )
 
 // diverging is a cluster of three voters and an edge, with the data directory of each node.
@@ -55,7 +55,7 @@ func simulateDiverging(t *testing.T, f func(t *testing.T, s *diverging)) {
 // signed the change.
 func (s *diverging) modifyStore(n *agenttest.Simulated, change func(store *kv.Store, sign func([]byte) [64]byte)) {
 	s.t.Helper()
-	id, err := identity.Open(identity.Options{Path: filepath.Join(s.dirs[s.Nodes[0]], "identity"), Node: s.Nodes[0].ID})
+	id, err := nodeauth.Open(nodeauth.Options{Path: filepath.Join(s.dirs[s.Nodes[0]], "identity"), Node: s.Nodes[0].ID})
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -14,9 +14,9 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
+	"grapevine/internal/testing/memnet"
 	"grapevine/kv/consensus"
-	"grapevine/kv/memnet"
 )
 
 // Simulation is a cluster on an in-memory network, in a testing/synctest bubble. Its nodes have everything except the
@@ -241,14 +241,14 @@ func (s *Simulation) Partition(nodes ...*Simulated) {
 	s.Network.Partition(these, others)
 }
 
-func tokenFor(n *cluster.Node, role string) (identity.Token, error) {
+func tokenFor(n *cluster.Node, role string) (nodeauth.Token, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	secret, _, err := n.CreateToken(ctx, api.TokenWish{Role: role})
 	if err != nil {
-		return identity.Token{}, err
+		return nodeauth.Token{}, err
 	}
-	return identity.ParseToken(secret)
+	return nodeauth.ParseToken(secret)
 }
 
 // ended returns a canceled context, for calls that must not wait.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
-	"grapevine/kv/memnet"
 )
 
 // inFakeTime runs f in a synctest bubble. It skips the test under the race detector, which makes a simulated

@@ -21,11 +21,11 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/cluster"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/agent/stats"
+	"grapevine/internal/testing/memnet"
 	"grapevine/kv"
 	"grapevine/kv/ephemeral"
-	"grapevine/kv/memnet"
 )
 
 // standIns are the other members of a cluster with one real node, which leads. They have no state: they are announced
@@ -91,7 +91,7 @@ func newStandIns(t *testing.T) *standIns {
 	s.node.Start()
 	simulation.AwaitLeader(10 * time.Second)
 	s.label = s.node.Cluster.Standing().Cluster
-	keys, err := identity.StoredGossipKeys(s.node.File("identity"))
+	keys, err := nodeauth.StoredGossipKeys(s.node.File("identity"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func (s *standIns) serve(conn net.Conn) {
 	in := bufio.NewReader(conn)
 	id, _ := in.ReadString('\n')
 	id = strings.TrimSpace(id)
-	if greeting, _ := in.ReadString('\n'); !strings.Contains(greeting, identity.ProtocolPeer) {
+	if greeting, _ := in.ReadString('\n'); !strings.Contains(greeting, nodeauth.ProtocolPeer) {
 		return
 	}
 	fmt.Fprintf(conn, "ok %s edge\n", id)

@@ -13,7 +13,7 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
-	"grapevine/internal/feature/tail"
+	"grapevine/gateway/telemetry/tail"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -14,8 +14,8 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
-	"grapevine/agent/identity"
-	"grapevine/kv/memnet"
+	"grapevine/agent/nodeauth"
+	"grapevine/internal/testing/memnet"
 )
 
 // An edge may write configuration, but can't change the cluster. Otherwise, an attacker who controls an edge could
@@ -54,7 +54,7 @@ func TestEdgesCantChangeTheCluster(t *testing.T) {
 		if _, err := edge.Delete("cluster/denied/01h", 10*time.Second); !errors.As(err, &refused) {
 			t.Errorf("undoing a revocation on an edge: %v", err)
 		}
-		id, err := identity.Open(identity.Options{Path: filepath.Join(dir, "identity"), Node: edge.ID})
+		id, err := nodeauth.Open(nodeauth.Options{Path: filepath.Join(dir, "identity"), Node: edge.ID})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -75,13 +75,13 @@ func TestEdgesCantChangeTheCluster(t *testing.T) {
 }
 
 // postAs sends a request to a node's peer protocol with the given identity.
-func postAs(t *testing.T, host *memnet.Host, id *identity.Identity, ip, path, body string) (int, string) {
+func postAs(t *testing.T, host *memnet.Host, id *nodeauth.Identity, ip, path, body string) (int, string) {
 	t.Helper()
 	return callAs(t, host, id, ip, http.MethodPost, path, body)
 }
 
 // callAs is postAs for any method.
-func callAs(t *testing.T, host *memnet.Host, id *identity.Identity, ip, method, path, body string) (int, string) {
+func callAs(t *testing.T, host *memnet.Host, id *nodeauth.Identity, ip, method, path, body string) (int, string) {
 	t.Helper()
 	raw, err := host.Dial(t.Context(), ip+":7946")
 	if err != nil {
@@ -91,10 +91,10 @@ func callAs(t *testing.T, host *memnet.Host, id *identity.Identity, ip, method, 
 }
 
 // callOn is callAs for a connection to a node's port, which it closes.
-func callOn(t *testing.T, raw net.Conn, id *identity.Identity, method, path, body string) (int, string) {
+func callOn(t *testing.T, raw net.Conn, id *nodeauth.Identity, method, path, body string) (int, string) {
 	t.Helper()
 	defer raw.Close()
-	conn, _, err := id.Client(t.Context(), raw, identity.ProtocolPeer, "")
+	conn, _, err := id.Client(t.Context(), raw, nodeauth.ProtocolPeer, "")
 	if err != nil {
 		t.Fatal(err)
 	}

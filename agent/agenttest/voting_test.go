@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
-	"grapevine/kv/memnet"
 )
 
 // Writes succeed while a majority of the voters is alive, whatever the size of the values, and in whatever order
@@ -36,7 +36,7 @@ type churn struct {
 	*agenttest.Simulation
 	t      *testing.T
 	random *rand.Rand
-	token  identity.Token
+	token  nodeauth.Token
 	writes int
 	done   []string // log of the steps
 }

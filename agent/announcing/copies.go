@@ -1,9 +1,9 @@
 package announcing
 
 import (
+	"grapevine/gateway/announced/duplicates"
+	"grapevine/gateway/announced/hostlocal"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/copies"
-	"grapevine/internal/feature/hostlocal"
 	"grapevine/kv"
 	"grapevine/kv/ephemeral"
 )
@@ -17,8 +17,8 @@ func (l *Lease) inheritFromCopy() {
 	if !there || shown.Own == nil || shown.Own.Owner == o.Node || shown.Own.Orphaned || shown.Own.Mark.ReadOnly() {
 		return
 	}
-	ours, _ := copies.Describe(hosts, ephemeral.Entry{Key: key, Value: l.value(), Ownership: kv.Ownership{Owner: o.Node}})
-	theirs, _ := copies.Describe(hosts, ephemeral.Entry{Key: key, Value: shown.Value, Ownership: *shown.Own})
+	ours, _ := duplicates.Describe(hosts, ephemeral.Entry{Key: key, Value: l.value(), Ownership: kv.Ownership{Owner: o.Node}})
+	theirs, _ := duplicates.Describe(hosts, ephemeral.Entry{Key: key, Value: shown.Value, Ownership: *shown.Own})
 	if ours == "" || ours != theirs {
 		return
 	}

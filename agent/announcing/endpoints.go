@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"grapevine/gateway/endpoints"
+	"grapevine/gateway/announced/endpoints"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"grapevine/agent/announcing"
-	"grapevine/gateway/endpoints"
+	"grapevine/gateway/announced/endpoints"
 )
 
 func TestListsOfEndpointsAreSharedAndDeleted(t *testing.T) {

@@ -3,8 +3,8 @@ package announcing
 import (
 	"path"
 
+	"grapevine/gateway/announced/hostlocal"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/feature/hostlocal"
 	"grapevine/kv"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"grapevine/gateway/plan/grants"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/grants"
 	"grapevine/kv"
 )
 

@@ -3,8 +3,8 @@ package announcing
 import (
 	"net/netip"
 
+	"grapevine/gateway/announced/hostlocal"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/hostlocal"
 )
 
 // WithdrawLocal withdraws the instances from before the agent's start that ran on this host. Call it after a reboot, which has

@@ -3,8 +3,8 @@ package announcing
 import (
 	"net"
 
-	"grapevine/agent/tunnel"
-	"grapevine/gateway/tunneled"
+	"grapevine/agent/service/tunnelservice"
+	tunneled "grapevine/gateway/tunnel"
 )
 
 // Dial asks an instance with a tunnel to open a connection.
@@ -27,7 +27,7 @@ func (l *Lease) begin() (err error) {
 	if l.leases.o.Tunnels == nil {
 		return &RefusedError{"this node does not accept tunnels"}
 	}
-	l.out.aliveEvery = tunnel.HeartbeatEvery
+	l.out.aliveEvery = tunnelservice.HeartbeatEvery
 	if l.tunnel, err = l.leases.o.Tunnels.Open(l.announcement.Key, l.announcement.From, tunnelLease{l}); err != nil {
 		return err
 	}

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/access"
 	"grapevine/agent/api"
-	"grapevine/internal/operation"
+	"grapevine/agent/apitoken"
+	"grapevine/agent/operation"
 )
 
 // token creates an access token, and returns the header for requests that use it.
@@ -327,7 +327,7 @@ func TestUnknownTokenOnANodeThatIsBehind(t *testing.T) {
 	n := startNode(t, func(s *setup) {
 		s.Waiting = func() string { return map[bool]string{true: "it has just started"}[behind.Load()] }
 	})
-	secret, _ := access.New(access.Token{Name: "shop"})
+	secret, _ := apitoken.New(apitoken.Token{Name: "shop"})
 	token := "Authorization: Bearer " + secret
 	behind.Store(true)
 	problem(t, n.tcp.do("POST", "/v1/announce", instance, token), 503, "not_ready")

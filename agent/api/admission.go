@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"grapevine/internal/base/days"
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
+	"grapevine/internal/base/userinput/days"
 )
 
 // TokenRequest is the body of POST /v1/tokens.

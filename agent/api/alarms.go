@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
 )
 
 // Alarm is a node whose history contradicts that of the answering node.

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"grapevine/agent/announcing"
+	"grapevine/agent/operation"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/socket"
-	"grapevine/internal/operation"
-	"grapevine/internal/operation/endpoint"
 )
 
 // operatorDrain is the default time limit of an operator's drain.

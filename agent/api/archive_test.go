@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/agent/kubernetes/controller"
+	"grapevine/agent/operation"
 	"grapevine/agent/restore"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/kubernetes/controller"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 

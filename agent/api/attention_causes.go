@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"grapevine/agent/operation"
 	"grapevine/agent/stats"
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/finding"
-	"grapevine/internal/base/neterror"
-	"grapevine/internal/operation"
+	"grapevine/internal/base/netutil/neterror"
 )
 
 // checkStatusPrefix begins the reason of a destination whose health check has got a wrong status.

@@ -8,12 +8,12 @@ import (
 	"sync"
 	"time"
 
+	"grapevine/agent/operation"
 	"grapevine/agent/stats"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"grapevine/agent/acme"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
+	"grapevine/agent/operation"
 	"grapevine/gateway/spec"
-	"grapevine/internal/operation"
 )
 
 // CertificateList is the response to GET /v1/certificates.
@@ -59,7 +59,7 @@ func ReadCertificates(data []byte) ([]Certificate, error) {
 }
 
 func readCertificate(block *pem.Block) (Certificate, error) {
-	facts, err := identity.Inspect(block.Bytes)
+	facts, err := nodeauth.Inspect(block.Bytes)
 	if err != nil {
 		return Certificate{}, err
 	}

@@ -5,11 +5,11 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 )
 
 func TestReadCertificates(t *testing.T) {
-	founder, err := identity.Found(identity.Options{Node: "01j00000000000000000000000"})
+	founder, err := nodeauth.Found(nodeauth.Options{Node: "01j00000000000000000000000"})
 	if err != nil {
 		t.Fatal(err)
 	}

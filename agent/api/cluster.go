@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"time"
 
+	"grapevine/agent/operation"
 	"grapevine/internal/base/finding"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
 	"grapevine/kv"
 )
 

@@ -5,10 +5,10 @@ import (
 	"strings"
 
 	"grapevine/agent/api"
-	"grapevine/internal/feature/outage/outageservice"
-	"grapevine/internal/operation"
-	"grapevine/internal/peer"
-	"grapevine/internal/service"
+	"grapevine/agent/operation"
+	"grapevine/agent/service"
+	"grapevine/agent/service/outageservice"
+	"grapevine/internal/base/peer"
 	"grapevine/kv"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"grapevine/agent/acme"
+	"grapevine/gateway/restart"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/restart"
 	"grapevine/kv"
 )
 

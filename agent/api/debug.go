@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/agent/bundle"
+	"grapevine/agent/debugbundle"
+	"grapevine/agent/operation"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/operation"
-	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
@@ -37,8 +37,8 @@ func debugOperations(a *API) []operation.Operation {
 func (a *API) debugBundle(c *operation.Call) error {
 	cpu, err := time.ParseDuration(cmp.Or(c.Query["cpu"], "0s"))
 	switch {
-	case err != nil || cpu < 0 || cpu > bundle.MaxProfile:
-		return operation.CodeBadRequest.Errorf("cpu %q: must be a duration of at most %s, such as 30s", c.Query["cpu"], bundle.MaxProfile)
+	case err != nil || cpu < 0 || cpu > debugbundle.MaxProfile:
+		return operation.CodeBadRequest.Errorf("cpu %q: must be a duration of at most %s, such as 30s", c.Query["cpu"], debugbundle.MaxProfile)
 	case cpu > 0 && c.Listener != operation.Socket:
 		return operation.CodeBadRequest.Errorf("cpu: %v", errNoProfiles)
 	}
@@ -63,12 +63,12 @@ func (a *API) debugBundle(c *operation.Call) error {
 var errNoProfiles = errors.New("profiles are only available on the node's own unix socket")
 
 // newBundle returns a bundle with the configuration and the state of this node.
-func (a *API) newBundle() *bundle.Bundle {
-	configuration := bundle.Configuration{View: a.Store.View(), Secrets: a.Secrets}
+func (a *API) newBundle() *debugbundle.Bundle {
+	configuration := debugbundle.Configuration{View: a.Store.View(), Secrets: a.Secrets}
 	if a.Gateway != nil {
 		configuration.Static = a.Gateway.Table().Static()
 	}
-	b := bundle.New(configuration)
+	b := debugbundle.New(configuration)
 	b.Add("status.json", a.currentStatus())
 	if a.Gateway != nil {
 		table := a.Gateway.Table()
@@ -79,7 +79,7 @@ func (a *API) newBundle() *bundle.Bundle {
 	return b
 }
 
-func (a *API) bundleCluster(ctx context.Context, b *bundle.Bundle) {
+func (a *API) bundleCluster(ctx context.Context, b *debugbundle.Bundle) {
 	b.Add("members.json", a.Cluster.Members())
 	ask := func(name string, get func(context.Context) (any, error)) {
 		ctx, cancel := context.WithTimeout(ctx, bundlePeersTimeout)
@@ -99,7 +99,7 @@ func (a *API) bundleCluster(ctx context.Context, b *bundle.Bundle) {
 }
 
 // bundleHistory adds the latest revisions, without their values and messages.
-func (a *API) bundleHistory(b *bundle.Bundle) {
+func (a *API) bundleHistory(b *debugbundle.Bundle) {
 	commits, err := a.Store.History("", kv.Rev{}, 0)
 	if err != nil {
 		b.Missing("history.json", err)
@@ -119,11 +119,11 @@ func (a *API) bundleHistory(b *bundle.Bundle) {
 // serveProfile responds to a request for a profile, and reports whether the request was one. Only the unix socket serves
 // profiles, because they slow the node down and reveal its internals.
 func (a *API) serveProfile(listener operation.Door, w http.ResponseWriter, r *http.Request) bool {
-	if listener != operation.Socket || r.Method != http.MethodGet || !strings.HasPrefix(r.URL.Path, bundle.ProfilePath) {
+	if listener != operation.Socket || r.Method != http.MethodGet || !strings.HasPrefix(r.URL.Path, debugbundle.ProfilePath) {
 		return false
 	}
 	ctx, cancel := a.host.UntilClosed(r.Context())
 	defer cancel(nil)
-	bundle.ServeProfile(w, r.WithContext(ctx))
+	debugbundle.ServeProfile(w, r.WithContext(ctx))
 	return true
 }

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/access"
-	"grapevine/internal/operation"
+	"grapevine/agent/apitoken"
+	"grapevine/agent/operation"
 )
 
 // testdata/decisions.txt is not generated, so that each change of who may do what is deliberate.
@@ -42,8 +42,8 @@ func TestDecisionsOfAllOperations(t *testing.T) {
 }
 
 func TestOperationWithoutDecisionIsRefused(t *testing.T) {
-	for _, op := range []operation.Operation{{Endpoint: operation.Endpoint{Role: access.RoleRead}}, {Endpoint: operation.Endpoint{Scope: operation.NoKeys}}} {
-		for _, token := range []*access.Token{nil, {Role: access.RoleAdmin}} {
+	for _, op := range []operation.Operation{{Endpoint: operation.Endpoint{Role: apitoken.RoleRead}}, {Endpoint: operation.Endpoint{Scope: operation.NoKeys}}} {
+		for _, token := range []*apitoken.Token{nil, {Role: apitoken.RoleAdmin}} {
 			if new(API).authorize(&operation.Call{Token: token}, op) == nil {
 				t.Errorf("role %q, scope %d: allowed with token %v", op.Role, op.Scope, token)
 			}
@@ -57,11 +57,11 @@ func decisions(op operation.Operation) string {
 	if new(API).authenticate(&operation.Call{Listener: operation.Remote, R: httptest.NewRequest(op.Method, "/", nil)}, op) == nil {
 		allowed = append(allowed, "anonymous")
 	}
-	for _, role := range []access.Role{access.RoleRead, access.RoleWrite, access.RoleAnnounce, access.RoleAdmin} {
+	for _, role := range []apitoken.Role{apitoken.RoleRead, apitoken.RoleWrite, apitoken.RoleAnnounce, apitoken.RoleAdmin} {
 		allows := func(cutOff time.Duration, key, prefix string, prefixes ...string) bool {
 			a := &API{Options: Options{CutOff: func() time.Duration { return cutOff }}}
 			c := &operation.Call{Listener: operation.Remote, R: httptest.NewRequest(op.Method, "/", nil), Rest: key, Query: operation.Query{"prefix": prefix}}
-			c.Token = &access.Token{Name: "t", Hash: "h", Role: role, Prefixes: prefixes}
+			c.Token = &apitoken.Token{Name: "t", Hash: "h", Role: role, Prefixes: prefixes}
 			return a.authorize(c, op) == nil
 		}
 		var also strings.Builder
@@ -70,7 +70,7 @@ func decisions(op operation.Operation) string {
 				also.WriteByte("ckpo"[i])
 			}
 		}
-		team := &operation.Call{Token: &access.Token{Role: role, Prefixes: []string{"a/"}, Hosts: []string{"a.test"}}, Rest: "b/k", Query: operation.Query{"prefix": "b/"}}
+		team := &operation.Call{Token: &apitoken.Token{Role: role, Prefixes: []string{"a/"}, Hosts: []string{"a.test"}}, Rest: "b/k", Query: operation.Query{"prefix": "b/"}}
 		if new(API).authorize(team, op) == nil && !allows(0, "b/k", "b/", "a/") {
 			also.WriteByte('t')
 		}

@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"grapevine/agent/events"
-	"grapevine/internal/operation"
-	"grapevine/internal/operation/endpoint"
+	"grapevine/agent/operation"
+	"grapevine/agent/operation/endpoint"
 )
 
 // WebhookTest is the body of POST /v1/events/test.

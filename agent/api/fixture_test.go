@@ -20,13 +20,13 @@ import (
 
 	"grapevine/agent/announcing"
 	"grapevine/agent/api"
+	"grapevine/agent/operation"
 	"grapevine/agent/secrets"
+	"grapevine/agent/service/tunnelservice"
 	"grapevine/agent/stats"
-	"grapevine/agent/tunnel"
 	"grapevine/gateway"
-	"grapevine/internal/feature/purge"
-	"grapevine/internal/feature/tail"
-	"grapevine/internal/operation"
+	"grapevine/gateway/httpcache/purge"
+	"grapevine/gateway/telemetry/tail"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -146,7 +146,7 @@ func (n *node) openLeases(s *setup) {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	tunnels, err := tunnel.New(tunnel.Options{Node: nodeID, Store: n.store, Logger: s.Logger})
+	tunnels, err := tunnelservice.New(tunnelservice.Options{Node: nodeID, Store: n.store, Logger: s.Logger})
 	if err != nil {
 		n.t.Fatal(err)
 	}

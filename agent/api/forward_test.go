@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
 )
 
 // through forwards requests to another node's API over real connections, and records their queries.

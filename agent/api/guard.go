@@ -4,15 +4,15 @@ import (
 	"net/http"
 	"strings"
 
-	"grapevine/internal/base/netaddr"
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
+	"grapevine/internal/base/netutil"
 )
 
 // guard rejects a request that a web page may have made the operator's browser send. A page of another site can
 // send what an HTML form can send. By DNS rebinding to 127.0.0.1 it can even read the responses. But the browser
 // always includes that site in Host, Origin and Sec-Fetch-Site.
 func guard(r *http.Request) error {
-	if !netaddr.IsLoopback(r.Host) {
+	if !netutil.IsLoopback(r.Host) {
 		return operation.CodeForbiddenHost.Errorf("Host %q: this listener accepts only loopback addresses and localhost", r.Host)
 	}
 	return guardOrigin(r, "http://")

@@ -4,10 +4,10 @@ import (
 	"regexp"
 	"slices"
 
-	"grapevine/agent/access"
+	"grapevine/agent/apitoken"
+	"grapevine/agent/operation"
+	"grapevine/gateway/rollout"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/rollout"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -21,9 +21,9 @@ var hashSyntax = regexp.MustCompile(`"[0-9a-fA-F]{64}"`)
 // see them, because a weak password can be guessed from its hash.
 func seesHashes(c *operation.Call, key kv.Key) bool {
 	switch c.Role() {
-	case "", access.RoleAdmin:
+	case "", apitoken.RoleAdmin:
 		return true
-	case access.RoleWrite:
+	case apitoken.RoleWrite:
 		return !kv.Under(ownPrefix, key)
 	}
 	return false

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/agent/operation"
 	"grapevine/gateway/plan"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
 	"grapevine/kv"
 )
 

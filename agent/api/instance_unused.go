@@ -3,9 +3,9 @@ package api
 import (
 	"fmt"
 
+	"grapevine/agent/operation"
+	"grapevine/agent/service/maintenanceservice"
 	"grapevine/gateway"
-	"grapevine/internal/feature/maintenanceservice"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 

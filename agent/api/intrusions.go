@@ -4,9 +4,9 @@ import (
 	"slices"
 	"sync"
 
+	"grapevine/agent/operation"
+	"grapevine/agent/service/rolloutservice"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/rollout/rolloutservice"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 

@@ -3,10 +3,10 @@ package api
 import (
 	"strings"
 
+	"grapevine/agent/operation"
+	"grapevine/gateway/auth/block"
+	"grapevine/gateway/rollout"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/block"
-	"grapevine/internal/feature/rollout"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 

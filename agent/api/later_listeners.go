@@ -8,10 +8,10 @@ import (
 	"net/netip"
 
 	"grapevine/gateway/plan"
+	"grapevine/gateway/rollout"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/netaddr"
+	"grapevine/internal/base/netutil"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
 
@@ -104,7 +104,7 @@ func (s listenerSet) problemOf(address spec.Address) string {
 	for _, r := range s.ranges {
 		for _, host := range []string{address.Hostname(), "127.0.0.1", "::1"} {
 			at := net.JoinHostPort(host, portOf(address))
-			if netaddr.IsLoopback(at) && leadsTo(address, at) && r.Allows(spec.ListenerURL("http://"+at)) {
+			if netutil.IsLoopback(at) && leadsTo(address, at) && r.Allows(spec.ListenerURL("http://"+at)) {
 				return "is in this node's listener range " + string(r) + ", so a listener may open there; choose another port"
 			}
 		}

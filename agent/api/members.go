@@ -10,10 +10,10 @@ import (
 	"strconv"
 	"strings"
 
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
+	"grapevine/agent/operation"
 	"grapevine/agent/secrets"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/operation"
 )
 
 // MemberList is the response to GET /v1/members.
@@ -97,7 +97,7 @@ func checkAddresses(addresses []string) error {
 func checkAddress(address string) error {
 	host, port, err := net.SplitHostPort(address)
 	switch n, portErr := strconv.ParseUint(port, 10, 16); {
-	case strings.HasPrefix(address, identity.TokenPrefix):
+	case strings.HasPrefix(address, nodeauth.TokenPrefix):
 		return fmt.Errorf("is a join token; to join a cluster, start the node with agent run --join")
 	case err != nil || portErr != nil || host == "" || n == 0:
 		return fmt.Errorf("%q: is not of the form host:port", address)

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
 )
 
 // quorumLost is the error of a node that has lost contact with its voters.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
 )
 
 type object = map[string]any

@@ -1,8 +1,8 @@
 package api
 
 import (
-	"grapevine/internal/operation"
-	"grapevine/internal/operation/endpoint"
+	"grapevine/agent/operation"
+	"grapevine/agent/operation/endpoint"
 )
 
 func memberOperations(a *API) []operation.Operation {

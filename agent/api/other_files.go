@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"slices"
 
+	"grapevine/agent/operation"
+	"grapevine/agent/review"
+	"grapevine/gateway/analysis"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
-	"grapevine/internal/feature/effects"
-	"grapevine/internal/feature/review"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -42,7 +42,7 @@ func (a *API) reviewElsewhere(c *operation.Call, view kv.View, t kv.Txn) (map[bo
 
 // foundElsewhere returns the warnings and strict findings of other nodes, except those that this node has too. A node without a gateway takes
 // their other findings as well.
-func (a *API) foundElsewhere(reports []review.Report, own effects.Report) (found effects.Report) {
+func (a *API) foundElsewhere(reports []review.Report, own analysis.Report) (found analysis.Report) {
 	known := map[string]bool{}
 	for _, f := range own {
 		known[f.Keys[0]+f.Text] = true
@@ -50,16 +50,16 @@ func (a *API) foundElsewhere(reports []review.Report, own effects.Report) (found
 	for _, r := range reports {
 		if r.Err != nil {
 			problem := fmt.Sprintf("not compared with the files of %s, whose restrictions it may lift: %v", r.Nodes, r.Err)
-			found = append(found, effects.Of(effects.NotReviewed, spec.Fault{Problem: problem})...)
+			found = append(found, analysis.Of(analysis.NotReviewed, spec.Fault{Problem: problem})...)
 		}
 		for _, f := range r.Findings {
-			if known[f.Keys[0]+f.Text] || (f.Severity == finding.Info && !effects.IsStrict(f.Code) && a.Gateway != nil) {
+			if known[f.Keys[0]+f.Text] || (f.Severity == finding.Info && !analysis.IsStrict(f.Code) && a.Gateway != nil) {
 				continue
 			}
 			if !r.NoFiles {
 				f.Text += fmt.Sprintf(" (on %s, whose files differ from those of this node)", r.Nodes)
 			}
-			found = append(found, effects.NewResult(f, spec.Fault{Key: f.Keys[0], Problem: f.Text}))
+			found = append(found, analysis.NewResult(f, spec.Fault{Key: f.Keys[0], Problem: f.Text}))
 		}
 	}
 	return found

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"grapevine/agent/announcing"
+	"grapevine/agent/operation"
 	"grapevine/gateway/spec"
-	"grapevine/internal/operation"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -4,11 +4,11 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/agent/operation"
+	"grapevine/agent/service/outageservice"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/feature/outage/outageservice"
-	"grapevine/internal/operation"
 )
 
 // ownOutages returns the outages of the token's routes and hosts. A token without hosts sees that of the whole gateway.

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"io"
 
+	"grapevine/agent/operation"
 	"grapevine/gateway/spec"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 

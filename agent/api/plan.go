@@ -1,9 +1,9 @@
 package api
 
 import (
-	"grapevine/gateway/replay"
-	"grapevine/internal/operation"
-	"grapevine/internal/operation/endpoint"
+	"grapevine/agent/operation"
+	"grapevine/agent/operation/endpoint"
+	"grapevine/gateway/analysis/replay"
 	"grapevine/kv"
 )
 

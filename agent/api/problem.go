@@ -7,9 +7,9 @@ import (
 	"net"
 	"net/http"
 
+	"grapevine/agent/operation"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/diskwatch"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 )

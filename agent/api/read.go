@@ -8,10 +8,10 @@ import (
 	"net/http"
 	"strings"
 
+	"grapevine/agent/operation"
 	"grapevine/agent/secrets"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
 	"grapevine/kv"
 )
 

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"grapevine/agent/announcing"
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
 )
 
 //go:generate go test -run ^TestReferenceIsCurrent$ -update

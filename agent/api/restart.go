@@ -4,9 +4,9 @@ import (
 	"errors"
 	"time"
 
-	"grapevine/internal/feature/restart"
-	"grapevine/internal/operation"
-	"grapevine/internal/operation/endpoint"
+	"grapevine/agent/operation"
+	"grapevine/agent/operation/endpoint"
+	"grapevine/gateway/restart"
 )
 
 // RestartRequest is the body of POST /v1/restart.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/feature/restart"
+	"grapevine/gateway/restart"
 )
 
 func restartsWith(body string, err error) contract {

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/agent/operation"
 	"grapevine/agent/restore"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 

@@ -3,14 +3,14 @@ package api
 import (
 	"fmt"
 
+	"grapevine/agent/operation"
 	"grapevine/agent/restore"
+	"grapevine/agent/review"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/rollout"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/feature/review"
-	"grapevine/internal/feature/rollout"
-	"grapevine/internal/keyscope"
-	"grapevine/internal/operation"
 	"grapevine/kv"
+	"grapevine/kv/keyscope"
 )
 
 // An undo is a rollback to the revision before a change, for the keys of that change alone.

@@ -8,8 +8,8 @@ import (
 
 	"grapevine/agent/announcing"
 	"grapevine/agent/api"
+	"grapevine/agent/operation"
 	"grapevine/gateway"
-	"grapevine/internal/operation"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )

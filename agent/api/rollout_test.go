@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/gateway/rollout"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
 

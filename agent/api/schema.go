@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"grapevine/agent/announcing"
-	"grapevine/agent/tunnel"
+	"grapevine/agent/service/tunnelservice"
+	"grapevine/gateway/rollout"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/telemetry/tail"
+	"grapevine/gateway/upstream/queue"
 	"grapevine/internal/base/finding"
-	"grapevine/internal/feature/queue"
-	"grapevine/internal/feature/rollout"
-	"grapevine/internal/feature/tail"
 )
 
 type schemas map[string]any
@@ -30,7 +30,7 @@ func nameOf(t reflect.Type) string {
 	switch t {
 	case reflect.TypeFor[spec.Instance]():
 		return "Announcement" // the name Instance is taken by the instances that the API lists
-	case reflect.TypeFor[tunnel.Status]():
+	case reflect.TypeFor[tunnelservice.Status]():
 		return "Tunnel" // the name Status is taken by the status of a node
 	case reflect.TypeFor[queue.Status]():
 		return "QueueStatus"

@@ -3,10 +3,10 @@ package api
 import (
 	"context"
 
-	"grapevine/internal/feature/block"
-	"grapevine/internal/feature/review"
-	"grapevine/internal/feature/rollout"
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
+	"grapevine/agent/review"
+	"grapevine/gateway/auth/block"
+	"grapevine/gateway/rollout"
 	"grapevine/kv"
 )
 

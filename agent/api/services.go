@@ -5,10 +5,10 @@ import (
 	"strings"
 	"time"
 
+	"grapevine/agent/operation"
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/finding"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 

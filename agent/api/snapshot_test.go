@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/internal/feature/block"
-	"grapevine/internal/feature/revocation"
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
+	"grapevine/gateway/auth/block"
+	"grapevine/gateway/auth/revocation"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 )

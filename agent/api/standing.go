@@ -3,7 +3,7 @@ package api
 import (
 	"fmt"
 
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
 )
 
 // ClusterStatus is the cluster's part of a Status.

@@ -6,13 +6,13 @@ import (
 	"strings"
 	"time"
 
+	"grapevine/agent/operation"
+	"grapevine/agent/operation/endpoint"
+	"grapevine/agent/service/rolloutservice"
 	"grapevine/agent/stats"
 	"grapevine/gateway"
+	"grapevine/gateway/rollout"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/feature/rollout"
-	"grapevine/internal/feature/rollout/rolloutservice"
-	"grapevine/internal/operation"
-	"grapevine/internal/operation/endpoint"
 )
 
 // Stats is the response to GET /v1/stats.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/agent/access"
 	"grapevine/agent/api"
+	"grapevine/agent/apitoken"
 )
 
 const searchTeam = `{"name":"search","role":"write","prefixes":["gateway/routes/search-*","gateway/clusters/search-*"],"hosts":["search.example.com"]}`
@@ -40,7 +40,7 @@ func TestOnlyTokensThatEarlierReleasesUnderstandHaveTheirHash(t *testing.T) {
 	} {
 		token := n.token(`{"name":"` + name + `","role":"write","prefixes":` + limits + `}`)
 		want[api.Written](t, n.tcp.do("PUT", "/v1/kv/app/a"+name, "1", token), 201)
-		stored := n.socket.do("GET", "/v1/kv/"+access.Prefix+name, "").body
+		stored := n.socket.do("GET", "/v1/kv/"+apitoken.Prefix+name, "").body
 		if rejected := strings.Contains(stored, `"hash":""`); rejected == (name == "plain") {
 			t.Errorf("stored: %s", stored)
 		}

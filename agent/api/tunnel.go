@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"grapevine/agent/announcing"
-	"grapevine/agent/tunnel"
-	"grapevine/internal/operation"
-	"grapevine/internal/operation/endpoint"
+	"grapevine/agent/operation"
+	"grapevine/agent/operation/endpoint"
+	"grapevine/agent/service/tunnelservice"
 )
 
 // tunnelUpgrade is the value of the header Upgrade for a connection of a tunnel.
@@ -39,7 +39,7 @@ func connectTunnel(c *operation.Call, lease *announcing.Lease) error {
 	switch {
 	case c.W.Status == http.StatusSwitchingProtocols:
 		return nil // no other response can be sent
-	case errors.Is(err, tunnel.ErrNoDial):
+	case errors.Is(err, tunnelservice.ErrNoDial):
 		return operation.CodeNotFound.Errorf("%v", err)
 	}
 	return err

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
+	"grapevine/agent/operation"
+	"grapevine/agent/review"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/feature/review"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 

@@ -6,9 +6,9 @@ import (
 	"encoding/json"
 	"unicode/utf8"
 
+	"grapevine/agent/operation"
 	"grapevine/agent/secrets"
 	"grapevine/gateway/spec"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 

@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
 )
 
 // PeerList is the response to GET /v1/raft/peers.

@@ -10,7 +10,7 @@ import (
 	"net/http"
 	"time"
 
-	"grapevine/internal/operation"
+	"grapevine/agent/operation"
 	"grapevine/kv"
 )
 

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation"
 	"grapevine/gateway"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 )

@@ -5,28 +5,28 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/agent/operation"
+	"grapevine/agent/review"
+	"grapevine/agent/service/rolloutservice"
+	"grapevine/gateway/analysis"
+	"grapevine/gateway/auth/block"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/rollout"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/feature/block"
-	"grapevine/internal/feature/effects"
-	"grapevine/internal/feature/review"
-	"grapevine/internal/feature/rollout"
-	"grapevine/internal/feature/rollout/rolloutservice"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
 // findings returns what is new with the write in any state, before the filter for the token.
-func (v writeReview) findings(c *operation.Call) effects.Report {
+func (v writeReview) findings(c *operation.Call) analysis.Report {
 	report := slices.Concat(
 		v.Effects(c.R.Context(), v.before, v.after, v.changed, c.Scope()),
-		effects.Of(effects.RolloutOpens, append(v.published(), v.pendingNotices()...)...),
-		effects.Of(effects.ListenerReached, v.backendsOfNewListeners()...),
+		analysis.Of(analysis.RolloutOpens, append(v.published(), v.pendingNotices()...)...),
+		analysis.Of(analysis.ListenerReached, v.backendsOfNewListeners()...),
 	)
 	if slices.ContainsFunc(v.ops, deletesAll) && hasBlocks(v.before) {
 		ended := spec.Fault{Key: strings.TrimSuffix(block.Prefix, "/"), Problem: "all blocks end too, and no rollback restores them: use agent block add"}
-		report = append(report, effects.Of(effects.RestrictionEnded, ended)...)
+		report = append(report, analysis.Of(analysis.RestrictionEnded, ended)...)
 	}
 	return report
 }

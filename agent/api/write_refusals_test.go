@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation"
+	"grapevine/gateway/analysis"
 	"grapevine/internal/base/finding"
-	"grapevine/internal/feature/effects"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -58,8 +58,8 @@ func refusedNames(t *testing.T, r reply) (names []string) {
 	t.Helper()
 	p := problem(t, r, 422, "opens_access")
 	for _, f := range p.Findings {
-		names = append(names, effects.Name(f))
-		if !strings.Contains(p.Detail, "--accept "+effects.Name(f)) {
+		names = append(names, analysis.Name(f))
+		if !strings.Contains(p.Detail, "--accept "+analysis.Name(f)) {
 			t.Errorf("the detail doesn't name the flag: %s", p.Detail)
 		}
 	}
@@ -183,7 +183,7 @@ func TestReviewReportsWhatAWriteIsRefusedFor(t *testing.T) {
 	n := startNode(t)
 	n.mustChange(openSite, protectedAdmin)
 	verdict := want[api.Verdict](t, n.tcp.do("POST", "/v1/review", `{"then":[{"delete":{"key":"gateway/routes/admin"}}]}`), 200)
-	if f := verdict.Findings[0]; f.Severity != finding.Critical || effects.Name(f) != siteOpens {
+	if f := verdict.Findings[0]; f.Severity != finding.Critical || analysis.Name(f) != siteOpens {
 		t.Errorf("the first finding is %+v, want a critical %s", f, siteOpens)
 	}
 }
@@ -283,10 +283,10 @@ func TestUnfinishedReviewRefusesTheWrite(t *testing.T) {
 	}
 	n.mustChange(putRoutes("guard", 12, `"hosts":["a.test"],"path":"/%d/{**r}","ipAllowList":["10.0.0.0/8"]`))
 	write := putRoutes("open", 12, `"hosts":["a.test"],"path":"/{x}/%d","order":1,"methods":[`+strings.Join(methods, ",")+`]`)
-	if got := refusedNames(t, n.change(write, "")); !slices.Equal(got, []string{effects.NotReviewed}) {
+	if got := refusedNames(t, n.change(write, "")); !slices.Equal(got, []string{analysis.NotReviewed}) {
 		t.Errorf("got %v, want only not_reviewed", got)
 	}
-	if r := n.change(write, effects.NotReviewed); r.status != 200 {
+	if r := n.change(write, analysis.NotReviewed); r.status != 200 {
 		t.Errorf("with accept: %d %s", r.status, r.body)
 	}
 }

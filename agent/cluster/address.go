@@ -3,7 +3,7 @@ package cluster
 import (
 	"net/netip"
 
-	"grapevine/agent/mux"
+	"grapevine/agent/cluster/mux"
 	"grapevine/internal/base/finding"
 )
 

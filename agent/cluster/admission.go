@@ -3,23 +3,23 @@ package cluster
 import (
 	"fmt"
 
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/gateway/spec"
 )
 
 // checkJoin: see identity.DoorOptions.Check.
-func (m *member) checkJoin(request *identity.JoinRequest) *identity.Refusal {
-	refuse := func(reason identity.Reason, format string, args ...any) *identity.Refusal {
-		return &identity.Refusal{Reason: reason, Message: fmt.Sprintf(format, args...)}
+func (m *member) checkJoin(request *nodeauth.JoinRequest) *nodeauth.Refusal {
+	refuse := func(reason nodeauth.Reason, format string, args ...any) *nodeauth.Refusal {
+		return &nodeauth.Refusal{Reason: reason, Message: fmt.Sprintf(format, args...)}
 	}
 	// A voter doesn't know the keys of all nodes, so the holder of a read-only token could otherwise speak for one of them.
 	for _, owner := range m.store.Owners() {
 		if string(owner.Owner) == request.Node && owner.Mark.ReadOnly() != request.Role.ReadOnly() {
-			return refuse(identity.ReasonTaken, "node id %s: a node can't become read-only, or stop being so; use a new data directory", request.Node)
+			return refuse(nodeauth.ReasonTaken, "node id %s: a node can't become read-only, or stop being so; use a new data directory", request.Node)
 		}
 	}
 	if request.Level < spec.MinLevel {
-		return refuse(identity.ReasonLevel, "version %s is too old for this cluster: upgrade this node to release %s or later first",
+		return refuse(nodeauth.ReasonLevel, "version %s is too old for this cluster: upgrade this node to release %s or later first",
 			request.Version, spec.PreviousRelease)
 	}
 	return nil

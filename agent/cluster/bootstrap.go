@@ -6,9 +6,9 @@ import (
 	"net"
 	"time"
 
-	"grapevine/agent/identity"
+	"grapevine/agent/cluster/bootstrap"
+	"grapevine/agent/nodeauth"
 	"grapevine/internal/base/finding"
-	"grapevine/internal/feature/bootstrap"
 )
 
 // openBootstrap sets n.forming if the node has Join.Expect.
@@ -48,7 +48,7 @@ func (n *Node) form() error {
 		}
 		ctx, cancel := context.WithTimeout(n.ctx, admissionTime)
 		err = n.join(ctx, &Join{Token: *token, Seeds: token.Seeds})
-		refusal, refused := errors.AsType[*identity.Refusal](err)
+		refusal, refused := errors.AsType[*nodeauth.Refusal](err)
 		temporary := refused && !refusal.Final() || !refused && ctx.Err() != nil
 		if cancel(); !temporary || !errors.As(err, new(notAdmitted)) {
 			return err
@@ -57,7 +57,7 @@ func (n *Node) form() error {
 }
 
 // joinToken is Node.token, but also knows the secret of --bootstrap-expect.
-func (n *Node) joinToken(id string) (identity.TokenRecord, bool) {
+func (n *Node) joinToken(id string) (nodeauth.TokenRecord, bool) {
 	if n.isSecret(id) {
 		return n.forming.Token(), true
 	}

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/kv/consensus"
 )
 
@@ -26,7 +26,7 @@ func (n *Node) found() error {
 	if err := n.o.Store.SetLocal(localFounded, time.Now().UTC().AppendFormat(nil, time.RFC3339)); err != nil {
 		return err
 	}
-	id, err := identity.Found(n.identity())
+	id, err := nodeauth.Found(n.identity())
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (n *Node) join(ctx context.Context, j *Join) error {
 			return err
 		}
 	}
-	id, joined, err := identity.Join(ctx, n.identity(), identity.Joining{
+	id, joined, err := nodeauth.Join(ctx, n.identity(), nodeauth.Joining{
 		Token: j.Token, Seeds: j.Seeds, Role: n.o.Role, Version: n.o.Version, Level: FeatureLevel, Address: n.address(),
 		Adopt: true, // mayGiveUp has checked it
 		Dial:  n.seedDialer(j.seeds()),

@@ -13,7 +13,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
-	"grapevine/internal/peer"
+	"grapevine/internal/base/peer"
 	"grapevine/kv/consensus"
 )
 

@@ -20,17 +20,17 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"grapevine/agent/api"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/agent/secrets"
 	"grapevine/internal/base/clock"
+	"grapevine/internal/base/peer"
 	"grapevine/internal/base/sleep"
-	"grapevine/internal/peer"
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 	"grapevine/kv/ephemeral"
 	"grapevine/kv/gossip"
-	"grapevine/kv/memnet"
 )
 
 // simulation is a small cluster in memory and in fake time, whose network has no delay. Once it has formed, the background
@@ -95,7 +95,7 @@ func (s *simulation) add(role string) *testNode {
 		secret, _, err := s.a.n.CreateToken(s.t.Context(), wish)
 		must(s.t, err)
 		o.Join = &Join{}
-		o.Join.Token, err = identity.ParseToken(secret)
+		o.Join.Token, err = nodeauth.ParseToken(secret)
 		must(s.t, err)
 	}
 	node, err := New(o)

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"grapevine/internal/base/notify"
+	"grapevine/internal/base/peer"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
 )

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/agent/secrets"
+	"grapevine/internal/base/peer"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
 )
@@ -44,7 +44,7 @@ const (
 // keyring is the state of the gossip keys on this node.
 type keyring struct {
 	*roster
-	id      *identity.Identity
+	id      *nodeauth.Identity
 	name    string       // of this node
 	secrets *secrets.Box // nil: the store has no secrets
 	onKeys  func()       // called after the keys for secrets have changed; may be nil
@@ -65,7 +65,7 @@ type keyring struct {
 // keyringResponse contains the ids of a node's keys.
 type keyringResponse struct {
 	Generation uint64             `json:"generation"`
-	Phase      identity.RingPhase `json:"phase"`
+	Phase      nodeauth.RingPhase `json:"phase"`
 	Uses       string             `json:"uses"`
 	Has        []string           `json:"has"`
 }
@@ -82,7 +82,7 @@ type proposer interface {
 	Read(ctx context.Context) error
 }
 
-func newKeyring(nodes *roster, id *identity.Identity, n *Node) *keyring {
+func newKeyring(nodes *roster, id *nodeauth.Identity, n *Node) *keyring {
 	r := &keyring{roster: nodes, id: id, secrets: n.o.Secrets, onKeys: n.o.OnKeys, order: n, name: n.o.Name}
 	r.note(id.GossipKeys())
 	if err := r.useForSecrets(id.GossipKeys()); err != nil {
@@ -94,13 +94,13 @@ func newKeyring(nodes *roster, id *identity.Identity, n *Node) *keyring {
 func (r *keyring) note(keys [][]byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.has = xslices.Map(keys, identity.GossipKeyID)
+	r.has = xslices.Map(keys, nodeauth.GossipKeyID)
 	r.uses = r.has[0]
 }
 
 // stored returns the ring in this node's store, with its entry.
-func (r *keyring) stored() (identity.Ring, kv.Entry, error) {
-	entry, there := r.store.View().Get(identity.RingKey)
+func (r *keyring) stored() (nodeauth.Ring, kv.Entry, error) {
+	entry, there := r.store.View().Get(nodeauth.RingKey)
 	if !there {
 		return r.id.Ring(), kv.Entry{}, nil
 	}
@@ -109,7 +109,7 @@ func (r *keyring) stored() (identity.Ring, kv.Entry, error) {
 }
 
 // newest returns the ring that this node applies.
-func (r *keyring) newest() (identity.Ring, error) {
+func (r *keyring) newest() (nodeauth.Ring, error) {
 	ring, _, err := r.stored()
 	if value, there := r.store.Local(localKeyring); there {
 		// A ring of a previous cluster is invalid and ignored.
@@ -213,7 +213,7 @@ func (r *keyring) withNeeded(keys [][]byte) [][]byte {
 
 // set changes the node's keys, first on disk, so that after a crash the node still has the keys that it
 // reported.
-func (r *keyring) set(keys [][]byte, ring identity.Ring) error {
+func (r *keyring) set(keys [][]byte, ring nodeauth.Ring) error {
 	if slices.EqualFunc(keys, r.id.GossipKeys(), bytes.Equal) && r.hasSet(keys) {
 		return nil
 	}
@@ -227,19 +227,19 @@ func (r *keyring) set(keys [][]byte, ring identity.Ring) error {
 		return err
 	}
 	r.note(keys)
-	r.log.Info("gossip keys changed", "generation", ring.Generation, "phase", string(ring.Phase), "uses", identity.GossipKeyID(keys[0]))
+	r.log.Info("gossip keys changed", "generation", ring.Generation, "phase", string(ring.Phase), "uses", nodeauth.GossipKeyID(keys[0]))
 	return nil
 }
 
 // hasSet reports whether gossip also uses these keys, because an earlier attempt may have failed halfway.
 func (r *keyring) hasSet(keys [][]byte) bool {
-	return slices.Equal(r.response().Has, xslices.Map(keys, identity.GossipKeyID))
+	return slices.Equal(r.response().Has, xslices.Map(keys, nodeauth.GossipKeyID))
 }
 
 func (r *keyring) response() keyringResponse {
 	ring, err := r.newest()
 	if err != nil {
-		ring = identity.Ring{}
+		ring = nodeauth.Ring{}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -247,7 +247,7 @@ func (r *keyring) response() keyringResponse {
 }
 
 // ask gets the keys of the ring in this node's store from a voter.
-func (r *keyring) ask(ctx context.Context, ring identity.Ring) ([][]byte, error) {
+func (r *keyring) ask(ctx context.Context, ring nodeauth.Ring) ([][]byte, error) {
 	voter, ok := r.anyVoter()
 	if !ok {
 		return nil, errors.New("no voter is alive to provide the gossip keys")
@@ -266,9 +266,9 @@ func (r *keyring) askOne(ctx context.Context, address string) (keysResponse, err
 }
 
 // named returns the keys that belong to a ring. The sender may have invented others.
-func (r *keyring) named(keys [][]byte, ring identity.Ring) (named [][]byte) {
+func (r *keyring) named(keys [][]byte, ring nodeauth.Ring) (named [][]byte) {
 	for _, key := range keys {
-		if ring.Names(identity.GossipKeyID(key)) {
+		if ring.Names(nodeauth.GossipKeyID(key)) {
 			named = append(named, key)
 		}
 	}
@@ -327,7 +327,7 @@ func (r *keyring) take(ctx context.Context, response keysResponse) error {
 // give responds to a node that lacks keys. It uses the ring in the store, because the store then also has the
 // revocations that were made with it.
 func (r *keyring) give(ctx context.Context, _ peer.None) (response keysResponse, err error) {
-	if peer, known := identity.PeerFrom(ctx); known && isDenied(r.store, peer.Node) {
+	if peer, known := nodeauth.PeerFrom(ctx); known && isDenied(r.store, peer.Node) {
 		return response, fmt.Errorf("node %s was revoked", peer.Node)
 	}
 	ring, entry, err := r.stored()

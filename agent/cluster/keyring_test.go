@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/agent/secrets"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
@@ -145,7 +145,7 @@ func TestLeaderReportsARingThatItCantRead(t *testing.T) {
 		r.lead(canceled())
 		expect(t, sentence(r.alarm), "")
 
-		s.write(kv.Put(identity.RingKey, []byte("{}")))
+		s.write(kv.Put(nodeauth.RingKey, []byte("{}")))
 		for _, err := range []error{r.apply(t.Context(), nil), errorOf(a.n.RotateKeys(t.Context())), errorOf(a.n.Keyring(t.Context())), errorOf(r.give(t.Context(), struct{}{}))} {
 			testutil.ErrorContains(t, err, "signature")
 		}
@@ -177,7 +177,7 @@ func TestEdgeAsksAVoterForItsKeys(t *testing.T) {
 		for _, want := range []string{"gossip key " + ring.Keys[1].ID + ": no node provided it", "no node provided them"} {
 			ring = ring.Advance()
 			value, _ := a.id.Authority().EncodeRing(ring)
-			s.write(kv.Put(identity.RingKey, value))
+			s.write(kv.Put(nodeauth.RingKey, value))
 			testutil.ErrorContains(t, b.keyring.apply(t.Context(), nil), want)
 		}
 
@@ -193,7 +193,7 @@ func TestEdgeAsksAVoterForItsKeys(t *testing.T) {
 func TestRingFromAnotherNodeCountsUntilTheStoreHasIt(t *testing.T) {
 	simulate(t, "voter edge", func(t *testing.T, s *simulation) {
 		a, r := s.a, s.b.keyring
-		offer := func(ring identity.Ring) keysResponse {
+		offer := func(ring nodeauth.Ring) keysResponse {
 			value, _ := a.id.Authority().EncodeRing(ring)
 			keys, _, _ := a.id.RingKeys(ring, nil)
 			return keysResponse{value, keys}
@@ -209,16 +209,16 @@ func TestRingFromAnotherNodeCountsUntilTheStoreHasIt(t *testing.T) {
 		testutil.ErrorContains(t, r.take(t.Context(), keysResponse{Ring: use.Ring}), "are missing")
 		expect(t, state(), "done 1 false")
 
-		s.write(kv.Put(identity.RingKey, offer(add).Ring))
+		s.write(kv.Put(nodeauth.RingKey, offer(add).Ring))
 		must(t, r.take(t.Context(), offer(add)))
 		expect(t, state(), "add 2 false")
 		must(t, a.keyring.apply(t.Context(), nil))
 		must(t, r.take(t.Context(), use))
 		must(t, r.take(t.Context(), offer(add)))
 		expect(t, state(), "use 2 true")
-		s.write(kv.Put(identity.RingKey, []byte("{}")))
+		s.write(kv.Put(nodeauth.RingKey, []byte("{}")))
 		expect(t, state(), "use 2 true")
-		s.write(kv.Put(identity.RingKey, use.Ring))
+		s.write(kv.Put(nodeauth.RingKey, use.Ring))
 		expect(t, state(), "use 2 false")
 
 		r.note(use.Keys[:1]) // as after an attempt that failed halfway
@@ -228,7 +228,7 @@ func TestRingFromAnotherNodeCountsUntilTheStoreHasIt(t *testing.T) {
 		must(t, r.apply(t.Context(), nil))
 		expect(t, r.response().Has, []string{add.Keys[1].ID, add.Keys[0].ID})
 
-		s.write(kv.Put(identity.RingKey, []byte("{}")))
+		s.write(kv.Put(nodeauth.RingKey, []byte("{}")))
 		must(t, r.store.SetLocal(localKeyring, []byte("of another cluster")))
 		testutil.ErrorContains(t, errorOf(r.newest()), "signature")
 		must(t, r.take(t.Context(), use))
@@ -353,7 +353,7 @@ func TestPhaseThatBeginsWhileAnEdgeAsksForKeysIsAppliedAtOnce(t *testing.T) {
 		})
 		b.resume(b.keyring.keep)
 		next, _ := a.id.Authority().EncodeRing(ring.Advance())
-		s.write(kv.Put(identity.RingKey, next))
+		s.write(kv.Put(nodeauth.RingKey, next))
 		close(answer)
 		pass(0)
 		expect(t, b.keyring.response().Uses, ring.Keys[1].ID)

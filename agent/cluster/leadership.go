@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"grapevine/internal/base/notify"
+	"grapevine/internal/base/peer"
 	"grapevine/internal/base/sleep"
-	"grapevine/internal/peer"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"
 )

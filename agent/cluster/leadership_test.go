@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/internal/peer"
+	"grapevine/internal/base/peer"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"

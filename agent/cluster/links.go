@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/internal/base/peer"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/peer"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"
 )

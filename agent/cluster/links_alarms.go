@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"grapevine/internal/base/finding"
+	"grapevine/internal/base/peer"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/peer"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"grapevine/agent/api"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/internal/base/finding"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"
@@ -55,14 +55,14 @@ var errFetching = &api.NotReadyError{Reason: "this node's store was lost, and it
 // fetching holds the identity of a node that has lost its store, and the addresses of other nodes that it was
 // given.
 type fetching struct {
-	id    *identity.Identity
+	id    *nodeauth.Identity
 	seeds []string
 }
 
 // enterWhole enters the cluster. A node that has lost its store first asks the other nodes for it, in Run.
 // Waiting for the leader would take longer: if it could not reach this node for a while, it may take ten
 // seconds until it tries again (see backoff in hashicorp/raft).
-func (n *Node) enterWhole(id *identity.Identity, seeds []string) error {
+func (n *Node) enterWhole(id *nodeauth.Identity, seeds []string) error {
 	if !n.Lacking() {
 		return n.enter(id, seeds)
 	}

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"grapevine/internal/base/peer"
 	"grapevine/internal/base/sleep"
-	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
 )

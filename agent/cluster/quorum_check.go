@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/internal/base/peer"
 	"grapevine/internal/base/sleep"
-	"grapevine/internal/peer"
 )
 
 // hearingTime is how long a new leader may need to hear from the other voters. They have not talked to it before.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/agent/identity"
-	"grapevine/internal/peer"
+	"grapevine/agent/nodeauth"
+	"grapevine/internal/base/peer"
 	"grapevine/kv/gossip"
 )
 
@@ -84,9 +84,9 @@ func (m *member) probe(ctx context.Context, targets []probeTarget) ([]api.Reach,
 			return reach
 		}
 		reach.UDP = probed(func() error { _, err := m.gossip.Ping(gossip.NodeID(to.Node)); return err })
-		reach.TCP = probed(func() error { return m.probeStream(ctx, identity.ProtocolPeer, to) })
+		reach.TCP = probed(func() error { return m.probeStream(ctx, nodeauth.ProtocolPeer, to) })
 		if to.Raft {
-			reach.Raft = probed(func() error { return m.probeStream(ctx, identity.ProtocolRaft, to) })
+			reach.Raft = probed(func() error { return m.probeStream(ctx, nodeauth.ProtocolRaft, to) })
 		}
 		return reach
 	}), nil

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"grapevine/agent/api"
-	"grapevine/agent/identity"
-	"grapevine/internal/peer"
+	"grapevine/agent/nodeauth"
+	"grapevine/internal/base/peer"
 	"grapevine/kv/gossip"
 )
 
@@ -24,18 +24,18 @@ const apiPrefix = "/v1/"
 var fromReadOnly = []string{
 	// These only read.
 	callLeader.Path(), callHead.Path(), callPeers.Path(), callKeyring.Path(), callKeys.Path(), callClock.Path(), callAwait.Path(),
-	callOwner.Path(), callGone.Path(), callSettled.Path(), callApplied.Path(), callDrained.Path(), callProbe.Path(), pathState, "/peer/v1/read", identity.RenewPath, // the role stays the same
+	callOwner.Path(), callGone.Path(), callSettled.Path(), callApplied.Path(), callDrained.Path(), callProbe.Path(), pathState, "/peer/v1/read", nodeauth.RenewPath, // the role stays the same
 }
 
 // ReadOnly reports whether this node is a read-only edge, or is joining as one.
 func (n *Node) ReadOnly() bool { return n.role.ReadOnly() && !n.o.SkipOwnChecks }
 
 // MayAnnounce reports whether other nodes accept the instances of this node.
-func (n *Node) MayAnnounce() bool { return !n.ReadOnly() || n.role == identity.AnnouncingEdge }
+func (n *Node) MayAnnounce() bool { return !n.ReadOnly() || n.role == nodeauth.AnnouncingEdge }
 
 // readOnlyPeer returns the node at the other end of conn if it is read-only, and corrects what it may have claimed in gossip.
-func (r *roster) readOnlyPeer(conn net.Conn) (other identity.Peer, readOnly bool) {
-	other, _ = identity.PeerOf(conn)
+func (r *roster) readOnlyPeer(conn net.Conn) (other nodeauth.Peer, readOnly bool) {
+	other, _ = nodeauth.PeerOf(conn)
 	if met := r.met.Load(); met != nil && other.Role.ReadOnly() {
 		met.MarkReadOnly(gossip.NodeID(other.Node))
 	}
@@ -46,7 +46,7 @@ func (r *roster) readOnlyPeer(conn net.Conn) (other identity.Peer, readOnly bool
 // recognize an older version, but only when all services have started.
 func (m *member) guardCalls(router *peer.Router) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		caller, _ := identity.PeerFrom(r.Context())
+		caller, _ := nodeauth.PeerFrom(r.Context())
 		m.pacer.Heard(byID(caller.Node))
 		complete := router.Complete.Load() // before the lookup, because a handler may be added in between
 		switch _, pattern := router.Handler(r); {

@@ -8,16 +8,16 @@ import (
 	"strings"
 	"sync"
 
-	"grapevine/agent/identity"
-	"grapevine/gateway/endpoints"
+	"grapevine/agent/nodeauth"
+	"grapevine/gateway/announced/endpoints"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
 )
 
 // checkReadOnlyKey returns an error unless a read-only edge may own a key. A kind that is not listed here is refused.
-func checkReadOnlyKey(node string, role identity.Role, key kv.Key) error {
+func checkReadOnlyKey(node string, role nodeauth.Role, key kv.Key) error {
 	under := func(prefix string) bool { return strings.HasPrefix(string(key), prefix) }
-	named, announces := strings.HasSuffix(string(key), "/"+node), role == identity.AnnouncingEdge
+	named, announces := strings.HasSuffix(string(key), "/"+node), role == nodeauth.AnnouncingEdge
 	parts := strings.Split(strings.TrimPrefix(string(key), endpoints.Prefix), "/") // route, digest, node, part
 	switch {
 	case string(key) == nodePrefix+node, string(key) == nodePrefix+"files/"+node: // see review.FilesPrefix
@@ -31,7 +31,7 @@ func checkReadOnlyKey(node string, role identity.Role, key kv.Key) error {
 }
 
 // checkReadOnlyChange returns an error unless a change that a read-only edge has sent is its own, and has only its keys.
-func checkReadOnlyChange(from identity.Peer, c kv.OwnerChange) error {
+func checkReadOnlyChange(from nodeauth.Peer, c kv.OwnerChange) error {
 	if string(c.Owner) != from.Node {
 		return fmt.Errorf("the change belongs to node %s", c.Owner)
 	}
@@ -46,7 +46,7 @@ func checkReadOnlyChange(from identity.Peer, c kv.OwnerChange) error {
 			continue
 		}
 		var facts NodeFacts
-		if json.Unmarshal(op.Value, &facts) != nil || facts.AllowAnnounce != (from.Role == identity.AnnouncingEdge) {
+		if json.Unmarshal(op.Value, &facts) != nil || facts.AllowAnnounce != (from.Role == nodeauth.AnnouncingEdge) {
 			return fmt.Errorf("its facts don't match the role %s", from.Role)
 		}
 	}
@@ -102,7 +102,7 @@ func (m *member) restrict(conn net.Conn) gossip.Plane {
 type restrictedPlane struct {
 	gossip.Plane
 	m      *member
-	from   identity.Peer
+	from   nodeauth.Peer
 	logged sync.Once
 }
 

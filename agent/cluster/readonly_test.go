@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/agent/identity"
-	"grapevine/internal/peer"
+	"grapevine/agent/nodeauth"
+	"grapevine/internal/base/peer"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/ephemeral"
@@ -16,7 +16,7 @@ import (
 
 // Other nodes learn the role only from the incarnation.
 func TestReadOnlyEdgeCantHideItsRole(t *testing.T) {
-	from := identity.Peer{Node: "a", Role: identity.ReadOnlyEdge}
+	from := nodeauth.Peer{Node: "a", Role: nodeauth.ReadOnlyEdge}
 	for incarnation, valid := range map[uint64]bool{1 << 20: false, 1 << 48: true, 1 << 49: false} {
 		if err := checkReadOnlyChange(from, kv.OwnerChange{Owner: "a", Incarnation: incarnation}); (err == nil) != valid {
 			t.Errorf("incarnation %#x: %v", incarnation, err)
@@ -37,7 +37,7 @@ func TestKeysThatAReadOnlyEdgeMayOwn(t *testing.T) {
 		"nodes/endpoints/x/digest/b/1": none, "nodes/endpoints/x/digest/a": none,
 	} {
 		got := 0
-		for _, role := range []identity.Role{identity.ReadOnlyEdge, identity.AnnouncingEdge} {
+		for _, role := range []nodeauth.Role{nodeauth.ReadOnlyEdge, nodeauth.AnnouncingEdge} {
 			if checkReadOnlyKey("a", role, "gateway/"+key) == nil {
 				got++
 			}
@@ -48,7 +48,7 @@ func TestKeysThatAReadOnlyEdgeMayOwn(t *testing.T) {
 	}
 	for facts, valid := range map[string]bool{`{}`: true, `{"allowAnnounce":true}`: false, `[]`: false} {
 		change := kv.OwnerChange{Owner: "a", Incarnation: 1 << 48, Ops: []ephemeral.Op{{Key: nodePrefix + "a", Value: []byte(facts)}}}
-		from := identity.Peer{Node: "a", Role: identity.ReadOnlyEdge}
+		from := nodeauth.Peer{Node: "a", Role: nodeauth.ReadOnlyEdge}
 		expect(t, checkReadOnlyChange(from, change) == nil, valid)
 		change.Ops[0].Deleted = true
 		must(t, checkReadOnlyChange(from, change))
@@ -104,11 +104,11 @@ func TestRightsOfEachRole(t *testing.T) {
 			testutil.ErrorContains(t, errorOf(b.n.Propose(t.Context(), kv.Txn{Else: []kv.Op{op}})), "only voters may write this key")
 		}
 
-		refusal := func(node string, role identity.Role) string {
-			return fmt.Sprint(a.checkJoin(&identity.JoinRequest{Node: node, Role: role, Level: FeatureLevel}))
+		refusal := func(node string, role nodeauth.Role) string {
+			return fmt.Sprint(a.checkJoin(&nodeauth.JoinRequest{Node: node, Role: role, Level: FeatureLevel}))
 		}
-		expect(t, refusal(c.node, identity.ReadOnlyEdge), "<nil>")
-		testutil.Contains(t, refusal(c.node, identity.Edge), "can't become read-only, or stop being so")
+		expect(t, refusal(c.node, nodeauth.ReadOnlyEdge), "<nil>")
+		testutil.Contains(t, refusal(c.node, nodeauth.Edge), "can't become read-only, or stop being so")
 
 		plane := &restrictedPlane{Plane: a.plane(), m: a.member, from: c.id.Self()}
 		foreign := ephemeral.AppendChange(nil, kv.OwnerChange{Owner: "x", Incarnation: 1 << 20, Seq: 1})

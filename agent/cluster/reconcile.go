@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/internal/peer"
+	"grapevine/internal/base/peer"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"

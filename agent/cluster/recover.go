@@ -12,9 +12,9 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/base/peer"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"

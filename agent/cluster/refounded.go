@@ -6,8 +6,8 @@ import (
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
-	"grapevine/internal/keyscope"
 	"grapevine/kv"
+	"grapevine/kv/keyscope"
 )
 
 // Names of local values.

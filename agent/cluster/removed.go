@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/internal/base/sleep"
 )
 
@@ -52,11 +52,11 @@ func (m *member) isRemoved(ctx context.Context) bool {
 // getFromVoter makes a GET call to a node with a voter's certificate. An edge can claim any role in gossip, and must not be
 // able to make a voter give up its log.
 func (m *member) getFromVoter(ctx context.Context, node, path string, out any) error {
-	conn, err := m.dialNode(ctx, identity.ProtocolPeer, node)
+	conn, err := m.dialNode(ctx, nodeauth.ProtocolPeer, node)
 	if err != nil {
 		return err
 	}
-	if other, _ := identity.PeerOf(conn); other.Role != identity.Voter {
+	if other, _ := nodeauth.PeerOf(conn); other.Role != nodeauth.Voter {
 		return errors.Join(fmt.Errorf("node %s is not a voter", node), conn.Close())
 	}
 	return getOver(ctx, conn, path, out)

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"grapevine/agent/api"
-	"grapevine/internal/peer"
+	"grapevine/internal/base/peer"
 	"grapevine/kv"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/agent/secrets"
 	"grapevine/kv"
 )
@@ -78,12 +78,12 @@ func (r *keyring) checkSecrets(current, candidate kv.View) error {
 
 // ends reports whether a write ends a rotation of the gossip key.
 func (r *keyring) ends(current, candidate kv.View) bool {
-	now, there := candidate.Get(identity.RingKey)
-	if before, _ := current.Get(identity.RingKey); !there || before.ModRev == now.ModRev {
+	now, there := candidate.Get(nodeauth.RingKey)
+	if before, _ := current.Get(nodeauth.RingKey); !there || before.ModRev == now.ModRev {
 		return false
 	}
 	ring, err := r.id.Cluster().DecodeRing(now.Value)
-	return err == nil && ring.Phase == identity.RingDone
+	return err == nil && ring.Phase == nodeauth.RingDone
 }
 
 // useForSecrets makes the keys encrypt and decrypt the secrets in the store, too.

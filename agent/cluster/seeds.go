@@ -8,7 +8,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"grapevine/internal/base/netaddr"
+	"grapevine/internal/base/netutil"
 )
 
 var errOwnAddress = errors.New("this is the node's own address")
@@ -31,7 +31,7 @@ func (n *Node) seedDialer(seeds []string) func(context.Context, string) (net.Con
 			conn.Close()
 			err = errOwnAddress
 		}
-		endsHere[address] = err == errOwnAddress || netaddr.IsLoopback(address)
+		endsHere[address] = err == errOwnAddress || netutil.IsLoopback(address)
 		if slices.ContainsFunc(seeds, leadsElsewhere) {
 			return nil, err
 		}
@@ -48,5 +48,5 @@ func leadsTo(conn net.Conn, listener net.Listener) bool {
 	if own.Addr().IsUnspecified() && from.Addr() == to.Addr() {
 		return to.Port() == own.Port()
 	}
-	return netaddr.Reaches(to, own)
+	return netutil.Reaches(to, own)
 }

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/gateway/followers"
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/finding"
-	"grapevine/internal/followers"
-	"grapevine/internal/peer"
+	"grapevine/internal/base/peer"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/gossip"

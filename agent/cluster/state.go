@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"time"
 
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/kv"
 )
 
@@ -49,7 +49,7 @@ type stateReader func(ctx context.Context, conn net.Conn, verify func(kv.Head) e
 // takeState is readState for a state that will replace this node's. It accepts only voters, because the
 // signature of a head does not cover the entries.
 func takeState(ctx context.Context, conn net.Conn, verify func(kv.Head) error) (*kv.Snapshot, error) {
-	if peer, known := identity.PeerOf(conn); !known || peer.Role != identity.Voter {
+	if peer, known := nodeauth.PeerOf(conn); !known || peer.Role != nodeauth.Voter {
 		return nil, errors.Join(fmt.Errorf("node %s is not a voter, and the state is only accepted from voters", peer.Node), conn.Close())
 	}
 	return readState(ctx, conn, verify)

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/agent/identity"
-	"grapevine/agent/mux"
+	"grapevine/agent/cluster/mux"
+	"grapevine/agent/nodeauth"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
@@ -54,20 +54,20 @@ func TestJoinTokens(t *testing.T) {
 		must(t, a.n.RevokeToken(ctx, token.ID))
 		expect(t, a.n.RevokeToken(ctx, token.ID), error(&api.NotFoundError{What: "token", Name: token.ID}))
 		testutil.ErrorContains(t, a.useToken(ctx, token.ID, "x", key), "the token is unknown")
-		s.write(kv.Put(kv.Key(identity.TokenPrefixKey+token.ID), []byte("[]")))
+		s.write(kv.Put(kv.Key(nodeauth.TokenPrefixKey+token.ID), []byte("[]")))
 		testutil.ErrorContains(t, errorOf(a.n.Tokens(ctx)), token.ID)
 		testutil.ErrorContains(t, a.useToken(ctx, token.ID, "x", key), "unmarshal")
 		_, known = a.n.token(token.ID)
 		expect(t, known, false)
 
 		must(t, b.id.Renew(ctx, b.askToRenew))
-		testutil.ErrorContains(t, errorOf(b.forwardJoin(ctx, &identity.JoinRequest{})), "")
+		testutil.ErrorContains(t, errorOf(b.forwardJoin(ctx, &nodeauth.JoinRequest{})), "")
 		a.stop()
 		testutil.ErrorContains(t, errorOf(b.forwardJoin(ctx, nil)), "no voter is alive")
 		testutil.ErrorContains(t, errorOf(b.askToRenew(ctx, nil)), "no voter is alive")
 		testutil.ErrorContains(t, b.mayGovern(), "none known")
-		refusal, _ := errors.AsType[*identity.Refusal](b.useToken(within(t, time.Second), token.ID, "x", key))
-		expect(t, refusal.Reason, identity.ReasonNoQuorum)
+		refusal, _ := errors.AsType[*nodeauth.Refusal](b.useToken(within(t, time.Second), token.ID, "x", key))
+		expect(t, refusal.Reason, nodeauth.ReasonNoQuorum)
 	})
 }
 
@@ -91,7 +91,7 @@ func TestExpiringCertificateRaisesAnAlarm(t *testing.T) {
 		testutil.Contains(t, sentence(a.expiryAlarm), "the last attempt: the node was started without")
 
 		// A silent seed must not use up the time of every attempt.
-		token, _, _ := a.id.Cluster().NewToken(identity.TokenOptions{Role: identity.Voter, Seeds: []string{"10.0.0.8:1", "10.0.0.9:1"}, Now: a.n.o.Clock.Now()})
+		token, _, _ := a.id.Cluster().NewToken(nodeauth.TokenOptions{Role: nodeauth.Voter, Seeds: []string{"10.0.0.8:1", "10.0.0.9:1"}, Now: a.n.o.Clock.Now()})
 		a.n.o.Join = &Join{Token: token}
 		first := map[string]bool{}
 		a.n.o.Port.Dial = func(ctx context.Context, address string) (net.Conn, error) {
@@ -105,7 +105,7 @@ func TestExpiringCertificateRaisesAnAlarm(t *testing.T) {
 			_, _ = a.askWithToken(within(t, time.Millisecond))
 		}
 		expect(t, len(first), 2)
-		another := &Join{Token: identity.Token{Role: identity.Edge}, Seeds: []string{"seed"}}
+		another := &Join{Token: nodeauth.Token{Role: nodeauth.Edge}, Seeds: []string{"seed"}}
 		expect(t, []bool{a.n.o.Join.leadsTo(a.id), new(Join).leadsTo(a.id), another.leadsTo(a.id)}, []bool{true, true, false})
 		expect(t, another.seeds(), []string{"seed"})
 	})

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"grapevine/agent/api"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 )
@@ -22,7 +22,7 @@ const ownPrefix = "cluster"
 
 // mayGovern returns an error if operators can't change the cluster through this node.
 func (m *member) mayGovern() error {
-	if m.id.Role() == identity.Voter {
+	if m.id.Role() == nodeauth.Voter {
 		return nil
 	}
 	if m.n.ReadOnly() {
@@ -37,8 +37,8 @@ func (m *member) mayGovern() error {
 
 // asksAsEdge reports whether a request came from another node that is not a voter.
 func asksAsEdge(ctx context.Context) (node string, edge bool) {
-	peer, known := identity.PeerFrom(ctx)
-	return peer.Node, known && peer.Role != identity.Voter
+	peer, known := nodeauth.PeerFrom(ctx)
+	return peer.Node, known && peer.Role != nodeauth.Voter
 }
 
 // permit rejects writes below ownPrefix from an edge.

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"grapevine/internal/base/fsync"
+	"grapevine/internal/base/diskwatch/fsync"
 )
 
 // load reads the journal's file. A damaged file does not prevent the start, because requests don't depend on events.

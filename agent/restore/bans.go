@@ -3,8 +3,8 @@ package restore
 import (
 	"time"
 
-	"grapevine/internal/feature/block"
-	"grapevine/internal/feature/revocation"
+	"grapevine/gateway/auth/block"
+	"grapevine/gateway/auth/revocation"
 	"grapevine/kv"
 )
 

@@ -17,7 +17,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/userinput"
 	"grapevine/kv"
 )
 
@@ -92,7 +92,7 @@ var errNoSnapshot = errors.New("is not a file from agent snapshot save, nor a no
 // Scan succeeds. An error of each ends the scan, and is returned unchanged. The text of other errors is meant to follow the
 // name of the file.
 func Scan(r io.Reader, each func(kv.Entry) error) (Snapshot, error) {
-	input := bufio.NewReader(bounded.Reader(r, MaxBytes))
+	input := bufio.NewReader(userinput.Reader(r, MaxBytes))
 	magic, err := input.Peek(len(asideMagic))
 	if string(magic) == asideMagic {
 		return scanAside(input, each)
@@ -107,14 +107,14 @@ func Scan(r io.Reader, each func(kv.Entry) error) (Snapshot, error) {
 	if err != nil {
 		return Snapshot{}, errNoSnapshot
 	}
-	lines := bufio.NewScanner(bounded.Reader(plain, MaxBytes))
+	lines := bufio.NewScanner(userinput.Reader(plain, MaxBytes))
 	lines.Buffer(nil, maxLine)
 	s, err := readLines(lines, each)
 	switch failed := lines.Err(); {
-	case errors.As(failed, new(*bounded.TooLargeError)):
+	case errors.As(failed, new(*userinput.TooLargeError)):
 		return Snapshot{}, fmt.Errorf("is %w", failed)
 	case errors.Is(failed, bufio.ErrTooLong):
-		return Snapshot{}, fmt.Errorf("is damaged: a line is longer than the limit of %s", bounded.Size(maxLine))
+		return Snapshot{}, fmt.Errorf("is damaged: a line is longer than the limit of %s", userinput.Size(maxLine))
 	case failed != nil:
 		return Snapshot{}, fmt.Errorf("is damaged or incomplete: %w", failed)
 	}
@@ -145,7 +145,7 @@ func readLines(lines *bufio.Scanner, each func(kv.Entry) error) (Snapshot, error
 			break
 		}
 		if size += Size(e); size > kv.MaxSnapshotBytes {
-			return Snapshot{}, fmt.Errorf("has keys and values beyond the limit of %s, which no store can hold", bounded.Size(kv.MaxSnapshotBytes))
+			return Snapshot{}, fmt.Errorf("has keys and values beyond the limit of %s, which no store can hold", userinput.Size(kv.MaxSnapshotBytes))
 		}
 		if err := each(e); err != nil {
 			return Snapshot{}, err

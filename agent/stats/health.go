@@ -7,8 +7,8 @@ import (
 	"strconv"
 
 	"grapevine/gateway"
-	"grapevine/gateway/health"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/upstream/health"
 )
 
 // HealthState lists the nodes that see a destination or a circuit breaker in the same state.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"grapevine/internal/feature/queue"
+	"grapevine/gateway/upstream/queue"
 )
 
 // QueueState is the queue of a cluster on all nodes.

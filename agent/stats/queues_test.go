@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"grapevine/internal/feature/queue"
+	"grapevine/gateway/upstream/queue"
 )
 
 func TestQueuesOfAllNodesAreAddedUp(t *testing.T) {

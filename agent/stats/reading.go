@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"grapevine/gateway"
-	"grapevine/internal/base/sparse"
+	"grapevine/gateway/telemetry/metric/sparse"
 )
 
 // reading is a gateway.RequestCounts in a fifth of the memory, because a sample has one for each route. It is immutable.

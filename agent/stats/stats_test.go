@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"grapevine/gateway"
-	"grapevine/gateway/health"
+	"grapevine/gateway/upstream/health"
 )
 
 // testNode has routes that each get 100 requests per second, of which 10 fail.

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/cli/programs"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/internal/testing/hosttest"
 	"grapevine/internal/testing/npm"
+	"grapevine/internal/testing/programs"
 )
 
 func TestFromAnotherHost(t *testing.T) {

@@ -12,9 +12,9 @@ import (
 	"testing"
 
 	"grapevine/agent/ui"
-	"grapevine/cli/programs"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/internal/testing/npm"
+	"grapevine/internal/testing/programs"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"grapevine/internal/peer"
+	"grapevine/internal/base/peer"
 )
 
 // cost is the work of a node.

@@ -21,9 +21,9 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/announce"
+	"grapevine/internal/base/peer"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/peer"
 )
 
 const (

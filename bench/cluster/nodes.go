@@ -16,7 +16,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/gateway"
 	"grapevine/internal/base/sleep"
 	"grapevine/kv"
@@ -146,7 +146,7 @@ func startNodes(ctx context.Context, o options) (nodes []*node, err error) {
 	if err != nil {
 		return nodes, err
 	}
-	token, err := identity.ParseToken(secret)
+	token, err := nodeauth.ParseToken(secret)
 	if err != nil {
 		return nodes, err
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/cli/programs"
+	"grapevine/internal/testing/programs"
 )
 
 func TestMain(m *testing.M) {

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/announce"
 	"grapevine/internal/testing/testutil"
 )
@@ -33,7 +33,7 @@ func TestAPIForOtherHosts(t *testing.T) {
 	if block == nil {
 		t.Fatal("agent tls ca printed no certificate")
 	}
-	cluster, err := identity.ParseCluster(block.Bytes)
+	cluster, err := nodeauth.ParseCluster(block.Bytes)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"grapevine/announce/announcetest"
-	"grapevine/cli/programs"
+	"grapevine/internal/testing/programs"
 )
 
 // The wrapper logs to a pipe without a reader. Its command still ends with SIGPIPE, which the exit code reports.

@@ -14,10 +14,10 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/agent/events"
+	"grapevine/agent/operation"
+	"grapevine/agent/service/rolloutservice"
 	"grapevine/cli"
 	"grapevine/gateway"
-	"grapevine/internal/feature/rollout/rolloutservice"
-	"grapevine/internal/operation"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/cli/released"
 	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/released"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/cli/programs"
+	"grapevine/internal/testing/programs"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -16,12 +16,12 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/cli/programs"
-	"grapevine/cli/released"
 	"grapevine/internal/testing/consultest"
 	"grapevine/internal/testing/dnsmasqtest"
 	"grapevine/internal/testing/kubetest"
 	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/programs"
+	"grapevine/internal/testing/released"
 	"grapevine/internal/testing/testutil"
 )
 

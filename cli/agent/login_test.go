@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/gateway/keyset/oidctest"
+	"grapevine/gateway/auth/keyset/oidctest"
 	"grapevine/internal/testing/glewlwydtest"
 	"grapevine/internal/testing/npm"
 	"grapevine/internal/testing/testutil"

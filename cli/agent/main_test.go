@@ -13,9 +13,9 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"grapevine/cli/programs"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/internal/base/panics"
+	"grapevine/internal/testing/programs"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"grapevine/cli/released"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/released"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"grapevine/cli"
-	"grapevine/cli/programs"
+	"grapevine/internal/testing/programs"
 	"grapevine/internal/testing/testutil"
 )
 

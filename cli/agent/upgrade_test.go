@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"grapevine/cli/released"
+	"grapevine/internal/testing/released"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/cli/programs"
+	"grapevine/internal/testing/programs"
 	"grapevine/internal/testing/testutil"
 )
 

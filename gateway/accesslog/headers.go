@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"sync"
 
+	"grapevine/gateway/auth/identity"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/identity"
 	"grapevine/gateway/spec"
 )
 

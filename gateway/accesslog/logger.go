@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/lines"
+	"grapevine/internal/base/logqueue"
 )
 
 const flushEvery = 200 * time.Millisecond
 
 // Logger writes the access log. It is safe for concurrent use.
 type Logger struct {
-	lines *lines.Queue
+	lines *logqueue.Queue
 	out   output
 	file  *file // nil unless it is from Open
 }
@@ -32,7 +32,7 @@ var formatters = sync.Pool{New: func() any { return new(formatter) }}
 // New returns a logger. Lines are written while Run runs.
 func New(out io.Writer) *Logger {
 	l := &Logger{out: output{to: out}}
-	l.lines = lines.New(&l.out, flushEvery)
+	l.lines = logqueue.New(&l.out, flushEvery)
 	return l
 }
 

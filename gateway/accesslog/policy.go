@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"grapevine/gateway/auth/identity"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/identity"
 	"grapevine/gateway/spec"
 )
 

@@ -4,12 +4,12 @@ import (
 	"slices"
 	"sync"
 
-	"grapevine/gateway/index"
+	"grapevine/internal/base/sortedmap"
 )
 
 // hostIndex has the certificates of one layer for each host. If a host has several, such as one for each year, the one
 // that expires last comes first. Otherwise they have the order of the layer.
-type hostIndex = index.Map[[]*Certificate]
+type hostIndex = sortedmap.Map[[]*Certificate]
 
 // reindex returns the index of now, given that of before. It skips the certificates with which both lists begin and end.
 func reindex(old hostIndex, before, now []*Certificate) hostIndex {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"unsafe"
 
-	"grapevine/internal/base/ascii"
+	"grapevine/internal/base/httpsyntax/ascii"
 )
 
 // Field is one header line. The maker of the Exchange owns the memory of Name and Value.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"iter"
 
-	"grapevine/internal/base/ascii"
+	"grapevine/internal/base/httpsyntax/ascii"
 )
 
 // maxParameters is the default of PHP's setting max_input_vars. PHP ignores all further parameters.

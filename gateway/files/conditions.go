@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"time"
 
-	"grapevine/gateway/action"
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/steps/action"
 )
 
 // check evaluates the conditions of a request in the order of RFC 9110 §13.2.2. It returns 200, 304 or 412.

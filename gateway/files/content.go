@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
 )
 
 // content is the file that is sent as the response.

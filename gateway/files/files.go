@@ -12,11 +12,11 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/gateway/action"
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/steps/action"
 	"grapevine/internal/base/dirgate"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"syscall"
 
-	"grapevine/internal/feature/ownfiles"
+	"grapevine/gateway/files/protected"
 )
 
 var (
@@ -31,7 +31,7 @@ func openBelow(root directory, name string) (*file, error) {
 	if err != nil {
 		return nil, err
 	}
-	if root.own.Has(ownfiles.File{Name: resolved, Info: opened.info, Content: opened.File, Passed: passed}) {
+	if root.own.Has(protected.File{Name: resolved, Info: opened.info, Content: opened.File, Passed: passed}) {
 		opened.Close()
 		return nil, errOwn
 	}

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"syscall"
 
+	"grapevine/gateway/files/protected"
 	"grapevine/internal/base/dirgate"
-	"grapevine/internal/feature/ownfiles"
 )
 
 // Location is the place of a file or directory on this node. The gateway opens it for each request. So the file or
@@ -24,7 +24,7 @@ type Location struct {
 	// Path is absolute, and below Root.
 	Path string
 	// Own has the files of an agent that count as missing. It may be nil.
-	Own *ownfiles.Set
+	Own *protected.Set
 }
 
 var errNoDirectory = &fs.PathError{Op: "open", Err: syscall.ENOTDIR}
@@ -160,7 +160,7 @@ func Reason(path string, err error) string {
 // other error, the gateway responds as if the file did not exist.
 func isTrouble(err error) bool {
 	for _, trouble := range []error{
-		syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EIO, syscall.ESTALE, ownfiles.ErrReplaced,
+		syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EIO, syscall.ESTALE, protected.ErrReplaced,
 		dirgate.ErrHangs, context.Canceled, context.DeadlineExceeded, // from dirgate.Gate.Enter
 	} {
 		if errors.Is(err, trouble) {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
-	"grapevine/internal/base/cache"
+	"grapevine/internal/base/ttlcache"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 
 // remembered has the results of serveBelow, which applies the rules for links and hidden names. See
 // docs/design/http.md#small-files.
-var remembered = cache.Cache[lookupKey, *lookup]{Capacity: capacity}
+var remembered = ttlcache.Cache[lookupKey, *lookup]{Capacity: capacity}
 
 // contentBytes counts all contents in memory, including evicted ones that slow clients still receive.
 var contentBytes atomic.Int64

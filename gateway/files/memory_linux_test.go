@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/files/protected"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/ownfiles"
 )
 
 // site is a directory that is served with and without remembered lookups.
@@ -95,12 +95,12 @@ func (s site) compareAll() {
 func TestRememberedFileBecomesTheNodesOwn(t *testing.T) {
 	for _, name := range []string{"a.js", "a.js.gz"} {
 		s := newSite(t, "printf packed >site/js/a.js.gz")
-		s.at.Own = ownfiles.New()
+		s.at.Own = protected.New()
 		s.compareAll()
 		if !s.isRemembered("/js/a.js") {
 			t.Fatal("the file is not remembered")
 		}
-		s.at.Own.Add(ownfiles.Path{Name: s.at.Path + "/js/" + name})
+		s.at.Own.Add(protected.Path{Name: s.at.Path + "/js/" + name})
 		s.compareAll()
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"net/url"
 	"strings"
 
-	"grapevine/internal/base/rawtarget"
+	"grapevine/internal/base/httpsyntax"
 )
 
 // name returns the name of the requested file, relative to the directory. slash is true if the path ends with a slash,
@@ -16,7 +16,7 @@ func (f *Files) name(target []byte) (name string, slash, ok bool) {
 		target = bytes.ReplaceAll(target, []byte("//"), []byte("/"))
 	}
 	slash = bytes.HasSuffix(target, []byte("/"))
-	rest := strings.Trim(string(rawtarget.CutSegments(target, f.remove)), "/")
+	rest := strings.Trim(string(httpsyntax.CutSegments(target, f.remove)), "/")
 	if rest == "" {
 		return ".", slash, true
 	}

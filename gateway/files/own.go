@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"grapevine/internal/feature/ownfiles"
+	"grapevine/gateway/files/protected"
 )
 
 var errOwn = errors.New("belongs to the node's own data, configuration, private keys or tokens, which are never served")
@@ -16,7 +16,7 @@ const maxReopens = 50
 // directory is the open directory of a Location.
 type directory struct {
 	*os.Root
-	own *ownfiles.View
+	own *protected.View
 }
 
 // directory opens the location as a directory, unless it is the node's own.
@@ -31,11 +31,11 @@ func (l Location) directory() (directory, error) {
 			return directory{root, own}, nil
 		}
 		root.Close()
-		if !errors.Is(err, ownfiles.ErrReplaced) {
+		if !errors.Is(err, protected.ErrReplaced) {
 			return directory{}, err
 		}
 	}
-	return directory{}, ownfiles.ErrReplaced
+	return directory{}, protected.ErrReplaced
 }
 
 // open opens the location as a regular file, unless it is the node's own.
@@ -45,28 +45,28 @@ func (l Location) open() (*file, error) {
 		if err != nil {
 			return nil, err
 		}
-		_, err = l.check(ownfiles.File{Info: opened.info, Content: opened.File})
+		_, err = l.check(protected.File{Info: opened.info, Content: opened.File})
 		if err == nil {
 			return opened, nil
 		}
 		opened.Close()
-		if !errors.Is(err, ownfiles.ErrReplaced) {
+		if !errors.Is(err, protected.ErrReplaced) {
 			return nil, err
 		}
 	}
-	return nil, ownfiles.ErrReplaced
+	return nil, protected.ErrReplaced
 }
 
-func (l Location) checkDirectory(root *os.Root) (*ownfiles.View, error) {
+func (l Location) checkDirectory(root *os.Root) (*protected.View, error) {
 	info, err := root.Stat(".")
 	if err != nil {
 		return nil, err
 	}
-	return l.check(ownfiles.File{Info: info})
+	return l.check(protected.File{Info: info})
 }
 
 // check returns the view for what was opened at the location, or errOwn.
-func (l Location) check(opened ownfiles.File) (*ownfiles.View, error) {
+func (l Location) check(opened protected.File) (*protected.View, error) {
 	path := l.Path
 	if l.Root != "" {
 		path = filepath.Clean(path) // as in inRoot

@@ -5,7 +5,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"grapevine/internal/feature/ownfiles"
+	"grapevine/gateway/files/protected"
 )
 
 func shell(t *testing.T, script string) {
@@ -61,14 +61,14 @@ func TestOwnFilesAfterChanges(t *testing.T) {
 			top := t.TempDir()
 			t.Chdir(top)
 			shell(t, setUp)
-			own := ownfiles.New()
-			own.Add([]ownfiles.Path{
+			own := protected.New()
+			own.Add([]protected.Path{
 				{Name: "data"},
 				{Name: "token"},
 				{Name: "current/key"},
 				{Name: "not/yet"},
-				{Name: "conf", Kind: ownfiles.Configuration},
-				{Name: "live", Kind: ownfiles.Keys},
+				{Name: "conf", Kind: protected.Configuration},
+				{Name: "live", Kind: protected.Keys},
 			}...)
 			dir := top + "/" + c.dir
 			_ = tryBelow(Location{Path: dir, Own: own}, c.file) // fills the caches

@@ -8,8 +8,8 @@ import (
 	"io"
 	"os"
 
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
 	"grapevine/internal/base/dirgate"
 )
 

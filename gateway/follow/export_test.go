@@ -5,7 +5,7 @@ import (
 	"context"
 	"net"
 
-	"grapevine/announce/reach"
+	"grapevine/internal/base/reach"
 	"grapevine/internal/base/sse"
 	"grapevine/kv"
 )

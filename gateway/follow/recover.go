@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"grapevine/announce/reach"
+	"grapevine/internal/base/reach"
 )
 
 func wait(ctx context.Context, d time.Duration) {

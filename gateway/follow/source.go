@@ -13,10 +13,10 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/announce/reach"
+	"grapevine/gateway/followers"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/reach"
 	"grapevine/internal/base/sse"
-	"grapevine/internal/followers"
 	"grapevine/kv"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/gateway/endpoints"
+	"grapevine/gateway/announced/endpoints"
+	"grapevine/gateway/discovery/lists"
 	"grapevine/internal/base/sse"
-	"grapevine/internal/feature/discovery/lists"
 	"grapevine/kv"
 )
 

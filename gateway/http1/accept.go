@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/gateway/internal/shortage"
+	"grapevine/gateway/overload/shortage"
 	"grapevine/internal/base/socket"
 )
 

@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"grapevine/gateway/exchange"
-	"grapevine/internal/base/ascii"
+	"grapevine/internal/base/httpsyntax/ascii"
 )
 
 // maxChunkWaste limits the overhead of chunk lines. Otherwise a body of single bytes with long extensions would

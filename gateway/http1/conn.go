@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/http1/epoll"
+	"grapevine/gateway/protocol/epoll"
 	"grapevine/internal/base/socket"
 )
 

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 
 	"grapevine/gateway/exchange"
-	"grapevine/internal/base/reqctx"
+	"grapevine/gateway/protocol/reqctx"
 )
 
 // requestContext is the context of a client's request. It tells the connection when the request is about to wait.

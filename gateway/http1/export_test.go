@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/http1/loop"
+	"grapevine/gateway/protocol/eventloop"
 )
 
 // Poison makes the server overwrite each buffer when it is released. Call it before serving anything.
@@ -84,7 +84,7 @@ func (u *Upstream) OnlyLink() (conn net.Conn) {
 }
 
 // RunsInLoop reports whether x is served by a task that is not detached.
-func RunsInLoop(x *exchange.Exchange) bool { return taskOf(x).Loop() != loop.ID{} }
+func RunsInLoop(x *exchange.Exchange) bool { return taskOf(x).Loop() != eventloop.ID{} }
 
 // SmallRequest is the size up to which a whole request needs no page.
 const SmallRequest = smallRequest

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/fieldline"
+	"grapevine/gateway/protocol/fieldline"
 )
 
 // Framing is the way in which the end of a message's body is determined (RFC 9112 §6.3).

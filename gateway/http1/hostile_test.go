@@ -1,6 +1,6 @@
 package http1_test
 
-import corpus "grapevine/gateway/hostile"
+import corpus "grapevine/internal/testing/badhttp"
 
 // hostileRequest is a request of the corpus.
 type hostileRequest struct {

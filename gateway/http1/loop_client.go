@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"grapevine/gateway/http1/loop"
+	"grapevine/gateway/protocol/eventloop"
 )
 
 // A connection can join an event loop. Its requests then run as tasks of the loop, with the same code as in a
@@ -12,9 +12,9 @@ import (
 
 // loopState is the state of a connection that can join a loop.
 type loopState struct {
-	socket loop.Socket
+	socket eventloop.Socket
 	// task is the task that serves the current request, or nil.
-	task atomic.Pointer[loop.Task]
+	task atomic.Pointer[eventloop.Task]
 	// joined is set while the connection is in a loop, or is about to join one.
 	joined atomic.Bool
 	// blocked is set if the current request had to block.
@@ -71,7 +71,7 @@ func (c *conn) receiveInLoop(fd uintptr) (done bool) {
 
 // serveInLoop serves what receiveInLoop has read. If anything else must be done, it passes the connection to a new
 // goroutine. See loop.Group.Serve.
-func (c *conn) serveInLoop(task *loop.Task) (again bool) {
+func (c *conn) serveInLoop(task *eventloop.Task) (again bool) {
 	step := closeConn
 	defer func() {
 		if c.loop.task.Store(nil); !again {

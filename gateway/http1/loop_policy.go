@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"grapevine/gateway/http1/loop"
+	"grapevine/gateway/protocol/eventloop"
 	"grapevine/internal/base/socket"
 )
 
@@ -36,7 +36,7 @@ const loopsVariable = "GRAPEVINE_HTTP1_LOOPS"
 
 // loops are the event loops of a server.
 type loops struct {
-	loop.Group
+	eventloop.Group
 	configure   sync.Once
 	off, always bool
 	err         error

@@ -4,12 +4,12 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/http1/loop"
+	"grapevine/gateway/protocol/eventloop"
 )
 
 // taskOf returns the task that serves x, or nil. A step's own exchange, such as one for forward
 // authentication, may run in any goroutine, so it has no task.
-func taskOf(x *exchange.Exchange) *loop.Task {
+func taskOf(x *exchange.Exchange) *eventloop.Task {
 	ctx, ok := x.Context().(*requestContext)
 	if !ok {
 		return nil
@@ -40,7 +40,7 @@ func (l *link) sendAndReadInLoop(a *attempt, request []byte) (sent, n int, err e
 	t.a, t.in, t.n, t.err = a, nil, 0, nil
 	result := a.task.RoundTrip(&l.socket, request, t.dropPage)
 	n, err = t.end(nil)
-	if result == (loop.Result{}) {
+	if result == (eventloop.Result{}) {
 		a.beforeBlocking()
 		return l.sendAndWait(a, request)
 	}

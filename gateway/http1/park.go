@@ -4,7 +4,7 @@ import (
 	"net"
 	"time"
 
-	"grapevine/gateway/http1/epoll"
+	"grapevine/gateway/protocol/epoll"
 )
 
 // A goroutine's stack is most of the memory of an idle connection. So the sweeper asks the goroutine to park its

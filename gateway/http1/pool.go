@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"grapevine/gateway/http1/loop"
+	"grapevine/gateway/protocol/eventloop"
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/percpu"
 )
@@ -54,7 +54,7 @@ type idleList struct {
 // idleLink stores a link's loop next to the link, so that pop can search the list without following pointers.
 type idleLink struct {
 	*link
-	loop loop.ID
+	loop eventloop.ID
 }
 
 func newLinkPool() *linkPool {
@@ -79,7 +79,7 @@ func (p *linkPool) add(conn net.Conn) *link {
 // the data is the end of the connection, or would be mistaken for the next response. If fresh is set, the link
 // must have been in use a moment ago. Otherwise take closes it and returns nil, because all other links have
 // been idle for longer; the caller then opens a new connection.
-func (p *linkPool) take(in loop.ID, fresh bool) *link {
+func (p *linkPool) take(in eventloop.ID, fresh bool) *link {
 	for {
 		l := p.pop(in, fresh)
 		if l == nil {
@@ -98,7 +98,7 @@ func (p *linkPool) take(in loop.ID, fresh bool) *link {
 
 // listOf returns the idle list of a loop, or that of the calling processor for the zero ID. Loops change their processors,
 // and moving a link to another loop takes two system calls.
-func (p *linkPool) listOf(in loop.ID) *idleList {
+func (p *linkPool) listOf(in eventloop.ID) *idleList {
 	if number, ok := in.Number(); ok {
 		return p.idle.Of(number)
 	}
@@ -106,7 +106,7 @@ func (p *linkPool) listOf(in loop.ID) *idleList {
 }
 
 // pop removes and returns an idle link, or nil if there is none. It prefers the links in the caller's own list.
-func (p *linkPool) pop(in loop.ID, fresh bool) *link {
+func (p *linkPool) pop(in eventloop.ID, fresh bool) *link {
 	local := p.listOf(in)
 	if l := local.pop(in, fresh); l != nil {
 		return l
@@ -124,7 +124,7 @@ func (p *linkPool) pop(in loop.ID, fresh bool) *link {
 
 // pop prefers the most recently used link of the given loop. If the loop has no suitable link, pop returns the most
 // recently used of all links. If fresh is set, only a link that was in use a moment ago is suitable.
-func (s *idleList) pop(in loop.ID, fresh bool) *link {
+func (s *idleList) pop(in eventloop.ID, fresh bool) *link {
 	if s.size.Load() == 0 {
 		return nil
 	}

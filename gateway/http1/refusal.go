@@ -3,7 +3,7 @@ package http1
 import (
 	"fmt"
 
-	"grapevine/gateway/internal/errcode"
+	"grapevine/gateway/errcode"
 )
 
 // Limits for heads and framing, in bytes unless stated otherwise.

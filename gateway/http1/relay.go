@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/gateway/internal/wsrelay"
+	"grapevine/gateway/protocol/wsrelay"
 )
 
 // relay is the client's end of a tunnel. It implements wsrelay.Client.

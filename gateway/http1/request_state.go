@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
 	"grapevine/internal/base/panics"
 )
 

@@ -8,10 +8,10 @@ import (
 	"net/http"
 	"slices"
 
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
+	"grapevine/gateway/overload/pressure"
 	"grapevine/internal/base/panics"
-	"grapevine/internal/feature/pressure"
 )
 
 var (

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/tlsconn"
+	"grapevine/gateway/protocol/tlsconn"
 )
 
 // Upstream sends exchanges to one destination over HTTP/1.1. It is safe for concurrent use, and keeps idle

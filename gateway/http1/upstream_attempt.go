@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/http1/loop"
-	"grapevine/gateway/internal/dialwatch"
-	"grapevine/gateway/internal/resend"
+	dialwatch "grapevine/gateway/protocol/attempt"
+	"grapevine/gateway/protocol/attempt/resend"
+	"grapevine/gateway/protocol/eventloop"
 )
 
 // attempt is one exchange with a destination. It is also the response's body, and lives until that is closed.
@@ -18,7 +18,7 @@ type attempt struct {
 	u      *Upstream
 	x      *exchange.Exchange
 	bounds exchange.Bounds
-	task   *loop.Task // nil outside a loop
+	task   *eventloop.Task // nil outside a loop
 
 	link *link // nil before connecting, and when it is no longer needed
 	// reused means that the link has served another exchange before.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"io"
 
-	"grapevine/gateway/http1/batch"
+	"grapevine/gateway/protocol/batch"
 	"grapevine/internal/base/socket"
 )
 

@@ -4,7 +4,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/gateway/internal/feed"
+	"grapevine/gateway/protocol/asyncread"
 	"grapevine/internal/base/socket"
 )
 
@@ -48,5 +48,5 @@ func (a *attempt) ReadNow(fd uintptr, arrived bool, p []byte) (int, error) {
 		}
 		a.from, a.to, a.drained = a.bodyAt, a.bodyAt+n, a.bodyAt+n < len(a.buf)
 	}
-	return 0, feed.ErrStop
+	return 0, asyncread.ErrStop
 }

@@ -151,9 +151,9 @@ func newUpstreamTo(t testing.TB, origin *url.URL, options http1.UpstreamOptions)
 		u.Close()
 		// A server of the test may still run, and start goroutines at any time. TestMain checks those.
 		goleak.VerifyNone(t, leaks,
-			goleak.IgnoreAnyFunction("grapevine/gateway/http1/epoll.(*Set[...]).run"),
-			goleak.IgnoreAnyFunction("grapevine/gateway/http1/loop.(*loop).run"),
-			goleak.IgnoreAnyFunction("grapevine/gateway/http1/loop.(*Task).run"),
+			goleak.IgnoreAnyFunction("grapevine/gateway/protocol/epoll.(*Set[...]).run"),
+			goleak.IgnoreAnyFunction("grapevine/gateway/protocol/eventloop.(*loop).run"),
+			goleak.IgnoreAnyFunction("grapevine/gateway/protocol/eventloop.(*Task).run"),
 			goleak.IgnoreAnyFunction("grapevine/gateway/http1.workers.run"),
 			goleak.IgnoreAnyFunction("grapevine/gateway/http1.(*Server).serveConn"))
 	})

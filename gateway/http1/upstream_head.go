@@ -4,7 +4,7 @@ import (
 	"io"
 	"net/http"
 
-	"grapevine/gateway/internal/errcode"
+	"grapevine/gateway/errcode"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/http1/loop"
-	"grapevine/gateway/internal/tlsconn"
+	"grapevine/gateway/protocol/eventloop"
+	"grapevine/gateway/protocol/tlsconn"
 	"grapevine/internal/base/socket"
 )
 
@@ -44,7 +44,7 @@ type link struct {
 	rawIO rawIO
 	// socket stays in an event loop until the link is used outside a loop. Loops don't notice the connection's
 	// deadlines, so timer interrupts the wait when such a deadline expires.
-	socket loop.Socket
+	socket eventloop.Socket
 	timer  *time.Timer
 
 	// due is the tick at which the current wait times out, or one of the constants. Final values are never

@@ -4,10 +4,10 @@ import (
 	"io"
 	"syscall"
 
-	"grapevine/gateway/http1/batch"
-	"grapevine/gateway/internal/tlsconn"
+	"grapevine/gateway/overload/pressure"
+	"grapevine/gateway/protocol/batch"
+	"grapevine/gateway/protocol/tlsconn"
 	"grapevine/internal/base/socket"
-	"grapevine/internal/feature/pressure"
 )
 
 // rawIO is the state of sendAndRead and read while they use the link's descriptor.

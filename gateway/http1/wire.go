@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"grapevine/gateway/http1/batch"
+	"grapevine/gateway/protocol/batch"
 	"grapevine/internal/base/socket"
 )
 

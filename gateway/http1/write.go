@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/fieldline"
+	"grapevine/gateway/protocol/fieldline"
 )
 
 // errUnwritable is the error for a field, request line or status line with a byte that would break the message

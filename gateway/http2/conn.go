@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"grapevine/gateway/internal/inflight"
+	"grapevine/gateway/overload/inflight"
 	"grapevine/internal/base/socket"
 )
 

@@ -15,8 +15,8 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2"
-	"grapevine/gateway/internal/inflight"
-	"grapevine/internal/feature/pressure"
+	"grapevine/gateway/overload/inflight"
+	"grapevine/gateway/overload/pressure"
 	"grapevine/internal/testing/testutil"
 )
 

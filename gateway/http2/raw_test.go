@@ -14,7 +14,7 @@ import (
 	xhttp2 "golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
-	"grapevine/gateway/hostile"
+	"grapevine/internal/testing/badhttp"
 )
 
 // client is an HTTP/2 client for tests. It sends and receives single frames.
@@ -86,7 +86,7 @@ func (c *client) encodeFields(fields ...string) []byte {
 
 // get contains the pseudo-header fields of a valid GET request. with returns a changed copy of a list of fields,
 // see hostile.With.
-var get, with = hostile.Get(), hostile.With
+var get, with = badhttp.Get(), badhttp.With
 
 // request sends the header fields of a request, or its trailers. If end is true, they end the client's side of the
 // stream.

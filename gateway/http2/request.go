@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"net/http"
 
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2/hpack"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/internal/base/ascii"
+	"grapevine/internal/base/httpsyntax/ascii"
 )
 
 // Reasons to refuse a well-formed request. The error codes are the same as for HTTP/1.1.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/hostile"
+	"grapevine/internal/testing/badhttp"
 )
 
 // describe responds with the method, target, authority and fields of the request.
@@ -53,7 +53,7 @@ func TestHostileRequests(t *testing.T) {
 		t.Errorf("handled: %s %s %q", x.Request.Method, x.Request.Target, x.Request.Fields)
 	}))
 	id := uint32(1)
-	for _, test := range hostile.HTTP2Requests() {
+	for _, test := range badhttp.HTTP2Requests() {
 		c.request(id, true, test.Fields...)
 		status, code, refused := strings.Cut(test.Want, " ")
 		want := fmt.Sprintf("%d: PROTOCOL_ERROR", id)

@@ -7,12 +7,12 @@ import (
 	"net/http"
 	"time"
 
+	"grapevine/gateway/errcode"
+	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/failure"
-	"grapevine/gateway/internal/feed"
+	"grapevine/gateway/overload/pressure"
+	"grapevine/gateway/protocol/asyncread"
 	"grapevine/internal/base/panics"
-	"grapevine/internal/feature/pressure"
 )
 
 var (
@@ -193,16 +193,16 @@ const streamParts = 3
 
 // followBody sends the parts of a stream as they arrive, if the body supports that. Read returns its end or its error.
 func (s *stream) followBody() (err error) {
-	source, ok := s.x.Response.Body.(feed.Socket)
+	source, ok := s.x.Response.Body.(asyncread.Socket)
 	if !ok || source.Socket() == nil {
 		return nil
 	}
 	p := s.c.takePart(false)
 	defer s.c.releasePart(p)
-	_ = feed.Follow(source, p.b, func(part []byte) error {
+	_ = asyncread.Follow(source, p.b, func(part []byte) error {
 		err = s.send(part, false)
 		if len(part) == len(p.b) { // no stream of small events after all
-			return cmp.Or(err, feed.ErrStop)
+			return cmp.Or(err, asyncread.ErrStop)
 		}
 		return err
 	})

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/failure"
+	"grapevine/gateway/protocol/reqctx"
 	"grapevine/internal/base/panics"
-	"grapevine/internal/base/reqctx"
 )
 
 // stream is a request and its response. Its method run calls the handler and sends the response, in a goroutine

@@ -9,8 +9,8 @@ import (
 
 	xhttp2 "golang.org/x/net/http2"
 
+	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/failure"
 )
 
 var postHead = with(get, ":method: POST")

@@ -8,7 +8,7 @@ import (
 	"net/http"
 
 	"grapevine/gateway/http1"
-	"grapevine/gateway/internal/wsrelay"
+	"grapevine/gateway/protocol/wsrelay"
 )
 
 // askUpgrade converts an HTTP/2 request for a WebSocket (RFC 8441) to the HTTP/1.1 form (RFC 6455 §4.1), which all

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
 	"grapevine/internal/base/sleep"
 )
 

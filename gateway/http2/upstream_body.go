@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/inflight"
+	"grapevine/gateway/overload/inflight"
 )
 
 // grownByCalls is how much the windows of all responses together have grown beyond firstWindow. maxGrown limits it.

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/inflight"
+	"grapevine/gateway/overload/inflight"
 )
 
 var errCanceled = errors.New("the exchange has ended")

@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"net/http"
 
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2/hpack"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/inflight"
+	"grapevine/gateway/overload/inflight"
 )
 
 // The limits of a response's heads are those of HTTP/1.1, and so are the codes of its faults.

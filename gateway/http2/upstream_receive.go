@@ -7,10 +7,10 @@ import (
 	"io"
 	"slices"
 
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/internal/feature/pressure"
+	"grapevine/gateway/overload/pressure"
 )
 
 // errUnexecuted means that the destination has not executed a request, so it can be sent again whatever its method is.

@@ -10,13 +10,13 @@ import (
 	"sync"
 	"time"
 
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2/hpack"
-	"grapevine/gateway/internal/dialwatch"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/inflight"
-	"grapevine/gateway/internal/resend"
+	"grapevine/gateway/overload/inflight"
+	"grapevine/gateway/protocol/attempt"
+	"grapevine/gateway/protocol/attempt/resend"
 	"grapevine/internal/base/sleep"
 )
 
@@ -93,7 +93,7 @@ func (r *outgoing) run() (exchange.Phase, error) {
 	for {
 		k := r.u.begin(r, true)
 		if k == nil {
-			err := dialwatch.Wait(r.x, func(ctx context.Context) (err error) {
+			err := attempt.Wait(r.x, func(ctx context.Context) (err error) {
 				k, err = r.u.connect(ctx, r)
 				return err
 			})

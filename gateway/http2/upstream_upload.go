@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/inflight"
+	"grapevine/gateway/overload/inflight"
 )
 
 // sendHead appends the request's head, and begins to send its body. c.mu is held.

@@ -1,6 +1,6 @@
 package http2
 
-import "grapevine/gateway/internal/inflight"
+import "grapevine/gateway/overload/inflight"
 
 const (
 	// firstWindow is the initial size of the flow-control windows for received data. If the round-trip time is

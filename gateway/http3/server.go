@@ -20,7 +20,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
-	"grapevine/gateway/internal/inflight"
+	"grapevine/gateway/overload/inflight"
 	"grapevine/gateway/stdhttp"
 	"grapevine/internal/base/sleep"
 )

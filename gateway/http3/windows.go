@@ -6,7 +6,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
-	"grapevine/gateway/internal/inflight"
+	"grapevine/gateway/overload/inflight"
 )
 
 // firstWindow is the initial flow-control window of a connection in quic-go.

@@ -3,9 +3,9 @@ package limit
 import (
 	"fmt"
 
+	"grapevine/gateway/errcode"
+	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/spec"
 )
 

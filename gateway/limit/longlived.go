@@ -3,8 +3,8 @@ package limit
 import (
 	"bytes"
 
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
 )
 
 // IsLongLived reports whether a request asks for a long-lived connection: a WebSocket or an event stream.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"grapevine/gateway/discovery/lists"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/discovery/lists"
 )
 
 // Discovery is what a node knows about the service that a cluster discovers. It is immutable.

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
-	"grapevine/gateway/endpoints"
+	"grapevine/gateway/announced/endpoints"
+	"grapevine/gateway/auth/jwtauth"
 	"grapevine/gateway/spec"
-	"grapevine/gateway/tokens"
 )
 
 // readEndpoints adds the endpoints of a valid instance to its fleet. It returns why they can't be read, or "". The
@@ -97,7 +97,7 @@ func (p *planner) acceptTokensForEndpoints(r *Route, v *Verdict) {
 		})
 		return
 	}
-	r.Tokens = &tokens.Rule{Provider: provider, Mode: spec.ModeOptional}
+	r.Tokens = &jwtauth.Rule{Provider: provider, Mode: spec.ModeOptional}
 }
 
 // hasProtectedEndpoints reports whether an endpoint requires a token. c may be nil.

@@ -2,7 +2,7 @@ package plan
 
 import (
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/secrettext"
+	"grapevine/internal/base/userinput/secrettext"
 	"grapevine/internal/base/xslices"
 )
 

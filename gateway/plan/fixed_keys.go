@@ -3,9 +3,9 @@ package plan
 import (
 	"cmp"
 
-	"grapevine/gateway/keyset"
+	"grapevine/gateway/auth/keyset"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/secrettext"
+	"grapevine/internal/base/userinput/secrettext"
 )
 
 // fixedKeyFaults returns a fault if the keys or sharedKeys of a provider can't be used.

@@ -8,7 +8,7 @@ import (
 
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/netaddr"
+	"grapevine/internal/base/netutil"
 )
 
 // usesOf is spec.NameUses with the names that a value has without listing them. value may be nil.
@@ -203,7 +203,7 @@ func loopbackPort(url string) string {
 	_, rest, _ := strings.Cut(url, "://")
 	address, _, _ := strings.Cut(rest, "/")
 	_, port, err := net.SplitHostPort(address)
-	if err != nil || !netaddr.IsLoopback(address) {
+	if err != nil || !netutil.IsLoopback(address) {
 		return ""
 	}
 	return port

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/secrettext"
+	"grapevine/internal/base/userinput/secrettext"
 )
 
 // maxSecretInHeader is the maximum size of a secret in a header, in bytes. Few servers accept a longer header.

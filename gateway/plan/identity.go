@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"grapevine/gateway/identity"
+	"grapevine/gateway/auth/identity"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )

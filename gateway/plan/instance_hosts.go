@@ -1,7 +1,7 @@
 package plan
 
 import (
-	"grapevine/internal/feature/hostlocal"
+	"grapevine/gateway/announced/hostlocal"
 	"grapevine/kv"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/gateway/auth/jwtauth"
 	"grapevine/gateway/spec"
-	"grapevine/gateway/tokens"
 	"grapevine/internal/base/xslices"
 )
 
@@ -67,7 +67,7 @@ func (r *Route) WithQuotasOf(other *Route) *Route {
 	}
 	merged.Spec = &s
 	if identifiesByToken(other) && !identifiesByToken(r) {
-		merged.Tokens = &tokens.Rule{Provider: other.Tokens.Provider, Mode: spec.ModeOptional}
+		merged.Tokens = &jwtauth.Rule{Provider: other.Tokens.Provider, Mode: spec.ModeOptional}
 	}
 	return &merged
 }

@@ -10,11 +10,11 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"grapevine/gateway/endpoints"
+	"grapevine/gateway/announced/endpoints"
+	"grapevine/gateway/announced/hostlocal"
+	"grapevine/gateway/discovery/lists"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/feature/discovery/lists"
-	"grapevine/internal/feature/hostlocal"
 	"grapevine/kv"
 )
 

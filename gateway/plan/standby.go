@@ -3,11 +3,11 @@ package plan
 import (
 	"slices"
 
-	"grapevine/gateway/endpoints"
+	"grapevine/gateway/announced/endpoints"
+	"grapevine/gateway/auth/accessrule"
+	"grapevine/gateway/auth/jwtauth"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
-	"grapevine/gateway/tokens"
-	"grapevine/internal/feature/demand"
 )
 
 // maxStandbys limits the standbys of a service. A deploy has one.
@@ -21,7 +21,7 @@ type Standby struct {
 	matcher   *routing.Trie
 	endpoints *endpoints.Table // nil if they accept all requests
 	samePath  bool             // as the winner's
-	tokens    *tokens.Rule     // nil if they require none
+	tokens    *jwtauth.Rule    // nil if they require none
 
 	kept        int    // segments that only the winner removes; negative if the standby removes more
 	extraPrefix string // what only the standby removes
@@ -63,7 +63,7 @@ func (f *Fleet) standbyFor(i, winner *Instance) *Standby {
 		s.endpoints = endpoints.NewTable([]*endpoints.List{list})
 	}
 	if requiresToken(s.route) {
-		s.tokens = &tokens.Rule{Mode: spec.ModeRequired, Claims: i.Spec.Claims}
+		s.tokens = &jwtauth.Rule{Mode: spec.ModeRequired, Claims: i.Spec.Claims}
 	}
 	f.standbys = append(f.standbys, s)
 	return s
@@ -119,14 +119,14 @@ func (s *Standby) Accepts(r *Route, passed *endpoints.Endpoint, method string, t
 	if !own.NeedsToken() || r.OverridesEndpoints() {
 		return true
 	}
-	var checked tokens.Rule
+	var checked jwtauth.Rule
 	if r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired {
 		checked = *r.Tokens
 	}
 	if passed != nil && passed.NeedsToken() {
 		checked.Mode, checked.Claims = spec.ModeRequired, slices.Concat(checked.Claims, passed.Claims)
 	}
-	return checked.Mode == spec.ModeRequired && demand.HasClaims(checked.Claims, own.Claims)
+	return checked.Mode == spec.ModeRequired && accessrule.HasClaims(checked.Claims, own.Claims)
 }
 
 // serves reports whether the requests of a route, which may be nil, are meant for the standby and have its tokens.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/rawtarget"
+	"grapevine/internal/base/httpsyntax"
 	"grapevine/internal/base/xslices"
 )
 
@@ -22,7 +22,7 @@ func removeSamePrefix(a, b *spec.Route) bool {
 
 // extraPrefix returns the segments that prefix has beyond the length of other.
 func extraPrefix(prefix, other spec.Path) []byte {
-	return rawtarget.CutSegments([]byte(prefix), segmentsOf(other))
+	return httpsyntax.CutSegments([]byte(prefix), segmentsOf(other))
 }
 
 // canRestore reports whether the target for one prefix follows from that for another. The value of a removed parameter is lost.
@@ -68,7 +68,7 @@ func (s *Standby) ElectedTarget(target []byte) []byte {
 
 func replaceSegments(target []byte, segments int, prefix []byte) []byte {
 	path, _, _ := bytes.Cut(target, []byte("?"))
-	rest := rawtarget.CutSegments(path, segments)
+	rest := httpsyntax.CutSegments(path, segments)
 	if len(rest) == 0 {
 		rest = []byte("/")
 	}

@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 	"testing"
 
-	"grapevine/gateway/endpoints"
+	"grapevine/gateway/announced/endpoints"
+	"grapevine/gateway/auth/jwtauth"
 	"grapevine/gateway/spec"
-	"grapevine/gateway/tokens"
 )
 
 func TestStandbyNeedsTheClaimsOfItsEndpoint(t *testing.T) {
@@ -17,15 +17,15 @@ func TestStandbyNeedsTheClaimsOfItsEndpoint(t *testing.T) {
 	list := &endpoints.List{Endpoints: []spec.Endpoint{own}, NeedsTokens: true}
 	s := &Standby{samePath: true, endpoints: endpoints.NewTable([]*endpoints.List{list})}
 	for name, row := range map[string]struct {
-		route   *tokens.Rule
+		route   *jwtauth.Rule
 		elected spec.Endpoint
 		want    bool
 	}{
 		"no token":             {},
-		"route's token":        {route: &tokens.Rule{Mode: spec.ModeRequired}},
+		"route's token":        {route: &jwtauth.Rule{Mode: spec.ModeRequired}},
 		"endpoint's token":     {elected: spec.Endpoint{RequireAuth: true}},
-		"only optional claims": {route: &tokens.Rule{Mode: spec.ModeOptional, Claims: own.Claims}},
-		"route's claims":       {route: &tokens.Rule{Mode: spec.ModeRequired, Claims: own.Claims}, want: true},
+		"only optional claims": {route: &jwtauth.Rule{Mode: spec.ModeOptional, Claims: own.Claims}},
+		"route's claims":       {route: &jwtauth.Rule{Mode: spec.ModeRequired, Claims: own.Claims}, want: true},
 		"endpoint's claims":    {elected: own, want: true},
 	} {
 		r := &Route{Layer: LayerOperator, Spec: new(spec.Route), Tokens: row.route}

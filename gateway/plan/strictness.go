@@ -1,16 +1,16 @@
 package plan
 
 import (
+	"grapevine/gateway/auth/accessrule"
+	"grapevine/gateway/auth/jwtauth"
 	"grapevine/gateway/spec"
-	"grapevine/gateway/tokens"
-	"grapevine/internal/feature/demand"
 )
 
 // Demands returns what a route demands of its requests, without requirements. nil stands for a route without restrictions.
-func (p *Plan) Demands(r *Route) demand.Set {
-	d := demand.None()
+func (p *Plan) Demands(r *Route) accessrule.Set {
+	d := accessrule.None()
 	if r != nil {
-		d = demand.Set{Route: r.Spec, Tokens: r.Tokens, Restricted: r.Restricted, Blocked: r.Blocked, Refused: demand.Closes(r.Spec)}
+		d = accessrule.Set{Route: r.Spec, Tokens: r.Tokens, Restricted: r.Restricted, Blocked: r.Blocked, Refused: accessrule.Closes(r.Spec)}
 	}
 	d.Tenant = p.NeedsTenant(d.Route)
 	return d
@@ -22,7 +22,7 @@ func (p *Plan) bypasses(r, other *Route) bool {
 	if other.Restricted && isSpecific(other.Spec) {
 		return true
 	}
-	return demand.Lost(p.Demands(other), p.Demands(r), demand.ForAPITokens) != 0
+	return accessrule.Lost(p.Demands(other), p.Demands(r), accessrule.ForAPITokens) != 0
 }
 
 // isSpecific reports whether a route names hosts or paths.
@@ -33,14 +33,14 @@ func isSpecific(r *spec.Route) bool {
 // MoreOpen reports whether r may admit a request that another route rejects, if the conditions of both are met. If r is
 // nil, it stands for a route without restrictions.
 func (p *Plan) MoreOpen(r, other *Route) bool {
-	return demand.Lost(p.Demands(other), p.Demands(r), demand.ForProxy) != 0
+	return accessrule.Lost(p.Demands(other), p.Demands(r), accessrule.ForProxy) != 0
 }
 
 // requires reports whether the route rejects all callers without the token that a rule requires. rule may be nil.
-func (r *Route) requires(rule *tokens.Rule) bool {
-	wanted := demand.Set{Route: r.Spec, Tokens: rule}
-	own := demand.Set{Route: r.Spec, Tokens: r.Tokens}
-	return demand.Lost(wanted, own, demand.WholeToken) == 0
+func (r *Route) requires(rule *jwtauth.Rule) bool {
+	wanted := accessrule.Set{Route: r.Spec, Tokens: rule}
+	own := accessrule.Set{Route: r.Spec, Tokens: r.Tokens}
+	return accessrule.Lost(wanted, own, accessrule.WholeToken) == 0
 }
 
 // NeedsTenant reports whether a route refuses requests without a tenant.

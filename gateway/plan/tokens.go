@@ -6,18 +6,18 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/gateway/auth/accessrule"
+	"grapevine/gateway/auth/jwtauth"
 	"grapevine/gateway/spec"
-	"grapevine/gateway/tokens"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/feature/demand"
 )
 
 // tokenSettings returns the operator's rule for the tokens of a route. set is false if the route has no setting of
 // its own. An announced route can require a token, but can't decide that it needs none.
-func (r *Route) tokenSettings() (rule tokens.Rule, set bool) {
+func (r *Route) tokenSettings() (rule jwtauth.Rule, set bool) {
 	auth := r.Spec.Auth
 	if auth != nil {
-		rule = tokens.Rule{Provider: string(auth.Provider), Mode: auth.Mode, Claims: auth.Claims, RequireProof: auth.RequireProof}
+		rule = jwtauth.Rule{Provider: string(auth.Provider), Mode: auth.Mode, Claims: auth.Claims, RequireProof: auth.RequireProof}
 	}
 	switch {
 	case r.Spec.AllowAnonymous && r.Layer == LayerAnnounced:
@@ -91,7 +91,7 @@ func (p *planner) provider(name string) (string, string) {
 func (p *planner) setTokens(r *Route, clusters ...*Cluster) (problem string) {
 	rule, set := r.tokenSettings()
 	if !set {
-		rule = tokens.Rule{Mode: spec.ModeOff}
+		rule = jwtauth.Rule{Mode: spec.ModeOff}
 		for _, c := range clusters {
 			if c.guarded {
 				rule.Mode = spec.ModeRequired
@@ -130,7 +130,7 @@ func (p *planner) tokensAsStrict(r, other *spec.Route) bool {
 	return served.Tokens != nil && served.Tokens.Provider == wanted.Tokens.Provider && strictness(served.Tokens) >= strictness(wanted.Tokens)
 }
 
-func strictness(rule *tokens.Rule) int {
+func strictness(rule *jwtauth.Rule) int {
 	return slices.Index([]string{spec.ModeObserve, spec.ModeOptional, spec.ModeRequired}, rule.Mode)
 }
 
@@ -174,5 +174,5 @@ func (r *Route) meets(c *Cluster) bool {
 	if _, set := r.tokenSettings(); set && r.Layer != LayerAnnounced {
 		return true
 	}
-	return r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired && demand.HasClaims(r.Tokens.Claims, c.claims)
+	return r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired && accessrule.HasClaims(r.Tokens.Claims, c.claims)
 }

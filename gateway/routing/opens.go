@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/gateway/routing/pathregex"
 	"grapevine/gateway/spec"
-	"grapevine/internal/pathregex"
 )
 
 // Opens reports whether r may get requests that guard would get without it, because r is tried first. Conditions are

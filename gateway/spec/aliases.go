@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"fmt"
 
-	"grapevine/gateway/internal/syntax"
-	"grapevine/internal/base/bounded"
+	"grapevine/gateway/spec/syntax"
+	"grapevine/internal/base/userinput"
 )
 
 // expand replaces the aliases of a file of size bytes. Their values count as if they were written out.
 func (r *fileReader) expand(t *syntax.Tree, size int) Faults {
-	room := min(bounded.ConfigFile-size, bounded.ConfigFiles-r.usage.patterns.size)
+	room := min(userinput.ConfigFile-size, userinput.ConfigFiles-r.usage.patterns.size)
 	left := syntax.Budget{Values: MaxFileValues - r.values, Bytes: room}
 	_, faults := parsed(t, left.Expand(t))
 	r.values = MaxFileValues - left.Values

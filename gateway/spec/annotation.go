@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 // annotation stores a field x-*, which has no schema.

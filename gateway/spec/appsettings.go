@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 // move describes what happens to the field from of the appsettings.json format. The value is either moved to the

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 // The sections of appsettings.json that protect a Blazor application. They become parts of config.edge, but yield to

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 func FuzzNamesMatchTheirPatterns(f *testing.F) {

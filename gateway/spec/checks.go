@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 	"grapevine/internal/base/xslices"
 )
 

@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"unicode/utf8"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 // Maximum sizes of values, in bytes.

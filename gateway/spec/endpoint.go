@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"strings"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 // Endpoint is a method and a path that an instance serves.

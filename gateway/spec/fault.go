@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 	"grapevine/internal/base/xslices"
 )
 

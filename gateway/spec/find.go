@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 // findIn returns the value at a path such as resilience.timeout or backends[1]. If it doesn't exist, find returns

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/gateway/internal/syntax"
-	"grapevine/internal/fieldguide"
+	"grapevine/gateway/spec/fieldguide"
+	"grapevine/gateway/spec/syntax"
 )
 
 // This file has the examples with which faults answer a plausible but wrong first try.

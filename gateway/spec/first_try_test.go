@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 func TestWrongFirstTryShowsAnExample(t *testing.T) {

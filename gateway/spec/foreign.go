@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"slices"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 	"grapevine/internal/base/xslices"
 )
 

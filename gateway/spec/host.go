@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/net/idna"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 // Host is a host name or address to match, in lower case and without a port. *.example.com matches all names

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"unicode/utf8"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 // Limits of the work for an input. docs/concepts/configuration.md lists them.

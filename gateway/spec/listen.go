@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 // ListenAddress is an address to listen on: host:port, or :port for all interfaces. With port 0 the system

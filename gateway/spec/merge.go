@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 // Merge decodes data that contains only some fields of a value. The missing fields are taken from stored, the

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 // CanonicalNames renames the fields of a value, or of a patch, to their canonical names, so that the two can be

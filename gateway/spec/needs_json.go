@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 // This file has the JSON that faults show for values that the shorthand can't express.

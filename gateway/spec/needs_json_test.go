@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 func TestRefusedShorthandShowsJSONThatWorks(t *testing.T) {

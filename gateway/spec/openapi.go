@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 // OpenAPI is gateway/config/openapi: the gateway serves the merged documents of all announced services.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/internal/fieldguide"
+	"grapevine/gateway/spec/fieldguide"
 )
 
 // Describe returns the content of the reference page as data: each kind of key with its fields, and then the static file.

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"strings"
 
-	"grapevine/internal/fieldguide"
+	"grapevine/gateway/spec/fieldguide"
 )
 
 // Reference returns the reference page of all keys and fields, in Markdown.

@@ -12,7 +12,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"grapevine/cli/released"
+	"grapevine/internal/testing/released"
 )
 
 // perShape is how many values of each type the test passes to a release.

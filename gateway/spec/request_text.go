@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 	"grapevine/internal/base/xslices"
 )
 

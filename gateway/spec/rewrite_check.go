@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"grapevine/internal/base/ascii"
+	"grapevine/internal/base/httpsyntax/ascii"
 )
 
 // groupReference matches the references of regexp.Expand, and $$ for a $.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 func (r *Route) check(c *checks) {

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 // text decodes a value whose type has its own syntax. Only numeric types accept a number without quotes.

@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"slices"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 // Step selects a custom step of the node's program. This package doesn't know which steps exist.

@@ -3,7 +3,7 @@ package spec
 import (
 	"reflect"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 // Some structs without a field enabled can be written as on or off. The word is replaced before the value is decoded, so

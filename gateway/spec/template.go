@@ -10,8 +10,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"grapevine/gateway/internal/syntax"
-	"grapevine/internal/base/ascii"
+	"grapevine/gateway/spec/syntax"
+	"grapevine/internal/base/httpsyntax/ascii"
 )
 
 // Limits of a template, far above what a path needs.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"grapevine/gateway/internal/syntax"
+	"grapevine/gateway/spec/syntax"
 )
 
 // This file converts routes with the fields Type and TranslatesTo, which the Stella Ops router uses in its

@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode"
 
-	"grapevine/internal/base/days"
+	"grapevine/internal/base/userinput/days"
 )
 
 const maxDuration = time.Duration(math.MaxInt64)

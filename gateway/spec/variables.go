@@ -12,8 +12,8 @@ import (
 	"strconv"
 	"strings"
 
-	"grapevine/gateway/internal/syntax"
-	"grapevine/internal/base/bounded"
+	"grapevine/gateway/spec/syntax"
+	"grapevine/internal/base/userinput"
 	"grapevine/internal/base/xslices"
 )
 
@@ -52,7 +52,7 @@ func (d *decoder) fill(n *syntax.Tree, t reflect.Type, path string, f *field) (o
 	})
 	if d.usage.filled > maxFilled {
 		d.usage.exceeded = true
-		d.stop(n.At, path, "the values of all variables in the files exceed the limit of %s", bounded.Size(maxFilled))
+		d.stop(n.At, path, "the values of all variables in the files exceed the limit of %s", userinput.Size(maxFilled))
 		return false
 	}
 	if problem != "" {

@@ -15,8 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
 )
 
 // Front converts each request of a net/http server to an Exchange. The server may use HTTP/1.1 or HTTP/2.

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"strings"
 
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/errcode"
 )
 
 type refusal struct {

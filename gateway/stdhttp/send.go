@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
-	"grapevine/internal/base/rawtarget"
+	"grapevine/internal/base/httpsyntax"
 )
 
 // convert sends the request with UpstreamOptions.Send.
@@ -119,7 +119,7 @@ func (a *attempt) request(u *Upstream) *http.Request {
 	host := string(req.Authority)
 	out := &http.Request{
 		Method:        req.Method,
-		URL:           rawtarget.URL(u.scheme, u.host, host, string(req.Target)),
+		URL:           httpsyntax.URL(u.scheme, u.host, host, string(req.Target)),
 		Host:          host,
 		Header:        make(http.Header, len(req.Fields)+1),
 		ContentLength: req.ContentLength,

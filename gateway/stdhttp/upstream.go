@@ -12,10 +12,10 @@ import (
 	"syscall"
 	"time"
 
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2"
-	"grapevine/gateway/internal/errcode"
 	"grapevine/internal/base/socket"
 )
 

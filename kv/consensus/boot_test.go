@@ -13,10 +13,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
-	"grapevine/kv/memnet"
 )
 
 // onDisk returns a cluster whose nodes store their data on disk.

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/testing/memnet"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
-	"grapevine/kv/memnet"
 )
 
 const (

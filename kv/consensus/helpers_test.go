@@ -12,9 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
-	"grapevine/kv/memnet"
 )
 
 var errInjected = errors.New("injected")

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"grapevine/internal/base/fsync"
+	"grapevine/internal/base/diskwatch/fsync"
 	"grapevine/kv"
 )
 

@@ -18,7 +18,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"grapevine/internal/base/diskwatch"
-	"grapevine/internal/base/fsync"
+	"grapevine/internal/base/diskwatch/fsync"
 	"grapevine/kv"
 )
 

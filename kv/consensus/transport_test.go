@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"grapevine/internal/base/diskwatch"
-	"grapevine/kv/memnet"
+	"grapevine/internal/testing/memnet"
 )
 
 // hashicorp/raft #695: raft can handle heartbeats outside of its main loop, which is a race. This transport

@@ -19,9 +19,9 @@ import (
 
 	"go.uber.org/goleak"
 
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
-	"grapevine/kv/memnet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"grapevine/kv/memnet"
+	"grapevine/internal/testing/memnet"
 )
 
 // noMembers is a membership without other members, which drops all packets.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/testing/memnet"
 	"grapevine/kv"
-	"grapevine/kv/memnet"
 )
 
 // greeted opens a stream and sends a hello in the name of a node.

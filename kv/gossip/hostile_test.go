@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/testing/memnet"
 	"grapevine/kv"
-	"grapevine/kv/memnet"
 )
 
 // Message types of memberlist.

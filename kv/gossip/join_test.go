@@ -13,9 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
-	"grapevine/kv/memnet"
 )
 
 // All nodes start at the same time, and each knows three others.

@@ -17,9 +17,9 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"grapevine/internal/testing/memnet"
 	"grapevine/kv"
 	"grapevine/kv/ephemeral"
-	"grapevine/kv/memnet"
 )
 
 // onPartialRoster is like onRoster, but each node knows only the leader and the neighbours that it has in the whole

@@ -11,10 +11,10 @@ import (
 
 	"pgregory.net/rapid"
 
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
-	"grapevine/kv/memnet"
 )
 
 // act is one step of a run. All steps are drawn before the run, so that rapid can shrink them, and so that no

@@ -11,9 +11,9 @@ import (
 
 	"pgregory.net/rapid"
 
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
-	"grapevine/kv/memnet"
 )
 
 // owners are the nodes of a cluster, each with its own ephemeral keys.

@@ -13,9 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
-	"grapevine/kv/memnet"
 )
 
 // scene is one run with many nodes. Some are dead but not yet detected, and some lose a fifth of what they send

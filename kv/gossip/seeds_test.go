@@ -10,10 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
-	"grapevine/kv/memnet"
 )
 
 // equalWithin is the maximum time from the last fault until all nodes are equal.

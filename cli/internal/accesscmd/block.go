@@ -3,9 +3,9 @@ package accesscmd
 import (
 	"cmp"
 
+	"grapevine/agent/operation"
+	"grapevine/agent/service/blockservice"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/feature/block/blockservice"
-	"grapevine/internal/operation"
 )
 
 var Block = command.Command{Name: "block", OnNode: true, Usage: "reject clients by their address for a time", Subcommands: []command.Command{

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/operation/endpoint"
 )
 
 var Certs = command.Command{

@@ -15,11 +15,11 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/operation/endpoint"
 )
 
 var certsCreate = command.Command{

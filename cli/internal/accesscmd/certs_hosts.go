@@ -7,9 +7,9 @@ import (
 
 	"grapevine/agent/acme"
 	"grapevine/agent/api"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/operation/endpoint"
 )
 
 // listHosts prints all hosts of gateway/config/acme. Their states are in the store, so one node's answer is enough.

@@ -7,14 +7,14 @@ import (
 	"strings"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
 	"grapevine/cli/internal/configcmd"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/userinput"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/operation/endpoint"
 )
 
 var certsSet = command.Command{
@@ -97,8 +97,8 @@ func readCertificate(s *command.Session) (*certs.Certificate, []string, error) {
 		case name == "":
 		case err != nil:
 			return nil, nil, command.UsageError("%v", err)
-		case info.Size() > bounded.Credential && !info.IsDir():
-			return nil, nil, command.UsageError("%s: %v", name, &bounded.TooLargeError{Limit: bounded.Credential})
+		case info.Size() > userinput.Credential && !info.IsDir():
+			return nil, nil, command.UsageError("%s: %v", name, &userinput.TooLargeError{Limit: userinput.Credential})
 		}
 	}
 	certificate, notices, err := certs.ReadFiles(names, password)

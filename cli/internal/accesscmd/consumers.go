@@ -12,13 +12,13 @@ import (
 	"golang.org/x/text/transform"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
-	"grapevine/gateway/credentials"
+	"grapevine/gateway/analysis"
+	"grapevine/gateway/auth/credentials"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/userinput"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/feature/effects"
-	"grapevine/internal/operation/endpoint"
 )
 
 var Consumers = command.Command{Name: "consumers", OnNode: true, Usage: "manage the clients of routes: their API keys, passwords and usage", Subcommands: append([]command.Command{
@@ -62,7 +62,7 @@ func runConsumerKey(s *command.Session) error {
 			ended = n - 1
 		}
 		consumer.Keys = append(consumer.Keys, spec.TokenHash(hex.EncodeToString(sum[:])))
-		isTemporary = effects.MarkIssued(consumer)
+		isTemporary = analysis.MarkIssued(consumer)
 		if routes := s.StringSlice("route"); len(routes) > 0 {
 			consumer.Routes = nil
 			for _, route := range routes {
@@ -117,9 +117,9 @@ func runConsumerPassword(s *command.Session) error {
 // not part of the password.
 func readPassword(s *command.Session, name string) (password []byte, err error) {
 	if name != "" {
-		password, err = bounded.ReadFile(name, bounded.Credential)
+		password, err = userinput.ReadFile(name, userinput.Credential)
 	} else {
-		password, err = bounded.ReadAll(s.Stdin, bounded.Credential)
+		password, err = userinput.ReadAll(s.Stdin, userinput.Credential)
 	}
 	if err != nil {
 		return nil, command.UsageError("consumers password: %v", err)

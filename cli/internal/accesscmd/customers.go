@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"grapevine/agent/service/consumerservice"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/feature/consumerservice"
 )
 
 // customerCommands are the subcommands of Consumers that show and manage existing consumers.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
+	"grapevine/agent/service/revocationservice"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/feature/revocation/revocationservice"
 )
 
 var Sessions = command.Command{Name: "sessions", OnNode: true, Usage: "end the sessions and bearer tokens of the users of routes", Subcommands: []command.Command{

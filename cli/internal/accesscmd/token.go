@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
+	"grapevine/agent/operation/endpoint"
+	"grapevine/agent/service/tokenservice"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/escape"
-	"grapevine/internal/base/netaddr"
-	"grapevine/internal/feature/tokenservice"
-	"grapevine/internal/operation/endpoint"
+	"grapevine/internal/base/netutil"
 )
 
 var Token = command.Command{Name: "token", Usage: "manage tokens for clients of the API, and for nodes that join the cluster", Subcommands: []command.Command{
@@ -84,8 +84,8 @@ func runTokenJoin(s *command.Session) error {
 
 // loopbackSeed returns the first address in a token if no other host can reach any of them, and otherwise "".
 func loopbackSeed(secret string) string {
-	token, err := identity.ParseToken(secret)
-	isReachable := func(seed string) bool { return !netaddr.IsLoopback(seed) }
+	token, err := nodeauth.ParseToken(secret)
+	isReachable := func(seed string) bool { return !netutil.IsLoopback(seed) }
 	if err != nil || slices.ContainsFunc(token.Seeds, isReachable) { // a newer node may have another format
 		return ""
 	}

@@ -12,7 +12,7 @@ import (
 
 	"grapevine/announce"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/feature/docker"
+	"grapevine/cli/internal/docker"
 )
 
 // announceContainers announces the labelled containers on this host. After SIGTERM or SIGINT,

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"grapevine/announce"
+	"grapevine/cli/internal/docker/endpointtext"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/docker/endpointtext"
 )
 
 // endpoints replaces the endpoints of the file by those of the flags, if there are any.

@@ -8,10 +8,10 @@ import (
 	"strconv"
 	"strings"
 
-	"grapevine/announce/reach"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/localproxy"
+	"grapevine/gateway/tunnel/localproxy"
+	"grapevine/internal/base/reach"
 	"grapevine/internal/base/sleep"
 )
 

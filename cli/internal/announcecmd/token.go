@@ -5,8 +5,8 @@ import (
 	"os"
 	"sync"
 
-	"grapevine/internal/base/bounded"
-	"grapevine/internal/base/secrettext"
+	"grapevine/internal/base/userinput"
+	"grapevine/internal/base/userinput/secrettext"
 )
 
 // token reads the token, and returns a function that follows its file. It returns nil if no flag names a file.
@@ -34,7 +34,7 @@ func (f *tokenFile) read() string {
 	if info, err := os.Stat(f.name); err != nil || !info.Mode().IsRegular() {
 		return f.last
 	}
-	if data, err := bounded.ReadFile(f.name, bounded.Credential); err == nil {
+	if data, err := userinput.ReadFile(f.name, userinput.Credential); err == nil {
 		f.last = cmp.Or(secrettext.Of(data), f.last)
 	}
 	return f.last

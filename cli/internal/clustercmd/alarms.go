@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/finding"
-	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 

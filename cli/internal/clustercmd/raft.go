@@ -4,9 +4,9 @@ import (
 	"cmp"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/operation"
-	"grapevine/internal/operation/endpoint"
 )
 
 var Raft = command.Command{Name: "raft", Usage: "show and change the voters and the leader", Subcommands: []command.Command{

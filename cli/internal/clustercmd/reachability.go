@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/escape"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/operation/endpoint"
 )
 
 var Reachability = command.Command{

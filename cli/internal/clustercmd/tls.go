@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/base/bounded"
-	"grapevine/internal/operation/endpoint"
+	"grapevine/internal/base/userinput"
 )
 
 var TLS = command.Command{Name: "tls", Usage: "show the certificates of the nodes", Subcommands: []command.Command{
@@ -98,7 +98,7 @@ func readFile(name string, stdin io.Reader) ([]byte, error) {
 		defer file.Close()
 		input = file
 	}
-	data, err := bounded.ReadAll(input, bounded.Credential)
+	data, err := userinput.ReadAll(input, userinput.Credential)
 	if err != nil {
 		return nil, command.Unreadable(name, err)
 	}

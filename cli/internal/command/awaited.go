@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"grapevine/agent/api"
-	"grapevine/internal/operation/endpoint"
+	"grapevine/agent/operation/endpoint"
 )
 
 // explainWait adds the states of the nodes for which a command has waited in vain to its failure, with the remedies.

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/announce/reach"
-	"grapevine/internal/operation/endpoint"
+	"grapevine/agent/operation/endpoint"
+	"grapevine/internal/base/reach"
 )
 
 // Without --timeout, the agent chooses the time limit of a write that may be large, and the command waits for that.

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/agent/operation"
+	"grapevine/agent/operation/endpoint"
+	"grapevine/gateway/analysis"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/feature/effects"
-	"grapevine/internal/operation"
-	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
@@ -27,7 +27,7 @@ func responseFailure(r Request, response *http.Response, body []byte) error {
 		return NotAnAgent(r, response.Status)
 	}
 	f := &Failure{Code: CodeOf(response.StatusCode, p.Code), Problem: sentence(p), Next: r.Next, InFile: p.File != ""}
-	f.Unaccepted = slices.Compact(xslices.Map(p.Findings, effects.Name))
+	f.Unaccepted = slices.Compact(xslices.Map(p.Findings, analysis.Name))
 	if !p.NothingWritten {
 		f.Outcome = unknownOutcome
 	}

@@ -6,8 +6,8 @@ import (
 	"net/url"
 	"strings"
 
-	"grapevine/internal/operation"
-	"grapevine/internal/operation/endpoint"
+	"grapevine/agent/operation"
+	"grapevine/agent/operation/endpoint"
 )
 
 // Change sends a request that changes the cluster, and decodes the response into answer. If document is not nil,

@@ -13,15 +13,15 @@ import (
 
 	urfave "github.com/urfave/cli/v2"
 
-	"grapevine/agent/access"
-	"grapevine/agent/identity"
-	"grapevine/announce/reach"
+	"grapevine/agent/apitoken"
+	"grapevine/agent/nodeauth"
+	"grapevine/agent/operation"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/bounded"
-	"grapevine/internal/base/days"
-	"grapevine/internal/base/secrettext"
-	"grapevine/internal/operation"
+	"grapevine/internal/base/reach"
+	"grapevine/internal/base/userinput"
+	"grapevine/internal/base/userinput/days"
+	"grapevine/internal/base/userinput/secrettext"
 )
 
 // Session has what most commands need: the command line, the client of the agent, and the output for data.
@@ -150,12 +150,12 @@ func readToken(name string) (string, error) {
 	if name == "" {
 		return "", nil
 	}
-	data, err := bounded.ReadFile(name, bounded.Credential)
+	data, err := userinput.ReadFile(name, userinput.Credential)
 	if err != nil {
-		return "", UsageError("--api-token-file: %s", identity.WithoutSecret(err.Error()))
+		return "", UsageError("--api-token-file: %s", nodeauth.WithoutSecret(err.Error()))
 	}
 	token := secrettext.Of(data)
-	if _, ok := access.NameIn(token); !ok || strings.ContainsAny(token, " \t\r\n") {
+	if _, ok := apitoken.NameIn(token); !ok || strings.ContainsAny(token, " \t\r\n") {
 		return "", UsageError("--api-token-file %q: contains no token: it must have the output of agent token create, and nothing else", name)
 	}
 	return token, nil

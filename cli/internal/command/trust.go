@@ -13,9 +13,9 @@ import (
 
 	urfave "github.com/urfave/cli/v2"
 
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/gateway/certs"
-	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/userinput"
 )
 
 // TLSSetting returns the configuration that results from the flags for TLS, or nil if none is set.
@@ -36,12 +36,12 @@ func trust(name string) (*tls.Config, error) {
 	if name == "" {
 		return nil, nil
 	}
-	data, err := bounded.ReadFile(name, bounded.Credential)
+	data, err := userinput.ReadFile(name, userinput.Credential)
 	if err != nil {
 		return nil, UsageError("--ca-file: %v", err)
 	}
 	if block, _ := pem.Decode(data); block != nil {
-		if cluster, err := identity.ParseCluster(block.Bytes); err == nil {
+		if cluster, err := nodeauth.ParseCluster(block.Bytes); err == nil {
 			return cluster.APIClient(), nil
 		}
 	}
@@ -58,10 +58,10 @@ func identify(config *tls.Config, cert, key string) error {
 	if cert == "" {
 		return UsageError("--key-file %q: needs --cert-file", key)
 	}
-	data, err := bounded.ReadFile(cert, bounded.Credential)
+	data, err := userinput.ReadFile(cert, userinput.Credential)
 	private := data
 	if err == nil && key != "" {
-		private, err = bounded.ReadFile(key, bounded.Credential)
+		private, err = userinput.ReadFile(key, userinput.Credential)
 	}
 	var pair tls.Certificate
 	if err == nil {

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/cli/screen"
+	"grapevine/cli/internal/screen"
 	"grapevine/internal/base/notify"
 )
 

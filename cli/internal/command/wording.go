@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/internal/feature/tail"
+	"grapevine/gateway/telemetry/tail"
 )
 
 // ShortRev formats a revision without its epoch.

@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
+	"grapevine/agent/operation"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 

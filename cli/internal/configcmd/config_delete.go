@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"grapevine/agent/api"
+	"grapevine/agent/kubernetes/controller"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/feature/kubernetes/controller"
-	"grapevine/internal/operation/endpoint"
 )
 
 var Delete = command.Command{

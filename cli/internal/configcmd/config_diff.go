@@ -14,7 +14,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/keyscope"
+	"grapevine/kv/keyscope"
 )
 
 var Diff = command.Command{

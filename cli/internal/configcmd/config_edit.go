@@ -11,10 +11,10 @@ import (
 	"regexp"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/bounded"
-	"grapevine/internal/operation/endpoint"
+	"grapevine/internal/base/userinput"
 	"grapevine/kv"
 )
 
@@ -122,7 +122,7 @@ func edit(s *command.Session, d draft, r command.Request) (*api.Written, error) 
 // finish removes the file, unless it has changes that were not written because of err. In that case, it adds the file to err.
 // rev is the revision that was edited.
 func (d draft) finish(err error, rev string) error {
-	if text, unread := bounded.ReadFile(d.path, int64(len(d.original))); err == nil || errors.Is(unread, fs.ErrNotExist) || unread == nil && bytes.Equal(text, d.original) {
+	if text, unread := userinput.ReadFile(d.path, int64(len(d.original))); err == nil || errors.Is(unread, fs.ErrNotExist) || unread == nil && bytes.Equal(text, d.original) {
 		os.Remove(d.path) // a leftover temporary file doesn't change the outcome
 		return err
 	}

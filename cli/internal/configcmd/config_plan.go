@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
-	"grapevine/gateway/replay"
+	"grapevine/gateway/analysis/replay"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
-	"grapevine/internal/operation/endpoint"
 )
 
 var Plan = command.Command{

@@ -16,10 +16,10 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/sse"
-	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 

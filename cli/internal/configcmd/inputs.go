@@ -9,7 +9,7 @@ import (
 	"grapevine/agent"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/userinput"
 	"grapevine/internal/base/xslices"
 )
 
@@ -23,7 +23,7 @@ var fileFlag = command.Flag{
 func readInputs(p *command.Program, paths []string, extensions ...string) ([]spec.Input, error) {
 	var inputs []spec.Input
 	var unread []string
-	var all bounded.Configuration
+	var all userinput.Configuration
 	for _, path := range paths {
 		files, err := filesAt(path, extensions)
 		if err != nil {
@@ -69,7 +69,7 @@ func filesAt(path string, extensions []string) ([]string, error) {
 	return files, nil
 }
 
-func readFile(p *command.Program, all *bounded.Configuration, name string) ([]byte, error) {
+func readFile(p *command.Program, all *userinput.Configuration, name string) ([]byte, error) {
 	if name == "-" {
 		return all.ReadAll(p.Stdin)
 	}

@@ -7,20 +7,20 @@ import (
 	"regexp"
 	"strings"
 
-	"grapevine/agent/access"
 	"grapevine/agent/api"
+	"grapevine/agent/apitoken"
 	"grapevine/cli/internal/command"
+	"grapevine/gateway/analysis"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/feature/effects"
 )
 
 var managerName = regexp.MustCompile(`^[\w.:/@-]{1,128}$`)
 
 var credentialFields = []string{"keys", "password"}
 
-func managerOf(e api.Envelope) string { return effects.Labels(e.Value)[effects.ManagerLabel] }
+func managerOf(e api.Envelope) string { return analysis.Labels(e.Value)[analysis.ManagerLabel] }
 
 // fieldsOf returns no fields for a value that is absent or no object.
 func fieldsOf(value []byte) (fields map[string]json.RawMessage) {
@@ -35,12 +35,12 @@ func manage(manager string, stored []api.Envelope, values map[string]wanted) (no
 			continue
 		}
 		fields, labels := fieldsOf(next.value), map[string]string{}
-		maps.Copy(labels, effects.Labels(next.value))
-		labels[effects.ManagerLabel] = manager
-		delete(labels, effects.ListedLabel)
+		maps.Copy(labels, analysis.Labels(next.value))
+		labels[analysis.ManagerLabel] = manager
+		delete(labels, analysis.ListedLabel)
 		for _, name := range credentialFields {
 			if fields[name] != nil && strings.HasPrefix(key, plan.ConsumerPrefix) {
-				labels[effects.ListedLabel] = strings.TrimSpace(labels[effects.ListedLabel] + " " + name)
+				labels[analysis.ListedLabel] = strings.TrimSpace(labels[analysis.ListedLabel] + " " + name)
 			}
 		}
 		fields["labels"] = spec.Encode(labels)
@@ -54,7 +54,7 @@ func manage(manager string, stored []api.Envelope, values map[string]wanted) (no
 		}
 		old, fields := fieldsOf(e.Value), fieldsOf(next.value)
 		for _, name := range credentialFields {
-			if old[name] == nil || fields[name] != nil || strings.Contains(effects.Labels(e.Value)[effects.ListedLabel], name) {
+			if old[name] == nil || fields[name] != nil || strings.Contains(analysis.Labels(e.Value)[analysis.ListedLabel], name) {
 				continue
 			}
 			fields[name] = old[name]
@@ -84,7 +84,7 @@ func withoutHidden(stored, next []byte) (before, after []byte) {
 // othersLosses returns a notice for each owner whose keys are pruned without --manager. Only an admin can list the teams,
 // so a team is any other token that has written none of the files' keys.
 func othersLosses(token string, stored []api.Envelope, values map[string]wanted) (notices spec.Faults) {
-	name, _ := access.NameIn(token)
+	name, _ := apitoken.NameIn(token)
 	own := map[string]bool{"token:" + name: true}
 	for _, e := range stored {
 		own[e.By] = own[e.By] || values[e.Key].value != nil

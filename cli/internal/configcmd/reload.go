@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/operation/endpoint"
 )
 
 var Reload = command.Command{

@@ -14,17 +14,17 @@ import (
 	"strings"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/agent/restore"
 	"grapevine/agent/secrets"
+	"grapevine/agent/service/usageservice"
 	"grapevine/agent/snapshot"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/base/bounded"
-	"grapevine/internal/base/fsync"
-	"grapevine/internal/base/secrettext"
+	"grapevine/internal/base/diskwatch/fsync"
+	"grapevine/internal/base/userinput"
+	"grapevine/internal/base/userinput/secrettext"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/feature/usage/usageservice"
-	"grapevine/internal/operation"
-	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
@@ -68,7 +68,7 @@ func readSecretsKey(s *command.Session) (snapshot.Key, error) {
 		return "", nil
 	}
 	name := s.String("secrets-key")
-	text, err := bounded.ReadFile(name, bounded.Credential)
+	text, err := userinput.ReadFile(name, userinput.Credential)
 	if err != nil {
 		return "", command.Unreadable("--secrets-key "+name, err).Try("for a new backup, create a key and keep it apart: openssl rand -hex 32 >" + name)
 	}

@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/gateway/spec/fieldguide"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/fieldguide"
 )
 
 // CompleteValue returns shell completions for a key's value in the shorthand a=1,b=2. Each is the text of typed up to

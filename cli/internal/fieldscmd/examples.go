@@ -3,7 +3,7 @@ package fieldscmd
 import (
 	"strings"
 
-	"grapevine/internal/fieldguide"
+	"grapevine/gateway/spec/fieldguide"
 )
 
 // furtherExamples has a key on each line, and then values for it.

@@ -9,7 +9,7 @@ import (
 
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
-	"grapevine/internal/fieldguide"
+	"grapevine/gateway/spec/fieldguide"
 )
 
 var Fields = command.Command{

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/gateway/spec/fieldguide"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/fieldguide"
 )
 
 // lookUp answers a query that needs no search: nothing, the word tasks, a kind, a key or a field.

@@ -7,8 +7,8 @@ import (
 
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/spec/fieldguide"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/fieldguide"
 )
 
 // search returns the tasks, the commands below root and the fields that match a query best.

@@ -10,9 +10,9 @@ import (
 
 	urfave "github.com/urfave/cli/v2"
 
+	"grapevine/agent/service/discoveryservice/consul"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/discovery/consul"
 )
 
 // ofKubernetes matches the variables that Kubernetes sets in every pod if there is a service named agent, consul or consul-NAME.

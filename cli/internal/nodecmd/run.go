@@ -11,8 +11,8 @@ import (
 	"grapevine/agent"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/certs"
+	"grapevine/gateway/restart"
 	"grapevine/internal/base/systemd"
-	"grapevine/internal/feature/restart"
 )
 
 var Run = command.Command{

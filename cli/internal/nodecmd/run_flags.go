@@ -14,10 +14,10 @@ import (
 	urfave "github.com/urfave/cli/v2"
 
 	"grapevine/agent"
-	"grapevine/agent/identity"
+	"grapevine/agent/nodeauth"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/days"
+	"grapevine/internal/base/userinput/days"
 )
 
 // runSettings are the values of the flags of agent run. Those that are not set stay empty, so that the file or the agent's default
@@ -99,8 +99,8 @@ func AgentConfig(c *urfave.Context) (_ agent.Config, err error) {
 		}
 	}
 	for _, part := range s.Join {
-		if !strings.HasPrefix(part, identity.TokenPrefix) && !isHostPort(part) {
-			return agent.Config{}, command.UsageError("--join %q: neither a join token nor host:port", identity.WithoutSecret(part))
+		if !strings.HasPrefix(part, nodeauth.TokenPrefix) && !isHostPort(part) {
+			return agent.Config{}, command.UsageError("--join %q: neither a join token nor host:port", nodeauth.WithoutSecret(part))
 		}
 	}
 	admin := s.AdminCertificate

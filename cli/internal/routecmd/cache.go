@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"strings"
 
+	"grapevine/agent/operation"
+	"grapevine/agent/service/purgeservice"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/feature/purge"
-	"grapevine/internal/feature/purge/purgeservice"
-	"grapevine/internal/operation"
+	"grapevine/gateway/httpcache/purge"
 )
 
 var Cache = command.Command{Name: "cache", Usage: "remove responses from the cache of routes", Subcommands: []command.Command{

@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/agent/stats"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
-	"grapevine/internal/operation/endpoint"
 )
 
 type nodeClusters struct {

@@ -3,7 +3,7 @@ package routecmd
 import (
 	"testing"
 
-	"grapevine/internal/feature/queue"
+	"grapevine/gateway/upstream/queue"
 )
 
 func TestQueueLine(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/escape"
-	"grapevine/internal/base/neterror"
+	"grapevine/internal/base/netutil/neterror"
 )
 
 // stateInCluster is stats.ConditionOf and whyOf for one node, unless only other nodes see a failure, as when they get all requests.

@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation/endpoint"
+	"grapevine/agent/service/tailservice"
 	"grapevine/agent/stats"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/tail"
-	"grapevine/internal/feature/tail/tailservice"
-	"grapevine/internal/operation/endpoint"
+	"grapevine/gateway/telemetry/tail"
 )
 
 var RoutesExplain = command.Command{

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
-	"grapevine/internal/operation/endpoint"
 )
 
 var RoutesList = command.Command{

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/agent/bundle"
+	"grapevine/agent/debugbundle"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/operation/endpoint"
 )
 
 // bundleTimeout replaces the default of --timeout, because the node may be overloaded.
@@ -54,8 +54,8 @@ func runDebugBundle(s *command.Session) error {
 // fetchBundle returns the archive and the names of its files. It prints what the agent could not collect.
 func fetchBundle(s *command.Session) (archive []byte, names []string, err error) {
 	cpu, err := time.ParseDuration(cmp.Or(s.String("cpu"), "0s"))
-	if err != nil || cpu < 0 || cpu > bundle.MaxProfile {
-		return nil, nil, command.UsageError("--cpu %q: not a duration of at most %s, like 30s", s.String("cpu"), bundle.MaxProfile)
+	if err != nil || cpu < 0 || cpu > debugbundle.MaxProfile {
+		return nil, nil, command.UsageError("--cpu %q: not a duration of at most %s, like 30s", s.String("cpu"), debugbundle.MaxProfile)
 	}
 	if !s.IsSet("timeout") {
 		s.Agent.Timeout = bundleTimeout
@@ -65,11 +65,11 @@ func fetchBundle(s *command.Session) (archive []byte, names []string, err error)
 	if archive, err = s.Agent.Do(s.Context, r); err != nil {
 		return nil, nil, err
 	}
-	files, err := bundle.Read(bytes.NewReader(archive))
+	files, err := debugbundle.Read(bytes.NewReader(archive))
 	if err != nil {
 		return nil, nil, command.NotAnAgent(r, err.Error())
 	}
-	for line := range strings.Lines(string(files[bundle.ProblemsFile])) {
+	for line := range strings.Lines(string(files[debugbundle.ProblemsFile])) {
 		s.Say("notice: not included: %s", strings.TrimSpace(line))
 	}
 	return archive, slices.Sorted(maps.Keys(files)), nil

@@ -6,8 +6,8 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/gateway"
+	"grapevine/gateway/upstream/queue"
 	"grapevine/internal/base/finding"
-	"grapevine/internal/feature/queue"
 )
 
 // A majority of the voters must be alive.

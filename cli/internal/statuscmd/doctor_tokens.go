@@ -3,8 +3,8 @@ package statuscmd
 import (
 	"net/url"
 
+	"grapevine/agent/service/tokenservice"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/feature/tokenservice"
 )
 
 const maxSpentTokens = 100

@@ -10,12 +10,12 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/events"
+	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/days"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/userinput/days"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/operation/endpoint"
 )
 
 var Events = command.Command{

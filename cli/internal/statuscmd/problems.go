@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation/endpoint"
+	"grapevine/agent/service/outageservice"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/escape"
 	"grapevine/internal/base/xslices"
-	"grapevine/internal/feature/outage/outageservice"
-	"grapevine/internal/operation/endpoint"
 )
 
 var Problems = command.Command{Name: "problems", Usage: "list the problems of all nodes, and dismiss intended outages", Subcommands: []command.Command{

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"grapevine/cli/internal/command"
-	"grapevine/internal/feature/tail"
+	"grapevine/gateway/telemetry/tail"
 )
 
 const (

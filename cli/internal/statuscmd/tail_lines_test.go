@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"grapevine/cli/internal/command"
-	"grapevine/internal/feature/tail"
+	"grapevine/gateway/telemetry/tail"
 )
 
 func linesOf(t *testing.T, records ...*tail.Record) string {

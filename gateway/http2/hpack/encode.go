@@ -3,7 +3,7 @@ package hpack
 import (
 	"strconv"
 
-	"grapevine/internal/base/ascii"
+	"grapevine/internal/base/httpsyntax/ascii"
 )
 
 // Encoding uses no dynamic table. Header blocks can therefore be written in any order, and a connection needs no

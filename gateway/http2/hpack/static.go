@@ -3,7 +3,7 @@ package hpack
 import (
 	"golang.org/x/net/http2/hpack"
 
-	"grapevine/internal/base/ascii"
+	"grapevine/internal/base/httpsyntax/ascii"
 )
 
 // staticSize is the number of entries in the static table (RFC 7541, Appendix A).

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/cli/programs"
 	"grapevine/internal/testing/hosttest"
+	"grapevine/internal/testing/programs"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/cli/released"
 	"grapevine/internal/testing/hosttest"
+	"grapevine/internal/testing/released"
 	"grapevine/internal/testing/testutil"
 )
 

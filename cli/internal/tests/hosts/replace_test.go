@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/cli/programs"
 	"grapevine/internal/testing/hosttest"
+	"grapevine/internal/testing/programs"
 	"grapevine/internal/testing/testutil"
 )
 

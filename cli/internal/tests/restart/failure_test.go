@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"grapevine/cli/programs"
+	"grapevine/internal/testing/programs"
 	"grapevine/internal/testing/testutil"
 )
 

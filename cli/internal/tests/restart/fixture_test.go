@@ -18,11 +18,11 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/cli/programs"
 	"grapevine/gateway/certs/certstest"
-	"grapevine/internal/feature/restart"
+	"grapevine/gateway/restart"
 	"grapevine/internal/testing/hosttest"
 	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/programs"
 	"grapevine/internal/testing/testutil"
 )
 

@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/cli/programs"
-	"grapevine/cli/released"
-	"grapevine/gateway/login/logintest"
+	"grapevine/gateway/auth/login/logintest"
 	"grapevine/internal/testing/hosttest"
+	"grapevine/internal/testing/programs"
+	"grapevine/internal/testing/released"
 	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 )

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"testing"
 
+	"grapevine/gateway/auth/jwtauth/jwttest"
 	"grapevine/gateway/spec"
-	"grapevine/gateway/tokens/jwttest"
 )
 
 func TestGeneratorKnowsAllSections(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"sync"
 	"testing"
 
+	"grapevine/gateway/auth/jwtauth/jwttest"
 	"grapevine/gateway/certs/certstest"
-	"grapevine/gateway/tokens/jwttest"
 )
 
 const (

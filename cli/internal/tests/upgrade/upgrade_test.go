@@ -18,8 +18,8 @@ import (
 	"slices"
 	"testing"
 
-	"grapevine/cli/programs"
-	"grapevine/cli/released"
+	"grapevine/internal/testing/programs"
+	"grapevine/internal/testing/released"
 	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
 )

@@ -1,0 +1,121 @@
+package drain
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"grapevine/agent/drain/floating"
+	"grapevine/agent/listeners"
+	"grapevine/internal/base/xslices"
+)
+
+const (
+	// finishTimeout and removalTimeout limit how long new connections wait: for the end of the open ones, and then for the
+	// removal of the address.
+	finishTimeout  = 5 * time.Second
+	removalTimeout = 4 * time.Second
+	// takeoverTimeout is the time in which another host must answer at a removed address.
+	takeoverTimeout = 4 * time.Second
+	// maxAttempts limits how often new connections wait in vain.
+	maxAttempts = 3
+)
+
+// moveAddresses makes the node unready at a moment when its floating addresses have no connections, which would break.
+func (d *Drainer) moveAddresses(ctx context.Context, forced bool) error {
+	addresses, err := floating.Addresses()
+	if err != nil {
+		return fmt.Errorf("the host's addresses can't be read: %w", err)
+	}
+	if d.n.Member != nil {
+		addresses = xslices.Except(addresses, d.n.Member.Advertised().Address.Addr())
+	}
+	if len(addresses) == 0 {
+		return nil
+	}
+	for attempt := 1; ctx.Err() == nil; attempt++ {
+		d.awaits("the floating address %s to move", addresses)
+		d.n.Proxy.GiveNotice(ctx, listeners.MinNotice)
+		if d.release(ctx, addresses, forced) {
+			return d.checkTakeover(ctx, addresses)
+		}
+		if attempt == maxAttempts {
+			return fmt.Errorf("requests that take more than %s keep arriving at the floating address %s; --yes cuts them off", finishTimeout, addresses)
+		}
+		d.awaits("long requests at the floating address %s; --yes cuts them off", addresses)
+		d.n.Proxy.AwaitClosed(ctx, time.Now(), addresses)
+	}
+	return ctx.Err()
+}
+
+// release delays new connections, ends the open ones, and makes the node unready. It returns false if some don't end in time.
+func (d *Drainer) release(ctx context.Context, addresses []netip.Addr, forced bool) bool {
+	endDelay, err := d.n.Proxy.Delay(addresses)
+	defer endDelay()
+	if err != nil {
+		d.note("new connections could not be delayed while the floating address moved: %v", err)
+	}
+	var dismissing sync.WaitGroup
+	defer dismissing.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	dismissing.Go(func() { d.n.Proxy.Dismiss(ctx, 0) })
+
+	finishing, cancel := context.WithTimeout(ctx, finishTimeout)
+	defer cancel()
+	if !d.n.Proxy.AwaitClosed(finishing, time.Now().Add(finishTimeout), addresses) {
+		if !forced || ctx.Err() != nil {
+			return false
+		}
+		d.note("%d connections to the floating address %s were cut off", d.n.Proxy.Open(time.Now(), addresses), addresses)
+	}
+	d.unready.Store(true)
+	awaitRemoval(ctx, addresses, removalTimeout)
+	return true
+}
+
+func awaitRemoval(ctx context.Context, addresses []netip.Addr, limit time.Duration) (removed []netip.Addr) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return floating.AwaitRemoval(ctx, addresses)
+}
+
+// checkTakeover returns an error if the host has lost an address that no other host has taken.
+func (d *Drainer) checkTakeover(ctx context.Context, addresses []netip.Addr) error {
+	removed := awaitRemoval(ctx, addresses, 0)
+	if len(removed) == 0 { // a slow check gets more time, during which clients needn't wait
+		removed = awaitRemoval(ctx, addresses, max(d.n.Grace, minGrace))
+	}
+	for _, ip := range addresses {
+		if !slices.Contains(removed, ip) {
+			d.note("the address %s has stayed on this host; if it is a floating address, its check doesn't follow the node's readiness", ip)
+		} else if !d.isTaken(ctx, ip) {
+			return fmt.Errorf("no other host has taken the floating address %s; check keepalived on the other hosts", ip)
+		}
+	}
+	return nil
+}
+
+// isTaken reports whether another host has an address. This host may have no route to the address, and its new holder may run the
+// previous release, so it both tries the address and asks the nodes.
+func (d *Drainer) isTaken(ctx context.Context, ip netip.Addr) bool {
+	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
+	defer cancel()
+	return d.until(ctx, func() bool {
+		if slices.Contains(d.survey(ctx).floating, ip) {
+			return true
+		}
+		dialer := net.Dialer{Timeout: recheck}
+		conn, err := dialer.DialContext(ctx, "tcp", netip.AddrPortFrom(ip, d.n.Proxy.Port()).String())
+		if err == nil {
+			conn.Close()
+		}
+		return err == nil || errors.Is(err, syscall.ECONNREFUSED)
+	})
+}

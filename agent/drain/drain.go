@@ -1,0 +1,203 @@
+// Package drain takes a node's host out of service, so that it can be switched off without a client noticing.
+//
+//	Drain ─► stored ─► Run ─► instances, clients and leadership move ─► State says done
+//
+// The decision is a local value, so it outlasts a reboot, and ends without a quorum. Other nodes see it in the node's facts.
+// All methods may be called concurrently. docs/design/restart.md#draining-a-host has the reasons.
+package drain
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"grapevine/agent/announcing"
+	"grapevine/agent/api"
+	"grapevine/agent/cluster"
+	"grapevine/agent/listeners"
+	"grapevine/agent/service"
+	"grapevine/internal/base/notify"
+	"grapevine/internal/base/sleep"
+	"grapevine/kv"
+)
+
+// localDrain is the name of the local value with the decision.
+const localDrain = "host/drain"
+
+// recheck is the time between two looks at what changes without a signal, such as the readiness of other nodes.
+const recheck = time.Second
+
+// decision is what an operator has asked for. It is immutable.
+type decision struct {
+	Since  time.Time `json:"since"`
+	Forced bool      `json:"forced,omitempty"`
+	// Last means that no other node was ready, so that clients have nowhere to go.
+	Last bool `json:"last,omitempty"`
+}
+
+// Parts are the parts of the node that a drain uses.
+type Parts struct {
+	*service.Node
+	API    *api.API
+	Leases *announcing.Leases
+	Member *cluster.Node      // nil if the node is in no cluster
+	Proxy  *listeners.Servers // nil without a gateway
+	// Grace is how long load balancers need to notice that the node is not ready.
+	Grace time.Duration
+}
+
+// Drainer implements api.Drainer. The zero value is that of a node that is not drained. Call Open and Connect before Run.
+type Drainer struct {
+	n Parts
+
+	deciding sync.Mutex // held while the decision is made and stored
+	intends  atomic.Bool
+	decision atomic.Pointer[decision]
+	unready  atomic.Bool
+	changed  notify.Signal // the decision or the progress has changed
+
+	mu       sync.Mutex // guards progress
+	progress progress
+}
+
+// Open reads the stored decision. Call it before the node accepts probes, or joins its cluster.
+func (d *Drainer) Open(store *kv.Store) {
+	if value, has := store.Local(localDrain); has {
+		stored := &decision{Since: time.Now()}
+		_ = json.Unmarshal(value, stored) // an unreadable drain is still one
+		d.decision.Store(stored)
+		d.unready.Store(true)
+	}
+}
+
+// Connect sets the parts. Call it before the node accepts announcements.
+func (d *Drainer) Connect(n Parts) {
+	d.n = n
+	n.Leases.DrainAll(d.Unready())
+	callAvailability.Serve(n.Router, d.availability)
+	callEndStreams.Serve(n.Router, d.endStreams)
+}
+
+// Since returns when the node was drained, or the zero time.
+func (d *Drainer) Since() time.Time { return cmp.Or(d.decision.Load(), &decision{}).Since }
+
+// Unready reports whether the node must tell load balancers to use other nodes.
+func (d *Drainer) Unready() bool { return d.unready.Load() }
+
+// Drain implements api.Drainer. It states its intention before it asks the other nodes, so of two nodes that do this at once,
+// at least one sees the other.
+func (d *Drainer) Drain(ctx context.Context, force bool) error {
+	d.deciding.Lock()
+	defer d.deciding.Unlock()
+	d.intends.Store(true)
+	defer d.changed.Notify()
+	defer d.intends.Store(false)
+	s := d.survey(ctx)
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if losses := d.losses(s); len(losses) > 0 && !force {
+		return &api.RefusedError{Reason: strings.Join(losses, "; ")}
+	}
+	wanted := decision{Since: cmp.Or(d.Since(), time.Now().UTC()), Forced: force, Last: d.isLastReady(s)}
+	if old := d.decision.Load(); old != nil && *old == wanted {
+		return nil
+	}
+	return d.store(&wanted)
+}
+
+// Undrain implements api.Drainer. It returns when the node takes traffic again.
+func (d *Drainer) Undrain(ctx context.Context) error {
+	d.deciding.Lock()
+	err := d.store(nil)
+	d.deciding.Unlock()
+	if err != nil {
+		return err
+	}
+	return sleep.Until(ctx, d.changed.Next, func() bool { return d.current().of == nil && !d.Unready() })
+}
+
+// store makes a decision, which may be nil, durable and known.
+func (d *Drainer) store(decided *decision) error {
+	var value []byte
+	if decided != nil {
+		value, _ = json.Marshal(decided) // it has only plain fields
+	}
+	if err := d.n.Store.SetLocals(map[string][]byte{localDrain: value}); err != nil {
+		return err
+	}
+	d.publish(decided)
+	return nil
+}
+
+func (d *Drainer) publish(decided *decision) {
+	d.decision.Store(decided)
+	if d.n.Member != nil {
+		d.n.Member.TellFacts()
+	}
+	d.changed.Notify()
+}
+
+// Run executes the decisions until ctx is done.
+func (d *Drainer) Run(ctx context.Context) error {
+	for ctx.Err() == nil {
+		decided := d.decision.Load()
+		if decided == nil || d.standsIn(ctx, decided) {
+			d.putBack()
+			d.until(ctx, func() bool { return d.decision.Load() != decided || decided != nil && !d.standsIn(ctx, decided) })
+			continue
+		}
+		out, end := context.WithCancel(ctx)
+		var moving sync.WaitGroup
+		moving.Go(func() { d.takeOut(out, decided) })
+		d.until(ctx, func() bool { return d.decision.Load() != decided || d.standsIn(ctx, decided) })
+		end()
+		moving.Wait()
+	}
+	return nil
+}
+
+// until waits for a condition, and reports whether it holds before ctx is done. While the node is not drained, only Drain
+// wakes it.
+func (d *Drainer) until(ctx context.Context, holds func() bool) bool {
+	for ctx.Err() == nil {
+		changed := d.changed.Next()
+		var members <-chan struct{}
+		var again <-chan time.Time
+		if d.decision.Load() != nil {
+			again = time.After(recheck)
+			if d.n.Peers != nil {
+				_, members = d.n.Peers.Gateways()
+			}
+		}
+		if holds() {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-members:
+		case <-again:
+		case <-ctx.Done():
+		}
+	}
+	return false
+}
+
+// putBack undoes takeOut.
+func (d *Drainer) putBack() {
+	drained := d.decision.Load() != nil
+	if d.current().of != nil || d.Unready() {
+		d.n.Logger.Info("the node takes traffic again", "drained", drained)
+		d.n.Leases.DrainAll(false)
+		if d.n.Proxy != nil {
+			d.n.Proxy.WithdrawNotice()
+			d.n.Gateway.WatchArrivals(false)
+		}
+		d.unready.Store(false)
+	}
+	d.report(func(p *progress) { *p = progress{standsIn: drained, failure: p.failure} })
+}

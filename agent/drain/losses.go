@@ -1,0 +1,150 @@
+package drain
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"grapevine/agent/api"
+	"grapevine/agent/drain/floating"
+	"grapevine/agent/kubernetes/controller"
+	"grapevine/gateway"
+	"grapevine/gateway/rollout"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/peer"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
+)
+
+// callAvailability has the id of the node that asks.
+var callAvailability = peer.Post[string, availability]("/node/availability").ToReadOnly().FromReadOnly().Within(3 * time.Second)
+
+// availability is what a node that is being drained needs to know about another one.
+type availability struct {
+	// Stays means that the node is neither drained, nor about to be.
+	Stays    bool         `json:"stays"`
+	Ready    bool         `json:"ready"`
+	Floating []netip.Addr `json:"floating,omitempty"`
+	// Closed means that the node has a local maintenance, during which it stays ready.
+	Closed bool `json:"closed,omitempty"`
+}
+
+// availability responds to callAvailability. If both nodes are about to be drained, the one with the lower id waits for the
+// other's decision. So exactly one of them is refused, if the cluster can spare only one.
+func (d *Drainer) availability(ctx context.Context, asker string) (a availability, err error) {
+	if asker < d.n.ID {
+		_ = sleep.Until(ctx, d.changed.Next, func() bool { return !d.intends.Load() }) // otherwise it doesn't stay
+	}
+	a.Stays = !d.intends.Load() && d.decision.Load() == nil
+	if d.n.Gateway != nil {
+		a.Ready, _ = d.n.Gateway.Ready()
+		a.Closed = slices.ContainsFunc(d.n.Gateway.Table().Maintenance(), func(m gateway.MaintenanceStatus) bool {
+			return m.Scope == gateway.ScopeNode && m.State == gateway.MaintenanceOn
+		})
+		a.Floating, _ = floating.Addresses() // the asker also tries the addresses
+	}
+	return a, nil
+}
+
+// survey describes the cluster without this node.
+type survey struct {
+	members  []api.Member
+	staying  []string // ids
+	anyReady bool
+	floating []netip.Addr
+	closed   []string // the names of the ready nodes with a local maintenance
+	old      []string // the names of the nodes of the previous release
+}
+
+func (d *Drainer) survey(ctx context.Context) survey {
+	s := survey{members: d.n.API.Cluster.Members()}
+	others := xslices.Without(s.members, func(m api.Member) bool { return m.Self || !m.Live() })
+	errs := make([]error, len(others))
+	answers := make([]availability, len(others))
+	peer.Each(others, peer.AllNodes, func(i int, m api.Member) {
+		answers[i], errs[i] = callAvailability.Ask(ctx, d.n.Peers, m.ID, d.n.ID)
+	})
+	for i, m := range others {
+		a := answers[i]
+		if errors.Is(errs[i], peer.ErrUnknownCall) { // it can't be drained
+			a = availability{Stays: true, Ready: !m.NoGateway}
+			s.old = append(s.old, m.Node)
+		}
+		if a.Stays {
+			s.staying = append(s.staying, m.ID)
+			s.anyReady = s.anyReady || a.Ready
+		}
+		if a.Stays && a.Ready && a.Closed {
+			s.closed = append(s.closed, m.Node)
+		}
+		s.floating = append(s.floating, a.Floating...)
+	}
+	return s
+}
+
+func (d *Drainer) isLastReady(s survey) bool { return d.n.Gateway != nil && !s.anyReady }
+
+func (d *Drainer) voters() []string {
+	if d.n.Member == nil {
+		return nil
+	}
+	return d.n.Member.Voters()
+}
+
+// losses returns what the cluster would lose with this host.
+func (d *Drainer) losses(s survey) (losses []string) {
+	if d.isLastReady(s) {
+		losses = append(losses, "no other node is ready")
+	}
+	if d.n.Gateway != nil && len(s.closed) > 0 {
+		losses = append(losses, "its clients may move to a node whose local maintenance refuses them: "+strings.Join(s.closed, ", "))
+	}
+	if voters := d.voters(); slices.Contains(voters, d.n.ID) {
+		left := len(xslices.Without(voters, func(id string) bool { return !slices.Contains(s.staying, id) }))
+		if quorum := len(voters)/2 + 1; left < quorum {
+			losses = append(losses, fmt.Sprintf("%d of %d voters would remain, and the quorum is %d", left, len(voters), quorum))
+		}
+	}
+	if routes := d.servicesOnlyHere(s.staying); len(routes) > 0 {
+		losses = append(losses, "no other node has a usable instance of "+strings.Join(routes, ", "))
+	}
+	view := d.n.Store.View()
+	if canary := rollout.Canary.Read(view); canary != nil && rollout.Includes(canary.Nodes, d.n.ID) {
+		losses = append(losses, "the node serves a canary, which would be aborted")
+	}
+	if controller.Needs(view, d.n.ID, s.staying) {
+		losses = append(losses, "no other node runs the Kubernetes controller")
+	}
+	return append(losses, d.localBackends()...)
+}
+
+// localBackends describes the destinations in use that are at this host's IP addresses, and that a drain can't move, because
+// this node doesn't announce them.
+func (d *Drainer) localBackends() (losses []string) {
+	if d.n.Gateway == nil {
+		return nil
+	}
+	announced := map[string]bool{}
+	for _, i := range d.n.Gateway.Instances() {
+		announced[i.Address] = announced[i.Address] || string(i.Owner) == d.n.ID
+	}
+	own, _ := net.InterfaceAddrs() // moveAddresses reports a failure
+	isOwn := func(host string) bool {
+		ip := net.ParseIP(host)
+		return !ip.IsLoopback() && slices.ContainsFunc(own, func(a net.Addr) bool { return a.(*net.IPNet).IP.Equal(ip) })
+	}
+	for _, c := range d.n.Gateway.Table().Clusters() {
+		for _, backend := range c.Destinations {
+			unused := backend.Use == "no" || backend.Health == "unhealthy"
+			if !unused && !announced[backend.Address] && isOwn(spec.Address(backend.Address).Hostname()) {
+				losses = append(losses, fmt.Sprintf("the backend %s of %s runs on this host, and is not announced here", backend.Address, c.ID))
+			}
+		}
+	}
+	return losses
+}

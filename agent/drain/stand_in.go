@@ -1,0 +1,82 @@
+package drain
+
+import (
+	"context"
+	"net/http"
+	"net/netip"
+	"slices"
+
+	"grapevine/agent/api"
+	"grapevine/internal/base/peer"
+	"grapevine/internal/base/xslices"
+)
+
+// A drain is often forgotten. So a drained node and its instances serve again while nothing else can.
+
+// maxProbed is the number of dead gateways at whose HTTP listeners a drained node looks for signs of life.
+const maxProbed = 8
+
+// otherGateways returns the other gateways that are not drained.
+func (d *Drainer) otherGateways() []api.Member {
+	return xslices.Without(d.n.API.Cluster.Members(), func(m api.Member) bool { return m.Self || m.NoGateway || !m.DrainedSince.IsZero() })
+}
+
+// standsIn reports whether the drained node must serve, because all gateways that are not drained are gone. Once it serves, it
+// goes on until one of them is ready.
+func (d *Drainer) standsIn(ctx context.Context, decided *decision) bool {
+	if decided.Last || d.n.Gateway == nil {
+		return false
+	}
+	others := d.otherGateways()
+	if slices.ContainsFunc(others, api.Member.Live) {
+		return d.current().standsIn && d.isLastReady(d.survey(ctx))
+	}
+	// This node may only have lost its gossip port. It would then serve outdated access rules beside healthy nodes.
+	serves := peer.Map(xslices.First(others, maxProbed), maxProbed, func(m api.Member) bool { return d.answersProbe(ctx, m) })
+	return len(others) > 0 && !slices.Contains(serves, true)
+}
+
+// answersProbe reports whether the HTTP listener of a member responds without saying that it is not ready.
+func (d *Drainer) answersProbe(ctx context.Context, m api.Member) bool {
+	facts, _ := d.n.Peers.Facts(m.ID)
+	listener, err := netip.ParseAddrPort(facts.Addresses["http"])
+	if err != nil || listener.Addr().IsLoopback() {
+		return false
+	}
+	if gossip, err := netip.ParseAddrPort(m.Address); err == nil && listener.Addr().IsUnspecified() {
+		listener = netip.AddrPortFrom(gossip.Addr(), listener.Port())
+	}
+	ctx, cancel := context.WithTimeout(ctx, recheck)
+	defer cancel()
+	request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+listener.String()+"/health/ready", nil) // the URL is valid
+	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
+	if err != nil {
+		return false
+	}
+	defer response.Body.Close()
+	return response.StatusCode != http.StatusServiceUnavailable
+}
+
+// neededServices returns the services of this node that have no usable instance at a node that is not drained. An operator who
+// has forced the drain has accepted their loss, and a node that is out of touch can't know.
+func (d *Drainer) neededServices(decided *decision) []string {
+	if decided.Forced || d.n.Member == nil || !d.n.Member.CaughtUp() || d.isOutOfTouch() {
+		return nil
+	}
+	var staying []string
+	for _, m := range d.n.Member.Members() {
+		if !m.Self && m.Live() && m.DrainedSince.IsZero() {
+			staying = append(staying, m.ID)
+		}
+	}
+	return d.servicesOnlyHere(staying)
+}
+
+func (d *Drainer) isOutOfTouch() bool {
+	return !slices.ContainsFunc(d.n.Member.Members(), func(m api.Member) bool { return !m.Self && m.Live() })
+}
+
+// servicesOnlyHere returns the services of this node of which none of the other nodes has a usable instance.
+func (d *Drainer) servicesOnlyHere(others []string) []string {
+	return slices.DeleteFunc(d.n.Leases.Services(), func(route string) bool { return d.n.API.HasInstanceAt(route, others) })
+}

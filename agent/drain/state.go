@@ -1,0 +1,140 @@
+package drain
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"grapevine/agent/api"
+	"grapevine/agent/kubernetes/controller"
+)
+
+const (
+	// quietFor is how long no request must have arrived before the host can be switched off.
+	quietFor = 2 * time.Second
+	// stateTimeout limits the wait of State for a change.
+	stateTimeout = 3 * time.Second
+)
+
+// progress says how far Run has executed a decision.
+type progress struct {
+	of *decision // nil while the node takes traffic
+	// clients and instances say what these steps wait for, and are empty when they are done.
+	clients, instances string
+	unmoved            []string
+	standsIn           bool
+	failure            string
+}
+
+func (d *Drainer) current() progress {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.progress
+}
+
+func (d *Drainer) report(change func(*progress)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	change(&d.progress)
+	d.changed.Notify()
+}
+
+// awaits records what the clients' move waits for.
+func (d *Drainer) awaits(format string, args ...any) {
+	d.report(func(p *progress) { p.clients = fmt.Sprintf(format, args...) })
+}
+
+// note records something that the drain can't move.
+func (d *Drainer) note(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(d.current().unmoved, text) {
+		d.report(func(p *progress) { p.unmoved = append(slices.Clip(p.unmoved), text) })
+	}
+}
+
+// Noticed reports whether load balancers and clients have had their time to notice that the node is not ready.
+func (d *Drainer) Noticed() bool {
+	p := d.current()
+	return p.of != nil && p.clients == ""
+}
+
+// State implements api.Drainer.
+func (d *Drainer) State(ctx context.Context, seen string) (state api.DrainState) {
+	waiting, cancel := context.WithTimeout(ctx, stateTimeout)
+	defer cancel()
+	d.until(waiting, func() bool {
+		state = d.state(ctx)
+		return state.WaitsFor != seen || state.WaitsFor == ""
+	})
+	return state
+}
+
+// state asks the other nodes again at the end, because one may have failed since the drain began.
+func (d *Drainer) state(ctx context.Context) api.DrainState {
+	decided, p := d.decision.Load(), d.current()
+	if decided == nil {
+		return api.DrainState{Failure: p.failure}
+	}
+	state := api.DrainState{Since: decided.Since, Unmoved: slices.Clip(p.unmoved)}
+	switch {
+	case p.standsIn:
+		state.WaitsFor = "another gateway to become ready"
+	case p.of != decided:
+		state.WaitsFor = "its clients to move"
+	default:
+		state.WaitsFor = cmp.Or(p.clients, p.instances, d.awaitedRequests(decided), d.awaitedDuty())
+	}
+	// A node of the previous release may be the reason for a wait for instances.
+	awaitsInstances := p.clients == "" && p.instances != ""
+	if state.WaitsFor != "" && !awaitsInstances {
+		return state
+	}
+	s := d.survey(ctx)
+	if len(s.old) > 0 {
+		state.Unmoved = append(state.Unmoved, "nodes of the previous release end no streams to this node's instances, leave shared queues with it, and report it as down: "+strings.Join(s.old, ", "))
+	}
+	for _, m := range s.members {
+		mayServe := !m.Live() && !m.IsOff() && !m.NoGateway && m.DrainedSince.IsZero()
+		if mayServe && d.n.Leases.Len() > 0 {
+			state.Unmoved = append(state.Unmoved, "node "+m.Node+" is dead; if it is only cut off, it still uses this node's instances")
+		}
+	}
+	if losses := d.losses(s); decided.Forced {
+		state.Unmoved = append(state.Unmoved, losses...)
+	} else if len(losses) > 0 {
+		state.WaitsFor = cmp.Or(state.WaitsFor, "the cluster: "+strings.Join(losses, "; "))
+	}
+	state.Done = state.WaitsFor == ""
+	return state
+}
+
+// awaitedRequests returns "" if no client uses this node any more.
+func (d *Drainer) awaitedRequests(decided *decision) string {
+	if d.n.Proxy == nil {
+		return ""
+	}
+	before := time.Now()
+	if decided.Last { // new clients keep coming
+		before = decided.Since
+	}
+	switch {
+	case d.n.Proxy.Open(before, nil) > 0:
+		return "the requests in progress"
+	case time.Since(d.n.Gateway.LastArrival()) < quietFor && !decided.Last:
+		return "clients and load balancers to stop sending requests"
+	}
+	return ""
+}
+
+// awaitedDuty returns "" unless the node does work for the cluster that another node is about to take.
+func (d *Drainer) awaitedDuty() string {
+	if len(d.successors()) > 0 {
+		return "another voter to take the leadership"
+	}
+	if controller.MustYield(d.n.Node) {
+		return "another node to run the Kubernetes controller"
+	}
+	return ""
+}

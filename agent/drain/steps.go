@@ -1,0 +1,165 @@
+package drain
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"grapevine/agent/announcing"
+	"grapevine/agent/api"
+	"grapevine/agent/listeners"
+	"grapevine/gateway"
+	"grapevine/gateway/plan"
+	"grapevine/internal/base/peer"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
+	"grapevine/kv"
+)
+
+const (
+	// minGrace is the least time for load balancers to notice. Unlike a stop, a drain is not in a hurry.
+	minGrace = 5 * time.Second
+	// instancesRound is the time after which the gateways are asked anew for all instances.
+	instancesRound = listeners.SpreadSubscriptions + time.Second
+)
+
+// takeOut moves everything to other nodes, and keeps it away until ctx is done.
+func (d *Drainer) takeOut(ctx context.Context, decided *decision) {
+	d.n.Logger.Info("the node is being drained")
+	d.report(func(p *progress) {
+		*p = progress{of: decided, clients: "its clients to move", instances: "the gateways to finish their requests to its instances"}
+	})
+	var steps sync.WaitGroup
+	defer steps.Wait()
+	steps.Go(func() { d.drainInstances(ctx, decided) })
+	steps.Go(func() { d.passLeadership(ctx) })
+	if err := d.moveClients(ctx, decided); err != nil && ctx.Err() == nil {
+		d.fail(decided, err)
+	}
+}
+
+// fail ends a drain, unless an operator has decided anew.
+func (d *Drainer) fail(decided *decision, why error) {
+	d.n.Logger.Error("the drain has failed", "err", why)
+	d.report(func(p *progress) { p.failure = why.Error() })
+	d.deciding.Lock()
+	defer d.deciding.Unlock()
+	if d.decision.Load() != decided {
+		return
+	}
+	if err := d.store(nil); err != nil { // the host needs its address back, whatever the disk does
+		d.n.Logger.Error("the node will be drained again after a restart", "err", err)
+		d.publish(nil)
+	}
+}
+
+// moveClients is the beginning of a stop, without its end: the listeners stay open. Load balancers must notice before
+// subscriptions end, or they would bring the clients back.
+func (d *Drainer) moveClients(ctx context.Context, decided *decision) error {
+	if d.n.Proxy != nil && !d.Unready() && !decided.Last {
+		if err := d.moveAddresses(ctx, decided.Forced); err != nil || ctx.Err() != nil {
+			return err
+		}
+	}
+	d.unready.Store(true)
+	if d.n.Proxy != nil {
+		d.n.Gateway.WatchArrivals(true)
+		d.awaits("load balancers to notice that the node is not ready")
+		d.n.Proxy.GiveNotice(ctx, max(d.n.Grace, minGrace))
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	d.awaits("")
+	if d.n.Proxy != nil {
+		d.n.Proxy.Dismiss(ctx, listeners.SpreadSubscriptions)
+	}
+	return nil
+}
+
+// drainInstances keeps requests away from the instances of this node until ctx is done, except while their service needs them.
+func (d *Drainer) drainInstances(ctx context.Context, decided *decision) {
+	for ctx.Err() == nil {
+		needed := d.neededServices(decided)
+		d.n.Leases.DrainAll(true, needed...)
+		waitsFor := "another node to have a usable instance of " + strings.Join(needed, ", ")
+		if len(needed) == 0 {
+			waitsFor = d.awaitUnused(ctx)
+		}
+		d.report(func(p *progress) { p.instances = waitsFor })
+		if waitsFor == "" || len(needed) > 0 {
+			d.until(ctx, func() bool { return !slices.Equal(needed, d.neededServices(decided)) })
+		}
+	}
+}
+
+// awaitUnused waits for one round until no gateway uses an instance of this node. It returns what is still missing, or "".
+func (d *Drainer) awaitUnused(ctx context.Context) string {
+	var ending sync.WaitGroup
+	defer ending.Wait()
+	round, end := context.WithTimeout(ctx, instancesRound)
+	defer end()
+	ending.Go(func() { d.endStreamsEverywhere(round) })
+	instance, stragglers := d.n.Leases.InUse(round)
+	if instance == "" {
+		return ""
+	}
+	users := xslices.Map(stragglers, func(s announcing.Straggler) string { return s.Node })
+	name := strings.TrimPrefix(string(instance), plan.InstancePrefix)
+	return fmt.Sprintf("%s to finish the requests and streams to the instance %s", strings.Join(users, ", "), name)
+}
+
+// callEndStreams has the id of a drained node.
+var callEndStreams = peer.Post[string, peer.None]("/node/drain/streams").ToReadOnly().FromReadOnly()
+
+func (d *Drainer) endStreamsEverywhere(ctx context.Context) {
+	peer.Each(d.n.API.Cluster.Members(), peer.AllNodes, func(_ int, m api.Member) {
+		if m.Self {
+			_, _ = d.endStreams(ctx, m.ID) // it never fails
+		} else if m.Live() && !m.NoGateway {
+			_, _ = callEndStreams.Ask(ctx, d.n.Peers, m.ID, d.n.ID) // InUse names a gateway whose streams remain
+		}
+	})
+}
+
+// endStreams ends this gateway's subscriptions to the instances of a drained node, for one round. It doesn't trust the caller,
+// which may be a read-only edge.
+func (d *Drainer) endStreams(ctx context.Context, node string) (peer.None, error) {
+	ctx, cancel := context.WithTimeout(ctx, instancesRound)
+	defer cancel()
+	isDrained := func() bool { return d.n.IsDrained(node) }
+	if d.n.Proxy != nil && (node == d.n.ID || sleep.Until(ctx, d.n.Store.NodesChanged, isDrained) == nil) {
+		gateway.EndSubscriptions(ctx, d.n.Gateway.ToDraining(d.n.Proxy, kv.OwnerID(node)), listeners.SpreadSubscriptions)
+	}
+	return peer.None{}, nil
+}
+
+// passLeadership gives the leadership away whenever this node has it, until ctx is done.
+func (d *Drainer) passLeadership(ctx context.Context) {
+	d.until(ctx, func() bool {
+		for _, successor := range d.successors() {
+			if _, err := d.n.Member.TransferLeadership(ctx, successor); err == nil { // State says if the node still leads
+				break
+			}
+		}
+		return false
+	})
+}
+
+// successors returns the ids of the voters that could take the leadership, or none if this node doesn't lead.
+func (d *Drainer) successors() (ids []string) {
+	if d.n.Member == nil || !d.n.Member.Leads() {
+		return nil
+	}
+	voters := d.voters()
+	for _, m := range d.n.Member.Members() {
+		canLead := slices.Contains(voters, m.ID) && m.Status == api.StatusAlive
+		if canLead && m.DrainedSince.IsZero() {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}

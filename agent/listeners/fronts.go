@@ -1,0 +1,67 @@
+package listeners
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"time"
+
+	"grapevine/agent/listeners/named"
+	"grapevine/gateway"
+	"grapevine/gateway/http1"
+	"grapevine/gateway/http3"
+	"grapevine/internal/base/peer"
+	"grapevine/internal/base/xslices"
+)
+
+// fronts combines the proxy's servers. Each method applies to all of them.
+type fronts struct {
+	tcp   *http1.Server
+	udp   *http3.Server // nil without HTTP/3
+	named *named.Set    // may be nil
+}
+
+type stopper interface {
+	Shutdown(ctx context.Context) error
+	gateway.Recaller
+}
+
+type front interface {
+	stopper
+	Close() error
+	Dismiss()
+	Open(before time.Time, at []netip.Addr) int
+}
+
+func (f fronts) closeAfterResponses() {
+	f.tcp.CloseAfterResponses()
+	f.named.CloseAfterResponses()
+}
+
+func (f fronts) tcpConnections() int { return f.tcp.Connections() + f.named.Connections() }
+
+func (f fronts) all() []front {
+	all := []front{f.tcp}
+	if f.udp != nil {
+		all = append(all, f.udp)
+	}
+	if f.named != nil {
+		all = append(all, f.named)
+	}
+	return all
+}
+
+func (f fronts) Recall(match func(by any, client netip.Addr) bool) (n int) {
+	for _, server := range f.all() {
+		n += server.Recall(match)
+	}
+	return n
+}
+
+func (f fronts) Shutdown(ctx context.Context) error {
+	return errors.Join(peer.Map(f.all(), len(f.all()), func(server front) error { return server.Shutdown(ctx) })...)
+}
+
+func (f fronts) Close() (err error) {
+	return errors.Join(xslices.Map(f.all(), front.Close)...)
+}

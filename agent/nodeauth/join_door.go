@@ -1,0 +1,291 @@
+package nodeauth
+
+import (
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"time"
+
+	"grapevine/internal/base/panics"
+	"grapevine/internal/base/sleep/pace"
+	"grapevine/internal/base/xslices"
+)
+
+const (
+	// maxJoins is the maximum number of concurrent joins; other nodes are told to retry.
+	maxJoins = 64
+	// joinTimeout is the time limit of a join, including the voters' agreement.
+	joinTimeout = 20 * time.Second
+	// maxSkew is the maximum difference between the clocks of a new node and a voter. New certificates are
+	// backdated by more.
+	maxSkew = backdate / 2
+)
+
+// DoorOptions configure a Door. Self and Token are required.
+type DoorOptions struct {
+	Self *Identity
+	// Token returns the record of a token from this node's store.
+	Token func(id string) (TokenRecord, bool)
+	// Use records a use of a token with the voters' agreement. It stores the result of TokenRecord.UseBy for the
+	// newest record, in a transaction that fails if the record has changed or was deleted, and then retries. It
+	// is called only if NeedsQuorum returns true.
+	Use func(ctx context.Context, id, node string, key PublicKey) error
+	// Holder returns the key of a known node, so that no other node can take over its id; nil: no node is known.
+	Holder func(node string) (PublicKey, bool)
+	// Check may refuse a request that has a valid token, before the token's use is counted; nil: none is refused.
+	Check func(*JoinRequest) *Refusal
+	// Seeds returns addresses of members, and Voters those of voters; each may be nil.
+	Seeds, Voters func() []string
+	// Forward sends a request to a voter if this node is an edge, using Dial with gv-join/1 and AskToJoin. nil:
+	// not possible.
+	Forward func(context.Context, *JoinRequest) (*JoinAnswer, error)
+	Logger  *slog.Logger // nil: none
+}
+
+// Door admits new nodes, and renews the certificates of members.
+type Door struct {
+	DoorOptions
+	under chan struct{} // semaphore for concurrent joins
+	told  pace.Warnings
+}
+
+// NewDoor returns a Door.
+func NewDoor(o DoorOptions) *Door {
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	return &Door{DoorOptions: o, under: make(chan struct{}, maxJoins)}
+}
+
+// Handler serves the join and renewal requests, on gv-join/1 for new nodes and on gv-peer/1 for members.
+func (d *Door) Handler() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("POST "+JoinPath, d.join)
+	mux.HandleFunc("POST "+VotersPath, d.voters)
+	mux.HandleFunc("POST "+RenewPath, d.renew)
+	return mux
+}
+
+// Server returns a JoinServer with the Door's Handler.
+func (d *Door) Server() *http.Server { return JoinServer(d.Handler()) }
+
+// JoinServer returns an HTTP server for gv-join/1. Anyone may connect to it, so its limits are low.
+func JoinServer(handler http.Handler) *http.Server {
+	return &http.Server{
+		Handler:           panics.Watch(handler),
+		ReadHeaderTimeout: 5 * time.Second,
+		ReadTimeout:       10 * time.Second,
+		WriteTimeout:      joinTimeout + 10*time.Second,
+		IdleTimeout:       5 * time.Second,
+		MaxHeaderBytes:    8 << 10,
+		ConnContext:       ConnContext,
+		ErrorLog:          slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug), // strangers must not fill the log
+	}
+}
+
+func (d *Door) join(w http.ResponseWriter, r *http.Request) {
+	request := new(JoinRequest)
+	err := readBody(w, r, request)
+	var answer *JoinAnswer
+	if err == nil {
+		answer, err = d.decide(r.Context(), request)
+	}
+	if err == nil {
+		answer.Observed = remoteHost(r)
+		d.Logger.Info("node admitted", "admitted", request.Node, "role", request.Role, "token", request.Secret.id(),
+			"address", request.Address, "observed", answer.Observed, "version", shortened(request.Version))
+	} else if others, may := d.told.Allow(); may {
+		d.Logger.Warn("join refused", "others", others, "asking", shortened(request.Node), "reason", refusalOf(err).Reason, "from", r.RemoteAddr, "err", err)
+	}
+	reply(w, answer, err)
+}
+
+func (d *Door) decide(ctx context.Context, request *JoinRequest) (*JoinAnswer, error) {
+	select {
+	case d.under <- struct{}{}:
+		defer func() { <-d.under }()
+	default:
+		return nil, refuse(ReasonBusy, "%d nodes are joining through this one; try again", maxJoins)
+	}
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	defer cancel()
+	if err := d.checkRequest(request); err != nil {
+		return nil, err
+	}
+	authority := d.Self.Authority()
+	if authority == nil {
+		return d.forward(ctx, request)
+	}
+	record, err := d.checkToken(request)
+	if err != nil {
+		return nil, err
+	}
+	key, err := d.checkKey(request)
+	if err != nil {
+		return nil, err
+	}
+	if d.Check != nil {
+		if refusal := d.Check(request); refusal != nil {
+			return nil, refusal
+		}
+	}
+	if err := d.use(ctx, record, request.Node, key); err != nil {
+		return nil, err
+	}
+	return d.admit(authority, request, key)
+}
+
+// checkRequest checks what doesn't depend on the token.
+func (d *Door) checkRequest(request *JoinRequest) error {
+	if err := CheckNodeID(request.Node); err != nil {
+		return refuse(ReasonRequest, "%v", err)
+	}
+	if _, err := ParseRole(string(request.Role)); err != nil {
+		return refuse(ReasonRequest, "%v", err)
+	}
+	if len(request.Version) > 100 || request.Address != "" && checkSeed(request.Address) != nil {
+		return refuse(ReasonRequest, "version %q, address %q: want at most 100 bytes, and host:port or nothing", shortened(request.Version), shortened(request.Address))
+	}
+	if id := d.Self.Cluster().ID(); request.Cluster != id {
+		return refuse(ReasonCluster, "the join token is for cluster %s, but this node belongs to cluster %s", request.Cluster, id)
+	}
+	if d.Self.denied(request.Node) {
+		return refuse(ReasonRevoked, "node %s was revoked; it can return only with a new id, that is, with a new data directory", request.Node)
+	}
+	return nil
+}
+
+func (d *Door) checkToken(request *JoinRequest) (TokenRecord, error) {
+	id := request.Secret.id()
+	record, known := d.Token(id)
+	if !known || !record.matches(request.Secret) {
+		return TokenRecord{}, refuse(ReasonUnknown, "join token %s: is unknown; it was revoked, or is so new that this node has not received it yet", id)
+	}
+	if request.Role == Voter && record.Role != Voter {
+		return TokenRecord{}, refuse(ReasonRole, "join token %s: is for edges, but node %s wants to be a voter; join as an edge, or with a token for voters", id, request.Node)
+	}
+	if !record.Role.includes(request.Role) {
+		return TokenRecord{}, refuse(ReasonRole, "join token %s: is for the role %s, but node %s wants the role %s", id, record.Role, request.Node, request.Role)
+	}
+	now := d.Self.time()
+	if record.State(now) == TokenExpired {
+		return TokenRecord{}, refuse(ReasonExpired, "join token %s: expired at %s; agent token join prints a new one", id, record.Expires.Format(time.RFC3339))
+	}
+	if skew := request.Time.Sub(now); skew.Abs() > maxSkew {
+		return TokenRecord{}, refuse(ReasonClock, "the clock of node %s shows %s, but the clock of this voter shows %s; correct them (they may differ by at most %s)",
+			request.Node, request.Time.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339), maxSkew)
+	}
+	return record, nil
+}
+
+// checkKey ensures that no node gets the id of another one.
+func (d *Door) checkKey(request *JoinRequest) (PublicKey, error) {
+	public, err := requestKey(request.Request)
+	if err != nil {
+		return PublicKey{}, refuse(ReasonRequest, "%v", err)
+	}
+	key := PublicKey(public)
+	holder, known := PublicKey{}, false
+	if self := d.Self.Self(); self.Node == request.Node {
+		holder, known = self.Key, true
+	} else if d.Holder != nil {
+		holder, known = d.Holder(request.Node)
+	}
+	if known && holder != key {
+		return PublicKey{}, refuse(ReasonTaken, "node id %s: belongs to a member with a different key; a node that lost its key needs a new id, that is, a new data directory", request.Node)
+	}
+	return key, nil
+}
+
+func (d *Door) use(ctx context.Context, record TokenRecord, node string, key PublicKey) error {
+	if !record.NeedsQuorum() {
+		return nil
+	}
+	if _, _, err := record.UseBy(node, key, d.Self.time()); err != nil {
+		return err
+	}
+	if d.Use == nil {
+		return refuse(ReasonNoQuorum, "join token %s: the voters have to agree on its use, but can't be reached", record.ID)
+	}
+	err := d.Use(ctx, record.ID, node, key)
+	if err == nil || errors.As(err, new(*Refusal)) {
+		return err
+	}
+	return refuse(ReasonNoQuorum, "join token %s: the voters did not agree on its use: %v; unlimited tokens for edges need no agreement", record.ID, err)
+}
+
+func (d *Door) admit(authority *Authority, request *JoinRequest, key PublicKey) (*JoinAnswer, error) {
+	certificate, err := authority.issue(request.Node, request.Role, ed25519.PublicKey(key[:]), d.Self.time())
+	if err != nil {
+		return nil, err
+	}
+	answer := &JoinAnswer{
+		CA: authority.cluster.ca.Raw, Certificate: certificate,
+		GossipKeys: d.Self.GossipKeys(), Seeds: bounded(d.Seeds),
+	}
+	if request.Role == Voter {
+		answer.CAKey, answer.VoterKey = authority.caKey.Seed(), authority.voterKey.Seed()
+	}
+	return answer, nil
+}
+
+// forward lets a voter decide. It is never used for voters' tokens: this node must see neither the token nor the
+// keys in the response.
+func (d *Door) forward(ctx context.Context, request *JoinRequest) (*JoinAnswer, error) {
+	if request.Role == Voter {
+		return nil, refuse(ReasonVoter, "node %s is an edge: to become a voter, join through a voter", d.Self.Node())
+	}
+	if d.Forward == nil || request.Forwarded {
+		return nil, refuse(ReasonVoter, "node %s is an edge, and knows no voter", d.Self.Node())
+	}
+	passed := *request
+	passed.Forwarded = true
+	answer, err := d.Forward(ctx, &passed)
+	if err == nil || errors.As(err, new(*Refusal)) {
+		return answer, err
+	}
+	return nil, refuse(ReasonVoter, "node %s is an edge, and could not reach a voter: %v", d.Self.Node(), err)
+}
+
+// voters returns the addresses of voters to the holder of a token that this node must not see.
+func (d *Door) voters(w http.ResponseWriter, r *http.Request) {
+	var request votersRequest
+	if err := readBody(w, r, &request); err != nil {
+		reply(w, nil, err)
+		return
+	}
+	record, known := d.Token(request.Token)
+	if !known || record.Role != Voter && !d.Self.Role().ReadOnly() || record.State(d.Self.time()) == TokenExpired {
+		reply(w, nil, refuse(ReasonUnknown, "join token %s: is not a valid token for voters on this node", shortened(request.Token)))
+		return
+	}
+	reply(w, votersAnswer{bounded(d.Voters)}, nil)
+}
+
+// refusalOf returns the *Refusal in err. Strangers learn no details of other errors.
+func refusalOf(err error) *Refusal {
+	var refusal *Refusal
+	if errors.As(err, &refusal) {
+		return refusal
+	}
+	return refuse(ReasonFault, "internal error on the voter; see its log")
+}
+
+func bounded(addresses func() []string) []string {
+	if addresses == nil {
+		return []string{}
+	}
+	list := xslices.Without(addresses(), func(a string) bool { return checkSeed(a) != nil })
+	return xslices.First(list, maxAnswerSeeds)
+}
+
+func remoteHost(r *http.Request) string {
+	host, _, err := net.SplitHostPort(r.RemoteAddr)
+	if err != nil {
+		return ""
+	}
+	return strings.TrimPrefix(host, "::ffff:")
+}

@@ -1,0 +1,89 @@
+package operation
+
+import (
+	"iter"
+	"strings"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/rollout"
+	"grapevine/internal/base/xslices"
+	"grapevine/kv"
+)
+
+// This file defines what a request's token owns. A request without prefixes owns everything.
+
+// Owns reports whether the request may use a key, or all keys under a prefix. These are the keys under its token's
+// prefixes and, for a team, the maintenances of its clusters.
+func (c *Call) Owns(key string) bool {
+	scope := c.Scope()
+	if scope.Covers(key) {
+		return true
+	}
+	cluster, maintains := scope.Maintains(key)
+	return maintains && c.OwnsCluster(cluster)
+}
+
+// OwnsRoute is Owns for the route with an id, also if it comes from a file or an announcement.
+func (c *Call) OwnsRoute(id string) bool {
+	return !c.Scope().Limited() || (id != "" && c.Owns(plan.RoutePrefix+id))
+}
+
+// OwnsCluster is Owns for the keys that define a cluster. That is a route's key for the backends of the route.
+func (c *Call) OwnsCluster(id string) bool {
+	if !c.Scope().Limited() {
+		return true
+	}
+	if id == "" {
+		return false
+	}
+	if table := c.Node.Table(); table != nil {
+		return table.OwnsCluster(id, c.Owns)
+	}
+	view := c.Node.View()
+	_, isNamed := view.Get(kv.Key(plan.ClusterPrefix + id))
+	_, isRoute := view.Get(kv.Key(plan.RoutePrefix + id))
+	return (c.Owns(plan.ClusterPrefix+id) && (isNamed || !isRoute)) || (c.Owns(plan.RoutePrefix+id) && !isNamed)
+}
+
+// Sees is Owns for reading. A team also sees the values that a canary or an undo has for its keys.
+func (c *Call) Sees(key kv.Key) bool {
+	if c.Owns(string(key)) {
+		return true
+	}
+	changed, _ := rollout.Owns(key)
+	return changed != "" && c.Scope().IsTeam() && c.Owns(string(changed))
+}
+
+// SeesSome reports whether the request may see any key under a prefix.
+func (c *Call) SeesSome(prefix string) bool {
+	return c.Sees(kv.Key(prefix)) || c.Scope().Overlaps(prefix)
+}
+
+// Seen yields the entries that the request may see.
+func (c *Call) Seen(entries iter.Seq[kv.Entry]) iter.Seq[kv.Entry] {
+	return func(yield func(kv.Entry) bool) {
+		for e := range entries {
+			if c.Sees(e.Key) && !yield(e) {
+				return
+			}
+		}
+	}
+}
+
+// Only returns the elements of a list that keep accepts. It doesn't change the list, and returns nil only for nil.
+func Only[T any](list []T, keep func(T) bool) []T {
+	return xslices.Without(list, func(element T) bool { return !keep(element) })
+}
+
+// CoversRoute returns an error unless the request owns a route.
+func (c *Call) CoversRoute(id string) error {
+	return c.Covers(plan.RoutePrefix + strings.ToLower(id))
+}
+
+// CoversCluster returns an error unless the request owns a cluster. It doesn't reveal whether the cluster exists.
+func (c *Call) CoversCluster(id string) error {
+	if c.OwnsCluster(strings.ToLower(id)) {
+		return nil
+	}
+	return c.Limited("it can't be used for the cluster %.80q", id)
+}

@@ -1,0 +1,87 @@
+package review
+
+import (
+	"context"
+	"sync"
+
+	"grapevine/agent/service"
+	"grapevine/gateway"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/notify"
+	"grapevine/internal/base/peer"
+	"grapevine/kv"
+)
+
+var call = peer.Post[Question, Answer]("/node/review").ToReadOnly()
+
+// NewOthers returns the way to the nodes with other files, or nil if the node is in no cluster.
+func NewOthers(n *service.Node) *Others {
+	if n.Peers == nil {
+		return nil
+	}
+	ask := func(ctx context.Context, node kv.OwnerID, q Question) (Answer, error) {
+		return call.Ask(ctx, n.Peers, string(node), q)
+	}
+	return &Others{ID: kv.OwnerID(n.ID), NoGateway: n.Gateway == nil, Ask: ask, Departed: new(Departures), Removed: n.Peers.Removed, Gateways: func() map[kv.OwnerID]string {
+		names := map[kv.OwnerID]string{}
+		nodes, _ := n.Peers.Gateways()
+		for id, name := range nodes {
+			names[kv.OwnerID(id)] = name
+		}
+		return names
+	}}
+}
+
+// Service tells other nodes which files this one has, and what a write would do together with them. A node without a
+// gateway has no table, and only remembers the files of the others. o may be nil.
+func (o *Others) Service(n *service.Node) service.Service {
+	if o == nil {
+		return service.Service{}
+	}
+	call.Serve(n.Router, func(ctx context.Context, q Question) (Answer, error) {
+		return Of(n.Gateway).Answer(ctx, n.Store.View(), q)
+	})
+	swapped := make(chan struct{}, 1)
+	return service.Service{
+		Run: func(ctx context.Context) error {
+			var following sync.WaitGroup
+			defer following.Wait()
+			ctx, stop := context.WithCancel(ctx)
+			defer stop()
+			following.Go(func() { o.Departed.Follow(ctx, n.Store) })
+			return tellFiles(ctx, n, swapped)
+		},
+		OnTable: func(*gateway.Table) {
+			notify.Wake(swapped)
+		},
+	}
+}
+
+// tellFiles keeps the digest of the node's files up to date, until ctx is done.
+func tellFiles(ctx context.Context, n *service.Node, swapped <-chan struct{}) error {
+	own, err := n.Store.Own(kv.OwnerID(n.ID))
+	if err != nil {
+		return err
+	}
+	key := kv.Key(FilesPrefix + n.ID)
+	for told := (*spec.File)(nil); ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-swapped:
+		}
+		file := n.Gateway.Table().Static()
+		if file == told {
+			continue
+		}
+		told = file
+		if digest := Digest(file); digest == "" {
+			err = own.Withdraw(key)
+		} else {
+			err = own.Put(key, []byte(digest))
+		}
+		if err != nil {
+			n.Logger.Error("can't tell other nodes about the files: their writes are not compared with them", "err", err)
+		}
+	}
+}

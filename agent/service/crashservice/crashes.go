@@ -1,0 +1,115 @@
+// Package crashservice keeps the recent crashes of the instances that are announced at this node. Each one is an event, and
+// repeated ones are an alarm.
+package crashservice
+
+import (
+	"crypto/rand"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"grapevine/agent/announcing"
+	"grapevine/agent/events"
+	"grapevine/agent/service"
+	"grapevine/agent/service/maintenanceservice"
+	"grapevine/gateway"
+	"grapevine/internal/base/finding"
+)
+
+const (
+	// A service crashes repeatedly if it has done so manyCrashes times within window.
+	manyCrashes = 3
+	window      = 10 * time.Minute
+	// reconnectWithin is how long a process that has only lost its connection may need to announce itself again.
+	reconnectWithin = 5 * time.Second
+	// maxCrashes limits the list. The oldest crash is dropped first.
+	maxCrashes = 100
+)
+
+// Crashes is the list of recent crashes. It is safe for concurrent use.
+type Crashes struct {
+	node *service.Node
+
+	mu   sync.Mutex // guards list
+	list []crash    // the oldest first
+}
+
+type crash struct {
+	announcing.Crash
+	id            string
+	at            time.Time
+	certain       bool // the process has not returned
+	inMaintenance bool
+}
+
+// New returns an empty list.
+func New(n *service.Node) *Crashes { return &Crashes{node: n} }
+
+// Add implements announcing.Options.OnCrash.
+func (c *Crashes) Add(what announcing.Crash) {
+	added := crash{Crash: what, id: strings.ToLower(rand.Text()), at: time.Now(), certain: what.ExitStatus != nil, inMaintenance: c.isInMaintenance(what.Route)}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.list = append(c.list, added)
+	c.list = c.list[max(0, len(c.list)-maxCrashes):]
+}
+
+func (c *Crashes) isInMaintenance(route string) bool {
+	var table *gateway.Table
+	if c.node.Gateway != nil {
+		table = c.node.Gateway.Table()
+	}
+	return maintenanceservice.Applies(route, c.node.Store.View(), table, c.node.Clock.Now())
+}
+
+// recent returns the crashes within window that are certain.
+func (c *Crashes) recent() (certain []crash) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.list = slices.DeleteFunc(c.list, func(one crash) bool {
+		return time.Since(one.at) > window || (!one.certain && one.Survived(c.node.Store.View()))
+	})
+	for i := range c.list {
+		one := &c.list[i]
+		one.certain = one.certain || time.Since(one.at) >= reconnectWithin
+		if one.certain {
+			certain = append(certain, *one)
+		}
+	}
+	return certain
+}
+
+// Events implements events.Options.Crashes.
+func (c *Crashes) Events() (list []events.Crash) {
+	for _, one := range c.recent() {
+		list = append(list, events.Crash{ID: one.id, Cluster: one.Route, Instance: one.Instance, Address: string(one.Address), Reason: one.reason()})
+	}
+	return list
+}
+
+func (c crash) reason() string {
+	if c.ExitStatus == nil {
+		return "its connection has ended without a drain"
+	}
+	return fmt.Sprintf("exit status %d", *c.ExitStatus)
+}
+
+// Alarms returns one for each service that crashes repeatedly outside its maintenances.
+func (c *Crashes) Alarms() (alarms finding.Alarms) {
+	byRoute := map[string][]crash{}
+	for _, one := range c.recent() {
+		if !one.inMaintenance {
+			byRoute[one.Route] = append(byRoute[one.Route], one)
+		}
+	}
+	for _, route := range slices.Sorted(maps.Keys(byRoute)) {
+		if list := byRoute[route]; len(list) >= manyCrashes {
+			const text = "instances of service %s have crashed %d times in the last 10 minutes (last: %s)"
+			alarms.Add(finding.ServiceCrashing, text, route, len(list), list[len(list)-1].reason()).Subject = route
+		}
+	}
+	return alarms
+}

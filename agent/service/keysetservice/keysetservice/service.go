@@ -1,0 +1,63 @@
+// Package keysetservice connects the manager of package jwks to a node and its cluster.
+package keysetservice
+
+import (
+	"context"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"grapevine/agent/service"
+	"grapevine/agent/service/keysetservice"
+	"grapevine/internal/base/finding"
+	"grapevine/internal/base/peer"
+)
+
+// Call asks the leader about keys. The provider decides the result, so read-only edges may make it.
+var Call = peer.Post[keysetservice.Question, keysetservice.Answer]("/node/keyset").OfLeader().FromReadOnly()
+
+// New returns the service that keeps the public keys of token issuers up to date, and its manager.
+func New(n *service.Node) (*keysetservice.Manager, service.Service) {
+	o := keysetservice.Options{Name: n.Name, Store: n.Store, Gateway: n.Gateway, Propose: n.Propose, Clock: n.Clock, Logger: n.Logger}
+	if n.Cluster != nil {
+		o.Cluster = cluster{n.Cluster, n.Peers}
+	}
+	m := keysetservice.New(o)
+	Call.Serve(n.Router, m.Answer)
+	return m, service.Service{Run: m.Run, Alarms: func() finding.Alarms { return alarms(m) }, Metrics: []prometheus.Collector{keyMetrics{m}}}
+}
+
+// cluster implements jwks.Cluster.
+type cluster struct {
+	service.Cluster
+	peers peer.Cluster
+}
+
+func (c cluster) AskKeys(ctx context.Context, q keysetservice.Question) (keysetservice.Answer, error) {
+	return Call.AskLeader(ctx, c.peers, q)
+}
+
+// alarms describes the providers whose keys can't be fetched.
+func alarms(m *keysetservice.Manager) (alarms finding.Alarms) {
+	for _, p := range m.Problems() {
+		f := alarms.Add(finding.ProviderFailing, "provider %s: its keys can't be fetched since %s: %s", p.Provider, p.Since.Format(time.RFC3339), p.Error)
+		f.Subject, f.Since = p.Provider, p.Since
+	}
+	return alarms
+}
+
+// keyMetrics collects the metrics about the keys of token issuers.
+type keyMetrics struct{ manager *keysetservice.Manager }
+
+var failingKeys = prometheus.NewDesc("grapevine_provider_keys_failing_seconds",
+	"How long the public keys of a provider in gateway/config/auth can't be fetched. There is no series for a provider without problems. `agent status` has the reasons.", []string{"provider"}, nil)
+
+// Describe implements prometheus.Collector.
+func (keyMetrics) Describe(to chan<- *prometheus.Desc) { to <- failingKeys }
+
+// Collect implements prometheus.Collector.
+func (m keyMetrics) Collect(to chan<- prometheus.Metric) {
+	for _, p := range m.manager.Problems() {
+		to <- prometheus.MustNewConstMetric(failingKeys, prometheus.GaugeValue, time.Since(p.Since).Seconds(), p.Provider)
+	}
+}

@@ -1,0 +1,72 @@
+// Package diskservice reports a disk that fails or hangs, and lets the store write again when that has passed.
+package diskservice
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"grapevine/agent/service"
+	"grapevine/internal/base/finding"
+	"grapevine/internal/base/sleep"
+)
+
+const (
+	checkEvery = time.Second
+	// maxRepairPause limits the pause between two attempts, each of which may write the whole store.
+	maxRepairPause = 16 * time.Second
+)
+
+// New returns the service of any node, also of one without Raft.
+func New(n *service.Node) service.Service {
+	disk := n.Store.Disk()
+	failing := func() float64 {
+		if disk.Problem() == nil {
+			return 0
+		}
+		return 1
+	}
+	return service.Service{
+		Run: func(ctx context.Context) error {
+			var tasks sync.WaitGroup
+			tasks.Go(func() { repair(ctx, n) }) // it hangs with the disk
+			logChanges(ctx, n)
+			tasks.Wait()
+			return nil
+		},
+		Alarms: func() (alarms finding.Alarms) {
+			if err := disk.Problem(); err != nil {
+				alarms.Add(finding.DiskFailing, "this node can't write to its disk, and keeps changes only in memory: %v", err)
+			}
+			return alarms
+		},
+		Metrics: []prometheus.Collector{
+			service.Gauge("grapevine_disk_failing", "1 if writes to this node's data directory fail or hang, else 0.", failing),
+		},
+	}
+}
+
+func repair(ctx context.Context, n *service.Node) {
+	pause := sleep.Backoff{Least: checkEvery, Most: maxRepairPause}
+	for sleep.For(ctx, pause.Next()) {
+		if n.Store.Repair() == nil { // the alarms have the errors
+			pause.Reset()
+		}
+	}
+}
+
+func logChanges(ctx context.Context, n *service.Node) {
+	wasFailing := false
+	for sleep.For(ctx, checkEvery) {
+		err := n.Store.Disk().Problem()
+		switch {
+		case err != nil && !wasFailing:
+			n.Logger.Error("the disk fails: changes are kept in memory", "err", err)
+		case err == nil && wasFailing:
+			n.Logger.Info("the disk works again")
+		}
+		wasFailing = err != nil
+	}
+}

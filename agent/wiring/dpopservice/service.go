@@ -1,0 +1,40 @@
+// Package dpopservice lets a node spend a DPoP proof on the node that has issued its nonce.
+package dpopservice
+
+import (
+	"context"
+	"time"
+
+	"grapevine/agent/service"
+	"grapevine/gateway/auth/dpop"
+	"grapevine/internal/base/peer"
+)
+
+// A client waits for this call, and only needs another nonce if it fails.
+var call = peer.Post[dpop.Use, dpop.Verdict]("/node/proof").FromReadOnly().Within(time.Second)
+
+// Connect joins the ledger of a node's gateway to those of its cluster.
+func Connect(n *service.Node) {
+	if n.Peers == nil {
+		return
+	}
+	ledger := n.Gateway.Proofs()
+	call.Serve(n.Router, func(_ context.Context, u dpop.Use) (dpop.Verdict, error) { return ledger.Record(u), nil })
+	ledger.Join(&dpop.Cluster{Self: n.ID, Ask: func(ctx context.Context, node string, u dpop.Use) dpop.Verdict {
+		// A compromised read-only edge could accept a proof twice, so only other read-only edges believe it.
+		member, known := n.Peers.Member(node)
+		if !known || !member.Alive || (member.ReadOnly && !n.ReadOnly()) {
+			return dpop.Unknown
+		}
+		spend := call
+		if n.ReadOnly() {
+			spend = call.ToReadOnly()
+		}
+		verdict, err := spend.Ask(ctx, n.Peers, node, u)
+		if err != nil {
+			n.Logger.Debug("the node of a DPoP nonce did not answer", "peer", member.Name, "err", err)
+			return dpop.Unknown
+		}
+		return verdict
+	}})
+}

@@ -1,0 +1,90 @@
+// Package queueservice connects the queues of a node to the other nodes of its cluster.
+package queueservice
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"grapevine/agent/service"
+	"grapevine/gateway/upstream/queue"
+	"grapevine/internal/base/peer"
+	"grapevine/internal/base/xslices"
+)
+
+// Read-only edges take places, but own no queue.
+var stream = peer.NewStream("/node/queues").FromReadOnly()
+
+// recheck is the time between two looks at the nodes while some are absent. That can change
+// without a signal.
+const recheck = time.Second
+
+// New returns the service. A node without a gateway has no queues, but owns those of others.
+func New(n *service.Node) service.Service {
+	if n.Peers == nil {
+		return service.Service{}
+	}
+	queues := queue.NewSet(n.Logger)
+	if n.Gateway != nil {
+		queues = n.Gateway.Queues()
+	}
+	queues.Connect(func(ctx context.Context, node string) (io.ReadWriteCloser, error) {
+		return stream.Open(ctx, n.Peers, node)
+	})
+	stream.Serve(n.Router, queues.Serve)
+	facts := n.Store.NodesChanged()
+	changed, unsettled := look(n, queues)
+	return service.Service{Run: func(ctx context.Context) error {
+		defer queues.Close()
+		for ctx.Err() == nil {
+			var again <-chan time.Time
+			if unsettled {
+				again = time.After(recheck)
+			}
+			select {
+			case <-changed:
+			case <-facts:
+			case <-again:
+			case <-ctx.Done():
+			}
+			facts = n.Store.NodesChanged()
+			changed, unsettled = look(n, queues)
+		}
+		return nil
+	}}
+}
+
+// look tells the queues about the nodes. changed is closed when they may have changed.
+func look(n *service.Node, queues *queue.Set) (changed <-chan struct{}, unsettled bool) {
+	gateways, changed := n.Peers.Gateways()
+	absent, cutOff := n.Peers.Absent()
+	unsettled = len(absent) > 0 || cutOff
+	v := queue.View{Self: n.ID, Gateways: len(gateways) + len(absent)}
+	for m := range n.Peers.Members() {
+		if !m.Alive || m.ReadOnly || cutOff {
+			continue
+		}
+		v.Owners = append(v.Owners, queue.Node{ID: m.ID, Name: m.Name, Region: m.Region})
+	}
+	v.Owners = withoutDrained(n, v.Owners)
+	xslices.SortBy(v.Owners, func(n queue.Node) string { return n.ID })
+	queues.SetView(v)
+	return changed, unsettled
+}
+
+// drainLevel is the feature level from which nodes know which others are drained.
+const drainLevel = 11
+
+// withoutDrained leaves out the drained owners, unless none would remain, or a node would choose other owners than the rest.
+func withoutDrained(n *service.Node, owners []queue.Node) []queue.Node {
+	staying := xslices.Without(owners, func(owner queue.Node) bool { return n.IsDrained(owner.ID) })
+	if len(staying) == 0 || len(staying) == len(owners) {
+		return owners
+	}
+	for m := range n.Peers.Members() {
+		if facts, known := n.Peers.Facts(m.ID); known && m.Alive && facts.Level < drainLevel {
+			return owners
+		}
+	}
+	return staying
+}

@@ -1,0 +1,319 @@
+// Package wiring lists the work that a node does beside serving requests, and connects it to the gateway and the
+// cluster. Agents and simulated nodes use the same list.
+package wiring
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"grapevine/agent/acme"
+	"grapevine/agent/acme/dnsprovider"
+	"grapevine/agent/api"
+	"grapevine/agent/cluster"
+	"grapevine/agent/events"
+	"grapevine/agent/kubernetes/controller"
+	"grapevine/agent/operation"
+	"grapevine/agent/review"
+	"grapevine/agent/secrets"
+	"grapevine/agent/service"
+	"grapevine/agent/service/blockservice"
+	"grapevine/agent/service/crashservice"
+	"grapevine/agent/service/discoveryservice"
+	jwks "grapevine/agent/service/keysetservice"
+	"grapevine/agent/service/keysetservice/keysetservice"
+	"grapevine/agent/service/maintenanceservice"
+	"grapevine/agent/service/outageservice"
+	"grapevine/agent/service/purgeservice"
+	"grapevine/agent/service/revocationservice"
+	"grapevine/agent/service/rolloutservice"
+	"grapevine/agent/service/tailservice"
+	"grapevine/agent/service/tokenservice"
+	"grapevine/agent/service/tunnelservice"
+	"grapevine/agent/service/usageservice"
+	"grapevine/agent/stats"
+	"grapevine/agent/stats/statsservice"
+	"grapevine/agent/tracing"
+	"grapevine/agent/wiring/diskservice"
+	"grapevine/agent/wiring/dpopservice"
+	"grapevine/agent/wiring/pressureservice"
+	"grapevine/agent/wiring/queueservice"
+	"grapevine/gateway"
+	"grapevine/gateway/analysis/replay"
+	"grapevine/gateway/auth/keyset"
+	"grapevine/gateway/certs"
+	"grapevine/gateway/followers"
+	"grapevine/gateway/httpcache/purge"
+	"grapevine/gateway/telemetry/tail"
+	"grapevine/internal/base/clock"
+	"grapevine/internal/base/finding"
+	"grapevine/internal/base/peer"
+	"grapevine/kv"
+)
+
+// list creates the services of this node. A new service needs an entry here.
+func (s *Set) list() (list []service.Service) {
+	var purges, outages service.Service
+	s.Outages, outages = outageservice.New(s.Node)
+	s.Stats, s.Tail = statsservice.New(s.Node, s.env.Report), tailservice.New(s.Node)
+	s.Purges, purges = purgeservice.New(s.Node)
+	s.OtherFiles = review.NewOthers(s.Node)
+	list = append(list, s.revisionService(), service.Service{Run: s.Tunnels.Run}, s.eventService(), purges, outages, s.OtherFiles.Service(s.Node), queueservice.New(s.Node), blockservice.New(s.Node))
+	list = append(list, s.announcers.Service(s.Node), diskservice.New(s.Node), service.Service{Alarms: s.Crashes.Alarms})
+	if s.Gateway == nil {
+		return list
+	}
+	s.maintenance = maintenanceservice.New(s.Node, s.Stats)
+	dpopservice.Connect(s.Node)
+	var keys service.Service
+	s.Keys, keys = keysetservice.New(s.Node)
+	return append(list, s.acmeService(), keys, revocationservice.New(s.Node), service.Service{Run: s.renewTickets}, service.Service{Run: s.clearMaintenance}, s.definitionService(), s.tracingService(),
+		usageservice.New(s.Node, s.env.UsageFile), usageservice.NewQuotas(s.Node, s.env.QuotasFile),
+		discoveryservice.NewService(s.Node, s.env.OpenSource, s.env.IsNamedListener),
+		controller.NewService(s.Node, s.env.Controller, s.env.IsNamedListener), s.Rollouts.Service(s.Node), purgeservice.NewInvalidations(s.Node),
+		statsservice.History(s.Node, s.Stats), pressureservice.New(s.Node))
+}
+
+// Options describe the node.
+type Options struct {
+	ID, Name, Version string
+	Store             *kv.Store
+	Secrets           *secrets.Box
+	Logger            *slog.Logger
+	// Now returns the time of the node's wall clock. Nil: time.Now. Simulations set it.
+	Now func() time.Time
+}
+
+// Environment is what the services need of a node whose listeners are open. The functions are required.
+type Environment struct {
+	Propose func(context.Context, kv.Txn) (kv.Result, error)
+	// Check validates a write. Only a node without a cluster needs it.
+	Check func(current, candidate kv.View) error
+	// Report returns the node's statistics without its traffic.
+	Report func() stats.NodeReport
+	// CertificateProblems returns the certificate files that can't be used.
+	CertificateProblems func() []certs.Problem
+	// DNSCommand: see acme.Options.
+	DNSCommand string
+	EventsFile string
+	// ACMESpeedup: see Speedup in acme.Config.
+	ACMESpeedup int
+	// UsageFile and QuotasFile keep the counts of rate limits and quotas across restarts; "": they are only in memory.
+	UsageFile, QuotasFile string
+	// OpenSource and IsNamedListener: see Open and Refuses in discoveryservice.Options.
+	OpenSource      func(name string) (discoveryservice.Source, error)
+	IsNamedListener func(netip.AddrPort) bool
+	// Controller is nil unless the node runs the Kubernetes controller.
+	Controller *controller.Settings
+}
+
+// Set is the services of one node. Call NewGateway and NewCluster if the node has these parts, then Start, and run
+// the Runners. To stop, call HandOver and StopEvents before the cluster is closed, cancel the Runners, and call
+// StopTracing.
+type Set struct {
+	*service.Node
+	Tunnels  *tunnelservice.Hub
+	Rollouts *rolloutservice.Decider
+	Crashes  *crashservice.Crashes
+	// Start sets these fields. Keys is nil without a gateway, and OtherFiles without a cluster.
+	Keys       *jwks.Manager
+	Stats      *stats.Collector
+	Tail       *tail.Collector
+	Events     *events.Recorder
+	Purges     *purge.Spreader
+	OtherFiles *review.Others
+	Outages    *outageservice.Watcher
+
+	env         Environment
+	announcers  tokenservice.Announcers
+	followers   followers.Registry
+	cluster     *cluster.Node // nil if the node is in none
+	acme        *acme.Manager
+	maintenance *maintenanceservice.Service
+	hostEvents  hostEvents
+	dnsLimiter  dnsprovider.Limiter
+	tracing     *tracing.Exporter
+	quotaEvents usageservice.Announcer
+	services    []service.Service
+	// started is set when no field changes any more. The gateway may call its hooks earlier.
+	started      atomic.Bool
+	stopEvents   func(context.Context)
+	keepsTracing chan struct{}
+}
+
+// New returns the services of a node. They do nothing until Start.
+func New(o Options) (s *Set, err error) {
+	s = &Set{Node: &service.Node{
+		ID: o.ID, Name: o.Name, Version: o.Version, Store: o.Store, Secrets: o.Secrets, Logger: o.Logger, Clock: clock.New(o.Now), Router: new(peer.Router),
+	}}
+	s.Check = s.check
+	s.Crashes = crashservice.New(s.Node)
+	s.keepsTracing = make(chan struct{})
+	s.Rollouts = rolloutservice.Of(s.Node) // the log needs it from its first write on
+	s.Tunnels, err = tunnelservice.New(tunnelservice.Options{Node: kv.OwnerID(o.ID), Store: o.Store, DialNode: s.dialRelay, Logger: o.Logger, OnlyHTTP2: s.onlyHTTP2})
+	return s, err
+}
+
+func (s *Set) check(current, candidate kv.View) error {
+	if s.cluster == nil {
+		return s.env.Check(current, candidate)
+	}
+	return s.cluster.Check(current, candidate)
+}
+
+// NewGateway returns a gateway for the node's store, with the hooks of the services added to o.
+func (s *Set) NewGateway(o gateway.Options) *gateway.Gateway {
+	s.tracing = tracing.New(tracing.Options{ID: s.ID, Name: s.Name, Version: s.Version, Logger: s.Logger})
+	o.Source = s.Store
+	o.Keeper = service.Locals{Store: s.Store}
+	o.Secrets = s.Secrets
+	o.Logger = s.Logger
+	o.Sample = new(replay.Sample)
+	o.RefreshKeys, o.Spans = s.refreshKeys, s.tracing.Add
+	o.NodeID, o.Now = s.ID, s.Clock.Now
+	if o.Tunnels == nil {
+		o.Tunnels = s.Tunnels
+	}
+	onSwap := o.OnSwap
+	o.OnSwap = func(t *gateway.Table) {
+		if onSwap != nil {
+			onSwap(t)
+		}
+		if s.started.Load() {
+			s.useTable(t)
+		}
+	}
+	s.Gateway = gateway.New(o)
+	return s.Gateway
+}
+
+// ClusterOptions returns the options for NewCluster that describe the node and its gateway.
+func (s *Set) ClusterOptions() cluster.Options {
+	o := cluster.Options{
+		ID: s.ID, Name: s.Name, Version: s.Version, Store: s.Store, Secrets: s.Secrets, Logger: s.Logger, Relay: s.Tunnels.Relay,
+		Clock: s.Clock, Followers: &s.followers,
+	}
+	if s.Gateway != nil {
+		o.Check, o.Amend, o.Gateway, o.OnKeys = s.Gateway.Check, s.Rollouts.Amend, s.Gateway, s.reopenSecrets
+		o.NewerUses = s.Gateway.NewerUses
+	}
+	return o
+}
+
+// NewCluster returns the node's part in its cluster. Until Start, other nodes get peer.ErrStarting from the services.
+func (s *Set) NewCluster(o cluster.Options) (_ *cluster.Node, err error) {
+	if s.cluster, err = cluster.New(o); err == nil {
+		s.Cluster, s.Peers, s.Router = s.cluster, s.cluster.Link(), s.cluster.Router()
+	}
+	return s.cluster, err
+}
+
+// Start creates the services, and lets other nodes call them. The gateway must have a table, and must not run yet.
+// After a restart, requests are already waiting, so whatever they need must be loaded here, and not by the Runners.
+func (s *Set) Start(env Environment) {
+	s.env = env
+	s.Propose = func(ctx context.Context, t kv.Txn) (kv.Result, error) {
+		t.At = s.Clock.Now()
+		return env.Propose(ctx, t)
+	}
+	s.services = s.list()
+	s.started.Store(true)
+	if s.Gateway != nil {
+		s.useTickets(s.Clock.Now())
+		s.useTable(s.Gateway.Table())
+	}
+	s.Router.Complete.Store(true)
+}
+
+// AddTo gives the API what its operations need of the services. Call it after Start.
+func (s *Set) AddTo(o *api.Options) {
+	o.Stats, o.Tail, o.Events, o.Purges, o.Rollouts, o.OtherFiles = s.Stats, s.Tail, s.Events, s.Purges, s.Rollouts, s.OtherFiles
+	o.ACME = s.acme
+	o.Maintenance = s.maintenance
+	o.Outages = s.Outages
+	o.Announcers = &s.announcers
+	o.Followers = &s.followers
+	if s.cluster != nil {
+		o.OtherFollowers = s.cluster.Followers
+	}
+	o.ResetQuotas = s.ResetQuotas
+	o.Counts = usageservice.CountsOf(s.Node)
+}
+
+// ResetQuotas implements consumerservice.Reset.
+func (s *Set) ResetQuotas(ctx context.Context, consumer string) (int64, operation.Applied) {
+	return usageservice.Reset(ctx, s.Node, consumer)
+}
+
+func (s *Set) useTable(t *gateway.Table) {
+	for _, one := range s.services {
+		if one.OnTable != nil {
+			one.OnTable(t)
+		}
+	}
+}
+
+// Runners returns the functions that the node must run, each in its own goroutine.
+func (s *Set) Runners() (runners []func(context.Context) error) {
+	for _, one := range s.services {
+		if one.Run != nil {
+			runners = append(runners, one.Run)
+		}
+	}
+	return runners
+}
+
+// HandOver leaves the work that only one node does to the others.
+func (s *Set) HandOver() {
+	for _, one := range s.services {
+		if one.HandOver != nil {
+			one.HandOver()
+		}
+	}
+}
+
+// Metrics returns the metrics of all services.
+func (s *Set) Metrics() (metrics []prometheus.Collector) {
+	for _, one := range s.services {
+		metrics = append(metrics, one.Metrics...)
+	}
+	return metrics
+}
+
+// Alarms returns the alarms of all services.
+func (s *Set) Alarms() (alarms finding.Alarms) {
+	for _, one := range s.services {
+		if one.Alarms != nil {
+			alarms = append(alarms, one.Alarms()...)
+		}
+	}
+	return alarms
+}
+
+// Waiting returns why a service keeps the gateway from being ready, or "".
+func (s *Set) Waiting() string {
+	if !s.started.Load() {
+		return "it is starting"
+	}
+	for _, one := range s.services {
+		if one.Waiting == nil {
+			continue
+		}
+		if why := one.Waiting(); why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+// refreshKeys implements keyset.Refresh.
+func (s *Set) refreshKeys(ctx context.Context, provider string) (*keyset.Document, error) {
+	if !s.started.Load() {
+		return nil, peer.ErrStarting
+	}
+	return s.Keys.Refresh(ctx, provider)
+}

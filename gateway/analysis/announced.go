@@ -1,0 +1,133 @@
+package analysis
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/auth/accessrule"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+)
+
+// hiddenAnnouncements finds the routes that newly do without fields of the announced route with their id.
+func hiddenAnnouncements(c *Change) (found []effect) {
+	for _, change := range c.changes {
+		old, now := change.Old.GetRoute(), change.Now.GetRoute()
+		if !isConfigured(now) {
+			continue
+		}
+		announced := announcedRoute(change.Old)
+		if announced == nil {
+			continue
+		}
+		dropped := droppedFields(announced, now)
+		isKnown := isConfigured(old) && slices.Equal(dropped, droppedFields(announced, old))
+		if len(dropped) > 0 && !isKnown {
+			found = append(found, keyEffect(change.Key, "hides the announced route with this id, and drops its "+strings.Join(dropped, ", ")))
+		}
+	}
+	return found
+}
+
+// hiddenInstances finds the clusters whose new destinations replace the instances of the announced service with their id.
+func hiddenInstances(c *Change) (found []effect) {
+	for _, change := range c.changes {
+		old, now := change.Old.GetCluster(), change.Now.GetCluster()
+		wasAnnounced := old != nil && old.Layer == plan.LayerAnnounced && len(old.Destinations) > 0
+		if wasAnnounced && now != nil && now.Layer == plan.LayerOperator && now.HasOwnDestinations() {
+			const text = "takes all requests from the announced instances of service %q; to keep them, choose another id, or write no destinations"
+			found = append(found, keyEffect(change.Key, fmt.Sprintf(text, now.ID)))
+		}
+	}
+	return found
+}
+
+// announcedRoute returns a verdict's announced route, served or hidden, or nil. v may be nil.
+func announcedRoute(v *plan.Verdict) *spec.Route {
+	if v == nil {
+		return nil
+	}
+	for _, r := range append(slices.Clip(v.Hidden), v.Route) {
+		if r != nil && r.Layer == plan.LayerAnnounced {
+			return r.Spec
+		}
+	}
+	return nil
+}
+
+// droppedFields describes the announced fields that have no effect with route r.
+func droppedFields(announced *spec.Route, r *plan.Route) (fields []string) {
+	if slices.ContainsFunc(announced.Hosts, func(h spec.Host) bool { return !slices.Contains(r.Spec.Hosts, h) }) {
+		fields = append(fields, fmt.Sprint("hosts=", announced.Hosts))
+	}
+	if r.Spec.Path == "" || r.Spec.Path.Template().Shape() != announced.Path.Template().Shape() {
+		fields = append(fields, "path="+string(announced.Path))
+	}
+	if prefix := announced.PathRemovePrefix; prefix != "" && prefix != r.Spec.PathRemovePrefix {
+		fields = append(fields, "pathRemovePrefix="+string(prefix))
+	}
+	if !slices.ContainsFunc(r.Forwards(), func(c *plan.ClusterRef) bool { return c.Named && c.ID == r.ID }) {
+		fields = append(fields, "cluster="+r.ID)
+	}
+	if announced.RequireAuth && !needsToken(r) {
+		fields = append(fields, "requireAuth")
+	}
+	if announced.Auth != nil && !requiresClaims(r, announced.Auth.Claims) {
+		fields = append(fields, "claims")
+	}
+	return fields
+}
+
+func requiresClaims(r *plan.Route, claims []spec.Claim) bool {
+	return needsToken(r) && accessrule.HasClaims(r.Tokens.Claims, claims)
+}
+
+// CopyProblem returns why an operator's copy of the announced route r, without access rules, could admit more requests than r
+// does. It returns "" if the copy is safe. inherits says whether the copy has inheritAccess.
+func CopyProblem(p *plan.Plan, r *plan.Route, inherits bool) string {
+	if r.Blocked {
+		return "it is not served (agent routes list --all shows why)"
+	}
+	// Only instances pass their rules on to an operator's route.
+	if len(r.Cluster.Policy.Destinations) > 0 && p.OpensService(nil, r) {
+		return "its access rules would not apply to the configured destinations of cluster " + r.ID
+	}
+	announced := r.Rules(nil)[0]
+	copied := routing.NewRule(r.ID, r.Spec, nil)
+	for key, v := range p.Verdicts.Under(plan.RoutePrefix) {
+		if !inherits && (guardsService(v.Route, copied) || guardsService(v.Replaced, copied)) {
+			return "the access rules of " + key + " apply to it only while it is announced"
+		}
+		if v.Route == nil || key == r.Key {
+			continue
+		}
+		// An announced host yields to other routes with the same path, and its copy doesn't.
+		overtakes := func(other *routing.Rule) bool { return copied.Opens(other) && !announced.Opens(other) }
+		if slices.ContainsFunc(v.Route.Rules(nil), overtakes) {
+			return "a copy would take requests from " + key
+		}
+	}
+	return ""
+}
+
+// guardsService reports whether the restrictions of guard, which may be nil, can apply to the requests of a service.
+func guardsService(guard *plan.Route, service *routing.Rule) bool {
+	if guard == nil || !guard.Restricted {
+		return false
+	}
+	isScheduled := !guard.Spec.ActiveFrom.IsZero() || !guard.Spec.ActiveUntil.IsZero()
+	return guard.ID == string(service.ID) || slices.ContainsFunc(guard.Rules(nil), func(rule *routing.Rule) bool {
+		if isScheduled || len(guard.Spec.Listeners) > 0 { // it also keeps its paths from the services that come after it
+			rule.Order = math.MaxInt32
+		}
+		return service.Opens(rule)
+	})
+}
+
+// OpensAccess reports whether the code of a finding means that requests escape an access rule.
+func OpensAccess(code string) bool {
+	return slices.Contains([]string{RestrictionEnded, RestrictionBypassed, requestsOpened}, code)
+}

@@ -1,0 +1,223 @@
+package analysis
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/auth/accessrule"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/plan/selection"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+)
+
+// RestrictionBypassed is the code of a route that undercuts a stricter one.
+const RestrictionBypassed = "restriction_bypassed"
+
+const bypassRemedy = "restrict it too, or close those paths with another route; if it is meant to be more open, set allowAnonymous"
+
+// bypassSearch finds the routes that undercut a stricter one, their guard: they take its requests, or send the same paths to
+// its backend. One of the two must have changed.
+type bypassSearch struct {
+	*sampler
+	changed  map[string]*plan.Route
+	reported map[bypass]bool
+	compared map[comparison]bool
+	skipped  bool // it has left a route to the other search, see judges
+}
+
+// bypass has the keys of an open route and its guard. The first is "" for the guard's paths in another case.
+type bypass struct {
+	open, guard string
+	code        string // see effect
+}
+
+func bypasses(c *Change) []effect {
+	if !hasGuards(c.After) {
+		return nil
+	}
+	plain := searchBypasses(c, false)
+	if c.all || !plain.skipped {
+		return plain.found
+	}
+	return append(plain.found, searchBypasses(c, true).found...)
+}
+
+// judges reports whether the bypasses by a route belong to this search. Those with allowAnonymous have their own budget.
+func (s *bypassSearch) judges(r *plan.Route) bool {
+	s.skipped = s.skipped || isPublic(r)
+	return isPublic(r) == s.strict
+}
+
+func searchBypasses(c *Change, strict bool) *bypassSearch {
+	s := &bypassSearch{sampler: newSampler(c), changed: map[string]*plan.Route{}, reported: map[bypass]bool{}, compared: map[comparison]bool{}}
+	s.strict = strict
+	for _, change := range c.edits() {
+		if r := change.Now.GetRoute(); r != nil && selects(r) && s.work > 0 {
+			s.changed[r.Key] = r
+			s.searchOverlaps(r, ruleOf(r))
+		}
+	}
+	s.addJoined()
+	if s.work > 0 && len(s.changed) > 0 && protectsBackends(c.After) {
+		s.searchBackends()
+	}
+	return s
+}
+
+// weigh reports whether a request of r needs less than guard demands. The finding has a strict code if a requirement or
+// allowAnonymous shows that someone has thought about the request, or if guard is a stopped service.
+func (s *bypassSearch) weigh(q *routing.Request, r, guard *plan.Route) (code string, less bool) {
+	if s.Requirements != nil {
+		if own := s.demandsOn(s.after(), r, q); own.required {
+			wanted := s.after().ownDemands(guard)
+			if guard.Spec.Clients != nil && !selectsAll(guard.Spec.Clients, r.Spec.Clients) {
+				wanted.Set = wanted.With(&spec.Requirement{IPAllowList: guard.Spec.Clients})
+			}
+			return demandsReduced, !s.all && own.loses(wanted, accessrule.ReviewOfBypasses)
+		}
+	}
+	if isVacant(guard) {
+		return demandsReduced, !s.all
+	}
+	if isPublic(r) {
+		return demandsReduced, true
+	}
+	return "", true
+}
+
+// report adds an effect if a request of r bypasses guard. It returns true if that is a warning, which ends their comparison.
+func (s *bypassSearch) report(q *routing.Request, r, guard *plan.Route) bool {
+	code, less := s.weigh(q, r, guard)
+	if pair := (bypass{r.Key, guard.Key, code}); less && !s.reported[pair] {
+		s.reported[pair] = true
+		problem := fmt.Sprintf("bypasses the restrictions of route %q: it serves the same requests, or the same paths of the backend, to more clients", guard.ID)
+		e := keyEffect(r.Key, problem, guard.Key).as(code)
+		e.guard = guard.Key
+		e.remedy = s.remedyForService(r, guard)
+		s.record(e)
+	}
+	return less && code == ""
+}
+
+// remedyForService says how guard can hold for r, if that is the route of a service. It returns "" otherwise.
+func (s *bypassSearch) remedyForService(r, guard *plan.Route) string {
+	isStoredCopy := r.Layer == plan.LayerOperator && announcedRoute(s.After.Verdicts.Get(r.Key)) != nil
+	onlyHides := closes(guard) && !guard.Restricted
+	switch {
+	case r.InheritsAccess() && onlyHides && ruleOf(r).Opens(ruleOf(guard)):
+		return "to keep the paths closed, give that route the status 403, which also holds for services"
+	case isStoredCopy && !r.InheritsAccess() && guardsService(guard, ruleOf(r)):
+		return "set inheritAccess=true, " + bypassRemedy
+	}
+	return ""
+}
+
+// isSuspect reports whether a bypass of guard by r would be reported. depth is for isNarrower.
+func (s *bypassSearch) isSuspect(r, guard *plan.Route, depth func(*plan.Route) int) bool {
+	isGenerated := r.Spec.ManagedBy != "" && guard.Spec.ManagedBy != "" // their resources can't say allowAnonymous
+	isExcused := isPublic(r) && isNarrower(r, guard, depth)
+	return s.work > 0 && hasContent(r) && !isExcused && !isGenerated && s.judges(r)
+}
+
+// publicAddress matches the address of a listener on all interfaces, and importedListener the name that an import gives a port.
+var (
+	publicAddress    = regexp.MustCompile(`^https?://(0\.0\.0\.0|\[::\])?:`)
+	importedListener = regexp.MustCompile(`^https?-[0-9]+$`)
+)
+
+// isSecondPort reports whether guard only repeats one of the public routes on a further public port, and so protects nothing.
+// That doesn't hold if the change publishes what only guard has served so far.
+func (s *bypassSearch) isSecondPort(guard *plan.Route, public []*plan.Route) bool {
+	if !s.checksOf(guard).Private() || guard.Spec.Clients != nil || s.rechecked != nil {
+		return false
+	}
+	for _, name := range guard.Spec.Listeners {
+		l := s.After.Settings.Listeners[name]
+		isPublic := publicAddress.MatchString(string(l.Address)) || (l.Address == "" && importedListener.MatchString(string(name)))
+		if !isPublic || (l.Spec != nil && l.Spec.ClientCertificates != nil) {
+			return false
+		}
+	}
+	isNew := s.all || s.earlierRoute(guard.Key) == nil
+	return slices.ContainsFunc(public, func(r *plan.Route) bool {
+		if !slices.Equal(r.Spec.Hosts, guard.Spec.Hosts) || (!isNew && s.changed[r.Key] != nil) {
+			return false
+		}
+		own, other := s.kindOf(r), s.kindOf(guard)
+		isOpen := r.Spec.Clients == nil && !noChecks.loses(own.checks, accessrule.ReviewOfRoutes) && !noChecks.loses(other.checks, accessrule.ReviewOfRoutes)
+		return isOpen && own.paths == other.paths && own.methods == other.methods
+	})
+}
+
+func (s *bypassSearch) searchOverlaps(r *plan.Route, rule *routing.Rule) {
+	threatens := func(open, guard *routing.Rule) bool {
+		return guards(routeOf(guard)) && (open.Opens(guard) || (closes(routeOf(guard)) && guard.Opens(open)))
+	}
+	for _, other := range s.near(s.RoutesAfter.Served, rule, func(other *routing.Rule) bool { return threatens(rule, other) || threatens(other, rule) }) {
+		s.tryOverlap(r, other)
+		s.tryOverlap(other, r)
+	}
+}
+
+func (s *bypassSearch) tryOverlap(r, guard *plan.Route) {
+	if s.reported[bypass{open: r.Key, guard: guard.Key}] || !s.undercuts(r, guard) || !s.isSuspect(r, guard, sentDepth) {
+		return
+	}
+	trie := trieOf(guard)
+	paths := samplePaths(ruleOf(r), ruleOf(guard))
+	if s.receives(r, guard, func(q *routing.Request) bool { return trie.Match(q).Rule != nil && s.report(q, r, guard) }, paths...) {
+		return
+	}
+	if closes(guard) && r.Forwards() != nil && len(guard.Spec.Methods)+len(guard.Spec.Headers)+len(guard.Spec.Query)+len(guard.Spec.Clients) == 0 {
+		s.tryPath(r, guard, paths[0]) // it has no backend, but hides a path of r's
+		for _, other := range rewrittenInto(r, guard, paths[0]) {
+			s.tryPath(r, guard, other)
+		}
+	}
+}
+
+// tryPath looks for a request of r with a path that reaches what guard protects.
+func (s *bypassSearch) tryPath(r, guard *plan.Route, path string) {
+	// A route that lists other methods, such as public reads beside restricted writes, has other requests.
+	sameMethod := func(q *routing.Request) bool {
+		return r.Spec.Methods == nil || guard.Spec.Methods == nil || slices.Contains(guard.Spec.Methods, spec.Method(q.Method))
+	}
+	for q := range s.requests(r, r, path) {
+		taker := checkedBy(&s.RoutesAfter, q)
+		if taker == nil || !sameMethod(q) {
+			continue
+		}
+		if sameKey(taker, r) && s.report(q, r, guard) {
+			return
+		}
+		// Only the part that r doesn't name can have another case.
+		named := min(len(literalStart(r.Spec.Path)), len(path))
+		q.Path = []byte(path[:named] + inOtherCase(path[named:]))
+		if !guards(taker) || sameKey(taker, r) || !sameKey(checkedBy(&s.RoutesAfter, q), r) {
+			continue
+		}
+		code, less := s.weigh(q, r, taker)
+		if pair := (bypass{"", taker.Key, code}); less && !s.reported[pair] {
+			s.reported[pair] = true
+			e := keyEffect(taker.Key, "another route forwards the same paths in another case without these restrictions, and many backends ignore case")
+			e.remedy = "set caseInsensitive: true"
+			s.record(e.as(code))
+		}
+	}
+}
+
+// inOtherCase prefers lower case, which evades a route whose path has capitals. A route without any also gets the other spellings.
+func inOtherCase(path string) string {
+	if lower := string(selection.AppendLowerCase(nil, []byte(path))); lower != path {
+		return lower
+	}
+	return strings.ToUpper(path)
+}
+
+func literalStart(path spec.Path) string {
+	start, _, _ := strings.Cut(string(path), "{")
+	return strings.TrimSuffix(start, "/")
+}

@@ -1,0 +1,300 @@
+package analysis
+
+import (
+	"bytes"
+	"cmp"
+	"iter"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/auth/accessrule"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+	"grapevine/gateway/steps/action"
+	"grapevine/internal/base/xslices"
+)
+
+// entrance groups the routes that send paths with the same beginning to a backend, after the same checks.
+type entrance struct {
+	target string // the backend, a space, and the beginning in lower case with a slash at its end
+	checks *checks
+}
+
+// backendsOf yields the backends of a route: the ids of its named clusters, and the addresses of their destinations.
+func backendsOf(p *plan.Plan, r *plan.Route) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, c := range p.ClustersOf(r) {
+			if c.Named && !yield(c.ID) {
+				return
+			}
+			for _, d := range c.Destinations[:min(len(c.Destinations), maxDestinations)] {
+				if !yield(string(d.Address)) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// maxDestinations is how many destinations of a cluster are compared with those of other clusters.
+const maxDestinations = 8
+
+// startAtBackend returns how all paths begin that a route forwards.
+func startAtBackend(r *spec.Route) string {
+	if r.Rewrite != nil {
+		return "/"
+	}
+	kept := strings.TrimPrefix(literalStart(r.Path), literalStart(r.PathRemovePrefix))
+	return strings.ToLower(strings.TrimSuffix(string(r.PathPrefix), "/") + kept + "/")
+}
+
+// addJoined counts unedited routes as changed if their cluster has gained an address of another cluster. Routes with the same
+// cluster have shared their backend before.
+func (s *bypassSearch) addJoined() {
+	gained := map[string][]*plan.Route{} // by address
+	for _, change := range s.changes {
+		if r := change.Now.GetRoute(); r != nil && s.changed[r.Key] == nil {
+			had := slices.Collect(backendsOf(s.Before, change.Old.GetRoute()))
+			for backend := range backendsOf(s.After, r) {
+				if !slices.Contains(had, backend) {
+					gained[backend] = append(gained[backend], r)
+				}
+			}
+		}
+	}
+	for other := range s.routes(true) {
+		if len(gained) == 0 {
+			return
+		}
+		for backend := range backendsOf(s.After, other) {
+			if routes := gained[backend]; routes != nil && !slices.Equal(other.Forwards(), routes[0].Forwards()) {
+				for _, r := range routes {
+					s.changed[r.Key] = r
+				}
+				delete(gained, backend)
+			}
+		}
+	}
+}
+
+// guardGroup has guards of one kind and one backend. A route that bypasses one of them at the backend bypasses all.
+type guardGroup struct {
+	routes    []*plan.Route
+	receivers map[string]*plan.Route // by path, the first route that gets requests for it, or nil
+}
+
+// comparison identifies a route and a guardGroup. They meet again at each address of their cluster.
+type comparison struct {
+	open, firstGuard *plan.Route
+	guards           int
+}
+
+func (s *bypassSearch) groupsOf(guards []*plan.Route) (groups []*guardGroup) {
+	type groupKey struct {
+		kind
+		vacant bool        // a stopped service causes only a strict finding, which must not hide a warning
+		alone  *plan.Route // newIn asks about this very guard, so no other one can stand for it
+	}
+	byKind := map[groupKey]*guardGroup{}
+	for _, r := range guards {
+		k := groupKey{kind: s.kindOf(r), vacant: isVacant(r)}
+		if s.bypassed[r.Key] {
+			k.alone = r
+		}
+		if byKind[k] == nil {
+			byKind[k] = &guardGroup{receivers: map[string]*plan.Route{}}
+			groups = append(groups, byKind[k])
+		}
+		byKind[k].routes = append(byKind[k].routes, r)
+	}
+	return groups
+}
+
+func (s *bypassSearch) receiverIn(g *guardGroup, path string) *plan.Route {
+	receiver, known := g.receivers[path]
+	if known {
+		return receiver
+	}
+	// The routes have the same paths, so that a path which the first doesn't match costs no sample for each of the others.
+	if matchesPath(g.routes[0], path) {
+		if i := slices.IndexFunc(g.routes, func(r *plan.Route) bool { return s.receives(r, r, nil, path) }); i >= 0 {
+			receiver = g.routes[i]
+		}
+	}
+	g.receivers[path] = receiver
+	return receiver
+}
+
+// matchesPath ignores the route's hosts and conditions.
+func matchesPath(r *plan.Route, path string) bool {
+	bare := ruleOf(r)
+	bare.Hosts, bare.Conditions = nil, nil
+	alone := new(routing.Trie).Edit()
+	alone.Insert(bare)
+	return alone.Done().Match(&routing.Request{Path: []byte(path), Listener: spec.ListenerHTTP}).Rule != nil
+}
+
+// entrances returns the routes that may share paths of a backend with a changed one. The list is sorted by target.
+func (s *bypassSearch) entrances() (list []entrance, routes map[entrance][]*plan.Route) {
+	shared := map[string]string{} // by backend, the beginning that the paths of all changed routes have
+	for _, r := range s.changed {
+		start := startAtBackend(r.Spec)
+		for backend := range backendsOf(s.After, r) {
+			shared[backend] = cmp.Or(shared[backend], start)
+			if shared[backend] != start {
+				shared[backend] = "/"
+			}
+		}
+	}
+	routes = map[entrance][]*plan.Route{}
+	for _, v := range s.After.Verdicts.Under(plan.RoutePrefix) {
+		for backend := range backendsOf(s.After, v.Route) {
+			wanted := shared[backend]
+			if wanted == "" {
+				continue
+			}
+			if start := startAtBackend(v.Route.Spec); strings.HasPrefix(start, wanted) || strings.HasPrefix(wanted, start) {
+				e := entrance{backend + " " + start, s.checksOf(v.Route)}
+				if routes[e] == nil {
+					list = append(list, e)
+				}
+				routes[e] = append(routes[e], v.Route)
+			}
+		}
+	}
+	slices.SortStableFunc(list, func(a, b entrance) int { return strings.Compare(a.target, b.target) })
+	return list, routes
+}
+
+func (s *bypassSearch) searchBackends() {
+	list, routes := s.entrances()
+	changed := map[entrance][]*plan.Route{}
+	public := map[string][]*plan.Route{} // by target, the routes on default listeners
+	for e, all := range routes {
+		if !e.checks.Private() {
+			public[e.target] = append(public[e.target], all...)
+		}
+		changed[e] = xslices.Without(all, func(r *plan.Route) bool { return s.changed[r.Key] == nil })
+	}
+	groups, changedGroups := map[entrance][]*guardGroup{}, map[entrance][]*guardGroup{}
+	tries := map[entrance]openRoutes{}
+	compare := func(open, strict entrance) {
+		own, wanted := open.checks, strict.checks
+		// Another kind of check is a second way in on purpose, unless the strict route singles out some of its paths.
+		isAlternative := own.Private() || len(strict.target) <= len(open.target)
+		if own == wanted || !s.spend() {
+			return
+		}
+		if !own.loses(wanted, accessrule.ReviewOfBackends) || (isAlternative && own.addsTo(wanted)) {
+			return
+		}
+		if _, known := groups[strict]; !known {
+			hasTwin := func(guard *plan.Route) bool { return s.isSecondPort(guard, public[strict.target]) }
+			groups[strict] = s.groupsOf(xslices.Without(routes[strict], hasTwin))
+			changedGroups[strict] = s.groupsOf(xslices.Without(changed[strict], hasTwin))
+		}
+		if _, known := tries[open]; !known {
+			tries[open] = s.triesOf(routes[open])
+		}
+		s.tryGroups(tries[open].changed, groups[strict])
+		s.tryGroups(tries[open].unchanged, changedGroups[strict])
+	}
+	touched := xslices.Without(list, func(e entrance) bool { return len(changed[e]) == 0 })
+	for i, wide := range list {
+		later := touched
+		if len(changed[wide]) > 0 {
+			later, touched = list[i+1:], touched[1:]
+		}
+		for _, narrow := range later {
+			if s.work <= 0 || !strings.HasPrefix(narrow.target, wide.target) {
+				break
+			}
+			compare(wide, narrow)
+			compare(narrow, wide)
+		}
+	}
+}
+
+// openRoutes has the routes of an entrance that a search judges, by their paths at the backend.
+type openRoutes struct{ changed, unchanged *routing.Trie }
+
+func (s *bypassSearch) triesOf(routes []*plan.Route) openRoutes {
+	changed, unchanged := new(routing.Trie).Edit(), new(routing.Trie).Edit()
+	for _, r := range routes {
+		switch {
+		case !s.judges(r) || !selects(r):
+		case s.changed[r.Key] != nil:
+			changed.Insert(atBackend(r))
+		default:
+			unchanged.Insert(atBackend(r))
+		}
+	}
+	return openRoutes{changed.Done(), unchanged.Done()}
+}
+
+// atBackend returns a rule that matches at least the paths which a route forwards, in any case.
+func atBackend(r *plan.Route) *routing.Rule {
+	paths := &spec.Route{Path: r.Spec.Path, PathRegex: r.Spec.PathRegex, CaseInsensitive: true}
+	if r.Spec.Rewrite != nil || r.Spec.PathPrefix != "" || r.Spec.PathRemovePrefix != "" {
+		paths = &spec.Route{Path: "/{**rest}"}
+	}
+	return routing.NewRule(r.ID, paths, r)
+}
+
+// tryGroups compares each group with the routes of a trie that may have its paths at the backend.
+func (s *bypassSearch) tryGroups(open *routing.Trie, groups []*guardGroup) {
+	for _, g := range groups {
+		for _, r := range s.near(open, atBackend(g.routes[0]), func(*routing.Rule) bool { return true }) {
+			if !s.spend() {
+				return
+			}
+			s.tryBackend(r, g)
+		}
+	}
+}
+
+func (s *bypassSearch) tryBackend(r *plan.Route, g *guardGroup) {
+	first := g.routes[0]
+	pair := comparison{r, first, len(g.routes)}
+	if s.compared[pair] || !s.isSuspect(r, first, forwardedDepth) {
+		return
+	}
+	s.compared[pair] = true
+	a, b := ruleOf(r), ruleOf(first)
+	own, guarded := append(samplePaths(a, a), rewrittenPaths(r.Spec)...), samplePaths(b, b)
+	for _, path := range either(append(samplePaths(a, b), guarded...), translate(own, r, first, guarded[0])) {
+		guard := s.receiverIn(g, path)
+		if guard == nil {
+			continue
+		}
+		for _, other := range translate([]string{path}, guard, r, own[0]) {
+			if !s.reported[bypass{open: r.Key, guard: guard.Key}] {
+				s.tryPath(r, guard, other)
+			}
+		}
+	}
+}
+
+// translate returns paths that the route to forwards as from forwards the given ones. They begin like model, a path of to.
+func translate(paths []string, from, to *plan.Route, model string) (found []string) {
+	if from.Spec.PathRemovePrefix+to.Spec.PathRemovePrefix == "" && from.Spec.PathPrefix == to.Spec.PathPrefix && from.Spec.Rewrite == to.Spec.Rewrite {
+		return paths
+	}
+	source, target := action.NewTarget(from.Spec), action.NewTarget(to.Spec)
+	heads := strings.Split(model, "/")
+	for _, path := range paths {
+		wanted := forwardedPath(source, path)
+		found = append(found, rewrittenTo(to.Spec, string(wanted))...)
+		tails := strings.Split(string(wanted), "/")
+		for i := range heads {
+			for j := range tails {
+				guess := "/" + strings.Join(slices.Concat(heads[1:i+1], tails[j+1:]), "/")
+				if bytes.EqualFold(forwardedPath(target, guess), wanted) && !slices.Contains(found, guess) {
+					found = append(found, guess)
+				}
+			}
+		}
+	}
+	return found
+}

@@ -1,0 +1,156 @@
+package analysis
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
+)
+
+// revivedCredentials finds the keys and passwords that a change adds, and that some consumer has had before.
+func revivedCredentials(c *Change) (found []effect) {
+	var added []string
+	owners := map[string]string{} // by hash
+	valid, known := map[string]bool{}, map[string]bool{}
+	note := func(set map[string]bool, consumer *spec.Consumer) {
+		for _, hash := range hashesOf(consumer) {
+			set[hash] = true
+		}
+	}
+	for _, change := range c.changes {
+		if !strings.HasPrefix(change.Key, plan.ConsumerPrefix) {
+			continue
+		}
+		note(valid, c.Before.ConsumerOf(change.Key, change.Old))
+		note(known, c.Before.Static.Consumers[plan.IDOf(change.Key)])
+		for _, hash := range hashesOf(c.After.ConsumerOf(change.Key, change.Now)) {
+			added = append(added, hash)
+			owners[hash] = change.Key
+		}
+	}
+	added = slices.DeleteFunc(added, func(hash string) bool { return valid[hash] })
+	if len(added) > 0 && c.Replaced != nil {
+		for e := range c.Replaced {
+			var earlier spec.Consumer
+			if strings.HasPrefix(string(e.Key), plan.ConsumerPrefix) && json.Unmarshal(e.Value, &earlier) == nil {
+				note(known, &earlier)
+			}
+		}
+	}
+	for _, hash := range added {
+		if known[hash] {
+			found = append(found, keyEffect(owners[hash], "a key or password that was revoked or replaced works again"))
+		}
+	}
+	return found
+}
+
+// issuedLabel has the beginnings of the hashes that agent consumers key has added to those from a manager's files.
+const issuedLabel = "grapevine-issued"
+
+func markOf(hash spec.TokenHash) string { return string(hash[:8]) }
+
+func listsKeys(c *spec.Consumer) bool { return strings.Contains(c.Labels[ListedLabel], "keys") }
+
+// isIssued reports whether the files of a consumer's manager have never had one of its keys.
+func isIssued(c *spec.Consumer, hash spec.TokenHash) bool {
+	return c.Labels[ManagerLabel] != "" && (!listsKeys(c) || strings.Contains(c.Labels[issuedLabel], markOf(hash)))
+}
+
+// MarkIssued records that the last key of a consumer comes from no file. It reports whether the next deployment ends that key.
+func MarkIssued(c *spec.Consumer) bool {
+	if !listsKeys(c) {
+		return false
+	}
+	var marks []string
+	for i, hash := range c.Keys {
+		if i == len(c.Keys)-1 || isIssued(c, hash) {
+			marks = append(marks, markOf(hash))
+		}
+	}
+	c.Labels[issuedLabel] = strings.Join(marks, " ")
+	return true
+}
+
+// endedKeys finds the issued keys that end because files replace or delete their consumer. The files' history doesn't show that.
+func endedKeys(c *Change) (found []effect) {
+	changes := xslices.Without(c.edits(), func(change plan.Change) bool { return !strings.HasPrefix(change.Key, plan.ConsumerPrefix) })
+	valid := map[string]bool{}
+	for _, change := range changes {
+		for _, hash := range hashesOf(c.After.ConsumerOf(change.Key, change.Now)) {
+			valid[hash] = true
+		}
+	}
+	for _, change := range changes {
+		was, is := c.Before.ConsumerOf(change.Key, change.Old), c.After.ConsumerOf(change.Key, change.Now)
+		// The commands that end a key on purpose keep the labels.
+		isCommand := is != nil && was != nil && (is.Labels[issuedLabel] != "" || maps.Equal(is.Labels, was.Labels))
+		ends := func(hash spec.TokenHash) bool { return isIssued(was, hash) && !valid[string(hash)] }
+		if was != nil && !isCommand && slices.ContainsFunc(was.Keys, ends) {
+			e := fieldEffect(change.Key, "keys", "", "a key ends that the files have never had, so its client is refused")
+			e.remedy = "add its hash to the files, unless that is intended"
+			found = append(found, e)
+		}
+	}
+	return found
+}
+
+// hashesOf returns the keys and the password of a consumer, which may be nil.
+func hashesOf(c *spec.Consumer) (hashes []string) {
+	if c == nil {
+		return nil
+	}
+	hashes = xslices.Strings(c.Keys)
+	if c.Password != "" {
+		hashes = append(hashes, string(c.Password))
+	}
+	return hashes
+}
+
+type consumerChange struct{ was, is *spec.Consumer }
+
+// boundConsumers returns those that exist before and after the change, and may use only some routes.
+func (c *Change) boundConsumers() (all []consumerChange) {
+	before := c.Before.Consumers()
+	for name, is := range c.After.Consumers() {
+		if before[name] != nil && !is.MayUseAll() {
+			all = append(all, consumerChange{before[name], is})
+		}
+	}
+	return all
+}
+
+// lockedOut finds the consumers' requests that pass to a route which they may not use, as after a rename.
+func lockedOut(c *Change) []effect {
+	if c.Before.Counts.Restricted == 0 {
+		return nil
+	}
+	consumers := sync.OnceValue(c.boundConsumers)
+	matters := func(r *plan.Route) bool { return r.Spec.Credentials != nil }
+	loss := func(from, to *plan.Route) string {
+		loses := func(u consumerChange) bool { return u.was.MayUse(from.ID) && !u.is.MayUse(to.ID) }
+		if matters(from) && matters(to) && from.ID != to.ID && slices.ContainsFunc(consumers(), loses) {
+			return "consumers that list only that route now receive 403"
+		}
+		return ""
+	}
+	return moveSearch{sampler: newSampler(c), matters: matters, loss: loss, selected: checkedBy}.run()
+}
+
+// withoutNewRoutes returns a consumer without the ids of routes that the change creates. They have refused nobody before.
+func (c *Change) withoutNewRoutes(was, is *spec.Consumer) *spec.Consumer {
+	if is.MayUseAll() {
+		return is
+	}
+	kept := *is
+	kept.Routes = append(xslices.Without(is.Routes, func(id spec.RoutePattern) bool {
+		key := plan.RoutePrefix + string(id)
+		return c.Before.Verdicts.Get(key) == nil && c.After.Verdicts.Get(key) != nil
+	}), was.Routes...)
+	return &kept
+}

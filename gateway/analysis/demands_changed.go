@@ -1,0 +1,186 @@
+package analysis
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/auth/accessrule"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
+	"grapevine/kv"
+)
+
+// changedDemands compares the demands on requests where openedRequests doesn't: with requirements, and with allowAnonymous.
+func changedDemands(c *Change) []effect {
+	if !hasGuards(c.Before) && c.Requirements == nil && c.RequirementsBefore == nil {
+		return nil
+	}
+	s := moveSearch{sampler: newSampler(c), selected: checkedBy, reported: map[string]bool{}}
+	s.matters = func(r *plan.Route) bool { return guards(r) || c.Requirements != nil || c.RequirementsBefore != nil }
+	s.strict = true
+	s.loss, s.compare = s.possibleLoss, s.compareDemands
+	s.run()
+	for _, change := range c.edits() {
+		if now := change.Now.GetRoute(); c.RequirementsBefore != nil && now != nil {
+			s.tryLeaving(c.earlierRoute(now.Key), now)
+		}
+	}
+	if c.Requirements != nil && c.affectsRequirements() {
+		for r := range c.routes(true) {
+			if s.canBeRefused(r) {
+				s.try(r, r, samplePaths(ruleOf(r), ruleOf(r)))
+			}
+		}
+	}
+	return s.found
+}
+
+// canBeRefused reports whether a requirement refuses some requests of a route after the change. refusedRoutes has the routes
+// of which it refuses all.
+func (s *sampler) canBeRefused(r *plan.Route) bool {
+	var d demands
+	for _, related := range s.after().enforcedOn(r) {
+		if !related.All {
+			d.add(s.After, r, related.Rule)
+		}
+	}
+	return d.Refused && hasContent(r)
+}
+
+// possibleLoss returns "" if two routes need no samples.
+func (s *sampler) possibleLoss(from, to *plan.Route) string {
+	if from.Blocked || !hasContent(to) {
+		return ""
+	}
+	was, wasUniform := s.commonDemands(s.before(), from)
+	is, isUniform := s.commonDemands(s.after(), to)
+	if wasUniform && isUniform && is.unmet == nil {
+		isOwnTopic := was.required || is.required || isPublic(to)
+		if !isOwnTopic || !is.loses(was, accessrule.ReviewOfRequests) {
+			return ""
+		}
+	}
+	if sameKey(from, to) && spec.SameRequests(from.Spec, to.Spec) && s.kindOf(from) == s.kindOf(to) && s.sameProtection(from, to) {
+		return ""
+	}
+	return demandsLess
+}
+
+const demandsLess = "together with its requirements, it demands less of some requests than was demanded before"
+
+// compareDemands adds an effect if a request needs less after the change, or can no longer be served, and reports whether it has.
+func (s *sampler) compareDemands(q *routing.Request, from, to *plan.Route) bool {
+	if from.Blocked || !hasContent(to) {
+		return false
+	}
+	was, is := s.demandsOn(s.before(), from, q), s.demandsOn(s.after(), to, q)
+	if was.unmet != nil && is.required && !is.Refused { // meeting a requirement is no loss
+		was.Refused = closes(from)
+	}
+	counted := accessrule.ReviewOfRequests
+	if sameKey(from, to) && onlyChangesUsers(s.checksOf(from), s.checksOf(to)) {
+		counted &^= accessrule.OtherCheck
+	}
+	hasRequirement := was.required || is.required || len(s.after().enforcedOn(to)) > 0
+	isExcused := !sameKey(from, to) && isPublic(to) && isNarrower(to, from, sentDepth)
+	switch {
+	case is.unmet != nil && !was.Refused && hasContent(from):
+		problem := fmt.Sprintf("requests that were served now receive 403, because this route can't meet requirement %q", is.unmet.ID)
+		s.found = append(s.found, keyEffect(to.Key, problem, is.unmet.Key).as(requestsUnserved))
+	case isExcused:
+		return false
+	case (hasRequirement || isPublic(to)) && is.loses(was, counted):
+		s.found = append(s.found, keyEffect(to.Key, demandsLess))
+	default:
+		return false
+	}
+	return true
+}
+
+// tryLeaving finds a route that gets hosts or paths outside its requirement. Their requests had no route to compare with.
+func (s moveSearch) tryLeaving(old, now *plan.Route) {
+	if old == nil || s.reported[now.Key] || len(s.before().enforcedOn(old)) == 0 || s.loss(old, now) == "" {
+		return
+	}
+	paths := samplePaths(ruleOf(old), ruleOf(old))
+	for earlier := range s.requirementSamples(old, old, paths) {
+		if !sameKey(checkedBy(&s.RoutesBefore, earlier), old) {
+			continue
+		}
+		was := s.demandsOn(s.before(), old, earlier)
+		leaves := func(q *routing.Request) bool {
+			isNew := !sameKey(checkedBy(&s.RoutesBefore, q), old)
+			is := s.demandsOn(s.after(), now, q)
+			meetsRequirement := was.Refused && is.required
+			return isNew && is.loses(was, accessrule.ReviewOfRequests) && !meetsRequirement
+		}
+		path := literalStart(now.Spec.Path) + strings.TrimPrefix(string(earlier.Path), literalStart(old.Spec.Path))
+		if was.required && s.receives(now, now, leaves, "/"+strings.TrimPrefix(path, "/")) {
+			s.found = append(s.found, keyEffect(now.Key, "now has hosts or paths that its requirement doesn't select"))
+			return
+		}
+	}
+}
+
+// requirementSamples is like requests, and adds the hosts and paths that the requirements of the routes name.
+func (s *sampler) requirementSamples(r, other *plan.Route, paths []string) iter.Seq[*routing.Request] {
+	hosts := either(r.Spec.Hosts, other.Spec.Hosts)
+	paths = slices.Clone(paths)
+	for _, route := range slices.Compact([]*plan.Route{r, other}) {
+		isForeign := func(host spec.Host) bool { return !spec.Grant{Hosts: route.Spec.Hosts}.CoversHosts(host) }
+		for _, related := range append(s.before().enforcedOn(route), s.after().enforcedOn(route)...) {
+			hosts = append(hosts, xslices.First(xslices.Without(related.Hosts, isForeign), 1)...)
+			for _, pattern := range slices.Concat(related.Paths, related.ExceptPaths) {
+				named := sentPaths(route, pattern, related.Clusters != nil)
+				if ruleOf(r).Outline().Overlaps(named.Path) && ruleOf(other).Outline().Overlaps(named.Path) {
+					paths = append(paths, samplePaths(ruleOf(r), named)...)
+					paths = append(paths, samplePaths(ruleOf(other), named)...)
+				}
+			}
+		}
+	}
+	wider := *other
+	wider.Spec = new(*other.Spec)
+	wider.Spec.Hosts = hosts
+	return s.requests(r, &wider, xslices.Distinct(paths)...)
+}
+
+// sentPaths returns a rule for the paths that clients send to r, and that a requirement's pattern matches.
+func sentPaths(r *plan.Route, pattern spec.PathPattern, atBackend bool) *routing.Rule {
+	template, _ := pattern.Template() // the plan has only valid ones
+	if atBackend {
+		prefix, _, _ := strings.Cut(string(r.Spec.PathPrefix), "?")
+		added := min(len(spec.Path(prefix).Template().Segments), len(template.Segments))
+		template.Segments = slices.Concat(r.Spec.PathRemovePrefix.Template().Segments, template.Segments[added:])
+	}
+	return &routing.Rule{Path: template}
+}
+
+// forgeableAddresses finds the values that begin to trust every client as a proxy, so that no list of addresses holds.
+func forgeableAddresses(c *Change) (found []effect) {
+	notices := func(p *plan.Plan, key string) []spec.Fault {
+		stored, _ := p.View.Get(kv.Key(key))
+		value := c.InEffect(p, key, stored.Value)
+		if value == nil {
+			return nil
+		}
+		decoded, _ := spec.DecodeStored(key, spec.Encode(value)) // a value in effect is valid
+		return xslices.Without(decoded.Notices, func(f spec.Fault) bool {
+			field, _, _ := strings.Cut(f.Field, "[")
+			return !slices.Contains([]string{"trustedProxies", "proxyProtocol", "trustAllProxies"}, field)
+		})
+	}
+	for _, change := range c.changes {
+		if change.Key != headersKey && !strings.HasPrefix(change.Key, plan.ListenerPrefix) {
+			continue
+		}
+		if now := notices(c.After, change.Key); len(now) > len(notices(c.Before, change.Key)) {
+			found = append(found, effectsOf(now)...)
+		}
+	}
+	return found
+}

@@ -1,0 +1,94 @@
+package analysis
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
+)
+
+// edits returns the changes without the routes that select and check requests as before. A write of a cluster replaces the
+// verdicts of all its routes.
+func (c *Change) edits() []plan.Change {
+	if c.edited == nil {
+		c.edited = new(xslices.Without(c.changes, c.keepsRoute))
+	}
+	return *c.edited
+}
+
+func (c *Change) keepsRoute(change plan.Change) bool {
+	old, now := change.Old.GetRoute(), change.Now.GetRoute()
+	if old == nil || now == nil || old.Blocked || now.Blocked || now.Layer == plan.LayerAnnounced || c.rechecked[change.Key] {
+		return false
+	}
+	return old.Layer == now.Layer && old.Restricted == now.Restricted && reflect.DeepEqual(old.Spec, now.Spec) &&
+		reflect.DeepEqual(old.Tokens, now.Tokens) && c.Before.NeedsTenant(old.Spec) == c.After.NeedsTenant(now.Spec) && c.sameProtection(old, now)
+}
+
+// sameProtection reports whether requirements take the clusters of two versions of a route for the same ones.
+func (c *Change) sameProtection(old, now *plan.Route) bool {
+	return slices.EqualFunc(c.Before.ClustersOf(old), c.After.ClustersOf(now), func(was, is *plan.Cluster) bool {
+		return slices.Equal(c.RequirementsBefore.ProtectedAs(was), c.Requirements.ProtectedAs(is))
+	})
+}
+
+// origins maps the keys of new routes to those of the routes from which a rename or a split by method has made them.
+func (c *Change) origins() map[string]string {
+	if c.renamed != nil {
+		return c.renamed
+	}
+	c.renamed = map[string]string{}
+	s := newSampler(c)
+	type shape struct {
+		kind
+		conditions string
+	}
+	shapeOf := func(r *plan.Route) shape {
+		own := r.Spec
+		rest := spec.Route{Order: own.Order, Hosts: own.Hosts, Headers: own.Headers, Query: own.Query, Cluster: own.Cluster, Backends: own.Backends}
+		rest.Listeners = own.Listeners
+		k := s.kindOf(r)
+		k.methods = ""
+		return shape{k, string(spec.Encode(&rest))}
+	}
+	left := map[shape][]*plan.Route{}
+	for _, change := range c.edits() {
+		old, now := change.Old.GetRoute(), change.Now.GetRoute()
+		if old != nil && (now == nil || !selectsAll(now.Spec.Methods, old.Spec.Methods)) {
+			key := shapeOf(old)
+			left[key] = append(left[key], old)
+		}
+	}
+	for _, change := range c.edits() {
+		now := change.Now.GetRoute()
+		if len(left) == 0 || now == nil || change.Old.GetRoute() != nil {
+			continue
+		}
+		for _, old := range left[shapeOf(now)] {
+			if selectsAll(old.Spec.Methods, now.Spec.Methods) {
+				c.renamed[now.Key] = old.Key
+				break
+			}
+		}
+	}
+	return c.renamed
+}
+
+// succeeded returns the keys of the routes that were renamed or split.
+func (c *Change) succeeded() map[string]bool {
+	keys := map[string]bool{}
+	for _, key := range c.origins() {
+		keys[key] = true
+	}
+	return keys
+}
+
+func (c *Change) earlierKey(key string) string { return cmp.Or(c.origins()[key], key) }
+
+// earlierRoute returns nil for a new route.
+func (c *Change) earlierRoute(key string) *plan.Route {
+	return c.Before.Verdicts.Get(c.earlierKey(key)).GetRoute()
+}

@@ -1,0 +1,77 @@
+package analysis
+
+import (
+	"fmt"
+	"slices"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/plan/selection"
+	"grapevine/gateway/routing"
+)
+
+// conflictingGuards finds the routes whose restrictions can't be combined with those that they inherit.
+func conflictingGuards(c *Change) []effect {
+	if c.After.Counts.RestrictedInheriting == 0 {
+		return nil
+	}
+	s := newSampler(c)
+	for _, change := range c.edits() {
+		r := change.Now.GetRoute()
+		if r == nil || !r.Restricted {
+			continue
+		}
+		mayConflict := func(other *routing.Rule) bool {
+			return other.Restricted && (other.InheritAccess || r.Spec.InheritAccess)
+		}
+		for _, other := range s.near(c.RoutesAfter.Served, ruleOf(r), mayConflict) {
+			s.tryConflict(r, other)
+			s.tryConflict(other, r)
+		}
+	}
+	return s.found
+}
+
+func (s *sampler) tryConflict(r, guard *plan.Route) {
+	if !r.Spec.InheritAccess || r.Blocked || guard.Blocked {
+		return
+	}
+	both := r.WithRestrictionsOf(guard)
+	if !both.Blocked {
+		return
+	}
+	t := &s.RoutesAfter
+	for q := range s.requests(r, guard, samplePaths(ruleOf(r), ruleOf(guard))...) {
+		d := t.Decide(q, t.Match(q))
+		isGuarded := slices.ContainsFunc(slices.Collect(d.Guards()), func(g *plan.Route) bool { return sameKey(g, guard) })
+		if isGuarded && t.Effective(d.Decision).Blocked {
+			s.add(r, guard, "some requests get 503, because "+both.Problem, "")
+			return
+		}
+	}
+}
+
+// leftReservations finds the routes that publish the paths of a private route because they lose inheritAccess.
+func leftReservations(c *Change) []effect {
+	s := newSampler(c)
+	before, after := &c.RoutesBefore, &c.RoutesAfter
+	isPrivate := func(rule *routing.Rule) bool { return len(routeOf(rule).Spec.Listeners) > 0 }
+	for _, change := range c.edits() {
+		old, now := change.Old.GetRoute(), change.Now.GetRoute()
+		if old == nil || now == nil {
+			continue
+		}
+		if !old.Spec.InheritAccess || now.InheritsAccess() || !hasContent(now) {
+			continue
+		}
+		own := ruleOf(now)
+		for _, private := range slices.Concat(s.near(before.Served, own, isPrivate), s.near(before.Replaced, own, isPrivate)) {
+			for q := range s.requests(now, private, samplePaths(own, ruleOf(private))...) {
+				if before.Decide(q, before.Match(q)).Closed == selection.Reserved && sameKey(checkedBy(after, q), now) {
+					s.add(now, private, fmt.Sprintf("now serves paths that route %q has reserved for other listeners", private.ID), "")
+					break
+				}
+			}
+		}
+	}
+	return s.found
+}

@@ -1,0 +1,145 @@
+package analysis
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/plan/grants"
+	"grapevine/gateway/plan/selection"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
+)
+
+const announceKey = "gateway/config/announce"
+
+// lostDestinations finds the working routes that now send requests to a cluster without a usable destination.
+func lostDestinations(c *Change) []effect {
+	s := newSampler(c)
+	s.strict = true
+	for r := range c.routes(false) {
+		if id := s.strandedAt(r, destinationsOf); id != "" {
+			s.found = append(s.found, keyEffect(r.Key, fmt.Sprintf("is left without a usable destination in cluster %q", id)))
+		}
+	}
+	return s.found
+}
+
+// withdrawnServices finds the working routes whose last instances a new policy withdraws. The plan after the change still
+// has these instances, because their own nodes apply the policy.
+func withdrawnServices(c *Change) []effect {
+	if reflect.DeepEqual(announcePolicy(c.Before), announcePolicy(c.After)) {
+		return nil
+	}
+	isWithdrawn := func(d plan.Destination) bool { return d.Instance != nil && c.withdraws(d.Instance) }
+	s := newSampler(c)
+	s.strict = true
+	for r := range c.routes(true) {
+		inFile := c.After.Verdicts.Get(r.Key).Replaced
+		fallsBack := serves(inFile) && spec.SameRequests(inFile.Spec, r.Spec)
+		if fallsBack && inFile.Spec.Cluster != r.Spec.Cluster {
+			continue
+		}
+		remaining := func(cluster *plan.Cluster) []plan.Destination {
+			if cluster.Replaced() && (fallsBack || isConfigured(r)) { // the file's destinations return
+				return cluster.Destinations
+			}
+			return xslices.Without(cluster.Destinations, isWithdrawn)
+		}
+		if s.strandedAt(r, remaining) != "" && s.strandedAt(r, destinationsOf) == "" {
+			s.found = append(s.found, keyEffect(announceKey, fmt.Sprintf("withdraws the running instances that serve route %q", r.ID), r.Key))
+		}
+	}
+	return s.found
+}
+
+// announcePolicy returns nil if there is none.
+func announcePolicy(p *plan.Plan) *spec.Announce {
+	value := p.Static.Config["announce"].Value
+	if stored := p.Versions.Get(announceKey); stored != nil {
+		value = stored.Value
+	}
+	policy, _ := value.(*spec.Announce)
+	return policy
+}
+
+// withdraws reports whether the new policy certainly refuses an instance. Only the instance's own node knows its client.
+// Other nodes try the holder of each grant; a remote one never has more rights than a local one.
+func (c *Change) withdraws(i *plan.Instance) bool {
+	before, after := announcePolicy(c.Before), announcePolicy(c.After)
+	route := plan.IDOf(plan.FleetKey(i.Key))
+	stays := func(client grants.Client) bool {
+		return client.MayAnnounce(after, route, i.Spec) && client.MayAnnounce(before, route, i.Spec)
+	}
+	if c.ClientOf != nil {
+		if client, isKnown := c.ClientOf(i.Key); isKnown {
+			return !stays(client)
+		}
+	}
+	holderStays := func(g spec.Grant) bool {
+		return g.Covers(route, i.Spec) && stays(grants.Client{Token: strings.ToLower(string(g.Token))})
+	}
+	return !(grants.Client{}).MayAnnounce(after, route, i.Spec) && !slices.ContainsFunc(after.Grants, holderStays)
+}
+
+func destinationsOf(cluster *plan.Cluster) []plan.Destination { return cluster.Destinations }
+
+// strandedAt returns the id of a cluster at which requests of r fail that its earlier version has served, or "".
+func (s *sampler) strandedAt(r *plan.Route, destinations func(*plan.Cluster) []plan.Destination) string {
+	old := s.Before.Verdicts.Get(r.Key).GetRoute()
+	if !serves(old) {
+		return ""
+	}
+	worked := func(cluster *plan.Cluster) bool {
+		return canServe(cluster, cluster.Destinations) && !s.isMaintained(s.Before, cluster.ID)
+	}
+	for _, cluster := range receivers(s.After, r, destinations) {
+		if cluster.Discovery != nil || canServe(cluster, destinations(cluster)) || s.isMaintained(s.After, cluster.ID) {
+			continue
+		}
+		earlier := receivers(s.Before, old, destinationsOf)
+		if i := slices.IndexFunc(earlier, func(was *plan.Cluster) bool { return was.ID == cluster.ID }); i >= 0 {
+			earlier = earlier[i : i+1]
+		}
+		wasServed := old.RespondsItself() || slices.ContainsFunc(earlier, worked)
+		if wasServed && s.keepsRequests(old, r) {
+			return cluster.ID
+		}
+	}
+	return ""
+}
+
+// keepsRequests reports whether both versions of a route would get some request now.
+func (s *sampler) keepsRequests(old, now *plan.Route) bool {
+	for q := range s.requests(now, old, samplePaths(ruleOf(old), ruleOf(now))...) {
+		q.At = s.Now
+		if sameKey(servedBy(&s.RoutesBefore, q), old) && sameKey(servedBy(&s.RoutesAfter, q), now) {
+			return true
+		}
+	}
+	return false
+}
+
+// receivers returns the clusters that get a route's requests. If no share of a split can get any, it returns all.
+func receivers(p *plan.Plan, r *plan.Route, destinations func(*plan.Cluster) []plan.Destination) (clusters []*plan.Cluster) {
+	for i, share := range r.Spec.Split {
+		isSkipped := share.Optional && len(destinations(p.Resolve(r.Split[i]))) == 0
+		if selection.CanChoose(&share) && !isSkipped {
+			clusters = append(clusters, p.Resolve(r.Split[i]))
+		}
+	}
+	if clusters == nil {
+		return p.ClustersOf(r)
+	}
+	return clusters
+}
+
+// canServe ignores health. A draining instance, unlike a configured destination, gets requests while there is no other.
+func canServe(cluster *plan.Cluster, destinations []plan.Destination) bool {
+	return slices.ContainsFunc(destinations, func(d plan.Destination) bool {
+		isDrained := d.Status == plan.StatusDraining && d.Instance == nil && cluster.Discovery == nil
+		return d.Weight > 0 && !isDrained
+	})
+}

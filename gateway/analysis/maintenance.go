@@ -1,0 +1,107 @@
+package analysis
+
+import (
+	"fmt"
+	"slices"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
+)
+
+const maintenanceBypassed = "maintenance_bypassed"
+
+// bypassedMaintenance finds the routes that reach an address under maintenance through another cluster.
+func bypassedMaintenance(c *Change) (found []effect) {
+	const prefix = plan.MaintenanceKey + "/"
+	closed := map[string]bool{}
+	sharers := map[string]plan.Addresses{}
+	var keys []string
+	for key, v := range c.After.Verdicts.Under(prefix) {
+		if !c.isOn(v) {
+			continue
+		}
+		id := plan.MaintainedCluster(key)
+		closed[id] = true
+		clusters := c.After.MaintainedClusters(id)
+		if clusters == nil { // it may have been renamed
+			clusters = c.Before.MaintainedClusters(id)
+		}
+		sharers[id] = plan.AddressesOf(clusters)
+		if c.touches(prefix, plan.ClusterPrefix+id, plan.RoutePrefix+id) {
+			keys = append(keys, c.After.RoutesNear(sharers[id], id)...)
+		}
+	}
+	if len(sharers) == 0 || c.isOn(c.After.Verdicts.Get(plan.MaintenanceKey)) {
+		return nil
+	}
+	for r := range c.routes(false) {
+		keys = append(keys, r.Key)
+	}
+	for _, key := range xslices.Distinct(keys) {
+		r := c.After.Verdicts.Get(key).GetRoute()
+		if r == nil || (closed[r.ID] && c.After.IsMaintainedAsRoute(r.ID)) {
+			continue
+		}
+		for _, cluster := range c.After.ClustersOf(r) {
+			for id, addresses := range xslices.ByKey(sharers) {
+				if !closed[cluster.ID] && addresses.SharedBy(cluster) {
+					problem := fmt.Sprintf("sends requests to an address of cluster %q, whose maintenance doesn't apply to cluster %q", id, cluster.ID)
+					found = append(found, keyEffect(r.Key, problem, prefix+id))
+				}
+			}
+		}
+	}
+	return found
+}
+
+// isMaintained reports whether a cluster, or the whole gateway, is under maintenance.
+func (c *Change) isMaintained(p *plan.Plan, cluster string) bool {
+	return c.isOn(p.Verdicts.Get(plan.MaintenanceKey)) || c.isOn(p.Verdicts.Get(plan.MaintenanceKey+"/"+cluster))
+}
+
+// isOn reports whether a maintenance, which may be nil, applies now.
+func (c *Change) isOn(maintenance *plan.Verdict) bool {
+	return maintenance != nil && maintenance.Good != nil && maintenance.Good.Value.(*spec.Maintenance).IsOn(c.Now)
+}
+
+// leftHolds finds the routes that stop sending requests to a cluster whose maintenance holds some. A route that takes over the
+// cluster in the same write counts as a rename. If only the cluster changes, the held requests follow.
+func leftHolds(c *Change) (found []effect) {
+	gained := map[string]bool{}
+	for _, change := range c.changes {
+		if change.Old.GetRoute() == nil {
+			for _, id := range receiverIDs(c.After, change.Now.GetRoute()) {
+				gained[id] = true
+			}
+		}
+	}
+	for _, change := range c.changes {
+		if old := change.Old.GetRoute(); old != nil && old.MovedTo(change.Now.GetRoute()) {
+			continue
+		}
+		now := receiverIDs(c.After, change.Now.GetRoute())
+		for _, id := range receiverIDs(c.Before, change.Old.GetRoute()) {
+			isRenamed := change.Now.GetRoute() == nil && gained[id]
+			if !slices.Contains(now, id) && !isRenamed && c.holds(id) {
+				problem := fmt.Sprintf("leaves cluster %q, but the requests that its maintenance holds will still go there", id)
+				found = append(found, keyEffect(change.Key, problem, plan.MaintenanceKey+"/"+id))
+			}
+		}
+	}
+	return found
+}
+
+// receiverIDs returns the ids of the clusters that get requests of a route, which may be nil.
+func receiverIDs(p *plan.Plan, r *plan.Route) []string {
+	if r.Forwards() == nil {
+		return nil
+	}
+	return xslices.Map(receivers(p, r, destinationsOf), func(c *plan.Cluster) string { return c.ID })
+}
+
+// holds reports whether a cluster's maintenance has held requests before the change.
+func (c *Change) holds(cluster string) bool {
+	window := c.Before.Verdicts.Get(plan.MaintenanceKey + "/" + cluster)
+	return c.isOn(window) && window.Good.Value.(*spec.Maintenance).Hold > 0
+}

@@ -1,0 +1,103 @@
+package analysis
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"grapevine/gateway/auth/accessrule"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+)
+
+func guards(r *plan.Route) bool { return r.Restricted || needsToken(r) || closes(r) }
+
+func hasGuards(p *plan.Plan) bool {
+	return p.Counts.Generated+p.Counts.Refusing > 0 || protectsBackends(p)
+}
+
+// protectsBackends reports whether a configured or announced route has access rules.
+func protectsBackends(p *plan.Plan) bool {
+	if p.Counts.Restricted+p.Counts.Guarding > 0 {
+		return true
+	}
+	for key := range p.Verdicts.Under(plan.InstancePrefix) { // the counts leave out announced routes
+		if r := p.Verdicts.Get(plan.RoutePrefix + plan.IDOf(key)).GetRoute(); r != nil && guards(r) {
+			return true
+		}
+	}
+	return false
+}
+
+// demand.ReviewOfRequests doesn't count these losses.
+const (
+	lostTenant       = "a tenant is no longer required"
+	furtherConsumers = "further consumers may send them"
+)
+
+// openedRequests finds the routes that serve requests which were refused before.
+func openedRequests(c *Change) []effect {
+	if !hasGuards(c.Before) && !c.Before.NeedsTenant(noChecks.Route) {
+		return nil
+	}
+	s := newSampler(c)
+	consumers := sync.OnceValue(c.boundConsumers)
+	matters := func(r *plan.Route) bool { return guards(r) || c.Before.NeedsTenant(r.Spec) }
+	loss := func(from, to *plan.Route) string {
+		if !matters(from) || !hasContent(to) {
+			return ""
+		}
+		stays := c.After.Verdicts.Get(from.Key).GetRoute() == from
+		isBypass := c.Before.Verdicts.Get(to.Key) == nil && c.earlierRoute(to.Key) == nil && s.undercuts(to, from) // bypasses reports it
+		switch {
+		case stays && (isPublic(to) || isBypass):
+		case sameKey(from, to) && spec.Unenforced(from.Spec, to.Spec) != nil && !s.keepsDemands(from, to): // RestrictionEnded reports it
+		case closes(from):
+			return fmt.Sprintf("the status %d is no longer enforced", from.Spec.Respond.Status)
+		case s.dropsCheck(from, to):
+			return describeLoss(s.checksOf(from).Checks(), s.checksOf(to).Checks())
+		case c.after().ownDemands(to).loses(c.before().ownDemands(from), accessrule.Tenant):
+			return lostTenant
+		case from.Spec.Credentials != nil && from.ID != to.ID && slices.ContainsFunc(consumers(), func(u consumerChange) bool { return u.is.MayUse(to.ID) && !u.was.MayUse(from.ID) }):
+			return furtherConsumers
+		}
+		return ""
+	}
+	return moveSearch{sampler: s, matters: matters, loss: loss, selected: checkedBy, leavesRequired: true}.run()
+}
+
+// dropsCheck reports whether the route to lacks a check of from, other than a password of its own earlier version.
+func (s *sampler) dropsCheck(from, to *plan.Route) bool {
+	was, is := s.checksOf(from), s.checksOf(to)
+	if !is.loses(was, accessrule.ReviewOfRequests) {
+		return false
+	}
+	return !sameKey(from, to) || !onlyChangesUsers(was, is)
+}
+
+// onlyChangesUsers reports whether a route admits more only through new passwords.
+func onlyChangesUsers(was, is *checks) bool {
+	if was.Route.Credentials == nil || is.Route.Credentials == nil {
+		return false
+	}
+	restored := *is
+	restored.Route = new(*is.Route)
+	restored.Route.Credentials = new(*is.Route.Credentials)
+	restored.Route.Credentials.Users = was.Route.Credentials.Users
+	return !restored.loses(was, accessrule.ReviewOfRoutes)
+}
+
+// describeLoss names only fields, because their values may come from variables.
+func describeLoss(was, is *spec.Route) string {
+	old, now := was.Auth, is.Auth
+	if old != nil && now != nil && old.Provider != now.Provider {
+		return fmt.Sprintf("the tokens of provider %s are now accepted, instead of those of %s", now.Provider, old.Provider)
+	}
+	var fields []string
+	for _, f := range spec.Unenforced(was, is) {
+		fields = append(fields, f.Field)
+	}
+	return "requests that were refused by " + cmp.Or(strings.Join(fields, " and "), "the authentication") + " may now be served"
+}

@@ -1,0 +1,298 @@
+package analysis
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"grapevine/gateway/auth/accessrule"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/plan/selection"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
+	"grapevine/internal/base/xslices"
+)
+
+// Refusals returns the critical findings of Review, for which a write is refused. It is much faster if there are none.
+// If c.Done is closed, some may be missing.
+func Refusals(c Change) Report {
+	c.changes = slices.Collect(c.After.Since(c.Before))
+	if found, gaveUp := openings(c); len(found) == 0 && !gaveUp && len(bypassedMaintenance(&c)) == 0 {
+		return nil
+	}
+	return Review(c, RestrictionBypassed, requestsOpened, RestrictionEnded, maintenanceBypassed).Critical()
+}
+
+// Critical returns the findings for which a write is refused.
+func (r Report) Critical() Report {
+	return xslices.Without(r, func(f Result) bool { return f.Severity != finding.Critical })
+}
+
+// Name returns the name by which an operator accepts a finding: its code, and its first key if it has one.
+func Name(f finding.Finding) string { return strings.TrimSuffix(f.Code+":"+f.Keys[0], ":") }
+
+// IsAccepted reports whether one of the names is that of f. After a code without a key, a colon is optional.
+func IsAccepted(f finding.Finding, names []string) bool {
+	return slices.Contains(names, Name(f)) || slices.Contains(names, Name(f)+":")
+}
+
+// opening describes requests that reach a backend without the checks that have protected it so far.
+type opening struct {
+	guard, open  *plan.Route // before and after the change
+	code         string      // of its finding, unless a warning reports it under another one
+	loss, remedy string
+}
+
+// describe returns the text of the finding with a code.
+func (o opening) describe(code string) string {
+	switch {
+	case sameKey(o.guard, o.open) && o.open.Layer == plan.LayerOperator:
+		return "replaces the route of a file or a service, which has the same backend: " + o.loss
+	case sameKey(o.guard, o.open):
+		return "without the stored route, that of a file or a service forwards to the same backend: " + o.loss
+	case code == RestrictionBypassed:
+		return fmt.Sprintf("bypasses the restrictions of route %q, which has the same backend: %s", o.guard.ID, o.loss)
+	}
+	return fmt.Sprintf("takes requests from route %q, which has the same backend: %s", o.guard.ID, o.loss)
+}
+
+// withOpenings replaces the warnings about each opening by one critical finding, so that one --accept is enough. It has the
+// code of the first.
+func (r Report) withOpenings(found []opening) Report {
+	for _, o := range found {
+		keys := slices.Compact([]string{o.open.Key, o.guard.Key})
+		critical := finding.Finding{Code: o.code, Severity: finding.Critical, Keys: keys, Remedy: o.remedy}
+		reportsIt := func(f Result) bool { return OpensAccess(f.Code) && slices.Equal(f.Keys, keys) }
+		if i := slices.IndexFunc(r, reportsIt); i >= 0 {
+			critical.Code = r[i].Code
+		}
+		r = slices.DeleteFunc(r, reportsIt)
+		r = append(r, NewResult(critical, spec.Fault{Key: o.open.Key, Problem: o.describe(critical.Code)}))
+	}
+	return r
+}
+
+// openings returns at most one opening for each route. gaveUp is set if the search has ended early, so that there may be more.
+func openings(c Change) (found []opening, gaveUp bool) {
+	if !protectsBackends(c.Before) {
+		return nil, false
+	}
+	s := newSampler(&c)
+	loss := func(from, to *plan.Route) string {
+		if !s.escapes(from, to) {
+			return ""
+		}
+		return describeLoss(s.checksOf(from).Checks(), s.checksOf(to).Checks())
+	}
+	code := requestsOpened
+	opens := func(q *routing.Request, from, to *plan.Route) bool {
+		if !s.escapes(from, to) || !s.reachesBackendOf(q, from, to) {
+			return false
+		}
+		if s.Requirements != nil && !s.demandsOn(s.after(), to, q).loses(s.before().ownDemands(from), accessrule.ReviewOfBypasses) {
+			return false // the checks have moved to a requirement
+		}
+		found = append(found, opening{guard: from, open: to, code: code, loss: loss(from, to), remedy: s.remedyFor(from, to, code)})
+		return true
+	}
+	search := moveSearch{sampler: s, matters: guards, loss: loss, selected: checkedBy, compare: opens, reported: map[string]bool{}}
+	search.run()
+	search.tryNewBackends()
+	code = RestrictionBypassed
+	search.tryFurtherHosts()
+	return found, s.work == 0
+}
+
+// escapes reports whether requests lose a check if they pass between two routes, and nobody has said that they should.
+// A new version of a stored route isn't another route: what it loses was either written on purpose, or is found by Omitted.
+func (s *sampler) escapes(from, to *plan.Route) bool {
+	if from == nil || to == nil || !guards(from) {
+		return false
+	}
+	isStored := func(r *plan.Route) bool { return r.Layer == plan.LayerOperator }
+	if sameKey(from, to) && isStored(from) == isStored(to) {
+		return false
+	}
+	return !isVacant(from) && !isPublic(to) && !admitsNobody(to) && s.undercuts(to, from) && s.dropsCheck(from, to)
+}
+
+// admitsNobody reports whether a route denies all addresses.
+func admitsNobody(r *plan.Route) bool {
+	return slices.Contains(r.Spec.IPDenyList, "0.0.0.0/0") && slices.Contains(r.Spec.IPDenyList, "::/0")
+}
+
+// reachesBackendOf reports whether a request that the route to checks is forwarded to a backend that from has protected.
+// With inherited restrictions, the route that checks a request isn't the one that forwards it.
+func (s *sampler) reachesBackendOf(q *routing.Request, from, to *plan.Route) bool {
+	was, is := routeOf(s.RoutesBefore.Served.Match(q).Rule), routeOf(s.RoutesAfter.Served.Match(q).Rule)
+	reached := s.After.ClustersOf(is)
+	if sameKey(checkedBy(&s.RoutesBefore, q), from) && selection.ShareBackend(s.Before.ClustersOf(was), reached) {
+		return true
+	}
+	movesAlong := !sameKey(from, to) && selection.ShareBackend(s.After.ClustersOf(s.After.Verdicts.Get(from.Key).GetRoute()), reached)
+	return movesAlong || selection.ShareBackend(s.Before.ClustersOf(from), reached)
+}
+
+// reachesOldBackend reports whether a route after the change forwards to a backend that old had before it.
+func (c *Change) reachesOldBackend(old, now *plan.Route) bool {
+	return selection.ShareBackend(c.Before.ClustersOf(old), c.After.ClustersOf(now))
+}
+
+// sharedBackend reports whether two routes had a backend in common before the change.
+func (c *Change) sharedBackend(a, b *plan.Route) bool {
+	return selection.ShareBackend(c.Before.ClustersOf(a), c.Before.ClustersOf(b))
+}
+
+// gainsBackend reports whether a route forwards to a backend that counts, and that its old version didn't have.
+func (c *Change) gainsBackend(old, now *plan.Route, counts func(backend string) bool) bool {
+	had := slices.Collect(backendsOf(c.Before, old))
+	return slices.ContainsFunc(slices.Collect(backendsOf(c.After, now)), func(backend string) bool { return !slices.Contains(had, backend) && counts(backend) })
+}
+
+// guardedBackends returns the backends of the guards before the change.
+func (c *Change) guardedBackends() map[string]bool {
+	guarded := map[string]bool{}
+	for _, v := range c.Before.Verdicts.Under(plan.RoutePrefix) {
+		if v.Route != nil && guards(v.Route) {
+			for _, backend := range allBackendsOf(c.Before, v.Route) {
+				guarded[backend] = true
+			}
+		}
+	}
+	return guarded
+}
+
+// allBackendsOf is like backendsOf, but has all destinations.
+func allBackendsOf(p *plan.Plan, r *plan.Route) (backends []string) {
+	for _, c := range p.ClustersOf(r) {
+		if c.Named {
+			backends = append(backends, c.ID)
+		}
+		for _, d := range c.Destinations {
+			backends = append(backends, string(d.Address))
+		}
+	}
+	return backends
+}
+
+// tryNewBackends finds the routes that have had some requests of a guard for another backend, and now have the guard's,
+// because they or their clusters have changed.
+func (s moveSearch) tryNewBackends() {
+	guarded := sync.OnceValue(s.guardedBackends)
+	isGuarded := func(backend string) bool { return guarded()[backend] }
+	for _, change := range s.changes {
+		old, now := change.Old.GetRoute(), change.Now.GetRoute()
+		if old == nil || now == nil || !s.gainsBackend(old, now, isGuarded) {
+			continue
+		}
+		own := ruleOf(now)
+		isJoined := func(rule *routing.Rule) bool {
+			guard := routeOf(rule)
+			return guards(guard) && s.reachesOldBackend(guard, now) && !s.sharedBackend(guard, old) && own.Opens(rule)
+		}
+		for _, guard := range s.near(s.RoutesBefore.Served, own, isJoined) {
+			trie := trieOf(guard)
+			stays := s.reachesOldBackend(guard, s.After.Verdicts.Get(guard.Key).GetRoute())
+			opens := func(q *routing.Request) bool { return trie.Match(q).Rule != nil && s.compare(q, guard, now) }
+			if stays && !s.reported[now.Key] {
+				s.reported[now.Key] = s.receives(now, guard, opens, samplePaths(own, ruleOf(guard))...)
+			}
+		}
+	}
+}
+
+// remedyFor names only the fields that would work.
+func (s *sampler) remedyFor(guard, open *plan.Route, code string) string {
+	kept := s.After.Verdicts.Get(guard.Key).GetRoute()
+	stays := kept != nil && !sameKey(guard, open) && spec.SameRequests(guard.Spec, kept.Spec)
+	if sameKey(guard, open) && open.Layer == plan.LayerOperator {
+		return "change it with --merge, which keeps those restrictions, or set allowAnonymous=true if it is meant to be more open"
+	}
+	if !stays || open.Layer != plan.LayerOperator {
+		return fmt.Sprintf("leave route %q as it is, or first give the route that replaces it the same restrictions", guard.ID)
+	}
+	byHost := code == RestrictionBypassed
+	keep := "set inheritAccess=true to keep those restrictions"
+	switch {
+	case byHost && sentDepth(guard) > sentDepth(open):
+		keep = fmt.Sprintf("to keep its paths protected, first let route %q apply to all hosts of this one", guard.ID)
+	case byHost && sentDepth(guard) == sentDepth(open):
+		keep = fmt.Sprintf("give this route hosts that route %q doesn't have", guard.ID)
+	case guard.Spec.Hosts != nil && !slices.Equal(guard.Spec.Hosts, open.Spec.Hosts):
+		keep = "give both routes the same hosts and this one inheritAccess=true to keep those restrictions"
+	}
+	if open.Spec.RequireAuth || open.Spec.Auth != nil {
+		return keep
+	}
+	return keep + ", or set allowAnonymous=true if those requests are meant to be more open"
+}
+
+// Omitted returns a critical finding for each restriction that a stored route loses only because its new value doesn't name
+// it. merged is the new value together with the stored fields that it doesn't name.
+func Omitted(c Change, key string, merged, next *spec.Route) (report Report) {
+	for _, field := range lostRestrictions(c, key, merged, next) {
+		f := finding.Finding{Code: RestrictionEnded, Severity: finding.Critical, Keys: []string{key}}
+		f.Remedy = "keep it with --merge, or remove it with --merge " + field + "=null"
+		const problem = "is in the stored route but not in this value, so the route would admit more requests"
+		report = append(report, NewResult(f, spec.Fault{Key: key, Field: field, Problem: problem}))
+	}
+	return report
+}
+
+// Undone returns a critical finding for each restriction that a stored route loses by getting its earlier value.
+func Undone(c Change, key string, stored, earlier *spec.Route) (report Report) {
+	for _, field := range lostRestrictions(c, key, stored, earlier) {
+		f := finding.Finding{Code: RestrictionEnded, Severity: finding.Critical, Keys: []string{key}}
+		const problem = "restricts less after the undo, so the route would admit more requests"
+		report = append(report, NewResult(f, spec.Fault{Key: key, Field: field, Problem: problem}))
+	}
+	return report
+}
+
+// lostRestrictions returns the fields of a route whose restrictions its next value doesn't enforce.
+func lostRestrictions(c Change, key string, route, next *spec.Route) (fields []string) {
+	if !next.IsEnabled() || next.RejectsAll() {
+		return nil
+	}
+	// These fields select requests or answer them, and restrict nobody.
+	kept := *route
+	kept.Enabled, kept.Respond = next.Enabled, next.Respond
+	kept.ActiveFrom, kept.ActiveUntil = next.ActiveFrom, next.ActiveUntil
+	kept.Path, kept.PathRegex = next.Path, next.PathRegex
+	kept.CaseInsensitive, kept.ExactPath = next.CaseInsensitive, next.ExactPath
+	kept.Order = next.Order
+
+	s := newSampler(&c)
+	old, now := c.Before.Verdicts.Get(key).GetRoute(), c.After.Verdicts.Get(key).GetRoute()
+	keepsDemands := isConfigured(old) && isConfigured(now) && s.keepsDemands(old, now)
+	for _, lost := range spec.Unenforced(&kept, next) {
+		if keepsDemands && s.isHarmless(lost, old, now, false) {
+			continue
+		}
+		fields = append(fields, lost.Field)
+	}
+	return fields
+}
+
+// Protectors returns the keys of the routes and requirements that may be the reason why a change opens nothing.
+func Protectors(c Change) (keys []string) {
+	if !protectsBackends(c.Before) {
+		return nil
+	}
+	c.changes = slices.Collect(c.After.Since(c.Before))
+	s := newSampler(&c)
+	for _, change := range c.edits() {
+		for _, own := range []*routing.Rule{ruleOf(change.Old.GetRoute()), ruleOf(change.Now.GetRoute())} {
+			protects := func(rule *routing.Rule) bool { return guards(routeOf(rule)) && rule.Outline().Overlaps(own.Outline()) }
+			for _, guard := range s.near(c.RoutesBefore.Served, own, protects) {
+				keys = append(keys, guard.Key)
+			}
+		}
+	}
+	for entry := range c.Before.View.Under(plan.RequirementPrefix) {
+		keys = append(keys, string(entry.Key))
+	}
+	return keys
+}

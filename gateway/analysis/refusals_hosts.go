@@ -1,0 +1,140 @@
+package analysis
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+	"grapevine/gateway/steps/action"
+)
+
+// tryFurtherHosts finds the routes that let a client get past a guard by sending another host.
+func (s moveSearch) tryFurtherHosts() {
+	var edited []*routing.Rule
+	for _, change := range s.edits() {
+		if now := change.Now.GetRoute(); now != nil && selects(now) && now.Forwards() != nil && !isPublic(now) {
+			edited = append(edited, ruleOf(now))
+		}
+	}
+	if edited == nil {
+		return
+	}
+	byBackend, alike := s.guardsByBackend(edited)
+	anyChecks := s
+	anyChecks.compare = func(*routing.Request, *plan.Route, *plan.Route) bool { return true }
+	for _, own := range edited {
+		now := routeOf(own)
+		try := func(guard *plan.Route) {
+			if !s.reported[now.Key] && !sameKey(guard, now) && s.loss(guard, now) != "" && s.spend() {
+				s.reported[now.Key] = s.opensByHost(guard, now)
+			}
+		}
+		isCovered := func(rule *routing.Rule) bool {
+			return s.guardsHosts(rule) && s.reachesOldBackend(routeOf(rule), now) && rule.Outline().Overlaps(own.Outline())
+		}
+		if own.Hosts != nil { // the finding names a guard of the route's own hosts, if there is one
+			for _, guard := range s.near(s.RoutesBefore.Served, own, isCovered) {
+				try(guard)
+			}
+		}
+		wanted := onBackends(s.After, now)
+		wanted.ID = "" // near would leave out a group that begins with the route's earlier version
+		for _, first := range s.near(byBackend, wanted, isCovered) {
+			if len(alike[first]) > guardsPerKind && !anyChecks.opensByHost(first, now) {
+				continue
+			}
+			for _, guard := range alike[first] {
+				try(guard)
+			}
+		}
+	}
+}
+
+// guardsPerKind is how many guards stand for all that differ only in their hosts. One of them may be the edited route itself.
+const guardsPerKind = 2
+
+// guardsHosts reports whether a rule from before the change is a guard for certain hosts, and remains a guard.
+func (s *sampler) guardsHosts(rule *routing.Rule) bool {
+	guard := routeOf(rule)
+	if guard.Spec.Hosts == nil || !guards(guard) {
+		return false
+	}
+	kept := s.After.Verdicts.Get(guard.Key).GetRoute()
+	return kept != nil && guards(kept)
+}
+
+// guardsByBackend groups the guards for certain hosts whose paths the edited rules may have, so that a site is not compared
+// with all others. The guards of a group differ only in hosts and checks. The trie has the first of each, see onBackends.
+func (s *sampler) guardsByBackend(edited []*routing.Rule) (_ *routing.Trie, alike map[*plan.Route][]*plan.Route) {
+	common := edited[0].Outline().Segments
+	for _, rule := range edited {
+		own, n := rule.Outline().Segments, 0
+		for n < min(len(own), len(common)) && own[n] == common[n] && own[n].Kind != spec.CatchAll {
+			n++
+		}
+		common = common[:n]
+	}
+	all := &routing.Rule{Value: edited[0].Value}
+	all.Path.Segments = append(slices.Clip(common), spec.Segment{Kind: spec.CatchAll})
+	all.Fold = slices.ContainsFunc(edited, func(r *routing.Rule) bool { return r.Fold || r.Regex != nil })
+
+	type group struct{ paths, conditions, backends string }
+	type member struct {
+		group
+		kind
+		vacant bool
+	}
+	first, count := map[group]*plan.Route{}, map[member]int{}
+	alike = map[*plan.Route][]*plan.Route{}
+	trie := new(routing.Trie).Edit()
+	for _, guard := range s.near(s.RoutesBefore.Served, all, s.guardsHosts) {
+		own, k := guard.Spec, s.kindOf(guard)
+		conditions := spec.Route{
+			Methods: own.Methods, Headers: own.Headers, Query: own.Query, Clients: own.Clients, Listeners: own.Listeners,
+			ActiveFrom: own.ActiveFrom, ActiveUntil: own.ActiveUntil,
+		}
+		g := group{k.paths, string(spec.Encode(&conditions)), strings.Join(allBackendsOf(s.Before, guard), " ")}
+		if first[g] == nil && g.backends != "" {
+			first[g] = guard
+			trie.Insert(onBackends(s.Before, guard))
+		}
+		m := member{g, k, isVacant(guard)}
+		count[m]++
+		if count[m] <= guardsPerKind {
+			alike[first[g]] = append(alike[first[g]], guard)
+		}
+	}
+	return trie.Done(), alike
+}
+
+// onBackends returns the rule of a route with its clusters and addresses as the hosts. Such rules are near if they share a backend.
+func onBackends(p *plan.Plan, r *plan.Route) *routing.Rule {
+	rule := ruleOf(r)
+	rule.Hosts = allBackendsOf(p, r)
+	return rule
+}
+
+// opensByHost reports whether a request of guard newly reaches its backend through open, if it is sent for a host of open.
+// A route that has only other hosts is a second way in on purpose, unless the guard singles out some of its paths.
+func (s moveSearch) opensByHost(guard, open *plan.Route) bool {
+	ofGuard, ofOpen := trieOf(guard), trieOf(open)
+	singlesOut := sentDepth(guard) > sentDepth(open)
+	for q := range s.requests(open, guard, samplePaths(ruleOf(open), ruleOf(guard))...) {
+		path := string(q.Path)
+		isSamePath := bytes.Equal(forwardedPath(action.NewTarget(guard.Spec), path), forwardedPath(action.NewTarget(open.Spec), path))
+		if ofGuard.Match(q).Rule == nil || (ofOpen.Match(q).Rule == nil && !(singlesOut && isSamePath)) {
+			continue
+		}
+		for _, host := range either(open.Spec.Hosts, nil) {
+			q.Host = sampleHost(host)
+			wasOpen := s.sharedBackend(routeOf(s.RoutesBefore.Served.Match(q).Rule), guard)
+			if !wasOpen && sameKey(checkedBy(&s.RoutesAfter, q), open) && s.compare(q, guard, open) {
+				return true
+			}
+		}
+	}
+	return false
+}

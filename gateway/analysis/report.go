@@ -1,0 +1,167 @@
+package analysis
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
+	"grapevine/internal/base/xslices"
+)
+
+const (
+	// MaxFindings limits the findings in a response, and maxNotices its lines.
+	MaxFindings = 1000
+	maxNotices  = 20
+	// maxEqual is the number of equal findings that still get a line each.
+	maxEqual = 3
+)
+
+// Report has the findings of a review.
+type Report []Result
+
+// Result is a finding about one key, with the notice that says the same.
+type Result struct {
+	finding.Finding
+	Notice spec.Fault
+}
+
+// Of returns the report for faults that the caller has found. code must be a constant of this package.
+func Of(code string, faults ...spec.Fault) Report {
+	i := slices.IndexFunc(rules, func(r rule) bool { return r.code == code })
+	return rules[i].report(effectsOf(faults))
+}
+
+func (r rule) report(found []effect) (report Report) {
+	for _, e := range found {
+		f := finding.Finding{Code: r.code, Severity: r.severity, Keys: append([]string{e.Key}, e.others...), Remedy: cmp.Or(e.remedy, r.remedy)}
+		if e.code != "" {
+			f.Code, f.Severity = e.code, finding.Info
+			f.Remedy = e.remedy
+		}
+		report = append(report, NewResult(f, e.Fault))
+	}
+	return report
+}
+
+// withoutRepeated removes the strict findings about keys that have a warning about the same, so that one --accept is enough.
+func (r Report) withoutRepeated() Report {
+	warned := map[[2]string]bool{}
+	for _, f := range r {
+		switch f.Code {
+		case RestrictionEnded, RestrictionBypassed, requestsOpened:
+			warned[[2]string{demandsReduced, f.Keys[0]}] = true
+		case requirementRefuses:
+			warned[[2]string{requestsUnserved, f.Keys[0]}] = true
+		}
+	}
+	return slices.DeleteFunc(r, func(f Result) bool { return warned[[2]string{f.Code, f.Keys[0]}] })
+}
+
+// NewResult gives f the text of a notice, and the notice the remedy of f.
+func NewResult(f finding.Finding, notice spec.Fault) Result {
+	f.Text = spec.Fault{Field: notice.Field, Value: notice.Value, Problem: notice.Problem}.Error()
+	if f.Remedy != "" {
+		notice.Problem += "; " + f.Remedy
+	}
+	return Result{f, notice}
+}
+
+// Visible returns what the owner of some keys may see. A finding that also names other keys loses these and its text.
+func (r Report) Visible(owns func(key string) bool) (visible Report) {
+	for _, f := range r {
+		own := xslices.Without(f.Keys, func(key string) bool { return key != "" && !owns(key) })
+		switch len(own) {
+		case len(f.Keys):
+			visible = append(visible, f)
+		case 0:
+		default:
+			hidden := finding.Finding{Code: f.Code, Severity: f.Severity, Keys: own, Remedy: "a token without prefixes shows the details"}
+			problem := "has the finding " + f.Code + " together with a key of another owner"
+			if f.Severity == finding.Critical {
+				problem = "the change lets requests reach a protected backend without its restrictions, together with a key of another owner"
+			}
+			if f.Code == requirementRefuses && own[0] == f.Keys[0] { // the 403 tells as much, but not which demand has failed
+				problem = "its requests always receive 403, because they can't meet a requirement of another owner"
+			}
+			visible = append(visible, NewResult(hidden, spec.Fault{Key: own[0], Problem: problem}))
+		}
+	}
+	return visible
+}
+
+// split returns the warnings and the other results, without repetitions. The warnings begin with the critical findings,
+// and the others with the strict ones.
+func (r Report) split() (warnings, others Report) {
+	var critical, strict Report
+	seen := map[spec.Fault]bool{}
+	for _, f := range r {
+		switch {
+		case seen[f.Notice]:
+		case f.Severity == finding.Critical:
+			critical = append(critical, f)
+		case IsStrict(f.Code):
+			strict = append(strict, f)
+		case f.Severity == finding.Info:
+			others = append(others, f)
+		default:
+			warnings = append(warnings, f)
+		}
+		seen[f.Notice] = true
+	}
+	return append(critical, warnings...), append(strict, others...)
+}
+
+// Findings returns up to MaxFindings, the warnings first. If it leaves out warnings, the last one says so.
+func (r Report) Findings() (found []finding.Finding) {
+	warnings, others := r.split()
+	if len(warnings) > MaxFindings {
+		warnings = append(warnings[:MaxFindings-1], Of(NotReviewed, spec.Fault{Problem: "there are too many warnings to list: make the change in several steps"})...)
+	}
+	for _, f := range append(warnings, others...) {
+		found = append(found, f.Finding)
+	}
+	return xslices.First(found, MaxFindings)
+}
+
+// Notices returns the lines to print, the warnings first. Many findings that differ only in key and value share a line.
+func (r Report) Notices() (notices spec.Faults) {
+	var texts []string
+	equal := map[string]spec.Faults{}
+	for _, f := range slices.Concat(r.split()) {
+		text := f.Notice.Field + f.Notice.Problem
+		if len(f.Keys) > 1 { // one route may do the same to forty others
+			text = strings.Replace(text, strconv.Quote(path.Base(f.Keys[1])), "", 1)
+		}
+		if equal[text] == nil {
+			texts = append(texts, text)
+		}
+		equal[text] = append(equal[text], f.Notice)
+	}
+	for _, text := range texts {
+		lines := equal[text]
+		if n := len(lines); n > maxEqual {
+			lines[0].Problem += fmt.Sprintf(" (%d findings like this, the last in %s)", n, lines[n-1].Key)
+			lines = lines[:1]
+		}
+		notices = append(notices, lines...)
+	}
+	if more := len(notices) - maxNotices; more > 0 {
+		return append(notices[:maxNotices], spec.Fault{Problem: fmt.Sprintf("%d or more further findings", more)})
+	}
+	return notices
+}
+
+// Faults returns the notices of all findings, in the order of their keys.
+func (r Report) Faults() (faults spec.Faults) {
+	for _, f := range slices.Concat(r.split()) {
+		faults = append(faults, f.Notice)
+	}
+	plan.SortFaults(faults)
+	return faults
+}

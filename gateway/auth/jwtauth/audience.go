@@ -1,0 +1,58 @@
+package jwtauth
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/golang-jwt/jwt/v5"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
+	"grapevine/internal/base/xslices"
+)
+
+// errNoAudience is the error for a token that names an audience where no setting names one. RFC 7519 §4.1.3 demands
+// its refusal.
+var errNoAudience = fmt.Errorf("%w: the provider has none", jwt.ErrTokenInvalidAudience)
+
+// ListsAudiences reports whether the rule decides which audiences are accepted if its provider has none.
+func (r *Rule) ListsAudiences() bool {
+	return !r.GuardRefusesAudiences && slices.ContainsFunc(r.Claims, func(claim spec.Claim) bool {
+		return claim.Type == "aud" && (claim.Value != "" || len(claim.AllowedValues) > 0)
+	})
+}
+
+// lacksAudience reports whether the provider exists, and has no audience.
+func (i *issuer) lacksAudience() bool {
+	v := i.current.Load()
+	return v != nil && v.settings.Audience == ""
+}
+
+// namesAudience is false for an empty claim aud, which some issuers write instead of none.
+func namesAudience(caller *exchange.Identity) bool {
+	audience := caller.Claims["aud"]
+	if list, ok := audience.([]any); ok {
+		return len(list) > 0
+	}
+	return audience != nil && audience != ""
+}
+
+// reportNoAudience raises the alarm for a request that was refused with errNoAudience.
+func (i *issuer) reportNoAudience(route string) {
+	if i.audienceRefusals.Extend() {
+		i.logger.Warn("tokens that name an audience are refused", "provider", i.name, "route", route, "remedy", finding.AudienceMissing.Remedy)
+	}
+}
+
+// Alarms returns an alarm for each provider that has recently refused a token for lack of an audience, and still has none.
+func (c *Checker) Alarms() (alarms finding.Alarms) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for name, i := range xslices.ByKey(c.issuers) {
+		if i.audienceRefusals.Active() && i.lacksAudience() {
+			alarms.Add(finding.AudienceMissing, "provider %s has no audience, so tokens that name one are refused", name).Subject = name
+		}
+	}
+	return alarms
+}

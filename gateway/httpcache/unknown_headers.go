@@ -1,0 +1,56 @@
+package httpcache
+
+import (
+	"slices"
+
+	"grapevine/gateway/auth/identity"
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/spec"
+	"grapevine/gateway/steps/headers"
+)
+
+// A backend that gives a response no lifetime may not expect a cache, and so omit Vary. Such a response implicitly varies by
+// all headers that are not known to be impersonal. As with secrets, a URL gets these variants only once a request has had one.
+
+// unknownVary stands for these headers in entry.vary. No header can have this name.
+const unknownVary = " unknown"
+
+// impersonal are the headers beside aboutTheRequest that name no user. It must not match those in which proxies name one, such as
+// Cf-Access-*, CloudFront-Viewer-Cert-* and X-Amzn-Oidc-*.
+var impersonal = identity.NewNames(
+	// Clients
+	"User-Agent", "Sec-CH-*", "Sec-GPC", "Sec-Purpose", "Purpose", "DNT", "Save-Data", "TE", "Connection", "Host",
+	// The gateway and other proxies
+	headers.Correlation, headers.Attempt, "X-Real-Ip", "Via", "CDN-Loop", "True-Client-IP", "X-Request-Start", "X-Envoy-External-Address",
+	// Cloudflare
+	"CF-Ray", "CF-Connecting-IP*", "CF-IP*", "CF-Visitor", "CF-Region*", "CF-Postal-Code", "CF-Metro-Code", "CF-Timezone",
+	// AWS
+	"X-Amzn-Trace-Id", "X-Amz-Cf-Id", "CloudFront-Forwarded-Proto", "CloudFront-Is-*", "CloudFront-Viewer-Address", "CloudFront-Viewer-ASN",
+	"CloudFront-Viewer-City", "CloudFront-Viewer-Country*", "CloudFront-Viewer-Latitude", "CloudFront-Viewer-Longitude",
+	"CloudFront-Viewer-Metro-Code", "CloudFront-Viewer-Postal-Code", "CloudFront-Viewer-Time-Zone", "CloudFront-Viewer-Header-*",
+	"CloudFront-Viewer-Http-Version", "CloudFront-Viewer-JA*", "CloudFront-Viewer-TLS",
+	// Fastly
+	"Fastly-Client", "Fastly-Client-IP", "Fastly-FF", "Fastly-SSL", "Fastly-Orig-Accept-Encoding", "X-Timer", "X-Varnish",
+	// Google Cloud and Azure
+	"X-Cloud-Trace-Context", "X-Azure-Ref", "X-Azure-ClientIP", "X-Azure-SocketIP",
+	// Tracers
+	"Baggage", "Sentry-Trace", "X-Datadog-*", "Newrelic", "Request-Id", "Uber-Trace-Id",
+)
+
+// isUnknown reports whether a backend may recognize callers by a header that the cache doesn't consider otherwise.
+func (r *request) isUnknown(name []byte) bool {
+	if aboutTheRequest.Has(name) || redirecting.Has(name) || impersonal.Has(name) {
+		return false
+	}
+	p := r.policy
+	isInKey := exchange.EqualName(name, p.TenantHeader)
+	// A proof and the signed identity differ in each request, and the caller's token is in the key where it matters.
+	isOfCaller := r.who >= identified && (exchange.EqualName(name, "DPoP") || exchange.EqualName(name, spec.IdentityHeader))
+	return !isInKey && !isOfCaller && !p.IdentityHeaders.Has(name)
+}
+
+func (r *request) hasUnknown() bool {
+	return slices.ContainsFunc(r.forwarded, func(f exchange.Field) bool { return r.isUnknown(f.Name) })
+}
+
+func (e *entry) variesByUnknown() bool { return slices.Contains(e.vary, unknownVary) }

@@ -1,3 +1,0 @@
-// Package index implements a sorted persistent map. Changing a map returns a new one, which shares most of its
-// memory with the old one.
-package index

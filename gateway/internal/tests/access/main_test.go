@@ -1,9 +1,0 @@
-package access_test
-
-import (
-	"testing"
-
-	"grapevine/gateway/internal/gatewaytest"
-)
-
-func TestMain(m *testing.M) { gatewaytest.Main(m) }

@@ -1,0 +1,123 @@
+package selection
+
+import (
+	"slices"
+	"sync"
+
+	"grapevine/gateway/auth/accessrule"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+)
+
+var pathBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// preferLowerCase replaces r by the result for the path in lower case, if that is stricter about the same backend. Many
+// backends ignore case.
+func (t *Table) preferLowerCase(q *routing.Request, r *Result) {
+	if r.Err != nil || r.Closed != Open || r.Route.Forwards() == nil {
+		return
+	}
+	buffer := pathBuffers.Get().(*[]byte)
+	defer pathBuffers.Put(buffer)
+	*buffer = AppendLowerCase((*buffer)[:0], q.Path)
+	if needsCapitals(r, *buffer) {
+		return
+	}
+	sent := q.Path
+	q.Path = *buffer
+	lower := t.decideAsSpelled(q, t.Match(q))
+	q.Path = sent
+	if lower.Err != nil || t.evades(r.Decision, lower.Decision) {
+		lower.Evading = r.Route
+		*r = lower
+	}
+}
+
+// needsCapitals reports whether the route of r doesn't match the path in lower case. A route for /Admin is meant for it.
+func needsCapitals(r *Result, lower []byte) bool {
+	if r.Rule.Regex != nil {
+		return !r.Rule.MatchesRegex(lower)
+	}
+	return !r.Route.Spec.CaseInsensitive && slices.ContainsFunc(r.Rule.Path.Segments, func(s spec.Segment) bool {
+		return s.Kind == spec.Literal && hasCapitals(s.Text)
+	})
+}
+
+// evades reports whether the decision d lets requests reach a backend that other would keep from it.
+func (t *Table) evades(d, other Decision) bool {
+	if other.Route == nil || other == d {
+		return false
+	}
+	pair := [2]Decision{d, other}
+	if known, ok := t.Cache.evades.Load(pair); ok {
+		return known.(bool)
+	}
+	// A route that refuses all requests hides a path of any backend, and the backend of an invalid route is unknown.
+	guardsAny := accessrule.Closes(other.Route.Spec) || (other.Route.Blocked && other.Route.Restricted)
+	result := guardsAny || (t.isStricter(other, d) && ShareBackend(t.Plan.ClustersOf(d.Route), t.Plan.ClustersOf(other.Route)))
+	t.Cache.evades.Store(pair, result)
+	return result
+}
+
+// isStricter reports whether the decision d rejects callers that other admits. Each may have a check that the other lacks, but
+// a mere filter, such as httpsOnly, is never stricter than a check that keeps strangers out.
+func (t *Table) isStricter(d, other Decision) bool {
+	if d.Closed != Open || (d.Guard != nil && d.Guard.Spec.RejectsAll()) {
+		return true
+	}
+	own, others := t.Effective(d), t.Effective(other)
+	if admitsStrangers(own) && !admitsStrangers(others) {
+		return false
+	}
+	return t.moreOpen(others, own)
+}
+
+func admitsStrangers(r *plan.Route) bool {
+	needsToken := r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired
+	return !r.Blocked && !needsToken && r.Spec.AdmitsStrangers()
+}
+
+// ShareBackend reports whether two results of Plan.ClustersOf have a named cluster or an address in common.
+func ShareBackend(a, b []*plan.Cluster) bool {
+	addresses := map[spec.Address]bool{}
+	for _, c := range a {
+		if c.Named && slices.ContainsFunc(b, func(other *plan.Cluster) bool { return other.Named && other.ID == c.ID }) {
+			return true
+		}
+		for _, d := range c.Destinations {
+			addresses[d.Address] = true
+		}
+	}
+	return slices.ContainsFunc(b, func(c *plan.Cluster) bool {
+		return slices.ContainsFunc(c.Destinations, func(d plan.Destination) bool { return addresses[d.Address] })
+	})
+}
+
+// hasCapitals reports whether a canonical path has capital letters outside its escapes.
+func hasCapitals[T string | []byte](path T) bool {
+	for i := 0; i < len(path); i++ {
+		switch c := path[i]; {
+		case c == '%':
+			i += 2
+		case 'A' <= c && c <= 'Z':
+			return true
+		}
+	}
+	return false
+}
+
+// AppendLowerCase appends a canonical path in lower case. Its escapes stay in upper case, so the result is canonical too.
+func AppendLowerCase(dst, path []byte) []byte {
+	start := len(dst)
+	dst = append(dst, path...)
+	for i := start; i < len(dst); i++ {
+		switch c := dst[i]; {
+		case c == '%':
+			i += 2
+		case 'A' <= c && c <= 'Z':
+			dst[i] += 'a' - 'A'
+		}
+	}
+	return dst
+}

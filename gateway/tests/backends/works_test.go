@@ -1,0 +1,28 @@
+package backends_test
+
+import (
+	"runtime"
+	"testing"
+
+	"grapevine/gateway/gatewaytest"
+	"grapevine/internal/testing/testutil"
+)
+
+// Only a successful request shows that a destination without health checks works.
+func TestWorks(t *testing.T) {
+	f := gatewaytest.Start(t, "")
+	live, dead := gatewaytest.Backend(t, "b"), testutil.RefusingURL()
+	f.Put("gateway/routes/live", gatewaytest.Route("/live", live))
+	f.Put("gateway/routes/dead", gatewaytest.Route("/dead", dead))
+	if f.Gateway.Works("live", live) || f.Gateway.Works("live", "") {
+		t.Error("a destination works before its first request")
+	}
+	f.Get("/dead")
+	f.Get("/live")
+	for !f.Gateway.Works("live", live) { // the client may get the response first
+		runtime.Gosched()
+	}
+	if !f.Gateway.Works("live", "") || f.Gateway.Works("dead", dead) || f.Gateway.Works("dead", "") || f.Gateway.Works("live", dead) {
+		t.Error("want only the live destination to work")
+	}
+}

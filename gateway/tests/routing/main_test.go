@@ -1,0 +1,9 @@
+package routing_test
+
+import (
+	"testing"
+
+	"grapevine/gateway/gatewaytest"
+)
+
+func TestMain(m *testing.M) { gatewaytest.Main(m) }

@@ -1,0 +1,50 @@
+package balance
+
+import (
+	"sync/atomic"
+
+	"grapevine/gateway/upstream/autobalance"
+)
+
+// Load counts the requests in flight to a destination and, if they are reported, their response times. It
+// belongs to the destination, not to a Balancer, and must not be copied. The zero Load is ready to use.
+type Load struct {
+	n atomic.Int64
+	// Writes counts those of the requests that have no response yet, and can't be repeated. The balancers don't use it.
+	Writes       atomic.Int32
+	responseTime responseTime
+	record       atomic.Pointer[autobalance.Record]
+}
+
+// Begin adds a request. Each call must be followed by one End.
+func (l *Load) Begin() { l.n.Add(1) }
+
+// BeginWithin adds a request and returns true. It returns false and adds nothing if there are already limit
+// requests.
+func (l *Load) BeginWithin(limit int64) bool {
+	for {
+		n := l.n.Load()
+		if n >= limit {
+			return false
+		}
+		if l.n.CompareAndSwap(n, n+1) {
+			return true
+		}
+	}
+}
+
+// End removes a request.
+func (l *Load) End() { l.n.Add(-1) }
+
+// Now returns the number of requests in flight.
+func (l *Load) Now() int64 { return l.n.Load() }
+
+func (l *Load) hasRecord() bool { return l.record.Load() != nil }
+
+// Record returns the measurements for policy auto, which the gateway reports each request to. The first call creates them.
+func (l *Load) Record() *autobalance.Record {
+	if l.record.Load() == nil {
+		l.record.CompareAndSwap(nil, new(autobalance.Record))
+	}
+	return l.record.Load()
+}
