@@ -66,7 +66,7 @@ func (r *resolver) resolveKubernetes(c Config) (_ *controller.Settings, ranges [
 }
 
 // takenPorts returns the ports that no Gateway can have on its own address, with the names of their listeners.
-func (l *listeners) takenPorts() map[int]string {
+func (l *nodeListeners) takenPorts() map[int]string {
 	taken := map[int]string{}
 	for name, listener := range map[string]net.Listener{"http": l.http, "https": l.https, "admin": l.admin, "gossip": l.cluster.Listener, "metrics": l.metrics} {
 		if listener == nil {

@@ -11,8 +11,8 @@ import (
 	"grapevine/agent/cluster"
 )
 
-// listeners are the listeners of a node; unused ones are nil.
-type listeners struct {
+// nodeListeners are the listeners of a node; unused ones are nil.
+type nodeListeners struct {
 	http, https, admin, metrics, socket net.Listener
 	// userSocket stands in for admin where the system can't name the user of a TCP connection.
 	userSocket net.Listener
@@ -24,8 +24,8 @@ type listeners struct {
 
 // listen opens all listeners. For the proxy, it uses the sockets that systemd has passed, if there are any. If
 // some listeners can't be opened, listen closes the others and returns an error with all problems.
-func listen(s settings, sockets proxySockets) (*listeners, error) {
-	l := new(listeners)
+func listen(s settings, sockets proxySockets) (*nodeListeners, error) {
+	l := new(nodeListeners)
 	var problems []error
 	for _, flag := range []struct {
 		setting
@@ -74,21 +74,21 @@ func listen(s settings, sockets proxySockets) (*listeners, error) {
 	return l, nil
 }
 
-func (l *listeners) all() map[string]net.Listener {
+func (l *nodeListeners) all() map[string]net.Listener {
 	there := map[string]net.Listener{"http": l.http, "https": l.https, "admin": l.admin, "metrics": l.metrics, "socket": l.socket}
 	maps.DeleteFunc(there, func(_ string, l net.Listener) bool { return l == nil })
 	return there
 }
 
 // closeCluster closes the cluster's port, if no cluster.Node owns it.
-func (l *listeners) closeCluster() error {
+func (l *nodeListeners) closeCluster() error {
 	if l.cluster.Packets == nil {
 		return nil
 	}
 	return errors.Join(l.cluster.Listener.Close(), l.cluster.Packets.Close())
 }
 
-func (l *listeners) close() error {
+func (l *nodeListeners) close() error {
 	var errs []error
 	if l.http3 != nil {
 		if err := l.http3.Close(); !errors.Is(err, net.ErrClosed) {

@@ -11,8 +11,7 @@ import (
 	"strings"
 
 	"grapevine/agent/cluster"
-	proxy "grapevine/agent/listeners"
-	"grapevine/agent/listeners/named"
+	"grapevine/agent/listeners"
 	"grapevine/gateway"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/plan"
@@ -126,7 +125,7 @@ func usesTLS(l gateway.ListenerStatus) bool { return l.Address.Scheme() == "http
 
 // newNamed creates the set of named listeners. Their ports are not open yet.
 func (a *Agent) newNamed(taken map[uint16]string) {
-	a.named = named.New(named.Options{
+	a.named = listeners.NewNamed(listeners.NamedOptions{
 		Gateway: a.gateway, Ranges: a.settings.named.ranges, Taken: taken, Manager: a.config.Manager, Logger: a.logger,
 		Listen: func(network, address string) (net.Listener, error) {
 			if network == "unix" {
@@ -134,7 +133,7 @@ func (a *Agent) newNamed(taken map[uint16]string) {
 			}
 			return listenFront(address)
 		},
-		Drain: func(server *http1.Server) { proxy.StopRemoved(a.forced, server, a.config.Drain, a.logger) },
+		Drain: func(server *http1.Server) { listeners.StopRemoved(a.forced, server, a.config.Drain, a.logger) },
 	})
 }
 

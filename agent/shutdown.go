@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	proxy "grapevine/agent/listeners"
+	"grapevine/agent/listeners"
 	"grapevine/internal/base/notify"
 )
 
@@ -123,7 +123,7 @@ func (a *Agent) stop(name string, server *http.Server, bound time.Duration) erro
 	if err == nil || ctx.Err() == nil {
 		return err
 	}
-	return errors.Join(proxy.Aborted(name), server.Close())
+	return errors.Join(listeners.Aborted(name), server.Close())
 }
 
 // within calls stop with a context that is done after d, or when Force is called.

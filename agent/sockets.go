@@ -91,7 +91,7 @@ func (p proxySockets) openPackets(address string) (net.PacketConn, error) {
 }
 
 // store passes the proxy's TCP sockets to systemd, except for those that systemd already keeps.
-func (p proxySockets) store(l *listeners) error {
+func (p proxySockets) store(l *nodeListeners) error {
 	var errs []error
 	for name, listener := range map[string]net.Listener{"http": l.http, "https": l.https} {
 		if listener != nil && !p.stored[name] && p.manager != nil {

@@ -4,7 +4,7 @@ import (
 	"net"
 
 	"grapevine/agent/service/tunnelservice"
-	tunneled "grapevine/gateway/tunnel"
+	"grapevine/gateway/tunnel"
 )
 
 // Dial asks an instance with a tunnel to open a connection.
@@ -51,12 +51,12 @@ func (l *Lease) Accept(id string, upgrade func() (net.Conn, error)) error {
 // tunnelLease implements tunnel.Lease.
 type tunnelLease struct{ *Lease }
 
-func (l tunnelLease) Dial(id string, protocol tunneled.Protocol) (cancel func()) {
+func (l tunnelLease) Dial(id string, protocol tunnel.Protocol) (cancel func()) {
 	return l.ask(Dial{Event: EventDial, ID: id, Protocol: string(protocol)})
 }
 
 func (l tunnelLease) DialOnlyHTTP2(id string) (cancel func()) {
-	return l.ask(Dial{Event: EventDial, ID: id, Protocol: string(tunneled.HTTP2), OnlyHTTP2: true})
+	return l.ask(Dial{Event: EventDial, ID: id, Protocol: string(tunnel.HTTP2), OnlyHTTP2: true})
 }
 
 func (l tunnelLease) ask(event Dial) (cancel func()) {

@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"time"
 
-	"grapevine/agent/listeners/named"
 	"grapevine/gateway"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http3"
@@ -18,7 +17,7 @@ import (
 type fronts struct {
 	tcp   *http1.Server
 	udp   *http3.Server // nil without HTTP/3
-	named *named.Set    // may be nil
+	named *Named        // may be nil
 }
 
 type stopper interface {

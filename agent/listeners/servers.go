@@ -15,7 +15,6 @@ import (
 	"net/netip"
 	"time"
 
-	"grapevine/agent/listeners/named"
 	"grapevine/gateway"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http3"
@@ -28,7 +27,7 @@ type Options struct {
 	HTTP    net.Listener
 	HTTPS   net.Listener   // may be nil
 	HTTP3   net.PacketConn // may be nil
-	Named   *named.Set
+	Named   *Named
 	// ResetKey returns the field of http3.Server. It is called only with HTTP3.
 	ResetKey func() *[32]byte
 	// StopTimeout is how long a stopping server waits for its requests.

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/agent/listeners/named"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/socket"
 )
@@ -112,7 +111,7 @@ func (s *Servers) serveStandIn(standIn fronts, kept copies, serving *sync.WaitGr
 // copies are second listeners for the proxy's TCP sockets. They stay open when the proxy stops.
 type copies struct {
 	http, https net.Listener // may be nil
-	named       *named.Set
+	named       *Named
 }
 
 func (s *Servers) copySockets() copies {

@@ -43,8 +43,8 @@ var (
 	kinds  = []*kuberoutes.Kind{kuberoutes.Services, things}
 )
 
-// translate gives a rejected thing a route with its name that responds with 503.
-func translate(in kuberoutes.Input) (out kuberoutes.Output) {
+// translateAll gives a rejected thing a route with its name that responds with 503.
+func translateAll(in kuberoutes.Input) (out kuberoutes.Output) {
 	for _, o := range kuberoutes.ByAge[*thing](in.Objects, things) {
 		ref, keys, status := kuberoutes.RefOf(things, o), o.Keys, strings.Join(append([]string{"accepted"}, in.Published...), " ")
 		if reason := in.Rejected[ref]; reason != "" {

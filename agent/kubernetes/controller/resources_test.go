@@ -135,7 +135,7 @@ func TestTranslationGetsTheNameAndTheService(t *testing.T) {
 	f.o.NewTranslator = func() func(kuberoutes.Input) kuberoutes.Output {
 		return func(in kuberoutes.Input) kuberoutes.Output {
 			in.Published = []string{in.Controller(), in.PublishedService.Metadata.Name}
-			return translate(in)
+			return translateAll(in)
 		}
 	}
 	f.put("services", "lb", `{}`)

@@ -10,7 +10,7 @@ import (
 	"grapevine/agent/events"
 	"grapevine/agent/kubernetes/kube"
 	"grapevine/agent/kubernetes/kuberoutes"
-	all "grapevine/agent/kubernetes/translate"
+	"grapevine/agent/kubernetes/translate"
 	"grapevine/agent/service"
 	"grapevine/gateway"
 	"grapevine/internal/base/finding"
@@ -55,7 +55,7 @@ func NewService(n *service.Node, settings *Settings, refuses func(netip.AddrPort
 	}
 	o := Options{
 		Settings: *settings, Node: kv.OwnerID(n.ID), Name: n.Name, Store: n.Store, Secrets: n.Secrets, Clock: n.Clock, Logger: n.Logger,
-		Connect: func() (*kube.Client, error) { return kube.Load("") }, Kinds: all.Kinds,
+		Connect: func() (*kube.Client, error) { return kube.Load("") }, Kinds: translate.Kinds,
 		NewTranslator: func() func(kuberoutes.Input) kuberoutes.Output { return newTranslator(n.Gateway) },
 		Prepare:       func(ctx context.Context) error { return prepare(ctx, n) }, Propose: n.Propose, Check: n.Gateway.Check, Refuses: refuses,
 	}
@@ -85,7 +85,7 @@ func waiting(n *service.Node, hasController bool) func() string {
 }
 
 func newTranslator(g *gateway.Gateway) func(kuberoutes.Input) kuberoutes.Output {
-	translator := new(all.Translator)
+	translator := new(translate.Translator)
 	return func(in kuberoutes.Input) kuberoutes.Output {
 		in.Routes = g.Table().ConfiguredRoutes
 		in.Settings = kuberoutes.SettingsOf(g.Table().CallerSettings())

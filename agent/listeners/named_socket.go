@@ -1,4 +1,4 @@
-package named
+package listeners
 
 import (
 	"cmp"
@@ -14,7 +14,7 @@ import (
 )
 
 // socket stays open while any listener has its address, so that a new name or scheme loses no connection.
-type socket struct {
+type namedSocket struct {
 	net.Listener
 	// stored is the name under which systemd keeps the socket, or "".
 	stored string
@@ -38,7 +38,7 @@ func socketKey(l gateway.ListenerStatus) string {
 func storedName(key string) string { return fmt.Sprintf("listener-%.8x", sha256.Sum256([]byte(key))) }
 
 // socketFor returns the socket of a listener, and opens it if necessary. The caller holds s.mu.
-func (s *Set) socketFor(l gateway.ListenerStatus) (*socket, error) {
+func (s *Named) socketFor(l gateway.ListenerStatus) (*namedSocket, error) {
 	key := socketKey(l)
 	if s.sockets[key] != nil {
 		return s.sockets[key], nil
@@ -47,7 +47,7 @@ func (s *Set) socketFor(l gateway.ListenerStatus) (*socket, error) {
 	if err != nil {
 		return nil, err
 	}
-	k := &socket{Listener: opened}
+	k := &namedSocket{Listener: opened}
 	if s.o.Manager != nil && l.Address.Scheme() != "unix" {
 		k.stored = storedName(key)
 		if err := s.o.Manager.Store(k.stored, opened); err != nil {
@@ -59,7 +59,7 @@ func (s *Set) socketFor(l gateway.ListenerStatus) (*socket, error) {
 }
 
 // Adopt takes a socket that systemd has passed, if one of the listeners has its address. Call it before Reserve.
-func (s *Set) Adopt(passed systemd.Socket, listeners []gateway.ListenerStatus, hasAddress func(address string) bool) bool {
+func (s *Named) Adopt(passed systemd.Socket, listeners []gateway.ListenerStatus, hasAddress func(address string) bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, l := range listeners {
@@ -70,11 +70,11 @@ func (s *Set) Adopt(passed systemd.Socket, listeners []gateway.ListenerStatus, h
 		}
 		hasName := passed.Name == storedName(key)
 		if network == "tcp" && (hasName || hasAddress(address)) {
-			s.sockets[key] = &socket{passed.Listener, passed.Name}
+			s.sockets[key] = &namedSocket{passed.Listener, passed.Name}
 			return true
 		}
 		if network == "unix" && hasName {
-			s.sockets[key] = &socket{Listener: passed.Listener}
+			s.sockets[key] = &namedSocket{Listener: passed.Listener}
 			return true
 		}
 	}
@@ -82,7 +82,7 @@ func (s *Set) Adopt(passed systemd.Socket, listeners []gateway.ListenerStatus, h
 }
 
 // Sockets returns the sockets, for Adopt in another process. They still belong to the set.
-func (s *Set) Sockets() (list []systemd.Socket) {
+func (s *Named) Sockets() (list []systemd.Socket) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for key, k := range s.sockets {
@@ -92,8 +92,8 @@ func (s *Set) Sockets() (list []systemd.Socket) {
 }
 
 // closeUnused closes the sockets that are neither used, reserved nor needed. The caller holds s.mu.
-func (s *Set) closeUnused(needed map[string]gateway.ListenerStatus) {
-	var used []*socket
+func (s *Named) closeUnused(needed map[string]gateway.ListenerStatus) {
+	var used []*namedSocket
 	for _, l := range s.open {
 		used = append(used, l.socket)
 	}

@@ -1,4 +1,4 @@
-package named
+package listeners
 
 import (
 	"context"
@@ -10,20 +10,20 @@ import (
 
 	"grapevine/gateway/http1"
 	"grapevine/internal/base/peer"
-	sockets "grapevine/internal/base/socket"
+	"grapevine/internal/base/socket"
 )
 
 // The methods in this file apply those of http1.Server to the servers of all listeners, including removed ones that
 // still have requests.
 
-func (s *Set) all() []*http1.Server {
+func (s *Named) all() []*http1.Server {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Keys(s.servers))
 }
 
 // Connections returns the number of open connections.
-func (s *Set) Connections() (n int) {
+func (s *Named) Connections() (n int) {
 	for _, server := range s.all() {
 		n += server.Connections()
 	}
@@ -31,7 +31,7 @@ func (s *Set) Connections() (n int) {
 }
 
 // Unforwarded counts the connections whose requests are not all forwarded yet.
-func (s *Set) Unforwarded() (n int) {
+func (s *Named) Unforwarded() (n int) {
 	for _, server := range s.all() {
 		n += server.Unforwarded()
 	}
@@ -39,7 +39,7 @@ func (s *Set) Unforwarded() (n int) {
 }
 
 // Recall ends matching exchanges, and returns their number.
-func (s *Set) Recall(match func(by any, client netip.Addr) bool) (n int) {
+func (s *Named) Recall(match func(by any, client netip.Addr) bool) (n int) {
 	for _, server := range s.all() {
 		n += server.Recall(match)
 	}
@@ -47,7 +47,7 @@ func (s *Set) Recall(match func(by any, client netip.Addr) bool) (n int) {
 }
 
 // CloseAfterResponses closes each HTTP/1.1 connection after its next response.
-func (s *Set) CloseAfterResponses() {
+func (s *Named) CloseAfterResponses() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.state = max(s.state, closing)
@@ -57,14 +57,14 @@ func (s *Set) CloseAfterResponses() {
 }
 
 // Dismiss ends the connections between their requests.
-func (s *Set) Dismiss() {
+func (s *Named) Dismiss() {
 	for _, server := range s.all() {
 		server.Dismiss()
 	}
 }
 
 // Open counts the connections that were accepted before a time, at one of some local addresses.
-func (s *Set) Open(before time.Time, at []netip.Addr) (n int) {
+func (s *Named) Open(before time.Time, at []netip.Addr) (n int) {
 	for _, server := range s.all() {
 		n += server.Open(before, at)
 	}
@@ -72,7 +72,7 @@ func (s *Set) Open(before time.Time, at []netip.Addr) (n int) {
 }
 
 // KeepAfterResponses undoes CloseAfterResponses.
-func (s *Set) KeepAfterResponses() {
+func (s *Named) KeepAfterResponses() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.state == closing {
@@ -84,14 +84,14 @@ func (s *Set) KeepAfterResponses() {
 }
 
 // Shutdown closes the sockets, and waits for the requests in progress until ctx is done.
-func (s *Set) Shutdown(ctx context.Context) error {
+func (s *Named) Shutdown(ctx context.Context) error {
 	closeErr, servers := s.stop(), s.all()
 	errs := peer.Map(servers, len(servers), func(server *http1.Server) error { return server.Shutdown(ctx) })
 	return errors.Join(append(errs, closeErr)...)
 }
 
 // Close closes the sockets and all connections, and waits for the set's goroutines.
-func (s *Set) Close() error {
+func (s *Named) Close() error {
 	errs := []error{s.stop()}
 	for _, server := range s.all() {
 		errs = append(errs, server.Close())
@@ -101,7 +101,7 @@ func (s *Set) Close() error {
 }
 
 // stop closes the sockets. systemd keeps its copies for the next process.
-func (s *Set) stop() error {
+func (s *Named) stop() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.state = stopped
@@ -114,18 +114,18 @@ func (s *Set) stop() error {
 }
 
 // Copy returns a set with copies of the sockets, which stay open when s stops. It serves them after Start.
-func (s *Set) Copy() *Set {
+func (s *Named) Copy() *Named {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	second := New(s.o)
+	second := NewNamed(s.o)
 	second.o.Manager = nil
 	for _, l := range s.open {
-		copied, err := sockets.Copy(l.socket.Listener)
+		copied, err := socket.Copy(l.socket.Listener)
 		if err != nil {
 			s.o.Logger.Warn("new connections wait for the next start", "listener", l.Name, "err", err)
 			continue
 		}
-		k := &socket{Listener: copied}
+		k := &namedSocket{Listener: copied}
 		second.sockets[socketKey(l.ListenerStatus)], second.open[l.Name] = k, &listener{ListenerStatus: l.ListenerStatus, socket: k}
 		second.wanted = append(second.wanted, l.ListenerStatus)
 	}

@@ -1,5 +1,4 @@
-// Package named opens, serves and closes a node's named listeners as its configuration changes.
-package named
+package listeners
 
 import (
 	"context"
@@ -16,16 +15,18 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/base/sleep"
-	sockets "grapevine/internal/base/socket"
+	"grapevine/internal/base/socket"
 	"grapevine/internal/base/systemd"
 	"grapevine/internal/base/xslices"
 )
 
+// This file opens, serves and closes a node's named listeners as its configuration changes.
+
 // retryEvery is the time between attempts to open a listener whose address was in use.
 const retryEvery = 2 * time.Second
 
-// Options configure a Set.
-type Options struct {
+// NamedOptions configure a Named.
+type NamedOptions struct {
 	Gateway *gateway.Gateway
 	// Listen opens a socket. Closing a unix socket must remove its file.
 	Listen func(network, address string) (net.Listener, error)
@@ -40,16 +41,16 @@ type Options struct {
 	Logger  *slog.Logger
 }
 
-// Set has the named listeners of a node. Its methods are safe for concurrent use.
-type Set struct {
-	o Options
+// Named has the named listeners of a node. Its methods are safe for concurrent use.
+type Named struct {
+	o NamedOptions
 	// running counts the goroutines that serve or drain a listener.
 	running sync.WaitGroup
 
 	mu       sync.Mutex // guards the fields below
 	wanted   []gateway.ListenerStatus
-	sockets  map[string]*socket // by socketKey
-	reserved map[string]bool    // keys of the sockets that Reserve keeps open
+	sockets  map[string]*namedSocket // by socketKey
+	reserved map[string]bool         // keys of the sockets that Reserve keeps open
 	open     map[spec.ListenerName]*listener
 	closed   map[spec.ListenerName]error // why wanted listeners are not open
 	servers  map[*http1.Server]bool      // including those that drain
@@ -67,23 +68,23 @@ const (
 
 type listener struct {
 	gateway.ListenerStatus
-	socket *socket
+	socket *namedSocket
 	server *http1.Server // nil before Start
 	// accepts is the server's copy of the socket, so that the socket can outlive the server.
 	accepts net.Listener
 }
 
-// New returns a Set without listeners.
-func New(o Options) *Set {
-	return &Set{
-		o: o, sockets: map[string]*socket{}, open: map[spec.ListenerName]*listener{}, closed: map[spec.ListenerName]error{},
+// NewNamed returns a Named without listeners.
+func NewNamed(o NamedOptions) *Named {
+	return &Named{
+		o: o, sockets: map[string]*namedSocket{}, open: map[spec.ListenerName]*listener{}, closed: map[spec.ListenerName]error{},
 		servers: map[*http1.Server]bool{},
 	}
 }
 
 // Reserve opens the sockets of a node's own listeners before they are configured, so that Apply can't fail for them. It
 // returns the errors by name. The caller must call release, which closes the sockets that Apply has not used.
-func (s *Set) Reserve(own []gateway.ListenerStatus) (release func(), failed map[spec.ListenerName]error) {
+func (s *Named) Reserve(own []gateway.ListenerStatus) (release func(), failed map[spec.ListenerName]error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.reserved, failed = map[string]bool{}, map[spec.ListenerName]error{}
@@ -104,7 +105,7 @@ func (s *Set) Reserve(own []gateway.ListenerStatus) (release func(), failed map[
 }
 
 // Apply opens and closes listeners, so that the set has the wanted ones. It doesn't wait for the requests of removed ones.
-func (s *Set) Apply(wanted []gateway.ListenerStatus) {
+func (s *Named) Apply(wanted []gateway.ListenerStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !slices.Equal(wanted, s.wanted) {
@@ -114,7 +115,7 @@ func (s *Set) Apply(wanted []gateway.ListenerStatus) {
 }
 
 // Run tries again to open the listeners whose addresses were in use, until ctx is done.
-func (s *Set) Run(ctx context.Context) error {
+func (s *Named) Run(ctx context.Context) error {
 	for sleep.For(ctx, retryEvery) {
 		s.mu.Lock()
 		if len(s.closed) > 0 {
@@ -126,7 +127,7 @@ func (s *Set) Run(ctx context.Context) error {
 }
 
 // reconcile closes sockets before it opens others, whose addresses may overlap. The caller holds s.mu.
-func (s *Set) reconcile() {
+func (s *Named) reconcile() {
 	if s.state == stopped {
 		return
 	}
@@ -154,7 +155,7 @@ func (s *Set) reconcile() {
 
 // choose returns the listeners to open by socketKey, and why the others stay closed. A node's own listeners have
 // precedence, and then those that are open.
-func (s *Set) choose() (chosen map[string]gateway.ListenerStatus, closed map[spec.ListenerName]error) {
+func (s *Named) choose() (chosen map[string]gateway.ListenerStatus, closed map[spec.ListenerName]error) {
 	rank := func(l gateway.ListenerStatus) int {
 		switch open := s.open[l.Name]; {
 		case !l.Stored:
@@ -184,11 +185,11 @@ func (s *Set) choose() (chosen map[string]gateway.ListenerStatus, closed map[spe
 var errNotAllowed = errors.New("this node doesn't allow the address; add it to --listener-range")
 
 // Allows returns why a listener from the store can't have an address, or nil.
-func (s *Set) Allows(address spec.ListenerURL) error {
+func (s *Named) Allows(address spec.ListenerURL) error {
 	return s.allows(gateway.ListenerStatus{Address: address, Stored: true})
 }
 
-func (s *Set) allows(l gateway.ListenerStatus) error {
+func (s *Named) allows(l gateway.ListenerStatus) error {
 	at, isIP := l.Address.AddrPort()
 	switch {
 	case !l.Stored:
@@ -203,7 +204,7 @@ func (s *Set) allows(l gateway.ListenerStatus) error {
 	return nil
 }
 
-func (s *Set) add(want gateway.ListenerStatus) (err error) {
+func (s *Named) add(want gateway.ListenerStatus) (err error) {
 	l := &listener{ListenerStatus: want}
 	if l.socket, err = s.socketFor(want); err == nil && s.state != opened {
 		err = s.serve(l)
@@ -216,7 +217,7 @@ func (s *Set) add(want gateway.ListenerStatus) (err error) {
 }
 
 // Start serves the open listeners, and from then on each new one.
-func (s *Set) Start() {
+func (s *Named) Start() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.state == opened {
@@ -226,8 +227,8 @@ func (s *Set) Start() {
 	s.reconcile()
 }
 
-func (s *Set) serve(l *listener) (err error) {
-	if l.accepts, err = sockets.Copy(l.socket.Listener); err != nil {
+func (s *Named) serve(l *listener) (err error) {
+	if l.accepts, err = socket.Copy(l.socket.Listener); err != nil {
 		return err
 	}
 	l.server = s.o.Gateway.ListenerServer(l.Name)
@@ -255,7 +256,7 @@ func (s *Set) serve(l *listener) (err error) {
 }
 
 // remove stops accepting connections immediately, and lets the requests in progress finish.
-func (s *Set) remove(l *listener) {
+func (s *Named) remove(l *listener) {
 	delete(s.open, l.Name)
 	if l.server == nil {
 		return
@@ -271,7 +272,7 @@ func (s *Set) remove(l *listener) {
 }
 
 // Addresses returns the addresses of the open listeners by name, with the ports that the system chose.
-func (s *Set) Addresses() map[string]string {
+func (s *Named) Addresses() map[string]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := map[string]string{}
@@ -282,7 +283,7 @@ func (s *Set) Addresses() map[string]string {
 }
 
 // Closed returns why listeners are not open, by name. alarms describes those that the node allows.
-func (s *Set) Closed() (why map[string]string, alarms finding.Alarms) {
+func (s *Named) Closed() (why map[string]string, alarms finding.Alarms) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	why = map[string]string{}
