@@ -23,7 +23,7 @@ func taskOf(x *exchange.Exchange) *eventloop.Task {
 
 // beforeBlocking must be called before the attempt waits for its link, except for the first bytes of the response to a
 // request that was sent in one piece.
-func (a *attempt) beforeBlocking() {
+func (a *upstreamAttempt) beforeBlocking() {
 	if ctx, ok := a.x.Context().(*requestContext); ok {
 		ctx.wire.beforeBlocking()
 	}
@@ -31,7 +31,7 @@ func (a *attempt) beforeBlocking() {
 }
 
 // sendAndReadInLoop is like sendAndRead for an attempt that runs in a task.
-func (l *link) sendAndReadInLoop(a *attempt, request []byte) (sent, n int, err error) {
+func (l *link) sendAndReadInLoop(a *upstreamAttempt, request []byte) (sent, n int, err error) {
 	if l.exact {
 		l.interruptAfter(a.bounds.Timeout)
 		defer l.timer.Stop()

@@ -243,7 +243,7 @@ func (t *requestState) readSize() int {
 
 // readBody reads the response's body, which may wait for the upstream.
 func (t *requestState) readBody(p []byte) (int, error) {
-	if _, own := t.x.Response.Body.(*attempt); !own { // an attempt knows when it must wait
+	if _, own := t.x.Response.Body.(*upstreamAttempt); !own { // an attempt knows when it must wait
 		t.c.beforeBlocking()
 	}
 	p = p[:min(len(p), t.readSize())]

@@ -41,7 +41,7 @@ type storedFile interface {
 // forwardArrived writes buf[:have], which ends with n bytes of the body, and then as much of the rest of the body as has
 // arrived. The kernel moves that rest from socket to socket. left is its length, and moved is the part that was written.
 func (t *requestState) forwardArrived(buf []byte, have, n int, left int64) (moved int64, err error) {
-	a, own := t.x.Response.Body.(*attempt)
+	a, own := t.x.Response.Body.(*upstreamAttempt)
 	for more := own && t.c.raw != nil && !t.c.out.failed && left < minSplice; more && left-moved >= minForward && a.isMovable(); {
 		t.begin()
 		most := int(min(left-moved, int64(len(buf)-have)))
@@ -86,7 +86,7 @@ func (t *requestState) splice(left int64) (n int64, err error) {
 }
 
 func beginMove(body movable) (from syscall.RawConn, left int64) {
-	if a, own := body.(*attempt); own {
+	if a, own := body.(*upstreamAttempt); own {
 		return a.beginMove()
 	}
 	if conn, left := body.Begin(); conn != nil {

@@ -5,7 +5,7 @@ import (
 )
 
 // accept fills in the exchange's response from the final head.
-func (a *attempt) accept() error {
+func (a *upstreamAttempt) accept() error {
 	if a.head.Status == http.StatusSwitchingProtocols {
 		return a.acceptSwitch()
 	}
@@ -30,7 +30,7 @@ func (a *attempt) accept() error {
 
 // acceptReset handles a 205, which has no content. Only a length of 0 is accepted as such; otherwise the
 // connection is closed, and any content is not read (RFC 9110 §15.3.6).
-func (a *attempt) acceptReset() {
+func (a *upstreamAttempt) acceptReset() {
 	a.keep = a.keep && a.body == ByLength && a.left == 0
 	a.body, a.head.ContentLength = NoBody, 0
 }
@@ -38,7 +38,7 @@ func (a *attempt) acceptReset() {
 // settleSender decides whether to send the rest of a request whose response has arrived early. If the status is
 // an error, the rest is useless and the client should get the response at once (RFC 9112 §9.5). Otherwise the
 // destination may still be reading, for example an echo server.
-func (a *attempt) settleSender() {
+func (a *upstreamAttempt) settleSender() {
 	if !a.sender.headArrived() || a.head.Status < 400 {
 		return
 	}
@@ -49,7 +49,7 @@ func (a *attempt) settleSender() {
 	}
 }
 
-func (a *attempt) fillResponse() {
+func (a *upstreamAttempt) fillResponse() {
 	r, h := &a.x.Response, &a.head
 	r.Status = h.Status
 	r.SetPhrase(h.Phrase)
@@ -62,7 +62,7 @@ func (a *attempt) fillResponse() {
 }
 
 // detach returns the link to the pool, since the rest of the body is in memory.
-func (a *attempt) detach() {
+func (a *upstreamAttempt) detach() {
 	rest := int64(a.to - a.from)
 	if a.body == NoBody {
 		a.left = 0

@@ -8,13 +8,12 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
-	dialwatch "grapevine/gateway/protocol/attempt"
-	"grapevine/gateway/protocol/attempt/resend"
+	"grapevine/gateway/protocol/attempt"
 	"grapevine/gateway/protocol/eventloop"
 )
 
-// attempt is one exchange with a destination. It is also the response's body, and lives until that is closed.
-type attempt struct {
+// upstreamAttempt is one exchange with a destination. It is also the response's body, and lives until that is closed.
+type upstreamAttempt struct {
 	u      *Upstream
 	x      *exchange.Exchange
 	bounds exchange.Bounds
@@ -61,21 +60,21 @@ type attempt struct {
 }
 
 // attempts holds finished attempts for reuse.
-var attempts = sync.Pool{New: func() any { return new(attempt) }}
+var attempts = sync.Pool{New: func() any { return new(upstreamAttempt) }}
 
-func newAttempt(u *Upstream, x *exchange.Exchange, b exchange.Bounds) *attempt {
-	a := attempts.Get().(*attempt)
+func newAttempt(u *Upstream, x *exchange.Exchange, b exchange.Bounds) *upstreamAttempt {
+	a := attempts.Get().(*upstreamAttempt)
 	a.u, a.x, a.bounds, a.task = u, x, b, taskOf(x)
 	a.chunks.lenient = true
 	return a
 }
 
-func (a *attempt) takePage() {
+func (a *upstreamAttempt) takePage() {
 	a.page = pages.Get().(*page)
 	a.buf, a.head.Fields = a.page.b[:], a.page.fields[:0]
 }
 
-func (a *attempt) dropPage() {
+func (a *upstreamAttempt) dropPage() {
 	if a.page != nil {
 		a.page.release()
 	}
@@ -83,7 +82,7 @@ func (a *attempt) dropPage() {
 	a.dropSealed()
 }
 
-func (a *attempt) dropSealed() {
+func (a *upstreamAttempt) dropSealed() {
 	if a.sealed != nil {
 		a.sealed.release()
 		a.sealed = nil
@@ -91,7 +90,7 @@ func (a *attempt) dropSealed() {
 }
 
 // run sends the request and waits for the response's head.
-func (a *attempt) run() error {
+func (a *upstreamAttempt) run() error {
 	a.expects100 = a.shouldExpect100()
 	if err := a.writeHead(); err != nil {
 		a.connected = true // not the destination's fault
@@ -115,14 +114,14 @@ func (a *attempt) run() error {
 
 // prepare connects, and appends the part of the body that can be sent with the head. whole is true if nothing else
 // must be sent. The body is read last, so that another destination can get the request if there is no connection.
-func (a *attempt) prepare() (whole bool, err error) {
+func (a *upstreamAttempt) prepare() (whole bool, err error) {
 	if err := a.connect(); err != nil || a.expects100 {
 		return false, err
 	}
 	return a.fillFirst()
 }
 
-func (a *attempt) writeHead() error {
+func (a *upstreamAttempt) writeHead() error {
 	a.takePage()
 	head, err := a.appendHead()
 	if a.expects100 && err == nil {
@@ -134,7 +133,7 @@ func (a *attempt) writeHead() error {
 
 // appendHead appends the request's head. An HTTP/1.0 request may have no authority, but an HTTP/1.1 request must
 // have one: then it is the destination's.
-func (a *attempt) appendHead() ([]byte, error) {
+func (a *upstreamAttempt) appendHead() ([]byte, error) {
 	r := &a.x.Request
 	if len(r.Authority) > 0 {
 		return AppendRequestHead(a.buf[:0], r)
@@ -146,15 +145,15 @@ func (a *attempt) appendHead() ([]byte, error) {
 }
 
 // connect takes an idle connection, or opens one.
-func (a *attempt) connect() (err error) {
+func (a *upstreamAttempt) connect() (err error) {
 	if a.takeIdle() {
 		return nil
 	}
 	a.dropPage() // in a burst, thousands of requests connect at the same time
 	if a.u.handshakes == nil {
-		err = dialwatch.Wait(a.x, a.dial)
+		err = attempt.Wait(a.x, a.dial)
 	} else {
-		err = dialwatch.Wait(a.x, a.dialInTurn)
+		err = attempt.Wait(a.x, a.dialInTurn)
 	}
 	if err != nil {
 		return err
@@ -162,7 +161,7 @@ func (a *attempt) connect() (err error) {
 	return a.writeHead()
 }
 
-func (a *attempt) takeIdle() bool {
+func (a *upstreamAttempt) takeIdle() bool {
 	l := a.u.pool.take(a.task.Loop(), !a.repeatable() && !a.u.pool.dedicated)
 	if l != nil {
 		a.reused = true
@@ -171,7 +170,7 @@ func (a *attempt) takeIdle() bool {
 	return l != nil
 }
 
-func (a *attempt) dialInTurn(ctx context.Context) error {
+func (a *upstreamAttempt) dialInTurn(ctx context.Context) error {
 	left, err := a.u.handshakes.await(ctx, a.bounds)
 	if err != nil {
 		return err
@@ -183,9 +182,9 @@ func (a *attempt) dialInTurn(ctx context.Context) error {
 	return err
 }
 
-func (a *attempt) dial(ctx context.Context) error { return a.dialWithin(ctx, a.bounds.Connect) }
+func (a *upstreamAttempt) dial(ctx context.Context) error { return a.dialWithin(ctx, a.bounds.Connect) }
 
-func (a *attempt) dialWithin(ctx context.Context, bound time.Duration) error {
+func (a *upstreamAttempt) dialWithin(ctx context.Context, bound time.Duration) error {
 	l, err := a.u.connect(ctx, bound)
 	if err != nil {
 		return err
@@ -195,7 +194,7 @@ func (a *attempt) dialWithin(ctx context.Context, bound time.Duration) error {
 }
 
 // useLink starts to use a link. The use ends with release.
-func (a *attempt) useLink(l *link) {
+func (a *upstreamAttempt) useLink(l *link) {
 	a.link, a.connected = l, true
 	ctx := a.x.Context()
 	if w, ok := ctx.(watchable); ok {
@@ -212,7 +211,7 @@ type watchable interface {
 }
 
 // try sends the request on the link and waits for the response's head.
-func (a *attempt) try(whole bool) error {
+func (a *upstreamAttempt) try(whole bool) error {
 	if !a.link.rawIO.unchecked {
 		a.x.MarkReached()
 	}
@@ -230,7 +229,7 @@ func (a *attempt) try(whole bool) error {
 }
 
 // mayRepeat reports whether the request can be sent again on a new connection.
-func (a *attempt) mayRepeat(err error) bool {
+func (a *upstreamAttempt) mayRepeat(err error) bool {
 	switch {
 	case !a.reused || a.answered || a.link.due.Load() < 0 || a.link.cause(err) == exchange.ErrTimeout:
 		return false
@@ -238,16 +237,16 @@ func (a *attempt) mayRepeat(err error) bool {
 		return a.sender == nil
 	}
 	isUnchanged := !a.bodyRead && a.sender == nil
-	return isUnchanged && exchange.IsIdempotent(a.x.Request.Method) && resend.AfterLoss(a.x)
+	return isUnchanged && exchange.IsIdempotent(a.x.Request.Method) && attempt.MayResendAfterLoss(a.x)
 }
 
 // repeatable reports whether the request can be sent again if a reused connection ends
 // before the response. mayRepeat decides this after an actual failure.
-func (a *attempt) repeatable() bool {
+func (a *upstreamAttempt) repeatable() bool {
 	return a.x.Request.Body == nil && exchange.IsIdempotent(a.x.Request.Method)
 }
 
-func (a *attempt) repeat(whole bool) error {
+func (a *upstreamAttempt) repeat(whole bool) error {
 	a.keep = false
 	a.release()
 	if a.wrote || a.page == nil { // the page was released, and the request has no body
@@ -262,7 +261,7 @@ func (a *attempt) repeat(whole bool) error {
 	if a.connected {
 		err = a.dial(a.x.Context())
 	} else {
-		err = dialwatch.Wait(a.x, a.dial)
+		err = attempt.Wait(a.x, a.dial)
 	}
 	if err != nil {
 		return err
@@ -271,7 +270,7 @@ func (a *attempt) repeat(whole bool) error {
 }
 
 // failure returns the phase and the cause of a failed attempt. It must be called before end.
-func (a *attempt) failure(err error) (exchange.Phase, error) {
+func (a *upstreamAttempt) failure(err error) (exchange.Phase, error) {
 	if a.link != nil {
 		err = a.link.cause(err)
 	}
@@ -302,7 +301,7 @@ func (a *attempt) failure(err error) (exchange.Phase, error) {
 }
 
 // release returns the link to the pool if it can be reused, and closes it otherwise.
-func (a *attempt) release() {
+func (a *upstreamAttempt) release() {
 	l := a.link
 	if l == nil {
 		return
@@ -317,7 +316,7 @@ func (a *attempt) release() {
 	a.u.pool.drop(l)
 }
 
-func (a *attempt) end() {
+func (a *upstreamAttempt) end() {
 	a.keep = false
 	a.release()
 	a.sender.abandon()
@@ -329,7 +328,7 @@ func (a *attempt) end() {
 	attempts.Put(a)
 }
 
-func (a *attempt) forget() {
+func (a *upstreamAttempt) forget() {
 	a.u, a.x, a.task, a.link, a.unwatch, a.sender = nil, nil, nil, nil, nil, nil
 	a.expects100 = false
 	a.reused, a.connected, a.bodyRead, a.wrote, a.answered, a.keep = false, false, false, false, false, false

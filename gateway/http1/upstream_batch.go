@@ -14,7 +14,7 @@ var errUnusable = errors.New("the idle connection can't be used")
 // tryIdle sends a repeatable request on an idle link, and waits for the response's head. The link is checked only when
 // the request is sent, so that a batch can check many links at once. Unusable links are closed and skipped, as in
 // linkPool.take. tryIdle returns errUnusable if no link is left.
-func (a *attempt) tryIdle() error {
+func (a *upstreamAttempt) tryIdle() error {
 	in := a.task.Loop()
 	for l := a.u.pool.pop(in, false); l != nil; l = a.u.pool.pop(in, false) {
 		if l.raw == nil && !l.isQuiet() {

@@ -12,7 +12,7 @@ const expectContinue = "Expect: 100-continue\r\n\r\n"
 // shouldExpect100 reports whether to wait for a 100 (Continue) before sending the body, so
 // that the destination can refuse it by the head alone (RFC 9110 §10.1.1). It returns
 // false if part of the body has already arrived from the client.
-func (a *attempt) shouldExpect100() bool {
+func (a *upstreamAttempt) shouldExpect100() bool {
 	r := &a.x.Request
 	if !r.Expects || r.Body == nil || a.bounds.Continue == 0 || r.Fields.Has("Expect") {
 		return false
@@ -22,7 +22,7 @@ func (a *attempt) shouldExpect100() bool {
 }
 
 // sendHead sends the head without the body, and starts the timeout for the destination's 100 (Continue).
-func (a *attempt) sendHead(bool) error {
+func (a *upstreamAttempt) sendHead(bool) error {
 	a.from, a.to = 0, 0
 	l := a.link
 	l.setDeadline(a.bounds.Idle)
@@ -39,7 +39,7 @@ func (a *attempt) sendHead(bool) error {
 
 // handleContinue starts to send the body after the destination's 100 (Continue), or if err is the timeout of the wait
 // for it. It reports whether it did.
-func (a *attempt) handleContinue(err error) (bool, error) {
+func (a *upstreamAttempt) handleContinue(err error) (bool, error) {
 	if !a.expects100 || err == nil && a.head.Status != http.StatusContinue || err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		return false, err
 	}

@@ -11,7 +11,7 @@ import (
 // A chunked body without TLS is a feed.Socket, so that a front can forward an event stream with one read for each event.
 
 // Socket implements feed.Socket.
-func (a *attempt) Socket() syscall.RawConn {
+func (a *upstreamAttempt) Socket() syscall.RawConn {
 	if a.err != nil || a.body != ByChunks || a.link.tcp == nil || a.bounds.Idle < coarseFrom || len(a.buf)-a.bodyAt < directRead {
 		return nil
 	}
@@ -20,10 +20,10 @@ func (a *attempt) Socket() syscall.RawConn {
 }
 
 // SetReadDeadline implements feed.Socket.
-func (a *attempt) SetReadDeadline(t time.Time) error { return a.link.conn.SetReadDeadline(t) }
+func (a *upstreamAttempt) SetReadDeadline(t time.Time) error { return a.link.conn.SetReadDeadline(t) }
 
 // ReadNow implements feed.Socket. It leaves the end of the body and all failures to Read, and returns feed.ErrStop instead.
-func (a *attempt) ReadNow(fd uintptr, arrived bool, p []byte) (int, error) {
+func (a *upstreamAttempt) ReadNow(fd uintptr, arrived bool, p []byte) (int, error) {
 	a.drained = a.drained && !arrived
 	for a.link.clearDeadline() {
 		chunks := a.chunks

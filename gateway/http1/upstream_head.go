@@ -25,7 +25,7 @@ var (
 )
 
 // awaitHead relays informational responses and reads the final head.
-func (a *attempt) awaitHead() error {
+func (a *upstreamAttempt) awaitHead() error {
 	again := true // no head so far has ended the connection
 	for range maxInterim + 1 {
 		n, err := a.readHead()
@@ -50,7 +50,7 @@ func (a *attempt) awaitHead() error {
 }
 
 // readHead reads the next head. n is its length. It stays in memory, at from.
-func (a *attempt) readHead() (n int, err error) {
+func (a *upstreamAttempt) readHead() (n int, err error) {
 	for seen := 0; ; {
 		b := a.buf[a.from:a.to]
 		if len(b) > 0 {
@@ -66,7 +66,7 @@ func (a *attempt) readHead() (n int, err error) {
 }
 
 // fill reads more bytes into memory, and makes room for them if necessary.
-func (a *attempt) fill() error {
+func (a *upstreamAttempt) fill() error {
 	switch {
 	case a.from == a.to:
 		a.from, a.to = 0, 0

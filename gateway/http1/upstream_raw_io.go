@@ -18,8 +18,8 @@ type rawIO struct {
 
 	tls *tlsconn.Conn // nil without TLS
 
-	a   *attempt // set by sendAndRead
-	out []byte   // remaining bytes to send
+	a   *upstreamAttempt // set by sendAndRead
+	out []byte           // remaining bytes to send
 	in  []byte
 	n   int
 	err error
@@ -38,7 +38,7 @@ func (t *rawIO) bind() {
 // sendAndRead sends a's request, which must be completely in memory, and reads the first bytes of the response into
 // its place. sent is 0 if nothing was sent. If it is less than the request's length, err is the error of sending. While
 // it waits, a has no page.
-func (l *link) sendAndRead(a *attempt) (sent, n int, err error) {
+func (l *link) sendAndRead(a *upstreamAttempt) (sent, n int, err error) {
 	request := a.buf[:a.out]
 	if l.raw == nil {
 		return l.sendThenRead(a, request, 0)
@@ -64,7 +64,7 @@ func (l *link) sendAndRead(a *attempt) (sent, n int, err error) {
 
 // sendAndWait sends within the read's wait for the descriptor. So it can't miss a response, and needs no read attempt
 // right after sending, when the response is not there yet.
-func (l *link) sendAndWait(a *attempt, request []byte) (sent, n int, err error) {
+func (l *link) sendAndWait(a *upstreamAttempt, request []byte) (sent, n int, err error) {
 	if l.tcp != nil {
 		l.tcp.Register() // a second call of sendReady would withdraw the request from its batch, or take a page for the wait
 	}
@@ -85,7 +85,7 @@ func (l *link) sendAndWait(a *attempt, request []byte) (sent, n int, err error) 
 }
 
 // sendThenRead sends what follows the first sent bytes of request, and then reads, with the connection's own methods.
-func (l *link) sendThenRead(a *attempt, request []byte, sent int) (int, int, error) {
+func (l *link) sendThenRead(a *upstreamAttempt, request []byte, sent int) (int, int, error) {
 	a.beforeBlocking()
 	to := l.conn
 	if l.raw != nil && l.rawIO.tls != nil { // request is encrypted already
@@ -100,7 +100,7 @@ func (l *link) sendThenRead(a *attempt, request []byte, sent int) (int, int, err
 }
 
 // read reads what has arrived on the link, or waits for more.
-func (a *attempt) read(p []byte) (int, error) {
+func (a *upstreamAttempt) read(p []byte) (int, error) {
 	a.beforeBlocking()
 	l := a.link
 	if l.raw == nil || len(p) == 0 {

@@ -20,7 +20,7 @@ func (e *requestBodyError) Error() string { return e.err.Error() }
 
 // fillFirst appends the part of the body that is already in memory to the head. whole is true if nothing is left
 // to send.
-func (a *attempt) fillFirst() (whole bool, err error) {
+func (a *upstreamAttempt) fillFirst() (whole bool, err error) {
 	r := &a.x.Request
 	if r.Body == nil {
 		return true, nil
@@ -40,7 +40,7 @@ func chunked(r *exchange.Request) bool { return r.ContentLength < 0 || len(r.Tra
 
 // fillLength appends as much of the body as there is room for. A body that is completely in memory is read up to
 // io.EOF.
-func (a *attempt) fillLength(b Buffered, length int64) (whole bool, err error) {
+func (a *upstreamAttempt) fillLength(b Buffered, length int64) (whole bool, err error) {
 	for a.out < len(a.buf) && int64(a.sent) < length && b.Buffered() > 0 {
 		n, err := a.readFirst(b, a.buf[a.out:])
 		a.out, a.sent = a.out+n, a.sent+n
@@ -58,7 +58,7 @@ func (a *attempt) fillLength(b Buffered, length int64) (whole bool, err error) {
 }
 
 // fillChunk appends what is in memory as the first chunk.
-func (a *attempt) fillChunk(b Buffered) (whole bool, err error) {
+func (a *upstreamAttempt) fillChunk(b Buffered) (whole bool, err error) {
 	begin := a.out + ChunkHeadroom
 	end := len(a.buf) - len("\r\n")
 	if b.Buffered() == 0 || begin >= end {
@@ -76,7 +76,7 @@ func (a *attempt) fillChunk(b Buffered) (whole bool, err error) {
 	return err == io.EOF, nil
 }
 
-func (a *attempt) readFirst(b Buffered, p []byte) (int, error) {
+func (a *upstreamAttempt) readFirst(b Buffered, p []byte) (int, error) {
 	a.bodyRead = true
 	return b.Read(p)
 }
@@ -105,7 +105,7 @@ func bodyEndError(err error) error {
 
 // send writes the part of the request that is in memory. If that is the whole request, it also waits for the
 // first bytes of the response. Otherwise another goroutine sends the rest while this one waits for the head.
-func (a *attempt) send(whole bool) error {
+func (a *upstreamAttempt) send(whole bool) error {
 	a.from, a.to = 0, 0
 	if whole {
 		return a.sendWhole()
@@ -126,7 +126,7 @@ func (a *attempt) send(whole bool) error {
 
 // handleSendError handles a failed write. If something was sent before, the destination may still respond, so
 // the error is only recorded. So it is after a TLS handshake, because an alert may tell why the connection has ended.
-func (a *attempt) handleSendError(err error) error {
+func (a *upstreamAttempt) handleSendError(err error) error {
 	if !a.wrote && (a.reused || a.link.rawIO.tls == nil) {
 		return err
 	}
@@ -134,7 +134,7 @@ func (a *attempt) handleSendError(err error) error {
 	return nil
 }
 
-func (a *attempt) sendWhole() error {
+func (a *upstreamAttempt) sendWhole() error {
 	a.link.setDeadline(a.bounds.Timeout)
 	sent, n, err := a.link.sendAndRead(a)
 	a.wrote, a.answered, a.to = sent > 0, n > 0, n

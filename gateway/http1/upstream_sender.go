@@ -48,7 +48,7 @@ type sender struct {
 	bodyErr  error // error of the client's body
 }
 
-func startSender(a *attempt) *sender {
+func startSender(a *upstreamAttempt) *sender {
 	s := &sender{x: a.x, body: a.x.Request.Body, link: a.link, bounds: a.bounds, done: make(chan struct{})}
 	s.sent = int64(a.sent)
 	s.idle = time.AfterFunc(s.bounds.Idle, s.expire)

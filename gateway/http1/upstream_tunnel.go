@@ -25,7 +25,7 @@ type tunnel struct {
 }
 
 // acceptSwitch makes the connection the response's tunnel if its protocol is the requested one.
-func (a *attempt) acceptSwitch() error {
+func (a *upstreamAttempt) acceptSwitch() error {
 	switch {
 	case a.x.Request.Upgrade == "" || !exchange.EqualName(a.head.protocol, a.x.Request.Upgrade):
 		return errSwitched
@@ -48,7 +48,7 @@ func (a *attempt) acceptSwitch() error {
 }
 
 // moveHead copies the response's head out of the page, which a tunnel would keep for long.
-func (a *attempt) moveHead() {
+func (a *upstreamAttempt) moveHead() {
 	h := &a.head
 	size := len(h.Phrase)
 	for _, f := range h.Fields {

@@ -16,7 +16,6 @@ import (
 	"grapevine/gateway/http2/hpack"
 	"grapevine/gateway/overload/inflight"
 	"grapevine/gateway/protocol/attempt"
-	"grapevine/gateway/protocol/attempt/resend"
 	"grapevine/internal/base/sleep"
 )
 
@@ -138,7 +137,7 @@ func (r *outgoing) mayRepeat(err error) bool {
 	if reset != nil && errorCode(reset.Code) == codeCalm {
 		return true
 	}
-	return errors.Is(err, ErrLost) && !r.u.o.ReportLost && resend.AfterLoss(r.x)
+	return errors.Is(err, ErrLost) && !r.u.o.ReportLost && attempt.MayResendAfterLoss(r.x)
 }
 
 // timeToConnect returns how long the request may still wait for a destination to accept it. The first call starts this

@@ -10,7 +10,7 @@ import (
 
 	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/protocol/attempt/resend"
+	"grapevine/gateway/protocol/attempt"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/steps/headers"
 	"grapevine/gateway/upstream/breaker"
@@ -244,7 +244,7 @@ func (t *attempting) next(err error) int {
 func (t *attempting) mayResendLost() bool {
 	last := t.c.destinations[t.tried[len(t.tried)-1]]
 	isTunnel := last.instance != nil && last.instance.Spec.Tunnel
-	return isTunnel || resend.AfterLoss(t.x)
+	return isTunnel || attempt.MayResendAfterLoss(t.x)
 }
 
 // retryTarget returns the index of the destination for the next retry, or -1 if the route's policy allows none.

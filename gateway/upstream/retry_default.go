@@ -9,7 +9,7 @@ import (
 
 	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/protocol/attempt/resend"
+	"grapevine/gateway/protocol/attempt"
 	"grapevine/gateway/spec"
 )
 
@@ -146,7 +146,7 @@ func (t *attempting) isFutile(err error) bool {
 	if t.keepsSession() {
 		return true
 	}
-	if t.mayHaveCrashedBackend(err) && !resend.AfterLoss(t.x) {
+	if t.mayHaveCrashedBackend(err) && !attempt.MayResendAfterLoss(t.x) {
 		return true
 	}
 	return !t.c.state.retryDebts().allowsRetry(t.x.Upstream - t.upstream)
