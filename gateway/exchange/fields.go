@@ -5,7 +5,7 @@ import (
 	"slices"
 	"unsafe"
 
-	"grapevine/internal/base/httpsyntax/ascii"
+	"grapevine/internal/base/httpsyntax"
 )
 
 // Field is one header line. The maker of the Exchange owns the memory of Name and Value.
@@ -138,7 +138,7 @@ func separates(c byte) bool { return c == '-' || c == '_' }
 // lowerCase contains the results of lower. A lookup needs no branch, and less code where it is inlined.
 var lowerCase = func() (table [256]byte) {
 	for c := range table {
-		table[c] = ascii.Lower(byte(c))
+		table[c] = httpsyntax.Lower(byte(c))
 	}
 	return table
 }()

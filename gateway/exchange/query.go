@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"iter"
 
-	"grapevine/internal/base/httpsyntax/ascii"
+	"grapevine/internal/base/httpsyntax"
 )
 
 // maxParameters is the default of PHP's setting max_input_vars. PHP ignores all further parameters.
@@ -156,6 +156,6 @@ func unescape(raw []byte) (c byte, ok bool) {
 	if len(raw) < 3 {
 		return 0, false
 	}
-	high, low := ascii.Unhex(raw[1]), ascii.Unhex(raw[2])
+	high, low := httpsyntax.Unhex(raw[1]), httpsyntax.Unhex(raw[2])
 	return byte(high<<4 | low), high >= 0 && low >= 0
 }

@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"grapevine/gateway/exchange"
-	"grapevine/internal/base/httpsyntax/ascii"
+	"grapevine/internal/base/httpsyntax"
 )
 
 // maxChunkWaste limits the overhead of chunk lines. Otherwise a body of single bytes with long extensions would
@@ -142,7 +142,7 @@ func (d *ChunkedDecoder) step(c byte) error {
 // stepSize handles a byte of the size, or the byte after it. In a request, whitespace after the size is refused,
 // because servers disagree on whether to trim it, and would see different chunks.
 func (d *ChunkedDecoder) stepSize(c byte) error {
-	digit := ascii.Unhex(c)
+	digit := httpsyntax.Unhex(c)
 	switch {
 	case digit >= 0:
 		if d.digits++; d.digits > maxChunkDigits || d.left > math.MaxInt64>>4 {

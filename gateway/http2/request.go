@@ -9,7 +9,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2/hpack"
-	"grapevine/internal/base/httpsyntax/ascii"
+	"grapevine/internal/base/httpsyntax"
 )
 
 // Reasons to refuse a well-formed request. The error codes are the same as for HTTP/1.1.
@@ -255,7 +255,7 @@ func sameHost(a, b []byte) bool {
 		return false
 	}
 	for i := range a {
-		if ascii.Lower(a[i]) != ascii.Lower(b[i]) {
+		if httpsyntax.Lower(a[i]) != httpsyntax.Lower(b[i]) {
 			return false
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"grapevine/gateway/limit"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/upstream"
-	"grapevine/internal/base/httpsyntax/connauth"
+	"grapevine/internal/base/httpsyntax"
 )
 
 // Route is what the cache needs of a route.
@@ -161,5 +161,5 @@ func (p *Policy) look(x *exchange.Exchange) (_ *lookup, why string) {
 }
 
 func authenticatesConnection(f exchange.Field) bool {
-	return exchange.EqualName(f.Name, "Authorization") && connauth.Named(f.Value)
+	return exchange.EqualName(f.Name, "Authorization") && httpsyntax.NamesConnectionAuth(f.Value)
 }

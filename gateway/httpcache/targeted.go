@@ -6,12 +6,12 @@ import (
 	"sync"
 
 	"grapevine/gateway/exchange"
-	"grapevine/internal/base/httpsyntax/structured"
+	"grapevine/internal/base/httpsyntax"
 )
 
 // sfMember matches the key, the value and the following comma of the first member of a dictionary.
 var sfMember = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^(` + structured.Key + `)(?:=(` + structured.Item + `|` + structured.InnerList + `))?` + structured.Parameters + `[ \t]*(?:(,)[ \t]*|$)`)
+	return regexp.MustCompile(`^(` + httpsyntax.StructuredKey + `)(?:=(` + httpsyntax.StructuredItem + `|` + httpsyntax.StructuredInnerList + `))?` + httpsyntax.StructuredParameters + `[ \t]*(?:(,)[ \t]*|$)`)
 })
 
 // controlOf returns the directives of a response that apply to the route.

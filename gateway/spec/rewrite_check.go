@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"grapevine/internal/base/httpsyntax/ascii"
+	"grapevine/internal/base/httpsyntax"
 )
 
 // groupReference matches the references of regexp.Expand, and $$ for a $.
@@ -109,7 +109,7 @@ var errBadEscape = errors.New("% must be followed by two hex digits")
 // wellEscaped reports whether every % is followed by two hex digits.
 func wellEscaped(s string) bool {
 	for i := range len(s) {
-		if s[i] == '%' && (i+2 >= len(s) || ascii.Unhex(s[i+1]) < 0 || ascii.Unhex(s[i+2]) < 0) {
+		if s[i] == '%' && (i+2 >= len(s) || httpsyntax.Unhex(s[i+1]) < 0 || httpsyntax.Unhex(s[i+2]) < 0) {
 			return false
 		}
 	}

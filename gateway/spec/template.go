@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"grapevine/gateway/spec/syntax"
-	"grapevine/internal/base/httpsyntax/ascii"
+	"grapevine/internal/base/httpsyntax"
 )
 
 // Limits of a template, far above what a path needs.
@@ -132,10 +132,10 @@ func encodeLiteral(part string) (string, error) {
 		c := part[i]
 		switch {
 		case c == '%':
-			if i+2 >= len(part) || ascii.Unhex(part[i+1]) < 0 || ascii.Unhex(part[i+2]) < 0 {
+			if i+2 >= len(part) || httpsyntax.Unhex(part[i+1]) < 0 || httpsyntax.Unhex(part[i+2]) < 0 {
 				return "", fmt.Errorf("segment %q: %% must be followed by two hex digits", syntax.Shorten(part))
 			}
-			c = byte(ascii.Unhex(part[i+1])<<4 | ascii.Unhex(part[i+2]))
+			c = byte(httpsyntax.Unhex(part[i+1])<<4 | httpsyntax.Unhex(part[i+2]))
 			i += 2
 			writeByte(&b, c, isUnreserved(c))
 		case c == '?' || c == '#':

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"grapevine/gateway/exchange"
-	"grapevine/internal/base/httpsyntax/connauth"
+	"grapevine/internal/base/httpsyntax"
 )
 
 // NTLM, Negotiate and Kerberos authenticate a connection (RFC 4559 §6). So a request with such credentials never uses a
@@ -104,7 +104,7 @@ func (c *Cluster) dedicatedTo(d *Destination, x *exchange.Exchange) *dedicated {
 func authenticatesConnection(r *exchange.Request) bool {
 	for i := range r.Fields {
 		f := &r.Fields[i]
-		if (exchange.EqualName(f.Name, "Authorization") || exchange.EqualName(f.Name, "Proxy-Authorization")) && connauth.Named(f.Value) {
+		if (exchange.EqualName(f.Name, "Authorization") || exchange.EqualName(f.Name, "Proxy-Authorization")) && httpsyntax.NamesConnectionAuth(f.Value) {
 			return true
 		}
 	}
@@ -129,7 +129,7 @@ func declareBinding(x *exchange.Exchange) {
 		return
 	}
 	for challenge := range fields.Values("WWW-Authenticate") {
-		if connauth.Named(challenge) {
+		if httpsyntax.NamesConnectionAuth(challenge) {
 			fields.Set(proxySupport, sessionBased)
 			return
 		}

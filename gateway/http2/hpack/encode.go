@@ -3,7 +3,7 @@ package hpack
 import (
 	"strconv"
 
-	"grapevine/internal/base/httpsyntax/ascii"
+	"grapevine/internal/base/httpsyntax"
 )
 
 // Encoding uses no dynamic table. Header blocks can therefore be written in any order, and a connection needs no
@@ -42,7 +42,7 @@ func AppendField(dst, name, value []byte) []byte {
 	} else {
 		dst = appendInteger(append(dst, 0), 0, 7, len(name))
 		for _, c := range name {
-			dst = append(dst, ascii.Lower(c))
+			dst = append(dst, httpsyntax.Lower(c))
 		}
 	}
 	dst = appendInteger(dst, 0, 7, len(value))

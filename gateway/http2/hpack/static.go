@@ -3,7 +3,7 @@ package hpack
 import (
 	"golang.org/x/net/http2/hpack"
 
-	"grapevine/internal/base/httpsyntax/ascii"
+	"grapevine/internal/base/httpsyntax"
 )
 
 // staticSize is the number of entries in the static table (RFC 7541, Appendix A).
@@ -81,7 +81,7 @@ func equalFold(name []byte, to string) bool {
 		return false
 	}
 	for i := range name {
-		if ascii.Lower(name[i]) != to[i] {
+		if httpsyntax.Lower(name[i]) != to[i] {
 			return false
 		}
 	}

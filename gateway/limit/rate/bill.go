@@ -9,7 +9,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/limit/usage"
-	"grapevine/internal/base/httpsyntax/structured"
+	"grapevine/internal/base/httpsyntax"
 )
 
 // bill lists the limits of a request that matter after their own step: quotas, which are charged later, and windows,
@@ -95,7 +95,7 @@ func AddHeaders(x *exchange.Exchange) {
 
 // currentFormat matches a list of names with parameters. Earlier drafts have "limit=100, remaining=99" and "100;w=60".
 var currentFormat = sync.OnceValue(func() *regexp.Regexp {
-	const member = structured.String + structured.Parameters
+	const member = httpsyntax.StructuredString + httpsyntax.StructuredParameters
 	return regexp.MustCompile(`^` + member + `(?:[ \t]*,[ \t]*` + member + `)*$`)
 })
 

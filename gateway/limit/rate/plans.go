@@ -6,7 +6,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/limit/usage"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/httpsyntax/ascii"
+	"grapevine/internal/base/httpsyntax"
 )
 
 // plans are the policies that callers can have instead of a route's. They are immutable.
@@ -63,7 +63,7 @@ func (p *plans) named(name spec.Name) *policy {
 	var memory [64]byte // strings.ToLower may allocate
 	lower := append(memory[:0], name...)
 	for i, c := range lower {
-		lower[i] = ascii.Lower(c)
+		lower[i] = httpsyntax.Lower(c)
 	}
 	return p.byName[spec.Name(lower)]
 }

@@ -1,5 +1,6 @@
-// Package ascii converts single bytes, for parsers.
-package ascii
+package httpsyntax
+
+// This file converts single bytes, for parsers.
 
 // Lower returns the lower case of an ASCII letter, and any other byte unchanged.
 func Lower(c byte) byte {
