@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"grapevine/gateway/plan/grants"
+	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
@@ -23,7 +23,7 @@ func HashToken(token string) string {
 
 // allowed returns an error if the policy does not allow an announcement. policy may be nil.
 func allowed(policy *spec.Announce, a Announcement, token string) error {
-	client := grants.Client{Token: token, Remote: a.Remote}
+	client := plan.Announcer{Token: token, Remote: a.Remote}
 	if client.MayAnnounce(policy, a.Route, &a.Instance) {
 		return nil
 	}
@@ -54,12 +54,12 @@ func (l *Leases) Policy() *spec.Announce {
 // HasGrant reports whether the policy has a grant for a token. l may be nil.
 func (l *Leases) HasGrant(token string) bool {
 	policy := l.Policy()
-	client := grants.Client{Token: HashToken(token)}
+	client := plan.Announcer{Token: HashToken(token)}
 	return policy != nil && slices.ContainsFunc(policy.Grants, client.Holds)
 }
 
 // ClientOf returns who has announced an instance, if its lease is on this node. l may be nil.
-func (l *Leases) ClientOf(instance kv.Key) (client grants.Client, found bool) {
+func (l *Leases) ClientOf(instance kv.Key) (client plan.Announcer, found bool) {
 	if l == nil {
 		return client, false
 	}
@@ -69,5 +69,5 @@ func (l *Leases) ClientOf(instance kv.Key) (client grants.Client, found bool) {
 	if lease == nil {
 		return client, false
 	}
-	return grants.Client{Token: lease.token, Remote: lease.announcement.Remote}, true
+	return plan.Announcer{Token: lease.token, Remote: lease.announcement.Remote}, true
 }

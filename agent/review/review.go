@@ -9,7 +9,6 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/analysis"
 	"grapevine/gateway/plan"
-	"grapevine/gateway/plan/grants"
 	"grapevine/gateway/rollout"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
@@ -22,7 +21,7 @@ type Node struct {
 	// Find is gateway.Gateway.Intrusions.
 	Find func(current, candidate kv.View, w plan.Writer) (spec.Faults, error)
 	// ClientOf is that of effects.Change.
-	ClientOf func(kv.Key) (grants.Client, bool)
+	ClientOf func(kv.Key) (plan.Announcer, bool)
 }
 
 // Of returns the Node with the live table of a gateway, which may be nil.

@@ -12,7 +12,6 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/files/protected"
 	"grapevine/gateway/plan"
-	"grapevine/gateway/plan/grants"
 	"grapevine/gateway/plan/selection"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
@@ -45,7 +44,7 @@ type Change struct {
 	// Replaced yields the earlier values of keys that the store remembers. It may be nil.
 	Replaced iter.Seq[kv.Entry]
 	// ClientOf returns who has announced an instance, if this node knows that. It may be nil.
-	ClientOf func(instance kv.Key) (grants.Client, bool)
+	ClientOf func(instance kv.Key) (plan.Announcer, bool)
 	// Done ends the review early when it is closed. It may be nil.
 	Done <-chan struct{}
 	// Budget replaces the number of sample requests that a search may try, unless it is 0.

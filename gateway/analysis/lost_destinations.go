@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"grapevine/gateway/plan"
-	"grapevine/gateway/plan/grants"
 	"grapevine/gateway/plan/selection"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
@@ -70,7 +69,7 @@ func announcePolicy(p *plan.Plan) *spec.Announce {
 func (c *Change) withdraws(i *plan.Instance) bool {
 	before, after := announcePolicy(c.Before), announcePolicy(c.After)
 	route := plan.IDOf(plan.FleetKey(i.Key))
-	stays := func(client grants.Client) bool {
+	stays := func(client plan.Announcer) bool {
 		return client.MayAnnounce(after, route, i.Spec) && client.MayAnnounce(before, route, i.Spec)
 	}
 	if c.ClientOf != nil {
@@ -79,9 +78,9 @@ func (c *Change) withdraws(i *plan.Instance) bool {
 		}
 	}
 	holderStays := func(g spec.Grant) bool {
-		return g.Covers(route, i.Spec) && stays(grants.Client{Token: strings.ToLower(string(g.Token))})
+		return g.Covers(route, i.Spec) && stays(plan.Announcer{Token: strings.ToLower(string(g.Token))})
 	}
-	return !(grants.Client{}).MayAnnounce(after, route, i.Spec) && !slices.ContainsFunc(after.Grants, holderStays)
+	return !(plan.Announcer{}).MayAnnounce(after, route, i.Spec) && !slices.ContainsFunc(after.Grants, holderStays)
 }
 
 func destinationsOf(cluster *plan.Cluster) []plan.Destination { return cluster.Destinations }

@@ -24,7 +24,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2"
-	"grapevine/gateway/plan/tablepace"
+	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/defaultstest"
 	"grapevine/kv"
@@ -86,7 +86,7 @@ func StartWith(t *testing.T, store *kv.Store, o gateway.Options, use ...func(*ga
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	if !Paced {
-		ctx = tablepace.Off(ctx)
+		ctx = plan.WithoutPacing(ctx)
 	}
 	done := make(chan error, 1)
 	go func() { done <- f.Gateway.Run(ctx) }()

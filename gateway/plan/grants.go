@@ -1,5 +1,4 @@
-// Package grants applies gateway/config/announce, for the leases and for the review of a change to it.
-package grants
+package plan
 
 import (
 	"crypto/subtle"
@@ -9,14 +8,16 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// Client is the sender of an announcement.
-type Client struct {
+// This file applies gateway/config/announce, for the leases and for the review of a change to it.
+
+// Announcer is the sender of an announcement.
+type Announcer struct {
 	Token  string // the hash in lower case, or "" without a token
 	Remote bool   // it is on another host, or its user may not open the agent's unix socket
 }
 
 // MayAnnounce reports whether a policy, which may be nil, allows the client an instance of a route.
-func (c Client) MayAnnounce(policy *spec.Announce, route string, i *spec.Instance) bool {
+func (c Announcer) MayAnnounce(policy *spec.Announce, route string, i *spec.Instance) bool {
 	if !c.needsGrant(policy, i) {
 		return true
 	}
@@ -26,7 +27,7 @@ func (c Client) MayAnnounce(policy *spec.Announce, route string, i *spec.Instanc
 // needsGrant applies the policy's default. If it has none, its grants bind only remote clients,
 // because the others could change the policy anyway. Remote clients always need a grant
 // for a host, because its route comes before all routes without hosts, and may take the root.
-func (c Client) needsGrant(policy *spec.Announce, i *spec.Instance) bool {
+func (c Announcer) needsGrant(policy *spec.Announce, i *spec.Instance) bool {
 	switch {
 	case c.Remote && len(i.Hosts) > 0:
 		return true
@@ -39,6 +40,6 @@ func (c Client) needsGrant(policy *spec.Announce, i *spec.Instance) bool {
 }
 
 // Holds reports whether the client has the token of a grant.
-func (c Client) Holds(g spec.Grant) bool {
+func (c Announcer) Holds(g spec.Grant) bool {
 	return c.Token != "" && subtle.ConstantTimeCompare([]byte(strings.ToLower(string(g.Token))), []byte(c.Token)) == 1
 }
