@@ -13,7 +13,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/finding"
-	"grapevine/internal/base/netutil/neterror"
+	"grapevine/internal/base/netutil"
 )
 
 // checkStatusPrefix begins the reason of a destination whose health check has got a wrong status.
@@ -27,7 +27,7 @@ func shortReason(why string) string {
 	if evidence, is := strings.CutPrefix(why, "it gets fewer requests: "); is {
 		return evidence + ", so the balancer avoids it"
 	}
-	return neterror.WithoutAddress(why)
+	return netutil.ErrorWithoutAddress(why)
 }
 
 // causeOf describes a breaker or a destination as the cause of another problem. idle means that its errors may be old.

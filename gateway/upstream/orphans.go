@@ -12,7 +12,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/upstream/health"
-	"grapevine/internal/base/netutil/vacancy"
+	"grapevine/internal/base/netutil"
 	"grapevine/internal/base/xslices"
 )
 
@@ -182,7 +182,7 @@ func (r *Registry) ProbeOrphan(ctx context.Context, i *plan.Instance) (vacated b
 	conn, err := r.DialContext(ctx, "tcp", net.JoinHostPort(HostPort(i.Address().URL())))
 	if err == nil {
 		_ = conn.Close() // opening a connection is the whole check
-	} else if vacancy.Is(err, time.Since(began) >= vacantAfter) {
+	} else if netutil.IsVacant(err, time.Since(began) >= vacantAfter) {
 		r.vacateAddress(i.Address())
 	}
 	return o.isVacated(), err
@@ -201,7 +201,7 @@ func (p *pool) guarded(c *poolClient, dial health.Dial) health.Dial {
 		case err == nil && p.isVacated(): // a repeated SYN may have reached the next owner
 			conn.Close()
 			return nil, errVacated
-		case vacancy.Is(err, time.Since(began) >= vacantAfter):
+		case netutil.IsVacant(err, time.Since(began) >= vacantAfter):
 			c.vacantAt.Store(new(time.Now()))
 			p.registry.vacateAddress(p.key.address)
 		}

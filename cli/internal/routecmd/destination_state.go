@@ -11,7 +11,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/escape"
-	"grapevine/internal/base/netutil/neterror"
+	"grapevine/internal/base/netutil"
 )
 
 // stateInCluster is stats.ConditionOf and whyOf for one node, unless only other nodes see a failure, as when they get all requests.
@@ -25,7 +25,7 @@ func stateInCluster(d gateway.ForwardDestination, seen []stats.HealthState) (sta
 			continue
 		}
 		if slices.Contains(BrokenStates, s.Condition) {
-			return s.Condition, "on " + escape.CutList(s.Nodes, 4) + ": " + neterror.WithoutAddress(s.Why)
+			return s.Condition, "on " + escape.CutList(s.Nodes, 4) + ": " + netutil.ErrorWithoutAddress(s.Why)
 		}
 	}
 	return state, whyOf(d)
@@ -40,15 +40,15 @@ func seenBy(node string, seen []stats.HealthState) []stats.HealthState {
 func whyOf(d gateway.ForwardDestination) string {
 	switch f := d.Failure; {
 	case d.Orphaned:
-		return cmp.Or(neterror.WithoutAddress(d.Why), "its node can't be reached")
+		return cmp.Or(netutil.ErrorWithoutAddress(d.Why), "its node can't be reached")
 	case d.Status == plan.StatusUnhealthy:
 		return "it reports that it is unhealthy, as after failed checks"
 	case d.Why != "":
-		return neterror.WithoutAddress(d.Why)
+		return netutil.ErrorWithoutAddress(d.Why)
 	case d.Avoided != "":
 		return "it gets fewer requests: " + d.Avoided
 	case f != nil && f.InARow > 0:
-		return fmt.Sprintf("the last attempt failed %s ago: %s", command.Age(f.At, time.Now()), neterror.WithoutAddress(f.Cause))
+		return fmt.Sprintf("the last attempt failed %s ago: %s", command.Age(f.At, time.Now()), netutil.ErrorWithoutAddress(f.Cause))
 	case d.ServerErrors > 1:
 		return fmt.Sprintf("its last %d responses had a 5xx status", d.ServerErrors)
 	}

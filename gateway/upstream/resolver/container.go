@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/internal/base/netutil/vacancy"
+	"grapevine/internal/base/netutil"
 	"grapevine/internal/base/xslices"
 )
 
@@ -52,7 +52,7 @@ func (n *Name) dialOne(ctx context.Context, address netip.Addr) (net.Conn, error
 		return nil, n.unconfirmed()
 	case err == nil:
 		delete(n.vacated, address)
-	case vacancy.Is(err, time.Since(began) >= attemptDelay) && began.After(since):
+	case netutil.IsVacant(err, time.Since(began) >= attemptDelay) && began.After(since):
 		n.vacated[address] = began
 	}
 	return conn, err

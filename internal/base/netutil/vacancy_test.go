@@ -1,4 +1,4 @@
-package vacancy_test
+package netutil
 
 import (
 	"context"
@@ -6,8 +6,6 @@ import (
 	"os"
 	"syscall"
 	"testing"
-
-	"grapevine/internal/base/netutil/vacancy"
 )
 
 func TestIs(t *testing.T) {
@@ -25,7 +23,7 @@ func TestIs(t *testing.T) {
 		{dial(&net.DNSError{IsTimeout: true}), false, false},
 		{context.DeadlineExceeded, false, false}, // while waiting for a lookup
 	} {
-		if early, late := vacancy.Is(row.err, false), vacancy.Is(row.err, true); early != row.early || late != row.late {
+		if early, late := IsVacant(row.err, false), IsVacant(row.err, true); early != row.early || late != row.late {
 			t.Errorf("%v: got %t at once and %t after a wait, want %t and %t", row.err, early, late, row.early, row.late)
 		}
 	}

@@ -1,5 +1,4 @@
-// Package vacancy recognizes that an address has stopped accepting connections, after which it may get a new owner.
-package vacancy
+package netutil
 
 import (
 	"context"
@@ -8,9 +7,11 @@ import (
 	"syscall"
 )
 
-// Is reports whether the error of a dial shows that the address accepts no connections. Failed lookups and this node's
+// This file recognizes that an address has stopped accepting connections, after which it may get a new owner.
+
+// IsVacant reports whether the error of a dial shows that the address accepts no connections. Failed lookups and this node's
 // own limits don't. A dial that was given up counts only if it has waited long, because any client can end one early.
-func Is(err error, waitedLong bool) bool {
+func IsVacant(err error, waitedLong bool) bool {
 	dial, ok := errors.AsType[*net.OpError](err)
 	_, lookup := errors.AsType[*net.DNSError](err)
 	if !ok || lookup {
