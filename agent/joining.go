@@ -16,7 +16,6 @@ import (
 	"grapevine/agent/cluster/bootstrap/joinstore"
 	"grapevine/agent/nodeauth"
 	"grapevine/internal/base/userinput"
-	"grapevine/internal/base/userinput/secrettext"
 )
 
 // DefaultGossip is the default address for other nodes. With --dev there is no default.
@@ -149,7 +148,7 @@ func readBootstrap(c Config) (*cluster.Join, error) {
 		return &cluster.Join{Seeds: c.Join, Expect: c.BootstrapExpect}, nil // fetchSecret adds the secret
 	}
 	text, err := userinput.ReadFile(c.TokenFile, userinput.Credential)
-	secret := secrettext.Of(text)
+	secret := userinput.SecretText(text)
 	if err = cmp.Or(withoutPath(err), bootstrap.CheckSecret(secret)); err != nil {
 		return nil, tokenFileError{fmt.Errorf("--token-file %q: %w", nodeauth.WithoutSecret(c.TokenFile), err)}
 	}
@@ -183,8 +182,8 @@ func tokenOf(file string, seeds []string) (*cluster.Join, error) {
 	if err != nil {
 		return nil, tokenFileError{fmt.Errorf("--token-file %q: %w", nodeauth.WithoutSecret(file), withoutPath(err))}
 	}
-	token, err := nodeauth.ParseToken(secrettext.Of(text))
-	if err != nil && bootstrap.CheckSecret(secrettext.Of(text)) == nil {
+	token, err := nodeauth.ParseToken(userinput.SecretText(text))
+	if err != nil && bootstrap.CheckSecret(userinput.SecretText(text)) == nil {
 		err = fmt.Errorf("%w; if the file has the shared secret of new nodes, add --bootstrap-expect", err)
 	}
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"grapevine/gateway/auth/login"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/userinput/secrettext"
+	"grapevine/internal/base/userinput"
 )
 
 // loginFeature must come after tokensFeature.
@@ -46,7 +46,7 @@ func (t *Table) logins() (list []login.Provider) {
 			settings.Claims = t.sessionClaims(s)
 			list = append(list, login.Provider{
 				Name: string(name), Issuer: providers[string(name)], Login: settings, ImpliedScopes: &s.ImpliedScopes,
-				Secret: secrettext.Of(t.plan.Material(spec.TLSRef(s.Login.ClientSecret))),
+				Secret: userinput.SecretText(t.plan.Material(spec.TLSRef(s.Login.ClientSecret))),
 			})
 		}
 	}

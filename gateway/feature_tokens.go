@@ -18,7 +18,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/gateway/telemetry/metric"
 	"grapevine/internal/base/finding"
-	"grapevine/internal/base/userinput/secrettext"
+	"grapevine/internal/base/userinput"
 	"grapevine/kv"
 )
 
@@ -122,7 +122,7 @@ func (t *Table) providers() map[string]keyset.Provider {
 	for name, s := range auth.Providers {
 		p := keyset.NewProvider(s)
 		if s.CA != "" {
-			if p.CA = secrettext.Of(t.plan.Material(s.CA)); p.CA == "" {
+			if p.CA = userinput.SecretText(t.plan.Material(s.CA)); p.CA == "" {
 				p.Unreachable = "this gateway has no access to " + string(s.CA) + ", the certificate authorities of the provider"
 			}
 		}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"grapevine/agent/operation"
-	"grapevine/internal/base/userinput/days"
+	"grapevine/internal/base/userinput"
 )
 
 // TokenRequest is the body of POST /v1/tokens.
@@ -66,7 +66,7 @@ func (t TokenRequest) wish() (TokenWish, error) {
 	if t.TTL != "" {
 		var err error
 		if wish.TTL, err = time.ParseDuration(t.TTL); err != nil || wish.TTL < time.Second {
-			return wish, operation.CodeBadRequest.Errorf("ttl %q: not a duration of at least 1s, like 24h%s", t.TTL, days.Hint(t.TTL))
+			return wish, operation.CodeBadRequest.Errorf("ttl %q: not a duration of at least 1s, like 24h%s", t.TTL, userinput.DaysHint(t.TTL))
 		}
 	}
 	return wish, nil

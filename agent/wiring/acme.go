@@ -17,7 +17,7 @@ import (
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
-	"grapevine/internal/base/userinput/secrettext"
+	"grapevine/internal/base/userinput"
 	"grapevine/kv"
 )
 
@@ -131,8 +131,8 @@ func (s *Set) acmeConfig(table *gateway.Table) (*acme.Config, error) {
 		to    spec.TLSRef
 		set   func([]byte)
 	}{
-		{"ca", section.CA, func(pem []byte) { c.Roots = []byte(secrettext.Of(pem)) }},
-		{"macKey", spec.TLSRef(section.MACKey), func(key []byte) { c.MACKey = secrettext.Of(key) }},
+		{"ca", section.CA, func(pem []byte) { c.Roots = []byte(userinput.SecretText(pem)) }},
+		{"macKey", spec.TLSRef(section.MACKey), func(key []byte) { c.MACKey = userinput.SecretText(key) }},
 	} {
 		if ref.to == "" {
 			continue

@@ -7,7 +7,7 @@ import (
 	"grapevine/agent/acme/dnsprovider"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/userinput/secrettext"
+	"grapevine/internal/base/userinput"
 )
 
 // dnsProvider returns the provider of a table's section for ACME, or nil if it has none.
@@ -17,7 +17,7 @@ func dnsProvider(table *gateway.Table, limiter *dnsprovider.Limiter) (*dnsprovid
 		return nil, nil
 	}
 	field, ref := section.Credential()
-	secret := secrettext.Of(table.Secret(spec.TLSRef(ref)))
+	secret := userinput.SecretText(table.Secret(spec.TLSRef(ref)))
 	if secret == "" {
 		return nil, fmt.Errorf("gateway/config/acme: dnsProvider.%s %q: the key does not exist or has no valid value", field, ref)
 	}

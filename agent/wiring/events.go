@@ -17,7 +17,7 @@ import (
 	"grapevine/gateway/certs"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/userinput/secrettext"
+	"grapevine/internal/base/userinput"
 )
 
 // eventService records when problems begin and end, and sends these events to webhooks.
@@ -63,7 +63,7 @@ type eventSource struct {
 
 func (s eventSource) Config() events.Config {
 	table := s.Gateway.Table()
-	secret := func(ref spec.SecretRef) string { return secrettext.Of(table.Secret(spec.TLSRef(ref))) }
+	secret := func(ref spec.SecretRef) string { return userinput.SecretText(table.Secret(spec.TLSRef(ref))) }
 	section := table.Events()
 	config := events.Config{
 		Source: string(section.Source), RecoverAfter: cmp.Or(time.Duration(section.RecoverAfter), spec.DefaultRecoverAfter),
@@ -71,7 +71,7 @@ func (s eventSource) Config() events.Config {
 	}
 	for name, w := range section.Webhooks {
 		hook := events.Webhook{Kinds: w.Kinds, Target: webhook.Target{
-			URL: string(w.URL), Secret: secret(w.Secret), Roots: secrettext.Of(table.Secret(w.CA)), Headers: map[string]string{},
+			URL: string(w.URL), Secret: secret(w.Secret), Roots: userinput.SecretText(table.Secret(w.CA)), Headers: map[string]string{},
 		}}
 		if ref := w.URL.Secret(); ref != "" {
 			hook.URL = secret(ref)

@@ -10,7 +10,7 @@ import (
 	"grapevine/agent/tracing"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/userinput/secrettext"
+	"grapevine/internal/base/userinput"
 )
 
 // tracingService sends spans to an OpenTelemetry collector.
@@ -54,10 +54,10 @@ func tracingConfig(t *gateway.Table) *tracing.Config {
 	}
 	c := &tracing.Config{URL: section.URL(), Headers: map[string]string{}, Service: cmp.Or(section.ServiceName, spec.DefaultServiceName)}
 	for name, secret := range section.Headers {
-		c.Headers[string(name)] = secrettext.Of(t.Secret(spec.TLSRef(secret)))
+		c.Headers[string(name)] = userinput.SecretText(t.Secret(spec.TLSRef(secret)))
 	}
 	if section.CA != "" {
-		c.Roots = []byte(secrettext.Of(t.Secret(section.CA)))
+		c.Roots = []byte(userinput.SecretText(t.Secret(section.CA)))
 	}
 	return c
 }

@@ -2,7 +2,7 @@ package plan
 
 import (
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/userinput/secrettext"
+	"grapevine/internal/base/userinput"
 	"grapevine/internal/base/xslices"
 )
 
@@ -27,7 +27,7 @@ func (p *planner) eventsFaults(section *spec.Events) (faults spec.Faults) {
 			continue
 		}
 		if material, problem := p.material(spec.TLSRef(hook.URL)); problem == "" {
-			if err := spec.CheckSecretURL([]byte(secrettext.Of(material.PEM))); err != nil {
+			if err := spec.CheckSecretURL([]byte(userinput.SecretText(material.PEM))); err != nil {
 				faults = append(faults, valueFault(eventsKey, field+"url", hook.URL, err.Error()))
 			}
 		}

@@ -5,7 +5,7 @@ import (
 
 	"grapevine/gateway/auth/keyset"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/userinput/secrettext"
+	"grapevine/internal/base/userinput"
 )
 
 // fixedKeyFaults returns a fault if the keys or sharedKeys of a provider can't be used.
@@ -39,5 +39,5 @@ func (p *planner) signsIdentities(m *Material) bool {
 		return false
 	}
 	key, _ := p.material(section.Signed.Key)
-	return key != nil && secrettext.Of(key.PEM) == secrettext.Of(m.PEM)
+	return key != nil && userinput.SecretText(key.PEM) == userinput.SecretText(m.PEM)
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/userinput/secrettext"
+	"grapevine/internal/base/userinput"
 )
 
 // maxSecretInHeader is the maximum size of a secret in a header, in bytes. Few servers accept a longer header.
@@ -41,7 +41,7 @@ func (p *planner) headerSecretProblem(ref spec.TLSRef) string {
 	if problem != "" {
 		return problem
 	}
-	switch text := secrettext.Of(material.PEM); {
+	switch text := userinput.SecretText(material.PEM); {
 	case text == "":
 		return ref.Key() + " is empty"
 	case len(text) > maxSecretInHeader:
@@ -62,7 +62,7 @@ func (r *Route) SecretHeaders() []spec.SecretHeader {
 
 // HeaderSecret returns the text that replaces a reference of a route that is served.
 func (p *Plan) HeaderSecret(ref spec.SecretRef) string {
-	return secrettext.Of(p.Material(spec.TLSRef(ref)))
+	return userinput.SecretText(p.Material(spec.TLSRef(ref)))
 }
 
 // ClosedToTenantOf is like ClosedTo, for a cluster that replaces one of the route's clusters for a tenant.

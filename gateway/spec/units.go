@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode"
 
-	"grapevine/internal/base/userinput/days"
+	"grapevine/internal/base/userinput"
 )
 
 const maxDuration = time.Duration(math.MaxInt64)
@@ -45,7 +45,7 @@ func (d *Duration) UnmarshalText(text []byte) error {
 	length, err := time.ParseDuration(spacesBeforeUnits.ReplaceAllString(string(text), "$1$2$3$4"))
 	switch {
 	case err != nil:
-		return errors.New(`is not a duration such as "300ms", "5s", "1m30s" or "2h"` + days.Hint(string(text)))
+		return errors.New(`is not a duration such as "300ms", "5s", "1m30s" or "2h"` + userinput.DaysHint(string(text)))
 	case length < 0:
 		return errors.New("must not be negative")
 	}

@@ -18,7 +18,6 @@ import (
 	"golang.org/x/text/transform"
 
 	"grapevine/internal/base/userinput"
-	"grapevine/internal/base/userinput/secrettext"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/base/yamltext"
 )
@@ -81,7 +80,7 @@ func loadAccount(dir string) (*Client, error) {
 	}
 	client, err := newClient(
 		cluster{Server: "https://" + net.JoinHostPort(host, port), CAFile: filepath.Join(dir, "ca.crt")},
-		user{TokenFile: filepath.Join(dir, "token")}, secrettext.Of(namespace))
+		user{TokenFile: filepath.Join(dir, "token")}, userinput.SecretText(namespace))
 	if err != nil {
 		return nil, fmt.Errorf("the pod's service account: %w", err)
 	}
@@ -281,7 +280,7 @@ func readFile(field, file string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", field, err)
 	}
-	text := secrettext.Of(content)
+	text := userinput.SecretText(content)
 	if text == "" {
 		return "", fmt.Errorf("%s: %s is empty", field, file)
 	}

@@ -12,7 +12,7 @@ import (
 	"grapevine/agent/operation"
 	"grapevine/gateway/auth/block"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/userinput/days"
+	"grapevine/internal/base/userinput"
 	"grapevine/kv"
 )
 
@@ -113,7 +113,7 @@ func addBlocks(c *operation.Call) error {
 	doc.For = cmp.Or(doc.For, "1h")
 	duration, err := time.ParseDuration(doc.For)
 	if err != nil || duration < time.Second || duration > maxDuration {
-		return operation.CodeBadRequest.Errorf("for %.80q: must be a duration between 1s and 720h, such as 1h%s; for a longer time, use ipDenyList in gateway/config/access", doc.For, days.Hint(doc.For))
+		return operation.CodeBadRequest.Errorf("for %.80q: must be a duration between 1s and 720h, such as 1h%s; for a longer time, use ipDenyList in gateway/config/access", doc.For, userinput.DaysHint(doc.For))
 	}
 	if len(doc.Reason) > maxReason || operation.CheckMessage(doc.Reason) != nil {
 		return operation.CodeBadRequest.Errorf("reason %.80q: must be one line of at most %d bytes", doc.Reason, maxReason)

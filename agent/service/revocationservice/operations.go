@@ -12,7 +12,7 @@ import (
 	"grapevine/agent/operation"
 	"grapevine/gateway/auth/revocation"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/userinput/days"
+	"grapevine/internal/base/userinput"
 	"grapevine/kv"
 )
 
@@ -134,7 +134,7 @@ func (r RevocationRequest) entry(now time.Time) (e revocation.Entry, err error) 
 	ttl := defaultRevocationTTL
 	if r.TTL != "" {
 		if ttl, err = time.ParseDuration(r.TTL); err != nil || ttl < time.Second || ttl > maxRevocationTTL {
-			return e, operation.CodeBadRequest.Errorf("ttl %.80q: must be a duration between 1s and 87600h, such as 24h%s", r.TTL, days.Hint(r.TTL))
+			return e, operation.CodeBadRequest.Errorf("ttl %.80q: must be a duration between 1s and 87600h, such as 24h%s", r.TTL, userinput.DaysHint(r.TTL))
 		}
 	}
 	e.Expires = e.At.Add(ttl)

@@ -16,7 +16,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/rollout"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/userinput/days"
+	"grapevine/internal/base/userinput"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
@@ -157,7 +157,7 @@ func duration(q operation.Query, name string, fallback, least time.Duration) (ti
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil || d < least || d > maxRolloutTimeout {
-		return 0, operation.CodeBadRequest.Errorf("%s %.80q: must be a duration from %s to 24h, such as 5m%s", name, text, least, days.Hint(text))
+		return 0, operation.CodeBadRequest.Errorf("%s %.80q: must be a duration from %s to 24h, such as 5m%s", name, text, least, userinput.DaysHint(text))
 	}
 	return d, nil
 }

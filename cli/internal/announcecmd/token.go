@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"grapevine/internal/base/userinput"
-	"grapevine/internal/base/userinput/secrettext"
 )
 
 // token reads the token, and returns a function that follows its file. It returns nil if no flag names a file.
@@ -35,7 +34,7 @@ func (f *tokenFile) read() string {
 		return f.last
 	}
 	if data, err := userinput.ReadFile(f.name, userinput.Credential); err == nil {
-		f.last = cmp.Or(secrettext.Of(data), f.last)
+		f.last = cmp.Or(userinput.SecretText(data), f.last)
 	}
 	return f.last
 }

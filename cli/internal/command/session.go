@@ -20,8 +20,6 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/reach"
 	"grapevine/internal/base/userinput"
-	"grapevine/internal/base/userinput/days"
-	"grapevine/internal/base/userinput/secrettext"
 )
 
 // Session has what most commands need: the command line, the client of the agent, and the output for data.
@@ -50,7 +48,7 @@ func newSession(c *urfave.Context, p *Program, declared Command) (*Session, erro
 	}
 	timeout, err := time.ParseDuration(c.String("timeout"))
 	if err != nil || timeout <= 0 {
-		return nil, UsageError("--timeout %q: not a duration above zero, like 10s or 1m%s", c.String("timeout"), days.Hint(c.String("timeout")))
+		return nil, UsageError("--timeout %q: not a duration above zero, like 10s or 1m%s", c.String("timeout"), userinput.DaysHint(c.String("timeout")))
 	}
 	place, err := Locate(c.String("addr"), c.String("api-token-file")+c.String("ca-file")+c.String("cert-file") != "")
 	if err != nil {
@@ -154,7 +152,7 @@ func readToken(name string) (string, error) {
 	if err != nil {
 		return "", UsageError("--api-token-file: %s", nodeauth.WithoutSecret(err.Error()))
 	}
-	token := secrettext.Of(data)
+	token := userinput.SecretText(data)
 	if _, ok := apitoken.NameIn(token); !ok || strings.ContainsAny(token, " \t\r\n") {
 		return "", UsageError("--api-token-file %q: contains no token: it must have the output of agent token create, and nothing else", name)
 	}

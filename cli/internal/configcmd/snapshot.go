@@ -23,7 +23,6 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/diskwatch/fsync"
 	"grapevine/internal/base/userinput"
-	"grapevine/internal/base/userinput/secrettext"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
@@ -72,7 +71,7 @@ func readSecretsKey(s *command.Session) (snapshot.Key, error) {
 	if err != nil {
 		return "", command.Unreadable("--secrets-key "+name, err).Try("for a new backup, create a key and keep it apart: openssl rand -hex 32 >" + name)
 	}
-	key, err := snapshot.ParseKey(secrettext.Of(text))
+	key, err := snapshot.ParseKey(userinput.SecretText(text))
 	if err != nil {
 		return "", command.Invalid("--secrets-key %s: %v", name, err)
 	}

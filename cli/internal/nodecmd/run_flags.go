@@ -17,7 +17,7 @@ import (
 	"grapevine/agent/nodeauth"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/userinput/days"
+	"grapevine/internal/base/userinput"
 )
 
 // runSettings are the values of the flags of agent run. Those that are not set stay empty, so that the file or the agent's default
@@ -226,7 +226,7 @@ func parseStoreSize(text string) (int64, error) {
 func parseGrace(text string) (time.Duration, error) {
 	grace, err := time.ParseDuration(text)
 	if err != nil || grace < 0 || grace > 24*time.Hour {
-		return 0, errors.New("not a duration from 0s to 24h, like 5s" + days.Hint(text))
+		return 0, errors.New("not a duration from 0s to 24h, like 5s" + userinput.DaysHint(text))
 	}
 	return cmp.Or(grace, -1), nil
 }
@@ -234,7 +234,7 @@ func parseGrace(text string) (time.Duration, error) {
 func parseStopTimeout(text string) (time.Duration, error) {
 	timeout, err := time.ParseDuration(text)
 	if err != nil || timeout < time.Second || timeout > 24*time.Hour {
-		return 0, errors.New("not a duration from 1s to 24h, like 5m" + days.Hint(text))
+		return 0, errors.New("not a duration from 1s to 24h, like 5m" + userinput.DaysHint(text))
 	}
 	return timeout, nil
 }

@@ -14,7 +14,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
-	"grapevine/internal/base/userinput/days"
+	"grapevine/internal/base/userinput"
 	"grapevine/internal/base/xslices"
 )
 
@@ -87,7 +87,7 @@ func readEventFilter(s *command.Session) (eventFilter, error) {
 	if s.IsSet("since") {
 		ago, err := time.ParseDuration(s.String("since"))
 		if err != nil || ago < 0 {
-			return f, command.UsageError("--since %q: not a duration, like 30m or 2h%s", s.String("since"), days.Hint(s.String("since")))
+			return f, command.UsageError("--since %q: not a duration, like 30m or 2h%s", s.String("since"), userinput.DaysHint(s.String("since")))
 		}
 		f.since = time.Now().Add(-ago)
 	}

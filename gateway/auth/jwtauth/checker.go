@@ -16,7 +16,7 @@ import (
 	"grapevine/gateway/auth/revocation"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/userinput/secrettext"
+	"grapevine/internal/base/userinput"
 	"grapevine/internal/base/xslices"
 )
 
@@ -80,7 +80,7 @@ func (c *Checker) Use(auth *spec.Auth, connections map[string]keyset.Provider, s
 			i.introspect(nil)
 			continue
 		}
-		i.introspect(&introspection{settings.Introspection, connections[string(name)], secrettext.Of(secret(spec.TLSRef(settings.Introspection.ClientSecret)))})
+		i.introspect(&introspection{settings.Introspection, connections[string(name)], userinput.SecretText(secret(spec.TLSRef(settings.Introspection.ClientSecret)))})
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/MicahParks/jwkset"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/userinput/secrettext"
+	"grapevine/internal/base/userinput"
 )
 
 // Key verifies signatures. If ID or Algorithm is "", it is for tokens with any.
@@ -29,7 +29,7 @@ const (
 // Fixed returns the keys or sharedKeys of a provider. The error has no content of a secret.
 func Fixed(s *spec.Provider, secret func(spec.TLSRef) []byte) (all []Key, _ error) {
 	for _, ref := range slices.Concat(s.Keys, s.SharedKeys) {
-		text := secrettext.Of(secret(spec.TLSRef(ref)))
+		text := userinput.SecretText(secret(spec.TLSRef(ref)))
 		keys, err := publicKeys(text)
 		switch {
 		case len(s.SharedKeys) == 0:

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/internal/base/userinput/days"
+	"grapevine/internal/base/userinput"
 	"grapevine/kv/keyscope"
 )
 
@@ -62,7 +62,7 @@ func (f Filter) compile() (matcher, error) {
 	if ago, _ := time.ParseDuration(f.Since); ago > 0 {
 		m.since = time.Now().Add(-ago)
 	} else if f.Since != "" && m.since.UnmarshalText([]byte(f.Since)) != nil {
-		return m, fmt.Errorf("since %.40q: must be a positive duration, such as 10m or 2h, or a time, such as 2026-01-31T08:00:00Z%s", f.Since, days.Hint(f.Since))
+		return m, fmt.Errorf("since %.40q: must be a positive duration, such as 10m or 2h, or a time, such as 2026-01-31T08:00:00Z%s", f.Since, userinput.DaysHint(f.Since))
 	}
 	if f.Status != "" {
 		digits, isClass := strings.CutSuffix(strings.ToLower(f.Status), "xx")

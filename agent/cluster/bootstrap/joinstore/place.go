@@ -18,7 +18,6 @@ import (
 	"grapevine/agent/kubernetes/kube"
 	"grapevine/internal/base/diskwatch/fsync"
 	"grapevine/internal/base/userinput"
-	"grapevine/internal/base/userinput/secrettext"
 )
 
 // Place is file:PATH, or kubernetes:NAME for a Secret in the node's namespace.
@@ -63,7 +62,7 @@ func (p Place) update(ctx context.Context, key string, next change) (value strin
 
 func updateFile(path string, next change) (string, error) {
 	text, err := userinput.ReadFile(path, userinput.Credential)
-	present, absent := secrettext.Of(text), errors.Is(err, fs.ErrNotExist)
+	present, absent := userinput.SecretText(text), errors.Is(err, fs.ErrNotExist)
 	switch {
 	case err != nil && !absent:
 		return "", err
@@ -118,7 +117,7 @@ func updateSecret(ctx context.Context, name, key string, next change) (string, e
 	if err != nil || secret == nil {
 		return "", errors.New("the API server's response is not a Secret")
 	}
-	present := secrettext.Of(text)
+	present := userinput.SecretText(text)
 	value, err := next(present)
 	if err != nil || value == present {
 		return value, err

@@ -18,7 +18,6 @@ import (
 
 	"grapevine/internal/base/outbound"
 	"grapevine/internal/base/userinput"
-	"grapevine/internal/base/userinput/secrettext"
 )
 
 const (
@@ -158,7 +157,7 @@ func (c *client) token() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("CONSUL_HTTP_TOKEN_FILE: %w", err)
 	}
-	if token := secrettext.Of(text); token != "" {
+	if token := userinput.SecretText(text); token != "" {
 		return token, nil
 	}
 	return "", fmt.Errorf("CONSUL_HTTP_TOKEN_FILE: %s is empty", c.TokenFile)

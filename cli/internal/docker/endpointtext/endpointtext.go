@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"grapevine/announce"
-	"grapevine/internal/base/userinput/days"
+	"grapevine/internal/base/userinput"
 )
 
 // Parse parses "[METHOD] PATH [OPTION...]". The agent validates the method and the path.
@@ -31,7 +31,7 @@ func Parse(text string) (e announce.Endpoint, err error) {
 			e.AllowAnonymous = true
 		case name == "timeout":
 			if e.Timeout, err = time.ParseDuration(value); err != nil || e.Timeout <= 0 {
-				return e, fmt.Errorf("timeout %q: not a duration above zero, like 5s%s", value, days.Hint(value))
+				return e, fmt.Errorf("timeout %q: not a duration above zero, like 5s%s", value, userinput.DaysHint(value))
 			}
 		case isClaim && claim != "" && hasValue == (value != ""): // an unset variable must not allow every value
 			e.Claims = append(e.Claims, announce.Claim{Type: claim, Value: value})

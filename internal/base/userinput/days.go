@@ -1,5 +1,4 @@
-// Package days helps users who write a duration in days, weeks or years, which time.ParseDuration refuses.
-package days
+package userinput
 
 import (
 	"cmp"
@@ -9,13 +8,15 @@ import (
 	"time"
 )
 
+// This file helps users who write a duration in days, weeks or years, which time.ParseDuration refuses.
+
 var (
 	longUnit = regexp.MustCompile(`^(\d{1,5}(?:\.\d{1,3})?) ?(days?|d|weeks?|w|years?|y) ?(\d.*)?$`)
 	hoursOf  = map[byte]float64{'d': 24, 'w': 7 * 24, 'y': 365 * 24}
 )
 
-// Hint returns the end of a message that gives a text such as 7d or 1d12h in hours. It returns "" for other texts.
-func Hint(text string) string {
+// DaysHint returns the end of a message that gives a text such as 7d or 1d12h in hours. It returns "" for other texts.
+func DaysHint(text string) string {
 	parts := longUnit.FindStringSubmatch(strings.ToLower(text))
 	if parts == nil {
 		return ""

@@ -1,5 +1,4 @@
-// Package secrettext removes from a secret what editors and shells add to a text file.
-package secrettext
+package userinput
 
 import (
 	"bytes"
@@ -10,13 +9,15 @@ import (
 	"golang.org/x/text/transform"
 )
 
+// This file removes from a secret what editors and shells add to a text file.
+
 // wideASCII matches what Windows PowerShell writes with ">". The two bytes of the byte order mark are not UTF-8, so the
 // store has replaced each with U+FFFD, which is also how regexp reads them. The store may have removed the last "\n".
 var wideASCII = regexp.MustCompile(`^\x{FFFD}{2}(\x00?(?:[\t\n\r -~]\x00)+[\t\n\r -~]?)$`)
 
-// Of returns a secret without a byte order mark, and without blanks and line ends before and after it. It converts ASCII
+// SecretText returns a secret without a byte order mark, and without blanks and line ends before and after it. It converts ASCII
 // that was saved as UTF-16. Other data that is not UTF-8 is returned whole.
-func Of(data []byte) string {
+func SecretText(data []byte) string {
 	if text := wideASCII.FindSubmatch(data); text != nil {
 		data = bytes.ReplaceAll(text[1], []byte{0}, nil)
 	}

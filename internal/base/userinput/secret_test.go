@@ -1,9 +1,7 @@
-package secrettext_test
+package userinput
 
 import (
 	"testing"
-
-	"grapevine/internal/base/userinput/secrettext"
 )
 
 func TestOf(t *testing.T) {
@@ -11,7 +9,7 @@ func TestOf(t *testing.T) {
 		"s3cret": "s3cret", "s3cret \n\n": "s3cret", "\ufeffs3cret\r\n": "s3cret", "\r\n\ts3 cret\t\r\n \r\n": "s3 cret", " \n": "", " \xff\n": " \xff\n",
 		"\xff\xfes\x003\x00\r\x00\n\x00": "s3", "\ufffd\ufffd\x00s\x003\x00\r\x00": "s3", "\xff\xfe\x01\x00\n": "\xff\xfe\x01\x00\n",
 	} {
-		if got := secrettext.Of([]byte(data)); got != want {
+		if got := SecretText([]byte(data)); got != want {
 			t.Errorf("%q: got %q, want %q", data, got, want)
 		}
 	}
