@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent/nodeauth"
-	"grapevine/internal/base/diskwatch/fsync"
+	"grapevine/internal/base/diskwatch"
 )
 
 // nodeID returns the node's id, and creates it at the first start.
@@ -19,7 +19,7 @@ func (d *dataDir) nodeID(now time.Time) (string, error) {
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		id := newNodeID(now)
-		if err = fsync.WriteFile(path, []byte(id+"\n")); err == nil {
+		if err = diskwatch.WriteFile(path, []byte(id+"\n")); err == nil {
 			return id, nil
 		}
 	}

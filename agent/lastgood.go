@@ -11,7 +11,6 @@ import (
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/diskwatch"
-	"grapevine/internal/base/diskwatch/fsync"
 )
 
 // lastGoodFile is the file in the data directory with the last accepted static configuration. Its variables are filled in,
@@ -35,7 +34,7 @@ func (a *Agent) saveLastGood(file *spec.File) {
 		if previous != nil {
 			<-previous
 		}
-		if err := fsync.WriteFile(a.dir.file(lastGoodFile), file.Encode()); err != nil {
+		if err := diskwatch.WriteFile(a.dir.file(lastGoodFile), file.Encode()); err != nil {
 			a.logger.Error("the configuration can't be saved for --keep-last-good", "err", err)
 		}
 	}()

@@ -9,7 +9,7 @@ import (
 	"io/fs"
 	"os"
 
-	"grapevine/internal/base/diskwatch/fsync"
+	"grapevine/internal/base/diskwatch"
 )
 
 // resetKey returns the key of stateless resets for HTTP/3, or nil if the node can't keep one across a restart.
@@ -22,7 +22,7 @@ func (a *Agent) resetKey() *[32]byte {
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(secret) != sha256.Size {
 		secret = make([]byte, sha256.Size)
 		rand.Read(secret)
-		err = fsync.WriteFile(path, secret)
+		err = diskwatch.WriteFile(path, secret)
 	}
 	if err != nil {
 		a.logger.Warn("HTTP/3 clients will notice a crash only after their idle timeout; make the file readable and writable", "file", path, "err", err)

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"grapevine/internal/base/diskwatch"
-	"grapevine/internal/base/diskwatch/fsync"
 )
 
 // keptStates is the number of replaced states kept beside a store's file. The latest ones are kept.
@@ -56,7 +55,7 @@ func keepSnapshot(folder string, snapshot *Snapshot) error {
 		return err
 	}
 	forgetKept(folder, filepath.Base(path))
-	return fsync.Folder(folder)
+	return diskwatch.SyncFolder(folder)
 }
 
 // keptPath returns the path for the state at head, and whether it exists. If the state of another history has

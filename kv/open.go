@@ -11,7 +11,6 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"grapevine/internal/base/diskwatch"
-	"grapevine/internal/base/diskwatch/fsync"
 	"grapevine/kv/ephemeral"
 )
 
@@ -102,7 +101,7 @@ func createFile(path string) error {
 	if err := os.Link(draft.Name(), path); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	return fsync.Folder(filepath.Dir(path))
+	return diskwatch.SyncFolder(filepath.Dir(path))
 }
 
 func fillFile(path string) error {

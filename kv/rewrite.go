@@ -12,7 +12,6 @@ import (
 
 	"grapevine/internal/base/btree"
 	"grapevine/internal/base/diskwatch"
-	"grapevine/internal/base/diskwatch/fsync"
 )
 
 const (
@@ -49,7 +48,7 @@ func (d *disk) rewrite(next *state, local *locals) error {
 	d.mapped = made.mapped
 	d.superblock = made.superblock
 	d.failed = nil
-	if err := fsync.Folder(filepath.Dir(d.path)); err != nil {
+	if err := diskwatch.SyncFolder(filepath.Dir(d.path)); err != nil {
 		d.failed = fmt.Errorf("%w: %s: %w", ErrReadOnly, d.path, err)
 	}
 	_ = old.close() // it was replaced, so an error does not matter

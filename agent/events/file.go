@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"grapevine/internal/base/diskwatch/fsync"
+	"grapevine/internal/base/diskwatch"
 )
 
 // load reads the journal's file. A damaged file does not prevent the start, because requests don't depend on events.
@@ -42,7 +42,7 @@ func (r *Recorder) saveChanges(saved *state, stop <-chan struct{}) {
 		}
 		data, err := json.Marshal(s)
 		if err == nil {
-			err = fsync.WriteFile(r.o.File, data)
+			err = diskwatch.WriteFile(r.o.File, data)
 		}
 		switch {
 		case err == nil:

@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"os"
 
-	"grapevine/internal/base/diskwatch/fsync"
+	"grapevine/internal/base/diskwatch"
 	"grapevine/kv"
 )
 
@@ -71,7 +71,7 @@ func save(path string, h *holding) error {
 	}
 	data, err := h.encode()
 	if err == nil {
-		err = fsync.WriteFile(path, data)
+		err = diskwatch.WriteFile(path, data)
 	}
 	if err != nil {
 		return fmt.Errorf("identity: %w", err)

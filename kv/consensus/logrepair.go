@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"grapevine/internal/base/diskwatch/fsync"
+	"grapevine/internal/base/diskwatch"
 	"grapevine/kv"
 )
 
@@ -34,7 +34,7 @@ func rewriteLog(dir string) error {
 	if err := os.Rename(draft.Name(), path); err != nil {
 		return err
 	}
-	return fsync.Folder(dir)
+	return diskwatch.SyncFolder(dir)
 }
 
 // dropDamaged deletes the damaged entries if the newest snapshot, which may be nil, replaces them. Otherwise it returns

@@ -18,7 +18,6 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"grapevine/internal/base/diskwatch"
-	"grapevine/internal/base/diskwatch/fsync"
 	"grapevine/kv"
 )
 
@@ -144,7 +143,7 @@ func createLog(path string) error {
 	if err := os.Rename(draft, path); err != nil {
 		return err
 	}
-	return fsync.Folder(filepath.Dir(path))
+	return diskwatch.SyncFolder(filepath.Dir(path))
 }
 
 // readBounds reads the first and last index, and checks that no entry is missing in between.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"grapevine/internal/base/diskwatch/fsync"
+	"grapevine/internal/base/diskwatch"
 	"grapevine/kv"
 	"grapevine/kv/codec"
 )
@@ -267,7 +267,7 @@ func (s *fileSink) complete() error {
 	if err := os.Rename(s.file.Name(), s.store.path(s.meta.ID)); err != nil {
 		return err
 	}
-	if err := fsync.Folder(s.store.dir); err != nil {
+	if err := diskwatch.SyncFolder(s.store.dir); err != nil {
 		return err
 	}
 	return s.file.Close()

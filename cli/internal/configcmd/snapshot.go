@@ -21,7 +21,7 @@ import (
 	"grapevine/agent/service/usageservice"
 	"grapevine/agent/snapshot"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/base/diskwatch/fsync"
+	"grapevine/internal/base/diskwatch"
 	"grapevine/internal/base/userinput"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
@@ -110,7 +110,7 @@ func runSnapshotSave(s *command.Session) error {
 	if name == "-" {
 		return s.Out.Write(data, nil)
 	}
-	if err := fsync.WriteFile(name, data); err != nil {
+	if err := diskwatch.WriteFile(name, data); err != nil {
 		return fmt.Errorf("%s: can't be written: %w", name, command.RootCause(err))
 	}
 	s.Say("saved %s of revision %s to %s", command.Plural(summary.Keys, "key"), command.ShortRev(summary.Rev), name)

@@ -11,7 +11,7 @@ import (
 	"log/slog"
 	"time"
 
-	"grapevine/internal/base/diskwatch/fsync"
+	"grapevine/internal/base/diskwatch"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/userinput"
 )
@@ -58,7 +58,7 @@ func readFile(path, magic string) ([]byte, error) {
 }
 
 func writeFile(path string, data []byte) error {
-	return fsync.WriteFile(path, binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data)))
+	return diskwatch.WriteFile(path, binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data)))
 }
 
 // Keep saves the counts to a file while they change, and once more when ctx is done.

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 
 	"grapevine/internal/base/dirgate"
-	"grapevine/internal/base/diskwatch/fsync"
+	"grapevine/internal/base/diskwatch"
 	"grapevine/internal/base/userinput"
 )
 
@@ -32,7 +32,7 @@ const (
 func (q *Quotas) Load(path string) error {
 	q.file = path
 	mark, _ := userinput.ReadFile(path+completeSuffix, 1<<10) // without it, the node only begins a new count
-	complete := os.Remove(path+completeSuffix) == nil && fsync.Folder(filepath.Dir(path)) == nil
+	complete := os.Remove(path+completeSuffix) == nil && diskwatch.SyncFolder(filepath.Dir(path)) == nil
 	data, err := readFile(path, quotasMagic)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -76,7 +76,7 @@ func (q *Quotas) fingerprint(path string, origin uint32) string {
 func (q *Quotas) Keep(ctx context.Context, path string, logger *slog.Logger) {
 	q.sharing.Keep(ctx, path, logger)
 	if len(q.allPeriods()) > 0 && q.saveFailure.Load() == nil {
-		_ = fsync.WriteFile(path+completeSuffix, []byte(q.fingerprint(path, q.origin))) // without it, the next start only begins a new count
+		_ = diskwatch.WriteFile(path+completeSuffix, []byte(q.fingerprint(path, q.origin))) // without it, the next start only begins a new count
 	}
 }
 

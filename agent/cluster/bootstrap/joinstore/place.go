@@ -16,7 +16,7 @@ import (
 	"strings"
 
 	"grapevine/agent/kubernetes/kube"
-	"grapevine/internal/base/diskwatch/fsync"
+	"grapevine/internal/base/diskwatch"
 	"grapevine/internal/base/userinput"
 )
 
@@ -76,7 +76,7 @@ func updateFile(path string, next change) (string, error) {
 	// The file appears complete, and the random name keeps nodes that write at the same time apart.
 	draft := path + "." + rand.Text()
 	defer os.Remove(draft)
-	if err := fsync.WriteFile(draft, []byte(value+"\n")); err != nil {
+	if err := diskwatch.WriteFile(draft, []byte(value+"\n")); err != nil {
 		return "", fmt.Errorf("the directory must exist and be writable: %w", withoutPath(err))
 	}
 	publish := os.Rename
@@ -88,7 +88,7 @@ func updateFile(path string, next change) (string, error) {
 	} else if err != nil {
 		return "", withoutPath(err)
 	}
-	return value, fsync.Folder(filepath.Dir(path))
+	return value, diskwatch.SyncFolder(filepath.Dir(path))
 }
 
 // withoutPath removes the name of a draft, which would make each error a different one.

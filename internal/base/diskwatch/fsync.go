@@ -1,5 +1,4 @@
-// Package fsync makes changes to files and folders durable.
-package fsync
+package diskwatch
 
 import (
 	"errors"
@@ -8,8 +7,10 @@ import (
 	"path/filepath"
 )
 
-// Folder syncs a folder, so that new names in it survive a power failure.
-func Folder(path string) error {
+// This file makes changes to files and folders durable.
+
+// SyncFolder syncs a folder, so that new names in it survive a power failure.
+func SyncFolder(path string) error {
 	folder, err := os.Open(path)
 	if err != nil {
 		return err
@@ -36,5 +37,5 @@ func WriteFile(path string, data []byte) error {
 	if err := os.Rename(draft, path); err != nil {
 		return err
 	}
-	return Folder(filepath.Dir(path))
+	return SyncFolder(filepath.Dir(path))
 }
