@@ -11,7 +11,6 @@ import (
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
-	"grapevine/internal/base/sleep/pace"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
@@ -32,7 +31,7 @@ type term struct {
 	refusal                  *pause        // of the last registration of an account; guarded by the turn for allHosts
 	orders, checks           *queue
 	changes                  *queue // see parallelChanges
-	starts, nonces, requests pace.Pacer
+	starts, nonces, requests sleep.Pacer
 
 	// The last result of reachesTenants, and its time. They are guarded by its turn.
 	reached bool

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"grapevine/internal/base/panics"
-	"grapevine/internal/base/sleep/pace"
+	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/xslices"
 )
 
@@ -51,7 +51,7 @@ type DoorOptions struct {
 type Door struct {
 	DoorOptions
 	under chan struct{} // semaphore for concurrent joins
-	told  pace.Warnings
+	told  sleep.Warnings
 }
 
 // NewDoor returns a Door.

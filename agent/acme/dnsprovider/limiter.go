@@ -9,7 +9,6 @@ import (
 
 	"grapevine/internal/base/outbound"
 	"grapevine/internal/base/sleep"
-	"grapevine/internal/base/sleep/pace"
 )
 
 // Cloudflare allows a user 1,200 calls in five minutes, and then blocks all of them for five minutes
@@ -26,7 +25,7 @@ const (
 
 // Limiter paces all calls of a node to Cloudflare, and obeys Retry-After. The zero value is ready to use.
 type Limiter struct {
-	pacer pace.Pacer
+	pacer sleep.Pacer
 	block atomic.Pointer[LimitError]
 }
 

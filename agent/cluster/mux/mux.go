@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"grapevine/internal/base/sleep/pace"
+	"grapevine/internal/base/sleep"
 )
 
 const (
@@ -55,7 +55,7 @@ type Options struct {
 type Mux struct {
 	o        Options
 	gate     *gate
-	failures pace.Warnings
+	failures sleep.Warnings
 	life     context.Context // done after Close
 	end      context.CancelFunc
 	workers  sync.WaitGroup // Serve and the handshakes

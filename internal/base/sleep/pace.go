@@ -1,13 +1,12 @@
-// Package pace spreads the requests to a service over time.
-package pace
+package sleep
 
 import (
 	"context"
 	"sync"
 	"time"
-
-	"grapevine/internal/base/sleep"
 )
+
+// This file spreads the requests to a service over time.
 
 // Pacer lets callers proceed in the order of their arrival. The zero value is ready to use. It is safe for concurrent use.
 type Pacer struct {
@@ -21,5 +20,5 @@ func (p *Pacer) Wait(ctx context.Context, burst int, interval time.Duration) boo
 	wait := max(time.Until(p.next), -time.Duration(burst-1)*interval)
 	p.next = time.Now().Add(wait + interval)
 	p.mu.Unlock()
-	return sleep.For(ctx, wait)
+	return For(ctx, wait)
 }
