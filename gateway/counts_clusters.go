@@ -9,7 +9,7 @@ import (
 	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/plan"
-	"grapevine/gateway/telemetry/metric/sparse"
+	"grapevine/gateway/telemetry/metric"
 	"grapevine/gateway/upstream"
 	"grapevine/internal/base/percpu"
 )
@@ -150,7 +150,7 @@ func (s *routeSeries) retire(c *clusterSeries) {
 		from.mu.Lock()
 		from.values.AddTo(&sum.values)
 		sum.reasons = append(sum.reasons, from.reasons...)
-		from.values, from.reasons = sparse.Counters{}, nil
+		from.values, from.reasons = metric.SparseCounters{}, nil
 		from.mu.Unlock()
 	}
 	to := s.shards.First()

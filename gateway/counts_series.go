@@ -10,7 +10,7 @@ import (
 
 	"grapevine/gateway/auth/requirement"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/telemetry/metric/sparse"
+	"grapevine/gateway/telemetry/metric"
 	"grapevine/gateway/telemetry/outage"
 	"grapevine/internal/base/percpu"
 )
@@ -41,7 +41,7 @@ type routeCounters struct {
 	results outage.Counter
 
 	mu      sync.Mutex // guards the fields below; it costs less than an atomic addition for each counter
-	values  sparse.Counters
+	values  metric.SparseCounters
 	cache   *cacheCounts // nil before the first request to a cache
 	reasons []reasonCount
 }
@@ -114,7 +114,7 @@ func (c *routeCounters) addReason(outcome exchange.Outcome, reason string, n uin
 
 // routeSum has the counters of all shards together.
 type routeSum struct {
-	values  [sparse.Size]uint64
+	values  [metric.SparseSize]uint64
 	cache   cacheCounts
 	reasons []reasonCount // a reason may be repeated
 }

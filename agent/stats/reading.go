@@ -4,12 +4,12 @@ import (
 	"time"
 
 	"grapevine/gateway"
-	"grapevine/gateway/telemetry/metric/sparse"
+	"grapevine/gateway/telemetry/metric"
 )
 
 // reading is a gateway.RequestCounts in a fifth of the memory, because a sample has one for each route. It is immutable.
 type reading struct {
-	values      sparse.Counters // ByLatency, then ByDuration, then those of singleCounters
+	values      metric.SparseCounters // ByLatency, then ByDuration, then those of singleCounters
 	reasons     *gateway.ReasonCounts
 	version     any
 	since       time.Time
@@ -44,7 +44,7 @@ func (r *reading) counts() (c gateway.RequestCounts) {
 		return c
 	}
 	c = gateway.RequestCounts{Reasons: r.reasons, Version: r.version, Since: r.since, Maintenance: r.maintenance}
-	var values [sparse.Size]uint64
+	var values [metric.SparseSize]uint64
 	r.values.AddTo(&values)
 	for i := range c.ByLatency {
 		c.ByLatency[i] = uint32(values[i])

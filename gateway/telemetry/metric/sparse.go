@@ -1,22 +1,23 @@
-// Package sparse has an array of counters in which only the used ones take memory.
-package sparse
+package metric
 
 import (
 	"math/bits"
 	"slices"
 )
 
-// Size is the number of counters.
-const Size = 128
+// This file has an array of counters in which only the used ones take memory.
 
-// Counters is an array of Size counters, which begin at zero. It is not safe for concurrent use.
-type Counters struct {
+// SparseSize is the number of counters.
+const SparseSize = 128
+
+// SparseCounters is an array of SparseSize counters, which begin at zero. It is not safe for concurrent use.
+type SparseCounters struct {
 	used   [2]uint64 // a bit for each counter
 	values []uint64  // of the used counters, in order
 }
 
 // Add adds n to a counter. Only its first use may allocate.
-func (c *Counters) Add(index int, n uint64) {
+func (c *SparseCounters) Add(index int, n uint64) {
 	if n == 0 {
 		return
 	}
@@ -30,7 +31,7 @@ func (c *Counters) Add(index int, n uint64) {
 }
 
 // AddTo adds each counter to its element of sum.
-func (c *Counters) AddTo(sum *[Size]uint64) {
+func (c *SparseCounters) AddTo(sum *[SparseSize]uint64) {
 	at := 0
 	for word, used := range c.used {
 		for ; used != 0; used &= used - 1 {

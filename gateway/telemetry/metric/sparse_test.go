@@ -1,4 +1,4 @@
-package sparse
+package metric
 
 import (
 	"testing"
@@ -10,10 +10,10 @@ import (
 
 func TestCountsLikeAnArray(t *testing.T) {
 	testseed.Check(t, func(t *rapid.T) {
-		var c Counters
-		var got, want [Size]uint64
+		var c SparseCounters
+		var got, want [SparseSize]uint64
 		used := map[int]bool{}
-		for _, index := range rapid.SliceOfN(rapid.IntRange(0, Size-1), 10, 500).Draw(t, "indexes") {
+		for _, index := range rapid.SliceOfN(rapid.IntRange(0, SparseSize-1), 10, 500).Draw(t, "indexes") {
 			n := rapid.Uint64().Draw(t, "n")
 			c.Add(index, n)
 			want[index] += n
