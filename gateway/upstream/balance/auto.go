@@ -5,7 +5,6 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/upstream/autobalance"
-	"grapevine/gateway/upstream/balance/splitmix"
 )
 
 // maxCandidates limits the draws of targets that policy auto compares with the one whose turn it is. It must be high enough to
@@ -86,12 +85,12 @@ func (b *Balancer) cheapest(turn uint64, _ *exchange.Request) int {
 	}
 
 	// Candidates are drawn by weight. One is certain to be another target, even if the first has nearly all the weight.
-	other := b.shares.except(first, splitmix.Mix(^turn))
+	other := b.shares.except(first, Mix(^turn))
 	if other < 0 {
 		return first
 	}
 	c.consider(other)
-	slot := b.shares.slotOf(splitmix.Mix(turn))
+	slot := b.shares.slotOf(Mix(turn))
 	for range min(maxCandidates, b.shares.total, 2*uint64(len(b.targets))) {
 		if c.cost == 1 {
 			break
@@ -106,7 +105,7 @@ func (b *Balancer) cheapest(turn uint64, _ *exchange.Request) int {
 // otherwise send its streams or its failing requests always to the same one.
 func (b *Balancer) beginRound(turn uint64) {
 	if !b.isCalm() {
-		b.shift.Store(b.shares.slotOf(splitmix.Mix(turn / b.shares.total)))
+		b.shift.Store(b.shares.slotOf(Mix(turn / b.shares.total)))
 	}
 }
 

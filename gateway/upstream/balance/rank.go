@@ -7,7 +7,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"grapevine/gateway/spec"
-	"grapevine/gateway/upstream/balance/splitmix"
 )
 
 // rank orders the targets for each key by weighted rendezvous hashing: each target gets a pseudorandom number
@@ -65,5 +64,5 @@ func (r *rank) best(key uint64, tried []int) int {
 // draw returns a pseudorandom number greater than 0 and less than 1. The number consists of 52 random bits and a
 // final 1, so it is never 0, and a float64 represents it exactly.
 func draw(key, address uint64) float64 {
-	return (float64(splitmix.Mix(key^address)>>12) + 0.5) / (1 << 52)
+	return (float64(Mix(key^address)>>12) + 0.5) / (1 << 52)
 }

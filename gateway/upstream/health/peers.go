@@ -6,7 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 
-	"grapevine/gateway/upstream/balance/splitmix"
+	"grapevine/gateway/upstream/balance"
 )
 
 // Peers shares the results of health checks with the other nodes, so that only a few nodes need to make them. It
@@ -99,9 +99,9 @@ func hashOf(text string) uint64 {
 // highest are chosen. So nodes with the same view of the cluster agree, and adding or removing a node only
 // affects its own checks.
 func (e electorate) elects(subject uint64, n int) bool {
-	mine, higher := splitmix.Mix(e.self^subject), 0
+	mine, higher := balance.Mix(e.self^subject), 0
 	for _, other := range e.others {
-		if splitmix.Mix(other^subject) > mine {
+		if balance.Mix(other^subject) > mine {
 			if higher++; higher >= n {
 				return false
 			}

@@ -3,7 +3,7 @@ package queue
 import (
 	"slices"
 
-	"grapevine/gateway/upstream/balance/splitmix"
+	"grapevine/gateway/upstream/balance"
 )
 
 // Node is a node that may own queues.
@@ -45,7 +45,7 @@ func (v *View) ownerOf(queue, region string) (owner Node) {
 		if restricted && n.Region != region {
 			continue
 		}
-		score := splitmix.Mix(name ^ splitmix.Mix(uint64(DestinationAt(n.ID)))) // FNV alone would give similar names similar scores
+		score := balance.Mix(name ^ balance.Mix(uint64(DestinationAt(n.ID)))) // FNV alone would give similar names similar scores
 		if score >= best {
 			owner, best = n, score
 		}

@@ -1,5 +1,6 @@
-// Package splitmix turns similar numbers into unrelated ones.
-package splitmix
+package balance
+
+// This file turns similar numbers into unrelated ones.
 
 // Mix is the finalizer of SplitMix64, as in java.util.SplittableRandom. Nodes of all releases must get the same results,
 // because they choose destinations and each other with them.
