@@ -5,7 +5,7 @@ import (
 	"iter"
 	"strings"
 
-	"grapevine/gateway/discovery/lists"
+	"grapevine/gateway/discovery"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/upstream"
 	"grapevine/kv"
@@ -83,7 +83,7 @@ func (t *Table) DiscoveredInstances(yield func(DiscoveredInstance) bool) {
 		}
 		for _, i.Destination = range d.Unused {
 			i.Serves, i.Use, i.Why = false, upstream.UseNo, d.Spec.Source()+" reports that it is not ready"
-			if i.Status == lists.Refused {
+			if i.Status == discovery.Refused {
 				i.Status, i.Why = plan.StatusUnhealthy, "it has the address of a named listener, whose routes would become reachable through this cluster"
 			}
 			if !yield(i) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"grapevine/gateway/announced/endpoints"
-	"grapevine/gateway/discovery/lists"
+	"grapevine/gateway/discovery"
 	"grapevine/internal/base/sse"
 	"grapevine/kv"
 )
@@ -21,7 +21,7 @@ const instances = "gateway/instances/"
 
 func isRelevant(key kv.Key) bool {
 	return strings.HasPrefix(string(key), "gateway/") && (!kv.Ephemeral(key) || strings.HasPrefix(string(key), instances) ||
-		endpoints.RouteOf(key) != "" || lists.LocationOf(key) != "")
+		endpoints.RouteOf(key) != "" || discovery.LocationOf(key) != "")
 }
 
 // errReset means that the agent can't continue from the stream's revision.

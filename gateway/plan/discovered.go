@@ -5,17 +5,17 @@ import (
 	"fmt"
 	"time"
 
-	"grapevine/gateway/discovery/lists"
+	"grapevine/gateway/discovery"
 	"grapevine/gateway/spec"
 )
 
 // Discovery is what a node knows about the service that a cluster discovers. It is immutable.
 type Discovery struct {
 	Spec   *spec.Discover
-	At     lists.Location
-	Copies []lists.Copy
+	At     discovery.Location
+	Copies []discovery.Copy
 	// List is the latest list that this process has seen, even if no node stores it any more; nil: there is none yet.
-	List *lists.List
+	List *discovery.List
 	// Unused are the instances in List that must get no requests. The others are the cluster's destinations.
 	Unused []Destination
 	// KeptUntil is how long the cluster keeps its previous destinations if List doesn't arrive; zero: it keeps none.
@@ -27,14 +27,14 @@ func (p *planner) discover(key string, c *Cluster) (sum digest) {
 	if c.Policy.Discover == nil {
 		return sum
 	}
-	d := &Discovery{Spec: c.Policy.Discover, At: lists.Locate(c.Policy.Discover.String())}
+	d := &Discovery{Spec: c.Policy.Discover, At: discovery.Locate(c.Policy.Discover.String())}
 	c.Discovery = d
 	p.depends(string(d.At))
 	var before *Cluster
 	if p.before != nil {
 		before = p.before.Verdicts.Get(key).GetCluster()
 	}
-	var known *lists.List
+	var known *discovery.List
 	if before != nil && before.Discovery != nil && before.Discovery.At == d.At {
 		known = before.Discovery.List
 	}
@@ -61,7 +61,7 @@ func (d *Discovery) destinations() (used, unused []Destination) {
 			Weight: i.Weight, Priority: i.Priority, Region: i.Region, Version: i.Version, Status: i.Status,
 			Weighted: i.Weight != 1, // registries report 1 if nobody has written a weight
 		}
-		if i.Status == StatusUnhealthy || i.Status == lists.Refused {
+		if i.Status == StatusUnhealthy || i.Status == discovery.Refused {
 			unused = append(unused, to)
 		} else {
 			used = append(used, to)

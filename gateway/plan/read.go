@@ -12,7 +12,7 @@ import (
 
 	"grapevine/gateway/announced/endpoints"
 	"grapevine/gateway/announced/hostlocal"
-	"grapevine/gateway/discovery/lists"
+	"grapevine/gateway/discovery"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
@@ -67,8 +67,8 @@ func (p *planner) read(previous *Plan) (stale []string) {
 			instances = append(instances, key)
 		case endpoints.RouteOf(key) != "":
 			stale = append(stale, InstancePrefix+endpoints.RouteOf(key))
-		case lists.LocationOf(key) != "":
-			stale = append(stale, p.usersOf(string(lists.LocationOf(key)), ClusterPrefix)...)
+		case discovery.LocationOf(key) != "":
+			stale = append(stale, p.usersOf(string(discovery.LocationOf(key)), ClusterPrefix)...)
 		case strings.HasPrefix(string(key), hostlocal.NodePrefix):
 			moved = moved || p.hasMoved(key)
 		}

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"grapevine/agent/kubernetes/kuberoutes"
-	"grapevine/gateway/discovery/lists"
+	"grapevine/gateway/discovery"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
@@ -199,7 +199,7 @@ func TestRouteWaitsForInstances(t *testing.T) {
 	f.run()
 	f.awaitKey("clusters/c", "web")
 	own, _ := f.o.Store.Own("a")
-	if err := own.Put(lists.Locate(discover.String()).Head("a"), []byte("{}")); err != nil {
+	if err := own.Put(discovery.Locate(discover.String()).Head("a"), []byte("{}")); err != nil {
 		t.Fatal(err)
 	}
 	f.awaitKey("routes/a", "/a")
@@ -222,10 +222,10 @@ func TestRouteWaitsUntilOtherNodesHaveTheInstances(t *testing.T) {
 			<-ctx.Done() // a gateway hangs
 		}})
 		own, _ := store.Own("finder")
-		at := lists.Locate("web")
+		at := discovery.Locate("web")
 		time.AfterFunc(time.Second, func() { _ = own.Put(at.Head("finder"), []byte("{}")) })
 		began := time.Now()
-		k.awaitLists(t.Context(), []lists.Location{at})
+		k.awaitLists(t.Context(), []discovery.Location{at})
 		if took := time.Since(began); !slices.Equal(asked, []kv.OwnerID{"finder"}) || took != discoverTime {
 			t.Errorf("it has waited %v for the keys of %q, want %v for those of finder", took, asked, discoverTime)
 		}

@@ -14,7 +14,7 @@ import (
 
 	"grapevine/agent/kubernetes/kuberoutes"
 	"grapevine/agent/restore"
-	"grapevine/gateway/discovery/lists"
+	"grapevine/gateway/discovery"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
@@ -129,7 +129,7 @@ func (k *keys) write(ctx context.Context, wanted []kuberoutes.Key, skipped map[k
 
 // awaitLists waits until all gateways have some lists of instances, for at most discoverTime. Lists travel by gossip, so a later
 // write could reach a node before them.
-func (k *keys) awaitLists(ctx context.Context, awaited []lists.Location) {
+func (k *keys) awaitLists(ctx context.Context, awaited []discovery.Location) {
 	ctx, cancel := context.WithTimeout(ctx, discoverTime)
 	defer cancel()
 	missing := slices.Clone(awaited)
@@ -215,15 +215,15 @@ func (k *keys) retain(faults spec.Faults) bool {
 
 // divide returns the changes that must be written before the rest: new clusters whose instances are not known yet, with the
 // new keys that they may refer to. Their routes would respond with 503 until the awaited lists exist.
-func (k *keys) divide(changes []change) (first, rest []change, awaited []lists.Location) {
+func (k *keys) divide(changes []change) (first, rest []change, awaited []discovery.Location) {
 	for _, c := range changes {
 		if c.Before != nil || kv.Under(plan.RoutePrefix, c.Key) || kv.Under(plan.ListenerPrefix, c.Key) {
 			rest = append(rest, c)
 			continue
 		}
 		first = append(first, c)
-		if cluster, ok := c.want.Value.(*spec.Cluster); ok && cluster.Discover != nil && !k.isListed(lists.Locate(cluster.Discover.String())) {
-			awaited = append(awaited, lists.Locate(cluster.Discover.String()))
+		if cluster, ok := c.want.Value.(*spec.Cluster); ok && cluster.Discover != nil && !k.isListed(discovery.Locate(cluster.Discover.String())) {
+			awaited = append(awaited, discovery.Locate(cluster.Discover.String()))
 		}
 	}
 	if awaited == nil {
@@ -232,7 +232,7 @@ func (k *keys) divide(changes []change) (first, rest []change, awaited []lists.L
 	return first, rest, awaited
 }
 
-func (k *keys) isListed(at lists.Location) bool {
+func (k *keys) isListed(at discovery.Location) bool {
 	for range k.Store.View().Under(string(at)) {
 		return true
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"grapevine/gateway/discovery"
-	"grapevine/gateway/discovery/lists"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
@@ -17,12 +16,12 @@ import (
 // target is a service that clusters discover.
 type target struct {
 	spec     *spec.Discover
-	at       lists.Location
+	at       discovery.Location
 	source   *source
-	clusters []string     // their ids
-	others   []lists.Copy // of the other live nodes
-	list     *lists.List  // the latest one; nil: none yet
-	served   *lists.List  // the one in the live table
+	clusters []string         // their ids
+	others   []discovery.Copy // of the other live nodes
+	list     *discovery.List  // the latest one; nil: none yet
+	served   *discovery.List  // the one in the live table
 
 	watch     *watch    // nil while this node doesn't watch
 	confirmed string    // digest of the list that the watch has reported; "": none, or it has failed since
@@ -32,8 +31,8 @@ type target struct {
 	worded    time.Time // when problem was set
 	retry     time.Time // when to begin the watch again; zero: the source retries by itself
 
-	stored lists.Copy // this node's copy
-	keys   []kv.Key   // of that copy; nil: there is none
+	stored discovery.Copy // this node's copy
+	keys   []kv.Key       // of that copy; nil: there is none
 
 	// These are zero unless the node wants to watch, unless no live node stores list, and unless no node has the current list.
 	wanted, unstored, unknown time.Time
@@ -47,7 +46,7 @@ const (
 	kept
 )
 
-func (t *target) quality(c lists.Copy) int {
+func (t *target) quality(c discovery.Copy) int {
 	switch {
 	case !t.source.has(c.Owner):
 		return kept
@@ -110,17 +109,17 @@ func (t *target) receive(r report, refuses func(netip.AddrPort) bool, now time.T
 	t.confirmed, t.problem, t.skipped, t.found = list.Digest, "", "", t.found || !list.IsEmpty()
 	t.watch.reported = true
 	if len(skipped) > 0 {
-		t.skipped = lists.Problem(skipped)
+		t.skipped = discovery.ProblemText(skipped)
 	}
 }
 
 // listOf returns the list of a report without a stamp, and the problems of single entries.
-func (t *target) listOf(r report, refuses func(netip.AddrPort) bool) (*lists.List, discovery.EntryErrors, error) {
+func (t *target) listOf(r report, refuses func(netip.AddrPort) bool) (*discovery.List, discovery.EntryErrors, error) {
 	skipped, valid := errors.AsType[discovery.EntryErrors](r.err)
 	if r.err != nil && !valid {
 		return nil, nil, r.err
 	}
-	list, err := lists.New(t.list.KeepAddresses(r.instances), refuses)
+	list, err := discovery.NewList(t.list.KeepAddresses(r.instances), refuses)
 	invalid, valid := errors.AsType[discovery.EntryErrors](err)
 	if err != nil && !valid {
 		return nil, nil, err
@@ -131,7 +130,7 @@ func (t *target) listOf(r report, refuses func(netip.AddrPort) bool) (*lists.Lis
 func (t *target) fail(err error, now time.Time) {
 	t.confirmed = ""
 	if t.problem == "" || now.Sub(t.worded) >= rewordTime {
-		t.problem, t.worded = lists.Problem(err), now
+		t.problem, t.worded = discovery.ProblemText(err), now
 	}
 }
 
@@ -218,7 +217,7 @@ func (w *Watcher) reconnect(s *source) {
 }
 
 func (w *Watcher) decideCopy(t *target, now time.Time) (waits bool) {
-	own := lists.Copy{Owner: w.o.Node, List: t.list, Current: t.isCurrent(), Found: t.found, Problem: t.problem}
+	own := discovery.Copy{Owner: w.o.Node, List: t.list, Current: t.isCurrent(), Found: t.found, Problem: t.problem}
 	if own.Current {
 		own.Skipped = t.skipped
 	}
@@ -245,7 +244,7 @@ func (w *Watcher) decideCopy(t *target, now time.Time) (waits bool) {
 	if err := w.store(t, own); err != nil {
 		t.pause(fmt.Errorf("the list can't be stored: %w", err), now)
 		// The previous list must no longer count as current, so that another node takes over.
-		if w.store(t, lists.Copy{Owner: own.Owner, List: t.stored.List, Found: t.found, Problem: t.problem}) != nil {
+		if w.store(t, discovery.Copy{Owner: own.Owner, List: t.stored.List, Found: t.found, Problem: t.problem}) != nil {
 			w.discard(t)
 			t.stored.Problem = t.problem
 		}
@@ -255,7 +254,7 @@ func (w *Watcher) decideCopy(t *target, now time.Time) (waits bool) {
 }
 
 // store replaces this node's copy. After an error, the previous copy is unchanged.
-func (w *Watcher) store(t *target, c lists.Copy) error {
+func (w *Watcher) store(t *target, c discovery.Copy) error {
 	entries := c.Entries(t.spec.String())
 	if w.keys-len(t.keys)+len(entries) > maxKeys {
 		return fmt.Errorf("a node has %d keys of %d bytes for all lists; configure another node for the source", maxKeys, kv.MaxOwnedValueBytes)
@@ -279,7 +278,7 @@ func (w *Watcher) discard(t *target) {
 	slices.Reverse(t.keys)
 	w.withdraw(t.keys...)
 	w.keys -= len(t.keys)
-	t.stored, t.keys = lists.Copy{}, nil
+	t.stored, t.keys = discovery.Copy{}, nil
 }
 
 func without(keys, others []kv.Key) []kv.Key {

@@ -20,7 +20,6 @@ import (
 	"time"
 
 	"grapevine/gateway/discovery"
-	"grapevine/gateway/discovery/lists"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/notify"
@@ -83,7 +82,7 @@ type Watcher struct {
 	mu       sync.Mutex // guards the fields below, and all sources and targets
 	stopped  bool
 	sources  map[string]*source
-	targets  map[lists.Location]*target
+	targets  map[discovery.Location]*target
 	clusters map[string]*target   // by id
 	kept     map[string]time.Time // plan.Discovery.KeptUntil, by id
 	waiting  map[*target]bool     // those that must be decided again at the next tick
@@ -118,7 +117,7 @@ type report struct {
 func New(o Options) *Watcher {
 	return &Watcher{
 		o: o, wake: make(chan struct{}, 1), changes: map[string]*plan.Discovery{}, reports: map[*watch]report{}, kept: map[string]time.Time{},
-		sources: map[string]*source{}, targets: map[lists.Location]*target{}, clusters: map[string]*target{}, waiting: map[*target]bool{},
+		sources: map[string]*source{}, targets: map[discovery.Location]*target{}, clusters: map[string]*target{}, waiting: map[*target]bool{},
 	}
 }
 
@@ -142,8 +141,8 @@ func (w *Watcher) SetBaseline(services map[string]*spec.Discover) {
 // readBaseline adds the services of SetBaseline to changes. No table follows their copies, so it reads them from the store.
 func (w *Watcher) readBaseline(services map[string]*spec.Discover, changes map[string]*plan.Discovery) {
 	for id, service := range services {
-		d := &plan.Discovery{Spec: service, At: lists.Locate(service.String())}
-		var known *lists.List
+		d := &plan.Discovery{Spec: service, At: discovery.Locate(service.String())}
+		var known *discovery.List
 		if t := w.targets[d.At]; t != nil {
 			known = t.served
 		}
@@ -254,12 +253,12 @@ func (w *Watcher) setCluster(id string, d *plan.Discovery, due map[*target]bool,
 	if t == nil {
 		t = &target{spec: d.Spec, at: d.At, source: w.source(d.Spec.Source(), now)}
 		w.targets[d.At], t.source.targets[t] = t, true
-		if i := slices.IndexFunc(d.Copies, func(c lists.Copy) bool { return c.Owner == w.o.Node }); i >= 0 { // from before a restart
+		if i := slices.IndexFunc(d.Copies, func(c discovery.Copy) bool { return c.Owner == w.o.Node }); i >= 0 { // from before a restart
 			t.keys, t.found, w.keys = []kv.Key{d.At.Head(w.o.Node)}, d.Copies[i].Found, w.keys+1
 		}
 	}
 	t.clusters, w.clusters[id], due[t] = append(t.clusters, id), t, true
-	t.others = xslices.Without(d.Copies, func(c lists.Copy) bool { return c.Owner == w.o.Node || c.Orphaned })
+	t.others = xslices.Without(d.Copies, func(c discovery.Copy) bool { return c.Owner == w.o.Node || c.Orphaned })
 	t.served = d.List
 	w.kept[id] = d.KeptUntil
 	if d.List.After(t.list) {

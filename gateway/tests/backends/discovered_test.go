@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"grapevine/gateway/discovery"
-	"grapevine/gateway/discovery/lists"
 	"grapevine/gateway/gatewaytest"
 	"grapevine/internal/testing/porttest"
 	"grapevine/internal/testing/testutil"
@@ -23,11 +22,11 @@ func found(t *testing.T, id string, status discovery.Status) discovery.Instance 
 // discover stores a list for inConsul, and waits until it is live.
 func discover(a *gatewaytest.Announcer, stamp int64, instances ...discovery.Instance) {
 	a.T.Helper()
-	list, err := lists.New(instances, func(netip.AddrPort) bool { return false })
+	list, err := discovery.NewList(instances, func(netip.AddrPort) bool { return false })
 	if err != nil {
 		a.T.Fatal(err)
 	}
-	head := lists.Copy{Owner: gatewaytest.OwnNode, List: list.At(stamp), Current: true}.Entries("consul shop")[0]
+	head := discovery.Copy{Owner: gatewaytest.OwnNode, List: list.At(stamp), Current: true}.Entries("consul shop")[0]
 	a.Do(a.Own.Put(head.Key, head.Value))
 }
 

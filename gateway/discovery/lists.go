@@ -1,11 +1,4 @@
-// Package lists stores the lists of discovered instances in ephemeral keys. Each node that stores a list has its own
-// copy, and the latest list wins. docs/design/services.md#discovery has the reasons.
-//
-//	gateway/nodes/discovered/TARGET/NODE              the head of a copy, with the instances if they fit
-//	gateway/nodes/discovered/TARGET/NODE/DIGEST/PART  otherwise the instances, in parts
-//
-// The keys are below gateway/nodes/ because nodes forward only the kinds of ephemeral keys that they know.
-package lists
+package discovery
 
 import (
 	"cmp"
@@ -18,10 +11,17 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/gateway/discovery"
 	"grapevine/internal/base/escape"
 	"grapevine/kv"
 )
+
+// This file stores the lists of discovered instances in ephemeral keys. Each node that stores a list has its own
+// copy, and the latest list wins. docs/design/services.md#discovery has the reasons.
+//
+//	gateway/nodes/discovered/TARGET/NODE              the head of a copy, with the instances if they fit
+//	gateway/nodes/discovered/TARGET/NODE/DIGEST/PART  otherwise the instances, in parts
+//
+// The keys are below gateway/nodes/ because nodes forward only the kinds of ephemeral keys that they know.
 
 const prefix = "gateway/nodes/discovered/"
 
@@ -54,8 +54,8 @@ func digestOf(data []byte) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// Instance is the stored form of a discovery.Instance.
-type Instance struct {
+// ListedInstance is the stored form of a Instance.
+type ListedInstance struct {
 	ID       string         `json:"id"`
 	Address  netip.AddrPort `json:"address"`
 	Hostname string         `json:"hostname,omitempty"` // see KeepAddresses
@@ -70,7 +70,7 @@ type Instance struct {
 // Refused is the status of an instance at an address that only an operator may publish.
 const Refused = "refused"
 
-var statuses = []string{discovery.Healthy: "", discovery.Degraded: "degraded", discovery.Draining: "draining", discovery.Unhealthy: "unhealthy", Refused}
+var statuses = []string{Healthy: "", Degraded: "degraded", Draining: "draining", Unhealthy: "unhealthy", Refused}
 
 // List is the instances of a service at one time. It is immutable.
 type List struct {
@@ -81,18 +81,18 @@ type List struct {
 	encoded []byte
 }
 
-// New returns a list without a stamp. refused reports whether an address must not get requests. Invalid instances are left
-// out, and the list is then returned together with discovery.EntryErrors.
-func New(found []discovery.Instance, refused func(netip.AddrPort) bool) (*List, error) {
-	if len(found) > discovery.MaxInstances {
+// NewList returns a list without a stamp. refused reports whether an address must not get requests. Invalid instances are left
+// out, and the list is then returned together with EntryErrors.
+func NewList(found []Instance, refused func(netip.AddrPort) bool) (*List, error) {
+	if len(found) > MaxInstances {
 		return nil, errTooMany
 	}
-	instances := make([]Instance, 0, len(found))
-	var invalid discovery.EntryErrors
+	instances := make([]ListedInstance, 0, len(found))
+	var invalid EntryErrors
 	for _, f := range found {
 		host, _ := netip.ParseAddr(f.Host)       // check rejects the zero address
 		id := strings.ReplaceAll(f.ID, "/", ":") // it is one segment of a path in the API
-		i := Instance{
+		i := ListedInstance{
 			ID: shorten(id, maxText), Address: netip.AddrPortFrom(host.Unmap(), f.Port), Scheme: f.Scheme, Weight: min(f.Weight, maxWeight),
 			Priority: f.Priority, Region: shorten(f.Region, maxText), Version: shorten(f.Version, maxText), Status: statuses[f.Status],
 			Hostname: shorten(f.Hostname, maxText),
@@ -122,10 +122,10 @@ func shorten(text string, most int) string {
 	return strings.ToValidUTF8(text[:min(len(text), most)], "")
 }
 
-var errTooMany = fmt.Errorf("the list has more than %d instances", discovery.MaxInstances)
+var errTooMany = fmt.Errorf("the list has more than %d instances", MaxInstances)
 
-func check(instances []Instance) error {
-	if len(instances) > discovery.MaxInstances {
+func check(instances []ListedInstance) error {
+	if len(instances) > MaxInstances {
 		return errTooMany
 	}
 	for _, i := range instances {
@@ -136,7 +136,7 @@ func check(instances []Instance) error {
 	return nil
 }
 
-func (i Instance) check() error {
+func (i ListedInstance) check() error {
 	odd := func(text string) bool { return text != shorten(text, maxText) }
 	switch {
 	case i.ID == "" || odd(i.ID) || odd(i.Region) || odd(i.Version) || i.Weight < 0 || i.Weight > maxWeight || !slices.Contains(statuses, i.Status):
@@ -148,12 +148,12 @@ func (i Instance) check() error {
 }
 
 // Instances decodes the list.
-func (l *List) Instances() []Instance {
-	instances, _ := l.decode() // New and Read return only valid lists
+func (l *List) Instances() []ListedInstance {
+	instances, _ := l.decode() // NewList and Read return only valid lists
 	return instances
 }
 
-func (l *List) decode() (instances []Instance, err error) {
+func (l *List) decode() (instances []ListedInstance, err error) {
 	if err := json.Unmarshal(l.encoded, &instances); err != nil {
 		return nil, err
 	}
@@ -184,12 +184,12 @@ type Copy struct {
 	List     *List  // nil if it has none
 	Current  bool   // the node watches the service, and the source has confirmed List
 	Found    bool   // the node has itself received instances of the service before
-	Problem  string // why its watch fails, see the function Problem
+	Problem  string // why its watch fails, see the function ProblemText
 	Skipped  string // the entries that its current list lacks or has old addresses for, in the same form
 }
 
-// Problem returns an error as the text for Copy.Problem.
-func Problem(err error) string { return shorten(err.Error(), maxProblem) }
+// ProblemText returns an error as the text for Copy.Problem.
+func ProblemText(err error) string { return shorten(err.Error(), maxProblem) }
 
 // head is a format on the wire.
 type head struct {
@@ -197,7 +197,7 @@ type head struct {
 	Current   bool            `json:"current,omitempty"`
 	Found     bool            `json:"found,omitempty"`
 	Problem   string          `json:"problem,omitempty"`
-	Skipped   string          `json:"skipped,omitempty"` // never together with Problem
+	Skipped   string          `json:"skipped,omitempty"` // never together with ProblemText
 	Stamp     int64           `json:"stamp,omitempty"`
 	Digest    string          `json:"digest,omitempty"`
 	Instances json.RawMessage `json:"instances,omitempty"`

@@ -1,23 +1,22 @@
-package lists
+package discovery
 
 import (
 	"net/netip"
 	"slices"
 	"strings"
 
-	"grapevine/gateway/discovery"
 	"grapevine/internal/base/xslices"
 )
 
 // KeepAddresses returns found, in which the instances whose lookup has failed have the addresses of their hostnames in l.
 // Those without any are left out. l may be nil. The addresses come from the list and not from the watch, so that they
 // survive a takeover and a restart.
-func (l *List) KeepAddresses(found []discovery.Instance) []discovery.Instance {
-	if !slices.ContainsFunc(found, discovery.Instance.IsUnresolved) {
+func (l *List) KeepAddresses(found []Instance) []Instance {
+	if !slices.ContainsFunc(found, Instance.IsUnresolved) {
 		return found
 	}
 	last := l.addressesByHostname()
-	list := xslices.Without(found, discovery.Instance.IsUnresolved)
+	list := xslices.Without(found, Instance.IsUnresolved)
 	for _, f := range found {
 		if !f.IsUnresolved() {
 			continue
@@ -29,13 +28,13 @@ func (l *List) KeepAddresses(found []discovery.Instance) []discovery.Instance {
 				kept.ID = netip.AddrPortFrom(address, f.Port).String()
 			}
 			list = append(list, kept)
-			if len(list) > 2*discovery.MaxInstances { // New rejects it
+			if len(list) > 2*MaxInstances { // NewList rejects it
 				return list
 			}
 		}
 	}
-	slices.SortStableFunc(list, func(a, b discovery.Instance) int { return strings.Compare(a.ID, b.ID) })
-	return slices.CompactFunc(list, func(a, b discovery.Instance) bool { return a.ID == b.ID })
+	slices.SortStableFunc(list, func(a, b Instance) int { return strings.Compare(a.ID, b.ID) })
+	return slices.CompactFunc(list, func(a, b Instance) bool { return a.ID == b.ID })
 }
 
 func (l *List) addressesByHostname() map[string][]netip.Addr {

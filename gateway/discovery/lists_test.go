@@ -1,4 +1,4 @@
-package lists_test
+package discovery
 
 import (
 	"fmt"
@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/gateway/discovery"
-	"grapevine/gateway/discovery/lists"
 	"grapevine/kv"
 )
 
@@ -16,19 +14,19 @@ const target = "dns _http._tcp.shop.test"
 
 func refusesNone(netip.AddrPort) bool { return false }
 
-func newList(t testing.TB, name string, n int, stamp int64) *lists.List {
-	var found []discovery.Instance
+func newList(t testing.TB, name string, n int, stamp int64) *List {
+	var found []Instance
 	for i := range n {
-		found = append(found, discovery.Instance{ID: fmt.Sprint(name, i), Host: "2001:db8::1", Port: uint16(i + 1), Weight: 1})
+		found = append(found, Instance{ID: fmt.Sprint(name, i), Host: "2001:db8::1", Port: uint16(i + 1), Weight: 1})
 	}
-	l, err := lists.New(found, refusesNone)
+	l, err := NewList(found, refusesNone)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return l.At(stamp)
 }
 
-func read(t testing.TB, owner kv.OwnerID, known *lists.List, entries ...kv.Entry) *lists.List {
+func read(t testing.TB, owner kv.OwnerID, known *List, entries ...kv.Entry) *List {
 	for i := range entries {
 		entries[i].Own = &kv.Ownership{Owner: owner, Mark: kv.OwnerMark{Incarnation: 1, Seq: 1}}
 	}
@@ -36,14 +34,14 @@ func read(t testing.TB, owner kv.OwnerID, known *lists.List, entries ...kv.Entry
 	if err := mirror.Replace(kv.Rev{}, [16]byte{}, entries); err != nil {
 		t.Fatal(err)
 	}
-	_, latest := lists.Locate(target).Read(mirror.View(), known)
+	_, latest := Locate(target).Read(mirror.View(), known)
 	return latest
 }
 
 func TestListSwitchesWithItsLastKey(t *testing.T) {
-	before := lists.Copy{Owner: "a", List: newList(t, "old", 300, 1)}.Entries(target)
+	before := Copy{Owner: "a", List: newList(t, "old", 300, 1)}.Entries(target)
 	for _, size := range []int{0, 1, 63, 64, 65, 1000} {
-		next := lists.Copy{Owner: "a", List: newList(t, "new", size, 2)}.Entries(target)
+		next := Copy{Owner: "a", List: newList(t, "new", size, 2)}.Entries(target)
 		for n := range len(next) + 1 {
 			want := 300
 			if n == len(next) {
@@ -57,9 +55,9 @@ func TestListSwitchesWithItsLastKey(t *testing.T) {
 }
 
 func TestReadIgnores(t *testing.T) {
-	known, large := newList(t, "known", 1, 5), lists.Copy{Owner: "a", List: newList(t, "new", 300, 6)}
-	for what, got := range map[string]*lists.List{
-		"an earlier list":         read(t, "a", known, lists.Copy{Owner: "a", List: newList(t, "old", 1, 4)}.Entries(target)...),
+	known, large := newList(t, "known", 1, 5), Copy{Owner: "a", List: newList(t, "new", 300, 6)}
+	for what, got := range map[string]*List{
+		"an earlier list":         read(t, "a", known, Copy{Owner: "a", List: newList(t, "old", 1, 4)}.Entries(target)...),
 		"an incomplete list":      read(t, "a", known, large.Entries(target)[1:]...),
 		"the key of another node": read(t, "b", known, large.Entries(target)...),
 		"no keys":                 read(t, "a", known),
@@ -71,19 +69,19 @@ func TestReadIgnores(t *testing.T) {
 }
 
 func TestTextsAreEscapedAndShortened(t *testing.T) {
-	l, err := lists.New([]discovery.Instance{{ID: "a\nb", Host: "::ffff:192.0.2.1", Port: 80, Version: strings.Repeat("é", 500)}}, refusesNone)
+	l, err := NewList([]Instance{{ID: "a\nb", Host: "::ffff:192.0.2.1", Port: 80, Version: strings.Repeat("é", 500)}}, refusesNone)
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := lists.Instance{ID: `a\nb`, Address: netip.MustParseAddrPort("192.0.2.1:80"), Version: strings.Repeat("é", 126)}
-	problem := lists.Problem(fmt.Errorf("%s", strings.Repeat("<", 5000)))
-	if got := read(t, "a", nil, lists.Copy{Owner: "a", List: l, Problem: problem}.Entries(target)...).Instances(); got[0] != want {
+	want := ListedInstance{ID: `a\nb`, Address: netip.MustParseAddrPort("192.0.2.1:80"), Version: strings.Repeat("é", 126)}
+	problem := ProblemText(fmt.Errorf("%s", strings.Repeat("<", 5000)))
+	if got := read(t, "a", nil, Copy{Owner: "a", List: l, Problem: problem}.Entries(target)...).Instances(); got[0] != want {
 		t.Errorf("got %+v, want %+v", got[0], want)
 	}
 }
 
 func FuzzRead(f *testing.F) {
-	entries := lists.Copy{Owner: "a", List: newList(f, "pod", 2, 1), Current: true}.Entries(target)
+	entries := Copy{Owner: "a", List: newList(f, "pod", 2, 1), Current: true}.Entries(target)
 	f.Add(entries[0].Value)
 	f.Fuzz(func(t *testing.T, value []byte) {
 		if l := read(t, "a", nil, kv.Entry{Key: entries[0].Key, Value: value[:min(len(value), kv.MaxOwnedValueBytes)]}); l != nil {
