@@ -38,10 +38,6 @@ import (
 	"grapevine/agent/stats"
 	"grapevine/agent/stats/statsservice"
 	"grapevine/agent/tracing"
-	"grapevine/agent/wiring/diskservice"
-	"grapevine/agent/wiring/dpopservice"
-	"grapevine/agent/wiring/pressureservice"
-	"grapevine/agent/wiring/queueservice"
 	"grapevine/gateway"
 	"grapevine/gateway/analysis/replay"
 	"grapevine/gateway/auth/keyset"
@@ -62,20 +58,20 @@ func (s *Set) list() (list []service.Service) {
 	s.Stats, s.Tail = statsservice.New(s.Node, s.env.Report), tailservice.New(s.Node)
 	s.Purges, purges = purgeservice.New(s.Node)
 	s.OtherFiles = review.NewOthers(s.Node)
-	list = append(list, s.revisionService(), service.Service{Run: s.Tunnels.Run}, s.eventService(), purges, outages, s.OtherFiles.Service(s.Node), queueservice.New(s.Node), blockservice.New(s.Node))
-	list = append(list, s.announcers.Service(s.Node), diskservice.New(s.Node), service.Service{Alarms: s.Crashes.Alarms})
+	list = append(list, s.revisionService(), service.Service{Run: s.Tunnels.Run}, s.eventService(), purges, outages, s.OtherFiles.Service(s.Node), queueService(s.Node), blockservice.New(s.Node))
+	list = append(list, s.announcers.Service(s.Node), diskService(s.Node), service.Service{Alarms: s.Crashes.Alarms})
 	if s.Gateway == nil {
 		return list
 	}
 	s.maintenance = maintenanceservice.New(s.Node, s.Stats)
-	dpopservice.Connect(s.Node)
+	connectProofs(s.Node)
 	var keys service.Service
 	s.Keys, keys = keysetservice.New(s.Node)
 	return append(list, s.acmeService(), keys, revocationservice.New(s.Node), service.Service{Run: s.renewTickets}, service.Service{Run: s.clearMaintenance}, s.definitionService(), s.tracingService(),
 		usageservice.New(s.Node, s.env.UsageFile), usageservice.NewQuotas(s.Node, s.env.QuotasFile),
 		discoveryservice.NewService(s.Node, s.env.OpenSource, s.env.IsNamedListener),
 		controller.NewService(s.Node, s.env.Controller, s.env.IsNamedListener), s.Rollouts.Service(s.Node), purgeservice.NewInvalidations(s.Node),
-		statsservice.History(s.Node, s.Stats), pressureservice.New(s.Node))
+		statsservice.History(s.Node, s.Stats), pressureService(s.Node))
 }
 
 // Options describe the node.

@@ -1,5 +1,4 @@
-// Package dpopservice lets a node spend a DPoP proof on the node that has issued its nonce.
-package dpopservice
+package wiring
 
 import (
 	"context"
@@ -10,25 +9,27 @@ import (
 	"grapevine/internal/base/peer"
 )
 
-// A client waits for this call, and only needs another nonce if it fails.
-var call = peer.Post[dpop.Use, dpop.Verdict]("/node/proof").FromReadOnly().Within(time.Second)
+// This file lets a node spend a DPoP proof on the node that has issued its nonce.
 
-// Connect joins the ledger of a node's gateway to those of its cluster.
-func Connect(n *service.Node) {
+// A client waits for this call, and only needs another nonce if it fails.
+var proofCall = peer.Post[dpop.Use, dpop.Verdict]("/node/proof").FromReadOnly().Within(time.Second)
+
+// connectProofs joins the ledger of a node's gateway to those of its cluster.
+func connectProofs(n *service.Node) {
 	if n.Peers == nil {
 		return
 	}
 	ledger := n.Gateway.Proofs()
-	call.Serve(n.Router, func(_ context.Context, u dpop.Use) (dpop.Verdict, error) { return ledger.Record(u), nil })
+	proofCall.Serve(n.Router, func(_ context.Context, u dpop.Use) (dpop.Verdict, error) { return ledger.Record(u), nil })
 	ledger.Join(&dpop.Cluster{Self: n.ID, Ask: func(ctx context.Context, node string, u dpop.Use) dpop.Verdict {
 		// A compromised read-only edge could accept a proof twice, so only other read-only edges believe it.
 		member, known := n.Peers.Member(node)
 		if !known || !member.Alive || (member.ReadOnly && !n.ReadOnly()) {
 			return dpop.Unknown
 		}
-		spend := call
+		spend := proofCall
 		if n.ReadOnly() {
-			spend = call.ToReadOnly()
+			spend = proofCall.ToReadOnly()
 		}
 		verdict, err := spend.Ask(ctx, n.Peers, node, u)
 		if err != nil {

@@ -1,5 +1,4 @@
-// Package queueservice connects the queues of a node to the other nodes of its cluster.
-package queueservice
+package wiring
 
 import (
 	"context"
@@ -12,15 +11,17 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
+// This file connects the queues of a node to the other nodes of its cluster.
+
 // Read-only edges take places, but own no queue.
-var stream = peer.NewStream("/node/queues").FromReadOnly()
+var queueStream = peer.NewStream("/node/queues").FromReadOnly()
 
-// recheck is the time between two looks at the nodes while some are absent. That can change
+// queueRecheck is the time between two looks at the nodes while some are absent. That can change
 // without a signal.
-const recheck = time.Second
+const queueRecheck = time.Second
 
-// New returns the service. A node without a gateway has no queues, but owns those of others.
-func New(n *service.Node) service.Service {
+// queueService returns the service. A node without a gateway has no queues, but owns those of others.
+func queueService(n *service.Node) service.Service {
 	if n.Peers == nil {
 		return service.Service{}
 	}
@@ -29,17 +30,17 @@ func New(n *service.Node) service.Service {
 		queues = n.Gateway.Queues()
 	}
 	queues.Connect(func(ctx context.Context, node string) (io.ReadWriteCloser, error) {
-		return stream.Open(ctx, n.Peers, node)
+		return queueStream.Open(ctx, n.Peers, node)
 	})
-	stream.Serve(n.Router, queues.Serve)
+	queueStream.Serve(n.Router, queues.Serve)
 	facts := n.Store.NodesChanged()
-	changed, unsettled := look(n, queues)
+	changed, unsettled := updateQueueOwners(n, queues)
 	return service.Service{Run: func(ctx context.Context) error {
 		defer queues.Close()
 		for ctx.Err() == nil {
 			var again <-chan time.Time
 			if unsettled {
-				again = time.After(recheck)
+				again = time.After(queueRecheck)
 			}
 			select {
 			case <-changed:
@@ -48,14 +49,14 @@ func New(n *service.Node) service.Service {
 			case <-ctx.Done():
 			}
 			facts = n.Store.NodesChanged()
-			changed, unsettled = look(n, queues)
+			changed, unsettled = updateQueueOwners(n, queues)
 		}
 		return nil
 	}}
 }
 
-// look tells the queues about the nodes. changed is closed when they may have changed.
-func look(n *service.Node, queues *queue.Set) (changed <-chan struct{}, unsettled bool) {
+// updateQueueOwners tells the queues about the nodes. changed is closed when they may have changed.
+func updateQueueOwners(n *service.Node, queues *queue.Set) (changed <-chan struct{}, unsettled bool) {
 	gateways, changed := n.Peers.Gateways()
 	absent, cutOff := n.Peers.Absent()
 	unsettled = len(absent) > 0 || cutOff

@@ -1,5 +1,4 @@
-// Package diskservice reports a disk that fails or hangs, and lets the store write again when that has passed.
-package diskservice
+package wiring
 
 import (
 	"context"
@@ -13,14 +12,16 @@ import (
 	"grapevine/internal/base/sleep"
 )
 
+// This file reports a disk that fails or hangs, and lets the store write again when that has passed.
+
 const (
 	checkEvery = time.Second
 	// maxRepairPause limits the pause between two attempts, each of which may write the whole store.
 	maxRepairPause = 16 * time.Second
 )
 
-// New returns the service of any node, also of one without Raft.
-func New(n *service.Node) service.Service {
+// diskService returns the service of any node, also of one without Raft.
+func diskService(n *service.Node) service.Service {
 	disk := n.Store.Disk()
 	failing := func() float64 {
 		if disk.Problem() == nil {
@@ -31,8 +32,8 @@ func New(n *service.Node) service.Service {
 	return service.Service{
 		Run: func(ctx context.Context) error {
 			var tasks sync.WaitGroup
-			tasks.Go(func() { repair(ctx, n) }) // it hangs with the disk
-			logChanges(ctx, n)
+			tasks.Go(func() { repairDisk(ctx, n) }) // it hangs with the disk
+			logDiskChanges(ctx, n)
 			tasks.Wait()
 			return nil
 		},
@@ -48,7 +49,7 @@ func New(n *service.Node) service.Service {
 	}
 }
 
-func repair(ctx context.Context, n *service.Node) {
+func repairDisk(ctx context.Context, n *service.Node) {
 	pause := sleep.Backoff{Least: checkEvery, Most: maxRepairPause}
 	for sleep.For(ctx, pause.Next()) {
 		if n.Store.Repair() == nil { // the alarms have the errors
@@ -57,7 +58,7 @@ func repair(ctx context.Context, n *service.Node) {
 	}
 }
 
-func logChanges(ctx context.Context, n *service.Node) {
+func logDiskChanges(ctx context.Context, n *service.Node) {
 	wasFailing := false
 	for sleep.For(ctx, checkEvery) {
 		err := n.Store.Disk().Problem()

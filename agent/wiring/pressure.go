@@ -1,5 +1,4 @@
-// Package pressureservice names the clusters and routes whose requests fill the memory of a node.
-package pressureservice
+package wiring
 
 import (
 	"cmp"
@@ -11,8 +10,10 @@ import (
 	"grapevine/internal/base/finding"
 )
 
-// New returns the service of a node with a gateway.
-func New(n *service.Node) service.Service {
+// This file names the clusters and routes whose requests fill the memory of a node.
+
+// pressureService returns the service of a node with a gateway.
+func pressureService(n *service.Node) service.Service {
 	guard := n.Gateway.MemoryGuard()
 	describe := func(c pressure.Culprit) (subject events.Subject, reason string) {
 		return events.Subject{Cluster: c.Cluster, Route: c.Route}, fmt.Sprintf("new ones get 503, to stay within %d MiB", guard.Limit()>>20)

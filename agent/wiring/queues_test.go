@@ -1,4 +1,4 @@
-package queueservice
+package wiring
 
 import (
 	"iter"
