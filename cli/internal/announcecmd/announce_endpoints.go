@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"grapevine/announce"
-	"grapevine/cli/internal/docker/endpointtext"
+	"grapevine/cli/internal/docker"
 	"grapevine/gateway/spec"
 )
 
@@ -14,7 +14,7 @@ func (f *announceFlags) endpoints(config *announce.Config) {
 		config.Endpoints = nil
 	}
 	for _, text := range f.StringSlice("endpoint") {
-		e, err := endpointtext.Parse(text)
+		e, err := docker.ParseEndpoint(text)
 		if err != nil {
 			f.problem("--endpoint %q: %v", text, err)
 		}

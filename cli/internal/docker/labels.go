@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"grapevine/announce"
-	"grapevine/cli/internal/docker/endpointtext"
 	"grapevine/internal/base/netutil"
 	"grapevine/internal/base/xslices"
 )
@@ -119,7 +118,7 @@ func (s *settings) set(name, value string) (err error) {
 		err = s.setClaims(value)
 	case "endpoints":
 		err = each(value, func(text string) error {
-			e, err := endpointtext.Parse(text)
+			e, err := ParseEndpoint(text)
 			s.Endpoints = append(s.Endpoints, e)
 			return err
 		})

@@ -1,5 +1,4 @@
-// Package endpointtext parses an announced endpoint as it is written in flags and labels.
-package endpointtext
+package docker
 
 import (
 	"errors"
@@ -11,8 +10,10 @@ import (
 	"grapevine/internal/base/userinput"
 )
 
-// Parse parses "[METHOD] PATH [OPTION...]". The agent validates the method and the path.
-func Parse(text string) (e announce.Endpoint, err error) {
+// This file parses an announced endpoint as it is written in flags and labels.
+
+// ParseEndpoint parses "[METHOD] PATH [OPTION...]". The agent validates the method and the path.
+func ParseEndpoint(text string) (e announce.Endpoint, err error) {
 	words := strings.Fields(text)
 	if len(words) > 0 && !strings.HasPrefix(words[0], "/") {
 		e.Method, words = words[0], words[1:]
