@@ -9,7 +9,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/agent/events"
-	"grapevine/agent/events/eventservice"
 	"grapevine/agent/events/webhook"
 	"grapevine/agent/service"
 	"grapevine/agent/service/rolloutservice"
@@ -24,7 +23,7 @@ import (
 func (s *Set) eventService() service.Service {
 	o := events.Options{ID: s.ID, Name: s.Name, File: s.env.EventsFile, Logger: s.Logger, Clock: s.Clock, Crashes: s.Crashes.Events}
 	if s.cluster != nil {
-		o.Cluster = eventservice.Cluster{Cluster: s.Peers}
+		o.Cluster = events.NodePeers{Cluster: s.Peers}
 	}
 	if s.Gateway != nil {
 		o.Gateway = eventSource{s, webhook.Client{Dial: s.Gateway.DialContext, UserAgent: "grapevine/" + s.Version}}
@@ -37,7 +36,7 @@ func (s *Set) eventService() service.Service {
 		defer context.AfterFunc(ctx, abort)()
 		<-finishing.Done()
 	}
-	eventservice.Serve(s.Router, func() *events.Recorder { return s.Events })
+	events.Serve(s.Router, func() *events.Recorder { return s.Events })
 	return service.Service{
 		Run: func(ctx context.Context) error {
 			s.Events.Run(running, finishing)
