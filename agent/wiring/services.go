@@ -24,8 +24,7 @@ import (
 	"grapevine/agent/service/blockservice"
 	"grapevine/agent/service/crashservice"
 	"grapevine/agent/service/discoveryservice"
-	jwks "grapevine/agent/service/keysetservice"
-	"grapevine/agent/service/keysetservice/keysetservice"
+	"grapevine/agent/service/keysetservice"
 	"grapevine/agent/service/maintenanceservice"
 	"grapevine/agent/service/outageservice"
 	"grapevine/agent/service/purgeservice"
@@ -66,7 +65,7 @@ func (s *Set) list() (list []service.Service) {
 	s.maintenance = maintenanceservice.New(s.Node, s.Stats)
 	connectProofs(s.Node)
 	var keys service.Service
-	s.Keys, keys = keysetservice.New(s.Node)
+	s.Keys, keys = keysetservice.NewService(s.Node)
 	return append(list, s.acmeService(), keys, revocationservice.New(s.Node), service.Service{Run: s.renewTickets}, service.Service{Run: s.clearMaintenance}, s.definitionService(), s.tracingService(),
 		usageservice.New(s.Node, s.env.UsageFile), usageservice.NewQuotas(s.Node, s.env.QuotasFile),
 		discoveryservice.NewService(s.Node, s.env.OpenSource, s.env.IsNamedListener),
@@ -116,7 +115,7 @@ type Set struct {
 	Rollouts *rolloutservice.Decider
 	Crashes  *crashservice.Crashes
 	// Start sets these fields. Keys is nil without a gateway, and OtherFiles without a cluster.
-	Keys       *jwks.Manager
+	Keys       *keysetservice.Manager
 	Stats      *stats.Collector
 	Tail       *tail.Collector
 	Events     *events.Recorder

@@ -1,4 +1,3 @@
-// Package keysetservice connects the manager of package jwks to a node and its cluster.
 package keysetservice
 
 import (
@@ -8,37 +7,38 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/agent/service"
-	"grapevine/agent/service/keysetservice"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/base/peer"
 )
 
-// Call asks the leader about keys. The provider decides the result, so read-only edges may make it.
-var Call = peer.Post[keysetservice.Question, keysetservice.Answer]("/node/keyset").OfLeader().FromReadOnly()
+// This file connects the manager of package jwks to a node and its cluster.
 
-// New returns the service that keeps the public keys of token issuers up to date, and its manager.
-func New(n *service.Node) (*keysetservice.Manager, service.Service) {
-	o := keysetservice.Options{Name: n.Name, Store: n.Store, Gateway: n.Gateway, Propose: n.Propose, Clock: n.Clock, Logger: n.Logger}
+// Call asks the leader about keys. The provider decides the result, so read-only edges may make it.
+var Call = peer.Post[Question, Answer]("/node/keyset").OfLeader().FromReadOnly()
+
+// NewService returns the service that keeps the public keys of token issuers up to date, and its manager.
+func NewService(n *service.Node) (*Manager, service.Service) {
+	o := Options{Name: n.Name, Store: n.Store, Gateway: n.Gateway, Propose: n.Propose, Clock: n.Clock, Logger: n.Logger}
 	if n.Cluster != nil {
-		o.Cluster = cluster{n.Cluster, n.Peers}
+		o.Cluster = nodeCluster{n.Cluster, n.Peers}
 	}
-	m := keysetservice.New(o)
+	m := New(o)
 	Call.Serve(n.Router, m.Answer)
 	return m, service.Service{Run: m.Run, Alarms: func() finding.Alarms { return alarms(m) }, Metrics: []prometheus.Collector{keyMetrics{m}}}
 }
 
-// cluster implements jwks.Cluster.
-type cluster struct {
+// nodeCluster implements jwks.Cluster.
+type nodeCluster struct {
 	service.Cluster
 	peers peer.Cluster
 }
 
-func (c cluster) AskKeys(ctx context.Context, q keysetservice.Question) (keysetservice.Answer, error) {
+func (c nodeCluster) AskKeys(ctx context.Context, q Question) (Answer, error) {
 	return Call.AskLeader(ctx, c.peers, q)
 }
 
 // alarms describes the providers whose keys can't be fetched.
-func alarms(m *keysetservice.Manager) (alarms finding.Alarms) {
+func alarms(m *Manager) (alarms finding.Alarms) {
 	for _, p := range m.Problems() {
 		f := alarms.Add(finding.ProviderFailing, "provider %s: its keys can't be fetched since %s: %s", p.Provider, p.Since.Format(time.RFC3339), p.Error)
 		f.Subject, f.Since = p.Provider, p.Since
@@ -47,7 +47,7 @@ func alarms(m *keysetservice.Manager) (alarms finding.Alarms) {
 }
 
 // keyMetrics collects the metrics about the keys of token issuers.
-type keyMetrics struct{ manager *keysetservice.Manager }
+type keyMetrics struct{ manager *Manager }
 
 var failingKeys = prometheus.NewDesc("grapevine_provider_keys_failing_seconds",
 	"How long the public keys of a provider in gateway/config/auth can't be fetched. There is no series for a provider without problems. `agent status` has the reasons.", []string{"provider"}, nil)
