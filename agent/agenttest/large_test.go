@@ -14,7 +14,6 @@ import (
 	"grapevine/agent/announcing"
 	"grapevine/agent/operation"
 	"grapevine/agent/stats"
-	"grapevine/agent/stats/statsservice"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/ephemeral"
@@ -137,7 +136,7 @@ func (s *standIns) measureWrites() {
 
 func (s *standIns) measureCalls() {
 	ask := func(ctx context.Context, node string, r stats.Request) (stats.Report, error) {
-		return statsservice.Ask(ctx, s.node.Cluster.Link(), s.node.Name, node, r)
+		return stats.AskNode(ctx, s.node.Cluster.Link(), s.node.Name, node, r)
 	}
 	collector := stats.New(stats.Options{ID: s.node.ID, Ask: ask, State: func() stats.NodeReport { return stats.NodeReport{} }})
 	s.measure("a query for statistics", 1, 9000, func(int) {

@@ -35,7 +35,6 @@ import (
 	"grapevine/agent/service/tunnelservice"
 	"grapevine/agent/service/usageservice"
 	"grapevine/agent/stats"
-	"grapevine/agent/stats/statsservice"
 	"grapevine/agent/tracing"
 	"grapevine/gateway"
 	"grapevine/gateway/analysis/replay"
@@ -54,7 +53,7 @@ import (
 func (s *Set) list() (list []service.Service) {
 	var purges, outages service.Service
 	s.Outages, outages = outageservice.New(s.Node)
-	s.Stats, s.Tail = statsservice.New(s.Node, s.env.Report), tailservice.New(s.Node)
+	s.Stats, s.Tail = stats.NewService(s.Node, s.env.Report), tailservice.New(s.Node)
 	s.Purges, purges = purgeservice.New(s.Node)
 	s.OtherFiles = review.NewOthers(s.Node)
 	list = append(list, s.revisionService(), service.Service{Run: s.Tunnels.Run}, s.eventService(), purges, outages, s.OtherFiles.Service(s.Node), queueService(s.Node), blockservice.New(s.Node))
@@ -70,7 +69,7 @@ func (s *Set) list() (list []service.Service) {
 		usageservice.New(s.Node, s.env.UsageFile), usageservice.NewQuotas(s.Node, s.env.QuotasFile),
 		discoveryservice.NewService(s.Node, s.env.OpenSource, s.env.IsNamedListener),
 		controller.NewService(s.Node, s.env.Controller, s.env.IsNamedListener), s.Rollouts.Service(s.Node), purgeservice.NewInvalidations(s.Node),
-		statsservice.History(s.Node, s.Stats), pressureService(s.Node))
+		stats.HistoryService(s.Node, s.Stats), pressureService(s.Node))
 }
 
 // Options describe the node.
