@@ -11,7 +11,7 @@ import (
 	"grapevine/internal/base/peer"
 )
 
-// This file connects the manager of package jwks to a node and its cluster.
+// This file connects the Manager to a node and its cluster.
 
 // Call asks the leader about keys. The provider decides the result, so read-only edges may make it.
 var Call = peer.Post[Question, Answer]("/node/keyset").OfLeader().FromReadOnly()

@@ -1,5 +1,6 @@
-// Package attempt lets the caller of an upstream observe and end a request's wait for a new connection. Requests that find an
-// open connection need no timer for that.
+// Package attempt has what the HTTP/1.1 and HTTP/2 clients share about one attempt to send a request to a backend: the
+// caller can observe and end the wait for a new connection, and a lost request is resent only while that is safe.
+// Requests that find an open connection need no timer.
 package attempt
 
 import (

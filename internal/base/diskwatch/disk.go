@@ -1,4 +1,5 @@
-// Package diskwatch notices that a node's disk fails or hangs. See docs/design/replication.md#failing-and-hanging-disks.
+// Package diskwatch writes files durably, and notices that a node's disk fails or hangs.
+// See docs/design/replication.md#failing-and-hanging-disks.
 package diskwatch
 
 import (

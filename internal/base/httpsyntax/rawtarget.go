@@ -1,4 +1,5 @@
-// Package httpsyntax makes net/http send a request target byte for byte, and escapes the bytes of targets that are not ASCII.
+// Package httpsyntax has small rules of HTTP's syntax: request targets, structured fields, ASCII bytes, and the schemes
+// that authenticate a connection.
 package httpsyntax
 
 import (

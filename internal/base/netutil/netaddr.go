@@ -1,4 +1,4 @@
-// Package netutil tells whether an address is one of this host.
+// Package netutil answers questions about network addresses and about the errors of connections.
 package netutil
 
 import (

@@ -1,4 +1,4 @@
-// Package sleep waits for a time or a condition, and ends early when a context is done.
+// Package sleep waits for a time, a condition or a turn, and ends early when a context is done.
 package sleep
 
 import (

@@ -1,5 +1,6 @@
-// Package userinput reads files and streams up to a limit, so that a huge or endless input causes an error before it fills the
-// memory. docs/concepts/configuration.md lists the limits.
+// Package userinput reads what users provide. It reads files and streams up to a limit, so that a huge or endless input
+// causes an error before it fills the memory, and it cleans secrets and explains mistyped durations.
+// docs/concepts/configuration.md lists the limits.
 package userinput
 
 import (
