@@ -111,8 +111,8 @@ type Exchange struct {
 	// DryRun is set if the request is only being explained, see Steps.Explain.
 	DryRun *DryRun
 
-	// Leash lets the gateway end the exchange early. It is nil if the front doesn't support that.
-	Leash Leash
+	// Canceler lets the gateway end the exchange early. It is nil if the front doesn't support that.
+	Canceler Canceler
 
 	// OnAttempt is called when an attempt at a destination begins, or is nil.
 	OnAttempt func(x *Exchange)

@@ -294,7 +294,7 @@ func (t *requestState) fillExchange() {
 	x, h, c := &t.x, &t.head, t.c
 	life := c.exchangeCtx.Load()
 	x.Reset(life)
-	x.Leash = life
+	x.Canceler = life
 	life.exchange.Store(x)
 	x.Started = time.Now()
 	r := &x.Request

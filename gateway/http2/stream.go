@@ -95,7 +95,7 @@ func (s *stream) prepare() {
 	c, x := s.c, &s.x
 	c.s.pacer.started()
 	s.sendWindow = c.streamWindow
-	x.Leash, x.Started = s.ctx, time.Now()
+	x.Canceler, x.Started = s.ctx, time.Now()
 	if s.head.refusal != nil {
 		x.Reset(s.ctx)
 		if x.Started = time.Now(); s.head.grpc { // its client only understands a gRPC status

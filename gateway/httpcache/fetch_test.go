@@ -111,18 +111,18 @@ func TestFetchEndsWithItsLastClient(t *testing.T) {
 	})
 }
 
-type fakeLeash struct{ owner any }
+type fakeCanceler struct{ owner any }
 
-func (l *fakeLeash) Hold(owner any, _ netip.Addr) { l.owner = owner }
-func (*fakeLeash) Recalled() bool                 { return true }
+func (l *fakeCanceler) Hold(owner any, _ netip.Addr) { l.owner = owner }
+func (*fakeCanceler) Recalled() bool                 { return true }
 
 func TestGatewayCanRecallAWaitingRequest(t *testing.T) {
 	withSite(t, "", spec.Cache{}, func(s *site) {
-		v, leash := s.request(""), new(fakeLeash)
-		v.Leash = leash
+		v, canceler := s.request(""), new(fakeCanceler)
+		v.Canceler = canceler
 		v.start().leave()
 		<-v.served
-		s.equal("owner", leash.owner, s.cluster)
+		s.equal("owner", canceler.owner, s.cluster)
 		s.equal("reason", v.Reason, "")
 	})
 }

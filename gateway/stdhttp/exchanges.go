@@ -10,12 +10,12 @@ import (
 )
 
 // Exchanges holds the exchanges in progress of a Front. The zero value is ready to use. It must not be copied.
-type Exchanges struct{ shards percpu.Shards[leashes] }
+type Exchanges struct{ shards percpu.Shards[cancelers] }
 
-type leashes struct {
+type cancelers struct {
 	// mu guards all.
 	mu  sync.Mutex
-	all map[*leash]struct{}
+	all map[*canceler]struct{}
 }
 
 // Recall ends the exchanges for which match returns true, and returns their number. If a response has not begun,
@@ -49,16 +49,16 @@ func (e *Exchanges) InProgress() (n int) {
 }
 
 // begin adds an exchange until end is called. Its context ends with parent, or by Recall.
-func (e *Exchanges) begin(parent context.Context) (ctx context.Context, l exchange.Leash, end func()) {
+func (e *Exchanges) begin(parent context.Context) (ctx context.Context, l exchange.Canceler, end func()) {
 	if e == nil {
 		return parent, nil, func() {}
 	}
 	ctx, cancel := context.WithCancel(parent)
-	own, s := &leash{cancel: cancel}, e.shards.Local()
+	own, s := &canceler{cancel: cancel}, e.shards.Local()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.all == nil {
-		s.all = map[*leash]struct{}{}
+		s.all = map[*canceler]struct{}{}
 	}
 	s.all[own] = struct{}{}
 	return ctx, own, func() {
@@ -69,7 +69,7 @@ func (e *Exchanges) begin(parent context.Context) (ctx context.Context, l exchan
 	}
 }
 
-type leash struct {
+type canceler struct {
 	cancel context.CancelFunc
 
 	// mu guards the fields below.
@@ -79,21 +79,21 @@ type leash struct {
 	recalled bool
 }
 
-// Hold implements exchange.Leash.
-func (l *leash) Hold(by any, client netip.Addr) {
+// Hold implements exchange.Canceler.
+func (l *canceler) Hold(by any, client netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.by, l.client = by, client
 }
 
-// Recalled implements exchange.Leash.
-func (l *leash) Recalled() bool {
+// Recalled implements exchange.Canceler.
+func (l *canceler) Recalled() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.recalled
 }
 
-func (l *leash) recall(match func(by any, client netip.Addr) bool) bool {
+func (l *canceler) recall(match func(by any, client netip.Addr) bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.by == nil || l.recalled || !match(l.by, l.client) {

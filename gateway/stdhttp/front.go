@@ -45,10 +45,10 @@ func (f Front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		detach = context.AfterFunc(r.Context(), cancel)
 		defer detach()
 	}
-	ctx, leash, end := f.Exchanges.begin(parent)
+	ctx, canceler, end := f.Exchanges.begin(parent)
 	defer end()
 	x.Reset(ctx)
-	x.Leash = leash
+	x.Canceler = canceler
 	x.Started = time.Now()
 	fillRequest(x, r)
 	body, _ := x.Request.Body.(*requestBody) // steps may replace x.Request.Body

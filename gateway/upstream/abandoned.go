@@ -11,7 +11,7 @@ import (
 
 // roundTripToEnd is like to.RoundTrip, but a client that leaves ends the attempt only once the response has begun.
 func (c *Cluster) roundTripToEnd(to transport, x *exchange.Exchange, b bounds) error {
-	client, leash := x.Context(), x.Leash
+	client, canceler := x.Context(), x.Canceler
 	if client.Err() != nil {
 		return &exchange.AttemptError{Phase: x.Ended(), Destination: x.Destination, Err: client.Err()}
 	}
@@ -19,7 +19,7 @@ func (c *Cluster) roundTripToEnd(to transport, x *exchange.Exchange, b bounds) e
 	returned := make(chan struct{})
 	context.AfterFunc(client, func() { // at the latest when the exchange has finished
 		defer cancel()
-		if leash != nil && leash.Recalled() {
+		if canceler != nil && canceler.Recalled() {
 			return
 		}
 		select {

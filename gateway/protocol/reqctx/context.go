@@ -11,7 +11,7 @@ import (
 
 // Context is a context.Context that can be reused for several requests, one after another. The standard library's
 // contexts would need allocations for each request, even if nothing uses the context. Context also implements
-// exchange.Leash.
+// exchange.Canceler.
 //
 // If Done or Err was called, the context is not reused for the next request. The caller may have kept the context,
 // which must then stay canceled. A call of AfterFunc doesn't prevent reuse, because its function is called only once.
@@ -154,7 +154,7 @@ func (l *Context) Renew() (again bool) {
 	return true
 }
 
-// Hold implements exchange.Leash.
+// Hold implements exchange.Canceler.
 func (l *Context) Hold(by any, client netip.Addr) {
 	l.mu.Lock()
 	l.by, l.client = by, client
@@ -168,7 +168,7 @@ func (l *Context) HasOwner() bool {
 	return l.by != nil
 }
 
-// Recalled implements exchange.Leash.
+// Recalled implements exchange.Canceler.
 func (l *Context) Recalled() bool { return l.recalled.Load() }
 
 // Recall marks the request as recalled if match returns true for the arguments of Hold. This means that the
