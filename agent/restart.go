@@ -39,7 +39,7 @@ func (a *Agent) whyBusy() string {
 	if a.gateway == nil {
 		return ""
 	}
-	if n := a.gateway.ForRestart().Waiting(a.proxy.Recall); n > 0 {
+	if n := a.gateway.ForRestart().Waiting(a.proxy.Abort); n > 0 {
 		return fmt.Sprintf("requests are held or queued (%d now), and the old process wouldn't learn of new destinations; try again after the maintenance or the peak", n)
 	}
 	return ""

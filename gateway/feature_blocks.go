@@ -63,9 +63,9 @@ func (t *Table) explainBlock(e *Explanation, r *exchange.Request) bool {
 	return true
 }
 
-// RecalledByBlock is for exchange.Exchange.RecalledByBlock. Every exchange of a route has this hook.
-func (r *routeMetrics) RecalledByBlock(x *exchange.Exchange) bool {
-	return r.metrics.blocks.RecalledSince(x.Request.Client, x.Started)
+// AbortedByBlock is for exchange.Exchange.AbortedByBlock. Every exchange of a route has this hook.
+func (r *routeMetrics) AbortedByBlock(x *exchange.Exchange) bool {
+	return r.metrics.blocks.AbortedSince(x.Request.Client, x.Started)
 }
 
 // TrustedProxies returns the ranges that any listener lists for forwarding headers or the PROXY protocol. If t is nil, only

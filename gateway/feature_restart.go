@@ -55,8 +55,8 @@ func (r forRestart) Memory() restart.Memory {
 	return m
 }
 
-func (forRestart) Waiting(recall restart.Recall) (n int) {
-	recall(func(by any, _ netip.Addr) bool {
+func (forRestart) Waiting(abort restart.Abort) (n int) {
+	abort(func(by any, _ netip.Addr) bool {
 		if upstream.IsWaiting(by) {
 			n++
 		}
@@ -65,7 +65,7 @@ func (forRestart) Waiting(recall restart.Recall) (n int) {
 	return n
 }
 
-func (r forRestart) Obey(o restart.Orders, recall restart.Recall) restart.Report {
+func (r forRestart) Obey(o restart.Orders, abort restart.Abort) restart.Report {
 	g := r.g
 	if o.Blocks != nil {
 		g.blocks.Import(o.Blocks)
@@ -73,7 +73,7 @@ func (r forRestart) Obey(o restart.Orders, recall restart.Recall) restart.Report
 	if g.maintenance.Import(o.Maintenance) {
 		g.upstreams.Queues.Changed()
 	}
-	report := countExchanges(recall)
+	report := countExchanges(abort)
 	for _, window := range o.Maintenance { // this count also has mirrored copies and cache refreshes
 		report.Clusters[window.Cluster] = g.upstreams.InFlight(window.Cluster)
 	}
@@ -100,9 +100,9 @@ func (r forRestart) drain(instance kv.Key) int64 {
 	return r.g.inUse(instance, d)
 }
 
-func countExchanges(recall restart.Recall) restart.Report {
+func countExchanges(abort restart.Abort) restart.Report {
 	report := restart.Report{Clusters: map[string]int64{}, Instances: map[string]int64{}}
-	recall(func(by any, _ netip.Addr) bool {
+	abort(func(by any, _ netip.Addr) bool {
 		cluster, isStream := upstream.ClusterOf(by)
 		if isStream {
 			report.Streams++

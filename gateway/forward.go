@@ -80,12 +80,12 @@ func (r *route) forwarded(x *exchange.Exchange, c *upstream.Cluster, m *maintena
 	switch {
 	case !pressure.AdmitResponse(x):
 		failure.NoMemory(x)
-	case x.Response.Status != 0 || !x.Recalled():
+	case x.Response.Status != 0 || !x.Aborted():
 		r.noteStream(x, c)
-	case x.RecalledByBlock():
+	case x.AbortedByBlock():
 		refuseBlocked(x)
 	default: // a maintenance ended the request, and the client still waits
-		m.AnswerRecalled(x, c.ID)
+		m.AnswerAborted(x, c.ID)
 	}
 }
 

@@ -129,15 +129,15 @@ func TestMaintenanceReadsAddresses(t *testing.T) {
 	})
 }
 
-// recaller is a Recaller without exchanges. It only calls a function.
-type recaller func()
+// aborter is a Aborter without exchanges. It only calls a function.
+type aborter func()
 
-func (r recaller) Recall(func(any, netip.Addr) bool) int { r(); return 0 }
+func (r aborter) Abort(func(any, netip.Addr) bool) int { r(); return 0 }
 
-func endOverdue(t *testing.T, g *gateway.Gateway, recalled func()) (stop func()) {
+func endOverdue(t *testing.T, g *gateway.Gateway, aborted func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- g.EndOverdue(ctx, recaller(recalled)) }()
+	go func() { ended <- g.EndOverdue(ctx, aborter(aborted)) }()
 	return func() {
 		cancel()
 		if err := <-ended; err != nil {

@@ -18,7 +18,7 @@ import (
 
 // metrics are those of tables and routes. The metrics of a route exist while a table contains it.
 type metrics struct {
-	blocks *block.List // tells why an exchange was recalled
+	blocks *block.List // tells why an exchange was aborted
 	hosts  outage.Hosts
 	former outage.Former
 	table  atomic.Pointer[Table] // the live one
@@ -128,9 +128,9 @@ func (m *metrics) of(r *route) *routeMetrics {
 
 // Finished counts an exchange.
 func (r *routeMetrics) Finished(x *exchange.Exchange, err error) {
-	if x.Reason == "" && x.Recalled() && !x.Unsubscribed() { // the log is written later, and would report that the client left
+	if x.Reason == "" && x.Aborted() && !x.Unsubscribed() { // the log is written later, and would report that the client left
 		x.Reason = errcode.Maintenance.Name
-		if x.RecalledByBlock() {
+		if x.AbortedByBlock() {
 			x.Reason = errcode.ClientBlocked.Name
 		}
 	}

@@ -15,7 +15,7 @@ import (
 // heldExchanges is a front that has only the owners of its exchanges.
 type heldExchanges struct{ owners []any }
 
-func (h *heldExchanges) Recall(match func(by any, client netip.Addr) bool) int {
+func (h *heldExchanges) Abort(match func(by any, client netip.Addr) bool) int {
 	before := len(h.owners)
 	h.owners = slices.DeleteFunc(h.owners, func(by any) bool { return match(by, netip.Addr{}) })
 	return before - len(h.owners)

@@ -22,7 +22,7 @@ type fronts struct {
 
 type stopper interface {
 	Shutdown(ctx context.Context) error
-	gateway.Recaller
+	gateway.Aborter
 }
 
 type front interface {
@@ -50,9 +50,9 @@ func (f fronts) all() []front {
 	return all
 }
 
-func (f fronts) Recall(match func(by any, client netip.Addr) bool) (n int) {
+func (f fronts) Abort(match func(by any, client netip.Addr) bool) (n int) {
 	for _, server := range f.all() {
-		n += server.Recall(match)
+		n += server.Abort(match)
 	}
 	return n
 }

@@ -38,10 +38,10 @@ func (s *Named) Unforwarded() (n int) {
 	return n
 }
 
-// Recall ends matching exchanges, and returns their number.
-func (s *Named) Recall(match func(by any, client netip.Addr) bool) (n int) {
+// Abort ends matching exchanges, and returns their number.
+func (s *Named) Abort(match func(by any, client netip.Addr) bool) (n int) {
 	for _, server := range s.all() {
-		n += server.Recall(match)
+		n += server.Abort(match)
 	}
 	return n
 }

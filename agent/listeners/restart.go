@@ -61,14 +61,14 @@ func (s *Servers) Pause(ctx context.Context) *Paused {
 }
 
 // StandIn serves new connections until Finish, and returns the server that does so.
-func (p *Paused) StandIn() gateway.Recaller {
+func (p *Paused) StandIn() gateway.Aborter {
 	p.servers.serveStandIn(p.standIn, p.kept, &p.running)
 	return p.standIn
 }
 
-// Recall implements gateway.Recaller.
-func (p *Paused) Recall(match func(by any, client netip.Addr) bool) int {
-	return p.main.Recall(match) + p.standIn.Recall(match)
+// Abort implements gateway.Aborter.
+func (p *Paused) Abort(match func(by any, client netip.Addr) bool) int {
+	return p.main.Abort(match) + p.standIn.Abort(match)
 }
 
 // Connections counts the connections of clients.

@@ -5,7 +5,7 @@
 //	restart  GiveNotice, Sockets, StopHTTP3, Pause, StandIn if no other process serves, Finish
 //	drain    GiveNotice, Delay while a floating address moves, Dismiss, and WithdrawNotice at its end
 //
-// One goroutine takes the steps of a list, and each stops waiting when its context is done. Any goroutine may count and recall.
+// One goroutine takes the steps of a list, and each stops waiting when its context is done. Any goroutine may count and abort.
 package listeners
 
 import (
@@ -83,8 +83,8 @@ func (s *Servers) Connections() int {
 // Ping returns unless the server of the default TCP listeners hangs.
 func (s *Servers) Ping() { s.main.tcp.Connections() }
 
-// Recall implements gateway.Recaller.
-func (s *Servers) Recall(match func(by any, client netip.Addr) bool) int { return s.main.Recall(match) }
+// Abort implements gateway.Aborter.
+func (s *Servers) Abort(match func(by any, client netip.Addr) bool) int { return s.main.Abort(match) }
 
 // MinNotice is the least time for which responses announce the end of their connections, before idle ones are closed.
 const MinNotice = 1500 * time.Millisecond

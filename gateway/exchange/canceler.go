@@ -9,8 +9,8 @@ type Canceler interface {
 	// both to select the exchanges to end. The registration ends with the exchange. A later call replaces an
 	// earlier one.
 	Hold(owner any, client netip.Addr)
-	// Recalled reports whether the gateway has ended the exchange.
-	Recalled() bool
+	// Aborted reports whether the gateway has ended the exchange.
+	Aborted() bool
 }
 
 // Hold registers the exchange with an owner, so that the gateway can end it early. If owner is a pointer, this
@@ -21,15 +21,15 @@ func (x *Exchange) Hold(owner any) {
 	}
 }
 
-// Recalled reports whether the gateway has ended the exchange while its client was still connected.
-func (x *Exchange) Recalled() bool { return x.Canceler != nil && x.Canceler.Recalled() }
+// Aborted reports whether the gateway has ended the exchange while its client was still connected.
+func (x *Exchange) Aborted() bool { return x.Canceler != nil && x.Canceler.Aborted() }
 
-// RecalledByBlock reports whether the gateway has ended the exchange because its client is blocked. A hook with a method
-// RecalledByBlock(*Exchange) bool decides that.
-func (x *Exchange) RecalledByBlock() bool {
+// AbortedByBlock reports whether the gateway has ended the exchange because its client is blocked. A hook with a method
+// AbortedByBlock(*Exchange) bool decides that.
+func (x *Exchange) AbortedByBlock() bool {
 	for _, hook := range x.hooks {
-		if h, ok := hook.(interface{ RecalledByBlock(*Exchange) bool }); ok {
-			return x.Recalled() && h.RecalledByBlock(x)
+		if h, ok := hook.(interface{ AbortedByBlock(*Exchange) bool }); ok {
+			return x.Aborted() && h.AbortedByBlock(x)
 		}
 	}
 	return false
@@ -37,8 +37,8 @@ func (x *Exchange) RecalledByBlock() bool {
 
 // Ended returns the phase of an attempt that failed because x.Context has ended.
 func (x *Exchange) Ended() Phase {
-	if x.Recalled() {
-		return PhaseRecalled
+	if x.Aborted() {
+		return PhaseAborted
 	}
 	return PhaseClientGone
 }

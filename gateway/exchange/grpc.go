@@ -110,9 +110,9 @@ func (x *Exchange) CutOffTrailers() Fields {
 	}
 	status, message := "14", cmp.Or(x.Reason, ResponseBroken)+": The response was cut off."
 	switch reset, _ := errors.AsType[*ResetError](x.BodyErr); {
-	case x.RecalledByBlock():
+	case x.AbortedByBlock():
 		status, message = "7", "client_blocked: Clients with this address are blocked."
-	case x.Recalled():
+	case x.Aborted():
 		message = "maintenance: The service is under maintenance."
 	case x.PastDeadline():
 		status, message = "4", DeadlineExceeded+": The call's deadline has passed."

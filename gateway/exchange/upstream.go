@@ -31,8 +31,8 @@ const (
 	PhaseRequestBody
 	// PhaseClientGone: the client left during the attempt.
 	PhaseClientGone
-	// PhaseRecalled: the gateway ended the exchange while its client was still connected.
-	PhaseRecalled
+	// PhaseAborted: the gateway ended the exchange while its client was still connected.
+	PhaseAborted
 
 	// Phases is the number of phases.
 	Phases = iota

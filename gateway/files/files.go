@@ -115,7 +115,7 @@ func (f *Files) Serve(x *exchange.Exchange) {
 		return
 	}
 	defer f.gate.Leave()
-	if found, ok := f.recall(x, target); ok {
+	if found, ok := f.abort(x, target); ok {
 		f.respond(x, found)
 		return
 	}

@@ -129,7 +129,7 @@ func newContent(size int64) []byte {
 }
 
 // recall returns the content for a request, if its lookup is remembered and still valid.
-func (f *Files) recall(x *exchange.Exchange, target []byte) (found content, ok bool) {
+func (f *Files) abort(x *exchange.Exchange, target []byte) (found content, ok bool) {
 	name, slash, ok := f.name(target)
 	if !ok || f.single || (slash && (f.index == "" || lacksSlash(x, target))) {
 		return found, false

@@ -68,7 +68,7 @@ func described(x *exchange.Exchange) string {
 }
 
 func (s site) isRemembered(target string) bool {
-	found, ok := s.recall(request(target, time.Hour), []byte(target))
+	found, ok := s.abort(request(target, time.Hour), []byte(target))
 	if ok {
 		found.file.Close()
 	}
@@ -167,7 +167,7 @@ func TestBusyDirectory(t *testing.T) {
 		s.Serve(x)
 		x.Response.Body.Close()
 		s.shell(change)
-		if _, got := s.recall(x, x.Request.Target); got != want {
+		if _, got := s.abort(x, x.Request.Target); got != want {
 			t.Errorf("after %q, the lookup is valid: %v, want %v", change, got, want)
 		}
 	}
@@ -178,7 +178,7 @@ func TestContentsHaveALimit(t *testing.T) {
 	held := newContent(2 * capacity)
 	s.compareAll()
 	x := request("/js/a.js", time.Hour)
-	found, ok := s.recall(x, x.Request.Target)
+	found, ok := s.abort(x, x.Request.Target)
 	if !ok || found.file.data != nil {
 		t.Fatalf("remembered: %v, with the file %+v, want it without content", ok, found.file)
 	}

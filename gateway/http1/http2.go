@@ -16,8 +16,8 @@ type HTTP2 interface {
 	// CloseIdle closes some of the connections without requests. It begins with the connections that have been idle
 	// longest. It returns the number of closed connections.
 	CloseIdle() (closed int)
-	// Recall is like Server.Recall.
-	Recall(match func(by any, client netip.Addr) bool) (recalled int)
+	// Abort is like Server.Abort.
+	Abort(match func(by any, client netip.Addr) bool) (aborted int)
 	// Shutdown tells the clients to send no more requests, and waits until all connections have ended, or until ctx
 	// ends. Connections that arrive later are shut down, too.
 	Shutdown(ctx context.Context) error

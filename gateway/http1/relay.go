@@ -57,7 +57,7 @@ func (t *requestState) finishTunnel(err error) {
 	t.c.renewContext()
 }
 
-// openRelay sends the 101 response. It stores r in the connection first, because Shutdown or Recall may be called as
+// openRelay sends the 101 response. It stores r in the connection first, because Shutdown or Abort may be called as
 // soon as the client has the response. They need r to send a close frame.
 func (t *requestState) openRelay(r *relay) error {
 	out := pages.Get().(*page)

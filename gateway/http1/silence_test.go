@@ -54,7 +54,7 @@ func TestClientThatAcknowledgesNothingIsDisconnected(t *testing.T) {
 }
 
 // A subscriber that doesn't read never gets its end. That is no failure of a stop, unless a request remains too.
-func TestShutdownIgnoresStuckRecalledExchanges(t *testing.T) {
+func TestShutdownIgnoresStuckAbortedExchanges(t *testing.T) {
 	for _, withRequest := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			s := &http1.Server{Handler: exchange.HandlerFunc(func(x *exchange.Exchange) {
@@ -68,7 +68,7 @@ func TestShutdownIgnoresStuckRecalledExchanges(t *testing.T) {
 			}
 			synctest.Wait()
 			s.CloseAfterResponses()
-			s.Recall(func(by any, _ netip.Addr) bool { return by == "GET" })
+			s.Abort(func(by any, _ netip.Addr) bool { return by == "GET" })
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			if err := s.Shutdown(ctx); (err != nil) != withRequest {

@@ -282,8 +282,8 @@ func (a *upstreamAttempt) failure(err error) (exchange.Phase, error) {
 	case timedOut && a.connected:
 		return exchange.PhaseTimeout, err
 	case !timedOut && (err == errGone || a.x.Context().Err() != nil):
-		if phase := a.x.Ended(); phase == exchange.PhaseRecalled {
-			return phase, errRecalled
+		if phase := a.x.Ended(); phase == exchange.PhaseAborted {
+			return phase, errAborted
 		}
 		return exchange.PhaseClientGone, errGone
 	case !a.connected:

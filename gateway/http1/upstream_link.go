@@ -23,10 +23,10 @@ const (
 	linkBroken     int64 = -3 // the request can't be sent completely
 )
 
-// errGone means that the client left. errRecalled means that the gateway ended the exchange.
+// errGone means that the client left. errAborted means that the gateway ended the exchange.
 var (
-	errGone     = errors.New("the client left")
-	errRecalled = errors.New("the gateway ended the exchange")
+	errGone    = errors.New("the client left")
+	errAborted = errors.New("the gateway ended the exchange")
 )
 
 // link is a connection to a destination. One attempt owns it at a time. Other goroutines may only call expire,

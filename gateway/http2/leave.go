@@ -153,16 +153,16 @@ func (c *conn) closeIfIdle() bool {
 	return true
 }
 
-// recall ends the requests for which match returns true. See Server.Recall.
-func (c *conn) recall(match func(by any, client netip.Addr) bool) (recalled int) {
+// abortExchange ends the requests for which match returns true. See Server.Abort.
+func (c *conn) abortExchange(match func(by any, client netip.Addr) bool) (aborted int) {
 	c.endTunnels(func(s *stream) bool {
-		matches := s.ctx.Recall(match, !s.hasOpenTunnel())
+		matches := s.ctx.Abort(match, !s.hasOpenTunnel())
 		if matches {
-			recalled++
+			aborted++
 		}
 		return matches
 	})
-	return recalled
+	return aborted
 }
 
 // endTunnels calls match for all streams, and sends a close frame to each WebSocket for which match returns

@@ -222,14 +222,14 @@ func TestCloseIdle(t *testing.T) {
 	})
 }
 
-func TestRecall(t *testing.T) {
+func TestAbort(t *testing.T) {
 	owner := new(int)
 	s := newServer(func(x *exchange.Exchange) {
 		if string(x.Request.Target) == "/held" {
 			x.Hold(owner)
 		}
 		<-x.Context().Done()
-		if !x.Recalled() {
+		if !x.Aborted() {
 			return
 		}
 		x.Fail(exchange.Problem{Status: 503, Code: "recalled"})
@@ -238,7 +238,7 @@ func TestRecall(t *testing.T) {
 		c.request(1, true, get...)
 		c.request(3, true, with(get, ":path: /held")...)
 		synctest.Wait()
-		if n := s.Recall(func(by any, _ netip.Addr) bool { return by == owner }); n != 1 {
+		if n := s.Abort(func(by any, _ netip.Addr) bool { return by == owner }); n != 1 {
 			t.Errorf("recalled %d exchanges", n)
 		}
 		c.expect("3: 503")

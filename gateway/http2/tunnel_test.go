@@ -87,9 +87,9 @@ func TestWebSocketAtShutdown(t *testing.T) {
 	})
 }
 
-// If the client of a recalled WebSocket doesn't reply to the close frame, the server resets the stream after a
+// If the client of an aborted WebSocket doesn't reply to the close frame, the server resets the stream after a
 // second.
-func TestRecallWebSocket(t *testing.T) {
+func TestAbortWebSocket(t *testing.T) {
 	owner := new(int)
 	s, far := tunnels(t)
 	open := s.Handler
@@ -102,7 +102,7 @@ func TestRecallWebSocket(t *testing.T) {
 		c.expect("1: 200")
 		defer (*far).Close()
 		synctest.Wait()
-		go s.Recall(func(any, netip.Addr) bool { return true })
+		go s.Abort(func(any, netip.Addr) bool { return true })
 		c.expect(`1: "\x88\x02\x03\xe9" end`)
 		if after := elapsed(func() { c.expect("1: NO_ERROR") }); after != time.Second {
 			t.Error("reset after", after)
@@ -121,9 +121,9 @@ func (c closeHook) Close() error {
 	return c.ReadWriteCloser.Close()
 }
 
-// A client may disconnect while Recall closes its WebSockets one after another. Recall must not use the remaining
+// A client may disconnect while Abort closes its WebSockets one after another. Abort must not use the remaining
 // streams, because they are back in the pool.
-func TestClientLeavesDuringRecall(t *testing.T) {
+func TestClientLeavesDuringAbort(t *testing.T) {
 	s, _ := tunnels(t)
 	open := s.Handler
 	var paused atomic.Bool
@@ -141,17 +141,17 @@ func TestClientLeavesDuringRecall(t *testing.T) {
 		c.expect("1: 200")
 		c.request(3, false, webSocket...)
 		c.expect("3: 200")
-		recalled := make(chan int)
-		go func() { recalled <- s.Recall(func(any, netip.Addr) bool { return true }) }()
+		aborted := make(chan int)
+		go func() { aborted <- s.Abort(func(any, netip.Addr) bool { return true }) }()
 		synctest.Wait()
 		c.conn.Close()
-		if n := <-recalled; n != 2 {
+		if n := <-aborted; n != 2 {
 			t.Errorf("Recall ended %d exchanges; want 2", n)
 		}
 	})
 }
 
-func TestRecallDoesNotWaitForClient(t *testing.T) {
+func TestAbortDoesNotWaitForClient(t *testing.T) {
 	s, _ := tunnels(t)
 	open := s.Handler
 	s.Handler = exchange.HandlerFunc(func(x *exchange.Exchange) {
@@ -162,7 +162,7 @@ func TestRecallDoesNotWaitForClient(t *testing.T) {
 		c.request(1, false, webSocket...)
 		c.expect("1: 200")
 		synctest.Wait()
-		if took := elapsed(func() { s.Recall(func(any, netip.Addr) bool { return true }) }); took != 0 {
+		if took := elapsed(func() { s.Abort(func(any, netip.Addr) bool { return true }) }); took != 0 {
 			t.Errorf("Recall waited %v for a client that does not read", took)
 		}
 		c.expect(`1: "\x88\x02\x03\xe9" end`)

@@ -173,9 +173,9 @@ func (s *Server) serve(accepted *quic.Conn) {
 	_ = accepted.CloseWithError(quic.ApplicationErrorCode(http3.ErrCodeNoError), "") // only has an effect if ServeQUICConn was not called; the client can then send its requests again
 }
 
-// Recall ends exchanges. See http1.Server.Recall.
-func (s *Server) Recall(match func(by any, client netip.Addr) bool) (recalled int) {
-	return s.exchanges.Recall(match)
+// Abort ends exchanges. See http1.Server.Abort.
+func (s *Server) Abort(match func(by any, client netip.Addr) bool) (aborted int) {
+	return s.exchanges.Abort(match)
 }
 
 // Shutdown stops accepting connections, and tells the clients to send no more requests. It waits until the requests in

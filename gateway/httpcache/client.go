@@ -147,7 +147,7 @@ func (c *client) abandon() {
 	switch {
 	case x.Context().Err() == nil:
 		failure.Unavailable(x, errcode.QueueFull, "Too many requests wait at the gateway.")
-	case !x.Recalled():
+	case !x.Aborted():
 		x.Reason = errcode.ClientGone.Name
 	}
 	x.SetCacheResult(exchange.CacheMiss)

@@ -114,9 +114,9 @@ func TestFetchEndsWithItsLastClient(t *testing.T) {
 type fakeCanceler struct{ owner any }
 
 func (l *fakeCanceler) Hold(owner any, _ netip.Addr) { l.owner = owner }
-func (*fakeCanceler) Recalled() bool                 { return true }
+func (*fakeCanceler) Aborted() bool                  { return true }
 
-func TestGatewayCanRecallAWaitingRequest(t *testing.T) {
+func TestGatewayCanAbortAWaitingRequest(t *testing.T) {
 	withSite(t, "", spec.Cache{}, func(s *site) {
 		v, canceler := s.request(""), new(fakeCanceler)
 		v.Canceler = canceler

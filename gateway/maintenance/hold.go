@@ -88,7 +88,7 @@ func (m *State) TurnAway(x *exchange.Exchange, cluster string) {
 	if w := m.holding(x, cluster); w != nil {
 		w.refuse(x, m.now())
 	} else { // it has just ended
-		m.AnswerRecalled(x, cluster)
+		m.AnswerAborted(x, cluster)
 	}
 }
 

@@ -8,9 +8,9 @@ import (
 	"grapevine/gateway/exchange"
 )
 
-// RecallEvery is the interval at which exchanges in flight are checked after the grace period. Requests that
+// AbortEvery is the interval at which exchanges in flight are checked after the grace period. Requests that
 // began with the previous table may appear late.
-const RecallEvery = time.Second
+const AbortEvery = time.Second
 
 // overdue returns the windows that end exchanges now, and when the next grace period ends (zero: none).
 func (ws *Windows) overdue(now time.Time) (overdue []*window, next time.Time) {
@@ -37,8 +37,8 @@ type round struct {
 	drained   map[*window]int // the number of WebSockets and event streams that each window has ended
 }
 
-// recalls reports whether one of the windows ends a client's exchange, whose owner is by.
-func (r *round) recalls(by any, client netip.Addr) bool {
+// aborts reports whether one of the windows ends a client's exchange, whose owner is by.
+func (r *round) aborts(by any, client netip.Addr) bool {
 	cluster, isStream := r.clusterOf(by)
 	if cluster == "" {
 		return false
@@ -96,19 +96,19 @@ func waitFor(ctx context.Context, changed <-chan struct{}, moment time.Time) boo
 type ClusterOf func(by any) (cluster string, stream bool)
 
 // EndOverdue ends the exchanges that are in flight after the grace period, and with endStreams the subscriptions before
-// that, until ctx is done. recall ends the exchanges that match.
-func (m *State) EndOverdue(ctx context.Context, recall func(match func(by any, client netip.Addr) bool), clusterOf ClusterOf) {
+// that, until ctx is done. abort ends the exchanges that match.
+func (m *State) EndOverdue(ctx context.Context, abort func(match func(by any, client netip.Addr) bool), clusterOf ClusterOf) {
 	var looked time.Time
 	for {
 		changed, now := m.changed.Next(), time.Now()
 		overdue, next := m.windows.Load().overdue(now)
-		if len(overdue) > 0 && !now.Before(looked.Add(RecallEvery)) {
+		if len(overdue) > 0 && !now.Before(looked.Add(AbortEvery)) {
 			r := round{now: now, overdue: overdue, clusterOf: clusterOf, drained: map[*window]int{}}
-			recall(r.recalls)
+			abort(r.aborts)
 			looked = now
 		}
 		if len(overdue) > 0 {
-			next = earlier(next, looked.Add(RecallEvery))
+			next = earlier(next, looked.Add(AbortEvery))
 		}
 		if !waitFor(ctx, changed, next) {
 			return

@@ -19,7 +19,7 @@ func TestEndStreamsEndsOnlySubscriptionsBeforeTheGracePeriod(t *testing.T) {
 		m.windows.Store(&Windows{now: time.Now, list: []*window{w}})
 		open := []any{"request", "answer to a POST", new(exchange.Subscription), new(exchange.Subscription), new(exchange.Subscription)}
 		ended := make(chan time.Duration, len(open))
-		recall := func(match func(any, netip.Addr) bool) {
+		abort := func(match func(any, netip.Addr) bool) {
 			open = slices.DeleteFunc(open, func(by any) bool {
 				matches := match(by, netip.Addr{})
 				if matches {
@@ -28,7 +28,7 @@ func TestEndStreamsEndsOnlySubscriptionsBeforeTheGracePeriod(t *testing.T) {
 				return matches
 			})
 		}
-		go m.EndOverdue(t.Context(), recall, func(by any) (string, bool) { return "shop", by != "request" })
+		go m.EndOverdue(t.Context(), abort, func(by any) (string, bool) { return "shop", by != "request" })
 		for i, want := range []time.Duration{0, 0, time.Second, DefaultGrace, DefaultGrace} {
 			if got := <-ended; got != want {
 				t.Errorf("end %d came after %s, want %s", i, got, want)

@@ -53,8 +53,8 @@ func typeOf(body string) string {
 	return "text/plain; charset=utf-8"
 }
 
-// AnswerRecalled responds to a request that had no response when the grace period of a maintenance ended.
-func (m *State) AnswerRecalled(x *exchange.Exchange, cluster string) {
+// AnswerAborted responds to a request that had no response when the grace period of a maintenance ended.
+func (m *State) AnswerAborted(x *exchange.Exchange, cluster string) {
 	now, ws := m.now(), m.windows.Load()
 	if w := cmp.Or(ws.refusing(cluster, x.Request.Client, now), ws.refusing("", x.Request.Client, now)); w != nil {
 		w.answer(x, now)

@@ -23,20 +23,20 @@ const (
 	killAfter = 10 * time.Second
 )
 
-// Gateway is what a restart needs of a gateway. recall is the method Recall of its servers.
+// Gateway is what a restart needs of a gateway. abort is the method Abort of its servers.
 type Gateway interface {
 	// These are for the successor.
 	Maintenance() []Window
 	Blocks() (ends map[netip.Prefix]time.Time, changed <-chan struct{})
 
 	// These are for the old process. Obey may only be called once the gateway builds no more tables.
-	Waiting(recall Recall) int
+	Waiting(abort Abort) int
 	Memory() Memory
-	Obey(o Orders, recall Recall) Report
+	Obey(o Orders, abort Abort) Report
 }
 
-// Recall visits the exchanges of a server, see http1.Server.
-type Recall func(match func(by any, client netip.Addr) bool) int
+// Abort visits the exchanges of a server, see http1.Server.
+type Abort func(match func(by any, client netip.Addr) bool) int
 
 // Predecessor is the process that has started this one. A nil Predecessor is valid, and has no exchanges.
 type Predecessor struct {

@@ -18,28 +18,28 @@ type cancelers struct {
 	all map[*canceler]struct{}
 }
 
-// Recall ends the exchanges for which match returns true, and returns their number. If a response has not begun,
+// Abort ends the exchanges for which match returns true, and returns their number. If a response has not begun,
 // the handler can still respond with an error. A response that has begun is cut off. by and client are the
 // arguments of Exchange.Hold; exchanges without Hold are not ended. match must be fast.
-func (e *Exchanges) Recall(match func(by any, client netip.Addr) bool) (recalled int) {
+func (e *Exchanges) Abort(match func(by any, client netip.Addr) bool) (aborted int) {
 	for s := range e.shards.All {
 		s.mu.Lock()
 		for l := range s.all {
-			if l.recall(match) {
-				recalled++
+			if l.abort(match) {
+				aborted++
 			}
 		}
 		s.mu.Unlock()
 	}
-	return recalled
+	return aborted
 }
 
-// InProgress returns the number of exchanges that have neither ended nor been recalled.
+// InProgress returns the number of exchanges that have neither ended nor been aborted.
 func (e *Exchanges) InProgress() (n int) {
 	for s := range e.shards.All {
 		s.mu.Lock()
 		for l := range s.all {
-			if !l.Recalled() {
+			if !l.Aborted() {
 				n++
 			}
 		}
@@ -48,7 +48,7 @@ func (e *Exchanges) InProgress() (n int) {
 	return n
 }
 
-// begin adds an exchange until end is called. Its context ends with parent, or by Recall.
+// begin adds an exchange until end is called. Its context ends with parent, or by Abort.
 func (e *Exchanges) begin(parent context.Context) (ctx context.Context, l exchange.Canceler, end func()) {
 	if e == nil {
 		return parent, nil, func() {}
@@ -73,10 +73,10 @@ type canceler struct {
 	cancel context.CancelFunc
 
 	// mu guards the fields below.
-	mu       sync.Mutex
-	by       any // nil if Hold was not called
-	client   netip.Addr
-	recalled bool
+	mu      sync.Mutex
+	by      any // nil if Hold was not called
+	client  netip.Addr
+	aborted bool
 }
 
 // Hold implements exchange.Canceler.
@@ -86,20 +86,20 @@ func (l *canceler) Hold(by any, client netip.Addr) {
 	l.by, l.client = by, client
 }
 
-// Recalled implements exchange.Canceler.
-func (l *canceler) Recalled() bool {
+// Aborted implements exchange.Canceler.
+func (l *canceler) Aborted() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.recalled
+	return l.aborted
 }
 
-func (l *canceler) recall(match func(by any, client netip.Addr) bool) bool {
+func (l *canceler) abort(match func(by any, client netip.Addr) bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.by == nil || l.recalled || !match(l.by, l.client) {
+	if l.by == nil || l.aborted || !match(l.by, l.client) {
 		return false
 	}
-	l.recalled = true
+	l.aborted = true
 	l.cancel()
 	return true
 }

@@ -19,7 +19,7 @@ func (c *Cluster) roundTripToEnd(to transport, x *exchange.Exchange, b bounds) e
 	returned := make(chan struct{})
 	context.AfterFunc(client, func() { // at the latest when the exchange has finished
 		defer cancel()
-		if canceler != nil && canceler.Recalled() {
+		if canceler != nil && canceler.Aborted() {
 			return
 		}
 		select {

@@ -31,7 +31,7 @@ func (w *Policy) setDeadline(left time.Duration) {
 
 // atDeadline replaces the error of an attempt with errDeadline if the client still waits, and its deadline has come.
 func atDeadline(x *exchange.Exchange, err error) error {
-	if phase := failure.PhaseOf(err); phase == exchange.PhaseClientGone || phase == exchange.PhaseRecalled || !x.PastDeadline() {
+	if phase := failure.PhaseOf(err); phase == exchange.PhaseClientGone || phase == exchange.PhaseAborted || !x.PastDeadline() {
 		return err
 	}
 	return &exchange.AttemptError{Phase: exchange.PhaseTimeout, Destination: x.Destination, Err: errDeadline}

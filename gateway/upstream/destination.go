@@ -121,7 +121,7 @@ func (d *Destination) answered(x *exchange.Exchange, err error, took time.Durati
 		d.load.Failed(took)
 	case err == nil:
 		d.load.Answered(took)
-	case failure.PhaseOf(err) == exchange.PhaseClientGone, failure.PhaseOf(err) == exchange.PhaseRecalled, errors.Is(err, errDeadline):
+	case failure.PhaseOf(err) == exchange.PhaseClientGone, failure.PhaseOf(err) == exchange.PhaseAborted, errors.Is(err, errDeadline):
 		d.load.Waited(took)
 	}
 }
@@ -160,7 +160,7 @@ func grpcError(x *exchange.Exchange) error {
 // left.
 func isDestinationFailure(err error) bool {
 	switch failure.PhaseOf(err) {
-	case exchange.PhaseRequestBody, exchange.PhaseClientGone, exchange.PhaseRecalled:
+	case exchange.PhaseRequestBody, exchange.PhaseClientGone, exchange.PhaseAborted:
 		return false
 	case exchange.PhaseConnect:
 		return !errors.Is(err, tunnel.ErrDisconnected) && !shortage.Is(err) && !errors.Is(err, syscall.EADDRNOTAVAIL)

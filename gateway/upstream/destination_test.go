@@ -74,7 +74,7 @@ func TestIsDestinationFailure(t *testing.T) {
 		{exchange.PhaseConnect, &net.OpError{Op: "dial", Err: os.NewSyscallError("connect", syscall.EADDRNOTAVAIL)}, false},
 		{exchange.PhaseExchange, syscall.EMFILE, true}, // the destination's error, not the node's
 		{exchange.PhaseClientGone, context.Canceled, false},
-		{exchange.PhaseRecalled, context.Canceled, false},
+		{exchange.PhaseAborted, context.Canceled, false},
 		{exchange.PhaseRequestBody, io.ErrUnexpectedEOF, false},
 	} {
 		if its := isDestinationFailure(&exchange.AttemptError{Phase: tt.phase, Err: tt.err}); its != tt.its {

@@ -25,7 +25,7 @@ func failNoDestination(x *exchange.Exchange, cluster string, l *lineup) {
 // Addresses appear only in the log.
 func failAttempt(x *exchange.Exchange, err error) {
 	switch phase := failure.PhaseOf(err); {
-	case phase == exchange.PhaseRecalled: // the caller responds
+	case phase == exchange.PhaseAborted: // the caller responds
 		x.Response.Status = 0
 	case phase == exchange.PhaseClientGone, phase == exchange.PhaseRequestBody && uploadAborted(err):
 		x.Response.Status, x.Reason = 0, errcode.ClientGone.Name

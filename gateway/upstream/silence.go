@@ -22,7 +22,7 @@ var errNoAnswer = errors.New("no answer before the call's deadline")
 func (c *Cluster) silenceOf(d *Destination, x *exchange.Exchange, err error, took, waited time.Duration) error {
 	phase := failure.PhaseOf(err)
 	givenUp := phase == exchange.PhaseClientGone || x.PastDeadline()
-	if !givenUp || phase == exchange.PhaseRecalled {
+	if !givenUp || phase == exchange.PhaseAborted {
 		return nil
 	}
 	// Clients cancel a call by their own clocks, often just before the deadline that they have sent.

@@ -21,9 +21,9 @@ type List struct {
 	// Now returns the cluster's time. Set it before Read.
 	Now func() time.Time
 
-	index    atomic.Pointer[[]node] // immutable, sorted by compare; nil: there are no blocks
-	changed  notify.Signal
-	recalled sync.Map // the time.Time at which EndExchanges last ended an exchange, by the client's netip.Addr
+	index   atomic.Pointer[[]node] // immutable, sorted by compare; nil: there are no blocks
+	changed notify.Signal
+	aborted sync.Map // the time.Time at which EndExchanges last ended an exchange, by the client's netip.Addr
 
 	// Only Read uses these.
 	view   kv.View
@@ -143,15 +143,15 @@ const (
 	longestPause  = time.Minute
 )
 
-// EndExchanges ends the exchanges of blocked clients until ctx is done. recall ends the exchanges that match. It is repeated,
+// EndExchanges ends the exchanges of blocked clients until ctx is done. abort ends the exchanges that match. It is repeated,
 // because a request that was admitted before its block can only be ended once it is forwarded.
-func (l *List) EndExchanges(ctx context.Context, recall func(match func(by any, client netip.Addr) bool)) {
+func (l *List) EndExchanges(ctx context.Context, abort func(match func(by any, client netip.Addr) bool)) {
 	pause := shortestPause
 	for {
 		changed := l.changed.Next()
-		l.forgetRecalls()
+		l.forgetAborts()
 		if l.index.Load() != nil {
-			recall(l.recalls)
+			abort(l.aborts)
 		}
 		if !sleep.For(ctx, shortestPause) {
 			return
@@ -167,26 +167,26 @@ func (l *List) EndExchanges(ctx context.Context, recall func(match func(by any, 
 	}
 }
 
-func (l *List) recalls(_ any, client netip.Addr) bool {
+func (l *List) aborts(_ any, client netip.Addr) bool {
 	if l.Find(client) == nil {
 		return false
 	}
-	l.recalled.Store(client, time.Now())
+	l.aborted.Store(client, time.Now())
 	return true
 }
 
-func (l *List) forgetRecalls() {
-	const keep = 10 * time.Minute // far longer than a recalled exchange takes to finish
-	for client, at := range l.recalled.Range {
+func (l *List) forgetAborts() {
+	const keep = 10 * time.Minute // far longer than an aborted exchange takes to finish
+	for client, at := range l.aborted.Range {
 		if time.Since(at.(time.Time)) > keep {
-			l.recalled.Delete(client)
+			l.aborted.Delete(client)
 		}
 	}
 }
 
-// RecalledSince reports whether EndExchanges has ended the exchanges of a client since a time of this node's clock. The block
+// AbortedSince reports whether EndExchanges has ended the exchanges of a client since a time of this node's clock. The block
 // itself may be gone by now.
-func (l *List) RecalledSince(client netip.Addr, since time.Time) bool {
-	at, found := l.recalled.Load(client)
+func (l *List) AbortedSince(client netip.Addr, since time.Time) bool {
+	at, found := l.aborted.Load(client)
 	return found && !at.(time.Time).Before(since)
 }

@@ -104,11 +104,11 @@ func TestEndExchanges(t *testing.T) {
 		}
 		f.write(t, kv.Delete(block.Key(clients)))
 		time.Sleep(time.Second)
-		if !f.RecalledSince(client, began) || f.RecalledSince(client, time.Now()) {
+		if !f.AbortedSince(client, began) || f.AbortedSince(client, time.Now()) {
 			t.Error("after the removal, exactly the earlier exchanges must count as recalled")
 		}
 		time.Sleep(time.Hour)
-		if f.RecalledSince(client, began) {
+		if f.AbortedSince(client, began) {
 			t.Error("the client is never forgotten")
 		}
 	})

@@ -78,7 +78,7 @@ func (p *passwords) match(ctx context.Context, of *consumer, a attempt) (ok, che
 		return false, true
 	}
 	id := sha256.Sum256([]byte(hash + "\x00" + a.password))
-	if ok, known := p.recall(id, time.Now()); known {
+	if ok, known := p.abort(id, time.Now()); known {
 		return ok && of != nil, true
 	}
 	who := suspect{networkOf(a.client), sha256.Sum256([]byte(a.name))}
@@ -87,7 +87,7 @@ func (p *passwords) match(ctx context.Context, of *consumer, a attempt) (ok, che
 		return false, false
 	}
 	defer p.checks.leave()
-	ok, known := p.recall(id, time.Now()) // a client that opens several connections sends the same password on each
+	ok, known := p.abort(id, time.Now()) // a client that opens several connections sends the same password on each
 	if !known {
 		ok = isPassword(hash, a.password)
 		p.remember(id, ok, who, time.Now())
@@ -95,7 +95,7 @@ func (p *passwords) match(ctx context.Context, of *consumer, a attempt) (ok, che
 	return ok && of != nil, true
 }
 
-func (p *passwords) recall(id [sha256.Size]byte, now time.Time) (ok, known bool) {
+func (p *passwords) abort(id [sha256.Size]byte, now time.Time) (ok, known bool) {
 	since, ok := p.valid.Get(id, now)
 	if !ok {
 		_, known = p.wrong.Get(id, now)

@@ -16,7 +16,7 @@ func TestResultsOfPasswordChecks(t *testing.T) {
 	who := suspect{client: networkOf(netip.MustParseAddr("10.0.0.1")), name: sha256.Sum256([]byte("ann"))}
 	p.remember(valid, true, who, now)
 	p.remember(wrong, false, who, now)
-	if ok, known := p.recall(wrong, now); ok || !known {
+	if ok, known := p.abort(wrong, now); ok || !known {
 		t.Errorf("a wrong password: %t, %t", ok, known)
 	}
 	other := who
@@ -26,20 +26,20 @@ func TestResultsOfPasswordChecks(t *testing.T) {
 	}
 	for range 5 {
 		now = now.Add(validTTL - time.Second)
-		if ok, known := p.recall(valid, now); !ok || !known {
+		if ok, known := p.abort(valid, now); !ok || !known {
 			t.Fatalf("at %s: %t, %t", now, ok, known)
 		}
 	}
-	if _, known := p.recall(valid, now.Add(validTTL)); known {
+	if _, known := p.abort(valid, now.Add(validTTL)); known {
 		t.Error("an unused password is remembered")
 	}
-	if _, known := p.recall(wrong, now); known {
+	if _, known := p.abort(wrong, now); known {
 		t.Error("a wrong password is remembered for too long")
 	}
 	for i := range maxResults {
 		p.remember(sha256.Sum256([]byte{byte(i), byte(i >> 8)}), false, suspect{name: sha256.Sum256([]byte{byte(i), byte(i >> 8)})}, now)
 	}
-	if ok, _ := p.recall(valid, now); !ok || p.wrong.Len() > maxResults || p.suspects.Len() > maxResults {
+	if ok, _ := p.abort(valid, now); !ok || p.wrong.Len() > maxResults || p.suspects.Len() > maxResults {
 		t.Errorf("after many wrong passwords: %t, %d results, %d suspects", ok, p.wrong.Len(), p.suspects.Len())
 	}
 }

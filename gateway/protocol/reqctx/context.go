@@ -24,9 +24,9 @@ type Context struct {
 	first    func()   // first function passed to AfterFunc, stored without an allocation
 	more     []*after // other functions passed to AfterFunc
 	// by and client are set by Hold. by is nil if Hold was not called.
-	by       any
-	client   netip.Addr
-	recalled atomic.Bool // set by Recall; written under mu
+	by      any
+	client  netip.Addr
+	aborted atomic.Bool // set by Abort; written under mu
 
 	stopFirst func() bool // method value of forgetFirst, created only once to save allocations
 }
@@ -50,7 +50,7 @@ func (l *Context) Deadline() (time.Time, bool) { return time.Time{}, false }
 func (l *Context) Value(any) any { return nil }
 
 // Done returns a channel that is closed when the context ends. The context ends when the client closes the connection
-// or cancels the request, when the request has finished, or when Recall ends it.
+// or cancels the request, when the request has finished, or when Abort ends it.
 func (l *Context) Done() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -147,7 +147,7 @@ func (l *Context) Renew() (again bool) {
 	gone := l.err != nil
 	l.by = nil
 	l.endLocked()
-	if l.observed || gone || l.recalled.Load() {
+	if l.observed || gone || l.aborted.Load() {
 		return false
 	}
 	l.err = nil
@@ -168,20 +168,20 @@ func (l *Context) HasOwner() bool {
 	return l.by != nil
 }
 
-// Recalled implements exchange.Canceler.
-func (l *Context) Recalled() bool { return l.recalled.Load() }
+// Aborted implements exchange.Canceler.
+func (l *Context) Aborted() bool { return l.aborted.Load() }
 
-// Recall marks the request as recalled if match returns true for the arguments of Hold. This means that the
-// gateway ends the request early. If cut is set, Recall also ends the context. It reports whether it has marked
-// the request. If Hold was not called for the request, Recall does nothing and returns false. Recall and Renew
-// use the same lock, so that Recall can't end the next request by mistake.
-func (l *Context) Recall(match func(by any, client netip.Addr) bool, cut bool) bool {
+// Abort marks the request as aborted if match returns true for the arguments of Hold. This means that the
+// gateway ends the request early. If cut is set, Abort also ends the context. It reports whether it has marked
+// the request. If Hold was not called for the request, Abort does nothing and returns false. Abort and Renew
+// use the same lock, so that Abort can't end the next request by mistake.
+func (l *Context) Abort(match func(by any, client netip.Addr) bool, cut bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.by == nil || l.recalled.Load() || l.err != nil || !match(l.by, l.client) {
+	if l.by == nil || l.aborted.Load() || l.err != nil || !match(l.by, l.client) {
 		return false
 	}
-	l.recalled.Store(true)
+	l.aborted.Store(true)
 	if cut {
 		l.endLocked()
 	}

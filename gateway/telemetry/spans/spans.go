@@ -104,7 +104,7 @@ func DescribeAttempt(x *exchange.Exchange, err error) {
 	}
 	span.End = time.Now()
 	switch phase := failure.PhaseOf(err); phase {
-	case exchange.PhaseClientGone, exchange.PhaseRecalled, exchange.PhaseRequestBody: // the destination did not cause these failures
+	case exchange.PhaseClientGone, exchange.PhaseAborted, exchange.PhaseRequestBody: // the destination did not cause these failures
 		add.text("grapevine.reason", phase.String())
 	default:
 		reason := phase.String()

@@ -14,11 +14,11 @@ import (
 // heldBy is the type of the owners that these tests pass to Hold.
 type heldBy struct{ name string }
 
-func recalling(name string) func(any, netip.Addr) bool {
+func aborting(name string) func(any, netip.Addr) bool {
 	return func(by any, client netip.Addr) bool { return by.(*heldBy).name == name && client.IsLoopback() }
 }
 
-func TestRecallBeforeResponse(t *testing.T) {
+func TestAbortBeforeResponse(t *testing.T) {
 	waiting := make(chan string)
 	goOn := make(chan struct{})
 	s := &http1.Server{Handler: exchange.HandlerFunc(func(x *exchange.Exchange) {
@@ -33,7 +33,7 @@ func TestRecallBeforeResponse(t *testing.T) {
 		waiting <- name
 		select {
 		case <-x.Context().Done():
-			if !x.Recalled() {
+			if !x.Aborted() {
 				t.Error(name, "ended, but not by Recall")
 			}
 			x.Fail(exchange.Problem{Status: 503, Code: "recalled"})
@@ -48,7 +48,7 @@ func TestRecallBeforeResponse(t *testing.T) {
 		clients[name].send("GET " + name + " HTTP/1.1\r\n" + host + "\r\n")
 		<-waiting
 	}
-	if n := s.Recall(recalling("/a")); n != 1 {
+	if n := s.Abort(aborting("/a")); n != 1 {
 		t.Errorf("Recall ended %d exchanges", n)
 	}
 	if response, body := clients["/a"].receive("GET"); response.StatusCode != 503 || code(body) != "recalled" || response.Close {
@@ -59,7 +59,7 @@ func TestRecallBeforeResponse(t *testing.T) {
 	if response, body := clients["/a"].receive("GET"); response.StatusCode != 200 || body != "/now" {
 		t.Error(response, body)
 	}
-	if n := s.Recall(recalling("/a")); n != 0 {
+	if n := s.Abort(aborting("/a")); n != 0 {
 		t.Errorf("Recall ended %d exchanges; want none", n)
 	}
 	close(goOn)
@@ -85,7 +85,7 @@ func (b *breaking) Read(p []byte) (int, error) {
 	return 0, io.ErrUnexpectedEOF
 }
 
-func TestRecallDuringResponse(t *testing.T) {
+func TestAbortDuringResponse(t *testing.T) {
 	s := &http1.Server{Handler: exchange.HandlerFunc(func(x *exchange.Exchange) {
 		x.Hold(&heldBy{"stream"})
 		stream(x, &breaking{x: x})
@@ -93,7 +93,7 @@ func TestRecallDuringResponse(t *testing.T) {
 	c := dial(t, listen(t, s))
 	c.send(getRoot)
 	c.expect("HTTP/1.1 200 OK\r\nDate: *\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nbegun\r\n")
-	if n := s.Recall(recalling("stream")); n != 1 {
+	if n := s.Abort(aborting("stream")); n != 1 {
 		t.Errorf("Recall ended %d exchanges", n)
 	}
 	if rest, _ := c.ends(); rest != "" {
@@ -101,7 +101,7 @@ func TestRecallDuringResponse(t *testing.T) {
 	}
 }
 
-func TestRecallClosesWebSockets(t *testing.T) {
+func TestAbortClosesWebSockets(t *testing.T) {
 	near, far := net.Pipe()
 	ended := make(chan error, 1)
 	s := &http1.Server{Handler: exchange.HandlerFunc(func(x *exchange.Exchange) {
@@ -115,14 +115,14 @@ func TestRecallClosesWebSockets(t *testing.T) {
 	c.expect(switched)
 	go func() { _, _ = far.Write([]byte{0x82, 1, 'x'}) }()
 	c.expect("\x82\x01x")
-	if n := s.Recall(recalling("another")); n != 0 {
+	if n := s.Abort(aborting("another")); n != 0 {
 		t.Errorf("Recall ended %d exchanges", n)
 	}
-	if n := s.Recall(recalling("socket")); n != 1 {
+	if n := s.Abort(aborting("socket")); n != 1 {
 		t.Errorf("Recall ended %d exchanges", n)
 	}
 	c.expect("\x88\x02\x03\xe9") // 1001
-	if n := s.Recall(recalling("socket")); n != 0 {
+	if n := s.Abort(aborting("socket")); n != 0 {
 		t.Errorf("the second Recall ended %d exchanges; want none", n)
 	}
 	c.mustEnd()
@@ -155,7 +155,7 @@ func (c pausingConn) Write(p []byte) (int, error) {
 }
 
 // A client that has read the 101 gets a close frame, even if the server has not begun to copy data.
-func TestRecallRightAfterHandshake(t *testing.T) {
+func TestAbortRightAfterHandshake(t *testing.T) {
 	near, far := net.Pipe()
 	defer far.Close()
 	s := &http1.Server{Handler: exchange.HandlerFunc(func(x *exchange.Exchange) {
@@ -172,7 +172,7 @@ func TestRecallRightAfterHandshake(t *testing.T) {
 	c := dial(t, l.Addr().String())
 	c.send(upgrade)
 	c.expect(switched)
-	s.Recall(func(any, netip.Addr) bool {
+	s.Abort(func(any, netip.Addr) bool {
 		close(resume)
 		return true
 	})
@@ -218,7 +218,7 @@ func (c failingCloseFrame) end(how string) error {
 	return c.Conn.Close()
 }
 
-func TestRecallDoesNotWaitAfterAFailedCloseFrame(t *testing.T) {
+func TestAbortDoesNotWaitAfterAFailedCloseFrame(t *testing.T) {
 	near, far := net.Pipe()
 	defer far.Close()
 	s := &http1.Server{Handler: exchange.HandlerFunc(func(x *exchange.Exchange) {
@@ -235,7 +235,7 @@ func TestRecallDoesNotWaitAfterAFailedCloseFrame(t *testing.T) {
 	c := dial(t, l.Addr().String())
 	c.send(upgrade)
 	c.expect(switched)
-	s.Recall(recalling("socket"))
+	s.Abort(aborting("socket"))
 	if how := <-ended; how != "Close" {
 		t.Errorf("the connection ended with %s, want Close", how)
 	}
