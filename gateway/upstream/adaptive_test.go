@@ -35,7 +35,7 @@ func TestAdaptiveLimitRejects(t *testing.T) {
 		for _, accept := range []string{"*/*", "text/event-stream"} { // any client can ask for a stream
 			x := new(exchange.Exchange)
 			x.Request.Fields.Add("Accept", []byte(accept))
-			p := c.predict(c.lineup.Load(), &x.Request, timeout{})
+			p := c.predict(c.destinationSet.Load(), &x.Request, timeout{})
 			if c.Forward(x, &Policy{}); x.Reason != want || p.Code != want {
 				t.Errorf("%s: got %s, and predicted %+v; want %s", accept, x.Reason, p, want)
 			}

@@ -79,7 +79,7 @@ func (c *Cluster) HasAffinity(x *exchange.Request) bool {
 		return false
 	}
 	i := c.affinity.indexOf(x)
-	return i >= 0 && c.lineup.Load().sticky[i]
+	return i >= 0 && c.destinationSet.Load().sticky[i]
 }
 
 // indexOf returns the index of the destination that the request's cookie names, or -1.
@@ -110,7 +110,7 @@ func (a *affinity) setCookie(x *exchange.Exchange, i int) {
 
 // first returns the index of the destination to try first, or -1 if there is none. This is the destination to
 // which the client's connection is bound, or the one in its cookie, if it is usable, and otherwise the balancer's choice.
-func (c *Cluster) first(l *lineup, x *exchange.Request) int {
+func (c *Cluster) first(l *destinationSet, x *exchange.Request) int {
 	if i := c.own(l, x); i >= 0 {
 		return i
 	}
@@ -118,7 +118,7 @@ func (c *Cluster) first(l *lineup, x *exchange.Request) int {
 }
 
 // own returns the index of the usable destination that the request's connection or cookie names, or -1.
-func (c *Cluster) own(l *lineup, x *exchange.Request) int {
+func (c *Cluster) own(l *destinationSet, x *exchange.Request) int {
 	if i := c.boundDestination(l, x); i >= 0 {
 		return i
 	}

@@ -41,13 +41,13 @@ func failsAfterHead(x *exchange.Exchange) bool {
 }
 
 // avoids reports whether the balancer auto avoids a destination because of its errors.
-func (l *lineup) avoids(i int, d *Destination) bool {
+func (l *destinationSet) avoids(i int, d *Destination) bool {
 	baseline := l.balancer.Baseline(i)
 	return baseline != nil && baseline.Fails(d.load.Record(), baseline.Refresh())
 }
 
 // explainShare says why the balancer auto gives a destination less than its share.
-func (l *lineup) explainShare(i int, d *Destination) autobalance.Explanation {
+func (l *destinationSet) explainShare(i int, d *Destination) autobalance.Explanation {
 	b := l.balancerOf(i)
 	if b.Baseline(i) == nil {
 		return autobalance.Explanation{}
@@ -60,7 +60,7 @@ func (l *lineup) explainShare(i int, d *Destination) autobalance.Explanation {
 }
 
 // explainAvoidance says why the balancer auto avoids a destination that loses requests or exceeds a tolerance, or returns "".
-func (l *lineup) explainAvoidance(i int, d *Destination, t autobalance.Tolerance) string {
+func (l *destinationSet) explainAvoidance(i int, d *Destination, t autobalance.Tolerance) string {
 	if share := l.explainShare(i, d); share.Failing {
 		return share.Why
 	}
@@ -72,7 +72,7 @@ func (l *lineup) explainAvoidance(i int, d *Destination, t autobalance.Tolerance
 }
 
 // balancerOf returns the balancer that decides when a destination gets a request or a trial.
-func (l *lineup) balancerOf(i int) *balance.Balancer {
+func (l *destinationSet) balancerOf(i int) *balance.Balancer {
 	if l.trials != nil && !l.sticky[i] {
 		return l.trials.balancer
 	}
@@ -93,7 +93,7 @@ func (r *Registry) liveClusters() (clusters []*Cluster) {
 // ProlongTrials calls autobalance.Baseline.ProlongTrial for the destinations that have one of these addresses.
 func (r *Registry) ProlongTrials(addresses map[string]bool) {
 	for _, c := range r.liveClusters() {
-		l := c.lineup.Load()
+		l := c.destinationSet.Load()
 		for i, d := range c.destinations {
 			if baseline := l.balancerOf(i).Baseline(i); baseline != nil && addresses[d.address] {
 				baseline.ProlongTrial(d.load.Record())
@@ -105,7 +105,7 @@ func (r *Registry) ProlongTrials(addresses map[string]bool) {
 // Avoided returns the destinations to which the balancer auto gives fewer requests because they lose some, or are slower than t allows.
 func (r *Registry) Avoided(t autobalance.Tolerance) (avoided []health.Failure) {
 	for _, c := range r.liveClusters() {
-		l := c.lineup.Load()
+		l := c.destinationSet.Load()
 		for i, d := range c.destinations {
 			if why := l.explainAvoidance(i, d, t); why != "" {
 				avoided = append(avoided, health.Failure{Cluster: c.ID, Address: d.address, Reason: why})

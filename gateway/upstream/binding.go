@@ -65,7 +65,7 @@ func (c *Cluster) IsBound(r *exchange.Request) bool {
 }
 
 // boundDestination returns the index of the usable destination to which the request's connection is bound, or -1.
-func (c *Cluster) boundDestination(l *lineup, r *exchange.Request) int {
+func (c *Cluster) boundDestination(l *destinationSet, r *exchange.Request) int {
 	for _, b := range slices.Backward(bindingsOf(r)) {
 		if !b.serves(c, r) {
 			continue

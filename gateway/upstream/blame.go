@@ -52,7 +52,7 @@ type roster struct {
 func newRoster(live []*Cluster, group *health.Group) roster {
 	r := roster{inUse: map[process]bool{}}
 	for _, c := range live {
-		l := c.lineup.Load()
+		l := c.destinationSet.Load()
 		for i, d := range c.destinations {
 			r.inUse[d.process()] = r.inUse[d.process()] || l.sticky[i]
 			r.serves = r.serves || l.sticky[i]

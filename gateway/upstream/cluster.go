@@ -34,9 +34,9 @@ type Cluster struct {
 	limiter      *adaptive.Limiter // nil: no adaptive concurrency
 	queue        *queue.Queue      // nil: requests beyond a limit are refused
 	state        *clusterState
-	// lineup is the current selection of destinations by their health. Each request loads it once.
-	lineup  atomic.Pointer[lineup]
-	watched *health.Policy // shared with other clusters
+	// destinationSet is the current selection of destinations by their health. Each request loads it once.
+	destinationSet atomic.Pointer[destinationSet]
+	watched        *health.Policy // shared with other clusters
 	// checkHeaders are those of its active checks, with their secrets.
 	checkHeaders string
 	// byAddress maps addresses to destinations. The method at creates the map when it searches a long list

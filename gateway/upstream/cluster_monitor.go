@@ -11,7 +11,7 @@ import (
 	"grapevine/gateway/upstream/queue"
 )
 
-// clusterMonitor tracks the live clusters with the same id, and updates their lineups when a destination's health
+// clusterMonitor tracks the live clusters with the same id, and updates their destination sets when a destination's health
 // changes.
 type clusterMonitor struct {
 	id      string
@@ -74,17 +74,17 @@ func (r *clusterMonitor) leave(c *Cluster) {
 	r.live = slices.DeleteFunc(r.live, func(other *Cluster) bool { return other == c })
 	isReplaced := replaced(r.live, c)
 	r.mu.Unlock()
-	// A cluster that replaced c has a current lineup already, but a breaker must learn how many members are left.
+	// A cluster that replaced c has a current destination set already, but a breaker must learn how many members are left.
 	if !isReplaced || c.breaker != nil {
-		r.lineUp()
+		r.selectDestinations()
 	}
 }
 
-// clusters returns the live clusters that have a lineup.
+// clusters returns the live clusters that have a destination set.
 func (r *clusterMonitor) clusters() []*Cluster {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(r.live), func(c *Cluster) bool { return c.lineup.Load() == nil })
+	return slices.DeleteFunc(slices.Clone(r.live), func(c *Cluster) bool { return c.destinationSet.Load() == nil })
 }
 
 // replaced reports whether one of the clusters in later replaces c.
@@ -103,9 +103,9 @@ func (r *clusterMonitor) close() {
 	}
 }
 
-// lineUp updates the lineups of all clusters that have not been replaced. It is called after each change of a
+// selectDestinations updates the destination sets of all clusters that have not been replaced. It is called after each change of a
 // destination's health, and while weights ramp up.
-func (r *clusterMonitor) lineUp() {
+func (r *clusterMonitor) selectDestinations() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now, panics, step := time.Now(), false, time.Duration(0)
@@ -114,8 +114,8 @@ func (r *clusterMonitor) lineUp() {
 		if replaced(r.live[i+1:], c) {
 			continue
 		}
-		l := c.lineUp(now)
-		c.lineup.Store(l)
+		l := c.selectDestinations(now)
+		c.destinationSet.Store(l)
 		if c.breaker != nil {
 			judged = append(judged, c)
 		}
@@ -143,7 +143,7 @@ func (r *clusterMonitor) scheduleNext(step time.Duration) {
 			r.rampTimer = nil
 		}
 	case r.rampTimer == nil:
-		r.rampTimer = time.AfterFunc(step, r.lineUp)
+		r.rampTimer = time.AfterFunc(step, r.selectDestinations)
 	default:
 		r.rampTimer.Reset(step)
 	}

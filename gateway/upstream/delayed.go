@@ -40,7 +40,7 @@ func hasSettings(policy *spec.Cluster) bool {
 // isDelayed reports whether the cluster has no state and no destinations yet.
 func (c *Cluster) isDelayed() bool { return c.delay.registry != nil && !c.delay.started.Load() }
 
-// start must be called before the state, the destinations or the lineup of a cluster are used.
+// start must be called before the state, the destinations or the destination set of a cluster are used.
 func (c *Cluster) start() {
 	if c.isDelayed() {
 		c.delay.registry.start(c)
@@ -56,7 +56,7 @@ func (r *Registry) start(c *Cluster) {
 	r.equip(c, nil)
 	r.count(c, 1)
 	if c.delay.removed { // a request with an older table must not make it the newest cluster of its id
-		c.lineup.Store(c.lineUp(time.Now()))
+		c.destinationSet.Store(c.selectDestinations(time.Now()))
 		r.late = append(r.late, c)
 	} else {
 		r.addLateBreaker(c)

@@ -17,7 +17,7 @@
 //	5  the route's hold           hold.go, tunnels.go
 //	6  subset and time limits     subsets*.go, standby.go, deadline.go
 //	7  attempts
-//	   choose a destination       lineup.go, affinity.go, trial.go, first_check.go
+//	   choose a destination       destinationSet.go, affinity.go, trial.go, first_check.go
 //	   send the request           forward_attempt.go, failover.go, abandoned.go
 //	   get a connection           pool*.go, binding.go, dial.go, sockets.go, protected_address.go, descriptor_shortage.go
 //	   record the result          destination.go, auto.go, silence.go

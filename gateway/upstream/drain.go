@@ -13,7 +13,7 @@ import (
 )
 
 // An instance is removed in two steps. First it drains: it gets requests only if no other destination can be used
-// (see lineup). When its agent calls Shut, the instance is shut: it gets no new requests at all, not even
+// (see destination set). When its agent calls Shut, the instance is shut: it gets no new requests at all, not even
 // requests that began with an older table. The requests in flight are counted only after the instance is shut.
 
 // errShut means that the destination accepts no more requests because its process is about to end, or is vacated.
@@ -28,7 +28,7 @@ func (c *Cluster) moveToNewestTable(x *exchange.Exchange, w *Policy) breaker.Out
 	if now := c.newestFor(w); now != c {
 		return now.send(x, w)
 	}
-	failNoDestination(x, c.ID, c.lineup.Load())
+	failNoDestination(x, c.ID, c.destinationSet.Load())
 	return breaker.Void
 }
 
@@ -125,7 +125,7 @@ func (c *Cluster) DestinationOf(instance *plan.Instance) *Destination {
 // Shut stops all new requests to the destination of a draining instance.
 func (c *Cluster) Shut(d *Destination) {
 	d.shut.Store(true)
-	c.state.monitor.lineUp()
+	c.state.monitor.selectDestinations()
 }
 
 // Drain closes the idle connections to a shut destination, unless others have the same address. now is the instance's

@@ -121,7 +121,7 @@ func (c *Cluster) explainRetry(s *plan.Settings, r *plan.Route) *ForwardRetry {
 
 // predictDestination returns the index of the destination that the method first would choose. Unlike first, it does
 // not advance the balancer.
-func (c *Cluster) predictDestination(l *lineup, x *exchange.Request) int {
+func (c *Cluster) predictDestination(l *destinationSet, x *exchange.Request) int {
 	if c.affinity != nil {
 		if i := c.affinity.indexOf(x); i >= 0 && l.sticky[i] {
 			return i
@@ -130,7 +130,7 @@ func (c *Cluster) predictDestination(l *lineup, x *exchange.Request) int {
 	return l.pick(l.turn.Local().Load(), x)
 }
 
-func (l *lineup) use(i int, d *Destination) string {
+func (l *destinationSet) use(i int, d *Destination) string {
 	switch {
 	case slices.Contains(l.rest, i), l.refuses[i] && l.sticky[i]:
 		return UseLast

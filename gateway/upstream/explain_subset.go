@@ -19,21 +19,21 @@ type ForwardEndpoint struct {
 	Claims      []spec.Claim `json:"claims,omitempty" doc:"claims that it requires in addition to those of the route"`
 }
 
-// explainSubset adds the version and the endpoint of a request to f, and returns the lineup for the request.
-func (c *Cluster) explainSubset(f *Forward, x *exchange.Exchange, route *plan.Route) *lineup {
+// explainSubset adds the version and the endpoint of a request to f, and returns the destination set for the request.
+func (c *Cluster) explainSubset(f *Forward, x *exchange.Exchange, route *plan.Route) *destinationSet {
 	hasVersions := slices.ContainsFunc(c.Planned.Destinations, func(d plan.Destination) bool { return d.Version != "" })
 	if hasVersions && c.Planned.Policy.Versions.HeaderName() == "" && x.Request.Fields.Has(spec.DefaultVersionHeader) {
 		x.DryRun.Note(fmt.Sprintf("%s is ignored; to use it, set versions=on in %s%s", spec.DefaultVersionHeader, plan.ClusterPrefix, c.ID))
 	}
 	if c.subsets == nil {
-		return c.lineup.Load()
+		return c.destinationSet.Load()
 	}
 	s, exists, _ := c.subsets.admit(x, route)
 	f.Version = s.version
 	if !exists {
 		x.DryRun.GovernedBy("versions" + errcode.InCluster + ", and the versions of its destinations")
 		errcode.NoDestination.Predict(x, c.lacksVersion(s.version))
-		return c.lineUpByGrades(slices.Repeat([]int{gradeNone}, len(c.destinations)), time.Now())
+		return c.selectDestinationsByGrades(slices.Repeat([]int{gradeNone}, len(c.destinations)), time.Now())
 	}
 	if s.onlyStandbys {
 		x.DryRun.Note("no elected instance can serve, so the path has the prefix of a standby")
@@ -44,5 +44,5 @@ func (c *Cluster) explainSubset(f *Forward, x *exchange.Exchange, route *plan.Ro
 			f.Endpoint.RequireAuth, f.Endpoint.Claims = e.NeedsToken(), e.Claims
 		}
 	}
-	return c.lineupOf(s)
+	return c.destinationSetOf(s)
 }

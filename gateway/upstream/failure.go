@@ -13,7 +13,7 @@ import (
 	"grapevine/gateway/tunnel"
 )
 
-func failNoDestination(x *exchange.Exchange, cluster string, l *lineup) {
+func failNoDestination(x *exchange.Exchange, cluster string, l *destinationSet) {
 	if l.noneUsable {
 		failure.Unavailable(x, errcode.NoHealthyDestination, fmt.Sprintf("Cluster %s has no healthy destination.", cluster))
 	} else {

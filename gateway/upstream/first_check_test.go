@@ -50,7 +50,7 @@ func TestCheckedDestinationsArePreferred(t *testing.T) {
 			}
 			group.Enter(health.PolicyOf(&spec.Health{Active: &spec.ActiveHealth{}}), c.members())
 			synctest.Wait()
-			l := c.lineUp(time.Now())
+			l := c.selectDestinations(time.Now())
 			if got := c.addressesInOrder(l); got != want || l.panics {
 				t.Errorf("%s: used %q, panics %t; want %q", destinations, got, l.panics, want)
 			}

@@ -123,10 +123,10 @@ func (c *Cluster) deliver(x *exchange.Exchange, w *Policy) breaker.Outcome {
 
 // send chooses the destinations that may get x, adapts the time limits to it, and makes the attempts.
 func (c *Cluster) send(x *exchange.Exchange, w *Policy) breaker.Outcome {
-	var l *lineup
+	var l *destinationSet
 	var timeout time.Duration // of the endpoint
 	if c.subsets == nil {
-		l = c.lineup.Load()
+		l = c.destinationSet.Load()
 	} else {
 		defer c.subsets.vary(x)
 		l, timeout = c.chooseSubset(x, w.route)
@@ -158,7 +158,7 @@ func (c *Cluster) send(x *exchange.Exchange, w *Policy) breaker.Outcome {
 }
 
 // attemptAll sends x to the destination that the balancer picks, and calls retry if further attempts are needed.
-func (c *Cluster) attemptAll(l *lineup, x *exchange.Exchange, w *Policy) breaker.Outcome {
+func (c *Cluster) attemptAll(l *destinationSet, x *exchange.Exchange, w *Policy) breaker.Outcome {
 	t := attempting{c: c, x: x, policy: w, l: l, upstream: x.Upstream}
 	next, err := t.first()
 	c, l = t.c, t.l

@@ -152,14 +152,14 @@ func (r *Registry) vacate(o *orphan) bool {
 func (r *Registry) vacateAddress(address spec.Address) {
 	for _, o := range r.orphans.at(address) {
 		if o.instance.Address() == address && r.vacate(o) {
-			r.lineUpClusterOf(o)
+			r.updateClusterOf(o)
 		}
 	}
 }
 
-func (r *Registry) lineUpClusterOf(o *orphan) {
+func (r *Registry) updateClusterOf(o *orphan) {
 	for _, m := range r.monitors(plan.IDOf(plan.FleetKey(o.instance.Key))) {
-		m.lineUp()
+		m.selectDestinations()
 	}
 }
 
@@ -169,11 +169,11 @@ func (r *Registry) ProbeOrphan(ctx context.Context, i *plan.Instance) (vacated b
 	o := r.orphans.of(i, i.Address())
 	switch reported := r.isReported(o); {
 	case reported && !o.vacated.Swap(true):
-		r.lineUpClusterOf(o)
+		r.updateClusterOf(o)
 	case !reported && o.isVacated() && r.mayBeCutOff():
 		r.retract(o)
 		o.vacated.Store(false)
-		r.lineUpClusterOf(o)
+		r.updateClusterOf(o)
 	}
 	if o.isVacated() {
 		return true, errVacated

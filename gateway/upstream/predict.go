@@ -42,10 +42,10 @@ func (p Prediction) Refuse(x *exchange.Exchange, detail string) {
 // Predict returns the error that a request of the gateway itself, with the policy w, would cause now.
 func (c *Cluster) Predict(w *Policy) Prediction {
 	c.start()
-	return c.predict(c.lineup.Load(), new(exchange.Request), timeout{limit: w.bounds.Timeout})
+	return c.predict(c.destinationSet.Load(), new(exchange.Request), timeout{limit: w.bounds.Timeout})
 }
 
-func (c *Cluster) predict(l *lineup, x *exchange.Request, t timeout) Prediction {
+func (c *Cluster) predict(l *destinationSet, x *exchange.Request, t timeout) Prediction {
 	unavailable := func(code *errcode.Code, setting, format string, args ...any) Prediction {
 		return Prediction{Status: code.Status, Code: code.Name, Detail: fmt.Sprintf(format, args...), Setting: setting}
 	}
@@ -74,7 +74,7 @@ func (c *Cluster) predict(l *lineup, x *exchange.Request, t timeout) Prediction 
 
 // firstProblem returns a sentence about the first destination that has a reason to be unused, or "".
 func (c *Cluster) firstProblem() string {
-	for _, d := range c.explainDestinations(c.lineup.Load()) {
+	for _, d := range c.explainDestinations(c.destinationSet.Load()) {
 		if d.Why != "" {
 			return fmt.Sprintf(" %s: %s", d.Address, d.Why)
 		}
@@ -83,7 +83,7 @@ func (c *Cluster) firstProblem() string {
 }
 
 // predictAttempts predicts an error if every destination that the request can reach is full or expected to fail.
-func (c *Cluster) predictAttempts(l *lineup, x *exchange.Request, t timeout) Prediction {
+func (c *Cluster) predictAttempts(l *destinationSet, x *exchange.Request, t timeout) Prediction {
 	most := c.maxConnections()
 	var failed *failedAttempt
 	var address string

@@ -69,7 +69,7 @@ func (c *Cluster) awaitTurn(x *exchange.Exchange, w *Policy) (*Cluster, error) {
 			return queue.Need{}
 		}
 		need := queue.Need{Slot: true}
-		if l := now.lineupFor(&x.Request, w.route); l != nil && now.Planned.Policy.MaxConnections > 0 {
+		if l := now.destinationSetFor(&x.Request, w.route); l != nil && now.Planned.Policy.MaxConnections > 0 {
 			need.Destinations = now.choices(l, &x.Request, preferred)
 			if trial := now.trialFor(l, &x.Request); trial >= 0 {
 				need.Destinations = slices.Insert(need.Destinations, 0, now.idOf(trial))
@@ -143,7 +143,7 @@ func (c *Cluster) failInQueue(x *exchange.Exchange, err error) {
 
 // choices returns the destinations at which a request's first attempt may take a place. They begin with preferred, which
 // may be 0, if the balancer still uses that. A request that belongs to a destination waits for that one.
-func (c *Cluster) choices(l *lineup, x *exchange.Request, preferred queue.Destination) []queue.Destination {
+func (c *Cluster) choices(l *destinationSet, x *exchange.Request, preferred queue.Destination) []queue.Destination {
 	if own := c.own(l, x); own >= 0 {
 		return []queue.Destination{c.idOf(own)}
 	}
@@ -156,7 +156,7 @@ func (c *Cluster) choices(l *lineup, x *exchange.Request, preferred queue.Destin
 
 // choicesAfter returns first, and then the destinations that are as good, except those in tried. Worse ones are for
 // requests that can reach no better one, and a full destination can be reached. With overflow, other regions follow. It returns nil if first is -1.
-func (c *Cluster) choicesAfter(l *lineup, first int, tried []int) []queue.Destination {
+func (c *Cluster) choicesAfter(l *destinationSet, first int, tried []int) []queue.Destination {
 	if first < 0 {
 		return nil
 	}
@@ -182,7 +182,7 @@ func (c *Cluster) choicesAfter(l *lineup, first int, tried []int) []queue.Destin
 }
 
 // rank returns the grade of a destination, or -1 if the balancer uses it.
-func (c *Cluster) rank(l *lineup, i int) int {
+func (c *Cluster) rank(l *destinationSet, i int) int {
 	if l.use(i, c.destinations[i]) == UseYes {
 		return -1
 	}
@@ -194,7 +194,7 @@ func (c *Cluster) idOf(i int) queue.Destination {
 }
 
 // indexOf returns the index of a usable destination, or -1.
-func (c *Cluster) indexOf(l *lineup, id queue.Destination) int {
+func (c *Cluster) indexOf(l *destinationSet, id queue.Destination) int {
 	for i := 0; id != 0 && i < len(c.destinations); i++ {
 		if l.sticky[i] && c.idOf(i) == id {
 			return i
@@ -269,7 +269,7 @@ func (t *attempting) reserve(next int) (int, error) {
 // follow moves the request to the newest destinations. It returns next if they are unchanged, and otherwise chooses anew.
 func (t *attempting) follow(next int) int {
 	r, now := &t.x.Request, t.c.newestFor(t.policy)
-	l := now.lineupFor(r, t.policy.route)
+	l := now.destinationSetFor(r, t.policy.route)
 	if l == t.l {
 		return next
 	}

@@ -133,7 +133,7 @@ func (r *Registry) Build(p *plan.Plan, planned *plan.Cluster, before *Cluster) *
 	live.subsets = newSubsets(planned, p.Settings, before)
 	secret := p.View.Head().EpochID
 	live.affinity = newAffinity(live, secret[:])
-	live.lineup.Store(live.lineUp(time.Now()))
+	live.destinationSet.Store(live.selectDestinations(time.Now()))
 	live.breaker = newClusterBreaker(live, r.o.Logger, &r.breakersChanged)
 	live.limiter = newLimiter(live, before)
 	live.queue = r.queueFor(live)
@@ -248,7 +248,7 @@ func (r *Registry) newState(id string) *clusterState {
 	s := &clusterState{metrics: r.metrics.cluster(id)}
 	s.turn.First().Store(balance.FirstTurn())
 	s.monitor = &clusterMonitor{id: id, logger: r.o.Logger, metrics: s.metrics}
-	s.monitor.health = r.Health.NewGroup(id, s.monitor.lineUp)
+	s.monitor.health = r.Health.NewGroup(id, s.monitor.selectDestinations)
 	return s
 }
 

@@ -108,7 +108,7 @@ type attempting struct {
 	c         *Cluster
 	x         *exchange.Exchange
 	policy    *Policy
-	l         *lineup
+	l         *destinationSet
 	tried     []int               // indexes of the destinations that were tried in this round
 	fallback  queue.Destination   // receives the current retry if no other can be reached; may be 0
 	resting   []queue.Destination // have sent Retry-After

@@ -28,7 +28,7 @@ func (c *Cluster) workingStandbys() map[*plan.Standby]bool {
 }
 
 // CanUse reports whether one of the cluster's standbys has a usable instance. nil stands for the elected instances.
-func (c *Cluster) CanUse(s *plan.Standby) bool { return c.lineup.Load().working[s] }
+func (c *Cluster) CanUse(s *plan.Standby) bool { return c.destinationSet.Load().working[s] }
 
 // AwaitsTrial reports whether an elected instance only needs a successful request to be usable again, and has none in flight.
 func (c *Cluster) AwaitsTrial() bool {

@@ -32,7 +32,7 @@ func (c *Cluster) Status(source string) LiveCluster {
 	if c.isDelayed() {
 		return c.delay.registry.unusedStatus(c, source)
 	}
-	l, policy := c.lineup.Load(), c.Planned.Policy
+	l, policy := c.destinationSet.Load(), c.Planned.Policy
 	return LiveCluster{
 		ID: c.ID, Source: source, Discover: c.discover(), Balancing: c.Planned.Balancing(), Breaker: c.breaker.explain(), Panic: l.panics, InFlight: c.registry.InFlight(c.ID), LongLived: c.state.streams.Load(),
 		MaxConcurrent: policy.MaxConcurrent, MaxConnections: policy.MaxConnections, Adaptive: c.adaptiveLimit(), Queue: c.queue.Status(),
@@ -47,7 +47,7 @@ func (c *Cluster) discover() string {
 	return ""
 }
 
-func (c *Cluster) explainDestinations(l *lineup) []ForwardDestination {
+func (c *Cluster) explainDestinations(l *destinationSet) []ForwardDestination {
 	list := make([]ForwardDestination, len(c.destinations))
 	for i, d := range c.destinations {
 		list[i] = d.explain(l.use(i, d))
@@ -99,7 +99,7 @@ func (c *Cluster) Usages() map[string]Usage {
 		return nil
 	}
 	c.start()
-	uses, l := make(map[string]Usage, len(c.destinations)), c.lineup.Load()
+	uses, l := make(map[string]Usage, len(c.destinations)), c.destinationSet.Load()
 	for i, d := range c.destinations {
 		if d.instance == nil && c.Planned.Discovery == nil {
 			continue

@@ -103,8 +103,8 @@ func (s subset) includes(d *plan.Destination, standbys []*plan.Standby) bool {
 	return (s.version == "" || s.version == d.Version) && (d.Endpoints == nil || s.endpoint != nil && s.endpoint.In(d.Endpoints))
 }
 
-// lineupOf returns the current lineup of a subset.
-func (c *Cluster) lineupOf(s subset) *lineup {
+// destinationSetOf returns the current destination set of a subset.
+func (c *Cluster) destinationSetOf(s subset) *destinationSet {
 	key := struct {
 		version, lists string
 		standbys       uint64
@@ -113,9 +113,9 @@ func (c *Cluster) lineupOf(s subset) *lineup {
 	if s.endpoint != nil {
 		key.lists = s.endpoint.Lists
 	}
-	known := c.lineup.Load().subsets
+	known := c.destinationSet.Load().subsets
 	if l, ok := known.Load(key); ok {
-		return l.(*lineup)
+		return l.(*destinationSet)
 	}
 	grades := c.grades()
 	for i := range grades {
@@ -123,9 +123,9 @@ func (c *Cluster) lineupOf(s subset) *lineup {
 			grades[i] = gradeNone
 		}
 	}
-	l := c.lineUpByGrades(grades, time.Now())
+	l := c.selectDestinationsByGrades(grades, time.Now())
 	// With the cluster's counter, clients that alternate between two subsets would skip half of the destinations.
 	l.turn = newTurns()
 	stored, _ := known.LoadOrStore(key, l)
-	return stored.(*lineup)
+	return stored.(*destinationSet)
 }

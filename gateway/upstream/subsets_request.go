@@ -15,10 +15,10 @@ import (
 	"grapevine/gateway/steps/action"
 )
 
-// chooseSubset returns the lineup for a request, and the timeout of its endpoint or 0. If the lineup is nil, it has
+// chooseSubset returns the destination set for a request, and the timeout of its endpoint or 0. If the destination set is nil, it has
 // responded. It repeats the checks of Admit, because a request can reach a cluster that Admit has not seen: a mirror's,
 // a tenant's, or a newer one after the request was held.
-func (c *Cluster) chooseSubset(x *exchange.Exchange, route *plan.Route) (*lineup, time.Duration) {
+func (c *Cluster) chooseSubset(x *exchange.Exchange, route *plan.Route) (*destinationSet, time.Duration) {
 	s, exists, ok := c.subsets.admit(x, route)
 	switch {
 	case !ok:
@@ -27,9 +27,9 @@ func (c *Cluster) chooseSubset(x *exchange.Exchange, route *plan.Route) (*lineup
 		failure.Unavailable(x, errcode.NoDestination, c.lacksVersion(s.version))
 		return nil, 0
 	case s.endpoint == nil || route == nil:
-		return c.lineupOf(s), 0
+		return c.destinationSetOf(s), 0
 	}
-	return c.lineupOf(s), c.subsets.timeoutOf(s.endpoint)
+	return c.destinationSetOf(s), c.subsets.timeoutOf(s.endpoint)
 }
 
 func (c *Cluster) lacksVersion(version string) string {
@@ -67,10 +67,10 @@ func (s *subsets) find(x *exchange.Exchange, v *serviceVersion, route *plan.Rout
 	return subset{v.name, e, s.accepting(&x.Request, route, e, ownPrefix), ownPrefix}, ok
 }
 
-// lineupFor returns the lineup that send would use for a request, or nil if it would use none. It doesn't check access.
-func (c *Cluster) lineupFor(r *exchange.Request, route *plan.Route) *lineup {
+// destinationSetFor returns the destination set that send would use for a request, or nil if it would use none. It doesn't check access.
+func (c *Cluster) destinationSetFor(r *exchange.Request, route *plan.Route) *destinationSet {
 	if c.subsets == nil {
-		return c.lineup.Load()
+		return c.destinationSet.Load()
 	}
 	v := c.subsets.version(c.subsets.requested(r, route))
 	if v == nil {
@@ -80,7 +80,7 @@ func (c *Cluster) lineupFor(r *exchange.Request, route *plan.Route) *lineup {
 	if !ok {
 		return nil
 	}
-	return c.lineupOf(s)
+	return c.destinationSetOf(s)
 }
 
 // requested returns the version that a request asks for, or nil. route is as for admit.

@@ -15,8 +15,8 @@ import (
 
 func (d *Destination) isUnproven() bool { return d.health.OnTrial() || d.health.Spared() }
 
-// lineUpByGrades returns the lineup without the unproven destinations that others can replace.
-func (c *Cluster) lineUpByGrades(grades []int, now time.Time) *lineup {
+// selectDestinationsByGrades returns the destination set without the unproven destinations that others can replace.
+func (c *Cluster) selectDestinationsByGrades(grades []int, now time.Time) *destinationSet {
 	if !slices.ContainsFunc(c.destinations, (*Destination).isUnproven) {
 		return c.arrange(grades, now)
 	}
@@ -36,8 +36,8 @@ func (c *Cluster) lineUpByGrades(grades []int, now time.Time) *lineup {
 	return proven
 }
 
-// replaceSpared changes a new lineup that uses spared destinations, so that it uses idle backups in their place.
-func (c *Cluster) replaceSpared(l *lineup, grades []int) {
+// replaceSpared changes a new destination set that uses spared destinations, so that it uses idle backups in their place.
+func (c *Cluster) replaceSpared(l *destinationSet, grades []int) {
 	backups := c.backups(l, grades)
 	var failing []int
 	targets := make([]balance.Target, len(grades))
@@ -66,9 +66,9 @@ func (c *Cluster) replaceSpared(l *lineup, grades []int) {
 	l.balancer = balance.New(c.Planned.Balancer(), c.Planned.Policy.HashOn, targets)
 }
 
-// backups returns the best of the working destinations that a lineup leaves idle. grades must not have been
+// backups returns the best of the working destinations that a destination set leaves idle. grades must not have been
 // changed by arrange.
-func (c *Cluster) backups(l *lineup, grades []int) (best []int) {
+func (c *Cluster) backups(l *destinationSet, grades []int) (best []int) {
 	for _, i := range l.rest {
 		d := c.destinations[i]
 		if grades[i] >= gradeLeaving || d.isUnproven() {
@@ -82,7 +82,7 @@ func (c *Cluster) backups(l *lineup, grades []int) (best []int) {
 }
 
 // trialFor returns the index of the destination for which a request could be the trial, or -1.
-func (c *Cluster) trialFor(l *lineup, r *exchange.Request) int {
+func (c *Cluster) trialFor(l *destinationSet, r *exchange.Request) int {
 	if l.trials == nil {
 		return -1
 	}

@@ -9,7 +9,7 @@ import (
 	"grapevine/gateway/upstream/health"
 )
 
-// Each reported change makes the cluster build a new lineup.
+// Each reported change makes the cluster build a new destination set.
 func TestLateFailuresReportNoChange(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		policy := health.PolicyOf(nil)

@@ -54,7 +54,7 @@ func newLinedUpCluster(t *testing.T, policy spec.Cluster, destinations ...string
 
 // addressesInOrder returns the addresses of the destinations that get requests, sorted, then a slash, and then
 // the addresses that are only tried if these can't be reached.
-func (c *Cluster) addressesInOrder(l *lineup) string {
+func (c *Cluster) addressesInOrder(l *destinationSet) string {
 	var first, all []string
 	for turn := range uint64(1000) {
 		if at := l.pick(turn, &exchange.Request{}); at >= 0 && !slices.Contains(first, c.destinations[at].address) {
@@ -70,7 +70,7 @@ func (c *Cluster) addressesInOrder(l *lineup) string {
 	return strings.Join(first, " ") + " / " + strings.Join(rest, " ")
 }
 
-func TestLineup(t *testing.T) {
+func TestDestinationSet(t *testing.T) {
 	no, never, tenth := false, 0, 10
 	for _, row := range []struct {
 		name         string
@@ -112,7 +112,7 @@ func TestLineup(t *testing.T) {
 		{"order of the rest", spec.Cluster{}, []string{"a region=eu", "b region=us", "c status=degraded", "d bad"}, "a / b c d", false, false},
 	} {
 		c := newLinedUpCluster(t, row.policy, row.destinations...)
-		l := c.lineUp(time.Now())
+		l := c.selectDestinations(time.Now())
 		if got := c.addressesInOrder(l); got != row.want || l.panics != row.panics || l.noneUsable != row.unwell {
 			t.Errorf("%s: %v: used %q, panics %v, none usable %v; want %q, %v, %v", row.name, row.destinations, got, l.panics, l.noneUsable, row.want, row.panics, row.unwell)
 		}
@@ -123,11 +123,11 @@ func TestLineup(t *testing.T) {
 // is in panic.
 func TestAffinityDestinations(t *testing.T) {
 	c := newLinedUpCluster(t, spec.Cluster{}, "a region=eu", "b region=us", "c status=degraded", "d bad", "e status=draining", "f weight=0", "g region=eu")
-	if got := fmt.Sprint(c.lineUp(time.Now()).sticky); got != "[true true true false false false true]" {
+	if got := fmt.Sprint(c.selectDestinations(time.Now()).sticky); got != "[true true true false false false true]" {
 		t.Errorf("destinations that keep their clients: %s", got)
 	}
 	c = newLinedUpCluster(t, spec.Cluster{}, "a bad", "b bad", "c status=draining")
-	if got := fmt.Sprint(c.lineUp(time.Now()).sticky); got != "[true true false]" {
+	if got := fmt.Sprint(c.selectDestinations(time.Now()).sticky); got != "[true true false]" {
 		t.Errorf("destinations that keep their clients in a panic: %s", got)
 	}
 }
@@ -137,7 +137,7 @@ func TestAffinityDestinations(t *testing.T) {
 func TestSlowStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newLinedUpCluster(t, spec.Cluster{SlowStart: spec.Duration(time.Minute)}, "a", "b weight=2")
-		if c.lineUp(time.Now()).rampingUp {
+		if c.selectDestinations(time.Now()).rampingUp {
 			t.Error("slow start applies although all destinations are equally old")
 		}
 		group := health.NewMonitor(slog.New(slog.DiscardHandler), nil).NewGroup("c", func() {})
@@ -158,7 +158,7 @@ func TestSlowStart(t *testing.T) {
 			{time.Minute, 3, 6, false},
 			{time.Hour, 3, 6, false},
 		} {
-			l := c.lineUp(time.Now().Add(row.after))
+			l := c.selectDestinations(time.Now().Add(row.after))
 			if l.rampingUp != row.grows {
 				t.Errorf("after %v: grows %v", row.after, l.rampingUp)
 			}
@@ -178,7 +178,7 @@ func TestSlowStart(t *testing.T) {
 func TestQueueOverflow(t *testing.T) {
 	for overflow, want := range map[bool]string{false: "[a d]", true: "[a d b]"} {
 		c := newLinedUpCluster(t, spec.Cluster{Queue: &spec.Queue{Overflow: overflow}}, "a region=eu", "b region=us", "c region=us bad", "d region=eu")
-		l := c.lineUp(time.Now())
+		l := c.selectDestinations(time.Now())
 		var got []string
 		for _, id := range c.choicesAfter(l, 0, nil) {
 			got = append(got, c.destinations[c.indexOf(l, id)].address)

@@ -12,9 +12,9 @@ import (
 	"grapevine/gateway/upstream/balance"
 )
 
-// lineup is a selection of a cluster's destinations by their health. It is immutable: each change creates a new
+// destinationSet is a selection of a cluster's destinations by their health. It is immutable: each change creates a new
 // one.
-type lineup struct {
+type destinationSet struct {
 	// balancer has all destinations. Those that are not selected have weight 0.
 	balancer *balance.Balancer
 	// rest are the destinations to try if none of the balancer's can be reached, the best first.
@@ -32,22 +32,22 @@ type lineup struct {
 	// turn counts picks. It determines the next destination.
 	turn *turns
 	// trials also has the unproven destinations, and chooses their requests. It is nil if there are none: see trial.go.
-	trials *lineup
+	trials *destinationSet
 	// working is the result of workingStandbys. It is only set for the whole cluster, if that has standbys.
 	working map[*plan.Standby]bool
-	// subsets contains the lineups that cluster.lineupOf has created. It is nil if the cluster has no subsets.
+	// subsets contains the destination sets that cluster.destinationSetOf has created. It is nil if the cluster has no subsets.
 	subsets *sync.Map
 }
 
 // pick returns the index of the destination to try first, or -1.
-func (l *lineup) pick(turn uint64, x *exchange.Request) int { return l.balancer.Pick(turn, x) }
+func (l *destinationSet) pick(turn uint64, x *exchange.Request) int { return l.balancer.Pick(turn, x) }
 
 // maxRefusing is the maximum number of destinations that a request tries although they are known to refuse
 // connections. Some may have recovered, but trying all destinations of a large cluster would take too long.
 const maxRefusing = 3
 
 // after returns the index of the next destination to try, or -1. The destinations in tried could not be reached.
-func (l *lineup) after(tried []int, x *exchange.Request) int {
+func (l *destinationSet) after(tried []int, x *exchange.Request) int {
 	next := l.untried(tried, x)
 	if next < 0 || !l.refuses[next] {
 		return next
@@ -64,7 +64,7 @@ func (l *lineup) after(tried []int, x *exchange.Request) int {
 	return next
 }
 
-func (l *lineup) untried(tried []int, x *exchange.Request) int {
+func (l *destinationSet) untried(tried []int, x *exchange.Request) int {
 	if next := l.balancer.After(tried, x); next >= 0 {
 		return next
 	}
@@ -90,8 +90,8 @@ const (
 	gradeNone            // draining or without weight, never used
 )
 
-func (c *Cluster) lineUp(now time.Time) *lineup {
-	l := c.lineUpByGrades(c.grades(), now)
+func (c *Cluster) selectDestinations(now time.Time) *destinationSet {
+	l := c.selectDestinationsByGrades(c.grades(), now)
 	if c.subsets != nil {
 		l.subsets = new(sync.Map)
 	}
@@ -109,13 +109,13 @@ func (c *Cluster) grades() []int {
 	return grades
 }
 
-// arrange builds a lineup, and changes grades.
-func (c *Cluster) arrange(grades []int, now time.Time) *lineup {
+// arrange builds a destination set, and changes grades.
+func (c *Cluster) arrange(grades []int, now time.Time) *destinationSet {
 	c.preferDirect(grades)
 	c.preferPriority(grades)
 	c.preferChecked(grades)
 	c.preferStarted(grades)
-	l := &lineup{turn: &c.state.turn, sticky: make([]bool, len(grades)), refuses: make([]bool, len(grades))}
+	l := &destinationSet{turn: &c.state.turn, sticky: make([]bool, len(grades)), refuses: make([]bool, len(grades))}
 	last := c.lastGrade(grades)
 	l.panics = last >= gradeBad
 	targets := make([]balance.Target, len(grades))
