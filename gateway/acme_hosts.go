@@ -157,11 +157,11 @@ func (t *Table) announcedHosts(section *spec.ACME) (hosts []spec.Host) {
 		private[host] = true
 	}
 	for _, v := range t.plan.Verdicts.Under(plan.InstancePrefix) {
-		instance, r := v.Fleet.Trusted(), t.plan.Verdicts.Get(plan.RoutePrefix+v.Fleet.ID).GetRoute()
+		instance, r := v.Service.Trusted(), t.plan.Verdicts.Get(plan.RoutePrefix+v.Service.ID).GetRoute()
 		if instance == nil || len(instance.Hosts) == 0 || !servesOwnInstances(r) {
 			continue
 		}
-		granted := slices.ContainsFunc(t.plan.Settings.Grants(), func(g spec.Grant) bool { return g.Covers(v.Fleet.ID, instance) })
+		granted := slices.ContainsFunc(t.plan.Settings.Grants(), func(g spec.Grant) bool { return g.Covers(v.Service.ID, instance) })
 		for _, host := range instance.Hosts {
 			allowed := granted || section.InDomains(host)
 			served := r.Layer == plan.LayerAnnounced || slices.Contains(r.Spec.Hosts, host)

@@ -19,8 +19,8 @@ func (g *Gateway) Conflicts() (unused, displacing map[kv.Key]string, changed <-c
 	c := conflicts{table: g.Table(), unused: map[kv.Key]string{}, displacing: map[kv.Key]string{}}
 	if c.table != nil {
 		for _, v := range c.table.plan.Verdicts.Under(plan.InstancePrefix) {
-			c.addExcluded(v.Fleet)
-			c.addHidden(v.Fleet)
+			c.addExcluded(v.Service)
+			c.addHidden(v.Service)
 		}
 	}
 	return c.unused, c.displacing, changed
@@ -40,7 +40,7 @@ func expectsRequests(m plan.Member) bool {
 func isElected(m plan.Member) bool { return m.Why == "" }
 
 // addExcluded adds the members that are no destinations of their service.
-func (c *conflicts) addExcluded(f *plan.Fleet) {
+func (c *conflicts) addExcluded(f *plan.Service) {
 	elected := slices.IndexFunc(f.Members, isElected)
 	split := false
 	for _, m := range f.Members {
@@ -73,7 +73,7 @@ func (c *conflicts) atAddressOf(m plan.Member) (keys []kv.Key) {
 	if c.byAddress == nil {
 		c.byAddress = map[spec.Address][]plan.Member{}
 		for _, v := range c.table.plan.Verdicts.Under(plan.InstancePrefix) {
-			for _, other := range v.Fleet.Members {
+			for _, other := range v.Service.Members {
 				if isElected(other) {
 					c.byAddress[other.Address()] = append(c.byAddress[other.Address()], other)
 				}
@@ -90,7 +90,7 @@ func (c *conflicts) atAddressOf(m plan.Member) (keys []kv.Key) {
 }
 
 // addHidden adds the members of a service whose requests go elsewhere.
-func (c *conflicts) addHidden(f *plan.Fleet) {
+func (c *conflicts) addHidden(f *plan.Service) {
 	t := c.table
 	if noteElected(c.unused, f, t.whyUnused(f, problemForServices)) || !noteElected(c.unused, f, t.preceded(f.ID)) {
 		return
@@ -98,12 +98,12 @@ func (c *conflicts) addHidden(f *plan.Fleet) {
 	first := routeOf(t.shadowing(t.routes.Get(plan.RoutePrefix + f.ID))).planned
 	if first.Layer == plan.LayerAnnounced {
 		why := fmt.Sprintf("its route comes first and matches all requests of route %q; to share them, announce all instances with the same route id", f.ID)
-		noteElected(c.displacing, t.plan.Verdicts.Get(plan.InstancePrefix+first.ID).GetFleet(), why)
+		noteElected(c.displacing, t.plan.Verdicts.Get(plan.InstancePrefix+first.ID).GetService(), why)
 	}
 }
 
 // noteElected gives a reason, unless it is empty, to the elected members that expect requests. It reports whether any has got it.
-func noteElected(reasons map[kv.Key]string, f *plan.Fleet, why string) (noted bool) {
+func noteElected(reasons map[kv.Key]string, f *plan.Service, why string) (noted bool) {
 	if why == "" {
 		return false
 	}

@@ -54,7 +54,7 @@ func TestOneOfManyInstances(t *testing.T) {
 			if took := time.Since(started); least == 0 || took < least {
 				least = took
 			}
-			if n := len(g.live.Changes); n != 3 { // its fleet, cluster and route
+			if n := len(g.live.Changes); n != 3 { // its service, cluster and route
 				t.Fatalf("%d verdicts changed; want 3: %v", n, g.live.Changes)
 			}
 			made := 0

@@ -79,7 +79,7 @@ func sameMissed(t *rapid.T, got, want *Table) {
 // checkSuccessors checks that an announced route without active instances takes no requests from one with the same path.
 func checkSuccessors(t *rapid.T, g *Gateway) {
 	isActive := func(r *route) bool {
-		members := g.live.Verdicts.Get(plan.InstancePrefix + r.id).Fleet.Members
+		members := g.live.Verdicts.Get(plan.InstancePrefix + r.id).Service.Members
 		return slices.ContainsFunc(members, func(m plan.Member) bool { return m.Why == "" && !m.Draining() })
 	}
 	for _, r := range g.Table().routes.Under("") {

@@ -42,10 +42,10 @@ func (g *Gateway) Instances() []InstanceStatus {
 		return list
 	}
 	for _, v := range t.plan.Verdicts.Under(plan.InstancePrefix) {
-		unused, uses, preceded := t.unused(v.Fleet), t.clusters.Get(plan.ClusterPrefix+v.Fleet.ID).Usages(), t.preceded(v.Fleet.ID)
-		for _, m := range v.Fleet.Members {
+		unused, uses, preceded := t.unused(v.Service), t.clusters.Get(plan.ClusterPrefix+v.Service.ID).Usages(), t.preceded(v.Service.ID)
+		for _, m := range v.Service.Members {
 			s := instanceStatusOf(m)
-			if list := v.Fleet.EndpointsOf(m.Instance); list != nil {
+			if list := v.Service.EndpointsOf(m.Instance); list != nil {
 				s.Endpoints = list.Endpoints
 			}
 			s.Why = cmp.Or(s.Why, unused)
@@ -107,18 +107,18 @@ func (t *Table) preceded(id string) string {
 
 func instanceStatusOf(m plan.Member) InstanceStatus {
 	return InstanceStatus{
-		Key: m.Key, RouteID: plan.IDOf(plan.FleetKey(m.Key)), InstanceID: m.ID, Address: string(m.Address()), Owner: m.Ownership.Owner,
+		Key: m.Key, RouteID: plan.IDOf(plan.ServiceKey(m.Key)), InstanceID: m.ID, Address: string(m.Address()), Owner: m.Ownership.Owner,
 		Draining: m.Draining(), Orphaned: m.Ownership.Orphaned, Why: m.Why,
 	}
 }
 
-// unused returns why the valid instances of a fleet get no requests, or "" if they do.
-func (t *Table) unused(f *plan.Fleet) string {
+// unused returns why the valid instances of a service get no requests, or "" if they do.
+func (t *Table) unused(f *plan.Service) string {
 	return t.whyUnused(f, func(r *plan.Route) string { return r.Problem })
 }
 
 // whyUnused is unused with a function that describes why a route is blocked.
-func (t *Table) whyUnused(f *plan.Fleet, problemOf func(*plan.Route) string) string {
+func (t *Table) whyUnused(f *plan.Service, problemOf func(*plan.Route) string) string {
 	c := t.plan.Verdicts.Get(plan.ClusterPrefix + f.ID).GetCluster()
 	switch {
 	case c == nil:
@@ -223,18 +223,18 @@ func visibleToServices(r *plan.Route, hide func(string) string) *spec.Route {
 	return visible
 }
 
-// logFleet logs when instances stop getting requests for a new reason, and when the last instance is gone.
-func (g *Gateway) logFleet(c plan.Change) {
+// logService logs when instances stop getting requests for a new reason, and when the last instance is gone.
+func (g *Gateway) logService(c plan.Change) {
 	var before spec.Faults
 	if c.Old != nil {
 		before = c.Old.Notices
 	}
 	for _, n := range c.Now.Notices {
 		if !slices.Contains(before, n) {
-			g.logger.Warn("instances get no requests", "route", c.Now.Fleet.ID, "problem", n.Problem)
+			g.logger.Warn("instances get no requests", "route", c.Now.Service.ID, "problem", n.Problem)
 		}
 	}
-	if f := c.Now.Fleet; f.Lingers() && len(f.Members) == 0 && !c.Old.GetFleet().Lingers() {
+	if f := c.Now.Service; f.Lingers() && len(f.Members) == 0 && !c.Old.GetService().Lingers() {
 		until := "the end of the maintenance"
 		if !f.Until.IsZero() {
 			until = f.Until.UTC().Format(time.RFC3339)
@@ -264,14 +264,14 @@ func (g *Gateway) collectAnnounced(ch chan<- prometheus.Metric) {
 	counts := map[string]int{"serving": 0, "draining": 0, "orphaned": 0, "excluded": 0}
 	for _, v := range t.plan.Verdicts.Under(plan.InstancePrefix) {
 		excluded := 0
-		for _, m := range v.Fleet.Members {
+		for _, m := range v.Service.Members {
 			if m.Why != "" {
 				excluded++
 			}
 			counts[instanceState(m)]++
 		}
 		if excluded > 0 {
-			ch <- prometheus.MustNewConstMetric(announcedExcluded, prometheus.GaugeValue, float64(excluded), v.Fleet.ID)
+			ch <- prometheus.MustNewConstMetric(announcedExcluded, prometheus.GaugeValue, float64(excluded), v.Service.ID)
 		}
 	}
 	for state, n := range counts {

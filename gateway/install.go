@@ -138,8 +138,8 @@ func (g *Gateway) logSwap(previous, t *Table, changes *tableChanges) {
 		if c.Now == nil {
 			continue
 		}
-		if c.Now.Fleet != nil {
-			g.logFleet(c)
+		if c.Now.Service != nil {
+			g.logService(c)
 			continue
 		}
 		for _, f := range c.Now.Faults {

@@ -18,8 +18,8 @@ type missedServices struct {
 }
 
 type missedService struct {
-	fleet *plan.Fleet
-	rule  *routing.Rule
+	service *plan.Service
+	rule    *routing.Rule
 	// route has only what Table.filesInstead needs.
 	route route
 }
@@ -37,7 +37,7 @@ func (c *compiler) findMissedServices() {
 			rules.Remove(old.rule)
 			byID.Del(id)
 		}
-		if f := now.GetFleet(); f.Missed() != nil {
+		if f := now.GetService(); f.Missed() != nil {
 			s := newMissedService(f)
 			rules.Insert(s.rule)
 			byID.Set(id, s)
@@ -48,8 +48,8 @@ func (c *compiler) findMissedServices() {
 	}
 }
 
-func newMissedService(f *plan.Fleet) *missedService {
-	s := &missedService{fleet: f}
+func newMissedService(f *plan.Service) *missedService {
+	s := &missedService{service: f}
 	s.rule = routing.NewRule(f.ID, f.Missed(), s)
 	s.rule.Announced = true
 	s.route = route{id: f.ID, planned: &plan.Route{Layer: plan.LayerAnnounced}, routeState: new(routeState)}
@@ -73,8 +73,8 @@ func (t *Table) missedBy(q *routing.Request, taken *routing.Rule) *route {
 	first.Value.(*missedService).noteRequest()
 	for _, c := range t.missed.rules.Candidates(q) {
 		s := c.Rule.Value.(*missedService)
-		isReplaced := t.plan.Verdicts.Get(plan.RoutePrefix+s.fleet.ID) != nil
-		if taken != nil && s.rule.Outranks(taken, q.Host) && !isReplaced && !s.fleet.IsReleased() {
+		isReplaced := t.plan.Verdicts.Get(plan.RoutePrefix+s.service.ID) != nil
+		if taken != nil && s.rule.Outranks(taken, q.Host) && !isReplaced && !s.service.IsReleased() {
 			return &s.route
 		}
 	}
@@ -84,7 +84,7 @@ func (t *Table) missedBy(q *routing.Request, taken *routing.Rule) *route {
 // noteRequest does nothing if s is nil.
 func (s *missedService) noteRequest() {
 	if s != nil {
-		s.fleet.NoteRequest(time.Now())
+		s.service.NoteRequest(time.Now())
 	}
 }
 
@@ -102,8 +102,8 @@ func (g *Gateway) ReleaseServices(goneOnPurpose func(id string, since time.Time)
 	}
 	anyReleased := false
 	for id, s := range t.missed.byID.Under("") {
-		if !s.fleet.IsReleased() && goneOnPurpose(id, s.fleet.InactiveSince()) {
-			s.fleet.Release()
+		if !s.service.IsReleased() && goneOnPurpose(id, s.service.InactiveSince()) {
+			s.service.Release()
 			anyReleased = true
 		}
 	}

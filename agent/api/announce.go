@@ -154,7 +154,7 @@ func (a *API) announce(c *operation.Call) error {
 		return err
 	}
 	defer lease.Close()
-	defer a.Announcers.Add(c.Token, plan.IDOf(plan.FleetKey(wanted.Key)))()
+	defer a.Announcers.Add(c.Token, plan.IDOf(plan.ServiceKey(wanted.Key)))()
 	c.W.Header().Set("Content-Type", typeLines)
 	c.W.Header().Set("Cache-Control", "no-store")
 	err = tell(c, lease, accepted)

@@ -142,7 +142,7 @@ func (a *API) addInstanceNodes(all []Attention, nodes []NodeStats) {
 	verdicts := table.ChangeSince(table).After.Verdicts
 	for i := range all {
 		p := &all[i]
-		instance := p.instanceIn(verdicts.Get(plan.InstancePrefix + cmp.Or(p.Cluster, p.service)).GetFleet())
+		instance := p.instanceIn(verdicts.Get(plan.InstancePrefix + cmp.Or(p.Cluster, p.service)).GetService())
 		if instance == nil {
 			continue
 		}
@@ -155,7 +155,7 @@ func (a *API) addInstanceNodes(all []Attention, nodes []NodeStats) {
 }
 
 // instanceIn returns an instance that the entry is about, or nil. f may be nil.
-func (p Attention) instanceIn(f *plan.Fleet) *plan.Instance {
+func (p Attention) instanceIn(f *plan.Service) *plan.Instance {
 	if f == nil {
 		return nil
 	}

@@ -29,7 +29,7 @@ func (a *API) duplicateInstances(c *operation.Call) (names []string) {
 		return nil
 	}
 	for key := range store.Duplicates(instancePrefix) {
-		if c.OwnsCluster(plan.IDOf(plan.FleetKey(key))) {
+		if c.OwnsCluster(plan.IDOf(plan.ServiceKey(key))) {
 			names = append(names, strings.TrimPrefix(string(key), instancePrefix))
 		}
 	}

@@ -68,7 +68,7 @@ func announcePolicy(p *plan.Plan) *spec.Announce {
 // Other nodes try the holder of each grant; a remote one never has more rights than a local one.
 func (c *Change) withdraws(i *plan.Instance) bool {
 	before, after := announcePolicy(c.Before), announcePolicy(c.After)
-	route := plan.IDOf(plan.FleetKey(i.Key))
+	route := plan.IDOf(plan.ServiceKey(i.Key))
 	stays := func(client plan.Announcer) bool {
 		return client.MayAnnounce(after, route, i.Spec) && client.MayAnnounce(before, route, i.Spec)
 	}

@@ -10,10 +10,10 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// validateAnnouncedRoute validates the route that a fleet announces, or announced before its last instance left. If
+// validateAnnouncedRoute validates the route that a service announces, or announced before its last instance left. If
 // this version doesn't support a part of it, the route is blocked, so that no part is silently ignored.
-func (p *planner) validateAnnouncedRoute(key string, f *Fleet, v *Verdict) {
-	r := &Route{ID: f.ID, Key: key, Layer: LayerAnnounced, Spec: f.route, rare: &rareParts{fleet: f}}
+func (p *planner) validateAnnouncedRoute(key string, f *Service, v *Verdict) {
+	r := &Route{ID: f.ID, Key: key, Layer: LayerAnnounced, Spec: f.route, rare: &rareParts{service: f}}
 	faults := p.checkRoute(InstancePrefix+f.ID, LayerAnnounced, f.route)
 	if len(faults) == 0 {
 		faults = p.bypassedGuards(f)
@@ -37,7 +37,7 @@ func (p *planner) validateAnnouncedRoute(key string, f *Fleet, v *Verdict) {
 
 // fallBack replaces the verdict of a service whose instances are all draining with that of the file's route, unless that would
 // admit more requests. static may be nil.
-func (p *planner) fallBack(key string, static *spec.Route, f *Fleet, v *Verdict) (replaced bool) {
+func (p *planner) fallBack(key string, static *spec.Route, f *Service, v *Verdict) (replaced bool) {
 	if static == nil || !f.yields() {
 		return false
 	}
@@ -71,11 +71,11 @@ func (p *Plan) OpensService(r, service *Route) bool {
 	if (service.Blocked && requiresToken(service.Spec)) || p.MoreOpen(r, service) {
 		return true
 	}
-	protected := cmp.Or(service.parts().fleet, cmp.Or(p.Resolve(service.Cluster), new(Cluster)).fleet).protectedLists()
-	return protected != nil && (r == nil || !slices.Equal(protected, r.parts().fleet.protectedLists()))
+	protected := cmp.Or(service.parts().service, cmp.Or(p.Resolve(service.Cluster), new(Cluster)).service).protectedLists()
+	return protected != nil && (r == nil || !slices.Equal(protected, r.parts().service.protectedLists()))
 }
 
-func (f *Fleet) protectedLists() []string {
+func (f *Service) protectedLists() []string {
 	if f == nil || f.elected == nil {
 		return nil
 	}
@@ -85,7 +85,7 @@ func (f *Fleet) protectedLists() []string {
 // bypassedGuards returns a fault if an announced route would get requests that now belong to an operator's route
 // with access control. Only an operator can allow this: with a route of its own that forwards requests to the
 // cluster of the announced instances.
-func (p *planner) bypassedGuards(f *Fleet) spec.Faults {
+func (p *planner) bypassedGuards(f *Service) spec.Faults {
 	rule := routing.NewRule(f.ID, f.route, nil)
 	rule.Announced = true
 	// The root of a host overlaps with all routes without hosts. Their rules apply to each request that they would get.
@@ -117,8 +117,8 @@ func (p *planner) guard(key string, rules []*routing.Rule) {
 
 // announcedRoutes returns the keys of announced routes for which there is no operator's route.
 func (p *planner) announcedRoutes() (keys []string) {
-	for fleet := range p.verdictEdit.Under(InstancePrefix) {
-		if key := RoutePrefix + IDOf(fleet); p.versionEdit.Get(key) == nil {
+	for service := range p.verdictEdit.Under(InstancePrefix) {
+		if key := RoutePrefix + IDOf(service); p.versionEdit.Get(key) == nil {
 			keys = append(keys, key)
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// readEndpoints adds the endpoints of a valid instance to its fleet. It returns why they can't be read, or "". The
+// readEndpoints adds the endpoints of a valid instance to its service. It returns why they can't be read, or "". The
 // instance must then get no requests, because the claims of its endpoints are unknown.
-func (p *planner) readEndpoints(f *Fleet, i *Instance) (problem string) {
+func (p *planner) readEndpoints(f *Service, i *Instance) (problem string) {
 	digest := i.Spec.EndpointsDigest
 	if len(i.Spec.Endpoints) > 0 {
 		return "endpoints: must be announced to an agent, which stores them separately"
@@ -21,7 +21,7 @@ func (p *planner) readEndpoints(f *Fleet, i *Instance) (problem string) {
 	}
 	var list *endpoints.List
 	if p.before != nil {
-		list = p.before.Verdicts.Get(InstancePrefix + f.ID).GetFleet().EndpointsOf(i)
+		list = p.before.Verdicts.Get(InstancePrefix + f.ID).GetService().EndpointsOf(i)
 	}
 	if list == nil {
 		var err error
@@ -38,24 +38,24 @@ func (p *planner) readEndpoints(f *Fleet, i *Instance) (problem string) {
 }
 
 // EndpointsOf returns the endpoints of an instance, or nil if it has none. f may be nil.
-func (f *Fleet) EndpointsOf(i *Instance) *endpoints.List {
+func (f *Service) EndpointsOf(i *Instance) *endpoints.List {
 	if f == nil || i.Spec == nil {
 		return nil
 	}
 	return f.lists[i.Spec.EndpointsDigest]
 }
 
-// FormerEndpoints returns the endpoints that the last instances of a fleet had. It returns nil if they
-// accepted all requests, or if the fleet has destinations. f may be nil.
-func (f *Fleet) FormerEndpoints() *endpoints.Table {
+// FormerEndpoints returns the endpoints that the last instances of a service had. It returns nil if they
+// accepted all requests, or if the service has destinations. f may be nil.
+func (f *Service) FormerEndpoints() *endpoints.Table {
 	if f == nil {
 		return nil
 	}
 	return f.formerEndpoints
 }
 
-// lastEndpoints returns the result of FormerEndpoints for the fleet that follows f.
-func (f *Fleet) lastEndpoints() *endpoints.Table {
+// lastEndpoints returns the result of FormerEndpoints for the service that follows f.
+func (f *Service) lastEndpoints() *endpoints.Table {
 	if !f.hasDestinations() {
 		return f.formerEndpoints
 	}

@@ -44,7 +44,7 @@ type Version struct {
 }
 
 // read updates p from the view and returns the keys to validate: the keys that changed since previous, and the
-// fleets of changed instances. If the changes are unknown, it reads and returns all keys.
+// services of changed instances. If the changes are unknown, it reads and returns all keys.
 func (p *planner) read(previous *Plan) (stale []string) {
 	if p.base == nil {
 		stale = p.readAll(previous)

@@ -25,7 +25,7 @@ func preferTrusted(instances []*Instance) []*Instance {
 
 // Trusted returns the announcement of a member that serves and doesn't belong to a read-only edge, or nil. All members
 // that serve have the same hosts and path.
-func (f *Fleet) Trusted() *spec.Instance {
+func (f *Service) Trusted() *spec.Instance {
 	for _, m := range f.Members {
 		if m.Why == "" && !m.readOnly() {
 			return m.Spec

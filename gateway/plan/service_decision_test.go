@@ -46,7 +46,7 @@ func TestServiceDecision(t *testing.T) {
 		if want := (serviceDecision{state: row.state, keeps: row.keeps, due: row.due}); got != want {
 			t.Errorf("%s: got %+v, want %+v", row.name, got, want)
 		}
-		f := &Fleet{life: life{facts: &row.facts, state: got.state}}
+		f := &Service{life: life{facts: &row.facts, state: got.state}}
 		if f.yields() != row.yields {
 			t.Errorf("%s: yields is %t", row.name, f.yields())
 		}
@@ -72,7 +72,7 @@ func TestObservedServiceState(t *testing.T) {
 		{serviceFacts{announced: ServiceStopped}, nil, all, "stopped: its last instance has drained"},
 		{serviceFacts{announced: ServiceDown, downUntil: time.Unix(1, 0)}, nil, all, "down: its last instance is gone"},
 	} {
-		f := &Fleet{route: row.route, life: life{facts: &row.facts}}
+		f := &Service{route: row.route, life: life{facts: &row.facts}}
 		if state, why := f.State(row.observed); string(state)+": "+why != row.want {
 			t.Errorf("%+v with %+v: got %s: %s, want %s", row.facts, row.observed, state, why, row.want)
 		}

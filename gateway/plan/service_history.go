@@ -22,7 +22,7 @@ type serviceHistory struct {
 func (p *Plan) ServiceHistories() map[string][]byte {
 	all := map[string][]byte{}
 	for _, v := range p.Verdicts.Under(InstancePrefix) {
-		f := v.Fleet
+		f := v.Service
 		if f.isActive() || f.elected == nil || f.hasDestinations() {
 			continue
 		}
@@ -33,17 +33,17 @@ func (p *Plan) ServiceHistories() map[string][]byte {
 	return all
 }
 
-// previousFleet returns a service as it was in the previous plan, or in the previous process. It may return nil.
-func (p *planner) previousFleet(id string) *Fleet {
+// previousService returns a service as it was in the previous plan, or in the previous process. It may return nil.
+func (p *planner) previousService(id string) *Service {
 	value := p.FormerServices[id]
 	if value == nil {
-		return p.before.fleetOf(id)
+		return p.before.serviceOf(id)
 	}
 	var h serviceHistory
 	if json.Unmarshal(value, &h) != nil || !h.decode(id) {
 		return nil
 	}
-	f := &Fleet{ID: id, Until: h.LingersUntil}
+	f := &Service{ID: id, Until: h.LingersUntil}
 	f.life = life{state: h.State, since: h.Since, left: h.Left, asked: new(atomic.Int64), elected: h.definition}
 	f.asked.Store(h.Asked)
 	if !h.LingersUntil.IsZero() {

@@ -33,7 +33,7 @@ func (i *Instance) mayReplace(winner *Instance) bool {
 	return !lessTrusted && i.Spec.Path.Template().Overlaps(winner.Spec.Path.Template())
 }
 
-func (f *Fleet) addStandby(m *Member, winner *Instance, note string) {
+func (f *Service) addStandby(m *Member, winner *Instance, note string) {
 	d := m.destination()
 	d.Version = m.Spec.Version
 	d.Standby, d.Priority = f.standbyFor(m.Instance, winner), 1
@@ -44,7 +44,7 @@ func (f *Fleet) addStandby(m *Member, winner *Instance, note string) {
 }
 
 // standbyFor returns the standby of an instance, or nil if there are too many.
-func (f *Fleet) standbyFor(i, winner *Instance) *Standby {
+func (f *Service) standbyFor(i, winner *Instance) *Standby {
 	for _, s := range f.standbys {
 		if s.leader.shape == i.shape && s.leader.Spec.EndpointsDigest == i.Spec.EndpointsDigest {
 			return s
@@ -150,14 +150,14 @@ func (s *Standby) hasShapeOf(other *Standby) bool { return s.leader.shape == oth
 
 // Standbys returns those of the cluster's instances. c may be nil.
 func (c *Cluster) Standbys() []*Standby {
-	if c == nil || c.fleet == nil {
+	if c == nil || c.service == nil {
 		return nil
 	}
-	return c.fleet.standbys
+	return c.service.standbys
 }
 
 // inherits reports whether the standby has arisen while a request of the announced route r was waiting, and has the same hosts, path and prefix.
 func (s *Standby) inherits(r *Route) bool {
-	isNew := s.route.Cluster == r.Spec.Cluster && !slices.ContainsFunc(r.parts().fleet.standbys, s.hasShapeOf)
+	isNew := s.route.Cluster == r.Spec.Cluster && !slices.ContainsFunc(r.parts().service.standbys, s.hasShapeOf)
 	return isNew && s.HasPrefixOf(r) && matchesAsMuch(s.route, r.Spec)
 }

@@ -31,12 +31,12 @@ func canRestore(from, to spec.Path) bool { return !bytes.ContainsRune(extraPrefi
 func (d Destination) declines() bool { return d.Weight == 0 || d.Status == StatusUnhealthy }
 
 // electedCanServe reports whether an elected instance asks for new requests.
-func (f *Fleet) electedCanServe() bool {
+func (f *Service) electedCanServe() bool {
 	return slices.ContainsFunc(f.destinations, func(d Destination) bool { return !d.declines() && d.Status != StatusDraining })
 }
 
 // addPrefixStandbys takes the members that may replace the winner, but remove another prefix.
-func (f *Fleet) addPrefixStandbys(members []*Member, winner *Instance) {
+func (f *Service) addPrefixStandbys(members []*Member, winner *Instance) {
 	needed := !f.electedCanServe()
 	for _, m := range members {
 		switch {
@@ -91,10 +91,10 @@ func (c *Cluster) KeepsPrefix(before *Cluster, r *Route) bool {
 	switch {
 	case !r.isAnnouncedBy(c):
 		return true
-	case c.fleet == nil:
+	case c.service == nil:
 		return len(c.Destinations) == 0 || before.PrefixStandby(r) == nil
 	}
-	return removeSamePrefix(c.fleet.route, r.Spec) || c.PrefixStandby(r) != nil
+	return removeSamePrefix(c.service.route, r.Spec) || c.PrefixStandby(r) != nil
 }
 
 func (r *Route) isAnnouncedBy(c *Cluster) bool {
@@ -104,12 +104,12 @@ func (r *Route) isAnnouncedBy(c *Cluster) bool {
 // WithCurrentPrefix returns a copy of an older route with the prefix of the instances that serve now, and the same access rules.
 // It returns nil if r, which may be nil, needs no change or these instances have announced another path.
 func (c *Cluster) WithCurrentPrefix(r *Route) *Route {
-	if !r.isAnnouncedBy(c) || c.fleet == nil {
+	if !r.isAnnouncedBy(c) || c.service == nil {
 		return nil
 	}
-	to, rare := c.fleet.route, r.parts()
+	to, rare := c.service.route, r.parts()
 	rare.standbys = nil
-	if !c.fleet.electedCanServe() {
+	if !c.service.electedCanServe() {
 		for _, s := range slices.Backward(c.Standbys()) { // so that the first one wins
 			if s.serves(r) {
 				return nil
@@ -144,7 +144,7 @@ func (r *Route) Retarget(current *Route, target, asked []byte) []byte {
 
 // PrefixNotice names the keys that depend on a service's prefix, while its instances disagree on that. Otherwise it returns nil.
 func (p *Plan) PrefixNotice(id string) spec.Faults {
-	f := p.fleetOf(id)
+	f := p.serviceOf(id)
 	differs := func(m Member) bool { return m.Problem == "" && !removeSamePrefix(m.route(), f.route) }
 	if !f.hasDestinations() || !slices.ContainsFunc(f.Members, differs) {
 		return nil

@@ -158,7 +158,7 @@ func (r *Registry) vacateAddress(address spec.Address) {
 }
 
 func (r *Registry) updateClusterOf(o *orphan) {
-	for _, m := range r.monitors(plan.IDOf(plan.FleetKey(o.instance.Key))) {
+	for _, m := range r.monitors(plan.IDOf(plan.ServiceKey(o.instance.Key))) {
 		m.selectDestinations()
 	}
 }

@@ -16,7 +16,7 @@ import (
 func (o *orphan) reportPrefix() string {
 	i := o.instance
 	question := sha256.Sum256(fmt.Appendln(nil, "vacated", i.Key, i.Ownership.Owner, i.Ownership.Mark.Incarnation, i.Ownership.Mark.Seq))
-	return fmt.Sprintf("%s%s/%x/", healthPrefix, plan.IDOf(plan.FleetKey(i.Key)), question[:12])
+	return fmt.Sprintf("%s%s/%x/", healthPrefix, plan.IDOf(plan.ServiceKey(i.Key)), question[:12])
 }
 
 func (r *Registry) reportKey(o *orphan) kv.Key {

@@ -198,7 +198,7 @@ func (x *index) protect(p *plan.Plan, id string) {
 		}
 	}
 	// An instance that gets no requests still listens, and another route id may have displaced it.
-	for _, m := range cmp.Or(p.Verdicts.Get(plan.InstancePrefix+id).GetFleet(), new(plan.Fleet)).Members {
+	for _, m := range cmp.Or(p.Verdicts.Get(plan.InstancePrefix+id).GetService(), new(plan.Service)).Members {
 		if m.Address() != "" {
 			note(x.announced, announcedEndpoint(m.Instance))
 			note(x.onAnyHost, m.Address().Endpoint())

@@ -11,13 +11,13 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// Fleet is all instances that announce themselves for one route id. It is immutable.
-type Fleet struct {
+// Service is all instances that announce themselves for one route id. It is immutable.
+type Service struct {
 	ID      string
 	Members []Member // by id
 	// IdleStandbys are the ids of the members with another prefix that become standbys when no elected instance can serve.
 	IdleStandbys []string
-	// route is the announced route, also while the fleet lingers. It is nil if there is none.
+	// route is the announced route, also while the service lingers. It is nil if there is none.
 	route          *spec.Route
 	destinations   []Destination // the members that serve, by id
 	standbys       []*Standby
@@ -41,18 +41,20 @@ type Member struct {
 	Why string
 }
 
-func (p *planner) fleet(id string) *Fleet { return p.verdictEdit.Get(InstancePrefix + id).GetFleet() }
+func (p *planner) service(id string) *Service {
+	return p.verdictEdit.Get(InstancePrefix + id).GetService()
+}
 
-// GetFleet returns the fleet of a verdict, which may be nil.
-func (v *Verdict) GetFleet() *Fleet {
+// GetService returns the service of a verdict, which may be nil.
+func (v *Verdict) GetService() *Service {
 	if v == nil {
 		return nil
 	}
-	return v.Fleet
+	return v.Service
 }
 
-// fleetKeys returns the keys of all fleets. p may be nil.
-func (p *Plan) fleetKeys() (keys []string) {
+// serviceKeys returns the keys of all services. p may be nil.
+func (p *Plan) serviceKeys() (keys []string) {
 	if p == nil {
 		return nil
 	}
@@ -62,10 +64,10 @@ func (p *Plan) fleetKeys() (keys []string) {
 	return keys
 }
 
-// validateFleet decides which instances of a route id get requests, and which route they define. It returns nil if there
+// validateService decides which instances of a route id get requests, and which route they define. It returns nil if there
 // are no instances, and the service is forgotten.
-func (p *planner) validateFleet(key string) *Verdict {
-	f := &Fleet{ID: IDOf(key), displaced: p.discovers(IDOf(key))}
+func (p *planner) validateService(key string) *Verdict {
+	f := &Service{ID: IDOf(key), displaced: p.discovers(IDOf(key))}
 	size := 0
 	for range p.announced.instances.Under(key + "/") {
 		size++
@@ -96,11 +98,11 @@ func (p *planner) validateFleet(key string) *Verdict {
 			sound = append(sound, i)
 		}
 	}
-	v := &Verdict{Fleet: f}
+	v := &Verdict{Service: f}
 	if len(sound) > 0 {
 		p.runElection(f, preferTrusted(sound))
 	}
-	p.noteDue(key, p.completeFleet(f))
+	p.noteDue(key, p.completeService(f))
 	if f.keeps == keepNothing {
 		return nil
 	}
@@ -123,7 +125,7 @@ const isStandbyNote = "; it is a standby, and gets requests whenever no elected 
 
 // settle adopts the route that leader announces. Its destinations are the instances that agree with leader on
 // hosts, path, prefix and access.
-func (f *Fleet) settle(leader *Instance, route *spec.Route) {
+func (f *Service) settle(leader *Instance, route *spec.Route) {
 	f.route = route
 	f.elected = &definition{route: f.route}
 	f.sum = digestOf("fleet %s", spec.Encode(f.route))
@@ -174,7 +176,7 @@ func (i *Instance) destination() Destination {
 // of its route.
 func (i *Instance) route() *spec.Route {
 	s := i.Spec
-	id := IDOf(FleetKey(i.Key))
+	id := IDOf(ServiceKey(i.Key))
 	r := &spec.Route{
 		Meta: s.Meta, Hosts: s.Hosts, Path: s.Path, PathRemovePrefix: s.PathRemovePrefix, Cluster: spec.ClusterID(id),
 		RequireAuth: s.RequireAuth, AllowAnonymous: s.AllowAnonymous,
@@ -208,7 +210,7 @@ func (i *Instance) definition() string {
 }
 
 // notice describes members that don't serve, or returns nil if all do. It names at most three.
-func (f *Fleet) notice(key string) *spec.Fault {
+func (f *Service) notice(key string) *spec.Fault {
 	const most = 3
 	var names []string
 	silent := 0
@@ -234,9 +236,9 @@ func (f *Fleet) notice(key string) *spec.Fault {
 	return &spec.Fault{Key: key, Problem: fmt.Sprintf("%d of %d instances %s: %s", silent, len(f.Members), state, strings.Join(names, "; "))}
 }
 
-// useInstances makes the instances of a fleet the destinations of the cluster, unless an operator has listed others. f
-// may be nil. It returns the fleet's digest if its instances are used.
-func (c *Cluster) useInstances(key string, f *Fleet, v *Verdict) (sum digest) {
+// useInstances makes the instances of a service the destinations of the cluster, unless an operator has listed others. f
+// may be nil. It returns the service's digest if its instances are used.
+func (c *Cluster) useInstances(key string, f *Service, v *Verdict) (sum digest) {
 	operators := c.Layer == LayerOperator && len(c.Destinations) > 0
 	switch {
 	case !f.hasCluster() || c.Policy.Discover != nil:
@@ -255,7 +257,7 @@ func (c *Cluster) useInstances(key string, f *Fleet, v *Verdict) (sum digest) {
 			others = slices.Concat(others, c.Destinations)
 		}
 		c.Destinations = append(slices.Clip(f.destinations), others...)
-		c.Layer, c.fleet = LayerAnnounced, f
+		c.Layer, c.service = LayerAnnounced, f
 		c.requireTokensOf(f.route)
 		return f.sum
 	}
