@@ -25,8 +25,8 @@ func (threeNodes) Members() []api.Member {
 	}
 }
 
-func (threeNodes) Standing() api.Standing {
-	return api.Standing{Alarms: []string{"UDP is blocked to edge-2"}}
+func (threeNodes) NodeState() api.NodeState {
+	return api.NodeState{Alarms: []string{"UDP is blocked to edge-2"}}
 }
 
 func (threeNodes) Dials() uint64          { return 0 }

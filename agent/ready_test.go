@@ -11,22 +11,22 @@ import (
 
 // A node that starts waits for contact with its cluster, but not forever.
 func TestBehind(t *testing.T) {
-	led := api.Standing{Cluster: "c", Leader: "a", Voters: 3}
-	leaderless := api.Standing{Cluster: "c", Voters: 3}
+	led := api.NodeState{Cluster: "c", Leader: "a", Voters: 3}
+	leaderless := api.NodeState{Cluster: "c", Voters: 3}
 	at := func(applied string, lag uint64, role string) []api.Member {
 		return []api.Member{{Node: "a", Applied: "1.9", Status: api.StatusAlive}, {Node: "b", Self: true, Applied: applied, Lag: lag, Role: role}}
 	}
 	for _, row := range []struct {
-		name     string
-		standing api.Standing
-		members  []api.Member
-		running  time.Duration
-		want     string // empty: ready
-		lost     bool   // the node has lost its store
+		name      string
+		nodeState api.NodeState
+		members   []api.Member
+		running   time.Duration
+		want      string // empty: ready
+		lost      bool   // the node has lost its store
 	}{
-		{"in no cluster", api.Standing{}, at("1.5", 0, "edge"), 0, "", false},
-		{"the only voter", api.Standing{Cluster: "c", Voters: 1}, at("1.5", 0, "voter"), 0, "", false},
-		{"an edge of one voter", api.Standing{Cluster: "c", Voters: 1}, at("1.5", 0, "edge"), 0, "to hear from its cluster", false},
+		{"in no cluster", api.NodeState{}, at("1.5", 0, "edge"), 0, "", false},
+		{"the only voter", api.NodeState{Cluster: "c", Voters: 1}, at("1.5", 0, "voter"), 0, "", false},
+		{"an edge of one voter", api.NodeState{Cluster: "c", Voters: 1}, at("1.5", 0, "edge"), 0, "to hear from its cluster", false},
 		{"nobody found so far", leaderless, at("1.5", 0, "voter"), bootGrace - 1, "to hear from its cluster", false},
 		{"nobody found", leaderless, at("1.5", 0, "voter"), bootGrace, "", false},
 		{"nobody found, and nothing on disk", leaderless, at("1.0", 0, "edge"), bootGrace, "", false},
@@ -38,7 +38,7 @@ func TestBehind(t *testing.T) {
 		{"its store was lost, nobody is found so far", leaderless, at("1.0", 0, "edge")[1:], lostGrace - 1, "store was lost", true},
 		{"its store was lost, nobody is found", leaderless, at("1.0", 0, "edge")[1:], lostGrace, "", true},
 	} {
-		got := behind(row.standing, row.members, row.lost, row.running)
+		got := behind(row.nodeState, row.members, row.lost, row.running)
 		if (got == "") != (row.want == "") || !strings.Contains(got, row.want) {
 			t.Errorf("%s: %q; want %q", row.name, got, row.want)
 		}

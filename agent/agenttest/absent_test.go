@@ -226,7 +226,7 @@ func TestTooFewVotersRaiseAnAlarm(t *testing.T) {
 	simulate(t, 2, 0, func(t *testing.T, s *agenttest.Simulation) {
 		leader := s.Nodes[0]
 		hasAlarm := func() bool {
-			return strings.Contains(strings.Join(leader.Cluster.Standing().Alarms, "\n"), "too few voters: it has 1 and needs 3")
+			return strings.Contains(strings.Join(leader.Cluster.NodeState().Alarms, "\n"), "too few voters: it has 1 and needs 3")
 		}
 		<-time.After(3 * time.Minute)
 		if hasAlarm() {
@@ -235,11 +235,11 @@ func TestTooFewVotersRaiseAnAlarm(t *testing.T) {
 		broken := s.Nodes[1]
 		remove(t, broken, "raft")
 		s.Grow(1, "voter")
-		leader.Await("the alarm", 5*time.Minute, hasAlarm, func() any { return leader.Cluster.Standing() })
+		leader.Await("the alarm", 5*time.Minute, hasAlarm, func() any { return leader.Cluster.NodeState() })
 		broken.Stop()
 		broken.Start()
 		s.AwaitVoters(3)
-		leader.Await("the end of the alarm", time.Minute, func() bool { return len(leader.Cluster.Standing().Alarms) == 0 })
+		leader.Await("the end of the alarm", time.Minute, func() bool { return len(leader.Cluster.NodeState().Alarms) == 0 })
 	})
 }
 

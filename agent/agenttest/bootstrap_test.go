@@ -29,7 +29,7 @@ func TestBootstrapExpect(t *testing.T) {
 		a.Start()
 		<-time.After(20 * time.Second)
 		if !a.Cluster.Joining() || !hasAlarm(a, "pair.test:7946 = 10.0.0.2:7946 (") {
-			t.Fatalf("with two of three nodes, the alarms are %q", a.Cluster.Standing().Alarms)
+			t.Fatalf("with two of three nodes, the alarms are %q", a.Cluster.NodeState().Alarms)
 		}
 		b.Start()
 		s.AwaitVoters(3)
@@ -39,12 +39,12 @@ func TestBootstrapExpect(t *testing.T) {
 		a.Crash()
 		a.Wipe(nodeauth.Token{}).Start()
 		<-time.After(time.Minute)
-		if id := a.Cluster.Standing().Cluster; id != "" {
+		if id := a.Cluster.NodeState().Cluster; id != "" {
 			t.Fatalf("without a disk and cut off, it is in cluster %s", id)
 		}
 		network.Heal()
 		a.Await("the data", time.Minute, func() bool { return !a.Cluster.Joining() })
-		if a.Get("app/a") != "1" || a.Cluster.Standing().Cluster != b.Cluster.Standing().Cluster {
+		if a.Get("app/a") != "1" || a.Cluster.NodeState().Cluster != b.Cluster.NodeState().Cluster {
 			t.Fatal("it has not joined the existing cluster")
 		}
 		a.Await("its vote", 2*time.Minute, func() bool { return a.Role() == "voter" })

@@ -27,7 +27,7 @@ const fiveYears = 5 * 365 * 24 * time.Hour
 
 // alarmAbout returns the node's first alarm that contains text, or "".
 func alarmAbout(n *agenttest.Simulated, text string) string {
-	alarms := n.Cluster.Standing().Alarms
+	alarms := n.Cluster.NodeState().Alarms
 	if i := slices.IndexFunc(alarms, func(alarm string) bool { return strings.Contains(alarm, text) }); i >= 0 {
 		return alarms[i]
 	}

@@ -38,7 +38,7 @@ func TestNewNodeJoinsUntilItServes(t *testing.T) {
 			n.Start()
 			<-time.After(time.Minute)
 			s.Network.Heal()
-			n.Await("admission", time.Minute, func() bool { return n.Cluster.Standing().Cluster != "" })
+			n.Await("admission", time.Minute, func() bool { return n.Cluster.NodeState().Cluster != "" })
 			s.Partition(n)
 			n.Crash()
 			n.Start()
@@ -131,7 +131,7 @@ func TestEdgeWithExpiredCertificate(t *testing.T) {
 		s.Network.Heal()
 		edge.Await("the new key", time.Minute, func() bool { return edge.Get("app/new") != "" })
 		if hasAlarm(edge, "certificate") || edge.Role() != "edge" {
-			t.Errorf("it is a %s with the alarms %q", edge.Role(), edge.Cluster.Standing().Alarms)
+			t.Errorf("it is a %s with the alarms %q", edge.Role(), edge.Cluster.NodeState().Alarms)
 		}
 	})
 }
@@ -164,7 +164,7 @@ func TestVoterStaysIfTheQuorumNeedsIt(t *testing.T) {
 		leader := s.AwaitLeader(10 * time.Second)
 		followers := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *agenttest.Simulated) bool { return n == leader })
 		followers[0].Crash()
-		leader.Await("the failure", 10*time.Second, func() bool { return leader.Cluster.Standing().Reachable == 2 })
+		leader.Await("the failure", 10*time.Second, func() bool { return leader.Cluster.NodeState().Reachable == 2 })
 		for _, n := range []*agenttest.Simulated{followers[1], leader} {
 			if err := n.Cluster.Leave(t.Context()); err == nil || !strings.Contains(err.Error(), followers[0].Name+" can't be reached") {
 				t.Errorf("%s leaves: %v", n.Name, err)

@@ -55,8 +55,8 @@ func writeToAll(s *agenttest.Simulation, through *agenttest.Simulated, key strin
 
 func awaitSoundVoters(s *agenttest.Simulation, voters int) {
 	s.AwaitAll("all voters and no alarm", 3*time.Minute, func(n *agenttest.Simulated) bool {
-		standing := n.Cluster.Standing()
-		return standing.Reachable == voters && standing.Leader != "" && len(standing.Alarms)+len(n.Alarms()) == 0
+		state := n.Cluster.NodeState()
+		return state.Reachable == voters && state.Leader != "" && len(state.Alarms)+len(n.Alarms()) == 0
 	})
 }
 
@@ -237,7 +237,7 @@ func TestDiskWithLogThatCannotBeOpened(t *testing.T) {
 			t.Fatal(err)
 		}
 		writeToAll(s, n.Start(), "app/first")
-		if alarms := fmt.Sprint(n.Cluster.Standing().Alarms); !strings.Contains(alarms, path) {
+		if alarms := fmt.Sprint(n.Cluster.NodeState().Alarms); !strings.Contains(alarms, path) {
 			t.Errorf("the alarms are %s", alarms)
 		}
 		if err := errors.Join(os.Remove(path), os.Rename(path+".away", path)); err != nil {

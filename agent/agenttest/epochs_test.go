@@ -42,7 +42,7 @@ func TestEdgeCallsOnlyItsOwnEpoch(t *testing.T) {
 				t.Fatalf("revision %s; read: %v", rev, err)
 			}
 			<-time.After(3 * time.Second)
-			if got := edge.Cluster.Standing(); got.Leader != survivor.Name || got.Voters != 1 {
+			if got := edge.Cluster.NodeState(); got.Leader != survivor.Name || got.Voters != 1 {
 				t.Fatalf("the edge reports the leader %q and %d voters", got.Leader, got.Voters)
 			}
 		}

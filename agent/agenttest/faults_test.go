@@ -80,7 +80,7 @@ func TestMinorityRefusesWrites(t *testing.T) {
 					if !errors.As(err, &quorum) {
 						t.Errorf("%s writes: %v after %v, want no quorum", n.Name, err, time.Since(began))
 					}
-					if !n.Cluster.Standing().Stale {
+					if !n.Cluster.NodeState().Stale {
 						t.Errorf("%s does not report that its data may be stale", n.Name)
 					}
 				}
@@ -200,7 +200,7 @@ func TestUDPIsBlocked(t *testing.T) {
 	simulate(t, 3, 1, func(t *testing.T, s *agenttest.Simulation) {
 		s.Network.SetLoss(1) // streams lose nothing
 		alarmed := func(n *agenttest.Simulated) bool {
-			return slices.ContainsFunc(n.Cluster.Standing().Alarms, func(a string) bool { return strings.HasPrefix(a, "UDP is blocked to ") })
+			return slices.ContainsFunc(n.Cluster.NodeState().Alarms, func(a string) bool { return strings.HasPrefix(a, "UDP is blocked to ") })
 		}
 		t.Logf("all nodes have an alarm after %v", s.AwaitAll("an alarm", time.Minute, alarmed))
 		s.AwaitAll("all other nodes are marked", time.Minute, func(n *agenttest.Simulated) bool {
@@ -216,6 +216,6 @@ func TestUDPIsBlocked(t *testing.T) {
 		t.Logf("all nodes serve a change after %v", s.AwaitEqual(2*time.Second))
 		s.AwaitMembers(4)
 		s.Network.SetLoss(0)
-		s.AwaitAll("no alarm", time.Minute, func(n *agenttest.Simulated) bool { return len(n.Cluster.Standing().Alarms) == 0 })
+		s.AwaitAll("no alarm", time.Minute, func(n *agenttest.Simulated) bool { return len(n.Cluster.NodeState().Alarms) == 0 })
 	})
 }

@@ -154,7 +154,7 @@ func TestRotationWaitsForLiveNodes(t *testing.T) {
 		}
 		<-time.After(2 * time.Minute)
 		if !hasAlarm(leader, "gossip key is waiting for "+edge.Name) {
-			t.Errorf("alarms %q", leader.Cluster.Standing().Alarms)
+			t.Errorf("alarms %q", leader.Cluster.NodeState().Alarms)
 		}
 		s.Network.Heal()
 		wantOneKey(t, leader, 1, 4, time.Minute)

@@ -42,7 +42,7 @@ func simulateStoreLimits(t *testing.T, change func(node int, o *cluster.Options)
 }
 
 func hasAlarm(n *agenttest.Simulated, part string) bool {
-	return slices.ContainsFunc(n.Cluster.Standing().Alarms, func(a string) bool { return strings.Contains(a, part) })
+	return slices.ContainsFunc(n.Cluster.NodeState().Alarms, func(a string) bool { return strings.Contains(a, part) })
 }
 
 // The node with the least memory limits the size of the store, whichever node writes. At the limit, writes
@@ -115,7 +115,7 @@ func TestFullDiskLosesLeadership(t *testing.T) {
 		free[at].Store(1 << 29)
 		full.Await("another leader", 10*time.Second, func() bool { leader := s.Leader(); return leader != nil && leader != full })
 		if !hasAlarm(full, "disk is full") || !full.Cluster.Room().DiskFull {
-			t.Errorf("%s has the alarms %q", full.Name, full.Cluster.Standing().Alarms)
+			t.Errorf("%s has the alarms %q", full.Name, full.Cluster.NodeState().Alarms)
 		}
 		full.MustSet("app/b", `"now"`)
 
@@ -164,7 +164,7 @@ func TestFollowerWithAFullDisk(t *testing.T) {
 		full.Await("the delete", 10*time.Second, func() bool { return full.Get("app/1") == "" })
 
 		free[at].Store(50 << 30)
-		full.Await("no alarm", 30*time.Second, func() bool { return len(full.Cluster.Standing().Alarms) == 0 && full.Role() == "voter" })
+		full.Await("no alarm", 30*time.Second, func() bool { return len(full.Cluster.NodeState().Alarms) == 0 && full.Role() == "voter" })
 		leader.MustSet("app/1", large)
 		full.Await("the next change", 10*time.Second, func() bool { return full.Get("app/1") == large })
 		if _, err := os.Stat(full.File("raft.old-1")); !errors.Is(err, fs.ErrNotExist) {

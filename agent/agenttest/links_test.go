@@ -41,11 +41,11 @@ func awaitServed(n *agenttest.Simulated, rev kv.Rev, within time.Duration) {
 }
 
 func awaitAlarm(n *agenttest.Simulated, part string, within time.Duration) {
-	n.Await("an alarm with "+part, within, func() bool { return hasAlarm(n, part) }, func() any { return n.Cluster.Standing().Alarms })
+	n.Await("an alarm with "+part, within, func() bool { return hasAlarm(n, part) }, func() any { return n.Cluster.NodeState().Alarms })
 }
 
 func awaitNoAlarms(s *agenttest.Simulation) {
-	s.AwaitAll("the end of the alarms", time.Minute, func(n *agenttest.Simulated) bool { return len(n.Cluster.Standing().Alarms) == 0 })
+	s.AwaitAll("the end of the alarms", time.Minute, func(n *agenttest.Simulated) bool { return len(n.Cluster.NodeState().Alarms) == 0 })
 }
 
 // simulateWithEvents runs one voter and its edges. Only nodes with a listener for clients take part in events.
@@ -289,7 +289,7 @@ func TestOrdinaryChangesRaiseNoAlarm(t *testing.T) {
 			<-time.After(time.Second)
 			for _, n := range s.Nodes {
 				if n.Up() && len(n.Cluster.NodeProblems()) > 0 || n.Up() && hasAlarm(n, "can't reach the leader") {
-					t.Fatalf("second %d: %s has %q", second, n.Name, n.Cluster.Standing().Alarms)
+					t.Fatalf("second %d: %s has %q", second, n.Name, n.Cluster.NodeState().Alarms)
 				}
 			}
 		}

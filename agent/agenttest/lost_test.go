@@ -47,7 +47,7 @@ func TestDeletedFilesRaiseAlarm(t *testing.T) {
 		for _, n := range []*agenttest.Simulated{leader, s.Nodes[3]} {
 			remove(t, n, ".")
 			n.Await("an alarm", 5*time.Second, func() bool {
-				return strings.Contains(strings.Join(n.Cluster.Standing().Alarms, "\n"), "kv.db was deleted")
+				return strings.Contains(strings.Join(n.Cluster.NodeState().Alarms, "\n"), "kv.db was deleted")
 			})
 		}
 		for _, n := range s.Nodes {
@@ -71,13 +71,13 @@ func TestVoterWithoutFilesDoesNotCount(t *testing.T) {
 				lost = n
 			}
 		}
-		leader.Await("all voters", 10*time.Second, func() bool { return leader.Cluster.Standing().Reachable == 3 })
+		leader.Await("all voters", 10*time.Second, func() bool { return leader.Cluster.NodeState().Reachable == 3 })
 		remove(t, lost, ".")
-		took := leader.Await("the voter does not count", 3*time.Second, func() bool { return leader.Cluster.Standing().Reachable == 2 })
+		took := leader.Await("the voter does not count", 3*time.Second, func() bool { return leader.Cluster.NodeState().Reachable == 2 })
 		t.Logf("after %v", took)
 		for range 300 { // it stays excluded
-			if standing := leader.Cluster.Standing(); standing.Reachable != 2 || standing.Voters != 3 {
-				t.Fatalf("%d of %d voters can be reached", standing.Reachable, standing.Voters)
+			if state := leader.Cluster.NodeState(); state.Reachable != 2 || state.Voters != 3 {
+				t.Fatalf("%d of %d voters can be reached", state.Reachable, state.Voters)
 			}
 			<-time.After(100 * time.Millisecond)
 		}

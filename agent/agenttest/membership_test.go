@@ -62,7 +62,7 @@ func TestTwoClustersNeverMix(t *testing.T) {
 						t.Errorf("cluster %s, %s: has the foreign member %s at %s", who, n.Name, m.ID, m.Address)
 					}
 				}
-				if alarms := n.Cluster.Standing().Alarms; len(alarms) > 0 {
+				if alarms := n.Cluster.NodeState().Alarms; len(alarms) > 0 {
 					t.Errorf("%s %s: %q", who, n.Name, alarms)
 				}
 			}
@@ -403,7 +403,7 @@ func TestAdoptionContinuesAfterCrash(t *testing.T) {
 		n.Await("the new cluster's keys", 30*time.Second, func() bool { return n.Get("app/who") == `"one"` })
 		n.MustSet("app/who", `"all"`)
 		one.Nodes[1].Await("the change", 5*time.Second, func() bool { return one.Nodes[1].Get("app/who") == `"all"` })
-		if alarms := one.Nodes[0].Cluster.Standing().Alarms; len(alarms) > 0 {
+		if alarms := one.Nodes[0].Cluster.NodeState().Alarms; len(alarms) > 0 {
 			t.Errorf("alarms %q", alarms)
 		}
 	})

@@ -343,7 +343,7 @@ func TestReadOnlyEdgesNeedNoRelay(t *testing.T) {
 		edge.Start()
 		s.AwaitMembers(len(s.Nodes))
 		s.AwaitAll("no alarm", time.Minute, func(n *agenttest.Simulated) bool {
-			return n.Cluster.CaughtUp() && len(n.Cluster.Standing().Alarms) == 0
+			return n.Cluster.CaughtUp() && len(n.Cluster.NodeState().Alarms) == 0
 		})
 		for _, m := range s.Nodes[3].Cluster.Members() {
 			if want := m.ID > s.Nodes[5].ID; m.ReadOnly != want || m.AllowAnnounce != want {

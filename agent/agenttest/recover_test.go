@@ -90,7 +90,7 @@ func TestRecover(t *testing.T) {
 		s.AwaitEqual(5 * time.Second)
 		<-time.After(15 * time.Second)
 		for _, n := range s.Nodes {
-			if alarms := n.Cluster.Standing().Alarms; len(alarms) > 0 {
+			if alarms := n.Cluster.NodeState().Alarms; len(alarms) > 0 {
 				t.Errorf("%s: %q", n.Name, alarms)
 			}
 		}

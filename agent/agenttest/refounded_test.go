@@ -40,7 +40,7 @@ func TestFounderThatHasLostItsDisk(t *testing.T) {
 				time.Sleep(time.Hour)
 				founder.Start()
 				founder.Await("to remember the calls", time.Minute, founder.Cluster.LostItsKeys)
-				testutil.Contains(t, strings.Join(founder.Cluster.Standing().Alarms, "\n"), other.IP, "--join TOKEN --adopt", "agent config set app/new-cluster yes")
+				testutil.Contains(t, strings.Join(founder.Cluster.NodeState().Alarms, "\n"), other.IP, "--join TOKEN --adopt", "agent config set app/new-cluster yes")
 				founder.MustSet("app/new-cluster", `"yes"`)
 				if founder.Cluster.LostItsKeys() {
 					t.Error("the alarm's remedy doesn't work")

@@ -22,7 +22,7 @@ func TestWritesOutlastVotersThatStopInTurn(t *testing.T) {
 			<-time.After(20 * time.Second)
 		}
 		edge.MustSet("app/after", "1")
-		if got := edge.Cluster.Standing(); got.Reachable != 2 || got.Voters != 3 {
+		if got := edge.Cluster.NodeState(); got.Reachable != 2 || got.Voters != 3 {
 			t.Errorf("the edge counts %d of %d voters, want 2 of 3", got.Reachable, got.Voters)
 		}
 	})
@@ -68,7 +68,7 @@ func TestFormerVotersNameTheNodesThatHaveTheirVotes(t *testing.T) {
 			return strings.Contains(text, learners[0].Name) && strings.Contains(text, learners[1].Name)
 		}
 		first := voters[0]
-		hasAlarm := func() bool { return slices.ContainsFunc(first.Cluster.Standing().Alarms, namesLearners) }
+		hasAlarm := func() bool { return slices.ContainsFunc(first.Cluster.NodeState().Alarms, namesLearners) }
 		first.Await("an alarm", time.Minute, hasAlarm)
 		for _, n := range voters {
 			if _, err := n.Set("app/after", "1", 5*time.Second); err == nil || !namesLearners(err.Error()) {
@@ -104,7 +104,7 @@ func TestFreshlyBrokenLinkHasADetourAndMovesNoVotes(t *testing.T) {
 		}
 		for range 30 {
 			<-time.After(time.Second)
-			if alarms := strings.Join(voter.Cluster.Standing().Alarms, "\n"); strings.Contains(alarms, "votes may have moved") {
+			if alarms := strings.Join(voter.Cluster.NodeState().Alarms, "\n"); strings.Contains(alarms, "votes may have moved") {
 				t.Fatal(alarms)
 			}
 		}

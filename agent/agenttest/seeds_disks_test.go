@@ -137,7 +137,7 @@ func (r *seedRun) removeStoreIfCorrupt(n *seedNode) {
 }
 
 func asksForRecovery(n *agenttest.Simulated) bool {
-	return slices.ContainsFunc(n.Cluster.Standing().Findings, func(f finding.Finding) bool {
+	return slices.ContainsFunc(n.Cluster.NodeState().Findings, func(f finding.Finding) bool {
 		return f.Code == "raft_stopped" && strings.Contains(f.Remedy, "agent raft recover")
 	})
 }

@@ -135,7 +135,7 @@ func (r *seedRun) loseDisk() {
 	r.note("%s loses its disk", n)
 	remove(r.t, n.Simulated, ".")
 	r.checkEventually(proceduresWork, "has no alarm about its disk", func(other *seedNode) bool {
-		return other != n || len(n.Cluster.Standing().Alarms) > 0
+		return other != n || len(n.Cluster.NodeState().Alarms) > 0
 	})
 	r.write()
 	r.awaitCalls()

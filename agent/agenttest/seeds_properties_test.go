@@ -354,7 +354,7 @@ func (r *seedRun) checkLagIsReported() {
 		if n.has(newest) {
 			return true
 		}
-		s := n.Cluster.Standing()
+		s := n.Cluster.NodeState()
 		reported := s.Stale || slices.ContainsFunc(s.Alarms, func(alarm string) bool { return strings.Contains(alarm, "behind") })
 		since[n] = heldSince(since[n], reported)
 		return reported && time.Since(since[n]) >= lasting
@@ -367,7 +367,7 @@ func (r *seedRun) checkHealed() {
 	r.checkAllWrite()
 	r.checkStoresAgain()
 	r.checkEventually(clusterRecovers, "is stale or has an alarm", func(n *seedNode) bool {
-		s := n.Cluster.Standing()
+		s := n.Cluster.NodeState()
 		return !s.Stale && len(s.Alarms) == 0
 	})
 	r.checkEventually(writesAreKept, "lacks revision "+r.promises.newest.String(), func(n *seedNode) bool { return n.has(r.promises.newest) })
@@ -393,7 +393,7 @@ func (r *seedRun) checkHealed() {
 // checkVoters checks that a cluster without faults gets the voters of the manual's table, and that all nodes know each other.
 func (r *seedRun) checkVoters() {
 	isWhole := func(n *seedNode) bool {
-		s := n.Cluster.Standing()
+		s := n.Cluster.NodeState()
 		return n.Alive() == len(r.nodes) && s.Leader != "" && s.Voters == r.voters.wanted && s.Reachable == s.Voters
 	}
 	if !r.await(2*recoveryTime, func() bool {
@@ -426,7 +426,7 @@ func (r *seedRun) checkWhole() {
 	// The pause after a failed order doubles, so it can be as long as the faults were.
 	const longestPause = 30 * time.Minute
 	lacks := func(n *seedNode) bool {
-		return !r.hasAllCertificates(n) || len(n.Alarms())+len(n.Cluster.Standing().Alarms) > 0
+		return !r.hasAllCertificates(n) || len(n.Alarms())+len(n.Cluster.NodeState().Alarms) > 0
 	}
 	if !r.await(longestPause, func() bool { return len(r.nodesWhere(lacks)) == 0 }) {
 		r.violated(clusterIsWhole, "%v have an alarm, or lack a certificate for one of %v", r.nodesWhere(lacks), r.hosts)

@@ -337,7 +337,7 @@ func (r *seedRun) violated(property, format string, args ...any) {
 	r.violation = fmt.Sprintf("%s: %s (faults: %v)", property, fmt.Sprintf(format, args...), r.faults)
 	r.note("VIOLATED: %s", r.violation)
 	for _, n := range r.running() {
-		s := n.Cluster.Standing()
+		s := n.Cluster.NodeState()
 		r.note("    %s: %s at %s, leader %q, %d alive, stale %t, alarms %q", n.Name, n.Role(), n.served(), s.Leader, n.Alive(), s.Stale, append(s.Alarms, n.Alarms()...))
 	}
 	r.t.FailNow()

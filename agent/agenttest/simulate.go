@@ -144,7 +144,7 @@ func (s *Simulation) Add() *Simulated {
 // AwaitVoters waits until there are n voters and all nodes know them.
 func (s *Simulation) AwaitVoters(n int) {
 	s.t.Helper()
-	s.AwaitAll(fmt.Sprintf("%d voters", n), time.Minute, func(node *Simulated) bool { return node.Cluster.Standing().Voters == n })
+	s.AwaitAll(fmt.Sprintf("%d voters", n), time.Minute, func(node *Simulated) bool { return node.Cluster.NodeState().Voters == n })
 }
 
 // Leader returns the leader, or nil if the running nodes don't agree on one.

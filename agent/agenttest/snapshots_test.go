@@ -52,7 +52,7 @@ func TestSnapshotCantBeCreated(t *testing.T) {
 		t.Logf("the alarm was raised after %v", took)
 		<-time.After(5 * time.Minute)
 		if !hasAlarm(leader, "this node is the leader but can't create a snapshot") {
-			t.Errorf("after five minutes the alarms are %q", leader.Cluster.Standing().Alarms)
+			t.Errorf("after five minutes the alarms are %q", leader.Cluster.NodeState().Alarms)
 		}
 		if role := s.Nodes[1].Role(); role != "edge" {
 			t.Errorf("without a snapshot the new node is a %s", role)
@@ -69,7 +69,7 @@ func TestSnapshotCantBeCreated(t *testing.T) {
 		leader.MustSet("app/b", "2") // writes still work
 		unblock()
 		leader.Await("the new node is a learner", time.Minute, func() bool { return s.Nodes[1].Role() == "learner" })
-		leader.Await("no alarm", time.Minute, func() bool { return len(leader.Cluster.Standing().Alarms) == 0 })
+		leader.Await("no alarm", time.Minute, func() bool { return len(leader.Cluster.NodeState().Alarms) == 0 })
 	})
 }
 
@@ -88,12 +88,12 @@ func TestSnapshotCantBeStored(t *testing.T) {
 		leader.Await("an alarm", time.Minute, func() bool {
 			return hasAlarm(leader, "node "+full.Name+" can't become a voter: since ")
 		})
-		if standing := leader.Cluster.Standing(); standing.Voters != 1 {
-			t.Errorf("there are %d voters; want one while only two nodes can vote", standing.Voters)
+		if state := leader.Cluster.NodeState(); state.Voters != 1 {
+			t.Errorf("there are %d voters; want one while only two nodes can vote", state.Voters)
 		}
 		leader.MustSet("app/b", "2") // writes still work
 		unblock()
 		s.AwaitVoters(3)
-		leader.Await("no alarm", time.Minute, func() bool { return len(leader.Cluster.Standing().Alarms) == 0 })
+		leader.Await("no alarm", time.Minute, func() bool { return len(leader.Cluster.NodeState().Alarms) == 0 })
 	})
 }

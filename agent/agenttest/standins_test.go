@@ -90,7 +90,7 @@ func newStandIns(t *testing.T) *standIns {
 	}
 	s.node.Start()
 	simulation.AwaitLeader(10 * time.Second)
-	s.label = s.node.Cluster.Standing().Cluster
+	s.label = s.node.Cluster.NodeState().Cluster
 	keys, err := nodeauth.StoredGossipKeys(s.node.File("identity"))
 	if err != nil {
 		t.Fatal(err)

@@ -203,8 +203,8 @@ func TestHostWithNewDiskGetsVote(t *testing.T) {
 		<-time.After(20 * time.Second)
 		back.Wipe(token).Start()
 		took := leader.Await("three reachable voters", time.Minute, func() bool {
-			standing := leader.Cluster.Standing()
-			return standing.Voters == 3 && standing.Reachable == 3
+			state := leader.Cluster.NodeState()
+			return state.Voters == 3 && state.Reachable == 3
 		})
 		t.Logf("after %v", took)
 		back.Await("the new node is a voter", 10*time.Second, func() bool { return back.Role() == "voter" })

@@ -116,7 +116,7 @@ func (l *churn) write(n int) {
 	l.t.Helper()
 	for range n {
 		node := l.Nodes[l.random.IntN(len(l.Nodes))]
-		if !node.Up() || node.Cluster.Standing().Cluster == "" {
+		if !node.Up() || node.Cluster.NodeState().Cluster == "" {
 			continue
 		}
 		l.writes++

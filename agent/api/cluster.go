@@ -19,9 +19,9 @@ import (
 // *RefusedError or an *UnreachableError. These are sent to the client. Other errors are faults of the agent and are
 // only logged.
 type Cluster interface {
-	// Standing returns the node's own state in the cluster, without calling other nodes.
-	Standing() Standing
-	// Stale returns Standing.Stale alone, and is cheap enough for probes.
+	// NodeState returns the node's own state in the cluster, without calling other nodes.
+	NodeState() NodeState
+	// Stale returns NodeState.Stale alone, and is cheap enough for probes.
 	Stale() bool
 	// Members returns the known nodes including this one, by name, without calling other nodes.
 	Members() []Member
@@ -84,8 +84,8 @@ type Cluster interface {
 	Detour(ctx context.Context, node string) string
 }
 
-// Standing is a node's own state in its cluster.
-type Standing struct {
+// NodeState is a node's own state in its cluster.
+type NodeState struct {
 	// Cluster is the cluster's id.
 	Cluster string
 	// Leader is the name of the leader, or "" if it is unknown.

@@ -24,12 +24,12 @@ type trio struct {
 	others  map[string]http.Handler
 
 	// mu guards the fields below.
-	mu       sync.Mutex
-	members  []api.Member
-	tokens   []api.Token
-	standing api.Standing
-	did      []string // the calls, as text
-	asker    string   // author of the last call
+	mu        sync.Mutex
+	members   []api.Member
+	tokens    []api.Token
+	nodeState api.NodeState
+	did       []string // the calls, as text
+	asker     string   // author of the last call
 }
 
 func newTrio() *trio {
@@ -39,7 +39,7 @@ func newTrio() *trio {
 			{Node: "edge-2", ID: "01b", Address: "10.0.0.2:7946", Status: "suspect", Role: "voter", Version: "0.1.0", Applied: "1.12", Region: "eu", Leader: true},
 			{Node: "edge-3", ID: "01c", Address: "10.0.0.3:7946", Status: "dead", Role: "voter", Version: "0.1.0", Applied: "1.9", Lag: 3, LagMs: 8100, Region: "us"},
 		},
-		standing: api.Standing{Cluster: "c1", Leader: "edge-2", Voters: 3, Reachable: 2, Alarms: []string{"edge-3 has not been heard of for 8s"}},
+		nodeState: api.NodeState{Cluster: "c1", Leader: "edge-2", Voters: 3, Reachable: 2, Alarms: []string{"edge-3 has not been heard of for 8s"}},
 	}
 }
 
@@ -73,9 +73,9 @@ func (t *trio) calls() []string {
 	return slices.Clone(t.did)
 }
 
-func (t *trio) Standing() api.Standing { return t.standing }
+func (t *trio) NodeState() api.NodeState { return t.nodeState }
 
-func (t *trio) Stale() bool { return t.standing.Stale }
+func (t *trio) Stale() bool { return t.nodeState.Stale }
 
 func (t *trio) Members() []api.Member {
 	t.mu.Lock()

@@ -216,7 +216,7 @@ func TestStatusOfACluster(t *testing.T) {
 	n := startNode(t, cluster.in)
 	s := want[api.Status](t, n.tcp.do("GET", "/v1/status", ""), 200).Cluster
 	if s == nil || s.ID != "c1" || s.Role != "voter" || s.Leader != "edge-2" || s.Alive != 2 || s.Members != 3 || s.Voters != 3 ||
-		s.Applied != "1.12" || s.Lag != 0 || s.Stale || !slices.Equal(s.Alarms, cluster.standing.Alarms) ||
+		s.Applied != "1.12" || s.Lag != 0 || s.Stale || !slices.Equal(s.Alarms, cluster.nodeState.Alarms) ||
 		s.Tolerance != "2 of 3 voters can be reached: losing one of them stops writes" {
 		t.Errorf("status %+v", s)
 	}
@@ -238,7 +238,7 @@ func TestTolerance(t *testing.T) {
 		{5, 3, "3 of 5 voters can be reached: losing one of them stops writes"},
 	} {
 		cluster := newTrio()
-		cluster.standing = api.Standing{Voters: c.voters, Reachable: c.reachable}
+		cluster.nodeState = api.NodeState{Voters: c.voters, Reachable: c.reachable}
 		n := startNode(t, cluster.in)
 		if got := want[api.Status](t, n.tcp.do("GET", "/v1/status", ""), 200).Cluster.Tolerance; got != c.words {
 			t.Errorf("%d of %d: %q, want %q", c.reachable, c.voters, got, c.words)
@@ -248,7 +248,7 @@ func TestTolerance(t *testing.T) {
 
 func TestStatusPromisesNoWritesWithoutALeader(t *testing.T) {
 	cluster := newTrio()
-	cluster.standing = api.Standing{Voters: 3, Reachable: 3, Stale: true}
+	cluster.nodeState = api.NodeState{Voters: 3, Reachable: 3, Stale: true}
 	n := startNode(t, cluster.in)
 	got := want[api.Status](t, n.tcp.do("GET", "/v1/status", ""), 200).Cluster.Tolerance
 	if want := "3 voters, but this node follows no leader"; got != want {

@@ -163,7 +163,7 @@ func TestEdgeAsksTheVotersForTheLeader(t *testing.T) {
 		l.epochs.of = map[gossip.NodeID]string{gossip.NodeID(s.a.node): "other", gossip.NodeID(s.b.node): "other"}
 		voter, _ := l.anyVoter()
 		to, _ := l.known()
-		expect(t, []any{voter.Name, to.Address, s.d.n.Standing().Voters}, []any{"c", "", 1})
+		expect(t, []any{voter.Name, to.Address, s.d.n.NodeState().Voters}, []any{"c", "", 1})
 		l.epochs.note(voter.ID, leader.Epoch)
 		to, _ = l.known()
 		expect(t, to.Address, s.c.address())

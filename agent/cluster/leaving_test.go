@@ -36,7 +36,7 @@ func TestForceLeave(t *testing.T) {
 		expect(t, isDenied(a.store, unseen), true)
 		must(t, forceLeave(ctx, a.n, s.c.node, true))
 		s.spread()
-		testutil.Contains(t, s.c.n.Standing().Alarms[0], "this node was revoked")
+		testutil.Contains(t, s.c.n.NodeState().Alarms[0], "this node was revoked")
 		a.startTasks()
 		pass(0)
 		expect(t, errorOf(ask(s.c, a, callSelf)) != nil, true)

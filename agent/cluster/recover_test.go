@@ -52,7 +52,7 @@ func TestLearnerRecoversItsCluster(t *testing.T) {
 		testutil.ErrorContains(t, errorOf(c.n.RecoveryPlan(ctx)), "permanently an edge")
 		testutil.ErrorContains(t, errorOf(b.n.Recover(ctx)), `"a" is the leader`)
 		s.a.stop()
-		s.await("no leader", func() bool { return !b.lead.answers() && b.n.Standing().Reachable == 0 })
+		s.await("no leader", func() bool { return !b.lead.answers() && b.n.NodeState().Reachable == 0 })
 		testutil.ErrorContains(t, errorOf(b.n.RecoveryPlan(ctx)), `"c" follows leader "a"`)
 		testutil.ErrorContains(t, b.awaitOwnLead(within(t, time.Second)), "deadline")
 		c.lead.ask(ctx)
@@ -115,7 +115,7 @@ func TestServerThatCouldNotRejoinTriesAgain(t *testing.T) {
 		a := s.a
 		testutil.ErrorContains(t, a.raft.GiveWay(a.node+".1", func() error { return errors.New("no space") }), "no space")
 		testutil.Contains(t, a.self().Problem, "no space")
-		testutil.Contains(t, strings.Join(a.n.Standing().Alarms, "\n"), "does not take part in Raft")
+		testutil.Contains(t, strings.Join(a.n.NodeState().Alarms, "\n"), "does not take part in Raft")
 		a.renaming.Lock()
 		a.resume(a.giveWay)
 		pass(time.Second)

@@ -83,7 +83,7 @@ func TestContradictingEdgeTakesTheStateOfTheCluster(t *testing.T) {
 		must(t, err)
 		got := alarms[0]
 		expect(t, []any{got.Node, got.Role, got.Ours, got.Theirs, got.StopsWrites}, []any{"b", "edge", a.rev().String(), b.rev().String(), false})
-		testutil.Contains(t, a.n.Standing().Alarms[0], "higher epoch elsewhere: node b", "; agent alarms list")
+		testutil.Contains(t, a.n.NodeState().Alarms[0], "higher epoch elsewhere: node b", "; agent alarms list")
 		must(t, a.sound())
 		for alarm, want := range map[gossip.Alarm]bool{
 			{Node: gossip.NodeID(a.node), Role: gossip.Voter}: true, {Node: gossip.NodeID(b.node), Role: gossip.Voter}: true,
@@ -133,7 +133,7 @@ func TestContradictingVoterStopsWrites(t *testing.T) {
 		s.c.fork()
 		ops := []kv.Op{kv.Put("k", []byte("1"))}
 		testutil.ErrorContains(t, errorOf(a.n.Propose(ctx, kv.Txn{Then: ops})), "node c is in epoch", "recovered without these voters")
-		testutil.Contains(t, a.n.Standing().Alarms[0], "node c is at revision 2.", "Stop all of them but one")
+		testutil.Contains(t, a.n.NodeState().Alarms[0], "node c is at revision 2.", "Stop all of them but one")
 		took := timed(func() {
 			testutil.ErrorContains(t, errorOf(a.importKeys(within(t, time.Second), "c", "", ops)), "not written yet")
 		})

@@ -172,7 +172,7 @@ func startNodes(ctx context.Context, o options) (nodes []*node, err error) {
 	}
 	err = await(ctx, fmt.Sprintf("%d members and %d voters", o.nodes, voters), func() bool {
 		for _, n := range nodes {
-			if s := n.cluster.Standing(); s.Voters != voters || s.Leader == "" || alive(n) != o.nodes || facts(n) != o.nodes {
+			if s := n.cluster.NodeState(); s.Voters != voters || s.Leader == "" || alive(n) != o.nodes || facts(n) != o.nodes {
 				return false
 			}
 		}
@@ -196,7 +196,7 @@ func facts(n *node) (count int) {
 func tally(nodes []*node) string {
 	counts := map[string]int{}
 	for _, n := range nodes {
-		s := n.cluster.Standing()
+		s := n.cluster.NodeState()
 		counts[fmt.Sprintf("%d members, %d voters, leader %q %v", alive(n), s.Voters, s.Leader, s.Alarms)]++
 	}
 	return fmt.Sprint(counts)
@@ -276,7 +276,7 @@ func measureNodes(ctx context.Context, o options, out io.Writer) (err error) {
 }
 
 func leaderOf(nodes []*node) *node {
-	name := nodes[0].cluster.Standing().Leader
+	name := nodes[0].cluster.NodeState().Leader
 	for _, n := range nodes {
 		for _, m := range n.cluster.Members() {
 			if m.Self && m.Node == name {

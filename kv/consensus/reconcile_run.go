@@ -37,7 +37,7 @@ func (r *Raft) Reconcile(ctx context.Context, members func() []Member) error {
 		known := members()
 		lag, last := r.lags(ended)
 		ended = last
-		step, why, ok := Decide(Standing{Members: known, Servers: servers, Leader: r.server(), Lag: lag, Silent: r.silences(servers)})
+		step, why, ok := Decide(NodeState{Members: known, Servers: servers, Leader: r.server(), Lag: lag, Silent: r.silences(servers)})
 		if !ok && r.SnapshotProblem() == nil {
 			continue
 		}

@@ -143,12 +143,12 @@ func (p *Peer) handleDigest(d digest, urgent bool) {
 func (p *Peer) consider(from Member, s Stream, theirs kv.Head, urgent bool) verdict {
 	// Read the raft state before the head: a change that the leader commits in between may already be in theirs,
 	// and must then be in ours too.
-	standing := p.raftState()
+	state := p.raftState()
 	ours := s.Head()
 	if theirs.Rev.Compare(ours.Rev) > 0 {
 		p.sight(s, theirs)
 	}
-	v := decide(ours, theirs, standing)
+	v := decide(ours, theirs, state)
 	switch v {
 	case nothing:
 		p.agrees(from, s, ours, theirs)

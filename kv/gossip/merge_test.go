@@ -102,7 +102,7 @@ func TestMergeRules(t *testing.T) {
 	for _, tt := range []struct {
 		name         string
 		ours, theirs func(*testing.T, *node)
-		standing     raftState
+		nodeState    raftState
 		takes        bool
 		alarm        AlarmKind // 0 means none
 	}{
@@ -139,7 +139,7 @@ func TestMergeRules(t *testing.T) {
 		for _, pushed := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, pushed %v", tt.name, pushed), func(t *testing.T) {
 				inBubble(t, func(t *testing.T, c *cluster) {
-					testRule(t, c, pushed, tt.ours, tt.theirs, tt.standing, tt.takes, tt.alarm)
+					testRule(t, c, pushed, tt.ours, tt.theirs, tt.nodeState, tt.takes, tt.alarm)
 				})
 			})
 		}

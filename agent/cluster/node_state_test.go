@@ -53,7 +53,7 @@ func TestMembersAsOperatorsAndFeaturesSeeThem(t *testing.T) {
 		s.await("no lag behind another epoch", func() bool { return a.n.Members()[0].Lag == 0 })
 		b.n.Served(kv.Rev{Epoch: before.Epoch + 1}, "same")
 		expect(t, b.n.Members()[1].Lag, 0)
-		expect(t, b.n.Standing(), api.Standing{Cluster: link.ID(), Leader: "a", Voters: 1, Reachable: 1})
+		expect(t, b.n.NodeState(), api.NodeState{Cluster: link.ID(), Leader: "a", Voters: 1, Reachable: 1})
 
 		voter := peer.Member{ID: a.node, Name: "a", Version: "1", Address: a.address(), Alive: true, Voter: true, Gateway: true}
 		described, known := link.Member(a.node)
@@ -70,10 +70,10 @@ func TestMembersAsOperatorsAndFeaturesSeeThem(t *testing.T) {
 		expect(t, []any{len(absent), cutOff}, []any{0, false})
 		a.stop()
 		described, _ = link.Member(a.node)
-		expect(t, []any{described.Dead, described.Alive, b.n.Members()[0].Leader, b.n.Standing().Reachable}, []any{true, false, false, 0})
+		expect(t, []any{described.Dead, described.Alive, b.n.Members()[0].Leader, b.n.NodeState().Reachable}, []any{true, false, false, 0})
 		expect(t, len(b.living()), 2)
 		must(t, b.gossip.ForceLeave(gossip.NodeID(a.node)))
-		expect(t, b.n.Standing().Voters, 0)
+		expect(t, b.n.NodeState().Voters, 0)
 	})
 }
 

@@ -31,8 +31,8 @@ type Member struct {
 	Behind bool
 }
 
-// Standing is the input for decisions about voters.
-type Standing struct {
+// NodeState is the input for decisions about voters.
+type NodeState struct {
 	Members []Member
 	// Servers are the servers of the last committed configuration.
 	Servers []Server
@@ -57,7 +57,7 @@ const (
 )
 
 // member returns the member that belongs to a server, and its health.
-func (s *Standing) member(server string) (Member, health) {
+func (s *NodeState) member(server string) (Member, health) {
 	for _, m := range s.Members {
 		switch {
 		case m.Node != NodeOf(server):
@@ -76,7 +76,7 @@ func (s *Standing) member(server string) (Member, health) {
 
 // serverAs is like member, but a server that is not healthy is also gone if a live node outside the configuration has
 // its address: probably the same host with a new disk. Raft does not add that node before the server is removed.
-func (s *Standing) serverAs(server Server) (Member, health) {
+func (s *NodeState) serverAs(server Server) (Member, health) {
 	m, h := s.member(server.ID)
 	if h != healthy && slices.ContainsFunc(s.Members, func(other Member) bool {
 		return other.Alive && other.Address == server.Address && !s.includes(other.Node)
@@ -87,7 +87,7 @@ func (s *Standing) serverAs(server Server) (Member, health) {
 }
 
 // includes reports whether a node has a server in the configuration.
-func (s *Standing) includes(node string) bool {
+func (s *NodeState) includes(node string) bool {
 	return slices.ContainsFunc(s.Servers, func(server Server) bool { return NodeOf(server.ID) == node })
 }
 
@@ -97,7 +97,7 @@ type voter struct {
 	health health
 }
 
-func (s *Standing) voters() []voter {
+func (s *NodeState) voters() []voter {
 	var all []voter
 	for _, server := range s.Servers {
 		if server.Voter {
@@ -117,7 +117,7 @@ func (s *Standing) voters() []voter {
 }
 
 // learners ignores Silent: a learner that installs a large snapshot answers only when it is done.
-func (s *Standing) learners() []voter {
+func (s *NodeState) learners() []voter {
 	var all []voter
 	for _, server := range s.Servers {
 		if !server.Voter {
@@ -165,7 +165,7 @@ func canLose(all []voter, v voter) bool {
 }
 
 // capable counts the members that may vote, dead or alive.
-func (s *Standing) capable() int {
+func (s *NodeState) capable() int {
 	return count(s.Members, Member.mayVote)
 }
 

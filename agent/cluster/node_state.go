@@ -14,14 +14,14 @@ import (
 	"grapevine/kv/gossip"
 )
 
-// Standing: see api.Cluster.
-func (n *Node) Standing() api.Standing {
+// NodeState: see api.Cluster.
+func (n *Node) NodeState() api.NodeState {
 	var alarms finding.Alarms
 	m, err := n.in()
 	if err != nil {
 		alarms.Add(finding.NotMember, "%v", err)
 		n.formingAlarms(&alarms)
-		return api.Standing{Stale: true, Alarms: alarms.Sentences(""), Findings: alarms}
+		return api.NodeState{Stale: true, Alarms: alarms.Sentences(""), Findings: alarms}
 	}
 	m.alarms(&alarms)
 	voters, unreachable := m.voters()
@@ -31,7 +31,7 @@ func (n *Node) Standing() api.Standing {
 	if !m.inRaft() && m.lead.answers() && reachable > 1 {
 		count = min(count, 2*reachable-1)
 	}
-	return api.Standing{
+	return api.NodeState{
 		Cluster: m.id.Cluster().ID().String(), Leader: m.nameOf(m.lead.response().Node),
 		Voters: count, Reachable: reachable, Stale: m.lead.stale(), Alarms: alarms.Sentences(""), Findings: alarms,
 	}

@@ -40,7 +40,7 @@ func (a *API) clusterStatus() *ClusterStatus {
 	if _, none := a.Cluster.(withoutCluster); none {
 		return nil
 	}
-	s := a.Cluster.Standing()
+	s := a.Cluster.NodeState()
 	status := &ClusterStatus{
 		ID: s.Cluster, Leader: s.Leader, Voters: s.Voters, Reachable: s.Reachable, Tolerance: tolerance(s.Voters, s.Reachable, s.Stale),
 		Stale: s.Stale, Alarms: orEmpty(s.Alarms),
