@@ -195,7 +195,7 @@ func TestSingleNodeWithoutStoreAndLog(t *testing.T) {
 		}
 	}
 	n = start(t, c)
-	for deadline := time.Now().Add(patience); ; time.Sleep(time.Millisecond) { // the node asks other nodes first
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(time.Millisecond) { // the node asks other nodes first
 		status := n.get("admin", "/v1/status").body
 		if strings.Contains(status, "agent raft recover") {
 			break

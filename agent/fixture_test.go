@@ -42,8 +42,8 @@ func (m afterProbes) Run() int {
 	return code
 }
 
-// patience limits waits for events that normally happen immediately.
-const patience = 5 * time.Minute
+// timeout limits waits for events that normally happen immediately.
+const waitTimeout = 5 * time.Minute
 
 // node is a running agent.
 type node struct {
@@ -97,7 +97,7 @@ func (n *node) wait() error {
 	case err := <-n.done:
 		n.done <- err // for later calls
 		return err
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		n.t.Fatalf("the agent did not stop; its log:\n%s", n.log)
 		return nil
 	}

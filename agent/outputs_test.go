@@ -36,7 +36,7 @@ func TestBlockedLogDelaysNothing(t *testing.T) {
 	defer func() { release(); stop(); <-done }()
 
 	api := client(t, "unix", filepath.Join(c.DataDir, "agent.sock"))
-	api.Timeout = patience
+	api.Timeout = waitTimeout
 	write := func(value string) bool {
 		request, err := http.NewRequest("PUT", "http://agent/v1/kv/gateway/routes/b?wait=local", strings.NewReader(`{"path":"/b`+value+`","respond":{"status":200}}`))
 		if err != nil {
@@ -49,7 +49,7 @@ func TestBlockedLogDelaysNothing(t *testing.T) {
 		response.Body.Close()
 		return response.StatusCode/100 == 2
 	}
-	for late := time.Now().Add(patience); !write("0"); time.Sleep(5 * time.Millisecond) {
+	for late := time.Now().Add(waitTimeout); !write("0"); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(late) {
 			t.Fatal("the first write failed")
 		}

@@ -255,7 +255,7 @@ func returned(t *testing.T, done chan error, l *testutil.Log) error {
 	select {
 	case err := <-done:
 		return err
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatalf("the agent did not stop; its log:\n%s", l)
 		return nil
 	}

@@ -42,7 +42,7 @@ func TestTracing(t *testing.T) {
 		select {
 		case request := <-from:
 			testutil.Contains(t, request, parts...)
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatalf("no spans were sent; the agent's log:\n%s", n.log)
 		}
 	}

@@ -15,8 +15,8 @@ import (
 	"grapevine/internal/testing/testutil"
 )
 
-// patience limits each wait. It is so long that a wait only reaches it if something is broken.
-const patience = 5 * time.Minute
+// timeout limits each wait. It is so long that a wait only reaches it if something is broken.
+const waitTimeout = 5 * time.Minute
 
 func config(agent *announcetest.Agent) announce.Config {
 	return announce.Config{
@@ -38,7 +38,7 @@ func start(t *testing.T, c announce.Config) *announce.Announcer {
 // wait waits until the announced instances satisfy a condition.
 func wait(t *testing.T, agent *announcetest.Agent, wanted func([]announcetest.Instance) bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := agent.Wait(ctx, wanted); err != nil {
 		t.Fatal(err)

@@ -25,8 +25,8 @@ import (
 	"grapevine/internal/testing/testutil"
 )
 
-// patience is a timeout that is only reached if something is broken.
-const patience = 5 * time.Minute
+// waitTimeout is a timeout that is only reached if something is broken.
+const waitTimeout = 5 * time.Minute
 
 // example is an example service that announces itself.
 type example struct {
@@ -143,7 +143,7 @@ func one(all []announcetest.Instance) bool { return len(all) == 1 }
 
 func get(t *testing.T, url string) string {
 	t.Helper()
-	client := &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := &http.Client{Timeout: waitTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	response, err := client.Get(url)
 	if err != nil {
 		t.Fatal(err)

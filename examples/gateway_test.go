@@ -41,11 +41,11 @@ func TestGateway(t *testing.T) {
 		}
 	}
 	set("one")
-	served(t, mine, "/one/x", "backend /one/x", patience)
+	served(t, mine, "/one/x", "backend /one/x", waitTimeout)
 	address := freePort(t)
 	service := run(t, all[0].command(t, address), env)
 	awaitServing(t, service, socket, "http://127.0.0.1:"+address)
-	served(t, mine, "/warehouse/x", "hello from go: /x\n", patience)
+	served(t, mine, "/warehouse/x", "hello from go: /x\n", waitTimeout)
 
 	end(t, agent, syscall.SIGKILL)
 	for range 20 {
@@ -61,14 +61,14 @@ func TestGateway(t *testing.T) {
 
 	agent = runAgent(t, dir, port)
 	set("two")
-	served(t, mine, "/two/x", "backend /two/x", patience)
+	served(t, mine, "/two/x", "backend /two/x", waitTimeout)
 	served(t, mine, "/warehouse/x", "hello from go: /x\n", 0)
 
 	awaitServing(t, service, socket, "http://127.0.0.1:"+address)
 	if err := end(t, service, syscall.SIGTERM); err != nil {
 		t.Errorf("the service exited with %v\n%s", err, service.Log)
 	}
-	served(t, mine, "/warehouse/x", "", patience)
+	served(t, mine, "/warehouse/x", "", waitTimeout)
 	if err := end(t, gateway, syscall.SIGTERM); err != nil {
 		t.Errorf("the gateway exited with %v\n%s", err, gateway.Log)
 	}
@@ -78,7 +78,7 @@ func TestGateway(t *testing.T) {
 // must be right. The body is only compared for successful responses.
 func served(t *testing.T, port, path, want string, within time.Duration) {
 	t.Helper()
-	client := &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := &http.Client{Timeout: waitTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	for begin := time.Now(); ; {
 		response, err := client.Get("http://127.0.0.1:" + port + path)
 		if err != nil {

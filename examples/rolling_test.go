@@ -95,7 +95,7 @@ func begin(t *testing.T, url string) *load {
 	t.Cleanup(transport.CloseIdleConnections)
 	for range 4 {
 		l.clients.Go(func() {
-			client := &http.Client{Transport: transport, Timeout: patience}
+			client := &http.Client{Transport: transport, Timeout: waitTimeout}
 			for ctx.Err() == nil {
 				l.ask(client, url)
 				<-time.After(4 * time.Millisecond)

@@ -97,7 +97,7 @@ func startShellWith(t *testing.T, cmd *exec.Cmd, dir string, env ...string) *she
 	must(t, err)
 	must(t, cmd.Start())
 	kill := func() { syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	hung := time.AfterFunc(3*patience, kill)
+	hung := time.AfterFunc(3*waitTimeout, kill)
 	t.Cleanup(func() {
 		hung.Stop()
 		kill()
@@ -153,7 +153,7 @@ func (s *shell) do(step step) {
 
 func (s *shell) expect(step step) {
 	s.t.Helper()
-	for deadline := time.Now().Add(patience); ; <-time.After(50 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; <-time.After(50 * time.Millisecond) {
 		got, succeeded := s.run(step.command)
 		if step.matches(got, succeeded) {
 			return

@@ -25,8 +25,8 @@ import (
 	"grapevine/kv/consensus"
 )
 
-// patience limits waits for events that normally happen within seconds.
-const patience = 5 * time.Minute
+// timeout limits waits for events that normally happen within seconds.
+const waitTimeout = 5 * time.Minute
 
 // node is a node without a gateway. Its own server answers http-01 challenges.
 type node struct {
@@ -106,7 +106,7 @@ func (n *node) manage(c acme.Config, changes ...func(*acme.Options)) (m *acme.Ma
 // await waits until a host's certificate differs from before, and returns the new certificate.
 func (n *node) await(host string, before *certs.Certificate) *certs.Certificate {
 	n.t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); <-time.After(50 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); <-time.After(50 * time.Millisecond) {
 		n.mu.Lock()
 		list := n.list
 		n.mu.Unlock()

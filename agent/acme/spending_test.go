@@ -136,10 +136,10 @@ func send(ctx context.Context, m *meter) (*http.Response, error) {
 
 func TestRetryAfterWithinAnOrder(t *testing.T) {
 	for _, test := range []struct {
-		status         int
-		retryAfter     string
-		patience, wait time.Duration
-		want           string
+		status        int
+		retryAfter    string
+		timeout, wait time.Duration
+		want          string
 	}{
 		{400, "10", time.Hour, 10 * time.Second, ""},
 		{400, "11", time.Hour, 0, "responded with status 400"},
@@ -155,7 +155,7 @@ func TestRetryAfterWithinAnOrder(t *testing.T) {
 				return w.Result(), nil
 			})
 			_, m := f.add(shop, spec.OriginListed).client()
-			ctx, cancel := context.WithTimeout(t.Context(), test.patience)
+			ctx, cancel := context.WithTimeout(t.Context(), test.timeout)
 			defer cancel()
 			response, _ := send(ctx, m)
 			_, err := io.Copy(io.Discard, response.Body)

@@ -361,7 +361,7 @@ func (c *markSeeker) sendAll(requests []apiRequest) {
 
 // send returns the body of the response. Only an error may repeat another owner's name from the request.
 func (c *markSeeker) send(method, target, body string) (string, error) {
-	ctx, cancel := context.WithTimeout(c.site.t.Context(), agenttest.Patience)
+	ctx, cancel := context.WithTimeout(c.site.t.Context(), agenttest.WaitTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, method, "http://"+c.site.node.Addresses()["admin"]+target, strings.NewReader(body))
 	if err != nil {

@@ -38,9 +38,9 @@ func wantOneKey(t *testing.T, by *agenttest.Simulated, generation uint64, nodes 
 	}, func() any { return keyringOf(t, by) })
 }
 
-func rotate(t *testing.T, n *agenttest.Simulated, patience time.Duration) api.Keyring {
+func rotate(t *testing.T, n *agenttest.Simulated, timeout time.Duration) api.Keyring {
 	t.Helper()
-	ctx, cancel := within(patience)
+	ctx, cancel := within(timeout)
 	defer cancel()
 	k, err := n.Cluster.RotateKeys(ctx)
 	if err != nil {

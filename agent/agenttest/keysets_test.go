@@ -135,7 +135,7 @@ func TestTokensDuringRotation(t *testing.T) {
 	ticker := time.NewTicker(time.Second / rate)
 	defer ticker.Stop()
 	began, rotated := time.Now(), false
-	for i := 0; time.Since(began) < length || renewed.Load() < 100 && time.Since(began) < agenttest.Patience; i++ {
+	for i := 0; time.Since(began) < length || renewed.Load() < 100 && time.Since(began) < agenttest.WaitTimeout; i++ {
 		<-ticker.C
 		if !rotated && time.Since(began) > length/2 {
 			rotated = true

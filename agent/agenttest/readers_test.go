@@ -31,7 +31,7 @@ func holderOf(t *testing.T, n *agenttest.Node, role string) tokenHolder {
 
 func (h tokenHolder) open(path string) io.ReadCloser {
 	h.t.Helper()
-	ctx, cancel := context.WithTimeout(h.t.Context(), agenttest.Patience)
+	ctx, cancel := context.WithTimeout(h.t.Context(), agenttest.WaitTimeout)
 	h.t.Cleanup(cancel)
 	request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+h.node.Addresses()["admin"]+path, nil)
 	request.Header.Set("Authorization", "Bearer "+h.token)

@@ -214,8 +214,8 @@ func (r *seedRun) awaitCalls() {
 	}
 }
 
-// patience returns the time limit for progress.
-func (r *seedRun) patience() time.Duration { return recoveryTime + r.transferTime() }
+// timeout returns the time limit for progress.
+func (r *seedRun) timeout() time.Duration { return recoveryTime + r.transferTime() }
 
 // checkMajorityWrites checks that a majority of the voters accepts writes, if the links of any majority work. These need
 // not be the same voters, because a voter can't write if it has lost only its link to the leader. A voter with working links
@@ -251,7 +251,7 @@ func (r *seedRun) writeUntil(nodes func() []*seedNode, enough func(written []*se
 	const timeout = 10 * time.Second
 	var written []*seedNode
 	failures, sent := map[*seedNode]adminResponse{}, map[*seedNode]time.Time{}
-	return failures, r.await(r.patience(), func() bool {
+	return failures, r.await(r.timeout(), func() bool {
 		if enough(written) {
 			return true
 		}
@@ -318,12 +318,12 @@ func (r *seedRun) needsVoter(n *seedNode) bool {
 
 // checkEventually checks that a condition becomes true at least once on each running node.
 func (r *seedRun) checkEventually(property, otherwise string, holds func(*seedNode) bool) {
-	failing, patience := r.running(), r.patience()
-	if !r.await(patience, func() bool {
+	failing, timeout := r.running(), r.timeout()
+	if !r.await(timeout, func() bool {
 		failing = slices.DeleteFunc(failing, holds)
 		return len(failing) == 0
 	}) {
-		r.violated(property, "after %v, %v %s", patience, failing, otherwise)
+		r.violated(property, "after %v, %v %s", timeout, failing, otherwise)
 	}
 }
 

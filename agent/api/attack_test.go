@@ -18,7 +18,7 @@ func (c *client) raw(request string) reply {
 		c.t.Fatal(err)
 	}
 	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(patience))
+	conn.SetDeadline(time.Now().Add(waitTimeout))
 	if _, err := io.WriteString(conn, request); err != nil {
 		c.t.Fatal(err)
 	}

@@ -37,8 +37,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("net/http.(*conn).closeWriteAndWait"))
 }
 
-// patience limits waits for events that normally happen immediately.
-const patience = 5 * time.Minute
+// timeout limits waits for events that normally happen immediately.
+const waitTimeout = 5 * time.Minute
 
 // node is an API with a real store and gateway, on both kinds of listeners.
 type node struct {

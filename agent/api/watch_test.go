@@ -44,7 +44,7 @@ func (c *client) watch(query string, headers ...string) *stream {
 // any returns the next event or comment.
 func (s *stream) any() event {
 	s.t.Helper()
-	timer := time.AfterFunc(patience, func() { s.body.Close() })
+	timer := time.AfterFunc(waitTimeout, func() { s.body.Close() })
 	defer timer.Stop()
 	var e event
 	for s.lines.Scan() {

@@ -7,8 +7,8 @@ import (
 	"grapevine/kv/consensus"
 )
 
-// shortagePatience is how long a cluster may have too few voters before an alarm is raised. A new voter must first catch up.
-const shortagePatience = 2 * time.Minute
+// shortageTimeout is how long a cluster may have too few voters before an alarm is raised. A new voter must first catch up.
+const shortageTimeout = 2 * time.Minute
 
 // shortage is a lack of voters, as the leader of a term has seen it. It is immutable.
 type shortage struct {
@@ -37,7 +37,7 @@ func (m *member) noteShortage(term leaderResponse, members []consensus.Member) {
 
 func (m *member) shortageAlarm(alarms *finding.Alarms) {
 	s := m.shortage.Load()
-	if s == nil || !m.lead.leads() || s.term != m.lead.response() || time.Since(s.since) < shortagePatience {
+	if s == nil || !m.lead.leads() || s.term != m.lead.response() || time.Since(s.since) < shortageTimeout {
 		return
 	}
 	alarms.Add(finding.TooFewVoters,

@@ -20,12 +20,12 @@ import (
 
 // docs/performance.md describes the method with these figures.
 const (
-	faultGateways  = 3
-	faultRate      = 100 // requests a second, for all gateways together
-	getShare       = 0.7 // the other requests are POSTs
-	healthyFor     = 6 * time.Second
-	sickFor        = 40 * time.Second
-	clientPatience = 10 * time.Second
+	faultGateways = 3
+	faultRate     = 100 // requests a second, for all gateways together
+	getShare      = 0.7 // the other requests are POSTs
+	healthyFor    = 6 * time.Second
+	sickFor       = 40 * time.Second
+	clientTimeout = 10 * time.Second
 	// situationsAtOnce keeps the run short, and the load light enough for two cores.
 	situationsAtOnce = 2
 	// maxLateness limits the p99 of the delay with which requests are sent. Above it, the results measure the machine.
@@ -42,7 +42,7 @@ type faultRow struct {
 type faultResult struct {
 	lostGets, lostPosts int
 	late                figures // how long after its time each request was sent
-	took                figures // a lost request counts as clientPatience, so that failing doesn't look fast
+	took                figures // a lost request counts as clientTimeout, so that failing doesn't look fast
 }
 
 func (f faultResult) lost() int { return f.lostGets + f.lostPosts }
@@ -165,9 +165,9 @@ func (s *faultSite) play(ctx context.Context, arrivals []faultRequest) (result f
 			mu.Lock()
 			defer mu.Unlock()
 			result.late = append(result.late, late)
-			if !served || took > clientPatience {
+			if !served || took > clientTimeout {
 				result.lose(a)
-				took = clientPatience
+				took = clientTimeout
 			}
 			result.took = append(result.took, took)
 		})
@@ -186,7 +186,7 @@ func (f *faultResult) lose(a faultRequest) {
 
 // send reports whether a request was served. A proxy may repeat a GET, but no POST that an instance has received.
 func (s *faultSite) send(ctx context.Context, a faultRequest) bool {
-	ctx, cancel := context.WithTimeout(ctx, clientPatience)
+	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
 	defer cancel()
 	method, body := http.MethodPost, "an order"
 	if a.isGet {

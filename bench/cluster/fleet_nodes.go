@@ -227,7 +227,7 @@ func (n *fleetNode) announce(slot int) (*fleetInstance, error) {
 
 // request sends requests to a host until ctx is done, and counts those that fail.
 func (f *fleet) request(ctx context.Context, host string) {
-	client := &http.Client{Transport: new(http.Transport), Timeout: clientPatience}
+	client := &http.Client{Transport: new(http.Transport), Timeout: clientTimeout}
 	defer client.CloseIdleConnections()
 	for sleep.For(ctx, rand.N(2*requestEvery)) {
 		path := "/" + serviceName(0, 0) + "/"

@@ -180,7 +180,7 @@ func (b *routeBench) request(route string) (version string, err error) {
 
 // awaitRoute waits until a route is served, in the given version unless that is empty.
 func (b *routeBench) awaitRoute(ctx context.Context, route, want string) error {
-	ctx, cancel := context.WithTimeout(ctx, b.patience)
+	ctx, cancel := context.WithTimeout(ctx, b.timeout)
 	defer cancel()
 	for began := time.Now(); ; {
 		version, err := b.request(route)
@@ -189,7 +189,7 @@ func (b *routeBench) awaitRoute(ctx context.Context, route, want string) error {
 		}
 		// The pause grows, so that a slow controller isn't kept busy. It adds at most 1 ms or 2% to a time.
 		if !sleep.For(ctx, max(time.Millisecond, time.Since(began)/50)) {
-			return fmt.Errorf("%s is not served within %v: got version %q, error %v", route, b.patience, version, err)
+			return fmt.Errorf("%s is not served within %v: got version %q, error %v", route, b.timeout, version, err)
 		}
 	}
 }
@@ -200,7 +200,7 @@ func (b *routeBench) with(ctx context.Context, c controller, measure func(contex
 	b.server.Apply(`{apiVersion: gateway.networking.k8s.io/v1, kind: GatewayClass, metadata: {name: bench}, spec: {controllerName: ` + c.controllerName + `}}`)
 	b.runs++
 	began := time.Now()
-	starting, cancel := context.WithTimeout(ctx, b.patience)
+	starting, cancel := context.WithTimeout(ctx, b.timeout)
 	defer cancel()
 	p, err := c.start(starting, b.options, b.runs)
 	if p != nil {
@@ -217,7 +217,7 @@ func (b *routeBench) with(ctx context.Context, c controller, measure func(contex
 	}
 	fmt.Fprintf(b.out, "  all routes have responded %v after the start\n", time.Since(began).Round(100*time.Millisecond))
 	if !b.awaitQuiet(starting) {
-		fmt.Fprintf(b.out, "  still writing statuses %v after the start\n", b.patience)
+		fmt.Fprintf(b.out, "  still writing statuses %v after the start\n", b.timeout)
 	}
 	return measure(ctx, p)
 }

@@ -49,7 +49,7 @@ type options struct {
 	services, routes   int
 	fleet              int
 	crds, peers, parts string
-	patience, queue    time.Duration
+	timeout, queue     time.Duration
 	pause              time.Duration
 	payload            int
 	seed               uint64
@@ -152,7 +152,7 @@ func parse(args []string) (o options, err error) {
 	flags.BoolVar(&o.upgrade, "upgrade", false, "measure only what clients notice of an upgrade; nginx must be in PATH")
 	flags.StringVar(&o.crds, "crds", "", "with -routes: directory with the CRDs of Gateway API")
 	flags.StringVar(&o.peers, "peers", "grapevine,traefik", "with -routes: the implementations to measure")
-	flags.DurationVar(&o.patience, "patience", 30*time.Second, "with -routes: time limit for serving the routes after a start or a change")
+	flags.DurationVar(&o.timeout, "patience", 30*time.Second, "with -routes: time limit for serving the routes after a start or a change")
 	flags.IntVar(&o.changes, "changes", 300, "changes")
 	flags.DurationVar(&o.pause, "pause", 100*time.Millisecond, "pause between two changes, or writes of an agent")
 	flags.IntVar(&o.payload, "payload", 300, "approximate size of a value in bytes")

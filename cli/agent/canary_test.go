@@ -33,7 +33,7 @@ type commands struct {
 func (c commands) want(line string, exit int, parts ...string) string {
 	c.t.Helper()
 	var out bytes.Buffer
-	got := cli.Main(append(strings.Fields(line), "--addr", c.node.Addresses()["admin"], "--timeout", agenttest.Patience.String()), strings.NewReader(""), &out, &out)
+	got := cli.Main(append(strings.Fields(line), "--addr", c.node.Addresses()["admin"], "--timeout", agenttest.WaitTimeout.String()), strings.NewReader(""), &out, &out)
 	if got != exit || slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(out.String(), part) }) {
 		c.t.Fatalf("%s: exit %d, want %d and %q:\n%s", line, got, exit, parts, &out)
 	}

@@ -56,7 +56,7 @@ func (a *Announcer) Do(err error) {
 	if err != nil {
 		a.T.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(a.T.Context(), Patience)
+	ctx, cancel := context.WithTimeout(a.T.Context(), WaitTimeout)
 	defer cancel()
 	if err := a.Gateway.WaitOwned(ctx, OwnNode, a.Own.Mark()); err != nil {
 		a.T.Fatal(err)

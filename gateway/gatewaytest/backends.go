@@ -173,7 +173,7 @@ func (f *Fixture) OpenStream(fields ...string) (net.Conn, int) {
 		f.T.Fatal(err)
 	}
 	f.T.Cleanup(func() { conn.Close() })
-	conn.SetDeadline(time.Now().Add(Patience))
+	conn.SetDeadline(time.Now().Add(WaitTimeout))
 	head := "GET /s HTTP/1.1\nHost: acme.example.com\n" + strings.Join(fields, "\n") + "\n\n"
 	io.WriteString(conn, strings.ReplaceAll(head, "\n", "\r\n"))
 	response, err := http.ReadResponse(bufio.NewReader(conn), nil)

@@ -45,7 +45,7 @@ func OverQUIC(t *testing.T, g *gateway.Gateway, certificate tls.Certificate) (*u
 	go func() { served <- server.Serve(socket, &tls.Config{Certificates: []tls.Certificate{certificate}}) }()
 	client := &quichttp3.Transport{
 		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableCompression: true,
-		QUICConfig: &quic.Config{HandshakeIdleTimeout: Patience, MaxIdleTimeout: Patience},
+		QUICConfig: &quic.Config{HandshakeIdleTimeout: WaitTimeout, MaxIdleTimeout: WaitTimeout},
 	}
 	t.Cleanup(func() { MustSucceed(t, errors.Join(client.Close(), server.Close(), <-served)) })
 	return &url.URL{Scheme: "https", Host: socket.LocalAddr().String()}, client
@@ -129,7 +129,7 @@ func (f *Fixture) Begin(target string, fields ...string) (end func() Answer) {
 		select {
 		case got := <-answered:
 			return got
-		case <-time.After(Patience):
+		case <-time.After(WaitTimeout):
 			f.T.Fatalf("GET %s got no response", target)
 			return Answer{}
 		}
@@ -144,7 +144,7 @@ func (f *Fixture) Head(target string, fields ...string) Answer {
 		f.T.Fatal(err)
 	}
 	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(Patience))
+	conn.SetDeadline(time.Now().Add(WaitTimeout))
 	lines := append([]string{"HEAD " + target + " HTTP/1.1"}, fields...)
 	if !slices.ContainsFunc(fields, func(field string) bool { return strings.HasPrefix(field, "Host:") }) {
 		lines = append(lines, "Host: gateway.test")

@@ -39,7 +39,7 @@ func (f *Fixture) Protocols(t *testing.T) map[string]sender {
 		if err != nil {
 			t.Fatal(err)
 		}
-		conn.SetDeadline(time.Now().Add(Patience))
+		conn.SetDeadline(time.Now().Add(WaitTimeout))
 		return conn
 	}
 	conn := f.DialHTTP3(t)
@@ -145,7 +145,7 @@ func (f *Fixture) DialHTTP3(t *testing.T) *quic.Conn {
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(socket, config) }()
 	conn, err := quic.DialAddr(t.Context(), socket.LocalAddr().String(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h3"}},
-		&quic.Config{HandshakeIdleTimeout: Patience, MaxIdleTimeout: Patience})
+		&quic.Config{HandshakeIdleTimeout: WaitTimeout, MaxIdleTimeout: WaitTimeout})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -212,7 +212,7 @@ func DialHTTP2(t *testing.T, f *Fixture) *HTTP2Client {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	conn.SetDeadline(time.Now().Add(Patience))
+	conn.SetDeadline(time.Now().Add(WaitTimeout))
 	c := &HTTP2Client{T: t, conn: conn, Framer: http2.NewFramer(conn, conn), Next: 1}
 	c.Framer.ReadMetaHeaders = hpack.NewDecoder(4096, nil)
 	if _, err := io.WriteString(conn, http2.ClientPreface); err != nil {

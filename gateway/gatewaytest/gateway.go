@@ -41,8 +41,8 @@ func Main(m *testing.M) {
 // Paced makes fixtures pause between two tables, as a real gateway does. Only TestMain may set it.
 var Paced bool
 
-// Patience limits waits for events that normally happen at once.
-const Patience = 5 * time.Minute
+// WaitTimeout limits waits for events that normally happen at once.
+const WaitTimeout = 5 * time.Minute
 
 // Fixture is a gateway with a real listener and its own store.
 type Fixture struct {
@@ -187,7 +187,7 @@ func (f *Fixture) Txn(ops ...kv.Op) {
 	if err := f.Store.Merge(commit); err != nil {
 		f.T.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(f.T.Context(), Patience)
+	ctx, cancel := context.WithTimeout(f.T.Context(), WaitTimeout)
 	defer cancel()
 	if err := f.Gateway.Wait(ctx, result.Rev); err != nil {
 		f.T.Fatal(err)
@@ -233,7 +233,7 @@ func (f *Fixture) Raw(request string) Answer {
 		f.T.Fatal(err)
 	}
 	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(Patience))
+	conn.SetDeadline(time.Now().Add(WaitTimeout))
 	if _, err := io.WriteString(conn, strings.ReplaceAll(request, "\n", "\r\n")); err != nil {
 		f.T.Fatal(err)
 	}

@@ -71,7 +71,7 @@ func ServeHTTP2(t *testing.T, handler http.HandlerFunc) (address string) {
 func GrpcClient(t *testing.T) *http.Client {
 	transport := &http.Transport{Protocols: OnlyHTTP2()}
 	t.Cleanup(transport.CloseIdleConnections)
-	return &http.Client{Transport: transport, Timeout: Patience}
+	return &http.Client{Transport: transport, Timeout: WaitTimeout}
 }
 
 // Call sends a gRPC call with this body. It returns when the head of the response has arrived.

@@ -201,7 +201,7 @@ func (f *Fixture) WantStatus(target string, status int) Answer {
 // AwaitMetric waits until a series has the value want. A missing series counts as -1.
 func (f *Fixture) AwaitMetric(t *testing.T, series string, want float64) {
 	t.Helper()
-	deadline := time.After(Patience)
+	deadline := time.After(WaitTimeout)
 	for got := -2.0; got != want; {
 		if got = f.MetricValue(t, series); got == want {
 			return

@@ -56,7 +56,7 @@ func (u *Unfinished) Wait(t testing.TB, client net.Conn) {
 	}
 	select {
 	case <-done.(finished):
-	case <-time.After(Patience):
+	case <-time.After(WaitTimeout):
 		t.Errorf("the exchange of client %s did not finish", client.LocalAddr())
 	}
 }

@@ -327,9 +327,9 @@ func TestUpstreamWaitsUntilAStreamIsAllowed(t *testing.T) {
 
 // A balancer that has lost its far side still takes data.
 func TestUpstreamLeavesASilentConnection(t *testing.T) {
-	giveUpAfter := func(d *destination, patience time.Duration) {
+	giveUpAfter := func(d *destination, timeout time.Duration) {
 		ctx, cancel := context.WithCancel(d.Context())
-		defer time.AfterFunc(patience, cancel).Stop()
+		defer time.AfterFunc(timeout, cancel).Stop()
 		x := new(exchange.Exchange)
 		x.Reset(ctx)
 		x.Request = ask("GET", "/", nil).Request

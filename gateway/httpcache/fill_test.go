@@ -206,9 +206,9 @@ func TestWindowKeepsReadersInItsSecondHalf(t *testing.T) {
 		kept, buffer int
 	}{
 		{100, 50, 0, 50, 100},
-		{100, 51, maxPatience, 0, 100},
+		{100, 51, maxTimeout, 0, 100},
 		{large, 1, 0, 1, large},
-		{large, large, maxPatience, 0, smallBody},
+		{large, large, maxTimeout, 0, smallBody},
 	} {
 		withSite(t, c, spec.Cache{}, func(s *site) {
 			var w stream

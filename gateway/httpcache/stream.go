@@ -11,9 +11,9 @@ import (
 	"grapevine/internal/base/sleep"
 )
 
-// maxPatience is how long a window waits for slower readers, in total. Without it, a reader that has merely been
+// maxTimeout is how long a window waits for slower readers, in total. Without it, a reader that has merely been
 // scheduled late would need a request of its own.
-const maxPatience = 200 * time.Millisecond
+const maxTimeout = 200 * time.Millisecond
 
 var errBehind = errors.New("the client is too far behind the others")
 
@@ -113,9 +113,9 @@ func (s *stream) slide(ctx context.Context) ([]byte, error) {
 		first, _ := s.readiness()
 		return first
 	})
-	if _, all := s.readiness(); err == nil && !all && s.waited < maxPatience {
+	if _, all := s.readiness(); err == nil && !all && s.waited < maxTimeout {
 		start := time.Now()
-		patient, cancel := context.WithTimeout(ctx, maxPatience-s.waited)
+		patient, cancel := context.WithTimeout(ctx, maxTimeout-s.waited)
 		_ = sleep.Until(patient, s.advanced.Next, func() bool { // it goes on either way
 			_, all := s.readiness()
 			return all

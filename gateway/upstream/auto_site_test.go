@@ -116,14 +116,14 @@ type siteShape struct {
 	rate                         float64 // requests a second, at random times
 	work                         time.Duration
 	sigma                        float64 // of the logarithm of work
-	timeout, patience            time.Duration
+	timeout, waitLimit           time.Duration
 	gets                         float64    // share of the requests; the others are POSTs
 	defaults                     string     // gateway/config/defaults, or ""
 	complete                     func(*job) // changes each job of run before it is sent; may be nil
 }
 
 // usualShape is that of make bench-faults.
-var usualShape = siteShape{gateways: 3, instances: 4, workers: 8, rate: 100, work: 100 * time.Millisecond, sigma: 0.5, timeout: 5 * time.Second, patience: 10 * time.Second}
+var usualShape = siteShape{gateways: 3, instances: 4, workers: 8, rate: 100, work: 100 * time.Millisecond, sigma: 0.5, timeout: 5 * time.Second, waitLimit: 10 * time.Second}
 
 // instanceFault changes what a job does at an instance.
 type instanceFault func(instance int, j *job)
@@ -236,7 +236,7 @@ func (s *balancedSite) send(j job, results *clientResults) {
 	route := node.plan.Verdicts.Get(plan.RoutePrefix + "r").Route
 	c, policy := node.clusters[node.plan.Resolve(route.Cluster)], NewPolicy(node.plan.Settings, route, route.Cluster.Policy)
 	s.clients.Go(func() {
-		ctx, cancel := context.WithTimeout(s.t.Context(), s.patience)
+		ctx, cancel := context.WithTimeout(s.t.Context(), s.waitLimit)
 		defer cancel()
 		x := new(exchange.Exchange)
 		x.Reset(ctx)

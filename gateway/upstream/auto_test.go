@@ -156,7 +156,7 @@ func TestAutoBlamesNoInstanceOnAShortHistory(t *testing.T) {
 func TestAutoIgnoresLongRequests(t *testing.T) {
 	change := func(shape *siteShape) {
 		shape.rate, shape.sigma = 10, 0
-		shape.patience = time.Hour
+		shape.waitLimit = time.Hour
 	}
 	withOneGateway(t, "long poll or upload", onlyAuto, change, func(s *balancedSite) {
 		s.send(job{waits: time.Minute}, new(clientResults))
@@ -326,7 +326,7 @@ func TestAutoSpreadsTheStreamsOfEqualVisits(t *testing.T) {
 }
 
 func TestAutoBlamesNoInstanceOfAServiceWithLongPolls(t *testing.T) {
-	withOneGateway(t, "every fifth", onlyAuto, func(shape *siteShape) { shape.patience = time.Hour }, func(s *balancedSite) {
+	withOneGateway(t, "every fifth", onlyAuto, func(shape *siteShape) { shape.waitLimit = time.Hour }, func(s *balancedSite) {
 		s.setFault(func(_ int, j *job) {
 			if j.number%5 == 0 {
 				j.waits = 30 * time.Second
@@ -365,7 +365,7 @@ func TestAutoReportsAFailingInstanceWithoutGaps(t *testing.T) {
 func TestAutoDoesNotTakeFastErrorsForSpareCapacity(t *testing.T) {
 	busy := func(shape *siteShape) {
 		shape.work, shape.workers = 10*time.Second, 1000
-		shape.patience = time.Hour
+		shape.waitLimit = time.Hour
 	}
 	for status, most := range map[int]int64{500: 80, 302: 600, 404: 600, 429: 600} { // its share is 500 requests
 		withOneGateway(t, fmt.Sprint(status), onlyAuto, busy, func(s *balancedSite) {
@@ -402,7 +402,7 @@ func TestAutoAvoidsASlowInstanceOfAServiceThatRedirects(t *testing.T) {
 }
 
 func TestAutoToleratesMostlyLongPolls(t *testing.T) {
-	quiet := func(shape *siteShape) { shape.rate, shape.patience = 1, time.Hour }
+	quiet := func(shape *siteShape) { shape.rate, shape.waitLimit = 1, time.Hour }
 	withOneGateway(t, "seven in ten", onlyAuto, quiet, func(s *balancedSite) {
 		s.setFault(func(_ int, j *job) {
 			if j.luck < 0.7 {

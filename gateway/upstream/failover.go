@@ -80,14 +80,14 @@ func (f *failover) Begin() context.Context {
 	t := &f.request
 	f.began = time.Since(epoch)
 	left := f.timeLeft()
-	patience := max(left/2, minSilence)
-	if !t.policy.defaultConnect || len(t.c.destinations) == 1 || patience >= t.policy.bounds.Connect {
+	timeout := max(left/2, minSilence)
+	if !t.policy.defaultConnect || len(t.c.destinations) == 1 || timeout >= t.policy.bounds.Connect {
 		return t.x.Context()
 	}
 	ctx, cancel := context.WithCancel(t.x.Context())
 	f.cancel = cancel
 	f.searching.Add(1)
-	f.timer = time.AfterFunc(patience, func() {
+	f.timer = time.AfterFunc(timeout, func() {
 		defer f.searching.Done()
 		f.search(ctx, left/2)
 	})

@@ -231,10 +231,10 @@ func withDeadline(deadline time.Duration, cancels bool) func(*exchange.Exchange)
 	}
 }
 
-func leavingAfter(patience time.Duration) func(*exchange.Exchange) {
+func leavingAfter(timeout time.Duration) func(*exchange.Exchange) {
 	return func(x *exchange.Exchange) {
 		ctx, cancel := context.WithCancel(x.Context())
-		time.AfterFunc(patience, cancel)
+		time.AfterFunc(timeout, cancel)
 		x.SetContext(ctx)
 	}
 }

@@ -47,7 +47,7 @@ func (e *UnreachableError) Error() string { return fmt.Sprintf("node %s: %v", e.
 func (e *UnreachableError) Unwrap() error { return e.Err }
 
 // UnavailableError is returned if no leader accepted a request before its context ended
-// or Options.Patience expired. It matches ErrNoQuorum or ErrNoLeader, and the context's
+// or Options.LeaderTimeout expired. It matches ErrNoQuorum or ErrNoLeader, and the context's
 // error if the context has ended. Nothing was changed.
 type UnavailableError struct {
 	// Leader is the address of the leader that this node tried, or "" if it knew none.

@@ -24,10 +24,10 @@ type Options struct {
 	// and for calls (Handler).
 	Address string
 
-	// Patience is how long a request waits for a leader while too few voters can be
+	// LeaderTimeout is how long a request waits for a leader while too few voters can be
 	// reached to elect one. 0 means until the request's context ends.
-	Patience time.Duration
-	// Voters, if set, returns the ids of all voters and of the unreachable ones, for Patience. Without it, a voter is
+	LeaderTimeout time.Duration
+	// Voters, if set, returns the ids of all voters and of the unreachable ones, for LeaderTimeout. Without it, a voter is
 	// unreachable if it has sent this node no message recently, which during an election is true of living voters too.
 	Voters func() (all, unreachable []string)
 

@@ -48,7 +48,7 @@ func TestOptionsReachRequests(t *testing.T) {
 		r := g.open("a", func(o *Options) {
 			o.Logger = nil
 			o.Timing.Heartbeat = time.Minute
-			o.Patience = time.Second
+			o.LeaderTimeout = time.Second
 			o.Voters = func() (all, unreachable []string) { return []string{"x"}, []string{"x"} }
 		})
 		same(t, "heartbeat of the transport", r.transport.heartbeat, time.Minute)

@@ -39,7 +39,7 @@ func (r *Raft) requests() requests {
 	if voters == nil {
 		voters = r.voters
 	}
-	return requests{route: route{leader: r.leader, voters: voters, quit: r.quit, timeout: r.o.Patience}, store: r.o.Store, remote: r.o.Remote}
+	return requests{route: route{leader: r.leader, voters: voters, quit: r.quit, timeout: r.o.LeaderTimeout}, store: r.o.Store, remote: r.o.Remote}
 }
 
 // Edge is the log of a node that is not in raft. It calls the leader. Its store gets commits by gossip.
@@ -51,8 +51,8 @@ type Edge struct {
 	Leader func() (to Leader, changed <-chan struct{})
 	// Voters returns the ids of all voters, and of those that can't be reached.
 	Voters func() (all, unreachable []string)
-	// Patience has the meaning of Options.Patience.
-	Patience time.Duration
+	// LeaderTimeout has the meaning of Options.LeaderTimeout.
+	LeaderTimeout time.Duration
 }
 
 // Propose does the same as Raft.Propose.
@@ -75,5 +75,5 @@ func (e *Edge) requests() requests {
 		to, changed := e.Leader()
 		return to, false, changed
 	}
-	return requests{route: route{leader: leader, voters: e.Voters, timeout: e.Patience}, store: e.Store, remote: e.Remote}
+	return requests{route: route{leader: leader, voters: e.Voters, timeout: e.LeaderTimeout}, store: e.Store, remote: e.Remote}
 }

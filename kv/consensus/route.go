@@ -33,7 +33,7 @@ type route struct {
 	voters func() (all, unreachable []string)
 	// quit, if set, is closed when no more attempts may be made.
 	quit <-chan struct{}
-	// timeout has the meaning of Options.Patience.
+	// timeout has the meaning of Options.LeaderTimeout.
 	timeout time.Duration
 }
 

@@ -10,7 +10,7 @@ import (
 
 // If no majority of the voters can be reached, a request fails when its timeout expires.
 // Otherwise it waits for the election.
-func TestPatience(t *testing.T) {
+func TestTimeout(t *testing.T) {
 	for _, row := range []struct {
 		name        string
 		unreachable []string

@@ -13,7 +13,7 @@ import (
 	"grapevine/internal/base/socket"
 )
 
-const patience = time.Minute
+const waitTimeout = time.Minute
 
 // reader is a feed of a TCP connection. Its deliver waits for the test, which receives from parts.
 type reader struct {
@@ -54,7 +54,7 @@ func receive[T any](t *testing.T, from <-chan T) (value T) {
 	t.Helper()
 	select {
 	case value = <-from:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("nothing has happened")
 	}
 	return value

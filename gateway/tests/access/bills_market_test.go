@@ -204,7 +204,7 @@ func (m *market) awaitProgress(p *purchase) {
 	select {
 	case <-p.responded:
 	case <-p.held:
-	case <-time.After(gatewaytest.Patience):
+	case <-time.After(gatewaytest.WaitTimeout):
 		m.t.Fatalf("%s %s is stuck", p.id, p.path)
 	}
 }

@@ -61,7 +61,7 @@ func newBrowserOf(f *gatewaytest.Fixture, t *testing.T) *browser {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	conn.SetDeadline(time.Now().Add(gatewaytest.Patience))
+	conn.SetDeadline(time.Now().Add(gatewaytest.WaitTimeout))
 	return &browser{t, conn, bufio.NewReader(conn)}
 }
 

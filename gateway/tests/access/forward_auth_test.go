@@ -282,7 +282,7 @@ func TestForwardAuthOfWebSockets(t *testing.T) {
 	sockets, closed := gatewaytest.SocketServer(t)
 	f := gatewaytest.Start(t, "")
 	f.Put("gateway/routes/chat", guarded("/{**rest}", sockets, auth.URL+"/?renew=1"))
-	ctx, cancel := context.WithTimeout(t.Context(), gatewaytest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), gatewaytest.WaitTimeout)
 	defer cancel()
 	dial := func(cookie string) (*websocket.Conn, *http.Response, error) {
 		return websocket.Dial(ctx, "ws://"+f.Address+"/echo", &websocket.DialOptions{HTTPHeader: http.Header{"Cookie": {cookie}}})

@@ -35,7 +35,7 @@ func newIssuer(t *testing.T) (issuer *jwttest.Issuer, down *atomic.Bool) {
 func awaitKeys(f *gatewaytest.Fixture, provider, authority string, want bool) {
 	f.T.Helper()
 	for began := time.Now(); (f.Gateway.KeySets().Get(provider, authority) != nil) != want; <-time.After(20 * time.Millisecond) {
-		if time.Since(began) > gatewaytest.Patience {
+		if time.Since(began) > gatewaytest.WaitTimeout {
 			f.T.Fatalf("provider %s: has keys: %v", provider, !want)
 		}
 	}

@@ -78,7 +78,7 @@ func TestExplainedLimitRecovers(t *testing.T) {
 	if got := f.Get("/a"); got.StatusCode != 200 {
 		t.Fatalf("the first request got %d", got.StatusCode)
 	}
-	for deadline := time.Now().Add(gatewaytest.Patience); f.Explain("/a").Status != 200; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(gatewaytest.WaitTimeout); f.Explain("/a").Status != 200; time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("explained as %+v", f.Explain("/a"))
 		}

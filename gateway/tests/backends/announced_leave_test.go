@@ -91,7 +91,7 @@ func TestDrained(t *testing.T) {
 	if err := drained(a, t.Context(), "r/slow"); err != nil {
 		t.Error(err)
 	}
-	for deadline := time.After(gatewaytest.Patience); s.open.Load() > 0; {
+	for deadline := time.After(gatewaytest.WaitTimeout); s.open.Load() > 0; {
 		select {
 		case <-deadline:
 			t.Fatalf("%d connections are open", s.open.Load())
@@ -240,7 +240,7 @@ func TestLingerEnds(t *testing.T) {
 	a.Announce("r/1", "/r", gatewaytest.Backend(t, "a"))
 	withdraw(a, "r/1")
 	a.Get("/r").WantProblem(t, 503, "no_destination")
-	for deadline := time.After(gatewaytest.Patience); a.Get("/r").StatusCode != 404; {
+	for deadline := time.After(gatewaytest.WaitTimeout); a.Get("/r").StatusCode != 404; {
 		select {
 		case <-deadline:
 			t.Fatal("the route is never removed")
@@ -271,7 +271,7 @@ func TestSeriesOfInstances(t *testing.T) {
 	if err := a.Own.WithdrawAll(); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.After(gatewaytest.Patience); a.Get("/many0/x").StatusCode != 404; {
+	for deadline := time.After(gatewaytest.WaitTimeout); a.Get("/many0/x").StatusCode != 404; {
 		select {
 		case <-deadline:
 			t.Fatal("the route is never removed")

@@ -41,7 +41,7 @@ func other(a *gatewaytest.Announcer, owner kv.OwnerID, seq uint64, ops ...epheme
 // settle waits until the table includes the newest revision.
 func settle(a *gatewaytest.Announcer) {
 	a.T.Helper()
-	ctx, cancel := context.WithTimeout(a.T.Context(), gatewaytest.Patience)
+	ctx, cancel := context.WithTimeout(a.T.Context(), gatewaytest.WaitTimeout)
 	defer cancel()
 	if err := a.Gateway.WaitOwned(ctx, "nobody", kv.OwnerMark{}); err != nil {
 		a.T.Fatal(err)

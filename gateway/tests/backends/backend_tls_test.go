@@ -219,7 +219,7 @@ func TestWebSocketToTLSBackend(t *testing.T) {
 	})
 	f.Put("gateway/clusters/c", b.Cluster(b.Pinned()))
 	f.Put("gateway/routes/r", `{"path":"/r","cluster":"c"}`)
-	ctx, cancel := context.WithTimeout(t.Context(), gatewaytest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), gatewaytest.WaitTimeout)
 	defer cancel()
 	c, _, err := websocket.Dial(ctx, "ws://"+f.Address+"/r", nil)
 	if err != nil {

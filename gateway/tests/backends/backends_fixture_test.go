@@ -72,7 +72,7 @@ func overTCP(scheme string, enable func(*http.Protocols, bool)) func(*testing.T,
 		go func() { served <- server.Serve(listener) }()
 		client := &http.Transport{
 			Protocols: new(http.Protocols), TLSClientConfig: &tls.Config{InsecureSkipVerify: true, CurvePreferences: cheapCurves},
-			DisableCompression: true, ExpectContinueTimeout: gatewaytest.Patience, MaxIdleConnsPerHost: 64,
+			DisableCompression: true, ExpectContinueTimeout: gatewaytest.WaitTimeout, MaxIdleConnsPerHost: 64,
 		}
 		enable(client.Protocols, true)
 		t.Cleanup(func() {
@@ -141,7 +141,7 @@ type trial struct {
 }
 
 func (f *front) newTrial(t *testing.T, kind backendKind) *trial {
-	ctx, cancel := context.WithTimeout(t.Context(), gatewaytest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), gatewaytest.WaitTimeout)
 	t.Cleanup(cancel)
 	return &trial{T: t, front: f, kind: kind, id: fmt.Sprint("t", f.trials.Add(1)), ctx: ctx}
 }

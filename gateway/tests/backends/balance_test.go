@@ -72,7 +72,7 @@ func inFlight(f *gatewaytest.Fixture, target string) map[string]int64 {
 // idle waits until the route's cluster has no active requests.
 func idle(f *gatewaytest.Fixture, target string) {
 	f.T.Helper()
-	deadline := time.After(gatewaytest.Patience)
+	deadline := time.After(gatewaytest.WaitTimeout)
 	for {
 		loads, busy := inFlight(f, target), int64(0)
 		for _, n := range loads {
@@ -123,7 +123,7 @@ func (n *holdingBackends) hold(f *gatewaytest.Fixture, target string) (by string
 	end := f.Begin(target, "X-Hold: 1")
 	select {
 	case by = <-n.arrived:
-	case <-time.After(gatewaytest.Patience):
+	case <-time.After(gatewaytest.WaitTimeout):
 		f.T.Fatal("the request did not reach a backend")
 	}
 	return by, func() {
@@ -203,7 +203,7 @@ func awaitHolding(f *gatewaytest.Fixture, t *testing.T, n *holdingBackends, name
 			want[address] = 1
 		}
 	}
-	deadline := time.After(gatewaytest.Patience)
+	deadline := time.After(gatewaytest.WaitTimeout)
 	for {
 		got := inFlight(f, "/")
 		if maps.Equal(got, want) {
@@ -499,7 +499,7 @@ func TestLoadsEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		conn.SetDeadline(time.Now().Add(gatewaytest.Patience))
+		conn.SetDeadline(time.Now().Add(gatewaytest.WaitTimeout))
 		io.WriteString(conn, "GET "+target+" HTTP/1.1\r\nHost: x\r\n\r\n")
 		switch target {
 		case "/short":

@@ -168,7 +168,7 @@ func TestBreakerIgnoresClientsThatLeave(t *testing.T) {
 	status.Store(200)
 	leave() // this was the probe
 	slow.Store(false)
-	deadline := time.Now().Add(gatewaytest.Patience)
+	deadline := time.Now().Add(gatewaytest.WaitTimeout)
 	for f.Get("/c").StatusCode != 200 { // no other probe starts until the gateway notices that the client left
 		if time.Now().After(deadline) {
 			t.Fatal("the breaker stays half-open after the probe's client left")
@@ -366,7 +366,7 @@ func TestBreakerIsNotOpenedBy(t *testing.T) {
 func readAll(f *gatewaytest.Fixture, path string) {
 	f.T.Helper()
 	conn := open(f, path)
-	conn.SetDeadline(time.Now().Add(gatewaytest.Patience))
+	conn.SetDeadline(time.Now().Add(gatewaytest.WaitTimeout))
 	_, _ = io.Copy(io.Discard, conn)
 }
 

@@ -21,7 +21,7 @@ import (
 // requestUntil sends requests until done returns true.
 func requestUntil(f *gatewaytest.Fixture, target string, done func() bool) {
 	f.T.Helper()
-	for deadline := time.Now().Add(gatewaytest.Patience); !done(); {
+	for deadline := time.Now().Add(gatewaytest.WaitTimeout); !done(); {
 		if time.Now().After(deadline) {
 			f.T.Fatal("timeout while waiting for a condition")
 		}
@@ -190,7 +190,7 @@ func TestRegion(t *testing.T) {
 
 // awaitGateway waits until another gateway serves the store's current revision.
 func awaitGateway(f *gatewaytest.Fixture, g *gatewaytest.Fixture) {
-	ctx, cancel := context.WithTimeout(f.T.Context(), gatewaytest.Patience)
+	ctx, cancel := context.WithTimeout(f.T.Context(), gatewaytest.WaitTimeout)
 	defer cancel()
 	if err := g.Gateway.Wait(ctx, f.Store.View().Rev()); err != nil {
 		f.T.Fatal(err)
@@ -259,7 +259,7 @@ func TestHostname(t *testing.T) {
 	z.mu.Lock()
 	z.address = "127.0.0.2"
 	z.mu.Unlock()
-	deadline := time.Now().Add(gatewaytest.Patience)
+	deadline := time.Now().Add(gatewaytest.WaitTimeout)
 	for ask() != second.Addr().String() {
 		if time.Now().After(deadline) {
 			t.Fatal("the new address is not used")

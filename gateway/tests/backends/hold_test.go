@@ -35,7 +35,7 @@ func TestHold(t *testing.T) {
 		}()
 	}
 	const held = `grapevine_upstream_held_total{cluster="c"}`
-	for deadline := time.Now().Add(gatewaytest.Patience); ; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(gatewaytest.WaitTimeout); ; time.Sleep(time.Millisecond) {
 		if waiting, _ := f.Metric(held); waiting == 4 { // with the one to /brief
 			break
 		}

@@ -20,7 +20,7 @@ import (
 // awaitBytes waits until the bytes in flight are within a range.
 func awaitBytes(f *gatewaytest.Fixture, least, most float64) {
 	f.T.Helper()
-	for deadline := time.Now().Add(gatewaytest.Patience); ; <-time.After(time.Millisecond) {
+	for deadline := time.Now().Add(gatewaytest.WaitTimeout); ; <-time.After(time.Millisecond) {
 		got, _ := f.Metric("grapevine_inflight_bytes{}")
 		if got >= least && got <= most {
 			return

@@ -20,7 +20,7 @@ const (
 // earlier stream for a short time after the client has closed it.
 func wantStream(f *gatewaytest.Fixture, fields ...string) {
 	f.T.Helper()
-	for deadline := time.Now().Add(gatewaytest.Patience); ; time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(gatewaytest.WaitTimeout); ; time.Sleep(5 * time.Millisecond) {
 		conn, status := f.OpenStream(fields...)
 		if status < 300 {
 			return

@@ -49,7 +49,7 @@ func TestEndStreamsCompletesAnEventStream(t *testing.T) {
 	f.Put("gateway/routes/r", gatewaytest.Route("/s", address))
 	request, _ := http.NewRequest("GET", "http://"+f.Address+"/s", nil)
 	request.Header.Set("Accept", "text/event-stream")
-	response, err := (&http.Client{Timeout: gatewaytest.Patience}).Do(request)
+	response, err := (&http.Client{Timeout: gatewaytest.WaitTimeout}).Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}

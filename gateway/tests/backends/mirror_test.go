@@ -38,7 +38,7 @@ func (s *shadow) next() gatewaytest.Seen {
 	select {
 	case got := <-s.got:
 		return got
-	case <-time.After(gatewaytest.Patience):
+	case <-time.After(gatewaytest.WaitTimeout):
 		s.t.Fatal("no copy arrived")
 		return gatewaytest.Seen{}
 	}

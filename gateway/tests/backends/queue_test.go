@@ -50,7 +50,7 @@ func (s *slowBackends) next(want string) chan<- int {
 			s.t.Fatalf("the next request is %s, want %s", r.what, want)
 		}
 		return r.end
-	case <-time.After(gatewaytest.Patience):
+	case <-time.After(gatewaytest.WaitTimeout):
 		s.t.Fatalf("%s has not arrived", want)
 		return nil
 	}

@@ -46,7 +46,7 @@ func TestRefusedResponsesAreReported(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			conn.SetDeadline(time.Now().Add(gatewaytest.Patience))
+			conn.SetDeadline(time.Now().Add(gatewaytest.WaitTimeout))
 			fmt.Fprintf(conn, "GET /%s HTTP/1.1\r\nHost: a.test\r\nConnection: close\r\n\r\n", row.id)
 			io.Copy(io.Discard, conn)
 			conn.Close()

@@ -164,7 +164,7 @@ func TestRetryOfABodyInPieces(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(gatewaytest.Patience))
+	conn.SetDeadline(time.Now().Add(gatewaytest.WaitTimeout))
 	io.WriteString(conn, "PUT /r HTTP/1.1\r\nHost: x\r\nContent-Length: 6\r\n\r\nhel")
 	testutil.Eventually(t, "the request is forwarded", func() bool { return inFlight(f, "/r")[bad.URL] == 1 })
 	io.WriteString(conn, "lo!")
@@ -265,7 +265,7 @@ func TestRetryReleasesBudgetAndConnection(t *testing.T) {
 	f.Put("gateway/clusters/c", fmt.Sprintf(`{"destinations":{"a":%q},"maxConnections":1}`, only.URL))
 	f.Put("gateway/routes/r", `{"path":"/r","cluster":"c","retry":{"attempts":1,"on":["503"]}}`)
 	for n := range 2 * 3 { // twice the minimum budget
-		deadline := time.Now().Add(gatewaytest.Patience)
+		deadline := time.Now().Add(gatewaytest.WaitTimeout)
 		got := f.Get("/r")
 		for ; got.StatusCode == 503 && strings.Contains(got.Body, "overloaded") && time.Now().Before(deadline); got = f.Get("/r") {
 			// The slot of an earlier request may be freed shortly after its client got the response.

@@ -174,7 +174,7 @@ func TestHealthCheckThroughTunnel(t *testing.T) {
 		if got != "shop/health" {
 			t.Errorf("the check requested %s", got)
 		}
-	case <-time.After(gatewaytest.Patience):
+	case <-time.After(gatewaytest.WaitTimeout):
 		t.Fatal("no health check has arrived")
 	}
 }

@@ -88,7 +88,7 @@ func TestQueueWithEachOtherLimit(t *testing.T) {
 			second := f.Begin("/2")
 			f.AwaitMetric(t, queueWaiting, 1)
 			for start := time.Now(); f.Get("/other").StatusCode != test.other; { // the count of the queue rises first
-				if time.Since(start) > gatewaytest.Patience {
+				if time.Since(start) > gatewaytest.WaitTimeout {
 					t.Fatalf("another route doesn't answer with %d", test.other)
 				}
 			}

@@ -173,7 +173,7 @@ func startNode(t testing.TB, backend string) *node {
 	go func() { served <- server.Serve(listener) }()
 	n.stop = sync.OnceFunc(func() {
 		g.Close() // closes idle connections to the next node
-		ctx, cancel := context.WithTimeout(context.Background(), gatewaytest.Patience)
+		ctx, cancel := context.WithTimeout(context.Background(), gatewaytest.WaitTimeout)
 		defer cancel()
 		if err := errors.Join(server.Shutdown(ctx), <-served, server.Close(), store.Close()); err != nil {
 			t.Errorf("node %s: %v", n.address, err)

@@ -55,7 +55,7 @@ func (c *chain) send(t testing.TB, s stream, piece int) (answer []byte, seen []m
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(3 * gatewaytest.Patience))
+	conn.SetDeadline(time.Now().Add(3 * gatewaytest.WaitTimeout))
 	from := conn.LocalAddr().(*net.TCPAddr).AddrPort()
 	before := len(c.first.from(from)) // an earlier connection may have had this port
 	answered, written := make(chan struct{}), make(chan struct{})

@@ -276,7 +276,7 @@ func TestCompressionAndConditions(t *testing.T) {
 // body.
 func streamOf(f *gatewaytest.Fixture, t *testing.T, coding string) (*http.Response, io.Reader) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), gatewaytest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), gatewaytest.WaitTimeout)
 	t.Cleanup(cancel)
 	request, err := http.NewRequestWithContext(ctx, "GET", "http://"+f.Address, nil)
 	if err != nil {

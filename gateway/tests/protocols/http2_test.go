@@ -225,7 +225,7 @@ func TestBackendEndsWebSocketOverHTTP2(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(gatewaytest.Patience))
+	conn.SetDeadline(time.Now().Add(gatewaytest.WaitTimeout))
 	c := &gatewaytest.HTTP2Client{T: t, Framer: http2.NewFramer(conn, conn)}
 	io.WriteString(conn, http2.ClientPreface)
 	c.Framer.WriteSettings()

@@ -42,7 +42,7 @@ func TestEarlyAnswersArrive(t *testing.T) {
 				"net/http": func() (int, error) {
 					transport := &http.Transport{}
 					defer transport.CloseIdleConnections()
-					response, err := (&http.Client{Transport: transport, Timeout: gatewaytest.Patience}).Post("http://"+f.Address+"/r", "", bytes.NewReader(body))
+					response, err := (&http.Client{Transport: transport, Timeout: gatewaytest.WaitTimeout}).Post("http://"+f.Address+"/r", "", bytes.NewReader(body))
 					if err != nil {
 						return 0, err
 					}
@@ -74,7 +74,7 @@ func sendAllFirst(address string, body []byte) (int, error) {
 		return 0, err
 	}
 	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(gatewaytest.Patience))
+	conn.SetDeadline(time.Now().Add(gatewaytest.WaitTimeout))
 	_, sendErr := conn.Write(fmt.Appendf(nil, "POST /r HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", len(body), body))
 	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if err != nil {
@@ -111,7 +111,7 @@ func TestBackendStopsDuringResponse(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer conn.Close()
-			conn.SetDeadline(time.Now().Add(gatewaytest.Patience))
+			conn.SetDeadline(time.Now().Add(gatewaytest.WaitTimeout))
 			io.WriteString(conn, "GET /r HTTP/"+version+"\r\nHost: x\r\n\r\n")
 			answer, err := io.ReadAll(conn)
 			clean := err == nil && (strings.HasSuffix(string(answer), "0\r\n\r\n") || !strings.Contains(string(answer), "ength:") && !strings.Contains(string(answer), "chunked"))

@@ -43,7 +43,7 @@ func TestWebSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(gatewaytest.Patience))
+	conn.SetDeadline(time.Now().Add(gatewaytest.WaitTimeout))
 	io.WriteString(conn, asksForWebSocket+"first")
 	reader := bufio.NewReader(conn)
 	response, err := http.ReadResponse(reader, nil)
@@ -135,7 +135,7 @@ func TestOtherUpgrades(t *testing.T) {
 	conn, err := net.Dial("tcp", f.Address)
 	gatewaytest.MustSucceed(t, err)
 	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(gatewaytest.Patience))
+	conn.SetDeadline(time.Now().Add(gatewaytest.WaitTimeout))
 	io.WriteString(conn, "POST /exec HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: tcp\r\nContent-Length: 2\r\n\r\n\x81")
 	<-switched
 	io.WriteString(conn, "\x00\x82\x00") // these would be whole frames of a WebSocket

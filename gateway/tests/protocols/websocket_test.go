@@ -116,7 +116,7 @@ func TestWebSocketIsTransparent(t *testing.T) {
 				continue
 			}
 			for way, address := range ways {
-				ctx, cancel := context.WithTimeout(t.Context(), 3*gatewaytest.Patience)
+				ctx, cancel := context.WithTimeout(t.Context(), 3*gatewaytest.WaitTimeout)
 				c, response, err := websocket.Dial(ctx, "ws://"+address+"/"+tt.path, &websocket.DialOptions{Subprotocols: []string{"other", "chat"}, CompressionMode: compression})
 				if err != nil {
 					t.Fatalf("%s, %s: %v", tt.name, way, err)
@@ -213,7 +213,7 @@ func playFrames(t *testing.T, address, frames string, early bool) string {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(gatewaytest.Patience))
+	conn.SetDeadline(time.Now().Add(gatewaytest.WaitTimeout))
 	const handshake = "GET /echo HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
 	if early {
 		io.WriteString(conn, handshake+frames)
@@ -298,7 +298,7 @@ func TestWebSocketsCloseOnShutdown(t *testing.T) {
 	for range sockets {
 		select {
 		case <-closed:
-		case <-time.After(gatewaytest.Patience):
+		case <-time.After(gatewaytest.WaitTimeout):
 			t.Fatal("a connection to a backend stays open")
 		}
 	}
@@ -325,7 +325,7 @@ func TestWebSocketIsIdle(t *testing.T) {
 		defer c.CloseNow()
 		select {
 		case <-closed:
-		case <-time.After(gatewaytest.Patience):
+		case <-time.After(gatewaytest.WaitTimeout):
 			t.Errorf("%s: a silent WebSocket is still open", row.name)
 		}
 	}

@@ -29,7 +29,7 @@ func startWithLogFile(t *testing.T, path string) *gatewaytest.Fixture {
 // loggedUpTo returns the content of a file once it has a text.
 func loggedUpTo(t *testing.T, path, last string) string {
 	t.Helper()
-	for deadline := time.Now().Add(gatewaytest.Patience); ; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(gatewaytest.WaitTimeout); ; time.Sleep(10 * time.Millisecond) {
 		text, _ := os.ReadFile(path)
 		if strings.Contains(string(text), last) {
 			return string(text)

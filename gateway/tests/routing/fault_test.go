@@ -125,7 +125,7 @@ func TestBrokenResponse(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			conn.SetDeadline(time.Now().Add(gatewaytest.Patience))
+			conn.SetDeadline(time.Now().Add(gatewaytest.WaitTimeout))
 			io.WriteString(conn, "GET /"+name+" "+version+"\r\nHost: x\r\n\r\n")
 			answer, err := io.ReadAll(conn)
 			conn.Close()
@@ -220,7 +220,7 @@ func TestClientLeaves(t *testing.T) {
 		if got != "0 client_gone" {
 			t.Errorf("ended with %q", got)
 		}
-	case <-time.After(gatewaytest.Patience):
+	case <-time.After(gatewaytest.WaitTimeout):
 		t.Fatal("the exchange did not end")
 	}
 	f.AwaitMetric(t, `grapevine_requests_total{class="499",route="r"}`, 1)
@@ -340,7 +340,7 @@ func TestStalledUpload(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		conn.SetDeadline(time.Now().Add(gatewaytest.Patience))
+		conn.SetDeadline(time.Now().Add(gatewaytest.WaitTimeout))
 		io.WriteString(conn, "POST "+path+" HTTP/1.1\r\nHost: x\r\nContent-Length: 500\r\n\r\nabc")
 		reader := bufio.NewReader(conn)
 		response, err := http.ReadResponse(reader, nil)

@@ -137,7 +137,7 @@ func TestRequiredClusterBecomesUnhealthy(t *testing.T) {
 	for _, now := range []bool{true, false} {
 		ill.Store(now)
 		status := map[bool]int{true: 503, false: 200}[now]
-		for deadline := time.Now().Add(gatewaytest.Patience); f.Get("/ready").StatusCode != status; <-time.After(20 * time.Millisecond) {
+		for deadline := time.Now().Add(gatewaytest.WaitTimeout); f.Get("/ready").StatusCode != status; <-time.After(20 * time.Millisecond) {
 			if time.Now().After(deadline) {
 				t.Fatalf("destinations unhealthy: %v, but readiness doesn't follow", now)
 			}

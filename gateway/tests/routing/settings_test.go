@@ -58,7 +58,7 @@ func TestMaxConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer refused.Close()
-	refused.SetReadDeadline(time.Now().Add(gatewaytest.Patience))
+	refused.SetReadDeadline(time.Now().Add(gatewaytest.WaitTimeout))
 	if n, err := refused.Read(make([]byte, 1)); n > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("a connection above the limit: read %d bytes, %v", n, err)
 	}

@@ -75,7 +75,7 @@ func (f *traced) next() (spans []trace.Span, lines []string) {
 	f.T.Helper()
 	select {
 	case spans = <-f.requests:
-	case <-time.After(gatewaytest.Patience):
+	case <-time.After(gatewaytest.WaitTimeout):
 		f.T.Fatal("a request has no spans")
 	}
 	for _, s := range spans {
@@ -248,7 +248,7 @@ func TestSpansOfWebSocket(t *testing.T) {
 	f := startTraced(t, "")
 	address, closed := gatewaytest.SocketServer(t)
 	f.Put("gateway/routes/ws", gatewaytest.Route("/{what}", address))
-	ctx, cancel := context.WithTimeout(t.Context(), gatewaytest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), gatewaytest.WaitTimeout)
 	defer cancel()
 	c, _, err := websocket.Dial(ctx, "ws://"+f.Address+"/echo", nil)
 	if err != nil {

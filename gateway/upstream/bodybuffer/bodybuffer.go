@@ -27,8 +27,8 @@ const (
 // Memory counts the bytes of all bodies of a gateway. The zero value is ready for use.
 type Memory struct{ used atomic.Int64 }
 
-// Step returns the step that collects bodies of up to size bytes. patience is the time for an empty one.
-func (m *Memory) Step(size int64, patience time.Duration) exchange.Step {
+// Step returns the step that collects bodies of up to size bytes. timeout is the time for an empty one.
+func (m *Memory) Step(size int64, timeout time.Duration) exchange.Step {
 	return exchange.Step{Name: "request body", Request: func(x *exchange.Exchange) bool {
 		r := &x.Request
 		if r.Body == nil || r.ContentLength >= 0 || r.Upgrade != "" || r.IsGRPC() || x.DryRun != nil {
@@ -38,7 +38,7 @@ func (m *Memory) Step(size int64, patience time.Duration) exchange.Step {
 		b := &body{memory: m, account: inflight.AccountOf(x)}
 		b.account.Needed = true
 		x.OnFinish(b)
-		switch err := b.collect(r.Body, size, patience); {
+		switch err := b.collect(r.Body, size, timeout); {
 		case b.length > size:
 			limit.FailBody(x, size)
 		case err == errFull:
@@ -67,7 +67,7 @@ type body struct {
 }
 
 // collect reads until an error, or until the body exceeds size.
-func (b *body) collect(from io.Reader, size int64, patience time.Duration) (err error) {
+func (b *body) collect(from io.Reader, size int64, timeout time.Duration) (err error) {
 	share, began := int64(defaultShare), time.Now()
 	if b.account.Budget.On() {
 		share = b.account.Budget.Limit() / 2
@@ -81,7 +81,7 @@ func (b *body) collect(from io.Reader, size int64, patience time.Duration) (err 
 			}
 			b.pages = append(b.pages, make([]byte, 0, more))
 		}
-		if time.Since(began) > patience+time.Duration(b.length/minRate)*time.Second {
+		if time.Since(began) > timeout+time.Duration(b.length/minRate)*time.Second {
 			return exchange.ErrTimeout
 		}
 		var n int

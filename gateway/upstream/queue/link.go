@@ -117,7 +117,7 @@ func (l *link) tick() map[*Queue]bool {
 	if len(queues) > 0 && l.end != nil {
 		l.beatDue = true
 		notify.Wake(l.wake)
-		if time.Since(l.heard) > patience {
+		if time.Since(l.heard) > waitTimeout {
 			l.end()
 		}
 	}
@@ -141,7 +141,7 @@ func (l *link) awaitRequest(ctx context.Context) bool {
 func (l *link) talk(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	slow := time.AfterFunc(2*patience, cancel)
+	slow := time.AfterFunc(2*waitTimeout, cancel)
 	stream, err := l.set.open(ctx, l.node)
 	slow.Stop()
 	if err != nil {

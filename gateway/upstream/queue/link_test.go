@@ -110,7 +110,7 @@ func TestFullQueueDoesNotWaitForAPausedOwner(t *testing.T) {
 	})
 }
 
-// A timeout may be shorter than patience.
+// A timeout may be shorter than timeout.
 func TestRequestDoesNotTimeOutBecauseOfASilentOwner(t *testing.T) {
 	for _, tt := range []struct {
 		timeout, heardAfter time.Duration // after the beginning of the wait; below 0: before it
@@ -135,17 +135,17 @@ func TestNodeRedialsASilentOwnerUntilItIsIdle(t *testing.T) {
 		r := f.send(f.Queue)
 		began := time.Now()
 		first := <-f.streams
-		time.Sleep(patience - 1)
+		time.Sleep(waitTimeout - 1)
 		f.want("waits", r)
 		session := first.say()[0].Session
 		time.Sleep(time.Nanosecond)
 		f.want("holds", r)
 		second := <-f.streams
 		updates := second.say()
-		if !first.hasEnded() || time.Since(began) != patience+beat+redial || updates[0].Session != session || latest(updates, r).At != 1 || updates[len(updates)-1].ID != 0 {
+		if !first.hasEnded() || time.Since(began) != waitTimeout+beat+redial || updates[0].Session != session || latest(updates, r).At != 1 || updates[len(updates)-1].ID != 0 {
 			t.Errorf("after %s, the second stream has %+v", time.Since(began), updates)
 		}
-		time.Sleep(patience)
+		time.Sleep(waitTimeout)
 		if second.hasEnded() {
 			t.Error("the owner has not had its time on the second stream")
 		}
@@ -182,7 +182,7 @@ func TestDialHasALimit(t *testing.T) {
 		<-f.streams
 		began := time.Now()
 		<-f.streams
-		if time.Since(began) != 2*patience+redial {
+		if time.Since(began) != 2*waitTimeout+redial {
 			t.Errorf("the second attempt has begun after %s", time.Since(began))
 		}
 	})
@@ -193,7 +193,7 @@ func TestRequestsMoveToANewOwner(t *testing.T) {
 		waiting, holding := f.send(f.Queue), f.send(f.Queue)
 		old := <-f.streams
 		old.say(grant(holding.id, 1, 9))
-		time.Sleep(patience - beat)
+		time.Sleep(waitTimeout - beat)
 		f.set.SetView(ownedBy("next"))
 		updates := slices.DeleteFunc((<-f.streams).say(), func(u update) bool { return u.ID == 0 })
 		if last := updates[len(updates)-1]; last.ID != waiting.id || last.Version != 2 || latest(updates, holding).At != 1 {
@@ -202,7 +202,7 @@ func TestRequestsMoveToANewOwner(t *testing.T) {
 		if u := latest(old.say(grant(waiting.id, 2, 0)), waiting); u.ID == 0 || u.Queue != "" {
 			t.Errorf("the old owner has learnt %+v", u)
 		}
-		time.Sleep(patience - beat)
+		time.Sleep(waitTimeout - beat)
 		f.want("waits holds", waiting, holding)
 		if s := f.Status(); s.Owner != "next" || s.Alone || s.Elsewhere != 0 {
 			t.Errorf("the status is %+v", s)

@@ -188,7 +188,7 @@ func (q *Queue) check(l *link) {
 		q.withdrawFrom(l)
 	case q.probe != nil && len(q.requests) == 1 && time.Since(q.used) > idleAfter:
 		q.endProbe()
-	case time.Since(q.heard) >= patience:
+	case time.Since(q.heard) >= waitTimeout:
 		q.goAlone()
 	}
 }
@@ -196,7 +196,7 @@ func (q *Queue) check(l *link) {
 // withdrawFrom removes the requests that have stayed long enough with a former owner, which may really be dead. q.mu is held.
 func (q *Queue) withdrawFrom(l *link) {
 	for _, r := range q.requests {
-		if since, stays := r.former[l]; stays && time.Since(since) >= patience {
+		if since, stays := r.former[l]; stays && time.Since(since) >= waitTimeout {
 			delete(r.former, l)
 			l.remove(r)
 		}

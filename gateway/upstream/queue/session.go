@@ -51,7 +51,7 @@ func (o *owner) serve(ctx context.Context, conn io.ReadWriteCloser) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	out := &stream{end: cancel, wake: make(chan struct{}, 1)}
-	unnamed := time.AfterFunc(2*patience, cancel)
+	unnamed := time.AfterFunc(2*waitTimeout, cancel)
 	defer unnamed.Stop()
 	var s *session // guarded by o.mu
 	var halves sync.WaitGroup
@@ -113,7 +113,7 @@ func (o *owner) attach(id string, out *stream) *session {
 	s := o.sessions[id]
 	if s == nil {
 		s = &session{owner: o, id: id, requests: map[uint64]*remoteRequest{}}
-		s.expiry = time.AfterFunc(patience, func() {
+		s.expiry = time.AfterFunc(waitTimeout, func() {
 			o.mu.Lock()
 			defer o.mu.Unlock()
 			s.drop()
@@ -122,7 +122,7 @@ func (o *owner) attach(id string, out *stream) *session {
 	}
 	s.detach()
 	s.stream = out
-	s.expiry.Reset(patience)
+	s.expiry.Reset(waitTimeout)
 	return s
 }
 
@@ -164,7 +164,7 @@ func (s *session) receive(u update) bool {
 		s.apply(r, u)
 	}
 	if len(s.requests) > 0 {
-		s.expiry.Reset(patience)
+		s.expiry.Reset(waitTimeout)
 	} else {
 		s.expiry.Reset(2 * idleAfter)
 	}

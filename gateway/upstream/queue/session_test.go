@@ -151,9 +151,9 @@ func TestRequestWithoutAStreamReceivesNoPlace(t *testing.T) {
 
 func TestOwnerEndsSilentStreams(t *testing.T) {
 	for after, said := range map[time.Duration][]any{
-		2 * patience:  nil,
-		patience:      {update{Session: "s"}, update{}, holds(1, 1)},
-		2 * idleAfter: {update{Session: "s"}, update{}},
+		2 * waitTimeout: nil,
+		waitTimeout:     {update{Session: "s"}, update{}, holds(1, 1)},
+		2 * idleAfter:   {update{Session: "s"}, update{}},
 	} {
 		asOwner(t, func(t *testing.T, s *Set) {
 			began := time.Now()
@@ -243,9 +243,9 @@ func TestCloseForgetsTheSessions(t *testing.T) {
 func TestNewStreamGivesItsNodeNewTime(t *testing.T) {
 	asOwner(t, func(t *testing.T, s *Set) {
 		connect(t, s, update{Session: "s"}, holds(1, 1))
-		time.Sleep(patience - 1)
+		time.Sleep(waitTimeout - 1)
 		p := connect(t, s, update{Session: "s"})
-		time.Sleep(patience - 1)
+		time.Sleep(waitTimeout - 1)
 		if p.hasEnded() {
 			t.Error("the session has ended")
 		}

@@ -202,7 +202,7 @@ func TestNodeWithoutOwnerUsesItsShare(t *testing.T) {
 		q := n.open("c", 6, 3)
 		n.setCut(q[1].set, true)
 		a, b, c := n.send(q[1]), n.send(q[1]), n.send(q[1])
-		time.Sleep(patience + 2*beat)
+		time.Sleep(waitTimeout + 2*beat)
 		n.want("holds holds waits", a, b, c)
 		d, e, f := n.send(q[1]), n.send(q[1]), n.send(q[1])
 		n.want("waits waits full", d, e, f) // the size is not divided
@@ -224,10 +224,10 @@ func TestPlacesOutliveAStreamButNotTheirNode(t *testing.T) {
 		q := n.open("c", 1, 10)
 		a, b := n.send(q[1]), n.send(q[2])
 		n.setCut(q[1].set, false)
-		time.Sleep(10 * patience)
+		time.Sleep(10 * waitTimeout)
 		n.want("holds waits", a, b)
 		n.setCut(q[1].set, true)
-		time.Sleep(patience + beat)
+		time.Sleep(waitTimeout + beat)
 		n.want("holds", b)
 	})
 }
@@ -306,13 +306,13 @@ func TestRumourOfTheOwnersDeathFreesNoPlace(t *testing.T) {
 	for name, finish := range map[string]func(n *network, holding, waiting *request){
 		"refuted": func(n *network, holding, waiting *request) {
 			n.agree(nil)
-			time.Sleep(2 * patience)
+			time.Sleep(2 * waitTimeout)
 			n.want("waits", waiting)
 			holding.Close()
 		},
 		"closed":  func(_ *network, holding, _ *request) { holding.Close() },
 		"left":    func(_ *network, holding, _ *request) { holding.LeaveDestination() },
-		"lasting": func(*network, *request, *request) { time.Sleep(patience + beat) },
+		"lasting": func(*network, *request, *request) { time.Sleep(waitTimeout + beat) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			onNetwork(t, 3, func(t *testing.T, n *network) {

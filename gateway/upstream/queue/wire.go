@@ -15,9 +15,9 @@ import (
 const (
 	// beat is the time between two signs of life, in both directions, while a stream has requests.
 	beat = 500 * time.Millisecond
-	// patience is how long a node waits for its owner before it uses its share, and how long an owner keeps the places of
+	// waitTimeout is how long a node waits for its owner before it uses its share, and how long an owner keeps the places of
 	// a node that is silent.
-	patience = 3 * time.Second
+	waitTimeout = 3 * time.Second
 	// settle is how long a new owner only collects requests. In that time, the other nodes learn of the change.
 	settle = 2 * time.Second
 	// idleAfter is how long a stream without requests stays open.
