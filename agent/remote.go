@@ -82,7 +82,7 @@ func (a *Agent) apiCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 }
 
 // adminListener returns the kind of the API's TCP listener, which determines the checks of its requests.
-func (a *Agent) adminListener() operation.Door {
+func (a *Agent) adminListener() operation.ListenerKind {
 	if a.settings.remote() {
 		return operation.Remote
 	}

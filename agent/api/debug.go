@@ -118,7 +118,7 @@ func (a *API) bundleHistory(b *debugbundle.Bundle) {
 
 // serveProfile responds to a request for a profile, and reports whether the request was one. Only the unix socket serves
 // profiles, because they slow the node down and reveal its internals.
-func (a *API) serveProfile(listener operation.Door, w http.ResponseWriter, r *http.Request) bool {
+func (a *API) serveProfile(listener operation.ListenerKind, w http.ResponseWriter, r *http.Request) bool {
 	if listener != operation.Socket || r.Method != http.MethodGet || !strings.HasPrefix(r.URL.Path, debugbundle.ProfilePath) {
 		return false
 	}

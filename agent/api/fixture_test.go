@@ -173,7 +173,7 @@ func (n *node) background(part func(context.Context)) {
 	n.t.Cleanup(func() { cancel(); wg.Wait() })
 }
 
-func (n *node) serve(kind operation.Door, network, address string) *client {
+func (n *node) serve(kind operation.ListenerKind, network, address string) *client {
 	n.t.Helper()
 	if testutil.Portable {
 		return n.serveWith(connOf(os.Geteuid(), true), kind, network, address)
@@ -192,7 +192,7 @@ func connOf(uid int, found bool) connContext {
 	}
 }
 
-func (n *node) serveWith(connect connContext, kind operation.Door, network, address string) *client {
+func (n *node) serveWith(connect connContext, kind operation.ListenerKind, network, address string) *client {
 	n.t.Helper()
 	listener, err := net.Listen(network, address)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// checkJoin: see identity.DoorOptions.Check.
+// checkJoin: see identity.JoinServerOptions.Check.
 func (m *member) checkJoin(request *nodeauth.JoinRequest) *nodeauth.Refusal {
 	refuse := func(reason nodeauth.Reason, format string, args ...any) *nodeauth.Refusal {
 		return &nodeauth.Refusal{Reason: reason, Message: fmt.Sprintf(format, args...)}

@@ -65,21 +65,21 @@ type testNode struct {
 	host *memnet.Host
 	addr string
 	// mu guards records, the tokens that the node knows.
-	mu      sync.Mutex
-	records map[string]nodeauth.TokenRecord
-	door    *nodeauth.Door
+	mu         sync.Mutex
+	records    map[string]nodeauth.TokenRecord
+	joinServer *nodeauth.Door
 }
 
-// startNode starts a node at 10.0.0.n. change modifies the options of its Door.
-func (n *testNetwork) startNode(number int, id *nodeauth.Identity, change func(*nodeauth.DoorOptions)) *testNode {
+// startNode starts a node at 10.0.0.n. change modifies the options of its Join server.
+func (n *testNetwork) startNode(number int, id *nodeauth.Identity, change func(*nodeauth.JoinServerOptions)) *testNode {
 	n.t.Helper()
 	address := fmt.Sprintf("10.0.0.%d", number)
 	r := &testNode{id: id, host: n.network.Host(address), addr: address + ":7946", records: map[string]nodeauth.TokenRecord{}}
-	o := nodeauth.DoorOptions{Self: id, Token: r.token, Seeds: func() []string { return []string{r.addr} }}
+	o := nodeauth.JoinServerOptions{Self: id, Token: r.token, Seeds: func() []string { return []string{r.addr} }}
 	if change != nil {
 		change(&o)
 	}
-	r.door = nodeauth.NewDoor(o)
+	r.joinServer = nodeauth.NewJoinServer(o)
 	listener, err := r.host.Listen(7946)
 	if err != nil {
 		n.t.Fatal(err)
@@ -125,11 +125,11 @@ func (r *testNode) issue(t *testing.T, o nodeauth.TokenOptions) nodeauth.Token {
 	return token
 }
 
-// serve serves the Door on both of its protocols, like package mux.
+// serve serves the Join server on both of its protocols, like package mux.
 func serve(t *testing.T, l net.Listener, r *testNode) {
 	ctx, cancel := context.WithCancel(context.Background())
 	shaken := &queue{l, make(chan net.Conn), ctx}
-	server := r.door.Server()
+	server := r.joinServer.Server()
 	var workers sync.WaitGroup
 	workers.Go(func() { server.Serve(shaken) })
 	workers.Go(func() {

@@ -128,7 +128,7 @@ func FuzzJoinRequest(f *testing.F) {
 		f.Add(path, []byte(`{"token":"`+record.ID+`"}`))
 	}
 	known := func(id string) (nodeauth.TokenRecord, bool) { return record, id == record.ID }
-	handler := nodeauth.NewDoor(nodeauth.DoorOptions{Self: id, Token: known}).Handler()
+	handler := nodeauth.NewJoinServer(nodeauth.JoinServerOptions{Self: id, Token: known}).Handler()
 	f.Fuzz(func(t *testing.T, path string, body []byte) {
 		request := httptest.NewRequestWithContext(context.Background(), http.MethodPost, "/", bytes.NewReader(body))
 		request.URL.Path = path

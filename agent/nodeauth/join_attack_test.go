@@ -17,7 +17,7 @@ import (
 func TestEdgeTokenCannotAdmitVoter(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *testNetwork) {
 		first := n.startNode(1, found(t, 1), nil)
-		first.door.Use = first.use
+		first.joinServer.Use = first.use
 		token := first.issue(t, nodeauth.TokenOptions{Role: nodeauth.Edge})
 		lying := token
 		lying.Role = nodeauth.Voter // changed only on the client's side
@@ -43,7 +43,7 @@ func TestSecretMustMatchWholeHash(t *testing.T) {
 func TestStrangersDontFloodTheLog(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *testNetwork) {
 		log := new(testutil.Log)
-		first := n.startNode(1, found(t, 1), func(o *nodeauth.DoorOptions) { o.Logger = slog.New(slog.NewTextHandler(log, nil)) })
+		first := n.startNode(1, found(t, 1), func(o *nodeauth.JoinServerOptions) { o.Logger = slog.New(slog.NewTextHandler(log, nil)) })
 		token := first.issue(t, nodeauth.TokenOptions{Role: nodeauth.Edge})
 		token.Secret[0]++
 		knock := func() {
@@ -129,21 +129,21 @@ func TestForgedCertificateChainIsRefused(t *testing.T) {
 func TestVoterTokenIsOnlySentToVoters(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *testNetwork) {
 		voter, edge := n.cluster()
-		voter.door.Use = voter.use
+		voter.joinServer.Use = voter.use
 		token := voter.issue(t, nodeauth.TokenOptions{Role: nodeauth.Voter, Seeds: []string{edge.addr}})
 		record, _ := voter.token(token.ID())
 		edge.set(record)
-		edge.door.Forward = func(context.Context, *nodeauth.JoinRequest) (*nodeauth.JoinAnswer, error) {
+		edge.joinServer.Forward = func(context.Context, *nodeauth.JoinRequest) (*nodeauth.JoinAnswer, error) {
 			t.Error("the edge got the request")
 			return nil, errors.New("no")
 		}
-		edge.door.Voters = func() []string { return []string{"bad address", voter.addr} }
+		edge.joinServer.Voters = func() []string { return []string{"bad address", voter.addr} }
 		id := n.admit(3, token)
 		if id.Role() != nodeauth.Voter || id.Authority() == nil {
 			t.Errorf("%v", id.Self())
 		}
 		// An edge that pretends to be a voter does not get the token either.
-		edge.door.Voters = func() []string { return []string{edge.addr} }
+		edge.joinServer.Voters = func() []string { return []string{edge.addr} }
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		_, _, err := nodeauth.Join(ctx, nodeauth.Options{Node: nodeID(4)}, nodeauth.Joining{Token: token, Dial: n.network.Host("10.0.0.4").Dial})
@@ -181,7 +181,7 @@ func TestJoinResponsesAreVerified(t *testing.T) {
 			{func(a *nodeauth.JoinAnswer) { a.CAKey = make([]byte, 31) }, "CA key: has 31 bytes"},
 			{func(a *nodeauth.JoinAnswer) { a.CAKey = make([]byte, 32) }, "matches no certificate"},
 		} {
-			edge.door.Forward = func(_ context.Context, request *nodeauth.JoinRequest) (*nodeauth.JoinAnswer, error) {
+			edge.joinServer.Forward = func(_ context.Context, request *nodeauth.JoinRequest) (*nodeauth.JoinAnswer, error) {
 				answer := good(request)
 				test.spoil(answer)
 				return answer, nil
@@ -193,7 +193,7 @@ func TestJoinResponsesAreVerified(t *testing.T) {
 				t.Errorf("%s: after the refused response: %v", test.want, err)
 			}
 		}
-		edge.door.Forward = func(_ context.Context, request *nodeauth.JoinRequest) (*nodeauth.JoinAnswer, error) {
+		edge.joinServer.Forward = func(_ context.Context, request *nodeauth.JoinRequest) (*nodeauth.JoinAnswer, error) {
 			answer := good(request)
 			answer.Seeds = make([]string, 100_000)
 			return answer, nil

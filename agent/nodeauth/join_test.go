@@ -37,7 +37,7 @@ func TestJoinAsEdgeAndAsVoter(t *testing.T) {
 			t.Errorf("opened %v, %v", again, err)
 		}
 
-		first.door.Use = first.use
+		first.joinServer.Use = first.use
 		voter := n.admit(3, first.issue(t, nodeauth.TokenOptions{Role: nodeauth.Voter}))
 		head := signed(voter.Authority(), 7)
 		if err := first.id.Verify(head); err != nil {
@@ -54,7 +54,7 @@ func TestJoinAsEdgeAndAsVoter(t *testing.T) {
 func TestVoterTokenAlsoAdmitsEdges(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *testNetwork) {
 		first := n.startNode(1, found(t, 1), nil)
-		first.door.Use = first.use
+		first.joinServer.Use = first.use
 		id, _, err := n.join(2, nodeauth.Options{}, nodeauth.Joining{Token: first.issue(t, nodeauth.TokenOptions{Role: nodeauth.Voter}), Role: nodeauth.Edge})
 		if err != nil || id.Role() != nodeauth.Edge || id.Authority() != nil {
 			t.Errorf("%v, %v", id, err)
@@ -66,10 +66,10 @@ func TestFinalRefusals(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *testNetwork) {
 		other := found(t, 9)
 		revoked := foundAt(t, nodeauth.Options{Node: nodeID(1), Denied: func(node string) bool { return node == nodeID(5) }})
-		first := n.startNode(1, revoked, func(o *nodeauth.DoorOptions) {
+		first := n.startNode(1, revoked, func(o *nodeauth.JoinServerOptions) {
 			o.Holder = func(node string) (nodeauth.PublicKey, bool) { return other.Self().Key, node == nodeID(6) }
 		})
-		first.door.Use = first.use
+		first.joinServer.Use = first.use
 		edges := first.issue(t, nodeauth.TokenOptions{Role: nodeauth.Edge})
 		once := first.issue(t, nodeauth.TokenOptions{Role: nodeauth.Edge, Uses: 1})
 		n.admit(20, once)
@@ -184,7 +184,7 @@ func TestJoinRetriesUntilSeedResponds(t *testing.T) {
 // Without a quorum, only admissions that need no agreement work.
 func TestJoinWithoutQuorum(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *testNetwork) {
-		first := n.startNode(1, found(t, 1), func(o *nodeauth.DoorOptions) {
+		first := n.startNode(1, found(t, 1), func(o *nodeauth.JoinServerOptions) {
 			o.Use = func(context.Context, string, string, nodeauth.PublicKey) error { return errors.New("no leader") }
 		})
 		n.admit(2, first.issue(t, nodeauth.TokenOptions{Role: nodeauth.Edge}))
@@ -207,7 +207,7 @@ func TestEdgeForwardsJoinRequest(t *testing.T) {
 		cancel()
 		wantRefusal(t, err, nodeauth.ReasonVoter)
 
-		edge.door.Forward = func(ctx context.Context, request *nodeauth.JoinRequest) (*nodeauth.JoinAnswer, error) {
+		edge.joinServer.Forward = func(ctx context.Context, request *nodeauth.JoinRequest) (*nodeauth.JoinAnswer, error) {
 			if !request.Forwarded {
 				t.Error("the request is not marked as forwarded")
 			}
@@ -258,7 +258,7 @@ func TestMemberCannotJoinAnotherCluster(t *testing.T) {
 			t.Errorf("%v, %v", moved, err)
 		}
 		// It may join its own cluster again, with another role.
-		b.door.Use = b.use
+		b.joinServer.Use = b.use
 		risen, _, err := n.join(3, o, nodeauth.Joining{Token: b.issue(t, nodeauth.TokenOptions{Role: nodeauth.Voter})})
 		if err != nil || risen.Role() != nodeauth.Voter || risen.Self().Key != id.Self().Key {
 			t.Errorf("%v, %v", risen, err)

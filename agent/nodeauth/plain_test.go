@@ -113,7 +113,7 @@ func TestJoinWithoutTLS(t *testing.T) {
 			t.Fatal(err)
 		}
 		first := &testNode{id: foundAt(t, nodeauth.Options{Node: nodeID(1), Insecure: true}), host: host, addr: "127.0.0.1:7946", records: map[string]nodeauth.TokenRecord{}}
-		first.door = nodeauth.NewDoor(nodeauth.DoorOptions{Self: first.id, Token: first.token, Use: first.use})
+		first.joinServer = nodeauth.NewJoinServer(nodeauth.JoinServerOptions{Self: first.id, Token: first.token, Use: first.use})
 		serve(t, listener, first)
 		token := first.issue(t, nodeauth.TokenOptions{Role: nodeauth.Voter, Uses: 1})
 		id, _, err := n.join(2, nodeauth.Options{Insecure: true}, nodeauth.Joining{Token: token, Dial: host.Dial})
@@ -130,7 +130,7 @@ func TestJoinWithoutTLS(t *testing.T) {
 			t.Fatal(err)
 		}
 		second := &testNode{id: foundAt(t, nodeauth.Options{Node: nodeID(9), Insecure: true}), host: host, records: map[string]nodeauth.TokenRecord{}}
-		second.door = nodeauth.NewDoor(nodeauth.DoorOptions{Self: second.id, Token: first.token, Use: first.use})
+		second.joinServer = nodeauth.NewJoinServer(nodeauth.JoinServerOptions{Self: second.id, Token: first.token, Use: first.use})
 		serve(t, other, second)
 		_, _, err = n.join(3, nodeauth.Options{Insecure: true}, nodeauth.Joining{Token: token, Seeds: []string{"127.0.0.2:7946"}, Dial: host.Dial})
 		wantRefusal(t, err, nodeauth.ReasonCluster)

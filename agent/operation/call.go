@@ -15,15 +15,15 @@ import (
 	"grapevine/kv/keyscope"
 )
 
-// Door is the kind of listener that a request came through.
-type Door int
+// ListenerKind is the kind of listener that a request came through.
+type ListenerKind int
 
 // OnTCP reports whether the request came from a client over TCP. Its body then needs a content type.
-func OnTCP(d Door) bool { return d == TCP || d == Remote }
+func OnTCP(d ListenerKind) bool { return d == TCP || d == Remote }
 
 const (
 	// Socket is the unix socket. Its file mode controls access, so requests need no further checks.
-	Socket Door = iota
+	Socket ListenerKind = iota
 	// TCP is the loopback listener. Every web page in the operator's browser can reach it. A request counts as Remote
 	// unless its user may open the socket.
 	TCP
@@ -37,7 +37,7 @@ const (
 type Call struct {
 	W        *Recorder
 	R        *http.Request
-	Listener Door
+	Listener ListenerKind
 	Node     *Node
 	// ID identifies the request in the log, in the response and, for a write, in the store.
 	ID string

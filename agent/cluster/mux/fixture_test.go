@@ -90,12 +90,12 @@ func member(t *testing.T, of *nodeauth.Identity, n int, role nodeauth.Role) *nod
 	if err != nil {
 		t.Fatal(err)
 	}
-	door := nodeauth.NewDoor(nodeauth.DoorOptions{
+	joinServer := nodeauth.NewJoinServer(nodeauth.JoinServerOptions{
 		Self:  of,
 		Token: func(string) (nodeauth.TokenRecord, bool) { return record, true },
 		Use:   func(context.Context, string, string, nodeauth.PublicKey) error { return nil },
 	})
-	server := door.Server()
+	server := joinServer.Server()
 	go server.Serve(seed.Listener(nodeauth.ProtocolJoin))
 	defer server.Close()
 	id, _, err := nodeauth.Join(t.Context(), nodeauth.Options{Node: nodeID(n)}, nodeauth.Joining{Token: token, Dial: network.Host("10.0.0.2").Dial})

@@ -134,8 +134,8 @@ func TestJoinThroughThePort(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		door := nodeauth.NewDoor(nodeauth.DoorOptions{Self: first, Token: func(id string) (nodeauth.TokenRecord, bool) { return record, id == record.ID }})
-		server := door.Server()
+		joinServer := nodeauth.NewJoinServer(nodeauth.JoinServerOptions{Self: first, Token: func(id string) (nodeauth.TokenRecord, bool) { return record, id == record.ID }})
+		server := joinServer.Server()
 		go server.Serve(a.Listener(nodeauth.ProtocolJoin))
 		defer server.Close()
 		host := n.Host("10.0.0.2")

@@ -26,8 +26,8 @@ const (
 	maxSkew = backdate / 2
 )
 
-// DoorOptions configure a Door. Self and Token are required.
-type DoorOptions struct {
+// JoinServerOptions configure a Join server. Self and Token are required.
+type JoinServerOptions struct {
 	Self *Identity
 	// Token returns the record of a token from this node's store.
 	Token func(id string) (TokenRecord, bool)
@@ -47,17 +47,17 @@ type DoorOptions struct {
 	Logger  *slog.Logger // nil: none
 }
 
-// Door admits new nodes, and renews the certificates of members.
+// Join server admits new nodes, and renews the certificates of members.
 type Door struct {
-	DoorOptions
+	JoinServerOptions
 	under chan struct{} // semaphore for concurrent joins
 	told  sleep.Warnings
 }
 
-// NewDoor returns a Door.
-func NewDoor(o DoorOptions) *Door {
+// NewJoinServer returns a Join server.
+func NewJoinServer(o JoinServerOptions) *Door {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	return &Door{DoorOptions: o, under: make(chan struct{}, maxJoins)}
+	return &Door{JoinServerOptions: o, under: make(chan struct{}, maxJoins)}
 }
 
 // Handler serves the join and renewal requests, on gv-join/1 for new nodes and on gv-peer/1 for members.
@@ -69,7 +69,7 @@ func (d *Door) Handler() http.Handler {
 	return mux
 }
 
-// Server returns a JoinServer with the Door's Handler.
+// Server returns a JoinServer with the Join server's Handler.
 func (d *Door) Server() *http.Server { return JoinServer(d.Handler()) }
 
 // JoinServer returns an HTTP server for gv-join/1. Anyone may connect to it, so its limits are low.
