@@ -61,7 +61,7 @@ func TestTokens(t *testing.T) {
 }
 
 func TestCertificates(t *testing.T) {
-	founder, err := nodeauth.Found(nodeauth.Options{Node: "01j00000000000000000000000"})
+	founder, err := nodeauth.Bootstrap(nodeauth.Options{Node: "01j00000000000000000000000"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 func TestReadCertificates(t *testing.T) {
-	founder, err := nodeauth.Found(nodeauth.Options{Node: "01j00000000000000000000000"})
+	founder, err := nodeauth.Bootstrap(nodeauth.Options{Node: "01j00000000000000000000000"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ func (n *Node) found() error {
 	if err := n.o.Store.SetLocal(localFounded, time.Now().UTC().AppendFormat(nil, time.RFC3339)); err != nil {
 		return err
 	}
-	id, err := nodeauth.Found(n.identity())
+	id, err := nodeauth.Bootstrap(n.identity())
 	if err != nil {
 		return err
 	}

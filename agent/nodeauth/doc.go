@@ -1,6 +1,6 @@
 // Package nodeauth authenticates the nodes of a cluster.
 //
-//	Found ──► cluster CA + voter key + node certificate     the first node
+//	Bootstrap ──► cluster CA + voter key + node certificate     the first node
 //	Join  ──► token ──gv-join/1──► node certificate          every other
 //	Open  ──► the same again from the file                   each later start
 //

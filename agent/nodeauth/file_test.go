@@ -39,7 +39,7 @@ func TestOpenReturnsSavedIdentity(t *testing.T) {
 	if o := shake(t, again, protocols, as(id, nodeauth.ProtocolRaft)); o.server != nil || o.client != nil {
 		t.Error(o.server, o.client)
 	}
-	_, err = nodeauth.Found(o)
+	_, err = nodeauth.Bootstrap(o)
 	testutil.ErrorContains(t, err, "is already a member of cluster "+id.Cluster().ID().String())
 	o.Node = nodeID(2)
 	_, err = nodeauth.Open(o)
@@ -87,11 +87,11 @@ func TestLeftoverTemporaryFileIsIgnored(t *testing.T) {
 
 func TestUnwritableDirectoryIsReported(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "missing", "identity.pem")
-	_, err := nodeauth.Found(nodeauth.Options{Path: path, Node: nodeID(1)})
+	_, err := nodeauth.Bootstrap(nodeauth.Options{Path: path, Node: nodeID(1)})
 	testutil.ErrorContains(t, err, path)
-	_, err = nodeauth.Found(nodeauth.Options{Path: t.TempDir(), Node: nodeID(1)})
+	_, err = nodeauth.Bootstrap(nodeauth.Options{Path: t.TempDir(), Node: nodeID(1)})
 	testutil.ErrorContains(t, err, "not a regular file")
-	_, err = nodeauth.Found(nodeauth.Options{Node: "n1"})
+	_, err = nodeauth.Bootstrap(nodeauth.Options{Node: "n1"})
 	testutil.ErrorContains(t, err, `node id "n1"`)
 }
 

@@ -32,7 +32,7 @@ func found(t testing.TB, n int) *nodeauth.Identity {
 
 func foundAt(t testing.TB, o nodeauth.Options) *nodeauth.Identity {
 	t.Helper()
-	id, err := nodeauth.Found(o)
+	id, err := nodeauth.Bootstrap(o)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -72,7 +72,7 @@ func FuzzTokenRecord(f *testing.F) {
 func FuzzFile(f *testing.F) {
 	path := filepath.Join(f.TempDir(), "identity.pem")
 	o := nodeauth.Options{Path: path, Node: nodeID(1)}
-	if _, err := nodeauth.Found(o); err != nil {
+	if _, err := nodeauth.Bootstrap(o); err != nil {
 		f.Fatal(err)
 	}
 	data, err := os.ReadFile(path)
@@ -94,7 +94,7 @@ func FuzzFile(f *testing.F) {
 
 // FuzzCertificate parses certificates as a handshake does before it has verified them.
 func FuzzCertificate(f *testing.F) {
-	id, err := nodeauth.Found(nodeauth.Options{Node: nodeID(1)})
+	id, err := nodeauth.Bootstrap(nodeauth.Options{Node: nodeID(1)})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func FuzzCertificate(f *testing.F) {
 }
 
 func FuzzJoinRequest(f *testing.F) {
-	id, err := nodeauth.Found(nodeauth.Options{Node: nodeID(1)})
+	id, err := nodeauth.Bootstrap(nodeauth.Options{Node: nodeID(1)})
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -20,7 +20,7 @@ import (
 // ErrNoMember is returned by Open for a node that has neither founded nor joined a cluster.
 var ErrNoMember = errors.New("this node is not a member of a cluster")
 
-// Options are used by Found, Join and Open.
+// Options are used by Bootstrap, Join and Open.
 type Options struct {
 	// Path is the identity file; "" means in memory only.
 	Path string
@@ -51,9 +51,9 @@ type Identity struct {
 	recheck  chan struct{} // holds one pending call of Recheck
 }
 
-// Found creates a cluster with this node as its first voter. It returns an error if the node is already a member
+// Bootstrap creates a cluster with this node as its first voter. It returns an error if the node is already a member
 // of a cluster.
-func Found(o Options) (*Identity, error) {
+func Bootstrap(o Options) (*Identity, error) {
 	h, err := o.load()
 	if err == nil && h.cluster != nil {
 		return nil, fmt.Errorf("founding a cluster: this node is already a member of cluster %s", h.cluster.id)

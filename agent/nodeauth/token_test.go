@@ -16,7 +16,7 @@ import (
 
 func newToken(t testing.TB, o nodeauth.TokenOptions) (nodeauth.Token, nodeauth.TokenRecord) {
 	t.Helper()
-	id, err := nodeauth.Found(nodeauth.Options{Node: nodeID(1)})
+	id, err := nodeauth.Bootstrap(nodeauth.Options{Node: nodeID(1)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -154,7 +154,7 @@ func (s *site) enter(h *host, token *nodeauth.Token) {
 }
 
 func newCluster(t *testing.T) *nodeauth.Cluster {
-	id, err := nodeauth.Found(nodeauth.Options{Node: strings.Repeat("0", 26)})
+	id, err := nodeauth.Bootstrap(nodeauth.Options{Node: strings.Repeat("0", 26)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 // serve responds to other nodes until stop returns. TLS needs a certificate, so it uses that of a cluster that exists only
 // in memory.
 func (b *Bootstrap) serve(port *Listener) (stop func(), err error) {
-	id, err := nodeauth.Found(nodeauth.Options{Node: b.o.ID, Insecure: b.o.Insecure})
+	id, err := nodeauth.Bootstrap(nodeauth.Options{Node: b.o.ID, Insecure: b.o.Insecure})
 	if err != nil {
 		return nil, err
 	}

@@ -74,7 +74,7 @@ func pair(t *testing.T, n *memnet.Network) (a, b *port) {
 // members returns the identities of two voters of one cluster.
 func members(t *testing.T) (first, second *nodeauth.Identity) {
 	t.Helper()
-	first, err := nodeauth.Found(nodeauth.Options{Node: nodeID(1)})
+	first, err := nodeauth.Bootstrap(nodeauth.Options{Node: nodeID(1)})
 	if err != nil {
 		t.Fatal(err)
 	}

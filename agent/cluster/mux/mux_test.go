@@ -124,7 +124,7 @@ func TestPacketsPass(t *testing.T) {
 // Tests a complete join of a new node.
 func TestJoinThroughThePort(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *memnet.Network) {
-		first, err := nodeauth.Found(nodeauth.Options{Node: nodeID(1)})
+		first, err := nodeauth.Bootstrap(nodeauth.Options{Node: nodeID(1)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -150,7 +150,7 @@ func TestJoinThroughThePort(t *testing.T) {
 
 func TestWithoutTLS(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *memnet.Network) {
-		first, err := nodeauth.Found(nodeauth.Options{Node: nodeID(1), Insecure: true})
+		first, err := nodeauth.Bootstrap(nodeauth.Options{Node: nodeID(1), Insecure: true})
 		if err != nil {
 			t.Fatal(err)
 		}
