@@ -108,7 +108,7 @@ func TestDestinationHasAShortCause(t *testing.T) {
 }
 
 func TestPartialFailureHasOneTruthfulEntry(t *testing.T) {
-	trial := func(requests uint64) stats.ClusterReport {
+	dryRun := func(requests uint64) stats.ClusterReport {
 		var u stats.UseRates
 		u.Route, u.Cluster = "shop", "trial"
 		u.Outcomes = stats.Outcomes{Count: requests, Requests: requests, Abandoned: requests}
@@ -123,10 +123,10 @@ func TestPartialFailureHasOneTruthfulEntry(t *testing.T) {
 		report          stats.Report
 		want            string
 	}{
-		{"canary", stats.Healthy, stats.Report{Clusters: trial(10)}, "Cluster trial of route shop is failing|"},
-		{"slow route", stats.Slow, stats.Report{Clusters: trial(10)}, "Cluster trial of route shop is failing|"},
-		{"few requests", stats.Healthy, stats.Report{Clusters: trial(2)}, ""},
-		{"large canary", stats.Degraded, stats.Report{Clusters: trial(10)}, "Route shop is degraded|"},
+		{"canary", stats.Healthy, stats.Report{Clusters: dryRun(10)}, "Cluster trial of route shop is failing|"},
+		{"slow route", stats.Slow, stats.Report{Clusters: dryRun(10)}, "Cluster trial of route shop is failing|"},
+		{"few requests", stats.Healthy, stats.Report{Clusters: dryRun(2)}, ""},
+		{"large canary", stats.Degraded, stats.Report{Clusters: dryRun(10)}, "Route shop is degraded|"},
 		{"idle south", stats.Failing, stats.Report{Unhealthy: north, MissingFiles: north}, "Route shop is failing|Route shop can't open its files: "},
 		{"errors", stats.Failing, stats.Report{Clusters: busy, Health: []stats.HealthState{ejected, erring}}, "Route shop is failing|Destination b of shop responds with errors: "},
 		{"old errors", stats.Failing, stats.Report{Health: []stats.HealthState{erring, ejected}}, "Route shop is failing|Destination a of shop is ejected: "},

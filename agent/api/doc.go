@@ -9,7 +9,7 @@
 // third kind is for other nodes of the cluster: with ?node=, an operator's request is forwarded to another node,
 // but never to a third one.
 //
-// Each write passes the same checks in order: the key, the value, the compares, a trial compilation of the whole
+// Each write passes the same checks in order: the key, the value, the compares, a dry run compilation of the whole
 // table, and the disk. If one of them fails, nothing is written, and the problem document says so.
 //
 // An API may be used concurrently.

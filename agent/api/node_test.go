@@ -164,7 +164,7 @@ func TestIncompleteReceipt(t *testing.T) {
 type refusing struct{ err error }
 
 func (r refusing) Propose(context.Context, kv.Txn) (kv.Result, error) { return kv.Result{}, r.err }
-func (r refusing) Trial(context.Context, kv.Txn) (kv.Result, error)   { return kv.Result{}, r.err }
+func (r refusing) DryRun(context.Context, kv.Txn) (kv.Result, error)  { return kv.Result{}, r.err }
 
 func TestFailureCodes(t *testing.T) {
 	for _, c := range []struct {
@@ -198,7 +198,9 @@ func (panicking) Propose(context.Context, kv.Txn) (kv.Result, error) {
 	panic("out of order, on purpose")
 }
 
-func (panicking) Trial(context.Context, kv.Txn) (kv.Result, error) { panic("out of order, on purpose") }
+func (panicking) DryRun(context.Context, kv.Txn) (kv.Result, error) {
+	panic("out of order, on purpose")
+}
 
 func TestPanicIsReportedAndLogged(t *testing.T) {
 	n := startNode(t, func(s *setup) { s.Log = panicking{} })

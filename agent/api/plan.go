@@ -38,12 +38,12 @@ func (a *API) plan(c *operation.Call) error {
 		return err
 	}
 	b := batch{epoch: a.epoch(), seal: a.seal}
-	trial := kv.Txn{ID: c.ID, By: c.By(), At: a.Now(), Then: b.ops("operations", doc.Operations)}
+	dryRun := kv.Txn{ID: c.ID, By: c.By(), At: a.Now(), Then: b.ops("operations", doc.Operations)}
 	if err := b.err(); err != nil {
 		return err
 	}
-	if _, err := a.propose(c, trial, true, nil); err != nil {
+	if _, err := a.propose(c, dryRun, true, nil); err != nil {
 		return err
 	}
-	return c.Result(a.Gateway.Replay(c.R.Context(), trial.Then))
+	return c.Result(a.Gateway.Replay(c.R.Context(), dryRun.Then))
 }

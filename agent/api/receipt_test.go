@@ -84,7 +84,7 @@ func (waiting) Propose(ctx context.Context, _ kv.Txn) (kv.Result, error) {
 	return kv.Result{}, ctx.Err()
 }
 
-func (w waiting) Trial(ctx context.Context, t kv.Txn) (kv.Result, error) { return w.Propose(ctx, t) }
+func (w waiting) DryRun(ctx context.Context, t kv.Txn) (kv.Result, error) { return w.Propose(ctx, t) }
 
 // A write that was still queued at the time limit has changed nothing.
 func TestQueuedWriteTimesOut(t *testing.T) {

@@ -48,7 +48,7 @@ func (a *API) checkUndo(ctx context.Context, c *operation.Call, t kv.Txn) error 
 	if r == nil || c.CoversKeys(r.Keys()) == nil {
 		return nil
 	}
-	result, err := a.Log.Trial(ctx, t)
+	result, err := a.Log.DryRun(ctx, t)
 	for _, key := range result.Changed {
 		if changed, _ := rollout.Owns(key); kv.Under(string(r.Kind), key) && changed != "" && !c.Owns(string(changed)) {
 			return c.Limited("this write would admit too much if the unconfirmed revision %d is reverted; repeat it when that has ended", r.Start.ModRev.Rev)

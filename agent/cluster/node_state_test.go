@@ -136,7 +136,7 @@ func TestWrittenRouteNeedsItsStepsOnEveryGateway(t *testing.T) {
 
 		txn := kv.Txn{Then: []kv.Op{kv.Put("k", nil)}}
 		must(t, a.n.Check(view, with("k", "1")))
-		must(t, errorOf(s.b.n.Trial(t.Context(), txn)))
+		must(t, errorOf(s.b.n.DryRun(t.Context(), txn)))
 		must(t, s.b.n.Read(t.Context()))
 		expect(t, a.rev(), view.Rev())
 		expect(t, errors.As(errorOf(s.c.n.Propose(t.Context(), txn)), new(*api.ReadOnlyError)), true)

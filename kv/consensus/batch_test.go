@@ -118,7 +118,7 @@ func TestCanceledCaller(t *testing.T) {
 		if got := <-writing; got.err != nil || got.result.Rev.Rev != 1 {
 			t.Errorf("writing: %+v; want revision 1", got)
 		}
-		for _, attempt := range []func(context.Context, kv.Txn) (kv.Result, error){log.Propose, log.Trial} {
+		for _, attempt := range []func(context.Context, kv.Txn) (kv.Result, error){log.Propose, log.DryRun} {
 			if _, err := attempt(ctx, put("late")); !errors.Is(err, context.Canceled) {
 				t.Errorf("with a context that was canceled before: got %v", err)
 			}

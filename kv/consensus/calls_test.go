@@ -46,7 +46,7 @@ func TestEdge(t *testing.T) {
 		if err != nil || result.Rev.Rev != 1 {
 			t.Fatalf("%+v, %v", result, err)
 		}
-		if tried, err := edge.Trial(t.Context(), put("b")); err != nil || tried.Rev.Rev != 2 {
+		if tried, err := edge.DryRun(t.Context(), put("b")); err != nil || tried.Rev.Rev != 2 {
 			t.Errorf("trial %+v, %v", tried, err)
 		}
 		go func() {

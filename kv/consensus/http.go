@@ -19,7 +19,7 @@ import (
 // Paths of calls between nodes. wire.go defines the bodies. The leader responds with status 200, even to refuse.
 const (
 	pathPropose = "/peer/v1/propose"
-	pathTrial   = "/peer/v1/trial"
+	pathDryRun  = "/peer/v1/trial"
 	pathRead    = "/peer/v1/read"
 
 	contentType = "application/octet-stream"
@@ -40,11 +40,11 @@ func (r *Raft) Handler(codec ErrorCodec) http.Handler {
 		result, err := r.proposeHere(ctx, c.term, c.txn)
 		return encodeResult(result), err
 	}))
-	mux.HandleFunc("POST "+pathTrial, serve(true, codec, func(ctx context.Context, c call) ([]byte, error) {
+	mux.HandleFunc("POST "+pathDryRun, serve(true, codec, func(ctx context.Context, c call) ([]byte, error) {
 		if err := r.o.Permit(ctx, c.txn); err != nil {
 			return nil, err
 		}
-		result, err := r.trialHere(ctx, c.term, c.txn)
+		result, err := r.dryRunHere(ctx, c.term, c.txn)
 		return encodeResult(result), err
 	}))
 	mux.HandleFunc("POST "+pathRead, serve(false, codec, func(ctx context.Context, c call) ([]byte, error) {
@@ -111,8 +111,8 @@ func (c *Client) Propose(ctx context.Context, to Leader, t kv.Txn) (kv.Result, e
 	return a.result, err
 }
 
-func (c *Client) Trial(ctx context.Context, to Leader, t kv.Txn) (kv.Result, error) {
-	a, err := c.call(ctx, to, pathTrial, call{txn: t}, true)
+func (c *Client) DryRun(ctx context.Context, to Leader, t kv.Txn) (kv.Result, error) {
+	a, err := c.call(ctx, to, pathDryRun, call{txn: t}, true)
 	return a.result, err
 }
 

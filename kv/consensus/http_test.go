@@ -40,7 +40,7 @@ func TestCallsOverHTTP(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 7*time.Second)
 		defer cancel()
 		same[error](t, "write", errOf(client.Propose(ctx, to, txnOf("x", "1"))), &RefusedError{"x within 7s"})
-		same[error](t, "trial", errOf(client.Trial(t.Context(), to, txnOf("y", "1"))), &RefusedError{"y within 10m0s"})
+		same[error](t, "trial", errOf(client.DryRun(t.Context(), to, txnOf("y", "1"))), &RefusedError{"y within 10m0s"})
 		rev, err := client.Read(ctx, to)
 		same(t, "read", []any{rev, err}, []any{r.LocalView().Rev(), nil})
 		same(t, "invalid address", errors.As(errOf(client.Read(ctx, Leader{Address: "a b"})), new(*UnreachableError)), true)
@@ -158,6 +158,6 @@ func TestSearchForTheLeader(t *testing.T) {
 		err := r.follow(ctx, steps{there: func(context.Context, Leader) error { return &UnknownError{Err: errInjected} }})
 		wantIs(t, "a read has no unknown outcome", err, ErrNoQuorum)
 		wantIs(t, "the last failure", err, errInjected)
-		wantIs(t, "without a Remote", errOf(requests{route: r}.trial(ctx, kv.Txn{}, nil)), ErrNoQuorum)
+		wantIs(t, "without a Remote", errOf(requests{route: r}.dryRun(ctx, kv.Txn{}, nil)), ErrNoQuorum)
 	})
 }

@@ -118,8 +118,8 @@ func (o operation) txn() kv.Txn {
 	return kv.Txn{Then: []kv.Op{here}}
 }
 
-// trialRun is a run of clients against a cluster with faults.
-type trialRun struct {
+// checkedRun is a run of clients against a cluster with faults.
+type checkedRun struct {
 	*cluster
 	seed uint64
 	// localReads injects a fault: each node answers reads from its own store.
@@ -148,7 +148,7 @@ func (l lossy) Propose(ctx context.Context, to consensus.Leader, t kv.Txn) (kv.R
 }
 
 // run executes all operations and returns when the faults are over.
-func (r *trialRun) run() {
+func (r *checkedRun) run() {
 	done := make(chan struct{})
 	var nemesis, working sync.WaitGroup
 	nemesis.Go(func() { r.disturb(rand.New(rand.NewPCG(r.seed, 1)), done) })
@@ -160,7 +160,7 @@ func (r *trialRun) run() {
 	nemesis.Wait()
 }
 
-func (r *trialRun) work(client int, random *rand.Rand) {
+func (r *checkedRun) work(client int, random *rand.Rand) {
 	seen := map[kv.Key]string{}
 	for n := 0; r.continues(n); n++ {
 		<-time.After(time.Duration(random.Int64N(int64(250 * time.Millisecond))))
@@ -179,7 +179,7 @@ func (r *trialRun) work(client int, random *rand.Rand) {
 
 // continues reports whether a client goes on after n operations. The number of kills in a given time is random, so it
 // exceeds its share, up to three times, while there were too few.
-func (r *trialRun) continues(n int) bool {
+func (r *checkedRun) continues(n int) bool {
 	const share = operations / clients
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -187,7 +187,7 @@ func (r *trialRun) continues(n int) bool {
 }
 
 // someNode returns a random running node.
-func (r *trialRun) someNode(random *rand.Rand) *consensus.Raft {
+func (r *checkedRun) someNode(random *rand.Rand) *consensus.Raft {
 	for {
 		r.mu.Lock()
 		n := r.nodes[random.IntN(len(r.nodes))]
@@ -201,7 +201,7 @@ func (r *trialRun) someNode(random *rand.Rand) *consensus.Raft {
 }
 
 // do executes one operation. done is false if it had no effect.
-func (r *trialRun) do(node *consensus.Raft, op operation, seen map[kv.Key]string) (out reply, done bool) {
+func (r *checkedRun) do(node *consensus.Raft, op operation, seen map[kv.Key]string) (out reply, done bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if op.kind == opGet {
@@ -233,14 +233,14 @@ func (r *trialRun) do(node *consensus.Raft, op operation, seen map[kv.Key]string
 	return reply{}, false
 }
 
-func (r *trialRun) read(ctx context.Context, node *consensus.Raft) (kv.View, error) {
+func (r *checkedRun) read(ctx context.Context, node *consensus.Raft) (kv.View, error) {
 	if r.localReads {
 		return node.LocalView(), nil
 	}
 	return node.Read(ctx)
 }
 
-func (r *trialRun) note(op porcupine.Operation, done bool) {
+func (r *checkedRun) note(op porcupine.Operation, done bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.sent++
@@ -256,10 +256,10 @@ func (r *trialRun) note(op porcupine.Operation, done bool) {
 	r.history = append(r.history, op)
 }
 
-// trial executes one run on a cluster of size nodes, and returns porcupine's result. plant may inject faults.
-func trial(t *testing.T, seed uint64, size int, plant func(*trialRun)) (verdict porcupine.CheckResult) {
+// dry run executes one run on a cluster of size nodes, and returns porcupine's result. plant may inject faults.
+func dryRun(t *testing.T, seed uint64, size int, plant func(*checkedRun)) (verdict porcupine.CheckResult) {
 	t.Helper()
-	r := &trialRun{seed: seed}
+	r := &checkedRun{seed: seed}
 	synctest.Test(t, func(t *testing.T) {
 		r.cluster = newCluster(t, seed, size)
 		defer r.stop()
@@ -309,7 +309,7 @@ func TestLinearizable(t *testing.T) {
 		if n%2 == 1 {
 			size = 5
 		}
-		if verdict := trial(t, first+uint64(n), size, nil); verdict != porcupine.Ok {
+		if verdict := dryRun(t, first+uint64(n), size, nil); verdict != porcupine.Ok {
 			t.Errorf("seed %d: the history is %s", first+uint64(n), verdict)
 		}
 	}
@@ -319,7 +319,7 @@ func TestLinearizable(t *testing.T) {
 func TestCheckerFindsLocalReads(t *testing.T) {
 	first := testseed.First(t)
 	for n := range uint64(5) {
-		if trial(t, first+n, 3, func(r *trialRun) { r.localReads = true }) == porcupine.Illegal {
+		if dryRun(t, first+n, 3, func(r *checkedRun) { r.localReads = true }) == porcupine.Illegal {
 			return
 		}
 	}
@@ -330,7 +330,7 @@ func TestCheckerFindsLocalReads(t *testing.T) {
 func TestCheckerFindsForgottenRequests(t *testing.T) {
 	first := testseed.First(t)
 	for n := range uint64(5) {
-		verdict := trial(t, first+n, 3, func(r *trialRun) {
+		verdict := dryRun(t, first+n, 3, func(r *checkedRun) {
 			r.forget = true
 		})
 		if verdict == porcupine.Illegal {

@@ -7,7 +7,7 @@ import (
 )
 
 // disturb kills leaders and cuts the network, one fault after another.
-func (r *trialRun) disturb(random *rand.Rand, done <-chan struct{}) {
+func (r *checkedRun) disturb(random *rand.Rand, done <-chan struct{}) {
 	pause := func(least, most time.Duration) bool {
 		select {
 		case <-time.After(least + time.Duration(random.Int64N(int64(most-least)))):
@@ -29,7 +29,7 @@ func (r *trialRun) disturb(random *rand.Rand, done <-chan struct{}) {
 	r.net.Heal()
 }
 
-func (r *trialRun) killLeader(pause func(least, most time.Duration) bool) {
+func (r *checkedRun) killLeader(pause func(least, most time.Duration) bool) {
 	for _, n := range r.nodes {
 		if _, here, _ := n.raft.Leader(); !here {
 			continue
@@ -52,7 +52,7 @@ func (r *trialRun) killLeader(pause func(least, most time.Duration) bool) {
 }
 
 // restart starts a killed node. It works on a copy, because clients concurrently look for a running node.
-func (r *trialRun) restart(n *node) {
+func (r *checkedRun) restart(n *node) {
 	started := *n
 	started.start()
 	r.mu.Lock()
@@ -60,7 +60,7 @@ func (r *trialRun) restart(n *node) {
 	*n = started
 }
 
-func (r *trialRun) cut(random *rand.Rand, pause func(least, most time.Duration) bool) {
+func (r *checkedRun) cut(random *rand.Rand, pause func(least, most time.Duration) bool) {
 	all := append([]*node(nil), r.nodes...)
 	random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	minority := 1 + random.IntN(len(all)/2)
@@ -69,7 +69,7 @@ func (r *trialRun) cut(random *rand.Rand, pause func(least, most time.Duration) 
 	r.net.Heal()
 }
 
-func (r *trialRun) blockOneWay(random *rand.Rand, pause func(least, most time.Duration) bool) {
+func (r *checkedRun) blockOneWay(random *rand.Rand, pause func(least, most time.Duration) bool) {
 	from, to := r.nodes[random.IntN(len(r.nodes))], r.nodes[random.IntN(len(r.nodes))]
 	r.net.Block(from.ip, to.ip)
 	pause(500*time.Millisecond, 6*time.Second)

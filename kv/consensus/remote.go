@@ -25,7 +25,7 @@ type Leader struct {
 // the leader's response. Client implements it over HTTP.
 type Remote interface {
 	Propose(ctx context.Context, to Leader, t kv.Txn) (kv.Result, error)
-	Trial(ctx context.Context, to Leader, t kv.Txn) (kv.Result, error)
+	DryRun(ctx context.Context, to Leader, t kv.Txn) (kv.Result, error)
 	// Read returns a revision that includes everything acknowledged before the call. The leader confirms that it
 	// leads.
 	Read(ctx context.Context, to Leader) (kv.Rev, error)

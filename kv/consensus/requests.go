@@ -20,10 +20,10 @@ func (r *Raft) Propose(ctx context.Context, t kv.Txn) (kv.Result, error) {
 	})
 }
 
-// Trial lets the leader validate a write without executing it. Errors are those of Propose, except UnknownError.
-func (r *Raft) Trial(ctx context.Context, t kv.Txn) (kv.Result, error) {
-	return r.requests().trial(ctx, t, func(ctx context.Context, t kv.Txn) (kv.Result, error) {
-		return r.trialHere(ctx, 0, t)
+// DryRun lets the leader validate a write without executing it. Errors are those of Propose, except UnknownError.
+func (r *Raft) DryRun(ctx context.Context, t kv.Txn) (kv.Result, error) {
+	return r.requests().dryRun(ctx, t, func(ctx context.Context, t kv.Txn) (kv.Result, error) {
+		return r.dryRunHere(ctx, 0, t)
 	})
 }
 
@@ -60,9 +60,9 @@ func (e *Edge) Propose(ctx context.Context, t kv.Txn) (kv.Result, error) {
 	return e.requests().propose(ctx, t, nil)
 }
 
-// Trial does the same as Raft.Trial.
-func (e *Edge) Trial(ctx context.Context, t kv.Txn) (kv.Result, error) {
-	return e.requests().trial(ctx, t, nil)
+// DryRun does the same as Raft.DryRun.
+func (e *Edge) DryRun(ctx context.Context, t kv.Txn) (kv.Result, error) {
+	return e.requests().dryRun(ctx, t, nil)
 }
 
 // Read does the same as Raft.Read.

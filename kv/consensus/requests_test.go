@@ -150,7 +150,7 @@ func TestErrorsReachCaller(t *testing.T) {
 		leader := c.leader()
 		leader.mustPut("good", "1")
 		for _, n := range c.nodes {
-			for _, ask := range []func(context.Context, kv.Txn) (kv.Result, error){n.raft.Propose, n.raft.Trial} {
+			for _, ask := range []func(context.Context, kv.Txn) (kv.Result, error){n.raft.Propose, n.raft.DryRun} {
 				if _, err := ask(t.Context(), put("bad")); err == nil || err.Error() != "bad is not allowed" {
 					t.Errorf("%s: %v", n.name, err)
 				}
@@ -159,7 +159,7 @@ func TestErrorsReachCaller(t *testing.T) {
 					t.Errorf("%s: %v; want a KeyError", n.name, err)
 				}
 			}
-			tried, err := n.raft.Trial(t.Context(), put("more"))
+			tried, err := n.raft.DryRun(t.Context(), put("more"))
 			if err != nil || !tried.Succeeded || tried.Rev.Rev != 2 {
 				t.Errorf("%s: trial %+v, %v", n.name, tried, err)
 			}

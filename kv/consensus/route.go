@@ -221,10 +221,10 @@ func (r requests) propose(ctx context.Context, t kv.Txn, here func(context.Conte
 	return result, nil
 }
 
-func (r requests) trial(ctx context.Context, t kv.Txn, here func(context.Context, kv.Txn) (kv.Result, error)) (result kv.Result, err error) {
+func (r requests) dryRun(ctx context.Context, t kv.Txn, here func(context.Context, kv.Txn) (kv.Result, error)) (result kv.Result, err error) {
 	err = r.follow(ctx, r.steps("",
 		func(ctx context.Context) error { result, err = here(ctx, t); return err },
-		func(ctx context.Context, to Leader) error { result, err = r.remote.Trial(ctx, to, t); return err },
+		func(ctx context.Context, to Leader) error { result, err = r.remote.DryRun(ctx, to, t); return err },
 	))
 	if err != nil {
 		return kv.Result{}, err

@@ -27,8 +27,8 @@ func NewSingle(store *kv.Store, check Check) *Single {
 	return &Single{store: store, check: check, turn: make(chan struct{}, 1)}
 }
 
-// Trial resolves and validates a transaction against the newest view.
-func (s *Single) Trial(ctx context.Context, t kv.Txn) (kv.Result, error) {
+// DryRun resolves and validates a transaction against the newest view.
+func (s *Single) DryRun(ctx context.Context, t kv.Txn) (kv.Result, error) {
 	if err := ctx.Err(); err != nil {
 		return kv.Result{}, err
 	}

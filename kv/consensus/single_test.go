@@ -65,7 +65,7 @@ func TestCheckRejectsWrite(t *testing.T) {
 		}
 		return nil
 	})
-	for _, propose := range []func(context.Context, kv.Txn) (kv.Result, error){log.Propose, log.Trial} {
+	for _, propose := range []func(context.Context, kv.Txn) (kv.Result, error){log.Propose, log.DryRun} {
 		if _, err := propose(t.Context(), kv.Txn{Then: []kv.Op{kv.Put("good", nil), kv.Put("bad", nil)}}); !errors.Is(err, refusal) {
 			t.Errorf("got %v; want the error of the check", err)
 		}
@@ -75,11 +75,11 @@ func TestCheckRejectsWrite(t *testing.T) {
 	}
 }
 
-// A trial returns the result that a write would have, and changes nothing.
-func TestTrial(t *testing.T) {
+// A dry run returns the result that a write would have, and changes nothing.
+func TestDryRun(t *testing.T) {
 	store, log := single(t, nil)
 	txn := kv.Txn{Then: []kv.Op{kv.Put("a", nil)}}
-	tried, err := log.Trial(t.Context(), txn)
+	tried, err := log.DryRun(t.Context(), txn)
 	if err != nil || tried.Rev.Rev != 1 || store.View().Len() != 0 {
 		t.Fatalf("trial %+v, %v, %d keys", tried, err, store.View().Len())
 	}

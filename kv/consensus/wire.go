@@ -162,7 +162,7 @@ func encodeRev(r kv.Rev) []byte {
 }
 
 type answer struct {
-	result kv.Result // of a propose or a trial
+	result kv.Result // of a propose or a dry run
 	rev    kv.Rev    // of a read
 	err    error
 }

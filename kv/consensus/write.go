@@ -252,8 +252,8 @@ func (r *Raft) await(ctx context.Context, p *proposal) error {
 	}
 }
 
-// trialHere validates a write against the newest view, if this node leads.
-func (r *Raft) trialHere(ctx context.Context, term uint64, t kv.Txn) (kv.Result, error) {
+// dryRunHere validates a write against the newest view, if this node leads.
+func (r *Raft) dryRunHere(ctx context.Context, term uint64, t kv.Txn) (kv.Result, error) {
 	if err := ctx.Err(); err != nil {
 		return kv.Result{}, err
 	}

@@ -20,9 +20,9 @@ func proposalsOf(txns ...kv.Txn) (all []*proposal) {
 	return all
 }
 
-// askHere returns the errors of a write, a trial and a read that name a term.
+// askHere returns the errors of a write, a dry run and a read that name a term.
 func askHere(ctx context.Context, r *Raft, term uint64) []error {
-	return []error{errOf(r.proposeHere(ctx, term, txnOf("", "x"))), errOf(r.trialHere(ctx, term, txnOf("", "y"))), errOf(r.readHere(ctx, term))}
+	return []error{errOf(r.proposeHere(ctx, term, txnOf("", "x"))), errOf(r.dryRunHere(ctx, term, txnOf("", "y"))), errOf(r.readHere(ctx, term))}
 }
 
 func TestLeadersWrites(t *testing.T) {
@@ -80,7 +80,7 @@ func TestLeadersWrites(t *testing.T) {
 		for n, p := range append(all[2:], later...) {
 			same(t, "outcome", []any{p.result.Rev, p.err, p.isDone()}, []any{all[n%2].result.Rev, nil, true})
 		}
-		tried, err := r.Trial(t.Context(), txnOf("x", "6"))
+		tried, err := r.DryRun(t.Context(), txnOf("x", "6"))
 		must(t, err)
 		same(t, "revisions", []uint64{tried.Rev.Rev, r.LocalView().Rev().Rev}, []uint64{2, 2})
 	})
@@ -131,7 +131,7 @@ func TestAmendedWrites(t *testing.T) {
 	instead = &Amendment{}
 	must(t, errOf(log.Propose(t.Context(), txn)))
 	refusal = errInjected
-	result, err := log.Trial(t.Context(), txn)
+	result, err := log.DryRun(t.Context(), txn)
 	same(t, "refusal", []any{result, err}, []any{kv.Result{}, errInjected})
 	entry, _ := store.View().Get("k")
 	history := mustHistory(t, store)
@@ -151,7 +151,7 @@ func TestWriteInProgressOutlastsItsContext(t *testing.T) {
 		})
 		result, err := log.Propose(ctx, txnOf("", "1"))
 		same(t, "outcome", []any{result.Rev.Rev, err}, []any{uint64(2), nil})
-		wantIs(t, "trial", errOf(log.Trial(ctx, txnOf("", "2"))), context.Canceled)
+		wantIs(t, "trial", errOf(log.DryRun(ctx, txnOf("", "2"))), context.Canceled)
 	})
 	withRig(t, "on a leader", func(t *testing.T, g *rig) {
 		r := g.leader()
