@@ -210,7 +210,7 @@ func (fileRoute) Replaced() *plan.Route  { return nil }
 func warningsOf(file *spec.File) (err error) {
 	empty := plan.New(nil, new(spec.File), kv.View{}, plan.Environment{})
 	loaded, trie := plan.New(empty, file, kv.View{}, plan.Environment{}), new(routing.Trie).Edit()
-	for _, v := range loaded.Verdicts.Under(plan.RoutePrefix) {
+	for _, v := range loaded.Results.Under(plan.RoutePrefix) {
 		if v.Route != nil {
 			for _, rule := range v.Route.Rules(fileRoute{v.Route}) {
 				trie.Insert(rule)

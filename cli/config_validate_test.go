@@ -67,8 +67,8 @@ func TestFaultsOfFilesAreAllPrinted(t *testing.T) {
 		t.Errorf("stderr: %s", r.stderr)
 	}
 	r = call("", words("config validate -f bad.yaml -o json")...)
-	var verdict api.Verdict
-	if err := json.Unmarshal([]byte(r.stdout), &verdict); err != nil || len(verdict.Faults) != len(lines) || verdict.Faults[0].Line == 0 {
+	var decision api.Validity
+	if err := json.Unmarshal([]byte(r.stdout), &decision); err != nil || len(decision.Faults) != len(lines) || decision.Faults[0].Line == 0 {
 		t.Errorf("-o json: %v\n%s", err, r.stdout)
 	}
 	// Faults that are only found in the whole table have a position, too.
@@ -94,8 +94,8 @@ func TestNoticesOfFiles(t *testing.T) {
 		}
 	}
 	r = call("", words("config validate g.yaml -o json -q")...)
-	var verdict api.Verdict
-	if err := json.Unmarshal([]byte(r.stdout), &verdict); err != nil || r.exit != 0 || len(verdict.Faults) != 0 || len(verdict.Notices) < 2 {
+	var decision api.Validity
+	if err := json.Unmarshal([]byte(r.stdout), &decision); err != nil || r.exit != 0 || len(decision.Faults) != 0 || len(decision.Notices) < 2 {
 		t.Errorf("-o json: %v\n%+v", err, r)
 	}
 }

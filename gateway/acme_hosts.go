@@ -59,12 +59,12 @@ func (t *Table) ACMEHostsFromFiles(origins map[string]spec.HostOrigin) map[strin
 			stored[host] = true
 		}
 	}
-	for _, v := range t.plan.Verdicts.Under(plan.RoutePrefix) {
+	for _, v := range t.plan.Results.Under(plan.RoutePrefix) {
 		if r := v.Route; r != nil && r.Layer == plan.LayerOperator && !r.Blocked {
 			add(slices.Values(r.Spec.Hosts))
 		}
 	}
-	for key, v := range t.plan.Verdicts.Under(plan.TenantPrefix) {
+	for key, v := range t.plan.Results.Under(plan.TenantPrefix) {
 		if isStored(key) {
 			add(slices.Values(v.Tenant.Hosts))
 		}
@@ -114,7 +114,7 @@ func (t *Table) HostsInUse() map[string]bool {
 
 // operatorsHosts returns the hosts of the selected live routes of operators and files.
 func (t *Table) operatorsHosts(selected func(*spec.Route) bool) (hosts []spec.Host) {
-	for _, v := range t.plan.Verdicts.Under(plan.RoutePrefix) {
+	for _, v := range t.plan.Results.Under(plan.RoutePrefix) {
 		r := cmp.Or(v.Replaced, v.Route)
 		if r != nil && !r.Blocked && r.Layer != plan.LayerAnnounced && r.Spec.ManagedBy == "" && selected(r.Spec) {
 			hosts = append(hosts, r.Spec.Hosts...)
@@ -141,7 +141,7 @@ func (t *Table) listenersHosts(names []spec.ListenerName) (hosts []spec.Host) {
 
 // tenantsHosts leaves out the tenants that a canary changes, because an abort couldn't take a certificate back.
 func (t *Table) tenantsHosts() (hosts []spec.Host) {
-	for key, v := range t.plan.Verdicts.Under(plan.TenantPrefix) {
+	for key, v := range t.plan.Results.Under(plan.TenantPrefix) {
 		if tenant := v.Tenant; !tenant.Blocked && tenant.Spec.IsEnabled() && !t.plan.View.Overlay().Has(kv.Key(key)) {
 			hosts = append(hosts, tenant.Hosts...)
 		}
@@ -156,8 +156,8 @@ func (t *Table) announcedHosts(section *spec.ACME) (hosts []spec.Host) {
 	for _, host := range t.operatorsHosts(func(r *spec.Route) bool { return !r.OnDefaultListener() }) {
 		private[host] = true
 	}
-	for _, v := range t.plan.Verdicts.Under(plan.InstancePrefix) {
-		instance, r := v.Service.Trusted(), t.plan.Verdicts.Get(plan.RoutePrefix+v.Service.ID).GetRoute()
+	for _, v := range t.plan.Results.Under(plan.InstancePrefix) {
+		instance, r := v.Service.Trusted(), t.plan.Results.Get(plan.RoutePrefix+v.Service.ID).GetRoute()
 		if instance == nil || len(instance.Hosts) == 0 || !servesOwnInstances(r) {
 			continue
 		}

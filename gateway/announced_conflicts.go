@@ -18,7 +18,7 @@ func (g *Gateway) Conflicts() (unused, displacing map[kv.Key]string, changed <-c
 	changed = g.swapped.Next()
 	c := conflicts{table: g.Table(), unused: map[kv.Key]string{}, displacing: map[kv.Key]string{}}
 	if c.table != nil {
-		for _, v := range c.table.plan.Verdicts.Under(plan.InstancePrefix) {
+		for _, v := range c.table.plan.Results.Under(plan.InstancePrefix) {
 			c.addExcluded(v.Service)
 			c.addHidden(v.Service)
 		}
@@ -72,7 +72,7 @@ func contestedFields(i *spec.Instance) []byte {
 func (c *conflicts) atAddressOf(m plan.Member) (keys []kv.Key) {
 	if c.byAddress == nil {
 		c.byAddress = map[spec.Address][]plan.Member{}
-		for _, v := range c.table.plan.Verdicts.Under(plan.InstancePrefix) {
+		for _, v := range c.table.plan.Results.Under(plan.InstancePrefix) {
 			for _, other := range v.Service.Members {
 				if isElected(other) {
 					c.byAddress[other.Address()] = append(c.byAddress[other.Address()], other)
@@ -98,7 +98,7 @@ func (c *conflicts) addHidden(f *plan.Service) {
 	first := routeOf(t.shadowing(t.routes.Get(plan.RoutePrefix + f.ID))).planned
 	if first.Layer == plan.LayerAnnounced {
 		why := fmt.Sprintf("its route comes first and matches all requests of route %q; to share them, announce all instances with the same route id", f.ID)
-		noteElected(c.displacing, t.plan.Verdicts.Get(plan.InstancePrefix+first.ID).GetService(), why)
+		noteElected(c.displacing, t.plan.Results.Get(plan.InstancePrefix+first.ID).GetService(), why)
 	}
 }
 

@@ -79,7 +79,7 @@ func sameMissed(t *rapid.T, got, want *Table) {
 // checkSuccessors checks that an announced route without active instances takes no requests from one with the same path.
 func checkSuccessors(t *rapid.T, g *Gateway) {
 	isActive := func(r *route) bool {
-		members := g.live.Verdicts.Get(plan.InstancePrefix + r.id).Service.Members
+		members := g.live.Results.Get(plan.InstancePrefix + r.id).Service.Members
 		return slices.ContainsFunc(members, func(m plan.Member) bool { return m.Why == "" && !m.Draining() })
 	}
 	for _, r := range g.Table().routes.Under("") {
@@ -201,7 +201,7 @@ func (m *model) check(t *rapid.T, g *Gateway, view kv.View) {
 		}
 		r := g.Table().routes.Get(plan.RoutePrefix + id)
 		gotLayer := ""
-		if v := g.live.Verdicts.Get(plan.RoutePrefix + id); r != nil {
+		if v := g.live.Results.Get(plan.RoutePrefix + id); r != nil {
 			gotLayer = r.planned.Layer
 		} else if v != nil && operator { // not enabled
 			gotLayer = plan.LayerOperator

@@ -133,7 +133,7 @@ func (n sharingNode) storeEndpoints(t failer, service string, protected bool) st
 
 // checkRefs checks that the routes have the same references as their clusters, because callers compare them.
 func checkRefs(t *rapid.T, p *plan.Plan) {
-	for key, v := range p.Verdicts.Under(plan.RoutePrefix) {
+	for key, v := range p.Results.Under(plan.RoutePrefix) {
 		for _, ref := range v.Route.Forwards() {
 			if p.Resolve(ref).Ref != ref {
 				t.Fatalf("%s refers to an earlier version of cluster %s", key, ref.ID)

@@ -100,7 +100,7 @@ func newCompiler(t, previous *Table) *compiler {
 }
 
 // each visits the changes under a prefix, or all keys if everything is rebuilt.
-func (c *compiler) each(prefix string, do func(key string, now *plan.Verdict)) {
+func (c *compiler) each(prefix string, do func(key string, now *plan.Result)) {
 	if !c.rebuildAll {
 		for _, ch := range c.plan.Changes {
 			if strings.HasPrefix(ch.Key, prefix) {
@@ -109,20 +109,20 @@ func (c *compiler) each(prefix string, do func(key string, now *plan.Verdict)) {
 		}
 		return
 	}
-	for key, now := range c.plan.Verdicts.Under(prefix) {
+	for key, now := range c.plan.Results.Under(prefix) {
 		do(key, now)
 	}
 	if c.previous.plan == nil {
 		return
 	}
-	for key := range c.previous.plan.Verdicts.Under(prefix) {
-		if c.plan.Verdicts.Get(key) == nil {
+	for key := range c.previous.plan.Results.Under(prefix) {
+		if c.plan.Results.Get(key) == nil {
 			do(key, nil)
 		}
 	}
 }
 
-func (c *compiler) cluster(key string, now *plan.Verdict) {
+func (c *compiler) cluster(key string, now *plan.Result) {
 	before := c.previous.clusters.Get(key)
 	if before != nil {
 		c.release(before)
@@ -142,7 +142,7 @@ func (c *compiler) cluster(key string, now *plan.Verdict) {
 	c.clustered.Set(key, c.newCluster(now.Cluster, before))
 }
 
-func (c *compiler) route(key string, now *plan.Verdict) {
+func (c *compiler) route(key string, now *plan.Result) {
 	before := c.previous.routes.Get(key)
 	if before != nil {
 		c.forget(key, before)

@@ -17,12 +17,12 @@ func (t *Table) Defaults() *spec.Defaults {
 
 // eachWithOldDefaults visits the keys under a prefix that must be built again only because the defaults have changed.
 // It skips idle routes, which would otherwise need more memory afterwards.
-func (c *compiler) eachWithOldDefaults(prefix string, do func(key string, now *plan.Verdict)) {
+func (c *compiler) eachWithOldDefaults(prefix string, do func(key string, now *plan.Result)) {
 	if c.rebuildAll || reflect.DeepEqual(c.previous.Defaults(), c.Defaults()) {
 		return
 	}
-	for key, now := range c.plan.Verdicts.Under(prefix) {
-		if now == c.previous.plan.Verdicts.Get(key) && !c.previous.routes.Get(key).isIdle() {
+	for key, now := range c.plan.Results.Under(prefix) {
+		if now == c.previous.plan.Results.Get(key) && !c.previous.routes.Get(key).isIdle() {
 			do(key, now)
 		}
 	}

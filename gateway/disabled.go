@@ -12,7 +12,7 @@ const StateDisabled = "disabled"
 
 // DisabledRoutes lists the routes that Routes leaves out because they are disabled, by id.
 func (t *Table) DisabledRoutes() (rows []RouteStatus) {
-	for _, v := range t.plan.Verdicts.Under(plan.RoutePrefix) {
+	for _, v := range t.plan.Results.Under(plan.RoutePrefix) {
 		if v.Disabled != nil {
 			row := statusOf(v.Disabled)
 			row.State, row.ServingRev = StateDisabled, ""
@@ -25,7 +25,7 @@ func (t *Table) DisabledRoutes() (rows []RouteStatus) {
 // disabledCandidates lists the disabled routes that would match a request.
 func (t *Table) disabledCandidates(ask *routing.Request) (list []Candidate) {
 	rules := new(routing.Trie).Edit()
-	for _, v := range t.plan.Verdicts.Under(plan.RoutePrefix) {
+	for _, v := range t.plan.Results.Under(plan.RoutePrefix) {
 		if v.Disabled == nil {
 			continue
 		}

@@ -42,12 +42,12 @@ func (t *Table) EffectiveLimits() (list []EffectiveLimit) {
 		}
 	}
 	list = append(list, t.fieldsOf("gateway/config/timeouts", "", reflect.ValueOf(s.Timeouts), true)...)
-	for key := range t.plan.Verdicts.Under(plan.PolicyPrefix) {
+	for key := range t.plan.Results.Under(plan.PolicyPrefix) {
 		if policy := t.plan.Policy(spec.Name(plan.IDOf(key))); policy != nil {
 			list = append(list, t.fieldsOf(key, "", reflect.ValueOf(*policy), true)...)
 		}
 	}
-	for key, v := range t.plan.Verdicts.Under("gateway/") {
+	for key, v := range t.plan.Results.Under("gateway/") {
 		var value any
 		switch {
 		case v.Route != nil && !v.Route.Blocked:
@@ -100,7 +100,7 @@ func jsonName(f reflect.StructField) string {
 
 // originOf names the source of the value that is served for a key.
 func (t *Table) originOf(key string) string {
-	switch v := t.plan.Verdicts.Get(key); {
+	switch v := t.plan.Results.Get(key); {
 	case v != nil && v.Good != nil && v.Quarantined:
 		return "revision " + v.Good.Rev.String() + ", the last good one"
 	case v != nil && v.Good != nil:

@@ -41,7 +41,7 @@ func (g *Gateway) Instances() []InstanceStatus {
 	if t == nil {
 		return list
 	}
-	for _, v := range t.plan.Verdicts.Under(plan.InstancePrefix) {
+	for _, v := range t.plan.Results.Under(plan.InstancePrefix) {
 		unused, uses, preceded := t.unused(v.Service), t.clusters.Get(plan.ClusterPrefix+v.Service.ID).Usages(), t.preceded(v.Service.ID)
 		for _, m := range v.Service.Members {
 			s := instanceStatusOf(m)
@@ -70,8 +70,8 @@ func (g *Gateway) Instances() []InstanceStatus {
 // It returns "" if there is no such service, as when configured destinations get the requests.
 func (t *Table) StateBehind(routeID, clusterID string) plan.ServiceState {
 	id := cmp.Or(routeID, clusterID)
-	c := t.plan.Verdicts.Get(plan.ClusterPrefix + id).GetCluster()
-	if r := t.plan.Verdicts.Get(plan.RoutePrefix + routeID).GetRoute(); r != nil && r.Layer != plan.LayerAnnounced {
+	c := t.plan.Results.Get(plan.ClusterPrefix + id).GetCluster()
+	if r := t.plan.Results.Get(plan.RoutePrefix + routeID).GetRoute(); r != nil && r.Layer != plan.LayerAnnounced {
 		if r.Cluster == nil {
 			return ""
 		}
@@ -119,7 +119,7 @@ func (t *Table) unused(f *plan.Service) string {
 
 // whyUnused is unused with a function that describes why a route is blocked.
 func (t *Table) whyUnused(f *plan.Service, problemOf func(*plan.Route) string) string {
-	c := t.plan.Verdicts.Get(plan.ClusterPrefix + f.ID).GetCluster()
+	c := t.plan.Results.Get(plan.ClusterPrefix + f.ID).GetCluster()
 	switch {
 	case c == nil:
 		return ""
@@ -130,7 +130,7 @@ func (t *Table) whyUnused(f *plan.Service, problemOf func(*plan.Route) string) s
 	}
 	why, refused := "no route uses cluster "+f.ID, false
 	for name := range t.plan.Users.Under(f.ID + " ") {
-		user := t.plan.Verdicts.Get(strings.TrimPrefix(name, f.ID+" "))
+		user := t.plan.Results.Get(strings.TrimPrefix(name, f.ID+" "))
 		r := user.GetRoute()
 		switch {
 		case user != nil && user.Tenant != nil && !user.Tenant.Blocked && t.tenancy != nil:
@@ -147,7 +147,7 @@ func (t *Table) whyUnused(f *plan.Service, problemOf func(*plan.Route) string) s
 	if refused {
 		return "its requests always receive 403, because its route can't meet a requirement; agent routes lint shows the reason to operators"
 	}
-	if r := t.plan.Verdicts.Get(plan.RoutePrefix + f.ID).GetRoute(); r != nil && r.Layer == plan.LayerOperator {
+	if r := t.plan.Results.Get(plan.RoutePrefix + f.ID).GetRoute(); r != nil && r.Layer == plan.LayerOperator {
 		why = plan.HiddenByOperator + ", and does not name cluster " + f.ID
 	} else if r != nil && r.Blocked {
 		why = "route " + r.ID + " is not served: " + problemOf(r)
@@ -262,7 +262,7 @@ func (g *Gateway) collectAnnounced(ch chan<- prometheus.Metric) {
 		return
 	}
 	counts := map[string]int{"serving": 0, "draining": 0, "orphaned": 0, "excluded": 0}
-	for _, v := range t.plan.Verdicts.Under(plan.InstancePrefix) {
+	for _, v := range t.plan.Results.Under(plan.InstancePrefix) {
 		excluded := 0
 		for _, m := range v.Service.Members {
 			if m.Why != "" {

@@ -142,7 +142,7 @@ func (c *compiler) indexCachedAddresses() {
 	if c.previous.cached.Len()+c.cached.Len() == 0 {
 		return
 	}
-	c.each(plan.ClusterPrefix, func(key string, _ *plan.Verdict) { c.recached[key] = true })
+	c.each(plan.ClusterPrefix, func(key string, _ *plan.Result) { c.recached[key] = true })
 	edit := c.cached.Edit()
 	for key := range c.recached {
 		entries, _ := c.previous.addressEntries(key)
@@ -161,7 +161,7 @@ func (c *compiler) indexCachedAddresses() {
 func (t *Table) addressEntries(key string) (entries []string, policy *httpcache.Policy) {
 	id := plan.IDOf(key)
 	for first, policy := range t.cached.Under(id + " ") {
-		for _, address := range addressesOf(t.plan.Verdicts.Get(key).GetCluster()) {
+		for _, address := range addressesOf(t.plan.Results.Get(key).GetCluster()) {
 			entries = append(entries, address+strings.TrimPrefix(first, id)+id)
 		}
 		return entries, policy

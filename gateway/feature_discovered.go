@@ -32,7 +32,7 @@ func (t *Table) Discoveries(since *Table) iter.Seq2[string, *plan.Discovery] {
 
 // Discover returns the source and the service of a cluster with the field discover, or "".
 func (t *Table) Discover(cluster string) string {
-	if d := t.plan.Verdicts.Get(plan.ClusterPrefix + strings.ToLower(cluster)).GetDiscovery(); d != nil {
+	if d := t.plan.Results.Get(plan.ClusterPrefix + strings.ToLower(cluster)).GetDiscovery(); d != nil {
 		return d.Spec.String()
 	}
 	return ""
@@ -41,7 +41,7 @@ func (t *Table) Discover(cluster string) string {
 // AwaitedDiscovery returns what the cluster with this key discovers, if its list has not arrived yet, or nil. used reports whether a
 // route uses the cluster.
 func (t *Table) AwaitedDiscovery(key kv.Key) (d *plan.Discovery, used bool) {
-	d = t.plan.Verdicts.Get(string(key)).GetDiscovery()
+	d = t.plan.Results.Get(string(key)).GetDiscovery()
 	if d == nil || d.List != nil {
 		return nil, false
 	}
@@ -64,7 +64,7 @@ type DiscoveredInstance struct {
 
 // DiscoveredInstances yields the instances of all clusters with the field discover, including those that get no requests.
 func (t *Table) DiscoveredInstances(yield func(DiscoveredInstance) bool) {
-	for key, v := range t.plan.Verdicts.Under(plan.ClusterPrefix) {
+	for key, v := range t.plan.Results.Under(plan.ClusterPrefix) {
 		d := v.GetDiscovery()
 		if d == nil {
 			continue

@@ -61,7 +61,7 @@ func (r *route) namedFileStep() exchange.Step {
 // noteEndpoints prepares an announced route for Table.filesInstead.
 func (c *compiler) noteEndpoints(r *route) {
 	if len(c.plan.Resolve(r.planned.Cluster).Destinations) == 0 {
-		r.formerEndpoints = c.plan.Verdicts.Get(plan.InstancePrefix + r.id).GetService().FormerEndpoints()
+		r.formerEndpoints = c.plan.Results.Get(plan.InstancePrefix + r.id).GetService().FormerEndpoints()
 	}
 	if r.formerEndpoints != nil || r.planned.Cluster.HasSubsets {
 		r.endpointPath = action.NewTarget(r.planned.Spec)

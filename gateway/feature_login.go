@@ -71,7 +71,7 @@ func (t *Table) sessionClaims(p *spec.Provider) []string {
 
 // hasInvalidAuth reports whether gateway/config/auth has a fault. Its providers are then unknown.
 func (t *Table) hasInvalidAuth() bool {
-	return t.plan.Settings.Auth == nil && t.plan.Verdicts.Get(authKey) != nil
+	return t.plan.Settings.Auth == nil && t.plan.Results.Get(authKey) != nil
 }
 
 // login returns the step that checks the sessions of browsers.

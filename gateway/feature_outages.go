@@ -108,7 +108,7 @@ func (g *Gateway) ServedHosts(routeIDs []string) (hosts []string) {
 func (t *Table) Dependencies(routeID string) (d outage.Dependencies) {
 	add := func(key string) {
 		d.Keys = append(d.Keys, key)
-		if v := t.plan.Verdicts.Get(key); v != nil {
+		if v := t.plan.Results.Get(key); v != nil {
 			for _, needed := range v.Looked {
 				if strings.HasPrefix(needed, "gateway/") && plan.IsMaterial(needed) {
 					d.Keys = append(d.Keys, needed)
@@ -117,7 +117,7 @@ func (t *Table) Dependencies(routeID string) (d outage.Dependencies) {
 		}
 	}
 	add(plan.RoutePrefix + routeID)
-	r := t.plan.Verdicts.Get(plan.RoutePrefix + routeID).GetRoute()
+	r := t.plan.Results.Get(plan.RoutePrefix + routeID).GetRoute()
 	if r == nil || r.Spec == nil {
 		d.Stopped, d.StoppedAt = t.stoppedService(routeID)
 		return d
@@ -139,7 +139,7 @@ func (t *Table) Dependencies(routeID string) (d outage.Dependencies) {
 	}
 	for _, id := range d.Clusters {
 		add(plan.ClusterPrefix + id)
-		if id != routeID && t.plan.Verdicts.Get(plan.ClusterPrefix+id).GetCluster().IsFormed() {
+		if id != routeID && t.plan.Results.Get(plan.ClusterPrefix+id).GetCluster().IsFormed() {
 			d.Keys = append(d.Keys, plan.RoutePrefix+id)
 		}
 	}

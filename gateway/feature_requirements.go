@@ -107,7 +107,7 @@ func (r *route) protectedAs(x *exchange.Exchange) (ids []string) {
 	for _, c := range p.ClustersOf(r.planned) {
 		own := x.Clusters[c.ID]
 		if x.Cluster == "" || x.Cluster == plan.IDOf(own) {
-			ids = slices.Concat(ids, set.ProtectedAs(c), set.ProtectedAs(p.Verdicts.Get(own).GetCluster()))
+			ids = slices.Concat(ids, set.ProtectedAs(c), set.ProtectedAs(p.Results.Get(own).GetCluster()))
 		}
 	}
 	return ids
@@ -157,7 +157,7 @@ func (r *route) mayCopyTo(x *exchange.Exchange, chosen *plan.Cluster) bool {
 		return true
 	}
 	t := tableOf(x)
-	named := t.plan.Verdicts.Get(plan.ClusterPrefix + string(r.planned.Spec.Mirror.Cluster)).GetCluster()
+	named := t.plan.Results.Get(plan.ClusterPrefix + string(r.planned.Spec.Mirror.Cluster)).GetCluster()
 	ids := slices.Concat(t.requirements.ProtectedAs(chosen), t.requirements.ProtectedAs(named))
 	return v.failure(x, requirement.Delivery{Clusters: ids, Target: x.Request.Target, Aside: true}) == nil
 }

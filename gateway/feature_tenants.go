@@ -34,7 +34,7 @@ func (g *Gateway) tenantsFeature() feature {
 // useTenancy sets the table's tenants and their policy.
 func (c *compiler) useTenancy(shed func()) {
 	var changes []tenancy.Change
-	c.each(plan.TenantPrefix, func(key string, now *plan.Verdict) {
+	c.each(plan.TenantPrefix, func(key string, now *plan.Result) {
 		change := tenancy.Change{ID: plan.IDOf(key)}
 		if now != nil {
 			change.Now = now.Tenant

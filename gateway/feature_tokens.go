@@ -100,7 +100,7 @@ func (g *Gateway) Providers() (providers map[string]keyset.Provider, changed <-c
 	if t == nil {
 		return nil, changed, false
 	}
-	return t.fetchedProviders(), changed, t.plan.Settings.Auth != nil || t.plan.Verdicts.Get(authKey) == nil
+	return t.fetchedProviders(), changed, t.plan.Settings.Auth != nil || t.plan.Results.Get(authKey) == nil
 }
 
 const authKey = "gateway/config/auth"

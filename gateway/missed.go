@@ -31,7 +31,7 @@ func (c *compiler) findMissedServices() {
 		before = *c.previous.missed
 	}
 	rules, byID := before.rules.Edit(), before.byID.Edit()
-	c.each(plan.InstancePrefix, func(key string, now *plan.Verdict) {
+	c.each(plan.InstancePrefix, func(key string, now *plan.Result) {
 		id := plan.IDOf(key)
 		if old := byID.Get(id); old != nil {
 			rules.Remove(old.rule)
@@ -73,7 +73,7 @@ func (t *Table) missedBy(q *routing.Request, taken *routing.Rule) *route {
 	first.Value.(*missedService).noteRequest()
 	for _, c := range t.missed.rules.Candidates(q) {
 		s := c.Rule.Value.(*missedService)
-		isReplaced := t.plan.Verdicts.Get(plan.RoutePrefix+s.service.ID) != nil
+		isReplaced := t.plan.Results.Get(plan.RoutePrefix+s.service.ID) != nil
 		if taken != nil && s.rule.Outranks(taken, q.Host) && !isReplaced && !s.service.IsReleased() {
 			return &s.route
 		}

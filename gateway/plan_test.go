@@ -138,20 +138,20 @@ func samePlan(t *rapid.T, got, want *plan.Plan) {
 	if g, w := maps.Collect(got.Users.Under("")), maps.Collect(want.Users.Under("")); !maps.Equal(g, w) {
 		t.Fatalf("users %v; want %v", g, w)
 	}
-	for key, v := range want.Verdicts.Under("") {
-		if now := got.Verdicts.Get(key); now == nil || now.Sum != v.Sum || now.Good != nil && v.Good != nil && now.Good.Rev != v.Good.Rev {
+	for key, v := range want.Results.Under("") {
+		if now := got.Results.Get(key); now == nil || now.Sum != v.Sum || now.Good != nil && v.Good != nil && now.Good.Rev != v.Good.Rev {
 			t.Fatalf("%s: %+v; want %+v", key, now, v)
 		}
 	}
-	for _, c := range want.Verdicts.Under(plan.RoutePrefix) {
+	for _, c := range want.Results.Under(plan.RoutePrefix) {
 		addresses := plan.AddressesOf(want.ClustersOf(c.Route))
 		if g, w := got.RoutesNear(addresses, ""), want.RoutesNear(addresses, ""); !slices.Equal(g, w) {
 			t.Fatalf("the routes near %v are %v; want %v", addresses, g, w)
 		}
 	}
-	if got.Verdicts.Len() != want.Verdicts.Len() || got.Versions.Len() != want.Versions.Len() || got.Troubled.Len() != want.Troubled.Len() {
-		t.Fatalf("%d verdicts on %d keys, %d troubled; want %d, %d, %d", got.Verdicts.Len(), got.Versions.Len(), got.Troubled.Len(),
-			want.Verdicts.Len(), want.Versions.Len(), want.Troubled.Len())
+	if got.Results.Len() != want.Results.Len() || got.Versions.Len() != want.Versions.Len() || got.Troubled.Len() != want.Troubled.Len() {
+		t.Fatalf("%d verdicts on %d keys, %d troubled; want %d, %d, %d", got.Results.Len(), got.Versions.Len(), got.Troubled.Len(),
+			want.Results.Len(), want.Versions.Len(), want.Troubled.Len())
 	}
 	if !reflect.DeepEqual(got.Settings.Timeouts, want.Settings.Timeouts) {
 		t.Fatalf("timeouts %+v; want %+v", got.Settings.Timeouts, want.Settings.Timeouts)

@@ -60,7 +60,7 @@ func (g *Gateway) keepGood(p *plan.Plan) {
 	g.computing.Unlock()
 	defer g.computing.Lock()
 	for key := range g.kept {
-		if v := p.Verdicts.Get(string(key)); (v == nil || !v.Quarantined) && !p.View.Overlay().Has(key) {
+		if v := p.Results.Get(string(key)); (v == nil || !v.Quarantined) && !p.View.Overlay().Has(key) {
 			delete(g.kept, key)
 			g.logIf(g.options.Keeper.DeleteLocal(keepPrefix+string(key)), "old last good version was not deleted from disk", key)
 		}
@@ -108,7 +108,7 @@ func (g *Gateway) lastGood(key kv.Key) *plan.Version {
 		live = cmp.Or(g.Table().stable, &Table{}).plan
 	}
 	if live != nil {
-		if v := live.Verdicts.Get(string(key)); v != nil && cmp.Or(v.Good, v.Last) != nil {
+		if v := live.Results.Get(string(key)); v != nil && cmp.Or(v.Good, v.Last) != nil {
 			return cmp.Or(v.Good, v.Last)
 		}
 	}

@@ -151,11 +151,11 @@ func (t *Table) possibleClusters(r *route, req *exchange.Request) (clusters []*p
 
 // tenantCluster returns the tenant's replacement for a cluster, or nil.
 func (t *Table) tenantCluster(tenant, cluster string) *plan.Cluster {
-	v := t.plan.Verdicts.Get(plan.TenantPrefix + tenant)
+	v := t.plan.Results.Get(plan.TenantPrefix + tenant)
 	if v == nil || v.Tenant.Blocked {
 		return nil
 	}
-	return t.plan.Verdicts.Get(plan.ClusterPrefix + string(v.Tenant.Spec.Clusters[spec.ClusterID(cluster)])).GetCluster()
+	return t.plan.Results.Get(plan.ClusterPrefix + string(v.Tenant.Spec.Clusters[spec.ClusterID(cluster)])).GetCluster()
 }
 
 // describeCluster returns the name of a cluster, if it has one, and its first addresses.

@@ -93,7 +93,7 @@ func (t *Table) Static() *spec.File { return t.plan.Static }
 
 // ConfiguredRoutes yields the routes of operators and files, including the invalid ones. The caller must not modify them.
 func (t *Table) ConfiguredRoutes(yield func(*spec.Route) bool) {
-	for _, v := range t.plan.Verdicts.Under(plan.RoutePrefix) {
+	for _, v := range t.plan.Results.Under(plan.RoutePrefix) {
 		if r := cmp.Or(v.Replaced, v.Route); r != nil && r.Layer != plan.LayerAnnounced && !yield(r.Spec) {
 			return
 		}
@@ -139,7 +139,7 @@ type RouteStatus struct {
 // Routes lists live, invalid and shadowed routes by id.
 func (t *Table) Routes() []RouteStatus {
 	rows := make([]RouteStatus, 0, t.Len())
-	for key, v := range t.plan.Verdicts.Under(plan.RoutePrefix) {
+	for key, v := range t.plan.Results.Under(plan.RoutePrefix) {
 		if v.Route != nil {
 			rows = append(rows, t.status(t.routes.Get(key)))
 		}

@@ -139,10 +139,10 @@ func (a *API) addInstanceNodes(all []Attention, nodes []NodeStats) {
 		names[n.ID] = n.Node
 	}
 	table := a.Gateway.Table()
-	verdicts := table.ChangeSince(table).After.Verdicts
+	results := table.ChangeSince(table).After.Results
 	for i := range all {
 		p := &all[i]
-		instance := p.instanceIn(verdicts.Get(plan.InstancePrefix + cmp.Or(p.Cluster, p.service)).GetService())
+		instance := p.instanceIn(results.Get(plan.InstancePrefix + cmp.Or(p.Cluster, p.service)).GetService())
 		if instance == nil {
 			continue
 		}

@@ -55,7 +55,7 @@ func (a *API) withoutStaleStates(report stats.Report) []stats.HealthState {
 	table := a.Gateway.Table()
 	p := table.ChangeSince(table).After
 	return operation.Only(report.Health, func(s stats.HealthState) bool {
-		c := p.Verdicts.Get(plan.ClusterPrefix + s.Cluster).GetCluster()
+		c := p.Results.Get(plan.ClusterPrefix + s.Cluster).GetCluster()
 		if c == nil || c.Blocked {
 			return true
 		}
@@ -68,7 +68,7 @@ func (a *API) withoutStaleStates(report stats.Report) []stats.HealthState {
 func isUnused(p *plan.Plan, id string) bool {
 	isEmptyShare := func(s spec.Share) bool { return string(s.Cluster) == id && s.Weight == 0 }
 	for user := range p.Users.Under(id + " ") {
-		r := p.Verdicts.Get(strings.TrimPrefix(user, id+" ")).GetRoute()
+		r := p.Results.Get(strings.TrimPrefix(user, id+" ")).GetRoute()
 		if r == nil || r.Spec == nil || !slices.ContainsFunc(r.Spec.Split, isEmptyShare) {
 			return false
 		}

@@ -20,7 +20,7 @@ func (a *API) checkNotConfigured(c *operation.Call, status string) error {
 		return nil
 	}
 	p := a.Gateway.Table().Change(view, view).After
-	cluster := p.Verdicts.Get(key).GetCluster()
+	cluster := p.Results.Get(key).GetCluster()
 	isNamed := func(d plan.Destination) bool { return d.ID == name && d.Instance == nil }
 	isListed := cluster != nil && cluster.Discovery == nil && !cluster.IsFormed()
 	if !isListed || !slices.ContainsFunc(cluster.Destinations, isNamed) {

@@ -19,7 +19,7 @@ import (
 
 func TestValidateReportsAllFaults(t *testing.T) {
 	n := startNode(t)
-	v := want[api.Verdict](t, n.tcp.do("POST", "/v1/validate", `{"values": {
+	v := want[api.Validity](t, n.tcp.do("POST", "/v1/validate", `{"values": {
 		"gateway/routes/good": `+booking+`,
 		"gateway/routes/short": "path=/short,backends=http://127.0.0.1:5010",
 		"gateway/routes/bad": {"path": "x"},
@@ -39,7 +39,7 @@ func TestValidateReportsAllFaults(t *testing.T) {
 	if len(keys) != 4 {
 		t.Errorf("faults %+v", v.Faults)
 	}
-	v = want[api.Verdict](t, n.tcp.do("POST", "/v1/validate", `{"values": {"gateway/routes/good": `+booking+`}}`), 200)
+	v = want[api.Validity](t, n.tcp.do("POST", "/v1/validate", `{"values": {"gateway/routes/good": `+booking+`}}`), 200)
 	if v.Faults == nil || len(v.Faults) != 0 || n.store.View().Len() != 0 {
 		t.Errorf("verdict %+v", v)
 	}

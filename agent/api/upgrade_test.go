@@ -19,8 +19,8 @@ func TestWriteThatNeedsAnUpgrade(t *testing.T) {
 	if p.Detail != fault.Error() || p.Key != fault.Key || len(p.Faults) != 1 || p.Faults[0] != fault || !p.NothingWritten {
 		t.Errorf("%+v", p)
 	}
-	verdict := want[api.Verdict](t, n.tcp.do("POST", "/v1/validate", `{"values":{"gateway/routes/x":`+booking+`}}`), 200)
-	if len(verdict.Faults) != 1 || verdict.Faults[0] != fault {
-		t.Errorf("%+v", verdict)
+	result := want[api.Validity](t, n.tcp.do("POST", "/v1/validate", `{"values":{"gateway/routes/x":`+booking+`}}`), 200)
+	if len(result.Faults) != 1 || result.Faults[0] != fault {
+		t.Errorf("%+v", result)
 	}
 }

@@ -182,8 +182,8 @@ func TestWriterWhoNamesTheRevisionMayOmitARestriction(t *testing.T) {
 func TestReviewReportsWhatAWriteIsRefusedFor(t *testing.T) {
 	n := startNode(t)
 	n.mustChange(openSite, protectedAdmin)
-	verdict := want[api.Verdict](t, n.tcp.do("POST", "/v1/review", `{"then":[{"delete":{"key":"gateway/routes/admin"}}]}`), 200)
-	if f := verdict.Findings[0]; f.Severity != finding.Critical || analysis.Name(f) != siteOpens {
+	result := want[api.Validity](t, n.tcp.do("POST", "/v1/review", `{"then":[{"delete":{"key":"gateway/routes/admin"}}]}`), 200)
+	if f := result.Findings[0]; f.Severity != finding.Critical || analysis.Name(f) != siteOpens {
 		t.Errorf("the first finding is %+v, want a critical %s", f, siteOpens)
 	}
 }

@@ -23,27 +23,27 @@ func TestDeliveryWithWrongDateIsGivenUp(t *testing.T) {
 	})
 }
 
-// historian is a Gateway with fixed verdicts.
+// historian is a Gateway with fixed decisions.
 type historian struct {
 	Gateway
-	verdicts []Event
+	decisions []Event
 }
 
-func (h historian) Verdicts() []Event { return h.verdicts }
+func (h historian) Decisions() []Event { return h.decisions }
 
-func TestVerdictsAfterWrongDate(t *testing.T) {
+func TestDecisionsAfterWrongDate(t *testing.T) {
 	now := time.Now()
-	verdict := func(id string, age time.Duration) Event {
+	decision := func(id string, age time.Duration) Event {
 		return Event{ID: id, Resolves: id, Kind: CanaryAborted, Time: now.Add(-age)}
 	}
-	ahead, trimmed, fresh := verdict("ahead", -wrongDate), verdict("trimmed", 2*time.Minute), verdict("fresh", 0)
+	ahead, trimmed, fresh := decision("ahead", -wrongDate), decision("trimmed", 2*time.Minute), decision("fresh", 0)
 	entries := []entry{{Event: ahead}, {Event: trimmed}}
 	for i := range maxEvents {
-		entries = append(entries, entry{Event: verdict(fmt.Sprint(i), time.Minute)})
+		entries = append(entries, entry{Event: decision(fmt.Sprint(i), time.Minute)})
 	}
-	r := New(Options{Gateway: historian{verdicts: []Event{fresh, trimmed, ahead}}})
+	r := New(Options{Gateway: historian{decisions: []Event{fresh, trimmed, ahead}}})
 	r.update(func(j journal) journal { return j.add(entries) })
-	if got := newReporter(r).verdicts(); len(got) != 1 || got[0].ID != fresh.ID {
+	if got := newReporter(r).decisions(); len(got) != 1 || got[0].ID != fresh.ID {
 		t.Errorf("got %+v, want only the fresh verdict", got)
 	}
 }

@@ -32,7 +32,7 @@ const (
 	MemoryFull           Kind = "memory.full"
 )
 
-// Kinds of the events that report a verdict on a change. No problem begins or ends with them.
+// Kinds of the events that report a decision on a change. No problem begins or ends with them.
 const (
 	CanaryPromoted Kind = "canary.promoted"
 	CanaryAborted  Kind = "canary.aborted"
@@ -45,7 +45,7 @@ const (
 	QuotaExhausted Kind = "quota.exhausted"
 )
 
-// Kinds of the events that report the new state of a host that needs a certificate. They are recorded like verdicts.
+// Kinds of the events that report the new state of a host that needs a certificate. They are recorded like decisions.
 const (
 	CertificateWaiting Kind = "certificate.waiting"
 	CertificateOrdered Kind = "certificate.ordered"
@@ -58,7 +58,7 @@ const InstanceCrashed Kind = "instance.crashed"
 // outageExpired ends an outage without a recovery.
 const outageExpired Kind = "outage.expired"
 
-var verdictKinds = []Kind{CanaryPromoted, CanaryAborted, ChangeReverted, CertificateWaiting, CertificateOrdered, CertificateServed, QuotaWarning, QuotaExhausted, InstanceCrashed}
+var decisionKinds = []Kind{CanaryPromoted, CanaryAborted, ChangeReverted, CertificateWaiting, CertificateOrdered, CertificateServed, QuotaWarning, QuotaExhausted, InstanceCrashed}
 
 // problemType describes the two events of a problem.
 type problemType struct {
@@ -91,7 +91,7 @@ func Selectors() (selectors []string) {
 	for kind, t := range problemTypes {
 		selectors = append(selectors, kind.group(), string(kind), string(t.end))
 	}
-	for _, kind := range verdictKinds {
+	for _, kind := range decisionKinds {
 		selectors = append(selectors, kind.group(), string(kind))
 	}
 	selectors = append(selectors, string(outageExpired))
@@ -165,7 +165,7 @@ type problemKey struct {
 
 func (p Problem) key() problemKey { return problemKey{p.Kind, p.Subject} }
 
-// Event is the beginning or the end of a problem, or a verdict on a change.
+// Event is the beginning or the end of a problem, or a decision on a change.
 type Event struct {
 	ID         string              `json:"id" doc:"unique id, which is the same on all nodes and in all attempts to send the event"`
 	Time       time.Time           `json:"time" doc:"when it was recorded, by the cluster's time"`

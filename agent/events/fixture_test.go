@@ -152,7 +152,7 @@ func (n *node) Problems() []Problem {
 func (n *node) Removed(Event) bool        { return false }
 func (n *node) Serves(Subject) bool       { return true }
 func (n *node) Recovered(Subject) bool    { return true }
-func (n *node) Verdicts() []Event         { return nil }
+func (n *node) Decisions() []Event        { return nil }
 func (n *node) Evidence(Problem) Evidence { return locked(n, func() Evidence { return n.evidence }) }
 
 func (n *node) Leader() string {

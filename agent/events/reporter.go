@@ -82,7 +82,7 @@ func (r *reporter) round(ctx, requests context.Context) {
 		return
 	}
 	config := r.o.Gateway.Config()
-	r.record(slices.Concat(r.crashes(), r.changes(config), r.verdicts()), config)
+	r.record(slices.Concat(r.crashes(), r.changes(config), r.decisions()), config)
 	r.replicate(requests) // before the deliveries, so that a new reporter would repeat them with the same ids
 	r.deliver(requests, config)
 }

@@ -46,7 +46,7 @@ func (c *Collector) unhealthyRoutes(own Report) map[string]RouteFault {
 	faults := map[string]RouteFault{}
 	here := RouteFault{Count: 1, Nodes: []string{c.o.Name}}
 	for id, o := range own.Outcomes {
-		o.Count = math.MaxInt32 // a node with too few requests for a verdict must not seem to work
+		o.Count = math.MaxInt32 // a node with too few requests for a result must not seem to work
 		if condition, _ := o.condition(); condition != Healthy {
 			faults[id] = here
 		}

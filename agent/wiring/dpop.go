@@ -12,7 +12,7 @@ import (
 // This file lets a node spend a DPoP proof on the node that has issued its nonce.
 
 // A client waits for this call, and only needs another nonce if it fails.
-var proofCall = peer.Post[dpop.Use, dpop.Verdict]("/node/proof").FromReadOnly().Within(time.Second)
+var proofCall = peer.Post[dpop.Use, dpop.Decision]("/node/proof").FromReadOnly().Within(time.Second)
 
 // connectProofs joins the ledger of a node's gateway to those of its cluster.
 func connectProofs(n *service.Node) {
@@ -20,8 +20,8 @@ func connectProofs(n *service.Node) {
 		return
 	}
 	ledger := n.Gateway.Proofs()
-	proofCall.Serve(n.Router, func(_ context.Context, u dpop.Use) (dpop.Verdict, error) { return ledger.Record(u), nil })
-	ledger.Join(&dpop.Cluster{Self: n.ID, Ask: func(ctx context.Context, node string, u dpop.Use) dpop.Verdict {
+	proofCall.Serve(n.Router, func(_ context.Context, u dpop.Use) (dpop.Decision, error) { return ledger.Record(u), nil })
+	ledger.Join(&dpop.Cluster{Self: n.ID, Ask: func(ctx context.Context, node string, u dpop.Use) dpop.Decision {
 		// A compromised read-only edge could accept a proof twice, so only other read-only edges believe it.
 		member, known := n.Peers.Member(node)
 		if !known || !member.Alive || (member.ReadOnly && !n.ReadOnly()) {
@@ -31,11 +31,11 @@ func connectProofs(n *service.Node) {
 		if n.ReadOnly() {
 			spend = proofCall.ToReadOnly()
 		}
-		verdict, err := spend.Ask(ctx, n.Peers, node, u)
+		decision, err := spend.Ask(ctx, n.Peers, node, u)
 		if err != nil {
 			n.Logger.Debug("the node of a DPoP nonce did not answer", "peer", member.Name, "err", err)
 			return dpop.Unknown
 		}
-		return verdict
+		return decision
 	}})
 }

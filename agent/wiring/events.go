@@ -228,8 +228,8 @@ func lacksSubject(c gateway.LiveCluster, kind events.Kind, subject events.Subjec
 	return !slices.ContainsFunc(c.Destinations, func(d gateway.ForwardDestination) bool { return d.Address == subject.Destination })
 }
 
-// Verdicts implements events.Gateway.
-func (s eventSource) Verdicts() []events.Event {
+// Decisions implements events.Gateway.
+func (s eventSource) Decisions() []events.Event {
 	quotas, hosts := s.quotaEvents.Events(s.Gateway.Usage().Quotas, s.Gateway.HideVariables), s.hostEvents.since(s.Clock.Now().Add(-hostEventLifetime))
-	return slices.Concat(quotas, rolloutservice.Verdicts(s.Store.View()), hosts)
+	return slices.Concat(quotas, rolloutservice.Decisions(s.Store.View()), hosts)
 }

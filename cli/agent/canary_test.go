@@ -133,8 +133,8 @@ func TestCanaryCommands(t *testing.T) {
 	})
 }
 
-// The command waits for the verdict, whoever gives it.
-func TestCommandWaitsForTheVerdict(t *testing.T) {
+// The command waits for the decision, whoever gives it.
+func TestCommandWaitsForTheDecision(t *testing.T) {
 	testutil.Extended(t)
 	t.Parallel()
 	run, leader, _ := startForCanaries(t)

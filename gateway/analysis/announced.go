@@ -45,8 +45,8 @@ func hiddenInstances(c *Change) (found []effect) {
 	return found
 }
 
-// announcedRoute returns a verdict's announced route, served or hidden, or nil. v may be nil.
-func announcedRoute(v *plan.Verdict) *spec.Route {
+// announcedRoute returns a result's announced route, served or hidden, or nil. v may be nil.
+func announcedRoute(v *plan.Result) *spec.Route {
 	if v == nil {
 		return nil
 	}
@@ -97,7 +97,7 @@ func CopyProblem(p *plan.Plan, r *plan.Route, inherits bool) string {
 	}
 	announced := r.Rules(nil)[0]
 	copied := routing.NewRule(r.ID, r.Spec, nil)
-	for key, v := range p.Verdicts.Under(plan.RoutePrefix) {
+	for key, v := range p.Results.Under(plan.RoutePrefix) {
 		if !inherits && (guardsService(v.Route, copied) || guardsService(v.Replaced, copied)) {
 			return "the access rules of " + key + " apply to it only while it is announced"
 		}

@@ -104,7 +104,7 @@ func (s *bypassSearch) report(q *routing.Request, r, guard *plan.Route) bool {
 
 // remedyForService says how guard can hold for r, if that is the route of a service. It returns "" otherwise.
 func (s *bypassSearch) remedyForService(r, guard *plan.Route) string {
-	isStoredCopy := r.Layer == plan.LayerOperator && announcedRoute(s.After.Verdicts.Get(r.Key)) != nil
+	isStoredCopy := r.Layer == plan.LayerOperator && announcedRoute(s.After.Results.Get(r.Key)) != nil
 	onlyHides := closes(guard) && !guard.Restricted
 	switch {
 	case r.InheritsAccess() && onlyHides && ruleOf(r).Opens(ruleOf(guard)):

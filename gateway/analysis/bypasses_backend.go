@@ -148,7 +148,7 @@ func (s *bypassSearch) entrances() (list []entrance, routes map[entrance][]*plan
 		}
 	}
 	routes = map[entrance][]*plan.Route{}
-	for _, v := range s.After.Verdicts.Under(plan.RoutePrefix) {
+	for _, v := range s.After.Results.Under(plan.RoutePrefix) {
 		for backend := range backendsOf(s.After, v.Route) {
 			wanted := shared[backend]
 			if wanted == "" {

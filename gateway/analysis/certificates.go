@@ -127,12 +127,12 @@ func (d *certificateChange) findHandshakes(p *plan.Plan) {
 
 // eachServed calls visit for the hosts of tenants and routes on each of their listeners. * stands for any host.
 func eachServed(p *plan.Plan, visit func(spec.ListenerName, spec.Host)) {
-	for _, v := range p.Verdicts.Under(plan.TenantPrefix) {
+	for _, v := range p.Results.Under(plan.TenantPrefix) {
 		for _, host := range v.Tenant.Hosts {
 			visit(spec.ListenerHTTPS, host)
 		}
 	}
-	for _, v := range p.Verdicts.Under(plan.RoutePrefix) {
+	for _, v := range p.Results.Under(plan.RoutePrefix) {
 		if v.Route == nil {
 			continue
 		}
@@ -181,7 +181,7 @@ func (c *Change) hostEffect(h handshake, problem string) effect {
 // keyOf returns the key of a certificate, or the section that names the node's own files.
 func (c *Change) keyOf(cert *certs.Certificate) string {
 	key := plan.CertificatePrefix + cert.Name
-	if cmp.Or(c.Before.Verdicts.Get(key), c.After.Verdicts.Get(key)) == nil {
+	if cmp.Or(c.Before.Results.Get(key), c.After.Results.Get(key)) == nil {
 		return "certificates"
 	}
 	return key

@@ -51,7 +51,7 @@ type Change struct {
 	Budget int
 
 	certificates *certificateChange
-	// changes has the verdicts that differ. A rule that starts from them costs nothing for the other routes.
+	// changes has the results that differ. A rule that starts from them costs nothing for the other routes.
 	changes []plan.Change
 	all     bool // set by Lint
 	linter  *linter
@@ -98,7 +98,7 @@ func routeOf(rule *routing.Rule) *plan.Route {
 	return rule.Value.(*plan.Route)
 }
 
-// touches reports whether a verdict changes whose key begins with one of the prefixes.
+// touches reports whether a result changes whose key begins with one of the prefixes.
 func (c *Change) touches(prefixes ...string) bool {
 	return slices.ContainsFunc(prefixes, func(prefix string) bool {
 		return slices.ContainsFunc(c.changes, func(change plan.Change) bool { return strings.HasPrefix(change.Key, prefix) })

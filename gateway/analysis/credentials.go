@@ -150,7 +150,7 @@ func (c *Change) withoutNewRoutes(was, is *spec.Consumer) *spec.Consumer {
 	kept := *is
 	kept.Routes = append(xslices.Without(is.Routes, func(id spec.RoutePattern) bool {
 		key := plan.RoutePrefix + string(id)
-		return c.Before.Verdicts.Get(key) == nil && c.After.Verdicts.Get(key) != nil
+		return c.Before.Results.Get(key) == nil && c.After.Results.Get(key) != nil
 	}), was.Routes...)
 	return &kept
 }

@@ -27,7 +27,7 @@ func changedDefaults(c *Change) []effect {
 	}
 	var ids, keys []string
 	seen := map[string]bool{}
-	for key, v := range c.After.Verdicts.Under("") {
+	for key, v := range c.After.Results.Under("") {
 		for _, cluster := range clustersOf(c.After, v) {
 			if !seen[cluster.ID] && differs(cluster.Policy) {
 				ids = append(ids, cluster.ID)
@@ -44,7 +44,7 @@ func changedDefaults(c *Change) []effect {
 }
 
 // clustersOf returns the served clusters that a key defines or uses.
-func clustersOf(p *plan.Plan, v *plan.Verdict) []*plan.Cluster {
+func clustersOf(p *plan.Plan, v *plan.Result) []*plan.Cluster {
 	clusters := []*plan.Cluster{v.Cluster}
 	if r := v.Route; r != nil && !r.Blocked {
 		clusters = append(clusters, p.Resolve(r.Cluster), p.Resolve(r.Auth), r.OwnMirror())
@@ -74,8 +74,8 @@ func replacedProfileBreakers(c *Change) (found []effect) {
 	}
 	inherited := breaker.NewPolicy(breakerOf(defaults.Apply(new(spec.Cluster))))
 	for _, change := range c.changes {
-		own := ownBreaker(c.After.Verdicts.Get(change.Key))
-		if own == nil || own.BreakDuration != 0 || reflect.DeepEqual(own, ownBreaker(c.Before.Verdicts.Get(change.Key))) {
+		own := ownBreaker(c.After.Results.Get(change.Key))
+		if own == nil || own.BreakDuration != 0 || reflect.DeepEqual(own, ownBreaker(c.Before.Results.Get(change.Key))) {
 			continue
 		}
 		policy := breaker.NewPolicy(own)
@@ -108,7 +108,7 @@ func thresholdText(d *spec.Defaults) string {
 }
 
 // ownBreaker returns the breaker of a cluster that would otherwise take that of the defaults, or nil. v may be nil.
-func ownBreaker(v *plan.Verdict) *spec.CircuitBreaker {
+func ownBreaker(v *plan.Result) *spec.CircuitBreaker {
 	if v == nil || v.Cluster == nil || v.Cluster.Policy == nil {
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // edits returns the changes without the routes that select and check requests as before. A write of a cluster replaces the
-// verdicts of all its routes.
+// results of all its routes.
 func (c *Change) edits() []plan.Change {
 	if c.edited == nil {
 		c.edited = new(xslices.Without(c.changes, c.keepsRoute))
@@ -90,5 +90,5 @@ func (c *Change) earlierKey(key string) string { return cmp.Or(c.origins()[key],
 
 // earlierRoute returns nil for a new route.
 func (c *Change) earlierRoute(key string) *plan.Route {
-	return c.Before.Verdicts.Get(c.earlierKey(key)).GetRoute()
+	return c.Before.Results.Get(c.earlierKey(key)).GetRoute()
 }

@@ -23,7 +23,7 @@ func changedQuotas(c *Change) []effect {
 		return found
 	}
 	return slices.DeleteFunc(found, func(e effect) bool {
-		old, now := c.earlierRoute(e.Key), c.After.Verdicts.Get(e.Key).GetRoute()
+		old, now := c.earlierRoute(e.Key), c.After.Results.Get(e.Key).GetRoute()
 		if old == nil || now == nil || (sameKey(old, now) && slices.Equal(old.Spec.Methods, now.Spec.Methods)) {
 			return false
 		}

@@ -79,12 +79,12 @@ func lintOnly(code string, find func(*linter)) rule {
 	})
 }
 
-// verdicts yields those under a prefix after the change: all, or the changed ones.
-func (c *Change) verdicts(prefix string, all bool) iter.Seq2[string, *plan.Verdict] {
+// results yields those under a prefix after the change: all, or the changed ones.
+func (c *Change) results(prefix string, all bool) iter.Seq2[string, *plan.Result] {
 	if all {
-		return c.After.Verdicts.Under(prefix)
+		return c.After.Results.Under(prefix)
 	}
-	return func(yield func(string, *plan.Verdict) bool) {
+	return func(yield func(string, *plan.Result) bool) {
 		for _, change := range c.changes {
 			if change.Now != nil && strings.HasPrefix(change.Key, prefix) && !yield(change.Key, change.Now) {
 				return
@@ -93,10 +93,10 @@ func (c *Change) verdicts(prefix string, all bool) iter.Seq2[string, *plan.Verdi
 	}
 }
 
-// routes is like verdicts, for the routes that are served.
+// routes is like results, for the routes that are served.
 func (c *Change) routes(all bool) iter.Seq[*plan.Route] {
 	return func(yield func(*plan.Route) bool) {
-		for _, v := range c.verdicts(plan.RoutePrefix, all) {
+		for _, v := range c.results(plan.RoutePrefix, all) {
 			if v.Route != nil && !v.Route.Blocked && !yield(v.Route) {
 				return
 			}
@@ -105,7 +105,7 @@ func (c *Change) routes(all bool) iter.Seq[*plan.Route] {
 }
 
 // A cause reports whether a change may lead to findings in keys that it leaves alone. A rule then checks all keys of its kind.
-// The clusters and policies of a route need none, because its verdict changes with them.
+// The clusters and policies of a route need none, because its result changes with them.
 type cause func(*Change) bool
 
 func afterKeys(prefixes ...string) cause {
@@ -160,7 +160,7 @@ func eachValueAfter[T any](code, prefix string, find func(*linter, T), wide caus
 				find(s, typed)
 			}
 		}
-		for key, v := range s.verdicts(prefix, wide(s.Change)) {
+		for key, v := range s.results(prefix, wide(s.Change)) {
 			switch {
 			case v.Route != nil:
 				check(key, v.Route.Spec)

@@ -175,7 +175,7 @@ func (s *linter) removedProof(r *plan.Route) {
 func (s *linter) lintConsumer(c *spec.Consumer) {
 	for i, pattern := range c.Routes {
 		matches := false
-		for route := range s.plan.Verdicts.Under(plan.RoutePrefix + strings.TrimSuffix(string(pattern), "*")) {
+		for route := range s.plan.Results.Under(plan.RoutePrefix + strings.TrimSuffix(string(pattern), "*")) {
 			matches = pattern.Matches(plan.IDOf(route))
 			break // an equal id would be the first
 		}

@@ -35,12 +35,12 @@ func (s *linter) lintCertificates() {
 			s.add(spec.Fault{Key: "gateway/config/acme", Field: fmt.Sprintf("listeners[%d]", i), Value: string(name), Problem: "this node has no listener of that name"})
 		}
 	}
-	for key, v := range s.plan.Verdicts.Under(plan.RoutePrefix) {
+	for key, v := range s.plan.Results.Under(plan.RoutePrefix) {
 		if r := v.Route; r != nil && !r.Blocked && r.Spec.ManagedBy == "" {
 			check(key, r.Spec.Hosts, r.Spec.ServedOn())
 		}
 	}
-	for key, v := range s.plan.Verdicts.Under(plan.TenantPrefix) {
+	for key, v := range s.plan.Results.Under(plan.TenantPrefix) {
 		if tenant := v.Tenant; !tenant.Blocked && tenant.Spec.IsEnabled() {
 			check(key, tenant.Hosts, []spec.ListenerName{spec.ListenerHTTPS})
 		}

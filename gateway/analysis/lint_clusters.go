@@ -37,7 +37,7 @@ func isUnwatched(c *plan.Cluster) bool {
 func (s *linter) usesOf(id string) (used, named bool) {
 	is := func(c *plan.ClusterRef) bool { return c != nil && c.Named && c.ID == id }
 	for user := range s.plan.Users.Under(id + " ") {
-		v := s.plan.Verdicts.Get(strings.TrimPrefix(user, id+" "))
+		v := s.plan.Results.Get(strings.TrimPrefix(user, id+" "))
 		switch r := v.Route; {
 		case v.Tenant != nil:
 			named = !v.Tenant.Blocked && s.plan.Settings.Tenancy != nil
@@ -54,7 +54,7 @@ func (s *linter) usesOf(id string) (used, named bool) {
 }
 
 func (s *linter) lintCluster(_ *spec.Cluster) {
-	c := s.plan.Verdicts.Get(s.key).Cluster
+	c := s.plan.Results.Get(s.key).Cluster
 	used, named := s.usesOf(c.ID)
 	switch {
 	case c.Blocked:

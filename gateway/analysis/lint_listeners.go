@@ -58,7 +58,7 @@ func (s *linter) lintListener(l *spec.Listener) {
 func (s *linter) lintReplacedListeners() {
 	for _, name := range slices.Sorted(maps.Keys(s.plan.Static.NamedListeners)) {
 		key := plan.ListenerPrefix + name
-		if v := s.plan.Verdicts.Get(key); v != nil && v.Good != nil {
+		if v := s.plan.Results.Get(key); v != nil && v.Good != nil {
 			for _, f := range s.Unenforced(key, nil, v.Good.JSON) {
 				f.Problem += ", because the key replaces the whole value in " + s.Node.PlaceInFile(key)
 				s.add(f)

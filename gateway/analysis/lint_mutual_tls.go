@@ -15,7 +15,7 @@ func (s *linter) lintClientUsage(c *spec.Cluster) {
 	if c.TLS == nil || c.TLS.Cert == "" {
 		return
 	}
-	certificate := materialOf(s.plan.Verdicts.Get(c.TLS.Cert.Key())).Certificate
+	certificate := materialOf(s.plan.Results.Get(c.TLS.Cert.Key())).Certificate
 	if certificate != nil && !allowsClients(certificate.TLS.Leaf) {
 		s.report("tls.cert", string(c.TLS.Cert), "lacks the extended key usage clientAuth, so backends that verify it refuse the gateway, "+
 			"and requests receive 502: get one from a private authority, because public ones are dropping that usage")
@@ -30,7 +30,7 @@ func allowsClients(c *x509.Certificate) bool {
 // lintRevocationLists finds the references to authorities that come with a revocation list.
 func (s *linter) lintRevocationLists(value any) {
 	for _, use := range spec.NameUses(value, spec.RefersToSecret) {
-		if HasRevocationList(materialOf(s.plan.Verdicts.Get(use.Name)).PEM) {
+		if HasRevocationList(materialOf(s.plan.Results.Get(use.Name)).PEM) {
 			s.report(use.Field, "", "the revocation list (CRL) in "+use.Name+" is ignored, so revoked certificates are accepted: "+
 				"to shut a client out, list the others in clientCertificate.subject of its routes, or replace the authority")
 		}
@@ -47,7 +47,7 @@ func HasRevocationList(pem []byte) bool {
 }
 
 // materialOf returns the zero Material unless v is that of a valid certificate or secret. v may be nil.
-func materialOf(v *plan.Verdict) plan.Material {
+func materialOf(v *plan.Result) plan.Material {
 	if v == nil || v.Material == nil {
 		return plan.Material{}
 	}

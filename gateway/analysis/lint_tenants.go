@@ -170,7 +170,7 @@ func (s *linter) closedToTenant(r *plan.Route) {
 	}
 	for _, c := range s.plan.ClustersOf(r) {
 		for _, own := range s.ownClustersOn(c) {
-			v := s.plan.Verdicts.Get(own)
+			v := s.plan.Results.Get(own)
 			if v != nil && v.Cluster != nil && v.Cluster.ClosedTo(r) != v.Cluster.ClosedToTenantOf(r) {
 				s.report("", "", "a tenant with its own cluster receives 503, because the route sends a secret: list it in allowSecrets of that cluster")
 				return
@@ -181,7 +181,7 @@ func (s *linter) closedToTenant(r *plan.Route) {
 
 // liveTenants yields the valid tenants by key.
 func (s *linter) liveTenants(yield func(string, *spec.Tenant) bool) {
-	for key, v := range s.plan.Verdicts.Under(plan.TenantPrefix) {
+	for key, v := range s.plan.Results.Under(plan.TenantPrefix) {
 		if v.Tenant != nil && !v.Tenant.Blocked && !yield(key, v.Tenant.Spec) {
 			return
 		}
@@ -192,7 +192,7 @@ func (s *linter) liveTenants(yield func(string, *spec.Tenant) bool) {
 func (s *linter) forwardsTo(cluster string) bool {
 	is := func(c *plan.ClusterRef) bool { return c != nil && c.ID == cluster }
 	for user := range s.plan.Users.Under(cluster + " " + plan.RoutePrefix) {
-		r := s.plan.Verdicts.Get(strings.TrimPrefix(user, cluster+" ")).Route
+		r := s.plan.Results.Get(strings.TrimPrefix(user, cluster+" ")).Route
 		if r != nil && (is(r.Cluster) || slices.ContainsFunc(r.Split, is) || (r.Spec.Mirror != nil && string(r.Spec.Mirror.Cluster) == cluster)) {
 			return true
 		}
@@ -228,7 +228,7 @@ func (s *linter) hidesSubdomain(host spec.Host) bool {
 		return false
 	}
 	name, isBelow := strings.CutSuffix(string(host), "."+string(tenancy.Domain))
-	namesOther := isBelow && name != plan.IDOf(s.key) && s.plan.Verdicts.Get(plan.TenantPrefix+name) != nil
+	namesOther := isBelow && name != plan.IDOf(s.key) && s.plan.Results.Get(plan.TenantPrefix+name) != nil
 	return namesOther || slices.Contains(covering("*."+tenancy.Domain), host)
 }
 

@@ -36,7 +36,7 @@ func withdrawnServices(c *Change) []effect {
 	s := newSampler(c)
 	s.strict = true
 	for r := range c.routes(true) {
-		inFile := c.After.Verdicts.Get(r.Key).Replaced
+		inFile := c.After.Results.Get(r.Key).Replaced
 		fallsBack := serves(inFile) && spec.SameRequests(inFile.Spec, r.Spec)
 		if fallsBack && inFile.Spec.Cluster != r.Spec.Cluster {
 			continue
@@ -87,7 +87,7 @@ func destinationsOf(cluster *plan.Cluster) []plan.Destination { return cluster.D
 
 // strandedAt returns the id of a cluster at which requests of r fail that its earlier version has served, or "".
 func (s *sampler) strandedAt(r *plan.Route, destinations func(*plan.Cluster) []plan.Destination) string {
-	old := s.Before.Verdicts.Get(r.Key).GetRoute()
+	old := s.Before.Results.Get(r.Key).GetRoute()
 	if !serves(old) {
 		return ""
 	}

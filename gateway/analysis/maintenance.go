@@ -17,7 +17,7 @@ func bypassedMaintenance(c *Change) (found []effect) {
 	closed := map[string]bool{}
 	sharers := map[string]plan.Addresses{}
 	var keys []string
-	for key, v := range c.After.Verdicts.Under(prefix) {
+	for key, v := range c.After.Results.Under(prefix) {
 		if !c.isOn(v) {
 			continue
 		}
@@ -32,14 +32,14 @@ func bypassedMaintenance(c *Change) (found []effect) {
 			keys = append(keys, c.After.RoutesNear(sharers[id], id)...)
 		}
 	}
-	if len(sharers) == 0 || c.isOn(c.After.Verdicts.Get(plan.MaintenanceKey)) {
+	if len(sharers) == 0 || c.isOn(c.After.Results.Get(plan.MaintenanceKey)) {
 		return nil
 	}
 	for r := range c.routes(false) {
 		keys = append(keys, r.Key)
 	}
 	for _, key := range xslices.Distinct(keys) {
-		r := c.After.Verdicts.Get(key).GetRoute()
+		r := c.After.Results.Get(key).GetRoute()
 		if r == nil || (closed[r.ID] && c.After.IsMaintainedAsRoute(r.ID)) {
 			continue
 		}
@@ -57,11 +57,11 @@ func bypassedMaintenance(c *Change) (found []effect) {
 
 // isMaintained reports whether a cluster, or the whole gateway, is under maintenance.
 func (c *Change) isMaintained(p *plan.Plan, cluster string) bool {
-	return c.isOn(p.Verdicts.Get(plan.MaintenanceKey)) || c.isOn(p.Verdicts.Get(plan.MaintenanceKey+"/"+cluster))
+	return c.isOn(p.Results.Get(plan.MaintenanceKey)) || c.isOn(p.Results.Get(plan.MaintenanceKey+"/"+cluster))
 }
 
 // isOn reports whether a maintenance, which may be nil, applies now.
-func (c *Change) isOn(maintenance *plan.Verdict) bool {
+func (c *Change) isOn(maintenance *plan.Result) bool {
 	return maintenance != nil && maintenance.Good != nil && maintenance.Good.Value.(*spec.Maintenance).IsOn(c.Now)
 }
 
@@ -102,6 +102,6 @@ func receiverIDs(p *plan.Plan, r *plan.Route) []string {
 
 // holds reports whether a cluster's maintenance has held requests before the change.
 func (c *Change) holds(cluster string) bool {
-	window := c.Before.Verdicts.Get(plan.MaintenanceKey + "/" + cluster)
+	window := c.Before.Results.Get(plan.MaintenanceKey + "/" + cluster)
 	return c.isOn(window) && window.Good.Value.(*spec.Maintenance).Hold > 0
 }

@@ -21,7 +21,7 @@ func MissingFiles(ctx context.Context, c Change) map[string]string {
 	defer cancel()
 	missing := map[string]string{}
 	s := newLinter(&c)
-	for _, v := range c.After.Verdicts.Under(plan.RoutePrefix) {
+	for _, v := range c.After.Results.Under(plan.RoutePrefix) {
 		r := v.Route
 		if r == nil || r.Blocked || r.Spec.Static == nil {
 			continue

@@ -23,8 +23,8 @@ func protectsBackends(p *plan.Plan) bool {
 	if p.Counts.Restricted+p.Counts.Guarding > 0 {
 		return true
 	}
-	for key := range p.Verdicts.Under(plan.InstancePrefix) { // the counts leave out announced routes
-		if r := p.Verdicts.Get(plan.RoutePrefix + plan.IDOf(key)).GetRoute(); r != nil && guards(r) {
+	for key := range p.Results.Under(plan.InstancePrefix) { // the counts leave out announced routes
+		if r := p.Results.Get(plan.RoutePrefix + plan.IDOf(key)).GetRoute(); r != nil && guards(r) {
 			return true
 		}
 	}
@@ -49,8 +49,8 @@ func openedRequests(c *Change) []effect {
 		if !matters(from) || !hasContent(to) {
 			return ""
 		}
-		stays := c.After.Verdicts.Get(from.Key).GetRoute() == from
-		isBypass := c.Before.Verdicts.Get(to.Key) == nil && c.earlierRoute(to.Key) == nil && s.undercuts(to, from) // bypasses reports it
+		stays := c.After.Results.Get(from.Key).GetRoute() == from
+		isBypass := c.Before.Results.Get(to.Key) == nil && c.earlierRoute(to.Key) == nil && s.undercuts(to, from) // bypasses reports it
 		switch {
 		case stays && (isPublic(to) || isBypass):
 		case sameKey(from, to) && spec.Unenforced(from.Spec, to.Spec) != nil && !s.keepsDemands(from, to): // RestrictionEnded reports it

@@ -13,7 +13,7 @@ import (
 func OwnFiles(p *plan.Plan, own *protected.Set) (advice spec.Faults) {
 	const problem = "contains this node's %q; its data, configuration, keys and tokens are never served, but copies of them are, " +
 		"so keep public files in a separate directory"
-	for key, v := range p.Verdicts.Under(plan.RoutePrefix) {
+	for key, v := range p.Results.Under(plan.RoutePrefix) {
 		if v.Route == nil || v.Route.Blocked {
 			continue
 		}

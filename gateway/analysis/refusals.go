@@ -131,7 +131,7 @@ func (s *sampler) reachesBackendOf(q *routing.Request, from, to *plan.Route) boo
 	if sameKey(checkedBy(&s.RoutesBefore, q), from) && selection.ShareBackend(s.Before.ClustersOf(was), reached) {
 		return true
 	}
-	movesAlong := !sameKey(from, to) && selection.ShareBackend(s.After.ClustersOf(s.After.Verdicts.Get(from.Key).GetRoute()), reached)
+	movesAlong := !sameKey(from, to) && selection.ShareBackend(s.After.ClustersOf(s.After.Results.Get(from.Key).GetRoute()), reached)
 	return movesAlong || selection.ShareBackend(s.Before.ClustersOf(from), reached)
 }
 
@@ -154,7 +154,7 @@ func (c *Change) gainsBackend(old, now *plan.Route, counts func(backend string) 
 // guardedBackends returns the backends of the guards before the change.
 func (c *Change) guardedBackends() map[string]bool {
 	guarded := map[string]bool{}
-	for _, v := range c.Before.Verdicts.Under(plan.RoutePrefix) {
+	for _, v := range c.Before.Results.Under(plan.RoutePrefix) {
 		if v.Route != nil && guards(v.Route) {
 			for _, backend := range allBackendsOf(c.Before, v.Route) {
 				guarded[backend] = true
@@ -194,7 +194,7 @@ func (s moveSearch) tryNewBackends() {
 		}
 		for _, guard := range s.near(s.RoutesBefore.Served, own, isJoined) {
 			trie := trieOf(guard)
-			stays := s.reachesOldBackend(guard, s.After.Verdicts.Get(guard.Key).GetRoute())
+			stays := s.reachesOldBackend(guard, s.After.Results.Get(guard.Key).GetRoute())
 			opens := func(q *routing.Request) bool { return trie.Match(q).Rule != nil && s.compare(q, guard, now) }
 			if stays && !s.reported[now.Key] {
 				s.reported[now.Key] = s.receives(now, guard, opens, samplePaths(own, ruleOf(guard))...)
@@ -205,7 +205,7 @@ func (s moveSearch) tryNewBackends() {
 
 // remedyFor names only the fields that would work.
 func (s *sampler) remedyFor(guard, open *plan.Route, code string) string {
-	kept := s.After.Verdicts.Get(guard.Key).GetRoute()
+	kept := s.After.Results.Get(guard.Key).GetRoute()
 	stays := kept != nil && !sameKey(guard, open) && spec.SameRequests(guard.Spec, kept.Spec)
 	if sameKey(guard, open) && open.Layer == plan.LayerOperator {
 		return "change it with --merge, which keeps those restrictions, or set allowAnonymous=true if it is meant to be more open"
@@ -265,7 +265,7 @@ func lostRestrictions(c Change, key string, route, next *spec.Route) (fields []s
 	kept.Order = next.Order
 
 	s := newSampler(&c)
-	old, now := c.Before.Verdicts.Get(key).GetRoute(), c.After.Verdicts.Get(key).GetRoute()
+	old, now := c.Before.Results.Get(key).GetRoute(), c.After.Results.Get(key).GetRoute()
 	keepsDemands := isConfigured(old) && isConfigured(now) && s.keepsDemands(old, now)
 	for _, lost := range spec.Unenforced(&kept, next) {
 		if keepsDemands && s.isHarmless(lost, old, now, false) {

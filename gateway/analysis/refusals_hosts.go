@@ -62,7 +62,7 @@ func (s *sampler) guardsHosts(rule *routing.Rule) bool {
 	if guard.Spec.Hosts == nil || !guards(guard) {
 		return false
 	}
-	kept := s.After.Verdicts.Get(guard.Key).GetRoute()
+	kept := s.After.Results.Get(guard.Key).GetRoute()
 	return kept != nil && guards(kept)
 }
 

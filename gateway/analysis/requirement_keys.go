@@ -22,13 +22,13 @@ func unknownInRequirements(c *Change) (found []effect) {
 			found = append(found, fieldEffect(r.Key, field, name, "does not exist, so no request matches it"))
 		}
 		for _, use := range r.Names() {
-			isAnnounced := use.Kind == spec.RefersToCluster && p.Verdicts.Get(plan.ClusterPrefix+use.Name) != nil
+			isAnnounced := use.Kind == spec.RefersToCluster && p.Results.Get(plan.ClusterPrefix+use.Name) != nil
 			if !isAnnounced && !p.Defines(use) {
 				report(use.Field, use.Name)
 			}
 		}
 		for _, id := range r.Tenants {
-			if s := p.Settings.Tenancy; s == nil || (!s.AcceptUnknown && p.Verdicts.Get(plan.TenantPrefix+string(id)) == nil) {
+			if s := p.Settings.Tenancy; s == nil || (!s.AcceptUnknown && p.Results.Get(plan.TenantPrefix+string(id)) == nil) {
 				report("tenants", string(id))
 			}
 		}
@@ -122,7 +122,7 @@ func tenantsOnAllHosts(c *Change) (found []effect) {
 	if byPath(c.Before.Settings.Tenancy) || !byPath(c.After.Settings.Tenancy) {
 		return nil
 	}
-	for key, v := range c.Before.Verdicts.Under(plan.TenantPrefix) {
+	for key, v := range c.Before.Results.Under(plan.TenantPrefix) {
 		if v.Tenant.Spec != nil && len(v.Tenant.Spec.Clusters) > 0 {
 			found = append(found, fieldEffect(key, "clusters", "", "now receive requests and cookies of every host, through pathPrefix"))
 		}

@@ -35,7 +35,7 @@ func endedRestrictions(ofRemoved bool) func(*Change) []effect {
 		s := newSampler(c)
 		succeeded := c.succeeded()
 		return eachEdit(func(c *Change, key string, before, after []byte) spec.Faults {
-			old, now := c.Before.Verdicts.Get(key).GetRoute(), c.After.Verdicts.Get(key).GetRoute()
+			old, now := c.Before.Results.Get(key).GetRoute(), c.After.Results.Get(key).GetRoute()
 			isRemoved := strings.HasPrefix(key, plan.RoutePrefix) && now == nil
 			if isRemoved != ofRemoved || (isRemoved && succeeded[key]) {
 				return nil
@@ -53,7 +53,7 @@ func endedRestrictions(ofRemoved bool) func(*Change) []effect {
 func publishedServices(c *Change) []effect {
 	succeeded := c.succeeded()
 	return slices.DeleteFunc(effectsOf(plan.Published(c.Before, c.After)), func(e effect) bool {
-		now := c.After.Verdicts.Get(e.Key).GetRoute()
+		now := c.After.Results.Get(e.Key).GetRoute()
 		return succeeded[e.Key] && (now == nil || isConfigured(now))
 	})
 }
@@ -210,7 +210,7 @@ func hasDestinations(value any) bool {
 // authenticatedBy returns a notice if a cluster that loses its destinations is the authentication service of a route.
 func (c *Change) authenticatedBy(key string) spec.Faults {
 	for user := range c.After.RoutesUsing(key) {
-		if r := c.After.Verdicts.Get(user).GetRoute(); r != nil && r.Spec.ForwardAuth != nil && string(r.Spec.ForwardAuth.Cluster) == plan.IDOf(key) {
+		if r := c.After.Results.Get(user).GetRoute(); r != nil && r.Spec.ForwardAuth != nil && string(r.Spec.ForwardAuth.Cluster) == plan.IDOf(key) {
 			return spec.Faults{{Field: "destinations", Problem: "there are none, so a service that announces this id becomes the authentication service of " + user}}
 		}
 	}

@@ -92,7 +92,7 @@ func (c *Change) newIn(r rule, found []effect) []effect {
 	}
 	maps.Copy(keys, opposite.rechecked)
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
-		opposite.changes = append(opposite.changes, plan.Change{Key: key, Old: c.After.Verdicts.Get(key), Now: c.Before.Verdicts.Get(key)})
+		opposite.changes = append(opposite.changes, plan.Change{Key: key, Old: c.After.Results.Get(key), Now: c.Before.Results.Get(key)})
 	}
 	// A bypass is the same whichever of several equal guards of one backend it names.
 	type identity struct {

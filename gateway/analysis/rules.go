@@ -13,7 +13,7 @@ type rule struct {
 	remedy   string // for the effects that have none of their own
 	// find returns what the change does. It need not sort, merge or filter that.
 	find func(*Change) []effect
-	// state is set if find describes only the state after the change. It is then also a rule of lint, for which all verdicts
+	// state is set if find describes only the state after the change. It is then also a rule of lint, for which all results
 	// count as changed. Review runs it on the opposite change too, and keeps what is new.
 	state bool
 }

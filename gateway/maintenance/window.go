@@ -63,7 +63,7 @@ type Windows struct {
 // previous, which may be nil.
 func newWindows(p *plan.Plan, local iter.Seq[*window], previous *Windows, now time.Time) *Windows {
 	ws := &Windows{byCluster: map[string][]*window{}, ofRoute: map[string]bool{}}
-	for key, v := range p.Verdicts.Under(plan.MaintenanceKey) {
+	for key, v := range p.Results.Under(plan.MaintenanceKey) {
 		if w := windowOf(p, key, v); w != nil {
 			ws.add(w, previous, now)
 		}
@@ -83,7 +83,7 @@ func newWindows(p *plan.Plan, local iter.Seq[*window], previous *Windows, now ti
 }
 
 // windowOf returns the window that a key defines, or nil if it is switched off or has no valid version.
-func windowOf(p *plan.Plan, key string, v *plan.Verdict) *window {
+func windowOf(p *plan.Plan, key string, v *plan.Result) *window {
 	if v.Good == nil || !v.Good.Value.(*spec.Maintenance).Enabled {
 		return nil
 	}

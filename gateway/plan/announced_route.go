@@ -12,7 +12,7 @@ import (
 
 // validateAnnouncedRoute validates the route that a service announces, or announced before its last instance left. If
 // this version doesn't support a part of it, the route is blocked, so that no part is silently ignored.
-func (p *planner) validateAnnouncedRoute(key string, f *Service, v *Verdict) {
+func (p *planner) validateAnnouncedRoute(key string, f *Service, v *Result) {
 	r := &Route{ID: f.ID, Key: key, Layer: LayerAnnounced, Spec: f.route, rare: &rareParts{service: f}}
 	faults := p.checkRoute(InstancePrefix+f.ID, LayerAnnounced, f.route)
 	if len(faults) == 0 {
@@ -35,13 +35,13 @@ func (p *planner) validateAnnouncedRoute(key string, f *Service, v *Verdict) {
 	}
 }
 
-// fallBack replaces the verdict of a service whose instances are all draining with that of the file's route, unless that would
+// fallBack replaces the result of a service whose instances are all draining with that of the file's route, unless that would
 // admit more requests. static may be nil.
-func (p *planner) fallBack(key string, static *spec.Route, f *Service, v *Verdict) (replaced bool) {
+func (p *planner) fallBack(key string, static *spec.Route, f *Service, v *Result) (replaced bool) {
 	if static == nil || !f.yields() {
 		return false
 	}
-	var own Verdict
+	var own Result
 	p.fallingBack = true
 	p.validateStaticRoute(key, static, &own)
 	p.fallingBack = false
@@ -117,7 +117,7 @@ func (p *planner) guard(key string, rules []*routing.Rule) {
 
 // announcedRoutes returns the keys of announced routes for which there is no operator's route.
 func (p *planner) announcedRoutes() (keys []string) {
-	for service := range p.verdictEdit.Under(InstancePrefix) {
+	for service := range p.resultEdit.Under(InstancePrefix) {
 		if key := RoutePrefix + IDOf(service); p.versionEdit.Get(key) == nil {
 			keys = append(keys, key)
 		}
@@ -127,7 +127,7 @@ func (p *planner) announcedRoutes() (keys []string) {
 
 // guards returns the rules of an operator's route if the route has access control. It also returns the rules if a
 // field for access control has a fault.
-func (v *Verdict) guards() []*routing.Rule {
+func (v *Result) guards() []*routing.Rule {
 	r := v.GetRoute()
 	switch {
 	case r == nil || r.Layer != LayerOperator || v.isGenerated(): // a namespace must not block announcements

@@ -35,11 +35,11 @@ func IsMaterial(key string) bool {
 
 // validateMaterial decides which version of a certificate or a secret is used. Without an Opener, no version is used. A
 // missing Opener is not a fault, because a gateway that runs outside an agent gets no secrets.
-func (p *planner) validateMaterial(key string) *Verdict {
+func (p *planner) validateMaterial(key string) *Result {
 	if p.versionEdit.Get(key) == nil {
 		return p.validateStaticMaterial(key)
 	}
-	v := &Verdict{}
+	v := &Result{}
 	if p.Secrets == nil {
 		v.Good = p.versionEdit.Get(key)
 		return v
@@ -65,7 +65,7 @@ func (p *planner) validateMaterial(key string) *Verdict {
 
 // validateStaticMaterial decides whether a certificate or secret of the static file is used. The file contains them as
 // plain text.
-func (p *planner) validateStaticMaterial(key string) *Verdict {
+func (p *planner) validateStaticMaterial(key string) *Result {
 	secret := p.Static.Secrets[IDOf(key)]
 	certificate := p.Static.Certs[IDOf(key)]
 	m := &Material{}
@@ -79,12 +79,12 @@ func (p *planner) validateStaticMaterial(key string) *Verdict {
 		return nil
 	}
 	if err != nil {
-		return &Verdict{Faults: spec.Faults{*faultOf(key, "cert", err)}}
+		return &Result{Faults: spec.Faults{*faultOf(key, "cert", err)}}
 	}
 	if m.Certificate != nil {
 		m.Certificate.Source = p.Static.Locate(spec.Fault{Key: key}).File
 	}
-	return &Verdict{Material: m, Sum: digestOf("material %s %x", key, m.digest())}
+	return &Result{Material: m, Sum: digestOf("material %s %x", key, m.digest())}
 }
 
 func (m *Material) readStatic(key string, c *spec.Certificate) error {
@@ -212,7 +212,7 @@ func (p *planner) tlsFiles(key string, t *spec.TLS) (files TLSFiles, sum digest,
 // material returns the certificate or secret that a reference refers to, or the problem with it.
 func (p *planner) material(ref spec.TLSRef) (*Material, string) {
 	key := ref.Key()
-	switch v := p.verdictEdit.Get(key); {
+	switch v := p.resultEdit.Get(key); {
 	case v == nil:
 		return nil, fmt.Sprintf("there is no key %s", key)
 	case v.Material == nil && p.Secrets == nil:
@@ -246,7 +246,7 @@ func (p *planner) mayAffectSettings(key string) bool {
 		for _, prefix := range []string{configPrefix, ListenerPrefix} {
 			for key, version := range p.versionEdit.Under(prefix) {
 				add(version.Value)
-				if v := p.verdictEdit.Get(key); v != nil && v.Last != nil {
+				if v := p.resultEdit.Get(key); v != nil && v.Last != nil {
 					add(v.Last.Value)
 				}
 			}
@@ -257,7 +257,7 @@ func (p *planner) mayAffectSettings(key string) bool {
 
 // Material returns the content of a certificate or secret, or nil if there is no valid one.
 func (p *Plan) Material(ref spec.TLSRef) []byte {
-	if v := p.Verdicts.Get(ref.Key()); v != nil && v.Material != nil {
+	if v := p.Results.Get(ref.Key()); v != nil && v.Material != nil {
 		return v.Material.PEM
 	}
 	return nil
@@ -265,7 +265,7 @@ func (p *Plan) Material(ref spec.TLSRef) []byte {
 
 // Certificates returns the certificates that the gateway can present to its clients, by name.
 func (p *Plan) Certificates() (list []*certs.Certificate) {
-	for _, v := range p.Verdicts.Under(CertificatePrefix) {
+	for _, v := range p.Results.Under(CertificatePrefix) {
 		if v.Material != nil && v.Material.Certificate != nil {
 			list = append(list, v.Material.Certificate)
 		}
@@ -287,7 +287,7 @@ func SameCertificates(a, b *Plan) bool {
 	return true
 }
 
-func sumOf(v *Verdict) []byte {
+func sumOf(v *Result) []byte {
 	if v == nil {
 		return nil
 	}

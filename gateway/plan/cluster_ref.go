@@ -42,7 +42,7 @@ func (p *Plan) Resolve(ref *ClusterRef) *Cluster {
 	case ref == nil:
 		return nil
 	case ref.Named:
-		return p.Verdicts.Get(ClusterPrefix + ref.ID).GetCluster()
+		return p.Results.Get(ClusterPrefix + ref.ID).GetCluster()
 	}
 	return ref.own
 }
@@ -57,7 +57,7 @@ func (p *Plan) ClustersOf(r *Route) (clusters []*Cluster) {
 
 // updateCluster validates a cluster, and returns the keys of the routes that must then be validated again.
 func (p *planner) updateCluster(key string) (routes []string) {
-	old, v := p.verdictEdit.Get(key).GetCluster(), p.validateCluster(key)
+	old, v := p.resultEdit.Get(key).GetCluster(), p.validateCluster(key)
 	p.record(key, v)
 	now := v.GetCluster()
 	if now != nil {
@@ -70,7 +70,7 @@ func (p *planner) updateCluster(key string) (routes []string) {
 	if !sameSource(old, now) {
 		routes = p.usersOf(key, RoutePrefix)
 	}
-	if own := RoutePrefix + now.ID; slices.Contains(p.verdictEdit.Get(own).dependencies(), now.ID) {
+	if own := RoutePrefix + now.ID; slices.Contains(p.resultEdit.Get(own).dependencies(), now.ID) {
 		routes = append(routes, own) // it may copy the cluster, or compete with its destinations
 	}
 	return routes
@@ -113,7 +113,7 @@ func (p *planner) dependOnSources(r *spec.Route) {
 }
 
 // dependencies returns Looked. v may be nil.
-func (v *Verdict) dependencies() []string {
+func (v *Result) dependencies() []string {
 	if v == nil {
 		return nil
 	}

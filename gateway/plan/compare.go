@@ -36,7 +36,7 @@ func Worsened(before, after *Plan, touched func(key string) bool) spec.Faults {
 	}
 	if _, faults := after.passedHeaders(counts); len(faults) > 0 {
 		_, known := before.passedHeaders(counts)
-		worse = append(worse, Change{IdentityKey, &Verdict{Faults: known}, &Verdict{Faults: faults}}.worsened(touched(IdentityKey))...)
+		worse = append(worse, Change{IdentityKey, &Result{Faults: known}, &Result{Faults: faults}}.worsened(touched(IdentityKey))...)
 	}
 	worse = append(worse, lostByRequirements(before, after)...)
 	SortFaults(worse)
@@ -70,7 +70,7 @@ func (c Change) worsened(touched bool) (worse spec.Faults) {
 }
 
 // serves reports whether any version of a route's key is served.
-func (v *Verdict) serves() bool { return v != nil && v.Route != nil && !v.Route.Blocked }
+func (v *Result) serves() bool { return v != nil && v.Route != nil && !v.Route.Blocked }
 
 // SortFaults puts faults in the order of their keys.
 func SortFaults(faults spec.Faults) {

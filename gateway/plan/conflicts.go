@@ -117,7 +117,7 @@ func (c *writeCheck) foreignWildcardOf(kind spec.NameKind, host string) string {
 			if !strings.HasPrefix(key, RoutePrefix) {
 				return key
 			}
-			r := c.after.Verdicts.Get(key).configuredRoute()
+			r := c.after.Results.Get(key).configuredRoute()
 			if r == nil || c.after.NeedsTenant(r.Spec) {
 				continue
 			}
@@ -142,7 +142,7 @@ func (c *writeCheck) routeHostConflict(r *spec.Route, host string) string {
 	}
 	private := ""
 	for _, key := range c.foreignNames(spec.ClaimsHost)[host] {
-		v := c.after.Verdicts.Get(key)
+		v := c.after.Results.Get(key)
 		other := v.configuredRoute()
 		if other == nil || other.Layer == LayerAnnounced || other.Spec.ManagedBy != "" {
 			continue
@@ -227,7 +227,7 @@ func (c *writeCheck) portConflict(key string, address spec.ListenerURL) string {
 		return "has the port of a backend of " + other + "; choose another one"
 	}
 	hasPort := func(target spec.Address) bool { return loopbackPort(string(target)) == port }
-	for other, v := range c.after.Verdicts.Under("") {
+	for other, v := range c.after.Results.Under("") {
 		if slices.ContainsFunc(checkedAddresses(v), hasPort) && !c.Owns(other) {
 			return "has the port of a health check of " + other + "; choose another one"
 		}

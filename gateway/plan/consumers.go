@@ -9,23 +9,23 @@ const ConsumerPrefix = "gateway/consumers/"
 
 // validateConsumer decides whether a consumer can be used. An operator's consumer replaces one of the file. If a value is
 // faulty, no earlier version is used, because an earlier version could contain a revoked API key.
-func (p *planner) validateConsumer(key string) *Verdict {
+func (p *planner) validateConsumer(key string) *Result {
 	current, static := p.versionEdit.Get(key), p.Static.Consumers[IDOf(key)]
 	switch {
 	case current == nil && static == nil:
 		return nil
 	case current == nil:
-		return &Verdict{Sum: digestOf("consumer %s %s", key, spec.Encode(static))}
+		return &Result{Sum: digestOf("consumer %s %s", key, spec.Encode(static))}
 	case len(current.Faults) > 0:
-		return &Verdict{Quarantined: true, Faults: current.Faults}
+		return &Result{Quarantined: true, Faults: current.Faults}
 	}
-	return &Verdict{Good: current, Sum: digestOf("consumer %s %s", key, current.JSON)}
+	return &Result{Good: current, Sum: digestOf("consumer %s %s", key, current.JSON)}
 }
 
 // Consumers returns the consumers by name.
 func (p *Plan) Consumers() map[string]*spec.Consumer {
 	all := map[string]*spec.Consumer{}
-	for key, v := range p.Verdicts.Under(ConsumerPrefix) {
+	for key, v := range p.Results.Under(ConsumerPrefix) {
 		if c := p.ConsumerOf(key, v); c != nil {
 			all[IDOf(key)] = c
 		}
@@ -33,8 +33,8 @@ func (p *Plan) Consumers() map[string]*spec.Consumer {
 	return all
 }
 
-// ConsumerOf returns the consumer of one of the plan's verdicts. It returns nil if v is nil or the value is invalid.
-func (p *Plan) ConsumerOf(key string, v *Verdict) *spec.Consumer {
+// ConsumerOf returns the consumer of one of the plan's results. It returns nil if v is nil or the value is invalid.
+func (p *Plan) ConsumerOf(key string, v *Result) *spec.Consumer {
 	switch {
 	case v == nil || v.Quarantined:
 		return nil

@@ -32,7 +32,7 @@ func (p *planner) discover(key string, c *Cluster) (sum digest) {
 	p.depends(string(d.At))
 	var before *Cluster
 	if p.before != nil {
-		before = p.before.Verdicts.Get(key).GetCluster()
+		before = p.before.Results.Get(key).GetCluster()
 	}
 	var known *discovery.List
 	if before != nil && before.Discovery != nil && before.Discovery.At == d.At {

@@ -69,7 +69,7 @@ func (p *planner) reviewKept() map[string]*Cluster {
 	}
 	kept := map[string]*Cluster{}
 	for key := range p.announced.due.Under(ClusterPrefix) {
-		if p.Verdicts.Get(key).GetCluster().keeps() && !p.mayKeep(key, p.before.Verdicts.Get(key).Cluster) {
+		if p.Results.Get(key).GetCluster().keeps() && !p.mayKeep(key, p.before.Results.Get(key).Cluster) {
 			kept[key] = nil
 		}
 	}
@@ -91,7 +91,7 @@ func (p *planner) reviewKept() map[string]*Cluster {
 // forgetKept removes the deadlines of the clusters that keep nothing any more.
 func (p *planner) forgetKept() {
 	for key := range p.announced.due.Under(ClusterPrefix) {
-		if !p.Verdicts.Get(key).GetCluster().keeps() {
+		if !p.Results.Get(key).GetCluster().keeps() {
 			p.noteDue(key, time.Time{})
 		}
 	}
@@ -103,7 +103,7 @@ func (p *planner) predecessor(c Change) *Cluster {
 		return old
 	}
 	for key := range p.RoutesUsing(c.Key) {
-		r := p.before.Verdicts.Get(key).GetRoute()
+		r := p.before.Results.Get(key).GetRoute()
 		if r == nil || r.Cluster == nil || r.Cluster.Named {
 			continue
 		}
@@ -117,7 +117,7 @@ func (p *planner) predecessor(c Change) *Cluster {
 // mayKeep reports whether the destinations of from, as those of the cluster with this key, would get only the requests and secrets
 // that they could get in the previous plan.
 func (p *planner) mayKeep(key string, from *Cluster) bool {
-	v := p.Verdicts.Get(key)
+	v := p.Results.Get(key)
 	c := v.Cluster
 	if from.Blocked || from.Replaced() || !p.sameMaterial(v) || !reflect.DeepEqual(p.before.clusterRules(from), p.clusterRules(c)) {
 		return false
@@ -153,10 +153,10 @@ func (p *Plan) clusterRules(c *Cluster) []any {
 	return []any{s.Access, s.Auth, s.Identity, s.Tenancy, own.TLS, own.AllowSecrets, own.RefuseLocal, own.ActiveHealth().SecretHeaders()}
 }
 
-// sameMaterial reports whether the secrets and certificates that a verdict depends on are those of the previous plan.
-func (p *planner) sameMaterial(v *Verdict) bool {
+// sameMaterial reports whether the secrets and certificates that a result depends on are those of the previous plan.
+func (p *planner) sameMaterial(v *Result) bool {
 	return !slices.ContainsFunc(v.Looked, func(key string) bool {
-		old, now := p.before.Verdicts.Get(key), p.Verdicts.Get(key)
+		old, now := p.before.Results.Get(key), p.Results.Get(key)
 		return IsMaterial(key) && (old == nil || now == nil || old.Sum != now.Sum)
 	})
 }

@@ -2,7 +2,7 @@
 // connections and starts no goroutines that outlive a call, so the same functions validate a write before it is
 // accepted.
 //
-//	view ──► Version (a decoded key) ──► Verdict (what is served for it) ──► Plan
+//	view ──► Version (a decoded key) ──► Result (what is served for it) ──► Plan
 //
 // A Plan and everything it points to are immutable. The next one is built from the changes: see New.
 package plan

@@ -21,7 +21,7 @@ func (p *planner) readEndpoints(f *Service, i *Instance) (problem string) {
 	}
 	var list *endpoints.List
 	if p.before != nil {
-		list = p.before.Verdicts.Get(InstancePrefix + f.ID).GetService().EndpointsOf(i)
+		list = p.before.Results.Get(InstancePrefix + f.ID).GetService().EndpointsOf(i)
 	}
 	if list == nil {
 		var err error
@@ -85,7 +85,7 @@ func (r *Route) OverridesEndpoints() bool {
 }
 
 // acceptTokensForEndpoints makes a route identify callers by their tokens, if endpoints of its clusters require that.
-func (p *planner) acceptTokensForEndpoints(r *Route, v *Verdict) {
+func (p *planner) acceptTokensForEndpoints(r *Route, v *Result) {
 	needed := r.Cluster.hasProtectedEndpoints() || slices.ContainsFunc(r.Split, (*ClusterRef).hasProtectedEndpoints)
 	if !needed || r.Blocked || r.OverridesEndpoints() || identifiesByToken(r) {
 		return

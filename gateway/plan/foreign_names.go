@@ -120,7 +120,7 @@ func describe(key string) string {
 // the last good one, that of the file, and an announced route.
 func (p *Plan) values() iter.Seq2[string, any] {
 	return func(yield func(string, any) bool) {
-		for key, v := range p.Verdicts.Under("") {
+		for key, v := range p.Results.Under("") {
 			for _, value := range p.valuesOf(key, v) {
 				if value != nil && !yield(key, value) {
 					return
@@ -131,7 +131,7 @@ func (p *Plan) values() iter.Seq2[string, any] {
 }
 
 // valuesOf is like values, for one key. Those that don't exist are nil.
-func (p *Plan) valuesOf(key string, v *Verdict) [4]any {
+func (p *Plan) valuesOf(key string, v *Result) [4]any {
 	all := [4]any{p.staticValue(key)}
 	if stored := p.Versions.Get(key); stored != nil {
 		all[1] = stored.Value

@@ -101,7 +101,7 @@ func (p *Plan) possibleUsers(cluster string) iter.Seq2[string, *spec.Route] {
 	return func(yield func(string, *spec.Route) bool) {
 		for user := range p.Users.Under(cluster + " " + RoutePrefix) {
 			key := strings.TrimPrefix(user, cluster+" ")
-			for _, version := range []*Version{p.Versions.Get(key), p.Verdicts.Get(key).Good} {
+			for _, version := range []*Version{p.Versions.Get(key), p.Results.Get(key).Good} {
 				if version == nil {
 					continue
 				}

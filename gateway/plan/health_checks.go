@@ -68,7 +68,7 @@ func (c *Cluster) CheckNotices() (notices spec.Faults) {
 func (c *writeCheck) foreignCheckSecret(k writtenKey) string {
 	r, _ := k.now.(*spec.Route)
 	key := ClusterPrefix + IDOf(k.key)
-	v := c.after.Verdicts.Get(key)
+	v := c.after.Results.Get(key)
 	if r == nil || len(r.Backends) == 0 || v == nil {
 		return ""
 	}
@@ -86,7 +86,7 @@ func (c *writeCheck) foreignCheckSecret(k writtenKey) string {
 }
 
 // checkedAddresses returns the addresses, other than the destinations' own, at which a key's destinations are checked.
-func checkedAddresses(v *Verdict) (targets []spec.Address) {
+func checkedAddresses(v *Result) (targets []spec.Address) {
 	c := cmp.Or(v.ownCluster(), v.Cluster)
 	if c == nil {
 		return nil

@@ -110,10 +110,10 @@ func (p *Plan) setterOf(header spec.HeaderName, counts func(key string) bool) st
 		return TenancyKey
 	case counts(httpsKey) && certificates != nil && is(certificates.Header):
 		return httpsKey
-	case counts(authKey) && namesCaller && p.Verdicts.Get(authKey) != nil && (s.Auth == nil || len(s.Auth.Providers) > 0):
+	case counts(authKey) && namesCaller && p.Results.Get(authKey) != nil && (s.Auth == nil || len(s.Auth.Providers) > 0):
 		return authKey
 	}
-	for key := range p.Verdicts.Under(ConsumerPrefix) {
+	for key := range p.Results.Under(ConsumerPrefix) {
 		if !namesCaller {
 			break
 		}
@@ -121,7 +121,7 @@ func (p *Plan) setterOf(header spec.HeaderName, counts func(key string) bool) st
 			return key
 		}
 	}
-	for key, v := range p.Verdicts.Under(RoutePrefix) {
+	for key, v := range p.Results.Under(RoutePrefix) {
 		if (sets(v.Route) || sets(v.Replaced)) && counts(key) {
 			return key
 		}

@@ -17,7 +17,7 @@ func (r *Route) InheritsAccess() bool { return r.Layer == LayerAnnounced || r.Sp
 
 // inheritFromFile adds the restrictions of the file's route with the same id to a stored route with inheritAccess. As for an
 // announced route, they apply under any path. static may be nil.
-func (p *planner) inheritFromFile(key string, static *spec.Route, v *Verdict) {
+func (p *planner) inheritFromFile(key string, static *spec.Route, v *Result) {
 	if static == nil || v.Route == nil || !v.Route.Spec.InheritAccess {
 		return
 	}

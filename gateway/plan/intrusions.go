@@ -248,7 +248,7 @@ func (c *writeCheck) routeWithClusterID(key string) *Route {
 
 // routeAsCluster returns the route whose backends or instances are the cluster with this id, or nil.
 func (p *Plan) routeAsCluster(id string) *Route {
-	v := p.Verdicts.Get(RoutePrefix + id)
+	v := p.Results.Get(RoutePrefix + id)
 	if v == nil {
 		return nil
 	}

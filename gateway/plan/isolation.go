@@ -28,7 +28,7 @@ func (p *Plan) isolatedTenants(yield func(*Tenant) bool) {
 	if p.Settings.Tenancy == nil {
 		return
 	}
-	for _, v := range p.Verdicts.Under(TenantPrefix) {
+	for _, v := range p.Results.Under(TenantPrefix) {
 		if t := v.Tenant; t != nil && !t.Blocked && len(t.Spec.Clusters) > 0 && !yield(t) {
 			return
 		}
@@ -103,7 +103,7 @@ func (p *Plan) tenantAfter(old *Tenant) (now *Tenant, served bool) {
 	if tenancy == nil {
 		return nil, !p.Settings.TenancyBroken
 	}
-	v := p.Verdicts.Get(TenantPrefix + old.ID)
+	v := p.Results.Get(TenantPrefix + old.ID)
 	if v == nil || v.Tenant == nil {
 		return nil, tenancy.AcceptUnknown || (len(old.Hosts) > 0 && !tenancy.Required)
 	}

@@ -58,7 +58,7 @@ func (q *quotaChange) checkFirstLifted(key string, routes []*Route, isNew func(p
 		}
 	}
 	harmless := map[spec.Name]bool{} // plans that lift nothing on any of the routes, so that most consumers cost little
-	for holder := range q.after.Verdicts.Under(ConsumerPrefix) {
+	for holder := range q.after.Results.Under(ConsumerPrefix) {
 		for _, h := range q.after.holdersAt(holder) {
 			plan := h.plans[0]
 			if _, known := harmless[plan]; !known {

@@ -18,8 +18,8 @@ type Listener struct {
 	Spec *spec.Listener
 }
 
-func (p *planner) validateListener(key string) *Verdict {
-	v := &Verdict{}
+func (p *planner) validateListener(key string) *Result {
+	v := &Result{}
 	static := p.Static.NamedListeners[IDOf(key)]
 	switch current := p.versionEdit.Get(key); {
 	case current != nil:
@@ -60,7 +60,7 @@ func (p *planner) listenerFaults(key string, l *spec.Listener) (faults spec.Faul
 
 // listenerKeys returns the keys of the listeners that were validated so far.
 func (p *planner) listenerKeys() (keys []string) {
-	for key := range p.verdictEdit.Under(ListenerPrefix) {
+	for key := range p.resultEdit.Under(ListenerPrefix) {
 		keys = append(keys, key)
 	}
 	return keys
@@ -78,7 +78,7 @@ func (p *planner) readListeners() (all map[spec.ListenerName]Listener) {
 	for name, address := range p.Listeners {
 		set(name, Listener{Address: address, Spec: &spec.Listener{}})
 	}
-	for key, v := range p.verdictEdit.Under(ListenerPrefix) {
+	for key, v := range p.resultEdit.Under(ListenerPrefix) {
 		name := spec.ListenerName(IDOf(key))
 		static := p.Static.NamedListeners[IDOf(key)]
 		l := Listener{Address: p.Listeners[name]}

@@ -20,11 +20,11 @@ func MaintainedCluster(key string) string {
 	return strings.TrimPrefix(strings.TrimPrefix(key, MaintenanceKey), "/")
 }
 
-func (p *planner) validateMaintenance(key string) *Verdict {
+func (p *planner) validateMaintenance(key string) *Result {
 	if p.versionEdit.Get(key) == nil {
 		return nil
 	}
-	v := &Verdict{}
+	v := &Result{}
 	if use := p.validateKey(key, v, nil); use != nil {
 		v.Sum = digestOf("maintenance %s %s", key, use.JSON)
 	}
@@ -54,7 +54,7 @@ func (p *planner) maintenanceEnd(cluster string) (end time.Time, on bool) {
 // windowsOf returns the local and the shared maintenance of a cluster. The first may be nil.
 func (p *planner) windowsOf(cluster string) []*spec.Maintenance {
 	windows := []*spec.Maintenance{p.LocalMaintenance[cluster]}
-	if v := p.verdictEdit.Get(strings.TrimSuffix(MaintenanceKey+"/"+cluster, "/")); v != nil && v.Good != nil {
+	if v := p.resultEdit.Get(strings.TrimSuffix(MaintenanceKey+"/"+cluster, "/")); v != nil && v.Good != nil {
 		windows = append(windows, v.Good.Value.(*spec.Maintenance))
 	}
 	return windows

@@ -53,7 +53,7 @@ func (m *routeMoves) forTenant(t *Tenant, remapped bool) []move {
 			continue
 		}
 		for key := range m.before.RoutesUsing(ClusterPrefix + string(id)) {
-			moves = append(moves, move{m.before.Verdicts.Get(key).GetRoute(), m.after.Verdicts.Get(key).GetRoute()})
+			moves = append(moves, move{m.before.Results.Get(key).GetRoute(), m.after.Results.Get(key).GetRoute()})
 		}
 	}
 	return moves
@@ -66,7 +66,7 @@ func (m *routeMoves) fromCluster(id string) []move {
 		return moves
 	}
 	for key := range m.before.RoutesUsing(ClusterPrefix + id) {
-		old := m.before.Verdicts.Get(key).GetRoute()
+		old := m.before.Results.Get(key).GetRoute()
 		if old == nil || m.compared > maxComparedRules {
 			continue
 		}
@@ -106,8 +106,8 @@ func (m *routeMoves) stayingRules() []*routing.Rule {
 		return m.staying
 	}
 	m.staying = []*routing.Rule{}
-	for key, v := range m.after.Verdicts.Under(RoutePrefix) {
-		if v.Route != nil && !m.removed[key] && m.before.Verdicts.Get(key).GetRoute() != nil {
+	for key, v := range m.after.Results.Under(RoutePrefix) {
+		if v.Route != nil && !m.removed[key] && m.before.Results.Get(key).GetRoute() != nil {
 			m.staying = append(m.staying, v.Route.Rules(v.Route)...)
 		}
 	}

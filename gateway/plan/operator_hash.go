@@ -13,7 +13,7 @@ func (p *Plan) OperatorHash() string {
 }
 
 // operatorSum returns the share of a key in OperatorHash. v may be nil.
-func (v *Verdict) operatorSum(key string) digest {
+func (v *Result) operatorSum(key string) digest {
 	if v == nil || v.Good == nil {
 		return digest{}
 	}

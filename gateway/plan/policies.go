@@ -11,12 +11,12 @@ import (
 const PolicyPrefix = "gateway/policies/"
 
 // validatePolicy decides which version of a rate limit is used. An operator's policy replaces one of the file.
-func (p *planner) validatePolicy(key string) *Verdict {
+func (p *planner) validatePolicy(key string) *Result {
 	current, static := p.versionEdit.Get(key), p.Static.Policies[IDOf(key)]
 	if current == nil && static == nil {
 		return nil
 	}
-	v := &Verdict{}
+	v := &Result{}
 	if static != nil {
 		v.Sum = digestOf("policy %s %s", key, spec.Encode(static))
 	}
@@ -53,7 +53,7 @@ func (p *planner) tenantRateFaults(key string, t *spec.Tenant) spec.Faults {
 	if faults := p.rateFaults(key, "limits.rate", t.Limits.Rate); faults != nil {
 		return faults
 	}
-	if policy := p.policyOf(name, p.verdictEdit.Get(PolicyPrefix+name)); policy != nil && policy.By != "tenant" {
+	if policy := p.policyOf(name, p.resultEdit.Get(PolicyPrefix+name)); policy != nil && policy.By != "tenant" {
 		return spec.Faults{valueFault(key, "limits.rate", t.Limits.Rate, PolicyPrefix+name+" must have by=tenant")}
 	}
 	return nil
@@ -62,7 +62,7 @@ func (p *planner) tenantRateFaults(key string, t *spec.Tenant) spec.Faults {
 // rateFaults returns a fault if a field refers to a rate limit that doesn't exist. name can be empty.
 func (p *planner) rateFaults(key, field string, name spec.Name) spec.Faults {
 	policy := PolicyPrefix + strings.ToLower(string(name))
-	if name == "" || p.verdictEdit.Get(policy) != nil {
+	if name == "" || p.resultEdit.Get(policy) != nil {
 		return nil
 	}
 	return spec.Faults{valueFault(key, field, name, "there is no key "+policy)}
@@ -75,11 +75,11 @@ func dependencyOnPolicy(name string) string { return "policies/" + name }
 // Policy returns a rate limit, or nil if there is no valid one. The name's case doesn't matter.
 func (p *Plan) Policy(name spec.Name) *spec.Policy {
 	id := strings.ToLower(string(name))
-	return p.policyOf(id, p.Verdicts.Get(PolicyPrefix+id))
+	return p.policyOf(id, p.Results.Get(PolicyPrefix+id))
 }
 
 // policyOf returns the operator's policy if it has a valid version, and otherwise that of the file, or nil.
-func (p *Plan) policyOf(id string, v *Verdict) *spec.Policy {
+func (p *Plan) policyOf(id string, v *Result) *spec.Policy {
 	switch {
 	case v == nil:
 		return nil
@@ -92,7 +92,7 @@ func (p *Plan) policyOf(id string, v *Verdict) *spec.Policy {
 // Policies returns the valid rate limits by name.
 func (p *Plan) Policies() map[string]*spec.Policy {
 	policies := map[string]*spec.Policy{}
-	for key, v := range p.Verdicts.Under(PolicyPrefix) {
+	for key, v := range p.Results.Under(PolicyPrefix) {
 		if policy := p.policyOf(IDOf(key), v); policy != nil {
 			policies[IDOf(key)] = policy
 		}

@@ -39,8 +39,8 @@ func Published(before, after *Plan) (notices spec.Faults) {
 	return notices
 }
 
-// hidesServices reports whether the verdict is that of a private route, or of a disabled one with the id of an announced route.
-func (v *Verdict) hidesServices() bool {
+// hidesServices reports whether the result is that of a private route, or of a disabled one with the id of an announced route.
+func (v *Result) hidesServices() bool {
 	if v.Route != nil {
 		return v.Route.isPrivate()
 	}
@@ -54,7 +54,7 @@ func (r *Route) isPrivate() bool {
 }
 
 func (p *Plan) announcedAndPrivate() (announced, private []*Route) {
-	for _, v := range p.Verdicts.Under(RoutePrefix) {
+	for _, v := range p.Results.Under(RoutePrefix) {
 		switch r := v.Route; {
 		case r == nil:
 		case r.isPrivate():

@@ -56,14 +56,14 @@ func (p *Plan) policyOfListener(key string) []spec.Name {
 }
 
 // configuredRoute returns the route of a key or a file, even if an announced one replaces it. v may be nil.
-func (v *Verdict) configuredRoute() *Route {
+func (v *Result) configuredRoute() *Route {
 	if v == nil {
 		return nil
 	}
 	return cmp.Or(v.Replaced, v.Route)
 }
 
-func policyOfTenant(v *Verdict) []spec.Name {
+func policyOfTenant(v *Result) []spec.Name {
 	if v == nil || v.Tenant == nil || v.Tenant.Spec == nil || v.Tenant.Spec.Limits == nil {
 		return nil
 	}
@@ -119,7 +119,7 @@ func (q *quotaChange) checkRoute(key string, old, now *Route) {
 func (q *quotaChange) checkDeletedRoute(key string, old *Route) {
 	for _, name := range q.before.QuotasOf(old) {
 		isRenamed := q.after.hasRoute(func(r *Route) bool {
-			return q.before.Verdicts.Get(r.Key) == nil && slices.Contains(q.after.QuotasOf(r), name)
+			return q.before.Results.Get(r.Key) == nil && slices.Contains(q.after.QuotasOf(r), name)
 		})
 		if !isRenamed {
 			q.add(key, "", "the quota of policy %s no longer limits or counts its requests, even if another route takes them", name)
@@ -183,7 +183,7 @@ func (q *quotaChange) checkPolicy(key string) {
 	}
 	for user := range q.after.Users.Under(dependencyOnPolicy(string(name)) + " " + RoutePrefix) {
 		_, route, _ := strings.Cut(user, " ")
-		if r := q.after.Verdicts.Get(route).GetRoute(); r != nil && len(q.notices) < maxQuotaNotices {
+		if r := q.after.Results.Get(route).GetRoute(); r != nil && len(q.notices) < maxQuotaNotices {
 			q.notices = append(q.notices, q.after.UncountedQuotas(r)...)
 		}
 	}
@@ -206,7 +206,7 @@ func (q *quotaChange) checkHolders(key string) {
 		}
 		if had {
 			q.checkQuotas(key, h.field, old.plans, h.plans)
-		} else if q.before.Verdicts.Get(key) != nil && !slices.ContainsFunc(h.plans, q.after.hasQuota) {
+		} else if q.before.Results.Get(key) != nil && !slices.ContainsFunc(h.plans, q.after.hasQuota) {
 			q.checkQuotas(key, h.field, q.quotasWithoutPlan(h), h.plans)
 		}
 		q.notices = append(q.notices, q.after.unusedPlan(h)...)

@@ -12,7 +12,7 @@ import (
 
 // HasPolicies reports whether the store or the files have a policy.
 func (p *Plan) HasPolicies() bool {
-	for range p.Verdicts.Under(PolicyPrefix) {
+	for range p.Results.Under(PolicyPrefix) {
 		return true
 	}
 	return false
@@ -99,7 +99,7 @@ func (p *Plan) UncountedQuotas(r *Route) (notices spec.Faults) {
 
 // routes yields the routes that are served.
 func (p *Plan) routes(yield func(*Route) bool) {
-	for _, v := range p.Verdicts.Under(RoutePrefix) {
+	for _, v := range p.Results.Under(RoutePrefix) {
 		if v.Route != nil && !v.Route.Blocked && !yield(v.Route) {
 			return
 		}
@@ -118,7 +118,7 @@ type planHolder struct {
 // holdersAt returns the holders of plans that a key defines.
 func (p *Plan) holdersAt(key string) (holders []planHolder) {
 	if strings.HasPrefix(key, ConsumerPrefix) {
-		v := p.Verdicts.Get(key)
+		v := p.Results.Get(key)
 		if v == nil {
 			return nil
 		}
@@ -154,7 +154,7 @@ func (p *Plan) UnusedPlans() (notices spec.Faults) {
 	for _, h := range p.holdersAt(authKey) {
 		notices = append(notices, p.unusedPlan(h)...)
 	}
-	for key := range p.Verdicts.Under(ConsumerPrefix) {
+	for key := range p.Results.Under(ConsumerPrefix) {
 		holders := p.holdersAt(key)
 		if len(holders) == 0 {
 			continue

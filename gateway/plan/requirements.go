@@ -18,12 +18,12 @@ type Requirement struct {
 }
 
 // validateRequirement uses no earlier version of an invalid value, because that may protect less.
-func (p *planner) validateRequirement(key string) *Verdict {
+func (p *planner) validateRequirement(key string) *Result {
 	current, static := p.versionEdit.Get(key), p.Static.Requirements[IDOf(key)]
 	if current == nil && static == nil {
 		return nil
 	}
-	v := &Verdict{Sum: digestOf("requirement %s %s", key, spec.Encode(static))}
+	v := &Result{Sum: digestOf("requirement %s %s", key, spec.Encode(static))}
 	if current == nil {
 		return v
 	}
@@ -37,7 +37,7 @@ func (p *planner) validateRequirement(key string) *Verdict {
 
 // Requirements returns the requirements by key. Unlike other keys, one of the store doesn't replace that of the file.
 func (p *Plan) Requirements() (all []*Requirement) {
-	for key := range p.Verdicts.Under(RequirementPrefix) {
+	for key := range p.Results.Under(RequirementPrefix) {
 		if static := p.Static.Requirements[IDOf(key)]; static != nil {
 			all = append(all, &Requirement{Requirement: *static, Key: key})
 		}
@@ -106,7 +106,7 @@ func (p *Plan) Defines(use spec.NameUse) bool {
 	case spec.RefersToProvider:
 		return p.Settings.Auth != nil && p.Settings.Auth.Providers[spec.Name(use.Name)] != nil
 	case spec.RefersToSecret:
-		return p.Verdicts.Get(use.Name) != nil
+		return p.Results.Get(use.Name) != nil
 	}
 	return p.isConfigured(ClusterPrefix+use.Name) || p.ListedAddresses(use.Name) != nil
 }
@@ -115,7 +115,7 @@ func (p *Plan) Defines(use spec.NameUse) bool {
 // returns the backends of the route with the same id.
 func (p *Plan) ListedAddresses(id string) (addresses []spec.Address) {
 	for _, key := range []string{ClusterPrefix + id, RoutePrefix + id} {
-		v := p.Verdicts.Get(key)
+		v := p.Results.Get(key)
 		if v == nil || addresses != nil {
 			continue
 		}

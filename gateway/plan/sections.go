@@ -17,7 +17,7 @@ var sections = map[string]section{
 		onlyCurrent: true, // an older version may trust a provider that was removed
 		ifInvalid: func(p *planner, s *Settings, _ *spec.Auth) {
 			s.Auth = nil
-			s.authUnclear = mayRequireTokens(p.versionEdit.Get(authKey).Value, p.verdictEdit.Get(authKey).Faults)
+			s.authUnclear = mayRequireTokens(p.versionEdit.Get(authKey).Value, p.resultEdit.Get(authKey).Faults)
 		},
 	},
 	"compression": row[spec.Compression]{store: func(s *Settings, v *spec.Compression) { s.Compression = v }},

@@ -42,11 +42,11 @@ type Member struct {
 }
 
 func (p *planner) service(id string) *Service {
-	return p.verdictEdit.Get(InstancePrefix + id).GetService()
+	return p.resultEdit.Get(InstancePrefix + id).GetService()
 }
 
-// GetService returns the service of a verdict, which may be nil.
-func (v *Verdict) GetService() *Service {
+// GetService returns the service of a result, which may be nil.
+func (v *Result) GetService() *Service {
 	if v == nil {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (p *Plan) serviceKeys() (keys []string) {
 	if p == nil {
 		return nil
 	}
-	for key := range p.Verdicts.Under(InstancePrefix) {
+	for key := range p.Results.Under(InstancePrefix) {
 		keys = append(keys, key)
 	}
 	return keys
@@ -66,7 +66,7 @@ func (p *Plan) serviceKeys() (keys []string) {
 
 // validateService decides which instances of a route id get requests, and which route they define. It returns nil if there
 // are no instances, and the service is forgotten.
-func (p *planner) validateService(key string) *Verdict {
+func (p *planner) validateService(key string) *Result {
 	f := &Service{ID: IDOf(key), displaced: p.discovers(IDOf(key))}
 	size := 0
 	for range p.announced.instances.Under(key + "/") {
@@ -98,7 +98,7 @@ func (p *planner) validateService(key string) *Verdict {
 			sound = append(sound, i)
 		}
 	}
-	v := &Verdict{Service: f}
+	v := &Result{Service: f}
 	if len(sound) > 0 {
 		p.runElection(f, preferTrusted(sound))
 	}
@@ -238,7 +238,7 @@ func (f *Service) notice(key string) *spec.Fault {
 
 // useInstances makes the instances of a service the destinations of the cluster, unless an operator has listed others. f
 // may be nil. It returns the service's digest if its instances are used.
-func (c *Cluster) useInstances(key string, f *Service, v *Verdict) (sum digest) {
+func (c *Cluster) useInstances(key string, f *Service, v *Result) (sum digest) {
 	operators := c.Layer == LayerOperator && len(c.Destinations) > 0
 	switch {
 	case !f.hasCluster() || c.Policy.Discover != nil:

@@ -21,7 +21,7 @@ type serviceHistory struct {
 // ServiceHistories returns the FormerServices for the first plan of the next process.
 func (p *Plan) ServiceHistories() map[string][]byte {
 	all := map[string][]byte{}
-	for _, v := range p.Verdicts.Under(InstancePrefix) {
+	for _, v := range p.Results.Under(InstancePrefix) {
 		f := v.Service
 		if f.isActive() || f.elected == nil || f.hasDestinations() {
 			continue

@@ -96,15 +96,15 @@ func sectionOf(key string) section {
 	return nil
 }
 
-func (p *planner) validateSection(key string) *Verdict {
-	v := &Verdict{}
+func (p *planner) validateSection(key string) *Result {
+	v := &Result{}
 	row := sectionOf(key)
 	static, inFile := p.Static.Config[IDOf(key)]
 	switch current := p.versionEdit.Get(key); {
 	case current == nil && !inFile:
 		return nil
 	case row == nil:
-		return cmp.Or(p.validateUnknown(key), &Verdict{Faults: spec.Faults{{Key: key, Problem: unsupported}}})
+		return cmp.Or(p.validateUnknown(key), &Result{Faults: spec.Faults{{Key: key, Problem: unsupported}}})
 	case current == nil:
 		v.Faults = row.faults(p, LayerStatic, static.Value)
 	default:
@@ -126,7 +126,7 @@ func (p *planner) readSettings() *Settings {
 			row.set(s, section.Value)
 		}
 	}
-	for key, v := range p.verdictEdit.Under(configPrefix) {
+	for key, v := range p.resultEdit.Under(configPrefix) {
 		switch row := sectionOf(key); {
 		case row == nil:
 		case v.Good != nil:

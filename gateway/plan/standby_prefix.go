@@ -155,7 +155,7 @@ func (p *Plan) PrefixNotice(id string) spec.Faults {
 			keys = append(keys, r.Key)
 		}
 	}
-	for key, v := range p.Verdicts.Under(RoutePrefix) {
+	for key, v := range p.Results.Under(RoutePrefix) {
 		if slices.ContainsFunc(v.Route.Forwards(), func(c *ClusterRef) bool { return c.ID == id }) && v.Route.Layer != LayerAnnounced {
 			keys = append(keys, key)
 		}

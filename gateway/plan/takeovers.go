@@ -128,7 +128,7 @@ func (p *Plan) storedRoute(key string) *Route {
 	if !ok || !stored.IsEnabled() {
 		return nil
 	}
-	if served := p.Verdicts.Get(key).GetRoute(); served != nil && served.Spec == stored {
+	if served := p.Results.Get(key).GetRoute(); served != nil && served.Spec == stored {
 		return served
 	}
 	return &Route{ID: IDOf(key), Key: key, Layer: LayerOperator, Spec: stored}
@@ -158,7 +158,7 @@ func (c *writeCheck) foreignRules() []foreignRule {
 		return c.rules
 	}
 	c.rules = []foreignRule{}
-	for key, v := range c.after.Verdicts.Under(RoutePrefix) {
+	for key, v := range c.after.Results.Under(RoutePrefix) {
 		if c.Owns(key) {
 			continue
 		}
@@ -169,8 +169,8 @@ func (c *writeCheck) foreignRules() []foreignRule {
 	return c.rules
 }
 
-// rules returns the rules of a route's verdict. Their values are the routes as they check requests.
-func (v *Verdict) rules() []*routing.Rule {
+// rules returns the rules of a route's result. Their values are the routes as they check requests.
+func (v *Result) rules() []*routing.Rule {
 	switch {
 	case v.Route == nil:
 		return nil
@@ -267,7 +267,7 @@ func (c contender) isWritersAlready(rival *routing.Rule) bool {
 
 // writersRules returns the rules of the writer's routes before the write.
 func (c *writeCheck) writersRules() (rules []*routing.Rule) {
-	for key := range c.before.Verdicts.Under(RoutePrefix) {
+	for key := range c.before.Results.Under(RoutePrefix) {
 		if !c.Owns(key) {
 			continue
 		}
@@ -284,7 +284,7 @@ func (c contender) reservationProblem() string {
 	const problem = "would publish services on hosts and paths that %s reserves for other listeners; choose other paths or hosts"
 	served := slices.DeleteFunc(slices.Clone(c.rivals), func(rule *routing.Rule) bool {
 		route := rule.Value.(*Route)
-		return c.plan.Verdicts.Get(route.Key).Replaced == route
+		return c.plan.Results.Get(route.Key).Replaced == route
 	})
 	for _, private := range c.rivals {
 		// The first call only saves the search for the writer's routes.

@@ -104,7 +104,7 @@ func (p *planner) tenantsCalled(name string) (keys []string) {
 	return keys
 }
 
-func (p *planner) validateTenant(key string) *Verdict {
+func (p *planner) validateTenant(key string) *Result {
 	current := p.tenantVersion(p.versionEdit.Get(key), key)
 	if current == nil {
 		return nil
@@ -132,7 +132,7 @@ func (p *planner) validateTenant(key string) *Verdict {
 	}
 	p.dependOnNamed(key)
 	slices.Sort(p.lookedUp)
-	v := &Verdict{Tenant: t, Looked: p.lookedUp, Faults: append(faults, missing...)}
+	v := &Result{Tenant: t, Looked: p.lookedUp, Faults: append(faults, missing...)}
 	v.Quarantined = len(v.Faults) > 0
 	if len(faults) > 0 {
 		t.Spec, t.Blocked = nil, true

@@ -71,7 +71,7 @@ func (p *planner) tokenFaults(key, layer string, r *spec.Route) spec.Faults {
 func (p *planner) provider(name string) (string, string) {
 	auth := p.Settings.Auth
 	switch {
-	case auth == nil && p.verdictEdit.Get(authKey) != nil:
+	case auth == nil && p.resultEdit.Get(authKey) != nil:
 		return "", "needs a provider of tokens, but gateway/config/auth is not valid"
 	case auth == nil || len(auth.Providers) == 0:
 		return "", "needs a provider of tokens: set providers in gateway/config/auth"
@@ -151,7 +151,7 @@ func (s *Settings) sameTokens(other *Settings) bool {
 
 // allRoutes returns the keys of all routes.
 func (p *planner) allRoutes() (keys []string) {
-	for key := range p.verdictEdit.Under(RoutePrefix) {
+	for key := range p.resultEdit.Under(RoutePrefix) {
 		keys = append(keys, key)
 	}
 	return keys

@@ -47,7 +47,7 @@ type Outcome struct {
 // OfCanary reports whether the rollout was a canary.
 func (o Outcome) OfCanary() bool { return o.Result == Promoted || o.Result == Aborted }
 
-// Values of Comparison.Verdict, from the worst to the best.
+// Values of Comparison.Decision, from the worst to the best.
 const (
 	Worse        = "worse"
 	TooFew       = "too few requests"
@@ -61,7 +61,7 @@ type Comparison struct {
 	Subject  string  `json:"subject" doc:"the key of the route, cluster or tenant whose requests are counted, all requests, or other keys"`
 	Canary   Figures `json:"canary" doc:"the nodes with the new values"`
 	Baseline Figures `json:"baseline" doc:"the nodes with the old values"`
-	Verdict  string  `json:"verdict" doc:"ok, worse, inconclusive, too few requests, or unused: deleted, and without requests"`
+	Decision string  `json:"verdict" doc:"ok, worse, inconclusive, too few requests, or unused: deleted, and without requests"`
 	Detail   string  `json:"detail,omitempty" doc:"the figures that are worse or inconclusive"`
 }
 

@@ -131,9 +131,9 @@ func (c *Conditions) count() int {
 	return n
 }
 
-// verdict is the result of checking conditions: the kind of the first one that failed, and its index. The zero
+// conditionResult is the result of checking conditions: the kind of the first one that failed, and its index. The zero
 // value means that all hold.
-type verdict struct {
+type conditionResult struct {
 	failed conditionKind
 	index  int
 	err    error // set if the result is ambiguous, see ErrAmbiguousQuery
@@ -152,46 +152,46 @@ const (
 )
 
 // evaluate checks the conditions, the cheap ones first.
-func (c *Conditions) evaluate(r *Request) verdict {
+func (c *Conditions) evaluate(r *Request) conditionResult {
 	if c == nil {
-		return verdict{}
+		return conditionResult{}
 	}
 	if !c.matchesMethod(r.Method) {
-		return verdict{failed: methodFailed}
+		return conditionResult{failed: methodFailed}
 	}
 	return c.evaluateRest(r)
 }
 
 // evaluateRest is like evaluate, but ignores the method.
-func (c *Conditions) evaluateRest(r *Request) verdict {
+func (c *Conditions) evaluateRest(r *Request) conditionResult {
 	v := c.evaluateRequest(r)
 	if c.Schedule != nil && (v.failed == holds || v.err != nil) && !c.Schedule.Active(r.Now()) {
-		return verdict{failed: inactive}
+		return conditionResult{failed: inactive}
 	}
 	return v
 }
 
-func (c *Conditions) evaluateRequest(r *Request) verdict {
+func (c *Conditions) evaluateRequest(r *Request) conditionResult {
 	if (c.ending == withSlash || c.ending == withoutSlash) && c.ending != endingOf(r.Path) {
-		return verdict{failed: slashFailed}
+		return conditionResult{failed: slashFailed}
 	}
 	if len(c.Clients) > 0 && !slices.ContainsFunc(c.Clients, func(p netip.Prefix) bool { return p.Contains(r.Client) }) {
-		return verdict{failed: clientFailed}
+		return conditionResult{failed: clientFailed}
 	}
 	for i := range c.Headers {
 		if r.Announced != nil && exchange.ListContains(r.Announced, c.Headers[i].Name) {
 			if present := c.Headers[i].Present; present != nil && !*present {
-				return verdict{failed: headerFailed, index: i}
+				return conditionResult{failed: headerFailed, index: i}
 			}
 			continue
 		}
 		switch matches, clear := c.Headers[i].matchesField(r.Fields); {
 		case !clear:
-			return verdict{failed: headerFailed, index: i, err: ambiguity{
+			return conditionResult{failed: headerFailed, index: i, err: ambiguity{
 				fmt.Errorf("header %s occurs more than once or in two spellings, with different results", c.Headers[i].Name), ErrAmbiguousHeader,
 			}}
 		case !matches:
-			return verdict{failed: headerFailed, index: i}
+			return conditionResult{failed: headerFailed, index: i}
 		}
 	}
 	return c.evaluateQuery(r.Query)
@@ -284,7 +284,7 @@ func (c *Condition) matchesValue(value []byte) bool {
 	return false
 }
 
-func (c *Conditions) explain(v verdict, r *Request) string {
+func (c *Conditions) explain(v conditionResult, r *Request) string {
 	if v.err != nil {
 		return v.err.Error()
 	}

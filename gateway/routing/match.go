@@ -210,7 +210,7 @@ func (t *Trie) collect(r *Request, all *[]*candidate) {
 // otherMethods returns the methods with which r would be accepted.
 func (t *Trie) otherMethods(r *Request) (m Match) {
 	for _, c := range t.allMatches(r) {
-		if c.conditions.evaluate(r).failed != methodFailed || c.conditions.evaluateRest(r) != (verdict{}) {
+		if c.conditions.evaluate(r).failed != methodFailed || c.conditions.evaluateRest(r) != (conditionResult{}) {
 			continue
 		}
 		m.Allow = append(m.Allow, c.conditions.Methods...)

@@ -43,7 +43,7 @@ func TestNearHasAllRulesThatShareARequest(t *testing.T) {
 				matching := slices.DeleteFunc(slices.Clone(all), func(c *candidate) bool { return !takesHost(c.host, name) || !takesPath(c.rule, path) })
 				for _, c := range matching {
 					for _, d := range matching {
-						share := c.rule.Inherits() || d.rule.Inherits() || c.conditions.evaluate(q) == (verdict{}) && d.conditions.evaluate(q) == (verdict{})
+						share := c.rule.Inherits() || d.rule.Inherits() || c.conditions.evaluate(q) == (conditionResult{}) && d.conditions.evaluate(q) == (conditionResult{})
 						if share && !slices.Contains(near[c.rule], d.rule) {
 							t.Fatalf("%s is not near %s, but both match %s%s", d.rule.ID, c.rule.ID, name, path)
 						}

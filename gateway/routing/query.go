@@ -8,25 +8,25 @@ import (
 )
 
 // evaluateQuery checks the conditions on the query. It is an error if servers may differ about their parameters.
-func (c *Conditions) evaluateQuery(raw []byte) verdict {
+func (c *Conditions) evaluateQuery(raw []byte) conditionResult {
 	if len(c.Query) == 0 {
-		return verdict{}
+		return conditionResult{}
 	}
 	query, err := exchange.ParseQueryFor(raw, c.uses)
 	if err != nil {
-		return verdict{failed: queryFailed, err: ambiguity{err, ErrAmbiguousQuery}}
+		return conditionResult{failed: queryFailed, err: ambiguity{err, ErrAmbiguousQuery}}
 	}
 	for i := range c.Query {
 		switch matches, clear := c.Query[i].matchesParameter(query); {
 		case !clear:
-			return verdict{failed: queryFailed, index: i, err: ambiguity{
+			return conditionResult{failed: queryFailed, index: i, err: ambiguity{
 				fmt.Errorf("query: parameter %q occurs more than once, with different results", c.Query[i].Name), ErrAmbiguousQuery,
 			}}
 		case !matches:
-			return verdict{failed: queryFailed, index: i}
+			return conditionResult{failed: queryFailed, index: i}
 		}
 	}
-	return verdict{}
+	return conditionResult{}
 }
 
 // matchesParameter reports whether the condition holds. clear is false if the result differs between occurrences

@@ -52,7 +52,7 @@ func (j reference) match(r *Request) Match {
 		switch v := c.conditions.evaluate(r); {
 		case v.failed == holds || v.err != nil:
 			return Match{Rule: c.rule, Err: v.err}
-		case v.failed == methodFailed && c.conditions.evaluateRest(r) == (verdict{}):
+		case v.failed == methodFailed && c.conditions.evaluateRest(r) == (conditionResult{}):
 			allow = append(allow, c.conditions.Methods...)
 			other = cmp.Or(other, c.rule)
 		}

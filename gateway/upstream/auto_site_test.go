@@ -233,7 +233,7 @@ func (s *balancedSite) send(j job, results *clientResults) {
 	j.number, j.status = s.sent, 200
 	j.sentAt = time.Now()
 	node := oneOf(s.random, s.nodes...)
-	route := node.plan.Verdicts.Get(plan.RoutePrefix + "r").Route
+	route := node.plan.Results.Get(plan.RoutePrefix + "r").Route
 	c, policy := node.clusters[node.plan.Resolve(route.Cluster)], NewPolicy(node.plan.Settings, route, route.Cluster.Policy)
 	s.clients.Go(func() {
 		ctx, cancel := context.WithTimeout(s.t.Context(), s.waitLimit)

@@ -95,7 +95,7 @@ func (f *fixture) rebuild() {
 	f.plan = plan.New(nil, defaultstest.AddTo(f.t, new(spec.File)), f.store.View(), plan.Environment{LastGood: func(kv.Key) *plan.Version { return nil }})
 	f.registry.SetDefaults(f.plan.Settings.Defaults)
 	built := map[*plan.Cluster]*Cluster{}
-	for _, v := range f.plan.Verdicts.Under("") {
+	for _, v := range f.plan.Results.Under("") {
 		planned := v.Cluster
 		if v.Route != nil {
 			planned = f.plan.Resolve(v.Route.Cluster)
@@ -146,7 +146,7 @@ func (f *fixture) getWhen(target string) (status int, retryAfter string) {
 	x := new(exchange.Exchange)
 	x.Reset(f.t.Context())
 	x.Request.Method, x.Request.Target, x.Request.Authority = "GET", []byte(target), []byte("h")
-	route := f.plan.Verdicts.Get(plan.RoutePrefix + target[1:]).Route
+	route := f.plan.Results.Get(plan.RoutePrefix + target[1:]).Route
 	f.clusters[f.plan.Resolve(route.Cluster)].Forward(x, new(NewPolicy(f.plan.Settings, route, route.Cluster.Policy)))
 	defer x.Finish(nil)
 	return x.Response.Status, string(x.Response.Fields.Get("Retry-After"))

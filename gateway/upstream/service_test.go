@@ -185,7 +185,7 @@ func (s *service) deploy() {
 		list = append(list, fmt.Sprintf(`"d%02d":{"address":%q%s}`, n, i.address, i.fields))
 	}
 	s.put("gateway/clusters/c", `{"destinations":{`+strings.Join(list, ",")+`}`+s.settings+`}`)
-	if faults := s.plan.Verdicts.Get("gateway/clusters/c").Faults; len(faults) > 0 {
+	if faults := s.plan.Results.Get("gateway/clusters/c").Faults; len(faults) > 0 {
 		s.t.Fatal(faults)
 	}
 }
@@ -198,7 +198,7 @@ func setMode(mode string, instances ...*instance) {
 
 // send starts a request, which change may modify.
 func (s *service) send(change ...func(*exchange.Exchange)) {
-	route := s.plan.Verdicts.Get(plan.RoutePrefix + "r").Route
+	route := s.plan.Results.Get(plan.RoutePrefix + "r").Route
 	c, policy := s.clusters[s.plan.Resolve(route.Cluster)], NewPolicy(s.plan.Settings, route, route.Cluster.Policy)
 	x := new(exchange.Exchange)
 	x.Reset(s.t.Context())

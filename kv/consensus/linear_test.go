@@ -257,7 +257,7 @@ func (r *checkedRun) note(op porcupine.Operation, done bool) {
 }
 
 // dry run executes one run on a cluster of size nodes, and returns porcupine's result. plant may inject faults.
-func dryRun(t *testing.T, seed uint64, size int, plant func(*checkedRun)) (verdict porcupine.CheckResult) {
+func dryRun(t *testing.T, seed uint64, size int, plant func(*checkedRun)) (result porcupine.CheckResult) {
 	t.Helper()
 	r := &checkedRun{seed: seed}
 	synctest.Test(t, func(t *testing.T) {
@@ -309,8 +309,8 @@ func TestLinearizable(t *testing.T) {
 		if n%2 == 1 {
 			size = 5
 		}
-		if verdict := dryRun(t, first+uint64(n), size, nil); verdict != porcupine.Ok {
-			t.Errorf("seed %d: the history is %s", first+uint64(n), verdict)
+		if result := dryRun(t, first+uint64(n), size, nil); result != porcupine.Ok {
+			t.Errorf("seed %d: the history is %s", first+uint64(n), result)
 		}
 	}
 }
@@ -330,10 +330,10 @@ func TestCheckerFindsLocalReads(t *testing.T) {
 func TestCheckerFindsForgottenRequests(t *testing.T) {
 	first := testseed.First(t)
 	for n := range uint64(5) {
-		verdict := dryRun(t, first+n, 3, func(r *checkedRun) {
+		result := dryRun(t, first+n, 3, func(r *checkedRun) {
 			r.forget = true
 		})
-		if verdict == porcupine.Illegal {
+		if result == porcupine.Illegal {
 			return
 		}
 	}

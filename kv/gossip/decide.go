@@ -52,22 +52,22 @@ type raftState struct {
 	leads     bool // this node leads, and its store has everything committed before
 }
 
-// verdict is the reaction to a head.
-type verdict int
+// decision is the reaction to a head.
+type decision int
 
 const (
-	nothing  verdict = iota
-	answer           // send our head: they lack something
-	pull             // fetch the missing changes
-	replace          // fetch a snapshot that replaces our state
-	diverged         // the alarms, see AlarmKind
+	nothing  decision = iota
+	answer            // send our head: they lack something
+	pull              // fetch the missing changes
+	replace           // fetch a snapshot that replaces our state
+	diverged          // the alarms, see AlarmKind
 	rivals
 	epochAhead
 	leaderBehind
 )
 
 // decide returns the reaction to a head. For pull, replace and the alarms, the caller must verify the head first.
-func decide(ours, theirs kv.Head, s raftState) verdict {
+func decide(ours, theirs kv.Head, s raftState) decision {
 	switch relate(ours, theirs) {
 	case older, blank, lowerEpoch:
 		return answer
@@ -89,7 +89,7 @@ func decide(ours, theirs kv.Head, s raftState) verdict {
 }
 
 // take returns taking if this node may accept changes, an alarm if it leads and seems behind, else others.
-func (s raftState) take(taking, others verdict) verdict {
+func (s raftState) take(taking, others decision) decision {
 	switch {
 	case s.leads && taking == pull:
 		return leaderBehind

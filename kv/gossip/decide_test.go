@@ -50,7 +50,7 @@ func TestDecide(t *testing.T) {
 	plain, raft := raftState{}, raftState{inRaft: true}
 	follower := raftState{ownQuorum: true}
 	voter, leader := raftState{inRaft: true, ownQuorum: true}, raftState{inRaft: true, ownQuorum: true, leads: true}
-	type wants [5]verdict // in the order plain, raft, follower, voter, leader
+	type wants [5]decision // in the order plain, raft, follower, voter, leader
 	for _, tt := range []struct {
 		name         string
 		ours, theirs kv.Head

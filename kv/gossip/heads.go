@@ -140,7 +140,7 @@ func (p *Peer) handleDigest(d digest, urgent bool) {
 }
 
 // consider handles another node's head of a stream. See puller.want for urgent.
-func (p *Peer) consider(from Member, s Stream, theirs kv.Head, urgent bool) verdict {
+func (p *Peer) consider(from Member, s Stream, theirs kv.Head, urgent bool) decision {
 	// Read the raft state before the head: a change that the leader commits in between may already be in theirs,
 	// and must then be in ours too.
 	state := p.raftState()
@@ -172,8 +172,8 @@ func (p *Peer) consider(from Member, s Stream, theirs kv.Head, urgent bool) verd
 	return v
 }
 
-func alarmOf(v verdict) AlarmKind {
-	return map[verdict]AlarmKind{diverged: Diverged, rivals: Rivals, epochAhead: EpochAhead, leaderBehind: LeaderBehind}[v]
+func alarmOf(v decision) AlarmKind {
+	return map[decision]AlarmKind{diverged: Diverged, rivals: Rivals, epochAhead: EpochAhead, leaderBehind: LeaderBehind}[v]
 }
 
 // agrees ends the alarms about a node whose head equals this node's.

@@ -30,7 +30,7 @@ func (s *Service) CheckUse(w Window) []spec.Fault {
 	for range p.Users.Under(w.Cluster + " ") {
 		return nil
 	}
-	if p.Verdicts.Get(plan.ClusterPrefix+w.Cluster) == nil || p.Verdicts.Get(plan.InstancePrefix+w.Cluster) != nil || p.IsMaintainedAsRoute(w.Cluster) {
+	if p.Results.Get(plan.ClusterPrefix+w.Cluster) == nil || p.Results.Get(plan.InstancePrefix+w.Cluster) != nil || p.IsMaintainedAsRoute(w.Cluster) {
 		return nil
 	}
 	const text = "keeps no request away, because no route of this node uses this cluster; agent routes list shows the cluster of each route"
@@ -51,7 +51,7 @@ func (s *Service) CheckSplits(w Window) (notices []spec.Fault) {
 			closed[other.Cluster] = true
 		}
 	}
-	for _, v := range p.Verdicts.Under(plan.RoutePrefix) {
+	for _, v := range p.Results.Under(plan.RoutePrefix) {
 		if open := openParts(v.Route, w.Cluster, closed); len(open) > 0 {
 			problem := "still sends requests to " + escape.CutList(open, 5) + "; put each part that your work affects under maintenance too"
 			notices = append(notices, spec.Fault{Key: v.Route.Key, Field: "split", Problem: problem})
@@ -115,7 +115,7 @@ func (s *Service) CheckHold(ctx context.Context, w Window, m spec.Maintenance, i
 	p := table.ChangeSince(table).After
 	c.checkEdge(p.Settings.Edge.WithProfile())
 	for id := range xslices.ByKey(c.load.Routes) {
-		if r := p.Verdicts.Get(plan.RoutePrefix + id).GetRoute(); r.Forwards() != nil {
+		if r := p.Results.Get(plan.RoutePrefix + id).GetRoute(); r.Forwards() != nil {
 			c.checkLimits(r)
 		}
 	}

@@ -128,7 +128,7 @@ func (w *Watcher) members() (all []peer.Member) {
 	return all
 }
 
-// judge sends the last verdict to the other nodes, and makes the next one from their counts.
+// judge sends the last result to the other nodes, and makes the next one from their counts.
 func (w *Watcher) judge(ctx context.Context, others []peer.Member) {
 	s := w.current()
 	forEdges := s.only(func(t outage.Track) bool { return t.Down || t.Narrowed() })

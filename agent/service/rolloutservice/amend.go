@@ -169,20 +169,20 @@ func (w *write) followCanary() {
 	if len(touched) > 0 && r.InEffect(w.candidate) {
 		outcome.Result = rollout.Promoted
 	}
-	verdict := "canary " + outcome.Result
+	decision := "canary " + outcome.Result
 	switch _, remains := w.candidate.Get(r.Start.Key); {
-	case !remains && strings.HasPrefix(w.Message, verdict):
+	case !remains && strings.HasPrefix(w.Message, decision):
 	case !remains:
-		outcome.Reason = verdict + ": a rollback, a restore or a delete has removed it"
+		outcome.Reason = decision + ": a rollback, a restore or a delete has removed it"
 	case outcome.Result == rollout.Promoted:
-		outcome.Reason = verdict + ": another write has the same values"
+		outcome.Reason = decision + ": another write has the same values"
 	case len(touched) > 0:
-		outcome.Reason = verdict + ": another write has changed " + rollout.List(touched)
+		outcome.Reason = decision + ": another write has changed " + rollout.List(touched)
 	default:
 		if err := w.checkOverlay(r); err != nil {
-			outcome.Reason = verdict + ": another write has made it invalid: " + oneLine(err.Error())
+			outcome.Reason = decision + ": another write has made it invalid: " + oneLine(err.Error())
 		} else if unsafe := w.unsafeKeys(r); len(unsafe) > 0 {
-			outcome.Reason = verdict + ": together with another write, it would admit too much: " + rollout.List(unsafe)
+			outcome.Reason = decision + ": together with another write, it would admit too much: " + rollout.List(unsafe)
 		} else {
 			return
 		}

@@ -237,9 +237,9 @@ func (s *subject) countWorse(round *sample, l rollout.Limits) {
 	s.worseRounds = rounds
 }
 
-// compare returns the figures and the verdict for a subject. lasting reports whether it is worse, and not only by a burst.
+// compare returns the figures and the decision for a subject. lasting reports whether it is worse, and not only by a burst.
 func (s *subject) compare(name string, l rollout.Limits) (c rollout.Comparison, lasting bool) {
-	c = rollout.Comparison{Subject: name, Canary: sum(s.all.canary).Figures(), Baseline: sum(s.all.baseline).Figures(), Verdict: rollout.Good}
+	c = rollout.Comparison{Subject: name, Canary: sum(s.all.canary).Figures(), Baseline: sum(s.all.baseline).Figures(), Decision: rollout.Good}
 	hasBaseline := c.Baseline.Requests > 0
 	for _, g := range s.signals(l) {
 		canary, baseline := g.shares(&s.all, &s.all)
@@ -248,23 +248,23 @@ func (s *subject) compare(name string, l rollout.Limits) (c rollout.Comparison, 
 		switch {
 		case canary.n == 0 && g.absolute: // for example, all responses come from the cache
 		case low > g.limit && s.worseRounds[g.key()] >= minWorseRounds:
-			c.Verdict, c.Detail = rollout.Worse, g.describe(c, canary, baseline, l)
+			c.Decision, c.Detail = rollout.Worse, g.describe(c, canary, baseline, l)
 			return c, true
-		case low > g.limit && c.Verdict != rollout.Worse:
-			c.Verdict, c.Detail = rollout.Worse, g.describe(c, canary, baseline, l)
-		case high >= g.limit && c.Verdict == rollout.Good:
-			c.Verdict, c.Detail = rollout.Inconclusive, "more requests are needed to judge "+g.describe(c, canary, baseline, l)
+		case low > g.limit && c.Decision != rollout.Worse:
+			c.Decision, c.Detail = rollout.Worse, g.describe(c, canary, baseline, l)
+		case high >= g.limit && c.Decision == rollout.Good:
+			c.Decision, c.Detail = rollout.Inconclusive, "more requests are needed to judge "+g.describe(c, canary, baseline, l)
 		}
 	}
 	switch isCluster := kv.Under("gateway/clusters", kv.Key(name)); {
 	case s.failing != "":
-		c.Verdict, c.Detail = rollout.Worse, s.failing
+		c.Decision, c.Detail = rollout.Worse, s.failing
 		return c, s.failingRounds >= minWorseRounds
-	case c.Verdict == rollout.Worse:
+	case c.Decision == rollout.Worse:
 	case s.role == deleted && c.Canary.Requests == 0 && (isCluster || !hasBaseline):
-		c.Verdict, c.Detail = rollout.Unused, ""
+		c.Decision, c.Detail = rollout.Unused, ""
 	case c.Canary.Requests < minRequests || c.Baseline.Requests < minRequests && (hasBaseline || s.role != created):
-		c.Verdict, c.Detail = rollout.TooFew, ""
+		c.Decision, c.Detail = rollout.TooFew, ""
 	}
 	return c, false
 }

@@ -30,7 +30,7 @@ func TestLatencyOfAllRequests(t *testing.T) {
 		trial := scenario{}.start(t)
 		delete(trial.subjects, shop)
 		trial.subjects[c.key] = &subject{role: c.role}
-		var v verdict
+		var v decision
 		for round := 0; round < 100 && v.reason == ""; round++ {
 			replies := make([]reply, len(trial.nodes))
 			for i := range replies {

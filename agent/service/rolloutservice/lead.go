@@ -32,7 +32,7 @@ func chooseAll(candidates []candidate) (nodes []rollout.Node, notices []string, 
 }
 
 // followLead takes a round in which all nodes have reported. They keep the baseline, so a new leader gets it too.
-func (t *trial) followLead(replies []reply, now time.Time) verdict {
+func (t *trial) followLead(replies []reply, now time.Time) decision {
 	for _, s := range t.subjects {
 		clear(s.all.baseline)
 	}
@@ -44,13 +44,13 @@ func (t *trial) followLead(replies []reply, now time.Time) verdict {
 		}
 	}
 	if t.applies || now.Add(roundInterval).Before(t.leadEnd) { // the nodes learn of the end in the next round
-		return verdict{}
+		return decision{}
 	}
 	if problem := t.baselineProblem(); problem != "" && !t.Manual {
-		return verdict{reason: problem}
+		return decision{reason: problem}
 	}
 	t.applies = true
-	return verdict{}
+	return decision{}
 }
 
 // baselineProblem returns why the requests of the lead are too few for a promotion, or "".

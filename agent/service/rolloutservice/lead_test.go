@@ -20,8 +20,8 @@ func (s scenario) startOnAll(t *testing.T, began time.Time) *trial {
 	return trial
 }
 
-// runOnAll sends all requests to one node. It returns the verdict, and for how long the node has served the change.
-func (s scenario) runOnAll(t *testing.T, seed uint64, old, changed behavior) (v verdict, served time.Duration) {
+// runOnAll sends all requests to one node. It returns the decision, and for how long the node has served the change.
+func (s scenario) runOnAll(t *testing.T, seed uint64, old, changed behavior) (v decision, served time.Duration) {
 	began, random := time.Unix(1e9, 0), rand.New(rand.NewPCG(seed, 52))
 	trial := s.startOnAll(t, began)
 	var total rollout.Counts
@@ -110,7 +110,7 @@ func TestFailureInTheLeadCountsForAllNodes(t *testing.T) {
 			replies[i].Since = began
 			replies[i].Failing = []rollout.Failing{{Subject: shop, Address: "http://10.0.0.5:81", Old: old && i == 0}}
 		}
-		var v verdict
+		var v decision
 		for round := range 10 {
 			v = trial.round(replies, began.Add(time.Duration(round)*roundInterval))
 		}

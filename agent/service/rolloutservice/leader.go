@@ -160,7 +160,7 @@ func (d *Decider) superviseCanary(ctx context.Context, r *rollout.Rollout, deadl
 	overwritten := slices.DeleteFunc(r.Keys(), func(key kv.Key) bool { return !isOverwritten(view, r, key) })
 	for next := time.Now(); sleep.For(ctx, time.Until(next)); {
 		next = time.Now().Add(roundInterval)
-		var v verdict
+		var v decision
 		switch {
 		case len(overwritten) > 0:
 			v.reason = "another write has changed " + rollout.List(overwritten)
@@ -199,9 +199,9 @@ func (d *Decider) poll(ctx context.Context, r *rollout.Rollout, q rollout.Questi
 	})
 }
 
-// conclude writes a verdict, and tries until it succeeds or ctx is done. It asks no node meanwhile, so their leases end if
+// conclude writes a decision, and tries until it succeeds or ctx is done. It asks no node meanwhile, so their leases end if
 // nothing can be written.
-func (d *Decider) conclude(ctx context.Context, r *rollout.Rollout, v verdict) {
+func (d *Decider) conclude(ctx context.Context, r *rollout.Rollout, v decision) {
 	if v.promote && ctx.Err() == nil {
 		err := d.write(ctx, Promotion(r, v.reason))
 		if err == nil {

@@ -12,7 +12,7 @@ import (
 	"grapevine/kv"
 )
 
-func TestVerdictThatIsNotWrittenRenewsNoLease(t *testing.T) {
+func TestDecisionThatIsNotWrittenRenewsNoLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, err := kv.Open(kv.Options{})
 		if err != nil {

@@ -61,13 +61,13 @@ func (d *Decider) Service(n *service.Node) service.Service {
 	return service.Service{Run: d.Run}
 }
 
-// Verdicts returns an event for each rollout that was promoted, aborted or reverted.
-func Verdicts(view kv.View) (verdicts []events.Event) {
+// Decisions returns an event for each rollout that was promoted, aborted or reverted.
+func Decisions(view kv.View) (decisions []events.Event) {
 	kinds := map[string]events.Kind{rollout.Promoted: events.CanaryPromoted, rollout.Aborted: events.CanaryAborted, rollout.Reverted: events.ChangeReverted}
 	for _, o := range rollout.Outcomes(view) {
 		if kind := kinds[o.Result]; kind != "" {
-			verdicts = append(verdicts, events.Event{ID: o.ID, Time: o.At, Kind: kind, Text: o.Reason, Subject: events.Subject{Change: o.KeyList()}})
+			decisions = append(decisions, events.Event{ID: o.ID, Time: o.At, Kind: kind, Text: o.Reason, Subject: events.Subject{Change: o.KeyList()}})
 		}
 	}
-	return verdicts
+	return decisions
 }

@@ -29,8 +29,8 @@ type reply struct {
 	dead bool
 }
 
-// verdict ends a canary, unless it has no reason.
-type verdict struct {
+// decision ends a canary, unless it has no reason.
+type decision struct {
 	promote bool
 	reason  string
 }
@@ -100,11 +100,11 @@ func (t *trial) question() rollout.Question {
 }
 
 // round takes the replies of the participants.
-func (t *trial) round(replies []reply, now time.Time) verdict {
+func (t *trial) round(replies []reply, now time.Time) decision {
 	reported, waiting := true, 0
 	for i := range t.Nodes {
 		if failure := t.nodes[i].failure(replies[i], now); failure != "" {
-			return verdict{reason: fmt.Sprintf("node %s %s", t.nodes[i].Name, failure)}
+			return decision{reason: fmt.Sprintf("node %s %s", t.nodes[i].Name, failure)}
 		}
 		reported = reported && t.nodes[i].heard.Equal(now) && !replies[i].Since.IsZero()
 		if replies[i].Waiting {
@@ -121,7 +121,7 @@ func (t *trial) round(replies []reply, now time.Time) verdict {
 		t.began = now.Add(warmUp - roundInterval/2) // rounds are not exactly on time
 	}
 	if t.began.IsZero() || now.Before(t.began) {
-		return verdict{}
+		return decision{}
 	}
 	if !t.counting {
 		t.counting, t.began = true, now
@@ -239,7 +239,7 @@ func (t *trial) findFailing(replies []reply) {
 const maxSubjects = 4 * rollout.MaxSubjects
 
 // judge compares the groups.
-func (t *trial) judge() verdict {
+func (t *trial) judge() decision {
 	t.comparisons = nil
 	var abort string
 	good := true
@@ -248,14 +248,14 @@ func (t *trial) judge() verdict {
 		if lasting && (abort == "" || name != rollout.AllRequests) {
 			abort = name + ": " + c.Detail
 		}
-		good = good && (c.Verdict == rollout.Good || c.Verdict == rollout.Unused || s.role == affected && c.Verdict != rollout.Worse)
+		good = good && (c.Decision == rollout.Good || c.Decision == rollout.Unused || s.role == affected && c.Decision != rollout.Worse)
 		t.comparisons = append(t.comparisons, c)
 	}
 	rank := func(c rollout.Comparison) int {
-		if t.subjects[c.Subject].role == affected && c.Verdict != rollout.Worse {
-			return len(verdicts) // it doesn't affect the decision
+		if t.subjects[c.Subject].role == affected && c.Decision != rollout.Worse {
+			return len(decisions) // it doesn't affect the decision
 		}
-		return slices.Index(verdicts, c.Verdict)
+		return slices.Index(decisions, c.Decision)
 	}
 	slices.SortStableFunc(t.comparisons, func(a, b rollout.Comparison) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(b.Subject, a.Subject)) // keys come before all requests
@@ -263,32 +263,32 @@ func (t *trial) judge() verdict {
 	switch {
 	case t.Manual:
 	case abort != "":
-		return verdict{reason: abort}
+		return decision{reason: abort}
 	case good && t.measured >= t.Limits.Period:
-		return verdict{promote: true, reason: fmt.Sprintf("within the limits for %s", t.measured.Round(time.Second))}
+		return decision{promote: true, reason: fmt.Sprintf("within the limits for %s", t.measured.Round(time.Second))}
 	case !good && t.NeedsTraffic && t.canaryOnly.isLong():
-		return verdict{reason: oneSided(t.Baseline)}
+		return decision{reason: oneSided(t.Baseline)}
 	}
-	return verdict{}
+	return decision{}
 }
 
-var verdicts = []string{rollout.Worse, rollout.TooFew, rollout.Inconclusive, rollout.Good, rollout.Unused}
+var decisions = []string{rollout.Worse, rollout.TooFew, rollout.Inconclusive, rollout.Good, rollout.Unused}
 
-// expire returns the verdict at the deadline.
-func (t *trial) expire() verdict {
+// expire returns the decision at the deadline.
+func (t *trial) expire() decision {
 	timeout := t.Timeout - t.Lead
 	reason := fmt.Sprintf("no evidence for it within %s", timeout)
 	switch {
 	case t.Manual:
 		reason = fmt.Sprintf("nobody has promoted it within %s", timeout)
-	case len(t.comparisons) > 0 && t.comparisons[0].Verdict != rollout.Good:
+	case len(t.comparisons) > 0 && t.comparisons[0].Decision != rollout.Good:
 		c := t.comparisons[0]
-		reason += ": " + c.Subject + ": " + cmp.Or(c.Detail, c.Verdict)
-		if t.Lead > 0 && c.Verdict == rollout.Inconclusive {
+		reason += ": " + c.Subject + ": " + cmp.Or(c.Detail, c.Decision)
+		if t.Lead > 0 && c.Decision == rollout.Inconclusive {
 			reason += "; a longer --canary-period gives the baseline more"
 		}
 	}
-	return verdict{reason: reason}
+	return decision{reason: reason}
 }
 
 func (t *trial) progress() Progress {

@@ -93,8 +93,8 @@ func (s scenario) start(t *testing.T) *trial {
 	return newTrial(r, view)
 }
 
-// run returns the verdict, and the time from the start.
-func (s scenario) run(t *testing.T, seed uint64) (verdict, time.Duration) {
+// run returns the decision, and the time from the start.
+func (s scenario) run(t *testing.T, seed uint64) (decision, time.Duration) {
 	trial, random := s.start(t), rand.New(rand.NewPCG(seed, 51))
 	began := time.Unix(1e9, 0)
 	var speed [5]float64
@@ -274,7 +274,7 @@ func TestFailingDestinations(t *testing.T) {
 	} {
 		trial, replies := scenario{}.start(t), make([]reply, 5)
 		replies[0].Report, replies[4].Report = rollout.Report{Since: began, Failing: c.canary}, rollout.Report{Since: began, Failing: c.baseline}
-		var got verdict
+		var got decision
 		for round := 0; round < 10 && got.reason == ""; round++ {
 			got = trial.round(replies, began.Add(time.Duration(round)*roundInterval))
 		}

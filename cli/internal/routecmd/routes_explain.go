@@ -114,7 +114,7 @@ func explainRequest(s *command.Session) command.Request {
 // writeExplanation prints which route matches, the routes that were tried, and the forwarded request.
 func writeExplanation(w io.Writer, e gateway.Explanation, style command.Style) error {
 	b := command.Text{Style: style}
-	writeVerdict(&b, e)
+	writeDecision(&b, e)
 	writeState(&b, e)
 	writeCustomSteps(&b, e)
 	b.Table(candidateTable(e.Candidates))
@@ -127,7 +127,7 @@ func writeExplanation(w io.Writer, e gateway.Explanation, style command.Style) e
 	return err
 }
 
-func writeVerdict(b *command.Text, e gateway.Explanation) {
+func writeDecision(b *command.Text, e gateway.Explanation) {
 	host := "any host"
 	if e.Host != "" {
 		host = "host " + e.Host

@@ -130,7 +130,7 @@ var ignoredFields = []string{
 
 // changedFields returns the top-level fields that differ between the served versions of a key, each as "KEY: FIELD".
 func changedFields(key string, before, after *plan.Plan) (changed []string) {
-	old, now := fieldsOf(before.Verdicts.Get(key)), fieldsOf(after.Verdicts.Get(key))
+	old, now := fieldsOf(before.Results.Get(key)), fieldsOf(after.Results.Get(key))
 	all := maps.Clone(old)
 	maps.Copy(all, now)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -141,8 +141,8 @@ func changedFields(key string, before, after *plan.Plan) (changed []string) {
 	return changed
 }
 
-// fieldsOf returns the fields of the route, cluster or tenant in a verdict, which may be nil.
-func fieldsOf(v *plan.Verdict) map[string]json.RawMessage {
+// fieldsOf returns the fields of the route, cluster or tenant in a result, which may be nil.
+func fieldsOf(v *plan.Result) map[string]json.RawMessage {
 	fields := map[string]json.RawMessage{}
 	var value any
 	switch {

@@ -43,7 +43,7 @@ func newDictionary(plans ...*plan.Plan) dictionary {
 	d.add(header, "Origin")
 	d.add(header, "Access-Control-Request-Method", "GET", "HEAD", "POST", "PUT", "PATCH", "DELETE")
 	for _, p := range plans {
-		for _, v := range p.Verdicts.Under(plan.RoutePrefix) {
+		for _, v := range p.Results.Under(plan.RoutePrefix) {
 			for _, c := range conditionsOf(v.Route) {
 				d.add(c.kind, c.Name, c.Value)
 				d.add(c.kind, c.Name, c.Values...)
@@ -69,7 +69,7 @@ func (d dictionary) add(k kind, name string, values ...string) *term {
 }
 
 func (d dictionary) addVersions(p *plan.Plan) {
-	for _, v := range p.Verdicts.Under(plan.ClusterPrefix) {
+	for _, v := range p.Results.Under(plan.ClusterPrefix) {
 		if name := v.Cluster.Policy.Versions.HeaderName(); name != "" {
 			for _, destination := range v.Cluster.Destinations {
 				d.add(header, name, destination.Version)
@@ -86,7 +86,7 @@ func (d dictionary) addTenants(p *plan.Plan) {
 	if t := d.add(header, name); d[tenantField] == nil {
 		d[tenantField] = t
 	}
-	for _, v := range p.Verdicts.Under(plan.TenantPrefix) {
+	for _, v := range p.Results.Under(plan.TenantPrefix) {
 		d.add(header, name, v.Tenant.ID)
 		for _, alias := range v.Tenant.Aliases {
 			d.add(header, name, string(alias))

@@ -97,22 +97,22 @@ func TestLost(t *testing.T) {
 }
 
 func TestWhatEachCallerCounts(t *testing.T) {
-	type verdict struct{ proxy, apiTokens, review bool }
+	type result struct{ proxy, apiTokens, review bool }
 	invalid := setOf(t, "httpsOnly: true")
 	invalid.Blocked = true
 	for name, c := range map[string]struct {
 		from Set
 		to   string
-		want verdict
+		want result
 	}{
-		"fixed 403":      {setOf(t, "respond: {status: 403}"), "", verdict{true, true, true}},
-		"fixed 404":      {setOf(t, "respond: {status: 404}"), "", verdict{review: true}},
-		"listener":       {setOf(t, "listeners: [internal]"), "", verdict{apiTokens: true}},
-		"other spelling": {setOf(t, "requireAuth: true"), "auth: {provider: main}", verdict{proxy: true, apiTokens: true}},
-		"invalid":        {invalid, "httpsOnly: true", verdict{proxy: true, apiTokens: true}},
+		"fixed 403":      {setOf(t, "respond: {status: 403}"), "", result{true, true, true}},
+		"fixed 404":      {setOf(t, "respond: {status: 404}"), "", result{review: true}},
+		"listener":       {setOf(t, "listeners: [internal]"), "", result{apiTokens: true}},
+		"other spelling": {setOf(t, "requireAuth: true"), "auth: {provider: main}", result{proxy: true, apiTokens: true}},
+		"invalid":        {invalid, "httpsOnly: true", result{proxy: true, apiTokens: true}},
 	} {
 		loses := func(counted Loss) bool { return Lost(c.from, setOf(t, c.to), counted) != 0 }
-		if got := (verdict{loses(ForProxy), loses(ForAPITokens), loses(ReviewOfRequests)}); got != c.want {
+		if got := (result{loses(ForProxy), loses(ForAPITokens), loses(ReviewOfRequests)}); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"grapevine/gateway/exchange"
 )
 
-func wantVerdict(t *testing.T, l *Ledger, nonce, id string, want Verdict) {
+func wantDecision(t *testing.T, l *Ledger, nonce, id string, want Decision) {
 	t.Helper()
 	if got := l.Spend(t.Context(), Use{Nonce: nonce, ID: digestOf(id)}); got != want {
 		t.Errorf("proof %s: got %q, want %q", id, got, want)
@@ -21,19 +21,19 @@ func wantVerdict(t *testing.T, l *Ledger, nonce, id string, want Verdict) {
 func TestProofsLastAsLongAsTheirNonce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := new(Ledger)
-		wantVerdict(t, l, "", "a", Unknown)
+		wantDecision(t, l, "", "a", Unknown)
 		first := l.Nonce()
-		wantVerdict(t, l, first, "a", Accepted)
+		wantDecision(t, l, first, "a", Accepted)
 		time.Sleep(period)
 		second := l.Nonce()
-		wantVerdict(t, l, first, "a", Replayed)
-		wantVerdict(t, l, second, "a", Replayed)
-		wantVerdict(t, l, first, "b", Accepted)
+		wantDecision(t, l, first, "a", Replayed)
+		wantDecision(t, l, second, "a", Replayed)
+		wantDecision(t, l, first, "b", Accepted)
 		time.Sleep(period)
-		wantVerdict(t, l, first, "c", Unknown)
+		wantDecision(t, l, first, "c", Unknown)
 		l.Nonce()
-		wantVerdict(t, l, first, "a", Unknown)
-		wantVerdict(t, l, second, "c", Accepted)
+		wantDecision(t, l, first, "a", Unknown)
+		wantDecision(t, l, second, "c", Accepted)
 	})
 }
 
@@ -46,8 +46,8 @@ func TestOneKeyLeavesRoomForOthers(t *testing.T) {
 		if n != capacity/9+1 {
 			t.Errorf("one key has %d proofs", n)
 		}
-		wantVerdict(t, l, l.Nonce(), "0", Replayed)
-		wantVerdict(t, l, l.Nonce(), "other", Accepted)
+		wantDecision(t, l, l.Nonce(), "0", Replayed)
+		wantDecision(t, l, l.Nonce(), "other", Accepted)
 	})
 }
 

@@ -38,14 +38,14 @@ type Use struct {
 	ID    digest `json:"id"`  // of the thumbprint and jti
 }
 
-// Verdict is the result of spending a proof.
-type Verdict string
+// Decision is the result of spending a proof.
+type Decision string
 
-// The verdicts. Any other value counts as Unknown.
+// The decisions. Any other value counts as Unknown.
 const (
-	Unknown  Verdict = "" // the client needs another nonce
-	Accepted Verdict = "accepted"
-	Replayed Verdict = "replayed"
+	Unknown  Decision = "" // the client needs another nonce
+	Accepted Decision = "accepted"
+	Replayed Decision = "replayed"
 )
 
 // Cluster connects a Ledger to those of other nodes.
@@ -53,7 +53,7 @@ type Cluster struct {
 	// Self is the id of this node.
 	Self string
 	// Ask returns the result of Record on another node, or Unknown.
-	Ask func(ctx context.Context, node string, u Use) Verdict
+	Ask func(ctx context.Context, node string, u Use) Decision
 }
 
 // Ledger issues the nonces of one node, and remembers the proofs that have used them. The zero value is ready for use, and
@@ -91,7 +91,7 @@ func (l *Ledger) Nonce() string {
 }
 
 // Spend records a proof on the node that has issued its nonce.
-func (l *Ledger) Spend(ctx context.Context, u Use) Verdict {
+func (l *Ledger) Spend(ctx context.Context, u Use) Decision {
 	_, node, named := strings.Cut(u.Nonce, ".")
 	c := l.cluster.Load()
 	if c == nil || !named || node == c.Self {
@@ -102,7 +102,7 @@ func (l *Ledger) Spend(ctx context.Context, u Use) Verdict {
 }
 
 // Record is like Spend, and never asks another node.
-func (l *Ledger) Record(u Use) Verdict {
+func (l *Ledger) Record(u Use) Decision {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	g := &l.current

@@ -72,8 +72,8 @@ func (i *introspector) appliesTo(caller *exchange.Identity) bool {
 	})
 }
 
-// verdict is what a provider says about a token.
-type verdict struct {
+// introspectionResult is what a provider says about a token.
+type introspectionResult struct {
 	Active  bool `json:"active"`
 	Binding any  `json:"cnf"` // RFC 8705 §3.2
 }
@@ -95,7 +95,7 @@ func (i *introspector) confirm(ctx context.Context, d *keyset.Document, token []
 }
 
 // ask returns what the provider says. Its errors contain no text of the request or the response. d may be nil.
-func (i *introspector) ask(ctx context.Context, d *keyset.Document, token []byte) (said verdict, err error) {
+func (i *introspector) ask(ctx context.Context, d *keyset.Document, token []byte) (said introspectionResult, err error) {
 	endpoint, offered := string(i.settings.Endpoint), false
 	if d != nil {
 		endpoint, offered = cmp.Or(endpoint, d.IntrospectionEndpoint), d.IntrospectionSecretInBody || d.IntrospectionEndpoint == "" && d.SecretInBody
@@ -138,7 +138,7 @@ func (e *statusError) mayConcernClient() bool {
 }
 
 // post sends one request, with the client's secret in the body or in a header (RFC 6749 §2.3.1).
-func (i *introspector) post(ctx context.Context, endpoint string, token []byte, inBody bool) (said verdict, err error) {
+func (i *introspector) post(ctx context.Context, endpoint string, token []byte, inBody bool) (said introspectionResult, err error) {
 	form := url.Values{"token": {string(token)}, "token_type_hint": {"access_token"}}
 	if inBody {
 		form.Set("client_id", i.settings.ClientID)
@@ -162,7 +162,7 @@ func (i *introspector) post(ctx context.Context, endpoint string, token []byte, 
 	}
 	defer response.Body.Close()
 	var answer struct {
-		verdict
+		introspectionResult
 		Error any `json:"error"`
 	}
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxIntrospection))
@@ -173,7 +173,7 @@ func (i *introspector) post(ctx context.Context, endpoint string, token []byte, 
 	case !valid:
 		return said, errors.New("the response is not valid")
 	}
-	return answer.verdict, nil
+	return answer.introspectionResult, nil
 }
 
 // report logs a problem when it begins, changes and ends.

@@ -192,13 +192,13 @@ func (x *index) protect(p *plan.Plan, id string) {
 	for _, address := range p.ListedAddresses(id) {
 		note(x.listed, address.Endpoint())
 	}
-	for _, d := range cmp.Or(p.Verdicts.Get(plan.ClusterPrefix+id).GetCluster(), new(plan.Cluster)).Destinations {
+	for _, d := range cmp.Or(p.Results.Get(plan.ClusterPrefix+id).GetCluster(), new(plan.Cluster)).Destinations {
 		if d.Instance == nil {
 			note(x.listed, d.Address.Endpoint())
 		}
 	}
 	// An instance that gets no requests still listens, and another route id may have displaced it.
-	for _, m := range cmp.Or(p.Verdicts.Get(plan.InstancePrefix+id).GetService(), new(plan.Service)).Members {
+	for _, m := range cmp.Or(p.Results.Get(plan.InstancePrefix+id).GetService(), new(plan.Service)).Members {
 		if m.Address() != "" {
 			note(x.announced, announcedEndpoint(m.Instance))
 			note(x.onAnyHost, m.Address().Endpoint())

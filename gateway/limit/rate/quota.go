@@ -93,12 +93,12 @@ func (p *policy) checkQuota(x *exchange.Exchange) bool {
 	if i == nil {
 		return true
 	}
-	verdict, left := p.quota.counts.Peek(i.key, i.period, p.quota.Limit)
+	decision, left := p.quota.counts.Peek(i.key, i.period, p.quota.Limit)
 	i.left = left
 	if x.DryRun != nil {
 		x.DryRun.Note(fmt.Sprintf("%d more in %s; the quota %s is %s", left, i.period, p.name, i.describeQuota()))
 	}
-	return i.admits(x, verdict)
+	return i.admits(x, decision)
 }
 
 // admitExempt applies the policy to a request for which isExempt holds. Only the quota applies, and only to identified callers: a
@@ -161,9 +161,9 @@ func reserve(x *exchange.Exchange) bool {
 		if i.key == nil || i.ifIdentified {
 			continue
 		}
-		var verdict usage.Verdict
-		i.reservation, verdict, i.left = i.policy.quota.counts.Reserve(i.key, i.period, i.policy.quota.Limit)
-		if !i.admits(x, verdict) { // another request has taken the rest since checkQuota
+		var decision usage.Decision
+		i.reservation, decision, i.left = i.policy.quota.counts.Reserve(i.key, i.period, i.policy.quota.Limit)
+		if !i.admits(x, decision) { // another request has taken the rest since checkQuota
 			return false
 		}
 		x.OnReached = commit
@@ -190,13 +190,13 @@ func settle(x *exchange.Exchange) {
 }
 
 // admits responds to a request unless the item's quota admits it.
-func (i *item) admits(x *exchange.Exchange, verdict usage.Verdict) bool {
+func (i *item) admits(x *exchange.Exchange, decision usage.Decision) bool {
 	p := i.policy
-	if verdict == usage.Admitted {
+	if decision == usage.Admitted {
 		return true
 	}
 	x.DryRun.GovernedBy("quota in gateway/policies/" + p.name)
-	switch verdict {
+	switch decision {
 	case usage.TooManyCallers:
 		x.Fail(errcode.TooManyCallers.Problem("The gateway has reached its limit of callers with a quota."))
 	case usage.Reserved:

@@ -111,7 +111,7 @@ func TestBatchesAreSmallAndBeginWithWarnings(t *testing.T) {
 	}
 }
 
-func TestVerdicts(t *testing.T) {
+func TestDecisions(t *testing.T) {
 	q, ann := newTestQuotas(), keyOf("ann")
 	peek := func(key []byte) string { return fmt.Sprint(q.Peek(key, testMonth, 2)) }
 	equal(t, "a new period", peek(ann), fmt.Sprint(Admitted, 2))
@@ -132,15 +132,15 @@ func TestCountsDoNotOverflow(t *testing.T) {
 	q := reporting(newTestQuotas())
 	mustMerge(t, q, block(testMonth, "ann", 1, math.MaxUint32-math.MaxUint16-1))
 	equal(t, "admitted at the largest count", q.take("ann", 2, math.MaxInt64), 1)
-	verdict, _ := q.Peek(keyOf("ann"), testMonth, math.MaxInt64)
-	equal(t, "afterwards", verdict, Exhausted)
+	decision, _ := q.Peek(keyOf("ann"), testMonth, math.MaxInt64)
+	equal(t, "afterwards", decision, Exhausted)
 	bob := keyOf("bob")
 	for range math.MaxUint16 {
-		_, verdict, _ = q.Reserve(bob, testMonth, math.MaxInt64)
+		_, decision, _ = q.Reserve(bob, testMonth, math.MaxInt64)
 	}
-	equal(t, "the last reservation", verdict, Admitted)
-	_, verdict, _ = q.Reserve(bob, testMonth, math.MaxInt64)
-	equal(t, "one more", verdict, Reserved)
+	equal(t, "the last reservation", decision, Admitted)
+	_, decision, _ = q.Reserve(bob, testMonth, math.MaxInt64)
+	equal(t, "one more", decision, Reserved)
 }
 
 func TestPeriodsExpireWithinAMinute(t *testing.T) {

@@ -77,16 +77,16 @@ func newTestQuotas() *Quotas {
 }
 
 // Take reserves and commits a request.
-func (q *Quotas) Take(key []byte, p Period, limit int64, at time.Time) (Verdict, int64) {
-	r, verdict, left := q.Reserve(key, p, limit)
+func (q *Quotas) Take(key []byte, p Period, limit int64, at time.Time) (Decision, int64) {
+	r, decision, left := q.Reserve(key, p, limit)
 	r.Commit(at)
-	return verdict, left
+	return decision, left
 }
 
 // take returns how many requests of a consumer are admitted.
 func (q *Quotas) take(consumer string, requests int, limit int64) (admitted int) {
 	for range requests {
-		if verdict, _ := q.Take(keyOf(consumer), testMonth, limit, time.Now()); verdict == Admitted {
+		if decision, _ := q.Take(keyOf(consumer), testMonth, limit, time.Now()); decision == Admitted {
 			admitted++
 		}
 	}
@@ -221,8 +221,8 @@ func TestNewCallersAreRefusedAtTheLimit(t *testing.T) {
 	if alarms := q.Alarms().Sentences(""); len(alarms) != 1 || !strings.Contains(alarms[0], "limit of 2 callers in 2000-01") || q.Callers() != 2 {
 		t.Errorf("got the alarms %q", alarms)
 	}
-	if verdict, _ := q.Take(keyOf("cat"), testMonth.Next(), 10, time.Now()); verdict != Admitted {
-		t.Errorf("in the next month: %v", verdict)
+	if decision, _ := q.Take(keyOf("cat"), testMonth.Next(), 10, time.Now()); decision != Admitted {
+		t.Errorf("in the next month: %v", decision)
 	}
 }
 

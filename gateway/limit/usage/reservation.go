@@ -6,20 +6,20 @@ import (
 	"grapevine/internal/base/notify"
 )
 
-// Verdict says whether a quota admits a request.
-type Verdict int
+// Decision says whether a quota admits a request.
+type Decision int
 
-// These are the verdicts. With TooManyCallers, the caller is new, and its requests can't be counted. With Reserved, the quota is
+// These are the decisions. With TooManyCallers, the caller is new, and its requests can't be counted. With Reserved, the quota is
 // not used up, but reservations that may still be canceled hold the rest.
 const (
-	Admitted Verdict = iota
+	Admitted Decision = iota
 	Exhausted
 	TooManyCallers
 	Reserved
 )
 
-// refusal returns the verdict for an account that has nothing left.
-func (a *account) refusal(limit int64) Verdict {
+// refusal returns the decision for an account that has nothing left.
+func (a *account) refusal(limit int64) Decision {
 	if a.used() < limit && a.reserved > 0 {
 		return Reserved
 	}
@@ -27,7 +27,7 @@ func (a *account) refusal(limit int64) Verdict {
 }
 
 // Peek returns what Reserve would decide, and how many requests the caller has left now.
-func (q *Quotas) Peek(key []byte, p Period, limit int64) (v Verdict, left int64) {
+func (q *Quotas) Peek(key []byte, p Period, limit int64) (v Decision, left int64) {
 	pc := q.allPeriods()[p]
 	if pc == nil {
 		return Admitted, limit
@@ -60,7 +60,7 @@ type Reservation struct {
 
 // Reserve admits a request, unless the caller has used up the limit. It returns how many requests the caller has left
 // afterwards. The key is from Caller.AppendKey.
-func (q *Quotas) Reserve(key []byte, p Period, limit int64) (r Reservation, v Verdict, left int64) {
+func (q *Quotas) Reserve(key []byte, p Period, limit int64) (r Reservation, v Decision, left int64) {
 	pc := q.periodCountsOf(p)
 	s, hash := q.find(pc, key)
 	s.mu.Lock()

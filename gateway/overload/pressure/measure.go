@@ -121,7 +121,7 @@ func (g *Guard) run(ctx context.Context, logger *slog.Logger, measure func() rea
 			forgotAt = time.Now()
 		}
 		if !g.On() {
-			g.judge(usage{}) // the last verdict must not apply when the guard is turned on again
+			g.judge(usage{}) // the last result must not apply when the guard is turned on again
 			sleep.For(ctx, maxPause)
 			continue
 		}

@@ -80,7 +80,7 @@ func (t *Table) configuredHosts() map[hostAt]*plan.Route {
 	c := t.Cache
 	c.findHosts.Do(func() {
 		c.hosts = map[hostAt]*plan.Route{}
-		for _, v := range t.Plan.Verdicts.Under(plan.RoutePrefix) {
+		for _, v := range t.Plan.Results.Under(plan.RoutePrefix) {
 			r := cmp.Or(v.Replaced, v.Route)
 			if v.Route == nil || r.Layer == plan.LayerAnnounced || r.Spec.ManagedBy != "" {
 				continue
@@ -100,7 +100,7 @@ func (t *Table) foldedPrivate() *routing.Trie {
 	c := t.Cache
 	c.fold.Do(func() {
 		edit := new(routing.Trie).Edit()
-		for _, v := range t.Plan.Verdicts.Under(plan.RoutePrefix) {
+		for _, v := range t.Plan.Results.Under(plan.RoutePrefix) {
 			r := v.Route
 			if r == nil || len(r.Spec.Listeners) == 0 || r.Spec.ManagedBy != "" {
 				continue

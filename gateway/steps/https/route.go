@@ -35,20 +35,20 @@ func isCertificateHeader(name []byte) bool {
 
 // A verification takes far longer than a request, so its result is kept for a short time.
 const (
-	maxVerdicts = 1000 // of each route
-	verdictTime = time.Minute
+	maxResults = 1000 // of each route
+	resultTime = time.Minute
 )
 
 // verifier applies the field clientCertificate of a route.
 type verifier struct {
 	*spec.RouteCertificate
-	roots    *x509.CertPool
-	subject  *regexp.Regexp                              // nil: any
-	verdicts ttlcache.Cache[[sha256.Size]byte, *verdict] // by the hash of the chain
+	roots   *x509.CertPool
+	subject *regexp.Regexp                                  // nil: any
+	results ttlcache.Cache[[sha256.Size]byte, *chainResult] // by the hash of the chain
 }
 
-// verdict is the immutable result for a chain.
-type verdict struct {
+// chainResult is the immutable result for a chain.
+type chainResult struct {
 	fields  exchange.Fields
 	invalid bool
 	matches bool // the subject is accepted
@@ -62,12 +62,12 @@ func Verify(s *spec.RouteCertificate, ca []byte) exchange.Step {
 // IssuedBy returns a function that reports whether a client's chain is valid for the authorities.
 func IssuedBy(ca []byte) func(chain []*x509.Certificate) bool {
 	v := newVerifier(new(spec.RouteCertificate), ca)
-	return func(chain []*x509.Certificate) bool { return len(chain) > 0 && !v.verdictOf(chain).invalid }
+	return func(chain []*x509.Certificate) bool { return len(chain) > 0 && !v.resultOf(chain).invalid }
 }
 
 func newVerifier(s *spec.RouteCertificate, ca []byte) *verifier {
 	v := &verifier{RouteCertificate: s}
-	v.verdicts.Capacity = maxVerdicts
+	v.results.Capacity = maxResults
 	var err error
 	if v.roots, err = certs.Roots(ca); err != nil {
 		v.roots = x509.NewCertPool() // nil would stand for the system's authorities
@@ -84,9 +84,9 @@ func (v *verifier) check(x *exchange.Exchange) bool {
 	if r.Body != nil {
 		r.ExcludeTrailers(isCertificateHeader)
 	}
-	found := &verdict{fields: exchange.Fields{{Name: []byte(verifyHeader), Value: []byte("NONE")}}, matches: v.subject == nil}
+	found := &chainResult{fields: exchange.Fields{{Name: []byte(verifyHeader), Value: []byte("NONE")}}, matches: v.subject == nil}
 	if r.TLS != nil {
-		found = v.verdictOf(r.TLS.PeerCertificates)
+		found = v.resultOf(r.TLS.PeerCertificates)
 	}
 	var memory [256]byte
 	host, _ := routing.Hostname(r.Authority, memory[:0]) // a request with an invalid host has no route
@@ -107,18 +107,18 @@ func (v *verifier) check(x *exchange.Exchange) bool {
 	return false
 }
 
-func (v *verifier) verdictOf(chain []*x509.Certificate) *verdict {
+func (v *verifier) resultOf(chain []*x509.Certificate) *chainResult {
 	sum, now := sha256.New(), time.Now()
 	for _, c := range chain {
 		sum.Write(c.Raw)
 	}
 	key := [sha256.Size]byte(sum.Sum(nil))
-	if known, ok := v.verdicts.Get(key, now); ok {
+	if known, ok := v.results.Get(key, now); ok {
 		return known
 	}
 	leaf, result := chain[0], "SUCCESS"
 	subject := appendSubject(nil, leaf.Subject.String())
-	found := &verdict{matches: v.subject == nil || v.subject.Match(subject)}
+	found := &chainResult{matches: v.subject == nil || v.subject.Match(subject)}
 	until, err := v.verify(chain, now)
 	if err != nil {
 		// Anybody can write any subject into a certificate that nobody has issued.
@@ -131,13 +131,13 @@ func (v *verifier) verdictOf(chain []*x509.Certificate) *verdict {
 		text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: leaf.Raw})
 		found.fields.Add(pemHeader, []byte(strings.ReplaceAll(url.QueryEscape(string(text)), "+", "%20")))
 	}
-	v.verdicts.Put(key, found, 1, until)
+	v.results.Put(key, found, 1, until)
 	return found
 }
 
 // verify checks a chain. Its result may be used until the returned time.
 func (v *verifier) verify(chain []*x509.Certificate, now time.Time) (until time.Time, err error) {
-	until = now.Add(verdictTime)
+	until = now.Add(resultTime)
 	options := x509.VerifyOptions{Roots: v.roots, Intermediates: x509.NewCertPool(), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
 	for _, c := range chain[1:] {
 		options.Intermediates.AddCert(c)

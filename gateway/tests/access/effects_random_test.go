@@ -65,7 +65,7 @@ func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
 			// A warning must name the route that now has the request, or a written key that is no route. For the announced
 			// service and a route with inheritAccess, it names a route from which that inherits.
 			hasFinding := func(route, topic string, strict bool) bool {
-				planned := change.After.Verdicts.Get(plan.RoutePrefix + route).GetRoute()
+				planned := change.After.Results.Get(plan.RoutePrefix + route).GetRoute()
 				inherits := route == "service" || (planned != nil && planned.InheritsAccess())
 				return slices.ContainsFunc(found, func(f finding.Finding) bool {
 					counts := f.Severity != finding.Info || (strict && f.Code == "demands_reduced")
@@ -124,7 +124,7 @@ func getsFirstAudience(change analysis.Change, route string) bool {
 		return false
 	}
 	name := after.Default() // for a route that inherits its rule
-	if r := change.After.Verdicts.Get(plan.RoutePrefix + route).GetRoute(); r != nil && r.Tokens != nil {
+	if r := change.After.Results.Get(plan.RoutePrefix + route).GetRoute(); r != nil && r.Tokens != nil {
 		name = spec.Name(r.Tokens.Provider)
 	}
 	was, is := before.Providers[name], after.Providers[name]

@@ -35,7 +35,7 @@ type Check struct {
 	Statuses string
 	// Interval is the time from the start of one check to the start of the next. Timeout applies to each check.
 	Interval, Timeout time.Duration
-	// Rise and Fall are the numbers of consecutive successes and failures that change the verdict.
+	// Rise and Fall are the numbers of consecutive successes and failures that change the status.
 	Rise, Fall int
 	// Headers identifies the configured headers, without their secrets. Those of Target are sent.
 	Headers string

@@ -49,7 +49,7 @@ func (g *Group) eject(m *Member, why string) (changed bool) {
 	switch {
 	case m.users == 0 || m.isEjected() || p.Failures == 0:
 		return false
-	case m.verdict == down: // it is not used anyway, and the checks decide when it is usable again
+	case m.status == down: // it is not used anyway, and the checks decide when it is usable again
 		return false
 	}
 	failedTrial := m.ejection.CompareAndSwap(onTrial, notEjected)
@@ -163,7 +163,7 @@ func (m *Member) endEjection() {
 	g.changed()
 }
 
-func (m *Member) handleReturnCheck(s *subscription, v verdict, _ string) {
+func (m *Member) handleReturnCheck(s *subscription, v status, _ string) {
 	g := m.group
 	g.mu.Lock()
 	passed := s == m.history.returnCheck && v == up

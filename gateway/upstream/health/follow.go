@@ -234,14 +234,14 @@ func (m *Monitor) removedSubjects() []Subject {
 	return slices.DeleteFunc(gone, func(s Subject) bool { return m.shared[s] != nil }) // it may have been added again
 }
 
-// currentVerdict returns the verdict of a subscription's checks, or unknown if there is no current result.
-func (m *Monitor) currentVerdict(s *subscription) verdict {
+// currentStatus returns the status of a subscription's checks, or unknown if there is no current result.
+func (m *Monitor) currentStatus(s *subscription) status {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !s.probe.answered || s.probe.skipped.Load() {
 		return unknown
 	}
-	return s.probe.verdict
+	return s.probe.status
 }
 
 func (m *Monitor) checkCounts(address string) (good, bad uint64) {

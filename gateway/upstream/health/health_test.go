@@ -45,7 +45,7 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-// The first result determines the verdict. A later change needs several equal results in a row.
+// The first result determines the status. A later change needs several equal results in a row.
 func TestRiseAndFall(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		s, dead := newSite("204"), newSite("refuse")

@@ -51,8 +51,8 @@ type Member struct {
 	users       int32
 	reconnected bool // it has accepted a connection after it refused them
 	retargeted  bool // the checks don't have the target yet
-	verdict     verdict
-	why         string        // reason for the current verdict
+	status      status
+	why         string        // reason for the current status
 	requestsWhy string        // reason for the last ejection or refusal
 	ownChecks   *subscription // to this node's checks; nil if there are none
 	sharedCheck *sharedCheck  // state of shared checks; nil if they are not shared
@@ -173,7 +173,7 @@ func (m *Member) applyPolicy() {
 	}
 	m.retargeted = false
 	if !p.Asked && (m.ownChecks != nil || m.sharedCheck != nil) {
-		m.verdict, m.why = unknown, ""
+		m.status, m.why = unknown, ""
 		m.endFirstWait()
 	}
 	m.updateSharing()
@@ -190,22 +190,22 @@ func (m *Member) updateChecks(now time.Time) (changed bool) {
 	before := m.ownChecks
 	m.ownChecks = nil
 	if asks {
-		s, v, why := m.group.monitor.subscribe(want, dial, m.presumed(now), m.handleVerdict)
+		s, v, why := m.group.monitor.subscribe(want, dial, m.presumed(now), m.handleStatus)
 		m.group.monitor.show(m)
-		if m.ownChecks = s; v != unknown { // the old verdict stays until the new checks have one
-			m.verdict, m.why = v, why
+		if m.ownChecks = s; v != unknown { // the old status stays until the new checks have one
+			m.status, m.why = v, why
 		}
 	}
 	m.group.monitor.unsubscribe(before)
 	return m.update()
 }
 
-func (m *Member) handleVerdict(s *subscription, v verdict, why string) {
+func (m *Member) handleStatus(s *subscription, v status, why string) {
 	g := m.group
 	g.mu.Lock()
 	current := s == m.ownChecks
 	if current {
-		m.verdict, m.why = v, why
+		m.status, m.why = v, why
 		m.update()
 	}
 	if m.sharedCheck != nil {
@@ -223,9 +223,9 @@ func (m *Member) update() bool {
 	switch {
 	case m.isEjected():
 		next = Ejected
-	case m.verdict == down:
+	case m.status == down:
 		next = Unhealthy
-	case m.verdict == up:
+	case m.status == up:
 		next = Healthy
 	}
 	if next != Unknown {

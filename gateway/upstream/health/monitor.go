@@ -27,7 +27,7 @@ type Monitor struct {
 	inheritedEjections sync.Map // restart.Ejection by memberKey
 	inheritUntil       time.Time
 
-	// mu guards the fields below, and the verdicts and subscribers of probes. It is locked after a group's mu,
+	// mu guards the fields below, and the statuses and subscribers of probes. It is locked after a group's mu,
 	// and no callbacks are called while it is held.
 	mu     sync.Mutex
 	probes map[Check]*probe
@@ -74,19 +74,19 @@ func (m *Monitor) Close() {
 	m.running.Wait()
 }
 
-// subscribe returns the current verdict of a check, and calls tell with each new one. It starts the check if
-// necessary, with presumed as the initial verdict.
-func (m *Monitor) subscribe(c Check, dial Dial, presumed verdict, tell func(*subscription, verdict, string)) (s *subscription, v verdict, why string) {
+// subscribe returns the current status of a check, and calls tell with each new one. It starts the check if
+// necessary, with presumed as the initial status.
+func (m *Monitor) subscribe(c Check, dial Dial, presumed status, tell func(*subscription, status, string)) (s *subscription, v status, why string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	p := m.probes[c]
 	if p == nil {
 		p = m.start(c, dial)
-		p.verdict = presumed
+		p.status = presumed
 	}
 	s = &subscription{probe: p, tell: tell}
 	p.subscribers = append(slices.Clone(p.subscribers), s) // count reads the old list without the lock
-	return s, p.verdict, p.why
+	return s, p.status, p.why
 }
 
 // start starts a probe. The caller holds mu.

@@ -9,15 +9,15 @@ import (
 	"grapevine/gateway/overload/shortage"
 )
 
-type verdict uint8
+type status uint8
 
 const (
-	unknown verdict = iota
+	unknown status = iota
 	up
 	down
 )
 
-// probe repeats a check at its interval, and reports each new verdict to its subscribers. Its goroutine ends
+// probe repeats a check at its interval, and reports each new status to its subscribers. Its goroutine ends
 // with the last subscription.
 type probe struct {
 	monitor *Monitor
@@ -26,22 +26,22 @@ type probe struct {
 	turn    *turn
 	timer   *time.Timer // for the next check
 	stop    context.CancelFunc
-	skipped atomic.Bool // this node could not make the last check, so other nodes must not rely on the verdict
+	skipped atomic.Bool // this node could not make the last check, so other nodes must not rely on the status
 
 	// The monitor's mu guards the fields below.
 	subscribers  []*subscription
-	verdict      verdict
+	status       status
 	why          string
-	answered     bool      // there has been a result, so verdict is not just presumed
+	answered     bool      // there has been a result, so status is not just presumed
 	hurriedAt    time.Time // the start of the latest recheck
 	hurriesUntil time.Time // the end of the latest recheck
 }
 
 type subscription struct {
 	probe *probe
-	// tell is called with each new verdict, from the probe's goroutine. It may be called once more after the
+	// tell is called with each new status, from the probe's goroutine. It may be called once more after the
 	// subscription has ended.
-	tell func(s *subscription, v verdict, why string)
+	tell func(s *subscription, v status, why string)
 }
 
 // jitter is the random variation of the interval, as a fraction, so that checks of different nodes and
@@ -81,7 +81,7 @@ func (p *probe) scheduleNext(begun time.Time) {
 	p.monitor.mu.Lock()
 	defer p.monitor.mu.Unlock()
 	interval := p.check.Interval
-	if p.verdict != up && begun.Before(p.hurriesUntil) {
+	if p.status != up && begun.Before(p.hurriesUntil) {
 		interval = min(interval, recheckInterval)
 	}
 	spread := 1 - jitter + 2*jitter*rand.Float64()
@@ -106,22 +106,22 @@ func (p *probe) checkInTurn(ctx context.Context) error {
 	return p.checker.run(ctx)
 }
 
-// count updates the verdict if there were enough consecutive results. The first result is always enough.
+// count updates the status if there were enough consecutive results. The first result is always enough.
 func (p *probe) count(streak int, err error) {
 	m := p.monitor
 	m.mu.Lock()
-	next, why := p.verdict, ""
+	next, why := p.status, ""
 	first := !p.answered
 	p.answered = true
 	switch {
-	case streak > 0 && (p.verdict == unknown || streak >= p.check.Rise):
+	case streak > 0 && (p.status == unknown || streak >= p.check.Rise):
 		next = up
-	case streak < 0 && (p.verdict == unknown || -streak >= p.check.Fall):
+	case streak < 0 && (p.status == unknown || -streak >= p.check.Fall):
 		next, why = down, err.Error()
 	}
 	m.addResult(p.check.Address, err == nil)
-	turned := next != p.verdict
-	p.verdict = next
+	turned := next != p.status
+	p.status = next
 	if turned {
 		p.why = why
 	}

@@ -50,20 +50,20 @@ func (m *Member) recheck() {
 		m.updateChecks(now)
 	}
 	m.ownChecks.probe.hurry(g.recheck.Load().until)
-	if m.verdict == up {
-		m.verdict = unknown
+	if m.status == up {
+		m.status = unknown
 		m.endFirstWait()
 		m.beginFirstWait(policy.Check.Timeout)
 		m.update()
 	}
 }
 
-// hurry makes the next check at once. It decides alone, unless the verdict is down.
+// hurry makes the next check at once. It decides alone, unless the status is down.
 func (p *probe) hurry(until time.Time) {
 	p.monitor.mu.Lock()
 	defer p.monitor.mu.Unlock()
-	if p.verdict == up {
-		p.verdict = unknown
+	if p.status == up {
+		p.status = unknown
 	}
 	p.hurriedAt, p.hurriesUntil = time.Now(), until
 	p.timer.Reset(0)

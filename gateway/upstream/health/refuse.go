@@ -83,7 +83,7 @@ func (m *Member) beginRefusing(during *gap, err error) {
 	}
 }
 
-func (m *Member) connected(s *subscription, v verdict, _ string) {
+func (m *Member) connected(s *subscription, v status, _ string) {
 	g := m.group
 	g.mu.Lock()
 	connects := m.gap != nil && s == m.gap.attempts && v == up

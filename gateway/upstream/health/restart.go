@@ -16,7 +16,7 @@ func (m *Monitor) Unhealthy() (list []restart.Unhealthy) {
 	m.Each(func(member *Member) {
 		member.group.mu.Lock()
 		defer member.group.mu.Unlock()
-		if member.verdict == down {
+		if member.status == down {
 			list = append(list, restart.Unhealthy{Cluster: member.group.cluster, Address: member.address, Why: member.why})
 		}
 	})
@@ -38,7 +38,7 @@ func (m *Member) inherit(now time.Time) {
 	if !found || now.After(monitor.inheritUntil) {
 		return
 	}
-	m.verdict, m.why = down, why.(string)
+	m.status, m.why = down, why.(string)
 	m.updateSharing()
 	if m.sharedCheck != nil {
 		m.sharedCheck.distrustUntil = now.Add(distrustFor)

@@ -47,8 +47,8 @@ type sharedCheck struct {
 	elected       bool
 	good          bool // other nodes report success, and none of them a failure
 
-	shared      verdict // the shared result; unknown: none
-	sharedIn    int64   // the round in which it was last shared, see Monitor.round
+	shared      status // the shared result; unknown: none
+	sharedIn    int64  // the round in which it was last shared, see Monitor.round
 	count       uint64
 	shareFailed bool // the last result could not be shared, which was logged
 }
@@ -89,17 +89,17 @@ func (m *Member) mustCheck(now time.Time) bool {
 		return false
 	case p == nil, p.elected:
 		return true
-	case m.verdict == unknown && !m.UsedSince().IsZero(): // a new destination of a group in use can't wait for other nodes' results
+	case m.status == unknown && !m.UsedSince().IsZero(): // a new destination of a group in use can't wait for other nodes' results
 		return true
 	}
 	isSilent := !p.good && now.Sub(p.lastSuccess) >= p.maxSilence()
 	return now.Before(p.checksUntil) || now.Before(p.distrustUntil) || isSilent
 }
 
-// presumed returns the verdict with which this node's own checks start. A healthy destination stays up until the usual
+// presumed returns the status with which this node's own checks start. A healthy destination stays up until the usual
 // number of checks has failed, unless this node currently distrusts the shared results.
-func (m *Member) presumed(now time.Time) verdict {
-	if m.sharedCheck != nil && m.verdict == up && !now.Before(m.sharedCheck.distrustUntil) {
+func (m *Member) presumed(now time.Time) status {
+	if m.sharedCheck != nil && m.status == up && !now.Before(m.sharedCheck.distrustUntil) {
 		return up
 	}
 	return unknown
@@ -142,12 +142,12 @@ func (m *Member) updateFromPeers(now time.Time, e electorate, said []Opinion) (c
 	if p.good || wasGood {
 		p.lastSuccess = now
 	}
-	if bad || m.ownChecks != nil && m.verdict == down { // its own failed result is valid until its own checks succeed
+	if bad || m.ownChecks != nil && m.status == down { // its own failed result is valid until its own checks succeed
 		p.distrustUntil = now.Add(distrustFor)
 	}
 	changed = m.updateChecks(now)
 	if m.ownChecks == nil && p.good {
-		m.verdict, m.why = up, ""
+		m.status, m.why = up, ""
 	}
 	return m.update() || changed
 }
@@ -192,7 +192,7 @@ func (m *Member) finding(now time.Time, round int64) (f Finding, tell, withdraw 
 	p, found := m.sharedCheck, unknown
 	speaks := p.shared != unknown || p.elected && m.group.monitor.settled(now)
 	if speaks && m.ownChecks != nil && now.Before(p.checksUntil) && !m.group.monitor.resting.Load() {
-		found = m.group.monitor.currentVerdict(m.ownChecks)
+		found = m.group.monitor.currentStatus(m.ownChecks)
 	}
 	if found == unknown {
 		withdraw = p.shared != unknown
