@@ -15,8 +15,8 @@ import (
 
 // AskToJoin sends a join request over a connection with gv-join/1 or gv-peer/1, and closes the connection. The
 // error is a *Refusal if the other node refused.
-func AskToJoin(ctx context.Context, conn net.Conn, request *JoinRequest) (*JoinAnswer, error) {
-	answer := new(JoinAnswer)
+func AskToJoin(ctx context.Context, conn net.Conn, request *JoinRequest) (*JoinResponse, error) {
+	answer := new(JoinResponse)
 	if err := askJSON(ctx, conn, JoinPath, request, answer); err != nil {
 		return nil, err
 	}

@@ -67,8 +67,8 @@ func Recode(data []byte) (Peer, []byte, error) {
 // Leaf returns the node's certificate in DER.
 func Leaf(id *Identity) []byte { return id.now.Load().leaf.Raw }
 
-// ReadAnswer reads the response of a seed.
-func ReadAnswer(r io.Reader) ([]byte, error) {
+// ReadResponse reads the response of a seed.
+func ReadResponse(r io.Reader) ([]byte, error) {
 	request, err := http.NewRequest(http.MethodPost, "http://cluster"+JoinPath, nil)
 	if err != nil {
 		return nil, err

@@ -146,7 +146,7 @@ func FuzzAnswer(f *testing.F) {
 	f.Add([]byte("HTTP/1.1 403 Forbidden\r\n\r\n{\"reason\":\"expired\",\"message\":\"a\\u001b[2J\\nb\"}"))
 	f.Add([]byte("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nffffffff\r\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		_, err := nodeauth.ReadAnswer(bytes.NewReader(data))
+		_, err := nodeauth.ReadResponse(bytes.NewReader(data))
 		if refusal, ok := err.(*nodeauth.Refusal); ok && strings.ContainsAny(refusal.Message, "\x1b\n\r\x00") {
 			t.Errorf("message %q", refusal.Message)
 		}

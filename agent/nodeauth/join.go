@@ -111,7 +111,7 @@ func (j *Joining) prepare(o Options) (ed25519.PrivateKey, error) {
 }
 
 // round tries each seed once. It returns the first final refusal, or else the errors of all seeds.
-func (j *Joining) round(ctx context.Context, o Options, key ed25519.PrivateKey) (*JoinAnswer, error) {
+func (j *Joining) round(ctx context.Context, o Options, key ed25519.PrivateKey) (*JoinResponse, error) {
 	var errs []error
 	for _, seed := range j.Seeds {
 		answer, err := j.ask(ctx, o, key, seed, true)
@@ -129,7 +129,7 @@ func (j *Joining) round(ctx context.Context, o Options, key ed25519.PrivateKey) 
 
 // ask sends the request to one node. If the node is read-only, or an edge and the token is for voters, it does not get
 // the token, but only returns the addresses of voters.
-func (j *Joining) ask(ctx context.Context, o Options, key ed25519.PrivateKey, address string, redirect bool) (*JoinAnswer, error) {
+func (j *Joining) ask(ctx context.Context, o Options, key ed25519.PrivateKey, address string, redirect bool) (*JoinResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, seedTimeout)
 	defer cancel()
 	conn, peer, err := j.connect(ctx, o, address)
@@ -149,7 +149,7 @@ func (j *Joining) ask(ctx context.Context, o Options, key ed25519.PrivateKey, ad
 	return j.askVoters(ctx, o, key, voters.Voters)
 }
 
-func (j *Joining) askVoters(ctx context.Context, o Options, key ed25519.PrivateKey, addresses []string) (*JoinAnswer, error) {
+func (j *Joining) askVoters(ctx context.Context, o Options, key ed25519.PrivateKey, addresses []string) (*JoinResponse, error) {
 	var errs []error
 	for _, address := range xslices.First(addresses, maxTokenSeeds) {
 		if err := checkSeed(address); err != nil {
@@ -164,7 +164,7 @@ func (j *Joining) askVoters(ctx context.Context, o Options, key ed25519.PrivateK
 	return nil, errors.Join(errs...)
 }
 
-func (j *Joining) request(ctx context.Context, o Options, key ed25519.PrivateKey, conn net.Conn) (*JoinAnswer, error) {
+func (j *Joining) request(ctx context.Context, o Options, key ed25519.PrivateKey, conn net.Conn) (*JoinResponse, error) {
 	request, err := newRequest(o.Node, key)
 	if err != nil {
 		return nil, errors.Join(err, conn.Close())
@@ -234,7 +234,7 @@ func clockHint(leaf *x509.Certificate, now time.Time, err error) error {
 }
 
 // accept verifies a response and saves the resulting identity.
-func (j *Joining) accept(o Options, key ed25519.PrivateKey, answer *JoinAnswer) (*Identity, Joined, error) {
+func (j *Joining) accept(o Options, key ed25519.PrivateKey, answer *JoinResponse) (*Identity, Joined, error) {
 	identity, err := j.take(o, key, answer)
 	if err != nil {
 		return nil, Joined{}, fmt.Errorf("joining cluster %s: answer: %w", j.Token.Cluster, err)
@@ -247,7 +247,7 @@ func (j *Joining) accept(o Options, key ed25519.PrivateKey, answer *JoinAnswer) 
 	return identity, joined, nil
 }
 
-func (j *Joining) take(o Options, key ed25519.PrivateKey, answer *JoinAnswer) (*Identity, error) {
+func (j *Joining) take(o Options, key ed25519.PrivateKey, answer *JoinResponse) (*Identity, error) {
 	if sha256.Sum256(answer.CA) != j.Token.CA {
 		return nil, fmt.Errorf("its CA is not %s of the join token", j.Token.CA)
 	}

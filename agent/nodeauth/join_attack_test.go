@@ -133,7 +133,7 @@ func TestVoterTokenIsOnlySentToVoters(t *testing.T) {
 		token := voter.issue(t, nodeauth.TokenOptions{Role: nodeauth.Voter, Seeds: []string{edge.addr}})
 		record, _ := voter.token(token.ID())
 		edge.set(record)
-		edge.joinServer.Forward = func(context.Context, *nodeauth.JoinRequest) (*nodeauth.JoinAnswer, error) {
+		edge.joinServer.Forward = func(context.Context, *nodeauth.JoinRequest) (*nodeauth.JoinResponse, error) {
 			t.Error("the edge got the request")
 			return nil, errors.New("no")
 		}
@@ -160,7 +160,7 @@ func TestJoinResponsesAreVerified(t *testing.T) {
 		voter, edge := n.cluster()
 		stranger := found(t, 9)
 		token := voter.issue(t, nodeauth.TokenOptions{Role: nodeauth.Edge, Seeds: []string{edge.addr}})
-		good := func(request *nodeauth.JoinRequest) *nodeauth.JoinAnswer {
+		good := func(request *nodeauth.JoinRequest) *nodeauth.JoinResponse {
 			answer, err := nodeauth.AskToJoin(t.Context(), n.knock(50, voter, nodeauth.ProtocolJoin), request)
 			if err != nil {
 				t.Fatal(err)
@@ -168,20 +168,22 @@ func TestJoinResponsesAreVerified(t *testing.T) {
 			return answer
 		}
 		for i, test := range []struct {
-			spoil func(*nodeauth.JoinAnswer)
+			spoil func(*nodeauth.JoinResponse)
 			want  string
 		}{
-			{func(a *nodeauth.JoinAnswer) { a.CA = stranger.Cluster().Certificate() }, "its CA is not"},
-			{func(a *nodeauth.JoinAnswer) { a.CA = nil }, "its CA is not"},
-			{func(a *nodeauth.JoinAnswer) { a.Certificate = nil }, "malformed"},
-			{func(a *nodeauth.JoinAnswer) { a.Certificate = a.CA }, "role"},
-			{func(a *nodeauth.JoinAnswer) { a.Certificate = good(requestOf(t, 40, token, nodeauth.Edge)).Certificate }, "matches no certificate"},
-			{func(a *nodeauth.JoinAnswer) { a.GossipKeys = nil }, "gossip keys"},
-			{func(a *nodeauth.JoinAnswer) { a.GossipKeys = [][]byte{make([]byte, 16)} }, "16 bytes"},
-			{func(a *nodeauth.JoinAnswer) { a.CAKey = make([]byte, 31) }, "CA key: has 31 bytes"},
-			{func(a *nodeauth.JoinAnswer) { a.CAKey = make([]byte, 32) }, "matches no certificate"},
+			{func(a *nodeauth.JoinResponse) { a.CA = stranger.Cluster().Certificate() }, "its CA is not"},
+			{func(a *nodeauth.JoinResponse) { a.CA = nil }, "its CA is not"},
+			{func(a *nodeauth.JoinResponse) { a.Certificate = nil }, "malformed"},
+			{func(a *nodeauth.JoinResponse) { a.Certificate = a.CA }, "role"},
+			{func(a *nodeauth.JoinResponse) {
+				a.Certificate = good(requestOf(t, 40, token, nodeauth.Edge)).Certificate
+			}, "matches no certificate"},
+			{func(a *nodeauth.JoinResponse) { a.GossipKeys = nil }, "gossip keys"},
+			{func(a *nodeauth.JoinResponse) { a.GossipKeys = [][]byte{make([]byte, 16)} }, "16 bytes"},
+			{func(a *nodeauth.JoinResponse) { a.CAKey = make([]byte, 31) }, "CA key: has 31 bytes"},
+			{func(a *nodeauth.JoinResponse) { a.CAKey = make([]byte, 32) }, "matches no certificate"},
 		} {
-			edge.joinServer.Forward = func(_ context.Context, request *nodeauth.JoinRequest) (*nodeauth.JoinAnswer, error) {
+			edge.joinServer.Forward = func(_ context.Context, request *nodeauth.JoinRequest) (*nodeauth.JoinResponse, error) {
 				answer := good(request)
 				test.spoil(answer)
 				return answer, nil
@@ -193,7 +195,7 @@ func TestJoinResponsesAreVerified(t *testing.T) {
 				t.Errorf("%s: after the refused response: %v", test.want, err)
 			}
 		}
-		edge.joinServer.Forward = func(_ context.Context, request *nodeauth.JoinRequest) (*nodeauth.JoinAnswer, error) {
+		edge.joinServer.Forward = func(_ context.Context, request *nodeauth.JoinRequest) (*nodeauth.JoinResponse, error) {
 			answer := good(request)
 			answer.Seeds = make([]string, 100_000)
 			return answer, nil

@@ -43,7 +43,7 @@ type JoinServerOptions struct {
 	Seeds, Voters func() []string
 	// Forward sends a request to a voter if this node is an edge, using Dial with gv-join/1 and AskToJoin. nil:
 	// not possible.
-	Forward func(context.Context, *JoinRequest) (*JoinAnswer, error)
+	Forward func(context.Context, *JoinRequest) (*JoinResponse, error)
 	Logger  *slog.Logger // nil: none
 }
 
@@ -89,7 +89,7 @@ func JoinServer(handler http.Handler) *http.Server {
 func (d *Door) join(w http.ResponseWriter, r *http.Request) {
 	request := new(JoinRequest)
 	err := readBody(w, r, request)
-	var answer *JoinAnswer
+	var answer *JoinResponse
 	if err == nil {
 		answer, err = d.decide(r.Context(), request)
 	}
@@ -103,7 +103,7 @@ func (d *Door) join(w http.ResponseWriter, r *http.Request) {
 	reply(w, answer, err)
 }
 
-func (d *Door) decide(ctx context.Context, request *JoinRequest) (*JoinAnswer, error) {
+func (d *Door) decide(ctx context.Context, request *JoinRequest) (*JoinResponse, error) {
 	select {
 	case d.under <- struct{}{}:
 		defer func() { <-d.under }()
@@ -217,12 +217,12 @@ func (d *Door) use(ctx context.Context, record TokenRecord, node string, key Pub
 	return refuse(ReasonNoQuorum, "join token %s: the voters did not agree on its use: %v; unlimited tokens for edges need no agreement", record.ID, err)
 }
 
-func (d *Door) admit(authority *Authority, request *JoinRequest, key PublicKey) (*JoinAnswer, error) {
+func (d *Door) admit(authority *Authority, request *JoinRequest, key PublicKey) (*JoinResponse, error) {
 	certificate, err := authority.issue(request.Node, request.Role, ed25519.PublicKey(key[:]), d.Self.time())
 	if err != nil {
 		return nil, err
 	}
-	answer := &JoinAnswer{
+	answer := &JoinResponse{
 		CA: authority.cluster.ca.Raw, Certificate: certificate,
 		GossipKeys: d.Self.GossipKeys(), Seeds: bounded(d.Seeds),
 	}
@@ -234,7 +234,7 @@ func (d *Door) admit(authority *Authority, request *JoinRequest, key PublicKey) 
 
 // forward lets a voter decide. It is never used for voters' tokens: this node must see neither the token nor the
 // keys in the response.
-func (d *Door) forward(ctx context.Context, request *JoinRequest) (*JoinAnswer, error) {
+func (d *Door) forward(ctx context.Context, request *JoinRequest) (*JoinResponse, error) {
 	if request.Role == Voter {
 		return nil, refuse(ReasonVoter, "node %s is an edge: to become a voter, join through a voter", d.Self.Node())
 	}

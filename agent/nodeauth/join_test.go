@@ -207,7 +207,7 @@ func TestEdgeForwardsJoinRequest(t *testing.T) {
 		cancel()
 		wantRefusal(t, err, nodeauth.ReasonVoter)
 
-		edge.joinServer.Forward = func(ctx context.Context, request *nodeauth.JoinRequest) (*nodeauth.JoinAnswer, error) {
+		edge.joinServer.Forward = func(ctx context.Context, request *nodeauth.JoinRequest) (*nodeauth.JoinResponse, error) {
 			if !request.Forwarded {
 				t.Error("the request is not marked as forwarded")
 			}

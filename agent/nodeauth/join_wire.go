@@ -11,7 +11,7 @@ import (
 // Paths of gv-join/1. POST requests and responses are JSON unless noted. JoinPath and RenewPath are also served
 // on gv-peer/1.
 const (
-	JoinPath   = "/cluster/join"   // JoinRequest to JoinAnswer
+	JoinPath   = "/cluster/join"   // JoinRequest to JoinResponse
 	VotersPath = "/cluster/voters" // votersRequest to votersAnswer
 	RenewPath  = "/cluster/renew"  // a certificate request to a certificate, both DER
 )
@@ -41,8 +41,8 @@ type JoinRequest struct {
 	Forwarded bool `json:"forwarded,omitempty"`
 }
 
-// JoinAnswer is the response to an admitted node.
-type JoinAnswer struct {
+// JoinResponse is the response to an admitted node.
+type JoinResponse struct {
 	CA          []byte   `json:"ca"`          // DER
 	Certificate []byte   `json:"certificate"` // DER
 	GossipKeys  [][]byte `json:"gossipKeys"`

@@ -46,8 +46,8 @@ func Digest(file *spec.File) string {
 	return fmt.Sprintf(`"%x"`, sum.Sum(nil)[:16])
 }
 
-// Question asks a node about a write. It and Answer are formats on the wire.
-type Question struct {
+// Request asks a node about a write. It and Response are formats on the wire.
+type Request struct {
 	Ops   []Op           `json:"ops"`
 	Scope keyscope.Scope `json:"scope,omitzero"` // absent: the author may write all keys
 	// Findings is always set, because the previous release otherwise answers in another form.
@@ -61,8 +61,8 @@ type Op struct {
 	Value  json.RawMessage `json:"value,omitempty"`
 }
 
-// Answer is what a write does together with a node's files. Each list of faults has up to maxFaults elements.
-type Answer struct {
+// Response is what a write does together with a node's files. Each list of faults has up to maxFaults elements.
+type Response struct {
 	Intrusions []spec.Fault      `json:"intrusions,omitempty"`
 	Findings   []finding.Finding `json:"findings,omitempty"`
 }
@@ -76,8 +76,8 @@ const (
 	askTimeout = 2 * time.Second
 )
 
-// Answer responds to a question with the node's current view.
-func (n Node) Answer(ctx context.Context, current kv.View, q Question) (a Answer, err error) {
+// Response responds to a request with the node's current view.
+func (n Node) Answer(ctx context.Context, current kv.View, q Request) (a Response, err error) {
 	ops := make([]kv.Op, len(q.Ops))
 	for i, op := range q.Ops {
 		switch {
@@ -103,8 +103,8 @@ func (n Node) Answer(ctx context.Context, current kv.View, q Question) (a Answer
 	return a.printable(), err
 }
 
-func (a Answer) printable() Answer {
-	limited := Answer{Intrusions: printable(a.Intrusions)}
+func (a Response) printable() Response {
+	limited := Response{Intrusions: printable(a.Intrusions)}
 	for _, f := range xslices.First(a.Findings, analysis.MaxFindings) {
 		f.Text, f.Remedy = line(f.Text), line(f.Remedy)
 		if len(f.Keys) > 0 {
@@ -131,7 +131,7 @@ type Others struct {
 	NoGateway bool
 	// Gateways returns the names of the live gateways, by id.
 	Gateways func() map[kv.OwnerID]string
-	Ask      func(ctx context.Context, node kv.OwnerID, q Question) (Answer, error)
+	Ask      func(ctx context.Context, node kv.OwnerID, q Request) (Response, error)
 	Departed *Departures
 	// Removed reports whether an operator has said that a node won't return. It may be nil.
 	Removed func(ctx context.Context, id string) bool
@@ -139,7 +139,7 @@ type Others struct {
 
 // Report is the answer of the nodes that have the same files.
 type Report struct {
-	Answer
+	Response
 	Nodes   string // their names, for a message
 	Err     error  // why they have not answered
 	NoFiles bool
@@ -148,7 +148,7 @@ type Report struct {
 // Review asks one node for each set of files about a write. It calls none if all nodes have the same files, or if files don't
 // matter: an operator only changes values other than routes and clusters that the store has already.
 func (o *Others) Review(ctx context.Context, view kv.View, ops []kv.Op, scope keyscope.Scope) []Report {
-	q, filesMatter := Question{Scope: scope, Findings: true}, scope.Limited() || o.NoGateway
+	q, filesMatter := Request{Scope: scope, Findings: true}, scope.Limited() || o.NoGateway
 	for _, op := range ops {
 		if key := op.Key + kv.Key(op.Prefix); kv.Under("gateway", key) && !spec.Managed(string(key)) && !plan.IsMaterial(string(key)) {
 			_, stored := view.Get(op.Key)
@@ -172,11 +172,11 @@ func (o *Others) Review(ctx context.Context, view kv.View, ops []kv.Op, scope ke
 			r.Err = ErrTooManyFiles
 		case digests[i] == "" && o.NoGateway:
 			r.NoFiles = true
-			r.Answer, r.Err = o.askOne(ctx, nodes, Question{Ops: q.Ops, Findings: true})
+			r.Response, r.Err = o.askOne(ctx, nodes, Request{Ops: q.Ops, Findings: true})
 		case digests[i] == "":
-			r.Answer, r.Err = Of(nil).Answer(ctx, view, Question{Ops: q.Ops})
+			r.Response, r.Err = Of(nil).Answer(ctx, view, Request{Ops: q.Ops})
 		default:
-			r.Answer, r.Err = o.askOne(ctx, nodes, q)
+			r.Response, r.Err = o.askOne(ctx, nodes, q)
 		}
 		var shown []string
 		for _, n := range nodes {
@@ -266,7 +266,7 @@ func joinStopped(groups map[string][]member) map[string][]member {
 	return joined
 }
 
-func (o *Others) askOne(ctx context.Context, nodes []member, q Question) (a Answer, err error) {
+func (o *Others) askOne(ctx context.Context, nodes []member, q Request) (a Response, err error) {
 	err = errStopped
 	running := xslices.Without(nodes, func(n member) bool { return n.stopped })
 	for _, node := range xslices.First(running, 2) {

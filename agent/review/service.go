@@ -12,14 +12,14 @@ import (
 	"grapevine/kv"
 )
 
-var call = peer.Post[Question, Answer]("/node/review").ToReadOnly()
+var call = peer.Post[Request, Response]("/node/review").ToReadOnly()
 
 // NewOthers returns the way to the nodes with other files, or nil if the node is in no cluster.
 func NewOthers(n *service.Node) *Others {
 	if n.Peers == nil {
 		return nil
 	}
-	ask := func(ctx context.Context, node kv.OwnerID, q Question) (Answer, error) {
+	ask := func(ctx context.Context, node kv.OwnerID, q Request) (Response, error) {
 		return call.Ask(ctx, n.Peers, string(node), q)
 	}
 	return &Others{ID: kv.OwnerID(n.ID), NoGateway: n.Gateway == nil, Ask: ask, Departed: new(Departures), Removed: n.Peers.Removed, Gateways: func() map[kv.OwnerID]string {
@@ -38,7 +38,7 @@ func (o *Others) Service(n *service.Node) service.Service {
 	if o == nil {
 		return service.Service{}
 	}
-	call.Serve(n.Router, func(ctx context.Context, q Question) (Answer, error) {
+	call.Serve(n.Router, func(ctx context.Context, q Request) (Response, error) {
 		return Of(n.Gateway).Answer(ctx, n.Store.View(), q)
 	})
 	swapped := make(chan struct{}, 1)

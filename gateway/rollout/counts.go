@@ -25,12 +25,12 @@ func SubjectOf(i int, key kv.Key) string {
 	return string(key)
 }
 
-// Lease is how long a node serves the new values of a canary after the leader's last Question about it. It is longer than an
+// Lease is how long a node serves the new values of a canary after the leader's last Request about it. It is longer than an
 // election, and than a round together with the write of a promotion.
 const Lease = 15 * time.Second
 
-// Question asks a gateway for its Report, and renews its Lease.
-type Question struct {
+// Request asks a gateway for its Report, and renews its Lease.
+type Request struct {
 	// Canary is the id of the running canary. Keys are then further routes to count. Before a start it is empty, and Keys
 	// are the keys of the change.
 	Canary string   `json:"canary,omitempty"`
@@ -43,7 +43,7 @@ type Question struct {
 type Report struct {
 	Unready string `json:"unready,omitempty"` // why the node is not ready
 
-	// These fields answer a question before a start. Used: the node has had requests for them. Busy: it has any requests now.
+	// These fields answer a request before a start. Used: the node has had requests for them. Busy: it has any requests now.
 	Used bool `json:"used,omitempty"`
 	Busy bool `json:"busy,omitempty"`
 

@@ -9,19 +9,19 @@ import (
 	"grapevine/kv"
 )
 
-// Question asks the leader for the newest keys of a provider.
-type Question struct {
+// Request asks the leader for the newest keys of a provider.
+type Request struct {
 	Provider    string `json:"provider"`
 	Authority   string `json:"authority"`
 	MetadataURL string `json:"metadataUrl,omitempty"`
 }
 
-func requestAbout(name string, p keyset.Provider) Question {
-	return Question{Provider: name, Authority: p.Authority, MetadataURL: p.MetadataURL}
+func requestAbout(name string, p keyset.Provider) Request {
+	return Request{Provider: name, Authority: p.Authority, MetadataURL: p.MetadataURL}
 }
 
-// Answer is the leader's response.
-type Answer struct {
+// Response is the leader's response.
+type Response struct {
 	// Rev is the revision of the newest keys in the store. It is empty if the store doesn't have them. The node that
 	// asks must then fetch them for itself.
 	Rev string `json:"rev,omitempty"`
@@ -29,7 +29,7 @@ type Answer struct {
 	Pending bool `json:"pending,omitempty"`
 	// Wait is the time until the leader may fetch the keys again because of an unknown key id.
 	Wait time.Duration `json:"wait,omitempty"`
-	// Old means that the leader has not fetched the keys for this question, because its previous fetch was too
+	// Old means that the leader has not fetched the keys for this request, because its previous fetch was too
 	// recent.
 	Old bool `json:"old,omitempty"`
 	// Error is why the leader can't fetch the keys.
@@ -39,9 +39,9 @@ type Answer struct {
 // answerMargin is the minimum time between the leader's answer and the caller's timeout.
 const answerMargin = 200 * time.Millisecond
 
-// Answer handles a question from another node. It fetches the keys again, unless the previous fetch was too
+// Response handles a request from another node. It fetches the keys again, unless the previous fetch was too
 // recent.
-func (m *Manager) Answer(ctx context.Context, q Question) (Answer, error) {
+func (m *Manager) Answer(ctx context.Context, q Request) (Response, error) {
 	if deadline, bounded := ctx.Deadline(); bounded {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-answerMargin))
@@ -49,10 +49,10 @@ func (m *Manager) Answer(ctx context.Context, q Question) (Answer, error) {
 	}
 	providers, _, _ := m.o.Gateway.Providers()
 	if requestAbout(q.Provider, providers[q.Provider]) != q {
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	_, wait, err := m.renewer.Refresh(ctx, q.Provider)
-	a := Answer{Wait: wait, Pending: ctx.Err() != nil}
+	a := Response{Wait: wait, Pending: ctx.Err() != nil}
 	if _, a.Old = errors.AsType[*keyset.CooldownError](err); err != nil && !a.Old {
 		a.Error = err.Error()
 	}
@@ -62,8 +62,8 @@ func (m *Manager) Answer(ctx context.Context, q Question) (Answer, error) {
 	return a, nil
 }
 
-// quiet is the stored result of a question to the leader. The field until is the earliest time at which the
-// question may be sent again.
+// quiet is the stored result of a request to the leader. The field until is the earliest time at which the
+// request may be sent again.
 type quiet struct {
 	until    time.Time
 	answered bool
@@ -71,16 +71,16 @@ type quiet struct {
 }
 
 const (
-	// askTimeout is the time limit for one question. The leader answers earlier, unless it can't be reached.
+	// askTimeout is the time limit for one request. The leader answers earlier, unless it can't be reached.
 	askTimeout = 2 * time.Second
-	// silentFor is the time for which a question is not repeated after the leader did not answer it.
+	// silentFor is the time for which a request is not repeated after the leader did not answer it.
 	silentFor = 10 * time.Second
 )
 
 // ask asks the leader to fetch the keys of a provider, and waits until this node's gateway has them. If the
 // leader may not fetch them again yet, ask returns a *keyset.CooldownError. If answered is false, the leader did
 // not help, and this node must fetch the keys itself.
-func (m *Manager) ask(ctx context.Context, q Question) (answered bool, err error) {
+func (m *Manager) ask(ctx context.Context, q Request) (answered bool, err error) {
 	m.mu.Lock()
 	last, known := m.quiet[q]
 	m.mu.Unlock()
@@ -118,7 +118,7 @@ func (m *Manager) ask(ctx context.Context, q Question) (answered bool, err error
 	return next.answered, next.err
 }
 
-func (m *Manager) askOnce(ctx context.Context, q Question) (Answer, error) {
+func (m *Manager) askOnce(ctx context.Context, q Request) (Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	return m.o.Cluster.AskKeys(ctx, q)

@@ -46,8 +46,8 @@ type Cluster interface {
 	Leads() bool
 	// CutOff returns for how long this node has not known a leader, or 0 if it knows one.
 	CutOff() time.Duration
-	// AskKeys sends a question to the leader, which answers with Manager.Answer.
-	AskKeys(ctx context.Context, q Question) (Answer, error)
+	// AskKeys sends a request to the leader, which answers with Manager.Response.
+	AskKeys(ctx context.Context, q Request) (Response, error)
 }
 
 // Manager keeps the keys of this node's gateway up to date. If this node leads, it also keeps the keys in the store up
@@ -60,13 +60,13 @@ type Manager struct {
 	mu sync.Mutex // guards the fields below
 	// missing maps each provider without keys in the store to the time when this was first noticed.
 	missing map[string]time.Time
-	// quiet maps each question to the leader's last answer.
-	quiet map[Question]quiet
+	// quiet maps each request to the leader's last answer.
+	quiet map[Request]quiet
 }
 
 // New returns a Manager.
 func New(o Options) *Manager {
-	m := &Manager{o: o, sets: o.Gateway.KeySets(), missing: map[string]time.Time{}, quiet: map[Question]quiet{}}
+	m := &Manager{o: o, sets: o.Gateway.KeySets(), missing: map[string]time.Time{}, quiet: map[Request]quiet{}}
 	m.renewer = keyset.NewRenewer(keyset.RenewerOptions{
 		Providers: func() (map[string]keyset.Provider, <-chan struct{}) {
 			providers, changed, _ := o.Gateway.Providers()

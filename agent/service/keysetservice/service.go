@@ -14,7 +14,7 @@ import (
 // This file connects the Manager to a node and its cluster.
 
 // Call asks the leader about keys. The provider decides the result, so read-only edges may make it.
-var Call = peer.Post[Question, Answer]("/node/keyset").OfLeader().FromReadOnly()
+var Call = peer.Post[Request, Response]("/node/keyset").OfLeader().FromReadOnly()
 
 // NewService returns the service that keeps the public keys of token issuers up to date, and its manager.
 func NewService(n *service.Node) (*Manager, service.Service) {
@@ -33,7 +33,7 @@ type nodeCluster struct {
 	peers peer.Cluster
 }
 
-func (c nodeCluster) AskKeys(ctx context.Context, q Question) (Answer, error) {
+func (c nodeCluster) AskKeys(ctx context.Context, q Request) (Response, error) {
 	return Call.AskLeader(ctx, c.peers, q)
 }
 

@@ -49,7 +49,7 @@ func (d *Decider) Choose(ctx context.Context, s Selection, keys []kv.Key) (nodes
 	if len(gateways) < 2 && !s.isAll() {
 		return nil, nil, nil, errors.New("a canary on some nodes needs at least two live gateways, so that one keeps the old values; " + otherForms)
 	}
-	q := rollout.Question{Keys: xslices.First(keys, rollout.MaxSubjects)}
+	q := rollout.Request{Keys: xslices.First(keys, rollout.MaxSubjects)}
 	candidates := peer.Map(gateways, peer.AllNodes, func(m Member) candidate {
 		report, err := d.o.Ask(ctx, m.ID, q)
 		if err != nil {

@@ -35,7 +35,7 @@ func (s scenario) runOnAll(t *testing.T, seed uint64, old, changed behavior) (v 
 		total.Add(new(b.second(random, s.rate, 1)), &rollout.Counts{})
 		counts := map[string]rollout.Counts{shop: total, rollout.AllRequests: total}
 		if waiting {
-			before, waiting = counts, !trial.question().Apply
+			before, waiting = counts, !trial.request().Apply
 		}
 		replies := make([]reply, len(trial.Nodes))
 		for i := range replies {

@@ -38,7 +38,7 @@ type Options struct {
 	// Members returns the nodes that this one knows, including itself.
 	Members func() []Member
 	// Ask calls the gateway of the node with an id, which may be this one.
-	Ask func(ctx context.Context, node string, q rollout.Question) (rollout.Report, error)
+	Ask func(ctx context.Context, node string, q rollout.Request) (rollout.Report, error)
 	// AskProgress calls Decider.LocalProgress on another node.
 	AskProgress func(ctx context.Context, node string) (Progress, error)
 	Logger      *slog.Logger
@@ -165,7 +165,7 @@ func (d *Decider) superviseCanary(ctx context.Context, r *rollout.Rollout, deadl
 		case len(overwritten) > 0:
 			v.reason = "another write has changed " + rollout.List(overwritten)
 		case time.Now().Before(deadline):
-			v = t.round(d.poll(ctx, r, t.question()), time.Now())
+			v = t.round(d.poll(ctx, r, t.request()), time.Now())
 			d.progress.Store(new(t.progress()))
 		default:
 			v = t.expire()
@@ -182,7 +182,7 @@ func (d *Decider) superviseCanary(ctx context.Context, r *rollout.Rollout, deadl
 const pollTimeout = 2 * time.Second
 
 // poll asks the nodes of both groups for their reports, which renews the leases of the canary nodes.
-func (d *Decider) poll(ctx context.Context, r *rollout.Rollout, q rollout.Question) []reply {
+func (d *Decider) poll(ctx context.Context, r *rollout.Rollout, q rollout.Request) []reply {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	alive := map[string]bool{}

@@ -24,7 +24,7 @@ func TestDecisionThatIsNotWrittenRenewsNoLease(t *testing.T) {
 		d := New(Options{
 			Store: store, Logger: slog.New(slog.DiscardHandler),
 			Members: func() []Member { return []Member{{Node: node, Alive: true}} },
-			Ask: func(context.Context, string, rollout.Question) (rollout.Report, error) {
+			Ask: func(context.Context, string, rollout.Request) (rollout.Report, error) {
 				questions++
 				return rollout.Report{Unready: "it is draining"}, nil
 			},

@@ -13,7 +13,7 @@ import (
 
 var (
 	// CallReport asks the gateway of a node for its counts of requests.
-	CallReport = peer.Post[rollout.Question, rollout.Report]("/node/canary").ToReadOnly()
+	CallReport = peer.Post[rollout.Request, rollout.Report]("/node/canary").ToReadOnly()
 	// CallProgress asks the leader for its measurement.
 	CallProgress = peer.Get[Progress]("/node/canary/progress").FromReadOnly()
 )
@@ -25,7 +25,7 @@ func Of(n *service.Node) *Decider {
 		Review:  func() review.Node { return review.Of(n.Gateway) },
 		Propose: func(ctx context.Context, t kv.Txn) (kv.Result, error) { return n.Propose(ctx, t) },
 		Members: func() []Member { return Members(n.Peers) },
-		Ask: func(ctx context.Context, node string, q rollout.Question) (rollout.Report, error) {
+		Ask: func(ctx context.Context, node string, q rollout.Request) (rollout.Report, error) {
 			if node == n.ID {
 				return n.Gateway.CanaryReport(ctx, q), nil
 			}
@@ -56,7 +56,7 @@ func Members(peers peer.Cluster) (members []Member) {
 
 // Service ends canaries and unconfirmed changes while this node leads, and reports the requests of its gateway.
 func (d *Decider) Service(n *service.Node) service.Service {
-	CallReport.Serve(n.Router, func(ctx context.Context, q rollout.Question) (rollout.Report, error) { return d.o.Ask(ctx, n.ID, q) })
+	CallReport.Serve(n.Router, func(ctx context.Context, q rollout.Request) (rollout.Report, error) { return d.o.Ask(ctx, n.ID, q) })
 	CallProgress.Serve(n.Router, func(context.Context, peer.None) (Progress, error) { return d.LocalProgress(), nil })
 	return service.Service{Run: d.Run}
 }

@@ -41,7 +41,7 @@ func (d *Decider) probeTraffic(ctx context.Context, r *rollout.Record) (canary, 
 	counts := make([]int, len(nodes))
 	for probe := 1; probe <= maxProbes && min(canary, baseline) == 0; probe++ {
 		answers := peer.Map(nodes, peer.AllNodes, func(n rollout.Node) bool {
-			report, err := d.o.Ask(ctx, n.ID, rollout.Question{})
+			report, err := d.o.Ask(ctx, n.ID, rollout.Request{})
 			return report.Busy || err != nil // a node that doesn't respond may have clients
 		})
 		for i, busy := range answers {

@@ -27,7 +27,7 @@ func TestCheckTraffic(t *testing.T) {
 		{"0001111111", never, true, "", false, false},
 	} {
 		answers := map[string]*strings.Reader{"a": strings.NewReader(c.canary), "b": strings.NewReader(c.baseline)}
-		d := New(Options{Ask: func(_ context.Context, node string, _ rollout.Question) (rollout.Report, error) {
+		d := New(Options{Ask: func(_ context.Context, node string, _ rollout.Request) (rollout.Report, error) {
 			answer, err := answers[node].ReadByte()
 			return rollout.Report{Busy: answer == '1'}, err
 		}})

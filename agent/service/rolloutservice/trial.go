@@ -88,9 +88,9 @@ func newTrial(r *rollout.Rollout, current kv.View) *trial {
 	return t
 }
 
-// question names the routes that some nodes count, so that all do.
-func (t *trial) question() rollout.Question {
-	q := rollout.Question{Canary: t.ID, Apply: t.applies}
+// request names the routes that some nodes count, so that all do.
+func (t *trial) request() rollout.Request {
+	q := rollout.Request{Canary: t.ID, Apply: t.applies}
 	for name, s := range t.subjects {
 		if s.role == affected {
 			q.Keys = append(q.Keys, kv.Key(name))

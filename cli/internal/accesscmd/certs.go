@@ -32,7 +32,7 @@ var Certs = command.Command{
 
 // nodeCertificates is the list of certificates from one node.
 type nodeCertificates struct {
-	command.NodeAnswer
+	command.NodeResponse
 	api.ClientCertificateList
 }
 
@@ -65,7 +65,7 @@ func runCertsList(s *command.Session) error {
 // certificates gets the certificates of every live node, or of the one that --node names.
 func certificates(s *command.Session) ([]nodeCertificates, error) {
 	ask := func(node string) (n nodeCertificates) {
-		n.NodeAnswer = s.AskNode(node, endpoint.ListClientCertificates, &n.ClientCertificateList)
+		n.NodeResponse = s.AskNode(node, endpoint.ListClientCertificates, &n.ClientCertificateList)
 		return n
 	}
 	if s.IsSet("node") {

@@ -15,7 +15,7 @@ func TestShareCertificates(t *testing.T) {
 	renewed := api.ClientCertificate{Name: "main", Source: "/etc/main.pem", Fingerprint: "3"}
 	old := api.ClientCertificate{Name: "main", Source: "/etc/main.pem", Fingerprint: "2"}
 	answer := func(node string, certificates ...api.ClientCertificate) nodeCertificates {
-		return nodeCertificates{command.NodeAnswer{Node: node}, api.ClientCertificateList{Certificates: certificates}}
+		return nodeCertificates{command.NodeResponse{Node: node}, api.ClientCertificateList{Certificates: certificates}}
 	}
 	got := shareCertificates([]nodeCertificates{answer("a", shop, old), answer("b", shop, renewed), answer("c", shop, renewed)})
 	want := []sharedCertificate{{old, []string{"a"}}, {renewed, []string{"b", "c"}}, {shop, []string{"a", "b", "c"}}}

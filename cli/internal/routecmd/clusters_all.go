@@ -14,7 +14,7 @@ import (
 )
 
 type nodeClusters struct {
-	command.NodeAnswer
+	command.NodeResponse
 	Clusters []gateway.LiveCluster `json:"clusters"`
 }
 

@@ -29,14 +29,14 @@ func TestLeadOfACanaryIsItsBaseline(t *testing.T) {
 		sent++
 		return len(f.Gateway.FailedDestinations()) > 0
 	})
-	f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "other", Apply: true})
+	f.Gateway.CanaryReport(t.Context(), rollout.Request{Canary: "other", Apply: true})
 	if f.Gateway.Table().IsCanary() {
 		t.Fatal("the node serves the new values before the leader says so")
 	}
 
-	f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a", Apply: true})
+	f.Gateway.CanaryReport(t.Context(), rollout.Request{Canary: "a", Apply: true})
 	f.Get("/shop")
-	r := f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a", Apply: true})
+	r := f.Gateway.CanaryReport(t.Context(), rollout.Request{Canary: "a", Apply: true})
 	if got := r.Before[canaryRoute].Started; got != sent || r.Waiting || !f.Gateway.Table().IsCanary() {
 		t.Errorf("got a baseline of %d requests and waiting=%t, want %d and the new values", got, r.Waiting, sent)
 	}
@@ -54,7 +54,7 @@ func TestCanaryIgnoresRequestsDuringAMaintenance(t *testing.T) {
 	f.Put("gateway/routes/other", `{"path":"/other","respond":{"body":"ok"}}`)
 	startCanary(f, "a", canaryRoute, route+`,"timeout":"9s"}`)
 	started := func(subject string) uint64 {
-		return f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Counts[subject].Started
+		return f.Gateway.CanaryReport(t.Context(), rollout.Request{Canary: "a"}).Counts[subject].Started
 	}
 
 	f.Put("gateway/maintenance/shop", `{"enabled":true}`)
@@ -88,7 +88,7 @@ func TestCanaryCountsASplitWhoseIdlePartIsUnderMaintenance(t *testing.T) {
 	for _, id := range []string{"blue", "green"} {
 		f.Put("gateway/maintenance/"+id, `{"enabled":true}`)
 		f.Get("/shop")
-		if got := f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Counts[canaryRoute].Started; got != 1 {
+		if got := f.Gateway.CanaryReport(t.Context(), rollout.Request{Canary: "a"}).Counts[canaryRoute].Started; got != 1 {
 			t.Errorf("with %s under maintenance, %d requests count, want only the first", id, got)
 		}
 	}

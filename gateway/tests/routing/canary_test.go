@@ -98,7 +98,7 @@ func TestCanaryThatIsInvalidOnItsNode(t *testing.T) {
 	startCanary(f, "a", "gateway/clusters/c", "")
 	f.Put(canaryRoute, responds("later"))
 	wantShop(f, "later")
-	report := f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"})
+	report := f.Gateway.CanaryReport(t.Context(), rollout.Request{Canary: "a"})
 	if got := f.Get("/local").StatusCode; got != http.StatusOK || !strings.Contains(report.Problem, "gateway/routes/local") {
 		t.Errorf("status %d, problem %q", got, report.Problem)
 	}
@@ -116,7 +116,7 @@ func TestCanaryEndsOnANodeWithAWrongClock(t *testing.T) {
 			began := time.Now()
 			f.Txn(canaryOps("a", began.Add(time.Hour+behind), canaryRoute, responds("new"))...)
 			for f.Gateway.Table().IsCanary() && time.Since(began) < 2*time.Hour {
-				f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}) // renews the lease
+				f.Gateway.CanaryReport(t.Context(), rollout.Request{Canary: "a"}) // renews the lease
 				time.Sleep(rollout.Lease / 2)
 			}
 			if took := time.Since(began); took < lasts || took > lasts+2*time.Minute {
@@ -145,7 +145,7 @@ func TestCacheKeepsACanaryApart(t *testing.T) {
 		startCanary(f, "a", key, value)
 		wantShop(f, "new")
 		wantShop(f, "new")
-		if counts := f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Counts[key]; counts.Successes() != 1 || counts.Cached != 1 {
+		if counts := f.Gateway.CanaryReport(t.Context(), rollout.Request{Canary: "a"}).Counts[key]; counts.Successes() != 1 || counts.Cached != 1 {
 			t.Errorf("%s: %d requests are timed and %d cached, want one of each", key, counts.Successes(), counts.Cached)
 		}
 		f.Txn(endCanary)
@@ -176,7 +176,7 @@ func TestCountsOfACanary(t *testing.T) {
 			f.Get(path)
 		}
 		var got []string
-		report := f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"})
+		report := f.Gateway.CanaryReport(t.Context(), rollout.Request{Canary: "a"})
 		for row := range strings.SplitSeq(want, ", ") {
 			subject := row[:strings.LastIndexByte(row, ' ')]
 			c := report.Counts[subject]
@@ -202,7 +202,7 @@ func TestCanaryCountsWhatItsKeysHide(t *testing.T) {
 	var waiting sync.WaitGroup
 	waiting.Go(func() { f.Get("/hangs") })
 	<-arrived
-	counts := f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Counts
+	counts := f.Gateway.CanaryReport(t.Context(), rollout.Request{Canary: "a"}).Counts
 	close(release)
 	waiting.Wait()
 	if tenant, displaced, hangs := counts["gateway/tenants/acme"], counts[canaryRoute], counts["gateway/routes/hangs"]; tenant.ClientErrors != 1 || displaced.Requests() != 2 || hangs.Unfinished() != 1 {
@@ -210,9 +210,9 @@ func TestCanaryCountsWhatItsKeysHide(t *testing.T) {
 	}
 
 	other := gatewaytest.StartWith(t, f.Store, gateway.Options{NodeID: "other"})
-	other.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a", Keys: []kv.Key{canaryRoute}})
+	other.Gateway.CanaryReport(t.Context(), rollout.Request{Canary: "a", Keys: []kv.Key{canaryRoute}})
 	other.Get("/shop")
-	if c := other.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Counts[canaryRoute]; c.Requests() != 1 {
+	if c := other.Gateway.CanaryReport(t.Context(), rollout.Request{Canary: "a"}).Counts[canaryRoute]; c.Requests() != 1 {
 		t.Errorf("the baseline has counted %d requests of the route that the leader has named", c.Requests())
 	}
 }
@@ -230,7 +230,7 @@ func TestEjectionsEndWithTheCanary(t *testing.T) {
 	for range 20 {
 		f.Get("/shop")
 	}
-	if got := f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Failing; len(got) != 1 || got[0].Subject != canaryRoute || got[0].Address != picky || got[0].Old {
+	if got := f.Gateway.CanaryReport(t.Context(), rollout.Request{Canary: "a"}).Failing; len(got) != 1 || got[0].Subject != canaryRoute || got[0].Address != picky || got[0].Old {
 		t.Fatalf("failing: %+v", got)
 	}
 	f.Txn(endCanary)
@@ -263,7 +263,7 @@ func TestCanaryReportsAvoidedDestinationsThatItAdds(t *testing.T) {
 			testutil.Eventually(t, "auto avoids the destination", func() bool {
 				return f.Get("/shop").StatusCode == http.StatusOK && slices.ContainsFunc(f.Explain("/shop").Forward.Destinations, isFailing)
 			})
-			got := f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Failing
+			got := f.Gateway.CanaryReport(t.Context(), rollout.Request{Canary: "a"}).Failing
 			if reported := len(got) == 1 && got[0].Address == bad; reported != c.added {
 				t.Errorf("got %+v, want the destination reported: %t", got, c.added)
 			}
@@ -283,7 +283,7 @@ func TestCanaryCountsErrorsThatTheDefaultRetryHides(t *testing.T) {
 	f := startCanaryNode(t, "me", "config: {defaults: {retry: on}}")
 	startCanary(f, "a", canaryRoute, gatewaytest.Route("/shop", flaky))
 	f.WantStatus("/shop", http.StatusOK)
-	if got := f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Counts[canaryRoute]; got.ServerErrors != 1 {
+	if got := f.Gateway.CanaryReport(t.Context(), rollout.Request{Canary: "a"}).Counts[canaryRoute]; got.ServerErrors != 1 {
 		t.Errorf("got %d errors, want 1", got.ServerErrors)
 	}
 }
@@ -296,7 +296,7 @@ func TestCanaryCountsASubscriptionWhenItBegins(t *testing.T) {
 	address, _ := gatewaytest.StreamBackend(t)
 	startCanary(f, "a", canaryRoute, gatewaytest.Route("/{**rest}", address))
 	want := func(when string) {
-		counts := f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Counts[canaryRoute]
+		counts := f.Gateway.CanaryReport(t.Context(), rollout.Request{Canary: "a"}).Counts[canaryRoute]
 		if counts.Successes() != 1 || counts.Requests() != 1 || counts.Unfinished() != 0 {
 			t.Errorf("%s its end: %+v", when, counts)
 		}
