@@ -67,29 +67,29 @@ func newPeerHealth(peers Peers, source Source, hide func(string) string) health.
 
 // Look implements health.Peers. It reads only the subjects that have changed, if the store remembers them.
 func (o *peerHealth) Look() health.Outlook {
-	look := health.Outlook{SaidChanged: o.source.Changed(), Said: map[health.Subject][]health.Opinion{}}
+	look := health.Outlook{ReceivedChanged: o.source.Changed(), Received: map[health.Subject][]health.PeerResult{}}
 	look.Self, look.Nodes, look.NodesChanged = o.peers.Gateways()
 	view := o.source.View()
 	keys, remembered := view.ChangedSince(o.view)
 	look.Partial = o.looked && remembered && look.Self == o.self
 	o.self, o.view = look.Self, view
 	if !look.Partial {
-		o.read(healthPrefix, look.Said)
+		o.read(healthPrefix, look.Received)
 		o.looked = true
 		return look
 	}
 	for _, key := range keys {
 		subject, node, ok := splitHealthKey(key)
-		if _, done := look.Said[subject]; ok && !done && node != o.self {
-			look.Said[subject] = nil
-			o.read(subjectPrefix(subject), look.Said)
+		if _, done := look.Received[subject]; ok && !done && node != o.self {
+			look.Received[subject] = nil
+			o.read(subjectPrefix(subject), look.Received)
 		}
 	}
 	return look
 }
 
 // read adds the other nodes' results below a prefix to said. A report counts only if its own node wrote it and is reachable.
-func (o *peerHealth) read(prefix string, said map[health.Subject][]health.Opinion) {
+func (o *peerHealth) read(prefix string, said map[health.Subject][]health.PeerResult) {
 	for entry := range o.view.Under(prefix) {
 		if entry.Own == nil {
 			continue
@@ -105,7 +105,7 @@ func (o *peerHealth) read(prefix string, said map[health.Subject][]health.Opinio
 			continue
 		}
 		if s, err := readHealthReport(entry.Value); err == nil {
-			said[subject] = append(said[subject], health.Opinion{Node: node, Up: s.State == health.Healthy.String(), Count: s.Count})
+			said[subject] = append(said[subject], health.PeerResult{Node: node, Up: s.State == health.Healthy.String(), Count: s.Count})
 		}
 	}
 }

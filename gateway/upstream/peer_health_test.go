@@ -84,11 +84,11 @@ var subject = health.Subject{Cluster: "c", Question: "00ff"}
 func TestPeerHealth(t *testing.T) {
 	p := newStorePair(t)
 	one, two := p.peersOf("one"), p.peersOf("two")
-	if look := one.Look(); look.Self != "one" || len(look.Nodes) != 2 || len(look.Said) != 0 {
+	if look := one.Look(); look.Self != "one" || len(look.Nodes) != 2 || len(look.Received) != 0 {
 		t.Errorf("at first: %+v", look)
 	}
 	two.Look()
-	changed := one.Look().SaidChanged
+	changed := one.Look().ReceivedChanged
 	for _, f := range []health.Finding{
 		{Subject: subject, Address: "http://h:1", Up: true, Count: 1},
 		{Subject: health.Subject{Cluster: "d", Question: "01"}, Address: "http://h:2", Why: strings.Repeat("ä", 10_000), Count: 7},
@@ -104,34 +104,34 @@ func TestPeerHealth(t *testing.T) {
 		t.Error("a change didn't close SaidChanged")
 	}
 	look := one.Look()
-	if got := look.Said[subject]; len(got) != 1 || got[0] != (health.Opinion{Node: "two", Up: true, Count: 1}) {
+	if got := look.Received[subject]; len(got) != 1 || got[0] != (health.PeerResult{Node: "two", Up: true, Count: 1}) {
 		t.Errorf("first subject: %+v", got)
 	}
-	if got := look.Said[health.Subject{Cluster: "d", Question: "01"}]; len(got) != 1 || got[0] != (health.Opinion{Node: "two", Count: 7}) {
+	if got := look.Received[health.Subject{Cluster: "d", Question: "01"}]; len(got) != 1 || got[0] != (health.PeerResult{Node: "two", Count: 7}) {
 		t.Errorf("second subject: %+v", got)
 	}
-	if got := two.Look().Said; len(got) != 0 {
+	if got := two.Look().Received; len(got) != 0 {
 		t.Errorf("the node gets its own findings: %+v", got)
 	}
 	p.setState("one", "two", kv.OwnerOrphaned)
-	if got := one.Look().Said; len(got) != 2 || opinions(got) != 0 {
+	if got := one.Look().Received; len(got) != 2 || peerResults(got) != 0 {
 		t.Errorf("findings of an unreachable node: %+v", got)
 	}
 	p.setState("one", "two", kv.OwnerActive)
 	two.Withdraw(subject)
 	p.exchange()
-	if got := one.Look().Said; opinions(got) != 1 {
+	if got := one.Look().Received; peerResults(got) != 1 {
 		t.Errorf("after one finding was withdrawn: %+v", got)
 	}
 	// After a restart, the node's old findings are ignored until it reports them again.
 	p.peersOf("two").Look()
 	p.exchange()
-	if got := one.Look().Said; len(got) != 1 || opinions(got) != 0 {
+	if got := one.Look().Received; len(got) != 1 || peerResults(got) != 0 {
 		t.Errorf("findings from before the restart: %+v", got)
 	}
 }
 
-func opinions(said map[health.Subject][]health.Opinion) (n int) {
+func peerResults(said map[health.Subject][]health.PeerResult) (n int) {
 	for _, list := range said {
 		n += len(list)
 	}
@@ -151,7 +151,7 @@ func TestPeerHealthReadsOnlyChangedSubjects(t *testing.T) {
 			t.Fatal(err)
 		}
 		p.exchange()
-		if look, want := one.Look(), strings.Count(key, "health"); !look.Partial || len(look.Said) != want {
+		if look, want := one.Look(), strings.Count(key, "health"); !look.Partial || len(look.Received) != want {
 			t.Errorf("after %s: %+v, want a partial outlook with %d subjects", key, look, want)
 		}
 	}
@@ -176,7 +176,7 @@ func TestPeerHealthIgnoresInvalidKeys(t *testing.T) {
 		}
 	}
 	p.exchange()
-	if got := one.Look().Said; len(got) != 0 {
+	if got := one.Look().Received; len(got) != 0 {
 		t.Errorf("%+v", got)
 	}
 }
@@ -218,7 +218,7 @@ func TestPeerHealthConcurrently(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.exchange()
-	if got := one.Look().Said[subject]; len(got) != 1 || got[0].Count != 200 {
+	if got := one.Look().Received[subject]; len(got) != 1 || got[0].Count != 200 {
 		t.Errorf("%+v", got)
 	}
 }

@@ -29,7 +29,7 @@ func (m *Monitor) Follow(ctx context.Context) {
 		all = false
 		select {
 		case <-look.NodesChanged:
-		case <-look.SaidChanged:
+		case <-look.ReceivedChanged:
 		case <-m.wakeFollow:
 		case <-ticker.C:
 			all = m.scheduleDue(&peers)
@@ -98,7 +98,7 @@ type peerState struct {
 	self       string
 	nodes      []string // sorted
 	electorate electorate
-	said       map[Subject][]Opinion
+	received   map[Subject][]PeerResult
 
 	waiting    map[Subject]struct{} // those with a member that is not steady
 	updatedAll time.Time
@@ -107,15 +107,15 @@ type peerState struct {
 
 // add applies an outlook, and reports whether it concerns all subjects.
 func (s *peerState) add(look Outlook) (all bool) {
-	if !look.Partial || s.said == nil {
-		s.said = map[Subject][]Opinion{}
+	if !look.Partial || s.received == nil {
+		s.received = map[Subject][]PeerResult{}
 		all = true
 	}
-	for subject, opinions := range look.Said {
-		if len(opinions) == 0 {
-			delete(s.said, subject)
+	for subject, peerResults := range look.Received {
+		if len(peerResults) == 0 {
+			delete(s.received, subject)
 		} else {
-			s.said[subject] = opinions
+			s.received[subject] = peerResults
 		}
 	}
 	nodes := slices.Sorted(slices.Values(look.Nodes))
@@ -139,7 +139,7 @@ func (m *Monitor) update(peers *peerState, look Outlook, all bool) {
 		peers.waiting = map[Subject]struct{}{}
 	}
 	changed := map[*Group]struct{}{}
-	for _, member := range m.takePending(look.Said, all) {
+	for _, member := range m.takePending(look.Received, all) {
 		g := member.group
 		g.mu.Lock()
 		p := member.sharedCheck
@@ -147,7 +147,7 @@ func (m *Monitor) update(peers *peerState, look Outlook, all bool) {
 			g.mu.Unlock()
 			continue
 		}
-		if member.updateFromPeers(now, peers.electorate, peers.said[p.subject]) {
+		if member.updateFromPeers(now, peers.electorate, peers.received[p.subject]) {
 			changed[g] = struct{}{}
 		}
 		finding, tell, withdraw := member.finding(now, round)
@@ -182,7 +182,7 @@ func (m *Monitor) shareResult(p *sharedCheck, f Finding) {
 }
 
 // takePending returns the members of the pending subjects and of those in said, or all members with shared checks.
-func (m *Monitor) takePending(said map[Subject][]Opinion, all bool) (members []*Member) {
+func (m *Monitor) takePending(received map[Subject][]PeerResult, all bool) (members []*Member) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	pending := m.pending
@@ -193,7 +193,7 @@ func (m *Monitor) takePending(said map[Subject][]Opinion, all bool) (members []*
 		}
 		return members
 	}
-	for subject := range said {
+	for subject := range received {
 		pending[subject] = struct{}{}
 	}
 	for subject := range pending {

@@ -15,7 +15,7 @@ func TestAChangeUpdatesOnlyItsMembers(t *testing.T) {
 	look := Outlook{Self: "one", Nodes: []string{"one", "two"}}
 	want := func(after string, n int) {
 		t.Helper()
-		if got := len(m.takePending(look.Said, peers.add(look))); got != n {
+		if got := len(m.takePending(look.Received, peers.add(look))); got != n {
 			t.Errorf("after %s, %d members are updated, want %d", after, got, n)
 		}
 	}
@@ -26,7 +26,7 @@ func TestAChangeUpdatesOnlyItsMembers(t *testing.T) {
 	want("an unrelated change", 0)
 	m.schedule(Subject{Cluster: "a"})
 	want("a verdict of this node", 1)
-	look.Said = map[Subject][]Opinion{{Cluster: "b"}: {{Node: "two"}}}
+	look.Received = map[Subject][]PeerResult{{Cluster: "b"}: {{Node: "two"}}}
 	want("a verdict of another node", 1)
 	look.Nodes = []string{"one"}
 	want("the death of a node", 3)

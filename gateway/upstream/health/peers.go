@@ -26,20 +26,20 @@ type Outlook struct {
 	// Self is this node's id. Nodes are the ids of all live nodes that make checks, including this one.
 	Self  string
 	Nodes []string
-	// Said contains the results of the other live nodes.
-	Said map[Subject][]Opinion
-	// Partial means that Said has only the subjects that have changed since the previous Look. A subject that has lost
+	// Received contains the results of the other live nodes.
+	Received map[Subject][]PeerResult
+	// Partial means that Received has only the subjects that have changed since the previous Look. A subject that has lost
 	// all its results has an empty list.
 	Partial bool
-	// NodesChanged and SaidChanged are closed when Nodes or Said have changed. nil means never.
-	NodesChanged, SaidChanged <-chan struct{}
+	// NodesChanged and ReceivedChanged are closed when Nodes or Received have changed. nil means never.
+	NodesChanged, ReceivedChanged <-chan struct{}
 }
 
 // Subject identifies a check of a destination in a cluster.
 type Subject struct{ Cluster, Question string }
 
-// Opinion is a result of another node. Count increases each time it is shared again.
-type Opinion struct {
+// PeerResult is a result of another node. Count increases each time it is shared again.
+type PeerResult struct {
 	Node  string
 	Up    bool
 	Count uint64

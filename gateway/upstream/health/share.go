@@ -54,8 +54,8 @@ type sharedCheck struct {
 }
 
 type receivedResult struct {
-	opinion Opinion
-	at      time.Time
+	peerResult PeerResult
+	at         time.Time
 }
 
 // updateSharing creates or removes the state of the shared check, as the policy requires. The caller holds the
@@ -130,14 +130,14 @@ func (g *Group) distrustPeers(m *Member) bool {
 
 // updateFromPeers updates the member from the other nodes' results and the current election. It reports whether the state
 // has changed. The caller holds the group's mu.
-func (m *Member) updateFromPeers(now time.Time, e electorate, said []Opinion) (changed bool) {
+func (m *Member) updateFromPeers(now time.Time, e electorate, received []PeerResult) (changed bool) {
 	p := m.sharedCheck
 	wasElected, wasGood := p.elected, p.good // until now, however long ago the last update was
 	p.elected = e.elects(p.hash, m.group.policy.Value().Probers)
 	if p.elected || wasElected {
 		p.checksUntil = now.Add(handOverTime)
 	}
-	good, bad := p.recentResults(now, said)
+	good, bad := p.recentResults(now, received)
 	p.good = good && !bad
 	if p.good || wasGood {
 		p.lastSuccess = now
@@ -167,10 +167,10 @@ func (m *Member) isSteady(now time.Time) bool {
 
 // recentResults reports whether the other nodes' recent results include a success, and whether they include a
 // failure.
-func (p *sharedCheck) recentResults(now time.Time, said []Opinion) (good, bad bool) {
-	for _, o := range said {
+func (p *sharedCheck) recentResults(now time.Time, received []PeerResult) (good, bad bool) {
+	for _, o := range received {
 		h, known := p.received[o.Node]
-		if !known || h.opinion != o {
+		if !known || h.peerResult != o {
 			h = receivedResult{o, now}
 			p.received[o.Node] = h
 		}
@@ -178,9 +178,9 @@ func (p *sharedCheck) recentResults(now time.Time, said []Opinion) (good, bad bo
 			good, bad = good || o.Up, bad || !o.Up
 		}
 	}
-	if len(p.received) > len(said) {
+	if len(p.received) > len(received) {
 		maps.DeleteFunc(p.received, func(node string, _ receivedResult) bool {
-			return !slices.ContainsFunc(said, func(o Opinion) bool { return o.Node == node })
+			return !slices.ContainsFunc(received, func(o PeerResult) bool { return o.Node == node })
 		})
 	}
 	return good, bad

@@ -43,8 +43,8 @@ type node struct {
 	members  []*health.Member
 	log      lines
 	stop     func()
-	said     map[health.Subject][]health.Opinion // at the previous Look
-	sharedAt []time.Time                         // of each result; the cluster's mu guards it
+	received map[health.Subject][]health.PeerResult // at the previous Look
+	sharedAt []time.Time                            // of each result; the cluster's mu guards it
 
 	mu          sync.Mutex
 	checks      map[int][]time.Time // times of the checks, by site
@@ -121,7 +121,7 @@ func (n *node) Look() health.Outlook {
 	c := n.cluster
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	look := health.Outlook{Self: n.id, Said: map[health.Subject][]health.Opinion{}, NodesChanged: c.changed}
+	look := health.Outlook{Self: n.id, Received: map[health.Subject][]health.PeerResult{}, NodesChanged: c.changed}
 	for id := range c.nodes {
 		if id == n.id || !c.dead[id] && !c.isolated[n.id] {
 			look.Nodes = append(look.Nodes, id)
@@ -130,18 +130,18 @@ func (n *node) Look() health.Outlook {
 	for subject, by := range c.results {
 		for id, f := range by {
 			if id != n.id && !c.dead[id] && !c.isolated[n.id] {
-				look.Said[subject] = append(look.Said[subject], health.Opinion{Node: id, Up: f.Up, Count: f.Count})
+				look.Received[subject] = append(look.Received[subject], health.PeerResult{Node: id, Up: f.Up, Count: f.Count})
 			}
 		}
 	}
-	before := n.said
-	n.said = maps.Clone(look.Said)
+	before := n.received
+	n.received = maps.Clone(look.Received)
 	look.Partial = before != nil
-	for subject, opinions := range before {
-		if now := look.Said[subject]; now == nil {
-			look.Said[subject] = nil
-		} else if slices.Equal(now, opinions) {
-			delete(look.Said, subject)
+	for subject, peerResults := range before {
+		if now := look.Received[subject]; now == nil {
+			look.Received[subject] = nil
+		} else if slices.Equal(now, peerResults) {
+			delete(look.Received, subject)
 		}
 	}
 	return look
