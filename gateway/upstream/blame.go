@@ -57,7 +57,7 @@ func newRoster(live []*Cluster, group *health.Group) roster {
 			r.inUse[d.process()] = r.inUse[d.process()] || l.sticky[i]
 			r.serves = r.serves || l.sticky[i]
 		}
-		r.checked = c.watched.Asked || c.watched.Failures > 0
+		r.checked = c.watched.Active || c.watched.Failures > 0
 		r.removable = max(r.removable, min(group.Ejectable(), c.dispensable()))
 		if len(c.backups(l, c.grades())) > 0 {
 			r.backupAfter = c.watched.Failures

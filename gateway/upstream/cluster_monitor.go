@@ -43,7 +43,7 @@ func (r *clusterMonitor) enter(c *Cluster) {
 	r.live = append(r.live, c)
 	r.mu.Unlock()
 	c.list(1)
-	if c.watched.Asked {
+	if c.watched.Active {
 		c.setCheckTargets()
 	}
 	r.health.Enter(*c.watched, c.members())

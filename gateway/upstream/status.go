@@ -147,7 +147,7 @@ func (d *Destination) unusedReason() string {
 
 // Checked returns the result of a destination's active health checks, or health.Unknown if it has none.
 func (c *Cluster) Checked(d *Destination) health.State {
-	if !c.watched.Asked {
+	if !c.watched.Active {
 		return health.Unknown
 	}
 	return d.health.State()

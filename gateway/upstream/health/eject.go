@@ -191,7 +191,7 @@ type Report struct {
 	Cluster, Address string
 	State            State  // a member that refuses connections or keeps failing is Unhealthy, unless it is Ejected
 	Why              string // why it fails, or the reason of the last failed check, or ""
-	Asked            bool   // there are active checks, by this node or by others
+	Active           bool   // there are active checks, by this node or by others
 	Others           bool   // the checks are made only by other nodes, which report it as healthy
 	Ejections        int    // since the address was added to the cluster
 	Until            time.Time
@@ -202,7 +202,7 @@ func (m *Member) Report() Report {
 	m.group.mu.Lock()
 	defer m.group.mu.Unlock()
 	r := Report{
-		Cluster: m.group.cluster, Address: m.address, State: m.State(), Why: m.why, Asked: m.ownChecks != nil || m.sharedCheck != nil, Others: m.ownChecks == nil && m.sharedCheck != nil,
+		Cluster: m.group.cluster, Address: m.address, State: m.State(), Why: m.why, Active: m.ownChecks != nil || m.sharedCheck != nil, Others: m.ownChecks == nil && m.sharedCheck != nil,
 	}
 	if (m.Refuses() || m.Spared()) && r.State.Usable() {
 		r.State, r.Why = Unhealthy, m.requestsWhy

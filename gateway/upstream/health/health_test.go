@@ -27,7 +27,7 @@ func asking() health.Policy {
 
 func TestDefaults(t *testing.T) {
 	p := health.PolicyOf(nil)
-	if p.Asked || p.Failures != 5 || p.EjectFor != 30*time.Second || p.MaxPercent != 50 {
+	if p.Active || p.Failures != 5 || p.EjectFor != 30*time.Second || p.MaxPercent != 50 {
 		t.Errorf("the default policy is %+v", p)
 	}
 	for code, fails := range map[int]bool{200: false, 404: false, 500: false, 502: true, 503: true, 504: true, 999: false, 0: false} {
@@ -36,7 +36,7 @@ func TestDefaults(t *testing.T) {
 		}
 	}
 	a := health.PolicyOf(&spec.Health{Active: &spec.ActiveHealth{}})
-	if want := (health.Check{Interval: 10 * time.Second, Timeout: 2 * time.Second, Rise: 2, Fall: 3}); !a.Asked || a.Check != want {
+	if want := (health.Check{Interval: 10 * time.Second, Timeout: 2 * time.Second, Rise: 2, Fall: 3}); !a.Active || a.Check != want {
 		t.Errorf("active: %+v; want %+v", a.Check, want)
 	}
 	short := health.PolicyOf(&spec.Health{Active: &spec.ActiveHealth{Interval: spec.Duration(time.Second)}}).Check

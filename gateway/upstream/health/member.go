@@ -126,7 +126,7 @@ func (m *Member) enter(fresh bool) {
 	if !fresh {
 		m.since.Store(time.Now().UnixNano())
 	}
-	if p := m.group.policy.Value(); p.Asked {
+	if p := m.group.policy.Value(); p.Active {
 		m.beginFirstWait(p.Check.Timeout)
 		m.inherit(time.Now())
 	}
@@ -172,7 +172,7 @@ func (m *Member) applyPolicy() {
 		m.updateFailure()
 	}
 	m.retargeted = false
-	if !p.Asked && (m.ownChecks != nil || m.sharedCheck != nil) {
+	if !p.Active && (m.ownChecks != nil || m.sharedCheck != nil) {
 		m.status, m.why = unknown, ""
 		m.endFirstWait()
 	}

@@ -16,9 +16,9 @@ type Policy struct {
 	// TLS identifies the settings of TLS connections to the members. When it changes, members that could not be
 	// reached are tried again at once.
 	TLS string
-	// Asked enables active checks. Check defines them, without an address.
-	Asked bool
-	Check Check
+	// Active enables active checks. Check defines them, without an address.
+	Active bool
+	Check  Check
 	// Probers is the number of nodes that make the checks for all. 0 means that each node makes its own.
 	Probers int
 	// Failures is the number of consecutive failures after which a member is ejected; 0 means never. The first
@@ -59,7 +59,7 @@ func PolicyOf(h *spec.Health) Policy {
 		p.setPassive(passive)
 	}
 	if h.Active != nil {
-		p.Asked, p.Check = true, checkOf(h.Active)
+		p.Active, p.Check = true, checkOf(h.Active)
 		p.Probers = cmp.Or(h.Active.Probers, spec.DefaultProbers)
 	}
 	return p

@@ -42,7 +42,7 @@ func (g *Group) endRecheck() {
 func (m *Member) recheck() {
 	g, now := m.group, time.Now()
 	policy := g.policy.Value()
-	if !g.IsRechecking() || !policy.Asked || m.users == 0 {
+	if !g.IsRechecking() || !policy.Active || m.users == 0 {
 		return
 	}
 	if m.sharedCheck != nil { // the results of other nodes may be from before the restart

@@ -65,7 +65,7 @@ func (m *Member) updateSharing() {
 	want, _ := m.activeCheck()
 	_, local := spec.Address(m.address).Socket() // each node has a socket of its own at this path
 	switch {
-	case !p.Asked || p.Probers == 0 || monitor.peers == nil || local:
+	case !p.Active || p.Probers == 0 || monitor.peers == nil || local:
 		if m.sharedCheck != nil {
 			monitor.unshare(m)
 			m.sharedCheck = nil
@@ -85,7 +85,7 @@ func (m *Member) updateSharing() {
 func (m *Member) mustCheck(now time.Time) bool {
 	p := m.sharedCheck
 	switch {
-	case !m.group.policy.Value().Asked:
+	case !m.group.policy.Value().Active:
 		return false
 	case p == nil, p.elected:
 		return true

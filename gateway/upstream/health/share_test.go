@@ -269,7 +269,7 @@ func TestElectedNodesCheckForAll(t *testing.T) {
 			t.Errorf("only %d of 10 nodes check the 20 destinations", len(busiest))
 		}
 		for id, n := range c.nodes {
-			if r := n.members[0].Report(); r.Asked != true || r.Others == (c.since(0, from)[id] > 0) {
+			if r := n.members[0].Report(); r.Active != true || r.Others == (c.since(0, from)[id] > 0) {
 				t.Errorf("%s: %+v", id, r)
 			}
 		}
