@@ -149,7 +149,7 @@ func (t *Table) explain(q Question) (Explanation, error) {
 	}
 	host, _ := routing.Hostname(x.Request.Authority, nil) // match reports the error
 	e.Host = string(host)
-	e.Path, e.Match, x.Asked, x.AskedHost = string(path.raw), string(path.Canonical), x.Request.Target, matched.Authority
+	e.Path, e.Match, x.OriginalTarget, x.OriginalHost = string(path.raw), string(path.Canonical), x.Request.Target, matched.Authority
 	if invalid {
 		e.AnsweredBy, e.Status, e.Code, e.Detail = byHTTP, x.Response.Status, x.Reason, x.Detail
 		return e, nil
@@ -438,7 +438,7 @@ func (t *Table) decide(e *Explanation, x *exchange.Exchange, kind probe, found m
 	case kind != 0:
 		t.decideProbe(e, kind)
 		return
-	case t.servesLogins(&x.Request) && t.gateway.logins.Owns(x.Asked):
+	case t.servesLogins(&x.Request) && t.gateway.logins.Owns(x.OriginalTarget):
 		e.AnsweredBy, e.Detail, e.Candidates = byLogin, "The gateway responds to this path itself. It belongs to a login in gateway/config/auth.", []Candidate{}
 		return
 	case t.answerResource(x):

@@ -131,7 +131,7 @@ func (g *Gateway) tailFeature() feature {
 // observe passes the exchange to the error log when it ends. It keeps the original target and host, which later steps
 // change.
 func (g *Gateway) observe(x *exchange.Exchange) {
-	x.Asked, x.AskedHost = x.Request.Target, x.Request.Authority
+	x.OriginalTarget, x.OriginalHost = x.Request.Target, x.Request.Authority
 	x.OnFinish(g.tail)
 }
 

@@ -24,7 +24,7 @@ func (r *routeMetrics) countResult(s *routeSeries, x *exchange.Exchange, err err
 	case r.id == "" || x.Request.Method == "OPTIONS":
 		return // a redirect to HTTPS or a preflight would hide that the next request fails
 	}
-	r.metrics.hosts.Add(x.AskedHost, result, x.Reason == errcode.NoRoute.Name)
+	r.metrics.hosts.Add(x.OriginalHost, result, x.Reason == errcode.NoRoute.Name)
 	if s != nil {
 		s.shards.Local().results.Add(result)
 	}
@@ -37,12 +37,12 @@ func (r *routeMetrics) countResult(s *routeSeries, x *exchange.Exchange, err err
 // matched such requests before a configuration change.
 func (t *Table) countForFormerRoute(x *exchange.Exchange, id string, result outage.Result) {
 	r := t.routes.Get(plan.RoutePrefix + id)
-	path, query, ok := t.routedPath(x.Asked)
+	path, query, ok := t.routedPath(x.OriginalTarget)
 	if !ok || r == nil || len(r.rules) == 0 {
 		return
 	}
 	asked := x.Request
-	asked.Authority = x.AskedHost
+	asked.Authority = x.OriginalHost
 	_, _ = t.matchAs(matchOptions{method: asked.Method, lost: result, takenBy: r}, &asked, path, query) // with lost set, this only counts the request
 }
 

@@ -205,7 +205,7 @@ func (g *Gateway) mayDeliver(x *exchange.Exchange, r *plan.Route, to *plan.Clust
 // protectsDocument reports whether a requirement selects a service's OpenAPI document. The merged one is the same for all clients.
 func (t *Table) protectsDocument(c *plan.Cluster, host []byte, path string) (protects bool) {
 	d := requirement.Delivery{Clusters: t.requirements.ProtectedAs(c), Target: []byte(path), Aside: true}
-	t.requirements.Select(&exchange.Exchange{AskedHost: host}, d, func(r *requirement.Rule) { protects = protects || r.Enforced() })
+	t.requirements.Select(&exchange.Exchange{OriginalHost: host}, d, func(r *requirement.Rule) { protects = protects || r.Enforced() })
 	return protects
 }
 

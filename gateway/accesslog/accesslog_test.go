@@ -22,7 +22,7 @@ func answered() *exchange.Exchange {
 		Started: time.Now(), CorrelationID: "3502f87e7f11623b721f48f97da1d7ef", Route: "shop", Cluster: "shop",
 		TraceID:     trace.ID{0x0a, 0xf7, 0x65, 0x19, 0x16, 0xcd, 0x43, 0xdd, 0x84, 0x48, 0xeb, 0x21, 0x1c, 0x80, 0x31, 0x9c},
 		Destination: "http://10.0.0.1:8080", Attempts: 1, BytesOut: 1234, Upstream: 1500 * time.Microsecond,
-		Asked: []byte("/api/v1/items/42?token=secret&b=2"),
+		OriginalTarget: []byte("/api/v1/items/42?token=secret&b=2"),
 	}
 	x.Request = exchange.Request{
 		Method: "GET", Authority: []byte("shop.example.com"), Protocol: "1.1", Scheme: "https", Client: netip.MustParseAddr("10.1.2.3"),
@@ -115,7 +115,7 @@ func TestLineHasTheTimeOfTheEnd(t *testing.T) {
 
 func TestHostileText(t *testing.T) {
 	x := answered()
-	x.Asked = []byte("/a\"\\\n\x00\xff\u2028")
+	x.OriginalTarget = []byte("/a\"\\\n\x00\xff\u2028")
 	if doc := line(t, `{"access":{}}`, x, nil); doc["path"] != "/a\"\\\n\x00\ufffd\u2028" {
 		t.Errorf("path %q", doc["path"])
 	}

@@ -18,8 +18,8 @@ func appendCombined(line []byte, e *entry) []byte {
 	line = appendEscaped(append(line, " - "...), cmp.Or(e.Principal, "-"), " []")
 	line = e.now.AppendFormat(line, ` [02/Jan/2006:15:04:05 -0700] "`)
 	line = appendEscaped(line, cmp.Or(e.Request.Method, "-"), " ")
-	if len(e.Asked) > 0 {
-		line = appendTarget(append(line, ' '), e.Asked)
+	if len(e.OriginalTarget) > 0 {
+		line = appendTarget(append(line, ' '), e.OriginalTarget)
 		line = append(append(line, " HTTP/"...), e.Request.Protocol...)
 		if len(e.Request.Protocol) == 1 {
 			line = append(line, ".0"...)

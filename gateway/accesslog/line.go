@@ -96,13 +96,13 @@ func (e *entry) status() int {
 }
 
 func (e *entry) path() []byte {
-	path, _, _ := bytes.Cut(e.Asked, []byte("?"))
+	path, _, _ := bytes.Cut(e.OriginalTarget, []byte("?"))
 	return path
 }
 
 // parameters returns the names of the query parameters, as sent, without their values.
 func (e *entry) parameters() string {
-	_, query, _ := bytes.Cut(e.Asked, []byte("?"))
+	_, query, _ := bytes.Cut(e.OriginalTarget, []byte("?"))
 	var names []string
 	for parameter := range bytes.SplitSeq(query, []byte("&")) {
 		if name, _, _ := bytes.Cut(parameter, []byte("=")); len(name) > 0 {

@@ -63,7 +63,7 @@ func (s *sampler) demandsOn(in side, r *plan.Route, q *routing.Request) (least *
 	for _, cluster := range clusters {
 		d := in.ownDemands(r)
 		delivery := requirement.Delivery{Clusters: in.requirements.ProtectedAs(cluster), Target: target}
-		in.requirements.Select(&exchange.Exchange{AskedHost: q.Host, Asked: q.Path}, delivery, func(rule *requirement.Rule) {
+		in.requirements.Select(&exchange.Exchange{OriginalHost: q.Host, OriginalTarget: q.Path}, delivery, func(rule *requirement.Rule) {
 			if rule.Enforced() {
 				d.add(in.plan, r, rule)
 				d.Refused = d.Refused || (rule.Listeners != nil && !slices.Contains(rule.Listeners, q.Listener))

@@ -85,10 +85,10 @@ type Exchange struct {
 	Upstream time.Duration
 	// Queued is how long the request has waited in the queue of a cluster. It is 0 only if it has passed no queue.
 	Queued time.Duration
-	// Asked is the request target as the client sent it, but without QueryToken.
-	Asked []byte
-	// AskedHost is Request.Authority before a route has changed it.
-	AskedHost []byte
+	// OriginalTarget is the request target as the client sent it, but without QueryToken.
+	OriginalTarget []byte
+	// OriginalHost is Request.Authority before a route has changed it.
+	OriginalHost []byte
 	// QueryToken is the token that was removed from the query, or nil. QueryAmbiguous is set if the query had several,
 	// or one that not all servers would find.
 	QueryToken     []byte

@@ -207,7 +207,7 @@ func (f *Files) indexOf(directory string) content {
 
 // lacksSlash reports whether the path of a request doesn't end with a slash, before or after its prefix was removed.
 func lacksSlash(x *exchange.Exchange, target []byte) bool {
-	return !hasSlash(target) || (len(x.PathPrefix) > 0 && !hasSlash(x.Asked))
+	return !hasSlash(target) || (len(x.PathPrefix) > 0 && !hasSlash(x.OriginalTarget))
 }
 
 // hasSlash reports whether the path of a target ends with a slash.

@@ -23,7 +23,7 @@ func (p *Policy) Explain(x *exchange.Exchange, failing bool) bool {
 	}
 	if e == nil {
 		switch secrets, unknown := l.unsharedSecrets(), l.unsharedUnknown(); {
-		case len(x.AskedHost) == 0:
+		case len(x.OriginalHost) == 0:
 			note = "; the host is in the key, so give a whole URL"
 		case note == "" && secrets != nil:
 			note = "; a header that looks like a credential (" + strings.Join(secrets, ", ") +

@@ -154,7 +154,7 @@ func (l *lookup) newFetch(stale *entry) *fetch {
 		released: make(chan error, 1),
 	}
 	f.scope = l.policy.scope
-	f.at, _ = f.locate(from.AskedHost, from.Asked) // the request has been routed by them
+	f.at, _ = f.locate(from.OriginalHost, from.OriginalTarget) // the request has been routed by them
 	f.at.Path = unescapedPath(f.at)
 	f.aliases = forwardedHosts(from.Request.Fields, f.at.Host)
 	f.ctx, f.cancel = context.WithCancel(l.policy.cache.ctx)

@@ -22,7 +22,7 @@ func (p *Policy) written(x *exchange.Exchange) (own purge.Location, ok bool) {
 	if unsent || x.Response.Status >= 400 {
 		return own, false
 	}
-	own, err := p.scope.locate(x.AskedHost, x.Asked)
+	own, err := p.scope.locate(x.OriginalHost, x.OriginalTarget)
 	return own, err == nil
 }
 
@@ -59,7 +59,7 @@ func (p *Policy) resolve(x *exchange.Exchange, own purge.Location, reference []b
 	if reference == nil {
 		return at, false
 	}
-	base, err := url.ParseRequestURI(string(x.Asked))
+	base, err := url.ParseRequestURI(string(x.OriginalTarget))
 	if err != nil {
 		return at, false
 	}
@@ -67,7 +67,7 @@ func (p *Policy) resolve(x *exchange.Exchange, own purge.Location, reference []b
 	if err != nil {
 		return at, false
 	}
-	at, err = p.scope.locate([]byte(cmp.Or(other.Host, string(x.AskedHost))), []byte(other.RequestURI()))
+	at, err = p.scope.locate([]byte(cmp.Or(other.Host, string(x.OriginalHost))), []byte(other.RequestURI()))
 	if slices.Contains(forwardedHosts(x.Request.Fields, own.Host), at.Host) { // the site's name at a proxy that changes Host
 		at.Host = own.Host
 	}

@@ -137,13 +137,13 @@ func (l *lookup) readRequest() {
 			k = append(append(k, id...), ' ')
 		}
 	}
-	k = append(append(k, x.AskedHost...), '\n')
-	if !bytes.Equal(r.Authority, x.AskedHost) {
+	k = append(append(k, x.OriginalHost...), '\n')
+	if !bytes.Equal(r.Authority, x.OriginalHost) {
 		k = append(k, r.Authority...)
 	}
-	k = p.scope.appendKeyed(append(k, '\n'), x.Asked)
+	k = p.scope.appendKeyed(append(k, '\n'), x.OriginalTarget)
 	k = append(k, '\n')
-	if p.scope.filtersKey() || !bytes.Equal(r.Target, x.Asked) {
+	if p.scope.filtersKey() || !bytes.Equal(r.Target, x.OriginalTarget) {
 		k = append(k, r.Target...)
 	}
 	k = append(k, '\n')
@@ -186,8 +186,8 @@ func (l *lookup) readField(name, value []byte) {
 		}
 	// Every request has these, in the gateway's own spelling. They can't be identity headers, and the cases below are much slower.
 	case string(name) == "X-Forwarded-For", string(name) == "X-Real-Ip", string(name) == headers.Correlation, string(name) == headers.Attempt,
-		string(name) == "X-Forwarded-Proto" && string(value) == x.Request.Scheme, string(name) == "X-Forwarded-Host" && bytes.Equal(value, x.AskedHost),
-		string(name) == "X-Forwarded-Port" && bytes.Equal(value, headers.PortOf(x.AskedHost, x.Request.Scheme)):
+		string(name) == "X-Forwarded-Proto" && string(value) == x.Request.Scheme, string(name) == "X-Forwarded-Host" && bytes.Equal(value, x.OriginalHost),
+		string(name) == "X-Forwarded-Port" && bytes.Equal(value, headers.PortOf(x.OriginalHost, x.Request.Scheme)):
 		return
 	case l.policy.IdentityHeaders.Has(name):
 		l.who = identified
@@ -198,8 +198,8 @@ func (l *lookup) readField(name, value []byte) {
 	case !redirecting.Has(name),
 		exchange.EqualName(name, "X-Forwarded-For"), exchange.EqualName(name, "X-Original-Forwarded-For"),
 		exchange.EqualName(name, "X-Forwarded-Proto") && string(value) == x.Request.Scheme,
-		exchange.EqualName(name, "X-Forwarded-Host") && bytes.Equal(value, x.AskedHost),
-		exchange.EqualName(name, "X-Forwarded-Port") && bytes.Equal(value, headers.PortOf(x.AskedHost, x.Request.Scheme)):
+		exchange.EqualName(name, "X-Forwarded-Host") && bytes.Equal(value, x.OriginalHost),
+		exchange.EqualName(name, "X-Forwarded-Port") && bytes.Equal(value, headers.PortOf(x.OriginalHost, x.Request.Scheme)):
 		return
 	case exchange.EqualName(name, "Forwarded"):
 		l.key = appendForwarded(l.key, value)

@@ -78,7 +78,7 @@ func TestExplanationOfAMiss(t *testing.T) {
 	withSite(t, "", spec.Cache{}, func(s *site) {
 		s.equal("nothing stored", s.explain("", false), miss)
 		v := s.request("")
-		v.AskedHost, v.DryRun = nil, &exchange.DryRun{Steps: make([]exchange.StepReport, 1)}
+		v.OriginalHost, v.DryRun = nil, &exchange.DryRun{Steps: make([]exchange.StepReport, 1)}
 		s.Explain(v.Exchange, false)
 		s.equal("no host", v.DryRun.Steps[0].Note, miss+"; the host is in the key, so give a whole URL")
 		s.load("", fresh, "old")

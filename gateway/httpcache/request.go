@@ -135,7 +135,7 @@ func (r *request) describeCaller(b []byte) []byte {
 		b = appendSized(append(b, 'c'), c.Raw)
 	}
 	if len(p.scope.credentials) > 0 {
-		_, raw, _ := bytes.Cut(x.Asked, []byte("?"))
+		_, raw, _ := bytes.Cut(x.OriginalTarget, []byte("?"))
 		query, _ := exchange.ParseQueryFor(raw, p.scope.names) // an ambiguous one is in the key as a whole
 		for parameter := range query.All() {
 			if slices.ContainsFunc(p.scope.credentials, parameter.Named) {

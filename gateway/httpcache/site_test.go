@@ -267,14 +267,14 @@ func (s *site) request(lines string) *visit {
 
 func describe(x *exchange.Exchange, own map[string]string) {
 	r := &x.Request
-	x.Asked = []byte(cmp.Or(own[":target"], "/a"))
-	x.AskedHost = []byte(cmp.Or(own[":host"], "h.test"))
+	x.OriginalTarget = []byte(cmp.Or(own[":target"], "/a"))
+	x.OriginalHost = []byte(cmp.Or(own[":host"], "h.test"))
 	x.Principal, x.Tenant = own[":principal"], own[":tenant"]
 	x.Realm.Kind, x.CorrelationID = own[":realm"], own[":id"]
 	r.Method = cmp.Or(own[":method"], "GET")
 	r.Scheme = cmp.Or(own[":scheme"], "http")
-	r.Target = []byte(cmp.Or(own[":forwarded"], string(x.Asked)))
-	r.Authority = []byte(cmp.Or(own[":authority"], string(x.AskedHost)))
+	r.Target = []byte(cmp.Or(own[":forwarded"], string(x.OriginalTarget)))
+	r.Authority = []byte(cmp.Or(own[":authority"], string(x.OriginalHost)))
 	r.Listener, r.Upgrade = own[":listener"], own[":upgrade"]
 	for name, value := range own {
 		switch name {

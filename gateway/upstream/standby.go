@@ -98,7 +98,7 @@ func (c *Cluster) adaptPrefix(x *exchange.Exchange, w *Policy) {
 	if route == nil {
 		return
 	}
-	target := w.route.Retarget(route, x.Request.Target, x.Asked)
+	target := w.route.Retarget(route, x.Request.Target, x.OriginalTarget)
 	if c.registry.o.MayDeliver(x, route, c.Planned, target) {
 		x.Request.Target = target
 		w.route = route

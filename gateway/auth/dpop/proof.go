@@ -116,12 +116,12 @@ func isURLOf(x *exchange.Exchange, target string) bool {
 		port = ":443"
 	}
 	host, _, _ := strings.Cut(string(x.Request.Fields.Get("X-Forwarded-Host")), ",")
-	host = cmp.Or(strings.TrimSpace(host), string(x.AskedHost))
+	host = cmp.Or(strings.TrimSpace(host), string(x.OriginalHost))
 	if !strings.EqualFold(strings.TrimSuffix(u.Host, port), strings.TrimSuffix(host, port)) {
 		return false
 	}
 	prefix := strings.TrimSuffix(string(x.Request.Fields.Get("X-Forwarded-Prefix")), string(x.PathPrefix)) // Asked has a tenant's prefix too
-	path, _, _ := strings.Cut(string(x.Asked), "?")
+	path, _, _ := strings.Cut(string(x.OriginalTarget), "?")
 	return slices.Equal(segmentsOf(cmp.Or(u.RawPath, u.EscapedPath(), "/")), segmentsOf(strings.TrimSuffix(prefix, "/")+path))
 }
 

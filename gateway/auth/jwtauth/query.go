@@ -29,7 +29,7 @@ func keepPrivate(x *exchange.Exchange) {
 }
 
 // TakeFromQuery moves the value of a query parameter to x.QueryToken. It removes the parameter from x.Request.Target and
-// x.Asked, also if the query is invalid. The other parameters stay as they were sent.
+// x.OriginalTarget, also if the query is invalid. The other parameters stay as they were sent.
 func TakeFromQuery(x *exchange.Exchange, name string) {
 	path, query, found := bytes.Cut(x.Request.Target, []byte("?"))
 	if !found {
@@ -49,10 +49,10 @@ func TakeFromQuery(x *exchange.Exchange, name string) {
 		return
 	}
 	x.Request.Target = x.Keep(target)
-	if asked, _, _ := bytes.Cut(x.Asked, []byte("?")); bytes.Equal(asked, path) {
-		x.Asked = x.Request.Target
+	if asked, _, _ := bytes.Cut(x.OriginalTarget, []byte("?")); bytes.Equal(asked, path) {
+		x.OriginalTarget = x.Request.Target
 	} else {
-		x.Asked = x.Keep(append(append(x.Scratch(), asked...), target[len(path):]...))
+		x.OriginalTarget = x.Keep(append(append(x.Scratch(), asked...), target[len(path):]...))
 	}
 }
 

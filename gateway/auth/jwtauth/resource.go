@@ -131,7 +131,7 @@ func NameResource(x *exchange.Exchange) {
 // challengeWith puts the new parameter first, because others may end with the challenges of other schemes.
 func challengeWith(x *exchange.Exchange, others []byte) []byte {
 	b := append(appendOrigin(append(x.Scratch(), scheme+" "+metadataParameter+`"`...), x), ResourcePath...)
-	if path, _, _ := bytes.Cut(x.Asked, []byte("?")); len(path) > len("/") {
+	if path, _, _ := bytes.Cut(x.OriginalTarget, []byte("?")); len(path) > len("/") {
 		b = appendPath(b, path)
 	}
 	if b = append(b, '"'); len(others) > 0 {
@@ -147,7 +147,7 @@ func appendOrigin(b []byte, x *exchange.Exchange) []byte {
 		port = ":443"
 	}
 	b = append(append(b, x.Request.Scheme...), "://"...)
-	return appendPath(b, bytes.ToLower(bytes.TrimSuffix(x.AskedHost, []byte(port))))
+	return appendPath(b, bytes.ToLower(bytes.TrimSuffix(x.OriginalHost, []byte(port))))
 }
 
 // appendPath escapes what a quoted parameter can't contain.

@@ -13,7 +13,7 @@ import (
 
 func asked(method, scheme, host, target string) *exchange.Exchange {
 	return &exchange.Exchange{
-		Request: exchange.Request{Method: method, Scheme: scheme, Target: []byte(target)}, AskedHost: []byte(host), Asked: []byte(target),
+		Request: exchange.Request{Method: method, Scheme: scheme, Target: []byte(target)}, OriginalHost: []byte(host), OriginalTarget: []byte(target),
 	}
 }
 
@@ -99,10 +99,10 @@ func TestTokenIsTakenFromTheQuery(t *testing.T) {
 	} {
 		for _, prefix := range []string{"", "/tenant"} {
 			x := asked("GET", "http", "shop.test", target)
-			x.Asked = []byte(prefix + target)
+			x.OriginalTarget = []byte(prefix + target)
 			jwtauth.TakeFromQuery(x, "t")
-			if got := fmt.Sprintf("%s %q %t", x.Request.Target, x.QueryToken, x.QueryAmbiguous); got != want || string(x.Asked) != prefix+string(x.Request.Target) {
-				t.Errorf("%s: %s, logged as %s", target, got, x.Asked)
+			if got := fmt.Sprintf("%s %q %t", x.Request.Target, x.QueryToken, x.QueryAmbiguous); got != want || string(x.OriginalTarget) != prefix+string(x.Request.Target) {
+				t.Errorf("%s: %s, logged as %s", target, got, x.OriginalTarget)
 			}
 		}
 	}

@@ -57,7 +57,7 @@ func (s *Sessions) begin(x *exchange.Exchange, p *provider, had cookies, access 
 		unavailable(x, noEndpoints)
 		return
 	}
-	target := returnTarget(httpsyntax.AppendASCII(nil, x.Asked))
+	target := returnTarget(httpsyntax.AppendASCII(nil, x.OriginalTarget))
 	a := attempt{State: s.newState(p, target), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Target: target, Ends: s.now().Add(attemptLife).Unix(), Access: access}
 	p.dropAttempts(x, had, maxAttempts-1)
 	s.keepAttempt(x, p, a)

@@ -100,7 +100,7 @@ func (s *site) node(documents login.Documents, settings *spec.Login) *login.Sess
 
 func (s *site) serve(x *exchange.Exchange) {
 	node := s.nodes[int(s.turn.Add(1))%len(s.nodes)]
-	x.Asked, x.CorrelationID = x.Request.Target, "id-1"
+	x.OriginalTarget, x.CorrelationID = x.Request.Target, "id-1"
 	if node.Answer(x) {
 		if x.Cause != nil {
 			s.cause.Store(x.Cause.Error())

@@ -45,7 +45,7 @@ func (s *Set) Select(x *exchange.Exchange, d Delivery, found func(*Rule)) {
 	q.Delivery, q.x = d, x
 	q.rules, q.hasPaths = q.rules[:0], false
 	if s.hasHosts {
-		q.host, _ = routing.Hostname(x.AskedHost, q.hostMemory[:0]) // a request with an invalid host has no route
+		q.host, _ = routing.Hostname(x.OriginalHost, q.hostMemory[:0]) // a request with an invalid host has no route
 		q.try(s.byHost[string(q.host)])
 	}
 	for i := 0; s.hasWildcards && i < len(q.host); i++ {
@@ -96,9 +96,9 @@ func (q *selection) readPaths() {
 		return
 	}
 	q.hasPaths = true
-	q.sent.read(q.x.Asked)
+	q.sent.read(q.x.OriginalTarget)
 	q.forwarded = &q.sent
-	if !bytes.Equal(q.Target, q.x.Asked) {
+	if !bytes.Equal(q.Target, q.x.OriginalTarget) {
 		q.forwarded = &q.changed
 		q.changed.read(q.Target)
 	}

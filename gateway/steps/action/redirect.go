@@ -77,7 +77,7 @@ func redirect(x *exchange.Exchange, status int, location []byte) {
 func RedirectToSlash(x *exchange.Exchange) {
 	path, query := splitTarget(x.Request.Target)
 	if len(path) <= len("/") { // the client's path is only the prefix that was removed
-		path, _ = splitTarget(x.Asked)
+		path, _ = splitTarget(x.OriginalTarget)
 	}
 	location := appendEscaped([]byte("./"), path[bytes.LastIndexByte(path, '/')+1:])
 	redirect(x, http.StatusMovedPermanently, appendEscaped(append(location, '/'), query))

@@ -53,7 +53,7 @@ func responder(x *exchange.Exchange) string { return cmp.Or(x.Response.StoredFro
 // split splits the client's path into the removed segments and the rest. The removed segments are the PathPrefix and
 // the segments that the route removes.
 func (r *restore) split(x *exchange.Exchange) (removed, rest []byte) {
-	path, _ := splitTarget(x.Asked)
+	path, _ := splitTarget(x.OriginalTarget)
 	if normal, err := routing.Canonical(path); err == nil && normal.Restructured {
 		path = normal.Canonical
 	}

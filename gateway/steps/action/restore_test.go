@@ -15,7 +15,7 @@ func TestRestoreSkipsGatewayResponses(t *testing.T) {
 	for destination, want := range map[string]string{"": "/login", "http://10.0.0.5:3000": "/shop/login"} {
 		x := new(exchange.Exchange)
 		x.Reset(context.Background())
-		x.Asked, x.Destination = []byte("/shop/a"), destination
+		x.OriginalTarget, x.Destination = []byte("/shop/a"), destination
 		x.Response.Status, x.Response.Fields = 302, fieldLines("Location: /login")
 		restore.Response(x)
 		if got := string(x.Response.Fields.Get("Location")); got != want {

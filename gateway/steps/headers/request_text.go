@@ -60,7 +60,7 @@ var unchanged exchange.Slot[*exchange.Fields]
 
 // asked returns the source for the response to a request, which transforms may have changed.
 func asked(x *exchange.Exchange) source {
-	path, query, _ := bytes.Cut(x.Asked, []byte("?"))
+	path, query, _ := bytes.Cut(x.OriginalTarget, []byte("?"))
 	if normal, err := routing.Canonical(path); err == nil && normal.Restructured {
 		path = normal.Canonical
 	}
@@ -68,7 +68,7 @@ func asked(x *exchange.Exchange) source {
 	if kept := unchanged.Get(x); kept != nil {
 		fields = *kept
 	}
-	return source{x, fields, x.AskedHost, httpsyntax.CutSegments(path, bytes.Count(x.PathPrefix, []byte("/"))), query}
+	return source{x, fields, x.OriginalHost, httpsyntax.CutSegments(path, bytes.Count(x.PathPrefix, []byte("/"))), query}
 }
 
 // render returns the text for a request, which is valid until the exchange finishes. It never looks at the inserted

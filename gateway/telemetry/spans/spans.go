@@ -41,7 +41,7 @@ func (s *spans) Finished(x *exchange.Exchange, err error) {
 	span.End = time.Now()
 	add := newAttributes(span, 18)
 	add.method(q.Method)
-	path, _, _ := bytes.Cut(x.Asked, []byte("?"))
+	path, _, _ := bytes.Cut(x.OriginalTarget, []byte("?"))
 	add.text("url.path", clip(path))
 	add.text("url.scheme", q.Scheme)
 	add.address(clip(q.Authority), q.Scheme)

@@ -18,7 +18,7 @@ import (
 
 // request returns a finished exchange. Without a code, its response is a backend's.
 func request(route string, status int, code, id string) *exchange.Exchange {
-	x := &exchange.Exchange{Route: route, Reason: code, CorrelationID: id, Started: time.Now(), Asked: []byte("/")}
+	x := &exchange.Exchange{Route: route, Reason: code, CorrelationID: id, Started: time.Now(), OriginalTarget: []byte("/")}
 	x.Response.Status, x.Request.Client = status, netip.MustParseAddr("::ffff:192.0.2.7")
 	return x
 }
@@ -77,7 +77,7 @@ func TestCredentialsAreHidden(t *testing.T) {
 	} {
 		r, log := newRecorder()
 		x := request("", 400, "bad_path", "")
-		x.AskedHost, x.Asked, x.Cause = []byte(row.host), []byte(row.target), errors.New(row.cause)
+		x.OriginalHost, x.OriginalTarget, x.Cause = []byte(row.host), []byte(row.target), errors.New(row.cause)
 		r.Finished(x, nil)
 		r.Flush()
 		if got := log.String(); !strings.Contains(got, row.want) || strings.Contains(got, "hunter2") || strings.Contains(got, token) || len(got) > 600 {

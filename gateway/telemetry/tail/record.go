@@ -90,7 +90,7 @@ func (o outcome) record() *Record {
 	x, now := o.x, time.Now()
 	r := &Record{
 		At: now, Client: x.Request.Client.Unmap(), Status: o.status, DurationMs: float64(now.Sub(x.Started).Microseconds()) / 1000,
-		Method: clip(x.Request.Method, maxName), Host: clip(hideUser(string(x.AskedHost)), maxName), Path: clip(hideInTarget(x.Asked), maxPath),
+		Method: clip(x.Request.Method, maxName), Host: clip(hideUser(string(x.OriginalHost)), maxName), Path: clip(hideInTarget(x.OriginalTarget), maxPath),
 		Code: clip(o.code, maxName), Cause: clip(hideInText(o.cause()), maxCause), CorrelationID: clip(x.CorrelationID, maxID),
 		Route: x.Route, Cluster: x.Cluster, Destination: x.Destination, Cache: x.CacheResult().String(), GRPCStatus: x.Response.GRPCStatus.String(),
 	}
