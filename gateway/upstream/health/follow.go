@@ -51,7 +51,7 @@ func (m *Monitor) scheduleDue(peers *peerState) (all bool) {
 	m.mu.Unlock()
 	peers.waiting = nil
 	now := time.Now()
-	return now.Sub(peers.updatedAll) >= updateAllInterval || m.round(now, peers.electorate) != peers.round
+	return now.Sub(peers.updatedAll) >= updateAllInterval || m.round(now, peers.candidates) != peers.round
 }
 
 // Rest permanently withdraws the results that were shared with the peers, so that others can take over the
@@ -73,7 +73,7 @@ func (m *Monitor) settled(now time.Time) bool {
 
 // round numbers the periods of minShareInterval. A node renews its results when a round begins, because the others then receive
 // them as one change. The rounds of different nodes begin at different moments.
-func (m *Monitor) round(now time.Time, e electorate) int64 {
+func (m *Monitor) round(now time.Time, e candidates) int64 {
 	phase := time.Duration(e.self % uint64(minShareInterval))
 	return int64((now.Sub(m.followsSince) + phase) / minShareInterval)
 }
@@ -97,7 +97,7 @@ func (m *Monitor) schedule(subject Subject) {
 type peerState struct {
 	self       string
 	nodes      []string // sorted
-	electorate electorate
+	candidates candidates
 	received   map[Subject][]PeerResult
 
 	waiting    map[Subject]struct{} // those with a member that is not steady
@@ -121,7 +121,7 @@ func (s *peerState) add(look Outlook) (all bool) {
 	nodes := slices.Sorted(slices.Values(look.Nodes))
 	if look.Self != s.self || !slices.Equal(nodes, s.nodes) {
 		s.self, s.nodes = look.Self, nodes
-		s.electorate = newElectorate(s.self, nodes)
+		s.candidates = newCandidates(s.self, nodes)
 		all = true
 	}
 	return all
@@ -131,7 +131,7 @@ func (s *peerState) add(look Outlook) (all bool) {
 func (m *Monitor) update(peers *peerState, look Outlook, all bool) {
 	all = peers.add(look) || all
 	now := time.Now()
-	round := m.round(now, peers.electorate)
+	round := m.round(now, peers.candidates)
 	if all {
 		peers.updatedAll, peers.round = now, round
 	}
@@ -147,7 +147,7 @@ func (m *Monitor) update(peers *peerState, look Outlook, all bool) {
 			g.mu.Unlock()
 			continue
 		}
-		if member.updateFromPeers(now, peers.electorate, peers.received[p.subject]) {
+		if member.updateFromPeers(now, peers.candidates, peers.received[p.subject]) {
 			changed[g] = struct{}{}
 		}
 		finding, tell, withdraw := member.finding(now, round)

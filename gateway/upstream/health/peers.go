@@ -73,14 +73,14 @@ func (c Check) id() string {
 	return hex.EncodeToString(sum[:12])
 }
 
-// electorate is the set of nodes that can be elected to make a check.
-type electorate struct {
+// candidates is the set of nodes that can be elected to make a check.
+type candidates struct {
 	self   uint64
 	others []uint64
 }
 
-func newElectorate(self string, nodes []string) electorate {
-	e := electorate{self: hashOf(self)}
+func newCandidates(self string, nodes []string) candidates {
+	e := candidates{self: hashOf(self)}
 	for _, node := range nodes {
 		if node != self {
 			e.others = append(e.others, hashOf(node))
@@ -98,7 +98,7 @@ func hashOf(text string) uint64 {
 // Ravishankar, 1998): each node gets a pseudorandom number that depends only on its id and the check, and the n
 // highest are chosen. So nodes with the same view of the cluster agree, and adding or removing a node only
 // affects its own checks.
-func (e electorate) elects(subject uint64, n int) bool {
+func (e candidates) elects(subject uint64, n int) bool {
 	mine, higher := balance.Mix(e.self^subject), 0
 	for _, other := range e.others {
 		if balance.Mix(other^subject) > mine {

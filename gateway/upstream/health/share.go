@@ -130,7 +130,7 @@ func (g *Group) distrustPeers(m *Member) bool {
 
 // updateFromPeers updates the member from the other nodes' results and the current election. It reports whether the state
 // has changed. The caller holds the group's mu.
-func (m *Member) updateFromPeers(now time.Time, e electorate, received []PeerResult) (changed bool) {
+func (m *Member) updateFromPeers(now time.Time, e candidates, received []PeerResult) (changed bool) {
 	p := m.sharedCheck
 	wasElected, wasGood := p.elected, p.good // until now, however long ago the last update was
 	p.elected = e.elects(p.hash, m.group.policy.Value().Probers)
