@@ -28,7 +28,7 @@ func (r *routeMetrics) countResult(s *routeSeries, x *exchange.Exchange, err err
 	if s != nil {
 		s.shards.Local().results.Add(result)
 	}
-	if (x.Response.Status == 404 || r.tookOver.Load()) && r.id != "" && !r.metrics.former.Empty() {
+	if (x.Response.Status == 404 || r.tookOver.Load()) && r.id != "" && !r.metrics.previousRoutes.Empty() {
 		r.metrics.table.Load().countForFormerRoute(x, r.id, result)
 	}
 }
@@ -48,8 +48,8 @@ func (t *Table) countForFormerRoute(x *exchange.Exchange, id string, result outa
 
 func (m *metrics) countLost(q *routing.Request, takenBy *route, result outage.Result) {
 	if takenBy == nil {
-		m.former.Add(q, nil, result)
-	} else if m.former.Add(q, takenBy.rules[0], result) {
+		m.previousRoutes.Add(q, nil, result)
+	} else if m.previousRoutes.Add(q, takenBy.rules[0], result) {
 		m.of(takenBy).tookOver.Store(true)
 	}
 }
@@ -66,19 +66,19 @@ func (g *Gateway) TakeResults(hosts []string) outage.Tally {
 	for _, rule := range g.metrics.usedRules {
 		r := routeOf(rule)
 		if live := t.routes.Get(r.planned.Key); live != r {
-			g.metrics.former.Remember(*rule, live == nil)
+			g.metrics.previousRoutes.Remember(*rule, live == nil)
 		} else if before := g.metrics.usedIn; before != t.trie && t.trie.Shadowing(rule) != nil && before.Shadowing(rule) == nil {
-			g.metrics.former.Remember(*rule, true)
+			g.metrics.previousRoutes.Remember(*rule, true)
 		}
 	}
 	g.metrics.usedRules, g.metrics.usedIn = nil, t.trie
-	takers := g.metrics.former.FindTakers(t.trie)
+	replacements := g.metrics.previousRoutes.FindReplacements(t.trie)
 	for _, r := range t.routes.Under("") {
 		m := r.metrics.Load()
 		if m == nil {
 			continue
 		}
-		m.tookOver.Store(takers[r.id])
+		m.tookOver.Store(replacements[r.id])
 		if s := m.series.Bound(); s != nil {
 			g.metrics.usedRules = append(g.metrics.usedRules, r.rules...)
 			for c := range s.shards.All {
@@ -88,7 +88,7 @@ func (g *Gateway) TakeResults(hosts []string) outage.Tally {
 			}
 		}
 	}
-	g.metrics.former.MoveTo(tally)
+	g.metrics.previousRoutes.MoveTo(tally)
 	tally.Trim()
 	return tally
 }
@@ -96,7 +96,7 @@ func (g *Gateway) TakeResults(hosts []string) outage.Tally {
 // ServedHosts returns the hosts of those routes that have had requests, also if they have since been changed or removed.
 // Calls must not overlap with those of TakeResults.
 func (g *Gateway) ServedHosts(routeIDs []string) (hosts []string) {
-	for _, rule := range append(g.metrics.former.Rules(), g.metrics.usedRules...) {
+	for _, rule := range append(g.metrics.previousRoutes.Rules(), g.metrics.usedRules...) {
 		if slices.Contains(routeIDs, string(rule.ID)) {
 			hosts = append(hosts, rule.Hosts...)
 		}

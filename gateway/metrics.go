@@ -18,10 +18,10 @@ import (
 
 // metrics are those of tables and routes. The metrics of a route exist while a table contains it.
 type metrics struct {
-	blocks *block.List // tells why an exchange was aborted
-	hosts  outage.Hosts
-	former outage.Former
-	table  atomic.Pointer[Table] // the live one
+	blocks         *block.List // tells why an exchange was aborted
+	hosts          outage.Hosts
+	previousRoutes outage.PreviousRoutes
+	table          atomic.Pointer[Table] // the live one
 	// usedRules are those of the routes that had had a request at the last TakeResults.
 	usedRules []*routing.Rule
 	usedIn    *routing.Trie // the routes at that time
@@ -108,7 +108,7 @@ type routeMetrics struct {
 	heads      percpu.Shards[headCounters]
 	compressed metric.Series[compressionSeries]
 	events     metric.Events
-	tookOver   atomic.Bool  // see outage.Former.Takers
+	tookOver   atomic.Bool  // see outage.PreviousRoutes.Takers
 	open       atomic.Int64 // WebSockets and event streams
 	reported   int64        // the route's share of metrics.longLived; guarded by events
 }

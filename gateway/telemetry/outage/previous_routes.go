@@ -14,16 +14,16 @@ import (
 	"grapevine/gateway/spec"
 )
 
-const maxFormer = 1000
+const maxPreviousRoutes = 1000
 
-// Former counts requests for the route that would have had them before it was changed or removed. The zero
+// PreviousRoutes counts requests for the route that would have had them before it was changed or removed. The zero
 // value is ready for use. Only Add and Empty may be called concurrently.
-type Former struct {
+type PreviousRoutes struct {
 	trie  atomic.Pointer[routing.Trie]
-	rules []*formerRule
+	rules []*previousRule
 }
 
-type formerRule struct {
+type previousRule struct {
 	rule    routing.Rule
 	removed bool          // its route no longer exists, or is shadowed
 	left    time.Duration // until it is forgotten
@@ -39,13 +39,13 @@ type lostRequest struct {
 }
 
 // Remember adds a rule that has left the table, or that another one has begun to shadow.
-func (f *Former) Remember(rule routing.Rule, removed bool) {
+func (f *PreviousRoutes) Remember(rule routing.Rule, removed bool) {
 	rule.Value = nil // release the route
-	f.rules = append(f.rules, &formerRule{rule: rule, removed: removed, left: maxPause})
+	f.rules = append(f.rules, &previousRule{rule: rule, removed: removed, left: maxPause})
 }
 
 // Rules returns the remembered rules.
-func (f *Former) Rules() (rules []*routing.Rule) {
+func (f *PreviousRoutes) Rules() (rules []*routing.Rule) {
 	for _, r := range f.rules {
 		rules = append(rules, &r.rule)
 	}
@@ -53,10 +53,10 @@ func (f *Former) Rules() (rules []*routing.Rule) {
 }
 
 // Empty reports whether there are no rules, so that Add would count nothing.
-func (f *Former) Empty() bool { return f.trie.Load() == nil }
+func (f *PreviousRoutes) Empty() bool { return f.trie.Load() == nil }
 
 // Add counts a request if a former rule would have had it, and reports that. taken is the live rule that has it, or nil.
-func (f *Former) Add(q *routing.Request, taken *routing.Rule, r Result) bool {
+func (f *PreviousRoutes) Add(q *routing.Request, taken *routing.Rule, r Result) bool {
 	trie := f.trie.Load()
 	if trie == nil {
 		return false
@@ -65,7 +65,7 @@ func (f *Former) Add(q *routing.Request, taken *routing.Rule, r Result) bool {
 	if rule == nil {
 		return false
 	}
-	former := rule.Value.(*formerRule)
+	former := rule.Value.(*previousRule)
 	if taken != nil {
 		hadItBefore := !former.hasHeir(taken.ID) && taken.Outranks(rule, q.Host)
 		if hadItBefore || taken.ID == former.rule.ID {
@@ -93,9 +93,9 @@ func newLostRequest(q *routing.Request, taken *routing.Rule) *lostRequest {
 	return lost
 }
 
-// FindTakers returns the ids of the routes that now get requests of former rules. Add needs all their results, because only a
+// FindReplacements returns the ids of the routes that now get requests of former rules. Add needs all their results, because only a
 // success of such a request shows that a route has taken over well.
-func (f *Former) FindTakers(live *routing.Trie) map[string]bool {
+func (f *PreviousRoutes) FindReplacements(live *routing.Trie) map[string]bool {
 	ids := map[string]bool{}
 	for _, r := range f.rules {
 		var heir spec.RouteID
@@ -114,7 +114,7 @@ func (f *Former) FindTakers(live *routing.Trie) map[string]bool {
 }
 
 // MoveTo adds the counts of a step to those of the live routes. A rule whose requests are served is forgotten after a few steps.
-func (f *Former) MoveTo(tally Tally) {
+func (f *PreviousRoutes) MoveTo(tally Tally) {
 	for _, r := range f.rules {
 		subject := RoutePrefix + string(r.rule.ID)
 		r.left -= Step
@@ -130,10 +130,10 @@ func (f *Former) MoveTo(tally Tally) {
 			r.left = min(r.left, minSteps*Step)
 		}
 	}
-	slices.SortFunc(f.rules, func(a, b *formerRule) int { return cmp.Compare(b.left, a.left) })
+	slices.SortFunc(f.rules, func(a, b *previousRule) int { return cmp.Compare(b.left, a.left) })
 	edit := (*routing.Trie)(nil).Edit()
 	for i, r := range f.rules {
-		if r.left <= 0 || i == maxFormer {
+		if r.left <= 0 || i == maxPreviousRoutes {
 			f.rules = slices.Delete(f.rules, i, len(f.rules))
 			break
 		}
@@ -148,13 +148,13 @@ func (f *Former) MoveTo(tally Tally) {
 	f.trie.Store(edit.Done())
 }
 
-func (r *formerRule) hasHeir(id spec.RouteID) bool {
+func (r *previousRule) hasHeir(id spec.RouteID) bool {
 	heir, _ := r.heir.Load().(spec.RouteID)
 	return heir == id
 }
 
 // findHeir returns the live rule that has the requests of r, or nil.
-func (r *formerRule) findHeir(live *routing.Trie) *routing.Rule {
+func (r *previousRule) findHeir(live *routing.Trie) *routing.Rule {
 	if q := r.sample.Load(); q != nil {
 		return live.Match(new(q.Request)).Rule
 	}
