@@ -48,16 +48,16 @@ func (g *Gateway) NewerUses(current, candidate kv.View) map[string][]spec.Newer 
 	return plan.NewlyFormed(g.plans(current, candidate))
 }
 
-// Intrusions returns a fault for each key with which a write of w affects another owner; see plan.Writer.Intrusions.
+// OwnershipViolations returns a fault for each key with which a write of w affects another owner; see plan.Writer.OwnershipViolations.
 // If g is nil, only the keys in the store are known. The error is that of Check for patterns that are too large.
-func (g *Gateway) Intrusions(current, candidate kv.View, w plan.Writer) (spec.Faults, error) {
+func (g *Gateway) OwnershipViolations(current, candidate kv.View, w plan.Writer) (spec.Faults, error) {
 	if err := spec.CheckPatterns(written(current, candidate)); err != nil {
 		return nil, err
 	}
 	if g == nil {
-		return w.Intrusions(plansOfStore(current, candidate)), nil
+		return w.OwnershipViolations(plansOfStore(current, candidate)), nil
 	}
-	return w.Intrusions(g.plans(current, candidate)), nil
+	return w.OwnershipViolations(g.plans(current, candidate)), nil
 }
 
 // Takeovers returns the notices of plan.Writer.Takeovers for an accepted write. If t is nil, only the keys in the store

@@ -31,8 +31,8 @@ func (a *API) reviewElsewhere(c *operation.Call, view kv.View, t kv.Txn) (map[bo
 	}
 	for _, r := range slices.Concat(then, reports[false]) {
 		switch {
-		case len(r.Intrusions) > 0:
-			return nil, refusal(c, r.Intrusions[0], r.Nodes)
+		case len(r.OwnershipViolations) > 0:
+			return nil, refusal(c, r.OwnershipViolations[0], r.Nodes)
 		case r.Err != nil && !r.NoFiles && !errors.Is(r.Err, review.ErrTooManyFiles): // that would refuse all its writes for good
 			return nil, operation.CodeRefused.Errorf("the write of a token with prefixes must be compared with the files of %s: %v; try again later", r.Nodes, r.Err)
 		}

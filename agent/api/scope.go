@@ -31,7 +31,7 @@ func (a *API) checkScope(c *operation.Call, t kv.Txn) error {
 		if err := a.checkListenerBackends(c, candidate, ops); err != nil {
 			return err
 		}
-		if err := a.checkIntrusions(c, current, candidate, ops); err != nil {
+		if err := a.checkOwnershipViolations(c, current, candidate, ops); err != nil {
 			return err
 		}
 	}
@@ -63,7 +63,7 @@ func (a *API) reviewer() review.Node {
 	n.Table = a.table()
 	n.ClientOf = a.Leases.ClientOf
 	if a.Gateway != nil {
-		n.Find = a.Gateway.Intrusions
+		n.Find = a.Gateway.OwnershipViolations
 	}
 	return n
 }

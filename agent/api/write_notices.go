@@ -55,7 +55,7 @@ func (v writeReview) pendingNotices() (notices []spec.Fault) {
 		s.Pending = []*rollout.Rollout{&left}
 		overlay := left.Overlay()
 		isPending := func(key string) bool { return overlay.Has(kv.Key(key)) }
-		found := slices.Concat(v.Opened(v.after, s.After(v.after), left.Keys()), v.PendingIntrusions(r.Kind, v.before, v.after, plan.Writer{Owns: isPending}))
+		found := slices.Concat(v.Opened(v.after, s.After(v.after), left.Keys()), v.PendingOwnershipViolations(r.Kind, v.before, v.after, plan.Writer{Owns: isPending}))
 		notices = append(notices, withCondition(found, r.Kind)...)
 	}
 	return notices

@@ -63,8 +63,8 @@ type Op struct {
 
 // Response is what a write does together with a node's files. Each list of faults has up to maxFaults elements.
 type Response struct {
-	Intrusions []spec.Fault      `json:"intrusions,omitempty"`
-	Findings   []finding.Finding `json:"findings,omitempty"`
+	OwnershipViolations []spec.Fault      `json:"intrusions,omitempty"`
+	Findings            []finding.Finding `json:"findings,omitempty"`
 }
 
 const (
@@ -94,7 +94,7 @@ func (n Node) Answer(ctx context.Context, current kv.View, q Request) (a Respons
 		return a, err
 	}
 	if q.Scope.Limited() {
-		a.Intrusions, err = n.Intrusions(current, candidate, q.Scope)
+		a.OwnershipViolations, err = n.OwnershipViolations(current, candidate, q.Scope)
 	}
 	if err == nil {
 		keys, _ := candidate.ChangedSince(current) // it is the next revision
@@ -104,7 +104,7 @@ func (n Node) Answer(ctx context.Context, current kv.View, q Request) (a Respons
 }
 
 func (a Response) printable() Response {
-	limited := Response{Intrusions: printable(a.Intrusions)}
+	limited := Response{OwnershipViolations: printable(a.OwnershipViolations)}
 	for _, f := range xslices.First(a.Findings, analysis.MaxFindings) {
 		f.Text, f.Remedy = line(f.Text), line(f.Remedy)
 		if len(f.Keys) > 0 {

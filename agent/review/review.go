@@ -18,7 +18,7 @@ import (
 // Node reviews writes with one node's files.
 type Node struct {
 	Table *gateway.Table // nil on a node without a gateway
-	// Find is gateway.Gateway.Intrusions.
+	// Find is gateway.Gateway.OwnershipViolations.
 	Find func(current, candidate kv.View, w plan.Writer) (spec.Faults, error)
 	// ClientOf is that of effects.Change.
 	ClientOf func(kv.Key) (plan.Announcer, bool)
@@ -26,7 +26,7 @@ type Node struct {
 
 // Of returns the Node with the live table of a gateway, which may be nil.
 func Of(g *gateway.Gateway) Node {
-	n := Node{Find: g.Intrusions}
+	n := Node{Find: g.OwnershipViolations}
 	if g != nil {
 		n.Table = g.Table()
 	}
@@ -51,8 +51,8 @@ func After(view kv.View, ops []kv.Op) (kv.View, error) {
 	return view.Apply(commit)
 }
 
-// Intrusions returns the faults of a token's write in the first state that has any. See plan.Intrusions.
-func (n Node) Intrusions(current, candidate kv.View, scope keyscope.Scope) (spec.Faults, error) {
+// OwnershipViolations returns the faults of a token's write in the first state that has any. See plan.OwnershipViolations.
+func (n Node) OwnershipViolations(current, candidate kv.View, scope keyscope.Scope) (spec.Faults, error) {
 	for _, s := range rollout.States(current) {
 		faults, err := n.Find(s.View(), s.After(candidate), WriterOf(scope))
 		if err == nil && len(faults) == 0 {
@@ -76,8 +76,8 @@ func When(kind rollout.Kind) string {
 	return "if the unconfirmed change is reverted"
 }
 
-// PendingIntrusions returns the pending values of a rollout that a later write turns into intrusions of their author.
-func (n Node) PendingIntrusions(kind rollout.Kind, current, candidate kv.View, author plan.Writer) (found spec.Faults) {
+// PendingOwnershipViolations returns the pending values of a rollout that a later write turns into ownership violations of their author.
+func (n Node) PendingOwnershipViolations(kind rollout.Kind, current, candidate kv.View, author plan.Writer) (found spec.Faults) {
 	// A fault names only one route, so an old one could hide that the value also takes requests from a new route.
 	withOldRoutes := author
 	withOldRoutes.Owns = func(key string) bool {

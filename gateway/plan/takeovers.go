@@ -13,7 +13,7 @@ import (
 const maxTakeovers = 5
 
 // Takeovers returns a notice for the routes of other owners whose requests a write of w newly takes. It is for writes
-// without Intrusions. A team gets none, because it can only take requests for its own hosts and paths.
+// without OwnershipViolations. A team gets none, because it can only take requests for its own hosts and paths.
 func (w Writer) Takeovers(before, after *Plan) (notices spec.Faults) {
 	if w.IsTeam() {
 		return nil

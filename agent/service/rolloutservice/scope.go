@@ -28,7 +28,7 @@ func (d *Decider) checkAuthor(c kv.Commit, current, candidate kv.View) error {
 	if !scope.Limited() {
 		return nil
 	}
-	faults, err := d.o.Review().Intrusions(current, candidate, scope)
+	faults, err := d.o.Review().OwnershipViolations(current, candidate, scope)
 	if len(faults) == 0 {
 		return err
 	}
@@ -41,7 +41,7 @@ func (w *write) intrusiveKeys(r *rollout.Rollout) (keys []kv.Key) {
 	if !scope.Limited() {
 		return nil
 	}
-	for _, f := range w.o.Review().PendingIntrusions(r.Kind, w.current, w.candidate, review.WriterOf(scope)) {
+	for _, f := range w.o.Review().PendingOwnershipViolations(r.Kind, w.current, w.candidate, review.WriterOf(scope)) {
 		keys = append(keys, kv.Key(f.Key))
 	}
 	return keys

@@ -114,7 +114,7 @@ func TestSecretIsSentOnlyToListedTenantClusters(t *testing.T) {
 }
 
 // A writer must not prepare a cluster while it hides the route of a file that sends a secret there.
-func TestClusterOfHiddenRouteWithSecretIsAnIntrusion(t *testing.T) {
+func TestClusterOfHiddenRouteWithSecretIsAnOwnershipViolation(t *testing.T) {
 	f := gatewaytest.StartWithSecret(t, `{"secrets":{"api":"x"},"routes":{"r":{"path":"/r","backends":["http://127.0.0.1:1"],`+gatewaytest.WithSecret+`}}}`)
 	f.Put("gateway/routes/r", `{"path":"/r","respond":{}}`)
 	view := f.Store.View()
@@ -122,7 +122,7 @@ func TestClusterOfHiddenRouteWithSecretIsAnIntrusion(t *testing.T) {
 	gatewaytest.MustSucceed(t, err)
 	candidate, err := view.Apply(commit)
 	gatewaytest.MustSucceed(t, err)
-	faults, err := f.Gateway.Intrusions(view, candidate, plan.Writer{Owns: func(key string) bool { return !strings.Contains(key, "/secrets/") }})
+	faults, err := f.Gateway.OwnershipViolations(view, candidate, plan.Writer{Owns: func(key string) bool { return !strings.Contains(key, "/secrets/") }})
 	if err != nil || len(faults) != 1 || faults[0].Problem != "receives gateway/secrets/api from gateway/routes/r" {
 		t.Errorf("got %v, %v", faults, err)
 	}

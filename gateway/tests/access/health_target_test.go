@@ -74,7 +74,7 @@ func TestTokensCannotReceiveTheSecretsOfChecks(t *testing.T) {
 	} {
 		before := f.Store.View()
 		f.Txn(op)
-		faults, err := f.Gateway.Intrusions(before, f.Store.View(), plan.Writer{Owns: func(key string) bool { return key == string(op.Key) }})
+		faults, err := f.Gateway.OwnershipViolations(before, f.Store.View(), plan.Writer{Owns: func(key string) bool { return key == string(op.Key) }})
 		if err != nil || len(faults) != 1 || !strings.Contains(faults[0].Problem, want) {
 			t.Errorf("%s: got %v and %v, want %q", op.Key, faults, err, want)
 		}

@@ -296,7 +296,7 @@ func (w *world) tryWrite(p party) (accepted bool) {
 	if !changed || w.Gateway.Check(current, candidate) != nil {
 		return false
 	}
-	faults, err := w.Gateway.Intrusions(current, candidate, writer)
+	faults, err := w.Gateway.OwnershipViolations(current, candidate, writer)
 	if err != nil || len(faults) > 0 {
 		return false
 	}

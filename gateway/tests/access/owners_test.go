@@ -65,7 +65,7 @@ func wantRefusal(f *gatewaytest.Fixture, w plan.Writer, key, value, want string)
 		op = kv.Delete(op.Key)
 	}
 	candidate, _ := viewAfter(f, op)
-	got, err := f.Gateway.Intrusions(f.Store.View(), candidate, w)
+	got, err := f.Gateway.OwnershipViolations(f.Store.View(), candidate, w)
 	if err != nil || (len(got) == 0) != (want == "") || !strings.Contains(got.Error(), want) {
 		f.T.Errorf("hosts %v, paths %v: %s %.200s: got %q, %v; want %q", w.Hosts, w.Paths, key, value, got, err, want)
 	}
@@ -265,7 +265,7 @@ routes:
 	wantRefusal(f, under("gateway/routes/x-", "x.test"), "routes/x-policy", route, "clusters/x-policy")
 }
 
-func TestIntrusionsIntoAnnouncedAndGeneratedRoutes(t *testing.T) {
+func TestOwnershipViolationsIntoAnnouncedAndGeneratedRoutes(t *testing.T) {
 	t.Parallel()
 	f := gatewaytest.Start(t, `routes:
   moved: {hosts: [a.test], path: /old, respond: {}, ipAllowList: [10.0.0.0/8]}
@@ -401,7 +401,7 @@ func TestTakeovers(t *testing.T) {
 	}
 }
 
-func BenchmarkIntrusions(b *testing.B) {
+func BenchmarkOwnershipViolations(b *testing.B) {
 	store := gatewaytest.Filled(b, 100_000)
 	g := gateway.New(gateway.Options{Source: store, Keeper: store})
 	gatewaytest.MustSucceed(b, g.Load())
@@ -418,7 +418,7 @@ func BenchmarkIntrusions(b *testing.B) {
 		gatewaytest.MustSucceed(b, err)
 		b.Run(fmt.Sprint(routes, " routes"), func(b *testing.B) {
 			for b.Loop() {
-				if faults, err := g.Intrusions(store.View(), candidate, withHost); err != nil || faults != nil {
+				if faults, err := g.OwnershipViolations(store.View(), candidate, withHost); err != nil || faults != nil {
 					b.Fatal(faults, err)
 				}
 			}

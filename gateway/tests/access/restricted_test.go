@@ -232,7 +232,7 @@ func TestEmptyCredentialsAreRejected(t *testing.T) {
 	}
 }
 
-func TestIntrusions(t *testing.T) {
+func TestOwnershipViolations(t *testing.T) {
 	t.Parallel()
 	f := gatewaytest.Start(t, `routes:
   pay: {path: "/pay/{**r}", respond: {}, `+byKey+`}
@@ -258,12 +258,12 @@ func TestIntrusions(t *testing.T) {
 		{"team-placed", `"path":"/pay/placed"`, "pay"},
 		{"team-placed", `"path":"/pay/moved","ipDenyList":["10.0.0.1"],"errorPages":{"pages":{"404":"/outside"}}`, "pay"},
 	} {
-		wantIntrusion(f, "routes/"+c.id, `{"respond":{},`+c.fields+`}`, c.from)
+		wantOwnershipViolation(f, "routes/"+c.id, `{"respond":{},`+c.fields+`}`, c.from)
 	}
 }
 
-// wantIntrusion checks a write by the owner of the keys whose ids begin with team. from is "" if it takes no requests.
-func wantIntrusion(f *gatewaytest.Fixture, key, value, from string) {
+// wantOwnershipViolation checks a write by the owner of the keys whose ids begin with team. from is "" if it takes no requests.
+func wantOwnershipViolation(f *gatewaytest.Fixture, key, value, from string) {
 	f.T.Helper()
 	view := f.Store.View()
 	commit, _, err := view.Resolve(kv.Txn{Then: []kv.Op{kv.Put(kv.Key("gateway/"+key), []byte(value))}})
@@ -274,13 +274,13 @@ func wantIntrusion(f *gatewaytest.Fixture, key, value, from string) {
 	if err != nil {
 		f.T.Fatal(err)
 	}
-	got, err := f.Gateway.Intrusions(view, candidate, plan.Writer{Owns: func(key string) bool { return strings.Contains(key, "/team") }})
+	got, err := f.Gateway.OwnershipViolations(view, candidate, plan.Writer{Owns: func(key string) bool { return strings.Contains(key, "/team") }})
 	if err != nil || (len(got) == 0) != (from == "") || !strings.Contains(got.Error(), from) {
 		f.T.Errorf("%s %s: got %q, %v; want an intrusion into %q", key, value, got, err, from)
 	}
 }
 
-func TestIntrusionsIntoRestrictionsFromElsewhere(t *testing.T) {
+func TestOwnershipViolationsIntoRestrictionsFromElsewhere(t *testing.T) {
 	t.Parallel()
 	const pay = `routes: {pay: {path: "/pay/{**r}", respond: {}}}`
 	required := pay + "\nconfig: {auth: " + gatewaytest.Provider(`,"mode":"required"`) + "}"
@@ -302,20 +302,20 @@ func TestIntrusionsIntoRestrictionsFromElsewhere(t *testing.T) {
 	} {
 		f, _ := gatewaytest.StartIssuer(t, c.file)
 		gatewaytest.AnnounceTo(t, f).Announce("billing/1", "/billing/{**r}", "http://127.0.0.1:1", "claims", `[{"type":"role"}]`)
-		wantIntrusion(f, "routes/team", `{"respond":{},`+c.fields+`}`, c.from)
+		wantOwnershipViolation(f, "routes/team", `{"respond":{},`+c.fields+`}`, c.from)
 	}
 }
 
-func TestIntrusionsIntoTenants(t *testing.T) {
+func TestOwnershipViolationsIntoTenants(t *testing.T) {
 	t.Parallel()
 	f := gatewaytest.Start(t, `{config: {tenancy: {domain: t.test}}, tenants: {acme: {hosts: ["*.acme.test"]}}}`)
 	for host, from := range map[string]string{
 		"team.test": "", "team.t.test": "", "acme.t.test": "t.test", "*.t.test": "t.test", "*.test": "t.test", "www.acme.test": "tenants/acme",
 	} {
-		wantIntrusion(f, "tenants/team", `{"hosts":["`+host+`"]}`, from)
+		wantOwnershipViolation(f, "tenants/team", `{"hosts":["`+host+`"]}`, from)
 	}
 	f.Put("gateway/tenants/team", `{"hosts":["old.t.test"]}`)
-	wantIntrusion(f, "tenants/team", `{"hosts":["old.t.test","team.test"]}`, "")
+	wantOwnershipViolation(f, "tenants/team", `{"hosts":["old.t.test","team.test"]}`, "")
 }
 
 func TestUnenforced(t *testing.T) {

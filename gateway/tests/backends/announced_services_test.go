@@ -91,7 +91,7 @@ routes: {r: {path: /r, respond: {}, forwardAuth: {cluster: auth}}}`)
 	before, after := plan.New(nil, file, view, e), plan.New(nil, file, written, e)
 	for prefix, want := range map[string]int{"gateway/clusters/": 1, "gateway/": 0} {
 		writer := plan.Writer{Owns: func(key string) bool { return strings.HasPrefix(key, prefix) }}
-		if got := writer.Intrusions(before, after); len(got) != want {
+		if got := writer.OwnershipViolations(before, after); len(got) != want {
 			t.Errorf("with the prefix %s: got %v, want %d faults", prefix, got, want)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // checkListenerBackends returns an error if a value that ops write has a named listener as a backend, even if it is not open yet.
-// Unlike the rules of checkIntrusions, this depends on the nodes' flags.
+// Unlike the rules of checkOwnershipViolations, this depends on the nodes' flags.
 func (a *API) checkListenerBackends(c *operation.Call, candidate kv.View, ops []kv.Op) error {
 	listeners := sync.OnceValue(a.possibleListeners)
 	for _, op := range ops {
@@ -30,13 +30,13 @@ func (a *API) checkListenerBackends(c *operation.Call, candidate kv.View, ops []
 	return nil
 }
 
-// checkIntrusions returns an error if ops affect a key outside the token's prefixes, now or with pending values. See
-// plan.Writer.Intrusions.
-func (a *API) checkIntrusions(c *operation.Call, current, candidate kv.View, ops []kv.Op) error {
+// checkOwnershipViolations returns an error if ops affect a key outside the token's prefixes, now or with pending values. See
+// plan.Writer.OwnershipViolations.
+func (a *API) checkOwnershipViolations(c *operation.Call, current, candidate kv.View, ops []kv.Op) error {
 	if !slices.ContainsFunc(ops, isForGateways) {
 		return nil
 	}
-	faults, err := a.reviewer().Intrusions(current, candidate, c.Scope())
+	faults, err := a.reviewer().OwnershipViolations(current, candidate, c.Scope())
 	if len(faults) == 0 {
 		return err
 	}

@@ -11,10 +11,10 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// Intrusions returns faults for the keys with which a write of w affects another owner, or exceeds the hosts and paths of
+// OwnershipViolations returns faults for the keys with which a write of w affects another owner, or exceeds the hosts and paths of
 // a team. Each problem is a predicate of the fault's field, or of its key if it has no field. See
 // docs/design/security.md#owners.
-func (w Writer) Intrusions(before, after *Plan) (faults spec.Faults) {
+func (w Writer) OwnershipViolations(before, after *Plan) (faults spec.Faults) {
 	grant, err := w.asGrant()
 	c := &writeCheck{Writer: w, grant: grant, before: before, after: after}
 	for k := range c.written() {
