@@ -106,7 +106,7 @@ func (r *Registry) takeHints(view kv.View, self string, living []string) (open [
 			continue
 		}
 		c.breaker.SetHints(reported[c.ID])
-		if c.breaker.Witnessed() {
+		if c.breaker.OpenedLocally() {
 			open = append(open, c.ID)
 		}
 	}

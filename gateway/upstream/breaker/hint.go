@@ -10,7 +10,7 @@ const (
 	hintedFailures = 3
 )
 
-// SetHints sets the number of other nodes whose breakers for the same service are Witnessed.
+// SetHints sets the number of other nodes whose breakers for the same service are OpenedLocally.
 func (b *Breaker) SetHints(nodes int) { b.hints.Store(int64(nodes)) }
 
 // Hints returns the number given to SetHints, and whether it is high enough for the breaker to open after its first
@@ -23,8 +23,8 @@ func (b *Breaker) Hints() (nodes int, apply bool) {
 // OpenedEarly reports whether the breaker has opened only because of hints, and has not closed since.
 func (b *Breaker) OpenedEarly() bool { return b.Tripped() && b.early.Load() }
 
-// Witnessed reports whether the breaker has opened by its policy, and has not closed since. Without calls a breaker never
+// OpenedLocally reports whether the breaker has opened by its policy, and has not closed since. Without calls a breaker never
 // closes, so this also ends one window after the break.
-func (b *Breaker) Witnessed() bool {
+func (b *Breaker) OpenedLocally() bool {
 	return b.Tripped() && !b.early.Load() && time.Since(b.createdAt) < time.Duration(b.openedAfter.Load())+b.policy.Break+b.policy.Window
 }

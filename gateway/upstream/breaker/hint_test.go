@@ -11,9 +11,9 @@ import (
 
 func TestHints(t *testing.T) {
 	for name, c := range map[string]struct {
-		hints           int
-		calls           string // f fails, s succeeds, and w waits for the break
-		open, witnessed bool
+		hints               int
+		calls               string // f fails, s succeeds, and w waits for the break
+		open, openedLocally bool
 	}{
 		"one sick node":       {1, "ffffffffff", false, false},
 		"two nodes":           {2, "ssssfff", true, false},
@@ -38,8 +38,8 @@ func TestHints(t *testing.T) {
 					return map[rune]breaker.Outcome{'s': breaker.Success, 'f': breaker.Failure}[call]
 				}))
 			}
-			if b.Tripped() != c.open || b.Witnessed() != c.witnessed {
-				t.Errorf("%s: tripped %t, witnessed %t", name, b.Tripped(), b.Witnessed())
+			if b.Tripped() != c.open || b.OpenedLocally() != c.openedLocally {
+				t.Errorf("%s: tripped %t, witnessed %t", name, b.Tripped(), b.OpenedLocally())
 			}
 		})
 	}
