@@ -234,7 +234,7 @@ func (c *compiler) newRoute(planned *plan.Route, before *route) *route {
 		c.nextState = nil
 	}
 	if !isPlain(planned) {
-		r.program.Store(c.newProgram(r))
+		r.chain.Store(c.newChain(r))
 	}
 	return r
 }

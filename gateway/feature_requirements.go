@@ -30,7 +30,7 @@ func (g *Gateway) requirementsFeature() feature {
 // stepsFor returns the steps for a request of a route. They only have the check of requirements if the table has any, and read
 // those from x.Table. So a route doesn't depend on them.
 func (t *Table) stepsFor(x *exchange.Exchange, r *route) exchange.Steps {
-	p := t.programOf(r)
+	p := t.chainOf(r)
 	if t.requirements == nil || r.planned.Blocked {
 		return p.steps
 	}
@@ -63,7 +63,7 @@ func (r *route) verified(x *exchange.Exchange) *verifiedRoute {
 	if requirementsFor(x) == nil {
 		return nil
 	}
-	return r.program.Load().verified.Load()
+	return r.chain.Load().verified.Load()
 }
 
 func (v *verifiedRoute) check(x *exchange.Exchange) bool {

@@ -24,7 +24,7 @@ func (t *Table) newInactiveRoute(inactive *route) *route {
 	r := &route{id: inactive.id, planned: inactive.planned, routeState: &routeState{pages: t.pages, cors: t.cors}}
 	r.metrics.Store(t.gateway.metrics.of(t.routes.Get(inactive.planned.Key)))
 	fail := func(x *exchange.Exchange) bool { return inactive.failInactive(x, t.now) }
-	r.program.Store(refusal(t.unrouted, t.cors.Request(), exchange.Step{Name: "schedule", Request: fail}))
+	r.chain.Store(refusal(t.unrouted, t.cors.Request(), exchange.Step{Name: "schedule", Request: fail}))
 	return r
 }
 

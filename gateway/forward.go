@@ -36,7 +36,7 @@ func (r *route) chooseCluster(x *exchange.Exchange) bool {
 // forwarding to it. The cluster is nil if the route doesn't forward requests.
 func (r *route) chosen(x *exchange.Exchange) (*upstream.Cluster, *upstream.Policy) {
 	if r.split == nil {
-		return r.liveCluster(tableOf(x)), &r.program.Load().forwardPolicy
+		return r.liveCluster(tableOf(x)), &r.chain.Load().forwardPolicy
 	}
 	for i := range r.split.parts {
 		if p := &r.split.parts[i]; p.cluster != nil && p.cluster.id == x.Cluster {
@@ -167,7 +167,7 @@ func (r *route) anyPolicy() *upstream.Policy {
 			return &p.forwardPolicy
 		}
 	}
-	return &r.program.Load().forwardPolicy
+	return &r.chain.Load().forwardPolicy
 }
 
 // lazyCluster returns r.lazy. r may be nil.

@@ -197,7 +197,7 @@ func (t *Table) describeRoute(r *route) string {
 	if r == nil {
 		return "none"
 	}
-	p := t.programOf(r)
+	p := t.chainOf(r)
 	text := fmt.Sprint(r.id, " ", r.planned.Layer, r.planned.Serving, peek(p.forwardPolicy, "bounds"), peek(p.forwardPolicy, "total"), peek(p.forwardPolicy, "retry"))
 	for _, step := range p.steps {
 		text += " " + step.Name

@@ -117,7 +117,7 @@ func (c *compiler) newDecidedRoute(d selection.Decision) *route {
 	if d.Closed == selection.Inactive {
 		return c.newInactiveRoute(r)
 	}
-	own := c.programOf(r)
+	own := c.chainOf(r)
 	guarded := &route{
 		id: r.id, planned: c.selection.Effective(d), rules: r.rules, policy: r.policy,
 		cluster: r.cluster, lazy: r.lazy, split: r.split, replaced: r.replaced, routeState: new(*r.routeState),
@@ -126,10 +126,10 @@ func (c *compiler) newDecidedRoute(d selection.Decision) *route {
 	guarded.metrics.Store(c.gateway.metrics.of(r))
 	switch d.Closed {
 	case selection.Reserved:
-		guarded.program.Store(refusal(own.lastSteps(), exchange.Step{Name: "route of other listeners", Request: guarded.failElsewhere}))
+		guarded.chain.Store(refusal(own.lastSteps(), exchange.Step{Name: "route of other listeners", Request: guarded.failElsewhere}))
 		return guarded
 	case selection.Replaced:
-		guarded.program.Store(refusal(own.lastSteps(), exchange.Step{Name: "replaced route", Request: guarded.failReplaced}))
+		guarded.chain.Store(refusal(own.lastSteps(), exchange.Step{Name: "replaced route", Request: guarded.failReplaced}))
 		return guarded
 	}
 	if guarded.planned.Blocked {
@@ -143,7 +143,7 @@ func (c *compiler) newDecidedRoute(d selection.Decision) *route {
 	guarded.resource = c.newResource(guarded)
 	p := c.steps(guarded)
 	p.forwardPolicy = own.forwardPolicy.For(guarded.planned)
-	guarded.program.Store(p)
+	guarded.chain.Store(p)
 	return guarded
 }
 

@@ -20,7 +20,7 @@ import (
 // one answers it. Then the response passes all of them, from top to bottom too.
 //
 // CONTRIBUTING.md says how to add one. For a plain route, its first request calls steps, with Table.late.
-func (c *compiler) steps(r *route) *program {
+func (c *compiler) steps(r *route) *chain {
 	g, s, tokens := c.gateway, r.planned.Spec, r.planned.Tokens
 	if r.planned.Blocked {
 		s, tokens = &spec.Route{}, nil // no field of an invalid configuration is applied
@@ -105,7 +105,7 @@ func (c *compiler) steps(r *route) *program {
 	if s.Redirect != nil || r.planned.Forwards() != nil {
 		verifyAt += len(preparing)
 	}
-	return &program{last: len(last), verifyAt: verifyAt, steps: exchange.JoinSteps(admitting, preparing, exchange.Steps{
+	return &chain{last: len(last), verifyAt: verifyAt, steps: exchange.JoinSteps(admitting, preparing, exchange.Steps{
 		// After the transforms, because endpoints have the paths that the instances receive.
 		c.subsetStep(r),
 		// After the last access check, and before the mirror and the cluster, which never see an injected error.
@@ -179,8 +179,8 @@ const (
 	whenForwarded = true
 )
 
-// program is the part of a route that is only needed after a request has matched it. It is immutable.
-type program struct {
+// chain is the part of a route that is only needed after a request has matched it. It is immutable.
+type chain struct {
 	steps         exchange.Steps
 	last          int             // number of steps at the end that are from compiler.lastSteps
 	forwardPolicy upstream.Policy // zero unless the route forwards to one cluster
@@ -189,7 +189,7 @@ type program struct {
 	verified atomic.Pointer[verifiedRoute] // nil until a request needs it, see Table.stepsFor
 }
 
-func (c *compiler) newProgram(r *route) *program {
+func (c *compiler) newChain(r *route) *chain {
 	c.gateway.metrics.of(r) // the steps rely on them
 	p := c.steps(r)
 	if planned := r.planned; !planned.Blocked && planned.Cluster != nil {
@@ -198,22 +198,22 @@ func (c *compiler) newProgram(r *route) *program {
 	return p
 }
 
-// refusal returns the program of a route that rejects all requests with the steps first. last are from
+// refusal returns the chain of a route that rejects all requests with the steps first. last are from
 // compiler.lastSteps.
-func refusal(last exchange.Steps, first ...exchange.Step) *program {
+func refusal(last exchange.Steps, first ...exchange.Step) *chain {
 	steps := exchange.JoinSteps(first, last) // without the zero Steps of first
-	return &program{steps: steps, last: len(last), verifyAt: len(steps) - len(last)}
+	return &chain{steps: steps, last: len(last), verifyAt: len(steps) - len(last)}
 }
 
-func (p *program) lastSteps() exchange.Steps { return p.steps[len(p.steps)-p.last:] }
+func (p *chain) lastSteps() exchange.Steps { return p.steps[len(p.steps)-p.last:] }
 
-// programOf returns the program of one of the table's routes. That of a plain route is built on first use, because a
+// chainOf returns the chain of one of the table's routes. That of a plain route is built on first use, because a
 // node never uses most routes of a large table. All tables that share a route would build the same.
-func (t *Table) programOf(r *route) *program {
-	if r.program.Load() == nil {
-		r.program.CompareAndSwap(nil, t.late.newProgram(r))
+func (t *Table) chainOf(r *route) *chain {
+	if r.chain.Load() == nil {
+		r.chain.CompareAndSwap(nil, t.late.newChain(r))
 	}
-	return r.program.Load()
+	return r.chain.Load()
 }
 
 // isPlain reports whether a route only selects and forwards requests. Its steps have no state and take microseconds

@@ -57,7 +57,7 @@ type route struct {
 	metrics   atomic.Pointer[routeMetrics] // nil until it is needed, see metrics.of
 	consumers pressure.ConsumerCache
 
-	program atomic.Pointer[program] // nil until a plain route is used, see Table.programOf
+	chain atomic.Pointer[chain] // nil until a plain route is used, see Table.chainOf
 
 	// A route that forwards has one of cluster, lazy and split. A blocked route has none of them.
 	cluster *clusterHandle

@@ -20,10 +20,10 @@ func TestOnlyPlainRoutesWaitForTheirSteps(t *testing.T) {
 	defer g.Close()
 	table, _ := g.compile(nil, plan.New(nil, file, kv.View{}, g.environment()))
 	plain, limited := table.routes.Get(plan.RoutePrefix+"plain"), table.routes.Get(plan.RoutePrefix+"limited")
-	if plain.program.Load() != nil || limited.program.Load() == nil {
-		t.Fatalf("programs %p and %p; want one only for the route with limits", plain.program.Load(), limited.program.Load())
+	if plain.chain.Load() != nil || limited.chain.Load() == nil {
+		t.Fatalf("programs %p and %p; want one only for the route with limits", plain.chain.Load(), limited.chain.Load())
 	}
-	if first := table.programOf(plain); len(first.steps) == 0 || table.programOf(plain) != first {
+	if first := table.chainOf(plain); len(first.steps) == 0 || table.chainOf(plain) != first {
 		t.Errorf("the plain route has %d steps; want some, which are built once", len(first.steps))
 	}
 }
