@@ -186,7 +186,7 @@ func (a *Agent) checkMembership() error {
 		return nil
 	}
 	if !isMember(a.settings.dataDir) {
-		place := joinstore.Place(a.config.KeepSecret)
+		place := joinstore.Location(a.config.KeepSecret)
 		if err := joinstore.CheckSecret(place); err != nil {
 			return fmt.Errorf("--keep-secret %q: %w", place, err)
 		}

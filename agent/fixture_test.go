@@ -129,7 +129,7 @@ func client(t *testing.T, network, address string) *http.Client {
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			// Like a command, so that the API's port needs no token on macOS either.
-			return reach.DialPlace(ctx, reach.Place{Network: network, Address: address, Base: "http://" + address})
+			return reach.DialAddress(ctx, reach.Address{Network: network, Address: address, Base: "http://" + address})
 		},
 	}
 	t.Cleanup(transport.CloseIdleConnections)

@@ -70,7 +70,7 @@ func checkPlaces(c Config) error {
 		if setting[1] == "" {
 			continue
 		}
-		if err := joinstore.Place(setting[1]).Check(); err != nil {
+		if err := joinstore.Location(setting[1]).Check(); err != nil {
 			faults = append(faults, fmt.Errorf("%s: %w", setting[0], err))
 		} else if c.BootstrapExpect == 0 {
 			faults = append(faults, fmt.Errorf("%s: only for voters with --bootstrap-expect; other nodes use --token-file", setting[0]))
@@ -90,7 +90,7 @@ func checkPlaces(c Config) error {
 
 // fetchSecret completes the settings of a node with KeepSecret. A member starts even if that fails.
 func (a *Agent) fetchSecret(ctx context.Context) error {
-	place, s := joinstore.Place(a.config.KeepSecret), &a.settings.cluster
+	place, s := joinstore.Location(a.config.KeepSecret), &a.settings.cluster
 	if place == "" {
 		return nil
 	}

@@ -34,7 +34,7 @@ func TestOwnUserAtTheLoopbackPort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := statusVia(t, address, func() (net.Conn, error) { return reach.DialPlace(t.Context(), place) }); got != 200 {
+	if got := statusVia(t, address, func() (net.Conn, error) { return reach.DialAddress(t.Context(), place) }); got != 200 {
 		t.Errorf("a command: got %d, want 200", got)
 	}
 	want := 200

@@ -63,7 +63,7 @@ type Announcer struct {
 // there is no agent, or it does not respond within 5 s or is not ready yet, Start returns without an error, and
 // the Announcer keeps trying.
 func Start(ctx context.Context, config Config) (*Announcer, error) {
-	return start(ctx, config, reach.DialPlace)
+	return start(ctx, config, reach.DialAddress)
 }
 
 func start(ctx context.Context, config Config, d reach.Dial) (*Announcer, error) {
@@ -235,7 +235,7 @@ func (a *Announcer) accept(l *lease, e event) {
 	}
 	a.mu.Unlock()
 	a.lastToken = l.token
-	a.found(e.InstanceID, l.place)
+	a.found(e.InstanceID, l.agent)
 	for _, notice := range e.Notices {
 		a.log.Warn("the route is not served as announced", "instance", e.InstanceID, "notice", notice)
 	}

@@ -18,14 +18,14 @@ var proxyFor = http.ProxyFromEnvironment
 
 // clientOf returns a client that connects only to the agent at p. Only a tunnel to an https address uses the proxy of the
 // environment: other services are in the agent's network.
-func clientOf(d reach.Dial, p reach.Place, c Config) *http.Client {
+func clientOf(d reach.Dial, p reach.Address, c Config) *http.Client {
 	// A hostname may stand for several agents, but only one of them has the lease. So all connections go to the
 	// address of the first.
-	var first atomic.Pointer[reach.Place]
+	var first atomic.Pointer[reach.Address]
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		conn, err := d(ctx, *cmp.Or(first.Load(), &p))
 		if tcp, ok := conn.(*net.TCPConn); ok {
-			first.CompareAndSwap(nil, &reach.Place{Network: p.Network, Address: tcp.RemoteAddr().String(), Base: p.Base})
+			first.CompareAndSwap(nil, &reach.Address{Network: p.Network, Address: tcp.RemoteAddr().String(), Base: p.Base})
 		}
 		return conn, err
 	}

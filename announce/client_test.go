@@ -47,7 +47,7 @@ func TestOnlyTunnelsUseTheProxy(t *testing.T) {
 	} {
 		proxyFor = http.ProxyURL(&url.URL{Scheme: "http", Host: proxy.Listener.Addr().String(), User: c.user})
 		config := Config{Tunnel: c.tunnel, TLS: agent.Client().Transport.(*http.Transport).TLSClientConfig}
-		response, err := clientOf(reach.DialPlace, place, config).Get(place.Base)
+		response, err := clientOf(reach.DialAddress, place, config).Get(place.Base)
 		if err == nil {
 			response.Body.Close()
 		}

@@ -30,7 +30,7 @@ var (
 
 // access is how requests reach one agent.
 type access struct {
-	place  reach.Place
+	agent  reach.Address
 	client *http.Client
 	token  string // sent with each request, unless it is empty
 }
@@ -132,7 +132,7 @@ func (l *lease) call(ctx context.Context, method, path string, body, out any) er
 		err = json.Unmarshal(answer, out)
 	}
 	if err != nil {
-		return fmt.Errorf("%s %s at %s: %w", method, path, l.place, err)
+		return fmt.Errorf("%s %s at %s: %w", method, path, l.agent, err)
 	}
 	return nil
 }
@@ -145,7 +145,7 @@ func (l *lease) request(ctx context.Context, method, path string, body any) (*ht
 			return nil, err
 		}
 	}
-	request, err := http.NewRequestWithContext(ctx, method, l.place.Base+path, bytes.NewReader(data))
+	request, err := http.NewRequestWithContext(ctx, method, l.agent.Base+path, bytes.NewReader(data))
 	if err != nil {
 		return nil, err
 	}
@@ -167,11 +167,11 @@ func (l *lease) send(ctx context.Context, method, path string, body any) (*http.
 		if cause := context.Cause(ctx); cause != nil {
 			err = cause
 		}
-		return nil, fmt.Errorf("agent at %s: %w", l.place, err)
+		return nil, fmt.Errorf("agent at %s: %w", l.agent, err)
 	}
 	if response.StatusCode != http.StatusOK {
 		defer response.Body.Close()
-		return nil, refusal(l.place.String(), response)
+		return nil, refusal(l.agent.String(), response)
 	}
 	return response, nil
 }

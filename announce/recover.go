@@ -94,7 +94,7 @@ func (a *Announcer) lost(err error) {
 }
 
 // found records an established connection. Only run calls it.
-func (a *Announcer) found(instance string, p reach.Place) {
+func (a *Announcer) found(instance string, p reach.Address) {
 	if attempts, log := a.outage.Over(); log || a.refusal != "" {
 		a.log.Info("announced", "instance", instance, "agent", p.String(), "attempts", attempts)
 	}

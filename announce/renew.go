@@ -26,8 +26,8 @@ func (c *Config) token() string {
 
 // openWithToken announces with the present token. After any error, it tries the one that was accepted last: a token
 // with a line break, for example, fails before it reaches the agent.
-func (a *Announcer) openWithToken(ctx context.Context, p reach.Place, it announcement) (*lease, event, error) {
-	to := access{place: p, client: clientOf(a.dial, p, a.config), token: a.config.token()}
+func (a *Announcer) openWithToken(ctx context.Context, p reach.Address, it announcement) (*lease, event, error) {
+	to := access{agent: p, client: clientOf(a.dial, p, a.config), token: a.config.token()}
 	l, accepted, err := open(ctx, a.life, to, it)
 	hasOther := a.lastToken != "" && a.lastToken != to.token
 	if err != nil && hasOther {

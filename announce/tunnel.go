@@ -74,11 +74,11 @@ func (l *lease) upgrade(id string) (*upgradedConn, error) {
 	request.Header.Set("Upgrade", tunnelUpgrade)
 	response, err := l.client.Transport.RoundTrip(request) // the HTTP client's errors would contain the lease id, which is a secret
 	if err != nil {
-		return nil, fmt.Errorf("agent at %s: %w", l.place, err)
+		return nil, fmt.Errorf("agent at %s: %w", l.agent, err)
 	}
 	if response.StatusCode != http.StatusSwitchingProtocols {
 		defer response.Body.Close()
-		return nil, refusal(l.place.String(), response)
+		return nil, refusal(l.agent.String(), response)
 	}
 	return &upgradedConn{Conn: conn, body: response.Body}, nil
 }

@@ -39,7 +39,7 @@ func (a *Announcer) patch(ctx context.Context, name string, change heartbeat, un
 		select {
 		case <-time.After(hurriedPause):
 		case <-ctx.Done():
-			return fmt.Errorf("announce: %s: no response from the agent at %s in time: %w", name, l.place, err)
+			return fmt.Errorf("announce: %s: no response from the agent at %s in time: %w", name, l.agent, err)
 		}
 	}
 }

@@ -150,7 +150,7 @@ func TestUnreachableAgent(t *testing.T) {
 	if r.exit != command.ExitUnreachable || r.stderr != want {
 		t.Errorf("exit %d\n%s", r.exit, r.stderr)
 	}
-	p := reach.Place{Network: "tcp", Address: "127.0.0.1:1", Base: "http://127.0.0.1:1", Missing: []string{"grapevine-data/agent.sock"}}
+	p := reach.Address{Network: "tcp", Address: "127.0.0.1:1", Base: "http://127.0.0.1:1", Missing: []string{"grapevine-data/agent.sock"}}
 	_, err = command.NewClient(p, 1e9).Do(t.Context(), command.Request{Endpoint: operation.Endpoint{Method: "GET", Path: "/"}})
 	var b strings.Builder
 	command.AsFailure(err).Tell(&b, command.Style{}, command.Reads)

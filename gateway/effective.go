@@ -108,5 +108,5 @@ func (t *Table) originOf(key string) string {
 	case v != nil && v.Route != nil && v.Route.Layer == plan.LayerAnnounced:
 		return plan.LayerAnnounced
 	}
-	return cmp.Or(t.PlaceInFile(key), "a file")
+	return cmp.Or(t.PositionInFile(key), "a file")
 }

@@ -52,7 +52,7 @@ func (r *route) namedFileStep() exchange.Step {
 		isNamed := len(x.Response.Fields.Get(header)) > 0 && x.Reason == "" && x.Response.Tunnel == nil
 		replace(x)
 		if c := r.target(x); isNamed && c != nil { // the backend is idle during the download
-			x.FinishHooks(func(h exchange.Hook) bool { return c.OccupiesPlace(h) || httpcache.KeepsFetchOpen(h) })
+			x.FinishHooks(func(h exchange.Hook) bool { return c.OccupiesSlot(h) || httpcache.KeepsFetchOpen(h) })
 		}
 	}
 	return step

@@ -27,9 +27,9 @@ func (t *Table) located(found []spec.Fault) []spec.Fault {
 	return found
 }
 
-// PlaceInFile returns the configuration file and the line that define a key. It returns "" if no file defines
+// PositionInFile returns the configuration file and the line that define a key. It returns "" if no file defines
 // the key.
-func (t *Table) PlaceInFile(key string) string {
+func (t *Table) PositionInFile(key string) string {
 	place := t.plan.Static.Locate(spec.Fault{Key: key})
 	if place.File == "" {
 		return ""

@@ -149,7 +149,7 @@ func (p *passingFaults) announce() *goclient.Announcer {
 		Retry: true, FindToken: func() string { return fmt.Sprint(p.token.Load()) }, Logger: slog.New(slog.NewTextHandler(p.t.Output(), nil)),
 	}
 	time.Sleep(time.Nanosecond) // a start time of whole seconds identifies no process
-	a, err := startAnnouncer(p.t.Context(), config, func(ctx context.Context, _ reach.Place) (net.Conn, error) {
+	a, err := startAnnouncer(p.t.Context(), config, func(ctx context.Context, _ reach.Address) (net.Conn, error) {
 		return p.Network.Host(serviceHost).Dial(ctx, p.Nodes[0].IP+":8500")
 	})
 	p.must(err)

@@ -32,7 +32,7 @@ func (a *API) checkNotConfigured(c *operation.Call, status string) error {
 	}
 	remedy := fmt.Sprintf("run `agent config set %s --merge %s`", key, change)
 	if _, stored := view.Get(kv.Key(key)); !stored {
-		inFile := fmt.Sprintf("set its status to %s in %s and run agent reload", status, a.Gateway.Table().PlaceInFile(key))
+		inFile := fmt.Sprintf("set its status to %s in %s and run agent reload", status, a.Gateway.Table().PositionInFile(key))
 		remedy = inFile + ", or to override the file's cluster, " + remedy
 		if p.Static.UsesVariables(key) { // a merge is refused
 			remedy = inFile

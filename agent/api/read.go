@@ -78,7 +78,7 @@ func (a *API) getFromFile(c *operation.Call, key kv.Key, view kv.View) error {
 func (a *API) missing(key kv.Key, view kv.View) error {
 	f := operation.CodeNotFound.Errorf("key %q: not found at revision %s", key, view.Rev()).About(string(key))
 	if a.Gateway != nil {
-		f.File = a.Gateway.Table().PlaceInFile(string(key))
+		f.File = a.Gateway.Table().PositionInFile(string(key))
 	}
 	if f.File != "" {
 		f.Detail = fmt.Sprintf("key %q: is defined in %s, and not in the store", key, f.File)

@@ -13,7 +13,7 @@ import (
 
 // This file connects the queues of a node to the other nodes of its cluster.
 
-// Read-only edges take places, but own no queue.
+// Read-only edges take slots, but own no queue.
 var queueStream = peer.NewStream("/node/queues").FromReadOnly()
 
 // queueRecheck is the time between two looks at the nodes while some are absent. That can change

@@ -72,7 +72,7 @@ type Node interface {
 	ACMEHosts() map[string]spec.HostOrigin
 	// ServesHTTPS reports whether the listener https is open.
 	ServesHTTPS() bool
-	PlaceInFile(key string) string
+	PositionInFile(key string) string
 	FindCluster(id string) (there bool, hint string)
 	IsProbe(spec.ListenerName, spec.Path) bool
 	// ReadinessPaths returns the sorted paths at which a listener says whether the node is ready, in lower case.

@@ -60,7 +60,7 @@ func (s *linter) lintReplacedListeners() {
 		key := plan.ListenerPrefix + name
 		if v := s.plan.Results.Get(key); v != nil && v.Good != nil {
 			for _, f := range s.Unenforced(key, nil, v.Good.JSON) {
-				f.Problem += ", because the key replaces the whole value in " + s.Node.PlaceInFile(key)
+				f.Problem += ", because the key replaces the whole value in " + s.Node.PositionInFile(key)
 				s.add(f)
 			}
 		}

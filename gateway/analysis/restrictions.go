@@ -239,7 +239,7 @@ func (c *Change) lostPlan(key string, before, after []byte) spec.Faults {
 }
 
 func (c *Change) replacesFile(key string, before, after []byte) spec.Faults {
-	if place := c.Node.PlaceInFile(key); place != "" && before == nil && after != nil {
+	if place := c.Node.PositionInFile(key); place != "" && before == nil && after != nil {
 		return spec.Faults{{Key: key, Problem: "replaces the whole value in " + place}}
 	}
 	return nil

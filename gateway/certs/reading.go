@@ -34,7 +34,7 @@ func (r *reading) run(wasMissing bool) {
 
 // readInTime reads the files, or returns nil if their file system hangs. The reading then continues, and the first call after its
 // end returns it. The first reading has no time limit, because a pipe may wait for its writer.
-func (p *place) readInTime() *reading {
+func (p *watchedLocation) readInTime() *reading {
 	if p.pending == nil {
 		p.pending = &reading{location: p.Location, password: p.password, done: make(chan struct{})}
 		go p.pending.run(p.missing)

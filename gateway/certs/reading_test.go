@@ -20,13 +20,13 @@ func TestHangingLocationDelaysNoOther(t *testing.T) {
 	if err := errors.Join(os.Remove(w.path("a.pem")), syscall.Mkfifo(w.path("a.pem"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	w.places[0].timeout, w.places[1].timeout = time.Millisecond, time.Hour
+	w.watched[0].timeout, w.watched[1].timeout = time.Millisecond, time.Hour
 	w.issue("b.pem", "b2.example")
 	w.check()
 	w.serves(1, "a.example", "b2.example")
 
 	w.issue("a.pem", "a2.example")
-	<-w.places[0].pending.done
+	<-w.watched[0].pending.done
 	w.check()
 	w.serves(0, "a2.example", "b2.example")
 }

@@ -32,8 +32,8 @@ type Watcher struct {
 	lacks    atomic.Bool               // see Lacks
 	problems atomic.Pointer[[]Problem] // see Problems
 
-	mu     sync.Mutex // guards the fields below
-	places []*place
+	mu      sync.Mutex // guards the fields below
+	watched []*watchedLocation
 	// lost are the files of the previous run that are still missed, and saved is the last argument of save.
 	lost, saved []string
 	save        func(files []string)
@@ -41,7 +41,7 @@ type Watcher struct {
 }
 
 // place is a location with the certificates and problems that were found there.
-type place struct {
+type watchedLocation struct {
 	Location
 	sum [sha256.Size]byte // hash of the files when they were last read
 	result
@@ -66,15 +66,15 @@ func NewWatcher(store *Store, logger *slog.Logger) *Watcher {
 func (w *Watcher) Prepare(locations []Location) (use func(), rejected map[int][]Problem) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	places := make([]*place, len(locations))
+	places := make([]*watchedLocation, len(locations))
 	rejected = map[int][]Problem{}
-	known, pipes := map[Location]*place{}, map[string]file{} // pipes have passwords, which can't be read again
-	notePipe := func(p *place) {
+	known, pipes := map[Location]*watchedLocation{}, map[string]file{} // pipes have passwords, which can't be read again
+	notePipe := func(p *watchedLocation) {
 		if p.password.pipe {
 			pipes[p.PasswordFile] = p.password
 		}
 	}
-	for _, p := range slices.Backward(w.places) {
+	for _, p := range slices.Backward(w.watched) {
 		known[p.Location] = p
 		notePipe(p)
 	}
@@ -82,7 +82,7 @@ func (w *Watcher) Prepare(locations []Location) (use func(), rejected map[int][]
 		if places[i] = known[l]; places[i] != nil {
 			continue
 		}
-		places[i] = &place{Location: l, password: pipes[l.PasswordFile]}
+		places[i] = &watchedLocation{Location: l, password: pipes[l.PasswordFile]}
 		places[i].refresh()
 		notePipe(places[i])
 		if problems := places[i].rejections(); len(problems) > 0 {
@@ -94,7 +94,7 @@ func (w *Watcher) Prepare(locations []Location) (use func(), rejected map[int][]
 
 // rejections returns the problems that make a new location invalid. While a directory has certificates, those below its
 // direct subdirectories are only reported: they can be in backups, or concern one of the many hosts of an ACME client.
-func (p *place) rejections() []Problem {
+func (p *watchedLocation) rejections() []Problem {
 	return xslices.Without(p.problems, func(problem Problem) bool {
 		below, inside := strings.CutPrefix(problem.Path, filepath.Clean(p.Directory)+"/")
 		return p.Directory != "" && len(p.certs) > 0 && inside && strings.Count(below, "/") > 1
@@ -102,11 +102,11 @@ func (p *place) rejections() []Problem {
 }
 
 // replace makes the Watcher use places. It reads the files of known places again.
-func (w *Watcher) replace(places []*place) {
+func (w *Watcher) replace(places []*watchedLocation) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	known := map[*place]bool{}
-	for _, p := range w.places {
+	known := map[*watchedLocation]bool{}
+	for _, p := range w.watched {
 		known[p] = true
 	}
 	for _, p := range places {
@@ -115,7 +115,7 @@ func (w *Watcher) replace(places []*place) {
 		}
 		p.log(w.logger)
 	}
-	w.places = places
+	w.watched = places
 	w.publish()
 }
 
@@ -131,7 +131,7 @@ func (w *Watcher) check() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	changed := false
-	for _, p := range w.places {
+	for _, p := range w.watched {
 		switch {
 		case p.refresh():
 			changed = true
@@ -154,13 +154,13 @@ func (w *Watcher) check() {
 func (w *Watcher) publish() {
 	var all []*Certificate
 	lacks := false
-	for _, p := range w.places {
+	for _, p := range w.watched {
 		all = append(all, p.certs...)
 		lacks = lacks || len(p.certs) == 0 && len(p.problems) > 0
 	}
 	w.store.Set(Files, all)
 	w.lost = slices.DeleteFunc(w.lost, func(path string) bool {
-		return !slices.ContainsFunc(w.places, func(p *place) bool { return p.misses(path) })
+		return !slices.ContainsFunc(w.watched, func(p *watchedLocation) bool { return p.misses(path) })
 	})
 	w.complete = w.complete || !lacks && len(w.lost) == 0
 	w.publishProblems()
@@ -177,7 +177,7 @@ func (w *Watcher) publish() {
 
 // misses reports whether p is a directory that has lost the certificate at path: the file can't be used, or there is no
 // certificate at all. A file that was deleted from among others is not missed.
-func (p *place) misses(path string) bool {
+func (p *watchedLocation) misses(path string) bool {
 	return p.Directory != "" && strings.HasPrefix(path, filepath.Clean(p.Directory)+"/") && (len(p.certs) == 0 || p.problemOf(path) != nil || p.faulty(path) >= 0) &&
 		!slices.ContainsFunc(p.certs, func(c *Certificate) bool { return c.Source == path })
 }
@@ -204,7 +204,7 @@ func (w *Watcher) Problems() (problems []Problem) {
 
 func (w *Watcher) publishProblems() {
 	var problems []Problem
-	for _, p := range w.places {
+	for _, p := range w.watched {
 		if p.pending != nil {
 			problems = append(problems, Problem{cmp.Or(p.Directory, p.Cert), dirgate.ErrHangs.Error()})
 		}
@@ -217,7 +217,7 @@ func (w *Watcher) publishProblems() {
 }
 
 // refresh reads the files, and reports whether they have changed.
-func (p *place) refresh() bool {
+func (p *watchedLocation) refresh() bool {
 	if p.once {
 		return false
 	}
@@ -243,7 +243,7 @@ const stays = "; the previous certificate stays in use"
 
 // keep retains a previous certificate if its file has a problem, or if the previous one is valid and the new one is
 // not.
-func (p *place) keep(before []*Certificate) {
+func (p *watchedLocation) keep(before []*Certificate) {
 	now, bySource := time.Now(), map[string][]int{}
 	for at, c := range p.certs {
 		bySource[c.Source] = append(bySource[c.Source], at)
@@ -278,13 +278,13 @@ func (p *place) keep(before []*Certificate) {
 }
 
 // faulty returns the index of the file at path in p.skipped if it was skipped because of a fault, or else -1.
-func (p *place) faulty(path string) int {
+func (p *watchedLocation) faulty(path string) int {
 	return slices.IndexFunc(p.skipped, func(s skip) bool { return s.faulty && s.Path == path })
 }
 
 // problemOf returns the problem of a file or its directory, or nil. If the location is not a directory, its
 // files hold one certificate, and any problem affects it.
-func (p *place) problemOf(path string) *Problem {
+func (p *watchedLocation) problemOf(path string) *Problem {
 	at := slices.IndexFunc(p.problems, func(problem Problem) bool {
 		return p.Directory == "" || problem.Path == path || strings.HasPrefix(path, problem.Path+"/")
 	})
@@ -295,7 +295,7 @@ func (p *place) problemOf(path string) *Problem {
 }
 
 // log logs the certificates, problems and notices of p, unless they are in the log already.
-func (p *place) log(logger *slog.Logger) {
+func (p *watchedLocation) log(logger *slog.Logger) {
 	if p.logged {
 		return
 	}

@@ -15,7 +15,7 @@ const Silence = idleTimeout
 
 // Dial replaces the function that connects to the agent.
 func (s *Source) Dial(dial func(context.Context) (net.Conn, error)) {
-	s.dial = func(ctx context.Context, _ reach.Place) (net.Conn, error) { return dial(ctx) }
+	s.dial = func(ctx context.Context, _ reach.Address) (net.Conn, error) { return dial(ctx) }
 }
 
 // Tell applies a stream to a mirror until the stream ends.

@@ -27,7 +27,7 @@ func (s *Source) logLost(o *reach.Outage, err error) {
 	}
 }
 
-func (s *Source) logFound(o *reach.Outage, p reach.Place) {
+func (s *Source) logFound(o *reach.Outage, p reach.Address) {
 	if attempts, log := o.Over(); log {
 		s.logger.Info("following an agent", "agent", p.String(), "rev", s.View().Rev().String(), "attempts", attempts)
 	}

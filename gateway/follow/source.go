@@ -82,7 +82,7 @@ func New(o Options) (*Source, error) {
 	if _, err := reach.Locate("Agent", o.Agent); err != nil {
 		return nil, err
 	}
-	s := &Source{agent: o.Agent, store: o.Store, logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), dial: reach.DialPlace, mirror: kv.NewMirror()}
+	s := &Source{agent: o.Agent, store: o.Store, logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), dial: reach.DialAddress, mirror: kv.NewMirror()}
 	if err := s.load(); err != nil {
 		return nil, fmt.Errorf("the saved state of the agent is unreadable: %w", err)
 	}
@@ -125,7 +125,7 @@ func (s *Source) Run(ctx context.Context) error {
 	var outage reach.Outage
 	for ctx.Err() == nil {
 		began := time.Now()
-		err := s.follow(ctx, func(p reach.Place) { s.logFound(&outage, p) })
+		err := s.follow(ctx, func(p reach.Address) { s.logFound(&outage, p) })
 		if ctx.Err() != nil {
 			break
 		}
@@ -151,7 +151,7 @@ func (s *Source) lost(err error) {
 
 // follow applies one stream to the mirror until the stream ends, and returns the reason. It calls following when
 // the complete state has been received.
-func (s *Source) follow(ctx context.Context, following func(reach.Place)) error {
+func (s *Source) follow(ctx context.Context, following func(reach.Address)) error {
 	p, err := reach.Locate("Agent", s.agent)
 	if err != nil {
 		return err
@@ -190,7 +190,7 @@ func (s *Source) follow(ctx context.Context, following func(reach.Place)) error 
 }
 
 // open requests the stream. The caller must close its body.
-func (s *Source) open(ctx context.Context, p reach.Place) (io.ReadCloser, error) {
+func (s *Source) open(ctx context.Context, p reach.Address) (io.ReadCloser, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, p.Base+"/v1/watch?prefix=gateway&state=1", nil)
 	if err != nil {
 		return nil, err

@@ -178,7 +178,7 @@ func (r *fileReader) preferClusters() {
 		}
 		key := strings.Join([]string{root, "routes", id}, "/")
 		route.Backends, route.Cluster = nil, ClusterID(id)
-		at := findIn(r.places[key], "backends").At
+		at := findIn(r.positions[key], "backends").At
 		r.notice(at, key, "backends are not used: the cluster of the same name has destinations")
 	}
 }

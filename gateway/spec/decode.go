@@ -145,13 +145,13 @@ func (d *decoder) tooLarge(key string, data []byte) *Fault {
 	if len(data) <= most {
 		return nil
 	}
-	fault := faultAt(syntax.Place{Line: 1, Column: 1}, "value of %d bytes is larger than %d", len(data), most)
+	fault := faultAt(syntax.Position{Line: 1, Column: 1}, "value of %d bytes is larger than %d", len(data), most)
 	fault.Key = key
 	return &fault
 }
 
 // foldNotice adds a notice if an id was not written in lower case.
-func (d *decoder) foldNotice(written string, at syntax.Place) {
+func (d *decoder) foldNotice(written string, at syntax.Position) {
 	if written != d.key {
 		d.notices = append(d.notices, d.note(at, "", "", fmt.Sprintf("%s is converted to lower case", written)))
 	}
@@ -178,14 +178,14 @@ func (fs Faults) withKey(key string) Faults {
 func parseAs(s syntax.Source, data []byte, form Form, buffer *syntax.TreeBuffer) (*syntax.Tree, Faults) {
 	data = asUTF8(data)
 	if !utf8.Valid(data) {
-		at := (&syntax.Cursor{Place: syntax.Place{Source: s, Line: 1, Column: 1}}).Seek(data, invalidUTF8(data))
+		at := (&syntax.Cursor{Position: syntax.Position{Source: s, Line: 1, Column: 1}}).Seek(data, invalidUTF8(data))
 		return nil, Faults{faultAt(at, "%v", errNotUTF8)}
 	}
 	if len(bytes.TrimSpace(data)) == 0 {
-		return &syntax.Tree{Kind: syntax.Null, At: syntax.Place{Source: s, Line: 1, Column: 1}}, nil
+		return &syntax.Tree{Kind: syntax.Null, At: syntax.Position{Source: s, Line: 1, Column: 1}}, nil
 	}
 	if bytes.HasPrefix(bytes.TrimSpace(data), []byte("```")) {
-		return nil, Faults{faultAt(syntax.Place{Source: s, Line: 1, Column: 1}, "begins with ```, which is Markdown: remove that line and the last one")}
+		return nil, Faults{faultAt(syntax.Position{Source: s, Line: 1, Column: 1}, "begins with ```, which is Markdown: remove that line and the last one")}
 	}
 	if form == FormAuto {
 		form = DetectForm(data)

@@ -69,7 +69,7 @@ func (fs Faults) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-func faultAt(p syntax.Place, problem string, args ...any) Fault {
+func faultAt(p syntax.Position, problem string, args ...any) Fault {
 	return Fault{Problem: fmt.Sprintf(problem, args...) + p.Use(), File: p.File, Line: p.Line, Column: p.Column}
 }
 

@@ -98,7 +98,7 @@ func (f *File) SharedValue(key string) any {
 	if kind == "config" { // each node asks for one at its start, and a search would unpack all places
 		return f.Config[id].Value
 	}
-	if _, found := f.places.Find(key); !found {
+	if _, found := f.positions.Find(key); !found {
 		return nil
 	}
 	switch kind {
@@ -121,7 +121,7 @@ func (f *File) SharedValue(key string) any {
 // UsesVariables reports whether variables were replaced in the value of a key.
 func (f *File) UsesVariables(key string) bool {
 	written := map[string]string{}
-	if t := f.places.Tree(key); t != nil {
+	if t := f.positions.Tree(key); t != nil {
 		collectFilled(t, written)
 	}
 	return len(written) > 0
@@ -136,7 +136,7 @@ func add[T any](values map[string][]byte, kind string, entries map[string]*T) {
 // Unfilled returns the original text of a field in the files, such as ${PASSWORD}, before its variables were replaced.
 // filled is false if no variables were replaced in the field.
 func (f *File) Unfilled(key, field string) (text string, filled bool) {
-	t := f.places.Tree(key)
+	t := f.positions.Tree(key)
 	if t == nil {
 		return "", false
 	}

@@ -17,7 +17,7 @@ func TestRoutesOfALargeFile(t *testing.T) {
 		text = fmt.Appendf(text, "  r%d: {path: /p%d, backends: %s}\n", i, i, Encode(backends(i)))
 	}
 	file, err := ParseFiles(Input{Name: "large.yaml", Data: text})
-	if err != nil || file.places.Packed.Size == 0 {
+	if err != nil || file.positions.Packed.Size == 0 {
 		t.Fatalf("got %v, want a file with compressed positions", err)
 	}
 	for _, r := range file.Routes {

@@ -35,27 +35,27 @@ func (d *decoder) unknownHint(e syntax.Entry, path string, parent reflect.Type) 
 		}
 	}
 	if slip == "" && d.root != nil {
-		return d.placeHint(e, path, parent) + see
+		return d.positionHint(e, path, parent) + see
 	}
 	return slip + see
 }
 
 const seeFields = "; see agent config fields"
 
-// placeHint says where a field belongs that is unknown in the struct at a path, or returns "".
-func (d *decoder) placeHint(e syntax.Entry, path string, parent reflect.Type) string {
+// positionHint says where a field belongs that is unknown in the struct at a path, or returns "".
+func (d *decoder) positionHint(e syntax.Entry, path string, parent reflect.Type) string {
 	names, leaf := []string{e.Name}, e.Value
 	for leaf.Kind == syntax.Dict && len(leaf.Entries) > 0 {
 		names = append(names, leaf.Entries[0].Name)
 		leaf = leaf.Entries[0].Value
 	}
 	key := ""
-	places := placesOf(names, path, parent)
+	places := positionsOf(names, path, parent)
 	if len(places) == 0 && typeOfField(d.root, e.Name) != nil { // a deeper field of this name belongs to another feature
-		places = placesOf(names, "", d.root)
+		places = positionsOf(names, "", d.root)
 	}
 	if len(places) == 0 && parent == reflect.TypeFor[Route]() {
-		places = placesOf(names, "", reflect.TypeFor[Cluster]())
+		places = positionsOf(names, "", reflect.TypeFor[Cluster]())
 		key = " in gateway/clusters/ID"
 	}
 	const most = 3
@@ -73,9 +73,9 @@ func (d *decoder) placeHint(e syntax.Entry, path string, parent reflect.Type) st
 	return ": write " + strings.Join(examples, " or ") + key
 }
 
-// placesOf returns the paths of the nearest structs below start that have these nested fields, each with the type of the
+// positionsOf returns the paths of the nearest structs below start that have these nested fields, each with the type of the
 // innermost field. It doesn't look into lists.
-func placesOf(names []string, path string, start reflect.Type) map[string]reflect.Type {
+func positionsOf(names []string, path string, start reflect.Type) map[string]reflect.Type {
 	places, level := map[string]reflect.Type{}, map[string]reflect.Type{path: start}
 	const maxDepth = 6
 	for depth := 0; len(places) == 0 && depth < maxDepth; depth++ {

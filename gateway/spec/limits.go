@@ -26,7 +26,7 @@ type usage struct {
 }
 
 // stops reports whether a limit ends the decoding of the value. The faults then contain the reason.
-func (d *decoder) stops(at syntax.Place) bool {
+func (d *decoder) stops(at syntax.Position) bool {
 	if len(d.faults) >= maxFaults && !d.stopped {
 		d.stop(at, "", syntax.TooManyFaults, maxFaults)
 	}
@@ -34,7 +34,7 @@ func (d *decoder) stops(at syntax.Place) bool {
 }
 
 // stop reports a fault after which the rest of the value is skipped.
-func (d *decoder) stop(at syntax.Place, path, problem string, args ...any) {
+func (d *decoder) stop(at syntax.Position, path, problem string, args ...any) {
 	d.faults, d.stopped = append(d.faults, d.note(at, path, "", fmt.Sprintf(problem, args...))), true
 }
 
@@ -83,7 +83,7 @@ func tooDeep(key string, data []byte) *Fault {
 	if deep <= MaxFreeDepth || deep <= jsonDepth && !json.Valid(data) {
 		return nil
 	}
-	fault := faultAt(syntax.Place{Line: 1, Column: 1}, "JSON that is nested %d levels deep; the maximum is %d", deep, MaxFreeDepth)
+	fault := faultAt(syntax.Position{Line: 1, Column: 1}, "JSON that is nested %d levels deep; the maximum is %d", deep, MaxFreeDepth)
 	fault.Key = key
 	return &fault
 }

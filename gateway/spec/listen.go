@@ -83,7 +83,7 @@ func (r *fileReader) listeners(t *syntax.Tree) {
 			named.Entries = append(named.Entries, e)
 		}
 	}
-	r.place("listeners", fields)
+	r.position("listeners", fields)
 	r.value("listeners", fields, reflect.ValueOf(&r.file.Listeners).Elem())
 	r.keys("listeners", named)
 }

@@ -76,7 +76,7 @@ func (d *decoder) regex(n *syntax.Tree, v reflect.Value, path string, f *field) 
 
 // addSteps counts the steps of a pattern, and reports whether they fit. A stored value has no limit of its own, because
 // earlier versions had none.
-func (d *decoder) addSteps(at syntax.Place, path string, steps int) bool {
+func (d *decoder) addSteps(at syntax.Position, path string, steps int) bool {
 	d.steps += steps
 	if d.steps > maxRouteSteps && !d.stored {
 		d.stop(at, path, "the patterns of the route compile to more than the limit of %d steps: use fewer or smaller regular expressions, or fewer hosts", maxRouteSteps)

@@ -13,7 +13,7 @@ import (
 type switchable struct {
 	example string // one of its fields
 	// on returns the fields that the word on stands for.
-	on func(at syntax.Place) []syntax.Entry
+	on func(at syntax.Position) []syntax.Entry
 }
 
 var switchables = map[reflect.Type]*switchable{
@@ -21,12 +21,12 @@ var switchables = map[reflect.Type]*switchable{
 	reflect.TypeFor[DefaultRetry]():   {"attempts", retryOn},
 }
 
-func breakerOn(at syntax.Place) []syntax.Entry {
+func breakerOn(at syntax.Position) []syntax.Entry {
 	return []syntax.Entry{{Name: "failureThreshold", At: at, Value: &syntax.Tree{Kind: syntax.Number, At: at, Text: "0.5"}}}
 }
 
 // retryOn leaves out 504 and 429, because a retry would add to the wait or the load that has caused them.
-func retryOn(at syntax.Place) []syntax.Entry {
+func retryOn(at syntax.Position) []syntax.Entry {
 	reasons := &syntax.Tree{Kind: syntax.List, At: at}
 	for _, reason := range []string{"connect", "reset", "500", "502", "503"} {
 		reasons.Items = append(reasons.Items, &syntax.Tree{Kind: syntax.Plain, At: at, Text: reason})
@@ -58,7 +58,7 @@ func isOff(n *syntax.Tree) bool {
 	return ok && !on
 }
 
-func (s *switchable) expand(at syntax.Place) *syntax.Tree {
+func (s *switchable) expand(at syntax.Position) *syntax.Tree {
 	return &syntax.Tree{Kind: syntax.Dict, At: at, Entries: s.on(at)}
 }
 

@@ -18,7 +18,7 @@ import (
 type typedRoute struct {
 	*fileReader
 	order    int
-	at       syntax.Place
+	at       syntax.Position
 	path, to string       // values of the fields Path and TranslatesTo
 	out      *syntax.Tree // the converted route; nil if there is none
 }

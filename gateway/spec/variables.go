@@ -161,7 +161,7 @@ func (f *File) HideVariables() *strings.Replacer {
 		}
 		collectHost(value, "${"+name+"}", written)
 	}
-	for t := range f.places.Trees {
+	for t := range f.positions.Trees {
 		collectFilled(t, written)
 	}
 	var pairs []string

@@ -44,7 +44,7 @@ func (c *Cluster) Forward(x *exchange.Exchange, w *Policy) {
 
 func (c *Cluster) forwardWithinLimits(x *exchange.Exchange, w *Policy) {
 	// 2. maxConcurrent, or the queue. A request that has waited continues with the cluster that is the newest by then.
-	c, admitted := c.takePlace(x, w)
+	c, admitted := c.takeSlot(x, w)
 	if !admitted {
 		return
 	}

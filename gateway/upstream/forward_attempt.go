@@ -132,8 +132,8 @@ func (c *Cluster) accept(x *exchange.Exchange, at int) breaker.Outcome {
 	return c.breaker.outcome(x)
 }
 
-// OccupiesPlace reports whether a hook keeps a place at a destination, or within the cluster's maxConcurrent.
-func (c *Cluster) OccupiesPlace(h exchange.Hook) bool {
+// OccupiesSlot reports whether a hook keeps a slot at a destination, or within the cluster's maxConcurrent.
+func (c *Cluster) OccupiesSlot(h exchange.Hook) bool {
 	switch h.(type) {
 	case *Destination, *queuedHook:
 		return true

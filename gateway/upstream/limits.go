@@ -28,9 +28,9 @@ func (c *Cluster) enterLongLived(x *exchange.Exchange) bool {
 	return true
 }
 
-// takePlace takes a place within maxConcurrent or in the queue, and returns the cluster that it belongs to. If admitted is
+// takeSlot takes a slot within maxConcurrent or in the queue, and returns the cluster that it belongs to. If admitted is
 // false, it has responded.
-func (c *Cluster) takePlace(x *exchange.Exchange, w *Policy) (_ *Cluster, admitted bool) {
+func (c *Cluster) takeSlot(x *exchange.Exchange, w *Policy) (_ *Cluster, admitted bool) {
 	for c.queue != nil {
 		now, err := c.awaitTurn(x, w)
 		if err != nil {

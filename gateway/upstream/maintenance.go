@@ -31,7 +31,7 @@ func (c *Cluster) forwardUninterrupted(x *exchange.Exchange, w *Policy) bool {
 		return true
 	}
 	interrupted.Set(x, false)
-	x.FinishHooks(c.OccupiesPlace)
+	x.FinishHooks(c.OccupiesSlot)
 	queued.Set(x, nil)
 	x.Reason, x.Cause = "", nil
 	return false

@@ -59,8 +59,8 @@ func (c *Cluster) inQueue(x *exchange.Exchange) *queue.Request {
 	return r
 }
 
-// awaitTurn waits for a place, and returns the cluster that is the newest by then. So a destination that appears or
-// recovers receives the requests that wait. If that cluster has another queue or none, the request has no place in it.
+// awaitTurn waits for a slot, and returns the cluster that is the newest by then. So a destination that appears or
+// recovers receives the requests that wait. If that cluster has another queue or none, the request has no slot in it.
 func (c *Cluster) awaitTurn(x *exchange.Exchange, w *Policy) (*Cluster, error) {
 	now, preferred := c, queue.Destination(0)
 	err := c.wait(x, w, func() queue.Need {
@@ -141,7 +141,7 @@ func (c *Cluster) failInQueue(x *exchange.Exchange, err error) {
 	}
 }
 
-// choices returns the destinations at which a request's first attempt may take a place. They begin with preferred, which
+// choices returns the destinations at which a request's first attempt may take a slot. They begin with preferred, which
 // may be 0, if the balancer still uses that. A request that belongs to a destination waits for that one.
 func (c *Cluster) choices(l *destinationSet, x *exchange.Request, preferred queue.Destination) []queue.Destination {
 	if own := c.own(l, x); own >= 0 {
@@ -165,7 +165,7 @@ func (c *Cluster) choicesAfter(l *destinationSet, first int, tried []int) []queu
 	add := func(best, worst int) {
 		for step := 1; step < len(c.destinations); step++ {
 			i := (first + step) % len(c.destinations)
-			if l.avoids(i, c.destinations[i]) { // one that fails at once always has a free place
+			if l.avoids(i, c.destinations[i]) { // one that fails at once always has a free slot
 				continue
 			}
 			isCandidate := l.sticky[i] && !slices.Contains(tried, i)
@@ -203,7 +203,7 @@ func (c *Cluster) indexOf(l *destinationSet, id queue.Destination) int {
 	return -1
 }
 
-// queuesForDestinations reports whether each attempt needs a place from the queue.
+// queuesForDestinations reports whether each attempt needs a slot from the queue.
 func (c *Cluster) queuesForDestinations() bool {
 	return c.queue != nil && c.Planned.Policy.MaxConnections > 0
 }
@@ -216,7 +216,7 @@ func (c *Cluster) maxConnections() int64 {
 	return int64(c.Planned.Policy.MaxConnections)
 }
 
-// first is like Cluster.first, with a place from the queue if one is needed. Usually, awaitTurn has it already.
+// first is like Cluster.first, with a slot from the queue if one is needed. Usually, awaitTurn has it already.
 func (t *attempting) first() (int, error) {
 	c, x := t.c, t.x
 	if t.l.trials != nil {
@@ -236,7 +236,7 @@ func (t *attempting) first() (int, error) {
 // errAnswered means that the request has been refused, and has its response.
 var errAnswered = errors.New("the request was refused")
 
-// reserve waits for a place at the destination with index next, or at one that is as good and has not been tried. It returns
+// reserve waits for a slot at the destination with index next, or at one that is as good and has not been tried. It returns
 // the index of that destination in t.c, or -1 if none is left.
 func (t *attempting) reserve(next int) (int, error) {
 	c, x := t.c, t.x

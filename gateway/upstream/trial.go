@@ -36,7 +36,7 @@ func (c *Cluster) selectDestinationsByGrades(grades []int, now time.Time) *desti
 	return proven
 }
 
-// replaceSpared changes a new destination set that uses spared destinations, so that it uses idle backups in their place.
+// replaceSpared changes a new destination set that uses spared destinations, so that it uses idle backups in their slot.
 func (c *Cluster) replaceSpared(l *destinationSet, grades []int) {
 	backups := c.backups(l, grades)
 	var failing []int

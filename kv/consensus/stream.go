@@ -91,7 +91,7 @@ func (s *streams) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, 
 	if !ok || len(server) > maxServerID {
 		return nil, fmt.Errorf("raft: %q is not a server id with an address", to)
 	}
-	ctx, end := s.begin(place{server, address}, timeout)
+	ctx, end := s.begin(serverAddress{server, address}, timeout)
 	if ctx == nil {
 		return nil, net.ErrClosed
 	}
@@ -100,22 +100,24 @@ func (s *streams) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, 
 	if err != nil {
 		return nil, err
 	}
-	return s.track(&stream{Conn: conn, owner: s, to: place{server, address}, greeting: append([]byte{byte(len(server))}, server...)})
+	return s.track(&stream{Conn: conn, owner: s, to: serverAddress{server, address}, greeting: append([]byte{byte(len(server))}, server...)})
 }
 
 // place is a server and the address at which it was dialled.
-type place struct{ server, address string }
+type serverAddress struct{ server, address string }
 
 // former reports whether this is an outdated address of a server.
-func (p place) former(server, address string) bool { return p.server == server && p.address != address }
+func (p serverAddress) former(server, address string) bool {
+	return p.server == server && p.address != address
+}
 
 type dialing struct {
-	to     place
+	to     serverAddress
 	cancel context.CancelFunc
 }
 
 // begin registers a dial. The caller must call end. ctx is nil while no connections are allowed.
-func (s *streams) begin(to place, timeout time.Duration) (ctx context.Context, end func()) {
+func (s *streams) begin(to serverAddress, timeout time.Duration) (ctx context.Context, end func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.up == nil {
@@ -198,7 +200,7 @@ type stream struct {
 	net.Conn
 	owner    *streams
 	accepted bool
-	to       place // not set if accepted
+	to       serverAddress // not set if accepted
 	// greeting is sent before the first write. Only the writing goroutine uses it, and only the reader greeted.
 	greeting []byte
 	greeted  bool

@@ -32,7 +32,7 @@ func (c *cluster) onPartialRoster() {
 	}
 	neighbours := map[NodeID][]NodeID{}
 	for salt := range byte(trees) {
-		linkTree(places(members, c.leader().id(), salt), 0, neighbours)
+		linkTree(treePositions(members, c.leader().id(), salt), 0, neighbours)
 	}
 	change := c.change
 	c.change = func(n *node, o *Options) {
@@ -59,9 +59,9 @@ func (c *cluster) onPartialRoster() {
 }
 
 // linkTree adds the links of a whole tree, which inTree finds for one node, and returns its root.
-func linkTree(group []place, level int, neighbours map[NodeID][]NodeID) NodeID {
-	top := slices.MinFunc(group, place.compare).id
-	var branches [fanOut][]place
+func linkTree(group []treePosition, level int, neighbours map[NodeID][]NodeID) NodeID {
+	top := slices.MinFunc(group, treePosition.compare).id
+	var branches [fanOut][]treePosition
 	for _, p := range group {
 		if p.id != top {
 			branches[branch(p.path, level)] = append(branches[branch(p.path, level)], p)

@@ -27,11 +27,11 @@ const (
 
 // feeders returns a member for each tree, by rendezvous hashing. members contains no read-only ones.
 func feeders(self NodeID, members []Member) (ids []NodeID) {
-	list := make([]place, len(members))
+	list := make([]treePosition, len(members))
 	for i, m := range members {
-		list[i] = place{id: m.ID, hash: salted(0, 'f', self+m.ID)}
+		list[i] = treePosition{id: m.ID, hash: salted(0, 'f', self+m.ID)}
 	}
-	slices.SortFunc(list, place.compare)
+	slices.SortFunc(list, treePosition.compare)
 	for _, p := range xslices.First(list, trees) {
 		ids = append(ids, p.id)
 	}

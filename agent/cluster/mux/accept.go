@@ -81,7 +81,7 @@ func (m *Mux) receive(raw net.Conn) {
 }
 
 // shake does the handshake and passes the connection to the protocol's listener.
-func (m *Mux) shake(raw net.Conn, p *place) error {
+func (m *Mux) shake(raw net.Conn, p *slot) error {
 	ctx, cancel := context.WithTimeout(m.life, handshakeTimeout)
 	defer cancel()
 	shaken, protocol, node, err := m.o.Handshaker.Server(ctx, raw, m.protocols())
@@ -108,7 +108,7 @@ func (m *Mux) shake(raw net.Conn, p *place) error {
 
 // stranger keeps the slot of an unauthenticated peer until left is called, and closes its connection after
 // strangerLife.
-func (m *Mux) stranger(raw net.Conn, p *place) (left func()) {
+func (m *Mux) stranger(raw net.Conn, p *slot) (left func()) {
 	timer := time.AfterFunc(strangerLife, func() { raw.Close() })
 	return func() {
 		timer.Stop()
@@ -130,7 +130,7 @@ func (m *Mux) listening(protocol string) *listener {
 
 // refused logs a failed handshake, unless the peer closed the connection immediately, as port checks do, or
 // Close ended it.
-func (m *Mux) refused(raw net.Conn, p *place, err error) {
+func (m *Mux) refused(raw net.Conn, p *slot, err error) {
 	if m.life.Err() != nil || errors.Is(err, io.EOF) {
 		return
 	}

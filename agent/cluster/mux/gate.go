@@ -18,16 +18,16 @@ const maxStrangers = 256
 type gate struct {
 	logger *slog.Logger
 
-	// mu guards the fields below, and those of all places.
+	// mu guards the fields below, and those of all slots.
 	mu       sync.Mutex
 	full     bool // the limit was reached and logged
 	count    int
 	next     uint64 // number of the next place
-	bySource map[string][]*place
+	bySource map[string][]*slot
 }
 
-// place is a connection's slot in the gate.
-type place struct {
+// slot is a connection's slot in the gate.
+type slot struct {
 	gate   *gate
 	conn   net.Conn
 	source string
@@ -36,11 +36,11 @@ type place struct {
 }
 
 func newGate(logger *slog.Logger) *gate {
-	return &gate{logger: logger, bySource: map[string][]*place{}}
+	return &gate{logger: logger, bySource: map[string][]*slot{}}
 }
 
-func (g *gate) enter(conn net.Conn) *place {
-	p := &place{gate: g, conn: conn, source: source(conn.RemoteAddr())}
+func (g *gate) enter(conn net.Conn) *slot {
+	p := &slot{gate: g, conn: conn, source: source(conn.RemoteAddr())}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.count == maxStrangers {
@@ -55,13 +55,13 @@ func (g *gate) enter(conn net.Conn) *place {
 
 // evict makes room for a connection. The caller holds mu.
 func (g *gate) evict() {
-	var worst *place
-	for _, places := range g.bySource {
-		oldest, most := places[0], 0
+	var worst *slot
+	for _, slots := range g.bySource {
+		oldest, most := slots[0], 0
 		if worst != nil {
 			most = len(g.bySource[worst.source])
 		}
-		if len(places) > most || len(places) == most && oldest.number < worst.number {
+		if len(slots) > most || len(slots) == most && oldest.number < worst.number {
 			worst = oldest
 		}
 	}
@@ -75,16 +75,16 @@ func (g *gate) evict() {
 }
 
 // remove releases a slot, if it is still taken. The caller holds mu.
-func (g *gate) remove(p *place) {
-	places := g.bySource[p.source]
-	i := slices.Index(places, p)
+func (g *gate) remove(p *slot) {
+	slots := g.bySource[p.source]
+	i := slices.Index(slots, p)
 	if i < 0 {
 		return
 	}
-	if places = slices.Delete(places, i, i+1); len(places) == 0 {
+	if slots = slices.Delete(slots, i, i+1); len(slots) == 0 {
 		delete(g.bySource, p.source)
 	} else {
-		g.bySource[p.source] = places
+		g.bySource[p.source] = slots
 	}
 	g.count--
 	if g.count < maxStrangers/2 {
@@ -93,14 +93,14 @@ func (g *gate) remove(p *place) {
 }
 
 // leave releases the slot. Further calls do nothing.
-func (p *place) leave() {
+func (p *slot) leave() {
 	p.gate.mu.Lock()
 	defer p.gate.mu.Unlock()
 	p.gate.remove(p)
 }
 
 // evicted reports whether the connection was closed to make room.
-func (p *place) evicted() bool {
+func (p *slot) evicted() bool {
 	p.gate.mu.Lock()
 	defer p.gate.mu.Unlock()
 	return p.out

@@ -56,7 +56,7 @@ func showCertificate(s *command.Session, kind string) error {
 			return certificateTable(certificate, time.Now()).Write(w, s.Out.Style)
 		})
 	}
-	return command.Fail(command.ExitNotFound, "%s: has no such certificate, because it has no cluster, or runs without TLS", s.Place()).Try("agent status")
+	return command.Fail(command.ExitNotFound, "%s: has no such certificate, because it has no cluster, or runs without TLS", s.AgentAddress()).Try("agent status")
 }
 
 func runInspect(s *command.Session) error {

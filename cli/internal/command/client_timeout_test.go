@@ -24,7 +24,7 @@ func TestTimeoutOfLargeWrites(t *testing.T) {
 		{"rollback", Request{Endpoint: endpoint.Rollback, Bounded: true, Restores: true}, true, "", longest},
 		{"large with --timeout", large, false, "10s", timeout},
 	} {
-		c := NewClient(reach.Place{}, timeout)
+		c := NewClient(reach.Address{}, timeout)
 		c.isDefaultTimeout = row.isDefault
 		if sent, waits := c.queryOf(row.r).Get("timeout"), c.requestTimeout(row.r); sent != row.sent || waits != row.waits {
 			t.Errorf("%s: sends %q and waits %v, want %q and %v", row.name, sent, waits, row.sent, row.waits)

@@ -135,7 +135,7 @@ func readWord(r io.Reader) (word string) {
 }
 
 // Locate finds the agent that --addr names, or the local one if it is empty.
-func Locate(address string, hasCredentials bool) (reach.Place, error) {
+func Locate(address string, hasCredentials bool) (reach.Address, error) {
 	p, err := reach.LocateFor("--addr", address, hasCredentials)
 	if err != nil {
 		return p, UsageError("%s", err)
@@ -185,7 +185,7 @@ func (p *Program) Run(c Command, line *urfave.Context) error {
 		return err
 	}
 	err = s.explainWait(c.Run(s))
-	if place := s.Agent.Place; s.Agent.Changed.Load() && place.Other != "" {
+	if place := s.Agent.AgentAddress; s.Agent.Changed.Load() && place.Other != "" {
 		s.Say("notice: this changed the agent of this directory; for the other one, add --addr %s", place.Other)
 	}
 	if _, isOutput := err.(*fs.PathError); isOutput && s.Agent.Changed.Load() {

@@ -85,18 +85,18 @@ const authorityAdvice = "--ca-file FILE with the output of agent tls ca --pem, f
 
 // handshakeFailure describes why there is no TLS connection to the agent. It returns false if err has another cause.
 func (c *Client) handshakeFailure(f *Failure, err error) bool {
-	host := strings.TrimPrefix(c.Place.Base, "https://")
+	host := strings.TrimPrefix(c.AgentAddress.Base, "https://")
 	remote, _ := errors.AsType[*net.OpError](err)
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	switch {
 	case errors.Is(err, http.ErrSchemeMismatch):
-		f.Problem, f.Next = c.Place.String()+": this address does not use TLS: it is not the API's port, or a token would be sent to it unencrypted", "--addr http://"+host
+		f.Problem, f.Next = c.AgentAddress.String()+": this address does not use TLS: it is not the API's port, or a token would be sent to it unencrypted", "--addr http://"+host
 	case untrusted && c.caFile == "":
-		f.Problem, f.Next = fmt.Sprintf("%s: the node's certificate can't be verified without --ca-file: %v", c.Place, RootCause(err)), authorityAdvice
+		f.Problem, f.Next = fmt.Sprintf("%s: the node's certificate can't be verified without --ca-file: %v", c.AgentAddress, RootCause(err)), authorityAdvice
 	case untrusted:
-		f.Problem, f.Next = fmt.Sprintf("%s: the authority in --ca-file %s has not issued the node's certificate: %v", c.Place, c.caFile, RootCause(err)), authorityAdvice
+		f.Problem, f.Next = fmt.Sprintf("%s: the authority in --ca-file %s has not issued the node's certificate: %v", c.AgentAddress, c.caFile, RootCause(err)), authorityAdvice
 	case remote != nil && remote.Op == "remote error":
-		f.Problem = fmt.Sprintf("%s: the node refuses the connection: %v", c.Place, RootCause(err))
+		f.Problem = fmt.Sprintf("%s: the node refuses the connection: %v", c.AgentAddress, RootCause(err))
 		f.Next = "--cert-file with a certificate from an authority in the node's --admin-client-ca"
 	default:
 		return false

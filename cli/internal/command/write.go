@@ -99,15 +99,15 @@ func (s *Session) Receipt(rev string, applied operation.Applied) error {
 	case share == operation.Local && applied.Nodes == 0:
 		return &Failure{
 			Code: ExitWait, Outcome: Written, Next: "agent status",
-			Problem: fmt.Sprintf("revision %s: not %s %s in time", number, appliedVerb(applied), s.Place()),
+			Problem: fmt.Sprintf("revision %s: not %s %s in time", number, appliedVerb(applied), s.AgentAddress()),
 		}
 	case applied.Nodes < share.Of(applied.Of):
 		return NotYet(applied.Missing, "revision %s, applied by %s after %s; not yet: %s",
 			number, nodes, FormatMillis(applied.Ms), cmp.Or(strings.Join(applied.Missing, ", "), "unknown"))
 	case share == operation.Local && applied.NoGateway:
-		s.Say("revision %s, stored by %s in %s; it runs no gateway, and other nodes serve the change", number, s.Place(), FormatMillis(applied.Ms))
+		s.Say("revision %s, stored by %s in %s; it runs no gateway, and other nodes serve the change", number, s.AgentAddress(), FormatMillis(applied.Ms))
 	case share == operation.Local || applied.Of == 1 && !applied.NoGateway:
-		s.Say("revision %s, live on %s in %s", number, s.Place(), FormatMillis(applied.Ms))
+		s.Say("revision %s, live on %s in %s", number, s.AgentAddress(), FormatMillis(applied.Ms))
 	default:
 		s.Say("revision %s, applied by %s in %s (slowest: %s)", number, nodes, FormatMillis(applied.Ms), cmp.Or(applied.Slowest, "unknown"))
 	}
@@ -131,7 +131,7 @@ func appliedVerb(applied operation.Applied) string {
 	return "live on"
 }
 
-func (s *Session) Place() string { return cmp.Or(s.Agent.node, "this node") }
+func (s *Session) AgentAddress() string { return cmp.Or(s.Agent.node, "this node") }
 
 func (s *Session) SayNotices(faults []spec.Fault) {
 	for _, fault := range faults {

@@ -139,7 +139,7 @@ func downloadSnapshot(s *command.Session) (data []byte, summary snapshotSummary,
 		return nil, summary, err
 	}
 	if summary, err = summarizeSnapshot(bytes.NewReader(data)); err != nil {
-		return nil, summary, fmt.Errorf("the response of %s %w", s.Agent.Place, err)
+		return nil, summary, fmt.Errorf("the response of %s %w", s.Agent.AgentAddress, err)
 	}
 	return data, summary, nil
 }

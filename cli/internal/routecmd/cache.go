@@ -48,9 +48,9 @@ func runCachePurge(s *command.Session) error {
 	case a.Nodes < s.Share.Of(a.Of):
 		return command.NotYet(a.Missing, "%s purged on %d/%d nodes after %s; not yet: %s", wanted, a.Nodes, a.Of, took, cmp.Or(strings.Join(a.Missing, ", "), "unknown"))
 	case a.Of == 1 && !a.NoGateway:
-		s.Say("%s purged on %s in %s", wanted, s.Place(), took)
+		s.Say("%s purged on %s in %s", wanted, s.AgentAddress(), took)
 	case s.Share == operation.Local || s.Share == operation.Nobody:
-		s.Say("%s purged on %s in %s; the other nodes follow", wanted, s.Place(), took)
+		s.Say("%s purged on %s in %s; the other nodes follow", wanted, s.AgentAddress(), took)
 	default:
 		s.Say("%s purged on %d/%d nodes in %s (slowest: %s)", wanted, a.Nodes, a.Of, took, cmp.Or(a.Slowest, "unknown"))
 	}

@@ -16,7 +16,7 @@ func (s Source) JSON(data []byte) (*Tree, []Error) { return s.JSONInto(nil, data
 
 // JSONInto is like json, but stores the tree in buffer, which may be nil.
 func (s Source) JSONInto(buffer *TreeBuffer, data []byte) (*Tree, []Error) {
-	r := jsonReader{buffer: buffer, data: data, Cursor: Cursor{Place: Place{Source: s, Line: 1, Column: 1}}}
+	r := jsonReader{buffer: buffer, data: data, Cursor: Cursor{Position: Position{Source: s, Line: 1, Column: 1}}}
 	if !json.Valid(data) {
 		r.data = StrictJSON(data)
 		if err := json.Unmarshal(r.data, new(json.RawMessage)); err != nil {
@@ -73,7 +73,7 @@ func (r *jsonReader) shorthandHint() string {
 }
 
 // next skips to the next token, and returns its position.
-func (r *jsonReader) next() Place {
+func (r *jsonReader) next() Position {
 	for jsonSeparators[r.data[r.read]] {
 		r.read++
 	}
@@ -84,7 +84,7 @@ var jsonSeparators = NewCharSet(" \t\r\n,:")
 
 // value reads one value. at is its position or, if it has a name, the position of the name. It is used for
 // containers and null.
-func (r *jsonReader) value(at Place, depth int) *Tree {
+func (r *jsonReader) value(at Position, depth int) *Tree {
 	here := r.next()
 	switch token := r.token(); token[0] {
 	case '{', '[':
@@ -100,7 +100,7 @@ func (r *jsonReader) value(at Place, depth int) *Tree {
 	}
 }
 
-func (r *jsonReader) container(open byte, at Place, depth int) *Tree {
+func (r *jsonReader) container(open byte, at Position, depth int) *Tree {
 	if depth > maxDepth {
 		r.faults = append(r.faults, at.errorf("nested deeper than %d levels", maxDepth))
 		r.skip()
@@ -158,7 +158,7 @@ func (r *jsonReader) token() []byte {
 	return rest[:end]
 }
 
-func (r *jsonReader) unquote(token []byte, at Place) string {
+func (r *jsonReader) unquote(token []byte, at Position) string {
 	if bytes.IndexByte(token, '\\') < 0 && utf8.Valid(token) {
 		return string(token[1 : len(token)-1])
 	}
@@ -172,11 +172,11 @@ func (r *jsonReader) unquote(token []byte, at Place) string {
 
 // Cursor converts increasing offsets to positions.
 type Cursor struct {
-	Place
+	Position
 	offset int
 }
 
-func (c *Cursor) Seek(data []byte, offset int) Place {
+func (c *Cursor) Seek(data []byte, offset int) Position {
 	for passed := data[c.offset:offset]; len(passed) > 0; {
 		r, size := utf8.DecodeRune(passed)
 		c.Column++
@@ -186,5 +186,5 @@ func (c *Cursor) Seek(data []byte, offset int) Place {
 		passed = passed[size:]
 	}
 	c.offset = offset
-	return c.Place
+	return c.Position
 }

@@ -24,9 +24,9 @@ func (s Source) Shorthand(data []byte) (*Tree, []Error) {
 		return nil, faults
 	}
 	if !strings.ContainsAny(r.text, ":=,") {
-		return &Tree{Kind: Plain, Text: r.text, At: r.place(0)}, nil
+		return &Tree{Kind: Plain, Text: r.text, At: r.position(0)}, nil
 	}
-	root := &Tree{Kind: Dict, At: r.place(0)}
+	root := &Tree{Kind: Dict, At: r.position(0)}
 	for more := true; more; more = r.take(',') && r.rest() != "" { // a trailing comma is allowed
 		r.field(root)
 	}
@@ -41,23 +41,23 @@ type shorthandReader struct {
 	faults []Error
 }
 
-func (r *shorthandReader) place(pos int) Place {
-	return Place{Source: r.Source, Line: 1, Column: 1 + utf8.RuneCountInString(r.text[:pos])}
+func (r *shorthandReader) position(pos int) Position {
+	return Position{Source: r.Source, Line: 1, Column: 1 + utf8.RuneCountInString(r.text[:pos])}
 }
 
 func (r *shorthandReader) fault(pos int, problem string, args ...any) {
-	r.faults = append(r.faults, r.place(pos).errorf(problem, args...))
+	r.faults = append(r.faults, r.position(pos).errorf(problem, args...))
 }
 
 func (r *shorthandReader) refuse() []Error {
 	i := strings.IndexByte(r.text, '\n')
 	switch {
 	case i >= 0:
-		return []Error{r.place(i).errorf("shorthand is one line: write YAML or JSON instead")}
+		return []Error{r.position(i).errorf("shorthand is one line: write YAML or JSON instead")}
 	case strings.HasPrefix(r.text, "{"):
-		return []Error{r.place(0).errorf("is JSON, but shorthand was expected: name=value,name=value")}
+		return []Error{r.position(0).errorf("is JSON, but shorthand was expected: name=value,name=value")}
 	case len(r.text) > maxShorthand:
-		return []Error{r.place(0).errorf("shorthand of %d bytes is longer than %d: write JSON instead", len(r.text), maxShorthand)}
+		return []Error{r.position(0).errorf("shorthand of %d bytes is longer than %d: write JSON instead", len(r.text), maxShorthand)}
 	default:
 		return nil
 	}
@@ -131,7 +131,7 @@ func (r *shorthandReader) skip() {
 func (r *shorthandReader) value(end, inside string) *Tree {
 	switch {
 	case r.pos == len(r.text):
-		return &Tree{Kind: Plain, At: r.place(r.pos)}
+		return &Tree{Kind: Plain, At: r.position(r.pos)}
 	case r.text[r.pos] == '[' && inside == "":
 		return r.list()
 	case r.text[r.pos] == '"' || r.text[r.pos] == '\'':
@@ -142,7 +142,7 @@ func (r *shorthandReader) value(end, inside string) *Tree {
 }
 
 func (r *shorthandReader) list() *Tree {
-	t := &Tree{Kind: List, At: r.place(r.pos)}
+	t := &Tree{Kind: List, At: r.position(r.pos)}
 	start := r.pos
 	r.pos++
 	r.spaces()
@@ -170,7 +170,7 @@ func (r *shorthandReader) quoted(end string) *Tree {
 		case c == quote:
 			r.pos++
 			r.ends("closing quote", end)
-			return &Tree{Kind: Quoted, Text: b.String(), At: r.place(start)}
+			return &Tree{Kind: Quoted, Text: b.String(), At: r.position(start)}
 		case c == '\\' && r.pos+1 < len(r.text) && (r.text[r.pos+1] == quote || r.text[r.pos+1] == '\\'):
 			r.pos++
 			b.WriteByte(r.text[r.pos])
@@ -179,7 +179,7 @@ func (r *shorthandReader) quoted(end string) *Tree {
 		}
 	}
 	r.fault(start, "text without its closing %c", quote)
-	return &Tree{Kind: Quoted, At: r.place(start)}
+	return &Tree{Kind: Quoted, At: r.position(start)}
 }
 
 func (r *shorthandReader) ends(what, end string) {
@@ -212,7 +212,7 @@ func (r *shorthandReader) plain(end string) *Tree {
 		}
 		b.WriteByte(c)
 	}
-	return &Tree{Kind: Plain, Text: strings.TrimRight(b.String(), " \t"), At: r.place(start)}
+	return &Tree{Kind: Plain, Text: strings.TrimRight(b.String(), " \t"), At: r.position(start)}
 }
 
 func (r *shorthandReader) put(root *Tree, name string, pos int, value *Tree) {
@@ -221,7 +221,7 @@ func (r *shorthandReader) put(root *Tree, name string, pos int, value *Tree) {
 		r.fault(pos, "nested deeper than %d levels", maxDepth)
 		return
 	}
-	at, parent := r.place(pos), root
+	at, parent := r.position(pos), root
 	for _, step := range steps[:len(steps)-1] {
 		e := parent.Own(step, at, Dict)
 		if e.Kind != Dict {
@@ -240,7 +240,7 @@ func (r *shorthandReader) put(root *Tree, name string, pos int, value *Tree) {
 }
 
 // Own returns the value of the entry with exactly this name, and creates the entry if necessary.
-func (t *Tree) Own(name string, at Place, k Kind) *Tree {
+func (t *Tree) Own(name string, at Position, k Kind) *Tree {
 	for _, e := range t.Entries {
 		if e.Name == name {
 			return e.Value

@@ -21,7 +21,7 @@ type Tree struct {
 	Text    string  // of a scalar, without quotes and escapes
 	Entries []Entry // of a dict, in the original order, including duplicates
 	Items   []*Tree // of a list or a series; for a scalar with variables, the scalar as it was written
-	At      Place
+	At      Position
 	// Replaced is the value that a merge key would have given the field, or nil.
 	Replaced *Tree
 }
@@ -29,7 +29,7 @@ type Tree struct {
 // Entry is a field of a dict.
 type Entry struct {
 	Name  string
-	At    Place
+	At    Position
 	Value *Tree
 }
 
@@ -65,15 +65,15 @@ func (k Kind) String() string {
 	}
 }
 
-// Place is a position in an input. Lines and columns count from 1, and columns count characters.
-type Place struct {
+// Position is a position in an input. Lines and columns count from 1, and columns count characters.
+type Position struct {
 	Source
 	Line, Column int
 	AliasLine    int // of the alias that has copied the value from here, or 0
 }
 
 // Use returns the end of a message that names the alias, or "" if there is none.
-func (p Place) Use() string {
+func (p Position) Use() string {
 	if p.AliasLine == 0 {
 		return ""
 	}
@@ -87,7 +87,7 @@ type Source struct {
 	Number int
 }
 
-func (p Place) Compare(q Place) int {
+func (p Position) Compare(q Position) int {
 	return cmp.Or(cmp.Compare(p.Number, q.Number), cmp.Compare(p.Line, q.Line), cmp.Compare(p.Column, q.Column))
 }
 
@@ -96,11 +96,11 @@ const MaxValue = 256 << 10
 
 // Error says why an input can't be parsed.
 type Error struct {
-	At      Place
+	At      Position
 	Problem string
 }
 
-func (p Place) errorf(problem string, args ...any) Error {
+func (p Position) errorf(problem string, args ...any) Error {
 	return Error{p, fmt.Sprintf(problem, args...)}
 }
 
@@ -135,7 +135,7 @@ func (t *Tree) IsFilled() bool { return t.Kind == Plain && len(t.Items) == 1 }
 
 const TooManyFaults = "the rest is not checked, because the limit of %d faults is reached"
 
-func (p Place) String() string { return fmt.Sprintf("%s:%d:%d", p.File, p.Line, p.Column) }
+func (p Position) String() string { return fmt.Sprintf("%s:%d:%d", p.File, p.Line, p.Column) }
 
 func (t *Tree) Empty() bool {
 	if t.Kind == Series && len(t.Items) == 1 {

@@ -11,17 +11,17 @@ import (
 	"sync/atomic"
 )
 
-// Places keeps the trees of a file's keys, to locate faults that are found later. They are stored as bytes, because a tree
+// Positions keeps the trees of a file's keys, to locate faults that are found later. They are stored as bytes, because a tree
 // takes more memory than the route that it describes.
-type Places struct {
+type Positions struct {
 	Packed  *packedBytes // for each key: its length, the key, and its tree
 	starts  []uint32     // of each key in packed, sorted by key
 	sources []Source
 }
 
-// PackPlaces returns trees by key in a compact form.
-func PackPlaces(trees map[string]*Tree) Places {
-	p := Places{starts: make([]uint32, 0, len(trees))}
+// PackPositions returns trees by key in a compact form.
+func PackPositions(trees map[string]*Tree) Positions {
+	p := Positions{starts: make([]uint32, 0, len(trees))}
 	var b []byte
 	for _, key := range slices.Sorted(maps.Keys(trees)) {
 		p.starts = append(p.starts, uint32(len(b)))
@@ -36,7 +36,7 @@ type packedBytes struct {
 	data   []byte
 	Size   int // before compression; 0 if data is not compressed
 	expand sync.Once
-	last   atomic.Pointer[keyedTree] // see Places.Tree
+	last   atomic.Pointer[keyedTree] // see Positions.Tree
 }
 
 func packBytes(data []byte) *packedBytes {
@@ -62,14 +62,14 @@ func (s *packedBytes) bytes() []byte {
 }
 
 // at returns the key at a start, and an unpacker for its tree.
-func (p *Places) at(start uint32) (key []byte, u unpacker) {
+func (p *Positions) at(start uint32) (key []byte, u unpacker) {
 	u = unpacker{p.Packed.bytes()[start:], p.sources}
 	key = u.bytes()
 	return key, u
 }
 
 // Find returns an unpacker for the tree of a key, if there is one.
-func (p *Places) Find(key string) (u unpacker, found bool) {
+func (p *Positions) Find(key string) (u unpacker, found bool) {
 	i, found := slices.BinarySearchFunc(p.starts, []byte(key), func(start uint32, key []byte) int {
 		other, _ := p.at(start)
 		return bytes.Compare(other, key)
@@ -87,7 +87,7 @@ type keyedTree struct {
 
 // Tree returns a key's tree, or nil. The caller must not modify it. The last tree is kept, because callers ask for it
 // again for each item of a long list.
-func (p *Places) Tree(key string) *Tree {
+func (p *Positions) Tree(key string) *Tree {
 	u, found := p.Find(key)
 	if !found {
 		return nil
@@ -101,7 +101,7 @@ func (p *Places) Tree(key string) *Tree {
 }
 
 // Trees yields a copy of each tree.
-func (p *Places) Trees(yield func(*Tree) bool) {
+func (p *Positions) Trees(yield func(*Tree) bool) {
 	for _, start := range p.starts {
 		if _, u := p.at(start); !yield(u.tree()) {
 			return
@@ -109,7 +109,7 @@ func (p *Places) Trees(yield func(*Tree) bool) {
 	}
 }
 
-func (p *Places) appendTree(b []byte, t *Tree) []byte {
+func (p *Positions) appendTree(b []byte, t *Tree) []byte {
 	b = p.appendText(append(b, byte(t.Kind)), t.Text, t.At)
 	b = binary.AppendUvarint(b, uint64(len(t.Entries)))
 	for _, e := range t.Entries {
@@ -122,7 +122,7 @@ func (p *Places) appendTree(b []byte, t *Tree) []byte {
 	return b
 }
 
-func (p *Places) appendText(b []byte, text string, at Place) []byte {
+func (p *Positions) appendText(b []byte, text string, at Position) []byte {
 	if at.Number >= len(p.sources) {
 		p.sources = slices.Grow(p.sources, at.Number+1)[:at.Number+1]
 	}
@@ -144,8 +144,8 @@ func (u *unpacker) number() int {
 	return int(n)
 }
 
-func (u *unpacker) text() (text string, at Place) {
-	at = Place{u.sources[u.number()], u.number(), u.number(), u.number()}
+func (u *unpacker) text() (text string, at Position) {
+	at = Position{u.sources[u.number()], u.number(), u.number(), u.number()}
 	return string(u.bytes()), at
 }
 

@@ -28,7 +28,7 @@ func (s Source) YAML(data []byte) (*Tree, []Error) {
 	if faults := s.refuse(tokens); faults != nil {
 		return nil, faults
 	}
-	said := &Tree{Kind: Null, At: Place{Source: s, Line: 1, Column: 1}}
+	said := &Tree{Kind: Null, At: Position{Source: s, Line: 1, Column: 1}}
 	for document := range documents(tokens) {
 		r := yamlReader{Source: s, tokens: document, anchors: map[string]*Tree{}}
 		t := r.document()
@@ -37,7 +37,7 @@ func (s Source) YAML(data []byte) (*Tree, []Error) {
 			return nil, []Error{*r.fault}
 		case t.Kind == Null:
 		case said.Kind != Null:
-			return nil, []Error{s.place(document[0]).errorf("a second YAML document: only one is allowed")}
+			return nil, []Error{s.position(document[0]).errorf("a second YAML document: only one is allowed")}
 		default:
 			said = t
 		}
@@ -55,7 +55,7 @@ func (s Source) tooCostly(data []byte) []Error {
 	for line := range bytes.Lines(data) {
 		number++
 		if bytes.Count(line, []byte("\t")) > maxTabs {
-			return []Error{Place{Source: s, Line: number, Column: 1}.errorf(`the line has more than the limit of %d tabs: write \t in double quotes`, maxTabs)}
+			return []Error{Position{Source: s, Line: number, Column: 1}.errorf(`the line has more than the limit of %d tabs: write \t in double quotes`, maxTabs)}
 		}
 	}
 	if len(data) > MaxValue {
@@ -81,7 +81,7 @@ func (s Source) tokens(data []byte) (tokens token.Tokens, fault *Error) {
 	// The library panics on some malformed inputs. They are reported like other malformed inputs.
 	defer func() {
 		if recover() != nil {
-			f := Place{Source: s, Line: 1, Column: 1}.errorf("not valid YAML: it cannot be read at all")
+			f := Position{Source: s, Line: 1, Column: 1}.errorf("not valid YAML: it cannot be read at all")
 			tokens, fault = nil, &f
 		}
 	}()
@@ -93,7 +93,7 @@ func (s Source) tokens(data []byte) (tokens token.Tokens, fault *Error) {
 		tokens = append(tokens, more...)
 	}
 	if bad := tokens.InvalidToken(); bad != nil {
-		f := s.place(bad).errorf("not valid YAML: %s", invalidToken(bad))
+		f := s.position(bad).errorf("not valid YAML: %s", invalidToken(bad))
 		return nil, &f
 	}
 	return slices.DeleteFunc(tokens, func(tk *token.Token) bool { return tk.Type == token.CommentType }), nil
@@ -111,15 +111,15 @@ func (s Source) refuse(tokens token.Tokens) (faults []Error) {
 	template := false // within {**rest}
 	for i, tk := range tokens {
 		if len(faults) == MaxErrors {
-			return append(faults, s.place(tk).errorf(TooManyFaults, MaxErrors))
+			return append(faults, s.position(tk).errorf(TooManyFaults, MaxErrors))
 		}
 		problem := s.unsupported(tk.Type)
 		template = tk.Type == token.AliasType && i > 0 && (template || tokens[i-1].Type == token.MappingStartType)
 		switch {
 		case template && tokens[i-1].Type == token.MappingStartType:
-			faults = append(faults, s.place(tokens[i-1]).errorf("%s", quoteTemplate))
+			faults = append(faults, s.position(tokens[i-1]).errorf("%s", quoteTemplate))
 		case problem != "" && !template:
-			faults = append(faults, s.place(tk).errorf("%s", problem))
+			faults = append(faults, s.position(tk).errorf("%s", problem))
 		}
 	}
 	return faults
@@ -163,9 +163,9 @@ func documents(tokens token.Tokens) func(yield func(token.Tokens) bool) {
 	}
 }
 
-func (s Source) place(tk *token.Token) Place {
+func (s Source) position(tk *token.Token) Position {
 	if tk == nil || tk.Position == nil {
-		return Place{Source: s, Line: 1, Column: 1}
+		return Position{Source: s, Line: 1, Column: 1}
 	}
-	return Place{Source: s, Line: max(1, tk.Position.Line), Column: max(1, tk.Position.Column)}
+	return Position{Source: s, Line: max(1, tk.Position.Line), Column: max(1, tk.Position.Column)}
 }

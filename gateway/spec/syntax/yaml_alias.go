@@ -57,7 +57,7 @@ func (r *yamlReader) alias() *Tree {
 	if r.anchors[name] == nil && r.fault == nil {
 		r.fail(sign, "no value above it in this file has the anchor %q: define it first, or put a text that begins with * in quotes", Shorten(name))
 	}
-	return &Tree{Kind: alias, Items: []*Tree{r.anchors[name]}, At: r.place(sign)}
+	return &Tree{Kind: alias, Items: []*Tree{r.anchors[name]}, At: r.position(sign)}
 }
 
 // Budget is what aliases may still add to a file.

@@ -22,7 +22,7 @@ type yamlReader struct {
 }
 
 func (r *yamlReader) document() *Tree {
-	t := r.block(r.place(r.next()), 1, 0)
+	t := r.block(r.position(r.next()), 1, 0)
 	if tk := r.next(); tk != nil {
 		r.fail(tk, "%s", r.misplaced(tk))
 	}
@@ -31,7 +31,7 @@ func (r *yamlReader) document() *Tree {
 
 // fail records a fault and skips all remaining tokens.
 func (r *yamlReader) fail(tk *token.Token, problem string, args ...any) {
-	f := r.place(tk).errorf("not valid YAML: "+problem, args...)
+	f := r.position(tk).errorf("not valid YAML: "+problem, args...)
 	r.fault, r.pos = &f, len(r.tokens)
 }
 
@@ -61,7 +61,7 @@ func (r *yamlReader) names(ahead int) bool {
 // block reads the value that begins with the next token, if that token is in column
 // least or further right. Otherwise the value is null. A map or list gets the place at,
 // so that messages point to its name if it has one.
-func (r *yamlReader) block(at Place, least, depth int) *Tree {
+func (r *yamlReader) block(at Position, least, depth int) *Tree {
 	tk := r.next()
 	switch {
 	case tk == nil || tk.Position.Column < least:
@@ -81,11 +81,11 @@ func (r *yamlReader) block(at Place, least, depth int) *Tree {
 }
 
 func (r *yamlReader) tooDeep(tk *token.Token) {
-	f := r.place(tk).errorf("nested deeper than %d levels", maxDepth)
+	f := r.position(tk).errorf("nested deeper than %d levels", maxDepth)
 	r.fault, r.pos = &f, len(r.tokens)
 }
 
-func (r *yamlReader) blockDict(at Place, column, depth int) *Tree {
+func (r *yamlReader) blockDict(at Position, column, depth int) *Tree {
 	t := &Tree{Kind: Dict, At: at}
 	for r.names(0) && r.next().Position.Column == column {
 		name, colon := r.next(), r.peek(1)
@@ -94,7 +94,7 @@ func (r *yamlReader) blockDict(at Place, column, depth int) *Tree {
 			break
 		}
 		r.pos += 2
-		here := r.place(name)
+		here := r.position(name)
 		t.Entries = append(t.Entries, Entry{entryName(name), here, r.valueOf(colon, here, column, depth)})
 		if !r.endsLine(column) {
 			break
@@ -105,7 +105,7 @@ func (r *yamlReader) blockDict(at Place, column, depth int) *Tree {
 
 // valueOf reads the value after a name: on the same line, or below it with more
 // indentation. Only a list may begin in the same column as the name.
-func (r *yamlReader) valueOf(colon *token.Token, at Place, column, depth int) *Tree {
+func (r *yamlReader) valueOf(colon *token.Token, at Position, column, depth int) *Tree {
 	tk := r.next()
 	switch {
 	case tk == nil:
@@ -133,13 +133,13 @@ func (r *yamlReader) secondOnLine() string {
 	}
 }
 
-func (r *yamlReader) blockList(at Place, column, depth int) *Tree {
+func (r *yamlReader) blockList(at Position, column, depth int) *Tree {
 	t := &Tree{Kind: List, At: at}
 	for tk := r.next(); tk != nil && tk.Type == token.SequenceEntryType && tk.Position.Column == column; tk = r.next() {
 		r.pos++
-		here := r.place(tk)
+		here := r.position(tk)
 		if item := r.next(); item != nil && item.Position.Column > column {
-			here = r.place(item)
+			here = r.position(item)
 		}
 		t.Items = append(t.Items, r.block(here, column+1, depth+1))
 		if !r.endsLine(column) {
@@ -203,7 +203,7 @@ func MissingSpace(text string) string {
 }
 
 // inline reads a scalar, or a list or map in brackets.
-func (r *yamlReader) inline(at Place, depth int) *Tree {
+func (r *yamlReader) inline(at Position, depth int) *Tree {
 	tk := r.next()
 	switch {
 	case tk == nil:
@@ -230,7 +230,7 @@ func (r *yamlReader) inline(at Place, depth int) *Tree {
 }
 
 func (r *yamlReader) blockText() *Tree {
-	t := &Tree{Kind: Quoted, At: r.place(r.next())}
+	t := &Tree{Kind: Quoted, At: r.position(r.next())}
 	r.pos++
 	if text := r.next(); text != nil && text.Type == token.StringType {
 		t.Text = text.Value
@@ -239,18 +239,18 @@ func (r *yamlReader) blockText() *Tree {
 	return t
 }
 
-func (r *yamlReader) scalar(tk *token.Token, at Place) *Tree {
+func (r *yamlReader) scalar(tk *token.Token, at Position) *Tree {
 	switch tk.Type {
 	case token.NullType, token.ImplicitNullType:
 		return &Tree{Kind: Null, At: at}
 	case token.SingleQuoteType, token.DoubleQuoteType:
-		return &Tree{Kind: Quoted, Text: tk.Value, At: r.place(tk)}
+		return &Tree{Kind: Quoted, Text: tk.Value, At: r.position(tk)}
 	default:
-		return &Tree{Kind: Plain, Text: tk.Value, At: r.place(tk)}
+		return &Tree{Kind: Plain, Text: tk.Value, At: r.position(tk)}
 	}
 }
 
-func (r *yamlReader) flowDict(at Place, depth int) *Tree {
+func (r *yamlReader) flowDict(at Position, depth int) *Tree {
 	t := &Tree{Kind: Dict, At: at}
 	open := r.next()
 	r.pos++
@@ -261,7 +261,7 @@ func (r *yamlReader) flowDict(at Place, depth int) *Tree {
 			return t
 		}
 		r.pos++
-		here := r.place(name)
+		here := r.position(name)
 		t.Entries = append(t.Entries, Entry{entryName(name), here, r.flowValue(here, depth)})
 		if !r.separated(open, token.MappingEndType) {
 			return t
@@ -271,7 +271,7 @@ func (r *yamlReader) flowDict(at Place, depth int) *Tree {
 }
 
 // flowValue reads the value after a name in brackets. If there is no colon, the value is null.
-func (r *yamlReader) flowValue(at Place, depth int) *Tree {
+func (r *yamlReader) flowValue(at Position, depth int) *Tree {
 	if !r.take(token.MappingValueType) {
 		return &Tree{Kind: Null, At: at}
 	}
@@ -282,7 +282,7 @@ func (r *yamlReader) flowValue(at Place, depth int) *Tree {
 	return r.inline(at, depth+1)
 }
 
-func (r *yamlReader) flowList(at Place, depth int) *Tree {
+func (r *yamlReader) flowList(at Position, depth int) *Tree {
 	t := &Tree{Kind: List, At: at}
 	open := r.next()
 	r.pos++
@@ -293,7 +293,7 @@ func (r *yamlReader) flowList(at Place, depth int) *Tree {
 			r.unclosed(open, item)
 			return t
 		}
-		here := r.place(item)
+		here := r.position(item)
 		if r.names(0) { // a map with one entry, written without braces
 			r.pos++
 			value := &Tree{Kind: Dict, At: here, Entries: []Entry{{entryName(item), here, r.flowValue(here, depth+1)}}}

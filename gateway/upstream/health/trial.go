@@ -8,8 +8,8 @@ import (
 // The kernel also accepts connections for a frozen program. So a member that returns from an ejection is on trial: it should
 // get one request at a time, until one succeeds.
 
-// trialKeepsPlace is how long a member on trial counts for Policy.MaxPercent without a request. A backup may never get one.
-const trialKeepsPlace = time.Minute
+// trialKeepsSlot is how long a member on trial counts for Policy.MaxPercent without a request. A backup may never get one.
+const trialKeepsSlot = time.Minute
 
 // OnTrial reports whether no request has succeeded since the member's ejection has ended.
 func (m *Member) OnTrial() bool { return m.ejection.Load() == onTrial }
@@ -75,7 +75,7 @@ func (m *Member) FailTrial(status int, err error) {
 // countsAsEjected reports whether the member uses up a part of Policy.MaxPercent. The caller holds the group's mu.
 func (m *Member) countsAsEjected() bool {
 	if m.OnTrial() {
-		return m.tried.Load() || time.Since(m.history.returnedAt) < trialKeepsPlace
+		return m.tried.Load() || time.Since(m.history.returnedAt) < trialKeepsSlot
 	}
 	return m.isEjected()
 }

@@ -1,4 +1,4 @@
-// Package queue lets requests wait for a place within the limits of their cluster, on one node or on all together.
+// Package queue lets requests wait for a slot within the limits of their cluster, on one node or on all together.
 //
 //	Request ─► Queue's scheduler ─► link ═ stream ═► session ─► owner's scheduler
 //

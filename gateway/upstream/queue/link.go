@@ -197,7 +197,7 @@ func (l *link) write(ctx context.Context, stream io.Writer) {
 }
 
 // takeUpdates returns what the owner doesn't know yet. Requests that wait come last, in their order of arrival, so that none
-// receives a place that another one has.
+// receives a slot that another one has.
 func (l *link) takeUpdates() (updates []update) {
 	l.mu.Lock()
 	changed, beatDue := l.changed, l.beatDue

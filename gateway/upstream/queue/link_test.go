@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// A follower is one of two nodes, with a queue that the test owns. Its share is one place.
+// A follower is one of two nodes, with a queue that the test owns. Its share is one slot.
 type follower struct {
 	*network
 	*Queue

@@ -41,7 +41,7 @@ type Queue struct {
 	link      *link      // nil without an owner, and while there are no requests
 	heard     time.Time  // when the owner last showed that it serves the queue
 	elsewhere int        // requests of other nodes that waited then
-	// roundTrip is how long the owner takes to answer, and held how long a request keeps its place.
+	// roundTrip is how long the owner takes to answer, and held how long a request keeps its slot.
 	roundTrip, held average
 	// probe is a request that wants nothing. It exists while the node is alone: it has an owner, but decides itself.
 	// The owner reports on every queue with requests, so the node notices when it is served again.

@@ -17,9 +17,9 @@ var (
 
 // Need is what a request waits for.
 type Need struct {
-	// Slot asks for a place within maxConcurrent, if the queue has that limit and the request has no such place yet.
+	// Slot asks for a slot within maxConcurrent, if the queue has that limit and the request has no such place yet.
 	Slot bool
-	// Destinations asks for a place at one of them, the first if possible.
+	// Destinations asks for a slot at one of them, the first if possible.
 	Destinations []Destination
 }
 
@@ -31,7 +31,7 @@ type Request struct {
 	wake  chan struct{}
 	// Waited is the time that all calls of Wait have taken.
 	Waited time.Duration
-	// MayWait is called when Wait finds no free place. If it returns false, Wait returns ErrFull. It may be nil.
+	// MayWait is called when Wait finds no free slot. If it returns false, Wait returns ErrFull. It may be nil.
 	MayWait func() bool
 
 	// The queue's mu guards the fields below.
@@ -39,14 +39,14 @@ type Request struct {
 	version  uint64    // changes with the state, except by a grant of the owner
 	changes  uint64    // the queue's count before the last call of need
 	asked    time.Time // when the current wait began
-	admitted bool      // it has had a place, so the size of the queue doesn't apply any more
+	admitted bool      // it has had a slot, so the size of the queue doesn't apply any more
 	refused  bool
 	answered bool // an owner has replied since the current wait began
-	// former has the earlier owners that still count its places, with the times when the node turned to others.
+	// former has the earlier owners that still count its slots, with the times when the node turned to others.
 	former map[*link]time.Time
 }
 
-// Enter adds a request, which holds no place yet.
+// Enter adds a request, which holds no slot yet.
 func (q *Queue) Enter() *Request {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -163,14 +163,14 @@ func (r *Request) settle(cause error) (waits bool, err error) {
 	return false, cause
 }
 
-// Destination returns where the request has a place, or 0.
+// Destination returns where the request has a slot, or 0.
 func (r *Request) Destination() Destination {
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()
 	return r.At
 }
 
-// LeaveDestination gives up the place at the request's destination, and LeaveSlot the one within maxConcurrent.
+// LeaveDestination gives up the slot at the request's destination, and LeaveSlot the one within maxConcurrent.
 func (r *Request) LeaveDestination() {
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()
@@ -188,7 +188,7 @@ func (r *Request) LeaveSlot() {
 	}
 }
 
-// Close gives up all places. It must be called once.
+// Close gives up all slots. It must be called once.
 func (r *Request) Close() {
 	q := r.queue
 	q.mu.Lock()

@@ -19,7 +19,7 @@ func DestinationAt(address string) Destination {
 	return Destination(hash.Sum64() | 1)
 }
 
-// state is what a request holds and what it waits for. A slot is a place within the limit of the whole cluster. Each
+// state is what a request holds and what it waits for. A slot is a slot within the limit of the whole cluster. Each
 // request has its own limits, so that an owner needs no configuration, and no node can raise the limits of another.
 type state struct {
 	Slot bool        `json:"slot,omitempty"`
@@ -46,7 +46,7 @@ type scheduled struct {
 }
 
 // scheduler counts the places of one cluster, and passes them to the requests that have waited longest. After each call, no
-// request waits for a place that is free. The zero value is ready for use. It is not safe for concurrent use.
+// request waits for a slot that is free. The zero value is ready for use. It is not safe for concurrent use.
 type scheduler struct {
 	paused  bool // it only counts
 	divisor int  // of all limits; 0 is like 1

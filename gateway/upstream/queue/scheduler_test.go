@@ -9,8 +9,8 @@ import (
 	"grapevine/internal/testing/testseed"
 )
 
-// After any sequence of changes, the scheduler is within its limits, no request waits for a free place, and no request was
-// overtaken by a younger one that took a place which it could have used.
+// After any sequence of changes, the scheduler is within its limits, no request waits for a free slot, and no request was
+// overtaken by a younger one that took a slot which it could have used.
 func TestScheduler(t *testing.T) {
 	const maxSlots, maxAt = 3, 2
 	testseed.Check(t, func(t *rapid.T) {

@@ -126,7 +126,7 @@ func (o *owner) attach(id string, out *stream) *session {
 	return s
 }
 
-// detach ends the session's stream, if it has one. Its requests keep their places, but can't receive new ones.
+// detach ends the session's stream, if it has one. Its requests keep their slots, but can't receive new ones.
 func (s *session) detach() {
 	if s.stream != nil {
 		s.stream.end()

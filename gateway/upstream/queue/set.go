@@ -14,7 +14,7 @@ import (
 // Dial opens a stream to Set.Serve of the node with an id.
 type Dial func(ctx context.Context, node string) (io.ReadWriteCloser, error)
 
-// Set is the queues of one node, and the places that it owns. It has no goroutines until a shared queue has a request.
+// Set is the queues of one node, and the slots that it owns. It has no goroutines until a shared queue has a request.
 type Set struct {
 	logger  *slog.Logger
 	metrics *metrics

@@ -19,7 +19,7 @@ import (
 )
 
 func TestCheck(t *testing.T) {
-	for place, valid := range map[Place]bool{"file:a": true, "kubernetes:a-b.c": true, "": false, "/a": false, "file:": false, "kubernetes:../a": false, "kubernetes:": false} {
+	for place, valid := range map[Location]bool{"file:a": true, "kubernetes:a-b.c": true, "": false, "/a": false, "file:": false, "kubernetes:../a": false, "kubernetes:": false} {
 		if err := place.Check(); (err == nil) != valid {
 			t.Errorf("%q: got %v", place, err)
 		}
@@ -28,7 +28,7 @@ func TestCheck(t *testing.T) {
 
 func TestFirstSecretWins(t *testing.T) {
 	dir := t.TempDir()
-	place, winner := Place("file:"+filepath.Join(dir, "secret")), ""
+	place, winner := Location("file:"+filepath.Join(dir, "secret")), ""
 	got, err := place.update(t.Context(), "secret", func(present string) (_ string, err error) {
 		if present != "" {
 			return present, nil
@@ -51,7 +51,7 @@ func TestUnusableSecretIsNotReplaced(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, err := Secret(t.Context(), Place("file:"+file))
+		_, err := Secret(t.Context(), Location("file:"+file))
 		testutil.ErrorContains(t, err, want)
 	}
 }
@@ -87,7 +87,7 @@ func (c *cluster) RevokeToken(_ context.Context, id string) error {
 }
 
 func keep(t *testing.T, c *cluster, file string) *EdgeToken {
-	e := &EdgeToken{Place: Place("file:" + file), Cluster: c, Logger: slog.New(slog.DiscardHandler)}
+	e := &EdgeToken{Location: Location("file:" + file), Cluster: c, Logger: slog.New(slog.DiscardHandler)}
 	go e.Run(t.Context())
 	return e
 }
@@ -158,7 +158,7 @@ func TestEdgeTokenBecomesReadOnly(t *testing.T) {
 		if err := os.WriteFile(file, []byte(writing), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		e := &EdgeToken{Place: Place("file:" + file), Cluster: c, Logger: slog.New(slog.DiscardHandler), ReadOnly: true}
+		e := &EdgeToken{Location: Location("file:" + file), Cluster: c, Logger: slog.New(slog.DiscardHandler), ReadOnly: true}
 		go e.Run(t.Context())
 		kept := tokenAfter(t, time.Minute, file).ID()
 		if all, _ := c.Tokens(t.Context()); !slices.ContainsFunc(all, func(t api.Token) bool { return t.ID == kept && t.ReadOnly }) {

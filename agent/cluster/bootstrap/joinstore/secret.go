@@ -13,7 +13,7 @@ import (
 )
 
 // Secret returns the secret of --bootstrap-expect, and generates it if p has none. In a Secret, its key is "secret".
-func Secret(ctx context.Context, p Place) (string, error) {
+func Secret(ctx context.Context, p Location) (string, error) {
 	secret, err := p.update(ctx, "secret", func(present string) (string, error) {
 		return cmp.Or(present, rand.Text()+rand.Text()), nil
 	})
@@ -24,7 +24,7 @@ func Secret(ctx context.Context, p Place) (string, error) {
 }
 
 // CheckSecret returns an error if Secret could not use a file. It writes nothing, and doesn't check other places.
-func CheckSecret(p Place) error {
+func CheckSecret(p Location) error {
 	path, isFile := strings.CutPrefix(string(p), "file:")
 	if !isFile {
 		return nil

@@ -37,10 +37,10 @@ type Cluster interface {
 // EdgeToken keeps a valid join token for edges in a place. In a Secret, its key is "token". Any number of voters may do so
 // for the same place. Set the exported fields before Run.
 type EdgeToken struct {
-	Place   Place
-	Cluster Cluster
-	Logger  *slog.Logger
-	Clock   *clock.Clock // nil: the system's
+	Location Location
+	Cluster  Cluster
+	Logger   *slog.Logger
+	Clock    *clock.Clock // nil: the system's
 	// ReadOnly makes the token admit read-only edges.
 	ReadOnly bool
 
@@ -63,7 +63,7 @@ func (e *EdgeToken) Run(ctx context.Context) error {
 			e.alarm.Store(nil)
 		case failing.IsZero():
 			pause, failing = retryInterval, time.Now()
-			e.Logger.Warn("the token for edges can't be checked or renewed", "place", string(e.Place), "err", err)
+			e.Logger.Warn("the token for edges can't be checked or renewed", "place", string(e.Location), "err", err)
 		default:
 			pause = min(2*pause, checkInterval)
 			if time.Since(failing) >= alarmAfter {
@@ -78,7 +78,7 @@ func (e *EdgeToken) Run(ctx context.Context) error {
 func (e *EdgeToken) Alarms() (alarms finding.Alarms) {
 	if e != nil {
 		if err := e.alarm.Load(); err != nil {
-			alarms.Add(finding.EdgeTokenFailing, "the token for edges in %s can't be checked or renewed, so new edges may be unable to join: %v", e.Place, *err)
+			alarms.Add(finding.EdgeTokenFailing, "the token for edges in %s can't be checked or renewed, so new edges may be unable to join: %v", e.Location, *err)
 		}
 	}
 	return alarms
@@ -94,7 +94,7 @@ func (e *EdgeToken) check(ctx context.Context) error {
 		return errNoLeader
 	}
 	var known []api.Token
-	_, err := e.Place.update(ctx, "token", func(present string) (_ string, err error) {
+	_, err := e.Location.update(ctx, "token", func(present string) (_ string, err error) {
 		// Another voter may have created the present token since the first read.
 		if err := e.Cluster.Read(ctx); err != nil {
 			return "", err

@@ -21,8 +21,8 @@ import (
 // DefaultAgent is the default address of an agent's API.
 const DefaultAgent = "http://127.0.0.1:8500"
 
-// Place is the address of an agent.
-type Place struct {
+// Address is the address of an agent.
+type Address struct {
 	Network string // unix or tcp
 	Address string // a path, or host:port
 	Base    string // beginning of the URLs of the API
@@ -34,7 +34,7 @@ type Place struct {
 }
 
 // String returns the address as a URL.
-func (p Place) String() string {
+func (p Address) String() string {
 	if p.Network == "unix" {
 		return "unix://" + p.Address
 	}
@@ -46,7 +46,7 @@ func (p Place) String() string {
 // host, else DefaultAgent. It uses an existing socket even if no agent listens on it, since falling back to
 // another agent could change the wrong one. Errors are about the address and begin with the name of the field
 // that contains it.
-func Locate(field, address string) (Place, error) {
+func Locate(field, address string) (Address, error) {
 	if address != "" {
 		return parse(field, address)
 	}
@@ -74,7 +74,7 @@ func Locate(field, address string) (Place, error) {
 
 // LocateFor is like Locate, for a client that may have a token, a certificate authority or a certificate. If it has such
 // credentials, host:port means https://host:port unless the host is loopback, because an agent's API has TLS there.
-func LocateFor(field, address string, hasCredentials bool) (Place, error) {
+func LocateFor(field, address string, hasCredentials bool) (Address, error) {
 	p, err := Locate(field, address)
 	written := cmp.Or(address, os.Getenv("AGENT_ADDR"))
 	lacksScheme := p.Network == "tcp" && withScheme(written) != written
@@ -117,9 +117,11 @@ func sockets() []string {
 	return paths
 }
 
-func onSocket(path string) Place { return Place{Network: "unix", Address: path, Base: "http://agent"} }
+func onSocket(path string) Address {
+	return Address{Network: "unix", Address: path, Base: "http://agent"}
+}
 
-func parse(field, address string) (Place, error) {
+func parse(field, address string) (Address, error) {
 	if path, ok := strings.CutPrefix(address, "unix://"); ok && path != "" {
 		return onSocket(path), nil
 	}
@@ -129,10 +131,10 @@ func parse(field, address string) (Place, error) {
 	u, err := url.Parse(withScheme(address))
 	switch {
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "":
-		return Place{}, fmt.Errorf("%s %q: not like unix:///path/agent.sock, HOST:PORT or %s", field, address, DefaultAgent)
+		return Address{}, fmt.Errorf("%s %q: not like unix:///path/agent.sock, HOST:PORT or %s", field, address, DefaultAgent)
 	}
 	port := map[string]string{"http": "80", "https": "443"}[u.Scheme]
-	return Place{Network: "tcp", Address: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port)), Base: u.Scheme + "://" + u.Host}, nil
+	return Address{Network: "tcp", Address: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port)), Base: u.Scheme + "://" + u.Host}, nil
 }
 
 // withScheme adds http:// to host:port and :port, the forms used for listeners. If the host is missing, it is
@@ -146,10 +148,10 @@ func withScheme(address string) string {
 }
 
 // Dial connects to an agent. Tests replace it.
-type Dial func(context.Context, Place) (net.Conn, error)
+type Dial func(context.Context, Address) (net.Conn, error)
 
-// DialPlace is the default Dial. It prefers the UserSocket of a loopback address, because that needs no token.
-func DialPlace(ctx context.Context, p Place) (net.Conn, error) {
+// DialAddress is the default Dial. It prefers the UserSocket of a loopback address, because that needs no token.
+func DialAddress(ctx context.Context, p Address) (net.Conn, error) {
 	var dialer net.Dialer
 	isLocalPort := p.Network == "tcp" && isLoopback(p.Address) && strings.HasPrefix(p.Base, "http:")
 	if path, err := UserSocket(p.Address); isLocalPort && err == nil {

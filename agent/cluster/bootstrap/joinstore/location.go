@@ -20,14 +20,14 @@ import (
 	"grapevine/internal/base/userinput"
 )
 
-// Place is file:PATH, or kubernetes:NAME for a Secret in the node's namespace.
-type Place string
+// Location is file:PATH, or kubernetes:NAME for a Secret in the node's namespace.
+type Location string
 
 // secretName is a DNS subdomain, as Kubernetes requires.
 var secretName = regexp.MustCompile(`^[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?$`)
 
 // Check returns an error unless p has one of the two forms. The error omits p, which may be a misplaced secret.
-func (p Place) Check() error {
+func (p Location) Check() error {
 	if kind, name, _ := strings.Cut(string(p), ":"); kind == "file" && name != "" || kind == "kubernetes" && secretName.MatchString(name) {
 		return nil
 	}
@@ -45,7 +45,7 @@ const maxAttempts = 5
 
 // update stores the result of next unless it is unchanged, and returns it. key names the value within a Secret. Of the nodes
 // that find no value, only one stores its own.
-func (p Place) update(ctx context.Context, key string, next change) (value string, err error) {
+func (p Location) update(ctx context.Context, key string, next change) (value string, err error) {
 	kind, name, _ := strings.Cut(string(p), ":")
 	for range maxAttempts {
 		if kind == "file" {
