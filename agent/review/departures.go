@@ -31,8 +31,8 @@ type lastFiles struct {
 	ended time.Time // zero while the key exists
 }
 
-// Follow records the keys of the store until ctx is done.
-func (d *Departures) Follow(ctx context.Context, store *kv.Store) {
+// Run records the keys of the store until ctx is done.
+func (d *Departures) Run(ctx context.Context, store *kv.Store) {
 	for {
 		_, watcher := store.Follow(FilesPrefix)
 		var err error

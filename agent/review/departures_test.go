@@ -19,7 +19,7 @@ func TestFilesCountForAWhileAfterTheirKeyHasEnded(t *testing.T) {
 		}
 		defer store.Close()
 		o := Others{ID: "self", Departed: new(Departures), Gateways: func() map[kv.OwnerID]string { return nil }}
-		go o.Departed.Follow(t.Context(), store)
+		go o.Departed.Run(t.Context(), store)
 		edge, err := store.Own("edge")
 		if err != nil {
 			t.Fatal(err)

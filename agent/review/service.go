@@ -48,7 +48,7 @@ func (o *Others) Service(n *service.Node) service.Service {
 			defer following.Wait()
 			ctx, stop := context.WithCancel(ctx)
 			defer stop()
-			following.Go(func() { o.Departed.Follow(ctx, n.Store) })
+			following.Go(func() { o.Departed.Run(ctx, n.Store) })
 			return tellFiles(ctx, n, swapped)
 		},
 		OnTable: func(*gateway.Table) {

@@ -50,7 +50,7 @@ type Options struct {
 // Registry builds and releases clusters. It has what successive tables share: the connections to each address, and the
 // state of each cluster id. They are kept while a live cluster uses them.
 type Registry struct {
-	// Health checks the destinations of all clusters. The owner must run its method Follow.
+	// Health checks the destinations of all clusters. The owner must run its method Run.
 	Health *health.Monitor
 	// Queues has the queues of all clusters.
 	Queues *queue.Set

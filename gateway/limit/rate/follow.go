@@ -28,9 +28,9 @@ type share struct {
 	Callers Report `json:"callers"`
 }
 
-// Follow regularly adjusts this node's part of each shared limit, until ctx is done. view returns the current state
+// Run regularly adjusts this node's part of each shared limit, until ctx is done. view returns the current state
 // of the store. It also removes idle callers, so a node without peers needs it too.
-func (p *Policies) Follow(ctx context.Context, view func() kv.View) {
+func (p *Policies) Run(ctx context.Context, view func() kv.View) {
 	f := follower{peers: p.peers, view: view, reported: map[string]Report{}}
 	f.resume(*p.shared.Load())
 	for f.update(*p.shared.Load()); sleep.For(ctx, UpdateEvery); {

@@ -47,7 +47,7 @@ func TestRestartedNodeKeepsItsShare(t *testing.T) {
 		}
 		p := NewPolicies(nil, peers)
 		p.Step("p", &spec.Policy{Limit: 100, Window: spec.Duration(time.Second), By: "all", Scope: "cluster"})
-		go p.Follow(t.Context(), store.View)
+		go p.Run(t.Context(), store.View)
 		for i := range 5 * 60 {
 			time.Sleep(time.Second / 60)
 			if !p.byName["p"].shared.Take("", time.Now()).OK {
@@ -70,7 +70,7 @@ func TestSharesNeedNoLeader(t *testing.T) {
 		p.Step("p", &spec.Policy{Limit: 20, Window: spec.Duration(time.Second), By: "all", Scope: "cluster"})
 		ctx, stop := context.WithCancel(t.Context())
 		var following sync.WaitGroup
-		following.Go(func() { p.Follow(ctx, store.View) })
+		following.Go(func() { p.Run(ctx, store.View) })
 		defer following.Wait()
 		defer stop()
 		want := func(atB float64, least, most int) {

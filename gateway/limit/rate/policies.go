@@ -17,7 +17,7 @@ import (
 type Policies struct {
 	byName  map[string]*policy
 	counter Counter
-	shared  atomic.Pointer[[]*policy] // policies that all nodes enforce together; used by Follow
+	shared  atomic.Pointer[[]*policy] // policies that all nodes enforce together; used by Run
 	peers   Peers                     // nil: none
 	usage   *usage.Set
 	plans   atomic.Pointer[plans]

@@ -9,8 +9,8 @@ import (
 	"grapevine/internal/base/sleep"
 )
 
-// Follow exchanges check results with the peers until ctx ends. Without peers it returns at once. Call it once.
-func (m *Monitor) Follow(ctx context.Context) {
+// Run exchanges check results with the peers until ctx ends. Without peers it returns at once. Call it once.
+func (m *Monitor) Run(ctx context.Context) {
 	if m.peers == nil {
 		return
 	}
@@ -85,7 +85,7 @@ func (m *Monitor) wake() {
 	}
 }
 
-// schedule makes Follow update the members of a subject.
+// schedule makes Run update the members of a subject.
 func (m *Monitor) schedule(subject Subject) {
 	m.mu.Lock()
 	m.pending[subject] = struct{}{}

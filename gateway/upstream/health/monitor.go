@@ -20,8 +20,8 @@ type Monitor struct {
 	cancel             context.CancelFunc
 	running            sync.WaitGroup
 	peers              Peers         // nil: this node makes all checks itself
-	wakeFollow         chan struct{} // wakes Follow; one element is enough, because Follow takes all that is pending
-	followsSince       time.Time     // when Follow started; only used by its goroutine
+	wakeFollow         chan struct{} // wakes Run; one element is enough, because Run takes all that is pending
+	followsSince       time.Time     // when Run started; only used by its goroutine
 	resting            atomic.Bool
 	inherited          sync.Map // the reason by memberKey, see Inherit
 	inheritedEjections sync.Map // restart.Ejection by memberKey
@@ -43,7 +43,7 @@ type Monitor struct {
 	// results are still shared.
 	shared map[Subject][]*Member
 	gone   []Subject
-	// pending contains the subjects whose members Follow must update.
+	// pending contains the subjects whose members Run must update.
 	pending map[Subject]struct{}
 }
 
@@ -55,7 +55,7 @@ type turn struct {
 }
 
 // NewMonitor returns a monitor that does nothing until a group has members. If peers is nil, it makes all checks
-// itself. Otherwise the caller must run Follow.
+// itself. Otherwise the caller must run Run.
 func NewMonitor(logger *slog.Logger, peers Peers) *Monitor {
 	m := &Monitor{
 		logger: logger, peers: peers, wakeFollow: make(chan struct{}, 1), failing: map[*Member]failure{}, recoveries: map[*Member]recovery{},

@@ -83,7 +83,7 @@ func (c *cluster) open(id string, policy health.Policy) {
 	n.Enter(policy, n.members)
 	ctx, cancel := context.WithCancel(context.Background())
 	var following sync.WaitGroup
-	following.Go(func() { n.monitor.Follow(ctx) })
+	following.Go(func() { n.monitor.Run(ctx) })
 	n.stop = sync.OnceFunc(func() {
 		cancel()
 		following.Wait()
