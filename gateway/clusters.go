@@ -105,10 +105,10 @@ func (g *Gateway) Queues() *queue.Set { return g.upstreams.Queues }
 // FlappingDestinations returns the destinations that have recently recovered and failed again on this node.
 func (g *Gateway) FlappingDestinations() []health.Failure { return g.upstreams.Health.Flapping() }
 
-// Works reports whether this node has seen a destination of a cluster work. If address is empty, it reports whether any
+// IsHealthy reports whether this node has seen a destination of a cluster work. If address is empty, it reports whether any
 // destination has served its last request successfully.
-func (g *Gateway) Works(cluster, address string) bool {
-	return g.upstreams.Works(cluster, address)
+func (g *Gateway) IsHealthy(cluster, address string) bool {
+	return g.upstreams.IsHealthy(cluster, address)
 }
 
 // OpenBreakers returns the ids of the clusters whose circuit breaker is open or half-open on this node. An id may be

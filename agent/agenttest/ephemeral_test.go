@@ -195,7 +195,7 @@ func TestSilentOrphansAreDropped(t *testing.T) {
 		asks := s.Nodes[0]
 		asks.Stop()
 		asks.Change = func(o *cluster.Options) {
-			o.Answers = func(e kv.Entry) bool { return string(e.Value) == "lives" }
+			o.IsReachable = func(e kv.Entry) bool { return string(e.Value) == "lives" }
 		}
 		asks.Start()
 		s.AwaitMembers(3)

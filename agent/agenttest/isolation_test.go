@@ -74,7 +74,7 @@ func TestMostNodesDie(t *testing.T) {
 		var repaired atomic.Bool
 		n.Stop()
 		n.Change = func(o *cluster.Options) {
-			o.Answers = func(e kv.Entry) bool { return string(e.Value) != dead[0].Name || repaired.Load() }
+			o.IsReachable = func(e kv.Entry) bool { return string(e.Value) != dead[0].Name || repaired.Load() }
 		}
 		n.Start()
 		announceOnAll(t, s)

@@ -52,7 +52,7 @@ func (r *seedRun) add() *seedNode {
 
 func (n *seedNode) setOptions(o *cluster.Options) {
 	n.disk.attach(o.Store)
-	o.Answers = func(kv.Entry) bool { return true } // faults affect only the links between nodes
+	o.IsReachable = func(kv.Entry) bool { return true } // faults affect only the links between nodes
 	o.Disk = func(string) (size, free uint64, err error) {
 		if n.diskFull.Load() {
 			return 1 << 30, 1 << 20, nil

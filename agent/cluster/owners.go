@@ -77,7 +77,7 @@ type claimed struct {
 func (m *member) newOwners() *owners {
 	g, o := m.gossip, m.n.o
 	all := &owners{
-		self: kv.OwnerID(o.ID), members: g.Members, changed: g.Changed, pace: g.Pace, answers: o.Answers, started: time.Now(), roster: m.roster, markReadOnly: g.MarkReadOnly,
+		self: kv.OwnerID(o.ID), members: g.Members, changed: g.Changed, pace: g.Pace, answers: o.IsReachable, started: time.Now(), roster: m.roster, markReadOnly: g.MarkReadOnly,
 		looked: time.Now(), lives: map[kv.OwnerID]life{}, recent: map[kv.OwnerID]recentMember{}, silent: map[claimed]time.Time{},
 		settled: map[kv.OwnerID]time.Time{}, removed: map[kv.OwnerID]time.Time{}, died: make(chan struct{}, 1), facts: m.n.facts,
 	}

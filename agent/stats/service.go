@@ -21,7 +21,7 @@ func NewService(n *service.Node, state func() NodeReport) *Collector {
 	if n.Gateway != nil {
 		o.Table = func() Table { return n.Gateway.Table() }
 		o.Failures, o.HideVariables, o.Queues = n.Gateway.FailedDestinations, n.Gateway.HideVariables, n.Gateway.Queues().Statuses
-		o.Flapping, o.Works = n.Gateway.FlappingDestinations, n.Gateway.Works
+		o.Flapping, o.IsHealthy = n.Gateway.FlappingDestinations, n.Gateway.IsHealthy
 		o.MissingFiles = func(ctx context.Context) map[string]string {
 			table := n.Gateway.Table()
 			return analysis.MissingFiles(ctx, table.ChangeSince(table))

@@ -195,7 +195,7 @@ func (s eventSource) Evidence(p events.Problem) events.Evidence {
 		return events.Down
 	case !found || lacksSubject(cluster, p.Kind, p.Subject):
 		return events.Absent
-	case s.Gateway.Works(p.Subject.Cluster, p.Subject.Destination):
+	case s.Gateway.IsHealthy(p.Subject.Cluster, p.Subject.Destination):
 		return events.Works
 	}
 	return events.Untried

@@ -195,13 +195,13 @@ func (r *Registry) Close() {
 	}
 }
 
-// Works reports whether this node has seen a destination of a cluster work. If address is empty, it reports whether any
+// IsHealthy reports whether this node has seen a destination of a cluster work. If address is empty, it reports whether any
 // destination has served its last request successfully.
-func (r *Registry) Works(id, address string) bool {
+func (r *Registry) IsHealthy(id, address string) bool {
 	r.mu.Lock()
 	state := r.states[id]
 	r.mu.Unlock()
-	return state != nil && state.monitor.health.Works(address)
+	return state != nil && state.monitor.health.IsHealthy(address)
 }
 
 // OpenBreakers returns the ids of the clusters whose circuit breaker is open or half-open on this node. An id may be

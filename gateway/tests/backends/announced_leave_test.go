@@ -306,13 +306,13 @@ func TestOrphanProbe(t *testing.T) {
 	entry := func(name, address string) kv.Entry {
 		return kv.Entry{Key: gatewaytest.InstanceKey(name), Value: []byte(gatewaytest.Values("/r", address)), Own: &kv.Ownership{Owner: "node2"}}
 	}
-	if !a.Gateway.Answers(entry("r/1", gatewaytest.Backend(t, "a"))) || a.Gateway.Answers(entry("r/1", testutil.RefusingURL())) {
+	if !a.Gateway.IsReachable(entry("r/1", gatewaytest.Backend(t, "a"))) || a.Gateway.IsReachable(entry("r/1", testutil.RefusingURL())) {
 		t.Error("without health checks, the result must depend on opening a connection")
 	}
-	if a.Gateway.Answers(kv.Entry{Key: gatewaytest.InstanceKey("r/1"), Value: []byte("x"), Own: &kv.Ownership{}}) {
+	if a.Gateway.IsReachable(kv.Entry{Key: gatewaytest.InstanceKey("r/1"), Value: []byte("x"), Own: &kv.Ownership{}}) {
 		t.Error("an invalid instance counts as reachable")
 	}
-	if !a.Gateway.Answers(kv.Entry{Key: "gateway/nodes/x", Own: &kv.Ownership{}}) {
+	if !a.Gateway.IsReachable(kv.Entry{Key: "gateway/nodes/x", Own: &kv.Ownership{}}) {
 		t.Error("a key of another kind counts as unreachable")
 	}
 }

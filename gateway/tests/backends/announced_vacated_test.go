@@ -111,7 +111,7 @@ func TestNothingReachesTheNextOwnerOfAnAddress(t *testing.T) {
 					}
 				}
 				r.Get("/r").WantProblem(t, 503, "no_healthy_destination")
-				if answers := r.Gateway.Answers(r.entry); answers || r.received.Load() || r.connections.Load() > dialing {
+				if answers := r.Gateway.IsReachable(r.entry); answers || r.received.Load() || r.connections.Load() > dialing {
 					t.Fatalf("%s: the next owner got %d connections (with data: %t), and Answers returns %t", when, r.connections.Load(), r.received.Load(), answers)
 				}
 			}
@@ -124,7 +124,7 @@ func TestNothingReachesTheNextOwnerOfAnAddress(t *testing.T) {
 			tryAll("with another pool")
 			r.Store.SilenceOwned("node2", r.entry.Key)
 			settle(r.Announcer)
-			if r.Gateway.Answers(r.entry) {
+			if r.Gateway.IsReachable(r.entry) {
 				t.Error("the hidden instance counts as reachable")
 			}
 			r.Store.UnsilenceOwned("node2", r.entry.Key)
@@ -142,7 +142,7 @@ func TestWhenAnOrphansAddressIsUsed(t *testing.T) {
 	}{
 		"only the probe has failed": {503, func(r *reusedAddress) {
 			r.setNode(kv.OwnerOrphaned)
-			r.Gateway.Answers(r.entry)
+			r.Gateway.IsReachable(r.entry)
 			r.listen()
 		}},
 		"it failed before the death was noticed": {503, func(r *reusedAddress) {
@@ -181,7 +181,7 @@ func TestWhenAnOrphansAddressIsUsed(t *testing.T) {
 		"this node learns that it is cut off": {200, func(r *reusedAddress) {
 			r.changeOwner()
 			r.peers.cutOff.Store(true)
-			r.Gateway.Answers(r.entry)
+			r.Gateway.IsReachable(r.entry)
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {

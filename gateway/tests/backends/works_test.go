@@ -14,15 +14,15 @@ func TestWorks(t *testing.T) {
 	live, dead := gatewaytest.Backend(t, "b"), testutil.RefusingURL()
 	f.Put("gateway/routes/live", gatewaytest.Route("/live", live))
 	f.Put("gateway/routes/dead", gatewaytest.Route("/dead", dead))
-	if f.Gateway.Works("live", live) || f.Gateway.Works("live", "") {
+	if f.Gateway.IsHealthy("live", live) || f.Gateway.IsHealthy("live", "") {
 		t.Error("a destination works before its first request")
 	}
 	f.Get("/dead")
 	f.Get("/live")
-	for !f.Gateway.Works("live", live) { // the client may get the response first
+	for !f.Gateway.IsHealthy("live", live) { // the client may get the response first
 		runtime.Gosched()
 	}
-	if !f.Gateway.Works("live", "") || f.Gateway.Works("dead", dead) || f.Gateway.Works("dead", "") || f.Gateway.Works("live", dead) {
+	if !f.Gateway.IsHealthy("live", "") || f.Gateway.IsHealthy("dead", dead) || f.Gateway.IsHealthy("dead", "") || f.Gateway.IsHealthy("live", dead) {
 		t.Error("want only the live destination to work")
 	}
 }

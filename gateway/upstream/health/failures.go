@@ -33,10 +33,10 @@ func (m *Monitor) isMaintained(member *Member) bool {
 	return m.IsMaintained != nil && m.IsMaintained(member.group.cluster)
 }
 
-// Works reports whether the member with an address passes its health check, has served its last request successfully,
+// IsHealthy reports whether the member with an address passes its health check, has served its last request successfully,
 // or accepts connections again. If address is empty, it reports whether any member has served its last request
 // successfully.
-func (g *Group) Works(address string) bool {
+func (g *Group) IsHealthy(address string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if address == "" {
