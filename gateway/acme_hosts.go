@@ -60,7 +60,7 @@ func (t *Table) ACMEHostsFromFiles(origins map[string]spec.HostOrigin) map[strin
 		}
 	}
 	for _, v := range t.plan.Results.Under(plan.RoutePrefix) {
-		if r := v.Route; r != nil && r.Layer == plan.LayerOperator && !r.Blocked {
+		if r := v.Route; r != nil && r.Layer == plan.LayerOperator && !r.Invalid {
 			add(slices.Values(r.Spec.Hosts))
 		}
 	}
@@ -116,7 +116,7 @@ func (t *Table) HostsInUse() map[string]bool {
 func (t *Table) operatorsHosts(selected func(*spec.Route) bool) (hosts []spec.Host) {
 	for _, v := range t.plan.Results.Under(plan.RoutePrefix) {
 		r := cmp.Or(v.Replaced, v.Route)
-		if r != nil && !r.Blocked && r.Layer != plan.LayerAnnounced && r.Spec.ManagedBy == "" && selected(r.Spec) {
+		if r != nil && !r.Invalid && r.Layer != plan.LayerAnnounced && r.Spec.ManagedBy == "" && selected(r.Spec) {
 			hosts = append(hosts, r.Spec.Hosts...)
 		}
 	}
@@ -142,7 +142,7 @@ func (t *Table) listenersHosts(names []spec.ListenerName) (hosts []spec.Host) {
 // tenantsHosts leaves out the tenants that a canary changes, because an abort couldn't take a certificate back.
 func (t *Table) tenantsHosts() (hosts []spec.Host) {
 	for key, v := range t.plan.Results.Under(plan.TenantPrefix) {
-		if tenant := v.Tenant; !tenant.Blocked && tenant.Spec.IsEnabled() && !t.plan.View.Overlay().Has(kv.Key(key)) {
+		if tenant := v.Tenant; !tenant.Invalid && tenant.Spec.IsEnabled() && !t.plan.View.Overlay().Has(kv.Key(key)) {
 			hosts = append(hosts, tenant.Hosts...)
 		}
 	}
@@ -175,7 +175,7 @@ func (t *Table) announcedHosts(section *spec.ACME) (hosts []spec.Host) {
 
 // servesOwnInstances reports whether r, which may be nil, is a live announced route or an operator's copy of one.
 func servesOwnInstances(r *plan.Route) bool {
-	if r == nil || r.Blocked {
+	if r == nil || r.Invalid {
 		return false
 	}
 	return r.Layer != plan.LayerStatic && string(r.Spec.Cluster) == r.ID

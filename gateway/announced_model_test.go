@@ -209,8 +209,8 @@ func (m *model) check(t *rapid.T, g *Gateway, view kv.View) {
 		if gotLayer != wantLayer {
 			t.Fatalf("route %s is %q; want %q", id, gotLayer, wantLayer)
 		}
-		if gotLayer == plan.LayerAnnounced && len(serving) > 0 && (pathOf(r.planned.Spec) != serving[0].Path || serving[0].RequireAuth && !r.planned.Blocked) {
-			t.Fatalf("route %s takes %s, blocked %t; want %+v", id, pathOf(r.planned.Spec), r.planned.Blocked, serving[0])
+		if gotLayer == plan.LayerAnnounced && len(serving) > 0 && (pathOf(r.planned.Spec) != serving[0].Path || serving[0].RequireAuth && !r.planned.Invalid) {
+			t.Fatalf("route %s takes %s, blocked %t; want %+v", id, pathOf(r.planned.Spec), r.planned.Invalid, serving[0])
 		}
 		c := g.Table().clusters.Get(plan.ClusterPrefix + id)
 		if c == nil || c.Planned.Layer != plan.LayerAnnounced {

@@ -128,7 +128,7 @@ func (c *compiler) cluster(key string, now *plan.Result) {
 		c.release(before)
 		c.clustered.Del(key)
 	}
-	if now == nil || now.Cluster.Blocked {
+	if now == nil || now.Cluster.Invalid {
 		c.handled.Del(key)
 		return
 	}
@@ -212,7 +212,7 @@ func (c *compiler) newRoute(planned *plan.Route, before *route) *route {
 	}
 	r.rules = planned.Rules(r)
 	switch {
-	case planned.Blocked:
+	case planned.Invalid:
 	case planned.Split != nil:
 		r.split = c.newSplit(planned, before.splits())
 	case planned.Cluster != nil:
@@ -220,7 +220,7 @@ func (c *compiler) newRoute(planned *plan.Route, before *route) *route {
 			r.cluster = c.handleOf(planned.Cluster, before.ownCluster())
 		}
 	}
-	if !planned.Blocked {
+	if !planned.Invalid {
 		r.policy = routing.NewPolicy(planned.Spec)
 	}
 	for i := range c.gateway.features {

@@ -50,13 +50,13 @@ func (t *Table) EffectiveLimits() (list []EffectiveLimit) {
 	for key, v := range t.plan.Results.Under("gateway/") {
 		var value any
 		switch {
-		case v.Route != nil && !v.Route.Blocked:
+		case v.Route != nil && !v.Route.Invalid:
 			value = *v.Route.Spec
 		case v.Cluster != nil && v.Cluster.Policy != nil:
 			value = *v.Cluster.Policy
 		case strings.HasPrefix(key, plan.ListenerPrefix) && s.Listeners[spec.ListenerName(plan.IDOf(key))].Spec != nil:
 			value = *s.Listeners[spec.ListenerName(plan.IDOf(key))].Spec
-		case v.Tenant != nil && !v.Tenant.Blocked:
+		case v.Tenant != nil && !v.Tenant.Invalid:
 			value = *v.Tenant.Spec
 		default:
 			continue

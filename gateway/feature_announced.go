@@ -117,13 +117,13 @@ func (t *Table) unused(f *plan.Service) string {
 	return t.whyUnused(f, func(r *plan.Route) string { return r.Problem })
 }
 
-// whyUnused is unused with a function that describes why a route is blocked.
+// whyUnused is unused with a function that describes why a route is invalid.
 func (t *Table) whyUnused(f *plan.Service, problemOf func(*plan.Route) string) string {
 	c := t.plan.Results.Get(plan.ClusterPrefix + f.ID).GetCluster()
 	switch {
 	case c == nil:
 		return ""
-	case c.Blocked:
+	case c.Invalid:
 		return "cluster " + f.ID + " has no good version"
 	case c.Layer != plan.LayerAnnounced:
 		return "an operator has set the destinations of cluster " + f.ID
@@ -133,10 +133,10 @@ func (t *Table) whyUnused(f *plan.Service, problemOf func(*plan.Route) string) s
 		user := t.plan.Results.Get(strings.TrimPrefix(name, f.ID+" "))
 		r := user.GetRoute()
 		switch {
-		case user != nil && user.Tenant != nil && !user.Tenant.Blocked && t.tenancy != nil:
+		case user != nil && user.Tenant != nil && !user.Tenant.Invalid && t.tenancy != nil:
 			return ""
 		case r == nil || r.Cluster != c.Ref && !slices.Contains(r.Split, c.Ref):
-		case r.Blocked:
+		case r.Invalid:
 			why = "route " + r.ID + " is not served: " + problemOf(r)
 		case r.Cluster == c.Ref && t.requirements.Refuses(r):
 			refused = true
@@ -149,7 +149,7 @@ func (t *Table) whyUnused(f *plan.Service, problemOf func(*plan.Route) string) s
 	}
 	if r := t.plan.Results.Get(plan.RoutePrefix + f.ID).GetRoute(); r != nil && r.Layer == plan.LayerOperator {
 		why = plan.HiddenByOperator + ", and does not name cluster " + f.ID
-	} else if r != nil && r.Blocked {
+	} else if r != nil && r.Invalid {
 		why = "route " + r.ID + " is not served: " + problemOf(r)
 	}
 	return why

@@ -70,7 +70,7 @@ func (g *Gateway) cacheFeature() feature {
 
 func (c *compiler) useCache(r, before *route) {
 	s := r.planned.Spec
-	if r.planned.Blocked || !s.Cache.IsEnabled() {
+	if r.planned.Invalid || !s.Cache.IsEnabled() {
 		return
 	}
 	var same *httpcache.Policy

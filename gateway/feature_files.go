@@ -13,7 +13,7 @@ func (g *Gateway) filesFeature() feature {
 	return feature{
 		begin: func(c *compiler) { c.static, c.pageRoutes = c.previous.static, c.previous.pageRoutes },
 		route: func(c *compiler, r, _ *route) {
-			if s := r.planned.Spec; !r.planned.Blocked && (s.Static != nil || s.StaticFirst != nil || s.SendFile != nil) {
+			if s := r.planned.Spec; !r.planned.Invalid && (s.Static != nil || s.StaticFirst != nil || s.SendFile != nil) {
 				locate := c.locate(r.planned.Layer)
 				r.files, r.firstFiles, r.namedFiles = files.New(s, locate), files.NewFirst(s, locate), files.NewNamed(s.SendFile, locate)
 			}
@@ -131,7 +131,7 @@ func (g *Gateway) errorPagesFeature() feature {
 			c.pages = errorpages.New(c.plan.Settings.ErrorPages, c.locate(c.plan.Settings.ErrorPagesLayer), g.logger)
 		},
 		route: func(c *compiler, r, _ *route) {
-			if r.pages = c.pages; r.planned.Spec.ErrorPages != nil && !r.planned.Blocked {
+			if r.pages = c.pages; r.planned.Spec.ErrorPages != nil && !r.planned.Invalid {
 				r.pages = errorpages.New(r.planned.Spec.ErrorPages, c.locate(r.planned.Layer), g.logger)
 			}
 		},

@@ -34,7 +34,7 @@ type authService struct {
 
 func (c *compiler) useAuthService(r, before *route) {
 	planned := r.planned
-	if planned.Blocked || planned.Auth == nil {
+	if planned.Invalid || planned.Auth == nil {
 		return
 	}
 	s := &authService{path: planned.Spec.Path, cluster: c.handleOf(planned.Auth, before.configured().ownAuthCluster())}

@@ -42,7 +42,7 @@ func (t *Table) setOpenAPI(r *route) {
 
 // openAPIStep returns the step that responds with the merged document, or the zero Step for other routes.
 func (c *compiler) openAPIStep(r *route) exchange.Step {
-	if r.planned != c.plan.Settings.OpenAPIRoute || r.planned.Blocked {
+	if r.planned != c.plan.Settings.OpenAPIRoute || r.planned.Invalid {
 		return exchange.Step{}
 	}
 	t, cache := c.Table, c.gateway.documents

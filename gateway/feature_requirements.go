@@ -31,7 +31,7 @@ func (g *Gateway) requirementsFeature() feature {
 // those from x.Table. So a route doesn't depend on them.
 func (t *Table) stepsFor(x *exchange.Exchange, r *route) exchange.Steps {
 	p := t.chainOf(r)
-	if t.requirements == nil || r.planned.Blocked {
+	if t.requirements == nil || r.planned.Invalid {
 		return p.steps
 	}
 	if p.verified.Load() == nil {

@@ -28,10 +28,10 @@ func describesResource(s *spec.Route) bool { return s.Auth != nil && s.Auth.Reso
 // newResource returns nil if the route has no metadata.
 func (c *compiler) newResource(r *route) *resource {
 	s, rule := r.planned.Spec, r.planned.Tokens
-	if r.planned.Blocked || !describesResource(s) || rule == nil {
+	if r.planned.Invalid || !describesResource(s) || rule == nil {
 		return nil
 	}
-	provider := c.plan.Settings.Auth.Providers[spec.Name(rule.Provider)] // without it, the route is blocked
+	provider := c.plan.Settings.Auth.Providers[spec.Name(rule.Provider)] // without it, the route is invalid
 	return &resource{jwtauth.NewResource(s, rule.Claims, provider), c.clientAddresses(r, s)}
 }
 

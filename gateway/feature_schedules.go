@@ -11,9 +11,9 @@ import (
 
 // A schedule is a condition that each request compares with the clock. The table is the same before and after it.
 
-// schedule returns nil if the route is always active. A blocked route is, because its schedule may be incomplete.
+// schedule returns nil if the route is always active. An invalid route is, because its schedule may be incomplete.
 func (r *route) schedule() *routing.Schedule {
-	if r.planned.Blocked || len(r.rules) == 0 {
+	if r.planned.Invalid || len(r.rules) == 0 {
 		return nil
 	}
 	return r.rules[0].Schedule()
@@ -30,7 +30,7 @@ func (t *Table) newInactiveRoute(inactive *route) *route {
 
 func (r *route) failInactive(x *exchange.Exchange, now func() time.Time) bool {
 	if x.DryRun != nil {
-		why := r.rules[len(r.rules)-1].Schedule().WhyInactive(now()) // of a blocked route, only the last rule has conditions
+		why := r.rules[len(r.rules)-1].Schedule().WhyInactive(now()) // of an invalid route, only the last rule has conditions
 		x.DryRun.GovernedBy("activeFrom and activeUntil in gateway/routes/" + r.id)
 		errcode.NoRoute.Predict(x, fmt.Sprintf("Route %s is inactive: %s. It restricts access, so no more open route receives its requests.", r.id, why))
 	}

@@ -82,7 +82,7 @@ func (c *compiler) customSteps(r *plan.Route, place bool) (steps exchange.Steps)
 
 func stepsAt(r *plan.Route, place bool) (steps []plan.Step) {
 	for _, s := range r.Steps {
-		if !r.Blocked && s.Factory.BeforeAuthentication != place {
+		if !r.Invalid && s.Factory.BeforeAuthentication != place {
 			steps = append(steps, s)
 		}
 	}

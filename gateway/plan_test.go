@@ -202,10 +202,10 @@ func (t *Table) describeRoute(r *route) string {
 	for _, step := range p.steps {
 		text += " " + step.Name
 	}
-	if limits := r.planned.Spec.Limits; limits != nil && !r.planned.Blocked {
+	if limits := r.planned.Spec.Limits; limits != nil && !r.planned.Invalid {
 		text += fmt.Sprint(" ", limits.MaxConcurrent, limits.MaxBodyBytes)
 	}
-	text += fmt.Sprint(" ", r.planned.Tokens, r.planned.Blocked, r.ownMirror != nil)
+	text += fmt.Sprint(" ", r.planned.Tokens, r.planned.Invalid, r.ownMirror != nil)
 	if r.auth != nil {
 		text += fmt.Sprint(" auth ", addressesOf(r.auth.cluster.in(t).Planned))
 	}

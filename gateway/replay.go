@@ -152,7 +152,7 @@ func (t *Table) possibleClusters(r *route, req *exchange.Request) (clusters []*p
 // tenantCluster returns the tenant's replacement for a cluster, or nil.
 func (t *Table) tenantCluster(tenant, cluster string) *plan.Cluster {
 	v := t.plan.Results.Get(plan.TenantPrefix + tenant)
-	if v == nil || v.Tenant.Blocked {
+	if v == nil || v.Tenant.Invalid {
 		return nil
 	}
 	return t.plan.Results.Get(plan.ClusterPrefix + string(v.Tenant.Spec.Clusters[spec.ClusterID(cluster)])).GetCluster()

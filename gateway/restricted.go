@@ -132,7 +132,7 @@ func (c *compiler) newDecidedRoute(d selection.Decision) *route {
 		guarded.chain.Store(refusal(own.lastSteps(), exchange.Step{Name: "replaced route", Request: guarded.failReplaced}))
 		return guarded
 	}
-	if guarded.planned.Blocked {
+	if guarded.planned.Invalid {
 		guarded.dropContent()
 	} else if guard != nil {
 		c.useGuards(guarded, d)
@@ -147,7 +147,7 @@ func (c *compiler) newDecidedRoute(d selection.Decision) *route {
 	return guarded
 }
 
-// dropContent removes all that could answer a request from the blocked copy of a route.
+// dropContent removes all that could answer a request from the invalid copy of a route.
 func (r *route) dropContent() {
 	r.cluster = nil
 	r.lazy = nil

@@ -32,7 +32,7 @@ func requirementsOf(r *plan.Route) (all []string) {
 
 // describeFeatures sets the fields of a row that say what the route does beside forwarding.
 func describeFeatures(row *RouteStatus, r *plan.Route) {
-	if r.Blocked {
+	if r.Invalid {
 		return
 	}
 	row.Requires, row.Cache = requirementsOf(r), r.Spec.Cache.IsEnabled()

@@ -22,7 +22,7 @@ import (
 // CONTRIBUTING.md says how to add one. For a plain route, its first request calls steps, with Table.late.
 func (c *compiler) steps(r *route) *chain {
 	g, s, tokens := c.gateway, r.planned.Spec, r.planned.Tokens
-	if r.planned.Blocked {
+	if r.planned.Invalid {
 		s, tokens = &spec.Route{}, nil // no field of an invalid configuration is applied
 	}
 	auth := r.forwardAuth(s, g)
@@ -192,7 +192,7 @@ type chain struct {
 func (c *compiler) newChain(r *route) *chain {
 	c.gateway.metrics.of(r) // the steps rely on them
 	p := c.steps(r)
-	if planned := r.planned; !planned.Blocked && planned.Cluster != nil {
+	if planned := r.planned; !planned.Invalid && planned.Cluster != nil {
 		p.forwardPolicy = upstream.NewPolicy(c.plan.Settings, planned, planned.Cluster.Policy)
 	}
 	return p
@@ -219,7 +219,7 @@ func (t *Table) chainOf(r *route) *chain {
 // isPlain reports whether a route only selects and forwards requests. Its steps have no state and take microseconds
 // to build. A route with any field that isn't listed here is not plain.
 func isPlain(r *plan.Route) bool {
-	if r.Blocked || r.Cluster == nil || r.Tokens != nil || len(r.Steps) > 0 {
+	if r.Invalid || r.Cluster == nil || r.Tokens != nil || len(r.Steps) > 0 {
 		return false
 	}
 	rest := *r.Spec

@@ -52,14 +52,14 @@ type Table struct {
 type route struct {
 	id        string
 	planned   *plan.Route
-	rules     []*routing.Rule // one; a blocked route may have none or several
+	rules     []*routing.Rule // one; an invalid route may have none or several
 	policy    routing.Policy
 	metrics   atomic.Pointer[routeMetrics] // nil until it is needed, see metrics.of
 	consumers pressure.ConsumerCache
 
 	chain atomic.Pointer[chain] // nil until a plain route is used, see Table.chainOf
 
-	// A route that forwards has one of cluster, lazy and split. A blocked route has none of them.
+	// A route that forwards has one of cluster, lazy and split. An invalid route has none of them.
 	cluster *clusterHandle
 	lazy    *upstream.Lazy
 	split   *split
@@ -162,7 +162,7 @@ const (
 // status describes a live route, which other routes may still hide.
 func (t *Table) status(r *route) RouteStatus {
 	row := statusOf(r.planned)
-	if guarded := t.typical(r); guarded != nil && guarded != r && !guarded.planned.Blocked {
+	if guarded := t.typical(r); guarded != nil && guarded != r && !guarded.planned.Invalid {
 		row.Requires = requirementsOf(guarded.planned) // an announced route inherits them
 	}
 	for _, related := range t.requirements.Of(r.planned) {
@@ -182,7 +182,7 @@ func (t *Table) status(r *route) RouteStatus {
 
 // shadowing returns the rule that matches all requests of a live route before it, or nil.
 func (t *Table) shadowing(r *route) *routing.Rule {
-	if r.planned.Blocked {
+	if r.planned.Invalid {
 		return nil
 	}
 	return t.trie.Shadowing(r.rules[0])
@@ -206,7 +206,7 @@ func statusOf(r *plan.Route) RouteStatus {
 	if !r.Rev.IsZero() {
 		row.Rev = r.Rev.String()
 	}
-	if !r.Serving.IsZero() && !r.Blocked {
+	if !r.Serving.IsZero() && !r.Invalid {
 		row.ServingRev = r.Serving.String()
 	}
 	return row

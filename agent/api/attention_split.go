@@ -56,7 +56,7 @@ func (a *API) withoutStaleStates(report stats.Report) []stats.HealthState {
 	p := table.ChangeSince(table).After
 	return operation.Only(report.Health, func(s stats.HealthState) bool {
 		c := p.Results.Get(plan.ClusterPrefix + s.Cluster).GetCluster()
-		if c == nil || c.Blocked {
+		if c == nil || c.Invalid {
 			return true
 		}
 		failsChecks := s.State == "unhealthy" && c.Policy.Health != nil && c.Policy.Health.Active != nil

@@ -88,7 +88,7 @@ func requiresClaims(r *plan.Route, claims []spec.Claim) bool {
 // CopyProblem returns why an operator's copy of the announced route r, without access rules, could admit more requests than r
 // does. It returns "" if the copy is safe. inherits says whether the copy has inheritAccess.
 func CopyProblem(p *plan.Plan, r *plan.Route, inherits bool) string {
-	if r.Blocked {
+	if r.Invalid {
 		return "it is not served (agent routes list --all shows why)"
 	}
 	// Only instances pass their rules on to an operator's route.

@@ -61,7 +61,7 @@ func closes(r *plan.Route) bool {
 // hasContent reports whether a route answers with more than an error or a redirect.
 func hasContent(r *plan.Route) bool {
 	s := r.Spec
-	return !r.Blocked && s.Redirect == nil && !s.OnlyRedirects() && (s.Respond == nil || s.Respond.Status < 300)
+	return !r.Invalid && s.Redirect == nil && !s.OnlyRedirects() && (s.Respond == nil || s.Respond.Status < 300)
 }
 
 // isPublic reports whether an operator has said that a route is meant to be open.

@@ -46,10 +46,10 @@ func changedDefaults(c *Change) []effect {
 // clustersOf returns the served clusters that a key defines or uses.
 func clustersOf(p *plan.Plan, v *plan.Result) []*plan.Cluster {
 	clusters := []*plan.Cluster{v.Cluster}
-	if r := v.Route; r != nil && !r.Blocked {
+	if r := v.Route; r != nil && !r.Invalid {
 		clusters = append(clusters, p.Resolve(r.Cluster), p.Resolve(r.Auth), r.OwnMirror())
 	}
-	return slices.DeleteFunc(clusters, func(c *plan.Cluster) bool { return c == nil || c.Blocked })
+	return slices.DeleteFunc(clusters, func(c *plan.Cluster) bool { return c == nil || c.Invalid })
 }
 
 // overriddenBreakers finds the clusters in the node's files whose circuitBreaker: off the stored defaults override.

@@ -53,7 +53,7 @@ func (s *sampler) canBeRefused(r *plan.Route) bool {
 
 // possibleLoss returns "" if two routes need no samples.
 func (s *sampler) possibleLoss(from, to *plan.Route) string {
-	if from.Blocked || !hasContent(to) {
+	if from.Invalid || !hasContent(to) {
 		return ""
 	}
 	was, wasUniform := s.commonDemands(s.before(), from)
@@ -74,7 +74,7 @@ const demandsLess = "together with its requirements, it demands less of some req
 
 // compareDemands adds an effect if a request needs less after the change, or can no longer be served, and reports whether it has.
 func (s *sampler) compareDemands(q *routing.Request, from, to *plan.Route) bool {
-	if from.Blocked || !hasContent(to) {
+	if from.Invalid || !hasContent(to) {
 		return false
 	}
 	was, is := s.demandsOn(s.before(), from, q), s.demandsOn(s.after(), to, q)

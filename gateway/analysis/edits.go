@@ -21,7 +21,7 @@ func (c *Change) edits() []plan.Change {
 
 func (c *Change) keepsRoute(change plan.Change) bool {
 	old, now := change.Old.GetRoute(), change.Now.GetRoute()
-	if old == nil || now == nil || old.Blocked || now.Blocked || now.Layer == plan.LayerAnnounced || c.rechecked[change.Key] {
+	if old == nil || now == nil || old.Invalid || now.Invalid || now.Layer == plan.LayerAnnounced || c.rechecked[change.Key] {
 		return false
 	}
 	return old.Layer == now.Layer && old.Restricted == now.Restricted && reflect.DeepEqual(old.Spec, now.Spec) &&

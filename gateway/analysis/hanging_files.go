@@ -33,7 +33,7 @@ func HangingFiles(p *plan.Plan) (alarms finding.Alarms) {
 	}
 	check(plan.ErrorPagesKey, pagePaths(p.Settings.ErrorPages), false)
 	for _, v := range p.Results.Under(plan.RoutePrefix) {
-		if r := v.Route; r != nil && !r.Blocked {
+		if r := v.Route; r != nil && !r.Invalid {
 			check(r.Key, filePaths(r.Spec), true)
 			check(r.Key, pagePaths(r.Spec.ErrorPages), false)
 		}

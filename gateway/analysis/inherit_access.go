@@ -32,18 +32,18 @@ func conflictingGuards(c *Change) []effect {
 }
 
 func (s *sampler) tryConflict(r, guard *plan.Route) {
-	if !r.Spec.InheritAccess || r.Blocked || guard.Blocked {
+	if !r.Spec.InheritAccess || r.Invalid || guard.Invalid {
 		return
 	}
 	both := r.WithRestrictionsOf(guard)
-	if !both.Blocked {
+	if !both.Invalid {
 		return
 	}
 	t := &s.RoutesAfter
 	for q := range s.requests(r, guard, samplePaths(ruleOf(r), ruleOf(guard))...) {
 		d := t.Decide(q, t.Match(q))
 		isGuarded := slices.ContainsFunc(slices.Collect(d.Guards()), func(g *plan.Route) bool { return sameKey(g, guard) })
-		if isGuarded && t.Effective(d.Decision).Blocked {
+		if isGuarded && t.Effective(d.Decision).Invalid {
 			s.add(r, guard, "some requests get 503, because "+both.Problem, "")
 			return
 		}

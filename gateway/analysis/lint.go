@@ -97,7 +97,7 @@ func (c *Change) results(prefix string, all bool) iter.Seq2[string, *plan.Result
 func (c *Change) routes(all bool) iter.Seq[*plan.Route] {
 	return func(yield func(*plan.Route) bool) {
 		for _, v := range c.results(plan.RoutePrefix, all) {
-			if v.Route != nil && !v.Route.Blocked && !yield(v.Route) {
+			if v.Route != nil && !v.Route.Invalid && !yield(v.Route) {
 				return
 			}
 		}

@@ -36,12 +36,12 @@ func (s *linter) lintCertificates() {
 		}
 	}
 	for key, v := range s.plan.Results.Under(plan.RoutePrefix) {
-		if r := v.Route; r != nil && !r.Blocked && r.Spec.ManagedBy == "" {
+		if r := v.Route; r != nil && !r.Invalid && r.Spec.ManagedBy == "" {
 			check(key, r.Spec.Hosts, r.Spec.ServedOn())
 		}
 	}
 	for key, v := range s.plan.Results.Under(plan.TenantPrefix) {
-		if tenant := v.Tenant; !tenant.Blocked && tenant.Spec.IsEnabled() {
+		if tenant := v.Tenant; !tenant.Invalid && tenant.Spec.IsEnabled() {
 			check(key, tenant.Hosts, []spec.ListenerName{spec.ListenerHTTPS})
 		}
 	}

@@ -40,7 +40,7 @@ func (s *linter) usesOf(id string) (used, named bool) {
 		v := s.plan.Results.Get(strings.TrimPrefix(user, id+" "))
 		switch r := v.Route; {
 		case v.Tenant != nil:
-			named = !v.Tenant.Blocked && s.plan.Settings.Tenancy != nil
+			named = !v.Tenant.Invalid && s.plan.Settings.Tenancy != nil
 		case r != nil:
 			used, named = true, is(r.Cluster) || is(r.Auth) || slices.ContainsFunc(r.Split, is)
 		default:
@@ -57,7 +57,7 @@ func (s *linter) lintCluster(_ *spec.Cluster) {
 	c := s.plan.Results.Get(s.key).Cluster
 	used, named := s.usesOf(c.ID)
 	switch {
-	case c.Blocked:
+	case c.Invalid:
 		return
 	case !used && (s.all || s.hasRoutes()): // a cluster must exist before its routes, so it is unused at first
 		s.report("", "", "no route uses this cluster")

@@ -17,7 +17,7 @@ const maxHidden = 1000
 func shadowedRoutes(c *Change) (found []effect) {
 	var changed []*routing.Rule
 	for _, change := range c.edits() {
-		if r := change.Now.GetRoute(); r != nil && !r.Blocked {
+		if r := change.Now.GetRoute(); r != nil && !r.Invalid {
 			changed = append(changed, r.Rules(r)...)
 		}
 	}
@@ -28,7 +28,7 @@ func shadowedRoutes(c *Change) (found []effect) {
 		if c.isDone() {
 			break
 		}
-		if r, by := routeOf(rule), c.RoutesAfter.Served.Shadowing(rule); by != nil && !r.Blocked {
+		if r, by := routeOf(rule), c.RoutesAfter.Served.Shadowing(rule); by != nil && !r.Invalid {
 			problem := fmt.Sprintf("gets no requests: route %q comes first and matches all of them; change the order of one route, or delete one", by.ID)
 			found = append(found, keyEffect(r.Key, problem))
 		}
@@ -44,7 +44,7 @@ func unservedRoutes(c *Change) []effect {
 		case v == nil || c.After.Versions.Get(change.Key) == nil:
 		case v.Hidden != nil && v.Route == nil:
 			found = append(found, c.After.Static.Locate(spec.Fault{Key: change.Key, Problem: "the static route with this id is hidden by a disabled one"}))
-		case !c.all && v.Route != nil && v.Route.Blocked && len(v.Faults) == 0:
+		case !c.all && v.Route != nil && v.Route.Invalid && len(v.Faults) == 0:
 			found = append(found, spec.Fault{Key: change.Key, Problem: "responds with 503: " + v.Route.Problem})
 		}
 	}

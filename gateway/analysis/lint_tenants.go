@@ -182,7 +182,7 @@ func (s *linter) closedToTenant(r *plan.Route) {
 // liveTenants yields the valid tenants by key.
 func (s *linter) liveTenants(yield func(string, *spec.Tenant) bool) {
 	for key, v := range s.plan.Results.Under(plan.TenantPrefix) {
-		if v.Tenant != nil && !v.Tenant.Blocked && !yield(key, v.Tenant.Spec) {
+		if v.Tenant != nil && !v.Tenant.Invalid && !yield(key, v.Tenant.Spec) {
 			return
 		}
 	}

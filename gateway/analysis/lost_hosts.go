@@ -88,5 +88,5 @@ func servedBy(t *selection.Table, q *routing.Request) *plan.Route {
 }
 
 func serves(r *plan.Route) bool {
-	return r != nil && !r.Blocked && (r.Spec.Respond == nil || r.Spec.Respond.Status < 400)
+	return r != nil && !r.Invalid && (r.Spec.Respond == nil || r.Spec.Respond.Status < 400)
 }

@@ -23,7 +23,7 @@ func MissingFiles(ctx context.Context, c Change) map[string]string {
 	s := newLinter(&c)
 	for _, v := range c.After.Results.Under(plan.RoutePrefix) {
 		r := v.Route
-		if r == nil || r.Blocked || r.Spec.Static == nil {
+		if r == nil || r.Invalid || r.Spec.Static == nil {
 			continue
 		}
 		s.key = r.Key

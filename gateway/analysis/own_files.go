@@ -14,7 +14,7 @@ func OwnFiles(p *plan.Plan, own *protected.Set) (advice spec.Faults) {
 	const problem = "contains this node's %q; its data, configuration, keys and tokens are never served, but copies of them are, " +
 		"so keep public files in a separate directory"
 	for key, v := range p.Results.Under(plan.RoutePrefix) {
-		if v.Route == nil || v.Route.Blocked {
+		if v.Route == nil || v.Route.Invalid {
 			continue
 		}
 		for field, dir := range xslices.ByKey(servedDirectories(v.Route.Spec)) {

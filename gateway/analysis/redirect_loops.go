@@ -15,7 +15,7 @@ import (
 const maxRedirects = 20
 
 func redirects(r *plan.Route) bool {
-	return r != nil && !r.Blocked && (r.Spec.Redirect != nil || r.Spec.Redirects != nil)
+	return r != nil && !r.Invalid && (r.Spec.Redirect != nil || r.Spec.Redirects != nil)
 }
 
 // redirectLoops follows the redirects of changed routes, and of those that get the requests of a deleted one.

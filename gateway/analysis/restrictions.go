@@ -59,7 +59,7 @@ func publishedServices(c *Change) []effect {
 }
 
 func isConfigured(r *plan.Route) bool {
-	return r != nil && !r.Blocked && r.Layer != plan.LayerAnnounced
+	return r != nil && !r.Invalid && r.Layer != plan.LayerAnnounced
 }
 
 // isHarmless judges a notice of spec.Unenforced about a route that keeps its demands.

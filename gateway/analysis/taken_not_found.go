@@ -14,7 +14,7 @@ const maxTakenNotFound = 5
 // TakenNotFound returns a notice for each narrower route with a fixed 404 whose requests a route that inherits access serves after c.
 // The texts are for the service, and so have none of an operator's values.
 func TakenNotFound(c Change, service *plan.Route) (notices []string) {
-	if c.After.Counts.Refusing == 0 || service.Blocked {
+	if c.After.Counts.Refusing == 0 || service.Invalid {
 		return nil
 	}
 	isNotFound := func(rule *routing.Rule) bool {

@@ -11,7 +11,7 @@ import (
 )
 
 // validateAnnouncedRoute validates the route that a service announces, or announced before its last instance left. If
-// this version doesn't support a part of it, the route is blocked, so that no part is silently ignored.
+// this version doesn't support a part of it, the route is invalid, so that no part is silently ignored.
 func (p *planner) validateAnnouncedRoute(key string, f *Service, v *Result) {
 	r := &Route{ID: f.ID, Key: key, Layer: LayerAnnounced, Spec: f.route, rare: &rareParts{service: f}}
 	faults := p.checkRoute(InstancePrefix+f.ID, LayerAnnounced, f.route)
@@ -19,7 +19,7 @@ func (p *planner) validateAnnouncedRoute(key string, f *Service, v *Result) {
 		faults = p.bypassedGuards(f)
 	}
 	if len(faults) > 0 {
-		r.Blocked = true
+		r.Invalid = true
 		r.Problem = Short(faults[0])
 		v.Route = r
 		v.Notices = faults
@@ -68,7 +68,7 @@ func matchesAsMuch(static, announced *spec.Route) bool {
 
 // OpensService is MoreOpen for a route that would take the requests of a service's route. It also compares their endpoints.
 func (p *Plan) OpensService(r, service *Route) bool {
-	if (service.Blocked && requiresToken(service.Spec)) || p.MoreOpen(r, service) {
+	if (service.Invalid && requiresToken(service.Spec)) || p.MoreOpen(r, service) {
 		return true
 	}
 	protected := cmp.Or(service.parts().service, cmp.Or(p.Resolve(service.Cluster), new(Cluster)).service).protectedLists()
@@ -133,7 +133,7 @@ func (v *Result) guards() []*routing.Rule {
 	case r == nil || r.Layer != LayerOperator || v.isGenerated(): // a namespace must not block announcements
 		return nil
 	case (r.Restricted && checksClients(r.Spec)) || concernsAccess(v.Faults): // checksClients copies the route
-		return blockedRules(r.ID, r.Spec, v.Faults, nil)
+		return invalidRules(r.ID, r.Spec, v.Faults, nil)
 	default:
 		return nil
 	}

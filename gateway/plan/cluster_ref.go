@@ -82,7 +82,7 @@ func sameForRoutes(a, b *Cluster) bool {
 	if a == nil || b == nil || a.formed || b.formed {
 		return false
 	}
-	return *a.Ref == *b.Ref && a.Blocked == b.Blocked && a.guarded == b.guarded && reflect.DeepEqual(a.claims, b.claims)
+	return *a.Ref == *b.Ref && a.Invalid == b.Invalid && a.guarded == b.guarded && reflect.DeepEqual(a.claims, b.claims)
 }
 
 // sameSource reports whether two versions of a cluster get their destinations from the same source, and both have

@@ -20,7 +20,7 @@ func (p *Plan) Locate(faults spec.Faults) spec.Faults {
 }
 
 // Worsened returns the faults that only after has, and all faults of touched keys. It adds a fault for each
-// route that is served in before but blocked in after, for example because the route needs a cluster that after
+// route that is served in before but invalid in after, for example because the route needs a cluster that after
 // lacks. Generated keys that are not touched only count in writes of the controller, so that they never block an operator.
 func Worsened(before, after *Plan, touched func(key string) bool) spec.Faults {
 	var worse spec.Faults
@@ -63,14 +63,14 @@ func (c Change) worsened(touched bool) (worse spec.Faults) {
 			worse = append(worse, f)
 		}
 	}
-	if r := c.Now.Route; len(worse) == 0 && r != nil && r.Blocked && c.Old.serves() {
+	if r := c.Now.Route; len(worse) == 0 && r != nil && r.Invalid && c.Old.serves() {
 		worse = spec.Faults{{Key: c.Key, Problem: "would no longer be served: " + r.Problem}}
 	}
 	return worse
 }
 
 // serves reports whether any version of a route's key is served.
-func (v *Result) serves() bool { return v != nil && v.Route != nil && !v.Route.Blocked }
+func (v *Result) serves() bool { return v != nil && v.Route != nil && !v.Route.Invalid }
 
 // SortFaults puts faults in the order of their keys.
 func SortFaults(faults spec.Faults) {

@@ -119,7 +119,7 @@ func (p *planner) predecessor(c Change) *Cluster {
 func (p *planner) mayKeep(key string, from *Cluster) bool {
 	v := p.Results.Get(key)
 	c := v.Cluster
-	if from.Blocked || from.Replaced() || !p.sameMaterial(v) || !reflect.DeepEqual(p.before.clusterRules(from), p.clusterRules(c)) {
+	if from.Invalid || from.Replaced() || !p.sameMaterial(v) || !reflect.DeepEqual(p.before.clusterRules(from), p.clusterRules(c)) {
 		return false
 	}
 	ofTenant := false // then the requests of any route may reach it
@@ -136,7 +136,7 @@ func (p *planner) mayKeep(key string, from *Cluster) bool {
 			if !isSame && (uses || change.Old != nil) { // it may have had a cluster of its own
 				return false
 			}
-		case now != nil && !now.Blocked && (uses || ofTenant):
+		case now != nil && !now.Invalid && (uses || ofTenant):
 			if !sameAccess(old, now) || !p.sameMaterial(change.Now) || (uses && !p.sameUse(old, now, from, c)) {
 				return false
 			}
@@ -168,7 +168,7 @@ func sameAccess(a, b *Route) bool {
 	}
 	rules := func(r *Route) []any {
 		s := r.Spec
-		return []any{r.Blocked, r.Tokens, r.SecretHeaders(), s.PathRemovePrefix, s.PathPrefix, s.Rewrite, s.SendFile, s.Mirror}
+		return []any{r.Invalid, r.Tokens, r.SecretHeaders(), s.PathRemovePrefix, s.PathPrefix, s.Rewrite, s.SendFile, s.Mirror}
 	}
 	return spec.SameRequests(a.Spec, b.Spec) && spec.AsStrict(a.Spec, b.Spec) && spec.AsStrict(b.Spec, a.Spec) && reflect.DeepEqual(rules(a), rules(b))
 }

@@ -87,7 +87,7 @@ func (r *Route) OverridesEndpoints() bool {
 // acceptTokensForEndpoints makes a route identify callers by their tokens, if endpoints of its clusters require that.
 func (p *planner) acceptTokensForEndpoints(r *Route, v *Result) {
 	needed := r.Cluster.hasProtectedEndpoints() || slices.ContainsFunc(r.Split, (*ClusterRef).hasProtectedEndpoints)
-	if !needed || r.Blocked || r.OverridesEndpoints() || identifiesByToken(r) {
+	if !needed || r.Invalid || r.OverridesEndpoints() || identifiesByToken(r) {
 		return
 	}
 	provider, problem := p.provider("")

@@ -17,7 +17,7 @@ const maxSecretInHeader = 16 << 10
 // headerSecretFaults returns a fault for each secret that the route can't send in a header.
 func (p *planner) headerSecretFaults(key string, r *spec.Route) (faults spec.Faults) {
 	headers := r.SecretHeaders()
-	if headers != nil && r.Mirror != nil { // for possibleUsers, even if the route is blocked
+	if headers != nil && r.Mirror != nil { // for possibleUsers, even if the route is invalid
 		p.depends(string(r.Mirror.Cluster))
 	}
 	return p.faultsOfHeaders(key, headers)
@@ -54,7 +54,7 @@ func (p *planner) headerSecretProblem(ref spec.TLSRef) string {
 
 // SecretHeaders returns the headers with secrets that the route sends. A route that is not served has none.
 func (r *Route) SecretHeaders() []spec.SecretHeader {
-	if r.Blocked {
+	if r.Invalid {
 		return nil
 	}
 	return r.parts().secrets

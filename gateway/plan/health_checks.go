@@ -28,7 +28,7 @@ func (p *planner) checkSecrets(key string, c *spec.Cluster) (sum digest, faults 
 // out those that the destinations must not receive.
 func (p *Plan) CheckHeaders(c *Cluster) string {
 	active := c.Policy.ActiveHealth()
-	if active == nil || c.Blocked {
+	if active == nil || c.Invalid {
 		return ""
 	}
 	headers := maps.Clone(active.Headers)

@@ -94,7 +94,7 @@ func (p *Plan) setterOf(header spec.HeaderName, counts func(key string) bool) st
 		if r == nil {
 			return false
 		}
-		if r.Blocked && r.Restricted {
+		if r.Invalid && r.Restricted {
 			return true
 		}
 		if namesCaller && checksCallers(r.Spec) {

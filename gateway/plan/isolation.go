@@ -15,7 +15,7 @@ import (
 // Forwards returns references to the clusters to which the route forwards its requests. r may be nil.
 func (r *Route) Forwards() []*ClusterRef {
 	switch {
-	case r == nil || r.Blocked:
+	case r == nil || r.Invalid:
 		return nil
 	case r.Cluster != nil:
 		return []*ClusterRef{r.Cluster}
@@ -29,7 +29,7 @@ func (p *Plan) isolatedTenants(yield func(*Tenant) bool) {
 		return
 	}
 	for _, v := range p.Results.Under(TenantPrefix) {
-		if t := v.Tenant; t != nil && !t.Blocked && len(t.Spec.Clusters) > 0 && !yield(t) {
+		if t := v.Tenant; t != nil && !t.Invalid && len(t.Spec.Clusters) > 0 && !yield(t) {
 			return
 		}
 	}
@@ -107,7 +107,7 @@ func (p *Plan) tenantAfter(old *Tenant) (now *Tenant, served bool) {
 	if v == nil || v.Tenant == nil {
 		return nil, tenancy.AcceptUnknown || (len(old.Hosts) > 0 && !tenancy.Required)
 	}
-	return v.Tenant, !v.Tenant.Blocked && v.Tenant.Spec.IsEnabled()
+	return v.Tenant, !v.Tenant.Invalid && v.Tenant.Spec.IsEnabled()
 }
 
 // newlyShared returns a shared cluster that gets requests which the tenant's own cluster has got, or "". now may be nil.

@@ -22,7 +22,7 @@ func (p *planner) openAPIRoute() *Route {
 		Path: "/{document}", Hosts: s.Hosts, RequireAuth: s.RequireAuth, RequireTenant: new(false),
 	}}
 	r.Problem = p.setTokens(r)
-	r.Blocked = r.Problem != ""
+	r.Invalid = r.Problem != ""
 	r.Restricted = r.Spec.RestrictsAccess()
 	return r
 }

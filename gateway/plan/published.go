@@ -59,7 +59,7 @@ func (p *Plan) announcedAndPrivate() (announced, private []*Route) {
 		case r == nil:
 		case r.isPrivate():
 			private = append(private, r)
-		case r.InheritsAccess() && !r.Blocked:
+		case r.InheritsAccess() && !r.Invalid:
 			announced = append(announced, r)
 		}
 	}

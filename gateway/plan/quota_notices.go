@@ -100,7 +100,7 @@ func (q *quotaChange) checkRoute(key string, old, now *Route) {
 		q.checkDeletedRoute(key, old)
 		return
 	}
-	if now.Blocked {
+	if now.Invalid {
 		return
 	}
 	q.checkExemptions(key, old, now)

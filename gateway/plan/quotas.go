@@ -20,7 +20,7 @@ func (p *Plan) HasPolicies() bool {
 
 // policiesOf returns the names of a route's own policies, in lower case. r may be nil.
 func policiesOf(r *Route) (names []spec.Name) {
-	if r == nil || r.Blocked || r.Spec.Limits == nil {
+	if r == nil || r.Invalid || r.Spec.Limits == nil {
 		return nil
 	}
 	for _, name := range []spec.Name{r.Spec.Limits.Rate, r.Spec.Limits.SecondRate} {
@@ -41,7 +41,7 @@ func (p *Plan) QuotasOf(r *Route) []spec.Name {
 // HasQuota reports whether QuotasOf returns any. Requests call it.
 func (p *Plan) HasQuota(r *Route) bool {
 	limits := r.Spec.Limits
-	return !r.Blocked && limits != nil && (p.hasQuota(limits.Rate) || p.hasQuota(limits.SecondRate))
+	return !r.Invalid && limits != nil && (p.hasQuota(limits.Rate) || p.hasQuota(limits.SecondRate))
 }
 
 func (p *Plan) hasQuota(name spec.Name) bool {
@@ -56,7 +56,7 @@ func (p *Plan) hasQuota(name spec.Name) bool {
 // unlimitedClients. It identifies the callers that the other route identifies by their tokens, but requires no token
 // because of that.
 func (r *Route) WithQuotasOf(other *Route) *Route {
-	if r.Blocked {
+	if r.Invalid {
 		return r
 	}
 	merged := *r
@@ -100,7 +100,7 @@ func (p *Plan) UncountedQuotas(r *Route) (notices spec.Faults) {
 // routes yields the routes that are served.
 func (p *Plan) routes(yield func(*Route) bool) {
 	for _, v := range p.Results.Under(RoutePrefix) {
-		if v.Route != nil && !v.Route.Blocked && !yield(v.Route) {
+		if v.Route != nil && !v.Route.Invalid && !yield(v.Route) {
 			return
 		}
 	}

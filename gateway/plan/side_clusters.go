@@ -24,7 +24,7 @@ func (c *Cluster) asConfigured(id string) *Cluster {
 	}
 	own := newPlannedCluster(id, LayerStatic, c.Policy)
 	own.Named = false
-	own.Blocked = c.Blocked
+	own.Invalid = c.Invalid
 	own.TLS = c.TLS
 	return own.withRef()
 }
@@ -52,7 +52,7 @@ func (p *planner) authClusterFaults(key string, f *spec.ForwardAuth) spec.Faults
 	id := string(f.Cluster)
 	problem := noSuchCluster
 	if c := p.lookUp(id); c != nil {
-		if c.Policy != defaultPolicy || c.Blocked || c.formed {
+		if c.Policy != defaultPolicy || c.Invalid || c.formed {
 			return nil
 		}
 		problem = "is only announced, so any service could become the authentication service: write " + ClusterPrefix + id +

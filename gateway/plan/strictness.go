@@ -10,7 +10,7 @@ import (
 func (p *Plan) Demands(r *Route) accessrule.Set {
 	d := accessrule.None()
 	if r != nil {
-		d = accessrule.Set{Route: r.Spec, Tokens: r.Tokens, Restricted: r.Restricted, Blocked: r.Blocked, Refused: accessrule.Closes(r.Spec)}
+		d = accessrule.Set{Route: r.Spec, Tokens: r.Tokens, Restricted: r.Restricted, Invalid: r.Invalid, Refused: accessrule.Closes(r.Spec)}
 	}
 	d.Tenant = p.NeedsTenant(d.Route)
 	return d

@@ -20,13 +20,13 @@ const TenancyKey = configPrefix + "tenancy"
 // earlier version may belong to another tenant by now.
 type Tenant struct {
 	ID   string
-	Spec *spec.Tenant // nil if Blocked
+	Spec *spec.Tenant // nil if Invalid
 	// Hosts and Aliases are the tenant's names, without those that belong to another tenant.
 	Hosts   []spec.Host
 	Aliases []spec.TenantID
-	// Blocked means that the value is invalid. All requests of the tenant are refused.
-	Blocked bool
-	// NamesUnknown means that the hosts or aliases of a blocked tenant are unreadable.
+	// Invalid means that the value is invalid. All requests of the tenant are refused.
+	Invalid bool
+	// NamesUnknown means that the hosts or aliases of an invalid tenant are unreadable.
 	NamesUnknown bool
 }
 
@@ -135,12 +135,12 @@ func (p *planner) validateTenant(key string) *Result {
 	v := &Result{Tenant: t, Looked: p.lookedUp, Faults: append(faults, missing...)}
 	v.Quarantined = len(v.Faults) > 0
 	if len(faults) > 0 {
-		t.Spec, t.Blocked = nil, true
+		t.Spec, t.Invalid = nil, true
 		t.NamesUnknown = current.Value == nil || mentions(current.Faults, "hosts", "aliases")
 	} else { // requests for missing clusters are refused, others are served
 		v.Good = p.versionEdit.Get(key)
 	}
-	v.Sum = digestOf("tenant %s %v %v %v %v %s", t.ID, t.Blocked, t.NamesUnknown, t.Hosts, t.Aliases, slices.Concat(current.JSON, current.value))
+	v.Sum = digestOf("tenant %s %v %v %v %v %s", t.ID, t.Invalid, t.NamesUnknown, t.Hosts, t.Aliases, slices.Concat(current.JSON, current.value))
 	return v
 }
 

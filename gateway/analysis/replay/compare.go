@@ -150,7 +150,7 @@ func fieldsOf(v *plan.Result) map[string]json.RawMessage {
 		value = v.Route.Spec
 	case v.GetCluster() != nil:
 		value = v.Cluster.Policy
-	case v != nil && v.Tenant != nil && !v.Tenant.Blocked:
+	case v != nil && v.Tenant != nil && !v.Tenant.Invalid:
 		value = v.Tenant.Spec
 	default:
 		return fields

@@ -99,7 +99,7 @@ func keeps(from, to Set, kind Loss) bool {
 	case ExactFields:
 		return !from.Restricted || keepsFields(was, is)
 	case Unknown:
-		return !from.Restricted || !from.Blocked
+		return !from.Restricted || !from.Invalid
 	}
 	return false
 }

@@ -99,7 +99,7 @@ func TestLost(t *testing.T) {
 func TestWhatEachCallerCounts(t *testing.T) {
 	type result struct{ proxy, apiTokens, review bool }
 	invalid := setOf(t, "httpsOnly: true")
-	invalid.Blocked = true
+	invalid.Invalid = true
 	for name, c := range map[string]struct {
 		from Set
 		to   string

@@ -24,7 +24,7 @@ type Route struct {
 	verifiesProofs     bool
 }
 
-// NewRoute takes a route that is not blocked.
+// NewRoute takes a route that is not invalid.
 func NewRoute(p *plan.Plan, planned *plan.Route) *Route {
 	r, settings := &Route{Route: planned}, p.Settings
 	if settings.Auth != nil {
@@ -116,7 +116,7 @@ type Relation struct {
 
 // Of returns the rules that may select requests of a route. It doesn't consider the clusters of tenants.
 func (s *Set) Of(route *plan.Route) (found []Relation) {
-	if s == nil || route.Blocked {
+	if s == nil || route.Invalid {
 		return nil
 	}
 	if route.Spec.Redirect != nil || route.Spec.OnlyRedirects() {

@@ -54,7 +54,7 @@ func (t *Table) evades(d, other Decision) bool {
 		return known.(bool)
 	}
 	// A route that refuses all requests hides a path of any backend, and the backend of an invalid route is unknown.
-	guardsAny := accessrule.Closes(other.Route.Spec) || (other.Route.Blocked && other.Route.Restricted)
+	guardsAny := accessrule.Closes(other.Route.Spec) || (other.Route.Invalid && other.Route.Restricted)
 	result := guardsAny || (t.isStricter(other, d) && ShareBackend(t.Plan.ClustersOf(d.Route), t.Plan.ClustersOf(other.Route)))
 	t.Cache.evades.Store(pair, result)
 	return result
@@ -75,7 +75,7 @@ func (t *Table) isStricter(d, other Decision) bool {
 
 func admitsStrangers(r *plan.Route) bool {
 	needsToken := r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired
-	return !r.Blocked && !needsToken && r.Spec.AdmitsStrangers()
+	return !r.Invalid && !needsToken && r.Spec.AdmitsStrangers()
 }
 
 // ShareBackend reports whether two results of Plan.ClustersOf have a named cluster or an address in common.

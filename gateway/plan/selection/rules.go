@@ -104,7 +104,7 @@ func (t *Table) quotaRoute(q *routing.Request, service *routing.Rule, guard *pla
 		}
 	}
 	for _, r := range candidates {
-		if r != nil && !r.Blocked && len(r.Spec.UnlimitedClients) > 0 {
+		if r != nil && !r.Invalid && len(r.Spec.UnlimitedClients) > 0 {
 			return r
 		}
 	}
@@ -194,9 +194,9 @@ func (t *Table) inactiveRoute(q *routing.Request, r *Result) *plan.Route {
 	}))
 }
 
-// isActive is true for a blocked route, because its schedule may be incomplete.
+// isActive is true for an invalid route, because its schedule may be incomplete.
 func isActive(r *plan.Route, q *routing.Request) bool {
-	if r.Blocked || !r.Spec.IsScheduled() {
+	if r.Invalid || !r.Spec.IsScheduled() {
 		return true
 	}
 	schedule := routing.Schedule{From: r.Spec.ActiveFrom.Time, Until: r.Spec.ActiveUntil.Time}

@@ -31,7 +31,7 @@ func (s *Setters) add(n int, names ...string) {
 // AddRoute adds n for the headers that a route sets.
 func (s *Setters) AddRoute(n int, p *plan.Route) {
 	switch {
-	case p.Blocked && p.Restricted: // it may be meant to set any of them
+	case p.Invalid && p.Restricted: // it may be meant to set any of them
 		s.add(n, builtIn[:]...)
 	case p.Spec.ForwardAuth != nil:
 		for _, name := range p.Spec.ForwardAuth.ResponseHeaders {

@@ -270,7 +270,7 @@ func (p *Policy) refusal(found *tenant, name []byte, source string, nameless boo
 		return new(errcode.TenantUnknown.Problem("The caller's tenant is not known here."))
 	case found == nil:
 		return &exchange.Problem{Status: 404, Code: errcode.TenantUnknown.Name, Detail: "There is no such tenant. " + p.howToName()}
-	case found.planned.Blocked:
+	case found.planned.Invalid:
 		return unavailable(fmt.Sprintf("Tenant %s has no valid configuration.", found.planned.ID))
 	case !found.planned.Spec.IsEnabled():
 		return new(errcode.TenantDisabled.Problem(fmt.Sprintf("Tenant %s is disabled.", found.planned.ID)))

@@ -38,7 +38,7 @@ func newSite(s spec.Tenancy, more ...*plan.Tenant) *site {
 		&plan.Tenant{ID: "acme", Spec: &spec.Tenant{}, Aliases: []spec.TenantID{"old"}, Hosts: []spec.Host{"acme.test", "*.acme.test"}},
 		&plan.Tenant{ID: "beta", Spec: &spec.Tenant{}, Hosts: []spec.Host{"*.beta.acme.test"}},
 		&plan.Tenant{ID: "off", Spec: &spec.Tenant{Enabled: new(false)}},
-		&plan.Tenant{ID: "broken", Blocked: true},
+		&plan.Tenant{ID: "broken", Invalid: true},
 	) {
 		changes = append(changes, Change{one.ID, one})
 	}
@@ -145,7 +145,7 @@ func TestProxiesOfAListenerReplaceTheOthers(t *testing.T) {
 }
 
 func TestRequestThatCouldBelongToAnUnreadableTenant(t *testing.T) {
-	unreadable := &plan.Tenant{ID: "unreadable", Blocked: true, NamesUnknown: true}
+	unreadable := &plan.Tenant{ID: "unreadable", Invalid: true, NamesUnknown: true}
 	const unavailable = "503 tenant_quarantined"
 	newSite(spec.Tenancy{}, unreadable).check(t,
 		answer{visit{}, unavailable}, answer{visit{host: "acme.test"}, "acme"}, answer{visit{claims: of("none")}, "403 tenant_unknown"})

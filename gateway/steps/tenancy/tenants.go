@@ -114,7 +114,7 @@ func newTenant(planned *plan.Tenant, before *tenant, shed func()) *tenant {
 	} else {
 		t.inside = new(limit.Gates)
 	}
-	if planned.Blocked {
+	if planned.Invalid {
 		return t
 	}
 	t.limits = limit.OfTenant(planned.Spec.Limits, t.inside, shed)

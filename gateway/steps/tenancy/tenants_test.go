@@ -38,7 +38,7 @@ func TestTenantsFromChanges(t *testing.T) {
 				if owners[id] != id {
 					continue // an alias of another tenant, or unknown
 				}
-				one := &plan.Tenant{ID: id, Blocked: true, NamesUnknown: rapid.Bool().Draw(t, "unknown")}
+				one := &plan.Tenant{ID: id, Invalid: true, NamesUnknown: rapid.Bool().Draw(t, "unknown")}
 				for name, owner := range owners {
 					switch {
 					case owner != id || name == id:

@@ -20,7 +20,7 @@ var (
 
 	exemptSameRefusal         = ownersExemptions.Add("same refusal", "Explain continues after a refusal, but a real request ends there")
 	exemptInheritedRules      = ownersExemptions.Add("inherited rules", "the old value has decided what an announced route inherits")
-	exemptBlockedAnnouncement = ownersExemptions.Add("blocked announcement", "the old value has blocked an announced route, which refused all requests that it might be meant for")
+	exemptInvalidAnnouncement = ownersExemptions.Add("blocked announcement", "the old value has blocked an announced route, which refused all requests that it might be meant for")
 	exemptLowerCase           = ownersExemptions.Add("lower case", "the written route matches the path, and leaves it to the stricter route of its lower case")
 	exemptOtherSpelling       = ownersExemptions.Add("other spelling", "the old value has blocked an announced route, which therefore also had other letter cases of its path")
 	exemptUnknownTenant       = ownersExemptions.Add("unknown tenant", "whichever route has the request, it is refused for its tenant first")
@@ -82,7 +82,7 @@ func (c change) violation(r request, before, after outcome) string {
 	if exemptInheritedRules.If(before.Route == after.Route && c.isCandidate(before) && hasYielded) {
 		return ""
 	}
-	if exemptBlockedAnnouncement.If(kindOf(c.key) == "routes" && strings.Contains(before.Detail+before.problem, "would bypass the access rules of route "+strconv.Quote(plan.IDOf(c.key)))) {
+	if exemptInvalidAnnouncement.If(kindOf(c.key) == "routes" && strings.Contains(before.Detail+before.problem, "would bypass the access rules of route "+strconv.Quote(plan.IDOf(c.key)))) {
 		return ""
 	}
 	replacesRoute := kindOf(c.key) == "routes" && c.old != nil

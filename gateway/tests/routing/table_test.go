@@ -131,7 +131,7 @@ func TestQuarantineFailsClosed(t *testing.T) {
 	f.Get("/c").WantProblem(t, 503, "route_quarantined")
 }
 
-// If a static route's cluster is deleted, only that route is blocked.
+// If a static route's cluster is deleted, only that route is invalid.
 func TestStaticRouteLosesItsCluster(t *testing.T) {
 	store, err := kv.Open(kv.Options{})
 	if err != nil {

@@ -10,13 +10,13 @@ import (
 )
 
 // Rules returns the rules that select the route's requests. A match returns value. There is one rule, except for
-// a blocked route, which can have none or up to three.
+// an invalid route, which can have none or up to three.
 func (r *Route) Rules(value any) (rules []*routing.Rule) {
-	if r.Blocked {
-		rules = blockedRules(r.ID, r.Spec, r.parts().faults, value)
+	if r.Invalid {
+		rules = invalidRules(r.ID, r.Spec, r.parts().faults, value)
 	}
-	// The rules of a blocked route have no conditions, so a less strict route may come before them.
-	if !r.Blocked || (r.Restricted && rules != nil && r.hasReadableConditions()) {
+	// The rules of an invalid route have no conditions, so a less strict route may come before them.
+	if !r.Invalid || (r.Restricted && rules != nil && r.hasReadableConditions()) {
 		rules = append(rules, routing.NewRule(r.ID, r.Spec, value))
 	}
 	for _, rule := range rules {
@@ -41,14 +41,14 @@ func unreadableSelection(faults spec.Faults) bool {
 	return mentions(faults, conditions...) || mentions(faults, "order", "hosts", "path", "pathRegex", "listeners")
 }
 
-// blockedRules returns the rules of a route that responds with 503. They match all requests that the invalid
+// invalidRules returns the rules of a route that responds with 503. They match all requests that the invalid
 // version may have been meant for. Therefore they have no conditions except the hosts and listeners: a condition that is
 // unreadable or incomplete must not exclude requests.
 //
 // Without its hosts, the route would respond with 503 for every host. If the hosts are unreadable, it has no
 // rules, unless it restricts access. Then it does respond for every host, so that no less strict route receives
 // its requests.
-func blockedRules(id string, r *spec.Route, faults spec.Faults, value any) (rules []*routing.Rule) {
+func invalidRules(id string, r *spec.Route, faults spec.Faults, value any) (rules []*routing.Rule) {
 	wide := &spec.Route{Order: r.Order, Path: r.Path, Hosts: xslices.Except(r.Hosts, ""), CaseInsensitive: true, Listeners: r.Listeners}
 	wide.Respond = r.Respond // an invalid fixed error lifts no reservation either
 	if mentions(faults, "listeners") {
@@ -70,7 +70,7 @@ func blockedRules(id string, r *spec.Route, faults spec.Faults, value any) (rule
 	return rules
 }
 
-// CORS returns the route's own CORS settings, or nil. These settings also apply to a blocked route, so that scripts can
+// CORS returns the route's own CORS settings, or nil. These settings also apply to an invalid route, so that scripts can
 // read its 503 response. If the settings are invalid, CORS returns nil.
 func (r *Route) CORS() *spec.CORS {
 	if mentions(r.parts().faults, "cors") {
