@@ -8,7 +8,7 @@
 // immutable and has everything that a request needs: each request loads the table once, and uses it to the end.
 // Connections, counters and health stay in use when the table is replaced (see features.go).
 //
-// A request goes through these functions, from the front (http1.Server, http2.Server, or stdhttp.Front for net/http) to
+// A request goes through these functions, from the server (http1.Server, http2.Server, or stdhttp.Adapter for net/http) to
 // the backend:
 //
 //	gateway.go   Gateway.Serve    loads the table
@@ -17,7 +17,7 @@
 //	steps.go     compiler.steps   the steps of the route, which exchange.Steps.Serve runs
 //	forward.go   route.forward    the step "forward", which calls Cluster.Forward in internal/upstream
 //
-// The response comes back as x.Response. The front reads its body after Gateway.Serve has returned.
+// The response comes back as x.Response. The server reads its body after Gateway.Serve has returned.
 //
 // A key with an invalid value is quarantined, and others are not affected. Its last valid
 // version stays live. If there is none, the route answers with 503, and a route with the

@@ -43,14 +43,14 @@ type Paused struct {
 
 	servers       *Servers
 	kept          copies
-	main, standIn fronts
+	main, standIn serverGroup
 	running       sync.WaitGroup
 }
 
 // Pause lets new connections wait in the sockets. The exchanges in progress go on until ctx is done. The caller must call
 // Finish.
 func (s *Servers) Pause(ctx context.Context) *Paused {
-	p := &Paused{servers: s, kept: s.copySockets(), main: fronts{tcp: s.main.tcp, named: s.main.named}}
+	p := &Paused{servers: s, kept: s.copySockets(), main: serverGroup{tcp: s.main.tcp, named: s.main.named}}
 	p.standIn = s.newStandIn(p.kept)
 	p.Since = time.Now()
 	p.beginStop(ctx, p.main)
@@ -81,7 +81,7 @@ func (p *Paused) Finish(ctx context.Context) {
 	p.running.Wait()
 }
 
-func (p *Paused) beginStop(ctx context.Context, f fronts) {
+func (p *Paused) beginStop(ctx context.Context, f serverGroup) {
 	p.running.Go(func() {
 		if err := f.Shutdown(ctx); err != nil && ctx.Err() != nil {
 			p.servers.o.Logger.Warn(Aborted("http").Error(), "err", f.Close())

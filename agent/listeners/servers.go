@@ -38,13 +38,13 @@ type Options struct {
 // Servers are the servers of all of the proxy's listeners.
 type Servers struct {
 	o    Options
-	main fronts
+	main serverGroup
 }
 
 // New returns servers that accept connections after Start.
 func New(o Options) *Servers {
 	s := &Servers{o: o}
-	s.main = fronts{tcp: s.newTCPServer(), named: o.Named}
+	s.main = serverGroup{tcp: s.newTCPServer(), named: o.Named}
 	if o.HTTP3 != nil {
 		g := o.Gateway
 		s.main.udp = &http3.Server{Handler: g, Refuse: g.Refuse, KeepAlive: g.KeepAlive, Limits: g.Limits, ResetKey: o.ResetKey()}

@@ -86,14 +86,14 @@ func (s *Servers) withStandIn(ctx context.Context, kept copies, after time.Durat
 	return late
 }
 
-func (s *Servers) newStandIn(kept copies) fronts {
-	standIn := fronts{tcp: s.newTCPServer(), named: kept.named.Copy()}
+func (s *Servers) newStandIn(kept copies) serverGroup {
+	standIn := serverGroup{tcp: s.newTCPServer(), named: kept.named.Copy()}
 	standIn.closeAfterResponses()
 	return standIn
 }
 
 // serveStandIn accepts connections in goroutines of serving, until the stand-in is stopped.
-func (s *Servers) serveStandIn(standIn fronts, kept copies, serving *sync.WaitGroup) {
+func (s *Servers) serveStandIn(standIn serverGroup, kept copies, serving *sync.WaitGroup) {
 	serve := func(l net.Listener) {
 		if err := standIn.tcp.Serve(l); err != nil {
 			s.o.Logger.Warn("new connections wait for the next start", "address", l.Addr().String(), "err", errors.Join(err, l.Close()))

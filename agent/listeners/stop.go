@@ -35,7 +35,7 @@ const SpreadSubscriptions = 5 * time.Second
 
 // drain stops a server, and waits up to bound for its requests. Its subscriptions have ended after keep, which may be 0. It
 // returns an error if requests remain.
-func drain(ctx context.Context, front stopper, bound, keep time.Duration) error {
+func drain(ctx context.Context, server stopper, bound, keep time.Duration) error {
 	var ending sync.WaitGroup
 	defer ending.Wait()
 	running, stop := context.WithCancel(context.Background())
@@ -45,11 +45,11 @@ func drain(ctx context.Context, front stopper, bound, keep time.Duration) error 
 	ending.Go(func() {
 		spread := min(keep, SpreadSubscriptions)
 		if sleep.For(ctx, keep-spread) {
-			gateway.EndSubscriptions(ctx, front, spread)
+			gateway.EndSubscriptions(ctx, server, spread)
 		}
-		gateway.EndSubscriptions(running, front, 0)
+		gateway.EndSubscriptions(running, server, 0)
 	})
-	return front.Shutdown(ctx)
+	return server.Shutdown(ctx)
 }
 
 // Aborted returns the error of a listener whose requests have not ended in time.

@@ -3,7 +3,7 @@ package exchange
 import "net/netip"
 
 // Canceler lets the gateway end an exchange early, for example when the grace period of its cluster's maintenance
-// is over. The front implements it.
+// is over. The server implements it.
 type Canceler interface {
 	// Hold registers the exchange with an owner, such as a cluster, and the client's address. The gateway uses
 	// both to select the exchanges to end. The registration ends with the exchange. A later call replaces an

@@ -15,13 +15,13 @@ import (
 	"grapevine/gateway/trace"
 )
 
-// Exchange is one request and its response. A front fills in the zero value. A feature that needs state of its own
+// Exchange is one request and its response. A server fills in the zero value. A feature that needs state of its own
 // declares a Slot instead of a field.
 type Exchange struct {
 	Request  Request
 	Response Response
 
-	// Started is when the front had received the request's head.
+	// Started is when the server had received the request's head.
 	Started time.Time
 	// CorrelationID is the id of this request, the client's or a generated one. Like the slices of an Exchange,
 	// it is invalid once the exchange has finished: strings.Clone it to keep it.
@@ -94,10 +94,10 @@ type Exchange struct {
 	QueryToken     []byte
 	QueryAmbiguous bool
 	// BytesIn and BytesOut are the numbers of bytes that the client has sent and received, in bodies or through
-	// a tunnel. The front counts them. They are final when the hooks run.
+	// a tunnel. The server counts them. They are final when the hooks run.
 	BytesIn, BytesOut int64
 	// BodyErr is the error that ended reading the response's body early. Its cause is the destination, or a
-	// client that left. The front sets it. It is nil if only writing to the client failed.
+	// client that left. The server sets it. It is nil if only writing to the client failed.
 	BodyErr error
 	// Reason is the problem code if the gateway responded itself or the response was cut off, otherwise "".
 	Reason string
@@ -111,7 +111,7 @@ type Exchange struct {
 	// DryRun is set if the request is only being explained, see Steps.Explain.
 	DryRun *DryRun
 
-	// Canceler lets the gateway end the exchange early. It is nil if the front doesn't support that.
+	// Canceler lets the gateway end the exchange early. It is nil if the server doesn't support that.
 	Canceler Canceler
 
 	// OnAttempt is called when an attempt at a destination begins, or is nil.
@@ -125,7 +125,7 @@ type Exchange struct {
 	// TimeLimit is how long the request may take from Started on, or 0. Only the gateway's own requests have one. See TimeLeft.
 	TimeLimit time.Duration
 
-	// Interim relays an informational response (1xx) to the client. It is nil if the front doesn't support that.
+	// Interim relays an informational response (1xx) to the client. It is nil if the server doesn't support that.
 	// Another goroutine may call it while a handler waits for the head, but not after the handler has returned.
 	Interim func(status int, fields Fields)
 
@@ -163,7 +163,7 @@ type Request struct {
 	Body io.Reader
 	// ContentLength is the body's length, or -1 if it is unknown.
 	ContentLength int64
-	// BodyTimeout is how long a read of Body may wait for the client, if that is longer than the front's own limit. It
+	// BodyTimeout is how long a read of Body may wait for the client, if that is longer than the server's own limit. It
 	// must not be changed while Body is read.
 	BodyTimeout time.Duration
 	// Expects reports whether the client waits for a 100 (Continue) before it sends the
@@ -174,7 +174,7 @@ type Request struct {
 	Abandon func()
 	// Trailers contain only the announced names at first, and their values once Body has returned io.EOF.
 	Trailers Fields
-	// NoTrailer reports whether a trailer must not be forwarded, although MayTrail allows it. The front removes such
+	// NoTrailer reports whether a trailer must not be forwarded, although MayTrail allows it. The server removes such
 	// trailers. NoTrailer is nil if there are no such trailers.
 	NoTrailer func(name []byte) bool
 	// TenantHeader is the client's value of the header that gateway/config/tenancy names, or nil. Fields has that
@@ -186,17 +186,17 @@ type Request struct {
 	// ProxyAuthorization is the client's value of that hop-by-hop field, or nil. Only a forward authentication service
 	// gets it.
 	ProxyAuthorization []byte
-	// Upgrade is "websocket" if the client requests that protocol and the front can switch to it. It is OtherUpgrade
+	// Upgrade is "websocket" if the client requests that protocol and the server can switch to it. It is OtherUpgrade
 	// if the route allows that protocol.
 	Upgrade string
-	// OtherUpgrade is another protocol that the client requests, if the front can switch to it, or nil.
+	// OtherUpgrade is another protocol that the client requests, if the server can switch to it, or nil.
 	OtherUpgrade []byte
 	// Peer is the other end of the connection.
 	Peer netip.AddrPort
-	// Conn is the client's connection. It is nil if the connection carries several exchanges at a time, or if the front
+	// Conn is the client's connection. It is nil if the connection carries several exchanges at a time, or if the server
 	// can't tell when it ends.
 	Conn *Conn
-	// Certificate is the client's certificate if the front has verified one, otherwise nil.
+	// Certificate is the client's certificate if the server has verified one, otherwise nil.
 	Certificate *x509.Certificate
 	// TLS is the state of the connection if the client has sent certificates, verified or not. Otherwise it is nil.
 	TLS *tls.ConnectionState
@@ -234,7 +234,7 @@ type Response struct {
 	SentStatus int
 	// Fields contain no Content-Length, Transfer-Encoding or hop-by-hop fields.
 	Fields Fields
-	// Body is read only by the front. An error other than io.EOF means that the response was cut off. The front
+	// Body is read only by the server. An error other than io.EOF means that the response was cut off. The server
 	// must then not let it appear complete to the client.
 	Body io.ReadCloser
 	// ContentLength is the body's length, or -1 if it is unknown. For HEAD and 304 it is the length for a GET.
@@ -242,10 +242,10 @@ type Response struct {
 	// Trailers are complete once Body has reached its end.
 	Trailers Fields
 	// Tunnel is set with status 101, in response to a request with Upgrade. It is the connection for the bytes
-	// that follow. The front copies in both directions and closes it. If it has a CloseWrite method, the front
+	// that follow. The server copies in both directions and closes it. If it has a CloseWrite method, the server
 	// calls that when the client stops sending. Closing Body does not close Tunnel.
 	Tunnel io.ReadWriteCloser
-	// TunnelIdle is how long both sides of the tunnel may be silent. 0 means the front's default.
+	// TunnelIdle is how long both sides of the tunnel may be silent. 0 means the server's default.
 	TunnelIdle time.Duration
 	// Correlated is set once the correlation id has been written to Fields. It must not
 	// be written again, because a route may have changed or removed it since.
@@ -264,7 +264,7 @@ type Response struct {
 }
 
 // SetPhrase sets the reason phrase for the current Status. If no phrase is set, or Status changes later, the
-// front writes the standard phrase. Phrases are only informative, and HTTP/2 has none.
+// server writes the standard phrase. Phrases are only informative, and HTTP/2 has none.
 func (r *Response) SetPhrase(phrase []byte) { r.phrase, r.phraseOf = phrase, r.Status }
 
 // Phrase returns the reason phrase of the current Status, or nil if none was set for it.
@@ -280,7 +280,7 @@ type Hook interface {
 	Finished(x *Exchange, err error)
 }
 
-// Memory is the additional memory that most exchanges need, in one block. A front with many waiting exchanges
+// Memory is the additional memory that most exchanges need, in one block. A server with many waiting exchanges
 // allocates it next to each Exchange, which is better for the processor's caches.
 type Memory struct {
 	request, response [initialFields]Field
@@ -295,13 +295,13 @@ const (
 	scratchSize = 512
 )
 
-// Use sets the memory of x. Only a front calls it, before the first Reset.
+// Use sets the memory of x. Only a server calls it, before the first Reset.
 func (x *Exchange) Use(m *Memory) {
 	x.memory = m
 	x.Request.Fields, x.hooks, x.scratch = m.request[:0], m.hooks[:0], m.scratch[:0]
 }
 
-// Reset prepares x for a new request that ends with ctx, and keeps its memory. Only a front calls it.
+// Reset prepares x for a new request that ends with ctx, and keeps its memory. Only a server calls it.
 func (x *Exchange) Reset(ctx context.Context) {
 	fields, withheld, hooks := x.Request.Fields[:0], x.Request.Withheld[:0], x.hooks[:0]
 	scratch := x.scratch[:0]
@@ -375,7 +375,7 @@ type finishedHook struct{}
 
 func (finishedHook) Finished(*Exchange, error) {}
 
-// Finish closes the response's body and tunnel, and runs the hooks. Only the front calls it, after its last use
+// Finish closes the response's body and tunnel, and runs the hooks. Only the server calls it, after its last use
 // of the response. Further calls do nothing.
 func (x *Exchange) Finish(err error) {
 	if x.finished {

@@ -102,7 +102,7 @@ var ErrBodyTooLarge = errors.New("the request's body is too large")
 
 // CutOffTrailers returns the trailers for a gRPC response that was cut off. They contain a status, usually UNAVAILABLE,
 // and a message with a problem code. CutOffTrailers returns nil for other responses, and if the destination has reset
-// the stream and ResetError.ClientCode tells the client the status. If CutOffTrailers returns nil, the front must abort
+// the stream and ResetError.ClientCode tells the client the status. If CutOffTrailers returns nil, the server must abort
 // the client's response. For HTTP/2, this means that the front resets the stream.
 func (x *Exchange) CutOffTrailers() Fields {
 	if x.Response.ContentLength >= 0 || !x.Request.IsGRPC() || !x.Response.Fields.isGRPC() {

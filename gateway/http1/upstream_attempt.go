@@ -204,7 +204,7 @@ func (a *upstreamAttempt) useLink(l *link) {
 	}
 }
 
-// watchable is a context with an AfterFunc method, which the package context uses too. A front's context may
+// watchable is a context with an AfterFunc method, which the package context uses too. A server's context may
 // implement it without allocations.
 type watchable interface {
 	AfterFunc(func()) (stop func() bool)

@@ -45,7 +45,7 @@ func echoServer(t testing.TB, response string) *destination {
 	return d
 }
 
-// pooled is an exchange that is reused like in a front.
+// pooled is an exchange that is reused like in a server.
 type pooled struct {
 	x    exchange.Exchange
 	ctx  context.Context
@@ -108,7 +108,7 @@ func (p *pooled) exchangeOnce(u *http1.Upstream) error {
 	return nil
 }
 
-// watched is a context that can be canceled, like that of a front.
+// watched is a context that can be canceled, like that of a server.
 type watched struct {
 	context.Context
 	stop func() bool

@@ -8,7 +8,7 @@ import (
 	"grapevine/internal/base/socket"
 )
 
-// A chunked body without TLS is a feed.Socket, so that a front can forward an event stream with one read for each event.
+// A chunked body without TLS is a feed.Socket, so that a server can forward an event stream with one read for each event.
 
 // Socket implements feed.Socket.
 func (a *upstreamAttempt) Socket() syscall.RawConn {

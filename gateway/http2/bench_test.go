@@ -98,7 +98,7 @@ func BenchmarkServe(b *testing.B) {
 			}
 			protocols := new(http.Protocols)
 			protocols.SetUnencryptedHTTP2(true)
-			s := &http.Server{Handler: stdhttp.Front{Handler: handler}, Protocols: protocols}
+			s := &http.Server{Handler: stdhttp.Adapter{Handler: handler}, Protocols: protocols}
 			go s.Serve(l)
 			b.Cleanup(func() { s.Close() })
 			return l.Addr().String()

@@ -86,7 +86,7 @@ func (k *call) recycle() {
 	}
 }
 
-// watchable is a context with an AfterFunc method. A front's context implements it without allocations.
+// watchable is a context with an AfterFunc method. A server's context implements it without allocations.
 type watchable interface {
 	AfterFunc(func()) (stop func() bool)
 }

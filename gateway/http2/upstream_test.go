@@ -563,14 +563,14 @@ func TestTrailersThatWereNotAnnounced(t *testing.T) {
 			d.RoundTrip(x, bounds)
 			time.Sleep(time.Second) // until the whole response has arrived
 		}).ServeConn(far, nil, netip.AddrPort{})
-		front := begin(d.T, near)
-		front.request(1, true, get...)
+		server := begin(d.T, near)
+		server.request(1, true, get...)
 		c := d.accept()
 		c.expect("1: GET / end")
 		c.request(1, false, ":status: 200", "content-length: 1")
 		c.data(1, false, "a")
 		c.request(1, true, "grpc-status: 0")
-		front.expect("1: 200", `1: "a"`, `1: trailers [header field "grpc-status" = "0"] end`)
+		server.expect("1: 200", `1: "a"`, `1: trailers [header field "grpc-status" = "0"] end`)
 	})
 }
 
@@ -583,13 +583,13 @@ func TestTrailersAfterALengthOfZero(t *testing.T) {
 				d.RoundTrip(x, bounds)
 				time.Sleep(time.Second)
 			}).ServeConn(far, nil, netip.AddrPort{})
-			front := begin(d.T, near)
-			front.request(1, true, get...)
+			server := begin(d.T, near)
+			server.request(1, true, get...)
 			c := d.accept()
 			c.expect("1: GET / end")
 			c.request(1, false, ":status: 200", "content-length: 0")
 			time.AfterFunc(delay, func() { c.request(1, true, "grpc-status: 7") })
-			front.expect("1: 200", `1: trailers [header field "grpc-status" = "7"] end`)
+			server.expect("1: 200", `1: trailers [header field "grpc-status" = "7"] end`)
 		})
 	}
 }

@@ -25,7 +25,7 @@ import (
 // limits, and each connection can be shut down separately.
 type conn struct {
 	s        *Server
-	front    stdhttp.Front
+	adapter  stdhttp.Adapter
 	server   http3.Server
 	windows  *windows
 	stats    func() quic.ConnectionStats
@@ -38,7 +38,7 @@ type conn struct {
 
 func newConn(s *Server) *conn {
 	c := &conn{s: s}
-	c.front = stdhttp.Front{Handler: c, Refuse: s.Refuse, Exchanges: &s.exchanges}
+	c.adapter = stdhttp.Adapter{Handler: c, Refuse: s.Refuse, Exchanges: &s.exchanges}
 	limits := s.limits()
 	c.server.Handler = panics.Watch(c)
 	c.server.MaxHeaderBytes = limits.MaxHead
@@ -80,11 +80,11 @@ func (c *conn) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		case response.early == nil:
 		case complete:
 			response.endEarly()
-		default: // the front has panicked to abort the response
+		default: // the server has panicked to abort the response
 			cancelStream(response.early, http3.ErrCodeInternalError)
 		}
 	}()
-	c.front.ServeHTTP(response, r)
+	c.adapter.ServeHTTP(response, r)
 	complete = true
 }
 
@@ -111,7 +111,7 @@ type requestBody struct {
 	mu        sync.Mutex
 	waits     bool // the client waits for a 100, which quic-go doesn't send
 	answered  bool // the head of the response is in use, so it is too late for a 100
-	unlimited bool // BodyTimeout no longer applies, because the response has begun or the front has set its own deadline
+	unlimited bool // BodyTimeout no longer applies, because the response has begun or the server has set its own deadline
 }
 
 // prepareRead asks a waiting client for the body, and sets the deadline for the next read. After the response has
@@ -129,7 +129,7 @@ func (b *requestBody) prepareRead() {
 	}
 }
 
-// AllowPause is called by stdhttp.Front before a read, see exchange.Request.BodyTimeout.
+// AllowPause is called by stdhttp.Adapter before a read, see exchange.Request.BodyTimeout.
 func (b *requestBody) AllowPause(d time.Duration) { b.within = max(b.within, d) }
 
 // endLimit removes the time limit for reads when the response begins.
@@ -261,7 +261,7 @@ func (w *responseWriter) Write(p []byte) (int, error) {
 	return w.ResponseWriter.Write(p)
 }
 
-// RequireHTTP1 is called by stdhttp.Front.
+// RequireHTTP1 is called by stdhttp.Adapter.
 func (w *responseWriter) RequireHTTP1() { reset(w.ResponseWriter, http3.ErrCodeVersionFallback) }
 
 // reset ends a request's stream without a response.

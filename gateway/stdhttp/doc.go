@@ -1,4 +1,4 @@
-// Package stdhttp serves and forwards Exchanges with net/http: Front is an http.Handler that creates them,
+// Package stdhttp serves and forwards Exchanges with net/http: Adapter is an http.Handler that creates them,
 // and Upstream sends them to one destination, with a function such as an http.Transport's, or else with the packages
 // http1 and http2.
 //

@@ -9,7 +9,7 @@ import (
 	"grapevine/internal/base/percpu"
 )
 
-// Exchanges holds the exchanges in progress of a Front. The zero value is ready to use. It must not be copied.
+// Exchanges holds the exchanges in progress of a Adapter. The zero value is ready to use. It must not be copied.
 type Exchanges struct{ shards percpu.Shards[cancelers] }
 
 type cancelers struct {

@@ -60,7 +60,7 @@ type attempt struct {
 	bodyErr atomic.Pointer[error]
 
 	// mu is held while a goroutine of the transport uses the exchange. It guards ended. These goroutines may
-	// outlive the attempt, and a front may reuse an exchange once it has finished.
+	// outlive the attempt, and a server may reuse an exchange once it has finished.
 	mu    sync.Mutex
 	ended bool
 }
@@ -271,7 +271,7 @@ type attemptBody struct {
 	err      error // returned by all further reads
 }
 
-// Read never reads a body after its end. The transport does that to detect excess data, but the front may
+// Read never reads a body after its end. The transport does that to detect excess data, but the server may
 // already serve the next request.
 func (b *attemptBody) Read(p []byte) (int, error) {
 	if b.err != nil {

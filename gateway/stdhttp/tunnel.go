@@ -39,7 +39,7 @@ func awaitable(r *http.Request, upgrade bool) (_ *http.Request, sent func() erro
 }
 
 // fillTunnel fills in the response for a connection that has switched protocols. The attempt ends here, because
-// the front applies its own timeouts to the tunnel.
+// the server applies its own timeouts to the tunnel.
 func (a *attempt) fillTunnel(response *http.Response) {
 	a.end()
 	resp := &a.x.Response

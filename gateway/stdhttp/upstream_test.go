@@ -94,7 +94,7 @@ func (b forbidden) Read([]byte) (int, error) {
 	return 0, io.EOF
 }
 
-// The transport may still read a request's body after its response has ended. Meanwhile a front may reuse the
+// The transport may still read a request's body after its response has ended. Meanwhile a server may reuse the
 // exchange for another request.
 func TestBodyIsReadFromItsOwnRequest(t *testing.T) {
 	for name, length := range map[string]int64{"length": 5, "chunks": -1} {
@@ -121,7 +121,7 @@ func TestBodyIsReadFromItsOwnRequest(t *testing.T) {
 	}
 }
 
-// A body is not read again after its end, because its front may already use the exchange for another request.
+// A body is not read again after its end, because its server may already use the exchange for another request.
 func TestBodyIsNotReadAfterEOF(t *testing.T) {
 	u := destination(t, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
 	x := new(exchange.Exchange)

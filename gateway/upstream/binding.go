@@ -91,7 +91,7 @@ func (c *Cluster) dedicatedTo(d *Destination, x *exchange.Exchange) *dedicated {
 		return nil
 	}
 	own := d.pool.client().dedicate()
-	if r.Conn == nil { // the copy of a request, or a front that doesn't know its connections
+	if r.Conn == nil { // the copy of a request, or a server that doesn't know its connections
 		x.OnFinish(own)
 	} else {
 		bind(r.Conn, binding{c.ID, r.Client, d.pool, own})

@@ -12,7 +12,7 @@ import (
 // count for maxInflightBytes.
 const maxKeptBody = 16 << 10
 
-// keepBody makes a small body repeatable if r, which may be nil, allows retries of the request. A front can repeat only what
+// keepBody makes a small body repeatable if r, which may be nil, allows retries of the request. A server can repeat only what
 // has happened to arrive together with the head.
 func (r *retry) keepBody(req *exchange.Request) {
 	if r != nil && req.Body != nil && req.ContentLength <= maxKeptBody && slices.Contains(r.methods, req.Method) {

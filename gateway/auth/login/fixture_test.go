@@ -85,7 +85,7 @@ func start(t *testing.T, change func(*spec.Login)) *site {
 	for range 2 {
 		s.nodes = append(s.nodes, s.node(s, settings))
 	}
-	s.net["id.example"], s.net["shop.example"] = s.provider, stdhttp.Front{Handler: exchange.HandlerFunc(s.serve)}
+	s.net["id.example"], s.net["shop.example"] = s.provider, stdhttp.Adapter{Handler: exchange.HandlerFunc(s.serve)}
 	return s
 }
 

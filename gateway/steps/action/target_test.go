@@ -18,7 +18,7 @@ import (
 	"grapevine/internal/testing/testseed"
 )
 
-// apply calls Apply like a front does: path and query are parts of one target.
+// apply calls Apply like a server does: path and query are parts of one target.
 func apply(target *action.Target, raw string) (string, error) {
 	whole := []byte(raw)
 	path, query := whole, []byte(nil)

@@ -26,7 +26,7 @@ func newSite(fault spec.Injection) *site {
 	s := new(site)
 	fault.Until.Time = time.Now().Add(time.Hour)
 	step := inject.New(&fault, &s.delayed, func(string) {}, time.Now)
-	s.handler = stdhttp.Front{Handler: exchange.HandlerFunc(func(x *exchange.Exchange) {
+	s.handler = stdhttp.Adapter{Handler: exchange.HandlerFunc(func(x *exchange.Exchange) {
 		if x.Started = time.Now(); step.Request(x) {
 			x.Respond(200, "text/plain", nil)
 		}
@@ -37,7 +37,7 @@ func newSite(fault spec.Injection) *site {
 func (s *site) get(ctx context.Context) (status int, took time.Duration) {
 	w, start := httptest.NewRecorder(), time.Now()
 	defer func() {
-		if recover() != nil { // the front aborts a request without a response
+		if recover() != nil { // the server aborts a request without a response
 			status, took = 0, time.Since(start)
 		}
 	}()

@@ -86,7 +86,7 @@ func overTCP(scheme string, enable func(*http.Protocols, bool)) func(*testing.T,
 var cheapCurves = []tls.CurveID{tls.X25519}
 
 // front is a gateway with a client. The trials of one client protocol share it.
-type front struct {
+type proxyUnderTest struct {
 	*gatewaytest.Announcer
 	origin      *url.URL
 	client      http.RoundTripper
@@ -98,8 +98,8 @@ type front struct {
 	mu sync.Mutex // guards writes to the store
 }
 
-func startFront(t *testing.T, kind clientKind) *front {
-	f := &front{certificate: certstest.NewAuthority(t, "Root").Issue(t, "127.0.0.1").TLS()}
+func startProxy(t *testing.T, kind clientKind) *proxyUnderTest {
+	f := &proxyUnderTest{certificate: certstest.NewAuthority(t, "Root").Issue(t, "127.0.0.1").TLS()}
 	f.sockets = t.TempDir()
 	f.Announcer = gatewaytest.AnnounceTo(t, gatewaytest.StartWith(t, gatewaytest.NewStore(t), gateway.Options{Tunnels: f, SocketRoots: []string{f.sockets}}))
 	f.Put("gateway/config/timeouts", `{"connect":"2m","timeout":"2m","idleTimeout":"2m"}`)
@@ -107,7 +107,7 @@ func startFront(t *testing.T, kind clientKind) *front {
 	return f
 }
 
-func (f *front) write(ops []kv.Op) error {
+func (f *proxyUnderTest) write(ops []kv.Op) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	commit, _, err := f.Store.View().Resolve(kv.Txn{Then: ops})
@@ -118,7 +118,7 @@ func (f *front) write(ops []kv.Op) error {
 }
 
 // Dial implements tunneled.Dialer.
-func (f *front) Dial(ctx context.Context, instance string, _ tunnel.Protocol) (net.Conn, context.Context, error) {
+func (f *proxyUnderTest) Dial(ctx context.Context, instance string, _ tunnel.Protocol) (net.Conn, context.Context, error) {
 	address, _ := f.tunnels.Load(instance)
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address.(net.Addr).String())
 	return conn, context.Background(), err
@@ -127,10 +127,10 @@ func (f *front) Dial(ctx context.Context, instance string, _ tunnel.Protocol) (n
 // trial is one behaviour with one kind of backend and one client protocol. It has its own backend, cluster and route.
 type trial struct {
 	*testing.T
-	front *front
-	kind  backendKind
-	id    string // of the cluster
-	ctx   context.Context
+	proxyUnderTest *proxyUnderTest
+	kind           backendKind
+	id             string // of the cluster
+	ctx            context.Context
 
 	// Set these before the backend starts.
 	prefix string // of the route's path
@@ -140,10 +140,10 @@ type trial struct {
 	handlers atomic.Int32 // running handlers of the backend
 }
 
-func (f *front) newTrial(t *testing.T, kind backendKind) *trial {
+func (f *proxyUnderTest) newTrial(t *testing.T, kind backendKind) *trial {
 	ctx, cancel := context.WithTimeout(t.Context(), gatewaytest.WaitTimeout)
 	t.Cleanup(cancel)
-	return &trial{T: t, front: f, kind: kind, id: fmt.Sprint("t", f.trials.Add(1)), ctx: ctx}
+	return &trial{T: t, proxyUnderTest: f, kind: kind, id: fmt.Sprint("t", f.trials.Add(1)), ctx: ctx}
 }
 
 func (t *trial) host() string     { return t.id + ".test" }
@@ -151,7 +151,7 @@ func (t *trial) instance() string { return t.id + "/a" }
 
 // change writes operators' keys, and waits until they and the changes of instances are live.
 func (t *trial) change(ops ...kv.Op) {
-	f := t.front
+	f := t.proxyUnderTest
 	if len(ops) > 0 {
 		gatewaytest.MustSucceed(t, f.write(ops))
 	}
@@ -163,33 +163,33 @@ func (t *trial) change(ops ...kv.Op) {
 func (t *trial) listen() net.Listener {
 	network, address := "tcp", "127.0.0.1:0"
 	if t.kind.scheme == "unix" {
-		network, address = "unix", filepath.Join(t.front.sockets, t.id)
+		network, address = "unix", filepath.Join(t.proxyUnderTest.sockets, t.id)
 	}
 	listener, err := net.Listen(network, address)
 	gatewaytest.MustSucceed(t, err)
 	t.accepted.Listener = listener
 	t.Cleanup(t.accepted.closeAll)
 	// Another backend with the same port would share what the gateway has learned about this one.
-	t.front.T.Cleanup(func() { t.accepted.Close() })
+	t.proxyUnderTest.T.Cleanup(func() { t.accepted.Close() })
 	listener = &t.accepted
 	place, cluster := fmt.Sprintf(`"address":"%s://%s"`, t.kind.scheme, listener.Addr()), fmt.Sprintf(`"http2":%q`, t.kind.setting)
 	switch t.kind.scheme {
 	case "https":
-		config := &tls.Config{Certificates: []tls.Certificate{t.front.certificate}, NextProtos: []string{"http/1.1"}, CurvePreferences: cheapCurves}
+		config := &tls.Config{Certificates: []tls.Certificate{t.proxyUnderTest.certificate}, NextProtos: []string{"http/1.1"}, CurvePreferences: cheapCurves}
 		if t.kind.http2 {
 			config.NextProtos = []string{"h2"}
 		}
 		listener = tls.NewListener(listener, config)
-		cluster += fmt.Sprintf(`,"tls":{"allowSelfSigned":true,"pins":["%x"]}`, sha256.Sum256(t.front.certificate.Certificate[0]))
+		cluster += fmt.Sprintf(`,"tls":{"allowSelfSigned":true,"pins":["%x"]}`, sha256.Sum256(t.proxyUnderTest.certificate.Certificate[0]))
 	case "tunnel":
-		t.front.tunnels.Store(t.instance(), listener.Addr())
+		t.proxyUnderTest.tunnels.Store(t.instance(), listener.Addr())
 		place = `"tunnel":true`
 	}
 	route := fmt.Sprintf(`"hosts":[%q],"path":"%s/{**r}","cluster":%q`, t.host(), t.prefix, t.id)
 	if t.route != "" {
 		route += "," + t.route
 	}
-	gatewaytest.MustSucceed(t, t.front.Own.Put(gatewaytest.InstanceKey(t.instance()), fmt.Appendf(nil, `{"path":"/%s",%s}`, t.id, place)))
+	gatewaytest.MustSucceed(t, t.proxyUnderTest.Own.Put(gatewaytest.InstanceKey(t.instance()), fmt.Appendf(nil, `{"path":"/%s",%s}`, t.id, place)))
 	t.change(kv.Put(kv.Key("gateway/clusters/"+t.id), []byte("{"+cluster+"}")), kv.Put(kv.Key("gateway/routes/to-"+t.id), []byte("{"+route+"}")))
 	return listener
 }
@@ -229,7 +229,7 @@ func (t *trial) await(c <-chan struct{}) {
 
 // request returns a request for a raw target. fields have the form "Name: value".
 func (t *trial) request(method, target string, body io.Reader, fields ...string) *http.Request {
-	r, err := http.NewRequestWithContext(t.ctx, method, t.front.origin.String(), body)
+	r, err := http.NewRequestWithContext(t.ctx, method, t.proxyUnderTest.origin.String(), body)
 	gatewaytest.MustSucceed(t, err)
 	r.Host = t.host()
 	r.URL = httpsyntax.URL(r.URL.Scheme, r.URL.Host, r.Host, target)
@@ -252,7 +252,7 @@ func (t *trial) upload(first string) (r *http.Request, rest *io.PipeWriter) {
 // begin returns when the head of the response has arrived.
 func (t *trial) begin(r *http.Request) *http.Response {
 	t.Helper()
-	response, err := t.front.client.RoundTrip(r)
+	response, err := t.proxyUnderTest.client.RoundTrip(r)
 	if err != nil {
 		t.Fatalf("%s %s: %v", r.Method, r.URL.RequestURI(), err)
 	}

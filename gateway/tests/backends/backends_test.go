@@ -34,7 +34,7 @@ func TestBackendsBehaveAlike(t *testing.T) {
 	for _, client := range clientKinds {
 		t.Run(client.name, func(t *testing.T) {
 			t.Parallel()
-			f := startFront(t, client)
+			f := startProxy(t, client)
 			for _, kind := range backendKinds {
 				t.Run(kind.name, func(t *testing.T) {
 					if kind.scheme == "unix" {
@@ -172,7 +172,7 @@ func otherUpgradesArrive(t *trial) {
 	if t.kind.scheme == "tunnel" { // upgrades have their own HTTP/1.1 connections
 		t.kind.http2 = false
 	}
-	if client, overTCP := t.front.client.(*http.Transport); t.kind.http2 || !overTCP || client.Protocols.UnencryptedHTTP2() {
+	if client, overTCP := t.proxyUnderTest.client.(*http.Transport); t.kind.http2 || !overTCP || client.Protocols.UnencryptedHTTP2() {
 		t.Skip("only HTTP/1.1 has these upgrades")
 	}
 	t.route = `"upgrades":["spdy/3.1"]`
@@ -385,7 +385,7 @@ func requestsRunConcurrently(t *trial) {
 	for i := range requests {
 		r := t.request("POST", "/", strings.NewReader(strconv.Itoa(i)))
 		clients.Go(func() {
-			response, err := t.front.client.RoundTrip(r)
+			response, err := t.proxyUnderTest.client.RoundTrip(r)
 			if err != nil {
 				t.Error(err)
 				return
@@ -498,7 +498,7 @@ func downloadTimesOut(t *trial) {
 		sendNow(w, "")
 		<-r.Context().Done()
 	})
-	if response, err := t.front.client.RoundTrip(t.request("GET", "/", nil)); err == nil { // the abort can overtake the head
+	if response, err := t.proxyUnderTest.client.RoundTrip(t.request("GET", "/", nil)); err == nil { // the abort can overtake the head
 		defer response.Body.Close()
 		t.wantBroken(response)
 	}
@@ -545,7 +545,7 @@ func clientLeaves(while string) func(*trial) {
 		if r = r.WithContext(ctx); while == "downloading" {
 			t.wantNext(t.begin(r), "begun")
 		} else {
-			go t.front.client.RoundTrip(r)
+			go t.proxyUnderTest.client.RoundTrip(r)
 		}
 		testutil.Receive(t, "the request", arrived)
 		leave()
@@ -568,16 +568,16 @@ func drainWaitsForRequests(t *trial) {
 	slow := t.begin(t.request("GET", "/slow", nil))
 	t.wantNext(slow, "begun")
 	t.want(t.ask("GET", ""), 200, "begun") // leaves an idle connection in HTTP/1.1
-	gatewaytest.MustSucceed(t, kvtest.Drain(t.front.Store, t.front.Own, gatewaytest.InstanceKey(t.instance())))
+	gatewaytest.MustSucceed(t, kvtest.Drain(t.proxyUnderTest.Store, t.proxyUnderTest.Own, gatewaytest.InstanceKey(t.instance())))
 	t.change()
 	ended, cancel := context.WithCancel(t.ctx)
 	cancel()
-	if drained(t.front.Announcer, ended, t.instance()) == nil {
+	if drained(t.proxyUnderTest.Announcer, ended, t.instance()) == nil {
 		t.Error("the instance has drained during a request")
 	}
 	close(proceed)
 	t.want(t.finish(slow), 200, "ended")
-	gatewaytest.MustSucceed(t, drained(t.front.Announcer, t.ctx, t.instance()))
+	gatewaytest.MustSucceed(t, drained(t.proxyUnderTest.Announcer, t.ctx, t.instance()))
 	testutil.Eventually(t, "the connections are closed", func() bool { _, open := t.accepted.count(); return open == 0 })
 	t.ask("GET", "").WantProblem(t.T, 503, "no_destination")
 }
@@ -744,7 +744,7 @@ func badHead(respond func(*wire)) func(*trial) {
 			}
 		})
 		r, _ := withInterim(t.request("GET", "/", nil))
-		response, err := t.front.client.RoundTrip(r)
+		response, err := t.proxyUnderTest.client.RoundTrip(r)
 		if err == nil || !strings.Contains(err.Error(), "http3: too many 1xx") { // the client of quic-go gives up after five
 			gatewaytest.MustSucceed(t, err)
 			defer response.Body.Close()

@@ -26,7 +26,7 @@ func TestVersionOfAnHTTPSBackend(t *testing.T) {
 		t.Skip("the test has its own servers")
 	}
 	t.Parallel()
-	f := startFront(t, clientKinds[0])
+	f := startProxy(t, clientKinds[0])
 	var offered atomic.Value
 	var refusing atomic.Bool
 	echo := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -103,7 +103,7 @@ func TestPauseInAnUpload(t *testing.T) {
 	for _, client := range clientKinds {
 		t.Run(client.name, func(t *testing.T) {
 			t.Parallel()
-			f := startFront(t, client)
+			f := startProxy(t, client)
 			f.Put("gateway/config/timeouts", `{"clientBody":"100ms"}`)
 			patient, usual := f.newTrial(t, backendKinds[0]), f.newTrial(t, backendKinds[0])
 			patient.route = `"idleTimeout":"1h"`

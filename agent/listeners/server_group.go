@@ -13,8 +13,8 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// fronts combines the proxy's servers. Each method applies to all of them.
-type fronts struct {
+// serverGroup combines the proxy's servers. Each method applies to all of them.
+type serverGroup struct {
 	tcp   *http1.Server
 	udp   *http3.Server // nil without HTTP/3
 	named *Named        // may be nil
@@ -25,22 +25,22 @@ type stopper interface {
 	gateway.Aborter
 }
 
-type front interface {
+type proxyServer interface {
 	stopper
 	Close() error
 	Dismiss()
 	Open(before time.Time, at []netip.Addr) int
 }
 
-func (f fronts) closeAfterResponses() {
+func (f serverGroup) closeAfterResponses() {
 	f.tcp.CloseAfterResponses()
 	f.named.CloseAfterResponses()
 }
 
-func (f fronts) tcpConnections() int { return f.tcp.Connections() + f.named.Connections() }
+func (f serverGroup) tcpConnections() int { return f.tcp.Connections() + f.named.Connections() }
 
-func (f fronts) all() []front {
-	all := []front{f.tcp}
+func (f serverGroup) all() []proxyServer {
+	all := []proxyServer{f.tcp}
 	if f.udp != nil {
 		all = append(all, f.udp)
 	}
@@ -50,17 +50,17 @@ func (f fronts) all() []front {
 	return all
 }
 
-func (f fronts) Abort(match func(by any, client netip.Addr) bool) (n int) {
+func (f serverGroup) Abort(match func(by any, client netip.Addr) bool) (n int) {
 	for _, server := range f.all() {
 		n += server.Abort(match)
 	}
 	return n
 }
 
-func (f fronts) Shutdown(ctx context.Context) error {
-	return errors.Join(peer.Map(f.all(), len(f.all()), func(server front) error { return server.Shutdown(ctx) })...)
+func (f serverGroup) Shutdown(ctx context.Context) error {
+	return errors.Join(peer.Map(f.all(), len(f.all()), func(server proxyServer) error { return server.Shutdown(ctx) })...)
 }
 
-func (f fronts) Close() (err error) {
-	return errors.Join(xslices.Map(f.all(), front.Close)...)
+func (f serverGroup) Close() (err error) {
+	return errors.Join(xslices.Map(f.all(), proxyServer.Close)...)
 }

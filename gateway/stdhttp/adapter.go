@@ -19,8 +19,8 @@ import (
 	"grapevine/gateway/exchange"
 )
 
-// Front converts each request of a net/http server to an Exchange. The server may use HTTP/1.1 or HTTP/2.
-type Front struct {
+// Adapter converts each request of a net/http server to an Exchange. The server may use HTTP/1.1 or HTTP/2.
+type Adapter struct {
 	Handler exchange.Handler
 	// Refuse responds to a request that is not valid HTTP. If it is nil, the response is only the problem.
 	Refuse func(*exchange.Exchange, exchange.Problem)
@@ -30,7 +30,7 @@ type Front struct {
 
 // ServeHTTP handles one request. It panics with http.ErrAbortHandler to close the connection if a response was
 // cut off after its head was sent.
-func (f Front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (f Adapter) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// Without full duplex, an HTTP/1.1 server reads the whole request body before the response can begin.
 	if r.ProtoMajor == 1 {
 		_ = http.NewResponseController(w).EnableFullDuplex()
@@ -107,7 +107,7 @@ var exchanges = sync.Pool{New: func() any {
 // streamResetter is a ResponseWriter that can ask its client for HTTP/1.1 instead of responding. Those of net/http can't.
 type streamResetter interface{ RequireHTTP1() }
 
-func (f Front) refuse(x *exchange.Exchange, p exchange.Problem) {
+func (f Adapter) refuse(x *exchange.Exchange, p exchange.Problem) {
 	if f.Refuse == nil {
 		x.Fail(p)
 		return

@@ -13,7 +13,7 @@ import (
 // An upstream also abandons a body that a step has added. That must not look as if the client had left.
 func TestOnlyABodyOfTheClientCanBeAbandoned(t *testing.T) {
 	for body, want := range map[string]bool{"": false, "a": true} {
-		front := stdhttp.Front{Handler: exchange.HandlerFunc(func(x *exchange.Exchange) {
+		server := stdhttp.Adapter{Handler: exchange.HandlerFunc(func(x *exchange.Exchange) {
 			if got := x.Request.Abandon != nil; got != want {
 				t.Errorf("the body %q can be abandoned: %t, want %t", body, got, want)
 			}
@@ -24,7 +24,7 @@ func TestOnlyABodyOfTheClientCanBeAbandoned(t *testing.T) {
 			t.Fatal(err)
 		}
 		response := httptest.NewRecorder()
-		if front.ServeHTTP(response, request); response.Code != http.StatusNoContent {
+		if server.ServeHTTP(response, request); response.Code != http.StatusNoContent {
 			t.Errorf("the body %q: status %d", body, response.Code)
 		}
 	}
