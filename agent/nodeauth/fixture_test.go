@@ -67,7 +67,7 @@ type testNode struct {
 	// mu guards records, the tokens that the node knows.
 	mu         sync.Mutex
 	records    map[string]nodeauth.TokenRecord
-	joinServer *nodeauth.Door
+	joinServer *nodeauth.JoinServer
 }
 
 // startNode starts a node at 10.0.0.n. change modifies the options of its Join server.
@@ -125,7 +125,7 @@ func (r *testNode) issue(t *testing.T, o nodeauth.TokenOptions) nodeauth.Token {
 	return token
 }
 
-// serve serves the Join server on both of its protocols, like package mux.
+// serve serves the JoinServer on both of its protocols, like package mux.
 func serve(t *testing.T, l net.Listener, r *testNode) {
 	ctx, cancel := context.WithCancel(context.Background())
 	shaken := &queue{l, make(chan net.Conn), ctx}

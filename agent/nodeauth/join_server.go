@@ -26,7 +26,7 @@ const (
 	maxSkew = backdate / 2
 )
 
-// JoinServerOptions configure a Join server. Self and Token are required.
+// JoinServerOptions configure a JoinServer. Self and Token are required.
 type JoinServerOptions struct {
 	Self *Identity
 	// Token returns the record of a token from this node's store.
@@ -48,32 +48,32 @@ type JoinServerOptions struct {
 }
 
 // Join server admits new nodes, and renews the certificates of members.
-type Door struct {
+type JoinServer struct {
 	JoinServerOptions
 	under chan struct{} // semaphore for concurrent joins
 	told  sleep.Warnings
 }
 
-// NewJoinServer returns a Join server.
-func NewJoinServer(o JoinServerOptions) *Door {
+// NewJoinServer returns a JoinServer.
+func NewJoinServer(o JoinServerOptions) *JoinServer {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	return &Door{JoinServerOptions: o, under: make(chan struct{}, maxJoins)}
+	return &JoinServer{JoinServerOptions: o, under: make(chan struct{}, maxJoins)}
 }
 
 // Handler serves the join and renewal requests, on gv-join/1 for new nodes and on gv-peer/1 for members.
-func (d *Door) Handler() http.Handler {
+func (s *JoinServer) Handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST "+JoinPath, d.join)
-	mux.HandleFunc("POST "+VotersPath, d.voters)
-	mux.HandleFunc("POST "+RenewPath, d.renew)
+	mux.HandleFunc("POST "+JoinPath, s.join)
+	mux.HandleFunc("POST "+VotersPath, s.voters)
+	mux.HandleFunc("POST "+RenewPath, s.renew)
 	return mux
 }
 
-// Server returns a JoinServer with the Join server's Handler.
-func (d *Door) Server() *http.Server { return JoinServer(d.Handler()) }
+// Server returns an HTTP server with the JoinServer's Handler.
+func (s *JoinServer) Server() *http.Server { return NewHTTPServer(s.Handler()) }
 
-// JoinServer returns an HTTP server for gv-join/1. Anyone may connect to it, so its limits are low.
-func JoinServer(handler http.Handler) *http.Server {
+// NewHTTPServer returns an HTTP server for gv-join/1. Anyone may connect to it, so its limits are low.
+func NewHTTPServer(handler http.Handler) *http.Server {
 	return &http.Server{
 		Handler:           panics.Watch(handler),
 		ReadHeaderTimeout: 5 * time.Second,
@@ -86,60 +86,60 @@ func JoinServer(handler http.Handler) *http.Server {
 	}
 }
 
-func (d *Door) join(w http.ResponseWriter, r *http.Request) {
+func (s *JoinServer) join(w http.ResponseWriter, r *http.Request) {
 	request := new(JoinRequest)
 	err := readBody(w, r, request)
 	var answer *JoinResponse
 	if err == nil {
-		answer, err = d.decide(r.Context(), request)
+		answer, err = s.decide(r.Context(), request)
 	}
 	if err == nil {
 		answer.Observed = remoteHost(r)
-		d.Logger.Info("node admitted", "admitted", request.Node, "role", request.Role, "token", request.Secret.id(),
+		s.Logger.Info("node admitted", "admitted", request.Node, "role", request.Role, "token", request.Secret.id(),
 			"address", request.Address, "observed", answer.Observed, "version", shortened(request.Version))
-	} else if others, may := d.told.Allow(); may {
-		d.Logger.Warn("join refused", "others", others, "asking", shortened(request.Node), "reason", refusalOf(err).Reason, "from", r.RemoteAddr, "err", err)
+	} else if others, may := s.told.Allow(); may {
+		s.Logger.Warn("join refused", "others", others, "asking", shortened(request.Node), "reason", refusalOf(err).Reason, "from", r.RemoteAddr, "err", err)
 	}
 	reply(w, answer, err)
 }
 
-func (d *Door) decide(ctx context.Context, request *JoinRequest) (*JoinResponse, error) {
+func (s *JoinServer) decide(ctx context.Context, request *JoinRequest) (*JoinResponse, error) {
 	select {
-	case d.under <- struct{}{}:
-		defer func() { <-d.under }()
+	case s.under <- struct{}{}:
+		defer func() { <-s.under }()
 	default:
 		return nil, refuse(ReasonBusy, "%d nodes are joining through this one; try again", maxJoins)
 	}
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	if err := d.checkRequest(request); err != nil {
+	if err := s.checkRequest(request); err != nil {
 		return nil, err
 	}
-	authority := d.Self.Authority()
+	authority := s.Self.Authority()
 	if authority == nil {
-		return d.forward(ctx, request)
+		return s.forward(ctx, request)
 	}
-	record, err := d.checkToken(request)
+	record, err := s.checkToken(request)
 	if err != nil {
 		return nil, err
 	}
-	key, err := d.checkKey(request)
+	key, err := s.checkKey(request)
 	if err != nil {
 		return nil, err
 	}
-	if d.Check != nil {
-		if refusal := d.Check(request); refusal != nil {
+	if s.Check != nil {
+		if refusal := s.Check(request); refusal != nil {
 			return nil, refusal
 		}
 	}
-	if err := d.use(ctx, record, request.Node, key); err != nil {
+	if err := s.use(ctx, record, request.Node, key); err != nil {
 		return nil, err
 	}
-	return d.admit(authority, request, key)
+	return s.admit(authority, request, key)
 }
 
 // checkRequest checks what doesn't depend on the token.
-func (d *Door) checkRequest(request *JoinRequest) error {
+func (s *JoinServer) checkRequest(request *JoinRequest) error {
 	if err := CheckNodeID(request.Node); err != nil {
 		return refuse(ReasonRequest, "%v", err)
 	}
@@ -149,18 +149,18 @@ func (d *Door) checkRequest(request *JoinRequest) error {
 	if len(request.Version) > 100 || request.Address != "" && checkSeed(request.Address) != nil {
 		return refuse(ReasonRequest, "version %q, address %q: want at most 100 bytes, and host:port or nothing", shortened(request.Version), shortened(request.Address))
 	}
-	if id := d.Self.Cluster().ID(); request.Cluster != id {
+	if id := s.Self.Cluster().ID(); request.Cluster != id {
 		return refuse(ReasonCluster, "the join token is for cluster %s, but this node belongs to cluster %s", request.Cluster, id)
 	}
-	if d.Self.denied(request.Node) {
+	if s.Self.denied(request.Node) {
 		return refuse(ReasonRevoked, "node %s was revoked; it can return only with a new id, that is, with a new data directory", request.Node)
 	}
 	return nil
 }
 
-func (d *Door) checkToken(request *JoinRequest) (TokenRecord, error) {
+func (s *JoinServer) checkToken(request *JoinRequest) (TokenRecord, error) {
 	id := request.Secret.id()
-	record, known := d.Token(id)
+	record, known := s.Token(id)
 	if !known || !record.matches(request.Secret) {
 		return TokenRecord{}, refuse(ReasonUnknown, "join token %s: is unknown; it was revoked, or is so new that this node has not received it yet", id)
 	}
@@ -170,7 +170,7 @@ func (d *Door) checkToken(request *JoinRequest) (TokenRecord, error) {
 	if !record.Role.includes(request.Role) {
 		return TokenRecord{}, refuse(ReasonRole, "join token %s: is for the role %s, but node %s wants the role %s", id, record.Role, request.Node, request.Role)
 	}
-	now := d.Self.time()
+	now := s.Self.time()
 	if record.State(now) == TokenExpired {
 		return TokenRecord{}, refuse(ReasonExpired, "join token %s: expired at %s; agent token join prints a new one", id, record.Expires.Format(time.RFC3339))
 	}
@@ -182,17 +182,17 @@ func (d *Door) checkToken(request *JoinRequest) (TokenRecord, error) {
 }
 
 // checkKey ensures that no node gets the id of another one.
-func (d *Door) checkKey(request *JoinRequest) (PublicKey, error) {
+func (s *JoinServer) checkKey(request *JoinRequest) (PublicKey, error) {
 	public, err := requestKey(request.Request)
 	if err != nil {
 		return PublicKey{}, refuse(ReasonRequest, "%v", err)
 	}
 	key := PublicKey(public)
 	holder, known := PublicKey{}, false
-	if self := d.Self.Self(); self.Node == request.Node {
+	if self := s.Self.Self(); self.Node == request.Node {
 		holder, known = self.Key, true
-	} else if d.Holder != nil {
-		holder, known = d.Holder(request.Node)
+	} else if s.Holder != nil {
+		holder, known = s.Holder(request.Node)
 	}
 	if known && holder != key {
 		return PublicKey{}, refuse(ReasonTaken, "node id %s: belongs to a member with a different key; a node that lost its key needs a new id, that is, a new data directory", request.Node)
@@ -200,31 +200,31 @@ func (d *Door) checkKey(request *JoinRequest) (PublicKey, error) {
 	return key, nil
 }
 
-func (d *Door) use(ctx context.Context, record TokenRecord, node string, key PublicKey) error {
+func (s *JoinServer) use(ctx context.Context, record TokenRecord, node string, key PublicKey) error {
 	if !record.NeedsQuorum() {
 		return nil
 	}
-	if _, _, err := record.UseBy(node, key, d.Self.time()); err != nil {
+	if _, _, err := record.UseBy(node, key, s.Self.time()); err != nil {
 		return err
 	}
-	if d.Use == nil {
+	if s.Use == nil {
 		return refuse(ReasonNoQuorum, "join token %s: the voters have to agree on its use, but can't be reached", record.ID)
 	}
-	err := d.Use(ctx, record.ID, node, key)
+	err := s.Use(ctx, record.ID, node, key)
 	if err == nil || errors.As(err, new(*Refusal)) {
 		return err
 	}
 	return refuse(ReasonNoQuorum, "join token %s: the voters did not agree on its use: %v; unlimited tokens for edges need no agreement", record.ID, err)
 }
 
-func (d *Door) admit(authority *Authority, request *JoinRequest, key PublicKey) (*JoinResponse, error) {
-	certificate, err := authority.issue(request.Node, request.Role, ed25519.PublicKey(key[:]), d.Self.time())
+func (s *JoinServer) admit(authority *Authority, request *JoinRequest, key PublicKey) (*JoinResponse, error) {
+	certificate, err := authority.issue(request.Node, request.Role, ed25519.PublicKey(key[:]), s.Self.time())
 	if err != nil {
 		return nil, err
 	}
 	answer := &JoinResponse{
 		CA: authority.cluster.ca.Raw, Certificate: certificate,
-		GossipKeys: d.Self.GossipKeys(), Seeds: bounded(d.Seeds),
+		GossipKeys: s.Self.GossipKeys(), Seeds: bounded(s.Seeds),
 	}
 	if request.Role == Voter {
 		answer.CAKey, answer.VoterKey = authority.caKey.Seed(), authority.voterKey.Seed()
@@ -234,35 +234,35 @@ func (d *Door) admit(authority *Authority, request *JoinRequest, key PublicKey) 
 
 // forward lets a voter decide. It is never used for voters' tokens: this node must see neither the token nor the
 // keys in the response.
-func (d *Door) forward(ctx context.Context, request *JoinRequest) (*JoinResponse, error) {
+func (s *JoinServer) forward(ctx context.Context, request *JoinRequest) (*JoinResponse, error) {
 	if request.Role == Voter {
-		return nil, refuse(ReasonVoter, "node %s is an edge: to become a voter, join through a voter", d.Self.Node())
+		return nil, refuse(ReasonVoter, "node %s is an edge: to become a voter, join through a voter", s.Self.Node())
 	}
-	if d.Forward == nil || request.Forwarded {
-		return nil, refuse(ReasonVoter, "node %s is an edge, and knows no voter", d.Self.Node())
+	if s.Forward == nil || request.Forwarded {
+		return nil, refuse(ReasonVoter, "node %s is an edge, and knows no voter", s.Self.Node())
 	}
 	passed := *request
 	passed.Forwarded = true
-	answer, err := d.Forward(ctx, &passed)
+	answer, err := s.Forward(ctx, &passed)
 	if err == nil || errors.As(err, new(*Refusal)) {
 		return answer, err
 	}
-	return nil, refuse(ReasonVoter, "node %s is an edge, and could not reach a voter: %v", d.Self.Node(), err)
+	return nil, refuse(ReasonVoter, "node %s is an edge, and could not reach a voter: %v", s.Self.Node(), err)
 }
 
 // voters returns the addresses of voters to the holder of a token that this node must not see.
-func (d *Door) voters(w http.ResponseWriter, r *http.Request) {
+func (s *JoinServer) voters(w http.ResponseWriter, r *http.Request) {
 	var request votersRequest
 	if err := readBody(w, r, &request); err != nil {
 		reply(w, nil, err)
 		return
 	}
-	record, known := d.Token(request.Token)
-	if !known || record.Role != Voter && !d.Self.Role().ReadOnly() || record.State(d.Self.time()) == TokenExpired {
+	record, known := s.Token(request.Token)
+	if !known || record.Role != Voter && !s.Self.Role().ReadOnly() || record.State(s.Self.time()) == TokenExpired {
 		reply(w, nil, refuse(ReasonUnknown, "join token %s: is not a valid token for voters on this node", shortened(request.Token)))
 		return
 	}
-	reply(w, votersAnswer{bounded(d.Voters)}, nil)
+	reply(w, votersAnswer{bounded(s.Voters)}, nil)
 }
 
 // refusalOf returns the *Refusal in err. Strangers learn no details of other errors.

@@ -177,7 +177,7 @@ func levelOf(stage int) slog.Level {
 
 // renew issues a new certificate to a member. Node and role come from the authenticated connection, and the
 // request must have the same key.
-func (d *Door) renew(w http.ResponseWriter, r *http.Request) {
+func (s *JoinServer) renew(w http.ResponseWriter, r *http.Request) {
 	certificate, err := d.renewed(w, r)
 	if err != nil {
 		d.Logger.Warn("renewal refused", "from", r.RemoteAddr, "err", err)
@@ -188,7 +188,7 @@ func (d *Door) renew(w http.ResponseWriter, r *http.Request) {
 	w.Write(certificate) // an error means that the peer is gone, and will retry
 }
 
-func (d *Door) renewed(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+func (s *JoinServer) renewed(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	peer, known := PeerFrom(r.Context())
 	authority := d.Self.Authority()
 	switch {

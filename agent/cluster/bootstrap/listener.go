@@ -19,7 +19,7 @@ func (b *Bootstrap) serve(port *Listener) (stop func(), err error) {
 	m := mux.New(mux.Options{Listener: &loan{port, make(chan struct{})}, Dial: b.o.Dial, Handshaker: id})
 	routes := http.NewServeMux()
 	routes.Handle("POST "+Path, b)
-	server, listener := nodeauth.JoinServer(routes), m.Listener(nodeauth.ProtocolJoin)
+	server, listener := nodeauth.NewHTTPServer(routes), m.Listener(nodeauth.ProtocolJoin)
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = m.Serve() }) // an error of the port appears again when the member uses it
 	serving.Go(func() { _ = server.Serve(listener) })
