@@ -86,7 +86,7 @@ func (c *Cluster) Finish() {
 func (r *Route) CommonPrefix(c *Cluster) string {
 	prefixes := Unique(c.Prefixes)
 	if len(prefixes) > 1 {
-		r.Close(c.From, "the addresses have different paths, but a route has one pathPrefix for all destinations")
+		r.Deny(c.From, "the addresses have different paths, but a route has one pathPrefix for all destinations")
 		return ""
 	}
 	return strings.Join(prefixes, "")

@@ -55,7 +55,7 @@ func (b *Builder) shareDenied(routes []*Route) {
 	for _, r := range listing {
 		own := xslices.Without(r.denied, func(denied spec.CIDR) bool { return copies[denied] == len(listing) })
 		r.denied = nil
-		r.Deny(own)
+		r.DenyClients(own)
 	}
 }
 

@@ -25,11 +25,11 @@ type HeaderChange struct {
 func (r *Route) ChangeRequest(from *source.Node, c HeaderChange) {
 	changes := &spec.Transforms{Request: c.addTo(new(spec.HeaderChanges))}
 	if (&spec.Route{Changes: changes}).SecretHeaders() != nil {
-		r.Close(from, "secret:NAME in the header %s would refer to a stored secret; store the whole value as a secret, and set the header to it", c.Name)
+		r.Deny(from, "secret:NAME in the header %s would refer to a stored secret; store the whole value as a secret, and set the header to it", c.Name)
 	} else if r.allows(from, changes) {
 		c.addTo(Ensure(&Ensure(&r.Changes).Request))
 	} else if !slices.Contains([]spec.HeaderName{"Connection", "Upgrade", "Keep-Alive", "Via"}, c.name()) {
-		r.Close(from, "the backend would get the client's own header %s", c.Name)
+		r.Deny(from, "the backend would get the client's own header %s", c.Name)
 	}
 }
 

@@ -32,20 +32,20 @@ func (b *Builder) NewRoute(name string, from *source.Node) *Route {
 	return &Route{ID: b.ID("routes", name), From: from, builder: b}
 }
 
-// Close makes the route refuse all clients, because the value n can't be converted.
-func (r *Route) Close(n *source.Node, format string, args ...any) {
+// Deny makes the route refuse all clients, because the value n can't be converted.
+func (r *Route) Deny(n *source.Node, format string, args ...any) {
 	r.builder.Note(n, "route %s is closed: %s", r.ID, fmt.Sprintf(format, args...))
 	r.Refuse()
 }
 
-// Refuse is like Close, but leaves the notice to the caller.
+// Refuse is like Deny, but leaves the notice to the caller.
 func (r *Route) Refuse() {
 	r.closed = true
-	r.Deny(nil)
+	r.DenyClients(nil)
 }
 
-// Deny adds client addresses that the route rejects, also after the user has opened it.
-func (r *Route) Deny(ranges []spec.CIDR) {
+// DenyClients adds client addresses that the route rejects, also after the user has opened it.
+func (r *Route) DenyClients(ranges []spec.CIDR) {
 	r.denied = append(r.denied, ranges...)
 	r.IPDenyList = r.denied
 	if r.closed {
@@ -68,7 +68,7 @@ func (r *Route) IsProtected() bool {
 // CloseIfUnread closes the route if a value below n was not read.
 func (r *Route) CloseIfUnread(n *source.Node) {
 	for _, unread := range n.Unread() {
-		r.Close(unread, "this setting is not converted, and it may restrict access")
+		r.Deny(unread, "this setting is not converted, and it may restrict access")
 	}
 }
 
@@ -122,11 +122,11 @@ func (r *Route) cleared(f spec.Fault) {
 		r.builder.Note(r.From, "not converted: %v", f)
 	case "ipDenyList":
 		r.denied = nil
-		r.Close(r.From, "%v", f)
+		r.Deny(r.From, "%v", f)
 	case "order":
 		r.From.Fail("there are too many routes with different priorities")
 	default:
-		r.Close(r.From, "%v", f)
+		r.Deny(r.From, "%v", f)
 	}
 	r.complete()
 }

@@ -96,7 +96,7 @@ func (c *converter) protect(f flow, serve func(*route)) {
 func (r *route) admit(a nginxconf.Addresses) bool {
 	r.at.Spend((len(a.Allowed) + len(a.Denied)) * directiveWork / 4)
 	if !a.OthersDenied {
-		r.Deny(cidrs(a.Denied))
+		r.DenyClients(cidrs(a.Denied))
 		return true
 	}
 	both := importer.Intersect(r.IPAllowList, cidrs(a.Allowed), proxydefaults.CoversRange)
@@ -116,11 +116,11 @@ func (c *converter) askForPassword(r *route, rules *scope) {
 	case realm == "off":
 		return
 	case nginxconf.HasVariable(realm):
-		r.Close(d.Node, "a variable can turn the password off, so the route asks all clients for it")
+		r.Deny(d.Node, "a variable can turn the password off, so the route asks all clients for it")
 	}
 	r.Credentials = &spec.Credentials{Basic: true, Forward: true}
 	r.SetRealm(d.Node, realm)
 	if file == nil || r.AddUsers(file.Node, c.read(file, c.path(r.expand(file.args[0])))) == 0 {
-		r.Close(d.Node, "none of the users is converted")
+		r.Deny(d.Node, "none of the users is converted")
 	}
 }

@@ -26,13 +26,13 @@ func (c *converter) askService(r *route, rules *scope) {
 	}
 	for _, each := range sub.at.script() {
 		if each.Name != "set" || each.variable() == "args" {
-			r.Close(each.Node, "the location of an auth_request may only forward it; set forwardAuth")
+			r.Deny(each.Node, "the location of an auth_request may only forward it; set forwardAuth")
 			return
 		}
 		sub = sub.assign(each, true)
 	}
 	if nginxconf.HasVariable(target) || sub.at.pass() == nil || sub.at.unknown != nil || sub.at.problem != "" || sub.at.addsSlash || sub.at.own["try_files"] != nil {
-		r.Close(d.Node, "the location of an auth_request may only forward it; set forwardAuth")
+		r.Deny(d.Node, "the location of an auth_request may only forward it; set forwardAuth")
 		return
 	}
 	for name, value := range r.variables {
@@ -43,7 +43,7 @@ func (c *converter) askService(r *route, rules *scope) {
 	p, ok := sub.passOf(sub.at.pass())
 	switch {
 	case !ok || nginxconf.HasVariable(p.uri):
-		r.Close(p.Node, "the URL of the service can't contain variables; set forwardAuth")
+		r.Deny(p.Node, "the URL of the service can't contain variables; set forwardAuth")
 		return
 	case p.isComputed && p.uri != "":
 		target = p.uri
@@ -83,7 +83,7 @@ func (c *converter) serviceHeaders(r *route, sub flow, p pass) {
 		case missing != "" && informative[strings.ToLower(name)]:
 			c.Omit(d.Node, "a header can't contain "+missing)
 		case missing != "" || strings.Contains(string(text), "{path}"): // the latter is that of the subrequest
-			r.Close(d.Node, "the service can't receive this header; see forwardAuth.fromRequest")
+			r.Deny(d.Node, "the service can't receive this header; see forwardAuth.fromRequest")
 		default:
 			importer.Put(&r.ForwardAuth.FromRequest, spec.HeaderName(name), text)
 		}

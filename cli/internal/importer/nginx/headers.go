@@ -61,7 +61,7 @@ func (c *converter) requestHeaders(r *route, p pass) {
 			r.ChangeRequest(d.Node, importer.HeaderChange{Name: name})
 			c.Omit(d.Node, "a header can't contain "+cmp.Or(missing, "$request_id with a cache")+", so the route removes "+d.args[0])
 		default:
-			r.Close(d.Node, "a header can't contain %s, so the backend would receive the client's own %s", missing, d.args[0])
+			r.Deny(d.Node, "a header can't contain %s, so the backend would receive the client's own %s", missing, d.args[0])
 		}
 		if seen[name] && nginxconf.HasVariable(value) {
 			c.Note(d.Node, "the backend receives only one value of %s", d.args[0])

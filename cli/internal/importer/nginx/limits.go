@@ -56,7 +56,7 @@ func (c *converter) addRate(r *route, d *directive) {
 	name, burst := d.parameter("zone"), cmp.Or(d.parameter("burst"), "0")
 	zone := c.zone("limit_req_zone", name)
 	if zone == nil {
-		r.Close(d.Node, "the zone %q is not in the files; import nginx.conf", name)
+		r.Deny(d.Node, "the zone %q is not in the files; import nginx.conf", name)
 		return
 	}
 	rate := rateSyntax.FindStringSubmatch(zone.parameter("rate"))
@@ -66,7 +66,7 @@ func (c *converter) addRate(r *route, d *directive) {
 	case by == "all" && constant == "": // nginx doesn't count requests with an empty key
 		return
 	case rate == nil || by == "" || err != nil:
-		r.Close(d.Node, "the key, rate or burst of the zone %q is not converted; set limits.rate", name)
+		r.Deny(d.Node, "the key, rate or burst of the zone %q is not converted; set limits.rate", name)
 		return
 	case strings.HasPrefix(string(by), "header:"):
 		c.Note(d.Node, "requests without the %s are counted by their client's address, while nginx doesn't limit them", strings.Replace(string(by), ":", " ", 1))
@@ -91,7 +91,7 @@ func (c *converter) addRate(r *route, d *directive) {
 		c.Note(d.Node, "a burst is forwarded immediately, as with nodelay")
 	}
 	if !proxydefaults.AddRate(importer.Ensure(&r.Limits), c.policies[key]) {
-		r.Close(d.Node, "a route has at most two rate limits")
+		r.Deny(d.Node, "a route has at most two rate limits")
 	}
 }
 
@@ -118,7 +118,7 @@ func (c *converter) limitConcurrency(r *route, limits []*directive) {
 	for _, d := range limits {
 		zone := c.zone("limit_conn_zone", d.args[0])
 		if zone == nil {
-			r.Close(d.Node, "the zone %q is not in the files; import nginx.conf", d.args[0])
+			r.Deny(d.Node, "the zone %q is not in the files; import nginx.conf", d.args[0])
 			return
 		}
 		most := int(min(quantity(d.with(d.args[1]), sizeUnits, 0), 1e7))
@@ -133,7 +133,7 @@ func (c *converter) limitConcurrency(r *route, limits []*directive) {
 			own := importer.Ensure(&r.Limits)
 			own.MaxConcurrent = min(most, cmp.Or(own.MaxConcurrent, most))
 		default:
-			r.Close(d.Node, "the key of the zone %q is not converted; see limits of the route", d.args[0])
+			r.Deny(d.Node, "the key of the zone %q is not converted; see limits of the route", d.args[0])
 		}
 	}
 }

@@ -56,11 +56,11 @@ func (p pass) authority() string {
 func (c *converter) proxy(r *route) {
 	p, ok := r.passOf(r.at.pass())
 	if !ok {
-		r.Close(p.Node, "only an http or https URL whose host doesn't depend on the request is converted; set backends")
+		r.Deny(p.Node, "only an http or https URL whose host doesn't depend on the request is converted; set backends")
 		return
 	}
 	if r.at.value("proxy_pass_request_headers", "on") == "off" {
-		r.Close(r.at.one("proxy_pass_request_headers").Node, "the backend would receive the client's headers")
+		r.Deny(r.at.one("proxy_pass_request_headers").Node, "the backend would receive the client's headers")
 	}
 	if r.at.value("proxy_pass_request_body", "on") == "off" {
 		c.Note(r.at.one("proxy_pass_request_body").Node, "for requests of clients, the backend receives the body")
@@ -119,13 +119,13 @@ func (c *converter) forwardedPath(r *route, p pass) {
 	case r.keepsTarget(p):
 	case p.isComputed && p.uri != "":
 		if w != nil && (!strings.HasPrefix(p.uri, "${uri}") || nginxconf.Numbered.MatchString(p.uri)) {
-			r.Close(p.Node, "a path with variables is not converted together with a rewrite")
+			r.Deny(p.Node, "a path with variables is not converted together with a rewrite")
 			return
 		}
 		own := c.rewritten(r.flow, p.directive, cmp.Or(r.at.groups, ".*"), cmp.Or(uri, p.uri), true)
 		switch {
 		case len(own.problems) > len(r.problems):
-			r.Close(p.Node, "only a path with groups such as $1 is converted, without a query or other variables")
+			r.Deny(p.Node, "only a path with groups such as $1 is converted, without a query or other variables")
 		case w != nil:
 			r.replacePath(w.regex, strings.Replace(own.rewrite.to, "${0}", w.to, 1))
 		default:
@@ -134,7 +134,7 @@ func (c *converter) forwardedPath(r *route, p pass) {
 	case w != nil && (p.uri == "" || w.stays): // nginx then ignores the path of the URL
 		r.replacePath(w.regex, w.to)
 	case err != nil || strings.Contains(uri, "?") || r.at.groups != "" || strings.HasPrefix(replaced, "@"):
-		r.Close(p.Node, "the path of this URL is not converted; see rewrite and transforms.query of the route")
+		r.Deny(p.Node, "the path of this URL is not converted; see rewrite and transforms.query of the route")
 	case w != nil:
 		r.replacePath(w.regex, uri+strings.TrimPrefix(w.to, replaced))
 	default:

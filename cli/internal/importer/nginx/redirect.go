@@ -68,7 +68,7 @@ func (c *converter) redirect(f flow, d *directive, written nginxconf.Redirection
 		case f.rewrite == nil && isURLRule:
 			r.Redirects = append(slices.Clip(r.Redirects), urlRule)
 		default:
-			r.Close(d.Node, "the target has a variable that is not converted; write a route with redirect or redirects")
+			r.Deny(d.Node, "the target has a variable that is not converted; write a route with redirect or redirects")
 		}
 	})
 }

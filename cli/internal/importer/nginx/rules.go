@@ -205,11 +205,11 @@ func (c *converter) newRoute(of *rule) *route {
 		c.Note(l.Node, "nginx listens only on loopback, so the routes accept only such clients in ipAllowList")
 	}
 	for _, p := range of.problems {
-		r.Close(p.from.Node, "%s", p.text)
+		r.Deny(p.from.Node, "%s", p.text)
 	}
 	of.build(r)
 	if of.files != nil && !r.forwards() && !r.IsClosed() {
-		r.Close(of.files.from.Node, "only a route that forwards requests can respond with the files that exist")
+		r.Deny(of.files.from.Node, "only a route that forwards requests can respond with the files that exist")
 	}
 	c.responseHeaders(r)
 	return r

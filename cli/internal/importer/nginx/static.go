@@ -157,7 +157,7 @@ func (c *converter) place(r *route, f flow, tried files) *spec.Static {
 	root := f.at.one("root")
 	d, single, problem := f.diskOf(tried.moved)
 	if problem != "" {
-		r.Close(root.Node, "%s", problem)
+		r.Deny(root.Node, "%s", problem)
 		return nil
 	}
 	if single != "" {
@@ -176,11 +176,11 @@ func (c *converter) place(r *route, f flow, tried files) *spec.Static {
 			s.Fallback, s.APIPrefixes = below, []spec.Prefix{}
 			s.FallbackForAll = true
 		} else if page != "" {
-			r.Close(tried.from.Node, "the fallback must be below the directory of the files; set static")
+			r.Deny(tried.from.Node, "the fallback must be below the directory of the files; set static")
 		}
 	}
 	if !ok {
-		r.Close(root.Node, "the location and the directory must both end with a slash, or both without one; set static")
+		r.Deny(root.Node, "the location and the directory must both end with a slash, or both without one; set static")
 	}
 	if s.Directory != "" && !f.at.isOn("gzip_static") {
 		s.Precompressed = new(false)
@@ -241,7 +241,7 @@ func (c *converter) index(r *route, f flow) string {
 		c.Note(all[0].Node, "only the first file is converted")
 	}
 	if nginxconf.HasVariable(name) {
-		r.Close(all[0].Node, "the name of a file can't contain variables")
+		r.Deny(all[0].Node, "the name of a file can't contain variables")
 	}
 	return name
 }
@@ -318,14 +318,14 @@ func (f flow) fallbackPage(tried files) flow {
 func (c *converter) fallback(r *route, f flow, tried files) string {
 	page := f.fallbackPage(tried)
 	if page.at.scope != f.at.scope && (page.at.restrictsMoreThan(f.at.scope) || page.at.script() != nil || page.at.all("root") == nil) {
-		r.Close(tried.from.Node, "nginx serves %s from the location in line %d, which has other rules", tried.fallback, page.at.Line)
+		r.Deny(tried.from.Node, "nginx serves %s from the location in line %d, which has other rules", tried.fallback, page.at.Line)
 		return ""
 	}
 	c.noteHeaders(f, page.at, tried.fallback, true)
 	page.rewrite = nil
 	d, single, problem := page.diskOf(move{})
 	if problem != "" {
-		r.Close(tried.from.Node, "%s", problem)
+		r.Deny(tried.from.Node, "%s", problem)
 		return ""
 	}
 	return path.Clean(cmp.Or(single, d.file(tried.fallback)))

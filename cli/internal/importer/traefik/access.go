@@ -14,14 +14,14 @@ func (c *converter) allowList(r *route, n *source.Node) {
 	c.Omit(n.Get("rejectStatusCode"), "other clients get 403")
 	if strategy := n.Get("ipStrategy"); strategy.Get("depth").Int(0) > 0 || strategy.Get("excludedIPs").List() != nil {
 		strategy.Skip()
-		r.Close(strategy, "to read the client's address from X-Forwarded-For, set trustedProxies in gateway/config/headers")
+		r.Deny(strategy, "to read the client's address from X-Forwarded-For, set trustedProxies in gateway/config/headers")
 	}
 	ranges, err := parseRanges(source.Texts[string](n.Get("sourceRange")))
 	switch both := importer.Intersect(r.IPAllowList, ranges, proxydefaults.CoversRange); {
 	case err != nil:
-		r.Close(n, "%v", err)
+		r.Deny(n, "%v", err)
 	case isNone(both):
-		r.Close(n, "no address is in all of its lists")
+		r.Deny(n, "no address is in all of its lists")
 	default:
 		r.IPAllowList = both
 	}
@@ -33,7 +33,7 @@ func (c *converter) basicAuth(r *route, n *source.Node) {
 		c.Omit(header, "the route removes this header; see docs/guides/authentication.md#identity-headers")
 	}
 	if r.Credentials != nil {
-		r.Close(n, "a route can check only one password")
+		r.Deny(n, "a route can check only one password")
 	}
 	r.Credentials = &spec.Credentials{Basic: true, Forward: !n.Get("removeHeader").Bool(false)}
 	r.SetRealm(n, cmp.Or(n.Get("realm").Text(), "traefik"))
@@ -45,7 +45,7 @@ func (c *converter) basicAuth(r *route, n *source.Node) {
 		users += r.AddUsersOfFile(file, file.Text())
 	}
 	if users == 0 {
-		r.Close(n, "none of the users is converted")
+		r.Deny(n, "none of the users is converted")
 	}
 }
 
@@ -54,10 +54,10 @@ const forwardAuthTimeout = spec.Duration(30 * time.Second)
 
 func (c *converter) forwardAuth(r *route, n *source.Node) {
 	if r.ForwardAuth != nil {
-		r.Close(n, "a route can ask only one service")
+		r.Deny(n, "a route can ask only one service")
 	}
 	if r.requestChanged {
-		r.Close(n, "an earlier middleware changes the request, but here the service gets the client's path and headers")
+		r.Deny(n, "an earlier middleware changes the request, but here the service gets the client's path and headers")
 	}
 	if trust := n.Get("trustForwardHeader"); trust.Bool(false) {
 		c.Note(trust, "to do: if the entry point trusts a proxy, list it in trustedProxies of gateway/config/headers; X-Forwarded-* is only trusted from these")

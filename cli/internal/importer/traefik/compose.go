@@ -73,7 +73,7 @@ func (c *converter) closeAll(gaps []compose.Value) {
 
 func (c *converter) closeIfIncomplete(r *route, definition *source.Node) {
 	if gap := cmp.Or(c.gaps[definition], c.gaps[nil]); gap.At != nil {
-		r.Close(gap.At, "%s", gap.Text)
+		r.Deny(gap.At, "%s", gap.Text)
 	}
 }
 

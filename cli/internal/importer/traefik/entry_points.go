@@ -169,14 +169,14 @@ func (c *converter) checkTLS(r *route) {
 		}
 		options := c.tlsOptions.find(name, provider)
 		if options == nil && name != "default" {
-			r.Close(tls.Get("options"), "the options %q are not in the files, and may require client certificates; to do: give the file that defines them", name)
+			r.Deny(tls.Get("options"), "the options %q are not in the files, and may require client certificates; to do: give the file that defines them", name)
 		}
 		if version := options.Get("minVersion"); !version.Is("VersionTLS12") {
 			c.Omit(version, "set minVersion in gateway/config/https")
 		}
 		if auth := options.Get("clientAuth"); auth != nil && !auth.Get("clientAuthType").Is("NoClientCert") {
 			auth.Skip()
-			r.Close(auth, "client certificates are not converted: set clientCertificates for the listener or for its host")
+			r.Deny(auth, "client certificates are not converted: set clientCertificates for the listener or for its host")
 		}
 	}
 }

@@ -57,7 +57,7 @@ func (c *converter) headers(r *route, n *source.Node) {
 	}
 	allowed := source.Texts[spec.Host](n.Get("allowedHosts"))
 	if allowed != nil && (r.Hosts == nil || slices.ContainsFunc(r.Hosts, func(h spec.Host) bool { return !slices.Contains(allowed, h) })) {
-		r.Close(n.Get("allowedHosts"), "its rule matches other hosts too; list the allowed ones in hosts")
+		r.Deny(n.Get("allowedHosts"), "its rule matches other hosts too; list the allowed ones in hosts")
 	}
 }
 

@@ -22,7 +22,7 @@ func (r *route) match(rule *source.Node, matchers []matcher) (possible bool) {
 		if m.name == "path" || m.name == "pathprefix" || m.name == "pathregexp" {
 			paths = append(paths, m)
 		} else if err := r.condition(m); err != nil {
-			r.Close(rule, "%v; the route matches more requests than the router", err)
+			r.Deny(rule, "%v; the route matches more requests than the router", err)
 		}
 	}
 	return r.matchPaths(rule, paths) && !isNone(r.Hosts) && !isNone(r.Methods) && !isNone(r.Clients)

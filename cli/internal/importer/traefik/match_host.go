@@ -63,7 +63,7 @@ func (c *converter) checkWildcards(r *route) {
 			}
 			sharesPaths := strings.HasPrefix(r.start, other.start) || strings.HasPrefix(other.start, r.start)
 			if other.From != r.From && other.priority <= r.priority && other.IsProtected() && sharesPaths && other.matchesDeeper(wildcard) {
-				r.Close(rule, "%s would take requests of the protected router %s; give that router a higher priority", wildcard, other.From.Name)
+				r.Deny(rule, "%s would take requests of the protected router %s; give that router a higher priority", wildcard, other.From.Name)
 			}
 		}
 	}

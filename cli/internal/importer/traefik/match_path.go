@@ -47,7 +47,7 @@ func (r *route) matchPaths(rule *source.Node, matchers []matcher) (possible bool
 		return true
 	}
 	if patterns != nil {
-		r.Close(rule, "a pattern for the path can't be negated or combined with other paths; the route matches more requests than the router")
+		r.Deny(rule, "a pattern for the path can't be negated or combined with other paths; the route matches more requests than the router")
 	}
 	positive := slices.IndexFunc(patterns, func(m matcher) bool { return !m.negated })
 	if positive >= 0 && wanted == anyPath && !slices.Contains(excluded, anyPath) { // the literals would close the whole site
@@ -129,7 +129,7 @@ func (r *route) matchPattern(rule *source.Node, m matcher) {
 	}
 	translated, ok := r.translate(whole)
 	if !ok {
-		r.Close(rule, "this expression can't be applied to paths with escapes; the route matches more requests than the router")
+		r.Deny(rule, "this expression can't be applied to paths with escapes; the route matches more requests than the router")
 		return
 	}
 	r.PathRegex, r.ExactPath = spec.Regex(translated.Regex), true

@@ -26,7 +26,7 @@ var withoutEffectOnAccess = map[string]string{
 func (c *converter) useMiddlewares(r *route, owner *source.Node, names []*source.Node) {
 	for name := range source.WithinLimits(names) {
 		if r.applied++; r.applied > maxMiddlewares {
-			r.Close(r.From, "it has more than %d middlewares, or a chain contains itself", maxMiddlewares)
+			r.Deny(r.From, "it has more than %d middlewares, or a chain contains itself", maxMiddlewares)
 			return
 		}
 		switch n := c.middlewares.find(name.Text(), c.provider(owner)); {
@@ -34,11 +34,11 @@ func (c *converter) useMiddlewares(r *route, owner *source.Node, names []*source
 			c.checked = append(c.checked, n)
 			c.closeDashboard(r)
 		case n == nil && c.readsNoFiles && strings.HasSuffix(name.Text(), "@file"):
-			r.Close(name, "Traefik's command has no file provider for the middleware %q, so Traefik ignores this router", name.Text())
+			r.Deny(name, "Traefik's command has no file provider for the middleware %q, so Traefik ignores this router", name.Text())
 		case n == nil:
-			r.Close(name, "the middleware %s", c.middlewares.absence(name.Text()))
+			r.Deny(name, "the middleware %s", c.middlewares.absence(name.Text()))
 		case len(n.All()) != 1:
-			r.Close(n, "a middleware must have exactly one type")
+			r.Deny(n, "a middleware must have exactly one type")
 		case r.Redirect != nil: // no request reaches it
 			c.checked = append(c.checked, n)
 		default:
@@ -95,7 +95,7 @@ func (c *converter) useCompletely(r *route, n *source.Node, kind string) {
 	case "addprefix", "stripprefix", "stripprefixregex", "replacepath", "replacepathregex":
 		c.changePath(r, n, kind)
 	default:
-		r.Close(n, "this middleware has no counterpart, and it may restrict access")
+		r.Deny(n, "this middleware has no counterpart, and it may restrict access")
 		return
 	}
 	r.CloseIfUnread(n)

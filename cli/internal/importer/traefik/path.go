@@ -68,7 +68,7 @@ func (c *converter) changePath(r *route, n *source.Node, kind string) {
 		c.Note(n, "the backend gets no X-Replaced-Path")
 	}
 	if !ok {
-		r.Close(n, "the changes of the path can't be converted; write one rewrite for all of them")
+		r.Deny(n, "the changes of the path can't be converted; write one rewrite for all of them")
 	}
 }
 

@@ -21,7 +21,7 @@ func redirectStatus(permanent bool) int {
 func (c *converter) redirectScheme(r *route, n *source.Node, scheme, port string, permanent bool) {
 	switch {
 	case scheme != "https":
-		r.Close(n, "only redirects to https are converted")
+		r.Deny(n, "only redirects to https are converted")
 		return
 	case r.scheme == "https":
 		if port != "" && port != "443" {

@@ -25,7 +25,7 @@ type redirectPart struct {
 func (c *converter) redirectRegex(r *route, n *source.Node) {
 	regex, replacement, permanent := n.Get("regex").Text(), n.Get("replacement").Text(), n.Get("permanent").Bool(false)
 	if !spec.Regex(regex).WithinLimits() {
-		r.Close(n, "the expression exceeds the limits of a regular expression; write a route with path and redirect")
+		r.Deny(n, "the expression exceeds the limits of a regular expression; write a route with path and redirect")
 		return
 	}
 	re, err := regexp.Compile(regex)
@@ -34,10 +34,10 @@ func (c *converter) redirectRegex(r *route, n *source.Node) {
 	}
 	switch {
 	case err != nil:
-		r.Close(n, "this is not a regular expression of Go")
+		r.Deny(n, "this is not a regular expression of Go")
 		return
 	case r.path.changes():
-		r.Close(n, "an earlier middleware changes the path, but redirects of a route see the client's")
+		r.Deny(n, "an earlier middleware changes the path, but redirects of a route see the client's")
 		return
 	case r.Hosts == nil || r.Redirects != nil || r.Credentials != nil:
 		addRule()
@@ -99,7 +99,7 @@ func (c *converter) partRoute(r *route, n *source.Node, p redirectPart, permanen
 	}
 	part.redirect(p.target, permanent)
 	if r.IsClosed() {
-		part.Close(n, "it needs the same protection as route %s", r.ID)
+		part.Deny(n, "it needs the same protection as route %s", r.ID)
 	}
 	return part
 }

@@ -124,7 +124,7 @@ func (c *converter) closeForHTTPS(n *source.Node, l listener, matchers []matcher
 	l.scheme = "https"
 	r := c.alternative(n, l, matchers)
 	r.priority-- // a router with TLS and the same rule comes first
-	r.Close(n, "the router redirects to HTTPS, but has no tls; open the route if the router also gets HTTPS requests")
+	r.Deny(n, "the router redirects to HTTPS, but has no tls; open the route if the router also gets HTTPS requests")
 }
 
 // alternative adds the route for one alternative of a router's rule. It returns nil if that matches no request.

@@ -30,18 +30,18 @@ func (c *converter) useService(r *route, name *source.Node) {
 	case r.isDashboard():
 		c.closeDashboard(r)
 	case name == nil:
-		r.Close(r.From, "it has no service")
+		r.Deny(r.From, "it has no service")
 	case n == nil:
-		r.Close(name, "the service %s", c.services.absence(name.Text()))
+		r.Deny(name, "the service %s", c.services.absence(name.Text()))
 	case b == nil:
-		r.Close(name, "the service %q is not converted", name.Text())
+		r.Deny(name, "the service %q is not converted", name.Text())
 	default:
 		r.Cluster, r.Split, r.Mirror = spec.ClusterID(b.cluster.ID), b.split, b.mirror
 		r.SetCommonHost(b.cluster)
 		r.hasTimeout = b.keepTimeouts()
 		r.path.keepsSlash = r.path.prefix == "" // unlike addPrefix, the path of a server is joined with a slash
 		if !r.path.addPrefix(r.CommonPrefix(b.cluster)) {
-			r.Close(name, "the path of the servers can't be combined with the middlewares; write one rewrite for both")
+			r.Deny(name, "the path of the servers can't be combined with the middlewares; write one rewrite for both")
 		}
 	}
 }

@@ -32,7 +32,7 @@ func matchPath(r *importer.Route, n *source.Node) template {
 	text := n.Text()
 	if text == "" {
 		if r.Hosts == nil {
-			r.Close(r.From, "it has neither Match.Path nor Match.Hosts")
+			r.Deny(r.From, "it has neither Match.Path nor Match.Hosts")
 		}
 		text = "{**catchall}"
 	}
@@ -42,7 +42,7 @@ func matchPath(r *importer.Route, n *source.Node) template {
 	}
 	for _, p := range t.parameters() {
 		if _, exact := p.regex(); !exact {
-			r.Close(n, "the constraint %q can't be converted; add it to pathRegex", p.constraint)
+			r.Deny(n, "the constraint %q can't be converted; add it to pathRegex", p.constraint)
 		}
 	}
 	r.CaseInsensitive = true
@@ -57,7 +57,7 @@ var hostAndPort = regexp.MustCompile(`^(.*):(\d+|\*)$`)
 func convertHost(r *importer.Route, n *source.Node, text string) spec.Host {
 	if parts := hostAndPort.FindStringSubmatch(text); parts != nil {
 		if text = parts[1]; parts[2] != "*" {
-			r.Close(n, "routes can't be limited to a port")
+			r.Deny(n, "routes can't be limited to a port")
 		}
 	}
 	return spec.Host(strings.ToLower(strings.TrimSpace(text)))
@@ -81,7 +81,7 @@ func (c *converter) allowedHosts(r *importer.Route) {
 		}
 	}
 	if both := importer.Intersect(r.Hosts, nilIfAny(allowed), importer.CoversHost); both != nil && len(both) == 0 {
-		r.Close(n, "none of its hosts is allowed")
+		r.Deny(n, "none of its hosts is allowed")
 	} else {
 		r.Hosts = both
 	}
@@ -121,7 +121,7 @@ func conditions(r *importer.Route, list []*source.Node, isHeader bool) (matches 
 		if ok && (m.Present == nil || absent <= maxAbsent) {
 			matches = append(matches, m)
 		} else {
-			r.Close(n, "this condition has no counterpart")
+			r.Deny(n, "this condition has no counterpart")
 		}
 	}
 	return matches

@@ -31,7 +31,7 @@ func (c *converter) transforms(r *importer.Route, match template, cluster *impor
 			}
 			if err != nil {
 				n.Skip()
-				r.Close(field, "%v", err)
+				r.Deny(field, "%v", err)
 			}
 		}
 		if len(n.Peek()) == 0 && n.Text() != "" {

@@ -171,17 +171,17 @@ func (c *converter) authorization(r *importer.Route, n *source.Node) {
 		r.AllowAnonymous = true
 	case policy.Is("default") && c.requireToken(r, policy):
 	case policy.Text() != "":
-		r.Close(policy, "the policy %q is in the program's code; set requireAuth or auth, see docs/guides/authentication.md#tokens", policy.Text())
+		r.Deny(policy, "the policy %q is in the program's code; set requireAuth or auth, see docs/guides/authentication.md#tokens", policy.Text())
 	}
 	if metadata := n.Get("Metadata"); len(metadata.All()) > 0 {
 		metadata.Skip()
-		r.Close(metadata, "the program's code may use metadata to restrict access")
+		r.Deny(metadata, "the program's code may use metadata to restrict access")
 	}
 	kestrel := c.root.Get("Kestrel")
 	for _, endpoint := range append([]*source.Node{kestrel.Get("EndpointDefaults")}, kestrel.Get("Endpoints").All()...) {
 		for _, settings := range append([]*source.Node{endpoint}, endpoint.Get("Sni").All()...) {
 			if mode := settings.Get("ClientCertificateMode"); mode.Is("RequireCertificate") {
-				r.Close(mode, "clients need a certificate; set clientCertificates in gateway/config/https")
+				r.Deny(mode, "clients need a certificate; set clientCertificates in gateway/config/https")
 			}
 		}
 	}
