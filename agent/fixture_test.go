@@ -42,7 +42,7 @@ func (m afterProbes) Run() int {
 	return code
 }
 
-// timeout limits waits for events that normally happen immediately.
+// waitTimeout limits waits for events that normally happen immediately.
 const waitTimeout = 5 * time.Minute
 
 // node is a running agent.

@@ -15,7 +15,7 @@ import (
 	"grapevine/internal/testing/testutil"
 )
 
-// timeout limits each wait. It is so long that a wait only reaches it if something is broken.
+// waitTimeout limits each wait. It is so long that a wait only reaches it if something is broken.
 const waitTimeout = 5 * time.Minute
 
 func config(agent *announcetest.Agent) announce.Config {

@@ -129,7 +129,7 @@ func TestMaintenanceReadsAddresses(t *testing.T) {
 	})
 }
 
-// aborter is a Aborter without exchanges. It only calls a function.
+// aborter is an Aborter without exchanges. It only calls a function.
 type aborter func()
 
 func (r aborter) Abort(func(any, netip.Addr) bool) int { r(); return 0 }

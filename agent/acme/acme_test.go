@@ -25,7 +25,7 @@ import (
 	"grapevine/kv/consensus"
 )
 
-// timeout limits waits for events that normally happen within seconds.
+// waitTimeout limits waits for events that normally happen within seconds.
 const waitTimeout = 5 * time.Minute
 
 // node is a node without a gateway. Its own server answers http-01 challenges.

@@ -37,7 +37,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("net/http.(*conn).closeWriteAndWait"))
 }
 
-// timeout limits waits for events that normally happen immediately.
+// waitTimeout limits waits for events that normally happen immediately.
 const waitTimeout = 5 * time.Minute
 
 // node is an API with a real store and gateway, on both kinds of listeners.

@@ -44,6 +44,8 @@ func nameOf(t reflect.Type) string {
 		return "RequestReport"
 	case reflect.TypeFor[tail.Record]():
 		return "RequestRecord"
+	case reflect.TypeFor[Validity]():
+		return "Verdict" // generated clients have this name
 	case reflect.TypeFor[announcing.State]():
 		return "Lease" // the name State is taken by the first event of a watch
 	case reflect.TypeFor[announcing.Applied]():

@@ -40,7 +40,7 @@ type Watcher struct {
 	complete    bool // Lacks has been false
 }
 
-// place is a location with the certificates and problems that were found there.
+// watchedLocation is a location with the certificates and problems that were found there.
 type watchedLocation struct {
 	Location
 	sum [sha256.Size]byte // hash of the files when they were last read

@@ -128,7 +128,7 @@ func newContent(size int64) []byte {
 	return data
 }
 
-// recall returns the content for a request, if its lookup is remembered and still valid.
+// abort returns the content for a request, if its lookup is remembered and still valid.
 func (f *Files) abort(x *exchange.Exchange, target []byte) (found content, ok bool) {
 	name, slash, ok := f.name(target)
 	if !ok || f.single || (slash && (f.index == "" || lacksSlash(x, target))) {

@@ -16,7 +16,7 @@ type HTTP2 interface {
 	// CloseIdle closes some of the connections without requests. It begins with the connections that have been idle
 	// longest. It returns the number of closed connections.
 	CloseIdle() (closed int)
-	// Abort is like Server.Abort.
+	// Abort is like the method Abort of Server.
 	Abort(match func(by any, client netip.Addr) bool) (aborted int)
 	// Shutdown tells the clients to send no more requests, and waits until all connections have ended, or until ctx
 	// ends. Connections that arrive later are shut down, too.

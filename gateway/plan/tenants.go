@@ -24,7 +24,7 @@ type Tenant struct {
 	// Hosts and Aliases are the tenant's names, without those that belong to another tenant.
 	Hosts   []spec.Host
 	Aliases []spec.TenantID
-	// Invalid means that the value is invalid. All requests of the tenant are refused.
+	// Invalid means that no version of the value can be served. All requests of the tenant are refused.
 	Invalid bool
 	// NamesUnknown means that the hosts or aliases of an invalid tenant are unreadable.
 	NamesUnknown bool

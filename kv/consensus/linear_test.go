@@ -256,7 +256,7 @@ func (r *checkedRun) note(op porcupine.Operation, done bool) {
 	r.history = append(r.history, op)
 }
 
-// dry run executes one run on a cluster of size nodes, and returns porcupine's result. plant may inject faults.
+// dryRun executes one run on a cluster of size nodes, and returns porcupine's result. plant may inject faults.
 func dryRun(t *testing.T, seed uint64, size int, plant func(*checkedRun)) (result porcupine.CheckResult) {
 	t.Helper()
 	r := &checkedRun{seed: seed}

@@ -26,7 +26,7 @@ type gate struct {
 	bySource map[string][]*slot
 }
 
-// slot is a connection's slot in the gate.
+// slot is what a connection holds while the gate counts it.
 type slot struct {
 	gate   *gate
 	conn   net.Conn

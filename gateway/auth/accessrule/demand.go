@@ -18,7 +18,7 @@ type Set struct {
 	Tokens *jwtauth.Rule
 	// Tenant is set if requests need a tenant.
 	Tenant bool
-	// Restricted is set for a configured route that restricts access, and Invalid for a route that is invalid.
+	// Restricted is set for a configured route that restricts access, and Invalid for a route without a valid version.
 	Restricted, Invalid bool
 	// Refused is set if the request is refused whatever it proves, for example because the route Closes its paths.
 	Refused bool

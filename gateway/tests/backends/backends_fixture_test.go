@@ -85,7 +85,7 @@ func overTCP(scheme string, enable func(*http.Protocols, bool)) func(*testing.T,
 
 var cheapCurves = []tls.CurveID{tls.X25519}
 
-// front is a gateway with a client. The trials of one client protocol share it.
+// proxyUnderTest is a gateway with a client. The trials of one client protocol share it.
 type proxyUnderTest struct {
 	*gatewaytest.Announcer
 	origin      *url.URL

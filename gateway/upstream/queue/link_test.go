@@ -110,7 +110,7 @@ func TestFullQueueDoesNotWaitForAPausedOwner(t *testing.T) {
 	})
 }
 
-// A timeout may be shorter than timeout.
+// A request's own timeout may be shorter than the queue's.
 func TestRequestDoesNotTimeOutBecauseOfASilentOwner(t *testing.T) {
 	for _, tt := range []struct {
 		timeout, heardAfter time.Duration // after the beginning of the wait; below 0: before it

@@ -17,7 +17,7 @@ var (
 
 // Need is what a request waits for.
 type Need struct {
-	// Slot asks for a slot within maxConcurrent, if the queue has that limit and the request has no such place yet.
+	// Slot asks for a slot within maxConcurrent, if the queue has that limit and the request has no such slot yet.
 	Slot bool
 	// Destinations asks for a slot at one of them, the first if possible.
 	Destinations []Destination

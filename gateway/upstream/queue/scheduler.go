@@ -19,7 +19,7 @@ func DestinationAt(address string) Destination {
 	return Destination(hash.Sum64() | 1)
 }
 
-// state is what a request holds and what it waits for. A slot is a slot within the limit of the whole cluster. Each
+// state is what a request holds and what it waits for. A slot is one request's share of the limit of the whole cluster. Each
 // request has its own limits, so that an owner needs no configuration, and no node can raise the limits of another.
 type state struct {
 	Slot bool        `json:"slot,omitempty"`
