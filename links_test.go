@@ -119,9 +119,9 @@ func TestNamedFilesExist(t *testing.T) {
 // absentFiles are named on purpose.
 var absentFiles = []string{
 	"gateway/steps/need/need.go", // the reader of CONTRIBUTING.md creates it
-	"bench/results",                 // the benchmark creates it
-	"gateway/feature_TOPIC.go",      // a pattern
-	"internal/poll",                 // a package of Go
+	"bench/results",              // the benchmark creates it
+	"gateway/feature_TOPIC.go",   // a pattern
+	"internal/poll",              // a package of Go
 }
 
 // isKey tells configuration keys, such as gateway/routes/shop, from the files below the folder gateway.

@@ -9,7 +9,9 @@ import (
 	"testing"
 )
 
-func isHelper(pkg string) bool { return isIn("internal/testing", pkg) || strings.HasSuffix(pkg, "test") }
+func isHelper(pkg string) bool {
+	return isIn("internal/testing", pkg) || strings.HasSuffix(pkg, "test")
+}
 
 // testSources returns the text of all tests and their helpers, by package.
 func testSources(t *testing.T) map[string]string {

@@ -178,9 +178,9 @@ func levelOf(stage int) slog.Level {
 // renew issues a new certificate to a member. Node and role come from the authenticated connection, and the
 // request must have the same key.
 func (s *JoinServer) renew(w http.ResponseWriter, r *http.Request) {
-	certificate, err := d.renewed(w, r)
+	certificate, err := s.renewed(w, r)
 	if err != nil {
-		d.Logger.Warn("renewal refused", "from", r.RemoteAddr, "err", err)
+		s.Logger.Warn("renewal refused", "from", r.RemoteAddr, "err", err)
 		reply(w, nil, err)
 		return
 	}
@@ -190,14 +190,14 @@ func (s *JoinServer) renew(w http.ResponseWriter, r *http.Request) {
 
 func (s *JoinServer) renewed(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	peer, known := PeerFrom(r.Context())
-	authority := d.Self.Authority()
+	authority := s.Self.Authority()
 	switch {
 	case !known:
 		return nil, refuse(ReasonRequest, "renewal: only for members, but the peer sent no certificate")
-	case d.Self.denied(peer.Node):
+	case s.Self.denied(peer.Node):
 		return nil, refuse(ReasonRevoked, "renewal: node %s was revoked", peer.Node)
 	case authority == nil:
-		return nil, refuse(ReasonVoter, "renewal: node %s is an edge; only a voter can do it", d.Self.Node())
+		return nil, refuse(ReasonVoter, "renewal: node %s is an edge; only a voter can do it", s.Self.Node())
 	}
 	request, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxJoinRequest))
 	if err != nil {
@@ -210,7 +210,7 @@ func (s *JoinServer) renewed(w http.ResponseWriter, r *http.Request) ([]byte, er
 	if peer.Key != (PublicKey{}) && peer.Key != PublicKey(key) {
 		return nil, refuse(ReasonTaken, "renewal: node %s requested a different key; a node's id is bound to its key", peer.Node)
 	}
-	der, err := authority.issue(peer.Node, peer.Role, key, d.Self.time())
+	der, err := authority.issue(peer.Node, peer.Role, key, s.Self.time())
 	if err != nil {
 		return nil, errors.Join(refuse(ReasonFault, "renewal: the voter could not sign"), err)
 	}

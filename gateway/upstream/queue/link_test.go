@@ -110,7 +110,7 @@ func TestFullQueueDoesNotWaitForAPausedOwner(t *testing.T) {
 	})
 }
 
-// A request's own timeout may be shorter than the queue's.
+// A request's timeout may be shorter than the time after which a silent owner is given up.
 func TestRequestDoesNotTimeOutBecauseOfASilentOwner(t *testing.T) {
 	for _, tt := range []struct {
 		timeout, heardAfter time.Duration // after the beginning of the wait; below 0: before it
