@@ -7,7 +7,7 @@ import (
 )
 
 // The first node founds a cluster and creates a token, which the operator copies to the next node.
-func ExampleFound() {
+func ExampleBootstrap() {
 	first, err := nodeauth.Bootstrap(nodeauth.Options{Node: "01arz3ndektsv4rrffq69g5fav"})
 	if err != nil {
 		panic(err)
