@@ -96,6 +96,7 @@ func TestSharedClustersFromChanges(t *testing.T) {
 			case 2:
 				noError(t, n.announce(service, number, rapid.SampledFrom([]string{
 					`,"requireAuth":true`, `,"requireAuth":true,"claims":[{"type":"role"}]`, `,"pathRemovePrefix":"/` + service + `"`, `,"hosts":["a.test"]`,
+					`,"weight":0`,
 				}).Draw(t, "fields")))
 			case 3:
 				noError(t, n.announce(service, number, n.storeEndpoints(t, service, rapid.Bool().Draw(t, "protected"))))

@@ -14,7 +14,7 @@ import (
 
 // split distributes a route's requests among clusters: first by conditions, then by weight. Requests never move
 // to another cluster because of failures, so that a canary's failures are visible. Only a cluster without a
-// valid version, or an optional one without destinations, gets no requests.
+// valid version, or an optional cluster whose destinations take no requests, is left out.
 type split struct {
 	parts         []part
 	byWeight      *balance.Balancer // chooses among parts
@@ -43,7 +43,7 @@ func (c *compiler) newSplit(planned *plan.Route, before *split) *split {
 		cluster := c.plan.Resolve(planned.Split[i])
 		p := part{sticky: share.Sticky, headers: routing.NewMatches(share.Headers), cookies: routing.NewMatches(share.Cookies)}
 		target := balance.Target{Address: cluster.ID}
-		if cluster.ClosedTo(planned) == "" && !(share.Optional && len(cluster.Destinations) == 0) {
+		if cluster.ClosedTo(planned) == "" && (!share.Optional || cluster.CanServe(cluster.Destinations)) {
 			target.Weight, p.weighted = share.Weight, share.Weight > 0
 			p.cluster = c.handleOf(cluster.Ref, nil)
 			p.forwardPolicy = upstream.NewPolicy(c.plan.Settings, planned, cluster.Policy)

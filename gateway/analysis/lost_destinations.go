@@ -92,10 +92,10 @@ func (s *sampler) strandedAt(r *plan.Route, destinations func(*plan.Cluster) []p
 		return ""
 	}
 	worked := func(cluster *plan.Cluster) bool {
-		return canServe(cluster, cluster.Destinations) && !s.isMaintained(s.Before, cluster.ID)
+		return cluster.CanServe(cluster.Destinations) && !s.isMaintained(s.Before, cluster.ID)
 	}
 	for _, cluster := range receivers(s.After, r, destinations) {
-		if cluster.Discovery != nil || canServe(cluster, destinations(cluster)) || s.isMaintained(s.After, cluster.ID) {
+		if cluster.Discovery != nil || cluster.CanServe(destinations(cluster)) || s.isMaintained(s.After, cluster.ID) {
 			continue
 		}
 		earlier := receivers(s.Before, old, destinationsOf)
@@ -124,9 +124,9 @@ func (s *sampler) keepsRequests(old, now *plan.Route) bool {
 // receivers returns the clusters that get a route's requests. If no share of a split can get any, it returns all.
 func receivers(p *plan.Plan, r *plan.Route, destinations func(*plan.Cluster) []plan.Destination) (clusters []*plan.Cluster) {
 	for i, share := range r.Spec.Split {
-		isSkipped := share.Optional && len(destinations(p.Resolve(r.Split[i]))) == 0
-		if selection.CanChoose(&share) && !isSkipped {
-			clusters = append(clusters, p.Resolve(r.Split[i]))
+		cluster := p.Resolve(r.Split[i])
+		if selection.CanChoose(&share) && (!share.Optional || cluster.CanServe(destinations(cluster))) {
+			clusters = append(clusters, cluster)
 		}
 	}
 	if clusters == nil {
@@ -135,10 +135,3 @@ func receivers(p *plan.Plan, r *plan.Route, destinations func(*plan.Cluster) []p
 	return clusters
 }
 
-// canServe ignores health. A draining instance, unlike a configured destination, gets requests while there is no other.
-func canServe(cluster *plan.Cluster, destinations []plan.Destination) bool {
-	return slices.ContainsFunc(destinations, func(d plan.Destination) bool {
-		isDrained := d.Status == plan.StatusDraining && d.Instance == nil && cluster.Discovery == nil
-		return d.Weight > 0 && !isDrained
-	})
-}

@@ -85,10 +85,20 @@ func sameForRoutes(a, b *Cluster) bool {
 	return *a.Ref == *b.Ref && a.Invalid == b.Invalid && a.guarded == b.guarded && reflect.DeepEqual(a.claims, b.claims)
 }
 
-// sameSource reports whether two versions of a cluster get their destinations from the same source, and both have
-// some or none. For example, that is false when the first instance of a service arrives, and true for the second one.
+// sameSource reports whether two versions of a cluster get their destinations from the same source, both have some or
+// none, and both can serve or neither can. For example, that is false when the first instance of a service
+// arrives, and true for the second one.
 func sameSource(a, b *Cluster) bool {
-	return a.Layer == b.Layer && (len(a.Destinations) == 0) == (len(b.Destinations) == 0)
+	return a.Layer == b.Layer && (len(a.Destinations) == 0) == (len(b.Destinations) == 0) && a.CanServe(a.Destinations) == b.CanServe(b.Destinations)
+}
+
+// CanServe reports whether the cluster would send requests to any of these destinations, if they were healthy. A draining
+// instance, unlike a draining configured destination, gets requests while there is no other.
+func (c *Cluster) CanServe(destinations []Destination) bool {
+	return slices.ContainsFunc(destinations, func(d Destination) bool {
+		isDrained := d.Status == StatusDraining && d.Instance == nil && c.Discovery == nil
+		return d.Weight > 0 && !isDrained
+	})
 }
 
 // dependOnSources records that a route must be validated again if sameSource is false for one of its clusters. Few

@@ -54,7 +54,7 @@ func TestReviewOfLostDestinations(t *testing.T) {
 		"unused share":        {split + "weight: 0}]", empty, ""},
 		"newly used share":    {split + "weight: 0}]\n" + empty, split + "weight: 1}]", "w"},
 		"optional share":      {split + "weight: 1, optional: true}]", empty, ""},
-		"optional, draining":  {split + "weight: 1, optional: true}]", drain, "w"},
+		"optional, draining":  {split + "weight: 1, optional: true}]", drain, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := gatewaytest.Start(t, "")

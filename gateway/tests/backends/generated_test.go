@@ -39,10 +39,17 @@ func TestStickyAndOptionalShares(t *testing.T) {
 	if len(seen) != 2 {
 		t.Errorf("got only %v", seen)
 	}
-	f.Put("gateway/clusters/new", `{}`)
-	for range 4 {
-		if got := f.Get("/r", "X-New: 1"); got.Body != "old" {
-			t.Errorf("got %d %s without destinations", got.StatusCode, got.Body)
+	for _, destinations := range []string{
+		`{}`,
+		`{"d":{"address":"http://127.0.0.1:1","weight":0}}`,
+		`{"d":{"address":"http://127.0.0.1:1","status":"draining"}}`,
+	} {
+		f.Put("gateway/clusters/new", cluster("new"))
+		f.Put("gateway/clusters/new", `{"affinity":{"cookie":"gv"},"destinations":`+destinations+`}`)
+		for range 4 {
+			if got := f.Get("/r", "X-New: 1"); got.Body != "old" {
+				t.Errorf("got %d %s with the destinations %s", got.StatusCode, got.Body, destinations)
+			}
 		}
 	}
 }
