@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"grapevine/cli/internal/importer/kubeimport"
+	"grapevine/cli/internal/importer/source"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
 )
@@ -29,6 +30,7 @@ func TestShortValuesAreRefusedUnderACapOnMemory(t *testing.T) {
 		{name: "aliases.yaml", start: "routes: [&a a", item: ",*a", end: "]"},
 		{name: "list.json", start: `{"routes":[`, item: "1,", end: "1]}"},
 		{name: "keys.toml", item: "[[a.b.c.d.e.f.g.h]]\n", only: "traefik"},
+		{name: "after-text.toml", start: "x = '''\"''''\n", item: "[[a.b.c.d.e.f.g.h]]\n", only: "traefik"},
 		{name: "names.yaml", start: strings.Repeat("a: 1\n", 2000), item: "\n", only: "kubernetes", want: `line 2: the name "a" is repeated`},
 	} {
 		input := spec.Input{Name: c.name, Data: []byte(c.start + strings.Repeat(c.item, size/len(c.item)) + c.end)}
@@ -44,5 +46,16 @@ func TestShortValuesAreRefusedUnderACapOnMemory(t *testing.T) {
 				testutil.Contains(t, fmt.Sprint(err), c.name, cmp.Or(c.want, "too many short values"))
 			})
 		}
+	}
+}
+
+func TestDotsInTheStringsOfTOMLAreNotValues(t *testing.T) {
+	ranges := strings.Repeat(`"10.1.2.3/32", '10.1.2.4/32', `, 125)
+	var file []byte
+	for i := range 600 {
+		file = fmt.Appendf(file, "[http.middlewares.m%d.ipAllowList]\nsourceRange = [%s]\n", i, ranges)
+	}
+	if _, err := new(source.Reader).Read([]spec.Input{{Name: "lists.toml", Data: file}}); err != nil {
+		t.Error(err)
 	}
 }

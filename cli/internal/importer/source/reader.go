@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	maxValues = 2_000_000 // of a file, see bounded.CountValues
+	maxValues = 2_000_000 // of a file, see userinput.CountValues
 	// These limits end the expansion of YAML aliases that contain themselves, or that multiply at each level.
 	maxDepth   = 64
 	maxAliased = 1_000_000 // values in addition to those that are written out
@@ -106,7 +106,7 @@ func (n *Node) parse(text string) {
 	}
 }
 
-// isDense reports whether bounded.CountValues has returned a line, and then records that as the exceeded limit.
+// isDense reports whether userinput.CountValues has returned a line, and then records that as the exceeded limit.
 func (n *Node) isDense(line int) bool {
 	if line > 0 {
 		n.Line = line

@@ -15,11 +15,24 @@ import (
 // longKey matches a key with more than maxDepth parts. The decoder would create a map for each.
 var longKey = regexp.MustCompile(`(?:\.[ \t]*(?:[\w-]+|"(?:[^"\\\n]|\\.)*"|'[^'\n]*')[ \t]*){` + strconv.Itoa(maxDepth) + `}`)
 
-// partsAsItems lets each part of a key count as a value.
-var partsAsItems = strings.NewReplacer("=", ",", ".", ",")
+// textOrSeparator matches the four kinds of strings, a comment, or a separator of a key. A string that lacks its end
+// matches too, so that no part of the file is searched twice.
+var textOrSeparator = regexp.MustCompile(`(?s)"""(?:[^\\]|\\.?)*?(?:"{3,5}|$)|'''.*?(?:'{3,5}|$)|"(?:[^"\\\n]|\\.)*"?|'[^'\n]*'?|#[^\n]*|[=.]`)
+
+// partsAsItems replaces the separators of keys by commas, so that each part of a key counts as a value.
+func partsAsItems(data []byte) []byte {
+	return textOrSeparator.ReplaceAllFunc(data, func(match []byte) []byte {
+		if match[0] == '=' || match[0] == '.' {
+			match = comma
+		}
+		return match
+	})
+}
+
+var comma = []byte(",")
 
 func (n *Node) parseTOML(data []byte) {
-	if _, line := userinput.CountValues([]byte(partsAsItems.Replace(string(data)))); n.isDense(line) {
+	if _, line := userinput.CountValues(partsAsItems(data)); n.isDense(line) {
 		return
 	}
 	if longKey.Match(data) {
