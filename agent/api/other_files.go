@@ -14,11 +14,11 @@ import (
 	"grapevine/kv"
 )
 
-// reviewElsewhere asks the nodes with other files about both branches of a write. It returns an error if the request's token
-// may not write it together with their files. The reports are by kv.Result.Succeeded.
-func (a *API) reviewElsewhere(c *operation.Call, view kv.View, t kv.Txn) (map[bool][]review.Report, error) {
-	if a.OtherFiles == nil || coversAll(c, t) != nil { // propose refuses it
-		return nil, nil
+// reviewElsewhere asks the nodes with other files about both branches of a write. It returns their reports for each value of
+// kv.Result.Succeeded.
+func (a *API) reviewElsewhere(c *operation.Call, view kv.View, t kv.Txn) map[bool][]review.Report {
+	if a.OtherFiles == nil || coversAll(c, t) != nil { // checkScope refuses it
+		return nil
 	}
 	then := a.OtherFiles.Review(c.R.Context(), view, t.Then, c.Scope())
 	reports := map[bool][]review.Report{true: then, false: then}
@@ -26,18 +26,23 @@ func (a *API) reviewElsewhere(c *operation.Call, view kv.View, t kv.Txn) (map[bo
 	if !slices.EqualFunc(t.Then, t.Else, same) {
 		reports[false] = a.OtherFiles.Review(c.R.Context(), view, t.Else, c.Scope())
 	}
+	return reports
+}
+
+// checkOtherFiles returns an error if the request's token may not make a write together with the files of other nodes.
+func checkOtherFiles(c *operation.Call, reports map[bool][]review.Report) error {
 	if len(c.Prefixes()) == 0 {
-		return reports, nil
+		return nil
 	}
-	for _, r := range slices.Concat(then, reports[false]) {
+	for _, r := range slices.Concat(reports[true], reports[false]) {
 		switch {
 		case len(r.OwnershipViolations) > 0:
-			return nil, refusal(c, r.OwnershipViolations[0], r.Nodes)
+			return refusal(c, r.OwnershipViolations[0], r.Nodes)
 		case r.Err != nil && !r.NoFiles && !errors.Is(r.Err, review.ErrTooManyFiles): // that would refuse all its writes for good
-			return nil, operation.CodeRefused.Errorf("the write of a token with prefixes must be compared with the files of %s: %v; try again later", r.Nodes, r.Err)
+			return operation.CodeRefused.Errorf("the write of a token with prefixes must be compared with the files of %s: %v; try again later", r.Nodes, r.Err)
 		}
 	}
-	return reports, nil
+	return nil
 }
 
 // foundElsewhere returns the warnings and strict findings of other nodes, except those that this node has too. A node without a gateway takes

@@ -176,42 +176,37 @@ func percentage(q operation.Query, name string, fallback float64) (float64, erro
 	return percent / 100, nil
 }
 
-// Propose executes the write that starts the rollout, with propose. It adds the record, and the leader does the rest. d may be nil.
-func (s *Start) Propose(c *operation.Call, d *Decider, t kv.Txn, dryRun bool, propose func(t kv.Txn, dryRun bool) (kv.Result, error)) (kv.Result, error) {
+// IsCanary reports whether the write starts a canary, and not an unconfirmed change.
+func (s *Start) IsCanary() bool { return s.kind == rollout.Canary }
+
+// Check returns an error if this node can't start the rollout with a transaction. d may be nil.
+func (s *Start) Check(c *operation.Call, d *Decider, t kv.Txn) error {
 	if d == nil {
-		return kv.Result{}, operation.CodeRefused.Errorf("this node can't start a canary or an unconfirmed change")
+		return operation.CodeRefused.Errorf("this node can't start a canary or an unconfirmed change")
 	}
 	if n := len(t.Compare) + len(t.Then) + len(t.Else); n == kv.MaxTxnOps { // the record needs one more
-		return kv.Result{}, operation.CodeTooLarge.Errorf("a change that can be undone has at most %d keys; divide it", MaxKeys)
+		return operation.CodeTooLarge.Errorf("a change that can be undone has at most %d keys; divide it", MaxKeys)
 	}
-	if _, err := c.Node.TimeToStore(c); err != nil { // the leader then knows the time too, and sets the deadline
-		return kv.Result{}, err
-	}
-	if s.kind == rollout.Canary {
-		// Errors in the change come first, because choosing the nodes calls all gateways.
-		trial, err := propose(t, true)
-		if err != nil || len(trial.Changed) == 0 {
-			return trial, err
-		}
-		if err := s.chooseNodes(c, d, operation.BranchOf(t, trial), ChangedKeys(trial.Changed)); err != nil {
-			return kv.Result{}, err
-		}
-	}
+	_, err := c.Node.TimeToStore(c) // the leader then knows the time too, and sets the deadline
+	return err
+}
+
+// WithRecord returns a transaction whose branches also write the record of the rollout. A canary needs ChooseNodes first.
+func (s *Start) WithRecord(c *operation.Call, t kv.Txn) (kv.Txn, error) {
 	s.record.Scope = c.Scope()
 	s.record.Scope.Prefixes = append([]string{}, c.Prefixes()...)
 	value, err := json.Marshal(s.record)
-	if err != nil {
-		return kv.Result{}, err
-	}
 	for _, branch := range []*[]kv.Op{&t.Then, &t.Else} {
 		if len(*branch) > 0 {
 			*branch = append(slices.Clip(*branch), kv.Put(s.kind.Key(), value))
 		}
 	}
-	return propose(t, dryRun)
+	return t, err
 }
 
-func (s *Start) chooseNodes(c *operation.Call, d *Decider, ops []kv.Op, keys []kv.Key) (err error) {
+// ChooseNodes selects the nodes that serve a canary, and the nodes that they are compared with. ops and keys are the
+// operations of the write and the keys that it changes.
+func (s *Start) ChooseNodes(c *operation.Call, d *Decider, ops []kv.Op, keys []kv.Key) (err error) {
 	for _, key := range keys {
 		if err := CheckKey(s.kind, key); err != nil {
 			return err

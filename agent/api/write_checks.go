@@ -1,0 +1,90 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+
+	"grapevine/agent/kubernetes/controller"
+	"grapevine/agent/operation"
+	"grapevine/agent/review"
+	"grapevine/kv"
+)
+
+// proposal is a transaction on its way to the leader, with all that its checks need.
+type proposal struct {
+	txn    kv.Txn
+	dryRun bool
+	// access is nil for a write that may open protected requests, such as a rollback.
+	access *accessCheck
+	// elsewhere has the reviews of the nodes with other files, for each value of kv.Result.Succeeded.
+	elsewhere map[bool][]review.Report
+}
+
+// propose checks a write and lets the leader execute it, or only validate it for a dry run. The checks run from top to
+// bottom, and the first error ends the write.
+func (a *API) propose(c *operation.Call, p proposal) (result kv.Result, err error) {
+	bound := cmp.Or(c.Timeout, a.Bound+transferTime(p.txn))
+	ctx, cancel := context.WithTimeout(c.R.Context(), bound)
+	defer cancel()
+	var judged *judgment
+	for _, step := range []func() error{
+		// The token's prefixes come first, so that no later error tells a team about the keys of others.
+		func() error { return a.checkScope(c, p.txn) },
+		func() error { return checkOtherFiles(c, p.elsewhere) },
+		// Keys that nobody may write in this form: those of the Kubernetes controller, and unencrypted secrets.
+		func() error { return controller.CheckGenerated(c, p.txn) },
+		func() error { return checkSealed(p.txn) },
+		// The next two ask the leader, so they follow the checks that this node can make alone. The first of them also
+		// removes operations, which the later steps must not see.
+		func() error { return a.guardRequirements(c, &p.txn, p.dryRun) },
+		func() error { return a.checkUndo(ctx, c, p.txn) },
+		// The refusals that --accept lifts: opened requests, lost restrictions, bypassed maintenances, and a review that
+		// has given up. They cost the most, and hold only while the keys that they have read stay the same.
+		func() (err error) { judged, err = a.judge(ctx, c, p); return err },
+		// The leader checks what depends on the order of writes: references, sizes and feature levels. See cluster.Node.Check.
+		func() (err error) { result, err = a.send(ctx, c, p, judged); return err },
+	} {
+		if err = step(); err != nil {
+			break
+		}
+	}
+	if failureOf(err) == nil && errors.Is(err, context.DeadlineExceeded) {
+		// The log guarantees that the write was not tried.
+		err = operation.CodeTimeout.Errorf("the write was still queued after %s", bound)
+	}
+	return result, err
+}
+
+// send passes a write to the leader. judged is nil if the write can open no requests.
+//
+// The leader doesn't know what the author has accepted, and so can't repeat the judgment. Instead, it compares the keys
+// on which the judgment depends. If one of them differs, this node catches up and judges the write again.
+func (a *API) send(ctx context.Context, c *operation.Call, p proposal, judged *judgment) (kv.Result, error) {
+	for {
+		execute := a.Log.Propose
+		// The leader also validates a refused write, because its errors come first, and this node may be behind.
+		if p.dryRun || (judged != nil && judged.refusal != nil) {
+			execute = a.Log.DryRun
+		}
+		if judged == nil {
+			return execute(ctx, p.txn)
+		}
+		result, err := execute(ctx, judged.pinned)
+		switch {
+		case err != nil:
+			return result, err
+		case result.Succeeded:
+			result.Succeeded = judged.succeeds
+			return result, judged.refusal
+		}
+		if err := a.awaitRevision(ctx, result.Rev); err != nil {
+			return kv.Result{}, err
+		}
+		p.txn.ID = rand.Text() // the leader applies each transaction id only once
+		if judged, err = a.judge(ctx, c, p); err != nil {
+			return kv.Result{}, err
+		}
+	}
+}
