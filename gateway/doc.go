@@ -1,38 +1,53 @@
-// Package gateway turns a view of the configuration into a route table and serves it.
+// Package gateway is the reverse proxy. It turns the keys of a store into a route table, and serves requests with it.
+// A program can embed it: see the package's example, and docs/guides/embed.md.
+//
+//	g := gateway.New(gateway.Options{Source: store, Keeper: store})
+//	err := g.Load()                  // builds the first table
+//	go g.Run(ctx)                    // builds a new table after each change
+//	err = g.Server().Serve(listener) // or http.Serve(listener, g)
+//
+// All methods of a [Gateway] are safe for concurrent use, except that [Gateway.Use] must come before [Gateway.Load].
+//
+// # HTTPS
+//
+// The program terminates TLS with its own certificates, because the private keys in a cluster's store are encrypted.
+// The gateway's server accepts a TLS listener, and a Gateway is also an http.Handler. Use one of these lines:
+//
+//	err = g.Server().Serve(tls.NewListener(listener, config))
+//	err = http.ServeTLS(listener, g, "cert.pem", "key.pem")
+//
+// If the port is not 443, call [Gateway.SetHTTPSPort], so that redirects to HTTPS name it.
+//
+// # Traces
+//
+// The key gateway/config/tracing turns tracing on, and says which share of the requests is sampled. The gateway passes the
+// spans of each sampled request to the function Options.Spans. The program exports them itself, so the key's endpoint is
+// not used.
+//
+// # Metrics and logs
+//
+// [Gateway.Collector] returns the metrics of requests, routes and clusters, for a Prometheus registry:
+//
+//	registry.MustRegister(g.Collector())
+//
+// For an access log, set Options.AccessLog to the result of [accesslog.New], and call its method Run.
+//
+// # How it works
 //
 //	view ──► plan.Plan ──► Table ──► one atomic pointer ──► requests
-//	         pure          live: connections, counters, steps
 //
-// A plan lists the valid routes and clusters, and the faults of the others. Making a plan has no side effects,
-// so Check also uses it to validate a write before it is accepted. A Table is compiled from a plan. It is
-// immutable and has everything that a request needs: each request loads the table once, and uses it to the end.
-// Connections, counters and health stay in use when the table is replaced (see features.go).
+// A plan lists the valid routes and clusters of a view of the store, and the faults of the others. Making a plan has no
+// side effects, so [Gateway.Check] also uses it to validate a write. A [Table] is compiled from a plan, and is immutable.
+// Each request loads the table once, and uses it to the end. Connections, counters and health stay in use when the table
+// is replaced. A key with an invalid value is quarantined: its last valid version stays live, and other keys are not affected.
 //
-// A request goes through these functions, from the server (http1.Server, http2.Server, or stdhttp.Adapter for net/http) to
-// the backend:
+// A request passes gateway.go, chain.go, dispatch.go, steps.go and forward.go, in this order. The folders are:
 //
-//	gateway.go   Gateway.Serve    loads the table
-//	chain.go     Table.serve      what all requests have in common: forwarding headers, correlation id, log, Via
-//	dispatch.go  Table.dispatch   finds the route
-//	steps.go     compiler.steps   the steps of the route, which exchange.Steps.Serve runs
-//	forward.go   route.forward    the step "forward", which calls Cluster.Forward in internal/upstream
-//
-// The response comes back as x.Response. The server reads its body after Gateway.Serve has returned.
-//
-// A key with an invalid value is quarantined, and others are not affected. Its last valid
-// version stays live. If there is none, the route answers with 503, and a route with the
-// same id in a lower layer is not used (see quarantine.go).
-//
-// The packages below this one are:
-//
-//	configuration  spec, plan, index, follow, internal/syntax
-//	protocols      exchange, http1, http2, http3, stdhttp, certs, internal/https
-//	routing        routing, endpoints, tenancy
-//	access         credentials, tokens, keyset, login, forwardauth, identity, ipfilter, cors
-//	limits         limit, rate
-//	responses      action, files, errorpages, compression, openapi, internal/httpcache, internal/errcode
-//	backends       internal/upstream, balance, breaker, health, names, tlsclient, tunneled, mirror
-//	observation    accesslog, lines, trace, replay, and the module's gateway/telemetry/tail
-//
-// All exported methods are safe for concurrent use, except that Use must come before Load.
+//	configuration  spec, plan, analysis, rollout, follow, followers
+//	protocols      exchange, http1, http2, http3, stdhttp, protocol, certs
+//	routes         routing, steps, auth, limit, maintenance, httpcache, files, errcode
+//	backends       upstream, announced, discovery, tunnel
+//	the process    overload, restart
+//	observation    accesslog, trace, telemetry
+//	tests          gatewaytest, tests
 package gateway

@@ -1,4 +1,4 @@
-// Package kv stores versioned keys on disk, and provides immutable views to readers.
+// Package kv is the store. It keeps versioned keys on disk, and provides immutable views to readers.
 //
 //	Txn ──Resolve──► Commit ──Merge──► disk, synced ──► View ──► Changed, Watcher
 //	conditions       effects           one bbolt          immutable
@@ -17,6 +17,15 @@
 //
 // Readers never wait. A Store's lock admits one writer at a time. Everything may be used concurrently, except a
 // Watcher.
+//
+// The folders are:
+//
+//	consensus  orders the writes of operators with Raft
+//	gossip     tracks the members of a cluster, and brings changes to all of them
+//	ephemeral  stores the keys that belong to one node, and disappear with it
+//	keypath    defines valid keys
+//	keyscope   defines which keys a token with prefixes owns
+//	codec      encodes the values in records and messages
 //
 // See docs/design/replication.md#the-store for the reasons.
 package kv

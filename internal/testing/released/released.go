@@ -44,6 +44,19 @@ func (r Release) Gateway(t testing.TB) string { return program(t, r.Commit, "gat
 // Decode returns the path of a program that reports whether the release can read a stored value: see testdata/decode.
 func (r Release) Decode(t testing.TB) string { return program(t, r.Commit, "decode") }
 
+// File returns a file of the release's source. name is its path in the repository.
+func (r Release) File(t testing.TB, name string) string {
+	t.Helper()
+	if _, err := run("", "git", "cat-file", "-e", r.Commit); err != nil {
+		testutil.Missing(t, "%v (%v)", errNoHistory, err)
+	}
+	text, err := run("", "git", "show", r.Commit+":"+name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
+}
+
 // commits has the commit of each release, by its feature level.
 var commits = []string{
 	"d12cb4c", "8c76434a", "1518b88f", "ea05ba83", "6a819fd8", "0410ce16", "c6fdca9b", "71d475a0", "5ab24338", "b2459f8d", "8252664c",
