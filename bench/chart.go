@@ -29,7 +29,7 @@ func (r run) chart() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="sans-serif" font-size="13" fill="#222">
 <rect width="100%%" height="100%%" fill="#fff"/>
-<text x="12" y="24" font-size="15" font-weight="bold">CPU time for a request: the better of nginx, HAProxy and Traefik ÷ Grapevine</text>
+<text x="12" y="24" font-size="15" font-weight="bold">CPU time for a request: the best of nginx, HAProxy, Traefik and Caddy ÷ Grapevine</text>
 <text x="12" y="44" fill="#555">Above 1, Grapevine needs less. The thin lines are 95 %% confidence intervals.</text>
 `, chartWidth, bottom+30)
 	for i, w := range works {

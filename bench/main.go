@@ -1,6 +1,6 @@
 //go:build linux
 
-// Bench compares this gateway with nginx, HAProxy, Traefik and Varnish. All of them do the same work, in turns, on the same
+// Bench compares this gateway with nginx, HAProxy, Traefik, Caddy and Varnish. All of them do the same work, in turns, on the same
 // two CPUs.
 //
 //	make bench-peers                            run everything; make help lists the variables

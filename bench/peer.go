@@ -90,7 +90,7 @@ func allPeers(agent, before string) []peer {
 	}
 	return append(all,
 		nginx("nginx", false), nginx("nginx-new", false), nginx("nginx-http3", true),
-		haproxy("haproxy", false), haproxy("haproxy-new", true), traefik(), varnish(), relay())
+		haproxy("haproxy", false), haproxy("haproxy-new", true), traefik(), caddy(), varnish(), relay())
 }
 
 // relay copies bytes without parsing them, so nearly all of its cost is the kernel's. It is no competitor.

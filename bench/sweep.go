@@ -173,7 +173,7 @@ func (p *plan) launch(ctx context.Context, r *running) error {
 	}
 	cpus := p.proxies + when(w.twoWorkers, ","+p.load)
 	command := append([]string{r.peer.file}, args...)
-	if r.peer.name == "traefik" && w.kind != idleConns && w.kind != waiting {
+	if (r.peer.name == "traefik" || r.peer.name == "caddy") && w.kind != idleConns && w.kind != waiting {
 		command = append([]string{"env", "GOGC=400"}, command...) // as Grapevine sets it for a small heap
 	}
 	if r.peer.counted {

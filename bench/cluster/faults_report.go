@@ -34,6 +34,7 @@ func describeSetup(ctx context.Context, o options) (string, error) {
 		{"Grapevine", o.agent, "version", `^\S+\s+([^\s,]+)`},
 		{"nginx", newNginx, "-v", `nginx/([\d.]+)`},
 		{"HAProxy", newHAProxy, "-v", `version ([\d.]+)`},
+		{"Caddy", newCaddy, "version", `v([\d.]+)`},
 	} {
 		said, err := exec.CommandContext(ctx, program.path, program.argument).CombinedOutput()
 		if err != nil {

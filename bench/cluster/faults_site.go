@@ -14,90 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"time"
 )
-
-// defaultTimeout is Grapevine's. The other proxies get it too, because the timeout decides what a stall costs.
-const defaultTimeout = 30 * time.Second
-
-// .ci/peers installs these programs.
-const (
-	newNginx   = "nginx-new"
-	newHAProxy = "haproxy-new"
-)
-
-// faultProxy is a column of the results.
-type faultProxy struct {
-	name, color string
-	// defaults is Grapevine's value of gateway/config/defaults, or empty.
-	defaults string
-	// command is empty for Grapevine. In it and in config, FILE is the path of config, LISTEN the proxy's address, TIMEOUT a
-	// number of seconds, and SERVERS has the format server for each instance's address.
-	command, config, server string
-}
-
-var faultProxies = []faultProxy{
-	{name: "Grapevine, default", color: "#6a3fa8"},
-	{name: "Grapevine, with retries", color: "#cbbde0", defaults: "profile=resilient,retry=on"},
-	{name: "nginx, tuned", color: "#b8b8b8", command: newNginx + " -e stderr -c FILE", config: tunedNginx, server: nginxServer},
-	{name: "HAProxy, tuned", color: "#777777", command: newHAProxy + " -db -f FILE", config: tunedHAProxy, server: haproxyServer},
-}
-
-// Each instance is also an unchecked backup. Otherwise the peers would refuse all requests once all instances have failed some.
-const (
-	nginxServer   = "server %s;\nserver %[1]s backup max_fails=0;\n"
-	haproxyServer = " server %s %[1]s check inter 2s rise 10 observe layer7 error-limit 2 on-error mark-down\n server backup-%[1]s %[1]s backup\n"
-)
-
-const tunedNginx = `daemon off;
-master_process off;
-user root root; # ignored for other users; the default group may not exist
-pid FILE.pid;
-error_log stderr crit;
-events { worker_connections 1000; }
-http {
-  access_log off;
-  client_body_temp_path FILE.temp;
-  proxy_temp_path FILE.temp;
-  fastcgi_temp_path FILE.temp;
-  scgi_temp_path FILE.temp;
-  uwsgi_temp_path FILE.temp;
-  upstream u {
-    least_time header inflight;
-    SERVERS
-    keepalive 64;
-  }
-  server {
-    listen LISTEN;
-    location / {
-      proxy_pass http://u;
-      proxy_http_version 1.1;
-      proxy_set_header Connection "";
-      proxy_read_timeout TIMEOUTs;
-      proxy_next_upstream error timeout http_500 http_503;
-      proxy_next_upstream_tries 3;
-    }
-  }
-}
-`
-
-const tunedHAProxy = `global
- maxconn 1000
- nbthread 1
-listen l
- mode http
- bind LISTEN
- timeout client 60s
- timeout connect 2s
- timeout server TIMEOUTs
- balance leastconn
- option redispatch 1
- option httpchk GET /
- option allbackups
- retries 2
- retry-on all-retryable-errors
- http-request disable-l7-retry if METH_POST
-SERVERS`
 
 // faultSite is the gateways of one proxy, in front of the instances of one situation.
 type faultSite struct {
@@ -191,9 +108,10 @@ func (s *faultSite) startPeers(o options) error {
 		if err != nil {
 			return err
 		}
+		host, _, _ := strings.Cut(address, ":")
 		name := fmt.Sprint("peer-", i)
 		file := filepath.Join(o.dir, name+".conf")
-		fill := strings.NewReplacer("FILE", file, "LISTEN", address, "TIMEOUT", timeout, "SERVERS", servers.String())
+		fill := strings.NewReplacer("FILE", file, "LISTEN", address, "HOST", host, "TIMEOUT", timeout, "SERVERS", servers.String())
 		if err := os.WriteFile(file, []byte(fill.Replace(s.proxy.config)), 0o600); err != nil {
 			return err
 		}

@@ -39,7 +39,9 @@ func TestUpdateReplacesOnlyItsPart(t *testing.T) {
 	var report faultReport
 	for _, s := range situations {
 		took := figures{time.Second}
-		report.rows = append(report.rows, faultRow{s, []faultResult{{lostGets: 1000, lostPosts: 2, took: took}, {took: took}, {lostPosts: 30, took: took}, {lostGets: 400, took: took}}})
+		results := slices.Repeat([]faultResult{{took: took}}, len(faultProxies))
+		results[0].lostGets, results[0].lostPosts, results[2].lostPosts, results[3].lostGets = 1000, 2, 30, 400
+		report.rows = append(report.rows, faultRow{s, results})
 	}
 	for range 2 {
 		if err := report.update(docs); err != nil {
