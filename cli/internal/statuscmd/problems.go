@@ -24,7 +24,7 @@ var Problems = command.Command{Name: "problems", Usage: "list the problems of al
 	{
 		Name: "dismiss", Usage: "make all nodes forget an outage and its past", ArgsUsage: "ID [ID...]",
 		Description: "ID is from agent problems, or is route:NAME or host:NAME. These two also work up to a minute before you remove the\n" +
-			"route or the host. A route includes the hosts that only it serves. Nothing is stored, and routing doesn't change.",
+			"route or the host. A route includes the hosts that only it serves. Broader routes then get the requests of a service that is down.",
 		Changes: true,
 		Run:     runProblemsDismiss,
 	},
