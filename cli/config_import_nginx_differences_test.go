@@ -228,7 +228,7 @@ var knownDifferences = []struct {
 			}
 		}
 	}},
-	{"not those of its page's location", func(c *comparison) {
+	{"not of the page's location", func(c *comparison) {
 		if c.got.status >= 400 && c.hasPassed("= /error.html") {
 			c.ignore("X-C", "X-D", "X-E", "X-Backend", "Cache-Control")
 			if c.hasPassed("proxy_pass_header Server") {
