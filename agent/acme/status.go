@@ -24,7 +24,7 @@ type HostStatus struct {
 	State       string          `json:"state" doc:"waiting-for-dns: the name doesn't lead to this cluster; ordered: its order is queued or running; served: it has a valid certificate; failed: the last attempt has failed"`
 	Reason      string          `json:"reason,omitempty" doc:"why it waits or has failed"`
 	NextAttempt time.Time       `json:"nextAttempt,omitzero" doc:"the earliest time of the next check or order"`
-	NotAfter    time.Time       `json:"notAfter,omitzero" doc:"when the certificate that the answering node serves for it expires; absent: there is no valid one; with another state than served, the state is that of the renewal"`
+	NotAfter    time.Time       `json:"notAfter,omitzero" doc:"when the certificate that the answering node serves for it expires; absent: there is no valid one; a state other than served describes the renewal"`
 }
 
 // Hosts returns the states of all hosts, sorted by name. It works on every node. m may be nil.

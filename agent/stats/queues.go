@@ -10,7 +10,7 @@ import (
 // QueueState is the queue of a cluster on all nodes.
 type QueueState struct {
 	Cluster string  `json:"cluster" doc:"id of the cluster"`
-	Waiting int     `json:"waiting" doc:"requests that wait for a place"`
+	Waiting int     `json:"waiting" doc:"requests that wait for a slot"`
 	WaitMs  float64 `json:"waitMs" doc:"how long the oldest of them has waited, in milliseconds"`
 	Alone   int     `json:"alone,omitempty" doc:"how many nodes reach no owner of the queue, and use their share of the limits"`
 }

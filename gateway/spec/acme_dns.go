@@ -13,7 +13,7 @@ type DNSProvider struct {
 	Zone       Host           `json:"zone" owner:"none" required:"true" doc:"DNS zone that the provider may change, such as example.com; a host outside it needs a CNAME from _acme-challenge.HOST to a name in it"`
 	RFC2136    *DNSUpdates    `json:"rfc2136,omitzero" owner:"none" doc:"send dynamic updates (RFC 2136) to a name server such as BIND, Knot or PowerDNS"`
 	Cloudflare *CloudflareDNS `json:"cloudflare,omitzero" owner:"none" doc:"use the API of Cloudflare"`
-	Resolvers  []string       `json:"resolvers,omitzero" owner:"refers:address" default:"those of /etc/resolv.conf" doc:"name servers that are asked for CNAMEs, as HOST or HOST:PORT; set them if the nodes see other records than the public does"`
+	Resolvers  []string       `json:"resolvers,omitzero" owner:"refers:address" default:"from /etc/resolv.conf" doc:"name servers that are asked for CNAMEs, as HOST or HOST:PORT; set them if the nodes see other records than the public does"`
 }
 
 // DNSUpdates is a name server that accepts updates which are signed with a TSIG key (RFC 8945).

@@ -30,7 +30,7 @@ func (o HostOrigin) IsForeign() bool { return o == OriginTenant || o == OriginAn
 // HostCheck defines how the leader verifies that a host leads to the cluster.
 type HostCheck struct {
 	Enabled    *bool  `json:"enabled,omitzero" owner:"none" default:"true" bare:"true" doc:"false: order without a check; can be written in place of all fields"`
-	Resolver   string `json:"resolver,omitzero" owner:"refers:address" default:"those of the system" doc:"name server for the check, as HOST or HOST:PORT; it is contacted over TCP; set it if the nodes see other records than the authority does"`
+	Resolver   string `json:"resolver,omitzero" owner:"refers:address" default:"the system's" doc:"name server for the check, as HOST or HOST:PORT; it is contacted over TCP; set it if the nodes see other records than the authority does"`
 	HTTPPort   int    `json:"httpPort,omitzero" owner:"none" range:"1..65535" default:"80" doc:"port at which the authority validates http-01"`
 	TLSPort    int    `json:"tlsPort,omitzero" owner:"none" range:"1..65535" default:"443" doc:"port at which the authority validates tls-alpn-01"`
 	AllowLocal bool   `json:"allowLocal,omitzero" owner:"none" doc:"also connect to loopback and link-local addresses, for an authority on the same machine"`

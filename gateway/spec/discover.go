@@ -30,7 +30,7 @@ type DNSService struct {
 type ConsulService struct {
 	Service    string `json:"service" owner:"none" required:"true" bare:"true" doc:"its name"`
 	Tag        string `json:"tag,omitzero" owner:"none" doc:"only instances with this tag"`
-	Datacenter string `json:"datacenter,omitzero" owner:"none" doc:"default: that of the Consul agent"`
+	Datacenter string `json:"datacenter,omitzero" owner:"none" doc:"default: the Consul agent's datacenter"`
 }
 
 // Results of Discover.Source.

@@ -16,7 +16,7 @@ type Endpoint struct {
 	Timeout        Duration `json:"timeout,omitzero" owner:"none" range:"1ms.." doc:"replaces the timeout of the route"`
 	RequireAuth    bool     `json:"requireAuth,omitzero" owner:"none" doc:"refuse requests without a valid token"`
 	AllowAnonymous bool     `json:"allowAnonymous,omitzero" owner:"none" doc:"requireAuth and claims of the instance don't apply to this endpoint"`
-	Claims         []Claim  `json:"claims,omitzero" owner:"none" doc:"claims that a token must have, in addition to those of the instance"`
+	Claims         []Claim  `json:"claims,omitzero" owner:"none" doc:"claims that a token must have, in addition to the instance's claims"`
 }
 
 // Name returns the method and the path, such as "GET /orders/{id}". Any method is written as "*".

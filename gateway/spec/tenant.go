@@ -58,7 +58,7 @@ type Tenancy struct {
 	AcceptUnknown bool `json:"acceptUnknown,omitzero" access:"grant" owner:"none" doc:"accept tenants without a key under gateway/tenants/"`
 
 	AdminClaim   *Claim `json:"adminClaim,omitzero" access:"grant" owner:"none" doc:"callers with this claim may select any tenant with the header"`
-	Override     string `json:"override,omitzero" access:"exact" owner:"none" enum:"off|allowlist" default:"off" doc:"what happens if a caller with a token or a session asks for a tenant other than that of its claim by host, subdomain, path or header; off: the order of resolvers decides, and a client's header is ignored; allowlist: the caller gets the other tenant if allowedClaim contains it, else 403"`
+	Override     string `json:"override,omitzero" access:"exact" owner:"none" enum:"off|allowlist" default:"off" doc:"what happens if a caller with a token or a session asks for a tenant other than its claim's tenant by host, subdomain, path or header; off: the order of resolvers decides, and a client's header is ignored; allowlist: the caller gets the other tenant if allowedClaim contains it, else 403"`
 	AllowedClaim string `json:"allowedClaim,omitzero" access:"exact" owner:"none" default:"allowed_tenants" doc:"claim with the tenants that the caller may select with override: allowlist"`
 }
 

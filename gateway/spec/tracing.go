@@ -15,7 +15,7 @@ type Tracing struct {
 	CA           TLSRef                   `json:"ca,omitzero" access:"none" owner:"refers:secret" doc:"certificate authorities to trust when connecting to the collector: secret:NAME or certs:NAME; default: the system's"`
 	ServiceName  string                   `json:"serviceName,omitzero" access:"none" owner:"none" default:"grapevine" doc:"name of the gateway in traces (service.name)"`
 	Sample       *float64                 `json:"sample,omitzero" access:"none" owner:"none" range:"0..100" default:"100" doc:"percentage of new traces that are recorded; if a trusted client has sent a trace, its own decision counts"`
-	TrustClients bool                     `json:"trustClients,omitzero" access:"none" owner:"none" doc:"continue the traces of all clients, not only those of trustedProxies in gateway/config/headers; any client can then decide that its requests are recorded"`
+	TrustClients bool                     `json:"trustClients,omitzero" access:"none" owner:"none" doc:"continue the traces of all clients, not only of trustedProxies in gateway/config/headers; any client can then decide that its requests are recorded"`
 }
 
 // DefaultServiceName is the default of Tracing.ServiceName.

@@ -33,7 +33,7 @@ type ForwardRetry struct {
 	Attempts int      `json:"attempts" doc:"further attempts after the first; 0: the route declines retries"`
 	On       []string `json:"on" doc:"the failures that cause a retry"`
 	Methods  []string `json:"methods" doc:"the methods that may be executed twice"`
-	Origin   string   `json:"origin" doc:"the key that sets it: that of the route, or gateway/config/defaults"`
+	Origin   string   `json:"origin" doc:"the key that sets it: the route's key, or gateway/config/defaults"`
 }
 
 // ForwardDestination describes a destination that may get the request.

@@ -14,9 +14,9 @@ import (
 // ForwardEndpoint describes the announced endpoint that a request matches.
 type ForwardEndpoint struct {
 	Name        string       `json:"name" doc:"method and path template; * is any method"`
-	TimeoutMs   int64        `json:"timeoutMs,omitempty" doc:"its timeout in milliseconds; absent: that of the route"`
+	TimeoutMs   int64        `json:"timeoutMs,omitempty" doc:"its timeout in milliseconds; absent: the route's timeout"`
 	RequireAuth bool         `json:"requireAuth,omitempty" doc:"it requires a token"`
-	Claims      []spec.Claim `json:"claims,omitempty" doc:"claims that it requires in addition to those of the route"`
+	Claims      []spec.Claim `json:"claims,omitempty" doc:"claims that it requires in addition to the route's claims"`
 }
 
 // explainSubset adds the version and the endpoint of a request to f, and returns the destination set for the request.

@@ -133,7 +133,7 @@ func (c *Cluster) failInQueue(x *exchange.Exchange, err error) {
 	case queue.ErrFull:
 		failure.Unavailable(x, errcode.QueueFull, fmt.Sprintf("Cluster %s is busy, and its queue is full.", c.ID))
 	case queue.ErrTimeout:
-		failure.Unavailable(x, errcode.QueueTimeout, fmt.Sprintf("Cluster %s had no free place for the request in time.", c.ID))
+		failure.Unavailable(x, errcode.QueueTimeout, fmt.Sprintf("Cluster %s had no free slot for the request in time.", c.ID))
 	case errMaintenance:
 		interrupted.Set(x, true)
 	default:

@@ -63,7 +63,7 @@ func Operations(reset Reset, lacking Lacking) []operation.Operation {
 	}, {
 		Endpoint: ListUsage, Serve: func(c *operation.Call) error { return listUsage(c, lacking) }, NeedsGateway: true,
 		Summary: "The requests of each consumer in the current and the previous period",
-		Text: "Only quotas count requests. The counts are those of all nodes, as far as this node has received them. If it may lack some, " +
+		Text: "Only quotas count requests. The counts cover all nodes, as far as this node has received them. If it may lack some, " +
 			"the header " + IncompleteHeader + " names their nodes, also for CSV.",
 		Params: slices.Concat(selection, []operation.Param{
 			operation.Switch("all", "also list users, tenants, routes and quotas with by=all"),

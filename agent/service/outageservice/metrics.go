@@ -13,7 +13,7 @@ import (
 const maxSeries = 100
 
 var startDesc = prometheus.NewDesc("grapevine_outage_start_timestamp_seconds",
-	"When each of the 100 newest outages began. The subject is gateway, route:ID or host:NAME; gateway is 0 without an outage. All nodes report those of the cluster.", []string{"subject"}, nil)
+	"When each of the 100 newest outages began. The subject is gateway, route:ID or host:NAME; gateway is 0 without an outage. Each node reports the whole cluster's outages.", []string{"subject"}, nil)
 
 // startTimes has a series for each outage, so that each has its own alert.
 type startTimes struct{ w *Watcher }

@@ -21,7 +21,7 @@ type RevocationRequest struct {
 	Subject   string `json:"subject,omitempty" doc:"end the sessions and tokens with this claim sub that exist now"`
 	SessionID string `json:"sessionId,omitempty" doc:"end the sessions and tokens with this claim sid"`
 	TokenID   string `json:"tokenId,omitempty" doc:"end the token with this claim jti"`
-	Provider  string `json:"provider,omitempty" doc:"only those of this provider; absent: all providers"`
+	Provider  string `json:"provider,omitempty" doc:"only for this provider; absent: all providers"`
 	TTL       string `json:"ttl,omitempty" doc:"how long the revocation is kept, which must be as long as the sessions and tokens are valid; 720h by default"`
 }
 

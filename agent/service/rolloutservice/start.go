@@ -42,9 +42,9 @@ var canaryParams = []operation.Param{
 	{Name: "manual", Text: "1: the figures neither promote nor abort the canary", Values: operation.SwitchValues()},
 	{Name: "canaryPeriod", Text: "how long the canary is measured before it is promoted; 1m by default"},
 	{Name: "canaryTimeout", Text: "when the canary is aborted unless it has been promoted; by default 10m or twice the period, with manual 1h; at most 24h"},
-	{Name: "maxErrorIncrease", Text: "by how many percentage points the share of 5xx responses may exceed that of the other nodes; 2% by default"},
+	{Name: "maxErrorIncrease", Text: "by how many percentage points the share of 5xx responses may exceed the other nodes' share; 2% by default"},
 	{Name: "maxErrors", Text: "the highest share of 5xx responses for a changed key, whatever the other nodes have; 10% by default"},
-	{Name: "maxSlowdown", Text: "by which factor the median and the 90th percentile may exceed those of the other nodes; 1.5 by default"},
+	{Name: "maxSlowdown", Text: "by which factor the median and the 90th percentile may exceed the other nodes' values; 1.5 by default"},
 	{Name: "maxLatency", Text: "the highest 90th percentile for a changed key, whatever the other nodes have; none by default"},
 }
 

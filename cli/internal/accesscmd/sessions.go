@@ -17,7 +17,7 @@ var Sessions = command.Command{Name: "sessions", OnNode: true, Usage: "end the s
 			{Name: "subject", Usage: "end all sessions and tokens of the user with the claim sub `SUBJECT`"},
 			{Name: "session-id", Usage: "end the sessions and tokens with the claim sid `ID`"},
 			{Name: "token-id", Usage: "end the token with the claim jti `ID`"},
-			{Name: "provider", Usage: "only those of the provider `NAME` (default: all providers)"},
+			{Name: "provider", Usage: "only for the provider `NAME` (default: all providers)"},
 			{Name: "ttl", Usage: "keep the revocation for `DURATION`, which must be as long as the sessions and tokens are valid (default 720h)"},
 			command.WaitFlag,
 		},

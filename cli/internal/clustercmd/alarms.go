@@ -13,7 +13,7 @@ import (
 
 var Alarms = command.Command{Name: "alarms", Usage: "show and resolve conflicts between the histories of nodes", Subcommands: []command.Command{
 	{
-		Name: "list", OnNode: true, Usage: "list the nodes whose history conflicts with that of this node",
+		Name: "list", OnNode: true, Usage: "list the nodes whose history conflicts with this node's",
 		Description: "Alarms that stop writes are marked: the cluster accepts no writes until they are resolved.",
 		Run:         runAlarmsList,
 	},

@@ -11,7 +11,7 @@ import (
 
 var Reload = command.Command{
 	Name: "reload", OnNode: true, Usage: "read the configuration files of the node again",
-	Description: "The files are those of agent run --config and --config-dir. If they have faults, or a change that needs a restart, the\n" +
+	Description: "It reads the files of agent run --config and --config-dir. If they have faults, or a change that needs a restart, the\n" +
 		"command fails, and the previous configuration stays in use. SIGHUP has the same effect, but reports only to the log.",
 	Changes: true,
 	Run:     runReload,

@@ -16,7 +16,7 @@ var Fields = command.Command{
 	Name: "fields", Usage: "describe the fields of values, or search them, everyday tasks and commands", ArgsUsage: "[WORD...]",
 	Description: "Without a word, it lists the kinds of keys. A kind, such as routes, lists its fields. A field, such as routes.retry,\n" +
 		"is described with the fields in it and an example. The word tasks lists everyday tasks with their commands. Other\n" +
-		"words are searched for, and may be those of nginx, Traefik, Caddy or HAProxy. It needs no node.",
+		"words are searched for, and may come from nginx, Traefik, Caddy or HAProxy. It needs no node.",
 	Flags: []command.Flag{{Name: "schema", Usage: "print the JSON Schema of configuration files, for editors"}},
 	Run:   run,
 }

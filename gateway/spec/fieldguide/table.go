@@ -132,7 +132,7 @@ var Tasks = []Task{
 	{
 		"block a path", "routes/closed", "path=/shop/admin/{**rest},caseInsensitive=true,respond.status=403,order=-1",
 		"blockPath denyPath forbid", "",
-		"It applies to all hosts, unless you add hosts. Its order must be lower than that of the route that serves the path.",
+		"It applies to all hosts, unless you add hosts. It needs a lower order than the route that serves the path.",
 	},
 	{
 		"require a password", "routes/shop", "credentials.basic=on",

@@ -21,11 +21,11 @@ type metrics struct {
 func newMetrics() *metrics {
 	return &metrics{
 		waits: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "grapevine_queue_wait_seconds", Help: "Time that finished requests have waited for their places, also if these were free.",
+			Name: "grapevine_queue_wait_seconds", Help: "Time that finished requests have waited for their slots, also if these were free.",
 			Buckets: []float64{.001, .01, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60},
 		}, []string{"cluster"}),
 		rejected: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "grapevine_queue_rejected_total", Help: "Requests that left a queue without a place, by reason: full, timeout or canceled.",
+			Name: "grapevine_queue_rejected_total", Help: "Requests that left a queue without a slot, by reason: full, timeout or canceled.",
 		}, []string{"cluster", "reason"}),
 	}
 }

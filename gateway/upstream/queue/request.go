@@ -12,7 +12,7 @@ import (
 // The errors of Request.Wait, beside those of its context.
 var (
 	ErrFull    = errors.New("the queue is full")
-	ErrTimeout = errors.New("no place became free in time")
+	ErrTimeout = errors.New("no slot became free in time")
 )
 
 // Need is what a request waits for.

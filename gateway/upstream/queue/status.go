@@ -4,17 +4,17 @@ import "time"
 
 // Status describes the queue of a cluster on one node.
 type Status struct {
-	Waiting   int     `json:"waiting" doc:"this node's requests that wait for a place"`
+	Waiting   int     `json:"waiting" doc:"this node's requests that wait for a slot"`
 	WaitMs    float64 `json:"waitMs" doc:"how long the oldest of them has waited, in milliseconds"`
 	Size      int     `json:"size" doc:"maximum number of requests that wait"`
 	Scope     string  `json:"scope" doc:"node, or cluster if the limits and the order hold for all nodes together"`
 	Elsewhere int     `json:"elsewhere,omitempty" doc:"requests that wait on other nodes; only known while this node has requests for the cluster"`
-	Owner     string  `json:"owner,omitempty" doc:"the node that counts the places of all nodes; absent if there is none"`
+	Owner     string  `json:"owner,omitempty" doc:"the node that counts the slots of all nodes; absent if there is none"`
 	Alone     bool    `json:"alone,omitempty" doc:"no owner serves this node, so it uses its share of the limits"`
 
 	OwnerRegion string  `json:"ownerRegion,omitempty" doc:"the region in which the owner should be"`
 	RoundTripMs float64 `json:"roundTripMs,omitempty" doc:"recent mean time until the owner has answered, in milliseconds"`
-	HeldMs      float64 `json:"heldMs,omitempty" doc:"recent mean time for which a request has kept its place, in milliseconds; only with an owner"`
+	HeldMs      float64 `json:"heldMs,omitempty" doc:"recent mean time for which a request has kept its slot, in milliseconds; only with an owner"`
 }
 
 // Status returns the current state. It returns nil for a nil Queue.
