@@ -20,7 +20,7 @@ type Alarm struct {
 	First       time.Time `json:"first" doc:"when it was first noticed"`
 	Last        time.Time `json:"last" doc:"when it was last noticed"`
 	Count       int       `json:"count" doc:"how many times it was noticed"`
-	StopsWrites bool      `json:"stopsWrites" doc:"if the node that answers is the leader, it accepts no writes until this is settled"`
+	StopsWrites bool      `json:"stopsWrites" doc:"if the node that answers is the leader, it accepts no writes until this is resolved"`
 }
 
 // AlarmList is the response to GET /v1/alarms.
@@ -41,7 +41,7 @@ type Difference struct {
 	Ours   string          `json:"ours" doc:"the revision of the node that answers"`
 	Theirs string          `json:"theirs" doc:"the revision of the other"`
 	Voter  bool            `json:"voter" doc:"the other node's data can be kept: it is a voter or learner"`
-	Keys   []KeyDifference `json:"keys" doc:"the keys that differ, without those of the nodes themselves"`
+	Keys   []KeyDifference `json:"keys" doc:"the keys that differ, without the nodes' own keys"`
 }
 
 // KeyDifference is a key with different content on two nodes.

@@ -44,7 +44,7 @@ type Gone struct {
 
 // Reachability is the response to GET /v1/reachability.
 type Reachability struct {
-	Pairs []Reach `json:"pairs" doc:"by the name of the node that probed, then by that of the other"`
+	Pairs []Reach `json:"pairs" doc:"by the probing node's name, then by the probed node's"`
 
 	Dead []string `json:"dead,omitempty" doc:"the dead nodes"`
 }

@@ -127,8 +127,8 @@ func admissionOperations(a *API) []operation.Operation {
 		},
 		{
 			Endpoint: endpoint.ListAlarms, Serve: a.alarms,
-			Summary:   "The nodes whose history contradicts the answering node's",
-			Responses: operation.Responses(AlarmList{}, "the contradictions", operation.Refused),
+			Summary:   "The nodes whose history conflicts with the answering node's",
+			Responses: operation.Responses(AlarmList{}, "the conflicts", operation.Refused),
 		},
 		{
 			Endpoint: endpoint.ShowAlarm, Serve: a.difference,
@@ -139,12 +139,12 @@ func admissionOperations(a *API) []operation.Operation {
 		},
 		{
 			Endpoint: endpoint.SettleAlarm, Serve: withDocument(a.settle),
-			Summary: "Settle a contradiction",
+			Summary: "Resolve a conflict",
 			Text: "Replaces the other node's history by the cluster's. The old history is kept beside the node's store, and the node's data can first be " +
-				"written to the cluster as one new revision. Only alarms that the leader has can be settled.",
+				"written to the cluster as one new revision. Only alarms that the leader has can be resolved.",
 			Params:    operation.OnlyTimeout,
 			Body:      operation.SmallBody(Settling{}),
-			Responses: operation.ChangeResponses(Settled{}, "the contradiction is settled", operation.NoSuchNode),
+			Responses: operation.ChangeResponses(Settled{}, "the conflict is resolved", operation.NoSuchNode),
 		},
 		{
 			Endpoint: endpoint.ReadKeyring, Serve: a.keyring,

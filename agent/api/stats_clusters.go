@@ -9,9 +9,9 @@ import (
 
 // ClusterTraffic is the recent requests of all nodes, by the cluster that got them or could not take them.
 type ClusterTraffic struct {
-	Total   stats.Traffic  `json:"total" doc:"all requests to the cluster that the parameter cluster names; for a team, those of its routes"`
+	Total   stats.Traffic  `json:"total" doc:"all requests to the cluster that the parameter cluster names; for a team, only its routes' requests"`
 	History []TrafficPoint `json:"history,omitempty" doc:"up to five minutes of total, if it is one of the 20 busiest clusters; only with the parameter history, and not for a team"`
-	Uses    []UseTraffic   `json:"uses" doc:"the requests to that cluster by route, and those of the route that the parameter route names by cluster; the 1,000 busiest, the busiest first"`
+	Uses    []UseTraffic   `json:"uses" doc:"the requests to that cluster by route, and to the route that the parameter route names by cluster; the 1,000 busiest, the busiest first"`
 	Missing []string       `json:"missing,omitempty" doc:"names of the live nodes whose requests are not included: they did not answer, or were asked through a node that did not"`
 
 	OwnRoutes   bool `json:"ownRoutes,omitempty" doc:"only the requests of the token's own routes are included"`
