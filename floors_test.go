@@ -52,7 +52,7 @@ var importers = map[string][]string{
 	"go.yaml.in/yaml/v3":                    {"cli/internal/importer/kubeimport", "cli/internal/importer/source", "gateway/steps/openapi", "gateway/spec", "internal/base/yamltext", "packaging/monitoring", "internal/testing/kubetest/conformance", "agent/kubernetes/kube"},
 	"github.com/urfave/cli/v2":              {"cli", "cli/internal/"},
 	"github.com/goccy/go-yaml":              {"gateway/spec/syntax", "gateway/spec", "cli", "cli/internal/command", "cli/internal/configcmd"},
-	"github.com/prometheus/client_golang":   {"gateway", "gateway/telemetry/metric", "gateway/upstream", "gateway/maintenance", "agent", "agent/api", "agent/wiring", "agent/service/", "agent/drain", "agent/kubernetes/controller", gatewayFixture, gatewayTests},
+	"github.com/prometheus/client_golang":   {"gateway", "gateway/telemetry/metric", "gateway/upstream", "gateway/upstream/queue", "gateway/maintenance", "agent", "agent/api", "agent/wiring", "agent/service/", "agent/drain", "agent/kubernetes/controller", gatewayFixture, gatewayTests},
 	"github.com/prometheus/client_model":    {"gateway/telemetry/metric", "gateway", gatewayFixture, gatewayTests},
 	"github.com/golang-jwt/jwt/v5":          {"gateway/auth/dpop", "gateway/auth/dpop/dpoptest", "gateway/auth/identity", "gateway/auth/jwtauth", "gateway/auth/jwtauth/jwttest"},
 	"github.com/MicahParks/keyfunc/v3":      {"gateway/auth/jwtauth"},

@@ -16,7 +16,7 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
-	"grapevine/gateway"
+	"grapevine/gateway/httpcache/purge"
 	"grapevine/gateway/overload/pressure"
 	"grapevine/internal/base/sleep"
 	"grapevine/kv"
@@ -132,7 +132,7 @@ func (a *Agent) oldProcessMemory() (uint64, error) {
 func (a *Agent) releaseMemory(ctx context.Context) error {
 	pause := sleep.Backoff{Least: time.Second, Most: time.Minute}
 	for ctx.Err() == nil {
-		a.gateway.PurgeCache(gateway.Purge{Prefix: "/"})
+		a.gateway.PurgeCache(purge.Purge{Prefix: "/"})
 		debug.FreeOSMemory()
 		sleep.For(ctx, pause.Next())
 	}

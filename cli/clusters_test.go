@@ -10,19 +10,19 @@ import (
 	"grapevine/agent/operation"
 	"grapevine/agent/stats"
 	"grapevine/cli/internal/command"
-	"grapevine/gateway"
+	"grapevine/gateway/upstream"
 )
 
 func TestClusters(t *testing.T) {
-	booking := gateway.LiveCluster{
+	booking := upstream.LiveCluster{
 		ID: "booking", Source: "operator", Balancing: "roundRobin", InFlight: 3, LongLived: 2, MaxConcurrent: 10, MaxConnections: 5,
-		Breaker: &gateway.ForwardBreaker{State: "open", OpenForMs: 12_000, OpensWhen: "half of the calls fail", Counted: "5xx responses"}, Destinations: []gateway.ForwardDestination{
+		Breaker: &upstream.ForwardBreaker{State: "open", OpenForMs: 12_000, OpensWhen: "half of the calls fail", Counted: "5xx responses"}, Destinations: []upstream.ForwardDestination{
 			{Address: "http://10.0.0.1:80", Weight: 1, InFlight: 3, Health: "healthy", ByOthers: true, Use: "yes"},
 			{Address: "http://10.0.0.2:80", Weight: 1, Health: "ejected", Use: "last", Why: "10.0.0.2:80: connect: dial tcp 10.0.0.2:80: connect: connection refused"},
 		},
 	}
-	list := api.ClusterList{Rev: "1.7", Clusters: []gateway.LiveCluster{
-		booking, {ID: "root", Source: "static", Balancing: "random", Destinations: []gateway.ForwardDestination{}},
+	list := api.ClusterList{Rev: "1.7", Clusters: []upstream.LiveCluster{
+		booking, {ID: "root", Source: "static", Balancing: "random", Destinations: []upstream.ForwardDestination{}},
 	}}
 	members := api.MemberList{Members: []api.Member{
 		{Node: "edge-1", Status: "alive"}, {Node: "edge-2", Status: "dead"}, {Node: "edge-3", Status: "suspect"},
@@ -98,7 +98,7 @@ func TestClustersOfNodesThatDoNotAnswer(t *testing.T) {
 }
 
 func TestADestinationHasOneState(t *testing.T) {
-	for want, d := range map[string]gateway.ForwardDestination{
+	for want, d := range map[string]upstream.ForwardDestination{
 		"unhealthy it reports that it is unhealthy": {Health: "unknown", Instance: "a", Status: "unhealthy", ServerErrors: 9},
 		"draining":                           {Health: "healthy", Status: "draining"},
 		"orphaned its node can't be reached": {Health: "unknown", Instance: "a", Orphaned: true},
@@ -111,7 +111,7 @@ func TestADestinationHasOneState(t *testing.T) {
 	} {
 		d.Address = cmp.Or(d.Address, "http://a")
 		r, _ := newPrepared(t, map[string]any{
-			"GET /v1/clusters/shop": gateway.LiveCluster{ID: "shop", Destinations: []gateway.ForwardDestination{d}},
+			"GET /v1/clusters/shop": upstream.LiveCluster{ID: "shop", Destinations: []upstream.ForwardDestination{d}},
 			"GET /v1/stats": api.Stats{Health: []stats.HealthState{
 				{Address: "http://used", State: "unknown", Answering: 1, Condition: "answering"},
 				{Address: "http://sick", State: "unknown", ServerErrors: true, Condition: "failing", Nodes: []string{"b"}, Why: "a reason"},

@@ -16,7 +16,7 @@ import (
 	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
 	"grapevine/cli/internal/fieldscmd"
-	"grapevine/gateway"
+	"grapevine/gateway/upstream"
 	"grapevine/internal/base/xslices"
 )
 
@@ -152,7 +152,7 @@ func arguments(ctx context.Context, call command.Invocation, last string) []stri
 	case "CLUSTER":
 		var list api.ClusterList
 		askAgent(ctx, call, command.Request{Endpoint: endpoint.ListClusters}, &list)
-		return xslices.Map(list.Clusters, func(c gateway.LiveCluster) string { return c.ID })
+		return xslices.Map(list.Clusters, func(c upstream.LiveCluster) string { return c.ID })
 	case "ID":
 		var list api.TokenList
 		askAgent(ctx, call, command.Request{Endpoint: endpoint.ListTokens}, &list)

@@ -9,6 +9,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/upstream"
 	"grapevine/internal/base/finding"
 )
 
@@ -31,10 +32,10 @@ func TestDoctor(t *testing.T) {
 		"GET /v1/kv":               api.Listing{Keys: []string{"gateway/routes/x", "gateway/config/auth"}},
 		"POST /v1/providers/check": api.ProviderChecks{},
 		"GET /v1/routes/lint":      api.Lint{Notices: []spec.Fault{{Key: "gateway/routes/hidden", Problem: "is shadowed"}, {Key: "gateway/config/auth", Field: "clockSkew", Problem: "is long"}}},
-		"GET /v1/clusters": api.ClusterList{Clusters: []gateway.LiveCluster{
-			{ID: "down", Destinations: []gateway.ForwardDestination{{Address: "http://a", Health: "unhealthy", Use: "last", Why: "refused"}}},
-			{ID: "half", Destinations: []gateway.ForwardDestination{{Address: "http://a", Health: "ejected", Use: "last"}, {Health: "unknown", Use: "yes"}}},
-			{ID: "open", Breaker: &gateway.ForwardBreaker{State: "open"}},
+		"GET /v1/clusters": api.ClusterList{Clusters: []upstream.LiveCluster{
+			{ID: "down", Destinations: []upstream.ForwardDestination{{Address: "http://a", Health: "unhealthy", Use: "last", Why: "refused"}}},
+			{ID: "half", Destinations: []upstream.ForwardDestination{{Address: "http://a", Health: "ejected", Use: "last"}, {Health: "unknown", Use: "yes"}}},
+			{ID: "open", Breaker: &upstream.ForwardBreaker{State: "open"}},
 		}},
 		"GET /v1/exposure": gateway.Exposure{
 			Open: []string{"a", "b", "c", "d", "e", "f"}, Unlimited: []string{"a"}, Unbound: []string{"partner"},

@@ -15,8 +15,8 @@ import (
 )
 
 // Clusters lists the live clusters by id: named clusters, and the clusters of routes with their own backends.
-func (t *Table) Clusters() []LiveCluster {
-	list := []LiveCluster{}
+func (t *Table) Clusters() []upstream.LiveCluster {
+	list := []upstream.LiveCluster{}
 	for source, c := range t.liveClusters {
 		list = append(list, c.Status(source))
 	}
@@ -29,12 +29,12 @@ func (t *Table) Clusters() []LiveCluster {
 	for i, c := range list {
 		list[i] = withOldExchanges(c, old[c.ID])
 	}
-	slices.SortFunc(list, func(a, b LiveCluster) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(list, func(a, b upstream.LiveCluster) int { return cmp.Compare(a.ID, b.ID) })
 	return list
 }
 
 // Cluster returns the live cluster with this id.
-func (t *Table) Cluster(id string) (LiveCluster, bool) {
+func (t *Table) Cluster(id string) (upstream.LiveCluster, bool) {
 	old := t.gateway.options.Predecessor.Destinations()[id]
 	r, named := t.routes.Get(plan.RoutePrefix+id), t.clusters.Get(plan.ClusterPrefix+id)
 	if r != nil && r.lazy != nil {
@@ -51,7 +51,7 @@ func (t *Table) Cluster(id string) (LiveCluster, bool) {
 			return withOldExchanges(c.Status(source), old), true
 		}
 	}
-	return LiveCluster{}, false
+	return upstream.LiveCluster{}, false
 }
 
 // ResetBreaker closes the circuit breaker of a cluster on this node. It returns the breaker's previous state, or

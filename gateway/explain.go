@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
+	"grapevine/gateway/maintenance"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/plan/selection"
 	"grapevine/gateway/routing"
@@ -20,6 +21,7 @@ import (
 	"grapevine/gateway/steps/headers"
 	"grapevine/gateway/steps/https"
 	"grapevine/gateway/telemetry/tail"
+	"grapevine/gateway/upstream"
 	"grapevine/internal/base/httpsyntax"
 )
 
@@ -63,14 +65,14 @@ type Explanation struct {
 
 	Recent *tail.Record `json:"recent,omitempty" doc:"the last failure of a request for this method, host and path on this node within five minutes, unless it had the predicted code"`
 
-	Maintenance []MaintenanceStatus `json:"maintenance,omitempty" doc:"active maintenances of the cluster and of the whole gateway, even if the client is admitted"`
-	Split       []SplitPart         `json:"split,omitempty" doc:"clusters that share the route's requests"`
+	Maintenance []maintenance.MaintenanceStatus `json:"maintenance,omitempty" doc:"active maintenances of the cluster and of the whole gateway, even if the client is admitted"`
+	Split       []SplitPart                     `json:"split,omitempty" doc:"clusters that share the route's requests"`
 
 	Steps          []exchange.StepReport `json:"steps,omitempty" doc:"steps that the request reached, in order: the limits of all routes, and the steps of its route"`
 	UnreachedSteps []string              `json:"unreachedSteps,omitempty" doc:"names of the route's custom steps that the request did not reach"`
 	Candidates     []Candidate           `json:"candidates" doc:"routes whose host and path match, in the order in which they are tried"`
 	Near           []NearRoute           `json:"near,omitempty" doc:"for the status 404: up to five other routes that almost match, the nearest first"`
-	Forward        *Forward              `json:"forward,omitempty" doc:"the request as a backend would receive it; absent if the gateway responds itself"`
+	Forward        *upstream.Forward     `json:"forward,omitempty" doc:"the request as a backend would receive it; absent if the gateway responds itself"`
 }
 
 // Candidate is a route whose host and path match the request.

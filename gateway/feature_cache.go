@@ -23,11 +23,8 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// Purge selects responses in the cache, see Gateway.PurgeCache.
-type Purge = purge.Purge
-
 // PurgeCache removes responses from the cache of this gateway. Those that are being fetched won't be stored.
-func (g *Gateway) PurgeCache(p Purge) { g.responses.Purge(p) }
+func (g *Gateway) PurgeCache(p purge.Purge) { g.responses.Purge(p) }
 
 // OnCacheInvalidation sets the function that gets each URL which a write has removed on a route with
 // cache.invalidateAllNodes. It should bring the URL to PurgeCache of the other gateways. The response waits for it, so it

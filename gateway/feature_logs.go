@@ -19,6 +19,7 @@ import (
 	"grapevine/gateway/telemetry/metric"
 	"grapevine/gateway/telemetry/spans"
 	"grapevine/gateway/telemetry/tail"
+	"grapevine/gateway/upstream"
 )
 
 func (g *Gateway) accessLogFeature() feature {
@@ -181,11 +182,11 @@ func (g *Gateway) recentFailure(e *Explanation) *tail.Record {
 }
 
 // isRepaired reports whether the destination that could not be reached has been replaced, or has been reached since.
-func isRepaired(r *tail.Record, f *Forward) bool {
+func isRepaired(r *tail.Record, f *upstream.Forward) bool {
 	if f == nil || r.Destination == "" {
 		return false
 	}
-	return !slices.ContainsFunc(f.Destinations, func(d ForwardDestination) bool {
+	return !slices.ContainsFunc(f.Destinations, func(d upstream.ForwardDestination) bool {
 		return d.Address == r.Destination && (r.Code != errcode.NoHealthyDestination.Name || d.Failure == nil || d.Failure.InARow > 0)
 	})
 }

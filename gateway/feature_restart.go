@@ -21,7 +21,7 @@ func (g *Gateway) formerServices() map[string][]byte {
 }
 
 // withOldExchanges adds a part of restart.Report.Destinations, because operators stop a server when its count is 0.
-func withOldExchanges(c LiveCluster, byAddress map[string]int64) LiveCluster {
+func withOldExchanges(c upstream.LiveCluster, byAddress map[string]int64) upstream.LiveCluster {
 	for i, d := range c.Destinations {
 		c.Destinations[i].InFlight += byAddress[d.Address]
 		c.InFlight += byAddress[d.Address]

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"grapevine/gateway/plan"
+	"grapevine/gateway/upstream"
 	"grapevine/kv"
 )
 
@@ -52,7 +53,7 @@ func TestLazyClusterHasTheStatusOfABuiltOne(t *testing.T) {
 		t.Error("the cluster was built without a request")
 	}
 	want := table.routes.Get(lazyKey).ownCluster().Status(plan.LayerOperator)
-	if !reflect.DeepEqual(one, want) || !reflect.DeepEqual(all, []LiveCluster{want}) {
+	if !reflect.DeepEqual(one, want) || !reflect.DeepEqual(all, []upstream.LiveCluster{want}) {
 		t.Errorf("got %+v and %+v, want %+v", one, all, want)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/gateway/files"
+	"grapevine/gateway/maintenance"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/upstream"
@@ -100,7 +101,7 @@ func (g *Gateway) details(t *Table) Readiness {
 		}
 	}
 	for _, m := range t.Maintenance() {
-		if m.State == MaintenanceOn {
+		if m.State == maintenance.On {
 			r.Maintenance = append(r.Maintenance, ReadyMaintenance{m.Cluster, m.Scope, m.Until})
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
-	"grapevine/gateway"
+	"grapevine/gateway/upstream"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -22,8 +22,8 @@ func TestBreakerHints(t *testing.T) {
 	nodes[0].Set("gateway/routes/r", `{"path":"/r","cluster":"c"}`, "all")
 	client := &http.Client{}
 	defer client.CloseIdleConnections()
-	breakerOf := func(n *agenttest.Node) gateway.ForwardBreaker {
-		var c gateway.LiveCluster
+	breakerOf := func(n *agenttest.Node) upstream.ForwardBreaker {
+		var c upstream.LiveCluster
 		n.MustCall("GET", "/v1/clusters/c", nil, &c)
 		return *c.Breaker
 	}

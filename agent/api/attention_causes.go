@@ -10,7 +10,7 @@ import (
 
 	"grapevine/agent/operation"
 	"grapevine/agent/stats"
-	"grapevine/gateway"
+	"grapevine/gateway/maintenance"
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/base/netutil"
@@ -90,7 +90,7 @@ func (a *API) maintenanceAttention(c *operation.Call) (all []Attention) {
 		return nil
 	}
 	for _, m := range ownMaintenance(c, a.Gateway.Table().ForgottenMaintenance(a.Now())) {
-		if m.Scope == gateway.ScopeNode {
+		if m.Scope == maintenance.ScopeNode {
 			continue // it has the alarm local_maintenance
 		}
 		cause := fmt.Sprintf("%s started it at %s without an end", cmp.Or(m.By, "somebody"), m.Since.UTC().Format(time.RFC3339))

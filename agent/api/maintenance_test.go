@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/gateway"
+	"grapevine/gateway/maintenance"
 	"grapevine/kv"
 )
 
@@ -144,11 +144,11 @@ func TestLocalMaintenanceWithoutAQuorum(t *testing.T) {
 		t.Fatal(r)
 	}
 	done := want[api.MaintenanceChange](t, n.socket.do("PUT", "/v1/maintenance/shop?local=1", `{"enabled":true,"reason":"fire"}`), 200)
-	if done.Scope != gateway.ScopeNode || !done.On || done.Rev != "" || done.Applied.Nodes != 1 {
+	if done.Scope != maintenance.ScopeNode || !done.On || done.Rev != "" || done.Applied.Nodes != 1 {
 		t.Errorf("got %+v", done)
 	}
 	rows := want[api.MaintenanceList](t, n.tcp.do("GET", "/v1/maintenance", ""), 200).Maintenance
-	if len(rows) != 1 || rows[0].Scope != gateway.ScopeNode || rows[0].By == "" {
+	if len(rows) != 1 || rows[0].Scope != maintenance.ScopeNode || rows[0].By == "" {
 		t.Errorf("got %+v", rows)
 	}
 	if r := n.socket.do("DELETE", "/v1/maintenance/shop", ""); r.status == 200 {

@@ -10,7 +10,7 @@ import (
 	"grapevine/agent/operation/endpoint"
 	"grapevine/agent/service/rolloutservice"
 	"grapevine/agent/stats"
-	"grapevine/gateway"
+	"grapevine/gateway/maintenance"
 	"grapevine/gateway/rollout"
 	"grapevine/internal/base/xslices"
 )
@@ -20,13 +20,13 @@ type Stats struct {
 	At  time.Time `json:"at" doc:"the time on the node that answers"`
 	Rev string    `json:"rev" doc:"the revision of its store"`
 	stats.Traffic
-	Connections int                         `json:"connections" doc:"open connections of clients on all nodes"`
-	Nodes       []NodeStats                 `json:"nodes" doc:"the nodes that have not left, by name"`
-	Routes      []stats.RouteTraffic        `json:"routes" doc:"the routes with recent requests, the busiest first; empty without the parameter routes"`
-	Health      []stats.HealthState         `json:"health" doc:"states of destinations and circuit breakers; empty without the parameters health and cluster"`
-	Queues      []stats.QueueState          `json:"queues,omitempty" doc:"the queues in which requests wait, or that lack an owner; the 1,000 longest, the longest first"`
-	Maintenance []gateway.MaintenanceStatus `json:"maintenance,omitempty" doc:"what is under maintenance on the node that answers"`
-	Truncated   bool                        `json:"truncated,omitempty" doc:"routes, health or byCluster is incomplete, because there are more than 10,000 routes with requests, 1,000 states or 1,000 uses; the totals are complete"`
+	Connections int                             `json:"connections" doc:"open connections of clients on all nodes"`
+	Nodes       []NodeStats                     `json:"nodes" doc:"the nodes that have not left, by name"`
+	Routes      []stats.RouteTraffic            `json:"routes" doc:"the routes with recent requests, the busiest first; empty without the parameter routes"`
+	Health      []stats.HealthState             `json:"health" doc:"states of destinations and circuit breakers; empty without the parameters health and cluster"`
+	Queues      []stats.QueueState              `json:"queues,omitempty" doc:"the queues in which requests wait, or that lack an owner; the 1,000 longest, the longest first"`
+	Maintenance []maintenance.MaintenanceStatus `json:"maintenance,omitempty" doc:"what is under maintenance on the node that answers"`
+	Truncated   bool                            `json:"truncated,omitempty" doc:"routes, health or byCluster is incomplete, because there are more than 10,000 routes with requests, 1,000 states or 1,000 uses; the totals are complete"`
 
 	Canary      *rolloutservice.Rollout `json:"canary,omitempty" doc:"the running canary, without its figures"`
 	Unconfirmed *rolloutservice.Rollout `json:"unconfirmed,omitempty" doc:"the change that is reverted unless it is confirmed"`

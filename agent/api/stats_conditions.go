@@ -2,13 +2,13 @@ package api
 
 import (
 	"grapevine/agent/stats"
-	"grapevine/gateway"
+	"grapevine/gateway/upstream"
 )
 
 // withConditions returns a copy of states, which are sorted by cluster, with the conditions of the destinations.
 func (a *API) withConditions(states []stats.HealthState) []stats.HealthState {
 	all := []stats.HealthState{}
-	var declared map[string]gateway.ForwardDestination
+	var declared map[string]upstream.ForwardDestination
 	for i, s := range states {
 		if i == 0 || s.Cluster != states[i-1].Cluster {
 			declared = a.destinationsByAddress(s.Cluster)
@@ -22,11 +22,11 @@ func (a *API) withConditions(states []stats.HealthState) []stats.HealthState {
 }
 
 // destinationsByAddress prefers the destination that gets requests, if several have the same address.
-func (a *API) destinationsByAddress(id string) map[string]gateway.ForwardDestination {
+func (a *API) destinationsByAddress(id string) map[string]upstream.ForwardDestination {
 	if a.Gateway == nil {
 		return nil
 	}
-	all := map[string]gateway.ForwardDestination{}
+	all := map[string]upstream.ForwardDestination{}
 	cluster, _ := a.Gateway.Table().Cluster(id)
 	for _, d := range cluster.Destinations {
 		if all[d.Address].Use != "yes" {

@@ -13,7 +13,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/drain/floating"
 	"grapevine/agent/kubernetes/controller"
-	"grapevine/gateway"
+	"grapevine/gateway/maintenance"
 	"grapevine/gateway/rollout"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/peer"
@@ -43,8 +43,8 @@ func (d *Drainer) availability(ctx context.Context, asker string) (a availabilit
 	a.Stays = !d.intends.Load() && d.decision.Load() == nil
 	if d.n.Gateway != nil {
 		a.Ready, _ = d.n.Gateway.Ready()
-		a.Closed = slices.ContainsFunc(d.n.Gateway.Table().Maintenance(), func(m gateway.MaintenanceStatus) bool {
-			return m.Scope == gateway.ScopeNode && m.State == gateway.MaintenanceOn
+		a.Closed = slices.ContainsFunc(d.n.Gateway.Table().Maintenance(), func(m maintenance.MaintenanceStatus) bool {
+			return m.Scope == maintenance.ScopeNode && m.State == maintenance.On
 		})
 		a.Floating, _ = floating.Addresses() // the asker also tries the addresses
 	}

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"grapevine/agent/apitoken"
-	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/upstream"
 )
 
 // variables hides the values of the variables in the static files. Secrets are passed in them, and the files can't be
@@ -50,7 +50,7 @@ func (c *Call) CheckCopy(key string, value []byte) error {
 
 // HideInRequest hides values of any length in a forwarded request, where a short one can be a secret too. It replaces
 // only whole words, because short texts occur in others by chance.
-func (v *variables) HideInRequest(f *gateway.Forward) {
+func (v *variables) HideInRequest(f *upstream.Forward) {
 	for name, value := range v.file.Variables() {
 		if len(value) >= spec.MinHidden {
 			continue

@@ -3,13 +3,13 @@ package stats
 import (
 	"slices"
 
-	"grapevine/gateway"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/upstream"
 )
 
 // ConditionOf returns the state of a destination that the commands and the dashboard show. It combines what the destination
 // declares with what a node has seen. seen has states of the cluster's destinations, and is nil without statistics.
-func ConditionOf(d gateway.ForwardDestination, seen []HealthState) string {
+func ConditionOf(d upstream.ForwardDestination, seen []HealthState) string {
 	answers := func(s HealthState) bool { return s.Address == d.Address && s.Answering > 0 }
 	switch {
 	case d.Orphaned:
@@ -35,8 +35,8 @@ func ConditionOf(d gateway.ForwardDestination, seen []HealthState) string {
 }
 
 // ConditionOf returns the condition of d on the nodes that see the state s.
-func (s HealthState) ConditionOf(d gateway.ForwardDestination) string {
-	there := gateway.ForwardDestination{
+func (s HealthState) ConditionOf(d upstream.ForwardDestination) string {
+	there := upstream.ForwardDestination{
 		Address: s.Address, Health: s.State, Failing: s.ServerErrors || s.Avoided,
 		Instance: d.Instance, Status: d.Status, Orphaned: d.Orphaned,
 	}

@@ -3,25 +3,25 @@ package stats
 import (
 	"testing"
 
-	"grapevine/gateway"
+	"grapevine/gateway/upstream"
 )
 
 func TestConditionOfADestination(t *testing.T) {
 	for _, c := range []struct {
 		seen     HealthState
-		declared gateway.ForwardDestination
+		declared upstream.ForwardDestination
 		want     string
 	}{
-		{HealthState{State: "unknown"}, gateway.ForwardDestination{}, "no answer yet"},
-		{HealthState{State: "unknown", Answering: 1}, gateway.ForwardDestination{}, "answering"},
-		{HealthState{State: "unknown"}, gateway.ForwardDestination{Instance: "a"}, "healthy"},
-		{HealthState{State: "healthy"}, gateway.ForwardDestination{Status: "degraded"}, "degraded"},
-		{HealthState{State: "healthy", Avoided: true}, gateway.ForwardDestination{Status: "degraded"}, "failing"},
-		{HealthState{State: "healthy", ServerErrors: true}, gateway.ForwardDestination{Instance: "a"}, "failing"},
-		{HealthState{State: "ejected"}, gateway.ForwardDestination{}, "ejected"},
-		{HealthState{State: "ejected"}, gateway.ForwardDestination{Status: "draining"}, "draining"},
+		{HealthState{State: "unknown"}, upstream.ForwardDestination{}, "no answer yet"},
+		{HealthState{State: "unknown", Answering: 1}, upstream.ForwardDestination{}, "answering"},
+		{HealthState{State: "unknown"}, upstream.ForwardDestination{Instance: "a"}, "healthy"},
+		{HealthState{State: "healthy"}, upstream.ForwardDestination{Status: "degraded"}, "degraded"},
+		{HealthState{State: "healthy", Avoided: true}, upstream.ForwardDestination{Status: "degraded"}, "failing"},
+		{HealthState{State: "healthy", ServerErrors: true}, upstream.ForwardDestination{Instance: "a"}, "failing"},
+		{HealthState{State: "ejected"}, upstream.ForwardDestination{}, "ejected"},
+		{HealthState{State: "ejected"}, upstream.ForwardDestination{Status: "draining"}, "draining"},
 		// What the answering node has seen itself doesn't count for others.
-		{HealthState{State: "healthy"}, gateway.ForwardDestination{Health: "ejected", ServerErrors: 5}, "healthy"},
+		{HealthState{State: "healthy"}, upstream.ForwardDestination{Health: "ejected", ServerErrors: 5}, "healthy"},
 	} {
 		if got := c.seen.ConditionOf(c.declared); got != c.want {
 			t.Errorf("%+v of %+v: got %q, want %q", c.seen, c.declared, got, c.want)
@@ -30,11 +30,11 @@ func TestConditionOfADestination(t *testing.T) {
 }
 
 func TestInstanceThatReportsAFailureFails(t *testing.T) {
-	state, failing := destinationHealth(gateway.ForwardDestination{Health: "unknown", Instance: "a", Status: "unhealthy"}, "")
+	state, failing := destinationHealth(upstream.ForwardDestination{Health: "unknown", Instance: "a", Status: "unhealthy"}, "")
 	if !failing || state.State != "unhealthy" || state.Why != "it reports that it is unhealthy" {
 		t.Errorf("an instance: got %+v, and failing=%t", state, failing)
 	}
-	if _, failing := destinationHealth(gateway.ForwardDestination{Health: "unknown", Status: "unhealthy"}, ""); failing {
+	if _, failing := destinationHealth(upstream.ForwardDestination{Health: "unknown", Status: "unhealthy"}, ""); failing {
 		t.Error("a status that an operator has configured counts as a failure")
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 
-	"grapevine/gateway"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/upstream"
 	"grapevine/gateway/upstream/health"
 )
 
@@ -29,7 +29,7 @@ type HealthState struct {
 }
 
 // healthOf returns the states that q selects from the clusters of one node.
-func healthOf(node string, clusters []gateway.LiveCluster, failures []health.Failure, q Query) (states []HealthState) {
+func healthOf(node string, clusters []upstream.LiveCluster, failures []health.Failure, q Query) (states []HealthState) {
 	failureOf := map[[2]string]health.Failure{} // by cluster and address
 	for _, f := range failures {
 		failureOf[[2]string{f.Cluster, f.Address}] = f
@@ -57,7 +57,7 @@ func healthOf(node string, clusters []gateway.LiveCluster, failures []health.Fai
 }
 
 // destinationHealth describes d, and reports whether it fails. failure is as for destinationState.
-func destinationHealth(d gateway.ForwardDestination, failure string) (s HealthState, failing bool) {
+func destinationHealth(d upstream.ForwardDestination, failure string) (s HealthState, failing bool) {
 	state, why := destinationState(d, failure)
 	s = HealthState{Address: d.Address, State: state}
 	if state == "unhealthy" || state == "ejected" {
@@ -77,7 +77,7 @@ func destinationHealth(d gateway.ForwardDestination, failure string) (s HealthSt
 
 // destinationState returns the state of d and its reason. failure is why d fails, or "". A destination that accepts no
 // connections counts as unhealthy. It may not be ejected, for example because it is the only one of its cluster.
-func destinationState(d gateway.ForwardDestination, failure string) (state, why string) {
+func destinationState(d upstream.ForwardDestination, failure string) (state, why string) {
 	if d.Instance != "" && d.Status == plan.StatusUnhealthy { // for other destinations, an operator has set that status
 		failure = cmp.Or(failure, "it reports that it is unhealthy")
 	}

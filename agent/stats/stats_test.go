@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"grapevine/gateway"
+	"grapevine/gateway/upstream"
 	"grapevine/gateway/upstream/health"
 )
 
@@ -42,18 +43,18 @@ func (n *testNode) AllRequestCounts(yield func(string, gateway.RequestCounts) bo
 
 func (*testNode) ClusterCounts(func(gateway.ClusterUse, gateway.RequestCounts) bool) {}
 
-func (n *testNode) Cluster(id string) (gateway.LiveCluster, bool) {
+func (n *testNode) Cluster(id string) (upstream.LiveCluster, bool) {
 	for _, c := range n.Clusters() {
 		if c.ID == id {
 			return c, true
 		}
 	}
-	return gateway.LiveCluster{}, false
+	return upstream.LiveCluster{}, false
 }
 
-func (n *testNode) Clusters() []gateway.LiveCluster {
-	d := gateway.ForwardDestination{Address: "http://a", Health: n.health, Why: "status 500"}
-	return []gateway.LiveCluster{{ID: "shop", Breaker: &gateway.ForwardBreaker{State: "closed"}, Destinations: []gateway.ForwardDestination{d, d}}}
+func (n *testNode) Clusters() []upstream.LiveCluster {
+	d := upstream.ForwardDestination{Address: "http://a", Health: n.health, Why: "status 500"}
+	return []upstream.LiveCluster{{ID: "shop", Breaker: &upstream.ForwardBreaker{State: "closed"}, Destinations: []upstream.ForwardDestination{d, d}}}
 }
 
 // newCluster returns the nodes, and a function that collects the report of all of them on the first node.

@@ -14,8 +14,10 @@ import (
 	"grapevine/agent/service/rolloutservice"
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
+	"grapevine/gateway/maintenance"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/upstream"
 	"grapevine/internal/base/userinput"
 )
 
@@ -155,7 +157,7 @@ func (s eventSource) forgottenMaintenances() (problems []events.Problem) {
 		if m.Reason != "" {
 			p.Reason += " (" + m.Reason + ")"
 		}
-		if m.Scope == gateway.ScopeNode {
+		if m.Scope == maintenance.ScopeNode {
 			p.Subject.Node = s.Name
 		}
 		problems = append(problems, p)
@@ -210,7 +212,7 @@ func (s eventSource) Serves(subject events.Subject) bool {
 func (s eventSource) Recovered(subject events.Subject) bool { return s.Outages.Recovered(subject) }
 
 // withAddress returns a subject with the real address of its destination, in which Problems has hidden variables.
-func (s eventSource) withAddress(c gateway.LiveCluster, subject events.Subject) events.Subject {
+func (s eventSource) withAddress(c upstream.LiveCluster, subject events.Subject) events.Subject {
 	for _, d := range c.Destinations {
 		if s.Gateway.HideVariables(d.Address) == subject.Destination {
 			subject.Destination = d.Address
@@ -221,11 +223,11 @@ func (s eventSource) withAddress(c gateway.LiveCluster, subject events.Subject) 
 }
 
 // lacksSubject reports whether a cluster has lost the circuit breaker or the destination that a problem is about.
-func lacksSubject(c gateway.LiveCluster, kind events.Kind, subject events.Subject) bool {
+func lacksSubject(c upstream.LiveCluster, kind events.Kind, subject events.Subject) bool {
 	if kind == events.BreakerOpened {
 		return c.Breaker == nil
 	}
-	return !slices.ContainsFunc(c.Destinations, func(d gateway.ForwardDestination) bool { return d.Address == subject.Destination })
+	return !slices.ContainsFunc(c.Destinations, func(d upstream.ForwardDestination) bool { return d.Address == subject.Destination })
 }
 
 // Decisions implements events.Gateway.

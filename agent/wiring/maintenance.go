@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"grapevine/gateway"
+	"grapevine/gateway/maintenance"
 	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
@@ -33,8 +33,8 @@ func (s *Set) clearMaintenance(ctx context.Context) error {
 	return nil
 }
 
-func (s *Set) clear(ctx context.Context, m gateway.MaintenanceStatus) error {
-	if m.Scope == gateway.ScopeNode {
+func (s *Set) clear(ctx context.Context, m maintenance.MaintenanceStatus) error {
+	if m.Scope == maintenance.ScopeNode {
 		_, err := s.Gateway.EndLocal(m.Cluster)
 		return err
 	}

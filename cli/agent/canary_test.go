@@ -17,7 +17,7 @@ import (
 	"grapevine/agent/operation"
 	"grapevine/agent/service/rolloutservice"
 	"grapevine/cli"
-	"grapevine/gateway"
+	"grapevine/gateway/upstream"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -203,7 +203,7 @@ func TestBreakerDuringACanary(t *testing.T) {
 	}
 	awaitHints := func(want string) {
 		leader.Await("the hints "+want, func() bool {
-			var c, d gateway.LiveCluster
+			var c, d upstream.LiveCluster
 			leader.MustCall("GET", "/v1/clusters/c", nil, &c)
 			leader.MustCall("GET", "/v1/clusters/d", nil, &d)
 			if c.Breaker.OpenElsewhere > 0 {

@@ -20,7 +20,7 @@ import (
 )
 
 // forTests matches the import paths of the packages that exist for tests.
-var forTests = regexp.MustCompile(`test$|/internal/(testing|tests)/|/(internal/testing/programs|internal/testing/released|internal/testing/badhttp|internal/testing/memnet)$`)
+var forTests = regexp.MustCompile(`test$|/internal/(testing|tests)/`)
 
 func main() {
 	reports, err := find(".", os.Args[1:])

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"grapevine/gateway"
+	"grapevine/gateway/maintenance"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
@@ -22,7 +23,7 @@ func Applies(cluster string, view kv.View, table *gateway.Table, now time.Time) 
 	if isStored(plan.MaintenanceKey) || isStored(plan.MaintenanceKey+"/"+cluster) {
 		return true
 	}
-	return table != nil && slices.ContainsFunc(table.Maintenance(), func(m gateway.MaintenanceStatus) bool {
-		return m.State == gateway.MaintenanceOn && Overlap(m.Cluster, cluster)
+	return table != nil && slices.ContainsFunc(table.Maintenance(), func(m maintenance.MaintenanceStatus) bool {
+		return m.State == maintenance.On && Overlap(m.Cluster, cluster)
 	})
 }

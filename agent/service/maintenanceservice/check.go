@@ -8,10 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/gateway"
+	"grapevine/gateway/maintenance"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/plan/selection"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/upstream"
 	"grapevine/internal/base/escape"
 	"grapevine/internal/base/xslices"
 )
@@ -47,7 +48,7 @@ func (s *Service) CheckSplits(w Window) (notices []spec.Fault) {
 	}
 	closed := map[string]bool{w.Cluster: true}
 	for _, other := range table.Maintenance() {
-		if other.State == gateway.MaintenanceOn {
+		if other.State == maintenance.On {
 			closed[other.Cluster] = true
 		}
 	}
@@ -81,7 +82,7 @@ func (s *Service) CheckRelease(w Window, counts *MaintenanceCounts) []spec.Fault
 	if !exists && table.Dependencies(w.Cluster).Stopped == "" { // the requests keep the destinations of a deleted cluster
 		return nil
 	}
-	isUsed := func(d gateway.ForwardDestination) bool { return d.Use != "no" && d.Status != plan.StatusDraining }
+	isUsed := func(d upstream.ForwardDestination) bool { return d.Use != "no" && d.Status != plan.StatusDraining }
 	var text string
 	switch hasUsable := slices.ContainsFunc(cluster.Destinations, isUsed); {
 	case hasUsable && !cluster.Panic:
@@ -142,7 +143,7 @@ func newCheck(cluster string, m spec.Maintenance, now time.Time) *check {
 	}
 	return &check{
 		key: plan.MaintenanceKey + "/" + cluster, window: m,
-		grace: *cmp.Or(m.Grace, new(spec.Duration(gateway.DefaultGrace))), seconds: wait.Seconds(),
+		grace: *cmp.Or(m.Grace, new(spec.Duration(maintenance.DefaultGrace))), seconds: wait.Seconds(),
 	}
 }
 
@@ -161,7 +162,7 @@ func (c *check) overflow(limit int, perSecond float64) (problem string, advised 
 }
 
 func (c *check) checkRoom() {
-	problem, advised := c.overflow(cmp.Or(c.window.MaxHeld, gateway.DefaultMaxHeld), c.load.Rate)
+	problem, advised := c.overflow(cmp.Or(c.window.MaxHeld, maintenance.DefaultMaxHeld), c.load.Rate)
 	switch {
 	case c.load.Rate*c.seconds > highestMaxHeld:
 		c.notice(c.key, "maxHeld", "%s; no node can hold more than --max-held %d, so shorten the work or add nodes", problem, highestMaxHeld)

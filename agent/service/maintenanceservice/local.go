@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"grapevine/gateway"
+	"grapevine/gateway/maintenance"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
 	"grapevine/internal/base/xslices"
@@ -21,7 +21,7 @@ type localWindows struct {
 func (s *Service) listLocal(context.Context, struct{}) (localWindows, error) {
 	own := localWindows{ID: s.node.ID, Name: s.node.Name}
 	for _, m := range s.node.Gateway.Table().Maintenance() {
-		if m.Scope == gateway.ScopeNode && m.State == gateway.MaintenanceOn {
+		if m.Scope == maintenance.ScopeNode && m.State == maintenance.On {
 			own.Clusters = append(own.Clusters, m.Cluster)
 		}
 	}

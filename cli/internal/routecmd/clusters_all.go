@@ -10,12 +10,12 @@ import (
 	"grapevine/agent/operation/endpoint"
 	"grapevine/agent/stats"
 	"grapevine/cli/internal/command"
-	"grapevine/gateway"
+	"grapevine/gateway/upstream"
 )
 
 type nodeClusters struct {
 	command.NodeResponse
-	Clusters []gateway.LiveCluster `json:"clusters"`
+	Clusters []upstream.LiveCluster `json:"clusters"`
 }
 
 // askAll gets the clusters of every live node.
@@ -23,7 +23,7 @@ func askAll(s *command.Session) ([]nodeClusters, error) {
 	return command.AskEach(s, func(node string) nodeClusters {
 		var list api.ClusterList
 		answer := s.AskNode(node, endpoint.ListClusters, &list)
-		return nodeClusters{answer.At(list.Rev), append([]gateway.LiveCluster{}, list.Clusters...)}
+		return nodeClusters{answer.At(list.Rev), append([]upstream.LiveCluster{}, list.Clusters...)}
 	})
 }
 
@@ -57,7 +57,7 @@ func showAll(s *command.Session, id string) error {
 	var remarks []string
 	t := healthTable("DESTINATION", "NODE", "BREAKER", "INFLIGHT", "HEALTH", "USED", "WHY")
 	for i, n := range answers {
-		answers[i].Clusters = slices.DeleteFunc(n.Clusters, func(cl gateway.LiveCluster) bool { return !strings.EqualFold(cl.ID, id) })
+		answers[i].Clusters = slices.DeleteFunc(n.Clusters, func(cl upstream.LiveCluster) bool { return !strings.EqualFold(cl.ID, id) })
 		for _, cl := range answers[i].Clusters {
 			known = true
 			if cl.Breaker != nil && cl.Breaker.Why != "" {
@@ -93,7 +93,7 @@ func printGrouped(s *command.Session, answers []nodeClusters, t command.Table) e
 	return command.PrintNamedTable(s, answers, func(n nodeClusters) string { return n.Node }, t, "")
 }
 
-func unhealthyDestinations(cl gateway.LiveCluster) string {
+func unhealthyDestinations(cl upstream.LiveCluster) string {
 	var list []string
 	for _, d := range cl.Destinations {
 		if state := stats.ConditionOf(d, nil); slices.Contains(BrokenStates, state) {

@@ -8,14 +8,14 @@ import (
 
 	"grapevine/agent/stats"
 	"grapevine/cli/internal/command"
-	"grapevine/gateway"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/upstream"
 	"grapevine/internal/base/escape"
 	"grapevine/internal/base/netutil"
 )
 
 // stateInCluster is stats.ConditionOf and whyOf for one node, unless only other nodes see a failure, as when they get all requests.
-func stateInCluster(d gateway.ForwardDestination, seen []stats.HealthState) (state, why string) {
+func stateInCluster(d upstream.ForwardDestination, seen []stats.HealthState) (state, why string) {
 	state = stats.ConditionOf(d, seen)
 	if slices.Contains([]string{"orphaned", "draining", "unhealthy", "ejected", "failing"}, state) {
 		return state, whyOf(d)
@@ -37,7 +37,7 @@ func seenBy(node string, seen []stats.HealthState) []stats.HealthState {
 }
 
 // whyOf returns why a destination fails or gets fewer requests. Too few attempts may have failed to change its health.
-func whyOf(d gateway.ForwardDestination) string {
+func whyOf(d upstream.ForwardDestination) string {
 	switch f := d.Failure; {
 	case d.Orphaned:
 		return cmp.Or(netutil.ErrorWithoutAddress(d.Why), "its node can't be reached")

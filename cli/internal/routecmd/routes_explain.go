@@ -17,6 +17,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/telemetry/tail"
+	"grapevine/gateway/upstream"
 )
 
 var RoutesExplain = command.Command{
@@ -211,7 +212,7 @@ func nearTable(routes []gateway.NearRoute) command.Table {
 	return t
 }
 
-func writeForward(b *command.Text, f gateway.Forward) {
+func writeForward(b *command.Text, f upstream.Forward) {
 	var facts command.Table
 	facts.Add("forwarded", f.Method+" "+f.Target)
 	facts.Add("host", cmp.Or(f.Host, "-"))
@@ -248,7 +249,7 @@ func writeForward(b *command.Text, f gateway.Forward) {
 	b.Table(t)
 }
 
-func endpointLine(e gateway.ForwardEndpoint) string {
+func endpointLine(e upstream.ForwardEndpoint) string {
 	parts := []string{e.Name}
 	if e.TimeoutMs > 0 {
 		parts = append(parts, fmt.Sprint("timeout ", time.Duration(e.TimeoutMs)*time.Millisecond))
@@ -262,7 +263,7 @@ func endpointLine(e gateway.ForwardEndpoint) string {
 	return strings.Join(parts, ", ")
 }
 
-func retryLine(r gateway.ForwardRetry) string {
+func retryLine(r upstream.ForwardRetry) string {
 	if r.Attempts == 0 {
 		return "none, from " + r.Origin
 	}
@@ -270,7 +271,7 @@ func retryLine(r gateway.ForwardRetry) string {
 	return fmt.Sprintf(format, command.Plural(r.Attempts, "more attempt"), strings.Join(r.Methods, ", "), strings.Join(r.On, ", "), r.Origin)
 }
 
-func breakerLine(k gateway.ForwardBreaker) string {
+func breakerLine(k upstream.ForwardBreaker) string {
 	line := fmt.Sprintf("%s, %d of %s failed", k.State, k.Failures, command.Plural(k.Successes+k.Failures, "call"))
 	if k.OpenForMs > 0 {
 		line += ", open for another " + command.FormatMillis(k.OpenForMs)
@@ -282,7 +283,7 @@ func breakerLine(k gateway.ForwardBreaker) string {
 }
 
 // healthOf describes the health of a destination, with its version, its region and the reason for its state.
-func healthOf(d gateway.ForwardDestination) string {
+func healthOf(d upstream.ForwardDestination) string {
 	text := stats.ConditionOf(d, nil)
 	if d.Version != "" {
 		text += ", version " + d.Version

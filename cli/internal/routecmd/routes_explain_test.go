@@ -6,6 +6,7 @@ import (
 
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
+	"grapevine/gateway/upstream"
 )
 
 func TestExplanations(t *testing.T) {
@@ -22,13 +23,13 @@ func TestExplanations(t *testing.T) {
 					{ID: "shop", Host: "*.test", Path: "/shop/{**rest}", Source: "static", State: "taken", Why: "its host is named"},
 					{ID: "any", Path: "~ /(shop|market)/[a-z]+/[0-9]{1,10}/(red|green|blue)/x", Source: "static", State: "later", Why: "it names no host"},
 				},
-				Forward: &gateway.Forward{
+				Forward: &upstream.Forward{
 					Cluster: "shop", Balancing: "leastRequest", Method: "POST", Target: "/x?a=1", Host: "api.test", Fields: []string{"X-A: 1", "X-B: 2"},
-					Destinations: []gateway.ForwardDestination{
+					Destinations: []upstream.ForwardDestination{
 						{Address: "http://h:80", Weight: 5, Health: "healthy", Use: "yes"},
 						{Address: "http://long.host.test:8080", Weight: 1, InFlight: 12, Health: "unhealthy", Why: "503", Region: "eu", Use: "last"},
 					},
-					Chosen: "http://h:80", Breaker: &gateway.ForwardBreaker{State: "open", Successes: 3, Failures: 7, OpenForMs: 2500},
+					Chosen: "http://h:80", Breaker: &upstream.ForwardBreaker{State: "open", Successes: 3, Failures: 7, OpenForMs: 2500},
 				},
 			},
 			"forwarded: Of 3 candidates the second is first route whose conditions are met.\n" +

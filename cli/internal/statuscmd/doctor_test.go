@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
-	"grapevine/gateway"
+	"grapevine/gateway/upstream"
 	"grapevine/gateway/upstream/queue"
 	"grapevine/internal/base/finding"
 )
@@ -63,16 +63,16 @@ func TestDoctorDoesNotTellAFounderWithoutItsDiskToWait(t *testing.T) {
 }
 
 func TestDoctorFindsAnInstanceThatReportsAFailure(t *testing.T) {
-	healthy := gateway.ForwardDestination{Address: "http://a", Instance: "a", Health: "unknown", Status: "healthy", Use: "yes"}
-	sick := gateway.ForwardDestination{Address: "http://b", Instance: "b", Health: "unknown", Status: "unhealthy", Use: "last"}
-	configured := gateway.ForwardDestination{Address: "http://c", Health: "unknown", Status: "unhealthy", Use: "last"}
-	for want, destinations := range map[string][]gateway.ForwardDestination{
+	healthy := upstream.ForwardDestination{Address: "http://a", Instance: "a", Health: "unknown", Status: "healthy", Use: "yes"}
+	sick := upstream.ForwardDestination{Address: "http://b", Instance: "b", Health: "unknown", Status: "unhealthy", Use: "last"}
+	configured := upstream.ForwardDestination{Address: "http://c", Health: "unknown", Status: "unhealthy", Use: "last"}
+	for want, destinations := range map[string][]upstream.ForwardDestination{
 		"advice: destination http://b of cluster shop is unhealthy: it reports that it is unhealthy":  {healthy, sick},
 		"problem: cluster shop has no working destination: http://b: it reports that it is unhealthy": {sick},
 		"": {healthy, configured},
 	} {
 		var e examination
-		e.clusters.Clusters = []gateway.LiveCluster{{ID: "shop", Destinations: destinations}}
+		e.clusters.Clusters = []upstream.LiveCluster{{ID: "shop", Destinations: destinations}}
 		e.checkBackends()
 		got := ""
 		for _, f := range e.findings {

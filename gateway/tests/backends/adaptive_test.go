@@ -3,8 +3,8 @@ package backends_test
 import (
 	"testing"
 
-	"grapevine/gateway"
 	"grapevine/gateway/gatewaytest"
+	"grapevine/gateway/upstream"
 )
 
 func TestAdaptiveConcurrencyLearnsOnlyFromSuccesses(t *testing.T) {
@@ -12,7 +12,7 @@ func TestAdaptiveConcurrencyLearnsOnlyFromSuccesses(t *testing.T) {
 	cluster := func(more string) {
 		f.Put("gateway/clusters/c", `{"destinations":{"a":"`+b.url+`"},"adaptiveConcurrency":{}`+more+`}`)
 	}
-	after := func(status int, fields ...string) gateway.AdaptiveLimit {
+	after := func(status int, fields ...string) upstream.AdaptiveLimit {
 		b.status.Store(int64(status))
 		for range 20 {
 			f.Get("/r", fields...)
@@ -22,8 +22,8 @@ func TestAdaptiveConcurrencyLearnsOnlyFromSuccesses(t *testing.T) {
 	}
 	cluster("")
 	f.Put("gateway/routes/r", gatewaytest.OnCluster("/r", "c"))
-	for _, a := range []gateway.AdaptiveLimit{after(500), after(404), after(200, "Accept: text/event-stream")} {
-		if a != (gateway.AdaptiveLimit{}) {
+	for _, a := range []upstream.AdaptiveLimit{after(500), after(404), after(200, "Accept: text/event-stream")} {
+		if a != (upstream.AdaptiveLimit{}) {
 			t.Errorf("after errors and streams: %+v", a)
 		}
 	}

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/gateway"
 	"grapevine/gateway/gatewaytest"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/upstream"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
@@ -528,7 +528,7 @@ func TestExplainedBalancing(t *testing.T) {
 	} {
 		f.Put("gateway/clusters/c", clusterOf(policy, map[string]int{"a": 7}, map[string]string{"a": address}))
 		got := f.Explain("/").Forward
-		if got.Balancing != want || got.Cluster != "c" || !slices.Equal(got.Destinations, []gateway.ForwardDestination{{Address: address, Name: "a", Weight: 7, Health: "unknown", Use: "yes"}}) {
+		if got.Balancing != want || got.Cluster != "c" || !slices.Equal(got.Destinations, []upstream.ForwardDestination{{Address: address, Name: "a", Weight: 7, Health: "unknown", Use: "yes"}}) {
 			t.Errorf("%q: %+v; want %s", policy, got, want)
 		}
 	}

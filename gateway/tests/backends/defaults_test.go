@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"grapevine/gateway"
 	"grapevine/gateway/gatewaytest"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/upstream"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
@@ -145,7 +145,7 @@ func TestDefaultRetryReachesRoutesWithoutTheirOwn(t *testing.T) {
 		{"/own", "gateway/routes/own", 2},
 	} {
 		wantAttempts("GET", c.path, c.attempts)
-		got := cmp.Or(f.Explain(c.path).Forward.Retry, new(gateway.ForwardRetry))
+		got := cmp.Or(f.Explain(c.path).Forward.Retry, new(upstream.ForwardRetry))
 		if got.Origin != c.origin || int64(got.Attempts) != c.attempts-1 {
 			t.Errorf("%s is explained with %+v, want %d retries from %q", c.path, got, c.attempts-1, c.origin)
 		}

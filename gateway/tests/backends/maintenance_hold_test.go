@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/gateway"
 	"grapevine/gateway/auth/block"
 	"grapevine/gateway/gatewaytest"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/upstream"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
@@ -90,7 +90,7 @@ func TestHeldRequestsWaitForTheHealthCheck(t *testing.T) {
 	f := startQueue(t, fmt.Sprintf(cluster, addresses...), "")
 	testutil.Eventually(t, "the first checks have passed", func() bool {
 		c, _ := f.Gateway.Table().Cluster("c")
-		return !slices.ContainsFunc(c.Destinations, func(d gateway.ForwardDestination) bool { return d.Health != "healthy" })
+		return !slices.ContainsFunc(c.Destinations, func(d upstream.ForwardDestination) bool { return d.Health != "healthy" })
 	})
 	f.Put(holdKey, holdLong)
 	held := []func() gatewaytest.Answer{f.Begin("/1"), f.Begin("/2"), f.Begin("/3")}

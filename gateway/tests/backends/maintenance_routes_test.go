@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/gateway"
 	"grapevine/gateway/gatewaytest"
+	"grapevine/gateway/maintenance"
 )
 
 const (
@@ -102,11 +102,11 @@ func TestBypassesOfAMaintenance(t *testing.T) {
 			t.Errorf("got %q, want %q", got, keys)
 		}
 	}
-	want(gateway.ScopeAll, "gateway/routes/hook", "gateway/routes/mirrored")
+	want(maintenance.ScopeAll, "gateway/routes/hook", "gateway/routes/mirrored")
 	f.Put("gateway/maintenance/copy", `{"enabled":true}`)
 	gatewaytest.MustSucceed(t, f.Gateway.BeginLocal("hook", []byte(`{"enabled":true}`), ""))
-	want(gateway.ScopeAll, "gateway/routes/hook")
-	want(gateway.ScopeNode)
+	want(maintenance.ScopeAll, "gateway/routes/hook")
+	want(maintenance.ScopeNode)
 }
 
 func TestInFlightIncludesClosedClustersAtTheSameAddress(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/gatewaytest"
+	"grapevine/gateway/httpcache/purge"
 	"grapevine/gateway/spec"
 )
 
@@ -49,7 +50,7 @@ func TestBackendsOwnCredentialsAreNotShared(t *testing.T) {
 func TestPurgeIgnoresAKeyInTheQuery(t *testing.T) {
 	s := startWithConsumers(t, `"credentials":{"apiKey":{"query":"key"}},"cache":{"invalidateAllNodes":true}`)
 	s.want("1", "stored", "/a?key=key-ann&page=1", public)
-	s.Gateway.PurgeCache(gateway.Purge{URL: "http://gateway.test/a?page=1"})
+	s.Gateway.PurgeCache(purge.Purge{URL: "http://gateway.test/a?page=1"})
 	s.want("2", "stored", "/a?key=key-ann&page=1", public)
 
 	shared := make(chan string, 1)
@@ -75,7 +76,7 @@ func TestCachePerCaller(t *testing.T) {
 	s.want("1", "stored", "/", annsKey, private)
 	s.want("2", "stored", "/", bobsKey, private)
 	s.want("1", "hit", "/", annsKey)
-	s.Gateway.PurgeCache(gateway.Purge{URL: "/"})
+	s.Gateway.PurgeCache(purge.Purge{URL: "/"})
 	s.want("3", "stored", "/", bobsKey, private)
 
 	s.setRoute(`"cache":{"perCaller":true}`)

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"grapevine/gateway"
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/httpcache/purge"
 )
 
 // waitingContext reports when its exchange begins to wait for a fetch, which is the first call of Done.
@@ -163,7 +163,7 @@ func TestCacheCollapsesEachVariant(t *testing.T) {
 }
 
 func TestCacheStoresNothingThatIsPurgedWhileFetched(t *testing.T) {
-	for _, p := range []gateway.Purge{{URL: "/a"}, {Prefix: "/"}, {Route: "r"}, {Tag: "news"}} {
+	for _, p := range []purge.Purge{{URL: "/a"}, {Prefix: "/"}, {Route: "r"}, {Tag: "news"}} {
 		s := startCached(t, `"cache":"on"`)
 		arrived, resume := s.pause()
 		before := s.begin("/a", fresh, "Set-Cache-Tag: news")
@@ -183,7 +183,7 @@ func TestCacheStoresNothingThatIsPurgedWhileFetched(t *testing.T) {
 			fmt.Fprint(w, s.requests.Load())
 			return false
 		})
-		s.Gateway.PurgeCache(gateway.Purge{})
+		s.Gateway.PurgeCache(purge.Purge{})
 		during := s.begin("/a", fresh, "Set-Cache-Tag: news")
 		<-during.headed
 		s.Gateway.PurgeCache(p)

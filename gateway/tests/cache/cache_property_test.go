@@ -18,8 +18,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"grapevine/gateway"
 	"grapevine/gateway/gatewaytest"
+	"grapevine/gateway/httpcache/purge"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/exempt"
 	"grapevine/internal/testing/testseed"
@@ -209,7 +209,7 @@ func (r twinRun) release(site *twinSite, byCluster bool) {
 					page = strings.Replace(page, "(", "%28", 1)
 				}
 				for _, tenant := range []string{"", "/t/acme", "/t/globex", "/t/initech"} {
-					r.cached.Gateway.PurgeCache(gateway.Purge{URL: fmt.Sprintf("%s/app/%d/%s%s", tenant, site.seed, page, query)})
+					r.cached.Gateway.PurgeCache(purge.Purge{URL: fmt.Sprintf("%s/app/%d/%s%s", tenant, site.seed, page, query)})
 				}
 			}
 		}

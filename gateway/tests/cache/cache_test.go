@@ -15,6 +15,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/gatewaytest"
+	"grapevine/gateway/httpcache/purge"
 	"grapevine/kv"
 )
 
@@ -252,7 +253,7 @@ func TestCacheRemovesParametersOutsideTheKey(t *testing.T) {
 	}
 	s.want("1", "hit", "/?utm_b=y&page=1")
 	s.want("2", "stored", "/?page=2", fresh)
-	s.Gateway.PurgeCache(gateway.Purge{URL: "/?page=1&utm_c=z"})
+	s.Gateway.PurgeCache(purge.Purge{URL: "/?page=1&utm_c=z"})
 	s.want("3", "miss", "/?page=1")
 	s.want("2", "hit", "/?page=2")
 	s.setRoute(`"cache":{"query":["page"]}`)
@@ -386,7 +387,7 @@ func TestCacheCoversFailures(t *testing.T) {
 	if e := s.wantExplained("is served if the backend fails", "/a"); e.Status != 200 {
 		t.Errorf("explained status %d, want 200", e.Status)
 	}
-	s.Gateway.PurgeCache(gateway.Purge{Route: "r"})
+	s.Gateway.PurgeCache(purge.Purge{Route: "r"})
 	s.Get("/a").WantProblem(t, 503, "circuit_open")
 }
 
@@ -428,9 +429,9 @@ func TestCachePurgeBehindAProxyThatChangesHost(t *testing.T) {
 	s := startCached(t, `"cache":"on"`)
 	s.Put("gateway/config/headers", `{"trustedProxies":["127.0.0.1"]}`)
 	s.want("1", "stored", "/a", fresh, forwarded)
-	s.Gateway.PurgeCache(gateway.Purge{URL: "https://other.example.com/a"})
+	s.Gateway.PurgeCache(purge.Purge{URL: "https://other.example.com/a"})
 	s.want("1", "hit", "/a", forwarded)
-	for i, p := range []gateway.Purge{{URL: "https://www.example.com/a"}, {Prefix: "https://www.example.com/"}, {URL: "http://gateway.test/a"}} {
+	for i, p := range []purge.Purge{{URL: "https://www.example.com/a"}, {Prefix: "https://www.example.com/"}, {URL: "http://gateway.test/a"}} {
 		s.Gateway.PurgeCache(p)
 		s.want(fmt.Sprint(i+2), "stored", "/a", fresh, forwarded)
 	}
@@ -456,7 +457,7 @@ func TestCachePurge(t *testing.T) {
 		return which
 	}
 	misses()
-	for p, want := range map[gateway.Purge]string{
+	for p, want := range map[purge.Purge]string{
 		{URL: "https://Gateway.test:8443/a"}: "01", {URL: "/a"}: "014", {URL: "/a?x=1"}: "2", {URL: "/v"}: "56", {URL: "/none"}: "",
 		{Prefix: "/a/"}: "3", {Prefix: "http://other.test"}: "4", {Prefix: "/"}: "0123456", {Route: "r"}: "0123456", {Route: "other"}: "",
 		{Tag: "news"}: "03", {Tag: "sport"}: "0", {Tag: "new"}: "", {}: "0123456",

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/gateway"
 	"grapevine/gateway/gatewaytest"
+	"grapevine/gateway/httpcache/purge"
 )
 
 func TestAWriteInvalidatesIfItsClientLeaves(t *testing.T) {
@@ -65,7 +65,7 @@ func TestMoveAndCopyInvalidate(t *testing.T) {
 					s.Get(target, fresh)
 				}
 			}
-			writer.Gateway.OnCacheInvalidation(func(url string) { other.Gateway.PurgeCache(gateway.Purge{URL: url}) })
+			writer.Gateway.OnCacheInvalidation(func(url string) { other.Gateway.PurgeCache(purge.Purge{URL: url}) })
 			writer.Ask(tt.method, tt.target, "X-Forwarded-Host: public.test", "Destination: "+tt.destination, "Status: "+tt.status)
 			for i, s := range nodes {
 				removed := slices.DeleteFunc(slices.Clone(stored), func(target string) bool {

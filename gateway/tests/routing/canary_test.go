@@ -14,6 +14,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/gatewaytest"
 	"grapevine/gateway/rollout"
+	"grapevine/gateway/upstream"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
@@ -288,7 +289,7 @@ func TestCanaryCountsErrorsThatTheDefaultRetryHides(t *testing.T) {
 	}
 }
 
-func isFailing(d gateway.ForwardDestination) bool { return d.Failing }
+func isFailing(d upstream.ForwardDestination) bool { return d.Failing }
 
 // An open subscription is no request that hangs, and its end is not counted again.
 func TestCanaryCountsASubscriptionWhenItBegins(t *testing.T) {

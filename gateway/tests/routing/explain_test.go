@@ -14,6 +14,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/gatewaytest"
+	"grapevine/gateway/upstream"
 )
 
 // counted matches the words that follow a number.
@@ -215,13 +216,13 @@ func TestExplainOutcome(t *testing.T) {
 	if e.Method != "POST" || e.Host != "shop.test" || e.Path != "/r/a%2Fb" || e.Match != "/r/a%2Fb" {
 		t.Errorf("asked: %+v", e)
 	}
-	want := &gateway.Forward{
-		Cluster: "c", Balancing: "random", Destinations: []gateway.ForwardDestination{
+	want := &upstream.Forward{
+		Cluster: "c", Balancing: "random", Destinations: []upstream.ForwardDestination{
 			{Address: "http://127.0.0.1:1", Name: "a", Weight: 3, Health: "unknown", Use: "yes"}, {Address: "http://127.0.0.1:2", Name: "b", Weight: 1, Health: "unknown", Use: "yes"},
 		},
 		Method: "POST", Target: "/a%2Fb?x=%2f&t=1", Host: "inner.test", Fields: []string{"X-S: 1", "X-L: a", "X-Kept: 1", "X-L: b"},
 	}
-	if diff := cmp.Diff(want, e.Forward, cmpopts.IgnoreFields(gateway.ForwardDestination{}, "Failure")); diff != "" {
+	if diff := cmp.Diff(want, e.Forward, cmpopts.IgnoreFields(upstream.ForwardDestination{}, "Failure")); diff != "" {
 		t.Errorf("forward (-want +got):\n%s", diff)
 	}
 	if e := f.ExplainRequest("GET /r//%7e/"); e.Match != "/r/~/" || e.Path != "/r//%7e/" || e.Forward.Target != "/~/?t=1" || e.Forward.Host != "inner.test" {
