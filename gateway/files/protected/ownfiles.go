@@ -1,8 +1,10 @@
-// Package protected recognizes a node's data directory and the files with its configuration, private keys and tokens, so that
-// the gateway never serves them.
+// Package protected keeps the gateway from serving the node's own files: its data directory, and the files with its configuration,
+// private keys and tokens. These are the protected files.
 //
-// An index, which is rebuilt in the background, says which of these paths a served file could belong to. Usually there are none.
-// Otherwise the file system decides at the time of the request. See docs/design/http.md#the-nodes-own-files.
+// The agent adds their paths to a [Set]. Before the gateway serves a file, it gets the [View] of the served directory, and calls
+// [View.Has]. The Set keeps an index, rebuilt in the background, which tells which protected paths a served file could belong to.
+// Usually there are none, and the check ends there. Otherwise Has examines the file system at the time of the request. See
+// docs/design/http.md#the-nodes-own-files.
 package protected
 
 import (
@@ -21,40 +23,44 @@ import (
 	"grapevine/internal/base/sleep"
 )
 
-// scanEvery equals the interval at which a node reads its certificates.
+// scanEvery is the pause between two rebuilds of the index. It equals the interval at which a node reads its certificates.
 const scanEvery = 5 * time.Second
 
-// Kind says which files at a path are the node's own.
+// Kind selects which of the files at or below a Path are protected.
 type Kind int
 
 const (
-	// All is a file, or a directory with everything below it.
+	// All protects a file, or a directory with everything below it.
 	All Kind = iota
-	// Configuration is a file, or the entries of a directory for which IsConfiguration is true.
+	// Configuration protects a file, or the files directly in a directory whose names pass IsConfiguration.
 	Configuration
-	// Keys is like All, but only for files that contain a private key.
+	// Keys protects the files at or below the path that contain a private key. A certificate next to them can still be served.
 	Keys
 )
 
-// IsConfiguration reports whether a node reads an entry of its configuration directory.
+// IsConfiguration reports whether a node reads a file with this name from its configuration directory. For example, it reads
+// routes.yaml, but neither .routes.yaml nor notes.txt.
 func IsConfiguration(name string) bool {
 	return !strings.HasPrefix(name, ".") && slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(name))
 }
 
-// Path names own files. They need not exist yet.
+// Path is a file or directory to protect. It need not exist yet.
 type Path struct {
-	Name string
+	Name string // absolute, or relative to the working directory
 	Kind Kind
 }
 
-// Set has a node's own paths. It is safe for concurrent use. A nil Set is empty, and only Add and Run need another one.
+// Set holds the protected paths of a node, and an index of the files that were found there. Create it with New, fill it with Add,
+// and call Run to keep the index current. It is safe for concurrent use.
+//
+// A nil *Set protects nothing. All methods except Add and Run may be called on it.
 type Set struct {
-	index   atomic.Pointer[index]
-	watched chan struct{}
+	index   atomic.Pointer[index] // requests read it without a lock, and rebuild replaces it
+	watched chan struct{}         // signaled by Watch, to start the scans of Run
 
-	mu    sync.Mutex // guards paths and scans
-	paths []Path
-	scans map[Path]*scan // has each of paths; nil until it has been scanned
+	mu    sync.Mutex     // guards paths and scans
+	paths []Path         // with absolute names, in the order in which they were added
+	scans map[Path]*scan // the latest scan of each element of paths; the value is nil before the first scan
 }
 
 // New returns an empty Set.
@@ -64,8 +70,8 @@ func New() *Set {
 	return s
 }
 
-// Add adds the paths that have a name, and rebuilds the index. Paths are never removed, because a key stays secret when the node
-// stops using it.
+// Add protects further paths, and rebuilds the index before it returns. It ignores paths with an empty name. Paths are never
+// removed, because a private key stays secret when the node stops using it.
 func (s *Set) Add(paths ...Path) {
 	s.mu.Lock()
 	for _, p := range paths {
@@ -81,7 +87,10 @@ func (s *Set) Add(paths ...Path) {
 	s.rebuild()
 }
 
-// absoluteNames returns a name as filepath.Abs reads it, and also as the kernel does if links can make that differ.
+// absoluteNames returns the absolute paths that name can stand for. The first is the result of filepath.Abs, which resolves ".."
+// without looking at the file system. If a symbolic link could lead the kernel to another file, the uncleaned path follows. For
+// example, if /etc/current links to /srv/v2, then /etc/current/../key.pem is /etc/key.pem for filepath.Abs, but /srv/key.pem for
+// the kernel.
 func absoluteNames(name string) []string {
 	if name == "" {
 		return nil
@@ -99,14 +108,15 @@ func absoluteNames(name string) []string {
 	return []string{cleaned, name}
 }
 
-// Watch says that the node serves files. Run is idle until then.
+// Watch starts the periodic scans of Run. The gateway calls it when its configuration names a file or directory to serve, so that a
+// node that serves no files doesn't scan in the background. It never blocks, and may be called repeatedly.
 func (s *Set) Watch() {
 	if s != nil {
 		notify.Wake(s.watched)
 	}
 }
 
-// Run keeps the index current until ctx is done.
+// Run waits for the first call of Watch, and then rebuilds the index periodically until ctx is done. It always returns nil.
 func (s *Set) Run(ctx context.Context) error {
 	select {
 	case <-s.watched:
@@ -119,14 +129,15 @@ func (s *Set) Run(ctx context.Context) error {
 	return nil
 }
 
-// rebuild replaces the index. A path whose file system hangs keeps its previous scan.
+// rebuild scans the paths again, and publishes a new index. If the file system of a path hangs, the path keeps its previous scan.
 func (s *Set) rebuild() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := newIndex()
 	began := time.Now()
 	for _, p := range s.paths {
-		late := time.Since(began) >= diskwatch.HangAfter // a reload must not wait for each path in turn
+		// Once the rebuild is late, only new paths are scanned. Otherwise a reload would wait for each hanging path in turn.
+		late := time.Since(began) >= diskwatch.HangAfter
 		if s.scans[p] == nil || !late {
 			s.rescan(p)
 		}
@@ -135,8 +146,12 @@ func (s *Set) rebuild() {
 	s.index.Store(next)
 }
 
+// rescan updates the scan of p. If the file system doesn't respond, the previous scan stays. A path without a previous scan is then
+// indexed by its name alone. The caller holds s.mu.
 func (s *Set) rescan(p Path) {
-	gate := dirgate.For(p.Name + "/.") // not the gate of a route with the same directory, which clients can keep busy
+	// The suffix "/." selects a separate gate. A route that serves the same directory uses the gate of the plain name, and clients
+	// can keep that gate busy.
+	gate := dirgate.For(p.Name + "/.")
 	found, err := dirgate.Do(gate, func() *scan { return scanPath(p) })
 	switch {
 	case err == nil:
