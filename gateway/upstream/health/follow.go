@@ -150,7 +150,7 @@ func (m *Monitor) update(peers *peerState, look Outlook, all bool) {
 		if member.updateFromPeers(now, peers.candidates, peers.received[p.subject]) {
 			changed[g] = struct{}{}
 		}
-		finding, tell, withdraw := member.finding(now, round)
+		finding, tell, withdraw := member.resultToShare(now, round)
 		if !member.isSteady(now) {
 			peers.waiting[p.subject] = struct{}{}
 		}
@@ -181,7 +181,7 @@ func (m *Monitor) shareResult(p *sharedCheck, f Finding) {
 	p.shareFailed = err != nil
 }
 
-// takePending returns the members of the pending subjects and of those in said, or all members with shared checks.
+// takePending returns the members of the pending subjects and of the subjects in received, or all members with shared checks.
 func (m *Monitor) takePending(received map[Subject][]PeerResult, all bool) (members []*Member) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -8,62 +8,71 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// Shared checks reduce the number of checks, but only while a destination is healthy. Results of other nodes
-// never make a destination unhealthy: if they report a failure or nothing, or if this node's own requests fail,
-// this node makes its own checks and relies only on them.
+// This file implements shared health checks. Instead of every node checking every destination, a few nodes (Policy.Probers) are
+// elected for each check. They share their results, and the other nodes rely on these results. For example, with 50 nodes and
+// 2 probers, a healthy destination receives 2 checks in each interval instead of 50.
+//
+// A shared result can only keep a destination healthy, and never makes it unhealthy. If the other nodes report a failure or
+// nothing, or if this node's requests to the destination fail, this node runs the checks itself and relies only on them.
 
 const (
-	// batchDelay is how long changes of the peers are collected before they are processed.
+	// batchDelay is how long Monitor.Run collects changes of the peers before it processes them together.
 	batchDelay = 100 * time.Millisecond
-	// updateInterval is the interval at which timeouts are checked, and updateAllInterval that for steady members.
+	// updateInterval is how often Monitor.Run updates the members that wait for a timeout. updateAllInterval is how often it
+	// updates all members, including the steady members (see Member.isSteady).
 	updateInterval    = time.Second
 	updateAllInterval = 10 * time.Second
-	// handOverTime is how long a node continues to check for the others when it is no longer elected. Thus the
-	// short absence of a node causes no changes.
+	// handOverTime is how long a node continues to check and to share its results when it is no longer elected. Thus the short
+	// absence of a node causes no changes.
 	handOverTime = 15 * time.Second
-	// distrustFor is how long a node makes its own checks after it had a reason to distrust the others' results.
+	// distrustFor is how long a node runs a check itself after a sign that the destination is failing: a failure that a peer has
+	// reported, a failed local check, or failed requests.
 	distrustFor = time.Minute
-	// Results are shared again within shareEveryChecks intervals, or within minShareInterval if that is longer. The
-	// other nodes trust them for trustFactor times as long.
+	// A node shares an unchanged result again within shareEveryChecks check intervals, or within minShareInterval if that is
+	// longer. The other nodes trust a result for trustFactor times as long. For example, with a check every 10 seconds, a result is
+	// renewed every minute, and expires after 3 minutes.
 	shareEveryChecks = 6
 	minShareInterval = time.Minute
 	trustFactor      = 3
 	// startupDelay is how long a starting node shares no results, because it may not know all nodes yet.
 	startupDelay = 5 * time.Second
-	// firstMargin is the additional time for sharing a first result.
-	firstMargin = 2 * time.Second
+	// firstResultMargin is the time that maxSilence allows for a first result to travel to this node.
+	firstResultMargin = 2 * time.Second
 )
 
-// sharedCheck is the state of a member's shared check. The group's mu guards it.
+// sharedCheck is this node's state for the shared health check of one Member: whether the node is elected to run the check, what it
+// has received from its peers, and what it has shared with them. The mu of the member's Group guards it.
 type sharedCheck struct {
-	subject Subject
-	hash    uint64 // of the check's id
-	check   Check
+	subject Subject // identifies the check among the nodes
+	hash    uint64  // the hash of the check's id, which is the input of the election
+	check   Check   // the definition of the check
 
-	checksUntil   time.Time // when this node stops checking for the others; zero if it never did
-	distrustUntil time.Time
-	lastSuccess   time.Time // when another node last reported success, or when this state was created
-	received      map[string]receivedResult
-	elected       bool
-	good          bool // other nodes report success, and none of them a failure
+	checksUntil   time.Time                 // when this node stops checking for its peers; zero if it was never elected
+	distrustUntil time.Time                 // until then, this node runs the check itself, whatever its peers report
+	lastSuccess   time.Time                 // when another node last reported success, or when this state was created
+	received      map[string]receivedResult // the latest result of each peer, by node id
+	elected       bool                      // this node is one of the probers
+	peersReportUp bool                      // at least one peer reports success, and no peer reports a failure
 
-	shared      status // the shared result; unknown: none
-	sharedIn    int64  // the round in which it was last shared, see Monitor.round
-	count       uint64
-	shareFailed bool // the last result could not be shared, which was logged
+	shared        status // the result that this node has shared; unknown if it shares no result
+	sharedInRound int64  // the value of Monitor.round when the result was last shared
+	count         uint64 // how often a result was shared; by it, peers tell a renewed result from an old result
+	shareFailed   bool   // the last result could not be shared, which was logged
 }
 
+// receivedResult is the result of a peer, with the time at which this node first saw it. The result's age counts from that time.
 type receivedResult struct {
 	peerResult PeerResult
 	at         time.Time
 }
 
-// updateSharing creates or removes the state of the shared check, as the policy requires. The caller holds the
+// updateSharing creates, replaces or removes m.sharedCheck, so that it fits the group's current policy. The caller holds the
 // group's mu.
 func (m *Member) updateSharing() {
 	p, monitor := m.group.policy.Value(), m.group.monitor
 	want, _ := m.activeCheck()
-	_, local := spec.Address(m.address).Socket() // each node has a socket of its own at this path
+	// The check of a Unix socket can't be shared, because the same path is a different socket on each host.
+	_, local := spec.Address(m.address).Socket()
 	switch {
 	case !p.Active || p.Probers == 0 || monitor.peers == nil || local:
 		if m.sharedCheck != nil {
@@ -82,6 +91,9 @@ func (m *Member) updateSharing() {
 	}
 }
 
+// mustCheck reports whether this node has to run the member's active check itself, instead of relying on its peers. For a shared
+// check, it has to while it is elected or handing over, while it distrusts its peers, and when they have reported no success for
+// maxSilence.
 func (m *Member) mustCheck(now time.Time) bool {
 	p := m.sharedCheck
 	switch {
@@ -92,12 +104,12 @@ func (m *Member) mustCheck(now time.Time) bool {
 	case m.status == unknown && !m.UsedSince().IsZero(): // a new destination of a group in use can't wait for other nodes' results
 		return true
 	}
-	isSilent := !p.good && now.Sub(p.lastSuccess) >= p.maxSilence()
+	isSilent := !p.peersReportUp && now.Sub(p.lastSuccess) >= p.maxSilence()
 	return now.Before(p.checksUntil) || now.Before(p.distrustUntil) || isSilent
 }
 
-// presumed returns the status with which this node's own checks start. A healthy destination stays up until the usual
-// number of checks has failed, unless this node currently distrusts the shared results.
+// presumed returns the status that the member has when this node starts to run its check, until there are results. A healthy
+// destination stays up until the usual number of checks has failed, unless this node currently distrusts the shared results.
 func (m *Member) presumed(now time.Time) status {
 	if m.sharedCheck != nil && m.status == up && !now.Before(m.sharedCheck.distrustUntil) {
 		return up
@@ -105,18 +117,19 @@ func (m *Member) presumed(now time.Time) status {
 	return unknown
 }
 
-// maxSilence is how long this node waits for other nodes' results. Newly elected nodes need this time for their
-// first result.
+// maxSilence returns how long this node waits for a success from its peers before it runs the check itself. A newly elected node
+// needs this long to produce and share its first result.
 func (p *sharedCheck) maxSilence() time.Duration {
-	return maxFirstDelay + p.check.Timeout + firstMargin
+	return maxFirstDelay + p.check.Timeout + firstResultMargin
 }
 
+// shareInterval returns the time within which an unchanged result is shared again.
 func (p *sharedCheck) shareInterval() time.Duration {
 	return max(shareEveryChecks*p.check.Interval, minShareInterval)
 }
 
-// distrustPeers makes this node run its own checks for a while, because its own requests fail. It reports whether the
-// state has changed.
+// distrustPeers makes this node run the check of m itself for the duration distrustFor. It is called when this node's requests to
+// the destination fail. It reports whether the member's state has changed.
 func (g *Group) distrustPeers(m *Member) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -128,32 +141,34 @@ func (g *Group) distrustPeers(m *Member) bool {
 	return m.updateChecks(now)
 }
 
-// updateFromPeers updates the member from the other nodes' results and the current election. It reports whether the state
-// has changed. The caller holds the group's mu.
-func (m *Member) updateFromPeers(now time.Time, e candidates, received []PeerResult) (changed bool) {
+// updateFromPeers repeats the election among nodes, applies the results that were received from the peers, and starts or stops this
+// node's checks accordingly. It reports whether the member's state has changed. The caller holds the group's mu.
+func (m *Member) updateFromPeers(now time.Time, nodes candidates, received []PeerResult) (changed bool) {
 	p := m.sharedCheck
-	wasElected, wasGood := p.elected, p.good // until now, however long ago the last update was
-	p.elected = e.elects(p.hash, m.group.policy.Value().Probers)
+	wasElected, wasReportedUp := p.elected, p.peersReportUp // both count as valid until now, however long ago the last update was
+	p.elected = nodes.elects(p.hash, m.group.policy.Value().Probers)
 	if p.elected || wasElected {
 		p.checksUntil = now.Add(handOverTime)
 	}
 	good, bad := p.recentResults(now, received)
-	p.good = good && !bad
-	if p.good || wasGood {
+	p.peersReportUp = good && !bad
+	if p.peersReportUp || wasReportedUp {
 		p.lastSuccess = now
 	}
-	if bad || m.ownChecks != nil && m.status == down { // its own failed result is valid until its own checks succeed
+	// If this node's checks have found the destination down, only a success of these checks may bring it up again.
+	if bad || m.ownChecks != nil && m.status == down {
 		p.distrustUntil = now.Add(distrustFor)
 	}
 	changed = m.updateChecks(now)
-	if m.ownChecks == nil && p.good {
+	if m.ownChecks == nil && p.peersReportUp {
 		m.status, m.why = up, ""
 	}
 	return m.update() || changed
 }
 
-// isSteady reports whether the member checks for the others or relies on them, and no short timeout can change that. The caller holds
-// the group's mu.
+// isSteady reports whether the member's shared check has settled: this node either is elected and has shared a result, or relies on
+// its peers and runs no checks. No short timeout is pending for a steady member, so it needs fewer updates. The caller holds the
+// group's mu.
 func (m *Member) isSteady(now time.Time) bool {
 	p := m.sharedCheck
 	switch {
@@ -162,36 +177,38 @@ func (m *Member) isSteady(now time.Time) bool {
 	case p.elected:
 		return p.shared != unknown
 	}
-	return p.good && m.ownChecks == nil
+	return p.peersReportUp && m.ownChecks == nil
 }
 
-// recentResults reports whether the other nodes' recent results include a success, and whether they include a
-// failure.
+// recentResults records the peers' current results in p.received. It reports whether the results that have not expired include a
+// success (good), and whether they include a failure (bad).
 func (p *sharedCheck) recentResults(now time.Time, received []PeerResult) (good, bad bool) {
-	for _, o := range received {
-		h, known := p.received[o.Node]
-		if !known || h.peerResult != o {
-			h = receivedResult{o, now}
-			p.received[o.Node] = h
+	for _, result := range received {
+		entry, known := p.received[result.Node]
+		if !known || entry.peerResult != result {
+			entry = receivedResult{result, now}
+			p.received[result.Node] = entry
 		}
-		if now.Sub(h.at) <= trustFactor*p.shareInterval() {
-			good, bad = good || o.Up, bad || !o.Up
+		if now.Sub(entry.at) <= trustFactor*p.shareInterval() {
+			good, bad = good || result.Up, bad || !result.Up
 		}
 	}
 	if len(p.received) > len(received) {
 		maps.DeleteFunc(p.received, func(node string, _ receivedResult) bool {
-			return !slices.ContainsFunc(received, func(o PeerResult) bool { return o.Node == node })
+			return !slices.ContainsFunc(received, func(result PeerResult) bool { return result.Node == node })
 		})
 	}
 	return good, bad
 }
 
-// finding returns the result to share now, if tell is set. withdraw means that the shared result must be
-// withdrawn. The caller holds the group's mu.
-func (m *Member) finding(now time.Time, round int64) (f Finding, tell, withdraw bool) {
+// resultToShare decides what this node tells its peers about the member now, and records the decision. If tell is set, the caller
+// shares f, which is a new result or the renewal of an unchanged result. If withdraw is set, the caller withdraws the result that
+// was shared earlier, because this node no longer has a current result. round is the current Monitor.round. The caller holds the
+// group's mu.
+func (m *Member) resultToShare(now time.Time, round int64) (f Finding, tell, withdraw bool) {
 	p, found := m.sharedCheck, unknown
-	speaks := p.shared != unknown || p.elected && m.group.monitor.settled(now)
-	if speaks && m.ownChecks != nil && now.Before(p.checksUntil) && !m.group.monitor.resting.Load() {
+	mayShare := p.shared != unknown || p.elected && m.group.monitor.settled(now)
+	if mayShare && m.ownChecks != nil && now.Before(p.checksUntil) && !m.group.monitor.resting.Load() {
 		found = m.group.monitor.currentStatus(m.ownChecks)
 	}
 	if found == unknown {
@@ -199,10 +216,10 @@ func (m *Member) finding(now time.Time, round int64) (f Finding, tell, withdraw 
 		p.shared = unknown
 		return f, false, withdraw
 	}
-	if found == p.shared && round-p.sharedIn < int64(p.shareInterval()/minShareInterval) {
+	if found == p.shared && round-p.sharedInRound < int64(p.shareInterval()/minShareInterval) {
 		return f, false, false
 	}
-	p.shared, p.sharedIn = found, round
+	p.shared, p.sharedInRound = found, round
 	p.count++
 	f = Finding{Subject: p.subject, Address: m.address, Up: found == up, Count: p.count}
 	if !f.Up {
