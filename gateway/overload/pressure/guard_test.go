@@ -160,7 +160,7 @@ func TestASlowCollectionDoesNotDelayTheNext(t *testing.T) {
 			}
 		}
 		go g.run(t.Context(), slog.New(slog.DiscardHandler), func() reading { return reading{used: 78 * mebibyte} }, collect)
-		time.Sleep(time.Minute + 2*collectEvery)
+		time.Sleep(time.Minute + 2*maxGCInterval)
 		if got := collections.Load(); got < 2 {
 			t.Errorf("got %d collections, want a second one", got)
 		}

@@ -15,37 +15,39 @@ import (
 )
 
 const (
-	// fastestGrowth is about how many bytes of new memory a process can fill in a second.
-	fastestGrowth = 1 << 30
-	// These are the bounds of the pause between two measurements.
+	// maxGrowthPerSecond is about how many bytes of new memory a process can fill in a second. Guard.pause uses it to decide how
+	// soon the next measurement is needed.
+	maxGrowthPerSecond = 1 << 30
+	// minPause and maxPause are the bounds of the pause between two measurements.
 	minPause, maxPause = 5 * time.Millisecond, time.Second
-	// forgetEvery is the interval at which consumers without requests are removed.
+	// forgetEvery is the interval at which the guard removes the Consumers that have no requests.
 	forgetEvery = 10 * time.Second
 
-	// collectFrom is the share of the limit from which the guard forces garbage collections, so that garbage causes no refusal.
-	collectFrom = twoThirds
-	// collectEach is the share of the limit that may be allocated between two forced collections.
-	collectEach = 0.04
-	// collectEvery is the longest pause between them. Requests that end leave garbage without allocating anything, so
-	// collectEach alone would not free it.
-	collectEvery = 2 * time.Second
+	// forceGCAbove is the fraction of the memory limit above which the guard forces garbage collections, so that no request is
+	// refused because of memory that is only garbage.
+	forceGCAbove = twoThirds
+	// forceGCAfterAllocating is the fraction of the limit that the process may allocate before the next collection is forced.
+	forceGCAfterAllocating = 0.04
+	// maxGCInterval is the longest time between two forced collections. It is needed because a request that ends leaves garbage
+	// without allocating anything, so forceGCAfterAllocating alone would never free that memory.
+	maxGCInterval = 2 * time.Second
 
-	// maxUntouched limits how much allocated but never written memory counts as used, as a share of the limit. The kernel
-	// provides a page only at its first use.
+	// maxUntouched limits how much untouched memory counts as used, as a fraction of the limit. Untouched memory has been allocated
+	// but never written. It takes no RAM yet, because the kernel provides a page only at its first use.
 	maxUntouched = 0.07
 )
 
-// reading is the memory of the process, in bytes.
+// reading is one measurement of the process's memory. All fields are in bytes.
 type reading struct {
-	used     int64 // by the Go runtime, including garbage
+	used     int64 // memory that the Go runtime has in use, including garbage
 	recent   int64 // the part of used that was allocated since the last collection
-	stacks   int64 // a part of used
-	idle     int64 // free, but not returned to the system yet
-	resident int64 // see residentMemory
-	kernel   int64 // the kernel's objects for sockets, without their buffers
+	stacks   int64 // the part of used that holds goroutine stacks
+	idle     int64 // free heap memory that the runtime has not returned to the system yet
+	resident int64 // the process's pages in RAM, without mapped files; 0 if the system doesn't report them
+	kernel   int64 // an estimate of the kernel's memory for the open sockets, without their buffers
 }
 
-// residentMemory returns the bytes that the process has in memory, without mapped files. It returns 0 on other systems than Linux.
+// residentMemory returns the bytes that the process has in RAM, without mapped files. It returns 0 on systems other than Linux.
 func residentMemory() int64 {
 	var size, resident, shared int64
 	pages, _ := os.ReadFile("/proc/self/statm")
@@ -55,7 +57,8 @@ func residentMemory() int64 {
 	return (resident - shared) * int64(os.Getpagesize())
 }
 
-// newMeter returns a function that measures the process. That takes some microseconds, and is not safe for concurrent use.
+// newMeter returns a function that measures the memory of the process. A call of the function takes some microseconds. The function
+// is not safe for concurrent use.
 func newMeter() func() reading {
 	const (
 		total = iota
@@ -88,11 +91,13 @@ func newMeter() func() reading {
 	}
 }
 
-// Run measures the memory until ctx is done. It logs when pressure begins and ends.
+// Run measures the memory of the process until ctx is done. After each measurement it updates the guard's Level, and forces a
+// garbage collection if memory is short. It logs when memory pressure begins and ends.
 func (g *Guard) Run(ctx context.Context, logger *slog.Logger) {
 	g.run(ctx, logger, newMeter(), debug.FreeOSMemory)
 }
 
+// run implements Run. Tests pass fakes for measure, which reads the memory, and for collect, which runs a garbage collection.
 func (g *Guard) run(ctx context.Context, logger *slog.Logger, measure func() reading, collect func()) {
 	// Collections run in their own goroutine, because the measurements must go on meanwhile.
 	collections := make(chan struct{})
@@ -104,7 +109,7 @@ func (g *Guard) run(ctx context.Context, logger *slog.Logger, measure func() rea
 			collect()
 			// Pause for as long as the collection took, to leave CPU time for requests. The pause is capped, because under heavy
 			// load a collection mostly waits for the scheduler, and garbage would stay in memory long after the load.
-			sleep.For(ctx, min(time.Since(began), collectEvery))
+			sleep.For(ctx, min(time.Since(began), maxGCInterval))
 		}
 	})
 
@@ -121,7 +126,7 @@ func (g *Guard) run(ctx context.Context, logger *slog.Logger, measure func() rea
 			forgotAt = time.Now()
 		}
 		if !g.On() {
-			g.judge(usage{}) // the last result must not apply when the guard is turned on again
+			g.judge(usage{}) // replaces the last measurement, which must not apply when the guard is turned on again
 			sleep.For(ctx, maxPause)
 			continue
 		}
@@ -134,13 +139,14 @@ func (g *Guard) run(ctx context.Context, logger *slog.Logger, measure func() rea
 			select {
 			case collections <- struct{}{}:
 				collectedAt = time.Now()
-			default: // the collector is busy or pauses
+			default: // the collector is still collecting, or pausing after a collection
 			}
 		}
 		sleep.For(ctx, g.pause(r.used))
 	}
 }
 
+// logChange logs that memory has become short, or is no longer short.
 func (g *Guard) logChange(logger *slog.Logger, isShort bool) {
 	if isShort {
 		logger.Warn("memory is short: the clusters that hold the most lose compression and mirrors", "limit", g.Limit())
@@ -149,7 +155,8 @@ func (g *Guard) logChange(logger *slog.Logger, isShort bool) {
 	}
 }
 
-// apply updates the level and the allowed growth from a reading. It returns the bytes that count as used.
+// apply updates the guard from a measurement: it sets the Level, and how far the process may grow until the next measurement. It
+// returns the bytes that count against the limit, which include the kernel's memory for sockets.
 func (g *Guard) apply(r reading) int64 {
 	sockets := g.sockets()
 	kernel := r.kernel + sockets
@@ -157,7 +164,8 @@ func (g *Guard) apply(r reading) int64 {
 	u := usage{filled: allocated, used: allocated, allocated: allocated, sockets: sockets}
 	if r.resident > 0 { // only Linux reports it
 		u.filled = r.resident + kernel
-		// Leave room for a collection, which may copy each stack to one of half the size before it frees any.
+		// Leave room for a garbage collection, which may copy every stack to a new stack of half the size before it frees any.
+		// Count untouched memory only up to maxUntouched.
 		u.used = min(allocated+r.stacks/2, u.filled+g.share(maxUntouched))
 		// Resident memory can exceed what the runtime knows of, because the kernel refills returned pages to form huge pages.
 		u.used = max(u.used, u.filled-r.idle)
@@ -169,20 +177,24 @@ func (g *Guard) apply(r reading) int64 {
 	return u.used
 }
 
+// needsCollection reports whether to force a garbage collection now. sinceLast is the time since the last forced collection.
+// Collections are forced only under pressure and above forceGCAbove, and then if there may be enough memory to free, or if
+// maxGCInterval has passed.
 func (g *Guard) needsCollection(r reading, sinceLast time.Duration) bool {
-	if g.Level() == Normal || r.used+r.idle < g.share(collectFrom) {
+	if g.Level() == Normal || r.used+r.idle < g.share(forceGCAbove) {
 		return false
 	}
-	return r.recent+r.idle >= g.share(collectEach) || sinceLast >= collectEvery
+	return r.recent+r.idle >= g.share(forceGCAfterAllocating) || sinceLast >= maxGCInterval
 }
 
-// pause returns the time until the next measurement. In that time, requests can fill at most a quarter of the free memory,
-// or a sixteenth under pressure.
+// pause returns the time until the next measurement, given the used bytes. The time is so short that requests can fill at most a
+// quarter of the free memory in it, or a sixteenth under pressure, but it stays between minPause and maxPause. For example, with 1
+// GiB free and no pressure, it is 250 ms.
 func (g *Guard) pause(used int64) time.Duration {
 	bytes := (g.Limit() - used) / 4
 	if g.Level() >= Short {
 		bytes /= 4
 	}
-	pause := time.Duration(float64(bytes) / fastestGrowth * float64(time.Second))
+	pause := time.Duration(float64(bytes) / maxGrowthPerSecond * float64(time.Second))
 	return min(max(pause, minPause), maxPause)
 }
