@@ -14,20 +14,28 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// pass is a parsed proxy_pass or grpc_pass.
+// pass is a parsed proxy_pass or grpc_pass directive, which names the backend of a location. For example, "proxy_pass
+// http://app:8080/v1/" has the module "proxy", the scheme "http", the host "app:8080" and the uri "/v1/".
 type pass struct {
 	*directive
-	module       string // proxy or grpc, with which the names of its settings begin
-	scheme, host string // host may be the name of an upstream, or unix:/path
-	uri          string // expanded; "" if it has none
-	isComputed   bool   // it has variables, so that uri replaces the whole target
+	// module is "proxy" or "grpc". The names of the related directives begin with it, as in proxy_read_timeout.
+	module string
+	// scheme is "http" or "https", also for gRPC. host is an address, the name of an upstream block, or unix:/path.
+	scheme, host string
+	// uri is the part of the URL after the host, with known variables expanded. It is empty if the URL ends with the host.
+	uri string
+	// isComputed is set if the URL is written with variables. nginx then sends a non-empty uri in place of the whole request
+	// target, instead of replacing only the location's prefix.
+	isComputed bool
 
-	connectTimeout *directive // may be nil
+	connectTimeout *directive // proxy_connect_timeout or grpc_connect_timeout; nil if it is not set
 }
 
+// passSyntax matches the URL of a pass. Its groups are the "s" of a TLS scheme, a Unix socket, a host, and the rest of the URL.
 var passSyntax = regexp.MustCompile(`^(?:http|grpc)(s?)://(?:(unix:[^:$]+):?|([^/$]+))([/$].*)?$`)
 
-// passOf parses the directive that forwards the requests of a flow. ok is false if its host depends on the request.
+// passOf parses d, the proxy_pass or grpc_pass that forwards the requests of the flow. ok is false if the URL has an unsupported
+// form, or if its host depends on the request, as in http://$host.
 func (f flow) passOf(d *directive) (p pass, ok bool) {
 	p = pass{directive: d, module: strings.TrimSuffix(d.Name, "_pass"), isComputed: nginxconf.HasVariable(d.args[0])}
 	p.connectTimeout = f.at.one(p.module + "_connect_timeout")
@@ -43,9 +51,11 @@ func (f flow) passOf(d *directive) (p pass, ok bool) {
 	return p, !strings.HasPrefix(p.uri, "$") || beginsWithPath.MatchString(p.uri) && !strings.HasSuffix(p.host, ":")
 }
 
+// beginsWithPath matches the variables that are taken for the beginning of the path when they directly follow the host, as in
+// http://app$request_uri. Any other variable in that position could be a part of the host.
 var beginsWithPath = regexp.MustCompile(`^\$\{(request_uri|uri|\d)\}`)
 
-// authority returns $proxy_host, the Host that nginx sends by default.
+// authority returns the value of nginx's $proxy_host, which is the Host header that nginx sends by default.
 func (p pass) authority() string {
 	if strings.HasPrefix(p.host, "unix:") {
 		return spec.SocketHost
@@ -53,6 +63,8 @@ func (p pass) authority() string {
 	return strings.TrimSuffix(p.host, ":"+nginxconf.DefaultPorts[p.scheme])
 }
 
+// proxy converts the proxy_pass or grpc_pass of a location, and the directives that modify it, into the fields of r: backends,
+// path, headers, retries, timeouts and body limits. If the pass can't be converted, the route denies its requests.
 func (c *converter) proxy(r *route) {
 	p, ok := r.passOf(r.at.pass())
 	if !ok {
@@ -87,10 +99,12 @@ func (c *converter) proxy(r *route) {
 	}
 }
 
-// maxBuffered is the maximum of bufferRequestBody.
+// maxBuffered is the largest value that the route field bufferRequestBody accepts, in bytes.
 const maxBuffered = 256 << 20
 
-// bufferBody gives chunked bodies a length where nginx does. HTTP/1.0 has no chunks, so it always needs one.
+// bufferBody sets bufferRequestBody where nginx buffers request bodies, so that the backend still receives a chunked body with a
+// Content-Length. nginx buffers unless proxy_request_buffering is off. With proxy_http_version 1.0, the default, it buffers a
+// chunked body even then, because HTTP/1.0 has no chunked encoding.
 func (c *converter) bufferBody(r *route) {
 	if r.at.value("proxy_request_buffering", "on") == "off" && r.at.value("proxy_http_version", "1.0") != "1.0" {
 		return
@@ -106,46 +120,58 @@ func (c *converter) bufferBody(r *route) {
 	r.BufferRequestBody = spec.Size(size)
 }
 
-// keepsTarget reports whether nginx forwards the target as it is. Repeated slashes matter in the keys of S3, for example.
+// keepsTarget reports whether nginx forwards the request target exactly as the client sent it. It does so for
+// http://app$request_uri, and for http://app without a rewrite. The route must then keep repeated slashes, which matter in the
+// object keys of S3, for example.
 func (f flow) keepsTarget(p pass) bool {
 	return (p.uri == "${request_uri}" && p.isComputed) || (p.uri == "" && f.rewrite == nil)
 }
 
-// forwardedPath converts the path of a proxy_pass, and an earlier rewrite.
+// forwardedPath makes r send the backend the same path as nginx does. That path depends on the URL of the pass, and on a rewrite
+// that has changed the path earlier. For example, in "location /api/", a request for /api/x is forwarded as follows:
+//
+//	proxy_pass http://app;         /api/x
+//	proxy_pass http://app/v1/;     /v1/x
+//	proxy_pass http://app/v1$uri;  /v1/api/x
+//
+// If a route can't express the change, it denies its requests.
 func (c *converter) forwardedPath(r *route, p pass) {
-	w, replaced := r.rewrite, r.at.written
+	earlier := r.rewrite
+	locationPath := r.at.written
 	uri, err := url.PathUnescape(p.uri)
 	switch {
-	case r.keepsTarget(p):
-	case p.isComputed && p.uri != "":
-		if w != nil && (!strings.HasPrefix(p.uri, "${uri}") || nginxconf.Numbered.MatchString(p.uri)) {
+	case r.keepsTarget(p): // the path stays as it is
+	case p.isComputed && p.uri != "": // the URL's path replaces the whole path, as a rewrite does
+		if earlier != nil && (!strings.HasPrefix(p.uri, "${uri}") || nginxconf.Numbered.MatchString(p.uri)) {
 			r.Deny(p.Node, "a path with variables is not converted together with a rewrite")
 			return
 		}
-		own := c.rewritten(r.flow, p.directive, cmp.Or(r.at.groups, ".*"), cmp.Or(uri, p.uri), true)
+		asRewrite := c.rewritten(r.flow, p.directive, cmp.Or(r.at.groups, ".*"), cmp.Or(uri, p.uri), true)
 		switch {
-		case len(own.problems) > len(r.problems):
+		case len(asRewrite.problems) > len(r.problems):
 			r.Deny(p.Node, "only a path with groups such as $1 is converted, without a query or other variables")
-		case w != nil:
-			r.replacePath(w.regex, strings.Replace(own.rewrite.to, "${0}", w.to, 1))
+		case earlier != nil:
+			r.replacePath(earlier.regex, strings.Replace(asRewrite.rewrite.to, "${0}", earlier.to, 1))
 		default:
-			r.replacePath(own.rewrite.regex, own.rewrite.to)
+			r.replacePath(asRewrite.rewrite.regex, asRewrite.rewrite.to)
 		}
-	case w != nil && (p.uri == "" || w.stays): // nginx then ignores the path of the URL
-		r.replacePath(w.regex, w.to)
-	case err != nil || strings.Contains(uri, "?") || r.at.groups != "" || strings.HasPrefix(replaced, "@"):
+	case earlier != nil && (p.uri == "" || earlier.stays): // nginx then ignores the path of the URL
+		r.replacePath(earlier.regex, earlier.to)
+	case err != nil || strings.Contains(uri, "?") || r.at.groups != "" || strings.HasPrefix(locationPath, "@"):
 		r.Deny(p.Node, "the path of this URL is not converted; see rewrite and transforms.query of the route")
-	case w != nil:
-		r.replacePath(w.regex, uri+strings.TrimPrefix(w.to, replaced))
+	case earlier != nil:
+		r.replacePath(earlier.regex, uri+strings.TrimPrefix(earlier.to, locationPath))
 	default:
-		if !strings.HasSuffix(replaced, "/") && strings.HasSuffix(uri, "/") && r.paths.kind != exact {
-			c.Note(p.Node, "for %s/x, the backend receives %sx, while nginx sends %[2]s/x", replaced, uri)
+		if !strings.HasSuffix(locationPath, "/") && strings.HasSuffix(uri, "/") && r.paths.kind != exact {
+			c.Note(p.Node, "for %s/x, the backend receives %sx, while nginx sends %[2]s/x", locationPath, uri)
 		}
-		r.replacePrefix(replaced, uri)
+		r.replacePrefix(locationPath, uri)
 	}
 }
 
-// replaceLocation converts proxy_redirect, which is on by default.
+// replaceLocation converts proxy_redirect, which rewrites the Location header of responses, into the route's replaceLocation.
+// Without the directive, nginx applies "proxy_redirect default", which undoes the pass. For example, with "location /api/" and
+// "proxy_pass http://app/v1/", a redirect to http://app/v1/x becomes a redirect to /api/x.
 func (c *converter) replaceLocation(r *route, p pass) {
 	all := r.at.all("proxy_redirect")
 	if all == nil {
@@ -163,30 +189,33 @@ func (c *converter) replaceLocation(r *route, p pass) {
 		case len(d.args) == 2 && !strings.HasPrefix(d.args[0], "~"):
 			from, to = d.args[0], d.args[1]
 		}
-		if strings.Contains(from, "://unix:") { // no backend knows this name for itself
+		if strings.Contains(from, "://unix:") { // no backend redirects to the path of its socket
 			continue
 		}
-		more := map[string]string{"proxy_host": p.authority()}
-		old, missing := r.requestText(r.expand(from), more)
-		now, alsoMissing := r.requestText(r.expand(to), more)
-		if old == "" || now == "" || missing+alsoMissing != "" {
+		variables := map[string]string{"proxy_host": p.authority()}
+		fromText, missing := r.requestText(r.expand(from), variables)
+		toText, alsoMissing := r.requestText(r.expand(to), variables)
+		if fromText == "" || toText == "" || missing+alsoMissing != "" {
 			c.Omit(d.Node, "replaceLocation of the route replaces only the beginning of a URL")
 			continue
 		}
-		r.ReplaceLocation = append(r.ReplaceLocation, spec.Replacement{From: old, To: now})
+		r.ReplaceLocation = append(r.ReplaceLocation, spec.Replacement{From: fromText, To: toText})
 	}
 }
 
-// retry converts proxy_next_upstream for a cluster with size destinations.
-func (c *converter) retry(r *route, p pass, size int) {
-	reasons, attempts := []string{"error"}, min(size-1, 10)
+// retry converts proxy_next_upstream and proxy_next_upstream_tries, or their grpc_ forms, into the route's retry policy.
+// destinations is the number of servers in the upstream. nginx tries each server once, so three servers allow two retries. The
+// policy gets at most 10 retries.
+func (c *converter) retry(r *route, p pass, destinations int) {
+	reasons := []string{"error"}
+	attempts := min(destinations-1, 10)
 	d := r.at.one(p.module + "_next_upstream")
 	if d != nil {
 		reasons = d.args
 	}
 	tries := int(quantity(r.at.one(p.module+"_next_upstream_tries"), sizeUnits, 0))
 	if tries == 1 || slices.Contains(reasons, "off") {
-		r.Retry = new(spec.Retry) // it declines that of the defaults
+		r.Retry = new(spec.Retry) // an empty policy keeps the route from inheriting the default retry policy
 		return
 	}
 	if tries > 0 {
@@ -211,6 +240,8 @@ func (c *converter) retry(r *route, p pass, size int) {
 	}
 }
 
+// timeUnits and sizeUnits give the value of each of nginx's units, in nanoseconds and in bytes. quantityPart matches one number
+// with its unit.
 var (
 	timeUnits = map[string]int64{
 		"ms": 1e6, "": 1e9, "s": 1e9, "m": 60e9, "h": 3600e9, "d": 86400e9, "w": 7 * 86400e9, "M": 30 * 86400e9, "y": 365 * 86400e9,
@@ -219,7 +250,9 @@ var (
 	quantityPart = regexp.MustCompile(`^(\d{1,15})([a-zA-Z]*) ?`)
 )
 
-// quantity parses a time or a size, such as 1m30s or 10k.
+// quantity parses the first argument of d as a duration such as 1m30s, with timeUnits, or as a size such as 10k, with sizeUnits. It
+// returns absent if d is nil. For an invalid argument, it reports an error at d, and also returns absent. The result is capped at
+// 1<<60, so that it can't overflow.
 func quantity(d *directive, units map[string]int64, absent int64) (sum int64) {
 	if d == nil {
 		return absent
@@ -231,12 +264,15 @@ func quantity(d *directive, units map[string]int64, absent int64) (sum int64) {
 			return absent
 		}
 		n, _ := strconv.ParseInt(m[1], 10, 64)
-		sum, text = sum+min(n, (1<<60-sum)/units[m[2]])*units[m[2]], text[len(m[0]):]
+		unit := units[m[2]]
+		sum += min(n, (1<<60-sum)/unit) * unit
+		text = text[len(m[0]):]
 	}
 	return sum
 }
 
-// with returns a directive at the same place with one argument, for quantity.
+// with returns a directive that has the position of d in the file, and argument as its only argument. It lets quantity parse
+// another value than the first argument of d, and still report errors at d.
 func (d *directive) with(argument string) *directive {
 	return &directive{Node: d.Node, args: []string{argument}}
 }
