@@ -54,7 +54,7 @@ type Config struct {
 	// for other nodes.
 	HTTP, Admin, Gossip, Metrics string
 	// HTTPS is the address of the proxy over TLS, in the same format; it has no default. Certificates are the files with
-	// its certificates, in addition to those in the static files.
+	// its certificates, in addition to the certificates in the static files.
 	HTTPS        string
 	Certificates []certs.Location
 	// HTTP3 is the UDP address on which the proxy serves HTTP/3. It requires HTTPS, and has no default.
@@ -124,7 +124,7 @@ type Config struct {
 	ACMESpeedup int
 
 	// DiscoveryDNS are the DNS servers for clusters that discover SRV records: IP addresses, each with an optional port.
-	// Without any, the node uses those of /etc/resolv.conf. With the single value "off", it leaves DNS to other nodes.
+	// Without any, the node uses the servers of /etc/resolv.conf. With the single value "off", it leaves DNS to other nodes.
 	DiscoveryDNS []string
 
 	// KubernetesController lets the node generate keys from Ingress and Gateway API resources. One such node does at a time.
@@ -136,7 +136,7 @@ type Config struct {
 	// from the store on them, also without KubernetesController.
 	KubernetesAddresses []string
 	// KubernetesPublish are the IP addresses or host names for the status of Ingresses. KubernetesPublishService, as
-	// NAMESPACE/NAME or a NAME in the node's namespace, adds those of a Service.
+	// NAMESPACE/NAME or a NAME in the node's namespace, adds the addresses of a Service.
 	KubernetesPublish        []string
 	KubernetesPublishService string
 

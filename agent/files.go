@@ -55,7 +55,7 @@ func DirectoryHint(err error) string {
 	return ""
 }
 
-// fileNames returns the paths of the static files. Those of a directory are sorted by name.
+// fileNames returns the paths of the static files. The files of a directory are sorted by name.
 func (c Config) fileNames() (names []string, err error) {
 	for _, path := range c.configPaths() {
 		if !c.isDirectory(path) {

@@ -13,7 +13,7 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// maxControllerName is the limit of an IngressClass, in bytes. That of a GatewayClass is higher.
+// maxControllerName is the limit of an IngressClass, in bytes. The limit of a GatewayClass is higher.
 const maxControllerName = 250
 
 var (

@@ -224,7 +224,7 @@ func limitCollector(limit uint64) {
 	_, _ = memlimit.Set(memlimit.WithRatio(memoryShare), memlimit.WithProvider(memlimit.Limit(limit)))
 }
 
-// limitCollectorToPart leaves the sizes that are derived from the collector's limit, such as that of the cache, as they are with the
+// limitCollectorToPart leaves the sizes that are derived from the collector's limit, such as the size of the cache, as they are with the
 // whole limit.
 func limitCollectorToPart(whole, part uint64) {
 	limitCollector(whole)

@@ -14,7 +14,7 @@ import (
 	"grapevine/kv"
 )
 
-// metrics are the agent's own metrics, in addition to those of the gateway, the process and the Go runtime.
+// metrics are the agent's own metrics, in addition to the metrics of the gateway, the process and the Go runtime.
 type metrics struct {
 	registry *prometheus.Registry
 	requests *prometheus.CounterVec

@@ -81,7 +81,7 @@ func (s *namedSettings) addFlag(text string) error {
 	return nil
 }
 
-// ranges returns the ranges of the flags, or else those of the file.
+// ranges returns the ranges of the flags, or else the ranges of the file.
 func (r *resolver) ranges(c Config) (ranges []spec.ListenerRange) {
 	const problem = "--dev needs loopback addresses, such as 127.0.0.1:9000-9099"
 	for _, text := range c.ListenerRanges {

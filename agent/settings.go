@@ -27,7 +27,7 @@ type settings struct {
 	socket               setting
 	clientCA             setting // see Config.AdminClientCA
 	cluster              clusterSettings
-	named                namedSettings        // those of the files can change
+	named                namedSettings        // the settings of the files can change
 	controller           *controller.Settings // nil: the Kubernetes controller is off
 	grace                time.Duration
 	maxStoreSize         int64
@@ -207,7 +207,7 @@ func (r *resolver) name(flag, value string) string {
 	return value
 }
 
-// neighbors returns the neighbor regions of the flags, or else those of the file.
+// neighbors returns the neighbor regions of the flags, or else the neighbor regions of the file.
 func (r *resolver) neighbors(flags []string, region string) (names []string) {
 	const problem = "needs the region of this node: set --region or node.region"
 	for _, name := range flags {

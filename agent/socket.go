@@ -30,7 +30,7 @@ type socketListener struct {
 	isShared func() bool
 }
 
-// listenSocket opens a unix socket. It replaces the socket of a dead agent, but not that of a living one.
+// listenSocket opens a unix socket. It replaces the socket of a dead agent, but not the socket of a running agent.
 func listenSocket(path string) (net.Listener, error) {
 	return listenSharedSocket(path, func() bool { return false })
 }

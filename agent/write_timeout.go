@@ -55,7 +55,7 @@ func (c *timeoutConn) CloseWrite() error {
 	return nil
 }
 
-// NetConn returns the wrapped connection, like that of tls.Conn.
+// NetConn returns the wrapped connection, as tls.Conn.NetConn does.
 func (c *timeoutConn) NetConn() net.Conn { return c.Conn }
 
 // limitRest returns a handler that calls next, and then limits the time for reading the rest of the request's

@@ -34,7 +34,7 @@ type Announcer struct {
 	backoff   reach.Backoff // run's own
 	attempts  int           // run's own; selects the next agent
 	lostAt    time.Time     // run's own; when the last lease ended
-	lastToken string        // run's own; that of the last lease
+	lastToken string        // the token of the last lease; only run uses it
 	refusal   string        // run's own; the last one that was logged since then
 
 	unready atomic.Bool // set by SetUnready

@@ -17,7 +17,7 @@ type Endpoint struct {
 	RequireAuth bool `json:"requireAuth,omitempty"`
 	// AllowAnonymous exempts the endpoint from RequireAuth and Claims of the Config.
 	AllowAnonymous bool `json:"allowAnonymous,omitempty"`
-	// Claims are required in addition to those of the Config.
+	// Claims are required in addition to the claims of the Config.
 	Claims []Claim `json:"claims,omitempty"`
 }
 

@@ -23,7 +23,7 @@ func StartPlaceholder(c Config) *Placeholder {
 	p := &Placeholder{started: make(chan *Announcer, 1)}
 	p.life, p.withdraw = context.WithCancel(context.Background())
 	go func() {
-		a, _ := Start(p.life, Config{ // it has its own id, because that of the instance may still belong to the previous version
+		a, _ := Start(p.life, Config{ // it has a separate id, because the id of the instance may still belong to the previous version
 			Agent: c.Agent, TLS: c.TLS, Token: c.Token, FindToken: c.FindToken, Route: c.Route, Hosts: c.Hosts, Path: c.Path,
 			Drain: -1, Logger: slog.New(slog.DiscardHandler), starting: true,
 		})

@@ -19,7 +19,7 @@ type State string
 const (
 	Connecting State = "connecting" // there is no connection to the agent yet, or it was lost
 	Announced  State = "announced"  // the agent has accepted the instance
-	Draining   State = "draining"   // the instance gets no new requests; those in flight finish
+	Draining   State = "draining"   // the instance gets no new requests; requests in flight finish
 	Ended      State = "ended"      // Close was called, or the announcement failed: see Err
 )
 

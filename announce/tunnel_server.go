@@ -31,7 +31,7 @@ type tunnelServer struct {
 	stop func() error
 }
 
-// connWatcher is a handler that keeps state for each connection, like that of agent announce.
+// connWatcher is a handler that keeps state for each connection, like the handler of agent announce.
 type connWatcher interface {
 	ConnContext(context.Context, net.Conn) context.Context
 	ConnState(net.Conn, http.ConnState)

@@ -42,7 +42,7 @@ type work struct {
 	kind        kind
 	onlyOurs    bool
 
-	// With a backend, the load comes from wrk or h2load. Otherwise, client and backend are those of package wire.
+	// With a backend, the load comes from wrk or h2load. Otherwise, client and backend come from package wire.
 	backend string
 	body    string // name in wire.Bodies; "" is json
 	conns   int

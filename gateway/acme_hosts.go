@@ -49,7 +49,7 @@ func (t *Table) ACMEHosts() map[string]spec.HostOrigin {
 	return origins
 }
 
-// ACMEHostsFromFiles returns those of a result of ACMEHosts that this node wouldn't have without its files. The value is
+// ACMEHostsFromFiles returns the hosts in a result of ACMEHosts that this node wouldn't have without its files. The value is
 // what the files contribute: the host, or its origin if they have only the section that selects it.
 func (t *Table) ACMEHostsFromFiles(origins map[string]spec.HostOrigin) map[string]string {
 	isStored := func(key string) bool { return t.plan.Versions.Get(key) != nil }

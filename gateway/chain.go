@@ -14,7 +14,7 @@ import (
 	"grapevine/internal/base/panics"
 )
 
-// serve runs the steps that every request passes around those of its route. Their order is defined here and in answer.
+// serve runs the steps that every request passes around the steps of its route. Their order is defined here and in answer.
 // They are called one after another instead of nested, which keeps the stack of a waiting request small.
 func (t *Table) serve(x *exchange.Exchange) {
 	// First, so that no step and no backend sees a path that is not ASCII.

@@ -49,7 +49,7 @@ func (g *Gateway) NewerUses(current, candidate kv.View) map[string][]spec.Newer 
 }
 
 // OwnershipViolations returns a fault for each key with which a write of w affects another owner; see plan.Writer.OwnershipViolations.
-// If g is nil, only the keys in the store are known. The error is that of Check for patterns that are too large.
+// If g is nil, only the keys in the store are known. The error is the same that Check returns for patterns that are too large.
 func (g *Gateway) OwnershipViolations(current, candidate kv.View, w plan.Writer) (spec.Faults, error) {
 	if err := spec.CheckPatterns(written(current, candidate)); err != nil {
 		return nil, err

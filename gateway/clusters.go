@@ -46,7 +46,7 @@ func (t *Table) Cluster(id string) (LiveCluster, bool) {
 	if named != nil {
 		return withOldExchanges(named.Status(named.Planned.Layer), old), true
 	}
-	for source, c := range t.liveClusters { // that of a route's mirror or forwardAuth
+	for source, c := range t.liveClusters { // the cluster of a route's mirror or forwardAuth
 		if c.ID == id {
 			return withOldExchanges(c.Status(source), old), true
 		}

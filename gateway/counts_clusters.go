@@ -37,7 +37,7 @@ const (
 
 var kindNames = [...]string{"client", "cache", "mirror", "auth"}
 
-// clusterSeries counts the requests of a ClusterUse. Those of kindClient are counted nowhere else: routeSeries.sum adds
+// clusterSeries counts the requests of a ClusterUse. The requests of kindClient are counted nowhere else: routeSeries.sum adds
 // them to the route's.
 type clusterSeries struct {
 	cluster string
@@ -109,7 +109,7 @@ func searchSeries(list []*clusterSeries, cluster string, kind useKind) (index in
 	})
 }
 
-// extraSeries is how many series a route may gain, beyond doubling them, before those of deleted clusters are removed.
+// extraSeries is how many series a route may gain, beyond doubling them, before the series of deleted clusters are removed.
 const extraSeries = 8
 
 // seriesOf locks and allocates only for the first request.
@@ -164,7 +164,7 @@ func (s *routeSeries) retire(c *clusterSeries) {
 	}
 }
 
-// hasClusterFor reports whether id is that of a named cluster, or of one that belongs to the route.
+// hasClusterFor reports whether id identifies a named cluster, or a cluster that belongs to the route.
 func (t *Table) hasClusterFor(routeID, id string) bool {
 	if t.clusters.Get(plan.ClusterPrefix+id) != nil {
 		return true

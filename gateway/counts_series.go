@@ -23,7 +23,7 @@ type routeSeries struct {
 
 	mu           sync.Mutex                       // guards keptClusters and writes to clusters, and keeps sum from seeing half of a retire
 	clusters     atomic.Pointer[[]*clusterSeries] // immutable; by cluster and kind
-	keptClusters int                              // how many were left when those of deleted clusters were last removed
+	keptClusters int                              // how many were left when the series of deleted clusters were last removed
 }
 
 // These are indexes of routeCounters.values. A plural is the beginning of a range.

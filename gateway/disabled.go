@@ -30,7 +30,7 @@ func (t *Table) disabledCandidates(ask *routing.Request) (list []Candidate) {
 			continue
 		}
 		rule := routing.NewRule(v.Disabled.ID, v.Disabled.Spec, v.Disabled)
-		for _, hidden := range v.Hidden { // a route without a path only disables those of lower layers
+		for _, hidden := range v.Hidden { // a route without a path only disables the routes of lower layers
 			rule = cmp.Or(rule, routing.NewRule(hidden.ID, hidden.Spec, hidden))
 		}
 		if rule != nil {

@@ -317,7 +317,7 @@ func (t *Table) explainEdge(e *Explanation, x *exchange.Exchange) bool {
 	return false
 }
 
-// withHTTPScheme returns the request that curl sends for a URL without a scheme, or for that of a WebSocket.
+// withHTTPScheme returns the request that curl sends for a URL without a scheme, or for the URL of a WebSocket.
 func (q Question) withHTTPScheme() Question {
 	scheme, rest, found := strings.Cut(q.URL, ":/")
 	switch scheme = strings.ToLower(scheme); {

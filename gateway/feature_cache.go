@@ -214,7 +214,7 @@ func (c *compiler) describeCallers(o *httpcache.Route, r *plan.Route) {
 	o.RemovesFields = o.Identifies || o.Consumers || r.Tokens != nil || len(r.Steps) > 0 || s.ForwardAuthorization != nil || s.Changes != nil && s.Changes.Request != nil
 }
 
-// backendCredentials returns further headers by which backends commonly recognize callers. It omits those in the cache key,
+// backendCredentials returns further headers by which backends commonly recognize callers. It omits the headers in the cache key,
 // which keep callers apart already.
 func backendCredentials(cache *spec.Cache) []string {
 	names := []string{"Api-Key", "Apikey", "Private-Token", "X-Access-Token", "X-Api-Token", "X-Auth-Token", "X-Authorization", "X-Session-Token"}

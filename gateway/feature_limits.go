@@ -64,7 +64,7 @@ func (c *compiler) useEdge() {
 	c.edge = c.newEdge("", &p.Settings.Edge, &g.connections, c.previous.edge)
 }
 
-// newEdge returns the limits of gateway/config/edge, or those of a listener. They continue the counts of before.
+// newEdge returns the limits of gateway/config/edge, or the limits of a listener. They continue the counts of before.
 func (c *compiler) newEdge(listener spec.ListenerName, s *spec.Edge, open *rate.Connections, before *rate.Edge) *rate.Edge {
 	var further exchange.Step
 	if policy := c.plan.Policy(s.Rate); policy != nil {
@@ -94,7 +94,7 @@ func (c *compiler) clientLimit(r *route, s *spec.Route) exchange.Step {
 	return exceptFor(s.UnlimitedClients, r.perClient.Step(s.Limits.MaxConcurrentPerClient, func() { counts.count(shed) }))
 }
 
-// rateLimits returns the steps for those of limits.rate, limits.secondRate and the caller's plan that belong to this place in
+// rateLimits returns the steps for the limits among limits.rate, limits.secondRate and the caller's plan that belong to this place in
 // the list.
 func (c *compiler) rateLimits(r *route, s *spec.Route, identified bool) (steps exchange.Steps) {
 	names := c.inheritedQuotas(r)
@@ -119,7 +119,7 @@ func (c *compiler) rateLimits(r *route, s *spec.Route, identified bool) (steps e
 			steps = append(steps, exceptFor(s.UnlimitedClients, step))
 		}
 	}
-	if hasPlans { // in this order, a caller beyond one limit uses up no wider one, such as that of its tenant
+	if hasPlans { // in this order, a caller beyond one limit uses up no wider limit, such as the limit of its tenant
 		plans := c.gateway.rates.ForCallers(replaceable)
 		steps = slices.Concat(besidePlan, exchange.Steps{exceptFor(s.UnlimitedClients, plans)}, steps)
 	}

@@ -19,7 +19,7 @@ import (
 	"grapevine/gateway/telemetry/metric"
 )
 
-// Each listener with a name or with settings has a shallow copy of the table, in which its settings replace those of
+// Each listener with a name or with settings has a shallow copy of the table, in which its settings replace the settings of
 // gateway/config/. All copies share the routes. See docs/design/configuration.md#listeners.
 
 type listenerState struct {

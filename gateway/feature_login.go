@@ -53,7 +53,7 @@ func (t *Table) logins() (list []login.Provider) {
 	return list
 }
 
-// sessionClaims returns the claims that a provider's sessions keep, or nil for all. It adds those without which a
+// sessionClaims returns the claims that a provider's sessions keep, or nil for all. It adds the claims without which a
 // caller would be served as someone else: with another plan, or as the tenant that the URL names.
 func (t *Table) sessionClaims(p *spec.Provider) []string {
 	if len(p.Login.Claims) == 0 || t.plan.Settings.TenancyBroken {

@@ -100,7 +100,7 @@ func (t *Table) explainedSteps(x *exchange.Exchange, r *route) exchange.Steps {
 	return exchange.JoinSteps(exchange.Steps{{Name: "memory", Request: admit}}, steps)
 }
 
-// admitMemory responds to a request and returns false if those of its owner fill the memory.
+// admitMemory responds to a request and returns false if the requests of its owner fill the memory.
 func (g *Gateway) admitMemory(x *exchange.Exchange, r *route, owner pressure.Owner) bool {
 	if !g.memory.On() || g.memory.Admit(x, owner, &r.consumers) {
 		return true

@@ -93,8 +93,8 @@ func (g *Gateway) TakeResults(hosts []string) outage.Tally {
 	return tally
 }
 
-// ServedHosts returns the hosts of those routes that have had requests, also if they have since been changed or removed.
-// Calls must not overlap with those of TakeResults.
+// ServedHosts returns the hosts of the routes in routeIDs that have had requests, even if these routes have since been changed or
+// removed. It must not run concurrently with itself or with TakeResults.
 func (g *Gateway) ServedHosts(routeIDs []string) (hosts []string) {
 	for _, rule := range append(g.metrics.previousRoutes.Rules(), g.metrics.usedRules...) {
 		if slices.Contains(routeIDs, string(rule.ID)) {

@@ -27,8 +27,8 @@ func (g *Gateway) requirementsFeature() feature {
 	}
 }
 
-// stepsFor returns the steps for a request of a route. They only have the check of requirements if the table has any, and read
-// those from x.Table. So a route doesn't depend on them.
+// stepsFor returns the steps for a request of a route. The steps include the check of requirements only if the table has
+// requirements. That check reads the requirements from x.Table, so a route doesn't depend on them.
 func (t *Table) stepsFor(x *exchange.Exchange, r *route) exchange.Steps {
 	p := t.chainOf(r)
 	if t.requirements == nil || r.planned.Invalid {
@@ -50,7 +50,7 @@ type verifiedRoute struct {
 	memo   requirement.Memo
 }
 
-// requirementsFor returns those of the request's table, or nil.
+// requirementsFor returns the requirements of the request's table, or nil.
 func requirementsFor(x *exchange.Exchange) *requirement.Set {
 	if t, ok := x.Table.(*Table); ok {
 		return t.requirements

@@ -12,7 +12,7 @@ import (
 // Only this node knows the variables of its files. So it hides their values in all that it reports to other nodes.
 
 type variableState struct {
-	// hiders has a replacer for the current files, and then those for earlier files, whose failures may still be reported.
+	// hiders has a replacer for the current files, and then the replacers for earlier files, whose failures may still be reported.
 	hiders     atomic.Pointer[[]*strings.Replacer]
 	hiddenFile *spec.File // the last one with variables
 }

@@ -24,7 +24,7 @@ type missedService struct {
 	route route
 }
 
-// findMissedServices applies the changed services to those of the previous table.
+// findMissedServices applies the changed services to the missed services of the previous table.
 func (c *compiler) findMissedServices() {
 	var before missedServices
 	if !c.rebuildAll && c.previous.missed != nil {

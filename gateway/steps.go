@@ -40,7 +40,7 @@ func (c *compiler) steps(r *route) *chain {
 		// After authentication, because the caller's token may name the tenant.
 		c.tenantStep(s),
 	)
-	// The identity headers are set after the steps above. These headers replace those of a trusted proxy, which
+	// The identity headers are set after the steps above. These headers replace the headers of a trusted proxy, which
 	// could name a different caller than the gateway has identified.
 	identified := exchange.Steps{
 		c.identity.Step(r.id, forwardAuthorization(s), len(callers) > 0),
@@ -207,7 +207,7 @@ func refusal(last exchange.Steps, first ...exchange.Step) *chain {
 
 func (p *chain) lastSteps() exchange.Steps { return p.steps[len(p.steps)-p.last:] }
 
-// chainOf returns the chain of one of the table's routes. That of a plain route is built on first use, because a
+// chainOf returns the chain of one of the table's routes. The chain of a plain route is built on first use, because a
 // node never uses most routes of a large table. All tables that share a route would build the same.
 func (t *Table) chainOf(r *route) *chain {
 	if r.chain.Load() == nil {

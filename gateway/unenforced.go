@@ -16,7 +16,7 @@ func (t *Table) Unenforced(key string, before, after []byte) spec.Faults {
 }
 
 // Tightens reports whether a key rejects requests with the value after that it accepts with the value before, or no longer
-// serves them. The arguments are those of Unenforced.
+// serves them. The arguments are the same as for Unenforced.
 func (t *Table) Tightens(key string, before, after []byte) bool {
 	removed := strings.HasPrefix(key, plan.RoutePrefix) && t.ValueInEffect(key, before) != nil && t.ValueInEffect(key, after) == nil
 	return removed || len(t.Unenforced(key, after, before)) > 0

@@ -70,7 +70,7 @@ func (a Archive) Previous(rev Rev) Rev {
 }
 
 // At returns the newest view with the changes to selected entries after rev undone. All other entries are the newest
-// ones, and the head has only a revision. Errors are those of Store.At.
+// entries, and the head has only a revision. It returns the same errors as Store.At.
 func (a Archive) At(rev Rev) (View, error) {
 	err := a.now.view.checkReached(rev)
 	if err != nil {
@@ -146,7 +146,7 @@ func (a archive) extend(steps []*step) archive {
 	return a
 }
 
-// skip adds the difference between the store's view and that of a snapshot, as one change. The result is empty for a
+// skip adds the difference between the store's view and the view of a snapshot, as one change. The result is empty for a
 // new store, and if the snapshot visibly belongs to another history.
 func (a archive) skip(old, next View) archive {
 	if a.selects == nil || old.head.Hash == next.head.Hash {

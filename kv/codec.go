@@ -2,7 +2,7 @@ package kv
 
 import "grapevine/kv/codec"
 
-// encoder and decoder extend those of package codec by these values:
+// encoder and decoder extend the encoder and decoder of package codec by these values:
 //
 //	rev            4 bytes epoch, 8 bytes revision
 //	hash           32 bytes

@@ -35,7 +35,7 @@ type Commit struct {
 	// Signature is the signature of the head after the commit, or all zero if unsigned. It is not part of the
 	// hash, because the hash is part of what is signed.
 	Signature [64]byte
-	// Prev is the hash of the previous head, Hash that of the new one.
+	// Prev is the hash of the previous head, and Hash is the hash of the new head.
 	Prev, Hash Hash
 
 	By, Message string

@@ -7,7 +7,7 @@ import (
 	"grapevine/internal/base/diskwatch"
 )
 
-// Disk returns the health of the store's disk. Raft reports that of its log there too.
+// Disk returns the health of the store's disk. Raft reports the health of its log there too.
 func (s *Store) Disk() *diskwatch.Disk { return &s.health }
 
 // useDisk calls use when no other goroutine uses the file. It waits for as long as the disk takes.
@@ -57,7 +57,7 @@ func (s *Store) startSaver(save func()) bool {
 
 // Repair ends ErrReadOnly if the disk works again: it replaces the file with one that it writes from memory. The old file
 // can't be trusted after a failed sync, because the kernel may have dropped its changed pages. Repair also writes what a hanging
-// disk has left in memory, but leaves the commits that wait for space to SaveAhead. Errors are those of Merge.
+// disk has left in memory, but leaves the commits that wait for space to SaveAhead. It returns the same errors as Merge.
 func (s *Store) Repair() error {
 	if s.disk == nil {
 		return nil

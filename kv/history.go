@@ -117,7 +117,7 @@ func (h history) rewind(v View, rev Rev) (View, error) {
 	return View{head: h.headAt(len(h.steps) - len(undo)), keys: keys.done()}, nil
 }
 
-// checkReached returns ErrFuture for a revision after that of v.
+// checkReached returns ErrFuture for a revision after the revision of v.
 func (v View) checkReached(rev Rev) error {
 	if rev.Compare(v.Rev()) > 0 {
 		return fmt.Errorf("revision %s: %w, the newest is %s", rev, ErrFuture, v.Rev())

@@ -48,7 +48,7 @@ func (s *Store) LocalUnder(prefix string) iter.Seq2[string, []byte] {
 }
 
 // SetLocal stores a value under a name of 1 to MaxLocalNameBytes arbitrary bytes. When it returns, the value is
-// synced to disk. Errors are those of Merge, and a *KeyError for an invalid name.
+// synced to disk. It returns the same errors as Merge, and a *KeyError for an invalid name.
 func (s *Store) SetLocal(name string, value []byte) error {
 	return s.SetLocals(map[string][]byte{name: append([]byte{}, value...)})
 }
@@ -58,7 +58,7 @@ func (s *Store) DeleteLocal(name string) error {
 	return s.SetLocals(map[string][]byte{name: nil})
 }
 
-// SetLocals sets several names, and removes those with a nil value: all or none. Otherwise it is like SetLocal,
+// SetLocals sets several names, and removes the names with a nil value: all or none. Otherwise it is like SetLocal,
 // but the map and the values must not be modified afterwards.
 func (s *Store) SetLocals(values map[string][]byte) error {
 	if err := s.checkLocals(values); err != nil || len(values) == 0 {

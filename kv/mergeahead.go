@@ -14,12 +14,12 @@ import (
 // SaveAhead or Repair writes the commits to the file. A later merge also writes them if it makes the store no larger than its
 // state in the file, because this needs little space.
 //
-// MergeAhead returns the same errors as Merge, except those of the disk.
+// MergeAhead returns the same errors as Merge, except the errors of the disk.
 func (s *Store) MergeAhead(commits ...Commit) error {
 	return s.merge(commits, s.saveOrDefer)
 }
 
-// SaveAhead writes the commits that MergeAhead could not write to a full disk. Errors are those of Merge.
+// SaveAhead writes the commits that MergeAhead could not write to a full disk. It returns the same errors as Merge.
 func (s *Store) SaveAhead() error {
 	if !s.pending.waitsForSpace() {
 		return nil

@@ -58,7 +58,7 @@ type Soon struct {
 // pulled again. After a failed write it first repeats that write, so that readers see no further
 // changes that can't be written. Flush waits for pending writes.
 //
-// Errors are those of Merge.
+// It returns the same errors as Merge.
 func (s *Store) MergeSoon(soon Soon, commits ...Commit) error {
 	if s.pending.mustFlush() {
 		if err := s.Flush(); err != nil {
@@ -71,7 +71,7 @@ func (s *Store) MergeSoon(soon Soon, commits ...Commit) error {
 	})
 }
 
-// Flush waits until the file has all changes that readers saw before the call. Errors are those of Merge.
+// Flush waits until the file has all changes that readers saw before the call. It returns the same errors as Merge.
 func (s *Store) Flush() error {
 	switch {
 	case s.isClosed():

@@ -58,7 +58,7 @@ func (m *Mirror) Replace(rev Rev, epochID [16]byte, entries []Entry) error {
 	return m.change(before, rev, epochID, events)
 }
 
-// Apply applies the changes up to a revision, which may be the current one. Errors are those of Replace, and
+// Apply applies the changes up to a revision, which may be the current one. It returns the same errors as Replace, and
 // ErrGap if rev is before the current revision.
 func (m *Mirror) Apply(rev Rev, events []Event) error {
 	m.mu.Lock()

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Overlay contains values that a reader uses in place of those in the store. It is immutable. A nil Overlay is empty.
+// Overlay contains values that a reader uses in place of the values in the store. It is immutable. A nil Overlay is empty.
 type Overlay struct{ effects []Effect }
 
 // NewOverlay returns an overlay that puts and deletes operators' keys. It keeps effects.

@@ -39,7 +39,7 @@ func (h Hash) next() Hash {
 
 func (h Hash) number() uint64 { return binary.BigEndian.Uint64(h[originBytes:]) }
 
-// HasOwned reports whether a view's ephemeral keys are at least as new as those of another view of the same store.
+// HasOwned reports whether a view's ephemeral keys are at least as new as the ephemeral keys of another view of the same store.
 func (v View) HasOwned(other View) bool {
 	ours, theirs := v.own.mark, other.own.mark
 	return theirs == (Hash{}) || bytes.Equal(ours[:originBytes], theirs[:originBytes]) && ours.number() >= theirs.number()

@@ -59,10 +59,10 @@ func (s *Store) restore(snapshot *Snapshot, over *Head) error {
 // NewEpoch starts the next epoch with the current state, for a cluster that has lost its voters or returns to an
 // older state. Entries and request ids are kept. The revision continues, in the next epoch. The raft index is 0,
 // because a new raft log begins. The history is empty, so watchers get a *CompactedError. The new hash covers
-// that of the previous epoch.
+// the hash of the previous epoch.
 //
 // epochID must be random, so that two recoveries from the same state differ. sign returns the signature of
-// Head.SigningBytes; if it is nil, the head is unsigned. Errors are those of Restore.
+// Head.SigningBytes; if it is nil, the head is unsigned. It returns the same errors as Restore.
 func (s *Store) NewEpoch(epochID [16]byte, sign func(signingBytes []byte) [64]byte) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()

@@ -264,7 +264,7 @@ func (s *Store) At(rev Rev) (View, error) {
 
 // History returns the commits after since that changed a key under prefix, oldest first, with all their effects.
 // It returns at most limit commits, or all if limit is 0. The zero Rev means the oldest kept revision. Errors
-// are those of At.
+// are the same as for At.
 func (s *Store) History(prefix string, since Rev, limit int) ([]Commit, error) {
 	return s.now.Load().commits(prefix, since, limit)
 }

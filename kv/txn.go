@@ -20,7 +20,7 @@ const (
 	MaxMessageBytes = 16 << 10 // of Message
 )
 
-// Txn is a conditional change: if every compare is true, the operations in Then are executed, otherwise those in
+// Txn is a conditional change: if every compare is true, the operations in Then are executed, otherwise the operations in
 // Else, all or none. Operations are executed in order, and the last one on a key wins. A key counts as written
 // once.
 type Txn struct {

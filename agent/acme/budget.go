@@ -72,8 +72,8 @@ func (c *Config) domainBudget(host string, now time.Time) budget {
 	return c.budget(safe(registeredDomain(host)), cmp.Or(c.WeeklyBudget, defaultWeeklyBudget), week, now)
 }
 
-// orderBudgets returns the budgets that each order for the first certificate of a host is charged to: that of tenants
-// and announcements, and that of the whole account if its limit is known. repeated means that an attempt has failed
+// orderBudgets returns the budgets that each order for the first certificate of a host is charged to: the budget of tenants
+// and announcements, and the budget of the whole account if its limit is known. repeated means that an attempt has failed
 // before. Such orders get only half of their share, so that they can't keep new hosts waiting.
 func (c *Config) orderBudgets(origin spec.HostOrigin, repeated bool, now time.Time) (list []budget) {
 	const period = orderPeriodHours * time.Hour

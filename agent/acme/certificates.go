@@ -71,7 +71,7 @@ func (m *Manager) readPairs(view kv.View, before map[kv.Key]pair) map[kv.Key]pai
 	return all
 }
 
-// toServe returns one certificate for each host, sorted by name. Beside hosts of tenants or announcements, only those of
+// toServe returns one certificate for each host, sorted by name. Beside hosts of tenants or announcements, only a certificate of
 // the operator can become the default. config may be nil.
 func (m *Manager) toServe(all map[kv.Key]pair, config *Config) (list []*certs.Certificate) {
 	authority, now, best := authorityOf(config), time.Now(), map[string]pair{}
@@ -121,7 +121,7 @@ func ownNames(config *Config) (own map[string]bool, only bool) {
 	return own, len(own) == len(config.Hosts)
 }
 
-// precedes reports whether p is served instead of other: a certificate that has not expired, else that of the
+// precedes reports whether p is served instead of other: a certificate that has not expired, else the certificate of the
 // configured authority, else the one that was stored last.
 func (p pair) precedes(other pair, authority string, now time.Time) bool {
 	if valid := now.Before(p.TLS.Leaf.NotAfter); valid != now.Before(other.TLS.Leaf.NotAfter) {

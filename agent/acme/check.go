@@ -117,7 +117,7 @@ func (t *term) resolve(ctx context.Context, host string) ([]netip.Addr, error) {
 	return xslices.First(addresses, maxAddresses), nil
 }
 
-// lookup asks a name server, or those of the system if server is empty.
+// lookup asks a name server, or the name servers of the system if server is empty.
 func lookup(ctx context.Context, server, host string) ([]netip.Addr, error) {
 	resolver := net.DefaultResolver
 	if server != "" {

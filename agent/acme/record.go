@@ -19,9 +19,10 @@ type record struct {
 	Problem
 	State string    `json:"state,omitempty"` // empty: HostFailed
 	Next  time.Time `json:"next,omitzero"`   // the attempt after a failed order
-	// Left means that a tenant's host has had a certificate, and fails the check while those of other tenants pass it.
+	// Left means that a tenant's host has had a certificate, and fails the check while the hosts of other tenants pass it.
 	Left bool `json:"left,omitempty"`
-	// These are those of the host. Retry and Paid are set only for a tenant's or an announced one.
+	// Retry, Queued and Paid store the host's fields of the same names. Retry and Paid are set only for the host of a tenant or of
+	// an announcement.
 	Retry  time.Duration `json:"retry,omitempty"`
 	Queued bool          `json:"queued,omitempty"`
 	Paid   bool          `json:"paid,omitempty"`

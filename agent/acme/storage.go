@@ -14,7 +14,7 @@ import (
 	"grapevine/kv"
 )
 
-// Prefix is the prefix of the keys with accounts, certificates and challenges. Their names and contents are those of
+// Prefix is the prefix of the keys with accounts, certificates and challenges. Their names and contents are the same as in
 // the files of the library certmagic.
 const Prefix = "cluster/acme/"
 

@@ -143,7 +143,7 @@ func (t *term) authorities(prefix string) (list []string) {
 	return list
 }
 
-// assign starts a job for each host that has none, and cancels those of other hosts and origins. A canceled job stays in
+// assign starts a job for each host that has none, and cancels the jobs of other hosts and origins. A canceled job stays in
 // jobs until it has ended, so that a host never has two. assign reports whether one has ended.
 func (t *term) assign(jobs map[string]job, now *reading) (ended bool) {
 	for name, j := range jobs {

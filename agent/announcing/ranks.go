@@ -124,7 +124,7 @@ func (x *rivals) follow(view kv.View) {
 	x.view = view
 }
 
-// statedRanks yields the ranks that the instance at a key states for each of its hosts. That of its own service is always among them.
+// statedRanks yields the ranks that the instance at a key states for each of its hosts. The rank of its own service is always among them.
 func statedRanks(view kv.View, key kv.Key) iter.Seq2[match, statedRank] {
 	return func(yield func(match, statedRank) bool) {
 		entry, there := view.Get(key)

@@ -7,7 +7,7 @@ import (
 
 // SetWeight replaces the weight that an instance of this node announces, until it is called with nil or the instance is
 // gone. Like a drain, the weight survives a new connection and a restart of the agent. Errors: an *InvalidError, a
-// *NoLeaseError, or those of kv.Own; then nothing has changed.
+// *NoLeaseError, or an error of kv.Own; then nothing has changed.
 func (l *Leases) SetWeight(key kv.Key, weight *int) error {
 	if err := (Heartbeat{Weight: weight}).check(); err != nil {
 		return &InvalidError{err}

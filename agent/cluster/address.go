@@ -18,7 +18,7 @@ func (n *Node) formerAddress() netip.Addr {
 }
 
 // addressAlarms adds an alarm if the host has lost the address that the node advertises. An address that it didn't have
-// at the start is that of a NAT.
+// at the start belongs to a NAT.
 func (n *Node) addressAlarms(alarms *finding.Alarms) {
 	if !n.wasLocal {
 		return

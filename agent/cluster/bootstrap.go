@@ -64,7 +64,7 @@ func (n *Node) joinToken(id string) (nodeauth.TokenRecord, bool) {
 	return n.token(id)
 }
 
-// isSecret reports whether a token's id is that of the secret of --bootstrap-expect.
+// isSecret reports whether a token's id belongs to the secret of --bootstrap-expect.
 func (n *Node) isSecret(id string) bool { return n.forming != nil && n.forming.Token().ID == id }
 
 // formingAlarms adds what the node waits for, or another cluster with its secret.

@@ -26,7 +26,7 @@ func epochOf(store *kv.Store) string {
 	return hex.EncodeToString(id[:])
 }
 
-// isOurs reports whether an epoch id is that of this node. A node with an empty store accepts any.
+// isOurs reports whether an id names this node's epoch. A node with an empty store accepts any.
 func (e *epochs) isOurs(epoch string) bool {
 	return epoch != "" && (epoch == epochOf(e.store) || e.store.View().Rev().Rev == 0)
 }

@@ -27,7 +27,7 @@ const (
 	settledMark = "settled"
 )
 
-// callGone returns those of the owners whose keys a node has hidden or dropped.
+// callGone sends a node a list of owners, and returns the owners in it whose keys that node has hidden or dropped.
 var callGone = peer.Post[[]kv.OwnerID, []kv.OwnerID]("/node/gone")
 
 // recentMember is a member that this node has seen alive, and whose keys it still shows.
@@ -98,7 +98,7 @@ func (o *owners) noteRecent(owner kv.OwnerID, seen presence, now time.Time) {
 	}
 }
 
-// missing returns the recent members that gossip lists neither as alive nor as left, and those of them that have not
+// missing returns the recent members that gossip lists neither as alive nor as left, and the members among them that have not
 // been alive since this node started.
 func (o *owners) missing() (all, unmet []kv.OwnerID) {
 	o.mu.Lock()

@@ -70,7 +70,7 @@ type keyringResponse struct {
 	Has        []string           `json:"has"`
 }
 
-// keysResponse is a ring as it is stored, and those of its keys that the sender has.
+// keysResponse is a ring as it is stored, and the keys of that ring that the sender has.
 type keysResponse struct {
 	Ring []byte   `json:"ring,omitempty"`
 	Keys [][]byte `json:"keys,omitempty"`

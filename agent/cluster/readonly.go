@@ -14,13 +14,13 @@ import (
 	"grapevine/kv/gossip"
 )
 
-// This file restricts the calls of read-only edges, and those to them. Each node decides by the certificate at the other
+// This file restricts the calls of read-only edges, and the calls to them. Each node decides by the certificate at the other
 // end of the connection, and refuses what is not listed. docs/design/cluster.md#read-only-edges has the reasons.
 
 // apiPrefix begins the paths of the forwarded API.
 const apiPrefix = "/v1/"
 
-// fromReadOnly lists the calls of this package that a read-only edge may make. Those of features use Call.FromReadOnly.
+// fromReadOnly lists the calls of this package that a read-only edge may make. The calls of features use Call.FromReadOnly.
 var fromReadOnly = []string{
 	// These only read.
 	callLeader.Path(), callHead.Path(), callPeers.Path(), callKeyring.Path(), callKeys.Path(), callClock.Path(), callAwait.Path(),

@@ -31,7 +31,7 @@ const (
 	catchUpCall = time.Second
 	// CatchUpTime is how long a node that has data on its disk tries to catch up before it counts as ready anyway.
 	CatchUpTime = 30 * time.Second
-	// instancesTime limits the wait for announced instances. Those of a dead node are shown only after unlistedTime.
+	// instancesTime limits the wait for announced instances. The instances of a dead node are shown only after unlistedTime.
 	instancesTime = unlistedTime + 5*time.Second
 )
 

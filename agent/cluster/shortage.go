@@ -17,7 +17,7 @@ type shortage struct {
 	capable, wanted int
 }
 
-// noteShortage compares the number of voters with that of the live nodes that may vote.
+// noteShortage compares the number of voters with the number of the live nodes that may vote.
 func (m *member) noteShortage(term leaderResponse, members []consensus.Member) {
 	s := &shortage{term: term, since: time.Now()}
 	for _, other := range members {

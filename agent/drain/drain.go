@@ -50,7 +50,7 @@ type Parts struct {
 	Grace time.Duration
 }
 
-// Drainer implements api.Drainer. The zero value is that of a node that is not drained. Call Open and Connect before Run.
+// Drainer implements api.Drainer. The zero value describes a node that is not drained. Call Open and Connect before Run.
 type Drainer struct {
 	n Parts
 

@@ -13,7 +13,7 @@ import (
 	"grapevine/internal/base/socket"
 )
 
-// The methods in this file apply those of http1.Server to the servers of all listeners, including removed ones that
+// The methods in this file apply the methods of http1.Server to the servers of all listeners, including removed ones that
 // still have requests.
 
 func (s *Named) all() []*http1.Server {

@@ -74,7 +74,7 @@ func (p *Paused) Abort(match func(by any, client netip.Addr) bool) int {
 // Connections counts the connections of clients.
 func (p *Paused) Connections() int { return p.main.tcpConnections() + p.standIn.tcpConnections() }
 
-// Finish closes the sockets, and waits for all exchanges. ctx must be that of Pause.
+// Finish closes the sockets, and waits for all exchanges. ctx must be the context that was passed to Pause.
 func (p *Paused) Finish(ctx context.Context) {
 	p.beginStop(ctx, p.standIn)
 	p.kept.close()

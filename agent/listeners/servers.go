@@ -71,7 +71,7 @@ func (s *Servers) Start(start func(serve func() error)) {
 	}
 }
 
-// Connections counts the connections of clients, without those of stand-ins.
+// Connections counts the connections of clients, without the connections of stand-ins.
 func (s *Servers) Connections() int {
 	n := s.main.tcpConnections()
 	if s.main.udp != nil {

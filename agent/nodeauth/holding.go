@@ -43,7 +43,7 @@ const maxGossipKeys = 16
 func (h *holding) encode() ([]byte, error) {
 	var buf bytes.Buffer
 	write := func(kind string, data []byte) { pem.Encode(&buf, &pem.Block{Type: kind, Bytes: data}) }
-	// The certificates come first, so that a truncated file never looks like that of a node that has not joined
+	// The certificates come first, so that a truncated file never looks like the file of a node that has not joined
 	// yet.
 	if h.cluster != nil {
 		write(blockCertificate, h.leaf.Raw)

@@ -39,7 +39,7 @@ type JoinServerOptions struct {
 	Holder func(node string) (PublicKey, bool)
 	// Check may refuse a request that has a valid token, before the token's use is counted; nil: none is refused.
 	Check func(*JoinRequest) *Refusal
-	// Seeds returns addresses of members, and Voters those of voters; each may be nil.
+	// Seeds returns addresses of members, and Voters returns addresses of voters; each may be nil.
 	Seeds, Voters func() []string
 	// Forward sends a request to a voter if this node is an edge, using Dial with gv-join/1 and AskToJoin. nil:
 	// not possible.

@@ -26,7 +26,7 @@ const (
 // allRoles lists the roles. Each has all rights of those after it.
 var allRoles = []Role{Voter, Edge, AnnouncingEdge, ReadOnlyEdge}
 
-// ReadOnly reports whether the role is that of a read-only edge, which may announce or not.
+// ReadOnly reports whether the role makes a node a read-only edge, with or without the right to announce.
 func (r Role) ReadOnly() bool { return r == ReadOnlyEdge || r == AnnouncingEdge }
 
 // includes reports whether r has all rights of other.

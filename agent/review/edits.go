@@ -59,7 +59,7 @@ type effect struct {
 	// These fields are for routes.
 	rules   []*routing.Rule // of both versions
 	uses    []string        // keys of the clusters and the rate limit of the new version
-	newUses bool            // they differ from those of the old version
+	newUses bool            // uses differs from the keys that the old version uses
 	moves   string          // key of the cluster that its backends are, if they change
 }
 

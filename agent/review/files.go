@@ -124,7 +124,7 @@ func printable(faults []spec.Fault) (limited []spec.Fault) {
 	return limited
 }
 
-// Others asks the nodes whose files differ from those of this one.
+// Others asks the nodes whose files differ from the files of this one.
 type Others struct {
 	ID kv.OwnerID // of this node
 	// NoGateway makes the node ask gateways with the same files too, because it can't review a write itself.
@@ -222,7 +222,7 @@ type member struct {
 	stopped bool
 }
 
-// groups returns the gateways whose files differ from those of this node. A gateway that has stopped recently is included
+// groups returns the gateways whose files differ from the files of this node. A gateway that has stopped recently is included
 // unless a running one has the same files.
 func (o *Others) groups(ctx context.Context, view kv.View) map[string][]member {
 	current, departed := filesOfNodes(view), o.Departed.record(view)
@@ -254,7 +254,7 @@ func (o *Others) groups(ctx context.Context, view kv.View) map[string][]member {
 	return groups
 }
 
-// joinStopped makes one group of those in which no node runs, so that a write has one report for them.
+// joinStopped merges the groups in which no node runs, so that a write has one report for them.
 func joinStopped(groups map[string][]member) map[string][]member {
 	joined := map[string][]member{}
 	for name, nodes := range xslices.ByKey(groups) {

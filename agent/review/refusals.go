@@ -16,7 +16,8 @@ type Replacement struct {
 }
 
 // Refusals returns the findings for which an operator's write is refused, and the keys on whose values it depends that there
-// are no others. A node without a gateway only judges the replacements. The error is that of ctx, whose end leaves the findings incomplete.
+// are no others. A node without a gateway only judges the replacements. The error comes from ctx, whose end leaves the
+// findings incomplete.
 func (n Node) Refusals(ctx context.Context, before, after kv.View, replacements []Replacement) (report analysis.Report, premises []kv.Key, err error) {
 	change := n.Table.Change(before, after)
 	change.Done = ctx.Done()

@@ -18,10 +18,10 @@ type ClusterReport struct {
 	// Total and History belong to Query.Cluster. History is like an element of Report.RouteHistory.
 	Total   Point   `json:"total,omitzero"`
 	History []Point `json:"history,omitempty"`
-	// Uses has those of Query.Cluster and Query.Route, the busiest first.
+	// Uses has the rates of the uses that match Query.Cluster and Query.Route, the busiest first.
 	Uses []UseRates `json:"uses,omitempty"`
 	// Divided comes with Query.Health. It has the outcomes, without latencies, of the routes that divide their clients'
-	// requests among several clusters. Those with the most unanswered requests come first.
+	// requests among several clusters. The routes with the most unanswered requests come first.
 	Divided []UseRates `json:"divided,omitempty"`
 	// WithFailures comes with Query.Health. It has the sorted ids of the clusters at which clients' recent requests have failed.
 	WithFailures []string `json:"withFailures,omitempty"`

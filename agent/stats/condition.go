@@ -95,7 +95,7 @@ func (o Outcomes) describeUnanswered() string {
 	return o.describe(phrases, o.allowed())
 }
 
-// describe lists the most common phrases with their shares of a rate, which is that of all or of the allowed requests.
+// describe lists the most common phrases with their shares of a rate, which is the rate of all requests or of the allowed requests.
 func (o Outcomes) describe(phrases Reasons, of uint64) string {
 	var parts []string
 	for _, phrase := range phrases.commonest(3) {

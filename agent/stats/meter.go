@@ -43,7 +43,7 @@ type measurement struct {
 
 type sample struct {
 	at       time.Time
-	counts   map[string]*reading // samples share those of idle routes
+	counts   map[string]*reading // samples share the readings of idle routes
 	clusters map[gateway.ClusterUse]*reading
 	stalls   stalls
 }

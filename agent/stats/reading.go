@@ -9,7 +9,7 @@ import (
 
 // reading is a gateway.RequestCounts in a fifth of the memory, because a sample has one for each route. It is immutable.
 type reading struct {
-	values      metric.SparseCounters // ByLatency, then ByDuration, then those of singleCounters
+	values      metric.SparseCounters // ByLatency, then ByDuration, then the counters of singleCounters
 	reasons     *gateway.ReasonCounts
 	version     any
 	since       time.Time

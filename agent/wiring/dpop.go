@@ -14,7 +14,7 @@ import (
 // A client waits for this call, and only needs another nonce if it fails.
 var proofCall = peer.Post[dpop.Use, dpop.Decision]("/node/proof").FromReadOnly().Within(time.Second)
 
-// connectProofs joins the ledger of a node's gateway to those of its cluster.
+// connectProofs joins the ledger of a node's gateway to the ledgers of its cluster.
 func connectProofs(n *service.Node) {
 	if n.Peers == nil {
 		return

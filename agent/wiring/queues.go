@@ -20,7 +20,7 @@ var queueStream = peer.NewStream("/node/queues").FromReadOnly()
 // without a signal.
 const queueRecheck = time.Second
 
-// queueService returns the service. A node without a gateway has no queues, but owns those of others.
+// queueService returns the service. A node without a gateway has no queues, but owns queues for other nodes.
 func queueService(n *service.Node) service.Service {
 	if n.Peers == nil {
 		return service.Service{}

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// aliveEvery is the interval of keep-alive lines, the same as that of a real agent.
+// aliveEvery is the interval of keep-alive lines, which is the same in a real agent.
 const aliveEvery = 10 * time.Second
 
 // tunnelAliveEvery replaces aliveEvery for an instance with a tunnel.

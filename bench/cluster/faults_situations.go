@@ -39,7 +39,7 @@ type situation struct {
 	name    string
 	service serviceShape
 	fault   func(*job) // may be nil
-	// timeout is that of all proxies; 0 means Grapevine's default.
+	// timeout is the timeout that all proxies are configured with; 0 means Grapevine's default.
 	timeout time.Duration
 	// losesRequests means that the lost requests are compared, and not the p99.
 	losesRequests bool

@@ -25,7 +25,7 @@ const (
 	httpRoutes     = gatewayAPI + "/namespaces/default/httproutes"
 	gatewayAddress = "192.0.2.200"
 	backends       = 100 // Services, which the routes share
-	// growth is the ratio of the routes in the measurement of memory to those in the others.
+	// growth is the ratio of the routes in the measurement of memory to the routes in the other measurements.
 	growth = 5
 	// A peer gets newRoutes routes, or as many as it serves in samplingTime.
 	newRoutes    = 50

@@ -7,7 +7,7 @@
 //	go run ./bench/growth -only consumers       only the rows whose name contains this
 //
 // Each row has its own agent process, which forwards to a backend in this process. Memory is the resident set of the
-// agent, and CPU time is that of all its threads.
+// agent, and CPU time is summed over all its threads.
 package main
 
 import (

@@ -31,7 +31,8 @@ type kind struct {
 	name   string
 	route  string // further fields of the only route
 	config string // further sections of the file
-	// prefix is that of the objects' keys. Without one, they are files in a directory, and a reload follows each new one.
+	// prefix is the prefix of the objects' keys. If it is empty, the objects are files in a directory, and a reload
+	// follows each new file.
 	prefix string
 	value  func(i int, ca *authority) (map[string]any, error)
 	secure bool // each request has a new TLS connection

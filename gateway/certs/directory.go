@@ -20,10 +20,10 @@ const (
 )
 
 var (
-	// standardExtensions are those of files that should contain certificates or keys.
+	// standardExtensions are the extensions of files that should contain certificates or keys.
 	standardExtensions = []string{".pem", ".crt", ".cer", ".cert", ".der", ".key", ".p12", ".pfx"}
-	// otherExtensions are those of files that may contain them. Such a file is skipped if it can't be used. Files with any
-	// other extension are not read, so that shop.pem.bak is out of service.
+	// otherExtensions are the extensions of files that may contain certificates or keys. Such a file is skipped if it can't be
+	// used. Files with any other extension are not read, so that shop.pem.bak is out of service.
 	otherExtensions = []string{".ca-bundle", ".bundle", ".chain", ".ca", ".p7b", ".p7c", ".p8", ".pk8", ".txt", ""}
 )
 
@@ -34,7 +34,7 @@ func hasExtension(path string, extensions []string) bool {
 // layouts lists the ACME clients that keep account keys and old or revoked certificates beside the current ones.
 var layouts = []struct {
 	program       string
-	signs, others []string // subdirectories: those that identify the program, and those to skip
+	signs, others []string // names of subdirectories: signs identify the program, and others are skipped
 }{
 	{"certbot", []string{"live", "archive"}, []string{"archive", "accounts", "keys", "csr", "renewal", "renewal-hooks"}},
 	{"lego", []string{"certificates", "accounts"}, []string{"archives", "accounts"}},
@@ -47,7 +47,7 @@ type listing struct {
 	entries int
 }
 
-// readDirectory returns the files below dir. Those of a directory come before those of its subdirectories.
+// readDirectory returns the files below dir. The files of a directory come before the files of its subdirectories.
 func readDirectory(dir string) []file {
 	var l listing
 	l.read(dir, nil)

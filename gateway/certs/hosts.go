@@ -11,7 +11,7 @@ import (
 // that expires last comes first. Otherwise they have the order of the layer.
 type hostIndex = sortedmap.Map[[]*Certificate]
 
-// reindex returns the index of now, given that of before. It skips the certificates with which both lists begin and end.
+// reindex returns the index of now, given the index of before. It skips the certificates with which both lists begin and end.
 func reindex(old hostIndex, before, now []*Certificate) hostIndex {
 	removed, added := before, now
 	for len(removed) > 0 && len(added) > 0 && removed[0] == added[0] {

@@ -30,8 +30,8 @@ type privateKey struct {
 	id string // see keyID
 }
 
-// keyID returns the same for a certificate's public key and that of its private key. It returns "" for types of keys that
-// TLS can't use.
+// keyID returns the same id for a certificate's public key and for the public part of its private key. It returns "" for types of
+// keys that TLS can't use.
 func keyID(key crypto.PublicKey) string {
 	der, err := x509.MarshalPKIXPublicKey(key)
 	if err != nil {

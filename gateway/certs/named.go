@@ -19,7 +19,7 @@ type ListenerSettings struct {
 	Hosts map[string]Settings
 }
 
-// ConfigureListeners replaces the settings for new connections of the listeners that ListenAs returns, by name. Those
+// ConfigureListeners replaces the settings for new connections of the listeners that ListenAs returns, by name. The settings
 // of the name https apply to Listen and Config.
 func (s *Store) ConfigureListeners(byName map[string]ListenerSettings) {
 	all := map[string]listenerConfigs{}
@@ -69,7 +69,7 @@ func (s *Store) configsOf(listener, serverName string) (configs, error) {
 }
 
 // Distrusts reports whether a listener's authorities have changed since the handshake, so that they no longer include
-// that of the client's verified certificate.
+// the authority of the client's verified certificate.
 func (s *Store) Distrusts(listener string, state *tls.ConnectionState) bool {
 	if len(state.VerifiedChains) == 0 {
 		return false
@@ -89,7 +89,7 @@ func (s *Store) Distrusts(listener string, state *tls.ConnectionState) bool {
 	return true
 }
 
-// ForHost returns the entry for a host in lower case, or else that of its longest wildcard. The key of *.example.com is
+// ForHost returns the entry for a host in lower case, or else the entry of its longest wildcard. The key of *.example.com is
 // .example.com.
 func ForHost[T any](entries map[string]T, host []byte) (entry T, found bool) {
 	entry, found = entries[string(host)]
@@ -107,7 +107,7 @@ func (s *Store) ListenAs(name string, l net.Listener) net.Listener {
 }
 
 // AskClients makes the handshakes for some hosts ask for a certificate of these authorities, without verifying it. The
-// keys are those of ForHost. It has no effect where the settings have ClientCAs.
+// keys are hosts in the form that ForHost expects. It has no effect where the settings have ClientCAs.
 func (s *Store) AskClients(hosts map[string]*x509.CertPool) { s.asked.Store(&hosts) }
 
 // asking applies AskClients to the configuration for a client.

@@ -296,9 +296,9 @@ func status(layer Layer, c *Certificate, standard bool) Status {
 // ErrNone is the error of a handshake when the gateway has no certificate at all.
 var ErrNone = errors.New("the gateway has no certificate")
 
-// choices returns the certificates for a host in lower case, the best list first: those for the exact host, then those
-// with a wildcard. Of each kind, certificates with a Scope come last, because less privileged parties may have written
-// them. The last list has those of wider scopes, if they name the host. standard is the default, or nil.
+// choices returns the certificates for a host in lower case, the best list first: the certificates for the exact host, then the
+// certificates with a wildcard. Of each kind, certificates with a Scope come last, because less privileged parties may have written
+// them. The last list has the certificates of wider scopes, if they name the host. standard is the default, or nil.
 func (t *table) choices(listener, host string) (lists [5][]*Certificate, standard *Certificate) {
 	own := t.scoped[listener]
 	_, domain, _ := strings.Cut(host, ".")

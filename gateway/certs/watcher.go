@@ -92,7 +92,7 @@ func (w *Watcher) Prepare(locations []Location) (use func(), rejected map[int][]
 	return func() { w.replace(places) }, rejected
 }
 
-// rejections returns the problems that make a new location invalid. While a directory has certificates, those below its
+// rejections returns the problems that make a new location invalid. While a directory has certificates, the problems below its
 // direct subdirectories are only reported: they can be in backups, or concern one of the many hosts of an ACME client.
 func (p *watchedLocation) rejections() []Problem {
 	return xslices.Without(p.problems, func(problem Problem) bool {

@@ -9,7 +9,7 @@ import (
 )
 
 // KeepAddresses returns found, in which the instances whose lookup has failed have the addresses of their hostnames in l.
-// Those without any are left out. l may be nil. The addresses come from the list and not from the watch, so that they
+// Instances without any address are left out. l may be nil. The addresses come from the list and not from the watch, so that they
 // survive a takeover and a restart.
 func (l *List) KeepAddresses(found []Instance) []Instance {
 	if !slices.ContainsFunc(found, Instance.IsUnresolved) {

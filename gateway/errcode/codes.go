@@ -112,7 +112,7 @@ var (
 	VersionNotSupported = invalid(505, "version_not_supported", client, "neither HTTP/1.0 nor HTTP/1.1")
 )
 
-// The reasons for which a response is invalid, beside those of requests.
+// The reasons for which a response is invalid, beside the reasons of requests.
 var (
 	BadHTTP2             = response("bad_http2", "the backend violates HTTP/2; the log says how")
 	BadStatusLine        = response("bad_status_line", "the status line is not valid")

@@ -19,7 +19,7 @@ func (r *Request) IsGRPC() bool {
 
 func (f Fields) isGRPC() bool { return IsGRPCType(f.Get("Content-Type")) }
 
-// IsGRPCType reports whether a value of Content-Type is that of gRPC.
+// IsGRPCType reports whether a value of Content-Type denotes gRPC.
 func IsGRPCType(value []byte) bool {
 	const grpc = "application/grpc"
 	if len(value) < len(grpc) || !bytes.EqualFold(value[:len(grpc)], []byte(grpc)) {

@@ -24,7 +24,7 @@ type Identity struct {
 type Realm struct {
 	// Kind is consumer, provider, forwardAuth or step. It is "" for a name that a program's middleware has set.
 	Kind string
-	// Name is that of the provider, the service or the step, and Issuer a provider's issuer other than its authority.
+	// Name is the name of the provider, the service or the step, and Issuer is a provider's issuer other than its authority.
 	Name, Issuer string
 }
 

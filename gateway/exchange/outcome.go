@@ -74,7 +74,7 @@ func (x *Exchange) MarkReached() {
 	}
 }
 
-// Forwarding is what the attempts of an exchange have resulted in, apart from the response. Its fields are those of Exchange.
+// Forwarding is what the attempts of an exchange have resulted in, apart from the response. Its fields mean the same as in Exchange.
 type Forwarding struct {
 	Attempts         int
 	Reached, Slow    bool

@@ -9,7 +9,7 @@ import (
 const (
 	// requestPage is enough for most request heads.
 	requestPage = 8 << 10
-	// smallRequest is enough for most requests of programs, and for those of browsers with few cookies.
+	// smallRequest is enough for most requests of programs, and for the requests of browsers with few cookies.
 	smallRequest = 1 << 10
 	// pageSize is enough for most forwarded messages.
 	pageSize = 14 << 10

@@ -38,7 +38,7 @@ const (
 	highs = 0x8080808080808080
 )
 
-// controls returns the high bits of those of eight bytes that are below 0x20 or are 0x7f. Adding 1 to the low seven bits
+// controls returns the high bit of each of eight bytes that is below 0x20 or is 0x7f. Adding 1 to the low seven bits
 // maps these bytes to 0 to 0x20, and adding 0x5f then sets the high bit of all others. No sum carries into the next
 // byte.
 func controls(b []byte) uint64 {

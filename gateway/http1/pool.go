@@ -96,7 +96,7 @@ func (p *linkPool) take(in eventloop.ID, fresh bool) *link {
 	}
 }
 
-// listOf returns the idle list of a loop, or that of the calling processor for the zero ID. Loops change their processors,
+// listOf returns the idle list of a loop, or the idle list of the calling processor for the zero ID. Loops change their processors,
 // and moving a link to another loop takes two system calls.
 func (p *linkPool) listOf(in eventloop.ID) *idleList {
 	if number, ok := in.Number(); ok {
@@ -197,7 +197,7 @@ func (p *linkPool) drop(l *link) {
 	}
 }
 
-// close closes the idle links. Those in use are closed when they are returned.
+// close closes the idle links. Links in use are closed when they are returned.
 func (p *linkPool) close() {
 	p.closed.Store(true)
 	for _, l := range p.removeIdle(nil, func(*link) bool { return true }) {
@@ -205,7 +205,7 @@ func (p *linkPool) close() {
 	}
 }
 
-// drain closes the idle links for whose remote address keep returns false. Those in use are closed when they are
+// drain closes the idle links for whose remote address keep returns false. Links in use are closed when they are
 // returned. open is the number of links left.
 func (p *linkPool) drain(keep func(end net.Addr) bool) (open int) {
 	p.mu.Lock()

@@ -57,12 +57,12 @@ func NewUpstream(origin *url.URL, options UpstreamOptions) *Upstream {
 	return u
 }
 
-// Close closes idle connections immediately, and those in use when their exchanges end. RoundTrip still works
+// Close closes idle connections immediately, and connections in use when their exchanges end. RoundTrip still works
 // after it, with a new connection each time.
 func (u *Upstream) Close() { u.pool.close() }
 
-// Drain closes the connections for whose remote address keep returns false: idle ones immediately, those in use
-// when their exchanges end. open is the number of connections left, including those in use.
+// Drain closes the connections for whose remote address keep returns false: idle connections immediately, and the others
+// when their exchanges end. open is the number of connections left, including the connections in use.
 func (u *Upstream) Drain(keep func(end net.Addr) bool) (open int) { return u.pool.drain(keep) }
 
 // RoundTrip sends x's request and fills in the head of x's response. The body is a Stream, and must be closed

@@ -46,7 +46,7 @@ func CheckRequest(r *exchange.Request) *Refusal {
 	return nil
 }
 
-// CheckTrailers returns a *Refusal if a trailer section exceeds its limits. size is that of all names and values.
+// CheckTrailers returns a *Refusal if a trailer section exceeds its limits. size is the total size of all names and values.
 func CheckTrailers(count, size int) error {
 	if count > MaxFields || size+count*len(": \r\n") > MaxTrailers {
 		return errTrailers

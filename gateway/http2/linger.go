@@ -28,7 +28,7 @@ type lingering struct {
 func (c *conn) linger(s *stream) bool {
 	left, open := s.body.left, int64(s.body.recv.open-c.withheld)
 	// Only a refused upload may need more than its window. After a success, curl 7.88 would send it all and then hang, and
-	// streams such as those of gRPC have no end to wait for.
+	// streams such as gRPC streams have no end to wait for.
 	needsWindow := s.expects || s.head.length < 0 || left > open
 	if s.x.Response.Status < 300 && needsWindow {
 		return false

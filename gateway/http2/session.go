@@ -10,7 +10,7 @@ import (
 
 // session is the state of a connection that is the same for a server and a client.
 type session struct {
-	// mu guards the fields below, and those of the type that embeds the session.
+	// mu guards the fields below, and the fields of the type that embeds the session.
 	mu sync.Mutex
 
 	settled bool // the peer's first SETTINGS frame was received

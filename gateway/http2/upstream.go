@@ -39,7 +39,7 @@ type Upstream struct {
 	// mu guards the fields below. It is locked before the mu of a connection.
 	mu      sync.Mutex
 	waiters int // requests that wait for a connection
-	alone   int // those of them that may need one of their own
+	alone   int // the waiters that may need a connection to themselves
 	dials   map[*context.CancelFunc]struct{}
 	next    *dialResult // of the next dial that ends; nil if nobody has waited for it
 	streams int         // how many requests the last connection has accepted at a time
@@ -111,7 +111,7 @@ func (u *Upstream) Close() {
 }
 
 // Drain closes the connections for whose remote address keep returns false, as soon as they are idle. open is the number
-// of connections left, including those in use.
+// of connections left, including the connections in use.
 func (u *Upstream) Drain(keep func(end net.Addr) bool) (open int) {
 	for _, c := range *u.conns.Load() {
 		if !keep(c.conn.RemoteAddr()) {
@@ -178,7 +178,7 @@ func (u *Upstream) connect(ctx context.Context, r *outgoing) (k *call, err error
 	}
 }
 
-// awaitDial returns the result of the next dial that ends. It starts a dial after a pause, unless those in progress are
+// awaitDial returns the result of the next dial that ends. It starts a dial after a pause, unless the dials in progress are
 // enough for all waiting requests. u.mu is held.
 func (u *Upstream) awaitDial(timeout, pause time.Duration) *dialResult {
 	if u.next == nil {

@@ -54,7 +54,7 @@ type callState struct {
 	blocked    bool  // upload waits for canSend
 	reading    bool  // upload waits for the client
 	drained    bool  // the client has sent all bytes of the body
-	bodyFailed bool  // err is that of the request's body
+	bodyFailed bool  // err is the error from reading the request's body
 	consumed   bool  // the destination has read a part of the body
 
 	accepted bool // a head has arrived, maybe an informational or invalid one

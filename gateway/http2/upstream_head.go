@@ -11,7 +11,7 @@ import (
 	"grapevine/gateway/overload/inflight"
 )
 
-// The limits of a response's heads are those of HTTP/1.1, and so are the codes of its faults.
+// The limits of a response's heads are the same as in HTTP/1.1, and so are the codes of its faults.
 const (
 	maxResponseHead = 256 << 10
 	maxInterim      = 10

@@ -27,7 +27,7 @@ var (
 	errUnacknowledged = fmt.Errorf("%w: %w", ErrLost, errors.New("the destination's host acknowledges no data"))
 )
 
-// watchdog has the one timer of a connection to a destination. Times are those of Upstream.now; 0 means none.
+// watchdog has the one timer of a connection to a destination. Times come from Upstream.now; 0 means none.
 type watchdog struct {
 	timer    *time.Timer
 	timerDue int64

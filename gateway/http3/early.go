@@ -17,7 +17,7 @@ import (
 // An early response begins before the request's body has ended. quic-go would end it by telling the client to stop
 // sending (RFC 9114 §4.1). Chromium reads no response until its upload is complete, and can then wait forever. So the
 // gateway takes over the stream, ends the response, and discards the rest of the upload within these limits. The times
-// are those of nginx's lingering close.
+// are the same as in nginx's lingering close.
 const (
 	maxDiscarded = 256 << 20
 	discardFor   = 30 * time.Second

@@ -53,7 +53,7 @@ type Server struct {
 	// KeepAlive returns how long a connection without requests is kept open. The maximum, and the default, are 2 minutes.
 	KeepAlive func() time.Duration
 	// ResetKey lets the server tell clients that it has lost their connections (RFC 9000 §10.3). It must be secret, the same
-	// after a restart, and different from that of every other server. If it is nil, clients wait for their idle timeout.
+	// after a restart, and different from the key of every other server. If it is nil, clients wait for their idle timeout.
 	ResetKey *[32]byte
 
 	exchanges stdhttp.Exchanges

@@ -49,7 +49,7 @@ func withRawCalls(conn net.PacketConn) net.PacketConn {
 	return &rawUDP{UDPConn: udp, raw: raw, isIPv6: len(udp.LocalAddr().(*net.UDPAddr).IP) == net.IPv6len}
 }
 
-// ReadBatch is like that of ipv4.PacketConn, for messages with one buffer. Only one goroutine may call it.
+// ReadBatch works like ipv4.PacketConn.ReadBatch, for messages with one buffer. Only one goroutine may call it.
 //
 //unused:keep quic-go calls it through an unexported interface
 func (c *rawUDP) ReadBatch(messages []ipv4.Message, flags int) (int, error) {
@@ -80,7 +80,7 @@ func (c *rawUDP) ReadBatch(messages []ipv4.Message, flags int) (int, error) {
 	return int(n), nil
 }
 
-// WriteMsgUDP is like that of net.UDPConn. quic-go looks for an os.SyscallError in its errors.
+// WriteMsgUDP works like net.UDPConn.WriteMsgUDP. quic-go looks for an os.SyscallError in its errors.
 func (c *rawUDP) WriteMsgUDP(p, control []byte, to *net.UDPAddr) (n, controlSent int, err error) {
 	if to.Zone != "" {
 		return c.UDPConn.WriteMsgUDP(p, control, to)

@@ -15,7 +15,7 @@ const firstWindow = 768 << 10
 // windows counts the memory of a connection's request bodies. quic-go doesn't tell how many bytes it holds. So a
 // connection counts with what its client may have sent: the rest of the bodies that nobody waits for, up to its window.
 type windows struct {
-	mu      sync.Mutex // guards the other fields, and those of all its countedBody values
+	mu      sync.Mutex // guards the other fields, and the fields of all its countedBody values
 	account inflight.Account
 	grown   int64 // growth of the window
 	bodies  int64 // the sum of countedBody.counted

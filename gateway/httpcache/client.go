@@ -19,7 +19,7 @@ type client struct {
 	fetch  *fetch // nil once the client has left it
 	leads  bool
 	at     int64 // in the body
-	// source is the exchange whose body the client reads directly: the fetch's if it is not shared, or that of fallback.
+	// source is the exchange whose body the client reads directly: the fetch's exchange if it is not shared, or the exchange of fallback.
 	source   *exchange.Exchange
 	fallback *fallback
 	// stopCancel is set if the client has taken the fetch's own response.

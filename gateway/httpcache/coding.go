@@ -39,7 +39,7 @@ func (r *request) appendCodings(k []byte) []byte {
 	return appendField(k, acceptEncoding, r.forwarded)
 }
 
-// appendCoding turns the key of the request's variant into that of a response. A coding that the request doesn't list
+// appendCoding turns the key of the request's variant into the key of a response. A coding that the request doesn't list
 // was not negotiated, so all clients would get it.
 func (r *request) appendCoding(k []byte, e *entry) []byte {
 	for _, coding := range words(e.fields, "Content-Encoding") {

@@ -234,7 +234,7 @@ func words(fields exchange.Fields, names ...string) (all []string) {
 var rateLimits = identity.NewNames("RateLimit", "RateLimit-*", "X-RateLimit-*")
 
 // detach gives the entry its own copy of the fields, without those that are for one client or one moment. It returns
-// those for the client whose request has fetched the response: cookies, a nonce, and what is left of its rate limits.
+// the fields for the client whose request has fetched the response: cookies, a nonce, and what is left of its rate limits.
 func (e *entry) detach() (personal exchange.Fields) {
 	kept := make(exchange.Fields, 0, len(e.fields)+1)
 	for _, f := range e.fields {

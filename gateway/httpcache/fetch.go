@@ -212,7 +212,8 @@ func (f *fetch) relayInterim(status int, fields exchange.Fields) {
 	}
 }
 
-// relayReached lets the leader's quotas count it as soon as those of a forwarded request would.
+// relayReached tells the leader, the request that has started the fetch, that the backend was reached. Its quotas then count it at
+// the same moment as they would count a forwarded request.
 func (f *fetch) relayReached(*exchange.Exchange) {
 	f.leaderMu.Lock()
 	defer f.leaderMu.Unlock()
@@ -322,7 +323,7 @@ func (f *fetch) decide() {
 	} else if r.Body == nil || status == http.StatusNoContent {
 		f.length = 0
 	}
-	// why is the reason not to store the response, or "". lifetime is that of the note which records the reason.
+	// why is the reason not to store the response, or "". lifetime is the lifetime of the note which records the reason.
 	e, why := p.newEntry(status, fields, f.Upstream, f.who, f.affinity)
 	lifetime := noteLifetime
 	switch {

@@ -53,7 +53,7 @@ func (p *Policy) InvalidateOthers(x *exchange.Exchange) {
 	}
 }
 
-// resolve returns the location of a URL in a header. ok is false for another host than that of own, because one site
+// resolve returns the location of a URL in a header. ok is false for a host that differs from the host of own, because one site
 // must not empty the cache of another.
 func (p *Policy) resolve(x *exchange.Exchange, own purge.Location, reference []byte) (at purge.Location, ok bool) {
 	if reference == nil {

@@ -24,7 +24,7 @@ type lookup struct {
 	refetches bool
 
 	unowned exchange.Fields // memory for request.forwarded
-	fields  exchange.Fields // memory for those of the response
+	fields  exchange.Fields // memory for the fields of the response
 	rest    []byte          // of its body
 	users   *users          // of that body
 }

@@ -25,7 +25,7 @@ type Route struct {
 	// Cluster returns the cluster that gets a request, and Send sends the request to it.
 	Cluster func(*exchange.Exchange) *upstream.Cluster
 	Send    func(*exchange.Exchange)
-	// Identifies is set if all requests count as having an identity. Otherwise those with IdentityHeaders do, and those
+	// Identifies is set if all requests count as having an identity. Otherwise the requests with IdentityHeaders do, and the requests
 	// whose caller the gateway knows.
 	Identifies      bool
 	IdentityHeaders *identity.Names

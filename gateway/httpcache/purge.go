@@ -51,7 +51,7 @@ func (s *scope) label(at purge.Location) string {
 	return at.Path + cmp.Or(unescaped, query)
 }
 
-// labels returns those for the index: the URL without a host and with each of its hosts, and the tags.
+// labels returns the labels under which the index lists the resource: the URL without a host and with each of its hosts, and the tags.
 func (r *resource) labels() []string {
 	target := r.label(r.at)
 	labels := []string{target}
@@ -86,7 +86,7 @@ func (s *selector) selects(r *resource) bool {
 	return s.at.Path == r.at.Path && r.label(s.at) == r.label(r.at)
 }
 
-// collectionSuffix turns the URL of an invalidation into that of a collection with all its members. No valid
+// collectionSuffix turns the URL of an invalidation into the URL of a collection with all its members. No valid
 // purge of an operator ends with it.
 const collectionSuffix = "/#*"
 

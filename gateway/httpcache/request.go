@@ -206,7 +206,7 @@ func (r *request) appendHeader(k []byte, name string) []byte {
 	return cutRepetition(appendField(k, name, r.received), start, len(k)) // a step may have replaced a credential of its own
 }
 
-// cutRepetition removes k[middle:] if it repeats k[start:middle], so that the key is that of an anonymous request.
+// cutRepetition removes k[middle:] if it repeats k[start:middle], so that the key equals the key of an anonymous request.
 func cutRepetition(k []byte, start, middle int) []byte {
 	if bytes.Equal(k[start:middle], k[middle:]) {
 		return k[:middle]

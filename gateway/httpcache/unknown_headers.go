@@ -15,8 +15,8 @@ import (
 // unknownVary stands for these headers in entry.vary. No header can have this name.
 const unknownVary = " unknown"
 
-// impersonal are the headers beside aboutTheRequest that name no user. It must not match those in which proxies name one, such as
-// Cf-Access-*, CloudFront-Viewer-Cert-* and X-Amzn-Oidc-*.
+// impersonal are the headers beside aboutTheRequest that name no user. It must not match the headers in which proxies name a user,
+// such as Cf-Access-*, CloudFront-Viewer-Cert-* and X-Amzn-Oidc-*.
 var impersonal = identity.NewNames(
 	// Clients
 	"User-Agent", "Sec-CH-*", "Sec-GPC", "Sec-Purpose", "Purpose", "DNT", "Save-Data", "TE", "Connection", "Host",

@@ -54,7 +54,7 @@ func (m *State) Refuses(cluster string, client netip.Addr) bool {
 	return ws != nil && ws.refusing(cluster, client, m.now()) != nil
 }
 
-// Keeps reports whether a maintenance keeps a request from a cluster, and returns the id that the maintenance has: that of the
+// Keeps reports whether a maintenance keeps a request from a cluster, and returns the id that the maintenance has: the id of the
 // cluster or the route, or "" for the whole gateway.
 func (m *State) Keeps(x *exchange.Exchange, cluster string) (id string, keeps bool) {
 	if w := m.holding(x, cluster); w != nil {

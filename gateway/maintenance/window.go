@@ -54,7 +54,7 @@ type tally struct {
 type Windows struct {
 	now       func() time.Time // see New
 	list      []*window        // by cluster, the whole gateway first; a local one follows the shared one
-	all       []*window        // those for the whole gateway
+	all       []*window        // the windows for the whole gateway
 	byCluster map[string][]*window
 	ofRoute   map[string]bool // see plan.Plan.IsMaintainedAsRoute
 }

@@ -35,7 +35,7 @@ func (p *planner) validateAnnouncedRoute(key string, f *Service, v *Result) {
 	}
 }
 
-// fallBack replaces the result of a service whose instances are all draining with that of the file's route, unless that would
+// fallBack replaces the result of a service whose instances are all draining with the result of the file's route, unless that would
 // admit more requests. static may be nil.
 func (p *planner) fallBack(key string, static *spec.Route, f *Service, v *Result) (replaced bool) {
 	if static == nil || !f.yields() {

@@ -85,7 +85,7 @@ func (c *writeCheck) hostConflict(k writtenKey, host string) string {
 	return ""
 }
 
-// isAssigned reports whether the token itself gives a host to the writer: as that of a team, or as the subdomain of a tenant.
+// isAssigned reports whether the token itself gives a host to the writer: as a host of a team, or as the subdomain of a tenant.
 func (c *writeCheck) isAssigned(host string) bool {
 	if c.grant.CoversHosts(spec.Host(host)) {
 		return true

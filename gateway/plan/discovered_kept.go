@@ -12,7 +12,7 @@ import (
 // keepTime is how long a cluster with a new or changed discover may keep its previous destinations.
 const keepTime = time.Minute
 
-// keeps reports whether the destinations are those from before a change of discover. c may be nil.
+// keeps reports whether the destinations were kept from before a change of discover. c may be nil.
 func (c *Cluster) keeps() bool {
 	return c != nil && c.Discovery != nil && !c.Discovery.KeptUntil.IsZero()
 }
@@ -114,7 +114,7 @@ func (p *planner) predecessor(c Change) *Cluster {
 	return nil
 }
 
-// mayKeep reports whether the destinations of from, as those of the cluster with this key, would get only the requests and secrets
+// mayKeep reports whether the destinations of from, if they served the cluster with this key, would get only the requests and secrets
 // that they could get in the previous plan.
 func (p *planner) mayKeep(key string, from *Cluster) bool {
 	v := p.Results.Get(key)
@@ -153,7 +153,7 @@ func (p *Plan) clusterRules(c *Cluster) []any {
 	return []any{s.Access, s.Auth, s.Identity, s.Tenancy, own.TLS, own.AllowSecrets, own.RefuseLocal, own.ActiveHealth().SecretHeaders()}
 }
 
-// sameMaterial reports whether the secrets and certificates that a result depends on are those of the previous plan.
+// sameMaterial reports whether the secrets and certificates that a result depends on are the same as in the previous plan.
 func (p *planner) sameMaterial(v *Result) bool {
 	return !slices.ContainsFunc(v.Looked, func(key string) bool {
 		old, now := p.before.Results.Get(key), p.Results.Get(key)

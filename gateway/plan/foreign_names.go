@@ -108,7 +108,7 @@ func (c *writeCheck) foreignUserOf(key string) string {
 	return ""
 }
 
-// describe returns another owner's key for a message. The names of consumers are often those of persons.
+// describe returns another owner's key for a message. The names of consumers are often the names of persons.
 func describe(key string) string {
 	if strings.HasPrefix(key, ConsumerPrefix) {
 		return "a consumer outside the token's prefixes"
@@ -117,7 +117,7 @@ func describe(key string) string {
 }
 
 // values yields the values of all keys that are served now or may be served later: the stored one even if it is invalid,
-// the last good one, that of the file, and an announced route.
+// the last good value, the file's value, and an announced route.
 func (p *Plan) values() iter.Seq2[string, any] {
 	return func(yield func(string, any) bool) {
 		for key, v := range p.Results.Under("") {

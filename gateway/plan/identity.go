@@ -45,7 +45,7 @@ func (p *planner) signedFaults(section *spec.Identity) spec.Faults {
 
 // faultyIdentity returns the settings for a section that can't be used. Clients must not be able to send any
 // header that backends may trust. So the headers of all known versions are reserved: the readable part of the
-// current one, the last good one, and that of the file.
+// current version, the last good version, and the file's version.
 func (p *planner) faultyIdentity(key string, ofFile IdentitySettings) IdentitySettings {
 	i := IdentitySettings{Faulty: true}
 	versions := []any{&ofFile.Identity, p.versionEdit.Get(key).Value}

@@ -10,7 +10,7 @@ import (
 )
 
 // An announced route can only require tokens, so the other restrictions of a guard have nothing to replace. A route with
-// inheritAccess can have any restriction, and this file keeps those in effect beside the guard's.
+// inheritAccess can have any restriction, and this file keeps these restrictions in effect beside the guard's restrictions.
 
 // InheritsAccess reports whether the route is subject to guards: it is announced, or has inheritAccess.
 func (r *Route) InheritsAccess() bool { return r.Layer == LayerAnnounced || r.Spec.InheritAccess }
@@ -50,14 +50,14 @@ func (r *Route) conflictWith(guard *Route) string {
 // differ reports whether both values are set, and are not equal.
 func differ[T any](a, b *T) bool { return a != nil && b != nil && !reflect.DeepEqual(a, b) }
 
-// needsOtherProvider reports whether r's own fields require a token, and the guard checks those of another provider.
+// needsOtherProvider reports whether r's own fields require a token, and the guard checks the tokens of another provider.
 func (r *Route) needsOtherProvider(guard *Route) bool {
 	isOwnRule := r.Spec.RequireAuth || r.Spec.Auth != nil
 	required := isOwnRule && r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired
 	return required && guard.Tokens != nil && guard.Tokens.Provider != r.Tokens.Provider
 }
 
-// keepRestrictions restores the restrictions of own in r, a copy in which those of guard have replaced them.
+// keepRestrictions restores the restrictions of own in r, a copy in which the restrictions of guard have replaced them.
 func (r *Route) keepRestrictions(own, guard *Route) {
 	r.Auth = cmp.Or(guard.Auth, own.Auth)
 	r.Steps = slices.Concat(guard.Steps, own.Steps)

@@ -125,7 +125,7 @@ func (m move) newlyShared(old, now *Tenant) string {
 // sharing collects the tenants that reach a shared cluster on one route.
 type sharing struct {
 	tenants []string
-	cluster string // that of the first tenant
+	cluster string // the cluster of the first tenant
 }
 
 // add must be called in the order of the tenants' ids.

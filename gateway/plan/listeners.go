@@ -66,7 +66,7 @@ func (p *planner) listenerKeys() (keys []string) {
 	return keys
 }
 
-// readListeners returns the listeners by name, or nil if there are none. An operator's settings replace those of the
+// readListeners returns the listeners by name, or nil if there are none. An operator's settings replace the settings of the
 // file, but a node's own address stays.
 func (p *planner) readListeners() (all map[spec.ListenerName]Listener) {
 	set := func(name spec.ListenerName, l Listener) {

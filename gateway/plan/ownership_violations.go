@@ -46,7 +46,7 @@ type writeCheck struct {
 // writtenKey is a key of the writer that a write sets or deletes.
 type writtenKey struct {
 	key      string
-	old, now any // the readable parts of the stored values, or nil; old can be that of the file
+	old, now any // the readable parts of the stored values, or nil; old can be the value of the file
 	// existed and exists also count the file and announcements.
 	existed, exists bool
 }

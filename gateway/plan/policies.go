@@ -78,7 +78,7 @@ func (p *Plan) Policy(name spec.Name) *spec.Policy {
 	return p.policyOf(id, p.Results.Get(PolicyPrefix+id))
 }
 
-// policyOf returns the operator's policy if it has a valid version, and otherwise that of the file, or nil.
+// policyOf returns the operator's policy if it has a valid version, and otherwise the policy of the file, or nil.
 func (p *Plan) policyOf(id string, v *Result) *spec.Policy {
 	switch {
 	case v == nil:

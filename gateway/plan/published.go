@@ -39,7 +39,7 @@ func Published(before, after *Plan) (notices spec.Faults) {
 	return notices
 }
 
-// hidesServices reports whether the result is that of a private route, or of a disabled one with the id of an announced route.
+// hidesServices reports whether the result belongs to a private route, or to a disabled route with the id of an announced route.
 func (v *Result) hidesServices() bool {
 	if v.Route != nil {
 		return v.Route.isPrivate()

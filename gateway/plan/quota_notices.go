@@ -189,7 +189,7 @@ func (q *quotaChange) checkPolicy(key string) {
 	}
 }
 
-// checkHolders compares the plans of a consumer, or those of the providers.
+// checkHolders compares the plans of a consumer, or the plans of the providers.
 func (q *quotaChange) checkHolders(key string) {
 	before := map[string]planHolder{}
 	for _, h := range q.before.holdersAt(key) {

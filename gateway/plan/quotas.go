@@ -33,7 +33,7 @@ func policiesOf(r *Route) (names []spec.Name) {
 
 func lowerName(name spec.Name) spec.Name { return spec.Name(strings.ToLower(string(name))) }
 
-// QuotasOf returns those of a route's policies that have a quota. r may be nil.
+// QuotasOf returns the names of the route's policies that have a quota. r may be nil.
 func (p *Plan) QuotasOf(r *Route) []spec.Name {
 	return slices.DeleteFunc(policiesOf(r), func(name spec.Name) bool { return !p.hasQuota(name) })
 }

@@ -35,7 +35,7 @@ func (p *planner) validateRequirement(key string) *Result {
 	return v
 }
 
-// Requirements returns the requirements by key. Unlike other keys, one of the store doesn't replace that of the file.
+// Requirements returns the requirements by key. Unlike other keys, a requirement in the store doesn't replace the file's requirement.
 func (p *Plan) Requirements() (all []*Requirement) {
 	for key := range p.Results.Under(RequirementPrefix) {
 		if static := p.Static.Requirements[IDOf(key)]; static != nil {

@@ -28,7 +28,8 @@ type Service struct {
 	sum            digest      // of the route and its destinations
 	// lists contains the endpoints of the members, by digest.
 	lists map[string]*endpoints.List
-	// formerEndpoints are those of the last destinations while there are none. It is nil if one of them had no list.
+	// formerEndpoints are the endpoints of the last destinations, while the service has no destinations. It is nil if one
+	// of them had no list.
 	formerEndpoints *endpoints.Table
 	// Until is when a route without instances expires. It is zero if there are instances, and during a maintenance.
 	Until time.Time
@@ -253,7 +254,7 @@ func (c *Cluster) useInstances(key string, f *Service, v *Result) (sum digest) {
 		})
 	default:
 		others := f.standbyMembers
-		if f.yields() { // those of a file take over, and the draining instances stay until their requests have ended
+		if f.yields() { // the destinations of a file take over, and the draining instances stay until their requests have ended
 			others = slices.Concat(others, c.Destinations)
 		}
 		c.Destinations = append(slices.Clip(f.destinations), others...)

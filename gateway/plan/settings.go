@@ -55,7 +55,7 @@ type Settings struct {
 	OpenAPIRoute *Route        // serves the merged document; nil if that is disabled
 }
 
-// SameForRoutes reports whether the sections give routes and clusters the same settings as those of before.
+// SameForRoutes reports whether the sections give routes and clusters the same settings as the sections of before do.
 func (p *Plan) SameForRoutes(before *Plan) bool {
 	if p.Settings == before.Settings {
 		return true
@@ -198,7 +198,7 @@ func (p *planner) authorityFaults(key, field string, ref spec.TLSRef) spec.Fault
 	return spec.Faults{valueFault(key, field, ref, problem)}
 }
 
-// Bounds returns the time limits of an attempt. The route's limits have precedence, then those of the cluster,
+// Bounds returns the time limits of an attempt. The route's limits have precedence, then the limits of the cluster,
 // the section, and the defaults.
 func (s *Settings) Bounds(route *spec.Route, policy *spec.Cluster) exchange.Bounds {
 	var clusterTimeout, connect spec.Duration

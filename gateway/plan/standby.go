@@ -148,7 +148,7 @@ func (s *Standby) serves(r *Route) bool {
 
 func (s *Standby) hasShapeOf(other *Standby) bool { return s.leader.shape == other.leader.shape }
 
-// Standbys returns those of the cluster's instances. c may be nil.
+// Standbys returns the standbys of the cluster's instances. c may be nil.
 func (c *Cluster) Standbys() []*Standby {
 	if c == nil || c.service == nil {
 		return nil

@@ -14,7 +14,7 @@ const (
 	byOperator     chooser = iota // they are listed in a key or a file
 	byDiscovery                   // they are in a registry that the operator has named
 	byAnnouncement                // the operator has listed none
-	byReplacement                 // announced instances replace those of a file or a controller
+	byReplacement                 // announced instances replace the destinations of a file or a controller
 	byTenant                      // a tenant's own cluster replaces the route's
 )
 

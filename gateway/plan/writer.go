@@ -15,7 +15,7 @@ const maxWriterPatterns = 100
 // Writer is a party that may write only some keys, such as a token with prefixes. Every other key has another owner.
 type Writer struct {
 	Owns func(key string) bool
-	// Hosts and Paths mean what those of a spec.Grant mean. A writer with either is a team.
+	// Hosts and Paths mean the same as in a spec.Grant. A writer with either is a team.
 	Hosts, Paths []string
 }
 

@@ -41,9 +41,9 @@ type State struct {
 	Level   int    `json:"level"`
 	// Rev is the revision of the store, or "" if the node had not caught up with its cluster.
 	Rev string `json:"rev,omitempty"`
-	// Path is that of the installed program.
+	// Path is the path of the installed program.
 	Path string `json:"path"`
-	// Sockets are the names of the descriptors that follow that of the socket pair.
+	// Sockets are the names of the descriptors that follow the descriptor of the socket pair.
 	Sockets []string `json:"sockets,omitempty"`
 	// Drain and StopTimeout are how long the old process waits for its exchanges, normally and after Orders.Stop.
 	Drain       time.Duration `json:"drain"`
@@ -101,13 +101,13 @@ type Window struct {
 type Report struct {
 	Requests int `json:"requests"`
 	Streams  int `json:"streams"`
-	// Connections are those of clients, and Tunnels those to instances that other nodes may still use.
+	// Connections counts the connections of clients, and Tunnels counts the tunnels to instances that other nodes may still use.
 	Connections int `json:"connections"`
 	Tunnels     int `json:"tunnels"`
-	// Clusters has the exchanges by cluster, and with "" of all. Instances has those of Orders.Draining.
+	// Clusters has the exchanges by cluster, and under "" the exchanges of all clusters. Instances has the exchanges of Orders.Draining.
 	Clusters  map[string]int64 `json:"clusters,omitempty"`
 	Instances map[string]int64 `json:"instances,omitempty"`
-	// Busy lists those of Instances that have not yet answered a write.
+	// Busy lists the instances in Instances that have not yet answered a write.
 	Busy []string `json:"busy,omitempty"`
 	// Destinations has the exchanges by cluster and address.
 	Destinations map[string]map[string]int64 `json:"destinations,omitempty"`

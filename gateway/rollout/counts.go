@@ -62,7 +62,7 @@ type Report struct {
 // Handover is a node's part in a canary, which it passes to its next process in a restart.
 type Handover struct {
 	ID string `json:"id"`
-	// Waiting and Before are those of a Report.
+	// Waiting and Before mean the same as in a Report.
 	Waiting bool              `json:"waiting,omitempty"`
 	Before  map[string]Counts `json:"before,omitempty"`
 	// FailedBefore has the cluster and the address of each destination that has failed with the old values.

@@ -38,14 +38,14 @@ type Record struct {
 	Timeout  time.Duration `json:"timeout"`
 	Deadline time.Time     `json:"deadline"`
 
-	// Scope is that of the author's token. Its prefixes are empty if the author may write all keys, and nil in a record
+	// Scope is the scope of the author's token. Its prefixes are empty if the author may write all keys, and nil in a record
 	// that was stored below feature level 3.
 	Scope keyscope.Scope `json:"scope,omitzero"`
 
 	// Publishes is set if an unconfirmed change has hidden an announced route, so that its undo may serve one again.
 	Publishes bool `json:"publishes,omitempty"`
 
-	// The other fields are those of a canary. Nodes serve its values, and Baseline are the nodes that they are compared with.
+	// The other fields describe a canary. Nodes serve its values, and Baseline are the nodes that they are compared with.
 	Nodes    []Node `json:"nodes,omitempty"`
 	Baseline []Node `json:"baseline,omitempty"`
 	Manual   bool   `json:"manual,omitempty"`
@@ -101,7 +101,7 @@ type Rollout struct {
 	Changes []kv.Effect
 	// Kept are the keys of an unconfirmed change that a later write has changed. They are not in Changes.
 	Kept []kv.Key
-	// Pinned are those of Kept that no write has changed, but whose undo would admit too much after a later write.
+	// Pinned are the keys in Kept that no write has changed, but whose undo would admit too much after a later write.
 	Pinned []kv.Key
 }
 

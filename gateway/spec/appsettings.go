@@ -58,7 +58,7 @@ func (r *fileReader) appSettings(t *syntax.Tree, settings bool) {
 }
 
 // settingsSections identify the settings file of a .NET program, which can contain the gateway's settings and
-// those of other programs.
+// the settings of other programs.
 var settingsSections = []string{"Gateway", "Pragmatic", "Logging", "AllowedHosts", "ConnectionStrings", "Kestrel", "Serilog"}
 
 func isSettings(t *syntax.Tree) bool {
@@ -186,7 +186,7 @@ func (r *fileReader) preferClusters() {
 // rateSection is the section of appsettings.json that limits the requests of all routes.
 const rateSection = "GatewayRateLimiting"
 
-// rateOptions converts rateSection. Its defaults are those of the profile gateway.
+// rateOptions converts rateSection. Its defaults come from the profile gateway.
 func (r *fileReader) rateOptions(root *syntax.Tree, section string, from syntax.Entry) {
 	r.edgeOptions(root, section, from, "gateway")
 }

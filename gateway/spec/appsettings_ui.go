@@ -91,7 +91,7 @@ func isDisabled(section *syntax.Tree) bool {
 	return strings.EqualFold(fieldText(section, "enabled"), "false")
 }
 
-// uiRateOptions converts uiRateSection. Its defaults are those of the profile ui.
+// uiRateOptions converts uiRateSection. Its defaults come from the profile ui.
 func (r *fileReader) uiRateOptions(root *syntax.Tree, section string, from syntax.Entry) {
 	switch {
 	case isDisabled(from.Value) && strings.HasSuffix(r.clientLimit.Name, uiRateSection):

@@ -16,7 +16,7 @@ type checks struct {
 	path string
 }
 
-// fault reports a problem with a field. If the field is missing, the position is that of the enclosing value.
+// fault reports a problem with a field. If the field is missing, it reports the position of the enclosing value.
 func (c *checks) fault(field, problem string, args ...any) {
 	c.d.fault(findIn(c.n, field), join(c.path, field), problem, args...)
 }

@@ -65,7 +65,7 @@ func (m *MediaType) UnmarshalText(text []byte) error {
 
 func (MediaType) pattern() string { return `^[^/]+/[^/]+` }
 
-// hopHeaders are the hop-by-hop headers and those for framing (RFC 9110 §7.6.1), including non-standard ones
+// hopHeaders are the hop-by-hop headers and the headers for framing (RFC 9110 §7.6.1), including non-standard headers
 // that are still in use. Routes neither receive nor forward them. Host is handled separately, see isHost.
 var hopHeaders = []string{
 	"connection", "content-length", "expect", "http2-settings", "keep-alive", "proxy-authenticate",

@@ -9,7 +9,7 @@ import (
 )
 
 // Merge decodes data that contains only some fields of a value. The missing fields are taken from stored, the
-// current value in JSON. The rules are those of a JSON merge patch (RFC 7396): null removes a field. This also
+// current value in JSON. It follows the rules of a JSON merge patch (RFC 7396): null removes a field. This also
 // applies to the shorthand format. Objects are merged, and any other value replaces the current one.
 func Merge(key string, stored, data []byte, form Form) (Decoded, error) {
 	return decode(&decoder{base: stored}, key, data, form)

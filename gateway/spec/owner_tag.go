@@ -25,7 +25,7 @@ const (
 	ClaimsHeader     NameKind = "claims:header" // whose value the gateway trusts
 	ClaimsPort       NameKind = "claims:port"
 	ClaimsServerName NameKind = "claims:serverName" // the TLS handshakes for a host
-	ClaimsHandshakes NameKind = "claims:handshakes" // those for other hosts too, on one listener or on all
+	ClaimsHandshakes NameKind = "claims:handshakes" // the handshakes for other hosts too, on one listener or on all
 
 	RefersToCluster  NameKind = "refers:cluster"
 	RefersToPolicy   NameKind = "refers:policy"

@@ -104,7 +104,7 @@ var exchanges = sync.Pool{New: func() any {
 	return x
 }}
 
-// streamResetter is a ResponseWriter that can ask its client for HTTP/1.1 instead of responding. Those of net/http can't.
+// streamResetter is a ResponseWriter that can ask its client for HTTP/1.1 instead of responding. The writers of net/http can't.
 type streamResetter interface{ RequireHTTP1() }
 
 func (f Adapter) refuse(x *exchange.Exchange, p exchange.Problem) {
@@ -253,7 +253,7 @@ type requestBody struct {
 	stopped bool
 }
 
-// timedBody is a body whose reads have a time limit. Those of net/http have none.
+// timedBody is a body whose reads have a time limit. The bodies of net/http have no limit.
 type timedBody interface{ AllowPause(time.Duration) }
 
 func (b *requestBody) Read(p []byte) (int, error) {

@@ -156,7 +156,7 @@ func (u *Upstream) RoundTrip(x *exchange.Exchange, options exchange.Bounds) erro
 }
 
 // overHTTP1 keeps what callers know from net/http: only safe requests are sent again, a tunnel has no body, and the reasons for
-// invalid responses are those of convert.
+// invalid responses come from convert.
 func (u *Upstream) overHTTP1(x *exchange.Exchange, options exchange.Bounds) error {
 	if r := &x.Request; r.Body == nil && (r.Method == http.MethodPut || r.Method == http.MethodDelete) {
 		r.Body = http.NoBody

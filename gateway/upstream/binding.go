@@ -29,7 +29,7 @@ func (b *binding) serves(c *Cluster, r *exchange.Request) bool {
 	return b.cluster == c.ID && b.client == r.Client
 }
 
-// bindings are those of one client connection, the newest last.
+// bindings are the bindings of one client connection, the newest last.
 type bindings struct{ list []binding }
 
 // Close implements io.Closer for exchange.Conn.

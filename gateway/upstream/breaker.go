@@ -159,7 +159,7 @@ func (g *clusterBreaker) outcome(x *exchange.Exchange) breaker.Outcome {
 // blamed has the cause of an exchange's failure.
 var blamed exchange.Slot[culprit]
 
-// blame notes the cause of a failure for attribute, and returns outcome. err is that of the last attempt.
+// blame notes the cause of a failure for attribute, and returns outcome. err is the error of the last attempt.
 func (t *attempting) blame(outcome breaker.Outcome, err error) breaker.Outcome {
 	if outcome == breaker.Failure && t.c.breaker != nil && t.blamed != nil {
 		needed := t.c.subsets != nil && t.c.subsets.standbys == nil && t.l.panics

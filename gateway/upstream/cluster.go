@@ -37,7 +37,7 @@ type Cluster struct {
 	// destinationSet is the current selection of destinations by their health. Each request loads it once.
 	destinationSet atomic.Pointer[destinationSet]
 	watched        *health.Policy // shared with other clusters
-	// checkHeaders are those of its active checks, with their secrets.
+	// checkHeaders are the headers of the cluster's active checks, with their secrets.
 	checkHeaders string
 	// byAddress maps addresses to destinations. The method at creates the map when it searches a long list
 	// repeatedly.

@@ -7,7 +7,7 @@
 // # The path of a request
 //
 // Cluster.Forward (forward.go) takes a request and its route's Policy (policy.go) through these stages, until one
-// responds. The numbers are those of the comments in forward.go.
+// responds. The numbers match the comments in forward.go.
 //
 //	1  maxLongLived               limits.go
 //	   wait for a maintenance     maintenance.go, and release*.go for the pace after its end

@@ -19,7 +19,7 @@ const (
 	maxHoldPause = 400 * time.Millisecond
 )
 
-// hold sends a request again that has reached no destination, until the route's hold time is over. outcome is that of
+// hold sends a request again that has reached no destination, until the route's hold time is over. outcome is the outcome of
 // the last call of send.
 func (c *Cluster) hold(x *exchange.Exchange, w *Policy, outcome breaker.Outcome) breaker.Outcome {
 	if t := w.turn; t != nil {

@@ -131,7 +131,7 @@ func (s *clusterState) expectRelease(m Maintenance, window string) *release {
 	}
 }
 
-// windowFor returns the id of the maintenance that holds a request, or else that of the cluster.
+// windowFor returns the id of the maintenance that holds a request, or else the id of the cluster.
 func (c *Cluster) windowFor(x *exchange.Exchange) string {
 	id, _ := c.registry.Maintenance.Keeps(x, c.ID)
 	return cmp.Or(id, c.ID)
@@ -181,7 +181,7 @@ func (t *turn) canAwaitTrial(restOfBreak time.Duration) bool {
 	return restOfBreak == 0 || (t.wasHeld && restOfBreak < time.Until(t.limit))
 }
 
-// failsCheck reports whether the destination fails the gateway's health check, or that of its announcer.
+// failsCheck reports whether the destination fails the gateway's health check, or the check of its announcer.
 func (d *Destination) failsCheck() bool {
 	return d.health.State() == health.Unhealthy || d.status.Value() == plan.StatusUnhealthy
 }

@@ -13,7 +13,7 @@ import (
 	"grapevine/internal/base/percpu"
 )
 
-// metrics are those of all clusters. The series of a cluster exist while a table contains it.
+// metrics holds the metrics of all clusters. The series of a cluster exist while a table contains the cluster.
 type metrics struct {
 	labels      *metric.Labels
 	state       *prometheus.GaugeVec

@@ -48,7 +48,7 @@ func (o *orphan) isVacated() bool { return o != nil && o.vacated.Load() }
 
 func (d *Destination) isVacated() bool { return d.orphan.isVacated() }
 
-// orphans lists each orphan under its own address, and under that of its health checks.
+// orphans lists each orphan under its address, and under the address of its health checks.
 type orphans struct {
 	mu        sync.Mutex // guards byAddress, whose lists are immutable
 	byAddress map[spec.Address][]*orphan

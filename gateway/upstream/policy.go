@@ -26,7 +26,7 @@ type Policy struct {
 	// tunnel is the idle timeout of WebSockets, or 0 if none is configured.
 	tunnel time.Duration
 	retry  *retry // nil: retry only requests that reached no destination, and see afterBreak
-	// inheritsRetry is set if the route has no retry of its own, so that the cluster may lend it that of the defaults.
+	// inheritsRetry is set if the route has no retry policy, so that the cluster may apply the default retry policy.
 	inheritsRetry bool
 	// hold is how long a request waits if no destination can be reached.
 	hold time.Duration
@@ -91,7 +91,7 @@ func newPolicy(s *plan.Settings, client *plan.Route, route *spec.Route, to *spec
 	return w
 }
 
-// setTotal sets the time limit for all attempts together, and derives that of one attempt.
+// setTotal sets the time limit for all attempts together, and derives the limit of one attempt.
 func (w *Policy) setTotal(total time.Duration) {
 	w.total, w.bounds.Timeout = total, total
 	if w.retry != nil && w.retry.perTry > 0 {

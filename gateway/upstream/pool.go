@@ -18,7 +18,7 @@ type transport interface {
 	// Close closes the idle connections.
 	Close()
 	// Drain closes connections as soon as they are idle, if keep returns false for their remote address. open is
-	// the number of connections that are still open, including those in use.
+	// the number of connections that are still open, including the connections in use.
 	Drain(keep func(end net.Addr) bool) (open int)
 }
 
@@ -98,7 +98,7 @@ func (p *pool) report(d *ForwardDestination) {
 	}
 }
 
-// retire closes the idle connections, and those in use as soon as they are idle.
+// retire closes the idle connections, and the other connections as soon as they are idle.
 func (p *pool) retire() {
 	p.retired.Store(true)
 	if c := p.created.Load(); c != nil {

@@ -83,7 +83,7 @@ func (c *Cluster) awaitTurn(x *exchange.Exchange, w *Policy) (*Cluster, error) {
 	return now, err
 }
 
-// wait is Request.Wait for an exchange. Its error is one for isQueueError, or that of an attempt.
+// wait is Request.Wait for an exchange. Its error either satisfies isQueueError, or comes from an attempt.
 func (c *Cluster) wait(x *exchange.Exchange, w *Policy, need func() queue.Need) error {
 	if w.includesWait {
 		x.TimeLimit = time.Since(x.Started) + w.total - x.Queued - x.Upstream
@@ -154,7 +154,7 @@ func (c *Cluster) choices(l *destinationSet, x *exchange.Request, preferred queu
 	return c.choicesAfter(l, first, nil)
 }
 
-// choicesAfter returns first, and then the destinations that are as good, except those in tried. Worse ones are for
+// choicesAfter returns first, and then the destinations that are as good, except the destinations in tried. Worse destinations are for
 // requests that can reach no better one, and a full destination can be reached. With overflow, other regions follow. It returns nil if first is -1.
 func (c *Cluster) choicesAfter(l *destinationSet, first int, tried []int) []queue.Destination {
 	if first < 0 {

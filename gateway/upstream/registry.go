@@ -24,7 +24,7 @@ import (
 	"grapevine/internal/base/notify"
 )
 
-// Options configure a Registry. The fields have the meaning of those in gateway.Options. Logger is required, and Source
+// Options configure a Registry. The fields mean the same as in gateway.Options. Logger is required, and Source
 // if there are Peers.
 type Options struct {
 	Logger          *slog.Logger

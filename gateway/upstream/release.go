@@ -20,7 +20,7 @@ const probeEvery = time.Second
 
 // release sends the requests that one maintenance has held.
 type release struct {
-	window  string       // the id of the maintenance: that of the cluster, or of a route that uses the cluster
+	window  string       // the id of the maintenance: the id of the cluster, or of a route that uses the cluster
 	hold    atomic.Int64 // of the window, as a time.Duration
 	maxHeld atomic.Int64 // of the window
 	begin   sync.Once
@@ -67,7 +67,7 @@ type line struct {
 	fullSpeed atomic.Bool // see pace.isFullSpeed
 	strained  atomic.Bool // see pace; also set until the first response
 
-	// mu guards the fields below, and those of the turns in the lists.
+	// mu guards the fields below, and the fields of the turns in the lists.
 	mu          sync.Mutex
 	pace        pace
 	waiting     []*turn     // ordered by arrival

@@ -33,7 +33,7 @@ type pace struct {
 	responses     int
 	fastest, last time.Duration // latencies; 0 before the first response
 	strained      bool          // the last request has taken more than easyShare
-	saturated     bool          // the last request has shown that the service has no room for those in the line
+	saturated     bool          // the last request has shown that the service has no room for the requests in the line
 }
 
 // sample describes a response.

@@ -132,7 +132,7 @@ var repeated exchange.Slot[executions]
 type executions struct {
 	count     int
 	took      time.Duration
-	byDefault bool // the retry is that of the defaults
+	byDefault bool // the retry comes from the defaults
 }
 
 // hasFailed reports whether an attempt has ended with an error, or with a status of the retry policy.

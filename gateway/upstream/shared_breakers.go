@@ -70,7 +70,7 @@ type isolation struct {
 	open  []string // clusters with an open breaker
 }
 
-// Isolate stops or resumes the exchange of hints. A node is isolated while its configuration differs from that of the
+// Isolate stops or resumes the exchange of hints. A node is isolated while its configuration differs from the configuration of the
 // others. At the end, breakers and ejections forget the failures of that time. Calls must not overlap.
 func (r *Registry) Isolate(on bool) {
 	before := r.isolated.Load()

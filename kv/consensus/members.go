@@ -150,7 +150,7 @@ func (r *Raft) Leader() (to Leader, here bool, changed <-chan struct{}) {
 	return to, here, changed
 }
 
-// voters returns the ids of all voters, and those of the unreachable ones.
+// voters returns the ids of all voters, and the ids of the unreachable voters.
 func (r *Raft) voters() (all, unreachable []string) {
 	for _, peer := range r.Peers() {
 		if peer.Role != RoleVoter {
@@ -205,7 +205,7 @@ func (r *Raft) Configuration() (servers []Server, index uint64) {
 	return fromConfiguration(c), index
 }
 
-// configuration returns the last applied configuration, or that of the newest snapshot if it is newer, because
+// configuration returns the last applied configuration, or the configuration of the newest snapshot if it is newer, because
 // the snapshot may come from another node.
 func (i *instance) configuration() (raft.Configuration, uint64) {
 	c, index := i.machine.configuration()

@@ -208,7 +208,7 @@ func fullest(n map[string]int) int {
 	return most
 }
 
-// byRegion compares candidates: those from regions with the fewest voters come first, then they are sorted by
+// byRegion compares candidates: candidates from regions with the fewest voters come first, then they are sorted by
 // node, so that the order is deterministic.
 func byRegion(n map[string]int) func(a, b Member) int {
 	return func(a, b Member) int {

@@ -20,7 +20,7 @@ func (r *Raft) Propose(ctx context.Context, t kv.Txn) (kv.Result, error) {
 	})
 }
 
-// DryRun lets the leader validate a write without executing it. Errors are those of Propose, except UnknownError.
+// DryRun lets the leader validate a write without executing it. It returns the same errors as Propose, except UnknownError.
 func (r *Raft) DryRun(ctx context.Context, t kv.Txn) (kv.Result, error) {
 	return r.requests().dryRun(ctx, t, func(ctx context.Context, t kv.Txn) (kv.Result, error) {
 		return r.dryRunHere(ctx, 0, t)

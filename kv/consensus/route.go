@@ -29,7 +29,7 @@ const minAttempt = 50 * time.Millisecond
 type route struct {
 	// leader returns the known leader. changed is closed when that may have changed.
 	leader func() (to Leader, here bool, changed <-chan struct{})
-	// voters returns the ids of all voters, and those of the unreachable ones.
+	// voters returns the ids of all voters, and the ids of the unreachable voters.
 	voters func() (all, unreachable []string)
 	// quit, if set, is closed when no more attempts may be made.
 	quit <-chan struct{}

@@ -25,7 +25,7 @@ type Dial func(ctx context.Context, address string) (net.Conn, error)
 // another server id closes it. Raft's calls don't contain the receiver's id. A node that lost its log has a new
 // server id at the same address. Without this check, raft would let it vote under its old id while it knows no
 // configuration, for a leader that lacks entries confirmed under that id. The check also separates the servers
-// of an abandoned epoch from those of the next one.
+// of an abandoned epoch from the servers of the next epoch.
 type streams struct {
 	net.Listener
 	address address
@@ -173,7 +173,7 @@ func (s *streams) track(tracked *stream) (net.Conn, error) {
 // drop closes the accepted connections. The other nodes will open new ones.
 func (s *streams) drop() { s.closeIf(func(c *stream) bool { return c.accepted }) }
 
-// abortTransfers ends the large calls that this node is sending. Those of a former leader would only take the bandwidth
+// abortTransfers ends the large calls that this node is sending. The calls of a former leader would only take the bandwidth
 // that the next one needs.
 func (s *streams) abortTransfers() { s.closeIf(func(c *stream) bool { return c.transfers.Load() }) }
 

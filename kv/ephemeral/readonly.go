@@ -9,7 +9,7 @@ import (
 // owner checks that. The role thus reaches all nodes together with the keys, and needs no signature.
 const readOnlyBit = 1 << 48
 
-// ReadOnly reports whether the mark belongs to a read-only owner, whose keys never replace those of another owner.
+// ReadOnly reports whether the mark belongs to a read-only owner, whose keys never replace the keys of another owner.
 func (m Mark) ReadOnly() bool { return m.Incarnation&readOnlyBit != 0 }
 
 // withRole returns incarnation, or a higher one if that is necessary to show whether the owner is read-only.

@@ -5,7 +5,7 @@ import (
 	"grapevine/kv/codec"
 )
 
-// Messages have no optional parts. encoder and decoder extend those of package codec by these values:
+// Messages have no optional parts. encoder and decoder extend the encoder and decoder of package codec by these values:
 //
 //	text          1 byte length, then the content
 //	rev           4 bytes epoch, 8 bytes revision

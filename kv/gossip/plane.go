@@ -18,7 +18,7 @@ type Plane interface {
 	Digest() uint64
 	// Changed returns a channel that is closed when the digest changes.
 	Changed() <-chan struct{}
-	// Made returns the changes that this node made since the last call, oldest first, without those from Apply.
+	// Made returns the changes that this node made since the last call, oldest first, without the changes from Apply.
 	// Only the Peer calls it.
 	Made() [][]byte
 	// Vector returns the position in each sequence, in at most MaxVectorBytes.

@@ -10,7 +10,7 @@ import (
 	"grapevine/kv"
 )
 
-// MaintenanceKey has the maintenance of the whole gateway. Those of clusters are below it.
+// MaintenanceKey holds the maintenance of the whole gateway. The keys for the maintenance of clusters are below it.
 const MaintenanceKey = "gateway/maintenance"
 
 const routePrefix, clusterPrefix = "gateway/routes/", "gateway/clusters/"
@@ -62,7 +62,7 @@ func (s Scope) Maintains(key string) (cluster string, ok bool) {
 }
 
 // Routes selects the routes of a scope, on all nodes. It is a text, so that the values that contain it are comparable:
-// the prefixes, separated by spaces. The empty text selects all requests, also those without a route.
+// the prefixes, separated by spaces. The empty text selects all requests, including the requests without a route.
 type Routes string
 
 // Routes returns the routes that the scope covers.

@@ -28,7 +28,7 @@ var (
 	exemptionLine = regexp.MustCompile(`exemption (".*?") applied (\d+)`)
 )
 
-// runner runs seeds. It keeps the logs of those that fail, and that of a single seed.
+// runner runs seeds. It keeps the logs of the seeds that fail, and the log of a single seed.
 type runner struct {
 	first, count, jobs int
 	twice, disks       bool

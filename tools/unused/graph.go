@@ -104,7 +104,7 @@ func namesOnOtherSystems(pkg *packages.Package) (map[string]bool, error) {
 			return nil, err
 		}
 		for node := range ast.Preorder(file) {
-			// The parser resolves the names that the file declares itself, except for those of methods.
+			// The parser resolves the names that the file declares itself, except for the names of methods.
 			if name, ok := node.(*ast.Ident); ok && name.Obj == nil {
 				names[name.Name] = true
 			}

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TTL is that of new records. It is the least that Cloudflare accepts.
+// TTL is the time to live of new records. It is the least that Cloudflare accepts.
 const TTL = time.Minute
 
 // Provider is a zone and the service that has it. It contains only settings and the node's Limiter, so that reflect.DeepEqual tells whether
@@ -16,7 +16,7 @@ const TTL = time.Minute
 type Provider struct {
 	Zone    string
 	Service Service
-	// Resolvers are asked for CNAMEs, in this order. Each is HOST or HOST:PORT; empty: those of /etc/resolv.conf.
+	// Resolvers are asked for CNAMEs, in this order. Each is HOST or HOST:PORT; empty: the name servers of /etc/resolv.conf.
 	Resolvers []string
 }
 

@@ -118,7 +118,7 @@ func (b *Bootstrap) Token() nodeauth.TokenRecord {
 const askEvery = time.Second
 
 // Meet responds to other nodes on port, and asks them until it finds a cluster or may found one. It returns a token for
-// that cluster, or nil if this node must found one. The error is that of ctx or of the disk.
+// that cluster, or nil if this node must found one. The error comes from ctx or from the disk.
 func (b *Bootstrap) Meet(ctx context.Context, port *Listener) (*nodeauth.Token, error) {
 	stop, err := b.serve(port)
 	if err != nil {
@@ -138,7 +138,7 @@ func (b *Bootstrap) Meet(ctx context.Context, port *Listener) (*nodeauth.Token, 
 	}
 }
 
-// round asks all nodes once. Without a problem, its result is that of Meet.
+// round asks all nodes once. If problem is empty, Meet returns its token and error.
 func (b *Bootstrap) round(ctx context.Context) (_ *nodeauth.Token, problem string, _ error) {
 	b.mu.Lock()
 	promised, grants := b.promised, b.grants

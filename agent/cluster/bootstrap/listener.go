@@ -9,7 +9,7 @@ import (
 	"grapevine/agent/nodeauth"
 )
 
-// serve responds to other nodes until stop returns. TLS needs a certificate, so it uses that of a cluster that exists only
+// serve responds to other nodes until stop returns. TLS needs a certificate, so it uses the certificate of a cluster that exists only
 // in memory.
 func (b *Bootstrap) serve(port *Listener) (stop func(), err error) {
 	id, err := nodeauth.Bootstrap(nodeauth.Options{Node: b.o.ID, Insecure: b.o.Insecure})

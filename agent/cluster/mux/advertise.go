@@ -19,7 +19,7 @@ type Reachable struct {
 	Local func() ([]netip.Addr, error)
 	// Lookup returns the IP addresses of a name.
 	Lookup func(ctx context.Context, host string) ([]string, error)
-	// Former is the address that the node has advertised before, if any. Find doesn't avoid it as that of a containers' bridge.
+	// Former is the address that the node has advertised before, if any. Find accepts it even if it belongs to a bridge for containers.
 	Former netip.Addr
 }
 

@@ -13,7 +13,8 @@ import (
 // can have the same addresses there. Other bridges, such as br0, often have the host's main address.
 var containersBridge = regexp.MustCompile(`^(br-[0-9a-f]{12}$|docker|podman|cni|nerdctl|lx[cd]br|incusbr|virbr|flannel|cilium_|kube-|weave|tunl0|vxlan\.calico)`)
 
-// withoutBridges returns the addresses of this host. It leaves out those of containers' bridges if other hosts may reach one of the rest.
+// withoutBridges returns the addresses of this host. It leaves out the addresses of containers' bridges if other hosts
+// may reach one of the rest.
 func (r Reachable) withoutBridges() ([]netip.Addr, error) {
 	all, err := systemLocal()
 	if err != nil {

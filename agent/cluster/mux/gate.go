@@ -18,7 +18,7 @@ const maxStrangers = 256
 type gate struct {
 	logger *slog.Logger
 
-	// mu guards the fields below, and those of all slots.
+	// mu guards the fields below, and the fields of all slots.
 	mu       sync.Mutex
 	full     bool // the limit was reached and logged
 	count    int

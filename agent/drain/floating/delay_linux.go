@@ -53,7 +53,7 @@ func (d *delay) cover(listener int, addresses []netip.Addr) error {
 	return nil
 }
 
-// tcpAddress returns the zero value for other sockets than those of TCP.
+// tcpAddress returns the zero value for a socket that is not a TCP socket.
 func tcpAddress(fd int) netip.AddrPort {
 	if kind, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TYPE); kind != unix.SOCK_STREAM {
 		return netip.AddrPort{}

@@ -76,7 +76,7 @@ func (c Client) httpClient(to Target) *http.Client {
 	return client
 }
 
-// setHeaders sets the configured headers, and those of the Standard Webhooks specification.
+// setHeaders sets the configured headers, and the headers of the Standard Webhooks specification.
 func (t Target) setHeaders(h http.Header, id string, body []byte) (err error) {
 	for name, value := range t.Headers {
 		h.Set(name, value)

@@ -45,7 +45,7 @@ type Settings struct {
 	TakenPorts     map[int]string
 	Published      []string
 	// PublishedService, unless it is zero, names a Service whose addresses are published too. Its default
-	// namespace is that of the client.
+	// namespace is the default namespace of the client.
 	PublishedService kuberoutes.Name
 }
 
@@ -192,7 +192,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	return nil
 }
 
-// errOvertaken ends a session whose resources may be older than those of another node.
+// errOvertaken ends a session whose resources may be older than the resources of another node.
 var errOvertaken = errors.New("another controller is at work")
 
 // awaitTurn waits until this node should begin a session. It returns false if ctx is done.

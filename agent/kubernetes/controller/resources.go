@@ -24,7 +24,7 @@ type resources struct {
 	client   *kube.Client
 	kinds    []*kuberoutes.Kind
 	versions versions      // set before the first kind is listed
-	changed  chan struct{} // has a value if the objects differ from those of the last translation, or a kind has failed
+	changed  chan struct{} // has a value if the objects differ from the objects of the last translation, or a kind has failed
 	progress chan struct{} // has a value if a kind was listed, or has failed
 
 	mu         sync.Mutex // guards the fields below, and the published lists

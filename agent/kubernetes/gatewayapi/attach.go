@@ -45,7 +45,7 @@ func (r *route) hostnames() []string {
 	return r.Spec.Hostnames
 }
 
-// parent returns the zero Ref for a parent of another API group. namespace is that of the route.
+// parent returns the zero Ref for a parent of another API group. namespace is the route's namespace.
 func (r *reference) parent(namespace string) kuberoutes.Ref {
 	if r.Group != nil && *r.Group != group {
 		return kuberoutes.Ref{}

@@ -8,7 +8,7 @@
 // certificates of its Gateway, each for the hostname of its listener. A request belongs to the listener with the most
 // specific hostname, and gets 404 if no route of that listener matches.
 //
-// A Gateway can't have the port of the node's API, gossip or metrics, nor that of http or https if these listen on all
+// A Gateway can't have the port of the node's API, gossip or metrics, nor the port of http or https if these listen on all
 // interfaces, as with the default :8080. Bind them to one address to share their ports with Gateways. A node opens a
 // Gateway's ports when the address is local to it, and until then raises an alarm. With Input.Listening, the Gateway is
 // not programmed until a node has opened each port.
@@ -20,9 +20,9 @@
 //
 // # The shared address
 //
-// Without ranges, Gateways share the published address, and the default listeners serve their routes beside those of
-// Ingresses. Each host belongs to one namespace: that of the listener that names it, or that of the route if the listener
-// has no hostname. A certificate is offered only for such hosts. Frontend validation is refused. Routes with hosts have
+// Without ranges, Gateways share the published address, and the default listeners serve their routes beside the routes of
+// Ingresses. Each host belongs to one namespace: the namespace of the listener that names it, or the namespace of the route if the
+// listener has no hostname. A certificate is offered only for such hosts. Frontend validation is refused. Routes with hosts have
 // negative orders, and receive the paths of probes if they or their listener name the host.
 //
 // # Routes

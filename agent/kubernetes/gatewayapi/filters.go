@@ -120,7 +120,7 @@ func texts[T ~string](list []string) (all []T) {
 	return all
 }
 
-// apply sets the fields for the filters. The backends must have been set. prefix is that of match.selection.
+// apply sets the fields for the filters. The backends must have been set. prefix is the prefix that match.selection returns.
 func (a *action) apply(s *spec.Route, prefix spec.Path, listener origin) error {
 	s.CORS = a.cors
 	if a.response != nil {

@@ -8,7 +8,7 @@ import (
 )
 
 // ProtectIngresses returns the keys of Ingresses, changed so that their hosts stay theirs beside gatewayHosts: their routes
-// come before those of Gateways, and their other paths get 404 instead of reaching a less specific hostname. It doesn't
+// come before the routes of Gateways, and their other paths get 404 instead of reaching a less specific hostname. It doesn't
 // modify keys.
 func ProtectIngresses(keys []kuberoutes.Key, gatewayHosts map[string]string) []kuberoutes.Key {
 	if len(gatewayHosts) == 0 {

@@ -62,7 +62,7 @@ func (d *draft) listener() listener {
 
 func (l *listenerSpec) isHTTP() bool { return l.Protocol == "HTTP" || l.Protocol == "HTTPS" }
 
-// draftListeners checks the listeners of o. Those of earlier owners have precedence.
+// draftListeners checks the listeners of o. The listeners of earlier owners have precedence.
 func (t *translation) draftListeners(s *site, o *owner, list []listenerSpec) {
 	for _, l := range list {
 		d := &draft{listenerSpec: l, owner: o, site: s}

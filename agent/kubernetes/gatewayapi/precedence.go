@@ -36,7 +36,7 @@ func hostRank(hostname string) int {
 
 func prefixRank(segments int) int { return regexRank + 1 + maxSegments - min(segments, maxSegments) }
 
-// matchOrder returns the order of a match among those with the same hostname. It is positive.
+// matchOrder returns the order of a match among the matches with the same hostname. It is positive.
 func matchOrder(pathRank int, hasMethod bool, headers int) int {
 	order := 1 + pathRank*ordersPerPath + maxHeaders - min(headers, maxHeaders)
 	if !hasMethod {

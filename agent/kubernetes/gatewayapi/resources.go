@@ -24,7 +24,7 @@ var (
 	}
 )
 
-// Kinds are the kinds that Translate reads, besides those of the core API.
+// Kinds are the kinds that Translate reads, besides the kinds of the core API.
 var Kinds = append([]*kuberoutes.Kind{classes, gateways, listenerSets, grants, tlsPolicies}, routeKinds...)
 
 func newKind[T any](name, resource string, older ...string) *kuberoutes.Kind {

@@ -21,7 +21,7 @@ const (
 type sharedAddress struct {
 	ports     map[int]spec.ListenerName
 	hosts     hostOwners
-	listeners map[sharedListener]*draft // those with a hostname
+	listeners map[sharedListener]*draft // the listeners with a hostname
 	permits   map[kuberoutes.Ref][]permit
 }
 
@@ -139,7 +139,7 @@ func (k *siteKeys) sharePort(s *site, number int) {
 		if hostname == "" {
 			hosts = texts[spec.Host](slices.Sorted(maps.Keys(d.routeHosts)))
 		}
-		// A certificate without hosts would be offered for those of all namespaces.
+		// A certificate without hosts would be offered for the hosts of all namespaces.
 		for some := range slices.Chunk(hosts, hostsPerKey) {
 			for i, c := range d.certificates {
 				bound := *c

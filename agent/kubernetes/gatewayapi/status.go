@@ -110,7 +110,7 @@ func (t *translation) rejection(reason string, owner kuberoutes.Ref) problem {
 	return problem{}
 }
 
-// conditions completes the wanted conditions of an object, and adds those of other controllers.
+// conditions completes the wanted conditions of an object, and adds the conditions of other controllers.
 func (t *translation) conditions(o kuberoutes.Object, present []condition, wanted ...condition) []condition {
 	all := slices.Clone(wanted)
 	for i := range all {

@@ -48,7 +48,7 @@ func (s *settings) restricts() bool {
 	return s.auth != nil || s.route.RestrictsAccess() || s.snippet != nil && (s.snippet.rules != nil || s.snippet.end != nil)
 }
 
-// annotations reads those of one Ingress. What is not taken is unknown.
+// annotations reads the annotations of one Ingress. An annotation that nothing reads counts as unknown.
 type annotations struct {
 	*item
 	rest map[string]string
@@ -123,7 +123,7 @@ func checkedText[T ~string, P parser[T]](a *annotations, name, text string) (val
 	return value
 }
 
-// checkedList returns the valid elements of a list, or those of absent if there are none. It is not for access rules.
+// checkedList returns the valid elements of a list, or the elements of absent if there are none. It is not for access rules.
 func checkedList[T ~string, P parser[T]](a *annotations, name, text, absent string) []T {
 	var valid []T
 	for _, word := range list[string](text) {

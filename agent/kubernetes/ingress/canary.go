@@ -9,7 +9,7 @@ import (
 // canary has the annotations of a canary Ingress.
 type canary struct {
 	weight, total int
-	// Each condition has one share for the canary and one for the main Service. Those for a header come first.
+	// Each condition has one share for the canary and one for the main Service. The conditions for a header come first.
 	conditions [][2]spec.Share
 	sticky     bool
 }

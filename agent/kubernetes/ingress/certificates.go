@@ -17,7 +17,7 @@ import (
 const maxCertificateHosts = 1000
 
 // addCertificates binds each certificate to its hosts, so that its other names don't count. A wildcard under tls is for
-// the hosts that it covers: first those of its Ingress, and then the other ones of its namespace.
+// the hosts that it covers: first the hosts of its Ingress, and then the other hosts of its namespace.
 func (t *translation) addCertificates(items []*item) {
 	byOwner := map[string][]*host{}
 	for _, h := range t.sortedHosts() {
@@ -68,7 +68,7 @@ func (i *item) securedHosts(patterns []string) (hosts []*host) {
 	return hosts
 }
 
-// certify offers the certificate of a Secret for those of the hosts that have none yet.
+// certify offers the certificate of a Secret for each of the hosts that has no certificate yet.
 func (i *item) certify(secret string, hosts []*host) {
 	if secret == "" {
 		return

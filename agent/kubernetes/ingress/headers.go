@@ -46,7 +46,7 @@ func (b *builder) valueOf(c headerChange) (spec.RequestText, error) {
 // overwritten has the headers that applications behind ingress-nginx may trust, and that the gateway would pass on.
 var overwritten = []headerChange{{name: "X-Forwarded-Scheme", value: "$scheme"}, {name: "X-Scheme", value: "$scheme"}, {name: "Proxy"}}
 
-// changeHeaders adds the changes of the host's snippet, and then those of the path's.
+// changeHeaders adds the changes of the host's snippet, and then the changes of the path's snippet.
 func (b *builder) changeHeaders(s *settings, forwards bool) (err error) {
 	server, own := cmp.Or(b.snippet, new(snippet)), cmp.Or(s.snippet, new(snippet))
 	hidden, added := own.hidden, own.added

@@ -104,7 +104,7 @@ func (p *path) String() string {
 	return fmt.Sprintf("path %.200q", cmp.Or(p.text, "/"))
 }
 
-// served returns the paths that become routes. Of equal paths, that of the oldest Ingress counts.
+// served returns the paths that become routes. Of equal paths, the path of the oldest Ingress counts.
 func (h *host) served() (list []*path) {
 	first := map[[2]string]*path{}
 	for _, p := range h.paths {

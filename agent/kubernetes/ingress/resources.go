@@ -12,7 +12,7 @@ var (
 	Classes   = &kuberoutes.Kind{Name: "IngressClass", APIVersion: "networking.k8s.io/v1", Resource: "ingressclasses", Global: true, New: func() kuberoutes.Object { return new(Class) }}
 )
 
-// Kinds are the kinds that Translate reads, besides those of the core API.
+// Kinds are the kinds that Translate reads, besides the kinds of the core API.
 var Kinds = []*kuberoutes.Kind{Ingresses, Classes}
 
 // Class is an IngressClass.

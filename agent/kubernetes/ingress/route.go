@@ -53,7 +53,7 @@ func (b *builder) add(owner *item, key string, value any) error {
 // serve completes the route of a path.
 func (b *builder) serve() error {
 	p, r, s := b.path, b.route, &b.path.item.settings
-	if p.backend == nil { // it has the settings of the host, but not those of an Ingress
+	if p.backend == nil { // it has the settings of the host, but not the settings of an Ingress
 		s = &settings{allowHTTP: true, route: spec.Route{Limits: new(spec.Limits)}}
 	}
 	if err := b.protect(s); err != nil {

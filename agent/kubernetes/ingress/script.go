@@ -74,7 +74,7 @@ func (b *builder) runScript(s *settings) (answered bool, err error) {
 	return false, b.rewrite("(?:"+regex+")", target)
 }
 
-// admit applies allow and deny, which follow those of the annotations. answered is true if no client remains.
+// admit applies allow and deny, which follow the rules of the annotations. answered is true if no client remains.
 func (b *builder) admit(s *settings, server, own *snippet) (answered bool, _ error) {
 	r, rules := b.route, own.rules
 	if rules == nil && r.IPAllowList == nil && r.IPDenyList == nil {

@@ -135,7 +135,7 @@ func (s *snippet) add(annotation string, d *nginxconf.Directive, work *budget) e
 	change := headerChange{from: annotation, name: d.Args[0], value: strings.Join(d.Args[1:min(len(d.Args), 2)], "")}
 	switch d.Name {
 	case "proxy_set_header", "grpc_set_header":
-		if annotation != "server-snippet" { // every location has its own, which replace those of the server
+		if annotation != "server-snippet" { // every location sets headers, which replace the server's headers
 			s.request = append(s.request, change)
 		}
 	case "proxy_hide_header", "grpc_hide_header":

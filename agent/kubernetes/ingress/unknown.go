@@ -15,7 +15,7 @@ var (
 	hostWide    = "ssl-passthrough"
 )
 
-// unknown handles an annotation that was not read. Those of tools such as Helm and cert-manager are not for a controller.
+// unknown handles an annotation that was not read. The annotations of tools such as Helm and cert-manager are not for a controller.
 func (a *annotations) unknown(annotation string) {
 	domain, name, _ := strings.Cut(annotation, "/")
 	value := strings.ToLower(strings.TrimSpace(a.rest[annotation]))

@@ -66,7 +66,7 @@ type Client struct {
 
 	// lock guards the fields below, and lets one plugin run at a time. It is a channel so that waiting can be cancelled.
 	lock chan struct{}
-	pems pems // those of http
+	pems pems // the certificates and the key with which http was built
 	http *http.Client
 }
 

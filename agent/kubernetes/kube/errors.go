@@ -61,7 +61,7 @@ func (e *StatusError) Error() string {
 	return text
 }
 
-// statusError decodes a Status object. Other bodies, such as the error page of a proxy, are left out. If code is 0, that
+// statusError decodes a Status object. Other bodies, such as the error page of a proxy, are left out. If code is 0, the code
 // of the object is used.
 func statusError(code int, body []byte, token string) *StatusError {
 	var status struct {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// AddressesOf returns the given addresses and those of a Service, which may be nil. Each occurs once.
+// AddressesOf returns the given addresses and the addresses of a Service, which may be nil. Each address occurs once.
 func AddressesOf(given []string, service *Service) []string {
 	if service == nil {
 		return given

@@ -42,7 +42,7 @@ func (in *Input) Misbound(c Class) string {
 }
 
 // Bind returns the input for the classes with a controller name, with the Service and the addresses that they have.
-// taken has the users of named listeners, and gets those of this Service.
+// taken has the users of named listeners, and gets the listeners of this Service.
 func (in Input) Bind(controller, service string, taken map[spec.ListenerName]string) Input {
 	bound := in
 	bound.ControllerName = controller

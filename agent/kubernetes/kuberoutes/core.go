@@ -32,7 +32,7 @@ type Service struct {
 	}
 }
 
-// ServicePort is a port of a Service. Its Name is also that of the port in the EndpointSlices.
+// ServicePort is a port of a Service. Its Name is also the name of the port in the EndpointSlices.
 type ServicePort struct {
 	Name, Protocol, AppProtocol string
 	Port                        int

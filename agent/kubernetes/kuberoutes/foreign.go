@@ -12,7 +12,7 @@ import (
 const ReasonUnprotected = "RestrictionIgnored"
 
 var (
-	// controllers matches the domains of other controllers' annotations, and restricting those of their names that could
+	// controllers matches the domains of other controllers' annotations. restricting matches the annotation names that could
 	// restrict access.
 	controllers = regexp.MustCompile(`(?:^|\.)(?:ingress\.kubernetes\.io|nginx\.(?:org|com)|haproxy\.(?:org|com)|haproxy-ingress\.github\.io|konghq\.com|projectcontour\.io|apisix\.apache\.org)$`)
 	restricting = regexp.MustCompile(`auth|allow|deny|white|black|block|source|cidr|snippet|middleware|plugin|polic|waf|security|jwt|oidc|options|` +

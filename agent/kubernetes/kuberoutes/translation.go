@@ -63,13 +63,13 @@ type Input struct {
 	// PublishedService is the Service in front of the default listeners, or nil.
 	PublishedService *Service
 	// Binding is set while the classes of another Service are translated. Published, PublishedService, ControllerName and
-	// HostOwners are then those of these classes.
+	// HostOwners then refer to these classes.
 	Binding Binding
 	// Routes are the present routes of all listeners. Package all derives HostOwners from it. It may be nil.
 	Routes iter.Seq[*spec.Route]
 	// ControllerName is the name in our classes; "" means Controller.
 	ControllerName string
-	// GatewayHosts is Output.GatewayHosts of the translation of Gateway API, for that of Ingresses.
+	// GatewayHosts is Output.GatewayHosts of the translation of Gateway API, as an input to the translation of Ingresses.
 	GatewayHosts map[string]string
 	// IngressHosts has the hosts that Ingresses are about to get, for the translation of Gateway API. Each has the metadata
 	// of its oldest Ingress.
@@ -79,7 +79,7 @@ type Input struct {
 	// Rejected contains why the gateway has rejected keys of an object. The object's status reports it, and its keys are
 	// replaced by ones that respond with an error.
 	Rejected map[Ref]string
-	// Settings are those of the gateway. They are zero in a preview.
+	// Settings are the gateway's settings. They are zero in a preview.
 	Settings Settings
 }
 

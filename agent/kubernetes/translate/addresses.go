@@ -35,7 +35,7 @@ func (t *Translator) Translate(in kuberoutes.Input) kuberoutes.Output {
 	return out
 }
 
-// boundInputs returns an input for each further address. Its Service is that of the oldest class that names one.
+// boundInputs returns an input for each further address. Its Service is the Service of the oldest class that names one.
 func boundInputs(in kuberoutes.Input) (inputs []kuberoutes.Input) {
 	var classes []kuberoutes.Class
 	for _, kind := range Kinds {
@@ -118,7 +118,7 @@ func (t *address) appendMoved(all, keys []kuberoutes.Key, in *kuberoutes.Input) 
 	return all
 }
 
-// move takes a key from the default listeners to those of the binding. It returns the zero Key if there are none, because
+// move takes a key from the default listeners to the listeners of the binding. It returns the zero Key if there are none, because
 // a value without listeners would be public.
 func move(k kuberoutes.Key, in *kuberoutes.Input) kuberoutes.Key {
 	var listeners []spec.ListenerName

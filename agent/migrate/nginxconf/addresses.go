@@ -61,5 +61,5 @@ func without(d Budget, ranges, holes []netip.Prefix) (rest []netip.Prefix) {
 	return rest
 }
 
-// DefaultPorts are those of URLs without one, by scheme.
+// DefaultPorts are the ports of URLs that name no port, by scheme.
 var DefaultPorts = map[string]string{"http": "80", "https": "443"}

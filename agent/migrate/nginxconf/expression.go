@@ -66,7 +66,7 @@ func Whole(regex string) string {
 	regex, anchored := strings.CutPrefix(regex, "^")
 	switch {
 	case anchored, strings.HasPrefix(regex, ".*"), strings.HasPrefix(regex, "(.*)"):
-	case strings.Contains(regex, "("): // the groups are those of the first match
+	case strings.Contains(regex, "("): // the groups come from the first match
 		regex = ".*?" + regex
 	default:
 		regex = ".*" + regex

@@ -172,7 +172,7 @@ func (s *scanner) skipLua(opened int) {
 	}
 }
 
-// luaToken matches a brace, a string in quotes up to its end or that of the line, or the beginning of a long string or
+// luaToken matches a brace, a string in quotes up to its end or the end of the line, or the beginning of a long string or
 // a comment. No alternative fails after a long search, which would take quadratic time.
 var luaToken = regexp.MustCompile(`(?s)(?:--)?\[={0,16}\[|--|[{}]|"(?:\\.|[^"\\\n])*"?|'(?:\\.|[^'\\\n])*'?`)
 

@@ -10,7 +10,7 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// Defaults are those of a proxy's defaults that differ from the gateway's. The zero value describes the gateway.
+// Defaults are the default settings of another proxy that differ from the gateway's. The zero value describes the gateway.
 type Defaults struct {
 	// Timeout is how long the proxy waits for the head of a response.
 	Timeout time.Duration

@@ -8,7 +8,7 @@ import (
 )
 
 // YieldsProbe reports whether the gateway gives up the path of a probe for a route without hosts, which can't have
-// serveProbePaths. It keeps those below /health/ for its own monitors, unless the route is written for that very path.
+// serveProbePaths. It keeps the paths below /health/ for its own monitors, unless the route is written for that very path.
 func YieldsProbe(path spec.Prefix, written string) bool {
 	return written == string(path) || !strings.HasPrefix(string(path), "/health/")
 }

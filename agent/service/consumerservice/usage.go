@@ -150,7 +150,7 @@ func appendSorted(all, rows []CallerUsage, state string) []CallerUsage {
 type rowBuilder struct {
 	rules   map[string]usage.Rule
 	periods map[bool][2]string  // the current and the previous one, by whether they are months
-	indexes map[CallerUsage]int // of each row among those with its name, by the row without its counts
+	indexes map[CallerUsage]int // the index of each row among the rows with its name; the key is the row without its counts
 	hide    func(string) string // the address of an authentication service can come from a variable
 }
 

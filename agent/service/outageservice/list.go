@@ -44,7 +44,7 @@ func (o Outage) SharesCause(other Outage) bool {
 	return o.Reason == other.Reason && o.after == other.after && o.noticed.Sub(other.noticed).Abs() <= time.Minute
 }
 
-// List returns the outages, that of the whole gateway first. They name only changes of keys that sees accepts. w may be nil.
+// List returns the outages, an outage of the whole gateway first. They name only changes of keys that sees accepts. w may be nil.
 func (w *Watcher) List(sees func(kv.Key) bool) (all []Outage) {
 	if w == nil {
 		return nil

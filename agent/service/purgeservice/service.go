@@ -45,7 +45,7 @@ func New(n *service.Node) (*purge.Spreader, service.Service) {
 		var sending sync.WaitGroup
 		defer sending.Wait()
 		sending.Go(func() { spreader.Run(ctx) })
-		// Stored heads may be those of purges that no other node has, and nobody asks a node without a gateway.
+		// Stored heads may belong to purges that no other node has, and nobody asks a node without a gateway.
 		if !hasHeads {
 			sleep.On(ctx, used)
 		}

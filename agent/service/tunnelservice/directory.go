@@ -18,7 +18,7 @@ const instancePrefix = "gateway/instances/"
 // record is the value of a tunnel's key.
 type record struct {
 	ID string `json:"id"`
-	// Generation is higher than that of the instance's other tunnels that the node knew. It orders tunnels without clocks.
+	// Generation is higher than the generation of the instance's other tunnels that the node knew. It orders tunnels without clocks.
 	Generation  uint64        `json:"generation"`
 	ConnectedAt time.Time     `json:"connectedAt"`
 	From        string        `json:"from,omitempty"`
@@ -32,7 +32,8 @@ type location struct {
 	reachable bool
 }
 
-// locate returns the tunnel that gets an instance's requests. That of a read-only edge counts only if the instance is its own.
+// locate returns the tunnel that gets an instance's requests. The tunnel of a read-only edge counts only if the instance
+// belongs to that edge.
 func locate(view kv.View, instance string) (best location) {
 	for entry := range view.Under(prefix + instance + "/") {
 		if entry.Own.Mark.ReadOnly() && !owns(view, entry.Own.Owner, instance) {

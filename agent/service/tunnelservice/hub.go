@@ -27,7 +27,7 @@ type Options struct {
 	OnlyHTTP2 func(instance kv.Key) bool
 }
 
-// Hub holds the tunnels of this node, and dials through those of all nodes. It is safe for concurrent use.
+// Hub holds the tunnels of this node, and dials through the tunnels of all nodes. It is safe for concurrent use.
 type Hub struct {
 	o          Options
 	own        *kv.Own
@@ -35,7 +35,7 @@ type Hub struct {
 	dials      atomic.Int64 // calls of Dial in progress
 	lingers    atomic.Bool
 
-	mu      sync.Mutex         // guards the fields below, and those of each Tunnel
+	mu      sync.Mutex         // guards the fields below, and the fields of each Tunnel
 	tunnels map[string]*Tunnel // by id; a closed tunnel stays until its connections have ended
 	uses    map[string]use     // by instance
 

@@ -96,7 +96,7 @@ type relayedConn struct{ net.Conn }
 
 func (c relayedConn) CloseWrite() error { return closeWrite(c.Conn) }
 
-// NetConn is like that of conn.
+// NetConn returns the wrapped connection.
 func (c relayedConn) NetConn() net.Conn { return c.Conn }
 
 // dialRemote connects through another node. Connections for HTTP/1.1 are many, and share trunks to avoid a TLS handshake

@@ -33,7 +33,7 @@ const (
 type trunk struct {
 	conn net.Conn
 
-	mu       sync.Mutex // guards the fields below, and those of each stream
+	mu       sync.Mutex // guards the fields below, and the fields of each stream
 	streams  map[uint32]*stream
 	lastID   uint32
 	received uint64 // the number of frames

@@ -18,7 +18,7 @@ import (
 
 const (
 	// maxAsked is the maximum number of connections for HTTP/1.1 that an instance is asked for at a time. Further dials
-	// wait for their turn. Those for HTTP/2 don't, so that a burst of WebSockets doesn't delay other requests.
+	// wait for their turn. Dials for HTTP/2 don't, so that a burst of WebSockets doesn't delay other requests.
 	maxAsked = 1024
 	// maxDials is the maximum number of dials that wait for one instance.
 	maxDials = 16 * maxAsked
@@ -63,7 +63,7 @@ type Tunnel struct {
 }
 
 // Open opens the tunnel of an instance that connects from the address from. It replaces the instance's earlier
-// tunnels. The caller must call Close when the lease ends. The errors are those of kv.Own.
+// tunnels. The caller must call Close when the lease ends. Its errors come from kv.Own.
 func (h *Hub) Open(instance kv.Key, from string, lease Lease) (*Tunnel, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -195,7 +195,7 @@ func (t *Tunnel) removeDial(id string, arrived chan *conn) {
 }
 
 // Accept passes a connection of the instance to the dial with this id, and returns when the connection is closed. It
-// calls upgrade to get the connection. The error is ErrNoDial, or that of upgrade.
+// calls upgrade to get the connection. The error is ErrNoDial, or the error of upgrade.
 func (t *Tunnel) Accept(id string, upgrade func() (net.Conn, error)) error {
 	t.hub.mu.Lock()
 	_, expected := t.dials[id]

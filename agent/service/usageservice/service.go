@@ -15,7 +15,7 @@ import (
 
 const timeout = 3 * time.Second
 
-// Rate limits need the counts of all gateways, also those of read-only edges.
+// Rate limits need the counts of all gateways, including read-only edges.
 var (
 	callReport = peer.Post[usage.Report, peer.None]("/node/usage").Within(timeout).ToReadOnly().FromReadOnly()
 	callPage   = peer.Post[usage.Query, usage.Page]("/node/usage/page").Within(timeout).ToReadOnly().FromReadOnly()

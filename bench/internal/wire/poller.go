@@ -12,7 +12,7 @@ import (
 )
 
 // sysEpollPwait2 is the system call number on every architecture that Go supports on Linux (5.11 or later). Its
-// timeout is in nanoseconds, while that of epoll_wait is in milliseconds.
+// timeout is in nanoseconds, while the timeout of epoll_wait is in milliseconds.
 const sysEpollPwait2 = 441
 
 // maxBacklog is the length of the accept queue. The kernel limits it to net.core.somaxconn.

@@ -83,7 +83,7 @@ func runCertsCreate(s *command.Session) error {
 	return errors.Join(err, s.Receipt(created.Rev, created.Applied))
 }
 
-// fitIn compares a new certificate with those of all nodes. Its field hosts keeps it from becoming the default, but also ranks
+// fitIn compares a new certificate with the certificates of all nodes. Its field hosts keeps it from becoming the default, but also ranks
 // it after others. So fitIn removes that field from a forced one, if the default comes first anyway.
 func fitIn(s *command.Session, name string, value *spec.Certificate) error {
 	answers, err := certificates(s)

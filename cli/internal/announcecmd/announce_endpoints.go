@@ -8,7 +8,7 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// endpoints replaces the endpoints of the file by those of the flags, if there are any.
+// endpoints replaces the endpoints of the file by the endpoints of the flags, if there are any.
 func (f *announceFlags) endpoints(config *announce.Config) {
 	if f.IsSet("endpoint") {
 		config.Endpoints = nil

@@ -52,7 +52,7 @@ func Parse(root Command, args []string) (Invocation, error) {
 const wraps = "announce"
 
 // Split separates flags from arguments. If the command runs another program, everything after the first argument
-// belongs to that program. Flags are looked up among those of all commands, since they may precede the command.
+// belongs to that program. Flags are looked up among the flags of all commands, since they may precede the command.
 // This is unambiguous: no flag takes a value in one command and none in another.
 func Split(known map[string]Flag, args []string) (flags []FlagWord, words []string) {
 	for i := 0; i < len(args); i++ {

@@ -22,7 +22,7 @@ type Task struct {
 	Commands []string
 }
 
-// Write prints the help that call asks for: the overview, a topic, or that of a command.
+// Write prints the help that call asks for: the overview, a topic, or the help of a command.
 func (h Help) Write(w io.Writer, call Invocation) error {
 	var b strings.Builder
 	c, full := call.Command, strings.Join(append([]string{ProgramName}, call.Path...), " ")

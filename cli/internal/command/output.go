@@ -155,7 +155,7 @@ func (t *Text) Line(format string, values ...any) {
 	fmt.Fprintf(t, format+"\n", printableValues(values)...)
 }
 
-// Wrap adds a label and a text, in lines as wide as those of the help.
+// Wrap adds a label and a text, in lines as wide as the lines of the help.
 func (t *Text) Wrap(label, text string) { writeWrapped(t, Printable(label), Printable(text)) }
 
 // Table adds an empty line and the table, unless that has no rows.

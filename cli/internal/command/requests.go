@@ -27,7 +27,7 @@ func (s *Session) Change(r Request, document, answer any) error {
 // Fetch sends a request, and decodes the response into answer. It follows --accept.
 func (s *Session) Fetch(r Request, answer any) error {
 	err := s.Agent.Fetch(s.Context, r, answer)
-	// Only an agent that has refused the write gets the parameter, because those of feature level 10 reject it as unknown.
+	// Only an agent that has refused the write gets the parameter, because agents of feature level 10 reject it as unknown.
 	if f, failed := errors.AsType[*Failure](err); failed && len(f.Unaccepted) > 0 && s.IsSet(AcceptFlag.Name) {
 		r.Query.Set(operation.AcceptParam.Name, strings.Join(s.StringSlice(AcceptFlag.Name), ","))
 		return s.Agent.Fetch(s.Context, r, answer)

@@ -42,7 +42,8 @@ func waitFlag(byDefault string) Flag {
 	}
 }
 
-// WriteRequest returns a request that follows the flags --wait, --dry-run and --message. check and next are those of [Request].
+// WriteRequest returns a request that follows the flags --wait, --dry-run and --message. check and next set the fields of the same
+// names in [Request].
 func (s *Session) WriteRequest(e operation.Endpoint, check, next string) Request {
 	r := Request{
 		Endpoint: e, Query: url.Values{"wait": {s.Share.String()}}, Header: http.Header{},

@@ -18,7 +18,7 @@ var fileFlag = command.Flag{
 	Name: "file", Repeated: true, Aliases: []string{"f"}, Usage: "read `FILE|DIR`: a file, the .yaml, .yml and .json files in a directory, or - for the standard input; may be repeated",
 }
 
-// readInputs reads files, and the configuration files of directories in the order of their names. extensions are those
+// readInputs reads files, and the configuration files of directories in the order of their names. extensions are the extensions
 // of further files to take from directories. It continues after a file that can't be read, to report all of them.
 func readInputs(p *command.Program, paths []string, extensions ...string) ([]spec.Input, error) {
 	var inputs []spec.Input

@@ -88,7 +88,7 @@ func groupLabels(labels map[string]string) (own map[string]string, byID map[stri
 	return own, byID, nil
 }
 
-// derive returns the settings of a further route: those of the container, changed by the route's labels.
+// derive returns the settings of a further route: the settings of the container, changed by the route's labels.
 func (s *settings) derive(id string, labels map[string]string) (settings, error) {
 	r := *s
 	r.Route += "-" + id

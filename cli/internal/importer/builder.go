@@ -1,4 +1,4 @@
-// Package importer builds a configuration from that of another gateway. The packages below it convert one product each.
+// Package importer builds a configuration from the configuration of another gateway. The packages below it convert one product each.
 //
 // A converted route must not accept a request that the original refused. If a setting that selects or protects requests
 // can't be converted, the route is closed: it still matches its requests, but refuses all clients. Leaving the route out

@@ -83,7 +83,7 @@ func showAll(s *command.Session, id string) error {
 	return errors.Join(err, command.Unanswered(s, answers))
 }
 
-// printGrouped prints a table whose rows are in the order of the nodes, and puts those with the same first cell together.
+// printGrouped prints a table whose rows are in the order of the nodes, and puts the rows with the same first cell together.
 func printGrouped(s *command.Session, answers []nodeClusters, t command.Table) error {
 	first := map[string]int{}
 	for i, row := range slices.Backward(t.Rows) {

@@ -31,7 +31,7 @@ func stateInCluster(d gateway.ForwardDestination, seen []stats.HealthState) (sta
 	return state, whyOf(d)
 }
 
-// seenBy returns the states that may be those of a node. The statistics name only some nodes for each.
+// seenBy returns the states that may apply to a node. The statistics name only some nodes for each state.
 func seenBy(node string, seen []stats.HealthState) []stats.HealthState {
 	return slices.DeleteFunc(slices.Clone(seen), func(s stats.HealthState) bool { return s.Count == len(s.Nodes) && !slices.Contains(s.Nodes, node) })
 }

@@ -25,7 +25,7 @@ var requestHead = []string{"TIME", "NODE", "CLIENT", "STATUS", "DURATION", "CACH
 
 const statusColumn = 3
 
-// requestLines prints requests within lineWidth. Columns only grow, so that those of successive batches line up.
+// requestLines prints requests within lineWidth. Columns only grow, so that the columns of successive batches line up.
 type requestLines struct {
 	timeLayout string
 	head       bool // print requestHead before each batch

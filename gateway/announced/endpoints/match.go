@@ -28,7 +28,7 @@ func (t *Table) Match(method string, target []byte) (e *Endpoint, allow []string
 }
 
 // ambiguous reports whether a service may pass a request for e to an endpoint that requires more. For example,
-// Express passes /orders/EXPORT to the handler of /orders/export, not to that of /orders/{id}.
+// Express passes /orders/EXPORT to the handler of /orders/export, not to the handler of /orders/{id}.
 func (t *Table) ambiguous(e *Endpoint, method string, raw []byte, path routing.Path) bool {
 	if other, _ := lookUp(t.folded, method, path.Canonical); !e.covers(other) {
 		return true

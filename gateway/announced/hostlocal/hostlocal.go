@@ -65,7 +65,7 @@ type hostID struct {
 
 func newHost(name string, foreign bool) Host { return Host{unique.Make(hostID{name, foreign})} }
 
-// IsForeign reports whether h is another host than that of this node.
+// IsForeign reports whether h is not the host of this node.
 func (h Host) IsForeign() bool { return h != Host{} && h.id.Value().foreign }
 
 // Qualify returns a text that is equal for two addresses only if they are equal and belong to the same host.
@@ -119,7 +119,7 @@ func (l *Locator) hostOfNode(node kv.OwnerID) Host {
 	return host
 }
 
-// has counts an address as foreign if those of the host can't be read.
+// has counts an address as foreign if the addresses of the host can't be read.
 func (l *Locator) has(ip netip.Addr) bool {
 	if ip.IsLoopback() {
 		return true

@@ -46,7 +46,7 @@ const (
 	ReviewOfBackends = ReviewOfRoutes | Clients | Listener
 	// ReviewOfAlternatives finds what makes a route a second way in on purpose, such as API keys beside a login.
 	ReviewOfAlternatives = ReviewOfBackends &^ Filter
-	// ReviewOfRequests compares all demands on a request, including those of requirements.
+	// ReviewOfRequests compares all demands on a request, including the demands of requirements.
 	ReviewOfRequests = Token | Claims | Authenticator | Network | Filter | OtherCheck | Refusal
 	// ReviewOfBypasses is for a request that a requirement covers, and that has another way to a guard's backend.
 	ReviewOfBypasses = ReviewOfRequests | Listener

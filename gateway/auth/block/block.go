@@ -36,7 +36,7 @@ func (e Entry) Put(clients netip.Prefix) kv.Op {
 // Key returns the key of the block of a range, such as gateway/blocks/198.51.100.0/24.
 func Key(clients netip.Prefix) kv.Key { return kv.Key(Prefix + Name(clients)) }
 
-// Name formats a range. That of a single address has no length.
+// Name formats a range. A range with a single address is written without a prefix length.
 func Name(clients netip.Prefix) string {
 	if clients.IsSingleIP() {
 		return clients.Addr().String()

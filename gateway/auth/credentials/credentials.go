@@ -151,7 +151,7 @@ type rule struct {
 	route   string
 	routes  []string // all that a consumer must be allowed to use
 	header  string
-	users   map[string]*consumer // nil: passwords are those of consumers
+	users   map[string]*consumer // nil: the passwords of consumers apply
 }
 
 // check identifies the consumer, or refuses the request. In a dry run, it records a refusal but continues, so

@@ -12,7 +12,7 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// isPassword reports whether hash, a valid spec.PasswordHash, is that of password.
+// isPassword reports whether hash, a valid spec.PasswordHash, is the hash of password.
 func isPassword(hash, password string) (ok bool) {
 	switch {
 	case strings.HasPrefix(hash, "{SHA}"):

@@ -48,7 +48,7 @@ const (
 	Replayed Decision = "replayed"
 )
 
-// Cluster connects a Ledger to those of other nodes.
+// Cluster connects a Ledger to the ledgers of other nodes.
 type Cluster struct {
 	// Self is the id of this node.
 	Self string

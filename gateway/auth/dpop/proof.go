@@ -105,7 +105,7 @@ func hashOf(text []byte) string {
 }
 
 // isURLOf reports whether the client has requested a URL, apart from its query. The headers that it reads are the gateway's own
-// or those of a trusted proxy.
+// or come from a trusted proxy.
 func isURLOf(x *exchange.Exchange, target string) bool {
 	u, err := url.Parse(target)
 	if err != nil || u.Scheme != x.Request.Scheme || u.User != nil {

@@ -20,7 +20,7 @@ const (
 type Request struct {
 	// Expected is set if the client uses DPoP, or must use it.
 	Expected bool
-	// Thumbprint is that of the verified proof's key, or "". Bound is set once the token is known to name that key.
+	// Thumbprint is the thumbprint of the verified proof's key, or "". Bound is set once the token is known to name that key.
 	Thumbprint string
 	Bound      bool
 	// Caller is set when the token and the proof have passed all checks.

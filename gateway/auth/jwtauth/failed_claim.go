@@ -13,7 +13,7 @@ var claimInError = regexp.MustCompile(`\b(aud|exp|iss|nbf|sub) (claim is require
 
 func invalidClaim(name string) error { return fmt.Errorf("%s is invalid", name) }
 
-// failedClaim returns the name of the claim for which a token was refused, or "". Its order is that of reasonOf.
+// failedClaim returns the name of the claim for which a token was refused, or "". It checks in the same order as reasonOf.
 func failedClaim(err error) string {
 	switch {
 	case errors.Is(err, jwt.ErrTokenExpired):

@@ -27,7 +27,7 @@ type Rule struct {
 	Claims []spec.Claim
 	// RequireProof refuses callers without a DPoP proof. It is false unless the mode is spec.ModeRequired.
 	RequireProof bool
-	// GuardRefusesAudiences is set if the rule includes that of a guard which lists no audiences. The claims of an
+	// GuardRefusesAudiences is set if the rule includes the rule of a guard which lists no audiences. The claims of an
 	// announcement then can't admit an audience that the guard would refuse.
 	GuardRefusesAudiences bool
 }

@@ -19,7 +19,7 @@ type keysError struct{ error }
 
 func (e keysError) Unwrap() error { return e.error }
 
-// issuerError means that the metadata is that of an issuer which the provider's settings don't accept.
+// issuerError means that the metadata belongs to an issuer which the provider's settings don't accept.
 type issuerError struct {
 	error
 	fix string

@@ -206,7 +206,7 @@ func (f *fetcher) allows(text string) error {
 }
 
 // keys sets the keys of d. It takes them from last if the provider says that they are unchanged. shared means
-// that the keys are those of many tenants.
+// that the keys are shared by many tenants.
 func (f *fetcher) keys(ctx context.Context, d, last *Document, shared bool) error {
 	etag := ""
 	if last != nil && last.KeysURL == d.KeysURL {

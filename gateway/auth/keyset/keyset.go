@@ -27,7 +27,7 @@ type Document struct {
 	// Keys is a JSON Web Key Set (RFC 7517). It contains only public keys that verify signatures, sorted by id.
 	Keys json.RawMessage `json:"keys"`
 	// KeyIssuers has the ids of the keys that may sign for only one issuer, each with that issuer. Entra ID has such
-	// keys among those of all its tenants.
+	// keys among the keys of all its tenants.
 	KeyIssuers map[string]string `json:"keyIssuers,omitempty"`
 	// KeysURL is where the keys come from, and ETag identifies their version there. It is "" if unknown.
 	KeysURL string `json:"keysUrl"`

@@ -51,7 +51,7 @@ type Renewer struct {
 	started  chan struct{} // closed when Run has begun
 	starting sync.Once
 
-	mu      sync.Mutex // guards the fields below, and those of all tasks
+	mu      sync.Mutex // guards the fields below, and the fields of all tasks
 	tasks   map[string]*task
 	fetches sync.WaitGroup
 	// ctx ends all fetches. It is nil while Run does not run.

@@ -20,7 +20,7 @@ type Sets struct {
 	mu     sync.Mutex // guards the fields below, and changes of current
 	stored map[string]stored
 	own    map[string]*Document
-	// providers are those of the last call of Use.
+	// providers are the providers that were passed to the last call of Use.
 	providers map[string]Provider
 }
 

@@ -27,7 +27,7 @@ type provider struct {
 	http    *http.Client // nil if the certificate authorities are invalid
 	// style is how the provider has last accepted the client's secret, or oauth2.AuthStyleAutoDetect.
 	style atomic.Int32
-	// origin is that of the last login on this node, or nil.
+	// origin is the origin of the last login on this node, or nil.
 	origin atomic.Pointer[string]
 	// hung is set if the last renewal took longer than requestTimeout.
 	hung atomic.Bool

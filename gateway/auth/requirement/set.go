@@ -35,7 +35,7 @@ type index struct {
 	// listed and announced have these ids by the addresses of their destinations.
 	listed, announced map[string][]string
 	onAnyHost         map[string][]string // like announced, without the hosts of loopback addresses
-	services          map[string]bool     // those of forwardAuth: that rules name
+	services          map[string]bool     // the forwardAuth services that the rules name
 	keys              map[string]bool     // the other keys that the index was built from
 
 	hasHosts, hasWildcards bool

@@ -65,7 +65,7 @@ func (l *Log) save() {
 	s.failing = err != nil
 }
 
-// write stores the differences between heads and those on disk.
+// write stores the differences between heads and the heads on disk.
 func (s *storedHeads) write(heads map[string]Head) error {
 	changes := map[string][]byte{}
 	for origin := range s.heads {

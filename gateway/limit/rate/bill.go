@@ -99,7 +99,7 @@ var currentFormat = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^` + member + `(?:[ \t]*,[ \t]*` + member + `)*$`)
 })
 
-// addHeader joins the items with those of a backend or a refusal, because some clients read only one line. It replaces
+// addHeader joins the items with the items of a backend or a refusal, because some clients read only one line. It replaces
 // a value in another format, with which clients would have to ignore the whole field.
 func (b *bill) addHeader(x *exchange.Exchange, name string, appendItem func(*item, []byte) []byte) {
 	value := x.Scratch()
@@ -129,7 +129,7 @@ func (i *item) seconds() int64 {
 	return wholeSeconds(i.period.End().Sub(i.at))
 }
 
-// appendName needs no escapes for the name of a policy. That name has no slash, so it differs from those of quotas.
+// appendName needs no escapes for the name of a policy. That name has no slash, so it differs from the names of quotas.
 func (i *item) appendName(value []byte) []byte {
 	value = append(append(value, '"'), i.policy.name...)
 	if i.key != nil {

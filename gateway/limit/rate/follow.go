@@ -81,7 +81,7 @@ func (f *follower) update(policies []*policy) {
 	f.withdraw(self, current)
 }
 
-// withdraw deletes this node's reports for policies that no longer exist, including those from before a restart.
+// withdraw deletes this node's reports for policies that no longer exist, including the reports from before a restart.
 func (f *follower) withdraw(self string, current map[string]bool) {
 	for entry := range f.view().Under(sharesPrefix) {
 		name, node, _ := strings.Cut(strings.TrimPrefix(string(entry.Key), sharesPrefix), "/")

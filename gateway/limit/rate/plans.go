@@ -11,7 +11,7 @@ import (
 
 // plans are the policies that callers can have instead of a route's. They are immutable.
 type plans struct {
-	byName    map[spec.Name]*policy // those with by=caller
+	byName    map[spec.Name]*policy // the policies with by=caller
 	providers map[spec.Name]*spec.Provider
 }
 

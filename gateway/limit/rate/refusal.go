@@ -41,7 +41,7 @@ func (r *refusal) admits(x *exchange.Exchange, result Result) bool {
 	return result.OK
 }
 
-// problem returns a response with the status 429 (RFC 6585). Its RateLimit fields are those of
+// problem returns a response with the status 429 (RFC 6585). Its RateLimit fields follow
 // draft-ietf-httpapi-ratelimit-headers-10.
 func (r *refusal) problem(reset time.Duration) exchange.Problem {
 	seconds := strconv.FormatInt(wholeSeconds(reset), 10)

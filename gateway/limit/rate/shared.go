@@ -213,7 +213,7 @@ const (
 	shortMemory = 2 * time.Second
 	memoryOf    = 6
 	// mostReported is the maximum number of callers in a Report, which must fit in an ephemeral key. If there are
-	// more callers, the Report contains those with the most requests.
+	// more callers, the Report contains the callers with the most requests.
 	mostReported = 35
 )
 

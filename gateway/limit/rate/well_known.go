@@ -12,8 +12,8 @@ import (
 // sets and ACME challenges.
 func isWellKnown(x *exchange.Exchange) bool { return under(x.Request.Target, "/.well-known") }
 
-// isExempt reports whether a policy's limit ignores a request. Below /.well-known, that of the edge ignores all requests, and
-// that of a route only anonymous reads, which can't test a password.
+// isExempt reports whether a policy's limit ignores a request. Below /.well-known, the limit of the edge ignores all requests, and
+// the limit of a route only anonymous reads, which can't test a password.
 func isExempt(x *exchange.Exchange) bool {
 	if !isWellKnown(x) {
 		return false

@@ -30,7 +30,7 @@ const (
 	shardBytes = 60 << 20 / shards
 	// entryBytes is the memory of an entry without its counts, in a map that has just grown.
 	entryBytes = 128
-	// mostOrigins is the maximum number of counts of a caller: those of 1,000 nodes and their restarts.
+	// mostOrigins is the maximum number of counts of a caller: enough for 1,000 nodes and their restarts.
 	mostOrigins = 2048
 	// sweepEvery is the time in milliseconds after which a shard removes ended windows.
 	sweepEvery = 10_000

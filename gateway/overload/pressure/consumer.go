@@ -119,7 +119,7 @@ func (c *Consumer) count(x *exchange.Exchange, p part) {
 	x.OnFinish(n)
 }
 
-// Add counts bytes that the estimates don't include, such as those of an encoder. A negative number releases them.
+// Add counts bytes that the estimates don't include, such as the buffers of an encoder. A negative number releases them.
 func (c *Consumer) Add(bytes int64) {
 	if c != nil {
 		c.bytes.Add(bytes)
@@ -135,7 +135,7 @@ var ErrExhausted = errors.New("the gateway has no memory for the response")
 // IsLarge reports whether memory is short, and the owner is one of those whose requests use the most.
 func (c *Consumer) IsLarge() bool { return c != nil && c.large.Load() && c.guard.On() }
 
-// Background returns the consumer for the owner's memory that no client waits for, such as that of mirrors.
+// Background returns the consumer for the owner's memory that no client waits for, such as the memory of mirrors.
 func (c *Consumer) Background() *Consumer {
 	if c == nil {
 		return nil

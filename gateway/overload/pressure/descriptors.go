@@ -6,7 +6,7 @@ import (
 )
 
 // socketBytes is about what Linux charges a cgroup for an open TCP socket, without its buffers. It is an estimate, because the
-// statistics of a cgroup include other processes, and those of version 1 can't tell these objects from reclaimable ones.
+// statistics of a cgroup include other processes, and the statistics of cgroup v1 can't tell these objects from reclaimable ones.
 const socketBytes = 3 << 10
 
 // listingPause is the pause after a listing of the descriptors, as a multiple of its duration.

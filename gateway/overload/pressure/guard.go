@@ -1,5 +1,6 @@
 // Package pressure keeps requests from taking a process over its memory limit. It measures the memory of the process to
-// decide when to act, and estimates that of the requests to decide whose are refused. See docs/design/http.md#memory-pressure.
+// decide when to act, and estimates the memory of the requests to decide which requests are refused. See
+// docs/design/http.md#memory-pressure.
 package pressure
 
 import (
@@ -164,7 +165,7 @@ func (g *Guard) judge(u usage) {
 	g.level.Store(int32(level))
 }
 
-// load describes the bytes of the consumers. largest and consumers leave out those of the background.
+// load describes the bytes of the consumers. largest and consumers leave out the background consumers.
 type load struct{ total, largestOfAll, largest, consumers int64 }
 
 func (g *Guard) sum() (l load) {

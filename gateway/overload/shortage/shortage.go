@@ -15,7 +15,7 @@ import (
 
 const (
 	retryEvery = 10 * time.Millisecond
-	// freeEvery is the pause after closing connections has not helped yet. Those of HTTP/2 take a while to end.
+	// freeEvery is the pause after closing connections has not helped yet. HTTP/2 connections take a while to end.
 	freeEvery = 250 * time.Millisecond
 	maxWait   = 2 * time.Second
 	// exhaustedFor bridges the pauses between clients.

@@ -48,13 +48,13 @@ type Result struct {
 	Rule *routing.Rule
 	// Claim is the configured route that has kept generated routes away, or nil.
 	Claim *plan.Route
-	// Evading is the more open route that matches the path as it is spelled, if the decision is that for its lower case.
+	// Evading is the more open route that matches the path as it is spelled, if the decision was made for the path in lower case.
 	Evading *plan.Route
 	// Err is set if servers may read the request in different ways, see routing.Match. It must then be refused.
 	Err error
 }
 
-// Decide applies the access rules to m, the match of a request. The time is that of q.Now.
+// Decide applies the access rules to m, the match of a request. It takes the time from q.Now.
 func (t *Table) Decide(q *routing.Request, m routing.Match) Result {
 	r := t.decideAsSpelled(q, m)
 

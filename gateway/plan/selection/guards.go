@@ -13,7 +13,7 @@ type guardList struct {
 	next  *guardList
 }
 
-// Guards yields all routes whose access rules apply beside those of Route. Guard is the last.
+// Guards yields all routes whose access rules apply beside the rules of Route. Guard is the last.
 func (d Decision) Guards() iter.Seq[*plan.Route] {
 	return func(yield func(*plan.Route) bool) {
 		for l := d.further; l != nil; l = l.next {

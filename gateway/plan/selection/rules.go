@@ -134,9 +134,9 @@ func (t *Table) guardWithQuota(d Decision) (found *plan.Route) {
 	return found
 }
 
-// standbys returns Decision.Standbys. Those with further access rules are only chosen while no other instances can serve,
+// standbys returns Decision.Standbys. Standbys with further access rules are only chosen while no other instances can serve,
 // because these rules don't apply to the others. Nor are they chosen for the trial of an elected instance, which would never
-// recover if these rules rejected all its clients. Those with their own prefix come last.
+// recover if these rules rejected all its clients. Standbys with a different prefix come last.
 func (t *Table) standbys(q *routing.Request, r *Result) uint64 {
 	ref := r.Route.Cluster
 	if ref == nil || !ref.HasSubsets || t.Plan.Counts.WithStandby == 0 || t.HealthOf == nil {

@@ -15,7 +15,7 @@ const (
 // Table is everything that Decide depends on beside the request. It is immutable.
 type Table struct {
 	Plan *plan.Plan
-	// Served has the rules of the plan's routes, and Replaced those of the files' routes that announced ones replace. OpenAPI
+	// Served has the rules of the plan's routes, and Replaced has the rules of the files' routes that announced routes replace. OpenAPI
 	// has the built-in route for the merged document, or is nil. The Value of each rule is an Entry.
 	Served, Replaced, OpenAPI *routing.Trie
 	// Metered is false if there is no quota or plan.

@@ -11,7 +11,7 @@ import (
 
 // Watcher observes the waits of an attempt, one at a time.
 type Watcher interface {
-	// Begin returns the context of a wait, which is derived from that of the exchange.
+	// Begin returns the context of a wait, which is derived from the context of the exchange.
 	Begin() context.Context
 	// End is called with the result of the wait. Until it returns, other goroutines may read the request's head.
 	End(err error)

@@ -164,7 +164,7 @@ func (l *loop) resume(t *Task) bool {
 	return true
 }
 
-// sendRequests checks the sockets of all requests with one system call, and writes to those without data.
+// sendRequests checks the sockets of all requests with one system call, and writes to the sockets without data.
 func (l *loop) sendRequests() {
 	// If a connection was closed, its descriptor may belong to another one now. That is harmless, because
 	// polling changes nothing, and rawIO doesn't use these descriptors.

@@ -190,7 +190,7 @@ func (r *shorthandReader) ends(what, end string) {
 	}
 }
 
-// plain reads a string without quotes. It may contain brackets, for example those of an IPv6 address.
+// plain reads a string without quotes. It may contain brackets, for example around an IPv6 address.
 func (r *shorthandReader) plain(end string) *Tree {
 	start, open := r.pos, 0
 	var b strings.Builder

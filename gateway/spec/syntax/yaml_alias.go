@@ -86,7 +86,7 @@ func (t *Tree) children(yield func(string, *Tree) bool) {
 	}
 }
 
-// spend counts the values that aliases lead to. aliasLine is that of the outermost alias above t, or 0.
+// spend counts the values that aliases lead to. aliasLine is the line of the outermost alias above t, or 0.
 func (b *Budget) spend(t *Tree, aliasLine, depth int) []Error {
 	if t.Kind == alias {
 		aliasLine = cmp.Or(aliasLine, t.At.Line)
@@ -141,7 +141,7 @@ func (t *Tree) copyFor(aliasLine int) *Tree {
 	return &c
 }
 
-// merge replaces the merge key of t. Its own fields win, and then those of earlier maps (yaml.org/type/merge.html).
+// merge replaces the merge key of t. The fields of t win, and then the fields of earlier maps (yaml.org/type/merge.html).
 func (t *Tree) merge() []Error {
 	i := slices.IndexFunc(t.Entries, func(e Entry) bool { return e.Name == mergeKey })
 	if i < 0 {

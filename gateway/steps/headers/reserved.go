@@ -14,8 +14,8 @@ type reserved struct {
 	tenant string // the header of gateway/config/tenancy, or ""
 	// withheld are the removed headers that conditions still see.
 	withheld *identity.Names
-	// These functions report whether a field is removed: from the requests of clients, from those of trusted
-	// proxies, from those of listed proxies, and from the trailers of all.
+	// These functions report whether a field is removed: from the requests of clients, from the requests of trusted
+	// proxies, from the requests of listed proxies, and from the trailers of all requests.
 	ofClients, ofProxies, ofListed, trailers func(name []byte) bool
 }
 

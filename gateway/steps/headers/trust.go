@@ -19,7 +19,7 @@ type Trust struct {
 	AddressHeader string
 }
 
-// NewTrust returns the trust of a listener, whose settings replace those of gateway/config/headers. own may be nil.
+// NewTrust returns the trust of a listener, whose settings replace the settings of gateway/config/headers. own may be nil.
 func NewTrust(section *spec.Headers, own *spec.Listener) Trust {
 	listed, all, protocol := section.TrustedProxies, section.TrustAllProxies, section.ProxyProtocol
 	if own != nil && (own.TrustedProxies != nil || own.TrustAllProxies) {

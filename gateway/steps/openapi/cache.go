@@ -76,7 +76,7 @@ func NewCache(logger *slog.Logger) *Cache {
 }
 
 // Response returns the handler that responds with the merged document. It calls services unless the response is
-// cached. The only error is that of ctx.
+// cached. The only error comes from ctx.
 func (c *Cache) Response(ctx context.Context, r Request, settings *spec.OpenAPI, services func() []Service) (exchange.Handler, error) {
 	select {
 	case c.lock <- struct{}{}:

@@ -32,7 +32,7 @@ type Route struct {
 	Serves func(method, public, received string) (Access, bool)
 }
 
-// receivedPath returns the path that the service receives for a path of its document. base is that of its server.
+// receivedPath returns the path that the service receives for a path of its document. base is the base path of its server.
 func (r *Route) receivedPath(base, path string) string {
 	if base == string(r.Spec.PathRemovePrefix) { // the service names its public URL, as FastAPI does with root_path
 		return path
@@ -100,7 +100,7 @@ func (m *merger) add(s *Service, from *source) error {
 	return err
 }
 
-// addFields adds the fields of from to those of to, at all levels. It concatenates lists.
+// addFields adds the fields of from to the fields of to, at all levels. It concatenates lists.
 func addFields(to, from object) {
 	for name, v := range from {
 		switch v := v.(type) {

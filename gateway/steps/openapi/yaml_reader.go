@@ -107,7 +107,7 @@ func (r *yamlReader) mapping(n *yaml.Node, depth int) (object, error) {
 	})
 }
 
-// The numbers of YAML 1.2 §10.3.2. The library also has those of YAML 1.1, in which 010 is 8 and 1_0 is 10.
+// The numbers of YAML 1.2 §10.3.2. The library also has the numbers of YAML 1.1, in which 010 is 8 and 1_0 is 10.
 var (
 	decimal    = regexp.MustCompile(`^(?:\+|(-))?(?:0*([0-9]+)(?:\.|(\.[0-9]+))?|(\.[0-9]+))([eE][-+]?[0-9]+)?$`)
 	octalOrHex = regexp.MustCompile(`^0(?:o[0-7]{1,100}|x[0-9a-fA-F]{1,100})$`)

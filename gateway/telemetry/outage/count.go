@@ -75,7 +75,7 @@ func (c *Counter) Add(r Result) {
 	}
 }
 
-// MoveTo adds the counts to those of some subjects, and begins at zero again.
+// MoveTo adds the counts to the counts of some subjects, and begins at zero again.
 func (c *Counter) MoveTo(to Tally, subjects ...string) {
 	n := Counts{Served: float64(c.served.Swap(0)), Failed: float64(c.failed.Swap(0)), Excused: float64(c.excused.Swap(0))}
 	if n.Failed > 0 {

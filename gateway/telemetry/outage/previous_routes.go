@@ -113,7 +113,7 @@ func (f *PreviousRoutes) FindReplacements(live *routing.Trie) map[string]bool {
 	return ids
 }
 
-// MoveTo adds the counts of a step to those of the live routes. A rule whose requests are served is forgotten after a few steps.
+// MoveTo adds the counts of a step to the counts of the live routes. A rule whose requests are served is forgotten after a few steps.
 func (f *PreviousRoutes) MoveTo(tally Tally) {
 	for _, r := range f.rules {
 		subject := RoutePrefix + string(r.rule.ID)

@@ -39,7 +39,7 @@ type Counts struct {
 	Active  float64 `json:"active,omitzero"` // steps with a success
 	// Lost is the part of Failed that a route would have had before it was changed or removed.
 	Lost float64 `json:"lost,omitzero"`
-	// Reason is that of most failures, and Lead its margin.
+	// Reason is the reason of most failures, and Lead its margin.
 	Reason string  `json:"reason,omitzero"`
 	Lead   float64 `json:"lead,omitzero"`
 }

@@ -75,7 +75,7 @@ func rewrite(r *httputil.ProxyRequest, origin *url.URL, defaultHost string) {
 	}
 }
 
-// idleTimeout is shorter than that of common servers, so that no request is sent on a connection that they are closing.
+// idleTimeout is shorter than the idle timeout of common servers, so that no request is sent on a connection that they are closing.
 const idleTimeout = time.Second
 
 const dialTimeout = 5 * time.Second

@@ -23,7 +23,7 @@ func (w *window) add(latency, accepted float64) {
 // also jumps between a fast and a slow path.
 func (w *window) mean() float64 { return w.sum / w.n }
 
-// standardError is that of the mean. It is large if fast and slow paths are mixed.
+// standardError returns the standard error of the mean. It is large if fast and slow paths are mixed.
 func (w *window) standardError() float64 {
 	return math.Sqrt(max(w.squares/w.n-w.mean()*w.mean(), 0) / w.n)
 }

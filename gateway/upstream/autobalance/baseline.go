@@ -20,7 +20,7 @@ const (
 	slowMargin = 5 * time.Millisecond
 
 	// A cluster is expected to have long polls for longPollMemory after a request was overtaken, and while a destination's usual time
-	// is longPollFactor times that of the cheap requests.
+	// is longPollFactor times the time of the cheap requests.
 	longPollMemory = time.Minute
 	longPollFactor = 16
 )

@@ -10,7 +10,8 @@ import (
 // Penalties come and go with single requests. What operators see must be steadier, and needs more evidence.
 const (
 	reportFor = time.Minute
-	// A destination fails if its share of failures is failingFactor times that of the others, until recoveryRun requests in a row succeed.
+	// A destination fails if its share of failures is failingFactor times the share of the others, until recoveryRun
+	// requests in a row succeed.
 	failingFactor = 8
 	recoveryRun   = 16
 	// It also fails after a run of failures that is failingRun longer than all failures of the best destination.

@@ -30,8 +30,8 @@ const (
 	hangFactor = 3
 )
 
-// Penalty returns the factor by which a destination's load counts more than that of the others. It is exactly 1 unless the
-// destination is clearly worse.
+// Penalty returns the factor by which a destination's load counts more than the load of the other destinations. It is exactly 1
+// unless the destination is clearly worse.
 func (b *Baseline) Penalty(r *Record, now time.Duration) float64 {
 	return max(b.slowness(r, now), b.silence(r, now)) * b.errors(r, now)
 }
@@ -107,7 +107,8 @@ func (b *Baseline) errors(r *Record, now time.Duration) float64 {
 	return faded(1+cost, now-r.failedAt.Load(), fadeTime)
 }
 
-// hasUnusualRun reports whether a destination's latest failures in a row exceed all those of the best destination by a margin.
+// hasUnusualRun reports whether a destination's latest failures in a row exceed every run of failures of the best
+// destination by a margin.
 func (b *Baseline) hasUnusualRun(r *Record, margin int) bool {
 	return r.failuresInARow() >= int(b.fewest.Load())+margin
 }
@@ -132,7 +133,7 @@ func (b *Baseline) excessFailures(r *Record, best tally, peers float64) float64 
 // tally counts the recent requests of some destinations.
 type tally struct {
 	failures, outcomes float64
-	destinations       float64 // those with any outcome
+	destinations       float64 // the destinations with any outcome
 }
 
 func (r *Record) tally() tally {

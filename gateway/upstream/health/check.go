@@ -37,7 +37,7 @@ type Check struct {
 	Interval, Timeout time.Duration
 	// Rise and Fall are the numbers of consecutive successes and failures that change the status.
 	Rise, Fall int
-	// Headers identifies the configured headers, without their secrets. Those of Target are sent.
+	// Headers identifies the configured headers, without their secrets. The headers of Target are sent.
 	Headers string
 	Target  Target
 }

@@ -29,7 +29,7 @@ func (m *Monitor) firstDelay(c Check) time.Duration {
 // the check's timeout at the latest.
 func (m *Member) AwaitsFirstCheck() bool { return m.firstWait.Load() != nil }
 
-// beginFirstWait makes AwaitsFirstCheck true. Its caller, and that of endFirstWait, holds the group's mu.
+// beginFirstWait makes AwaitsFirstCheck true. The caller of beginFirstWait and endFirstWait holds the group's mu.
 func (m *Member) beginFirstWait(timeout time.Duration) {
 	g := m.group
 	m.firstWait.Store(time.AfterFunc(timeout, func() {

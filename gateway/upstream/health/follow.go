@@ -100,7 +100,7 @@ type peerState struct {
 	candidates candidates
 	received   map[Subject][]PeerResult
 
-	waiting    map[Subject]struct{} // those with a member that is not steady
+	waiting    map[Subject]struct{} // the subjects with a member that is not steady
 	updatedAll time.Time
 	round      int64 // at that time
 }

@@ -102,7 +102,7 @@ func (g *Group) Close() {
 	}
 }
 
-// Ejectable returns how many more members Policy.MaxPercent allows to be ejected, if those on trial pass.
+// Ejectable returns how many more members Policy.MaxPercent allows to be ejected, if the members on trial pass.
 func (g *Group) Ejectable() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -28,7 +28,7 @@ type Policy struct {
 	MaxPercent int
 	// Statuses are the status codes that count as failed requests.
 	Statuses Statuses
-	// GRPCStatuses are those of gRPC that do.
+	// GRPCStatuses are the gRPC statuses that count as failures.
 	GRPCStatuses exchange.GRPCStatuses
 }
 

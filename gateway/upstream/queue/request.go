@@ -9,7 +9,7 @@ import (
 	"grapevine/internal/base/notify"
 )
 
-// The errors of Request.Wait, beside those of its context.
+// The errors of Request.Wait, beside the errors of its context.
 var (
 	ErrFull    = errors.New("the queue is full")
 	ErrTimeout = errors.New("no place became free in time")

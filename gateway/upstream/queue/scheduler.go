@@ -88,7 +88,7 @@ func (s *scheduler) set(r *scheduled, st state) {
 type limits struct{ slots, at int }
 
 // ceiling returns the limits of the oldest request that waits, which hold for all others too. Nodes have different limits
-// during a canary, and those with higher ones would otherwise take every place.
+// during a canary, and the nodes with higher limits would otherwise take every slot.
 func (s *scheduler) ceiling() limits {
 	ceiling := limits{math.MaxInt, math.MaxInt}
 	if oldest := s.waiting.Front(); oldest != nil {

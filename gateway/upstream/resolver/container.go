@@ -12,7 +12,7 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// Docker gives a stopped container's address to the next one, and lookups of its name then fail like those of a broken
+// Docker gives a stopped container's address to the next one, and lookups of its name then fail as they do with a broken
 // resolver. See docs/design/backends.md#addresses-with-a-new-owner.
 
 const (

@@ -51,7 +51,7 @@ type Options struct {
 	Connect func(ctx context.Context, network, address string) (net.Conn, error)
 	Logger  *slog.Logger
 	// Drain closes connections as soon as they are idle, if keep returns false for their remote address. It
-	// returns the number of connections that are still open, including those in use.
+	// returns the number of connections that are still open, including the connections in use.
 	Drain func(keep func(net.Addr) bool) (open int)
 }
 

@@ -89,7 +89,7 @@ func (g *Gate) tryEnter() bool {
 }
 
 // Enter begins an operation, which Leave ends. It waits while the directory is busy, and only then calls ctx.Done. The error
-// is that of ctx, or ErrHangs after 30 seconds without progress.
+// comes from ctx, or is ErrHangs after 30 seconds without progress.
 func (g *Gate) Enter(ctx context.Context) error {
 	if g.tryEnter() {
 		return nil

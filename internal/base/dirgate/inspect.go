@@ -34,7 +34,7 @@ func Do[T any](g *Gate, operation func() T) (result T, err error) {
 	return result, ErrHangs
 }
 
-// probeAll begins an operation on each idle directory. Those of one file system hang together, and a caller that inspects
+// probeAll begins an operation on each idle directory. The directories of one file system hang together, and a caller that inspects
 // them all would otherwise wait for each in turn.
 func probeAll() {
 	for g := range allGates {

@@ -28,7 +28,7 @@ func (f Finding) Sentence() string {
 	return f.Text + "; " + f.Remedy
 }
 
-// Sentences returns those of the alarms whose code begins with prefix.
+// Sentences returns the sentences of the alarms whose code begins with prefix.
 func (a Alarms) Sentences(prefix string) (list []string) {
 	for _, f := range a {
 		if strings.HasPrefix(f.Code, prefix) {

@@ -8,7 +8,7 @@ import (
 // Kind declares an alarm, which a node raises about itself, or a problem, which the API derives from the statistics of all nodes.
 type Kind struct {
 	Code string
-	// Severity is Warning by default. That of a problem follows from its Rank.
+	// Severity is Warning by default. The severity of a problem follows from its Rank.
 	Severity Severity
 	// MayBeCritical says that the code that reports it raises the severity while clients are refused.
 	MayBeCritical bool
@@ -52,7 +52,7 @@ const (
 	RankQueue
 )
 
-// Severity returns that of the problems with this rank.
+// Severity returns the severity of the problems with this rank.
 func (r Rank) Severity() Severity {
 	if r <= RankBreaker {
 		return Critical
@@ -63,7 +63,7 @@ func (r Rank) Severity() Severity {
 // These lists have the declared kinds, in the order of their declaration. They don't change after the package's initialization.
 var AlarmKinds, WaitingKinds, ProblemKinds []Kind
 
-// AlarmKind returns the kind of an alarm, or of a reason for not being ready. The code may be that of a newer node.
+// AlarmKind returns the kind of an alarm, or of a reason for not being ready. The code may come from a newer node.
 func AlarmKind(code string) Kind {
 	for _, kinds := range [][]Kind{AlarmKinds, WaitingKinds} {
 		if i := slices.IndexFunc(kinds, func(k Kind) bool { return k.Code == code }); i >= 0 {

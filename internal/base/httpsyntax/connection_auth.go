@@ -3,7 +3,7 @@ package httpsyntax
 import "bytes"
 
 // This file recognizes the authentication schemes that authenticate a connection instead of a request (RFC 4559
-// §6). After such a login, a server treats all requests on the connection as those of the user.
+// §6). After such a login, a server treats all requests on the connection as coming from that user.
 
 var connectionSchemes = [][]byte{[]byte("NTLM"), []byte("Negotiate"), []byte("Nego2"), []byte("Kerberos")}
 

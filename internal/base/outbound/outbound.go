@@ -23,7 +23,7 @@ const (
 
 // Options are the settings of a client. The zero value is valid.
 type Options struct {
-	// Roots has the accepted certificate authorities in PEM. nil means those of the system.
+	// Roots has the accepted certificate authorities in PEM. nil means the authorities of the system.
 	Roots []byte
 	// Redirects is how many redirects to the same scheme, host and port are followed; others cause an error. If it is 0,
 	// the caller gets each redirect as the response. So no other server receives the secrets in a request, and an open

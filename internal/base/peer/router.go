@@ -30,7 +30,7 @@ type Router struct {
 	forReadOnly sync.Map // paths, as a set
 }
 
-// Handle is like that of http.ServeMux, and records the pattern.
+// Handle works like http.ServeMux.Handle, and also records the pattern.
 func (r *Router) Handle(pattern string, handler http.Handler) {
 	r.patterns.Store(pattern, true)
 	r.ServeMux.Handle(pattern, handler)

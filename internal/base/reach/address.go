@@ -84,7 +84,7 @@ func LocateFor(field, address string, hasCredentials bool) (Address, error) {
 	return p, err
 }
 
-// isLoopback doesn't resolve names, because the answer could differ from that for the connection.
+// isLoopback doesn't resolve names, because the answer could differ from the answer that the connection gets.
 func isLoopback(address string) bool {
 	host, _, _ := net.SplitHostPort(address) // parse has joined them
 	ip := net.ParseIP(host)

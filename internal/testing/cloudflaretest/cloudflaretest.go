@@ -1,5 +1,5 @@
 // Package cloudflaretest is a stand-in for the part of Cloudflare's API that changes DNS records. The paths, fields and
-// limits are those of the API's reference, as the SDK cloudflare-go has it. The codes of errors are from users' reports.
+// limits come from the API's reference, as the SDK cloudflare-go has it. The codes of errors are from users' reports.
 package cloudflaretest
 
 import (

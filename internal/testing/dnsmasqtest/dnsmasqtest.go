@@ -23,7 +23,7 @@ type Server struct {
 	stop    func()
 }
 
-// Start starts a server with the given lines of configuration, such as those from [SRV] and [Host]. It skips the test if
+// Start starts a server with the given lines of configuration, such as the lines from [SRV] and [Host]. It skips the test if
 // dnsmasq is missing.
 func Start(t testing.TB, lines ...string) *Server {
 	t.Helper()

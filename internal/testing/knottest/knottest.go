@@ -73,7 +73,7 @@ type Server struct {
 func Start(t testing.TB, records ...string) *Server {
 	t.Helper()
 	s := &Server{Address: porttest.Reserve(t), t: t}
-	dir, err := os.MkdirTemp("", "knot") // that of the test may be too long for the path of the control socket
+	dir, err := os.MkdirTemp("", "knot") // the directory of the test may be too long for the path of the control socket
 	if err != nil {
 		t.Fatal(err)
 	}

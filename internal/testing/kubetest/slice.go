@@ -11,7 +11,7 @@ import (
 // EndpointSlice describes an object of that kind. Its first endpoint determines the address type.
 type EndpointSlice struct {
 	Namespace string // "": default
-	Name      string // "": that of the service
+	Name      string // "": the name of the service
 	Service   string
 	Ports     []Port
 	Endpoints []Endpoint
@@ -39,7 +39,7 @@ func (s *Server) SetEndpointSlice(slice EndpointSlice) {
 	}
 }
 
-// PutEndpointSlice is SetEndpointSlice for other goroutines than that of the test.
+// PutEndpointSlice is SetEndpointSlice for goroutines other than the test's goroutine.
 func (s *Server) PutEndpointSlice(slice EndpointSlice) error {
 	name, body := cmp.Or(slice.Name, slice.Service), slice.object()
 	status, _, err := s.Request("PUT", slicesPath(slice.Namespace)+"/"+name, body)

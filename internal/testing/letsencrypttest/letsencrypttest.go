@@ -1,5 +1,5 @@
-// Package letsencrypttest adds the limits of Let's Encrypt to a stand-in for an ACME server. They are those of
-// https://letsencrypt.org/docs/rate-limits/, and the texts of errors are those of its server, Boulder.
+// Package letsencrypttest adds the limits of Let's Encrypt to a stand-in for an ACME server. The limits come from
+// https://letsencrypt.org/docs/rate-limits/, and the texts of errors come from its server, Boulder.
 package letsencrypttest
 
 import (

@@ -90,7 +90,7 @@ func (n *Network) SetDuplicate(p float64) {
 	n.repeat = p
 }
 
-// Block silently blocks one direction: packets are dropped, including those in transit, data of streams is held
+// Block silently blocks one direction: packets are dropped, including the packets in transit, data of streams is held
 // until Heal, and dials time out.
 func (n *Network) Block(from, to string) {
 	n.rewire(func() { n.blocked[way{canonical(from), canonical(to)}] = true })

@@ -7,7 +7,7 @@ import (
 	"grapevine/internal/base/notify"
 )
 
-// window is the maximum number of unread bytes in one direction, including those in transit and in the send
+// window is the maximum number of unread bytes in one direction, including the bytes in transit and in the send
 // buffer.
 const window = 256 << 10
 
@@ -151,7 +151,7 @@ func (p *pipe) take(b []byte) (n int, end bool) {
 	return n, false
 }
 
-// unread reports whether there are unread bytes, including those in transit.
+// unread reports whether there are unread bytes, including the bytes in transit.
 func (p *pipe) unread() bool { return p.bytes > 0 }
 
 // drop discards everything, because the reading end is gone.

@@ -25,7 +25,7 @@ func Tool(t testing.TB, names ...string) string {
 // Process is a program that a test has started.
 type Process struct {
 	*exec.Cmd
-	Log    *Log            // those of its two outputs that the command doesn't send elsewhere
+	Log    *Log            // receives the command's stdout and stderr, unless they are sent elsewhere
 	Exited <-chan struct{} // is closed when the process has ended, and Log is complete
 
 	err error // the result of Cmd.Wait

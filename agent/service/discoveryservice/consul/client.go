@@ -42,7 +42,7 @@ type Options struct {
 
 	// Settle is how long an empty list is not believed after a failure. 0 means two minutes.
 	Settle time.Duration
-	// Resolver looks up instances that are registered with a hostname. nil means that of the system.
+	// Resolver looks up instances that are registered with a hostname. nil means the system's resolver.
 	Resolver Resolver
 }
 

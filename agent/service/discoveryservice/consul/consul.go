@@ -9,7 +9,7 @@
 //
 // # Instances
 //
-// An instance's ID is NODE/SERVICE-ID. Its address is that of the service, or else that of its node. A hostname is resolved
+// An instance's ID is NODE/SERVICE-ID. Its address is the address of the service, or else the address of its node. A hostname is resolved
 // at least every 30 s, to its lowest address, IPv4 first. The service's meta keys "version" and "region" set these fields.
 //
 // An instance whose checks pass is healthy with Weights.Passing, and one with a warning is healthy with Weights.Warning. An
@@ -21,7 +21,7 @@
 // Queries are consistent, so a Consul without a leader causes an error, not an old list.
 //
 // Consul doesn't reject a token that lacks permissions: it omits instances. A list that Consul marks as filtered is an error.
-// But Consul before 1.11 marks none, and no version marks those for requests without a token. So an empty list counts only if
+// But Consul before 1.11 marks none, and no version marks the lists for requests without a token. So an empty list counts only if
 // Consul confirms the permissions above, and the list is still empty afterwards. Unmarked lists that lack only the instances
 // of forbidden nodes can't be recognized.
 //
@@ -65,7 +65,7 @@ const (
 type Target struct {
 	Service    string
 	Tag        string // empty: all instances
-	Datacenter string // empty: that of the agent
+	Datacenter string // empty: the datacenter of the agent
 }
 
 // Resolver looks up hostnames. [net.Resolver] implements it.

@@ -3,7 +3,7 @@
 // # Names and servers
 //
 // A name is complete, such as _http._tcp.shop.example.com: search domains and the hosts file are not used. CNAME records
-// are followed. The servers are those of /etc/resolv.conf unless others are given. They are tried in order, with a timeout
+// are followed. The servers come from /etc/resolv.conf unless others are given. They are tried in order, with a timeout
 // of 3 s for each query, which is sent again every second. A truncated response is requested again over TCP, which has
 // room for 64 KiB. At most 32 services are looked up at the same time.
 //

@@ -31,7 +31,7 @@ func (l *lookup) hosts(ctx context.Context, records []*dns.SRV, additional []dns
 	return watches.LookUpAll(ctx, names, func(ctx context.Context, name string) host { return l.host(ctx, name, additional) })
 }
 
-// host returns the result of the first server that has one, beginning with that of l.
+// host returns the result of the first server that has one, beginning with the server of l.
 func (l *lookup) host(ctx context.Context, name string, additional []dns.RR) host {
 	var failures []string
 	for _, server := range append([]string{l.server}, l.later...) {

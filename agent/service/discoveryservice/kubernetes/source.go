@@ -71,7 +71,7 @@ type Source struct {
 	running sync.WaitGroup
 
 	mu         sync.Mutex            // guards namespaces and all that they contain; held during reports
-	namespaces map[string]*namespace // those with watchers; nil after Close
+	namespaces map[string]*namespace // the namespaces with watchers; nil after Close
 }
 
 var _ discovery.Source[Target] = (*Source)(nil)

@@ -12,7 +12,7 @@ const maxStore = 256 << 20
 
 // store has the slices of one namespace. It implements kube.Store.
 type store struct {
-	mu        *sync.Mutex // that of the source
+	mu        *sync.Mutex // the mutex of the source
 	namespace *namespace
 	byName    map[string]*slice
 	byService map[string][]*slice

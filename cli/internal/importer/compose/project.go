@@ -82,7 +82,7 @@ var notInName = regexp.MustCompile(`^[^a-z0-9]+|[^a-z0-9_-]`)
 // defaultFile matches the names that Compose finds without -f.
 var defaultFile = regexp.MustCompile(`^(docker-)?compose\.ya?ml$`)
 
-// assign adds a file to the last project that it fits, or starts a project. Unlike those of docker compose -f, the files
+// assign adds a file to the last project that it fits, or starts a project. Unlike the files of docker compose -f, the files
 // may belong to all projects behind one proxy, whose services must not replace each other.
 func (l *Loader) assign(projects []*project, root *source.Node) []*project {
 	dir, name := filepath.Dir(fileOf(root)), root.Get("name").Text()

@@ -156,7 +156,7 @@ func (sc scope) values(attribute string, section *source.Node) (values []Value) 
 	return values
 }
 
-// pairs reads fields, or a list of NAME=VALUE. With inherit, a name without a value gets that of the variable.
+// pairs reads fields, or a list of NAME=VALUE. With inherit, a name without a value gets the value of the variable.
 func (sc scope) pairs(section *source.Node, inherit bool) (values []Value) {
 	for n := range source.WithinLimits(section.All()) {
 		v := Value{At: n, Name: n.Name, Text: sc.expand(n, n.Text(), 0), inList: section.IsList()}
@@ -222,7 +222,7 @@ func (l *Loader) finish(p *project, s *Service) bool {
 	return true
 }
 
-// Environment returns the variables of a service. withFiles adds those of env_file, which can add to s.Gaps.
+// Environment returns the variables of a service. withFiles adds the variables of env_file, which can add to s.Gaps.
 func (l *Loader) Environment(s *Service, withFiles bool) []Value {
 	if !withFiles {
 		delete(s.Values, "env_file")
@@ -231,7 +231,7 @@ func (l *Loader) Environment(s *Service, withFiles bool) []Value {
 	return s.Values["environment"]
 }
 
-// addFiles puts the pairs of the files in one attribute before those of another, and keeps the last value of each name.
+// addFiles puts the pairs of the files in one attribute before the pairs of another attribute, and keeps the last value of each name.
 func (l *Loader) addFiles(s *Service, attribute, files string) {
 	values, gaps := l.readPairs(s.Values[files], s.variables)
 	var unique []Value

@@ -32,8 +32,8 @@ func (d *definitions) add(section *source.Node, provider string) {
 	}
 }
 
-// find returns nil if the name is not defined in the files. provider is that of the value that refers to the name, and
-// applies unless the name has its own.
+// find returns the definition of a name, or nil if the files have none. provider is the provider of the value that refers to the
+// name. It applies unless the name includes a provider, as auth@file does.
 func (d *definitions) find(name, provider string) *source.Node {
 	if !strings.Contains(name, "@") {
 		name += "@" + provider

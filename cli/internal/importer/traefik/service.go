@@ -12,7 +12,8 @@ import (
 
 // backend is a converted service.
 type backend struct {
-	// cluster is that of a load balancer. For a split, it has no id, and only the prefixes and hosts of all parts.
+	// cluster is the cluster that a load balancer is converted to. For a split, it has no id, and only the prefixes and
+	// hosts of all parts.
 	cluster *importer.Cluster
 	split   []spec.Share
 	mirror  *spec.Mirror

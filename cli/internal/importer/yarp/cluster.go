@@ -82,7 +82,7 @@ func (c *converter) health(cl *importer.Cluster, n *source.Node) {
 	}
 }
 
-// healthTarget is where the destinations are checked, apart from their hosts. Zero fields are those of each destination.
+// healthTarget is where the destinations are checked, apart from their hosts. For a zero field, each destination's value applies.
 type healthTarget struct {
 	scheme string
 	port   int

@@ -92,7 +92,7 @@ func (i *Issuer) Document() string {
 	return string(marshal(map[string]any{"authority": i.URL, "issuer": i.URL, "fetchedAt": time.Now(), "keys": i.KeySet()}))
 }
 
-// ServeHTTP responds with the metadata and the keys of the issuer, whose URL must be that of the server. It has no other
+// ServeHTTP responds with the metadata and the keys of the issuer, whose URL must be the URL of the server. It has no other
 // endpoints. Package logintest has a provider at which users can log in.
 func (i *Issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {

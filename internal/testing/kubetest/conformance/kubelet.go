@@ -197,7 +197,7 @@ func (k *kubelet) startEcho(p pod, root string, address netip.Addr) error {
 	}
 }
 
-// environment returns the container's variables, with the paths of mounted files changed to those below root.
+// environment returns the container's variables, with the paths of mounted files changed to the paths below root.
 func environment(p pod, root string) []string {
 	container := p.Spec.Containers[0]
 	fields := map[string]string{"metadata.name": p.Metadata.Name, "metadata.namespace": p.Metadata.Namespace}
