@@ -25,7 +25,7 @@ type settings struct {
 	http3                setting // without a value, the proxy has no HTTP/3 listener
 	gossip               setting // without a value, the node is in no cluster
 	socket               setting
-	clientCA             setting // see Config.AdminClientCA
+	clientCA             setting // the file with the authorities whose client certificates replace an API token
 	cluster              clusterSettings
 	named                namedSettings        // the settings of the files can change
 	controller           *controller.Settings // nil: the Kubernetes controller is off
@@ -35,7 +35,7 @@ type settings struct {
 	cacheSize            int64
 	staticRoots          []string // absolute
 	socketRoots          []string // absolute
-	proxyOnly            bool     // see Config.ProxyOnly
+	proxyOnly            bool     // Config.ProxyOnly: the node keeps everything in memory
 }
 
 type setting struct {

@@ -30,7 +30,7 @@ type setup struct {
 	cert      string     // PEM file with a certificate and its key
 	issuer    *issuer
 	syslog    net.Addr
-	counted   bool // see peer
+	counted   bool // the program runs under callgrind
 }
 
 func (s setup) url(path string) string {

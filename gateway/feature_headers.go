@@ -13,7 +13,7 @@ import (
 
 type headerTable struct {
 	headers  headers.Policy
-	trust    headers.Trust         // see useTrust
+	trust    headers.Trust         // which proxies the listener trusts; set by useTrust
 	isListed func(netip.Addr) bool // trust.Listed.Includes, which a request would have to allocate
 	setters  headers.Setters       // of the routes
 	identity *identity.Headers

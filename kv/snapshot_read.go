@@ -55,7 +55,7 @@ type snapshotReader struct {
 	left int64
 	buf  []byte // reused for each read
 	have View   // its entries are used instead of equal ones in the snapshot
-	kept bool   // see ReadKept
+	kept bool   // the input is a file lkg-EPOCH-REV.snap, which ReadKept reads
 }
 
 // take reads the next n bytes. They are valid until the next call.

@@ -12,7 +12,7 @@ import (
 // It is a B+ tree. It takes about 16 bytes of memory for each entry, where a radix tree takes 300.
 type tree struct {
 	entries btree.Tree[treeItem]
-	size    int64 // see View.Size
+	size    int64 // roughly the bytes of memory that the entries take
 }
 
 type treeItem struct{ *Entry }

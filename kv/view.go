@@ -14,7 +14,7 @@ type View struct {
 	trail trail
 	own   owned
 
-	overlay *Overlay // see With
+	overlay *Overlay // the values that With has put in place of the stored values, or nil
 }
 
 // Head returns the view's position in the operators' history.

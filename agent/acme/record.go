@@ -21,8 +21,9 @@ type record struct {
 	Next  time.Time `json:"next,omitzero"`   // the attempt after a failed order
 	// Left means that a tenant's host has had a certificate, and fails the check while the hosts of other tenants pass it.
 	Left bool `json:"left,omitempty"`
-	// Retry, Queued and Paid store the host's fields of the same names. Retry and Paid are set only for the host of a tenant or of
-	// an announcement.
+	// These fields store the state of the host: the wait after its last failed order, whether it waits for a budget, and whether
+	// its domain has been charged for its next certificate. Retry and Paid are set only for the host of a tenant or of an
+	// announcement.
 	Retry  time.Duration `json:"retry,omitempty"`
 	Queued bool          `json:"queued,omitempty"`
 	Paid   bool          `json:"paid,omitempty"`

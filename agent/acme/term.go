@@ -30,7 +30,7 @@ type term struct {
 	queries                  chan struct{} // has an element for each query of renewal information in progress
 	refusal                  *pause        // of the last registration of an account; guarded by the turn for allHosts
 	orders, checks           *queue
-	changes                  *queue // see parallelChanges
+	changes                  *queue // limits the orders that have yet to add their DNS record to parallelChanges
 	starts, nonces, requests sleep.Pacer
 
 	// The last result of reachesTenants, and its time. They are guarded by its turn.
@@ -41,7 +41,7 @@ type term struct {
 	reservations map[kv.Key]int // the orders that hosts have reserved, by budget
 
 	mu                     sync.Mutex               // guards the fields below
-	turns                  map[string]chan struct{} // see turn
+	turns                  map[string]chan struct{} // a lock for each name that term.turn has handed out; closed on release
 	lastSolved, lastFailed string                   // types of challenges
 }
 

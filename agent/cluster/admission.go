@@ -7,7 +7,8 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// checkJoin: see identity.JoinServerOptions.Check.
+// checkJoin is nodeauth.JoinServerOptions.Check. It refuses a node with a valid token if the node is too old for the cluster, or if
+// its id is known and it would become read-only or stop being read-only.
 func (m *member) checkJoin(request *nodeauth.JoinRequest) *nodeauth.Refusal {
 	refuse := func(reason nodeauth.Reason, format string, args ...any) *nodeauth.Refusal {
 		return &nodeauth.Refusal{Reason: reason, Message: fmt.Sprintf(format, args...)}

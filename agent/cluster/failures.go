@@ -168,7 +168,8 @@ const (
 	kindFull    = "store-full"
 )
 
-// EncodeError: see consensus.ErrorCodec.
+// EncodeError implements consensus.ErrorCodec. It returns the kind and the details with which an error is sent to another node. ok
+// is false for an unknown error.
 func (errorCodec) EncodeError(err error) (kind string, detail []byte, ok bool) {
 	var faults spec.Faults
 	var fault spec.Fault
@@ -191,7 +192,7 @@ func (errorCodec) EncodeError(err error) (kind string, detail []byte, ok bool) {
 	return kind, detail, err == nil
 }
 
-// DecodeError: see consensus.ErrorCodec.
+// DecodeError implements consensus.ErrorCodec. It reverses EncodeError, and returns false for an unknown kind or invalid details.
 func (errorCodec) DecodeError(kind string, detail []byte) (error, bool) {
 	if kind == kindFull {
 		full := &api.StoreFullError{}

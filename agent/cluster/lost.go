@@ -126,7 +126,7 @@ type peersKeeper struct{ n *Node }
 
 func (k peersKeeper) file(name string) string { return k.n.file(path.Base(name)) }
 
-// Local: see gossip.Keeper.
+// Local implements gossip.Keeper. It reads a value from the store, or from the file if the store lacks it.
 func (k peersKeeper) Local(name string) ([]byte, bool) {
 	value, there := k.n.o.Store.Local(name)
 	file := k.file(name)
@@ -141,7 +141,7 @@ func (k peersKeeper) Local(name string) ([]byte, bool) {
 	return value, there
 }
 
-// SetLocal: see gossip.Keeper.
+// SetLocal implements gossip.Keeper. It writes a value to both the store and the file.
 func (k peersKeeper) SetLocal(name string, value []byte) error {
 	err := k.n.o.Store.SetLocal(name, value)
 	if file := k.file(name); file != "" {

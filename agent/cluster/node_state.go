@@ -14,7 +14,7 @@ import (
 	"grapevine/kv/gossip"
 )
 
-// NodeState: see api.Cluster.
+// NodeState implements api.Cluster. It returns this node's state in the cluster, without calling other nodes.
 func (n *Node) NodeState() api.NodeState {
 	var alarms finding.Alarms
 	m, err := n.in()
@@ -37,7 +37,7 @@ func (n *Node) NodeState() api.NodeState {
 	}
 }
 
-// Stale: see api.Cluster.
+// Stale implements api.Cluster. It returns only the field Stale of NodeState, and is cheap enough for probes.
 func (n *Node) Stale() bool {
 	m := n.member.Load()
 	return m == nil || m.lead.stale()
@@ -173,7 +173,7 @@ func (m *member) votersOfRaft() (all, unreachable []string) {
 	return all, unreachable
 }
 
-// Members: see api.Cluster.
+// Members implements api.Cluster. It returns the known nodes, including this node, without calling other nodes.
 func (n *Node) Members() []api.Member {
 	m, err := n.in()
 	if err != nil {

@@ -59,7 +59,7 @@ type owners struct {
 
 	mu     sync.Mutex // guards the fields below
 	lives  map[kv.OwnerID]life
-	shown  map[kv.OwnerID]kv.OwnerMark // see showOnly
+	shown  map[kv.OwnerID]kv.OwnerMark // the owners whose instances another node serves; nil if unknown
 	recent map[kv.OwnerID]recentMember
 	// settled has the time at which each death was settled, and removed that at which an operator has removed the member.
 	settled, removed map[kv.OwnerID]time.Time

@@ -22,7 +22,7 @@ type probeTarget struct {
 	Raft    bool   `json:"raft"`
 }
 
-// Reachability: see api.Cluster.
+// Reachability implements api.Cluster. It lets each live node probe all other nodes, and returns the result for each pair.
 func (n *Node) Reachability(ctx context.Context) ([]api.Reach, error) {
 	m, err := n.in()
 	if err != nil {

@@ -89,7 +89,8 @@ func (p ownPlane) Delta(vector []byte) (iter.Seq[[]byte], bool, error) {
 	return p.store.OwnDelta(vector)
 }
 
-// restrict: see gossip.Options.Restrict.
+// restrict is gossip.Options.Restrict. If the node at the other end of conn is read-only, it returns the restricted plane that this
+// node may use. Otherwise it returns nil.
 func (m *member) restrict(conn net.Conn) gossip.Plane {
 	from, readOnly := m.readOnlyPeer(conn)
 	if !readOnly {

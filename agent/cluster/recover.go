@@ -46,7 +46,7 @@ func (m *member) head() headResponse {
 	return response
 }
 
-// RecoveryPlan: see api.Cluster.
+// RecoveryPlan implements api.Cluster. It returns what Recover would do, or why Recover would refuse. It changes nothing.
 func (n *Node) RecoveryPlan(ctx context.Context) (api.Recovery, error) {
 	m, err := n.in()
 	if err != nil {
@@ -128,7 +128,8 @@ func (m *member) validateRecovery(own headResponse, plan *api.Recovery) error {
 	return nil
 }
 
-// Recover: see api.Cluster.
+// Recover implements api.Cluster. After a majority of the voters was lost, it makes this node the only voter of its cluster, in the
+// next epoch. It returns when the node leads.
 func (n *Node) Recover(ctx context.Context) (api.Recovery, error) {
 	m, err := n.in()
 	if err != nil {

@@ -19,7 +19,8 @@ type roster struct {
 	store  *kv.Store
 	log    *slog.Logger
 	epochs epochs
-	// See clientFor.
+	// client calls other nodes, but never reaches a read-only edge. readOnlyClient is for the calls that such an edge may answer.
+	// clientFor chooses between them.
 	client, readOnlyClient *peer.Client
 	pacer                  *peer.Pacer // of both clients
 }

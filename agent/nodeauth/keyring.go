@@ -47,7 +47,7 @@ type Ring struct {
 
 // RingEntry identifies a gossip key.
 type RingEntry struct {
-	ID   string `json:"id"`             // see GossipKeyID
+	ID   string `json:"id"`             // the key's GossipKeyID, which is the beginning of its hash
 	Salt string `json:"salt,omitempty"` // hexadecimal; empty for the cluster's first key, which is random
 }
 

@@ -20,7 +20,7 @@ type Node struct {
 	Table *gateway.Table // nil on a node without a gateway
 	// Find is gateway.Gateway.OwnershipViolations.
 	Find func(current, candidate kv.View, w plan.Writer) (spec.Faults, error)
-	// ClientOf is that of effects.Change.
+	// ClientOf returns who has announced an instance, if this node knows that. It is passed on as analysis.Change.ClientOf.
 	ClientOf func(kv.Key) (plan.Announcer, bool)
 }
 

@@ -23,7 +23,7 @@ import (
 type Location struct {
 	Cert      string
 	Key       string // empty: the key is in Cert
-	Default   bool   // see Certificate.Default
+	Default   bool   // its certificate is used if no certificate matches the requested host
 	Directory string
 	// PasswordFile contains the password of encrypted keys and PKCS#12 files. It may be empty.
 	PasswordFile string

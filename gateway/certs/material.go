@@ -19,15 +19,15 @@ type material struct {
 
 	// A directory can have thousands of certificates, so they have indexes.
 	byDER                      map[string]*x509.Certificate
-	bySubject, byIssuer, byKey map[string][]*x509.Certificate // byKey: see keyID
+	bySubject, byIssuer, byKey map[string][]*x509.Certificate // byKey is indexed by the keyID of the public key
 	signers                    map[string]crypto.Signer       // by keyID
-	ids                        map[*x509.Certificate]string   // see keyID
+	ids                        map[*x509.Certificate]string   // the keyID of each certificate's public key
 	source                     map[*x509.Certificate]string   // the first file that has it; set by merge
 }
 
 type privateKey struct {
 	crypto.Signer
-	id string // see keyID
+	id string // the keyID, which equals the keyID of the key's certificates
 }
 
 // keyID returns the same id for a certificate's public key and for the public part of its private key. It returns "" for types of

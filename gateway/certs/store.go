@@ -47,8 +47,9 @@ type Store struct {
 	table      atomic.Pointer[table]
 	challenges atomic.Pointer[func(host string) *tls.Certificate]
 	named      atomic.Pointer[map[string]listenerConfigs]
-	asked      atomic.Pointer[map[string]*x509.CertPool] // see AskClients
-	failures   failures
+	// asked has, by host, the authorities whose client certificates a handshake asks for. AskClients sets it.
+	asked    atomic.Pointer[map[string]*x509.CertPool]
+	failures failures
 }
 
 // Settings apply to the connections of all listeners.
@@ -64,13 +65,13 @@ type Status struct {
 	Layer       Layer
 	Name        string
 	Source      string
-	Hosts       []string // see Certificate.Hosts
+	Hosts       []string // the names and IP addresses that it is valid for, in lower case
 	Issuer      string
 	NotBefore   time.Time
 	NotAfter    time.Time
-	Fingerprint string // see Certificate.Fingerprint
+	Fingerprint string // the SHA-256 of the certificate without its chain, in hexadecimal
 	Default     bool   // used if no certificate matches the requested host
-	Retired     bool   // see Certificate.Retired
+	Retired     bool   // nobody needs a successor, so its expiry is no problem
 }
 
 // NewStore returns a Store without certificates. It refuses all connections.

@@ -29,8 +29,8 @@ type Watcher struct {
 	store  *Store
 	logger *slog.Logger
 
-	lacks    atomic.Bool               // see Lacks
-	problems atomic.Pointer[[]Problem] // see Problems
+	lacks    atomic.Bool               // certificates have been missing ever since the Watcher started
+	problems atomic.Pointer[[]Problem] // the current problems of all locations
 
 	mu      sync.Mutex // guards the fields below
 	watched []*watchedLocation

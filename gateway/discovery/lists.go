@@ -56,15 +56,16 @@ func digestOf(data []byte) string {
 
 // ListedInstance is the stored form of a Instance.
 type ListedInstance struct {
-	ID       string         `json:"id"`
-	Address  netip.AddrPort `json:"address"`
-	Hostname string         `json:"hostname,omitempty"` // see KeepAddresses
-	Scheme   string         `json:"scheme,omitempty"`
-	Weight   int            `json:"weight"`
-	Priority uint16         `json:"priority,omitempty"`
-	Region   string         `json:"region,omitempty"`
-	Version  string         `json:"version,omitempty"`
-	Status   string         `json:"status,omitempty"` // degraded, draining, unhealthy or Refused; "": healthy
+	ID      string         `json:"id"`
+	Address netip.AddrPort `json:"address"`
+	// Hostname is the name that was resolved to Address, if any. KeepAddresses finds the last address by it when a lookup fails.
+	Hostname string `json:"hostname,omitempty"`
+	Scheme   string `json:"scheme,omitempty"`
+	Weight   int    `json:"weight"`
+	Priority uint16 `json:"priority,omitempty"`
+	Region   string `json:"region,omitempty"`
+	Version  string `json:"version,omitempty"`
+	Status   string `json:"status,omitempty"` // degraded, draining, unhealthy or Refused; "": healthy
 }
 
 // Refused is the status of an instance at an address that only an operator may publish.

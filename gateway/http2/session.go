@@ -24,7 +24,7 @@ type session struct {
 	maxReceived  int // maximum length of received frames
 	noTable      tableUpdate
 
-	useless  int   // see countUseless
+	useless  int   // counts the peer's useless frames, such as empty DATA frames, against maxUseless
 	pingedAt int64 // when the last PING arrived
 	replies  int   // acknowledgements in out
 

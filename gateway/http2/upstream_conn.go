@@ -33,7 +33,7 @@ type clientConn struct {
 	u       *Upstream
 	conn    net.Conn
 	direct  socket.Conn
-	current context.Context // see UpstreamOptions.Dial
+	current context.Context // when it is done, the connection gets no new requests; may be nil
 
 	// in[:have] is the beginning of a frame. Only the goroutine that reads uses them.
 	in   []byte

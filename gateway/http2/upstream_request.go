@@ -47,15 +47,15 @@ type outgoing struct {
 
 	head     []byte // the header block
 	headSize int
-	large    bool // see largeField
+	large    bool // the head or one of its fields is so large that it may need a separate connection
 	hasBody  bool
 	asks     bool   // the body waits for the destination's 100 (Continue)
 	first    []byte // the beginning of the body
 	whole    bool   // first is the whole body
 	body     *replay
 
-	deadline  int64 // see call
-	connectBy int64 // see timeToConnect
+	deadline  int64 // when a gRPC call that is still active ends; noTimeout for other requests
+	connectBy int64 // when the wait for a destination to accept the request ends; 0 before that wait
 	refusals  int
 	repeated  bool // it was sent again after a lost connection
 }

@@ -42,7 +42,8 @@ type Cache struct {
 	filling atomic.Int64  // bytes of the bodies that are being fetched
 	pinned  atomic.Int64  // bytes of the large bodies that only clients keep in memory
 	workers sync.WaitGroup
-	share   atomic.Pointer[func(url string)] // see OnInvalidation
+	// share receives the URLs that routes with invalidateAllNodes have removed. OnInvalidation sets it.
+	share atomic.Pointer[func(url string)]
 
 	// mu guards all changes of entries, and the fields below.
 	mu         sync.Mutex

@@ -20,7 +20,7 @@ const maxKey = 16 << 10
 type scope struct {
 	id             uint64
 	route          string
-	filter         string // see filterOf
+	filter         string // equal for scopes that remove the same query parameters
 	query, ignored []string
 	credentials    []string // the parameters with an API key or a token
 }

@@ -21,7 +21,7 @@ type request struct {
 	// forwarded has the fields for the backend without the route's own, and received those that the client has sent.
 	forwarded, received exchange.Fields
 	who                 audience
-	hasSecrets          bool // see namesSecret
+	hasSecrets          bool // a header's name looks like a credential, as namesSecret decides
 	realm               exchange.Realm
 	// digest identifies the caller and its credentials. It is computed when it is first needed, from source, which is then nil.
 	digest [sha256.Size]byte

@@ -24,7 +24,7 @@ type State struct {
 	now     func() time.Time
 	local   map[string]*window      // by cluster
 	windows atomic.Pointer[Windows] // of the live table, or nil
-	recent  atomic.Pointer[Windows] // see remember
+	recent  atomic.Pointer[Windows] // keeps the counts of windows readable after they are switched off
 	changed notify.Signal
 }
 

@@ -52,11 +52,13 @@ type tally struct {
 
 // Windows are the maintenances of a table; nil if there are none.
 type Windows struct {
-	now       func() time.Time // see New
+	now       func() time.Time // the clock with which the ends of the windows are compared
 	list      []*window        // by cluster, the whole gateway first; a local one follows the shared one
 	all       []*window        // the windows for the whole gateway
 	byCluster map[string][]*window
-	ofRoute   map[string]bool // see plan.Plan.IsMaintainedAsRoute
+	// ofRoute is true for an id whose maintenance applies to the route with that id, because the route has exchanged its backends
+	// for other clusters.
+	ofRoute map[string]bool
 }
 
 // newWindows returns the windows of a plan and this node's local ones. Their tallies are taken over from

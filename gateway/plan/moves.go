@@ -20,7 +20,7 @@ type routeMoves struct {
 	placed        []*routing.Rule   // of the routes that are new, or select other requests
 	removed       map[string]bool   // the keys of the routes that are gone, or select other requests
 	staying       []*routing.Rule   // of all other routes; see stayingRules
-	byCluster     map[string][]move // see fromCluster
+	byCluster     map[string][]move // caches the results of fromCluster, by cluster id
 	compared      int
 }
 

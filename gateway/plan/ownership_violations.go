@@ -39,8 +39,10 @@ type writeCheck struct {
 	grant         spec.Grant
 	before, after *Plan
 
-	names map[spec.NameKind]map[string][]string // see foreignNames
-	rules []foreignRule                         // see foreignRules
+	// names caches the results of foreignNames: the keys of other owners, by the kind of a name and by the name.
+	names map[spec.NameKind]map[string][]string
+	// rules caches the result of foreignRules: the routing rules of other owners.
+	rules []foreignRule
 }
 
 // writtenKey is a key of the writer that a write sets or deletes.

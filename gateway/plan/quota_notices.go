@@ -73,7 +73,7 @@ func policyOfTenant(v *Result) []spec.Name {
 type quotaChange struct {
 	before, after *Plan
 	notices       spec.Faults
-	limited       []*Route          // see routesLimitingCallers
+	limited       []*Route          // the routes with a policy that a caller's plan would replace
 	users         map[spec.Name]int // how many of these have a policy
 }
 

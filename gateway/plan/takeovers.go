@@ -137,7 +137,7 @@ func (p *Plan) storedRoute(key string) *Route {
 // foreignRule is a rule of another owner's route.
 type foreignRule struct {
 	*routing.Rule
-	start string // see startOf
+	start string // the literal segments with which all paths of the rule begin, in lower case
 }
 
 // startOf returns the literal segments with which all paths of a rule begin, in lower case.

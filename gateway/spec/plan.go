@@ -38,7 +38,7 @@ type field struct {
 	access     accessTag
 	owner      NameKind
 	nameKinds  []NameKind // of the field itself, and of all fields below it
-	credential string     // see credential_tag.go
+	credential string     // the value of the tag credential, which marks a field with a secret; otherwise ""
 }
 
 // spelling is a name of a field. For an integer alias such as timeoutMs, unit is the unit of the integer. It is

@@ -37,7 +37,7 @@ type liveBreaker struct {
 
 // unansweredTrial may be a long poll. Its clients retry most often, so they would otherwise get the next trial too.
 type unansweredTrial struct {
-	kind  uint64    // see hashOf
+	kind  uint64    // the hash of the request's method and path, from hashOf
 	until time.Time // the end of the other requests' precedence
 }
 

@@ -35,7 +35,7 @@ type failedAttempt struct {
 	at      time.Time
 	err     error
 	timeout time.Duration // of the attempt
-	request uint64        // see hashOf
+	request uint64        // the hash of the request's method and path, from hashOf
 }
 
 var seed = maphash.MakeSeed()

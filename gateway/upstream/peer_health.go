@@ -49,7 +49,7 @@ type healthReport struct {
 type peerHealth struct {
 	peers  Peers
 	source Source
-	hide   func(string) string // see Options.HideVariables
+	hide   func(string) string // hides the values of variables in texts for other nodes; may be nil
 
 	// These are from the previous Look.
 	looked bool

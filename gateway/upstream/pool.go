@@ -55,7 +55,7 @@ type pool struct {
 	refs        int32                      // number of live destinations with this pool
 	vouched     atomic.Int32               // positive if one of them is not an orphaned instance
 	retired     atomic.Bool
-	unreachable error // see whyUnreachable
+	unreachable error // why this node can never connect to the address, or nil
 }
 
 func (r *Registry) newPool(key poolKey, settings *tlsclient.Settings) *pool {

@@ -21,7 +21,7 @@ type poolClient struct {
 	upstream transport // shared by all clients
 	// newDedicated returns an upstream for a single client.
 	newDedicated func() transport
-	http2        string // see poolOptions
+	http2        string // the cluster's setting http2: "on", "off", or "" for auto
 	// dial connects as the upstream does. Health checks use it too.
 	dial      health.Dial
 	name      *resolver.Name // nil if the host is an IP address

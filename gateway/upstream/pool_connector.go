@@ -18,7 +18,7 @@ import (
 type connector struct {
 	connect   health.Dial
 	ahead     limit.Gate  // counts the calls of dialAhead
-	verifying atomic.Bool // see Destination.verify
+	verifying atomic.Bool // a dial of Destination.verify is in progress
 
 	// mu guards the fields below.
 	mu        sync.Mutex

@@ -88,7 +88,7 @@ type Registry struct {
 	pools      map[poolKey]*pool
 	states     map[string]*clusterState
 	lastHealth *health.Policy // of the cluster that was built last
-	late       []*Cluster     // see releaseLate
+	late       []*Cluster     // the clusters that have started after their removal, until releaseLate
 	closed     bool
 	defaults   *liveDefaults
 }

@@ -64,7 +64,7 @@ func (r *release) lineFor(x *exchange.Exchange) *line {
 
 // line sends its requests in the order of their arrival, as many at a time as its pace allows.
 type line struct {
-	fullSpeed atomic.Bool // see pace.isFullSpeed
+	fullSpeed atomic.Bool // there is room for new requests beside the released requests
 	strained  atomic.Bool // see pace; also set until the first response
 
 	// mu guards the fields below, and the fields of the turns in the lists.
@@ -86,7 +86,7 @@ type turn struct {
 	freed   time.Time     // when its first wait for the window ended
 	pause   time.Duration // before it lines up again; 0 unless it was postponed
 	timeout time.Duration // of one attempt
-	kind    uint64        // see hashOf
+	kind    uint64        // the hash of the request's method and path, from hashOf
 
 	granted   chan struct{}
 	sent      time.Time

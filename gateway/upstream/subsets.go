@@ -89,7 +89,7 @@ func (v *serviceVersion) mergeLists(before *Cluster) {
 type subset struct {
 	version      string              // "": all versions
 	endpoint     *endpoints.Endpoint // nil: only destinations without a list
-	standbys     uint64              // see subsets.accepting
+	standbys     uint64              // bit i is set if subsets.standbys[i] may receive the request
 	onlyStandbys bool                // the request has the path for a standby with its own prefix
 }
 

@@ -140,7 +140,7 @@ func (d *decoder) ops() []kv.Op {
 const (
 	answerResult = iota // flag succeeded, rev, u64 deleted, u32 number of keys, string each
 	answerRev           // rev
-	answerError         // see encodeError
+	answerError         // the error, as encodeError writes it
 )
 
 func encodeResult(r kv.Result) []byte {

@@ -22,7 +22,7 @@ type Disk interface {
 // Keys holds the ephemeral keys of all owners, and selects the entry that this node shows for each key.
 type Keys struct {
 	disk    Disk
-	publish func(iter.Seq[Entry]) // see Open
+	publish func(iter.Seq[Entry]) // receives the entries of keys that may have changed; passed to Open
 	keeping sync.Mutex            // held while KeepOwned runs
 
 	mu        sync.Mutex // guards the fields below
@@ -30,18 +30,21 @@ type Keys struct {
 	states    map[OwnerID]State // set by SetOwner
 	claimants map[Key][]*ownerLog
 	floors    []OwnerID     // purged owners, oldest first
-	sum       uint64        // see OwnerDigest
+	sum       uint64        // the XOR of the digests of all owners, which OwnerDigest returns
 	bytes     int           // total size of the keys of other nodes
 	refused   uint64        // changes rejected because a limit was reached
 	draw      func() uint64 // returns random numbers
 	// maxBytes is MaxBytes, except in tests.
-	maxBytes   int
-	changed    notify.Signal                                  // fires when sum changes
-	nodes      notify.Signal                                  // see NodesChanged
-	part       *Change                                        // a change of which only some parts have arrived
-	own        *Own                                           // nil until Keys.Own
-	prefersOwn func(key Key, own []byte, winner OwnerID) bool // see PreferOwn
-	describe   func(Entry) (subject string, rank int)         // see RankCopies
+	maxBytes int
+	changed  notify.Signal // fires when sum changes
+	// nodes fires when an owner appears, restarts, is purged, returns, or changes its key gateway/nodes/OWNER.
+	nodes notify.Signal
+	part  *Change // a change of which only some parts have arrived
+	own   *Own    // nil until Keys.Own
+	// prefersOwn selects the values of this node that it shows even if another owner wins their key. PreferOwn sets it.
+	prefersOwn func(key Key, own []byte, winner OwnerID) bool
+	// describe tells which entries of a key are copies of each other, and how they rank. RankCopies sets it.
+	describe func(Entry) (subject string, rank int)
 
 	// dirty holds the names of the local values to write, see KeepOwned.
 	dirty map[string]bool

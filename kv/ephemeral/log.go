@@ -19,7 +19,7 @@ import (
 type ownerLog struct {
 	owner      OwnerID
 	mark       Mark
-	restartSeq uint64 // see Change.Held
+	restartSeq uint64 // the Seq at which the owner announced a restart, or 0
 	live       map[Key]*claim
 	bytes      int // total claim.size of live
 	// claims and deletes are sorted by seq. A claim that is no longer in live is stale. Stale claims are removed

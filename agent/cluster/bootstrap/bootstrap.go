@@ -71,7 +71,7 @@ type Bootstrap struct {
 	grants int
 	// trying is set from before this node asks for the first promise, until it gives up.
 	trying  bool
-	problem string // see Problem
+	problem string // what the node waits for, or ""; Problem returns it
 }
 
 // localPromise is the local value with Bootstrap.promised.

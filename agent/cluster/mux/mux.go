@@ -59,7 +59,7 @@ type Mux struct {
 	life     context.Context // done after Close
 	end      context.CancelFunc
 	workers  sync.WaitGroup // Serve and the handshakes
-	keeps    atomic.Bool    // see KeepUnlimited
+	keeps    atomic.Bool    // set by KeepUnlimited: Close leaves the connections of Options.Unlimited open
 	dials    atomic.Uint64
 
 	// mu guards the fields below.

@@ -39,7 +39,8 @@ const (
 type Settings struct {
 	// Listening: see kuberoutes.Input. A change of its result must change the store.
 	Listening func(spec.ListenerName) bool
-	// ControllerName, Addresses, TakenPorts and Published: see kuberoutes.Input.
+	// These four fields are passed to the translation as kuberoutes.Input. They are the controller name in our classes, the ranges
+	// from which Gateways get addresses, the ports of the node's listeners, and the addresses to publish in statuses.
 	ControllerName string
 	Addresses      []netip.Prefix
 	TakenPorts     map[int]string

@@ -23,8 +23,9 @@ const (
 // record is the value of spec.ControllerKey. Earlier releases have stored {}.
 type record struct {
 	// Partial means that no translation has been written completely.
-	Partial     bool     `json:"partial,omitzero"`
-	Relaxations []string `json:"relaxations,omitempty"` // see kuberoutes.Output
+	Partial bool `json:"partial,omitzero"`
+	// Relaxations describe the protections that an administrator has switched off, each in one sentence.
+	Relaxations []string `json:"relaxations,omitempty"`
 	Unprotected []string `json:"unprotected,omitempty"`
 }
 

@@ -30,7 +30,7 @@ func newOwner(kind *kuberoutes.Kind, o kuberoutes.Object, present gatewayStatus)
 type site struct {
 	*gateway
 	address    netip.Addr
-	internal   bool     // see assignment
+	internal   bool     // the Gateway stays off the shared address, and claims no hosts there
 	owners     []*owner // the Gateway, then its ListenerSets by age
 	ports      map[int]*port
 	count      int // of listeners

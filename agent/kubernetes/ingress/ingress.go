@@ -59,7 +59,7 @@ type item struct {
 	said     []string
 	derived  []string // the hosts of server-alias and from-to-www-redirect that it has got
 
-	differences []string // see differs
+	differences []string // how its paths would behave differently with the defaults of ingress-nginx
 }
 
 // Translate depends only on in.

@@ -13,7 +13,7 @@ type HeaderChange struct {
 	Name, Value string
 	Append      bool
 	FromRequest bool // Value is a spec.RequestText, which replaces the header
-	OnlySuccess bool // see spec.HeaderChanges.OnlySuccess
+	OnlySuccess bool // only for successful responses and redirects, as with add_header of nginx
 }
 
 // AddTo merges c into h, so that it takes effect after the earlier changes. exact is false if a value that is only for

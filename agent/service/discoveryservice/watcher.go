@@ -74,9 +74,10 @@ type Watcher struct {
 	wake chan struct{} // has a value while the inbox may not be empty
 
 	// inbox is separate from mu, because sources and the gateway must not wait.
-	inbox    sync.Mutex // guards changes, baseline and reports
-	changes  map[string]*plan.Discovery
-	baseline map[string]*spec.Discover // see SetBaseline
+	inbox   sync.Mutex // guards changes, baseline and reports
+	changes map[string]*plan.Discovery
+	// baseline has, by cluster, the services that other nodes need while this node serves the values of a canary.
+	baseline map[string]*spec.Discover
 	reports  map[*watch]report
 
 	mu       sync.Mutex // guards the fields below, and all sources and targets

@@ -40,7 +40,7 @@ type Lease interface {
 // purpose is what a gateway needs a connection for.
 type purpose struct {
 	Protocol  tunnel.Protocol `json:"protocol"`
-	OnlyHTTP2 bool            `json:"onlyHttp2,omitempty"` // see Lease.DialOnlyHTTP2
+	OnlyHTTP2 bool            `json:"onlyHttp2,omitempty"` // all requests on the connection must reach the service over HTTP/2
 }
 
 // Tunnel is the tunnel of an instance that is announced at this node.

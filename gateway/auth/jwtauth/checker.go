@@ -37,7 +37,7 @@ type Checker struct {
 
 	mu      sync.Mutex // guards the fields below
 	issuers map[string]*issuer
-	inFile  map[spec.Name]*spec.Provider // see UseFile
+	inFile  map[spec.Name]*spec.Provider // the providers in this node's files, set by UseFile
 }
 
 // NewChecker returns a Checker without providers, which refuses all tokens. If refresh is nil, tokens with an unknown

@@ -30,7 +30,7 @@ type issuer struct {
 	revoked *revocation.List
 	proofs  *dpop.Ledger
 	current atomic.Pointer[verifier]
-	inFile  atomic.Pointer[spec.Provider] // see Checker.UseFile
+	inFile  atomic.Pointer[spec.Provider] // the provider's settings in this node's files, or nil
 	// introspector is nil if the provider is not asked about tokens.
 	introspector atomic.Pointer[introspector]
 	counts       percpu.Shards[[len(results)]atomic.Uint64]

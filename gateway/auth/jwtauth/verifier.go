@@ -63,7 +63,7 @@ type verifier struct {
 	// be older than document.
 	document, stored *keyset.Document
 	keys             jwt.Keyfunc
-	fixed            []keyset.Key // see useFixed
+	fixed            []keyset.Key // the keys of a provider whose keys are secrets; otherwise nil
 	parser           *jwt.Parser
 	// claims checks the same claims as parser.
 	claims *jwt.Validator

@@ -22,7 +22,8 @@ const (
 
 // BatchLink is the way to the other nodes for an Invalidator.
 type BatchLink interface {
-	// Gateways and Absent: see Link.
+	// Gateways returns the names of the live nodes with a gateway by id, and Absent the names of the gateways that don't count as
+	// alive. Both work like the methods of Link.
 	Gateways() (nodes map[string]string, changed <-chan struct{})
 	Absent() (names []string, cutOff bool)
 	// Send passes a batch to Batch.Apply on a node. It has a time limit.

@@ -67,7 +67,7 @@ type accountShard struct {
 	mu       sync.Mutex          // guards the other fields, and the accounts
 	accounts map[uint64]*account // by the hash of their key
 	due      []*account          // to be reported
-	undated  map[*account]uint32 // see dates
+	undated  map[*account]uint32 // the requests of each account that were counted before the node knew the time
 }
 
 // account has the requests of a caller in a period. Its numbers only grow, so each is merged by its maximum.

@@ -44,10 +44,10 @@ type Consumer struct {
 	guard   *Guard
 	owner   Owner
 	parts   percpu.Shards[[parts]counter]
-	bytes   atomic.Int64 // see Add
+	bytes   atomic.Int64 // the bytes that Add has counted, which the estimates don't include
 	large   atomic.Bool
 	refused atomic.Bool
-	removed atomic.Bool // see forgetIdle
+	removed atomic.Bool // forgetIdle has removed it from the guard, because it had no requests
 
 	// Only Guard.judge uses the fields below.
 	estimated   int64 // the result of estimate at the last measurement

@@ -10,7 +10,7 @@ import (
 
 // Kind describes the keys whose values have the same fields.
 type Kind struct {
-	Name    string   `json:"name"` // see KindOf
+	Name    string   `json:"name"` // such as routes or config.cors, as KindOf returns it
 	Keys    []string `json:"keys,omitzero"`
 	Meaning string   `json:"meaning"`
 	Fields  []Field  `json:"-"`

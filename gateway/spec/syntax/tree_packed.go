@@ -36,7 +36,7 @@ type packedBytes struct {
 	data   []byte
 	Size   int // before compression; 0 if data is not compressed
 	expand sync.Once
-	last   atomic.Pointer[keyedTree] // see Positions.Tree
+	last   atomic.Pointer[keyedTree] // the tree that Positions.Tree has returned last, kept for the next call
 }
 
 func packBytes(data []byte) *packedBytes {

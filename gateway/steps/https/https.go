@@ -25,7 +25,7 @@ type Policy struct {
 
 	// These are only set for listeners.
 	hosts    hostCertificates
-	subjects []string // see SubjectHeaders
+	subjects []string // the headers in which any listener names the client's certificate
 }
 
 // New returns the policy for the settings.

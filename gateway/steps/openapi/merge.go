@@ -120,7 +120,7 @@ type servicePart struct {
 	merger    *merger
 	object    object
 	described map[string]bool // names of the tags in object
-	left      int             // see copier
+	left      int             // the bytes that the service may still add; negative beyond its limit
 }
 
 func (p *servicePart) addRoute(r Route, from *source) {

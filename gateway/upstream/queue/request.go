@@ -170,7 +170,7 @@ func (r *Request) Destination() Destination {
 	return r.At
 }
 
-// LeaveDestination gives up the slot at the request's destination, and LeaveSlot the one within maxConcurrent.
+// LeaveDestination gives up the request's slot at its destination. The request keeps its slot within maxConcurrent.
 func (r *Request) LeaveDestination() {
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()
@@ -179,7 +179,7 @@ func (r *Request) LeaveDestination() {
 	}
 }
 
-// LeaveSlot: see LeaveDestination.
+// LeaveSlot gives up the request's slot within maxConcurrent. The request keeps its slot at the destination.
 func (r *Request) LeaveSlot() {
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()

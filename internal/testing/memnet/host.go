@@ -32,7 +32,7 @@ type Host struct {
 	sent      Sent
 
 	delay              time.Duration
-	firewalled         bool // see BlockTCP
+	firewalled         bool // set by BlockTCP: streams that other hosts open to this host are dropped
 	sending, receiving bottleneck
 }
 

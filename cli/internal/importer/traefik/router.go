@@ -20,7 +20,7 @@ type route struct {
 	priority  int
 	start     string      // all paths of the route begin with this text
 	oneLabel  []spec.Host // wildcards of Host, which match only one label in Traefik
-	needsUTF8 bool        // see pathregex.Translation
+	needsUTF8 bool        // a path expression counts runes, so it is wrong for paths with invalid UTF-8
 	isGuard   bool        // the route refuses paths that another route would misread
 	precedes  int         // if the route takes a part of another route's requests: the position of the middleware that does so
 

@@ -128,7 +128,7 @@ func (c *converter) section() *source.Node {
 // rank contains the properties by which ASP.NET Core orders routes.
 type rank struct {
 	order      int
-	precedence string // see template.precedence
+	precedence string // a digit for each segment of the template; compared alphabetically
 	conditions []int  // a route with higher numbers comes first
 }
 
