@@ -56,8 +56,8 @@ type Token struct {
 	Hash     string    `json:"hash"`             // SHA-256 of the whole text, in hexadecimal digits
 }
 
-// storedToken is the JSON form of a Token. Releases below keyscope.Level ignore unknown fields, so a token with limits
-// that they don't know has its hash in ScopedHash. They then reject its secret, but can still list and revoke it.
+// storedToken is the JSON form of a Token. Older releases ignore unknown fields, so a token with limits that they don't know has
+// its hash in ScopedHash. They then reject its secret, but can still list and revoke it.
 type storedToken struct {
 	tokenFields
 	ScopedHash string `json:"scopedHash,omitempty"`

@@ -20,7 +20,7 @@ import (
 	"grapevine/kv/gossip"
 )
 
-// The gossip keys are replaced in phases, see identity.Ring. The ring is in the store. The leader writes each
+// The gossip keys are replaced in phases, see nodeauth.Ring. The ring is in the store. The leader writes each
 // phase after the previous one is complete on all living nodes. Every node applies its ring (keep), and the
 // leader advances it (lead, see keyring_lead.go). The keys themselves are never in the store.
 

@@ -47,7 +47,9 @@ type JoinServerOptions struct {
 	Logger  *slog.Logger // nil: none
 }
 
-// Join server admits new nodes, and renews the certificates of members.
+// JoinServer admits new nodes to the cluster, and renews the certificates of members. A new node calls Join, which sends its join
+// token and a certificate request to the JoinServer of a member. A voter checks the token and issues the certificate. An edge can't
+// issue certificates, so it forwards the request to a voter.
 type JoinServer struct {
 	JoinServerOptions
 	under chan struct{} // semaphore for concurrent joins

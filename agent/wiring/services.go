@@ -91,7 +91,7 @@ type Environment struct {
 	Report func() stats.NodeReport
 	// CertificateProblems returns the certificate files that can't be used.
 	CertificateProblems func() []certs.Problem
-	// DNSCommand: see acme.Options.
+	// DNSCommand is a program that changes DNS records for the challenges of ACME. It may be empty.
 	DNSCommand string
 	EventsFile string
 	// ACMESpeedup: see Speedup in acme.Config.

@@ -91,7 +91,7 @@ const ShopEndpoints = `[{"method":"GET","path":"/orders/{aLongParameterName}"},
 	{"method":"POST","path":"/orders/{id}","requireAuth":true},
 	{"path":"/files/{**rest}"},{"path":"/files/private/{name}","requireAuth":true}]`
 
-// DialFunc is a tunneled.Dialer whose tunnels never end.
+// DialFunc is a tunnel.Dialer whose tunnels never end.
 type DialFunc func() (net.Conn, error)
 
 func (d DialFunc) Dial(context.Context, string, tunnel.Protocol) (net.Conn, context.Context, error) {

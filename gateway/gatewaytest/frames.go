@@ -25,7 +25,7 @@ import (
 	"grapevine/gateway/http3"
 )
 
-// sender sends a request with fields as in package hostile. With trailers, it has a body of one byte. The result is a
+// sender sends a request with fields as in package badhttp. With trailers, it has a body of one byte. The result is a
 // status with its problem code, or "reset" with an error code.
 type sender func(fields, trailers []string) string
 

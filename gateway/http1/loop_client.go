@@ -70,7 +70,7 @@ func (c *conn) receiveInLoop(fd uintptr) (done bool) {
 }
 
 // serveInLoop serves what receiveInLoop has read. If anything else must be done, it passes the connection to a new
-// goroutine. See loop.Group.Serve.
+// goroutine. See eventloop.Group.Serve.
 func (c *conn) serveInLoop(task *eventloop.Task) (again bool) {
 	step := closeConn
 	defer func() {

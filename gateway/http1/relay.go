@@ -92,7 +92,7 @@ func (r *relay) start(done func(err error)) {
 
 func (r *relay) Read(p []byte) (int, error) { return r.c.Read(p) }
 
-// Socket implements feed.Socket.
+// Socket implements asyncread.Socket.
 func (r *relay) Socket() syscall.RawConn {
 	if r.c.now != nil {
 		return r.c.poll.socket

@@ -8,9 +8,9 @@ import (
 	"grapevine/internal/base/socket"
 )
 
-// A chunked body without TLS is a feed.Socket, so that a server can forward an event stream with one read for each event.
+// A chunked body without TLS is a asyncread.Socket, so that a server can forward an event stream with one read for each event.
 
-// Socket implements feed.Socket.
+// Socket implements asyncread.Socket.
 func (a *upstreamAttempt) Socket() syscall.RawConn {
 	if a.err != nil || a.body != ByChunks || a.link.tcp == nil || a.bounds.Idle < coarseFrom || len(a.buf)-a.bodyAt < directRead {
 		return nil
@@ -19,10 +19,10 @@ func (a *upstreamAttempt) Socket() syscall.RawConn {
 	return a.link.raw
 }
 
-// SetReadDeadline implements feed.Socket.
+// SetReadDeadline implements asyncread.Socket.
 func (a *upstreamAttempt) SetReadDeadline(t time.Time) error { return a.link.conn.SetReadDeadline(t) }
 
-// ReadNow implements feed.Socket. It leaves the end of the body and all failures to Read, and returns feed.ErrStop instead.
+// ReadNow implements asyncread.Socket. It leaves the end of the body and all failures to Read, and returns asyncread.ErrStop instead.
 func (a *upstreamAttempt) ReadNow(fd uintptr, arrived bool, p []byte) (int, error) {
 	a.drained = a.drained && !arrived
 	for a.link.clearDeadline() {

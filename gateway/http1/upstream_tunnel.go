@@ -65,7 +65,7 @@ func (a *upstreamAttempt) moveHead() {
 	}
 }
 
-// Socket implements feed.Socket.
+// Socket implements asyncread.Socket.
 func (t *tunnel) Socket() syscall.RawConn {
 	if t.link.rawIO.tls != nil {
 		return t.link.raw
@@ -73,7 +73,7 @@ func (t *tunnel) Socket() syscall.RawConn {
 	return t.direct.Socket()
 }
 
-// ReadNow implements feed.Socket.
+// ReadNow implements asyncread.Socket.
 func (t *tunnel) ReadNow(fd uintptr, arrived bool, p []byte) (int, error) {
 	switch {
 	case t.early.Len() > 0:

@@ -98,7 +98,7 @@ func (t *tunnel) closeFar() {
 	t.copying.Wake()
 }
 
-// Await implements feed.Awaiter.
+// Await implements asyncread.Awaiter.
 func (t *tunnel) Await() {
 	t.c.mu.Lock()
 	defer t.c.mu.Unlock()

@@ -24,7 +24,7 @@ const (
 	maxAlternatives = 32
 )
 
-// failover is the dialwatch.Watcher of an attempt.
+// failover is the attempt.Watcher of an attempt.
 type failover struct {
 	request attempting    // a copy, so that the original stays on the stack
 	at      int           // index of the attempt's destination
@@ -75,7 +75,7 @@ func (d *Destination) connectTimeout() error {
 	return &exchange.AttemptError{Phase: exchange.PhaseConnect, Destination: d.address, Err: exchange.ErrTimeout}
 }
 
-// Begin implements dialwatch.Watcher.
+// Begin implements attempt.Watcher.
 func (f *failover) Begin() context.Context {
 	t := &f.request
 	f.began = time.Since(epoch)
@@ -94,7 +94,7 @@ func (f *failover) Begin() context.Context {
 	return ctx
 }
 
-// End implements dialwatch.Watcher.
+// End implements attempt.Watcher.
 func (f *failover) End(err error) {
 	f.failed = err != nil
 	if f.timer == nil {

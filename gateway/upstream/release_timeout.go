@@ -86,13 +86,13 @@ func (e *extension) cancelAfterSilence(ctx context.Context, timeout time.Duratio
 	return true
 }
 
-// Begin implements dialwatch.Watcher.
+// Begin implements attempt.Watcher.
 func (e *extension) Begin() context.Context {
 	e.sending.Add(1)
 	return e.dials.Begin()
 }
 
-// End implements dialwatch.Watcher.
+// End implements attempt.Watcher.
 func (e *extension) End(err error) {
 	e.dials.End(err)
 	e.endStep()

@@ -27,7 +27,7 @@ func (m *Mux) withProgress(c net.Conn, protocol, node string) net.Conn {
 	return progress.Conn(c)
 }
 
-// NetConn returns the wrapped connection, from which package identity can determine the peer.
+// NetConn returns the wrapped connection, from which package nodeauth can determine the peer.
 func (c *conn) NetConn() net.Conn { return c.Conn }
 
 // Close closes the connection according to its protocol.

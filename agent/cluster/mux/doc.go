@@ -3,7 +3,7 @@
 //	accept ─► gate ─► handshake: who, which protocol ─► Listener(protocol)
 //	Dial(protocol, address) ─► connect ─► handshake ─► net.Conn
 //
-// A Handshaker, which package identity provides, authenticates the peer and negotiates the protocol. Before
+// A Handshaker, which package nodeauth provides, authenticates the peer and negotiates the protocol. Before
 // that, the peer is unknown, so its time and resources are limited: the gate limits the number of such
 // connections, and when it is full it closes one from the source that has the most. Packets (UDP) are passed
 // through unchanged.

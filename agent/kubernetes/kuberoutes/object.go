@@ -1,5 +1,5 @@
 // Package kuberoutes has what the translations of Kubernetes resources share: their input, their output, and the kinds of
-// the core API. A translation is a pure function. The packages gatewayapi and ingress have one each, and package all
+// the core API. A translation is a pure function. The packages gatewayapi and ingress have one each, and package translate
 // combines them.
 package kuberoutes
 

@@ -65,7 +65,7 @@ type Input struct {
 	// Binding is set while the classes of another Service are translated. Published, PublishedService, ControllerName and
 	// HostOwners then refer to these classes.
 	Binding Binding
-	// Routes are the present routes of all listeners. Package all derives HostOwners from it. It may be nil.
+	// Routes are the present routes of all listeners. Package translate derives HostOwners from it. It may be nil.
 	Routes iter.Seq[*spec.Route]
 	// ControllerName is the name in our classes; "" means Controller.
 	ControllerName string

@@ -27,7 +27,7 @@ func NewService(n *service.Node) (*Manager, service.Service) {
 	return m, service.Service{Run: m.Run, Alarms: func() finding.Alarms { return alarms(m) }, Metrics: []prometheus.Collector{keyMetrics{m}}}
 }
 
-// nodeCluster implements jwks.Cluster.
+// nodeCluster implements Cluster.
 type nodeCluster struct {
 	service.Cluster
 	peers peer.Cluster

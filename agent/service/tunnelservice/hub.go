@@ -65,7 +65,7 @@ func New(o Options) (*Hub, error) {
 	return h, own.Withdraw(stale...)
 }
 
-// Dial implements tunneled.Dialer.
+// Dial implements tunnel.Dialer.
 func (h *Hub) Dial(ctx context.Context, instance string, protocol tunnel.Protocol) (conn net.Conn, current context.Context, err error) {
 	h.dials.Add(1)
 	defer h.dials.Add(-1)

@@ -147,7 +147,7 @@ func requestRelay(ctx context.Context, peer net.Conn, request relayRequest) (res
 }
 
 // nodeError describes a failed dial through another node. If the node's process has ended, the instance notices
-// it too and connects again. The error then wraps tunneled.ErrDisconnected.
+// it too and connects again. The error then wraps tunnel.ErrDisconnected.
 func nodeError(l location, err error) error {
 	for _, ended := range []error{syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.EPIPE, io.EOF} {
 		if errors.Is(err, ended) {

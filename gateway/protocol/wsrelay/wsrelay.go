@@ -14,7 +14,7 @@ import (
 var errIdle = errors.New("the tunnel was idle for too long")
 
 // Client is the client's end of a tunnel: a connection of HTTP/1.1 or a stream of HTTP/2. Its methods are called
-// concurrently. Like the backend's end, it should also implement feed.Socket or feed.Awaiter, so that it needs no buffer
+// concurrently. Like the backend's end, it should also implement asyncread.Socket or asyncread.Awaiter, so that it needs no buffer
 // while it is idle.
 type Client interface {
 	io.Reader

@@ -14,7 +14,7 @@ import (
 type source struct {
 	document
 	bytes      int    // as fetched
-	values     int    // see bounded.CountValues; aliases count as what they stand for
+	values     int    // see userinput.CountValues; aliases count as what they stand for
 	base       string // the path of its first server
 	operations []operation
 	tags       map[string]any      // by name

@@ -1,4 +1,4 @@
-// Package shardmap has an immutable map for lookups by requests. It is as fast as a Go map, and faster than index.Map. It
+// Package shardmap has an immutable map for lookups by requests. It is as fast as a Go map, and faster than sortedmap.Map. It
 // consists of many small maps, so that a change copies only one of them.
 package shardmap
 

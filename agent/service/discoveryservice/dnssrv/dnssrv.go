@@ -46,7 +46,7 @@ import (
 
 const (
 	minTTL     = time.Second      // protects the servers; Consul and dnsmasq use a TTL of 0 by default
-	maxTTL     = 30 * time.Second // limits the delay of changes, as in gateway/names
+	maxTTL     = 30 * time.Second // limits the delay of changes, as in gateway/upstream/resolver
 	retryAfter = 3 * time.Second  // after the lookup of a target has failed
 	maxLookups = 32
 	resolvConf = "/etc/resolv.conf"
