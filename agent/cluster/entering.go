@@ -12,7 +12,7 @@ import (
 	"grapevine/kv/consensus"
 )
 
-// found creates a cluster with this node as its only voter.
+// found creates a new cluster with this node as its only voter. A node that has left a cluster creates none, and stays outside.
 func (n *Node) found() error {
 	if left, has := n.o.Store.Local(localLeft); has {
 		n.stayOutside(string(left))
@@ -34,8 +34,9 @@ func (n *Node) found() error {
 	return n.enter(id, nil)
 }
 
-// traceOfMember names the data which shows that the node was a member of a cluster before. It returns "" if
-// there is none, if the node crashed while it founded a cluster, or if it has left its cluster.
+// traceOfMember looks for evidence that the node has been a member of a cluster before, and returns where it is, for a message: the
+// path of Raft's folder, or "its store". It returns "" if there is none, if the node crashed while it founded a cluster, or if it
+// has left its cluster.
 func (n *Node) traceOfMember() string {
 	if n.hasLocal(localFounding, localLeft) {
 		return ""
@@ -61,14 +62,16 @@ func (n *Node) bootstrap(raft *consensus.Raft, server string) error {
 	return n.o.Store.DeleteLocal(localFounding)
 }
 
-// notAdmitted is an error of join after which the node is unchanged.
+// notAdmitted wraps the error of a join in which no cluster has admitted the node, so that the node keeps its identity and its
+// data.
 type notAdmitted struct{ error }
 
 func (e notAdmitted) Unwrap() error { return e.error }
 
 // join requests admission until the node is admitted, the refusal is final, or ctx is done.
 func (n *Node) join(ctx context.Context, j *Join) error {
-	// With the mark of an earlier attempt to found a cluster, the node would begin its own log in this one.
+	// Remove the mark of an earlier attempt to found a cluster. With that mark, the node would begin a new Raft log inside the
+	// cluster that it joins.
 	if err := errors.Join(n.o.Store.DeleteLocal(localFounding), n.forgetFounding(), n.markLocal(localNew)); err != nil {
 		return err
 	}
@@ -103,8 +106,8 @@ func (n *Node) join(ctx context.Context, j *Join) error {
 	return n.enter(id, slices.Concat(joined.Seeds, n.o.Join.Seeds))
 }
 
-// nextServer moves raft's folder aside and gives the node another server id, because a node that has lost its
-// votes must not vote under the old one.
+// nextServer moves Raft's folder aside and gives the node a new Raft server id. A node that has lost the record of its votes must
+// not vote under its old id, because it could vote twice in one term.
 func (n *Node) nextServer() error {
 	if dir := n.file("raft"); exists(dir) {
 		archived, err := consensus.Archive(dir)
@@ -121,7 +124,8 @@ func (n *Node) nextServer() error {
 // markOfRaft is the local value that connects the store to raft's log, see package consensus.
 const markOfRaft = "consensus/server"
 
-// servers returns the number of server ids that the node has had, and the current one.
+// servers returns the counter of the node's Raft server ids, and the current id. The id is the node's id while the counter is 0,
+// and otherwise has the counter as a suffix, as in NODE.2.
 func (n *Node) servers() (count int, id string) {
 	if text, there := n.o.Store.Local(localServer); there {
 		count, _ = strconv.Atoi(string(text)) // a value that was edited by hand counts as 0

@@ -22,21 +22,21 @@ const (
 	leastJoinWait = 500 * time.Millisecond
 	mostJoinWait  = 15 * time.Second
 	seedTimeout   = joinTimeout + 10*time.Second
-	// maxUnknown is the number of rounds with a token that the seeds don't know. A new token may not have
-	// reached them yet.
+	// maxUnknown is the number of rounds after which Join gives up if the seeds don't know the token. It doesn't give up at once,
+	// because a new token may not have reached them yet.
 	maxUnknown = 6
 )
 
 // Joining configures Join. Token and Dial are required.
 type Joining struct {
 	Token Token
-	// Seeds replace the token's seeds, if there are any.
+	// Seeds are the addresses of members to ask for admission. If it is empty, the addresses in the token are used.
 	Seeds []string
-	// Role is the requested role; "" means the token's. With a token for read-only edges, Edge does too.
+	// Role is the requested role. "" means the token's role. So does Edge, if the token is for read-only edges.
 	Role    Role
 	Version string
 	Level   int    // the program's feature level
-	Address string // that the node will advertise; "" to use the observed one
+	Address string // the address that the node will advertise; "" for the address that the seed observes
 	// Adopt allows the node to leave its current cluster. Its identity there is lost.
 	Adopt bool
 	Dial  func(ctx context.Context, address string) (net.Conn, error)
@@ -44,7 +44,7 @@ type Joining struct {
 	Failed func(error)
 }
 
-// Joined is the additional result of a join.
+// Joined is what a node learns from a successful Join, besides its Identity.
 type Joined struct {
 	Seeds    []string // addresses of members
 	Observed string   // the IP address from which a seed saw this node connect; "" if unknown
@@ -127,8 +127,8 @@ func (j *Joining) round(ctx context.Context, o Options, key ed25519.PrivateKey) 
 	return nil, errors.Join(errs...)
 }
 
-// ask sends the request to one node. If the node is read-only, or an edge and the token is for voters, it does not get
-// the token, but only returns the addresses of voters.
+// ask sends the join request to the node at address. Some nodes must not see the token: a read-only edge, and any edge if the token
+// is for voters. ask only requests the addresses of voters from such a node, and then asks these voters if redirect is set.
 func (j *Joining) ask(ctx context.Context, o Options, key ed25519.PrivateKey, address string, redirect bool) (*JoinResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, seedTimeout)
 	defer cancel()
@@ -175,7 +175,8 @@ func (j *Joining) request(ctx context.Context, o Options, key ed25519.PrivateKey
 	})
 }
 
-// connect opens a connection to a node of the token's cluster, and rejects all others.
+// connect opens a connection to the node at address. Unless Options.Insecure is set, it fails if that node doesn't belong to the
+// token's cluster.
 func (j *Joining) connect(ctx context.Context, o Options, address string) (net.Conn, Peer, error) {
 	conn, err := j.Dial(ctx, address)
 	if err != nil {
@@ -223,7 +224,8 @@ func (j *Joining) verify(state tls.ConnectionState, now time.Time) (Peer, error)
 	return cluster.peer(leaf)
 }
 
-// clockHint adds that this node's clock may be wrong.
+// clockHint replaces the error about a certificate that has expired or is not valid yet with an error that points to this node's
+// clock. It returns other errors unchanged.
 func clockHint(leaf *x509.Certificate, now time.Time, err error) error {
 	var invalid x509.CertificateInvalidError
 	if errors.As(err, &invalid) && invalid.Reason == x509.Expired {
@@ -247,6 +249,7 @@ func (j *Joining) accept(o Options, key ed25519.PrivateKey, answer *JoinResponse
 	return identity, joined, nil
 }
 
+// take checks that the response has the CA which the token names, and saves the certificate and the keys as this node's identity.
 func (j *Joining) take(o Options, key ed25519.PrivateKey, answer *JoinResponse) (*Identity, error) {
 	if sha256.Sum256(answer.CA) != j.Token.CA {
 		return nil, fmt.Errorf("its CA is not %s of the join token", j.Token.CA)

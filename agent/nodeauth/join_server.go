@@ -21,8 +21,8 @@ const (
 	maxJoins = 64
 	// joinTimeout is the time limit of a join, including the voters' agreement.
 	joinTimeout = 20 * time.Second
-	// maxSkew is the maximum difference between the clocks of a new node and a voter. New certificates are
-	// backdated by more.
+	// maxSkew is the maximum difference between the clocks of a new node and a voter. New certificates are backdated by twice as
+	// much, so they are already valid on a node whose clock is behind.
 	maxSkew = backdate / 2
 )
 
@@ -31,9 +31,9 @@ type JoinServerOptions struct {
 	Self *Identity
 	// Token returns the record of a token from this node's store.
 	Token func(id string) (TokenRecord, bool)
-	// Use records a use of a token with the voters' agreement. It stores the result of TokenRecord.UseBy for the
-	// newest record, in a transaction that fails if the record has changed or was deleted, and then retries. It
-	// is called only if NeedsQuorum returns true.
+	// Use records, with the voters' agreement, that a node has used a token. It must apply TokenRecord.UseBy to the newest record,
+	// and store the result in a transaction that fails if the record was changed or deleted meanwhile. After such a conflict it
+	// must try again. Use is called only for tokens whose NeedsQuorum is true.
 	Use func(ctx context.Context, id, node string, key PublicKey) error
 	// Holder returns the key of a known node, so that no other node can take over its id; nil: no node is known.
 	Holder func(node string) (PublicKey, bool)
@@ -41,8 +41,8 @@ type JoinServerOptions struct {
 	Check func(*JoinRequest) *Refusal
 	// Seeds returns addresses of members, and Voters returns addresses of voters; each may be nil.
 	Seeds, Voters func() []string
-	// Forward sends a request to a voter if this node is an edge, using Dial with gv-join/1 and AskToJoin. nil:
-	// not possible.
+	// Forward sends a request to a voter if this node is an edge, using Dial with gv-join/1 and AskToJoin. If it is nil, an edge
+	// refuses the request.
 	Forward func(context.Context, *JoinRequest) (*JoinResponse, error)
 	Logger  *slog.Logger // nil: none
 }
@@ -52,14 +52,14 @@ type JoinServerOptions struct {
 // issue certificates, so it forwards the request to a voter.
 type JoinServer struct {
 	JoinServerOptions
-	under chan struct{} // semaphore for concurrent joins
-	told  sleep.Warnings
+	slots chan struct{}  // semaphore for concurrent joins
+	told  sleep.Warnings // limits how often refusals are logged
 }
 
 // NewJoinServer returns a JoinServer.
 func NewJoinServer(o JoinServerOptions) *JoinServer {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	return &JoinServer{JoinServerOptions: o, under: make(chan struct{}, maxJoins)}
+	return &JoinServer{JoinServerOptions: o, slots: make(chan struct{}, maxJoins)}
 }
 
 // Handler serves the join and renewal requests, on gv-join/1 for new nodes and on gv-peer/1 for members.
@@ -105,10 +105,12 @@ func (s *JoinServer) join(w http.ResponseWriter, r *http.Request) {
 	reply(w, answer, err)
 }
 
+// decide checks a join request, and returns either the response that admits the node or the reason for its refusal. The use of the
+// token is counted last, so that a request which fails another check doesn't use the token up.
 func (s *JoinServer) decide(ctx context.Context, request *JoinRequest) (*JoinResponse, error) {
 	select {
-	case s.under <- struct{}{}:
-		defer func() { <-s.under }()
+	case s.slots <- struct{}{}:
+		defer func() { <-s.slots }()
 	default:
 		return nil, refuse(ReasonBusy, "%d nodes are joining through this one; try again", maxJoins)
 	}
@@ -140,7 +142,8 @@ func (s *JoinServer) decide(ctx context.Context, request *JoinRequest) (*JoinRes
 	return s.admit(authority, request, key)
 }
 
-// checkRequest checks what doesn't depend on the token.
+// checkRequest makes the checks that don't need the token: the request is well-formed, it is for this cluster, and the node has not
+// been revoked.
 func (s *JoinServer) checkRequest(request *JoinRequest) error {
 	if err := CheckNodeID(request.Node); err != nil {
 		return refuse(ReasonRequest, "%v", err)
@@ -160,6 +163,8 @@ func (s *JoinServer) checkRequest(request *JoinRequest) error {
 	return nil
 }
 
+// checkToken returns the record of the request's token, if the token is known, allows the requested role, and has not expired. It
+// also refuses a node whose clock differs by more than maxSkew.
 func (s *JoinServer) checkToken(request *JoinRequest) (TokenRecord, error) {
 	id := request.Secret.id()
 	record, known := s.Token(id)
@@ -183,7 +188,8 @@ func (s *JoinServer) checkToken(request *JoinRequest) (TokenRecord, error) {
 	return record, nil
 }
 
-// checkKey ensures that no node gets the id of another one.
+// checkKey returns the public key in the certificate request. It refuses the request if the node's id already belongs to a member
+// with a different key.
 func (s *JoinServer) checkKey(request *JoinRequest) (PublicKey, error) {
 	public, err := requestKey(request.Request)
 	if err != nil {
@@ -202,6 +208,7 @@ func (s *JoinServer) checkKey(request *JoinRequest) (PublicKey, error) {
 	return key, nil
 }
 
+// use counts a use of the token, if the token is of a kind whose uses the voters must agree on.
 func (s *JoinServer) use(ctx context.Context, record TokenRecord, node string, key PublicKey) error {
 	if !record.NeedsQuorum() {
 		return nil
@@ -219,6 +226,8 @@ func (s *JoinServer) use(ctx context.Context, record TokenRecord, node string, k
 	return refuse(ReasonNoQuorum, "join token %s: the voters did not agree on its use: %v; unlimited tokens for edges need no agreement", record.ID, err)
 }
 
+// admit issues the node's certificate, and returns it with all that a member needs: the CA, the gossip keys and addresses of
+// members. Only a voter also receives the private keys of the authority.
 func (s *JoinServer) admit(authority *Authority, request *JoinRequest, key PublicKey) (*JoinResponse, error) {
 	certificate, err := authority.issue(request.Node, request.Role, ed25519.PublicKey(key[:]), s.Self.time())
 	if err != nil {
@@ -234,8 +243,8 @@ func (s *JoinServer) admit(authority *Authority, request *JoinRequest, key Publi
 	return answer, nil
 }
 
-// forward lets a voter decide. It is never used for voters' tokens: this node must see neither the token nor the
-// keys in the response.
+// forward passes a request from this edge to a voter, which decides. It refuses a request to become a voter, because an edge must
+// see neither a token for voters nor the private keys in the response.
 func (s *JoinServer) forward(ctx context.Context, request *JoinRequest) (*JoinResponse, error) {
 	if request.Role == Voter {
 		return nil, refuse(ReasonVoter, "node %s is an edge: to become a voter, join through a voter", s.Self.Node())
@@ -252,7 +261,8 @@ func (s *JoinServer) forward(ctx context.Context, request *JoinRequest) (*JoinRe
 	return nil, refuse(ReasonVoter, "node %s is an edge, and could not reach a voter: %v", s.Self.Node(), err)
 }
 
-// voters returns the addresses of voters to the holder of a token that this node must not see.
+// voters responds with the addresses of voters. A new node asks for them when this node must not see its token. It sends only the
+// token's id, and then joins through one of the voters.
 func (s *JoinServer) voters(w http.ResponseWriter, r *http.Request) {
 	var request votersRequest
 	if err := readBody(w, r, &request); err != nil {
@@ -276,6 +286,7 @@ func refusalOf(err error) *Refusal {
 	return refuse(ReasonFault, "internal error on the voter; see its log")
 }
 
+// bounded returns the first maxAnswerSeeds valid addresses of a list. addresses may be nil.
 func bounded(addresses func() []string) []string {
 	if addresses == nil {
 		return []string{}
