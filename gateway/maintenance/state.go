@@ -14,21 +14,23 @@ import (
 	"grapevine/internal/base/notify"
 )
 
-// State has the maintenances of a node. It outlives tables. Its methods for local maintenances and Use must not be
-// called concurrently.
+// State holds the maintenances that are in effect on a node: the shared maintenances from the store, and the local maintenances of
+// this node alone. It outlives route tables. The gateway calls Use for each new table, and requests pass the steps OfGateway and
+// OfCluster. Use and the methods for local maintenances must not be called concurrently.
 type State struct {
-	// OfGateway and OfCluster are the steps of all routes. OfCluster needs Exchange.Cluster.
+	// OfGateway is the step that applies a maintenance of the whole gateway to a request, and OfCluster the step that applies a
+	// maintenance of the request's cluster. All routes share them. Exchange.Cluster must be set before OfCluster runs.
 	OfGateway, OfCluster exchange.Step
 
 	keeper  Keeper
 	now     func() time.Time
-	local   map[string]*window      // by cluster
-	windows atomic.Pointer[Windows] // of the live table, or nil
+	local   map[string]*window      // the maintenances of this node alone, by cluster
+	windows atomic.Pointer[Windows] // the windows of the live table, or nil
 	recent  atomic.Pointer[Windows] // keeps the counts of windows readable after they are switched off
 	changed notify.Signal
 }
 
-// New returns a State without maintenances. now returns the time with which their ends are compared.
+// New returns a State without maintenances. now is the clock that decides whether a maintenance has reached its end.
 func New(keeper Keeper, now func() time.Time) *State {
 	m := &State{keeper: keeper, now: now, local: map[string]*window{}}
 	m.OfGateway = exchange.Step{Name: "maintenance", Request: func(x *exchange.Exchange) bool { return m.admit(x, "") }}
@@ -36,7 +38,8 @@ func New(keeper Keeper, now func() time.Time) *State {
 	return m
 }
 
-// Use puts the maintenances of a plan and the local ones into effect, and returns them.
+// Use puts the maintenances of a plan into effect, together with the local maintenances. It returns their windows, or nil if there
+// are none.
 func (m *State) Use(p *plan.Plan, now time.Time) *Windows {
 	ws := newWindows(p, maps.Values(m.local), m.windows.Load(), now)
 	if ws != nil {
@@ -54,8 +57,8 @@ func (m *State) Refuses(cluster string, client netip.Addr) bool {
 	return ws != nil && ws.refusing(cluster, client, m.now()) != nil
 }
 
-// Keeps reports whether a maintenance keeps a request from a cluster, and returns the id that the maintenance has: the id of the
-// cluster or the route, or "" for the whole gateway.
+// Keeps reports whether a maintenance prevents a request from being sent to a cluster. id tells which maintenance does: it is the
+// id of the cluster or of the route, or "" for the whole gateway.
 func (m *State) Keeps(x *exchange.Exchange, cluster string) (id string, keeps bool) {
 	if w := m.holding(x, cluster); w != nil {
 		return w.cluster, true
@@ -63,14 +66,15 @@ func (m *State) Keeps(x *exchange.Exchange, cluster string) (id string, keeps bo
 	return "", false
 }
 
-// RefusesSome reports whether a maintenance keeps any clients from the cluster of a request.
+// RefusesSome reports whether the cluster or the route of a request is under maintenance, even if this request's client is allowed.
 func (m *State) RefusesSome(x *exchange.Exchange) bool {
 	ws := m.windows.Load()
 	return ws != nil && (ws.ActiveFor(x.Cluster, m.now()) || ws.ActiveForRoute(x.Route, m.now()))
 }
 
-// admit refuses a request while its cluster is under maintenance, or the whole gateway if cluster is empty. In a
-// dry run, the request continues, so that Explain can describe the next steps.
+// admit implements both steps. If cluster, or for "" the whole gateway, is under maintenance, it responds with the refusal and
+// returns false. It lets the request continue if the client is allowed, if the maintenance holds requests instead, and in a dry
+// run, so that Explain can describe the next steps.
 func (m *State) admit(x *exchange.Exchange, cluster string) bool {
 	ws := m.windows.Load()
 	if ws == nil {
@@ -108,7 +112,7 @@ func (w *window) explainRefusal(route string) string {
 	return text
 }
 
-// setting returns the command that ends the window.
+// setting tells a user where the window is configured, and which command ends it.
 func (w *window) setting() string {
 	command := strings.TrimSpace("agent maintenance off " + w.cluster)
 	if w.local {

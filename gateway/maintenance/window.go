@@ -21,7 +21,7 @@ import (
 	"grapevine/kv"
 )
 
-// DefaultRetryAfter and DefaultGrace apply if the maintenance doesn't set its own.
+// DefaultRetryAfter and DefaultGrace apply if a maintenance doesn't set retryAfter or grace.
 const (
 	DefaultRetryAfter = 30 * time.Second
 	DefaultGrace      = 30 * time.Second
@@ -30,15 +30,15 @@ const (
 // window is a maintenance that is switched on. It is immutable except for its tally.
 type window struct {
 	cluster string // empty: the whole gateway
-	local   bool   // this node alone
+	local   bool   // it applies to this node alone
 	spec    *spec.Maintenance
-	allow   []netip.Prefix
+	allow   []netip.Prefix // the clients that are still served
 
-	rev kv.Rev // revision of the key; zero for a local one
-	by  string
+	rev kv.Rev    // revision of the key; zero for a local window
+	by  string    // who has written the key
 	at  time.Time // when it was written
 
-	began time.Time // on this node
+	began time.Time // when it took effect on this node; the grace period counts from then
 	tally *tally
 }
 
@@ -50,10 +50,10 @@ type tally struct {
 	ended      atomic.Int64 // exchanges ended after the grace period
 }
 
-// Windows are the maintenances of a table; nil if there are none.
+// Windows are the maintenances that are switched on in one route table. The pointer is nil if there are none.
 type Windows struct {
 	now       func() time.Time // the clock with which the ends of the windows are compared
-	list      []*window        // by cluster, the whole gateway first; a local one follows the shared one
+	list      []*window        // sorted by cluster, the whole gateway first; a local window follows the shared window
 	all       []*window        // the windows for the whole gateway
 	byCluster map[string][]*window
 	// ofRoute is true for an id whose maintenance applies to the route with that id, because the route has exchanged its backends
@@ -61,8 +61,8 @@ type Windows struct {
 	ofRoute map[string]bool
 }
 
-// newWindows returns the windows of a plan and this node's local ones. Their tallies are taken over from
-// previous, which may be nil.
+// newWindows returns the windows of a plan and this node's local windows. A window that is still active in previous keeps its tally
+// and its start. previous may be nil.
 func newWindows(p *plan.Plan, local iter.Seq[*window], previous *Windows, now time.Time) *Windows {
 	ws := &Windows{byCluster: map[string][]*window{}, ofRoute: map[string]bool{}}
 	for key, v := range p.Results.Under(plan.MaintenanceKey) {
@@ -119,6 +119,7 @@ func (ws *Windows) add(w *window, previous *Windows, now time.Time) {
 	}
 }
 
+// same returns the window in ws that is an earlier version of w, or nil. ws may be nil.
 func (ws *Windows) same(w *window) *window {
 	if ws == nil {
 		return nil
@@ -149,7 +150,8 @@ func (ws *Windows) refusing(cluster string, client netip.Addr, now time.Time) (f
 	return found
 }
 
-// refusingRequest is like refusing for a request to a cluster, and includes the maintenance of its route.
+// refusingRequest returns the window that refuses or holds a request to a cluster, or nil. Unlike refusing, it also considers a
+// maintenance that applies to the request's route (see ofRoute).
 func (ws *Windows) refusingRequest(x *exchange.Exchange, cluster string, now time.Time) *window {
 	found := ws.refusing(cluster, x.Request.Client, now)
 	if ws == nil || cluster == "" || !ws.ofRoute[x.Route] {
@@ -161,7 +163,9 @@ func (ws *Windows) refusingRequest(x *exchange.Exchange, cluster string, now tim
 	return found
 }
 
-// ActiveForRoute reports whether a route is under maintenance now, although it no longer has the cluster with its id.
+// ActiveForRoute reports whether a maintenance applies to a route now, although the route no longer uses the cluster with its id.
+// For example, the route shop is put into maintenance, and its backends are then replaced with the cluster shop-v2. The maintenance
+// of shop keeps applying to the route.
 func (ws *Windows) ActiveForRoute(route string, now time.Time) bool {
 	return ws != nil && ws.ofRoute[route] && slices.ContainsFunc(ws.byCluster[route], func(w *window) bool { return w.active(now) })
 }

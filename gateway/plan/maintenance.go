@@ -7,7 +7,8 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// MaintenanceKey is the key for the whole gateway. The keys for clusters are below it.
+// MaintenanceKey is the key of the maintenance of the whole gateway. The maintenance of a cluster has a key below it, such as
+// gateway/maintenance/shop.
 const MaintenanceKey = "gateway/maintenance"
 
 func isMaintenance(key string) bool {
@@ -31,8 +32,8 @@ func (p *planner) validateMaintenance(key string) *Result {
 	return v
 }
 
-// maintenanceEnd reports whether a cluster, or with "" the whole gateway, is under maintenance. end is the next time at which
-// that may change, by this node's clock, or zero.
+// maintenanceEnd reports in on whether a cluster is under maintenance. The cluster "" stands for the whole gateway. end is the next
+// time at which the answer may change, by this node's clock, or zero if no window ends by itself.
 func (p *planner) maintenanceEnd(cluster string) (end time.Time, on bool) {
 	now := p.now
 	if p.Now != nil {
@@ -51,7 +52,7 @@ func (p *planner) maintenanceEnd(cluster string) (end time.Time, on bool) {
 	return end, on
 }
 
-// windowsOf returns the local and the shared maintenance of a cluster. The first may be nil.
+// windowsOf returns the local maintenance of a cluster, which may be nil, followed by its shared maintenance if there is one.
 func (p *planner) windowsOf(cluster string) []*spec.Maintenance {
 	windows := []*spec.Maintenance{p.LocalMaintenance[cluster]}
 	if v := p.resultEdit.Get(strings.TrimSuffix(MaintenanceKey+"/"+cluster, "/")); v != nil && v.Good != nil {
