@@ -16,8 +16,8 @@ func (g *Gateway) Check(current, candidate kv.View) error {
 	return worsened(g.plans(current, candidate))
 }
 
-// CheckSteps is like Check for a series of writes. steps are the current view, and the view after each write. Their patterns
-// must have passed Check together.
+// CheckSteps validates a series of writes, as Check does for one write. steps holds the current view, followed by the view after
+// each write. CheckSteps doesn't check the size of path patterns, so the writes as a whole must have passed Check before.
 func (g *Gateway) CheckSteps(steps []kv.View) error {
 	_, before := g.plans(steps[0], steps[0])
 	for _, step := range steps[1:] {
@@ -32,6 +32,7 @@ func (g *Gateway) CheckSteps(steps []kv.View) error {
 	return nil
 }
 
+// worsened returns the faults that a write has introduced between two plans, or nil.
 func worsened(before, after *plan.Plan) error {
 	touched := func(key string) bool { return plan.Written(kv.Key(key), before.View, after.View) }
 	if faults := plan.Worsened(before, after, touched); len(faults) > 0 {
@@ -40,7 +41,8 @@ func worsened(before, after *plan.Plan) error {
 	return nil
 }
 
-// NewerUses returns, by key, the parts of a write whose feature level depends on other keys. See plan.NewlyFormed.
+// NewerUses returns, by key, the parts of a write that need a higher feature level only because of what other keys contain. These
+// are the fields that begin to name a route's backends as their cluster, which plan.NewlyFormed finds.
 func (g *Gateway) NewerUses(current, candidate kv.View) map[string][]spec.Newer {
 	if spec.CheckPatterns(written(current, candidate)) != nil { // Check refuses the write
 		return nil
@@ -48,8 +50,9 @@ func (g *Gateway) NewerUses(current, candidate kv.View) map[string][]spec.Newer 
 	return plan.NewlyFormed(g.plans(current, candidate))
 }
 
-// OwnershipViolations returns a fault for each key with which a write of w affects another owner; see plan.Writer.OwnershipViolations.
-// If g is nil, only the keys in the store are known. The error is the same that Check returns for patterns that are too large.
+// OwnershipViolations returns a fault for each key with which a write by w affects another owner. plan.Writer.OwnershipViolations
+// has the rules. g may be nil, and then only the keys in the store are considered, not the static files. Like Check, it returns an
+// error if the path patterns of the write are too large.
 func (g *Gateway) OwnershipViolations(current, candidate kv.View, w plan.Writer) (spec.Faults, error) {
 	if err := spec.CheckPatterns(written(current, candidate)); err != nil {
 		return nil, err
@@ -78,6 +81,7 @@ func (t *Table) plansOf(before, after kv.View) (old, now *plan.Plan) {
 	return old, plan.New(old, t.plan.Static, after, g.environment())
 }
 
+// plansOfStore returns the plans of two views without any static files, for a node that runs no gateway.
 func plansOfStore(current, candidate kv.View) (before, after *plan.Plan) {
 	none, e := new(spec.File), plan.Environment{LastGood: func(kv.Key) *plan.Version { return nil }}
 	before = plan.New(nil, none, current, e)

@@ -42,8 +42,8 @@ func waitFlag(byDefault string) Flag {
 	}
 }
 
-// WriteRequest returns a request that follows the flags --wait, --dry-run and --message. check and next set the fields of the same
-// names in [Request].
+// WriteRequest returns the request for a write to an endpoint, with the parameters for the flags --wait, --dry-run and --message.
+// check and next become Request.Check and Request.Next.
 func (s *Session) WriteRequest(e operation.Endpoint, check, next string) Request {
 	r := Request{
 		Endpoint: e, Query: url.Values{"wait": {s.Share.String()}}, Header: http.Header{},
@@ -65,7 +65,7 @@ func (s *Session) AddFlags(query url.Values, names ...string) {
 	}
 }
 
-// WriteTo is WriteRequest for one key, and also follows --cas.
+// WriteTo returns the request for a write of one key. It applies the same flags as WriteRequest, and also --cas.
 func (s *Session) WriteTo(e operation.Endpoint, key string) (Request, error) {
 	r := s.WriteRequest(e.For(key), "", "agent config list --long "+key)
 	r.Key = key
@@ -89,7 +89,8 @@ func Compare(h http.Header, cas string) error {
 	return nil
 }
 
-// Receipt prints the revision of a write, and where it is live.
+// Receipt prints the revision of a write, and which nodes serve it. It returns an error if fewer nodes have applied the write than
+// --wait asks for. The write is committed even then.
 func (s *Session) Receipt(rev string, applied operation.Applied) error {
 	defer s.SayUnreachable(applied.Unreachable)
 	share := s.Share
@@ -132,8 +133,10 @@ func appliedVerb(applied operation.Applied) string {
 	return "live on"
 }
 
+// AgentAddress returns how messages refer to the node that the command talks to: its name, or "this node".
 func (s *Session) AgentAddress() string { return cmp.Or(s.Agent.node, "this node") }
 
+// SayNotices prints the notices of a write, except for the notices that a preview has already shown.
 func (s *Session) SayNotices(faults []spec.Fault) {
 	for _, fault := range faults {
 		if !slices.Contains(s.Previewed, fault) {
