@@ -25,17 +25,18 @@ type Announcer struct {
 
 	life  context.Context // canceled by Close, and when the announcement ends
 	end   context.CancelFunc
-	ready chan struct{}
-	done  chan struct{}
+	ready chan struct{} // closed when every live gateway serves the instance
+	done  chan struct{} // closed when the announcement has ended
 	kick  chan struct{} // capacity 1: a heartbeat is due
-	close func() error  // once
+	close func() error  // calls drainAndEnd, only the first time
 
-	outage    reach.Outage  // run's own
-	backoff   reach.Backoff // run's own
-	attempts  int           // run's own; selects the next agent
-	lostAt    time.Time     // run's own; when the last lease ended
-	lastToken string        // the token of the last lease; only run uses it
-	refusal   string        // run's own; the last one that was logged since then
+	// Only the goroutine of run uses these fields.
+	outage    reach.Outage
+	backoff   reach.Backoff
+	attempts  int       // selects the next agent
+	lostAt    time.Time // when the last lease ended
+	lastToken string    // the token of the last lease
+	refusal   string    // the last refusal that was logged since the last lease
 
 	unready atomic.Bool // set by SetUnready
 
@@ -45,10 +46,10 @@ type Announcer struct {
 	mu       sync.Mutex
 	changed  chan struct{} // closed and replaced when lease, trying or draining changes
 	lease    *lease        // nil while there is no connection
-	trying   bool          // an agent may be about to accept it
-	known    bool          // an agent has accepted it and not rejected it since, so gateways may send requests
+	trying   bool          // an agent may be about to accept the announcement
+	known    bool          // an agent has accepted the announcement and not rejected it since, so gateways may send requests
 	draining bool          // Drain or Close was called
-	drained  bool          // every gateway has confirmed
+	drained  bool          // every gateway has confirmed the drain
 	beats    bool          // heartbeats have started
 	health   Health        // set by SetStatus; empty: none
 	weight   *int
@@ -245,8 +246,8 @@ func (a *Announcer) accept(l *lease, e event) {
 	})
 }
 
-// hold handles events from the agent until the connection ends, and returns why it ended. next is nil unless
-// a lease with a new token has replaced it.
+// hold handles events from the agent until the connection of l ends, and returns why it ended. next is nil unless the token has
+// changed, and a lease with the new token has replaced l.
 func (a *Announcer) hold(l *lease) (next *renewal, _ error) {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { a.beat(l) })
@@ -345,6 +346,7 @@ func (a *Announcer) checkReady(e event) {
 	}
 }
 
+// update changes the Status, and calls Config.OnChange if the result differs.
 func (a *Announcer) update(change func(*Status)) {
 	a.updating.Lock()
 	defer a.updating.Unlock()

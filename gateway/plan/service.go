@@ -11,32 +11,35 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// Service is all instances that announce themselves for one route id. It is immutable.
+// Service is the set of all instances that announce themselves for one route id, with the route and the destinations that result
+// from them. It is immutable.
 type Service struct {
 	ID      string
 	Members []Member // by id
 	// IdleStandbys are the ids of the members with another prefix that become standbys when no elected instance can serve.
 	IdleStandbys []string
-	// route is the announced route, also while the service lingers. It is nil if there is none.
+	// route is the announced route. It stays for a while after the last instance is gone (see Until). It is nil if there is no
+	// route.
 	route          *spec.Route
 	destinations   []Destination // the members that serve, by id
 	standbys       []*Standby
-	standbyMembers []Destination
-	unready        []*Instance
-	placeholders   []*Instance // of the instances that are starting; they are not members
-	displaced      bool        // the cluster with its id discovers its instances, so no member serves
-	sum            digest      // of the route and its destinations
+	standbyMembers []Destination // the members that serve as standbys
+	unready        []*Instance   // the members that report that they are not ready
+	placeholders   []*Instance   // stand for the instances that are starting; they are not members
+	displaced      bool          // the cluster with its id discovers its instances, so no member serves
+	sum            digest        // the digest of the route and its destinations
 	// lists contains the endpoints of the members, by digest.
 	lists map[string]*endpoints.List
-	// formerEndpoints are the endpoints of the last destinations, while the service has no destinations. It is nil if one
-	// of them had no list.
+	// formerEndpoints keeps the endpoints of the last destinations while the service has no destinations. It is nil if one of those
+	// destinations had no list of endpoints.
 	formerEndpoints *endpoints.Table
 	// Until is when a route without instances expires. It is zero if there are instances, and during a maintenance.
 	Until time.Time
 	life
 }
 
-// Member is an instance, and why it is not a destination, or "".
+// Member is an instance of a Service. Why is empty if the instance is one of the elected destinations. Otherwise it gives the
+// reason why it is not, for users to read.
 type Member struct {
 	*Instance
 	Why string
@@ -46,7 +49,7 @@ func (p *planner) service(id string) *Service {
 	return p.resultEdit.Get(InstancePrefix + id).GetService()
 }
 
-// GetService returns the service of a result, which may be nil.
+// GetService returns the service of a result, or nil. v may be nil.
 func (v *Result) GetService() *Service {
 	if v == nil {
 		return nil
@@ -114,7 +117,8 @@ func (p *planner) validateService(key string) *Result {
 	return v
 }
 
-// newerClaim returns which instance has taken over i's address, as a message, or "".
+// newerClaim returns the reason why i gets no requests if another instance has announced the same address later. Otherwise it
+// returns "".
 func (p *planner) newerClaim(i *Instance) string {
 	if by := p.announced.contested.Get(string(i.Key)); by != nil {
 		return fmt.Sprintf("instance %s announced the same address later; if one process serves both routes, announce them with the same instance id", by.name())
@@ -124,8 +128,8 @@ func (p *planner) newerClaim(i *Instance) string {
 
 const isStandbyNote = "; it is a standby, and gets requests whenever no elected instance is usable"
 
-// settle adopts the route that leader announces. Its destinations are the instances that agree with leader on
-// hosts, path, prefix and access.
+// settle makes route the service's route, after the instance leader has won the election. The members that agree with leader on
+// hosts, path, prefix and access become the destinations. The other members become standbys if they can.
 func (f *Service) settle(leader *Instance, route *spec.Route) {
 	f.route = route
 	f.elected = &definition{route: f.route}
@@ -189,7 +193,7 @@ func (i *Instance) route() *spec.Route {
 	return r
 }
 
-// definition describes the properties on which all members must agree.
+// definition returns a text for messages with the properties on which all members must agree: path, hosts, prefix and access.
 func (i *Instance) definition() string {
 	words := []string{string(i.Spec.Path)}
 	if len(i.Spec.Hosts) > 0 {
