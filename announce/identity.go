@@ -133,7 +133,7 @@ func (v *IdentityVerifier) count(reason string) {
 }
 
 // Rejections returns how many requests Verify has rejected so far, for each reason of an IdentityError, including the reasons
-// with 0. Requests that Observe admits count too. Export the numbers as a counter with the label reason.
+// with the count 0. Requests that Observe admits count too. Export the numbers as a counter with the label reason.
 func (v *IdentityVerifier) Rejections() map[string]uint64 {
 	counts := map[string]uint64{IdentityMissing: 0, IdentityMalformed: 0, IdentityForged: 0, IdentityExpired: 0, IdentityReplayed: 0, IdentityMisrouted: 0}
 	v.mu.Lock()

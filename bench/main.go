@@ -8,7 +8,7 @@
 //	go run ./bench -before old/agent            also compare with another build
 //	go run ./bench -smoke -sweeps 1             test that the benchmark works, even on a busy machine
 //	go run ./bench -update                      also write the tables and the chart of docs/performance.md
-//	go run ./bench -from bench/results/X/runs.jsonl -update    write those of an earlier run
+//	go run ./bench -from bench/results/X/runs.jsonl -update    write the tables and the chart of an earlier run
 //
 // docs/performance.md explains the figures.
 package main

@@ -27,7 +27,7 @@ const (
 	CheckUnclear = "unclear"
 )
 
-// checkTimeout limits the requests for a provider's metadata and keys, and then again the requests of its clients.
+// checkTimeout limits the requests for a provider's metadata and keys. It applies again to the checks of login and introspection.
 const checkTimeout = 7 * time.Second
 
 // CheckProviders sends requests to all providers, and returns the results by provider. It leaves out parts that are not

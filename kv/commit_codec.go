@@ -36,7 +36,7 @@ func DecodeCommit(b []byte) (Commit, error) {
 func CommitRev(b []byte) (rev Rev, ok bool) {
 	d := newDecoder(b)
 	version := d.U8()
-	_, _, _, _, _, _ = d.U64(), d.signature(), d.Flag(), d.hash(), d.hash(), d.Str() // see encoder.commit
+	_, _, _, _, _, _ = d.U64(), d.signature(), d.Flag(), d.hash(), d.hash(), d.Str() // skip the fields before the revision
 	rev = d.rev()
 	return rev, version == commitVersion && d.Problem == ""
 }

@@ -136,7 +136,7 @@ func (s *Store) Close() error {
 	if s.isClosed() {
 		return nil
 	}
-	s.pending.mu.Lock() // see startSaver
+	s.pending.mu.Lock() // so that startSaver starts no goroutine after the store is closed
 	close(s.closed)
 	s.pending.mu.Unlock()
 	if s.disk == nil {

@@ -128,7 +128,7 @@ func (h *host) resume() time.Duration {
 // admit returns 0 if the host may be ordered, and otherwise the time until its next step.
 func (h *host) admit(ctx context.Context) time.Duration {
 	if wait := h.untilValidation(); wait > 0 {
-		return min(wait, h.o.RenewCheck) // see redate
+		return min(wait, h.o.RenewCheck) // wake up in time to notice that redate has shortened the wait
 	}
 	if h.queued { // thousands may wait, so only the one that gets the budget is checked again
 		if p := h.pause(); p != nil {

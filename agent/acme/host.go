@@ -117,7 +117,7 @@ func (h *host) step(ctx context.Context) time.Duration {
 		if !h.hasProblem(h.name) {
 			h.fail(p, h.until(p.Until))
 		}
-		return min(h.until(p.Until), h.o.RenewCheck) // see redate
+		return min(h.until(p.Until), h.o.RenewCheck) // wake up in time to notice that redate has shortened the pause
 	}
 	return h.attempt(ctx)
 }

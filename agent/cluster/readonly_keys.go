@@ -20,7 +20,7 @@ func checkReadOnlyKey(node string, role nodeauth.Role, key kv.Key) error {
 	named, announces := strings.HasSuffix(string(key), "/"+node), role == nodeauth.AnnouncingEdge
 	parts := strings.Split(strings.TrimPrefix(string(key), endpoints.Prefix), "/") // route, digest, node, part
 	switch {
-	case string(key) == nodePrefix+node, string(key) == nodePrefix+"files/"+node: // see review.FilesPrefix
+	case string(key) == nodePrefix+node, string(key) == nodePrefix+"files/"+node: // the second key is below review.FilesPrefix
 	case named && (under("gateway/health/") || under("gateway/shares/")):
 	case announces && (under("gateway/instances/") || named && under("gateway/tunnels/")):
 	case announces && under(endpoints.Prefix) && len(parts) == 4 && parts[2] == node:

@@ -145,7 +145,7 @@ func mergeClusters(reports []Report) (sum ClusterReport, truncated bool) {
 		sum.WithFailures = append(sum.WithFailures, r.WithFailures...)
 		lacksHistory = lacksHistory || (r.Total.Rates != nil && r.History == nil)
 	}
-	if lacksHistory { // see dropPartialHistories
+	if lacksHistory { // a partial history would show a rise that has not happened
 		sum.History = nil
 	}
 	slices.Sort(sum.WithFailures)

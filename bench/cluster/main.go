@@ -3,14 +3,14 @@
 // Cluster measures how long a change takes to be served everywhere.
 //
 //	go run ./bench/cluster                      both measurements
-//	go run ./bench/cluster -processes 0         only that of many nodes
-//	go run ./bench/cluster -nodes 0             only that of processes
-//	go run ./bench/cluster -services 5000       only that of services in Kubernetes
-//	go run ./bench/cluster -queue 2m            only that of a shared queue, beside HAProxy
+//	go run ./bench/cluster -processes 0         only the measurement with many nodes
+//	go run ./bench/cluster -nodes 0             only the measurement with processes
+//	go run ./bench/cluster -services 5000       only the measurement of services in Kubernetes
+//	go run ./bench/cluster -queue 2m            only the measurement of a shared queue, beside HAProxy
 //	make bench-faults                           only the requests that a sick instance costs, beside other proxies
 //	make bench-fleet                            only the costs of a node among many real ones
 //	make bench-upgrade                          only what clients notice of an upgrade, beside nginx
-//	make bench-kubernetes                       only that of HTTPRoutes, beside Traefik
+//	make bench-kubernetes                       only the measurement of HTTPRoutes, beside Traefik
 //
 // The first measurement uses three agent processes with their own data directories. It writes through the API of the
 // leader and of another node, and waits until all nodes serve the change. The second one runs many nodes in this

@@ -26,7 +26,7 @@ type entry struct {
 	*exchange.Exchange
 	err     error
 	now     time.Time
-	headers []byte // the request's headers as Policy.NoteRequest has formatted them
+	headers []byte // the headers to log, as Policy.NoteRequest and NoteResponse have formatted them
 }
 
 // fields are in the order of a line. To avoid logging secrets, none contains a header or the value of a

@@ -67,7 +67,7 @@ func (b *builder) checkName(s *spec.Route, use spec.NameUse) error {
 		return b.needs("policy:" + use.Name)
 	case use.Kind == spec.ClaimsHeader:
 		return b.Settings.CheckAuthHeader(use.Name)
-	case use.Field == "forwardAuth.url": // see connectAuth
+	case use.Field == "forwardAuth.url": // connectAuth replaces the URL with a cluster
 		return nil
 	}
 	return errors.New("refers to something that only an operator may use")

@@ -84,7 +84,7 @@ func runCertsCreate(s *command.Session) error {
 }
 
 // fitIn compares a new certificate with the certificates of all nodes. Its field hosts keeps it from becoming the default, but also ranks
-// it after others. So fitIn removes that field from a forced one, if the default comes first anyway.
+// it after others. So fitIn removes that field from a forced certificate, if the default comes first anyway.
 func fitIn(s *command.Session, name string, value *spec.Certificate) error {
 	answers, err := certificates(s)
 	if err == nil && !s.Bool("force") {

@@ -61,7 +61,7 @@ func (s Set) Checks() *spec.Route {
 	checks.Clients, checks.Listeners = nil, nil
 	checks.ActiveFrom, checks.ActiveUntil = spec.Time{}, spec.Time{}
 	checks.ForwardAuthorization, checks.PathPolicy = nil, nil
-	checks.RequireTenant = nil // see Set.Tenant
+	checks.RequireTenant = nil // Set.Tenant records this demand
 	checks.RequireAuth, checks.Auth = false, nil
 	if token := s.token(); token.Mode == spec.ModeRequired {
 		checks.Auth = &spec.RouteAuth{Provider: spec.Name(token.Provider), Claims: token.Claims, RequireProof: token.RequireProof}

@@ -160,7 +160,7 @@ func impliesClaim(own, wanted spec.Claim) bool {
 	case own.Type != wanted.Type:
 		return false
 	case values(wanted) == nil:
-		return !slices.Contains(values(own), "false") // see jwtauth.Meets
+		return !slices.Contains(values(own), "false") // as in jwtauth.Meets, "any value" doesn't include false
 	}
 	return values(own) != nil && isSubset(values(own), values(wanted))
 }

@@ -107,8 +107,8 @@ func (b *Baseline) errors(r *Record, now time.Duration) float64 {
 	return faded(1+cost, now-r.failedAt.Load(), fadeTime)
 }
 
-// hasUnusualRun reports whether a destination's latest failures in a row exceed every run of failures of the best
-// destination by a margin.
+// hasUnusualRun reports whether a destination's latest failures in a row exceed, by a margin, the total number of failures in the
+// history of the best destination.
 func (b *Baseline) hasUnusualRun(r *Record, margin int) bool {
 	return r.failuresInARow() >= int(b.fewest.Load())+margin
 }

@@ -10,7 +10,7 @@ import (
 // belongs to the destination, not to a Balancer, and must not be copied. The zero Load is ready to use.
 type Load struct {
 	n atomic.Int64
-	// Writes counts the requests that have no response yet, and can't be repeated. The balancers don't use it.
+	// Writes counts the requests in flight that have no response yet, and can't be repeated. The balancers don't use it.
 	Writes       atomic.Int32
 	responseTime responseTime
 	record       atomic.Pointer[autobalance.Record]
