@@ -25,9 +25,9 @@ type settings struct {
 	http3                setting // without a value, the proxy has no HTTP/3 listener
 	gossip               setting // without a value, the node is in no cluster
 	socket               setting
-	clientCA             setting // see Config.AdminClientCA
+	clientCA             setting // the file with the authorities whose client certificates replace an API token
 	cluster              clusterSettings
-	named                namedSettings        // those of the files can change
+	named                namedSettings        // the settings of the files can change
 	controller           *controller.Settings // nil: the Kubernetes controller is off
 	grace                time.Duration
 	maxStoreSize         int64
@@ -35,7 +35,7 @@ type settings struct {
 	cacheSize            int64
 	staticRoots          []string // absolute
 	socketRoots          []string // absolute
-	proxyOnly            bool     // see Config.ProxyOnly
+	proxyOnly            bool     // Config.ProxyOnly: the node keeps everything in memory
 }
 
 type setting struct {
@@ -207,7 +207,7 @@ func (r *resolver) name(flag, value string) string {
 	return value
 }
 
-// neighbors returns the neighbor regions of the flags, or else those of the file.
+// neighbors returns the neighbor regions of the flags, or else the neighbor regions of the file.
 func (r *resolver) neighbors(flags []string, region string) (names []string) {
 	const problem = "needs the region of this node: set --region or node.region"
 	for _, name := range flags {

@@ -30,7 +30,7 @@ type term struct {
 	queries                  chan struct{} // has an element for each query of renewal information in progress
 	refusal                  *pause        // of the last registration of an account; guarded by the turn for allHosts
 	orders, checks           *queue
-	changes                  *queue // see parallelChanges
+	changes                  *queue // limits the orders that have yet to add their DNS record to parallelChanges
 	starts, nonces, requests sleep.Pacer
 
 	// The last result of reachesTenants, and its time. They are guarded by its turn.
@@ -41,7 +41,7 @@ type term struct {
 	reservations map[kv.Key]int // the orders that hosts have reserved, by budget
 
 	mu                     sync.Mutex               // guards the fields below
-	turns                  map[string]chan struct{} // see turn
+	turns                  map[string]chan struct{} // a lock for each name that term.turn has handed out; closed on release
 	lastSolved, lastFailed string                   // types of challenges
 }
 
@@ -143,7 +143,7 @@ func (t *term) authorities(prefix string) (list []string) {
 	return list
 }
 
-// assign starts a job for each host that has none, and cancels those of other hosts and origins. A canceled job stays in
+// assign starts a job for each host that has none, and cancels the jobs of other hosts and origins. A canceled job stays in
 // jobs until it has ended, so that a host never has two. assign reports whether one has ended.
 func (t *term) assign(jobs map[string]job, now *reading) (ended bool) {
 	for name, j := range jobs {

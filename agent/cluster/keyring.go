@@ -20,7 +20,7 @@ import (
 	"grapevine/kv/gossip"
 )
 
-// The gossip keys are replaced in phases, see identity.Ring. The ring is in the store. The leader writes each
+// The gossip keys are replaced in phases, see nodeauth.Ring. The ring is in the store. The leader writes each
 // phase after the previous one is complete on all living nodes. Every node applies its ring (keep), and the
 // leader advances it (lead, see keyring_lead.go). The keys themselves are never in the store.
 
@@ -70,7 +70,7 @@ type keyringResponse struct {
 	Has        []string           `json:"has"`
 }
 
-// keysResponse is a ring as it is stored, and those of its keys that the sender has.
+// keysResponse is a ring as it is stored, and the keys of that ring that the sender has.
 type keysResponse struct {
 	Ring []byte   `json:"ring,omitempty"`
 	Keys [][]byte `json:"keys,omitempty"`

@@ -20,7 +20,7 @@ func checkReadOnlyKey(node string, role nodeauth.Role, key kv.Key) error {
 	named, announces := strings.HasSuffix(string(key), "/"+node), role == nodeauth.AnnouncingEdge
 	parts := strings.Split(strings.TrimPrefix(string(key), endpoints.Prefix), "/") // route, digest, node, part
 	switch {
-	case string(key) == nodePrefix+node, string(key) == nodePrefix+"files/"+node: // see review.FilesPrefix
+	case string(key) == nodePrefix+node, string(key) == nodePrefix+"files/"+node: // the second key is below review.FilesPrefix
 	case named && (under("gateway/health/") || under("gateway/shares/")):
 	case announces && (under("gateway/instances/") || named && under("gateway/tunnels/")):
 	case announces && under(endpoints.Prefix) && len(parts) == 4 && parts[2] == node:
@@ -89,7 +89,8 @@ func (p ownPlane) Delta(vector []byte) (iter.Seq[[]byte], bool, error) {
 	return p.store.OwnDelta(vector)
 }
 
-// restrict: see gossip.Options.Restrict.
+// restrict is gossip.Options.Restrict. If the node at the other end of conn is read-only, it returns the restricted plane that this
+// node may use. Otherwise it returns nil.
 func (m *member) restrict(conn net.Conn) gossip.Plane {
 	from, readOnly := m.readOnlyPeer(conn)
 	if !readOnly {

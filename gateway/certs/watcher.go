@@ -29,8 +29,8 @@ type Watcher struct {
 	store  *Store
 	logger *slog.Logger
 
-	lacks    atomic.Bool               // see Lacks
-	problems atomic.Pointer[[]Problem] // see Problems
+	lacks    atomic.Bool               // certificates have been missing ever since the Watcher started
+	problems atomic.Pointer[[]Problem] // the current problems of all locations
 
 	mu      sync.Mutex // guards the fields below
 	watched []*watchedLocation
@@ -92,7 +92,7 @@ func (w *Watcher) Prepare(locations []Location) (use func(), rejected map[int][]
 	return func() { w.replace(places) }, rejected
 }
 
-// rejections returns the problems that make a new location invalid. While a directory has certificates, those below its
+// rejections returns the problems that make a new location invalid. While a directory has certificates, the problems below its
 // direct subdirectories are only reported: they can be in backups, or concern one of the many hosts of an ACME client.
 func (p *watchedLocation) rejections() []Problem {
 	return xslices.Without(p.problems, func(problem Problem) bool {

@@ -21,7 +21,7 @@ type request struct {
 	// forwarded has the fields for the backend without the route's own, and received those that the client has sent.
 	forwarded, received exchange.Fields
 	who                 audience
-	hasSecrets          bool // see namesSecret
+	hasSecrets          bool // a header's name looks like a credential, as namesSecret decides
 	realm               exchange.Realm
 	// digest identifies the caller and its credentials. It is computed when it is first needed, from source, which is then nil.
 	digest [sha256.Size]byte
@@ -206,7 +206,7 @@ func (r *request) appendHeader(k []byte, name string) []byte {
 	return cutRepetition(appendField(k, name, r.received), start, len(k)) // a step may have replaced a credential of its own
 }
 
-// cutRepetition removes k[middle:] if it repeats k[start:middle], so that the key is that of an anonymous request.
+// cutRepetition removes k[middle:] if it repeats k[start:middle], so that the key equals the key of an anonymous request.
 func cutRepetition(k []byte, start, middle int) []byte {
 	if bytes.Equal(k[start:middle], k[middle:]) {
 		return k[:middle]

@@ -39,14 +39,16 @@ type writeCheck struct {
 	grant         spec.Grant
 	before, after *Plan
 
-	names map[spec.NameKind]map[string][]string // see foreignNames
-	rules []foreignRule                         // see foreignRules
+	// names caches the results of foreignNames: the keys of other owners, by the kind of a name and by the name.
+	names map[spec.NameKind]map[string][]string
+	// rules caches the result of foreignRules: the routing rules of other owners.
+	rules []foreignRule
 }
 
 // writtenKey is a key of the writer that a write sets or deletes.
 type writtenKey struct {
 	key      string
-	old, now any // the readable parts of the stored values, or nil; old can be that of the file
+	old, now any // the readable parts of the stored values, or nil; old can be the value of the file
 	// existed and exists also count the file and announcements.
 	existed, exists bool
 }

@@ -73,7 +73,7 @@ func policyOfTenant(v *Result) []spec.Name {
 type quotaChange struct {
 	before, after *Plan
 	notices       spec.Faults
-	limited       []*Route          // see routesLimitingCallers
+	limited       []*Route          // the routes with a policy that a caller's plan would replace
 	users         map[spec.Name]int // how many of these have a policy
 }
 
@@ -189,7 +189,7 @@ func (q *quotaChange) checkPolicy(key string) {
 	}
 }
 
-// checkHolders compares the plans of a consumer, or those of the providers.
+// checkHolders compares the plans of a consumer, or the plans of the providers.
 func (q *quotaChange) checkHolders(key string) {
 	before := map[string]planHolder{}
 	for _, h := range q.before.holdersAt(key) {

@@ -24,7 +24,7 @@ import (
 	"grapevine/internal/base/notify"
 )
 
-// Options configure a Registry. The fields have the meaning of those in gateway.Options. Logger is required, and Source
+// Options configure a Registry. The fields mean the same as in gateway.Options. Logger is required, and Source
 // if there are Peers.
 type Options struct {
 	Logger          *slog.Logger
@@ -88,7 +88,7 @@ type Registry struct {
 	pools      map[poolKey]*pool
 	states     map[string]*clusterState
 	lastHealth *health.Policy // of the cluster that was built last
-	late       []*Cluster     // see releaseLate
+	late       []*Cluster     // the clusters that have started after their removal, until releaseLate
 	closed     bool
 	defaults   *liveDefaults
 }

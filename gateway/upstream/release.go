@@ -20,7 +20,7 @@ const probeEvery = time.Second
 
 // release sends the requests that one maintenance has held.
 type release struct {
-	window  string       // the id of the maintenance: that of the cluster, or of a route that uses the cluster
+	window  string       // the id of the maintenance: the id of the cluster, or of a route that uses the cluster
 	hold    atomic.Int64 // of the window, as a time.Duration
 	maxHeld atomic.Int64 // of the window
 	begin   sync.Once
@@ -64,10 +64,10 @@ func (r *release) lineFor(x *exchange.Exchange) *line {
 
 // line sends its requests in the order of their arrival, as many at a time as its pace allows.
 type line struct {
-	fullSpeed atomic.Bool // see pace.isFullSpeed
+	fullSpeed atomic.Bool // there is room for new requests beside the released requests
 	strained  atomic.Bool // see pace; also set until the first response
 
-	// mu guards the fields below, and those of the turns in the lists.
+	// mu guards the fields below, and the fields of the turns in the lists.
 	mu          sync.Mutex
 	pace        pace
 	waiting     []*turn     // ordered by arrival
@@ -86,7 +86,7 @@ type turn struct {
 	freed   time.Time     // when its first wait for the window ended
 	pause   time.Duration // before it lines up again; 0 unless it was postponed
 	timeout time.Duration // of one attempt
-	kind    uint64        // see hashOf
+	kind    uint64        // the hash of the request's method and path, from hashOf
 
 	granted   chan struct{}
 	sent      time.Time

@@ -39,13 +39,14 @@ const (
 type Settings struct {
 	// Listening: see kuberoutes.Input. A change of its result must change the store.
 	Listening func(spec.ListenerName) bool
-	// ControllerName, Addresses, TakenPorts and Published: see kuberoutes.Input.
+	// These four fields are passed to the translation as kuberoutes.Input. They are the controller name in our classes, the ranges
+	// from which Gateways get addresses, the ports of the node's listeners, and the addresses to publish in statuses.
 	ControllerName string
 	Addresses      []netip.Prefix
 	TakenPorts     map[int]string
 	Published      []string
 	// PublishedService, unless it is zero, names a Service whose addresses are published too. Its default
-	// namespace is that of the client.
+	// namespace is the default namespace of the client.
 	PublishedService kuberoutes.Name
 }
 
@@ -192,7 +193,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	return nil
 }
 
-// errOvertaken ends a session whose resources may be older than those of another node.
+// errOvertaken ends a session whose resources may be older than the resources of another node.
 var errOvertaken = errors.New("another controller is at work")
 
 // awaitTurn waits until this node should begin a session. It returns false if ctx is done.

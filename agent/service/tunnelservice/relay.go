@@ -96,7 +96,7 @@ type relayedConn struct{ net.Conn }
 
 func (c relayedConn) CloseWrite() error { return closeWrite(c.Conn) }
 
-// NetConn is like that of conn.
+// NetConn returns the wrapped connection.
 func (c relayedConn) NetConn() net.Conn { return c.Conn }
 
 // dialRemote connects through another node. Connections for HTTP/1.1 are many, and share trunks to avoid a TLS handshake
@@ -147,7 +147,7 @@ func requestRelay(ctx context.Context, peer net.Conn, request relayRequest) (res
 }
 
 // nodeError describes a failed dial through another node. If the node's process has ended, the instance notices
-// it too and connects again. The error then wraps tunneled.ErrDisconnected.
+// it too and connects again. The error then wraps tunnel.ErrDisconnected.
 func nodeError(l location, err error) error {
 	for _, ended := range []error{syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.EPIPE, io.EOF} {
 		if errors.Is(err, ended) {
