@@ -60,7 +60,6 @@ func searchBypasses(c *Change, strict bool) *bypassSearch {
 			s.searchOverlaps(r, ruleOf(r))
 		}
 	}
-	s.addJoined()
 	if s.work > 0 && len(s.changed) > 0 && protectsBackends(c.After) {
 		s.searchBackends()
 	}

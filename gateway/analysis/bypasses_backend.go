@@ -49,35 +49,6 @@ func startAtBackend(r *spec.Route) string {
 	return strings.ToLower(strings.TrimSuffix(string(r.PathPrefix), "/") + kept + "/")
 }
 
-// addJoined counts unedited routes as changed if their cluster has gained an address of another cluster. Routes with the same
-// cluster have shared their backend before.
-func (s *bypassSearch) addJoined() {
-	gained := map[string][]*plan.Route{} // by address
-	for _, change := range s.changes {
-		if r := change.Now.GetRoute(); r != nil && s.changed[r.Key] == nil {
-			had := slices.Collect(backendsOf(s.Before, change.Old.GetRoute()))
-			for backend := range backendsOf(s.After, r) {
-				if !slices.Contains(had, backend) {
-					gained[backend] = append(gained[backend], r)
-				}
-			}
-		}
-	}
-	for other := range s.routes(true) {
-		if len(gained) == 0 {
-			return
-		}
-		for backend := range backendsOf(s.After, other) {
-			if routes := gained[backend]; routes != nil && !slices.Equal(other.Forwards(), routes[0].Forwards()) {
-				for _, r := range routes {
-					s.changed[r.Key] = r
-				}
-				delete(gained, backend)
-			}
-		}
-	}
-}
-
 // guardGroup has guards of one kind and one backend. A route that bypasses one of them at the backend bypasses all.
 type guardGroup struct {
 	routes    []*plan.Route

@@ -4,19 +4,61 @@ import (
 	"cmp"
 	"reflect"
 	"slices"
+	"sync"
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
 )
 
-// edits returns the changes without the routes that select and check requests as before. A write of a cluster replaces the
-// results of all its routes.
+// edits returns the changes without the routes that select and check requests as before, and reach no further backend of
+// other routes. A write of a cluster replaces the results of all its routes.
 func (c *Change) edits() []plan.Change {
 	if c.edited == nil {
-		c.edited = new(xslices.Without(c.changes, c.keepsRoute))
+		staysApart := c.apartFromOthers()
+		c.edited = new(xslices.Without(c.changes, func(change plan.Change) bool {
+			return c.keepsRoute(change) && slices.EqualFunc(c.Before.ClustersOf(change.Old.Route), c.After.ClustersOf(change.Now.Route), staysApart)
+		}))
 	}
 	return *c.edited
+}
+
+// apartFromOthers returns a function that reports whether a cluster gains none of the sharedAddresses. It remembers its
+// results, because a cluster may have thousands of routes.
+func (c *Change) apartFromOthers() func(was, is *plan.Cluster) bool {
+	shared, joins := sync.OnceValue(c.sharedAddresses), map[[2]*plan.Cluster]bool{}
+	return func(was, is *plan.Cluster) bool {
+		pair := [2]*plan.Cluster{was, is}
+		if _, known := joins[pair]; !known && was != is {
+			joins[pair] = slices.ContainsFunc(is.Destinations, func(d plan.Destination) bool {
+				had := slices.ContainsFunc(was.Destinations, func(old plan.Destination) bool { return old.Address == d.Address })
+				return !had && shared()[d.Address]
+			})
+		}
+		return !joins[pair]
+	}
+}
+
+// sharedAddresses returns the addresses that routes reach through several clusters, if both plans are taken together. Without
+// access rules it returns none, because there is nothing to bypass.
+func (c *Change) sharedAddresses() map[spec.Address]bool {
+	if !protectsBackends(c.Before) && !protectsBackends(c.After) {
+		return nil
+	}
+	shared, first, seen := map[spec.Address]bool{}, map[spec.Address]*plan.Cluster{}, map[*plan.Cluster]bool{}
+	for _, p := range []*plan.Plan{c.Before, c.After} {
+		for _, v := range p.Results.Under(plan.RoutePrefix) {
+			for _, cluster := range slices.DeleteFunc(p.ClustersOf(v.Route), func(c *plan.Cluster) bool { return seen[c] }) {
+				seen[cluster] = true
+				for _, d := range cluster.Destinations {
+					other := cmp.Or(first[d.Address], cluster)
+					first[d.Address] = other
+					shared[d.Address] = shared[d.Address] || other.ID != cluster.ID || other.Named != cluster.Named
+				}
+			}
+		}
+	}
+	return shared
 }
 
 func (c *Change) keepsRoute(change plan.Change) bool {

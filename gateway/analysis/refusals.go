@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"grapevine/gateway/auth/accessrule"
 	"grapevine/gateway/plan"
@@ -145,25 +144,6 @@ func (c *Change) sharedBackend(a, b *plan.Route) bool {
 	return selection.ShareBackend(c.Before.ClustersOf(a), c.Before.ClustersOf(b))
 }
 
-// gainsBackend reports whether a route forwards to a backend that counts, and that its old version didn't have.
-func (c *Change) gainsBackend(old, now *plan.Route, counts func(backend string) bool) bool {
-	had := slices.Collect(backendsOf(c.Before, old))
-	return slices.ContainsFunc(slices.Collect(backendsOf(c.After, now)), func(backend string) bool { return !slices.Contains(had, backend) && counts(backend) })
-}
-
-// guardedBackends returns the backends of the guards before the change.
-func (c *Change) guardedBackends() map[string]bool {
-	guarded := map[string]bool{}
-	for _, v := range c.Before.Results.Under(plan.RoutePrefix) {
-		if v.Route != nil && guards(v.Route) {
-			for _, backend := range allBackendsOf(c.Before, v.Route) {
-				guarded[backend] = true
-			}
-		}
-	}
-	return guarded
-}
-
 // allBackendsOf is like backendsOf, but has all destinations.
 func allBackendsOf(p *plan.Plan, r *plan.Route) (backends []string) {
 	for _, c := range p.ClustersOf(r) {
@@ -180,11 +160,9 @@ func allBackendsOf(p *plan.Plan, r *plan.Route) (backends []string) {
 // tryNewBackends finds the routes that have had some requests of a guard for another backend, and now have the guard's,
 // because they or their clusters have changed.
 func (s moveSearch) tryNewBackends() {
-	guarded := sync.OnceValue(s.guardedBackends)
-	isGuarded := func(backend string) bool { return guarded()[backend] }
-	for _, change := range s.changes {
+	for _, change := range s.edits() {
 		old, now := change.Old.GetRoute(), change.Now.GetRoute()
-		if old == nil || now == nil || !s.gainsBackend(old, now, isGuarded) {
+		if old == nil || now == nil || slices.Equal(allBackendsOf(s.Before, old), allBackendsOf(s.After, now)) {
 			continue
 		}
 		own := ruleOf(now)

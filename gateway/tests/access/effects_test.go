@@ -168,6 +168,58 @@ func TestFindingsOfChanges(t *testing.T) {
 	}
 }
 
+// It makes no difference whether a write changes the backends of a route or the destinations of its cluster.
+func TestRefusalsOfNewDestinations(t *testing.T) {
+	const (
+		guard   = "staff hosts: [a.test], ADMIN, KEY, TO\n"
+		anyHost = "staff ADMIN, KEY, TO\n"
+		bypass  = "restriction_bypassed:gateway/routes/open"
+		opened  = "requests_opened:gateway/routes/open"
+	)
+	for name, c := range map[string]struct {
+		guard, open string
+		ports       []int // of the new destinations; the guard has 1
+		want        string
+	}{
+		"any host":                   {guard, "ALL", []int{1}, bypass},
+		"another host":               {guard, "hosts: [b.test], ALL", []int{2, 1}, bypass},
+		"a further host":             {guard, "hosts: [a.test, b.test], ALL", []int{1}, bypass},
+		"ninth destination":          {guard, "ALL", []int{2, 3, 4, 5, 6, 7, 8, 9, 1}, bypass},
+		"ninth on the guard's paths": {anyHost, "path: /admin/export", []int{2, 3, 4, 5, 6, 7, 8, 9, 1}, opened},
+		"guard with a cluster":       {"clusters/g destinations: {a: 'http://127.0.0.1:1'}\nstaff hosts: [a.test], ADMIN, KEY, cluster: g\n", "ALL", []int{1}, bypass},
+		"another backend":            {guard, "ALL", []int{2, 3}, ""},
+		"other paths":                {guard, "path: /blog", []int{1}, ""},
+		"meant to be open":           {guard, "ALL, allowAnonymous: true", []int{1}, ""},
+	} {
+		var backends, destinations string
+		for i, port := range c.ports {
+			backends += fmt.Sprintf("'http://127.0.0.1:%d', ", port)
+			destinations += fmt.Sprintf("d%d: 'http://127.0.0.1:%d', ", i, port)
+		}
+		cluster := "clusters/c destinations: {" + destinations + "}"
+		for way, w := range map[string]struct{ to, write string }{
+			"route":   {"cluster: c", "open " + c.open + ", backends: [" + backends + "]"},
+			"cluster": {"cluster: c", cluster},
+			"split":   {"split: [{cluster: d, weight: 1}, {cluster: c, weight: 1}]", cluster},
+		} {
+			t.Run(name+"/"+way, func(t *testing.T) {
+				const clusters = "clusters/c destinations: {a: 'http://127.0.0.1:2'}\nclusters/d destinations: {a: 'http://127.0.0.1:20'}\n"
+				f := gatewaytest.Start(t, "")
+				f.Txn(writesOf(t, c.guard+clusters+"open "+c.open+", "+w.to)...)
+				earlier := f.Gateway.Table()
+				f.Txn(writesOf(t, w.write)...)
+				var got []string
+				for _, found := range analysis.Refusals(f.Gateway.Table().ChangeSince(earlier)) {
+					got = append(got, analysis.Name(found.Finding))
+				}
+				if strings.Join(got, " ") != c.want {
+					t.Errorf("refused for %q, want %q", got, c.want)
+				}
+			})
+		}
+	}
+}
+
 func TestRequirementIsWeakenedIfItLosesPaths(t *testing.T) {
 	for _, c := range []struct {
 		before, after string
