@@ -145,7 +145,7 @@ func samePlan(t *rapid.T, got, want *plan.Plan) {
 	}
 	for _, c := range want.Results.Under(plan.RoutePrefix) {
 		addresses := plan.AddressesOf(want.ClustersOf(c.Route))
-		if g, w := got.RoutesNear(addresses, ""), want.RoutesNear(addresses, ""); !slices.Equal(g, w) {
+		if g, w := got.KeysNear(addresses, ""), want.KeysNear(addresses, ""); !slices.Equal(g, w) {
 			t.Fatalf("the routes near %v are %v; want %v", addresses, g, w)
 		}
 	}

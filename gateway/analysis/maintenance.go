@@ -11,10 +11,9 @@ import (
 
 const maintenanceBypassed = "maintenance_bypassed"
 
-// bypassedMaintenance finds the routes that reach an address under maintenance through another cluster.
+// bypassedMaintenance finds the routes and tenants that reach an address under maintenance through another cluster.
 func bypassedMaintenance(c *Change) (found []effect) {
 	const prefix = plan.MaintenanceKey + "/"
-	closed := map[string]bool{}
 	sharers := map[string]plan.Addresses{}
 	var keys []string
 	for key, v := range c.After.Results.Under(prefix) {
@@ -22,32 +21,30 @@ func bypassedMaintenance(c *Change) (found []effect) {
 			continue
 		}
 		id := plan.MaintainedCluster(key)
-		closed[id] = true
 		clusters := c.After.MaintainedClusters(id)
 		if clusters == nil { // it may have been renamed
 			clusters = c.Before.MaintainedClusters(id)
 		}
 		sharers[id] = plan.AddressesOf(clusters)
-		if c.touches(prefix, plan.ClusterPrefix+id, plan.RoutePrefix+id) {
-			keys = append(keys, c.After.RoutesNear(sharers[id], id)...)
+		// A tenant's result stays the same when its clusters or the section tenancy change.
+		hasAddress := func(change plan.Change) bool { return sharers[id].SharedBy(change.Now.GetCluster()) }
+		if c.touches(prefix, plan.ClusterPrefix+id, plan.RoutePrefix+id, plan.TenancyKey) || slices.ContainsFunc(c.changes, hasAddress) {
+			keys = append(keys, c.After.KeysNear(sharers[id], id)...)
 		}
 	}
 	if len(sharers) == 0 || c.isOn(c.After.Results.Get(plan.MaintenanceKey)) {
 		return nil
 	}
-	for r := range c.routes(false) {
-		keys = append(keys, r.Key)
+	for _, change := range c.changes {
+		keys = append(keys, change.Key)
 	}
+	isClosed := func(id string) bool { return c.isMaintained(c.After, id) }
 	for _, key := range xslices.Distinct(keys) {
-		r := c.After.Results.Get(key).GetRoute()
-		if r == nil || (closed[r.ID] && c.After.IsMaintainedAsRoute(r.ID)) {
-			continue
-		}
-		for _, cluster := range c.After.ClustersOf(r) {
+		for _, cluster := range c.After.OpenClusters(key, isClosed) {
 			for id, addresses := range xslices.ByKey(sharers) {
-				if !closed[cluster.ID] && addresses.SharedBy(cluster) {
+				if addresses.SharedBy(cluster) {
 					problem := fmt.Sprintf("sends requests to an address of cluster %q, whose maintenance doesn't apply to cluster %q", id, cluster.ID)
-					found = append(found, keyEffect(r.Key, problem, prefix+id))
+					found = append(found, keyEffect(key, problem, prefix+id))
 				}
 			}
 		}

@@ -48,6 +48,11 @@ func TestFindingsOfChanges(t *testing.T) {
 		ann      = "consumers/ann routes: [staff]\n"
 		held     = "clusters/blue destinations: {a: 'http://127.0.0.1:2'}\nclusters/green destinations: {a: 'http://127.0.0.1:3'}\nold path: /a, cluster: blue\nmaintenance/blue enabled: true, hold: 10s"
 		paused   = "old path: /a, TO\nmaintenance/old enabled: true"
+		copied   = "clusters/copy destinations: {a: 'http://127.0.0.1:1'}\n"
+		mirrored = "new path: /b, backends: ['http://127.0.0.1:3'], mirror: {cluster: copy, percent: 1}"
+		shared   = "clusters/c destinations: {a: 'http://127.0.0.1:3'}\napp path: /b, cluster: c\n"
+		tenancy  = shared + "config/tenancy domain: a.test\n"
+		tenant   = "tenants/t clusters: {c: copy}"
 		office   = "requirements/q hosts: [a.test], ipAllowList: [10.0.0.0/8]"
 		public   = "new hosts: [a.test], ALL, TO, allowAnonymous: true\n"
 		port     = "staff ALL, TO, listeners: [http-8081]\n"
@@ -88,6 +93,14 @@ func TestFindingsOfChanges(t *testing.T) {
 		"pause has ended":      {paused + ", until: '2001-01-01T00:00:00Z'", "new path: /b, TO", ""},
 		"known side route":     {paused + "\nnew path: /b, TO", "new path: /c, TO", ""},
 		"paused address":       {paused + "\nclusters/c destinations: {a: 'http://127.0.0.1:3'}\nnew path: /b, cluster: c", "clusters/c destinations: {a: 'http://127.0.0.1:1'}", "maintenance_bypassed:new"},
+		"paused mirror":        {paused + "\n" + copied, mirrored, "maintenance_bypassed:new"},
+		"mirror paused later":  {copied + mirrored, paused, "maintenance_bypassed:new"},
+		"mirror paused too":    {paused + "\n" + copied + "maintenance/copy enabled: true", mirrored, ""},
+		"paused tenant":        {paused + "\n" + copied + tenancy, tenant, "maintenance_bypassed:t"},
+		"tenant paused later":  {copied + tenancy + tenant, paused, "maintenance_bypassed:t"},
+		"tenant's new address": {paused + "\n" + strings.Replace(copied, ":1'", ":4'", 1) + tenancy + tenant, copied, "maintenance_bypassed:t"},
+		"tenancy begins":       {paused + "\n" + copied + shared + tenant, "config/tenancy domain: a.test", "maintenance_bypassed:t"},
+		"known tenant":         {paused + "\n" + copied + tenancy + tenant, tenant + ", aliases: [u]", ""},
 		"second name":          {part + site, "new hosts: [a.test, b.test], ALL, TO", bypass},
 		"covered paths":        {part + required + ", paths: [/admin/**]", "new ALL, TO", ""},
 		"other covered paths":  {part + required + ", paths: [/admin/x/**]", "new ALL, TO", bypass},

@@ -107,6 +107,13 @@ func TestBypassesOfAMaintenance(t *testing.T) {
 	gatewaytest.MustSucceed(t, f.Gateway.BeginLocal("hook", []byte(`{"enabled":true}`), ""))
 	want(gateway.ScopeAll, "gateway/routes/hook")
 	want(gateway.ScopeNode)
+	f.Put("gateway/clusters/own", clusterAt("http://127.0.0.1:5010", ""))
+	f.Put("gateway/tenants/t", `{"clusters":{"pool":"own"}}`)
+	want(gateway.ScopeNode)
+	f.Put("gateway/config/tenancy", `{}`)
+	want(gateway.ScopeNode, "gateway/tenants/t")
+	f.Put("gateway/tenants/t", `{"clusters":{"pool":"hook"}}`)
+	want(gateway.ScopeAll, "gateway/routes/hook", "gateway/tenants/t")
 }
 
 func TestInFlightIncludesClosedClustersAtTheSameAddress(t *testing.T) {
