@@ -205,22 +205,26 @@ func (c *Conditions) matchesMethod(method string) bool {
 // the field. A server may join several lines with ", " (RFC 9110 §5.3) or use only the first or the last one,
 // and it may treat "_" in the name as "-" (CGI, RFC 3875 §4.1.18).
 func (c *Condition) matchesField(fields exchange.Fields) (matches, clear bool) {
+	if value, present, plain := readField(fields, c.Name); plain {
+		return c.holdsFor(value, present), true
+	}
+	return c.matchesLines(fields)
+}
+
+// readField returns the value of a header. plain is false if it has several lines, or another spelling of its name.
+func readField(fields exchange.Fields, name string) (value []byte, present, plain bool) {
 	lines, exact := 0, 0
-	var value []byte
 	for i := range fields {
 		switch {
-		case exchange.EqualName(fields[i].Name, c.Name):
+		case exchange.EqualName(fields[i].Name, name):
 			exact++
-		case !exchange.SameField(fields[i].Name, c.Name):
+		case !exchange.SameField(fields[i].Name, name):
 			continue
 		}
 		lines++
 		value = fields[i].Value
 	}
-	if lines == exact && lines <= 1 { // the usual case
-		return c.holdsFor(value, lines > 0), true
-	}
-	return c.matchesLines(fields)
+	return value, lines > 0, lines == exact && lines <= 1
 }
 
 // TakesField reports whether the condition holds for the fields. clear is false if the result depends on how a
@@ -338,7 +342,7 @@ func (c *Conditions) implies(d *Conditions) bool {
 	c = cmp.Or(c, &Conditions{})
 	return impliesMethods(c.Methods, d.Methods) && impliesClients(c.Clients, d.Clients) && c.Schedule.within(d.Schedule) &&
 		(d.ending == anyEnding || d.ending == c.ending) &&
-		includes(c.Headers, d.Headers, foldedEqual) && includes(c.Query, d.Query, strings.Compare)
+		includes(c.Headers, d.Headers, strings.EqualFold) && includes(c.Query, d.Query, func(a, b string) bool { return a == b })
 }
 
 func impliesMethods(c, d []string) bool {
@@ -359,11 +363,9 @@ func impliesClients(c, d []netip.Prefix) bool {
 	})
 }
 
-func foldedEqual(a, b string) int { return strings.Compare(strings.ToLower(a), strings.ToLower(b)) }
-
-func includes(c, d []Condition, compareNames func(a, b string) int) bool {
+func includes(c, d []Condition, sameName func(a, b string) bool) bool {
 	for _, want := range d {
-		if !slices.ContainsFunc(c, func(has Condition) bool { return compareNames(has.Name, want.Name) == 0 && has.same(want) }) {
+		if !slices.ContainsFunc(c, func(has Condition) bool { return sameName(has.Name, want.Name) && has.same(want) }) {
 			return false
 		}
 	}

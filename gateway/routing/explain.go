@@ -20,7 +20,10 @@ type Candidate struct {
 // explanations, and slower than Match.
 func (t *Trie) Candidates(r *Request) []Candidate {
 	var all []Candidate
-	for _, c := range t.allMatches(r) {
+	var matching []*candidate
+	t.collect(r, &matching)
+	slices.SortFunc(matching, (*candidate).compare)
+	for _, c := range matching {
 		all = append(all, Candidate{c.rule, c.host.String(), c})
 	}
 	return all

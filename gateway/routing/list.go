@@ -1,11 +1,16 @@
 package routing
 
-import "slices"
+import (
+	"slices"
+	"sync/atomic"
+)
 
 // list is a ranked list of candidates. A nil *list is empty.
 type list struct {
 	items []*candidate
 	edit  *edit
+	// division is set by the first search, which comes after the last edit.
+	division atomic.Pointer[division]
 }
 
 func (l *list) lowest() rank {

@@ -23,7 +23,7 @@ type Match struct {
 
 // Match returns the first rule that matches r. If a rule's conditions fail, the next one is tried.
 func (t *Trie) Match(r *Request) Match {
-	var s search
+	s := search{narrow: true}
 	s.begin(r)
 	t.visit(&s)
 	switch {
@@ -50,6 +50,8 @@ type search struct {
 
 	// all, if set, collects all candidates whose host and path match, and the search never ends early.
 	all *[]*candidate
+	// narrow allows the search to skip candidates that certainly fail, see list.possible.
+	narrow bool
 	// everywhere includes the candidates of other listeners.
 	everywhere bool
 }
@@ -145,9 +147,19 @@ func (s *search) node(n *node, rest []byte) {
 	}
 }
 
-// list tries candidates until one is accepted or can't win.
 func (s *search) list(l *list) {
-	for _, c := range l.all() {
+	some, others := l.all(), []*candidate(nil)
+	if s.narrow && len(some) >= minDivided {
+		some, others = l.possible(s.Request)
+	}
+	s.ranked(some)
+	s.ranked(others)
+}
+
+// ranked tries candidates until one is accepted or can't win.
+func (s *search) ranked(all []*candidate) {
+	for _, c := range all {
+		s.Steps++
 		if s.tryOne(c) {
 			return
 		}
@@ -192,14 +204,6 @@ func (s *search) try(c *candidate) bool {
 	return true
 }
 
-// allMatches returns the candidates whose host and path match r, in order.
-func (t *Trie) allMatches(r *Request) []*candidate {
-	all := []*candidate{}
-	t.collect(r, &all)
-	slices.SortFunc(all, (*candidate).compare)
-	return all
-}
-
 // collect appends the candidates whose host and path match r.
 func (t *Trie) collect(r *Request, all *[]*candidate) {
 	s := search{all: all}
@@ -207,14 +211,34 @@ func (t *Trie) collect(r *Request, all *[]*candidate) {
 	t.visit(&s)
 }
 
+// collectPossible is like collect, but may leave out candidates whose conditions r certainly fails.
+func (t *Trie) collectPossible(r *Request, all *[]*candidate) {
+	s := search{all: all, narrow: true}
+	s.begin(r)
+	t.visit(&s)
+}
+
+// Possible returns the rules whose host and path match r, in order. It may leave out those whose conditions r certainly fails.
+func (t *Trie) Possible(r *Request) (rules []*Rule) {
+	all := takeCandidates()
+	defer releaseCandidates(all)
+	t.collectPossible(r, all)
+	slices.SortFunc(*all, (*candidate).compare)
+	for _, c := range *all {
+		rules = append(rules, c.rule)
+	}
+	return rules
+}
+
 // otherMethods returns the methods with which r would be accepted.
 func (t *Trie) otherMethods(r *Request) (m Match) {
-	for _, c := range t.allMatches(r) {
-		if c.conditions.evaluate(r).failed != methodFailed || c.conditions.evaluateRest(r) != (conditionResult{}) {
+	for _, rule := range t.Possible(r) {
+		c := rule.Conditions
+		if c.evaluate(r).failed != methodFailed || c.evaluateRest(r) != (conditionResult{}) {
 			continue
 		}
-		m.Allow = append(m.Allow, c.conditions.Methods...)
-		m.Other = cmp.Or(m.Other, c.rule)
+		m.Allow = append(m.Allow, c.Methods...)
+		m.Other = cmp.Or(m.Other, rule)
 	}
 	slices.Sort(m.Allow)
 	m.Allow = slices.Compact(m.Allow)

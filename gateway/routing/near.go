@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // Neighbors finds the rules of a trie that may share requests with other rules. It must be used by one goroutine.
@@ -22,10 +23,10 @@ type Neighbors struct {
 	sorted  []keyed
 	hasAll  bool                 // sorted has all rules of the trie
 	skipped map[position][]keyed // see skipSegment
-	divider field                // the one that most rules ask for, such as the header with a tenant's name
+	divider field                // see dividerOf
 }
 
-// walkPerRule is about how many steps of a walk cost as much as sorting the keys of one rule. It is a variable for tests.
+// walkPerRule is about how many steps of a walk cost as much as one rule in a pass over all. It is a variable for tests.
 var walkPerRule = 8
 
 // keyed is a rule with the key of one of its hosts, or with the rest of that key. See keyOf.
@@ -40,17 +41,11 @@ type position struct {
 	depth int
 }
 
-// field is a header or a query parameter.
-type field struct {
-	name    string
-	inQuery bool
-}
-
 // Neighbors returns a search in t.
 func (t *Trie) Neighbors() *Neighbors { return &Neighbors{trie: t} }
 
 // Near returns the rules that may share a host and a path with r, which need not be in the trie. It may return further rules.
-// It may leave out those that ask for another value of a field than r, see fixedValues.
+// It may leave out those that ask for other values of a field than r, see valueSegments.
 func (n *Neighbors) Near(r *Rule) []*Rule {
 	switch {
 	case n.hasAll:
@@ -62,7 +57,9 @@ func (n *Neighbors) Near(r *Rule) []*Rule {
 	}
 	near := ruleSet{}
 	for _, c := range places(r) {
-		n.search(n.sorted, 0, n.keyOf(c.host, r), near)
+		for _, value := range n.valueSegments(r) {
+			n.search(n.sorted, 0, keyOf(c.host, value, r), near)
+		}
 	}
 	return near.byID()
 }
@@ -109,19 +106,14 @@ func (n *Neighbors) walk(r *Rule) []*Rule {
 
 // sort makes rules the ones that search looks at.
 func (n *Neighbors) sort(rules []*Rule) {
-	n.sorted = nil
-	uses := map[field]int{}
+	var all []*candidate
 	for _, r := range rules {
-		for f := range r.fixedValues {
-			uses[f]++
-			if uses[f] > uses[n.divider] {
-				n.divider = f
-			}
-		}
+		all = append(all, places(r)...)
 	}
-	for _, r := range rules {
-		for _, c := range places(r) {
-			n.sorted = append(n.sorted, keyed{n.keyOf(c.host, r), r})
+	n.sorted, n.divider = nil, dividerOf(all)
+	for _, c := range all {
+		for _, value := range n.valueSegments(c.rule) {
+			n.sorted = append(n.sorted, keyed{keyOf(c.host, value, c.rule), c.rule})
 		}
 	}
 	slices.SortFunc(n.sorted, keyed.compare)
@@ -130,32 +122,27 @@ func (n *Neighbors) sort(rules []*Rule) {
 
 func (k keyed) compare(other keyed) int { return strings.Compare(k.key, other.key) }
 
-// fixedValues yields the fields for which the rule accepts only one value. It yields none for a rule that is subject to
-// guards or reservations, because these hold whatever their conditions.
-func (r *Rule) fixedValues(yield func(field, string) bool) {
-	if r.Conditions == nil || r.Inherits() || r.Managed {
-		return
+// maxKeys limits the product of a rule's hosts and values, because each pair has a key.
+const maxKeys = 1024
+
+// valueSegments returns a segment for each value of n.divider that a rule accepts, or only anySegment. A rule that is subject to
+// guards or reservations gets anySegment, because these hold whatever their conditions.
+func (n *Neighbors) valueSegments(r *Rule) []string {
+	values := r.Conditions.valuesOf(n.divider)
+	isTooMany := len(values) > 1 && len(values)*len(r.Hosts) > maxKeys
+	if values == nil || isTooMany || r.Inherits() || r.Managed {
+		return []string{string(rune(anySegment))}
 	}
-	for i, c := range slices.Concat(r.Conditions.Headers, r.Conditions.Query) {
-		if len(c.Values) == 1 && !yield(field{c.Name, i >= len(r.Conditions.Headers)}, c.Values[0]) {
-			return
-		}
-	}
+	return xslices.Map(values, url.QueryEscape)
 }
 
-// keyOf returns segments in lower case: a host pattern backwards, the rule's value of n.divider, and its path. anySegment
+// keyOf returns segments in lower case: a host pattern backwards, one of the valueSegments, and the rule's path. anySegment
 // stands for the rest of a segment, such as the wildcard of the host. The key ends with anyRest or endOfPath.
-func (n *Neighbors) keyOf(h host, r *Rule) string {
+func keyOf(h host, value string, r *Rule) string {
 	key := []byte(h)
 	slices.Reverse(key)
 	if h.kind() != exactHost {
 		key = append(key, anySegment)
-	}
-	value := string(rune(anySegment))
-	for f, fixed := range r.fixedValues {
-		if f == n.divider {
-			value = url.QueryEscape(fixed)
-		}
 	}
 	key = append(key, "/"+value...)
 	switch {

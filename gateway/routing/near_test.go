@@ -26,7 +26,7 @@ func TestNearHasAllRulesThatShareARequest(t *testing.T) {
 		var rules []*Rule
 		for i := range 25 {
 			r := drawRule(t, fmt.Sprint("r", i))
-			r.Conditions = rule(t, "x", "path=/"+rapid.SampledFrom([]string{"", ",headers=[{name:x,value:1}]", ",headers=[{name:x,value:2}]", ",query=[{name:x,value:2}]"}).Draw(t, "x")).Conditions
+			r.Conditions = rule(t, "x", "path=/"+rapid.SampledFrom([]string{"", ",headers=[{name:x,value:1}]", ",headers=[{name:x,value:2}]", ",headers=[{name:x,values:[3|1|2]}]", ",query=[{name:x,value:2}]"}).Draw(t, "x")).Conditions
 			r.InheritAccess = rapid.IntRange(0, 4).Draw(t, "inherits") == 0
 			rules = append(rules, r)
 		}
@@ -61,6 +61,8 @@ func TestNearOfAllRulesGrowsLinearly(t *testing.T) {
 		"any host":       {"path=/aN,hosts=hN.test", "path=/bN"},
 		"parameters":     {"path=/aN/x", "path=/{tenant}/bN"},
 		"expressions":    {"pathRegex=/aN-.*", "path=/bN"},
+		"two values":     {"path=/{**r},headers=[{name:x,values:[aN|bN]}]"},
+		"second header":  {"path=/{**r},headers=[{name:v,value:1},{name:x,value:N}]"},
 		"headers":        {"path=/{**r},headers=[{name:x,value:N}]"},
 	} {
 		steps := func(n int) int {

@@ -60,8 +60,8 @@ func (r *Request) Now() time.Time {
 func (t *Trie) Inactive(r *Request, taken *Rule, replaced *Trie, counts func(*Rule) bool) *Rule {
 	all := takeCandidates()
 	defer releaseCandidates(all)
-	t.collect(r, all)
-	replaced.collect(r, all)
+	t.collectPossible(r, all)
+	replaced.collectPossible(r, all)
 	slices.SortFunc(*all, (*candidate).compare)
 	behind := false
 	for _, c := range *all {

@@ -11,17 +11,13 @@ func (t *Trie) ShadowedBy(rules []*Rule, limit int) []*Rule {
 			v.covers = func(d *candidate) bool { return shadowing([]*candidate{c}, d) != nil }
 			v.search(c)
 		}
-		if v.visited > maxVisits {
+		if v.visited > walkPerRule*t.size { // the searches for single rules could take quadratic time together
 			v.searchOnce(rules)
 			break
 		}
 	}
 	return v.found
 }
-
-// maxVisits is the number of steps after which one pass over all rules replaces the searches for single rules, which
-// could take quadratic time together. It is a variable for tests.
-var maxVisits = 500_000
 
 // victims is a search for shadowed rules.
 type victims struct {

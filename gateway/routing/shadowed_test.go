@@ -11,9 +11,9 @@ import (
 )
 
 func TestShadowedByAgreesWithAllPairs(t *testing.T) {
-	defer func(before int) { maxVisits = before }(maxVisits)
+	defer func(before int) { walkPerRule = before }(walkPerRule)
 	testseed.Check(t, func(t *rapid.T) {
-		maxVisits = rapid.SampledFrom([]int{0, 1 << 20, 1 << 20}).Draw(t, "maxVisits")
+		walkPerRule = rapid.SampledFrom([]int{0, 1 << 20, 1 << 20}).Draw(t, "walkPerRule")
 		sameOrder := rapid.Bool().Draw(t, "sameOrder")
 		var rules []*Rule
 		for i := range 60 {
