@@ -19,15 +19,18 @@ func (s *sampler) checksOf(r *plan.Route) *checks {
 	if !r.Restricted && r.Tokens == nil {
 		return noChecks
 	}
-	if r == s.lastRoute {
-		return s.last
+	if s.checked[r] == nil {
+		s.checked[r], s.lastRoute = s.classOf(r), r
 	}
+	return s.checked[r]
+}
+
+func (s *sampler) classOf(r *plan.Route) *checks {
 	if last := s.lastRoute; last != nil {
 		s.scratch = *r.Spec
 		s.scratch.Hosts, s.scratch.Path = last.Spec.Hosts, last.Spec.Path
 		if reflect.DeepEqual(&s.scratch, last.Spec) && reflect.DeepEqual(r.Tokens, last.Tokens) {
-			s.lastRoute = r
-			return s.last
+			return s.checked[last]
 		}
 	}
 	rules := noChecks.Route.WithRestrictionsOf(r.Spec)
@@ -39,8 +42,7 @@ func (s *sampler) checksOf(r *plan.Route) *checks {
 	if s.classes[class] == nil {
 		s.classes[class] = &checks{accessrule.Set{Route: rules, Tokens: r.Tokens}}
 	}
-	s.last, s.lastRoute = s.classes[class], r
-	return s.last
+	return s.classes[class]
 }
 
 func needsToken(r *plan.Route) bool { return r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired }
@@ -109,6 +111,7 @@ func (s *sampler) undercuts(r, guard *plan.Route) bool {
 	}
 	pair := [2]*checks{own, wanted}
 	if _, known := s.undercut[pair]; !known {
+		s.charge(1)
 		s.undercut[pair] = own.loses(wanted, accessrule.ReviewOfRoutes) && !own.addsTo(wanted)
 	}
 	return s.undercut[pair]

@@ -28,7 +28,7 @@ func (s *sampler) near(trie *routing.Trie, rule *routing.Rule, counts func(*rout
 		rule.Conditions = nil
 	}
 	all := s.neighbors[trie].Near(rule)
-	s.work = max(s.work-len(all)/rulesPerSample, 1)
+	s.charge(len(all) / neighborsPerSample)
 	for _, other := range all {
 		if other.ID != rule.ID && counts(other) && selects(routeOf(other)) {
 			routes = append(routes, routeOf(other))

@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -60,17 +61,23 @@ func (o opening) describe(code string) string {
 // withOpenings replaces the warnings about each opening by one critical finding, so that one --accept is enough. It has the
 // code of the first.
 func (r Report) withOpenings(found []opening) Report {
+	codes := map[string]string{} // by the keys of a warning
+	for _, f := range slices.Backward(r) {
+		if OpensAccess(f.Code) {
+			codes[strings.Join(f.Keys, " ")] = f.Code
+		}
+	}
+	var critical Report
+	replaced := map[string]bool{}
 	for _, o := range found {
 		keys := slices.Compact([]string{o.open.Key, o.guard.Key})
-		critical := finding.Finding{Code: o.code, Severity: finding.Critical, Keys: keys, Remedy: o.remedy}
-		reportsIt := func(f Result) bool { return OpensAccess(f.Code) && slices.Equal(f.Keys, keys) }
-		if i := slices.IndexFunc(r, reportsIt); i >= 0 {
-			critical.Code = r[i].Code
-		}
-		r = slices.DeleteFunc(r, reportsIt)
-		r = append(r, NewResult(critical, spec.Fault{Key: o.open.Key, Problem: o.describe(critical.Code)}))
+		name := strings.Join(keys, " ")
+		replaced[name] = true
+		f := finding.Finding{Code: cmp.Or(codes[name], o.code), Severity: finding.Critical, Keys: keys, Remedy: o.remedy}
+		critical = append(critical, NewResult(f, spec.Fault{Key: o.open.Key, Problem: o.describe(f.Code)}))
 	}
-	return r
+	r = slices.DeleteFunc(r, func(f Result) bool { return OpensAccess(f.Code) && replaced[strings.Join(f.Keys, " ")] })
+	return append(r, critical...)
 }
 
 // openings returns at most one opening for each route. gaveUp is set if the search has ended early, so that there may be more.

@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/plan/selection"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // sampler compares routes by requests that it makes up, and that the real tries then route. So a finding always has a
@@ -23,24 +24,33 @@ type sampler struct {
 	work     int  // see spend
 	strict   bool // it looks only for strict findings
 	classes  map[string]*checks
-	undercut map[[2]*checks]bool // see undercuts
-	// last has the checks of lastRoute. Large tables repeat one route for many hosts or paths.
-	last      *checks
+	undercut map[[2]*checks]bool     // see undercuts
+	checked  map[*plan.Route]*checks // see checksOf
+	// lastRoute is the latest key of checked. Large tables repeat one route for many hosts or paths.
 	lastRoute *plan.Route
 	scratch   spec.Route
 }
 
-// A search may try maxSamples requests, and samplesPerKey more for each changed key. The pairs of routes can be the
-// square of their number.
+// A search may try maxSamples requests, samplesPerKey more for each changed key, and one more for each route. The pairs of
+// routes can be the square of their number. Other work counts as the requests that cost about as much.
 const (
-	maxSamples       = 50_000
-	samplesPerKey    = 50
-	samplesPerEffect = 250 // nobody reads thousands of findings about one key
-	rulesPerSample   = 64  // looking at so many rules counts as one request
+	maxSamples         = 50_000
+	samplesPerKey      = 50
+	samplesPerEffect   = 250 // nobody reads thousands of findings about one key
+	neighborsPerSample = 8   // see near
+	stepsPerSample     = 64  // see routing.Request.Steps
 )
 
 func newSampler(c *Change) *sampler {
-	return &sampler{Change: c, work: cmp.Or(c.Budget, maxSamples+samplesPerKey*len(c.changes)), classes: map[string]*checks{}, undercut: map[[2]*checks]bool{}}
+	work := cmp.Or(c.Budget, maxSamples+samplesPerKey*len(c.changes)+c.After.Counts.Live)
+	return &sampler{Change: c, work: work, classes: map[string]*checks{}, checked: map[*plan.Route]*checks{}, undercut: map[[2]*checks]bool{}}
+}
+
+// charge takes work that is already done from the budget. Only spend ends a search, because only then is something left undone.
+func (s *sampler) charge(samples int) {
+	if s.work > 0 {
+		s.work = max(s.work-samples, 1)
+	}
 }
 
 // spend reports whether the search may go on. Where it ends, it marks the review, so that the rest doesn't pass as harmless.
@@ -64,8 +74,8 @@ func (s *sampler) add(r, named *plan.Route, problem, remedy string) {
 
 func (s *sampler) record(e effect) {
 	s.found = append(s.found, e)
-	if s.work > 0 && e.code == "" { // a strict finding must not cause the warning of an unfinished review
-		s.work = max(s.work-samplesPerEffect, 1)
+	if e.code == "" { // a strict finding must not cause the warning of an unfinished review
+		s.charge(samplesPerEffect)
 	}
 }
 
@@ -95,7 +105,9 @@ func (s *sampler) requests(r, other *plan.Route, paths ...string) iter.Seq[*rout
 				At:       s.Now,
 			}
 			s.meetConditions(q, a, b)
-			if !s.spend() || !yield(q) {
+			goesOn := s.spend() && yield(q)
+			s.charge(q.Steps / stepsPerSample)
+			if !goesOn {
 				return
 			}
 		}
@@ -131,28 +143,35 @@ func pick[T any](list []T, n *int) T {
 // meetConditions sets the time, the headers and the query for two routes.
 func (s *sampler) meetConditions(q *routing.Request, a, b *spec.Route) {
 	headers, query := slices.Concat(a.Headers, b.Headers), slices.Concat(a.Query, b.Query)
+	setValues := func(otherHeaders, otherQuery []spec.Match) {
+		q.Fields = nil
+		for name, values := range sampleValues(headers, otherHeaders) {
+			q.Fields = append(q.Fields, exchange.Field{Name: []byte(name), Value: []byte(values[0])})
+		}
+		q.Query = []byte("?" + sampleValues(query, otherQuery).Encode())
+	}
+	setValues(nil, nil) // so that Possible leaves out the routes for other values
 	var otherHeaders, otherQuery []spec.Match
-	for _, c := range append(s.RoutesBefore.Served.Candidates(q), s.RoutesAfter.Served.Candidates(q)...) {
-		r := routeOf(c.Rule).Spec
-		otherHeaders = append(otherHeaders, r.Headers...)
-		otherQuery = append(otherQuery, r.Query...)
-		if schedule := c.Rule.Schedule(); r == a && schedule != nil && schedule.From.After(q.At) {
+	for _, rule := range append(s.RoutesBefore.Served.Possible(q), s.RoutesAfter.Served.Possible(q)...) {
+		r := routeOf(rule).Spec
+		otherHeaders = append(otherHeaders, xslices.Without(r.Headers, needsValue)...)
+		otherQuery = append(otherQuery, xslices.Without(r.Query, needsValue)...)
+		if schedule := rule.Schedule(); r == a && schedule != nil && schedule.From.After(q.At) {
 			q.At = schedule.From
 		}
 	}
-	for name, values := range sampleValues(headers, otherHeaders) {
-		q.Fields = append(q.Fields, exchange.Field{Name: []byte(name), Value: []byte(values[0])})
+	if len(otherHeaders)+len(otherQuery) > 0 {
+		setValues(otherHeaders, otherQuery)
 	}
-	q.Query = []byte("?" + sampleValues(query, otherQuery).Encode())
 }
 
-// sampleValues returns values that meet the wanted conditions, and fail those of the others that ask for an absent value.
+func needsValue(m spec.Match) bool { return m.Present == nil || *m.Present }
+
+// sampleValues returns values that meet the wanted conditions, and fail the others, which must ask for an absent value.
 func sampleValues(wanted, others []spec.Match) url.Values {
 	values := url.Values{}
 	for _, m := range others {
-		if m.Present != nil && !*m.Present {
-			values.Set(m.Name, unnamed)
-		}
+		values.Set(m.Name, unnamed)
 	}
 	earlier := map[string]string{}
 	for _, m := range wanted {
@@ -160,7 +179,7 @@ func sampleValues(wanted, others []spec.Match) url.Values {
 		expression := cmp.Or(string(m.Regex), strings.ReplaceAll(listed, "\n", "|"), ".+")
 		values.Set(m.Name, cmp.Or(m.Value, commonText(expression, cmp.Or(earlier[m.Name], ".*"))))
 		earlier[m.Name] = expression
-		if m.Present != nil && !*m.Present {
+		if !needsValue(m) {
 			values.Del(m.Name)
 		}
 	}
