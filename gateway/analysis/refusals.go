@@ -1,10 +1,10 @@
 package analysis
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"grapevine/gateway/auth/accessrule"
 	"grapevine/gateway/plan"
@@ -61,17 +61,23 @@ func (o opening) describe(code string) string {
 // withOpenings replaces the warnings about each opening by one critical finding, so that one --accept is enough. It has the
 // code of the first.
 func (r Report) withOpenings(found []opening) Report {
+	codes := map[string]string{} // by the keys of a warning
+	for _, f := range slices.Backward(r) {
+		if OpensAccess(f.Code) {
+			codes[strings.Join(f.Keys, " ")] = f.Code
+		}
+	}
+	var critical Report
+	replaced := map[string]bool{}
 	for _, o := range found {
 		keys := slices.Compact([]string{o.open.Key, o.guard.Key})
-		critical := finding.Finding{Code: o.code, Severity: finding.Critical, Keys: keys, Remedy: o.remedy}
-		reportsIt := func(f Result) bool { return OpensAccess(f.Code) && slices.Equal(f.Keys, keys) }
-		if i := slices.IndexFunc(r, reportsIt); i >= 0 {
-			critical.Code = r[i].Code
-		}
-		r = slices.DeleteFunc(r, reportsIt)
-		r = append(r, NewResult(critical, spec.Fault{Key: o.open.Key, Problem: o.describe(critical.Code)}))
+		name := strings.Join(keys, " ")
+		replaced[name] = true
+		f := finding.Finding{Code: cmp.Or(codes[name], o.code), Severity: finding.Critical, Keys: keys, Remedy: o.remedy}
+		critical = append(critical, NewResult(f, spec.Fault{Key: o.open.Key, Problem: o.describe(f.Code)}))
 	}
-	return r
+	r = slices.DeleteFunc(r, func(f Result) bool { return OpensAccess(f.Code) && replaced[strings.Join(f.Keys, " ")] })
+	return append(r, critical...)
 }
 
 // openings returns at most one opening for each route. gaveUp is set if the search has ended early, so that there may be more.
@@ -145,25 +151,6 @@ func (c *Change) sharedBackend(a, b *plan.Route) bool {
 	return selection.ShareBackend(c.Before.ClustersOf(a), c.Before.ClustersOf(b))
 }
 
-// gainsBackend reports whether a route forwards to a backend that counts, and that its old version didn't have.
-func (c *Change) gainsBackend(old, now *plan.Route, counts func(backend string) bool) bool {
-	had := slices.Collect(backendsOf(c.Before, old))
-	return slices.ContainsFunc(slices.Collect(backendsOf(c.After, now)), func(backend string) bool { return !slices.Contains(had, backend) && counts(backend) })
-}
-
-// guardedBackends returns the backends of the guards before the change.
-func (c *Change) guardedBackends() map[string]bool {
-	guarded := map[string]bool{}
-	for _, v := range c.Before.Results.Under(plan.RoutePrefix) {
-		if v.Route != nil && guards(v.Route) {
-			for _, backend := range allBackendsOf(c.Before, v.Route) {
-				guarded[backend] = true
-			}
-		}
-	}
-	return guarded
-}
-
 // allBackendsOf is like backendsOf, but has all destinations.
 func allBackendsOf(p *plan.Plan, r *plan.Route) (backends []string) {
 	for _, c := range p.ClustersOf(r) {
@@ -180,11 +167,9 @@ func allBackendsOf(p *plan.Plan, r *plan.Route) (backends []string) {
 // tryNewBackends finds the routes that have had some requests of a guard for another backend, and now have the guard's,
 // because they or their clusters have changed.
 func (s moveSearch) tryNewBackends() {
-	guarded := sync.OnceValue(s.guardedBackends)
-	isGuarded := func(backend string) bool { return guarded()[backend] }
-	for _, change := range s.changes {
+	for _, change := range s.edits() {
 		old, now := change.Old.GetRoute(), change.Now.GetRoute()
-		if old == nil || now == nil || !s.gainsBackend(old, now, isGuarded) {
+		if old == nil || now == nil || slices.Equal(allBackendsOf(s.Before, old), allBackendsOf(s.After, now)) {
 			continue
 		}
 		own := ruleOf(now)

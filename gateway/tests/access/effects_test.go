@@ -48,6 +48,11 @@ func TestFindingsOfChanges(t *testing.T) {
 		ann      = "consumers/ann routes: [staff]\n"
 		held     = "clusters/blue destinations: {a: 'http://127.0.0.1:2'}\nclusters/green destinations: {a: 'http://127.0.0.1:3'}\nold path: /a, cluster: blue\nmaintenance/blue enabled: true, hold: 10s"
 		paused   = "old path: /a, TO\nmaintenance/old enabled: true"
+		copied   = "clusters/copy destinations: {a: 'http://127.0.0.1:1'}\n"
+		mirrored = "new path: /b, backends: ['http://127.0.0.1:3'], mirror: {cluster: copy, percent: 1}"
+		shared   = "clusters/c destinations: {a: 'http://127.0.0.1:3'}\napp path: /b, cluster: c\n"
+		tenancy  = shared + "config/tenancy domain: a.test\n"
+		tenant   = "tenants/t clusters: {c: copy}"
 		office   = "requirements/q hosts: [a.test], ipAllowList: [10.0.0.0/8]"
 		public   = "new hosts: [a.test], ALL, TO, allowAnonymous: true\n"
 		port     = "staff ALL, TO, listeners: [http-8081]\n"
@@ -88,6 +93,14 @@ func TestFindingsOfChanges(t *testing.T) {
 		"pause has ended":      {paused + ", until: '2001-01-01T00:00:00Z'", "new path: /b, TO", ""},
 		"known side route":     {paused + "\nnew path: /b, TO", "new path: /c, TO", ""},
 		"paused address":       {paused + "\nclusters/c destinations: {a: 'http://127.0.0.1:3'}\nnew path: /b, cluster: c", "clusters/c destinations: {a: 'http://127.0.0.1:1'}", "maintenance_bypassed:new"},
+		"paused mirror":        {paused + "\n" + copied, mirrored, "maintenance_bypassed:new"},
+		"mirror paused later":  {copied + mirrored, paused, "maintenance_bypassed:new"},
+		"mirror paused too":    {paused + "\n" + copied + "maintenance/copy enabled: true", mirrored, ""},
+		"paused tenant":        {paused + "\n" + copied + tenancy, tenant, "maintenance_bypassed:t"},
+		"tenant paused later":  {copied + tenancy + tenant, paused, "maintenance_bypassed:t"},
+		"tenant's new address": {paused + "\n" + strings.Replace(copied, ":1'", ":4'", 1) + tenancy + tenant, copied, "maintenance_bypassed:t"},
+		"tenancy begins":       {paused + "\n" + copied + shared + tenant, "config/tenancy domain: a.test", "maintenance_bypassed:t"},
+		"known tenant":         {paused + "\n" + copied + tenancy + tenant, tenant + ", aliases: [u]", ""},
 		"second name":          {part + site, "new hosts: [a.test, b.test], ALL, TO", bypass},
 		"covered paths":        {part + required + ", paths: [/admin/**]", "new ALL, TO", ""},
 		"other covered paths":  {part + required + ", paths: [/admin/x/**]", "new ALL, TO", bypass},
@@ -165,6 +178,58 @@ func TestFindingsOfChanges(t *testing.T) {
 				t.Errorf("got %+v and the faults %v, want %q", found, faults, c.want)
 			}
 		})
+	}
+}
+
+// It makes no difference whether a write changes the backends of a route or the destinations of its cluster.
+func TestRefusalsOfNewDestinations(t *testing.T) {
+	const (
+		guard   = "staff hosts: [a.test], ADMIN, KEY, TO\n"
+		anyHost = "staff ADMIN, KEY, TO\n"
+		bypass  = "restriction_bypassed:gateway/routes/open"
+		opened  = "requests_opened:gateway/routes/open"
+	)
+	for name, c := range map[string]struct {
+		guard, open string
+		ports       []int // of the new destinations; the guard has 1
+		want        string
+	}{
+		"any host":                   {guard, "ALL", []int{1}, bypass},
+		"another host":               {guard, "hosts: [b.test], ALL", []int{2, 1}, bypass},
+		"a further host":             {guard, "hosts: [a.test, b.test], ALL", []int{1}, bypass},
+		"ninth destination":          {guard, "ALL", []int{2, 3, 4, 5, 6, 7, 8, 9, 1}, bypass},
+		"ninth on the guard's paths": {anyHost, "path: /admin/export", []int{2, 3, 4, 5, 6, 7, 8, 9, 1}, opened},
+		"guard with a cluster":       {"clusters/g destinations: {a: 'http://127.0.0.1:1'}\nstaff hosts: [a.test], ADMIN, KEY, cluster: g\n", "ALL", []int{1}, bypass},
+		"another backend":            {guard, "ALL", []int{2, 3}, ""},
+		"other paths":                {guard, "path: /blog", []int{1}, ""},
+		"meant to be open":           {guard, "ALL, allowAnonymous: true", []int{1}, ""},
+	} {
+		var backends, destinations string
+		for i, port := range c.ports {
+			backends += fmt.Sprintf("'http://127.0.0.1:%d', ", port)
+			destinations += fmt.Sprintf("d%d: 'http://127.0.0.1:%d', ", i, port)
+		}
+		cluster := "clusters/c destinations: {" + destinations + "}"
+		for way, w := range map[string]struct{ to, write string }{
+			"route":   {"cluster: c", "open " + c.open + ", backends: [" + backends + "]"},
+			"cluster": {"cluster: c", cluster},
+			"split":   {"split: [{cluster: d, weight: 1}, {cluster: c, weight: 1}]", cluster},
+		} {
+			t.Run(name+"/"+way, func(t *testing.T) {
+				const clusters = "clusters/c destinations: {a: 'http://127.0.0.1:2'}\nclusters/d destinations: {a: 'http://127.0.0.1:20'}\n"
+				f := gatewaytest.Start(t, "")
+				f.Txn(writesOf(t, c.guard+clusters+"open "+c.open+", "+w.to)...)
+				earlier := f.Gateway.Table()
+				f.Txn(writesOf(t, w.write)...)
+				var got []string
+				for _, found := range analysis.Refusals(f.Gateway.Table().ChangeSince(earlier)) {
+					got = append(got, analysis.Name(found.Finding))
+				}
+				if strings.Join(got, " ") != c.want {
+					t.Errorf("refused for %q, want %q", got, c.want)
+				}
+			})
+		}
 	}
 }
 

@@ -107,6 +107,13 @@ func TestBypassesOfAMaintenance(t *testing.T) {
 	gatewaytest.MustSucceed(t, f.Gateway.BeginLocal("hook", []byte(`{"enabled":true}`), ""))
 	want(maintenance.ScopeAll, "gateway/routes/hook")
 	want(maintenance.ScopeNode)
+	f.Put("gateway/clusters/own", clusterAt("http://127.0.0.1:5010", ""))
+	f.Put("gateway/tenants/t", `{"clusters":{"pool":"own"}}`)
+	want(maintenance.ScopeNode)
+	f.Put("gateway/config/tenancy", `{}`)
+	want(maintenance.ScopeNode, "gateway/tenants/t")
+	f.Put("gateway/tenants/t", `{"clusters":{"pool":"hook"}}`)
+	want(maintenance.ScopeAll, "gateway/routes/hook", "gateway/tenants/t")
 }
 
 func TestInFlightIncludesClosedClustersAtTheSameAddress(t *testing.T) {
