@@ -7,7 +7,7 @@ import (
 	"grapevine/agent/operation"
 )
 
-// Alarm is a node whose history contradicts that of the answering node.
+// Alarm is a node whose history contradicts the history of the answering node.
 type Alarm struct {
 	Kind        string    `json:"kind" doc:"histories diverged: the nodes have different content at the same revision; rival epochs: two epochs have the same number; higher epoch elsewhere: the other node is in a later epoch; leader is behind: the other node has a revision that the leader never made; forged: the other node sent a change without a valid signature"`
 	Node        string    `json:"node" doc:"the name of the other node"`

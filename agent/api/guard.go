@@ -18,7 +18,7 @@ func guard(r *http.Request) error {
 	return guardOrigin(r, "http://")
 }
 
-// guardOrigin rejects requests of web pages from other sites. scheme is that of the listener.
+// guardOrigin rejects requests of web pages from other sites. scheme is the scheme of the listener.
 func guardOrigin(r *http.Request, scheme string) error {
 	for _, origin := range r.Header.Values("Origin") {
 		if !strings.EqualFold(origin, scheme+r.Host) {

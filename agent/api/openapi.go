@@ -124,7 +124,7 @@ func responses(op operation.Operation, s schemas) object {
 	return responses
 }
 
-// allAnswers returns the operation's responses, and those of the listener's checks.
+// allAnswers returns the operation's responses, and the responses of the listener's checks.
 func allAnswers(op operation.Operation) []operation.Response {
 	answers := append(slices.Clone(op.Responses), operation.Fails(403, "forbidden_host, forbidden_origin: on TCP, a request that a web page could have sent"))
 	if op.Body != nil {

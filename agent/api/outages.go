@@ -11,7 +11,7 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// ownOutages returns the outages of the token's routes and hosts. A token without hosts sees that of the whole gateway.
+// ownOutages returns the outages of the token's routes and hosts. A token without hosts sees an outage of the whole gateway.
 func (a *API) ownOutages(c *operation.Call) []outageservice.Outage {
 	var grant spec.Grant
 	for _, text := range c.Scope().Hosts {

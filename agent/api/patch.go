@@ -13,7 +13,7 @@ import (
 	"grapevine/kv"
 )
 
-// patch applies a JSON merge patch (RFC 7396) to the value in effect: that of the store, or else that of the files
+// patch applies a JSON merge patch (RFC 7396) to the value in effect: the value of the store, or else the value of the files
 // or of an announcement. The patch may also be in another format.
 func (a *API) patch(c *operation.Call) error {
 	key, err := writable(c.Rest)

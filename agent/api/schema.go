@@ -172,7 +172,7 @@ func (s schemas) fromSpec(root string, rename func(string) string) object {
 	return ref
 }
 
-// relink changes the references in a schema to those of the API description, and appends the names of the
+// relink changes the references in a schema to the references of the API description, and appends the names of the
 // referenced definitions to found.
 func relink(schema any, rename func(string) string, found *[]string) {
 	switch schema := schema.(type) {

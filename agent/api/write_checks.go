@@ -33,7 +33,7 @@ func (a *API) propose(c *operation.Call, p proposal) (result kv.Result, err erro
 		// The token's prefixes come first, so that no later error tells a team about the keys of others.
 		func() error { return a.checkScope(c, p.txn) },
 		func() error { return checkOtherFiles(c, p.elsewhere) },
-		// Keys that nobody may write in this form: those of the Kubernetes controller, and unencrypted secrets.
+		// Keys that nobody may write in this form: the keys of the Kubernetes controller, and unencrypted secrets.
 		func() error { return controller.CheckGenerated(c, p.txn) },
 		func() error { return checkSealed(p.txn) },
 		// The next two ask the leader, so they follow the checks that this node can make alone. The first of them also

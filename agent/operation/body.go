@@ -24,7 +24,7 @@ const (
 	// maxItems limits the operations or values in a body before it is decoded. It is far above kv.MaxTxnOps, whose error is
 	// more helpful.
 	maxItems = 100_000
-	// MaxBatchFaults is the number of faults after which those of further values are not reported.
+	// MaxBatchFaults is the number of faults after which the faults of further values are not reported.
 	MaxBatchFaults = 20_000
 )
 

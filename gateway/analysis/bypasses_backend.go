@@ -37,7 +37,7 @@ func backendsOf(p *plan.Plan, r *plan.Route) iter.Seq[string] {
 	}
 }
 
-// maxDestinations is how many destinations of a cluster are compared with those of other clusters.
+// maxDestinations is how many destinations of a cluster are compared with the destinations of other clusters.
 const maxDestinations = 8
 
 // startAtBackend returns how all paths begin that a route forwards.

@@ -22,7 +22,7 @@ type certificateChange struct {
 	before, after *certs.Store
 	// causes has a changed certificate for each name that may be affected, which can be a wildcard.
 	causes map[string]*certs.Certificate
-	// handshakes are those of these names that a route or a tenant serves, in a fixed order.
+	// handshakes are the names among them that a route or a tenant serves, in a fixed order.
 	handshakes []handshake
 }
 

@@ -24,14 +24,14 @@ type Change struct {
 	// RoutesBefore and RoutesAfter decide the requests of the two plans.
 	RoutesBefore, RoutesAfter selection.Table
 	Now                       time.Time
-	// Requirements are those of After, and RequirementsBefore those of Before.
+	// Requirements are the requirements of After, and RequirementsBefore the requirements of Before.
 	Requirements, RequirementsBefore *requirement.Set
 	// Writer is set if the author has a token with prefixes.
 	Writer *plan.Writer
 	// Node is the reviewing node with the plan After, and NodeBefore with the other one.
 	Node, NodeBefore Node
 
-	// These fields are those of gateway.Options.
+	// These fields mean the same as in gateway.Options.
 	Steps          []exchange.StepFactory
 	FileRoots      []string
 	OwnFiles       *protected.Set

@@ -107,7 +107,7 @@ func thresholdText(d *spec.Defaults) string {
 	return "all requests"
 }
 
-// ownBreaker returns the breaker of a cluster that would otherwise take that of the defaults, or nil. v may be nil.
+// ownBreaker returns the breaker of a cluster that would otherwise take the breaker of the defaults, or nil. v may be nil.
 func ownBreaker(v *plan.Result) *spec.CircuitBreaker {
 	if v == nil || v.Cluster == nil || v.Cluster.Policy == nil {
 		return nil

@@ -19,7 +19,7 @@ type demands struct {
 	unmet    *requirement.Rule // a requirement that its route can't meet
 }
 
-// ownDemands returns those of a route without its requirements.
+// ownDemands returns the demands of a route without its requirements.
 func (in side) ownDemands(r *plan.Route) *demands { return &demands{Set: in.plan.Demands(r)} }
 
 func (d *demands) add(p *plan.Plan, r *plan.Route, rule *requirement.Rule) {
@@ -51,7 +51,7 @@ func (in side) enforcedOn(r *plan.Route) []requirement.Relation {
 	return slices.DeleteFunc(in.requirements.Of(r), func(related requirement.Relation) bool { return !related.Enforced() })
 }
 
-// demandsOn returns the demands on a request that r checks. Of a split, it returns those of the cluster that demands least.
+// demandsOn returns the demands on a request that r checks. Of a split, it returns the demands of the cluster that demands least.
 func (s *sampler) demandsOn(in side, r *plan.Route, q *routing.Request) (least *demands) {
 	serving := cmp.Or(routeOf(in.trie.Match(q).Rule), r) // the trie lacks the route of the OpenAPI document
 	target, _ := action.NewTarget(serving.Spec).Apply(q.Path, nil)

@@ -77,7 +77,7 @@ func (c *Change) sameProtection(old, now *plan.Route) bool {
 	})
 }
 
-// origins maps the keys of new routes to those of the routes from which a rename or a split by method has made them.
+// origins maps the keys of new routes to the keys of the routes from which a rename or a split by method has made them.
 func (c *Change) origins() map[string]string {
 	if c.renamed != nil {
 		return c.renamed

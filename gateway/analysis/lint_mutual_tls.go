@@ -46,7 +46,7 @@ func HasRevocationList(pem []byte) bool {
 	return bytes.Contains(pem, []byte("-----BEGIN X509 CRL-----"))
 }
 
-// materialOf returns the zero Material unless v is that of a valid certificate or secret. v may be nil.
+// materialOf returns the zero Material unless v is the result of a valid certificate or secret. v may be nil.
 func materialOf(v *plan.Result) plan.Material {
 	if v == nil || v.Material == nil {
 		return plan.Material{}

@@ -14,7 +14,7 @@ import (
 // missingFilesTimeout keeps a slow file system from delaying a node's statistics.
 const missingFilesTimeout = time.Second
 
-// MissingFiles returns why the static files of routes can't be opened on this node, by route id. It omits those of HangingFiles,
+// MissingFiles returns why the static files of routes can't be opened on this node, by route id. It omits the routes of HangingFiles,
 // and those that it has not reached within a second.
 func MissingFiles(ctx context.Context, c Change) map[string]string {
 	ctx, cancel := context.WithTimeout(ctx, missingFilesTimeout)

@@ -41,7 +41,7 @@ func takenKeys(c *Change) (found []effect) {
 	return found
 }
 
-// Overlap compares the prefixes of a new token that may write with those of another one. An equal prefix is no
+// Overlap compares the prefixes of a new token that may write with the prefixes of another one. An equal prefix is no
 // finding, because it is shared on purpose, as when a token is replaced.
 func Overlap(prefixes []string, otherName string, others []string) (report Report) {
 	covers := func(wide, narrow string) bool {

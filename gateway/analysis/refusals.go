@@ -33,7 +33,7 @@ func (r Report) Critical() Report {
 // Name returns the name by which an operator accepts a finding: its code, and its first key if it has one.
 func Name(f finding.Finding) string { return strings.TrimSuffix(f.Code+":"+f.Keys[0], ":") }
 
-// IsAccepted reports whether one of the names is that of f. After a code without a key, a colon is optional.
+// IsAccepted reports whether one of the names is the name of f. After a code without a key, a colon is optional.
 func IsAccepted(f finding.Finding, names []string) bool {
 	return slices.Contains(names, Name(f)) || slices.Contains(names, Name(f)+":")
 }

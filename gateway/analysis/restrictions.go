@@ -103,7 +103,7 @@ func (s *sampler) handsOver(old *plan.Route, isSplit bool) bool {
 	return s.work > 0 && (isSplit || !dropped)
 }
 
-// isReplaceable reports whether a key of the store replaces that of the files.
+// isReplaceable reports whether a key of the store replaces the key of the files.
 func isReplaceable(key string) bool { return !strings.HasPrefix(key, plan.RequirementPrefix) }
 
 func (c *Change) changesFile(key string) bool {
@@ -217,7 +217,7 @@ func (c *Change) authenticatedBy(key string) spec.Faults {
 	return nil
 }
 
-// lostPlan returns a notice if consumers lose their plan because the value of a key changes. The arguments are those of Unenforced.
+// lostPlan returns a notice if consumers lose their plan because the value of a key changes. The arguments are the same as for Unenforced.
 func (c *Change) lostPlan(key string, before, after []byte) spec.Faults {
 	isPlan := func(p *plan.Plan, stored []byte) bool {
 		policy, _ := c.InEffect(p, key, stored).(*spec.Policy)

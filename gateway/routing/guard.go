@@ -32,7 +32,7 @@ func (t *Trie) Guard(r *Request, taken *Rule, replaced *Trie) Match {
 }
 
 // InheritingGuards calls add for each rule with InheritAccess that Guard would return if it lacked that field. taken must
-// inherit. The other arguments and the error are those of Guard.
+// inherit. The other arguments and the error are the same as for Guard.
 func (t *Trie) InheritingGuards(r *Request, taken *Rule, replaced *Trie, add func(*Rule)) error {
 	all := takeCandidates()
 	defer releaseCandidates(all)
@@ -69,7 +69,7 @@ func (t *Trie) collectBehind(r *Request, taken *Rule, all *[]*candidate) {
 }
 
 // Hidden returns the configured rule that r would match without announcements, or nil. taken must inherit. The
-// arguments are those of Guard.
+// arguments are the same as for Guard.
 func (t *Trie) Hidden(r *Request, taken *Rule, replaced *Trie) *Rule {
 	return t.HiddenFunc(r, taken, replaced, func(*Rule) bool { return true })
 }

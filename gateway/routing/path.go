@@ -33,7 +33,7 @@ func (e *PathError) Error() string { return fmt.Sprintf("path %q: %s", e.Path, e
 // is already canonical, the result shares its memory. The error is a *PathError for paths that no route can
 // allow.
 //
-// Unreserved characters are those of RFC 3986 §2.3. Dot segments are removed as in §5.2.4.
+// Unreserved characters are defined in RFC 3986 §2.3. Dot segments are removed as in §5.2.4.
 func Canonical(raw []byte) (Path, error) {
 	if len(raw) == 0 || raw[0] != '/' {
 		return Path{}, refuse(raw, `does not begin with "/"`)

@@ -149,7 +149,7 @@ func (p Policy) Forwarded(path Path, raw []byte) []byte {
 func (p Policy) KeepsDots(path Path) bool { return p.keepsDots && path.Marks&DotSegment != 0 }
 
 // Unresolved yields the paths that servers may see if they get the dot segments of raw, which must be a valid path. The
-// first one has all its dot segments. The others are those of lenient servers, with the dot segments kept or resolved.
+// first one has all its dot segments. The others are the readings of lenient servers, with the dot segments kept or resolved.
 func (p Policy) Unresolved(raw []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		give := func(read []byte) bool {

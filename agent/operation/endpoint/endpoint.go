@@ -1,4 +1,4 @@
-// Package endpoint declares the address and the access rule of each operation of the API, except those of features. Package
+// Package endpoint declares the address and the access rule of each operation of the API, except the operations of features. Package
 // agent/api adds the documentation and the handler, and commands use the same values for their requests.
 package endpoint
 

@@ -65,7 +65,7 @@ func (w *write) touches(key kv.Key) bool {
 	return found
 }
 
-// MaxKeys is the number of keys whose comparisons and operations fit into one transaction with those of the record.
+// MaxKeys is the number of keys whose comparisons and operations fit into one transaction with the comparison and the operation of the record.
 const MaxKeys = kv.MaxTxnOps/2 - 1
 
 // start stores the changes of a rollout. The check has accepted the write as it is, so the new values are valid.

@@ -79,7 +79,7 @@ func sum(byRegion map[string]*rollout.Counts) *rollout.Counts {
 	return &all
 }
 
-// reference returns the counts with which a region's canary nodes are compared: those of its other nodes, or of all regions
+// reference returns the counts with which a region's canary nodes are compared: the counts of its other nodes, or of all regions
 // if these have no requests.
 func (s *sample) reference(region string, g signal) *rollout.Counts {
 	if own := s.baseline[region]; own != nil && g.among(own) > 0 {

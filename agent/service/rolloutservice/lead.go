@@ -67,7 +67,7 @@ func (t *trial) baselineProblem() (problem string) {
 	return problem
 }
 
-// limitsOf raises the limit for 5xx responses by those of the lead if they exceed it, so that they aren't blamed on the change.
+// limitsOf raises the limit for 5xx responses by the 5xx responses of the lead if they exceed it, so that they aren't blamed on the change.
 func (t *trial) limitsOf(s *subject) rollout.Limits {
 	limits := t.Limits
 	if before := sum(s.all.baseline); t.Lead > 0 && before.Requests() > 0 {

@@ -32,7 +32,7 @@ type Options struct {
 	Review  func() review.Node
 	Propose func(context.Context, kv.Txn) (kv.Result, error)
 	Leads   func() bool
-	// Now returns the cluster's time if KnowsTime returns true, and else that of this node.
+	// Now returns the cluster's time if KnowsTime returns true, and else the time of this node.
 	Now       func() time.Time
 	KnowsTime func() bool
 	// Members returns the nodes that this one knows, including itself.

@@ -85,7 +85,7 @@ func (d *Decider) hidingKeys(view kv.View, r *rollout.Rollout) (keys []kv.Key) {
 	return keys
 }
 
-// validPart returns done, followed by those of ops that keep the configuration valid. Each of ops may depend on earlier ones.
+// validPart returns done, followed by the elements of ops that keep the configuration valid. Each of ops may depend on earlier ones.
 func (d *Decider) validPart(view kv.View, done, ops []kv.Op) []kv.Op {
 	all := slices.Concat(done, ops)
 	if candidate, err := after(view, kv.Commit{Rev: view.Rev().Next(), Prev: view.Head().Hash}, all); err == nil && d.o.Check(view, candidate) == nil {

@@ -232,7 +232,7 @@ func (s *Start) ChooseNodes(c *operation.Call, d *Decider, ops []kv.Op, keys []k
 	return nil
 }
 
-// ChangedKeys returns the keys of a revision without those of rollouts.
+// ChangedKeys returns the keys of a revision without the keys of rollouts.
 func ChangedKeys(all []kv.Key) []kv.Key {
 	return xslices.Without(all, func(key kv.Key) bool {
 		_, owned := rollout.Owns(key)

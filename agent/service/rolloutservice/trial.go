@@ -192,7 +192,7 @@ func (t *trial) count(replies []reply) {
 	}
 }
 
-// keysShowLatency reports whether the requests of the changed keys show what the change does to the latency. That of all
+// keysShowLatency reports whether the requests of the changed keys show what the change does to the latency. The latency of all
 // requests then says nothing more, and it rises whenever a slower route gets more clients.
 func (t *trial) keysShowLatency() (shown bool) {
 	for name, s := range t.subjects {

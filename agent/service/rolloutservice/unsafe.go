@@ -44,7 +44,7 @@ func pendingEdits(view kv.View, changes []kv.Effect) (edits []review.Edit) {
 	return edits
 }
 
-// safePart returns those of the operations of an undo that keep the configuration valid, and that don't admit too much
+// safePart returns the operations of an undo that keep the configuration valid, and that don't admit too much
 // without the others. It leaves out the keys in pinned. It also returns the keys that it has left out for either reason.
 func (d *Decider) safePart(view kv.View, ops []kv.Op, pinned []kv.Key) (safe []kv.Op, needed, unsafe []kv.Key) {
 	for unsafe = pinned; ; {

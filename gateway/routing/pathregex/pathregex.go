@@ -1,4 +1,4 @@
-// Package pathregex analyzes regular expressions for paths, and converts those of other gateways, which match decoded paths.
+// Package pathregex analyzes regular expressions for paths, and converts the expressions of other gateways, which match decoded paths.
 package pathregex
 
 import (

@@ -33,7 +33,7 @@ func (s *scope) restricts() bool {
 	return s.isOn("auth_basic") || s.isOn("auth_request") || slices.ContainsFunc(s.all("allow"), func(d *directive) bool { return d.Name == "deny" })
 }
 
-// guarded returns the flow with the block whose access rules apply. After try_files, nginx checks those of both locations.
+// guarded returns the flow with the block whose access rules apply. After try_files, nginx checks the rules of both locations.
 func (f flow) guarded() (_ flow, rules *scope) {
 	switch {
 	case f.first == nil || !f.first.at.differsIn(f.at.scope, accessDirectives...) || !f.first.at.restricts():

@@ -82,7 +82,7 @@ func (c *converter) serviceHeaders(r *route, sub flow, p pass) {
 		case name != "Host" && sub.isBuiltIn(d):
 		case missing != "" && informative[strings.ToLower(name)]:
 			c.Omit(d.Node, "a header can't contain "+missing)
-		case missing != "" || strings.Contains(string(text), "{path}"): // the latter is that of the subrequest
+		case missing != "" || strings.Contains(string(text), "{path}"): // the latter is the path of the subrequest
 			r.Deny(d.Node, "the service can't receive this header; see forwardAuth.fromRequest")
 		default:
 			importer.Put(&r.ForwardAuth.FromRequest, spec.HeaderName(name), text)

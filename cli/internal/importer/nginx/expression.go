@@ -20,7 +20,7 @@ func inClass(class *syntax.Regexp, r rune) bool {
 	return false
 }
 
-// below limits an expression to the paths that begin with start. The results are those of intersect.
+// below limits an expression to the paths that begin with start. The results mean the same as for intersect.
 func (p paths) below(from *directive, start string) (both paths, empty, ok bool) {
 	parsed, _ := syntax.Parse(p.regex, syntax.Perl) // translate has checked it
 	d := derivation{rests: [][]*syntax.Regexp{{parsed.Simplify()}}}

@@ -216,7 +216,7 @@ func (c *converter) addHeader(r *route, d *directive, name, value string, append
 	}
 }
 
-// moreHeaders converts more_set_headers and more_clear_headers. Those of the outer blocks apply first.
+// moreHeaders converts more_set_headers and more_clear_headers. The directives of the outer blocks apply first.
 func (c *converter) moreHeaders(r *route, s *scope) {
 	if s == nil {
 		return
@@ -240,7 +240,7 @@ func (c *converter) moreHeaders(r *route, s *scope) {
 	}
 }
 
-// compress converts gzip. The defaults are those of nginx.
+// compress converts gzip. The defaults come from nginx.
 func (c *converter) compress(r *route) {
 	if !r.at.isOn("gzip") || !r.forwards() && r.Static == nil && (r.Respond == nil || r.Respond.Body == "") {
 		return

@@ -20,7 +20,7 @@ const (
 	maxFile     = 16 << 20
 )
 
-// parse returns the directives of a file, with those of included files in place. parents are the including files.
+// parse returns the directives of a file, with the directives of included files in place. parents are the including files.
 func (c *converter) parse(input spec.Input, parents []string) []*directive {
 	root := c.reader.NewRoot(input.Name)
 	c.roots = append(c.roots, root)

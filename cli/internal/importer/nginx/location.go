@@ -148,7 +148,7 @@ func (s *server) find(path string) location {
 	return s.locations[len(s.locations)-1]
 }
 
-// script returns the directives of the rewrite module that run in a location. Those of the server have run before.
+// script returns the directives of the rewrite module that run in a location. The directives of the server have run before.
 func (l location) script() []*directive {
 	if l.Name == "server" {
 		return nil

@@ -10,7 +10,7 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// site is a server for those of its hosts that have the same precedence, on the listeners where it behaves alike.
+// site is a server block, limited to the hosts that have the same precedence, on the listeners where it behaves alike.
 type site struct {
 	*server
 	listeners []*listener
