@@ -15,7 +15,7 @@ import (
 // gateway/shares/{policy}/{nodeId}.
 const sharesPrefix = "gateway/shares/"
 
-// Peers are the other nodes, see gateway.Peers.
+// Peers are the other nodes, as in upstream.Peers.
 type Peers interface {
 	Gateways() (self string, living []string, changed <-chan struct{})
 	Put(key kv.Key, value []byte) error

@@ -40,7 +40,7 @@ type converter struct {
 }
 
 // Convert converts nginx.conf, or files with server blocks. It reads the files that they include, files of users, and
-// the certificates of certificate authorities. inputs must not be empty. The error is of type spec.Faults.
+// the files of certificate authorities. inputs must not be empty. The error is of type spec.Faults.
 func Convert(inputs []spec.Input) (*importer.Result, error) {
 	c := &converter{Builder: importer.NewBuilder(), directory: directoryOf(inputs[0].Name)}
 	var content []*directive
