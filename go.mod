@@ -2,7 +2,7 @@ module grapevine
 
 go 1.26.0
 
-// crypto/tls parses a certificate before gateway/tlsclient can see that it is pinned: docs/design/security.md#certificates.
+// crypto/tls parses a certificate before gateway/upstream/tlsclient can see that it is pinned: docs/design/security.md#certificates.
 godebug x509negativeserial=1
 
 require (

@@ -124,10 +124,14 @@ var absentFiles = []string{
 	"internal/poll",              // a package of Go
 }
 
-// isKey tells configuration keys, such as gateway/routes/shop, from the files below the folder gateway.
+// keyFolders are the names that follow gateway/ in the keys of the store.
+var keyFolders = strings.Fields(`acme blocks breakers canary certs clusters config consumers controller health instances jwks listeners
+	maintenance nodes policies requirements revocations routes secrets shares tenants tunnels unconfirmed`)
+
+// isKey tells the keys of the store, such as gateway/routes/shop, from the files below the folder gateway.
 func isKey(name string) bool {
-	rest, below := strings.CutPrefix(name, "gateway/")
-	return below && path.Ext(rest) != ".go" && !strings.HasPrefix(rest, "internal/")
+	parts := strings.Split(name, "/")
+	return parts[0] == "gateway" && path.Ext(name) != ".go" && slices.Contains(keyFolders, parts[1])
 }
 
 // The index lists every page of the manual.

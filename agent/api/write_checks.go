@@ -26,19 +26,21 @@ type proposal struct {
 // bottom, and the first error ends the write.
 func (a *API) propose(c *operation.Call, p proposal) (result kv.Result, err error) {
 	bound := cmp.Or(c.Timeout, a.Bound+transferTime(p.txn))
-	ctx, cancel := context.WithTimeout(c.R.Context(), bound)
-	defer cancel()
+	ctx, cancel := c.R.Context(), func() {}
+	defer func() { cancel() }()
 	var judged *judgment
 	for _, step := range []func() error{
-		// The token's prefixes come first, so that no later error tells a team about the keys of others.
+		// The token's prefixes come first, so that no later error in this list tells a team about the keys of others.
 		func() error { return a.checkScope(c, p.txn) },
 		func() error { return checkOtherFiles(c, p.elsewhere) },
 		// Keys that nobody may write in this form: the keys of the Kubernetes controller, and unencrypted secrets.
 		func() error { return controller.CheckGenerated(c, p.txn) },
 		func() error { return checkSealed(p.txn) },
-		// The next two ask the leader, so they follow the checks that this node can make alone. The first of them also
-		// removes operations, which the later steps must not see.
+		// This asks the leader, so it follows the checks that this node can make alone. It also removes operations, which the
+		// later steps must not see.
 		func() error { return a.guardRequirements(c, &p.txn, p.dryRun) },
+		// The remaining steps send the transaction itself to the leader, and share its time limit.
+		func() error { ctx, cancel = context.WithTimeout(ctx, bound); return nil },
 		func() error { return a.checkUndo(ctx, c, p.txn) },
 		// The refusals that --accept lifts: opened requests, lost restrictions, bypassed maintenances, and a review that
 		// has given up. They cost the most, and hold only while the keys that they have read stay the same.
