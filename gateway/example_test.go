@@ -73,11 +73,15 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	requests := 0.0
 	for _, family := range metrics {
 		if family.GetName() == "grapevine_requests_total" {
-			fmt.Println("requests:", family.Metric[0].Counter.GetValue())
+			for _, series := range family.Metric {
+				requests += series.Counter.GetValue()
+			}
 		}
 	}
+	fmt.Println("requests:", requests)
 	// Output:
 	// body: hello
 	// span: GET /hello
