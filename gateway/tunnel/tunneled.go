@@ -15,7 +15,6 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http2"
-	"grapevine/gateway/stdhttp"
 )
 
 // Protocol is the protocol of a connection to an instance.
@@ -55,19 +54,17 @@ const (
 	pingTimeout = 15 * time.Second
 )
 
-// Upstream sends exchanges to one instance. It is safe for concurrent use.
+// Upstream sends exchanges to one instance with HTTP/2. For HTTP/1.1, the caller uses Dial. It is safe for concurrent use.
 type Upstream struct {
-	*stdhttp.Upstream // for WebSockets
-	dialer            Dialer
-	instance          string
-	shared            *http2.Upstream
+	dialer   Dialer
+	instance string
+	shared   *http2.Upstream
 }
 
 // New returns the upstream of an instance, whose name has the form route/id. The route's id is the host of requests
 // that have none. If dialer is nil, all requests fail with ErrNoDialer.
 func New(dialer Dialer, instance string) *Upstream {
 	u := &Upstream{dialer: dialer, instance: instance}
-	u.Upstream = u.Dedicated()
 	u.shared = http2.NewUpstream(u.origin(), http2.UpstreamOptions{
 		Dial:        func(ctx context.Context) (net.Conn, context.Context, error) { return u.dial(ctx, HTTP2) },
 		IdleTimeout: idleTimeout, PingAfter: pingAfter, PingTimeout: pingTimeout,
@@ -77,17 +74,8 @@ func New(dialer Dialer, instance string) *Upstream {
 }
 
 // RoundTrip sends x's request and fills in the head of x's response, see http2.Upstream.
-func (u Upstream) RoundTrip(x *exchange.Exchange, b exchange.Bounds) error {
-	if x.Request.Upgrade != "" {
-		return u.Upstream.RoundTrip(x, b)
-	}
+func (u *Upstream) RoundTrip(x *exchange.Exchange, b exchange.Bounds) error {
 	return u.shared.RoundTrip(x, b)
-}
-
-// Dedicated returns an upstream with an HTTP/1.1 connection of its own, see stdhttp.UpstreamOptions. The caller closes it.
-func (u *Upstream) Dedicated() *stdhttp.Upstream {
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return u.Dial(ctx, HTTP1) }
-	return stdhttp.NewUpstream(u.origin(), stdhttp.UpstreamOptions{Dial: dial, Protocol: stdhttp.HTTP1, Dedicated: true})
 }
 
 func (u *Upstream) origin() *url.URL {
@@ -112,7 +100,6 @@ func (u *Upstream) dial(ctx context.Context, protocol Protocol) (net.Conn, conte
 
 // Close closes each connection as soon as it is idle. Later requests use a new one.
 func (u *Upstream) Close() {
-	u.Upstream.Close()
 	u.shared.Close()
 }
 
