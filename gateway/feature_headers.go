@@ -13,9 +13,8 @@ import (
 
 type headerTable struct {
 	headers  headers.Policy
-	trust    headers.Trust         // which proxies the listener trusts; set by useTrust
-	isListed func(netip.Addr) bool // trust.Listed.Includes, which a request would have to allocate
-	setters  headers.Setters       // of the routes
+	trust    headers.Trust   // which proxies the listener trusts; set by useTrust
+	setters  headers.Setters // of the routes
 	identity *identity.Headers
 }
 
@@ -40,16 +39,16 @@ func (g *Gateway) headersFeature() feature {
 // useTrust applies the trust of a listener to all that depends on it. own may be nil.
 func (t *Table) useTrust(own *spec.Listener) {
 	t.trust = headers.NewTrust(&t.plan.Settings.Headers, own)
-	t.headers, t.isListed, t.tracer = t.headers.Trusting(t.trust), t.trust.Listed.Includes, t.newTracer()
+	t.headers, t.tracer = t.headers.Trusting(t.trust), t.newTracer()
 }
 
-// listedProxies implements tenancy.Options.OwnProxies. A dry run counts as a request of a listed proxy, if there is one.
-func listedProxies(x *exchange.Exchange) func(netip.Addr) bool {
+// fromListedProxy implements tenancy.Options.FromProxy. A dry run counts as a request of a listed proxy, if there is one.
+func fromListedProxy(x *exchange.Exchange) bool {
 	t := tableOf(x)
 	if x.DryRun != nil {
-		return func(netip.Addr) bool { return t.trust.Listed.Any() }
+		return t.trust.Listed.Any()
 	}
-	return t.isListed
+	return t.trust.Listed.Includes(x.Request.Peer.Addr())
 }
 
 // trustingListeners returns the listeners whose own proxies may send identity headers.

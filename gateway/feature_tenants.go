@@ -50,7 +50,7 @@ func (c *compiler) useTenancy(shed func()) {
 	if c.rebuildAll {
 		c.tenancy = tenancy.New(c.plan.Settings.Tenancy, tenancy.Options{
 			Tenants: func(x *exchange.Exchange) *tenancy.Tenants { return tableOf(x).tenants }, Logger: c.gateway.logger,
-			OwnProxies: listedProxies,
+			FromProxy: fromListedProxy,
 			Rate: func(x *exchange.Exchange, policy string) bool {
 				step, there := tableOf(x).tenantRates[policy]
 				return !there || step.Request(x) // if the policy is invalid, requests are not limited

@@ -112,7 +112,7 @@ func (p *Policy) written(source string, x *exchange.Exchange, tenants *Tenants, 
 				return fold(buffer, bytes.TrimSpace(value))
 			}
 		}
-		if source == spec.TenantByHeader && p.trustHeader && p.fromProxy(x) {
+		if source == spec.TenantByHeader && p.trustHeader && p.FromProxy(x) {
 			return fold(buffer, bytes.TrimSpace(x.Request.TenantHeader))
 		}
 	case selectedByHeader:
@@ -128,13 +128,4 @@ func hostOf(x *exchange.Exchange) []byte {
 		return nil
 	}
 	return host
-}
-
-func (p *Policy) fromProxy(x *exchange.Exchange) bool {
-	if p.OwnProxies != nil {
-		if includes := p.OwnProxies(x); includes != nil {
-			return includes(x.Request.Peer.Addr())
-		}
-	}
-	return x.DryRun != nil || p.IsProxy(x.Request.Peer.Addr())
 }

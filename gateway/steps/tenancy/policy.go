@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -50,10 +49,8 @@ type Policy struct {
 type Options struct {
 	// Tenants returns the tenants for a request.
 	Tenants func(*exchange.Exchange) *Tenants
-	// IsProxy reports whether a peer is a trusted proxy.
-	IsProxy func(netip.Addr) bool
-	// OwnProxies returns the function that replaces IsProxy for the listener of a request, or nil. It may be nil itself.
-	OwnProxies func(*exchange.Exchange) func(netip.Addr) bool
+	// FromProxy reports whether a request comes from a trusted proxy of its listener.
+	FromProxy func(*exchange.Exchange) bool
 	// Rate counts a request against a rate limit. If it exceeds the limit, Rate responds and returns false.
 	Rate func(x *exchange.Exchange, policy string) bool
 	// Logger gets a line for each request whose caller selects another tenant, and one when an alarm begins.

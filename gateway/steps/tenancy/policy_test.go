@@ -44,8 +44,8 @@ func newSite(s spec.Tenancy, more ...*plan.Tenant) *site {
 	}
 	at := &site{tenants: new(Tenants).With(changes, func() {})}
 	at.Policy = New(&s, Options{
-		Tenants: func(*exchange.Exchange) *Tenants { return at.tenants },
-		IsProxy: func(peer netip.Addr) bool { return peer == proxy.Addr() },
+		Tenants:   func(*exchange.Exchange) *Tenants { return at.tenants },
+		FromProxy: func(x *exchange.Exchange) bool { return x.DryRun != nil || x.Request.Peer.Addr() == proxy.Addr() },
 		Rate: func(_ *exchange.Exchange, policy string) bool {
 			at.rates = append(at.rates, policy)
 			return policy != "used-up"
@@ -133,15 +133,6 @@ func TestSources(t *testing.T) {
 	)
 	newSite(spec.Tenancy{}).check(t, answer{visit{header: "beta", proxy: true}, ""}, answer{visit{granted: "beta"}, "beta"})
 	newSite(spec.Tenancy{AcceptUnknown: true}).check(t, answer{visit{claims: of("New")}, "new"}, answer{visit{claims: of("a b")}, "403 tenant_unknown"})
-}
-
-func TestProxiesOfAListenerReplaceTheOthers(t *testing.T) {
-	s := newSite(spec.Tenancy{TrustHeader: true})
-	var includes func(netip.Addr) bool
-	s.OwnProxies = func(*exchange.Exchange) func(netip.Addr) bool { return includes }
-	s.check(t, answer{visit{header: "beta", proxy: true}, "beta"})
-	includes = func(peer netip.Addr) bool { return peer != proxy.Addr() }
-	s.check(t, answer{visit{header: "beta", proxy: true}, ""}, answer{visit{header: "beta"}, "beta"})
 }
 
 func TestRequestThatCouldBelongToAnUnreadableTenant(t *testing.T) {
