@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 
+	"grapevine/agent/migrate/proxydefaults"
 	"grapevine/cli/internal/importer/source"
 	"grapevine/gateway/spec"
 )
@@ -98,6 +99,6 @@ func (r *Route) SetCommonHost(c *Cluster) {
 	case len(hosts) > 1:
 		r.builder.Note(c.From, "the destinations get the client's Host header instead of their own names; transforms.request.set.Host of a route sets one name for all")
 	case len(hosts) == 1 && hosts[0] != "":
-		r.ChangeRequest(c.From, HeaderChange{Name: "Host", Value: hosts[0]})
+		r.ChangeRequest(c.From, proxydefaults.HeaderChange{Name: "Host", Value: hosts[0]})
 	}
 }

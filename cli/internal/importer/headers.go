@@ -10,35 +10,25 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// HeaderChange is one change of a header. An empty Value removes the header.
-type HeaderChange struct {
-	Name, Value string
-	Append      bool
-	// FromRequest means that Value is a spec.RequestText, which replaces the header.
-	FromRequest bool
-	// OnlySuccess means that errors don't get the value. See spec.HeaderChanges.OnlySuccess.
-	OnlySuccess bool
-}
-
 // ChangeRequest adds a change that takes effect after the earlier ones. If the gateway doesn't allow the change, it is
 // reported for from.
-func (r *Route) ChangeRequest(from *source.Node, c HeaderChange) {
-	changes := &spec.Transforms{Request: c.addTo(new(spec.HeaderChanges))}
+func (r *Route) ChangeRequest(from *source.Node, c proxydefaults.HeaderChange) {
+	changes := &spec.Transforms{Request: onlyChange(c)}
 	if (&spec.Route{Changes: changes}).SecretHeaders() != nil {
 		r.Deny(from, "secret:NAME in the header %s would refer to a stored secret; store the whole value as a secret, and set the header to it", c.Name)
 	} else if r.allows(from, changes) {
-		c.addTo(Ensure(&Ensure(&r.Changes).Request))
-	} else if !slices.Contains([]spec.HeaderName{"Connection", "Upgrade", "Keep-Alive", "Via"}, c.name()) {
+		c.AddTo(Ensure(&Ensure(&r.Changes).Request))
+	} else if !slices.Contains([]string{"Connection", "Upgrade", "Keep-Alive", "Via"}, textproto.CanonicalMIMEHeaderKey(c.Name)) {
 		r.Deny(from, "the backend would get the client's own header %s", c.Name)
 	}
 }
 
 // ChangeResponse is like ChangeRequest, for the response.
-func (r *Route) ChangeResponse(from *source.Node, c HeaderChange) {
-	if !r.allows(from, &spec.Transforms{Response: c.addTo(new(spec.HeaderChanges))}) {
+func (r *Route) ChangeResponse(from *source.Node, c proxydefaults.HeaderChange) {
+	if !r.allows(from, &spec.Transforms{Response: onlyChange(c)}) {
 		return
 	}
-	exact := proxydefaults.HeaderChange(c).AddTo(Ensure(&Ensure(&r.Changes).Response))
+	exact := c.AddTo(Ensure(&Ensure(&r.Changes).Response))
 	if !exact {
 		r.builder.Note(from, "errors get all values of %s, because it also has a change for all responses", c.Name)
 	}
@@ -59,13 +49,10 @@ func (r *Route) allows(from *source.Node, changes *spec.Transforms) bool {
 	return problem == ""
 }
 
-func (c HeaderChange) name() spec.HeaderName {
-	return spec.HeaderName(textproto.CanonicalMIMEHeaderKey(c.Name))
-}
-
-// addTo merges c into h, whose changes take effect in the order remove, set, append. It returns h.
-func (c HeaderChange) addTo(h *spec.HeaderChanges) *spec.HeaderChanges {
-	proxydefaults.HeaderChange(c).AddTo(h)
+// onlyChange returns the changes that consist of c alone.
+func onlyChange(c proxydefaults.HeaderChange) *spec.HeaderChanges {
+	h := new(spec.HeaderChanges)
+	c.AddTo(h)
 	return h
 }
 

@@ -37,7 +37,7 @@ func (f flow) isBuiltIn(d *directive) bool {
 func (c *converter) requestHeaders(r *route, p pass) {
 	all := r.at.all(p.module + "_set_header")
 	if !slices.ContainsFunc(all, func(d *directive) bool { return strings.EqualFold(d.args[0], "Host") }) {
-		r.ChangeRequest(p.Node, importer.HeaderChange{Name: "Host", Value: p.authority()})
+		r.ChangeRequest(p.Node, proxydefaults.HeaderChange{Name: "Host", Value: p.authority()})
 	}
 	granted, seen := r.grantedHeaders(), map[string]bool{}
 	for _, d := range all {
@@ -51,14 +51,14 @@ func (c *converter) requestHeaders(r *route, p pass) {
 		case passes:
 			r.useGranted(value)
 		case !nginxconf.HasVariable(value):
-			r.ChangeRequest(d.Node, importer.HeaderChange{Name: name, Value: strings.TrimSpace(value), Append: seen[name] && value != ""})
+			r.ChangeRequest(d.Node, proxydefaults.HeaderChange{Name: name, Value: strings.TrimSpace(value), Append: seen[name] && value != ""})
 		case missing == "" && !(r.at.isOn("proxy_cache") && strings.Contains(value, "${request_id}")):
 			r.useGranted(value)
-			r.ChangeRequest(d.Node, importer.HeaderChange{Name: name, Value: string(text), FromRequest: true})
+			r.ChangeRequest(d.Node, proxydefaults.HeaderChange{Name: name, Value: string(text), FromRequest: true})
 		case forwarding[name] && name != "forwarded":
 			c.Omit(d.Node, "a header can't contain "+missing+", so the backend receives the gateway's own "+d.args[0])
 		case informative[name] || name == "forwarded":
-			r.ChangeRequest(d.Node, importer.HeaderChange{Name: name})
+			r.ChangeRequest(d.Node, proxydefaults.HeaderChange{Name: name})
 			c.Omit(d.Node, "a header can't contain "+cmp.Or(missing, "$request_id with a cache")+", so the route removes "+d.args[0])
 		default:
 			r.Deny(d.Node, "a header can't contain %s, so the backend would receive the client's own %s", missing, d.args[0])
@@ -106,7 +106,7 @@ func (c *converter) responseHeaders(r *route) {
 		}
 		for _, d := range r.at.all(module + "_hide_header") {
 			if !nginxconf.IsOfConnection(d.args[0]) {
-				r.ChangeResponse(d.Node, importer.HeaderChange{Name: d.args[0]})
+				r.ChangeResponse(d.Node, proxydefaults.HeaderChange{Name: d.args[0]})
 			}
 		}
 	}
@@ -123,7 +123,7 @@ func (c *converter) responseHeaders(r *route) {
 			c.Note(r.at.Node, "only its files have Cache-Control: %s, not the redirects of rewrite", caching)
 		}
 	default:
-		r.ChangeResponse(r.at.Node, importer.HeaderChange{Name: "Cache-Control", Value: caching, Append: !r.at.isOn("expires"), OnlySuccess: !r.cachesAlways()})
+		r.ChangeResponse(r.at.Node, proxydefaults.HeaderChange{Name: "Cache-Control", Value: caching, Append: !r.at.isOn("expires"), OnlySuccess: !r.cachesAlways()})
 		if r.at.isOn("expires") && r.forwards() {
 			r.hideHeader("Expires")
 		}
@@ -204,7 +204,7 @@ func (c *converter) addHeader(r *route, d *directive, name, value string, append
 	case missing != "":
 		c.Omit(d.Node, "a header can't contain "+missing)
 	case nginxconf.HasVariable(value):
-		r.ChangeResponse(d.Node, importer.HeaderChange{Name: name, Value: string(text), FromRequest: true, OnlySuccess: d.isOnlySuccess()})
+		r.ChangeResponse(d.Node, proxydefaults.HeaderChange{Name: name, Value: string(text), FromRequest: true, OnlySuccess: d.isOnlySuccess()})
 	case r.Respond != nil && lower == "content-type":
 		if err := r.Respond.ContentType.UnmarshalText([]byte(value)); err != nil {
 			c.Omit(d.Node, "the value "+err.Error())
@@ -212,7 +212,7 @@ func (c *converter) addHeader(r *route, d *directive, name, value string, append
 	case lower == "set-cookie" && r.Changes != nil && r.Changes.Response != nil && r.Changes.Response.Append["Set-Cookie"] != "":
 		c.Omit(d.Node, "a route can add only one cookie")
 	default:
-		r.ChangeResponse(d.Node, importer.HeaderChange{Name: name, Value: value, Append: appends && lower != "content-type", OnlySuccess: d.isOnlySuccess()})
+		r.ChangeResponse(d.Node, proxydefaults.HeaderChange{Name: name, Value: value, Append: appends && lower != "content-type", OnlySuccess: d.isOnlySuccess()})
 	}
 }
 
@@ -265,5 +265,5 @@ func (c *converter) compress(r *route) {
 
 // hideHeader removes a header of responses that nginx doesn't pass on.
 func (r *route) hideHeader(name string) {
-	r.ChangeResponse(r.at.Node, importer.HeaderChange{Name: name})
+	r.ChangeResponse(r.at.Node, proxydefaults.HeaderChange{Name: name})
 }

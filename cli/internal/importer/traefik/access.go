@@ -29,7 +29,7 @@ func (c *converter) allowList(r *route, n *source.Node) {
 
 func (c *converter) basicAuth(r *route, n *source.Node) {
 	if header := n.Get("headerField"); header.Text() != "" {
-		r.ChangeRequest(header, importer.HeaderChange{Name: header.Text()})
+		r.ChangeRequest(header, proxydefaults.HeaderChange{Name: header.Text()})
 		c.Omit(header, "the route removes this header; see docs/guides/authentication.md#identity-headers")
 	}
 	if r.Credentials != nil {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/cli/internal/importer"
+	"grapevine/agent/migrate/proxydefaults"
 	"grapevine/cli/internal/importer/source"
 	"grapevine/gateway/spec"
 )
@@ -43,7 +43,7 @@ func (c *converter) headers(r *route, n *source.Node) {
 			c.Note(header, "info: the gateway sends this header by itself, but only if the client opens a WebSocket")
 			continue
 		}
-		r.ChangeRequest(header, importer.HeaderChange{Name: header.Name, Value: header.Text()})
+		r.ChangeRequest(header, proxydefaults.HeaderChange{Name: header.Name, Value: header.Text()})
 		unchanged := strings.EqualFold(header.Name, "X-Forwarded-Proto") && header.Text() == r.scheme
 		r.requestChanged = r.requestChanged || !unchanged
 	}
@@ -67,7 +67,7 @@ func (c *converter) changeResponses(r *route) {
 		if r.CORS != nil && strings.HasPrefix(strings.ToLower(change.header), "access-control-") {
 			c.Note(change.from, "the cors of route %s overrules this header", r.ID)
 		}
-		r.ChangeResponse(change.from, importer.HeaderChange{Name: change.header, Value: change.value})
+		r.ChangeResponse(change.from, proxydefaults.HeaderChange{Name: change.header, Value: change.value})
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/agent/migrate/proxydefaults"
 	"grapevine/cli/internal/importer"
 	"grapevine/cli/internal/importer/source"
 	"grapevine/gateway/spec"
@@ -64,7 +65,7 @@ func (c *converter) changePath(r *route, n *source.Node, kind string) {
 		ok = ok && translated && (!t.MustBeWhole || beginsWithAnyText.MatchString(regex))
 	}
 	if strings.HasPrefix(kind, "replace") {
-		r.ChangeRequest(n, importer.HeaderChange{Name: "X-Replaced-Path"})
+		r.ChangeRequest(n, proxydefaults.HeaderChange{Name: "X-Replaced-Path"})
 		c.Note(n, "the backend gets no X-Replaced-Path")
 	}
 	if !ok {
@@ -97,7 +98,7 @@ func (c *converter) forwardPrefix(r *route) {
 	case p.rewrite == nil && p.prefix == "":
 		importer.Ensure(&r.Changes).ForwardPrefix = true
 	case p.stripped != "": // forwardPrefix can't tell which part of the rewrite is the removal
-		r.ChangeRequest(p.stripper, importer.HeaderChange{Name: header, Value: p.stripped})
+		r.ChangeRequest(p.stripper, proxydefaults.HeaderChange{Name: header, Value: p.stripped})
 	default:
 		c.Note(p.stripper, "the backend of route %s gets no %s, because the prefix depends on the request", r.ID, header)
 	}

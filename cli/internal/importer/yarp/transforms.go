@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/agent/migrate/proxydefaults"
 	"grapevine/cli/internal/importer"
 	"grapevine/cli/internal/importer/source"
 )
@@ -83,9 +84,9 @@ func (t *transformer) convert(n, options *source.Node) (known bool, err error) {
 	return true, err
 }
 
-func headerChange(n, options *source.Node) importer.HeaderChange {
+func headerChange(n, options *source.Node) proxydefaults.HeaderChange {
 	set, appended := options.Get("Set"), options.Get("Append")
-	return importer.HeaderChange{Name: n.Text(), Value: cmp.Or(set, appended).Text(), Append: set == nil && appended != nil}
+	return proxydefaults.HeaderChange{Name: n.Text(), Value: cmp.Or(set, appended).Text(), Append: set == nil && appended != nil}
 }
 
 func (t *transformer) responseHeader(n, options *source.Node) {
