@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/internal/base/escape"
+	"grapevine/internal/base/peer"
 )
 
 const (
@@ -80,7 +81,7 @@ func (c Config) endDelay(kind Kind) time.Duration {
 }
 
 // observe returns the problems of all nodes and of the cluster itself.
-func (r *reporter) observe(members []Member) map[problemKey]*observation {
+func (r *reporter) observe(members []peer.Member) map[problemKey]*observation {
 	current := map[problemKey]*observation{}
 	for _, problem := range r.memberProblems(members) {
 		current[problem.key()] = &observation{Problem: problem}
@@ -106,7 +107,7 @@ func (r *reporter) observe(members []Member) map[problemKey]*observation {
 
 // memberProblems returns a problem for each dead node. Without a quorum it returns only one problem, because this node
 // can't know whether the others are dead or it is cut off.
-func (r *reporter) memberProblems(members []Member) (problems []Problem) {
+func (r *reporter) memberProblems(members []peer.Member) (problems []Problem) {
 	var dead []string
 	for _, m := range members {
 		if m.Dead {

@@ -3,6 +3,7 @@ package events
 import (
 	"context"
 
+	"grapevine/internal/base/peer"
 	"grapevine/internal/base/xslices"
 )
 
@@ -13,19 +14,11 @@ type Cluster interface {
 	// Leader returns the id of the leader, or "" if this node knows none.
 	Leader() string
 	// Members returns a new list of all known nodes, including this one.
-	Members() []Member
+	Members() []peer.Member
 	// Reports returns false for a node that can't be the reporter or a replica, because it has no gateway.
 	Reports(node string) bool
 	// Call calls Recorder.Answer on another node.
-	Call(ctx context.Context, to Member, request Request) (Response, error)
-}
-
-// Member is a node of the cluster. A node that is neither alive nor dead has left.
-type Member struct {
-	ID, Name, Address  string
-	Alive, Dead, Voter bool
-	// ReadOnly means that it only reports its problems, and is never a replica.
-	ReadOnly bool
+	Call(ctx context.Context, to peer.Member, request Request) (Response, error)
 }
 
 // minReplicas is the number of nodes that store the journal in a cluster with fewer live voters.
@@ -33,10 +26,10 @@ const minReplicas = 3
 
 // participants returns the live members that take part, in the order in which they replace the leader as the
 // reporter. The replicas store the journal, and the others don't.
-func participants(c Cluster) (replicas, others []Member) {
-	var voters, edges, readOnly []Member
+func participants(c Cluster) (replicas, others []peer.Member) {
+	var voters, edges, readOnly []peer.Member
 	members := c.Members()
-	xslices.SortBy(members, func(m Member) string { return m.ID })
+	xslices.SortBy(members, func(m peer.Member) string { return m.ID })
 	for _, m := range members {
 		switch {
 		case !m.Alive:
@@ -68,11 +61,11 @@ type standalone struct{ id, name string }
 
 func (s standalone) ID() string     { return s.id }
 func (s standalone) Leader() string { return s.id }
-func (s standalone) Members() []Member {
-	return []Member{{ID: s.id, Name: s.name, Alive: true, Voter: true}}
+func (s standalone) Members() []peer.Member {
+	return []peer.Member{{ID: s.id, Name: s.name, Alive: true, Voter: true}}
 }
 func (standalone) Reports(string) bool { return true }
 
-func (standalone) Call(context.Context, Member, Request) (Response, error) {
+func (standalone) Call(context.Context, peer.Member, Request) (Response, error) {
 	return Response{}, ErrUnavailable
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 	"unique"
+
+	"grapevine/internal/base/peer"
 )
 
 // A problem that no node reports has not necessarily ended. A node forgets its problems when it restarts, and reports
@@ -42,14 +44,14 @@ func (r *reporter) endReason(begin Event, reason string) string {
 }
 
 // ended reports whether a problem that no node reports has ended. It returns false if the reports may be incomplete.
-func (r *reporter) ended(begin Event, members []Member) (reason string, ended bool) {
+func (r *reporter) ended(begin Event, members []peer.Member) (reason string, ended bool) {
 	switch begin.Kind {
 	case QuorumLost:
 		return "", true
 	case NodeFailed:
 		return r.nodeFailureEnded(begin, members)
 	case NodeBehind, NodeUnreachable: // nobody reports these problems of a dead node
-		if slices.ContainsFunc(members, func(m Member) bool { return m.ID == begin.Subject.NodeID && m.Dead }) {
+		if slices.ContainsFunc(members, func(m peer.Member) bool { return m.ID == begin.Subject.NodeID && m.Dead }) {
 			return "", false
 		}
 	}
@@ -87,7 +89,7 @@ func (r *reporter) ended(begin Event, members []Member) (reason string, ended bo
 	}
 	// Without a quorum, the nodes that saw the problem may still see it on the other side of a partition. A node that
 	// is down still has its own problems, such as a certificate file or a local maintenance.
-	left := !slices.ContainsFunc(members, func(m Member) bool { return (m.Dead || m.Alive) && slices.Contains(begin.SeenBy, m.Name) })
+	left := !slices.ContainsFunc(members, func(m peer.Member) bool { return (m.Dead || m.Alive) && slices.Contains(begin.SeenBy, m.Name) })
 	if begin.Kind.needsTraffic() {
 		works, absent := evidenceOf(live, problem)
 		return noReport, r.hasQuorum() && (works || absent && (left || r.o.Gateway.Removed(begin)))
@@ -116,8 +118,8 @@ func evidenceOf(nodes []*participant, problem Problem) (works, absent bool) {
 	return works, absent
 }
 
-func (r *reporter) nodeFailureEnded(begin Event, members []Member) (reason string, ended bool) {
-	i := slices.IndexFunc(members, func(m Member) bool { return m.ID == begin.Subject.NodeID })
+func (r *reporter) nodeFailureEnded(begin Event, members []peer.Member) (reason string, ended bool) {
+	i := slices.IndexFunc(members, func(m peer.Member) bool { return m.ID == begin.Subject.NodeID })
 	switch {
 	case i < 0: // a reporter that has started later may not know the dead node
 		return notAMember, r.age(begin) > forgetNodeAfter

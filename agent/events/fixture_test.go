@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"grapevine/agent/events/webhook"
+	"grapevine/internal/base/peer"
 )
 
 // simulation is a cluster of recorders in fake time. The first three nodes are voters, and node 0 is the first leader.
@@ -164,16 +165,16 @@ func (n *node) Leader() string {
 	return n.leader.name
 }
 
-func (n *node) Members() (members []Member) {
+func (n *node) Members() (members []peer.Member) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for i, other := range n.nodes {
-		members = append(members, Member{ID: other.name, Name: other.name, Alive: n.reaches(other) || other.listed, Dead: !n.reaches(other) && !other.listed, Voter: i < 3})
+		members = append(members, peer.Member{ID: other.name, Name: other.name, Alive: n.reaches(other) || other.listed, Dead: !n.reaches(other) && !other.listed, Voter: i < 3})
 	}
 	return members
 }
 
-func (n *node) Call(_ context.Context, to Member, request Request) (Response, error) {
+func (n *node) Call(_ context.Context, to peer.Member, request Request) (Response, error) {
 	other := n.find(to.ID)
 	n.mu.Lock()
 	n.calls++

@@ -2,6 +2,7 @@ package events
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"grapevine/internal/base/peer"
@@ -12,28 +13,20 @@ import (
 // The time limit bounds how long a node that hangs can delay the reporter. The journal of a read-only edge is ignored.
 var peerCall = peer.Post[Request, Response]("/node/events").Within(3 * time.Second).ToReadOnly().FromReadOnly()
 
-// Serve lets other nodes call the recorder that get returns, which is nil while the node starts.
-func Serve(r *peer.Router, get func() *Recorder) {
+// Serve lets other nodes call a recorder.
+func Serve(r *peer.Router, recorder *Recorder) {
 	peerCall.Serve(r, func(ctx context.Context, request Request) (Response, error) {
 		if peer.CallerIsReadOnly(ctx) {
 			request.Journal = nil
 		}
-		if recorder := get(); recorder != nil {
-			return recorder.Answer(request), nil
-		}
-		return Response{}, peer.ErrStarting
+		return recorder.Answer(request), nil
 	})
 }
 
 // NodePeers implements Cluster.
 type NodePeers struct{ peer.Cluster }
 
-func (c NodePeers) Members() (members []Member) {
-	for m := range c.Cluster.Members() {
-		members = append(members, Member{ID: m.ID, Name: m.Name, Address: m.Address, Alive: m.Alive, Dead: m.Dead, Voter: m.Voter, ReadOnly: m.ReadOnly})
-	}
-	return members
-}
+func (c NodePeers) Members() []peer.Member { return slices.Collect(c.Cluster.Members()) }
 
 func (c NodePeers) Reports(node string) bool {
 	facts, known := c.Facts(node)
@@ -43,7 +36,7 @@ func (c NodePeers) Reports(node string) bool {
 	return facts.Addresses["http"] != ""
 }
 
-func (c NodePeers) Call(ctx context.Context, to Member, request Request) (Response, error) {
+func (c NodePeers) Call(ctx context.Context, to peer.Member, request Request) (Response, error) {
 	response, readOnly, err := peerCall.AskAny(ctx, c.Cluster, to.ID, request)
 	if readOnly {
 		response.Journal = nil

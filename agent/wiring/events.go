@@ -38,7 +38,7 @@ func (s *Set) eventService() service.Service {
 		defer context.AfterFunc(ctx, abort)()
 		<-finishing.Done()
 	}
-	events.Serve(s.Router, func() *events.Recorder { return s.Events })
+	events.Serve(s.Router, s.Events)
 	return service.Service{
 		Run: func(ctx context.Context) error {
 			s.Events.Run(running, finishing)
