@@ -115,16 +115,16 @@ func changeSomething(t *rapid.T, store *kv.Store, own *kv.Own, seq *uint64) {
 	case 4:
 		noError(t, own.Withdraw(key))
 	case 5:
-		store.SetOwner("node2", kv.OwnerActive)
+		store.SetOwner("node2", ephemeral.Active)
 		*seq++
 		op := ephemeral.Op{Seq: *seq, Key: key, Value: value, Deleted: rapid.Bool().Draw(t, "deleted")}
 		if op.Deleted {
 			op.Value = nil
 		}
-		_, _, err := store.ApplyOwned([][]byte{ephemeral.AppendChange(nil, kv.OwnerChange{Owner: "node2", Incarnation: 1, From: *seq - 1, Seq: *seq, Ops: []ephemeral.Op{op}})})
+		_, _, err := store.ApplyOwned([][]byte{ephemeral.AppendChange(nil, ephemeral.Change{Owner: "node2", Incarnation: 1, From: *seq - 1, Seq: *seq, Ops: []ephemeral.Op{op}})})
 		noError(t, err)
 	case 6:
-		store.SetOwner("node2", rapid.SampledFrom([]kv.OwnerState{kv.OwnerActive, kv.OwnerOrphaned, kv.OwnerHidden}).Draw(t, "state"))
+		store.SetOwner("node2", rapid.SampledFrom([]ephemeral.State{ephemeral.Active, ephemeral.Orphaned, ephemeral.Hidden}).Draw(t, "state"))
 	case 7:
 		write(t, store, kv.Key(plan.RoutePrefix+id), rapid.SampledFrom([]string{
 			"", `{"path":"/o","backends":["http://operator:1"]}`, `{"path":"/o","cluster":"r1"}`, `{"enabled":false}`,

@@ -81,7 +81,7 @@ func (m *Mirror) change(before View, rev Rev, epochID [16]byte, events []Event) 
 	ownRev := Rev{Rev: before.own.mark.number() + 1}
 	var moved, movedOwn []Key
 	for _, e := range events {
-		if !Ephemeral(e.Entry.Key) {
+		if !ephemeral.Is(e.Entry.Key) {
 			moved = set(operators, e, moved)
 			continue
 		}
@@ -140,7 +140,7 @@ func checkMirrored(e Event) error {
 	switch {
 	case e.Type == EventDelete:
 		return nil
-	case Ephemeral(entry.Key) && entry.Own == nil:
+	case ephemeral.Is(entry.Key) && entry.Own == nil:
 		return &KeyError{Key: string(entry.Key), Problem: "is an ephemeral key, but has no owner"}
 	case entry.Own != nil:
 		return ephemeral.Entry{Key: entry.Key, Value: entry.Value, Ownership: *entry.Own}.Check()

@@ -10,6 +10,7 @@ import (
 
 	"grapevine/internal/testing/testseed"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 // mirrorModel is a simple model of a mirror. It contains the latest entry of each key.
@@ -139,7 +140,7 @@ func TestMirrorRejectsInvalidEntries(t *testing.T) {
 		"a route with an owner":          {Key: "gateway/routes/a", Own: own},
 		"an invalid owner":               {Key: "gateway/instances/r/a", Own: &kv.Ownership{Owner: "../x"}},
 		"a large value":                  {Key: "gateway/routes/a", Value: make([]byte, kv.MaxValueBytes+1)},
-		"an instance with a large value": {Key: "gateway/instances/r/a", Own: own, Value: make([]byte, kv.MaxOwnedValueBytes+1)},
+		"an instance with a large value": {Key: "gateway/instances/r/a", Own: own, Value: make([]byte, ephemeral.MaxValueBytes+1)},
 	} {
 		mirror := kv.NewMirror()
 		before := mirror.View()

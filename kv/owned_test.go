@@ -116,8 +116,8 @@ func TestStoreKeepsOwnedKeys(t *testing.T) {
 
 // Operators can't write ephemeral keys, and a range delete does not delete them.
 func TestOwnerChangeIsDecodedUnchanged(t *testing.T) {
-	change := OwnerChange{Owner: "node1", Incarnation: 1, Seq: 1, Ops: []ephemeral.Op{{Seq: 1, Key: instance + "1", Value: []byte("here")}}}
-	got, err := DecodeOwnerChange(ephemeral.AppendChange(nil, change))
+	change := ephemeral.Change{Owner: "node1", Incarnation: 1, Seq: 1, Ops: []ephemeral.Op{{Seq: 1, Key: instance + "1", Value: []byte("here")}}}
+	got, err := ephemeral.DecodeChange(ephemeral.AppendChange(nil, change))
 	if err != nil || !reflect.DeepEqual(got, change) {
 		t.Errorf("got %+v, %v; want %+v", got, err, change)
 	}

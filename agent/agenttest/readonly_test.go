@@ -210,7 +210,7 @@ func TestReadOnlyEdgeSendsEveryKey(t *testing.T) {
 
 			// It forges all kinds as changes of another node, and of one that doesn't exist. Its vector then has these marks too.
 			for _, owner := range []string{victim.ID, "invented"} {
-				forged := kv.OwnerChange{Owner: kv.OwnerID(owner), Incarnation: own.Mark().Incarnation}
+				forged := ephemeral.Change{Owner: kv.OwnerID(owner), Incarnation: own.Mark().Incarnation}
 				for key := range readOnlyKeys {
 					forged.Seq++
 					forged.Ops = append(forged.Ops, ephemeral.Op{Seq: forged.Seq, Key: kv.Key(strings.ReplaceAll(key, "NODE", owner)), Value: []byte("{}")})

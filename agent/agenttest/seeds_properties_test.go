@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/httpcache/purge"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 // The properties that TestSeeds checks.
@@ -187,7 +188,7 @@ func (r *seedRun) isMajorityWithoutStopped(n *seedNode) bool {
 }
 
 func (n *seedNode) lastHeardStopOf(other *seedNode) bool {
-	return slices.ContainsFunc(n.Store.Owners(), func(s kv.OwnerStatus) bool { return string(s.Owner) == other.ID && s.Held })
+	return slices.ContainsFunc(n.Store.Owners(), func(s ephemeral.Status) bool { return string(s.Owner) == other.ID && s.Held })
 }
 
 // cannotRejoin reports whether a node hasn't met n since its start, and no path between them carries a join in any direction.

@@ -203,7 +203,7 @@ func (s *standIns) change(i int, ops ...ephemeral.Op) []byte {
 	for j := range ops {
 		ops[j].Seq = mark.Seq + uint64(j) + 1
 	}
-	return ephemeral.AppendChange(nil, kv.OwnerChange{Owner: owner, Incarnation: 1, From: mark.Seq, Seq: mark.Seq + uint64(len(ops)), Ops: ops})
+	return ephemeral.AppendChange(nil, ephemeral.Change{Owner: owner, Incarnation: 1, From: mark.Seq, Seq: mark.Seq + uint64(len(ops)), Ops: ops})
 }
 
 func (s *standIns) apply(changes ...[]byte) {

@@ -318,7 +318,7 @@ func addOwner(t *testing.T, store *kv.Store, owner kv.OwnerID, key kv.Key, value
 	const incarnation = 1 << 20
 	before, _ := store.OwnerMark(owner)
 	seq := before.Seq + 1
-	change := kv.OwnerChange{Owner: owner, Incarnation: incarnation, From: before.Seq, Seq: seq, Ops: []ephemeral.Op{{Seq: seq, Key: key, Value: []byte(value)}}}
+	change := ephemeral.Change{Owner: owner, Incarnation: incarnation, From: before.Seq, Seq: seq, Ops: []ephemeral.Op{{Seq: seq, Key: key, Value: []byte(value)}}}
 	_, _, err := store.ApplyOwned([][]byte{ephemeral.AppendChange(nil, change)})
 	must(t, err)
 	return kv.OwnerMark{Incarnation: incarnation, Seq: seq}

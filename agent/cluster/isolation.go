@@ -10,6 +10,7 @@ import (
 	"grapevine/internal/base/peer"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 	"grapevine/kv/gossip"
 )
 
@@ -46,11 +47,11 @@ func (o *owners) loadRecent(now time.Time) {
 			o.settled[status.Owner] = now
 		}
 		switch {
-		case status.Owner == o.self, status.Purged, status.State != kv.OwnerOrphaned:
+		case status.Owner == o.self, status.Purged, status.State != ephemeral.Orphaned:
 		case stored, !listed && !status.Held:
 			o.recent[status.Owner] = recentMember{lost: now}
 		case listed:
-			o.store.SetOwner(status.Owner, kv.OwnerHidden)
+			o.store.SetOwner(status.Owner, ephemeral.Hidden)
 		}
 	}
 }
@@ -93,7 +94,7 @@ func (o *owners) noteRecent(owner kv.OwnerID, seen presence, now time.Time) {
 	case r.lost.IsZero() && seen != departed:
 		o.recent[owner] = recentMember{met: true, lost: now}
 		notify.Wake(o.died)
-	case o.lives[owner].state == kv.OwnerHidden, now.Sub(r.lost) >= recentTime:
+	case o.lives[owner].state == ephemeral.Hidden, now.Sub(r.lost) >= recentTime:
 		delete(o.recent, owner)
 	}
 }
@@ -166,7 +167,7 @@ func (o *owners) gone(_ context.Context, asked []kv.OwnerID) ([]kv.OwnerID, erro
 	return slices.DeleteFunc(xslices.First(asked, maxGoneAsked), func(owner kv.OwnerID) bool {
 		_, recent := o.recent[owner]
 		l, known := o.lives[owner]
-		return recent || known && l.state != kv.OwnerHidden
+		return recent || known && l.state != ephemeral.Hidden
 	}), nil
 }
 

@@ -5,12 +5,13 @@ import (
 	"time"
 
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 	"grapevine/kv/gossip"
 )
 
 // The keys of a dead majority are not kept forever.
 func TestMissingMemberCountsForADay(t *testing.T) {
-	o := &owners{roster: new(roster), recent: map[kv.OwnerID]recentMember{}, lives: map[kv.OwnerID]life{"a": {state: kv.OwnerOrphaned}}}
+	o := &owners{roster: new(roster), recent: map[kv.OwnerID]recentMember{}, lives: map[kv.OwnerID]life{"a": {state: ephemeral.Orphaned}}}
 	start := time.Now()
 	for _, step := range []struct {
 		after  time.Duration
@@ -38,7 +39,7 @@ func TestRecentMembersSurviveARestart(t *testing.T) {
 	now := time.Now()
 	for _, owner := range []kv.OwnerID{"gone", "missing", "settled", "self"} {
 		addOwner(t, store, owner, kv.Key(nodePrefix+owner), "{}")
-		store.SetOwner(owner, kv.OwnerOrphaned)
+		store.SetOwner(owner, ephemeral.Orphaned)
 	}
 	start := func() *owners {
 		o := &owners{roster: &roster{store: store}, self: "self", recent: map[kv.OwnerID]recentMember{}, settled: map[kv.OwnerID]time.Time{}}
@@ -54,7 +55,7 @@ func TestRecentMembersSurviveARestart(t *testing.T) {
 	o = start()
 	expect(t, o.recent, map[kv.OwnerID]recentMember{"missing": {lost: now}, "settled": {lost: now}})
 	expect(t, o.settled, map[kv.OwnerID]time.Time{"settled": now})
-	expect(t, store.Owners()[0].State, kv.OwnerHidden)
+	expect(t, store.Owners()[0].State, ephemeral.Hidden)
 	o.noteRecent("settled", presentNow, now)
 	expect(t, o.settled, nil)
 }

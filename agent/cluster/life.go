@@ -3,7 +3,7 @@ package cluster
 import (
 	"time"
 
-	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 // How long the ephemeral keys of a missing node are kept. Times are measured by this node's monotonic clock and
@@ -33,7 +33,7 @@ const (
 
 // life is the state that this node derives from an owner's presence.
 type life struct {
-	state kv.OwnerState
+	state ephemeral.State
 	// waited is how long the owner has been in this state, without times that don't count.
 	waited time.Duration
 	lost   bool // an active owner that has disappeared
@@ -45,35 +45,35 @@ type life struct {
 func (l life) next(seen presence, restarting, frozen bool, passed time.Duration) life {
 	switch seen {
 	case presentNow:
-		return life{state: kv.OwnerActive}
+		return life{state: ephemeral.Active}
 	case departed:
-		return life{state: kv.OwnerHidden, purge: true}
+		return life{state: ephemeral.Hidden, purge: true}
 	}
 	if frozen {
 		passed = 0
 	}
 	l.waited += passed
 	switch l.state {
-	case kv.OwnerActive:
+	case ephemeral.Active:
 		if !l.lost {
 			l.lost, l.waited = true, 0
 		}
 		if restarting && l.waited < restartGrace {
 			return l
 		}
-		return life{state: kv.OwnerOrphaned}
-	case kv.OwnerUnlisted:
+		return life{state: ephemeral.Orphaned}
+	case ephemeral.Unlisted:
 		if seen == absent || l.waited >= unlistedTime {
-			return life{state: kv.OwnerOrphaned}
+			return life{state: ephemeral.Orphaned}
 		}
-	case kv.OwnerOrphaned:
+	case ephemeral.Orphaned:
 		if frozen { // when the network is back, the owner needs time to return
 			l.waited = 0
 		}
 		if l.waited >= orphanTTL {
-			return life{state: kv.OwnerHidden}
+			return life{state: ephemeral.Hidden}
 		}
-	case kv.OwnerHidden:
+	case ephemeral.Hidden:
 		l.purge = l.waited >= hiddenTime
 	}
 	return l

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 // Each row is a transition between the states in docs/design/replication.md#states-of-an-owner.
@@ -16,28 +16,28 @@ func TestOwnerStates(t *testing.T) {
 		seen         presence
 		held, frozen bool
 		passed       time.Duration
-		want         kv.OwnerState
+		want         ephemeral.State
 		purge        bool
 	}{
-		{"lives", life{state: kv.OwnerUnlisted}, presentNow, false, false, s, kv.OwnerActive, false},
-		{"returns from orphaned", life{state: kv.OwnerOrphaned, waited: 59 * s}, presentNow, false, false, s, kv.OwnerActive, false},
-		{"returns from hidden", life{state: kv.OwnerHidden, waited: 59 * s}, presentNow, false, true, s, kv.OwnerActive, false},
-		{"dies", life{state: kv.OwnerActive}, absent, false, false, s, kv.OwnerOrphaned, false},
-		{"dies while held", life{state: kv.OwnerActive}, absent, true, false, s, kv.OwnerActive, false},
-		{"held still", life{state: kv.OwnerActive, lost: true, waited: 28 * s}, absent, true, false, s, kv.OwnerActive, false},
-		{"held too long", life{state: kv.OwnerActive, lost: true, waited: 29 * s}, absent, true, false, s, kv.OwnerOrphaned, false},
-		{"held too long, frozen", life{state: kv.OwnerActive, lost: true, waited: 29 * s}, absent, true, true, s, kv.OwnerActive, false},
-		{"leaves", life{state: kv.OwnerActive}, departed, true, false, s, kv.OwnerHidden, true},
-		{"leaves, frozen", life{state: kv.OwnerOrphaned}, departed, false, true, s, kv.OwnerHidden, true},
-		{"orphaned still", life{state: kv.OwnerOrphaned, waited: 58 * s}, absent, false, false, s, kv.OwnerOrphaned, false},
-		{"orphaned too long", life{state: kv.OwnerOrphaned, waited: 59 * s}, absent, false, false, s, kv.OwnerHidden, false},
-		{"orphaned too long, frozen", life{state: kv.OwnerOrphaned, waited: 59 * s}, absent, false, true, time.Hour, kv.OwnerOrphaned, false},
-		{"orphaned, forgotten by the members", life{state: kv.OwnerOrphaned, waited: 59 * s}, noMember, false, false, s, kv.OwnerHidden, false},
-		{"unlisted still", life{state: kv.OwnerUnlisted, waited: 8 * s}, noMember, false, false, s, kv.OwnerUnlisted, false},
-		{"unlisted too long", life{state: kv.OwnerUnlisted, waited: 9 * s}, noMember, false, false, s, kv.OwnerOrphaned, false},
-		{"unlisted, then known to be dead", life{state: kv.OwnerUnlisted}, absent, false, false, s, kv.OwnerOrphaned, false},
-		{"hidden still", life{state: kv.OwnerHidden, waited: 3598 * s}, absent, false, false, s, kv.OwnerHidden, false},
-		{"hidden too long", life{state: kv.OwnerHidden, waited: 3599 * s}, absent, false, false, s, kv.OwnerHidden, true},
+		{"lives", life{state: ephemeral.Unlisted}, presentNow, false, false, s, ephemeral.Active, false},
+		{"returns from orphaned", life{state: ephemeral.Orphaned, waited: 59 * s}, presentNow, false, false, s, ephemeral.Active, false},
+		{"returns from hidden", life{state: ephemeral.Hidden, waited: 59 * s}, presentNow, false, true, s, ephemeral.Active, false},
+		{"dies", life{state: ephemeral.Active}, absent, false, false, s, ephemeral.Orphaned, false},
+		{"dies while held", life{state: ephemeral.Active}, absent, true, false, s, ephemeral.Active, false},
+		{"held still", life{state: ephemeral.Active, lost: true, waited: 28 * s}, absent, true, false, s, ephemeral.Active, false},
+		{"held too long", life{state: ephemeral.Active, lost: true, waited: 29 * s}, absent, true, false, s, ephemeral.Orphaned, false},
+		{"held too long, frozen", life{state: ephemeral.Active, lost: true, waited: 29 * s}, absent, true, true, s, ephemeral.Active, false},
+		{"leaves", life{state: ephemeral.Active}, departed, true, false, s, ephemeral.Hidden, true},
+		{"leaves, frozen", life{state: ephemeral.Orphaned}, departed, false, true, s, ephemeral.Hidden, true},
+		{"orphaned still", life{state: ephemeral.Orphaned, waited: 58 * s}, absent, false, false, s, ephemeral.Orphaned, false},
+		{"orphaned too long", life{state: ephemeral.Orphaned, waited: 59 * s}, absent, false, false, s, ephemeral.Hidden, false},
+		{"orphaned too long, frozen", life{state: ephemeral.Orphaned, waited: 59 * s}, absent, false, true, time.Hour, ephemeral.Orphaned, false},
+		{"orphaned, forgotten by the members", life{state: ephemeral.Orphaned, waited: 59 * s}, noMember, false, false, s, ephemeral.Hidden, false},
+		{"unlisted still", life{state: ephemeral.Unlisted, waited: 8 * s}, noMember, false, false, s, ephemeral.Unlisted, false},
+		{"unlisted too long", life{state: ephemeral.Unlisted, waited: 9 * s}, noMember, false, false, s, ephemeral.Orphaned, false},
+		{"unlisted, then known to be dead", life{state: ephemeral.Unlisted}, absent, false, false, s, ephemeral.Orphaned, false},
+		{"hidden still", life{state: ephemeral.Hidden, waited: 3598 * s}, absent, false, false, s, ephemeral.Hidden, false},
+		{"hidden too long", life{state: ephemeral.Hidden, waited: 3599 * s}, absent, false, false, s, ephemeral.Hidden, true},
 	} {
 		got := tt.from.next(tt.seen, tt.held, tt.frozen, tt.passed)
 		if got.state != tt.want || got.purge != tt.purge {

@@ -11,6 +11,7 @@ import (
 	"grapevine/internal/base/peer"
 	"grapevine/internal/base/sleep"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 	"grapevine/kv/gossip"
 )
 
@@ -122,7 +123,7 @@ func (o *owners) look(now time.Time) (calm bool) {
 	for _, m := range o.members() {
 		seen[kv.OwnerID(m.ID)] = presenceOf(m)
 	}
-	statuses := map[kv.OwnerID]kv.OwnerStatus{}
+	statuses := map[kv.OwnerID]ephemeral.Status{}
 	for _, status := range o.store.Owners() {
 		if _, listed := seen[status.Owner]; !listed {
 			seen[status.Owner] = noMember
@@ -167,18 +168,18 @@ func presenceOf(m gossip.Member) presence {
 }
 
 // decide updates the state of one owner.
-func (o *owners) decide(owner kv.OwnerID, seen presence, status kv.OwnerStatus, passed time.Duration) {
+func (o *owners) decide(owner kv.OwnerID, seen presence, status ephemeral.Status, passed time.Duration) {
 	before, known := o.lives[owner]
 	if !known {
 		before, passed = life{state: status.State}, 0
 	}
 	// An owner that was just found dead has not been dead for the whole period.
-	if seen != presentNow && before.state == kv.OwnerActive && !before.lost {
+	if seen != presentNow && before.state == ephemeral.Active && !before.lost {
 		passed = 0
 	}
 	now := before.next(seen, status.Held, o.counts.Frozen && !o.isSettled(owner), passed)
-	if _, shown := o.shown[owner]; o.shown != nil && !shown && seen == noMember && before.state == kv.OwnerUnlisted && now.state == kv.OwnerOrphaned {
-		now.state = kv.OwnerHidden
+	if _, shown := o.shown[owner]; o.shown != nil && !shown && seen == noMember && before.state == ephemeral.Unlisted && now.state == ephemeral.Orphaned {
+		now.state = ephemeral.Hidden
 	}
 	o.lives[owner] = now
 	if now.state != before.state || !known {
@@ -212,15 +213,15 @@ func (o *owners) forget(seen map[kv.OwnerID]presence) {
 	}
 }
 
-func (o *owners) count(statuses map[kv.OwnerID]kv.OwnerStatus) {
+func (o *owners) count(statuses map[kv.OwnerID]ephemeral.Status) {
 	o.counts.Active, o.counts.Orphaned, o.counts.Hidden = 1, 0, 0 // this node
 	for owner, l := range o.lives {
 		switch {
 		case l.purge:
-		case l.state == kv.OwnerActive:
+		case l.state == ephemeral.Active:
 			o.counts.Active++
 		case statuses[owner].Purged: // only the store remembers that it has left
-		case l.state == kv.OwnerOrphaned:
+		case l.state == ephemeral.Orphaned:
 			o.counts.Orphaned++
 		default:
 			o.counts.Hidden++
@@ -251,7 +252,7 @@ func (o *owners) ask(ctx context.Context) {
 func (o *owners) askAll(now time.Time) {
 	orphans := map[claimed]kv.Entry{}
 	for _, status := range o.store.Owners() {
-		if status.State != kv.OwnerOrphaned {
+		if status.State != ephemeral.Orphaned {
 			continue
 		}
 		for _, entry := range o.store.OwnedBy(status.Owner) {
@@ -292,7 +293,7 @@ func (o *owners) keep(ctx context.Context) {
 		if refused := o.store.OwnedRefused(); refused > 0 && !warned {
 			warned = true
 			o.log.Error("ephemeral keys of other nodes are rejected: there are too many", "changes", refused,
-				"owners", len(o.store.Owners()), "mostOwners", kv.MaxOwners, "mostBytes", kv.MaxOwnedBytes)
+				"owners", len(o.store.Owners()), "mostOwners", ephemeral.MaxOwners, "mostBytes", ephemeral.MaxBytes)
 		}
 		changed := o.store.OwnerChanged()
 		err := o.save()

@@ -73,7 +73,7 @@ func (r *ownersRig) see(after time.Duration, statuses ...gossip.Status) (calm bo
 
 // hold announces a restart of x.
 func (r *ownersRig) hold() {
-	change := kv.OwnerChange{Owner: "x", Incarnation: 1 << 20, From: 1, Seq: 2, Held: 2}
+	change := ephemeral.Change{Owner: "x", Incarnation: 1 << 20, From: 1, Seq: 2, Held: 2}
 	must(r.t, errorOf2(r.store.ApplyOwned([][]byte{ephemeral.AppendChange(nil, change)})))
 }
 
@@ -304,8 +304,8 @@ func TestFailureToSaveOwnersIsLoggedOnce(t *testing.T) {
 
 func TestOnlyADeadMemberThatLeavesWasRemoved(t *testing.T) {
 	for before, want := range map[life]bool{
-		{state: kv.OwnerActive}: false, {state: kv.OwnerUnlisted}: false, {state: kv.OwnerHidden, purge: true}: false,
-		{state: kv.OwnerActive, lost: true}: true, {state: kv.OwnerOrphaned}: true, {state: kv.OwnerHidden}: true,
+		{state: ephemeral.Active}: false, {state: ephemeral.Unlisted}: false, {state: ephemeral.Hidden, purge: true}: false,
+		{state: ephemeral.Active, lost: true}: true, {state: ephemeral.Orphaned}: true, {state: ephemeral.Hidden}: true,
 	} {
 		withOwners(t, func(t *testing.T, r *ownersRig) {
 			r.lives["x"] = before

@@ -11,6 +11,7 @@ import (
 	"grapevine/agent/nodeauth"
 	"grapevine/gateway/announced/endpoints"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 	"grapevine/kv/gossip"
 )
 
@@ -31,7 +32,7 @@ func checkReadOnlyKey(node string, role nodeauth.Role, key kv.Key) error {
 }
 
 // checkReadOnlyChange returns an error unless a change that a read-only edge has sent is its own, and has only its keys.
-func checkReadOnlyChange(from nodeauth.Peer, c kv.OwnerChange) error {
+func checkReadOnlyChange(from nodeauth.Peer, c ephemeral.Change) error {
 	if string(c.Owner) != from.Node {
 		return fmt.Errorf("the change belongs to node %s", c.Owner)
 	}
@@ -118,7 +119,7 @@ func (p *restrictedPlane) Apply(changes [][]byte) (fresh [][]byte, gap bool, err
 	}
 	var allowed [][]byte
 	for _, encoded := range changes {
-		c, err := kv.DecodeOwnerChange(encoded)
+		c, err := ephemeral.DecodeChange(encoded)
 		if err != nil {
 			return nil, false, err
 		}

@@ -18,7 +18,7 @@ import (
 func TestReadOnlyEdgeCantHideItsRole(t *testing.T) {
 	from := nodeauth.Peer{Node: "a", Role: nodeauth.ReadOnlyEdge}
 	for incarnation, valid := range map[uint64]bool{1 << 20: false, 1 << 48: true, 1 << 49: false} {
-		if err := checkReadOnlyChange(from, kv.OwnerChange{Owner: "a", Incarnation: incarnation}); (err == nil) != valid {
+		if err := checkReadOnlyChange(from, ephemeral.Change{Owner: "a", Incarnation: incarnation}); (err == nil) != valid {
 			t.Errorf("incarnation %#x: %v", incarnation, err)
 		}
 	}
@@ -47,7 +47,7 @@ func TestKeysThatAReadOnlyEdgeMayOwn(t *testing.T) {
 		}
 	}
 	for facts, valid := range map[string]bool{`{}`: true, `{"allowAnnounce":true}`: false, `[]`: false} {
-		change := kv.OwnerChange{Owner: "a", Incarnation: 1 << 48, Ops: []ephemeral.Op{{Key: nodePrefix + "a", Value: []byte(facts)}}}
+		change := ephemeral.Change{Owner: "a", Incarnation: 1 << 48, Ops: []ephemeral.Op{{Key: nodePrefix + "a", Value: []byte(facts)}}}
 		from := nodeauth.Peer{Node: "a", Role: nodeauth.ReadOnlyEdge}
 		expect(t, checkReadOnlyChange(from, change) == nil, valid)
 		change.Ops[0].Deleted = true
@@ -111,7 +111,7 @@ func TestRightsOfEachRole(t *testing.T) {
 		testutil.Contains(t, refusal(c.node, nodeauth.Edge), "can't become read-only, or stop being so")
 
 		plane := &restrictedPlane{Plane: a.plane(), m: a.member, from: c.id.Self()}
-		foreign := ephemeral.AppendChange(nil, kv.OwnerChange{Owner: "x", Incarnation: 1 << 20, Seq: 1})
+		foreign := ephemeral.AppendChange(nil, ephemeral.Change{Owner: "x", Incarnation: 1 << 20, Seq: 1})
 		fresh, _, err := plane.Apply([][]byte{foreign, foreign})
 		expect(t, []any{len(fresh), err, a.log.Count("that it may not make")}, []any{0, nil, 1})
 		testutil.ErrorContains(t, errorOf2(plane.Apply([][]byte{{1}})), "")

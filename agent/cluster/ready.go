@@ -11,6 +11,7 @@ import (
 	"grapevine/internal/base/peer"
 	"grapevine/internal/base/sleep"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 	"grapevine/kv/gossip"
 )
 
@@ -159,7 +160,7 @@ func (m *member) awaitInstances(ctx context.Context) {
 	delete(marks, kv.OwnerID(m.node))
 	for {
 		for _, s := range m.store.Owners() {
-			if s.Purged || s.State != kv.OwnerUnlisted && s.Mark.Compare(marks[s.Owner]) >= 0 {
+			if s.Purged || s.State != ephemeral.Unlisted && s.Mark.Compare(marks[s.Owner]) >= 0 {
 				delete(marks, s.Owner)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 func TestNodeIsReadyWhenItServesTheStateOfItsCluster(t *testing.T) {
@@ -61,7 +62,7 @@ func TestStartingNodeWaitsForAnnouncedInstances(t *testing.T) {
 		}
 		awaited(mark)
 		waits(15*time.Second, 1)
-		b.store.SetOwner("x", kv.OwnerActive)
+		b.store.SetOwner("x", ephemeral.Active)
 		expect(t, instanceMarks(b.store), map[kv.OwnerID]kv.OwnerMark{"x": mark})
 		waits(0, 1)
 		mark.Seq++
@@ -115,8 +116,8 @@ func TestRecentMembersThatOthersHaveDroppedAreForgotten(t *testing.T) {
 	simulate(t, "voter edge", func(t *testing.T, s *simulation) {
 		a, b := s.a.owners, s.b.owners
 		a.recent["recent"] = recentMember{}
-		a.lives["shown"] = life{state: kv.OwnerOrphaned}
-		a.lives["hidden"] = life{state: kv.OwnerHidden}
+		a.lives["shown"] = life{state: ephemeral.Orphaned}
+		a.lives["hidden"] = life{state: ephemeral.Hidden}
 		b.recent = map[kv.OwnerID]recentMember{"recent": {}, "shown": {}, "hidden": {}, "unknown": {}, "met": {met: true}}
 		b.forgetGone(t.Context(), s.a.node)
 		expect(t, b.recent, map[kv.OwnerID]recentMember{"recent": {}, "shown": {}, "met": {met: true}})

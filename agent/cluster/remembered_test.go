@@ -9,13 +9,14 @@ import (
 	"grapevine/agent/api"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 // miss makes the node remember members from before its start.
 func (n *testNode) miss(owners ...kv.OwnerID) {
 	for _, owner := range owners {
 		n.owners.recent[owner] = recentMember{lost: time.Now()}
-		n.owners.lives[owner] = life{state: kv.OwnerOrphaned}
+		n.owners.lives[owner] = life{state: ephemeral.Orphaned}
 	}
 }
 

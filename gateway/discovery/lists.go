@@ -13,6 +13,7 @@ import (
 
 	"grapevine/internal/base/escape"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 // This file stores the lists of discovered instances in ephemeral keys. Each node that stores a list has its own
@@ -217,11 +218,11 @@ func (c Copy) Entries(target string) (entries []kv.Entry) {
 	value, _ := json.Marshal(h) // it has only texts, numbers and valid JSON
 	switch {
 	case c.List == nil:
-	case len(value)+len(`,"instances":`)+len(c.List.encoded) <= kv.MaxOwnedValueBytes:
+	case len(value)+len(`,"instances":`)+len(c.List.encoded) <= ephemeral.MaxValueBytes:
 		h.Instances = c.List.encoded
 		value, _ = json.Marshal(h)
 	default:
-		for part := range slices.Chunk(c.List.encoded, kv.MaxOwnedValueBytes) {
+		for part := range slices.Chunk(c.List.encoded, ephemeral.MaxValueBytes) {
 			entries = append(entries, kv.Entry{Key: kv.Key(fmt.Sprintf("%s/%s/%04d", key, h.Digest, len(entries))), Value: part})
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 const target = "dns _http._tcp.shop.test"
@@ -84,7 +85,7 @@ func FuzzRead(f *testing.F) {
 	entries := Copy{Owner: "a", List: newList(f, "pod", 2, 1), Current: true}.Entries(target)
 	f.Add(entries[0].Value)
 	f.Fuzz(func(t *testing.T, value []byte) {
-		if l := read(t, "a", nil, kv.Entry{Key: entries[0].Key, Value: value[:min(len(value), kv.MaxOwnedValueBytes)]}); l != nil {
+		if l := read(t, "a", nil, kv.Entry{Key: entries[0].Key, Value: value[:min(len(value), ephemeral.MaxValueBytes)]}); l != nil {
 			l.Instances()
 		}
 	})

@@ -5,6 +5,7 @@ import (
 
 	"grapevine/gateway/follow"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 // No stream causes a panic, or adds keys to a mirror that gateways don't read.
@@ -24,7 +25,7 @@ func FuzzStream(f *testing.F) {
 			t.Error("reading the stream returned no error")
 		}
 		for entry := range mirror.View().Under("") {
-			if _, err := kv.ParseKey(string(entry.Key)); err != nil || kv.Ephemeral(entry.Key) != (entry.Own != nil) || !kv.Under("gateway/", entry.Key) {
+			if _, err := kv.ParseKey(string(entry.Key)); err != nil || ephemeral.Is(entry.Key) != (entry.Own != nil) || !kv.Under("gateway/", entry.Key) {
 				t.Errorf("the view contains %+v (%v)", entry, err)
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/discovery"
 	"grapevine/internal/base/sse"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 // maxPending limits the size of a state or a change that is being received, in bytes.
@@ -20,7 +21,7 @@ const maxPending = 1 << 30
 const instances = "gateway/instances/"
 
 func isRelevant(key kv.Key) bool {
-	return strings.HasPrefix(string(key), "gateway/") && (!kv.Ephemeral(key) || strings.HasPrefix(string(key), instances) ||
+	return strings.HasPrefix(string(key), "gateway/") && (!ephemeral.Is(key) || strings.HasPrefix(string(key), instances) ||
 		endpoints.RouteOf(key) != "" || discovery.LocationOf(key) != "")
 }
 

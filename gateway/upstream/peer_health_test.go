@@ -7,6 +7,7 @@ import (
 
 	"grapevine/gateway/upstream/health"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 // storePair contains the stores of two nodes.
@@ -32,12 +33,12 @@ func newStorePair(t *testing.T) *storePair {
 			t.Fatal(err)
 		}
 	}
-	p.setState("one", "two", kv.OwnerActive)
-	p.setState("two", "one", kv.OwnerActive)
+	p.setState("one", "two", ephemeral.Active)
+	p.setState("two", "one", ephemeral.Active)
 	return p
 }
 
-func (p *storePair) setState(at, of string, state kv.OwnerState) {
+func (p *storePair) setState(at, of string, state ephemeral.State) {
 	p.stores[at].SetOwner(kv.OwnerID(of), state)
 }
 
@@ -113,11 +114,11 @@ func TestPeerHealth(t *testing.T) {
 	if got := two.Look().Received; len(got) != 0 {
 		t.Errorf("the node gets its own findings: %+v", got)
 	}
-	p.setState("one", "two", kv.OwnerOrphaned)
+	p.setState("one", "two", ephemeral.Orphaned)
 	if got := one.Look().Received; len(got) != 2 || peerResults(got) != 0 {
 		t.Errorf("findings of an unreachable node: %+v", got)
 	}
-	p.setState("one", "two", kv.OwnerActive)
+	p.setState("one", "two", ephemeral.Active)
 	two.Withdraw(subject)
 	p.exchange()
 	if got := one.Look().Received; peerResults(got) != 1 {

@@ -225,7 +225,7 @@ func TestLargeVectorsAreSentRarely(t *testing.T) {
 		o.start(t, 2)
 		var changes [][]byte
 		for i := range 10_000 {
-			changes = append(changes, ephemeral.AppendChange(nil, kv.OwnerChange{Owner: kv.OwnerID(fmt.Sprintf("01j%023d", i)), Incarnation: 1}))
+			changes = append(changes, ephemeral.AppendChange(nil, ephemeral.Change{Owner: kv.OwnerID(fmt.Sprintf("01j%023d", i)), Incarnation: 1}))
 		}
 		for _, n := range c.nodes {
 			if _, _, err := n.store.ApplyOwned(changes); err != nil {

@@ -14,6 +14,7 @@ import (
 	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 // owners are the nodes of a cluster, each with its own ephemeral keys.
@@ -40,7 +41,7 @@ func (o *owners) begin(t tb, n *node) *kv.Own {
 		t.Fatalf("%s: %v", n.id(), err)
 	}
 	for _, other := range o.nodes {
-		n.store.SetOwner(kv.OwnerID(other.id()), kv.OwnerActive)
+		n.store.SetOwner(kv.OwnerID(other.id()), ephemeral.Active)
 	}
 	o.own[n] = own
 	return own
@@ -91,13 +92,13 @@ func (o *owners) wantEqual(t tb, within time.Duration) time.Duration {
 	})
 }
 
-func status(n, owner *node) kv.OwnerStatus {
+func status(n, owner *node) ephemeral.Status {
 	for _, s := range n.store.Owners() {
 		if s.Owner == kv.OwnerID(owner.id()) {
 			return s
 		}
 	}
-	return kv.OwnerStatus{}
+	return ephemeral.Status{}
 }
 
 // Announced, draining and withdrawn instances are visible on all nodes after a few hops.

@@ -16,6 +16,7 @@ import (
 	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 // scene is one run with many nodes. Some are dead but not yet detected, and some lose a fifth of what they send
@@ -245,7 +246,7 @@ func (o *owners) found(t *testing.T, living, chosen []*node) {
 			o.begin(t, owner)
 		}
 		for _, n := range living {
-			n.store.SetOwner(kv.OwnerID(owner.id()), kv.OwnerActive)
+			n.store.SetOwner(kv.OwnerID(owner.id()), ephemeral.Active)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"grapevine/agent/service"
 	"grapevine/internal/base/peer"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 // drained is a cluster in which the node with this id is drained.
@@ -40,7 +41,7 @@ func TestDrainedNodeYieldsOnlyToAWorkingStandby(t *testing.T) {
 		if _, _, err := n.Store.ApplyOwned(other.MadeOwned()); err != nil {
 			t.Fatal(err)
 		}
-		n.Store.SetOwner("b", kv.OwnerActive)
+		n.Store.SetOwner("b", ephemeral.Active)
 	}
 	report(`{"problem":"no access"}`)
 	if needs := Needs(n.Store.View(), "a", []string{"b"}); !needs || yields(n) {

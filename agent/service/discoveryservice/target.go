@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 // target is a service that clusters discover.
@@ -257,7 +258,7 @@ func (w *Watcher) decideCopy(t *target, now time.Time) (waits bool) {
 func (w *Watcher) store(t *target, c discovery.Copy) error {
 	entries := c.Entries(t.spec.String())
 	if w.keys-len(t.keys)+len(entries) > maxKeys {
-		return fmt.Errorf("a node has %d keys of %d bytes for all lists; configure another node for the source", maxKeys, kv.MaxOwnedValueBytes)
+		return fmt.Errorf("a node has %d keys of %d bytes for all lists; configure another node for the source", maxKeys, ephemeral.MaxValueBytes)
 	}
 	keys := make([]kv.Key, len(entries))
 	for i, entry := range entries {

@@ -25,6 +25,7 @@ import (
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
+	"grapevine/kv/ephemeral"
 )
 
 const (
@@ -42,7 +43,7 @@ const (
 	// rewordTime is how long the text of a problem stays, because some errors differ at each attempt.
 	rewordTime = 10 * time.Second
 	// maxKeys leaves a fifth of a node's ephemeral keys to announcements and health checks.
-	maxKeys = kv.MaxOwnedKeys * 4 / 5
+	maxKeys = ephemeral.MaxKeys * 4 / 5
 )
 
 // candidatePrefix begins the keys PREFIX{source}/{nodeId}, by which nodes say that they are configured for a source.

@@ -166,9 +166,9 @@ func TestShutdownWaitsForConnections(t *testing.T) {
 // The store names another node, but this hub gets the connection. It must not pass it on.
 func TestRelayDoesNotLoop(t *testing.T) {
 	withHub(t, func(t *testing.T, h *Hub) {
-		h.o.Store.SetOwner("b", kv.OwnerActive)
+		h.o.Store.SetOwner("b", ephemeral.Active)
 		op := ephemeral.Op{Seq: 1, Key: prefix + "shop/1/b", Value: []byte(`{"id":"x","generation":1}`)}
-		h.o.Store.ApplyOwned([][]byte{ephemeral.AppendChange(nil, kv.OwnerChange{Owner: "b", Incarnation: 1, Seq: 1, Ops: []ephemeral.Op{op}})})
+		h.o.Store.ApplyOwned([][]byte{ephemeral.AppendChange(nil, ephemeral.Change{Owner: "b", Incarnation: 1, Seq: 1, Ops: []ephemeral.Op{op}})})
 		hops := 0
 		h.o.DialNode = func(context.Context, string) (net.Conn, error) {
 			hops++

@@ -32,9 +32,9 @@ func TestShownCopy(t *testing.T) {
 			defer store.Close()
 			store.RankCopies(func(e ephemeral.Entry) (string, int) { return Describe(&hostlocal.Locator{}, e) })
 			for owner, fields := range map[kv.OwnerID]string{"a": c.a, "b": c.b} {
-				store.SetOwner(owner, kv.OwnerActive)
+				store.SetOwner(owner, ephemeral.Active)
 				op := ephemeral.Op{Seq: 1, Key: key, Value: []byte("{" + fields + "}"), Draining: owner == c.draining}
-				change := kv.OwnerChange{Owner: owner, Incarnation: 1, Seq: 1, Ops: []ephemeral.Op{op}}
+				change := ephemeral.Change{Owner: owner, Incarnation: 1, Seq: 1, Ops: []ephemeral.Op{op}}
 				if _, _, err := store.ApplyOwned([][]byte{ephemeral.AppendChange(nil, change)}); err != nil {
 					t.Fatal(err)
 				}

@@ -27,11 +27,11 @@ func withdraw(a *gatewaytest.Announcer, name string) {
 // other applies changes by another owner, as if they came from another node.
 func other(a *gatewaytest.Announcer, owner kv.OwnerID, seq uint64, ops ...ephemeral.Op) {
 	a.T.Helper()
-	a.Store.SetOwner(owner, kv.OwnerActive)
+	a.Store.SetOwner(owner, ephemeral.Active)
 	for i := range ops {
 		ops[i].Seq = seq - uint64(len(ops)-1-i)
 	}
-	change := kv.OwnerChange{Owner: owner, Incarnation: 1, From: seq - uint64(len(ops)), Seq: seq, Ops: ops}
+	change := ephemeral.Change{Owner: owner, Incarnation: 1, From: seq - uint64(len(ops)), Seq: seq, Ops: ops}
 	if _, gap, err := a.Store.ApplyOwned([][]byte{ephemeral.AppendChange(nil, change)}); err != nil || gap {
 		a.T.Fatal(gap, err)
 	}
@@ -317,7 +317,7 @@ func TestAddressAnnouncedAgain(t *testing.T) {
 	// The same happens if the other instance was announced to another node, unless that instance is orphaned.
 	other(a, "node2", 1, ephemeral.Op{Key: gatewaytest.InstanceKey("new/2"), Value: []byte(gatewaytest.Values("/new", address, f, v))})
 	wantServed(a, "/new", 1, "moved")
-	a.Store.SetOwner("node2", kv.OwnerOrphaned)
+	a.Store.SetOwner("node2", ephemeral.Orphaned)
 	settle(a)
 	wantServed(a, "/old", 1, "moved")
 	// One process can serve several routes.
@@ -347,7 +347,7 @@ func TestInstanceStates(t *testing.T) {
 	withdraw(a, "r/b")
 	other(a, "node2", 1, ephemeral.Op{Key: gatewaytest.InstanceKey("r/c"), Value: []byte(gatewaytest.Values("/r", gatewaytest.Backend(t, "c")))})
 	wantServed(a, "/r", 4, "c")
-	a.Store.SetOwner("node2", kv.OwnerOrphaned)
+	a.Store.SetOwner("node2", ephemeral.Orphaned)
 	settle(a)
 	wantServed(a, "/r", 4, "a")
 	if s := instance(a, "r/c"); !s.Orphaned || !s.Serves {
@@ -361,7 +361,7 @@ func TestInstanceStates(t *testing.T) {
 	if s := instance(a, "r/a"); s.Use == "yes" || s.Why != "it is draining" {
 		t.Errorf("%+v; want an instance without requests because it is draining", s)
 	}
-	a.Store.SetOwner("node2", kv.OwnerHidden)
+	a.Store.SetOwner("node2", ephemeral.Hidden)
 	settle(a)
 	wantServed(a, "/r", 4, "a") // better than 503
 	a.Announce("r/a", "/r", gatewaytest.Backend(t, "a"))

@@ -50,7 +50,7 @@ func (r *reusedAddress) putValid(key, value string) {
 	r.Put(key, value)
 }
 
-func (r *reusedAddress) setNode(state kv.OwnerState) {
+func (r *reusedAddress) setNode(state ephemeral.State) {
 	r.Store.SetOwner("node2", state)
 	settle(r.Announcer)
 	r.entry, _ = r.Store.View().Get(gatewaytest.InstanceKey("r/1"))
@@ -76,7 +76,7 @@ func (r *reusedAddress) listen() {
 
 // changeOwner lets the node die and a request fail, and then listens.
 func (r *reusedAddress) changeOwner() {
-	r.setNode(kv.OwnerOrphaned)
+	r.setNode(ephemeral.Orphaned)
 	r.WantStatus("/r", 503)
 	r.listen()
 }
@@ -141,13 +141,13 @@ func TestWhenAnOrphansAddressIsUsed(t *testing.T) {
 		run  func(r *reusedAddress)
 	}{
 		"only the probe has failed": {503, func(r *reusedAddress) {
-			r.setNode(kv.OwnerOrphaned)
+			r.setNode(ephemeral.Orphaned)
 			r.Gateway.IsReachable(r.entry)
 			r.listen()
 		}},
 		"it failed before the death was noticed": {503, func(r *reusedAddress) {
 			r.WantStatus("/r", 503)
-			r.setNode(kv.OwnerOrphaned)
+			r.setNode(ephemeral.Orphaned)
 			r.listen()
 		}},
 		"an operator's route has a connection to it": {503, func(r *reusedAddress) {
@@ -159,16 +159,16 @@ func TestWhenAnOrphansAddressIsUsed(t *testing.T) {
 			r.WantStatus("/r", 503)
 			r.listen()
 			r.WantStatus("/r", 200)
-			r.setNode(kv.OwnerOrphaned)
+			r.setNode(ephemeral.Orphaned)
 		}},
 		"its node is back": {200, func(r *reusedAddress) {
 			r.changeOwner()
-			r.setNode(kv.OwnerActive)
+			r.setNode(ephemeral.Active)
 		}},
 		"its node was back": {200, func(r *reusedAddress) {
 			r.changeOwner()
-			r.setNode(kv.OwnerActive)
-			r.setNode(kv.OwnerOrphaned)
+			r.setNode(ephemeral.Active)
+			r.setNode(ephemeral.Orphaned)
 		}},
 		"it is announced again": {200, func(r *reusedAddress) {
 			r.changeOwner()
