@@ -12,15 +12,6 @@ const (
 	archiveBytes = 32 << 20
 )
 
-// Selector selects entries. It is an interface so that values of Options can be compared.
-type Selector interface{ Selects(Entry) bool }
-
-// SelectorFunc makes a function a Selector.
-type SelectorFunc func(Entry) bool
-
-// Selects calls f.
-func (f SelectorFunc) Selects(e Entry) bool { return f(e) }
-
 // Archive is the past of the entries that Options.Archived selects. Writes of other entries don't shorten it, so it can
 // reach further back than the history. It is immutable. See docs/design/replication.md#the-archive.
 type Archive struct{ now *state }

@@ -22,7 +22,7 @@ func summary(commits []Commit, err error) string {
 }
 
 func TestArchiveHistoryContinuesWithTheStoresHistory(t *testing.T) {
-	s := openStore(t, Options{HistoryRevs: 2, Archived: SelectorFunc(isOwn)})
+	s := openStore(t, Options{HistoryRevs: 2, Archived: isOwn})
 	for _, ops := range [][]Op{
 		{Put("own/a", nil), Put("other", nil)},
 		{Put("other", nil)},
@@ -80,7 +80,7 @@ func TestArchiveIsKeptOnlyIfASnapshotContinuesIt(t *testing.T) {
 		"another change, at the end": {grown(start, "own/a", "own/b", "own/a"), Rev{1, 3}},
 		"the same revision":          {&Snapshot{view: View{head: Head{Rev: Rev{1, 2}, EpochID: start.EpochID}}}, Rev{1, 2}},
 	} {
-		s := openStore(t, Options{Archived: SelectorFunc(isOwn)})
+		s := openStore(t, Options{Archived: isOwn})
 		noError(t, s.RestoreOver(s.View().Head(), first))
 		put(t, s, "own/a", nil)
 		noError(t, s.RestoreOver(s.View().Head(), test.next))
@@ -96,7 +96,7 @@ func TestArchiveIsKeptOnlyIfASnapshotContinuesIt(t *testing.T) {
 
 // An earlier release doesn't update the archive when it restores another history with the same revisions.
 func TestArchiveOfAnotherHistoryIsNotLoaded(t *testing.T) {
-	u := newUnreliable(t, Options{Archived: SelectorFunc(isOwn)})
+	u := newUnreliable(t, Options{Archived: isOwn})
 	other := grownStore(t, u.View().Head(), 1)
 	put(t, u.Store, "own/a", nil)
 	noError(t, u.Close())
@@ -111,7 +111,7 @@ func TestArchiveOfAnotherHistoryIsNotLoaded(t *testing.T) {
 }
 
 func TestDamagedArchiveIsNamed(t *testing.T) {
-	u := newUnreliable(t, Options{Archived: SelectorFunc(isOwn)})
+	u := newUnreliable(t, Options{Archived: isOwn})
 	put(t, u.Store, "own/a", nil)
 	name := revName(u.View().Rev())
 	for _, test := range []struct {

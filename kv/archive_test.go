@@ -39,7 +39,7 @@ type archiveTest struct {
 func newArchiveTest(t *testing.T) *archiveTest {
 	a := &archiveTest{T: t, leader: openStore(t, Options{}), path: filepath.Join(t.TempDir(), "kv.db"), random: rand.New(rand.NewPCG(1, 2))}
 	a.states = []map[Key]string{{}}
-	a.open(Options{Archived: SelectorFunc(isOwn)})
+	a.open(Options{Archived: isOwn})
 	a.catchUp()
 	return a
 }
@@ -60,7 +60,7 @@ func (a *archiveTest) open(o Options) {
 	a.store = openStore(a.T, o)
 }
 
-func (a *archiveTest) restart() { a.open(Options{Archived: SelectorFunc(isOwn)}) }
+func (a *archiveTest) restart() { a.open(Options{Archived: isOwn}) }
 
 // lead writes revisions that the store doesn't get.
 func (a *archiveTest) lead(count int) {
@@ -220,7 +220,7 @@ func TestIncompleteArchiveIsRejected(t *testing.T) {
 		name, _ := tx.Bucket(bucketArchive).Cursor().First()
 		return tx.Bucket(bucketArchive).Delete(name)
 	})
-	_, err := Open(Options{Path: a.path, Archived: SelectorFunc(isOwn)})
+	_, err := Open(Options{Path: a.path, Archived: isOwn})
 	if !errors.As(err, new(*CorruptError)) {
 		t.Errorf("got %v, want a CorruptError", err)
 	}

@@ -122,7 +122,7 @@ func TestOnlyRestoreOverSucceedsOnAFullDisk(t *testing.T) {
 }
 
 func TestHistoryMakesRoomOnAFullDisk(t *testing.T) {
-	u := newUnreliable(t, Options{Archived: SelectorFunc(isOwn)})
+	u := newUnreliable(t, Options{Archived: isOwn})
 	put(t, u.Store, "own/a", nil)
 	put(t, u.Store, "own/b", nil)
 	commit := u.disk.commit

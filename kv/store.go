@@ -28,7 +28,7 @@ type Options struct {
 	HistoryBytes int64
 	// Archived selects the entries whose changes the Archive keeps. It must be the same each time that a file is opened.
 	// If it is nil, the store has no archive.
-	Archived Selector
+	Archived func(Entry) bool
 
 	// compactFrom replaces the constant of that name, unless it is 0. Only tests set it.
 	compactFrom int64
@@ -84,14 +84,10 @@ func Open(o Options) (*Store, error) {
 		closed:   make(chan struct{}),
 	}
 	found := newContents()
-	var selects func(Entry) bool
-	if o.Archived != nil {
-		selects = o.Archived.Selects
-	}
-	found.archive = archive{selects: selects, base: found.view.Rev()}
+	found.archive = archive{selects: o.Archived, base: found.view.Rev()}
 	if o.Path != "" {
 		var err error
-		if s.disk, found, err = openDisk(o.Path, selects); err != nil {
+		if s.disk, found, err = openDisk(o.Path, o.Archived); err != nil {
 			return nil, err
 		}
 	}

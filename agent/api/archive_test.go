@@ -13,7 +13,7 @@ import (
 	"grapevine/kv"
 )
 
-func archiving(s *setup) { s.kv.Archived = kv.SelectorFunc(restore.Archived) }
+func archiving(s *setup) { s.kv.Archived = restore.Archived }
 
 func briefHistory(s *setup) { s.kv.HistoryRevs = 2 }
 
