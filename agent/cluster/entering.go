@@ -81,7 +81,7 @@ func (n *Node) join(ctx context.Context, j *Join) error {
 			return err
 		}
 	}
-	id, joined, err := nodeauth.Join(ctx, n.identity(), nodeauth.Joining{
+	id, members, err := nodeauth.Join(ctx, n.identity(), nodeauth.Joining{
 		Token: j.Token, Seeds: j.Seeds, Role: n.o.Role, Version: n.o.Version, Level: FeatureLevel, Address: n.address(),
 		Adopt: true, // mayGiveUp has checked it
 		Dial:  n.seedDialer(j.seeds()),
@@ -94,7 +94,7 @@ func (n *Node) join(ctx context.Context, j *Join) error {
 		return notAdmitted{err}
 	}
 	n.o.Logger.Info("joined a cluster", "cluster", id.Cluster().ID().String(), "role", string(id.Role()))
-	seeds := slices.Concat(joined.Seeds, j.seeds())
+	seeds := slices.Concat(members, j.seeds())
 	if hasData {
 		err = n.adopt(id, seeds)
 	} else {
@@ -103,7 +103,7 @@ func (n *Node) join(ctx context.Context, j *Join) error {
 	if err != nil {
 		return err
 	}
-	return n.enter(id, slices.Concat(joined.Seeds, n.o.Join.Seeds))
+	return n.enter(id, slices.Concat(members, n.o.Join.Seeds))
 }
 
 // nextServer moves Raft's folder aside and gives the node a new Raft server id. A node that has lost the record of its votes must

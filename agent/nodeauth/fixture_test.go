@@ -176,7 +176,7 @@ func (q *queue) Accept() (net.Conn, error) {
 }
 
 // join makes a node at 10.0.0.n join.
-func (n *testNetwork) join(number int, o nodeauth.Options, j nodeauth.Joining) (*nodeauth.Identity, nodeauth.Joined, error) {
+func (n *testNetwork) join(number int, o nodeauth.Options, j nodeauth.Joining) (*nodeauth.Identity, []string, error) {
 	ctx, cancel := context.WithTimeout(n.t.Context(), 10*time.Minute)
 	defer cancel()
 	o.Node = nodeID(number)

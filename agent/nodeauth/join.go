@@ -44,18 +44,12 @@ type Joining struct {
 	Failed func(error)
 }
 
-// Joined is what a node learns from a successful Join, besides its Identity.
-type Joined struct {
-	Seeds    []string // addresses of members
-	Observed string   // the IP address from which a seed saw this node connect; "" if unknown
-}
-
 // Join makes this node a member of a cluster. The identity is on disk when it returns. It tries the seeds in
-// turn until one admits the node, ctx is done, or a refusal is final (a *Refusal).
-func Join(ctx context.Context, o Options, j Joining) (*Identity, Joined, error) {
+// turn until one admits the node, ctx is done, or a refusal is final (a *Refusal). seeds are the addresses of members.
+func Join(ctx context.Context, o Options, j Joining) (_ *Identity, seeds []string, _ error) {
 	key, err := j.prepare(o)
 	if err != nil {
-		return nil, Joined{}, err
+		return nil, nil, err
 	}
 	waits := sleep.Backoff{Least: leastJoinWait, Most: mostJoinWait}
 	for unknown := 0; ; {
@@ -69,13 +63,13 @@ func Join(ctx context.Context, o Options, j Joining) (*Identity, Joined, error) 
 			unknown++
 		}
 		if refused && refusal.Final() || unknown == maxUnknown {
-			return nil, Joined{}, fmt.Errorf("joining cluster %s: %w", j.Token.Cluster, err)
+			return nil, nil, fmt.Errorf("joining cluster %s: %w", j.Token.Cluster, err)
 		}
 		if j.Failed != nil {
 			j.Failed(err)
 		}
 		if waits.Wait(ctx) != nil {
-			return nil, Joined{}, fmt.Errorf("joining cluster %s: %w", j.Token.Cluster, err)
+			return nil, nil, fmt.Errorf("joining cluster %s: %w", j.Token.Cluster, err)
 		}
 	}
 }
@@ -236,17 +230,13 @@ func clockHint(leaf *x509.Certificate, now time.Time, err error) error {
 }
 
 // accept verifies a response and saves the resulting identity.
-func (j *Joining) accept(o Options, key ed25519.PrivateKey, answer *JoinResponse) (*Identity, Joined, error) {
+func (j *Joining) accept(o Options, key ed25519.PrivateKey, answer *JoinResponse) (_ *Identity, seeds []string, _ error) {
 	identity, err := j.take(o, key, answer)
 	if err != nil {
-		return nil, Joined{}, fmt.Errorf("joining cluster %s: answer: %w", j.Token.Cluster, err)
+		return nil, nil, fmt.Errorf("joining cluster %s: answer: %w", j.Token.Cluster, err)
 	}
-	seeds := xslices.Without(answer.Seeds, func(s string) bool { return checkSeed(s) != nil })
-	joined := Joined{Seeds: xslices.First(seeds, maxAnswerSeeds)}
-	if net.ParseIP(answer.Observed) != nil {
-		joined.Observed = answer.Observed
-	}
-	return identity, joined, nil
+	seeds = xslices.Without(answer.Seeds, func(s string) bool { return checkSeed(s) != nil })
+	return identity, xslices.First(seeds, maxAnswerSeeds), nil
 }
 
 // take checks that the response has the CA which the token names, and saves the certificate and the keys as this node's identity.

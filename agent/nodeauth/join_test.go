@@ -26,7 +26,7 @@ func TestJoinAsEdgeAndAsVoter(t *testing.T) {
 		if edge.Role() != nodeauth.Edge || edge.Node() != nodeID(2) || edge.Authority() != nil || edge.Cluster().ID() != first.id.Cluster().ID() {
 			t.Errorf("edge is %v of %s, authority %v", edge.Self(), edge.Cluster().ID(), edge.Authority())
 		}
-		if joined.Observed != "10.0.0.2" || fmt.Sprint(joined.Seeds) != "[10.0.0.1:7946]" {
+		if fmt.Sprint(joined) != "[10.0.0.1:7946]" {
 			t.Errorf("joined %+v", joined)
 		}
 		if got, want := fmt.Sprint(edge.GossipKeys()), fmt.Sprint(first.id.GossipKeys()); got != want {
@@ -221,9 +221,9 @@ func TestEdgeForwardsJoinRequest(t *testing.T) {
 			}
 			return nodeauth.AskToJoin(ctx, conn, request)
 		}
-		_, joined, err := n.join(3, nodeauth.Options{}, nodeauth.Joining{Token: token})
-		if err != nil || joined.Observed != "10.0.0.3" {
-			t.Errorf("%+v, %v", joined, err)
+		_, _, err = n.join(3, nodeauth.Options{}, nodeauth.Joining{Token: token})
+		if err != nil {
+			t.Error(err)
 		}
 		// A request is forwarded only once, so two edges can't send it back and forth.
 		round := requestOf(t, 4, token, nodeauth.Edge)
