@@ -92,7 +92,7 @@ func (g *Gateway) admitCached(x *exchange.Exchange, r *route) bool {
 
 // explainedSteps returns the steps for a dry run. They begin with the refusal of serveWithinMemory if there would be one.
 func (t *Table) explainedSteps(x *exchange.Exchange, r *route) exchange.Steps {
-	steps, owner := t.stepsFor(x, r), t.firstOwner(r)
+	steps, owner := t.stepsFor(r), t.firstOwner(r)
 	if !t.gateway.memory.Refuses(owner) {
 		return steps
 	}

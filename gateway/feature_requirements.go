@@ -29,7 +29,7 @@ func (g *Gateway) requirementsFeature() feature {
 
 // stepsFor returns the steps for a request of a route. The steps include the check of requirements only if the table has
 // requirements. That check reads the requirements from x.Table, so a route doesn't depend on them.
-func (t *Table) stepsFor(x *exchange.Exchange, r *route) exchange.Steps {
+func (t *Table) stepsFor(r *route) exchange.Steps {
 	p := t.chainOf(r)
 	if t.requirements == nil || r.planned.Invalid {
 		return p.steps

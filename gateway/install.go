@@ -77,7 +77,7 @@ func (g *Gateway) installView(static *spec.File, rule staticFaultRule, stored, v
 		return nil
 	}
 	if rule == refuseStaticFaults {
-		if faults := g.refusals(p, static, view); len(faults) > 0 {
+		if faults := g.refusals(p, view); len(faults) > 0 {
 			return p.Locate(faults)
 		}
 	}
@@ -106,7 +106,7 @@ func (g *Gateway) installView(static *spec.File, rule staticFaultRule, stored, v
 
 // refusals returns the faults that prevent the use of a new file: faults in the file itself, and faults that the
 // file causes in operators' keys.
-func (g *Gateway) refusals(p *plan.Plan, static *spec.File, view kv.View) spec.Faults {
+func (g *Gateway) refusals(p *plan.Plan, view kv.View) spec.Faults {
 	faults := p.StaticFaults()
 	if g.live == nil || len(faults) > 0 {
 		return faults

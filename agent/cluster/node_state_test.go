@@ -55,7 +55,7 @@ func TestMembersAsOperatorsAndFeaturesSeeThem(t *testing.T) {
 		expect(t, b.n.Members()[1].Lag, 0)
 		expect(t, b.n.NodeState(), api.NodeState{Cluster: link.ID(), Leader: "a", Voters: 1, Reachable: 1})
 
-		voter := peer.Member{ID: a.node, Name: "a", Version: "1", Address: a.address(), Alive: true, Voter: true, Gateway: true}
+		voter := peer.Member{ID: a.node, Name: "a", Address: a.address(), Alive: true, Voter: true, Gateway: true}
 		described, known := link.Member(a.node)
 		_, unknown := link.Member("x")
 		all := slices.Collect(link.Members())

@@ -55,7 +55,6 @@ type owners struct {
 	started time.Time
 
 	markReadOnly func(gossip.NodeID)
-	facts        func() allFacts
 	died         chan struct{} // wakes watchIsolation
 
 	mu     sync.Mutex // guards the fields below
@@ -80,7 +79,7 @@ func (m *member) newOwners() *owners {
 	all := &owners{
 		self: kv.OwnerID(o.ID), members: g.Members, changed: g.Changed, pace: g.Pace, answers: o.IsReachable, started: time.Now(), roster: m.roster, markReadOnly: g.MarkReadOnly,
 		looked: time.Now(), lives: map[kv.OwnerID]life{}, recent: map[kv.OwnerID]recentMember{}, silent: map[claimed]time.Time{},
-		settled: map[kv.OwnerID]time.Time{}, removed: map[kv.OwnerID]time.Time{}, died: make(chan struct{}, 1), facts: m.n.facts,
+		settled: map[kv.OwnerID]time.Time{}, removed: map[kv.OwnerID]time.Time{}, died: make(chan struct{}, 1),
 	}
 	all.loadRecent(all.looked)
 	callGone.Serve(m.n.router, all.gone)

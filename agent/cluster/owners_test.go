@@ -34,8 +34,8 @@ func withOwners(t *testing.T, test func(*testing.T, *ownersRig)) {
 		r.owners = &owners{
 			self: "self", roster: newRoster("self", store, slog.New(slog.NewTextHandler(&r.logged, nil))),
 			changed: r.moved.Next, pace: func(context.Context) {},
-			members: func() []gossip.Member { return *r.listed.Load() }, facts: func() allFacts { return allFacts{} },
-			looked: time.Now(), died: make(chan struct{}, 1),
+			members: func() []gossip.Member { return *r.listed.Load() },
+			looked:  time.Now(), died: make(chan struct{}, 1),
 			lives: map[kv.OwnerID]life{}, recent: map[kv.OwnerID]recentMember{}, silent: map[claimed]time.Time{},
 			settled: map[kv.OwnerID]time.Time{}, removed: map[kv.OwnerID]time.Time{},
 		}

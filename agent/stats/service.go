@@ -38,7 +38,7 @@ func NewService(n *service.Node, state func() NodeReport) *Collector {
 }
 
 // HistoryService returns the service that runs the collector of a node with a gateway.
-func HistoryService(n *service.Node, collector *Collector) service.Service {
+func HistoryService(collector *Collector) service.Service {
 	return service.Service{
 		Run: func(ctx context.Context) error {
 			collector.Run(peer.Periodic(ctx))

@@ -69,7 +69,7 @@ func (s *Set) list() (list []service.Service) {
 		usageservice.New(s.Node, s.env.UsageFile), usageservice.NewQuotas(s.Node, s.env.QuotasFile),
 		discoveryservice.NewService(s.Node, s.env.OpenSource, s.env.IsNamedListener),
 		controller.NewService(s.Node, s.env.Controller, s.env.IsNamedListener), s.Rollouts.Service(s.Node), purgeservice.NewInvalidations(s.Node),
-		stats.HistoryService(s.Node, s.Stats), pressureService(s.Node))
+		stats.HistoryService(s.Stats), pressureService(s.Node))
 }
 
 // Options describe the node.

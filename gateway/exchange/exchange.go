@@ -114,8 +114,6 @@ type Exchange struct {
 	// Canceler lets the gateway end the exchange early. It is nil if the server doesn't support that.
 	Canceler Canceler
 
-	// OnAttempt is called when an attempt at a destination begins, or is nil.
-	OnAttempt func(x *Exchange)
 	// OnReached is called once, when Reached is set, or is nil.
 	OnReached func(x *Exchange)
 	// OnRetry is called before each attempt after the first, and after each wait, or is nil.

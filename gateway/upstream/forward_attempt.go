@@ -42,9 +42,6 @@ func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
 		defer d.load.Writes.Add(-1)
 	}
 	x.Attempts++
-	if x.OnAttempt != nil {
-		x.OnAttempt(x)
-	}
 	x.Cluster, x.Destination = c.ID, d.address
 	c.state.metrics.attempted()
 	if x.Recording != nil {

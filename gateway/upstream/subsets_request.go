@@ -143,9 +143,6 @@ func authorizeEndpoint(x *exchange.Exchange, e *endpoints.Endpoint, route *plan.
 	return jwtauth.Authorize(x, route.Tokens.Provider, e.Claims)
 }
 
-// HasSubsets reports whether some destinations get only some requests. c may be nil.
-func (c *Cluster) HasSubsets() bool { return c != nil && c.subsets != nil }
-
 // Admit refuses a request for an unknown endpoint, and a caller that lacks an endpoint's claims.
 func (c *Cluster) Admit(x *exchange.Exchange, route *plan.Route) bool {
 	if c.subsets == nil {

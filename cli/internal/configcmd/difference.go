@@ -39,9 +39,8 @@ type difference struct {
 // wanted is the value that a key should have.
 type wanted struct {
 	value     json.RawMessage
-	encoding  api.Encoding // only set if the value is not JSON
-	origin    string       // file and line that contain the value, for messages
-	looksSame bool         // it can differ from the stored value only in hashes that the token may not read
+	origin    string // file and line that contain the value, for messages
+	looksSame bool   // it can differ from the stored value only in hashes that the token may not read
 }
 
 // differences compares the stored values with the wanted values, and returns the result sorted by key. If a stored key
@@ -85,7 +84,7 @@ func differencesOf(changes []api.KeyChange, origin string) []difference {
 // isSame reports whether the stored value equals the wanted value. It compares their canonical forms, because an older
 // version may have stored the same value in another form.
 func isSame(e api.Envelope, next wanted) bool {
-	if e.Encoding != next.encoding {
+	if e.Encoding != "" { // wanted values are always JSON
 		return false
 	}
 	return bytes.Equal(canonical(e.Key, e.Value), canonical(e.Key, next.value))

@@ -5,7 +5,6 @@ package forwardauth
 import (
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/url"
 	"strings"
@@ -34,8 +33,6 @@ type Options struct {
 	Complete func(x *exchange.Exchange, to *exchange.Request) bool
 	// Cache may be shared by any number of steps.
 	Cache *Cache
-	// Logger is not used: failures are in the Cause of the exchange.
-	Logger *slog.Logger
 }
 
 // Steps are the steps of a route.

@@ -34,7 +34,7 @@ type Cluster interface {
 
 // Member is a node of the cluster.
 type Member struct {
-	ID, Name, Region, Version, Address string
+	ID, Name, Region, Address string
 	// A suspect node counts as alive. A node that is neither alive nor dead has left.
 	Alive, Dead                    bool
 	Self, Voter, Gateway, ReadOnly bool
