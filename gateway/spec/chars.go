@@ -50,10 +50,6 @@ func endsInNumber(host string) bool {
 	return last != "" && decimalChars.HasAll(last)
 }
 
-// StrictJSON removes comments (// and /* */) and a comma after the last entry, which .NET and editors accept in settings. It
-// replaces them with spaces, so that everything else keeps its line and column. Valid JSON is returned unchanged.
-func StrictJSON(data []byte) []byte { return syntax.StrictJSON(data) }
-
 // asUTF8 returns the text in UTF-8, without a byte order mark. It converts UTF-16 if
 // the text has a byte order mark. Invalid characters of UTF-16 become U+FFFD.
 func asUTF8(data []byte) []byte {

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // Policy defines which web pages may read responses. It is immutable. The steps of a nil Policy do nothing.
@@ -38,7 +39,7 @@ func New(s *spec.CORS) *Policy {
 	if !s.IsEnabled() {
 		return nil
 	}
-	p := &Policy{origins: newOrigins(s.Origins), echo: s.EchoOrigin, methods: texts(s.Methods), ownExpose: list(texts(s.ExposeHeaders))}
+	p := &Policy{origins: newOrigins(s.Origins), echo: s.EchoOrigin, methods: xslices.Strings(s.Methods), ownExpose: list(xslices.Strings(s.ExposeHeaders))}
 	if len(p.methods) == 0 {
 		p.methods = safelistedMethods
 	}
@@ -47,25 +48,18 @@ func New(s *spec.CORS) *Policy {
 	}
 	p.allowMethods = list(p.methods)
 	if !slices.Contains(s.Headers, "*") {
-		p.allowHeaders = list(texts(s.Headers))
+		p.allowHeaders = list(xslices.Strings(s.Headers))
 	}
 	if s.Credentials {
 		p.credentials = []byte("true")
 	}
-	p.expose = list(append(texts(s.ExposeHeaders), exposed...))
+	p.expose = list(append(xslices.Strings(s.ExposeHeaders), exposed...))
 	maxAge := defaultMaxAge
 	if s.MaxAge > 0 {
 		maxAge = time.Duration(s.MaxAge)
 	}
 	p.maxAge = strconv.AppendInt(nil, int64(maxAge/time.Second), 10)
 	return p
-}
-
-func texts[T ~string](items []T) (texts []string) {
-	for _, item := range items {
-		texts = append(texts, string(item))
-	}
-	return texts
 }
 
 // list returns the value of a header field that lists the items. It returns nil if there are no items.

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 
-	"grapevine/gateway/spec"
+	"grapevine/gateway/spec/syntax"
 )
 
 func (n *Node) parseJSON(data []byte) {
-	data = spec.StrictJSON(data)
+	data = syntax.StrictJSON(data)
 	breaks := findLineBreaks(data)
 	if err := json.Unmarshal(data, new(json.RawMessage)); err != nil {
 		problem := err.Error()
