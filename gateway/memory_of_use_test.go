@@ -6,7 +6,9 @@ package gateway_test
 
 import (
 	"fmt"
+	"io"
 	"net"
+	"net/http"
 	"testing"
 
 	"grapevine/gateway"
@@ -52,12 +54,26 @@ func TestMemoryOfUse(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	// The fixture keeps a record of each connection, so the requests for the routes share one.
+	client := &http.Client{Transport: new(http.Transport)}
+	defer client.CloseIdleConnections()
+	use := func(route int) {
+		response, err := client.Get(fmt.Sprintf("http://%s/%d", f.Address, route))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		if body, err := io.ReadAll(response.Body); err != nil || response.StatusCode != http.StatusOK {
+			t.Fatalf("got %d %s, %v", response.StatusCode, body, err)
+		}
+	}
+	use(n)
 	for _, row := range []struct {
 		item  string
 		limit int64
 		add   func(i int)
 	}{
-		{"used route", 2900, func(i int) { f.Get(fmt.Sprint("/", i)) }},
+		{"used route", 2750, use},
 		{"idle connection", 3700, func(int) { await(send("/0")) }},
 		{"waiting request", 14000, func(int) {
 			send("/silent")
