@@ -10,6 +10,10 @@ import (
 	"grapevine/gateway/spec"
 )
 
+// This file validates the route that a service announces, and keeps it from bypassing configured routes. A guard here is a route in
+// the store that checks its clients, for example with requireAuth. If a guard has the path /admin/{**rest} and a service announces
+// /admin/users, the announced route would be tried first and skip the check. So it is invalid.
+
 // validateAnnouncedRoute validates the route that a service announces, or announced before its last instance left. If
 // this version doesn't support a part of it, the route is invalid, so that no part is silently ignored.
 func (p *planner) validateAnnouncedRoute(key string, f *Service, v *Result) {
@@ -35,8 +39,8 @@ func (p *planner) validateAnnouncedRoute(key string, f *Service, v *Result) {
 	}
 }
 
-// fallBack replaces the result of a service whose instances are all draining with the result of the file's route, unless that would
-// admit more requests. static may be nil.
+// fallBack replaces the result v with the result of the file's route static, if the service f has no active instance, for example
+// because all are draining. It reports whether it did. It doesn't if that would admit requests that v rejects. static may be nil.
 func (p *planner) fallBack(key string, static *spec.Route, f *Service, v *Result) (replaced bool) {
 	if static == nil || !f.yields() {
 		return false
@@ -58,7 +62,8 @@ func (p *planner) fallBack(key string, static *spec.Route, f *Service, v *Result
 	return true
 }
 
-// matchesAsMuch reports whether a file's route gets all requests of an announced one in its place.
+// matchesAsMuch reports whether the route static would get all requests of the route announced in its place: it has the same hosts
+// and path, no conditions, and no later order.
 func matchesAsMuch(static, announced *spec.Route) bool {
 	lacksHost := func(h spec.Host) bool { return !slices.Contains(static.Hosts, h) }
 	sameHosts := len(static.Hosts) == len(announced.Hosts) && !slices.ContainsFunc(announced.Hosts, lacksHost)
@@ -66,7 +71,8 @@ func matchesAsMuch(static, announced *spec.Route) bool {
 	return sameHosts && samePaths && static.Order <= 0 && routing.NewConditions(static) == nil
 }
 
-// OpensService is MoreOpen for a route that would take the requests of a service's route. It also compares their endpoints.
+// OpensService reports whether r may admit a request that service, the route of an announced service, rejects. Unlike MoreOpen, it
+// also considers the service's endpoints that require a token. A nil r stands for a route without restrictions.
 func (p *Plan) OpensService(r, service *Route) bool {
 	if (service.Invalid && requiresToken(service.Spec)) || p.MoreOpen(r, service) {
 		return true
@@ -75,6 +81,7 @@ func (p *Plan) OpensService(r, service *Route) bool {
 	return protected != nil && (r == nil || !slices.Equal(protected, r.parts().service.protectedLists()))
 }
 
+// protectedLists returns the digests of the service's lists of endpoints in which an endpoint requires a token. f may be nil.
 func (f *Service) protectedLists() []string {
 	if f == nil || f.elected == nil {
 		return nil
@@ -88,7 +95,8 @@ func (f *Service) protectedLists() []string {
 func (p *planner) bypassedGuards(f *Service) spec.Faults {
 	rule := routing.NewRule(f.ID, f.route, nil)
 	rule.Announced = true
-	// The root of a host overlaps with all routes without hosts. Their rules apply to each request that they would get.
+	// A route for a whole host would overlap with every guard without hosts. So such guards don't make a route with hosts
+	// invalid. Their restrictions are instead applied to each request that they would have got.
 	opens := func(guard *routing.Rule) bool {
 		return (len(rule.Hosts) == 0 || len(guard.Hosts) > 0) && rule.Opens(guard)
 	}
@@ -101,9 +109,9 @@ func (p *planner) bypassedGuards(f *Service) spec.Faults {
 	return nil
 }
 
-// guard records the rules of an operator's route that restricts access, even if this version can't serve the
-// route. If rules is nil, guard removes them.
-func (p *planner) guard(key string, rules []*routing.Rule) {
+// setGuard records the rules of an operator's route that restricts access, even if this version can't serve the route. If rules is
+// nil, it removes them.
+func (p *planner) setGuard(key string, rules []*routing.Rule) {
 	if rules == nil && p.guardEdit.Get(key) == nil {
 		return
 	}
@@ -130,7 +138,7 @@ func (p *planner) announcedRoutes() (keys []string) {
 func (v *Result) guards() []*routing.Rule {
 	r := v.GetRoute()
 	switch {
-	case r == nil || r.Layer != LayerOperator || v.isGenerated(): // a namespace must not block announcements
+	case r == nil || r.Layer != LayerOperator || v.isGenerated(): // a Kubernetes namespace must not block announcements
 		return nil
 	case (r.Restricted && checksClients(r.Spec)) || concernsAccess(v.Faults): // checksClients copies the route
 		return invalidRules(r.ID, r.Spec, v.Faults, nil)

@@ -9,6 +9,9 @@ import (
 	"grapevine/gateway/spec"
 )
 
+// This file decrypts and validates certificates and secrets. The code calls both material, because other keys refer to them in the
+// same way.
+
 // Prefixes of the keys of certificates and secrets.
 const (
 	CertificatePrefix = "gateway/certs/"
@@ -87,6 +90,7 @@ func (p *planner) validateStaticMaterial(key string) *Result {
 	return &Result{Material: m, Sum: digestOf("material %s %x", key, m.digest())}
 }
 
+// readStatic fills in m from a certificate of the static file. Without a private key, it must be a list of certificate authorities.
 func (m *Material) readStatic(key string, c *spec.Certificate) error {
 	if c.Key == "" && !strings.Contains(c.Cert, "PRIVATE KEY-----") {
 		m.PEM = []byte(c.Cert)
@@ -108,6 +112,8 @@ func (m *Material) readStatic(key string, c *spec.Certificate) error {
 	return err
 }
 
+// readMaterial decrypts and parses the store's value of a secret or a certificate. The material must not be used if there is a
+// fault.
 func (p *planner) readMaterial(key string, value any) (*Material, *spec.Fault) {
 	switch value := value.(type) {
 	case *spec.Secret:
@@ -140,6 +146,7 @@ func (p *planner) openSecret(key, field string, sealed spec.Sealed) ([]byte, *sp
 	return secret, faultOf(key, field, err)
 }
 
+// faultOf returns err as a fault of a field, or nil if err is nil.
 func faultOf(key, field string, err error) *spec.Fault {
 	if err == nil {
 		return nil
@@ -224,8 +231,9 @@ func (p *planner) material(ref spec.TLSRef) (*Material, string) {
 	}
 }
 
-// mayAffectSettings reports whether a section or a listener may refer to a certificate or secret. Most
-// certificates are only presented to clients. It searches all versions that could be served.
+// mayAffectSettings reports whether a section or a listener may refer to the certificate or secret with this key. If none does, the
+// settings needn't be validated again, which is the usual case: most certificates are only presented to clients. It searches the
+// JSON of all versions that could be served for the end of a reference, such as :shop-ca".
 func (p *planner) mayAffectSettings(key string) bool {
 	if p.base == nil {
 		return true
@@ -287,6 +295,7 @@ func SameCertificates(a, b *Plan) bool {
 	return true
 }
 
+// sumOf returns the digest of v, or nil if v is nil.
 func sumOf(v *Result) []byte {
 	if v == nil {
 		return nil

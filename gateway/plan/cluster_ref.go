@@ -12,7 +12,7 @@ import (
 type ClusterRef struct {
 	ID     string
 	Policy *spec.Cluster
-	Named  bool
+	Named  bool // the cluster is in Plan.Results; false if it belongs to one route
 	// HasSubsets is set if a request's version or endpoint, or a standby, may limit the choice of destinations.
 	HasSubsets bool
 
@@ -20,7 +20,7 @@ type ClusterRef struct {
 	own               *Cluster // the cluster itself, unless it is named
 }
 
-// withRef completes a cluster whose destinations are known.
+// withRef sets c.Ref to a new reference, and returns c. The destinations of c must be final.
 func (c *Cluster) withRef() *Cluster {
 	ref := &ClusterRef{ID: c.ID, Policy: c.Policy, Named: c.Named, HasSubsets: c.Policy.Versions.HeaderName() != "" || c.Standbys() != nil}
 	for _, d := range c.Destinations {
@@ -55,7 +55,8 @@ func (p *Plan) ClustersOf(r *Route) (clusters []*Cluster) {
 	return clusters
 }
 
-// updateCluster validates a cluster, and returns the keys of the routes that must then be validated again.
+// updateCluster validates a cluster and records the result. It returns the keys of the routes that must then be validated again.
+// These are all the cluster's routes only if sameForRoutes is false, so they are usually few when an instance comes or goes.
 func (p *planner) updateCluster(key string) (routes []string) {
 	old, v := p.resultEdit.Get(key).GetCluster(), p.validateCluster(key)
 	p.record(key, v)
@@ -71,13 +72,14 @@ func (p *planner) updateCluster(key string) (routes []string) {
 		routes = p.usersOf(key, RoutePrefix)
 	}
 	if own := RoutePrefix + now.ID; slices.Contains(p.resultEdit.Get(own).dependencies(), now.ID) {
-		routes = append(routes, own) // it may copy the cluster, or compete with its destinations
+		routes = append(routes, own) // the route with the same id may copy the policy, or have backends that compete
 	}
 	return routes
 }
 
-// sameForRoutes reports whether two versions of a named cluster agree in everything that all its routes depend on. Either
-// may be nil. The destinations of a formed cluster count, because the review of a write starts from the changed routes.
+// sameForRoutes reports whether two versions of a named cluster agree in everything that routes depend on. It is false if either is
+// nil. It is also false if either is formed by a route's backends: the review of a write starts from the changed routes, so the
+// routes that use these backends must count as changed.
 func sameForRoutes(a, b *Cluster) bool {
 	if a == nil || b == nil || a.formed || b.formed {
 		return false
@@ -101,8 +103,9 @@ func (c *Cluster) CanServe(destinations []Destination) bool {
 	})
 }
 
-// dependOnSources records that a route must be validated again if sameSource is false for one of its clusters. Few
-// routes need that: the source decides who gets secrets, copies and authentication requests, and who gets an optional share.
+// dependOnSources records that a route must be validated again when sameSource is false for two versions of one of its clusters. Few
+// routes need that. It matters for a cluster that receives secrets, mirrored requests, authentication requests, or an optional share
+// of a split.
 func (p *planner) dependOnSources(r *spec.Route) {
 	hasSecrets := r.SecretHeaders() != nil
 	depend := func(id spec.ClusterID, needed bool) {
@@ -122,7 +125,7 @@ func (p *planner) dependOnSources(r *spec.Route) {
 	}
 }
 
-// dependencies returns Looked. v may be nil.
+// dependencies returns v.Looked, the list of what the key depends on, or nil if v is nil.
 func (v *Result) dependencies() []string {
 	if v == nil {
 		return nil

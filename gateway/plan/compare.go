@@ -19,9 +19,16 @@ func (p *Plan) Locate(faults spec.Faults) spec.Faults {
 	return faults
 }
 
-// Worsened returns the faults that only after has, and all faults of touched keys. It adds a fault for each
-// route that is served in before but invalid in after, for example because the route needs a cluster that after
-// lacks. Generated keys that are not touched only count in writes of the controller, so that they never block an operator.
+// Worsened returns the faults for which a write is refused. before and after are the plans without and with the write, and touched
+// reports whether the write sets a key. The result has:
+//
+//   - all faults of touched keys, and the faults of other keys that before did not have;
+//   - a fault for each route that was served and is now invalid, for example because its cluster is gone;
+//   - a fault for backends that are removed while another key uses them as its cluster, and for anything that is removed while a
+//     requirement names it.
+//
+// An untouched key that the Kubernetes controller has generated counts only in the controller's writes, so that it never blocks an
+// operator.
 func Worsened(before, after *Plan, touched func(key string) bool) spec.Faults {
 	var worse spec.Faults
 	counts := func(key string) bool {
@@ -43,6 +50,7 @@ func Worsened(before, after *Plan, touched func(key string) bool) spec.Faults {
 	return worse
 }
 
+// worsened returns the faults that Worsened reports for one key. touched says whether the write sets that key.
 func (c Change) worsened(touched bool) (worse spec.Faults) {
 	if c.Now == nil {
 		return nil
@@ -83,7 +91,7 @@ func Identity(f spec.Fault) spec.Fault {
 	return spec.Fault{Key: f.Key, Field: f.Field, Value: f.Value}
 }
 
-// Written reports whether candidate has a different version of key.
+// Written reports whether the view candidate has a version of key that the view current lacks. It is false for a deleted key.
 func Written(key kv.Key, current, candidate kv.View) bool {
 	before, had := current.Get(key)
 	after, has := candidate.Get(key)

@@ -9,16 +9,19 @@ import (
 	"grapevine/gateway/spec"
 )
 
+// This file gives a cluster with the field discover its destinations. Nodes watch a registry, such as Kubernetes or DNS, and store
+// the list of instances that it reports. The planner only reads these lists from the view.
+
 // Discovery is what a node knows about the service that a cluster discovers. It is immutable.
 type Discovery struct {
-	Spec   *spec.Discover
-	At     discovery.Location
-	Copies []discovery.Copy
+	Spec   *spec.Discover     // the cluster's field discover
+	At     discovery.Location // where the lists of this service are stored
+	Copies []discovery.Copy   // what each watching node has stored
 	// List is the latest list that this process has seen, even if no node stores it any more; nil: there is none yet.
 	List *discovery.List
 	// Unused are the instances in List that must get no requests. The others are the cluster's destinations.
 	Unused []Destination
-	// KeptUntil is how long the cluster keeps its previous destinations if List doesn't arrive; zero: it keeps none.
+	// KeptUntil is the time until which the cluster keeps its previous destinations if List doesn't arrive; zero: it keeps none.
 	KeptUntil time.Time
 }
 
@@ -51,7 +54,8 @@ func (p *planner) discover(key string, c *Cluster) (sum digest) {
 	return digestOf("discovered %s %s", c.ID, d.List.Digest)
 }
 
-// destinations keeps unhealthy instances out of the cluster, which would use them if too few others are healthy.
+// destinations converts the instances of d.List into destinations. Unhealthy and refused instances are returned as unused. They must
+// stay out of the cluster, which would use them if too few others are healthy.
 func (d *Discovery) destinations() (used, unused []Destination) {
 	instances := d.List.Instances()
 	used = make([]Destination, 0, len(instances))
@@ -105,5 +109,5 @@ func (p *planner) discovers(id string) bool {
 	return policy != nil && policy.Discover != nil
 }
 
-// HasOwnDestinations reports whether the cluster is more than a policy: it has destinations, or discovers them.
+// HasOwnDestinations reports whether the cluster has destinations or discovers them, and doesn't only have settings.
 func (c *Cluster) HasOwnDestinations() bool { return len(c.Destinations) > 0 || c.Discovery != nil }

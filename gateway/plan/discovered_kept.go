@@ -9,15 +9,23 @@ import (
 	"grapevine/gateway/spec"
 )
 
+// This file lets a cluster keep its previous destinations while it waits for the first list of discovered instances. For example, a
+// write replaces the destinations of a cluster with the field discover. The registry's list arrives a moment later, and until then
+// the cluster would have no destinations. So the old destinations stay, for at most keepTime.
+//
+// They may stay only if the write gives them no request and no secret that they could not get before. That depends on the cluster's
+// routes, so New builds the plan once, asks reviewKept, and builds it again if a cluster must begin or stop keeping destinations.
+
 // keepTime is how long a cluster with a new or changed discover may keep its previous destinations.
 const keepTime = time.Minute
 
-// keeps reports whether the destinations were kept from before a change of discover. c may be nil.
+// keeps reports whether the cluster uses its previous destinations while it waits for a discovered list. c may be nil.
 func (c *Cluster) keeps() bool {
 	return c != nil && c.Discovery != nil && !c.Discovery.KeptUntil.IsZero()
 }
 
-// keep gives a cluster without a list its previous destinations, if it may have them, and returns their digest.
+// keep gives previous destinations to the cluster c, which has no discovered list yet, and returns their digest. It does so if
+// reviewKept has allowed it, or if before, the cluster's version in the previous plan, was keeping them and still has time left.
 func (p *planner) keep(key string, c, before *Cluster) (sum digest) {
 	from, reviewed := p.kept[key]
 	until := p.now.Add(keepTime)
@@ -30,11 +38,11 @@ func (p *planner) keep(key string, c, before *Cluster) (sum digest) {
 	}
 	for _, d := range from.Destinations {
 		_, isSocket := d.Address.Socket()
-		switch {
-		case d.Standby != nil: // it has other access rules
+		switch { // the empty cases drop the destination
+		case d.Standby != nil: // a standby has other access rules
 		case d.Instance == nil && isSocket && from.Layer != c.Layer: // the layer decides which sockets are allowed
 		case c.Discovery.Spec.Scheme == "https" && !strings.HasPrefix(string(d.Address), "https:"):
-		case d.Instance == nil || p.followInstance(&d):
+		case d.Instance == nil || p.refreshKept(&d):
 			c.Destinations = append(c.Destinations, d)
 			sum.xor(digestOf("kept %s %s %s %s", c.ID, d.ID, d.Address, d.Status))
 		}
@@ -47,8 +55,9 @@ func (p *planner) keep(key string, c, before *Cluster) (sum digest) {
 	return sum
 }
 
-// followInstance updates a kept destination, so that its instance can still drain. It reports whether the instance is still there.
-func (p *planner) followInstance(d *Destination) bool {
+// refreshKept updates the status and weight of a kept destination from its announced instance, so that the instance can still drain.
+// It reports whether the destination may stay: the same process still announces the same address and rules, and is ready.
+func (p *planner) refreshKept(d *Destination) bool {
 	old, now := d.Instance, p.Instance(d.Instance.Key)
 	if now == nil || now.Problem != "" || now.Spec.Unready || p.newerClaim(now) != "" {
 		return false
@@ -61,8 +70,8 @@ func (p *planner) followInstance(d *Destination) bool {
 	return sameRules && now.Spec.Address == old.Spec.Address && now.Spec.StartedAt.Equal(old.Spec.StartedAt.Time)
 }
 
-// reviewKept returns the corrections of a finished plan, or nil. For the key of each cluster that begins to keep destinations, it
-// has the cluster that they are from. For one that must stop, it has nil.
+// reviewKept examines a finished plan, and returns the clusters that must begin or stop keeping destinations, by key. The value is
+// the earlier cluster whose destinations are to be kept, or nil for a cluster that must stop. It returns nil if nothing must change.
 func (p *planner) reviewKept() map[string]*Cluster {
 	if p.before == nil || p.Counts.Discovering == 0 {
 		return nil
@@ -97,7 +106,8 @@ func (p *planner) forgetKept() {
 	}
 }
 
-// predecessor returns the previous version of a cluster if that had destinations, else the previous backends of its routes, or nil.
+// predecessor returns the earlier cluster whose destinations the changed cluster could keep, or nil. That is its previous version if
+// it had destinations. Otherwise it is the backends that one of its routes had before the change.
 func (p *planner) predecessor(c Change) *Cluster {
 	if old := c.Old.GetCluster(); old != nil && len(old.Destinations) > 0 {
 		return old
@@ -114,15 +124,15 @@ func (p *planner) predecessor(c Change) *Cluster {
 	return nil
 }
 
-// mayKeep reports whether the destinations of from, if they served the cluster with this key, would get only the requests and secrets
-// that they could get in the previous plan.
+// mayKeep reports whether the cluster with this key may keep the destinations of the earlier cluster from. It may if they would get
+// only the requests and secrets that they could get in the previous plan.
 func (p *planner) mayKeep(key string, from *Cluster) bool {
 	v := p.Results.Get(key)
 	c := v.Cluster
 	if from.Invalid || from.Replaced() || !p.sameMaterial(v) || !reflect.DeepEqual(p.before.clusterRules(from), p.clusterRules(c)) {
 		return false
 	}
-	ofTenant := false // then the requests of any route may reach it
+	ofTenant := false // a tenant uses the cluster, so the requests of any route may reach it
 	for range p.Users.Under(c.ID + " " + TenantPrefix) {
 		ofTenant = true
 		break
@@ -133,7 +143,7 @@ func (p *planner) mayKeep(key string, from *Cluster) bool {
 		switch {
 		case strings.HasPrefix(change.Key, TenantPrefix):
 			isSame := change.Old != nil && change.Now != nil && change.Old.Sum == change.Now.Sum
-			if !isSame && (uses || change.Old != nil) { // it may have had a cluster of its own
+			if !isSame && (uses || change.Old != nil) { // the tenant's requests may have gone to another cluster before
 				return false
 			}
 		case now != nil && !now.Invalid && (uses || ofTenant):
@@ -173,7 +183,8 @@ func sameAccess(a, b *Route) bool {
 	return spec.SameRequests(a.Spec, b.Spec) && spec.AsStrict(a.Spec, b.Spec) && spec.AsStrict(b.Spec, a.Spec) && reflect.DeepEqual(rules(a), rules(b))
 }
 
-// sameUse reports whether the route old has used the destinations of from wherever the route now uses c.
+// sameUse reports whether a route uses the cluster c as it used the earlier cluster from. old and now are the route before and after
+// the change. For example, it is false if from was only the route's mirror, and the route now forwards to c.
 func (p *planner) sameUse(old, now *Route, from, c *Cluster) bool {
 	if !from.Named {
 		own := p.before.Resolve(old.Cluster)

@@ -9,6 +9,9 @@ import (
 	"grapevine/gateway/spec"
 )
 
+// This file handles the endpoints of announced instances. An endpoint is a method and a path that an instance lists, such as GET
+// /orders/{id}, and it may require a token. The list is stored apart from the announcement, which contains only its digest.
+
 // readEndpoints adds the endpoints of a valid instance to its service. It returns why they can't be read, or "". The
 // instance must then get no requests, because the claims of its endpoints are unknown.
 func (p *planner) readEndpoints(f *Service, i *Instance) (problem string) {
@@ -54,7 +57,8 @@ func (f *Service) FormerEndpoints() *endpoints.Table {
 	return f.formerEndpoints
 }
 
-// lastEndpoints returns the result of FormerEndpoints for the service that follows f.
+// lastEndpoints returns the endpoints that the next version of the service remembers if it has no destinations: the endpoints of f's
+// destinations or, if f has none, the endpoints that f remembers. It returns nil if a destination accepts all requests.
 func (f *Service) lastEndpoints() *endpoints.Table {
 	if !f.hasDestinations() {
 		return f.formerEndpoints

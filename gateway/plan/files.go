@@ -12,7 +12,7 @@ import (
 // ErrorPagesKey is the key of the section with the pages that browsers get for errors.
 const ErrorPagesKey = configPrefix + "errorPages"
 
-// staticFaults checks the directories and files that a route in an operator's key serves.
+// staticFaults returns a fault for each directory or file that a route in the store would serve, but that this node doesn't allow.
 func (p *planner) staticFaults(key string, r *spec.Route) (faults spec.Faults) {
 	check := func(field string, s *spec.Static) {
 		if s != nil {

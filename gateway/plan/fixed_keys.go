@@ -29,6 +29,7 @@ func (p *planner) fixedKeyFaults(name spec.Name, s *spec.Provider) spec.Faults {
 	return spec.Faults{f}
 }
 
+// signsIdentities reports whether m is the same secret as signed.key in gateway/config/identity, which backends know too.
 func (p *planner) signsIdentities(m *Material) bool {
 	value := p.Static.Config["identity"].Value
 	if stored := p.versionEdit.Get(IdentityKey); stored != nil {

@@ -11,7 +11,12 @@ import (
 	"grapevine/internal/base/netutil"
 )
 
-// usesOf is spec.NameUses with the names that a value has without listing them. value may be nil.
+// This file indexes the names of other owners, which are the keys that the writer's token may not write. A name is something that a
+// value claims, such as a host or a port, or refers to, such as a cluster. conflicts.go has an example, and uses the index.
+
+// usesOf returns the names of the given kinds that the value of a key claims or refers to. Unlike spec.NameUses, it includes implied
+// names: a route without hosts claims the host "", which stands for all hosts, and a tenant claims the id in its key. value may be
+// nil.
 func usesOf(key string, value any, kinds ...spec.NameKind) []spec.NameUse {
 	uses := spec.NameUses(value, kinds...)
 	add := func(field string, kind spec.NameKind, name string) {
@@ -35,7 +40,7 @@ func usesOf(key string, value any, kinds ...spec.NameKind) []spec.NameUse {
 			add("domain", spec.ClaimsHost, "*."+string(v.Domain))
 		}
 	case *spec.Certificate:
-		if len(v.Hosts) > 0 { // they limit it on https, which also offers other certificates
+		if len(v.Hosts) > 0 { // on the listener https, the certificate is then offered only for these hosts
 			return slices.DeleteFunc(uses, func(use spec.NameUse) bool {
 				return use.Kind == spec.ClaimsHandshakes && use.Name == string(spec.ListenerHTTPS)
 			})
@@ -50,8 +55,10 @@ func usesOf(key string, value any, kinds ...spec.NameKind) []spec.NameUse {
 	return uses
 }
 
-// foreignNames returns the sorted keys of other owners by the names of one kind that they have. A host is also listed as
-// belowWildcard of each wildcard that matches it, and an address only as its loopbackPort.
+// foreignNames returns an index of the names of one kind. It maps each name to the sorted keys of other owners that use it.
+//
+// A key with the host shop.example.com is also listed under "below *.example.com" and "below *.com", so that one lookup finds all
+// hosts that a wildcard matches. An address is listed only if it is a loopback address, and then under its port.
 func (c *writeCheck) foreignNames(kind spec.NameKind) map[string][]string {
 	if byName, known := c.names[kind]; known {
 		return byName
@@ -83,8 +90,9 @@ func (c *writeCheck) foreignNames(kind spec.NameKind) map[string][]string {
 	return byName
 }
 
-// foreignKey returns the first key of another owner that has a name, and that begins with prefix, or "".
-func (c *writeCheck) foreignKey(kind spec.NameKind, name, prefix string) string {
+// otherOwnersKey returns the first key that belongs to another owner, uses the given name, and begins with prefix. It returns "" if
+// there is none.
+func (c *writeCheck) otherOwnersKey(kind spec.NameKind, name, prefix string) string {
 	for _, key := range c.foreignNames(kind)[name] {
 		if strings.HasPrefix(key, prefix) {
 			return key
@@ -93,22 +101,24 @@ func (c *writeCheck) foreignKey(kind spec.NameKind, name, prefix string) string 
 	return ""
 }
 
-// foreignUserOf returns a key of another owner that refers to a key, or "".
+// foreignUserOf returns a key of another owner that refers to the cluster, policy, listener, secret or certificate with the given
+// key, or "".
 func (c *writeCheck) foreignUserOf(key string) string {
 	switch {
 	case strings.HasPrefix(key, ClusterPrefix):
-		return c.foreignKey(spec.RefersToCluster, IDOf(key), "")
+		return c.otherOwnersKey(spec.RefersToCluster, IDOf(key), "")
 	case strings.HasPrefix(key, PolicyPrefix):
-		return c.foreignKey(spec.RefersToPolicy, IDOf(key), "")
+		return c.otherOwnersKey(spec.RefersToPolicy, IDOf(key), "")
 	case strings.HasPrefix(key, ListenerPrefix):
-		return c.foreignKey(spec.RefersToListener, IDOf(key), "")
+		return c.otherOwnersKey(spec.RefersToListener, IDOf(key), "")
 	case IsMaterial(key):
-		return c.foreignKey(spec.RefersToSecret, key, "")
+		return c.otherOwnersKey(spec.RefersToSecret, key, "")
 	}
 	return ""
 }
 
-// describe returns another owner's key for a message. The names of consumers are often the names of persons.
+// describe returns how a message refers to another owner's key. It hides the key of a consumer, which often contains a person's
+// name.
 func describe(key string) string {
 	if strings.HasPrefix(key, ConsumerPrefix) {
 		return "a consumer outside the token's prefixes"
@@ -116,8 +126,8 @@ func describe(key string) string {
 	return key
 }
 
-// values yields the values of all keys that are served now or may be served later: the stored one even if it is invalid,
-// the last good value, the file's value, and an announced route.
+// values yields each key with every value that is served for it now or may be served later; these are the values of valuesOf. A key
+// can therefore occur several times.
 func (p *Plan) values() iter.Seq2[string, any] {
 	return func(yield func(string, any) bool) {
 		for key, v := range p.Results.Under("") {
@@ -130,7 +140,8 @@ func (p *Plan) values() iter.Seq2[string, any] {
 	}
 }
 
-// valuesOf is like values, for one key. Those that don't exist are nil.
+// valuesOf returns the four values that a key can have, in this order: the static file's value, the store's value even if it is
+// invalid, the last good value, and the announced route. A value that doesn't exist is nil. v is the key's entry in p.Results.
 func (p *Plan) valuesOf(key string, v *Result) [4]any {
 	all := [4]any{p.staticValue(key)}
 	if stored := p.Versions.Get(key); stored != nil {
@@ -171,6 +182,7 @@ func (p *Plan) staticValue(key string) any {
 	return nil
 }
 
+// valueIn returns values[id]. For a missing id it returns a nil interface, not an interface that holds a nil pointer.
 func valueIn[T any](values map[string]*T, id string) any {
 	if value := values[id]; value != nil {
 		return value
@@ -178,7 +190,8 @@ func valueIn[T any](values map[string]*T, id string) any {
 	return nil
 }
 
-// wildcardsOf yields the other wildcards that match all names of a host, the longest first.
+// wildcardsOf yields the wildcards that match a host, the longest first: *.example.com and *.com for shop.example.com. If host is a
+// wildcard itself, only the wider wildcards are yielded.
 func wildcardsOf(host string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		name := strings.TrimPrefix(host, "*.")
@@ -190,9 +203,10 @@ func wildcardsOf(host string) iter.Seq[string] {
 	}
 }
 
+// belowWildcard returns the entry of foreignNames that lists the keys with a host that the wildcard matches.
 func belowWildcard(wildcard string) string { return "below " + wildcard }
 
-// within reports whether pattern is a wildcard that matches all names of host.
+// within reports whether pattern is a wildcard that matches host or, if host is a wildcard too, all that host matches.
 func within(host, pattern spec.Host) bool {
 	_, wildcard := pattern.Wildcard()
 	return wildcard && strings.HasSuffix(string(host), string(pattern[1:]))

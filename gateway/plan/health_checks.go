@@ -11,7 +11,8 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// checkSecrets returns a digest of the secrets in the headers of a cluster's health checks, and their faults.
+// checkSecrets returns a digest of the secrets in the headers of a cluster's health checks, and a fault for each secret that can't
+// be sent.
 func (p *planner) checkSecrets(key string, c *spec.Cluster) (sum digest, faults spec.Faults) {
 	headers := c.ActiveHealth().SecretHeaders()
 	for _, h := range headers {
@@ -24,8 +25,8 @@ func (p *planner) checkSecrets(key string, c *spec.Cluster) (sum digest, faults 
 	return sum, p.faultsOfHeaders(key, headers)
 }
 
-// CheckHeaders returns the headers of a cluster's health checks with their secrets, in the form of health.Target. It leaves
-// out those that the destinations must not receive.
+// CheckHeaders returns the headers of a cluster's health checks as lines "name:value", the form that health.Target takes. References
+// to secrets are replaced by their text. A header is left out if the destinations must not receive one of its secrets.
 func (p *Plan) CheckHeaders(c *Cluster) string {
 	active := c.Policy.ActiveHealth()
 	if active == nil || c.Invalid {
@@ -33,7 +34,7 @@ func (p *Plan) CheckHeaders(c *Cluster) string {
 	}
 	headers := maps.Clone(active.Headers)
 	for _, h := range active.SecretHeaders() {
-		if c.chooser(false) != byOperator && slices.ContainsFunc(h.Secrets, c.lacksSecret) {
+		if c.destinationSource(false) != byOperator && slices.ContainsFunc(h.Secrets, c.lacksSecret) {
 			delete(headers, h.Name)
 		}
 	}
@@ -44,7 +45,8 @@ func (p *Plan) CheckHeaders(c *Cluster) string {
 	return lines.String()
 }
 
-// CheckNotices returns the notices about the secrets in the health checks of a named cluster.
+// CheckNotices returns a notice for each health check header with a secret that is withheld from the cluster's instances, or that is
+// sent over plain HTTP. While the cluster has no destinations, it assumes that they will be announced or discovered.
 func (c *Cluster) CheckNotices() (notices spec.Faults) {
 	active := c.Policy.ActiveHealth()
 	for _, h := range active.SecretHeaders() {
@@ -52,7 +54,7 @@ func (c *Cluster) CheckNotices() (notices spec.Faults) {
 			notices = append(notices, spec.Fault{Key: ClusterPrefix + c.ID, Field: h.Field, Problem: problem})
 		}
 		unknown := len(c.Destinations) == 0
-		if (unknown || c.chooser(false) != byOperator) && slices.ContainsFunc(h.Secrets, c.lacksSecret) {
+		if (unknown || c.destinationSource(false) != byOperator) && slices.ContainsFunc(h.Secrets, c.lacksSecret) {
 			add("is not sent to announced or discovered instances: list its secrets in allowSecrets")
 		}
 		isPlain := func(d Destination) bool { return strings.HasPrefix(string(active.Target(d.Address)), "http:") }
@@ -63,8 +65,8 @@ func (c *Cluster) CheckNotices() (notices spec.Faults) {
 	return notices
 }
 
-// foreignCheckSecret describes another owner's secret that a route's backends would receive from the health checks of the cluster
-// with the route's id, or returns "".
+// foreignCheckSecret returns the text of a fault if the backends of the written route k would receive a secret that the writer
+// doesn't own, or "". That can happen because backends are checked with the health settings of the cluster that has the route's id.
 func (c *writeCheck) foreignCheckSecret(k writtenKey) string {
 	r, _ := k.now.(*spec.Route)
 	key := ClusterPrefix + IDOf(k.key)
@@ -85,7 +87,8 @@ func (c *writeCheck) foreignCheckSecret(k writtenKey) string {
 	return ""
 }
 
-// checkedAddresses returns the addresses, other than the destinations' own, at which a key's destinations are checked.
+// checkedAddresses returns the addresses of the health checks of a route's or a cluster's destinations. It leaves out the checks
+// that go to the destination's regular address.
 func checkedAddresses(v *Result) (targets []spec.Address) {
 	c := cmp.Or(v.ownCluster(), v.Cluster)
 	if c == nil {

@@ -11,6 +11,10 @@ import (
 	"grapevine/kv"
 )
 
+// This file validates gateway/config/identity. The gateway tells backends who the caller is in request headers. Backends trust these
+// headers, so they are reserved: a client must not be able to send them. The field passHeaders lists exceptions, but it can't
+// include a header that the gateway sets itself.
+
 // IdentityKey is the key of the section that defines which headers tell backends who the caller is.
 const IdentityKey = configPrefix + "identity"
 
@@ -62,13 +66,14 @@ func (p *planner) faultyIdentity(key string, ofFile IdentitySettings) IdentitySe
 	return i
 }
 
-// PassedHeaders returns the headers of passHeaders that clients may send, and a fault for each of the others, which the
-// gateway sets. Writes can't cause such a fault, but a node's files can together with the store.
+// PassedHeaders returns the headers in passHeaders that clients may send. For each header in it that the gateway sets itself, it
+// returns a fault instead. A write that would cause such a fault is refused, but a node's files can still cause one together with
+// the store.
 func (p *Plan) PassedHeaders() (passed []string, faults spec.Faults) {
 	return p.passedHeaders(func(string) bool { return true })
 }
 
-// passedHeaders is PassedHeaders for only the keys that counts accepts.
+// passedHeaders returns the same as PassedHeaders, but ignores the keys for which counts returns false.
 func (p *Plan) passedHeaders(counts func(key string) bool) (passed []string, faults spec.Faults) {
 	for i, name := range p.Settings.Identity.PassHeaders {
 		if key := p.setterOf(name, counts); key == "" {
@@ -81,7 +86,8 @@ func (p *Plan) passedHeaders(counts func(key string) bool) (passed []string, fau
 	return passed, faults
 }
 
-// setterOf returns a key that makes the gateway set a header, or "". An invalid key may be meant to set any.
+// setterOf returns a key that makes the gateway set a header, or "". It ignores the keys for which counts returns false. Some
+// invalid keys, such as a route that restricts access, are assumed to set every header.
 func (p *Plan) setterOf(header spec.HeaderName, counts func(key string) bool) string {
 	s := p.Settings
 	is := func(name spec.HeaderName) bool { return identity.NewNames(string(name)).Has([]byte(header)) }
@@ -89,7 +95,7 @@ func (p *Plan) setterOf(header spec.HeaderName, counts func(key string) bool) st
 	if claims == nil {
 		claims = spec.DefaultIdentityHeaders()
 	}
-	namesCaller := slices.ContainsFunc(slices.Collect(maps.Keys(claims)), is)
+	namesCaller := slices.ContainsFunc(slices.Collect(maps.Keys(claims)), is) // header is one of those that identify the caller
 	sets := func(r *Route) bool {
 		if r == nil {
 			return false

@@ -9,8 +9,14 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// An announced route can only require tokens, so the other restrictions of a guard have nothing to replace. A route with
-// inheritAccess can have any restriction, and this file keeps these restrictions in effect beside the guard's restrictions.
+// This file combines the restrictions of a route with inheritAccess and of its guard, the restricted route that would otherwise get
+// the request. A request must pass both. For example:
+//
+//	guard:  {path: "/admin/{**rest}", ipAllowList: [10.0.0.0/8]}
+//	route:  {path: /admin/db, inheritAccess: true, ipAllowList: [10.1.0.0/16, 192.168.0.0/16]}
+//
+// The route admits only 10.1.0.0/16, which is in both lists. An announced route needs none of this: it can only require a token, so
+// the guard's other restrictions are simply copied to it.
 
 // InheritsAccess reports whether the route is subject to guards: it is announced, or has inheritAccess.
 func (r *Route) InheritsAccess() bool { return r.Layer == LayerAnnounced || r.Spec.InheritAccess }
@@ -28,8 +34,8 @@ func (p *planner) inheritFromFile(key string, static *spec.Route, v *Result) {
 	v.Replaced = nil
 }
 
-// conflictWith returns a field in which r and its guard ask for different checks, of which a request can only pass one. It
-// returns "" if there is none.
+// conflictWith returns the name of a field whose values in r and in guard can't be combined, such as two different services for
+// forwardAuth. It returns "" if there is none.
 func (r *Route) conflictWith(guard *Route) string {
 	own, other := r.Spec, guard.Spec
 	switch {
@@ -57,12 +63,13 @@ func (r *Route) needsOtherProvider(guard *Route) bool {
 	return required && guard.Tokens != nil && guard.Tokens.Provider != r.Tokens.Provider
 }
 
-// keepRestrictions restores the restrictions of own in r, a copy in which the restrictions of guard have replaced them.
+// keepRestrictions adds the restrictions of the route own back to r. r is the result of own.withFieldsOf(guard), in which the
+// guard's restrictions have replaced them.
 func (r *Route) keepRestrictions(own, guard *Route) {
 	r.Auth = cmp.Or(guard.Auth, own.Auth)
 	r.Steps = slices.Concat(guard.Steps, own.Steps)
 	switch {
-	case own.needsOtherProvider(guard): // the guard requires no token, see conflictWith
+	case own.needsOtherProvider(guard): // the guard's token is optional, or conflictWith would have found a conflict
 		r.Tokens = own.Tokens
 		r.Spec.Auth = own.Spec.Auth
 	case guard.Tokens != nil && !identifiesByToken(own): // claims that are only observed must not become required
@@ -78,6 +85,8 @@ func (r *Route) keepRestrictions(own, guard *Route) {
 	keepFields(r.Spec, own.Spec, guard.Spec)
 }
 
+// keepFields does the part of keepRestrictions that concerns the configured fields. merged begins with the guard's restrictions, and
+// ends with the restrictions of both routes: deny lists are joined, and allow lists and active periods are intersected.
 func keepFields(merged, own, guard *spec.Route) {
 	merged.Steps = slices.Concat(guard.Steps, own.Steps)
 	merged.CORS = cmp.Or(guard.CORS, own.CORS)
@@ -112,7 +121,8 @@ func commonListeners(own, guard *spec.Route) []spec.ListenerName {
 	})
 }
 
-// narrowRanges reduces a list of r to the addresses that are also in own, unless own is empty.
+// narrowRanges reduces list, a field of r, to the addresses that are also in own. It does nothing if own is empty. If the lists have
+// no address in common, it makes r deny all addresses.
 func narrowRanges(r *spec.Route, list *[]spec.CIDR, own []spec.CIDR) {
 	if len(own) == 0 || slices.Equal(*list, own) {
 		return

@@ -9,13 +9,18 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// Rules returns the rules that select the route's requests. A match returns value. There is one rule, except for
-// an invalid route, which can have none or up to three.
+// This file decides which requests an invalid route gets. A route is invalid if it exists, but no version of it can be served. It
+// responds with 503 to the requests that it was probably meant for. For example, if the protected route for /admin/{**rest} has a
+// misspelled field, its requests must not fall through to an open route for /{**rest}.
+
+// Rules returns the routing rules that select the route's requests, each with value as its Value. A valid route has one rule. An
+// invalid route has up to three, or none.
 func (r *Route) Rules(value any) (rules []*routing.Rule) {
 	if r.Invalid {
 		rules = invalidRules(r.ID, r.Spec, r.parts().faults, value)
 	}
-	// The rules of an invalid route have no conditions, so a less strict route may come before them.
+	// The rules of invalidRules have no conditions, so a less strict route with conditions may be tried before them. An invalid
+	// route that restricts access therefore gets its regular rule too, if its conditions can be read.
 	if !r.Invalid || (r.Restricted && rules != nil && r.hasReadableConditions()) {
 		rules = append(rules, routing.NewRule(r.ID, r.Spec, value))
 	}
@@ -30,6 +35,7 @@ func (r *Route) Rules(value any) (rules []*routing.Rule) {
 	return rules
 }
 
+// hasReadableConditions reports whether the route has conditions, and no field that selects its requests has a fault.
 func (r *Route) hasReadableConditions() bool {
 	return routing.NewConditions(r.Spec) != nil && !unreadableSelection(r.parts().faults)
 }
@@ -37,6 +43,7 @@ func (r *Route) hasReadableConditions() bool {
 // conditions are the fields of a route that routing.NewConditions reads.
 var conditions = []string{"methods", "headers", "query", "clients", "activeFrom", "activeUntil", "exactPath"}
 
+// unreadableSelection reports whether a fault is in one of the fields that select a route's requests.
 func unreadableSelection(faults spec.Faults) bool {
 	return mentions(faults, conditions...) || mentions(faults, "order", "hosts", "path", "pathRegex", "listeners")
 }
@@ -50,7 +57,7 @@ func unreadableSelection(faults spec.Faults) bool {
 // its requests.
 func invalidRules(id string, r *spec.Route, faults spec.Faults, value any) (rules []*routing.Rule) {
 	wide := &spec.Route{Order: r.Order, Path: r.Path, Hosts: xslices.Except(r.Hosts, ""), CaseInsensitive: true, Listeners: r.Listeners}
-	wide.Respond = r.Respond // an invalid fixed error lifts no reservation either
+	wide.Respond = r.Respond // like a valid route that responds with an error, it must not end a reservation of paths
 	if mentions(faults, "listeners") {
 		wide.Listeners = []spec.ListenerName{routing.AnyListener}
 	}
@@ -82,7 +89,7 @@ func (r *Route) CORS() *spec.CORS {
 // firstOrder is the minimum of spec.Route's order.
 const firstOrder = -1_000_000
 
-// mentions reports whether one of the faults is in one of the fields, or below it.
+// mentions reports whether a fault is in one of the fields, or in a part of one: the field hosts includes hosts[0].
 func mentions(faults spec.Faults, fields ...string) bool {
 	return slices.ContainsFunc(faults, func(f spec.Fault) bool {
 		return slices.ContainsFunc(fields, func(field string) bool {

@@ -10,7 +10,13 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// A tenant replaces clusters by their ids. So it reaches the cluster of all tenants as soon as a route uses another id.
+// This file warns when a tenant's requests leave the clusters that are dedicated to it. A tenant's own cluster is one that replaces
+// a shared cluster for that tenant:
+//
+//	gateway/tenants/acme:  {clusters: {shop: shop-acme}}
+//
+// The replacement goes by the cluster's id. If a route changes from the cluster shop to shop-v2, the requests of acme silently go to
+// shop-v2, which all tenants share.
 
 // Forwards returns references to the clusters to which the route forwards its requests. r may be nil.
 func (r *Route) Forwards() []*ClusterRef {
@@ -35,8 +41,8 @@ func (p *Plan) isolatedTenants(yield func(*Tenant) bool) {
 	}
 }
 
-// clustersOn returns whether the tenant has an own cluster on a route, and the route's clusters that it shares with
-// others. t may be nil.
+// clustersOn reports whether the route r sends the tenant's requests to one of its own clusters, and returns the ids of the route's
+// other clusters, which it shares. t may be nil.
 func (t *Tenant) clustersOn(r *Route) (hasOwn bool, shared []string) {
 	var replaced map[spec.ClusterID]spec.ClusterID
 	if t != nil {
@@ -59,7 +65,7 @@ func (p *Plan) PartlyShared(r *Route) spec.Faults {
 	if len(r.Split) == 0 {
 		return nil
 	}
-	var moved sharing
+	var moved sharedUse
 	for t := range p.isolatedTenants {
 		if hasOwn, shared := t.clustersOn(r); hasOwn && shared != nil {
 			moved.add(t.ID, shared[0])
@@ -68,11 +74,11 @@ func (p *Plan) PartlyShared(r *Route) spec.Faults {
 	return moved.notice(r.Key)
 }
 
-// NewlyShared returns a notice for each route on which a change moves requests of a tenant from its own cluster to a
-// shared one. That can be a change of the route, of one that had its requests, of the tenant, or of the section tenancy.
+// NewlyShared returns a notice for each route on which a change moves requests of a tenant from its own cluster to a shared cluster.
+// The cause can be a change of that route, of the route that had the requests before, of the tenant, or of gateway/config/tenancy.
 func NewlyShared(before, after *Plan) (notices spec.Faults) {
 	changes := newRouteMoves(before, after)
-	moved := map[string]*sharing{}
+	moved := map[string]*sharedUse{}
 	for old := range before.isolatedTenants {
 		now, served := after.tenantAfter(old)
 		if !served {
@@ -85,7 +91,7 @@ func NewlyShared(before, after *Plan) (notices spec.Faults) {
 				continue
 			}
 			if moved[m.to.Key] == nil {
-				moved[m.to.Key] = new(sharing)
+				moved[m.to.Key] = new(sharedUse)
 			}
 			moved[m.to.Key].add(old.ID, cluster)
 		}
@@ -96,8 +102,8 @@ func NewlyShared(before, after *Plan) (notices spec.Faults) {
 	return notices
 }
 
-// tenantAfter returns what an earlier plan's tenant is in p, or nil if its requests now have no configured tenant. served is false
-// if they are rejected.
+// tenantAfter returns the version in p of old, a tenant of an earlier plan. now is nil if the tenant is no longer configured, or
+// tenancy is off. served is false if p rejects the tenant's requests.
 func (p *Plan) tenantAfter(old *Tenant) (now *Tenant, served bool) {
 	tenancy := p.Settings.Tenancy
 	if tenancy == nil {
@@ -110,7 +116,8 @@ func (p *Plan) tenantAfter(old *Tenant) (now *Tenant, served bool) {
 	return v.Tenant, !v.Tenant.Invalid && v.Tenant.Spec.IsEnabled()
 }
 
-// newlyShared returns a shared cluster that gets requests which the tenant's own cluster has got, or "". now may be nil.
+// newlyShared returns the id of a shared cluster to which m.to sends requests that m.from sent to the tenant's own cluster, or "".
+// old and now are the tenant before and after the change; now may be nil.
 func (m move) newlyShared(old, now *Tenant) string {
 	hadOwn, sharedBefore := old.clustersOn(m.from)
 	hasOwn, shared := now.clustersOn(m.to)
@@ -122,14 +129,14 @@ func (m move) newlyShared(old, now *Tenant) string {
 	return ""
 }
 
-// sharing collects the tenants that reach a shared cluster on one route.
-type sharing struct {
+// sharedUse collects the tenants that reach a shared cluster on one route.
+type sharedUse struct {
 	tenants []string
 	cluster string // the cluster of the first tenant
 }
 
-// add must be called in the order of the tenants' ids.
-func (s *sharing) add(tenant, cluster string) {
+// add records that a tenant reaches a shared cluster. It must be called in the order of the tenants' ids.
+func (s *sharedUse) add(tenant, cluster string) {
 	if s.tenants == nil {
 		s.cluster = cluster
 	}
@@ -138,7 +145,8 @@ func (s *sharing) add(tenant, cluster string) {
 	}
 }
 
-func (s *sharing) notice(route string) spec.Faults {
+// notice returns the notice for the route with the given key, or nil if no tenant was added.
+func (s *sharedUse) notice(route string) spec.Faults {
 	const named = 3
 	if s.tenants == nil {
 		return nil

@@ -18,6 +18,7 @@ type Listener struct {
 	Spec *spec.Listener
 }
 
+// validateListener returns the result for the key of a listener, or nil if neither the store nor the static file has it.
 func (p *planner) validateListener(key string) *Result {
 	v := &Result{}
 	static := p.Static.NamedListeners[IDOf(key)]
@@ -29,7 +30,7 @@ func (p *planner) validateListener(key string) *Result {
 		}
 	case static != nil:
 		settings := *static
-		settings.Address = "" // nodes that serve the same have their own addresses
+		settings.Address = "" // not in the digest, because nodes with the same configuration have different addresses
 		v.Faults = p.listenerFaults(key, static)
 		v.Sum = digestOf("listener %s %s", key, spec.Encode(&settings))
 	default:
@@ -66,8 +67,8 @@ func (p *planner) listenerKeys() (keys []string) {
 	return keys
 }
 
-// readListeners returns the listeners by name, or nil if there are none. An operator's settings replace the settings of the
-// file, but a node's own address stays.
+// readListeners returns the listeners by name, or nil if there are none. The store's settings replace the file's settings. For the
+// address, the order is the reverse: Environment.Listeners has precedence, then the file, and then the store.
 func (p *planner) readListeners() (all map[spec.ListenerName]Listener) {
 	set := func(name spec.ListenerName, l Listener) {
 		if all == nil {

@@ -7,6 +7,9 @@ import (
 	"grapevine/gateway/spec"
 )
 
+// This file finds the requests that a change moves from one route to another. For example, a new route for /shop/cart takes requests
+// from the route for /shop/{**rest}. NewlyShared uses these moves to find tenants that lose their dedicated cluster.
+
 // move says that a route gets requests which another route, or another version of it, got before a change.
 type move struct{ from, to *Route }
 
@@ -16,12 +19,12 @@ const maxComparedRules = 2_000_000
 // routeMoves finds the moves of a change.
 type routeMoves struct {
 	before, after *Plan
-	edited        []move            // between the versions of a route
-	placed        []*routing.Rule   // of the routes that are new, or select other requests
+	edited        []move            // from the old to the new version of each changed route
+	placed        []*routing.Rule   // the rules of the routes that are new, or select other requests
 	removed       map[string]bool   // the keys of the routes that are gone, or select other requests
-	staying       []*routing.Rule   // of all other routes; see stayingRules
+	staying       []*routing.Rule   // caches the result of stayingRules
 	byCluster     map[string][]move // caches the results of fromCluster, by cluster id
-	compared      int
+	compared      int               // how many pairs of rules have been compared
 }
 
 func newRouteMoves(before, after *Plan) *routeMoves {
@@ -44,7 +47,8 @@ func newRouteMoves(before, after *Plan) *routeMoves {
 	return m
 }
 
-// forTenant returns the moves that can affect a tenant. If its clusters are remapped, that includes unchanged routes.
+// forTenant returns the moves that can affect the tenant t. remapped says that the change has altered the tenant's field clusters.
+// The result then includes a move from each route of the replaced clusters to itself, even if the route is unchanged.
 func (m *routeMoves) forTenant(t *Tenant, remapped bool) []move {
 	moves := slices.Clone(m.edited)
 	for id := range t.Spec.Clusters {
@@ -80,7 +84,7 @@ func (m *routeMoves) fromCluster(id string) []move {
 	return moves
 }
 
-// successors returns the rules that may newly get requests of an earlier route.
+// successors returns the rules that may now get requests which the route old got before the change.
 func (m *routeMoves) successors(old *Route) (found []*routing.Rule) {
 	rule := routing.NewRule(old.ID, old.Spec, nil)
 	if m.removed[old.Key] {
@@ -101,6 +105,7 @@ func (m *routeMoves) successors(old *Route) (found []*routing.Rule) {
 	return found
 }
 
+// stayingRules returns the rules of the routes that select the same requests before and after the change.
 func (m *routeMoves) stayingRules() []*routing.Rule {
 	if m.staying != nil {
 		return m.staying

@@ -11,9 +11,16 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// OwnershipViolations returns faults for the keys with which a write of w affects another owner, or exceeds the hosts and paths of
-// a team. Each problem is a predicate of the fault's field, or of its key if it has no field. See
-// docs/design/security.md#owners.
+// This file checks a write by a token that may write only some keys, the Writer. The writer owns these keys, and all other keys
+// belong to other owners. The write must not affect them. For example, the owner of gateway/routes/shop must not give that route a
+// path that takes requests from another owner's protected route, or send another owner's secret to its backends.
+//
+// A team is a writer whose token is also limited to hosts or paths. Each function whose name ends in Problem returns the text of a
+// fault, or "" if the write is allowed.
+
+// OwnershipViolations returns a fault for each way in which a write by w affects another owner, or exceeds the hosts and paths of a
+// team. before and after are the plans without and with the write. The text of a fault continues a sentence whose subject is the
+// fault's field, or its key if it has no field: "is still used by …". See docs/design/security.md#owners.
 func (w Writer) OwnershipViolations(before, after *Plan) (faults spec.Faults) {
 	grant, err := w.asGrant()
 	c := &writeCheck{Writer: w, grant: grant, before: before, after: after}
@@ -33,11 +40,11 @@ func (w Writer) OwnershipViolations(before, after *Plan) (faults spec.Faults) {
 	return faults
 }
 
-// writeCheck compares a write with the keys of other owners. It reads them only when it needs them, and only once.
+// writeCheck compares one write with the keys of other owners. It indexes those keys on first use.
 type writeCheck struct {
 	Writer
-	grant         spec.Grant
-	before, after *Plan
+	grant         spec.Grant // the writer's hosts and paths
+	before, after *Plan      // the plans without and with the write
 
 	// names caches the results of foreignNames: the keys of other owners, by the kind of a name and by the name.
 	names map[spec.NameKind]map[string][]string
@@ -47,9 +54,11 @@ type writeCheck struct {
 
 // writtenKey is a key of the writer that a write sets or deletes.
 type writtenKey struct {
-	key      string
-	old, now any // the readable parts of the stored values, or nil; old can be the value of the file
-	// existed and exists also count the file and announcements.
+	key string
+	// old and now are the decoded values before and after the write, or nil. If the store didn't have the key, old is the static
+	// file's value. Of an invalid value, they hold the part that could be decoded.
+	old, now any
+	// existed and exists say whether the plan has the key before and after the write: from the store, the file or an announcement.
 	existed, exists bool
 }
 
@@ -57,6 +66,7 @@ func (k writtenKey) isCreated() bool { return k.old == nil && k.now != nil }
 
 func (k writtenKey) isUnder(prefix string) bool { return strings.HasPrefix(k.key, prefix) }
 
+// written yields the writer's keys whose stored value the write changes.
 func (c *writeCheck) written() iter.Seq[writtenKey] {
 	return func(yield func(writtenKey) bool) {
 		for change := range c.after.Since(c.before) {
@@ -65,7 +75,9 @@ func (c *writeCheck) written() iter.Seq[writtenKey] {
 				continue
 			}
 			k := writtenKey{key: change.Key, old: c.before.staticValue(change.Key), existed: change.Old != nil, exists: change.Now != nil}
-			if !c.Owns(RoutePrefix + IDOf(k.key)) { // another owner's backends entrust nothing to the owner of the cluster's key
+			// A cluster that consists only of the backends of another owner's route doesn't count as an existing key.
+			// Otherwise keyProblem would assume that those who refer to the cluster trust the writer.
+			if !c.Owns(RoutePrefix + IDOf(k.key)) {
 				k.existed = k.existed && !c.before.isOnlyFormed(k.key)
 				k.exists = k.exists && !c.after.isOnlyFormed(k.key)
 			}
@@ -89,7 +101,8 @@ func sameVersion(a, b *Version) bool {
 	return a.Rev == b.Rev && bytes.Equal(a.value, b.value)
 }
 
-// nameFault returns a fault for the first name that a value must not claim or refer to.
+// nameFault returns a fault for the first name, such as a host, a port or a cluster's id, that the new value of k must not claim or
+// refer to.
 func (c *writeCheck) nameFault(k writtenKey) (_ spec.Fault, found bool) {
 	had := c.keptNames(k)
 	for _, use := range usesOf(k.key, k.now, spec.NameKinds()...) {
@@ -104,7 +117,8 @@ func (c *writeCheck) nameFault(k writtenKey) (_ spec.Fault, found bool) {
 	return spec.Fault{}, false
 }
 
-// keptNames returns the names that a key may keep because its old value had them, without their fields.
+// keptNames returns the names that are not checked for conflicts, because the key's old value already had them. The Field of each
+// entry is empty. A route that now selects other requests, or admits more, keeps at most its hosts.
 func (c *writeCheck) keptNames(k writtenKey) map[spec.NameUse]bool {
 	kinds := spec.NameKinds()
 	if old, isRoute := k.old.(*spec.Route); isRoute {
@@ -112,7 +126,7 @@ func (c *writeCheck) keptNames(k writtenKey) map[spec.NameUse]bool {
 		if old.IsEnabled() && old.OnDefaultListener() {
 			kinds = append(kinds, spec.ClaimsHost)
 		}
-		// The other fields decide who can use up the counts, and whose probes the route answers.
+		// What a route does with its other names, such as a policy, depends on the requests that it selects and admits.
 		if r := c.after.storedRoute(k.key); r != nil && keepsAccess(r, c.before.storedRoute(k.key)) {
 			kinds = spec.NameKinds()
 		}
@@ -124,15 +138,18 @@ func (c *writeCheck) keptNames(k writtenKey) map[spec.NameUse]bool {
 	return had
 }
 
-// appliesToAllRoutes reports whether a key is for everyone's requests. A token that has it is trusted with them.
+// appliesToAllRoutes reports whether a key affects the requests of all owners: a section under gateway/config/, the maintenance of
+// the whole gateway, or a default listener. A token that may write such a key is trusted with these requests.
 func appliesToAllRoutes(key string) bool {
 	listener, isListener := strings.CutPrefix(key, ListenerPrefix)
 	return strings.HasPrefix(key, configPrefix) || key == MaintenanceKey || (isListener && spec.ListenerName(listener).IsDefault())
 }
 
+// askAdministrator ends the text of a fault that an administrator can resolve by making the same write.
 const askAdministrator = "; let an administrator write it first"
 
-// keyProblem describes how a key affects other owners through its id, whatever its fields are, or returns "".
+// keyProblem checks how a key affects other owners through its id: for example, a new cluster has an id that another owner's route
+// already refers to.
 func (c *writeCheck) keyProblem(k writtenKey) string {
 	switch {
 	case appliesToAllRoutes(k.key) && c.IsTeam():
@@ -172,7 +189,8 @@ func (c *writeCheck) keyProblem(k writtenKey) string {
 	}
 }
 
-// backendsProblem describes what the changed backends of a route would get from other owners as a cluster, or returns "".
+// backendsProblem checks a route whose backends have changed. The backends can serve as the cluster with the route's id, and would
+// then receive the requests and secrets that other owners send to that cluster.
 func (c *writeCheck) backendsProblem(k writtenKey) string {
 	id, backends := IDOf(k.key), backendsIn(k.now)
 	if len(backends) == 0 || slices.Equal(backends, backendsIn(k.old)) || !c.after.mayBeFormed(id) {
@@ -203,8 +221,8 @@ func (c *writeCheck) foreignSenderTo(id string) string {
 	return ""
 }
 
-// trustProblem describes a secret or an authentication that another owner's route leaves to a cluster, or returns "". It ignores
-// the route with the id except.
+// trustProblem checks whether the cluster with this id is trusted with something that the writer doesn't own: a route sends it
+// another owner's secret, or another owner's route uses it for forward authentication. The route with the id except is ignored.
 func (c *writeCheck) trustProblem(id, except string) string {
 	for routeID, r := range c.after.possibleUsers(id) {
 		if routeID == except {
@@ -222,7 +240,9 @@ func (c *writeCheck) trustProblem(id, except string) string {
 	return ""
 }
 
-// clusterProblem describes what a cluster would get from another owner's route, or returns "".
+// clusterProblem checks a written cluster. It must pass trustProblem. Its settings also apply to the backends of a route with the
+// same id. If another owner has that route, a team may not write the cluster, and other writers may create it only if the route
+// restricts no access.
 func (c *writeCheck) clusterProblem(k writtenKey) string {
 	if problem := c.trustProblem(IDOf(k.key), ""); problem != "" {
 		return problem
@@ -262,8 +282,9 @@ func (p *Plan) routeAsCluster(id string) *Route {
 	return nil
 }
 
-// OwnsCluster reports whether the owner of some keys has all that define a cluster: its own key, and a route with the same id and
-// backends or instances. If neither exists, either key is enough.
+// OwnsCluster reports whether owns is true for all keys that define the cluster with this id. These are gateway/clusters/ID if it is
+// configured, and gateway/routes/ID if that route has backends or announced instances. If neither defines the cluster, it is enough
+// to own one of the two keys.
 func (p *Plan) OwnsCluster(id string, owns func(key string) bool) bool {
 	if owns(ClusterPrefix + id) {
 		return owns(RoutePrefix+id) || p.routeAsCluster(id) == nil
@@ -271,6 +292,7 @@ func (p *Plan) OwnsCluster(id string, owns func(key string) bool) bool {
 	return owns(RoutePrefix+id) && !p.isConfigured(ClusterPrefix+id)
 }
 
+// ownsRequestsOf reports whether the writer owns a cluster both before and after the write.
 func (c *writeCheck) ownsRequestsOf(cluster string) bool {
 	return c.before.OwnsCluster(cluster, c.Owns) && c.after.OwnsCluster(cluster, c.Owns)
 }

@@ -42,8 +42,7 @@ func (p *planner) policyFaults(key string, r *spec.Route) spec.Faults {
 	return append(p.rateFaults(key, "limits.rate", r.Limits.Rate), p.rateFaults(key, "limits.secondRate", r.Limits.SecondRate)...)
 }
 
-// tenantRateFaults returns a fault if a tenant refers to a rate limit that doesn't exist, or doesn't count its requests
-// together.
+// tenantRateFaults returns a fault if a tenant refers to a rate limit that doesn't exist, or that lacks by=tenant.
 func (p *planner) tenantRateFaults(key string, t *spec.Tenant) spec.Faults {
 	if t.Limits == nil || t.Limits.Rate == "" {
 		return nil
@@ -78,7 +77,8 @@ func (p *Plan) Policy(name spec.Name) *spec.Policy {
 	return p.policyOf(id, p.Results.Get(PolicyPrefix+id))
 }
 
-// policyOf returns the operator's policy if it has a valid version, and otherwise the policy of the file, or nil.
+// policyOf returns the store's policy with this id if it has a valid version, and otherwise the static file's policy, or nil. v is
+// the result for the policy's key, and may be nil.
 func (p *Plan) policyOf(id string, v *Result) *spec.Policy {
 	switch {
 	case v == nil:

@@ -8,6 +8,14 @@ import (
 	"grapevine/gateway/spec"
 )
 
+// This file warns when a change exposes an announced service. A private route is a configured route that is absent from the listener
+// http or https, for example
+//
+//	{path: "/internal/{**rest}", listeners: [intranet]}
+//
+// It reserves its hosts and paths: a service that announces /internal/jobs is not served on the default listeners. Deleting the
+// route would publish that service.
+
 // Published returns a notice for each route that keeps an announced route from the default listeners in before, but not
 // in after. A route does that by reserving its paths for other listeners, or by having its id.
 func Published(before, after *Plan) (notices spec.Faults) {
@@ -53,6 +61,7 @@ func (r *Route) isPrivate() bool {
 	return r.Spec.ManagedBy == "" && !(slices.Contains(on, spec.ListenerHTTP) && slices.Contains(on, spec.ListenerHTTPS))
 }
 
+// announcedAndPrivate returns the valid routes that are announced or have inheritAccess, and the private routes.
 func (p *Plan) announcedAndPrivate() (announced, private []*Route) {
 	for _, v := range p.Results.Under(RoutePrefix) {
 		switch r := v.Route; {

@@ -9,11 +9,19 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// maxQuotaNotices ends the search for notices, which may compare each written consumer with many routes.
+// This file warns about changes that affect quotas in ways that are easy to miss. For example, a quota is counted under the name of
+// its policy. If a route changes limits.rate from free to basic, every caller begins the month at zero again.
+//
+// In this file, a caller's plan is the policy of a consumer, or of a provider's users, which replaces the policies of routes for
+// these callers. A holder is a consumer or a provider that has plans. Each method whose name begins with check adds its findings to
+// quotaChange.notices.
+
+// maxQuotaNotices is the number of notices at which the search stops, because it may compare each written consumer with many routes.
 const maxQuotaNotices = 20
 
-// QuotaNotices returns a notice for each quota or plan that a change ends, lets begin at zero or leaves without callers, and for
-// each stricter limit of a route that a plan newly lifts.
+// QuotaNotices compares the configuration before and after a change. It returns a notice for each quota or caller's plan that no
+// longer applies, begins to count at zero again, or counts nobody. It also returns a notice for each limit of a route that a
+// caller's plan newly replaces with a more generous limit.
 func QuotaNotices(before, after *Plan) spec.Faults {
 	q := &quotaChange{before: before, after: after}
 	for c := range after.Since(before) {
@@ -40,6 +48,8 @@ func QuotaNotices(before, after *Plan) spec.Faults {
 	return q.notices
 }
 
+// policyOfEdge returns the name of the policy in the limits for all routes (gateway/config/edge) as a list for checkQuotas, or nil
+// if these limits are disabled.
 func policyOfEdge(e *spec.Edge) []spec.Name {
 	if e.Enabled != nil && !*e.Enabled {
 		return nil
@@ -47,7 +57,8 @@ func policyOfEdge(e *spec.Edge) []spec.Name {
 	return []spec.Name{lowerName(e.Rate)}
 }
 
-// policyOfListener returns the policy of the edge that applies on the listener with a key.
+// policyOfListener returns the name of the policy that limits all requests on the listener with this key. The listener's field edge
+// has precedence over gateway/config/edge.
 func (p *Plan) policyOfListener(key string) []spec.Name {
 	if l := p.Settings.Listeners[spec.ListenerName(IDOf(key))].Spec; l != nil && l.Edge != nil {
 		return policyOfEdge(l.Edge)
@@ -63,6 +74,7 @@ func (v *Result) configuredRoute() *Route {
 	return cmp.Or(v.Replaced, v.Route)
 }
 
+// policyOfTenant returns the name of the policy of the tenant in v as a list for checkQuotas, or nil. v may be nil.
 func policyOfTenant(v *Result) []spec.Name {
 	if v == nil || v.Tenant == nil || v.Tenant.Spec == nil || v.Tenant.Spec.Limits == nil {
 		return nil
@@ -70,18 +82,20 @@ func policyOfTenant(v *Result) []spec.Name {
 	return []spec.Name{lowerName(v.Tenant.Spec.Limits.Rate)}
 }
 
+// quotaChange compares the quotas before and after a change, and collects the notices.
 type quotaChange struct {
 	before, after *Plan
 	notices       spec.Faults
-	limited       []*Route          // the routes with a policy that a caller's plan would replace
-	users         map[spec.Name]int // how many of these have a policy
+	limited       []*Route          // caches the result of routesLimitingCallers
+	users         map[spec.Name]int // how many of those routes have each policy, by its name
 }
 
 func (q *quotaChange) add(key, field, format string, args ...any) {
 	q.notices = append(q.notices, spec.Fault{Key: key, Field: field, Problem: fmt.Sprintf(format, args...)})
 }
 
-// checkQuotas compares the policies that a field named before with those that it names now.
+// checkQuotas adds a notice for each policy with a quota that a field no longer names. old and now are the policies that the field
+// names before and after the change.
 func (q *quotaChange) checkQuotas(key, field string, old, now []spec.Name) {
 	added := slices.IndexFunc(now, func(name spec.Name) bool { return !slices.Contains(old, name) && q.after.hasQuota(name) })
 	for _, name := range old {
@@ -95,6 +109,8 @@ func (q *quotaChange) checkQuotas(key, field string, old, now []spec.Name) {
 	}
 }
 
+// checkRoute compares the quotas of a route before and after the change. old and now are nil if the route doesn't exist or is
+// disabled.
 func (q *quotaChange) checkRoute(key string, old, now *Route) {
 	if now == nil {
 		q.checkDeletedRoute(key, old)
@@ -107,7 +123,7 @@ func (q *quotaChange) checkRoute(key string, old, now *Route) {
 	q.checkQuotas(key, "limits", policiesOf(old), policiesOf(now))
 	q.notices = append(q.notices, q.after.UncountedQuotas(now)...)
 	countsCallers := slices.ContainsFunc(q.after.QuotasOf(now), func(name spec.Name) bool { return q.after.Policy(name).By == "caller" })
-	if countsCallers && len(q.before.QuotasOf(old)) > 0 && namesCallers(old) && namesCallers(now) && sourceOf(old) != sourceOf(now) {
+	if countsCallers && len(q.before.QuotasOf(old)) > 0 && namesCallers(old) && namesCallers(now) && identitySourceOf(old) != identitySourceOf(now) {
 		q.add(key, "", "its callers are now named by another service, header or provider, so their counts in quotas begin at zero")
 	}
 	if !slices.Equal(policiesOf(old), policiesOf(now)) {
@@ -115,7 +131,8 @@ func (q *quotaChange) checkRoute(key string, old, now *Route) {
 	}
 }
 
-// checkDeletedRoute takes a new route with the same policy for the old one under another name.
+// checkDeletedRoute adds notices for the quotas of a deleted route. If the change also creates a route with the same policy, it
+// assumes that the route was renamed.
 func (q *quotaChange) checkDeletedRoute(key string, old *Route) {
 	for _, name := range q.before.QuotasOf(old) {
 		isRenamed := q.after.hasRoute(func(r *Route) bool {
@@ -129,7 +146,8 @@ func (q *quotaChange) checkDeletedRoute(key string, old *Route) {
 	}
 }
 
-// checkExemptions finds requests of a route that its quotas leave out.
+// checkExemptions adds a notice if a route's quota counts by tenant although there is no tenancy, or if the change adds clients to
+// the route's unlimitedClients.
 func (q *quotaChange) checkExemptions(key string, old, now *Route) {
 	for _, name := range q.after.QuotasOf(now) {
 		if q.after.Policy(name).By == "tenant" && q.after.Settings.Tenancy == nil {
@@ -147,8 +165,9 @@ func (q *quotaChange) checkExemptions(key string, old, now *Route) {
 	}
 }
 
-// sourceOf describes who names the users of a route. Quotas count the users of each source separately.
-func sourceOf(r *Route) (source [3]string) {
+// identitySourceOf returns what identifies the callers of a route: the forwardAuth service, its principalHeader, and the provider of
+// tokens. Unused parts are empty. Quotas count the callers of each source separately.
+func identitySourceOf(r *Route) (source [3]string) {
 	if f := r.Spec.ForwardAuth; f != nil && f.PrincipalHeader != "" {
 		address, _ := f.URL.Split()
 		source[0] = cmp.Or(string(f.Cluster), string(address))
@@ -160,6 +179,7 @@ func sourceOf(r *Route) (source [3]string) {
 	return source
 }
 
+// checkPolicy compares the policy with this key before and after the change.
 func (q *quotaChange) checkPolicy(key string) {
 	name := spec.Name(IDOf(key))
 	old, now := q.before.Policy(name), q.after.Policy(name)
@@ -189,7 +209,8 @@ func (q *quotaChange) checkPolicy(key string) {
 	}
 }
 
-// checkHolders compares the plans of a consumer, or the plans of the providers.
+// checkHolders compares the plans that a key defines before and after the change. key is a consumer's key, or gateway/config/auth
+// for the providers.
 func (q *quotaChange) checkHolders(key string) {
 	before := map[string]planHolder{}
 	for _, h := range q.before.holdersAt(key) {
@@ -217,7 +238,7 @@ func (q *quotaChange) checkHolders(key string) {
 	}
 }
 
-// quotasWithoutPlan returns the routes' quotas that a holder's plans replace.
+// quotasWithoutPlan returns the names of the routes' policies whose quotas would apply to the holder's callers if they had no plan.
 func (q *quotaChange) quotasWithoutPlan(h planHolder) (names []spec.Name) {
 	for _, r := range q.routesLimitingCallers() {
 		for _, name := range q.after.QuotasOf(r) {
@@ -229,7 +250,8 @@ func (q *quotaChange) quotasWithoutPlan(h planHolder) (names []spec.Name) {
 	return names
 }
 
-// checkProviders finds a provider whose users get other identities.
+// checkProviders adds a notice for each provider that was removed, or whose users may now have another issuer, if any quota counts
+// by caller. Such users are counted as new callers.
 func (q *quotaChange) checkProviders() {
 	old, now := q.before.Settings.Auth, q.after.Settings.Auth
 	if old == nil || now == nil {

@@ -10,6 +10,10 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
+// This file answers which quotas apply to a route, and whether they can count anybody. A quota is the part of a policy that limits
+// the requests of a day or a month. A policy with by=caller counts only on a route that identifies its callers, for example by an
+// API key or a token. A caller's plan is a policy that belongs to a consumer, or to a provider's users, instead of a route.
+
 // HasPolicies reports whether the store or the files have a policy.
 func (p *Plan) HasPolicies() bool {
 	for range p.Results.Under(PolicyPrefix) {
@@ -18,7 +22,7 @@ func (p *Plan) HasPolicies() bool {
 	return false
 }
 
-// policiesOf returns the names of a route's own policies, in lower case. r may be nil.
+// policiesOf returns the policy names in a route's limits.rate and limits.secondRate, in lower case. r may be nil.
 func policiesOf(r *Route) (names []spec.Name) {
 	if r == nil || r.Invalid || r.Spec.Limits == nil {
 		return nil
@@ -38,7 +42,8 @@ func (p *Plan) QuotasOf(r *Route) []spec.Name {
 	return slices.DeleteFunc(policiesOf(r), func(name spec.Name) bool { return !p.hasQuota(name) })
 }
 
-// HasQuota reports whether QuotasOf returns any. Requests call it.
+// HasQuota reports whether one of the route's policies has a quota. Unlike QuotasOf, it builds no list, because it is called for
+// requests.
 func (p *Plan) HasQuota(r *Route) bool {
 	limits := r.Spec.Limits
 	return !r.Invalid && limits != nil && (p.hasQuota(limits.Rate) || p.hasQuota(limits.SecondRate))
@@ -52,9 +57,9 @@ func (p *Plan) hasQuota(name spec.Name) bool {
 	return policy != nil && policy.Quota != nil
 }
 
-// WithQuotasOf returns a route that inherits access as it serves the requests that it takes from a route with a quota or
-// unlimitedClients. It identifies the callers that the other route identifies by their tokens, but requires no token
-// because of that.
+// WithQuotasOf returns a copy of r for the requests that r takes from other, a route with a quota or unlimitedClients. r inherits
+// access: it is announced, or has inheritAccess. The copy gets the unlimitedClients of other. If other identifies callers by their
+// tokens, the copy does so too, so that the quota can count them, but it doesn't begin to require a token.
 func (r *Route) WithQuotasOf(other *Route) *Route {
 	if r.Invalid {
 		return r
@@ -72,9 +77,10 @@ func (r *Route) WithQuotasOf(other *Route) *Route {
 	return &merged
 }
 
+// identifiesByToken reports whether the route takes the identity of a caller from a token, and doesn't only observe tokens.
 func identifiesByToken(r *Route) bool { return r.Tokens != nil && r.Tokens.Mode != spec.ModeObserve }
 
-// namesCallers reports whether a step of the route can name a caller.
+// namesCallers reports whether the route can identify a caller: by credentials, a token, forwardAuth or a custom step.
 func namesCallers(r *Route) bool {
 	s := r.Spec
 	byService := s.ForwardAuth != nil && s.ForwardAuth.PrincipalHeader != ""
@@ -108,14 +114,14 @@ func (p *Plan) routes(yield func(*Route) bool) {
 
 // planHolder is a consumer or a provider that has plans.
 type planHolder struct {
-	key, field string
-	plans      []spec.Name
-	claim      string // that selects a provider's plan
-	// uses reports whether a route identifies its callers.
+	key, field string      // where the plans are configured
+	plans      []spec.Name // the names of the policies, in lower case
+	claim      string      // for a provider, the claim of a token that selects the plan
+	// uses reports whether a route identifies the holder's callers, so that the plans apply on it.
 	uses func(*Route) bool
 }
 
-// holdersAt returns the holders of plans that a key defines.
+// holdersAt returns the consumer with this key if it has a plan. For gateway/config/auth, it returns the providers that have plans.
 func (p *Plan) holdersAt(key string) (holders []planHolder) {
 	if strings.HasPrefix(key, ConsumerPrefix) {
 		v := p.Results.Get(key)
@@ -167,6 +173,7 @@ func (p *Plan) UnusedPlans() (notices spec.Faults) {
 	return notices
 }
 
+// unusedPlan returns a notice if no route identifies the callers of h.
 func (p *Plan) unusedPlan(h planHolder) spec.Faults {
 	if p.hasRoute(h.uses) {
 		return nil

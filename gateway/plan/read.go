@@ -18,6 +18,9 @@ import (
 	"grapevine/kv"
 )
 
+// This file reads and decodes the keys of the view. An operator's key is a key under gateway/ that people or tools write to the
+// store, as opposed to the keys that nodes maintain themselves, such as announced instances.
+
 // Layers, by descending precedence.
 const (
 	LayerOperator  = "operator"
@@ -38,9 +41,9 @@ const (
 // revision.
 type Version struct {
 	spec.Decoded
-	Rev    kv.Rev
-	value  []byte
-	Faults spec.Faults
+	Rev    kv.Rev      // the revision at which the key was last written
+	value  []byte      // the stored bytes
+	Faults spec.Faults // the faults that decoding has found
 }
 
 // read updates p from the view and returns the keys to validate: the keys that changed since previous, and the
@@ -52,7 +55,7 @@ func (p *planner) read(previous *Plan) (stale []string) {
 	}
 	changed, _ := p.View.ChangedSince(p.base.View)
 	var instances []kv.Key
-	moved := false
+	moved := false // a node's record has changed, so that addresses of instances may belong to another host
 	for _, key := range changed {
 		switch {
 		case isOperatorKey(key):
@@ -79,7 +82,8 @@ func (p *planner) read(previous *Plan) (stale []string) {
 	return append(stale, p.readInstances(instances, previous)...)
 }
 
-// readAll decodes all keys in parallel, since that takes most of the time for a first table.
+// readAll decodes all operators' keys, and returns them. It works in parallel, because decoding takes most of the time for a first
+// table. It reuses the unchanged versions of previous, which may be nil.
 func (p *planner) readAll(previous *Plan) (keys []string) {
 	for entry := range p.View.Under(ownPrefix) {
 		if isOperatorKey(entry.Key) {
@@ -137,6 +141,7 @@ func isOperatorKey(key kv.Key) bool {
 	return strings.HasPrefix(string(key), ownPrefix) && !spec.Ephemeral(string(key)) && !spec.Managed(string(key))
 }
 
+// readKey updates the plan's version of a key from the view, or deletes it if the key is gone.
 func (p *planner) readKey(key kv.Key, before *Plan) {
 	if entry, there := p.View.Get(key); there {
 		p.versionEdit.Set(string(key), decodeAfter(before, entry))
@@ -167,6 +172,7 @@ func Decode(key kv.Key, value []byte, rev kv.Rev) *Version {
 	return d
 }
 
+// asFaults returns err as faults of key, or nil if err is nil.
 func asFaults(key string, err error) spec.Faults {
 	switch err := err.(type) {
 	case nil:

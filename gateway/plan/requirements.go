@@ -6,6 +6,10 @@ import (
 	"grapevine/gateway/spec"
 )
 
+// This file reads requirements. A requirement says how certain requests must be authenticated, whichever route they take. Its
+// selectors, the fields clusters, hosts, tenants, paths and exceptPaths, say which requests it applies to, and authenticatedBy says
+// who must have authenticated them.
+
 // RequirementPrefix is the prefix of the keys of requirements.
 const RequirementPrefix = "gateway/requirements/"
 
@@ -13,11 +17,13 @@ const RequirementPrefix = "gateway/requirements/"
 type Requirement struct {
 	spec.Requirement
 	Key string
-	// Invalid means that no request meets it. It has only the selectors that are readable.
+	// Invalid means that the stored value has faults, so that no request meets the requirement. It then has only the selectors
+	// without faults.
 	Invalid bool
 }
 
-// validateRequirement uses no earlier version of an invalid value, because that may protect less.
+// validateRequirement returns the result for the key of a requirement, or nil if it doesn't exist. It never falls back to an earlier
+// version of an invalid value, because that may protect less.
 func (p *planner) validateRequirement(key string) *Result {
 	current, static := p.versionEdit.Get(key), p.Static.Requirements[IDOf(key)]
 	if current == nil && static == nil {
@@ -48,6 +54,8 @@ func (p *Plan) Requirements() (all []*Requirement) {
 	return all
 }
 
+// readRequirement returns the requirement of a stored version. If the version has faults, the selectors with faults are dropped, so
+// that the requirement applies to more requests rather than fewer.
 func readRequirement(key string, v *Version) *Requirement {
 	r := &Requirement{Key: key, Invalid: len(v.Faults) > 0}
 	if value, _ := v.Value.(*spec.Requirement); value != nil {
@@ -76,7 +84,7 @@ func unlessFaulty[T any](list []T, v *Version, fields ...string) []T {
 	return list
 }
 
-// Names returns the clusters, providers and authorities that the requirement trusts.
+// Names returns the clusters, token providers and certificate authorities that the requirement refers to.
 func (r *Requirement) Names() (names []spec.NameUse) {
 	for _, id := range r.Clusters {
 		names = append(names, spec.NameUse{Field: "clusters", Kind: spec.RefersToCluster, Name: string(id)})
@@ -100,7 +108,8 @@ func (r *Requirement) Names() (names []spec.NameUse) {
 	return names
 }
 
-// Defines reports whether the store or the file has something of Requirement.Names.
+// Defines reports whether the store or the file defines the cluster, provider or certificate authority that use refers to. use is an
+// element of Requirement.Names.
 func (p *Plan) Defines(use spec.NameUse) bool {
 	switch use.Kind {
 	case spec.RefersToProvider:
@@ -131,8 +140,8 @@ func (p *Plan) ListedAddresses(id string) (addresses []spec.Address) {
 	return addresses
 }
 
-// lostByRequirements returns a fault for each name of a requirement that a change deletes. Somebody else could
-// otherwise take the name, and a cluster's addresses would lose their protection.
+// lostByRequirements returns a fault for each cluster, provider or certificate authority that a change deletes while a requirement
+// refers to it. Somebody else could otherwise take the name, and a cluster's addresses would lose their protection.
 func lostByRequirements(before, after *Plan) (faults spec.Faults) {
 	for _, r := range after.Requirements() {
 		for _, use := range r.Names() {

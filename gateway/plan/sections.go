@@ -2,8 +2,9 @@ package plan
 
 import "grapevine/gateway/spec"
 
-// sections has one row for each key below gateway/config/. If an operator's section is invalid, its last good version
-// is served, and without one the section of the file. A row says where that would admit too much.
+// sections describes each section, which is a key below gateway/config/, by its name. If the store's value of a section is invalid,
+// its last good version is served, and without one the static file's section. Where such a fallback could admit too much, the
+// section's row prevents it with onlyCurrent or ifInvalid.
 var sections = map[string]section{
 	"access": row[spec.Access]{
 		store:     func(s *Settings, v *spec.Access) { s.Access = v },
@@ -74,6 +75,7 @@ var sections = map[string]section{
 
 // row describes a section whose value is a T. Only store is required.
 type row[T any] struct {
+	// store puts a valid value into the settings.
 	store func(*Settings, *T)
 	// references returns the faults that depend on secrets, certificates or rate limits.
 	references func(*planner, *T) spec.Faults
@@ -81,18 +83,18 @@ type row[T any] struct {
 	files func(*planner, *T) spec.Faults
 	// onlyCurrent keeps the last good version from being served.
 	onlyCurrent bool
-	// ifInvalid replaces the file's section if the operator's has no version that can be served. It gets the readable
-	// part of the invalid value, or nil.
+	// ifInvalid overwrites the file's section in the settings if the store's section has no version that can be served. It gets the
+	// readable part of the invalid value, or nil.
 	ifInvalid func(*planner, *Settings, *T)
 }
 
-// section is a row of any type.
+// section is a row without its type parameter, so that all rows fit in one map.
 type section interface {
-	set(s *Settings, value any)
-	setInvalid(p *planner, s *Settings, value any)
-	faults(p *planner, layer string, value any) spec.Faults
-	refers() bool
-	servesOlder() bool
+	set(s *Settings, value any)                             // calls store
+	setInvalid(p *planner, s *Settings, value any)          // calls ifInvalid
+	faults(p *planner, layer string, value any) spec.Faults // returns the faults from references and files
+	refers() bool                                           // the section can refer to other keys
+	servesOlder() bool                                      // its last good version may be served
 }
 
 func (r row[T]) refers() bool      { return r.references != nil }
@@ -122,6 +124,7 @@ func (r row[T]) faults(p *planner, layer string, value any) (faults spec.Faults)
 	return faults
 }
 
+// ifEnabled returns section if it is enabled, and otherwise nil.
 func ifEnabled[T interface{ IsEnabled() bool }](section T) (enabled T) {
 	if section.IsEnabled() {
 		return section

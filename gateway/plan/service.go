@@ -35,7 +35,7 @@ type Service struct {
 	formerEndpoints *endpoints.Table
 	// Until is when a route without instances expires. It is zero if there are instances, and during a maintenance.
 	Until time.Time
-	life
+	life  // the state and history, which outlive the instances
 }
 
 // Member is an instance of a Service. Why is empty if the instance is one of the elected destinations. Otherwise it gives the
@@ -77,9 +77,9 @@ func (p *planner) validateService(key string) *Result {
 		size++
 	}
 	f.Members = make([]Member, 0, size)
-	sound := make([]*Instance, 0, size)
+	usable := make([]*Instance, 0, size)
 	for _, i := range p.announced.instances.Under(key + "/") {
-		if i.Problem == isPlaceholder {
+		if i.Problem == stillStarting {
 			f.placeholders = append(f.placeholders, i)
 			continue
 		}
@@ -99,12 +99,12 @@ func (p *planner) validateService(key string) *Result {
 		}
 		f.Members = append(f.Members, m)
 		if m.Why == "" {
-			sound = append(sound, i)
+			usable = append(usable, i)
 		}
 	}
 	v := &Result{Service: f}
-	if len(sound) > 0 {
-		p.runElection(f, preferTrusted(sound))
+	if len(usable) > 0 {
+		p.runElection(f, preferTrusted(usable))
 	}
 	p.noteDue(key, p.completeService(f))
 	if f.keeps == keepNothing {
@@ -128,9 +128,9 @@ func (p *planner) newerClaim(i *Instance) string {
 
 const isStandbyNote = "; it is a standby, and gets requests whenever no elected instance is usable"
 
-// settle makes route the service's route, after the instance leader has won the election. The members that agree with leader on
-// hosts, path, prefix and access become the destinations. The other members become standbys if they can.
-func (f *Service) settle(leader *Instance, route *spec.Route) {
+// applyElection makes route the service's route, after the instance leader has won the election. The members that agree with leader
+// on hosts, path, prefix and access become the destinations. The other members become standbys if they can.
+func (f *Service) applyElection(leader *Instance, route *spec.Route) {
 	f.route = route
 	f.elected = &definition{route: f.route}
 	f.sum = digestOf("fleet %s", spec.Encode(f.route))
@@ -241,8 +241,9 @@ func (f *Service) notice(key string) *spec.Fault {
 	return &spec.Fault{Key: key, Problem: fmt.Sprintf("%d of %d instances %s: %s", silent, len(f.Members), state, strings.Join(names, "; "))}
 }
 
-// useInstances makes the instances of a service the destinations of the cluster, unless an operator has listed others. f
-// may be nil. It returns the service's digest if its instances are used.
+// useInstances makes the instances of the service f the destinations of the cluster, unless the cluster discovers its destinations
+// or the store lists others. In the latter case, it adds a notice about key to v. f may be nil. It returns the service's digest if
+// its instances are used.
 func (c *Cluster) useInstances(key string, f *Service, v *Result) (sum digest) {
 	operators := c.Layer == LayerOperator && len(c.Destinations) > 0
 	switch {
@@ -269,6 +270,7 @@ func (c *Cluster) useInstances(key string, f *Service, v *Result) (sum digest) {
 	return digest{}
 }
 
+// requireTokensOf records in c whether an announced route requires a token, and with which claims.
 func (c *Cluster) requireTokensOf(announced *spec.Route) {
 	c.guarded = requiresToken(announced)
 	if announced.Auth != nil {

@@ -10,6 +10,7 @@ import (
 // process, which may be of another release.
 type serviceHistory struct {
 	serviceRecord
+	// These are the fields of life with the same names.
 	State ServiceState `json:"state"`
 	Since time.Time    `json:"since"`
 	Left  time.Time    `json:"left"`
@@ -18,7 +19,8 @@ type serviceHistory struct {
 	LingersUntil time.Time `json:"lingersUntil,omitzero"`
 }
 
-// ServiceHistories returns the FormerServices for the first plan of the next process.
+// ServiceHistories returns the encoded history of each service without destinations, by id. The next process passes it to its
+// first plan as Environment.FormerServices.
 func (p *Plan) ServiceHistories() map[string][]byte {
 	all := map[string][]byte{}
 	for _, v := range p.Results.Under(InstancePrefix) {

@@ -63,8 +63,8 @@ func (p *Plan) SameForRoutes(before *Plan) bool {
 	return reflect.DeepEqual(p.Settings.ofRoutes(), before.Settings.ofRoutes()) && bytes.Equal(p.SigningKey(), before.SigningKey())
 }
 
-// ofRoutes leaves out the settings that only the table itself uses. So a new field rebuilds all routes until it is
-// listed here.
+// ofRoutes returns the settings that routes and clusters depend on: a copy of s in which the other fields are cleared. A change of a
+// new field therefore rebuilds all routes, until the field is cleared here.
 func (s Settings) ofRoutes() Settings {
 	s.ACME = nil
 	s.announce = spec.Announce{}
@@ -88,7 +88,7 @@ func (p *Plan) SigningKey() []byte {
 	return nil
 }
 
-// sectionOf returns the row of a key, or nil.
+// sectionOf returns the entry of sections for a key under gateway/config/, or nil if the key is no known section.
 func sectionOf(key string) section {
 	if name, is := strings.CutPrefix(key, configPrefix); is {
 		return sections[name]
@@ -96,6 +96,7 @@ func sectionOf(key string) section {
 	return nil
 }
 
+// validateSection returns the result for a key under gateway/config/, or nil if neither the store nor the static file has it.
 func (p *planner) validateSection(key string) *Result {
 	v := &Result{}
 	row := sectionOf(key)
@@ -198,8 +199,8 @@ func (p *planner) authorityFaults(key, field string, ref spec.TLSRef) spec.Fault
 	return spec.Faults{valueFault(key, field, ref, problem)}
 }
 
-// Bounds returns the time limits of an attempt. The route's limits have precedence, then the limits of the cluster,
-// the section, and the defaults.
+// Bounds returns the time limits of one attempt to forward a request. The route's limits have precedence, then the limits in the
+// cluster's policy, then gateway/config/timeouts, and then the built-in defaults.
 func (s *Settings) Bounds(route *spec.Route, policy *spec.Cluster) exchange.Bounds {
 	var clusterTimeout, connect spec.Duration
 	if policy.Resilience != nil {
@@ -207,13 +208,13 @@ func (s *Settings) Bounds(route *spec.Route, policy *spec.Cluster) exchange.Boun
 	}
 	timeout := FirstSet(spec.DefaultTimeout, route.Timeout, clusterTimeout, s.Timeouts.Timeout)
 	return exchange.Bounds{
-		Timeout: min(timeout, FirstSet(timeout, s.Timeouts.Cap)), // the default cap is not for operators' timeouts
+		Timeout: min(timeout, FirstSet(timeout, s.Timeouts.Cap)), // a cap applies only if it is configured
 		Idle:    FirstSet(spec.DefaultIdleTimeout, route.IdleTimeout, s.Timeouts.IdleTimeout),
 		Connect: FirstSet(spec.DefaultConnect, connect, s.Timeouts.Connect),
 	}
 }
 
-// FirstSet returns the first duration that is not 0, or otherwise.
+// FirstSet returns the first of the durations that is positive. If there is none, it returns the argument otherwise.
 func FirstSet(otherwise time.Duration, durations ...spec.Duration) time.Duration {
 	for _, d := range durations {
 		if d > 0 {

@@ -4,11 +4,15 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// Announced instances replace the destinations of a file's cluster, but only for forwarding. An authentication service
-// decides who is admitted, and a mirror receives the credentials of another service's clients. So they keep the
-// destinations of the file.
+// This file finds the clusters that a route uses besides the cluster that it forwards to: its authentication service (forwardAuth),
+// and its mirror.
+//
+// Announced instances replace the destinations of a static file's cluster, but only for forwarding. An authentication service
+// decides who is admitted, and a mirror receives the credentials of another service's clients. So these two keep the destinations of
+// the file.
 
-// reserves reports whether a cluster's configuration leaves no room for announced instances, except for forwarding.
+// reserves reports whether the static file or the Kubernetes controller defines the destinations of a cluster. Announced instances
+// then replace them only for forwarding.
 func (p *planner) reserves(id string, policy *spec.Cluster) bool {
 	inFile := p.Static.Clusters[id]
 	return policy.ManagedBy != "" || (inFile != nil && (len(inFile.Destinations) > 0 || inFile.Discover != nil))
@@ -17,7 +21,8 @@ func (p *planner) reserves(id string, policy *spec.Cluster) bool {
 // Replaced reports whether announced instances have replaced the destinations that a file or a controller defines.
 func (c *Cluster) Replaced() bool { return c.reserved && c.Layer == LayerAnnounced }
 
-// asConfigured returns c, unless it is Replaced. It then returns a cluster with this id and the configured destinations.
+// asConfigured returns c with its configured destinations. That is c itself unless announced instances have replaced them, and
+// otherwise a new unnamed cluster with the given id.
 func (c *Cluster) asConfigured(id string) *Cluster {
 	if !c.Replaced() {
 		return c

@@ -10,29 +10,36 @@ import (
 	"grapevine/gateway/spec"
 )
 
+// This file handles standbys. The instances of a service may announce different definitions (hosts, path, prefix and access rules),
+// and an election picks one: the winner. For example, during a deploy the old instances announce /shop/{**rest}, and the new ones
+// add requireAuth. The instances that lose are standbys. They get a request only while no elected instance is usable, and only if
+// the request also meets their definition, here by having a token.
+
 // maxStandbys limits the standbys of a service. A deploy has one.
 const maxStandbys = 8
 
-// Standby is a group of instances whose definition has lost the election. While the winner has no usable instance, they serve the
-// requests that both definitions match. It is immutable.
+// Standby is a group of instances with the same definition, which has lost the election. While the winner has no usable instance,
+// they serve the requests that both definitions match. It is immutable.
 type Standby struct {
-	leader    *Instance
-	route     *spec.Route
-	matcher   *routing.Trie
+	leader    *Instance        // the first instance, which represents the group
+	route     *spec.Route      // the route that they announce
+	matcher   *routing.Trie    // contains only that route
 	endpoints *endpoints.Table // nil if they accept all requests
-	samePath  bool             // as the winner's
-	tokens    *jwtauth.Rule    // nil if they require none
+	samePath  bool             // they announce the same path as the winner
+	tokens    *jwtauth.Rule    // nil if they require no token
 
-	kept        int    // segments that only the winner removes; negative if the standby removes more
-	extraPrefix string // what only the standby removes
+	extraSegments int    // how many more segments the winner's pathRemovePrefix has; negative if it has fewer
+	extraPrefix   string // the part of the standby's pathRemovePrefix beyond the winner's
 }
 
-// mayReplace reports whether an instance that disagrees with the winner can be a standby.
+// mayReplace reports whether an instance that disagrees with the winner can be a standby. Their paths must overlap, and an instance
+// on a read-only node can stand in only for another such instance.
 func (i *Instance) mayReplace(winner *Instance) bool {
 	lessTrusted := i.readOnly() && !winner.readOnly()
 	return !lessTrusted && i.Spec.Path.Template().Overlaps(winner.Spec.Path.Template())
 }
 
+// addStandby makes the member m a standby destination and appends note to m.Why, unless the service has too many standbys.
 func (f *Service) addStandby(m *Member, winner *Instance, note string) {
 	d := m.destination()
 	d.Version = m.Spec.Version
@@ -43,7 +50,8 @@ func (f *Service) addStandby(m *Member, winner *Instance, note string) {
 	}
 }
 
-// standbyFor returns the standby of an instance, or nil if there are too many.
+// standbyFor returns the Standby with the definition and endpoints of i, and creates it if necessary. It returns nil if that would
+// exceed maxStandbys.
 func (f *Service) standbyFor(i, winner *Instance) *Standby {
 	for _, s := range f.standbys {
 		if s.leader.shape == i.shape && s.leader.Spec.EndpointsDigest == i.Spec.EndpointsDigest {
@@ -54,7 +62,7 @@ func (f *Service) standbyFor(i, winner *Instance) *Standby {
 		return nil
 	}
 	s := &Standby{leader: i, route: i.route(), samePath: i.Spec.Path.Template().Shape() == winner.Spec.Path.Template().Shape()}
-	s.kept = segmentsOf(winner.Spec.PathRemovePrefix) - segmentsOf(i.Spec.PathRemovePrefix)
+	s.extraSegments = segmentsOf(winner.Spec.PathRemovePrefix) - segmentsOf(i.Spec.PathRemovePrefix)
 	s.extraPrefix = string(extraPrefix(i.Spec.PathRemovePrefix, winner.Spec.PathRemovePrefix))
 	edit := s.matcher.Edit()
 	edit.Insert(routing.NewRule(f.ID, s.route, nil))
@@ -69,7 +77,7 @@ func (f *Service) standbyFor(i, winner *Instance) *Standby {
 	return s
 }
 
-// requiresToken takes an announced route.
+// requiresToken reports whether an announced route requires a token.
 func requiresToken(r *spec.Route) bool { return r.RequireAuth || r.Auth != nil }
 
 // Matches reports whether the standby's definition has the host and the path of a request.
@@ -80,8 +88,9 @@ func (s *Standby) IsCoveredBy(r *Route) bool {
 	return s.tokens == nil || r.meets(&Cluster{claims: s.tokens.Claims})
 }
 
-// WithStandby returns an announced route as it serves the requests that a standby Matches: with its prefix, and the access
-// rules of both. r may be the result for another standby. Without a provider of tokens, it returns r.
+// WithStandby returns a copy of the announced route r for the requests that the standby s matches. The copy removes the standby's
+// prefix, and requires the tokens of both. r may itself be such a copy for another standby. It returns r if the standby needs a
+// token, but there is no default provider to check it.
 func (p *Plan) WithStandby(r *Route, s *Standby) *Route {
 	both, rare := *r, r.parts()
 	rare.standbys = append(slices.Clip(rare.standbys), s)
@@ -103,8 +112,9 @@ func (p *Plan) WithStandby(r *Route, s *Standby) *Route {
 	return &both
 }
 
-// Accepts reports whether the standby may receive a forwarded request that has passed the checks of a route and of the winner's
-// endpoint. Both may be nil.
+// Accepts reports whether the standby may receive a request with this method and target. The request has passed the checks of the
+// route r, and of passed, which is the winner's endpoint for it. These checks must include all that the standby's endpoint requires.
+// r and passed may be nil.
 func (s *Standby) Accepts(r *Route, passed *endpoints.Endpoint, method string, target []byte) bool {
 	if !s.serves(r) {
 		return false
@@ -129,19 +139,20 @@ func (s *Standby) Accepts(r *Route, passed *endpoints.Endpoint, method string, t
 	return checked.Mode == spec.ModeRequired && accessrule.HasClaims(checked.Claims, own.Claims)
 }
 
-// serves reports whether the requests of a route, which may be nil, are meant for the standby and have its tokens.
+// serves reports whether the standby may get requests of the route r: they have the path that the standby expects, and r has checked
+// the tokens that it requires. r may be nil.
 func (s *Standby) serves(r *Route) bool {
 	switch {
 	case r == nil || !s.IsCoveredBy(r):
 		return false
 	case r.Layer == LayerAnnounced:
-		return slices.ContainsFunc(r.parts().standbys, s.hasShapeOf) || s.inherits(r)
+		return slices.ContainsFunc(r.parts().standbys, s.hasShapeOf) || s.appearedFor(r)
 	case s.HasOwnPrefix(): // a configured route keeps its prefix, so that must be the standby's
 		onlyRemoves := r.Spec.PathPrefix == "" && r.Spec.Rewrite == nil
 		isCopy := r.Spec.Path.Template().Shape() == s.route.Path.Template().Shape() && s.HasPrefixOf(r) && onlyRemoves
 		isDirect := r.Cluster != nil && r.Cluster.Named && r.Cluster.ID == string(s.route.Cluster) // and not through a split or a mirror
 		return s.samePath && isCopy && isDirect
-	default: // it ignores the hosts of both definitions
+	default: // a configured route has its own hosts, so only the announced paths must agree
 		return s.samePath
 	}
 }
@@ -156,8 +167,9 @@ func (c *Cluster) Standbys() []*Standby {
 	return c.service.standbys
 }
 
-// inherits reports whether the standby has arisen while a request of the announced route r was waiting, and has the same hosts, path and prefix.
-func (s *Standby) inherits(r *Route) bool {
+// appearedFor reports whether the standby has appeared after the announced route r was built, and has the same hosts, path and
+// prefix as r. A request of r that is still waiting may then go to the standby.
+func (s *Standby) appearedFor(r *Route) bool {
 	isNew := s.route.Cluster == r.Spec.Cluster && !slices.ContainsFunc(r.parts().service.standbys, s.hasShapeOf)
 	return isNew && s.HasPrefixOf(r) && matchesAsMuch(s.route, r.Spec)
 }

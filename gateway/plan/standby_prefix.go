@@ -70,7 +70,7 @@ func (f *Service) addPrefixStandbys(members []*Member, winner *Instance) {
 }
 
 // HasOwnPrefix reports whether the standby removes a different prefix than the elected instances do.
-func (s *Standby) HasOwnPrefix() bool { return s.kept != 0 }
+func (s *Standby) HasOwnPrefix() bool { return s.extraSegments != 0 }
 
 // HasPrefixOf reports whether the route r removes the same prefix as the standby has announced.
 func (s *Standby) HasPrefixOf(r *Route) bool { return removeSamePrefix(s.route, r.Spec) }
@@ -82,7 +82,7 @@ func (s *Standby) ElectedTarget(target []byte) []byte {
 	if s == nil {
 		return target
 	}
-	return replaceSegments(target, s.kept, []byte(s.extraPrefix))
+	return replaceSegments(target, s.extraSegments, []byte(s.extraPrefix))
 }
 
 // replaceSegments removes a number of segments from the beginning of target's path, puts prefix in their place, and keeps the

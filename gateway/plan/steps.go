@@ -13,6 +13,10 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
+// This file builds custom steps. A custom step is request handling in Go that a program adds when it embeds the gateway. The program
+// registers a factory under a name. A route lists that name in its field steps, with settings from which the factory builds the
+// step.
+
 // Step is a custom step that was built from a route's settings.
 type Step struct {
 	exchange.Step
@@ -57,6 +61,7 @@ func (p *planner) steps(key string, r *spec.Route) (steps []Step, faults spec.Fa
 	return steps, faults
 }
 
+// hideVariables returns a function that replaces the values of the static file's variables in a text with their ${NAME}.
 func (p *planner) hideVariables() func(string) string {
 	if p.variables == nil {
 		p.variables = p.Static.HideVariables()
@@ -64,6 +69,7 @@ func (p *planner) hideVariables() func(string) string {
 	return p.variables.Replace
 }
 
+// factoryOf returns the factory with the given name, or nil.
 func factoryOf(factories []exchange.StepFactory, name spec.Name) *exchange.StepFactory {
 	if i := slices.IndexFunc(factories, func(f exchange.StepFactory) bool { return f.Name == string(name) }); i >= 0 {
 		return &factories[i]
@@ -71,6 +77,7 @@ func factoryOf(factories []exchange.StepFactory, name spec.Name) *exchange.StepF
 	return nil
 }
 
+// buildStep calls the factory of a step with the step's settings. A missing factory, an error and a panic all become faults.
 func buildStep(factories []exchange.StepFactory, s spec.Step) (built builtStep) {
 	factory := factoryOf(factories, s.Name)
 	if factory == nil {
@@ -104,6 +111,7 @@ func buildStep(factories []exchange.StepFactory, s spec.Step) (built builtStep) 
 // maxStepProblem limits the length of a factory's error, which may quote the settings.
 const maxStepProblem = 500
 
+// noSuchStep returns the text of the fault for a step that has no factory.
 func noSuchStep(factories []exchange.StepFactory) string {
 	if len(factories) == 0 {
 		return "this node's program has no custom steps: run a program that was built with the step"
@@ -115,8 +123,8 @@ func noSuchStep(factories []exchange.StepFactory) string {
 	return "this node's program has no such step; it has " + strings.Join(names, ", ")
 }
 
-// WithRestrictingSteps returns r without the custom steps whose factory says that they restrict no access. The rules
-// for access see only this form. It returns r itself if there are none.
+// WithRestrictingSteps returns r with only those custom steps that may restrict access: it drops the steps whose factory has
+// NoAccessControl. All comparisons of access use this form of a route. It returns r itself if there is nothing to drop.
 func WithRestrictingSteps(factories []exchange.StepFactory, r *spec.Route) *spec.Route {
 	isOpen := func(s spec.Step) bool {
 		f := factoryOf(factories, s.Name)

@@ -10,6 +10,10 @@ import (
 	"grapevine/kv"
 )
 
+// This file validates tenants. A request selects its tenant by a name: the tenant's id, one of its aliases, or one of its hosts.
+// Each name must belong to one tenant only. For example, if acme has the host shop.example.com and a later write gives that host to
+// globex too, the host stays with acme, and globex is invalid.
+
 // TenantPrefix is the prefix of the tenants' keys.
 const TenantPrefix = "gateway/tenants/"
 
@@ -41,17 +45,17 @@ func (p *planner) validateTenants(keys []string) {
 	touched := map[string]bool{}
 	for _, key := range xslices.Distinct(keys) {
 		if p.base != nil {
-			for _, name := range namesOf(p.tenantVersion(p.base.Versions.Get(key), key), key) {
+			for _, name := range tenantNames(p.tenantVersion(p.base.Versions.Get(key), key), key) {
 				touched[name.text] = true
 				p.nameEdit.Del(name.text + " " + key)
 			}
 		}
-		for _, name := range namesOf(p.tenantVersion(p.versionEdit.Get(key), key), key) {
+		for _, name := range tenantNames(p.tenantVersion(p.versionEdit.Get(key), key), key) {
 			touched[name.text] = true
 			p.nameEdit.Set(name.text+" "+key, struct{}{})
 		}
 	}
-	if p.base != nil { // otherwise all are validated anyway
+	if p.base != nil { // without a base plan, keys has all tenants already
 		for name := range touched {
 			keys = append(keys, p.tenantsCalled(name)...)
 		}
@@ -69,11 +73,12 @@ func (p *planner) tenantVersion(current *Version, key string) *Version {
 	return current
 }
 
-// tenantName is a name that only one tenant can have. text is a host, or = and an id or alias.
+// tenantName is a name that only one tenant can have. text is a host such as "shop.example.com", or an id or alias after an equals
+// sign, such as "=acme". field is where the tenant's value has the name, and is "" for the id.
 type tenantName struct{ text, field string }
 
-// namesOf returns the readable names of a tenant, first its id. version may be nil.
-func namesOf(version *Version, key string) []tenantName {
+// tenantNames returns the readable names of a tenant, first its id. version may be nil.
+func tenantNames(version *Version, key string) []tenantName {
 	if version == nil {
 		return nil
 	}
@@ -104,6 +109,8 @@ func (p *planner) tenantsCalled(name string) (keys []string) {
 	return keys
 }
 
+// validateTenant returns the result for the key of a tenant, or nil if it doesn't exist. Every fault makes the tenant invalid,
+// except a missing cluster.
 func (p *planner) validateTenant(key string) *Result {
 	current := p.tenantVersion(p.versionEdit.Get(key), key)
 	if current == nil {
@@ -113,7 +120,7 @@ func (p *planner) validateTenant(key string) *Result {
 	t := &Tenant{ID: IDOf(key)}
 	faults := slices.Clone(current.Faults)
 	var missing spec.Faults
-	for _, name := range namesOf(current, key)[1:] {
+	for _, name := range tenantNames(current, key)[1:] {
 		alias, isAlias := strings.CutPrefix(name.text, "=")
 		if owner := p.ownerOf(name.text, key); owner != key {
 			faults = append(faults, valueFault(key, name.field, alias, fmt.Sprintf("belongs to tenant %q too", IDOf(owner))))
@@ -167,6 +174,7 @@ func (p *planner) ownerOf(name, key string) string {
 	return owner
 }
 
+// missingClusters returns a fault for each replacement in the tenant's field clusters that doesn't exist.
 func (p *planner) missingClusters(key string, t *spec.Tenant) (faults spec.Faults) {
 	for from, to := range t.Clusters {
 		if p.lookUp(string(to)) == nil {
@@ -177,7 +185,7 @@ func (p *planner) missingClusters(key string, t *spec.Tenant) (faults spec.Fault
 	return faults
 }
 
-// checkRequiredTenant returns a fault if a route requires a tenant, but nothing determines one.
+// checkRequiredTenant returns a fault if a route has requireTenant, but tenancy is not configured.
 func (p *planner) checkRequiredTenant(key string, r *spec.Route) spec.Faults {
 	if r.RequireTenant == nil || !*r.RequireTenant {
 		return nil

@@ -12,8 +12,15 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// tokenSettings returns the operator's rule for the tokens of a route. set is false if the route has no setting of
-// its own. An announced route can require a token, but can't decide that it needs none.
+// This file decides which bearer tokens each route accepts. A token rule has a provider, the claims that a token must have, and a
+// mode: off, observe, optional or required. The rule comes from the first of these that says something:
+//
+//   - the route's fields requireAuth, allowAnonymous and auth;
+//   - the instances of the route's clusters, if they announce that they require a token;
+//   - the mode of the default provider in gateway/config/auth, unless the route has credentials or forwardAuth.
+
+// tokenSettings returns the token rule that the route's fields define. set is false if they define none. An announced route can
+// require a token, but its allowAnonymous defines no rule, because a service can't decide that it needs no token.
 func (r *Route) tokenSettings() (rule jwtauth.Rule, set bool) {
 	auth := r.Spec.Auth
 	if auth != nil {
@@ -67,7 +74,8 @@ func (p *planner) tokenFaults(key, layer string, r *spec.Route) spec.Faults {
 	return spec.Faults{f}
 }
 
-// provider returns the name of the provider that a route uses, or why there is none. name may be empty.
+// provider returns the name of the provider that a route uses, and "" as the problem. If there is no such provider, it returns ""
+// and the problem. name is the route's auth.provider; "" selects the default provider.
 func (p *planner) provider(name string) (string, string) {
 	auth := p.Settings.Auth
 	switch {
@@ -85,9 +93,8 @@ func (p *planner) provider(name string) (string, string) {
 	return name, ""
 }
 
-// setTokens determines which tokens a route accepts. The settings of an operator's or static route have precedence.
-// Without them, the route requires what its instances announce, or what the provider's mode says. problem is why the
-// route can't be served, or "".
+// setTokens sets r.Tokens by the precedence at the top of this file. clusters are the clusters to which r forwards. It returns why
+// the route can't be served, or "".
 func (p *planner) setTokens(r *Route, clusters ...*Cluster) (problem string) {
 	rule, set := r.tokenSettings()
 	if !set {
@@ -118,8 +125,8 @@ func (p *planner) setTokens(r *Route, clusters ...*Cluster) (problem string) {
 // checksCallers reports whether a route identifies callers without tokens. The provider's mode doesn't apply to it.
 func checksCallers(r *spec.Route) bool { return r.Credentials != nil || r.ForwardAuth != nil }
 
-// tokensAsStrict reports whether the tokens that a route needs are enough for another version of it. Their fields alone
-// don't show that, because both may rely on defaults in gateway/config/auth.
+// tokensAsStrict reports whether the route r checks tokens from the same provider as other, another version of it, and in a mode
+// that is at least as strict. Their fields alone don't show that, because both may rely on defaults in gateway/config/auth.
 func (p *planner) tokensAsStrict(r, other *spec.Route) bool {
 	served, wanted := &Route{Layer: LayerOperator, Spec: r}, &Route{Layer: LayerOperator, Spec: other}
 	p.setTokens(served)
@@ -130,6 +137,7 @@ func (p *planner) tokensAsStrict(r, other *spec.Route) bool {
 	return served.Tokens != nil && served.Tokens.Provider == wanted.Tokens.Provider && strictness(served.Tokens) >= strictness(wanted.Tokens)
 }
 
+// strictness returns a number that is higher for a stricter mode of the rule.
 func strictness(rule *jwtauth.Rule) int {
 	return slices.Index([]string{spec.ModeObserve, spec.ModeOptional, spec.ModeRequired}, rule.Mode)
 }
@@ -157,7 +165,8 @@ func (p *planner) allRoutes() (keys []string) {
 	return keys
 }
 
-// mayRequireTokens reports whether an invalid section may have been meant to require a token from all routes.
+// mayRequireTokens reports whether an invalid gateway/config/auth may have been meant to require a token on all routes. section is
+// the part of it that could be decoded.
 func mayRequireTokens(section any, faults spec.Faults) bool {
 	auth, ok := section.(*spec.Auth)
 	if !ok || auth == nil {

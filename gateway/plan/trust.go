@@ -6,27 +6,28 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// chooser says who has chosen the destinations that get a route's request. It decides which secrets they receive, and
-// whether they may name files. See docs/design/security.md#trust-in-backends.
-type chooser int
+// destinationSource says where the destinations of a cluster come from. It decides how far they are trusted: which secrets they
+// receive, and whether their responses may name a file for the gateway to send. See docs/design/security.md#trust-in-backends.
+type destinationSource int
 
 const (
-	byOperator     chooser = iota // they are listed in a key or a file
-	byDiscovery                   // they are in a registry that the operator has named
-	byAnnouncement                // the operator has listed none
-	byReplacement                 // announced instances replace the destinations of a file or a controller
-	byTenant                      // a tenant's own cluster replaces the route's
+	byOperator     destinationSource = iota // they are listed in a key or a file
+	byDiscovery                             // they are in a registry that the operator has named
+	byAnnouncement                          // they are announced instances, and the operator has listed no destinations
+	byReplacement                           // announced instances replace the destinations of a file or a controller
+	byTenant                                // they belong to a tenant's cluster, which replaces the route's cluster
 )
 
-var chooserTexts = map[chooser]string{
+// sourceTexts describes a cluster by the source of its destinations, for messages.
+var sourceTexts = map[destinationSource]string{
 	byDiscovery:    "discovers its instances",
 	byAnnouncement: "has announced instances",
 	byReplacement:  "has announced instances",
 	byTenant:       "is a tenant's own",
 }
 
-// chooser takes whether the cluster replaces one of the route's for a tenant.
-func (c *Cluster) chooser(ofTenant bool) chooser {
+// destinationSource returns where the destinations of c come from. ofTenant is true if c replaces a route's cluster for a tenant.
+func (c *Cluster) destinationSource(ofTenant bool) destinationSource {
 	switch {
 	case ofTenant:
 		return byTenant
@@ -40,10 +41,10 @@ func (c *Cluster) chooser(ofTenant bool) chooser {
 	return byOperator
 }
 
-// MayNameFiles reports whether the cluster's responses may name the files of a route's sendFile, which must not be nil.
-// ofTenant is set if the cluster replaces one of the route's for a tenant.
+// MayNameFiles reports whether a response from the cluster may name a file for the gateway to send. s is the route's sendFile, and
+// must not be nil. ofTenant is true if c replaces a route's cluster for a tenant.
 func (c *Cluster) MayNameFiles(s *spec.SendFile, ofTenant bool) bool {
-	switch c.chooser(ofTenant) {
+	switch c.destinationSource(ofTenant) {
 	case byTenant:
 		return slices.Contains(s.AllowFrom, spec.FromTenants)
 	case byReplacement:
@@ -52,8 +53,9 @@ func (c *Cluster) MayNameFiles(s *spec.SendFile, ofTenant bool) bool {
 	return true
 }
 
-// Succeeds reports whether a request of a route that waits for the cluster before may move to c, a newer version of it. The
-// request has passed the checks of an older table, and already has its secrets. r is nil for the gateway's own requests.
+// Succeeds reports whether a request of the route r, which is waiting for the cluster before, may be sent to c, a newer version of
+// that cluster. The request has passed the checks of an older table and already carries its secrets, so c must be allowed to receive
+// it as it is. r is nil for a request that the gateway itself makes.
 func (c *Cluster) Succeeds(before *Cluster, r *Route) bool {
 	if r == nil {
 		return true
