@@ -102,7 +102,8 @@ func (c Change) parts(max int) []Change {
 	}
 }
 
-// vectorEntry is the position of one owner. floor means that the keys were purged, and only the mark remains.
+// vectorEntry is a node's position in the changes of one owner. floor means that the node has purged the owner's keys, and keeps
+// only the mark. A vector has such an entry for each owner that the node knows.
 type vectorEntry struct {
 	mark  Mark
 	floor bool
@@ -122,8 +123,9 @@ func encodeVector(vector map[OwnerID]vectorEntry) []byte {
 	return e.Buf
 }
 
+// decodeVector decodes and validates the result of encodeVector.
 func decodeVector(b []byte) (map[OwnerID]vectorEntry, error) {
-	const least = 4 + 1 + 8 + 8 + 1
+	const least = 4 + 1 + 8 + 8 + 1 // the minimum size of an entry
 	d := codec.Decoder{Rest: b}
 	d.Version(wireVersion)
 	n, vector := d.Count(least), map[OwnerID]vectorEntry{}

@@ -3,9 +3,9 @@ package ephemeral
 // maxCopies is the number of owners of a key up to which their values are compared, which happens at each change.
 const maxCopies = 8
 
-// RankCopies lets several owners of a key stand in for each other. Entries for which describe returns the same subject, other
-// than "", are copies: they are no Duplicates, and among owners in the same state, the one with the highest rank is shown.
-// describe must not call the methods of k.
+// RankCopies lets several owners of a key stand in for each other, such as two nodes to which one instance has announced itself.
+// Entries for which describe returns the same subject, other than "", are copies of each other. Duplicates doesn't report them, and
+// among owners in the same state, the copy with the highest rank is shown. describe must not call the methods of k.
 func (k *Keys) RankCopies(describe func(Entry) (subject string, rank int)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -48,7 +48,7 @@ func (k *Keys) copiesOf(key Key, original *ownerLog) (copies []*ownerLog) {
 	return copies
 }
 
-// bestCopy returns the owner that is shown in place of best, or best itself.
+// bestCopy returns the owner with the highest rank among best and the owners that have copies of its value.
 func (k *Keys) bestCopy(key Key, best *ownerLog) *ownerLog {
 	for _, l := range k.copiesOf(key, best) {
 		if l.restartSeq > 0 && best.restartSeq == 0 { // its value may be outdated

@@ -12,6 +12,12 @@ import (
 	"grapevine/kv/keypath"
 )
 
+// This file applies the changes of owners, and decides which value of a key this node shows to the readers of its store. An owner is
+// a node that writes ephemeral keys, and its log is what this node knows of these keys. Several owners can claim the same key, for
+// example when an instance has announced itself to two nodes; winner selects one of them.
+//
+// An owner is purged when its keys are removed for good. Only its mark then remains, so that old changes can't bring the keys back.
+
 // Disk stores named values durably. kv.Store implements it, and describes the methods.
 type Disk interface {
 	Local(name string) ([]byte, bool)
@@ -25,28 +31,28 @@ type Keys struct {
 	publish func(iter.Seq[Entry]) // receives the entries of keys that may have changed; passed to Open
 	keeping sync.Mutex            // held while KeepOwned runs
 
-	mu        sync.Mutex // guards the fields below
-	owners    map[OwnerID]*ownerLog
-	states    map[OwnerID]State // set by SetOwner
-	claimants map[Key][]*ownerLog
-	floors    []OwnerID     // purged owners, oldest first
-	sum       uint64        // the XOR of the digests of all owners, which OwnerDigest returns
-	bytes     int           // total size of the keys of other nodes
-	refused   uint64        // changes rejected because a limit was reached
-	draw      func() uint64 // returns random numbers
+	mu           sync.Mutex // guards the fields below
+	owners       map[OwnerID]*ownerLog
+	states       map[OwnerID]State   // set by SetOwner
+	claimants    map[Key][]*ownerLog // for each key, the logs of the owners that have a value for it
+	purgedOwners []OwnerID           // purged owners, oldest first
+	sum          uint64              // the XOR of the digests of all owners, which OwnerDigest returns
+	bytes        int                 // total size of the keys of other nodes
+	refused      uint64              // changes rejected because a limit was reached
+	draw         func() uint64       // returns random numbers
 	// maxBytes is MaxBytes, except in tests.
 	maxBytes int
 	changed  notify.Signal // fires when sum changes
 	// nodes fires when an owner appears, restarts, is purged, returns, or changes its key gateway/nodes/OWNER.
 	nodes notify.Signal
 	part  *Change // a change of which only some parts have arrived
-	own   *Own    // nil until Keys.Own
+	own   *Own    // the writer of this node's keys; nil until Keys.Own is called
 	// prefersOwn selects the values of this node that it shows even if another owner wins their key. PreferOwn sets it.
 	prefersOwn func(key Key, own []byte, winner OwnerID) bool
 	// describe tells which entries of a key are copies of each other, and how they rank. RankCopies sets it.
 	describe func(Entry) (subject string, rank int)
 
-	// dirty holds the names of the local values to write, see KeepOwned.
+	// dirty holds the names of the values on disk that the next call of KeepOwned must write or delete.
 	dirty map[string]bool
 }
 
@@ -61,12 +67,12 @@ func Open(disk Disk, publish func(iter.Seq[Entry])) (*Keys, error) {
 	return k, k.load()
 }
 
-// enter registers the log of an owner. It returns false if there are too many owners.
-func (k *Keys) enter(l *ownerLog) bool {
+// register adds the log of an owner to k.owners, unless it is there already. It returns false if there are too many owners.
+func (k *Keys) register(l *ownerLog) bool {
 	if k.owners[l.owner] == l {
 		return true
 	}
-	if len(k.owners) >= MaxOwners && !k.forgetFloor() {
+	if len(k.owners) >= MaxOwners && !k.forgetOldestPurged() {
 		return false
 	}
 	l.state = k.states[l.owner]
@@ -74,12 +80,12 @@ func (k *Keys) enter(l *ownerLog) bool {
 	return true
 }
 
-// forgetFloor forgets the owner that was purged first, and reports whether there was one. If another node still
+// forgetOldestPurged forgets the owner that was purged first, and reports whether there was one. If another node still
 // has the owner's keys, this node will accept them like the keys of an unknown owner.
-func (k *Keys) forgetFloor() bool {
-	for len(k.floors) > 0 {
-		owner := k.floors[0]
-		k.floors = k.floors[1:]
+func (k *Keys) forgetOldestPurged() bool {
+	for len(k.purgedOwners) > 0 {
+		owner := k.purgedOwners[0]
+		k.purgedOwners = k.purgedOwners[1:]
 		if l := k.owners[owner]; l != nil && l.purged {
 			delete(k.owners, owner)
 			k.dirty[ownerName(owner)] = true
@@ -89,8 +95,8 @@ func (k *Keys) forgetFloor() bool {
 	return false
 }
 
-// apply applies one change. taken reports whether it changed anything. gap reports whether it was skipped
-// because earlier changes are missing.
+// apply applies a change from another node, or one part of it. taken reports whether it changed anything. gap reports whether it was
+// skipped because earlier changes or parts are missing. The caller holds mu.
 func (k *Keys) apply(c Change) (taken, gap bool, err error) {
 	if k.isSelf(c.Owner) {
 		k.own.noteForeign(c.mark())
@@ -113,11 +119,11 @@ func (k *Keys) apply(c Change) (taken, gap bool, err error) {
 		}
 		c = *whole
 	}
-	keys, bytes := l.after(c)
+	keys, bytes := l.sizeAfter(c)
 	if keys > MaxKeys {
 		return false, false, &keypath.LimitError{What: fmt.Sprintf("the number of keys of owner %s", c.Owner), Got: keys, Max: MaxKeys}
 	}
-	if bytes > l.bytes && k.bytes-l.bytes+bytes > k.maxBytes || !k.enter(l) {
+	if bytes > l.bytes && k.bytes-l.bytes+bytes > k.maxBytes || !k.register(l) {
 		k.refused++ // no error, because neither the owner nor the sender is at fault
 		return false, false, nil
 	}
@@ -163,7 +169,8 @@ func (k *Keys) assemble(c Change) (whole *Change, gap bool, err error) {
 	return w, false, nil
 }
 
-// change calls f, which modifies the log and returns the affected keys. Then it publishes their entries.
+// change calls f, which modifies the log l and returns the affected keys. It then updates the digest, the sizes and the index of
+// claimants, publishes the entries of these keys, and notifies those who wait for changes. The caller holds mu.
 func (k *Keys) change(l *ownerLog, f func() []Key) {
 	k.sum ^= l.digest()
 	before, wasRestarting := l.bytes, l.restartSeq > 0
@@ -216,6 +223,7 @@ func (k *Keys) expose(keys []Key) {
 	})
 }
 
+// entry returns the owner's entry for a key, which must be in l.live.
 func (l *ownerLog) entry(key Key) Entry {
 	c := l.live[key]
 	return Entry{key, c.value, Ownership{Owner: l.owner, Mark: c.mark, Draining: c.draining, Orphaned: l.state != Active}}
@@ -254,6 +262,7 @@ func (k *Keys) PreferOwn(selects func(key Key, own []byte, winner OwnerID) bool)
 	k.prefersOwn = selects
 }
 
+// beats reports whether the value of l is shown rather than the value of other, by the order that winner describes.
 func (l *ownerLog) beats(other *ownerLog) bool {
 	switch {
 	case l.mark.ReadOnly() != other.mark.ReadOnly():

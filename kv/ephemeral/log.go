@@ -11,26 +11,27 @@ import (
 	"grapevine/kv/codec"
 )
 
-// ownerLog is the state of one owner. Keys.mu guards it.
+// ownerLog is what this node knows of one owner: its current keys, and enough of its recent operations to send other nodes
+// what they lack. Keys.mu guards it.
 //
 // Its content (mark, restartSeq, live) depends only on the owner and the mark: a change is applied completely or not
 // at all, and results in the owner's own state at that mark. So two nodes with the same mark have the same
 // state, regardless of how they received it.
 type ownerLog struct {
 	owner      OwnerID
-	mark       Mark
-	restartSeq uint64 // the Seq at which the owner announced a restart, or 0
-	live       map[Key]*claim
-	bytes      int // total claim.size of live
+	mark       Mark           // the owner's last change that the log contains
+	restartSeq uint64         // the Seq at which the owner announced a restart, or 0
+	live       map[Key]*claim // the owner's current keys
+	bytes      int            // total claim.size of live
 	// claims and deletes are sorted by seq. A claim that is no longer in live is stale. Stale claims are removed
 	// when there are many.
 	claims  []*claim
 	deletes []ownerDelete
-	// base is the seq up to which deletes are no longer remembered.
+	// base is the Seq up to which deletes are no longer remembered. A node whose mark is before it must get all keys.
 	base uint64
 
-	state State
-	// purged means that only the mark is left, as a floor: changes up to it are ignored.
+	state State // whether this node considers the owner alive, and shows its keys
+	// purged means that the keys were removed. Only the mark is left, and changes up to it are ignored.
 	purged bool
 }
 
@@ -53,6 +54,7 @@ func sizeOwned(key Key, value []byte) int {
 	return claimOverhead + len(key) + len(value)
 }
 
+// ownerDelete records that an owner has deleted a key in its change number seq.
 type ownerDelete struct {
 	seq uint64
 	key Key
@@ -69,7 +71,7 @@ func (l *ownerLog) do(op Op) *claim {
 	}
 	if op.Deleted {
 		delete(l.live, op.Key)
-		l.remember(ownerDelete{op.Seq, op.Key})
+		l.rememberDelete(ownerDelete{op.Seq, op.Key})
 		return nil
 	}
 	c := &claim{owner: l.owner, mark: Mark{l.mark.Incarnation, op.Seq}, key: op.Key, value: op.Value, draining: op.Draining}
@@ -82,7 +84,8 @@ func (l *ownerLog) do(op Op) *claim {
 	return c
 }
 
-func (l *ownerLog) remember(d ownerDelete) {
+// rememberDelete appends d to l.deletes, and forgets the oldest deletes beyond keptDeletes.
+func (l *ownerLog) rememberDelete(d ownerDelete) {
 	l.deletes = append(l.deletes, d)
 	if extra := len(l.deletes) - keptDeletes; extra > 0 {
 		l.base = l.deletes[extra-1].seq
@@ -122,8 +125,8 @@ func (l *ownerLog) extend(c Change) (touched []Key) {
 	return touched
 }
 
-// after returns the number of keys and bytes that the log would have after a change.
-func (l *ownerLog) after(c Change) (keys, bytes int) {
+// sizeAfter returns the number of keys and bytes that the log would have after a change.
+func (l *ownerLog) sizeAfter(c Change) (keys, bytes int) {
 	there := map[Key]int{} // sizes after the change, 0 for deleted keys
 	if c.From > 0 {
 		keys, bytes = len(l.live), l.bytes
@@ -151,9 +154,10 @@ func (l *ownerLog) after(c Change) (keys, bytes int) {
 	return keys, bytes
 }
 
-// since returns all changes after a mark, or nil if there is nothing to send.
+// since returns one change that brings another node from mark to the log's state, or nil if there is nothing to send. If mark
+// belongs to an earlier incarnation or is before l.base, the change lists all keys.
 func (l *ownerLog) since(mark Mark) *Change {
-	if !l.spread() || mark.Compare(l.mark) >= 0 {
+	if !l.maySend() || mark.Compare(l.mark) >= 0 {
 		return nil
 	}
 	c := &Change{Owner: l.owner, Incarnation: l.mark.Incarnation, Seq: l.mark.Seq, Held: l.restartSeq}
@@ -179,13 +183,13 @@ func (l *ownerLog) since(mark Mark) *Change {
 	return c
 }
 
-// spread reports whether the log may be sent to other nodes. A purged log must not be sent. This node's own log must
+// maySend reports whether the log may be sent to other nodes. A purged log must not be sent. This node's own log must
 // not be sent before Own.Begin.
-func (l *ownerLog) spread() bool { return !l.purged && l.mark.Incarnation > 0 }
+func (l *ownerLog) maySend() bool { return !l.purged && l.mark.Incarnation > 0 }
 
 // digest returns a hash of the owner and its mark, or 0 if the log may not be sent to other nodes.
 func (l *ownerLog) digest() uint64 {
-	if !l.spread() {
+	if !l.maySend() {
 		return 0
 	}
 	var e codec.Encoder

@@ -14,12 +14,11 @@ import (
 	"grapevine/kv/keypath"
 )
 
-// maxMade is the maximum number of this node's operations that wait for MadeOwned. The others limit the
-// operations, and the bytes in them, of each change that MadeOwned returns.
+// Limits on this node's operations that are sent to other nodes by MadeOwned.
 const (
-	maxMade      = 1024
-	maxMadeOps   = 64
-	maxMadeBytes = 128 << 10
+	maxMade      = 1024      // operations that wait for the next call
+	maxMadeOps   = 64        // operations in one change
+	maxMadeBytes = 128 << 10 // approximate size of the keys and values in one change
 )
 
 // ErrOtherOwner is returned by Keys.Own if an earlier call had another owner.
@@ -34,17 +33,17 @@ type Own struct {
 	all *Keys
 	// beginning is held while Begin writes the incarnation.
 	beginning sync.Mutex
-	check     atomic.Pointer[func(Key) error] // nil unless the node is read-only
+	check     atomic.Pointer[func(Key) error] // refuses the keys that a read-only node may not write; nil on other nodes
 
 	// all.mu guards the fields below.
-	log     *ownerLog
-	pending map[Key]bool
-	made    []madeOp
-	from    uint64 // seq before the first of made
-	whole   bool   // a new incarnation must be announced
-	lost    bool   // made was full: other nodes have to pull
-	// foreign is the highest mark that other nodes have for this node, if this node has not reached that mark itself,
-	// see Disputed.
+	log     *ownerLog    // this node's keys
+	pending map[Key]bool // the keys from before the restart that have not been put again
+	made    []madeOp     // the operations that MadeOwned has not returned yet
+	from    uint64       // the sequence number before the first operation in made
+	whole   bool         // the incarnation is new, so MadeOwned must return all keys instead of made
+	lost    bool         // made has overflowed, so other nodes have to pull the changes
+	// foreign is the highest mark that other nodes have reported for this node's keys while it was beyond this node's mark. Disputed
+	// returns it.
 	foreign  Mark
 	disputed notify.Signal // fires when foreign rises
 }
@@ -92,7 +91,7 @@ func (k *Keys) adopt(owner OwnerID) {
 	})
 }
 
-// renumber sets the log to a mark, and numbers the live keys from there, in their order.
+// renumber restarts the log at mark, and writes the existing keys again with new sequence numbers, in their previous order.
 func (o *Own) renumber(mark Mark) {
 	l := o.log
 	old := slices.Clone(l.claims)
@@ -109,10 +108,12 @@ func (o *Own) renumber(mark Mark) {
 	o.made, o.from, o.whole, o.lost = nil, l.mark.Seq, mark.Incarnation > 0, false
 }
 
-// Begin starts a new incarnation of the node, above atLeast and all earlier ones. From then on, other nodes get
-// its keys. The incarnation is synced to disk before other nodes can see it. Begin may be called again if
-// another node knows a higher incarnation, see Disputed. It returns an error, and changes nothing, if the
-// incarnation can't be stored or atLeast is too high to be valid.
+// Begin starts a new incarnation of the node, and returns its number. An incarnation is one run of the node, within which its
+// changes are numbered. The number is higher than atLeast and than all earlier ones, and is synced to disk before other nodes can
+// see it. From then on, other nodes get this node's keys.
+//
+// Begin may be called again if Disputed reports that another node knows a higher incarnation. It returns an error, and changes
+// nothing, if the incarnation can't be stored or atLeast is too high to be valid.
 func (o *Own) Begin(atLeast uint64) (uint64, error) {
 	o.beginning.Lock()
 	defer o.beginning.Unlock()
@@ -159,7 +160,7 @@ func (o *Own) put(key Key, value []byte, draining bool) error {
 			return err
 		}
 	}
-	return o.step(key, func(c *claim) (*Op, error) {
+	return o.updateKey(key, func(c *claim) (*Op, error) {
 		switch {
 		case c != nil && c.draining == draining && bytes.Equal(c.value, value):
 			return nil, nil
@@ -173,7 +174,7 @@ func (o *Own) put(key Key, value []byte, draining bool) error {
 // Withdraw removes keys. It ignores those that don't exist.
 func (o *Own) Withdraw(keys ...Key) error {
 	for _, key := range keys {
-		err := o.step(key, func(c *claim) (*Op, error) {
+		err := o.updateKey(key, func(c *claim) (*Op, error) {
 			if c == nil {
 				return nil, nil
 			}
@@ -195,6 +196,7 @@ func (o *Own) Pending() []Key { return o.keys(true) }
 // DropPending removes the pending keys.
 func (o *Own) DropPending() error { return o.Withdraw(o.Pending()...) }
 
+// keys returns this node's keys in sorted order: only the pending keys if pending is true, and otherwise all.
 func (o *Own) keys(pending bool) (keys []Key) {
 	o.all.mu.Lock()
 	defer o.all.mu.Unlock()
@@ -225,9 +227,9 @@ func (o *Own) Hold() error {
 	return nil
 }
 
-// Disputed returns the highest mark that another node has for this node, if this node has not reached it, else
-// the zero mark. The channel is closed when a higher one is found. The cause is another process with this node's
-// id, or a disk that is older than what other nodes know.
+// Disputed reports that another node has seen changes of this node's keys that this node has not made. The cause is another process
+// with this node's id, or a disk that is older than what other nodes know. It returns the highest such mark, or the zero mark if
+// there is none. The channel is closed when a higher mark is found.
 func (o *Own) Disputed() (Mark, <-chan struct{}) {
 	o.all.mu.Lock()
 	defer o.all.mu.Unlock()
@@ -237,10 +239,9 @@ func (o *Own) Disputed() (Mark, <-chan struct{}) {
 	return o.foreign, o.disputed.Next()
 }
 
-// step changes a key of this node. It calls f with the key's claim, or with nil if the key does not exist. Then
-// it applies the operation that f returns, as this node's next change. If the operation is nil, the key only
-// stops being pending.
-func (o *Own) step(key Key, f func(*claim) (*Op, error)) error {
+// updateKey changes a key of this node. It calls f with the key's current value, or with nil if the key does not exist. Then it
+// applies the operation that f returns, as this node's next change. If the operation is nil, the key only stops being pending.
+func (o *Own) updateKey(key Key, f func(*claim) (*Op, error)) error {
 	o.all.mu.Lock()
 	defer o.all.mu.Unlock()
 	l := o.log
@@ -263,8 +264,8 @@ func (o *Own) step(key Key, f func(*claim) (*Op, error)) error {
 }
 
 // note records a change for the next call of MadeOwned.
-func (o *Own) note(step madeOp) {
-	if o.made = append(o.made, step); len(o.made) > maxMade {
+func (o *Own) note(change madeOp) {
+	if o.made = append(o.made, change); len(o.made) > maxMade {
 		o.made, o.lost = nil, true
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// State is how this node treats an owner. It is never sent to other nodes.
+// State is how this node treats an owner, which is a node that writes ephemeral keys. It is never sent to other nodes.
 type State uint8
 
 const (
@@ -34,6 +34,7 @@ func (s State) String() string {
 	return fmt.Sprintf("state %d", uint8(s))
 }
 
+// shown reports whether the keys of an owner in this state are visible to the readers of the store.
 func (s State) shown() bool { return s == Active || s == Orphaned }
 
 // Status describes a known owner.
@@ -41,7 +42,7 @@ type Status struct {
 	Owner OwnerID
 	Mark  Mark
 	State State
-	Keys  int
+	Keys  int // the number of its keys
 	// Held means that the owner has announced a restart.
 	Held bool
 	// Purged means that its keys were removed, and changes up to Mark are ignored.
@@ -80,8 +81,8 @@ func (k *Keys) OwnerChanged() <-chan struct{} {
 	return k.changed.Next()
 }
 
-// NodesChanged is like OwnerChanged, but the channel is closed only when an owner appears, restarts, is purged or
-// returns, or changes its key gateway/nodes/OWNER. Until then, each call returns the same channel.
+// NodesChanged returns a channel that is closed when an owner appears, restarts, is purged or returns, or changes its key
+// gateway/nodes/OWNER. Until then, each call returns the same channel.
 func (k *Keys) NodesChanged() <-chan struct{} {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -119,7 +120,7 @@ func (k *Keys) ForgetOwner(owner OwnerID) {
 	delete(k.states, owner)
 }
 
-// PurgeOwner removes the keys of an owner. Its mark remains as a floor: changes up to it are ignored, so that
+// PurgeOwner removes the keys of an owner. Its mark remains: changes up to it are ignored, so that
 // other nodes can't bring the keys back.
 func (k *Keys) PurgeOwner(owner OwnerID) {
 	k.mu.Lock()
@@ -135,7 +136,7 @@ func (k *Keys) PurgeOwner(owner OwnerID) {
 		return gone
 	})
 	// An owner that is purged repeatedly has only one place in the list.
-	k.floors = append(slices.DeleteFunc(k.floors, func(o OwnerID) bool { return o == owner }), owner)
+	k.purgedOwners = append(slices.DeleteFunc(k.purgedOwners, func(o OwnerID) bool { return o == owner }), owner)
 }
 
 // OwnedRefused returns the number of changes of other nodes' keys that were rejected since the store was opened,
@@ -161,8 +162,9 @@ func (k *Keys) OwnedBy(owner OwnerID) []Entry {
 	return entries
 }
 
-// Duplicates returns the keys with a prefix that hide a different value of another active owner, and the owners that are shown.
-// A value that is draining or a copy, or whose owner restarts, doesn't count as hidden.
+// Duplicates returns the keys with a prefix for which an active owner has a different value than the value that is shown. It maps
+// each key to the owner whose value is shown. The other value doesn't count if it is draining, if it is a copy (RankCopies), or if
+// its owner has announced a restart.
 func (k *Keys) Duplicates(prefix string) map[Key]OwnerID {
 	k.mu.Lock()
 	defer k.mu.Unlock()

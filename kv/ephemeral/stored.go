@@ -10,11 +10,11 @@ import (
 	"grapevine/kv/codec"
 )
 
-// The owners' state is stored in local values, so that it is available after a power failure before other nodes
-// can be reached:
+// The owners' state is stored in local values, which stay on this node's disk. So it is available after a power failure,
+// before other nodes can be reached:
 //
-//	own/OWNER       the mark, and whether it is only a floor
-//	own/OWNER/KEY   a claim
+//	own/OWNER       the owner's mark, and whether its keys were purged
+//	own/OWNER/KEY   the owner's value of the key
 //	own.incarnation the last incarnation of this node, in decimal
 //
 // KeepOwned writes all changes since its last call in one transaction. If a crash loses changes, they are
@@ -88,6 +88,7 @@ func (k *Keys) record(name string) []byte {
 	return e.Buf
 }
 
+// splitName returns the owner and the key in the name of a local value. The key is "" for the record of the owner itself.
 func splitName(name string) (OwnerID, Key) {
 	owner, key, _ := strings.Cut(strings.TrimPrefix(name, ownPrefix+"/"), "/")
 	return OwnerID(owner), Key(key)
@@ -123,7 +124,7 @@ func (k *Keys) load() error {
 			l.base = l.mark.Seq
 			k.owners[owner] = l
 			if l.purged {
-				k.floors = append(k.floors, owner)
+				k.purgedOwners = append(k.purgedOwners, owner)
 			}
 		} else {
 			c := &claim{owner: owner, key: key, mark: Mark{Seq: d.U64()}, draining: d.Flag(), value: d.Bytes()}
