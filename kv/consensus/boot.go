@@ -15,6 +15,10 @@ import (
 	"grapevine/kv"
 )
 
+// This file opens raft's files when a node starts, and makes them agree with the store, which holds the applied keys. A crash or a
+// lost file can leave them inconsistent. What can't be repaired results in ErrRejoin: the node must give up its raft state, and join
+// the cluster again.
+
 // storage holds raft's log, votes and snapshots.
 type storage struct {
 	backend   backend
@@ -61,10 +65,10 @@ func (h *storage) hasState() (bool, error) {
 
 // The store and the log both record the server id that they were used with. If the two ids differ, the log was
 // lost, or it belongs to another server.
-var stampName = []byte("grapevine.server") // in the log -> server id
+var stampName = []byte("grapevine.server") // the name under which the log stores its server id
 
-// markName is a local value of the store: "SERVER INDEX", where INDEX is the store's raft index when it was
-// first used with this server id.
+// markName is the name of the local value in which the store records "SERVER INDEX": its server id, and its raft index when it was
+// first used with that id.
 const markName = "consensus/server"
 
 // identify checks that the log and the store belong to the server id, and returns the store's raft index when it
@@ -97,12 +101,13 @@ func (h *storage) identify(store *kv.Store, server string) (joined uint64, err e
 	return mark(store, server)
 }
 
-// mark records that the store was used with a server id, at its current index.
+// mark records in the store that it is used with a server id from its current raft index on, and returns that index.
 func mark(store *kv.Store, server string) (joined uint64, err error) {
 	joined = store.View().Head().Index
 	return joined, store.SetLocal(markName, fmt.Appendf(nil, "%s %d", server, joined))
 }
 
+// readMark returns the server id and the index that mark has recorded, or zero values if there are none.
 func readMark(store *kv.Store) (server string, joined uint64, err error) {
 	mark, there := store.Local(markName)
 	if !there {
@@ -180,8 +185,8 @@ func (h *storage) end() (uint64, error) {
 	return last, err
 }
 
-// align makes the store match raft's log. Raft applies only entries after its newest snapshot, so a store that
-// is behind restores that snapshot first. If the store is ahead of both the log and the snapshot, it was not
+// align makes the store match raft's log. Raft applies only entries after its newest snapshot, so a store that is behind restores
+// that snapshot first. joined is the result of identify. If the store is ahead of the log, the snapshot and joined, it was not
 // written through this log, and align returns ErrRejoin.
 func (h *storage) align(store *kv.Store, joined uint64) error {
 	has, err := h.hasState()
@@ -211,6 +216,7 @@ func (h *storage) align(store *kv.Store, joined uint64) error {
 	return nil
 }
 
+// restoreInto restores the raft snapshot with this id into the store.
 func (h *storage) restoreInto(store *kv.Store, id string) error {
 	_, content, err := h.snapshots.Open(id)
 	if errors.Is(err, errChecksum) {

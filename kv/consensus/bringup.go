@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A leader brings a server that has no data, or too little, up to date with its newest
-// snapshot and the log entries after it.
+// A leader brings a server that has no data, or too little, up to date with its newest snapshot and the log entries after it. This
+// file makes sure that a recent snapshot exists, and records why one could not be made or read.
 
 const (
 	// snapshotFresh is the maximum age of the snapshot that a new server starts from. Later changes are sent as
@@ -23,6 +23,7 @@ const (
 	maxAppendBytes = 8 << 20
 )
 
+// snapshotState records the outcome of this node's latest snapshots.
 type snapshotState struct {
 	mu      sync.Mutex // guards all below
 	made    time.Time  // when this process last completed a snapshot; zero if it has not
@@ -74,6 +75,7 @@ func (s notedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	return meta, content, err
 }
 
+// notedSink wraps a snapshot that is being written, and records its errors and its completion in snapshotState.
 type notedSink struct {
 	raft.SnapshotSink
 	snapshotState *snapshotState
@@ -94,7 +96,7 @@ func (s notedSink) Close() error {
 }
 
 // SnapshotProblem returns the error that kept this node from making or reading its last snapshot, or nil. After
-// an error, this node can't bring up a server that needs a snapshot.
+// an error, this node can't bring a server up to date if that needs a snapshot.
 func (r *Raft) SnapshotProblem() error {
 	_, problem := r.snapshotState.state()
 	return problem

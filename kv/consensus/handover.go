@@ -32,6 +32,7 @@ func (r *Raft) TransferLeadership(ctx context.Context, to string) error {
 	return r.handOver(ctx, to)
 }
 
+// handOver does the work of TransferLeadership. Shutdown calls it too, after the Raft is marked as closed.
 func (r *Raft) handOver(ctx context.Context, to string) error {
 	i := r.instance()
 	if i == nil || i.raft.State() != raft.Leader {
@@ -41,7 +42,7 @@ func (r *Raft) handOver(ctx context.Context, to string) error {
 	if len(targets) == 0 {
 		return fmt.Errorf("leadership to %q: %w: no such voter is reachable", to, ErrNotMember)
 	}
-	// From here on, this node rejects writes and reads as a leader, see stillLeads.
+	// Until the transfer ends, mayWrite and stillLeads reject the writes and reads that need a leader.
 	r.addHandingOver(1)
 	defer r.addHandingOver(-1)
 	var err error
@@ -58,7 +59,8 @@ func (r *Raft) handOver(ctx context.Context, to string) error {
 	return err
 }
 
-// targets returns the voters that can take over, the most up-to-date first.
+// targets returns the reachable voters other than this node, the most up-to-date first. If to is not "", only the voter with that
+// server id qualifies.
 func (r *Raft) targets(to string) []Peer {
 	peers := slices.DeleteFunc(r.Peers(), func(p Peer) bool {
 		return p.ID == r.server() || p.Role != RoleVoter || !p.Reachable || to != "" && p.ID != to
@@ -67,8 +69,9 @@ func (r *Raft) targets(to string) []Peer {
 	return peers
 }
 
+// handOverTo makes one attempt to transfer leadership to target, and waits until this node follows another leader.
 func (r *Raft) handOverTo(ctx context.Context, i *instance, target Peer) error {
-	if err := r.awaitCurrent(ctx, target.ID); err != nil {
+	if err := r.awaitCaughtUp(ctx, target.ID); err != nil {
 		return fmt.Errorf("leadership to %s: %w", target.ID, err)
 	}
 	future := i.raft.LeadershipTransferToServer(raft.ServerID(target.ID), raft.ServerAddress(target.Address))
@@ -82,9 +85,9 @@ func (r *Raft) handOverTo(ctx context.Context, i *instance, target Peer) error {
 	return nil
 }
 
-// awaitCurrent waits until a server has the whole log. Raft would wait for that too, but its second attempt for a server
+// awaitCaughtUp waits until a server has the whole log. Raft would wait for that too, but its second attempt for a server
 // whose replication hangs may never end, and the node then rejects all writes whenever it leads.
-func (r *Raft) awaitCurrent(ctx context.Context, server string) error {
+func (r *Raft) awaitCaughtUp(ctx context.Context, server string) error {
 	deadline := time.Now().Add(r.o.config("").ElectionTimeout)
 	for slices.ContainsFunc(r.Peers(), func(p Peer) bool { return p.ID == server && p.Lag > 0 }) {
 		if time.Now().After(deadline) {

@@ -10,6 +10,10 @@ import (
 	"grapevine/kv"
 )
 
+// This file restarts raft when it can't continue, usually after a disk error. An instance is one run of the raft library. The
+// goroutine keep stops a broken instance, and tries to start a new one until it succeeds or the error proves permanent. Whoever
+// replaces the instance holds the lock Raft.swap.
+
 // After a disk error, raft is restarted after firstPause. The pause doubles with each attempt, up to longPause,
 // and is reset once an instance has run for calmAfter.
 const (
@@ -46,7 +50,8 @@ func (r *Raft) keep(notStarted error) {
 	}
 }
 
-// lockSwap takes swap, unless Shutdown comes first. Shutdown holds it while it waits for keep.
+// lockSwap locks r.swap, and returns true. It returns false without the lock once Shutdown has begun, because Shutdown holds the
+// lock while it waits for keep to end.
 func (r *Raft) lockSwap() bool {
 	select {
 	case r.swap <- struct{}{}:
@@ -56,7 +61,8 @@ func (r *Raft) lockSwap() bool {
 	}
 }
 
-// renew stops an instance that can't continue. It returns why raft stays stopped, or nil.
+// renew stops the instance that has reported b, unless it was already replaced. If the reason is errSnapshotTaken, which is no
+// failure, it starts a new instance at once. It returns why raft stays stopped, or nil.
 func (r *Raft) renew(b broken) error {
 	if !r.lockSwap() {
 		return nil
@@ -76,7 +82,8 @@ func (r *Raft) renew(b broken) error {
 	return b.why
 }
 
-// retry starts raft again after an error. Recover and GiveWay can run during its pauses.
+// retry tries to start raft again after the error why, with growing pauses. It returns when raft runs, the error is permanent, or
+// Shutdown begins. Recover and GiveWay may replace the instance during a pause, which ends the attempts too.
 func (r *Raft) retry(why error, pause sleep.Backoff) {
 	server := r.server()
 	for done := isPermanent(why); !done; {
@@ -94,7 +101,7 @@ func (r *Raft) retry(why error, pause sleep.Backoff) {
 	}
 }
 
-// tryToStart returns false if another attempt may help. The caller holds swap.
+// tryToStart makes one attempt to start raft. done is false if it has failed, and another attempt may help. The caller holds swap.
 func (r *Raft) tryToStart(why error) (done bool) {
 	err := r.o.Room(spaceToStart)
 	if err == nil {
@@ -109,7 +116,8 @@ func (r *Raft) tryToStart(why error) (done bool) {
 	return err == nil || errors.Is(err, ErrRejoin)
 }
 
-// retries reports whether Open continues after an error, see Options.KeepTrying.
+// retries reports whether Open succeeds in spite of err, and leaves further attempts to the background. That needs
+// Options.KeepTrying.
 func (o *Options) retries(err error) bool {
 	isFinal := errors.Is(err, kv.ErrLocked) || errors.As(err, new(*kv.NewerError))
 	return o.KeepTrying && !isFinal
@@ -140,7 +148,8 @@ func (r *Raft) fail(why error) {
 	r.setProblem(why)
 }
 
-// isPermanent reports whether only another program version, a restart or GiveWay can help.
+// isPermanent reports whether retrying can't cure an error: it needs another version of the program, a restart of the process, or
+// GiveWay.
 func isPermanent(why error) bool {
 	isOfDisk := errors.Is(why, kv.ErrDiskFull) || errors.Is(why, kv.ErrReadOnly) || errors.As(why, new(syscall.Errno))
 	cannotApply := errors.As(why, new(*StoppedError)) && !isOfDisk

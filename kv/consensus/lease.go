@@ -7,11 +7,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft's leader steps down if a majority has not responded for half of Timing.Heartbeat, and a follower starts an
-// election after the whole of it. On a slow or full link, one lost packet takes longer than that, and a server that
-// installs a snapshot doesn't respond at all. Longer timeouts would delay every failover, so they are extended only on
-// links that were recently slow: the leader's transport then responds to heartbeats that are late, and the follower's
-// repeats the last one.
+// This file keeps a slow network link from causing an election.
+//
+// Raft's leader steps down if a majority has not responded for half of Timing.Heartbeat, and a follower starts an election after the
+// whole of it. On a slow or full link, one lost packet takes longer than that, and a server that installs a snapshot doesn't respond
+// at all. Longer timeouts would delay every failover, so they are extended only on links that were recently slow. On the leader, the
+// transport then makes up a successful response to a heartbeat whose real response is late. On the follower, it passes the leader's
+// last heartbeat to raft again.
 
 const (
 	// slowHeartbeats is the length of the silence that is accepted on a slow link, in multiples of Timing.Heartbeat.
@@ -22,11 +24,11 @@ const (
 
 // contact describes the link between a leader and a follower.
 type contact struct {
-	last time.Time // the last message, or the last step of a transfer
+	last time.Time // the last message, or the last progress of a large transfer
 	slow time.Time // the last sign that the link is slow
 }
 
-// note records a message or a step.
+// note records a message, or progress of a large transfer. isSlow says that it shows the link to be slow.
 func (c *contact) note(isSlow bool) {
 	c.last = time.Now()
 	if isSlow {
@@ -56,7 +58,7 @@ type heartbeatTo struct {
 	term   uint64
 }
 
-// heartbeatCall has its result when done is closed.
+// heartbeatCall is one heartbeat in progress. response and err may be read after done is closed.
 type heartbeatCall struct {
 	done     chan struct{}
 	response raft.AppendEntriesResponse
@@ -103,12 +105,13 @@ func (t *transport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress, reque
 	}
 }
 
-// isConfirmed reports whether a majority of the voters has accepted this node's term in calls that began after the call
-// with the given number.
+// isConfirmed reports whether a majority of the voters has accepted this node's term in recent calls. The transport numbers its
+// calls, and only those with a higher number than after count.
 func (r *Raft) isConfirmed(i *instance, term, after uint64) bool {
 	return r.isConfirmedBy(voterIDs(i.servers()), i, term, after)
 }
 
+// isConfirmedBy makes the check of isConfirmed for the given voters. This node counts as confirming if it is among them.
 func (r *Raft) isConfirmedBy(voters []string, i *instance, term, after uint64) bool {
 	confirmed := 0
 	for _, id := range voters {
@@ -124,13 +127,13 @@ func (r *Raft) isConfirmedBy(voters []string, i *instance, term, after uint64) b
 type leaderLink struct {
 	mu      sync.Mutex // guards all below
 	contact contact
-	// heartbeat has the sender and the term of the last accepted call. Its term is 0 before the first.
+	// heartbeat is what repeatHeartbeat sends. It has the sender and the term of the last accepted call; the term is 0 before that.
 	heartbeat raft.AppendEntriesRequest
 	// matched is when the log last matched the leader's, and received when entries or a snapshot last arrived.
 	matched, received time.Time
 }
 
-// receiving records a step of a large call.
+// receiving records that another part of a large call has arrived.
 func (l *leaderLink) receiving() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

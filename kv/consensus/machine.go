@@ -54,12 +54,13 @@ type machine struct {
 	// checkSpace is Options.Room. If it is nil, there is always enough space.
 	checkSpace func(bytes int64) error
 
-	// replacing is held while raft stores a snapshot of this node, or restores one. restores counts the latter.
+	// replacing is a lock that is held while raft stores a snapshot of this node, or restores a snapshot. restores counts the
+	// restores so far.
 	replacing chan struct{}
 	restores  atomic.Uint64
 
-	mu      sync.Mutex // guards all below
-	stopped error
+	mu      sync.Mutex    // guards all below
+	stopped error         // why the machine has stopped, or nil
 	applied uint64        // index of the last processed entry
 	moved   notify.Signal // fires when applied grows, or the machine stops
 	// config is the last committed configuration, and configIndex its index.
@@ -87,9 +88,9 @@ func (m *machine) ApplyBatch(entries []*raft.Log) []any {
 type batch struct {
 	*machine
 	entries []*raft.Log
-	answers []any
-	// run contains the commits to merge, and runAt their positions in entries. head is the store's head after
-	// merging run.
+	answers []any // the result of each entry: nil or an error
+	// run contains the consecutive commits that wait to be merged together, and runAt their positions in entries. head is
+	// the head that the store will have after merging run.
 	head  kv.Head
 	run   []kv.Commit
 	runAt []int
@@ -131,6 +132,7 @@ func (b *batch) add(i int, c kv.Commit) {
 	b.run, b.runAt = append(b.run, c), append(b.runAt, i)
 }
 
+// follows reports whether c is the next commit after head, by its revision and by the hash of its predecessor.
 func follows(head kv.Head, c kv.Commit) bool {
 	return c.Rev == head.Rev.Next() && c.Prev == head.Hash
 }
@@ -172,7 +174,7 @@ func (m *machine) mergeInto(commits ...kv.Commit) error {
 	return m.store.MergeSoon(kv.Soon{Failed: func(err error) { _ = m.stop(first, err) }}, commits...)
 }
 
-// alone reports whether this node knows no other voter.
+// alone reports whether this node knows no voter other than itself.
 func (m *machine) alone() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -181,6 +183,7 @@ func (m *machine) alone() bool {
 	return len(voters) < 2 && !isLearner
 }
 
+// mergeEach merges the commits of run one by one, so that each entry gets its own result.
 func (b *batch) mergeEach() {
 	for i, c := range b.run {
 		at := b.runAt[i]
@@ -203,6 +206,7 @@ func (b *batch) mergeEach() {
 	}
 }
 
+// answer makes err the result of the entries at the given positions.
 func (b *batch) answer(at []int, err error) {
 	for _, i := range at {
 		b.answers[i] = err
@@ -294,12 +298,13 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 // errOvertaken cancels a snapshot of this node that is older than one from the leader.
 var errOvertaken = errors.New("a snapshot from the leader was installed in the meantime")
 
-// ownSnapshot is a snapshot that this node takes. Raft takes it concurrently with installing one from the leader, and
-// regards whichever ends last as the newest. So the two exclude each other, and an overtaken one is cancelled.
+// ownSnapshot is a snapshot that this node takes of its store. Raft may install a snapshot from the leader at the same time, and
+// regards whichever ends last as the newest. So the two exclude each other, and this node's snapshot is cancelled if the leader's
+// was installed after its content was taken.
 type ownSnapshot struct {
 	machine  *machine
 	content  *kv.Snapshot
-	restores uint64 // of the machine, when content was taken
+	restores uint64 // the value of machine.restores when content was taken
 	locked   bool   // whether Persist has locked machine.replacing
 }
 
@@ -319,6 +324,7 @@ func (s *ownSnapshot) Release() {
 	}
 }
 
+// persist writes a snapshot to sink, and closes the sink. If writing fails, it cancels the sink.
 func persist(s *kv.Snapshot, sink raft.SnapshotSink) error {
 	if _, err := s.WriteTo(sink); err != nil {
 		return errors.Join(err, sink.Cancel())
@@ -354,8 +360,8 @@ func (m *machine) Restore(from io.ReadCloser) error {
 // errForeign rejects the state of another cluster.
 var errForeign = errors.New("it is the state of another cluster, or of an older epoch")
 
-// checkOurs rejects a head that no leader of this store's cluster can have: one of another epoch that is not
-// later. A store that was never written accepts every head.
+// checkOurs returns an error if head can't come from a leader of this store's cluster, because it belongs to another epoch that is
+// not later than the store's. A store that was never written accepts every head.
 func checkOurs(store *kv.Store, head kv.Head) error {
 	have := store.View().Head()
 	if have.Rev.Rev == 0 || have.EpochID == head.EpochID || head.Rev.Epoch > have.Rev.Epoch {
@@ -385,7 +391,8 @@ func restore(store *kv.Store, s *kv.Snapshot) error {
 	}
 }
 
-// isAhead reports whether the store's history passes through head.
+// isAhead reports whether the store already has the state at head, or a later state in the same history. If that part of the history
+// is compacted, it assumes so.
 func isAhead(store *kv.Store, head kv.Head) bool {
 	have := store.View().Head()
 	if have.EpochID != head.EpochID || have.Rev.Compare(head.Rev) < 0 {

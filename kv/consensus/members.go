@@ -69,6 +69,7 @@ func (r *Raft) Peers() []Peer {
 	return peers
 }
 
+// peer describes a server of the configuration, as this node sees it.
 func (r *Raft) peer(i *instance, server raft.Server, leader raft.ServerID) Peer {
 	p := Peer{
 		Node: NodeOf(string(server.ID)), ID: string(server.ID), Address: string(server.Address),
@@ -238,7 +239,7 @@ const (
 type Change struct {
 	Kind    ChangeKind
 	Server  string
-	Address string // of AddLearner and Move
+	Address string // the server's address; only for AddLearner and Move
 }
 
 func (c Change) String() string { return string(c.Kind) + " " + c.Server }
@@ -287,7 +288,8 @@ func (r *Raft) Change(ctx context.Context, c Change, previous uint64) error {
 	return &RefusedError{Message: fmt.Sprintf("%s: %v", c, err)}
 }
 
-// change starts a change that is valid for the current servers.
+// change checks that c is possible with the current servers, and passes it to raft. previous is the index of the configuration on
+// which c is based.
 func (i *instance) change(c Change, servers []Server, previous uint64) (raft.Future, error) {
 	id, address := raft.ServerID(c.Server), raft.ServerAddress(c.Address)
 	at := slices.IndexFunc(servers, func(s Server) bool { return s.ID == c.Server })

@@ -19,7 +19,7 @@ import (
 // deleted. A node that treated them as damaged would give up its votes.
 
 // checkEntries returns a *kv.NewerError if the log has an entry in a newer format than this
-// program can read or apply. It also finds the damaged entries.
+// program can read or apply. It also sets s.damaged to the index of the last damaged entry.
 func (s *logStore) checkEntries() error {
 	return s.db.View(func(tx *bolt.Tx) error {
 		defer s.mapped.Forget(tx)
@@ -40,6 +40,7 @@ func (s *logStore) checkEntries() error {
 	})
 }
 
+// isSound reports whether a log record is complete and has the right checksum. key is the entry's index in big-endian form.
 func isSound(key, record []byte) bool {
 	if len(record) < recordHead+4 {
 		return false
@@ -86,6 +87,7 @@ func checkSnapshots(dir string) error {
 	return nil
 }
 
+// checkSnapshot reads the headers of a snapshot file, and returns the error of decoding them.
 func checkSnapshot(path string) error {
 	file, err := os.Open(path)
 	if err != nil {

@@ -6,6 +6,10 @@ import (
 	"time"
 )
 
+// This file has the input for Decide, and the questions that Decide asks about it. A member is a node that the cluster knows, and a
+// server is an entry of raft's configuration: a voter or a learner. A member can be without a server, for example when it is new,
+// and a server can outlive its member.
+
 // Member is what the leader knows about a node that may take part in raft.
 type Member struct {
 	Node string
@@ -46,6 +50,7 @@ type NodeState struct {
 	Silent map[string]time.Duration
 }
 
+// health is the condition of a server, judged by its member.
 type health int
 
 const (
@@ -74,8 +79,9 @@ func (s *NodeState) member(server string) (Member, health) {
 	return Member{}, unknown
 }
 
-// serverAs is like member, but a server that is not healthy is also gone if a live node outside the configuration has
-// its address: probably the same host with a new disk. Raft does not add that node before the server is removed.
+// serverAs returns the member that belongs to a server, and its health. In addition to the rules of member, a server that is not
+// healthy counts as gone if a live node outside the configuration has its address. That is probably the same host with a new disk,
+// and raft does not add it before the server is removed.
 func (s *NodeState) serverAs(server Server) (Member, health) {
 	m, h := s.member(server.ID)
 	if h != healthy && slices.ContainsFunc(s.Members, func(other Member) bool {
@@ -91,12 +97,15 @@ func (s *NodeState) includes(node string) bool {
 	return slices.ContainsFunc(s.Servers, func(server Server) bool { return NodeOf(server.ID) == node })
 }
 
+// voter is a server with its member and its health. In spite of the name, it is used for learners too.
 type voter struct {
 	Server
 	Member
 	health health
 }
 
+// voters returns the servers that vote. A voter that is alive counts as unhealthy if it is broken or doesn't answer the leader, and
+// as dead if it hasn't answered for replaceAfter. The leader itself is exempt.
 func (s *NodeState) voters() []voter {
 	var all []voter
 	for _, server := range s.Servers {
@@ -116,7 +125,8 @@ func (s *NodeState) voters() []voter {
 	return all
 }
 
-// learners ignores Silent: a learner that installs a large snapshot answers only when it is done.
+// learners returns the servers that don't vote. It ignores Silent, because a learner that installs a large snapshot answers only
+// when it is done.
 func (s *NodeState) learners() []voter {
 	var all []voter
 	for _, server := range s.Servers {
@@ -138,6 +148,7 @@ func (v voter) hasMoved() bool {
 	return v.health == healthy && v.Member.Address != "" && v.Member.Address != v.Server.Address
 }
 
+// keepsVote reports whether a voter should remain a voter.
 func (v voter) keepsVote() bool { return v.stays() && !v.Demoted }
 
 // mayVote reports whether a member may become a voter if it is healthy.
@@ -157,8 +168,8 @@ func isHealthy(v voter) bool { return v.health == healthy }
 
 func quorum(voters int) int { return voters/2 + 1 }
 
-// canLose reports whether the other healthy voters are a quorum without v, so that a change that removes v, and
-// the next one, can be committed.
+// canLose reports whether the voter v can be removed from all. The healthy voters must be a quorum now, to commit that change, and
+// also without v, to commit the next one.
 func canLose(all []voter, v voter) bool {
 	others := count(all, func(o voter) bool { return o.health == healthy && o.ID != v.ID })
 	return others >= quorum(len(all)-1) && count(all, isHealthy) >= quorum(len(all))
@@ -189,7 +200,7 @@ func sizes(capable int) (voters, standbys int) {
 	return 5, 2
 }
 
-// regions returns the number of voters in each region.
+// regions returns how many of the voters that keep their vote are in each region.
 func regions(voters []voter) map[string]int {
 	n := map[string]int{}
 	for _, v := range voters {
@@ -200,7 +211,8 @@ func regions(voters []voter) map[string]int {
 	return n
 }
 
-func fullest(n map[string]int) int {
+// largestCount returns the highest number in a result of regions.
+func largestCount(n map[string]int) int {
 	most := 0
 	for _, count := range n {
 		most = max(most, count)
@@ -208,8 +220,8 @@ func fullest(n map[string]int) int {
 	return most
 }
 
-// byRegion compares candidates: candidates from regions with the fewest voters come first, then they are sorted by
-// node, so that the order is deterministic.
+// byRegion returns a function that sorts candidates for a vote. n is a result of regions. Candidates from regions with the fewest
+// voters come first; ties are broken by node id, so that the order is deterministic.
 func byRegion(n map[string]int) func(a, b Member) int {
 	return func(a, b Member) int {
 		return cmp.Or(cmp.Compare(n[a.Region], n[b.Region]), cmp.Compare(a.Node, b.Node))

@@ -13,16 +13,18 @@ type peers struct {
 	byID map[raft.ServerID]peerState
 }
 
+// peerState is what this node knows about another raft server.
 type peerState struct {
-	heard time.Time
-	last  uint64 // index of the last entry in its log
+	heard time.Time // when the last message from it arrived
+	last  uint64    // index of the last entry in its log
 	// unsent is why no snapshot has reached the peer since unsentSince; nil if one has, or none was needed.
 	unsent      error
 	unsentSince time.Time
 	// silent is the time when the method silence first found the peer unreachable. It is zero if the peer is reachable.
 	silent time.Time
-	outage outage
-	// contact counts only responses and the steps of transfers, whereas heard includes the peer's own calls.
+	outage outage // its current run of failed calls
+	// contact tells whether the link is slow. It counts only responses and the progress of large transfers, whereas heard
+	// also counts the calls that the peer makes.
 	contact contact
 	// confirmedCall is the number of the latest call in which the peer has accepted the term confirmedTerm.
 	confirmedCall, confirmedTerm uint64
@@ -30,6 +32,7 @@ type peerState struct {
 
 func newPeers() *peers { return &peers{byID: map[raft.ServerID]peerState{}} }
 
+// heard records that a message from a peer has arrived.
 func (p *peers) heard(id raft.ServerID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -38,7 +41,7 @@ func (p *peers) heard(id raft.ServerID) {
 	p.byID[id] = known
 }
 
-// responded records a peer's response, or a step of a transfer to it.
+// responded records a peer's response, or progress of a large transfer to it. isSlow says that the link seems slow.
 func (p *peers) responded(id raft.ServerID, isSlow bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -13,12 +13,10 @@ type proposal struct {
 	txn  kv.Txn
 	done chan struct{}
 
-	// These fields are only used by Raft. term is the term in which the caller expects this node to lead, or 0
-	// for any. original is an earlier proposal with the same request id. decided means that the outcome must be
-	// added to decisions.
-	term     uint64
-	original *proposal
-	decided  bool
+	// These three fields are used only by Raft.
+	term     uint64    // the term in which the caller expects this node to lead, or 0 for any
+	original *proposal // an earlier proposal of the batch with the same request id, whose outcome this one gets
+	decided  bool      // it has no commit, and its outcome must be remembered in case the request is repeated
 
 	commit kv.Commit // Rev is zero if there is nothing to merge
 	result kv.Result

@@ -25,18 +25,18 @@ type Raft struct {
 	o       Options
 	log     *slog.Logger
 	storage *storage // replaced only while no instance runs
-	// watch covers the calls for which raft waits. Raft itself continues to send heartbeats while they hang, and would keep a
+	// watch notices when a disk operation that raft waits for hangs. Raft itself continues to send heartbeats then, and would keep a
 	// leader that can't write (hashicorp/raft #503).
 	watch         *diskwatch.Watchdog
 	transport     *transport
 	snapshotState *snapshotState // when the last snapshot was made, and why one failed
 
-	waiting   queue
+	waiting   queue         // the proposals that are not being written yet
 	notifying sync.Map      // the servers to which a call of notifyCommit is in progress
 	wake      chan struct{} // signals that proposals are waiting
-	turn      token         // held during writes
-	broken    chan broken
-	quit      chan struct{}
+	turn      token         // a lock that is held while proposals are written
+	broken    chan broken   // receives the report of an instance that can't continue
+	quit      chan struct{} // closed by Shutdown
 	tasks     sync.WaitGroup
 
 	// writing is true during a write: other nodes may have changes that this node's store lacks.
@@ -45,7 +45,7 @@ type Raft struct {
 	// known returns the result of a request that was already executed. Tests replace it to inject a fault.
 	known func(id string) (kv.Result, bool)
 
-	swap token // held while the instance is replaced
+	swap token // a lock that is held while the instance, one run of the raft library, is started or stopped
 	// logEnd is where the log ended when raft stopped, or 0. The holder of swap may use it.
 	logEnd uint64
 	// distrustsLog is set from a failed write until the log has been written anew. The holder of swap may use it.
@@ -54,10 +54,10 @@ type Raft struct {
 	logIsUnused bool
 
 	mu        sync.Mutex // guards all below
-	name      string     // this node's server id, see server
+	name      string     // this node's server id; Recover and GiveWay change it
 	current   *instance  // nil while raft is stopped
 	wasMember bool       // whether the node was in the configuration when raft was stopped
-	problem   error
+	problem   error      // why raft has stopped, or nil
 	closed    bool
 	// moved fires when the leader may have changed.
 	moved notify.Signal
@@ -76,8 +76,8 @@ type broken struct {
 // Open reads the node's stores and starts raft. A node with an empty folder is not part of a cluster until
 // Bootstrap is called, or a leader adds it.
 //
-// Errors: ErrRejoin, see there; kv.ErrLocked if another process uses Dir; a *kv.NewerError if a later version of
-// the program wrote the files, which are left unchanged; or an error about the options, disk or log.
+// Errors: ErrRejoin if the node's raft state is lost or unusable; kv.ErrLocked if another process uses Dir; a *kv.NewerError
+// if a later version of the program wrote the files, which are left unchanged; or an error about the options, disk or log.
 func Open(o Options) (*Raft, error) {
 	if err := o.check(); err != nil {
 		return nil, err
@@ -144,6 +144,7 @@ func (r *Raft) openStorage() error {
 	return r.storage.align(r.o.Store, joined)
 }
 
+// closeStorage closes raft's log, if it is open. If a write to it has failed, it sets distrustsLog.
 func (r *Raft) closeStorage() error {
 	if r.storage == nil {
 		return nil
@@ -184,6 +185,7 @@ func (r *Raft) stop() {
 	r.moved.Notify()
 }
 
+// otherVoters returns the addresses of all voters except this node.
 func (r *Raft) otherVoters() []string {
 	var others []string
 	for _, peer := range r.Peers() {

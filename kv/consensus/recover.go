@@ -46,8 +46,8 @@ func (r *Raft) Recover(recovery Recovery) error {
 	})
 }
 
-// GiveWay ends this node's membership in raft. The node gets a new server id and an empty log, and waits until a
-// leader adds it. Call it on a voter whose cluster has continued without it in another epoch.
+// GiveWay ends this node's membership in raft. The node gets the new server id server and an empty log, and waits until a leader
+// adds it. renamed must save the new id durably. Call GiveWay on a voter whose cluster has continued without it in another epoch.
 func (r *Raft) GiveWay(server string, renamed func() error) error {
 	err := r.replaceLog(server, renamed, nil, nil)
 	if err != nil && !r.isClosed() {
@@ -56,8 +56,12 @@ func (r *Raft) GiveWay(server string, renamed func() error) error {
 	return err
 }
 
-// replaceLog stops the instance, moves its log aside, and starts with an empty log under another server id. If
-// before fails, the old log stays in use. after prepares the new log.
+// replaceLog stops raft, moves its log aside, and starts it with an empty log under another server id. It calls three functions on
+// the way:
+//
+//   - before, while the old log is still there. If it fails, raft continues with the old log. It may be nil.
+//   - renamed, to save the new server id durably.
+//   - after, to prepare the new log before raft starts. It may be nil.
 func (r *Raft) replaceLog(server string, renamed, before, after func() error) error {
 	if NodeOf(server) != r.o.Node || server == r.server() {
 		return fmt.Errorf("raft: server id %q: want a new id of node %q", server, r.o.Node)
@@ -98,7 +102,8 @@ func (r *Raft) resume() error {
 	return r.begin()
 }
 
-// moveFilesAside archives raft's files after the store has written everything that came from them.
+// moveFilesAside archives raft's files after the store has written everything that came from them. It then calls renamed, and adopts
+// the new server id.
 func (r *Raft) moveFilesAside(server string, renamed func() error) error {
 	if err := errors.Join(r.flushStore(), r.closeStorage()); err != nil {
 		return err
@@ -119,6 +124,7 @@ func (r *Raft) moveFilesAside(server string, renamed func() error) error {
 	return nil
 }
 
+// archive renames raft's folder, if it exists. It deletes the folder instead if raft has never run with it.
 func (r *Raft) archive() error {
 	if _, err := os.Lstat(r.o.Dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -135,7 +141,7 @@ func (r *Raft) archive() error {
 
 // applyLog merges all log entries that follow the store's head, committed or not.
 func (r *Raft) applyLog() error {
-	if r.storage == nil { // the log is unreadable, see Problem
+	if r.storage == nil { // the log could not be opened, which Problem reports
 		return nil
 	}
 	first, err := r.storage.backend.FirstIndex()

@@ -13,6 +13,10 @@ import (
 	"grapevine/kv"
 )
 
+// This file gets a request to the Raft leader. If this node leads, it executes the request itself. Otherwise it calls the leader
+// that it knows, follows redirects, and retries during an election. A write keeps its request id in all attempts, so that it is
+// executed at most once.
+
 // Pauses between two attempts to reach a leader. An election takes one to two seconds: trying more often is
 // useless, and trying less often adds to that time.
 const (
@@ -27,13 +31,13 @@ const minAttempt = 50 * time.Millisecond
 
 // route sends a request to the current leader, and retries until its context is done.
 type route struct {
-	// leader returns the known leader. changed is closed when that may have changed.
+	// leader returns the known leader, and whether it is this node. changed is closed when the leader may have changed.
 	leader func() (to Leader, here bool, changed <-chan struct{})
 	// voters returns the ids of all voters, and the ids of the unreachable voters.
 	voters func() (all, unreachable []string)
 	// quit, if set, is closed when no more attempts may be made.
 	quit <-chan struct{}
-	// timeout has the meaning of Options.LeaderTimeout.
+	// timeout is the time after which a request fails if no majority of the voters is reachable; 0: none (Options.LeaderTimeout).
 	timeout time.Duration
 }
 
@@ -44,6 +48,7 @@ type steps struct {
 	there func(ctx context.Context, to Leader) error
 }
 
+// follow executes a request on the leader, and returns its error. It retries until there is a response, or until pause gives up.
 func (r route) follow(ctx context.Context, s steps) error {
 	f := &search{route: r, steps: s, wait: sleep.Backoff{Least: shortestWait, Most: longestWait}, began: time.Now()}
 	for {
@@ -60,7 +65,7 @@ func (r route) follow(ctx context.Context, s steps) error {
 	}
 }
 
-// search is a request in progress.
+// search is the state of one request across its attempts to reach the leader.
 type search struct {
 	route
 	steps
@@ -72,7 +77,8 @@ type search struct {
 	began      time.Time
 }
 
-// ask sends the request to the known leader.
+// ask makes one attempt. It executes the request here if this node leads. Otherwise it calls the leader that the last response has
+// named, or the known leader if that has a later term.
 func (f *search) ask(ctx context.Context) (to Leader, changed <-chan struct{}, err error) {
 	to, here, changed := f.leader()
 	if here {
@@ -87,8 +93,8 @@ func (f *search) ask(ctx context.Context) (to Leader, changed <-chan struct{}, e
 	return to, changed, attempt(ctx, changed, to, f.there)
 }
 
-// isAnswer reports whether err is the response to the request (nil or a refusal), rather than a failure to get
-// one.
+// isAnswer reports whether err is the response to the request (nil or a refusal), rather than a failure to get one. It also updates
+// f.last, f.hint and f.unknown.
 func (f *search) isAnswer(ctx context.Context, err error) bool {
 	f.last, f.hint = err, Leader{}
 	var redirect *NotLeaderError
@@ -202,7 +208,8 @@ func newRequestID() string {
 	return hex.EncodeToString(b[:])
 }
 
-// requests executes the requests of a node with a store.
+// requests executes the writes, dry runs and reads of a node that has a store. Each method takes the function here, which it calls
+// if this node leads; otherwise it calls the leader through remote.
 type requests struct {
 	route
 	store  *kv.Store

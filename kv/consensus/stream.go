@@ -31,14 +31,14 @@ type streams struct {
 	address address
 	dial    Dial
 	server  func() string // this node's server id
-	// onSending and onReceiving are called after each step of a large call.
+	// onSending and onReceiving are called whenever another part of a large call has been sent or received.
 	onSending   func(server string)
 	onReceiving func()
 
 	mu    sync.Mutex // guards all below
 	open  map[*stream]struct{}
 	dials map[*dialing]struct{} // in progress
-	// up is the context of all dials. It is nil while no connections are allowed.
+	// up is the context of all dials, and down cancels it. up is nil while no connections are allowed.
 	up   context.Context
 	down context.CancelFunc
 }
@@ -103,14 +103,15 @@ func (s *streams) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, 
 	return s.track(&stream{Conn: conn, owner: s, to: serverAddress{server, address}, greeting: append([]byte{byte(len(server))}, server...)})
 }
 
-// place is a server and the address at which it was dialled.
+// serverAddress is a server's id and the address at which it was dialled.
 type serverAddress struct{ server, address string }
 
-// former reports whether this is an outdated address of a server.
+// former reports whether p is an outdated address of the server, whose current address is given.
 func (p serverAddress) former(server, address string) bool {
 	return p.server == server && p.address != address
 }
 
+// dialing is a dial in progress.
 type dialing struct {
 	to     serverAddress
 	cancel context.CancelFunc
@@ -134,8 +135,8 @@ func (s *streams) begin(to serverAddress, timeout time.Duration) (ctx context.Co
 	}
 }
 
-// leave closes connections to, and aborts dials of, a server's outdated addresses. Otherwise raft would wait
-// there until its call times out before it uses the new address.
+// leave closes the connections to a server at any other address than its current one, and aborts such dials. Otherwise raft would
+// wait there until its call times out before it uses the new address.
 func (s *streams) leave(server, address string) {
 	s.mu.Lock()
 	for d := range s.dials {
@@ -159,6 +160,8 @@ func addressOf(id raft.ServerID, address raft.ServerAddress) raft.ServerAddress 
 	return raft.ServerAddress(string(id) + addressMark + string(address))
 }
 
+// track registers a new connection, so that cut can close it. While no connections are allowed, it closes the connection and returns
+// net.ErrClosed.
 func (s *streams) track(tracked *stream) (net.Conn, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -196,15 +199,18 @@ func (s *streams) Close() error {
 	return s.Listener.Close()
 }
 
+// stream is one connection of raft's transport. It sends or checks the greeting, the id of the server that the connection is meant
+// for, and reports the progress of large calls.
 type stream struct {
 	net.Conn
 	owner    *streams
-	accepted bool
+	accepted bool          // the other node has opened it
 	to       serverAddress // not set if accepted
-	// greeting is sent before the first write. Only the writing goroutine uses it, and only the reader greeted.
+	// greeting is sent before the first write, and is used only by the writing goroutine. greeted says that the other node's
+	// greeting has been read, and is used only by the reading goroutine.
 	greeting []byte
 	greeted  bool
-	// transfers is set from the first step of a large call until its response.
+	// transfers is set while a large call is being sent, until its response arrives.
 	transfers atomic.Bool
 	// received is the size of the call that is arriving on an accepted connection, so far.
 	received atomic.Int64
@@ -242,6 +248,7 @@ func (c *stream) Read(b []byte) (int, error) {
 	return n, err
 }
 
+// readGreeting reads the server id at the start of an accepted connection. It returns io.EOF if that is not this node's id.
 func (c *stream) readGreeting() error {
 	length := make([]byte, 1)
 	if _, err := io.ReadFull(c.Conn, length); err != nil {

@@ -49,18 +49,18 @@ var (
 //
 // While the disk hangs, no calls are sent that would keep this node's leadership alive (#503).
 //
-// Entries are not pipelined, see callsInFlight.
+// Entries are not pipelined, because raft can then deadlock (callsInFlight).
 //
-// On slow links, heartbeats may be late, see lease.go.
+// On a slow link, late heartbeats are tolerated for a while, so that they cause no election (lease.go).
 //
 // Each connection begins with the id of the server to call, because raft's own calls don't contain this id, see
 // streams.
 //
-// A transport outlives the instances of raft. Each instance runs its own forward.
+// A transport outlives the instances of raft, which are the single runs of the library. Each instance calls forward.
 type transport struct {
 	*raft.NetworkTransport
 	streams *streams
-	calls   chan raft.RPC
+	calls   chan raft.RPC // the checked calls, which raft receives
 	watch   *diskwatch.Watchdog
 	// resolve returns the current address of a server; nil: use the configuration's address.
 	resolve func(server string) (address string, ok bool)
@@ -70,7 +70,7 @@ type transport struct {
 	heartbeat  time.Duration // Timing.Heartbeat
 	heartbeats heartbeats
 	sent       atomic.Uint64 // number of the last call of sendEntries
-	leader     *leaderLink
+	leader     *leaderLink   // what this node has received as a follower
 }
 
 func newTransport(s *streams, watch *diskwatch.Watchdog, resolve func(string) (string, bool), log *slog.Logger) *transport {
@@ -91,17 +91,19 @@ func newTransport(s *streams, watch *diskwatch.Watchdog, resolve func(string) (s
 // Consumer returns the channel from which raft receives its calls.
 func (t *transport) Consumer() <-chan raft.RPC { return t.calls }
 
-// SetHeartbeatHandler does nothing, see transport.
+// SetHeartbeatHandler does nothing, so that heartbeats go through raft's main loop like all other calls.
 func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // Close does nothing, because raft calls it at the end of each instance.
 func (t *transport) Close() error { return nil }
 
+// end closes the transport for good.
 func (t *transport) end() { t.NetworkTransport.Close() }
 
 // cut aborts all calls in progress, and allows no others until resume.
 func (t *transport) cut() { t.streams.cut() }
 
+// resume allows calls again after cut.
 func (t *transport) resume() {
 	t.heartbeats.calls.Wait()
 	t.CloseStreams() // the pool still contains the connections that cut has closed
@@ -131,7 +133,7 @@ func (t *transport) pass(i *instance, call raft.RPC) bool {
 	t.peers.heard(raft.ServerID(caller(call.Command)))
 	t.follow(call.Command)
 	install, isInstall := call.Command.(*raft.InstallSnapshotRequest)
-	isThere := false
+	isThere := false // the call is a snapshot whose content this node has already applied
 	if call.Reader != nil {
 		call.Reader = newTimeoutReader(call.Reader, t.streams.drop)
 	}
@@ -247,12 +249,14 @@ func (t *transport) acknowledge(call raft.RPC, install *raft.InstallSnapshotRequ
 	}, nil)
 }
 
+// drain reads and discards the data that follows a call, if it has any.
 func drain(call raft.RPC) {
 	if call.Reader != nil {
 		_, _ = io.Copy(io.Discard, call.Reader) // after an error the connection is closed, as it should be
 	}
 }
 
+// installed reports whether answer says that raft has installed a snapshot.
 func installed(answer raft.RPCResponse) bool {
 	response, ok := answer.Response.(*raft.InstallSnapshotResponse)
 	return ok && answer.Error == nil && response.Success
@@ -306,8 +310,8 @@ func (t *transport) to(id raft.ServerID, address raft.ServerAddress) raft.Server
 	return addressOf(id, address)
 }
 
-// follow closes the connections to outdated addresses of a server that requests votes. Such a server has no
-// contact with a leader. This node may be that leader, and still use the server's old address.
+// follow closes the connections to outdated addresses of the caller, if command is a request for votes. Such a server has no contact
+// with a leader. This node may be that leader, and still use the server's old address.
 func (t *transport) follow(command any) {
 	switch command.(type) {
 	case *raft.RequestPreVoteRequest, *raft.RequestVoteRequest:
@@ -340,7 +344,7 @@ func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, reque
 	return t.sendEntries(id, to, request, response)
 }
 
-// sendEntries also records the peer's progress.
+// sendEntries makes an AppendEntries call. It records where the peer's log ends, and whether the peer has accepted this node's term.
 func (t *transport) sendEntries(id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
 	number := t.sent.Add(1)
 	err := t.call(id, to, func(at raft.ServerAddress) error { return t.NetworkTransport.AppendEntries(id, at, request, response) })

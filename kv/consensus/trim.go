@@ -10,6 +10,10 @@ import (
 	"grapevine/kv"
 )
 
+// This file limits the disk space of raft's log. Entries that a snapshot includes can be deleted, so the log is shortened by taking
+// a snapshot. Deleting entries doesn't shrink the log's file, so its unused space is then returned to the file system in small
+// steps.
+
 const (
 	// trimEvery is how often the size of the log is checked.
 	trimEvery = 10 * time.Second

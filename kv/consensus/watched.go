@@ -22,12 +22,13 @@ type backend interface {
 // termName is raft's name for its current term. Raft panics if it can't write this value.
 const termName = "CurrentTerm"
 
-// watchedStore wraps the backend, so that raft does not panic, and reports errors and slow writes.
+// watchedStore is the log and stable store that raft uses. It wraps the backend to report errors and slow writes, and to keep raft
+// from ending the process: raft panics on some errors of its stores.
 type watchedStore struct {
 	backend
 	snapshots raft.SnapshotStore
-	watch     *diskwatch.Watchdog
-	failed    func(error)
+	watch     *diskwatch.Watchdog // notices writes that hang
+	failed    func(error)         // asks for a restart of raft
 	// ending is closed when the instance of raft must end. running is set once the instance has started.
 	ending  chan struct{}
 	running atomic.Bool
@@ -78,6 +79,7 @@ func (s *watchedStore) SetUint64(name []byte, value uint64) error {
 	return err
 }
 
+// write calls do under the watchdog, and reports its error.
 func (s *watchedStore) write(do func() error) error {
 	defer s.watch.Enter()()
 	err := do()
@@ -87,14 +89,15 @@ func (s *watchedStore) write(do func() error) error {
 	return err
 }
 
+// tell passes err to s.failed, unless raft is still starting. In that case, the error makes the start fail.
 func (s *watchedStore) tell(err error) {
 	if s.running.Load() {
 		s.failed(err)
 	}
 }
 
-// giveUp blocks the calling goroutine of raft until the instance ends, and then ends the goroutine. Before the
-// instance runs, it returns the error.
+// giveUp handles an error on which raft would panic. It reports the error, blocks the calling goroutine of raft until the instance
+// ends, and then ends the goroutine. While raft is still starting, it returns the error instead.
 func (s *watchedStore) giveUp(err error) error {
 	if !s.running.Load() {
 		return err

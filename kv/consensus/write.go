@@ -13,6 +13,13 @@ import (
 	"grapevine/kv"
 )
 
+// This file executes writes and reads on the leader. A proposal is a transaction that waits to be written. The leader resolves it
+// against the newest view into a commit, which is the list of changes, and passes that to raft. Some proposals need no commit: they
+// are refused, change nothing, or repeat an earlier request. Raft doesn't see these, so the leader must confirm that it still leads
+// before it responds.
+//
+// A new leader is settled once it has applied everything that was committed before its term. It handles no request before that.
+
 // batchBytes is the approximate maximum size of a batch, so that its first writes don't wait long for the others on a
 // slow link. A larger write is sent alone.
 const batchBytes = 4 << 20
@@ -34,6 +41,7 @@ func (r *Raft) write() {
 	}
 }
 
+// writeAll executes the proposals in one or more batches, while it holds the lock r.turn.
 func (r *Raft) writeAll(waiting []*proposal, decided *decisions) {
 	select {
 	case r.turn <- struct{}{}:
@@ -51,9 +59,9 @@ func (r *Raft) writeAll(waiting []*proposal, decided *decisions) {
 type round struct {
 	instance *instance
 	term     uint64
-	decided  *decisions
-	view     kv.View // the view after the proposals so far
-	size     int
+	decided  *decisions // the outcomes of this term's earlier requests that had no commit
+	view     kv.View    // the view after the proposals so far
+	size     int        // the bytes passed to raft so far
 	// proposed are the proposals with a commit, and futures raft's results for them.
 	proposed []*proposal
 	futures  []raft.Future
@@ -176,8 +184,9 @@ func (r *Raft) finish(b *round) {
 	}
 }
 
-// confirm ensures that outcomes without a commit come from the actual leader. A leader that was replaced without
-// noticing would have used an outdated view. A commit in the same term is proof as well.
+// confirm checks that this node still leads before the round's outcomes without a commit are published, because a leader that was
+// replaced without noticing would have used an outdated view. If it doesn't lead, their errors become NotLeaderError. committed says
+// that the round has committed an entry, which is proof enough.
 func (r *Raft) confirm(b *round, committed bool) {
 	if len(b.answered) == 0 {
 		return
@@ -195,7 +204,8 @@ func (r *Raft) confirm(b *round, committed bool) {
 	}
 }
 
-// outcome converts raft's result of a write to the caller's error: nil, not executed, or unknown.
+// outcome converts raft's result of a write to the caller's error. That is nil after a success, an *UnknownError if the write may
+// still take effect, and another error if it was not executed.
 func outcome(id string, future raft.Future, err error) error {
 	switch {
 	case err == nil:
