@@ -10,6 +10,10 @@ import (
 	"grapevine/kv"
 )
 
+// This file serves the connections that other nodes open, and applies the changes that they push. A connection begins with a hello
+// in each direction, in which a node says who it is and what it has. It then carries either one pull, or a session: a long exchange
+// of pushes between neighbours.
+
 // accept serves connections from other nodes until the listener is closed.
 func (p *Peer) accept() {
 	for {
@@ -29,15 +33,18 @@ func (p *Peer) accept() {
 	}
 }
 
-func tryAcquire(places chan struct{}) bool {
+// tryAcquire takes a slot of a semaphore without waiting, and reports whether one was free.
+func tryAcquire(slots chan struct{}) bool {
 	select {
-	case places <- struct{}{}:
+	case slots <- struct{}{}:
 		return true
 	default:
 		return false
 	}
 }
 
+// serve handles one accepted connection until it ends. The caller has taken a slot of p.greeting, which serve releases after the
+// hellos.
 func (p *Peer) serve(conn net.Conn) {
 	defer conn.Close()
 	stop := context.AfterFunc(p.ctx, func() { conn.Close() })
@@ -50,7 +57,7 @@ func (p *Peer) serve(conn net.Conn) {
 		p.log.Debug("connection refused", "from", conn.RemoteAddr().String(), "err", err)
 		return
 	}
-	defer p.dismiss(theirs.digest.id)
+	defer p.releaseSlot(theirs.digest.id)
 	if theirs.purpose == toPull {
 		err = p.servePull(c, theirs)
 	} else {
@@ -59,7 +66,7 @@ func (p *Peer) serve(conn net.Conn) {
 	p.log.Debug("connection closed", "from", conn.RemoteAddr().String(), "member", string(theirs.digest.id), "err", err)
 }
 
-// admit takes a slot for a connection from a node.
+// admit takes a slot for a connection from a node. It fails if there are too many connections, in total or from that node.
 func (p *Peer) admit(id NodeID) error {
 	if !tryAcquire(p.connected) {
 		return errors.New("too many connections")
@@ -74,7 +81,8 @@ func (p *Peer) admit(id NodeID) error {
 	return nil
 }
 
-func (p *Peer) dismiss(id NodeID) {
+// releaseSlot releases the slot that admit has taken.
+func (p *Peer) releaseSlot(id NodeID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.accepted[id]--; p.accepted[id] == 0 {
@@ -83,7 +91,8 @@ func (p *Peer) dismiss(id NodeID) {
 	<-p.connected
 }
 
-// acceptHello reads a hello and responds with this node's. On success a slot is taken, see admit.
+// acceptHello reads the other node's hello, and responds with this node's hello or with a refusal. After a success, the caller must
+// call releaseSlot.
 func (p *Peer) acceptHello(c *connection) (hello, error) {
 	theirs, err := readHello(c)
 	if err == nil {
@@ -99,12 +108,13 @@ func (p *Peer) acceptHello(c *connection) (hello, error) {
 		return hello{}, errors.Join(err, c.write(frameRefusal, []byte(err.Error())))
 	}
 	if err := p.sendHello(c, theirs.purpose); err != nil {
-		p.dismiss(theirs.digest.id)
+		p.releaseSlot(theirs.digest.id)
 		return hello{}, err
 	}
 	return theirs, nil
 }
 
+// takeFrame handles one frame that has arrived in a session. An error ends the session.
 func (p *Peer) takeFrame(s *session, kind frameKind, body []byte) error {
 	from := s.theirs.digest
 	switch kind {
@@ -136,7 +146,8 @@ func (p *Peer) takeFrame(s *session, kind frameKind, body []byte) error {
 	return fmt.Errorf("unexpected frame of kind %d", kind)
 }
 
-// sender returns the member at the other end. Before memberlist reports it, only id and boot are known.
+// sender returns the member that has sent a digest. If memberlist has not reported that member yet, the result has only its id and
+// boot, and counts as an edge.
 func (p *Peer) sender(from digest) Member {
 	if member, known := p.members.heard(fullName(from.id, from.boot)); known {
 		return member
@@ -144,8 +155,9 @@ func (p *Peer) sender(from digest) Member {
 	return Member{ID: from.id, boot: from.boot, Role: Edge}
 }
 
-// takePush applies pushed changes if they follow this node's head. Otherwise it keeps them, and handles the
-// sender's head. A gap in packets does not start a pull, because a packet may have overtaken others.
+// takePush handles changes of a stream that a member has pushed. If they continue from this node's head, it applies them. If earlier
+// changes are missing, it buffers them and schedules a pull. packet says that they came in a UDP packet. A gap then starts no pull,
+// because the packet may only have overtaken others.
 func (p *Peer) takePush(from Member, c changes, packet bool) error {
 	s := p.stream(c.stream)
 	if s == nil {

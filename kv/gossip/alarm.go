@@ -63,10 +63,11 @@ type Alarm struct {
 	Count        int // number of occurrences
 }
 
+// alarms holds the current alarms: at most one for each kind, node and stream.
 type alarms struct {
 	log     *slog.Logger
-	changed *notify.Signal
-	raised  func()
+	changed *notify.Signal // fires when an alarm begins or ends
+	raised  func()         // called at each occurrence, even of a known alarm
 
 	mu   sync.Mutex // guards list
 	list map[alarmKey]*Alarm
@@ -121,6 +122,7 @@ func (a *alarms) expire(now time.Time) {
 	a.remove(func(alarm *Alarm) bool { return alarm.Kind == Forged && now.Sub(alarm.Last) > forgedFor })
 }
 
+// remove removes the alarms for which the function which returns true, and returns them.
 func (a *alarms) remove(which func(*Alarm) bool) []*Alarm {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -18,10 +18,10 @@ const (
 
 const briefVersion = 1
 
-// brief is a digest in 22 bytes: enough to find out whether two nodes have the same state, which they usually
-// do. If not, the receiver sends its digest and requests the other one.
+// brief is a summary of a digest, which describes what a node has. Its 22 bytes are enough to find out whether two nodes have the
+// same state, which they usually do. If not, the receiver sends its digest, and requests the sender's.
 type brief struct {
-	sender uint64 // nameSum of the full name
+	sender uint64 // the nameSum of the sender's full name
 	sum    uint64 // hash of members, heads and planes
 	report uint32 // the low 32 bits of the sender's report number
 }
@@ -108,7 +108,7 @@ func (p *Peer) answerBrief(bytes []byte) error {
 	return err
 }
 
-// compare handles a digest and responds with this node's.
+// compare handles the digest of a messageCompare, and responds with this node's digest.
 func (p *Peer) compare(d digest) {
 	p.handleDigest(d, false)
 	from, known := p.members.heard(fullName(d.id, d.boot))
@@ -117,7 +117,8 @@ func (p *Peer) compare(d digest) {
 	}
 }
 
-// takeBrief is like answerBrief, but responds over the connection, because packets may be blocked.
+// takeBrief handles a brief that has arrived in a session. If the states differ, it makes the session send this node's digest. It
+// doesn't respond with a packet, because packets may be blocked.
 func (p *Peer) takeBrief(s *session, bytes []byte) error {
 	from, same, err := p.handleBrief(bytes)
 	if err != nil {
@@ -132,8 +133,8 @@ func (p *Peer) takeBrief(s *session, bytes []byte) error {
 	return nil
 }
 
-// heardSum is like heard, for a member of which only the nameSum is known. It also returns the member's latest
-// report. Without such a member it returns zero values.
+// heardSum records a sign of life from the member whose full name has the given nameSum. It returns the member and its latest
+// report, or zero values if there is no such member.
 func (m *members) heardSum(sum uint64) (Member, report) {
 	m.mu.Lock()
 	if m.nameCache == nil {

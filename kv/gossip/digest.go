@@ -27,13 +27,13 @@ const (
 	packetProblem = 40
 )
 
-// digest is a node's progress: the heads of its streams and what it serves. It is sent in packets, push/pulls
-// and link messages, and contains no data.
+// digest describes how far a node has got: the latest change of each stream, a hash of each plane, and what it serves. It contains
+// none of the changes. Nodes exchange digests in packets, in memberlist's exchanges of state, and over links.
 type digest struct {
 	id      NodeID
-	boot    string
+	boot    string // identifies this run of the node's process
 	members uint64 // a hash of the members that it sees alive
-	report  report
+	report  report // the revision and the table that the node serves
 	heads   []streamHead
 	planes  []planeDigest
 }
@@ -50,7 +50,7 @@ type planeDigest struct {
 
 // encode appends u8 version, text id, text boot, u64 members, u64 seq, rev applied, text table
 // hash, text problem, u8 number of streams, each u8 id and head, u8 number of planes, each
-// u8 id and u64 digest: about 200 bytes.
+// u8 id and u64 digest: about 200 bytes. problem is the maximum length of the report's error text.
 func (d digest) encode(buf []byte, problem int) []byte {
 	e := newEncoder(buf)
 	e.U8(digestVersion)
@@ -133,6 +133,7 @@ func (g digest) check() error {
 	return nil
 }
 
+// head returns the digest's head of a stream, and whether it has one.
 func (g digest) head(stream StreamID) (kv.Head, bool) {
 	for _, h := range g.heads {
 		if h.stream == stream {

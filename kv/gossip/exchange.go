@@ -9,14 +9,20 @@ import (
 	"grapevine/internal/base/sleep"
 )
 
-// considerPlane handles another node's digest of a plane.
+// This file replicates planes. A plane, such as the ephemeral keys, has one sequence of changes for each owner, and so has no single
+// head. Nodes compare a digest of it instead, which is a hash of its state. If the digests differ, a node pulls: it sends its
+// vector, which is its position in each sequence, and gets the changes that it lacks. New changes are also pushed from neighbour to
+// neighbour, which is called flooding.
+
+// considerPlane compares another member's digest of a plane with this node's. If the member has a state that this node had earlier,
+// it is told so and pulls. After any other difference, this node pulls, unless it has done so a moment ago.
 func (p *Peer) considerPlane(from Member, c *planeState, theirs uint64) {
 	if l := p.linked(from); l != nil {
 		l.setDigest(c.ID(), theirs)
 	}
 	switch {
 	case theirs == c.Digest():
-	case c.hadDigest(theirs): // the other node has an earlier state of this node
+	case c.hadDigest(theirs): // the other node is behind
 		if p.members.mayAnswer(from.fullName(), answerPause) {
 			p.count(&p.counts.Answers, 1)
 			p.sendHead(from)
@@ -26,8 +32,8 @@ func (p *Peer) considerPlane(from Member, c *planeState, theirs uint64) {
 	}
 }
 
-// takeFlood applies pushed changes of a plane, and forwards the new ones. A packet may have overtaken others, so
-// a gap in packets does not start a pull.
+// takeFlood applies pushed changes of a plane, and forwards the new ones. If earlier changes are missing, it schedules a pull,
+// unless packet says that they came in a UDP packet, which may only have overtaken others.
 func (p *Peer) takeFlood(conn *connection, from Member, b planeChanges, packet bool) error {
 	c := p.plane(b.plane)
 	if c == nil {
@@ -43,7 +49,8 @@ func (p *Peer) takeFlood(conn *connection, from Member, b planeChanges, packet b
 	return err
 }
 
-// applyPlane applies changes and adds the new ones to the flood.
+// applyPlane applies changes of a plane, and queues the new ones for the neighbours. pulled says that they came from a pull. It
+// returns the number of new changes, and whether a change was skipped because earlier ones are missing.
 func (p *Peer) applyPlane(conn *connection, from Member, c *planeState, list [][]byte, pulled bool) (fresh int, gap bool, err error) {
 	plane, err := conn.planeFor(c)
 	if err != nil {
@@ -67,9 +74,9 @@ func (p *Peer) applyPlane(conn *connection, from Member, c *planeState, list [][
 
 // pullPlane fetches the missing changes of a plane from a member. It calls onData whenever data arrives.
 func (p *Peer) pullPlane(ctx context.Context, c *planeState, source Member, onData func()) (err error) {
-	something, vector := false, []byte(nil)
+	gotChanges, vector := false, []byte(nil)
 	if !source.ReadOnly {
-		defer func() { c.pulled(something && err == nil, len(vector)) }()
+		defer func() { c.pulled(gotChanges && err == nil, len(vector)) }()
 	}
 	ctx, cancel := context.WithTimeout(ctx, pullTime)
 	defer cancel()
@@ -99,7 +106,7 @@ func (p *Peer) pullPlane(ctx context.Context, c *planeState, source Member, onDa
 				return fmt.Errorf("changes belong to plane %d, not %d", b.plane, c.ID())
 			}
 			fresh, _, err := p.applyPlane(conn, source, c, b.list, true)
-			something = something || fresh > 0
+			gotChanges = gotChanges || fresh > 0
 			if err != nil {
 				return err
 			}
@@ -193,6 +200,7 @@ func (q *puller) runPlanes() {
 	}
 }
 
+// pullPlane pulls a plane from source. If that stalls, another member is tried as well.
 func (q *puller) pullPlane(c *planeState, source Member) {
 	pull := func(ctx context.Context, source Member, onData func()) error {
 		err := q.peer.pullPlane(ctx, c, source, onData)
@@ -207,7 +215,8 @@ func (q *puller) pullPlane(c *planeState, source Member) {
 	_ = q.pullWithFallback(source, pull, func() (Member, bool) { return q.sourceOf(c), true })
 }
 
-// sourceOf returns the member that was last found to have more of a plane, or the zero Member.
+// sourceOf returns the member that was last found to have more of a plane, or the zero Member, and cancels the scheduled pull from
+// it.
 func (q *puller) sourceOf(c *planeState) Member {
 	q.mu.Lock()
 	defer q.mu.Unlock()

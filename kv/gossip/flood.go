@@ -13,21 +13,23 @@ const (
 	maxFloodPush  = 64
 )
 
-// flood holds the latest changes of a plane in the order of their arrival. Links read it at their own pace. A
-// neighbour that falls behind its beginning must pull, so slow neighbours need no queues.
+// flood is a buffer of the latest changes of a plane that are to be pushed to the neighbours, numbered in the order of their
+// arrival. The link to each neighbour reads it at its own pace. A neighbour that falls behind the oldest change must pull, so slow
+// neighbours need no queues.
 type flood struct {
 	mu    sync.Mutex // guards all below
 	first uint64     // the number of the first change
 	list  []floodChange
-	bytes int
+	bytes int // the total size of the changes in list
 }
 
 type floodChange struct {
 	change []byte
 	from   string // full name of the sender; empty for this node's own changes
-	pulled bool
+	pulled bool   // it arrived in a pull, not in a push
 }
 
+// add appends changes, and drops the oldest ones beyond the limits.
 func (f *flood) add(from string, list [][]byte, pulled bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -58,8 +60,9 @@ func (f *flood) end() uint64 {
 	return f.first + uint64(len(f.list))
 }
 
-// after returns up to maxFloodPush changes from number on, and the number after the last. It omits changes that
-// came from member, and pulled ones unless pulled is true. ok is false if some of the changes have been dropped.
+// after returns up to maxFloodPush changes to push to the member with the given full name, beginning with the change number. next is
+// the number to continue with. It omits the changes that came from that member and, unless pulled is true, those that arrived in a
+// pull. ok is false if the change number has already been dropped.
 func (f *flood) after(number uint64, member string, pulled bool) (list [][]byte, next uint64, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -93,11 +96,11 @@ type planeState struct {
 	Plane
 	flood flood
 
-	mu    sync.Mutex // guards all below
-	past  [pastDigests]uint64
-	last  int // index in past
-	pause time.Duration
-	next  time.Time // earliest time of the next pull started by a digest
+	mu    sync.Mutex          // guards all below
+	past  [pastDigests]uint64 // a ring of this node's latest digests
+	last  int                 // the index of the newest digest in past
+	pause time.Duration       // the current pause between pulls that digests start
+	next  time.Time           // earliest time of the next pull started by a digest
 }
 
 // remember records the current digest.
@@ -111,26 +114,26 @@ func (c *planeState) remember() {
 	}
 }
 
-// hadDigest reports whether digest is an earlier one of this node.
+// hadDigest reports whether this node has recently had the given digest.
 func (c *planeState) hadDigest(digest uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Contains(c.past[:], digest)
 }
 
-// mayPull reports whether a digest alone may start a pull.
+// mayPull reports whether the pause after the last pull is over, so that a different digest may start the next.
 func (c *planeState) mayPull() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return !time.Now().Before(c.next)
 }
 
-// pulled records whether a pull returned any changes, and the size of the vector that it sent.
-func (c *planeState) pulled(something bool, vectorBytes int) {
+// pulled sets the pause after a pull. The pause grows if the pull got no changes, and with the size of the vector that it sent.
+func (c *planeState) pulled(gotChanges bool, vectorBytes int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.pause = min(2*c.pause, maxPlanePause)
-	if something {
+	if gotChanges {
 		c.pause = minPlanePause
 	}
 	c.pause = max(c.pause, minPlanePause)

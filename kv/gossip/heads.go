@@ -12,6 +12,12 @@ import (
 	"grapevine/kv"
 )
 
+// This file finds out whether other members have changes that this node lacks. A head identifies the latest change of a stream. A
+// digest has all heads of a node, and a brief is a short hash of the digest. Each node keeps sending its brief to random members in
+// UDP packets. If two nodes differ, they exchange digests, and the node that is behind pulls.
+//
+// The exported methods implement memberlist's Delegate and PingDelegate, through which these packets travel.
+
 // answerPause is the minimum time between two immediate responses to the same member.
 const answerPause = 50 * time.Millisecond
 
@@ -88,6 +94,7 @@ func (p *Peer) readInbox() {
 	}
 }
 
+// handle handles one message from memberlist. Its first byte is its kind.
 func (p *Peer) handle(message []byte) error {
 	if len(message) == 0 {
 		return errors.New("message is empty")
@@ -119,7 +126,8 @@ func (p *Peer) handle(message []byte) error {
 	return errors.New("unknown kind of message")
 }
 
-// handleDigest handles a digest, and ignores unknown senders. See puller.want for urgent.
+// handleDigest records the report in another member's digest, and compares its members, streams and planes with this node's. It
+// ignores unknown senders. urgent is true if no push is on its way, so that a pull needn't wait for one.
 func (p *Peer) handleDigest(d digest, urgent bool) {
 	from, known := p.members.heard(fullName(d.id, d.boot))
 	if !known || from.ID == p.o.Meta.ID {
@@ -139,7 +147,9 @@ func (p *Peer) handleDigest(d digest, urgent bool) {
 	}
 }
 
-// consider handles another node's head of a stream. See puller.want for urgent.
+// consider compares another member's head of a stream with this node's, and reacts: it sends this node's digest if the member is
+// behind, schedules a pull if it is ahead, or raises an alarm if the histories contradict each other. It returns the decision.
+// urgent is true if no push is on its way, so that a pull needn't wait for one.
 func (p *Peer) consider(from Member, s Stream, theirs kv.Head, urgent bool) decision {
 	// Read the raft state before the head: a change that the leader commits in between may already be in theirs,
 	// and must then be in ours too.
@@ -176,20 +186,22 @@ func alarmOf(v decision) AlarmKind {
 	return map[decision]AlarmKind{diverged: Diverged, rivals: Rivals, epochAhead: EpochAhead, leaderBehind: LeaderBehind}[v]
 }
 
-// agrees ends the alarms about a node whose head equals this node's.
+// agrees does nothing unless the two heads are equal. It then ends the alarms about the member, and records that the member has this
+// head.
 func (p *Peer) agrees(from Member, s Stream, ours, theirs kv.Head) {
 	if relate(ours, theirs) != equal {
 		return
 	}
 	p.alarms.settle(from.ID, s.ID())
 	p.knows(from, s.ID(), theirs)
-	// Later revisions are not in the leader's history: a node that contradicted it has shown them.
+	// If the leader still has this head long after a later revision was seen, that revision came from a node with another history.
+	// Forget it, so that this node no longer counts as behind.
 	if s.ID() == OperatorStream && p.Behind(s.Head().Rev) > contradictedAfter && from.ID == p.o.Leader() {
 		p.timeline.forgetAfter(ours.Rev)
 	}
 }
 
-// verify verifies a head. If that fails, it raises an alarm.
+// verify reports whether the head theirs has a valid signature. If not, it raises an alarm.
 func (p *Peer) verify(from Member, s Stream, ours, theirs kv.Head) bool {
 	err := s.Verify(theirs)
 	if err != nil {

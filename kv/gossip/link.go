@@ -11,18 +11,21 @@ import (
 	"grapevine/kv"
 )
 
+// This file keeps connections open to this node's neighbours, the few members with which it exchanges new changes.
+// Options.Neighbours chooses them again whenever the members or the leader change.
+
 const (
-	// lingering is how long an unneeded connection stays open, so that a member that comes and goes does not
+	// lingerTime is how long an unneeded connection stays open, so that a member that comes and goes does not
 	// make its neighbours reconnect.
-	lingering = 10 * time.Second
+	lingerTime = 10 * time.Second
 	// dialWait is how long the side that does not dial waits for the other side, which may not know yet that
 	// they are neighbours.
 	dialWait = 2 * time.Second
 )
 
-// link is the state of a neighbour, or of a member that has this node as a neighbour, and the connection that
-// carries pushes in both directions. It has no queue: it knows the other side's progress, and reads later
-// changes from the stream or the flood.
+// link is this node's state for one member that is its neighbour, or that has chosen it as a neighbour. Its session is the
+// connection that carries pushes in both directions. A link has no queue: it knows how far the other side has got, and reads later
+// changes from the stream or from the plane's flood buffer.
 type link struct {
 	peer *Peer
 	name string             // the full name of the member at the other end
@@ -49,7 +52,8 @@ func (p *Peer) keepLinks() {
 	}
 }
 
-// keepLinksTo maintains links until the neighbours may have changed.
+// keepLinksTo maintains the links to the given neighbours until these may have changed: the channel members or refreshed is closed,
+// or another node leads.
 func (p *Peer) keepLinksTo(neighbours []Member, leader NodeID, members, refreshed <-chan struct{}) {
 	for {
 		p.setLinks(neighbours)
@@ -67,6 +71,7 @@ func (p *Peer) keepLinksTo(neighbours []Member, leader NodeID, members, refreshe
 	}
 }
 
+// neighbours returns the members that Options.Neighbours chooses for this node.
 func (p *Peer) neighbours(leader NodeID) []Member {
 	around := Neighbourhood{Self: p.self(), Leader: leader, Members: p.others()}
 	ids := p.o.Neighbours(around)
@@ -79,6 +84,7 @@ func (p *Peer) neighbours(leader NodeID) []Member {
 	return neighbours
 }
 
+// setLinks starts a link for each neighbour that has none running, and releases the links of all other members.
 func (p *Peer) setLinks(neighbours []Member) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -102,8 +108,8 @@ func (p *Peer) setLinks(neighbours []Member) {
 	}
 }
 
-// release releases the link to a member that is no neighbour: immediately if it is not connected. The caller
-// holds mu.
+// release winds down the link to a member that is no longer a neighbour. A connected link is stopped only after lingerTime, unless
+// the member is shunned. A link is deleted once it is stopped and disconnected. The caller holds mu.
 func (p *Peer) release(l *link) {
 	if l.idle.IsZero() {
 		l.idle = time.Now()
@@ -113,7 +119,7 @@ func (p *Peer) release(l *link) {
 	if connected && shunned {
 		session.Close()
 	}
-	if l.stop != nil && (!connected || shunned || time.Since(l.idle) >= lingering) {
+	if l.stop != nil && (!connected || shunned || time.Since(l.idle) >= lingerTime) {
 		l.stop()
 		l.stop = nil
 	}
@@ -136,6 +142,7 @@ func (p *Peer) link(member Member) *link {
 	return l
 }
 
+// linked returns the link to a member, or nil if there is none.
 func (p *Peer) linked(member Member) *link {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -203,6 +210,7 @@ func (l *link) setDigest(plane StreamID, digest uint64) {
 	l.digests[plane] = digest
 }
 
+// connected returns the link's session, or nil if it is not connected.
 func (l *link) connected() *session {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -16,6 +16,10 @@ import (
 	"grapevine/internal/base/notify"
 )
 
+// This file keeps the list of members, which memberlist updates through its callbacks. A boot is one run of a node's process. Each
+// boot has its own entry under its full name, "ID-BOOT", so a restarted node has several entries until the old ones expire. A
+// shunned node is one that Peer.Shun has excluded: whatever it sends is ignored.
+
 // Nodes that are gone stay in the list of members for a limited time and up to a maximum number. Serf keeps
 // failed nodes equally long (its ReconnectTimeout).
 const (
@@ -43,14 +47,14 @@ type members struct {
 
 	mu            sync.Mutex // guards all below
 	entries       map[string]*entry
-	joins         uint64    // number of joins so far, which orders them
-	living        uint64    // hash of the living members
-	alive         int       // number of living members
-	livingChanged time.Time // last change of living
-	shunned       map[NodeID]bool
-	bestCache     map[NodeID]*entry // see best; nil: to be rebuilt
-	sortedCache   []Member          // see all; nil: to be rebuilt
-	othersCache   []Member          // see others; nil: to be rebuilt
+	joins         uint64            // number of joins so far, which orders them
+	living        uint64            // hash of the living members
+	alive         int               // number of living members
+	livingChanged time.Time         // last change of living
+	shunned       map[NodeID]bool   // the nodes that count as gone, whatever they send
+	bestCache     map[NodeID]*entry // the result of best; nil: to be rebuilt
+	sortedCache   []Member          // the result of sorted; nil: to be rebuilt
+	othersCache   []Member          // the result of others; nil: to be rebuilt
 	nameCache     map[uint64]string // full names by nameSum; nil: to be rebuilt
 	// packetsLost is the number of consecutive probes, of any member, that were answered only over TCP.
 	packetsLost int
@@ -63,13 +67,13 @@ type entry struct {
 	sum      uint64    // hash of its name and metadata
 	since    time.Time // when Status last changed
 	leaving  bool      // it announced that it leaves, or an operator removed it
-	answered time.Time // last immediate response to it, see mayAnswer
-	report   report
+	answered time.Time // when mayAnswer last allowed an immediate response to it
+	report   report    // what it last reported to have applied
 	// packetsLost is the number of its consecutive probes that were answered only over TCP. udpLogged means that
 	// the log has a line about it.
 	packetsLost int
 	udpLogged   bool
-	// provenReadOnly overrides its metadata, see Peer.MarkReadOnly.
+	// provenReadOnly is set by Peer.MarkReadOnly. The member then counts as read-only, whatever its metadata says.
 	provenReadOnly bool
 }
 
@@ -102,6 +106,7 @@ func (m *members) NotifyJoin(n *memberlist.Node) { m.note(n, "member joined") }
 
 func (m *members) NotifyUpdate(n *memberlist.Node) { m.note(n, "member changed") }
 
+// note creates or updates the entry of a living node from its metadata, and logs event.
 func (m *members) note(n *memberlist.Node, event string) {
 	meta, err := decodeMeta(n.Meta)
 	if err != nil {
@@ -295,8 +300,8 @@ func (m *members) tidy(now time.Time) {
 	}
 }
 
-// best returns the boot that represents each node: a living one if there is one, else or among several the one
-// that joined last. The caller holds mu.
+// best returns the boot that represents each node. A living boot has precedence; among equals, the boot that joined last wins. The
+// caller holds mu.
 func (m *members) best() map[NodeID]*entry {
 	if m.bestCache != nil {
 		return m.bestCache
@@ -315,14 +320,14 @@ func (m *members) best() map[NodeID]*entry {
 // all returns every node once, sorted by id.
 func (m *members) all() []Member { return slices.Clone(m.sorted()) }
 
-// sorted is all without a copy. Callers must not modify the result.
+// sorted returns every node once, sorted by id. Callers must not modify the result.
 func (m *members) sorted() []Member {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.sortedLocked()
 }
 
-// sortedLocked is sorted for callers that hold mu.
+// sortedLocked returns the same as sorted. The caller holds mu.
 func (m *members) sortedLocked() []Member {
 	if m.sortedCache == nil {
 		best := m.best()
@@ -355,7 +360,8 @@ func (m *members) count() int {
 	return m.alive
 }
 
-// others returns the living members except self, which must never change. Don't modify the result.
+// others returns the living members except self. The result is cached, so self must be the same in all calls, and callers must not
+// modify it.
 func (m *members) others(self NodeID) []Member {
 	m.mu.Lock()
 	defer m.mu.Unlock()

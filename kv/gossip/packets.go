@@ -25,6 +25,8 @@ const (
 // leader's changes are signed and need no seal.
 type packetKey [16]byte
 
+// packetSeal authenticates one packet. It is a truncated HMAC-SHA256 of the sender's name and the packet's body, made with a
+// packetKey.
 type packetSeal [16]byte
 
 func newPacketKey() (key packetKey) {
@@ -49,6 +51,7 @@ func (p *Peer) sendPush(to Member, message byte, key *packetKey, body []byte) {
 	p.send(to, pushPacket(message, p.fullName(), key, body))
 }
 
+// pushPacket encodes a push as a packet: the kind of message, the sender's full name, a seal unless key is nil, and the body.
 func pushPacket(message byte, from string, key *packetKey, body []byte) []byte {
 	e := newEncoder(make([]byte, 0, 1+1+maxFullName+len(packetSeal{})+len(body)))
 	e.U8(message)
@@ -60,7 +63,8 @@ func pushPacket(message byte, from string, key *packetKey, body []byte) []byte {
 	return append(e.Buf, body...)
 }
 
-// sealedBy returns the session whose key made the seal. It returns false unless that is the member's current one.
+// sealedBy returns the current session with the member from, and whether the seal of body was made with that member's key for this
+// session.
 func (p *Peer) sealedBy(from Member, seal packetSeal, body []byte) (*session, bool) {
 	l := p.linked(from)
 	if l == nil {
@@ -120,9 +124,8 @@ const (
 	spreadPerMember = 50 * time.Microsecond
 )
 
-// reportToLeader reports to the leader what this node serves: immediately by packet, then repeatedly with growing
-// pauses. In a large cluster, each report has a random place in a longer period. If the leader is a neighbour, the link
-// does this instead.
+// reportToLeader tells the leader which revision this node serves: immediately by packet, and then repeatedly with growing pauses.
+// In a large cluster, each node first waits a random time, so that the reports don't all arrive at once.
 func (p *Peer) reportToLeader() {
 	pauses := sleep.Backoff{Least: minReportPause, Most: maxReportPause}
 	leader, sent := NodeID(""), uint64(0)
@@ -153,6 +156,8 @@ func (p *Peer) reportToLeader() {
 	}
 }
 
+// reportTo sends this node's digest, which contains its report, to the leader. It sends nothing if the leader is a connected
+// neighbour, because the link then reports.
 func (p *Peer) reportTo(leader NodeID) {
 	member := p.members.find(leader)
 	if !member.alive() || member.ID == "" {
@@ -164,6 +169,7 @@ func (p *Peer) reportTo(leader NodeID) {
 	p.sendHead(member)
 }
 
+// reportSeq returns the sequence number of this node's latest report.
 func (p *Peer) reportSeq() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()

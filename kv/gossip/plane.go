@@ -2,7 +2,7 @@ package gossip
 
 import "iter"
 
-// Plane is like a Stream, but consists of many sequences of changes instead of one. Each owner creates its own
+// Plane is replicated data that consists of many sequences of changes, whereas a Stream has one. Each owner creates its own
 // sequence, and every node replicates all of them. There is no common head: two nodes may each have changes that
 // the other lacks. The plane defines the format and the order of changes. A change has at most 1 MiB,
 // because it is sent in one frame.

@@ -16,6 +16,10 @@ import (
 	"grapevine/kv"
 )
 
+// This file pulls the changes of a stream that this node lacks. When another member shows a newer head, which identifies the latest
+// change of its stream, the puller connects to a member and sends this node's head. The response is the changes after it, called a
+// delta, or a whole snapshot if a delta is not possible.
+
 const (
 	// pullTime is the time limit of a pull of changes, so that a faulty member can't occupy the puller forever. The next
 	// pull continues after the last complete frame. A snapshot can't be continued, and comes from a voter, so it has no
@@ -46,17 +50,17 @@ type puller struct {
 	wakeStreams chan struct{} // signals that there may be a stream to pull
 	wakePlanes  chan struct{} // the same for planes
 
-	mu     sync.Mutex // guards all below
-	wanted map[StreamID]*missingChanges
-	planes map[*planeState]Member // members that may have more of a plane
+	mu     sync.Mutex                   // guards all below
+	wanted map[StreamID]*missingChanges // the streams that lack changes
+	planes map[*planeState]Member       // members that may have more of a plane
 }
 
 // missingChanges describes what this node lacks of one stream.
 type missingChanges struct {
-	head    kv.Head // verified
-	last    NodeID  // last member that was ahead; tried first
-	urgent  bool    // no push will deliver all changes
-	sources map[NodeID]Member
+	head    kv.Head           // the newest head that another member has shown; its signature is verified
+	last    NodeID            // last member that was ahead; tried first
+	urgent  bool              // no push will deliver all changes
+	sources map[NodeID]Member // the members that have shown a newer head
 	// votersFirst means that voters are tried first, because another member could not help.
 	votersFirst bool
 }
@@ -68,8 +72,8 @@ func newPuller(p *Peer) *puller {
 	}
 }
 
-// want schedules a pull up to a verified head that a member has. It is urgent if a push showed that changes are
-// missing, and not if they may be on their way.
+// want schedules a pull up to head, which the member from has and the caller has verified. If urgent is false, the changes may
+// already be on their way in a push, so the pull first waits for about pushGrace.
 func (q *puller) want(from Member, s Stream, head kv.Head, urgent bool) {
 	q.mu.Lock()
 	w := q.wanted[s.ID()]
@@ -164,7 +168,7 @@ func (q *puller) waitAfterFailure(tried Member, busy bool, d time.Duration) bool
 	return sleep.For(q.peer.ctx, jitter(minPause))
 }
 
-// hasOtherSource reports whether the next pull goes to another member.
+// hasOtherSource reports whether the next pull would go to a member other than the given one.
 func (q *puller) hasOtherSource(than Member) bool {
 	_, source := q.next()
 	return source.ID != "" && source.ID != than.ID
@@ -196,8 +200,9 @@ func (q *puller) next() (Stream, Member) {
 // maySendSnapshot reports whether a member can send whole snapshots: voters and learners.
 func maySendSnapshot(m Member) bool { return m.Role != Edge }
 
-// source returns the member to pull from, among those that are fit: the last one that was ahead, another one
-// that was, or any member. It returns the zero Member if there is none. The caller holds mu.
+// source returns the member to pull from, among those for which fit returns true. It prefers the member that last showed a newer
+// head, then any member that has shown one, and then any living member. It returns the zero Member if there is none. The caller
+// holds mu.
 func (q *puller) source(w *missingChanges, fit func(Member) bool) Member {
 	if m, ok := w.sources[w.last]; ok && fit(m) {
 		return m
@@ -208,8 +213,8 @@ func (q *puller) source(w *missingChanges, fit func(Member) bool) Member {
 	return anyOf(slices.Values(q.peer.others()), fit)
 }
 
-// anyOf returns a random fit member, or the zero Member. It copies no list, because it is called for a thousand
-// members whenever a pull fails.
+// anyOf returns a random member for which fit returns true, or the zero Member. It copies no list, because it is called for a
+// thousand members whenever a pull fails.
 func anyOf(members iter.Seq[Member], fit func(Member) bool) (chosen Member) {
 	n := 0
 	for m := range members {
@@ -223,6 +228,7 @@ func anyOf(members iter.Seq[Member], fit func(Member) bool) (chosen Member) {
 	return chosen
 }
 
+// pull pulls a stream from source. If that stalls, another member is tried as well.
 func (q *puller) pull(s Stream, source Member) error {
 	pull := func(ctx context.Context, source Member, onData func()) error {
 		err := q.peer.pullFrom(ctx, s, source, onData)
@@ -259,6 +265,7 @@ func (q *puller) record(s Stream, source Member, err error) {
 	}
 }
 
+// failed counts and logs a failed pull.
 func (q *puller) failed(stream StreamID, source Member, err error) {
 	q.peer.count(&q.peer.counts.PullsFailed, 1)
 	q.peer.log.Debug("pull failed", "from", string(source.ID), "stream", int(stream), "err", err)
@@ -284,13 +291,13 @@ func (p *Peer) pullFrom(ctx context.Context, s Stream, source Member, onData fun
 		}
 		switch kind {
 		case frameChanges:
-			if p.leftToRaft() { // it has resumed, and needs the bandwidth
+			if p.leftToRaft() { // raft delivers changes again, and needs the bandwidth
 				return nil
 			}
 			err = p.takeDelta(source, s, body)
 		case frameSnapshot:
 			limit.Stop()
-			return p.takeSnapshot(c, source, s, body)
+			return p.receiveSnapshot(c, source, s, body)
 		case frameEnd:
 			if relate(before, s.Head()) == equal {
 				return fmt.Errorf("node %s has nothing new", theirs.digest.id)
@@ -324,6 +331,7 @@ func (p *Peer) openPull(ctx context.Context, source Member, onData func()) (*con
 	return c, theirs, nil
 }
 
+// takeDelta decodes and applies one frame of changes in the response to a pull.
 func (p *Peer) takeDelta(from Member, s Stream, body []byte) error {
 	c, err := decodeChanges(body)
 	if err != nil {

@@ -12,12 +12,13 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// A read-only member relays no changes of planes, so it is in no tree. It connects to a few other members, its feeders,
+// This file handles read-only members, which are edges whose changes other nodes accept only within limits. Such a member relays no
+// changes of planes, so it is in none of the trees along which changes are pushed. It connects to a few other members, its feeders,
 // which send it everything and relay its own changes.
 
 const (
-	// maxReadOnlyConnected is the number of accepted connections from which read-only members are refused. The rest of
-	// maxConnected is left to the others.
+	// maxReadOnlyConnected is the number of accepted connections at which new connections of read-only members are refused.
+	// The rest of maxConnected is left to the other members.
 	maxReadOnlyConnected = 1536
 	// readOnlyPullTime replaces pullTime for a pull from a read-only member.
 	readOnlyPullTime = 30 * time.Second
@@ -25,7 +26,8 @@ const (
 	readOnlyPulls = 4
 )
 
-// feeders returns a member for each tree, by rendezvous hashing. members contains no read-only ones.
+// feeders returns the members to which the read-only node self connects: as many as there are trees, chosen by rendezvous hashing.
+// members must contain no read-only members.
 func feeders(self NodeID, members []Member) (ids []NodeID) {
 	list := make([]treePosition, len(members))
 	for i, m := range members {
@@ -64,7 +66,8 @@ func (p *Peer) connect(conn net.Conn) *connection {
 	return c
 }
 
-// planeFor returns the plane through which the node at the other end of c exchanges changes.
+// planeFor returns the plane through which the node at the other end of c exchanges changes. For a read-only node, that is the
+// restricted plane from Options.Restrict, and every other plane is an error.
 func (c *connection) planeFor(state *planeState) (Plane, error) {
 	if c.restricted != nil && c.restricted.ID() != state.ID() {
 		return nil, fmt.Errorf("plane %d is not for read-only nodes", state.ID())
@@ -96,7 +99,8 @@ func (p *Peer) wantFromReadOnly(c *planeState, from Member) {
 	}
 }
 
-// pullFromReadOnly runs these pulls beside the others, which such a member could otherwise delay.
+// pullFromReadOnly runs the pulls that wantFromReadOnly schedules. They are separate from all other pulls, so that a read-only
+// member can't delay those.
 func (p *Peer) pullFromReadOnly() {
 	for {
 		select {

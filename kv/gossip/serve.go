@@ -11,9 +11,14 @@ import (
 	"grapevine/kv"
 )
 
+// This file responds to pulls, in which another node asks for the changes that it lacks. For a stream, the request has that node's
+// head, which identifies its latest change. The response is a delta, the changes after that head, or a snapshot of the whole state
+// if this node no longer has these changes.
+
 // deltaBytes is the approximate size of a delta's frames.
 const deltaBytes = 256 << 10
 
+// servePull reads the request of a pull of a stream or a plane, and responds to it.
 func (p *Peer) servePull(c *connection, theirs hello) error {
 	kind, body, err := c.read(helloTime)
 	if err != nil {
@@ -69,6 +74,8 @@ func (p *Peer) endPull(id NodeID) {
 	}
 }
 
+// answerPull sends a delta or a snapshot to a member whose head of the stream s is since. It sends only the end frame if this node
+// has nothing newer.
 func (p *Peer) answerPull(c *connection, from Member, s Stream, since kv.Head) error {
 	switch relate(s.Head(), since) {
 	case older:
@@ -121,6 +128,7 @@ func (p *Peer) sendSnapshot(c *connection, s Stream) error {
 	return c.write(frameEnd, nil)
 }
 
+// chunkWriter is an io.Writer that sends a snapshot's data on c, in frames of at most chunkBytes.
 type chunkWriter struct{ c *connection }
 
 var _ io.Writer = chunkWriter{}

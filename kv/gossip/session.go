@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// This file pushes new changes to a neighbour. A link is this node's state for one neighbour, and a session is the link's current
+// connection. Each session has one goroutine that reads, and one that writes whatever the neighbour lacks.
+
 const (
 	// maxPushBytes is the maximum size of a push. A neighbour that is further behind must pull, so slow neighbours
 	// need no queues, and receive a large change only once.
@@ -20,7 +23,7 @@ var errReplaced = errors.New("replaced by another connection")
 // session is a connection for pushes in both directions.
 type session struct {
 	*connection
-	theirs hello
+	theirs hello         // the first frame from the other side: who it is, and what it has
 	dialed bool          // opened by this node
 	asked  chan struct{} // signals that a digest must be sent
 }
@@ -48,8 +51,9 @@ func (p *Peer) attach(member Member, s *session) (*link, error) {
 	return l, l.attach(s)
 }
 
-// attach makes s the current session, unless the existing one has priority: of two connections opened at the
-// same time, both sides must keep the same one.
+// attach makes s the current session, and closes the previous one. If both sides dial at the same time, both must keep the same
+// connection. So the connection that the node with the lower name has dialed has priority, and attach returns errReplaced for the
+// other.
 func (l *link) attach(s *session) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -76,6 +80,7 @@ func (l *link) attach(s *session) error {
 	return nil
 }
 
+// detach marks the link as disconnected, unless another session has replaced s.
 func (l *link) detach(s *session) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -125,8 +130,8 @@ func (p *Peer) readSession(s *session) error {
 	}
 }
 
-// write pushes new changes. It sends a brief regularly as a keepalive, and to the leader a digest whenever this
-// node serves something new.
+// write pushes new changes until the session ends; ended receives the reader's error. It regularly sends a brief, the short hash of
+// this node's state, as a keepalive. If the neighbour is the leader, it also sends a digest whenever this node serves something new.
 func (l *link) write(s *session, ended chan error) error {
 	alive := time.Tick(jitter(keepAlive))
 	sent := l.peer.reportSeq()
@@ -161,6 +166,7 @@ func (l *link) write(s *session, ended chan error) error {
 	}
 }
 
+// leads reports whether the member at the other end is the leader.
 func (l *link) leads() bool { return l.remote().ID == l.peer.o.Leader() }
 
 func (l *link) pushAll(s *session) error {
@@ -231,8 +237,9 @@ func (l *link) pushPlane(s *session, c *planeState) error {
 	}
 }
 
-// take returns the next changes of a plane's flood. Pulled changes are included only if the neighbour has an
-// earlier state of this node.
+// take returns the next changes of a plane to push, and advances the link's cursor. more is true if the caller should call it again.
+// ok is false if changes were dropped before they could be pushed. Changes that this node has pulled are included only if the
+// neighbour's digest shows that it is behind this node.
 func (l *link) take(c *planeState) (list [][]byte, more, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

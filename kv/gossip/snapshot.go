@@ -9,6 +9,10 @@ import (
 	"grapevine/kv"
 )
 
+// This file receives snapshots. A snapshot is the whole state of a stream, which a member sends in response to a pull in place of
+// single changes. It arrives as one frame with the snapshot's head (its revision, hash and signature), then chunks of
+// zstd-compressed data, and then an end frame.
+
 const (
 	// maxSnapshotBytes is the maximum size of an unpacked snapshot.
 	maxSnapshotBytes = 1 << 30
@@ -16,9 +20,10 @@ const (
 	maxWindow = 8 << 20
 )
 
-// takeSnapshot reads and restores the snapshot that follows. The signature of its head does not cover its
-// entries, so only a voter is trusted.
-func (p *Peer) takeSnapshot(c *connection, from Member, s Stream, body []byte) error {
+// receiveSnapshot reads a snapshot that the member from sends on c, and replaces the state of the stream s with it. body is the
+// snapshot's first frame, which the caller has already read. The signature of the head does not cover the snapshot's entries, so a
+// snapshot is accepted only from a node that may be a voter.
+func (p *Peer) receiveSnapshot(c *connection, from Member, s Stream, body []byte) error {
 	at, err := decodePoint(body)
 	if err != nil {
 		return err
@@ -38,16 +43,17 @@ func (p *Peer) takeSnapshot(c *connection, from Member, s Stream, body []byte) e
 		return err
 	}
 	defer unpacked.Close()
-	// Other changes are blocked only from here on, because the snapshot may arrive slowly or never.
-	taking := false
+	// Restore calls the function after it has read the whole snapshot. Other changes are blocked only from then on, because the
+	// snapshot may arrive slowly or never. The head is checked again, because the stream may have advanced meanwhile.
+	locked := false
 	err = s.Restore(io.LimitReader(unpacked, maxSnapshotBytes), func(head kv.Head) error {
 		if err := p.lockApply(); err != nil {
 			return err
 		}
-		taking = true
+		locked = true
 		return p.mayRestore(s, head)
 	})
-	if taking {
+	if locked {
 		defer p.unlockApply()
 	}
 	if err != nil {
@@ -61,7 +67,8 @@ func (p *Peer) takeSnapshot(c *connection, from Member, s Stream, body []byte) e
 	return nil
 }
 
-// provesVoter reports whether the other end is authenticated as a possible voter.
+// provesVoter reports whether the node at the other end of c is authenticated as a node that may be a voter. Without
+// Options.Identify, the role that the member states is trusted.
 func (p *Peer) provesVoter(c *connection, from Member) bool {
 	if p.o.Identify == nil {
 		return maySendSnapshot(from)
@@ -79,11 +86,11 @@ func (p *Peer) mayRestore(s Stream, theirs kv.Head) error {
 	return nil
 }
 
-// chunkReader reads the content of a snapshot's chunks.
+// chunkReader is an io.Reader of a snapshot's compressed data. It reads the chunk frames from c, up to the end frame.
 type chunkReader struct {
 	c    *connection
-	rest []byte
-	end  bool
+	rest []byte // the unread part of the current frame
+	end  bool   // the end frame has arrived
 }
 
 func (r *chunkReader) Read(b []byte) (int, error) {

@@ -11,20 +11,22 @@ import (
 const (
 	// maxSightings is the length at which a timeline is thinned out. That leaves fewer than 500 after a year.
 	maxSightings = 1024
-	// timelinePrecision is the part of its age by which thinning may make a revision seem older.
+	// timelinePrecision limits the error from thinning: a revision may seem older by 1/timelinePrecision of its age.
 	timelinePrecision = 16
-	// contradictedAfter is much longer than a head takes to arrive from the leader.
+	// contradictedAfter is how long the leader may lack a revision before that revision is taken to be from another history.
+	// It is much longer than a head takes to arrive from the leader.
 	contradictedAfter = 5 * time.Second
 )
 
-// timeline records when this node learned of the revisions of the operators' stream, by its monotonic clock. The time in
-// a commit is from its author's clock, and is unknown for commits that the node lacks.
+// timeline records when this node first learned of each revision of the operators' stream, so that Behind can tell for how long a
+// node has been behind. It uses this node's monotonic clock. The time in a commit wouldn't do: it is from its author's clock, and is
+// unknown for commits that the node lacks.
 type timeline struct {
 	mu        sync.Mutex // guards sightings
 	sightings []sighting // sorted by revision and by time
 }
 
-// sighting stands for the revisions after the previous one, up to rev.
+// sighting says that the revisions after the previous sighting, up to and including rev, became known at the time at.
 type sighting struct {
 	rev kv.Rev
 	at  time.Time
@@ -37,6 +39,8 @@ func (t *timeline) isNew(rev kv.Rev) bool {
 	return len(t.sightings) == 0 || rev.Compare(t.sightings[len(t.sightings)-1].rev) > 0
 }
 
+// note records that rev has become known now, unless it was known already. At maxSightings, it merges sightings that are close in
+// time compared with their age.
 func (t *timeline) note(rev kv.Rev) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
