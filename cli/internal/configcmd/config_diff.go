@@ -112,6 +112,7 @@ func diffFiles(s *command.Session) (*spec.File, []difference, error) {
 	return file, found, err
 }
 
+// readConfiguration parses the files of -f. It prints a notice for the sections that are not compared with the cluster.
 func readConfiguration(s *command.Session) (*spec.File, error) {
 	names := s.StringSlice("file")
 	if len(names) == 0 {
@@ -183,11 +184,12 @@ func diffFile(s *command.Session, file *spec.File) ([]difference, error) {
 		return !listed && (!prune || isKept || spec.ManagerOf(e.Key, e.Value) != "")
 	})
 	if manager == "" {
-		s.SayNotices(othersLosses(s.Agent.Token, stored, values))
+		s.SayNotices(prunedFromOthers(s.Agent.Token, stored, values))
 	} else {
 		stored = slices.DeleteFunc(stored, func(e api.Envelope) bool { return values[e.Key].value == nil && managerOf(e) != manager })
-		s.SayNotices(manage(manager, stored, values))
+		s.SayNotices(applyManager(manager, stored, values))
 	}
+	// The agent hides the hashes of credentials from a token that may only read, so such values can't be fully compared.
 	var unreadable []string
 	for i, e := range stored {
 		if next, listed := values[e.Key]; listed && s.Command.Name != "apply" && hasHiddenHashes(e) {
@@ -220,27 +222,28 @@ func diffFile(s *command.Session, file *spec.File) ([]difference, error) {
 	return found, sayOverriddenBreakers(s, file)
 }
 
-// storedSections returns the stored keys of the sections that the files have. A manager prunes in the others too, because
-// a section disappears with its last entry. Files without any section were probably truncated, and prune nothing.
+// storedSections returns the stored keys of the sections, such as routes or clusters, that the files have. With --manager and
+// --prune, it also returns the keys of the other sections, because a section disappears from the files with its last entry. It
+// doesn't if the files have no section at all: they were probably truncated, and must prune nothing.
 func storedSections(s *command.Session, file *spec.File, values map[string]wanted) (stored []api.Envelope, _ error) {
 	sections, others := file.SharedSections()
-	further := []string{"routes", "clusters", "consumers", "tenants", "policies", "config"}
+	otherSections := []string{"routes", "clusters", "consumers", "tenants", "policies", "config"}
 	if s.Bool("listeners") {
-		further = append(further, "listeners")
+		otherSections = append(otherSections, "listeners")
 		if slices.Contains(others, "listeners") {
 			sections = append(sections, "listeners")
 		}
 	}
 	prunesAll := s.IsSet("manager") && s.Bool("prune") && len(sections) > 0
-	further = slices.DeleteFunc(further, func(name string) bool { return !prunesAll || slices.Contains(sections, name) })
-	for _, section := range append(sections, further...) {
+	otherSections = slices.DeleteFunc(otherSections, func(name string) bool { return !prunesAll || slices.Contains(sections, name) })
+	for _, section := range append(sections, otherSections...) {
 		var listing api.Listing
 		r := command.ListRequest("gateway/"+section+"/", false)
 		if s.Command.Name == "apply" || s.Bool("check") {
 			r = linearizable(r)
 		}
 		err := s.Fetch(r, &listing)
-		if command.ExitCode(err) == command.ExitDenied && slices.Contains(further, section) { // the token has no such keys
+		if command.ExitCode(err) == command.ExitDenied && slices.Contains(otherSections, section) { // the token has no such keys
 			continue
 		}
 		if err != nil {
@@ -279,7 +282,7 @@ func hasHiddenHashes(e api.Envelope) bool {
 	return found && bytes.Count(hidden, []byte(`"hidden"`)) == bytes.Count(e.Value, []byte(`"hidden"`))
 }
 
-// comparisonFailure avoids the exit code 1, with which config diff and config plan report differences.
+// comparisonFailure changes the exit code 1 of an error to 2, because config diff and config plan exit with 1 to report differences.
 func comparisonFailure(err error) error {
 	f := command.AsFailure(err)
 	if f.Code != command.ExitFailure {

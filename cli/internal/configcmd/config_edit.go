@@ -25,15 +25,16 @@ var Edit = command.Command{
 	Flags: []command.Flag{command.DryRunFlag, command.AcceptFlag, command.MessageFlag, command.WaitFlag}, Run: runConfigEdit,
 }
 
-// draft is a value in a temporary file, which only its owner may read.
+// draft is a value that is being edited in a temporary file. Only the user may read the file.
 type draft struct {
 	key, path string
-	free      bool // the key has no schema
-	secret    bool // the value contains secrets
-	original  []byte
+	free      bool   // the key is not under gateway/, so its value has no schema and is edited as it is
+	secret    bool   // the value contains secrets
+	original  []byte // the file's content before the edit
 }
 
-// leadingComments must not begin a value with secrets: a text that doesn't begin with a field is the secret itself.
+// leadingComments matches the comment lines at the beginning of a text. They are removed from a value with secrets, because a text
+// that doesn't begin with a field is taken to be the secret itself.
 var leadingComments = regexp.MustCompile(`\A(\s*#.*\n?)+`)
 
 func runConfigEdit(s *command.Session) error {
@@ -78,6 +79,7 @@ func runConfigEdit(s *command.Session) error {
 	return printWritten(s, *w)
 }
 
+// newDraft writes a temporary file with text, the stored value of e. A value under gateway/ is converted to YAML.
 func newDraft(e api.Envelope, text []byte) (draft, error) {
 	d := draft{key: e.Key, free: !kv.Under("gateway", kv.Key(e.Key)), original: text}
 	d.secret = kv.Under("gateway/secrets", kv.Key(e.Key)) || kv.Under("gateway/certs", kv.Key(e.Key))
@@ -119,8 +121,9 @@ func edit(s *command.Session, d draft, r command.Request) (*api.Written, error) 
 	return &w, s.Fetch(r, &w)
 }
 
-// finish removes the file, unless it has changes that were not written because of err. In that case, it adds the file to err.
-// rev is the revision that was edited.
+// finish cleans up after an edit that has ended with err, and returns the error to report. It removes the file, unless that has
+// changes which were not written. In that case, the error says where the file is and how to continue. rev is the revision that was
+// edited.
 func (d draft) finish(err error, rev string) error {
 	if text, unread := userinput.ReadFile(d.path, int64(len(d.original))); err == nil || errors.Is(unread, fs.ErrNotExist) || unread == nil && bytes.Equal(text, d.original) {
 		os.Remove(d.path) // a leftover temporary file doesn't change the outcome

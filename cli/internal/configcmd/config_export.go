@@ -54,8 +54,8 @@ func runConfigExport(s *command.Session) error {
 	if s.Bool("listeners") {
 		sections["listeners"] = map[string]any{}
 	}
-	left := map[string]int{} // number of omitted keys by prefix
-	var hidden []api.Envelope
+	left := map[string]int{}  // number of omitted keys by prefix
+	var hidden []api.Envelope // values in which the agent has hidden hashes from this token
 	for _, e := range listing.Entries {
 		kind, section, id := splitKey(e.Key)
 		entries, ok := sections[section].(map[string]any)
@@ -87,7 +87,9 @@ func runConfigExport(s *command.Session) error {
 	if err := checkExport(text, listing.Entries); err != nil {
 		return err
 	}
-	for _, e := range hidden { // they are invalid, so that agent config apply can neither change nor prune them
+	// Values with hidden hashes are added only after the check, because they make the file invalid. That is intended: if they
+	// were left out, agent config apply --prune would delete them.
+	for _, e := range hidden {
 		_, section, id := splitKey(e.Key)
 		sections[section].(map[string]any)[id], _ = command.DecodeJSON(e.Value)
 		s.Say("notice: %s: its hashes are hidden from this token, so agent config apply rejects the file", e.Key)

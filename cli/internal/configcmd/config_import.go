@@ -59,11 +59,12 @@ func runConfigImport(s *command.Session) error {
 // imported is a converted and checked configuration.
 type imported struct {
 	*importer.Result
-	text     []byte
-	file     *spec.File
-	findings []spec.Fault
+	text     []byte       // the converted file, as YAML
+	file     *spec.File   // text, parsed again
+	findings []spec.Fault // what the linter says about it
 }
 
+// importFiles converts the inputs, and validates and lints the result.
 func importFiles(convert func([]spec.Input) (*importer.Result, error), inputs []spec.Input) (*imported, error) {
 	result, err := convert(inputs)
 	if err != nil {
@@ -120,6 +121,7 @@ func readImported(s *command.Session) ([]spec.Input, error) {
 	return readInputs(s.Program, paths)
 }
 
+// converterFor returns the function that converts the files of the product in --from, or a usage error if the flags don't fit it.
 func converterFor(s *command.Session) (func([]spec.Input) (*importer.Result, error), error) {
 	switch from := strings.ToLower(s.String("from")); {
 	case s.IsSet("output"):

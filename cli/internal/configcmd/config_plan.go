@@ -64,6 +64,7 @@ func planFiles(s *command.Session) (report replay.Report, err error) {
 	return report, err
 }
 
+// hideVariables replaces the values of the files' variables, which may be secret, in the texts of effects.
 func hideVariables(effects []replay.Effect, hide *strings.Replacer) {
 	for i := range effects {
 		e := &effects[i]
@@ -76,6 +77,7 @@ func hideVariables(effects []replay.Effect, hide *strings.Replacer) {
 	}
 }
 
+// sayCoverage prints how many sampled requests were replayed and affected, and what none of them has tested.
 func sayCoverage(s *command.Session, report replay.Report) {
 	if len(report.Untested) > 0 {
 		s.Say("notice: not tested by any sampled request: %s", escape.CutList(report.Untested, 10))
@@ -87,6 +89,7 @@ func sayCoverage(s *command.Session, report replay.Report) {
 	s.Say("%d of %s affected; the oldest arrived %s ago", report.Affected, command.Plural(report.Replayed, "sampled request"), command.Age(report.Since, time.Now()))
 }
 
+// effectHeadings has the words for each kind of effect. They follow a count, as in "3 requests would find no route".
 var effectHeadings = map[string]string{
 	replay.NoRoute:  "would find no route",
 	replay.Response: "would get another response",
@@ -120,6 +123,8 @@ func writeEffects(w io.Writer, effects []replay.Effect, s command.Style) error {
 	return err
 }
 
+// describeOutcome returns one line about what happens to a request: its route, and its target or response. withPath adds the path
+// that is forwarded.
 func describeOutcome(o replay.Outcome, withPath bool) string {
 	text := o.Target + command.When(withPath, ", path "+o.Path)
 	if status := fmt.Sprint(o.Status); o.Code != "" {

@@ -58,10 +58,10 @@ type watch struct {
 	*command.Session
 	prefix  string
 	cursor  string // the last revision received; empty: start with new changes
-	command string
-	once    bool
-	begun   bool // an agent has accepted the watch at least once
-	missed  bool // a reset has not been reported yet
+	command string // the value of --exec
+	once    bool   // --once is set
+	begun   bool   // an agent has accepted the watch at least once
+	missed  bool   // a reset has not been reported yet
 }
 
 var (
@@ -70,10 +70,10 @@ var (
 	errSilence = errors.New("the connection went silent")
 )
 
-// lostError is the end of a connection after which the watch reconnects.
+// lostError says why a connection has ended, and that the watch should reconnect.
 type lostError struct{ error }
 
-// follow runs until the watch is complete, the agent rejects it, or ctx ends.
+// follow runs until the watch is complete, the agent rejects it, or the session's context ends.
 func (w *watch) follow() error {
 	for pause := command.FirstPause; ; pause = min(2*pause, command.LongestPause) {
 		before := w.cursor
@@ -151,6 +151,7 @@ func (h activityReader) Read(p []byte) (int, error) {
 	return h.Reader.Read(p)
 }
 
+// change is one event of a watch, in the form that is printed as JSON.
 type change struct {
 	Type     string          `json:"type"` // put, delete or reset
 	Key      string          `json:"key,omitempty"`
@@ -236,6 +237,7 @@ func (w *watch) exec(c change) error {
 	return nil
 }
 
+// line returns the event as one line of the default output.
 func (c change) line() string {
 	switch c.Type {
 	case "put":

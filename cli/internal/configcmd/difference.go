@@ -33,7 +33,7 @@ type difference struct {
 	Rev    string `json:"rev,omitempty"` // revision of the stored value
 	Diff   string `json:"diff"`          // unified diff of the values as YAML
 
-	next wanted
+	next wanted // the value to write; zero for a delete
 }
 
 // wanted is the value that a key should have.
@@ -41,7 +41,7 @@ type wanted struct {
 	value     json.RawMessage
 	encoding  api.Encoding // only set if the value is not JSON
 	origin    string       // file and line that contain the value, for messages
-	looksSame bool         // it can differ from the stored value only in hashes that the token may not read
+	looksSame bool         // it equals the stored value, except perhaps in hashes that the token may not read
 }
 
 // differences compares the stored values with the wanted values, and returns the result sorted by key. If a stored key
@@ -68,8 +68,8 @@ func differences(stored []api.Envelope, values map[string]wanted, m *masker) []d
 	return found
 }
 
-// differencesOf converts the changes that the agent has found. origin names the state after the changes. Changes without
-// values get no text.
+// differencesOf converts the changes that the agent has found, as for a rollback. origin is the name of the new state in the diff's
+// header, such as "revision 7". A change for which the agent has sent no values gets an empty Diff.
 func differencesOf(changes []api.KeyChange, origin string) []difference {
 	found := make([]difference, len(changes))
 	for i, change := range changes {
@@ -91,6 +91,7 @@ func isSame(e api.Envelope, next wanted) bool {
 	return bytes.Equal(canonical(e.Key, e.Value), canonical(e.Key, next.value))
 }
 
+// canonical returns a value in the JSON form that this version would store, or only compacted if it can't be decoded.
 func canonical(key string, value json.RawMessage) []byte {
 	if decoded, err := spec.DecodeStored(key, value); err == nil && decoded.Value != nil {
 		return decoded.JSON
@@ -162,7 +163,7 @@ func mapTexts(value any, field string, replace func(field, text string) string) 
 		}
 	case string:
 		return replace(field, value)
-	case concealed:
+	case safeText:
 		return string(value)
 	}
 	return value
@@ -200,6 +201,7 @@ func summary(found []difference) string {
 	return strings.Join(parts, ", ")
 }
 
+// keysOf returns the keys that have one kind of change, such as changeDelete.
 func keysOf(found []difference, change string) (keys []string) {
 	for _, d := range found {
 		if d.Change == change {

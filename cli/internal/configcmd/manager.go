@@ -16,20 +16,34 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
+// This file implements --manager, with which several pipelines can apply their files to one cluster. A manager is a name for one set
+// of files. For example,
+//
+//	agent config apply -f shop.yaml --manager shop --prune
+//
+// labels each key of shop.yaml with the manager shop, and deletes only the other keys that have this label.
+//
+// A consumer's API keys and password are often set by commands, and are not in the files. They are then kept. A second label lists
+// the credential fields that did come from the files, so that removing such a field from the files removes it from the store.
+
 var managerName = regexp.MustCompile(`^[\w.:/@-]{1,128}$`)
 
+// credentialFields are the fields of a consumer that hold its credentials.
 var credentialFields = []string{"keys", "password"}
 
+// managerOf returns the manager in the labels of a stored value, or "".
 func managerOf(e api.Envelope) string { return analysis.Labels(e.Value)[analysis.ManagerLabel] }
 
-// fieldsOf returns no fields for a value that is absent or no object.
+// fieldsOf returns the fields of a JSON object, or nil if value is empty or not an object.
 func fieldsOf(value []byte) (fields map[string]json.RawMessage) {
 	_ = json.Unmarshal(value, &fields)
 	return fields
 }
 
-// manage adds the labels of a manager to the wanted values, and the stored credentials that don't come from its files.
-func manage(manager string, stored []api.Envelope, values map[string]wanted) (notices spec.Faults) {
+// applyManager modifies values, the values that the files want. It adds the manager's labels to them, and copies into each consumer
+// the stored credentials that did not come from the files. It returns a notice for each credential that it keeps for a consumer that
+// had no manager before.
+func applyManager(manager string, stored []api.Envelope, values map[string]wanted) (notices spec.Faults) {
 	for key, next := range values {
 		if strings.HasPrefix(key, "gateway/requirements/") { // a label would be a change, which needs an admin
 			continue
@@ -68,8 +82,9 @@ func manage(manager string, stored []api.Envelope, values map[string]wanted) (no
 	return notices
 }
 
-// withoutHidden returns a consumer without those hidden credentials that the wanted value keeps, so that a reader can
-// compare the rest.
+// withoutHidden returns the stored and the wanted value of a consumer without the credential fields that are "hidden" in the wanted
+// value. The agent hides hashes from a token that may only read, and applyManager has copied these fields unchanged. The rest can
+// then be compared.
 func withoutHidden(stored, next []byte) (before, after []byte) {
 	old, fields := fieldsOf(stored), fieldsOf(next)
 	for _, name := range credentialFields {
@@ -81,9 +96,10 @@ func withoutHidden(stored, next []byte) (before, after []byte) {
 	return spec.Encode(old), spec.Encode(fields)
 }
 
-// othersLosses returns a notice for each owner whose keys are pruned without --manager. Only an admin can list the teams,
-// so a team is any other token that has written none of the files' keys.
-func othersLosses(token string, stored []api.Envelope, values map[string]wanted) (notices spec.Faults) {
+// prunedFromOthers returns a notice for each other party whose keys --prune would delete without --manager. Such a party is a
+// manager, or another token or client certificate that is not the last writer of any key in the files. The latter is a guess at
+// another team, because only an admin can list the teams.
+func prunedFromOthers(token string, stored []api.Envelope, values map[string]wanted) (notices spec.Faults) {
 	name, _ := apitoken.NameIn(token)
 	own := map[string]bool{"token:" + name: true}
 	for _, e := range stored {
