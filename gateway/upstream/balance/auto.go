@@ -145,11 +145,15 @@ func (b *Balancer) bodies(i int) float64 {
 
 // consider makes a target the best one if it costs less.
 func (c *choice) consider(i int) {
-	if c.targets[i].Fixed && !c.isSick {
+	if i == c.best || (c.targets[i].Fixed && !c.isSick) {
 		return
 	}
 	record := c.targets[i].Load.Record()
 	load, weight := c.baseline.Load(record), int64(c.targets[i].Weight)
+	costWithoutBodies := c.costOfLoad(float64(load), weight)
+	if costWithoutBodies >= c.cost { // the usual case; bodies and a penalty could only add to it
+		return
+	}
 	cost := c.costOfLoad(float64(load)+c.bodies(i), weight)
 	onlyLooksIdle := !c.hasPenalty && record.OnlyRejects()
 	if cost >= c.cost || onlyLooksIdle || !c.mayYieldTo(load, weight) {
@@ -157,7 +161,7 @@ func (c *choice) consider(i int) {
 	}
 	penalty := c.baseline.Penalty(record, c.now)
 	cost *= penalty
-	costWithoutBodies := penalty * c.costOfLoad(float64(load), weight)
+	costWithoutBodies *= penalty
 	// Bodies only change the order. A target that can't keep its streams would otherwise get all requests.
 	hasWaitedLonger := record.LastBegin() < c.targets[c.best].Load.Record().LastBegin()
 	if cost < c.cost && (costWithoutBodies < c.costWithoutBodies || hasWaitedLonger) {
