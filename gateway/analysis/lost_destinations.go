@@ -134,4 +134,3 @@ func receivers(p *plan.Plan, r *plan.Route, destinations func(*plan.Cluster) []p
 	}
 	return clusters
 }
-
