@@ -44,7 +44,7 @@ func (n *Node) form() error {
 			if err := n.beginAnew(); err != nil {
 				return err
 			}
-			return n.orServe(n.found())
+			return n.tolerateRaftError(n.found())
 		}
 		ctx, cancel := context.WithTimeout(n.ctx, admissionTime)
 		err = n.join(ctx, &Join{Token: *token, Seeds: token.Seeds})

@@ -20,24 +20,25 @@ import (
 // capacity tracks the space for the store: in the memory of all nodes, and on the disk of this node.
 type capacity struct {
 	*roster
-	facts func() allFacts
-	name  string // of this node
-	most  int64  // this node's limit for the store; 0: none
-	dir   string // the data directory; empty if there is none
-	disk  func(dir string) (size, free uint64, err error)
+	// facts returns what all nodes have reported about themselves, including their limits for the store.
+	facts   func() allFacts
+	name    string // of this node
+	maxSize int64  // this node's limit for the store; 0: none
+	dir     string // the data directory; empty if there is none
+	disk    func(dir string) (size, free uint64, err error)
 
 	mu sync.Mutex // guards the fields below
 	// isFull is set while the disk has so little free space that only deletes are accepted.
 	isFull     bool
-	size, free uint64
+	size, free uint64 // of the disk in bytes, at the last refreshDisk
 }
 
 func newCapacity(r *roster, o Options, facts func() allFacts) *capacity {
-	c := &capacity{roster: r, facts: facts, name: o.Name, most: o.MaxStoreSize, dir: o.Dir, disk: o.Disk}
+	c := &capacity{roster: r, facts: facts, name: o.Name, maxSize: o.MaxStoreSize, dir: o.Dir, disk: o.Disk}
 	if c.disk == nil {
 		c.disk = diskOf
 	}
-	c.look()
+	c.refreshDisk()
 	return c
 }
 
@@ -50,16 +51,17 @@ func diskOf(dir string) (size, free uint64, err error) {
 	return disk.Blocks * uint64(disk.Bsize), disk.Bavail * uint64(disk.Bsize), nil
 }
 
-// lowWater returns how many bytes of a disk of this size must stay free. A voter whose disk is full can write
+// minFreeSpace returns how many bytes of a disk of this size must stay free. A voter whose disk is full can write
 // neither log entries nor its vote. The margin grows with the disk, because other programs fill a large one
 // faster, but not beyond the size of the largest store.
-func lowWater(size uint64) uint64 {
+func minFreeSpace(size uint64) uint64 {
 	const least, most = 64 << 20, 1 << 30
 	return min(max(least, size/50), size/4, most)
 }
 
-// look updates the free space of the disk, and gives up the reserve if the disk is full.
-func (r *capacity) look() {
+// refreshDisk reads the size and the free space of the disk. If the disk is nearly full, it first deletes the reserve file, which
+// exists only to be freed then.
+func (r *capacity) refreshDisk() {
 	if r.dir == "" {
 		return
 	}
@@ -72,7 +74,7 @@ func (r *capacity) look() {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.isFull, r.size, r.free = free < lowWater(size), size, free
+	r.isFull, r.size, r.free = free < minFreeSpace(size), size, free
 }
 
 // reserve creates the reserve file if there is enough space.
@@ -86,6 +88,7 @@ func (r *capacity) reserve() error {
 	return makeReserve(r.dir, size, free)
 }
 
+// full reports whether the disk had so little free space at the last refreshDisk that only deletes are accepted.
 func (r *capacity) full() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,7 +97,7 @@ func (r *capacity) full() bool {
 
 // checkRoom returns an error if a file that grows by this size would take the space that deletes need.
 func (r *capacity) checkRoom(bytes int64) error {
-	r.look()
+	r.refreshDisk()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if needed := uint64(bytes) + reserveOf(r.size)/2; r.dir != "" && r.free < needed {
@@ -109,14 +112,14 @@ func (r *capacity) limit() (limit int64, node string) {
 	facts := r.facts()
 	for _, id := range facts.byLimit {
 		f := facts.of[id]
-		if r.most > 0 && f.MaxStoreSize >= r.most {
+		if r.maxSize > 0 && f.MaxStoreSize >= r.maxSize {
 			break
 		}
 		if other, known := r.find(id); known && alive(other) && id != r.node {
 			return f.MaxStoreSize, cmp.Or(f.Name, id)
 		}
 	}
-	return r.most, r.name
+	return r.maxSize, r.name
 }
 
 // check rejects writes that make the store larger than its limit, and on a full disk all writes that do not
@@ -127,14 +130,15 @@ func (r *capacity) check(current, candidate kv.View) error {
 	if next < now {
 		return nil
 	}
-	if r.look(); r.full() {
+	if r.refreshDisk(); r.full() {
 		return fmt.Errorf("%w: %s: only deletes are accepted", kv.ErrDiskFull, r.diskText())
 	}
 	limit, node := r.limit()
 	return CheckSize(current, candidate, limit, node)
 }
 
-// CheckSize rejects a write that makes the store larger than limit, which is the node's; 0 means no limit.
+// CheckSize rejects a write that makes the store grow beyond limit, in bytes; 0 means no limit. node is the name of the node that has
+// this limit, for the error.
 func CheckSize(current, candidate kv.View, limit int64, node string) error {
 	if now, next := current.Size(), candidate.Size(); limit > 0 && next > now && next > limit {
 		return &api.StoreFullError{Size: now, Limit: limit, Node: node}
@@ -142,13 +146,14 @@ func CheckSize(current, candidate kv.View, limit int64, node string) error {
 	return nil
 }
 
+// diskText describes the lack of disk space for a message.
 func (r *capacity) diskText() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return fmt.Sprintf("%q has %s free, less than %s", r.dir, api.InBytes(int64(r.free)), api.InBytes(int64(lowWater(r.size))))
+	return fmt.Sprintf("%q has %s free, less than %s", r.dir, api.InBytes(int64(r.free)), api.InBytes(int64(minFreeSpace(r.size))))
 }
 
-// alarms adds the problems that need an operator.
+// alarms adds an alarm if the disk is full, and another if the store is above its limit.
 func (r *capacity) alarms(alarms *finding.Alarms) {
 	if r.full() {
 		alarms.Add(finding.DiskFull, "this node's disk is full: %s", r.diskText())
@@ -201,7 +206,7 @@ func (m *member) watchCapacity(ctx context.Context) {
 	r, log := m.capacity, m.log
 	toldFull, toldExcess, toldReserve := false, false, false
 	for {
-		r.look()
+		r.refreshDisk()
 		if err := r.reserve(); err != nil && !toldReserve {
 			toldReserve = true
 			log.Warn("can't reserve disk space for the case that the disk is full", "err", err)
@@ -220,7 +225,7 @@ func (m *member) watchCapacity(ctx context.Context) {
 			log.Info("the store is within its limit again")
 		}
 		if full != toldFull {
-			m.tellFacts()
+			m.announceFacts()
 		}
 		toldFull, toldExcess = full, excess != nil
 		if err := m.store.GiveBack(); err != nil {

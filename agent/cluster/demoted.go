@@ -41,7 +41,7 @@ func (m *member) moveOnlyVote(ctx context.Context) error {
 		if p.Role != consensus.RoleLearner || isDemoted(m.store, p.Node) {
 			return false
 		}
-		_, err := m.askFit(ctx, p.Node)
+		_, err := m.checkRaftHealth(ctx, p.Node)
 		return err == nil
 	}
 	if !slices.ContainsFunc(m.raft.Peers(), canReplace) {

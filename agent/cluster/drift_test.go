@@ -44,9 +44,9 @@ func TestDrift(t *testing.T) {
 				}
 			}
 			var d drift
-			d.see(old, time.Second)
+			d.update(old, time.Second)
 			time.Sleep(time.Second)
-			got, drifted := "", d.see(reports, time.Second)
+			got, drifted := "", d.update(reports, time.Second)
 			for _, r := range reports {
 				if drifted[r.node] {
 					got += r.node

@@ -12,6 +12,10 @@ import (
 	"grapevine/kv/consensus"
 )
 
+// This file has the two ways in which a node gets into a cluster for the first time: it founds a new cluster, or joins an existing
+// cluster with a token. A "mark" is a local value in the store that records a step, so that the next start can continue after a
+// crash.
+
 // found creates a new cluster with this node as its only voter. A node that has left a cluster creates none, and stays outside.
 func (n *Node) found() error {
 	if left, has := n.o.Store.Local(localLeft); has {
@@ -83,7 +87,7 @@ func (n *Node) join(ctx context.Context, j *Join) error {
 	}
 	id, members, err := nodeauth.Join(ctx, n.identity(), nodeauth.Joining{
 		Token: j.Token, Seeds: j.Seeds, Role: n.o.Role, Version: n.o.Version, Level: FeatureLevel, Address: n.address(),
-		Adopt: true, // mayGiveUp has checked it
+		Adopt: true, // checkMayDiscard has checked it
 		Dial:  n.seedDialer(j.seeds()),
 		Failed: func(err error) {
 			n.o.Logger.Warn("not admitted yet", "err", err)
@@ -117,7 +121,7 @@ func (n *Node) nextServer() error {
 		n.o.Logger.Info("the Raft log was moved aside", "folder", archived)
 	}
 	// Use a number that was never used, even if the store that counted them was lost.
-	_, note := n.nextName()
+	_, note := n.nextServerID()
 	return note()
 }
 

@@ -17,6 +17,8 @@ import (
 	"grapevine/kv/consensus"
 )
 
+// This file converts errors: to and from the JSON in which they travel between nodes, and from package consensus to package api.
+
 // discardLog is for servers whose failed handshakes are logged elsewhere.
 var discardLog = log.New(io.Discard, "", 0)
 
@@ -24,15 +26,16 @@ var discardLog = log.New(io.Discard, "", 0)
 type failure struct {
 	Kind        string          `json:"kind"`
 	Message     string          `json:"message"`
-	Leader      *leaderResponse `json:"leader,omitempty"` // of not-leader
-	What        string          `json:"what,omitempty"`   // of not-found, and so on
+	Leader      *leaderResponse `json:"leader,omitempty"` // for kindNotLeader
+	What        string          `json:"what,omitempty"`   // What, Name and Among are for kindNotFound; Name also for kindUnreachable
 	Name        string          `json:"name,omitempty"`
 	Among       []string        `json:"among,omitempty"`
-	Last        string          `json:"last,omitempty"` // of no-quorum, and so on
+	Last        string          `json:"last,omitempty"` // the last leader; Last, Voters and Unreachable are for kindNoQuorum
 	Voters      int             `json:"voters,omitempty"`
 	Unreachable []string        `json:"unreachable,omitempty"`
 }
 
+// The values of failure.Kind.
 const (
 	kindNotLeader   = "not-leader"
 	kindNotFound    = "not-found"
@@ -43,6 +46,7 @@ const (
 	kindOther       = "other"
 )
 
+// writeFailure responds to another node's call with err, encoded as a failure with the status 409.
 func writeFailure(w http.ResponseWriter, err error) {
 	f := failure{Kind: kindOther, Message: err.Error()}
 	var (
@@ -72,11 +76,13 @@ func writeFailure(w http.ResponseWriter, err error) {
 	_ = json.NewEncoder(w).Encode(f) // an error means that the caller is gone
 }
 
-// callError is an error from another node without a type of its own.
+// callError is an error from another node of which only the message is known.
 type callError struct{ message string }
 
 func (e *callError) Error() string { return e.message }
 
+// readFailure returns the error that writeFailure has encoded in a response. For any other response, it returns an error that wraps a
+// peer.StatusError.
 func readFailure(status int, data []byte) error {
 	var f failure
 	if status != http.StatusConflict || json.Unmarshal(data, &f) != nil {
@@ -99,7 +105,8 @@ func readFailure(status int, data []byte) error {
 	return &callError{f.Message}
 }
 
-// isAnswer reports whether an error is another node's response, rather than the lack of one.
+// isAnswer reports whether an error is another node's response, rather than the lack of a response. A referral to the leader
+// (errNotLeader) doesn't count.
 func isAnswer(err error) bool {
 	if errors.As(err, new(*errNotLeader)) {
 		return false
@@ -107,7 +114,7 @@ func isAnswer(err error) bool {
 	return errors.As(err, new(*api.NotFoundError)) || errors.As(err, new(*api.RefusedError)) || errors.As(err, new(*api.NoQuorumError)) || errors.As(err, new(*api.UnknownOutcomeError)) || errors.As(err, new(*callError))
 }
 
-// noLeader returns the error for a call to which no leader responded.
+// noLeader returns the error for a call to which no leader responded. last is the error of the last attempt, and may be nil.
 func (m *member) noLeader(last error) error {
 	voters, unreachable := m.voters()
 	e := &api.NoQuorumError{Leader: m.nameOf(m.lead.response().Node), Voters: len(voters), Unreachable: m.names(unreachable)}
@@ -117,8 +124,11 @@ func (m *member) noLeader(last error) error {
 	return fmt.Errorf("%w (%v)", m.withDetour(e), last)
 }
 
-// withDetour adds a node that can reach the leader, if only this node can't. Gossip counts a voter as reachable if any node
-// reaches it, so withDetour also adds those that don't respond to this one, and the nodes that may have got a vote.
+// withDetour completes a "no quorum" error with what helps the operator, and returns it. It adds:
+//
+//   - on a node outside of Raft, the voters that are alive according to gossip, but don't respond to this node;
+//   - a detour: a node that can reach the leader while this node can't;
+//   - the nodes that may have become voters.
 func (m *member) withDetour(e *api.NoQuorumError) *api.NoQuorumError {
 	for _, voter := range m.otherVoters() {
 		if !m.inRaft() && m.epochs.reported(voter) == "" && len(e.Unreachable) < e.Voters && !slices.Contains(e.Unreachable, voter.Name) {
@@ -132,8 +142,8 @@ func (m *member) withDetour(e *api.NoQuorumError) *api.NoQuorumError {
 	return e
 }
 
-// told converts an error of package consensus to one of package api.
-func (m *member) told(err error) error {
+// toAPIError converts an error of package consensus to one of package api.
+func (m *member) toAPIError(err error) error {
 	var (
 		unavailable *consensus.UnavailableError
 		unknown     *consensus.UnknownError
@@ -162,6 +172,7 @@ func (m *member) told(err error) error {
 // errorCodec encodes the errors of the leader's check for callers on other nodes.
 type errorCodec struct{}
 
+// The kinds of errors that errorCodec encodes.
 const (
 	kindFaults  = "faults"
 	kindUpgrade = "needs-upgrade"
@@ -208,8 +219,8 @@ func (errorCodec) DecodeError(kind string, detail []byte) (error, bool) {
 	return faults, true
 }
 
-// bounded returns ctx with a deadline, which is peer.DefaultTimeout from now if ctx has none.
-func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+// withDefaultTimeout returns ctx with a deadline, which is peer.DefaultTimeout from now if ctx has none.
+func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, has := ctx.Deadline(); has {
 		return context.WithCancel(ctx)
 	}

@@ -58,8 +58,8 @@ func TestErrorsOfRaftBecomeThoseOfTheAPI(t *testing.T) {
 		consensus.ErrClosed:                    &api.NotReadyError{Reason: "this node is stopping"},
 		cause:                                  cause,
 	} {
-		expect(t, m.told(err), want)
+		expect(t, m.toAPIError(err), want)
 	}
-	m.links.found.Store(&findings{detour: detour{leader: "b", via: "c"}})
-	testutil.ErrorContains(t, m.told(&consensus.UnknownError{Err: cause}), "can't reach the leader b; node c can")
+	m.links.found.Store(&linkReport{detour: detour{leader: "b", via: "c"}})
+	testutil.ErrorContains(t, m.toAPIError(&consensus.UnknownError{Err: cause}), "can't reach the leader b; node c can")
 }

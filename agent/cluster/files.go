@@ -38,6 +38,7 @@ func (n *Node) lostFile() string {
 	return ""
 }
 
+// lostFileAlarm adds an alarm if watchFiles has found a file deleted or replaced.
 func (m *member) lostFileAlarm(alarms *finding.Alarms) {
 	lost := m.lostFile.Load()
 	if lost == nil || *lost == "" {
@@ -54,17 +55,17 @@ const reserveFile = "reserve"
 // reserveOf returns the size of the reserve file for a disk of this size, both in bytes.
 func reserveOf(size uint64) uint64 { return min(32<<20, size/16) }
 
-// giveUpReserve removes the file if the disk has less free space than the size of the file. It reports whether
-// the file was removed.
+// giveUpReserve removes the reserve file if the disk has less free space than the size of that file. It reports whether the file was
+// removed.
 func giveUpReserve(dir string, size, free uint64) bool {
 	return free < reserveOf(size) && os.Remove(filepath.Join(dir, reserveFile)) == nil
 }
 
-// makeReserve creates the file if that leaves enough space for writes. If the file system can't allocate space
+// makeReserve creates the reserve file if that leaves enough space for writes. If the file system can't allocate space
 // in advance, there is no reserve.
 func makeReserve(dir string, size, free uint64) error {
 	reserve := reserveOf(size)
-	if reserve == 0 || free < lowWater(size)+2*reserve {
+	if reserve == 0 || free < minFreeSpace(size)+2*reserve {
 		return nil
 	}
 	path := filepath.Join(dir, reserveFile)

@@ -78,7 +78,7 @@ func (s *simulation) isForming(n *testNode) bool {
 			return true
 		}
 	}
-	return !n.n.CaughtUp() || !n.n.KnowsTime() || !n.lead.answers() || n.rev() != s.a.rev()
+	return !n.n.CaughtUp() || !n.n.KnowsTime() || !n.lead.hasLeader() || n.rev() != s.a.rev()
 }
 
 // add starts a node, whose background tasks run until pause.

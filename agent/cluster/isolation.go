@@ -14,7 +14,9 @@ import (
 	"grapevine/kv/gossip"
 )
 
-// This file keeps the list of the members that were recently alive. deaths.go decides which of them are gone.
+// This file keeps the list of recent members: the nodes that are alive, or that were alive and whose keys this node still shows. The
+// list is on disk, so that a node which restarts during a partition still knows how many members it should reach. deaths.go uses the
+// list to decide whether this node is cut off.
 
 const (
 	// recentTime is how long a missing member counts as recently alive, unless its keys are hidden earlier. It limits
@@ -22,8 +24,8 @@ const (
 	recentTime = 24 * time.Hour
 	// maxGoneAsked is the maximum number of owners in a call of callGone.
 	maxGoneAsked = 4096
-	// localRecent, followed by the id of a member that was recently alive, is the name of a local value. That
-	// is settledMark if its death is settled, and otherwise empty.
+	// localRecent, followed by the id of a recent member, is the name of a local (not replicated) value in the store. The value is
+	// settledMark if the member's death is settled, which means that a majority has confirmed it. Otherwise it is empty.
 	localRecent = "cluster/recent/"
 	settledMark = "settled"
 )
@@ -33,8 +35,8 @@ var callGone = peer.Post[[]kv.OwnerID, []kv.OwnerID]("/node/gone")
 
 // recentMember is a member that this node has seen alive, and whose keys it still shows.
 type recentMember struct {
-	met  bool      // it has been alive since this node started
-	lost time.Time // since when it is missing; zero if it is alive
+	seenAlive bool      // it has been alive since this node started
+	lost      time.Time // since when it is missing; zero if it is alive
 }
 
 // loadRecent restores the recent members, and hides the keys of other stored owners. The stored list includes this
@@ -84,23 +86,23 @@ func (o *owners) saveRecent() error {
 func (o *owners) noteRecent(owner kv.OwnerID, seen presence, now time.Time) {
 	r, recent := o.recent[owner]
 	switch {
-	case seen == presentNow:
+	case seen == present:
 		if !recent || !r.lost.IsZero() {
 			o.pacer.Heard(byID(owner))
 		}
-		o.recent[owner] = recentMember{met: true}
+		o.recent[owner] = recentMember{seenAlive: true}
 		delete(o.settled, owner)
 	case !recent:
 	case r.lost.IsZero() && seen != departed:
-		o.recent[owner] = recentMember{met: true, lost: now}
+		o.recent[owner] = recentMember{seenAlive: true, lost: now}
 		notify.Wake(o.died)
-	case o.lives[owner].state == ephemeral.Hidden, now.Sub(r.lost) >= recentTime:
+	case o.states[owner].state == ephemeral.Hidden, now.Sub(r.lost) >= recentTime:
 		delete(o.recent, owner)
 	}
 }
 
-// missing returns the recent members that gossip lists neither as alive nor as left, and the members among them that have not
-// been alive since this node started.
+// missing returns the recent members that gossip lists neither as alive nor as left. unmet are those among them that have not been
+// alive since this node started.
 func (o *owners) missing() (all, unmet []kv.OwnerID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -108,7 +110,7 @@ func (o *owners) missing() (all, unmet []kv.OwnerID) {
 		if member, listed := o.find(string(owner)); listed && presenceOf(member) != absent {
 			continue
 		}
-		if all = append(all, owner); !r.met {
+		if all = append(all, owner); !r.seenAlive {
 			unmet = append(unmet, owner)
 		}
 	}
@@ -141,7 +143,8 @@ func countRecent(living []gossip.Member, missing []kv.OwnerID, stopped map[kv.Ow
 	return len(counted)
 }
 
-// forgetGone asks another node which of the recent members have gone while this node was off.
+// forgetGone asks another node about the missing members that have not been alive since this node started. Those that the other node
+// has hidden or dropped are removed from the recent members.
 func (o *owners) forgetGone(ctx context.Context, node string) {
 	_, unmet := o.missing()
 	if len(unmet) == 0 {
@@ -154,24 +157,24 @@ func (o *owners) forgetGone(ctx context.Context, node string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, owner := range gone {
-		if !o.recent[owner].met {
+		if !o.recent[owner].seenAlive {
 			delete(o.recent, owner)
 		}
 	}
 }
 
-// gone responds to callGone.
-func (o *owners) gone(_ context.Context, asked []kv.OwnerID) ([]kv.OwnerID, error) {
+// serveGone responds to callGone. It returns those of the given owners that are not recent members, and are hidden or unknown here.
+func (o *owners) serveGone(_ context.Context, asked []kv.OwnerID) ([]kv.OwnerID, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.DeleteFunc(xslices.First(asked, maxGoneAsked), func(owner kv.OwnerID) bool {
 		_, recent := o.recent[owner]
-		l, known := o.lives[owner]
+		l, known := o.states[owner]
 		return recent || known && l.state != ephemeral.Hidden
 	}), nil
 }
 
-// freeze stops or resumes the expiry of orphaned keys. The caller holds mu.
+// freeze stops or resumes the expiry of orphaned keys. attrs are added to the log line about a change. The caller holds mu.
 func (o *owners) freeze(frozen bool, attrs ...any) {
 	if frozen == o.counts.Frozen {
 		return

@@ -11,13 +11,13 @@ import (
 
 // The keys of a dead majority are not kept forever.
 func TestMissingMemberCountsForADay(t *testing.T) {
-	o := &owners{roster: new(roster), recent: map[kv.OwnerID]recentMember{}, lives: map[kv.OwnerID]life{"a": {state: ephemeral.Orphaned}}}
+	o := &owners{roster: new(roster), recent: map[kv.OwnerID]recentMember{}, states: map[kv.OwnerID]ownerState{"a": {state: ephemeral.Orphaned}}}
 	start := time.Now()
 	for _, step := range []struct {
 		after  time.Duration
 		seen   presence
 		recent bool
-	}{{0, absent, false}, {0, presentNow, true}, {48 * time.Hour, absent, true}, {71 * time.Hour, noMember, true}, {72 * time.Hour, noMember, false}} {
+	}{{0, absent, false}, {0, present, true}, {48 * time.Hour, absent, true}, {71 * time.Hour, noMember, true}, {72 * time.Hour, noMember, false}} {
 		o.noteRecent("a", step.seen, start.Add(step.after))
 		if _, recent := o.recent["a"]; recent != step.recent {
 			t.Errorf("after %v: recent is %v, want %v", step.after, recent, step.recent)
@@ -56,6 +56,6 @@ func TestRecentMembersSurviveARestart(t *testing.T) {
 	expect(t, o.recent, map[kv.OwnerID]recentMember{"missing": {lost: now}, "settled": {lost: now}})
 	expect(t, o.settled, map[kv.OwnerID]time.Time{"settled": now})
 	expect(t, store.Owners()[0].State, ephemeral.Hidden)
-	o.noteRecent("settled", presentNow, now)
+	o.noteRecent("settled", present, now)
 	expect(t, o.settled, nil)
 }

@@ -20,12 +20,20 @@ import (
 	"grapevine/kv/gossip"
 )
 
-// The gossip keys are replaced in phases, see nodeauth.Ring. The ring is in the store. The leader writes each
-// phase after the previous one is complete on all living nodes. Every node applies its ring (keep), and the
-// leader advances it (lead, see keyring_lead.go). The keys themselves are never in the store.
+// This file keeps a node's gossip keys up to date. These keys encrypt gossip, and the secrets in the store. The "ring"
+// (nodeauth.Ring) is a signed record in the store that lists the ids of the valid keys. The keys themselves are never in the store; a
+// node that lacks one asks a voter.
+//
+// A rotation replaces the key in three phases, so that all nodes can decrypt each other's messages throughout:
+//
+//   - add: each node gets the new key, but still encrypts with the old key.
+//   - use: each node encrypts with the new key, and still accepts the old key.
+//   - done: each node drops the old key.
+//
+// The leader writes the next phase when all living nodes have completed the current one (see keyring_lead.go).
 
-// localKeyring is the local value that holds the newest ring that the node knows: it may
-// have been told it by another node before its store had it.
+// localKeyring is the name of a local (not replicated) value. It holds a ring that the node has received from another node, as long
+// as that ring is newer than the ring in the store.
 const localKeyring = "cluster/keyring"
 
 const (
@@ -34,8 +42,8 @@ const (
 	keyringEvery = 5 * time.Second
 	// keyringRetry is the first pause after a key could not be obtained, and mostKeyringRetry the longest.
 	keyringRetry, mostKeyringRetry = 100 * time.Millisecond, 3 * time.Second
-	// keyringSeldom is how much less often a node contacts missing members if more others are alive: those missing
-	// are most likely dead.
+	// keyringSeldom: if more other members are alive than missing, a node contacts the missing members only in one of this many
+	// rounds, because they are most likely dead.
 	keyringSeldom = 6
 	// keyringAsks is the number of missing members contacted at a time.
 	keyringAsks = 3
@@ -44,17 +52,17 @@ const (
 // keyring is the state of the gossip keys on this node.
 type keyring struct {
 	*roster
-	id      *nodeauth.Identity
-	name    string       // of this node
-	secrets *secrets.Box // nil: the store has no secrets
-	onKeys  func()       // called after the keys for secrets have changed; may be nil
-	gossip  *gossip.Peer // set after the ring is created
-	order   proposer
+	id       *nodeauth.Identity
+	name     string       // of this node
+	secrets  *secrets.Box // nil: the store has no secrets
+	onKeys   func()       // called after the keys for secrets have changed; may be nil
+	gossip   *gossip.Peer // set after the ring is created
+	proposer proposer
 
 	// mu guards the fields below.
 	mu      sync.Mutex
-	uses    string // id of the key used for encryption
-	has     []string
+	uses    string            // id of the key used for encryption
+	has     []string          // ids of all keys that this node accepts
 	waiting []api.KeyringNode // on the leader: nodes for which the phase waits
 	since   time.Time         // start of the wait
 
@@ -82,23 +90,26 @@ type proposer interface {
 	Read(ctx context.Context) error
 }
 
+// newKeyring returns a keyring with the gossip keys of the node's identity, and makes them decrypt the secrets in the store.
 func newKeyring(nodes *roster, id *nodeauth.Identity, n *Node) *keyring {
-	r := &keyring{roster: nodes, id: id, secrets: n.o.Secrets, onKeys: n.o.OnKeys, order: n, name: n.o.Name}
-	r.note(id.GossipKeys())
+	r := &keyring{roster: nodes, id: id, secrets: n.o.Secrets, onKeys: n.o.OnKeys, proposer: n, name: n.o.Name}
+	r.recordKeyIDs(id.GossipKeys())
 	if err := r.useForSecrets(id.GossipKeys()); err != nil {
 		r.log.Error("can't decrypt the secrets in the store", "err", err)
 	}
 	return r
 }
 
-func (r *keyring) note(keys [][]byte) {
+// recordKeyIDs records the ids of the keys that this node has. The first key is used for encryption.
+func (r *keyring) recordKeyIDs(keys [][]byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.has = xslices.Map(keys, nodeauth.GossipKeyID)
 	r.uses = r.has[0]
 }
 
-// stored returns the ring in this node's store, with its entry.
+// stored returns the ring in this node's store, with its entry. If the store has none, it returns the ring from the node's identity,
+// and a zero entry.
 func (r *keyring) stored() (nodeauth.Ring, kv.Entry, error) {
 	entry, there := r.store.View().Get(nodeauth.RingKey)
 	if !there {
@@ -108,7 +119,7 @@ func (r *keyring) stored() (nodeauth.Ring, kv.Entry, error) {
 	return ring, entry, err
 }
 
-// newest returns the ring that this node applies.
+// newest returns the ring that this node applies: the ring in the store, or the ring in localKeyring if that is newer.
 func (r *keyring) newest() (nodeauth.Ring, error) {
 	ring, _, err := r.stored()
 	if value, there := r.store.Local(localKeyring); there {
@@ -120,9 +131,9 @@ func (r *keyring) newest() (nodeauth.Ring, error) {
 	return ring, err
 }
 
-// forget deletes the ring received from another node after the store has it. From then on only the store counts,
+// dropLocalRing deletes the ring received from another node after the store has it. From then on only the store counts,
 // even if an older state is restored.
-func (r *keyring) forget() error {
+func (r *keyring) dropLocalRing() error {
 	_, there := r.store.Local(localKeyring)
 	stored, _, err := r.stored()
 	if !there || err != nil {
@@ -134,14 +145,14 @@ func (r *keyring) forget() error {
 	return r.store.DeleteLocal(localKeyring)
 }
 
-// keep applies the ring whenever it changes, until ctx is done.
-func (r *keyring) keep(ctx context.Context) {
+// follow applies the ring whenever it changes, until ctx is done.
+func (r *keyring) follow(ctx context.Context) {
 	pause := sleep.Backoff{Least: keyringRetry, Most: mostKeyringRetry}
 	for {
 		changed := r.store.Changed()
 		_, before, _ := r.stored()
 		wait := keyringEvery/2 + rand.N(keyringEvery)
-		if err := errors.Join(r.apply(ctx, nil), r.forget()); err != nil {
+		if err := errors.Join(r.apply(ctx, nil), r.dropLocalRing()); err != nil {
 			r.log.Warn("can't update the gossip keys", "err", err)
 			wait = pause.Next()
 		} else {
@@ -226,7 +237,7 @@ func (r *keyring) set(keys [][]byte, ring nodeauth.Ring) error {
 	if err := r.useForSecrets(keys); err != nil {
 		return err
 	}
-	r.note(keys)
+	r.recordKeyIDs(keys)
 	r.log.Info("gossip keys changed", "generation", ring.Generation, "phase", string(ring.Phase), "uses", nodeauth.GossipKeyID(keys[0]))
 	return nil
 }
@@ -236,6 +247,7 @@ func (r *keyring) hasSet(keys [][]byte) bool {
 	return slices.Equal(r.response().Has, xslices.Map(keys, nodeauth.GossipKeyID))
 }
 
+// response returns this node's response to callKeyring: the phase that it applies, and the ids of its keys.
 func (r *keyring) response() keyringResponse {
 	ring, err := r.newest()
 	if err != nil {
@@ -246,7 +258,7 @@ func (r *keyring) response() keyringResponse {
 	return keyringResponse{ring.Generation, ring.Phase, r.uses, r.has}
 }
 
-// ask gets the keys of the ring in this node's store from a voter.
+// ask gets the keys of a ring from a voter.
 func (r *keyring) ask(ctx context.Context, ring nodeauth.Ring) ([][]byte, error) {
 	voter, ok := r.anyVoter()
 	if !ok {
@@ -256,17 +268,19 @@ func (r *keyring) ask(ctx context.Context, ring nodeauth.Ring) ([][]byte, error)
 	if err != nil {
 		return nil, fmt.Errorf("voter %s: %w", voter.Name, err)
 	}
-	return r.named(response.Keys, ring), nil
+	return r.keysInRing(response.Keys, ring), nil
 }
 
-const askKeyring = 5 * time.Second
+// keyCallTimeout is the time limit of a call of callKeys. dialAs uses it too.
+const keyCallTimeout = 5 * time.Second
 
+// askOne asks the node at an address for its ring and its keys.
 func (r *keyring) askOne(ctx context.Context, address string) (keysResponse, error) {
-	return callKeys.Within(askKeyring).Do(ctx, r.client, address, peer.None{})
+	return callKeys.Within(keyCallTimeout).Do(ctx, r.client, address, peer.None{})
 }
 
-// named returns the keys that belong to a ring. The sender may have invented others.
-func (r *keyring) named(keys [][]byte, ring nodeauth.Ring) (named [][]byte) {
+// keysInRing returns the keys that belong to a ring. The sender may have invented others.
+func (r *keyring) keysInRing(keys [][]byte, ring nodeauth.Ring) (named [][]byte) {
 	for _, key := range keys {
 		if ring.Names(nodeauth.GossipKeyID(key)) {
 			named = append(named, key)
@@ -294,20 +308,20 @@ func (r *keyring) askMissing(ctx context.Context) {
 		if len(response.Ring) == 0 { // no response, or the node knows only the cluster's first ring
 			continue
 		}
-		if err := r.take(ctx, response); err != nil {
+		if err := r.acceptRing(ctx, response); err != nil {
 			r.log.Warn("rejected gossip keys from another node", "err", err)
 		}
 	}
 }
 
-// take switches to a newer ring from another node, or takes the keys of the same one: the store may have
-// contained it while no voter was known to be alive.
-func (r *keyring) take(ctx context.Context, response keysResponse) error {
+// acceptRing handles another node's ring and keys. It ignores an older ring, and switches to a newer ring. If both nodes have the
+// same ring, it takes the keys: this node may have received the ring while it knew no living voter to ask for them.
+func (r *keyring) acceptRing(ctx context.Context, response keysResponse) error {
 	theirs, err := r.id.Cluster().DecodeRing(response.Ring)
 	if err != nil {
 		return err
 	}
-	given := r.named(response.Keys, theirs)
+	given := r.keysInRing(response.Keys, theirs)
 	ours, err := r.newest()
 	switch {
 	case err == nil && theirs.Compare(ours) < 0:
@@ -324,9 +338,9 @@ func (r *keyring) take(ctx context.Context, response keysResponse) error {
 	return r.apply(ctx, given)
 }
 
-// give responds to a node that lacks keys. It uses the ring in the store, because the store then also has the
-// revocations that were made with it.
-func (r *keyring) give(ctx context.Context, _ peer.None) (response keysResponse, err error) {
+// serveKeys responds to callKeys with the ring and its keys, unless the caller was revoked. It sends the ring in the store rather
+// than a newer local ring, because only then does the store also have the revocations that were made together with that ring.
+func (r *keyring) serveKeys(ctx context.Context, _ peer.None) (response keysResponse, err error) {
 	if peer, known := nodeauth.PeerFrom(ctx); known && isDenied(r.store, peer.Node) {
 		return response, fmt.Errorf("node %s was revoked", peer.Node)
 	}
@@ -334,5 +348,5 @@ func (r *keyring) give(ctx context.Context, _ peer.None) (response keysResponse,
 	if err != nil || entry.Key == "" {
 		return response, err
 	}
-	return keysResponse{Ring: entry.Value, Keys: r.named(r.id.GossipKeys(), ring)}, nil
+	return keysResponse{Ring: entry.Value, Keys: r.keysInRing(r.id.GossipKeys(), ring)}, nil
 }

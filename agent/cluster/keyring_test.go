@@ -83,9 +83,9 @@ func TestEachPhaseOfARotationWaitsForAllNodes(t *testing.T) {
 		for _, want := range []string{"1 done", "2 add", "2 use", "2 done"} {
 			expect(t, s.advance(a, b), want)
 		}
-		expect(t, timed(func() { a.keyring.over(within(t, time.Second), 1) }), 0)
-		expect(t, timed(func() { a.keyring.over(within(t, time.Second), 2) }), 0)
-		expect(t, timed(func() { a.keyring.over(within(t, time.Second), 3) }), time.Second)
+		expect(t, timed(func() { a.keyring.awaitRotation(within(t, time.Second), 1) }), 0)
+		expect(t, timed(func() { a.keyring.awaitRotation(within(t, time.Second), 2) }), 0)
+		expect(t, timed(func() { a.keyring.awaitRotation(within(t, time.Second), 3) }), time.Second)
 		must(t, a.keyring.apply(t.Context(), nil))
 		shown, err = a.n.Keyring(t.Context())
 		must(t, err)
@@ -100,13 +100,13 @@ func TestRotateKeysReturnsTheProgress(t *testing.T) {
 	simulate(t, "voter edge", func(t *testing.T, s *simulation) {
 		a, b := s.a, s.b
 		testutil.ErrorContains(t, errorOf(b.n.RotateKeys(t.Context())), "this node is an edge")
-		a.resume(a.keyring.keep)
+		a.resume(a.keyring.follow)
 		a.resume(a.keyring.lead)
 		ctx := within(t, 10*time.Second)
 		shown, err := a.n.RotateKeys(ctx)
 		must(t, errors.Join(err, ctx.Err()))
 		expect(t, shown.Phase, "add")
-		b.resume(b.keyring.keep)
+		b.resume(b.keyring.follow)
 		took := timed(func() { shown, err = a.n.RotateKeys(t.Context()) })
 		must(t, err)
 		expect(t, []any{shown.Generation, shown.Phase, shown.Nodes[1].Ready}, []any{uint64(2), "done", true})
@@ -117,11 +117,11 @@ func TestRotateKeysReturnsTheProgress(t *testing.T) {
 func TestRotationSurvivesAConcurrentOne(t *testing.T) {
 	simulate(t, "voter", func(t *testing.T, s *simulation) {
 		r := s.a.keyring
-		r.order = interrupted{s.a.n, func(kv.Txn) error { return errors.New("no quorum") }}
+		r.proposer = interrupted{s.a.n, func(kv.Txn) error { return errors.New("no quorum") }}
 		testutil.ErrorContains(t, errorOf(r.rotate(t.Context(), nil, "")), "no quorum")
 		for _, key := range []kv.Key{"cluster/first", "cluster/second"} { // without a stored ring, and with one
-			r.order = interrupted{s.a.n, func(kv.Txn) error {
-				r.order = s.a.n
+			r.proposer = interrupted{s.a.n, func(kv.Txn) error {
+				r.proposer = s.a.n
 				return errorOf(r.rotate(t.Context(), nil, ""))
 			}}
 			generation, err := r.rotate(t.Context(), []kv.Op{kv.Put(key, []byte("1"))}, "")
@@ -135,7 +135,7 @@ func TestLeaderReportsARingThatItCantRead(t *testing.T) {
 	simulate(t, "voter", func(t *testing.T, s *simulation) {
 		a, r := s.a, s.a.keyring
 		stuck := func() {
-			r.wait([]api.KeyringNode{{Node: "b"}})
+			r.setWaiting([]api.KeyringNode{{Node: "b"}})
 			pass(time.Minute)
 		}
 		stuck()
@@ -146,10 +146,10 @@ func TestLeaderReportsARingThatItCantRead(t *testing.T) {
 		expect(t, sentence(r.alarm), "")
 
 		s.write(kv.Put(nodeauth.RingKey, []byte("{}")))
-		for _, err := range []error{r.apply(t.Context(), nil), errorOf(a.n.RotateKeys(t.Context())), errorOf(a.n.Keyring(t.Context())), errorOf(r.give(t.Context(), struct{}{}))} {
+		for _, err := range []error{r.apply(t.Context(), nil), errorOf(a.n.RotateKeys(t.Context())), errorOf(a.n.Keyring(t.Context())), errorOf(r.serveKeys(t.Context(), struct{}{}))} {
 			testutil.ErrorContains(t, err, "signature")
 		}
-		expect(t, timed(func() { r.over(within(t, time.Second), 1) }), 0)
+		expect(t, timed(func() { r.awaitRotation(within(t, time.Second), 1) }), 0)
 		r.lead(within(t, 8*time.Second))
 		expect(t, a.log.Count("can't continue"), 2)
 	})
@@ -161,7 +161,7 @@ func TestEdgeAsksAVoterForItsKeys(t *testing.T) {
 		response, err := ask(b, a, callKeys)
 		must(t, err)
 		expect(t, response, keysResponse{}) // the first key comes with the admission
-		b.resume(b.keyring.keep)
+		b.resume(b.keyring.follow)
 		a.respond(callKeys, errors.New("busy"))
 		s.rotate()
 		pass(time.Second)
@@ -199,39 +199,39 @@ func TestRingFromAnotherNodeCountsUntilTheStoreHasIt(t *testing.T) {
 			return keysResponse{value, keys}
 		}
 		state := func() string {
-			must(t, r.forget())
+			must(t, r.dropLocalRing())
 			_, kept := r.store.Local(localKeyring)
 			return fmt.Sprintf("%s %d %t", r.response().Phase, len(r.response().Has), kept)
 		}
 		add, _ := a.id.Authority().Rotate(a.id.Ring())
 		use := offer(add.Advance())
-		testutil.ErrorContains(t, r.take(t.Context(), keysResponse{Ring: []byte("{}")}), "signature")
-		testutil.ErrorContains(t, r.take(t.Context(), keysResponse{Ring: use.Ring}), "are missing")
+		testutil.ErrorContains(t, r.acceptRing(t.Context(), keysResponse{Ring: []byte("{}")}), "signature")
+		testutil.ErrorContains(t, r.acceptRing(t.Context(), keysResponse{Ring: use.Ring}), "are missing")
 		expect(t, state(), "done 1 false")
 
 		s.write(kv.Put(nodeauth.RingKey, offer(add).Ring))
-		must(t, r.take(t.Context(), offer(add)))
+		must(t, r.acceptRing(t.Context(), offer(add)))
 		expect(t, state(), "add 2 false")
 		must(t, a.keyring.apply(t.Context(), nil))
-		must(t, r.take(t.Context(), use))
-		must(t, r.take(t.Context(), offer(add)))
+		must(t, r.acceptRing(t.Context(), use))
+		must(t, r.acceptRing(t.Context(), offer(add)))
 		expect(t, state(), "use 2 true")
 		s.write(kv.Put(nodeauth.RingKey, []byte("{}")))
 		expect(t, state(), "use 2 true")
 		s.write(kv.Put(nodeauth.RingKey, use.Ring))
 		expect(t, state(), "use 2 false")
 
-		r.note(use.Keys[:1]) // as after an attempt that failed halfway
+		r.recordKeyIDs(use.Keys[:1]) // as after an attempt that failed halfway
 		must(t, r.apply(t.Context(), nil))
 		expect(t, state(), "use 2 false")
-		r.note([][]byte{use.Keys[1], use.Keys[0]})
+		r.recordKeyIDs([][]byte{use.Keys[1], use.Keys[0]})
 		must(t, r.apply(t.Context(), nil))
 		expect(t, r.response().Has, []string{add.Keys[1].ID, add.Keys[0].ID})
 
 		s.write(kv.Put(nodeauth.RingKey, []byte("{}")))
 		must(t, r.store.SetLocal(localKeyring, []byte("of another cluster")))
 		testutil.ErrorContains(t, errorOf(r.newest()), "signature")
-		must(t, r.take(t.Context(), use))
+		must(t, r.acceptRing(t.Context(), use))
 		expect(t, state(), "use 2 true")
 	})
 }
@@ -258,7 +258,7 @@ func TestNodeThatMissedARotationAsksTheMissingMembers(t *testing.T) {
 		a.respond(callKeys, keysResponse{Ring: []byte("{}")})
 		b.keyring.askMissing(t.Context())
 		a.restore(callKeys)
-		b.resume(b.keyring.keep)
+		b.resume(b.keyring.follow)
 		pass(2 * keyringEvery)
 		expect(t, b.id.GossipKeys(), a.id.GossipKeys())
 		expect(t, b.log.Count("rejected gossip keys"), 1)
@@ -295,7 +295,7 @@ func TestRotationEncryptsSecretsAgainBeforeItEnds(t *testing.T) {
 		var sizes []int
 		overwriteAt := func(write int, name string) {
 			sizes = nil
-			r.order = interrupted{a.n, func(txn kv.Txn) error {
+			r.proposer = interrupted{a.n, func(txn kv.Txn) error {
 				sizes = append(sizes, len(txn.Then))
 				if len(sizes) == write {
 					s.write(putSecret(t, old, name, renewBytes/4))
@@ -351,7 +351,7 @@ func TestPhaseThatBeginsWhileAnEdgeAsksForKeysIsAppliedAtOnce(t *testing.T) {
 			<-answer
 			_, _ = w.Write(encoded(keysResponse{Keys: keys}))
 		})
-		b.resume(b.keyring.keep)
+		b.resume(b.keyring.follow)
 		next, _ := a.id.Authority().EncodeRing(ring.Advance())
 		s.write(kv.Put(nodeauth.RingKey, next))
 		close(answer)

@@ -14,6 +14,10 @@ import (
 	"grapevine/kv/gossip"
 )
 
+// This file tracks which node leads. A node in Raft's configuration learns that from its local Raft. Any other node, such as an edge,
+// asks a voter regularly, and more often while a request waits for the leader. Only a leader in the epoch of this node's store counts
+// (see epochs.go).
+
 const (
 	// askEvery is how often a node outside of raft's configuration asks a voter for the leader.
 	askEvery = 5 * time.Second
@@ -28,14 +32,14 @@ type leadership struct {
 
 	mu sync.Mutex // guards the fields below
 	// heard is the last response of a voter in this node's epoch, on a node outside of raft's configuration.
-	heard leaderResponse
-	moved notify.Signal // heard has changed
-	// chased is when voters were last asked because a request was waiting.
-	chased time.Time
-	since  time.Time // when a leader was last known
-	own    time.Time // when a leader in this node's epoch was last known, without raft
-	// mine means that this node leads and has applied everything committed before.
-	mine bool
+	heard        leaderResponse
+	heardChanged notify.Signal // notified when heard changes
+	// polledAt is when pollLeader last asked the voters.
+	polledAt      time.Time
+	leaderKnownAt time.Time // when a leader was last known
+	ownLeaderAt   time.Time // when a leader in this node's epoch was last stored in heard
+	// isLeader means that this node leads and has applied everything committed before.
+	isLeader bool
 }
 
 // leaderResponse is the leader according to a node. Address is empty if it is unknown.
@@ -47,33 +51,35 @@ type leaderResponse struct {
 	Epoch string `json:"epoch"`
 }
 
+// inRaft reports whether this node takes part in Raft, as a voter or a learner.
 func (l *leadership) inRaft() bool { return l.raft != nil && l.raft.InRaft() }
 
 // changed is called by raft when this node starts or stops leading.
 func (l *leadership) changed(leads bool) {
 	l.mu.Lock()
-	l.mine = leads
+	l.isLeader = leads
 	l.mu.Unlock()
-	if g := l.met.Load(); g != nil {
+	if g := l.gossipPeer.Load(); g != nil {
 		g.Refresh()
 	}
 }
 
+// leads reports whether this node is the leader, and its disk doesn't hang.
 func (l *leadership) leads() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.mine && !l.raft.Hangs()
+	return l.isLeader && !l.raft.Hangs()
 }
 
 // Leads reports whether this node leads its cluster.
 func (n *Node) Leads() bool {
-	m, err := n.in()
+	m, err := n.currentMember()
 	return err == nil && m.raft != nil && m.lead.leads()
 }
 
 // APICertificate returns the certificate that the node shows to clients of its API.
 func (n *Node) APICertificate() (*tls.Certificate, error) {
-	m, err := n.in()
+	m, err := n.currentMember()
 	if err != nil {
 		return nil, err
 	}
@@ -82,18 +88,18 @@ func (n *Node) APICertificate() (*tls.Certificate, error) {
 
 // CutOff returns for how long this node has not known a leader, or 0 if it knows one.
 func (n *Node) CutOff() time.Duration {
-	m, err := n.in()
+	m, err := n.currentMember()
 	if err != nil || !m.lead.stale() {
 		return 0
 	}
 	m.lead.mu.Lock()
 	defer m.lead.mu.Unlock()
-	return time.Since(m.lead.since)
+	return time.Since(m.lead.leaderKnownAt)
 }
 
-// hears reports whether the node learns from its own raft which node leads. An edge, and a node whose disk
+// usesOwnRaft reports whether the node learns from its own raft which node leads. An edge, and a node whose disk
 // hangs, must ask other nodes.
-func (l *leadership) hears() bool { return l.inRaft() && !l.raft.Hangs() }
+func (l *leadership) usesOwnRaft() bool { return l.inRaft() && !l.raft.Hangs() }
 
 // hasAll reports whether this node leads and no other node can have newer changes, because no write is in
 // progress.
@@ -101,7 +107,7 @@ func (l *leadership) hasAll() bool { return l.leads() && l.raft.HasAll() }
 
 // response returns the current leader of this node's epoch.
 func (l *leadership) response() leaderResponse {
-	if l.hears() {
+	if l.usesOwnRaft() {
 		to, here, _ := l.raft.Leader()
 		node := l.roster.node
 		if !here {
@@ -123,34 +129,35 @@ func leaderOf(raft *consensus.Raft) string {
 	return ""
 }
 
+// node returns the id of the leader, or "" if it is unknown.
 func (l *leadership) node() gossip.NodeID { return gossip.NodeID(l.response().Node) }
 
-// answers reports whether there is a leader, and so a quorum.
-func (l *leadership) answers() bool { return l.response().Address != "" }
+// hasLeader reports whether this node knows a leader, which implies that there is a quorum.
+func (l *leadership) hasLeader() bool { return l.response().Address != "" }
 
-// follows reports whether there is a leader in the epoch of this node's store.
-func (l *leadership) follows() bool {
+// hasLeaderInEpoch reports whether there is a leader in the epoch of this node's store.
+func (l *leadership) hasLeaderInEpoch() bool {
 	response := l.response()
 	return response.Address != "" && response.Epoch == epochOf(l.store)
 }
 
-// ownFor is how long a node outside of raft's configuration assumes that its epoch's quorum still responds.
-// Voters are asked at random, and some of them may be cut off from their leader.
-const ownFor = 3 * askEvery
+// assumeQuorumFor is how long a node outside of raft's configuration assumes that its epoch still has a quorum after it last heard of
+// a leader. Voters are asked at random, and some of them may be cut off from their leader.
+const assumeQuorumFor = 3 * askEvery
 
-// ownQuorum reports whether the quorum of this node's epoch responds.
+// ownQuorum reports whether this node's epoch has a quorum: a leader is known or, on a node outside of Raft, was known recently.
 func (l *leadership) ownQuorum() bool {
-	if l.follows() {
+	if l.hasLeaderInEpoch() {
 		return true
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !l.own.IsZero() && time.Since(l.own) < ownFor && !l.inRaft()
+	return !l.ownLeaderAt.IsZero() && time.Since(l.ownLeaderAt) < assumeQuorumFor && !l.inRaft()
 }
 
-// known returns the leader for writes of a node outside of raft's configuration. If the leader is unknown, it
+// leaderForWrites returns the leader for writes of a node outside of raft's configuration. If the leader is unknown, it
 // returns a voter of this node's epoch, which will redirect the caller.
-func (l *leadership) known() (to consensus.Leader, changed <-chan struct{}) {
+func (l *leadership) leaderForWrites() (to consensus.Leader, changed <-chan struct{}) {
 	heard, moved := l.lastHeard()
 	if heard.Address == "" {
 		if voter, ok := l.ownVoter(); ok {
@@ -160,10 +167,11 @@ func (l *leadership) known() (to consensus.Leader, changed <-chan struct{}) {
 	return consensus.Leader{Address: heard.Address, Term: heard.Term}, moved
 }
 
-// lastHeard returns heard, unless this node has changed its epoch since, and moved.
+// lastHeard returns the leader that a voter has last named, and a channel that signals the next change. The leader is the zero value
+// if this node has changed its epoch since.
 func (l *leadership) lastHeard() (leaderResponse, <-chan struct{}) {
 	l.mu.Lock()
-	heard, moved := l.heard, l.moved.Next()
+	heard, moved := l.heard, l.heardChanged.Next()
 	l.mu.Unlock()
 	if !l.epochs.isOurs(heard.Epoch) {
 		heard = leaderResponse{}
@@ -171,15 +179,15 @@ func (l *leadership) lastHeard() (leaderResponse, <-chan struct{}) {
 	return heard, moved
 }
 
-// follow asks voters for their epoch, and for the leader while raft does not know it. It records when a leader was
+// run asks voters for their epoch, and for the leader while raft does not know it. It records when a leader was
 // last known.
-func (l *leadership) follow(ctx context.Context) {
+func (l *leadership) run(ctx context.Context) {
 	for {
-		members := l.met.Load().Changed()
+		members := l.gossipPeer.Load().Changed()
 		l.ask(ctx)
-		l.note()
+		l.noteLeaderKnown()
 		pause := askEvery/2 + rand.N(askEvery)
-		if !l.answers() {
+		if !l.hasLeader() {
 			pause /= 4
 		}
 		select {
@@ -194,22 +202,23 @@ func (l *leadership) follow(ctx context.Context) {
 	}
 }
 
-// ask asks one voter of this node's epoch, unless raft knows the leader, and all voters that are not known to be in it.
+// ask makes one round of calls. It asks every voter that is not known to be in this node's epoch, to learn that voter's epoch. Unless
+// the local Raft knows the leader, it also asks one voter of this node's epoch for the leader.
 func (l *leadership) ask(ctx context.Context) {
-	l.epochs.keep(l.members())
+	l.epochs.retainVoters(l.members())
 	var asked sync.WaitGroup
 	defer asked.Wait()
 	own, ok := l.ownVoter()
 	if !ok {
-		l.hear(leaderResponse{})
+		l.setHeard(leaderResponse{})
 	}
 	for _, voter := range l.otherVoters() {
 		if !l.epochs.shares(voter) {
 			asked.Go(func() { l.askForNewer(ctx, voter, askEvery) })
 		}
 	}
-	if ok && !l.hears() {
-		l.hear(l.askForLeader(ctx, own))
+	if ok && !l.usesOwnRaft() {
+		l.setHeard(l.askForLeader(ctx, own))
 	}
 }
 
@@ -242,17 +251,19 @@ func (l *leadership) askOne(ctx context.Context, voter gossip.Member, timeout ti
 	return response
 }
 
-func (l *leadership) hear(response leaderResponse) {
+// setHeard stores the leader that a voter has named. The zero value means that no leader is known.
+func (l *leadership) setHeard(response leaderResponse) {
 	epoch := epochOf(l.store)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.set(response, epoch)
 }
 
-// askForNewer asks a voter for the leader, and ignores a voter that knows less than this node has heard already.
+// askForNewer asks a voter for the leader, and stores the response unless it is older than the stored one: it has a lower term, or
+// the same term and no leader.
 func (l *leadership) askForNewer(ctx context.Context, voter gossip.Member, timeout time.Duration) {
 	response := l.askOne(ctx, voter, timeout)
-	if response.Epoch == "" || l.hears() {
+	if response.Epoch == "" || l.usesOwnRaft() {
 		return
 	}
 	epoch := epochOf(l.store)
@@ -271,31 +282,32 @@ func (l *leadership) set(response leaderResponse, epoch string) {
 		response.Node, response.Address = "", ""
 	}
 	if response.Address != "" && response.Epoch == epoch {
-		l.own = time.Now()
+		l.ownLeaderAt = time.Now()
 	}
 	if response != l.heard {
 		l.heard = response
-		l.moved.Notify()
+		l.heardChanged.Notify()
 	}
 }
 
-// chaseEvery is how often a node outside of raft's configuration asks for the leader while it has a request in
+// pollLeaderEvery is how often a node outside of raft's configuration asks for the leader while it has a request in
 // progress. An isolated leader does not respond, and the voters elect another one within seconds.
-const chaseEvery = 500 * time.Millisecond
+const pollLeaderEvery = 500 * time.Millisecond
 
-// chase asks the voters except the leader until ctx, of a request, is done. Concurrent requests don't ask more
-// often than one. It asks all voters at once, because gossip does not know yet which of them are dead.
-func (l *leadership) chase(ctx context.Context) {
+// pollLeader keeps asking the voters who leads, so that a waiting request finds a new leader quickly. ctx is the context of that
+// request, and ends the polling. It asks all voters except the leader at once, because gossip does not know yet which of them are
+// dead. It makes no calls while the local Raft knows the leader.
+func (l *leadership) pollLeader(ctx context.Context) {
 	var asked sync.WaitGroup
 	defer asked.Wait()
-	pause := chaseEvery
-	if !l.hears() {
-		if to, _ := l.known(); to.Address == "" {
+	pause := pollLeaderEvery
+	if !l.usesOwnRaft() {
+		if to, _ := l.leaderForWrites(); to.Address == "" {
 			pause = 0 // the request has no node to go to
 		}
 	}
-	for ; sleep.For(ctx, pause); pause = chaseEvery {
-		if l.hears() || !l.mayChase() {
+	for ; sleep.For(ctx, pause); pause = pollLeaderEvery {
+		if l.usesOwnRaft() || !l.mayPoll() {
 			continue
 		}
 		leader := l.response().Node
@@ -303,25 +315,28 @@ func (l *leadership) chase(ctx context.Context) {
 			if string(voter.ID) == leader {
 				continue
 			}
-			asked.Go(func() { l.askForNewer(ctx, voter, 2*chaseEvery) })
+			asked.Go(func() { l.askForNewer(ctx, voter, 2*pollLeaderEvery) })
 		}
 	}
 }
 
-func (l *leadership) mayChase() bool {
+// mayPoll reports whether enough time has passed since the last poll, and if so records a new poll. Concurrent requests share this
+// limit.
+func (l *leadership) mayPoll() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if time.Since(l.chased) < chaseEvery/2 {
+	if time.Since(l.polledAt) < pollLeaderEvery/2 {
 		return false
 	}
-	l.chased = time.Now()
+	l.polledAt = time.Now()
 	return true
 }
 
-func (l *leadership) note() {
-	if l.answers() {
+// noteLeaderKnown sets leaderKnownAt to the present time if a leader is known.
+func (l *leadership) noteLeaderKnown() {
+	if l.hasLeader() {
 		l.mu.Lock()
-		l.since = time.Now()
+		l.leaderKnownAt = time.Now()
 		l.mu.Unlock()
 	}
 }
@@ -333,10 +348,10 @@ func (l *leadership) stale() bool {
 
 // missingFor returns for how long the node has known no leader.
 func (l *leadership) missingFor() time.Duration {
-	if l.answers() {
+	if l.hasLeader() {
 		return 0
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Since(l.since)
+	return time.Since(l.leaderKnownAt)
 }

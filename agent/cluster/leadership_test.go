@@ -42,7 +42,7 @@ func leadershipOfEdge(t *testing.T) (*leadership, *leaderResponse) {
 	mergeInto(t, store, kv.Put("k", []byte("1")))
 	members := newRoster("self", store, nil)
 	members.client = &peer.Client{HTTP: &http.Client{Transport: voters}}
-	return &leadership{roster: members, since: time.Now()}, &voters.leader
+	return &leadership{roster: members, leaderKnownAt: time.Now()}, &voters.leader
 }
 
 func TestEdgeKeepsTheNewestLeaderOfItsEpoch(t *testing.T) {
@@ -63,8 +63,8 @@ func TestEdgeKeepsTheNewestLeaderOfItsEpoch(t *testing.T) {
 		{leaderResponse{"b", "b:1", 6, "other"}, false, false, true},
 		{leaderResponse{}, false, false, true},
 	} {
-		l.hear(before)
-		_, moved := l.known()
+		l.setHeard(before)
+		_, moved := l.leaderForWrites()
 		*responds = tt.response
 		l.askForNewer(t.Context(), voter, time.Minute)
 		want, notified := before, false
@@ -78,25 +78,25 @@ func TestEdgeKeepsTheNewestLeaderOfItsEpoch(t *testing.T) {
 		}
 		expect(t, []any{l.response(), notified, l.epochs.shares(voter), l.epochs.differs(voter)}, []any{want, tt.taken, tt.shares, tt.differs})
 	}
-	l.hear(leaderResponse{"b", "b:1", 9, "other"})
-	expect(t, []any{l.response(), l.answers(), l.follows()}, []any{leaderResponse{}, false, false})
+	l.setHeard(leaderResponse{"b", "b:1", 9, "other"})
+	expect(t, []any{l.response(), l.hasLeader(), l.hasLeaderInEpoch()}, []any{leaderResponse{}, false, false})
 	*responds = before
 	l.askForNewer(t.Context(), voter, time.Minute)
 	l.askForNewer(canceled(), voter, time.Minute) // not the voter's fault
-	to, _ := l.known()
+	to, _ := l.leaderForWrites()
 	expect(t, []any{to, l.node(), l.epochs.shares(voter)}, []any{consensus.Leader{Address: "a:1", Term: 5}, gossip.NodeID("a"), true})
 
 	l.epochs.note("edge", ours)
 	l.epochs.note("gone", ours)
-	l.epochs.keep([]gossip.Member{voter, {ID: "edge", Role: gossip.Edge}})
+	l.epochs.retainVoters([]gossip.Member{voter, {ID: "edge", Role: gossip.Edge}})
 	expect(t, l.epochs.of, map[gossip.NodeID]string{"v": ours})
 }
 
 func TestEmptyNodeAcceptsAnyEpochButFollowsNone(t *testing.T) {
 	store := emptyStore(t)
-	l := &leadership{roster: newRoster("self", store, nil), since: time.Now()}
-	l.hear(leaderResponse{"a", "a:1", 1, "other"})
-	expect(t, []bool{l.epochs.isOurs(""), l.answers(), l.follows(), l.ownQuorum()}, []bool{false, true, false, false})
+	l := &leadership{roster: newRoster("self", store, nil), leaderKnownAt: time.Now()}
+	l.setHeard(leaderResponse{"a", "a:1", 1, "other"})
+	expect(t, []bool{l.epochs.isOurs(""), l.hasLeader(), l.hasLeaderInEpoch(), l.ownQuorum()}, []bool{false, true, false, false})
 	expect(t, []string{l.nameOf("x"), l.nameOfAddress("x:1")}, []string{"x", "x:1"})
 }
 
@@ -107,21 +107,21 @@ func TestTimesAfterTheLossOfTheLeader(t *testing.T) {
 		expect(t, []any{n.CutOff(), n.Leads(), n.checkLeader() == peer.ErrStarting}, []any{time.Duration(0), false, true})
 		n.member.Store(&member{lead: l})
 		leader := leaderResponse{"a", "a:1", 1, epochOf(l.store)}
-		l.hear(leader)
+		l.setHeard(leader)
 		pass(time.Hour)
 		expect(t, []bool{l.ownQuorum(), l.stale()}, []bool{true, false})
-		l.hear(leader)
-		l.note()
+		l.setHeard(leader)
+		l.noteLeaderKnown()
 		pass(5 * time.Second)
-		l.hear(leaderResponse{Epoch: leader.Epoch})
-		l.note()
+		l.setHeard(leaderResponse{Epoch: leader.Epoch})
+		l.noteLeaderKnown()
 		expect(t, n.CutOff(), 0)
 		pass(10*time.Second - 1)
 		expect(t, []any{n.CutOff(), l.ownQuorum()}, []any{15*time.Second - 1, true})
 		pass(1)
-		expect(t, []bool{l.ownQuorum(), l.mayChase(), l.mayChase()}, []bool{false, true, false})
+		expect(t, []bool{l.ownQuorum(), l.mayPoll(), l.mayPoll()}, []bool{false, true, false})
 		pass(250 * time.Millisecond)
-		expect(t, l.mayChase(), true)
+		expect(t, l.mayPoll(), true)
 	})
 }
 
@@ -137,18 +137,18 @@ func TestEdgeAsksTheVotersForTheLeader(t *testing.T) {
 			do()
 			return []int{s.a.calls(callLeader) - a, s.b.calls(callLeader) - b, s.c.calls(callLeader) - c}
 		}
-		l.epochs.keep(nil)
+		l.epochs.retainVoters(nil)
 		expect(t, asked(func() { l.ask(ctx) }), []int{1, 1, 1})
 		l.epochs.note("gone", leader.Epoch)
 		again := asked(func() { l.ask(ctx) })
 		expect(t, []int{again[0] + again[1] + again[2], len(l.epochs.of)}, []int{1, 3})
 		s.b.lead.ask(ctx)
 		expect(t, asked(func() { s.b.lead.ask(ctx) }), []int{0, 0, 0})
-		chase := func(l *leadership, d time.Duration) []int { return asked(func() { l.chase(within(t, d)) }) }
+		chase := func(l *leadership, d time.Duration) []int { return asked(func() { l.pollLeader(within(t, d)) }) }
 		expect(t, chase(s.b.lead, 1100*time.Millisecond), []int{0, 0, 0})
 		expect(t, chase(l, 1100*time.Millisecond), []int{0, 2, 2})
-		l.hear(leaderResponse{})
-		l.epochs.keep(nil)
+		l.setHeard(leaderResponse{})
+		l.epochs.retainVoters(nil)
 		pass(time.Second)
 		expect(t, chase(l, 100*time.Millisecond), []int{1, 1, 1})
 
@@ -159,22 +159,22 @@ func TestEdgeAsksTheVotersForTheLeader(t *testing.T) {
 		s.a.respond(callLeader, none)
 		expect(t, asked(func() { l.askForLeader(ctx, s.d.view(s.a)) }), []int{1, 0, 0})
 
-		l.hear(none)
+		l.setHeard(none)
 		l.epochs.of = map[gossip.NodeID]string{gossip.NodeID(s.a.node): "other", gossip.NodeID(s.b.node): "other"}
 		voter, _ := l.anyVoter()
-		to, _ := l.known()
+		to, _ := l.leaderForWrites()
 		expect(t, []any{voter.Name, to.Address, s.d.n.NodeState().Voters}, []any{"c", "", 1})
 		l.epochs.note(voter.ID, leader.Epoch)
-		to, _ = l.known()
+		to, _ = l.leaderForWrites()
 		expect(t, to.Address, s.c.address())
 
 		s.a.restore(callLeader)
 		s.b.restore(callLeader)
-		s.d.resume(l.follow)
+		s.d.resume(l.run)
 		expect(t, l.response(), leader)
 		pass(8 * time.Second)
 		s.d.pause()
-		expect(t, time.Since(l.since) < 8*time.Second, true)
+		expect(t, time.Since(l.leaderKnownAt) < 8*time.Second, true)
 	})
 }
 
@@ -213,10 +213,10 @@ func TestSearchForTheLeader(t *testing.T) {
 		}
 		search := &leaderSearch{m: b.member}
 		testutil.ErrorContains(t, search.Retry(canceled(), false, lost), "connection lost")
-		b.lead.hear(tried)
+		b.lead.setHeard(tried)
 		must(t, search.Retry(t.Context(), false, lost))
 		expect(t, search.to, tried)
-		b.lead.hear(leaderResponse{})
+		b.lead.setHeard(leaderResponse{})
 		must(t, search.Retry(t.Context(), false, lost))
 		expect(t, search.to, leaderResponse{Node: s.a.node, Address: s.a.address()})
 
@@ -232,9 +232,9 @@ func TestVoterWithoutALeaderHasNoQuorumAtOnce(t *testing.T) {
 	simulate(t, "voter voter", func(t *testing.T, s *simulation) {
 		l := s.b.lead
 		s.a.crash()
-		s.await("no leader", func() bool { return !l.follows() })
+		s.await("no leader", func() bool { return !l.hasLeaderInEpoch() })
 		l.mu.Lock()
-		l.own = time.Now() // only a node outside of Raft believes what it has heard
+		l.ownLeaderAt = time.Now() // only a node outside of Raft believes what it has heard
 		l.mu.Unlock()
 		expect(t, l.ownQuorum(), false)
 	})

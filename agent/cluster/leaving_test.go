@@ -90,7 +90,7 @@ func TestServerThatWasRemovedWhileAwayRejoins(t *testing.T) {
 		expect(t, b.inRaft(), true)
 		a.respond(callPeers, without)
 		pass(5 * time.Second)
-		expect(t, []any{b.inRaft(), b.log.Count("the leader has removed this server"), b.renaming.TryLock()}, []any{false, 1, true})
+		expect(t, []any{b.inRaft(), b.log.Count("the leader has removed this server"), b.serverIDMu.TryLock()}, []any{false, 1, true})
 	})
 }
 

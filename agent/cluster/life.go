@@ -6,6 +6,8 @@ import (
 	"grapevine/kv/ephemeral"
 )
 
+// This file has the rules by which an owner of ephemeral keys moves from state to state. owners.go defines the states.
+
 // How long the ephemeral keys of a missing node are kept. Times are measured by this node's monotonic clock and
 // are never sent to others.
 const (
@@ -21,33 +23,35 @@ const (
 	silentTime = 30 * time.Second
 )
 
-// presence is an owner's state in the membership list.
+// presence is an owner's status in gossip's list of members.
 type presence int
 
 const (
-	noMember presence = iota // not a member, and never was one
-	presentNow
-	absent
-	departed
+	noMember presence = iota // not in the list
+	present                  // alive or suspect
+	absent                   // in the list, but neither alive nor left
+	departed                 // has left the cluster, or was removed
 )
 
-// life is the state that this node derives from an owner's presence.
-type life struct {
+// ownerState is the state that this node derives from an owner's presence over time.
+type ownerState struct {
 	state ephemeral.State
-	// waited is how long the owner has been in this state, without times that don't count.
+	// waited is how long the owner has been in this state or, if lost is set, missing. Time during a freeze doesn't count.
 	waited time.Duration
-	lost   bool // an active owner that has disappeared
-	purge  bool
+	// lost means that the owner has disappeared, but stays active because it has announced a restart.
+	lost bool
+	// purge means that the owner's keys are to be dropped.
+	purge bool
 }
 
-// next returns the state after a period in which an owner had this presence. restarting means that the owner has
-// announced a restart, and frozen that this node may be cut off.
-func (l life) next(seen presence, restarting, frozen bool, passed time.Duration) life {
+// next returns the state after the time passed, during which the owner had the presence seen. restarting means that the owner has
+// announced a restart. frozen means that this node may be cut off, so that the time doesn't count.
+func (l ownerState) next(seen presence, restarting, frozen bool, passed time.Duration) ownerState {
 	switch seen {
-	case presentNow:
-		return life{state: ephemeral.Active}
+	case present:
+		return ownerState{state: ephemeral.Active}
 	case departed:
-		return life{state: ephemeral.Hidden, purge: true}
+		return ownerState{state: ephemeral.Hidden, purge: true}
 	}
 	if frozen {
 		passed = 0
@@ -61,17 +65,17 @@ func (l life) next(seen presence, restarting, frozen bool, passed time.Duration)
 		if restarting && l.waited < restartGrace {
 			return l
 		}
-		return life{state: ephemeral.Orphaned}
+		return ownerState{state: ephemeral.Orphaned}
 	case ephemeral.Unlisted:
 		if seen == absent || l.waited >= unlistedTime {
-			return life{state: ephemeral.Orphaned}
+			return ownerState{state: ephemeral.Orphaned}
 		}
 	case ephemeral.Orphaned:
 		if frozen { // when the network is back, the owner needs time to return
 			l.waited = 0
 		}
 		if l.waited >= orphanTTL {
-			return life{state: ephemeral.Hidden}
+			return ownerState{state: ephemeral.Hidden}
 		}
 	case ephemeral.Hidden:
 		l.purge = l.waited >= hiddenTime

@@ -24,31 +24,33 @@ const (
 	linkTimeout = 5 * time.Second
 	// recheckEvery is how often a node asks others to probe, which costs a new connection each time.
 	recheckEvery = 30 * time.Second
-	// maxTroubled is the number of nodes whose problems one node follows.
+	// maxTroubled is the maximum number of nodes with a problem that this node keeps checking.
 	maxTroubled = 8
 )
 
-// links finds the faults that gossip hides: a node counts as alive if small packets reach it by any way. In each round,
-// this node calls one random member, and the members that were unreachable or behind in the last round. So every node is
-// checked about once a round, and the work of a node doesn't grow with the cluster.
+// links finds the network faults that gossip hides. Gossip counts a node as alive if small packets reach it by any path, even if
+// calls to it fail. In each round, this node calls one random member, and the members that were unreachable or behind in the last
+// round. So every node is checked about once a round, and the work of a node doesn't grow with the cluster.
 type links struct {
 	m     *member
-	found atomic.Pointer[findings]
+	found atomic.Pointer[linkReport]
 }
 
-// findings is the result of a round. It is immutable.
-type findings struct {
+// linkReport is the result of a round of checks. It is immutable.
+type linkReport struct {
 	troubled map[gossip.NodeID]trouble
 	inbound  inbound
 	detour   detour
 }
 
-// trouble is a problem of another node. The zero value means that there is none.
+// trouble is a problem of another node: it doesn't respond, or it serves an outdated revision. The zero value means that there is
+// none.
 type trouble struct {
 	since    time.Time
 	isBehind bool // otherwise it doesn't respond
 }
 
+// isSilent reports whether the problem is that the node doesn't respond.
 func (t trouble) isSilent() bool { return !t.since.IsZero() && !t.isBehind }
 
 // inbound says whether other nodes can connect to this one.
@@ -64,16 +66,17 @@ type detour struct {
 	checked     time.Time
 }
 
-func (l *links) current() findings {
+// current returns the result of the last round, or the zero value before the first.
+func (l *links) current() linkReport {
 	if found := l.found.Load(); found != nil {
 		return *found
 	}
-	return findings{}
+	return linkReport{}
 }
 
 // watch runs the rounds until ctx is done.
 func (l *links) watch(ctx context.Context) {
-	next := findings{inbound: inbound{checked: time.Now().Add(-rand.N(recheckEvery))}}
+	next := linkReport{inbound: inbound{checked: time.Now().Add(-rand.N(recheckEvery))}}
 	for sleep.For(ctx, linksEvery/2+rand.N(linksEvery)) {
 		others := l.m.others()
 		next.troubled = l.checkOthers(ctx, others, next.troubled)
@@ -87,7 +90,7 @@ func (l *links) watch(ctx context.Context) {
 	}
 }
 
-// checkOthers returns the nodes that have a problem now.
+// checkOthers checks the nodes that had a problem before and one more of others, and returns those that have a problem now.
 func (l *links) checkOthers(ctx context.Context, others []gossip.Member, before map[gossip.NodeID]trouble) map[gossip.NodeID]trouble {
 	var due, rest []gossip.Member
 	for _, other := range others {
@@ -123,6 +126,7 @@ func (l *links) choose(others []gossip.Member) (gossip.Member, bool) {
 	return anyOf(others)
 }
 
+// check asks another node for its revision, and returns that node's problem, or the zero value.
 func (l *links) check(ctx context.Context, other gossip.Member) trouble {
 	began := time.Now()
 	head, err := askAny(ctx, l.m.roster, callHead.Within(linkTimeout), other.ID, peer.None{})
@@ -155,7 +159,7 @@ func (l *links) checkInbound(ctx context.Context, others []gossip.Member, before
 	return now
 }
 
-// probeFrom returns whether one node can connect to another, or nil if that is unknown.
+// probeFrom asks the node from to connect to node, and returns the result, or nil if it gets none.
 func (l *links) probeFrom(ctx context.Context, from gossip.NodeID, node string) *api.Probe {
 	to, _ := l.m.find(node)
 	reaches, err := callProbe.Within(probeTimeout+linkTimeout).Do(ctx, l.m.client, byID(from), []probeTarget{{Node: node, Address: to.Peer}})
@@ -167,7 +171,7 @@ func (l *links) probeFrom(ctx context.Context, from gossip.NodeID, node string) 
 
 // findDetour returns a node that can reach the leader, if this node can't. It prefers a voter, because an edge can't pass on
 // changes of the cluster itself.
-func (l *links) findDetour(ctx context.Context, others []gossip.Member, found findings) detour {
+func (l *links) findDetour(ctx context.Context, others []gossip.Member, found linkReport) detour {
 	if !l.mayLackLeader(found.troubled) {
 		return detour{}
 	}
@@ -196,18 +200,19 @@ func (l *links) findDetour(ctx context.Context, others []gossip.Member, found fi
 // mayLackLeader reports whether this node knows no leader, or its last call to the leader has failed.
 func (l *links) mayLackLeader(troubled map[gossip.NodeID]trouble) bool {
 	lead := l.m.lead
-	if !lead.answers() {
+	if !lead.hasLeader() {
 		return true
 	}
 	leader, _ := l.m.find(string(lead.node()))
 	_, isTroubled := troubled[leader.ID]
-	return !lead.hears() && (isTroubled || !l.m.epochs.shares(leader))
+	return !lead.usesOwnRaft() && (isTroubled || !l.m.epochs.shares(leader))
 }
 
-// reaches reports whether this node's writes can reach the leader. A node in raft learns of the leader from its calls.
+// reaches reports whether this node's writes can reach the leader. A node in Raft makes no call for that: it knows a leader only
+// while it is in contact with it.
 func (l *links) reaches(ctx context.Context, leader string) bool {
-	if l.m.lead.hears() {
-		return l.m.lead.answers()
+	if l.m.lead.usesOwnRaft() {
+		return l.m.lead.hasLeader()
 	}
 	_, err := callLeader.Within(linkTimeout).Do(ctx, l.m.client, byID(leader), peer.None{})
 	return err == nil
@@ -218,7 +223,7 @@ const handOverAfter = 5 * time.Second
 
 // handOverUnreachable transfers the leadership if most voters can't connect to this node, but to another one. Raft uses
 // only the connections that the leader opens, so it would keep a leader to which no node can send a write.
-func (l *links) handOverUnreachable(ctx context.Context, found findings) {
+func (l *links) handOverUnreachable(ctx context.Context, found linkReport) {
 	m := l.m
 	if !m.lead.leads() {
 		return
@@ -246,8 +251,8 @@ func (l *links) handOverUnreachable(ctx context.Context, found findings) {
 	}
 }
 
-// couldLead reports whether a voter can connect to enough of the others. If it can't be asked, as when its large packets to
-// this node are lost, those that raft reaches count.
+// couldLead reports whether a voter can connect to at least needed of the other voters. If the voter can't be asked, as when its
+// large packets to this node are lost, it is assumed to reach the voters that this node's Raft reaches.
 func (l *links) couldLead(ctx context.Context, voter consensus.Peer, others []consensus.Peer, needed int) bool {
 	return needed <= countVoters(others, func(to consensus.Peer) bool {
 		if to.ID == voter.ID {

@@ -35,7 +35,7 @@ func TestNodesThatAreBehindOrSilentAreFollowed(t *testing.T) {
 		var found troubles
 		round := func() troubles {
 			found = l.checkOthers(t.Context(), []gossip.Member{a.view(b)}, found)
-			l.found.Store(&findings{troubled: found})
+			l.found.Store(&linkReport{troubled: found})
 			return found
 		}
 		s.c.n.Served(s.write(kv.Put("cluster/x", []byte("1"))), "")
@@ -123,38 +123,38 @@ func TestDetourToTheLeader(t *testing.T) {
 	simulate(t, "voter edge edge", func(t *testing.T, s *simulation) {
 		a, b := s.a, s.b
 		c := s.c
-		silent := findings{troubled: troubles{gossip.NodeID(a.node): {since: time.Now()}}}
-		find := func(found findings) detour { return c.links.findDetour(t.Context(), c.others(), found) }
+		silent := linkReport{troubled: troubles{gossip.NodeID(a.node): {since: time.Now()}}}
+		find := func(found linkReport) detour { return c.links.findDetour(t.Context(), c.others(), found) }
 		expect(t, find(silent), detour{})
 		a.hangUp(callLeader)
 		want := detour{leader: a.node, via: b.node, checked: time.Now()}
-		expect(t, find(findings{}), detour{})
+		expect(t, find(linkReport{}), detour{})
 		expect(t, find(silent), want)
 		c.epochs.note(gossip.NodeID(a.node), "")
-		expect(t, find(findings{}), want)
+		expect(t, find(linkReport{}), want)
 		expect(t, c.noLeader(nil), error(&api.NoQuorumError{Leader: "a", Voters: 1, Unreachable: []string{"a"}}))
 		expect(t, c.withDetour(&api.NoQuorumError{Voters: 3, Unreachable: []string{"a"}}).Unreachable, []string{"a"})
 		expect(t, c.withDetour(&api.NoQuorumError{}).Unreachable, nil)
 		expect(t, b.withDetour(&api.NoQuorumError{Voters: 1}).Unreachable, nil)
-		c.lead.hear(leaderResponse{})
-		expect(t, find(findings{}), want)
+		c.lead.setHeard(leaderResponse{})
+		expect(t, find(linkReport{}), want)
 
-		c.links.found.Store(&findings{detour: want})
+		c.links.found.Store(&linkReport{detour: want})
 		testutil.Contains(t, sentences(c.links.alarms)[0], "can't reach the leader a, so its writes fail; send them to node b")
 		testutil.ErrorContains(t, c.noLeader(errors.New("last")), "can't reach the leader a; node b can", "(last)")
 
 		b.reachOnly()
 		recent := detour{leader: a.node, via: b.node, checked: time.Now().Add(1 - 30*time.Second)}
-		expect(t, find(findings{detour: recent}), recent)
-		expect(t, find(findings{detour: detour{via: "gone", checked: time.Now()}}), detour{})
+		expect(t, find(linkReport{detour: recent}), recent)
+		expect(t, find(linkReport{detour: detour{via: "gone", checked: time.Now()}}), detour{})
 		pass(1)
-		expect(t, find(findings{detour: recent}), detour{})
+		expect(t, find(linkReport{detour: recent}), detour{})
 		b.hangUp(callProbe)
-		expect(t, find(findings{}), detour{})
+		expect(t, find(linkReport{}), detour{})
 		b.reachOnly(a)
 		for _, useless := range []leaderResponse{{Node: a.node, Epoch: "another"}, {Epoch: epochOf(a.store)}} {
 			b.respond(callLeader, useless)
-			expect(t, find(findings{}), detour{})
+			expect(t, find(linkReport{}), detour{})
 		}
 	})
 }
@@ -163,18 +163,18 @@ func TestLeaderHandsOverIfMostVotersCantConnect(t *testing.T) {
 	simulate(t, "voter voter voter voter", func(t *testing.T, s *simulation) {
 		a, b := s.a, s.b
 		c := s.c
-		handsOver := func(n *testNode, found findings) bool {
+		handsOver := func(n *testNode, found linkReport) bool {
 			before := n.log.Count("handing over")
 			n.links.handOverUnreachable(t.Context(), found)
 			return n.log.Count("handing over") > before
 		}
 		old := time.Now().Add(-5 * time.Second)
-		failing := findings{inbound: inbound{failing: old}}
+		failing := linkReport{inbound: inbound{failing: old}}
 		b.reachOnly(c)
 		c.reachOnly(b)
-		expect(t, handsOver(a, findings{}), false)
-		expect(t, handsOver(a, findings{inbound: inbound{failing: old.Add(1)}}), false)
-		expect(t, handsOver(a, findings{troubled: troubles{gossip.NodeID(s.d.node): {since: old}}}), false) // a learner
+		expect(t, handsOver(a, linkReport{}), false)
+		expect(t, handsOver(a, linkReport{inbound: inbound{failing: old.Add(1)}}), false)
+		expect(t, handsOver(a, linkReport{troubled: troubles{gossip.NodeID(s.d.node): {since: old}}}), false) // a learner
 		b.reachOnly(a, c)
 		expect(t, handsOver(a, failing), false)
 		b.reachOnly(b)
@@ -188,7 +188,7 @@ func TestLeaderHandsOverIfMostVotersCantConnect(t *testing.T) {
 		b.reachOnly()
 		expect(t, handsOver(b, failing), false)
 		pass(time.Second)
-		expect(t, handsOver(c, findings{troubled: troubles{gossip.NodeID(a.node): {since: old}}}), true)
+		expect(t, handsOver(c, linkReport{troubled: troubles{gossip.NodeID(a.node): {since: old}}}), true)
 		s.await("the first leader", a.lead.leads)
 	})
 }

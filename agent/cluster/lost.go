@@ -59,10 +59,10 @@ type fetching struct {
 	seeds []string
 }
 
-// enterWhole enters the cluster. A node that has lost its store first asks the other nodes for it, in Run.
-// Waiting for the leader would take longer: if it could not reach this node for a while, it may take ten
-// seconds until it tries again (see backoff in hashicorp/raft).
-func (n *Node) enterWhole(id *nodeauth.Identity, seeds []string) error {
+// enterOrFetch enters the cluster, unless the node has lost its store. Such a node first asks the other nodes for the state, in Run.
+// Waiting for the leader to send it would take longer: if the leader could not reach this node for a while, it may take ten seconds
+// until it tries again (see backoff in hashicorp/raft).
+func (n *Node) enterOrFetch(id *nodeauth.Identity, seeds []string) error {
 	if !n.Lacking() {
 		return n.enter(id, seeds)
 	}
@@ -124,6 +124,7 @@ func (m *member) lackingAlarm(alarms *finding.Alarms) {
 // loses its store still knows which nodes to ask.
 type peersKeeper struct{ n *Node }
 
+// file returns the path of the file for a value, or "" if the node keeps everything in memory.
 func (k peersKeeper) file(name string) string { return k.n.file(path.Base(name)) }
 
 // Local implements gossip.Keeper. It reads a value from the store, or from the file if the store lacks it.

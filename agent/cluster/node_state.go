@@ -14,10 +14,13 @@ import (
 	"grapevine/kv/gossip"
 )
 
+// This file describes the cluster for operators, from what this node already knows: its members, its voters, and the alarms, which
+// are problems that need an operator.
+
 // NodeState implements api.Cluster. It returns this node's state in the cluster, without calling other nodes.
 func (n *Node) NodeState() api.NodeState {
 	var alarms finding.Alarms
-	m, err := n.in()
+	m, err := n.currentMember()
 	if err != nil {
 		alarms.Add(finding.NotMember, "%v", err)
 		n.formingAlarms(&alarms)
@@ -28,7 +31,7 @@ func (n *Node) NodeState() api.NodeState {
 	reachable := len(voters) - len(unreachable)
 	count := len(voters)
 	// Gossip keeps the role of a dead voter that has been replaced. A leader proves that the reachable ones are a majority.
-	if !m.inRaft() && m.lead.answers() && reachable > 1 {
+	if !m.inRaft() && m.lead.hasLeader() && reachable > 1 {
 		count = min(count, 2*reachable-1)
 	}
 	return api.NodeState{
@@ -46,6 +49,7 @@ func (n *Node) Stale() bool {
 // certificateAlarm is how long before a certificate's expiry an alarm is raised.
 const certificateAlarm = 30 * 24 * time.Hour
 
+// alarms adds all current alarms of this node and its cluster.
 func (m *member) alarms(alarms *finding.Alarms) {
 	if m.n.Revoked() {
 		alarms.Add(finding.NodeRevoked,
@@ -78,7 +82,7 @@ func (m *member) alarms(alarms *finding.Alarms) {
 	}
 	m.n.formingAlarms(alarms)
 	m.refoundedAlarm(alarms)
-	m.unserved(alarms)
+	m.snapshotAlarms(alarms)
 	m.capacity.alarms(alarms)
 	m.clockAlarms(alarms)
 	m.n.addressAlarms(alarms)
@@ -88,8 +92,8 @@ func (m *member) alarms(alarms *finding.Alarms) {
 // unsentAlarm is how long a snapshot may fail to reach a node before an alarm is raised.
 const unsentAlarm = 10 * time.Second
 
-// unserved adds the reasons why this node, if it leads, can't bring other nodes up to date.
-func (m *member) unserved(alarms *finding.Alarms) {
+// snapshotAlarms adds an alarm if this node leads, and can't create a snapshot or send it to a node that needs it.
+func (m *member) snapshotAlarms(alarms *finding.Alarms) {
 	if !m.lead.leads() {
 		return
 	}
@@ -147,6 +151,8 @@ func (m *member) voters() (all, unreachable []string) {
 	return all, unreachable
 }
 
+// votersOfRaft returns the ids of the voters in Raft's configuration, and of those among them that are unreachable or whose Raft has
+// stopped.
 func (m *member) votersOfRaft() (all, unreachable []string) {
 	roles := map[string]gossip.Role{} // of the other live nodes, as each reports its own
 	for _, other := range m.others() {
@@ -175,7 +181,7 @@ func (m *member) votersOfRaft() (all, unreachable []string) {
 
 // Members implements api.Cluster. It returns the known nodes, including this node, without calling other nodes.
 func (n *Node) Members() []api.Member {
-	m, err := n.in()
+	m, err := n.currentMember()
 	if err != nil {
 		served := n.serves()
 		return []api.Member{{
@@ -187,6 +193,7 @@ func (n *Node) Members() []api.Member {
 	return m.list()
 }
 
+// list returns all known nodes, sorted by name: the members that gossip lists, and the dead ones that this node remembers.
 func (m *member) list() []api.Member {
 	applied, leader := m.gossip.Applied(), m.lead.response().Node
 	newest := m.n.rev()
@@ -223,7 +230,8 @@ func (m *member) list() []api.Member {
 	return list
 }
 
-// currentRole corrects the role that a node has reported, if it has lost its vote since it stopped. Only nodes in Raft know that.
+// currentRole returns the role that a member has reported, except that a dead voter which has been demoted since is a learner. Only
+// nodes in Raft know of such a demotion.
 func (m *member) currentRole(other gossip.Member) gossip.Role {
 	if alive(other) || other.Role != gossip.Voter || !m.inRaft() {
 		return other.Role
@@ -237,7 +245,7 @@ func (m *member) currentRole(other gossip.Member) gossip.Role {
 
 // Voters returns the ids of the voters. On a voter they are from Raft, which knows of a promotion before gossip does.
 func (n *Node) Voters() (ids []string) {
-	if m, err := n.in(); err == nil {
+	if m, err := n.currentMember(); err == nil {
 		ids, _ = m.voters()
 	}
 	return ids

@@ -93,7 +93,7 @@ func TestMemberRelaysAndReportsItsFollowers(t *testing.T) {
 
 		b.n.o.Followers = &followers.Registry{}
 		b.n.o.CurrentAddresses = func() map[string]string { return map[string]string{"proxy": ":80"} }
-		b.resume(b.keepRole)
+		b.resume(b.announceChanges)
 		pass(time.Second)
 		expect(t, b.n.facts().of[b.node].Addresses, map[string]string{"proxy": ":80"})
 		remove := b.n.o.Followers.Add(followers.Follower{Client: "app", Level: 1})
@@ -105,10 +105,10 @@ func TestMemberRelaysAndReportsItsFollowers(t *testing.T) {
 
 		plain, _ := net.Pipe()
 		testutil.ErrorContains(t, errorOf2(b.identify(plain)), "not authenticated")
-		testutil.ErrorContains(t, errorOf(takeState(t.Context(), plain, nil)), "is not a voter")
+		testutil.ErrorContains(t, errorOf(readVoterState(t.Context(), plain, nil)), "is not a voter")
 		listener, err := s.network.Host(b.ip).Listen(1)
 		must(t, errors.Join(err, listener.Close()))
-		must(t, serving(&http.Server{}, listener)())
+		must(t, serveFunc(&http.Server{}, listener)())
 		b.start(func() error { return errors.New("a part has failed") })
 		testutil.ErrorContains(t, b.run(), "a part has failed")
 		b.n.o.LeaveOnStop = true
@@ -127,11 +127,11 @@ func TestWrittenRouteNeedsItsStepsOnEveryGateway(t *testing.T) {
 		const route, both = plan.RoutePrefix + "r", `{"steps":[{"name":"audit"},{"name":"sign"}]}`
 		err := a.n.Check(view, with(route, both))
 		testutil.ErrorContains(t, err, "steps[1].name", "missing on node b: every gateway")
-		testutil.ErrorContains(t, a.checkSteps(view, with(route, `{"steps":[{"name":"sing"}]}`)), "a, b", "sign")
+		testutil.ErrorContains(t, a.checkCustomSteps(view, with(route, `{"steps":[{"name":"sing"}]}`)), "a, b", "sign")
 		for _, value := range []string{`{"steps":[{"name":"audit"}]}`, `{"enabled":false,"steps":[{"name":"x"}]}`, `{"enabled":1,"steps":[{"name":"x"}]}`} {
-			must(t, a.checkSteps(view, with(route, value)))
+			must(t, a.checkCustomSteps(view, with(route, value)))
 		}
-		must(t, a.checkSteps(view, with("other", both)))
+		must(t, a.checkCustomSteps(view, with("other", both)))
 		expect(t, writtenSteps(route, with(route, both), with(route, both)), nil)
 
 		txn := kv.Txn{Then: []kv.Op{kv.Put("k", nil)}}

@@ -34,9 +34,9 @@ func withOwners(t *testing.T, test func(*testing.T, *ownersRig)) {
 		r.owners = &owners{
 			self: "self", roster: newRoster("self", store, slog.New(slog.NewTextHandler(&r.logged, nil))),
 			changed: r.moved.Next, pace: func(context.Context) {},
-			members: func() []gossip.Member { return *r.listed.Load() },
-			looked:  time.Now(), died: make(chan struct{}, 1),
-			lives: map[kv.OwnerID]life{}, recent: map[kv.OwnerID]recentMember{}, silent: map[claimed]time.Time{},
+			members:   func() []gossip.Member { return *r.listed.Load() },
+			updatedAt: time.Now(), died: make(chan struct{}, 1),
+			states: map[kv.OwnerID]ownerState{}, recent: map[kv.OwnerID]recentMember{}, silentSince: map[ownedKey]time.Time{},
 			settled: map[kv.OwnerID]time.Time{}, removed: map[kv.OwnerID]time.Time{},
 		}
 		addOwner(t, store, "x", nodePrefix+"x", "{}")
@@ -66,7 +66,7 @@ func (r *ownersRig) see(after time.Duration, statuses ...gossip.Status) (calm bo
 	time.Sleep(after)
 	for _, status := range statuses {
 		r.list(status)
-		calm = r.look(time.Now())
+		calm = r.update(time.Now())
 	}
 	return calm
 }
@@ -146,10 +146,10 @@ func TestKeysOfAMissingOwnerExpire(t *testing.T) {
 				if tt.held {
 					r.hold()
 				}
-				r.showOnly(tt.shown)
+				r.setServedElsewhere(tt.shown)
 				for i, step := range tt.steps {
 					calm := r.see(step.after, step.status)
-					expect(t, []any{i, r.now(), calm}, []any{i, step.want, step.calm})
+					expect(t, []any{i, r.currentCounts(), calm}, []any{i, step.want, step.calm})
 				}
 				expect(t, []int{r.logged.Count("is now"), r.logged.Count("are dropped")}, []int{tt.changes, tt.drops})
 			})
@@ -161,44 +161,44 @@ func TestMemberWithoutKeysIsForgottenSilently(t *testing.T) {
 	withOwners(t, func(t *testing.T, r *ownersRig) {
 		r.store = emptyStore(t)
 		r.see(0, gossip.Alive, gossip.Left, gossip.Alive, unlisted)
-		expect(t, r.now(), xDropped)
+		expect(t, r.currentCounts(), xDropped)
 		expect(t, r.unsettled(), nil)
 		expect(t, r.logged.String(), "")
 		addOwner(t, r.store, "x", nodePrefix+"x", "{}")
-		expect(t, r.now().Keys, 0)
+		expect(t, r.currentCounts().Keys, 0)
 	})
 }
 
 func TestOwnersAreFollowedAsMembersKeysAndTimeChange(t *testing.T) {
 	withOwners(t, func(t *testing.T, r *ownersRig) {
 		r.list(gossip.Alive)
-		r.run(r.follow)
-		expect(t, r.now(), xActive)
+		r.run(r.watchMembers)
+		expect(t, r.currentCounts(), xActive)
 		r.list(gossip.Dead)
 		pass(time.Minute)
-		expect(t, r.now(), xActive) // it doesn't poll while all owners live
+		expect(t, r.currentCounts(), xActive) // it doesn't poll while all owners live
 		r.moved.Notify()
 		pass(59 * time.Second)
-		expect(t, r.now(), xOrphaned)
+		expect(t, r.currentCounts(), xOrphaned)
 		pass(time.Second)
-		expect(t, r.now(), xHidden)
+		expect(t, r.currentCounts(), xHidden)
 		addOwner(t, r.store, "y", nodePrefix+"y", "{}")
 		pass(time.Second)
-		expect(t, r.now().Hidden, 2)
+		expect(t, r.currentCounts().Hidden, 2)
 	})
 }
 
 func TestKeysAreKeptWhileTheNodeMayBeCutOff(t *testing.T) {
 	withOwners(t, func(t *testing.T, r *ownersRig) {
-		r.run(r.ask)
+		r.run(r.runProbes)
 		r.see(0, gossip.Alive, gossip.Dead)
 		pass(time.Second)
 		frozen := Owners{Active: 1, Orphaned: 1, Keys: 1, Frozen: true, Freezes: 1}
 		r.see(time.Hour, gossip.Dead)
-		expect(t, r.now(), frozen)
+		expect(t, r.currentCounts(), frozen)
 		testutil.Contains(t, r.logged.String(), "reached=1 members=2")
 		r.see(0, gossip.Alive)
-		expect(t, r.now().Frozen, false)
+		expect(t, r.currentCounts().Frozen, false)
 	})
 }
 
@@ -206,28 +206,28 @@ func TestSettledDeathsDontFreezeKeys(t *testing.T) {
 	withOwners(t, func(t *testing.T, r *ownersRig) {
 		x := []kv.OwnerID{"x"}
 		r.see(0, gossip.Alive)
-		r.judge(t.Context())
-		expect(t, r.now(), xActive)
+		r.checkIsolation(t.Context())
+		expect(t, r.currentCounts(), xActive)
 		r.settle(x) // it has returned during the probe
-		expect(t, r.hasDoubtfulOrphans(), false)
+		expect(t, r.hasUnsettledOrphans(), false)
 		r.see(0, gossip.Dead)
-		r.judge(canceled())
-		expect(t, r.now(), xOrphaned)
-		expect(t, []any{r.hasDoubtfulOrphans(), r.unsettled()}, []any{true, x})
-		r.judge(t.Context())
+		r.checkIsolation(canceled())
+		expect(t, r.currentCounts(), xOrphaned)
+		expect(t, []any{r.hasUnsettledOrphans(), r.unsettled()}, []any{true, x})
+		r.checkIsolation(t.Context())
 		r.settle(x)
 		stored, _ := r.store.Local(localRecent + "x")
-		told, _ := r.tellSettled(t.Context(), []kv.OwnerID{"y", "x"})
-		expect(t, []any{string(stored), told, len(r.unsettled()), r.now().Frozen}, []any{"settled", x, 0, true})
-		expect(t, []bool{r.hasDoubtfulOrphans(), r.now().Frozen}, []bool{false, false})
+		told, _ := r.serveSettled(t.Context(), []kv.OwnerID{"y", "x"})
+		expect(t, []any{string(stored), told, len(r.unsettled()), r.currentCounts().Frozen}, []any{"settled", x, 0, true})
+		expect(t, []bool{r.hasUnsettledOrphans(), r.currentCounts().Frozen}, []bool{false, false})
 		pass(24 * time.Hour)
-		expect(t, r.hasDoubtfulOrphans(), false)
+		expect(t, r.hasUnsettledOrphans(), false)
 		pass(1)
-		expect(t, r.hasDoubtfulOrphans(), true)
+		expect(t, r.hasUnsettledOrphans(), true)
 		r.settle(x)
 		r.counts.Frozen = true // because of another owner
 		r.see(0, gossip.Dead)
-		expect(t, r.now().Hidden, 1)
+		expect(t, r.currentCounts().Hidden, 1)
 	})
 }
 
@@ -235,23 +235,23 @@ func TestStoppedMemberCountsOnlyIfItWasNotMet(t *testing.T) {
 	withOwners(t, func(t *testing.T, r *ownersRig) {
 		r.hold()
 		r.see(0, gossip.Alive, gossip.Dead)
-		expect(t, r.probe(t.Context()), probeResult{missing: []kv.OwnerID{"x"}, majority: true, reached: 1, members: 1})
+		expect(t, r.probeMembers(t.Context()), probeResult{missing: []kv.OwnerID{"x"}, majority: true, reached: 1, members: 1})
 		r.recent["x"] = recentMember{lost: time.Now()}
-		expect(t, r.probe(t.Context()), probeResult{missing: []kv.OwnerID{"x"}, reached: 1, members: 2})
+		expect(t, r.probeMembers(t.Context()), probeResult{missing: []kv.OwnerID{"x"}, reached: 1, members: 2})
 	})
 }
 
 func TestOrphanedKeyIsHiddenWhileItsAddressIsSilent(t *testing.T) {
 	withOwners(t, func(t *testing.T, r *ownersRig) {
 		var responds atomic.Bool
-		r.answers = func(kv.Entry) bool { return responds.Load() }
+		r.isReachable = func(kv.Entry) bool { return responds.Load() }
 		check := func(after time.Duration, keys, silenced int) {
 			t.Helper()
 			pass(after)
-			expect(t, []int{r.now().Keys, int(r.now().Silenced)}, []int{keys, silenced})
+			expect(t, []int{r.currentCounts().Keys, int(r.currentCounts().Silenced)}, []int{keys, silenced})
 		}
 		r.see(0, gossip.Alive, gossip.Dead)
-		r.run(r.ask)
+		r.run(r.runProbes)
 		check(20*time.Second, 1, 0)
 		r.see(0, gossip.Alive)
 		check(time.Minute, 1, 0)
@@ -273,7 +273,7 @@ func TestOwnersAreSavedAfterChangesAndAtTheEnd(t *testing.T) {
 			_, there := r.store.Local(localRecent + "x")
 			return there
 		}
-		stop := r.run(r.keep)
+		stop := r.run(r.persist)
 		r.see(0, gossip.Alive)
 		pass(time.Second - 1)
 		expect(t, saved(), false)
@@ -293,7 +293,7 @@ func TestFailureToSaveOwnersIsLoggedOnce(t *testing.T) {
 		must(t, err)
 		addOwner(t, r.store, "x", nodePrefix+"x", "{}")
 		must(t, r.store.Close())
-		r.run(r.keep)
+		r.run(r.persist)
 		for _, status := range []gossip.Status{gossip.Alive, gossip.Dead} {
 			r.see(0, status)
 			pass(time.Second)
@@ -303,12 +303,12 @@ func TestFailureToSaveOwnersIsLoggedOnce(t *testing.T) {
 }
 
 func TestOnlyADeadMemberThatLeavesWasRemoved(t *testing.T) {
-	for before, want := range map[life]bool{
+	for before, want := range map[ownerState]bool{
 		{state: ephemeral.Active}: false, {state: ephemeral.Unlisted}: false, {state: ephemeral.Hidden, purge: true}: false,
 		{state: ephemeral.Active, lost: true}: true, {state: ephemeral.Orphaned}: true, {state: ephemeral.Hidden}: true,
 	} {
 		withOwners(t, func(t *testing.T, r *ownersRig) {
-			r.lives["x"] = before
+			r.states["x"] = before
 			r.noteRemoval("x", absent)
 			expect(t, r.wasRemoved("x"), false)
 			r.see(0, gossip.Left)

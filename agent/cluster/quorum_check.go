@@ -33,7 +33,7 @@ func (m *member) quorumWithout(ctx context.Context, node string) error {
 	// A voter counts as reachable for seconds after it has failed, so those that remain must respond now.
 	remaining := slices.DeleteFunc(voters, func(voter string) bool { return voter == node || slices.Contains(unreachable, voter) })
 	failures := peer.Map(remaining, peer.AllNodes, func(voter string) error {
-		_, err := m.askFit(ctx, voter)
+		_, err := m.checkRaftHealth(ctx, voter)
 		return err
 	})
 	for i, err := range failures {

@@ -12,10 +12,13 @@ import (
 	"grapevine/kv/gossip"
 )
 
+// This file tests the network between all pairs of nodes. A probe is one attempt of a node to reach another: by UDP, by TCP, or with
+// Raft's protocol.
+
 // probeTimeout is the time limit of a probe.
 const probeTimeout = 3 * time.Second
 
-// probeTarget is a node that another one probes.
+// probeTarget is a node to probe. Node is its id. Raft means that Raft's protocol is probed too.
 type probeTarget struct {
 	Node    string `json:"node"`
 	Address string `json:"address"`
@@ -24,26 +27,27 @@ type probeTarget struct {
 
 // Reachability implements api.Cluster. It lets each live node probe all other nodes, and returns the result for each pair.
 func (n *Node) Reachability(ctx context.Context) ([]api.Reach, error) {
-	m, err := n.in()
+	m, err := n.currentMember()
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	live := m.living()
 	found := peer.Map(live, peer.AllNodes, func(from gossip.Member) []api.Reach { return m.askToProbe(ctx, from, live) })
 	return slices.Concat(found...), nil
 }
 
-// takesPart reports whether a member is a voter or a learner.
-func takesPart(m gossip.Member) bool { return m.Role != gossip.Edge }
+// isInRaft reports whether a member is a voter or a learner.
+func isInRaft(m gossip.Member) bool { return m.Role != gossip.Edge }
 
-// askToProbe makes one node probe all others.
+// askToProbe makes the node from probe all other nodes in live, and returns the results with the nodes' names. If from doesn't
+// respond, each result says so.
 func (m *member) askToProbe(ctx context.Context, from gossip.Member, live []gossip.Member) []api.Reach {
 	var targets []probeTarget
 	for _, to := range live {
 		if to.ID != from.ID {
-			targets = append(targets, probeTarget{string(to.ID), to.Peer, takesPart(to) && takesPart(from)})
+			targets = append(targets, probeTarget{string(to.ID), to.Peer, isInRaft(to) && isInRaft(from)})
 		}
 	}
 	reaches, err := m.probeFrom(ctx, from, targets)
@@ -60,6 +64,7 @@ func (m *member) askToProbe(ctx context.Context, from gossip.Member, live []goss
 	return reaches
 }
 
+// probeFrom makes the node from, which may be this node, probe the targets.
 func (m *member) probeFrom(ctx context.Context, from gossip.Member, targets []probeTarget) ([]api.Reach, error) {
 	if string(from.ID) == m.node {
 		return m.probe(ctx, targets)
@@ -70,7 +75,7 @@ func (m *member) probeFrom(ctx context.Context, from gossip.Member, targets []pr
 // probesAtOnce is the maximum number of concurrent probes. A cluster may have a thousand nodes.
 const probesAtOnce = 32
 
-// probe probes other nodes from this one. From and To are ids.
+// probe probes the targets from this node. From and To in the results are node ids. The error is always nil.
 func (m *member) probe(ctx context.Context, targets []probeTarget) ([]api.Reach, error) {
 	known := map[string]string{}
 	for _, member := range m.gossip.Members() {
@@ -83,16 +88,17 @@ func (m *member) probe(ctx context.Context, targets []probeTarget) ([]api.Reach,
 			reach.Problem = fmt.Sprintf("%s does not know a node at %s", m.n.o.Name, to.Address)
 			return reach
 		}
-		reach.UDP = probed(func() error { _, err := m.gossip.Ping(gossip.NodeID(to.Node)); return err })
-		reach.TCP = probed(func() error { return m.probeStream(ctx, nodeauth.ProtocolPeer, to) })
+		reach.UDP = timeProbe(func() error { _, err := m.gossip.Ping(gossip.NodeID(to.Node)); return err })
+		reach.TCP = timeProbe(func() error { return m.probeStream(ctx, nodeauth.ProtocolPeer, to) })
 		if to.Raft {
-			reach.Raft = probed(func() error { return m.probeStream(ctx, nodeauth.ProtocolRaft, to) })
+			reach.Raft = timeProbe(func() error { return m.probeStream(ctx, nodeauth.ProtocolRaft, to) })
 		}
 		return reach
 	}), nil
 }
 
-func probed(try func() error) *api.Probe {
+// timeProbe calls try, and returns either its error or how long it took.
+func timeProbe(try func() error) *api.Probe {
 	began := time.Now()
 	if err := try(); err != nil {
 		return &api.Probe{Problem: err.Error()}

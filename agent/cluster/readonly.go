@@ -24,7 +24,9 @@ const apiPrefix = "/v1/"
 var fromReadOnly = []string{
 	// These only read.
 	callLeader.Path(), callHead.Path(), callPeers.Path(), callKeyring.Path(), callKeys.Path(), callClock.Path(), callAwait.Path(),
-	callOwner.Path(), callGone.Path(), callSettled.Path(), callApplied.Path(), callDrained.Path(), callProbe.Path(), pathState, "/peer/v1/read", nodeauth.RenewPath, // the role stays the same
+	callOwner.Path(), callGone.Path(), callSettled.Path(), callApplied.Path(), callDrained.Path(), callProbe.Path(), pathState,
+	"/peer/v1/read",
+	nodeauth.RenewPath, // a renewal can't change the role
 }
 
 // ReadOnly reports whether this node is a read-only edge, or is joining as one.
@@ -33,17 +35,19 @@ func (n *Node) ReadOnly() bool { return n.role.ReadOnly() && !n.o.SkipOwnChecks 
 // MayAnnounce reports whether other nodes accept the instances of this node.
 func (n *Node) MayAnnounce() bool { return !n.ReadOnly() || n.role == nodeauth.AnnouncingEdge }
 
-// readOnlyPeer returns the node at the other end of conn if it is read-only, and corrects what it may have claimed in gossip.
+// readOnlyPeer returns the node at the other end of conn, and whether its certificate makes it a read-only edge. If so, it marks the
+// node as read-only in gossip, where the node may have claimed another role.
 func (r *roster) readOnlyPeer(conn net.Conn) (other nodeauth.Peer, readOnly bool) {
 	other, _ = nodeauth.PeerOf(conn)
-	if met := r.met.Load(); met != nil && other.Role.ReadOnly() {
+	if met := r.gossipPeer.Load(); met != nil && other.Role.ReadOnly() {
 		met.MarkReadOnly(gossip.NodeID(other.Node))
 	}
 	return other, other.Role.ReadOnly()
 }
 
-// guardCalls refuses the calls of read-only edges that are not open to them. An unknown call gets 404, by which callers
-// recognize an older version, but only when all services have started.
+// guardCalls wraps the router, and refuses the calls that are not open to a read-only edge. An unknown call gets 404, by which
+// callers recognize an older version. While services are still registering their calls, an unknown call gets peer.ErrStarting
+// instead.
 func (m *member) guardCalls(router *peer.Router) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		caller, _ := nodeauth.PeerFrom(r.Context())
@@ -68,7 +72,8 @@ func (m *member) guardCalls(router *peer.Router) http.Handler {
 
 type dialFunc = func(ctx context.Context, address string) (net.Conn, error)
 
-// exceptReadOnly makes dial fail if a read-only edge responds. Only a read-only edge may call a process with its own id.
+// exceptReadOnly wraps dial, so that it fails if the other end is a read-only edge. The exception is a read-only edge that calls a
+// process with the same node id, which it does to detect a copy of itself.
 func (m *member) exceptReadOnly(dial dialFunc) dialFunc {
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		conn, err := dial(ctx, address)
@@ -83,9 +88,9 @@ func (m *member) exceptReadOnly(dial dialFunc) dialFunc {
 	}
 }
 
-// clientFor returns the client for a call that read-only edges may answer too. client never reaches one, so a call is
-// closed to them unless it uses this method. Its request must then contain nothing that they must not know, and the caller
-// must believe the response only as far as it is about the edge itself.
+// clientFor returns the client for a call to a node, and whether the node is a read-only edge. The usual client, roster.client,
+// refuses to connect to such an edge, so a call reaches one only through this method. The request must then contain nothing that the
+// edge must not know, and the caller must believe the response only as far as it is about the edge itself.
 func (r *roster) clientFor(node string) (client *peer.Client, readOnly bool) {
 	if member, _ := r.find(node); member.ReadOnly {
 		return r.readOnlyClient, true
@@ -93,7 +98,8 @@ func (r *roster) clientFor(node string) (client *peer.Client, readOnly bool) {
 	return r.client, false
 }
 
-// askAny makes a call to a node that may be a read-only edge, see clientFor.
+// askAny makes a call to a node that may be a read-only edge. The request must contain no secret, and the response can be believed
+// only as far as it is about that node.
 func askAny[In, Out any, ID ~string](ctx context.Context, r *roster, call peer.Call[In, Out], node ID, in In) (Out, error) {
 	client, _ := r.clientFor(string(node))
 	return call.Do(ctx, client, byID(node), in)

@@ -15,6 +15,10 @@ import (
 	"grapevine/kv/gossip"
 )
 
+// This file restricts the ephemeral keys of read-only edges. Such an edge may publish only certain keys about itself, and may not
+// pass on the changes of other nodes. A "plane" (gossip.Plane) is the interface through which gossip reads and applies changes of
+// ephemeral keys, so the restrictions are wrappers of a plane.
+
 // checkReadOnlyKey returns an error unless a read-only edge may own a key. A kind that is not listed here is refused.
 func checkReadOnlyKey(node string, role nodeauth.Role, key kv.Key) error {
 	under := func(prefix string) bool { return strings.HasPrefix(string(key), prefix) }
@@ -31,7 +35,8 @@ func checkReadOnlyKey(node string, role nodeauth.Role, key kv.Key) error {
 	return nil
 }
 
-// checkReadOnlyChange returns an error unless a change that a read-only edge has sent is its own, and has only its keys.
+// checkReadOnlyChange returns an error unless a change that the read-only edge from has sent belongs to that edge, and has only keys
+// that the edge may own.
 func checkReadOnlyChange(from nodeauth.Peer, c ephemeral.Change) error {
 	if string(c.Owner) != from.Node {
 		return fmt.Errorf("the change belongs to node %s", c.Owner)
@@ -86,6 +91,7 @@ type ownPlane struct {
 	store *kv.Store
 }
 
+// Delta returns the changes that another node lacks according to vector, but only the changes of this node's keys.
 func (p ownPlane) Delta(vector []byte) (iter.Seq[[]byte], bool, error) {
 	return p.store.OwnDelta(vector)
 }
@@ -108,11 +114,12 @@ type restrictedPlane struct {
 	logged sync.Once
 }
 
+// Delta returns the changes to send to the edge, which has described its state in vector.
 func (p *restrictedPlane) Delta(vector []byte) (iter.Seq[[]byte], bool, error) {
 	return p.m.store.OwnerDeltaFor(kv.OwnerID(p.from.Node), vector)
 }
 
-// Apply drops the changes that the edge may not make.
+// Apply applies the changes that the edge may make, and drops the others. The first dropped change is logged.
 func (p *restrictedPlane) Apply(changes [][]byte) (fresh [][]byte, gap bool, err error) {
 	if p.from.Node == p.m.node {
 		return nil, false, fmt.Errorf("a read-only edge has this node's id %s", p.from.Node)

@@ -15,6 +15,10 @@ import (
 	"grapevine/kv/gossip"
 )
 
+// This file finds out when a starting node has "caught up", that is, serves everything that its cluster serves: the stored
+// configuration and the announced instances. A node that has data on its disk stops trying after CatchUpTime. A node without data,
+// because it is new or has lost its store, tries for as long as it takes.
+
 // localNew is set before a node asks to join, and deleted when it first serves the configuration of its cluster.
 const localNew = "cluster/new"
 
@@ -94,8 +98,8 @@ func (m *member) noteCaughtUp(wasEmpty bool, rev kv.Rev) {
 // Behind reports whether a node that gossip doesn't list has responded with a newer revision since this node started.
 func (n *Node) Behind() bool { return n.behind.Load() }
 
-// reachMissing asks a remembered node for its revision. That works over TLS, while gossip doesn't if the gossip key was
-// replaced while this node was off.
+// reachMissing asks a random node that gossip remembers but can't reach for its revision, and sets Node.behind if that revision is
+// newer. The call uses TLS, so it works even if the gossip key was replaced while this node was off.
 func (m *member) reachMissing(ctx context.Context) {
 	missing := m.gossip.Missing()
 	if len(missing) == 0 {
@@ -114,7 +118,8 @@ func (m *member) hasLeadersState(ctx context.Context) bool {
 	return m.n.Read(ctx) == nil
 }
 
-// hasOthersState reports whether the store has everything that the other nodes have. It is for times without a leader.
+// hasOthersState reports whether the store has everything that the other nodes have. It replaces hasLeadersState while there is no
+// leader.
 func (m *member) hasOthersState(ctx context.Context) bool {
 	have := m.n.rev()
 	applied, others := m.gossip.Applied(), m.others()
@@ -156,7 +161,7 @@ func (m *member) awaitInstances(ctx context.Context) {
 	marks, err := m.askInstances(ctx)
 	for ; err != nil && sleep.For(ctx, catchUpEvery); marks, err = m.askInstances(ctx) {
 	}
-	m.owners.showOnly(maps.Clone(marks))
+	m.owners.setServedElsewhere(maps.Clone(marks))
 	delete(marks, kv.OwnerID(m.node))
 	for {
 		for _, s := range m.store.Owners() {
@@ -173,7 +178,8 @@ func (m *member) awaitInstances(ctx context.Context) {
 	}
 }
 
-// askInstances returns instanceMarks of the leader or, if that is this node or unknown, of another node.
+// askInstances asks another node for the result of its instanceMarks. It prefers the leader, and then a voter. It returns nil without
+// an error if this node leads and there is no node to ask.
 func (m *member) askInstances(ctx context.Context) (map[kv.OwnerID]kv.OwnerMark, error) {
 	others, leader := slices.DeleteFunc(m.others(), isReadOnly), m.lead.response().Node
 	if len(others) == 0 && leader != m.node {
@@ -193,7 +199,8 @@ func (m *member) askInstances(ctx context.Context) (map[kv.OwnerID]kv.OwnerMark,
 	return response.Instances, err
 }
 
-// instanceMarks returns the marks of the owners whose instances the store shows.
+// instanceMarks returns the nodes that own a visible instance in the store, each with its mark: the position up to which the store
+// has that node's changes.
 func instanceMarks(store *kv.Store) map[kv.OwnerID]kv.OwnerMark {
 	marks := map[kv.OwnerID]kv.OwnerMark{}
 	for entry := range store.View().Under("gateway/instances/") {

@@ -84,7 +84,7 @@ func TestSecondProcessWithTheSameIDIsFenced(t *testing.T) {
 		mine := s.b.own.Mark()
 		highest, living := b.announcer.askOthers(t.Context())
 		expect(t, []any{highest, living}, []any{mine.Incarnation, []string{b.address()}})
-		expect(t, timed(func() { b.announcer.meet(t.Context()) }), 0)
+		expect(t, timed(func() { b.announcer.awaitContact(t.Context()) }), 0)
 		later := kv.OwnerMark{Incarnation: mine.Incarnation + 1}
 		for _, tt := range []struct {
 			other  ownerResponse
@@ -116,16 +116,16 @@ func TestRecentMembersThatOthersHaveDroppedAreForgotten(t *testing.T) {
 	simulate(t, "voter edge", func(t *testing.T, s *simulation) {
 		a, b := s.a.owners, s.b.owners
 		a.recent["recent"] = recentMember{}
-		a.lives["shown"] = life{state: ephemeral.Orphaned}
-		a.lives["hidden"] = life{state: ephemeral.Hidden}
-		b.recent = map[kv.OwnerID]recentMember{"recent": {}, "shown": {}, "hidden": {}, "unknown": {}, "met": {met: true}}
+		a.states["shown"] = ownerState{state: ephemeral.Orphaned}
+		a.states["hidden"] = ownerState{state: ephemeral.Hidden}
+		b.recent = map[kv.OwnerID]recentMember{"recent": {}, "shown": {}, "hidden": {}, "unknown": {}, "met": {seenAlive: true}}
 		b.forgetGone(t.Context(), s.a.node)
-		expect(t, b.recent, map[kv.OwnerID]recentMember{"recent": {}, "shown": {}, "met": {met: true}})
+		expect(t, b.recent, map[kv.OwnerID]recentMember{"recent": {}, "shown": {}, "met": {seenAlive: true}})
 		s.a.respond(callGone, []string{"met"})
 		b.forgetGone(t.Context(), s.a.node)
 		expect(t, len(b.recent), 3)
 
-		b.recent[kv.OwnerID(s.a.node)] = recentMember{met: true}
+		b.recent[kv.OwnerID(s.a.node)] = recentMember{seenAlive: true}
 		missing, unmet := b.missing()
 		expect(t, []int{len(missing), len(unmet)}, []int{3, 2})
 		absent, cutOff := s.b.n.AbsentGateways()

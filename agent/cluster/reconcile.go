@@ -11,27 +11,33 @@ import (
 	"grapevine/kv/gossip"
 )
 
+// This file supplies the leader's automatic choice of voters with its input. consensus.Raft.Reconcile decides which nodes to add,
+// promote or remove. For that it regularly needs the list of the candidates, which are the nodes that may vote, with their health.
+
 // candidates is what the leader knows about the nodes that may vote. Only the goroutine of reconcile uses it.
 type candidates struct {
 	*roster
 	raft *consensus.Raft
 	self func() selfResponse // of this node
-	// seen is from one term: nodes may die, return and get other server ids while this one doesn't lead.
-	seen map[string]sighting
+	// seen has the state of each node, by id. It is reset when term changes, because nodes may die, return and get other server ids
+	// while this node doesn't lead.
+	seen map[string]candidateState
+	// term is the leader and the Raft term for which seen is valid.
 	term leaderResponse
 	// goal is this node's revision at the previous check. A node that has reached it keeps up.
 	goal kv.Rev
 }
 
-// sighting contains when a node was last seen to appear or disappear, and its server id.
-type sighting struct {
+// candidateState is what the leader knows about one node. since is when the node was last seen to appear or disappear.
+type candidateState struct {
 	alive  bool
 	since  time.Time
 	server string // according to the node; empty: an edge
 	asked  bool   // the node has responded since it appeared
 	// couldVote means that the node is dead, and had a server id when it was alive.
 	couldVote bool
-	// broken and behind are the fields of consensus.Member. at is when broken was updated.
+	// broken means that the node has reported that it can't take part in Raft. behind means that it has not responded, or has not
+	// reached candidates.goal. at is when broken was updated.
 	broken, behind bool
 	at             time.Time
 }
@@ -41,7 +47,7 @@ func (m *member) reconcile(ctx context.Context) {
 	c := &candidates{roster: m.roster, raft: m.raft, self: m.self}
 	_ = m.raft.Reconcile(ctx, func() []consensus.Member { // it only returns ctx's error
 		if term := m.lead.response(); term != c.term || c.seen == nil {
-			c.seen, c.term, c.goal = map[string]sighting{}, term, c.store.View().Rev()
+			c.seen, c.term, c.goal = map[string]candidateState{}, term, c.store.View().Rev()
 		}
 		members := m.withoutDiverged(c.list(ctx))
 		stopped := m.owners.stopped()
@@ -69,7 +75,7 @@ func (m *member) withoutDiverged(members []consensus.Member) []consensus.Member 
 // voter could make the cluster want fewer voters before the replacement has its vote.
 const countDeadFor = 10 * time.Minute
 
-// list returns the known nodes that may vote. Servers without a member are left alone.
+// list returns the nodes that may vote, and all servers in Raft's configuration. A server that gossip doesn't list counts as dead.
 func (c *candidates) list(ctx context.Context) []consensus.Member {
 	inRaft, again := map[string]string{}, map[string]bool{} // by node
 	for _, peer := range c.raft.Peers() {
@@ -79,7 +85,7 @@ func (c *candidates) list(ctx context.Context) []consensus.Member {
 	goal := c.store.View().Rev()
 	defer func() { c.goal = goal }()
 	all := c.members()
-	c.look(ctx, all, func(other gossip.Member) bool {
+	c.refresh(ctx, all, func(other gossip.Member) bool {
 		failed := inRaft[string(other.ID)] != "" && other.Role == gossip.Edge // its disk or log has failed, or it was just added
 		return again[string(other.ID)] || failed
 	})
@@ -112,13 +118,13 @@ func (c *candidates) list(ctx context.Context) []consensus.Member {
 // brokenFor is how long a node that could not take part in raft is not asked again.
 const brokenFor = 10 * time.Second
 
-// selvesAtOnce is the number of nodes that look asks at a time. A new leader asks all nodes before it can replace a voter.
-const selvesAtOnce = 256
+// selfCallsAtOnce is the number of nodes that refresh asks at a time. A new leader asks all nodes before it can replace a voter.
+const selfCallsAtOnce = 256
 
-// look records which nodes are alive, and asks new ones for their server ids. If again returns true, it also asks a
+// refresh records which nodes are alive, and asks new ones for their server ids. If again returns true, it also asks a
 // node that has answered before: one that is silent in raft may have restarted with another id since the last
 // check, and a learner may be ready to become a voter.
-func (c *candidates) look(ctx context.Context, members []gossip.Member, again func(gossip.Member) bool) {
+func (c *candidates) refresh(ctx context.Context, members []gossip.Member, again func(gossip.Member) bool) {
 	var due []gossip.Member
 	for _, other := range members {
 		s := c.note(string(other.ID), alive(other))
@@ -126,11 +132,11 @@ func (c *candidates) look(ctx context.Context, members []gossip.Member, again fu
 			due = append(due, other)
 		}
 	}
-	sightings := peer.Map(due, selvesAtOnce, func(other gossip.Member) sighting {
+	sightings := peer.Map(due, selfCallsAtOnce, func(other gossip.Member) candidateState {
 		s := c.seen[string(other.ID)]
 		response, err := c.ask(ctx, other)
 		s.behind = err != nil || response.isBehind(c.goal)
-		if err == nil && response.isHere(c.store) {
+		if err == nil && response.inSameEpoch(c.store) {
 			s.server, s.asked = response.Server, true
 			s.broken, s.at = response.Problem != "", time.Now()
 		}
@@ -141,21 +147,23 @@ func (c *candidates) look(ctx context.Context, members []gossip.Member, again fu
 	}
 }
 
-func (c *candidates) note(node string, alive bool) sighting {
+// note records whether a node is alive, and returns the node's state. The state starts anew when the node appears or disappears.
+func (c *candidates) note(node string, alive bool) candidateState {
 	s, known := c.seen[node]
 	if !known || s.alive != alive {
-		s = sighting{alive: alive, since: time.Now(), couldVote: s.server != ""}
+		s = candidateState{alive: alive, since: time.Now(), couldVote: s.server != ""}
 		c.seen[node] = s
 	}
 	return s
 }
 
-// askSelf is the time limit of a call of callSelf.
-const askSelf = time.Second
+// selfTimeout is the time limit of a call of callSelf.
+const selfTimeout = time.Second
 
+// ask returns a node's server id and state in Raft. It makes no call if the node is this one.
 func (c *candidates) ask(ctx context.Context, other gossip.Member) (selfResponse, error) {
 	if string(other.ID) == c.node {
 		return c.self(), nil
 	}
-	return callSelf.Within(askSelf).Do(ctx, c.client, byID(other.ID), peer.None{})
+	return callSelf.Within(selfTimeout).Do(ctx, c.client, byID(other.ID), peer.None{})
 }

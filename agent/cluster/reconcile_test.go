@@ -12,7 +12,7 @@ func TestCandidatesForAVote(t *testing.T) {
 	simulate(t, "voter voter edge readonly", func(t *testing.T, s *simulation) {
 		a, b := s.a, s.b
 		c := s.c
-		all := &candidates{roster: a.roster, raft: a.raft, self: a.self, seen: map[string]sighting{}}
+		all := &candidates{roster: a.roster, raft: a.raft, self: a.self, seen: map[string]candidateState{}}
 		find := func(node string) consensus.Member {
 			for _, m := range all.list(t.Context()) {
 				if m.Node == node {

@@ -20,7 +20,13 @@ import (
 	"grapevine/kv/gossip"
 )
 
-// headResponse is a node's position in its history.
+// This file recovers a cluster that has lost a majority of its voters for good. An operator runs agent raft recover on one node,
+// which becomes the only voter and begins the next epoch, that is, a new history of writes.
+//
+// A former voter that returns later is "left behind" in the old epoch. It then "gives way": it gives up its Raft log and its vote,
+// follows the recovered cluster, and waits to be added again under a new server id.
+
+// headResponse is a node's response to callHead: the latest revision in its store, with the hash that identifies its history.
 type headResponse struct {
 	Epoch uint32 `json:"epoch"`
 	Rev   uint64 `json:"rev"`
@@ -34,13 +40,14 @@ type headResponse struct {
 
 func (h headResponse) rev() kv.Rev { return kv.Rev{Epoch: h.Epoch, Rev: h.Rev} }
 
+// head returns this node's response to callHead.
 func (m *member) head() headResponse {
 	head := m.store.View().Head()
 	response := headResponse{
 		Epoch: head.Rev.Epoch, Rev: head.Rev.Rev, ID: hex.EncodeToString(head.EpochID[:]), Hash: hex.EncodeToString(head.Hash[:]),
 		Votes: m.raft != nil,
 	}
-	if m.lead.follows() {
+	if m.lead.hasLeaderInEpoch() {
 		response.Leader = m.nameOf(m.lead.response().Node)
 	}
 	return response
@@ -48,11 +55,11 @@ func (m *member) head() headResponse {
 
 // RecoveryPlan implements api.Cluster. It returns what Recover would do, or why Recover would refuse. It changes nothing.
 func (n *Node) RecoveryPlan(ctx context.Context) (api.Recovery, error) {
-	m, err := n.in()
+	m, err := n.currentMember()
 	if err != nil {
 		return api.Recovery{}, err
 	}
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	return m.planRecovery(ctx)
 }
@@ -79,7 +86,7 @@ func (m *member) planRecovery(ctx context.Context) (api.Recovery, error) {
 	return plan, m.validateRecovery(own, &plan)
 }
 
-// askHeads asks the other nodes concurrently, and returns their responses sorted by name.
+// askHeads concurrently asks the other living nodes for their revisions, and returns their responses sorted by name.
 func (m *member) askHeads(ctx context.Context) []api.RecoveryNode {
 	ctx, cancel := context.WithTimeout(ctx, askHeadsFor)
 	defer cancel()
@@ -91,6 +98,7 @@ func (m *member) askHeads(ctx context.Context) []api.RecoveryNode {
 // askHeadsFor is the time limit for all responses to askHeads.
 const askHeadsFor = 3 * time.Second
 
+// askHead asks one node for its revision. If the call fails, the result has the error in Problem.
 func (m *member) askHead(ctx context.Context, other gossip.Member) api.RecoveryNode {
 	node := api.RecoveryNode{Node: other.Name}
 	response, err := callHead.Do(ctx, m.client, byID(other.ID), peer.None{})
@@ -103,7 +111,8 @@ func (m *member) askHead(ctx context.Context, other gossip.Member) api.RecoveryN
 	return node
 }
 
-// validateRecovery returns an error if another node's state rules out a recovery, and records which node is ahead.
+// validateRecovery returns an error if the state of a node in plan.Nodes rules out a recovery; own is this node's state. If an edge
+// has a newer revision than this node, it sets plan.From and plan.Rev, so that the recovery fetches that revision first.
 func (m *member) validateRecovery(own headResponse, plan *api.Recovery) error {
 	furthest := own.rev()
 	for _, node := range plan.Nodes {
@@ -131,16 +140,16 @@ func (m *member) validateRecovery(own headResponse, plan *api.Recovery) error {
 // Recover implements api.Cluster. After a majority of the voters was lost, it makes this node the only voter of its cluster, in the
 // next epoch. It returns when the node leads.
 func (n *Node) Recover(ctx context.Context) (api.Recovery, error) {
-	m, err := n.in()
+	m, err := n.currentMember()
 	if err != nil {
 		return api.Recovery{}, err
 	}
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	if !m.renaming.TryLock() {
+	if !m.serverIDMu.TryLock() {
 		return api.Recovery{}, refusef("a recovery is already in progress on this node")
 	}
-	defer m.renaming.Unlock()
+	defer m.serverIDMu.Unlock()
 	plan, err := m.planRecovery(ctx)
 	if err != nil {
 		return plan, err
@@ -153,7 +162,7 @@ func (n *Node) Recover(ctx context.Context) (api.Recovery, error) {
 	recovery := consensus.Recovery{CatchUp: func() error { return m.catchUp(ctx, plan.From, target) }}
 	rand.Read(recovery.EpochID[:]) // never fails: it would end the process
 	var renamed func() error
-	recovery.Server, renamed = m.n.nextName()
+	recovery.Server, renamed = m.n.nextServerID()
 	recovery.Renamed = func() error {
 		// After a crash from here on, the node founds the cluster at its next start.
 		return errors.Join(renamed(), n.markLocal(localFounding))
@@ -167,8 +176,8 @@ func (n *Node) Recover(ctx context.Context) (api.Recovery, error) {
 	return plan, m.awaitOwnLead(ctx)
 }
 
-// catchUp waits until this node has another node's revision. It is outside of raft during this time, and accepts
-// changes by gossip.
+// catchUp waits until this node has the revision target, which the node named from has. This node is outside of raft during this
+// time, and accepts changes by gossip.
 func (m *member) catchUp(ctx context.Context, from string, target kv.Rev) error {
 	store := m.store
 	if sleep.Until(ctx, store.Changed, func() bool { return store.View().Rev().Compare(target) >= 0 }) != nil {
@@ -193,8 +202,8 @@ func (m *member) awaitOwnLead(ctx context.Context) error {
 	return nil
 }
 
-// nextName returns the node's next server id, and a function that stores it.
-func (n *Node) nextName() (server string, note func() error) {
+// nextServerID returns the node's next server id, and a function that stores it.
+func (n *Node) nextServerID() (server string, note func() error) {
 	count, _ := n.servers()
 	count = max(count+1, int(time.Now().Unix()))
 	return fmt.Sprintf("%s.%d", n.o.ID, count), func() error {
@@ -202,15 +211,15 @@ func (n *Node) nextName() (server string, note func() error) {
 	}
 }
 
-// giveWayAfter is how long a voter that was left behind waits for a leader of its own before it follows the
-// recovered cluster: two elections.
+// giveWayAfter is how long a voter that was left behind waits for a leader in its old epoch before it follows the recovered cluster.
+// It is enough for two elections.
 const giveWayAfter = 5 * time.Second
 
-// aloneFor is how long after its start the only voter of a cluster gives way. It is its own quorum, so it would never
-// follow otherwise. Later, it may have accepted many writes, and an operator decides by restarting it.
+// aloneFor is how long after its start the only voter of an old epoch still gives way to a recovered cluster. Such a voter always has
+// a quorum, so it would never give way otherwise. Later, it may have accepted many writes, and an operator decides by restarting it.
 const aloneFor = time.Minute
 
-// rejoinPause follows a failed attempt to rejoin, which may have written the whole store.
+// rejoinPause is the pause after a failed attempt to rejoin, which may have written the whole store.
 const rejoinPause = 10 * time.Second
 
 // giveWay ends this node's part in raft after the cluster was recovered without it: a node in the next epoch is
@@ -226,16 +235,16 @@ func (m *member) giveWay(ctx context.Context) {
 		if problem == nil {
 			worked = time.Now()
 		}
-		if m.mayRejoin(ctx, problem, worked) && m.renaming.TryLock() {
+		if m.mayRejoin(ctx, problem, worked) && m.serverIDMu.TryLock() {
 			m.rejoin(problem)
-			m.renaming.Unlock()
+			m.serverIDMu.Unlock()
 			if m.raft.Problem() != nil {
 				sleep.For(ctx, rejoinPause)
 			}
 			continue
 		}
 		returnsAlone := time.Since(started) < aloneFor && m.lead.leads() && m.voterCount() == 1
-		hasQuorum := m.lead.answers() && !returnsAlone
+		hasQuorum := m.lead.hasLeader() && !returnsAlone
 		if !m.inRaft() || hasQuorum || !m.isLeftBehind() {
 			since = time.Time{}
 			continue
@@ -243,16 +252,16 @@ func (m *member) giveWay(ctx context.Context) {
 		if since.IsZero() {
 			since = time.Now()
 		}
-		if time.Since(since) < giveWayAfter || !m.renaming.TryLock() {
+		if time.Since(since) < giveWayAfter || !m.serverIDMu.TryLock() {
 			continue
 		}
-		server, note := m.n.nextName()
+		server, note := m.n.nextServerID()
 		if err := m.raft.GiveWay(server, note); err != nil {
 			m.log.Error("this node could not switch to the next epoch", "err", err)
 		} else {
 			m.log.Warn("the cluster was recovered without this node; following it", "server", server)
 		}
-		m.renaming.Unlock()
+		m.serverIDMu.Unlock()
 		m.gossip.Refresh()
 		since = time.Time{}
 	}
@@ -270,7 +279,7 @@ func (m *member) mayRejoin(ctx context.Context, problem error, worked time.Time)
 	// that the others have a quorum without it.
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
-	return time.Since(worked) >= giveWayAfter && m.lead.answers() && m.n.Read(ctx) == nil
+	return time.Since(worked) >= giveWayAfter && m.lead.hasLeader() && m.n.Read(ctx) == nil
 }
 
 // raftAlarm reports that raft does not run on this node, or that the node waits in vain to be added again.
@@ -292,9 +301,9 @@ func (m *member) raftAlarm(alarms *finding.Alarms) {
 }
 
 // rejoin starts with an empty log under another server id, which the leader then adds. The caller must hold
-// renaming.
+// serverIDMu.
 func (m *member) rejoin(why error) {
-	server, note := m.n.nextName()
+	server, note := m.n.nextServerID()
 	if err := m.raft.GiveWay(server, note); err != nil {
 		m.log.Error("this node could not rejoin Raft", "err", err)
 		return
@@ -303,6 +312,7 @@ func (m *member) rejoin(why error) {
 	m.gossip.Refresh()
 }
 
+// isLeftBehind reports whether gossip has recently seen a node in a newer epoch than this node's.
 func (m *member) isLeftBehind() bool {
 	return slices.ContainsFunc(m.gossip.Alarms(), func(a gossip.Alarm) bool {
 		return a.Kind == gossip.EpochAhead && time.Since(a.Last) < giveWayAfter

@@ -52,7 +52,7 @@ func TestLearnerRecoversItsCluster(t *testing.T) {
 		testutil.ErrorContains(t, errorOf(c.n.RecoveryPlan(ctx)), "permanently an edge")
 		testutil.ErrorContains(t, errorOf(b.n.Recover(ctx)), `"a" is the leader`)
 		s.a.stop()
-		s.await("no leader", func() bool { return !b.lead.answers() && b.n.NodeState().Reachable == 0 })
+		s.await("no leader", func() bool { return !b.lead.hasLeader() && b.n.NodeState().Reachable == 0 })
 		testutil.ErrorContains(t, errorOf(b.n.RecoveryPlan(ctx)), `"c" follows leader "a"`)
 		testutil.ErrorContains(t, b.awaitOwnLead(within(t, time.Second)), "deadline")
 		c.lead.ask(ctx)
@@ -66,9 +66,9 @@ func TestLearnerRecoversItsCluster(t *testing.T) {
 		c.respond(callHead, ahead)
 		testutil.ErrorContains(t, errorOf(b.n.Recover(within(t, time.Second))), `"c" has revision `+ahead.rev().String(), "nothing was changed")
 		c.restore(callHead)
-		b.renaming.Lock()
+		b.serverIDMu.Lock()
 		testutil.ErrorContains(t, errorOf(b.n.Recover(ctx)), "already in progress")
-		b.renaming.Unlock()
+		b.serverIDMu.Unlock()
 		pass(4 * time.Second)
 
 		plan, err := b.n.Recover(ctx)
@@ -106,7 +106,7 @@ func TestOnlyVoterFollowsARecoveryOnlySoonAfterItsStart(t *testing.T) {
 		expect(t, a.n.Leads(), true)
 		s.await("a outside of Raft", func() bool { return !a.inRaft() })
 		pass(10 * time.Second)
-		expect(t, []any{a.log.Count("recovered without this node"), a.renaming.TryLock()}, []any{1, true})
+		expect(t, []any{a.log.Count("recovered without this node"), a.serverIDMu.TryLock()}, []any{1, true})
 	})
 }
 
@@ -116,13 +116,13 @@ func TestServerThatCouldNotRejoinTriesAgain(t *testing.T) {
 		testutil.ErrorContains(t, a.raft.GiveWay(a.node+".1", func() error { return errors.New("no space") }), "no space")
 		testutil.Contains(t, a.self().Problem, "no space")
 		testutil.Contains(t, strings.Join(a.n.NodeState().Alarms, "\n"), "does not take part in Raft")
-		a.renaming.Lock()
+		a.serverIDMu.Lock()
 		a.resume(a.giveWay)
 		pass(time.Second)
 		expect(t, a.log.Count("rejoins Raft"), 0)
-		a.renaming.Unlock()
+		a.serverIDMu.Unlock()
 		pass(2 * time.Second)
-		expect(t, []any{a.self().Problem, a.log.Count("rejoins Raft"), a.renaming.TryLock()}, []any{"", 1, true})
+		expect(t, []any{a.self().Problem, a.log.Count("rejoins Raft"), a.serverIDMu.TryLock()}, []any{"", 1, true})
 	})
 }
 

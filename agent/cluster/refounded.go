@@ -10,21 +10,25 @@ import (
 	"grapevine/kv/keyscope"
 )
 
+// This file detects a node that has "refounded" a cluster by accident. For example, the first node of a cluster loses its data
+// directory and starts again without --join. It founds a new, empty cluster, while its former peers keep calling its address. These
+// calls are rejected, because they come from another cluster, and they are the sign that this file looks for.
+
 // Names of local values.
 const (
 	// localFounded is when the node founded its cluster, in RFC 3339.
 	localFounded = "cluster/founded"
-	// localSought is the host of another cluster's node that looked for a member at this address soon after that.
+	// localSought is the host of another cluster's node that called this address soon after the founding, and expected a member.
 	localSought = "cluster/sought"
 )
 
-// soughtWithin is how soon after the founding such calls must begin. Anyone can make them, so they must not be able to make an
-// established node unready.
+// soughtWithin is how soon after the founding the calls of another cluster must begin to count for localSought. Anyone can make such
+// calls, so they must not be able to make an established node unready.
 const soughtWithin = 5 * time.Minute
 
 // Refounded reports whether the node has probably lost its data directory, and has then founded a new cluster.
 func (n *Node) Refounded() bool {
-	m, err := n.in()
+	m, err := n.currentMember()
 	if err != nil {
 		return false
 	}
@@ -32,9 +36,10 @@ func (n *Node) Refounded() bool {
 	return lasting >= troubleAfter && m.isAlone()
 }
 
-// Sought is like Refounded, but is true from the first call of the other cluster. Anyone can make such a call.
+// Sought reports whether a node of another cluster has called this node, which is alone in a cluster that it has founded. Unlike
+// Refounded, it doesn't wait for the calls to last. Anyone can make such a call.
 func (n *Node) Sought() bool {
-	m, err := n.in()
+	m, err := n.currentMember()
 	if err != nil {
 		return false
 	}
@@ -46,21 +51,23 @@ func (n *Node) Sought() bool {
 // nobody has configured the new cluster or joined it. The node's files would then be served without the store's access rules.
 // A restart doesn't change the result.
 func (n *Node) LostItsKeys() bool {
-	m, err := n.in()
+	m, err := n.currentMember()
 	if err != nil {
 		return false
 	}
 	return m.soughtBy() != "" && m.isAlone() && !m.hasOperatorsKeys()
 }
 
-// forgetFounding is for a node that joins another cluster.
+// forgetFounding deletes the records about the cluster that this node has founded. It is called when the node joins another cluster.
 func (n *Node) forgetFounding() error {
 	return errors.Join(n.o.Store.DeleteLocal(localFounded), n.o.Store.DeleteLocal(localSought))
 }
 
+// isAlone reports whether this node was not told to join a cluster, and is the only member of its cluster.
 func (m *member) isAlone() bool { return m.n.o.Join == nil && len(m.members()) == 1 }
 
-// soughtBy returns the value of localSought, or "". It stores the value once the calls have lasted long enough.
+// soughtBy returns the host of another cluster's node that began to call this address soon after the founding, or "". Once the calls
+// have lasted for troubleAfter, it stores the host in localSought.
 func (m *member) soughtBy() string {
 	if host, has := m.store.Local(localSought); has {
 		return string(host)
@@ -71,7 +78,8 @@ func (m *member) soughtBy() string {
 	}
 	text, _ := m.store.Local(localFounded)
 	founded, err := time.Parse(time.RFC3339, string(text))
-	if err != nil || m.mux.RejectedSince().Sub(founded) > soughtWithin { // without the value, it has joined, or is older
+	// localFounded is missing if the node has joined its cluster, or if an older release founded it.
+	if err != nil || m.mux.RejectedSince().Sub(founded) > soughtWithin {
 		return ""
 	}
 	if err := m.store.SetLocal(localSought, []byte(host)); err != nil {
@@ -80,7 +88,8 @@ func (m *member) soughtBy() string {
 	return host
 }
 
-// hasOperatorsKeys ignores the keys that nodes write by themselves, and maintenance windows, which configure nothing.
+// hasOperatorsKeys reports whether an operator has stored any key. It ignores the keys that nodes write by themselves, and
+// maintenance windows, which configure nothing.
 func (m *member) hasOperatorsKeys() bool {
 	for entry := range m.store.View().Under("") {
 		isIgnored := kv.Under("cluster", entry.Key) || kv.Under(keyscope.MaintenanceKey, entry.Key) || spec.Managed(string(entry.Key))
@@ -91,6 +100,7 @@ func (m *member) hasOperatorsKeys() bool {
 	return false
 }
 
+// refoundedAlarm adds an alarm if this node has probably founded its cluster by accident.
 func (m *member) refoundedAlarm(alarms *finding.Alarms) {
 	const (
 		rejoin  = "if it belongs to that cluster, restart it with --join TOKEN --adopt; "

@@ -16,7 +16,7 @@ import (
 func (n *testNode) miss(owners ...kv.OwnerID) {
 	for _, owner := range owners {
 		n.owners.recent[owner] = recentMember{lost: time.Now()}
-		n.owners.lives[owner] = life{state: ephemeral.Orphaned}
+		n.owners.states[owner] = ownerState{state: ephemeral.Orphaned}
 	}
 }
 
@@ -52,18 +52,18 @@ func TestDeathsAreSettledByAMajorityOrLearnedFromAWitness(t *testing.T) {
 	simulate(t, "voter edge readonly", func(t *testing.T, s *simulation) {
 		a, b := s.a, s.b
 		ctx := t.Context()
-		expect(t, b.owners.probe(ctx), probeResult{majority: true, reached: 3, members: 3, witness: a.node})
-		expect(t, slices.Contains([]string{a.node, b.node}, s.c.owners.probe(ctx).witness), true)
+		expect(t, b.owners.probeMembers(ctx), probeResult{majority: true, reached: 3, members: 3, witness: a.node})
+		expect(t, slices.Contains([]string{a.node, b.node}, s.c.owners.probeMembers(ctx).witness), true)
 		b.owners.learnSettled(ctx, a.node)
 		expect(t, a.calls(callSettled), 0)
 
 		a.miss("v", "w")
-		a.owners.judge(ctx)
+		a.owners.checkIsolation(ctx)
 		expect(t, a.owners.unsettled(), nil)
 		expect(t, b.calls(callSettled), 0)
 		a.miss("x", "y")
 		b.miss("v", "w", "x", "y", "gone")
-		b.owners.judge(ctx) // without v, w and gone, three of five are alive
+		b.owners.checkIsolation(ctx) // without v, w and gone, three of five are alive
 		expect(t, b.owners.unsettled(), nil)
 		expect(t, len(b.owners.recent), 2+4)
 

@@ -19,12 +19,12 @@ const removedEvery = 5 * time.Second
 // a server, which would wait for it forever.
 func (m *member) noticeRemoval(ctx context.Context) {
 	for sleep.For(ctx, removedEvery) {
-		if replication, _ := m.raft.Silence(); replication < stallAfter || !m.lead.hears() || m.lead.answers() {
+		if replication, _ := m.raft.Silence(); replication < stallAfter || !m.lead.usesOwnRaft() || m.lead.hasLeader() {
 			continue
 		}
-		if m.isRemoved(ctx) && !m.lead.answers() && m.renaming.TryLock() {
+		if m.isRemoved(ctx) && !m.lead.hasLeader() && m.serverIDMu.TryLock() {
 			m.rejoin(errors.New("the leader has removed this server"))
-			m.renaming.Unlock()
+			m.serverIDMu.Unlock()
 		}
 	}
 }

@@ -24,7 +24,7 @@ func TestReserve(t *testing.T) {
 	}
 	keep := func(want bool) {
 		t.Helper()
-		r.look()
+		r.refreshDisk()
 		if err := r.reserve(); err != nil {
 			t.Fatal(err)
 		}

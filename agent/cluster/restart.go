@@ -17,7 +17,7 @@ const restartAwaited = 5 * time.Minute
 // TellFacts announces a new result of Options.Restart or Options.DrainedSince.
 func (n *Node) TellFacts() {
 	if m := n.member.Load(); m != nil {
-		m.tellFacts()
+		m.announceFacts()
 	}
 }
 
@@ -42,7 +42,7 @@ func (n *Node) CloseForRestart(ctx context.Context) error {
 // AwaitContact waits briefly until gossip has listed other nodes, if the store knows of any. It may be called before Run.
 func (n *Node) AwaitContact(ctx context.Context) {
 	if m := n.member.Load(); m != nil && len(n.facts().of) > 1 {
-		m.announcer.meet(ctx)
+		m.announcer.awaitContact(ctx)
 	}
 }
 

@@ -11,43 +11,46 @@ import (
 	"grapevine/kv/gossip"
 )
 
-// roster lists the cluster's nodes according to gossip. It is empty until gossip is open, because raft uses it
-// earlier.
+// roster lists the cluster's nodes according to gossip, and has the clients that call them. Raft starts before gossip and already
+// uses the roster, so the list is empty until gossip is open.
 type roster struct {
-	node   string // this node's id
-	met    atomic.Pointer[gossip.Peer]
-	store  *kv.Store
-	log    *slog.Logger
-	epochs epochs
+	node       string                      // this node's id
+	gossipPeer atomic.Pointer[gossip.Peer] // nil until gossip is open
+	store      *kv.Store
+	log        *slog.Logger
+	epochs     epochs
 	// client calls other nodes, but never reaches a read-only edge. readOnlyClient is for the calls that such an edge may answer.
 	// clientFor chooses between them.
 	client, readOnlyClient *peer.Client
-	pacer                  *peer.Pacer // of both clients
+	pacer                  *peer.Pacer // shared by both clients
 }
 
 func newRoster(node string, store *kv.Store, log *slog.Logger) *roster {
 	return &roster{node: node, store: store, log: log, pacer: peer.NewPacer(), epochs: epochs{store: store, of: map[gossip.NodeID]string{}}}
 }
 
+// members returns all members that gossip lists, including this node and those that are dead or have left.
 func (r *roster) members() []gossip.Member {
-	if met := r.met.Load(); met != nil {
-		return met.Members()
+	if g := r.gossipPeer.Load(); g != nil {
+		return g.Members()
 	}
 	return nil
 }
 
 // find returns the member with a node's id.
 func (r *roster) find(node string) (gossip.Member, bool) {
-	if met := r.met.Load(); met != nil {
-		return met.Member(gossip.NodeID(node))
+	if g := r.gossipPeer.Load(); g != nil {
+		return g.Member(gossip.NodeID(node))
 	}
 	return gossip.Member{}, false
 }
 
+// alive reports whether gossip counts a member as alive. That includes a member that is only suspected to be dead.
 func alive(m gossip.Member) bool { return m.Status == gossip.Alive || m.Status == gossip.Suspect }
 
 func isReadOnly(m gossip.Member) bool { return m.ReadOnly }
 
+// living returns the members that are alive, including this node.
 func (r *roster) living() []gossip.Member {
 	return slices.DeleteFunc(r.members(), func(m gossip.Member) bool { return !alive(m) })
 }
@@ -78,6 +81,7 @@ func (r *roster) nameOf(node string) string {
 	return node
 }
 
+// nameOfAddress returns the name of the member that has an address, or the address if there is no such member.
 func (r *roster) nameOfAddress(address string) string {
 	for _, member := range r.members() {
 		if member.Peer == address {

@@ -10,6 +10,9 @@ import (
 	"grapevine/kv"
 )
 
+// Secrets in the store are encrypted with the gossip key. This file encrypts them again when that key is rotated (see keyring.go),
+// and keeps the old key from being dropped before that is done.
+
 // renewBytes is the approximate size of a transaction that encrypts secrets again, in bytes.
 const renewBytes = 1 << 20
 
@@ -28,7 +31,7 @@ func (r *keyring) renewSecrets(ctx context.Context) error {
 			return nil
 		}
 		t.By, t.At, t.Message = "agent "+r.name, time.Now(), "secrets encrypted with the next key"
-		result, err := r.order.Propose(ctx, t)
+		result, err := r.proposer.Propose(ctx, t)
 		if err == nil && !result.Succeeded {
 			err = errOldSecrets
 		}
@@ -62,22 +65,22 @@ func (r *keyring) renewSecrets(ctx context.Context) error {
 // checkSecrets refuses the end of a rotation while a secret is still encrypted with the key that would be dropped.
 func (r *keyring) checkSecrets(current, candidate kv.View) error {
 	box := r.secrets
-	if box == nil || !r.ends(current, candidate) {
+	if box == nil || !r.endsRotation(current, candidate) {
 		return nil
 	}
 	for entry := range secrets.Entries(candidate) {
 		if box.IsCurrent(entry.Value) {
 			continue
 		}
-		if _, err := box.Renew(string(entry.Key), entry.Value); err == nil { // others are lost already
+		if _, err := box.Renew(string(entry.Key), entry.Value); err == nil { // a secret that can't be decrypted is lost anyway
 			return errOldSecrets
 		}
 	}
 	return nil
 }
 
-// ends reports whether a write ends a rotation of the gossip key.
-func (r *keyring) ends(current, candidate kv.View) bool {
+// endsRotation reports whether a write ends a rotation of the gossip key.
+func (r *keyring) endsRotation(current, candidate kv.View) bool {
 	now, there := candidate.Get(nodeauth.RingKey)
 	if before, _ := current.Get(nodeauth.RingKey); !there || before.ModRev == now.ModRev {
 		return false

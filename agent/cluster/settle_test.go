@@ -25,7 +25,7 @@ func TestImportOmitsTheKeysOfTheCluster(t *testing.T) {
 	ours := applied(t, empty, kv.Put("same", one), kv.Put("changed", one), kv.Put("ours", one), kv.Put(deniedPrefix+"x", one))
 	theirs := applied(t, empty, kv.Put("same", one), kv.Put("changed", two), kv.Put("theirs", nil), kv.Put(deniedPrefix+"y", one))
 	var got []string
-	for _, op := range importing(ours, theirs) {
+	for _, op := range importOps(ours, theirs) {
 		got = append(got, string(op.Key)+"="+string(op.Value))
 	}
 	expect(t, got, []string{"changed=2", "theirs=", "ours="})
@@ -51,7 +51,7 @@ func TestKeysOfAContradictingLearnerAreKept(t *testing.T) {
 		b.fork()
 		a.n.o.Check = func(_, _ kv.View) error { return errors.New("invalid keys") }
 		testutil.ErrorContains(t, errorOf(a.n.Settle(ctx, "b", api.KeepNode)), "invalid keys")
-		must(t, a.try(nil))
+		must(t, a.checkImport(nil))
 		expect(t, a.configuration(t), "a:voter* b:learner")
 		expect(t, timed(func() {
 			testutil.ErrorContains(t, errorOf(a.importKeys(ctx, "b", "", []kv.Op{kv.Delete("here")})), "not written yet", "invalid keys")
@@ -63,7 +63,7 @@ func TestKeysOfAContradictingLearnerAreKept(t *testing.T) {
 		must(t, err)
 		expect(t, settled, api.Settled{Node: "b", Keep: api.KeepNode, Keys: 3, Restart: true, Rev: a.rev().String()})
 		expect(t, time.Since(began).Round(time.Second), 3*time.Second) // it has waited for b to stop
-		expect(t, importing(a.store.View(), theirs.View()), nil)
+		expect(t, importOps(a.store.View(), theirs.View()), nil)
 		marked, _ := b.n.adoption()
 		expect(t, []any{a.configuration(t), marked.seeds[0], b.log.Count("Stop called")}, []any{"a:voter*", a.address(), 1})
 		b.stop()
@@ -84,7 +84,7 @@ func TestContradictingEdgeTakesTheStateOfTheCluster(t *testing.T) {
 		got := alarms[0]
 		expect(t, []any{got.Node, got.Role, got.Ours, got.Theirs, got.StopsWrites}, []any{"b", "edge", a.rev().String(), b.rev().String(), false})
 		testutil.Contains(t, a.n.NodeState().Alarms[0], "higher epoch elsewhere: node b", "; agent alarms list")
-		must(t, a.sound())
+		must(t, a.checkNoContradiction())
 		for alarm, want := range map[gossip.Alarm]bool{
 			{Node: gossip.NodeID(a.node), Role: gossip.Voter}: true, {Node: gossip.NodeID(b.node), Role: gossip.Voter}: true,
 			{Node: "dead", Role: gossip.Voter}: false, {Node: gossip.NodeID(a.node), Role: gossip.Voter, Kind: gossip.Forged}: false,
@@ -106,9 +106,9 @@ func TestContradictingEdgeTakesTheStateOfTheCluster(t *testing.T) {
 		mergeInto(t, other, kv.Put("unsigned", nil))
 		b.serveState(other.Snapshot())
 		testutil.ErrorContains(t, errorOf(a.n.Difference(ctx, "b")), "can't be used", "sign")
-		b.fakes.Store(pathState, b.giveState(nil))
+		b.fakes.Store(pathState, b.stateHandler(nil))
 		testutil.ErrorContains(t, errorOf(a.n.Difference(ctx, "b")), "503", "too many nodes")
-		give := a.giveState(make(chan struct{}, 1))
+		give := a.stateHandler(make(chan struct{}, 1))
 		for range 2 {
 			response := httptest.NewRecorder()
 			give(response, nil)

@@ -41,7 +41,7 @@ func TestReserveIsGivenUpForTheLastBytes(t *testing.T) {
 	must(t, c.checkRoom(149))
 	expect(t, giveUpReserve(c.dir, 1600, 0), false)
 	c.disk = func(string) (size, left uint64, err error) { return 0, 0, os.ErrPermission }
-	c.look()
+	c.refreshDisk()
 	expect(t, c.full(), true)
 	testutil.ErrorContains(t, errorOf2(diskOf(path)), "no such file")
 }
@@ -60,21 +60,21 @@ func TestLowestStoreLimitOfTheLiveNodesApplies(t *testing.T) {
 		s.b.claim(NodeFacts{MaxStoreSize: 30_000})
 		s.c.claim(NodeFacts{MaxStoreSize: 20_000})
 		limit(20_000, "c")
-		a.capacity.most = 20_000
+		a.capacity.maxSize = 20_000
 		limit(20_000, "a")
-		a.capacity.most = 40_000
+		a.capacity.maxSize = 40_000
 		s.c.stop()
 		limit(30_000, "b")
 
 		small := a.store.View()
 		large := applied(t, small, kv.Put("cluster/x", []byte("1")))
-		a.capacity.most = large.Size()
+		a.capacity.maxSize = large.Size()
 		must(t, a.check(small, large))
-		a.capacity.most--
+		a.capacity.maxSize--
 		expect(t, a.check(small, large), error(&api.StoreFullError{Size: small.Size(), Limit: large.Size() - 1, Node: "a"}))
-		a.capacity.most = small.Size()
+		a.capacity.maxSize = small.Size()
 		expect(t, sentences(a.capacity.alarms), nil)
-		a.capacity.most--
+		a.capacity.maxSize--
 		testutil.Contains(t, sentences(a.capacity.alarms)[0], "but the limit of node a is")
 		must(t, errors.Join(a.check(large, large), a.check(large, small)))
 

@@ -35,6 +35,6 @@ func (m *member) raftStalls() bool {
 	}
 	// The log is current. The store can still lack commits that the leader had from other nodes, after all voters were
 	// restored from backups. A node that is ahead of the leader is no reason to pull: it contradicts the cluster.
-	g, have := m.met.Load(), m.n.rev()
+	g, have := m.gossipPeer.Load(), m.n.rev()
 	return g != nil && g.Behind(have) >= stallAfter && g.Applied()[m.lead.node()].Rev.Compare(have) > 0
 }

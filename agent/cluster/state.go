@@ -13,9 +13,10 @@ import (
 	"grapevine/kv"
 )
 
-// A node that switches to another history first reads it completely from a voter. Until then it serves its own.
+// This file transfers a node's whole store to another node. A node that switches to another history first reads it completely from a
+// voter, and serves its old state until then.
 
-// pathState returns the whole store, in the format of kv.Snapshot.
+// pathState is the path at which a node serves its whole store, in the format of kv.Snapshot.
 const pathState = "/node/state"
 
 const (
@@ -27,12 +28,12 @@ const (
 	statesAtOnce = 4
 )
 
-// giveState sends this node's store to another node.
-func (m *member) giveState(places chan struct{}) http.HandlerFunc {
+// stateHandler returns the handler that sends this node's store to another node. slots is a semaphore for concurrent transfers.
+func (m *member) stateHandler(slots chan struct{}) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		select {
-		case places <- struct{}{}:
-			defer func() { <-places }()
+		case slots <- struct{}{}:
+			defer func() { <-slots }()
 		default:
 			http.Error(w, "too many nodes are fetching the store at once", http.StatusServiceUnavailable)
 			return
@@ -46,15 +47,16 @@ func (m *member) giveState(places chan struct{}) http.HandlerFunc {
 // stateReader reads the store of the node at the other end of conn, which it closes.
 type stateReader func(ctx context.Context, conn net.Conn, verify func(kv.Head) error) (*kv.Snapshot, error)
 
-// takeState is readState for a state that will replace this node's. It accepts only voters, because the
-// signature of a head does not cover the entries.
-func takeState(ctx context.Context, conn net.Conn, verify func(kv.Head) error) (*kv.Snapshot, error) {
+// readVoterState reads a store that will replace this node's. It fails unless the other node is a voter, because the signature of a
+// store's head does not cover the entries.
+func readVoterState(ctx context.Context, conn net.Conn, verify func(kv.Head) error) (*kv.Snapshot, error) {
 	if peer, known := nodeauth.PeerOf(conn); !known || peer.Role != nodeauth.Voter {
 		return nil, errors.Join(fmt.Errorf("node %s is not a voter, and the state is only accepted from voters", peer.Node), conn.Close())
 	}
 	return readState(ctx, conn, verify)
 }
 
+// readState reads the store of the node at the other end of conn, which it closes. verify checks the signature of the store's head.
 func readState(ctx context.Context, conn net.Conn, verify func(kv.Head) error) (*kv.Snapshot, error) {
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	defer conn.Close()

@@ -12,12 +12,13 @@ import (
 	"grapevine/kv"
 )
 
-// checkSteps rejects a new or changed route with a custom step that a live gateway lacks. The leader is such a gateway,
-// so it can validate the settings of every step that passes. A node that has not reported its facts yet is ignored; it
+// checkCustomSteps rejects a new or changed route that uses a custom step which a live gateway lacks. A custom step is a handler that
+// was compiled into the gateway's program, so nodes can differ in the steps that they have. The leader is a gateway too, so it has
+// every step that passes this check, and can validate the step's settings. A node that has not reported its steps yet is ignored; it
 // responds with 503 if it lacks the step.
-func (m *member) checkSteps(current, candidate kv.View) error {
+func (m *member) checkCustomSteps(current, candidate kv.View) error {
 	var faults spec.Faults
-	lacking := map[string]string{} // by step
+	lacking := map[string]string{} // the result of gatewaysWithout, by the name of the step
 	for _, key := range changedKeys(current, candidate) {
 		for i, step := range writtenSteps(key, current, candidate) {
 			nodes, known := lacking[step.Name]

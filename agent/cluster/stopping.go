@@ -12,9 +12,14 @@ import (
 	"grapevine/kv/consensus"
 )
 
+// This file keeps a voter's stop from ending the quorum. For example, one of three voters is down, and a second is told to stop. If a
+// learner is running, the second voter first has it promoted, so that the cluster still accepts writes afterwards.
+
 const (
-	// keepQuorumFor is longer than hearingTime, and leaves enough of a stop's five seconds to transfer leadership and say goodbye.
-	keepQuorumFor  = 3500 * time.Millisecond
+	// keepQuorumFor is the longest delay of a stop. It is longer than hearingTime, which a promotion may wait, and leaves enough of a
+	// stop's five seconds to transfer leadership and notify the others.
+	keepQuorumFor = 3500 * time.Millisecond
+	// keepQuorumPoll is the pause between two checks during that delay.
 	keepQuorumPoll = 50 * time.Millisecond
 )
 
@@ -63,8 +68,8 @@ func (m *member) isAlive(node string) bool {
 	return listed && alive(other)
 }
 
-// replacements returns the running learners that may vote. If earlier stops have used them up, it returns the nodes that would
-// become the next learners.
+// replacements returns the ids of the running learners that may be promoted. If Raft has learners but none of them qualifies, as
+// after earlier stops, it returns the nodes that would become the next learners.
 func (m *member) replacements(ctx context.Context) []string {
 	var learners, outside []string
 	for _, other := range m.others() {
@@ -81,19 +86,20 @@ func (m *member) replacements(ctx context.Context) []string {
 	if len(learners) > 0 || !hasLearners {
 		return learners
 	}
-	capable := peer.Map(outside, selvesAtOnce, func(node string) string {
-		response, _ := m.askFit(ctx, node) // a node that doesn't answer has no server id, like an edge
+	capable := peer.Map(outside, selfCallsAtOnce, func(node string) string {
+		response, _ := m.checkRaftHealth(ctx, node) // a node that doesn't answer has no server id, like an edge
 		return consensus.NodeOf(response.Server)
 	})
 	return slices.DeleteFunc(outside, func(node string) bool { return !slices.Contains(capable, node) })
 }
 
-// promoteOneOf tries until it succeeds or ctx is done.
+// promoteOneOf asks the leader to promote the first of the nodes that is healthy and has caught up. It tries until it succeeds or ctx
+// is done.
 func (m *member) promoteOneOf(ctx context.Context, nodes []string) {
 	goal := m.n.rev()
 	for sleep.For(ctx, keepQuorumPoll) {
 		for _, node := range nodes {
-			if response, err := m.askFit(ctx, node); err != nil || response.isBehind(goal) {
+			if response, err := m.checkRaftHealth(ctx, node); err != nil || response.isBehind(goal) {
 				continue
 			}
 			if _, err := onLeader(ctx, m, callVoters, voterChange{verbPromote, node}, m.changeVoters); err == nil {

@@ -65,7 +65,7 @@ func TestJoinTokens(t *testing.T) {
 		a.stop()
 		testutil.ErrorContains(t, errorOf(b.forwardJoin(ctx, nil)), "no voter is alive")
 		testutil.ErrorContains(t, errorOf(b.askToRenew(ctx, nil)), "no voter is alive")
-		testutil.ErrorContains(t, b.mayGovern(), "none known")
+		testutil.ErrorContains(t, b.checkMayChangeCluster(), "none known")
 		refusal, _ := errors.AsType[*nodeauth.Refusal](b.useToken(within(t, time.Second), token.ID, "x", key))
 		expect(t, refusal.Reason, nodeauth.ReasonNoQuorum)
 	})

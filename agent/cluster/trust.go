@@ -20,8 +20,9 @@ import (
 // ownPrefix is the prefix of the keys about the cluster itself, such as tokens and revocations.
 const ownPrefix = "cluster"
 
-// mayGovern returns an error if operators can't change the cluster through this node.
-func (m *member) mayGovern() error {
+// checkMayChangeCluster returns an error if this node is an edge. Operators can change the cluster itself, such as its members and
+// join tokens, only through a node that may vote.
+func (m *member) checkMayChangeCluster() error {
 	if m.id.Role() == nodeauth.Voter {
 		return nil
 	}
@@ -35,15 +36,15 @@ func (m *member) mayGovern() error {
 	return &api.RefusedError{Reason: "this node is an edge, and edges can't change the cluster itself; run the command on the host of a voter: " + strings.Join(voters, ", ")}
 }
 
-// asksAsEdge reports whether a request came from another node that is not a voter.
-func asksAsEdge(ctx context.Context) (node string, edge bool) {
+// callerIsEdge reports whether a request came from another node that is not a voter.
+func callerIsEdge(ctx context.Context) (node string, edge bool) {
 	peer, known := nodeauth.PeerFrom(ctx)
 	return peer.Node, known && peer.Role != nodeauth.Voter
 }
 
 // permit rejects writes below ownPrefix from an edge.
 func (m *member) permit(ctx context.Context, t kv.Txn) error {
-	node, edge := asksAsEdge(ctx)
+	node, edge := callerIsEdge(ctx)
 	if !edge {
 		return nil
 	}
@@ -60,17 +61,18 @@ func (m *member) permit(ctx context.Context, t kv.Txn) error {
 // onlyFromVoters rejects calls from edges.
 func onlyFromVoters[In, Out any](m *member, do func(context.Context, In) (Out, error)) func(context.Context, In) (Out, error) {
 	return func(ctx context.Context, in In) (out Out, err error) {
-		if node, edge := asksAsEdge(ctx); edge {
+		if node, edge := callerIsEdge(ctx); edge {
 			return out, refusef("node %s is an edge, and edges can't change the cluster itself", m.nameOf(node))
 		}
 		return do(ctx, in)
 	}
 }
 
-// guardAPI allows edges to forward reads, and writes of keys, which are validated like all others.
+// guardAPI wraps the API's handler for requests that other nodes forward. From an edge, it accepts only reads, and writes of keys,
+// which are validated like all others.
 func (m *member) guardAPI(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if node, edge := asksAsEdge(r.Context()); edge && !api.EdgeMayForward(r) {
+		if node, edge := callerIsEdge(r.Context()); edge && !api.EdgeMayForward(r) {
 			api.RefuseAsked(w, r, &api.RefusedError{Reason: fmt.Sprintf("node %s is an edge, and edges can't change the cluster itself", m.nameOf(node))})
 			return
 		}
@@ -78,11 +80,11 @@ func (m *member) guardAPI(next http.Handler) http.Handler {
 	})
 }
 
-// governing is like in, but also fails unless this node may govern.
-func (n *Node) governing() (*member, error) {
-	m, err := n.in()
+// memberForClusterChange returns the node's member. It returns an error if the node is in no cluster, or is an edge.
+func (n *Node) memberForClusterChange() (*member, error) {
+	m, err := n.currentMember()
 	if err != nil {
 		return nil, err
 	}
-	return m, m.mayGovern()
+	return m, m.checkMayChangeCluster()
 }

@@ -37,7 +37,7 @@ func TestChangeThatWouldChangeNothingIsMade(t *testing.T) {
 		consensus.Remove: {false, false, true}, consensus.Move: {false, false, false},
 	} {
 		for i, server := range []consensus.Server{{ID: "x", Voter: true}, {ID: "x"}, {ID: "y"}} {
-			if isMade(consensus.Change{Kind: kind, Server: "x"}, []consensus.Server{server}) != want[i] {
+			if isApplied(consensus.Change{Kind: kind, Server: "x"}, []consensus.Server{server}) != want[i] {
 				t.Errorf("%s with %+v: want %t", kind, server, want[i])
 			}
 		}
@@ -52,7 +52,7 @@ func TestPositionOfANode(t *testing.T) {
 	for self, want := range map[selfResponse]bool{
 		{Epoch: "other"}: true, {Server: "x"}: true, {Server: "x", Epoch: epochOf(store)}: true, {Server: "x", Epoch: "other"}: false,
 	} {
-		expect(t, []any{self, self.isHere(store)}, []any{self, want})
+		expect(t, []any{self, self.inSameEpoch(store)}, []any{self, want})
 	}
 }
 
@@ -76,8 +76,8 @@ func TestChangesOfVotersThatAreRefused(t *testing.T) {
 		refused(errorOf(a.changeVoters(ctx, voterChange{verbPromote, "x"})), `"x" is not alive`)
 		refused(errorOf(a.changeVoters(ctx, voterChange{Verb: "paint"})), `"paint" is not an operation`)
 		refused(errorOf(s.c.peersHere()), "is an edge")
-		refused(a.toldOfChange(consensus.ErrNotMember), "no other voter")
-		testutil.ErrorContains(t, a.toldOfChange(&consensus.NotLeaderError{}), "this node is not the leader")
+		refused(a.voterChangeError(consensus.ErrNotMember), "no other voter")
+		testutil.ErrorContains(t, a.voterChangeError(&consensus.NotLeaderError{}), "this node is not the leader")
 		testutil.ErrorContains(t, a.n.Promote(ctx, "nobody"), "nobody")
 		testutil.ErrorContains(t, s.d.n.Promote(ctx, "b"), "read-only")
 		s.c.respond(callSelf, selfResponse{Server: s.c.node, Epoch: "other"})
