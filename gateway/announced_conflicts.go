@@ -11,9 +11,13 @@ import (
 	"grapevine/kv"
 )
 
-// Conflicts returns why instances get no requests because of another definition, and why others have taken theirs. The texts are
-// for services, see visibleToServices, and stay the same while the instances of a service are replaced. changed is closed when
-// the result may be outdated.
+// This file tells announced instances about conflicts with each other. The instances of a service are its "members". If they announce
+// different definitions, one definition is "elected", and only its members are destinations. An instance can also lose its requests
+// to another process with the same address, or to another route that matches them first.
+
+// Conflicts returns two maps from the key of an instance to a text. unused says why an instance gets no requests, and displacing says
+// why an instance keeps other instances from getting requests. The texts are shown to services, so they quote no operator's values,
+// and they stay the same while the instances of a service are replaced. changed is closed when the result may be outdated.
 func (g *Gateway) Conflicts() (unused, displacing map[kv.Key]string, changed <-chan struct{}) {
 	changed = g.swapped.Next()
 	c := conflicts{table: g.Table(), unused: map[kv.Key]string{}, displacing: map[kv.Key]string{}}
@@ -26,20 +30,23 @@ func (g *Gateway) Conflicts() (unused, displacing map[kv.Key]string, changed <-c
 	return c.unused, c.displacing, changed
 }
 
+// conflicts collects the results of Gateway.Conflicts for one table.
 type conflicts struct {
 	table              *Table
 	unused, displacing map[kv.Key]string
 	byAddress          map[spec.Address][]plan.Member // the elected members; nil until they are needed
 }
 
-// expectsRequests is false for the instances that a deploy or a restart leaves behind.
+// expectsRequests reports whether a member is valid and means to get requests. It is false for the instances that a deploy or a
+// restart leaves behind: those that are draining, unready, or on a node that can't be reached.
 func expectsRequests(m plan.Member) bool {
 	return m.Problem == "" && !m.Draining() && !m.Ownership.Orphaned && !m.Spec.Unready
 }
 
+// isElected reports whether a member is a regular destination of its service, so that it has no reason for an exclusion.
 func isElected(m plan.Member) bool { return m.Why == "" }
 
-// addExcluded adds the members that are no destinations of their service.
+// addExcluded records why members of a service are not elected, and marks the instances that have displaced them.
 func (c *conflicts) addExcluded(f *plan.Service) {
 	elected := slices.IndexFunc(f.Members, isElected)
 	split := false
@@ -62,6 +69,7 @@ func (c *conflicts) addExcluded(f *plan.Service) {
 	}
 }
 
+// contestedFields returns an encoding of the hosts, paths and access rules of an announcement, for comparing two definitions.
 func contestedFields(i *spec.Instance) []byte {
 	return spec.Encode(&spec.Instance{
 		Hosts: i.Hosts, Path: i.Path, PathRemovePrefix: i.PathRemovePrefix, RequireAuth: i.RequireAuth, AllowAnonymous: i.AllowAnonymous, Claims: i.Claims,
@@ -89,7 +97,8 @@ func (c *conflicts) atAddressOf(m plan.Member) (keys []kv.Key) {
 	return keys
 }
 
-// addHidden adds the members of a service whose requests go elsewhere.
+// addHidden records why the elected members of a service get no requests, if its route isn't used or another route comes first. If
+// that other route is announced too, its members are marked as displacing.
 func (c *conflicts) addHidden(f *plan.Service) {
 	t := c.table
 	if noteElected(c.unused, f, t.whyUnused(f, problemForServices)) || !noteElected(c.unused, f, t.preceded(f.ID)) {
@@ -102,7 +111,8 @@ func (c *conflicts) addHidden(f *plan.Service) {
 	}
 }
 
-// noteElected gives a reason, unless it is empty, to the elected members that expect requests. It reports whether any has got it.
+// noteElected stores why in reasons for each elected member of a service that expects requests and has no reason yet. It reports
+// whether the service has an elected member that expects requests. If why is empty, it does nothing and returns false.
 func noteElected(reasons map[kv.Key]string, f *plan.Service, why string) (noted bool) {
 	if why == "" {
 		return false
@@ -116,7 +126,8 @@ func noteElected(reasons map[kv.Key]string, f *plan.Service, why string) (noted 
 	return noted
 }
 
-// problemForServices leaves out the problem of a configured route, because it may quote an operator's values.
+// problemForServices returns why a route is invalid, in a form that services may see. The problem of a configured route is withheld,
+// because it may quote an operator's values.
 func problemForServices(r *plan.Route) string {
 	if r.Layer == plan.LayerAnnounced {
 		return r.Problem

@@ -10,10 +10,10 @@ import (
 // spec.Faults: the faults that the write introduces, in the keys it changes or in others. Faults that existed
 // before and are unrelated are ignored.
 func (g *Gateway) Check(current, candidate kv.View) error {
-	if err := spec.CheckPatterns(written(current, candidate)); err != nil {
+	if err := spec.CheckPatterns(writtenRoutes(current, candidate)); err != nil {
 		return err
 	}
-	return worsened(g.plans(current, candidate))
+	return newFaults(g.plans(current, candidate))
 }
 
 // CheckSteps validates a series of writes, as Check does for one write. steps holds the current view, followed by the view after
@@ -24,7 +24,7 @@ func (g *Gateway) CheckSteps(steps []kv.View) error {
 		g.mu.Lock()
 		after := plan.New(before, g.static, step, g.environment())
 		g.mu.Unlock()
-		if err := worsened(before, after); err != nil {
+		if err := newFaults(before, after); err != nil {
 			return err
 		}
 		before = after
@@ -32,8 +32,8 @@ func (g *Gateway) CheckSteps(steps []kv.View) error {
 	return nil
 }
 
-// worsened returns the faults that a write has introduced between two plans, or nil.
-func worsened(before, after *plan.Plan) error {
+// newFaults returns the faults that a write has introduced between two plans, or nil.
+func newFaults(before, after *plan.Plan) error {
 	touched := func(key string) bool { return plan.Written(kv.Key(key), before.View, after.View) }
 	if faults := plan.Worsened(before, after, touched); len(faults) > 0 {
 		return after.Locate(faults)
@@ -44,7 +44,7 @@ func worsened(before, after *plan.Plan) error {
 // NewerUses returns, by key, the parts of a write that need a higher feature level only because of what other keys contain. These
 // are the fields that begin to name a route's backends as their cluster, which plan.NewlyFormed finds.
 func (g *Gateway) NewerUses(current, candidate kv.View) map[string][]spec.Newer {
-	if spec.CheckPatterns(written(current, candidate)) != nil { // Check refuses the write
+	if spec.CheckPatterns(writtenRoutes(current, candidate)) != nil { // Check refuses the write
 		return nil
 	}
 	return plan.NewlyFormed(g.plans(current, candidate))
@@ -54,7 +54,7 @@ func (g *Gateway) NewerUses(current, candidate kv.View) map[string][]spec.Newer 
 // has the rules. g may be nil, and then only the keys in the store are considered, not the static files. Like Check, it returns an
 // error if the path patterns of the write are too large.
 func (g *Gateway) OwnershipViolations(current, candidate kv.View, w plan.Writer) (spec.Faults, error) {
-	if err := spec.CheckPatterns(written(current, candidate)); err != nil {
+	if err := spec.CheckPatterns(writtenRoutes(current, candidate)); err != nil {
 		return nil, err
 	}
 	if g == nil {
@@ -63,8 +63,8 @@ func (g *Gateway) OwnershipViolations(current, candidate kv.View, w plan.Writer)
 	return w.OwnershipViolations(g.plans(current, candidate)), nil
 }
 
-// Takeovers returns the notices of plan.Writer.Takeovers for an accepted write. If t is nil, only the keys in the store
-// are known.
+// Takeovers returns the notices that plan.Writer.Takeovers finds for an accepted write by w, given the store's views before and after
+// the write. If t is nil, only the keys in the store are considered, not the static files.
 func (t *Table) Takeovers(before, after kv.View, w plan.Writer) spec.Faults {
 	if t == nil {
 		return w.Takeovers(plansOfStore(before, after))
@@ -88,8 +88,8 @@ func plansOfStore(current, candidate kv.View) (before, after *plan.Plan) {
 	return before, plan.New(before, none, candidate, e)
 }
 
-// written returns the routes that a write adds or changes, with their values.
-func written(current, candidate kv.View) map[string][]byte {
+// writtenRoutes returns the routes that a write adds or changes, with their values.
+func writtenRoutes(current, candidate kv.View) map[string][]byte {
 	keys, known := candidate.ChangedSince(current)
 	if !known {
 		for entry := range candidate.Under(plan.RoutePrefix) {

@@ -16,7 +16,7 @@ import (
 
 // compile builds a live table from a plan. The table shares all unchanged parts with previous, which may be nil.
 // compile does not release what only the previous table used. After the new table has gone live, the caller must pass
-// the changes to settle.
+// the changes to releaseUnused.
 func (g *Gateway) compile(previous *Table, p *plan.Plan) (*Table, *tableChanges) {
 	t := &Table{id: new(tableID), gateway: g, now: g.options.Now, plan: p, hash: p.Hash(), builtAt: time.Now(), probes: probePaths(&p.Settings.Ready), unmatched: g.metrics.route("")}
 	timeouts := &p.Settings.Timeouts
@@ -34,19 +34,19 @@ func (g *Gateway) compile(previous *Table, p *plan.Plan) (*Table, *tableChanges)
 	}
 	c.each(plan.ClusterPrefix, c.cluster)
 	c.eachWithOldDefaults(plan.ClusterPrefix, c.cluster)
-	t.clusters, t.handles = c.clustered.Now(), c.handled.Now()
+	t.clusters, t.handles = c.clustersEdit.Now(), c.handlesEdit.Now()
 	c.each(plan.RoutePrefix, c.route)
 	c.eachWithOldDefaults(plan.RoutePrefix, c.route)
-	t.trie, t.replaced, t.routes = c.routing.Done(), c.replacing.Done(), c.routed.Now()
+	t.trie, t.replacedTrie, t.routes = c.trieEdit.Done(), c.replacedTrieEdit.Done(), c.routesEdit.Now()
 	for _, f := range g.features {
 		if f.finish != nil {
 			f.finish(c)
 		}
 	}
-	t.late = &compiler{Table: t}
+	t.lazyCompiler = &compiler{Table: t}
 	t.selection = t.newSelection()
 	if t.selection.HasRules() {
-		t.decided = &decidedRoutes{compiler: t.late}
+		t.derived = &derivedRoutes{compiler: t.lazyCompiler}
 	}
 	t.unrouted = c.lastSteps(&spec.Route{}, t.cors, t.pages)
 	t.inner = exchange.Chain(exchange.HandlerFunc(t.dispatch), g.middleware...)
@@ -54,14 +54,15 @@ func (g *Gateway) compile(previous *Table, p *plan.Plan) (*Table, *tableChanges)
 	return t, &c.changes
 }
 
+// tableChanges lists what a new table has gained and lost compared with the previous table.
 type tableChanges struct {
 	newClusters, oldClusters []*upstream.Cluster
 	oldRoutes                []*route
-	added, removed           int // routes
+	added, removed           int // numbers of routes
 }
 
-// settle releases everything that only the previous table used. Requests in flight keep what they use.
-func (g *Gateway) settle(t *tableChanges) {
+// releaseUnused releases everything that only the previous table used. Requests in flight keep what they use.
+func (g *Gateway) releaseUnused(t *tableChanges) {
 	g.upstreams.Settle(t.newClusters, t.oldClusters)
 	for _, route := range t.oldRoutes {
 		g.metrics.of(route).drop()
@@ -75,17 +76,20 @@ type compiler struct {
 	// rebuildAll is set if a change affects all routes and clusters.
 	rebuildAll bool
 	changes    tableChanges
-	nextState  *routeState // for the next route
-	policies   map[string]*spec.Policy
-	recached   map[string]bool // keys of the named clusters for indexCachedAddresses
+	nextState  *routeState             // an unused routeState for the next route, which saves an allocation
+	policies   map[string]*spec.Policy // the plan's rate limits and quotas
+	recached   map[string]bool         // keys of the named clusters for indexCachedAddresses
 
-	routing   *routing.Edit
-	replacing *routing.Edit
-	routed    *sortedmap.Edit[*route]
-	clustered *sortedmap.Edit[*upstream.Cluster]
-	handled   *sortedmap.Edit[*clusterHandle]
+	// These are the new table's trie, replacedTrie, routes, clusters and handles while they are being edited.
+	trieEdit         *routing.Edit
+	replacedTrieEdit *routing.Edit
+	routesEdit       *sortedmap.Edit[*route]
+	clustersEdit     *sortedmap.Edit[*upstream.Cluster]
+	handlesEdit      *sortedmap.Edit[*clusterHandle]
 }
 
+// newCompiler returns a compiler for t. It starts from the routes and clusters of previous, unless everything has to be rebuilt.
+// previous may be nil.
 func newCompiler(t, previous *Table) *compiler {
 	c := &compiler{Table: t, previous: cmp.Or(previous, &Table{}), policies: t.plan.Policies()}
 	t.planSteps = planStepsFor(c.policies)
@@ -94,12 +98,13 @@ func newCompiler(t, previous *Table) *compiler {
 	if c.rebuildAll {
 		base = &Table{}
 	}
-	c.routing, c.replacing, c.routed = base.trie.Edit(), base.replaced.Edit(), base.routes.Edit()
-	c.clustered, c.handled = base.clusters.Edit(), base.handles.Edit()
+	c.trieEdit, c.replacedTrieEdit, c.routesEdit = base.trie.Edit(), base.replacedTrie.Edit(), base.routes.Edit()
+	c.clustersEdit, c.handlesEdit = base.clusters.Edit(), base.handles.Edit()
 	return c
 }
 
-// each visits the changes under a prefix, or all keys if everything is rebuilt.
+// each calls do for each changed key under a prefix, or for all keys if everything is rebuilt. now is the plan's result for the key,
+// or nil if the key was deleted.
 func (c *compiler) each(prefix string, do func(key string, now *plan.Result)) {
 	if !c.rebuildAll {
 		for _, ch := range c.plan.Changes {
@@ -122,30 +127,32 @@ func (c *compiler) each(prefix string, do func(key string, now *plan.Result)) {
 	}
 }
 
+// cluster adds, replaces or removes the named cluster with a key. now is nil if the key was deleted.
 func (c *compiler) cluster(key string, now *plan.Result) {
 	before := c.previous.clusters.Get(key)
 	if before != nil {
 		c.release(before)
-		c.clustered.Del(key)
+		c.clustersEdit.Del(key)
 	}
 	if now == nil || now.Cluster.Invalid {
-		c.handled.Del(key)
+		c.handlesEdit.Del(key)
 		return
 	}
-	if c.handled.Get(key) == nil {
-		c.handled.Set(key, &clusterHandle{id: now.Cluster.ID})
+	if c.handlesEdit.Get(key) == nil {
+		c.handlesEdit.Set(key, &clusterHandle{id: now.Cluster.ID})
 	}
 	// A lazy cluster with the same id shares the state. If it were built later, it would overwrite the new settings.
 	if r := c.previous.routes.Get(plan.RoutePrefix + now.Cluster.ID); r != nil && r.lazy != nil {
 		r.lazy.Get()
 	}
-	c.clustered.Set(key, c.newCluster(now.Cluster, before))
+	c.clustersEdit.Set(key, c.newCluster(now.Cluster, before))
 }
 
+// route adds, replaces or removes the route with a key. now is nil if the key was deleted.
 func (c *compiler) route(key string, now *plan.Result) {
 	before := c.previous.routes.Get(key)
 	if before != nil {
-		c.forget(key, before)
+		c.removeRoute(key, before)
 		c.count(before, -1)
 	}
 	if now == nil || now.Route == nil {
@@ -165,12 +172,13 @@ func (c *compiler) route(key string, now *plan.Result) {
 	}
 	r.replaced = c.newReplacedRoute(now.Replaced, before)
 	c.count(r, 1)
-	c.routed.Set(key, r)
+	c.routesEdit.Set(key, r)
 	for _, rule := range r.rules {
-		c.routing.Insert(rule)
+		c.trieEdit.Insert(rule)
 	}
 }
 
+// count tells the features that a route enters the table (n is 1) or leaves it (n is -1).
 func (c *compiler) count(r *route, n int) {
 	for i := range c.gateway.features {
 		if count := c.gateway.features[i].count; count != nil {
@@ -179,35 +187,40 @@ func (c *compiler) count(r *route, n int) {
 	}
 }
 
-// release records that the new table no longer has a cluster, which may be nil. A lazy cluster is built before it is
-// released. Otherwise a request with the previous table could build it later, and nothing would release it.
+// release records that the new table no longer has a cluster, which may be nil. A lazy cluster, which is normally built on its first
+// request, is built before it is released. Otherwise a request with the previous table could build it later, and nothing would
+// release it.
 func (c *compiler) release(old *upstream.Cluster) {
 	if old != nil {
 		c.changes.oldClusters = append(c.changes.oldClusters, old)
 	}
 }
 
-func (c *compiler) forget(key string, before *route) {
+// removeRoute removes a route of the previous table, and its rules, from the new table. If everything is rebuilt, the new table
+// starts empty and there is nothing to remove.
+func (c *compiler) removeRoute(key string, before *route) {
 	if c.rebuildAll {
 		return
 	}
-	c.routed.Del(key)
+	c.routesEdit.Del(key)
 	for _, rule := range before.rules {
-		c.routing.Remove(rule)
+		c.trieEdit.Remove(rule)
 	}
 	if before.replaced != nil {
 		for _, rule := range before.replaced.rules {
-			c.replacing.Remove(rule)
+			c.replacedTrieEdit.Remove(rule)
 		}
 	}
 }
 
+// newRoute compiles a route. before is the route with the same key in the previous table, or nil. The new route takes over its
+// metrics and the state of its clusters.
 func (c *compiler) newRoute(planned *plan.Route, before *route) *route {
 	if c.nextState == nil {
 		c.nextState = new(routeState)
 	}
 	r := &route{id: planned.ID, planned: planned, routeState: c.nextState}
-	if before != nil { // a request with the previous table may still be the first
+	if before != nil { // create the metrics now, so that requests with the previous table count in the same ones
 		r.metrics.Store(c.gateway.metrics.of(before))
 	}
 	r.rules = planned.Rules(r)

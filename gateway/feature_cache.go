@@ -281,7 +281,7 @@ func (r *route) forwardStep(g *Gateway) exchange.Step {
 		}
 		passedCache.Set(x, true)
 		r.cache.Serve(x)
-		r.forwarded(x, r.target(x), m)
+		r.finishForward(x, r.target(x), m)
 		return true
 	}}
 }

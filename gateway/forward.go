@@ -15,6 +15,9 @@ import (
 	"grapevine/gateway/upstream"
 )
 
+// This file has the steps that choose a route's cluster and forward a request to it. A route forwards to a named cluster, to a
+// cluster formed by its backends, or to one of several clusters in a split. A tenant may have a cluster that replaces the chosen one.
+
 // chooseCluster sets x.Cluster. If the route has no valid configuration, it answers with 503.
 func (r *route) chooseCluster(x *exchange.Exchange) bool {
 	c := r.choose(x)
@@ -32,9 +35,9 @@ func (r *route) chooseCluster(x *exchange.Exchange) bool {
 	return true
 }
 
-// chosen returns the cluster that chooseCluster has chosen, and the policy for
+// chosenCluster returns the cluster that chooseCluster has chosen, and the policy for
 // forwarding to it. The cluster is nil if the route doesn't forward requests.
-func (r *route) chosen(x *exchange.Exchange) (*upstream.Cluster, *upstream.Policy) {
+func (r *route) chosenCluster(x *exchange.Exchange) (*upstream.Cluster, *upstream.Policy) {
 	if r.split == nil {
 		return r.liveCluster(tableOf(x)), &r.chain.Load().forwardPolicy
 	}
@@ -52,7 +55,7 @@ func (r *route) forward(x *exchange.Exchange, m *maintenance.State) bool {
 		r.metrics.Load().explainStreams(x)
 		return true
 	}
-	r.forwarded(x, r.send(x), m)
+	r.finishForward(x, r.send(x), m)
 	return true
 }
 
@@ -63,7 +66,7 @@ func (r *route) send(x *exchange.Exchange) *upstream.Cluster {
 		heads.sent.Add(1)
 		defer heads.end(x)
 	}
-	c, policy := r.chosen(x)
+	c, policy := r.chosenCluster(x)
 	if own, replaces := x.OwnCluster.(*upstream.Cluster); replaces {
 		c = own
 		c.ForwardInstead(x, tableOf(x).plan.Settings, r.planned, r.anyPolicy())
@@ -73,7 +76,9 @@ func (r *route) send(x *exchange.Exchange) *upstream.Cluster {
 	return c
 }
 
-func (r *route) forwarded(x *exchange.Exchange, c *upstream.Cluster, m *maintenance.State) {
+// finishForward handles the outcome of forwarding a request to c. It lets the cache drop the entries that the request has outdated.
+// It responds with an error if there is no memory for the response, or if a block or a maintenance has aborted the request.
+func (r *route) finishForward(x *exchange.Exchange, c *upstream.Cluster, m *maintenance.State) {
 	if r.cache != nil {
 		r.cache.InvalidateOwn(x)
 	}
@@ -89,6 +94,7 @@ func (r *route) forwarded(x *exchange.Exchange, c *upstream.Cluster, m *maintena
 	}
 }
 
+// affinityCookies returns the names of the cookies with which the route's clusters keep a client on one destination.
 func (r *route) affinityCookies() (names []string) {
 	clusters := r.planned.Split
 	if r.planned.Cluster != nil {
@@ -110,7 +116,8 @@ func (r *route) liveCluster(t *Table) *upstream.Cluster {
 	return r.cluster.in(t)
 }
 
-// ownCluster is like liveCluster, but returns nil for a named cluster. r may be nil.
+// ownCluster returns the cluster that exists only for this route, and builds it if necessary. It returns nil if the route uses a
+// named cluster or has none. r may be nil.
 func (r *route) ownCluster() *upstream.Cluster {
 	switch {
 	case r == nil:
@@ -132,8 +139,9 @@ func (r *route) clusterID() string {
 	return r.cluster.id
 }
 
-// subsetStep returns the step that refuses requests for unknown endpoints, and callers that lack an endpoint's claims.
-// It returns the zero Step if no cluster of the route can have subsets.
+// subsetStep returns the step that refuses requests for endpoints that the instances haven't announced, and callers that lack an
+// endpoint's claims. It returns the zero Step if no cluster of the route can have subsets, which are groups of instances that serve
+// only some of the requests.
 func (c *compiler) subsetStep(r *route) exchange.Step {
 	hasSubsets := func(ref *plan.ClusterRef) bool { return ref.HasSubsets }
 	// A tenant's own cluster checks the requests that it gets, but a hit in the cache doesn't reach it.
@@ -149,7 +157,7 @@ func (r *route) target(x *exchange.Exchange) *upstream.Cluster {
 	if own, replaces := x.OwnCluster.(*upstream.Cluster); replaces {
 		return own
 	}
-	c, _ := r.chosen(x)
+	c, _ := r.chosenCluster(x)
 	return c
 }
 
@@ -160,7 +168,7 @@ func (c *compiler) newCluster(planned *plan.Cluster, before *upstream.Cluster) *
 	return live
 }
 
-// anyPolicy returns the route's policy for one of its clusters.
+// anyPolicy returns the route's policy for forwarding. For a split, that is the policy for the first cluster that gets requests.
 func (r *route) anyPolicy() *upstream.Policy {
 	for i := 0; r.split != nil && i < len(r.split.parts); i++ {
 		if p := &r.split.parts[i]; p.cluster != nil {

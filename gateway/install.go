@@ -30,8 +30,10 @@ func (g *Gateway) SetStatic(file *spec.File) error {
 type staticFaultRule bool
 
 const (
+	// refuseStaticFaults keeps the previous table, and returns the faults.
 	refuseStaticFaults staticFaultRule = true
-	blockStaticFaults  staticFaultRule = false
+	// blockStaticFaults makes the new table live. Static routes with faults respond with 503.
+	blockStaticFaults staticFaultRule = false
 )
 
 // install builds a table from the static files and the store, and makes it live. The caller must hold g.mu.
@@ -50,7 +52,8 @@ func firstLine(err error) string {
 	return line
 }
 
-// installView is install for one view, which is stored or has its overlay.
+// installView builds a table from the static files and view, and makes it live. stored is the store's view. view is either stored, or
+// stored with the values of a canary laid over it. The caller must hold g.mu.
 func (g *Gateway) installView(static *spec.File, rule staticFaultRule, stored, view kv.View) (err error) {
 	g.computing.Lock()
 	defer g.computing.Unlock()
@@ -77,14 +80,14 @@ func (g *Gateway) installView(static *spec.File, rule staticFaultRule, stored, v
 		return nil
 	}
 	if rule == refuseStaticFaults {
-		if faults := g.refusals(p, view); len(faults) > 0 {
+		if faults := g.staticFileFaults(p, view); len(faults) > 0 {
 			return p.Locate(faults)
 		}
 	}
 	previous := g.table.Load()
 	t, changes := g.compile(previous, p)
 	t.buildTime = time.Since(start)
-	g.keepGood(p)
+	g.saveLastGood(p)
 	for _, f := range g.features {
 		if f.install != nil {
 			f.install(t)
@@ -92,10 +95,10 @@ func (g *Gateway) installView(static *spec.File, rule staticFaultRule, stored, v
 	}
 	g.static, g.live = static, p
 	g.upstreams.ForgetOrphans(p)
-	g.table.Store(t) // the table must be replaced before settle releases the resources of the previous table
+	g.table.Store(t) // the table must be replaced before the resources of the previous table are released
 	g.metrics.live(t)
 	defer g.setLive(view) // last, so that a write is in effect everywhere on this node when Wait returns
-	g.settle(changes)
+	g.releaseUnused(changes)
 	g.upstreams.Isolate(t.IsCanary())
 	g.logSwap(previous, t, changes)
 	if g.options.OnSwap != nil {
@@ -104,9 +107,9 @@ func (g *Gateway) installView(static *spec.File, rule staticFaultRule, stored, v
 	return nil
 }
 
-// refusals returns the faults that prevent the use of a new file: faults in the file itself, and faults that the
+// staticFileFaults returns the faults that prevent the use of a new file: faults in the file itself, and faults that the
 // file causes in operators' keys.
-func (g *Gateway) refusals(p *plan.Plan, view kv.View) spec.Faults {
+func (g *Gateway) staticFileFaults(p *plan.Plan, view kv.View) spec.Faults {
 	faults := p.StaticFaults()
 	if g.live == nil || len(faults) > 0 {
 		return faults

@@ -10,21 +10,25 @@ import (
 	"grapevine/internal/base/sortedmap"
 )
 
-// missedServices are the services that have crashed or are starting again. They notice their requests, and keep them from
-// broader routes, also after their own routes have expired.
+// This file handles "missed" services: announced services that have crashed or are starting again. Their requests must not fall
+// through to a broader route, even after the service's route has expired. For example, a service announced /shop/api/{**rest}, and
+// another route serves /{**rest}. While the service is missed, that route doesn't get the requests for /shop/api/cart.
+
+// missedServices has the missed services of a table. rules matches requests to them, and byID finds them by their id.
 type missedServices struct {
 	rules *routing.Trie
 	byID  sortedmap.Map[*missedService]
 }
 
+// missedService is one missed service, with the rule that matches the requests of its former route.
 type missedService struct {
 	service *plan.Service
 	rule    *routing.Rule
-	// route has only what Table.filesInstead needs.
+	// route stands in for the service's former route. It has only the fields that Table.filesInstead reads.
 	route route
 }
 
-// findMissedServices applies the changed services to the missed services of the previous table.
+// findMissedServices sets the new table's missed services: those of the previous table, updated for the services that have changed.
 func (c *compiler) findMissedServices() {
 	var before missedServices
 	if !c.rebuildAll && c.previous.missed != nil {
@@ -60,8 +64,10 @@ func newMissedService(f *plan.Service) *missedService {
 	return s
 }
 
-// missedBy returns the service that keeps a request from the rule taken, or nil. taken is nil if no rule matches. A rule that is
-// as specific as the service's has replaced the service, and so has a route with its id.
+// missedBy returns the stand-in route of the missed service to which a request belongs, or nil if the request may go to the rule that
+// it has matched, taken. It returns nil if taken is nil, or is at least as specific as the service's rule. A service is also ignored
+// if a route with its id exists, or if ReleaseServices has released it. Whatever the result, missedBy records that a missed service
+// has had a request, if the request is for one.
 func (t *Table) missedBy(q *routing.Request, taken *routing.Rule) *route {
 	first := t.missed.rules.Match(q).Rule
 	if first == nil || (taken != nil && !first.Outranks(taken, q.Host)) {
@@ -81,20 +87,22 @@ func (t *Table) missedBy(q *routing.Request, taken *routing.Rule) *route {
 	return nil
 }
 
-// noteRequest does nothing if s is nil.
+// noteRequest records that a request for the service has just arrived. s may be nil.
 func (s *missedService) noteRequest() {
 	if s != nil {
 		s.service.NoteRequest(time.Now())
 	}
 }
 
-// explainMissed tells operators why a service keeps a request. Clients don't learn its id.
+// explainMissed returns a text for operators that says why no broader route gets the requests of a missed service. The text names the
+// service, so it is not for clients.
 func (t *Table) explainMissed(id string) string {
 	s, _ := t.Service(id)
 	return fmt.Sprintf("No broader route gets the requests of the service %s: %s. If it is gone on purpose, run agent problems dismiss route:%[1]s", id, s.Why)
 }
 
-// ReleaseServices leaves the requests of the missed services that are gone on purpose to broader routes.
+// ReleaseServices lets broader routes have the requests of each missed service for which goneOnPurpose returns true. goneOnPurpose
+// gets the service's id and the time since which it is inactive.
 func (g *Gateway) ReleaseServices(goneOnPurpose func(id string, since time.Time) bool) {
 	t := g.Table()
 	if t == nil || t.missed == nil {

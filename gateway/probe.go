@@ -12,6 +12,9 @@ import (
 	"grapevine/gateway/spec"
 )
 
+// This file answers health probes, such as those of a load balancer or of Kubernetes. A liveness probe succeeds whenever the process
+// responds. A readiness probe succeeds only if the node should get traffic (see ready.go).
+
 // probe is a kind of health probe that the gateway responds to itself.
 type probe int
 
@@ -66,7 +69,7 @@ func (t *Table) answerProbe(x *exchange.Exchange, kind probe) {
 		x.Respond(200, "application/json", []byte("{\"status\":\"alive\"}\n"))
 	case wantsDetails(&x.Request):
 		exchange.WillBlock(x.Context()) // for the states of directories
-		answerDetails(x, t.gateway.details(t))
+		answerDetails(x, t.gateway.readinessDetails(t))
 	default:
 		t.answerReady(x)
 	}
@@ -83,6 +86,7 @@ func wantsDetails(r *exchange.Request) bool {
 	return bytes.Contains(bytes.ToLower(r.Fields.Get("Accept")), []byte("application/json"))
 }
 
+// answerDetails responds with r as JSON: with 200 if the node is ready, and otherwise with 503.
 func answerDetails(x *exchange.Exchange, r Readiness) {
 	document, err := json.Marshal(r)
 	if err != nil { // strings, numbers and times always marshal
@@ -98,6 +102,7 @@ func answerDetails(x *exchange.Exchange, r Readiness) {
 	}
 }
 
+// answerReady responds to a readiness probe that wants no details.
 func (t *Table) answerReady(x *exchange.Exchange) {
 	if ok, reason := t.gateway.readiness(t); !ok {
 		failure.Unavailable(x, errcode.NotReady, reason)
@@ -106,6 +111,7 @@ func (t *Table) answerReady(x *exchange.Exchange) {
 	x.Respond(200, "application/json", []byte("{\"status\":\"ready\"}\n"))
 }
 
+// probesFeature counts the routes with serveProbePaths, so that probeOf searches for a route only if there is such a route.
 func probesFeature() feature {
 	return feature{
 		begin: func(c *compiler) { c.probeRoutes = c.previous.probeRoutes },
@@ -117,7 +123,8 @@ func probesFeature() feature {
 	}
 }
 
-// probeOf returns the probe that a request asks for. It is none if the request's route has serveProbePaths.
+// probeOf returns the kind of probe that a request is. It returns noProbe if the request's route has hosts and serveProbePaths,
+// because that route then gets the request.
 func (t *Table) probeOf(req *exchange.Request) probe {
 	kind := t.probeAt(req.Target)
 	if kind == noProbe || t.probeRoutes == 0 {
@@ -125,7 +132,7 @@ func (t *Table) probeOf(req *exchange.Request) probe {
 	}
 	path, query, _ := splitTarget(req.Target) // probeAt has checked it
 	found, _ := t.match(req, path, query)
-	if r := found.route; r != nil && r.planned.Spec.ServeProbePaths && len(r.planned.Spec.Hosts) > 0 { // an invalid route may lack them
+	if r := found.route; r != nil && r.planned.Spec.ServeProbePaths && len(r.planned.Spec.Hosts) > 0 { // an invalid route may lack hosts
 		return noProbe
 	}
 	return kind

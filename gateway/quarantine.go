@@ -25,19 +25,21 @@ type Keeper interface {
 	AwaitLocals() error
 }
 
+// keepPrefix, followed by a key, is the name under which the Keeper stores that key's last good version.
 const keepPrefix = "quarantine/"
 
-type kept struct {
+// storedVersion is the last good version of a key, as it is stored on disk.
+type storedVersion struct {
 	Rev   string          `json:"rev"`
 	Value json.RawMessage `json:"value"`
 }
 
-// readKept loads the last good versions that an earlier run has stored.
-func readKept(keeper Keeper, logger *slog.Logger) map[kv.Key]*plan.Version {
+// loadLastGood loads the last good versions that an earlier run has stored.
+func loadLastGood(keeper Keeper, logger *slog.Logger) map[kv.Key]*plan.Version {
 	versions := map[kv.Key]*plan.Version{}
 	for name, data := range keeper.LocalUnder(keepPrefix) {
 		key := kv.Key(strings.TrimPrefix(name, keepPrefix))
-		var k kept
+		var k storedVersion
 		var rev kv.Rev
 		err := json.Unmarshal(data, &k)
 		if err == nil {
@@ -54,37 +56,39 @@ func readKept(keeper Keeper, logger *slog.Logger) map[kv.Key]*plan.Version {
 	return versions
 }
 
-// keepGood updates the versions on disk when a plan goes live: it saves the last good versions of newly
+// saveLastGood updates the versions on disk when a plan goes live: it saves the last good versions of newly
 // quarantined keys, and deletes versions that are no longer needed.
-func (g *Gateway) keepGood(p *plan.Plan) {
+func (g *Gateway) saveLastGood(p *plan.Plan) {
 	g.computing.Unlock()
 	defer g.computing.Lock()
-	for key := range g.kept {
+	for key := range g.savedVersions {
 		if v := p.Results.Get(string(key)); (v == nil || !v.Quarantined) && !p.View.Overlay().Has(key) {
-			delete(g.kept, key)
+			delete(g.savedVersions, key)
 			g.logIf(g.options.Keeper.DeleteLocal(keepPrefix+string(key)), "old last good version was not deleted from disk", key)
 		}
 	}
 	for key, v := range p.Quarantined() {
-		if v.Last == nil || g.kept[key] == v.Last {
+		if v.Last == nil || g.savedVersions[key] == v.Last {
 			continue
 		}
-		if err := g.keep(key, v.Last); err != nil {
+		if err := g.saveVersion(key, v.Last); err != nil {
 			g.logIf(err, "last good version was not saved", key) // retried with the next plan
 			continue
 		}
-		g.kept[key] = v.Last
+		g.savedVersions[key] = v.Last
 	}
 }
 
-func (g *Gateway) keep(key kv.Key, good *plan.Version) error {
-	data, err := json.Marshal(kept{Rev: good.Rev.String(), Value: good.JSON})
+// saveVersion stores the last good version of a key on disk.
+func (g *Gateway) saveVersion(key kv.Key, good *plan.Version) error {
+	data, err := json.Marshal(storedVersion{Rev: good.Rev.String(), Value: good.JSON})
 	if err != nil {
 		return err
 	}
 	return g.options.Keeper.SetLocal(keepPrefix+string(key), data)
 }
 
+// logIf logs an error about a key, unless err is nil.
 func (g *Gateway) logIf(err error, message string, key kv.Key) {
 	if err != nil {
 		g.logger.Error(message, "key", key, "err", err)
@@ -100,8 +104,8 @@ func (g *Gateway) environment() plan.Environment {
 	}
 }
 
-// lastGood returns the last good version of a key: the live one, else the stored one, else nil. It is never the value of
-// a canary.
+// lastGood returns the last good version of a key from the live table or, failing that, from disk. It returns nil if there is none,
+// and never returns the value of a canary.
 func (g *Gateway) lastGood(key kv.Key) *plan.Version {
 	live := g.live
 	if live != nil && live.View.Overlay().Has(key) {
@@ -112,5 +116,5 @@ func (g *Gateway) lastGood(key kv.Key) *plan.Version {
 			return cmp.Or(v.Good, v.Last)
 		}
 	}
-	return g.kept[key]
+	return g.savedVersions[key]
 }

@@ -39,7 +39,7 @@ type ReadyTable struct {
 	Routes  int       `json:"routes"`
 }
 
-// ReadyRequire is the requirement of gateway/config/ready.
+// ReadyRequire lists the clusters that gateway/config/ready requires for the node to be ready, with their state.
 type ReadyRequire struct {
 	Policy   string         `json:"policy"` // all or any
 	Clusters []ReadyCluster `json:"clusters"`
@@ -66,9 +66,8 @@ const (
 	statusNotReady = "not_ready"
 )
 
-// readiness reports whether the node should get traffic, and if not, why. It is ready when it is not draining, a
-// table is live, it has its cluster's state, and the clusters required by gateway/config/ready have a usable
-// destination.
+// readiness reports whether the node should get traffic, and if not, why. The node is ready if it is not draining, a table is live,
+// Options.Waiting gives no reason to wait, and the clusters required by gateway/config/ready have a usable destination. t may be nil.
 func (g *Gateway) readiness(t *Table) (bool, string) {
 	switch {
 	case g.draining.Load():
@@ -81,10 +80,11 @@ func (g *Gateway) readiness(t *Table) (bool, string) {
 			return false, why
 		}
 	}
-	return t.required()
+	return t.checkRequiredClusters()
 }
 
-func (g *Gateway) details(t *Table) Readiness {
+// readinessDetails returns the document for a readiness probe that asks for details. t may be nil.
+func (g *Gateway) readinessDetails(t *Table) Readiness {
 	ready, reason := g.readiness(t)
 	r := Readiness{Status: statusReady, Reason: reason, Draining: g.draining.Load()}
 	if !ready {
@@ -120,8 +120,9 @@ func (t *Table) ControllerRecord() []byte {
 // HasOnlyGeneratedRoutes reports whether no route comes from an operator, a file or an announcement.
 func (t *Table) HasOnlyGeneratedRoutes() bool { return t.Len() == t.plan.Counts.Generated }
 
-// required reports whether the required clusters are usable, according to the policy.
-func (t *Table) required() (bool, string) {
+// checkRequiredClusters reports whether the clusters in gateway/config/ready have a usable destination: all of them or, with the
+// policy any, at least one. If not, it also returns the reason.
+func (t *Table) checkRequiredClusters() (bool, string) {
 	config := &t.plan.Settings.Ready
 	var missing []string
 	for _, id := range config.Require {
@@ -156,7 +157,8 @@ func (t *Table) readyCluster(id string) ReadyCluster {
 	return r
 }
 
-// findCluster returns the live cluster with this id, preferably one with destinations, or nil.
+// findCluster returns the live cluster with this id, or nil. A named cluster that has destinations comes first, then the cluster of
+// the route with this id, then a named cluster without destinations.
 func (t *Table) findCluster(id string) *upstream.Cluster {
 	named := t.clusters.Get(plan.ClusterPrefix + id)
 	if named != nil && named.Planned.HasOwnDestinations() {

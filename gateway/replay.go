@@ -18,6 +18,9 @@ import (
 	"grapevine/kv"
 )
 
+// A replay previews a change with real traffic. The gateway keeps a sample of recent requests. Replay builds one table without the
+// change and one with it, passes each request through both as a dry run, and reports the requests whose outcome differs.
+
 // Replay reports what the operations would do to the requests in Options.Sample. It writes nothing, and sends no
 // request. It doesn't validate the operations: see Check.
 func (g *Gateway) Replay(ctx context.Context, ops []kv.Op) (replay.Report, error) {
@@ -49,7 +52,8 @@ func (g *Gateway) Replay(ctx context.Context, ops []kv.Op) (replay.Report, error
 		t.edge = nil
 	}
 	offline.logins.Use(slices.Concat(before.logins(), after.logins()))
-	return g.options.Sample.Compare(ctx, replay.Table{Plan: old, Try: before.try}, replay.Table{Plan: now, Try: after.try}, result.Changed)
+	return g.options.Sample.Compare(ctx,
+		replay.Table{Plan: old, Try: before.replayRequest}, replay.Table{Plan: now, Try: after.replayRequest}, result.Changed)
 }
 
 // plans returns the plans for the views before and after a write.
@@ -63,7 +67,8 @@ func (g *Gateway) plans(current, candidate kv.View) (before, after *plan.Plan) {
 	return before, plan.New(before, g.static, candidate, g.environment())
 }
 
-// record offers a request to the sample. r is nil if the request has no route.
+// record offers a request to Options.Sample, which may keep it for replays. target is the target as the client has sent it. r is nil
+// if the request has no route.
 func (t *Table) record(x *exchange.Exchange, target []byte, r *route) {
 	switch {
 	case r != nil:
@@ -73,8 +78,9 @@ func (t *Table) record(x *exchange.Exchange, target []byte, r *route) {
 	}
 }
 
-// try implements replay.Table.Try.
-func (t *Table) try(q *replay.Request) (result replay.Result, valid bool) {
+// replayRequest implements replay.Table.Try. It returns what the table would do with a sampled request, without sending it. valid is
+// false if the request can't be explained.
+func (t *Table) replayRequest(q *replay.Request) (result replay.Result, valid bool) {
 	if q.Listener != "" && t.on(spec.ListenerName(q.Listener)) == nil {
 		return replay.Result{Outcome: replay.Outcome{Target: "no listener", Code: errcode.NoRoute.Name}}, true
 	}

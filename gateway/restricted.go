@@ -16,23 +16,31 @@ import (
 	"grapevine/gateway/steps/cors"
 )
 
-// decidedRoutes has the routes that serve the decisions of package selection: copies of routes with what they
-// inherit, and routes that respond with 404.
-type decidedRoutes struct {
+// This file builds the routes for requests that are not simply served by the route that they match. An announced route must not lift
+// the restrictions of a configured route whose requests it takes. That configured route is called its "guard". For example, an
+// operator's route /shop/{**rest} needs a token, and a service announces /shop/cart. Requests for /shop/cart then go to the service,
+// but still need the token.
+//
+// Package selection makes these decisions. This file turns each decision into a "derived" route: a copy of the matched route with the
+// guard's restrictions, or a route that refuses the request.
+
+// derivedRoutes caches the derived routes of a table.
+type derivedRoutes struct {
 	// compiler builds a route when a request first needs it, because most pairs of routes never share a request. So it
 	// runs on many goroutines, and must not change the state of a feature.
 	compiler *compiler
 	built    sync.Map // from selection.Decision to *route
 }
 
-// newSelection returns what decides the requests of a table whose tries are complete.
+// newSelection returns the selection.Table that decides which route serves a request. The tries of t must be complete.
 func (t *Table) newSelection() selection.Table {
 	return selection.Table{
-		Plan: t.plan, Served: t.trie, Replaced: t.replaced, OpenAPI: t.openAPI,
+		Plan: t.plan, Served: t.trie, Replaced: t.replacedTrie, OpenAPI: t.openAPI,
 		Metered: t.planSteps.any(), HealthOf: t.healthOf, Cache: new(selection.Cache),
 	}
 }
 
+// healthOf returns the cluster of a rule's route, which knows the health of its destinations, or nil if there is none.
 func (t *Table) healthOf(rule *routing.Rule) selection.Health {
 	if cluster := routeOf(rule).cluster.in(t); cluster != nil {
 		return cluster
@@ -40,10 +48,10 @@ func (t *Table) healthOf(rule *routing.Rule) selection.Health {
 	return nil
 }
 
-// Planned implements selection.Entry.
+// Planned implements selection.Entry. It returns the route's configuration.
 func (r *route) Planned() *plan.Route { return r.planned }
 
-// Replaced implements selection.Entry.
+// Replaced implements selection.Entry. It returns the route of a file in whose place this announced route is served, or nil.
 func (r *route) Replaced() *plan.Route {
 	if r.replaced == nil {
 		return nil
@@ -53,25 +61,26 @@ func (r *route) Replaced() *plan.Route {
 
 // routeFor returns the route that serves a request, given its match in the table.
 func (t *Table) routeFor(q *routing.Request, m routing.Match) (*route, error) {
-	if t.decided == nil {
+	if t.derived == nil {
 		return routeOf(m.Rule), m.Err
 	}
 	result := t.selection.Decide(q, m)
 	if result.IsPlain() {
 		return routeOf(result.Rule), result.Err
 	}
-	return t.decided.route(result.Decision), nil
+	return t.derived.route(result.Decision), nil
 }
 
-func (all *decidedRoutes) route(d selection.Decision) *route {
+// route returns the derived route for a decision, and builds it on first use.
+func (all *derivedRoutes) route(d selection.Decision) *route {
 	built, ok := all.built.Load(d)
 	if !ok {
-		built, _ = all.built.LoadOrStore(d, all.compiler.newDecidedRoute(d))
+		built, _ = all.built.LoadOrStore(d, all.compiler.newDerivedRoute(d))
 	}
 	return built.(*route)
 }
 
-// compiledRoute returns the table's route for one that a decision names, or nil for nil.
+// compiledRoute returns the table's compiled route for a route of its plan. It returns nil if planned is nil.
 func (t *Table) compiledRoute(planned *plan.Route) *route {
 	switch planned {
 	case nil:
@@ -86,9 +95,10 @@ func (t *Table) compiledRoute(planned *plan.Route) *route {
 	return r
 }
 
-// typical returns the route that serves a request for the first host and the shortest path of a route that inherits
-// access. It returns any other route unchanged.
-func (t *Table) typical(r *route) *route {
+// typicalServingRoute returns the route that serves a typical request of r, so that lists can show which restrictions r inherits.
+// That request is a GET for the first host and the shortest path of r. It returns r if r inherits no restrictions, or has no path
+// template.
+func (t *Table) typicalServingRoute(r *route) *route {
 	if !r.planned.InheritsAccess() || len(r.rules) == 0 || r.rules[0].Regex != nil {
 		return r
 	}
@@ -112,7 +122,8 @@ func (t *Table) typical(r *route) *route {
 	return guarded
 }
 
-func (c *compiler) newDecidedRoute(d selection.Decision) *route {
+// newDerivedRoute builds the route that serves, or refuses, the requests with a decision.
+func (c *compiler) newDerivedRoute(d selection.Decision) *route {
 	r, guard := c.compiledRoute(d.Route), c.compiledRoute(d.Guard)
 	if d.Closed == selection.Inactive {
 		return c.newInactiveRoute(r)
@@ -147,7 +158,7 @@ func (c *compiler) newDecidedRoute(d selection.Decision) *route {
 	return guarded
 }
 
-// dropContent removes all that could answer a request from the invalid copy of a route.
+// dropContent removes everything that could answer a request, such as clusters and files, from a derived route that is invalid.
 func (r *route) dropContent() {
 	r.cluster = nil
 	r.lazy = nil
@@ -155,7 +166,8 @@ func (r *route) dropContent() {
 	r.routeState = &routeState{cors: r.cors, pages: r.pages, guard: r.guard}
 }
 
-// useGuards adapts the copy of a route to the guards of a decision.
+// useGuards gives the derived route r the forward authentication and the credential checks of the decision's guards, and adapts its
+// routing policy and its cache to them.
 func (c *compiler) useGuards(r *route, d selection.Decision) {
 	r.policy = routing.NewPolicy(r.planned.Spec)
 	var ids []string
@@ -172,6 +184,8 @@ func (c *compiler) useGuards(r *route, d selection.Decision) {
 	r.cache = c.guardedCache(r)
 }
 
+// failReplaced responds with 404. The request belongs to a restricted route of a file, which instances have replaced by a route with
+// another path.
 func (r *route) failReplaced(x *exchange.Exchange) bool {
 	if x.DryRun != nil {
 		errcode.NoRoute.Predict(x, fmt.Sprintf("The request belongs to the restricted route %s of a file. Instances announce that route with another path.", r.guard.id))
@@ -180,6 +194,7 @@ func (r *route) failReplaced(x *exchange.Exchange) bool {
 	return false
 }
 
+// failElsewhere responds with 404. The request's path belongs to a route that exists only on other listeners.
 func (r *route) failElsewhere(x *exchange.Exchange) bool {
 	if x.DryRun != nil {
 		errcode.NoRoute.Predict(x, fmt.Sprintf("The request belongs to route %s, which is on other listeners. An announced route can't take its paths.", r.guard.id))
@@ -201,8 +216,9 @@ func (r *route) guardNote() exchange.Step {
 	}}
 }
 
-// newReplacedRoute builds what guards need of a file's route that an announced route replaces. planned may be nil.
-// before is the previous route with the id, or nil.
+// newReplacedRoute compiles a file's route in whose place an announced route is served. It builds only what the route needs to act as
+// a guard: its rules and its forward authentication. It returns nil if planned is nil. before is the previous table's route with the
+// same id, or nil.
 func (c *compiler) newReplacedRoute(planned *plan.Route, before *route) *route {
 	if planned == nil {
 		return nil
@@ -210,7 +226,7 @@ func (c *compiler) newReplacedRoute(planned *plan.Route, before *route) *route {
 	r := &route{id: planned.ID, planned: planned, routeState: new(routeState)}
 	r.rules = planned.Rules(r)
 	for _, rule := range r.rules {
-		c.replacing.Insert(rule)
+		c.replacedTrieEdit.Insert(rule)
 	}
 	c.useAuthService(r, before)
 	return r

@@ -18,7 +18,7 @@ import (
 type split struct {
 	parts         []part
 	byWeight      *balance.Balancer // chooses among parts
-	turn          *atomic.Uint64    // shared by all versions of the route
+	counter       *atomic.Uint64    // counts the requests, for byWeight; shared by all versions of the route
 	hasConditions bool              // at least one part has conditions, or is sticky
 }
 
@@ -26,17 +26,17 @@ type split struct {
 type part struct {
 	cluster          *clusterHandle
 	weighted         bool // it gets requests that meet no condition
-	sticky           bool
+	sticky           bool // it keeps the clients that have the affinity cookie of its cluster
 	forwardPolicy    upstream.Policy
-	headers, cookies []routing.Condition
+	headers, cookies []routing.Condition // the conditions that send a request to it
 }
 
 // newSplit builds a route's split. before may be nil.
 func (c *compiler) newSplit(planned *plan.Route, before *split) *split {
-	s := &split{turn: new(atomic.Uint64)}
-	s.turn.Store(balance.FirstTurn())
+	s := &split{counter: new(atomic.Uint64)}
+	s.counter.Store(balance.FirstTurn())
 	if before != nil {
-		s.turn = before.turn
+		s.counter = before.counter
 	}
 	var targets []balance.Target
 	for i, share := range planned.Spec.Split {
@@ -59,7 +59,9 @@ func (c *compiler) newSplit(planned *plan.Route, before *split) *split {
 	return s
 }
 
-// choose returns the part for a request, or nil. The caller counts the turns.
+// choose returns the part for a request, or nil. It prefers, in this order: a sticky part to which the client has affinity, a part
+// whose conditions hold, a weighted part to whose cluster the request's connection is bound, and a part chosen by weight. turn is the value of
+// s.counter for this request.
 func (s *split) choose(t *Table, turn uint64, x *exchange.Request) *part {
 	if s.hasConditions {
 		for i := range s.parts {
@@ -100,15 +102,15 @@ func (p *part) matches(x *exchange.Request) bool {
 	return len(p.headers)+len(p.cookies) > 0
 }
 
-// choose returns the cluster for a request, or nil if there is none. A dry run does not advance the turns.
+// choose returns the cluster for a request, or nil if there is none. A dry run does not advance the split's counter.
 func (r *route) choose(x *exchange.Exchange) *upstream.Cluster {
 	t := tableOf(x)
 	if r.split == nil {
 		return r.liveCluster(t)
 	}
-	turn := r.split.turn.Load()
+	turn := r.split.counter.Load()
 	if x.DryRun == nil {
-		turn = r.split.turn.Add(1) - 1
+		turn = r.split.counter.Add(1) - 1
 	}
 	if p := r.split.choose(t, turn, &x.Request); p != nil {
 		return p.cluster.in(t)
@@ -116,6 +118,7 @@ func (r *route) choose(x *exchange.Exchange) *upstream.Cluster {
 	return nil
 }
 
+// splits returns the route's split, or nil if it has none. r may be nil.
 func (r *route) splits() *split {
 	if r == nil {
 		return nil
@@ -152,7 +155,8 @@ func (t *Table) splitOf(r *route, chosen string) (parts []SplitPart) {
 	return parts
 }
 
-// failingShares returns a sentence about each weighted part whose requests fail, although the explained one doesn't.
+// failingShares returns a sentence about each part with a weight whose requests are expected to fail. It is for the explanation of a
+// request that succeeds itself.
 func failingShares(parts []SplitPart) (text string) {
 	total := 0
 	for _, p := range parts {

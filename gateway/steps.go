@@ -19,7 +19,7 @@ import (
 // steps returns the steps of a route. A request passes them from top to bottom until
 // one answers it. Then the response passes all of them, from top to bottom too.
 //
-// CONTRIBUTING.md says how to add one. For a plain route, its first request calls steps, with Table.late.
+// CONTRIBUTING.md says how to add a step. For a plain route (see isPlain), steps runs at the first request, on Table.lazyCompiler.
 func (c *compiler) steps(r *route) *chain {
 	g, s, tokens := c.gateway, r.planned.Spec, r.planned.Tokens
 	if r.planned.Invalid {
@@ -179,7 +179,8 @@ const (
 	whenForwarded = true
 )
 
-// chain is the part of a route that is only needed after a request has matched it. It is immutable.
+// chain has the steps of a route, and its policy for forwarding. It is needed only after a request has matched the route, and is
+// immutable.
 type chain struct {
 	steps         exchange.Steps
 	last          int             // number of steps at the end that are from compiler.lastSteps
@@ -189,8 +190,9 @@ type chain struct {
 	verified atomic.Pointer[verifiedRoute] // nil until a request needs it, see Table.stepsFor
 }
 
+// newChain builds the chain of a route.
 func (c *compiler) newChain(r *route) *chain {
-	c.gateway.metrics.of(r) // the steps rely on them
+	c.gateway.metrics.of(r) // creates the route's metrics, on which the steps rely
 	p := c.steps(r)
 	if planned := r.planned; !planned.Invalid && planned.Cluster != nil {
 		p.forwardPolicy = upstream.NewPolicy(c.plan.Settings, planned, planned.Cluster.Policy)
@@ -198,20 +200,21 @@ func (c *compiler) newChain(r *route) *chain {
 	return p
 }
 
-// refusal returns the chain of a route that rejects all requests with the steps first. last are from
+// refusal returns the chain of a route that rejects all requests. The steps in first do the rejecting. last is a result of
 // compiler.lastSteps.
 func refusal(last exchange.Steps, first ...exchange.Step) *chain {
 	steps := exchange.JoinSteps(first, last) // without the zero Steps of first
 	return &chain{steps: steps, last: len(last), verifyAt: len(steps) - len(last)}
 }
 
+// lastSteps returns the steps at the end of the chain that came from compiler.lastSteps.
 func (p *chain) lastSteps() exchange.Steps { return p.steps[len(p.steps)-p.last:] }
 
 // chainOf returns the chain of one of the table's routes. The chain of a plain route is built on first use, because a
 // node never uses most routes of a large table. All tables that share a route would build the same.
 func (t *Table) chainOf(r *route) *chain {
 	if r.chain.Load() == nil {
-		r.chain.CompareAndSwap(nil, t.late.newChain(r))
+		r.chain.CompareAndSwap(nil, t.lazyCompiler.newChain(r))
 	}
 	return r.chain.Load()
 }

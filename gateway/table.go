@@ -21,7 +21,8 @@ import (
 	"grapevine/kv"
 )
 
-// Table is an immutable route table with everything that a request needs.
+// Table is an immutable route table with everything that a request needs. It is compiled from a plan.Plan, which is the validated
+// configuration from the store, the files and the announcements. A change of the configuration builds a new Table.
 type Table struct {
 	now       func() time.Time // Options.Now
 	id        *tableID
@@ -31,16 +32,16 @@ type Table struct {
 	builtAt   time.Time
 	buildTime time.Duration
 
-	inner     exchange.Handler // the dispatch, wrapped in the embedding program's middleware
-	late      *compiler        // for what requests build on first use; it has no previous table
-	trie      *routing.Trie
-	selection selection.Table
-	decided   *decidedRoutes                   // nil if each request simply gets its match
-	replaced  *routing.Trie                    // the routes of files that announced routes replace
-	routes    sortedmap.Map[*route]            // by key
-	clusters  sortedmap.Map[*upstream.Cluster] // named clusters by key
-	handles   sortedmap.Map[*clusterHandle]    // for the same keys
-	probes    probeSet
+	inner        exchange.Handler                 // the dispatch, wrapped in the embedding program's middleware
+	lazyCompiler *compiler                        // builds the parts that are made when a request first needs them
+	trie         *routing.Trie                    // matches requests to routes
+	selection    selection.Table                  // decides, given the match, which route serves a request and with which restrictions
+	derived      *derivedRoutes                   // nil if each request is simply served by the route that it matches
+	replacedTrie *routing.Trie                    // the routes of files in whose place an announced route with the same id is served
+	routes       sortedmap.Map[*route]            // by key
+	clusters     sortedmap.Map[*upstream.Cluster] // named clusters by key
+	handles      sortedmap.Map[*clusterHandle]    // the handles by which routes refer to these clusters, by the same keys
+	probes       probeSet
 	// clientLimits are the limits for clients in gateway/config/timeouts.
 	clientLimits http1.Limits
 	unmatched    *routeMetrics  // requests without a route
@@ -49,10 +50,11 @@ type Table struct {
 	tableState
 }
 
+// route is a compiled route: its configuration, with the steps and destinations that serve its requests.
 type route struct {
 	id        string
 	planned   *plan.Route
-	rules     []*routing.Rule // one; an invalid route may have none or several
+	rules     []*routing.Rule // the conditions by which requests match; exactly one, unless the route is invalid
 	policy    routing.Policy
 	metrics   atomic.Pointer[routeMetrics] // nil until it is needed, see metrics.of
 	consumers pressure.ConsumerCache
@@ -64,7 +66,8 @@ type route struct {
 	lazy    *upstream.Lazy
 	split   *split
 
-	// replaced is the file's route that an announced route replaces, or nil. It only has rules and auth.
+	// replaced is set if this is an announced route with the id of a route in a file. It is the file's route, which is not served,
+	// and has only its rules and its forward authentication.
 	replaced *route
 
 	*routeState
@@ -108,7 +111,7 @@ func (t *Table) quarantined() (n int) {
 	return n
 }
 
-// Len returns the number of rows of Routes.
+// Len returns the number of routes that Routes lists.
 func (t *Table) Len() int { return t.plan.Counts.Live + t.plan.Counts.Invalid + t.plan.Counts.Hidden }
 
 // RouteStatus describes a route.
@@ -159,10 +162,10 @@ const (
 	stateInvalid  = "invalid"
 )
 
-// status describes a live route, which other routes may still hide.
+// status describes a route of the table, including whether it is inactive or shadowed by another route.
 func (t *Table) status(r *route) RouteStatus {
 	row := statusOf(r.planned)
-	if guarded := t.typical(r); guarded != nil && guarded != r && !guarded.planned.Invalid {
+	if guarded := t.typicalServingRoute(r); guarded != nil && guarded != r && !guarded.planned.Invalid {
 		row.Requires = requirementsOf(guarded.planned) // an announced route inherits them
 	}
 	for _, related := range t.requirements.Of(r.planned) {
@@ -180,7 +183,7 @@ func (t *Table) status(r *route) RouteStatus {
 	return row
 }
 
-// shadowing returns the rule that matches all requests of a live route before it, or nil.
+// shadowing returns the rule of another route that takes all requests of r, or nil if there is none.
 func (t *Table) shadowing(r *route) *routing.Rule {
 	if r.planned.Invalid {
 		return nil
@@ -188,6 +191,7 @@ func (t *Table) shadowing(r *route) *routing.Rule {
 	return t.trie.Shadowing(r.rules[0])
 }
 
+// statusOf describes a route as far as its configuration alone tells.
 func statusOf(r *plan.Route) RouteStatus {
 	row := RouteStatus{
 		ID: r.ID, Order: r.Spec.Order, Hosts: []string{}, Path: pathOf(r.Spec),
@@ -220,6 +224,7 @@ func pathOf(r *spec.Route) string {
 	return string(r.Path)
 }
 
+// targetOf returns where a route sends its requests, or how it responds, as lists show it.
 func targetOf(r *plan.Route) string {
 	switch {
 	case r.Spec.Cluster != "":
