@@ -8,6 +8,9 @@ import (
 	"grapevine/internal/base/userinput"
 )
 
+// This file has the operations on the secrets that admit nodes to the cluster: join tokens, and the keyring with the keys that
+// encrypt gossip.
+
 // TokenRequest is the body of POST /v1/tokens.
 type TokenRequest struct {
 	Role string `json:"role,omitempty" doc:"what joining nodes may become: voter (the default), which may later vote, or edge, which never does"`
@@ -18,7 +21,7 @@ type TokenRequest struct {
 	AllowAnnounce bool `json:"allowAnnounce,omitempty" doc:"with readOnly: the joining nodes may announce instances, also with tunnels"`
 }
 
-// NewToken is the response to it.
+// NewToken is the response to POST /v1/tokens.
 type NewToken struct {
 	Secret string `json:"token" doc:"the secret to give to a new node; it is not stored anywhere"`
 	Token
@@ -35,17 +38,18 @@ type Revoked struct {
 }
 
 func (a *API) createToken(c *operation.Call, doc TokenRequest) error {
-	wish, err := doc.wish()
+	wish, err := doc.parse()
 	if err != nil {
 		return err
 	}
-	return a.ask(c, func(ctx context.Context) (any, error) {
+	return a.respondWithin(c, func(ctx context.Context) (any, error) {
 		secret, token, err := a.Cluster.CreateToken(ctx, wish)
 		return NewToken{Secret: secret, Token: token}, err
 	})
 }
 
-func (t TokenRequest) wish() (TokenWish, error) {
+// parse validates the request, and returns the properties of the token to create.
+func (t TokenRequest) parse() (TokenWish, error) {
 	wish := TokenWish{Role: t.Role, Uses: t.Uses, ReadOnly: t.ReadOnly, AllowAnnounce: t.AllowAnnounce}
 	switch t.Role {
 	case "":
@@ -73,14 +77,14 @@ func (t TokenRequest) wish() (TokenWish, error) {
 }
 
 func (a *API) tokens(c *operation.Call) error {
-	return a.ask(c, func(ctx context.Context) (any, error) {
+	return a.respondWithin(c, func(ctx context.Context) (any, error) {
 		tokens, err := a.Cluster.Tokens(ctx)
 		return TokenList{Tokens: orEmpty(tokens)}, err
 	})
 }
 
 func (a *API) revokeToken(c *operation.Call) error {
-	return a.ask(c, func(ctx context.Context) (any, error) { return Revoked{ID: c.Rest}, a.Cluster.RevokeToken(ctx, c.Rest) })
+	return a.respondWithin(c, func(ctx context.Context) (any, error) { return Revoked{ID: c.Rest}, a.Cluster.RevokeToken(ctx, c.Rest) })
 }
 
 // Keyring is the response to GET /v1/keyring and POST /v1/keyring/rotate. It contains no keys.
@@ -113,8 +117,9 @@ func (a *API) rotateKeys(c *operation.Call, _ operation.Nothing) error {
 	return a.answerKeyring(c, a.Cluster.RotateKeys)
 }
 
+// answerKeyring responds with the Keyring that ask returns, to which it adds the dead nodes.
 func (a *API) answerKeyring(c *operation.Call, ask func(context.Context) (Keyring, error)) error {
-	return a.ask(c, func(ctx context.Context) (any, error) {
+	return a.respondWithin(c, func(ctx context.Context) (any, error) {
 		keyring, err := ask(ctx)
 		keyring.Unreachable = a.deadNodes("")
 		keyring.Keys, keyring.Nodes = orEmpty(keyring.Keys), orEmpty(keyring.Nodes)

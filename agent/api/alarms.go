@@ -79,7 +79,7 @@ func (a *API) alarms(c *operation.Call) error {
 }
 
 func (a *API) difference(c *operation.Call) error {
-	return a.ask(c, func(ctx context.Context) (any, error) {
+	return a.respondWithin(c, func(ctx context.Context) (any, error) {
 		d, err := a.Cluster.Difference(ctx, c.Rest)
 		d.Keys = orEmpty(d.Keys)
 		return d, err
@@ -90,5 +90,5 @@ func (a *API) settle(c *operation.Call, doc Settling) error {
 	if doc.Keep != KeepCluster && doc.Keep != KeepNode {
 		return operation.CodeBadRequest.Errorf("keep %.40q: must be %s or %s", doc.Keep, KeepCluster, KeepNode)
 	}
-	return a.ask(c, func(ctx context.Context) (any, error) { return a.Cluster.Settle(ctx, c.Rest, doc.Keep) })
+	return a.respondWithin(c, func(ctx context.Context) (any, error) { return a.Cluster.Settle(ctx, c.Rest, doc.Keep) })
 }

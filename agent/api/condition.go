@@ -9,14 +9,17 @@ import (
 	"grapevine/kv"
 )
 
+// This file implements conditional requests. The ETag of a key is the revision of its last change. For example, a PUT with If-Match:
+// "1.1842" succeeds only if the key was last changed in that revision, and If-None-Match: * only if the key doesn't exist.
+
 // preconditions holds the parsed headers If-Match and If-None-Match (RFC 9110 §13.1).
 type preconditions struct {
-	match, none *validators // nil if the header is absent
+	match, noneMatch *validators // nil if the header is absent
 }
 
 // validators holds the ETags of one header. ETags that can never match a revision are left out.
 type validators struct {
-	any  bool // *
+	any  bool // the header is *, which matches every existing key
 	revs []kv.Rev
 }
 
@@ -24,11 +27,12 @@ type validators struct {
 func preconditionsOf(h http.Header, epoch uint32) (p preconditions, err error) {
 	// If-Match uses the strong comparison: a weak ETag never matches (§13.1.1).
 	if p.match, err = validatorsOf(h, "If-Match", false, epoch); err == nil {
-		p.none, err = validatorsOf(h, "If-None-Match", true, epoch)
+		p.noneMatch, err = validatorsOf(h, "If-None-Match", true, epoch)
 	}
 	return p, err
 }
 
+// validatorsOf parses the header with a name, and returns nil if it is absent. weak says whether weak ETags (W/"…") can match.
 func validatorsOf(h http.Header, name string, weak bool, epoch uint32) (*validators, error) {
 	lines := h.Values(name)
 	if len(lines) == 0 {
@@ -56,11 +60,12 @@ func validatorsOf(h http.Header, name string, weak bool, epoch uint32) (*validat
 	return v, nil
 }
 
+// has reports whether the validators match an existing entry.
 func (v *validators) has(entry kv.Entry) bool { return v.any || slices.Contains(v.revs, entry.ModRev) }
 
 // holds reports whether the preconditions allow a change of an existing entry.
 func (p preconditions) holds(entry kv.Entry) bool {
-	return (p.match == nil || p.match.has(entry)) && (p.none == nil || !p.none.has(entry))
+	return (p.match == nil || p.match.has(entry)) && (p.noneMatch == nil || !p.noneMatch.has(entry))
 }
 
 // read evaluates the preconditions of a GET for an existing entry (§13.2.2). It returns 304 or 412 if the
@@ -69,7 +74,7 @@ func (p preconditions) read(entry kv.Entry) (status int) {
 	switch {
 	case p.match != nil && !p.match.has(entry):
 		return http.StatusPreconditionFailed
-	case p.none != nil && p.none.has(entry):
+	case p.noneMatch != nil && p.noneMatch.has(entry):
 		return http.StatusNotModified
 	}
 	return 0
@@ -78,7 +83,7 @@ func (p preconditions) read(entry kv.Entry) (status int) {
 // alternatives converts the preconditions of a write to key into lists of compares. The preconditions hold if
 // all compares of any one list hold. If it returns no list, they do not hold.
 func (p preconditions) alternatives(key kv.Key) (lists [][]kv.Compare) {
-	excluded := p.none.excluded(key)
+	excluded := p.noneMatch.excluded(key)
 	switch {
 	case p.match == nil:
 		return [][]kv.Compare{excluded}

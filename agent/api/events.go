@@ -53,7 +53,7 @@ func (a *API) listEvents(c *operation.Call) error {
 	if a.Events == nil {
 		return operation.CodeUnreachable.Errorf("%v", events.ErrUnavailable)
 	}
-	return a.ask(c, func(ctx context.Context) (any, error) {
+	return a.respondWithin(c, func(ctx context.Context) (any, error) {
 		ctx, cancel := a.host.UntilClosed(ctx)
 		defer cancel(nil)
 		list, err := a.Events.List(ctx, c.Query["version"])
@@ -73,7 +73,7 @@ func (a *API) testWebhook(c *operation.Call, doc WebhookTest) error {
 		return notFound
 	}
 	c.Audited = true // nothing is changed
-	return a.ask(c, func(ctx context.Context) (any, error) {
+	return a.respondWithin(c, func(ctx context.Context) (any, error) {
 		e, err := a.Events.Test(ctx, doc.Webhook)
 		result := WebhookTestResult{ID: e.ID, Node: e.Reporter}
 		switch {

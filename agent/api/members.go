@@ -76,7 +76,7 @@ func (a *API) join(c *operation.Call, doc Joining) error {
 	if err := checkAddresses(doc.Addresses); err != nil {
 		return err
 	}
-	return a.ask(c, func(ctx context.Context) (any, error) {
+	return a.respondWithin(c, func(ctx context.Context) (any, error) {
 		err := a.Cluster.Join(ctx, doc.Addresses)
 		return Joined{Alive: len(onlyLive(a.Cluster.Members())), Members: len(a.Cluster.Members())}, err
 	})
@@ -106,7 +106,7 @@ func checkAddress(address string) error {
 }
 
 func (a *API) leave(c *operation.Call, _ operation.Nothing) error {
-	return a.ask(c, func(ctx context.Context) (any, error) {
+	return a.respondWithin(c, func(ctx context.Context) (any, error) {
 		return Gone{Node: a.BareNode().Name, Unreachable: a.deadNodes("")}, a.Cluster.Leave(ctx)
 	})
 }
@@ -121,7 +121,7 @@ func (a *API) forceLeave(c *operation.Call) error {
 	case err != nil:
 		return err
 	}
-	return a.ask(c, func(ctx context.Context) (any, error) {
+	return a.respondWithin(c, func(ctx context.Context) (any, error) {
 		gone := Gone{Node: m.Node, Revoked: revoke}
 		unreached, err := a.Cluster.RemoveMember(ctx, m.ID, revoke)
 		unreached = append(unreached, a.deadNodes(m.ID)...)
@@ -134,7 +134,7 @@ func (a *API) forceLeave(c *operation.Call) error {
 }
 
 func (a *API) reachability(c *operation.Call) error {
-	return a.ask(c, func(ctx context.Context) (any, error) {
+	return a.respondWithin(c, func(ctx context.Context) (any, error) {
 		pairs, err := a.Cluster.Reachability(ctx)
 		return Reachability{Pairs: orEmpty(pairs), Dead: a.deadNodes("")}, err
 	})

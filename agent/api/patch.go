@@ -40,7 +40,7 @@ func (a *API) patch(c *operation.Call) error {
 		return err
 	}
 	if conditions.match != nil { // the client may know a newer value than this node
-		if err := a.within(c, a.Cluster.Read); err != nil {
+		if err := a.withTimeLimit(c, a.Cluster.Read); err != nil {
 			return err
 		}
 	}
@@ -81,7 +81,7 @@ func (a *API) patchOnce(c *operation.Call, key kv.Key, merge func(kv.Entry) (spe
 	case err != nil:
 		return false, err
 	case !w.Result.Succeeded:
-		return false, a.within(c, func(ctx context.Context) error { return a.awaitRevision(ctx, w.Result.Rev) })
+		return false, a.withTimeLimit(c, func(ctx context.Context) error { return a.awaitRevision(ctx, w.Result.Rev) })
 	}
 	if w.inStore() {
 		c.W.Header().Set("ETag", etag(w.Result.Rev))

@@ -156,7 +156,7 @@ func (a *API) awaitRequired(c *operation.Call) error {
 	if err != nil {
 		return err
 	}
-	return a.within(c, func(ctx context.Context) error {
+	return a.withTimeLimit(c, func(ctx context.Context) error {
 		if c.Query["consistency"] == "linearizable" {
 			if err := a.Cluster.Read(ctx); err != nil {
 				return err

@@ -13,8 +13,11 @@ import (
 	"grapevine/kv/keyscope"
 )
 
-// An undo is a rollback to the revision before a change, for the keys of that change alone.
+// An undo reverts one revision, and keeps the revisions after it. For example, revision 7 changed route a, and revision 8 changed
+// route b. An undo of 7 restores a and leaves b alone, whereas a rollback to 6 restores both. The undo is refused if a later revision
+// has changed a again.
 
+// undo reverts the revision in the parameter undo.
 func (a *API) undo(c *operation.Call) error {
 	r, err := a.readRestoration(c)
 	if err != nil {
@@ -81,7 +84,8 @@ func nothingToUndo(rev kv.Rev, skipped []restore.Change) error {
 	return operation.CodeRefused.Errorf("revision %d has only keys that a rollback skips: %s%s", rev.Rev, listKeys(skipped), remedy)
 }
 
-// replacedRoutes returns a replacement for each route among the changes.
+// replacedRoutes returns a review.Replacement for each route among the changes, so that the review checks whether the route loses a
+// restriction.
 func replacedRoutes(changes []restore.Change) (all []review.Replacement) {
 	for _, c := range changes {
 		if kv.Under(plan.RoutePrefix, c.Key) {
@@ -99,6 +103,7 @@ func keysOf(changes []restore.Change) map[kv.Key]bool {
 	return keys
 }
 
+// listKeys lists the keys of the changes for a message.
 func listKeys(changes []restore.Change) string {
 	return rollout.List(xslices.Map(changes, func(c restore.Change) kv.Key { return c.Key }))
 }

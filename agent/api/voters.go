@@ -35,7 +35,7 @@ type RoleChange struct {
 }
 
 func (a *API) peers(c *operation.Call) error {
-	return a.ask(c, func(ctx context.Context) (any, error) {
+	return a.respondWithin(c, func(ctx context.Context) (any, error) {
 		peers, err := a.Cluster.Peers(ctx)
 		peers = orEmpty(peers)
 		slices.SortFunc(peers, func(a, b Peer) int { return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.ID, b.ID)) })
@@ -44,7 +44,7 @@ func (a *API) peers(c *operation.Call) error {
 }
 
 func (a *API) transferLeadership(c *operation.Call, doc Transfer) error {
-	return a.ask(c, func(ctx context.Context) (any, error) {
+	return a.respondWithin(c, func(ctx context.Context) (any, error) {
 		leader, err := a.Cluster.TransferLeadership(ctx, doc.Node)
 		return Leadership{Leader: leader}, err
 	})
@@ -62,7 +62,7 @@ func (a *API) changeRole(c *operation.Call, role string, change func(context.Con
 	if doc.Node == "" {
 		return operation.CodeBadRequest.Errorf("node: is missing")
 	}
-	return a.ask(c, func(ctx context.Context) (any, error) {
+	return a.respondWithin(c, func(ctx context.Context) (any, error) {
 		return RoleChange{Node: doc.Node, Role: role}, change(ctx, doc.Node)
 	})
 }
@@ -90,14 +90,14 @@ type RecoveryNode struct {
 }
 
 func (a *API) planRecovery(c *operation.Call) error {
-	return a.ask(c, func(ctx context.Context) (any, error) {
+	return a.respondWithin(c, func(ctx context.Context) (any, error) {
 		plan, err := a.Cluster.RecoveryPlan(ctx)
 		return plan.withoutNil(), err
 	})
 }
 
 func (a *API) recoverCluster(c *operation.Call, _ operation.Nothing) error {
-	return a.ask(c, func(ctx context.Context) (any, error) {
+	return a.respondWithin(c, func(ctx context.Context) (any, error) {
 		plan, err := a.Cluster.Recover(ctx)
 		return plan.withoutNil(), err
 	})

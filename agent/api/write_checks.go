@@ -18,7 +18,8 @@ type proposal struct {
 	dryRun bool
 	// access is nil for a write that may open protected requests, such as a rollback.
 	access *accessCheck
-	// elsewhere has the reviews of the nodes with other files, for each value of kv.Result.Succeeded.
+	// elsewhere has the reviews by the nodes whose static files differ from this node's. The key is the branch of the transaction:
+	// true for Then, and false for Else.
 	elsewhere map[bool][]review.Report
 }
 
@@ -28,7 +29,7 @@ func (a *API) propose(c *operation.Call, p proposal) (result kv.Result, err erro
 	bound := cmp.Or(c.Timeout, a.Bound+transferTime(p.txn))
 	ctx, cancel := c.R.Context(), func() {}
 	defer func() { cancel() }()
-	var judged *judgment
+	var verdict *accessVerdict
 	for _, step := range []func() error{
 		// The token's prefixes come first, so that no later error in this list tells a team about the keys of others.
 		func() error { return a.checkScope(c, p.txn) },
@@ -44,48 +45,48 @@ func (a *API) propose(c *operation.Call, p proposal) (result kv.Result, err erro
 		func() error { return a.checkUndo(ctx, c, p.txn) },
 		// The refusals that --accept lifts: opened requests, lost restrictions, bypassed maintenances, and a review that
 		// has given up. They cost the most, and hold only while the keys that they have read stay the same.
-		func() (err error) { judged, err = a.judge(ctx, c, p); return err },
+		func() (err error) { verdict, err = a.checkAccess(ctx, c, p); return err },
 		// The leader checks what depends on the order of writes: references, sizes and feature levels. See cluster.Node.Check.
-		func() (err error) { result, err = a.send(ctx, c, p, judged); return err },
+		func() (err error) { result, err = a.send(ctx, c, p, verdict); return err },
 	} {
 		if err = step(); err != nil {
 			break
 		}
 	}
 	if failureOf(err) == nil && errors.Is(err, context.DeadlineExceeded) {
-		// The log guarantees that the write was not tried.
+		// API.Log returns this error only for a write that it has not tried.
 		err = operation.CodeTimeout.Errorf("the write was still queued after %s", bound)
 	}
 	return result, err
 }
 
-// send passes a write to the leader. judged is nil if the write can open no requests.
+// send passes a write to the leader. verdict is the result of checkAccess, and is nil if the write can open no protected requests.
 //
-// The leader doesn't know what the author has accepted, and so can't repeat the judgment. Instead, it compares the keys
-// on which the judgment depends. If one of them differs, this node catches up and judges the write again.
-func (a *API) send(ctx context.Context, c *operation.Call, p proposal, judged *judgment) (kv.Result, error) {
+// The leader doesn't know what the author has accepted, and so can't repeat checkAccess. Instead, it compares the keys on which the
+// verdict depends. If one of them differs, this node catches up and checks the write again.
+func (a *API) send(ctx context.Context, c *operation.Call, p proposal, verdict *accessVerdict) (kv.Result, error) {
 	for {
 		execute := a.Log.Propose
 		// The leader also validates a refused write, because its errors come first, and this node may be behind.
-		if p.dryRun || (judged != nil && judged.refusal != nil) {
+		if p.dryRun || (verdict != nil && verdict.refusal != nil) {
 			execute = a.Log.DryRun
 		}
-		if judged == nil {
+		if verdict == nil {
 			return execute(ctx, p.txn)
 		}
-		result, err := execute(ctx, judged.pinned)
+		result, err := execute(ctx, verdict.pinned)
 		switch {
 		case err != nil:
 			return result, err
 		case result.Succeeded:
-			result.Succeeded = judged.succeeds
-			return result, judged.refusal
+			result.Succeeded = verdict.succeeds
+			return result, verdict.refusal
 		}
 		if err := a.awaitRevision(ctx, result.Rev); err != nil {
 			return kv.Result{}, err
 		}
 		p.txn.ID = rand.Text() // the leader applies each transaction id only once
-		if judged, err = a.judge(ctx, c, p); err != nil {
+		if verdict, err = a.checkAccess(ctx, c, p); err != nil {
 			return kv.Result{}, err
 		}
 	}

@@ -17,11 +17,16 @@ import (
 	"grapevine/kv"
 )
 
-// findings returns what is new with the write in any state, before the filter for the token.
+// This file finds the effects of a write that its author may not expect. Several of them involve a rollout, which is a canary, or an
+// unconfirmed change that is undone unless an operator confirms it. A write may be harmless in the stored state, but open protected
+// requests on the nodes of a canary, or after the undo.
+
+// findings returns the findings that the write causes, in the stored state and in the states of rollouts. The result is not yet
+// limited to what the request's token may see.
 func (v writeReview) findings(c *operation.Call) analysis.Report {
 	report := slices.Concat(
 		v.Effects(c.R.Context(), v.before, v.after, v.changed, c.Scope()),
-		analysis.Of(analysis.RolloutOpens, append(v.published(), v.pendingNotices()...)...),
+		analysis.Of(analysis.RolloutOpens, append(v.exposureNotices(), v.pendingNotices()...)...),
 		analysis.Of(analysis.ListenerReached, v.backendsOfNewListeners()...),
 	)
 	if slices.ContainsFunc(v.ops, deletesAll) && hasBlocks(v.before) {
@@ -31,8 +36,10 @@ func (v writeReview) findings(c *operation.Call) analysis.Report {
 	return report
 }
 
+// deletesAll reports whether an operation deletes a prefix that includes all blocks of clients.
 func deletesAll(op kv.Op) bool { return op.Prefix != "" && kv.Under(op.Prefix, block.Prefix) }
 
+// isForGateways reports whether an operation is on keys under gateway/.
 func isForGateways(op kv.Op) bool { return kv.Under("gateway", op.Key+kv.Key(op.Prefix)) }
 
 // writeReview compares the store before and after a write with the states that nodes serve or will serve.
@@ -43,7 +50,8 @@ type writeReview struct {
 	changed       []kv.Key // all keys of the revision, sorted
 }
 
-// pendingNotices returns what the canary and the undo that outlast the write admit beyond its result.
+// pendingNotices returns notices about the rollouts that go on after the write. They name what the canary's values, or the undo of an
+// unconfirmed change, would allow that the stored state after the write doesn't.
 func (v writeReview) pendingNotices() (notices []spec.Fault) {
 	for _, s := range rollout.States(v.before) {
 		if len(s.Pending) != 1 || v.ends(s.Pending[0].Kind) {
@@ -61,14 +69,16 @@ func (v writeReview) pendingNotices() (notices []spec.Fault) {
 	return notices
 }
 
+// changes reports whether the write changes a key.
 func (v writeReview) changes(key kv.Key) bool {
 	_, found := slices.BinarySearch(v.changed, key)
 	return found
 }
 
+// ends reports whether the write ends the running rollout of a kind, which it does by changing the rollout's record.
 func (v writeReview) ends(kind rollout.Kind) bool { return v.changes(kind.Key()) }
 
-// withCondition returns the notices about the values of a rollout, with the way to prevent them.
+// withCondition appends to each notice about a rollout when it applies, and which command prevents it. It changes notices in place.
 func withCondition(notices []spec.Fault, kind rollout.Kind) []spec.Fault {
 	remedy := "agent config confirm keeps it"
 	if kind == rollout.Canary {
@@ -80,9 +90,9 @@ func withCondition(notices []spec.Fault, kind rollout.Kind) []spec.Fault {
 	return notices
 }
 
-// published returns a notice for each route that stops hiding an announced one: by the end of a canary, or by the
-// undo that the write starts.
-func (v writeReview) published() (notices []spec.Fault) {
+// exposureNotices returns a notice for each route that stops hiding an announced route, either because the write ends a canary, or
+// because the write is an unconfirmed change that may be undone.
+func (v writeReview) exposureNotices() (notices []spec.Fault) {
 	if r := rollout.Canary.Read(v.before); r != nil && v.ends(r.Kind) {
 		for _, f := range v.Opened(rollout.State{Stored: v.before, Pending: []*rollout.Rollout{r}}.View(), v.after, r.Keys()) {
 			f.Problem += " (on the nodes of the canary)"
@@ -90,14 +100,14 @@ func (v writeReview) published() (notices []spec.Fault) {
 		}
 	}
 	if _, ran := v.before.Get(rollout.Unconfirmed.Key()); !ran && v.changes(rollout.Unconfirmed.Key()) {
-		undone := rollout.State{Stored: v.after, Pending: []*rollout.Rollout{{Changes: v.opposite()}}}
+		undone := rollout.State{Stored: v.after, Pending: []*rollout.Rollout{{Changes: v.undoChanges()}}}
 		notices = append(notices, withCondition(v.Table.Published(v.after, undone.View()), rollout.Unconfirmed)...)
 	}
 	return notices
 }
 
-// opposite returns the changes that undo the write.
-func (v writeReview) opposite() (changes []kv.Effect) {
+// undoChanges returns the changes that undo the write.
+func (v writeReview) undoChanges() (changes []kv.Effect) {
 	for _, key := range rolloutservice.ChangedKeys(v.changed) {
 		old, existed := v.before.Get(key)
 		changes = append(changes, kv.Effect{Entry: kv.Entry{Key: key, Value: old.Value}, Deleted: !existed})
