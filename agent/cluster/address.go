@@ -7,6 +7,7 @@ import (
 	"grapevine/internal/base/finding"
 )
 
+// reachable returns the helper that finds and checks the address at which other nodes can reach this host.
 func (n *Node) reachable() mux.Reachable {
 	return mux.Reachable{Lookup: n.o.Port.Lookup, Local: n.o.Port.Local}
 }

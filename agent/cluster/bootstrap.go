@@ -11,6 +11,9 @@ import (
 	"grapevine/internal/base/finding"
 )
 
+// This file connects package bootstrap to the Node. With --bootstrap-expect, several new nodes that share a secret find each other.
+// One of them founds the cluster, and the others join it with a token that is derived from the secret.
+
 // openBootstrap sets n.forming if the node has Join.Expect.
 func (n *Node) openBootstrap() (err error) {
 	o := &n.o
@@ -56,7 +59,7 @@ func (n *Node) form() error {
 	}
 }
 
-// joinToken is Node.token, but also knows the secret of --bootstrap-expect.
+// joinToken returns the record of a join token: a token in the store, or the token for the secret of --bootstrap-expect.
 func (n *Node) joinToken(id string) (nodeauth.TokenRecord, bool) {
 	if n.isSecret(id) {
 		return n.forming.Token(), true
@@ -67,7 +70,8 @@ func (n *Node) joinToken(id string) (nodeauth.TokenRecord, bool) {
 // isSecret reports whether a token's id belongs to the secret of --bootstrap-expect.
 func (n *Node) isSecret(id string) bool { return n.forming != nil && n.forming.Token().ID == id }
 
-// formingAlarms adds what the node waits for, or another cluster with its secret.
+// formingAlarms adds an alarm if forming the cluster has a problem: the node is still waiting, or another cluster has the same
+// secret.
 func (n *Node) formingAlarms(alarms *finding.Alarms) {
 	if n.forming != nil {
 		if problem := n.forming.Problem(); problem != "" {

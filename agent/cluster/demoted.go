@@ -15,6 +15,7 @@ import (
 // the next leader knows them too.
 const demotedPrefix = "cluster/demoted/"
 
+// isDemoted reports whether an operator has demoted a node.
 func isDemoted(store *kv.Store, node string) bool {
 	_, is := store.View().Get(kv.Key(demotedPrefix + node))
 	return is
@@ -34,8 +35,9 @@ func (m *member) setDemoted(ctx context.Context, node string, demoted bool) erro
 	return err
 }
 
-// moveOnlyVote lets a learner replace this node, the only voter, so that the caller can repeat its change on the next
-// leader. It leaves the steps to the reconciler, which would undo the promotion of a second voter.
+// moveOnlyVote lets a learner replace this node, the only voter. It only marks this node as demoted, and waits until reconcile has
+// moved the vote; reconcile would undo the direct promotion of a second voter. On success it returns an errNotLeader, so that the
+// caller repeats its change on the next leader.
 func (m *member) moveOnlyVote(ctx context.Context) error {
 	canReplace := func(p consensus.Peer) bool {
 		if p.Role != consensus.RoleLearner || isDemoted(m.store, p.Node) {

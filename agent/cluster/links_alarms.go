@@ -45,6 +45,7 @@ func (l *links) problems() (problems finding.Alarms) {
 	return problems
 }
 
+// alarms adds the results of problems, and an alarm if another node can reach the leader while this node can't.
 func (l *links) alarms(alarms *finding.Alarms) {
 	if d := l.current().detour; d.via != "" {
 		alarm := alarms.Add(finding.LeaderUnreachable,

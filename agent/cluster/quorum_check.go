@@ -12,7 +12,8 @@ import (
 // hearingTime is how long a new leader may need to hear from the other voters. They have not talked to it before.
 const hearingTime = 2 * time.Second
 
-// awaitQuorumWithout is like quorumWithout, but returns its error only after hearingTime.
+// awaitQuorumWithout returns nil as soon as the voters would have a quorum without a node's vote. If that doesn't happen within
+// hearingTime, it returns the error of quorumWithout.
 func (m *member) awaitQuorumWithout(ctx context.Context, node string) error {
 	hearing, cancel := context.WithTimeout(ctx, hearingTime)
 	defer cancel()

@@ -12,7 +12,7 @@ import (
 	"grapevine/internal/base/sleep"
 )
 
-// removedEvery is how often a server without a leader asks whether it has been removed.
+// removedEvery is how often a voter or learner that knows no leader asks whether it has been removed from Raft.
 const removedEvery = 5 * time.Second
 
 // noticeRemoval ends this node's part in raft if the leader removed it while it was away. The leader sends nothing to such

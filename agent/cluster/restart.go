@@ -9,12 +9,15 @@ import (
 	"grapevine/kv"
 )
 
-// During a restart, a node is silent for a moment, but its old process still forwards requests. So it must not count as stopped.
+// In a restart, a new process replaces the agent's running process. The node doesn't respond to other nodes for a moment, but its old
+// process still forwards requests. So the node announces the restart in its NodeFacts, and other nodes keep waiting for it instead of
+// counting it as stopped.
 
 // restartAwaited is how long other nodes wait for a node that restarts, even if it seems to be dead.
 const restartAwaited = 5 * time.Minute
 
-// TellFacts announces a new result of Options.Restart or Options.DrainedSince.
+// TellFacts sends this node's NodeFacts to the other nodes. Call it when the result of Options.Restart or Options.DrainedSince has
+// changed.
 func (n *Node) TellFacts() {
 	if m := n.member.Load(); m != nil {
 		m.announceFacts()
@@ -30,7 +33,8 @@ func (n *Node) PrepareRestart(ctx context.Context) {
 	n.AwaitOwned(ctx, kv.OwnerID(n.o.ID))
 }
 
-// CloseForRestart is like Close, but tells no other node, and leaves the connections of DialRelay and Options.Relay open.
+// CloseForRestart closes the Node without telling the other nodes that it stops. The connections of DialRelay and Options.Relay stay
+// open.
 func (n *Node) CloseForRestart(ctx context.Context) error {
 	if m := n.member.Load(); m != nil {
 		m.restarts.Store(true)
@@ -46,7 +50,7 @@ func (n *Node) AwaitContact(ctx context.Context) {
 	}
 }
 
-// restartFacts returns Level and RestartingUntil of this node's facts.
+// restartFacts returns the values for the fields Level and RestartingUntil of this node's NodeFacts.
 func (n *Node) restartFacts() (level int, until int64) {
 	if n.o.Restart == nil {
 		return FeatureLevel, 0

@@ -13,6 +13,7 @@ import (
 
 var errOwnAddress = errors.New("this is the node's own address")
 
+// loopbackRemedy is appended to the error of a join if all seeds, the addresses to join at, lead to this host.
 const loopbackRemedy = "no seed leads to another host. If the node to join runs on one, restart that node with --gossip 0.0.0.0:7946, " +
 	"run agent token join there again, and start this node with the new token. Addresses in --join must include that host"
 

@@ -14,10 +14,10 @@ const shortageTimeout = 2 * time.Minute
 type shortage struct {
 	term            leaderResponse
 	since           time.Time
-	capable, wanted int
+	capable, wanted int // the number of live nodes that may vote, and the number of voters that they should provide
 }
 
-// noteShortage compares the number of voters with the number of the live nodes that may vote.
+// noteShortage sets member.shortage if the cluster has fewer voters than its live nodes could provide, and clears it otherwise.
 func (m *member) noteShortage(term leaderResponse, members []consensus.Member) {
 	s := &shortage{term: term, since: time.Now()}
 	for _, other := range members {
@@ -35,6 +35,7 @@ func (m *member) noteShortage(term leaderResponse, members []consensus.Member) {
 	m.shortage.Store(s)
 }
 
+// shortageAlarm adds an alarm on the leader if there have been too few voters for shortageTimeout.
 func (m *member) shortageAlarm(alarms *finding.Alarms) {
 	s := m.shortage.Load()
 	if s == nil || !m.lead.leads() || s.term != m.lead.response() || time.Since(s.since) < shortageTimeout {
@@ -44,8 +45,9 @@ func (m *member) shortageAlarm(alarms *finding.Alarms) {
 		"the cluster has too few voters: it has %d and needs %d, because %d live nodes may vote", m.voterCount(), s.wanted, s.capable).Since = s.since
 }
 
-// possibleVoters returns the names of the servers that are down, if the voters that this node knows of should be enough to elect a
-// leader but haven't. A node learns only from a leader that votes have moved while it was stopped.
+// possibleVoters explains a missing leader. If enough of the voters that this node knows are reachable, but they elect no leader,
+// votes may have moved to other nodes while this node was stopped, which only a leader could tell it. possibleVoters then returns the
+// names of the voters and learners that are down, and otherwise nil.
 func (m *member) possibleVoters() []string {
 	if !m.inRaft() || m.lead.missingFor() < troubleAfter || m.links.current().detour.via != "" {
 		return nil
@@ -64,6 +66,7 @@ func (m *member) possibleVoters() []string {
 	return m.names(down)
 }
 
+// movedVotesAlarm adds an alarm that names the result of possibleVoters, if there is one.
 func (m *member) movedVotesAlarm(alarms *finding.Alarms) {
 	if down := m.possibleVoters(); len(down) > 0 {
 		alarms.Add(finding.VotersDown,

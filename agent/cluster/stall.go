@@ -10,10 +10,10 @@ import (
 // is broken, it takes signed commits from other nodes, as an edge does. They never enter its log, so they count for neither
 // a quorum nor an election. Raft later skips the entries that the store has.
 
-// stallAfter is how long raft may deliver nothing. It is longer than an election.
+// stallAfter is how long raft may deliver nothing before it counts as stalled. It is longer than an election.
 const stallAfter = 3 * time.Second
 
-// operators returns the stream of the operators' keys.
+// operators returns the stream by which gossip spreads the operators' keys, which are the replicated keys that aren't ephemeral.
 func (m *member) operators() gossip.Stream {
 	if m.raft == nil {
 		return gossip.Operators(m.store, m.id.Verify)
