@@ -62,6 +62,8 @@ func (t *Table) serve(x *exchange.Exchange) {
 	}
 }
 
+// answer produces the response to a request. It runs the checks and the gateway's own responses that come before any route, such as
+// probes, blocks and redirects, and passes all other requests on to the route. usesTLS says whether the connection has TLS.
 func (t *Table) answer(x *exchange.Exchange, usesTLS bool) {
 	// Nothing before this line can panic, whatever the request contains.
 	defer t.recoverPanic(x)

@@ -11,7 +11,12 @@ import (
 	"grapevine/gateway/telemetry/outage"
 )
 
-// countResult counts what the client of a finished exchange has got. s is nil if the route has been removed.
+// This file counts what clients get, by host and by route, for the agent's search for outages. A change of the configuration can
+// cause an outage by removing or narrowing a route, whose requests then get 404 or go to another route. Such a "lost" request is also
+// counted for its former route, so that the outage shows under that route's id.
+
+// countResult counts what the client of a finished exchange has got, for its host and its route. s has the route's counters, and is
+// nil if the route has been removed.
 func (r *routeMetrics) countResult(s *routeSeries, x *exchange.Exchange, err error) {
 	result := outage.Served
 	switch {
@@ -46,6 +51,8 @@ func (t *Table) countForFormerRoute(x *exchange.Exchange, id string, result outa
 	_, _ = t.matchAs(matchOptions{method: asked.Method, lost: result, takenBy: r}, &asked, path, query) // with lost set, this only counts the request
 }
 
+// countLost counts a request for the former route that would have matched it, if there is one. takenBy is the route that has got the
+// request instead, or nil.
 func (m *metrics) countLost(q *routing.Request, takenBy *route, result outage.Result) {
 	if takenBy == nil {
 		m.previousRoutes.Add(q, nil, result)
@@ -54,6 +61,7 @@ func (m *metrics) countLost(q *routing.Request, takenBy *route, result outage.Re
 	}
 }
 
+// countFailedHandshake counts a failed TLS handshake as a failure of the host that the client has asked for.
 func (m *metrics) countFailedHandshake(host, reason string, silent bool) {
 	m.hosts.Add([]byte(host), outage.Failure(0, outage.Handshake+" ("+reason+")"), silent)
 }

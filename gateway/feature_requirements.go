@@ -16,6 +16,11 @@ import (
 	"grapevine/gateway/telemetry/metric"
 )
 
+// This file enforces requirements. A requirement is an access rule that is configured apart from the routes, and selects requests by
+// where they go, such as a cluster and a path. So it holds whichever route forwards the request. A "delivery" (requirement.Delivery)
+// describes where a request goes: the clusters, and the target as the backend gets it. Mirrored copies and calls to an authentication
+// service are deliveries too.
+
 func (g *Gateway) requirementsFeature() feature {
 	g.unmet = metric.Counter("grapevine_requirement_unmet_total",
 		"Requests and mirrored copies that have not met a requirement, by its id and its mode: enforce has rejected them, and observe would have.", "route", "requirement", "mode")
@@ -42,7 +47,8 @@ func (t *Table) stepsFor(r *route) exchange.Steps {
 	return p.verified.Load().steps
 }
 
-// verifiedRoute is a route of a table with requirements.
+// verifiedRoute is a route with what it needs to check requirements. proves describes what the route's own steps establish about a
+// caller, and steps are the route's steps with the check inserted.
 type verifiedRoute struct {
 	*route
 	proves *requirement.Route
@@ -58,7 +64,7 @@ func requirementsFor(x *exchange.Exchange) *requirement.Set {
 	return nil
 }
 
-// verified returns nil if the request's table has no requirements.
+// verified returns the route's verifiedRoute, or nil if the request's table has no requirements.
 func (r *route) verified(x *exchange.Exchange) *verifiedRoute {
 	if requirementsFor(x) == nil {
 		return nil
@@ -66,6 +72,7 @@ func (r *route) verified(x *exchange.Exchange) *verifiedRoute {
 	return r.chain.Load().verified.Load()
 }
 
+// check is the step that rejects a request which doesn't meet a requirement.
 func (v *verifiedRoute) check(x *exchange.Exchange) bool {
 	d := requirement.Delivery{Clusters: v.protectedAs(x), Target: x.Request.Target}
 	// A standby's prefix must not lift a requirement that names the paths of the elected instances.
@@ -78,7 +85,8 @@ func (v *verifiedRoute) check(x *exchange.Exchange) bool {
 	return admitUnless(x, v.failure(x, d))
 }
 
-// prefixStandby is plan.Cluster.PrefixStandby for the route's cluster.
+// prefixStandby returns the standby for which the route prepares its requests, if that standby removes another path prefix than the
+// elected instances. Otherwise it returns nil.
 func (v *verifiedRoute) prefixStandby(p *plan.Plan) *plan.Standby {
 	if p.Counts.WithStandby == 0 {
 		return nil
@@ -86,6 +94,7 @@ func (v *verifiedRoute) prefixStandby(p *plan.Plan) *plan.Standby {
 	return p.Resolve(v.planned.Cluster).PrefixStandby(v.planned)
 }
 
+// failure checks a delivery, and returns why it must be rejected, or nil. It counts each unmet requirement in the metrics.
 func (v *verifiedRoute) failure(x *exchange.Exchange, d requirement.Delivery) *requirement.Failure {
 	t := tableOf(x)
 	return t.requirements.Check(x, v.proves, d, func(r *requirement.Rule) {
@@ -93,8 +102,8 @@ func (v *verifiedRoute) failure(x *exchange.Exchange, d requirement.Delivery) *r
 	})
 }
 
-// protectedAs returns Delivery.Clusters for the cluster that a request has chosen, and for the one that it replaces for a
-// tenant. Before that choice, all clusters of the route count.
+// protectedAs returns the ids of the clusters whose requirements apply to a request. They are those for the chosen cluster and, if a
+// tenant's cluster has replaced the route's cluster, for both. Before a cluster is chosen, all clusters of the route count.
 func (r *route) protectedAs(x *exchange.Exchange) (ids []string) {
 	set := requirementsFor(x)
 	if set == nil {
@@ -150,7 +159,8 @@ func (r *route) firstFilesStep() exchange.Step {
 	}}
 }
 
-// mayCopyTo reports whether the copy of a request meets the requirements of the clusters.
+// mayCopyTo reports whether the mirrored copy of a request meets the requirements of both the cluster chosen for the copy and the
+// cluster that the route's mirror names.
 func (r *route) mayCopyTo(x *exchange.Exchange, chosen *plan.Cluster) bool {
 	v := r.verified(x)
 	if v == nil {
@@ -190,19 +200,23 @@ func (r *route) confined(ask func(*exchange.Exchange) bool) func(*exchange.Excha
 	}
 }
 
-// mayMove implements upstream.Options.MayMove. A waiting request was only checked for the addresses that it had chosen.
+// mayMove implements upstream.Options.MayMove. It reports whether a waiting request may go to the cluster to instead of the cluster
+// from. The request was checked only for from, so to must have no further requirements.
 func (g *Gateway) mayMove(from, to *plan.Cluster) bool {
 	set := g.Table().requirements
 	return !slices.ContainsFunc(set.ProtectedAs(to), func(id string) bool { return !slices.Contains(set.ProtectedAs(from), id) })
 }
 
+// mayDeliver implements upstream.Options.MayDeliver. It reports whether a request of the route r meets the live table's requirements
+// for the cluster to and the given target.
 func (g *Gateway) mayDeliver(x *exchange.Exchange, r *plan.Route, to *plan.Cluster, target []byte) bool {
 	t := g.Table()
 	d := requirement.Delivery{Clusters: t.requirements.ProtectedAs(to), Target: target}
 	return t.requirements.Check(x, requirement.NewRoute(t.plan, r), d, func(*requirement.Rule) {}) == nil
 }
 
-// protectsDocument reports whether a requirement selects a service's OpenAPI document. The merged one is the same for all clients.
+// protectsDocument reports whether an enforced requirement selects the request for a service's OpenAPI document. That matters because
+// the merged document is the same for all clients.
 func (t *Table) protectsDocument(c *plan.Cluster, host []byte, path string) (protects bool) {
 	d := requirement.Delivery{Clusters: t.requirements.ProtectedAs(c), Target: []byte(path), Aside: true}
 	t.requirements.Select(&exchange.Exchange{OriginalHost: host}, d, func(r *requirement.Rule) { protects = protects || r.Enforced() })
