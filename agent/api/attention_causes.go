@@ -16,6 +16,8 @@ import (
 	"grapevine/internal/base/netutil"
 )
 
+// This file finds the problems that can be the cause of other problems, and adds details to their entries.
+
 // checkStatusPrefix begins the reason of a destination whose health check has got a wrong status.
 const checkStatusPrefix = "responded with "
 
@@ -30,7 +32,8 @@ func shortReason(why string) string {
 	return netutil.ErrorWithoutAddress(why)
 }
 
-// causeOf describes a breaker or a destination as the cause of another problem. idle means that its errors may be old.
+// causeOf returns the depth and the text with which a breaker or a destination appears as the cause of another problem. idle means
+// that the destination has had no recent failures, so its errors may be old.
 func causeOf(s stats.HealthState, title string, idle bool) (depth, string) {
 	if s.Address == "" {
 		return depthBreaker, title
@@ -57,7 +60,8 @@ var storageDepths = map[string]depth{
 	finding.DiskFailing.Code: depthDisk,
 }
 
-// blameStorage makes the alarms about a disk or a log the causes of stopped writes.
+// blameStorage marks the alarms about the disk or the Raft log as causes of stopped writes, if the list says that writes have
+// stopped.
 func blameStorage(all []Attention) {
 	if !slices.ContainsFunc(all, func(p Attention) bool { return p.rank == finding.RankWrites }) {
 		return
@@ -71,6 +75,7 @@ func blameStorage(all []Attention) {
 	}
 }
 
+// fileAttention returns an entry for each route whose files are missing.
 func fileAttention(report stats.Report) (all []Attention) {
 	for _, id := range slices.Sorted(maps.Keys(report.MissingFiles)) {
 		f := report.MissingFiles[id]
@@ -85,6 +90,7 @@ func fileAttention(report stats.Report) (all []Attention) {
 	return all
 }
 
+// maintenanceAttention returns an entry for each maintenance that has no end and seems to be forgotten.
 func (a *API) maintenanceAttention(c *operation.Call) (all []Attention) {
 	if a.Gateway == nil {
 		return nil
@@ -105,7 +111,8 @@ func (a *API) maintenanceAttention(c *operation.Call) (all []Attention) {
 	return all
 }
 
-// addDestinationCounts tells the problems of destinations how many of their cluster fail, if there are several.
+// addDestinationCounts appends a text such as "2 of 3 destinations fail" to the entries of failing destinations, if their cluster has
+// several of them.
 func (a *API) addDestinationCounts(all []Attention) {
 	if a.Gateway == nil {
 		return
@@ -129,7 +136,7 @@ func (a *API) addDestinationCounts(all []Attention) {
 	}
 }
 
-// addInstanceNodes adds to the problems of services and their destinations where the instances were announced.
+// addInstanceNodes appends to each entry about a service or one of its destinations the node at which the instance was announced.
 func (a *API) addInstanceNodes(all []Attention, nodes []NodeStats) {
 	if a.Gateway == nil {
 		return

@@ -17,7 +17,10 @@ import (
 	"grapevine/kv"
 )
 
-// recentChange is the age up to which a change is named. Unlike an outage, a partial failure has no known beginning.
+// This file finds the problems of routes that divide their requests among several clusters, of which only some fail.
+
+// recentChange is the maximum age of a change that an entry names as a possible cause. A fixed age is needed because a partial
+// failure, unlike an outage, has no known beginning.
 const recentChange = time.Hour
 
 // clusterAttention lists the clusters that fail, but get too few of a route's requests to show in the route's own entry.
@@ -47,7 +50,8 @@ func clusterAttention(routes []stats.RouteTraffic, report stats.Report) (all []A
 	return all
 }
 
-// withoutStaleStates leaves out the states that only requests can end, of clusters that get none, as after an aborted release.
+// withoutStaleStates returns report.Health without the states that can't end. A state such as an open breaker ends only when a
+// request succeeds, so it would stay forever in a cluster that is no longer used, as after an aborted release.
 func (a *API) withoutStaleStates(report stats.Report) []stats.HealthState {
 	if a.Gateway == nil {
 		return report.Health
@@ -107,6 +111,7 @@ func (a *API) addFailingClusters(c *operation.Call, all []Attention, report stat
 	}
 }
 
+// addLastChange names in the entry the newest commit that has changed one of the keys, unless that commit is older than since.
 func (p *Attention) addLastChange(commits []kv.Commit, keys []kv.Key, since time.Time) {
 	for _, commit := range slices.Backward(commits) {
 		if commit.At.Before(since) {

@@ -15,9 +15,14 @@ import (
 	"grapevine/kv"
 )
 
+// This file finds backends whose address leads to a named listener of a gateway. Such a listener often serves internal routes, and a
+// route that forwards to it makes them reachable for that route's clients. The listener may also open later than the backend is
+// written, so listeners that are only configured count too. "In any state" below means in the store, on the nodes of a canary, or
+// after the undo of an unconfirmed change.
+
 // listenerSet is the addresses at which named listeners are open, or may open.
 type listenerSet struct {
-	names  map[string]string // by address or path
+	names  map[string]string // the name of each listener, by its address or socket path
 	ranges []spec.ListenerRange
 }
 
@@ -38,14 +43,16 @@ func (a *API) possibleListeners() listenerSet {
 	return set
 }
 
+// nodesPrefix is the prefix of the keys in which nodes describe themselves.
 const nodesPrefix = "gateway/nodes/"
 
-// nodeListeners is a part of cluster.NodeFacts.
+// nodeListeners has two fields of cluster.NodeFacts: the node's address, and the addresses of its listeners by name.
 type nodeListeners struct {
 	Address   string
 	Addresses map[string]string
 }
 
+// listenersOfNodes yields the listeners that each node has reported about itself.
 func listenersOfNodes(view kv.View) iter.Seq[nodeListeners] {
 	return func(yield func(nodeListeners) bool) {
 		for entry := range view.Under(nodesPrefix) {
@@ -58,7 +65,8 @@ func listenersOfNodes(view kv.View) iter.Seq[nodeListeners] {
 	}
 }
 
-// add ignores listeners that are not named ones. node is an address of the listener's node, or "".
+// add adds the listener with the name text, unless it is a default listener or the name is invalid. node is the address of the
+// listener's node, or "". A listener on all interfaces is also added under that node's IP address.
 func (s listenerSet) add(text, address, node string) {
 	var name spec.ListenerName
 	if name.UnmarshalText([]byte(text)) != nil || name.IsDefault() {
@@ -71,6 +79,7 @@ func (s listenerSet) add(text, address, node string) {
 	}
 }
 
+// addStored adds the listener that a key and its stored value define, if it has an IP address and a port.
 func (s listenerSet) addStored(key kv.Key, value []byte) {
 	decoded, _ := spec.DecodeStored(string(key), value) // an invalid listener may be repaired
 	if l, ok := decoded.Value.(*spec.Listener); ok && l.Address != "" {
@@ -94,6 +103,7 @@ func (s listenerSet) reachedBy(d *spec.Decoded) (faults spec.Faults) {
 	return faults
 }
 
+// problemOf returns why a backend's address leads to one of the listeners, or may do so later. It returns "" if it doesn't.
 func (s listenerSet) problemOf(address spec.Address) string {
 	for at, name := range s.names {
 		if leadsTo(address, at) || isSocket(address, at) {

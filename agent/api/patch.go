@@ -52,9 +52,9 @@ func (a *API) patch(c *operation.Call) error {
 	}
 }
 
-// patchOnce returns done == false without an error if the value on the leader differs from the one on this
-// node. This node has then caught up, and the caller tries again. Each retry means that another write
-// succeeded, so the retries end when the other writes do.
+// patchOnce merges the patch into this node's value of the key, and writes the result if the leader has the same value. If the
+// leader's value differs, it waits until this node has caught up, and returns done == false without an error; the caller then tries
+// again. Each retry means that another write succeeded, so the retries end when the other writes do.
 func (a *API) patchOnce(c *operation.Call, key kv.Key, merge func(kv.Entry) (spec.Decoded, error), conditions preconditions) (done bool, err error) {
 	view := a.Store.View()
 	entry, ok := view.Get(key)
@@ -115,7 +115,7 @@ func merged(entry kv.Entry, patch any) (spec.Decoded, error) {
 	if err != nil {
 		return spec.Decoded{}, invalidValue(string(entry.Key), "", "the value is not JSON, so nothing can be merged into it")
 	}
-	// The stored value has its names by the same rule, so a patch may use any spelling.
+	// The stored value has canonical field names. Converting the patch's names too lets a patch use any spelling.
 	patch, err = spec.CanonicalNames(string(entry.Key), patch)
 	if err != nil {
 		return spec.Decoded{}, err
