@@ -12,7 +12,8 @@ import (
 // hearingTime is how long a new leader may need to hear from the other voters. They have not talked to it before.
 const hearingTime = 2 * time.Second
 
-// awaitQuorumWithout is like quorumWithout, but returns its error only after hearingTime.
+// awaitQuorumWithout returns nil as soon as the voters would have a quorum without a node's vote. If that doesn't happen within
+// hearingTime, it returns the error of quorumWithout.
 func (m *member) awaitQuorumWithout(ctx context.Context, node string) error {
 	hearing, cancel := context.WithTimeout(ctx, hearingTime)
 	defer cancel()
@@ -33,7 +34,7 @@ func (m *member) quorumWithout(ctx context.Context, node string) error {
 	// A voter counts as reachable for seconds after it has failed, so those that remain must respond now.
 	remaining := slices.DeleteFunc(voters, func(voter string) bool { return voter == node || slices.Contains(unreachable, voter) })
 	failures := peer.Map(remaining, peer.AllNodes, func(voter string) error {
-		_, err := m.askFit(ctx, voter)
+		_, err := m.checkRaftHealth(ctx, voter)
 		return err
 	})
 	for i, err := range failures {

@@ -12,19 +12,19 @@ import (
 	"grapevine/internal/base/sleep"
 )
 
-// removedEvery is how often a server without a leader asks whether it has been removed.
+// removedEvery is how often a voter or learner that knows no leader asks whether it has been removed from Raft.
 const removedEvery = 5 * time.Second
 
 // noticeRemoval ends this node's part in raft if the leader removed it while it was away. The leader sends nothing to such
 // a server, which would wait for it forever.
 func (m *member) noticeRemoval(ctx context.Context) {
 	for sleep.For(ctx, removedEvery) {
-		if replication, _ := m.raft.Silence(); replication < stallAfter || !m.lead.hears() || m.lead.answers() {
+		if replication, _ := m.raft.Silence(); replication < stallAfter || !m.lead.usesOwnRaft() || m.lead.hasLeader() {
 			continue
 		}
-		if m.isRemoved(ctx) && !m.lead.answers() && m.renaming.TryLock() {
+		if m.isRemoved(ctx) && !m.lead.hasLeader() && m.serverIDMu.TryLock() {
 			m.rejoin(errors.New("the leader has removed this server"))
-			m.renaming.Unlock()
+			m.serverIDMu.Unlock()
 		}
 	}
 }

@@ -10,10 +10,10 @@ import (
 // is broken, it takes signed commits from other nodes, as an edge does. They never enter its log, so they count for neither
 // a quorum nor an election. Raft later skips the entries that the store has.
 
-// stallAfter is how long raft may deliver nothing. It is longer than an election.
+// stallAfter is how long raft may deliver nothing before it counts as stalled. It is longer than an election.
 const stallAfter = 3 * time.Second
 
-// operators returns the stream of the operators' keys.
+// operators returns the stream by which gossip spreads the operators' keys, which are the replicated keys that aren't ephemeral.
 func (m *member) operators() gossip.Stream {
 	if m.raft == nil {
 		return gossip.Operators(m.store, m.id.Verify)
@@ -35,6 +35,6 @@ func (m *member) raftStalls() bool {
 	}
 	// The log is current. The store can still lack commits that the leader had from other nodes, after all voters were
 	// restored from backups. A node that is ahead of the leader is no reason to pull: it contradicts the cluster.
-	g, have := m.met.Load(), m.n.rev()
+	g, have := m.gossipPeer.Load(), m.n.rev()
 	return g != nil && g.Behind(have) >= stallAfter && g.Applied()[m.lead.node()].Rev.Compare(have) > 0
 }
