@@ -29,7 +29,7 @@ func (a *API) propose(c *operation.Call, p proposal) (result kv.Result, err erro
 	bound := cmp.Or(c.Timeout, a.Bound+transferTime(p.txn))
 	ctx, cancel := c.R.Context(), func() {}
 	defer func() { cancel() }()
-	var verdict *accessVerdict
+	var decision *accessDecision
 	for _, step := range []func() error{
 		// The token's prefixes come first, so that no later error in this list tells a team about the keys of others.
 		func() error { return a.checkScope(c, p.txn) },
@@ -45,9 +45,9 @@ func (a *API) propose(c *operation.Call, p proposal) (result kv.Result, err erro
 		func() error { return a.checkUndo(ctx, c, p.txn) },
 		// The refusals that --accept lifts: opened requests, lost restrictions, bypassed maintenances, and a review that
 		// has given up. They cost the most, and hold only while the keys that they have read stay the same.
-		func() (err error) { verdict, err = a.checkAccess(ctx, c, p); return err },
+		func() (err error) { decision, err = a.checkAccess(ctx, c, p); return err },
 		// The leader checks what depends on the order of writes: references, sizes and feature levels. See cluster.Node.Check.
-		func() (err error) { result, err = a.send(ctx, c, p, verdict); return err },
+		func() (err error) { result, err = a.send(ctx, c, p, decision); return err },
 	} {
 		if err = step(); err != nil {
 			break
@@ -60,33 +60,33 @@ func (a *API) propose(c *operation.Call, p proposal) (result kv.Result, err erro
 	return result, err
 }
 
-// send passes a write to the leader. verdict is the result of checkAccess, and is nil if the write can open no protected requests.
+// send passes a write to the leader. decision is the result of checkAccess, and is nil if the write can open no protected requests.
 //
 // The leader doesn't know what the author has accepted, and so can't repeat checkAccess. Instead, it compares the keys on which the
-// verdict depends. If one of them differs, this node catches up and checks the write again.
-func (a *API) send(ctx context.Context, c *operation.Call, p proposal, verdict *accessVerdict) (kv.Result, error) {
+// decision depends. If one of them differs, this node catches up and checks the write again.
+func (a *API) send(ctx context.Context, c *operation.Call, p proposal, decision *accessDecision) (kv.Result, error) {
 	for {
 		execute := a.Log.Propose
 		// The leader also validates a refused write, because its errors come first, and this node may be behind.
-		if p.dryRun || (verdict != nil && verdict.refusal != nil) {
+		if p.dryRun || (decision != nil && decision.refusal != nil) {
 			execute = a.Log.DryRun
 		}
-		if verdict == nil {
+		if decision == nil {
 			return execute(ctx, p.txn)
 		}
-		result, err := execute(ctx, verdict.pinned)
+		result, err := execute(ctx, decision.pinned)
 		switch {
 		case err != nil:
 			return result, err
 		case result.Succeeded:
-			result.Succeeded = verdict.succeeds
-			return result, verdict.refusal
+			result.Succeeded = decision.succeeds
+			return result, decision.refusal
 		}
 		if err := a.awaitRevision(ctx, result.Rev); err != nil {
 			return kv.Result{}, err
 		}
 		p.txn.ID = rand.Text() // the leader applies each transaction id only once
-		if verdict, err = a.checkAccess(ctx, c, p); err != nil {
+		if decision, err = a.checkAccess(ctx, c, p); err != nil {
 			return kv.Result{}, err
 		}
 	}
