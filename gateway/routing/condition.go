@@ -13,7 +13,13 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// Conditions are a rule's conditions besides host and path.
+// This file evaluates conditions: what a rule requires of a request besides host and path, such as a method or a header value.
+//
+// A condition holds, fails, or is ambiguous. It is ambiguous if the result depends on how a server reads the request. For example, a
+// rule requires "X-Role: admin", and a request has both "X-Role: admin" and "X-Role: guest". A backend may use either line, so the
+// match ends with an error instead of trying the next rule.
+
+// Conditions are a rule's conditions besides host and path. A nil *Conditions has none.
 type Conditions struct {
 	Methods []string       // case-sensitive; empty: any
 	Clients []netip.Prefix // empty: any, including unknown clients
@@ -21,7 +27,7 @@ type Conditions struct {
 	Query   []Condition
 	// Schedule is nil if the rule is always active.
 	Schedule *Schedule
-	// Listeners are those on which the rule exists; empty: the default ones.
+	// Listeners are the listeners on which the rule exists. Empty means the default listeners.
 	Listeners []spec.ListenerName
 	ending    ending
 }
@@ -46,8 +52,8 @@ func endingOf[T ~string | ~[]byte](path T) ending {
 // Condition is a condition on a header or a query parameter. Exactly one of the fields after Name is set.
 type Condition struct {
 	Name    string
-	Values  []string // any of them
-	Present *bool
+	Values  []string       // the value must equal one of these
+	Present *bool          // whether the header or parameter must be present (true) or absent (false)
 	Regex   *regexp.Regexp // anchored
 }
 
@@ -57,7 +63,7 @@ var (
 	ErrAmbiguousHeader = errors.New("a header is ambiguous")
 )
 
-// ambiguity is one of these errors with its cause.
+// ambiguity is an error that has the text of the embedded cause, and for errors.Is equals ErrAmbiguousQuery or ErrAmbiguousHeader.
 type ambiguity struct {
 	error
 	is error
@@ -88,7 +94,7 @@ func NewConditions(r *spec.Route) *Conditions {
 	return new(c)
 }
 
-// NewMatches returns conditions that don't belong to a route.
+// NewMatches converts header or query matches to conditions, for callers that check them outside of a rule.
 func NewMatches(matches []spec.Match) []Condition { return newConditions(matches) }
 
 func newConditions(matches []spec.Match) []Condition {
@@ -131,14 +137,15 @@ func (c *Conditions) count() int {
 	return n
 }
 
-// conditionResult is the result of checking conditions: the kind of the first one that failed, and its index. The zero
-// value means that all hold.
+// conditionResult is the result of checking conditions. It identifies the first condition that failed. The zero value means that all
+// hold.
 type conditionResult struct {
 	failed conditionKind
-	index  int
+	index  int   // position of the condition in Conditions.Headers or Conditions.Query
 	err    error // set if the result is ambiguous, see ErrAmbiguousQuery
 }
 
+// conditionKind says which kind of condition has failed.
 type conditionKind uint8
 
 const (
@@ -148,7 +155,7 @@ const (
 	clientFailed
 	headerFailed
 	queryFailed
-	inactive // the other conditions hold or are ambiguous
+	inactive // the schedule is not active, and the other conditions hold or are ambiguous
 )
 
 // evaluate checks the conditions, the cheap ones first.
@@ -162,7 +169,7 @@ func (c *Conditions) evaluate(r *Request) conditionResult {
 	return c.evaluateRest(r)
 }
 
-// evaluateRest is like evaluate, but ignores the method.
+// evaluateRest checks all conditions that evaluate checks, except the method. c must not be nil.
 func (c *Conditions) evaluateRest(r *Request) conditionResult {
 	v := c.evaluateRequest(r)
 	if c.Schedule != nil && (v.failed == holds || v.err != nil) && !c.Schedule.Active(r.Now()) {
@@ -171,6 +178,7 @@ func (c *Conditions) evaluateRest(r *Request) conditionResult {
 	return v
 }
 
+// evaluateRequest checks the trailing slash, the client's address, the headers and the query.
 func (c *Conditions) evaluateRequest(r *Request) conditionResult {
 	if (c.ending == withSlash || c.ending == withoutSlash) && c.ending != endingOf(r.Path) {
 		return conditionResult{failed: slashFailed}
@@ -211,7 +219,8 @@ func (c *Condition) matchesField(fields exchange.Fields) (matches, clear bool) {
 	return c.matchesLines(fields)
 }
 
-// readField returns the value of a header. plain is false if it has several lines, or another spelling of its name.
+// readField returns the value of a header. plain is false if the header has several lines, or if its name is spelled in another way,
+// such as X_Role for X-Role.
 func readField(fields exchange.Fields, name string) (value []byte, present, plain bool) {
 	lines, exact := 0, 0
 	for i := range fields {
@@ -227,8 +236,8 @@ func readField(fields exchange.Fields, name string) (value []byte, present, plai
 	return value, lines > 0, lines == exact && lines <= 1
 }
 
-// TakesField reports whether the condition holds for the fields. clear is false if the result depends on how a
-// server reads them.
+// TakesField reports whether the condition holds for the headers of a request. clear is false if the result is ambiguous, because it
+// depends on how a server reads the header.
 func (c *Condition) TakesField(fields exchange.Fields) (matches, clear bool) {
 	return c.matchesField(fields)
 }
@@ -236,7 +245,8 @@ func (c *Condition) TakesField(fields exchange.Fields) (matches, clear bool) {
 // Holds reports whether the condition holds for a value. present is false if there is none.
 func (c *Condition) Holds(value []byte, present bool) bool { return c.holdsFor(value, present) }
 
-// matchesLines is like matchesField, for a field with several lines or with different spellings of its name.
+// matchesLines implements matchesField for a header with several lines or with different spellings of its name. The result is clear
+// only if each single line and the joined lines all give the same result.
 func (c *Condition) matchesLines(fields exchange.Fields) (matches, clear bool) {
 	value, present := combined(fields, c.Name)
 	matches = c.holdsFor(value, present)
@@ -263,6 +273,7 @@ func (c *Condition) holdsFor(value []byte, present bool) bool {
 	return present && c.matchesValue(value)
 }
 
+// combined returns the lines of a header, joined with ", ".
 func combined(fields exchange.Fields, name string) (value []byte, present bool) {
 	lines := 0
 	for line := range fields.Values(name) {
@@ -288,6 +299,7 @@ func (c *Condition) matchesValue(value []byte) bool {
 	return false
 }
 
+// explain returns a text for users that says why r has failed the condition that v identifies.
 func (c *Conditions) explain(v conditionResult, r *Request) string {
 	if v.err != nil {
 		return v.err.Error()
@@ -320,6 +332,7 @@ func (c *Conditions) explainClient(client netip.Addr) string {
 	return fmt.Sprintf("client %s is not in %s", client, strings.Join(ranges, " or "))
 }
 
+// explain returns a text for users that says why a value fails the condition. what names the kind of field, such as "header".
 func (c *Condition) explain(what string, value []byte, present bool) string {
 	switch {
 	case c.Present != nil && !*c.Present:
@@ -345,6 +358,7 @@ func (c *Conditions) implies(d *Conditions) bool {
 		includes(c.Headers, d.Headers, strings.EqualFold) && includes(c.Query, d.Query, func(a, b string) bool { return a == b })
 }
 
+// impliesMethods reports whether the list d accepts every method that c accepts. An empty list accepts all methods.
 func impliesMethods(c, d []string) bool {
 	if len(d) == 0 || len(c) == 0 {
 		return len(d) == 0
@@ -352,6 +366,7 @@ func impliesMethods(c, d []string) bool {
 	return !slices.ContainsFunc(c, func(method string) bool { return !slices.Contains(d, method) })
 }
 
+// impliesClients reports whether each address range of c lies within a range of d. An empty list accepts all clients.
 func impliesClients(c, d []netip.Prefix) bool {
 	if len(d) == 0 || len(c) == 0 {
 		return len(d) == 0
@@ -363,6 +378,7 @@ func impliesClients(c, d []netip.Prefix) bool {
 	})
 }
 
+// includes reports whether each condition of d is implied by a condition of c on the same header or query parameter.
 func includes(c, d []Condition, sameName func(a, b string) bool) bool {
 	for _, want := range d {
 		if !slices.ContainsFunc(c, func(has Condition) bool { return sameName(has.Name, want.Name) && has.same(want) }) {
@@ -372,6 +388,8 @@ func includes(c, d []Condition, sameName func(a, b string) bool) bool {
 	return true
 }
 
+// same reports whether d holds whenever c holds, ignoring their names. It is not symmetric: "is a" implies "is a or b" and "is
+// present", but not the reverse. Regular expressions are compared only by their text.
 func (c *Condition) same(d Condition) bool {
 	switch {
 	case c.Regex != nil && d.Regex != nil:

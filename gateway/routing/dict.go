@@ -6,23 +6,29 @@ import (
 	"slices"
 )
 
-// branch is a persistent hash table: a trie with 16 slots per level. A change copies the few branches on its
-// path, and a lookup reads one slot per level. Each branch stores the lowest rank below it. A nil *branch is an
-// empty table.
+// This file has the hash table in which a Trie looks up hosts, path segments and the prefixes of regular expressions. The table is
+// persistent: a change returns a new table that shares the unchanged parts, so requests can keep reading the old table.
 //
-// Keys are not stored. Values with the same hash overwrite each other, so callers must check whether a found
-// value belongs to their key.
+// Every value in a table contains candidates, and each candidate has a rank, its precedence as a number: the lower rank wins. The
+// table keeps track of the lowest rank in it. A search that has already found a match uses this to skip the parts of the Trie that
+// can't contain a better match.
+
+// branch is a hash table, or a part of one: a tree with 16 slots per level, in which each level uses the next 4 bits of the hash. A
+// change copies the few branches on its path, and a lookup reads one slot per level. A nil *branch is an empty table.
+//
+// Keys are not stored. Values with the same hash overwrite each other, so callers must check whether a found value belongs to their
+// key.
 type branch[T ranked] struct {
-	slots []slot[T] // only those in use: most branches on the last level have two
+	slots []slot[T] // only the slots in use, because most branches on the last level have just two
 	used  uint16    // has a bit for each slot in use
-	least rank
-	edit  *edit
+	least rank      // the lowest rank of all values in and below this branch
+	edit  *edit     // the edit that created the branch, and may change it in place
 }
 
 // ranked is implemented by the values of a table.
 type ranked interface {
 	comparable
-	lowest() rank // lastRank for the zero value
+	lowest() rank // returns the lowest rank of the value's candidates, or lastRank for the zero value
 }
 
 // slot holds a value, or the branch for all hashes with the same bits so far.
@@ -39,7 +45,8 @@ func (s *slot[T]) lowest() rank {
 	return s.value.lowest()
 }
 
-// edit identifies a series of changes. Nodes of the same edit are not shared yet, so they are changed in place.
+// edit identifies a series of changes by its address. Nodes that the current edit has created are not shared with readers yet, so they
+// are changed in place. The byte gives each edit a distinct address.
 type edit struct{ _ byte }
 
 // levelBits is the number of hash bits that select the slot on each level, beginning with the lowest.
@@ -58,15 +65,17 @@ func prefixHash(text string) (hash uint64) {
 	return hash
 }
 
-// extendHash returns the prefixHash of a text that is longer by b. It is a step of FNV-1a.
+// extendHash returns the prefixHash of a text followed by the byte b, given the hash of the text. It is a step of FNV-1a.
 func extendHash(hash uint64, b byte) uint64 { return (hash ^ uint64(b|0x20)) * 1099511628211 }
 
-// find returns the index in slots at which the lowest bits of a hash belong, and their bit in used.
+// find locates the slot that the lowest levelBits of hash select. It returns the index that the slot has or would have in b.slots, and
+// the slot's bit in b.used.
 func (b *branch[T]) find(hash uint64) (i int, bit uint16) {
 	bit = 1 << (hash % (1 << levelBits))
 	return bits.OnesCount16(b.used & (bit - 1)), bit
 }
 
+// get returns the value for hash, or the zero value.
 func (b *branch[T]) get(hash uint64) (value T) {
 	for rest := hash; b != nil; rest >>= levelBits {
 		i, bit := b.find(rest)
@@ -97,7 +106,7 @@ func setValue[T ranked](b *branch[T], e *edit, hash uint64, value T) *branch[T] 
 	return putSlot(b, e, 0, slot[T]{hash: hash, value: value})
 }
 
-// putSlot stores a slot. shift is the number of hash bits used by the levels above.
+// putSlot stores s in or below b, and returns the changed branch. shift is the number of hash bits used by the levels above.
 func putSlot[T ranked](b *branch[T], e *edit, shift int, s slot[T]) *branch[T] {
 	b = writableBranch(b, e)
 	i, bit := b.find(s.hash >> shift)
@@ -123,11 +132,12 @@ func putSlot[T ranked](b *branch[T], e *edit, shift int, s slot[T]) *branch[T] {
 	return b
 }
 
-// deleteValue returns a table without hash, or nil if it is empty.
+// deleteValue returns the table without the value for hash, or nil if no value remains.
 func deleteValue[T ranked](b *branch[T], e *edit, hash uint64) *branch[T] {
 	return removeSlot(b, e, 0, hash)
 }
 
+// removeSlot implements deleteValue for one level. shift is the number of hash bits used by the levels above.
 func removeSlot[T ranked](b *branch[T], e *edit, shift int, hash uint64) *branch[T] {
 	if b == nil {
 		return nil

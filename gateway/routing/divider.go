@@ -6,7 +6,10 @@ import (
 	"grapevine/gateway/exchange"
 )
 
-// A divider is the field that tells rules with the same path apart, such as the header with a customer's name.
+// This file speeds up the search among many rules with the same host and path. The divider of such rules is the header or query
+// parameter that best tells them apart. For example, if 1,000 routes for /api each require another value of X-Customer, that header is
+// the divider. The rules are indexed by its value, so a request is compared only with the rules for its customer and with the rules
+// that list no value for X-Customer.
 
 // field is a header or a query parameter.
 type field struct {
@@ -50,7 +53,8 @@ func (c *Conditions) valuesOf(wanted field) []string {
 	return nil
 }
 
-// dividerOf returns the field for which the candidates have the most different values. Each counts with its first.
+// dividerOf returns the field for which the candidates require the most different values. Only the first value of each condition is
+// counted.
 func dividerOf(all []*candidate) (divider field) {
 	seen := map[field]map[string]bool{}
 	for _, c := range all {
@@ -73,14 +77,16 @@ func dividerOf(all []*candidate) (divider field) {
 // minDivided is the length from which a list gets a division. It is a variable for tests.
 var minDivided = 16
 
-// division has the candidates of a list by the values that they accept for its divider. Each part is ranked.
+// division is an index of a list's candidates by the values that they accept for the divider. Each slice of candidates is in order of
+// precedence.
 type division struct {
 	divider field
 	byValue map[string][]*candidate
-	rest    []*candidate // they list no values
-	others  []field      // in the further conditions of byValue
+	rest    []*candidate // the candidates that list no values for the divider
+	others  []field      // the other fields on which the candidates in byValue have conditions
 }
 
+// divide chooses a divider for the candidates, which must be in order of precedence, and indexes them by it.
 func divide(all []*candidate) *division {
 	d := &division{divider: dividerOf(all), byValue: map[string][]*candidate{}}
 	named := map[field]bool{d.divider: true}
@@ -102,8 +108,9 @@ func divide(all []*candidate) *division {
 	return d
 }
 
-// possible returns the candidates of a list in two ranked parts, without those that ask for another value than r has. It leaves
-// none out if one of them may refuse r as ambiguous, or if r is a preflight, which has no values yet.
+// possible returns the candidates of l that may match r, in two slices that are each in order of precedence: the candidates that
+// accept r's value of the divider, and those that list no value. It returns the whole list as some if a condition may be ambiguous for
+// r, or if r is announced by a CORS preflight, so that its header values are unknown.
 func (l *list) possible(r *Request) (some, others []*candidate) {
 	d := l.division.Load()
 	if d == nil {

@@ -8,6 +8,10 @@ import (
 	"grapevine/gateway/spec"
 )
 
+// This file explains matches to users: which rules could get a request, and why each of them does or doesn't. It also finds out
+// whether a rule is shadowed, which means that an earlier rule matches all of its requests. For example, a catch-all below /api with
+// order -1 shadows /api/users with order 0 on the same host.
+
 // Candidate is a rule whose host and path match a request.
 type Candidate struct {
 	Rule *Rule
@@ -57,6 +61,7 @@ func (t *Trie) Shadowing(r *Rule) *Rule {
 	return first
 }
 
+// shadowing returns a candidate of t that shadows c, or nil.
 func (t *Trie) shadowing(c *candidate) *candidate {
 	for _, g := range t.covering(c.host) {
 		if g == nil {
@@ -69,7 +74,7 @@ func (t *Trie) shadowing(c *candidate) *candidate {
 	return nil
 }
 
-// covering returns the groups of all patterns that match every host that h matches.
+// covering returns the groups of all host patterns that match every host that h matches. Some elements may be nil.
 func (t *Trie) covering(h host) []*group {
 	groups := []*group{t.any}
 	if h.kind() == exactHost {
@@ -83,6 +88,7 @@ func (t *Trie) covering(h host) []*group {
 	return groups
 }
 
+// shadowing returns a candidate of g that shadows c, or nil.
 func (g *group) shadowing(c *candidate) *candidate {
 	root := spec.Template{Segments: []spec.Segment{{Kind: spec.CatchAll}}}
 	templates := []spec.Template{root} // a rule that matches any path shadows a regular expression
@@ -99,7 +105,7 @@ func (g *group) shadowing(c *candidate) *candidate {
 	return shadowing(g.expressions.get(prefixHash(c.rule.prefix)).all(), c)
 }
 
-// shadowing searches the templates that match every path that the segments match.
+// shadowing returns a candidate in or below n that shadows c, or nil. segments is the part of c's template that remains at n.
 func (n *node) shadowing(segments []spec.Segment, c *candidate) *candidate {
 	if n == nil {
 		return nil
@@ -137,6 +143,7 @@ func shadowing(candidates []*candidate, d *candidate) *candidate {
 	return nil
 }
 
+// covers reports whether the pattern h matches every host that the pattern i matches.
 func (h host) covers(i host) bool {
 	switch h.kind() {
 	case anyHost:
@@ -175,6 +182,7 @@ func (r *Rule) covers(s *Rule) bool {
 	return len(ours.Segments) == len(theirs.Segments)
 }
 
+// folded returns a copy of t in lower case.
 func folded(t spec.Template) spec.Template {
 	t.Segments = slices.Clone(t.Segments)
 	for i := range t.Segments {

@@ -5,8 +5,18 @@ import (
 	"sync"
 )
 
+// This file finds guards. A guard is a configured rule that restricts access (Rule.Restricted), and whose restrictions also apply to a
+// request that another rule serves. For example, an operator requires a token for everything below /admin, and a service announces
+// /admin/stats. The announced rule is more specific and gets the request, but the operator's rule guards it. So an announcement can't
+// open a protected path.
+//
+// A rule "inherits" if it is subject to guards: it is announced, or has InheritAccess. The functions here share two arguments. taken
+// is the rule that Match has returned for the request. replaced has the configured rules that are not in the trie because announced
+// rules are served in their place; it may be nil.
+
 var candidateLists = sync.Pool{New: func() any { return new([]*candidate) }}
 
+// takeCandidates returns an empty slice from a pool. The caller gives it back with releaseCandidates.
 func takeCandidates() *[]*candidate { return candidateLists.Get().(*[]*candidate) }
 
 func releaseCandidates(list *[]*candidate) {
@@ -15,11 +25,12 @@ func releaseCandidates(list *[]*candidate) {
 	candidateLists.Put(list)
 }
 
-// Guard returns the restricted rule that r belongs to if the rules that inherit are left aside, or no rule. taken is the
-// result of Match. replaced has the rules that are not in t because announced ones are served in their place.
+// Guard returns the restricted rule that would get r if no inheriting rule existed. Match.Rule is nil if there is no such guard, and
+// Match.Err is set if the guard's conditions are ambiguous. taken is the rule that Match has returned. replaced has the rules that are
+// not in t because announced rules are served in their place.
 //
-// A restricted rule whose conditions fail still guards its paths, unless the rule that matches instead has a path that
-// is as specific. So a request doesn't escape from /admin to a catch-all by using another method.
+// A restricted rule whose conditions fail still guards its paths, unless the rule that matches instead has a path that is as specific.
+// So a request doesn't escape from /admin to a catch-all by using another method.
 func (t *Trie) Guard(r *Request, taken *Rule, replaced *Trie) Match {
 	all := takeCandidates()
 	defer releaseCandidates(all)
@@ -53,8 +64,8 @@ func (t *Trie) InheritingGuards(r *Request, taken *Rule, replaced *Trie, add fun
 	return nil
 }
 
-// collectBehind adds the configured rules that come after taken to all, and sorts it. The rules before it have
-// failed, and would have failed without it.
+// collectBehind appends the configured candidates that have r's host and path and come after taken, and sorts all. The candidates
+// before taken don't matter, because Match has already found that they fail. If taken doesn't have r's host and path, all is emptied.
 func (t *Trie) collectBehind(r *Request, taken *Rule, all *[]*candidate) {
 	hidden := len(*all)
 	t.collect(r, all)
@@ -74,7 +85,8 @@ func (t *Trie) Hidden(r *Request, taken *Rule, replaced *Trie) *Rule {
 	return t.HiddenFunc(r, taken, replaced, func(*Rule) bool { return true })
 }
 
-// HiddenFunc is like Hidden, but passes over the rules for which counts returns false.
+// HiddenFunc returns the first configured rule that r would match without announcements and for which counts returns true, or nil.
+// taken must inherit.
 func (t *Trie) HiddenFunc(r *Request, taken *Rule, replaced *Trie, counts func(*Rule) bool) *Rule {
 	all := takeCandidates()
 	defer releaseCandidates(all)
@@ -88,8 +100,8 @@ func (t *Trie) HiddenFunc(r *Request, taken *Rule, replaced *Trie, counts func(*
 	return nil
 }
 
-// Claim returns the first configured rule with the host and path of r for which guards returns true, whatever its conditions.
-// Otherwise, it returns the result of Reserved. replaced is as for Guard.
+// Claim returns the first configured rule of t or replaced that has the host and path of r and for which guards returns true, even if
+// its conditions fail. If there is none, it returns the rule of another listener that reserves r (see Reserved), or nil.
 func (t *Trie) Claim(r *Request, replaced *Trie, guards func(*Rule) bool) *Rule {
 	all := takeCandidates()
 	defer releaseCandidates(all)
@@ -104,6 +116,7 @@ func (t *Trie) Claim(r *Request, replaced *Trie, guards func(*Rule) bool) *Rule 
 	return t.Reserved(r)
 }
 
+// firstOfRule returns the rule's candidate with the highest precedence in all, or nil.
 func firstOfRule(rule *Rule, all []*candidate) (first *candidate) {
 	for _, c := range all {
 		if c.rule == rule && (first == nil || c.compare(first) < 0) {
@@ -113,7 +126,8 @@ func firstOfRule(rule *Rule, all []*candidate) (first *candidate) {
 	return first
 }
 
-// firstBefore returns the first of the candidates that matches r before taken, if it is restricted.
+// firstBefore finds the first candidate whose conditions hold or are ambiguous for r. It returns that candidate's rule if the rule is
+// restricted and has precedence over taken, and otherwise the zero Match.
 func firstBefore(r *Request, taken *Rule, all []*candidate) Match {
 	if len(all) == 0 {
 		return Match{}
@@ -132,7 +146,7 @@ func firstBefore(r *Request, taken *Rule, all []*candidate) Match {
 	return Match{}
 }
 
-// patternFor returns the rule's best host pattern for a name that it matches.
+// patternFor returns the rule's most specific host pattern that matches a host name, or "" if the rule has none.
 func (r *Rule) patternFor(name []byte) (best host) {
 	for _, pattern := range r.Hosts {
 		if pattern == string(name) {
@@ -145,7 +159,8 @@ func (r *Rule) patternFor(name []byte) (best host) {
 	return best
 }
 
-// guardAmong returns the guard among sorted candidates. It skips the rules with InheritAccess except included, which may be nil.
+// guardAmong returns the guard of r, as Guard defines it, among candidates in order of precedence. It skips the rules with
+// InheritAccess, except for the rule included, which may be nil.
 func guardAmong(r *Request, all []*candidate, included *Rule) Match {
 	var missed *Rule  // a restricted rule whose conditions fail
 	outsider := false // missed fails because of the client's address
@@ -170,7 +185,7 @@ func guardAmong(r *Request, all []*candidate, included *Rule) Match {
 	return Match{Rule: missed}
 }
 
-// specificity is the number of literal segments. A regular expression counts as one.
+// specificity returns the number of literal segments in the rule's path, or 1 for a regular expression.
 func (r *Rule) specificity() int {
 	if r.Regex != nil {
 		return 1

@@ -35,6 +35,7 @@ func Hostname(authority, buffer []byte) ([]byte, error) {
 	return lower(name, buffer), nil
 }
 
+// addressHost implements Hostname for an IPv6 address in brackets: "[0:0::1]:443" becomes "[::1]".
 func addressHost(authority []byte) ([]byte, error) {
 	end := bytes.IndexByte(authority, ']')
 	if end < 0 || end+1 < len(authority) && (authority[end+1] != ':' || !isPort(authority[end+2:])) {
@@ -47,7 +48,7 @@ func addressHost(authority []byte) ([]byte, error) {
 	return []byte("[" + addr.String() + "]"), nil
 }
 
-// isPort also accepts an empty port, as RFC 3986 §3.2.3 does.
+// isPort reports whether port consists of at most five digits. It accepts an empty port, as RFC 3986 §3.2.3 does.
 func isPort(port []byte) bool {
 	for _, c := range port {
 		if c < '0' || c > '9' {
@@ -57,7 +58,7 @@ func isPort(port []byte) bool {
 	return len(port) <= 5
 }
 
-// isName accepts non-empty labels of letters, digits, "-" and "_".
+// isName reports whether name is empty, or consists of dot-separated, non-empty labels of letters, digits, "-" and "_".
 func isName(name []byte) bool {
 	before := byte('.')
 	for _, c := range name {
@@ -69,6 +70,7 @@ func isName(name []byte) bool {
 	return before != '.' || len(name) == 0
 }
 
+// hostByte is true for the bytes that a host name may contain.
 var hostByte = func() (is [256]bool) {
 	for c := range 256 {
 		is[c] = c != '~' && unreserved(byte(c))
@@ -76,7 +78,7 @@ var hostByte = func() (is [256]bool) {
 	return is
 }()
 
-// lower converts ASCII letters to lower case. It uses buffer if there are upper-case ones.
+// lower returns text with its ASCII letters in lower case. That is text itself if nothing changes, and otherwise a copy in buffer.
 func lower(text, buffer []byte) []byte {
 	for i, c := range text {
 		if c < 'A' || c > 'Z' {

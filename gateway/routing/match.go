@@ -36,17 +36,19 @@ func (t *Trie) Match(r *Request) Match {
 	}
 }
 
+// search is the state of one walk through a Trie for a request. It either finds the best candidate, or collects all candidates with
+// the request's host and path.
 type search struct {
 	*Request
 	path []byte // without a trailing slash
-	// The values to compare with candidates: the part of the host that the current pattern contains, and the
-	// path, in lower case for the folded tree.
+	// host and compared are what candidates are compared with. host is the part of the request's host that the current group's pattern
+	// spells out, such as ".example.com" for *.example.com. compared is the path, in lower case in the tree group.folded.
 	host, compared []byte
 
-	tried bool // a candidate failed only because of its conditions
-	best  *candidate
-	err   error // set if best's conditions are ambiguous
-	bound rank  // candidates with this rank or a higher one can't win
+	tried bool       // a candidate failed only because of its conditions
+	best  *candidate // the first in precedence of the candidates accepted so far, or nil
+	err   error      // set if best's conditions are ambiguous
+	bound rank       // candidates with this rank or a higher one can't win
 
 	// all, if set, collects all candidates whose host and path match, and the search never ends early.
 	all *[]*candidate
@@ -147,6 +149,7 @@ func (s *search) node(n *node, rest []byte) {
 	}
 }
 
+// list tries the candidates of l. If s.narrow is set and the list is long, it skips those that certainly fail.
 func (s *search) list(l *list) {
 	some, others := l.all(), []*candidate(nil)
 	if s.narrow && len(some) >= minDivided {
@@ -156,7 +159,7 @@ func (s *search) list(l *list) {
 	s.ranked(others)
 }
 
-// ranked tries candidates until one is accepted or can't win.
+// ranked tries candidates, which are in order of precedence, until a candidate is accepted or the rest can't win.
 func (s *search) ranked(all []*candidate) {
 	for _, c := range all {
 		s.Steps++
@@ -188,7 +191,8 @@ func (s *search) matches(c *candidate) bool {
 	return c.matches(s.compared)
 }
 
-// try accepts c if its conditions hold or are ambiguous.
+// try makes c the best candidate and returns true if c's conditions hold or are ambiguous. A collecting search only appends c to
+// s.all, and returns false.
 func (s *search) try(c *candidate) bool {
 	s.tried = true
 	if s.all != nil {
@@ -211,7 +215,7 @@ func (t *Trie) collect(r *Request, all *[]*candidate) {
 	t.visit(&s)
 }
 
-// collectPossible is like collect, but may leave out candidates whose conditions r certainly fails.
+// collectPossible appends the candidates whose host and path match r. It may leave out those whose conditions r certainly fails.
 func (t *Trie) collectPossible(r *Request, all *[]*candidate) {
 	s := search{all: all, narrow: true}
 	s.begin(r)
@@ -230,7 +234,7 @@ func (t *Trie) Possible(r *Request) (rules []*Rule) {
 	return rules
 }
 
-// otherMethods returns the methods with which r would be accepted.
+// otherMethods returns a Match whose Allow and Other describe the rules that r fails only because of its method.
 func (t *Trie) otherMethods(r *Request) (m Match) {
 	for _, rule := range t.Possible(r) {
 		c := rule.Conditions

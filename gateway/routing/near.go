@@ -12,40 +12,41 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// Neighbors finds the rules of a trie that may share requests with other rules. It must be used by one goroutine.
+// Neighbors finds the rules of a trie that may match the same requests as a given rule. It must be used by one goroutine.
 //
-// It searches sorted keys, see keyOf. At first, these are of the rules that a walk in the trie finds, so that a small change
-// costs little in a large table. But the trie has only hashes, and a walk for a wildcard, a parameter or another case tries
-// all hosts or segments. So when the walks have cost as much as that will, the keys of all rules are sorted once.
+// It describes each rule by keys, strings made of a host and the path (see keyOf), and searches the sorted keys. At first, each call
+// of Near walks the trie and sorts only the keys of the rules that the walk finds, so that a small change costs little in a large
+// table. But the trie has only hashes, so a walk for a wildcard, a parameter or a case-insensitive path must try all hosts or
+// segments. Once the walks have cost as much as sorting the keys of all rules, Neighbors sorts them all and stops walking.
 type Neighbors struct {
 	trie    *Trie
-	steps   int // nodes, candidates and keys that all searches have read
-	sorted  []keyed
+	steps   int                  // nodes, candidates and keys that all searches have read
+	sorted  []keyed              // the keys that search reads
 	hasAll  bool                 // sorted has all rules of the trie
-	skipped map[position][]keyed // see skipSegment
-	divider field                // see dividerOf
+	skipped map[position][]keyed // caches the results of skipSegment
+	divider field                // the header or query parameter that best tells the rules in sorted apart
 }
 
-// walkPerRule is about how many steps of a walk cost as much as one rule in a pass over all. It is a variable for tests.
+// walkPerRule is the cost of handling one rule in a pass over all rules, measured in steps of a walk. It is a variable for tests.
 var walkPerRule = 8
 
-// keyed is a rule with the key of one of its hosts, or with the rest of that key. See keyOf.
+// keyed is a rule with one of its keys (see keyOf), or with the end of such a key.
 type keyed struct {
 	key  string
 	rule *Rule
 }
 
-// position identifies the sorted keys that have the same first depth bytes.
+// position identifies a run of sorted keys whose first depth bytes are equal. first is the first key of the run.
 type position struct {
 	first *keyed
 	depth int
 }
 
-// Neighbors returns a search in t.
+// Neighbors returns a new Neighbors that searches the rules of t.
 func (t *Trie) Neighbors() *Neighbors { return &Neighbors{trie: t} }
 
-// Near returns the rules that may share a host and a path with r, which need not be in the trie. It may return further rules.
-// It may leave out those that ask for other values of a field than r, see valueSegments.
+// Near returns the rules that may share a host and a path with r, sorted by id. r need not be in the trie. The result may include
+// rules that share nothing with r. It may leave out rules that require other values of a header or query parameter than r does.
 func (n *Neighbors) Near(r *Rule) []*Rule {
 	switch {
 	case n.hasAll:
@@ -70,7 +71,7 @@ func (s ruleSet) byID() []*Rule {
 	return slices.SortedFunc(maps.Keys(s), func(a, b *Rule) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// walk returns the rules that the trie has near the hosts and the outline of r.
+// walk searches the trie for the rules whose hosts and paths may overlap with r's, and returns them sorted by id.
 func (n *Neighbors) walk(r *Rule) []*Rule {
 	found := ruleSet{}
 	v := &victims{limit: 1, wide: true, wider: true, fold: r.Fold || r.Regex != nil}
@@ -104,7 +105,7 @@ func (n *Neighbors) walk(r *Rule) []*Rule {
 	return found.byID()
 }
 
-// sort makes rules the ones that search looks at.
+// sort replaces n.sorted with the sorted keys of the rules, and chooses the divider for them.
 func (n *Neighbors) sort(rules []*Rule) {
 	var all []*candidate
 	for _, r := range rules {
@@ -125,8 +126,9 @@ func (k keyed) compare(other keyed) int { return strings.Compare(k.key, other.ke
 // maxKeys limits the product of a rule's hosts and values, because each pair has a key.
 const maxKeys = 1024
 
-// valueSegments returns a segment for each value of n.divider that a rule accepts, or only anySegment. A rule that is subject to
-// guards or reservations gets anySegment, because these hold whatever their conditions.
+// valueSegments returns the middle parts of a rule's keys: a segment for each value of n.divider that the rule accepts. It returns
+// only anySegment if the rule lists no values or too many. It does so too if the rule is subject to guards or reservations, because
+// these apply even if the conditions differ.
 func (n *Neighbors) valueSegments(r *Rule) []string {
 	values := r.Conditions.valuesOf(n.divider)
 	isTooMany := len(values) > 1 && len(values)*len(r.Hosts) > maxKeys
@@ -136,8 +138,11 @@ func (n *Neighbors) valueSegments(r *Rule) []string {
 	return xslices.Map(values, url.QueryEscape)
 }
 
-// keyOf returns segments in lower case: a host pattern backwards, one of the valueSegments, and the rule's path. anySegment
-// stands for the rest of a segment, such as the wildcard of the host. The key ends with anyRest or endOfPath.
+// keyOf returns the key for a host pattern of r and one of r's valueSegments. It has the host pattern backwards, the value and the
+// path, in lower case, and ends with anyRest or endOfPath. anySegment stands for the rest of a segment. For example, the host *.a.com,
+// the value acme and the path /users/{id} have the key
+//
+//	moc.a.<anySegment>/acme/users/<anySegment>/<endOfPath>
 func keyOf(h host, value string, r *Rule) string {
 	key := []byte(h)
 	slices.Reverse(key)
@@ -183,7 +188,7 @@ func withByte(keys []keyed, depth int, b byte) []keyed {
 	return keys[:sort.Search(len(keys), func(i int) bool { return keys[i].key[depth] > b })]
 }
 
-// skipSegment returns the sorted rests of the keys after the segment at depth. It computes them once for each position.
+// skipSegment returns what remains of each key after the segment at byte offset depth, sorted. It caches the result.
 func (n *Neighbors) skipSegment(keys []keyed, depth int) []keyed {
 	at := position{&keys[0], depth}
 	rests, known := n.skipped[at]
@@ -201,7 +206,7 @@ func (n *Neighbors) skipSegment(keys []keyed, depth int) []keyed {
 	return rests
 }
 
-// afterSegment returns a key from its first slash or anyRest, or "" if its path has ended.
+// afterSegment returns the part of key that begins at its first slash or anyRest, or "" if it has neither.
 func afterSegment(key string) string {
 	if i := strings.IndexAny(key, "/"+string(rune(anyRest))); i >= 0 {
 		return key[i:]

@@ -10,6 +10,9 @@ import (
 	"grapevine/gateway/spec"
 )
 
+// This file compares rules with a guard, a rule that restricts access. A rule "opens" the guard if it may take requests away from it.
+// For example, /admin/health opens a guard for everything below /admin, because the more specific path is tried first.
+
 // Opens reports whether r may get requests that guard would get without it, because r is tried first. Conditions are
 // ignored, and a regular expression is assumed to match every path below its literal beginning.
 func (r *Rule) Opens(guard *Rule) bool {
@@ -31,7 +34,8 @@ func (r *Rule) Opens(guard *Rule) bool {
 	return false
 }
 
-// Shields reports whether r matches all requests of another rule before guard does.
+// Shields reports whether r matches all requests of the rule other, and is tried before guard. Then guard would not get these requests
+// even if other didn't exist.
 func (r *Rule) Shields(other, guard *Rule) bool {
 	if !r.covers(other) || !other.Conditions.implies(r.Conditions) {
 		return false
@@ -46,7 +50,8 @@ func (r *Rule) Shields(other, guard *Rule) bool {
 	return true
 }
 
-// Outline returns a template that matches at least the paths of the rule, if case is ignored.
+// Outline returns a template that matches at least the paths of the rule, if case is ignored. For a regular expression, that is its
+// complete leading literal segments and a catch-all: /api/v[0-9]+ yields everything below /api.
 func (r *Rule) Outline() spec.Template {
 	if r.Regex == nil {
 		return r.Path

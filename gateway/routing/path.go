@@ -6,14 +6,17 @@ import (
 	"strings"
 )
 
+// This file computes the canonical form of a request's path, against which routes are matched. Different spellings of a path have the
+// same canonical form, so a client can't avoid a route by its spelling: /%61dmin, //admin and /x/../admin all become /admin.
+
 // Path is a request path in the form in which it is matched.
 type Path struct {
 	// Canonical is the normalized path: unreserved characters are decoded, other bytes that need it are encoded
 	// with upper-case digits, dot segments are removed, and repeated slashes are replaced by one. %2F is never
 	// decoded.
 	Canonical []byte
-	// Restructured means that the segments differ from those sent, so the canonical form must be forwarded.
-	// Otherwise only the encoding differs, and the raw path is forwarded.
+	// Restructured means that dot segments or empty segments were removed. The canonical form is then forwarded, unless the route's
+	// Policy keeps such segments. Otherwise at most the encoding differs, and the path is forwarded as sent.
 	Restructured bool
 	// Marks are the unusual features of the path as sent. A route's Policy decides which ones are accepted.
 	Marks Marks
@@ -62,8 +65,8 @@ func plain(raw []byte) bool {
 	return true
 }
 
-// plainByte contains the bytes that are allowed unencoded in a path (RFC 3986 §3.3), except ";", because some
-// servers cut segments there.
+// plainByte is true for the bytes that are allowed unencoded in a path (RFC 3986 §3.3), except ";", because some servers cut segments
+// there.
 var plainByte = func() (is [256]bool) {
 	for c := range 256 {
 		is[c] = unreserved(byte(c)) || c == '/' || strings.IndexByte(delimiters, byte(c)) >= 0
@@ -94,7 +97,8 @@ func normalEncoding(raw []byte) (Path, error) {
 	return path, nil
 }
 
-// canonicalByte reads the byte or escape at raw[i]. It returns its normalized spelling, and its length in raw.
+// canonicalByte reads the byte or escape at raw[i], and returns its normalized spelling and its length in raw. If the byte is unusual,
+// it adds a mark to p.Marks.
 func (p *Path) canonicalByte(raw []byte, i int) (spelling string, width int, err error) {
 	c, width, escaped := raw[i], 1, false
 	if c == '%' {
@@ -146,6 +150,8 @@ func Offsets(raw []byte) []int {
 	return append(offsets, len(raw))
 }
 
+// resolveSegments removes the empty segments and the dot segments ("." and "..") from p.Canonical, and records what it has found in
+// p.Marks and p.Restructured.
 func (p *Path) resolveSegments() {
 	segments := bytes.Split(p.Canonical[1:], []byte("/"))
 	kept, last := segments[:0], len(segments)-1
@@ -185,8 +191,8 @@ func joinSegments(segments [][]byte, slash bool) []byte {
 	return joined
 }
 
-// hiddenDots detects segments that become "." or ".." if a server cuts them at ";" (path parameters) or decodes
-// %2F.
+// hiddenDots returns the marks of a segment that becomes "." or ".." if a server cuts it at ";" or decodes %2F: DotParameter for
+// "..;x", and SlashDots for "..%2Fx".
 func hiddenDots(segment []byte) Marks {
 	if bytes.IndexByte(segment, '.') < 0 {
 		return 0
@@ -245,6 +251,7 @@ func mustEscape(c byte) bool {
 	return bytes.IndexByte([]byte(` "<>[]^`+"`"+`{|}?#%\`), c) >= 0
 }
 
+// hexValue returns the value of the hexadecimal digit b[i], or -1 if there is no such digit.
 func hexValue(b []byte, i int) int {
 	if i >= len(b) {
 		return -1

@@ -11,6 +11,11 @@ import (
 	"grapevine/gateway/spec"
 )
 
+// This file decides which unusual paths a route accepts, and in which form it forwards them. The danger is a lenient server: a backend
+// that decodes or cuts more of a path than the gateway does. For example, the gateway sees one segment in /admin%2Fusers, and may
+// choose a public catch-all. A lenient server sees /admin/users, which belongs to another route. Each path that a server may see is
+// called a reading.
+
 // Marks are unusual features of a path as sent, as bits.
 type Marks uint16
 
@@ -71,14 +76,13 @@ var problems = [...]string{
 
 // Policy defines which marks a route accepts in its paths. The zero Policy is the default.
 type Policy struct {
-	allow, refuse Marks
+	allow, refuse Marks // the marks in the route's pathPolicy.allow and pathPolicy.refuse
 	// slashes, parameters and delimiters mean that paths with %2F, ";" or escaped delimiters are accepted even
 	// if lenient servers interpret them differently.
 	slashes, parameters, delimiters bool
-	// keepsEmpty means that empty segments are forwarded as sent, except among the first removed segments, which
-	// the backend does not see.
+	// keepsEmpty means that empty segments are forwarded as sent, unless one is within the prefix that the route removes.
 	keepsEmpty bool
-	removed    int
+	removed    int  // the number of segments in the route's pathRemovePrefix; set only with keepsEmpty
 	keepsDots  bool // dot segments are forwarded as sent
 }
 
@@ -148,8 +152,8 @@ func (p Policy) Forwarded(path Path, raw []byte) []byte {
 // KeepsDots reports whether path has dot segments that are forwarded.
 func (p Policy) KeepsDots(path Path) bool { return p.keepsDots && path.Marks&DotSegment != 0 }
 
-// Unresolved yields the paths that servers may see if they get the dot segments of raw, which must be a valid path. The
-// first one has all its dot segments. The others are the readings of lenient servers, with the dot segments kept or resolved.
+// Unresolved yields the paths that servers may see if raw, which must be a valid path, is forwarded with its dot segments. The first
+// path still has all dot segments. The rest are the readings of lenient servers, with the dot segments kept or resolved.
 func (p Policy) Unresolved(raw []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		give := func(read []byte) bool {
@@ -215,9 +219,9 @@ func ErrAmbiguous(raw []byte) error {
 	return &PathError{Path: string(raw), Problem: problems[bits.TrailingZeros16(uint16(Ambiguous))], Setting: setting}
 }
 
-// Lenient yields the canonical paths that lenient servers may see, except path itself. Such servers decode
-// escaped delimiters, decode %2F, and cut segments at ";" or also at %3B, in any combination and order. What the
-// policy allows is not considered.
+// Lenient yields the canonical paths that lenient servers may see, except path itself. Such servers decode escaped delimiters, decode
+// %2F, and cut segments at ";" or also at %3B, in any combination and order. Each of these steps is left out if the policy explicitly
+// allows the characters that it affects.
 func (p Policy) Lenient(path Path) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		p.readings(path, func(read []byte) bool {
@@ -281,6 +285,7 @@ func decodeSlashes(path []byte) []byte {
 	return bytes.ReplaceAll(path, []byte("%2F"), []byte("/"))
 }
 
+// cutSegments returns a copy of path in which each segment is replaced with the result of cut.
 func cutSegments(path []byte, cut func(segment []byte) []byte) []byte {
 	kept := make([]byte, 0, len(path))
 	for segment := range bytes.SplitSeq(path[1:], []byte("/")) {

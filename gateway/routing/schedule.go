@@ -54,9 +54,10 @@ func (r *Request) Now() time.Time {
 	return r.At
 }
 
-// Inactive returns the first rule for which counts returns true, among those that r passes only because they are not
-// active. taken and replaced are as for Guard, but taken may be nil. Behind a rule that inherits, the search continues for
-// restricted rules, because these would guard it.
+// Inactive returns the first rule that r misses only because the rule's schedule is not active, and for which counts returns true. It
+// returns nil if there is none. The search ends at taken, the rule that Match has returned, which may be nil. But if taken inherits,
+// the search continues behind it for restricted rules, because these would guard it. replaced has the configured rules that are not in
+// t because announced rules are served in their place.
 func (t *Trie) Inactive(r *Request, taken *Rule, replaced *Trie, counts func(*Rule) bool) *Rule {
 	all := takeCandidates()
 	defer releaseCandidates(all)

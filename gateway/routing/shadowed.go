@@ -2,8 +2,9 @@ package routing
 
 import "grapevine/gateway/spec"
 
-// ShadowedBy returns up to limit rules that are shadowed, see Shadowing, for at least one of their hosts by one of the
-// given rules, which must be in t. It searches only the parts of the trie that these rules cover.
+// ShadowedBy returns up to limit rules that are shadowed, which means that earlier rules match all their requests. For at least one
+// host of each result, the earlier rule is among the given rules, which must be in t. It searches only the parts of the trie that the
+// given rules cover.
 func (t *Trie) ShadowedBy(rules []*Rule, limit int) []*Rule {
 	v := &victims{trie: t, limit: limit, seen: map[*Rule]bool{}}
 	for _, r := range rules {
@@ -19,22 +20,25 @@ func (t *Trie) ShadowedBy(rules []*Rule, limit int) []*Rule {
 	return v.found
 }
 
-// victims is a search for shadowed rules.
+// victims is a walk through the parts of a trie that a path template covers. ShadowedBy uses it to find shadowed rules, the "victims".
+// Neighbors uses it to visit the candidates near a rule.
 type victims struct {
 	trie   *Trie
-	limit  int
-	covers func(*candidate) bool
-	// wide includes the candidates that are more specific than the template. Only a lower order shadows them.
+	limit  int                   // the maximum length of found
+	covers func(*candidate) bool // is called for each visited candidate, and reports whether it is shadowed
+	// wide includes the candidates that are more specific than the template. Only a rule with a lower order can shadow them.
 	wide    bool
-	wider   bool // also those that are less specific
+	wider   bool // includes the candidates that are less specific than the template
 	fold    bool // the template ignores case
 	found   []*Rule
-	seen    map[*Rule]bool
-	visited int
+	seen    map[*Rule]bool // the rules that have been checked with Trie.Shadowing
+	visited int            // the cost so far: the number of groups, nodes and candidates visited
 }
 
+// everyPath is the segments of a template that matches all paths.
 var everyPath = []spec.Segment{{Kind: spec.CatchAll}}
 
+// search visits the candidates that c may shadow.
 func (v *victims) search(c *candidate) {
 	t := v.trie
 	v.wide, v.fold = c.rule.Order < t.lastOrder, c.rule.Fold
@@ -64,7 +68,8 @@ func (v *victims) search(c *candidate) {
 	}
 }
 
-// searchOnce compares every candidate with a trie of the rules.
+// searchOnce finds the rules that the given rules shadow in a single pass: it builds a trie of the given rules, and looks up every
+// candidate of v.trie in it.
 func (v *victims) searchOnce(rules []*Rule) {
 	edit := new(Trie).Edit()
 	for _, r := range rules {
@@ -130,6 +135,7 @@ func (v *victims) list(l *list) {
 	}
 }
 
+// try adds d's rule to v.found if v.covers accepts d, and the rule is shadowed for all of its hosts.
 func (v *victims) try(d *candidate) {
 	if v.visited++; len(v.found) == v.limit || !v.covers(d) || v.seen[d.rule] {
 		return

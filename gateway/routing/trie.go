@@ -2,20 +2,21 @@ package routing
 
 import "grapevine/gateway/spec"
 
-// Trie finds the rule for a request. It is immutable: an Edit creates a new one that shares the unchanged parts.
-// A nil *Trie is empty.
+// Trie finds the rule for a request. It is immutable: an Edit creates a new Trie that shares the unchanged parts. A nil *Trie is
+// empty.
 //
-// There is a tree of path segments for each host pattern. The search in it compares only the hashes of segments,
-// and each candidate found is then compared with the whole request. So a match reads a few cache lines,
-// regardless of the number of rules, and a hash collision only costs time. Each node stores the lowest rank
-// below it. Nodes that can't contain a better candidate are skipped.
+// There is a tree of path segments for each host pattern. A search compares only the hashes of segments, and then compares each
+// candidate that it finds (a rule with one of its hosts) with the whole request. So a match reads a few cache lines, regardless of the
+// number of rules, and a hash collision only costs time. Each node stores the lowest rank, that is, the best precedence, of the
+// candidates below it. A search skips the nodes that can't contain a better candidate than it has found.
 type Trie struct {
-	hosts, wildcards *branch[*group]
-	any              *group
-	lastOrder        int // no rule has a higher order
-	size             int // the number of rules
+	hosts, wildcards *branch[*group] // the groups of exact hosts and of wildcard hosts, by the hash of the pattern
+	any              *group          // the rules without hosts
+	lastOrder        int             // no rule has a higher order
+	size             int             // the number of rules
 }
 
+// group holds the candidates of one host pattern.
 type group struct {
 	host   host  // shared by all candidates, so that it stays in the cache
 	exact  *node // tree for case-sensitive paths
@@ -35,14 +36,14 @@ func (g *group) lowest() rank {
 
 // node represents the position in a path after some segments.
 type node struct {
-	// leaf is used if there is only one candidate in this subtree. Then its rule is set, and the other fields
-	// are unused. Further nodes are created when a second candidate is inserted.
+	// leaf is the only candidate of this subtree, if leaf.rule is set. Then the node has no children and no lists. They are created
+	// when a second candidate is inserted.
 	leaf      candidate
 	literals  *branch[*node] // by the next segment
 	param     *node          // for a parameter as the next segment
 	ends      *list          // templates that end here
 	catchAlls *list          // templates with a catch-all here
-	least     rank
+	least     rank           // the lowest rank in this subtree
 	edit      *edit
 	_         [3]uint64 // makes the node 128 bytes long, so that a leaf's candidate is in one cache line
 }
@@ -103,6 +104,7 @@ func (e *Edit) change(c *candidate, do func(*group, *edit, *candidate)) {
 	}
 }
 
+// changeIn applies do to c's group in a table of groups, and returns the changed table.
 func (e *Edit) changeIn(groups *branch[*group], c *candidate, do func(*group, *edit, *candidate)) *branch[*group] {
 	hash := hashOf([]byte(c.host))
 	if g := e.changed(groups.get(hash), c, do); g != nil {
@@ -111,6 +113,8 @@ func (e *Edit) changeIn(groups *branch[*group], c *candidate, do func(*group, *e
 	return deleteValue(groups, e.edit, hash)
 }
 
+// changed applies do to g, and returns the resulting group, or nil if it is empty. It first creates the group if g is nil, and copies
+// it if an earlier edit has created it.
 func (e *Edit) changed(g *group, c *candidate, do func(*group, *edit, *candidate)) *group {
 	now := g
 	if g == nil {
@@ -174,6 +178,7 @@ func (n *node) insert(e *edit, depth int, c *candidate) *node {
 	return n
 }
 
+// add puts c into the list or the child of n that c's segment at depth selects. n must be writable, and not a leaf.
 func (n *node) add(e *edit, depth int, c *candidate) {
 	switch segment, ended := c.segment(depth); {
 	case ended:
@@ -223,6 +228,7 @@ func (n *node) removeLiteral(e *edit, depth int, hash uint64, c *candidate) {
 	n.literals = deleteValue(n.literals, e, hash)
 }
 
+// writable returns n itself if the edit e has created it, and otherwise a copy that e may change.
 func (n *node) writable(e *edit) *node {
 	if n.edit == e {
 		return n
