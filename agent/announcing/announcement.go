@@ -19,20 +19,21 @@ const MaxBody = spec.MaxValue
 
 // Announcement is a client's request to announce an instance.
 type Announcement struct {
-	Route, ID string
-	Key       kv.Key
+	Route, ID string // the ids of the route and of the instance
+	Key       kv.Key // the instance's key in the store
 	Instance  spec.Instance
 	// From is the client's network address, or empty.
 	From string
-	// Remote is set if it came from another host, or from a user who may not open the agent's unix socket.
+	// Remote is set if the request came from another host, or from a user who may not open the agent's unix socket.
 	Remote bool
 	// Notices describe values that were accepted but interpreted differently.
 	Notices []string
-	// endpoints is the canonical JSON of the endpoints until they are stored. Instance has only their digest.
+	// endpoints is the canonical JSON of the instance's endpoints, until storeEndpoints moves it to the store. The field Instance has
+	// only their digest.
 	endpoints []byte
 }
 
-// named contains the ids in the body, in all spellings that package spec accepts.
+// named holds the route id and the instance id of an announcement's body, in all spellings that package spec accepts.
 type named struct {
 	RouteID     string `json:"routeId"`
 	RouteID2    string `json:"route_id"`
@@ -78,7 +79,7 @@ func Parse(data []byte) (Announcement, error) {
 	return a, nil
 }
 
-// slashes rejects ids that would be several segments of a key.
+// slashes returns a fault for each id that contains a slash, because such an id would be several segments of a key.
 func slashes(a Announcement) (faults spec.Faults) {
 	for _, id := range []struct{ field, value string }{{"routeId", a.Route}, {"instanceId", a.ID}} {
 		if strings.Contains(id.value, "/") {

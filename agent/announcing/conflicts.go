@@ -9,20 +9,25 @@ import (
 	"grapevine/kv"
 )
 
+// This file tells clients about conflicts. An instance has a conflict if it gets no requests because of another definition, if it
+// takes the requests of another instance, or if gateways on other hosts can't use its loopback address. For example, if the same
+// instance id is announced at two nodes, one client is told "unused", and the other "displacing".
+
 const (
 	// conflictInterval is the minimum time between two searches for conflicts, each of which reads all instances.
 	conflictInterval = time.Second
 	// Among thousands of instances, the pause is conflictRest times as long as the last search, up to maxConflictInterval.
 	conflictRest        = 100
 	maxConflictInterval = 10 * time.Second
-	// conflictDelay is how long a change must last. During a restart, the old and the new instance overlap briefly.
+	// conflictDelay is how long a conflict must have existed, or been over, before the client is told. During a restart, the old and
+	// the new instance overlap briefly.
 	conflictDelay = 2 * time.Second
 )
 
-// conflictState is a lease's part in watchConflicts. The zero Conflict means none.
+// conflictState is what watchConflicts remembers about a lease. The zero Conflict means no conflict.
 type conflictState struct {
-	told, seen Conflict
-	since      time.Time // of seen
+	told, seen Conflict  // the conflict last sent to the client, and the conflict last found
+	since      time.Time // when seen last changed
 }
 
 // watchConflicts tells the leases about their conflicts until ctx is done.
@@ -78,7 +83,8 @@ func (l *Leases) findConflicts() (all map[kv.Key]Conflict, changed <-chan struct
 	return all, changed
 }
 
-// tellConflicts sends the changes that have lasted for conflictDelay, and reports whether there are others.
+// tellConflicts sends an event to each lease whose conflict has changed and then stayed the same for conflictDelay. all has the
+// current conflicts. pending reports whether some changes are still too recent to be sent.
 func (l *Leases) tellConflicts(all map[kv.Key]Conflict) (pending bool) {
 	now := time.Now()
 	l.mu.Lock()

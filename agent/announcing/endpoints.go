@@ -9,6 +9,10 @@ import (
 	"grapevine/kv"
 )
 
+// This file stores endpoints: the methods and paths that an instance lists in its announcement. The list may be too large for the
+// instance's value, so it is stored under separate keys, and the instance has only the list's digest. Instances of a route that
+// announce the same list at this node share these keys.
+
 // separateEndpoints replaces the endpoints of the instance by their digest, and checks the sizes of both parts.
 func (a *Announcement) separateEndpoints() spec.Faults {
 	i := &a.Instance
@@ -33,8 +37,8 @@ func (a *Announcement) separateEndpoints() spec.Faults {
 	return nil
 }
 
-// moveAccessToEndpoints handles an instance with an anonymous endpoint. Its route can't require a token, so each of
-// the other endpoints gets the requirements of the instance.
+// moveAccessToEndpoints moves an instance's RequireAuth and Claims to those of its endpoints that are not anonymous. It does so only
+// if some endpoint allows anonymous requests, because the route as a whole then can't require a token.
 func moveAccessToEndpoints(i *spec.Instance) {
 	if !slices.ContainsFunc(i.Endpoints, func(e spec.Endpoint) bool { return e.AllowAnonymous }) {
 		return
@@ -49,8 +53,8 @@ func moveAccessToEndpoints(i *spec.Instance) {
 
 // storedList is a list of endpoints in the store.
 type storedList struct {
-	keys   []kv.Key
-	leases int // that refer to it
+	keys   []kv.Key // the keys of the list's parts
+	leases int      // the number of leases that use the list
 }
 
 func (l *Leases) locationOf(a *Announcement) endpoints.Location {

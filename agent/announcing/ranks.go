@@ -13,16 +13,25 @@ import (
 	"grapevine/kv"
 )
 
-// Services with the same host and path are ranked in the order of their arrival. See docs/design/services.md#ranks.
+// This file computes ranks. A rank is the position of a service among the services that announce the same host and path, in the order
+// of their arrival. The lowest rank gets the requests. The announcing node stores the ranks in the instance's value, so all gateways
+// agree without comparing clocks.
+//
+// For example, shop announces a host first, and blog announces the same host and path later. The instances of shop store nothing,
+// which means rank 0. The instances of blog store "shop 0, blog 1". So shop gets its rank back even if all its instances restart. See
+// docs/design/services.md#ranks.
 
 const (
+	// ranksLevel is the first feature level at which nodes can read ranks and placeholders.
 	ranksLevel = 11
 	// maxRanks limits the ranks of other services in an instance's value.
-	maxRanks     = 8
+	maxRanks = 8
+	// catchUpEvery is how often awaitOthers checks whether the node has caught up.
 	catchUpEvery = 20 * time.Millisecond
 )
 
-// awaitOthers delays a new instance while the node may not know the services that run already.
+// awaitOthers delays a new instance while this node has just started, and may not have the instances of other nodes yet. Without them,
+// it would compute wrong ranks.
 func (l *Leases) awaitOthers(ctx context.Context, key kv.Key) {
 	if _, known := l.o.Store.View().Get(key); known || l.o.CatchingUp == nil {
 		return
@@ -63,7 +72,8 @@ func (l *Leases) ranksFor(a *Announcement) (ranks spec.Ranks) {
 	return ranks
 }
 
-// dropUnreadableRanks removes the ranks of all leases after the downgrade of a node, which would not use their instances.
+// dropUnreadableRanks removes the ranks from all instances of this node if some node is too old to read ranks, as after a downgrade.
+// That node would not use these instances otherwise.
 func (l *Leases) dropUnreadableRanks() {
 	if l.o.Readable == nil || l.o.Readable(prefix, spec.Newer{Level: ranksLevel}) == nil {
 		return
@@ -79,7 +89,7 @@ func (l *Leases) dropUnreadableRanks() {
 	}
 }
 
-// match is a host, or "" for any host, with the shape of a path.
+// match is what services compete for: a host, or "" for any host, and the shape of a path (spec.Template.Shape).
 type match struct {
 	host spec.Host
 	path string
@@ -95,15 +105,16 @@ func matchesOf(hosts []spec.Host, path spec.Path) (all []match) {
 	return all
 }
 
-// statedRank is the rank of the service route, according to one instance of the service by.
+// statedRank is a rank as one instance has stored it.
 type statedRank struct {
-	by, route spec.RouteID
+	by, route spec.RouteID // the service of that instance, and the service that has the rank
 	rank      int
 }
 
-// rivals is an index of the instances of all nodes. A node without a gateway has no route table that could be asked instead.
+// rivals is an index of the ranks that the instances of all nodes state, by host and path. It is built from the store, because a node
+// without a gateway has no route table to ask.
 type rivals struct {
-	view  kv.View
+	view  kv.View // the state of the store that ranks reflects
 	ranks map[match][]statedRank
 }
 
@@ -149,8 +160,9 @@ func statedRanks(view kv.View, key kv.Key) iter.Seq2[match, statedRank] {
 	}
 }
 
-// upTo returns the ranks of the services that come before the service own, and its own rank unless that is 0. A service that
-// no instance knows comes last. Absent services are included only if own has named them before.
+// upTo returns, in order, the ranks of the services that come before the service own for a host and path, followed by the rank of own
+// unless that is 0. If no instance states a rank for own, it comes last. A service without instances is included only if an instance
+// of own still states its rank.
 func (x *rivals) upTo(own spec.RouteID, at match) (ranks spec.Ranks) {
 	known, named := map[spec.RouteID]int{}, map[spec.RouteID]bool{}
 	last := 0
