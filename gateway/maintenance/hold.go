@@ -9,7 +9,12 @@ import (
 	"grapevine/gateway/exchange"
 )
 
-// holding returns the window with the shortest hold among those that keep a request from a cluster, or nil.
+// This file holds requests. If a maintenance has a hold, a new request doesn't get 503 at once, but waits up to that long for the
+// maintenance to end. For example, with a hold of 10s, a request is forwarded if the maintenance ends 4s after its arrival, and gets
+// 503 after 10s if the maintenance is still running.
+
+// holding returns the window that keeps a request from a cluster, or nil. A window of the whole gateway comes first. Otherwise, the
+// window with the shortest hold is returned, even if it has no hold at all.
 func (m *State) holding(x *exchange.Exchange, cluster string) *window {
 	ws := m.windows.Load()
 	if ws == nil {
@@ -54,8 +59,8 @@ func (m *State) MaxHeld(cluster string) (lowest int) {
 	return lowest
 }
 
-// Await waits until no maintenance keeps a request from a cluster. It returns false if ctx ends, or a window's hold is
-// over, counted from began. A window without hold does that at once.
+// Await waits until no maintenance keeps a request from a cluster, and then returns true. It returns false if ctx ends, or if the
+// window's hold, counted from began, is over. For a window without a hold, it returns false at once.
 func (m *State) Await(ctx context.Context, x *exchange.Exchange, cluster string, began time.Time) (admitted bool) {
 	var counted *tally
 	for ctx.Err() == nil {

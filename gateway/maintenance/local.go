@@ -26,18 +26,20 @@ type Keeper interface {
 	LocalUnder(prefix string) iter.Seq2[string, []byte]
 }
 
+// keptWindow is a local maintenance as it is stored on disk: its author, the time of the write, and the JSON of its spec.Maintenance.
 type keptWindow struct {
 	By    string          `json:"by"`
 	At    time.Time       `json:"at"`
 	Value json.RawMessage `json:"value"`
 }
 
-// below returns the key of a cluster's maintenance. If cluster is empty, it returns the key for the whole
-// gateway.
+// below returns key + "/" + cluster, the key of a cluster's maintenance. If cluster is empty, it returns key, which stands for the
+// whole gateway.
 func below(key, cluster string) string {
 	return strings.TrimSuffix(key+"/"+cluster, "/")
 }
 
+// window decodes the stored maintenance of a cluster. It fails if the value is invalid or not enabled.
 func (k keptWindow) window(cluster string) (*window, error) {
 	key := below(plan.MaintenanceKey, cluster)
 	decoded, err := spec.Decode(key, k.Value, spec.FormJSON)
@@ -88,7 +90,7 @@ func (m *State) BeginLocal(cluster string, value []byte, by string) error {
 	return nil
 }
 
-// EndLocal ends a local maintenance, and reports whether there was one.
+// EndLocal deletes the local maintenance of a cluster, and reports whether it existed. The next call of Use puts that into effect.
 func (m *State) EndLocal(cluster string) (was bool, err error) {
 	if m.local[cluster] == nil {
 		return false, nil

@@ -8,11 +8,16 @@ import (
 	"grapevine/gateway/exchange"
 )
 
+// This file ends the exchanges (requests and streams) that are still in flight when a maintenance's grace period is over. A window is
+// "overdue" from then on. A window with endStreams is overdue from its start, but until the grace period is over, it ends only
+// subscriptions: WebSockets and event streams, whose clients can reconnect.
+
 // AbortEvery is the interval at which exchanges in flight are checked after the grace period. Requests that
 // began with the previous table may appear late.
 const AbortEvery = time.Second
 
-// overdue returns the windows that end exchanges now, and when the next grace period ends (zero: none).
+// overdue returns the active windows that end exchanges now. next is the earliest end of the other active windows' grace periods, or
+// zero if there is none.
 func (ws *Windows) overdue(now time.Time) (overdue []*window, next time.Time) {
 	if ws == nil {
 		return nil, next
@@ -37,7 +42,8 @@ type round struct {
 	drained   map[*window]int // the number of WebSockets and event streams that each window has ended
 }
 
-// aborts reports whether one of the windows ends a client's exchange, whose owner is by.
+// aborts reports whether an overdue window ends an exchange, and if so counts it. With endStreams, it also calls End on a
+// subscription. by is the exchange's owner, the value given to Exchange.Hold, and client is the client's address.
 func (r *round) aborts(by any, client netip.Addr) bool {
 	cluster, isStream := r.clusterOf(by)
 	if cluster == "" {
@@ -95,8 +101,8 @@ func waitFor(ctx context.Context, changed <-chan struct{}, moment time.Time) boo
 // WebSocket or an event stream. The cluster is "" for other owners.
 type ClusterOf func(by any) (cluster string, stream bool)
 
-// EndOverdue ends the exchanges that are in flight after the grace period, and with endStreams the subscriptions before
-// that, until ctx is done. abort ends the exchanges that match.
+// EndOverdue runs until ctx is done. It ends the exchanges that are still in flight after a window's grace period. If the window has
+// endStreams, it ends subscriptions without waiting for the grace period. abort must end each exchange for which match returns true.
 func (m *State) EndOverdue(ctx context.Context, abort func(match func(by any, client netip.Addr) bool), clusterOf ClusterOf) {
 	var looked time.Time
 	for {

@@ -27,7 +27,7 @@ type State struct {
 	local   map[string]*window      // the maintenances of this node alone, by cluster
 	windows atomic.Pointer[Windows] // the windows of the live table, or nil
 	recent  atomic.Pointer[Windows] // keeps the counts of windows readable after they are switched off
-	changed notify.Signal
+	changed notify.Signal           // notified by each call of Use
 }
 
 // New returns a State without maintenances. now is the clock that decides whether a maintenance has reached its end.
@@ -97,6 +97,7 @@ func (m *State) admit(x *exchange.Exchange, cluster string) bool {
 	}
 }
 
+// explainRefusal returns the text with which a dry run explains that the window refuses or holds a request of the route.
 func (w *window) explainRefusal(route string) string {
 	what := "cluster " + w.cluster
 	if w.cluster == "" {

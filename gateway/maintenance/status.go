@@ -22,9 +22,12 @@ type MaintenanceStatus struct {
 	TurnedAway int64      `json:"turnedAway" doc:"requests that this node answered with 503"`
 	Ended      int64      `json:"ended" doc:"requests and connections that this node ended after the grace period, or because of endStreams"`
 
+	// Hold is the longest time that a request waits for the maintenance to end. Waiting is the number of requests that are waiting for
+	// that on this node now.
 	Hold    string `json:"hold,omitempty" doc:"how long a request waits for its end; absent: not at all"`
 	Waiting int64  `json:"waiting,omitempty" doc:"requests that wait on this node for its end"`
 
+	// InFlight is the number of this node's requests and streams that are still at the destinations. This package leaves it nil.
 	InFlight *int64 `json:"inFlight,omitempty" doc:"this node's requests and streams at the destinations; only in GET /v1/maintenance"`
 }
 
@@ -36,6 +39,7 @@ const (
 	Ended     = "ended"
 )
 
+// status describes the window as of now.
 func (w *window) status(now time.Time) MaintenanceStatus {
 	s := MaintenanceStatus{
 		Cluster: w.cluster, Scope: ScopeAll, State: On, Reason: w.spec.Reason, By: w.by, Since: w.at,
@@ -65,7 +69,8 @@ func (w *window) status(now time.Time) MaintenanceStatus {
 	return s
 }
 
-// Statuses lists the maintenances that are switched on: the whole gateway's first, then by cluster.
+// Statuses lists the maintenances that are switched on, including those whose end time has passed. The whole gateway's come first, and
+// the rest are sorted by cluster. ws may be nil.
 func (ws *Windows) Statuses() []MaintenanceStatus {
 	rows := []MaintenanceStatus{}
 	for i := 0; ws != nil && i < len(ws.list); i++ {

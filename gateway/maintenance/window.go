@@ -27,7 +27,8 @@ const (
 	DefaultGrace      = 30 * time.Second
 )
 
-// window is a maintenance that is switched on. It is immutable except for its tally.
+// window is a maintenance that is switched on. It is active until the time spec.Until, if that is set. It is immutable except for its
+// tally.
 type window struct {
 	cluster string // empty: the whole gateway
 	local   bool   // it applies to this node alone
@@ -46,7 +47,7 @@ type window struct {
 type tally struct {
 	turnedAway atomic.Int64 // requests that got 503 without being sent
 	held       atomic.Int64 // requests that have waited
-	waiting    atomic.Int64 // requests that it holds now
+	waiting    atomic.Int64 // requests that are waiting now for the window to end
 	ended      atomic.Int64 // exchanges ended after the grace period
 }
 
@@ -56,8 +57,8 @@ type Windows struct {
 	list      []*window        // sorted by cluster, the whole gateway first; a local window follows the shared window
 	all       []*window        // the windows for the whole gateway
 	byCluster map[string][]*window
-	// ofRoute is true for an id whose maintenance applies to the route with that id, because the route has exchanged its backends
-	// for other clusters.
+	// ofRoute is true for an id whose maintenance applies to the route with that id, because the route's backends have been replaced
+	// with other clusters. ActiveForRoute has an example.
 	ofRoute map[string]bool
 }
 
@@ -106,6 +107,7 @@ func newWindow(cluster string, m *spec.Maintenance) *window {
 	return w
 }
 
+// add appends w to ws. If an earlier version of w is still active in previous, w takes over its start and its tally.
 func (ws *Windows) add(w *window, previous *Windows, now time.Time) {
 	w.began = now
 	if old := previous.same(w); old != nil && old.active(previous.now()) {
@@ -132,8 +134,8 @@ func (ws *Windows) same(w *window) *window {
 	return nil
 }
 
-// refusing returns an active maintenance that does not admit the client, or nil. Of several, it returns the one with
-// the shortest hold. If cluster is empty, it checks the maintenances of the whole gateway.
+// refusing returns an active window of the cluster that does not admit the client, or nil. Of several, it returns the window with the
+// shortest hold. If cluster is empty, it checks the windows of the whole gateway.
 func (ws *Windows) refusing(cluster string, client netip.Addr, now time.Time) (found *window) {
 	if ws == nil {
 		return nil
@@ -176,6 +178,7 @@ func (ws *Windows) ActiveFor(cluster string, now time.Time) bool {
 	return ws != nil && (slices.ContainsFunc(ws.all, active) || slices.ContainsFunc(ws.byCluster[cluster], active))
 }
 
+// active reports whether the window's end time, if it has one, is still ahead.
 func (w *window) active(now time.Time) bool {
 	return w.spec.Until.IsZero() || now.Before(w.spec.Until.Time)
 }
@@ -196,7 +199,8 @@ func (w *window) overdue() time.Time {
 	return w.began.Add(grace)
 }
 
-// retryAfter returns when a client should try again: as configured, but not after the window's end.
+// retryAfter returns how long a client should wait before it tries again: the configured time, but no longer than the window lasts,
+// and at least a second.
 func (w *window) retryAfter(now time.Time) time.Duration {
 	after := cmp.Or(time.Duration(w.spec.RetryAfter), DefaultRetryAfter)
 	if !w.spec.Until.IsZero() {
