@@ -17,8 +17,12 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
+// This file produces the notices that an operator sees when a maintenance window begins or ends. Most concern the hold: the time for
+// which a new request waits for the window to end before it gets 503. For example, at 200 requests a second and a hold of 10s, a node
+// has to hold 2,000 requests, so a notice advises raising maxHeld from its default of 1,000.
+
 const (
-	// highestMaxHeld is the end of the range of spec.Maintenance.MaxHeld.
+	// highestMaxHeld is the highest valid value of spec.Maintenance.MaxHeld.
 	highestMaxHeld = 100_000
 	// headroom is the factor by which an advised limit exceeds the present need.
 	headroom = 1.5
@@ -38,8 +42,8 @@ func (s *Service) CheckUse(w Window) []spec.Fault {
 	return []spec.Fault{{Key: plan.MaintenanceKey + "/" + w.Cluster, Problem: text}}
 }
 
-// CheckSplits returns a notice for each route that a window closes only in part. The caller must hide the notices whose keys
-// its client doesn't own.
+// CheckSplits returns a notice for each route that splits its requests between the window's cluster and clusters that are not under
+// maintenance. The caller must hide the notices about keys that its API client doesn't own.
 func (s *Service) CheckSplits(w Window) (notices []spec.Fault) {
 	table := s.node.Gateway.Table()
 	p := table.ChangeSince(table).After
@@ -61,7 +65,8 @@ func (s *Service) CheckSplits(w Window) (notices []spec.Fault) {
 	return notices
 }
 
-// openParts returns the clusters that still get requests of a route, if its split includes the given cluster.
+// openParts returns the clusters of a route's split that still get requests, because they are not in closed. It returns nil if the
+// route doesn't forward to the given cluster.
 func openParts(r *plan.Route, cluster string, closed map[string]bool) (open []string) {
 	isCluster := func(part *plan.ClusterRef) bool { return part.ID == cluster }
 	if !slices.ContainsFunc(r.Forwards(), isCluster) {
@@ -75,7 +80,8 @@ func openParts(r *plan.Route, cluster string, closed map[string]bool) (open []st
 	return open
 }
 
-// CheckRelease returns a notice if the cluster of a window that ends has no usable destination.
+// CheckRelease returns a notice if a window ends while its cluster has no usable destination, or too few healthy destinations. counts
+// are the counts of that window.
 func (s *Service) CheckRelease(w Window, counts *MaintenanceCounts) []spec.Fault {
 	table := s.node.Gateway.Table()
 	cluster, exists := table.Cluster(w.Cluster)
@@ -98,8 +104,9 @@ func (s *Service) CheckRelease(w Window, counts *MaintenanceCounts) []spec.Fault
 	return []spec.Fault{{Key: plan.MaintenanceKey + "/" + w.Cluster, Problem: text}}
 }
 
-// CheckHold returns a notice for each reason why a window with a hold will cost requests. inEffect is false in a dry run.
-// The caller must hide the notices whose keys its client doesn't own.
+// CheckHold returns a notice for each reason why requests will fail in spite of the window's hold, at the present traffic of all
+// nodes. m is the window's value. inEffect is false in a dry run. The caller must hide the notices about keys that its API client
+// doesn't own.
 func (s *Service) CheckHold(ctx context.Context, w Window, m spec.Maintenance, inEffect bool) []spec.Fault {
 	if m.Hold == 0 {
 		return nil
@@ -126,13 +133,13 @@ func (s *Service) CheckHold(ctx context.Context, w Window, m spec.Maintenance, i
 	return c.notices
 }
 
-// check compares a window with the load of the busiest nodes.
+// check compares a window's hold with the traffic, and collects the notices for CheckHold.
 type check struct {
-	key     string
+	key     string // the window's key
 	window  spec.Maintenance
-	grace   spec.Duration
-	seconds float64 // the longest wait of a request
-	load    load
+	grace   spec.Duration // the window's grace period, or the default
+	seconds float64       // the longest wait of a request
+	load    load          // the highest value of each figure on any node
 	notices []spec.Fault
 }
 
@@ -151,7 +158,8 @@ func (c *check) notice(key, field, format string, values ...any) {
 	c.notices = append(c.notices, spec.Fault{Key: key, Field: field, Problem: fmt.Sprintf(format, values...)})
 }
 
-// overflow describes when the held requests exceed a limit, or returns "" if they fit. The limit 0 means none.
+// overflow checks whether the requests that are held at a rate of perSecond stay within limit, where 0 means no limit. If they don't,
+// it returns a text that says how soon the limit is reached, and a limit that would suffice. Otherwise problem is "".
 func (c *check) overflow(limit int, perSecond float64) (problem string, advised int) {
 	needed := perSecond * c.seconds
 	if limit == 0 || needed <= float64(limit) {
@@ -161,6 +169,7 @@ func (c *check) overflow(limit int, perSecond float64) (problem string, advised 
 	return fmt.Sprintf(text, perSecond, limit, float64(limit)/perSecond), int(math.Ceil(needed*headroom/100)) * 100
 }
 
+// checkRoom adds a notice if a node would have to hold more requests than maxHeld allows.
 func (c *check) checkRoom() {
 	problem, advised := c.overflow(cmp.Or(c.window.MaxHeld, maintenance.DefaultMaxHeld), c.load.Rate)
 	switch {
@@ -171,6 +180,8 @@ func (c *check) checkRoom() {
 	}
 }
 
+// checkInFlight adds notices if long requests or streams may outlast the hold. An operator who waits for them before starting the work
+// would then use up the hold.
 func (c *check) checkInFlight() {
 	hold := c.window.Hold
 	if c.load.HasLong {
@@ -192,6 +203,7 @@ func (c *check) checkInFlight() {
 	}
 }
 
+// checkEdge adds a notice if the held requests would exceed a node's maxConnections.
 func (c *check) checkEdge(e spec.Edge) {
 	const key = "gateway/config/edge"
 	if e.Enabled != nil && !*e.Enabled {
@@ -202,6 +214,7 @@ func (c *check) checkEdge(e spec.Edge) {
 	}
 }
 
+// checkLimits adds notices if the held requests would exceed a route's limits on concurrent requests.
 func (c *check) checkLimits(r *plan.Route) {
 	limits, perSecond := r.Spec.Limits, c.load.Routes[r.ID]
 	if limits == nil {

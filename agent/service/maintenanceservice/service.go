@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// timeout limits how long a node that doesn't respond delays a command.
+	// timeout limits how long a node that doesn't respond delays a command. A node may need longAfter to measure its load.
 	timeout = longAfter + time.Second
-	// maxCalls is the number of nodes that are asked at once. It is high because each may take longAfter.
+	// maxCalls is the number of nodes that are asked at once. It is high because each call may take as long as longAfter.
 	maxCalls = 1000
 )
 
@@ -32,14 +32,15 @@ type Window struct {
 	Local   bool   `json:"local"`   // it affects only this node
 }
 
-// MaintenanceCounts are the requests that a maintenance has affected.
+// MaintenanceCounts are the numbers of requests that a maintenance has held or turned away, while it lasted.
 type MaintenanceCounts struct {
 	Held       int64    `json:"held" doc:"requests that have waited for its end"`
 	TurnedAway int64    `json:"turnedAway" doc:"requests that it has answered with 503 until its end, at once or after their hold"`
 	Missing    []string `json:"missing,omitempty" doc:"names of the live nodes whose requests are not included, because they did not answer"`
 }
 
-// Service is safe for concurrent use.
+// Service checks maintenances against the traffic of all gateways, and answers such questions from other nodes. It is safe for
+// concurrent use.
 type Service struct {
 	node  *service.Node
 	stats *stats.Collector
@@ -65,12 +66,14 @@ func (s *Service) Counts(ctx context.Context, w Window) *MaintenanceCounts {
 	return sum
 }
 
+// count answers countsCall with this node's counts for a window.
 func (s *Service) count(_ context.Context, w Window) (c MaintenanceCounts, _ error) {
 	c.Held, c.TurnedAway = s.node.Gateway.MaintenanceCounts(w.Cluster, w.Local)
 	return c, nil
 }
 
-// askGateways calls the live nodes that a window affects, including this one. missing names those whose answers are zero values.
+// askGateways sends a call to the live gateways that a window affects, including this node, and returns their answers in no particular
+// order. missing has the sorted names of the nodes whose calls have failed.
 func askGateways[In, Out any](ctx context.Context, n *service.Node, w Window, call peer.Call[In, Out], in In) (answers []Out, missing []string) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
