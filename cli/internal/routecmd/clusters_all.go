@@ -13,6 +13,10 @@ import (
 	"grapevine/gateway/upstream"
 )
 
+// This file implements --all for "agent clusters list" and "agent clusters show". Each node has its own breakers and its own view of
+// the destinations' health, so the commands ask every live node, and print a row for each.
+
+// nodeClusters is one node's response: the clusters as that node sees them.
 type nodeClusters struct {
 	command.NodeResponse
 	Clusters []upstream.LiveCluster `json:"clusters"`
@@ -93,6 +97,7 @@ func printGrouped(s *command.Session, answers []nodeClusters, t command.Table) e
 	return command.PrintNamedTable(s, answers, func(n nodeClusters) string { return n.Node }, t, "")
 }
 
+// unhealthyDestinations returns the cell of the column PROBLEMS: the address and state of each destination in one of the BrokenStates.
 func unhealthyDestinations(cl upstream.LiveCluster) string {
 	var list []string
 	for _, d := range cl.Destinations {

@@ -20,6 +20,7 @@ import (
 	"grapevine/gateway/upstream"
 )
 
+// RoutesExplain is the command "agent routes explain".
 var RoutesExplain = command.Command{
 	Name: "explain", Usage: "explain which route receives a request, and why", ArgsUsage: "[METHOD] URL",
 	Description: "Nothing is sent to a backend. URL is absolute, or a path for any host, and METHOD is GET unless it is given.\n" +
@@ -64,8 +65,8 @@ func runRoutesExplain(s *command.Session) error {
 	return nil
 }
 
-// sayListener mentions the named listener that has the port of a URL. It isn't chosen, because clients may reach the
-// node through another port.
+// sayListener prints a notice if the port of the URL target belongs to a listener other than the default ones. The command doesn't
+// choose that listener by itself, because clients may reach the node through another port.
 func sayListener(s *command.Session, target string) {
 	var status api.Status
 	if !strings.HasPrefix(target, "/") && !strings.Contains(target, "://") {
@@ -83,7 +84,8 @@ func sayListener(s *command.Session, target string) {
 	}
 }
 
-// sayLastFailure mentions a route's failure of the last minute on any node, because a node knows only its own attempts.
+// sayLastFailure prints a notice if a request of the route has failed with a 5xx status on any node in the last minute. The
+// explanation may lack that failure, because it has only what one node has seen.
 func sayLastFailure(s *command.Session, route string) {
 	var report tail.Report
 	r := command.Request{Endpoint: tailservice.Failures, Query: url.Values{"route": {route}, "status": {"5xx"}, "limit": {"1"}}}
@@ -128,6 +130,7 @@ func writeExplanation(w io.Writer, e gateway.Explanation, style command.Style) e
 	return err
 }
 
+// writeDecision prints the first lines of an explanation: what a client would receive and why, and which route gets the request.
 func writeDecision(b *command.Text, e gateway.Explanation) {
 	host := "any host"
 	if e.Host != "" {
@@ -155,6 +158,7 @@ func writeDecision(b *command.Text, e gateway.Explanation) {
 	}
 }
 
+// writeCustomSteps prints for each custom step whether the request reaches it, and whether the step refuses the request.
 func writeCustomSteps(b *command.Text, e gateway.Explanation) {
 	for _, s := range e.Steps {
 		result := "reached"
@@ -181,6 +185,7 @@ func outcome(e gateway.Explanation) string {
 	return "answered"
 }
 
+// taker describes who handles the request: the gateway itself, a route, or no route.
 func taker(e gateway.Explanation) string {
 	switch {
 	case e.AnsweredBy != "":
@@ -204,6 +209,7 @@ func candidateTable(candidates []gateway.Candidate) command.Table {
 	return t
 }
 
+// nearTable returns the table of the routes that almost match the request.
 func nearTable(routes []gateway.NearRoute) command.Table {
 	t := command.NewTable("NEAREST ROUTE", "WHY IT DOES NOT MATCH")
 	for _, r := range routes {
@@ -212,6 +218,7 @@ func nearTable(routes []gateway.NearRoute) command.Table {
 	return t
 }
 
+// writeForward prints the request as a backend would receive it, the settings of its cluster, and the destinations.
 func writeForward(b *command.Text, f upstream.Forward) {
 	var facts command.Table
 	facts.Add("forwarded", f.Method+" "+f.Target)

@@ -14,6 +14,7 @@ import (
 	"grapevine/gateway"
 )
 
+// RoutesList is the command "agent routes list".
 var RoutesList = command.Command{
 	Name: "list", Usage: "list the live routes with their source and problems",
 	Description: "The state of a route with a fault is INVALID, followed by the fault. Its last valid version is served. If there is\n" +
@@ -58,7 +59,8 @@ func routeTable(routes []gateway.RouteStatus) command.Table {
 
 const invalidState = "INVALID"
 
-// routeState returns the text of the last column, which may be of any length.
+// routeState returns the cell of the column STATE: the route's state and problem, and for an invalid route what is served instead. It
+// is the last column, so the text may be of any length.
 func routeState(r gateway.RouteStatus) string {
 	state := r.State
 	if state == "invalid" {
@@ -80,6 +82,7 @@ func routeState(r gateway.RouteStatus) string {
 	return state
 }
 
+// RoutesLint is the command "agent routes lint".
 var RoutesLint = command.Command{
 	Name: "lint", Usage: "list routes and clusters that work but are probably a mistake",
 	Description: "For example, a route that never matches because of another one, or a cluster that no route uses. Exits with 0 even\n" +
