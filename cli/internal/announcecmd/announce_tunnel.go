@@ -15,6 +15,9 @@ import (
 	"grapevine/internal/base/sleep"
 )
 
+// This file implements --tunnel. With a tunnel, gateways don't connect to the service. Their requests arrive through connections that
+// this process has opened to the agent, and a local proxy passes them on to the service.
+
 // tunnel reads the flags for tunnels. It must be called before the method address.
 func (f *announceFlags) tunnel(w *Wrapping) {
 	w.tunnel = w.tunnel || f.Bool("tunnel")
@@ -64,8 +67,9 @@ func (w *Wrapping) useTunnel() error {
 	return nil
 }
 
-// awaitPort waits until the service behind a tunnel accepts connections. Gateways can't see that it refuses them, so
-// they would not try another instance. With only a port, the tunnel then leads to the loopback address that has accepted.
+// awaitPort waits until the service behind a tunnel accepts connections. Gateways can't see that the service refuses a connection, so
+// they would not try another instance. If only a port is given, awaitPort tries 127.0.0.1 and ::1, and points the tunnel at the
+// address that has accepted.
 func (w *Wrapping) awaitPort(ctx context.Context) error {
 	origin := w.local.URL()
 	addresses := []string{net.JoinHostPort(origin.Hostname(), cmp.Or(origin.Port(), origin.Scheme))}

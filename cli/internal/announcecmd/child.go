@@ -13,6 +13,7 @@ import (
 	"grapevine/cli/internal/command"
 )
 
+// child is the process of the command that "agent announce" runs.
 type child struct {
 	command *exec.Cmd
 	exited  chan error // receives one value when the process has ended, normally a SilentExit
@@ -63,10 +64,12 @@ func (c *child) run(started chan<- error) {
 // signal sends a signal, unless the command has ended.
 func (c *child) signal(s syscall.Signal) { _ = c.command.Process.Signal(s) }
 
+// groupPoll is how often signalGroup checks whether the process group still exists.
 const groupPoll = 20 * time.Millisecond
 
-// stopGroup ends the processes that the command has left behind, such as the server of npm start. They get s, and further
-// signals from more. It reports whether it had to kill them. Call it after the command has ended.
+// stopGroup ends the processes that the command has left in its process group, such as the server of npm start. They get the signal s,
+// and each signal that arrives on more. If they still run after grace, stopGroup kills them and returns true. Call it after the
+// command has ended.
 func (c *child) stopGroup(s syscall.Signal, more <-chan os.Signal, grace time.Duration) (killed bool) {
 	if !c.command.SysProcAttr.Setpgid { // the group is the caller's
 		return false
@@ -78,7 +81,8 @@ func (c *child) stopGroup(s syscall.Signal, more <-chan os.Signal, grace time.Du
 	return true
 }
 
-// signalGroup reports whether the group has ended in time.
+// signalGroup sends s, and each signal from more, to the command's process group. It reports whether the group has ended within the
+// given time.
 func (c *child) signalGroup(s syscall.Signal, more <-chan os.Signal, within time.Duration) bool {
 	group := -c.command.Process.Pid
 	late := time.After(within)
