@@ -11,6 +11,8 @@ import (
 	"grapevine/kv"
 )
 
+// Alarms is the command "agent alarms". An alarm reports that another node's history of the store conflicts with this node's, for
+// example because the same revision has different content on the two nodes. To settle an alarm is to choose whose data is kept.
 var Alarms = command.Command{Name: "alarms", Usage: "show and resolve conflicts between the histories of nodes", Subcommands: []command.Command{
 	{
 		Name: "list", OnNode: true, Usage: "list the nodes whose history conflicts with this node's",
@@ -36,6 +38,7 @@ var Alarms = command.Command{Name: "alarms", Usage: "show and resolve conflicts 
 	},
 }}
 
+// alarmsCheck is the command that errors suggest for checking the state of the alarms.
 const alarmsCheck = "agent alarms list"
 
 func runAlarmsList(s *command.Session) error {
@@ -46,6 +49,7 @@ func runAlarmsList(s *command.Session) error {
 	return command.PrintTable(s, list.Alarms, alarmTable(list.Alarms), "no alarms")
 }
 
+// stopsMark ends the row of an alarm during which the cluster accepts no writes.
 const stopsMark = "<- stops writes"
 
 func alarmTable(alarms []api.Alarm) command.Table {
@@ -78,6 +82,7 @@ func runAlarmsShow(s *command.Session) error {
 	return command.PrintTable(s, d.Keys, t, "no key differs")
 }
 
+// sayRemedies prints the ways in which an operator can resolve the conflict with the node d.Node.
 func sayRemedies(s *command.Session, d api.Difference) {
 	ours, _ := kv.ParseRev(d.Ours, 0) // nodes send valid revisions
 	theirs, _ := kv.ParseRev(d.Theirs, 0)

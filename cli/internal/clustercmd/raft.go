@@ -9,6 +9,7 @@ import (
 	"grapevine/cli/internal/command"
 )
 
+// Raft is the command "agent raft", which shows and changes the voters and the leader.
 var Raft = command.Command{Name: "raft", Usage: "show and change the voters and the leader", Subcommands: []command.Command{
 	{
 		Name: "list-peers", Usage: "list the voters, the learners and the leader",
@@ -53,7 +54,7 @@ func peerTable(peers []api.Peer) command.Table {
 	return t
 }
 
-// roleOf returns the role of a node, and whether an operator has demoted it.
+// roleOf returns the cell of the column ROLE: the role, followed by "(demoted)" if an operator has demoted the node.
 func roleOf(role string, demoted bool) string {
 	if demoted {
 		return role + " (demoted)"
@@ -74,6 +75,7 @@ func runTransferLeadership(s *command.Session) error {
 	return s.PrintResult(l, l.Leader)
 }
 
+// changeRole promotes or demotes the node that the command's argument names. e is endpoint.Promote or endpoint.Demote.
 func changeRole(s *command.Session, e operation.Endpoint) error {
 	var change api.RoleChange
 	r := command.Request{Endpoint: e, Check: peersCheck, Next: peersCheck}

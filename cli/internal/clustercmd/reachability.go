@@ -13,6 +13,7 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
+// Reachability is the command "agent reachability". It lets the live nodes probe each other, and prints the results as a matrix.
 var Reachability = command.Command{
 	Name: "reachability", Usage: "let all nodes probe each other, and show which connections work",
 	Description: "Each row is a node that probes, and each column a node that is probed. A cell shows ok, or which probes failed:\n" +
@@ -49,6 +50,7 @@ const (
 	reachUnknown = "?"
 )
 
+// reachWord returns the matrix's cell for a pair of nodes: "ok", the failed probes as in "no udp,tcp", or "?" if there is no result.
 func reachWord(r api.Reach) string {
 	if r.Problem != "" {
 		return reachUnknown
@@ -87,6 +89,7 @@ func writeReachability(w io.Writer, pairs []api.Reach, style command.Style) erro
 	return err
 }
 
+// reachTable returns the matrix, with a row for each node that probes and a column for each node that is probed.
 func reachTable(pairs []api.Reach) command.Table {
 	var names []string
 	cells := map[[2]string]string{}

@@ -14,6 +14,7 @@ import (
 	"grapevine/internal/base/userinput"
 )
 
+// TLS is the command "agent tls", which shows the certificates with which nodes authenticate each other.
 var TLS = command.Command{Name: "tls", Usage: "show the certificates of the nodes", Subcommands: []command.Command{
 	tlsShow("ca", "ca", "show the certificate of the cluster's CA"),
 	tlsShow("cert", "node", "show the certificate of the node"),
@@ -24,7 +25,7 @@ var TLS = command.Command{Name: "tls", Usage: "show the certificates of the node
 	},
 }}
 
-// tlsShow returns the command that shows one kind of the node's certificates.
+// tlsShow returns the subcommand with this name, which shows the node's certificate of a kind: "ca" or "node".
 func tlsShow(name, kind, usage string) command.Command {
 	return command.Command{
 		Name: name, OnNode: true, Usage: usage,
@@ -88,6 +89,7 @@ func runInspect(s *command.Session) error {
 	return err
 }
 
+// readFile returns the content of the named file, or of stdin if the name is "-".
 func readFile(name string, stdin io.Reader) ([]byte, error) {
 	input := stdin
 	if name != "-" {
@@ -130,6 +132,7 @@ func certificateTable(c api.Certificate, now time.Time) command.Table {
 // noExpiryYear is the year that means that a certificate never expires (RFC 5280 §4.1.2.5).
 const noExpiryYear = 9999
 
+// validity describes whether a certificate is valid at now, and how far away its start or its expiry is.
 func validity(c api.Certificate, now time.Time) string {
 	switch {
 	case c.NotAfter.Year() >= noExpiryYear && now.After(c.NotBefore):
