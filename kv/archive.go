@@ -12,8 +12,9 @@ const (
 	archiveBytes = 32 << 20
 )
 
-// Archive is the past of the entries that Options.Archived selects. Writes of other entries don't shorten it, so it can
-// reach further back than the history. It is immutable. See docs/design/replication.md#the-archive.
+// Archive is a second, longer history, which has only the changes to the entries that Options.Archived selects. Writes of other
+// entries push old revisions out of the store's history, but not out of the archive. It is immutable. See
+// docs/design/replication.md#the-archive.
 type Archive struct{ now *state }
 
 // Archive returns the archive up to the newest revision. The store must have been opened with Options.Archived.
@@ -27,8 +28,8 @@ func (a Archive) Oldest() Rev {
 	return a.now.archive.base
 }
 
-// History is like Store.History, but begins with the archived commits that have left the history. These have only
-// the effects on selected entries, no values, and no hashes.
+// History returns the commits after since that changed a key under prefix, oldest first. The zero Rev means Oldest. Commits that have
+// left the store's history come from the archive. These have only the effects on selected entries, no values, and no hashes.
 func (a Archive) History(prefix string, since Rev) ([]Commit, error) {
 	if since.IsZero() {
 		since = a.Oldest()
@@ -50,7 +51,8 @@ func (a Archive) History(prefix string, since Rev) ([]Commit, error) {
 	return append(older, newer...), err
 }
 
-// Previous returns the revision before rev. If rev came with a snapshot, that is the one which the snapshot replaced.
+// Previous returns the revision that this node had before rev. That is rev.Previous(), unless the archive shows that the node reached
+// rev with a snapshot, and skipped the revisions in between.
 func (a Archive) Previous(rev Rev) Rev {
 	previous := rev.Previous()
 	later := a.now.archive.after(previous)
@@ -104,7 +106,7 @@ type archive struct {
 // entries, so the effects have no values.
 type archivedChange struct {
 	*step
-	since Rev // the revision that it followed; those between this and the commit's are unknown
+	since Rev // the revision before the change; after a snapshot, the revisions between since and commit.Rev are unknown
 }
 
 // restart returns an empty archive that begins at base.
@@ -137,8 +139,8 @@ func (a archive) extend(steps []*step) archive {
 	return a
 }
 
-// skip adds the difference between the store's view and the view of a snapshot, as one change. The result is empty for a
-// new store, and if the snapshot visibly belongs to another history.
+// skip returns the archive after a snapshot has replaced the view old with next. It adds their difference as one change. The result is
+// an empty archive for a new store, and if the snapshot visibly belongs to another history.
 func (a archive) skip(old, next View) archive {
 	if a.selects == nil || old.head.Hash == next.head.Hash {
 		return a

@@ -14,11 +14,11 @@ var (
 	archiveSuperblockName = []byte("archive") // in bucketMeta
 )
 
-// archiveSuperblock verifies the archive in the file. It is not part of the superblock, because earlier releases write the file
-// without updating the archive.
+// archiveSuperblock is the record that summarizes the archive in the file, so that loadArchive can detect missing or outdated records.
+// It is separate from the store's superblock, because earlier releases write the file without updating the archive.
 type archiveSuperblock struct {
 	base, head Rev  // the records are all changes after base, up to head
-	hash       Hash // at head
+	hash       Hash // the history's hash at the revision head
 	records    tally
 }
 
@@ -59,7 +59,7 @@ func saveArchive(tx *bolt.Tx, from Head, next *state) error {
 	return sb.save(tx, next.view.head)
 }
 
-// trim deletes the records up to base. bucket may be nil.
+// trim deletes the archive's records up to and including the revision sb.base. bucket may be nil if there are no records.
 func (sb *archiveSuperblock) trim(bucket *bolt.Bucket) error {
 	for sb.records.count > 0 {
 		name, record := bucket.Cursor().First()
@@ -100,8 +100,8 @@ func (d *disk) hasArchive() (found bool) {
 	return found
 }
 
-// loadArchive reads the archive, and adds the commits that an earlier release has written since. If h doesn't have them
-// all, the archive has a gap of unknown content, and is made again from h.
+// loadArchive reads the archive from the file. It adds the commits from the history h that an earlier release has written without
+// archiving them. If h no longer has all of those, the archive would have a gap, so it is rebuilt from h alone.
 func loadArchive(tx *bolt.Tx, a archive, h history, mapped *Mapped) (archive, error) {
 	record := tx.Bucket(bucketMeta).Get(archiveSuperblockName)
 	if record == nil || a.selects == nil {
@@ -136,7 +136,7 @@ func loadArchive(tx *bolt.Tx, a archive, h history, mapped *Mapped) (archive, er
 	return a.extend(missed), err
 }
 
-// save writes rev base, rev head, hash and the tally of the records.
+// save writes the archive's superblock. The record has, in order, sb.base, the revision and the hash of head, and sb.records.
 func (sb archiveSuperblock) save(tx *bolt.Tx, head Head) error {
 	var e encoder
 	e.rev(sb.base)
@@ -156,7 +156,7 @@ func decodeArchiveSuperblock(record []byte) (sb archiveSuperblock, problem strin
 	return sb, d.End()
 }
 
-// encodeArchived writes rev since, and the record of the step as bytes.
+// encodeArchived returns the record of an archived change: the revision c.since, followed by the encoded step.
 func encodeArchived(c archivedChange) []byte {
 	var e encoder
 	e.rev(c.since)

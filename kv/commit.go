@@ -38,7 +38,7 @@ type Commit struct {
 	// Prev is the hash of the previous head, and Hash is the hash of the new head.
 	Prev, Hash Hash
 
-	By, Message string
+	By, Message string // the author, and the author's description of the change
 	At          time.Time
 	// Else means that a compare failed and the operations in Txn.Else were executed.
 	Else    bool

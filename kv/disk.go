@@ -13,6 +13,10 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
+// This file writes the store's bbolt file. Each transaction also rewrites the superblock, a record that summarizes the file: the
+// revisions at which its history begins and ends, and tallies of its records, by which Open detects missing data. A step is a commit
+// together with the entries that it replaced. A request is the remembered id and result of a transaction.
+
 var (
 	// ErrDiskFull is returned if there is not enough disk space for a write. Nothing has changed, and writes
 	// succeed again when there is space.
@@ -39,7 +43,7 @@ var (
 // at a time may use it.
 type disk struct {
 	path string
-	file *os.File // bbolt's own handle
+	file *os.File // the handle that bbolt uses
 	db   *bolt.DB
 	// mapped releases the memory of the mapped file.
 	mapped     *Mapped
@@ -52,7 +56,7 @@ type disk struct {
 	failed error
 	// commit commits a transaction. Tests replace it to inject errors.
 	commit func(*bolt.Tx) error
-	// rewriteFrom replaces the constant of that name, unless it is 0. Only tests set it.
+	// rewriteFrom overrides the constant rewriteFrom, unless it is 0. Only tests set it.
 	rewriteFrom int64
 }
 
@@ -90,8 +94,9 @@ func (d *disk) saveChanges(changes ...fileChange) error {
 	return d.updateIfFits(func(tx *bolt.Tx, sb *superblock) error { return saveWithoutHistory(tx, sb, changes) })
 }
 
-// dropHistory deletes the history and the archive in the file. It reports whether there was any. kept must be the
-// requests at the file's head.
+// dropHistory deletes the history and the archive in the file, and reports whether there was anything to delete. kept must be the
+// remembered requests at the file's newest revision. They are written to bucketRequests, because the steps that held their ids are
+// gone.
 func (d *disk) dropHistory(kept requests) (dropped bool, err error) {
 	if d.failed != nil || (d.superblock.base == d.superblock.head && !d.hasArchive()) {
 		return false, d.failed
@@ -102,7 +107,8 @@ func (d *disk) dropHistory(kept requests) (dropped bool, err error) {
 	})
 }
 
-// updateIfFits is like update, but if the disk is full, it also frees the space of the failed transaction.
+// updateIfFits runs one synced transaction with update. If the disk is full, it also frees the space that the failed transaction has
+// taken.
 func (d *disk) updateIfFits(change func(*bolt.Tx, *superblock) error) error {
 	err := d.update(change)
 	if !errors.Is(err, ErrDiskFull) {
@@ -114,6 +120,8 @@ func (d *disk) updateIfFits(change func(*bolt.Tx, *superblock) error) error {
 	return err
 }
 
+// saveWithoutHistory writes the entries and the requests of the changes, and leaves the file without history and archive. It is the
+// last resort on a full disk.
 func saveWithoutHistory(tx *bolt.Tx, sb *superblock, changes []fileChange) error {
 	for _, change := range changes {
 		for _, s := range change.added {
@@ -155,6 +163,7 @@ func saveChange(tx *bolt.Tx, sb *superblock, c fileChange, base Rev) error {
 	return saveRequests(tx, sb, before, c.old.requests, c.next.requests)
 }
 
+// saveStep applies a step to the entries in the file, and adds it to the file's history.
 func saveStep(tx *bolt.Tx, sb *superblock, s *step) error {
 	if err := saveEffects(tx, sb, s); err != nil {
 		return err
@@ -162,6 +171,7 @@ func saveStep(tx *bolt.Tx, sb *superblock, s *step) error {
 	return tx.Bucket(bucketHistory).Put(revName(s.commit.Rev), encodeStep(s))
 }
 
+// saveEffects applies a step to the entries in the file, without adding it to the history.
 func saveEffects(tx *bolt.Tx, sb *superblock, s *step) error {
 	for i, effect := range s.commit.Effects {
 		if err := saveEffect(tx, sb, effect, s.before[i]); err != nil {

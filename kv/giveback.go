@@ -30,6 +30,7 @@ func GiveBack(db *bolt.DB, file *os.File) (more bool, err error) {
 	return giveBack(db, file, giveBackFrom, maxGiveBack)
 }
 
+// giveBack implements GiveBack. It does nothing if fewer than from bytes can be freed, and frees at most atOnce bytes.
 func giveBack(db *bolt.DB, file *os.File, from, atOnce int64) (more bool, err error) {
 	info, err := file.Stat()
 	if err != nil {
@@ -97,8 +98,8 @@ func usedPages(file *os.File, meta metaPage) ([]bool, error) {
 	return c.seen, c.tree(meta.root, nil, nil)
 }
 
-// GiveBack calls the function GiveBack for the store's file. Each call frees only a part, and none while the
-// file is being written, so call it regularly.
+// GiveBack returns the disk space of the free pages in the store's file to the file system. Each call frees only a part, and nothing
+// while the file is being written, so call it regularly.
 func (s *Store) GiveBack() error {
 	if s.disk == nil || !s.pending.saving.TryLock() {
 		return nil

@@ -15,13 +15,17 @@ import (
 	"grapevine/internal/base/diskwatch"
 )
 
+// This file keeps a copy of a state that is about to be replaced, so that an operator can still recover its data. The copy is a
+// snapshot file beside the store's file. For example, the state at revision 42 of epoch 1 is kept as lkg-1-42.snap.
+
 // keptStates is the number of replaced states kept beside a store's file. The latest ones are kept.
 const keptStates = 4
 
 const (
 	keptPrefix = "lkg-" // last known good
 	keptSuffix = ".snap"
-	// keptDraft has a fixed name, so that crashes leave at most one such file.
+	// keptDraft is the temporary file that is written and then renamed. Its name is fixed, so that crashes leave at most one such
+	// file.
 	keptDraft = "lkg.new"
 )
 
@@ -75,6 +79,7 @@ func keptPath(folder string, head Head) (path string, kept bool) {
 	}
 }
 
+// keptHead reads the head of the snapshot in a file.
 func keptHead(path string) (Head, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -97,8 +102,8 @@ func writeSynced(path string, snapshot *Snapshot) error {
 	return errors.Join(err, file.Sync(), file.Close())
 }
 
-// forgetKept removes the oldest surplus files, but never latest. It ignores errors, because a surplus file does
-// no harm.
+// forgetKept removes the oldest kept files in folder until keptStates remain. It never removes the file named latest. It ignores
+// errors, because a surplus file does no harm.
 func forgetKept(folder, latest string) {
 	files, err := os.ReadDir(folder)
 	if err != nil {

@@ -50,7 +50,7 @@ type Soon struct {
 	Failed func(error)
 }
 
-// MergeSoon is like Merge, but returns before the commits are on disk: readers see them immediately, and the
+// MergeSoon applies commits in order, all or none, and returns before they are on disk: readers see them immediately, and the
 // file gets them shortly afterwards. After a crash in between, the store is at an earlier revision, in a
 // consistent state.
 //
@@ -137,6 +137,7 @@ func (b *pendingChanges) continueSaving(err error) bool {
 	return b.busy
 }
 
+// save writes a change to the file, after all unsaved changes, and returns when it is synced. The caller holds writing.
 func (s *Store) save(change fileChange) error {
 	return s.saveNow(change.next, func() error {
 		wasWritable := s.disk.failed == nil
@@ -186,7 +187,8 @@ func (s *Store) catchUp() error {
 	return nil
 }
 
-// beginSave returns as many of the first unsaved changes as count says. They stay as they are until endSave.
+// beginSave returns the oldest unsaved changes, and marks them as being written. count decides how many. They must not be modified
+// until endSave.
 func (b *pendingChanges) beginSave(count func(unsaved []fileChange) int) []fileChange {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -194,6 +196,7 @@ func (b *pendingChanges) beginSave(count func(unsaved []fileChange) int) []fileC
 	return b.unsaved[:b.inFlight]
 }
 
+// endSave records the result of writing the changes from beginSave. If err is nil, it removes them from the unsaved changes.
 func (b *pendingChanges) endSave(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -10,15 +10,16 @@ import (
 	"grapevine/kv/ephemeral"
 )
 
-// Mirror provides views of a state that is stored elsewhere, for programs that follow a store without being a
-// node. It has no history and writes nothing. Its views are like a Store's, except that the hash of their head
-// is the mirror's own. All methods may be called concurrently.
+// Mirror provides views of a state that is stored elsewhere, for programs that follow a store without being a node. It has no history
+// and writes nothing. The hash in a view's head is made up by the mirror, and can't be compared with a store's hash. All methods may
+// be called concurrently.
 type Mirror struct {
 	now atomic.Pointer[mirrored]
 
 	mu sync.Mutex // held while now is replaced
 }
 
+// mirrored is a view of a Mirror, with the channel that is closed when the view is replaced.
 type mirrored struct {
 	view    View
 	changed chan struct{}
@@ -121,6 +122,7 @@ func set(keys *treeEdit, e Event, moved []Key) []Key {
 	return append(moved, e.Entry.Key)
 }
 
+// sameMirrored reports whether putting next would leave the current entry, shown, unchanged. shown may be nil.
 func sameMirrored(shown *Entry, next Entry) bool {
 	if shown == nil || !bytes.Equal(shown.Value, next.Value) {
 		return false

@@ -12,11 +12,12 @@ import (
 	"grapevine/kv/ephemeral"
 )
 
-// owned is the ephemeral part of a view.
+// owned is the part of a view that holds the ephemeral keys, each of which is owned by one node. These keys have no revisions. A mark
+// identifies their state instead: it has the type Hash, but consists of random bytes and a counter of the changes.
 type owned struct {
 	keys  tree
-	trail trail
-	mark  Hash // identifies the state, see next; all zero if empty
+	trail trail // which keys the latest changes have touched
+	mark  Hash  // all zero before the first change
 }
 
 // after returns the next state of the ephemeral keys. moved contains the keys that have changed.
@@ -37,6 +38,7 @@ func (h Hash) next() Hash {
 	return h
 }
 
+// number returns the counter of a mark.
 func (h Hash) number() uint64 { return binary.BigEndian.Uint64(h[originBytes:]) }
 
 // HasOwned reports whether a view's ephemeral keys are at least as new as the ephemeral keys of another view of the same store.
@@ -45,7 +47,8 @@ func (v View) HasOwned(other View) bool {
 	return theirs == (Hash{}) || bytes.Equal(ours[:originBytes], theirs[:originBytes]) && ours.number() >= theirs.number()
 }
 
-// publishOwned updates the ephemeral part of the state, see ephemeral.Open.
+// publishOwned applies changed ephemeral entries to the view that readers see. An entry without an owner deletes its key. Package
+// ephemeral calls it after each change.
 func (s *Store) publishOwned(shown iter.Seq[ephemeral.Entry]) {
 	own := s.View().own
 	keys, moved := own.keys.edit(), []Key(nil)

@@ -42,9 +42,9 @@ var native = binary.NativeEndian
 type pageChecker struct {
 	file io.ReaderAt
 	meta metaPage
-	seen []bool
-	// onlyMarks makes the checker only find the pages that are in use. It then skips the
-	// content of a bucket's leaves (inBucket), so the file must have been checked before.
+	seen []bool // by page id: the page was found in use or free
+	// onlyMarks makes the checker only find the pages that are in use. It then skips the content of a bucket's leaves, so the file
+	// must have been checked before. inBucket is true while the checker walks the pages of a bucket.
 	onlyMarks, inBucket bool
 	// reusable are page buffers that are no longer in use. Otherwise each page would need a new one.
 	reusable [][]byte
@@ -62,7 +62,7 @@ func (c *pageChecker) buffer(size int64) []byte {
 	return make([]byte, size)
 }
 
-// checkPages returns a *CorruptError for the first problem.
+// checkPages checks the structure of a bbolt file, and returns a *CorruptError for the first problem.
 func checkPages(file *os.File) error {
 	info, err := file.Stat()
 	if err != nil {
@@ -227,6 +227,7 @@ func (c *pageChecker) read(id, count uint64) ([]byte, error) {
 	return pages, err
 }
 
+// claim marks a page as seen. It fails if the page is outside the file, or was seen before.
 func (c *pageChecker) claim(id uint64) error {
 	if id >= c.meta.pages {
 		return corruptPage(id, "is listed as free but not in the file")
@@ -238,14 +239,15 @@ func (c *pageChecker) claim(id uint64) error {
 	return nil
 }
 
+// element is an item of a branch page or a leaf page.
 type element struct {
 	key    []byte
-	child  uint64 // of a branch
-	value  []byte // of a leaf
+	child  uint64 // in a branch: the id of the child page
+	value  []byte // in a leaf: the key's value
 	bucket bool   // the value is a bucket
 }
 
-// parseElements also checks that the keys are in order, and from low to below high.
+// parseElements returns the elements of a page. It checks that their keys ascend, are at least low, and are less than high.
 func parseElements(id uint64, page, low, high []byte) ([]element, error) {
 	branch := native.Uint16(page[8:]) == flagBranch
 	count := int(native.Uint16(page[10:]))

@@ -20,21 +20,22 @@ import (
 const (
 	metaMagic   = 0xED0CDAED
 	metaVersion = 2
-	metaSummed  = 56
+	metaSummed  = 56 // the number of bytes that the checksum covers
 	metaSize    = pageHeader + metaSummed + 8
 
 	minPageSize = 1 << 10
 	maxPageSize = 1 << 16
 )
 
+// metaPage is the content of a meta page, from which all other pages of a bbolt file are reached.
 type metaPage struct {
 	pageSize       int64
-	root, freelist uint64
-	pages          uint64
+	root, freelist uint64 // page ids
+	pages          uint64 // the number of pages
 	transaction    uint64
 }
 
-// newestMeta reads both meta pages of a file of the given size.
+// newestMeta checks both meta pages of a file of the given size, and returns the page with the higher transaction number.
 func newestMeta(file io.ReaderAt, size int64) (metaPage, error) {
 	first, err := readMeta(file, 0, 0)
 	if err != nil {

@@ -30,15 +30,15 @@ type Options struct {
 	// If it is nil, the store has no archive.
 	Archived func(Entry) bool
 
-	// compactFrom replaces the constant of that name, unless it is 0. Only tests set it.
+	// compactFrom overrides the constant compactFrom, unless it is 0. Only tests set it.
 	compactFrom int64
 }
 
 // Store holds the newest View, the history that led to it, and the node's local values. All methods may be
 // called concurrently. Readers never wait for other readers, writers or the disk.
 type Store struct {
-	revs  int
-	bytes int64
+	revs  int   // the history's limit in revisions
+	bytes int64 // the history's limit in bytes
 
 	now    atomic.Pointer[state]
 	local  atomic.Pointer[locals]
@@ -50,7 +50,7 @@ type Store struct {
 	pending pendingChanges
 	savers  sync.WaitGroup // goroutines that write pending changes to the file
 	health  diskwatch.Disk
-	overdue diskwatch.Watchdog // of the goroutines of tryDisk
+	overdue diskwatch.Watchdog // watches the goroutines that tryDisk starts
 
 	restores restores
 
@@ -60,14 +60,14 @@ type Store struct {
 	swapping sync.Mutex
 }
 
-// state is the store's content, as readers see it. It is replaced as a whole. Its view contains the operators' and the
-// ephemeral keys. The other fields concern only the operators' keys.
+// state is the store's content, as readers see it. It is replaced as a whole. Its view contains both the operators' keys, which
+// commits change, and the ephemeral keys, which each belong to one node. The other fields concern only the operators' keys.
 type state struct {
 	view     View
 	history  history // ends at view
 	archive  archive // ends at view
 	requests requests
-	changed  chan struct{}
+	changed  chan struct{} // closed when this state is replaced
 }
 
 // Open opens the store at its path, or creates it. A new store is at revision 0 of epoch 1, with a random epoch
@@ -105,6 +105,7 @@ func Open(o Options) (*Store, error) {
 	return s, nil
 }
 
+// contents is what a store starts with: the data read from its file, or the empty data from newContents.
 type contents struct {
 	view     View
 	history  history
@@ -163,6 +164,8 @@ func (s *Store) Changed() <-chan struct{} { return s.now.Load().changed }
 // sync has failed. After any error the view is unchanged.
 func (s *Store) Merge(commits ...Commit) error { return s.merge(commits, s.save) }
 
+// merge implements Merge and MergeSoon. Before readers see the new state, it calls save, which writes or queues the change to the
+// file.
 func (s *Store) merge(commits []Commit, save func(fileChange) error) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -196,7 +199,7 @@ func (s *Store) prepare(commits []Commit) (next *state, change fileChange, err e
 	return next, fileChange{added: added, dropped: dropped, old: now, next: next}, nil
 }
 
-// publish replaces the operators' part of the state.
+// publish makes next the state that readers see, but keeps the current ephemeral keys.
 func (s *Store) publish(next *state) {
 	s.swap(func(now *state) *state {
 		both := *next // the goroutine that saves next reads it concurrently
@@ -215,7 +218,7 @@ func (s *Store) swap(replace func(now *state) *state) {
 	close(now.changed)
 }
 
-// follow applies the commits that are new.
+// follow returns the view and the history after the commits. It skips the commits that h already has.
 func follow(view View, h history, commits []Commit) (View, history, error) {
 	for _, commit := range commits {
 		have, err := h.has(commit)
@@ -265,6 +268,7 @@ func (s *Store) History(prefix string, since Rev, limit int) ([]Commit, error) {
 	return s.now.Load().commits(prefix, since, limit)
 }
 
+// commits implements Store.History for this state.
 func (s *state) commits(prefix string, since Rev, limit int) ([]Commit, error) {
 	if since.IsZero() {
 		since = s.history.base.Rev

@@ -16,8 +16,8 @@ const (
 	MaxTxnOps     = 10_000
 
 	MaxIDBytes      = 128      // equals the API's limit for correlation ids
-	MaxAuthorBytes  = 1 << 10  // of By
-	MaxMessageBytes = 16 << 10 // of Message
+	MaxAuthorBytes  = 1 << 10  // limits Txn.By
+	MaxMessageBytes = 16 << 10 // limits Txn.Message
 )
 
 // Txn is a conditional change: if every compare is true, the operations in Then are executed, otherwise the operations in
@@ -31,7 +31,7 @@ type Txn struct {
 	Then    []Op
 	Else    []Op
 
-	By, Message string
+	By, Message string // the author, and the author's description of the change
 	At          time.Time
 }
 
@@ -74,6 +74,7 @@ type Result struct {
 	Changed []Key
 }
 
+// checkTexts returns a *LimitError if the id, the author or the message of a transaction is too long.
 func checkTexts(id, by, message string) error {
 	for _, text := range [...]LimitError{
 		{What: "the id's size in bytes", Got: len(id), Max: MaxIDBytes},

@@ -10,9 +10,9 @@ import (
 // another View that shares everything unchanged. The zero View is empty. A past view has no ephemeral keys.
 type View struct {
 	head  Head
-	keys  tree
-	trail trail
-	own   owned
+	keys  tree  // the operators' keys
+	trail trail // which of them the latest commits have changed
+	own   owned // the ephemeral keys
 
 	overlay *Overlay // the values that With has put in place of the stored values, or nil
 }
@@ -50,7 +50,7 @@ func (v View) Get(key Key) (Entry, bool) {
 	return *entry, true
 }
 
-// Under yields the entries under prefix, see the function Under, sorted by key.
+// Under yields the operators' and the ephemeral entries under prefix, sorted by key. The function Under defines which keys these are.
 func (v View) Under(prefix string) iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
 		own, operators := v.own.keys.under(prefix), v.keys.under(prefix)

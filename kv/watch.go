@@ -30,10 +30,10 @@ type Batch struct {
 type Watcher struct {
 	store   *Store
 	prefix  string
-	cursor  Rev
-	hash    Hash // the history's hash at the cursor: after a restore, the same revision may belong to another history
-	owned   owned
-	resumed bool // report all current ephemeral keys as new
+	cursor  Rev   // the last revision that Next has returned or skipped
+	hash    Hash  // the history's hash at the cursor: after a restore, the same revision may belong to another history
+	owned   owned // the ephemeral keys as last reported
+	resumed bool  // report all current ephemeral keys as new
 }
 
 // Watch returns a watcher of the keys under prefix, beginning after the revision since; the zero Rev means the
@@ -94,7 +94,8 @@ func (w *Watcher) Next(ctx context.Context) (Batch, error) {
 // no watched key, so that a watcher of a quiet prefix can resume from it.
 func (w *Watcher) Rev() Rev { return w.cursor }
 
-// advance moves to the next step that changes a watched key, or to the head.
+// advance moves the cursor to the next revision that changes a watched key, and returns its batch. If there is none, it moves the
+// cursor to the end of h, and returns an empty batch.
 func (w *Watcher) advance(h history) (Batch, error) {
 	steps, err := h.after(w.cursor)
 	if err != nil {
@@ -112,6 +113,7 @@ func (w *Watcher) advance(h history) (Batch, error) {
 	return Batch{}, nil
 }
 
+// events returns an event for each key under prefix that the step's commit has changed.
 func (s *step) events(prefix string) []Event {
 	var events []Event
 	for _, effect := range s.commit.Effects {
