@@ -7,6 +7,9 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
+// This file tells which keys differ between two views, so that a reader needs to process only those. For this, each view has a trail:
+// the lists of the keys that its latest commits have changed.
+
 // Limits of the changes that a view remembers: at least maxTrailCommits commits and at most twice as many,
 // unless they have more than maxTrailKeys keys.
 const (
@@ -35,7 +38,8 @@ func (v View) ChangedSince(before View) (keys []Key, ok bool) {
 	return keys, true
 }
 
-// OwnedChangedSince is ChangedSince for the ephemeral keys alone. before may be any view, also the zero View.
+// OwnedChangedSince returns the ephemeral keys that were put or deleted between before and v. before may be any view, including the
+// zero View.
 func (v View) OwnedChangedSince(before View) []Key {
 	keys, remembered := v.own.trail.since(before.own.mark, v.own.mark)
 	if !remembered {
@@ -46,7 +50,8 @@ func (v View) OwnedChangedSince(before View) []Key {
 	return keys
 }
 
-// since returns the keys that changed between two hashes. end must be the hash of the view that t belongs to.
+// since returns the keys that have changed between the states with the hashes since and end. end must be the hash of the view that t
+// belongs to. ok is false if t doesn't reach back to since.
 func (t trail) since(since, end Hash) (keys []Key, ok bool) {
 	if since == end {
 		return nil, true
@@ -69,15 +74,15 @@ type trail struct{ recent, older *change }
 
 // change holds the keys of one commit. Changes of the recent generation don't refer to the older one.
 type change struct {
-	before   Hash
+	before   Hash // the hash of the state before the commit
 	keys     []Key
-	previous *change // in the same generation
+	previous *change // the preceding change in the same generation, or nil
 	// commits and total are the numbers of changes and keys in the generation up to this one.
 	commits, total int
 }
 
-// extend returns the trail after a change of the state before. If the change has too many keys, nothing is
-// remembered, including earlier changes. keys must not be modified afterwards.
+// extend returns the trail after a commit has changed keys in the state with the hash before. If there are more than maxTrailKeys
+// keys, it returns an empty trail. keys must not be modified afterwards.
 func (t trail) extend(before Hash, keys []Key) trail {
 	if len(keys) > maxTrailKeys {
 		return trail{}

@@ -41,8 +41,8 @@ func CommitRev(b []byte) (rev Rev, ok bool) {
 	return rev, version == commitVersion && d.Problem == ""
 }
 
-// encodeChange encodes the data that a commit's hash covers: the change, followed by a 1 if Else was executed,
-// and by nothing otherwise. So hashes from before the field Else existed remain valid.
+// encodeChange encodes the data that a commit's hash covers: the output of encoder.change, followed by a 1 only if Else was executed.
+// So hashes from before the field Else existed remain valid.
 func encodeChange(c Commit) []byte {
 	size := 0
 	for i := range c.Effects {

@@ -90,6 +90,8 @@ func (c Compare) holds(entry *Entry) bool {
 	}
 }
 
+// order compares the entry's targeted property with the right-hand side, and returns -1, 0 or +1. A nil entry counts as the zero
+// Entry.
 func (c Compare) order(entry *Entry) int {
 	entry = cmp.Or(entry, &Entry{})
 	switch c.Target {

@@ -23,7 +23,8 @@ func (s *Store) useDisk(use func() error) error {
 	return err
 }
 
-// tryDisk is like useDisk, but returns diskwatch.ErrHangs if the disk takes too long. use may then still run, now or later.
+// tryDisk calls use when no other goroutine uses the file, and waits for it for at most diskwatch.HangAfter. It returns
+// diskwatch.ErrHangs after that time, or at once if the disk is known to hang. use may then still be running, or run later.
 func (s *Store) tryDisk(use func() error) error {
 	if s.health.Hangs() || s.overdue.Hangs() {
 		return diskwatch.ErrHangs
@@ -55,9 +56,10 @@ func (s *Store) startSaver(save func()) bool {
 	return true
 }
 
-// Repair ends ErrReadOnly if the disk works again: it replaces the file with one that it writes from memory. The old file
-// can't be trusted after a failed sync, because the kernel may have dropped its changed pages. Repair also writes what a hanging
-// disk has left in memory, but leaves the commits that wait for space to SaveAhead. It returns the same errors as Merge.
+// Repair makes the store writable again after ErrReadOnly, if the disk works again: it writes a new file from memory. The old file
+// can't be trusted after a failed sync, because the kernel may have dropped its changed pages. Repair also writes the changes that
+// have stayed in memory because the disk hung. It doesn't write commits that wait for disk space; SaveAhead does. It returns the same
+// errors as Merge.
 func (s *Store) Repair() error {
 	if s.disk == nil {
 		return nil

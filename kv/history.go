@@ -12,7 +12,7 @@ const (
 	DefaultHistoryBytes = 64 << 20
 )
 
-// ErrCompacted matches a CompactedError.
+// ErrCompacted is the target with which errors.Is recognizes a *CompactedError.
 var ErrCompacted = errors.New("revision is no longer kept")
 
 // ErrFuture is returned for a revision that the store has not reached yet.
@@ -41,7 +41,7 @@ type step struct {
 
 // history holds the latest commits without gaps. It is immutable.
 type history struct {
-	base  Head // the point before the first step
+	base  Head // the head before the first step
 	steps []*step
 	bytes int64 // sum of the steps' sizes
 }
@@ -97,10 +97,10 @@ func (h history) after(rev Rev) ([]*step, error) {
 	return h.steps[rev.Rev-h.base.Rev.Rev:], nil
 }
 
-// before returns the hash of the head before the given steps, which must be the last ones.
+// before returns the hash of the head before the given steps, which must be the last steps of h.
 func (h history) before(steps []*step) Hash { return h.headAt(len(h.steps) - len(steps)).Hash }
 
-// rewind returns v, which must be at the head, with the steps after rev undone.
+// rewind returns the view at the past revision rev, by undoing the later steps in v. v must be the view at the end of h.
 func (h history) rewind(v View, rev Rev) (View, error) {
 	err := v.checkReached(rev)
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"grapevine/internal/base/btree"
 )
 
-// loadInto returns a function that reads all records and verifies them against the superblock.
+// loadInto returns a bbolt transaction function that reads all records into found. It verifies them against the superblock, the record
+// that has the file's head and the checksums of its buckets.
 func (d *disk) loadInto(found *contents) func(*bolt.Tx) error {
 	return func(tx *bolt.Tx) (err error) {
 		for _, name := range buckets {
@@ -81,8 +82,8 @@ func loadHistory(tx *bolt.Tx, sb superblock, view View, mapped *Mapped) (history
 	return h, err
 }
 
-// share replaces the step's keys and values with the equal ones of the view, so that each is in
-// memory only once. A key's values are equal if this step was the last to write the key.
+// share makes the step use the view's copy of each key and value that the step was the last to write, so that these are in memory only
+// once.
 func (s *step) share(view View) {
 	for i, effect := range s.commit.Effects {
 		if now := view.find(effect.Entry.Key); now != nil && now.ModRev == s.commit.Rev {
@@ -91,7 +92,8 @@ func (s *step) share(view View) {
 	}
 }
 
-// loadRequests reads the requests from before the history, and takes the others from the history.
+// loadRequests returns the remembered request ids. It reads the ids that are older than the history from their bucket, and takes the
+// newer ids from the commits in h.
 func loadRequests(tx *bolt.Tx, sb superblock, h history) (requests, error) {
 	var before []*request
 	seen := tally{}

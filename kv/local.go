@@ -29,7 +29,7 @@ func (s *Store) Local(name string) ([]byte, bool) {
 	return found.value, ok
 }
 
-// LocalUnder yields the local names under prefix, sorted, with the values from the beginning of the loop.
+// LocalUnder yields the local names under prefix, sorted, with their values. Changes during the iteration are not seen.
 func (s *Store) LocalUnder(prefix string) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		local, below := s.local.Load(), prefix
@@ -58,8 +58,8 @@ func (s *Store) DeleteLocal(name string) error {
 	return s.SetLocals(map[string][]byte{name: nil})
 }
 
-// SetLocals sets several names, and removes the names with a nil value: all or none. Otherwise it is like SetLocal,
-// but the map and the values must not be modified afterwards.
+// SetLocals stores several local values, and removes the names whose value is nil: all or none. When it returns, the change is synced
+// to disk. The map and the values must not be modified afterwards. It returns the same errors as SetLocal.
 func (s *Store) SetLocals(values map[string][]byte) error {
 	if err := s.checkLocals(values); err != nil || len(values) == 0 {
 		return err
@@ -102,7 +102,8 @@ func (s *Store) checkLocals(values map[string][]byte) error {
 	return nil
 }
 
-// publishLocals shows readers values that need no further write. If there is a file, the caller holds saving.
+// publishLocals makes local values visible to readers, and discards pending writes of the same names. If the store has a file, the
+// values must already be in it, and the caller holds pending.saving.
 func (s *Store) publishLocals(values map[string][]byte) {
 	s.pending.mu.Lock()
 	defer s.pending.mu.Unlock()
@@ -116,6 +117,7 @@ func (s *Store) publishLocals(values map[string][]byte) {
 	}
 }
 
+// withLocals returns a copy of old with the values set. A nil value removes its name.
 func withLocals(old *locals, values map[string][]byte) *locals {
 	next, editor := *old, new(btree.Editor)
 	for name, value := range values {

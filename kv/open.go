@@ -56,7 +56,7 @@ func openDisk(path string, archived func(Entry) bool) (*disk, contents, error) {
 	return d, found, nil
 }
 
-// explain converts an error to one that Open documents.
+// explain converts an error from opening the file at path to one of the errors that Open documents.
 func explain(err error, path string) error {
 	var damage *CorruptError
 	var newer *NewerError
@@ -104,6 +104,7 @@ func createFile(path string) error {
 	return diskwatch.SyncFolder(filepath.Dir(path))
 }
 
+// fillFile writes an empty store, that is, its buckets and its superblock, to the file at path.
 func fillFile(path string) error {
 	db, err := bolt.Open(path, 0o600, nil)
 	if err != nil {
@@ -143,7 +144,7 @@ func openFile(path string) (*disk, error) {
 	return d, err
 }
 
-// lockFile opens, locks and checks a file.
+// lockFile opens a store's file, locks it against other processes, and checks its pages. It returns ErrLocked if the file is in use.
 func lockFile(path string) (*os.File, error) {
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -162,8 +163,8 @@ func lockFile(path string) (*os.File, error) {
 	return file, nil
 }
 
-// release unlocks the file before it closes it. Otherwise a mapping that a fault left behind would keep the
-// lock.
+// release unlocks and closes the file. Closing alone is not enough after a fault in bbolt, because a memory mapping that is left
+// behind would keep the lock.
 func release(file *os.File) error {
 	return errors.Join(syscall.Flock(int(file.Fd()), syscall.LOCK_UN), file.Close())
 }

@@ -5,6 +5,9 @@ import (
 	"hash/crc32"
 )
 
+// This file encodes records, the values in the store's bbolt file. A record is "sealed": it has a version and a checksum around its
+// body. Its bbolt key is called its name. Decoders report a problem as a phrase, such as "is cut short", or "" if there is none.
+
 // Each kind of record has its own version, which is the record's first byte. A later format gets the next
 // number, and earlier ones remain readable.
 //
@@ -74,6 +77,7 @@ func (t *tally) remove(record []byte) {
 	t.sum -= crcOf(record)
 }
 
+// crcOf returns the checksum that is stored at the end of a sealed record.
 func crcOf(record []byte) uint64 {
 	return uint64(binary.BigEndian.Uint32(record[len(record)-4:]))
 }

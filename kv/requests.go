@@ -7,6 +7,9 @@ import (
 	"grapevine/internal/base/btree"
 )
 
+// This file remembers the ids (Txn.ID) and the results of the latest commits. A client that has got no response can then find out
+// whether its transaction was executed.
+
 const (
 	// KeptRequests is the number of the newest request ids that a store remembers.
 	KeptRequests = 4096
@@ -72,6 +75,7 @@ func (r requests) extend(steps []*step) requests {
 	return r.with(added)
 }
 
+// with appends requests, which must be in order of revision, and removes the oldest requests beyond KeptRequests.
 func (r requests) with(added []*request) requests {
 	if len(added) == 0 {
 		return r
@@ -92,7 +96,7 @@ func (r requests) with(added []*request) requests {
 	return r
 }
 
-// until returns the requests up to rev.
+// until returns the requests whose revision is at most rev.
 func (r requests) until(rev Rev) []*request {
 	n := sort.Search(len(r.ordered), func(i int) bool { return r.ordered[i].result.Rev.Compare(rev) > 0 })
 	return r.ordered[:n:n]

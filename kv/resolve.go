@@ -27,8 +27,8 @@ func (v View) Resolve(t Txn) (Commit, Result, error) {
 	return commit, result, nil
 }
 
-// Revise returns c with the effects of ops in place of its own. c is a result of v.Resolve, whose message may have been
-// changed. The limits of a transaction don't apply to ops, and Apply rejects invalid ones.
+// Revise returns c with its effects replaced by the effects of ops. c must be a result of v.Resolve, but its message may have been
+// changed. Revise doesn't check ops, so the limits of a transaction don't apply; Apply rejects invalid effects later.
 func (v View) Revise(c Commit, ops []Op) (Commit, Result) {
 	if c.Effects = v.effects(ops, c); len(c.Effects) == 0 {
 		return Commit{}, Result{Succeeded: !c.Else, Rev: v.head.Rev}
@@ -67,11 +67,11 @@ func (v View) effects(ops []Op, c Commit) []Effect {
 	return effects
 }
 
-// workspace is the state between two operations of one transaction.
+// workspace is the private copy of the keys on which a transaction's operations are executed.
 type workspace struct {
 	keys    *treeEdit
 	commit  Commit
-	touched map[Key]bool
+	touched map[Key]bool // the keys that were put or deleted so far
 }
 
 func (w *workspace) do(op Op) {

@@ -23,13 +23,12 @@ func (s *Store) Restore(snapshot *Snapshot) error { return s.restore(snapshot, n
 // ErrMoved is returned by RestoreOver if the store is no longer at the given head.
 var ErrMoved = errors.New("the store has changed in the meantime")
 
-// RestoreOver is like Restore, for callers that are not the only writer of the store. It
-// replaces the state only if the store is still at the head over, which the caller has
-// compared with the snapshot's. It also succeeds on a full, failing or hanging disk, see MergeAhead.
-// The Archive is kept if the snapshot continues the store's history.
-// Errors: ErrMoved and ErrClosed.
+// RestoreOver replaces the shared state with a snapshot, but only if the store is still at the head given as over. So a caller that is
+// not the only writer can first compare that head with the snapshot's. Unlike Restore, it also succeeds on a full, failing or hanging
+// disk, as MergeAhead does, and it keeps the Archive if the snapshot continues the store's history. Errors: ErrMoved and ErrClosed.
 func (s *Store) RestoreOver(over Head, snapshot *Snapshot) error { return s.restore(snapshot, &over) }
 
+// restore implements RestoreOver, or Restore if over is nil.
 func (s *Store) restore(snapshot *Snapshot, over *Head) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -92,7 +91,7 @@ func (s *Store) NewEpoch(epochID [16]byte, sign func(signingBytes []byte) [64]by
 	return nil
 }
 
-// replace writes next to the file. If the old state belongs to another epoch, it is kept first, see keep.
+// replace writes the state next to the file, in place of old. If old belongs to another epoch, it is first saved as a snapshot file.
 func (d *disk) replace(old, next *state, local *locals) error {
 	if d.failed != nil {
 		return d.failed
@@ -113,7 +112,7 @@ func (d *disk) replace(old, next *state, local *locals) error {
 	})
 }
 
-// keepIfReplaced keeps the old state if next belongs to another epoch.
+// keepIfReplaced saves old as a snapshot file beside the store's file, if next has another epoch or epoch id.
 func (d *disk) keepIfReplaced(old, next *state) error {
 	if was, is := old.view.head, next.view.head; was.Rev.Epoch == is.Rev.Epoch && was.EpochID == is.EpochID {
 		return nil
@@ -121,6 +120,7 @@ func (d *disk) keepIfReplaced(old, next *state) error {
 	return d.keep(old)
 }
 
+// saveDifference writes the change of one entry. before is nil for a new key, and after is nil for a deleted key.
 func saveDifference(tx *bolt.Tx, sb *superblock, before, after *Entry) error {
 	if after == nil {
 		return saveEffect(tx, sb, Effect{Entry: Entry{Key: before.Key}, Deleted: true}, before)
@@ -150,6 +150,7 @@ func (d *disk) saveEpoch(old, next *state) error {
 	})
 }
 
+// beginHistory empties the file's history, moves the file's head to the head of next, and updates the archive.
 func beginHistory(tx *bolt.Tx, sb *superblock, next *state) error {
 	from := sb.head
 	sb.head, sb.base = next.view.head, next.history.base

@@ -23,12 +23,11 @@ const (
 	rewriteStep = 4 << 20
 )
 
-// rewrite replaces the store's file with a new one that holds next and the local values. It takes little memory,
-// regardless of the size of the state, and the new file has no free pages. A crash leaves either the complete
-// old file or the complete new one. An error other than ErrReadOnly leaves the old file unchanged.
+// rewrite replaces the store's file with a new file that holds the state next and the local values. It takes little memory, regardless
+// of the size of the state, and the new file has no free pages. A crash leaves either the complete old file or the complete new file.
+// An error other than ErrReadOnly leaves the old file unchanged.
 //
-// The store stays locked: the new file is locked before it takes the old one's name, and then the old one is
-// unlocked.
+// The store stays locked: the new file is locked before it is renamed, and the old file is unlocked after that.
 func (d *disk) rewrite(next *state, local *locals) error {
 	draft := d.path + rewrittenSuffix
 	made, err := writeFile(draft, d, next, local)
@@ -95,7 +94,7 @@ func (w *fileWriter) write(next *state, local *locals) error {
 	return w.disk.transact(func(tx *bolt.Tx, _ *superblock) error { return saveArchive(tx, Head{}, next) }, &sb)
 }
 
-// putAll puts all records, and counts them in sb.
+// putAll writes all records except the archive's, adds them to the tallies in sb, and writes sb last.
 func (w *fileWriter) putAll(next *state, local *locals, sb *superblock) error {
 	for entry := range (View{keys: next.view.keys}).Under("") {
 		record := encodeEntry(entry)

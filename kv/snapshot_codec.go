@@ -46,6 +46,7 @@ func badSnapshot(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrBadSnapshot, fmt.Sprintf(format, args...))
 }
 
+// snapshotPrefix is the fixed-size header of a snapshot: its head, and the numbers of entries and requests that follow.
 type snapshotPrefix struct {
 	head     Head
 	entries  uint64

@@ -20,8 +20,8 @@ import (
 // io.ErrUnexpectedEOF if the snapshot is incomplete.
 func ReadSnapshot(r io.Reader) (*Snapshot, error) { return newSnapshotReader(r, View{}).snapshot() }
 
-// ReadSnapshot is like the function ReadSnapshot, for a snapshot that will be restored into this
-// store. Entries that the store already has are shared with it, to save memory.
+// ReadSnapshot reads and validates a snapshot that will be restored into this store. To save memory, the snapshot shares the entries
+// that the store already has. The errors are the same as for the function ReadSnapshot.
 func (s *Store) ReadSnapshot(r io.Reader) (*Snapshot, error) {
 	return newSnapshotReader(r, s.View()).snapshot()
 }
@@ -52,9 +52,9 @@ func (r *snapshotReader) snapshot() (*Snapshot, error) {
 type snapshotReader struct {
 	from *bufio.Reader
 	sum  hash.Hash
-	left int64
+	left int64  // how many more bytes MaxSnapshotBytes allows
 	buf  []byte // reused for each read
-	have View   // its entries are used instead of equal ones in the snapshot
+	have View   // a view whose entries are reused in place of equal entries of the snapshot
 	kept bool   // the input is a file lkg-EPOCH-REV.snap, which ReadKept reads
 }
 
@@ -75,7 +75,7 @@ func (r *snapshotReader) take(n int) ([]byte, error) {
 	return b, nil
 }
 
-// summed is like take, and adds the bytes to the checksum.
+// summed reads the next n bytes, and adds them to the checksum. They are valid until the next read.
 func (r *snapshotReader) summed(n int) ([]byte, error) {
 	b, err := r.take(n)
 	r.sum.Write(b)
@@ -204,6 +204,7 @@ func (r *request) problem(last, head Rev) string {
 	return ""
 }
 
+// end reads the checksum at the end of the snapshot, and verifies it.
 func (r *snapshotReader) end() error {
 	if err := r.skipEphemeral(); err != nil {
 		return err

@@ -35,7 +35,7 @@ const flushBytes = 64 << 10
 type snapshotWriter struct {
 	to      io.Writer
 	sum     hash.Hash
-	encoder encoder // not yet written
+	encoder encoder // buffers the bytes that are not written yet
 	written int64
 	err     error
 }
@@ -73,6 +73,7 @@ func (w *snapshotWriter) write(b []byte) {
 	w.err = err
 }
 
+// end writes the buffered bytes and the checksum. It returns the total number of bytes written, and the first error.
 func (w *snapshotWriter) end() (int64, error) {
 	w.flush()
 	w.write(w.sum.Sum(nil))

@@ -34,7 +34,8 @@ func (t tree) from(key Key) func() *Entry {
 	}
 }
 
-// under is like from, for the entries under prefix, see the function Under.
+// under returns an iterator over the entries under prefix: each call returns the next entry, and nil after the last. The prefix "a/b"
+// includes the keys "a/b" and "a/b/c", but not "a/b-c".
 func (t tree) under(prefix string) func() *Entry {
 	below := prefix
 	var first *Entry
