@@ -18,17 +18,23 @@ import (
 	"grapevine/internal/base/socket"
 )
 
+// This file serves the requests with which a running service announces itself, that is, registers with this node to get requests. The
+// response to an announcement stays open, and carries events as lines of JSON. That open connection is the lease: when it closes, the
+// instance is withdrawn. The other requests in this file name a lease in their path, to read its state, send a heartbeat, or drain or
+// withdraw its instance. Package announcing keeps the leases.
+
 // operatorDrain is the default time limit of an operator's drain.
 const operatorDrain = 30 * time.Second
 
 // typeLines is the media type of JSON objects separated by newlines.
 const typeLines = "application/x-ndjson"
 
-// Beaten is the response to a PATCH of a lease.
+// Beaten is the response to a heartbeat, which is a PATCH of a lease.
 type Beaten struct {
 	Status string `json:"status" doc:"the state that the agent sees the instance in"`
 }
 
+// leaseOperations returns the API's operations for announcing an instance and for using its lease.
 func leaseOperations(a *API) []operation.Operation {
 	noSuchLease := operation.Fails(404, "not_found: there is no such lease, or it has ended")
 	drainTimeout := operation.Param{Name: "timeout", Text: "how long to wait for the gateways, at most 10m; by default 5s, and longer while a write, such as a POST, is unanswered"}
@@ -83,8 +89,9 @@ func leaseOperations(a *API) []operation.Operation {
 	}
 }
 
-// checkFirstGrant refuses a first grant without a default while services are announced, because from then on, all services of
-// other hosts need a grant.
+// checkFirstGrant returns an error if written, a new value of gateway/config/announce, adds the first grant without setting the field
+// default while instances are announced. Once a grant exists, every service on another host needs a grant, so the write could withdraw
+// running services by accident.
 func (a *API) checkFirstGrant(key string, written *spec.Announce) error {
 	old := cmp.Or(a.Leases.Policy(), new(spec.Announce))
 	isFirst := len(written.Grants) > 0 && len(old.Grants) == 0 && old.Default != "deny"
@@ -95,6 +102,7 @@ func (a *API) checkFirstGrant(key string, written *spec.Announce) error {
 		"write default: allow, and remove it or change it to deny when all services have grants")
 }
 
+// announceFailure converts an error of package announcing to the API's error response. It returns nil for any other error.
 func announceFailure(err error) *operation.Failure {
 	return cmp.Or(
 		failureAs[*announcing.DeniedError](err, operation.CodeDenied),
@@ -106,7 +114,8 @@ func announceFailure(err error) *operation.Failure {
 	)
 }
 
-// failureAs returns a failure with the text of the E in err, or nil if err has none.
+// failureAs looks for an error of type E in the chain of err, and returns a failure with code and that error's text. It returns nil if
+// the chain has no such error.
 func failureAs[E error](err error, code operation.Code) *operation.Failure {
 	if found, ok := errors.AsType[E](err); ok {
 		return code.Errorf("%v", found)
@@ -114,6 +123,7 @@ func failureAs[E error](err error, code operation.Code) *operation.Failure {
 	return nil
 }
 
+// leases returns this node's leases, or an error if the node accepts no announcements or another node has forwarded the request.
 func (a *API) leases(c *operation.Call) (*announcing.Leases, error) {
 	switch {
 	case a.Leases == nil:
@@ -124,7 +134,8 @@ func (a *API) leases(c *operation.Call) (*announcing.Leases, error) {
 	return a.Leases, nil
 }
 
-// announce holds a lease until the connection ends.
+// announce serves an announcement: it validates and registers the instance, and then streams the lease's events until the lease or the
+// connection ends.
 func (a *API) announce(c *operation.Call) error {
 	leases, err := a.leases(c)
 	if err != nil {
@@ -164,7 +175,8 @@ func (a *API) announce(c *operation.Call) error {
 	return err
 }
 
-// tell sends events until the last one, or until the client is gone, which is no error.
+// tell writes event to the client, and then each further event of the lease, as one line of JSON each. It returns after an
+// announcing.Ended event, or when the client is gone, which is not an error.
 func tell(c *operation.Call, lease *announcing.Lease, event announcing.Event) error {
 	for ctx := c.R.Context(); ; {
 		var line bytes.Buffer
@@ -187,6 +199,7 @@ func tell(c *operation.Call, lease *announcing.Lease, event announcing.Event) er
 	}
 }
 
+// bearer returns the token in the request's header "Authorization: Bearer TOKEN", or "" if there is none.
 func bearer(r *http.Request) string {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") {
@@ -195,9 +208,9 @@ func bearer(r *http.Request) string {
 	return strings.TrimSpace(token)
 }
 
-// Limits for a silent connection. A host that lost its power or its network does not close its connections. The
-// probes end before the next keepalive event is due. After that, the kernel waits for its acknowledgment
-// instead, and the count starts again.
+// Settings of the TCP keepalive probes on a lease. A host that lost its power or its network does not close its connections.
+// The probes end before the lease's next alive event is due. Once that event is sent, the kernel stops probing and waits for the
+// event's acknowledgment instead, for at most probeUnsent.
 const (
 	probeAfter  = 3 * time.Second
 	probeEvery  = 2 * time.Second
@@ -219,7 +232,7 @@ func detectSilence(r *http.Request) {
 
 func showLease(c *operation.Call, lease *announcing.Lease) error { return c.OK(lease.State()) }
 
-// withLease passes the lease in the request's path to serve.
+// withLease returns a handler that looks up the lease named in the request's path, and calls serve with that lease.
 func (a *API) withLease(serve func(*operation.Call, *announcing.Lease) error) func(*operation.Call) error {
 	return func(c *operation.Call) error {
 		leases, err := a.leases(c)
@@ -234,6 +247,7 @@ func (a *API) withLease(serve func(*operation.Call, *announcing.Lease) error) fu
 	}
 }
 
+// beat serves a heartbeat, in which an instance reports its state.
 func beat(c *operation.Call, lease *announcing.Lease) error {
 	var beat announcing.Heartbeat
 	if err := c.Document(operation.MaxSmallBody, &beat); err != nil {
@@ -243,6 +257,7 @@ func beat(c *operation.Call, lease *announcing.Lease) error {
 	return c.Result(Beaten{status}, err)
 }
 
+// drainLease drains an instance at the instance's request, and responds with the gateways' confirmations.
 func drainLease(c *operation.Call, lease *announcing.Lease) error {
 	ctx := c.R.Context()
 	if c.Timeout > 0 {

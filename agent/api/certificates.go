@@ -12,12 +12,15 @@ import (
 	"grapevine/gateway/spec"
 )
 
+// This file lists two unrelated kinds of certificates. GET /v1/certificates has those with which the nodes of a cluster authenticate
+// each other (Certificate). GET /v1/certs has those that the gateway's HTTPS listeners present to clients (ClientCertificate).
+
 // CertificateList is the response to GET /v1/certificates.
 type CertificateList struct {
 	Certificates []Certificate `json:"certificates" doc:"the certificates of the cluster's CA and of the node; empty without TLS"`
 }
 
-// Certificate is a certificate of a cluster.
+// Certificate describes the certificate of a node, or of the certificate authority (CA) of the node's cluster.
 type Certificate struct {
 	Kind        string    `json:"kind" doc:"ca or node"`
 	Cluster     string    `json:"cluster" doc:"the id of the cluster"`
@@ -34,10 +37,11 @@ type Certificate struct {
 	PEM         string    `json:"pem" doc:"the certificate itself"`
 }
 
+// blockCertificate is the type of a PEM block that contains a certificate.
 const blockCertificate = "CERTIFICATE"
 
-// ReadCertificates parses the certificates of clusters in a PEM file, and ignores other blocks. It returns the
-// valid ones together with the errors of the others.
+// ReadCertificates parses the certificates of nodes and of clusters' CAs in a PEM file, and ignores other blocks. It returns the valid
+// certificates together with an error for the invalid ones. A file without any certificate is an error.
 func ReadCertificates(data []byte) ([]Certificate, error) {
 	var list []Certificate
 	var problems []error
@@ -87,7 +91,7 @@ type ClientCertificateList struct {
 	Hosts        []acme.HostStatus   `json:"hosts,omitempty" doc:"the hosts for which gateway/config/acme requests certificates, by name"`
 }
 
-// ClientCertificate is a certificate that clients of the gateway get.
+// ClientCertificate describes a server certificate that the gateway presents to its clients. It is not a certificate of a client.
 type ClientCertificate struct {
 	Name        string    `json:"name" doc:"its name"`
 	Source      string    `json:"source" doc:"the key or the file that it comes from"`
@@ -111,6 +115,7 @@ func (a *API) clientCertificates(c *operation.Call) error {
 	return c.OK(ClientCertificateList{Certificates: list, Hosts: a.ACME.Hosts()})
 }
 
+// certificateHost responds with the state of the ACME certificate for the host in the request's path.
 func (a *API) certificateHost(c *operation.Call) error {
 	var host spec.Host
 	if err := host.UnmarshalText([]byte(c.Rest)); err != nil {

@@ -21,14 +21,14 @@ import (
 type Cluster interface {
 	// NodeState returns the node's own state in the cluster, without calling other nodes.
 	NodeState() NodeState
-	// Stale returns NodeState.Stale alone, and is cheap enough for probes.
+	// Stale returns the field Stale of NodeState. Unlike the method NodeState, it is cheap enough for health probes.
 	Stale() bool
 	// Members returns the known nodes including this one, by name, without calling other nodes.
 	Members() []Member
-	// Await returns when share of the live nodes serves rev or a later revision, or when ctx is done. share is
-	// always a percentage.
+	// Await waits until the given share of the live nodes serves rev or a later revision, or until ctx is done. It reports which nodes
+	// do. share is always a percentage.
 	Await(ctx context.Context, rev kv.Rev, share operation.Share) Receipt
-	// Read returns when this node's store has everything committed before the call.
+	// Read waits until this node's store has everything that was committed before the call.
 	Read(ctx context.Context) error
 
 	// Peers returns the voters and learners.
@@ -40,7 +40,7 @@ type Cluster interface {
 	Promote(ctx context.Context, node string) error
 	Demote(ctx context.Context, node string) error
 
-	// RecoveryPlan returns what Recover would do, or its refusal. It changes nothing.
+	// RecoveryPlan returns what Recover would do, or the error with which Recover would refuse. It changes nothing.
 	RecoveryPlan(ctx context.Context) (Recovery, error)
 	// Recover makes this node the only voter of its cluster, in the next epoch, after a majority of the voters
 	// was lost. It returns when the node leads.
@@ -61,12 +61,12 @@ type Cluster interface {
 	// Tokens returns the tokens that were not revoked, newest first.
 	Tokens(ctx context.Context) ([]Token, error)
 	RevokeToken(ctx context.Context, id string) error
-	// Alarms returns the nodes whose history contradicts this one's, without calling other nodes.
+	// Alarms returns the nodes whose history of writes contradicts this node's history, without calling other nodes.
 	Alarms() ([]Alarm, error)
 	// Difference returns the keys that differ between another node and this one.
 	Difference(ctx context.Context, node string) (Difference, error)
-	// Settle ends a contradiction: the node discards its history. With KeepNode, its keys are written to the
-	// cluster first.
+	// Settle resolves such a contradiction: the named node discards its history. If keep is KeepNode, that node's keys are written to
+	// the cluster first.
 	Settle(ctx context.Context, node string, keep Keep) (Settled, error)
 	// Keyring returns the ids of the cluster's gossip keys, and of those on each live node.
 	Keyring(ctx context.Context) (Keyring, error)
@@ -80,11 +80,11 @@ type Cluster interface {
 	// Ask returns a handler that forwards requests to the API of another node (Peers). It must keep
 	// AuthorHeader and RoleHeader, and use RefuseAsked if the node can't be reached.
 	Ask(node string) (http.Handler, error)
-	// Detour returns a node to ask in place of one that this node can't reach, or "".
+	// Detour returns another node to ask when this node can't reach node, or "" if there is none.
 	Detour(ctx context.Context, node string) string
 }
 
-// NodeState is a node's own state in its cluster.
+// NodeState is what a node knows about its cluster and its connection to the leader.
 type NodeState struct {
 	// Cluster is the cluster's id.
 	Cluster string
@@ -102,21 +102,21 @@ type NodeState struct {
 
 // Receipt reports which of the live nodes serve a revision.
 type Receipt struct {
-	// Nodes is the number of live nodes that do, and Of the number of all live nodes.
+	// Nodes is the number of live nodes that serve the revision, and Of is the number of all live nodes.
 	Nodes, Of int
-	// Took is the time from the call until the last of Nodes did, or the duration of the call if some are
-	// missing.
+	// Took is the time from the call of Await until the last of these nodes served the revision. If some nodes are missing, it is the
+	// duration of the whole call.
 	Took time.Duration
-	// Slowest is the name of the last node to serve it, or "".
+	// Slowest is the name of the last node to serve the revision, or "".
 	Slowest string
-	// Missing are the names of the live nodes that don't, sorted.
+	// Missing are the sorted names of the live nodes that don't serve the revision.
 	Missing []string
 	// Unreachable are the names of the nodes that seem to be dead, sorted. If this node is cut off from most of the
 	// cluster, they count as live and missing instead.
 	Unreachable []string
 }
 
-// TokenWish configures a new join token.
+// TokenWish has the settings for a new join token, with which a node joins the cluster.
 type TokenWish struct {
 	// Role is voter or edge.
 	Role string

@@ -8,6 +8,8 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
+// This file has the errors about the cluster of nodes that the API reports to clients. clusterFailure maps them to error codes.
+
 // NoQuorumError means that no leader accepted a request. Nothing was changed.
 type NoQuorumError struct {
 	// Leader is the name of the last known leader, or "".
@@ -21,6 +23,7 @@ type NoQuorumError struct {
 	PossibleVoters []string
 }
 
+// waysToQuorum is the advice in the message of a NoQuorumError if no majority of the voters can be reached.
 const waysToQuorum = "start or reconnect the missing voters, or run agent raft recover if they are lost for good"
 
 func (e *NoQuorumError) Error() string {
@@ -59,7 +62,7 @@ func (e *UnknownOutcomeError) Unwrap() error { return e.Err }
 type NotFoundError struct {
 	// What is the kind of thing, such as node or token, and Name its name or id.
 	What, Name string
-	// Among lists what exists instead, for people. It may be empty.
+	// Among lists the names that do exist, for the error message. It may be empty.
 	Among []string
 }
 

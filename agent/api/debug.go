@@ -15,11 +15,15 @@ import (
 	"grapevine/kv"
 )
 
+// This file serves debug bundles and profiles. A debug bundle is a compressed tar archive for a bug report, with the node's state,
+// configuration, metrics and latest log lines, but without secrets.
+
 const (
 	typeGzip = "application/gzip"
 	// bundledRevisions is the number of the latest revisions that a debug bundle lists.
 	bundledRevisions = 100
-	// bundlePeersTimeout is short, because a bundle is often needed when the leader doesn't respond.
+	// bundlePeersTimeout limits each request to other nodes for a bundle. It is short, because a bundle is often needed when the leader
+	// doesn't respond.
 	bundlePeersTimeout = 2 * time.Second
 )
 
@@ -79,6 +83,7 @@ func (a *API) newBundle() *debugbundle.Bundle {
 	return b
 }
 
+// bundleCluster adds the cluster's members, Raft peers and events to b. A part that can't be fetched is recorded as missing.
 func (a *API) bundleCluster(ctx context.Context, b *debugbundle.Bundle) {
 	b.Add("members.json", a.Cluster.Members())
 	ask := func(name string, get func(context.Context) (any, error)) {

@@ -16,6 +16,9 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
+// This file serves the requests about members, which are the nodes that share one store: listing them, joining and leaving the cluster,
+// removing another node, and testing which nodes can reach each other.
+
 // MemberList is the response to GET /v1/members.
 type MemberList struct {
 	Rev     string   `json:"rev" doc:"the revision of the store of the node that answers"`
@@ -27,7 +30,7 @@ type Joining struct {
 	Addresses []string `json:"addresses" doc:"nodes of the cluster, each as host:port"`
 }
 
-// Joined is the response to it.
+// Joined is the response to POST /v1/members/join.
 type Joined struct {
 	Alive   int `json:"alive" doc:"how many nodes are live, including this one"`
 	Members int `json:"members" doc:"how many are known"`
@@ -49,7 +52,7 @@ type Reachability struct {
 	Dead []string `json:"dead,omitempty" doc:"the dead nodes"`
 }
 
-// live returns the number of live nodes that run a gateway, and so can serve a change.
+// live returns the number of live nodes that run a gateway, and so can serve a change. The result is at least 1.
 func (a *API) live() int {
 	gateways := slices.DeleteFunc(onlyLive(a.Cluster.Members()), func(m Member) bool { return m.NoGateway })
 	return max(1, len(gateways))
@@ -111,7 +114,8 @@ func (a *API) leave(c *operation.Call, _ operation.Nothing) error {
 	})
 }
 
-// forceLeave removes another node. A live node would come back, unless it is revoked.
+// forceLeave serves DELETE /v1/members/{node}, which removes another node from the cluster. A live node would rejoin, so it is removed
+// only with revoke=1, which makes the other nodes refuse its certificate.
 func (a *API) forceLeave(c *operation.Call) error {
 	revoke := c.Query.On("revoke")
 	m, err := FindGone(a.Cluster.Members(), c.Rest, revoke)
@@ -182,7 +186,7 @@ func FindGone(members []Member, node string, revoke bool) (Member, error) {
 	return Member{}, &RefusedError{fmt.Sprintf("node %q: is %s and would rejoin; run agent leave on it, or revoke it by its id: %s", node, live[0].Status, described(live))}
 }
 
-// described lists members by id, with the status and address that tell them apart.
+// described returns a list of members for an error message, each as "ID (STATUS, ADDRESS)".
 func described(members []Member) string {
 	var all []string
 	for _, m := range members {
@@ -191,9 +195,13 @@ func described(members []Member) string {
 	return strings.Join(all, ", ")
 }
 
-// byAddress returns one member for each address, the live one if there is one. Its field Replaces is the id of
-// the dead member that had the address before. A member that has left is listed only if no live member has its
-// address.
+// byAddress returns the members to list, without those that another member has replaced at the same address. For example, a host that
+// comes back with a new disk is a new member with the old address.
+//
+//   - Of the members with one address, the live member is kept, or the newest if all are dead. Its field Replaces is the id of the
+//     newest dead member that was dropped. If several are live, all of those are kept.
+//   - A member that has left is kept unless a live member has its address.
+//   - A member whose address is unknown is kept.
 func byAddress(members []Member) []Member {
 	at, lives := map[string]int{}, map[string]bool{}
 	for _, m := range onlyLive(members) {

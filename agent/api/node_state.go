@@ -6,7 +6,7 @@ import (
 	"grapevine/agent/operation"
 )
 
-// ClusterStatus is the cluster's part of a Status.
+// ClusterStatus is the part of a Status that describes the cluster of nodes, as the answering node sees it.
 type ClusterStatus struct {
 	ID        string   `json:"id" doc:"the cluster's id"`
 	Role      string   `json:"role" doc:"what the node is: voter, learner or edge"`
@@ -24,18 +24,18 @@ type ClusterStatus struct {
 	Alarms    []string `json:"alarms" doc:"what an operator should look at"`
 }
 
-// CutOffRemedy is the advice for a node that IsCutOff.
+// CutOffRemedy is the advice to show when ClusterStatus.IsCutOff is true.
 const CutOffRemedy = "check this host's network, and that its firewall admits the gossip port over TCP and UDP; " +
 	"ask another node before you remove a node or recover the cluster"
 
-// IsCutOff reports whether the node reaches none of the members that should be running, and so is more likely to have the fault
-// than they are. A leader that misses only one has no reason to think so. c may be nil.
+// IsCutOff reports whether the node reaches none of the other members that should be running, so that the fault is probably its own. If
+// there is only one such member, the node counts as cut off only if it also has no leader (Stale). c may be nil.
 func (c *ClusterStatus) IsCutOff(members []Member) bool {
 	missing := len(operation.Only(members, func(m Member) bool { return !m.Self && !m.IsOff() }))
 	return c != nil && c.Alive == 1 && (missing > 1 || (missing == 1 && c.Stale))
 }
 
-// clusterStatus returns nil for a node without a cluster.
+// clusterStatus describes the node's cluster for a Status. It returns nil if the node is in no cluster.
 func (a *API) clusterStatus() *ClusterStatus {
 	if _, none := a.Cluster.(withoutCluster); none {
 		return nil
@@ -60,7 +60,8 @@ func (a *API) clusterStatus() *ClusterStatus {
 	return status
 }
 
-// tolerance describes the effect of losing voters. A majority of all voters must be alive.
+// tolerance returns a sentence on how many more voters the cluster can lose before writes stop, such as "3 voters: writes continue after
+// the loss of 1". Writes need a majority of all voters. stale means that this node has not heard from a leader for a while.
 func tolerance(voters, reachable int, stale bool) string {
 	need := voters/2 + 1
 	who := count(voters, "voter")
@@ -83,6 +84,7 @@ func tolerance(voters, reachable int, stale bool) string {
 	}
 }
 
+// count returns n followed by the singular or plural of thing, such as "1 voter" or "3 voters".
 func count(n int, thing string) string {
 	if n == 1 {
 		return "1 " + thing

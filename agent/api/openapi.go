@@ -9,8 +9,12 @@ import (
 	"grapevine/agent/operation"
 )
 
+// This file generates the OpenAPI description of the agent's API from the list of operations. schema.go generates the schemas in it.
+
+// object is a JSON object.
 type object = map[string]any
 
+// openAPI returns the OpenAPI 3.1 description of ops, as JSON.
 func openAPI(ops []operation.Operation) []byte {
 	schemas := schemas{}
 	paths := object{}
@@ -39,8 +43,10 @@ func openAPI(ops []operation.Operation) []byte {
 	return append(document, '\n')
 }
 
+// bearerScheme is the name of the description's security scheme for bearer tokens.
 const bearerScheme = "token"
 
+// describe returns the OpenAPI operation object for op, and adds the schemas that it refers to to s.
 func describe(op operation.Operation, s schemas) object {
 	o := object{"operationId": op.Name, "summary": op.Summary, "responses": responses(op, s)}
 	if op.Text != "" {
@@ -62,6 +68,7 @@ func describe(op operation.Operation, s schemas) object {
 	return o
 }
 
+// parameters returns the OpenAPI parameter objects of op: first those in the path, then those in the query and the headers.
 func parameters(op operation.Operation) []object {
 	var params []object
 	for step := range strings.SplitSeq(pathOf(op), "/") {
@@ -91,6 +98,7 @@ func parameters(op operation.Operation) []object {
 	return params
 }
 
+// pathParams has the descriptions of the parameters in paths, by name.
 var pathParams = map[string]string{
 	"key":      "the key, with its slashes",
 	"node":     "the node, by name or id",
@@ -101,10 +109,12 @@ var pathParams = map[string]string{
 	"cluster":  "the id of a cluster, or of the route that defines its backends",
 }
 
+// pathOf returns the path of op as an OpenAPI template, in which a key at the end is the parameter {key}.
 func pathOf(op operation.Operation) string {
 	return strings.Replace(op.Path, operation.KeySuffix, "/{key}", 1)
 }
 
+// responses returns the OpenAPI response objects of op by status, and adds the schemas that they refer to to s.
 func responses(op operation.Operation, s schemas) object {
 	responses := object{}
 	for _, a := range allAnswers(op) {
@@ -124,7 +134,7 @@ func responses(op operation.Operation, s schemas) object {
 	return responses
 }
 
-// allAnswers returns the operation's responses, and the responses of the listener's checks.
+// allAnswers returns the responses that op declares, and the errors 403 and 415 that a TCP listener may send before op runs.
 func allAnswers(op operation.Operation) []operation.Response {
 	answers := append(slices.Clone(op.Responses), operation.Fails(403, "forbidden_host, forbidden_origin: on TCP, a request that a web page could have sent"))
 	if op.Body != nil {
@@ -133,6 +143,7 @@ func allAnswers(op operation.Operation) []operation.Response {
 	return answers
 }
 
+// mediaType returns the media type of a response's body, or "" if the response has no body.
 func mediaType(a operation.Response) string {
 	switch a.Document.(type) {
 	case nil:

@@ -11,7 +11,11 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// ownOutages returns the outages of the token's routes and hosts. A token without hosts sees an outage of the whole gateway.
+// This file reports outages in the node's status and in the list of problems (Attention). An outage means that the clients of a subject
+// are not served. The subject is a route, a host or the whole gateway. Outages with the same cause are reported together, as a group.
+
+// ownOutages returns the outages that the client may see: those of its token's routes and hosts. An outage of the whole gateway is
+// included unless the token lists hosts.
 func (a *API) ownOutages(c *operation.Call) []outageservice.Outage {
 	var grant spec.Grant
 	for _, text := range c.Scope().Hosts {
@@ -30,9 +34,10 @@ func (a *API) ownOutages(c *operation.Call) []outageservice.Outage {
 	})
 }
 
-// outageGroup has the outages with one cause. It is not empty.
+// outageGroup is a list of outages with the same cause. It is never empty.
 type outageGroup []outageservice.Outage
 
+// outageGroups returns the outages that the client may see, grouped by cause.
 func (a *API) outageGroups(c *operation.Call) (groups []outageGroup) {
 	for _, o := range a.ownOutages(c) {
 		if i := slices.IndexFunc(groups, func(g outageGroup) bool { return g[0].SharesCause(o) }); i >= 0 {
@@ -44,9 +49,11 @@ func (a *API) outageGroups(c *operation.Call) (groups []outageGroup) {
 	return groups
 }
 
-// id changes with the subjects, so that a dismissal covers only those that its author has seen.
+// id returns the id by which an operator dismisses the group. It changes when the group's outages change, so that a dismissal covers
+// only the outages that the operator has seen.
 func (g outageGroup) id() string { return problemID(xslices.Map(g, outageservice.Outage.ID)...) }
 
+// routes returns the ids of the routes that have an outage in the group.
 func (g outageGroup) routes() (ids []string) {
 	for _, o := range g {
 		if o.Subject.Route != "" {
@@ -56,12 +63,14 @@ func (g outageGroup) routes() (ids []string) {
 	return ids
 }
 
+// hasOnlyRoutes reports whether the group has the outage of at least one route, and all of its routes are in ids.
 func (g outageGroup) hasOnlyRoutes(ids []string) bool {
 	own := g.routes()
 	return own != nil && !slices.ContainsFunc(own, func(id string) bool { return !slices.Contains(ids, id) })
 }
 
-// summary returns the first outage with the newest change of all, and the names of all.
+// summary returns one outage that stands for the group, and the names of all subjects as one text. The outage is the group's first, with
+// Change and Text taken from the outage that has the newest change of the configuration.
 func (g outageGroup) summary() (first outageservice.Outage, subjects string) {
 	first = g[0]
 	var names []string
@@ -74,6 +83,7 @@ func (g outageGroup) summary() (first outageservice.Outage, subjects string) {
 	return first, listOf(names, len(names))
 }
 
+// attention returns the group's entry for the list of problems.
 func (g outageGroup) attention() Attention {
 	o, subjects := g.summary()
 	one := newAttention(finding.Outage, o.Text, subjects)
@@ -87,6 +97,7 @@ func (g outageGroup) attention() Attention {
 	return one
 }
 
+// narrowedAttention returns a problem for each of the client's routes that no longer matches requests which clients still send.
 func (a *API) narrowedAttention(c *operation.Call) (all []Attention) {
 	for _, id := range operation.Only(a.Outages.NarrowedRoutes(), c.OwnsRoute) {
 		one := newAttention(finding.RouteNarrowed, "they fail because it no longer matches them, for example by their method", id)
@@ -97,6 +108,7 @@ func (a *API) narrowedAttention(c *operation.Call) (all []Attention) {
 	return all
 }
 
+// outageFindings returns a finding for the node's status for each group of outages that the client may see.
 func (a *API) outageFindings(c *operation.Call) (all []finding.Finding) {
 	for _, g := range a.outageGroups(c) {
 		o, subjects := g.summary()

@@ -14,8 +14,11 @@ import (
 	"grapevine/kv/consensus"
 )
 
-// failureOf converts an error of another package to a failure. It returns nil for unknown errors, whose text is
-// only for the log.
+// This file turns errors into responses. An error that clients may see becomes an operation.Failure, which has an error code, and is
+// sent as a problem document (RFC 9457). Any other error is logged, and the client gets only a general internal error.
+
+// failureOf returns the failure that reports err to a client. It returns nil if err is nil or of an unknown type, whose text belongs
+// only in the log.
 func failureOf(err error) *operation.Failure {
 	var (
 		own       *operation.Failure
@@ -54,6 +57,7 @@ func failureOf(err error) *operation.Failure {
 	}
 }
 
+// refuse responds to a request with err. If the response has already begun, or the client is gone, it aborts the connection instead.
 func (a *API) refuse(c *operation.Call, err error) {
 	f := failureOf(err)
 	switch {
@@ -75,6 +79,7 @@ func (a *API) refuse(c *operation.Call, err error) {
 	}
 }
 
+// clusterFailure returns the failure for an error about the cluster of nodes, such as a *NoQuorumError, or nil for any other error.
 func clusterFailure(err error) *operation.Failure {
 	var upgrade *UpgradeError
 	var code operation.Code
@@ -124,7 +129,7 @@ func RefuseAsked(w http.ResponseWriter, r *http.Request, err error) {
 	_ = operation.Encode(w, p)
 }
 
-// invalidValue returns the one fault of a key's value. field is empty for the whole value.
+// invalidValue returns an error with a single fault in the field of a key's value. field is "" if the fault concerns the whole value.
 func invalidValue(key, field, problem string) spec.Faults {
 	return spec.Faults{{Key: key, Field: field, Problem: problem}}
 }

@@ -17,9 +17,13 @@ import (
 	"grapevine/internal/base/finding"
 )
 
+// This file generates the JSON Schemas in the API's OpenAPI description. The schemas of requests and responses come from their Go types
+// and the struct tags json and doc. The schemas of configuration values are copied from package spec.
+
+// schemas collects the named schemas of the OpenAPI description (components.schemas), by name.
 type schemas map[string]any
 
-// These types stand for documents whose type depends on the key.
+// These types are placeholders for bodies whose type depends on the key: any key's value, and a value that may be in an Envelope.
 type (
 	anyValue        struct{}
 	valueOrEnvelope struct{}
@@ -62,6 +66,7 @@ func (s schemas) of(v any) object {
 	return s.ofType(reflect.TypeOf(v))
 }
 
+// ofType returns the schema of a Go type. For a struct, it adds a named schema to s and returns a reference to that schema.
 func (s schemas) ofType(t reflect.Type) object {
 	switch t {
 	case reflect.TypeFor[time.Time]():
@@ -99,6 +104,8 @@ func (s schemas) ofType(t reflect.Type) object {
 	}
 }
 
+// reference returns a $ref to the schema of the struct type t, and adds that schema to s if it is missing. A field is required unless
+// its json tag has omitempty or omitzero.
 func (s schemas) reference(t reflect.Type) object {
 	ref := object{"$ref": components + nameOf(t)}
 	if s[nameOf(t)] != nil {
@@ -129,11 +136,13 @@ func (s schemas) reference(t reflect.Type) object {
 }
 
 const (
+	// specDefs and components are the prefixes of a $ref in the schema of package spec and in the OpenAPI description.
 	specDefs   = "#/$defs/"
 	components = "#/components/schemas/"
 )
 
-// announcement adds the schema of an announced instance.
+// announcement returns a $ref to the schema of an announcement, and adds that schema to s if it is missing. It is the schema of
+// spec.Instance, with routeId as a required field.
 func (s schemas) announcement() object {
 	name := nameOf(reflect.TypeFor[spec.Instance]())
 	isNew := s[name] == nil
@@ -150,7 +159,8 @@ func (s schemas) announcement() object {
 	return ref
 }
 
-// fromSpec adds a definition of package spec, which defines the syntax of the fields, and those that it refers to.
+// fromSpec copies the definition named root from the JSON Schema of package spec to s, with all definitions that it refers to. It
+// returns a $ref to the copy. rename maps the name of a definition in package spec to its name in s.
 func (s schemas) fromSpec(root string, rename func(string) string) object {
 	ref := object{"$ref": components + rename(root)}
 	if s[rename(root)] != nil {

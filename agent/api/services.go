@@ -12,6 +12,9 @@ import (
 	"grapevine/kv"
 )
 
+// This file reports on announced services for the node's status and the list of problems (Attention). A service consists of the
+// instances that announce the same route id.
+
 // ownServices returns the announced services that the request may see.
 func (a *API) ownServices(c *operation.Call) []gateway.ServiceStatus {
 	if a.Gateway == nil {
@@ -20,7 +23,8 @@ func (a *API) ownServices(c *operation.Call) []gateway.ServiceStatus {
 	return operation.Only(a.Gateway.Table().Services(), func(s gateway.ServiceStatus) bool { return c.OwnsCluster(s.ID) })
 }
 
-// duplicateInstances returns ROUTE/INSTANCE of those that several nodes announce, as far as the request may see them.
+// duplicateInstances returns the instances that several nodes announce at once, sorted, each as "ROUTE/INSTANCE". It omits the instances
+// that the client may not see.
 func (a *API) duplicateInstances(c *operation.Call) (names []string) {
 	store, ok := a.Store.(interface {
 		Duplicates(prefix string) map[kv.Key]kv.OwnerID
@@ -37,7 +41,7 @@ func (a *API) duplicateInstances(c *operation.Call) (names []string) {
 	return names
 }
 
-// goneOnPurpose reports whether a route's own service has no instance, and has been dismissed.
+// goneOnPurpose reports whether the announced service of the route id has no instance, and an operator has dismissed that problem.
 func (a *API) goneOnPurpose(id string) bool {
 	if a.Gateway == nil {
 		return false
@@ -51,9 +55,11 @@ func (a *API) goneOnPurpose(id string) bool {
 	return a.Outages.GoneOnPurpose(id, a.Now().Add(-time.Hour)) && !slices.ContainsFunc(table.Routes(), isRoute)
 }
 
+// serviceProblems maps the states of a service that count as problems to the kinds of those problems.
 var serviceProblems = map[plan.ServiceState]finding.Kind{plan.ServiceDown: finding.ServiceDown, plan.ServiceHidden: finding.ServiceHidden}
 
-// serviceAttention returns the problems of services. asked has the ids of those that clients ask for.
+// serviceAttention returns a problem for each of the client's services that is down, or hidden by another definition. asked has the ids
+// of the services for which requests are arriving; if such a service is down, it ranks as high as a failing route.
 func (a *API) serviceAttention(c *operation.Call, asked map[string]bool) (all []Attention) {
 	for _, s := range a.ownServices(c) {
 		kind, isProblem := serviceProblems[s.State]
@@ -77,7 +83,8 @@ func (a *API) serviceAttention(c *operation.Call, asked map[string]bool) (all []
 	return all
 }
 
-// addStops tells the failing routes whose service has stopped. An outage says that itself.
+// addStops extends the cause of each "route failing" problem in all, if a service that the route depends on has stopped. The problems
+// for outages already say so.
 func (a *API) addStops(all []Attention) {
 	for i, p := range all {
 		if a.Gateway != nil && p.Code == finding.RouteFailing.Code {

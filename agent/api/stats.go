@@ -71,6 +71,7 @@ func statsOperations(a *API) []operation.Operation {
 	}}
 }
 
+// stats serves GET /v1/stats. It collects the statistics of all live nodes, and omits what the client's token may not see.
 func (a *API) stats(c *operation.Call) (err error) {
 	if a.Stats == nil {
 		return operation.CodeRefused.Errorf("node %q collects no statistics", a.BareNode().Name)
@@ -134,6 +135,7 @@ func (a *API) stats(c *operation.Call) (err error) {
 	return c.OK(s)
 }
 
+// trafficPoints converts a history of totals, oldest first, to the form in a response, in which each point has its age.
 func trafficPoints(history []stats.Point) (points []TrafficPoint) {
 	for i, p := range history {
 		ago := time.Duration(len(history)-i) * stats.HistoryStep
@@ -142,6 +144,7 @@ func trafficPoints(history []stats.Point) (points []TrafficPoint) {
 	return points
 }
 
+// nodeStats pairs each member that has not left with its part of report. For a member that was not asked, Problem says why.
 func nodeStats(members []Member, report stats.Report) []NodeStats {
 	nodes := []NodeStats{}
 	for _, m := range members {

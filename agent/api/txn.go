@@ -12,6 +12,9 @@ import (
 	"grapevine/kv"
 )
 
+// This file serves transactions. A transaction has conditions (compare) and two lists of operations, called branches: then is executed
+// if all conditions hold, and else otherwise. The code here converts the request's JSON document to a kv.Txn, which API.write executes.
+
 func (a *API) txn(c *operation.Call) error {
 	var doc Txn
 	if err := c.Document(operation.MaxBatchBody, &doc); err != nil {
@@ -38,7 +41,7 @@ func (a *API) txn(c *operation.Call) error {
 	return nil
 }
 
-// replacementsOf returns the values of a branch as they were sent. ops are the decoded docs.
+// replacementsOf returns the key and the value, as the client sent it, of each put in a branch. ops[i] is the decoded form of docs[i].
 func replacementsOf(docs []Op, ops []kv.Op) (all []review.Replacement) {
 	for i, doc := range docs {
 		if doc.Put != nil {
@@ -48,15 +51,18 @@ func replacementsOf(docs []Op, ops []kv.Op) (all []review.Replacement) {
 	return all
 }
 
-// batch collects all errors in a transaction, so that they can be reported together.
+// batch decodes the conditions and operations of one transaction. It collects their errors, so that the faults of all values can be
+// reported together.
 type batch struct {
+	// epoch is the store's current epoch, which is needed to parse revisions.
 	epoch   uint32
-	seal    func(spec.Decoded, error) (spec.Decoded, error) // see API.seal
+	seal    func(spec.Decoded, error) (spec.Decoded, error) // API.seal: checks a decoded value and encrypts its secrets
 	faults  spec.Faults
 	refused *operation.Failure // the first invalid key or operation
 	notices []spec.Fault
 }
 
+// err returns the first invalid key or operation if there is one, otherwise the faults of all values, or nil.
 func (b *batch) err() error {
 	switch {
 	case b.refused != nil:
@@ -67,7 +73,7 @@ func (b *batch) err() error {
 	return nil
 }
 
-// take records an error and reports whether there was none. where is the position in the body.
+// take records err, and reports whether err is nil. where is the position in the request's body, such as "then[2]".
 func (b *batch) take(where string, err error) bool {
 	var faults spec.Faults
 	switch {
@@ -83,6 +89,7 @@ func (b *batch) take(where string, err error) bool {
 	return false
 }
 
+// ops decodes the operations of the branch field, which is "then" or "else". It records and omits the invalid operations.
 func (b *batch) ops(field string, docs []Op) []kv.Op {
 	var ops []kv.Op
 	spelled := map[kv.Key]string{}
@@ -98,7 +105,8 @@ func (b *batch) ops(field string, docs []Op) []kv.Op {
 	return ops
 }
 
-// checkSpelling rejects two puts whose keys have the same canonical form, because one value would be lost.
+// checkSpelling rejects two puts that spell the same key differently, because one value would be lost. key is the canonical form of
+// written. spelled maps the canonical keys of earlier puts to their spellings, and checkSpelling adds key to it.
 func checkSpelling(spelled map[kv.Key]string, key kv.Key, written string) error {
 	if first, twice := spelled[key]; twice && first != written {
 		return operation.CodeBadKey.Errorf("%q and %q are the same key, %q", first, written, key)
@@ -134,6 +142,7 @@ func (b *batch) put(doc PutOp) (kv.Op, error) {
 	return kv.Put(key, value.JSON), err
 }
 
+// compares decodes the conditions of a transaction. It records and omits the invalid conditions.
 func (b *batch) compares(docs []Compare) []kv.Compare {
 	var compares []kv.Compare
 	for i, doc := range docs {
@@ -177,7 +186,8 @@ func (b *batch) compare(doc Compare) (kv.Compare, error) {
 	return c, nil
 }
 
-// compareAbsent interprets a missing value or true as "does not exist", and false as "exists".
+// compareAbsent completes c for a condition with the target "absent". The value true, or no value, requires that the key does not exist,
+// and false requires that it exists.
 func compareAbsent(c kv.Compare, doc Compare) (kv.Compare, error) {
 	c.Target = kv.TargetAbsent
 	switch {
@@ -207,7 +217,7 @@ func compareOp(op string) (kv.CompareOp, error) {
 	return 0, operation.CodeBadRequest.Errorf("op %q: want =, !=, < or >", op)
 }
 
-// scalar returns a JSON string or number as plain text.
+// scalar returns the content of a JSON string without its quotes, and any other JSON value as it is written.
 func scalar(value json.RawMessage) string {
 	var text string
 	if json.Unmarshal(value, &text) == nil {

@@ -12,6 +12,9 @@ import (
 	"grapevine/kv"
 )
 
+// This file converts between the values in the store and their wire form, which is how they appear in the API's JSON documents. A value
+// under gateway/ is JSON. A free key, which the gateway doesn't interpret, may hold any bytes, and so may need an Encoding.
+
 // Encoding is how a value that is not JSON is represented in a JSON document.
 type Encoding string
 
@@ -38,6 +41,7 @@ func wireValue(value []byte) (json.RawMessage, Encoding) {
 	}
 }
 
+// quote returns s as a JSON string.
 func quote(s string) json.RawMessage {
 	var b bytes.Buffer
 	if err := operation.Encode(&b, s); err != nil { // strings can always be encoded
@@ -74,6 +78,7 @@ func decodeWire(key string, value json.RawMessage, encoding Encoding) (spec.Deco
 	return spec.Decode(key, data, spec.FormAuto)
 }
 
+// envelope returns an entry as the API sends it: the value with its revisions and its author.
 func envelope(e kv.Entry) Envelope {
 	value, encoding := wireValue(e.Value)
 	by, node := kv.AuthorOf(e.By)
@@ -84,6 +89,7 @@ func envelope(e kv.Entry) Envelope {
 	}
 }
 
+// ownerOf returns the node that an ephemeral entry belongs to, or nil for any other entry.
 func ownerOf(e kv.Entry) *Owner {
 	if e.Own == nil {
 		return nil
@@ -94,6 +100,7 @@ func ownerOf(e kv.Entry) *Owner {
 	}
 }
 
+// class returns the class of a key in an Envelope: "ephemeral" if the key belongs to a node and disappears with it, or else "operator".
 func class(key kv.Key) string {
 	if spec.Ephemeral(string(key)) {
 		return "ephemeral"

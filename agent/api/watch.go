@@ -14,6 +14,18 @@ import (
 	"grapevine/kv"
 )
 
+// This file serves a watch: a stream of server-sent events with the changes of the keys under a prefix. A client that reconnects passes
+// the last event id, which is a revision, and first gets the changes that it has missed. The events are:
+//
+//	state        only with state=1, as the first event: puts for all existing keys follow
+//	put, delete  a key was written or deleted
+//	sync         everything up to a revision has been sent
+//	reset        the missed changes are no longer kept, so the client must read the prefix again
+//	end          the agent is stopping
+//
+// A follower is an embedded gateway that gets its whole configuration through a watch with state=1.
+
+// errHeartbeat is what stream.next returns when no change has arrived for Options.Heartbeat, so that a keepalive is due.
 var errHeartbeat = errors.New("nothing changed for a while")
 
 // Change is the data of a put event, and of a delete event without its value.
@@ -119,19 +131,24 @@ func (a *API) since(c *operation.Call) (kv.Rev, error) {
 // pieceBytes is the approximate number of bytes of a state that are sent at a time.
 const pieceBytes = 64 << 10
 
+// stream is the state of one client's watch.
 type stream struct {
 	operation.EventStream
 	api     *API
 	prefix  string
-	visible func(kv.Entry) kv.Entry // as the client may see it
-	sees    func(kv.Key) bool
+	visible func(kv.Entry) kv.Entry // returns an entry without the parts that the client may not see
+	// sees reports whether the client may see a key.
+	sees func(kv.Key) bool
+	// watcher yields the store's changes. It is nil once the stream has failed.
 	watcher *kv.Watcher
-	// replayed is the last revision that existed when the stream began. synced means that it has been sent.
+	// replayed is the revision up to which the client must catch up before it gets the first sync event. synced means that this event
+	// has been sent.
 	replayed kv.Rev
 	synced   bool
 	sent     kv.Rev // last event id sent to the client
 }
 
+// begin starts a watch of the changes after the revision since, or from now on if since is zero.
 func (s *stream) begin(since kv.Rev) error {
 	s.Connect()
 	watcher, err := s.api.Store.Watch(s.prefix, since)
@@ -173,6 +190,7 @@ func (s *stream) beginWhole() error {
 	return s.sync()
 }
 
+// run sends changes and keepalives until the stream fails or ctx is done.
 func (s *stream) run(ctx context.Context) error {
 	for s.watcher != nil {
 		batch, err := s.next(ctx)
@@ -191,7 +209,7 @@ func (s *stream) run(ctx context.Context) error {
 	return nil
 }
 
-// next waits for a batch, or until a keepalive is due.
+// next waits for the next batch of changes. It returns errHeartbeat if a keepalive is due first.
 func (s *stream) next(ctx context.Context) (kv.Batch, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.api.Heartbeat, errHeartbeat)
 	defer cancel()
@@ -245,8 +263,8 @@ func (s *stream) sync() error {
 	return s.Flush()
 }
 
-// progress sends a keepalive. If other keys have changed, it sends a newer revision to resume from, because the
-// client's own might be compacted.
+// progress sends a keepalive. If keys that the client doesn't watch have changed, the keepalive is a sync event with the newer revision.
+// Otherwise the client's last revision might have left the history by the time the client reconnects.
 func (s *stream) progress() error {
 	if s.watcher.Rev() == s.sent {
 		s.Comment("alive")
@@ -256,11 +274,14 @@ func (s *stream) progress() error {
 	return s.Flush()
 }
 
+// mark writes a sync event whose id is rev, so that a client that reconnects continues after rev.
 func (s *stream) mark(rev kv.Rev) {
 	s.sent = rev
 	s.Event("sync", rev.String(), Sync{Rev: rev.String()})
 }
 
+// fail ends the stream because of err. It sends a reset event if the needed revisions have left the history, and an end event if the
+// agent is stopping. Any other error is returned without an event.
 func (s *stream) fail(err error) error {
 	s.watcher = nil
 	var compacted *kv.CompactedError
