@@ -14,7 +14,12 @@ import (
 	"grapevine/gateway/upstream/queue"
 )
 
-// Clusters lists the live clusters by id: named clusters, and the clusters of routes with their own backends.
+// This file gives access to the state of clusters on this node: their destinations, health and circuit breakers. A cluster is a group of
+// destinations. A named cluster has an entry under gateway/clusters/. A route can also have clusters that exist only for that route: for
+// its backends, its mirror and its forward authentication. The cluster for a route's backends may be lazy, which means that it is
+// created only when it is first needed.
+
+// Clusters lists the state of all clusters of the table, sorted by id: the named clusters, and those that exist only for one route.
 func (t *Table) Clusters() []upstream.LiveCluster {
 	list := []upstream.LiveCluster{}
 	for source, c := range t.liveClusters {
@@ -69,8 +74,8 @@ func (t *Table) ResetBreaker(id string) (before string, found bool) {
 	return "", lazy != nil
 }
 
-// liveClusters yields each live cluster with its layer, except for lazy ones. If a route with backends takes its
-// policy from a named cluster of the same id, only the route's cluster is yielded.
+// liveClusters yields each cluster that is not lazy, with the layer that defines it: operator, announced or static. If a route with
+// backends takes its settings from a named cluster of the same id, only the route's cluster is yielded.
 func (t *Table) liveClusters(yield func(source string, c *upstream.Cluster) bool) {
 	for key, c := range t.clusters.Under("") {
 		r := t.routes.Get(plan.RoutePrefix + strings.TrimPrefix(key, plan.ClusterPrefix))
@@ -121,7 +126,7 @@ func (g *Gateway) OpenBreakers() (clusters []string) {
 // service that trusts every client on the host: otherwise, a route could give all clients of the gateway access to it.
 func (g *Gateway) Protect(address netip.AddrPort) { g.upstreams.Protect(address) }
 
-// socketNotices says why this node refuses to connect to the sockets of the instances that were announced to it.
+// socketNotices returns a notice for each instance of the route whose socket this node refuses to connect to, with the reason.
 func (t *Table) socketNotices(routeID string) (notices []string) {
 	for id, why := range t.clusters.Get(plan.ClusterPrefix + routeID).NotAllowed() {
 		notices = append(notices, "instance "+id+" gets no requests: "+why)
@@ -129,6 +134,7 @@ func (t *Table) socketNotices(routeID string) (notices []string) {
 	return notices
 }
 
-// ProtectSocket is like Protect for a unix socket. The gateway refuses it under any name, and in any of
-// Options.SocketRoots. Call it again after the socket was created, so that it stays protected if it is renamed.
+// ProtectSocket makes the gateway refuse to connect to the unix socket at path, so that no route can expose the socket to clients. The
+// socket is refused under any name, even inside Options.SocketRoots. Call ProtectSocket again after the socket was created, so that the
+// socket stays protected if it is renamed.
 func (g *Gateway) ProtectSocket(path string) { g.upstreams.Sockets.Protect(path) }

@@ -25,6 +25,10 @@ import (
 	"grapevine/internal/base/httpsyntax"
 )
 
+// This file explains what a table would do with a request, without sending the request to a backend. It follows the stages of a real
+// request: the HTTP parser, blocked clients, the HTTPS rules, the limits for all routes, the choice of a route, and a dry run of that
+// route's steps. The Explanation says which stage would respond and why, or what the backend would receive.
+
 // Question is a hypothetical request for Explain.
 type Question struct {
 	Method string // "" is GET
@@ -88,6 +92,7 @@ type Candidate struct {
 }
 
 // Values of Explanation.AnsweredBy.
+// Values of Explanation.AnsweredBy.
 const (
 	byHTTP     = "http"
 	byProbe    = "health probe"
@@ -98,7 +103,7 @@ const (
 	byResource = "resource metadata"
 )
 
-// States of a candidate.
+// Values of Candidate.State. StateDisabled is a further value.
 const (
 	candidateTaken  = "taken"
 	candidateFailed = "failed"
@@ -135,6 +140,8 @@ func (e *Explanation) owners() errcode.Owners {
 	return o
 }
 
+// explain takes the request through the stages, and records the results. Explain adds to that the governing settings, the routes that
+// almost match, and the last real failure.
 func (t *Table) explain(q Question) (Explanation, error) {
 	x, path, query, err := q.exchange()
 	if err != nil {
@@ -215,7 +222,8 @@ func (t *Table) explain(q Question) (Explanation, error) {
 	return e, nil
 }
 
-// asked returns the table for the listener of a question, and adapts the request to that listener.
+// asked returns the table of the listener that would receive the request q, and sets the listener and the scheme of r accordingly. It
+// returns an error if the node has no such listener.
 func (t *Table) asked(q Question, r *exchange.Request) (*Table, error) {
 	name := cmp.Or(spec.ListenerName(strings.ToLower(q.Listener)), defaultListener(r.Scheme == "https"))
 	own := t.on(name)
@@ -238,7 +246,8 @@ const (
 	edgeKey  = "gateway/config/edge"
 )
 
-// origin returns the key of the request's listener if that replaces a setting, and otherwise section.
+// origin returns the key that a setting for the request comes from. That is the key of the request's listener if replaces reports that
+// the listener overrides the setting. Otherwise it is section, the key with the setting for all listeners.
 func (t *Table) origin(x *exchange.Exchange, section string, replaces func(*spec.Listener) bool) string {
 	if l := t.plan.Settings.Listeners[spec.ListenerName(x.Request.Listener)].Spec; l != nil && replaces(l) {
 		return plan.ListenerPrefix + x.Request.Listener
@@ -246,11 +255,11 @@ func (t *Table) origin(x *exchange.Exchange, section string, replaces func(*spec
 	return section
 }
 
-// checkHead passes the request through the parser of HTTP/1.1, which also finds the length of its body. It responds and
-// returns true if the gateway rejects the request before it looks at the configuration.
+// checkHead passes the request through the HTTP/1.1 parser, and sets the request's ContentLength. If the gateway would reject the
+// request as malformed, too large or part of a loop, checkHead puts the error response in x and returns true.
 func (t *Table) checkHead(x *exchange.Exchange) (rejected bool) {
 	r := &x.Request
-	if r.Method == "CONNECT" { // see decide
+	if r.Method == "CONNECT" { // decide reports that CONNECT is not supported
 		return false
 	}
 	raw := fmt.Appendf(nil, "%s %s HTTP/1.1\r\nHost: %s\r\n", r.Method, r.Target, cmp.Or(string(r.Authority), "any"))
@@ -295,7 +304,8 @@ func (t *Table) explainHTTPS(e *Explanation, x *exchange.Exchange, matched *exch
 	return true
 }
 
-// explainEdge describes the limits of gateway/config/edge. It returns false if they refuse the request.
+// explainEdge adds a dry run of the limits for all routes, which gateway/config/edge sets, to e. It returns false if they refuse the
+// request.
 func (t *Table) explainEdge(e *Explanation, x *exchange.Exchange) bool {
 	if t.edge == nil && !t.gateway.budget.On() {
 		return true
@@ -319,7 +329,8 @@ func (t *Table) explainEdge(e *Explanation, x *exchange.Exchange) bool {
 	return false
 }
 
-// withHTTPScheme returns the request that curl sends for a URL without a scheme, or for the URL of a WebSocket.
+// withHTTPScheme returns q with an http or https URL. A URL without a scheme gets http://, as in curl. ws and wss become http and https,
+// and the request gets the headers that ask for a WebSocket. A bare path is left unchanged.
 func (q Question) withHTTPScheme() Question {
 	scheme, rest, found := strings.Cut(q.URL, ":/")
 	switch scheme = strings.ToLower(scheme); {
@@ -337,7 +348,8 @@ func (q Question) withHTTPScheme() Question {
 	return q
 }
 
-// DisabledRoute returns the id of a disabled route that would match a request which no route takes, or "".
+// DisabledRoute returns the id of a disabled route that would match the request, if the request gets 404 because no route takes it.
+// Otherwise it returns "".
 func (e *Explanation) DisabledRoute() string {
 	i := slices.IndexFunc(e.Candidates, func(c Candidate) bool { return c.State == StateDisabled })
 	if i < 0 || e.Route != "" || e.Status != http.StatusNotFound {
@@ -346,6 +358,7 @@ func (e *Explanation) DisabledRoute() string {
 	return e.Candidates[i].ID
 }
 
+// exchange builds the request that q describes, and also returns its path and its query. It returns an error if the URL is invalid.
 func (q Question) exchange() (x *exchange.Exchange, path requestPath, query []byte, err error) {
 	target, _, _ := strings.Cut(q.URL, "#") // clients don't send the fragment
 	authority, scheme := "", "http"
@@ -384,7 +397,8 @@ func (q Question) exchange() (x *exchange.Exchange, path requestPath, query []by
 	return x, path, query, nil
 }
 
-// candidates lists the routes that are tried, with their results.
+// candidates lists the routes whose host and path match ask, in the order in which they are tried, each with the reason why it does or
+// does not get the request. taken is the route that gets the request, or nil.
 func (t *Table) candidates(ask *routing.Request, taken *route) []Candidate {
 	list := []Candidate{}
 	var winner *routing.Candidate
@@ -430,6 +444,8 @@ func (t *Table) candidates(ask *routing.Request, taken *route) []Candidate {
 	return list
 }
 
+// decide records in e who responds to the request, and how: the gateway itself, or the route that was found. kind says whether the
+// request is a health probe. found and err are the results of Table.match.
 func (t *Table) decide(e *Explanation, x *exchange.Exchange, kind probe, found match, err error, path requestPath, query []byte) {
 	x.Table = t
 	switch {
@@ -469,7 +485,7 @@ func (t *Table) decide(e *Explanation, x *exchange.Exchange, kind probe, found m
 	}
 }
 
-// decideProbe describes the response to a probe.
+// decideProbe records in e the gateway's response to a health probe.
 func (t *Table) decideProbe(e *Explanation, kind probe) {
 	e.AnsweredBy, e.Status, e.Detail = byProbe, 200, "The gateway responds to health probes itself; they reach no route."
 	e.Candidates = []Candidate{}
@@ -483,6 +499,8 @@ func (t *Table) decideProbe(e *Explanation, kind probe) {
 	}
 }
 
+// detailOf returns the explanation for a request that no route takes. err is the error from matching, if any. allow lists the methods
+// that the routes for the request's path accept.
 func detailOf(err error, allow []string) string {
 	switch {
 	case err != nil:
@@ -494,7 +512,7 @@ func detailOf(err error, allow []string) string {
 	}
 }
 
-// decideRoute runs the request through the steps of its route.
+// decideRoute makes a dry run of the steps of the route r, and records in e the response or the request that a backend would receive.
 func (t *Table) decideRoute(e *Explanation, x *exchange.Exchange, r *route) {
 	x.Route = r.id
 	t.explainedSteps(x, r).Explain(x)

@@ -11,6 +11,10 @@ import (
 	"grapevine/gateway/spec"
 )
 
+// This file finds the routes that almost match a request which gets 404, so that an explanation can point to a likely mistake. Each
+// difference in listener, host, method or path adds to a route's distance from the request, and the nearest routes are listed. For
+// example, the route /api/orders has the distance 1 from a request for /api/ordres, and the distance 3 from a request for /api/users.
+
 // NearRoute is a route that almost matches a request.
 type NearRoute struct {
 	Route  string `json:"route" doc:"id of the route"`
@@ -18,6 +22,7 @@ type NearRoute struct {
 }
 
 const (
+	// maxNear is the maximum number of near routes in an explanation.
 	maxNear = 5
 	// maxNearExpressions limits the regular expressions of other hosts and listeners that one explanation evaluates.
 	maxNearExpressions = 1000
@@ -25,7 +30,7 @@ const (
 
 // Each difference between a request and a route adds to their distance. A route beyond maxDistance is not near.
 const (
-	slip        = 1 // another case, or one wrong letter
+	slip        = 1 // a path segment that differs in case, or by one typing error
 	partlyOther = 2 // another listener, a related host, or more or fewer segments
 	whollyOther = 3 // another host, method or segment
 	maxDistance = 6
@@ -35,16 +40,18 @@ const (
 type miss struct {
 	route                        *route
 	listener, host, method, path int
-	shared                       int  // literal segments that are equal or similar
+	shared                       int  // the number of literal path segments that are equal or similar to the request's
 	similar                      bool // a host or a segment counts as close to the request's, although it is not equal
 	onlyCase, below              bool // the path differs only in case, or only in that the request has more segments
 }
 
 func (m miss) distance() int { return m.listener + m.host + m.method + m.path }
 
-// isNear is false for the candidates, whose listener, host and path match.
+// isNear reports whether the route is within maxDistance, and differs in more than the method. A route whose listener, host and path
+// match is not near, because the explanation already lists it as a Candidate.
 func (m miss) isNear() bool { return m.distance() > m.method && m.distance() <= maxDistance }
 
+// compare orders misses by distance, the nearest first. At equal distance, the route with more shared segments comes first.
 func (m miss) compare(other miss) int {
 	return cmp.Or(cmp.Compare(m.distance(), other.distance()), cmp.Compare(other.shared, m.shared))
 }
@@ -54,7 +61,7 @@ type nearSearch struct {
 	*Explanation
 	listener    spec.ListenerName
 	segments    []string
-	expressions int // evaluated so far
+	expressions int // the number of regular expressions that the search has asked to evaluate
 }
 
 // near returns the routes that are nearest to an explained request. It reads every route once, and allocates nothing for
@@ -89,11 +96,13 @@ func (t *Table) near(q Question, e *Explanation) (list []NearRoute) {
 	return list
 }
 
+// usesVariables reports whether a route comes from a static file and contains variables, whose values an explanation must not reveal.
 func (t *Table) usesVariables(r *route) bool {
 	return r.planned.Layer == plan.LayerStatic && len(t.plan.Static.Variables()) > 0 && t.plan.Static.UsesVariables(r.planned.Key)
 }
 
-// compare compares the request with a route. Unless lenient is set, a similar name is as far away as any other.
+// compare returns how the route r differs from the request. If lenient is set, a host or segment that resembles the request's adds less
+// to the distance than an unrelated name does.
 func (s *nearSearch) compare(r *route, lenient bool) miss {
 	m, rule := miss{route: r}, r.rules[0]
 	if on := r.planned.Spec.ServedOn(); !slices.Contains(on, s.listener) && !slices.Contains(on, routing.AnyListener) {
@@ -117,6 +126,7 @@ func (s *nearSearch) compare(r *route, lenient bool) miss {
 	return m
 }
 
+// hasHost reports whether the request's host matches a host pattern, such as example.com or *.example.com.
 func (s *nearSearch) hasHost(pattern string) bool {
 	if domain, ok := strings.CutPrefix(pattern, "*"); ok {
 		return strings.HasSuffix(s.Host, domain)
@@ -124,18 +134,22 @@ func (s *nearSearch) hasHost(pattern string) bool {
 	return s.Host == pattern
 }
 
-// resemblesHost reports whether the request's host is mistyped, or is above or below the pattern, as with www.
+// resemblesHost reports whether the request's host differs from pattern by a typing error, or by one leading label, as www.example.com
+// differs from example.com.
 func (s *nearSearch) resemblesHost(pattern string) bool {
 	_, aboveHost, _ := strings.Cut(s.Host, ".")
 	_, abovePattern, _ := strings.Cut(pattern, ".")
 	return s.Host != "" && (aboveHost == pattern || abovePattern == s.Host || isMistyped(s.Host, pattern))
 }
 
+// matchesExpression reports whether the rule's regular expression matches the request's path, as it is or without a final slash. After
+// maxNearExpressions calls, it always returns false.
 func (s *nearSearch) matchesExpression(rule *routing.Rule) bool {
 	s.expressions++
 	return s.expressions <= maxNearExpressions && (rule.Regex.MatchString(s.Match) || rule.Regex.MatchString(strings.TrimSuffix(s.Match, "/")))
 }
 
+// comparePath compares the rule's path template with the request's path, segment by segment, and records the differences in m.
 func (s *nearSearch) comparePath(m *miss, rule *routing.Rule, lenient bool) {
 	otherCase := 0
 	for i, segment := range rule.Path.Segments {
@@ -165,8 +179,8 @@ func (s *nearSearch) comparePath(m *miss, rule *routing.Rule, lenient bool) {
 	}
 }
 
-// isMistyped reports whether two names differ by one added or changed letter, or by two swapped ones. Names below three
-// letters never do, because almost all of them would.
+// isMistyped reports whether two names differ by one added or changed letter, or by two swapped neighboring letters. It returns false if
+// both names are shorter than three letters, because almost all such names would count as mistyped.
 func isMistyped(a, b string) bool {
 	if len(a) > len(b) {
 		a, b = b, a
@@ -183,7 +197,8 @@ func isMistyped(a, b string) bool {
 	return len(b) == 1 || len(a) == 2 && len(b) == 2 && a[0] == b[1] && a[1] == b[0]
 }
 
-// reason quotes the route's hosts and path only as a whole, so that the values of variables in them can be hidden.
+// reason returns the text that says how the route of m differs from the request. It quotes the route's hosts and path only as a whole,
+// so that the values of variables in them can be hidden.
 func (s *nearSearch) reason(m miss) string {
 	var parts []string
 	add := func(format string, values ...any) { parts = append(parts, fmt.Sprintf(format, values...)) }
@@ -213,7 +228,7 @@ func (s *nearSearch) reason(m miss) string {
 	return strings.Join(parts, "; ")
 }
 
-// alternatives joins the first names with "or".
+// alternatives joins up to three names with "or", and counts the rest, as in "a or b or c or 2 more".
 func alternatives[S ~string](names []S) string {
 	const most = 3
 	var shown []string

@@ -18,6 +18,10 @@ import (
 	"grapevine/kv"
 )
 
+// This file reports on announced instances, which are running copies of a service that have registered with a node. It tells operators
+// and services whether an instance gets requests and, if not, why. It also has the log lines and metrics about instances. Package plan
+// decides which instances serve; nothing here changes how a request is routed.
+
 // InstanceStatus describes an announced instance in the live table.
 type InstanceStatus struct {
 	Key        kv.Key     `json:"key" doc:"key of its announcement"`
@@ -66,8 +70,9 @@ func (g *Gateway) Instances() []InstanceStatus {
 	return list
 }
 
-// StateBehind returns the state of the service on which a route depends, or a cluster if routeID is empty. Both may have expired.
-// It returns "" if there is no such service, as when configured destinations get the requests.
+// StateBehind returns the state of the announced service that gets the requests of the route routeID or, if routeID is empty, of the
+// cluster clusterID. The route or cluster need not be in the table any more. It returns "" if there is no such service, as when
+// configured destinations get the requests.
 func (t *Table) StateBehind(routeID, clusterID string) plan.ServiceState {
 	id := cmp.Or(routeID, clusterID)
 	c := t.plan.Results.Get(plan.ClusterPrefix + id).GetCluster()
@@ -84,9 +89,9 @@ func (t *Table) StateBehind(routeID, clusterID string) plan.ServiceState {
 	return s.State
 }
 
-// preceded checks whether an announced route gets no requests, because another route comes first and matches all of
-// them. If so, it returns a message that names the other route. Otherwise it returns "". It also returns "" if other
-// routes use the same instances.
+// preceded returns a message if the announced route id gets no requests because another route comes first and matches all of them. The
+// message names the other route. It returns "" if there is no such route, or if anything else in the configuration also uses the
+// instances.
 func (t *Table) preceded(id string) string {
 	key := plan.RoutePrefix + id
 	r := t.routes.Get(key)
@@ -117,7 +122,8 @@ func (t *Table) unused(f *plan.Service) string {
 	return t.whyUnused(f, func(r *plan.Route) string { return r.Problem })
 }
 
-// whyUnused is unused with a function that describes why a route is invalid.
+// whyUnused returns why the valid instances of the service f get no requests, or "" if they do. If the reason is an invalid route,
+// problemOf supplies the text about that route.
 func (t *Table) whyUnused(f *plan.Service, problemOf func(*plan.Route) string) string {
 	c := t.plan.Results.Get(plan.ClusterPrefix + f.ID).GetCluster()
 	switch {
@@ -155,8 +161,9 @@ func (t *Table) whyUnused(f *plan.Service, problemOf func(*plan.Route) string) s
 	return why
 }
 
-// Effective returns the live route with this id, or nil, and notices about it and its instances. The result is for a
-// service, which may not read the configuration: see visibleToServices.
+// Effective returns the live route with this id as JSON, or nil, and notices about the route and its instances. The result is sent to an
+// announcing service, which may not read the configuration. So the route has only the fields that visibleToServices selects, and the
+// values of variables are hidden.
 func (g *Gateway) Effective(routeID string) (route json.RawMessage, notices []string) {
 	t := g.Table()
 	if t == nil {
@@ -202,8 +209,9 @@ func (g *Gateway) Effective(routeID string) (route json.RawMessage, notices []st
 	return route, notices
 }
 
-// visibleToServices returns the fields of a route that say which requests a service gets, and those that services have
-// announced. It lists them, so that a new field is not shown by default.
+// visibleToServices returns a copy of a route with only the fields that a service may see: those that say which requests the service
+// gets, and those that services have announced. The fields are copied one by one, so that a new field is hidden by default. hide removes
+// the values of variables from a text.
 func visibleToServices(r *plan.Route, hide func(string) string) *spec.Route {
 	s := r.Spec
 	visible := &spec.Route{
@@ -252,6 +260,7 @@ var (
 		[]string{"route"}, nil)
 )
 
+// announcedFeature returns the feature that exports the metrics about announced instances. It has no other hooks.
 func (g *Gateway) announcedFeature() feature {
 	return feature{metrics: metric.List{metric.Computed{Descs: []*prometheus.Desc{announcedInstances, announcedExcluded}, Send: g.collectAnnounced}}}
 }
@@ -279,6 +288,7 @@ func (g *Gateway) collectAnnounced(ch chan<- prometheus.Metric) {
 	}
 }
 
+// instanceState returns the value of the label state with which grapevine_announced_instances counts an instance.
 func instanceState(m plan.Member) string {
 	switch {
 	case m.Why != "":

@@ -15,14 +15,19 @@ import (
 	"grapevine/kv"
 )
 
-// Blocks are no part of a table, so that they change no route and apply to all listeners.
+// This file enforces blocks. A block rejects all requests from a client address or a range of addresses until a given time. Requests for
+// ACME challenges are exempt.
+
+// blocksFeature returns the hook that reads the blocks from the store. Blocks are kept outside the table, so that they change no route
+// and apply to all listeners.
 func (g *Gateway) blocksFeature() feature {
 	g.blocks.Now = g.options.Now
 	g.metrics.blocks = &g.blocks
 	return feature{read: g.blocks.Read}
 }
 
-// blockOf returns the block that rejects a request, or nil. A backend may answer ACME challenges too, so they pass.
+// blockOf returns the block that rejects a request, or nil. It returns nil for any plain ACME challenge, not only for the gateway's
+// pending challenges, because a backend may answer challenges too.
 func (g *Gateway) blockOf(r *exchange.Request) *block.Block {
 	b := g.blocks.Find(r.Client)
 	if b == nil || isPlainChallenge(r) {
@@ -31,7 +36,7 @@ func (g *Gateway) blockOf(r *exchange.Request) *block.Block {
 	return b
 }
 
-// isPlainChallenge reports whether a request asks for one token, and has no query, body or upgrade.
+// isPlainChallenge reports whether a request is a GET or HEAD for a single ACME challenge token, without a query, body or upgrade.
 func isPlainChallenge(r *exchange.Request) bool {
 	reads := r.Method == "GET" || r.Method == "HEAD"
 	if !reads || r.Body != nil || r.Upgrade != "" || r.OtherUpgrade != nil || !https.IsChallenge(r.Target) {
@@ -41,12 +46,12 @@ func isPlainChallenge(r *exchange.Request) bool {
 	return len(token) > 0 && !bytes.ContainsAny(token, "/.?")
 }
 
-// refuseBlocked responds to a blocked client, which learns neither the reason nor the end.
+// refuseBlocked responds to a blocked client. The response reveals neither the reason for the block nor when it ends.
 func refuseBlocked(x *exchange.Exchange) {
 	x.Fail(errcode.ClientBlocked.Problem("Clients with this address are blocked."))
 }
 
-// explainBlock returns true if the client is blocked.
+// explainBlock reports whether the request's client is blocked. If so, it describes the block in e.
 func (t *Table) explainBlock(e *Explanation, r *exchange.Request) bool {
 	b := t.gateway.blockOf(r)
 	if b == nil {
@@ -63,13 +68,14 @@ func (t *Table) explainBlock(e *Explanation, r *exchange.Request) bool {
 	return true
 }
 
-// AbortedByBlock is for exchange.Exchange.AbortedByBlock. Every exchange of a route has this hook.
+// AbortedByBlock reports whether a block has aborted the exchanges of x's client since x started. exchange.Exchange.AbortedByBlock asks
+// the exchange's hooks for this, and every exchange of a route has routeMetrics as a hook.
 func (r *routeMetrics) AbortedByBlock(x *exchange.Exchange) bool {
 	return r.metrics.blocks.AbortedSince(x.Request.Client, x.Started)
 }
 
-// TrustedProxies returns the ranges that any listener lists for forwarding headers or the PROXY protocol. If t is nil, only
-// the keys in view are known.
+// TrustedProxies returns the address ranges that any listener trusts to send forwarding headers or the PROXY protocol. t may be nil;
+// then the ranges come from the keys in view, without the static files. Otherwise view is ignored.
 func (t *Table) TrustedProxies(view kv.View) (ranges []netip.Prefix) {
 	var p *plan.Plan
 	if t != nil {

@@ -23,12 +23,19 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// PurgeCache removes responses from the cache of this gateway. Those that are being fetched won't be stored.
+// This file connects the response cache (package httpcache) to routes. A node has one cache, and each route that enables caching has a
+// policy (httpcache.Policy), which has the route's rules and leads to its stored responses.
+//
+// A write, such as a POST, can outdate stored responses even if it arrives on a route without a cache that has the same backend. To find
+// a policy for such a write, Table.cached indexes the policies by backend, which is a cluster's id or a destination's address. Its keys
+// begin with the backend and a space.
+
+// PurgeCache removes the responses that p selects from this gateway's cache. Matching responses that are being fetched won't be stored.
 func (g *Gateway) PurgeCache(p purge.Purge) { g.responses.Purge(p) }
 
-// OnCacheInvalidation sets the function that gets each URL which a write has removed on a route with
-// cache.invalidateAllNodes. It should bring the URL to PurgeCache of the other gateways. The response waits for it, so it
-// must not block.
+// OnCacheInvalidation sets the function to call with each URL whose responses a write has removed from the cache, on a route with
+// cache.invalidateAllNodes. share should pass the URL to PurgeCache on the other gateways. It must not block, because the response to
+// the write waits for it.
 func (g *Gateway) OnCacheInvalidation(share func(url string)) { g.responses.OnInvalidation(share) }
 
 // CacheUsed returns a channel that is closed when the first route uses the cache.
@@ -65,6 +72,8 @@ func (g *Gateway) cacheFeature() feature {
 	}
 }
 
+// useCache gives the route r a cache policy if r enables caching. r keeps the stored responses of before, its previous version or nil,
+// unless the route has changed in a way that may affect responses.
 func (c *compiler) useCache(r, before *route) {
 	s := r.planned.Spec
 	if r.planned.Invalid || !s.Cache.IsEnabled() {
@@ -78,7 +87,8 @@ func (c *compiler) useCache(r, before *route) {
 	r.cache = c.newCachePolicy(r, same)
 }
 
-// newCachePolicy returns a policy that shares the stored responses of same, which may be nil.
+// newCachePolicy returns a cache policy for the route r. The new policy shares the stored responses of the policy same, which may be
+// nil.
 func (c *compiler) newCachePolicy(r *route, same *httpcache.Policy) *httpcache.Policy {
 	s := r.planned.Spec
 	o := httpcache.Route{ID: r.id, Cluster: r.target, ProtectedAs: r.protectedAs, FileHeader: s.SendFile.HeaderName(), Send: r.sendForCache}
@@ -90,8 +100,9 @@ func (c *compiler) newCachePolicy(r *route, same *httpcache.Policy) *httpcache.P
 	return c.gateway.responses.NewPolicy(s.Cache, o, same)
 }
 
-// guardedCache returns the policy for the copy of a route, whose guards may identify callers. It returns nil if they take a
-// credential from another query parameter, because the keys of the stored responses depend on that name.
+// guardedCache returns the cache policy for a derived route: a copy of a route that also has the access checks of other routes, its
+// guards (restricted.go). The guards may identify callers. The result is nil if the route has no cache, or if the guards read a
+// credential from another query parameter than the original route, because the keys of the stored responses depend on that name.
 func (c *compiler) guardedCache(r *route) *httpcache.Policy {
 	if r.cache == nil {
 		return nil
@@ -103,13 +114,15 @@ func (c *compiler) guardedCache(r *route) *httpcache.Policy {
 	return guarded
 }
 
+// sendForCache sends a request of the cache to the route's backend, and counts it in the metrics as such.
 func (r *route) sendForCache(x *exchange.Exchange) {
 	r.metrics.Load().countOnFinish(x, x.Cluster, kindCache)
 	r.send(x)
 }
 
-// indexCache lists a route with a cache under the ids of its clusters, and under the addresses of its own backends.
-// Routes with invalidateAllNodes come first.
+// indexCache adds the policy of a route with a cache to Table.cached if n is 1, and removes it if n is -1. The policy is listed under
+// the ids of the route's clusters, and under the addresses in the route's backends. For each backend, routes with invalidateAllNodes
+// sort first.
 func (c *compiler) indexCache(r *route, n int) {
 	if r.cache == nil {
 		return
@@ -134,7 +147,8 @@ func (c *compiler) indexCache(r *route, n int) {
 	c.cached = edit.Now()
 }
 
-// indexCachedAddresses lists the first route with a cache of each named cluster under that cluster's addresses.
+// indexCachedAddresses updates Table.cached for the named clusters that have changed, or whose routes have. Each address of such a
+// cluster gets the policy of the cluster's first route with a cache.
 func (c *compiler) indexCachedAddresses() {
 	if c.previous.cached.Len()+c.cached.Len() == 0 {
 		return
@@ -154,7 +168,8 @@ func (c *compiler) indexCachedAddresses() {
 	c.cached = edit.Now()
 }
 
-// addressEntries returns the entries of indexCachedAddresses for the named cluster with a key.
+// addressEntries returns the keys in Table.cached for the addresses of a named cluster, and the policy that belongs under those keys.
+// key is the cluster's key in the configuration. The results are nil if no route of the cluster has a cache.
 func (t *Table) addressEntries(key string) (entries []string, policy *httpcache.Policy) {
 	id := plan.IDOf(key)
 	for first, policy := range t.cached.Under(id + " ") {
@@ -174,7 +189,8 @@ func addressesOf(c *plan.Cluster) []string {
 	return xslices.Map(c.Destinations, func(d plan.Destination) string { return string(d.Address) })
 }
 
-// invalidateElsewhere handles a write on a route without a cache, whose backend may have one on another route.
+// invalidateElsewhere removes the stored responses that a write has outdated, if the write's route r has no cache but another route with
+// the same backend has one. It does nothing for reads, or if no attempt was made to reach a backend.
 func (t *Table) invalidateElsewhere(x *exchange.Exchange, r *route) {
 	if r.cache != nil || x.Attempts == 0 || httpcache.Reads(x) {
 		return
@@ -191,7 +207,7 @@ func (t *Table) invalidateElsewhere(x *exchange.Exchange, r *route) {
 	}
 }
 
-// describeCallers tells the cache how a route identifies its callers.
+// describeCallers records in o how the route r identifies its callers: the headers, query parameters and cookies that carry credentials.
 func (c *compiler) describeCallers(o *httpcache.Route, r *plan.Route) {
 	s, carriers := r.Spec, []string{"Authorization", "X-API-Key"}
 	o.Identifies = s.ForwardAuth != nil || len(s.Steps) > 0 // these steps may check callers without naming them
@@ -221,7 +237,7 @@ func backendCredentials(cache *spec.Cache) []string {
 	return names
 }
 
-// describeOwnFields tells the cache which fields a route adds to its requests.
+// describeOwnFields records in o the names of the headers that the route r adds to requests, and a hash of their configured values.
 func (c *compiler) describeOwnFields(o *httpcache.Route, r *plan.Route) {
 	if r.Spec.Changes == nil || r.Spec.Changes.Request == nil {
 		return
@@ -238,7 +254,8 @@ func (c *compiler) describeOwnFields(o *httpcache.Route, r *plan.Route) {
 	o.Secrets = sha256.Sum256(fmt.Appendf(nil, "%q", values))
 }
 
-// contentOf encodes a route without the fields that are known not to change its responses.
+// contentOf encodes a route without the fields that are known not to change its responses. Two versions of a route with equal results
+// can share their stored responses.
 func contentOf(s *spec.Route) []byte {
 	r := *s
 	r.Meta, r.Split, r.SplitOn, r.Mirror, r.Fault = spec.Meta{}, nil, "", nil, nil
@@ -247,8 +264,9 @@ func contentOf(s *spec.Route) []byte {
 	return spec.Encode(&r)
 }
 
-// unlessCached returns a step of maintenance. If the route serves stored responses during a maintenance, the step leaves
-// GET and HEAD to forwardStep, so that they pass all access checks first.
+// unlessCached adapts step, which enforces a maintenance, to a route with cache.duringMaintenance. The returned step lets GET and HEAD
+// pass, so that they go through all access checks before forwardStep serves a stored response or enforces the maintenance. For any other
+// route, it returns step unchanged.
 func (r *route) unlessCached(step exchange.Step) exchange.Step {
 	if r.cache == nil || !r.planned.Spec.Cache.DuringMaintenance {
 		return step
@@ -286,8 +304,11 @@ func (r *route) forwardStep(g *Gateway) exchange.Step {
 	}}
 }
 
+// cacheStep is the name of the step that forwardStep returns for a route with a cache.
 const cacheStep = "cache"
 
+// serveStored responds from the cache without asking the backend, and reports whether it could. why is the reason, such as
+// "maintenance". In a dry run, it only explains what would happen.
 func (r *route) serveStored(x *exchange.Exchange, why string) bool {
 	if x.DryRun != nil {
 		return r.cache.Explain(x, true)
@@ -303,7 +324,7 @@ func (r *route) invalidationStep() exchange.Step {
 	return exchange.Step{Name: "invalidation", Response: r.cache.InvalidateOthers}
 }
 
-// cacheNote returns a sentence on what the cache would do, or "".
+// cacheNote returns a sentence for an Explanation on what the cache would do, with a leading space, or "" if steps has no such note.
 func cacheNote(steps []exchange.StepReport) string {
 	for _, step := range steps {
 		if step.Name == cacheStep && !step.Custom && step.Note != "" {
@@ -316,7 +337,8 @@ func cacheNote(steps []exchange.StepReport) string {
 // cacheCounts counts the requests of a route by exchange.CacheResult.
 type cacheCounts [exchange.CacheBypass + 1]uint64
 
-// summary returns the values for RequestCounts.
+// summary reduces the results to the three numbers in RequestCounts. A collapsed request, which got the response fetched for another
+// request, counts as a hit, and a revalidated request as a miss. Bypasses are left out.
 func (c cacheCounts) summary() (hits, stale, misses uint64) {
 	return c[exchange.CacheHit] + c[exchange.CacheCollapsed], c[exchange.CacheStale], c[exchange.CacheMiss] + c[exchange.CacheRevalidated]
 }

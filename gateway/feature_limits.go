@@ -17,12 +17,21 @@ import (
 	"grapevine/gateway/telemetry/metric"
 )
 
+// This file builds the steps that limit requests. There are three kinds of limits:
+//
+//   - Edge limits apply to all routes of a node together. gateway/config/edge sets them, and a listener can replace them.
+//   - A route's limits bound its concurrent requests and long-lived connections.
+//   - Rate limits and quotas are named policies. A route refers to them, or a consumer has one as its plan.
+
+// limitState is what the limits keep across tables: the state of the rate limits, the connections that count against
+// gateway/config/edge, and the metrics.
 type limitState struct {
 	rates        *rate.Policies
 	connections  rate.Connections
 	limitMetrics limitMetrics
 }
 
+// limitMetrics counts the requests that limits refuse or ignore. To shed a request is to refuse it with 503 because of overload.
 // limitMetrics implements rate.Counter.
 type limitMetrics struct{ routeShed, edgeShed, limited, unattributed *prometheus.CounterVec }
 
@@ -53,7 +62,8 @@ func (g *Gateway) limitsFeature() feature {
 	}
 }
 
-// useEdge sets the limits for all routes together, and forgets the rate limits that the plan lacks.
+// useEdge gives the new table the limits of gateway/config/edge. It also drops the state of the policies and of the listeners' limits
+// that are no longer configured.
 func (c *compiler) useEdge() {
 	g, p := c.gateway, c.plan
 	g.rates.Keep(func(name string) bool { return p.Policy(spec.Name(name)) != nil })
@@ -64,7 +74,8 @@ func (c *compiler) useEdge() {
 	c.edge = c.newEdge("", &p.Settings.Edge, &g.connections, c.previous.edge)
 }
 
-// newEdge returns the limits of gateway/config/edge, or the limits of a listener. They continue the counts of before.
+// newEdge builds the edge limits s of a listener, or of gateway/config/edge if listener is "". open counts the connections. The result
+// continues the counts of before, the previous version of these limits, which may be nil.
 func (c *compiler) newEdge(listener spec.ListenerName, s *spec.Edge, open *rate.Connections, before *rate.Edge) *rate.Edge {
 	var further exchange.Step
 	if policy := c.plan.Policy(s.Rate); policy != nil {
@@ -76,7 +87,8 @@ func (c *compiler) newEdge(listener spec.ListenerName, s *spec.Edge, open *rate.
 // Usage returns the counts of the rate limits for callers with scope=cluster. The agent shares them with other nodes.
 func (g *Gateway) Usage() *usage.Set { return g.rates.Usage() }
 
-// limits returns the step for the limits of a route, except for its rate.
+// limits returns the step for a route's limits on concurrent requests and the like, or the zero Step if the route has no limits. Rate
+// limits and the limit for each client have separate steps.
 func (c *compiler) limits(r *route, s *spec.Route) exchange.Step {
 	if s.Limits == nil {
 		return exchange.Step{}
@@ -94,8 +106,11 @@ func (c *compiler) clientLimit(r *route, s *spec.Route) exchange.Step {
 	return exceptFor(s.UnlimitedClients, r.perClient.Step(s.Limits.MaxConcurrentPerClient, func() { counts.count(shed) }))
 }
 
-// rateLimits returns the steps for the limits among limits.rate, limits.secondRate and the caller's plan that belong to this place in
-// the list.
+// rateLimits returns the steps for a route's rate limits: limits.rate, limits.secondRate, inherited quotas and the caller's plan. These
+// run at two places in the route's steps. If identified is false, it returns the limits that run before the caller is authenticated. If
+// it is true, it returns the limits that need the caller's identity.
+//
+// A consumer's plan replaces the route's limits with "by: caller", except those with keepWithPlan.
 func (c *compiler) rateLimits(r *route, s *spec.Route, identified bool) (steps exchange.Steps) {
 	names := c.inheritedQuotas(r)
 	if s.Limits != nil {
@@ -129,7 +144,7 @@ func (c *compiler) rateLimits(r *route, s *spec.Route, identified bool) (steps e
 	return steps
 }
 
-// exceptFor returns a step that lets the requests of some clients pass.
+// exceptFor returns a copy of step that skips the step's check for requests from the address ranges in clients.
 func exceptFor(clients []spec.CIDR, step exchange.Step) exchange.Step {
 	if len(clients) == 0 {
 		return step
@@ -147,7 +162,7 @@ func exceptFor(clients []spec.CIDR, step exchange.Step) exchange.Step {
 // Limited counts a request that a rate limit refused.
 func (m *limitMetrics) Limited(policy string) { m.limited.WithLabelValues(policy).Inc() }
 
-// Unattributed counts a request that a rate limit ignored.
+// Unattributed counts a request that a rate limit ignored because its caller is unknown.
 func (m *limitMetrics) Unattributed(policy string) {
 	m.unattributed.WithLabelValues(policy).Inc()
 }
@@ -161,6 +176,7 @@ func (m *limitMetrics) Forget(policy string) {
 // Shed counts a request that was refused because the node is overloaded.
 func (m *limitMetrics) Shed(reason string) { m.edgeShed.WithLabelValues(reason).Inc() }
 
+// inflightFeature returns the hook and the metric for maxInflightBytes, the limit on the bytes that requests in progress hold in memory.
 func (g *Gateway) inflightFeature() feature {
 	return feature{
 		install: func(t *Table) {
@@ -176,9 +192,11 @@ func (g *Gateway) inflightFeature() feature {
 	}
 }
 
+// inflightSetting names the setting in the explanation of a request that admitBytes refuses.
 const inflightSetting = "maxInflightBytes in " + edgeKey
 
-// admitBytes responds to a request and returns false if the gateway has reached maxInflightBytes.
+// admitBytes refuses a request and returns false if the gateway has reached maxInflightBytes. Otherwise it returns true, and the
+// request's bytes count against that limit, if there is one.
 func (g *Gateway) admitBytes(x *exchange.Exchange) bool {
 	if !g.budget.On() {
 		return true

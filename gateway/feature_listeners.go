@@ -19,34 +19,39 @@ import (
 	"grapevine/gateway/telemetry/metric"
 )
 
-// Each listener with a name or with settings has a shallow copy of the table, in which its settings replace the settings of
-// gateway/config/. All copies share the routes. See docs/design/configuration.md#listeners.
+// A listener is an address on which a node accepts requests. The default listeners are http and https; all others are "named". Once any
+// listener is configured, each listener gets a shallow copy of the table, in which the listener's settings replace those of
+// gateway/config/. All copies share the routes. docs/design/configuration.md#listeners has the design.
 
+// listenerState is what the listeners keep across tables.
 type listenerState struct {
 	listenerRequests *prometheus.CounterVec
 }
 
+// listenerTable is the part of a Table that concerns listeners.
 type listenerTable struct {
-	// listeners are the copies, by name. It is nil if there are none, and in the copies themselves.
+	// listeners has each listener's copy of the table, by name. It is nil if no listener is configured, and in the copies themselves.
 	listeners map[spec.ListenerName]*Table
 	// loginRoutes counts the routes with auth.login by listener.
 	loginRoutes map[spec.ListenerName]int
-	// listener is set in a copy.
+	// listener is the state of the listener that this copy of the table belongs to. It is nil in the original table.
 	listener *listener
 }
 
-// listener is what a copy has in addition to a table.
+// listener is the state that only a listener's copy of the table has.
 type listener struct {
 	invalid bool // its settings are invalid, so it serves no route
 	*listenerCounts
 }
 
-// listenerCounts are kept while the plans have the listener.
+// listenerCounts counts a listener's requests by status class, and its connections. Each table passes it on to the next for as long as
+// the listener is configured.
 type listenerCounts struct {
 	byClass     [len(classes)]prometheus.Counter
-	connections rate.Connections // for its own edge
+	connections rate.Connections // used if the listener's settings replace the limits of gateway/config/edge
 }
 
+// Finished counts a finished request by its status class. It implements exchange.Hook.
 func (c *listenerCounts) Finished(x *exchange.Exchange, _ error) {
 	c.byClass[x.Response.Status/100%len(classes)].Inc()
 }
@@ -68,7 +73,7 @@ func (g *Gateway) listenersFeature() feature {
 	}
 }
 
-// copyForListeners must be called when the table is otherwise complete.
+// copyForListeners makes each listener's copy of the new table. It must be called when the table is otherwise complete.
 func (c *compiler) copyForListeners() {
 	planned := c.plan.Settings.Listeners
 	if planned == nil {
@@ -89,6 +94,7 @@ func (c *compiler) copyForListeners() {
 	c.listeners = copies
 }
 
+// copyFor returns a copy of the new table with the settings s of the listener name.
 func (c *compiler) copyFor(name spec.ListenerName, s *spec.Listener, subjects []string) *Table {
 	g, t, before := c.gateway, new(*c.Table), c.previous.listeners[name]
 	t.inner = exchange.Chain(exchange.HandlerFunc(t.dispatch), g.middleware...)
@@ -116,7 +122,7 @@ func (c *compiler) copyFor(name spec.ListenerName, s *spec.Listener, subjects []
 	return t
 }
 
-// on returns the table for a listener, or nil if a named one is unknown.
+// on returns the table that serves the requests of a listener, or nil if the table has no listener of that name.
 func (t *Table) on(name spec.ListenerName) *Table {
 	if t.listeners == nil && name.IsDefault() {
 		return t
@@ -124,8 +130,8 @@ func (t *Table) on(name spec.ListenerName) *Table {
 	return t.listeners[name]
 }
 
-// enter records the listener of a request, and returns its table like on. The name "" means the default listener for
-// the request's connection. t may be nil.
+// enter records in x which listener has received the request, and returns that listener's table, or nil if the listener is unknown or t
+// is nil. The name "" means http or https, depending on the request's scheme.
 func (t *Table) enter(x *exchange.Exchange, name spec.ListenerName) *Table {
 	name = cmp.Or(name, defaultListener(x.Request.Scheme == "https"))
 	x.Request.Listener = string(name)
@@ -145,7 +151,8 @@ func defaultListener(usesTLS bool) spec.ListenerName {
 	return spec.ListenerHTTP
 }
 
-// refuseInvalidListener rejects the requests of a listener whose settings are invalid, because they may restrict access.
+// refuseInvalidListener rejects a request and returns true if the settings of its listener are invalid. Such a listener serves nothing,
+// because the invalid settings may have been meant to restrict access.
 func (t *Table) refuseInvalidListener(x *exchange.Exchange) bool {
 	if t.listener == nil || !t.listener.invalid {
 		return false
@@ -154,6 +161,7 @@ func (t *Table) refuseInvalidListener(x *exchange.Exchange) bool {
 	return true
 }
 
+// countLogins updates loginRoutes for a route that enters (n is 1) or leaves (n is -1) the table.
 func (c *compiler) countLogins(r *route, n int) {
 	if s := r.configured().planned.Spec; usesLogin(s) {
 		counts := map[spec.ListenerName]int{}
@@ -167,8 +175,8 @@ func (c *compiler) countLogins(r *route, n int) {
 	}
 }
 
-// servesLogins reports whether the listener of a request has the paths of logins. It has if one of its routes uses a
-// login. The default listeners share them, and also have them if no route does.
+// servesLogins reports whether the gateway answers the paths that belong to logins on the request's listener. A named listener has these
+// paths if one of its routes uses a login. http and https both have them if a route on either uses a login, or if no route at all does.
 func (t *Table) servesLogins(r *exchange.Request) bool {
 	name := spec.ListenerName(r.Listener)
 	if len(t.loginRoutes) == 0 || t.loginRoutes[name] > 0 {
@@ -196,7 +204,8 @@ func (t *Table) Listeners() (all []ListenerStatus) {
 	return all
 }
 
-// ListenerServer is like Server for one of Table.Listeners. Its requests get 503 while the table lacks the listener.
+// ListenerServer returns the HTTP server for a named listener, as Table.Listeners lists them. The server's requests get 503 while the
+// live table lacks that listener.
 func (g *Gateway) ListenerServer(name spec.ListenerName) *http1.Server {
 	limits := func() http1.Limits {
 		if t := g.tableOn(name); t != nil {
@@ -227,6 +236,7 @@ func (g *Gateway) tableOn(name spec.ListenerName) *Table {
 	return nil
 }
 
+// proxyProtocolOn reports whether a listener's settings list peer as a sender of the PROXY protocol.
 func (g *Gateway) proxyProtocolOn(name spec.ListenerName, peer netip.Addr) bool {
 	t := g.tableOn(name)
 	return t != nil && t.trust.Protocol.Includes(peer)

@@ -47,8 +47,8 @@ func (t *Table) stepsFor(r *route) exchange.Steps {
 	return p.verified.Load().steps
 }
 
-// verifiedRoute is a route with what it needs to check requirements. proves describes what the route's own steps establish about a
-// caller, and steps are the route's steps with the check inserted.
+// verifiedRoute is a route with what it needs to check requirements. proves describes what the route's steps establish about a caller.
+// steps are the route's steps with the check inserted. memo caches which clusters' requirements apply.
 type verifiedRoute struct {
 	*route
 	proves *requirement.Route
@@ -102,8 +102,9 @@ func (v *verifiedRoute) failure(x *exchange.Exchange, d requirement.Delivery) *r
 	})
 }
 
-// protectedAs returns the ids of the clusters whose requirements apply to a request. They are those for the chosen cluster and, if a
-// tenant's cluster has replaced the route's cluster, for both. Before a cluster is chosen, all clusters of the route count.
+// protectedAs returns the ids of the clusters whose requirements apply to a request. Normally these are the ids for the cluster that was
+// chosen for the request. If a tenant's cluster has replaced the route's cluster, the requirements of both clusters apply. Before a
+// cluster is chosen, those of all the route's clusters apply.
 func (r *route) protectedAs(x *exchange.Exchange) (ids []string) {
 	set := requirementsFor(x)
 	if set == nil {
@@ -122,7 +123,8 @@ func (r *route) protectedAs(x *exchange.Exchange) (ids []string) {
 	return ids
 }
 
-// admitUnless rejects a request if f is not nil. A dry run continues, to show the later steps.
+// admitUnless returns true if f is nil. Otherwise it rejects the request and returns false. In a dry run it only records the failure and
+// returns true, so that the explanation shows the later steps.
 func admitUnless(x *exchange.Exchange, f *requirement.Failure) bool {
 	switch {
 	case f == nil:
@@ -137,7 +139,8 @@ func admitUnless(x *exchange.Exchange, f *requirement.Failure) bool {
 	return false
 }
 
-// firstFilesStep returns the step of staticFirst. Its files stand in for the backend, so they have the backend's requirements.
+// firstFilesStep returns the step for the setting staticFirst, which serves a file, if there is one, instead of forwarding the request.
+// The files stand in for the backend, so a request for a file must meet the backend's requirements.
 func (r *route) firstFilesStep() exchange.Step {
 	if r.firstFiles == nil {
 		return exchange.Step{}
@@ -172,8 +175,9 @@ func (r *route) mayCopyTo(x *exchange.Exchange, chosen *plan.Cluster) bool {
 	return v.failure(x, requirement.Delivery{Clusters: ids, Target: x.Request.Target, Aside: true}) == nil
 }
 
-// confined wraps the step that asks the route's authentication service. If that is a protected backend, and the client
-// doesn't meet its requirements, nothing but the status of its response is used.
+// confined wraps ask, the step that calls the route's authentication service, for the case that a requirement protects that service and
+// the client doesn't meet it. If the route needs only the status of the service's response, the service is still asked, but its headers
+// and body are not used. If the route needs more, the request is rejected.
 func (r *route) confined(ask func(*exchange.Exchange) bool) func(*exchange.Exchange) bool {
 	return func(x *exchange.Exchange) bool {
 		v, set := r.verified(x), requirementsFor(x)
@@ -229,7 +233,7 @@ type RequirementStatus struct {
 	Mode string `json:"mode" doc:"enforce, observe or invalid"`
 }
 
-// Requirements lists the requirements of keys and files by id.
+// Requirements lists the requirements from the store and from the static files, by id.
 func (t *Table) Requirements() (all []RequirementStatus) {
 	for _, r := range t.plan.Requirements() {
 		row := RequirementStatus{plan.IDOf(r.Key), cmp.Or(r.Mode, "enforce")}
