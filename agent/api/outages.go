@@ -97,7 +97,7 @@ func (g outageGroup) attention() Attention {
 	return one
 }
 
-// narrowedAttention returns a problem for each of the client's routes that no longer matches requests which clients still send.
+// narrowedAttention returns a problem for each of the client's routes that, since a change, no longer matches some of its requests.
 func (a *API) narrowedAttention(c *operation.Call) (all []Attention) {
 	for _, id := range operation.Only(a.Outages.NarrowedRoutes(), c.OwnsRoute) {
 		one := newAttention(finding.RouteNarrowed, "they fail because it no longer matches them, for example by their method", id)

@@ -13,21 +13,26 @@ import (
 	"grapevine/kv"
 )
 
-// An earlier state contains no announcements, but its keys may refer to announced services.
+// This file lets a restore bring back keys that refer to announced services. A snapshot or an earlier revision has no announcements, so
+// a restored route may name a cluster that exists only while its service runs. The restore then adds an empty cluster with that id.
 
-// emptyCluster has no settings, and gets the instances that are announced with its id.
+// emptyCluster is the value of a cluster without settings. Its destinations are the instances that are announced with its id.
 const emptyCluster = "{}"
 
+// lacksCluster reports whether a fault says that a key refers to a cluster that doesn't exist. f.Value is then the cluster's id.
 func lacksCluster(f spec.Fault) bool { return strings.HasPrefix(f.Problem, "no such cluster") }
 
-// addAbsentServices gives an empty cluster to each absent service that a new key refers to. So the access rules of a route
-// are back before its instances. A key that exists already gets none, because it would lose working destinations.
+// addAbsentServices adds an empty cluster to the restore for each absent service that only new keys refer to. A route's access rules are
+// then back before its instances are. No cluster is added if an existing key would refer to it, because that key would lose its working
+// destinations.
 func (r *restoration) addAbsentServices() {
 	if r.addMissingClusters() {
 		r.addMissingClusters() // a route's mirror is checked only once its other clusters exist
 	}
 }
 
+// addMissingClusters is one pass of addAbsentServices. It validates the result of the restore, and adds the missing clusters that it may
+// add. It reports whether any cluster was missing, even if it added none.
 func (r *restoration) addMissingClusters() (anyMissing bool) {
 	result, err := restore.Result(r.current, restore.Transactions(r.changes))
 	if err != nil || r.Check == nil {
@@ -62,14 +67,15 @@ func (r *restoration) addMissingClusters() (anyMissing bool) {
 	return true
 }
 
-// filesDiffer reports whether another node has other configuration files. An empty cluster would override one of theirs.
+// filesDiffer reports whether another node has different configuration files. These files may define the cluster, and an empty cluster
+// in the store would override that definition.
 func (r *restoration) filesDiffer(cluster kv.Key) bool {
 	ops := []kv.Op{kv.Put(cluster, []byte(emptyCluster))}
 	return r.OtherFiles != nil && len(r.OtherFiles.Review(r.c.R.Context(), r.current, ops, r.c.Scope())) > 0
 }
 
-// withAnnounceHint adds a remedy to the faults about missing clusters. A service that is announced first would be served without
-// the rules that the restore brings back.
+// withAnnounceHint returns err with advice added to each fault about a missing cluster: create an empty cluster, and repeat the restore
+// before announcing the service. A service that is announced first would be served without the rules that the restore brings back.
 func withAnnounceHint(err error) error {
 	f := failureOf(err)
 	if f == nil {
