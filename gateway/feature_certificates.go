@@ -15,9 +15,13 @@ import (
 	"grapevine/gateway/telemetry/metric"
 )
 
+// This file connects the TLS settings of the configuration to the gateway's certificate store, and exports metrics about certificates.
+// It also refuses requests on a TLS connection that was opened for another host, or whose client certificate is no longer trusted.
+
+// certificateState is what the gateway keeps about TLS across tables.
 type certificateState struct {
 	certs   *certs.Store
-	clients https.ClientSettings // that certs uses
+	clients https.ClientSettings // the settings for clients' connections that were last applied to certs
 }
 
 func (g *Gateway) certificatesFeature() feature {
@@ -38,7 +42,7 @@ func (g *Gateway) certificatesFeature() feature {
 // the layer certs.Keys of this store.
 func (g *Gateway) Certificates() *certs.Store { return g.certs }
 
-// secureClients applies the settings to new TLS connections. The caller holds g.mu.
+// secureClients applies the TLS settings in p to new connections of clients, if the settings have changed. The caller holds g.mu.
 func (g *Gateway) secureClients(p *plan.Plan) {
 	if now := https.ClientSettingsOf(p); now != g.clients {
 		g.clients = now
@@ -71,7 +75,8 @@ func (t *Table) refuseMisdirected(x *exchange.Exchange) bool {
 	return true
 }
 
-// refuseDistrusted refuses a request whose connection has outlasted the trust in its client's certificate.
+// refuseDistrusted refuses a request and returns true if the client certificate of its connection was accepted at the handshake, but is
+// no longer trusted.
 func (t *Table) refuseDistrusted(x *exchange.Exchange) bool {
 	if x.Request.TLS == nil || !t.gateway.certs.Distrusts(x.Request.Listener, x.Request.TLS) {
 		return false
@@ -89,7 +94,8 @@ var (
 		"TLS handshakes of clients that failed, by reason.", []string{"reason"}, nil)
 )
 
-// collectCertificates sends one expiry for each name and source: the latest, because clients get that certificate.
+// collectCertificates sends the metrics about certificates and failed handshakes. Of several certificates with the same name and source,
+// it reports only the one that expires last, because clients get that certificate.
 func (g *Gateway) collectCertificates(ch chan<- prometheus.Metric) {
 	type labels struct{ name, source string }
 	latest := map[labels]certs.Status{}

@@ -11,8 +11,11 @@ import (
 	"grapevine/kv"
 )
 
-// Discoveries yields, by id, the clusters that have or had the field discover and have changed since an earlier table,
-// which may be nil. The value is nil if the cluster no longer discovers its destinations.
+// This file reports on discovery. A cluster with the field discover gets its destinations from a source, such as Kubernetes, DNS or
+// Consul, which lists the instances of a service. A node watches the source and shares the list; the table only reads that list.
+
+// Discoveries yields the id and the discovery of each cluster whose discovery has changed since an earlier table. If since is nil, it
+// yields all discoveries. The value is nil for a cluster that no longer discovers its destinations.
 func (t *Table) Discoveries(since *Table) iter.Seq2[string, *plan.Discovery] {
 	return func(yield func(string, *plan.Discovery) bool) {
 		var before *plan.Plan
@@ -30,7 +33,8 @@ func (t *Table) Discoveries(since *Table) iter.Seq2[string, *plan.Discovery] {
 	}
 }
 
-// Discover returns the source and the service of a cluster with the field discover, or "".
+// Discover returns the source and the service from which a cluster discovers its destinations, such as "kubernetes shop/orders". It
+// returns "" if the cluster has no field discover.
 func (t *Table) Discover(cluster string) string {
 	if d := t.plan.Results.Get(plan.ClusterPrefix + strings.ToLower(cluster)).GetDiscovery(); d != nil {
 		return d.Spec.String()
@@ -38,8 +42,8 @@ func (t *Table) Discover(cluster string) string {
 	return ""
 }
 
-// AwaitedDiscovery returns what the cluster with this key discovers, if its list has not arrived yet, or nil. used reports whether a
-// route uses the cluster.
+// AwaitedDiscovery returns the discovery of the cluster with this key if the source's list of instances has not arrived yet, and
+// otherwise nil. If d is not nil, used reports whether a route uses the cluster.
 func (t *Table) AwaitedDiscovery(key kv.Key) (d *plan.Discovery, used bool) {
 	d = t.plan.Results.Get(string(key)).GetDiscovery()
 	if d == nil || d.List != nil {
@@ -58,7 +62,8 @@ type DiscoveredInstance struct {
 	Source  string     // the source and the service
 	Watcher kv.OwnerID // the node that watches the service; "": none does so successfully
 	Serves  bool       // it is a destination
-	// Use and Why are as in InstanceStatus.
+	// Use says whether the instance gets requests: yes, last (only if no other destination can be reached) or no. Why is the reason if
+	// it gets none, or if other destinations are preferred.
 	Use, Why string
 }
 

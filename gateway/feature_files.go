@@ -9,6 +9,12 @@ import (
 	"grapevine/gateway/steps/action"
 )
 
+// This file connects routes to files on disk. A route can serve files (static), try files before its backend (staticFirst), or send a
+// file that its backend names in a response header (sendFile). Error pages are files, too.
+//
+// A route with static files can also take requests from an announced service. For example, a service announces all paths but lists only
+// the endpoint /api/orders. A GET of /logo.png then goes to the route with the files, if that route has the file: see filesInstead.
+
 func (g *Gateway) filesFeature() feature {
 	return feature{
 		begin: func(c *compiler) { c.static, c.pageRoutes = c.previous.static, c.previous.pageRoutes },
@@ -39,6 +45,8 @@ func (g *Gateway) filesFeature() feature {
 	}
 }
 
+// namedFileStep returns the step for sendFile, which replaces a backend's response with the file that the response names in a header. It
+// returns the zero Step if the route has no sendFile.
 func (r *route) namedFileStep() exchange.Step {
 	if r.namedFiles == nil {
 		return exchange.Step{}
@@ -58,7 +66,8 @@ func (r *route) namedFileStep() exchange.Step {
 	return step
 }
 
-// noteEndpoints prepares an announced route for Table.filesInstead.
+// noteEndpoints stores in an announced route what Table.filesInstead needs to check a request against the service's endpoints: how the
+// route rewrites paths and, if the service has no instance left, the endpoints that it last had.
 func (c *compiler) noteEndpoints(r *route) {
 	if len(c.plan.Resolve(r.planned.Cluster).Destinations) == 0 {
 		r.formerEndpoints = c.plan.Results.Get(plan.InstancePrefix + r.id).GetService().FormerEndpoints()
@@ -68,8 +77,8 @@ func (c *compiler) noteEndpoints(r *route) {
 	}
 }
 
-// lacksEndpoint reports whether the service of an announced route has no endpoint for a request, or had none before its last
-// instance left.
+// lacksEndpoint reports whether the service of the announced route r lists endpoints, but none for a request. If the service has no
+// instance left, its last endpoints count. forwarded is the request's path as the service would get it.
 func (t *Table) lacksEndpoint(r *route, matched *exchange.Request, forwarded []byte) bool {
 	if r.formerEndpoints == nil {
 		return r.planned.Cluster.HasSubsets && r.cluster.in(t).LacksEndpoint(matched, forwarded)
@@ -78,15 +87,20 @@ func (t *Table) lacksEndpoint(r *route, matched *exchange.Request, forwarded []b
 	return e == nil && err == nil
 }
 
-// isOfService reports whether a service announces the route, or the route replaces that one and sends to the service.
+// isOfService reports whether r is announced by a service, or is a configured route that replaces the announced route of the same id and
+// still forwards to that service.
 func (t *Table) isOfService(r *route) bool {
 	c := r.planned.Cluster
 	return r.planned.Layer == plan.LayerAnnounced || (c != nil && c.ID == r.id && t.plan.Resolve(c).Layer == plan.LayerAnnounced)
 }
 
-// filesInstead returns the route with files that takes a request from the route r, or nil. That is the case if services
-// announce r but no endpoint for the request, the files would receive it without announcements, and they have a file or
-// a page for it. With pageViewsFirst, they also take the page views that have an endpoint. matched is the request by which r was chosen.
+// filesInstead returns the route with static files that gets a GET or HEAD request instead of the service's route r, or nil. That route
+// must be the route that the request would match without the service, and one of these must hold:
+//
+//   - The service lists no endpoint for the request, and the files have a file or a page for it.
+//   - The route with the files has pageViewsFirst, and the request is a page view that it takes.
+//
+// matched is the request by which r was chosen.
 func (t *Table) filesInstead(x *exchange.Exchange, matched *exchange.Request, r *route, path requestPath, query []byte) *route {
 	mayBePage := t.pageRoutes > 0 && t.isOfService(r)
 	if (r.endpointPath == nil && !mayBePage) || t.static.Len() == 0 || (matched.Method != "GET" && matched.Method != "HEAD") {

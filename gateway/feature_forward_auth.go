@@ -12,6 +12,9 @@ import (
 	"grapevine/gateway/upstream"
 )
 
+// This file connects forward authentication (package forwardauth) to routes. A route with the field forwardAuth asks an external service
+// whether to allow a request, before it forwards the request to its backend.
+
 func (g *Gateway) forwardAuthFeature() feature {
 	return feature{
 		route: (*compiler).useAuthService,
@@ -29,9 +32,10 @@ func (g *Gateway) forwardAuthFeature() feature {
 type authService struct {
 	cluster *clusterHandle
 	policy  upstream.Policy
-	path    spec.Path // of the route that names the service
+	path    spec.Path // the path template of the route that uses the service
 }
 
+// useAuthService sets r.auth if the route r has forward authentication. before is the previous version of the route, or nil.
 func (c *compiler) useAuthService(r, before *route) {
 	planned := r.planned
 	if planned.Invalid || planned.Auth == nil {
@@ -51,6 +55,7 @@ func (r *route) ownAuthCluster() *upstream.Cluster {
 	return r.auth.cluster.ownCluster()
 }
 
+// forwardAuth returns the steps of the route's forward authentication, or the zero value if the route has none.
 func (r *route) forwardAuth(s *spec.Route, g *Gateway) forwardauth.Steps {
 	if r.auth == nil {
 		return forwardauth.Steps{}
@@ -69,7 +74,7 @@ func (r *route) forwardAuth(s *spec.Route, g *Gateway) forwardauth.Steps {
 	return steps
 }
 
-// explain reports to a dry run if the service is expected to make no decision.
+// explain makes a dry run predict a 503 if a request to the authentication service is expected to fail.
 func (a *authService) explain(x *exchange.Exchange) {
 	if p := a.cluster.in(tableOf(x)).Predict(&a.policy); p.Status != 0 {
 		p.Status, p.Code, p.Setting = 503, errcode.ForwardAuthFailed.Name, ""
@@ -77,6 +82,7 @@ func (a *authService) explain(x *exchange.Exchange) {
 	}
 }
 
+// sendForAuth sends a request to the route's authentication service, and counts it in the metrics as such.
 func (r *route) sendForAuth(x *exchange.Exchange) {
 	r.metrics.Load().countOnFinish(x, r.auth.cluster.id, kindAuth)
 	r.auth.cluster.in(tableOf(x)).Forward(x, &r.auth.policy)

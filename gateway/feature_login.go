@@ -10,7 +10,11 @@ import (
 	"grapevine/internal/base/userinput"
 )
 
-// loginFeature must come after tokensFeature.
+// This file connects browser logins (package login) to routes. On a route with auth.login, a user logs in at an OpenID Connect provider,
+// and the browser then keeps an encrypted session in cookies. Routes without a login remove these cookies from their requests.
+
+// loginFeature returns the hooks that pass each table's providers to the sessions. It must be called after tokensFeature, whose state it
+// uses.
 func (g *Gateway) loginFeature() feature {
 	g.logins = login.New(&g.keys, g.refreshKeys, g.tokens, g.logger)
 	g.logins.UseRevocations(&g.revoked)
@@ -53,8 +57,8 @@ func (t *Table) logins() (list []login.Provider) {
 	return list
 }
 
-// sessionClaims returns the claims that a provider's sessions keep, or nil for all. It adds the claims without which a
-// caller would be served as someone else: with another plan, or as the tenant that the URL names.
+// sessionClaims returns the names of the claims that a provider's sessions keep, or nil if they keep all. To the configured claims it
+// adds the claims for the caller's plan and tenant. Without these, a caller would get another plan, or the tenant that the URL names.
 func (t *Table) sessionClaims(p *spec.Provider) []string {
 	if len(p.Login.Claims) == 0 || t.plan.Settings.TenancyBroken {
 		return nil
@@ -74,7 +78,7 @@ func (t *Table) hasInvalidAuth() bool {
 	return t.plan.Settings.Auth == nil && t.plan.Results.Get(authKey) != nil
 }
 
-// login returns the step that checks the sessions of browsers.
+// login returns the step that checks the sessions of browsers, or the zero Step if the route uses no login.
 func (c *compiler) login(s *spec.Route, rule *jwtauth.Rule) exchange.Step {
 	if !usesLogin(s) || rule == nil {
 		return exchange.Step{}
@@ -85,7 +89,8 @@ func (c *compiler) login(s *spec.Route, rule *jwtauth.Rule) exchange.Step {
 	return c.gateway.logins.Step(rule.Provider, rule.Mode != spec.ModeRequired)
 }
 
-// forwardAuthorization returns whether a route forwards the header Authorization, or nil for the default.
+// forwardAuthorization returns whether a route forwards the header Authorization, or nil if the default applies. Unless the route sets
+// forwardAuthorization itself, a login with forwardAccessToken turns it on.
 func forwardAuthorization(s *spec.Route) *bool {
 	if s.ForwardAuthorization == nil && usesLogin(s) && s.Auth.ForwardAccessToken {
 		return &s.Auth.ForwardAccessToken

@@ -15,6 +15,10 @@ import (
 	"grapevine/internal/base/sleep"
 )
 
+// This file protects the node's memory (package pressure). The memory of each request is charged to an owner, which is the request's
+// cluster or, until the cluster is known, its route. When memory runs short, new requests of the owners that fill it get 503, so that
+// one slow service doesn't take the others down. The file also collects garbage for maxMemoryPercent, which is a separate limit.
+
 var memoryFullDesc = prometheus.NewDesc("grapevine_memory_full_bytes",
 	"Estimated bytes that the requests of a cluster, or else of a route, hold while they fill this node's memory and new ones are refused. Otherwise there is one series with 0.",
 	[]string{"cluster", "route"}, nil)
@@ -36,7 +40,8 @@ func (g *Gateway) memoryFeature() feature {
 	return f
 }
 
-// MemoryGuard is for the agent's alarms, and for changes of the limit. It returns nil without Options.MemoryLimit.
+// MemoryGuard returns the guard that protects the node's memory, or nil without Options.MemoryLimit. The agent uses the guard to raise
+// alarms and to change the limit.
 func (g *Gateway) MemoryGuard() *pressure.Guard { return g.memory }
 
 // LacksDescriptors reports whether connections have recently failed or waited because the process had no free file descriptor.
@@ -53,7 +58,8 @@ func (g *Gateway) collectMemory(ch chan<- prometheus.Metric) {
 	}
 }
 
-// serveWithinMemory runs the steps of a route, unless the requests that it has sent before fill the memory.
+// serveWithinMemory runs the steps of the route r for a request. If earlier requests of the same owner fill the memory, the request gets
+// 503 instead, and only the steps' handling of the response runs.
 func (t *Table) serveWithinMemory(x *exchange.Exchange, r *route, steps exchange.Steps) {
 	if t.gateway.admitMemory(x, r, t.firstOwner(r)) {
 		steps.Serve(x)
@@ -64,8 +70,8 @@ func (t *Table) serveWithinMemory(x *exchange.Exchange, r *route, steps exchange
 	x.Response.Routed = true
 }
 
-// firstOwner returns whom a request counts for until its cluster is chosen. That is the route if the request may get
-// another cluster or none, or may wait for something else first.
+// firstOwner returns the owner to which a request's memory is charged until its cluster is chosen. That is the route's cluster if the
+// request goes straight there. It is the route if the request may get another cluster or none, or may wait for something else first.
 func (t *Table) firstOwner(r *route) pressure.Owner {
 	isIndirect := r.auth != nil || r.firstFiles != nil || r.cache != nil
 	if id := r.clusterID(); id != "" && t.tenancy == nil && !isIndirect {
@@ -74,14 +80,16 @@ func (t *Table) firstOwner(r *route) pressure.Owner {
 	return pressure.Owner{Route: r.id}
 }
 
-// clusterStep returns the step that chooses the cluster, for which the request's memory counts from then on.
+// clusterStep returns the step that chooses a request's cluster. The step also charges the request's memory to that cluster, or refuses
+// the request if the cluster fills the memory. A route with a cache does that later, in admitCached.
 func (g *Gateway) clusterStep(r *route) exchange.Step {
 	return exchange.Step{Name: "cluster", Request: func(x *exchange.Exchange) bool {
 		return r.chooseCluster(x) && (r.cache != nil || g.admitMemory(x, r, pressure.Owner{Cluster: x.Cluster}))
 	}}
 }
 
-// admitCached does the same for a route with a cache, whose stored responses don't need the cluster.
+// admitCached charges the memory of a request on a route with a cache to its cluster, and returns true. If the cluster fills the memory,
+// it responds with a stored response, or with 503 if there is none, and returns false.
 func (g *Gateway) admitCached(x *exchange.Exchange, r *route) bool {
 	owner := pressure.Owner{Cluster: x.Cluster}
 	if g.memory.Refuses(owner) && r.serveStored(x, "memory") {
@@ -90,7 +98,8 @@ func (g *Gateway) admitCached(x *exchange.Exchange, r *route) bool {
 	return g.admitMemory(x, r, owner)
 }
 
-// explainedSteps returns the steps for a dry run. They begin with the refusal of serveWithinMemory if there would be one.
+// explainedSteps returns the steps of a route for a dry run. If serveWithinMemory would refuse the request, they begin with a step that
+// shows the refusal.
 func (t *Table) explainedSteps(x *exchange.Exchange, r *route) exchange.Steps {
 	steps, owner := t.stepsFor(r), t.firstOwner(r)
 	if !t.gateway.memory.Refuses(owner) {
@@ -100,7 +109,8 @@ func (t *Table) explainedSteps(x *exchange.Exchange, r *route) exchange.Steps {
 	return exchange.JoinSteps(exchange.Steps{{Name: "memory", Request: admit}}, steps)
 }
 
-// admitMemory responds to a request and returns false if the requests of its owner fill the memory.
+// admitMemory charges a request's memory to owner and returns true. If the requests of owner fill the memory, it responds with 503 and
+// returns false.
 func (g *Gateway) admitMemory(x *exchange.Exchange, r *route, owner pressure.Owner) bool {
 	if !g.memory.On() || g.memory.Admit(x, owner, &r.consumers) {
 		return true

@@ -14,6 +14,10 @@ import (
 	"grapevine/gateway/upstream"
 )
 
+// This file connects mirrors (package mirror) to routes. A route with the field mirror sends copies of its requests to a second cluster,
+// for example to try a new version with real traffic. Clients get only the response to the original request.
+
+// mirrorState is what mirrors keep across tables: the copies in progress, and the metrics of requests that were and were not copied.
 type mirrorState struct {
 	copies                *mirror.Copies
 	mirrored, notMirrored *prometheus.CounterVec
@@ -45,7 +49,7 @@ func (g *Gateway) mirrorFeature() feature {
 	}
 }
 
-// mirrorCluster returns r.ownMirror. r may be nil.
+// mirrorCluster returns the cluster that exists only for the route's mirror, or nil. r may be nil.
 func (r *route) mirrorCluster() *upstream.Cluster {
 	if r == nil {
 		return nil
@@ -109,7 +113,8 @@ func (c *compiler) mirror(r *route, s *spec.Route) exchange.Step {
 	})
 }
 
-// policyFor returns the policy for copies to a cluster, or nil if the cluster is nil or must not get the route's requests.
+// policyFor returns the forwarding policy for copies to the cluster c, or nil if c is nil or must not get the route's requests. closed
+// returns why a cluster must not get a route's requests, or "".
 func (m *mirroring) policyFor(c *upstream.Cluster, closed func(*plan.Cluster, *plan.Route) string) *upstream.Policy {
 	if c == nil || c.Planned.Replaced() || closed(c.Planned, m.route) != "" {
 		return nil
@@ -132,7 +137,7 @@ func (m *mirroring) choose(x *exchange.Exchange) (mirror.Target, string) {
 	if policy == nil {
 		return nil, "cluster_unavailable"
 	}
-	if m.maintenance.Refuses(id, x.Request.Client) || m.maintenance.Refuses("", x.Request.Client) { // see unlessCached
+	if m.maintenance.Refuses(id, x.Request.Client) || m.maintenance.Refuses("", x.Request.Client) { // a request may get here during a maintenance, if its route has cache.duringMaintenance
 		return nil, errcode.Maintenance.Name
 	}
 	if !m.mayCopyTo(x, cluster.Planned) {

@@ -15,8 +15,8 @@ import (
 // cause an outage by removing or narrowing a route, whose requests then get 404 or go to another route. Such a "lost" request is also
 // counted for its former route, so that the outage shows under that route's id.
 
-// countResult counts what the client of a finished exchange has got, for its host and its route. s has the route's counters, and is
-// nil if the route has been removed.
+// countResult counts the result of a finished exchange, such as served or failed, for its host and its route. s has the route's
+// counters, and is nil if the route has been removed.
 func (r *routeMetrics) countResult(s *routeSeries, x *exchange.Exchange, err error) {
 	result := outage.Served
 	switch {
@@ -38,8 +38,8 @@ func (r *routeMetrics) countResult(s *routeSeries, x *exchange.Exchange, err err
 	}
 }
 
-// countForFormerRoute also counts a request that route id has served, for example as a catch-all, for the route that
-// matched such requests before a configuration change.
+// countForFormerRoute counts a request for the route that would have matched it before a change of the configuration, if there is one.
+// id is the route that has got the request instead, such as a catch-all.
 func (t *Table) countForFormerRoute(x *exchange.Exchange, id string, result outage.Result) {
 	r := t.routes.Get(plan.RoutePrefix + id)
 	path, query, ok := t.routedPath(x.OriginalTarget)
@@ -66,8 +66,9 @@ func (m *metrics) countFailedHandshake(host, reason string, silent bool) {
 	m.hosts.Add([]byte(host), outage.Failure(0, outage.Handshake+" ("+reason+")"), silent)
 }
 
-// TakeResults returns what clients have got since the last call, and sets the hosts that are counted. It is for the agent's
-// search for outages. Calls must not overlap.
+// TakeResults returns the results of requests since the last call, by host and by route, for the agent's search for outages. hosts are
+// the hosts to count from now on. It also remembers the used routes that have since been changed, removed or hidden, so that their lost
+// requests can be counted. Calls must not overlap.
 func (g *Gateway) TakeResults(hosts []string) outage.Tally {
 	tally := g.metrics.hosts.Take(hosts)
 	t := g.Table()
@@ -112,7 +113,8 @@ func (g *Gateway) ServedHosts(routeIDs []string) (hosts []string) {
 	return hosts
 }
 
-// Dependencies returns what a route uses, for the agent's description of outages. The route may have been removed.
+// Dependencies returns the keys, clusters and hosts that a route depends on, and any stopped service behind it. The agent uses them to
+// find the cause of an outage. The route may have been removed.
 func (t *Table) Dependencies(routeID string) (d outage.Dependencies) {
 	add := func(key string) {
 		d.Keys = append(d.Keys, key)

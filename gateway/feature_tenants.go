@@ -17,6 +17,10 @@ import (
 	"grapevine/gateway/telemetry/metric"
 )
 
+// This file connects tenants (package tenancy) to routes. A tenant is a customer to which a request belongs, and gateway/config/tenancy
+// says how a request names its tenant, for example in the path. A tenant can have limits, and clusters that replace those of routes.
+
+// tenantTable is the part of a Table that concerns tenants.
 type tenantTable struct {
 	tenancy     *tenancy.Policy // nil: none
 	tenants     *tenancy.Tenants
@@ -31,7 +35,8 @@ func (g *Gateway) tenantsFeature() feature {
 	}
 }
 
-// useTenancy sets the table's tenants and their policy.
+// useTenancy gives the new table its tenants, their rate limits, and the policy that finds a request's tenant. shed is called for each
+// request that is refused because its tenant has reached a limit.
 func (c *compiler) useTenancy(shed func()) {
 	var changes []tenancy.Change
 	c.each(plan.TenantPrefix, func(key string, now *plan.Result) {
@@ -59,6 +64,7 @@ func (c *compiler) useTenancy(shed func()) {
 	}
 }
 
+// tenantStep returns the step that finds and checks a request's tenant. If the tenancy settings are invalid, the step refuses requests.
 func (c *compiler) tenantStep(r *spec.Route) exchange.Step {
 	if c.plan.Settings.TenancyBroken {
 		return tenancy.Refuse()
@@ -66,8 +72,8 @@ func (c *compiler) tenantStep(r *spec.Route) exchange.Step {
 	return c.tenancy.Step(r)
 }
 
-// takeTenant prepares a request for the steps of tenants. It reads the tenant's name from the path. Then it removes
-// the name and the prefix before it, unless routes see the whole path.
+// takeTenant reads the tenant's name from a request's path into x.PathTenant, before a route is chosen. It then removes the name and the
+// prefix before it from path and from the request's target, unless the settings say that routes see the whole path.
 func (t *Table) takeTenant(x *exchange.Exchange, path *requestPath, query []byte) {
 	if t.tenancy == nil {
 		return
@@ -89,8 +95,9 @@ func (t *Table) takeTenant(x *exchange.Exchange, path *requestPath, query []byte
 	action.AppendPrefix(x, prefix)
 }
 
-// evadesByTenantName reports whether a request gets the route r instead of a stricter one only because its path has the
-// tenant's name in capitals, or an alias. A route whose own path names the tenant with this spelling is meant for it.
+// evadesByTenantName reports whether a request gets the route r instead of a stricter route only because its path spells the tenant's
+// name differently: in capitals, or as an alias. It returns false if the path of r itself has that spelling, because r is then meant for
+// such requests.
 func (t *Table) evadesByTenantName(q *routing.Request, r *route) bool {
 	if t.tenancy == nil || r == nil {
 		return false
@@ -131,8 +138,8 @@ func (p *requestPath) cut(removed int) {
 	}
 }
 
-// useTenantCluster replaces the route's cluster with the tenant's own cluster, which has this key. If the tenant's
-// cluster can't be used, the request is refused, because the route's cluster could have other tenants' data.
+// useTenantCluster sends a request to the tenant's cluster with this key instead of the route's cluster. If the tenant's cluster can't
+// be used, it refuses the request and returns false, because the route's cluster could have other tenants' data.
 func (r *route) useTenantCluster(x *exchange.Exchange, key string) bool {
 	own := tableOf(x).clusters.Get(key)
 	if x.DryRun != nil {
