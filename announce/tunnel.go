@@ -18,7 +18,8 @@ import (
 const (
 	// tunnelUpgrade is the value of the header Upgrade for a connection of a tunnel.
 	tunnelUpgrade = "grapevine-tunnel/1"
-	// tunnelSilence replaces silence for an instance with a tunnel. The agent sends it a line at least every 2 s.
+	// tunnelSilence is the read timeout on the connections of an instance with a tunnel. It is shorter than the usual timeout, the
+	// constant silence, because the agent sends such an instance a line at least every 2 s.
 	tunnelSilence = 10 * time.Second
 )
 
@@ -47,12 +48,13 @@ func ServeTunnel(ctx context.Context, handler http.Handler, config Config) error
 	return errors.Join(a.Err(), a.tunnel.stop())
 }
 
-// answerDial opens the connection that a dial event asks for, and serves it.
+// answerDial opens a connection to the agent, and serves requests on it. The agent asks for such a connection with a dial event
+// when a gateway needs one, because it can't connect to the instance itself.
 func (a *Announcer) answerDial(l *lease, dial event) {
 	conn, err := l.upgrade(dial.ID)
 	if err == nil {
 		if conn.onlyHTTP2 = dial.OnlyHTTP2; dial.Protocol == "h2c" {
-			conn.Conn = newGatheringConn(conn.Conn)
+			conn.Conn = newGatheringConn(conn.Conn) // sends the frames of several responses in one packet
 		}
 		a.tunnel.serve(conn)
 	} else if l.ctx.Err() == nil {
@@ -91,7 +93,8 @@ type upgradedConn struct {
 	onlyHTTP2 bool
 }
 
-// OnlyHTTP2 tells a connWatcher that the instance's cluster has http2: on.
+// OnlyHTTP2 reports whether the instance's cluster has http2: on. A handler that passes requests on to another program, as in
+// agent announce, must then use HTTP/2 for them.
 func (c *upgradedConn) OnlyHTTP2() bool { return c.onlyHTTP2 }
 
 func (c *upgradedConn) Read(p []byte) (int, error) { return c.body.Read(p) }

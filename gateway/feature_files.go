@@ -15,6 +15,8 @@ import (
 // A route with static files can also take requests from an announced service. For example, a service announces all paths but lists only
 // the endpoint /api/orders. A GET of /logo.png then goes to the route with the files, if that route has the file: see filesInstead.
 
+// filesFeature returns the hooks that open the files of each new route, and keep Table.static, the index of the routes with static
+// files. The hook count is called with n = 1 for a route that enters the table, and with -1 for a route that leaves it.
 func (g *Gateway) filesFeature() feature {
 	return feature{
 		begin: func(c *compiler) { c.static, c.pageRoutes = c.previous.static, c.previous.pageRoutes },
@@ -72,7 +74,7 @@ func (c *compiler) noteEndpoints(r *route) {
 	if len(c.plan.Resolve(r.planned.Cluster).Destinations) == 0 {
 		r.formerEndpoints = c.plan.Results.Get(plan.InstancePrefix + r.id).GetService().FormerEndpoints()
 	}
-	if r.formerEndpoints != nil || r.planned.Cluster.HasSubsets {
+	if r.formerEndpoints != nil || r.planned.Cluster.HasSubsets { // HasSubsets is set if any instance lists endpoints
 		r.endpointPath = action.NewTarget(r.planned.Spec)
 	}
 }
@@ -97,8 +99,8 @@ func (t *Table) isOfService(r *route) bool {
 // filesInstead returns the route with static files that gets a GET or HEAD request instead of the service's route r, or nil. That route
 // must be the route that the request would match without the service, and one of these must hold:
 //
-//   - The service lists no endpoint for the request, and the files have a file or a page for it.
-//   - The route with the files has pageViewsFirst, and the request is a page view that it takes.
+//   - The service lists no endpoint for the request, and the route has a file for it, or a fallback page such as index.html.
+//   - The route with the files has pageViewsFirst, and a browser asks for a page outside the route's apiPrefixes.
 //
 // matched is the request by which r was chosen.
 func (t *Table) filesInstead(x *exchange.Exchange, matched *exchange.Request, r *route, path requestPath, query []byte) *route {
@@ -129,8 +131,8 @@ func (t *Table) filesInstead(x *exchange.Exchange, matched *exchange.Request, r 
 	return nil
 }
 
-// locate returns a function that converts the path of a file or directory to a Location. layer is the layer of
-// the configuration that contains the path. It determines which directories are allowed (see plan.FileRoot).
+// locate returns a function that converts the path of a file or directory to a Location. layer says where the
+// path is configured. A node's own file may name any directory, but a key in the store only those below Options.FileRoots.
 func (c *compiler) locate(layer string) func(path string) files.Location {
 	o := &c.gateway.options
 	return func(path string) files.Location {

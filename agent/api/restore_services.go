@@ -22,9 +22,11 @@ const emptyCluster = "{}"
 // lacksCluster reports whether a fault says that a key refers to a cluster that doesn't exist. f.Value is then the cluster's id.
 func lacksCluster(f spec.Fault) bool { return strings.HasPrefix(f.Problem, "no such cluster") }
 
-// addAbsentServices adds an empty cluster to the restore for each absent service that only new keys refer to. A route's access rules are
-// then back before its instances are. No cluster is added if an existing key would refer to it, because that key would lose its working
-// destinations.
+// addAbsentServices adds an empty cluster to the restore for each absent service that only new keys refer to. For example, a restored
+// route names the cluster shop, whose service is not running. With an empty gateway/clusters/shop, the route and its access rules can be
+// restored now, and protect the service when it returns.
+//
+// No cluster is added if a key that is already in the store would refer to it. That key works today, and would then respond with 503.
 func (r *restoration) addAbsentServices() {
 	if r.addMissingClusters() {
 		r.addMissingClusters() // a route's mirror is checked only once its other clusters exist
@@ -32,14 +34,15 @@ func (r *restoration) addAbsentServices() {
 }
 
 // addMissingClusters is one pass of addAbsentServices. It validates the result of the restore, and adds the missing clusters that it may
-// add. It reports whether any cluster was missing, even if it added none.
+// add. If the restore would delete such an empty cluster, it drops that change. It reports whether any cluster was missing, even if it
+// added none.
 func (r *restoration) addMissingClusters() (anyMissing bool) {
 	result, err := restore.Result(r.current, restore.Transactions(r.changes))
 	if err != nil || r.Check == nil {
 		return false // the write reports the error
 	}
 	faults, _ := errors.AsType[spec.Faults](r.Check(r.current, result))
-	onlyNewUsers := map[kv.Key]bool{}
+	onlyNewUsers := map[kv.Key]bool{} // by missing cluster: all keys that refer to it, its users, are new
 	for _, f := range operation.Only(faults, lacksCluster) {
 		cluster := kv.Key(plan.ClusterPrefix + f.Value)
 		_, userExists := r.current.Get(kv.Key(f.Key))
@@ -57,7 +60,7 @@ func (r *restoration) addMissingClusters() (anyMissing bool) {
 		switch {
 		case string(present.Value) == emptyCluster: // an operator or an earlier request has added it
 			r.changes = slices.DeleteFunc(r.changes, func(c restore.Change) bool { return c.Key == cluster })
-		case exists, !mayAdd:
+		case exists, !mayAdd: // an empty cluster would replace a real definition, so the restore fails instead
 		case onlyNewUsers[cluster] && r.covers(cluster):
 			r.changes = append(r.changes, restore.Change{Key: cluster, After: &kv.Entry{Key: cluster, Value: []byte(emptyCluster)}})
 			r.notice("%s is added without destinations, so its routes respond with 503 until the service is announced; "+

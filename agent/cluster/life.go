@@ -6,7 +6,12 @@ import (
 	"grapevine/kv/ephemeral"
 )
 
-// This file has the rules by which an owner of ephemeral keys moves from state to state. owners.go defines the states.
+// This file has the rules by which an owner, which is a node with ephemeral keys, moves from state to state. An owner that dies is
+// first orphaned, and its keys are still used. It is then hidden, and its keys are kept but not used. Finally its keys are dropped:
+//
+//	Active ──dies──► Orphaned ──orphanTTL──► Hidden ──hiddenTime──► keys dropped
+//
+// An owner is Unlisted while its keys have arrived but gossip doesn't list it as a member. Any owner that is alive again is Active.
 
 // How long the ephemeral keys of a missing node are kept. Times are measured by this node's monotonic clock and
 // are never sent to others.
@@ -19,7 +24,7 @@ const (
 	orphanTTL = 60 * time.Second
 	// hiddenTime is how long they are then kept, in case the node comes back unchanged.
 	hiddenTime = time.Hour
-	// silentTime is how long the address of an orphaned key may be unreachable before the key is hidden.
+	// silentTime is how long an announced instance of an orphaned owner may fail probes of its address before its key is hidden.
 	silentTime = 30 * time.Second
 )
 
@@ -36,7 +41,8 @@ const (
 // ownerState is the state that this node derives from an owner's presence over time.
 type ownerState struct {
 	state ephemeral.State
-	// waited is how long the owner has been in this state or, if lost is set, missing. Time during a freeze doesn't count.
+	// waited is how long the owner has been in this state or, if lost is set, missing. Time doesn't count while this node may be
+	// cut off from the others.
 	waited time.Duration
 	// lost means that the owner has disappeared, but stays active because it has announced a restart.
 	lost bool

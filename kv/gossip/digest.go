@@ -20,29 +20,35 @@ const (
 
 const (
 	digestVersion = 2
-	// maxTableHash is the maximum length of a table hash, in bytes.
+	// maxTableHash is the maximum length of the hash of a node's route table, in bytes.
 	maxTableHash = 32
-	// maxProblem is the maximum length of the error in a report, packetProblem that in a packet, in bytes.
-	maxProblem    = 255
+	// maxProblem is the maximum length in bytes of the error text in a report, which says what a node serves.
+	maxProblem = 255
+	// packetProblem replaces maxProblem in a UDP packet, which has less room.
 	packetProblem = 40
 )
 
-// digest describes how far a node has got: the latest change of each stream, a hash of each plane, and what it serves. It contains
-// none of the changes. Nodes exchange digests in packets, in memberlist's exchanges of state, and over links.
+// digest describes how far a node has got, without containing any changes. It has an entry for each of the two kinds of replicated
+// data. A stream, such as the operators' keys, is one sequence of changes, and is described by its latest change. A plane, such as
+// the ephemeral keys, has a sequence for each node, and is described by a hash of its state.
+//
+// Nodes exchange digests in UDP packets, in memberlist's exchanges of state, and over their connections to neighbours.
 type digest struct {
 	id      NodeID
 	boot    string // identifies this run of the node's process
 	members uint64 // a hash of the members that it sees alive
-	report  report // the revision and the table that the node serves
+	report  report // the revision and the route table that the node serves
 	heads   []streamHead
 	planes  []planeDigest
 }
 
+// streamHead identifies the latest change of a stream.
 type streamHead struct {
 	stream StreamID
 	head   kv.Head
 }
 
+// planeDigest has the hash of a plane's state. Streams and planes have ids of the same type.
 type planeDigest struct {
 	plane  StreamID
 	digest uint64
