@@ -36,18 +36,22 @@ func (c *Cluster) withRef() *Cluster {
 	return c
 }
 
-// Resolve returns the cluster to which one of the plan's routes refers. It returns nil for nil.
+// Resolve returns the cluster to which a route refers, with the destinations that it has in this plan. It returns nil only for nil.
+// The route may belong to another plan, as in the review of a write. If this plan lacks its cluster, the result has no destinations.
 func (p *Plan) Resolve(ref *ClusterRef) *Cluster {
 	switch {
 	case ref == nil:
 		return nil
-	case ref.Named:
-		return p.Results.Get(ClusterPrefix + ref.ID).GetCluster()
+	case !ref.Named:
+		return ref.own
 	}
-	return ref.own
+	if c := p.Results.Get(ClusterPrefix + ref.ID).GetCluster(); c != nil {
+		return c
+	}
+	return &Cluster{ID: ref.ID, Policy: ref.Policy, Named: true, Ref: ref}
 }
 
-// ClustersOf returns the clusters to which one of the plan's routes forwards its requests. r may be nil.
+// ClustersOf returns the clusters to which a route forwards its requests. r may be nil.
 func (p *Plan) ClustersOf(r *Route) (clusters []*Cluster) {
 	for _, ref := range r.Forwards() {
 		clusters = append(clusters, p.Resolve(ref))

@@ -423,3 +423,18 @@ func TestUnfinishedStrictSearchIsNoWarning(t *testing.T) {
 		t.Errorf("got %v, want no warning, and first that the strict search is unfinished", found[:min(len(found), 2)])
 	}
 }
+
+// The review compares routes with the requirements of both states, although a route's cluster may exist in only one of them.
+func TestReviewOfAClusterThatComesOrGoesBesideARequirement(t *testing.T) {
+	const (
+		withCluster = "clusters/c destinations: {d: 'http://127.0.0.1:1'}\nadmin ADMIN, KEY, cluster: c"
+		without     = "admin\nclusters/c"
+	)
+	f := gatewaytest.Start(t, "")
+	f.Txn(writesOf(t, "requirements/q paths: ['/admin/secret'], authenticatedBy: ['consumer:*']\nsite ALL, TO")...)
+	reviewedWrite(f, writesOf(t, withCluster)...)
+	opens := func(found finding.Finding) bool { return analysis.OpensAccess(found.Code) }
+	if got := reviewedWrite(f, writesOf(t, without)...); !slices.ContainsFunc(got, opens) {
+		t.Errorf("the findings %+v don't say that /admin is open", got)
+	}
+}
