@@ -165,7 +165,7 @@ func startProvider(t *testing.T) *jwttest.Issuer {
 func checkout(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	for _, name := range []string{"announce", "examples"} {
+	for _, name := range []string{"announce", "internal/base/reach", "examples"} {
 		if err := os.CopyFS(filepath.Join(dir, name), os.DirFS("../"+name)); err != nil {
 			t.Fatal(err)
 		}
