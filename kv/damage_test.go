@@ -134,15 +134,17 @@ func TestRandomDamage(t *testing.T) {
 		each = 100
 	}
 	refused := make([]int, len(kinds))
-	for i := range each * len(kinds) {
+	// The layout of the file differs between runs, and most random bytes are unused. So more cases follow if too few were rejected.
+	cases := each * len(kinds)
+	for i := 0; i < cases || (slices.Min(refused) < each/10 && i < 10*cases); i++ {
 		kind := i % len(kinds)
 		if !checkDamaged(t, fmt.Sprintf("case %d of kind %d", i, kind), kinds[kind](bytes.Clone(sound)), want) {
 			refused[kind]++
 		}
 	}
-	t.Logf("rejected of %d each: %v", each, refused)
+	t.Logf("rejected of at least %d each: %v", each, refused)
 	if slices.Min(refused) < each/10 {
-		t.Errorf("rejected of %d each: %v; too few to test the checks", each, refused)
+		t.Errorf("rejected of at least %d each: %v; too few to test the checks", each, refused)
 	}
 }
 
