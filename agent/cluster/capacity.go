@@ -130,7 +130,8 @@ func (r *capacity) check(current, candidate kv.View) error {
 	if next < now {
 		return nil
 	}
-	if r.refreshDisk(); r.full() {
+	r.refreshDisk()
+	if r.full() {
 		return fmt.Errorf("%w: %s: only deletes are accepted", kv.ErrDiskFull, r.diskText())
 	}
 	limit, node := r.limit()

@@ -110,7 +110,8 @@ func (o *owners) missing() (all, unmet []kv.OwnerID) {
 		if member, listed := o.find(string(owner)); listed && presenceOf(member) != absent {
 			continue
 		}
-		if all = append(all, owner); !r.seenAlive {
+		all = append(all, owner)
+		if !r.seenAlive {
 			unmet = append(unmet, owner)
 		}
 	}
