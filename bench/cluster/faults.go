@@ -10,7 +10,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -26,8 +25,6 @@ const (
 	healthyFor    = 6 * time.Second
 	sickFor       = 40 * time.Second
 	clientTimeout = 10 * time.Second
-	// situationsAtOnce keeps the run short, and the load light enough for two cores.
-	situationsAtOnce = 2
 	// maxLateness limits the p99 of the delay with which requests are sent. Above it, the results measure the machine.
 	maxLateness = 50 * time.Millisecond
 )
@@ -59,16 +56,16 @@ func measureFaults(ctx context.Context, o options, out io.Writer) (err error) {
 	if report.setup, err = describeSetup(ctx, o); err != nil {
 		return err
 	}
-	for some := range slices.Chunk(situations, situationsAtOnce) {
-		rows, err := measureSituations(ctx, o, some)
+	for _, situation := range situations {
+		row, err := measureSituation(ctx, o, situation)
 		if err != nil {
 			return err
 		}
-		report.rows = append(report.rows, rows...)
-		fmt.Fprintf(out, "%d of %d situations; 99 %% of the requests were sent within %s of their time\n", len(report.rows), len(situations), short(lateness(rows)))
+		report.rows = append(report.rows, row)
+		fmt.Fprintf(out, "%d of %d situations; 99 %% of the requests were sent within %s of their time\n", len(report.rows), len(situations), short(lateness(row)))
 	}
 	fmt.Fprint(out, "\n", report.tables())
-	if late := lateness(report.rows); late > maxLateness && !o.smoke {
+	if late := lateness(report.rows...); late > maxLateness && !o.smoke {
 		return fmt.Errorf("requests were sent %s late, so these results are invalid and no file was written: use an idle machine", short(late))
 	}
 	if o.update {
@@ -78,7 +75,7 @@ func measureFaults(ctx context.Context, o options, out io.Writer) (err error) {
 }
 
 // lateness returns the highest p99 of any cell's delays in sending.
-func lateness(rows []faultRow) (worst time.Duration) {
+func lateness(rows ...faultRow) (worst time.Duration) {
 	for _, row := range rows {
 		for _, result := range row.results {
 			worst = max(worst, result.late.at(0.99))
@@ -87,15 +84,14 @@ func lateness(rows []faultRow) (worst time.Duration) {
 	return worst
 }
 
-// measureSituations measures all proxies in some situations at the same time, each with its own processes and instances.
-func measureSituations(ctx context.Context, o options, some []situation) ([]faultRow, error) {
+// measureSituation measures all proxies in a situation at the same time, each with its own processes and instances.
+// Two situations at once would be too much load for two cores.
+func measureSituation(ctx context.Context, o options, situation situation) (faultRow, error) {
 	var sites []*faultSite
-	for _, situation := range some {
-		for _, proxy := range faultProxies {
-			site := &faultSite{situation: situation, proxy: proxy}
-			defer site.close()
-			sites = append(sites, site)
-		}
+	for _, proxy := range faultProxies {
+		site := &faultSite{situation: situation, proxy: proxy}
+		defer site.close()
+		sites = append(sites, site)
 	}
 	var all sync.WaitGroup
 	errs := make([]error, len(sites))
@@ -104,7 +100,7 @@ func measureSituations(ctx context.Context, o options, some []situation) ([]faul
 	}
 	all.Wait()
 	if err := errors.Join(errs...); err != nil {
-		return nil, err
+		return faultRow{}, err
 	}
 	results := make([]faultResult, len(sites))
 	for i, site := range sites {
@@ -114,11 +110,7 @@ func measureSituations(ctx context.Context, o options, some []situation) ([]faul
 		})
 	}
 	all.Wait()
-	var rows []faultRow
-	for row := range slices.Chunk(results, len(faultProxies)) {
-		rows = append(rows, faultRow{some[len(rows)], row})
-	}
-	return rows, errors.Join(append(errs, ctx.Err())...)
+	return faultRow{situation, results}, errors.Join(append(errs, ctx.Err())...)
 }
 
 // faultRequest carries its random values, so that all proxies get the same work.
