@@ -25,6 +25,8 @@ const (
 	healthyFor    = 6 * time.Second
 	sickFor       = 40 * time.Second
 	clientTimeout = 10 * time.Second
+	// startInterval separates the starts of the proxies, so that their bursts at the end of a stall don't coincide.
+	startInterval = 700 * time.Millisecond
 	// maxLateness limits the p99 of the delay with which requests are sent. Above it, the results measure the machine.
 	maxLateness = 50 * time.Millisecond
 )
@@ -105,6 +107,7 @@ func measureSituation(ctx context.Context, o options, situation situation) (faul
 	results := make([]faultResult, len(sites))
 	for i, site := range sites {
 		all.Go(func() {
+			sleep.For(ctx, time.Duration(i)*startInterval)
 			results[i] = site.play(ctx, site.service.arrivals(o))
 			errs[i] = site.describe(site.checkProcesses())
 		})
