@@ -149,8 +149,13 @@ test('a dead node', async () => {
   await firstScreenNames('dead', /warning.*Node down: gw-3/)
 })
 
-test('a lost quorum', async () => {
+test('a lost quorum, and then a node that reaches no other one', async () => {
+  const worst = region('Needs attention').locator('li').first()
+  const fourth = await startRelayed('gw-4', '--join', join) // while it runs, the viewed node is not cut off
+  await shows(region('Nodes'), 'gw-4')
   await voter.kill()
   await firstScreenNames('quorum', /^criticalWrites have stopped/)
-  await shows(region('Needs attention').locator('li').first(), 'Writes have stopped')
+  await shows(worst, 'Writes have stopped')
+  await fourth.kill()
+  await shows(worst, 'This node reaches no other node')
 })
