@@ -77,6 +77,8 @@ func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
 	const deleteAdmin = `{"delete":{"key":"gateway/routes/admin"}}`
 	const openAdmin = "path=/admin/{**r}" + sameBackend
 	onOneHost := []string{"DELETE routes/site", "PATCH routes/admin hosts=a.test"}
+	const closeAdmin = "PUT routes/closed path=/admin/{**r},respond.status=403"
+	onPrivateListener := []string{"DELETE routes/site", "PATCH routes/admin ipAllowList=null,listeners=internal"}
 	onOwnCluster := []string{"PUT clusters/slow destinations.a.address=http://127.0.0.1:9002", "PUT routes/export path=/admin/export,cluster=slow"}
 	for name, c := range map[string]struct {
 		before  []string // after openSite and protectedAdmin
@@ -101,6 +103,19 @@ func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
 		"a catch-all for another host": {onOneHost, openSite + ",hosts=b.test", "restriction_bypassed:gateway/routes/site"},
 		"a cluster that joins it":      {onOwnCluster, "PUT clusters/slow destinations.a.address=http://127.0.0.1:9001", "requests_opened:gateway/routes/export"},
 
+		"a cluster that joins it as localhost": {onOwnCluster, "PUT clusters/slow destinations.a.address=http://localhost:9001", "requests_opened:gateway/routes/export"},
+
+		"localhost for 127.0.0.1":       {nil, "PUT routes/export path=/admin/export,backends=http://localhost:9001", exportBypasses},
+		"the IPv6 loopback address":     {nil, `PUT routes/export path=/admin/export,backends="http://[::1]:9001"`, exportBypasses},
+		"a port that is left out":       {[]string{"PATCH routes/admin backends=http://app:80"}, "PUT routes/export path=/admin/export,backends=http://app", exportBypasses},
+		"a public catch-all":            {onPrivateListener, openSite, "restriction_bypassed:gateway/routes/site"},
+		"a public catch-all for a host": {onPrivateListener, openSite + ",hosts=b.test", "restriction_bypassed:gateway/routes/site"},
+
+		"a private path that is closed": {append(onPrivateListener, closeAdmin), openSite, ""},
+		"a private catch-all":           {onPrivateListener, openSite + ",listeners=partners", ""},
+		"a catch-all with a password":   {onPrivateListener, openSite + ",credentials.basic=on", ""},
+		"another public path":           {onPrivateListener, "PUT routes/blog path=/blog" + sameBackend, ""},
+		"another public backend":        {onPrivateListener, "PUT routes/site path=/{**r}" + otherBackend, ""},
 		"its hosts and inheritAccess":   {onOneHost, openExport + ",hosts=a.test,inheritAccess=true", ""},
 		"a host beside a protected one": {[]string{"DELETE routes/site", "PATCH routes/admin hosts=a.test,path=/{**r}"}, openSite + ",hosts=b.test", ""},
 		"a host with other paths there": {onOneHost, openSite + ",hosts=b.test,pathPrefix=/public", ""},

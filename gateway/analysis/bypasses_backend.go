@@ -15,13 +15,20 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// entrance groups the routes that send paths with the same beginning to a backend, after the same checks.
+// This file finds the routes that bypass a guard without sharing requests with it. For example, the route admin protects
+// a.example/admin/{**rest}, and the open route site forwards b.example/{**rest} to the same backend. A request for
+// b.example/admin/users then reaches the protected pages.
+//
+// To avoid comparing all pairs of routes, the search groups them into entrances, and compares only entrances that share paths at
+// a backend.
+
+// entrance identifies the routes that have the same checks, and send paths with the same prefix to the same backend.
 type entrance struct {
-	target string // the backend, a space, and the beginning in lower case with a slash at its end
+	target string // the backend, a space, and the result of startAtBackend, such as "10.0.0.5:80 /admin/"
 	checks *checks
 }
 
-// backendsOf yields the backends of a route: the ids of its named clusters, and the addresses of their destinations.
+// backendsOf yields the backends of a route: the ids of its named clusters, and the endpoints of their destinations.
 func backendsOf(p *plan.Plan, r *plan.Route) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for _, c := range p.ClustersOf(r) {
@@ -29,7 +36,7 @@ func backendsOf(p *plan.Plan, r *plan.Route) iter.Seq[string] {
 				return
 			}
 			for _, d := range c.Destinations[:min(len(c.Destinations), maxDestinations)] {
-				if !yield(string(d.Address)) {
+				if !yield(d.Endpoint()) {
 					return
 				}
 			}
@@ -40,7 +47,8 @@ func backendsOf(p *plan.Plan, r *plan.Route) iter.Seq[string] {
 // maxDestinations is how many destinations of a cluster are compared with the destinations of other clusters.
 const maxDestinations = 8
 
-// startAtBackend returns how all paths begin that a route forwards.
+// startAtBackend returns the prefix that all paths of a route have when the backend receives them, in lower case and with a final
+// slash.
 func startAtBackend(r *spec.Route) string {
 	if r.Rewrite != nil {
 		return "/"
@@ -49,23 +57,26 @@ func startAtBackend(r *spec.Route) string {
 	return strings.ToLower(strings.TrimSuffix(string(r.PathPrefix), "/") + kept + "/")
 }
 
-// guardGroup has guards of one kind and one backend. A route that bypasses one of them at the backend bypasses all.
+// guardGroup has guards with the same paths, methods, checks and backend, such as one route for each of 1,000 hosts. A route that
+// bypasses one of them at the backend bypasses all, so one comparison is enough.
 type guardGroup struct {
 	routes    []*plan.Route
 	receivers map[string]*plan.Route // by path, the first route that gets requests for it, or nil
 }
 
-// comparison identifies a route and a guardGroup. They meet again at each address of their cluster.
+// comparison identifies a pair of a route and a guardGroup, so that it is compared once. Without it, the pair would be compared
+// again for each destination that the two share.
 type comparison struct {
 	open, firstGuard *plan.Route
 	guards           int
 }
 
+// groupsOf divides the guards of one entrance into groups.
 func (s *bypassSearch) groupsOf(guards []*plan.Route) (groups []*guardGroup) {
 	type groupKey struct {
 		kind
 		vacant bool        // a stopped service causes only a strict finding, which must not hide a warning
-		alone  *plan.Route // newIn asks about this very guard, so no other one can stand for it
+		alone  *plan.Route // set if newIn needs the result for exactly this guard, which then gets a group of its own
 	}
 	byKind := map[groupKey]*guardGroup{}
 	for _, r := range guards {
@@ -82,12 +93,13 @@ func (s *bypassSearch) groupsOf(guards []*plan.Route) (groups []*guardGroup) {
 	return groups
 }
 
+// receiverIn returns the first guard of a group that receives a request for path, or nil. It caches the result.
 func (s *bypassSearch) receiverIn(g *guardGroup, path string) *plan.Route {
 	receiver, known := g.receivers[path]
 	if known {
 		return receiver
 	}
-	// The routes have the same paths, so that a path which the first doesn't match costs no sample for each of the others.
+	// All routes of the group have the same paths. If the first doesn't match, the others need no samples.
 	if matchesPath(g.routes[0], path) {
 		if i := slices.IndexFunc(g.routes, func(r *plan.Route) bool { return s.receives(r, r, nil, path) }); i >= 0 {
 			receiver = g.routes[i]
@@ -97,7 +109,7 @@ func (s *bypassSearch) receiverIn(g *guardGroup, path string) *plan.Route {
 	return receiver
 }
 
-// matchesPath ignores the route's hosts and conditions.
+// matchesPath reports whether a route matches a path, if its hosts and conditions are ignored.
 func matchesPath(r *plan.Route, path string) bool {
 	bare := ruleOf(r)
 	bare.Hosts, bare.Conditions = nil, nil
@@ -106,7 +118,8 @@ func matchesPath(r *plan.Route, path string) bool {
 	return alone.Done().Match(&routing.Request{Path: []byte(path), Listener: spec.ListenerHTTP}).Rule != nil
 }
 
-// entrances returns the routes that may share paths of a backend with a changed one. The list is sorted by target.
+// entrances returns the entrances that may share paths at a backend with a changed route, and the routes of each. The list is
+// sorted by target, so an entrance is directly followed by those with longer prefixes.
 func (s *bypassSearch) entrances() (list []entrance, routes map[entrance][]*plan.Route) {
 	shared := map[string]string{} // by backend, the beginning that the paths of all changed routes have
 	for _, r := range s.changed {
@@ -138,6 +151,8 @@ func (s *bypassSearch) entrances() (list []entrance, routes map[entrance][]*plan
 	return list, routes
 }
 
+// searchBackends compares each pair of entrances of which one has a prefix of the other's paths, and at least one has a changed
+// route.
 func (s *bypassSearch) searchBackends() {
 	list, routes := s.entrances()
 	changed := map[entrance][]*plan.Route{}
@@ -152,7 +167,8 @@ func (s *bypassSearch) searchBackends() {
 	tries := map[entrance]openRoutes{}
 	compare := func(open, strict entrance) {
 		own, wanted := open.checks, strict.checks
-		// Another kind of check is a second way in on purpose, unless the strict route singles out some of its paths.
+		// Another kind of check, such as API keys beside a login, is a deliberate second way in. That doesn't hold if the strict route
+		// protects only a part of the open route's paths.
 		isAlternative := own.Private() || len(strict.target) <= len(open.target)
 		if own == wanted || !s.spend() {
 			return
@@ -187,9 +203,10 @@ func (s *bypassSearch) searchBackends() {
 	}
 }
 
-// openRoutes has the routes of an entrance that a search judges, by their paths at the backend.
+// openRoutes has the routes of an entrance that may bypass a guard, indexed by their paths at the backend.
 type openRoutes struct{ changed, unchanged *routing.Trie }
 
+// triesOf returns the openRoutes for the routes of an entrance.
 func (s *bypassSearch) triesOf(routes []*plan.Route) openRoutes {
 	changed, unchanged := new(routing.Trie).Edit(), new(routing.Trie).Edit()
 	for _, r := range routes {
@@ -213,7 +230,7 @@ func atBackend(r *plan.Route) *routing.Rule {
 	return routing.NewRule(r.ID, paths, r)
 }
 
-// tryGroups compares each group with the routes of a trie that may have its paths at the backend.
+// tryGroups compares each group of guards with those routes in open that may send the same paths to the backend.
 func (s *bypassSearch) tryGroups(open *routing.Trie, groups []*guardGroup) {
 	for _, g := range groups {
 		for _, r := range s.near(open, atBackend(g.routes[0]), func(*routing.Rule) bool { return true }) {
@@ -225,6 +242,8 @@ func (s *bypassSearch) tryGroups(open *routing.Trie, groups []*guardGroup) {
 	}
 }
 
+// tryBackend takes sample paths that the guards in g receive, and looks for a request with which r sends the same path to the
+// backend.
 func (s *bypassSearch) tryBackend(r *plan.Route, g *guardGroup) {
 	first := g.routes[0]
 	pair := comparison{r, first, len(g.routes)}
@@ -247,7 +266,9 @@ func (s *bypassSearch) tryBackend(r *plan.Route, g *guardGroup) {
 	}
 }
 
-// translate returns paths that the route to forwards as from forwards the given ones. They begin like model, a path of to.
+// translate converts paths of the route from into paths of the route to that reach the backend as the same path. For example, if
+// to removes the prefix /v2, and from removes nothing, /admin becomes /v2/admin. model is any path that to matches. Its first
+// segments are tried as the prefix.
 func translate(paths []string, from, to *plan.Route, model string) (found []string) {
 	if from.Spec.PathRemovePrefix+to.Spec.PathRemovePrefix == "" && from.Spec.PathPrefix == to.Spec.PathPrefix && from.Spec.Rewrite == to.Spec.Rewrite {
 		return paths

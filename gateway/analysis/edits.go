@@ -11,8 +11,8 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// edits returns the changes without the routes that select and check requests as before, and reach no further backend of
-// other routes. A write of a cluster replaces the results of all its routes.
+// edits returns c.changes without the routes whose change can't affect access: they select and check requests as before, and gain
+// no backend that other routes have. That keeps a review short when a write of a cluster changes the results of all its routes.
 func (c *Change) edits() []plan.Change {
 	if c.edited == nil {
 		staysApart := c.apartFromOthers()
@@ -23,37 +23,38 @@ func (c *Change) edits() []plan.Change {
 	return *c.edited
 }
 
-// apartFromOthers returns a function that reports whether a cluster gains none of the sharedAddresses. It remembers its
-// results, because a cluster may have thousands of routes.
+// apartFromOthers returns a function that compares two versions of a cluster. It returns true unless the new version gains an
+// endpoint that another cluster has too. The function caches its results, because a cluster may have thousands of routes.
 func (c *Change) apartFromOthers() func(was, is *plan.Cluster) bool {
-	shared, joins := sync.OnceValue(c.sharedAddresses), map[[2]*plan.Cluster]bool{}
+	shared, joins := sync.OnceValue(c.sharedEndpoints), map[[2]*plan.Cluster]bool{}
 	return func(was, is *plan.Cluster) bool {
 		pair := [2]*plan.Cluster{was, is}
 		if _, known := joins[pair]; !known && was != is {
 			joins[pair] = slices.ContainsFunc(is.Destinations, func(d plan.Destination) bool {
-				had := slices.ContainsFunc(was.Destinations, func(old plan.Destination) bool { return old.Address == d.Address })
-				return !had && shared()[d.Address]
+				had := slices.ContainsFunc(was.Destinations, func(old plan.Destination) bool { return old.Endpoint() == d.Endpoint() })
+				return !had && shared()[d.Endpoint()]
 			})
 		}
 		return !joins[pair]
 	}
 }
 
-// sharedAddresses returns the addresses that routes reach through several clusters, if both plans are taken together. Without
-// access rules it returns none, because there is nothing to bypass.
-func (c *Change) sharedAddresses() map[spec.Address]bool {
+// sharedEndpoints returns the endpoints that belong to several clusters, before or after the change. If no route has access
+// rules, it returns nil, because there is nothing to bypass.
+func (c *Change) sharedEndpoints() map[string]bool {
 	if !protectsBackends(c.Before) && !protectsBackends(c.After) {
 		return nil
 	}
-	shared, first, seen := map[spec.Address]bool{}, map[spec.Address]*plan.Cluster{}, map[*plan.Cluster]bool{}
+	shared, first, seen := map[string]bool{}, map[string]*plan.Cluster{}, map[*plan.Cluster]bool{}
 	for _, p := range []*plan.Plan{c.Before, c.After} {
 		for _, v := range p.Results.Under(plan.RoutePrefix) {
 			for _, cluster := range slices.DeleteFunc(p.ClustersOf(v.Route), func(c *plan.Cluster) bool { return seen[c] }) {
 				seen[cluster] = true
 				for _, d := range cluster.Destinations {
-					other := cmp.Or(first[d.Address], cluster)
-					first[d.Address] = other
-					shared[d.Address] = shared[d.Address] || other.ID != cluster.ID || other.Named != cluster.Named
+					endpoint := d.Endpoint()
+					other := cmp.Or(first[endpoint], cluster)
+					first[endpoint] = other
+					shared[endpoint] = shared[endpoint] || other.ID != cluster.ID || other.Named != cluster.Named
 				}
 			}
 		}
@@ -61,6 +62,7 @@ func (c *Change) sharedAddresses() map[spec.Address]bool {
 	return shared
 }
 
+// keepsRoute reports whether a changed result is a configured route that selects and checks requests exactly as before.
 func (c *Change) keepsRoute(change plan.Change) bool {
 	old, now := change.Old.GetRoute(), change.Now.GetRoute()
 	if old == nil || now == nil || old.Invalid || now.Invalid || now.Layer == plan.LayerAnnounced || c.rechecked[change.Key] {
@@ -70,14 +72,15 @@ func (c *Change) keepsRoute(change plan.Change) bool {
 		reflect.DeepEqual(old.Tokens, now.Tokens) && c.Before.NeedsTenant(old.Spec) == c.After.NeedsTenant(now.Spec) && c.sameProtection(old, now)
 }
 
-// sameProtection reports whether requirements take the clusters of two versions of a route for the same ones.
+// sameProtection reports whether the same requirements for clusters apply to the old and the new version of a route.
 func (c *Change) sameProtection(old, now *plan.Route) bool {
 	return slices.EqualFunc(c.Before.ClustersOf(old), c.After.ClustersOf(now), func(was, is *plan.Cluster) bool {
 		return slices.Equal(c.RequirementsBefore.ProtectedAs(was), c.Requirements.ProtectedAs(is))
 	})
 }
 
-// origins maps the keys of new routes to the keys of the routes from which a rename or a split by method has made them.
+// origins maps the key of each new route that continues an old route to the old route's key. The new route is the old one under
+// another id, or has some of its methods. Findings that the old route already had are then not reported as new.
 func (c *Change) origins() map[string]string {
 	if c.renamed != nil {
 		return c.renamed
@@ -119,7 +122,7 @@ func (c *Change) origins() map[string]string {
 	return c.renamed
 }
 
-// succeeded returns the keys of the routes that were renamed or split.
+// succeeded returns the keys of the old routes that a new route continues, after a rename or a split by method.
 func (c *Change) succeeded() map[string]bool {
 	keys := map[string]bool{}
 	for _, key := range c.origins() {
@@ -128,9 +131,10 @@ func (c *Change) succeeded() map[string]bool {
 	return keys
 }
 
+// earlierKey returns the key that a route had before the change, which differs only after a rename or a split by method.
 func (c *Change) earlierKey(key string) string { return cmp.Or(c.origins()[key], key) }
 
-// earlierRoute returns nil for a new route.
+// earlierRoute returns the version of a route from before the change, also if it had another id. It returns nil for a new route.
 func (c *Change) earlierRoute(key string) *plan.Route {
 	return c.Before.Results.Get(c.earlierKey(key)).GetRoute()
 }

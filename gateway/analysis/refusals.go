@@ -15,8 +15,8 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// Refusals returns the critical findings of Review, for which a write is refused. It is much faster if there are none.
-// If c.Done is closed, some may be missing.
+// Refusals returns the critical findings of Review, for which a write is refused. If there are none, it is much faster than
+// Review. If c.Done is closed, some findings may be missing.
 func Refusals(c Change) Report {
 	c.changes = slices.Collect(c.After.Since(c.Before))
 	if found, gaveUp := openings(c); len(found) == 0 && !gaveUp && len(bypassedMaintenance(&c)) == 0 {
@@ -38,10 +38,10 @@ func IsAccepted(f finding.Finding, names []string) bool {
 	return slices.Contains(names, Name(f)) || slices.Contains(names, Name(f)+":")
 }
 
-// opening describes requests that reach a backend without the checks that have protected it so far.
+// opening describes requests that a change lets reach a backend without the checks that have protected it so far.
 type opening struct {
-	guard, open  *plan.Route // before and after the change
-	code         string      // of its finding, unless a warning reports it under another one
+	guard, open  *plan.Route // the route that checked the requests before the change, and the route that gets them afterwards
+	code         string      // the code of its finding, unless a warning about the same two routes has another code
 	loss, remedy string
 }
 
@@ -58,8 +58,8 @@ func (o opening) describe(code string) string {
 	return fmt.Sprintf("takes requests from route %q, which has the same backend: %s", o.guard.ID, o.loss)
 }
 
-// withOpenings replaces the warnings about each opening by one critical finding, so that one --accept is enough. It has the
-// code of the first.
+// withOpenings replaces all warnings about the two routes of an opening by one critical finding, so that one --accept is enough.
+// The finding gets the code of the first of these warnings.
 func (r Report) withOpenings(found []opening) Report {
 	codes := map[string]string{} // by the keys of a warning
 	for _, f := range slices.Backward(r) {
@@ -80,7 +80,8 @@ func (r Report) withOpenings(found []opening) Report {
 	return append(r, critical...)
 }
 
-// openings returns at most one opening for each route. gaveUp is set if the search has ended early, so that there may be more.
+// openings returns the openings of a change, at most one for each open route. gaveUp is set if the search has ended early, so
+// that there may be more.
 func openings(c Change) (found []opening, gaveUp bool) {
 	if !protectsBackends(c.Before) {
 		return nil, false
@@ -89,6 +90,9 @@ func openings(c Change) (found []opening, gaveUp bool) {
 	loss := func(from, to *plan.Route) string {
 		if !s.escapes(from, to) {
 			return ""
+		}
+		if s.publishes(from, to) {
+			return "paths that only a private listener has served may now be requested on the default listeners"
 		}
 		return describeLoss(s.checksOf(from).Checks(), s.checksOf(to).Checks())
 	}
@@ -111,8 +115,9 @@ func openings(c Change) (found []opening, gaveUp bool) {
 	return found, s.work == 0
 }
 
-// escapes reports whether requests lose a check if they pass between two routes, and nobody has said that they should.
-// A new version of a stored route isn't another route: what it loses was either written on purpose, or is found by Omitted.
+// escapes reports whether requests lose a check by passing from the route from to the route to, and nobody has declared that
+// intended. It is false for two versions of a stored route: what the new version lacks was either removed on purpose, or is found
+// by Omitted.
 func (s *sampler) escapes(from, to *plan.Route) bool {
 	if from == nil || to == nil || !guards(from) {
 		return false
@@ -121,7 +126,16 @@ func (s *sampler) escapes(from, to *plan.Route) bool {
 	if sameKey(from, to) && isStored(from) == isStored(to) {
 		return false
 	}
-	return !isVacant(from) && !isPublic(to) && !admitsNobody(to) && s.undercuts(to, from) && s.dropsCheck(from, to)
+	if isVacant(from) || isPublic(to) || admitsNobody(to) {
+		return false
+	}
+	return s.publishes(from, to) || (s.undercuts(to, from) && s.dropsCheck(from, to))
+}
+
+// publishes reports whether guard is only on private listeners, while open is on a default listener and has no check of its own
+// to make up for that.
+func (s *sampler) publishes(guard, open *plan.Route) bool {
+	return !guard.Spec.OnDefaultListener() && open.Spec.OnDefaultListener() && !s.checksOf(open).addsTo(s.checksOf(guard))
 }
 
 // admitsNobody reports whether a route denies all addresses.
@@ -129,8 +143,8 @@ func admitsNobody(r *plan.Route) bool {
 	return slices.Contains(r.Spec.IPDenyList, "0.0.0.0/0") && slices.Contains(r.Spec.IPDenyList, "::/0")
 }
 
-// reachesBackendOf reports whether a request that the route to checks is forwarded to a backend that from has protected.
-// With inherited restrictions, the route that checks a request isn't the one that forwards it.
+// reachesBackendOf reports whether the request q is now forwarded to a backend that the route from has protected. to is the route
+// whose checks apply after the change. If access is inherited, that is not the route that forwards the request.
 func (s *sampler) reachesBackendOf(q *routing.Request, from, to *plan.Route) bool {
 	was, is := routeOf(s.RoutesBefore.Served.Match(q).Rule), routeOf(s.RoutesAfter.Served.Match(q).Rule)
 	reached := s.After.ClustersOf(is)
@@ -151,21 +165,22 @@ func (c *Change) sharedBackend(a, b *plan.Route) bool {
 	return selection.ShareBackend(c.Before.ClustersOf(a), c.Before.ClustersOf(b))
 }
 
-// allBackendsOf is like backendsOf, but has all destinations.
+// allBackendsOf returns the ids of a route's named clusters, and the endpoints of all their destinations. Unlike backendsOf, it
+// has no limit.
 func allBackendsOf(p *plan.Plan, r *plan.Route) (backends []string) {
 	for _, c := range p.ClustersOf(r) {
 		if c.Named {
 			backends = append(backends, c.ID)
 		}
 		for _, d := range c.Destinations {
-			backends = append(backends, string(d.Address))
+			backends = append(backends, d.Endpoint())
 		}
 	}
 	return backends
 }
 
-// tryNewBackends finds the routes that have had some requests of a guard for another backend, and now have the guard's,
-// because they or their clusters have changed.
+// tryNewBackends finds the openings in which no request changes its route. For example, an open /admin/export has taken requests
+// from a protected /admin/{**rest} for another backend. The change points that route, or its cluster, to the protected backend.
 func (s moveSearch) tryNewBackends() {
 	for _, change := range s.edits() {
 		old, now := change.Old.GetRoute(), change.Now.GetRoute()
@@ -188,7 +203,7 @@ func (s moveSearch) tryNewBackends() {
 	}
 }
 
-// remedyFor names only the fields that would work.
+// remedyFor returns the advice for an opening. It names only the fields that would make the write pass.
 func (s *sampler) remedyFor(guard, open *plan.Route, code string) string {
 	kept := s.After.Results.Get(guard.Key).GetRoute()
 	stays := kept != nil && !sameKey(guard, open) && spec.SameRequests(guard.Spec, kept.Spec)
@@ -201,6 +216,8 @@ func (s *sampler) remedyFor(guard, open *plan.Route, code string) string {
 	byHost := code == RestrictionBypassed
 	keep := "set inheritAccess=true to keep those restrictions"
 	switch {
+	case s.publishes(guard, open):
+		keep = fmt.Sprintf("first close the paths of route %q on the default listeners, with a route that has respond.status=403", guard.ID)
 	case byHost && sentDepth(guard) > sentDepth(open):
 		keep = fmt.Sprintf("to keep its paths protected, first let route %q apply to all hosts of this one", guard.ID)
 	case byHost && sentDepth(guard) == sentDepth(open):

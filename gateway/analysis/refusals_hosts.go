@@ -11,7 +11,8 @@ import (
 	"grapevine/gateway/steps/action"
 )
 
-// tryFurtherHosts finds the routes that let a client get past a guard by sending another host.
+// tryFurtherHosts finds the routes that let a client get past a guard by sending another host, or by using a default listener
+// in place of the guard's private one.
 func (s moveSearch) tryFurtherHosts() {
 	var edited []*routing.Rule
 	for _, change := range s.edits() {
@@ -53,21 +54,23 @@ func (s moveSearch) tryFurtherHosts() {
 	}
 }
 
-// guardsPerKind is how many guards stand for all that differ only in their hosts. One of them may be the edited route itself.
+// guardsPerKind is how many guards are tried among those that differ only in their hosts. It is 2, because one of them may be the
+// edited route itself.
 const guardsPerKind = 2
 
-// guardsHosts reports whether a rule from before the change is a guard for certain hosts, and remains a guard.
+// guardsHosts reports whether a rule from before the change is a guard for certain hosts or private listeners, and remains a guard.
 func (s *sampler) guardsHosts(rule *routing.Rule) bool {
 	guard := routeOf(rule)
-	if guard.Spec.Hosts == nil || !guards(guard) {
+	if (guard.Spec.Hosts == nil && guard.Spec.OnDefaultListener()) || !guards(guard) {
 		return false
 	}
 	kept := s.After.Results.Get(guard.Key).GetRoute()
 	return kept != nil && guards(kept)
 }
 
-// guardsByBackend groups the guards for certain hosts whose paths the edited rules may have, so that a site is not compared
-// with all others. The guards of a group differ only in hosts and checks. The trie has the first of each, see onBackends.
+// guardsByBackend indexes the guards for which guardsHosts is true, and whose paths the edited rules may share. With it, one site
+// isn't compared with all others. Guards that differ only in hosts and checks form a group. The trie has the first guard of each
+// group, in the form that onBackends returns. alike maps that guard to the members of its group that have to be tried.
 func (s *sampler) guardsByBackend(edited []*routing.Rule) (_ *routing.Trie, alike map[*plan.Route][]*plan.Route) {
 	common := edited[0].Outline().Segments
 	for _, rule := range edited {
@@ -110,22 +113,28 @@ func (s *sampler) guardsByBackend(edited []*routing.Rule) (_ *routing.Trie, alik
 	return trie.Done(), alike
 }
 
-// onBackends returns the rule of a route with its clusters and addresses as the hosts. Such rules are near if they share a backend.
+// onBackends returns the rule of a route, with the route's clusters and endpoints in place of its hosts. So sampler.near finds
+// the routes that have both a backend and a path in common.
 func onBackends(p *plan.Plan, r *plan.Route) *routing.Rule {
 	rule := ruleOf(r)
 	rule.Hosts = allBackendsOf(p, r)
 	return rule
 }
 
-// opensByHost reports whether a request of guard newly reaches its backend through open, if it is sent for a host of open.
-// A route that has only other hosts is a second way in on purpose, unless the guard singles out some of its paths.
+// opensByHost reports whether a request of guard newly reaches its backend through open, if the client sends it for a host and to
+// a listener of open. A route that has only other hosts or listeners counts as a deliberate second way in, unless guard protects
+// only a part of its paths, such as /admin beside a catch-all.
 func (s moveSearch) opensByHost(guard, open *plan.Route) bool {
 	ofGuard, ofOpen := trieOf(guard), trieOf(open)
 	singlesOut := sentDepth(guard) > sentDepth(open)
 	for q := range s.requests(open, guard, samplePaths(ruleOf(open), ruleOf(guard))...) {
 		path := string(q.Path)
 		isSamePath := bytes.Equal(forwardedPath(action.NewTarget(guard.Spec), path), forwardedPath(action.NewTarget(open.Spec), path))
-		if ofGuard.Match(q).Rule == nil || (ofOpen.Match(q).Rule == nil && !(singlesOut && isSamePath)) {
+		guarded := *q
+		if s.publishes(guard, open) {
+			guarded.Listener = guard.Spec.Listeners[0]
+		}
+		if ofGuard.Match(&guarded).Rule == nil || (ofOpen.Match(&guarded).Rule == nil && !(singlesOut && isSamePath)) {
 			continue
 		}
 		for _, host := range either(open.Spec.Hosts, nil) {

@@ -12,8 +12,9 @@ import (
 
 var pathBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// preferLowerCase replaces r by the result for the path in lower case, if that is stricter about the same backend. Many
-// backends ignore case.
+// preferLowerCase routes a request with capital letters again, with its path in lower case. It replaces r by that result if it is
+// a stricter route to the same backend. Many backends ignore case, so /ADMIN/users would otherwise evade a protected
+// /admin/{**rest} through a catch-all.
 func (t *Table) preferLowerCase(q *routing.Request, r *Result) {
 	if r.Err != nil || r.Closed != Open || r.Route.Forwards() == nil {
 		return
@@ -34,7 +35,8 @@ func (t *Table) preferLowerCase(q *routing.Request, r *Result) {
 	}
 }
 
-// needsCapitals reports whether the route of r doesn't match the path in lower case. A route for /Admin is meant for it.
+// needsCapitals reports whether the route of r matches the path only with its capitals, as a route for /Admin does. Such a route
+// keeps the request.
 func needsCapitals(r *Result, lower []byte) bool {
 	if r.Rule.Regex != nil {
 		return !r.Rule.MatchesRegex(lower)
@@ -73,24 +75,25 @@ func (t *Table) isStricter(d, other Decision) bool {
 	return t.moreOpen(others, own)
 }
 
+// admitsStrangers reports whether a route serves a client without credentials from any address.
 func admitsStrangers(r *plan.Route) bool {
 	needsToken := r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired
 	return !r.Invalid && !needsToken && r.Spec.AdmitsStrangers()
 }
 
-// ShareBackend reports whether two results of Plan.ClustersOf have a named cluster or an address in common.
+// ShareBackend reports whether two results of Plan.ClustersOf have a named cluster or an endpoint in common.
 func ShareBackend(a, b []*plan.Cluster) bool {
-	addresses := map[spec.Address]bool{}
+	endpoints := map[string]bool{}
 	for _, c := range a {
 		if c.Named && slices.ContainsFunc(b, func(other *plan.Cluster) bool { return other.Named && other.ID == c.ID }) {
 			return true
 		}
 		for _, d := range c.Destinations {
-			addresses[d.Address] = true
+			endpoints[d.Endpoint()] = true
 		}
 	}
 	return slices.ContainsFunc(b, func(c *plan.Cluster) bool {
-		return slices.ContainsFunc(c.Destinations, func(d plan.Destination) bool { return addresses[d.Address] })
+		return slices.ContainsFunc(c.Destinations, func(d plan.Destination) bool { return endpoints[d.Endpoint()] })
 	})
 }
 
