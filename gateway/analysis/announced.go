@@ -12,7 +12,9 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// hiddenAnnouncements finds the routes that newly do without fields of the announced route with their id.
+// hiddenAnnouncements finds the configured routes that begin to hide the announced route with the same id, and lack some of its
+// fields. For example, an operator writes gateway/routes/shop to set a timeout, and leaves out the hosts that the service
+// announces.
 func hiddenAnnouncements(c *Change) (found []effect) {
 	for _, change := range c.changes {
 		old, now := change.Old.GetRoute(), change.Now.GetRoute()
@@ -45,7 +47,7 @@ func hiddenInstances(c *Change) (found []effect) {
 	return found
 }
 
-// announcedRoute returns a result's announced route, served or hidden, or nil. v may be nil.
+// announcedRoute returns the route that instances announce for a key, whether it is served or hidden, or nil. v may be nil.
 func announcedRoute(v *plan.Result) *spec.Route {
 	if v == nil {
 		return nil
@@ -58,7 +60,7 @@ func announcedRoute(v *plan.Result) *spec.Route {
 	return nil
 }
 
-// droppedFields describes the announced fields that have no effect with route r.
+// droppedFields lists the fields of an announced route that have no effect while r is served in its place, such as "path=/shop".
 func droppedFields(announced *spec.Route, r *plan.Route) (fields []string) {
 	if slices.ContainsFunc(announced.Hosts, func(h spec.Host) bool { return !slices.Contains(r.Spec.Hosts, h) }) {
 		fields = append(fields, fmt.Sprint("hosts=", announced.Hosts))
@@ -81,6 +83,7 @@ func droppedFields(announced *spec.Route, r *plan.Route) (fields []string) {
 	return fields
 }
 
+// requiresClaims reports whether r requires a token with all these claims.
 func requiresClaims(r *plan.Route, claims []spec.Claim) bool {
 	return needsToken(r) && accessrule.HasClaims(r.Tokens.Claims, claims)
 }
@@ -91,7 +94,7 @@ func CopyProblem(p *plan.Plan, r *plan.Route, inherits bool) string {
 	if r.Invalid {
 		return "it is not served (agent routes list --all shows why)"
 	}
-	// Only instances pass their rules on to an operator's route.
+	// A copy gets the service's access rules from its instances. Configured destinations carry no such rules.
 	if len(r.Cluster.Policy.Destinations) > 0 && p.OpensService(nil, r) {
 		return "its access rules would not apply to the configured destinations of cluster " + r.ID
 	}
@@ -104,7 +107,7 @@ func CopyProblem(p *plan.Plan, r *plan.Route, inherits bool) string {
 		if v.Route == nil || key == r.Key {
 			continue
 		}
-		// An announced host yields to other routes with the same path, and its copy doesn't.
+		// An announced route's hosts give it no precedence over a configured route with the same path. In a copy, they do.
 		overtakes := func(other *routing.Rule) bool { return copied.Opens(other) && !announced.Opens(other) }
 		if slices.ContainsFunc(v.Route.Rules(nil), overtakes) {
 			return "a copy would take requests from " + key

@@ -13,27 +13,34 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// RestrictionBypassed is the code of a route that undercuts a stricter one.
+// RestrictionBypassed is the code of the finding that a route serves requests without the checks of a stricter route.
 const RestrictionBypassed = "restriction_bypassed"
 
 const bypassRemedy = "restrict it too, or close those paths with another route; if it is meant to be more open, set allowAnonymous"
 
-// bypassSearch finds the routes that undercut a stricter one, their guard: they take its requests, or send the same paths to
-// its backend. One of the two must have changed.
+// bypassSearch finds the routes that bypass a guard. The route or the guard must have changed. There are two ways to bypass one:
+//
+//   - The route takes some of the guard's requests, as an open /admin/export does beside a protected /admin/{**rest}.
+//     searchOverlaps finds these.
+//   - The route has other requests, but sends the same paths to the guard's backend, for example from another host.
+//     searchBackends finds these.
 type bypassSearch struct {
 	*sampler
-	changed  map[string]*plan.Route
+	changed  map[string]*plan.Route // the changed routes, by key
 	reported map[bypass]bool
 	compared map[comparison]bool
-	skipped  bool // it has left a route to the other search, see judges
+	skipped  bool // it has skipped a route with allowAnonymous, so the strict search must run too
 }
 
-// bypass has the keys of an open route and its guard. The first is "" for the guard's paths in another case.
+// bypass identifies a finding, so that it is reported once. It has the keys of an open route and of the guard. open is "" for the
+// finding that the guard's paths can be reached in another letter case.
 type bypass struct {
 	open, guard string
-	code        string // see effect
+	code        string // the code of a strict finding, or "" for a warning
 }
 
+// bypasses is the rule for RestrictionBypassed. It searches the routes without allowAnonymous first. The routes with it can cause
+// only strict findings, so they get a second search, and can't use up the budget of the first.
 func bypasses(c *Change) []effect {
 	if !hasGuards(c.After) {
 		return nil
@@ -45,12 +52,14 @@ func bypasses(c *Change) []effect {
 	return append(plain.found, searchBypasses(c, true).found...)
 }
 
-// judges reports whether the bypasses by a route belong to this search. Those with allowAnonymous have their own budget.
+// judges reports whether this search is responsible for r. The strict search has the routes with allowAnonymous, and the other
+// search has the rest.
 func (s *bypassSearch) judges(r *plan.Route) bool {
 	s.skipped = s.skipped || isPublic(r)
 	return isPublic(r) == s.strict
 }
 
+// searchBypasses runs one search. The results are in its field found.
 func searchBypasses(c *Change, strict bool) *bypassSearch {
 	s := &bypassSearch{sampler: newSampler(c), changed: map[string]*plan.Route{}, reported: map[bypass]bool{}, compared: map[comparison]bool{}}
 	s.strict = strict
@@ -66,8 +75,9 @@ func searchBypasses(c *Change, strict bool) *bypassSearch {
 	return s
 }
 
-// weigh reports whether a request of r needs less than guard demands. The finding has a strict code if a requirement or
-// allowAnonymous shows that someone has thought about the request, or if guard is a stopped service.
+// weigh reports in less whether the request q, which r serves, has to pass fewer checks than guard has. code is "" if that is a
+// warning. It is the code of a strict finding if a requirement or allowAnonymous shows that someone has thought about the
+// request, or if guard belongs to a stopped service.
 func (s *bypassSearch) weigh(q *routing.Request, r, guard *plan.Route) (code string, less bool) {
 	if s.Requirements != nil {
 		if own := s.demandsOn(s.after(), r, q); own.required {
@@ -87,7 +97,8 @@ func (s *bypassSearch) weigh(q *routing.Request, r, guard *plan.Route) (code str
 	return "", true
 }
 
-// report adds an effect if a request of r bypasses guard. It returns true if that is a warning, which ends their comparison.
+// report records a finding if the request q, which r serves, bypasses guard. It returns true if the finding is a warning. The two
+// routes then need no further samples.
 func (s *bypassSearch) report(q *routing.Request, r, guard *plan.Route) bool {
 	code, less := s.weigh(q, r, guard)
 	if pair := (bypass{r.Key, guard.Key, code}); less && !s.reported[pair] {
@@ -101,7 +112,8 @@ func (s *bypassSearch) report(q *routing.Request, r, guard *plan.Route) bool {
 	return less && code == ""
 }
 
-// remedyForService says how guard can hold for r, if that is the route of a service. It returns "" otherwise.
+// remedyForService returns advice on how to make guard apply to r, if r inherits access or is an operator's copy of an announced
+// route. It returns "" if the usual remedy fits.
 func (s *bypassSearch) remedyForService(r, guard *plan.Route) string {
 	isStoredCopy := r.Layer == plan.LayerOperator && announcedRoute(s.After.Results.Get(r.Key)) != nil
 	onlyHides := closes(guard) && !guard.Restricted
@@ -114,9 +126,11 @@ func (s *bypassSearch) remedyForService(r, guard *plan.Route) string {
 	return ""
 }
 
-// isSuspect reports whether a bypass of guard by r would be reported. depth is for isNarrower.
+// isSuspect reports whether a bypass of guard by r would be worth a finding. It isn't if r serves no content, or is a deliberate
+// exception, such as /admin/login with allowAnonymous below a protected /admin. depth is sentDepth or forwardedDepth, for
+// comparing their paths.
 func (s *bypassSearch) isSuspect(r, guard *plan.Route, depth func(*plan.Route) int) bool {
-	isGenerated := r.Spec.ManagedBy != "" && guard.Spec.ManagedBy != "" // their resources can't say allowAnonymous
+	isGenerated := r.Spec.ManagedBy != "" && guard.Spec.ManagedBy != "" // Kubernetes resources have no allowAnonymous
 	isExcused := isPublic(r) && isNarrower(r, guard, depth)
 	return s.work > 0 && hasContent(r) && !isExcused && !isGenerated && s.judges(r)
 }
@@ -127,8 +141,11 @@ var (
 	importedListener = regexp.MustCompile(`^https?-[0-9]+$`)
 )
 
-// isSecondPort reports whether guard only repeats one of the public routes on a further public port, and so protects nothing.
-// That doesn't hold if the change publishes what only guard has served so far.
+// isSecondPort reports whether guard only repeats an open route on a further public port, and so protects nothing. An import of
+// an nginx server that listens on 443 and 8443 gives such routes. public has the routes with the same backend on the default
+// listeners.
+//
+// It is false if the change adds that open route, because the change then publishes what only guard has served so far.
 func (s *bypassSearch) isSecondPort(guard *plan.Route, public []*plan.Route) bool {
 	if !s.checksOf(guard).Private() || guard.Spec.Clients != nil || s.rechecked != nil {
 		return false
@@ -151,6 +168,8 @@ func (s *bypassSearch) isSecondPort(guard *plan.Route, public []*plan.Route) boo
 	})
 }
 
+// searchOverlaps compares the changed route r with each route that may match the same requests. Either of the two may be the
+// guard.
 func (s *bypassSearch) searchOverlaps(r *plan.Route, rule *routing.Rule) {
 	threatens := func(open, guard *routing.Rule) bool {
 		return guards(routeOf(guard)) && (open.Opens(guard) || (closes(routeOf(guard)) && guard.Opens(open)))
@@ -161,6 +180,7 @@ func (s *bypassSearch) searchOverlaps(r *plan.Route, rule *routing.Rule) {
 	}
 }
 
+// tryOverlap looks for a request that guard matches, but that r receives.
 func (s *bypassSearch) tryOverlap(r, guard *plan.Route) {
 	if s.reported[bypass{open: r.Key, guard: guard.Key}] || !s.undercuts(r, guard) || !s.isSuspect(r, guard, sentDepth) {
 		return
@@ -178,7 +198,8 @@ func (s *bypassSearch) tryOverlap(r, guard *plan.Route) {
 	}
 }
 
-// tryPath looks for a request of r with a path that reaches what guard protects.
+// tryPath reports a bypass if r receives a request for path, which at the backend is a path that guard protects. If another guard
+// receives the request, it tries the path in another letter case.
 func (s *bypassSearch) tryPath(r, guard *plan.Route, path string) {
 	// A route that lists other methods, such as public reads beside restricted writes, has other requests.
 	sameMethod := func(q *routing.Request) bool {
@@ -192,7 +213,7 @@ func (s *bypassSearch) tryPath(r, guard *plan.Route, path string) {
 		if sameKey(taker, r) && s.report(q, r, guard) {
 			return
 		}
-		// Only the part that r doesn't name can have another case.
+		// The literal beginning of r's path keeps its case, or r would no longer match.
 		named := min(len(literalStart(r.Spec.Path)), len(path))
 		q.Path = []byte(path[:named] + inOtherCase(path[named:]))
 		if !guards(taker) || sameKey(taker, r) || !sameKey(checkedBy(&s.RoutesAfter, q), r) {
@@ -208,7 +229,8 @@ func (s *bypassSearch) tryPath(r, guard *plan.Route, path string) {
 	}
 }
 
-// inOtherCase prefers lower case, which evades a route whose path has capitals. A route without any also gets the other spellings.
+// inOtherCase returns path in lower case, or in upper case if it has no capitals. Lower case is preferred, because it evades a
+// guard for /Admin. A guard for /admin also gets the requests for /ADMIN.
 func inOtherCase(path string) string {
 	if lower := string(selection.AppendLowerCase(nil, []byte(path))); lower != path {
 		return lower
@@ -216,6 +238,7 @@ func inOtherCase(path string) string {
 	return strings.ToUpper(path)
 }
 
+// literalStart returns the part of a path template before its first parameter, such as /shop for /shop/{id}.
 func literalStart(path spec.Path) string {
 	start, _, _ := strings.Cut(string(path), "{")
 	return strings.TrimSuffix(start, "/")

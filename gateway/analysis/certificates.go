@@ -14,19 +14,22 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// handshake is a host on a listener.
+// This file finds the hosts whose TLS handshake a change breaks: they lose their certificate, or get one that clients won't
+// trust.
+
+// handshake identifies the TLS handshakes for one host on one listener.
 type handshake struct{ listener, host string }
 
 // certificateChange has all certificates of a node before and after a change.
 type certificateChange struct {
 	before, after *certs.Store
-	// causes has a changed certificate for each name that may be affected, which can be a wildcard.
+	// causes maps each host name that may be affected to the changed certificate that affects it. A name can be a wildcard.
 	causes map[string]*certs.Certificate
-	// handshakes are the names among them that a route or a tenant serves, in a fixed order.
+	// handshakes has those of the affected names that a route or a tenant serves, in a fixed order.
 	handshakes []handshake
 }
 
-// certificateChange computes its result once.
+// certificateChange returns how the change affects certificates. The result is cached, because several rules need it.
 func (c *Change) certificateChange() *certificateChange {
 	if c.certificates != nil {
 		return c.certificates
@@ -69,6 +72,7 @@ const (
 	issuedHidden
 )
 
+// harm compares the certificates that a handshake gets before and after the change.
 func (d *certificateChange) harm(h handshake) certificateHarm {
 	was, is := d.before.Offered(h.listener, h.host), d.after.Offered(h.listener, h.host)
 	switch {
@@ -82,7 +86,7 @@ func (d *certificateChange) harm(h handshake) certificateHarm {
 	return unharmed
 }
 
-// mayHarm reports whether a name may have a finding if a route serves it.
+// mayHarm reports whether the change may harm the handshake for any affected name, whether or not a route serves it.
 func (d *certificateChange) mayHarm(p *plan.Plan) bool {
 	listeners := append(slices.Collect(maps.Keys(p.Settings.Listeners)), spec.ListenerHTTPS)
 	for name, cause := range d.causes {
@@ -98,11 +102,13 @@ func (d *certificateChange) mayHarm(p *plan.Plan) bool {
 	return false
 }
 
+// cause returns the changed certificate that affects a host, by its name or by a wildcard, or nil.
 func (d *certificateChange) cause(host string) *certs.Certificate {
 	_, parent, _ := strings.Cut(host, ".")
 	return cmp.Or(d.causes[host], d.causes["*."+parent])
 }
 
+// findHandshakes fills d.handshakes.
 func (d *certificateChange) findHandshakes(p *plan.Plan) {
 	names, seen := slices.Sorted(maps.Keys(d.causes)), map[handshake]bool{}
 	eachServed(p, func(listener spec.ListenerName, host spec.Host) {
@@ -147,6 +153,7 @@ func eachServed(p *plan.Plan, visit func(spec.ListenerName, spec.Host)) {
 	}
 }
 
+// lostCertificates finds the served hosts that no longer have a valid certificate.
 func lostCertificates(c *Change) (found []effect) {
 	d := c.certificateChange()
 	for _, h := range d.handshakes {
@@ -157,6 +164,7 @@ func lostCertificates(c *Change) (found []effect) {
 	return found
 }
 
+// untrustedCertificates finds the served hosts that get a self-signed certificate, or a certificate from an unknown authority.
 func untrustedCertificates(c *Change) (found []effect) {
 	d := c.certificateChange()
 	for _, h := range d.handshakes {
@@ -174,6 +182,7 @@ func untrustedCertificates(c *Change) (found []effect) {
 	return found
 }
 
+// hostEffect returns a finding about a host. Its key is the certificate whose change has caused the problem.
 func (c *Change) hostEffect(h handshake, problem string) effect {
 	return fieldEffect(c.keyOf(c.certificates.cause(h.host)), "host", h.host, problem)
 }
@@ -187,6 +196,7 @@ func (c *Change) keyOf(cert *certs.Certificate) string {
 	return key
 }
 
+// hasIssuer reports whether a certificate is not self-signed.
 func hasIssuer(c *certs.Certificate) bool {
 	return !bytes.Equal(c.TLS.Leaf.RawIssuer, c.TLS.Leaf.RawSubject)
 }
@@ -197,8 +207,9 @@ func hidesIssued(s *certs.Store, h handshake) bool {
 	return offered != nil && !hasIssuer(offered) && slices.ContainsFunc(s.Valid(h.listener, h.host), hasIssuer)
 }
 
-// inheritsTrust reports whether clients that accepted was can be expected to accept is. Their private roots are unknown,
-// so it looks for the issuer with which the earlier chain ended.
+// inheritsTrust reports whether clients that accepted the old certificate, was, can be expected to accept the new one, is. The
+// clients' private roots are unknown. So the new chain must contain the issuer with which the old chain ended, or lead to a root
+// of this system.
 func inheritsTrust(was, is *certs.Certificate) bool {
 	if was == is {
 		return true

@@ -1,4 +1,3 @@
-// Package analysis reviews a change of the configuration. It compares what is served before and after it, and not the keys.
 package analysis
 
 import (
@@ -18,17 +17,18 @@ import (
 	"grapevine/kv"
 )
 
-// Change has the effective configuration before and after a write, a reload or a preview of one.
+// Change has the effective configuration before and after a write, a reload or a preview of one. The gateway fills in the
+// exported fields, and passes it to Review, Refusals or Lint.
 type Change struct {
 	Before, After *plan.Plan
-	// RoutesBefore and RoutesAfter decide the requests of the two plans.
+	// RoutesBefore and RoutesAfter choose the route for a request, as the proxy would with each of the two plans.
 	RoutesBefore, RoutesAfter selection.Table
 	Now                       time.Time
 	// Requirements are the requirements of After, and RequirementsBefore the requirements of Before.
 	Requirements, RequirementsBefore *requirement.Set
-	// Writer is set if the author has a token with prefixes.
+	// Writer is set if the author's API token is limited to certain keys.
 	Writer *plan.Writer
-	// Node is the reviewing node with the plan After, and NodeBefore with the other one.
+	// Node describes the reviewing node as it would be with After, and NodeBefore as it is with Before.
 	Node, NodeBefore Node
 
 	// These fields mean the same as in gateway.Options.
@@ -39,7 +39,7 @@ type Change struct {
 	AllowsListener func(spec.ListenerURL) error
 
 	// Certificates has the node's certificates from files and ACME; the plans have the others. EarlierCertificates is set
-	// only if the former change too.
+	// only if these change too, as in a reload.
 	Certificates, EarlierCertificates *certs.Store
 	// Replaced yields the earlier values of keys that the store remembers. It may be nil.
 	Replaced iter.Seq[kv.Entry]
@@ -51,23 +51,23 @@ type Change struct {
 	Budget int
 
 	certificates *certificateChange
-	// changes has the results that differ. A rule that starts from them costs nothing for the other routes.
+	// changes has the keys whose results differ between the plans. Rules start from them, so unchanged routes cost nothing.
 	changes []plan.Change
-	all     bool // set by Lint
+	all     bool // set by Lint: all keys count as changed
 	linter  *linter
-	// neighbors has the searches of near, which get faster with use.
+	// neighbors has an index for each trie that near has searched.
 	neighbors map[*routing.Trie]*routing.Neighbors
 
-	edited     *[]plan.Change    // see edits
-	renamed    map[string]string // see origins
-	rechecked  map[string]bool   // in the opposite change of newIn, the keys that have effects
-	bypassed   map[string]bool   // in that change, the keys of the guards that these effects name
+	edited     *[]plan.Change    // the cached result of edits
+	renamed    map[string]string // the cached result of origins
+	rechecked  map[string]bool   // only in the reversed change that newIn makes: the keys that have findings
+	bypassed   map[string]bool   // likewise: the keys of the guards that these findings name
 	unfinished bool              // a search has run out of its budget, or Done is closed
-	// strictUnfinished replaces unfinished for searches that can find no warning, so that they fail only a strict check.
+	// strictUnfinished is like unfinished, but is also set by a search for strict findings. Alone, it fails only a strict check.
 	strictUnfinished bool
 }
 
-// Node answers what only the gateway's own packages know.
+// Node provides the facts about a node that are in no plan. The package gateway implements it.
 type Node interface {
 	ACMEHosts() map[string]spec.HostOrigin
 	// ServesHTTPS reports whether the listener https is open.

@@ -10,11 +10,13 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// checks is what a route demands of its clients, however that is spelled or inherited. Routes with the same demands share it.
+// checks is what a route demands of its clients, however that is spelled or inherited. Routes with equal checks share one value,
+// so pointers can be compared.
 type checks struct{ accessrule.Set }
 
 var noChecks = &checks{accessrule.None()}
 
+// checksOf returns the checks of a route, and caches them.
 func (s *sampler) checksOf(r *plan.Route) *checks {
 	if !r.Restricted && r.Tokens == nil {
 		return noChecks
@@ -25,6 +27,7 @@ func (s *sampler) checksOf(r *plan.Route) *checks {
 	return s.checked[r]
 }
 
+// classOf returns the shared value for the checks of a route, which it creates if no earlier route had the same checks.
 func (s *sampler) classOf(r *plan.Route) *checks {
 	if last := s.lastRoute; last != nil {
 		s.scratch = *r.Spec
@@ -52,7 +55,8 @@ func (c *checks) loses(other *checks, counted accessrule.Loss) bool {
 	return c != other && other != noChecks && accessrule.Lost(other.Set, c.Set, counted) != 0
 }
 
-// addsTo reports whether c keeps out strangers in a way that other doesn't. Neither is then the stricter one.
+// addsTo reports whether c has a check against strangers that other lacks, such as API keys beside a login. Then c doesn't count
+// as more open than other, even if it lacks one of other's checks.
 func (c *checks) addsTo(other *checks) bool { return other.loses(c, accessrule.ReviewOfAlternatives) }
 
 // closes reports whether a route exists to refuse its requests. A 404 that is marked as public hides nothing.
@@ -69,7 +73,8 @@ func hasContent(r *plan.Route) bool {
 // isPublic reports whether an operator has said that a route is meant to be open.
 func isPublic(r *plan.Route) bool { return r.Spec.AllowAnonymous && r.Layer != plan.LayerAnnounced }
 
-// isNarrower reports whether r is for only a part of what guard is for. depth counts the named segments of a route's paths.
+// isNarrower reports whether r is meant for only a part of guard's requests, as /admin/login is beside /admin/{**rest}. depth
+// counts the literal segments of a route's path, and is sentDepth or forwardedDepth.
 func isNarrower(r, guard *plan.Route, depth func(*plan.Route) int) bool {
 	if depth(r) != depth(guard) {
 		return depth(r) > depth(guard)
@@ -81,8 +86,10 @@ func isNarrower(r, guard *plan.Route, depth func(*plan.Route) int) bool {
 	return fewerPaths || fewerHosts || !selectsAll(own.Methods, other.Methods) || conditions(own) > conditions(other)
 }
 
+// sentDepth returns the number of literal segments in a route's path, as clients send it.
 func sentDepth(r *plan.Route) int { return ruleOf(r).Outline().Literals() }
 
+// forwardedDepth returns the number of literal segments in a route's path, as the backend receives it.
 func forwardedDepth(r *plan.Route) int {
 	return sentDepth(r) - r.Spec.PathRemovePrefix.Template().Literals() + strings.Count(strings.TrimSuffix(string(r.Spec.PathPrefix), "/"), "/")
 }

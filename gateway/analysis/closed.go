@@ -10,7 +10,11 @@ import (
 	"grapevine/gateway/routing"
 )
 
-// closedBy returns the inactive, replaced or vacated route that keeps a request from more open routes, or nil.
+// Some routes keep their paths closed while they serve nothing, so that a more open route doesn't get the requests: a restricted
+// route outside its schedule, a file's route that another one has replaced, and the route of a stopped service. This file finds
+// the changes that end such a protection.
+
+// closedBy returns the route that keeps a request closed in one of these ways, or nil. d is the result of routing the request.
 func closedBy(d selection.Result) *plan.Route {
 	switch {
 	case d.Closed == selection.Inactive:
@@ -25,11 +29,12 @@ func closedBy(d selection.Result) *plan.Route {
 	return nil
 }
 
+// isVacant reports whether r is the route of an announced service that has stopped.
 func isVacant(r *plan.Route) bool {
 	return r.Layer == plan.LayerAnnounced && slices.ContainsFunc(r.Rules(nil), func(rule *routing.Rule) bool { return rule.Vacant })
 }
 
-// reopenedPaths finds the routes that get requests which closedBy has kept from them before.
+// reopenedPaths finds the routes that get requests which were kept closed before the change.
 func reopenedPaths(c *Change) []effect {
 	if counts := c.Before.Counts; counts.Scheduled+counts.RestrictedReplaced+counts.Inactive == 0 {
 		return nil
@@ -64,7 +69,8 @@ func versionsOf(change plan.Change) []*plan.Route {
 	return slices.DeleteFunc(routes, func(r *plan.Route) bool { return r == nil || !selects(r) })
 }
 
-// tryClosed records each more open route that now gets a request of closer. The requests are also made for the takers.
+// tryClosed records each more open route that now gets a request which closer has kept closed. takers are the routes that may get
+// these requests. Each sample is made to match closer and one of them.
 func (s *sampler) tryClosed(closer *plan.Route, takers []*plan.Route) {
 	before, after := &s.RoutesBefore, &s.RoutesAfter
 	for _, taker := range takers {

@@ -12,7 +12,8 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// revivedCredentials finds the keys and passwords that a change adds, and that some consumer has had before.
+// revivedCredentials finds the API keys and passwords that a change adds, and that some consumer has had before. That happens if
+// a key is revoked by a command, and then deployed again from an old file.
 func revivedCredentials(c *Change) (found []effect) {
 	var added []string
 	owners := map[string]string{} // by hash
@@ -50,19 +51,23 @@ func revivedCredentials(c *Change) (found []effect) {
 	return found
 }
 
-// issuedLabel has the beginnings of the hashes that agent consumers key has added to those from a manager's files.
+// issuedLabel is a label of a consumer whose keys come from files (agent config apply --manager). It lists the marks of the
+// further keys that the command agent consumers key has issued.
 const issuedLabel = "grapevine-issued"
 
+// markOf returns the beginning of a key's hash, which stands for the key in issuedLabel.
 func markOf(hash spec.TokenHash) string { return string(hash[:8]) }
 
+// listsKeys reports whether the files that manage a consumer list its keys.
 func listsKeys(c *spec.Consumer) bool { return strings.Contains(c.Labels[ListedLabel], "keys") }
 
-// isIssued reports whether the files of a consumer's manager have never had one of its keys.
+// isIssued reports whether a consumer is managed by files, but its key with this hash was issued by a command.
 func isIssued(c *spec.Consumer, hash spec.TokenHash) bool {
 	return c.Labels[ManagerLabel] != "" && (!listsKeys(c) || strings.Contains(c.Labels[issuedLabel], markOf(hash)))
 }
 
-// MarkIssued records that the last key of a consumer comes from no file. It reports whether the next deployment ends that key.
+// MarkIssued records that a command has issued the last key of a consumer. It reports whether the next deployment of the
+// consumer's files will delete that key, because they list the keys.
 func MarkIssued(c *spec.Consumer) bool {
 	if !listsKeys(c) {
 		return false
@@ -77,7 +82,8 @@ func MarkIssued(c *spec.Consumer) bool {
 	return true
 }
 
-// endedKeys finds the issued keys that end because files replace or delete their consumer. The files' history doesn't show that.
+// endedKeys finds the keys that a command has issued, and that stop working because files replace or delete their consumer. A
+// reviewer of the files can't see that, because the files never had these keys.
 func endedKeys(c *Change) (found []effect) {
 	changes := xslices.Without(c.edits(), func(change plan.Change) bool { return !strings.HasPrefix(change.Key, plan.ConsumerPrefix) })
 	valid := map[string]bool{}
@@ -88,7 +94,7 @@ func endedKeys(c *Change) (found []effect) {
 	}
 	for _, change := range changes {
 		was, is := c.Before.ConsumerOf(change.Key, change.Old), c.After.ConsumerOf(change.Key, change.Now)
-		// The commands that end a key on purpose keep the labels.
+		// A command that revokes a key keeps the labels, and needs no finding.
 		isCommand := is != nil && was != nil && (is.Labels[issuedLabel] != "" || maps.Equal(is.Labels, was.Labels))
 		ends := func(hash spec.TokenHash) bool { return isIssued(was, hash) && !valid[string(hash)] }
 		if was != nil && !isCommand && slices.ContainsFunc(was.Keys, ends) {
@@ -114,7 +120,7 @@ func hashesOf(c *spec.Consumer) (hashes []string) {
 
 type consumerChange struct{ was, is *spec.Consumer }
 
-// boundConsumers returns those that exist before and after the change, and may use only some routes.
+// boundConsumers returns the consumers that exist before and after the change, and may use only some routes.
 func (c *Change) boundConsumers() (all []consumerChange) {
 	before := c.Before.Consumers()
 	for name, is := range c.After.Consumers() {
@@ -142,7 +148,8 @@ func lockedOut(c *Change) []effect {
 	return moveSearch{sampler: newSampler(c), matters: matters, loss: loss, selected: checkedBy}.run()
 }
 
-// withoutNewRoutes returns a consumer without the ids of routes that the change creates. They have refused nobody before.
+// withoutNewRoutes returns the consumer's new version, is, without the ids of routes that the change creates. Access to such a
+// route lifts no restriction, because the route didn't exist before. was is the consumer's old version.
 func (c *Change) withoutNewRoutes(was, is *spec.Consumer) *spec.Consumer {
 	if is.MayUseAll() {
 		return is

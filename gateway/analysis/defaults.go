@@ -52,7 +52,8 @@ func clustersOf(p *plan.Plan, v *plan.Result) []*plan.Cluster {
 	return slices.DeleteFunc(clusters, func(c *plan.Cluster) bool { return c == nil || c.Invalid })
 }
 
-// overriddenBreakers finds the clusters in the node's files whose circuitBreaker: off the stored defaults override.
+// overriddenBreakers finds the clusters that have circuitBreaker: off in the node's files, but get a breaker from
+// gateway/config/defaults.
 func overriddenBreakers(c *Change) []effect {
 	if !c.After.Settings.Defaults.HasBreaker() {
 		return nil
@@ -61,7 +62,9 @@ func overriddenBreakers(c *Change) []effect {
 	return effectsOf(xslices.Without(c.After.Static.BreakersOff, isReplaced))
 }
 
-// replacedProfileBreakers finds the new breakers that lose the profile's values without naming others, as circuitBreaker: on does.
+// replacedProfileBreakers finds the new circuit breakers that replace the profile's breaker, probably by mistake. For example,
+// circuitBreaker: on in a cluster looks like no change, but replaces the profile's breakDuration and failureThreshold by the
+// usual defaults.
 func replacedProfileBreakers(c *Change) (found []effect) {
 	defaults := c.After.Settings.Defaults
 	if defaults == nil || defaults.Profile == "" {
@@ -88,7 +91,7 @@ func replacedProfileBreakers(c *Change) (found []effect) {
 	return found
 }
 
-// shortThreshold is the failureThreshold for which circuitBreaker: on is short.
+// shortThreshold is the failureThreshold that the short form circuitBreaker: on sets.
 const shortThreshold = 0.5
 
 // writtenThreshold returns the failureThreshold of the defaults without their profile, or 0. It accepts nil.

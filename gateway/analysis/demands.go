@@ -15,13 +15,14 @@ import (
 // demands is what a request must prove to its route and to its enforced requirements together.
 type demands struct {
 	accessrule.Set
-	required bool              // a requirement selects it
-	unmet    *requirement.Rule // a requirement that its route can't meet
+	required bool              // a requirement selects the request
+	unmet    *requirement.Rule // a requirement that the request's route can never meet, or nil
 }
 
 // ownDemands returns the demands of a route without its requirements.
 func (in side) ownDemands(r *plan.Route) *demands { return &demands{Set: in.plan.Demands(r)} }
 
+// add adds the demands of a requirement on a request of r. If r can never meet them, the request counts as refused.
 func (d *demands) add(p *plan.Plan, r *plan.Route, rule *requirement.Rule) {
 	d.required = true
 	if rule.NeverMetBy(requirement.NewRoute(p, r)) != "" {
@@ -36,7 +37,7 @@ func (d *demands) loses(other *demands, counted accessrule.Loss) bool {
 	return accessrule.Lost(other.Set, d.Set, counted) != 0
 }
 
-// side is the state before or after a change.
+// side is the configuration either before or after a change.
 type side struct {
 	plan         *plan.Plan
 	trie         *routing.Trie
@@ -47,11 +48,13 @@ func (c *Change) before() side { return side{c.Before, c.RoutesBefore.Served, c.
 
 func (c *Change) after() side { return side{c.After, c.RoutesAfter.Served, c.Requirements} }
 
+// enforcedOn returns the requirements that select some requests of r, and don't only observe them.
 func (in side) enforcedOn(r *plan.Route) []requirement.Relation {
 	return slices.DeleteFunc(in.requirements.Of(r), func(related requirement.Relation) bool { return !related.Enforced() })
 }
 
-// demandsOn returns the demands on a request that r checks. Of a split, it returns the demands of the cluster that demands least.
+// demandsOn returns the demands on the request q, to which the checks of r apply. Requirements can differ between the clusters of
+// a split. It then returns the demands for the cluster that has the fewest.
 func (s *sampler) demandsOn(in side, r *plan.Route, q *routing.Request) (least *demands) {
 	serving := cmp.Or(routeOf(in.trie.Match(q).Rule), r) // the trie lacks the route of the OpenAPI document
 	target, _ := action.NewTarget(serving.Spec).Apply(q.Path, nil)
@@ -78,7 +81,8 @@ func (s *sampler) demandsOn(in side, r *plan.Route, q *routing.Request) (least *
 	return least
 }
 
-// commonDemands returns the demands on all requests of a route. uniform is false if some requests have further ones.
+// commonDemands returns the demands that apply to all requests of a route. uniform is false if some requests have further
+// demands.
 func (s *sampler) commonDemands(in side, r *plan.Route) (d *demands, uniform bool) {
 	d, uniform = in.ownDemands(r), true
 	for _, related := range in.enforcedOn(r) {
@@ -91,7 +95,8 @@ func (s *sampler) commonDemands(in side, r *plan.Route) (d *demands, uniform boo
 	return d, uniform
 }
 
-// keepsDemands reports whether all requests of to must prove what the route from has demanded itself.
+// keepsDemands reports whether all requests of the route to, with its requirements, still have to pass the checks that the route
+// from had before the change. That is so if a check has moved from a route into a requirement.
 func (s *sampler) keepsDemands(from, to *plan.Route) bool {
 	is, _ := s.commonDemands(s.after(), to)
 	if is.unmet != nil { // a refusal by mistake replaces no check

@@ -14,7 +14,9 @@ import (
 	"grapevine/kv"
 )
 
-// changedDemands compares the demands on requests where openedRequests doesn't: with requirements, and with allowAnonymous.
+// changedDemands finds the requests that have to prove less than before, in the cases that openedRequests leaves out: a
+// requirement is involved, or the new route has allowAnonymous. It also finds the requests that a requirement now refuses. Both
+// are strict findings.
 func changedDemands(c *Change) []effect {
 	if !hasGuards(c.Before) && c.Requirements == nil && c.RequirementsBefore == nil {
 		return nil
@@ -39,8 +41,8 @@ func changedDemands(c *Change) []effect {
 	return s.found
 }
 
-// canBeRefused reports whether a requirement refuses some requests of a route after the change. refusedRoutes has the routes
-// of which it refuses all.
+// canBeRefused reports whether, after the change, a requirement refuses some requests of a route. If it refuses all of them,
+// refusedRoutes reports that instead.
 func (s *sampler) canBeRefused(r *plan.Route) bool {
 	var d demands
 	for _, related := range s.after().enforcedOn(r) {
@@ -51,7 +53,8 @@ func (s *sampler) canBeRefused(r *plan.Route) bool {
 	return d.Refused && hasContent(r)
 }
 
-// possibleLoss returns "" if two routes need no samples.
+// possibleLoss returns demandsLess if some request may have to prove less when it passes from one route to the other. It returns
+// "" if that can be ruled out without trying samples.
 func (s *sampler) possibleLoss(from, to *plan.Route) string {
 	if from.Invalid || !hasContent(to) {
 		return ""
@@ -72,7 +75,8 @@ func (s *sampler) possibleLoss(from, to *plan.Route) string {
 
 const demandsLess = "together with its requirements, it demands less of some requests than was demanded before"
 
-// compareDemands adds an effect if a request needs less after the change, or can no longer be served, and reports whether it has.
+// compareDemands records a finding if the request q has to prove less after the change, or can no longer be served. It reports
+// whether it has recorded one. from and to are the request's routes before and after the change.
 func (s *sampler) compareDemands(q *routing.Request, from, to *plan.Route) bool {
 	if from.Invalid || !hasContent(to) {
 		return false
@@ -101,7 +105,9 @@ func (s *sampler) compareDemands(q *routing.Request, from, to *plan.Route) bool 
 	return true
 }
 
-// tryLeaving finds a route that gets hosts or paths outside its requirement. Their requests had no route to compare with.
+// tryLeaving finds a route that moves out of its requirement, for example from /admin to /backoffice. Requests for the new hosts
+// or paths had no route before, so they are compared with the requests for the old ones. old and now are the route's two
+// versions.
 func (s moveSearch) tryLeaving(old, now *plan.Route) {
 	if old == nil || s.reported[now.Key] || len(s.before().enforcedOn(old)) == 0 || s.loss(old, now) == "" {
 		return
@@ -126,7 +132,8 @@ func (s moveSearch) tryLeaving(old, now *plan.Route) {
 	}
 }
 
-// requirementSamples is like requests, and adds the hosts and paths that the requirements of the routes name.
+// requirementSamples is like sampler.requests, but also yields requests for the hosts and paths that the requirements of the two
+// routes name.
 func (s *sampler) requirementSamples(r, other *plan.Route, paths []string) iter.Seq[*routing.Request] {
 	hosts := either(r.Spec.Hosts, other.Spec.Hosts)
 	paths = slices.Clone(paths)
@@ -149,7 +156,8 @@ func (s *sampler) requirementSamples(r, other *plan.Route, paths []string) iter.
 	return s.requests(r, &wider, xslices.Distinct(paths)...)
 }
 
-// sentPaths returns a rule for the paths that clients send to r, and that a requirement's pattern matches.
+// sentPaths returns a rule for the paths that clients must send to r so that a requirement's pattern matches. atBackend means
+// that the pattern applies to the path that the backend receives.
 func sentPaths(r *plan.Route, pattern spec.PathPattern, atBackend bool) *routing.Rule {
 	template, _ := pattern.Template() // the plan has only valid ones
 	if atBackend {

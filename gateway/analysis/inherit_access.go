@@ -31,6 +31,7 @@ func conflictingGuards(c *Change) []effect {
 	return s.found
 }
 
+// tryConflict records a finding if a request of r inherits restrictions from guard that contradict r's own, and so gets 503.
 func (s *sampler) tryConflict(r, guard *plan.Route) {
 	if !r.Spec.InheritAccess || r.Invalid || guard.Invalid {
 		return
@@ -50,7 +51,8 @@ func (s *sampler) tryConflict(r, guard *plan.Route) {
 	}
 }
 
-// leftReservations finds the routes that publish the paths of a private route because they lose inheritAccess.
+// leftReservations finds the routes that publish the paths of a private route because they lose inheritAccess. With that field, a
+// route gets no requests for such paths on the default listeners.
 func leftReservations(c *Change) []effect {
 	s := newSampler(c)
 	before, after := &c.RoutesBefore, &c.RoutesAfter

@@ -16,7 +16,8 @@ import (
 // maxQuotaNotices is the number at which plan.QuotaNotices stops searching.
 const maxQuotaNotices = 20
 
-// changedQuotas returns plan.QuotaNotices without those that a route has had before a rename or a split by method.
+// changedQuotas returns the findings of plan.QuotaNotices. It leaves out a route that was only renamed or split by method,
+// because its quotas are not new.
 func changedQuotas(c *Change) []effect {
 	found := effectsOf(plan.QuotaNotices(c.Before, c.After))
 	if len(found) >= maxQuotaNotices || c.touches(plan.PolicyPrefix, plan.TenancyKey) {
@@ -70,7 +71,8 @@ func leftQuotas(c *Change) []effect {
 	return search.run()
 }
 
-// countedBy is like checkedBy for quotas, which an announced route also inherits from an open route.
+// countedBy returns the route whose quota counts a request. That is usually the result of checkedBy. But an announced route also
+// inherits the quota of a route that has no checks.
 func countedBy(t *selection.Table, q *routing.Request) *plan.Route {
 	if metered := t.Decide(q, t.Match(q)).Quota; metered != nil && t.Plan.HasQuota(metered) {
 		return metered
@@ -94,6 +96,7 @@ func (s *linter) uncountedHeader(r *plan.Route) {
 	}
 }
 
+// headersSetBy returns the request headers that the gateway itself sets for a route, such as the user's id.
 func headersSetBy(p *plan.Plan, r *plan.Route) (names []spec.HeaderName) {
 	if auth := r.Spec.ForwardAuth; auth != nil {
 		names = append(slices.Clone(auth.ResponseHeaders), auth.PrincipalHeader)

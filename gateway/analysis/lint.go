@@ -29,7 +29,8 @@ func Lint(c Change) Report {
 
 func isState(r rule) bool { return r.state }
 
-// linter checks the state after a change. It has what the rules compute only once, and only if a key needs it.
+// linter checks the configuration after a change, for the rules that look at one value at a time. Its function fields compute
+// their result at the first call, so that all rules share it.
 type linter struct {
 	*Change
 	plan          *plan.Plan // Change.After
@@ -37,10 +38,10 @@ type linter struct {
 	tenantHosts   func() tenantHosts
 	passwordUsers func() map[string]bool
 	ownClusters   func() map[string][]string
-	hasRoutes     func() bool // routes change
-	key           string      // whose value is being checked
-	found         spec.Faults // by the current rule
-	compared      int         // pairs of a route and a tenant
+	hasRoutes     func() bool // whether the change includes a route
+	key           string      // the key whose value is being checked
+	found         spec.Faults // what the current rule has found
+	compared      int         // how many pairs of a route and a tenant the current rule has compared
 }
 
 func newLinter(c *Change) *linter {
@@ -70,7 +71,7 @@ func (r rule) warning() rule {
 	return r
 }
 
-// lintOnly returns a rule that reviews leave out, because they have another one for the same mistake.
+// lintOnly returns a rule that runs only in Lint. A review has another rule for the same mistake.
 func lintOnly(code string, find func(*linter)) rule {
 	return lint(code, func(s *linter) {
 		if s.all {
@@ -79,7 +80,7 @@ func lintOnly(code string, find func(*linter)) rule {
 	})
 }
 
-// results yields those under a prefix after the change: all, or the changed ones.
+// results yields the results of the keys under a prefix, after the change. Unless all is set, it yields only the changed ones.
 func (c *Change) results(prefix string, all bool) iter.Seq2[string, *plan.Result] {
 	if all {
 		return c.After.Results.Under(prefix)
@@ -104,8 +105,11 @@ func (c *Change) routes(all bool) iter.Seq[*plan.Route] {
 	}
 }
 
-// A cause reports whether a change may lead to findings in keys that it leaves alone. A rule then checks all keys of its kind.
-// The clusters and policies of a route need none, because its result changes with them.
+// A cause reports whether a change may lead to findings in keys that it doesn't touch. For example, a lower cap in
+// gateway/config/timeouts can limit the timeout of any route. The rule then checks all keys of its kind, and not only the changed
+// ones.
+//
+// A change of a route's cluster or policy needs no cause, because it changes the route's result too.
 type cause func(*Change) bool
 
 func afterKeys(prefixes ...string) cause {
@@ -128,7 +132,7 @@ func besideSchedules(c *Change) bool {
 	return c.After.Counts.Scheduled > 0 && c.touches(plan.RoutePrefix)
 }
 
-// eachRoute returns a rule of lint for routes. wide may be nil.
+// eachRoute returns a lint rule that calls find for each changed route, or for all routes if wide returns true. wide may be nil.
 func eachRoute(code string, find func(*linter, *plan.Route), wide cause) rule {
 	return lint(code, func(s *linter) {
 		for r := range s.routes(wide != nil && wide(s.Change)) {
@@ -146,12 +150,13 @@ func (s *linter) report(field, value, problem string) {
 
 func (s *linter) add(faults ...spec.Fault) { s.found = append(s.found, faults...) }
 
-// eachValue returns a rule of lint for the values of type T, whose keys begin with prefix. A change under one of the others checks all of them.
+// eachValue returns a lint rule that calls find for each changed value of type T whose key begins with prefix. If a key under one
+// of the prefixes in others has changed, it calls find for all such values.
 func eachValue[T any](code, prefix string, find func(*linter, T), others ...string) rule {
 	return eachValueAfter(code, prefix, find, afterKeys(others...))
 }
 
-// eachValueAfter is like eachValue, for any cause.
+// eachValueAfter is like eachValue, but checks all values if wide returns true.
 func eachValueAfter[T any](code, prefix string, find func(*linter, T), wide cause) rule {
 	return lint(code, func(s *linter) {
 		check := func(key string, value any) {

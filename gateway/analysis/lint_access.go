@@ -14,8 +14,10 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// These mistakes close a route, or open it. rules.go lists them.
+// This file has the lint rules for mistakes that lock clients out of a route, or skip a check. rules.go gives each its code.
 
+// closedWhileInactive finds a restricted route with a schedule whose requests get 404 outside that schedule, although an open
+// route matches them.
 func (s *linter) closedWhileInactive(r *plan.Route) {
 	if !r.Spec.IsScheduled() {
 		return
@@ -33,7 +35,7 @@ func (s *linter) closedWhileInactive(r *plan.Route) {
 	}
 }
 
-// withholds reports whether another route would receive a typical request of an inactive route, if it weren't more open.
+// withholds reports whether, at a time when r is inactive, r keeps a typical request from a more open route that matches it.
 func (s *linter) withholds(r *plan.Route, at time.Time) bool {
 	own := ruleOf(r)
 	for q := range newSampler(s.Change).requests(r, r, samplePaths(own, own)...) {
@@ -57,6 +59,7 @@ func covering(host spec.Host) []spec.Host {
 	return hosts
 }
 
+// accessFilter returns the filter for the address lists in gateway/config/access, which apply to all routes.
 func (s *linter) accessFilter() *ipfilter.Filter {
 	f := new(ipfilter.Filter)
 	if all := s.plan.Settings.Access; all != nil {
@@ -65,6 +68,7 @@ func (s *linter) accessFilter() *ipfilter.Filter {
 	return f
 }
 
+// closedToAllowedClients finds an ipAllowList whose clients are all refused by another list.
 func (s *linter) closedToAllowedClients(r *plan.Route) {
 	allowed, denied := r.Spec.IPAllowList, r.Spec.IPDenyList
 	// A route that denies all addresses is closed on purpose, as config import does it.
@@ -82,6 +86,7 @@ func (s *linter) closedToAllowedClients(r *plan.Route) {
 	}
 }
 
+// closedToSocket finds a route with address lists on a unix socket, where clients have no address.
 func (s *linter) closedToSocket(r *plan.Route) {
 	own := r.Spec
 	for _, name := range own.Listeners {
@@ -97,7 +102,7 @@ func (s *linter) closedToSocket(r *plan.Route) {
 	}
 }
 
-// routesWithPasswords returns the ids that consumers with a password list.
+// routesWithPasswords returns the route ids that are listed by a consumer that has a password.
 func (s *linter) routesWithPasswords() map[string]bool {
 	ids := map[string]bool{}
 	for _, consumer := range s.plan.Consumers() {
@@ -110,6 +115,7 @@ func (s *linter) routesWithPasswords() map[string]bool {
 	return ids
 }
 
+// closedToConsumers finds a route whose credentials.users locks out the consumers that have a password for it.
 func (s *linter) closedToConsumers(r *plan.Route) {
 	c := r.Spec.Credentials
 	if c == nil || c.Users == "" || c.APIKey != nil || !s.passwordUsers()[r.ID] {
@@ -119,6 +125,8 @@ func (s *linter) closedToConsumers(r *plan.Route) {
 		"add them to users, or remove users")
 }
 
+// openWithoutCertificate finds a host that needs a client certificate on the listener https, but is served without one on a named
+// listener.
 func (s *linter) openWithoutCertificate(r *plan.Route) {
 	for _, name := range r.Spec.Listeners {
 		if name.IsDefault() || r.Spec.ClientCertificate != nil {
@@ -146,6 +154,7 @@ func (s *linter) certificatesOfHost(name spec.ListenerName, host spec.Host) *spe
 	return nil
 }
 
+// requiresCertificate reports whether a listener requires a client certificate for a host.
 func (s *linter) requiresCertificate(name spec.ListenerName, host spec.Host) bool {
 	l := cmp.Or(s.plan.Settings.Listeners[name].Spec, new(spec.Listener))
 	if own := cmp.Or(s.certificatesOfHost(name, host), l.ClientCertificates); own != nil {
@@ -155,6 +164,8 @@ func (s *linter) requiresCertificate(name spec.ListenerName, host spec.Host) boo
 	return all != nil && all.Mode != "optional"
 }
 
+// removedProof finds a route whose provider leaves the check of DPoP proofs to the backend, although the route removes the token
+// and the proof.
 func (s *linter) removedProof(r *plan.Route) {
 	auth, rule := s.plan.Settings.Auth, r.Tokens
 	if auth == nil || rule == nil || r.RespondsItself() {

@@ -11,8 +11,9 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// These mistakes leave a limit or a duration without an effect. rules.go lists them.
+// This file has the lint rules for limits and durations that have no effect. rules.go gives each its code.
 
+// unusedLifetime finds a cache.lifetime that never applies, because all requests of the route are authenticated.
 func (s *linter) unusedLifetime(r *plan.Route) {
 	own, rule := r.Spec, r.Tokens
 	if !own.Cache.IsEnabled() || own.Cache.Lifetime == 0 {
@@ -29,6 +30,7 @@ func (s *linter) unusedLifetime(r *plan.Route) {
 	}
 }
 
+// cappedBody finds a limit for request bodies that is above the limit for all routes.
 func (s *linter) cappedBody(r *plan.Route) {
 	own := r.Spec
 	if len(own.Listeners) > 0 || !s.exceedsEdge(own.Limits, slices.Values(own.ServedOn())) { // other nodes may give named listeners their own limits
@@ -54,6 +56,7 @@ func (s *linter) exceedsEdge(limits *spec.Limits, listeners iter.Seq[spec.Listen
 	return true
 }
 
+// cappedTimeout finds a timeout of a route or its cluster that is above the cap for all routes.
 func (s *linter) cappedTimeout(r *plan.Route) {
 	const problem = "is limited to the cap in " + timeoutsKey + ", after which clients receive 504: raise cap"
 	limit, own := s.plan.Settings.Timeouts.Cap, r.Spec.Timeout
@@ -72,6 +75,7 @@ func (s *linter) cappedTimeout(r *plan.Route) {
 	}
 }
 
+// retryWithoutReasons finds retry.attempts without retry.on, which repeats fewer requests than its author probably expects.
 func (s *linter) retryWithoutReasons(r *plan.Route) {
 	if retry := r.Spec.Retry; retry != nil && retry.Attempts > 0 && retry.On == nil {
 		s.report("retry.attempts", "", "alone repeats only requests that reach no backend: "+
@@ -79,6 +83,7 @@ func (s *linter) retryWithoutReasons(r *plan.Route) {
 	}
 }
 
+// lateRetry finds a perTryTimeout that uses up the whole timeout of the request.
 func (s *linter) lateRetry(r *plan.Route) {
 	retry := r.Spec.Retry
 	if retry == nil || retry.Attempts == 0 || !slices.Contains(retry.On, "timeout") {
@@ -93,6 +98,7 @@ func (s *linter) lateRetry(r *plan.Route) {
 	}
 }
 
+// lateComments finds keepAliveComments that would be sent only after idleTimeout has ended the stream.
 func (s *linter) lateComments(r *plan.Route) {
 	own := r.Spec
 	if own.KeepAliveComments == 0 || time.Duration(own.KeepAliveComments) < s.plan.Settings.Bounds(own, new(spec.Cluster)).Idle {
@@ -123,6 +129,8 @@ func (s *linter) lintPlan(field string, name spec.Name) {
 	s.report(field, string(name), "has no effect, so the policies of the routes apply: "+problem)
 }
 
+// lintEdgeQuota finds a quota in the rate limit of gateway/config/edge that can't count, because it needs the caller or the
+// route.
 func (s *linter) lintEdgeQuota(edge *spec.Edge) {
 	if policy := s.plan.Policy(edge.Rate); policy == nil || policy.Quota == nil || policy.By == "all" {
 		return
@@ -144,5 +152,5 @@ func (s *linter) lintProviderPlans(auth *spec.Auth) {
 
 func (s *linter) uncountedQuotas(r *plan.Route) { s.add(s.plan.UncountedQuotas(r)...) }
 
-// unusedPlans is only for lint, because plan.QuotaNotices has the same for a change.
+// unusedPlans adds the notices of Plan.UnusedPlans. It runs only in Lint. In a review, changedQuotas reports the same.
 func (s *linter) unusedPlans() { s.add(s.plan.UnusedPlans()...) }

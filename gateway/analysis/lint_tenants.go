@@ -11,8 +11,10 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// These mistakes close a route because of tenants. rules.go lists them.
+// This file has the lint rules for mistakes with tenants. rules.go gives each its code. A source is one of the ways to find the
+// tenant of a request, such as its host or a claim of its token.
 
+// closedWithoutTenant finds a route whose requests are all refused, because they have no tenant or an unknown one.
 func (s *linter) closedWithoutTenant(r *plan.Route) {
 	if s.plan.Settings.Tenancy == nil {
 		return
@@ -31,8 +33,8 @@ func (s *linter) closedWithoutTenant(r *plan.Route) {
 	}
 }
 
-// closedAt checks the requests for one host of a route, or for any host if hosts is empty. The first source with a name
-// decides, even if no tenant has that name.
+// closedAt returns why all requests for one host of a route are refused, or "". If hosts is empty, it checks requests for any
+// host. The first source that finds a name decides, even if no tenant has that name.
 func (s *linter) closedAt(hosts []spec.Host, r *plan.Route) (problem string) {
 	sources := s.plan.Settings.Tenancy.Sources()
 	first := slices.IndexFunc(sources, func(source string) bool { return s.canNameTenant(source, hosts, r) })
@@ -54,6 +56,8 @@ func (s *linter) namesUnknownTenant(host spec.Host) bool {
 	return !wildcard && !tenancy.AcceptUnknown && !s.tenantHosts().names[strings.TrimSuffix(string(host), "."+string(tenancy.Domain))]
 }
 
+// belowTenantPrefix finds a route whose path begins with the prefix for tenants, such as /t/. That prefix is removed before
+// routing.
 func (s *linter) belowTenantPrefix(r *plan.Route) {
 	tenancy := s.plan.Settings.Tenancy
 	if tenancy == nil || tenancy.KeepPath || !slices.Contains(tenancy.Sources(), spec.TenantByPath) {
@@ -110,7 +114,8 @@ func hasEndpoints(c *plan.Cluster) bool {
 	return slices.ContainsFunc(c.Destinations, func(d plan.Destination) bool { return d.Endpoints != nil })
 }
 
-// tenantHosts has the hosts of all tenants, the wildcards that include one of them, and their ids and aliases.
+// tenantHosts has the hosts of all tenants in own, the wildcards that include one of these hosts in covering, and the tenants'
+// ids and aliases in names.
 type tenantHosts struct {
 	own, covering map[spec.Host]bool
 	names         map[string]bool
@@ -133,11 +138,12 @@ func (s *linter) hostsOfTenants() tenantHosts {
 	return all
 }
 
+// overlap reports whether a host, which may be a wildcard, shares a name with the host of a tenant.
 func (h tenantHosts) overlap(host spec.Host) bool {
 	return h.covering[host] || slices.ContainsFunc(covering(host), func(wider spec.Host) bool { return h.own[wider] })
 }
 
-// clustersOfTenants returns the keys of the tenants' own clusters, by the ids of those that they replace.
+// clustersOfTenants maps the id of a shared cluster to the keys of the clusters that tenants use in its place.
 func (s *linter) clustersOfTenants() map[string][]string {
 	all := map[string][]string{}
 	if s.plan.Settings.Tenancy == nil {
@@ -164,6 +170,7 @@ func (s *linter) ownClustersOn(c *plan.Cluster) []string {
 	return own
 }
 
+// closedToTenant finds a route that sends a secret to its backend, while a tenant's own cluster may not receive that secret.
 func (s *linter) closedToTenant(r *plan.Route) {
 	if len(r.SecretHeaders()) == 0 {
 		return

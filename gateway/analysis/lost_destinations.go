@@ -26,8 +26,8 @@ func lostDestinations(c *Change) []effect {
 	return s.found
 }
 
-// withdrawnServices finds the working routes whose last instances a new policy withdraws. The plan after the change still
-// has these instances, because their own nodes apply the policy.
+// withdrawnServices finds the working routes that will lose their last instances, because a new gateway/config/announce no longer
+// admits them. The plan after the change still has these instances. Each instance's own node withdraws it only after the write.
 func withdrawnServices(c *Change) []effect {
 	if reflect.DeepEqual(announcePolicy(c.Before), announcePolicy(c.After)) {
 		return nil
@@ -54,7 +54,7 @@ func withdrawnServices(c *Change) []effect {
 	return s.found
 }
 
-// announcePolicy returns nil if there is none.
+// announcePolicy returns the value of gateway/config/announce from the store or the files, or nil.
 func announcePolicy(p *plan.Plan) *spec.Announce {
 	value := p.Static.Config["announce"].Value
 	if stored := p.Versions.Get(announceKey); stored != nil {
@@ -64,8 +64,9 @@ func announcePolicy(p *plan.Plan) *spec.Announce {
 	return policy
 }
 
-// withdraws reports whether the new policy certainly refuses an instance. Only the instance's own node knows its client.
-// Other nodes try the holder of each grant; a remote one never has more rights than a local one.
+// withdraws reports whether the new policy certainly refuses an instance. Only the instance's own node knows who has announced
+// it. Any other node assumes that it may be the holder of any grant, and connected locally. A remote client never has more rights
+// than that.
 func (c *Change) withdraws(i *plan.Instance) bool {
 	before, after := announcePolicy(c.Before), announcePolicy(c.After)
 	route := plan.IDOf(plan.ServiceKey(i.Key))
@@ -85,7 +86,8 @@ func (c *Change) withdraws(i *plan.Instance) bool {
 
 func destinationsOf(cluster *plan.Cluster) []plan.Destination { return cluster.Destinations }
 
-// strandedAt returns the id of a cluster at which requests of r fail that its earlier version has served, or "".
+// strandedAt returns the id of a cluster of r that has no usable destination, although the same requests were served before the
+// change. It returns "" if there is none. destinations returns the destinations that a cluster will have.
 func (s *sampler) strandedAt(r *plan.Route, destinations func(*plan.Cluster) []plan.Destination) string {
 	old := s.Before.Results.Get(r.Key).GetRoute()
 	if !serves(old) {

@@ -10,7 +10,8 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// formerRoute has what is computed only once for a route that loses hosts, because it may have thousands.
+// formerRoute is the old version of a route that loses hosts. It caches what is equal for all hosts, because a route may have
+// thousands.
 type formerRoute struct {
 	*plan.Route
 	paths         []string
@@ -87,6 +88,7 @@ func servedBy(t *selection.Table, q *routing.Request) *plan.Route {
 	return d.Route
 }
 
+// serves reports whether r is a valid route that doesn't respond with a fixed error. r may be nil.
 func serves(r *plan.Route) bool {
 	return r != nil && !r.Invalid && (r.Spec.Respond == nil || r.Spec.Respond.Status < 400)
 }

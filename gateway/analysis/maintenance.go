@@ -26,7 +26,7 @@ func bypassedMaintenance(c *Change) (found []effect) {
 			clusters = c.Before.MaintainedClusters(id)
 		}
 		sharers[id] = plan.AddressesOf(clusters)
-		// A tenant's result stays the same when its clusters or the section tenancy change.
+		// Unchanged routes and tenants can reach the address through a changed cluster or gateway/config/tenancy, so find them too.
 		hasAddress := func(change plan.Change) bool { return sharers[id].SharedBy(change.Now.GetCluster()) }
 		if c.touches(prefix, plan.ClusterPrefix+id, plan.RoutePrefix+id, plan.TenancyKey) || slices.ContainsFunc(c.changes, hasAddress) {
 			keys = append(keys, c.After.KeysNear(sharers[id], id)...)
@@ -62,8 +62,9 @@ func (c *Change) isOn(maintenance *plan.Result) bool {
 	return maintenance != nil && maintenance.Good != nil && maintenance.Good.Value.(*spec.Maintenance).IsOn(c.Now)
 }
 
-// leftHolds finds the routes that stop sending requests to a cluster whose maintenance holds some. A route that takes over the
-// cluster in the same write counts as a rename. If only the cluster changes, the held requests follow.
+// leftHolds finds the routes that stop using a cluster while its maintenance holds requests. These requests will still go to the
+// old cluster. Two cases need no finding: the route is only renamed, or only its cluster changes, in which case the held requests
+// follow it.
 func leftHolds(c *Change) (found []effect) {
 	gained := map[string]bool{}
 	for _, change := range c.changes {

@@ -11,8 +11,8 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// near returns the routes of a trie that may share requests with a rule, and that count, in the order of their keys. rule
-// may be nil.
+// near returns the routes in trie that may match some of the same requests as rule, and for which counts returns true. They are
+// sorted by key, and don't include the rule's own route. rule may be nil.
 func (s *sampler) near(trie *routing.Trie, rule *routing.Rule, counts func(*routing.Rule) bool) (routes []*plan.Route) {
 	if rule == nil || !s.spend() {
 		return nil
@@ -38,19 +38,27 @@ func (s *sampler) near(trie *routing.Trie, rule *routing.Rule, counts func(*rout
 	return slices.Compact(routes)
 }
 
-// moveSearch finds the requests that lose something when they pass to another route, or to another version of theirs.
+// moveSearch finds the requests that lose something, such as a check or a quota, because a change moves them to another route or
+// to another version of their route. For example, deleting a protected /admin/{**rest} moves its requests to an open catch-all.
+//
+// The search pairs each changed route with the routes that overlap it, and routes sample requests before and after the change.
+// The rule that uses it supplies the functions.
 type moveSearch struct {
 	*sampler
-	matters        func(*plan.Route) bool            // whether an earlier route has anything to lose
-	loss           func(from, to *plan.Route) string // "": nothing
-	selected       func(*selection.Table, *routing.Request) *plan.Route
-	leavesRequired bool // to changedDemands: the requests that a requirement selects
-	// compare may replace loss for single requests. It adds the effect itself, and reports whether there is one.
+	// matters reports whether a route from before the change has anything that its requests could lose.
+	matters func(*plan.Route) bool
+	// loss describes what a request loses by moving between two routes. It returns "" if that is nothing.
+	loss func(from, to *plan.Route) string
+	// selected returns the route that counts for a request in a table, such as the route whose checks apply.
+	selected func(*selection.Table, *routing.Request) *plan.Route
+	// leavesRequired means that the requests that a requirement selects are skipped, because changedDemands compares them.
+	leavesRequired bool
+	// compare, if set, judges each sample in place of loss. It records the finding itself, and reports whether there is one.
 	compare  func(q *routing.Request, from, to *plan.Route) bool
-	reported map[string]bool
+	reported map[string]bool // the keys of the routes that already have a finding
 }
 
-// run returns one effect for each route that gets such requests.
+// run returns at most one finding for each route that gets such requests.
 func (s moveSearch) run() []effect {
 	if s.reported == nil {
 		s.reported = map[string]bool{}
@@ -93,13 +101,15 @@ func (s moveSearch) run() []effect {
 	return s.found
 }
 
+// tryPair tries requests that both routes may match, unless these would lose nothing by moving.
 func (s moveSearch) tryPair(from, to *plan.Route) {
 	if s.work > 0 && !s.reported[to.Key] && s.loss(from, to) != "" {
 		s.try(from, to, samplePaths(ruleOf(from), ruleOf(to)))
 	}
 }
 
-// tryGuards tries the requests for which the earlier version of a route with inheritAccess may have had a guard.
+// tryGuards tries the requests for which old, the earlier version of a route with inheritAccess, may have inherited the checks of
+// a guard.
 func (s moveSearch) tryGuards(old *plan.Route) {
 	own := ruleOf(old)
 	for _, guard := range s.near(s.RoutesBefore.Served, own, func(r *routing.Rule) bool { return r.Restricted }) {
@@ -109,7 +119,8 @@ func (s moveSearch) tryGuards(old *plan.Route) {
 	}
 }
 
-// tryServices tries the announced routes near a rule, which may be nil. They inherit from whichever route is behind them.
+// tryServices tries the requests of the routes that inherit access and overlap a changed rule, which may be nil. These routes
+// haven't changed, but they inherit their checks from the route that would otherwise get the request, and that may have.
 func (s moveSearch) tryServices(changed *routing.Rule) {
 	for _, service := range s.near(s.RoutesBefore.Served, changed, (*routing.Rule).Inherits) {
 		own := ruleOf(service)
@@ -125,13 +136,15 @@ func (s moveSearch) tryServices(changed *routing.Rule) {
 	}
 }
 
-// withoutConditions returns a route for samples that have only the hosts, listeners and paths of r.
+// withoutConditions returns a copy of r that has only its hosts, listeners and paths. Samples for the copy don't meet r's other
+// conditions.
 func withoutConditions(r *plan.Route) *plan.Route {
 	bare := *r
 	bare.Spec = &spec.Route{Hosts: r.Spec.Hosts, Listeners: r.Spec.Listeners, Path: r.Spec.Path, PathRegex: r.Spec.PathRegex}
 	return &bare
 }
 
+// try routes the samples for two routes and these paths before and after the change, and records what each sample loses.
 func (s moveSearch) try(a, b *plan.Route, paths []string) {
 	samples := s.requests(b, a, paths...)
 	needsExceptions := s.leavesRequired && s.Requirements != nil // a requirement may cover all plain samples, but not its exceptPaths

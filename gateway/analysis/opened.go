@@ -12,8 +12,10 @@ import (
 	"grapevine/gateway/spec"
 )
 
+// guards reports whether r is a guard: it restricts access, needs a token, or refuses its requests.
 func guards(r *plan.Route) bool { return r.Restricted || needsToken(r) || closes(r) }
 
+// hasGuards reports whether a plan may have a guard. If it has none, the searches for bypasses are skipped.
 func hasGuards(p *plan.Plan) bool {
 	return p.Counts.Generated+p.Counts.Refusing > 0 || protectsBackends(p)
 }
@@ -31,7 +33,7 @@ func protectsBackends(p *plan.Plan) bool {
 	return false
 }
 
-// demand.ReviewOfRequests doesn't count these losses.
+// These are the texts for two losses that accessrule.ReviewOfRequests doesn't count.
 const (
 	lostTenant       = "a tenant is no longer required"
 	furtherConsumers = "further consumers may send them"
@@ -68,7 +70,8 @@ func openedRequests(c *Change) []effect {
 	return moveSearch{sampler: s, matters: matters, loss: loss, selected: checkedBy, leavesRequired: true}.run()
 }
 
-// dropsCheck reports whether the route to lacks a check of from, other than a password of its own earlier version.
+// dropsCheck reports whether the route to lacks a check that the route from has. Adding a user's password to a route doesn't
+// count.
 func (s *sampler) dropsCheck(from, to *plan.Route) bool {
 	was, is := s.checksOf(from), s.checksOf(to)
 	if !is.loses(was, accessrule.ReviewOfRequests) {
@@ -89,7 +92,8 @@ func onlyChangesUsers(was, is *checks) bool {
 	return !restored.loses(was, accessrule.ReviewOfRoutes)
 }
 
-// describeLoss names only fields, because their values may come from variables.
+// describeLoss says which checks of the route was are missing in the route is. It names only fields, because their values may
+// come from variables, which can be secret.
 func describeLoss(was, is *spec.Route) string {
 	old, now := was.Auth, is.Auth
 	if old != nil && now != nil && old.Provider != now.Provider {

@@ -26,6 +26,7 @@ func Labels(value []byte) map[string]string {
 	return meta.Labels
 }
 
+// takenKeys finds the keys that pass from one manager to another, because the files of both have them.
 func takenKeys(c *Change) (found []effect) {
 	for _, change := range c.changes {
 		before, _ := c.Before.View.Get(kv.Key(change.Key))
@@ -41,8 +42,9 @@ func takenKeys(c *Change) (found []effect) {
 	return found
 }
 
-// Overlap compares the prefixes of a new token that may write with the prefixes of another one. An equal prefix is no
-// finding, because it is shared on purpose, as when a token is replaced.
+// Overlap returns a finding for each prefix of a new API token that overlaps a prefix of the token otherName, such as
+// gateway/routes/shop and gateway/routes/shopping. An equal prefix is no finding, because it is shared on purpose, as when a
+// token is replaced.
 func Overlap(prefixes []string, otherName string, others []string) (report Report) {
 	covers := func(wide, narrow string) bool {
 		return keyscope.Scope{Prefixes: []string{wide}}.Covers(narrow)

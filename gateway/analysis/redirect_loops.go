@@ -34,6 +34,7 @@ func redirectLoops(c *Change) []effect {
 	return s.found
 }
 
+// findLoop records a finding if a request that r receives is redirected without an end. The samples also match within.
 func (s *sampler) findLoop(r *plan.Route, within *routing.Rule) {
 	paths := samplePaths(ruleOf(r), within)
 	for _, each := range r.Spec.Redirects {

@@ -25,7 +25,7 @@ const (
 // Report has the findings of a review.
 type Report []Result
 
-// Result is a finding about one key, with the notice that says the same.
+// Result is a finding about one key, in two forms: the Finding for programs, and the Notice that commands print.
 type Result struct {
 	finding.Finding
 	Notice spec.Fault
@@ -37,6 +37,7 @@ func Of(code string, faults ...spec.Fault) Report {
 	return rules[i].report(effectsOf(faults))
 }
 
+// report converts what a rule has found into results with the rule's code, severity and remedy.
 func (r rule) report(found []effect) (report Report) {
 	for _, e := range found {
 		f := finding.Finding{Code: r.code, Severity: r.severity, Keys: append([]string{e.Key}, e.others...), Remedy: cmp.Or(e.remedy, r.remedy)}
@@ -49,7 +50,8 @@ func (r rule) report(found []effect) (report Report) {
 	return report
 }
 
-// withoutRepeated removes the strict findings about keys that have a warning about the same, so that one --accept is enough.
+// withoutRepeated removes each strict finding whose key already has a warning about the same problem, so that one --accept is
+// enough.
 func (r Report) withoutRepeated() Report {
 	warned := map[[2]string]bool{}
 	for _, f := range r {
@@ -63,7 +65,8 @@ func (r Report) withoutRepeated() Report {
 	return slices.DeleteFunc(r, func(f Result) bool { return warned[[2]string{f.Code, f.Keys[0]}] })
 }
 
-// NewResult gives f the text of a notice, and the notice the remedy of f.
+// NewResult returns the Result for f and its notice. It sets the text of f from the notice, and appends the remedy of f to the
+// notice.
 func NewResult(f finding.Finding, notice spec.Fault) Result {
 	f.Text = spec.Fault{Field: notice.Field, Value: notice.Value, Problem: notice.Problem}.Error()
 	if f.Remedy != "" {
@@ -72,7 +75,9 @@ func NewResult(f finding.Finding, notice spec.Fault) Result {
 	return Result{f, notice}
 }
 
-// Visible returns what the owner of some keys may see. A finding that also names other keys loses these and its text.
+// Visible returns the findings that a token may see if it is limited to the keys for which owns returns true. Findings about
+// other keys are left out. If a finding names both kinds of keys, the other keys are removed, and its text is replaced by a
+// general one.
 func (r Report) Visible(owns func(key string) bool) (visible Report) {
 	for _, f := range r {
 		own := xslices.Without(f.Keys, func(key string) bool { return key != "" && !owns(key) })
@@ -95,8 +100,8 @@ func (r Report) Visible(owns func(key string) bool) (visible Report) {
 	return visible
 }
 
-// split returns the warnings and the other results, without repetitions. The warnings begin with the critical findings,
-// and the others with the strict ones.
+// split divides the results by severity, and removes duplicates. warnings has the critical findings, and then the warnings.
+// others has the strict findings, and then the rest.
 func (r Report) split() (warnings, others Report) {
 	var critical, strict Report
 	seen := map[spec.Fault]bool{}

@@ -71,7 +71,8 @@ func missedByRequirements(c *Change) (found []effect) {
 	return found
 }
 
-// leftBehind finds the routes to an address that a protected cluster no longer has.
+// leftBehind finds the routes that lose a requirement's protection without changing. A requirement for a cluster also protects
+// the other routes to that cluster's addresses, but only while the cluster has these addresses.
 func leftBehind(c *Change) (found []effect) {
 	if c.Requirements == nil || c.touches(plan.RequirementPrefix) || !slices.ContainsFunc(c.changes, c.Requirements.DependsOn) {
 		return nil
@@ -87,6 +88,8 @@ func leftBehind(c *Change) (found []effect) {
 	return found
 }
 
+// weakenedRequirements finds the enforced requirements for which no requirement after the change selects the same requests and
+// demands as much.
 func weakenedRequirements(c *Change) (found []effect) {
 	if !c.touches(plan.RequirementPrefix) {
 		return nil
@@ -104,10 +107,12 @@ func weakenedRequirements(c *Change) (found []effect) {
 	return found
 }
 
+// selectsAll reports whether the list is selects every value that the list was selects. A nil list selects all values.
 func selectsAll[T comparable](is, was []T) bool {
 	return is == nil || (was != nil && !slices.ContainsFunc(was, func(value T) bool { return !slices.Contains(is, value) }))
 }
 
+// demandsOf returns a copy of a requirement without the fields that select requests.
 func demandsOf(r *requirement.Rule) *spec.Requirement {
 	demands := r.Requirement.Requirement
 	demands.Clusters, demands.Hosts = nil, nil
@@ -116,7 +121,8 @@ func demandsOf(r *requirement.Rule) *spec.Requirement {
 	return &demands
 }
 
-// tenantsOnAllHosts finds the tenants whose own clusters were chosen before a path could name a tenant.
+// tenantsOnAllHosts finds the tenants with their own clusters when paths begin to name tenants. Clients can then reach these
+// clusters on every host, with the cookies of that host.
 func tenantsOnAllHosts(c *Change) (found []effect) {
 	byPath := func(s *spec.Tenancy) bool { return s != nil && slices.Contains(s.Sources(), spec.TenantByPath) }
 	if byPath(c.Before.Settings.Tenancy) || !byPath(c.After.Settings.Tenancy) {

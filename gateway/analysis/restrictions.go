@@ -13,7 +13,8 @@ import (
 	"grapevine/kv"
 )
 
-// eachEdit returns the rule for a function that compares the stored values of a key.
+// eachEdit returns the find function of a rule. It calls compare for each key whose value changes in the store or in the files.
+// before and after are the stored values, or nil.
 func eachEdit(compare func(c *Change, key string, before, after []byte) spec.Faults) func(*Change) []effect {
 	return func(c *Change) (found []effect) {
 		for _, change := range c.changes {
@@ -28,8 +29,9 @@ func eachEdit(compare func(c *Change, key string, before, after []byte) spec.Fau
 	}
 }
 
-// endedRestrictions returns the rule for the routes that a change removes, or for all other keys. A removal opens nothing by
-// itself, and openedRequests finds the routes that get its requests.
+// endedRestrictions returns the find function of a rule for the restrictions that a change removes from a key. With ofRemoved, it
+// looks only at removed routes, and otherwise at all other keys. The two are separate, because removing a route opens nothing by
+// itself. openedRequests finds the routes that get its requests.
 func endedRestrictions(ofRemoved bool) func(*Change) []effect {
 	return func(c *Change) []effect {
 		s := newSampler(c)
@@ -49,7 +51,8 @@ func endedRestrictions(ofRemoved bool) func(*Change) []effect {
 	}
 }
 
-// publishedServices returns plan.Published without the routes whose paths a successor reserves.
+// publishedServices finds the announced services that become public because a private route no longer reserves their paths. It
+// leaves out a private route that was only renamed or split by method.
 func publishedServices(c *Change) []effect {
 	succeeded := c.succeeded()
 	return slices.DeleteFunc(effectsOf(plan.Published(c.Before, c.After)), func(e effect) bool {
@@ -58,11 +61,14 @@ func publishedServices(c *Change) []effect {
 	})
 }
 
+// isConfigured reports whether r is a valid route from the store or a file. r may be nil.
 func isConfigured(r *plan.Route) bool {
 	return r != nil && !r.Invalid && r.Layer != plan.LayerAnnounced
 }
 
-// isHarmless judges a notice of spec.Unenforced about a route that keeps its demands.
+// isHarmless reports whether a restriction that a route has lost, f, needs no finding. The caller has checked that the route's
+// requests still have to prove as much, for example because the restriction has moved into a requirement. isSplit means that a
+// new route continues this one.
 func (s *sampler) isHarmless(f spec.Fault, old, now *plan.Route, isSplit bool) bool {
 	switch field, _, _ := strings.Cut(f.Field, ","); field {
 	case "requireAuth", "auth", "auth.provider", "auth.claims", "auth.mode":
@@ -79,8 +85,8 @@ func (s *sampler) isHarmless(f spec.Fault, old, now *plan.Route, isSplit bool) b
 	return false
 }
 
-// handsOver reports whether the requests that leave a route pass to routes which demand as much. Some may be left without a
-// route, but not all: that is rather a mistake than a split.
+// handsOver reports whether the requests that a route no longer matches pass to routes that demand as much. Some of them may be
+// left without a route. If all are, it returns false, because that is more likely a mistake than a split by method.
 func (s *sampler) handsOver(old *plan.Route, isSplit bool) bool {
 	rule, dropped := ruleOf(old), false
 	for _, other := range append(s.near(s.RoutesAfter.Served, rule, func(*routing.Rule) bool { return true }), old) {
@@ -103,14 +109,14 @@ func (s *sampler) handsOver(old *plan.Route, isSplit bool) bool {
 	return s.work > 0 && (isSplit || !dropped)
 }
 
-// isReplaceable reports whether a key of the store replaces the key of the files.
+// isReplaceable reports whether a value in the store replaces the files' value for this key. For requirements, both apply.
 func isReplaceable(key string) bool { return !strings.HasPrefix(key, plan.RequirementPrefix) }
 
 func (c *Change) changesFile(key string) bool {
 	return c.Before.Static != c.After.Static && !reflect.DeepEqual(inFile(c.Before, key), inFile(c.After, key))
 }
 
-// hiddenByStore finds the values that a reload changes in vain.
+// hiddenByStore finds the values that a reload changes in the files without an effect, because the store has the same key.
 func hiddenByStore(c *Change) (found []effect) {
 	for _, change := range c.changes {
 		key := change.Key
@@ -123,6 +129,7 @@ func hiddenByStore(c *Change) (found []effect) {
 	return found
 }
 
+// takenRequests finds the requests that the write of a limited API token takes from the routes of other owners.
 func takenRequests(c *Change) []effect {
 	if c.Writer == nil {
 		return nil
@@ -194,6 +201,7 @@ func (c *Change) InEffect(p *plan.Plan, key string, stored []byte) (value any) {
 	return value
 }
 
+// admitsNobodyIfAbsent reports whether deleting this kind of value can only take access away, as for a consumer.
 func admitsNobodyIfAbsent(value any) bool {
 	switch value.(type) {
 	case *spec.Consumer, *spec.OpenAPI, *spec.CORS, *spec.Cluster:
@@ -238,6 +246,7 @@ func (c *Change) lostPlan(key string, before, after []byte) spec.Faults {
 	return spec.Faults{{Key: key, Problem: "was the plan of consumer " + escape.CutList(names, 1) + "; now only the policies of the routes limit them"}}
 }
 
+// replacesFile returns a notice if a new key in the store replaces a value of the node's files.
 func (c *Change) replacesFile(key string, before, after []byte) spec.Faults {
 	if place := c.Node.PositionInFile(key); place != "" && before == nil && after != nil {
 		return spec.Faults{{Key: key, Problem: "replaces the whole value in " + place}}

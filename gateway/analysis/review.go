@@ -38,6 +38,7 @@ func (c *Change) unreviewed() Report {
 	return report
 }
 
+// run runs the rules for which selects returns true. If a search was unfinished, the report begins with a finding that says so.
 func (c *Change) run(selects func(rule) bool) (report Report) {
 	for _, r := range rules {
 		if r.find == nil || !selects(r) || c.isDone() {
@@ -58,6 +59,7 @@ func (c *Change) run(selects func(rule) bool) (report Report) {
 	return report
 }
 
+// isDone reports whether Done is closed, and then marks the review as unfinished.
 func (c *Change) isDone() bool {
 	select {
 	case <-c.Done:
@@ -68,7 +70,8 @@ func (c *Change) isDone() bool {
 	}
 }
 
-// newIn removes the effects that a rule about a state also finds before the change.
+// newIn returns those findings of a state rule that are new with the change. It runs the rule again on the reversed change, from
+// After to Before, and removes the findings that both runs have.
 func (c *Change) newIn(r rule, found []effect) []effect {
 	if c.all {
 		return found

@@ -11,6 +11,10 @@ import (
 	"grapevine/gateway/steps/action"
 )
 
+// This file guesses sample paths for routes with a rewrite, which can turn a harmless path into a protected one. A regular
+// expression can't be inverted in general, so the guesses use only its literal beginning, and each guess is verified with the
+// real rewrite.
+
 // forwardedPath returns the path that the backend receives, or nil if the route refuses it.
 func forwardedPath(t *action.Target, path string) []byte {
 	if path == "" {
@@ -34,7 +38,7 @@ func replacedText(r *spec.Route) string {
 	return text
 }
 
-// isNoSample reports whether routes would see a guessed path in another spelling.
+// isNoSample reports whether a guessed path is useless as a sample, because it is not in the canonical form that routes match.
 func isNoSample(path string) bool {
 	return !strings.HasPrefix(path, "/") || strings.Contains(path, "//")
 }
@@ -48,8 +52,8 @@ func rewrittenPaths(r *spec.Route) []string {
 	return slices.DeleteFunc([]string{old, old + "x", old + "/x"}, isNoSample)
 }
 
-// rewrittenTo returns other paths that a route's rewrite turns into wanted. It puts replacedText in the place of the replacement's
-// literal beginning.
+// rewrittenTo returns other paths that a route's rewrite turns into wanted. For example, if it replaces ^/old/(.*) by /admin/$1,
+// the result for /admin/users is /old/users.
 func rewrittenTo(r *spec.Route, wanted string) (found []string) {
 	old := replacedText(r)
 	if old == "" {
@@ -73,7 +77,7 @@ func rewrittenTo(r *spec.Route, wanted string) (found []string) {
 	return found
 }
 
-// rewrittenInto returns other paths that r forwards as it would forward those that closed hides. sample is one of these.
+// rewrittenInto returns paths that r rewrites into a path that the route closed refuses. sample is a path of closed.
 func rewrittenInto(r, closed *plan.Route, sample string) []string {
 	if r.Spec.Rewrite == nil {
 		return nil

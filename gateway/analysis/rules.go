@@ -6,15 +6,15 @@ import (
 	"grapevine/internal/base/finding"
 )
 
-// rule finds one kind of effect. Each has a row in docs/reference/findings.md.
+// rule is one check of a review or a lint. Its code has a row in docs/reference/findings.md.
 type rule struct {
 	code     string
 	severity finding.Severity
 	remedy   string // for the effects that have none of their own
-	// find returns what the change does. It need not sort, merge or filter that.
+	// find returns the rule's findings, in any order and with duplicates. It is nil for a code whose findings callers pass to Of.
 	find func(*Change) []effect
-	// state is set if find describes only the state after the change. It is then also a rule of lint, for which all results
-	// count as changed. Review runs it on the opposite change too, and keeps what is new.
+	// state is set for a state rule, whose find looks only at the configuration after the change. Lint runs these rules, with all
+	// keys counting as changed. Review keeps only their findings that are new.
 	state bool
 }
 
@@ -31,14 +31,15 @@ func (r rule) ofState() rule {
 	return r
 }
 
-// effect is what a rule has found. Effects that differ only in Key share a line.
+// effect is a finding as a rule returns it, before it gets the rule's code and severity. Effects that differ only in Key are
+// printed as one line.
 type effect struct {
 	spec.Fault // Key is the key to change
 	// others has the further keys that the text names. A token that may not read one of them doesn't get the text.
 	others []string
 	remedy string
-	code   string // a strict one that replaces the rule's, or ""
-	guard  string // of a bypass, the key of the stricter route
+	code   string // the code of a strict finding, which replaces the rule's code; or ""
+	guard  string // for a bypass, the key of the guard
 }
 
 func (e effect) as(code string) effect {
@@ -62,7 +63,7 @@ func effectsOf(faults []spec.Fault) (found []effect) {
 	return found
 }
 
-// These codes are also for what callers find, because two plans don't show it: see Of.
+// These codes are exported for callers that find such a problem themselves, and report it with Of.
 const (
 	RestrictionEnded = "restriction_ended"
 	RolloutOpens     = "rollout_opens"

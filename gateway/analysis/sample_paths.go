@@ -19,7 +19,8 @@ const (
 	maxSampleStates = 20_000
 )
 
-// samplePaths returns paths that both rules may match, and as few others as possible.
+// samplePaths returns a few paths that both rules may match. Where the rules leave a choice, it uses a segment that no other
+// route is likely to name. For /shop/{id} and /{**rest}, these are /shop/~, /shop/~/ and /shop/~/~/~/~.
 func samplePaths(a, b *routing.Rule) (paths []string) {
 	if a.Regex != nil || b.Regex != nil {
 		for _, rest := range []string{"(/.*)?", "/~/~/~/.*"} {
@@ -47,7 +48,7 @@ func samplePaths(a, b *routing.Rule) (paths []string) {
 	return paths
 }
 
-// expressionOf returns a regular expression for the paths of a rule, with rest in the place of a catch-all.
+// expressionOf returns a regular expression for the paths of a rule. rest is the expression to use for a catch-all segment.
 func expressionOf(r *routing.Rule, rest string) (expression string) {
 	if r.Regex != nil {
 		return r.Regex.String()

@@ -16,17 +16,18 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// sampler compares routes by requests that it makes up, and that the real tries then route. So a finding always has a
-// request behind it. A sample meets no more conditions than it must, so that third routes take it only if they take all its like.
+// sampler compares routes by samples: requests that it makes up, and then routes through the real tables. So there is always a
+// request that proves a finding. A sample meets as few conditions as possible, so that it doesn't happen to match a third,
+// narrower route.
 type sampler struct {
 	*Change
 	found    []effect
-	work     int  // see spend
-	strict   bool // it looks only for strict findings
-	classes  map[string]*checks
-	undercut map[[2]*checks]bool     // see undercuts
-	checked  map[*plan.Route]*checks // see checksOf
-	// lastRoute is the latest key of checked. Large tables repeat one route for many hosts or paths.
+	work     int                     // how many more samples the search may try; 0 once it has given up
+	strict   bool                    // it looks only for strict findings
+	classes  map[string]*checks      // by their encoding, so that equal checks are the same pointer
+	undercut map[[2]*checks]bool     // the cached results of undercuts
+	checked  map[*plan.Route]*checks // the cached results of checksOf
+	// lastRoute was added to checked last. In a large table, the next route often differs from it only in hosts or path.
 	lastRoute *plan.Route
 	scratch   spec.Route
 }
@@ -37,8 +38,8 @@ const (
 	maxSamples         = 50_000
 	samplesPerKey      = 50
 	samplesPerEffect   = 250 // nobody reads thousands of findings about one key
-	neighborsPerSample = 8   // see near
-	stepsPerSample     = 64  // see routing.Request.Steps
+	neighborsPerSample = 8   // routes that near visits
+	stepsPerSample     = 64  // steps of a search in a trie
 )
 
 func newSampler(c *Change) *sampler {
@@ -46,14 +47,16 @@ func newSampler(c *Change) *sampler {
 	return &sampler{Change: c, work: work, classes: map[string]*checks{}, checked: map[*plan.Route]*checks{}, undercut: map[[2]*checks]bool{}}
 }
 
-// charge takes work that is already done from the budget. Only spend ends a search, because only then is something left undone.
+// charge subtracts work that is already done from the budget, but leaves at least 1. Only spend ends a search, because only then
+// is something left undone.
 func (s *sampler) charge(samples int) {
 	if s.work > 0 {
 		s.work = max(s.work-samples, 1)
 	}
 }
 
-// spend reports whether the search may go on. Where it ends, it marks the review, so that the rest doesn't pass as harmless.
+// spend takes one sample from the budget, and reports whether the search may go on. If not, it marks the review as unfinished, so
+// that the remaining routes don't pass as harmless.
 func (s *sampler) spend() bool {
 	s.work--
 	if s.work <= 0 || s.isDone() {
@@ -64,6 +67,7 @@ func (s *sampler) spend() bool {
 	return s.work > 0
 }
 
+// add records a finding about r. named is another route that the text mentions, or r itself.
 func (s *sampler) add(r, named *plan.Route, problem, remedy string) {
 	e := effect{Fault: spec.Fault{Key: r.Key, Problem: problem}, remedy: remedy}
 	if named.Key != r.Key {
@@ -79,9 +83,10 @@ func (s *sampler) record(e effect) {
 	}
 }
 
+// selects reports whether a route can match any request. An invalid route may have no path.
 func selects(r *plan.Route) bool { return r.Spec.Path != "" || r.Spec.PathRegex != "" }
 
-// ruleOf returns nil if r is nil or selects no request.
+// ruleOf returns the routing rule for r, or nil if r is nil or selects no request.
 func ruleOf(r *plan.Route) *routing.Rule {
 	if r == nil {
 		return nil
@@ -89,7 +94,8 @@ func ruleOf(r *plan.Route) *routing.Rule {
 	return routing.NewRule(r.ID, r.Spec, r)
 }
 
-// requests yields requests for the paths that may meet the other conditions of both routes.
+// requests yields samples for each of the paths, on each listener of r, with each host, method and client address that one of the
+// two routes names. It stops when the budget is used up.
 func (s *sampler) requests(r, other *plan.Route, paths ...string) iter.Seq[*routing.Request] {
 	a, b := r.Spec, other.Spec
 	hosts, methods := either(a.Hosts, b.Hosts), either(a.Methods, b.Methods)
@@ -114,6 +120,7 @@ func (s *sampler) requests(r, other *plan.Route, paths ...string) iter.Seq[*rout
 	}
 }
 
+// sampleHost returns a host that a pattern matches, such as ~.example.com for *.example.com.
 func sampleHost(pattern spec.Host) []byte {
 	return []byte(strings.Replace(string(pattern), "*", unnamed, 1))
 }
@@ -125,7 +132,8 @@ func trieOf(r *plan.Route) *routing.Trie {
 	return alone.Done()
 }
 
-// either returns the values of both lists. If both accept any value, it returns the zero value, which no route names.
+// either returns the sorted values of two routes' lists, such as their methods. If both lists are empty, and so accept any value,
+// it returns only the zero value, which no route names.
 func either[T cmp.Ordered](a, b []T) []T {
 	if len(a)+len(b) == 0 {
 		return make([]T, 1)
@@ -133,14 +141,16 @@ func either[T cmp.Ordered](a, b []T) []T {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
-// pick takes one digit from n, which numbers the combinations of several lists.
+// pick returns list[n % len(list)], and divides n by len(list). Calls for several lists thus turn each n into another combination
+// of their values.
 func pick[T any](list []T, n *int) T {
 	picked := list[*n%len(list)]
 	*n /= len(list)
 	return picked
 }
 
-// meetConditions sets the time, the headers and the query for two routes.
+// meetConditions sets the time, the headers and the query of q so that it meets the conditions of the routes a and b. It also
+// adds the headers and parameters whose absence other routes ask for, so that these routes don't take the sample.
 func (s *sampler) meetConditions(q *routing.Request, a, b *spec.Route) {
 	headers, query := slices.Concat(a.Headers, b.Headers), slices.Concat(a.Query, b.Query)
 	setValues := func(otherHeaders, otherQuery []spec.Match) {
@@ -167,7 +177,8 @@ func (s *sampler) meetConditions(q *routing.Request, a, b *spec.Route) {
 
 func needsValue(m spec.Match) bool { return m.Present == nil || *m.Present }
 
-// sampleValues returns values that meet the wanted conditions, and fail the others, which must ask for an absent value.
+// sampleValues returns headers or query parameters that meet the wanted conditions, and fail the others. Each of the others must
+// ask for an absent value.
 func sampleValues(wanted, others []spec.Match) url.Values {
 	values := url.Values{}
 	for _, m := range others {
@@ -186,8 +197,8 @@ func sampleValues(wanted, others []spec.Match) url.Values {
 	return values
 }
 
-// checkedBy returns the route whose checks a request meets: its guard, or else its own route. It returns nil if there is
-// none, or if the request is closed.
+// checkedBy returns the route whose checks apply to a request. That is the matching route or, if that inherits access, its guard.
+// It returns nil if no route matches, or if the request's path is kept closed.
 func checkedBy(t *selection.Table, q *routing.Request) *plan.Route {
 	d := t.Decide(q, t.Match(q))
 	switch {
@@ -219,7 +230,8 @@ func checkedBy(t *selection.Table, q *routing.Request) *plan.Route {
 	return r
 }
 
-// receives reports whether r has a request for one of the paths after the change. The request is also made for other.
+// receives reports whether, after the change, the checks of r apply to a sample for one of the paths. The samples are made for r
+// and other. If counts is not nil, it must also return true for the sample.
 func (s *sampler) receives(r, other *plan.Route, counts func(*routing.Request) bool, paths ...string) bool {
 	for q := range s.requests(r, other, paths...) {
 		if sameKey(checkedBy(&s.RoutesAfter, q), r) && (counts == nil || counts(q)) {
@@ -229,4 +241,5 @@ func (s *sampler) receives(r, other *plan.Route, counts func(*routing.Request) b
 	return false
 }
 
+// sameKey reports whether a and b are versions of the same route. It is false if either is nil.
 func sameKey(a, b *plan.Route) bool { return a != nil && b != nil && a.Key == b.Key }

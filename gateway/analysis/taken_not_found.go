@@ -11,8 +11,9 @@ import (
 // maxTakenNotFound limits the routes that one announcer is told about.
 const maxTakenNotFound = 5
 
-// TakenNotFound returns a notice for each narrower route with a fixed 404 whose requests a route that inherits access serves after c.
-// The texts are for the service, and so have none of an operator's values.
+// TakenNotFound returns a notice for each route with a fixed 404 that loses its requests to service, a broader route that
+// inherits access. For example, an operator hides /shop/debug with a 404, and a service announces /shop/{**rest}. The service
+// gets these notices, so they contain none of the operator's values.
 func TakenNotFound(c Change, service *plan.Route) (notices []string) {
 	if c.After.Counts.Refusing == 0 || service.Invalid {
 		return nil
