@@ -8,11 +8,12 @@ import (
 	"grapevine/gateway/upstream"
 )
 
-// clusterHandle leads from a route to its live cluster. Tables share a route even if they have different versions of its
-// named cluster, so the handle finds that cluster in the table of each request.
+// clusterHandle is a route's link to the cluster that gets its requests. When an instance comes or goes, the new table gets a new
+// version of the named cluster, but reuses all its routes. So a route can't point to a named cluster directly. The handle looks
+// the cluster up in the request's table, and caches the result.
 type clusterHandle struct {
 	id   string
-	own  *upstream.Cluster // nil for a named cluster
+	own  *upstream.Cluster // the cluster of a route's own backends; nil for a named cluster
 	last atomic.Pointer[clusterInTable]
 }
 
@@ -25,7 +26,7 @@ type clusterInTable struct {
 // tableID identifies a table and its copies for listeners, without keeping them in memory.
 type tableID struct{ _ byte }
 
-// in returns the cluster as a table has it. It returns nil if h is nil.
+// in returns the version of the cluster that the table t has. It returns nil if h is nil.
 func (h *clusterHandle) in(t *Table) *upstream.Cluster {
 	if h == nil || h.own != nil {
 		return h.ownCluster()
@@ -46,8 +47,8 @@ func (h *clusterHandle) ownCluster() *upstream.Cluster {
 	return h.own
 }
 
-// handleOf returns the handle of a route's cluster. A cluster that is not named is built, and takes over the state of
-// before, which may be nil.
+// handleOf returns the handle for a route's cluster. All routes of a named cluster share one handle. A cluster of the route's own
+// backends is built here, and takes over the health and breaker state of before, its previous version, which may be nil.
 func (c *compiler) handleOf(ref *plan.ClusterRef, before *upstream.Cluster) *clusterHandle {
 	if ref.Named {
 		return c.handles.Get(plan.ClusterPrefix + ref.ID)

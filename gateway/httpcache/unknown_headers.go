@@ -9,14 +9,15 @@ import (
 	"grapevine/gateway/steps/headers"
 )
 
-// A backend that gives a response no lifetime may not expect a cache, and so omit Vary. Such a response implicitly varies by
-// all headers that are not known to be impersonal. As with secrets, a URL gets these variants only once a request has had one.
+// A backend that gives a response no lifetime may not expect a cache, and so may omit Vary. If it recognizes users by a header
+// such as Remote-User, one user's response would be served to all. So such a response implicitly varies by every request header
+// that is not known to be impersonal. A URL gets these variants only once a request for it has had such a header.
 
-// unknownVary stands for these headers in entry.vary. No header can have this name.
+// unknownVary stands for all unknown headers in entry.vary. No header can have this name.
 const unknownVary = " unknown"
 
-// impersonal are the headers beside aboutTheRequest that name no user. It must not match the headers in which proxies name a user,
-// such as Cf-Access-*, CloudFront-Viewer-Cert-* and X-Amzn-Oidc-*.
+// impersonal lists headers that don't identify a user, in addition to those in aboutTheRequest. It must not match the headers in
+// which proxies name a user, such as Cf-Access-*, CloudFront-Viewer-Cert-* and X-Amzn-Oidc-*.
 var impersonal = identity.NewNames(
 	// Clients
 	"User-Agent", "Sec-CH-*", "Sec-GPC", "Sec-Purpose", "Purpose", "DNT", "Save-Data", "TE", "Connection", "Host",

@@ -14,13 +14,16 @@ import (
 	"grapevine/gateway/upstream/health"
 )
 
+// This file connects a cluster to the balancer auto, whose measurements are in the package autobalance. The argument i is always
+// the index of the destination d in its destinationSet.
+
 // failedCalls are the statuses of gRPC that blame the server. The balancer auto treats them like a 5xx status.
 var failedCalls = exchange.NewGRPCStatuses([]string{"UNKNOWN", "DEADLINE_EXCEEDED", "RESOURCE_EXHAUSTED", "UNIMPLEMENTED", "INTERNAL", "UNAVAILABLE", "DATA_LOSS"})
 
 // outcomeForAuto classifies an attempt that has ended with err, or else with the head of a response.
 func (d *Destination) outcomeForAuto(x *exchange.Exchange, err error) autobalance.Outcome {
 	switch {
-	case err != nil && errors.Is(err, syscall.ECONNREFUSED): // its health has that, and a penalty would outlast a restart
+	case err != nil && errors.Is(err, syscall.ECONNREFUSED): // the health check handles that, and a penalty would outlast the backend's restart
 		return autobalance.Abandoned
 	case err != nil && isDestinationFailure(err):
 		return autobalance.Lost
@@ -36,6 +39,7 @@ func (d *Destination) outcomeForAuto(x *exchange.Exchange, err error) autobalanc
 	return autobalance.Served
 }
 
+// failsAfterHead reports whether a response began well, but then broke, or ended with a gRPC status that blames the server.
 func failsAfterHead(x *exchange.Exchange) bool {
 	return failure.BrokenByDestination(x) || (x.Response.GRPCStatusTrails() && failsCall(x, failedCalls))
 }
@@ -90,7 +94,8 @@ func (r *Registry) liveClusters() (clusters []*Cluster) {
 	return clusters
 }
 
-// ProlongTrials calls autobalance.Baseline.ProlongTrial for the destinations that have one of these addresses.
+// ProlongTrials lets the new destinations with these addresses keep their share for a few more seconds, even if they are slow. A
+// canary calls it, because it needs their requests for its comparison.
 func (r *Registry) ProlongTrials(addresses map[string]bool) {
 	for _, c := range r.liveClusters() {
 		l := c.destinationSet.Load()

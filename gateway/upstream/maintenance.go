@@ -37,7 +37,8 @@ func (c *Cluster) forwardUninterrupted(x *exchange.Exchange, w *Policy) bool {
 	return false
 }
 
-// forwardAfterMaintenance sends a request when the maintenance has ended, or responds if it can't wait that long.
+// forwardAfterMaintenance holds a request until the maintenance has ended, and then forwards it. It responds with an error if the
+// request can't wait that long.
 func (c *Cluster) forwardAfterMaintenance(x *exchange.Exchange, w *Policy) {
 	c.state.unfinished.Add(1)
 	defer c.state.unfinished.Add(-1)
@@ -48,7 +49,9 @@ func (c *Cluster) forwardAfterMaintenance(x *exchange.Exchange, w *Policy) {
 	}
 }
 
-// forwardInTurn waits for the request's turn and forwards it. If the request must wait again, it returns the cluster for that.
+// forwardInTurn waits for the end of the maintenance and for the request's turn, and then forwards it. It returns nil if the
+// request has a response. Otherwise the request must wait again, and the result is the cluster to wait for, which differs from c
+// if the route has moved to another cluster.
 func (c *Cluster) forwardInTurn(x *exchange.Exchange, w *Policy) *Cluster {
 	before := x.Upstream
 	defer func() { w.turn.leave(x, x.Upstream-before) }()
@@ -84,14 +87,15 @@ func (r *Registry) ExpectRelease(cluster string) {
 	}
 }
 
+// noticeMaintenance records that the cluster is under maintenance, so that its end can be noticed.
 func (s *clusterState) noticeMaintenance(m Maintenance, cluster string) {
 	if m != nil && m.Refuses(cluster, netip.Addr{}) {
 		s.maintained.Store(true)
 	}
 }
 
-// noticeEndOfMaintenance grants the trials after a window without a hold. Requests call it, because a window
-// can expire without a new table.
+// noticeEndOfMaintenance calls grantTrials once a maintenance without a hold has ended. Requests call it, because a maintenance
+// can expire without causing a new table.
 func (c *Cluster) noticeEndOfMaintenance() {
 	if r := c.state.release.Load(); r != nil && r.began.Load() == nil {
 		return // beginRelease grants them
@@ -101,7 +105,8 @@ func (c *Cluster) noticeEndOfMaintenance() {
 	}
 }
 
-// grantTrials ends the break and the ejections, because the work during a maintenance may have repaired the service.
+// grantTrials lets the open breaker and the ejected destinations get a trial request at once, because the work during a
+// maintenance may have repaired the service.
 func (c *Cluster) grantTrials() {
 	if c.breaker != nil {
 		c.breaker.EndBreak()
@@ -137,7 +142,8 @@ func (c *Cluster) windowFor(x *exchange.Exchange) string {
 	return cmp.Or(id, c.ID)
 }
 
-// beginRelease starts r, unless it has begun already. It returns false while the given window lasts.
+// beginRelease starts the release r, unless it has begun already. It returns false, and does nothing, while the maintenance with
+// the id window still lasts.
 func (c *Cluster) beginRelease(r *release, window string) bool {
 	if c.registry.Maintenance.Refuses(window, netip.Addr{}) {
 		return false
@@ -196,8 +202,9 @@ func (c *Cluster) awaitsCheck() bool {
 	return allFail || slices.ContainsFunc(c.destinations, (*Destination).awaitsFirstCheck)
 }
 
-// preferStarted leaves out the destinations that fail their checks during a recheck, if another one is usable. A panic would
-// send requests to those that are still starting.
+// preferStarted marks as unusable the destinations that fail their checks just after a maintenance, if another destination is
+// usable. Otherwise, the rule that ignores health when most destinations fail would send requests to those that are still
+// starting.
 func (c *Cluster) preferStarted(grades []int) {
 	if !c.state.monitor.health.IsRechecking() || !slices.ContainsFunc(grades, func(grade int) bool { return grade < gradeLeaving }) {
 		return
@@ -302,7 +309,7 @@ func (w *Policy) overtime() time.Duration { return w.total / 2 }
 // maySkipLine reports whether a request that can't wait is sent at once. That applies if it was neither held nor postponed.
 func (t *turn) maySkipLine() bool { return !t.wasHeld && t.pause == 0 }
 
-// turnAway responds to a request whose wait has ended without a turn.
+// turnAway responds to a request that has stopped waiting without getting its turn.
 func (c *Cluster) turnAway(x *exchange.Exchange) {
 	switch {
 	case x.Context().Err() != nil:

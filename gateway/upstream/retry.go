@@ -103,7 +103,8 @@ func retryReason(err error) string {
 	return "reset"
 }
 
-// attempting is a request during its attempts. c and l change if it waits in a queue while the destinations change.
+// attempting is the state of a request that is being sent to one destination after another. c and l change if the request waits
+// in a queue while the cluster's destinations change.
 type attempting struct {
 	c         *Cluster
 	x         *exchange.Exchange
@@ -111,7 +112,7 @@ type attempting struct {
 	l         *destinationSet
 	tried     []int               // indexes of the destinations that were tried in this round
 	fallback  queue.Destination   // receives the current retry if no other can be reached; may be 0
-	resting   []queue.Destination // have sent Retry-After
+	resting   []queue.Destination // the destinations that have answered this request with Retry-After
 	deadline  time.Time           // time limit for the response's head
 	upstream  time.Duration       // x.Upstream before the last attempt
 	retries   int
@@ -126,7 +127,8 @@ type attempting struct {
 	movedOn   bool // the current attempt has only the time that a silent destination has left it
 }
 
-// repeated has the attempts that may have been executed, and were retried. It outlasts a hold, which begins anew.
+// repeated counts the attempts of a request that a backend may have executed, and that were retried. It is in the exchange, so
+// that the count survives when a maintenance holds the request, and its attempts start again.
 var repeated exchange.Slot[executions]
 
 type executions struct {
@@ -300,8 +302,8 @@ func (t *attempting) countRetry(err error) {
 // rests reports whether a destination has answered this request with Retry-After.
 func (t *attempting) rests(i int) bool { return slices.Contains(t.resting, t.c.idOf(i)) }
 
-// beginRound pauses after all destinations were tried, and returns the one that is tried again first, or -1. That is the last
-// one only if there is no other.
+// beginRound is called when all destinations have been tried. It pauses, and returns the index of the first destination for the
+// next round, or -1. It returns last, the destination that has just failed, only if there is no other.
 func (t *attempting) beginRound(last int, err error) int {
 	resting := xslices.Without(t.tried, func(i int) bool { return !t.rests(i) })
 	next := t.anotherForRetry(append(resting, last), err)

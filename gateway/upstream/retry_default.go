@@ -13,9 +13,9 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// The retry of the defaults applies to services for which nobody has chosen it, so it must do no harm if a request fails everywhere.
-// Unlike a route's own retry, it pauses while it doesn't help, ejects no further destinations, moves no session, and uses no backup.
-// The same holds for afterBreak.
+// This file has the retries that no route has asked for: the retry in gateway/config/defaults, and the built-in afterBreak. They
+// apply to all services, so they must do no harm if a request fails everywhere.
+// Unlike a route's own retry, they are suspended while they don't help, eject no further destinations, move no session, and use no backup.
 
 const (
 	// Each retry that fails adds futileCost to a cluster's debt, each one that succeeds takes twice that off, and the debt
@@ -29,7 +29,8 @@ const (
 	maxFutileCost  = 2 * time.Minute
 )
 
-// retryDebts keeps the debt of slow attempts apart, because it can last for minutes.
+// retryDebts decides whether a cluster's default retries are suspended. Slow attempts have a separate debt, because theirs can
+// last for minutes, and must not suspend the retries of fast failures.
 type retryDebts struct{ fast, slow retryDebt }
 
 func (s *clusterState) retryDebts() *retryDebts {
@@ -60,7 +61,8 @@ func (d *retryDebts) record(failed bool, took time.Duration) {
 	}
 }
 
-// retryDebt is safe for concurrent use. The zero value has no debt.
+// retryDebt measures how many retries have recently failed. It stores the time at which the debt will have shrunk to zero. It is
+// safe for concurrent use, and the zero value has no debt.
 type retryDebt struct {
 	mu     sync.Mutex // guards paidAt
 	paidAt time.Time
@@ -85,7 +87,8 @@ func (d *retryDebt) record(failed bool, cost time.Duration) {
 	d.paidAt = time.Now().Add(min(debt+change, most))
 }
 
-// afterBreak is the retry of the requests for which nobody has written one.
+// afterBreak is the retry policy of a request for which none is configured. A GET, HEAD or OPTIONS is sent to one other
+// destination if its connection breaks before any response, as it does when an instance crashes.
 var afterBreak = newRetry(&spec.Retry{Attempts: 1, On: []spec.RetryOn{"reset"}, Methods: []spec.Method{"GET", "HEAD", "OPTIONS"}})
 
 // targetAfterBreak returns the index of another destination for a request whose connection has broken before a response, or -1.
@@ -138,7 +141,8 @@ func (t *attempting) keepsSession() bool {
 	return t.c.HasAffinity(r) || (!hashesURL && t.l.balancer.Hashes(r))
 }
 
-// isFutile reports whether the retry of the defaults is left out after an attempt that may have been executed.
+// isFutile reports whether a default retry is skipped, after an attempt that a backend may have executed. That is so if the
+// request belongs to a session, may crash each backend that gets it, or if too many retries have failed recently.
 func (t *attempting) isFutile(err error) bool {
 	if !t.policy.inheritsRetry || noDestinationReached(err) {
 		return false

@@ -12,11 +12,12 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// errNoAudience is the error for a token that names an audience where no setting names one. RFC 7519 §4.1.3 demands
-// its refusal.
+// errNoAudience is the error for a token that has an audience, although neither its provider nor its route lists any. Such a
+// token may be meant for another service, so RFC 7519 §4.1.3 demands its refusal.
 var errNoAudience = fmt.Errorf("%w: the provider has none", jwt.ErrTokenInvalidAudience)
 
-// ListsAudiences reports whether the rule decides which audiences are accepted if its provider has none.
+// ListsAudiences reports whether the rule's claims list values for aud. If the provider has no audience, these values decide
+// which tokens are accepted.
 func (r *Rule) ListsAudiences() bool {
 	return !r.GuardRefusesAudiences && slices.ContainsFunc(r.Claims, func(claim spec.Claim) bool {
 		return claim.Type == "aud" && (claim.Value != "" || len(claim.AllowedValues) > 0)
@@ -29,7 +30,7 @@ func (i *issuer) lacksAudience() bool {
 	return v != nil && v.settings.Audience == ""
 }
 
-// namesAudience is false for an empty claim aud, which some issuers write instead of none.
+// namesAudience reports whether a caller's token has an audience. An empty claim aud, which some issuers write, counts as none.
 func namesAudience(caller *exchange.Identity) bool {
 	audience := caller.Claims["aud"]
 	if list, ok := audience.([]any); ok {

@@ -12,8 +12,9 @@ import (
 // sets and ACME challenges.
 func isWellKnown(x *exchange.Exchange) bool { return under(x.Request.Target, "/.well-known") }
 
-// isExempt reports whether a policy's limit ignores a request. Below /.well-known, the limit of the edge ignores all requests, and
-// the limit of a route only anonymous reads, which can't test a password.
+// isExempt reports whether a rate limit ignores a request. That is so only below /.well-known. There, the limit in
+// gateway/config/edge ignores all requests. A route's limit ignores only a GET or HEAD without credentials, which can't be used
+// to guess a password.
 func isExempt(x *exchange.Exchange) bool {
 	if !isWellKnown(x) {
 		return false
@@ -27,10 +28,11 @@ func isExempt(x *exchange.Exchange) bool {
 	return reads && !hasCredential && !isIdentified(x)
 }
 
+// hasRouteCredential is set for a request that may carry a credential which its route accepts.
 var hasRouteCredential exchange.Slot[bool]
 
-// WithCredentialsOf returns a policy's step that also recognizes the API keys of a route, and the usual credentials for its
-// authentication service. A request with one of them is not anonymous, even before it has been checked.
+// WithCredentialsOf wraps the step of a rate limit, so that isExempt also recognizes the credentials of this route: its API keys,
+// and the usual inputs of its forwardAuth service. The limit runs before these are checked, so their presence alone counts.
 func WithCredentialsOf(route *spec.Route, step exchange.Step) exchange.Step {
 	var headers []string
 	inQuery := false

@@ -9,8 +9,8 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// Cache keeps what follows from a plan alone, and so changes no decision. It is filled on first use, because most pairs of routes
-// never share a request. The zero value is ready for concurrent use.
+// Cache keeps results that depend only on the plan, such as whether one route is more open than another. It is filled on first
+// use, because most pairs of routes never share a request. The zero value is ready for concurrent use.
 type Cache struct {
 	effective sync.Map // from Decision to *plan.Route
 	moreOpen  sync.Map // from [2]*plan.Route to bool
@@ -25,7 +25,8 @@ type Cache struct {
 	folded *routing.Trie
 }
 
-// Effective returns the route of a decision with all that it inherits.
+// Effective returns the route that serves the requests of a decision: a copy of d.Route with the access rules of its guards and
+// standbys, and the quotas that it inherits. If it inherits nothing, that is d.Route itself.
 func (t *Table) Effective(d Decision) *plan.Route {
 	if d.IsPlain() || d.Closed != Open {
 		return d.Route
@@ -68,6 +69,7 @@ type hostAt struct {
 	listener spec.ListenerName
 }
 
+// unlessDefault returns the name of a listener, or "" for http and https.
 func unlessDefault(listener spec.ListenerName) spec.ListenerName {
 	if listener.IsDefault() {
 		return ""
@@ -75,7 +77,7 @@ func unlessDefault(listener spec.ListenerName) spec.ListenerName {
 	return listener
 }
 
-// configuredHosts returns a route for each host that operators' routes name.
+// configuredHosts returns, for each host that a route from the store or a file names, one of these routes.
 func (t *Table) configuredHosts() map[hostAt]*plan.Route {
 	c := t.Cache
 	c.findHosts.Do(func() {

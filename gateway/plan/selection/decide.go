@@ -1,5 +1,11 @@
 // Package selection decides which route gets a request. The proxy, explanations and the review of changes all call Decide.
-// docs/design/security.md#who-gets-a-request explains the rules and their order.
+// docs/design/security.md#who-gets-a-request explains the rules and their order. They share one aim: a route that a service or
+// the Kubernetes controller creates must not lift a restriction of the operator's routes.
+//
+//   - A configured route is from the store or a file, an announced route from a service's instances, and a generated route from
+//     the Kubernetes controller.
+//   - The guard of a request is the restricted route that would get it if there were no announcements.
+//   - If the instances of a service announce different definitions, one definition is elected. Each other one is a standby.
 package selection
 
 import (
@@ -29,7 +35,7 @@ type Decision struct {
 	Route *plan.Route
 	// Guard is the restricted route whose access rules apply too, or nil.
 	Guard *plan.Route
-	// further has the guards beside Guard, see Guards.
+	// further has the other guards, if the request has several. Guards yields them all.
 	further *guardList
 	// Quota is the route whose quotas and unlimitedClients apply too, or nil.
 	Quota *plan.Route
@@ -46,7 +52,7 @@ type Result struct {
 	Decision
 	// Rule is the rule of Route, or nil.
 	Rule *routing.Rule
-	// Claim is the configured route that has kept generated routes away, or nil.
+	// Claim is the configured route because of which generated routes were ignored for this request, or nil.
 	Claim *plan.Route
 	// Evading is the more open route that matches the path as it is spelled, if the decision was made for the path in lower case.
 	Evading *plan.Route
@@ -54,7 +60,7 @@ type Result struct {
 	Err error
 }
 
-// Decide applies the access rules to m, the match of a request. It takes the time from q.Now.
+// Decide returns how a request is served, given m, the route that matches it. Schedules are compared with q.Now().
 func (t *Table) Decide(q *routing.Request, m routing.Match) Result {
 	r := t.decideAsSpelled(q, m)
 
@@ -99,7 +105,7 @@ func (t *Table) decideAsSpelled(q *routing.Request, m routing.Match) (r Result) 
 	return r
 }
 
-// inherit completes the decision for the route of r.Rule.
+// inherit applies the rules 2 to 6 to the route of r.Rule, and sets the fields of r accordingly.
 func (t *Table) inherit(q *routing.Request, r *Result) {
 	if !r.Rule.Inherits() {
 		// 2. The requests of a file's restricted route don't fall through while a service replaces that route.

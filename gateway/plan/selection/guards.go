@@ -7,7 +7,8 @@ import (
 	"grapevine/gateway/routing"
 )
 
-// guardList is an immutable list of routes. A table has each list only once, so that decisions can be compared.
+// guardList is an immutable linked list of routes. Equal lists are the same pointer within a table, so that decisions can be
+// compared with ==.
 type guardList struct {
 	route *plan.Route
 	next  *guardList
@@ -27,8 +28,8 @@ func (d Decision) Guards() iter.Seq[*plan.Route] {
 	}
 }
 
-// addInheritingGuards adds the restricted routes with inheritAccess that guard a request. Such a route is no exception from
-// the guard behind it, so both apply.
+// addInheritingGuards adds to r the guards that have inheritAccess themselves. Such a guard adds its restrictions to those of the
+// next guard, instead of replacing them, so a request can have several.
 func (t *Table) addInheritingGuards(q *routing.Request, r *Result) {
 	if t.Plan.Counts.RestrictedInheriting == 0 || r.Err != nil {
 		return
@@ -42,6 +43,7 @@ func (t *Table) addInheritingGuards(q *routing.Request, r *Result) {
 	})
 }
 
+// listOf returns the table's only pointer to a list that equals l.
 func (c *Cache) listOf(l guardList) *guardList {
 	known, ok := c.guardLists.Load(l)
 	if !ok {

@@ -8,10 +8,12 @@ import (
 	"grapevine/gateway/routing"
 )
 
-// The rules of Decide, in their order. Each one first checks cheaply whether the plan has a route that it is about.
+// This file has the rules of Decide, in their order. They run for each request, so each first checks in Plan.Counts whether the
+// plan has any route that it applies to.
 
-// claim returns the configured route that keeps generated routes away from a request, or nil. matched may be nil. See
-// docs/design/kubernetes.md#namespaces.
+// claim returns a configured route that keeps generated routes from getting a request, or nil. That is a route that names the
+// request's host, or that restricts its path. matched is the rule that matches the request, and may be nil.
+// docs/design/kubernetes.md#namespaces has the reasons.
 func (t *Table) claim(q *routing.Request, matched *routing.Rule) *plan.Route {
 	// A generated route must not come between an announced route and its guard either.
 	if matched == nil || (!matched.Managed && !matched.Inherits()) {
@@ -48,7 +50,9 @@ func (t *Table) ownerOfHost(q *routing.Request, matched *routing.Rule) *plan.Rou
 	return t.configuredHosts()[hostAt{string(q.Host), unlessDefault(q.Listener)}]
 }
 
-// replacedGuard returns the replaced, restricted route that would get a request before the configured route of r, or nil.
+// replacedGuard returns a file's restricted route that would get the request if a service hadn't replaced it, or nil. For
+// example, the file protects /reports, and a service with the same id announces /stats. Requests for /reports must not fall to a
+// catch-all.
 func (t *Table) replacedGuard(q *routing.Request, r *Result) (*plan.Route, error) {
 	if t.Plan.Counts.RestrictedReplaced == 0 || r.Route == t.Plan.Settings.OpenAPIRoute {
 		return nil, nil
@@ -71,7 +75,8 @@ func (t *Table) reservation(q *routing.Request, service *routing.Rule) *plan.Rou
 	return RouteOf(private)
 }
 
-// guard returns the restricted route that would get a request without announcements, or nil.
+// guard returns the restricted route that would get a request if there were no announcements, or nil. taken is the rule that gets
+// it now.
 func (t *Table) guard(q *routing.Request, taken *routing.Rule) (*plan.Route, error) {
 	found := t.Served.Guard(q, taken, t.Replaced)
 	if taken.Inherits() {
@@ -111,8 +116,8 @@ func (t *Table) quotaRoute(q *routing.Request, service *routing.Rule, guard *pla
 	return nil
 }
 
-// hiddenWithQuota returns the route behind a service if it has a quota, or nil. It looks past the routes with inheritAccess
-// that have none.
+// hiddenWithQuota returns the route that would get a request without the service, if that route has a quota, or nil. It skips the
+// routes with inheritAccess that have none.
 func (t *Table) hiddenWithQuota(q *routing.Request, service *routing.Rule) *plan.Route {
 	if !t.Metered || t.Plan.Counts.Inheriting == 0 {
 		return nil
@@ -134,9 +139,12 @@ func (t *Table) guardWithQuota(d Decision) (found *plan.Route) {
 	return found
 }
 
-// standbys returns Decision.Standbys. Standbys with further access rules are only chosen while no other instances can serve,
-// because these rules don't apply to the others. Nor are they chosen for the trial of an elected instance, which would never
-// recover if these rules rejected all its clients. Standbys with a different prefix come last.
+// standbys returns the bits for Decision.Standbys: the standbys that may get a request. It prefers those that need no further
+// access rules and have the same path prefix as the elected instances.
+//
+// A standby with further access rules is chosen only while no elected instance can serve, because its rules then apply to the
+// whole request. It is not chosen while an elected instance waits for a trial request either. That instance would never recover
+// if these rules rejected all its clients.
 func (t *Table) standbys(q *routing.Request, r *Result) uint64 {
 	ref := r.Route.Cluster
 	if ref == nil || !ref.HasSubsets || t.Plan.Counts.WithStandby == 0 || t.HealthOf == nil {
@@ -162,7 +170,8 @@ func (t *Table) standbys(q *routing.Request, r *Result) uint64 {
 	return cmp.Or(covered&^ownPrefix, stricter&^ownPrefix, covered, stricter)
 }
 
-// vacatedService returns the rule of a stopped service that has yielded a request to r, if r is more open. It returns nil otherwise.
+// vacatedService returns the rule of a stopped service that used to get the request, if the route of r is more open than that
+// service. The request then stays with the service. Otherwise it returns nil.
 func (t *Table) vacatedService(q *routing.Request, r *Result) *routing.Rule {
 	if t.Plan.Counts.Inactive == 0 || r.Err != nil {
 		return nil
@@ -176,8 +185,8 @@ func (t *Table) vacatedService(q *routing.Request, r *Result) *routing.Rule {
 	})
 }
 
-// inactiveRoute returns a guard of r that is outside its schedule, or else a stricter route that the request has passed
-// only because of its schedule. It returns nil if there is neither.
+// inactiveRoute returns a route that closes the request because it is outside its schedule, or nil. That is a guard of r, or a
+// stricter route that would get the request during its schedule.
 func (t *Table) inactiveRoute(q *routing.Request, r *Result) *plan.Route {
 	for guard := range r.Guards() {
 		if !isActive(guard, q) {
@@ -194,7 +203,7 @@ func (t *Table) inactiveRoute(q *routing.Request, r *Result) *plan.Route {
 	}))
 }
 
-// isActive is true for an invalid route, because its schedule may be incomplete.
+// isActive reports whether a route is within its schedule. It is true for an invalid route, whose schedule may be incomplete.
 func isActive(r *plan.Route, q *routing.Request) bool {
 	if r.Invalid || !r.Spec.IsScheduled() {
 		return true

@@ -26,7 +26,7 @@ type Table struct {
 	Cache *Cache
 }
 
-// Entry is the caller's value for a route.
+// Entry is the Value of each rule in a Table. The gateway implements it with its compiled route.
 type Entry interface {
 	Planned() *plan.Route
 	// Replaced returns the file's route that an announced route replaces, or nil.
@@ -35,8 +35,9 @@ type Entry interface {
 
 // Health says which instances of a service can get requests now.
 type Health interface {
-	// CanUse takes nil for the elected instances.
+	// CanUse reports whether a standby has a usable instance. For nil, it reports that for the elected instances.
 	CanUse(*plan.Standby) bool
+	// AwaitsTrial reports whether an elected instance needs a trial request in order to recover.
 	AwaitsTrial() bool
 }
 
@@ -48,9 +49,10 @@ func RouteOf(rule *routing.Rule) *plan.Route {
 	return rule.Value.(Entry).Planned()
 }
 
+// replacedBy returns the file's route that the announced route of a rule replaces, or nil.
 func replacedBy(rule *routing.Rule) *plan.Route { return rule.Value.(Entry).Replaced() }
 
-// HasRules reports whether Decide can return anything else than the plain match.
+// HasRules reports whether Decide can return anything but the plain match. If not, the proxy doesn't call it.
 func (t *Table) HasRules() bool {
 	counts, openAPI := &t.Plan.Counts, t.Plan.Settings.OpenAPIRoute
 	restricts := counts.Restricted+counts.Checking+counts.Refusing > 0 || (openAPI != nil && openAPI.Restricted)
@@ -78,6 +80,7 @@ func (t *Table) PreferOpenAPI(q *routing.Request, found routing.Match) routing.M
 	return found
 }
 
+// preferRestrictedOpenAPI is PreferOpenAPI if the document has access rules. Otherwise it returns found.
 func (t *Table) preferRestrictedOpenAPI(q *routing.Request, found routing.Match) routing.Match {
 	if t.OpenAPI == nil || !t.Plan.Settings.OpenAPIRoute.Restricted {
 		return found

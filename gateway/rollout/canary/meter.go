@@ -22,17 +22,17 @@ type Meter struct {
 	Canary string // its id
 	since  time.Time
 	all    *counter
-	// These maps are immutable, and have the canary's own keys. A counter can be in several places: see rollout.OtherKeys.
+	// These immutable maps have a counter for each key of the canary. If it has many keys, the last ones share the counter rollout.OtherKeys.
 	routes, clusters, tenants map[string]*counter // by id
-	// inherited is the baseline that the previous process has counted. It is immutable.
+	// inherited has the requests with the old values that the previous process counted before agent restart. It is immutable.
 	inherited map[string]rollout.Counts
 
 	mu           sync.Mutex                // guards failedBefore and before
-	failedBefore map[[2]string]bool        // cluster and address
-	before       map[string]rollout.Counts // as of the last call of KeepBaseline; the map is immutable
+	failedBefore map[[2]string]bool        // the cluster and address of each destination that failed with the old values
+	before       map[string]rollout.Counts // the requests with the old values, by subject, as of the last KeepBaseline; the map is immutable
 
 	adding   sync.Mutex
-	affected atomic.Pointer[map[string]*counter] // further routes by id; the map is immutable
+	affected atomic.Pointer[map[string]*counter] // unchanged routes that the change affects, by id; the map is immutable, and adding guards its replacement
 }
 
 // NewMeter returns a meter for the keys of a canary, and for the routes in p that use its clusters. failing are the
@@ -78,7 +78,8 @@ func (m *Meter) inherit(former *rollout.Handover) {
 	}
 }
 
-// Handover returns what the next process needs to go on. waiting is set during the lead.
+// Handover returns what the next process needs to continue the canary after agent restart. waiting says whether the node still
+// serves the old values.
 func (m *Meter) Handover(waiting bool) *rollout.Handover {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -100,8 +101,9 @@ func (m *Meter) Include(route string) {
 
 func (m *Meter) route(id string) *counter { return cmp.Or(m.routes[id], (*m.affected.Load())[id]) }
 
-// Observe counts a request. route is the id of its route. before is the route that it had with the old values, for which
-// it counts too: the baseline has it there, and a deleted route has no requests of its own. Both may be empty.
+// Observe counts a request when it finishes. route is the id of its route, and before is the id of the route that it would have
+// had with the old values. Both may be empty. The request counts for both routes, because the baseline counts it for the old one,
+// and a deleted route has no requests of its own.
 func (m *Meter) Observe(x *exchange.Exchange, before, route string) {
 	if before != "" && before != route && m.routes[route] != nil {
 		m.Include(before)
@@ -171,6 +173,7 @@ func (m *Meter) Report(failing []health.Failure, clustersOf func(route string) [
 	return r
 }
 
+// counter counts the requests of one subject. It is a hook that an exchange calls when it finishes.
 type counter struct {
 	meter                                       *Meter
 	subject                                     string
@@ -208,7 +211,8 @@ func (c *counter) Finished(x *exchange.Exchange, _ error) {
 // Subscribed counts a subscription when it begins, so that it isn't taken for a request that hangs.
 func (c *counter) Subscribed(x *exchange.Exchange) { c.Finished(x, nil) }
 
-// onlyRoute is the hook of a request that another hook counts for the node.
+// onlyRoute is the hook for a request's second route. It counts only for that route, because the first hook already counts for
+// the node.
 type onlyRoute counter
 
 func (c *onlyRoute) Finished(x *exchange.Exchange, _ error) { (*counter)(c).add(x) }

@@ -25,7 +25,7 @@ type Disk interface {
 // because a store that has lost its last revisions in a crash may receive the canary again.
 const usedName = "canary"
 
-// Node is one node's state. Only Current and Renew may be called concurrently.
+// Node decides whether this node serves the new values of a canary. Only Current and Renew may be called concurrently.
 type Node struct {
 	ID     string // "": the node takes part in no canary
 	Disk   Disk
@@ -37,7 +37,8 @@ type Node struct {
 	part atomic.Pointer[Part]
 }
 
-// Part is what a node does in a canary. It is immutable, except for its lease.
+// Part is this node's role in a canary. It is immutable, except for its lease. The leader renews the lease with each poll. If it
+// expires, the node returns to the old values by itself.
 type Part struct {
 	*rollout.Rollout
 	// Overlay is nil unless the node serves the new values. If it should but doesn't, Problem says why.
@@ -76,7 +77,8 @@ func (n *Node) Renew(id string) {
 // Current returns the node's part as of the last call of View, or nil if it has none.
 func (n *Node) Current() *Part { return n.part.Load() }
 
-// View returns the view that the node should serve.
+// View returns the view that the node should serve: the stored view, with the canary's values if this node serves them. It also
+// notices the start and the end of a canary, and an expired lease or deadline.
 func (n *Node) View(stored kv.View) kv.View {
 	record, running := stored.Get(rollout.Canary.Key())
 	part := n.part.Load()
@@ -97,6 +99,7 @@ func (n *Node) View(stored kv.View) kv.View {
 	return stored.With(n.Current().Overlay)
 }
 
+// join returns this node's Part in a canary that it sees for the first time.
 func (n *Node) join(r *rollout.Rollout) *Part {
 	part := &Part{Rollout: r}
 	if !rollout.Includes(r.Nodes, n.ID) {
@@ -118,7 +121,7 @@ func (n *Node) join(r *rollout.Rollout) *Part {
 	return n.serve(part)
 }
 
-// serve returns the part that follows one without the new values.
+// serve returns the Part with which the node begins to serve the new values.
 func (n *Node) serve(before *Part) *Part {
 	r := before.Rollout
 	n.Logger.Info("this node serves a canary", "canary", r.ID, "keys", rollout.List(r.Keys()), "deadline", r.Deadline.UTC().Format(time.RFC3339))

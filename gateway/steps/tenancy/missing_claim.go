@@ -11,7 +11,10 @@ import (
 	"grapevine/internal/base/finding"
 )
 
-// replacesClaim reports whether a source that the client chooses has named the tenant only because the caller's token or
+// If the tenant comes from a claim first, and from the host or path otherwise, a caller whose token lacks the claim could choose
+// any tenant by its URL. This file refuses such requests.
+
+// replacesClaim reports whether source, which the client can choose, has named the tenant only because the caller's token or
 // session lacks the claim.
 func (p *Policy) replacesClaim(x *exchange.Exchange, source string) bool {
 	if x.Identity == nil || source == spec.TenantByHeader {

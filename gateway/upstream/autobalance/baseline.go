@@ -25,14 +25,15 @@ const (
 	longPollFactor = 16
 )
 
-// Baseline is what is usual among the destinations of a cluster.
+// Baseline has the typical measurements of a cluster's destinations, with which each one is compared. Most are medians of a
+// sample of the destinations, so that a few sick ones don't change them.
 type Baseline struct {
 	all, sample []*Record
 	refreshedAt atomicDuration
 
 	usual     atomicDuration // median of the response times
-	slow      atomicDuration // from when a response is slow; 0 while none has been served
-	prompt    atomicDuration // like slow, but for the cheap requests, so that no long poll raises it
+	slow      atomicDuration // the response time above which a response is slow; 0 while none has been served
+	prompt    atomicDuration // like slow, but computed from each destination's shortest recent response, so that long polls don't raise it
 	overtaken atomic.Int64   // median
 	longRun   atomic.Int64   // so many long requests in a row are no surprise
 	fewest    atomic.Int64   // failures in the history of the best destination, which may be outside the sample
@@ -59,6 +60,7 @@ func (b *Baseline) Refresh() (now time.Duration) {
 	return now
 }
 
+// compute updates all fields from the destinations' records.
 func (b *Baseline) compute(now time.Duration) {
 	b.refreshedAt.Store(now)
 	times := make([]int64, 0, maxSample)
@@ -116,8 +118,8 @@ func lowerMedian(values []int64) int64 {
 	return values[(len(values)-1)/2]
 }
 
-// Load returns the number of requests that keep a destination busy. Overtaken ones only count if it has far more of them than
-// the others, as when a part of its requests hang.
+// Load returns the number of requests that keep a destination busy. Overtaken requests are probably long polls, so they count
+// only if the destination has far more of them than the others. That happens if some of its requests hang.
 func (b *Baseline) Load(r *Record) int64 {
 	tolerated := 2*b.overtaken.Load() + 2
 	return r.waiting.active.Load() + max(r.waiting.overtaken.Load()-tolerated, 0)

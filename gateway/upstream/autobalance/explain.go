@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Penalties come and go with single requests. What operators see must be steadier, and needs more evidence.
+// This file tells operators why the balancer avoids a destination. A penalty can come and go with a single request. An
+// explanation must be steadier, so it needs more evidence.
 const (
 	reportFor = time.Minute
 	// A destination fails if its share of failures is failingFactor times the share of the others, until recoveryRun
@@ -34,7 +35,8 @@ type Explanation struct {
 	Failing bool
 }
 
-// Explain compares a destination that is in use with the others.
+// Explain returns why a destination gets less than its share of the requests, if it is clearly and lastingly worse than the
+// others.
 func (b *Baseline) Explain(r *Record) Explanation {
 	if len(b.sample) < 2 {
 		return Explanation{}
@@ -62,7 +64,8 @@ type Tolerance struct {
 	Latency  time.Duration // 0: no limit
 }
 
-// ProlongTrial lets a new destination keep its share for a moment although it is slow, until it has had enough requests to warm up.
+// ProlongTrial lets a new destination keep its share for trialRenewal, even if it is slow. It has no effect once the destination
+// has had enough requests to warm up.
 func (b *Baseline) ProlongTrial(r *Record) {
 	if now := b.Refresh(); r.mayBeWarmingUp() {
 		r.trialUntil.Store(now + trialRenewal)
@@ -77,8 +80,9 @@ func (r *Record) IsOnTrial(now time.Duration) bool {
 
 func (r *Record) mayBeWarmingUp() bool { return r.waiting.known.Load() < historySize }
 
-// ExplainLag says how a destination with a penalty for slowness or silence exceeds a tolerance, or returns "". For silence, it needs less
-// evidence than Explain, because a canary must end before the few requests of such a destination could give more.
+// ExplainLag describes how a destination that is slow, or leaves requests unanswered, exceeds a canary's tolerance. It returns ""
+// if it doesn't. For unanswered requests, it needs less evidence than Explain, because such a destination gets too few requests
+// to give more before the canary ends.
 func (b *Baseline) ExplainLag(r *Record, t Tolerance) string {
 	now := b.Refresh()
 	usual := b.usual.Load()
@@ -98,6 +102,7 @@ func (b *Baseline) ExplainLag(r *Record, t Tolerance) string {
 	return ""
 }
 
+// explainFailures describes the failures of a destination that fails far more often than the others, or returns "".
 func (b *Baseline) explainFailures(r *Record, now time.Duration) string {
 	history := r.failures.Load()
 	isOver := bits.TrailingZeros64(history) >= recoveryRun || now-r.failedAt.Load() >= reportFor
@@ -130,6 +135,7 @@ func (r *Record) percentFailed() int64 {
 	return 100 * int64(bits.OnesCount64(r.failures.Load())) / max(r.outcomes.Load(), 1)
 }
 
+// explainSilence describes a destination that has stopped answering while others do answer. The result is zero for any other.
 func (b *Baseline) explainSilence(r *Record, now time.Duration) Explanation {
 	isCurrent := now-r.probeAt.Load() < reportFor
 	if !isCurrent || b.silence(r, now) == 1 || !b.hasServedSince(r.silentSince.Load()) {

@@ -7,6 +7,13 @@ import (
 	"time"
 )
 
+// The balancer multiplies a destination's load by its penalty, and prefers the lowest result. There are three reasons for a
+// penalty:
+//
+//   - slowness: its last responses were all much slower than is usual in the cluster;
+//   - silence: it has requests, but has answered none of them for unusually long;
+//   - errors: it fails more often than chance can explain.
+
 const (
 	// fadeTime is the time in which a penalty for errors or slowness falls to nothing. The destination then gets a request, which
 	// renews the penalty or ends it.
@@ -36,8 +43,8 @@ func (b *Baseline) Penalty(r *Record, now time.Duration) float64 {
 	return max(b.slowness(r, now), b.silence(r, now)) * b.errors(r, now)
 }
 
-// NeedsProbe reports whether a destination should get a request although it seems stuck. Only that can tell long polls from a hang, or show that
-// a hang is over.
+// NeedsProbe reports whether a destination should get a request although it seems stuck. Only a new request can distinguish long
+// polls from a hang, or show that a hang is over.
 func (b *Baseline) NeedsProbe(r *Record, now time.Duration) bool {
 	if b.mayHoldLongPolls(r, now) {
 		return true
@@ -68,11 +75,13 @@ func (b *Baseline) IsSick(r *Record, now time.Duration) bool {
 	return hangs || hasBacklog || b.Fails(r, now)
 }
 
+// isSlow reports whether each of a destination's last slowRun responses was slow.
 func (b *Baseline) isSlow(r *Record) bool {
 	limit := b.slow.Load()
 	return limit > 0 && r.shortest.Load() > limit
 }
 
+// slowness returns the penalty for slow responses: how many times the limit they take. It fades with the time since the last one.
 func (b *Baseline) slowness(r *Record, now time.Duration) float64 {
 	if !b.isSlow(r) {
 		return 1
@@ -81,6 +90,7 @@ func (b *Baseline) slowness(r *Record, now time.Duration) float64 {
 	return faded(float64(recent)/float64(b.slow.Load()), now-r.servedAt.Load(), min(slowFade*recent, fadeTime))
 }
 
+// silence returns the penalty for unanswered requests: how many times longSilence they have waited.
 func (b *Baseline) silence(r *Record, now time.Duration) float64 {
 	if r.unanswered.Load() <= b.longRun.Load() {
 		return 1
@@ -91,9 +101,11 @@ func (b *Baseline) silence(r *Record, now time.Duration) float64 {
 	return 1
 }
 
-// longSilence returns from when a silence is unusual. One request can cause a silence, so the limit is higher than for slowness.
+// longSilence returns the duration above which a silence is unusual. A single expensive request can cause a silence, so it is
+// twice the limit for a slow response.
 func (b *Baseline) longSilence() time.Duration { return cmp.Or(2*b.slow.Load(), minProbePause) }
 
+// errors returns the penalty for failed requests. It fades with the time since the last failure, and ends with the next success.
 func (b *Baseline) errors(r *Record, now time.Duration) float64 {
 	if r.failures.Load() == 0 || r.recovered.Load() {
 		return 1
@@ -113,11 +125,11 @@ func (b *Baseline) hasUnusualRun(r *Record, margin int) bool {
 	return r.failuresInARow() >= int(b.fewest.Load())+margin
 }
 
-// excessFailures compares a destination with the best of the others. It returns how many of its failures are beyond its
-// part of their common failures, what chance can explain, and one more.
+// excessFailures returns how many of a destination's failures are beyond what it would have if it were as good as best, the
+// better destinations. It subtracts what chance can explain, and one more.
 //
 // Among many equal destinations, some are always unlucky, and the best ones are those that have been lucky. So chance explains
-// more with more peers: 2.5 standard deviations for one, and about 5 for a full sample.
+// more with more peers: 2.5 standard deviations for one peer, and about 5 for a full sample.
 func (b *Baseline) excessFailures(r *Record, best tally, peers float64) float64 {
 	if len(b.sample) < 2 {
 		return 0
@@ -151,8 +163,8 @@ func (t *tally) add(other tally) {
 	t.destinations += other.destinations
 }
 
-// bestBeside adds up the other destinations that fail no more often than their average. With all of them, a failing majority
-// would count as usual. With only the best one, so would its luck.
+// bestBeside adds up the requests of the destinations other than r that fail no more often than their average. Comparing with all
+// others would make a failing majority look usual. Comparing with only the best one would make its luck look usual.
 func (b *Baseline) bestBeside(r *Record) (best tally) {
 	var all tally
 	for _, other := range b.sample {

@@ -30,7 +30,8 @@ const (
 	maxProbePause = 25 * time.Second
 )
 
-// origin is the zero point of all moments in this package.
+// origin is the start of the process. This package represents a point in time, or "moment", as the time.Duration since origin, so
+// that it fits into an atomic integer.
 var origin = time.Now()
 
 // Now returns the present moment.
@@ -164,6 +165,7 @@ func (r *Record) markFailure(now time.Duration) {
 	r.recovered.Store(false)
 }
 
+// addTime adds the duration of a successful request to the response times.
 func (r *Record) addTime(took, now time.Duration) {
 	took = max(took, time.Microsecond)
 	copy(r.latest[1:], r.latest[:])

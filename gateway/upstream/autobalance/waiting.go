@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// waiting counts the requests that wait for a response. A request is overtaken once the destination has promptly answered one
-// that began one to two seconds later. It is then in no backlog, but probably a long poll or a slow upload.
+// waiting counts a destination's requests that wait for a response. A request is either active or overtaken. It is overtaken once
+// the destination has promptly answered a request that began one to two seconds later. So it isn't stuck in a backlog, but is
+// probably a long poll or a slow upload, which says nothing about the destination's load.
 type waiting struct {
 	active, overtaken atomic.Int64
 	// long has a bit for each of the latest requests that were answered or overtaken, and it is set for the latter.
@@ -21,6 +22,7 @@ type waiting struct {
 	overtakenBefore time.Duration
 }
 
+// advance moves the counters current and previous on to the second that contains now.
 func (w *waiting) advance(now time.Duration) {
 	switch passed := now - w.second; {
 	case passed >= 2*time.Second:
@@ -56,7 +58,8 @@ func (w *waiting) remove(began, now time.Duration) (overtaken bool) {
 	return false
 }
 
-// overtake is called after remove if an active request has succeeded.
+// overtake is called after remove when an active request has succeeded. If that request began in the current second, all requests
+// from before the previous second become overtaken.
 func (w *waiting) overtake(began time.Duration) {
 	w.remember(1, 0)
 	older := w.active.Load() - w.current - w.previous
@@ -74,6 +77,7 @@ func (w *waiting) hasOvertakenSince(moment time.Duration) bool {
 	return at != 0 && at > moment
 }
 
+// remember appends the bits for some requests to long.
 func (w *waiting) remember(requests int64, bits uint64) {
 	w.long.Store(w.long.Load()<<requests | bits)
 	w.known.Store(min(w.known.Load()+requests, historySize))

@@ -8,13 +8,14 @@ import "time"
 // recheckInterval is the longest interval of the checks of a failing member during a recheck.
 const recheckInterval = 250 * time.Millisecond
 
-// recheck is immutable.
+// recheck is a running recheck of a group. It is immutable.
 type recheck struct {
 	until time.Time
-	timer *time.Timer // reports the end
+	timer *time.Timer // notifies the group's observers when the recheck ends
 }
 
-// Recheck begins a recheck, and discards the successes of earlier checks. See Member.AwaitsFirstCheck.
+// Recheck begins a recheck that lasts for duration. The members that were healthy count as unknown until their next check, which
+// runs at once. Member.AwaitsFirstCheck reports that.
 func (g *Group) Recheck(duration time.Duration) {
 	g.mu.Lock()
 	g.endRecheck()
@@ -26,7 +27,7 @@ func (g *Group) Recheck(duration time.Duration) {
 	g.changed()
 }
 
-// IsRechecking reports whether a recheck lasts.
+// IsRechecking reports whether a recheck is in progress.
 func (g *Group) IsRechecking() bool {
 	r := g.recheck.Load()
 	return r != nil && time.Now().Before(r.until)
@@ -58,7 +59,8 @@ func (m *Member) recheck() {
 	}
 }
 
-// hurry makes the next check at once. It decides alone, unless the status is down.
+// hurry runs the probe's next check at once, and repeats failed checks every recheckInterval until the given time. Unless the
+// member is down, one result is enough to set its status.
 func (p *probe) hurry(until time.Time) {
 	p.monitor.mu.Lock()
 	defer p.monitor.mu.Unlock()
