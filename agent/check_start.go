@@ -103,6 +103,7 @@ func checkDataDir(path string) error {
 
 func checkWritable(dir string) error { return unix.Access(dir, unix.W_OK|unix.X_OK) }
 
+// checkListeners checks that each listener's address could be opened, and that no two listeners share one.
 func (a *Agent) checkListeners() error {
 	var problems []error
 	type listener struct{ name, network, address string }
@@ -130,6 +131,7 @@ func (a *Agent) checkListeners() error {
 	return errors.Join(problems...)
 }
 
+// addressesCollide reports whether two listeners can't both have their addresses, such as :80 and 127.0.0.1:80.
 func addressesCollide(a, b string) bool {
 	hostA, portA, err := net.SplitHostPort(a)
 	if err != nil { // the path of a socket
@@ -181,6 +183,7 @@ func (a *Agent) checkAdvertise() error {
 	return err
 }
 
+// checkMembership checks that the node can take the role in its cluster that the settings ask for.
 func (a *Agent) checkMembership() error {
 	if a.settings.gossip.value == "" {
 		return nil

@@ -38,7 +38,8 @@ func (a *Agent) checkTable() (err error) {
 	return a.gateway.Load()
 }
 
-// peekNodeID sets the id without locking the data directory. A new node gets one that is not stored.
+// peekNodeID sets a.id from the data directory, without locking it, and reports whether it has found an id. Otherwise it sets a
+// temporary one.
 func (a *Agent) peekNodeID() (found bool, err error) {
 	a.id = newNodeID(time.Now())
 	if a.settings.dataDir == "" {

@@ -12,6 +12,9 @@ import (
 	"grapevine/internal/base/sleep"
 )
 
+// This file tunes Go's garbage collector. Its default lets the heap grow to twice the live data. That wastes memory on a node
+// with a large route table, and collects too often on a node with a small one. So GOGC is adapted after each collection.
+
 const (
 	// defaultGarbage is the default of GOGC: garbage may take as much memory as the data that is in use.
 	defaultGarbage = 100
@@ -50,6 +53,7 @@ func limitGarbage() {
 // garbage is global because GOGC applies to the whole process.
 var garbage garbageLimit
 
+// garbageLimit holds the state for adapting GOGC.
 type garbageLimit struct {
 	mu      sync.Mutex // guards the fields below
 	percent int        // the current GOGC; 0 without limitGarbage
@@ -72,6 +76,7 @@ func (g *garbageLimit) setFree(bytes uint64) {
 	g.free = bytes
 }
 
+// adapt sets GOGC for the amount of data that is now in use.
 func (g *garbageLimit) adapt() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -21,6 +21,7 @@ import (
 // DefaultGossip is the default address for other nodes. With --dev there is no default.
 const DefaultGossip = "127.0.0.1:7946"
 
+// clusterSettings say how the node enters its cluster.
 type clusterSettings struct {
 	join *cluster.Join // nil: found a cluster, unless the node is in one
 	role nodeauth.Role // empty: the token's role
@@ -64,6 +65,7 @@ func (r *resolver) resolveCluster(c Config) (s clusterSettings) {
 	return s
 }
 
+// checkPlaces checks the flags that say where secrets for joining are kept: --keep-secret and --keep-edge-token.
 func checkPlaces(c Config) error {
 	var faults []error
 	for _, setting := range [][2]string{{"--keep-secret", c.KeepSecret}, {"--keep-edge-token", c.KeepEdgeToken}} {
@@ -88,7 +90,8 @@ func checkPlaces(c Config) error {
 	return errors.Join(faults...)
 }
 
-// fetchSecret completes the settings of a node with KeepSecret. A member starts even if that fails.
+// fetchSecret reads or generates the voters' shared secret at the location in Config.KeepSecret, and adds it to the settings. A
+// node that is already a member starts even if that fails, because it doesn't need the secret.
 func (a *Agent) fetchSecret(ctx context.Context) error {
 	place, s := joinstore.Location(a.config.KeepSecret), &a.settings.cluster
 	if place == "" {
@@ -177,6 +180,7 @@ func readJoin(join []string, file string) (*cluster.Join, error) {
 	return tokenOf(file, join)
 }
 
+// tokenOf reads a join token from a file. seeds are the addresses from --join, if any.
 func tokenOf(file string, seeds []string) (*cluster.Join, error) {
 	text, err := userinput.ReadFile(file, userinput.Credential)
 	if err != nil {

@@ -123,7 +123,8 @@ func (s settings) mayUseTLS() bool {
 
 func usesTLS(l gateway.ListenerStatus) bool { return l.Address.Scheme() == "https" }
 
-// newNamed creates the set of named listeners. Their ports are not open yet.
+// newNamed creates the set of named listeners. Their ports are not open yet. openNamed later fills taken with the ports that they
+// must not use.
 func (a *Agent) newNamed(taken map[uint16]string) {
 	a.named = listeners.NewNamed(listeners.NamedOptions{
 		Gateway: a.gateway, Ranges: a.settings.named.ranges, Taken: taken, Manager: a.config.Manager, Logger: a.logger,
@@ -137,7 +138,7 @@ func (a *Agent) newNamed(taken map[uint16]string) {
 	})
 }
 
-// adoptSocket offers a socket from systemd or an old process to the named listeners.
+// adoptSocket offers a socket from systemd or from the old process to the named listeners. It reports whether one has taken it.
 func (a *Agent) adoptSocket(socket systemd.Socket) bool {
 	if unix, is := socket.Listener.(*net.UnixListener); is {
 		path := strings.TrimSuffix(unix.Addr().String(), draftEnding)
@@ -151,8 +152,8 @@ func (a *Agent) adoptSocket(socket systemd.Socket) bool {
 	})
 }
 
-// openNamed opens the named listeners after all others, whose ports it adds to taken. Only a node's own listeners can
-// make it fail.
+// openNamed opens the named listeners, after all other listeners, whose ports it adds to taken. It fails only for a listener from
+// the node's flags or files, and never for one from the store.
 func (a *Agent) openNamed(taken map[uint16]string) error {
 	if a.gateway == nil {
 		return nil
@@ -172,7 +173,8 @@ func (a *Agent) openNamed(taken map[uint16]string) error {
 	return nil
 }
 
-// reserveNamed opens the sockets of the node's own listeners. The caller must call release after the table has them.
+// reserveNamed opens the sockets of the named listeners in the node's flags and files. The caller must call release after the
+// route table with these listeners has been applied, or rejected. release closes the sockets that are not in use.
 func (a *Agent) reserveNamed(file *spec.File, s namedSettings) (release func(), err error) {
 	release, failed := a.named.Reserve(s.own)
 	r := &resolver{file: file}

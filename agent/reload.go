@@ -60,7 +60,7 @@ func (a *Agent) reloadMetric() prometheus.Collector {
 		})
 }
 
-// reloadFiles returns the findings that are new with the files.
+// reloadFiles reads and applies the static files. It returns the notices from the review of the change.
 func (a *Agent) reloadFiles() (opened spec.Faults, err error) {
 	file, now, err := a.config.readFiles()
 	if err != nil {
@@ -115,7 +115,7 @@ func (a *Agent) logOpened(notices spec.Faults) string {
 	return strings.Join(lines, "\n")
 }
 
-// fixed returns an error with every changed setting that needs a restart.
+// fixed returns an error that lists each setting which differs between s and now, and can only change with a restart.
 func (s settings) fixed(now settings, file *spec.File) error {
 	var changes spec.Faults
 	for _, c := range []struct{ key, field, before, now string }{

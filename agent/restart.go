@@ -9,12 +9,14 @@ import (
 	"grapevine/gateway/restart"
 )
 
-// This file connects a running node to package restart. old_process.go has what the node does once a restart has begun.
+// This file connects a running node to the package restart. In agent restart, the old process (the predecessor) starts a new one
+// (the successor), and passes it the sockets and the data directory. The old process then finishes its requests. old_process.go
+// has the old process's side.
 
-// contactTimeout is how long a successor lets connections wait until it knows the other nodes.
+// contactTimeout is how long the new process lets connections wait until it has contact with the other nodes.
 const contactTimeout = time.Second
 
-// predecessor returns nil unless a restart has started this process.
+// predecessor returns the link to the old process, or nil unless agent restart has started this process.
 func (c *Config) predecessor() *restart.Predecessor {
 	if c.Process == nil {
 		return nil
@@ -28,7 +30,7 @@ func (a *Agent) newRestarter() *restart.Restarter {
 	})
 }
 
-// whyBusy implements restart.Options.Busy.
+// whyBusy returns why the node can't be restarted now, or "". It implements restart.Options.Busy.
 func (a *Agent) whyBusy() string {
 	if !a.announced.Load() {
 		return "it is still starting; try again when agent status says that it is ready"
@@ -50,7 +52,8 @@ func (a *Agent) sharesSockets() bool {
 	return a.handedOver.Load() || a.config.predecessor().MayReturn()
 }
 
-// restartFacts implements cluster.Options.Restart.
+// restartFacts returns what the node tells the cluster during a restart. While the old process may still take over again, the
+// node reports the lower of the two feature levels. It implements cluster.Options.Restart.
 func (a *Agent) restartFacts() (restarting bool, level int) {
 	if old := a.config.predecessor(); old.MayReturn() {
 		return true, min(old.State().Level, cluster.FeatureLevel)
@@ -58,7 +61,7 @@ func (a *Agent) restartFacts() (restarting bool, level int) {
 	return a.restarting.Load(), cluster.FeatureLevel
 }
 
-// instructPredecessor runs while the old process finishes its exchanges.
+// instructPredecessor keeps the old process informed, for example of drains, while it finishes its requests.
 func (a *Agent) instructPredecessor(ctx context.Context) {
 	var g restart.Gateway
 	if a.gateway != nil {
@@ -67,7 +70,8 @@ func (a *Agent) instructPredecessor(ctx context.Context) {
 	a.config.predecessor().Run(ctx, g)
 }
 
-// takeOver makes a successor the main process of its service. It returns false if ctx is done first.
+// takeOver waits until the new process has caught up with its cluster, and then makes it the main process of the systemd service.
+// It returns false if ctx is done first.
 func (a *Agent) takeOver(ctx context.Context) bool {
 	meeting, cancel := context.WithTimeout(ctx, restart.MeetTimeout)
 	defer cancel()

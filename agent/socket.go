@@ -17,7 +17,7 @@ import (
 const (
 	// socketMode allows access for the owner and the group.
 	socketMode = 0o660
-	// maxSocketPath is the kernel's maximum length minus the draft's ending.
+	// A socket is first created as a draft, whose name has draftEnding, and is then renamed. maxSocketPath leaves room for that ending.
 	maxSocketPath = socket.MaxPath - len(draftEnding)
 	draftEnding   = ".new"
 	aliveTimeout  = time.Second
@@ -35,6 +35,8 @@ func listenSocket(path string) (net.Listener, error) {
 	return listenSharedSocket(path, func() bool { return false })
 }
 
+// listenSharedSocket is like listenSocket, for a socket that may pass to another process. Close leaves the file in place if
+// isShared returns true.
 func listenSharedSocket(path string, isShared func() bool) (net.Listener, error) {
 	if len(path) > maxSocketPath {
 		return nil, longSocketPath(path)

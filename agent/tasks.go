@@ -7,11 +7,13 @@ import (
 
 // tasks are the goroutines of a running node.
 type tasks struct {
-	// node ends before the store is closed. proxy is what an old process still needs after a restart.
+	// The group node ends before the store is closed. The group proxy lasts longer, because the old process still needs it for its
+	// last requests after agent restart.
 	node, proxy *group
 	stopLogging func()
 }
 
+// group is a set of goroutines that are stopped together. When any of them returns, the node shuts down.
 type group struct {
 	sync.WaitGroup
 	ended chan error // the first result; later ones are dropped
@@ -24,6 +26,7 @@ func newGroup(ended chan error) *group {
 	return &group{ended: ended, ctx: ctx, stop: stop}
 }
 
+// start runs a part in a goroutine, and sends its result to ended.
 func (g *group) start(part func() error) {
 	g.Go(func() {
 		err := part()

@@ -35,6 +35,7 @@ func (a *Announcer) SetWeight(weight int) error {
 	return nil
 }
 
+// beatNow makes the function beat send a heartbeat without waiting for its interval.
 func (a *Announcer) beatNow() {
 	select {
 	case a.kick <- struct{}{}:
@@ -81,6 +82,7 @@ func (a *Announcer) beat(l *lease) {
 	}
 }
 
+// isBeating reports whether the instance sends heartbeats at regular intervals.
 func (a *Announcer) isBeating() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

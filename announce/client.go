@@ -16,8 +16,8 @@ import (
 // proxyFor returns the proxy of a request, or nil. Tests replace it.
 var proxyFor = http.ProxyFromEnvironment
 
-// clientOf returns a client that connects only to the agent at p. Only a tunnel to an https address uses the proxy of the
-// environment: other services are in the agent's network.
+// clientOf returns an HTTP client that connects only to the agent at p. It uses HTTPS_PROXY only for a tunnel to an https
+// address. A service without a tunnel is in the agent's network, and needs no proxy.
 func clientOf(d reach.Dial, p reach.Address, c Config) *http.Client {
 	// A hostname may stand for several agents, but only one of them has the lease. So all connections go to the
 	// address of the first.
@@ -47,6 +47,7 @@ func clientOf(d reach.Dial, p reach.Address, c Config) *http.Client {
 	}
 }
 
+// checkConnect turns a proxy's refusal of CONNECT into an error that says what to change.
 func checkConnect(_ context.Context, proxy *url.URL, connect *http.Request, response *http.Response) error {
 	if response.StatusCode == http.StatusOK {
 		return nil

@@ -28,7 +28,7 @@ var (
 	errEnded    = errors.New("the agent ended the connection")
 )
 
-// access is how requests reach one agent.
+// access has what is needed to send requests to one agent.
 type access struct {
 	agent  reach.Address
 	client *http.Client
@@ -50,8 +50,8 @@ type lease struct {
 	lines   *bufio.Scanner
 }
 
-// open sends the announcement, and returns the lease with the agent's first event. ctx can cancel the attempt,
-// and life the lease.
+// open sends the announcement, and returns the lease with the agent's first event. The end of ctx cancels only the attempt. The
+// end of life also closes the lease.
 func open(ctx, life context.Context, to access, body announcement) (*lease, event, error) {
 	l := &lease{access: to, address: body.Address, silence: silence}
 	if body.Tunnel {
@@ -72,6 +72,7 @@ func open(ctx, life context.Context, to access, body announcement) (*lease, even
 	return l, first, nil
 }
 
+// announce sends the announcement, and reads the first event, which must say that it is accepted.
 func (l *lease) announce(body any) (event, error) {
 	response, err := l.send(l.ctx, http.MethodPost, "/v1/announce", body)
 	if err != nil {

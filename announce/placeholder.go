@@ -9,16 +9,17 @@ import (
 // placeholderWithin limits how long Placeholder.End waits for the gateways.
 const placeholderWithin = 2 * time.Second
 
-// Placeholder stands for an instance that is still starting. If the service has run before, its requests get 503 instead of
-// going to a broader route. A placeholder gets no requests.
+// Placeholder is an announcement for an instance that is still starting. It gets no requests, but keeps the service's route in
+// place. So if the service has run before, its requests get 503 instead of going to a broader route.
 type Placeholder struct {
 	life     context.Context
 	withdraw context.CancelFunc
 	started  chan *Announcer // receives nil if the agent has refused it
 }
 
-// StartPlaceholder announces a placeholder for the instance with a Config, and doesn't wait. The caller must call End. Errors are
-// left to the instance's own announcement, because a cluster with nodes of an older release refuses every placeholder.
+// StartPlaceholder announces a placeholder for the instance that c describes, and doesn't wait. The caller must call End. Errors
+// are ignored, because a cluster with nodes of an older release refuses every placeholder. A real problem also fails the
+// instance's own announcement.
 func StartPlaceholder(c Config) *Placeholder {
 	p := &Placeholder{started: make(chan *Announcer, 1)}
 	p.life, p.withdraw = context.WithCancel(context.Background())
@@ -39,8 +40,8 @@ func (p *Placeholder) OnChange(s Status) {
 	}
 }
 
-// End withdraws the placeholder, and must be called once. A service without instances is then down, unless stopped says that its
-// start was interrupted on purpose.
+// End withdraws the placeholder, and must be called once. If the service then has no instance, it counts as down, as after a
+// crash. Pass stopped if the start was interrupted on purpose. The service then counts as cleanly stopped.
 func (p *Placeholder) End(stopped bool) {
 	defer p.withdraw()
 	defer time.AfterFunc(placeholderWithin, p.withdraw).Stop()
@@ -52,7 +53,7 @@ func (p *Placeholder) End(stopped bool) {
 	if a.Status().State == Connecting {
 		return
 	}
-	select { // a gateway would not notice a placeholder that comes and goes between two of its tables
+	select { // wait for the gateways: one that never sees the placeholder would not notice its end either
 	case <-a.Ready():
 	case <-a.Done():
 	}

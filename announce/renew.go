@@ -8,6 +8,9 @@ import (
 	"grapevine/internal/base/reach"
 )
 
+// This file lets an announcement switch to a new token without a gap. When Config.FindToken returns another token, the instance
+// is announced on a second connection, which then replaces the first.
+
 // tokenPoll is the interval at which Config.FindToken is called.
 const tokenPoll = time.Second
 
@@ -24,8 +27,8 @@ func (c *Config) token() string {
 	return c.FindToken()
 }
 
-// openWithToken announces with the present token. After any error, it tries the one that was accepted last: a token
-// with a line break, for example, fails before it reaches the agent.
+// openWithToken announces the instance with the current token. If that fails for any reason, it tries the token that was accepted
+// last. That includes errors that don't come from the agent: a token with a line break can't even be sent.
 func (a *Announcer) openWithToken(ctx context.Context, p reach.Address, it announcement) (*lease, event, error) {
 	to := access{agent: p, client: clientOf(a.dial, p, a.config), token: a.config.token()}
 	l, accepted, err := open(ctx, a.life, to, it)
@@ -39,14 +42,14 @@ func (a *Announcer) openWithToken(ctx context.Context, p reach.Address, it annou
 	return l, accepted, err
 }
 
-// keep holds a lease and its renewals, and returns why the last one ended.
+// keep holds a lease, and then each lease that replaces it for a new token. It returns why the last one ended.
 func (a *Announcer) keep(l *lease) error {
 	for {
 		next, err := a.hold(l)
 		if next == nil {
 			return err
 		}
-		if errors.Is(err, ErrWithdrawn) && !errors.As(err, new(retryError)) { // an administrator was faster
+		if errors.Is(err, ErrWithdrawn) && !errors.As(err, new(retryError)) { // an administrator withdrew the instance during the renewal
 			next.lease.close()
 			return err
 		}

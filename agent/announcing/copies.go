@@ -8,8 +8,9 @@ import (
 	"grapevine/kv/ephemeral"
 )
 
-// inheritFromCopy gives a new lease the operator's drain and weight of an equal announcement at another node. They thus
-// survive when the announcers restart in turn.
+// inheritFromCopy looks for the same instance in an announcement at another node, and gives the new lease the drain and the
+// weight that an operator has set there. One instance can be announced from several hosts. Its drain then survives when these
+// announcers restart one after another.
 func (l *Lease) inheritFromCopy() {
 	o, key := &l.leases.o, l.Key()
 	hosts := &hostlocal.Locator{View: o.Store.View(), Self: o.Node, IsLocal: o.IsLocal}

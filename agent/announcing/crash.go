@@ -12,9 +12,11 @@ type Crash struct {
 	ExitStatus      *int         // nil if it is unknown
 
 	owner   kv.OwnerID
-	started spec.Time // as the client sent it
+	started spec.Time // the start time that the client has sent, which identifies its process
 }
 
+// noteCrash calls Options.OnCrash when a lease's connection is lost. It doesn't if the instance was getting no requests anyway,
+// because it was draining, starting or unready.
 func (l *Lease) noteCrash() {
 	l.leases.mu.Lock()
 	defer l.leases.mu.Unlock()
@@ -26,7 +28,8 @@ func (l *Lease) noteCrash() {
 	o.OnCrash(Crash{Route: a.Route, Instance: a.ID, Address: a.Instance.Address, ExitStatus: l.exitStatus, owner: o.Node, started: l.sentStart})
 }
 
-// Survived reports whether only the connection was lost: the view has the same process again, or has the instance from another node.
+// Survived reports whether the instance is still running, so that only its connection was lost. That is so if, in view, the same
+// process has announced it again, or another node announces it.
 func (c Crash) Survived(view kv.View) bool {
 	entry, there := view.Get(kv.Key(prefix + c.Route + "/" + c.Instance))
 	if c.ExitStatus != nil || !there || entry.Own == nil {

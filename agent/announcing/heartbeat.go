@@ -24,6 +24,7 @@ const (
 	unhealthyAfter = 3
 )
 
+// initialStatus returns the health that an instance has announced. Any other status, such as draining, counts as healthy.
 func initialStatus(i spec.Instance) string {
 	switch i.Status {
 	case statusDegraded, statusUnhealthy:
@@ -39,7 +40,8 @@ type heartbeatMonitor struct {
 	timer *time.Timer
 }
 
-// beat records a heartbeat. The first one with a status starts the monitoring.
+// beat records a heartbeat. status says whether it has reported the instance's health. The first such heartbeat starts the
+// monitoring.
 func (p *heartbeatMonitor) beat(l *Lease, status bool) {
 	p.last = time.Now()
 	if !p.begun && !status {
@@ -56,6 +58,7 @@ func (p *heartbeatMonitor) stop() {
 	}
 }
 
+// missHeartbeat runs when the monitor's timer fires. It marks the instance as degraded, and at its second run as unhealthy.
 func (l *Lease) missHeartbeat() {
 	l.leases.mu.Lock()
 	defer l.leases.mu.Unlock()
@@ -68,7 +71,7 @@ func (l *Lease) missHeartbeat() {
 	if silent < unhealthyAfter*l.interval() {
 		l.monitor.timer = time.AfterFunc(unhealthyAfter*l.interval()-silent, l.missHeartbeat)
 		if status = statusDegraded; l.reported == statusUnhealthy {
-			return // worse already
+			return // the instance has reported a worse status itself
 		}
 	}
 	if err := l.setStatus(status, reason); err != nil {

@@ -8,8 +8,8 @@ import (
 	"grapevine/kv"
 )
 
-// LoopbackAdvice returns advice for each of the instances whose service some gateways can't serve, because it has only
-// loopback addresses. l may be nil.
+// LoopbackAdvice returns advice, by key, for those of the instances whose service has only loopback addresses, so that gateways
+// on other hosts can't reach it. l may be nil.
 func (l *Leases) LoopbackAdvice(instances []kv.Key) map[kv.Key]string {
 	if l == nil || len(instances) == 0 {
 		return nil
@@ -19,7 +19,7 @@ func (l *Leases) LoopbackAdvice(instances []kv.Key) map[kv.Key]string {
 	hosts := hostlocal.Locator{View: l.o.Store.View(), Self: l.o.Node, IsLocal: l.o.IsLocal}
 	routeOf := func(key kv.Key) string { return path.Base(path.Dir(string(key))) }
 	byRoute := map[string]string{}
-	for key := range l.o.Store.Duplicates(prefix) { // the view lacks some of their hosts, and they are reported as duplicates
+	for key := range l.o.Store.Duplicates(prefix) { // skip these services: the view shows only one of their hosts
 		byRoute[routeOf(key)] = ""
 	}
 	advice := map[kv.Key]string{}
@@ -35,6 +35,7 @@ func (l *Leases) LoopbackAdvice(instances []kv.Key) map[kv.Key]string {
 	return advice
 }
 
+// onLoopback returns the keys of this node's instances that have a loopback address.
 func (l *Leases) onLoopback() (instances []kv.Key) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -6,7 +6,8 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// overrides are what an operator had set for a process when it lost its lease.
+// overrides are the drain and the weight that an operator had set for an instance when it lost its lease. started identifies its
+// process.
 type overrides struct {
 	started spec.Time
 	drains  bool
@@ -19,7 +20,8 @@ func (l *Lease) deny(reason error) {
 	l.withdraw(Ended{Event: EventWithdrawn, Reason: reason.Error(), Retry: true})
 }
 
-// keepOverrides is for a lease whose client may return, which must not undo an operator's drain or weight.
+// keepOverrides saves an operator's drain and weight before a lease ends whose client may connect again. Otherwise the new
+// connection would undo them.
 func (l *Lease) keepOverrides() {
 	set := overrides{l.sentStart, l.operatorDrains, l.announcement.Instance.OperatorWeight}
 	if set.drains || set.weight != nil {

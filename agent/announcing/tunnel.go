@@ -15,7 +15,8 @@ type Dial struct {
 	OnlyHTTP2 bool   `json:"onlyHttp2,omitempty" doc:"the cluster has http2: on; a client that passes the connection's requests on to another program must use HTTP/2 for that"`
 }
 
-// name contains the id, because a dial must not replace another one in the outbox.
+// name returns the event's name in the lease's outbox. An event replaces an unsent one with the same name, so each dial uses its
+// id.
 func (d Dial) name() string { return d.ID }
 
 // begin opens the lease's tunnel if it has one, and announces the instance. The tunnel comes first, so that a

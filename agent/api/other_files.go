@@ -14,8 +14,8 @@ import (
 	"grapevine/kv"
 )
 
-// reviewElsewhere asks the nodes with other files about both branches of a write. It returns their reports for each value of
-// kv.Result.Succeeded.
+// reviewElsewhere has a write reviewed by the nodes whose configuration files differ from this node's. It returns their reports
+// for the transaction's branch Then under true, and for Else under false.
 func (a *API) reviewElsewhere(c *operation.Call, view kv.View, t kv.Txn) map[bool][]review.Report {
 	if a.OtherFiles == nil || coversAll(c, t) != nil { // checkScope refuses it
 		return nil
@@ -29,7 +29,8 @@ func (a *API) reviewElsewhere(c *operation.Call, view kv.View, t kv.Txn) map[boo
 	return reports
 }
 
-// checkOtherFiles returns an error if the request's token may not make a write together with the files of other nodes.
+// checkOtherFiles returns an error if the request's token is limited to some keys, and its write would affect a route in the
+// files of other nodes. It also returns one if these nodes could not be asked.
 func checkOtherFiles(c *operation.Call, reports map[bool][]review.Report) error {
 	if len(c.Prefixes()) == 0 {
 		return nil
@@ -45,8 +46,8 @@ func checkOtherFiles(c *operation.Call, reports map[bool][]review.Report) error 
 	return nil
 }
 
-// foundElsewhere returns the warnings and strict findings of other nodes, except those that this node has too. A node without a gateway takes
-// their other findings as well.
+// foundElsewhere returns the warnings and strict findings in the reports of other nodes, except those that are also in own, this
+// node's report. A node without a gateway has no review of its own, so it takes all their findings.
 func (a *API) foundElsewhere(reports []review.Report, own analysis.Report) (found analysis.Report) {
 	known := map[string]bool{}
 	for _, f := range own {

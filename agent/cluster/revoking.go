@@ -9,11 +9,14 @@ import (
 	"grapevine/kv"
 )
 
+// A revoked node gets no more changes, so it never reads its own revocation from the store, and would stay ready with old access
+// rules. So the node that revokes it tells it beforehand, and it keeps that on its disk.
+
 // callRevoked tells a node that it is about to be revoked or, with false, that this has failed.
 var callRevoked = peer.Post[bool, peer.None]("/node/revoked").ToReadOnly().Within(probeTimeout)
 
-// Revoked reports whether the node knows of its revocation. A node that was cut off at that time doesn't know: refusals of
-// other nodes prove nothing, because they also have other causes.
+// Revoked reports whether this node knows that it was revoked. A node that was cut off at that time doesn't know. It can't
+// conclude it from other nodes refusing its connections, because that has other causes too.
 func (n *Node) Revoked() bool {
 	cluster, wasTold := n.o.Store.Local(localRevoked)
 	if m := n.member.Load(); m != nil && wasTold && string(cluster) == m.id.Cluster().ID().String() {
@@ -22,7 +25,8 @@ func (n *Node) Revoked() bool {
 	return isDenied(n.o.Store, n.o.ID)
 }
 
-// noteRevoked answers callRevoked.
+// noteRevoked answers callRevoked. It stores the cluster's id, so that the mark doesn't apply after the node has joined another
+// cluster.
 func (m *member) noteRevoked(_ context.Context, revoked bool) (peer.None, error) {
 	if !revoked {
 		return peer.None{}, m.n.o.Store.DeleteLocal(localRevoked)

@@ -16,6 +16,10 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
+// This file moves a floating address, such as keepalived's, to another host. keepalived removes the address when the node turns
+// unready, which breaks all connections to it. So the node first delays new connections and lets the open ones end, and only then
+// turns unready.
+
 const (
 	// finishTimeout and removalTimeout limit how long new connections wait: for the end of the open ones, and then for the
 	// removal of the address.
@@ -23,11 +27,12 @@ const (
 	removalTimeout = 4 * time.Second
 	// takeoverTimeout is the time in which another host must answer at a removed address.
 	takeoverTimeout = 4 * time.Second
-	// maxAttempts limits how often new connections wait in vain.
+	// maxAttempts limits how often the node delays new connections, only to find that the open ones don't end in time.
 	maxAttempts = 3
 )
 
-// moveAddresses makes the node unready at a moment when its floating addresses have no connections, which would break.
+// moveAddresses makes the node unready at a moment when its floating addresses have no connections. It returns when another host
+// has taken them. forced lets it cut off the connections that don't end in time.
 func (d *Drainer) moveAddresses(ctx context.Context, forced bool) error {
 	addresses, err := floating.Addresses()
 	if err != nil {
@@ -54,7 +59,8 @@ func (d *Drainer) moveAddresses(ctx context.Context, forced bool) error {
 	return ctx.Err()
 }
 
-// release delays new connections, ends the open ones, and makes the node unready. It returns false if some don't end in time.
+// release is one attempt of moveAddresses. It delays new connections, ends the open ones, makes the node unready, and waits until
+// the addresses are removed. It returns false, and leaves the node ready, if some connections don't end in time.
 func (d *Drainer) release(ctx context.Context, addresses []netip.Addr, forced bool) bool {
 	endDelay, err := d.n.Proxy.Delay(addresses)
 	defer endDelay()
@@ -80,6 +86,7 @@ func (d *Drainer) release(ctx context.Context, addresses []netip.Addr, forced bo
 	return true
 }
 
+// awaitRemoval waits up to limit until the host no longer has the addresses. It returns those that it has lost.
 func awaitRemoval(ctx context.Context, addresses []netip.Addr, limit time.Duration) (removed []netip.Addr) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -89,7 +96,7 @@ func awaitRemoval(ctx context.Context, addresses []netip.Addr, limit time.Durati
 // checkTakeover returns an error if the host has lost an address that no other host has taken.
 func (d *Drainer) checkTakeover(ctx context.Context, addresses []netip.Addr) error {
 	removed := awaitRemoval(ctx, addresses, 0)
-	if len(removed) == 0 { // a slow check gets more time, during which clients needn't wait
+	if len(removed) == 0 { // keepalived may check rarely; wait for it, now without delaying clients
 		removed = awaitRemoval(ctx, addresses, max(d.n.Grace, minGrace))
 	}
 	for _, ip := range addresses {
@@ -102,8 +109,9 @@ func (d *Drainer) checkTakeover(ctx context.Context, addresses []netip.Addr) err
 	return nil
 }
 
-// isTaken reports whether another host has an address. This host may have no route to the address, and its new holder may run the
-// previous release, so it both tries the address and asks the nodes.
+// isTaken reports whether another host gets an address within takeoverTimeout. It both asks the other nodes and connects to the
+// address, because each way can fail: a node of the previous release doesn't report its addresses, and this host may have no
+// route to the address.
 func (d *Drainer) isTaken(ctx context.Context, ip netip.Addr) bool {
 	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
 	defer cancel()

@@ -2,7 +2,8 @@
 //
 //	Drain ─► stored ─► Run ─► instances, clients and leadership move ─► State says done
 //
-// The decision is a local value, so it outlasts a reboot, and ends without a quorum. Other nodes see it in the node's facts.
+// The decision to drain is stored on this node's disk, and not through Raft. So it outlasts a reboot, and an undrain needs no
+// quorum. Other nodes see it in the node's facts.
 // All methods may be called concurrently. docs/design/restart.md#draining-a-host has the reasons.
 package drain
 
@@ -25,16 +26,17 @@ import (
 	"grapevine/kv"
 )
 
-// localDrain is the name of the local value with the decision.
+// localDrain is the name under which the decision is stored, with kv.Store.SetLocals.
 const localDrain = "host/drain"
 
-// recheck is the time between two looks at what changes without a signal, such as the readiness of other nodes.
+// recheck is the interval for polling what changes without a notification, such as the readiness of other nodes.
 const recheck = time.Second
 
-// decision is what an operator has asked for. It is immutable.
+// decision is an operator's request to drain the node. It is immutable, and a new request gets a new value, so pointers can be
+// compared.
 type decision struct {
 	Since  time.Time `json:"since"`
-	Forced bool      `json:"forced,omitempty"`
+	Forced bool      `json:"forced,omitempty"` // the operator has accepted what the cluster loses
 	// Last means that no other node was ready, so that clients have nowhere to go.
 	Last bool `json:"last,omitempty"`
 }
@@ -54,11 +56,11 @@ type Parts struct {
 type Drainer struct {
 	n Parts
 
-	deciding sync.Mutex // held while the decision is made and stored
-	intends  atomic.Bool
-	decision atomic.Pointer[decision]
-	unready  atomic.Bool
-	changed  notify.Signal // the decision or the progress has changed
+	deciding sync.Mutex               // held while the decision is made and stored
+	intends  atomic.Bool              // Drain is asking the other nodes whether this one can be spared
+	decision atomic.Pointer[decision] // nil unless the node is drained
+	unready  atomic.Bool              // the node fails readiness probes because of the drain
+	changed  notify.Signal            // the decision or the progress has changed
 
 	mu       sync.Mutex // guards progress
 	progress progress
@@ -68,7 +70,7 @@ type Drainer struct {
 func (d *Drainer) Open(store *kv.Store) {
 	if value, has := store.Local(localDrain); has {
 		stored := &decision{Since: time.Now()}
-		_ = json.Unmarshal(value, stored) // an unreadable drain is still one
+		_ = json.Unmarshal(value, stored) // if the value is unreadable, the node stays drained
 		d.decision.Store(stored)
 		d.unready.Store(true)
 	}
@@ -88,8 +90,10 @@ func (d *Drainer) Since() time.Time { return cmp.Or(d.decision.Load(), &decision
 // Unready reports whether the node must tell load balancers to use other nodes.
 func (d *Drainer) Unready() bool { return d.unready.Load() }
 
-// Drain implements api.Drainer. It states its intention before it asks the other nodes, so of two nodes that do this at once,
-// at least one sees the other.
+// Drain implements api.Drainer. It refuses if the cluster can't spare this host, unless force is set. Otherwise it stores the
+// decision, which Run then executes.
+//
+// It sets d.intends before it asks the other nodes. So if two nodes are drained at the same time, at least one sees the other.
 func (d *Drainer) Drain(ctx context.Context, force bool) error {
 	d.deciding.Lock()
 	defer d.deciding.Unlock()
@@ -121,7 +125,7 @@ func (d *Drainer) Undrain(ctx context.Context) error {
 	return sleep.Until(ctx, d.changed.Next, func() bool { return d.current().of == nil && !d.Unready() })
 }
 
-// store makes a decision, which may be nil, durable and known.
+// store writes a decision to disk, and publishes it. nil ends the drain.
 func (d *Drainer) store(decided *decision) error {
 	var value []byte
 	if decided != nil {
@@ -134,6 +138,7 @@ func (d *Drainer) store(decided *decision) error {
 	return nil
 }
 
+// publish makes a decision the current one, and tells Run and the other nodes.
 func (d *Drainer) publish(decided *decision) {
 	d.decision.Store(decided)
 	if d.n.Member != nil {
@@ -161,8 +166,9 @@ func (d *Drainer) Run(ctx context.Context) error {
 	return nil
 }
 
-// until waits for a condition, and reports whether it holds before ctx is done. While the node is not drained, only Drain
-// wakes it.
+// until waits until holds returns true, and then returns true. It returns false if ctx ends first. It calls holds again after
+// each change of the decision or the progress. While the node is drained, it also does so when the members change, and at each
+// recheck.
 func (d *Drainer) until(ctx context.Context, holds func() bool) bool {
 	for ctx.Err() == nil {
 		changed := d.changed.Next()
@@ -187,7 +193,7 @@ func (d *Drainer) until(ctx context.Context, holds func() bool) bool {
 	return false
 }
 
-// putBack undoes takeOut.
+// putBack lets the node and its instances take traffic again. It undoes takeOut.
 func (d *Drainer) putBack() {
 	drained := d.decision.Load() != nil
 	if d.current().of != nil || d.Unready() {

@@ -21,24 +21,27 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// callAvailability has the id of the node that asks.
+// This file finds out what the cluster would lose without this host, such as its quorum or the last instance of a service. A
+// drain is refused for such a loss.
+
+// callAvailability asks a node for its availability. The request is the id of the node that asks.
 var callAvailability = peer.Post[string, availability]("/node/availability").ToReadOnly().FromReadOnly().Within(3 * time.Second)
 
 // availability is what a node that is being drained needs to know about another one.
 type availability struct {
 	// Stays means that the node is neither drained, nor about to be.
 	Stays    bool         `json:"stays"`
-	Ready    bool         `json:"ready"`
-	Floating []netip.Addr `json:"floating,omitempty"`
+	Ready    bool         `json:"ready"`              // its gateway passes readiness probes
+	Floating []netip.Addr `json:"floating,omitempty"` // the floating addresses that its host has
 	// Closed means that the node has a local maintenance, during which it stays ready.
 	Closed bool `json:"closed,omitempty"`
 }
 
-// availability responds to callAvailability. If both nodes are about to be drained, the one with the lower id waits for the
-// other's decision. So exactly one of them is refused, if the cluster can spare only one.
+// availability responds to callAvailability. If this node is about to be drained too, and the asker has the lower id, the
+// response waits for this node's decision. So if the cluster can spare only one of the two, exactly one is refused.
 func (d *Drainer) availability(ctx context.Context, asker string) (a availability, err error) {
 	if asker < d.n.ID {
-		_ = sleep.Until(ctx, d.changed.Next, func() bool { return !d.intends.Load() }) // otherwise it doesn't stay
+		_ = sleep.Until(ctx, d.changed.Next, func() bool { return !d.intends.Load() }) // after a timeout, Stays is false
 	}
 	a.Stays = !d.intends.Load() && d.decision.Load() == nil
 	if d.n.Gateway != nil {
@@ -54,13 +57,14 @@ func (d *Drainer) availability(ctx context.Context, asker string) (a availabilit
 // survey describes the cluster without this node.
 type survey struct {
 	members  []api.Member
-	staying  []string // ids
-	anyReady bool
+	staying  []string // the ids of the nodes that have answered, and are not being drained
+	anyReady bool     // one of these nodes has a ready gateway
 	floating []netip.Addr
 	closed   []string // the names of the ready nodes with a local maintenance
 	old      []string // the names of the nodes of the previous release
 }
 
+// survey asks all other live nodes for their availability. A node that doesn't answer doesn't count as staying.
 func (d *Drainer) survey(ctx context.Context) survey {
 	s := survey{members: d.n.API.Cluster.Members()}
 	others := xslices.Without(s.members, func(m api.Member) bool { return m.Self || !m.Live() })
@@ -71,7 +75,7 @@ func (d *Drainer) survey(ctx context.Context) survey {
 	})
 	for i, m := range others {
 		a := answers[i]
-		if errors.Is(errs[i], peer.ErrUnknownCall) { // it can't be drained
+		if errors.Is(errs[i], peer.ErrUnknownCall) { // a node of the previous release, which has no drain
 			a = availability{Stays: true, Ready: !m.NoGateway}
 			s.old = append(s.old, m.Node)
 		}
@@ -87,6 +91,7 @@ func (d *Drainer) survey(ctx context.Context) survey {
 	return s
 }
 
+// isLastReady reports whether this node has a gateway, and no other gateway is ready.
 func (d *Drainer) isLastReady(s survey) bool { return d.n.Gateway != nil && !s.anyReady }
 
 func (d *Drainer) voters() []string {
@@ -96,7 +101,7 @@ func (d *Drainer) voters() []string {
 	return d.n.Member.Voters()
 }
 
-// losses returns what the cluster would lose with this host.
+// losses returns a sentence for each thing that the cluster would lose without this host.
 func (d *Drainer) losses(s survey) (losses []string) {
 	if d.isLastReady(s) {
 		losses = append(losses, "no other node is ready")

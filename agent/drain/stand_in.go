@@ -11,9 +11,10 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// A drain is often forgotten. So a drained node and its instances serve again while nothing else can.
+// Operators often forget to undrain a node. So a drained node stands in, which means that it serves again, while all other
+// gateways are gone. Likewise, its instances get requests again while their service has no other instance.
 
-// maxProbed is the number of dead gateways at whose HTTP listeners a drained node looks for signs of life.
+// maxProbed is how many of the gateways that seem dead are probed over HTTP, to see whether they still serve.
 const maxProbed = 8
 
 // otherGateways returns the other gateways that are not drained.
@@ -57,8 +58,9 @@ func (d *Drainer) answersProbe(ctx context.Context, m api.Member) bool {
 	return response.StatusCode != http.StatusServiceUnavailable
 }
 
-// neededServices returns the services of this node that have no usable instance at a node that is not drained. An operator who
-// has forced the drain has accepted their loss, and a node that is out of touch can't know.
+// neededServices returns the services whose instances on this node must serve despite the drain, because they have no usable
+// instance on another node. It returns nil for a forced drain, whose operator has accepted that loss. It also returns nil if this
+// node has no current view of the cluster.
 func (d *Drainer) neededServices(decided *decision) []string {
 	if decided.Forced || d.n.Member == nil || !d.n.Member.CaughtUp() || d.isOutOfTouch() {
 		return nil
@@ -72,11 +74,13 @@ func (d *Drainer) neededServices(decided *decision) []string {
 	return d.servicesOnlyHere(staying)
 }
 
+// isOutOfTouch reports whether this node sees no other live node.
 func (d *Drainer) isOutOfTouch() bool {
 	return !slices.ContainsFunc(d.n.Member.Members(), func(m api.Member) bool { return !m.Self && m.Live() })
 }
 
-// servicesOnlyHere returns the services of this node of which none of the other nodes has a usable instance.
+// servicesOnlyHere returns the services that are announced at this node, and have no usable instance at any of the nodes with
+// these ids.
 func (d *Drainer) servicesOnlyHere(others []string) []string {
 	return slices.DeleteFunc(d.n.Leases.Services(), func(route string) bool { return d.n.API.HasInstanceAt(route, others) })
 }

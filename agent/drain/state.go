@@ -21,12 +21,12 @@ const (
 
 // progress says how far Run has executed a decision.
 type progress struct {
-	of *decision // nil while the node takes traffic
-	// clients and instances say what these steps wait for, and are empty when they are done.
+	of *decision // the decision that is being executed; nil while the node takes traffic
+	// clients and instances say what moveClients and drainInstances wait for. Each is empty once its step is done.
 	clients, instances string
-	unmoved            []string
-	standsIn           bool
-	failure            string
+	unmoved            []string // what the drain could not move, for the operator
+	standsIn           bool     // the node is drained, but serves because no other gateway does
+	failure            string   // why the last drain has failed
 }
 
 func (d *Drainer) current() progress {
@@ -35,6 +35,7 @@ func (d *Drainer) current() progress {
 	return d.progress
 }
 
+// report changes the progress under its lock, and wakes those who wait for it.
 func (d *Drainer) report(change func(*progress)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -42,7 +43,7 @@ func (d *Drainer) report(change func(*progress)) {
 	d.changed.Notify()
 }
 
-// awaits records what the clients' move waits for.
+// awaits records what moveClients is waiting for. An empty text means that it is done.
 func (d *Drainer) awaits(format string, args ...any) {
 	d.report(func(p *progress) { p.clients = fmt.Sprintf(format, args...) })
 }
@@ -60,7 +61,8 @@ func (d *Drainer) Noticed() bool {
 	return p.of != nil && p.clients == ""
 }
 
-// State implements api.Drainer.
+// State implements api.Drainer. It returns the state of the drain once its WaitsFor is empty or differs from seen, or after
+// stateTimeout.
 func (d *Drainer) State(ctx context.Context, seen string) (state api.DrainState) {
 	waiting, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
@@ -71,7 +73,8 @@ func (d *Drainer) State(ctx context.Context, seen string) (state api.DrainState)
 	return state
 }
 
-// state asks the other nodes again at the end, because one may have failed since the drain began.
+// state returns the current state of the drain. Before it reports the drain as done, it asks the other nodes again, because one
+// may have failed since the drain began.
 func (d *Drainer) state(ctx context.Context) api.DrainState {
 	decided, p := d.decision.Load(), d.current()
 	if decided == nil {
@@ -86,7 +89,7 @@ func (d *Drainer) state(ctx context.Context) api.DrainState {
 	default:
 		state.WaitsFor = cmp.Or(p.clients, p.instances, d.awaitedRequests(decided), d.awaitedDuty())
 	}
-	// A node of the previous release may be the reason for a wait for instances.
+	// While only the instances are left, ask the other nodes too: a node of the previous release may be the cause of that wait.
 	awaitsInstances := p.clients == "" && p.instances != ""
 	if state.WaitsFor != "" && !awaitsInstances {
 		return state
@@ -110,7 +113,7 @@ func (d *Drainer) state(ctx context.Context) api.DrainState {
 	return state
 }
 
-// awaitedRequests returns "" if no client uses this node any more.
+// awaitedRequests says which requests the drain still waits for. It returns "" if no client uses this node any more.
 func (d *Drainer) awaitedRequests(decided *decision) string {
 	if d.n.Proxy == nil {
 		return ""
@@ -128,7 +131,7 @@ func (d *Drainer) awaitedRequests(decided *decision) string {
 	return ""
 }
 
-// awaitedDuty returns "" unless the node does work for the cluster that another node is about to take.
+// awaitedDuty says which of this node's tasks for the cluster another node has yet to take over. It returns "" if there is none.
 func (d *Drainer) awaitedDuty() string {
 	if len(d.successors()) > 0 {
 		return "another voter to take the leadership"

@@ -22,11 +22,12 @@ import (
 const (
 	// minGrace is the least time for load balancers to notice. Unlike a stop, a drain is not in a hurry.
 	minGrace = 5 * time.Second
-	// instancesRound is the time after which the gateways are asked anew for all instances.
+	// instancesRound is how long awaitUnused waits before it asks all gateways again to end their streams.
 	instancesRound = listeners.SpreadSubscriptions + time.Second
 )
 
-// takeOut moves everything to other nodes, and keeps it away until ctx is done.
+// takeOut executes a drain. It moves the clients, the requests to this node's instances and the Raft leadership to other nodes,
+// all at the same time. It keeps them away until ctx is done.
 func (d *Drainer) takeOut(ctx context.Context, decided *decision) {
 	d.n.Logger.Info("the node is being drained")
 	d.report(func(p *progress) {
@@ -41,7 +42,7 @@ func (d *Drainer) takeOut(ctx context.Context, decided *decision) {
 	}
 }
 
-// fail ends a drain, unless an operator has decided anew.
+// fail records why a drain has failed, and undrains the node, unless an operator has made a new decision meanwhile.
 func (d *Drainer) fail(decided *decision, why error) {
 	d.n.Logger.Error("the drain has failed", "err", why)
 	d.report(func(p *progress) { p.failure = why.Error() })
@@ -56,8 +57,9 @@ func (d *Drainer) fail(decided *decision, why error) {
 	}
 }
 
-// moveClients is the beginning of a stop, without its end: the listeners stay open. Load balancers must notice before
-// subscriptions end, or they would bring the clients back.
+// moveClients makes the node unready, and ends its clients' connections, as at the beginning of a stop. But the listeners stay
+// open. Subscriptions, such as WebSockets and event streams, are ended only after load balancers have had time to notice.
+// Otherwise their clients would reconnect to this node.
 func (d *Drainer) moveClients(ctx context.Context, decided *decision) error {
 	if d.n.Proxy != nil && !d.Unready() && !decided.Last {
 		if err := d.moveAddresses(ctx, decided.Forced); err != nil || ctx.Err() != nil {
@@ -96,7 +98,8 @@ func (d *Drainer) drainInstances(ctx context.Context, decided *decision) {
 	}
 }
 
-// awaitUnused waits for one round until no gateway uses an instance of this node. It returns what is still missing, or "".
+// awaitUnused waits up to instancesRound until no gateway uses an instance of this node. It returns a text that names the
+// gateways which still do, or "".
 func (d *Drainer) awaitUnused(ctx context.Context) string {
 	var ending sync.WaitGroup
 	defer ending.Wait()
@@ -112,9 +115,10 @@ func (d *Drainer) awaitUnused(ctx context.Context) string {
 	return fmt.Sprintf("%s to finish the requests and streams to the instance %s", strings.Join(users, ", "), name)
 }
 
-// callEndStreams has the id of a drained node.
+// callEndStreams asks a gateway to run endStreams. The request is the id of the drained node.
 var callEndStreams = peer.Post[string, peer.None]("/node/drain/streams").ToReadOnly().FromReadOnly()
 
+// endStreamsEverywhere asks all gateways, including this one, to end their subscriptions to this node's instances.
 func (d *Drainer) endStreamsEverywhere(ctx context.Context) {
 	peer.Each(d.n.API.Cluster.Members(), peer.AllNodes, func(_ int, m api.Member) {
 		if m.Self {
@@ -125,8 +129,8 @@ func (d *Drainer) endStreamsEverywhere(ctx context.Context) {
 	})
 }
 
-// endStreams ends this gateway's subscriptions to the instances of a drained node, for one round. It doesn't trust the caller,
-// which may be a read-only edge.
+// endStreams ends this gateway's subscriptions to the instances of a drained node, for up to instancesRound. It first waits until
+// the node's facts confirm the drain, because the caller may be a read-only edge, which is not trusted.
 func (d *Drainer) endStreams(ctx context.Context, node string) (peer.None, error) {
 	ctx, cancel := context.WithTimeout(ctx, instancesRound)
 	defer cancel()

@@ -19,7 +19,8 @@ type Crash struct {
 	Reason   string `json:"reason"`
 }
 
-// crashes returns the entries for the crashes that the nodes have newly reported, unless an earlier reporter has recorded them.
+// crashes returns a journal entry for each crash that the nodes have newly reported, unless an earlier reporter has already
+// recorded it.
 func (r *reporter) crashes() (entries []entry) {
 	known := r.current().Entries
 	for _, p := range r.peers {
@@ -37,7 +38,8 @@ func (r *reporter) crashes() (entries []entry) {
 	return entries
 }
 
-// noteCrashes takes the list of a node's new report. A crash is offered only once, because a full journal drops its event.
+// noteCrashes adds to p.newCrashes the crashes in a node's report that its previous report didn't have. Checking the journal
+// alone would not do: a full journal drops entries, and their crashes would then be recorded again.
 func (p *participant) noteCrashes(reported []Crash) {
 	reported = xslices.First(reported, maxCrashes)
 	isOld := func(c Crash) bool { return slices.Contains(p.crashes, c) }

@@ -10,7 +10,8 @@ import (
 
 // This file connects the recorder of package events to the other nodes.
 
-// The time limit bounds how long a node that hangs can delay the reporter. The journal of a read-only edge is ignored.
+// peerCall is the call with which the reporter, the node that records the cluster's events, collects each node's problems. Its
+// time limit bounds the delay from a node that hangs. A journal that a read-only edge sends is ignored.
 var peerCall = peer.Post[Request, Response]("/node/events").Within(3 * time.Second).ToReadOnly().FromReadOnly()
 
 // Serve lets other nodes call a recorder.
@@ -28,6 +29,7 @@ type NodePeers struct{ peer.Cluster }
 
 func (c NodePeers) Members() []peer.Member { return slices.Collect(c.Cluster.Members()) }
 
+// Reports reports whether a node can be the reporter, which needs a gateway.
 func (c NodePeers) Reports(node string) bool {
 	facts, known := c.Facts(node)
 	if !known {

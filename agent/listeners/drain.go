@@ -12,11 +12,13 @@ import (
 	"grapevine/internal/base/sleep"
 )
 
-// dismissEvery is the time between two rounds of Dismiss. Rounds cost requests nothing, unlike an event for each connection.
+// dismissEvery is the interval at which Dismiss looks for idle connections. Polling costs a request nothing, unlike a
+// notification whenever a connection becomes idle.
 const dismissEvery = 100 * time.Millisecond
 
-// Dismiss ends the clients' connections between their requests, and their subscriptions within spread, until ctx is done. The
-// listeners stay open. It follows GiveNotice.
+// Dismiss keeps closing the clients' connections whenever they are between two requests, until ctx is done. It also ends
+// subscriptions, such as WebSockets, at times that are distributed over spread. The listeners stay open. Call it after
+// GiveNotice.
 func (s *Servers) Dismiss(ctx context.Context, spread time.Duration) {
 	var ending sync.WaitGroup
 	defer ending.Wait()
@@ -28,7 +30,8 @@ func (s *Servers) Dismiss(ctx context.Context, spread time.Duration) {
 	}
 }
 
-// Open counts the connections that were opened before a time, at one of some local addresses. No addresses means all.
+// Open counts the open connections that were accepted before a time, at one of the local addresses in at. If at is empty, all
+// addresses count.
 func (s *Servers) Open(before time.Time, at []netip.Addr) (n int) {
 	for _, server := range s.main.all() {
 		n += server.Open(before, at)
@@ -36,7 +39,7 @@ func (s *Servers) Open(before time.Time, at []netip.Addr) (n int) {
 	return n
 }
 
-// AwaitClosed reports whether Open returns 0 before ctx is done.
+// AwaitClosed waits until Open returns 0 for these arguments. It returns false if ctx is done first.
 func (s *Servers) AwaitClosed(ctx context.Context, before time.Time, at []netip.Addr) bool {
 	for s.Open(before, at) > 0 {
 		if !sleep.For(ctx, dismissEvery) {

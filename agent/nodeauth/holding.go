@@ -142,7 +142,8 @@ func (b *blocks) add(block *pem.Block) error {
 	return nil
 }
 
-// assemble assigns each private key by its public key.
+// assemble builds the file's content from its blocks. It recognizes each private key by its public key, so their order doesn't
+// matter.
 func (b *blocks) assemble() (*holding, error) {
 	cluster, err := ParseCluster(b.cas[0].Raw)
 	if err != nil {
@@ -223,7 +224,8 @@ func (h *holding) certificate() *tls.Certificate {
 	return &tls.Certificate{Certificate: [][]byte{h.leaf.Raw, h.cluster.ca.Raw}, PrivateKey: h.key, Leaf: h.leaf}
 }
 
-// with returns the holding with another certificate for the same node and key.
+// with returns a copy of h with a renewed certificate. It returns an error unless the certificate is for the same node, role and
+// key.
 func (h *holding) with(der []byte) (*holding, error) {
 	leaf, err := x509.ParseCertificate(der)
 	if err != nil {

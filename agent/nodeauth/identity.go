@@ -43,7 +43,7 @@ type Identity struct {
 	key       ed25519.PrivateKey
 	self      Peer
 
-	// mu serializes changes of the file and of now.
+	// mu serializes changes of the file and of the field now, which has the file's current content.
 	mu  sync.Mutex
 	now atomic.Pointer[holding]
 
@@ -128,8 +128,8 @@ type admission struct {
 	gossip          [][]byte
 }
 
-// take saves an admission and returns the resulting Identity. It returns an error if the certificate is not for
-// self.
+// take saves the certificate and keys with which the node was admitted to a cluster, and returns the resulting Identity. It
+// returns an error if the certificate is not for self.
 func (o Options) take(key ed25519.PrivateKey, self Peer, a admission) (*Identity, error) {
 	leaf, err := x509.ParseCertificate(a.certificate)
 	if err != nil {

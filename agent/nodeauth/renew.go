@@ -157,6 +157,7 @@ func (i *Identity) renewNow(ctx context.Context, ask func(context.Context, []byt
 	}
 }
 
+// alarmStage returns how many of the times in alarms have been reached.
 func (i *Identity) alarmStage() (stage int) {
 	left := i.Expires().Sub(i.time())
 	for _, alarm := range alarms {

@@ -21,7 +21,8 @@ func (u *Untimely) validAt(now time.Time) bool {
 	return !now.Before(u.NotBefore) && !now.After(u.NotAfter)
 }
 
-// Untimely returns such a certificate if one was rejected recently, and still would be. The usual cause is a wrong clock.
+// Untimely returns a member's certificate that this node has recently rejected because of its dates, and would still reject. The
+// usual cause is a wrong clock.
 func (i *Identity) Untimely() (Untimely, bool) {
 	u := i.untimely.Load()
 	if u == nil || time.Since(u.rejected) > untimelyFor || u.validAt(i.time()) {

@@ -116,7 +116,7 @@ func (c *Call) Document(limit int64, v any) error {
 	return decodeDocument(data, v)
 }
 
-// Optional is document for a small body that may be empty.
+// Optional is like Document, for a small body that may be empty.
 func (c *Call) Optional(v any) error {
 	data, err := c.Read(MaxSmallBody)
 	if err != nil || len(data) == 0 {

@@ -41,7 +41,7 @@ type Call struct {
 	Node     *Node
 	// ID identifies the request in the log, in the response and, for a write, in the store.
 	ID string
-	// Rest is the part of the path that matches braces; named are all such parts, rest the first.
+	// Named has the values of the path's parameters, such as {key}, and Rest is the first of them.
 	Rest    string
 	Named   []string
 	Query   Query

@@ -14,8 +14,8 @@ func InSnapshot(key kv.Key) bool { return Restorable(key) || isBan(key) }
 // isBan reports whether a key is a revocation or a block. A restore may add such a key, but never changes or deletes one.
 func isBan(key kv.Key) bool { return kv.Under(revocation.Prefix, key) || kv.Under(block.Prefix, key) }
 
-// MissingBans returns the changes that add a snapshot's revocations and blocks which are still in force. Only an empty
-// cluster gets the blocks, because any other one may have lifted them since.
+// MissingBans returns the changes that add those revocations and blocks of a snapshot that have not expired, and that the cluster
+// lacks. Blocks are added only to an empty cluster. In any other, an operator may have lifted them since the snapshot.
 func MissingBans(current kv.View, saved []kv.Entry, now time.Time) (changes []Change) {
 	withBlocks := IsEmpty(current)
 	for _, e := range saved {

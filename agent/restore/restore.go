@@ -44,6 +44,7 @@ func Diff(before, after iter.Seq[kv.Entry]) (changes []Change) {
 	return changes
 }
 
+// same reports whether two values of a key are equal, apart from how their secrets are encrypted.
 func same(key kv.Key, a, b []byte) bool {
 	return bytes.Equal(a, b) || secrets.Has(key, a) && bytes.Equal(secrets.Redact(a), secrets.Redact(b))
 }
@@ -75,6 +76,7 @@ func Transactions(changes []Change) (txns []kv.Txn) {
 	return txns
 }
 
+// addTo adds the change to a transaction, with the condition that the key is still as in c.Before.
 func (c Change) addTo(t *kv.Txn) {
 	compare, op := kv.IfAbsent(c.Key), kv.Delete(c.Key)
 	if c.Before != nil {
@@ -86,8 +88,8 @@ func (c Change) addTo(t *kv.Txn) {
 	t.Compare, t.Then = append(t.Compare, compare), append(t.Then, op)
 }
 
-// namedRoutes returns the keys of the routes whose backends may be the cluster of a changed route or tenant. It returns nil if
-// the changes fit into one transaction, in which the order doesn't matter.
+// namedRoutes returns the keys of the routes whose backends another changed route or tenant may use as its cluster. Such a route
+// must be written before its users. The result is nil if the changes fit into one transaction, in which the order doesn't matter.
 func namedRoutes(changes []Change) map[kv.Key]bool {
 	if ops, bytes := size(changes...); ops <= kv.MaxTxnOps && bytes <= kv.MaxTxnBytes {
 		return nil
@@ -111,21 +113,27 @@ var writeOrder = []string{
 	requirementsPrefix, "gateway/tenants", "gateway/routes", "",
 }
 
-// rank returns the position of a change among several transactions. Keys are written in writeOrder, and then deleted in the
-// opposite order. So no key refers to a missing key in between. Nothing refers to the keys of applications, so those that
-// free space come first. isCluster is set for a route whose backends are the cluster of other keys.
+// rank returns the position of a change in a restore that needs several transactions. The state after each transaction must be
+// valid and protected, so the order is:
+//
+//   - the keys of applications that free space, since nothing refers to them;
+//   - new or changed requirements, revocations and blocks;
+//   - the other new or changed keys, in writeOrder;
+//   - deletions, in the opposite order.
+//
+// isCluster is set for a route whose backends are the cluster of other keys.
 func (c Change) rank(isCluster bool) int {
 	shrinks := c.After == nil || c.Before != nil && len(c.After.Value) < len(c.Before.Value)
 	if shrinks && !kv.Under("gateway", c.Key) && !kv.Under("cluster", c.Key) {
 		return -1
 	}
 	protects := KindOf(c.Key) == Requirements || isBan(c.Key)
-	if c.After != nil && protects { // a restore that is repeated after an interruption finds no empty cluster
+	if c.After != nil && protects { // blocks are only added to an empty cluster, so a second attempt would miss them
 		return 0
 	}
 	i := slices.IndexFunc(writeOrder, func(prefix string) bool { return kv.Under(prefix, c.Key) })
 	if isCluster {
-		i = slices.Index(writeOrder, requirementsPrefix) // the last place before tenants and routes
+		i = slices.Index(writeOrder, requirementsPrefix) // just before the tenants and routes that may use it
 	}
 	if c.After == nil {
 		return 2*len(writeOrder) - i

@@ -18,20 +18,22 @@ const keepDeparted = 15 * time.Minute
 
 var errStopped = errors.New("the node is not running, and its files count for 15 minutes after it has stopped, unless an operator runs agent force-leave for it")
 
-// Departures remembers the files of nodes, because the key with their digest ends when a node stops. The zero value is
+// Departures remembers which configuration files each node had, for keepDeparted after the node has stopped. A write must still
+// be compared with these files, but the node's key below FilesPrefix is ephemeral, and ends with the node. The zero value is
 // ready for use, and it is safe for concurrent use.
 type Departures struct {
 	mu    sync.Mutex
 	nodes map[kv.OwnerID]lastFiles
 }
 
+// lastFiles is what Departures knows about one node.
 type lastFiles struct {
 	files
 	name  string
-	ended time.Time // zero while the key exists
+	ended time.Time // when the node's key was first found missing; zero while it exists
 }
 
-// Run records the keys of the store until ctx is done.
+// Run follows the keys below FilesPrefix until ctx is done.
 func (d *Departures) Run(ctx context.Context, store *kv.Store) {
 	for {
 		_, watcher := store.Follow(FilesPrefix)
@@ -45,7 +47,7 @@ func (d *Departures) Run(ctx context.Context, store *kv.Store) {
 	}
 }
 
-// record brings the nodes up to date with a view, and returns those whose key has ended.
+// record updates d from the keys in a view. It returns the nodes whose key has ended within keepDeparted.
 func (d *Departures) record(view kv.View) (departed map[kv.OwnerID]lastFiles) {
 	current := filesOfNodes(view)
 	d.mu.Lock()
@@ -73,7 +75,7 @@ func (d *Departures) record(view kv.View) (departed map[kv.OwnerID]lastFiles) {
 
 // nameOf returns the name in a node's facts, or "".
 func nameOf(view kv.View, id kv.OwnerID) string {
-	var facts struct{ Name string } // of cluster.NodeFacts
+	var facts struct{ Name string } // a part of cluster.NodeFacts
 	entry, _ := view.Get(kv.Key("gateway/nodes/" + id))
 	_ = json.Unmarshal(entry.Value, &facts) // the caller then uses the id
 	return facts.Name

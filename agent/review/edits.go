@@ -13,17 +13,22 @@ import (
 	"grapevine/kv"
 )
 
+// This file decides which keys of a change can be applied without the others. That matters when a canary or an unconfirmed change
+// ends with only some of its keys. For example, a change moves an allow list from a route to gateway/config/access. Undoing only
+// the second key would leave the list in neither place.
+
 // Edit is a change of a key's stored value. A nil value means that the store lacks the key.
 type Edit struct {
 	Key      kv.Key
 	From, To []byte
-	// Separate is set unless the key belongs to the same change as the pending edits. Both must then lift a restriction to count.
+	// Separate is set for an edit that was made by another change than the pending edits. It holds back a pending edit only if both
+	// remove a restriction.
 	Separate bool
 }
 
-// Unsafe returns the keys of the pending edits that must not be applied after the made ones, because the two together
-// may admit a request that each alone rejects. An example is a restriction that has moved from one key to another, and would
-// be in neither. Leaving out a pending edit counts as making its opposite.
+// Unsafe returns the keys of the pending edits that must not be applied after the edits in made, because together they may admit
+// a request that each alone rejects. Holding back one pending edit can make another one unsafe, so it then counts as a made edit
+// in the opposite direction.
 func (n Node) Unsafe(made, pending []Edit) (keys []kv.Key) {
 	var queue []effect
 	for _, e := range made {
@@ -49,20 +54,21 @@ func (n Node) Unsafe(made, pending []Edit) (keys []kv.Key) {
 	return keys
 }
 
-// effect is what an edit does to access. In doubt, it does more.
+// effect describes what an edit may do to access. If that is uncertain, its fields assume the worse case.
 type effect struct {
 	Edit
-	weakens   bool // it may admit more
-	lifts     bool // it ends a restriction
+	weakens   bool // it may admit more requests
+	lifts     bool // it removes a restriction
 	redirects bool // requests get other destinations or another rate limit
 
 	// These fields are for routes.
-	rules   []*routing.Rule // of both versions
+	rules   []*routing.Rule // the rules of the old and the new version
 	uses    []string        // keys of the clusters and the rate limit of the new version
 	newUses bool            // uses differs from the keys that the old version uses
-	moves   string          // key of the cluster that its backends are, if they change
+	moves   string          // if the route's backends change: the key of the cluster that they form
 }
 
+// effectOf compares the values that are in effect before and after an edit.
 func (n Node) effectOf(edit Edit) effect {
 	key := string(edit.Key)
 	e := effect{Edit: edit, lifts: len(n.Table.Unenforced(key, edit.From, edit.To)) > 0}
@@ -128,6 +134,7 @@ func (e *effect) setRoute(old, next *spec.Route) {
 	}
 }
 
+// usedBy returns the keys of the clusters and rate limit policies that the route with this id uses.
 func usedBy(id string, r *spec.Route) (keys []string) {
 	add := func(cluster spec.ClusterID) {
 		if cluster != "" {

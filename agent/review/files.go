@@ -23,12 +23,16 @@ import (
 	"grapevine/kv/keyscope"
 )
 
-// FilesPrefix is followed by the id of a node whose files have values that keys can replace. The ephemeral key has their
-// Digest.
+// A key in the store can replace a value in a node's configuration files, and each node can have other files. So a write that is
+// harmless on one node may remove a restriction on another. Each node therefore publishes a digest of its files. Before a write,
+// the writing node asks one node for each other digest to review it.
+
+// FilesPrefix, followed by a node's id, is the ephemeral key with the Digest of that node's files. A node whose digest is "" has
+// no such key.
 const FilesPrefix = "gateway/nodes/files/"
 
-// Digest returns a JSON string that is equal for files with the same shared values and settings of listeners, or "" if they
-// have none.
+// Digest returns a hash, as a JSON string, of those values in a node's files that keys of the store can replace. It leaves out
+// the addresses of listeners. It returns "" if there are no such values.
 func Digest(file *spec.File) string {
 	values := file.SharedValues()
 	for name, l := range file.NamedListeners {
@@ -46,7 +50,8 @@ func Digest(file *spec.File) string {
 	return fmt.Sprintf(`"%x"`, sum.Sum(nil)[:16])
 }
 
-// Request asks a node about a write. It and Response are formats on the wire.
+// Request asks another node to review a write against its own files. Request and Response are sent between nodes, so their JSON
+// names must not change.
 type Request struct {
 	Ops   []Op           `json:"ops"`
 	Scope keyscope.Scope `json:"scope,omitzero"` // absent: the author may write all keys
@@ -54,7 +59,8 @@ type Request struct {
 	Findings bool `json:"findings,omitempty"`
 }
 
-// Op deletes a prefix, or else deletes a key if it has no value, or else puts it.
+// Op is one operation of a write. With a Prefix, it deletes all keys below that. Otherwise it sets Key to Value, or deletes Key
+// if there is no Value.
 type Op struct {
 	Key    kv.Key          `json:"key,omitempty"`
 	Prefix string          `json:"prefix,omitempty"`
@@ -69,14 +75,14 @@ type Response struct {
 
 const (
 	maxFaults = 20
-	maxText   = 500 // bytes of a part of a fault from another node
+	maxText   = 500 // the maximum length of each text in a Response, in bytes
 	// maxGroups limits the calls for one write. Files with variables can differ on each node.
 	maxGroups = 64
 	// askTimeout limits a call. If it fails, a second node with the same files is asked.
 	askTimeout = 2 * time.Second
 )
 
-// Response responds to a request with the node's current view.
+// Answer reviews the write in a Request against the node's files and its current view of the store.
 func (n Node) Answer(ctx context.Context, current kv.View, q Request) (a Response, err error) {
 	ops := make([]kv.Op, len(q.Ops))
 	for i, op := range q.Ops {
@@ -114,6 +120,7 @@ func (a Response) printable() Response {
 	return limited
 }
 
+// line cuts a text to maxText, and escapes it so that it prints as one line.
 func line(text string) string { return escape.Line(text[:min(len(text), maxText)]) }
 
 // printable limits faults that pass between nodes.
@@ -124,7 +131,7 @@ func printable(faults []spec.Fault) (limited []spec.Fault) {
 	return limited
 }
 
-// Others asks the nodes whose files differ from the files of this one.
+// Others has writes reviewed by the nodes whose files differ from this node's files.
 type Others struct {
 	ID kv.OwnerID // of this node
 	// NoGateway makes the node ask gateways with the same files too, because it can't review a write itself.
@@ -140,13 +147,14 @@ type Others struct {
 // Report is the answer of the nodes that have the same files.
 type Report struct {
 	Response
-	Nodes   string // their names, for a message
+	Nodes   string // the names of these nodes, for a message
 	Err     error  // why they have not answered
-	NoFiles bool
+	NoFiles bool   // these nodes have no files; they were asked because this node has no gateway
 }
 
-// Review asks one node for each set of files about a write. It calls none if all nodes have the same files, or if files don't
-// matter: an operator only changes values other than routes and clusters that the store has already.
+// Review asks one node for each other set of files to review a write, and returns a Report for each set. It asks no node if all
+// have the same files. It also asks none if files can't matter, because an unlimited token only changes values that are already
+// in the store, and that are neither routes nor clusters.
 func (o *Others) Review(ctx context.Context, view kv.View, ops []kv.Op, scope keyscope.Scope) []Report {
 	q, filesMatter := Request{Scope: scope, Findings: true}, scope.Limited() || o.NoGateway
 	for _, op := range ops {
@@ -196,8 +204,8 @@ type files struct {
 	readOnly bool
 }
 
-// group returns a name for the nodes that may answer for each other. A read-only edge must not answer for other kinds of
-// nodes, nor be sorted before them.
+// group returns a name that is equal for nodes whose review can stand for each other's. Read-only edges are less trusted, so they
+// form their own groups. These sort last, so that they can't use up maxGroups.
 func (f files) group() string {
 	if f.readOnly {
 		return "read-only " + f.digest
@@ -205,6 +213,7 @@ func (f files) group() string {
 	return f.digest
 }
 
+// filesOfNodes returns the published digests, by node. It ignores a key that another node has written.
 func filesOfNodes(view kv.View) map[kv.OwnerID]files {
 	all := map[kv.OwnerID]files{}
 	for entry := range view.Under(FilesPrefix) {
@@ -222,8 +231,8 @@ type member struct {
 	stopped bool
 }
 
-// groups returns the gateways whose files differ from the files of this node. A gateway that has stopped recently is included
-// unless a running one has the same files.
+// groups returns the gateways whose files differ from this node's files, by the result of files.group. A gateway that has stopped
+// recently is included, unless a running one has the same files.
 func (o *Others) groups(ctx context.Context, view kv.View) map[string][]member {
 	current, departed := filesOfNodes(view), o.Departed.record(view)
 	if len(current)+len(departed) == 0 && !o.NoGateway {
@@ -266,6 +275,7 @@ func joinStopped(groups map[string][]member) map[string][]member {
 	return joined
 }
 
+// askOne asks the first running node of a group, and the second one if the first doesn't answer.
 func (o *Others) askOne(ctx context.Context, nodes []member, q Request) (a Response, err error) {
 	err = errStopped
 	running := xslices.Without(nodes, func(n member) bool { return n.stopped })

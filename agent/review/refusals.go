@@ -8,16 +8,18 @@ import (
 	"grapevine/kv"
 )
 
-// Replacement is a whole value as its author has written it, who may not have seen the stored one.
+// Replacement is a write of a whole value, in the form that its author has sent. The author may not have seen the stored value,
+// and so may drop its restrictions by mistake.
 type Replacement struct {
 	Key  kv.Key
 	Data []byte // nil for the earlier value in an undo
 	Form spec.Form
 }
 
-// Refusals returns the findings for which an operator's write is refused, and the keys on whose values it depends that there
-// are no others. A node without a gateway only judges the replacements. The error comes from ctx, whose end leaves the
-// findings incomplete.
+// Refusals returns the findings for which an operator's write is refused. premises are the keys on which that result depends. If
+// one of them changes before the write is committed, the write must be checked again.
+//
+// A node without a gateway checks only the replacements. An error means that ctx has ended, so that the findings are incomplete.
 func (n Node) Refusals(ctx context.Context, before, after kv.View, replacements []Replacement) (report analysis.Report, premises []kv.Key, err error) {
 	change := n.Table.Change(before, after)
 	change.Done = ctx.Done()

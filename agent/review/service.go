@@ -14,7 +14,7 @@ import (
 
 var call = peer.Post[Request, Response]("/node/review").ToReadOnly()
 
-// NewOthers returns the way to the nodes with other files, or nil if the node is in no cluster.
+// NewOthers returns the Others of a node, or nil if the node is in no cluster.
 func NewOthers(n *service.Node) *Others {
 	if n.Peers == nil {
 		return nil
@@ -32,8 +32,8 @@ func NewOthers(n *service.Node) *Others {
 	}}
 }
 
-// Service tells other nodes which files this one has, and what a write would do together with them. A node without a
-// gateway has no table, and only remembers the files of the others. o may be nil.
+// Service returns the service that publishes the digest of this node's files, and answers the other nodes' requests for a review.
+// On a node without a gateway, it only remembers the files of the others. o may be nil.
 func (o *Others) Service(n *service.Node) service.Service {
 	if o == nil {
 		return service.Service{}
@@ -57,7 +57,8 @@ func (o *Others) Service(n *service.Node) service.Service {
 	}
 }
 
-// tellFiles keeps the digest of the node's files up to date, until ctx is done.
+// tellFiles publishes the digest of the node's files, and updates it after each reload, until ctx is done. swapped signals a new
+// route table.
 func tellFiles(ctx context.Context, n *service.Node, swapped <-chan struct{}) error {
 	own, err := n.Store.Own(kv.OwnerID(n.ID))
 	if err != nil {

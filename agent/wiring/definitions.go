@@ -15,14 +15,18 @@ import (
 	"grapevine/kv"
 )
 
+// The route of an announced service must outlive its instances, for example while the service is down or under maintenance.
+// Instances are ephemeral keys, so the leader stores a record of each such service's definition below cluster/services/. A node
+// that starts later can then serve the same route. If the leader has missed a service, another node stores its record.
+
 const (
-	// definitionsRetry is how often a node that misses a write checks whether it can make it. It is also the least time
+	// definitionsRetry is how often a node whose records differ from the stored ones checks again. It is also the least time
 	// that the other nodes leave the leader for storing a definition.
 	definitionsRetry    = 2 * time.Second
 	definitionsPerWrite = 64
 )
 
-// definitionService stores the definitions that announced services need without their instances.
+// definitionService returns the service that keeps the stored records up to date, after each new route table.
 func (s *Set) definitionService() service.Service {
 	var swapped notify.Signal
 	return service.Service{
@@ -47,8 +51,8 @@ func (s *Set) definitionService() service.Service {
 	}
 }
 
-// updateDefinitions makes at most one write, and reports whether the stored definitions differed from this node's. The
-// leader's definitions count. Other nodes only add those that it lacks.
+// updateDefinitions compares the stored records with those that this node's table needs, and reports whether they differ. It
+// makes at most one write. The leader adds, changes and deletes records. Other nodes only add missing ones.
 func (s *Set) updateDefinitions(ctx context.Context, offers definitionOffers) (outdated bool) {
 	table, view := s.Gateway.Table(), s.Store.View()
 	if table.Rev() != view.Rev() { // another table follows
@@ -85,8 +89,9 @@ func definitionChanges(wanted map[string][]byte, view kv.View) (ops []kv.Op) {
 
 func definitionKey(id string) kv.Key { return kv.Key(plan.ServicePrefix + id) }
 
-// definitionOffers has the services whose definitions this node needs, each with the time from which it stores a missing one
-// itself. The time is zero once the definition has been stored, so that a deletion by the leader is final.
+// definitionOffers maps the id of each service whose record this node needs to the time from which the node stores a missing
+// record itself. The time is zero once the record has been stored. So if the leader deletes it later, this node doesn't store it
+// again.
 type definitionOffers map[string]time.Time
 
 // update returns the services whose definitions this node should store now.

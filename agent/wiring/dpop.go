@@ -9,9 +9,11 @@ import (
 	"grapevine/internal/base/peer"
 )
 
-// This file lets a node spend a DPoP proof on the node that has issued its nonce.
+// A DPoP proof (RFC 9449) must be accepted only once in the whole cluster. So each proof is recorded at the node that has issued
+// its nonce. This file has the call with which other nodes ask that node.
 
-// A client waits for this call, and only needs another nonce if it fails.
+// proofCall asks a node to record the use of a proof. Its time limit is short, because a client is waiting, and only has to fetch
+// another nonce if the call fails.
 var proofCall = peer.Post[dpop.Use, dpop.Decision]("/node/proof").FromReadOnly().Within(time.Second)
 
 // connectProofs joins the ledger of a node's gateway to the ledgers of its cluster.

@@ -16,8 +16,8 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// Addresses returns the addresses that a program such as keepalived may have added. The kernel doesn't record that, so
-// the result may include a fixed alias.
+// Addresses returns the host's addresses that a program such as keepalived may have added. The kernel doesn't record who has
+// added an address, so the result may include a fixed alias.
 func Addresses() (floating []netip.Addr, err error) {
 	table, err := syscall.NetlinkRIB(unix.RTM_GETADDR, unix.AF_UNSPEC)
 	if err != nil {
@@ -41,6 +41,7 @@ func Addresses() (floating []netip.Addr, err error) {
 	return floating, nil
 }
 
+// addressOf returns the IP address in a netlink message of the type RTM_NEWADDR.
 func addressOf(m *syscall.NetlinkMessage) (ip netip.Addr) {
 	attributes, _ := syscall.ParseNetlinkRouteAttr(m) // it fails only for other types of messages
 	for _, a := range attributes {
@@ -51,8 +52,9 @@ func addressOf(m *syscall.NetlinkMessage) (ip netip.Addr) {
 	return ip
 }
 
-// mayFloat leaves out the addresses from DHCP and SLAAC, and an interface's own. keepalived adds IPv6 addresses without
-// duplicate address detection.
+// mayFloat reports whether an address looks like one that keepalived has added. It must be permanent, unlike those from DHCP and
+// SLAAC. It must also be a /32 or /128, or an IPv4 address that is not the first of its interface (followsIPv4), or an IPv6
+// address without duplicate address detection.
 func mayFloat(info *unix.IfAddrmsg, ip netip.Addr, followsIPv4 bool) bool {
 	switch {
 	case !ip.IsGlobalUnicast() || info.Flags&unix.IFA_F_PERMANENT == 0:
@@ -65,14 +67,16 @@ func mayFloat(info *unix.IfAddrmsg, ip netip.Addr, followsIPv4 bool) bool {
 	return info.Flags&unix.IFA_F_NODAD != 0
 }
 
-// isEthernet reports whether an interface is up, and has the broadcasts with which an address moves.
+// isEthernet reports whether an interface is up and can broadcast. An address moves by a broadcast, so it can't float on other
+// interfaces.
 func isEthernet(index uint32) bool {
 	const wanted = net.FlagUp | net.FlagBroadcast
 	link, err := net.InterfaceByIndex(int(index))
 	return err == nil && link.Flags&wanted == wanted
 }
 
-// AwaitRemoval waits until the host has none of some results of Addresses, or ctx is done. It returns the removed ones.
+// AwaitRemoval waits until the host has lost all of the addresses, or ctx is done. It returns those that it has lost. The
+// addresses must come from Addresses.
 func AwaitRemoval(ctx context.Context, addresses []netip.Addr) (removed []netip.Addr) {
 	changes := subscribe()
 	defer changes.Close()
@@ -90,7 +94,8 @@ func AwaitRemoval(ctx context.Context, addresses []netip.Addr) (removed []netip.
 	}
 }
 
-// subscribe returns a socket that gets a message for each change of an address, or nil, whose methods fail.
+// subscribe returns a netlink socket that gets a message whenever an address changes. After an error it returns nil, whose
+// methods return errors.
 func subscribe() *os.File {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.NETLINK_ROUTE)
 	if err != nil {

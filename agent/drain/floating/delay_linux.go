@@ -11,8 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Delay makes the kernel drop the SYNs to some addresses until end is called, so that clients repeat them. Each TCP listener
-// for all addresses gets a more specific one whose queue is full. Call end after an error too.
+// Delay makes new TCP connections to the addresses wait until end is called. The kernel drops their SYN packets, so clients send
+// them again a second later, and then reach the address's new host. Call end after an error too.
+//
+// That needs no firewall rule. For each listener on all addresses, such as :80, Delay opens a second one on the floating address
+// alone, and fills its accept queue. The kernel prefers the more specific listener, and drops SYNs while its queue is full.
 func Delay(listeners []*os.File, addresses []netip.Addr) (end func(), err error) {
 	var d delay
 	var errs []error
@@ -35,7 +38,7 @@ func (d *delay) end() {
 // cover delays the connections to one listener.
 func (d *delay) cover(listener int, addresses []netip.Addr) error {
 	bound := tcpAddress(listener)
-	// The option is only needed while the second listener is bound. Later, it would let any process of the user take clients.
+	// SO_REUSEPORT is needed only while the second listener is being bound. If it stayed, any process of this user could take clients.
 	_ = unix.SetsockoptInt(listener, unix.SOL_SOCKET, unix.SO_REUSEPORT, 1) // otherwise block fails
 	defer unix.SetsockoptInt(listener, unix.SOL_SOCKET, unix.SO_REUSEPORT, 0)
 	for _, ip := range addresses {
@@ -77,7 +80,7 @@ var (
 
 const maxTTL = 255
 
-// block listens at an address with a queue of one connection, and fills the queue.
+// block opens a listener at an address with room for one waiting connection, and fills that room with a connection of its own.
 func (d *delay) block(at netip.AddrPort) error {
 	var name unix.Sockaddr = &unix.SockaddrInet6{Addr: at.Addr().As16(), Port: int(at.Port())}
 	family := ipv6
@@ -92,7 +95,8 @@ func (d *delay) block(at netip.AddrPort) error {
 	if err != nil {
 		return err
 	}
-	// A client that took the place before the filler would be reset later. Hardly any client's packets arrive with this TTL.
+	// A client that got into the queue before the filler would be reset later. So the listener accepts only packets with the highest
+	// TTL, which hardly any client's packets have.
 	_ = unix.SetsockoptInt(listener, family.level, family.minTTL, maxTTL)
 	_ = unix.SetsockoptInt(filler, family.level, family.ttl, maxTTL)
 	_ = unix.SetsockoptInt(listener, unix.SOL_SOCKET, unix.SO_REUSEPORT, 1) // otherwise Bind fails

@@ -41,7 +41,7 @@ type crash struct {
 	announcing.Crash
 	id            string
 	at            time.Time
-	certain       bool // the process has not returned
+	certain       bool // the process has exited, or has not announced itself again within reconnectWithin
 	inMaintenance bool
 }
 
@@ -97,7 +97,7 @@ func (c crash) reason() string {
 	return fmt.Sprintf("exit status %d", *c.ExitStatus)
 }
 
-// Alarms returns one for each service that crashes repeatedly outside its maintenances.
+// Alarms returns an alarm for each service that crashes repeatedly. Crashes during a maintenance don't count.
 func (c *Crashes) Alarms() (alarms finding.Alarms) {
 	byRoute := map[string][]crash{}
 	for _, one := range c.recent() {

@@ -11,13 +11,14 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// localWindows lists the running maintenances that affect only one node.
+// localWindows is a node's list of its running local maintenances, which are those that were started with --local.
 type localWindows struct {
 	ID       string   `json:"id"`
 	Name     string   `json:"name"`
 	Clusters []string `json:"clusters"` // "" is the whole gateway
 }
 
+// listLocal returns this node's local maintenances to a node that asks for them.
 func (s *Service) listLocal(context.Context, struct{}) (localWindows, error) {
 	own := localWindows{ID: s.node.ID, Name: s.node.Name}
 	for _, m := range s.node.Gateway.Table().Maintenance() {
@@ -28,8 +29,8 @@ func (s *Service) listLocal(context.Context, struct{}) (localWindows, error) {
 	return own, nil
 }
 
-// CheckOtherNodes returns a notice for each maintenance of another node that rejects the requests of a window, and one for
-// the nodes that don't answer.
+// CheckOtherNodes returns a notice for each local maintenance of another node that still rejects the requests of the maintenance
+// w. It adds one notice for the nodes that don't answer.
 func (s *Service) CheckOtherNodes(ctx context.Context, w Window) (notices []spec.Fault) {
 	nodes, missing := askGateways(ctx, s.node, w, localCall, struct{}{})
 	xslices.SortBy(nodes, func(n localWindows) string { return n.Name })

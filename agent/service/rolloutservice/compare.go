@@ -12,10 +12,18 @@ import (
 	"grapevine/kv"
 )
 
+// This file has the statistics that decide on a canary. The nodes with the new values are the canary, and those with the old
+// values are the baseline. Their requests are compared for each subject: a changed route, cluster or tenant, or all requests
+// together.
+//
+// For each subject, several signals count bad requests, such as 5xx responses or slow ones. Each signal has a limit for how much
+// larger the canary's share may be. The canary is worse if the whole confidence interval of that difference is above the limit.
+// It is good if all intervals are below their limits. Otherwise more requests are needed.
+
 const (
 	// The widths of the confidence intervals, in standard deviations. They are wide because each round tests them again.
 	promoteZ, abortZ = 3, 3.5
-	// minRequests is what each group needs before its figures can be evidence for a canary.
+	// minRequests is how many requests both the canary and the baseline need for a subject before it can count as good.
 	minRequests = 100
 	// allErrorIncrease is the limit for the shares of 4xx and 5xx responses, and of unfinished requests. They depend on the
 	// clients, which differ between nodes.
@@ -27,7 +35,8 @@ const (
 	minSlowdown  = 2 * time.Millisecond
 )
 
-// role is what a subject has to do with the change.
+// role says how the change affects a subject. A subject "needs evidence" if the canary is promoted only once that subject counts
+// as good.
 type role int
 
 const (
@@ -38,6 +47,7 @@ const (
 	wholeNode             // needs evidence; absolute limits don't apply, because any route can be broken
 )
 
+// roleOf returns the role of a changed key. current is a view with the old values.
 func roleOf(change kv.Effect, current kv.View) role {
 	old, existed := current.Get(change.Entry.Key)
 	disabled := func(value []byte) bool {
@@ -53,7 +63,7 @@ func roleOf(change kv.Effect, current kv.View) role {
 	return changed
 }
 
-// sample contains the counts of both groups by region.
+// sample has the request counts of one subject for the canary and for the baseline, each by region.
 type sample struct{ canary, baseline map[string]*rollout.Counts }
 
 // of returns the counts to which a node's requests are added.
@@ -71,6 +81,7 @@ func (s *sample) of(p *participant) *rollout.Counts {
 	return group[p.Region]
 }
 
+// sum adds up the counts of all regions.
 func sum(byRegion map[string]*rollout.Counts) *rollout.Counts {
 	var all, none rollout.Counts
 	for _, c := range byRegion {
@@ -79,8 +90,8 @@ func sum(byRegion map[string]*rollout.Counts) *rollout.Counts {
 	return &all
 }
 
-// reference returns the counts with which a region's canary nodes are compared: the counts of its other nodes, or of all regions
-// if these have no requests.
+// reference returns the counts with which the canary nodes of a region are compared. These are the counts of the region's
+// baseline nodes or, if these have no requests, of the baseline in all regions.
 func (s *sample) reference(region string, g signal) *rollout.Counts {
 	if own := s.baseline[region]; own != nil && g.among(own) > 0 {
 		return own
@@ -100,7 +111,7 @@ func (s share) bounds(z float64) (low, high float64) {
 	return (center - spread) / (1 + z*z/s.n), (center + spread) / (1 + z*z/s.n)
 }
 
-// signal is a kind of bad requests.
+// signal is one kind of bad requests, with the limit for their share.
 type signal struct {
 	name string
 	// count returns how many of the requests in c are bad. usual are the counts of the region's baseline so far.
@@ -112,6 +123,7 @@ type signal struct {
 	of func(*rollout.Counts) uint64
 }
 
+// among returns the number of requests in c of which the signal's bad requests are a share.
 func (g signal) among(c *rollout.Counts) float64 {
 	if g.of == nil {
 		return float64(c.Requests())
@@ -119,13 +131,16 @@ func (g signal) among(c *rollout.Counts) float64 {
 	return float64(g.of(c))
 }
 
+// timed returns the number of requests whose duration is measured, which are the successful ones.
 var timed = (*rollout.Counts).Successes
 
+// started returns the number of finished and unfinished requests.
 func started(c *rollout.Counts) uint64 { return c.Requests() + c.Unfinished() }
 
 // unfinished finds requests that hang. They would count as errors only at their timeout, which may be after the promotion.
 func unfinished(c, _ *rollout.Counts, _ bool) float64 { return float64(c.Unfinished()) }
 
+// signalKey identifies a signal from one round to the next.
 type signalKey struct {
 	name     string
 	absolute bool
@@ -138,8 +153,9 @@ func serverErrors(c, _ *rollout.Counts, _ bool) float64 { return float64(c.Serve
 // allErrors includes 5xx responses, because a route that only has these shows none of its usual 4xx responses.
 func allErrors(c, _ *rollout.Counts, _ bool) float64 { return float64(c.ServerErrors + c.ClientErrors) }
 
-// slow counts the baseline's requests above its quantile q, and the canary's above a multiple of it. The shares are equal
-// if the canary is slower by exactly that factor.
+// slow returns the count function of a signal for latency. For the baseline, it counts the requests above the baseline's quantile
+// q. For the canary, it counts those above factor times that quantile. So the two shares are equal if the canary is slower by
+// exactly that factor.
 func slow(q, factor float64) func(c, usual *rollout.Counts, ofCanary bool) float64 {
 	return func(c, usual *rollout.Counts, ofCanary bool) float64 {
 		bound := usual.Quantile(q)
@@ -188,8 +204,9 @@ func (s *subject) signals(l rollout.Limits) (signals []signal) {
 	return signals
 }
 
-// shares returns the shares of bad requests in s, which is all or a part of it. The baseline's regions are weighted like the
-// canary's, so that a slow or broken region counts equally on both sides.
+// shares returns the share of bad requests in s for the canary and for the baseline. s is either all, the subject's whole sample,
+// or one round of it. The baseline's regions get the same weights as the canary's, so that a slow or broken region counts equally
+// on both sides.
 func (g signal) shares(s, all *sample) (canary, baseline share) {
 	total, variance := g.among(sum(s.canary)), 0.0
 	for _, region := range slices.Sorted(maps.Keys(s.canary)) {
@@ -209,7 +226,8 @@ func (g signal) shares(s, all *sample) (canary, baseline share) {
 	return share{min(canary.p, 1), total}, share{min(baseline.p, 1), baseline.n} // sums may exceed 1 by rounding
 }
 
-// excess returns the bounds of the value that g.limit applies to. For a difference, they are Newcombe's.
+// excess returns the confidence interval of the value that g.limit applies to: the canary's share for an absolute limit, and
+// otherwise the difference of the shares, by Newcombe's method.
 func (g signal) excess(canary, baseline share, z float64) (low, high float64) {
 	low, high = canary.bounds(z)
 	if g.absolute {
@@ -220,7 +238,8 @@ func (g signal) excess(canary, baseline share, z float64) (low, high float64) {
 	return difference - math.Hypot(canary.p-low, otherHigh-baseline.p), difference + math.Hypot(high-canary.p, baseline.p-otherLow)
 }
 
-// countWorse counts for each signal whether the requests of one round exceed its limit, however few they are.
+// countWorse updates s.worseRounds with the requests of one round. For each signal, that is the number of rounds in a row whose
+// requests have exceeded the limit, however few they were.
 func (s *subject) countWorse(round *sample, l rollout.Limits) {
 	rounds := map[signalKey]int{}
 	for _, g := range s.signals(l) {
@@ -228,7 +247,7 @@ func (s *subject) countWorse(round *sample, l rollout.Limits) {
 		if g.absolute {
 			baseline.p = 0
 		}
-		// Only better requests show that it was a burst. Clients that wait for a backend that hangs send none for a long time.
+		// A round without requests doesn't end the series. Clients that wait for a hanging backend send none for a long time.
 		continues := canary.n == 0 && s.worseRounds[g.key()] > 0
 		if continues || canary.p-baseline.p > g.limit {
 			rounds[g.key()] = s.worseRounds[g.key()] + 1
@@ -237,7 +256,8 @@ func (s *subject) countWorse(round *sample, l rollout.Limits) {
 	s.worseRounds = rounds
 }
 
-// compare returns the figures and the decision for a subject. lasting reports whether it is worse, and not only by a burst.
+// compare returns the figures and the decision for a subject. lasting is true if the canary is worse, and has been so for
+// minWorseRounds, so that it is not only a burst of errors.
 func (s *subject) compare(name string, l rollout.Limits) (c rollout.Comparison, lasting bool) {
 	c = rollout.Comparison{Subject: name, Canary: sum(s.all.canary).Figures(), Baseline: sum(s.all.baseline).Figures(), Decision: rollout.Good}
 	hasBaseline := c.Baseline.Requests > 0

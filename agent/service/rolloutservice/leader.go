@@ -50,7 +50,7 @@ type Member struct {
 	Alive, Gateway, Voter, Leader, ReadOnly bool
 }
 
-// Decider is a node's part in rollouts.
+// Decider supervises rollouts. Every node has one, but it measures and decides only while its node is the leader.
 type Decider struct {
 	o        Options
 	progress atomic.Pointer[Progress] // of the last canary that this node has measured
@@ -108,7 +108,8 @@ func (d *Decider) Run(ctx context.Context) error {
 	return nil
 }
 
-// follow calls supervise for each rollout of a kind while this node leads. Its context ends with the rollout.
+// follow waits for each rollout of a kind, and calls supervise for it whenever this node is the leader. supervise gets the
+// rollout's deadline by this node's clock, and a context that ends with the rollout or the leadership.
 func (d *Decider) follow(ctx context.Context, kind rollout.Kind, supervise func(context.Context, *rollout.Rollout, time.Time)) {
 	var start kv.Entry
 	starts := func() (running bool) {
@@ -152,6 +153,8 @@ func (d *Decider) timeLeft(ctx context.Context, r *rollout.Rollout, seen time.Ti
 	return min(r.Deadline.Add(time.Since(seen)).Sub(d.o.Now()), r.Timeout)
 }
 
+// superviseCanary polls the gateways once in each roundInterval, until the canary can be promoted or must be aborted. It then
+// writes that decision.
 func (d *Decider) superviseCanary(ctx context.Context, r *rollout.Rollout, deadline time.Time) {
 	d.progress.Store(nil)
 	view := d.o.Store.View()
@@ -199,8 +202,9 @@ func (d *Decider) poll(ctx context.Context, r *rollout.Rollout, q rollout.Reques
 	})
 }
 
-// conclude writes a decision, and tries until it succeeds or ctx is done. It asks no node meanwhile, so their leases end if
-// nothing can be written.
+// conclude writes the decision on a canary. If a promotion can't be written, it aborts the canary instead, and repeats that until
+// it succeeds or ctx is done. It polls no node meanwhile. So if nothing can be written, the canary nodes' leases expire, and they
+// return to the old values.
 func (d *Decider) conclude(ctx context.Context, r *rollout.Rollout, v decision) {
 	if v.promote && ctx.Err() == nil {
 		err := d.write(ctx, Promotion(r, v.reason))
@@ -225,7 +229,8 @@ func AbortTxn(r *rollout.Rollout, reason string) kv.Txn {
 	return r.End(nil, "canary aborted: "+oneLine(reason)+origin(r))
 }
 
-// origin leads from the history of a key to the author of its value.
+// origin returns the end of a revision's message, which names the author of the canary. The history would otherwise show only the
+// leader.
 func origin(r *rollout.Rollout) string {
 	by, _ := kv.AuthorOf(r.Start.By)
 	return fmt.Sprintf("; started by %s in revision %d", by, r.Start.ModRev.Rev)
@@ -238,6 +243,7 @@ func isOverwritten(view kv.View, r *rollout.Rollout, key kv.Key) bool {
 	return entry.ModRev.Compare(r.Start.ModRev) > 0
 }
 
+// write commits a transaction in the name of this node, and logs the outcome.
 func (d *Decider) write(ctx context.Context, t kv.Txn) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()

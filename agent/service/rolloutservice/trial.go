@@ -12,6 +12,12 @@ import (
 	"grapevine/kv"
 )
 
+// The leader measures a canary in rounds. In each round, it asks all participating nodes for their request counts, adds them to
+// the subjects, and compares the canary with the baseline (see compare.go).
+//
+// A canary on all nodes has no other nodes as its baseline. It begins with a lead: a period in which the nodes still serve the
+// old values, and whose requests become the baseline.
+
 const (
 	// warmUp is the time for new connections after all canary nodes serve the new values. Its requests are not counted.
 	warmUp = 2 * time.Second
@@ -29,7 +35,7 @@ type reply struct {
 	dead bool
 }
 
-// decision ends a canary, unless it has no reason.
+// decision is the result of a round. An empty reason means that the canary goes on. Otherwise it is promoted or aborted.
 type decision struct {
 	promote bool
 	reason  string
@@ -50,23 +56,24 @@ type trial struct {
 	comparisons []rollout.Comparison
 	canaryOnly  streak
 
-	leadEnd time.Time // by the leader's clock
+	leadEnd time.Time // when the lead ends, by the leader's clock
 	applies bool      // the lead is over, so the nodes are told to serve the new values
 }
 
+// participant is a canary node or a baseline node.
 type participant struct {
 	rollout.Node
 	isCanary bool
 	heard    time.Time      // when it last reported on this canary, or when the trial began
-	last     rollout.Report // from which its next requests are counted; zero before the counting begins
+	last     rollout.Report // its previous report, whose counts are subtracted from the next; zero before the counting begins
 }
 
-// subject has the counts of one kind of requests.
+// subject has the counts of the requests for one changed or affected key, or of all requests.
 type subject struct {
 	role        role
 	all         sample
 	worseRounds map[signalKey]int
-	// ignoresLatency is set for all requests together while trial.keysShowLatency.
+	// ignoresLatency is set for the subject of all requests while keysShowLatency returns true.
 	ignoresLatency bool
 	// failing describes a destination that has failed only on canary nodes in the last failingRounds rounds.
 	failing       string
@@ -88,7 +95,8 @@ func newTrial(r *rollout.Rollout, current kv.View) *trial {
 	return t
 }
 
-// request names the routes that some nodes count, so that all do.
+// request returns the request for the next round. It lists the affected routes that any node has reported, so that all nodes
+// count them.
 func (t *trial) request() rollout.Request {
 	q := rollout.Request{Canary: t.ID, Apply: t.applies}
 	for name, s := range t.subjects {
@@ -99,7 +107,7 @@ func (t *trial) request() rollout.Request {
 	return q
 }
 
-// round takes the replies of the participants.
+// round processes the replies of one round, which are in the order of participants, and returns the decision.
 func (t *trial) round(replies []reply, now time.Time) decision {
 	reported, waiting := true, 0
 	for i := range t.Nodes {
@@ -132,7 +140,7 @@ func (t *trial) round(replies []reply, now time.Time) decision {
 	return t.judge()
 }
 
-// failure returns why a canary node ends the canary, or "".
+// failure returns the problem of a canary node for which the canary must be aborted, or "".
 func (p *participant) failure(r reply, now time.Time) string {
 	if p.heard.IsZero() || r.err == nil && !r.Since.IsZero() {
 		p.heard = now
@@ -192,8 +200,9 @@ func (t *trial) count(replies []reply) {
 	}
 }
 
-// keysShowLatency reports whether the requests of the changed keys show what the change does to the latency. The latency of all
-// requests then says nothing more, and it rises whenever a slower route gets more clients.
+// keysShowLatency reports whether the requests for the changed keys are enough to show what the change does to the latency. The
+// latency of all requests is then ignored. It would add nothing, and it rises whenever a slower route happens to get more
+// clients.
 func (t *trial) keysShowLatency() (shown bool) {
 	for name, s := range t.subjects {
 		if s.role == wholeNode {
@@ -210,7 +219,8 @@ func (t *trial) keysShowLatency() (shown bool) {
 	return shown
 }
 
-// findFailing notes the destinations that only the change can have made fail.
+// findFailing records, for each subject, a destination that fails on a canary node but not on the baseline. Only the change can
+// have caused that.
 func (t *trial) findFailing(replies []reply) {
 	known, found := map[string]bool{}, map[string]string{}
 	for i, r := range replies {
@@ -238,7 +248,7 @@ func (t *trial) findFailing(replies []reply) {
 // maxSubjects limits the names that nodes report. Their files can have different routes for a cluster.
 const maxSubjects = 4 * rollout.MaxSubjects
 
-// judge compares the groups.
+// judge compares the canary with the baseline for each subject, and returns the decision.
 func (t *trial) judge() decision {
 	t.comparisons = nil
 	var abort string
@@ -272,6 +282,7 @@ func (t *trial) judge() decision {
 	return decision{}
 }
 
+// decisions lists the results of a comparison, the worst first.
 var decisions = []string{rollout.Worse, rollout.TooFew, rollout.Inconclusive, rollout.Good, rollout.Unused}
 
 // expire returns the decision at the deadline.

@@ -9,8 +9,12 @@ import (
 	"grapevine/kv"
 )
 
-// unsafeKeys returns the keys of a rollout whose pending values must not be served after the write, although it doesn't
-// change them.
+// A rollout has pending values: the new values of a canary, or the old values to which an unconfirmed change returns. Applying
+// only some of them, or applying them after another write, can open access that no reviewed state had. This file finds the keys
+// for which that is so.
+
+// unsafeKeys returns the keys of a rollout whose pending values would be unsafe together with the write w, although w doesn't
+// change these keys.
 func (w *write) unsafeKeys(r *rollout.Rollout) (keys []kv.Key) {
 	if !w.changesConfiguration() {
 		return nil
@@ -22,7 +26,7 @@ func (w *write) unsafeKeys(r *rollout.Rollout) (keys []kv.Key) {
 
 func (w *write) touchesKeyOf(change kv.Effect) bool { return w.touches(change.Entry.Key) }
 
-// edits returns how the write differs from the state that a rollout leads to.
+// edits returns the changes of w as edits of the state that has the rollout's pending values.
 func (w *write) edits(r *rollout.Rollout) (edits []review.Edit) {
 	pending, own := w.current.With(r.Overlay()), map[kv.Key]bool{}
 	for _, key := range append(r.Keys(), r.Kept...) {
@@ -44,8 +48,9 @@ func pendingEdits(view kv.View, changes []kv.Effect) (edits []review.Edit) {
 	return edits
 }
 
-// safePart returns the operations of an undo that keep the configuration valid, and that don't admit too much
-// without the others. It leaves out the keys in pinned. It also returns the keys that it has left out for either reason.
+// safePart returns in safe the operations of an undo that can be applied without the rest. It leaves out two kinds of keys, and
+// returns them too. needed are those whose undo would make the configuration invalid. unsafe are the keys in pinned, and those
+// whose undo would then admit too much.
 func (d *Decider) safePart(view kv.View, ops []kv.Op, pinned []kv.Key) (safe []kv.Op, needed, unsafe []kv.Key) {
 	for unsafe = pinned; ; {
 		wanted := xslices.Without(ops, func(op kv.Op) bool { return slices.Contains(unsafe, op.Key) })

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// A parser takes several hundred bytes for a value, however short it is. So a part of a document may have only one value
-// for each bytesPerValue, and spareValues more. Routes have 10 to 25 bytes for each value, and the largest key has half
-// as many values as are spare.
+// A parser needs several hundred bytes for each value, however short. An 8 MB list such as [1,1,1,…] would take gigabytes. So any
+// part of a document may have only one value for each bytesPerValue, and spareValues more. Real routes have 10 to 25 bytes for
+// each value, and the largest valid key has half as many values as spareValues.
 const (
 	bytesPerValue = 8
 	spareValues   = 250_000
@@ -23,11 +23,11 @@ const TooDense = "too many short values, which would fill the memory: the limit 
 func CountValues(data []byte) (values, denseLine int) {
 	isJSON := json.Valid(data)
 	var (
-		owed     int    // the bytes that the latest values lack
-		open     []byte // brackets
-		quotes   int    // since the last value
+		owed     int    // how many bytes the recent values are short of bytesPerValue each
+		open     []byte // the brackets that are open
+		quotes   int    // the quotes since the last value
 		hasEntry bool   // a comma or brace has counted the entry that the next colon belongs to
-		line     int    // the offset of its beginning
+		line     int    // the offset at which the current line begins
 		latest   = -1   // the offset of the latest value
 		before   = byte('\n')
 	)
