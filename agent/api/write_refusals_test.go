@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"grapevine/agent/announcing"
 	"grapevine/agent/api"
 	"grapevine/agent/operation"
 	"grapevine/gateway/analysis"
@@ -25,6 +26,7 @@ const (
 	openExport     = "PUT routes/export path=/admin/export" + sameBackend
 
 	exportBypasses = "restriction_bypassed:gateway/routes/export"
+	siteBypasses   = "restriction_bypassed:gateway/routes/site"
 	siteOpens      = "requests_opened:gateway/routes/site"
 	adminEnds      = "restriction_ended:gateway/routes/admin"
 )
@@ -92,50 +94,60 @@ func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
 		"a deletion":                   {nil, "DELETE routes/admin", siteOpens},
 		"a recursive deletion":         {nil, "DELETE routes/admin?recurse=1", siteOpens},
 		"a disabled route":             {nil, "PATCH routes/admin enabled=false", siteOpens},
-		"fewer methods":                {nil, "PATCH routes/admin methods=POST", "restriction_bypassed:gateway/routes/site"},
+		"fewer methods":                {nil, "PATCH routes/admin methods=POST", siteBypasses},
 		"another path":                 {nil, "PATCH routes/admin path=/backoffice/{**r}", siteOpens},
 		"a transaction":                {nil, `POST txn {"then":[` + deleteAdmin + `]}`, siteOpens},
 		"its other branch":             {nil, `POST txn {"compare":[{"key":"gateway/routes/site","target":"absent"}],"else":[` + deleteAdmin + `]}`, siteOpens},
 		"the end of inheritAccess":     {[]string{openExport + ",inheritAccess=true"}, openExport, exportBypasses},
 		"a change to the same backend": {[]string{"PUT routes/export path=/admin/export" + otherBackend}, openExport, "requests_opened:gateway/routes/export"},
 		"a route without its hosts":    {onOneHost, openExport + ",timeout=90s", exportBypasses},
-		"a catch-all for all hosts":    {onOneHost, openSite, "restriction_bypassed:gateway/routes/site"},
-		"a catch-all for another host": {onOneHost, openSite + ",hosts=b.test", "restriction_bypassed:gateway/routes/site"},
+		"a catch-all for all hosts":    {onOneHost, openSite, siteBypasses},
+		"a catch-all for another host": {onOneHost, openSite + ",hosts=b.test", siteBypasses},
 		"a cluster that joins it":      {onOwnCluster, "PUT clusters/slow destinations.a.address=http://127.0.0.1:9001", "requests_opened:gateway/routes/export"},
 
 		"a cluster that joins it as localhost": {onOwnCluster, "PUT clusters/slow destinations.a.address=http://localhost:9001", "requests_opened:gateway/routes/export"},
 
-		"localhost for 127.0.0.1":       {nil, "PUT routes/export path=/admin/export,backends=http://localhost:9001", exportBypasses},
-		"the IPv6 loopback address":     {nil, `PUT routes/export path=/admin/export,backends="http://[::1]:9001"`, exportBypasses},
-		"a port that is left out":       {[]string{"PATCH routes/admin backends=http://app:80"}, "PUT routes/export path=/admin/export,backends=http://app", exportBypasses},
-		"a public catch-all":            {onPrivateListener, openSite, "restriction_bypassed:gateway/routes/site"},
-		"a public catch-all for a host": {onPrivateListener, openSite + ",hosts=b.test", "restriction_bypassed:gateway/routes/site"},
+		"localhost for 127.0.0.1":          {nil, "PUT routes/export path=/admin/export,backends=http://localhost:9001", exportBypasses},
+		"the IPv6 loopback address":        {nil, `PUT routes/export path=/admin/export,backends="http://[::1]:9001"`, exportBypasses},
+		"a port that is left out":          {[]string{"PATCH routes/admin backends=http://app:80"}, "PUT routes/export path=/admin/export,backends=http://app", exportBypasses},
+		"a public catch-all":               {onPrivateListener, openSite, siteBypasses},
+		"a public catch-all for a host":    {onPrivateListener, openSite + ",hosts=b.test", siteBypasses},
+		"a catch-all with a password":      {onPrivateListener, openSite + ",credentials.basic=on", siteBypasses},
+		"a 403 without its host":           {append(onPrivateListener, closeAdmin), openSite + ",hosts=b.test", siteBypasses},
+		"the deletion of the 403":          {append(onPrivateListener, closeAdmin, openSite), "DELETE routes/closed", siteBypasses},
+		"a narrower 403":                   {append(onPrivateListener, closeAdmin, openSite), "PATCH routes/closed path=/admin/users", siteBypasses},
+		"a public part of a private path":  {onPrivateListener, openExport + ",timeout=90s", exportBypasses},
+		"a private route that is replaced": {onPrivateListener, `POST txn {"then":[` + deleteAdmin + "," + txnPutting("site", "path=/{**r}"+sameBackend) + `]}`, siteBypasses},
 
-		"a private path that is closed": {append(onPrivateListener, closeAdmin), openSite, ""},
-		"a private catch-all":           {onPrivateListener, openSite + ",listeners=partners", ""},
-		"a catch-all with a password":   {onPrivateListener, openSite + ",credentials.basic=on", ""},
-		"another public path":           {onPrivateListener, "PUT routes/blog path=/blog" + sameBackend, ""},
-		"another public backend":        {onPrivateListener, "PUT routes/site path=/{**r}" + otherBackend, ""},
-		"its hosts and inheritAccess":   {onOneHost, openExport + ",hosts=a.test,inheritAccess=true", ""},
-		"a host beside a protected one": {[]string{"DELETE routes/site", "PATCH routes/admin hosts=a.test,path=/{**r}"}, openSite + ",hosts=b.test", ""},
-		"a host with other paths there": {onOneHost, openSite + ",hosts=b.test,pathPrefix=/public", ""},
-		"a host that the guard has too": {[]string{"DELETE routes/site", "PATCH routes/admin hosts=[a.test,b.test]"}, openSite + ",hosts=b.test", ""},
-		"a cluster that stays apart":    {onOwnCluster, "PUT clusters/slow destinations.a.address=http://127.0.0.1:9003", ""},
-		"another path for all hosts":    {onOneHost, "PUT routes/blog path=/blog" + sameBackend, ""},
-		"another backend for all hosts": {onOneHost, "PUT routes/export path=/admin/export" + otherBackend, ""},
-		"a host that was open":          {[]string{"DELETE routes/site", "PATCH routes/admin hosts=a.test", openSite + ",allowAnonymous=true"}, openExport, ""},
-		"inheritAccess":                 {nil, openExport + ",inheritAccess=true", ""},
-		"allowAnonymous":                {nil, openExport + ",allowAnonymous=true", ""},
-		"the same restriction":          {nil, openExport + officeOnly, ""},
-		"another backend":               {nil, "PUT routes/export path=/admin/export" + otherBackend, ""},
-		"a route that denies all":       {nil, openExport + ",ipDenyList=[0.0.0.0/0,::/0]", ""},
-		"a requirement":                 {[]string{"PUT requirements/admin paths=/admin/**" + officeOnly}, "DELETE routes/admin", ""},
-		"no route behind it":            {[]string{"DELETE routes/site"}, "DELETE routes/admin", ""},
-		"a catch-all behind it":         {[]string{"DELETE routes/site"}, openSite, ""},
-		"all routes":                    {nil, "DELETE routes?recurse=1", ""},
-		"a rename":                      {nil, `POST txn {"then":[` + deleteAdmin + "," + txnPutting("new", openAdmin+officeOnly) + `]}`, ""},
-		"a branch that isn't taken":     {nil, `POST txn {"compare":[{"key":"gateway/routes/site","target":"absent"}],"then":[` + deleteAdmin + `]}`, ""},
-		"a bypass that was there":       {[]string{"DELETE routes/site", "DELETE routes/admin", openExport, protectedAdmin}, "PATCH routes/export timeout=90s", ""},
+		"a private path that is closed":  {append(onPrivateListener, closeAdmin), openSite, ""},
+		"a private catch-all":            {onPrivateListener, openSite + ",listeners=partners", ""},
+		"a closed path of a host":        {append(onPrivateListener, closeAdmin+",hosts=b.test"), openSite + ",hosts=b.test", ""},
+		"the same path with a password":  {onPrivateListener, "PUT routes/staff " + openAdmin + ",credentials.basic=on", ""},
+		"a part with a password":         {onPrivateListener, openExport + ",credentials.basic=on", ""},
+		"a part of a private catch-all":  {append(onPrivateListener, "PATCH routes/admin path=/{**r}"), openExport, ""},
+		"a 403 that has no private path": {[]string{"DELETE routes/site", "DELETE routes/admin", closeAdmin, openSite}, "DELETE routes/closed", ""},
+		"another public path":            {onPrivateListener, "PUT routes/blog path=/blog" + sameBackend, ""},
+		"another public backend":         {onPrivateListener, "PUT routes/site path=/{**r}" + otherBackend, ""},
+		"its hosts and inheritAccess":    {onOneHost, openExport + ",hosts=a.test,inheritAccess=true", ""},
+		"a host beside a protected one":  {[]string{"DELETE routes/site", "PATCH routes/admin hosts=a.test,path=/{**r}"}, openSite + ",hosts=b.test", ""},
+		"a host with other paths there":  {onOneHost, openSite + ",hosts=b.test,pathPrefix=/public", ""},
+		"a host that the guard has too":  {[]string{"DELETE routes/site", "PATCH routes/admin hosts=[a.test,b.test]"}, openSite + ",hosts=b.test", ""},
+		"a cluster that stays apart":     {onOwnCluster, "PUT clusters/slow destinations.a.address=http://127.0.0.1:9003", ""},
+		"another path for all hosts":     {onOneHost, "PUT routes/blog path=/blog" + sameBackend, ""},
+		"another backend for all hosts":  {onOneHost, "PUT routes/export path=/admin/export" + otherBackend, ""},
+		"a host that was open":           {[]string{"DELETE routes/site", "PATCH routes/admin hosts=a.test", openSite + ",allowAnonymous=true"}, openExport, ""},
+		"inheritAccess":                  {nil, openExport + ",inheritAccess=true", ""},
+		"allowAnonymous":                 {nil, openExport + ",allowAnonymous=true", ""},
+		"the same restriction":           {nil, openExport + officeOnly, ""},
+		"another backend":                {nil, "PUT routes/export path=/admin/export" + otherBackend, ""},
+		"a route that denies all":        {nil, openExport + ",ipDenyList=[0.0.0.0/0,::/0]", ""},
+		"a requirement":                  {[]string{"PUT requirements/admin paths=/admin/**" + officeOnly}, "DELETE routes/admin", ""},
+		"no route behind it":             {[]string{"DELETE routes/site"}, "DELETE routes/admin", ""},
+		"a catch-all behind it":          {[]string{"DELETE routes/site"}, openSite, ""},
+		"all routes":                     {nil, "DELETE routes?recurse=1", ""},
+		"a rename":                       {nil, `POST txn {"then":[` + deleteAdmin + "," + txnPutting("new", openAdmin+officeOnly) + `]}`, ""},
+		"a branch that isn't taken":      {nil, `POST txn {"compare":[{"key":"gateway/routes/site","target":"absent"}],"then":[` + deleteAdmin + `]}`, ""},
+		"a bypass that was there":        {[]string{"DELETE routes/site", "DELETE routes/admin", openExport, protectedAdmin}, "PATCH routes/export timeout=90s", ""},
 
 		"an omitted allow list":       {nil, "PUT routes/admin " + openAdmin, adminEnds},
 		"omitted with allowAnonymous": {nil, "PUT routes/admin " + openAdmin + ",allowAnonymous=true", adminEnds},
@@ -304,4 +316,21 @@ func TestUnfinishedReviewRefusesTheWrite(t *testing.T) {
 	if r := n.change(write, analysis.NotReviewed); r.status != 200 {
 		t.Errorf("with accept: %d %s", r.status, r.body)
 	}
+}
+
+func TestStoredRouteOfAServiceDoesNotPublishPrivatePaths(t *testing.T) {
+	n := startNode(t)
+	n.mustChange("PUT routes/admin path=/admin/{**r},listeners=internal" + sameBackend)
+	a, err := announcing.Parse([]byte(`{"routeId":"site","hosts":["shop.test"],"path":"/{**r}","address":"http://127.0.0.1:9001"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := n.leases.Announce(t.Context(), a, ""); err != nil {
+		t.Fatal(err)
+	}
+	const write = "PUT routes/site hosts=shop.test,path=/{**r},cluster=site,timeout=5s"
+	if got := refusedNames(t, n.change(write, "")); !slices.Equal(got, []string{siteBypasses}) {
+		t.Errorf("refused for %q, want %s", got, siteBypasses)
+	}
+	n.mustChange(write + ",inheritAccess=true")
 }

@@ -91,7 +91,7 @@ func openings(c Change) (found []opening, gaveUp bool) {
 		if !s.escapes(from, to) {
 			return ""
 		}
-		if s.publishes(from, to) {
+		if publishes(from, to) {
 			return "paths that only a private listener has served may now be requested on the default listeners"
 		}
 		return describeLoss(s.checksOf(from).Checks(), s.checksOf(to).Checks())
@@ -129,13 +129,12 @@ func (s *sampler) escapes(from, to *plan.Route) bool {
 	if isVacant(from) || isPublic(to) || admitsNobody(to) {
 		return false
 	}
-	return s.publishes(from, to) || (s.undercuts(to, from) && s.dropsCheck(from, to))
+	return publishes(from, to) || (s.undercuts(to, from) && s.dropsCheck(from, to))
 }
 
-// publishes reports whether guard is only on private listeners, while open is on a default listener and has no check of its own
-// to make up for that.
-func (s *sampler) publishes(guard, open *plan.Route) bool {
-	return !guard.Spec.OnDefaultListener() && open.Spec.OnDefaultListener() && !s.checksOf(open).addsTo(s.checksOf(guard))
+// publishes reports whether guard is a private route, while open is on a default listener.
+func publishes(guard, open *plan.Route) bool {
+	return !guard.Spec.OnDefaultListener() && open.Spec.OnDefaultListener()
 }
 
 // admitsNobody reports whether a route denies all addresses.
@@ -216,8 +215,10 @@ func (s *sampler) remedyFor(guard, open *plan.Route, code string) string {
 	byHost := code == RestrictionBypassed
 	keep := "set inheritAccess=true to keep those restrictions"
 	switch {
-	case s.publishes(guard, open):
-		keep = fmt.Sprintf("first close the paths of route %q on the default listeners, with a route that has respond.status=403", guard.ID)
+	case publishes(guard, open) && sentDepth(guard) <= sentDepth(open):
+		keep = fmt.Sprintf("give this route the listeners and restrictions of route %q", guard.ID)
+	case publishes(guard, open):
+		keep = fmt.Sprintf("close the paths of route %q by a route with respond.status=403 and the same hosts as route %q, if any", guard.ID, open.ID)
 	case byHost && sentDepth(guard) > sentDepth(open):
 		keep = fmt.Sprintf("to keep its paths protected, first let route %q apply to all hosts of this one", guard.ID)
 	case byHost && sentDepth(guard) == sentDepth(open):

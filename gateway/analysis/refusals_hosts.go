@@ -14,12 +14,7 @@ import (
 // tryFurtherHosts finds the routes that let a client get past a guard by sending another host, or by using a default listener
 // in place of the guard's private one.
 func (s moveSearch) tryFurtherHosts() {
-	var edited []*routing.Rule
-	for _, change := range s.edits() {
-		if now := change.Now.GetRoute(); now != nil && selects(now) && now.Forwards() != nil && !isPublic(now) {
-			edited = append(edited, ruleOf(now))
-		}
-	}
+	edited := s.mayGainRequests()
 	if edited == nil {
 		return
 	}
@@ -54,14 +49,37 @@ func (s moveSearch) tryFurtherHosts() {
 	}
 }
 
+// mayGainRequests returns the rules of the routes that may forward further requests after the change: the edited routes, and
+// the routes behind an edited one that has refused certain paths. It leaves out those with allowAnonymous.
+func (s *sampler) mayGainRequests() (rules []*routing.Rule) {
+	seen := map[string]bool{}
+	for _, change := range s.edits() {
+		routes := []*plan.Route{change.Now.GetRoute()}
+		if old := change.Old.GetRoute(); old != nil && closes(old) && old.Spec.NamesPaths() {
+			routes = append(routes, s.near(s.RoutesAfter.Served, ruleOf(old), ruleOf(old).Opens)...)
+		}
+		for _, r := range routes {
+			if r != nil && !seen[r.Key] && selects(r) && r.Forwards() != nil && !isPublic(r) {
+				seen[r.Key] = true
+				rules = append(rules, ruleOf(r))
+			}
+		}
+	}
+	return rules
+}
+
 // guardsPerKind is how many guards are tried among those that differ only in their hosts. It is 2, because one of them may be the
 // edited route itself.
 const guardsPerKind = 2
 
-// guardsHosts reports whether a rule from before the change is a guard for certain hosts or private listeners, and remains a guard.
+// guardsHosts reports whether a rule from before the change is a private route, or is a guard for certain hosts and
+// remains a guard.
 func (s *sampler) guardsHosts(rule *routing.Rule) bool {
 	guard := routeOf(rule)
-	if (guard.Spec.Hosts == nil && guard.Spec.OnDefaultListener()) || !guards(guard) {
+	if !guard.Spec.OnDefaultListener() {
+		return true
+	}
+	if guard.Spec.Hosts == nil || !guards(guard) {
 		return false
 	}
 	kept := s.After.Results.Get(guard.Key).GetRoute()
@@ -121,17 +139,28 @@ func onBackends(p *plan.Plan, r *plan.Route) *routing.Rule {
 	return rule
 }
 
-// opensByHost reports whether a request of guard newly reaches its backend through open, if the client sends it for a host and to
-// a listener of open. A route that has only other hosts or listeners counts as a deliberate second way in, unless guard protects
-// only a part of its paths, such as /admin beside a catch-all.
+// singlesOut reports whether guard's paths need protection from open, although open has only other hosts or listeners. Such a
+// route counts as a deliberate second way in, except in two cases:
+//
+//   - guard protects only a part of its paths, such as /admin beside a catch-all;
+//   - it publishes a part of a private route's named paths without a check of its own, such as /admin/export beside /admin.
+func (s *sampler) singlesOut(guard, open *plan.Route) bool {
+	if sentDepth(guard) >= sentDepth(open) {
+		return sentDepth(guard) > sentDepth(open)
+	}
+	return publishes(guard, open) && guard.Spec.NamesPaths() && !s.checksOf(open).addsTo(s.checksOf(guard))
+}
+
+// opensByHost reports whether a request of guard newly reaches its backend through open, if the client sends it for a host and
+// to a listener of open.
 func (s moveSearch) opensByHost(guard, open *plan.Route) bool {
 	ofGuard, ofOpen := trieOf(guard), trieOf(open)
-	singlesOut := sentDepth(guard) > sentDepth(open)
+	singlesOut := s.singlesOut(guard, open)
 	for q := range s.requests(open, guard, samplePaths(ruleOf(open), ruleOf(guard))...) {
 		path := string(q.Path)
 		isSamePath := bytes.Equal(forwardedPath(action.NewTarget(guard.Spec), path), forwardedPath(action.NewTarget(open.Spec), path))
 		guarded := *q
-		if s.publishes(guard, open) {
+		if publishes(guard, open) {
 			guarded.Listener = guard.Spec.Listeners[0]
 		}
 		if ofGuard.Match(&guarded).Rule == nil || (ofOpen.Match(&guarded).Rule == nil && !(singlesOut && isSamePath)) {
@@ -139,7 +168,7 @@ func (s moveSearch) opensByHost(guard, open *plan.Route) bool {
 		}
 		for _, host := range either(open.Spec.Hosts, nil) {
 			q.Host = sampleHost(host)
-			wasOpen := s.sharedBackend(routeOf(s.RoutesBefore.Served.Match(q).Rule), guard)
+			wasOpen := s.sharedBackend(servedBy(&s.RoutesBefore, q), guard)
 			if !wasOpen && sameKey(checkedBy(&s.RoutesAfter, q), open) && s.compare(q, guard, open) {
 				return true
 			}
