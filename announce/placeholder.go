@@ -18,7 +18,7 @@ type Placeholder struct {
 }
 
 // StartPlaceholder announces a placeholder for the instance that c describes, and doesn't wait. The caller must call End. Errors
-// are ignored, because a cluster with nodes of an older release refuses every placeholder. A real problem also fails the
+// are ignored, because a cluster with nodes of an older release refuses every placeholder. A real problem is reported when it fails the
 // instance's own announcement.
 func StartPlaceholder(c Config) *Placeholder {
 	p := &Placeholder{started: make(chan *Announcer, 1)}
@@ -58,6 +58,6 @@ func (p *Placeholder) End(stopped bool) {
 	case <-a.Done():
 	}
 	if stopped && p.life.Err() == nil {
-		_, _ = a.Drain(p.life) // a gateway that misses the drain calls the service down, which loses no request
+		_, _ = a.Drain(p.life) // a gateway that misses the drain only reports the service as down
 	}
 }

@@ -89,7 +89,7 @@ func (d *Drainer) state(ctx context.Context) api.DrainState {
 	default:
 		state.WaitsFor = cmp.Or(p.clients, p.instances, d.awaitedRequests(decided), d.awaitedDuty())
 	}
-	// While only the instances are left, ask the other nodes too: a node of the previous release may be the cause of that wait.
+	// While only the instances are left, ask the other nodes too. One of the previous release doesn't end its streams to them.
 	awaitsInstances := p.clients == "" && p.instances != ""
 	if state.WaitsFor != "" && !awaitsInstances {
 		return state
@@ -119,7 +119,7 @@ func (d *Drainer) awaitedRequests(decided *decision) string {
 		return ""
 	}
 	before := time.Now()
-	if decided.Last { // new clients keep coming
+	if decided.Last { // no other node is ready, so new clients keep coming, and only the earlier connections count
 		before = decided.Since
 	}
 	switch {

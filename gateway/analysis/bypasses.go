@@ -75,9 +75,14 @@ func searchBypasses(c *Change, strict bool) *bypassSearch {
 	return s
 }
 
-// weigh reports in less whether the request q, which r serves, has to pass fewer checks than guard has. code is "" if that is a
-// warning. It is the code of a strict finding if a requirement or allowAnonymous shows that someone has thought about the
-// request, or if guard belongs to a stopped service.
+// weigh judges the request q, which r serves although guard's checks are meant for it. less reports whether that is a finding,
+// and code is "" for a warning. In three cases someone has thought about the request, so the finding is only a strict one:
+//
+//   - A requirement covers the request. It is a finding only if the requirement demands less than guard.
+//   - guard belongs to a stopped service.
+//   - r has allowAnonymous.
+//
+// The first two are not reported by Lint, for which s.all is set.
 func (s *bypassSearch) weigh(q *routing.Request, r, guard *plan.Route) (code string, less bool) {
 	if s.Requirements != nil {
 		if own := s.demandsOn(s.after(), r, q); own.required {
@@ -112,8 +117,9 @@ func (s *bypassSearch) report(q *routing.Request, r, guard *plan.Route) bool {
 	return less && code == ""
 }
 
-// remedyForService returns advice on how to make guard apply to r, if r inherits access or is an operator's copy of an announced
-// route. It returns "" if the usual remedy fits.
+// remedyForService returns special advice for two cases, and "" for all others. A service announces paths that guard hides with a
+// 404, which doesn't hold for services. Or an operator has stored a route with a service's id, which no longer inherits guard's
+// checks.
 func (s *bypassSearch) remedyForService(r, guard *plan.Route) string {
 	isStoredCopy := r.Layer == plan.LayerOperator && announcedRoute(s.After.Results.Get(r.Key)) != nil
 	onlyHides := closes(guard) && !guard.Restricted
@@ -127,8 +133,8 @@ func (s *bypassSearch) remedyForService(r, guard *plan.Route) string {
 }
 
 // isSuspect reports whether a bypass of guard by r would be worth a finding. It isn't if r serves no content, or is a deliberate
-// exception, such as /admin/login with allowAnonymous below a protected /admin. depth is sentDepth or forwardedDepth, for
-// comparing their paths.
+// exception, such as /admin/login with allowAnonymous below a protected /admin. depth returns the number of literal segments in a
+// route's path, either as clients send it or as the backend receives it.
 func (s *bypassSearch) isSuspect(r, guard *plan.Route, depth func(*plan.Route) int) bool {
 	isGenerated := r.Spec.ManagedBy != "" && guard.Spec.ManagedBy != "" // Kubernetes resources have no allowAnonymous
 	isExcused := isPublic(r) && isNarrower(r, guard, depth)
@@ -145,7 +151,8 @@ var (
 // an nginx server that listens on 443 and 8443 gives such routes. public has the routes with the same backend on the default
 // listeners.
 //
-// It is false if the change adds that open route, because the change then publishes what only guard has served so far.
+// If guard existed before, and the open route is new, the result is false: until now, those paths were served only on guard's
+// port.
 func (s *bypassSearch) isSecondPort(guard *plan.Route, public []*plan.Route) bool {
 	if !s.checksOf(guard).Private() || guard.Spec.Clients != nil || s.rechecked != nil {
 		return false
@@ -169,7 +176,7 @@ func (s *bypassSearch) isSecondPort(guard *plan.Route, public []*plan.Route) boo
 }
 
 // searchOverlaps compares the changed route r with each route that may match the same requests. Either of the two may be the
-// guard.
+// guard. a.Opens(b) means that the rule a may take requests from the rule b.
 func (s *bypassSearch) searchOverlaps(r *plan.Route, rule *routing.Rule) {
 	threatens := func(open, guard *routing.Rule) bool {
 		return guards(routeOf(guard)) && (open.Opens(guard) || (closes(routeOf(guard)) && guard.Opens(open)))
@@ -180,7 +187,8 @@ func (s *bypassSearch) searchOverlaps(r *plan.Route, rule *routing.Rule) {
 	}
 }
 
-// tryOverlap looks for a request that guard matches, but that r receives.
+// tryOverlap looks for a request that guard matches, but that r receives. If guard only refuses its paths, with a fixed 403 for
+// example, it also looks for a request that r forwards as such a path, in another letter case or after a rewrite.
 func (s *bypassSearch) tryOverlap(r, guard *plan.Route) {
 	if s.reported[bypass{open: r.Key, guard: guard.Key}] || !s.undercuts(r, guard) || !s.isSuspect(r, guard, sentDepth) {
 		return
@@ -191,7 +199,7 @@ func (s *bypassSearch) tryOverlap(r, guard *plan.Route) {
 		return
 	}
 	if closes(guard) && r.Forwards() != nil && len(guard.Spec.Methods)+len(guard.Spec.Headers)+len(guard.Spec.Query)+len(guard.Spec.Clients) == 0 {
-		s.tryPath(r, guard, paths[0]) // it has no backend, but hides a path of r's
+		s.tryPath(r, guard, paths[0])
 		for _, other := range rewrittenInto(r, guard, paths[0]) {
 			s.tryPath(r, guard, other)
 		}

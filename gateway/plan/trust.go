@@ -7,7 +7,8 @@ import (
 )
 
 // destinationSource says where the destinations of a cluster come from. It decides how far they are trusted: which secrets they
-// receive, and whether their responses may name a file for the gateway to send. See docs/design/security.md#trust-in-backends.
+// receive, and whether their responses may name a file for the gateway to send, as with X-Accel-Redirect. See
+// docs/design/security.md#trust-in-backends.
 type destinationSource int
 
 const (
@@ -41,8 +42,11 @@ func (c *Cluster) destinationSource(ofTenant bool) destinationSource {
 	return byOperator
 }
 
-// MayNameFiles reports whether a response from the cluster may name a file for the gateway to send. s is the route's sendFile, and
-// must not be nil. ofTenant is true if c replaces a route's cluster for a tenant.
+// MayNameFiles reports whether a response from the cluster may name a file for the gateway to send. s is the route's sendFile,
+// and must not be nil. ofTenant is true if c replaces a route's cluster for a tenant.
+//
+// The destinations that the operator has chosen may, also if these are the instances of an announced service. Destinations that
+// have taken the place of the operator's choice, which are a tenant's or announced ones, must be listed in allowFrom.
 func (c *Cluster) MayNameFiles(s *spec.SendFile, ofTenant bool) bool {
 	switch c.destinationSource(ofTenant) {
 	case byTenant:
@@ -53,10 +57,13 @@ func (c *Cluster) MayNameFiles(s *spec.SendFile, ofTenant bool) bool {
 	return true
 }
 
-// Succeeds reports whether a request of the route r, which is waiting for the cluster before, may be sent to c, a newer version of
-// that cluster. The request has passed the checks of an older table and already carries its secrets, so c must be allowed to receive
-// it as it is. r is nil for a request that the gateway itself makes.
-func (c *Cluster) Succeeds(before *Cluster, r *Route) bool {
+// MayReplace reports whether a waiting request of the route r may be sent to c, a newer version of its cluster. before is the
+// version for which the request began to wait, in a queue or during a maintenance. r is nil for a request that the gateway itself
+// makes.
+//
+// The request has passed the checks of the older table, and its secrets and its path are already set. So c must not need further
+// checks, must be allowed to receive these secrets, and must expect the same path prefix.
+func (c *Cluster) MayReplace(before *Cluster, r *Route) bool {
 	if r == nil {
 		return true
 	}

@@ -45,7 +45,7 @@ func (c *Cluster) mayMoveTo(now *Cluster, w *Policy) bool {
 		return true
 	}
 	mayMove := c.registry.o.MayMove
-	return now.Planned.Succeeds(c.Planned, w.route) && (mayMove == nil || mayMove(c.Planned, now.Planned))
+	return now.Planned.MayReplace(c.Planned, w.route) && (mayMove == nil || mayMove(c.Planned, now.Planned))
 }
 
 // newest returns the cluster that has replaced c, or c itself.

@@ -13,7 +13,7 @@ import (
 type Recovery struct {
 	// Server is the node's new server id.
 	Server string
-	// EpochID is the random id of the new epoch.
+	// EpochID is the random id of the new epoch. An epoch is the history of revisions between two recoveries.
 	EpochID [16]byte
 	// CatchUp, if set, lets the store fetch changes that only other nodes have. It is called while raft is
 	// stopped. If it fails, raft continues unchanged.
@@ -115,7 +115,7 @@ func (r *Raft) moveFilesAside(server string, renamed func() error) error {
 		}
 	}
 	r.distrustsLog, r.logIsUnused = false, true
-	if err := renamed(); err != nil { // no log may get an id that the next start doesn't know
+	if err := renamed(); err != nil { // save the id before the new log is created, or the next start couldn't use that log
 		return err
 	}
 	r.mu.Lock()
@@ -157,7 +157,7 @@ func (r *Raft) applyLog() error {
 	for index := first; index <= last && failed == nil; index++ {
 		var entry raft.Log
 		err := r.storage.backend.GetLog(index, &entry)
-		if errors.Is(err, errChecksum) { // later entries apply only if the store has this one
+		if errors.Is(err, errChecksum) { // unless the store already has this change, the later entries won't apply either
 			r.log.Warn("a damaged entry of raft's log is skipped", "index", index)
 			continue
 		}

@@ -14,11 +14,12 @@ import (
 	"grapevine/kv/keypath"
 )
 
-// Limits on this node's operations that are sent to other nodes by MadeOwned.
+// This node's puts and deletions, its operations, wait in a queue. The gossip layer takes them from there with MadeOwned, in
+// batches of the type Change, and sends them to other nodes. These are the limits of the queue and of a batch.
 const (
-	maxMade      = 1024      // operations that wait for the next call
-	maxMadeOps   = 64        // operations in one change
-	maxMadeBytes = 128 << 10 // approximate size of the keys and values in one change
+	maxMade      = 1024      // operations in the queue
+	maxMadeOps   = 64        // operations in one batch
+	maxMadeBytes = 128 << 10 // approximate size of the keys and values in one batch
 )
 
 // ErrOtherOwner is returned by Keys.Own if an earlier call had another owner.
@@ -38,17 +39,17 @@ type Own struct {
 	// all.mu guards the fields below.
 	log     *ownerLog    // this node's keys
 	pending map[Key]bool // the keys from before the restart that have not been put again
-	made    []madeOp     // the operations that MadeOwned has not returned yet
+	made    []madeOp     // the queue: the operations that MadeOwned has not returned yet
 	from    uint64       // the sequence number before the first operation in made
 	whole   bool         // the incarnation is new, so MadeOwned must return all keys instead of made
 	lost    bool         // made has overflowed, so other nodes have to pull the changes
-	// foreign is the highest mark that other nodes have reported for this node's keys while it was beyond this node's mark. Disputed
-	// returns it.
+	// foreign is the highest mark that other nodes have reported for this node's keys, among those marks that this node had not
+	// reached itself. Disputed returns it, and explains the causes.
 	foreign  Mark
 	disputed notify.Signal // fires when foreign rises
 }
 
-// madeOp is one change of this node: an operation, or the announcement of a restart if op is nil.
+// madeOp is an entry of the queue: an operation, or the announcement of a restart if op is nil.
 type madeOp struct {
 	op         *Op
 	restartSeq uint64
@@ -91,7 +92,8 @@ func (k *Keys) adopt(owner OwnerID) {
 	})
 }
 
-// renumber restarts the log at mark, and writes the existing keys again with new sequence numbers, in their previous order.
+// renumber restarts the log at mark, and writes the existing keys again with new sequence numbers, in their previous order. A
+// claim is the log's entry for one put of a key.
 func (o *Own) renumber(mark Mark) {
 	l := o.log
 	old := slices.Clone(l.claims)
@@ -120,7 +122,9 @@ func (o *Own) Begin(atLeast uint64) (uint64, error) {
 	text, _ := o.all.disk.Local(incarnationName)
 	stored, _ := strconv.ParseUint(string(text), 10, 64) // always a number, or empty: only this method writes it
 	above := max(atLeast, stored, o.Mark().Incarnation)
+	// The high bits count the starts. The low bits are random, so that a restored disk can't repeat an incarnation.
 	next := (above>>startBits+1)<<startBits | o.all.draw()&(1<<startBits-1)
+	// Other nodes can tell from the number whether this node is a read-only edge.
 	next = withRole(next, o.check.Load() != nil)
 	if above > maxIncarnation || next > maxIncarnation {
 		return 0, fmt.Errorf("there is no valid incarnation above %d", above)

@@ -29,8 +29,8 @@ func (s *Service) listLocal(context.Context, struct{}) (localWindows, error) {
 	return own, nil
 }
 
-// CheckOtherNodes returns a notice for each local maintenance of another node that still rejects the requests of the maintenance
-// w. It adds one notice for the nodes that don't answer.
+// CheckOtherNodes is called when the maintenance w ends. It returns a notice for each other node that still rejects the same
+// requests, because it has a local maintenance. It adds one notice for the nodes that don't answer.
 func (s *Service) CheckOtherNodes(ctx context.Context, w Window) (notices []spec.Fault) {
 	nodes, missing := askGateways(ctx, s.node, w, localCall, struct{}{})
 	xslices.SortBy(nodes, func(n localWindows) string { return n.Name })

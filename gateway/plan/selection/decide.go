@@ -21,9 +21,9 @@ type Closure int
 const (
 	// Open means that the request is served.
 	Open Closure = iota
-	// Reserved means that Decision.Guard has the request's path on another listener.
+	// Reserved means that Decision.Guard serves the request's path only on a private listener (rule 3).
 	Reserved
-	// Replaced means that the request belongs to Decision.Guard, a file's route that a service announces with another path.
+	// Replaced means that the request matches Decision.Guard, a file's route that a service with the same id has replaced (rule 2).
 	Replaced
 	// Inactive means that Decision.Route restricts access, and is outside its schedule.
 	Inactive
@@ -52,7 +52,7 @@ type Result struct {
 	Decision
 	// Rule is the rule of Route, or nil.
 	Rule *routing.Rule
-	// Claim is the configured route because of which generated routes were ignored for this request, or nil.
+	// Claim is a configured route that has priority over all generated routes for this request (rule 1), or nil.
 	Claim *plan.Route
 	// Evading is the more open route that matches the path as it is spelled, if the decision was made for the path in lower case.
 	Evading *plan.Route
@@ -60,7 +60,18 @@ type Result struct {
 	Err error
 }
 
-// Decide returns how a request is served, given m, the route that matches it. Schedules are compared with q.Now().
+// Decide returns how a request is served, given m, the route that matches it. Schedules are compared with q.Now(). It applies
+// nine rules, which the comments below refer to by number. In the examples, a configured route protects /admin/{**rest}.
+//
+//  1. Generated routes, whose rules are marked as Managed, get no requests for the hosts or restricted paths of configured routes.
+//  2. If /admin is in a file, and a service with the same id announces /shop instead, /admin gets 404 and not a catch-all's response.
+//  3. If /admin is only on a private listener, a service that announces /{**rest} doesn't get /admin on the public one.
+//  4. A service that announces /admin/reports gets these requests, but with the restrictions of /admin.
+//  5. That service also gets the quotas of the route that would have had the request.
+//  6. If a standby serves the request, the access rules in the standby's definition apply too.
+//  7. If a protected service has stopped, its requests stay with it, and don't go to a more open catch-all.
+//  8. If /admin has a schedule, its requests get 404 outside that schedule, and don't go to a more open catch-all.
+//  9. /ADMIN/users goes to /admin, and not to an open catch-all with the same backend.
 func (t *Table) Decide(q *routing.Request, m routing.Match) Result {
 	r := t.decideAsSpelled(q, m)
 
@@ -87,7 +98,7 @@ func (t *Table) decideAsSpelled(q *routing.Request, m routing.Match) (r Result) 
 		// 2. to 6. An announcement lifts no rule of the configured routes that it hides.
 		t.inherit(q, &r)
 
-		// 7. A stopped service keeps its requests from a more open route. Rules 2 to 6 then apply to that service.
+		// 7. The requests of a stopped service don't go to a more open route. Rules 2 to 6 then apply to that service.
 		service := t.vacatedService(q, &r)
 		if service == nil {
 			break
@@ -108,7 +119,7 @@ func (t *Table) decideAsSpelled(q *routing.Request, m routing.Match) (r Result) 
 // inherit applies the rules 2 to 6 to the route of r.Rule, and sets the fields of r accordingly.
 func (t *Table) inherit(q *routing.Request, r *Result) {
 	if !r.Rule.Inherits() {
-		// 2. The requests of a file's restricted route don't fall through while a service replaces that route.
+		// 2. A configured route has matched. It may only have done so because a service has replaced a file's restricted route.
 		r.Guard, r.Err = t.replacedGuard(q, r)
 		if r.Guard != nil {
 			r.Closed = Replaced
@@ -129,7 +140,7 @@ func (t *Table) inherit(q *routing.Request, r *Result) {
 	if r.Err != nil {
 		return
 	}
-	if !r.Rule.Announced { // inheritAccess adds quotas, but no standbys, and no unlimitedClients without a quota
+	if !r.Rule.Announced { // a configured route with inheritAccess: it has no standbys, and inherits only real quotas
 		r.Quota = cmp.Or(t.guardWithQuota(r.Decision), t.hiddenWithQuota(q, r.Rule))
 		return
 	}

@@ -55,15 +55,15 @@ func (t *Table) evades(d, other Decision) bool {
 	if known, ok := t.Cache.evades.Load(pair); ok {
 		return known.(bool)
 	}
-	// A route that refuses all requests hides a path of any backend, and the backend of an invalid route is unknown.
+	// These two routes count whatever the backend is: one with a fixed 403 has none, and an invalid route's backend is unknown.
 	guardsAny := accessrule.Closes(other.Route.Spec) || (other.Route.Invalid && other.Route.Restricted)
 	result := guardsAny || (t.isStricter(other, d) && ShareBackend(t.Plan.ClustersOf(d.Route), t.Plan.ClustersOf(other.Route)))
 	t.Cache.evades.Store(pair, result)
 	return result
 }
 
-// isStricter reports whether the decision d rejects callers that other admits. Each may have a check that the other lacks, but
-// a mere filter, such as httpsOnly, is never stricter than a check that keeps strangers out.
+// isStricter reports whether the decision d rejects callers that other admits. Each may have a check that the other lacks. But a
+// route that admits anyone without credentials, and only has a filter such as httpsOnly, is never stricter than one that doesn't.
 func (t *Table) isStricter(d, other Decision) bool {
 	if d.Closed != Open || (d.Guard != nil && d.Guard.Spec.RejectsAll()) {
 		return true
