@@ -13,8 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"grapevine/internal/base/userinput"
 )
 
 // Types of PEM blocks (RFC 7468).
@@ -36,7 +35,7 @@ var (
 
 // read adds the content of one file.
 func (m *material) read(data []byte) error {
-	data, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	data = userinput.AsUTF8(data)
 	m.spent = 0
 	switch {
 	case len(bytes.TrimSpace(data)) == 0:

@@ -13,9 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
+	"grapevine/internal/base/userinput"
 	"grapevine/internal/base/xslices"
 )
 
@@ -83,8 +81,7 @@ const maxPassword = 1024
 // passwordIn returns the password in f, without the byte order mark and the line end that editors add. It returns "" for
 // the zero file.
 func passwordIn(f file) (string, error) {
-	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), f.data)
-	password, err := strings.TrimRight(string(text), "\r\n"), f.err
+	password, err := strings.TrimRight(string(userinput.AsUTF8(f.data)), "\r\n"), f.err
 	switch {
 	case f.path == "":
 		return "", nil

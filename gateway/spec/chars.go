@@ -6,10 +6,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
 	"grapevine/gateway/spec/syntax"
+	"grapevine/internal/base/userinput"
 )
 
 const (
@@ -50,17 +48,10 @@ func endsInNumber(host string) bool {
 	return last != "" && decimalChars.HasAll(last)
 }
 
-// asUTF8 returns the text in UTF-8, without a byte order mark. It converts UTF-16 if
-// the text has a byte order mark. Invalid characters of UTF-16 become U+FFFD.
-func asUTF8(data []byte) []byte {
-	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), data) // these decoders never fail
-	return text
-}
-
 // Text returns the content of a text file in UTF-8. It removes a byte order mark and converts UTF-16, as for
 // configuration files. Any other encoding, and a NUL character, is an error.
 func Text(data []byte) (string, error) {
-	data = asUTF8(data)
+	data = userinput.AsUTF8(data)
 	if !utf8.Valid(data) || bytes.IndexByte(data, 0) >= 0 {
 		return "", errNotUTF8
 	}

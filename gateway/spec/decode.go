@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"grapevine/gateway/spec/syntax"
+	"grapevine/internal/base/userinput"
 )
 
 // Maximum sizes of values, in bytes.
@@ -176,7 +177,7 @@ func (fs Faults) withKey(key string) Faults {
 }
 
 func parseAs(s syntax.Source, data []byte, form Form, buffer *syntax.TreeBuffer) (*syntax.Tree, Faults) {
-	data = asUTF8(data)
+	data = userinput.AsUTF8(data)
 	if !utf8.Valid(data) {
 		at := (&syntax.Cursor{Position: syntax.Position{Source: s, Line: 1, Column: 1}}).Seek(data, invalidUTF8(data))
 		return nil, Faults{faultAt(at, "%v", errNotUTF8)}

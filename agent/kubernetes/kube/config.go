@@ -14,8 +14,6 @@ import (
 	"slices"
 
 	"go.yaml.in/yaml/v3"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"grapevine/internal/base/userinput"
 	"grapevine/internal/base/xslices"
@@ -152,7 +150,7 @@ var lineNumber = regexp.MustCompile(`line \d+: `)
 
 // parseKubeconfig makes the paths in the file relative to dir.
 func parseKubeconfig(data []byte, dir string) (k kubeconfig, err error) {
-	data, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	data = userinput.AsUTF8(data)
 	if _, denseLine := userinput.CountValues(data); denseLine > 0 {
 		return k, fmt.Errorf("line %d: %s", denseLine, userinput.TooDense)
 	}

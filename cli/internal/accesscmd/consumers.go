@@ -8,9 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
 	"grapevine/agent/api"
 	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
@@ -124,8 +121,7 @@ func readPassword(s *command.Session, name string) (password []byte, err error) 
 	if err != nil {
 		return nil, command.UsageError("consumers password: %v", err)
 	}
-	password, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), password)
-	password = bytes.TrimRight(password, "\r\n")
+	password = bytes.TrimRight(userinput.AsUTF8(password), "\r\n")
 	if len(password) == 0 { // blanks may be meant
 		return nil, command.UsageError("consumers password: the password is empty")
 	}

@@ -6,8 +6,7 @@ import (
 	"encoding/asn1"
 	"io"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"grapevine/internal/base/userinput"
 )
 
 // maxKeyFile is the size of the largest file from which package certs reads a key.
@@ -23,7 +22,7 @@ func hasPrivateKey(content io.ReaderAt, size int64) bool {
 	if _, err := content.ReadAt(data, 0); err != nil {
 		return true
 	}
-	data, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	data = userinput.AsUTF8(data)
 	return bytes.Contains(data, []byte("PRIVATE KEY-----")) || beginsWithVersion(data) || isEncryptedPKCS8(data)
 }
 

@@ -11,9 +11,6 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/userinput"
 )
@@ -44,7 +41,7 @@ const maxValues = 500_000
 func parse(data []byte) (document, error) {
 	var value any
 	var err error
-	data, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	data = userinput.AsUTF8(data)
 	if values, _ := userinput.CountValues(data); values > maxValues {
 		return nil, fmt.Errorf("the document has more than %d values, which is the limit", maxValues)
 	}

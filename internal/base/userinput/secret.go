@@ -24,6 +24,12 @@ func SecretText(data []byte) string {
 	if !utf8.Valid(data) {
 		return string(data)
 	}
-	data, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
-	return string(bytes.TrimSpace(data))
+	return string(bytes.TrimSpace(AsUTF8(data)))
+}
+
+// AsUTF8 removes a byte order mark, and converts the text after it from UTF-16 if the mark says so. Invalid characters of UTF-16
+// become U+FFFD. Data without a mark is returned unchanged.
+func AsUTF8(data []byte) []byte {
+	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), data) // these decoders never fail
+	return text
 }
