@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 
+	"grapevine/internal/base/userinput"
 	"grapevine/kv"
 )
 
@@ -122,5 +123,5 @@ func dataDirError(path string, err error) error {
 	if errors.As(err, &at) && at.Path != path {
 		return fmt.Errorf("data directory %q: %s: %w; %s", path, at.Path, at.Err, advice)
 	}
-	return fmt.Errorf("data directory %q: %w; %s", path, withoutPath(err), advice)
+	return fmt.Errorf("data directory %q: %w; %s", path, userinput.WithoutPath(err), advice)
 }

@@ -3,7 +3,6 @@ package agent
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -36,7 +35,7 @@ func (c Config) readInputs() ([]spec.Input, error) {
 	for _, name := range names {
 		data, err := files.ReadFile(name)
 		if err != nil {
-			problems = append(problems, fmt.Errorf("configuration file %q: %w%s", name, withoutPath(err), DirectoryHint(err)))
+			problems = append(problems, fmt.Errorf("configuration file %q: %w%s", name, userinput.WithoutPath(err), DirectoryHint(err)))
 			continue
 		}
 		inputs = append(inputs, spec.Input{Name: name, Data: data})
@@ -64,7 +63,7 @@ func (c Config) fileNames() (names []string, err error) {
 		}
 		files, _, err := DirectoryFiles(path)
 		if err != nil {
-			return nil, exit(exitInvalid, fmt.Errorf("configuration directory %q: %w", path, withoutPath(err)))
+			return nil, exit(exitInvalid, fmt.Errorf("configuration directory %q: %w", path, userinput.WithoutPath(err)))
 		}
 		names = append(names, files...)
 	}
@@ -101,13 +100,4 @@ func DirectoryFiles(dir string) (files, others []string, err error) {
 		}
 	}
 	return files, others, err
-}
-
-// withoutPath removes the operation and the path from an error, for messages that already contain them.
-func withoutPath(err error) error {
-	var path *fs.PathError
-	if errors.As(err, &path) {
-		return path.Err
-	}
-	return err
 }

@@ -152,7 +152,7 @@ func readBootstrap(c Config) (*cluster.Join, error) {
 	}
 	text, err := userinput.ReadFile(c.TokenFile, userinput.Credential)
 	secret := userinput.SecretText(text)
-	if err = cmp.Or(withoutPath(err), bootstrap.CheckSecret(secret)); err != nil {
+	if err = cmp.Or(userinput.WithoutPath(err), bootstrap.CheckSecret(secret)); err != nil {
 		return nil, tokenFileError{fmt.Errorf("--token-file %q: %w", nodeauth.WithoutSecret(c.TokenFile), err)}
 	}
 	return &cluster.Join{Seeds: c.Join, Expect: c.BootstrapExpect, Secret: secret}, nil
@@ -184,7 +184,7 @@ func readJoin(join []string, file string) (*cluster.Join, error) {
 func tokenOf(file string, seeds []string) (*cluster.Join, error) {
 	text, err := userinput.ReadFile(file, userinput.Credential)
 	if err != nil {
-		return nil, tokenFileError{fmt.Errorf("--token-file %q: %w", nodeauth.WithoutSecret(file), withoutPath(err))}
+		return nil, tokenFileError{fmt.Errorf("--token-file %q: %w", nodeauth.WithoutSecret(file), userinput.WithoutPath(err))}
 	}
 	token, err := nodeauth.ParseToken(userinput.SecretText(text))
 	if err != nil && bootstrap.CheckSecret(userinput.SecretText(text)) == nil {

@@ -61,7 +61,7 @@ func (a *Agent) clientAuthorities() (*x509.CertPool, error) {
 	}
 	data, err := userinput.ReadFile(file.value, userinput.Credential)
 	if err != nil {
-		return nil, exit(exitInvalid, file.refuse(withoutPath(err).Error()))
+		return nil, exit(exitInvalid, file.refuse(userinput.WithoutPath(err).Error()))
 	}
 	authorities, err := certs.Roots(data)
 	if err != nil {

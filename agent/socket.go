@@ -12,6 +12,7 @@ import (
 
 	"grapevine/internal/base/reach"
 	"grapevine/internal/base/socket"
+	"grapevine/internal/base/userinput"
 )
 
 const (
@@ -82,7 +83,7 @@ func checkSocket(path string) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
-		return withoutPath(err)
+		return userinput.WithoutPath(err)
 	case info.Mode().Type() != fs.ModeSocket:
 		return errors.New("a file that is not a socket exists at this path")
 	}
@@ -98,7 +99,7 @@ func checkSocket(path string) error {
 
 func bindSocket(draft string) (*net.UnixListener, error) {
 	if err := os.Remove(draft); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, withoutPath(err)
+		return nil, userinput.WithoutPath(err)
 	}
 	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: draft, Net: "unix"})
 	if err != nil {

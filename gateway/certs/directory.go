@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"grapevine/internal/base/userinput"
 )
 
 const (
@@ -72,7 +74,7 @@ func (l *listing) read(dir string, above []fs.FileInfo) {
 		entries, err = os.ReadDir(dir)
 	}
 	if err != nil {
-		l.files = append(l.files, file{path: dir, err: bare(err), directory: true})
+		l.files = append(l.files, file{path: dir, err: userinput.WithoutPath(err), directory: true})
 		return
 	}
 	program, others := layoutOf(entries)
@@ -97,7 +99,7 @@ func (l *listing) read(dir string, above []fs.FileInfo) {
 		case !standard && !hasExtension(name, otherExtensions):
 			l.skip(path, "its extension is not one for certificates or keys, such as .pem")
 		case err != nil:
-			l.files = append(l.files, file{path: path, err: bare(err)})
+			l.files = append(l.files, file{path: path, err: userinput.WithoutPath(err)})
 		case !info.Mode().IsRegular():
 			l.skip(path, "it is not a regular file")
 		case !standard && info.Size() > maxGuessed:

@@ -45,7 +45,7 @@ type file struct {
 func readFile(path string) file {
 	f, err := os.Open(path)
 	if err != nil {
-		return file{path: path, err: bare(err)}
+		return file{path: path, err: userinput.WithoutPath(err)}
 	}
 	defer f.Close()
 	data, err := io.ReadAll(io.LimitReader(f, maxFile+1))
@@ -53,15 +53,7 @@ func readFile(path string) file {
 		err = fmt.Errorf("the file is larger than %d bytes, so it can't be a certificate or key", maxFile)
 	}
 	info, statErr := f.Stat()
-	return file{path: path, data: data, err: bare(err), pipe: statErr == nil && info.Mode()&fs.ModeNamedPipe != 0}
-}
-
-// bare removes the operation and the path from an error.
-func bare(err error) error {
-	if path, ok := errors.AsType[*fs.PathError](err); ok {
-		return path.Err
-	}
-	return err
+	return file{path: path, data: data, err: userinput.WithoutPath(err), pipe: statErr == nil && info.Mode()&fs.ModeNamedPipe != 0}
 }
 
 // read reads the files of l, except for PasswordFile.

@@ -13,6 +13,7 @@ import (
 
 	"grapevine/gateway/files/protected"
 	"grapevine/internal/base/dirgate"
+	"grapevine/internal/base/userinput"
 )
 
 // Location is the place of a file or directory on this node. The gateway opens it for each request. So the file or
@@ -147,9 +148,7 @@ func openFile(open func(string, int, fs.FileMode) (*os.File, error), name string
 
 // Reason returns the reason why a file or directory can't be opened. The text is for operators.
 func Reason(path string, err error) string {
-	if inner, ok := errors.AsType[*fs.PathError](err); ok {
-		err = inner.Err // without the path
-	}
+	err = userinput.WithoutPath(err)
 	if errors.Is(err, fs.ErrNotExist) && strings.Contains(path, `\`) {
 		return err.Error() + `: write / instead of \`
 	}

@@ -1,13 +1,12 @@
 package command
 
 import (
-	"errors"
 	"io"
-	"io/fs"
 	"os"
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/userinput"
 	"grapevine/kv"
 )
 
@@ -47,9 +46,7 @@ func ReadDocument(name string, r io.Reader) (Value, error) {
 }
 
 func Unreadable(name string, err error) *Failure {
-	if path, ok := errors.AsType[*fs.PathError](err); ok {
-		err = path.Err
-	}
+	err = userinput.WithoutPath(err)
 	return &Failure{Code: ExitInvalid, Problem: name + ": " + err.Error(), Cause: err}
 }
 
