@@ -59,6 +59,11 @@ func WriteParams() []Param {
 	}
 }
 
+// WriteParamsWithout returns WriteParams without those that an operation doesn't support.
+func WriteParamsWithout(names ...string) []Param {
+	return slices.DeleteFunc(WriteParams(), func(p Param) bool { return slices.Contains(names, p.Name) })
+}
+
 // WriteResponses returns the responses of an operation that calls Node.Write, and responds with document.
 func WriteResponses(document any, more ...Response) []Response {
 	answers := []Response{

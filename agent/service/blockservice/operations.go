@@ -70,9 +70,6 @@ var (
 
 // Operations returns the operations of the API.
 func Operations() []operation.Operation {
-	params := func() []operation.Param {
-		return slices.DeleteFunc(operation.WriteParams(), func(p operation.Param) bool { return p.Name == "dryRun" })
-	}
 	late := operation.Response{Status: 202, Text: "it is stored, but not all requested nodes serve it yet", Document: BlocksChanged{}}
 	unconfirmed := operation.Fails(412, "needs_confirmation: detail says why; repeat the request with confirm")
 	return []operation.Operation{
@@ -80,7 +77,7 @@ func Operations() []operation.Operation {
 			Endpoint: AddBlocks, Serve: addBlocks,
 			Summary:   "Block clients for a time",
 			Text:      "The proxy responds to them with 403, and ends their open streams. An earlier block of the same address or range is replaced.",
-			Params:    params(),
+			Params:    operation.WriteParamsWithout("dryRun"),
 			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: BlockRequest{}, Limit: maxBody},
 			Responses: operation.ChangeResponses(BlocksChanged{}, "they are blocked", late, unconfirmed),
 		},
@@ -88,7 +85,7 @@ func Operations() []operation.Operation {
 			Endpoint: RemoveBlocks, Serve: removeBlocks,
 			Summary:   "End blocks early",
 			Text:      "Removes all of them, or none.",
-			Params:    params(),
+			Params:    operation.WriteParamsWithout("dryRun"),
 			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: UnblockRequest{}, Limit: maxBody},
 			Responses: operation.ChangeResponses(BlocksChanged{}, "they are removed", late, operation.KeyMissing),
 		},

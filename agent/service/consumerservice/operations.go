@@ -45,7 +45,7 @@ func Operations(reset Reset, lacking Lacking) []operation.Operation {
 		Endpoint: RevokeConsumer, Serve: revokeConsumer, NeedsGateway: true,
 		Summary: "Remove the API keys and the password of a consumer",
 		Text:    "Its other fields and its usage stay. A consumer of a configuration file is copied to the store first, and no longer read from the file.",
-		Params:  slices.DeleteFunc(operation.WriteParams(), func(p operation.Param) bool { return p.Name == "dryRun" }),
+		Params:  operation.WriteParamsWithout("dryRun"),
 		Body:    nothing,
 		Responses: operation.ChangeResponses(RevokedConsumer{}, "the consumer has no credentials", unknown,
 			operation.Response{Status: 202, Text: "it is stored, but not all requested nodes serve it yet", Document: RevokedConsumer{}}),

@@ -29,7 +29,7 @@ func Operations(spreader *purge.Spreader) []operation.Operation {
 		Summary: "Remove responses from the cache of all nodes",
 		Text: "The body has exactly one field. A purge is no change of the store: it needs no leader, and has no revision. Nodes that are cut off apply it when they reconnect. " +
 			"A token with hosts or paths removes only the responses of its own routes.",
-		Params: slices.DeleteFunc(operation.WriteParams(), func(p operation.Param) bool { return p.Name == "dryRun" || p.Name == "message" }),
+		Params: operation.WriteParamsWithout("dryRun", "message"),
 		Body:   operation.SmallBody(purge.Purge{}),
 		Responses: []operation.Response{
 			{Status: 200, Text: "the requested nodes have applied it", Document: Purged{}},

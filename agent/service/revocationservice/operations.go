@@ -63,7 +63,7 @@ func Operations() []operation.Operation {
 			Endpoint: RevokeSessions, Serve: revokeSessions,
 			Summary:   "End sessions of browsers and bearer tokens",
 			Text:      "Each node refuses them as soon as it has received the change. This can't be undone, but the user can log in again.",
-			Params:    slices.DeleteFunc(operation.WriteParams(), func(p operation.Param) bool { return p.Name == "dryRun" }),
+			Params:    operation.WriteParamsWithout("dryRun"),
 			Body:      operation.SmallBody(RevocationRequest{}),
 			Responses: operation.ChangeResponses(NewRevocation{}, "the revocation", operation.Response{Status: 202, Text: "it is stored, but not all requested nodes serve it yet", Document: NewRevocation{}}, operation.ClockSkew),
 		},
