@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"grapevine/internal/base/escape"
 	"grapevine/internal/base/xslices"
 )
 
@@ -282,8 +283,5 @@ func describe(v reflect.Value) string {
 }
 
 func enumerate(texts []string) string {
-	if more := len(texts) - maxShown; more > 0 {
-		texts = append(texts[:maxShown], fmt.Sprintf("and %d more", more))
-	}
-	return strings.Join(texts, ", ")
+	return strings.Join(escape.Abridge(texts, maxShown), ", ")
 }

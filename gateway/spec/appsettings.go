@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec/syntax"
+	"grapevine/internal/base/escape"
 )
 
 // move describes what happens to the field from of the appsettings.json format. The value is either moved to the
@@ -263,11 +264,8 @@ func (r *fileReader) noticeCase(routes *syntax.Tree) {
 		}
 	}
 	const most = 5
-	if len(ids) > most {
-		ids = append(ids[:most], "and "+strconv.Itoa(len(ids)-most)+" more")
-	}
 	if ids != nil {
-		r.notice(routes.At, "routes", strings.Join(ids, ", ")+": paths are case-sensitive here, but ASP.NET ignored case; "+
+		r.notice(routes.At, "routes", strings.Join(escape.Abridge(ids, most), ", ")+": paths are case-sensitive here, but ASP.NET ignored case; "+
 			"set CaseInsensitive in each route: true to keep that, or false to remove this notice")
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"grapevine/gateway/discovery"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/escape"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
@@ -324,9 +325,6 @@ func (k *keys) propose(ctx context.Context, t kv.Txn, r record) error {
 // message names the resources of a write. It is short, because it counts towards the size of each written key.
 func message(owners map[string]bool) string {
 	const named = 3
-	names := slices.Sorted(maps.Keys(owners))
-	if len(names) > named {
-		names = append(names[:named], fmt.Sprintf("and %d more", len(names)-named))
-	}
+	names := escape.Abridge(slices.Sorted(maps.Keys(owners)), named)
 	return shorten(strings.Join(names, ", "), maxReason)
 }

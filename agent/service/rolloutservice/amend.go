@@ -283,8 +283,5 @@ func withReason(text, reason string) string {
 // oneLine returns a text that may come from another node as a part of a revision's message.
 func oneLine(text string) string {
 	const most = 1200 // bytes; an operator's message has up to 1,024
-	if len(text) > most {
-		text = strings.ToValidUTF8(text[:most], "") + "..."
-	}
-	return escape.Line(text)
+	return escape.Line(escape.Cut(text, most))
 }

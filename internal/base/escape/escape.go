@@ -76,3 +76,11 @@ func CutList(names []string, most int) string {
 	}
 	return strings.Join(names, ", ")
 }
+
+// Abridge returns the first most texts, followed by one that says how many more there are, if any. It doesn't change texts.
+func Abridge(texts []string, most int) []string {
+	if len(texts) <= most {
+		return texts
+	}
+	return append(texts[:most:most], fmt.Sprintf("and %d more", len(texts)-most))
+}

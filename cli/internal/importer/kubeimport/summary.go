@@ -73,10 +73,7 @@ func (g *group) lines(state string) (lines []string) {
 		return cmp.Or(len(g.byReason[b])-len(g.byReason[a]), cmp.Compare(a, b))
 	})
 	for _, reason := range xslices.First(reasons, maxReasons) {
-		names := g.byReason[reason]
-		if len(names) > maxNames {
-			names = append(names[:maxNames:maxNames], fmt.Sprintf("and %d more", len(names)-maxNames))
-		}
+		names := escape.Abridge(g.byReason[reason], maxNames)
 		lines = append(lines, escape.Line(fmt.Sprintf("  %s: %s: %s", state, strings.Join(names, ", "), reason)))
 	}
 	if len(reasons) > maxReasons {
