@@ -32,7 +32,7 @@ type conn struct {
 	opened   time.Time
 	dismiss  func()       // begins leave
 	busy     atomic.Int64 // requests in progress
-	ended    atomic.Int64 // when the last request ended, after epoch; 0 if none has
+	ended    atomic.Int64 // clock.Elapsed when the last request ended; 0 if none has
 	answered atomic.Int64 // the same for requests that the handler has answered, except subscriptions
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/internal/base/clock"
 	"grapevine/internal/base/sleep"
 )
 
@@ -25,23 +26,21 @@ const (
 	probePackets = 2
 )
 
-var epoch = time.Now()
-
 func (c *conn) endRequest() {
-	c.ended.Store(int64(time.Since(epoch)))
+	c.ended.Store(int64(clock.Elapsed()))
 	c.busy.Add(-1)
 }
 
 // Finished implements exchange.Hook.
 func (c *conn) Finished(x *exchange.Exchange, _ error) {
 	if !x.IsSubscription() {
-		c.answered.Store(int64(time.Since(epoch)))
+		c.answered.Store(int64(clock.Elapsed()))
 	}
 }
 
-// isWithin reports whether less than d has passed since a time after epoch, which is 0 for never.
+// isWithin reports whether less than d has passed since a value of clock.Elapsed, which is 0 for never.
 func isWithin(d time.Duration, at int64) bool {
-	return at != 0 && time.Since(epoch)-time.Duration(at) < d
+	return at != 0 && clock.Elapsed()-time.Duration(at) < d
 }
 
 // leave tells the client to send no more requests. It closes the connection when the client has had time to read all

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/gateway/upstream/health"
+	"grapevine/internal/base/clock"
 )
 
 // A breaker judges the destinations that are in use. gobreaker only counts failures, so a ledger beside it records which
@@ -121,7 +122,7 @@ func newLedger(window time.Duration) *ledger {
 	return &ledger{step: window / windowSteps, failures: map[culprit]tally{}, dismissed: tally{}}
 }
 
-func (l *ledger) now() int64 { return int64(time.Since(epoch) / l.step) }
+func (l *ledger) now() int64 { return int64(clock.Elapsed() / l.step) }
 
 // charge records a failure, and reports whether it counts.
 func (l *ledger) charge(c culprit) bool {

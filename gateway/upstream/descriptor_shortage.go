@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/overload/shortage"
 	"grapevine/gateway/tunnel"
 	"grapevine/gateway/upstream/health"
+	"grapevine/internal/base/clock"
 )
 
 func isOwnShortage(err error) bool {
@@ -24,7 +25,7 @@ func (r *Registry) relieved(p *poolClient, dial health.Dial) health.Dial {
 		err = r.Reserve.Retry(ctx, func() error {
 			conn, err = dial(ctx)
 			if shortage.Is(err) {
-				p.attempts.shortAt.Store(int32(time.Since(epoch)/time.Second) + 1)
+				p.attempts.shortAt.Store(int32(clock.Elapsed()/time.Second) + 1)
 			}
 			return err
 		})

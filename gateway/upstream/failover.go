@@ -9,6 +9,7 @@ import (
 	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/protocol/attempt"
+	"grapevine/internal/base/clock"
 )
 
 // A request whose destination is silent for half of its time dials the others too. It gives up its attempt only when one of them
@@ -28,8 +29,8 @@ const (
 type failover struct {
 	request attempting    // a copy, so that the original stays on the stack
 	at      int           // index of the attempt's destination
-	start   time.Duration // of the attempt, since epoch
-	began   time.Duration // of the last wait, since epoch
+	start   time.Duration // clock.Elapsed when the attempt began
+	began   time.Duration // clock.Elapsed when the last wait began
 	failed  bool          // the last wait has ended without a connection
 
 	timer     *time.Timer // starts the search; nil if there is none
@@ -60,7 +61,7 @@ func (t *attempting) roundTrip(to transport, at int, b *bounds, start time.Durat
 	}
 	attempt.Current.Set(t.x, nil)
 	if f.failed && err != nil {
-		waited = max(time.Since(epoch)-f.began, 1)
+		waited = max(clock.Elapsed()-f.began, 1)
 		if f.found.to != nil && failure.PhaseOf(err) == exchange.PhaseConnect {
 			t.reachable = f.found
 			err = t.c.destinations[at].connectTimeout()
@@ -78,7 +79,7 @@ func (d *Destination) connectTimeout() error {
 // Begin implements attempt.Watcher.
 func (f *failover) Begin() context.Context {
 	t := &f.request
-	f.began = time.Since(epoch)
+	f.began = clock.Elapsed()
 	left := f.timeLeft()
 	timeout := max(left/2, minSilence)
 	if !t.policy.defaultConnect || len(t.c.destinations) == 1 || timeout >= t.policy.bounds.Connect {
@@ -111,7 +112,7 @@ func (f *failover) End(err error) {
 // timeLeft returns the time for this attempt and all further ones.
 func (f *failover) timeLeft() time.Duration {
 	t := &f.request
-	left := t.policy.total - (time.Since(epoch) - f.start)
+	left := t.policy.total - (clock.Elapsed() - f.start)
 	if !t.deadline.IsZero() {
 		left = time.Until(t.deadline)
 	}

@@ -11,10 +11,8 @@ import (
 	"grapevine/gateway/steps/headers"
 	"grapevine/gateway/telemetry/spans"
 	"grapevine/gateway/upstream/breaker"
+	"grapevine/internal/base/clock"
 )
-
-// epoch is the origin for measuring durations. time.Since reads one clock, while time.Now reads two.
-var epoch = time.Now()
 
 // attemptAt sends x to the destination with index at. If it returns nil, x has the response's head, and the
 // destination is in use until accept or discard is called. See nothingSent for the errors before the attempt.
@@ -55,13 +53,14 @@ func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
 	if left := c.timeInRelease(x, t.policy); left > b.Timeout && !trial {
 		to = &extension{transport: to, client: client, limit: left}
 	}
-	var began time.Duration
+	var start time.Duration
 	if d.recorded {
-		began = d.load.Record().Begin()
+		start = d.load.Record().Begin()
+	} else {
+		start = clock.Elapsed()
 	}
-	start := time.Since(epoch)
 	waited, err := t.roundTrip(to, at, b, start)
-	took := time.Since(epoch) - start
+	took := clock.Elapsed() - start
 	x.Upstream += took
 	x.Slow = took > time.Second && took > b.Timeout/15
 	var forHealth error
@@ -79,7 +78,7 @@ func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
 		t.blamed = d
 	}
 	if d.recorded {
-		d.load.Record().End(began, d.outcomeForAuto(x, forHealth))
+		d.load.Record().End(start, took, d.outcomeForAuto(x, forHealth))
 	}
 	// A request that has failed before says little about this destination, unless that can't be reached.
 	mayFailAnywhere := t.isRepeatedByDefault() && !trial && !noDestinationReached(err)

@@ -27,7 +27,7 @@ type LastFailure struct {
 // attempts records how the latest attempts at an address have ended. It doesn't affect the choice of destinations.
 type attempts struct {
 	inARow  atomic.Int32
-	shortAt atomic.Int32                  // when a dial last lacked a descriptor, in seconds since epoch, rounded up
+	shortAt atomic.Int32                  // when a dial last lacked a descriptor, in seconds of clock.Elapsed, rounded up
 	last    atomic.Pointer[failedAttempt] // nil before the first failure
 }
 

@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/limit"
 	"grapevine/gateway/upstream/health"
+	"grapevine/internal/base/clock"
 )
 
 // connector opens the connections to an address, without any handshake, and records whether the address responds. A tunnel
@@ -22,7 +23,7 @@ type connector struct {
 
 	// mu guards the fields below.
 	mu        sync.Mutex
-	openedAt  time.Duration // when the last connection has opened, since epoch
+	openedAt  time.Duration // clock.Elapsed when the last connection opened
 	pending   bool          // a dial has begun since then
 	predialed []net.Conn    // from dialAhead
 }
@@ -48,11 +49,11 @@ func (c *connector) open(ctx context.Context) (net.Conn, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.openedAt, c.pending = time.Since(epoch), false
+	c.openedAt, c.pending = clock.Elapsed(), false
 	return conn, nil
 }
 
-// isSilent reports whether the address was dialed, and no connection has opened after a time since epoch.
+// isSilent reports whether the address was dialed, and no connection has opened after a value of clock.Elapsed.
 func (c *connector) isSilent(since time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

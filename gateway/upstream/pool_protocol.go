@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http2"
 	"grapevine/gateway/protocol/tlsconn"
+	"grapevine/internal/base/clock"
 )
 
 // How long HTTP/2 is not tried again after an address has chosen or asked for HTTP/1.1. The pause is short for gRPC, which
@@ -31,14 +32,14 @@ type byProtocol struct {
 	chosen, required moment
 }
 
-// moment is a time since epoch. The zero value is never.
+// moment is a value of clock.Elapsed. The zero value is never.
 type moment struct{ at atomic.Int64 }
 
-func (m *moment) set() { m.at.Store(int64(time.Since(epoch)) | 1) }
+func (m *moment) set() { m.at.Store(int64(clock.Elapsed()) | 1) }
 
 func (m *moment) isWithin(d time.Duration) bool {
 	at := m.at.Load()
-	return at != 0 && time.Since(epoch)-time.Duration(at) < d
+	return at != 0 && clock.Elapsed()-time.Duration(at) < d
 }
 
 func (b *byProtocol) RoundTrip(x *exchange.Exchange, bounds bounds) error {

@@ -7,6 +7,7 @@ import (
 
 	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
+	"grapevine/internal/base/clock"
 )
 
 // If all clients give up before the gateway does, no attempt at a dead destination ever fails. So a long silence counts towards an
@@ -28,7 +29,7 @@ func (c *Cluster) silenceOf(d *Destination, x *exchange.Exchange, err error, too
 	// Clients cancel a call by their own clocks, often just before the deadline that they have sent.
 	left, hasDeadline := x.TimeLeft()
 	missed := hasDeadline && x.TimeLimit == 0 && left <= took/20
-	silent := waited > 0 && d.pool.client().connector.isSilent(time.Since(epoch)-waited)
+	silent := waited > 0 && d.pool.client().connector.isSilent(clock.Elapsed()-waited)
 	switch {
 	case waited >= countedSilence && (silent || missed):
 		return d.connectTimeout()
@@ -56,7 +57,7 @@ func (d *Destination) verify(ctx context.Context) {
 		defer client.connector.verifying.Store(false)
 		ctx, cancel := context.WithTimeout(ctx, minSilence)
 		defer cancel()
-		start := time.Since(epoch)
+		start := clock.Elapsed()
 		if client.connector.dialAhead(ctx) || ctx.Err() != context.DeadlineExceeded {
 			return
 		}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"grapevine/internal/base/clock"
 )
 
 const (
@@ -47,13 +49,13 @@ func NewBaseline(records []*Record) *Baseline {
 	for i := range b.sample {
 		b.sample[i] = records[i*len(records)/len(b.sample)]
 	}
-	b.compute(Now())
+	b.compute(clock.Elapsed())
 	return b
 }
 
 // Refresh computes the baseline again if it is old, and returns the present moment.
 func (b *Baseline) Refresh() (now time.Duration) {
-	now = Now()
+	now = clock.Elapsed()
 	if now-b.refreshedAt.Load() >= refreshEvery {
 		b.compute(now)
 	}

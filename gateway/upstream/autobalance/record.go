@@ -3,15 +3,16 @@
 // A Record observes the requests of one destination. A Baseline says what is usual among the destinations of a cluster, and
 // turns the differences of a Record into a Penalty. See docs/design/backends.md#the-balancer-auto.
 //
-// All types are safe for concurrent use, and reading them takes no lock.
+// A point in time, or "moment", is a value of clock.Elapsed. All types are safe for concurrent use, and reading them takes no lock.
 package autobalance
 
 import (
 	"math/bits"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"grapevine/internal/base/clock"
 )
 
 const (
@@ -29,13 +30,6 @@ const (
 	minProbePause = 2 * time.Second
 	maxProbePause = 25 * time.Second
 )
-
-// origin is the start of the process. This package represents a point in time, or "moment", as the time.Duration since origin, so
-// that it fits into an atomic integer.
-var origin = time.Now()
-
-// Now returns the present moment.
-func Now() time.Duration { return time.Since(origin) }
 
 type atomicDuration struct{ nanoseconds atomic.Int64 }
 
@@ -80,9 +74,10 @@ type Record struct {
 	recovered atomic.Bool  // a request that began after failedAt has succeeded
 	rejected  atomic.Int64 // number of the latest outcomes in a row that are Rejected or Redirected
 
-	latest           [slowRun]time.Duration
-	shortest, recent atomicDuration // minimum and mean of latest
-	fastest          atomicDuration // of all responses; 0 before the first
+	latest           [slowRun]time.Duration // a ring of response times
+	served           uint                   // number of times written to latest
+	shortest, recent atomicDuration         // minimum and mean of latest
+	fastest          atomicDuration         // of all responses; 0 before the first
 	servedAt         atomicDuration
 	sum, squares     float64        // of the response times, with less weight for older ones
 	usual            atomicDuration // 0 before the first response
@@ -92,7 +87,7 @@ type Record struct {
 func (r *Record) Begin() (began time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now := Now()
+	now := clock.Elapsed()
 	silence := r.silence(now)
 	r.silentSince.Store(now - silence)
 	r.probeAt.Store(now + min(max(probeBackoff*silence, minProbePause), maxProbePause))
@@ -102,11 +97,11 @@ func (r *Record) Begin() (began time.Duration) {
 	return now
 }
 
-// End records the outcome of a request.
-func (r *Record) End(began time.Duration, outcome Outcome) {
+// End records the outcome of a request, and the time that it took.
+func (r *Record) End(began, took time.Duration, outcome Outcome) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now := Now()
+	now := max(began+took, r.lastBegin.Load()) // another request may have begun while this one waited for the lock
 	r.lastEnd.Store(now)
 	overtaken := r.waiting.remove(began, now)
 	if outcome == Abandoned {
@@ -133,7 +128,7 @@ func (r *Record) End(began time.Duration, outcome Outcome) {
 		r.recovered.Store(true)
 	}
 	if outcome != Rejected && !overtaken {
-		r.addTime(now-began, now)
+		r.addTime(took, now)
 	}
 }
 
@@ -156,7 +151,7 @@ func (r *Record) HasJustFailed() bool { return r.failures.Load()&1 == 1 }
 func (r *Record) FailLate() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.markFailure(Now())
+	r.markFailure(clock.Elapsed())
 }
 
 func (r *Record) markFailure(now time.Duration) {
@@ -168,13 +163,14 @@ func (r *Record) markFailure(now time.Duration) {
 // addTime adds the duration of a successful request to the response times.
 func (r *Record) addTime(took, now time.Duration) {
 	took = max(took, time.Microsecond)
-	copy(r.latest[1:], r.latest[:])
-	r.latest[0] = took
-	var total time.Duration
-	for _, d := range r.latest {
+	r.latest[r.served%slowRun] = took
+	r.served++
+	shortest, total := took, time.Duration(0)
+	for _, d := range &r.latest {
+		shortest = min(shortest, d)
 		total += d
 	}
-	r.shortest.Store(slices.Min(r.latest[:]))
+	r.shortest.Store(shortest)
 	r.recent.Store(total / slowRun)
 	r.servedAt.Store(now)
 	if fastest := r.fastest.Load(); fastest == 0 || took < fastest {

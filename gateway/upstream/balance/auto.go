@@ -95,7 +95,9 @@ func (b *Balancer) cheapest(turn uint64, _ *exchange.Request) int {
 		if c.cost == 1 {
 			break
 		}
-		c.consider(b.shares.at(slot))
+		if i := b.shares.at(slot); i != first && i != other {
+			c.consider(i)
+		}
 		slot = b.shares.after(slot)
 	}
 	return c.best

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/internal/base/clock"
 )
 
 // Peak EWMA, as in Finagle: the response time of a destination is a moving average that decays over time. It
@@ -29,12 +30,9 @@ const (
 // change.
 type responseTime struct{ word atomic.Uint64 }
 
-// origin is the zero point of moments. It uses the monotonic clock.
-var origin = time.Now()
-
-// moment returns the current time in milliseconds since origin. It overflows after 49 days. So an average that
+// moment returns clock.Elapsed in milliseconds. It overflows after 49 days. So an average that
 // has not changed for more than half of that may count as recent, until the next response.
-func moment() uint32 { return uint32(time.Since(origin) / time.Millisecond) }
+func moment() uint32 { return uint32(clock.Elapsed() / time.Millisecond) }
 
 // now returns the average in seconds at a moment, or 0 if it is unknown.
 func (p *responseTime) now(at uint32) float64 {

@@ -43,8 +43,14 @@ func (l *Load) hasRecord() bool { return l.record.Load() != nil }
 
 // Record returns the measurements for policy auto, which the gateway reports each request to. The first call creates them.
 func (l *Load) Record() *autobalance.Record {
-	if l.record.Load() == nil {
-		l.record.CompareAndSwap(nil, new(autobalance.Record))
+	if r := l.record.Load(); r != nil {
+		return r
 	}
+	return l.createRecord()
+}
+
+// createRecord is a separate function so that the compiler inlines Record, which a pick calls for each candidate.
+func (l *Load) createRecord() *autobalance.Record {
+	l.record.CompareAndSwap(nil, new(autobalance.Record))
 	return l.record.Load()
 }

@@ -1,5 +1,5 @@
 // Package clock provides the cluster's time, which nodes use for the times that they store or compare with stored ones.
-// Timeouts and intervals use package time. docs/design/cluster.md#time has the reasons.
+// Timeouts and intervals use package time, or Elapsed. docs/design/cluster.md#time has the reasons.
 package clock
 
 import (

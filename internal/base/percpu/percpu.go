@@ -5,8 +5,9 @@ package percpu
 import (
 	"runtime"
 	"sync/atomic"
-	"time"
 	_ "unsafe" // for go:linkname
+
+	"grapevine/internal/base/clock"
 )
 
 const (
@@ -23,7 +24,7 @@ const (
 type Shards[T any] struct {
 	more  atomic.Pointer[[]padded[T]]
 	uses  atomic.Uint32
-	since atomic.Uint32 // milliseconds after epoch at which uses was last a multiple of hotUses
+	since atomic.Uint32 // clock.Elapsed in milliseconds when uses was last a multiple of hotUses
 	first T
 }
 
@@ -31,8 +32,6 @@ type padded[T any] struct {
 	value T
 	_     [64]byte // keeps two shards on different cache lines
 }
-
-var epoch = time.Now()
 
 // Local returns the shard of the calling processor.
 func (s *Shards[T]) Local() *T {
@@ -54,7 +53,7 @@ func (s *Shards[T]) Of(number int) *T {
 // countUse returns the first shard, and spreads the value if it is used often.
 func (s *Shards[T]) countUse() *T {
 	if s.uses.Add(1)%hotUses == 0 {
-		now := uint32(time.Since(epoch).Milliseconds())
+		now := uint32(clock.Elapsed().Milliseconds())
 		if now-s.since.Swap(now) < hotMillis && runtime.GOMAXPROCS(0) > 1 {
 			s.Spread()
 		}
