@@ -142,11 +142,17 @@ func get(ctx context.Context, url string, http2 bool, token string) (int, error)
 	return response.StatusCode, nil
 }
 
+// portsTried counts the ports that freePort has tried. It begins at a random number, so that two benchmarks use different ports.
+// Only the goroutine that starts the programs uses it.
+var portsTried = rand.IntN(20000)
+
 // freePort returns a free port below the range that the system assigns to listeners on port 0. So no other
 // program gets it by chance before the program under test listens. Some of these programs can't use port 0.
+// It takes the ports in order, because a port that it has returned still looks free until that program listens.
 func freePort() (int, error) {
 	for {
-		port := 10000 + rand.IntN(20000)
+		portsTried++
+		port := 10000 + portsTried%20000
 		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 		if err == nil {
 			return port, l.Close()
