@@ -163,7 +163,7 @@ func (r run) tunnels(b *strings.Builder) {
 		parts = append(parts, fmt.Sprintf("%s for %s", ratio(r.of(w, oursName), r.of(direct, oursName)), size))
 	}
 	if len(parts) > 0 {
-		paragraph(b, "CPU time through a tunnel of the Go client ÷ with a direct backend: %s.", strings.Join(parts, ", and "))
+		paragraph(b, "Compared with a direct backend, a tunnel of the Go client multiplies the CPU time by %s.", strings.Join(parts, ", and "))
 	}
 }
 
