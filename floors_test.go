@@ -124,9 +124,9 @@ func TestLayers(t *testing.T) {
 	}
 }
 
-// A feature reaches other nodes through peer.Cluster, so package cluster needs to know none.
+// A feature reaches other nodes through peer.Cluster, so package cluster needs to know none. Its documents are in package membership.
 func TestClusterNamesNoFeature(t *testing.T) {
-	ofFeature := regexp.MustCompile(`^grapevine/agent/(events|stats|service/.+)$`)
+	ofFeature := regexp.MustCompile(`^grapevine/agent/(api|events|problemlist|stats|service/.+)$`)
 	for _, s := range sources(t) {
 		if s.pkg != "agent/cluster" || s.isTest() {
 			continue

@@ -12,6 +12,7 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/internal/testing/testutil"
@@ -113,7 +114,7 @@ func TestDrainOutlastsARestartAndGivesWayIfTheOthersAreGone(t *testing.T) {
 	mustDrain(t, n, false)
 	other.Await("another leader", func() bool { return other.Leader() != "" && !n.Cluster().Leads() })
 	isDrained := func() bool {
-		return slices.ContainsFunc(other.Cluster().Members(), func(m api.Member) bool { return m.Node == "node-1" && !m.DrainedSince.IsZero() })
+		return slices.ContainsFunc(other.Cluster().Members(), func(m membership.Member) bool { return m.Node == "node-1" && !m.DrainedSince.IsZero() })
 	}
 	other.Await("the drain is known", isDrained)
 	n.Stop()

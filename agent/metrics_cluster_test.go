@@ -8,25 +8,25 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/agent/membership"
 	"grapevine/kv/gossip"
 )
 
 // threeNodes is a cluster with a dead node, a drained one, and one that is reachable only over TCP.
 type threeNodes struct{}
 
-func (threeNodes) Members() []api.Member {
-	return []api.Member{
-		{Node: "edge-1", Status: api.StatusAlive, Self: true},
-		{Node: "edge-2", Status: api.StatusAlive, UDPBlocked: true},
-		{Node: "edge-3", Status: api.StatusDead},
-		{Node: "voter-1", Status: api.StatusDead, Role: "voter", DrainedSince: time.Now()},
+func (threeNodes) Members() []membership.Member {
+	return []membership.Member{
+		{Node: "edge-1", Status: membership.StatusAlive, Self: true},
+		{Node: "edge-2", Status: membership.StatusAlive, UDPBlocked: true},
+		{Node: "edge-3", Status: membership.StatusDead},
+		{Node: "voter-1", Status: membership.StatusDead, Role: "voter", DrainedSince: time.Now()},
 	}
 }
 
-func (threeNodes) NodeState() api.NodeState {
-	return api.NodeState{Alarms: []string{"UDP is blocked to edge-2"}}
+func (threeNodes) NodeState() membership.NodeState {
+	return membership.NodeState{Alarms: []string{"UDP is blocked to edge-2"}}
 }
 
 func (threeNodes) Dials() uint64          { return 0 }

@@ -5,28 +5,28 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/agent/membership"
 )
 
 // A node that starts waits for contact with its cluster, but not forever.
 func TestBehind(t *testing.T) {
-	led := api.NodeState{Cluster: "c", Leader: "a", Voters: 3}
-	leaderless := api.NodeState{Cluster: "c", Voters: 3}
-	at := func(applied string, lag uint64, role string) []api.Member {
-		return []api.Member{{Node: "a", Applied: "1.9", Status: api.StatusAlive}, {Node: "b", Self: true, Applied: applied, Lag: lag, Role: role}}
+	led := membership.NodeState{Cluster: "c", Leader: "a", Voters: 3}
+	leaderless := membership.NodeState{Cluster: "c", Voters: 3}
+	at := func(applied string, lag uint64, role string) []membership.Member {
+		return []membership.Member{{Node: "a", Applied: "1.9", Status: membership.StatusAlive}, {Node: "b", Self: true, Applied: applied, Lag: lag, Role: role}}
 	}
 	for _, row := range []struct {
 		name      string
-		nodeState api.NodeState
-		members   []api.Member
+		nodeState membership.NodeState
+		members   []membership.Member
 		running   time.Duration
 		want      string // empty: ready
 		lost      bool   // the node has lost its store
 	}{
-		{"in no cluster", api.NodeState{}, at("1.5", 0, "edge"), 0, "", false},
-		{"the only voter", api.NodeState{Cluster: "c", Voters: 1}, at("1.5", 0, "voter"), 0, "", false},
-		{"an edge of one voter", api.NodeState{Cluster: "c", Voters: 1}, at("1.5", 0, "edge"), 0, "to hear from its cluster", false},
+		{"in no cluster", membership.NodeState{}, at("1.5", 0, "edge"), 0, "", false},
+		{"the only voter", membership.NodeState{Cluster: "c", Voters: 1}, at("1.5", 0, "voter"), 0, "", false},
+		{"an edge of one voter", membership.NodeState{Cluster: "c", Voters: 1}, at("1.5", 0, "edge"), 0, "to hear from its cluster", false},
 		{"nobody found so far", leaderless, at("1.5", 0, "voter"), bootGrace - 1, "to hear from its cluster", false},
 		{"nobody found", leaderless, at("1.5", 0, "voter"), bootGrace, "", false},
 		{"nobody found, and nothing on disk", leaderless, at("1.0", 0, "edge"), bootGrace, "", false},

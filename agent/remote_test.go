@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/internal/testing/testutil"
@@ -58,7 +59,7 @@ func TestRemoteAPI(t *testing.T) {
 	secret := decode[api.NewAccess](t, n.do("socket", "POST", "/v1/access", `{"name":"ci","role":"write"}`)).Secret
 	roots := x509.NewCertPool()
 	var cluster string
-	for _, certificate := range decode[api.CertificateList](t, n.get("socket", "/v1/certificates")).Certificates {
+	for _, certificate := range decode[membership.CertificateList](t, n.get("socket", "/v1/certificates")).Certificates {
 		roots.AppendCertsFromPEM([]byte(certificate.PEM))
 		cluster = certificate.Cluster
 	}

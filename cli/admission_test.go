@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/agent/nodeauth"
 	"grapevine/cli/internal/accesscmd"
 	"grapevine/cli/internal/command"
@@ -16,13 +17,13 @@ import (
 
 func TestTokens(t *testing.T) {
 	made := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
-	tokens := []api.Token{
+	tokens := []membership.Token{
 		{ID: "0123456789abcdef", Role: "voter", Created: made, Expires: made.Add(24 * time.Hour), State: "live"},
 		{ID: "fedcba9876543210", Role: "edge", Created: made.Add(-time.Hour), Expires: made, Uses: 2, Used: 1, State: "expired"},
 	}
 	s := newPrepared(t, map[string]any{
-		"POST /v1/tokens": api.NewToken{Secret: "gvt1.secret", Token: tokens[0]},
-		"GET /v1/tokens":  api.TokenList{Tokens: tokens},
+		"POST /v1/tokens": membership.NewToken{Secret: "gvt1.secret", Token: tokens[0]},
+		"GET /v1/tokens":  membership.TokenList{Tokens: tokens},
 		"GET /v1/access":  api.AccessList{Tokens: []api.Access{{Name: "ci", Role: "write", Created: made}}},
 		"POST /v1/access": api.NewAccess{Secret: "gva1.ci.secret", Access: api.Access{Name: "ci", Role: "write", Prefixes: []string{"app/"}}},
 	})
@@ -44,8 +45,8 @@ func TestTokens(t *testing.T) {
 		"0123456789abcdef  voter  live     -     1m00s  2026-05-02T12:00:00Z  join  -\n" +
 		"fedcba9876543210  edge   expired  1/2   1h01m  2026-05-01T12:00:00Z  join  -\n"
 	rows := []accesscmd.ListedToken{
-		{Kind: "api", Token: api.Token{ID: "ci", Role: "write", State: "valid", Created: made}, Prefixes: []string{"app/", "gateway/routes/"}},
-		{Kind: "api", Token: api.Token{ID: "ops", Role: "admin", State: "valid", Created: made}},
+		{Kind: "api", Token: membership.Token{ID: "ci", Role: "write", State: "valid", Created: made}, Prefixes: []string{"app/", "gateway/routes/"}},
+		{Kind: "api", Token: membership.Token{ID: "ops", Role: "admin", State: "valid", Created: made}},
 	}
 	for _, token := range tokens {
 		rows = append(rows, accesscmd.ListedToken{Kind: "join", Token: token, Expires: token.Expires})
@@ -56,7 +57,7 @@ func TestTokens(t *testing.T) {
 	if text, err := command.EncodeJSON(rows[0], ""); err != nil || strings.Contains(string(text), "expires") {
 		t.Errorf("a token that never expires: %s, %v", text, err)
 	}
-	s = newPrepared(t, map[string]any{"GET /v1/tokens": api.TokenList{Tokens: []api.Token{}}, "GET /v1/access": api.AccessList{}})
+	s = newPrepared(t, map[string]any{"GET /v1/tokens": membership.TokenList{Tokens: []membership.Token{}}, "GET /v1/access": api.AccessList{}})
 	s.check(t, "token list", 0, "", "no tokens\n", "GET /v1/tokens", "GET /v1/access")
 }
 
@@ -66,11 +67,11 @@ func TestCertificates(t *testing.T) {
 		t.Fatal(err)
 	}
 	file := append(founder.Cluster().CertificatePEM(), founder.CertificatePEM()...)
-	list, err := api.ReadCertificates(file)
+	list, err := membership.ReadCertificates(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := newPrepared(t, map[string]any{"GET /v1/certificates": api.CertificateList{Certificates: list}})
+	s := newPrepared(t, map[string]any{"GET /v1/certificates": membership.CertificateList{Certificates: list}})
 	s.check(t, "tls ca --pem", 0, list[0].PEM, "", "GET /v1/certificates")
 	s.check(t, "tls cert --pem", 0, list[1].PEM, "", "GET /v1/certificates")
 	s.check(t, "tls cert -o name", 0, list[1].Fingerprint+"\n", "", "GET /v1/certificates")
@@ -102,7 +103,7 @@ func TestCertificates(t *testing.T) {
 	if r := call("", "tls", "inspect", filepath.Join("no", "file")); r.exit != command.ExitInvalid || r.stderr != "error: no/file: no such file or directory\n" {
 		t.Errorf("tls inspect of a missing file: %+v", r)
 	}
-	s = newPrepared(t, map[string]any{"GET /v1/certificates": api.CertificateList{}})
+	s = newPrepared(t, map[string]any{"GET /v1/certificates": membership.CertificateList{}})
 	s.check(t, "tls ca", command.ExitNotFound, "",
 		"error: this node: has no such certificate, because it has no cluster, or runs without TLS\ntry: agent status\n", "GET /v1/certificates")
 }

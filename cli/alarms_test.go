@@ -4,19 +4,19 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 )
 
 func TestAlarms(t *testing.T) {
 	since := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
 	s := newPrepared(t, map[string]any{
-		"GET /v1/alarms": api.AlarmList{Alarms: []api.Alarm{
+		"GET /v1/alarms": membership.ConflictList{Alarms: []membership.Conflict{
 			{Kind: "leader is behind", Node: "edge-2", Role: "voter", Ours: "1.5", OurHash: "aa", Theirs: "1.6", TheirHash: "bb", First: since, Count: 4, StopsWrites: true},
 			{Kind: "higher epoch elsewhere", Node: "edge-4", Role: "edge", Ours: "1.5", OurHash: "aa", Theirs: "2.5", TheirHash: "cc", First: since, Count: 1},
 		}},
-		"GET /v1/alarms/edge-2":  api.Difference{Node: "edge-2", Ours: "1.5", Theirs: "1.6", Voter: true, Keys: []api.KeyDifference{{Key: "app/a", Is: api.Different}}},
-		"POST /v1/alarms/edge-2": api.Settled{Node: "edge-2", Keep: api.KeepNode, Keys: 1, Rev: "1.6", Restart: true},
-		"POST /v1/alarms/edge-4": api.Settled{Node: "edge-4", Keep: api.KeepCluster},
+		"GET /v1/alarms/edge-2":  membership.Difference{Node: "edge-2", Ours: "1.5", Theirs: "1.6", Voter: true, Keys: []membership.KeyDifference{{Key: "app/a", Is: membership.Different}}},
+		"POST /v1/alarms/edge-2": membership.Settled{Node: "edge-2", Keep: membership.KeepNode, Keys: 1, Rev: "1.6", Restart: true},
+		"POST /v1/alarms/edge-4": membership.Settled{Node: "edge-4", Keep: membership.KeepCluster},
 	})
 	s.check(t, "alarms list", 0, ""+
 		"NODE    ROLE   ALARM                   THEIRS  OURS    TIMES  SINCE\n"+
@@ -35,7 +35,7 @@ func TestAlarms(t *testing.T) {
 }
 
 func TestAlarmsShowDoesNotAdviseSettlingWithARecoveredCluster(t *testing.T) {
-	s := newPrepared(t, map[string]any{"GET /v1/alarms/c": api.Difference{Node: "c", Ours: "1.2", Theirs: "2.3", Voter: true}})
+	s := newPrepared(t, map[string]any{"GET /v1/alarms/c": membership.Difference{Node: "c", Ours: "1.2", Theirs: "2.3", Voter: true}})
 	s.check(t, "alarms show c", 0, "", "c is at revision 2.3, and the node that answered is at 1.2; differences: 0 keys\n"+
 		"the cluster was recovered without these voters. Stop all of them but one, which then follows the cluster; "+
 		"then start the others. If there is only one, restart it\nno key differs\n", "GET /v1/alarms/c")

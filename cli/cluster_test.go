@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/agent/operation"
 	"grapevine/cli/internal/clustercmd"
 	"grapevine/cli/internal/command"
@@ -69,14 +70,14 @@ func (s *prepared) check(t *testing.T, line string, exit int, stdout, stderr str
 	}
 }
 
-var threeMembers = []api.Member{
+var threeMembers = []membership.Member{
 	{Node: "edge-1", ID: "01a", Address: "10.0.0.11:7946", Status: "alive", Role: "voter", Version: "0.1.0", Applied: "1.1842", Region: "eu", Leader: true, Self: true},
 	{Node: "edge-2", ID: "01b", Address: "10.0.0.12:7946", Status: "dead", Role: "voter", Version: "0.1.0", Applied: "1.1800", Lag: 42, LagMs: 130_000},
 	{Node: "edge-4", ID: "01d", Address: "10.0.0.14:7946", Status: "alive", Role: "edge", Version: "0.1.0", Applied: "1.1839", Lag: 3, LagMs: 8_100, Region: "us", UDPBlocked: true},
 }
 
 func TestMembers(t *testing.T) {
-	s := newPrepared(t, map[string]any{"GET /v1/members": api.MemberList{Rev: "1.1842", Members: threeMembers}})
+	s := newPrepared(t, map[string]any{"GET /v1/members": membership.MemberList{Rev: "1.1842", Members: threeMembers}})
 	s.check(t, "members", 0, ""+
 		"NODE    ADDRESS         STATUS  ROLE   VERSION  APPLIED  LAG       REGION\n"+
 		"edge-1  10.0.0.11:7946  alive   voter  0.1.0    1842     0         eu\n"+
@@ -103,16 +104,16 @@ func TestMembers(t *testing.T) {
 
 func TestClusterChanges(t *testing.T) {
 	s := newPrepared(t, map[string]any{
-		"POST /v1/members/join":              api.Joined{Alive: 3, Members: 4},
-		"POST /v1/leave":                     api.Gone{Node: "edge-1"},
-		"DELETE /v1/members/edge-3":          api.Gone{Node: "edge-3"},
-		"DELETE /v1/members/edge/4":          api.Gone{Node: "edge/4", Revoked: true},
-		"POST /v1/raft/transfer-leadership":  api.Leadership{Leader: "edge-2"},
-		"POST /v1/raft/promote":              api.RoleChange{Node: "edge-3", Role: "voter"},
-		"POST /v1/raft/demote":               api.RoleChange{Node: "edge-3", Role: "learner"},
-		"DELETE /v1/tokens/0123456789abcdef": api.Revoked{ID: "0123456789abcdef"},
+		"POST /v1/members/join":              membership.Joined{Alive: 3, Members: 4},
+		"POST /v1/leave":                     membership.Gone{Node: "edge-1"},
+		"DELETE /v1/members/edge-3":          membership.Gone{Node: "edge-3"},
+		"DELETE /v1/members/edge/4":          membership.Gone{Node: "edge/4", Revoked: true},
+		"POST /v1/raft/transfer-leadership":  membership.Leadership{Leader: "edge-2"},
+		"POST /v1/raft/promote":              membership.RoleChange{Node: "edge-3", Role: "voter"},
+		"POST /v1/raft/demote":               membership.RoleChange{Node: "edge-3", Role: "learner"},
+		"DELETE /v1/tokens/0123456789abcdef": membership.Revoked{ID: "0123456789abcdef"},
 		"DELETE /v1/access/0123456789abcdef": &operation.Problem{Status: 404, Code: "not_found"},
-		"DELETE /v1/access/ci":               api.Revoked{ID: "ci"},
+		"DELETE /v1/access/ci":               membership.Revoked{ID: "ci"},
 	})
 	s.check(t, "join 10.0.0.3:7946 edge-4:7946", 0, "", "connected: 3 of 4 nodes are alive\n",
 		`POST /v1/members/join {"addresses":["10.0.0.3:7946","edge-4:7946"]}`)
@@ -303,8 +304,8 @@ func TestParametersOfRequests(t *testing.T) {
 }
 
 func TestReachability(t *testing.T) {
-	ok, cut := &api.Probe{OK: true, Us: 180}, &api.Probe{Problem: "timed out after 1s"}
-	pairs := []api.Reach{
+	ok, cut := &membership.Probe{OK: true, Us: 180}, &membership.Probe{Problem: "timed out after 1s"}
+	pairs := []membership.Reach{
 		{From: "edge-1", To: "edge-2", UDP: ok, TCP: ok, Raft: ok},
 		{From: "edge-1", To: "edge-3", UDP: cut, TCP: ok, Raft: cut},
 		{From: "edge-2", To: "edge-1", UDP: ok, TCP: ok, Raft: ok},
@@ -312,7 +313,7 @@ func TestReachability(t *testing.T) {
 		{From: "edge-3", To: "edge-1", Problem: "edge-3 does not answer"},
 		{From: "edge-3", To: "edge-2", Problem: "edge-3 does not answer"},
 	}
-	s := newPrepared(t, map[string]any{"GET /v1/reachability": api.Reachability{Pairs: pairs}})
+	s := newPrepared(t, map[string]any{"GET /v1/reachability": membership.Reachability{Pairs: pairs}})
 	s.check(t, "reachability", 1, ""+
 		"FROM    edge-1  edge-2  edge-3\n"+
 		"edge-1  -       ok      no udp,raft\n"+
@@ -322,19 +323,19 @@ func TestReachability(t *testing.T) {
 		"edge-1 -> edge-3: raft: timed out after 1s\n"+
 		"edge-1 -> edge-3: udp: timed out after 1s\n"+
 		"edge-3 does not answer\n", "error: 3 of 6 connections failed\n", "GET /v1/reachability")
-	s = newPrepared(t, map[string]any{"GET /v1/reachability": api.Reachability{Pairs: []api.Reach{pairs[0], pairs[2]}}})
+	s = newPrepared(t, map[string]any{"GET /v1/reachability": membership.Reachability{Pairs: []membership.Reach{pairs[0], pairs[2]}}})
 	s.check(t, "reachability", 0, "FROM    edge-1  edge-2\nedge-1  -       ok\nedge-2  ok      -\n", "", "GET /v1/reachability")
 	s.check(t, "reachability -o name", 0, "edge-1 edge-2\nedge-2 edge-1\n", "", "GET /v1/reachability")
-	s = newPrepared(t, map[string]any{"GET /v1/reachability": api.Reachability{Pairs: []api.Reach{}}})
+	s = newPrepared(t, map[string]any{"GET /v1/reachability": membership.Reachability{Pairs: []membership.Reach{}}})
 	s.check(t, "reachability", 0, "", "no other node is alive\n", "GET /v1/reachability")
 	s.check(t, "reachability -o json", 0, "[]\n", "", "GET /v1/reachability")
-	s = newPrepared(t, map[string]any{"GET /v1/reachability": api.Reachability{Dead: []string{"edge-2", "edge-3"}}})
+	s = newPrepared(t, map[string]any{"GET /v1/reachability": membership.Reachability{Dead: []string{"edge-2", "edge-3"}}})
 	s.check(t, "reachability", 0, "", "no other node is alive\n"+
 		"dead nodes are not probed: edge-2, edge-3; start them, or check their network and the port of --gossip\n", "GET /v1/reachability")
 }
 
 func TestPeers(t *testing.T) {
-	s := newPrepared(t, map[string]any{"GET /v1/raft/peers": api.PeerList{Peers: []api.Peer{
+	s := newPrepared(t, map[string]any{"GET /v1/raft/peers": membership.PeerList{Peers: []membership.Peer{
 		{Node: "edge-1", ID: "01a", Address: "10.0.0.11:7946", Role: "voter", Leader: true},
 		{Node: "edge-2", ID: "01b", Role: "learner"},
 	}}})
@@ -358,7 +359,7 @@ func TestSpan(t *testing.T) {
 func TestWaitInVainNamesTheCause(t *testing.T) {
 	s := newPrepared(t, map[string]any{
 		"PUT /v1/kv/app/x": api.Written{Key: "app/x", Rev: "1.12", Value: []byte("1"), Applied: operation.Applied{Nodes: 1, Of: 5, Missing: []string{"a", "b", "c", "d"}}},
-		"GET /v1/members":  api.MemberList{Members: []api.Member{{Node: "a", Status: "alive", Lag: 2}, {Node: "b", Status: "suspect"}, {Node: "c", Status: "dead"}}},
+		"GET /v1/members":  membership.MemberList{Members: []membership.Member{{Node: "a", Status: "alive", Lag: 2}, {Node: "b", Status: "suspect"}, {Node: "c", Status: "dead"}}},
 	})
 	r, _ := s.call("config set app/x 1 --wait all")
 	for _, want := range []string{"a is 2 revisions behind", "b has stopped answering", "still serving: c, d", "agent force-leave"} {

@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/agent/operation"
+	"grapevine/agent/problemlist"
 	"grapevine/agent/stats"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/upstream"
@@ -24,12 +26,12 @@ func TestClusters(t *testing.T) {
 	list := api.ClusterList{Rev: "1.7", Clusters: []upstream.LiveCluster{
 		booking, {ID: "root", Source: "static", Balancing: "random", Destinations: []upstream.ForwardDestination{}},
 	}}
-	members := api.MemberList{Members: []api.Member{
+	members := membership.MemberList{Members: []membership.Member{
 		{Node: "edge-1", Status: "alive"}, {Node: "edge-2", Status: "dead"}, {Node: "edge-3", Status: "suspect"},
 	}}
 	s := newPrepared(t, map[string]any{
 		"GET /v1/clusters": list, "GET /v1/clusters/booking": booking, "GET /v1/members": members,
-		"GET /v1/stats": api.Stats{ByCluster: &api.ClusterTraffic{
+		"GET /v1/stats": problemlist.Stats{ByCluster: &problemlist.ClusterTraffic{
 			Total:     stats.Traffic{RequestsPerSecond: 8, ErrorsPerSecond: 2, Share2xx: 0.25, AbandonedShare: 0.5, FailedShare: 0.25, P50Ms: 3, P99Ms: 40},
 			OwnRoutes: true, Missing: []string{"edge-3"},
 		}},
@@ -88,7 +90,7 @@ func (s *prepared) checkAll(t *testing.T, line, stdout string, alsoAsked ...stri
 // A node that does not respond is reported, and the responses of the others are printed.
 func TestClustersOfNodesThatDoNotAnswer(t *testing.T) {
 	s := newPrepared(t, map[string]any{
-		"GET /v1/members":  api.MemberList{Members: []api.Member{{Node: "edge-1", Status: "alive"}, {Node: "door", Status: "alive", NoGateway: true}}},
+		"GET /v1/members":  membership.MemberList{Members: []membership.Member{{Node: "edge-1", Status: "alive"}, {Node: "door", Status: "alive", NoGateway: true}}},
 		"GET /v1/clusters": &operation.Problem{Status: 503, Code: "unreachable", Detail: "the node can't be reached"},
 	})
 	r, asked := s.call("clusters list --all")
@@ -112,7 +114,7 @@ func TestADestinationHasOneState(t *testing.T) {
 		d.Address = cmp.Or(d.Address, "http://a")
 		r, _ := newPrepared(t, map[string]any{
 			"GET /v1/clusters/shop": upstream.LiveCluster{ID: "shop", Destinations: []upstream.ForwardDestination{d}},
-			"GET /v1/stats": api.Stats{Health: []stats.HealthState{
+			"GET /v1/stats": problemlist.Stats{Health: []stats.HealthState{
 				{Address: "http://used", State: "unknown", Answering: 1, Condition: "answering"},
 				{Address: "http://sick", State: "unknown", ServerErrors: true, Condition: "failing", Nodes: []string{"b"}, Why: "a reason"},
 			}},

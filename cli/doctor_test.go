@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/agent/operation"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
@@ -25,10 +26,10 @@ func TestDoctor(t *testing.T) {
 				Findings: alarms,
 				PID:      7, Listeners: map[string]string{"http": "0.0.0.0:8080", "admin": "10.0.0.1:8500", "metrics": "127.0.0.1:9"},
 			},
-			Ready: true, Cluster: &api.ClusterStatus{Voters: 3, Reachable: 2, Tolerance: "2 of 3 voters can be reached: losing one of them stops writes"},
+			Ready: true, Cluster: &membership.ClusterStatus{Voters: 3, Reachable: 2, Tolerance: "2 of 3 voters can be reached: losing one of them stops writes"},
 			Table: api.TableStatus{Rev: "1.2", Faults: []spec.Fault{{Key: "gateway/clusters/a", Field: "tls.ca", Value: "certs:root", Problem: "there is no key gateway/certs/root"}, {Key: "gateway/routes/x", Problem: "is bad"}}},
 		},
-		"GET /v1/members":          api.MemberList{Members: []api.Member{{Node: "edge-1", Role: "voter", Status: "alive"}, {Node: "edge-2", Role: "voter", Status: "dead"}}},
+		"GET /v1/members":          membership.MemberList{Members: []membership.Member{{Node: "edge-1", Role: "voter", Status: "alive"}, {Node: "edge-2", Role: "voter", Status: "dead"}}},
 		"GET /v1/kv":               api.Listing{Keys: []string{"gateway/routes/x", "gateway/config/auth"}},
 		"POST /v1/providers/check": api.ProviderChecks{},
 		"GET /v1/routes/lint":      api.Lint{Notices: []spec.Fault{{Key: "gateway/routes/hidden", Problem: "is shadowed"}, {Key: "gateway/config/auth", Field: "clockSkew", Problem: "is long"}}},
@@ -102,7 +103,7 @@ func TestDoctorTriesProviders(t *testing.T) {
 	} {
 		r, _ := newPrepared(t, map[string]any{
 			"GET /v1/status":  api.Status{Node: api.Node{Findings: alarms}, Ready: true, Table: api.TableStatus{Rev: "1.2"}},
-			"GET /v1/members": api.MemberList{}, "GET /v1/kv": api.Listing{Keys: []string{"gateway/config/auth"}}, "GET /v1/exposure": gateway.Exposure{},
+			"GET /v1/members": membership.MemberList{}, "GET /v1/kv": api.Listing{Keys: []string{"gateway/config/auth"}}, "GET /v1/exposure": gateway.Exposure{},
 			"POST /v1/providers/check": row.answer,
 		}).call("doctor")
 		text := strings.Join(strings.Fields(r.stdout), " ")

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/gateway"
 	"grapevine/internal/testing/testutil"
 )
@@ -15,7 +16,7 @@ func TestClosedRoutesAndRelaxationsAreNoFailure(t *testing.T) {
 			Ready: true, Relaxations: []string{"ExternalName Services are allowed"}, Unprotected: []string{"HTTPRoute a/c"},
 			Closed: []gateway.ClosedResource{{ManagedBy: "Ingress a/b", Route: "r", Reason: reason}}, MoreClosed: 2,
 		},
-		"GET /v1/members":        api.MemberList{},
+		"GET /v1/members":        membership.MemberList{},
 		"GET /v1/kv/gateway/":    api.Listing{},
 		"GET /v1/routes/explain": gateway.Explanation{Route: "r", Status: 503, Closed: reason},
 	})

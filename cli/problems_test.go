@@ -6,13 +6,14 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/problemlist"
 	"grapevine/agent/service/tokenservice"
 	"grapevine/internal/testing/testutil"
 )
 
 func TestProblemsAreMergedAndDismissed(t *testing.T) {
 	s := newPrepared(t, map[string]any{
-		"GET /v1/stats": api.Stats{At: time.Date(2026, 1, 1, 12, 4, 0, 0, time.UTC), Attention: []api.Attention{
+		"GET /v1/stats": problemlist.Stats{At: time.Date(2026, 1, 1, 12, 4, 0, 0, time.UTC), Attention: []problemlist.Attention{
 			{ID: "1", Severity: "critical", Title: "Outage", Cause: "changed at 2026-01-01T12:00:00Z", RootCause: "Check", Change: "1.7", Command: "agent tail"},
 			{ID: "2", Severity: "critical", Title: "Breaker", PartOf: "1"},
 			{ID: "3", Severity: "warning", Title: "Maintenance", Cause: "started at 2026-01-01T12:00:00Z", Command: "agent maintenance off"},

@@ -22,7 +22,7 @@ import (
 
 	"grapevine/agent"
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
+	"grapevine/agent/problemlist"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
@@ -44,10 +44,10 @@ func (s *stage) followNextStep(code, pattern string) {
 	var line, output string
 	var exit int
 	for deadline := time.Now().Add(testutil.Timeout); time.Now().Before(deadline); <-time.After(time.Second) {
-		var problems []api.Attention
+		var problems []problemlist.Attention
 		listed = s.call("problems -o json")
 		_ = json.Unmarshal([]byte(listed.stdout), &problems) // a failure is shown below
-		at := slices.IndexFunc(problems, func(p api.Attention) bool { return p.Code == code })
+		at := slices.IndexFunc(problems, func(p problemlist.Attention) bool { return p.Code == code })
 		if at < 0 {
 			continue
 		}

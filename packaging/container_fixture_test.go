@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/internal/testing/kubetest"
 	"grapevine/internal/testing/programs"
 	"grapevine/internal/testing/servertest"
@@ -81,11 +81,11 @@ func (c *container) awaitMembers(t *testing.T, want string) {
 	t.Helper()
 	testutil.Eventually(t, c.name+" to list "+want, func() bool {
 		out, _ := c.agent(t, "members", "-o", "json")
-		var members []api.Member
+		var members []membership.Member
 		json.Unmarshal([]byte(out), &members) // an error leaves the list empty
 		var got []string
 		for _, m := range members {
-			if m.Status == api.StatusAlive {
+			if m.Status == membership.StatusAlive {
 				got = append(got, m.Node+":"+m.Role)
 			}
 		}

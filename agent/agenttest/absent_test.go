@@ -11,8 +11,8 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/announcing"
-	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/agent/membership"
 	"grapevine/agent/operation"
 	"grapevine/internal/testing/testutil"
 )
@@ -121,7 +121,7 @@ func TestDeadMajorityCanBeRemovedAfterARestart(t *testing.T) {
 		<-time.After(time.Minute)
 		wantAll(t, voters[0], "PUT", "/v1/kv/app/a", "1", false, "node-4", "node-5", "node-6", "node-7")
 		for _, n := range edges {
-			if got := status(voters[0], n); got != api.StatusDead {
+			if got := status(voters[0], n); got != membership.StatusDead {
 				t.Errorf("%s is listed as %q", n.Name, got)
 			}
 			ctx, cancel := within(10 * time.Second)

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/agent/membership"
 	"grapevine/agent/service/revocationservice"
 	"grapevine/gateway/auth/revocation"
 	"grapevine/gateway/rollout"
@@ -163,7 +163,7 @@ func TestTokenOfANodeThatHasJustStartedWithASlowClock(t *testing.T) {
 		restartWithClock(n, -20*time.Minute)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		_, token, err := n.Cluster.CreateToken(ctx, api.TokenWish{Role: "edge", TTL: 10 * time.Minute})
+		_, token, err := n.Cluster.CreateToken(ctx, membership.TokenWish{Role: "edge", TTL: 10 * time.Minute})
 		if left := time.Until(token.Expires); err != nil || left < 9*time.Minute || left > 10*time.Minute {
 			t.Errorf("the token expires in %s (error %v), want 10m", left, err)
 		}

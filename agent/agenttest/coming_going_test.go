@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/agent/membership"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -76,7 +76,7 @@ func TestLeaveOnStop(t *testing.T) {
 		}
 		for range 400 {
 			for _, m := range voter.Cluster.Members() {
-				if !m.Self && m.Status == api.StatusDead {
+				if !m.Self && m.Status == membership.StatusDead {
 					t.Fatalf("%s counts as dead", m.Node)
 				}
 			}

@@ -20,6 +20,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/agent/membership"
 	"grapevine/agent/operation"
 	"grapevine/agent/service/rolloutservice"
 	"grapevine/gateway/rollout"
@@ -184,7 +185,7 @@ func TestOnlyVoterWithAFailedDiskHasNoQuorum(t *testing.T) {
 		defer disk.set(diskFault{})
 		n.Await("a refusal that names the disk", 5*time.Minute, func() bool {
 			_, err := n.Set("app/x", "1", 10*time.Second)
-			return errors.As(err, new(*api.NoQuorumError)) && strings.Contains(err.Error(), "the disk has stopped Raft")
+			return errors.As(err, new(*membership.NoQuorumError)) && strings.Contains(err.Error(), "the disk has stopped Raft")
 		})
 	})
 }
@@ -372,7 +373,7 @@ func TestDiskErrorsTellWhetherAWriteMayAppear(t *testing.T) {
 					_, err := n.Set(key, "1", 10*time.Second)
 					if err == nil {
 						t.Errorf("%s is acknowledged", key)
-					} else if !errors.As(err, new(*api.UnknownOutcomeError)) {
+					} else if !errors.As(err, new(*membership.UnknownOutcomeError)) {
 						refused = append(refused, key)
 					}
 				}

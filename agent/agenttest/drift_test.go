@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
 )
@@ -28,7 +28,7 @@ func TestDriftDuringWrites(t *testing.T) {
 				}
 				checks++
 				var got []string
-				for _, m := range slices.DeleteFunc(leader.Cluster.Members(), func(m api.Member) bool { return !m.Drifted }) {
+				for _, m := range slices.DeleteFunc(leader.Cluster.Members(), func(m membership.Member) bool { return !m.Drifted }) {
 					got = append(got, m.Node)
 				}
 				if !slices.Equal(got, want) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -52,7 +52,7 @@ func TestEdgeCallsOnlyItsOwnEpoch(t *testing.T) {
 		for range 4 {
 			_, written := edge.Set("app/after", "5", 3*time.Second)
 			for _, err := range []error{written, read()} {
-				unanswered := errors.As(err, new(*api.NoQuorumError)) || errors.As(err, new(*api.UnknownOutcomeError))
+				unanswered := errors.As(err, new(*membership.NoQuorumError)) || errors.As(err, new(*membership.UnknownOutcomeError))
 				if !unanswered || edge.Cluster.CutOff() == 0 {
 					t.Fatalf("without its own leader: %v; cut off for %v", err, edge.Cluster.CutOff())
 				}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 )
@@ -76,7 +76,7 @@ func TestMinorityRefusesWrites(t *testing.T) {
 				for _, n := range minority {
 					began := time.Now()
 					_, err := n.Set("gateway/routes/a", respond("/a", "minority"), 5*time.Second)
-					var quorum *api.NoQuorumError
+					var quorum *membership.NoQuorumError
 					if !errors.As(err, &quorum) {
 						t.Errorf("%s writes: %v after %v, want no quorum", n.Name, err, time.Since(began))
 					}

@@ -9,15 +9,15 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/agent/membership"
 	"grapevine/agent/nodeauth"
 	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 )
 
 // keyringOf returns the state of the gossip keys according to a node.
-func keyringOf(t *testing.T, n *agenttest.Simulated) api.Keyring {
+func keyringOf(t *testing.T, n *agenttest.Simulated) membership.Keyring {
 	t.Helper()
 	ctx, cancel := within(5 * time.Second)
 	defer cancel()
@@ -33,12 +33,12 @@ func wantOneKey(t *testing.T, by *agenttest.Simulated, generation uint64, nodes 
 	t.Helper()
 	by.Await(fmt.Sprintf("one key of generation %d on %d nodes", generation, nodes), within, func() bool {
 		k := keyringOf(t, by)
-		return k.Generation == generation && k.Phase == api.KeyringDone && len(k.Keys) == 1 && len(k.Nodes) == nodes &&
-			!slices.ContainsFunc(k.Nodes, func(n api.KeyringNode) bool { return !n.Ready || len(n.Has) != 1 || n.Has[0] != k.Keys[0] })
+		return k.Generation == generation && k.Phase == membership.KeyringDone && len(k.Keys) == 1 && len(k.Nodes) == nodes &&
+			!slices.ContainsFunc(k.Nodes, func(n membership.KeyringNode) bool { return !n.Ready || len(n.Has) != 1 || n.Has[0] != k.Keys[0] })
 	}, func() any { return keyringOf(t, by) })
 }
 
-func rotate(t *testing.T, n *agenttest.Simulated, timeout time.Duration) api.Keyring {
+func rotate(t *testing.T, n *agenttest.Simulated, timeout time.Duration) membership.Keyring {
 	t.Helper()
 	ctx, cancel := within(timeout)
 	defer cancel()
@@ -78,7 +78,7 @@ func TestGossipKeyIsRotated(t *testing.T) {
 			rotations = 1
 		}
 		for generation := uint64(1); generation <= rotations; generation++ {
-			if k := rotate(t, s.Nodes[1], 20*time.Second); k.Phase != api.KeyringDone || k.Generation != generation || k.Keys[0] == first.Keys[0] {
+			if k := rotate(t, s.Nodes[1], 20*time.Second); k.Phase != membership.KeyringDone || k.Generation != generation || k.Keys[0] == first.Keys[0] {
 				t.Fatalf("after a rotation: %+v", k)
 			}
 			wantOneKey(t, s.Nodes[4], generation, 5, 5*time.Second)
@@ -123,7 +123,7 @@ func TestRotationWithNodesAway(t *testing.T) {
 func TestRotationContinuesAfterLeaderCrash(t *testing.T) {
 	simulate(t, 3, 1, func(t *testing.T, s *agenttest.Simulation) {
 		leader := s.AwaitLeader(10 * time.Second)
-		if k := rotate(t, leader, 300*time.Millisecond); k.Phase == api.KeyringDone {
+		if k := rotate(t, leader, 300*time.Millisecond); k.Phase == membership.KeyringDone {
 			t.Fatalf("the rotation was complete immediately: %+v", k)
 		}
 		leader.Crash()

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/agent/membership"
 	"grapevine/agent/nodeauth"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
@@ -49,7 +49,7 @@ func wantOnlyUrgentWrites(t *testing.T, writer, old *agenttest.Simulated) {
 	t.Helper()
 	awaitAlarm(writer, tooOldAlarm, 10*time.Second)
 	_, err := writer.Set("gateway/routes/new", respond("/new", "new"), 10*time.Second)
-	if !errors.As(err, new(*api.UpgradeError)) || !strings.Contains(err.Error(), "upgrade or stop node "+old.Name) {
+	if !errors.As(err, new(*membership.UpgradeError)) || !strings.Contains(err.Error(), "upgrade or stop node "+old.Name) {
 		t.Errorf("a route: got %v, want that %s needs an upgrade", err, old.Name)
 	}
 	writer.MustSet("gateway/maintenance", `{"enabled":true}`)
@@ -155,7 +155,7 @@ func TestNewValueWaitsForThePreviousRelease(t *testing.T) {
 				return strings.Contains(n.Get("gateway/nodes/"+old.ID), `"level":10`)
 			})
 			for _, writer := range s.Nodes {
-				if _, err := writer.Set("gateway/config/auth", anyAudience, 10*time.Second); !errors.As(err, new(*api.UpgradeError)) {
+				if _, err := writer.Set("gateway/config/auth", anyAudience, 10*time.Second); !errors.As(err, new(*membership.UpgradeError)) {
 					t.Errorf("through %s beside %s: got %v, want that it needs an upgrade", writer.Name, old.Name, err)
 				}
 			}
@@ -179,7 +179,7 @@ func TestNewValueWaitsForTheLeadersLevel(t *testing.T) {
 		}
 		edge.Await("no facts", 5*time.Second, func() bool { return edge.Get(key) == "" })
 		edge.MustSet("gateway/routes/b", respond("/b", "b"))
-		if _, err := edge.Set("gateway/config/auth", anyAudience, 10*time.Second); !errors.As(err, new(*api.NotReadyError)) {
+		if _, err := edge.Set("gateway/config/auth", anyAudience, 10*time.Second); !errors.As(err, new(*membership.NotReadyError)) {
 			t.Errorf("got %v, want that the node is not ready", err)
 		}
 		time.AfterFunc(time.Second, func() { _ = own.Put(kv.Key(key), []byte(facts)) })
@@ -194,7 +194,7 @@ func TestNamingBackendsNeedsTheLevelOnAllNodes(t *testing.T) {
 		leader.MustSet("gateway/routes/shop", `{"path":"/shop","backends":["http://10.0.0.50"]}`)
 		runsLevel(edge, spec.MinLevel)
 		leader.Await("the lower level", 10*time.Second, func() bool { return leader.Cluster.Readable(key, spec.Newer{Level: spec.FeatureLevel}) != nil })
-		if _, err := leader.Set(key, hook, 10*time.Second); !errors.As(err, new(*api.UpgradeError)) {
+		if _, err := leader.Set(key, hook, 10*time.Second); !errors.As(err, new(*membership.UpgradeError)) {
 			t.Errorf("got %v, want that %s needs an upgrade", err, edge.Name)
 		}
 		runsLevel(edge, spec.FeatureLevel)

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/agent/membership"
 	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
@@ -54,7 +54,7 @@ func TestLimitOfTheStore(t *testing.T) {
 	limits[3].Store(20_000)
 	simulateStoreLimits(t, func(node int, o *cluster.Options) { o.MaxStoreSize = limits[node].Load() }, func(t *testing.T, s *agenttest.Simulation) {
 		edge, value := s.Nodes[3], `"`+strings.Repeat("x", 3000)+`"`
-		var refused *api.StoreFullError
+		var refused *membership.StoreFullError
 		written := 0
 		for ; written < 10; written++ {
 			if _, err := edge.Set(fmt.Sprint("app/", written), value, 10*time.Second); err != nil {

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
 	"grapevine/agent/cluster"
 	"grapevine/agent/events"
+	"grapevine/agent/membership"
 	"grapevine/agent/operation"
 	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
@@ -168,7 +168,7 @@ func TestNodeWithoutLinkToTheLeaderNamesAnother(t *testing.T) {
 			if want := fmt.Sprintf("can't reach the leader %s; node %s can", leader.Name, other.Name); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: got %v, want %q", n.Name, err, want)
 			}
-			if errors.As(err, new(*api.UnknownOutcomeError)) && errors.As(err, new(*api.NoQuorumError)) {
+			if errors.As(err, new(*membership.UnknownOutcomeError)) && errors.As(err, new(*membership.NoQuorumError)) {
 				t.Errorf("%s: %v also says that nothing was changed", n.Name, err)
 			}
 		}
@@ -238,7 +238,7 @@ func TestNodeThatStaysBehindIsReported(t *testing.T) {
 		<-time.After(12 * time.Second)
 		for _, n := range s.Nodes {
 			members := n.Cluster.Members()
-			m := members[slices.IndexFunc(members, func(m api.Member) bool { return m.ID == edge.ID })]
+			m := members[slices.IndexFunc(members, func(m membership.Member) bool { return m.ID == edge.ID })]
 			if m.Lag != 1 || m.LagMs < 10_000 || m.LagMs > 12_000 {
 				t.Errorf("after 12 s, %s reports a lag of %d revisions and %d ms", n.Name, m.Lag, m.LagMs)
 			}

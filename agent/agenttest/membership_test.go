@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/agent/membership"
 	"grapevine/agent/nodeauth"
 	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
@@ -91,7 +91,7 @@ func TestRefusedRemovalsChangeNothing(t *testing.T) {
 		}
 		before := voter.MustSet("app/a", "1")
 		for _, err := range []error{forceLeave(t.Context(), learner.Cluster, voter.ID, true), voter.Cluster.Demote(t.Context(), edge.Name)} {
-			if !errors.As(err, new(*api.RefusedError)) {
+			if !errors.As(err, new(*membership.RefusedError)) {
 				t.Errorf("got %v; want a refusal", err)
 			}
 		}
@@ -200,7 +200,7 @@ func TestLeave(t *testing.T) {
 			<-n.Left()
 			n.Stop()
 			s.AwaitAll("the node is not a member", 10*time.Second, func(other *agenttest.Simulated) bool {
-				return status(other, n) == api.StatusLeft || status(other, n) == ""
+				return status(other, n) == membership.StatusLeft || status(other, n) == ""
 			})
 			s.AwaitAll("the node is not a peer", 10*time.Second, func(other *agenttest.Simulated) bool { return !isPeer(other, n) })
 		}
@@ -259,20 +259,20 @@ func TestForceLeave(t *testing.T) {
 		dead := s.Nodes[0]
 		ctx, cancel := within(5 * time.Minute)
 		defer cancel()
-		var refused *api.RefusedError
+		var refused *membership.RefusedError
 		if _, err := s.Nodes[1].Cluster.RemoveMember(ctx, dead.Name, false); !errors.As(err, &refused) {
 			t.Errorf("force-leave of a live node: %v", err)
 		}
 		dead.Crash()
 		by := s.Nodes[1]
-		by.Await("the node is dead", time.Minute, func() bool { return status(by, dead) == api.StatusDead })
+		by.Await("the node is dead", time.Minute, func() bool { return status(by, dead) == membership.StatusDead })
 		if _, err := by.Cluster.RemoveMember(ctx, dead.Name, false); err != nil {
 			t.Fatal(err)
 		}
 		s.AwaitAll("the node is not a member", 10*time.Second, func(n *agenttest.Simulated) bool {
-			return status(n, dead) != api.StatusDead && !isPeer(n, dead)
+			return status(n, dead) != membership.StatusDead && !isPeer(n, dead)
 		})
-		var missing *api.NotFoundError
+		var missing *membership.NotFoundError
 		if _, err := by.Cluster.RemoveMember(ctx, "nobody", false); !errors.As(err, &missing) {
 			t.Errorf("force-leave of a missing node: %v", err)
 		}
@@ -290,7 +290,7 @@ func TestForceLeaveOfReplacedHost(t *testing.T) {
 				token, old := by.Token("voter"), back.ID
 				back.Crash()
 				back.Wipe(token).Start()
-				find := func(id string) (m api.Member) {
+				find := func(id string) (m membership.Member) {
 					for _, m := range by.Cluster.Members() {
 						if m.ID == id {
 							return m
@@ -299,7 +299,7 @@ func TestForceLeaveOfReplacedHost(t *testing.T) {
 					return m
 				}
 				by.Await("the old node is dead and the new one alive", time.Minute, func() bool {
-					return find(old).Status == api.StatusDead && find(back.ID).Status == api.StatusAlive
+					return find(old).Status == membership.StatusDead && find(back.ID).Status == membership.StatusAlive
 				})
 				ctx, cancel := within(time.Minute)
 				defer cancel()
@@ -308,7 +308,7 @@ func TestForceLeaveOfReplacedHost(t *testing.T) {
 				}
 				s.AwaitVoters(3)
 				by.Await("the new node is a voter", time.Minute, func() bool { return find(back.ID).Role == "voter" })
-				by.Await("the old node is removed", time.Minute, func() bool { return find(old).Status != api.StatusDead })
+				by.Await("the old node is removed", time.Minute, func() bool { return find(old).Status != membership.StatusDead })
 			})
 		})
 	}
@@ -420,7 +420,7 @@ func TestEdgeTokenAllowsNoVoter(t *testing.T) {
 		}
 		ctx, cancel := within(30 * time.Second)
 		defer cancel()
-		var refused *api.RefusedError
+		var refused *membership.RefusedError
 		if err := s.Nodes[0].Cluster.Promote(ctx, edge.ID); !errors.As(err, &refused) {
 			t.Errorf("promoting an edge: %v", err)
 		}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
+	"grapevine/agent/problemlist"
 	"grapevine/gateway"
 	"grapevine/internal/testing/kvtest"
 	"grapevine/internal/testing/testutil"
@@ -28,10 +28,10 @@ func (s *visitedSite) call(n *agenttest.Simulated, method, path, body string) []
 	return w.Body.Bytes()
 }
 
-func (s *visitedSite) critical() []api.Attention {
-	var st api.Stats
+func (s *visitedSite) critical() []problemlist.Attention {
+	var st problemlist.Stats
 	s.must(json.Unmarshal(s.call(s.Nodes[0], "GET", "/v1/stats?attention=1", ""), &st))
-	return slices.DeleteFunc(st.Attention, func(a api.Attention) bool { return a.Severity != "critical" })
+	return slices.DeleteFunc(st.Attention, func(a problemlist.Attention) bool { return a.Severity != "critical" })
 }
 
 func (s *visitedSite) deleteRoute(id string) {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
+	"grapevine/agent/problemlist"
 	"grapevine/gateway"
 	"grapevine/internal/testing/kvtest"
 	"grapevine/internal/testing/testutil"
@@ -22,9 +22,9 @@ import (
 // expectProblem checks that the first node shows one entry with these texts, or without texts that it shows none.
 func (s *visitedSite) expectProblem(texts ...string) {
 	s.t.Helper()
-	var st api.Stats
+	var st problemlist.Stats
 	s.must(json.Unmarshal(s.call(s.Nodes[0], "GET", "/v1/stats?attention=1", ""), &st))
-	shown := slices.DeleteFunc(st.Attention, func(a api.Attention) bool { return a.PartOf != "" })
+	shown := slices.DeleteFunc(st.Attention, func(a problemlist.Attention) bool { return a.PartOf != "" })
 	if len(shown) != min(1, len(texts)) {
 		s.t.Fatalf("got %+v, want %q", shown, texts)
 	}

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/agent/membership"
 	"grapevine/agent/nodeauth"
 	"grapevine/agent/service/purgeservice"
 	"grapevine/agent/service/revocationservice"
@@ -350,7 +350,7 @@ func TestReadOnlyEdgesNeedNoRelay(t *testing.T) {
 				t.Errorf("member: %+v", m)
 			}
 		}
-		if _, err := edge.Set("app/a", "2", time.Second); !errors.As(err, new(*api.ReadOnlyError)) {
+		if _, err := edge.Set("app/a", "2", time.Second); !errors.As(err, new(*membership.ReadOnlyError)) {
 			t.Errorf("a write: %v", err)
 		}
 		if err := ownKeys(t, edge).Put(kv.Key("gateway/breakers/"+edge.ID), nil); err == nil {

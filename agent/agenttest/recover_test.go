@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -38,7 +38,7 @@ func loseMajority(t *testing.T, s *agenttest.Simulation) (survivor *agenttest.Si
 	return survivor, lost
 }
 
-func recoverOn(t *testing.T, n *agenttest.Simulated) api.Recovery {
+func recoverOn(t *testing.T, n *agenttest.Simulated) membership.Recovery {
 	t.Helper()
 	ctx, cancel := within(30 * time.Second)
 	defer cancel()
@@ -55,7 +55,7 @@ func refusesRecovery(t *testing.T, n *agenttest.Simulated, why string) {
 	ctx, cancel := within(10 * time.Second)
 	defer cancel()
 	_, err := n.Cluster.Recover(ctx)
-	var refused *api.RefusedError
+	var refused *membership.RefusedError
 	if !errors.As(err, &refused) || !strings.Contains(refused.Reason, why) {
 		t.Errorf("%s: recover: %v; want a refusal with %q", n.Name, err, why)
 	}

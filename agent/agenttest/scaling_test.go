@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -142,7 +142,7 @@ func TestMissingVoterIsNamedAfterRestarts(t *testing.T) {
 		}
 		isNamed := func(n *agenttest.Simulated) bool {
 			absent, _ := n.Cluster.AbsentGateways()
-			listed := slices.ContainsFunc(n.Cluster.Members(), func(m api.Member) bool { return m.Node == missing.Name && m.Status == api.StatusDead })
+			listed := slices.ContainsFunc(n.Cluster.Members(), func(m membership.Member) bool { return m.Node == missing.Name && m.Status == membership.StatusDead })
 			return listed && len(absent) == 1
 		}
 		s.AwaitAll("the voter is named", time.Second, isNamed)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/membership"
+	"grapevine/agent/operation"
 	"grapevine/agent/service/revocationservice"
 	"grapevine/gateway/httpcache/purge"
 	"grapevine/kv"
@@ -139,7 +141,7 @@ func (r *seedRun) writeThrough(n *seedNode, size int, timeout time.Duration, for
 	}
 	r.promises.bytes += size
 	e := seedEffect{name: "the write of " + key, property: writesAreKept, through: n, holds: func(n *seedNode) bool { return n.Get(key) == "1" }}
-	r.command(e, fmt.Sprint("/v1/txn?timeout=", min(timeout, api.MaxBound)), txn, forAll, func(response adminResponse) {
+	r.command(e, fmt.Sprint("/v1/txn?timeout=", min(timeout, operation.MaxBound)), txn, forAll, func(response adminResponse) {
 		if response.acknowledged() {
 			r.checkWriteIsOnDisk(key)
 		}
@@ -242,7 +244,7 @@ func (r *seedRun) confirm() {
 
 // transfer transfers the leadership, preferably to a voter with a fault.
 func (r *seedRun) transfer() {
-	var to api.Transfer
+	var to membership.Transfer
 	for _, f := range r.faults {
 		if slices.Contains(r.runningVoters(), f.node) && !f.node.Cluster.Leads() && r.chance(0.8) {
 			to.Node = f.node.Name

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/agent/membership"
 )
 
 // These steps are the manual's procedures. Each begins in a calm cluster, because it destroys data that would otherwise be the only
@@ -231,7 +231,7 @@ func (r *seedRun) removeNeededVoter() {
 		ctx, cancel := within(10 * time.Second)
 		err := anyOf(r, commands)(ctx)
 		cancel()
-		if !errors.As(err, new(*api.RefusedError)) || operator.Get("cluster/denied/"+needed.ID) != "" {
+		if !errors.As(err, new(*membership.RefusedError)) || operator.Get("cluster/denied/"+needed.ID) != "" {
 			r.violated(proceduresWork, "%s may have lost its vote: the command returns %v", needed, err)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/agent/operation"
 	"grapevine/gateway/httpcache/purge"
 	"grapevine/internal/base/xslices"
@@ -210,7 +210,7 @@ func (r *seedRun) checkProgress() {
 }
 
 func (r *seedRun) awaitCalls() {
-	if !r.await(2*api.MaxBound+recoveryTime, func() bool { return r.calls == 0 }) {
+	if !r.await(2*operation.MaxBound+recoveryTime, func() bool { return r.calls == 0 }) {
 		r.t.Fatalf("%d calls have ignored their time limit", r.calls)
 	}
 }
@@ -284,7 +284,7 @@ func (r *seedRun) checkLargeWrite() {
 	}
 	r.checkCatchUp()
 	n, size := anyOf(r, running), r.largeSize()
-	r.writeThrough(n, size, api.MaxBound, false, func(response adminResponse) {
+	r.writeThrough(n, size, operation.MaxBound, false, func(response adminResponse) {
 		if !response.acknowledged() {
 			r.violated(largeWritesSucceed, "%d bytes through %s: %s", size, n, response)
 		}
@@ -457,7 +457,7 @@ func (r *seedRun) observeVoters() {
 		return
 	}
 	voters := r.nodesWhere(func(n *seedNode) bool {
-		return slices.ContainsFunc(peers, func(p api.Peer) bool { return p.ID == n.ID && p.Role == "voter" })
+		return slices.ContainsFunc(peers, func(p membership.Peer) bool { return p.ID == n.ID && p.Role == "voter" })
 	})
 	switch v := &r.voters; {
 	case !slices.Equal(voters, v.current):

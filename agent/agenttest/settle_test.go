@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/agent/membership"
 	"grapevine/agent/nodeauth"
 	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
@@ -92,7 +92,7 @@ func newEpoch(store *kv.Store, sign func([]byte) [64]byte) {
 }
 
 // awaitAlarm waits until the leader has an alarm about a node.
-func (s *diverging) awaitAlarm(about *agenttest.Simulated) (leader *agenttest.Simulated, alarm api.Alarm) {
+func (s *diverging) awaitAlarm(about *agenttest.Simulated) (leader *agenttest.Simulated, alarm membership.Conflict) {
 	s.t.Helper()
 	about.Await("an alarm on the leader", time.Minute, func() bool {
 		// A node in another epoch knows no leader.
@@ -101,7 +101,7 @@ func (s *diverging) awaitAlarm(about *agenttest.Simulated) (leader *agenttest.Si
 			return false
 		}
 		leader = s.Nodes[at]
-		alarms, err := leader.Cluster.Alarms()
+		alarms, err := leader.Cluster.Conflicts()
 		if err != nil || len(alarms) == 0 {
 			return false
 		}
@@ -129,22 +129,22 @@ func TestSettleAnEdge(t *testing.T) {
 		ctx, cancel := within(30 * time.Second)
 		defer cancel()
 		d, err := leader.Cluster.Difference(ctx, edge.Name)
-		if err != nil || d.Voter || len(d.Keys) != 2 || d.Keys[0] != (api.KeyDifference{Key: "app/a", Is: api.Different}) || d.Keys[1] != (api.KeyDifference{Key: "app/c", Is: api.OnlyHere}) {
+		if err != nil || d.Voter || len(d.Keys) != 2 || d.Keys[0] != (membership.KeyDifference{Key: "app/a", Is: membership.Different}) || d.Keys[1] != (membership.KeyDifference{Key: "app/c", Is: membership.OnlyHere}) {
 			t.Errorf("%+v, %v", d, err)
 		}
-		var refused *api.RefusedError
-		if _, err := leader.Cluster.Settle(ctx, edge.Name, api.KeepNode); !errors.As(err, &refused) || !strings.Contains(err.Error(), "is not a voter") {
+		var refused *membership.RefusedError
+		if _, err := leader.Cluster.Settle(ctx, edge.Name, membership.KeepNode); !errors.As(err, &refused) || !strings.Contains(err.Error(), "is not a voter") {
 			t.Errorf("keeping an edge's data: %v", err)
 		}
-		if _, err := leader.Cluster.Settle(ctx, s.Nodes[1].Name, api.KeepCluster); !errors.As(err, &refused) {
+		if _, err := leader.Cluster.Settle(ctx, s.Nodes[1].Name, membership.KeepCluster); !errors.As(err, &refused) {
 			t.Errorf("settling a node without an alarm: %v", err)
 		}
-		got, err := s.Nodes[1].Cluster.Settle(ctx, edge.Name, api.KeepCluster)
+		got, err := s.Nodes[1].Cluster.Settle(ctx, edge.Name, membership.KeepCluster)
 		if err != nil || got.Node != edge.Name || got.Restart || got.Keys != 0 {
 			t.Fatalf("%+v, %v", got, err)
 		}
 		s.AwaitEqual(10 * time.Second)
-		leader.Await("no alarm", 10*time.Second, func() bool { alarms, _ := leader.Cluster.Alarms(); return len(alarms) == 0 })
+		leader.Await("no alarm", 10*time.Second, func() bool { alarms, _ := leader.Cluster.Conflicts(); return len(alarms) == 0 })
 		if kept, err := filepath.Glob(filepath.Join(s.dirs[edge], "lkg-*.snap")); err != nil || len(kept) != 1 {
 			t.Errorf("kept %q, %v", kept, err)
 		}
@@ -157,7 +157,7 @@ func TestSettleAnEdge(t *testing.T) {
 // data to keep; then all nodes have that data.
 func TestSettleAVoter(t *testing.T) {
 	testutil.Slow(t)
-	for _, keep := range []api.Keep{api.KeepCluster, api.KeepNode} {
+	for _, keep := range []membership.Keep{membership.KeepCluster, membership.KeepNode} {
 		simulateDiverging(t, func(t *testing.T, s *diverging) {
 			leader := s.AwaitLeader(10 * time.Second)
 			voter := s.Nodes[1]
@@ -176,7 +176,7 @@ func TestSettleAVoter(t *testing.T) {
 			}
 			ctx, cancel := within(time.Minute)
 			defer cancel()
-			var settled api.Settled
+			var settled membership.Settled
 			done := make(chan error, 1)
 			go func() {
 				var err error
@@ -194,17 +194,17 @@ func TestSettleAVoter(t *testing.T) {
 				t.Fatalf("keep %s: %v", keep, err)
 			}
 			want := `"all"`
-			if keep == api.KeepNode {
+			if keep == membership.KeepNode {
 				want = `"voter"`
 			}
-			if got := leader.Get("app/a"); got != want || !settled.Restart || (settled.Keys > 0) != (keep == api.KeepNode) || (leader.Get("app/b") == "") != (keep == api.KeepNode) {
+			if got := leader.Get("app/a"); got != want || !settled.Restart || (settled.Keys > 0) != (keep == membership.KeepNode) || (leader.Get("app/b") == "") != (keep == membership.KeepNode) {
 				t.Errorf("keep %s: the leader has %s, %+v", keep, got, settled)
 			}
 			leader.MustSet("app/c", "1")
 			voter.Start()
 			// The edge may have received the voter's signed revision before the alarm was raised.
 			<-time.After(10 * time.Second)
-			alarms, err := leader.Cluster.Alarms()
+			alarms, err := leader.Cluster.Conflicts()
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -214,7 +214,7 @@ func TestSettleAVoter(t *testing.T) {
 				}
 			}
 			if len(alarms) > 0 {
-				if _, err := leader.Cluster.Settle(ctx, s.Nodes[3].ID, api.KeepCluster); err != nil {
+				if _, err := leader.Cluster.Settle(ctx, s.Nodes[3].ID, membership.KeepCluster); err != nil {
 					t.Errorf("keep %s: %v", keep, err)
 				}
 			}
@@ -224,7 +224,7 @@ func TestSettleAVoter(t *testing.T) {
 				t.Errorf("keep %s: the voter has %s", keep, got)
 			}
 			voter.MustSet("app/d", "1")
-			leader.Await("no alarm", 10*time.Second, func() bool { alarms, _ := leader.Cluster.Alarms(); return len(alarms) == 0 })
+			leader.Await("no alarm", 10*time.Second, func() bool { alarms, _ := leader.Cluster.Conflicts(); return len(alarms) == 0 })
 		})
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/agent/membership"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -62,7 +62,7 @@ func TestSnapshotCantBeCreated(t *testing.T) {
 		}
 		ctx, cancel := within(20 * time.Second)
 		defer cancel()
-		var refused *api.RefusedError
+		var refused *membership.RefusedError
 		if err := leader.Cluster.Promote(ctx, s.Nodes[1].ID); !errors.As(err, &refused) || !strings.Contains(refused.Reason, "no snapshot could be made") {
 			t.Errorf("promote without a snapshot: %v; want a refusal with the reason", err)
 		}

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
+	"grapevine/agent/problemlist"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -18,11 +18,11 @@ func TestStatsOfAllNodes(t *testing.T) {
 	nodes := agenttest.Start(t, 3)
 	nodes[0].Set("gateway/routes/good", `{"path":"/good","respond":{"body":"hello"}}`, "all")
 	nodes[0].Set("gateway/routes/bad", `{"path":"/bad","respond":{"status":500}}`, "all")
-	var s api.Stats
+	var s problemlist.Stats
 	nodes[0].Await("the traffic of the other nodes", func() bool {
 		nodes[1].Get("/good")
 		nodes[2].Get("/bad")
-		s = api.Stats{}
+		s = problemlist.Stats{}
 		nodes[0].MustCall(http.MethodGet, "/v1/stats?routes=10", nil, &s)
 		errors := map[string]float64{}
 		for _, r := range s.Routes {
@@ -45,12 +45,12 @@ func TestProblemOfASplitNamesTheClusterAndTheChange(t *testing.T) {
 	nodes[0].Set("gateway/clusters/trial", `{}`, "all")
 	nodes[0].Set("gateway/routes/shop", `{"path":"/shop","split":[{"cluster":"stable","weight":2},{"cluster":"trial","weight":1}]}`, "all")
 	nodes[0].Set("gateway/clusters/unrelated", `{}`, "all")
-	var s api.Stats
+	var s problemlist.Stats
 	nodes[0].Await("the cause of the other node's failures", func() bool {
 		nodes[1].Get("/shop")
-		s = api.Stats{}
+		s = problemlist.Stats{}
 		nodes[0].MustCall(http.MethodGet, "/v1/stats?attention=1&cluster=trial", nil, &s)
-		return slices.ContainsFunc(s.Attention, func(a api.Attention) bool {
+		return slices.ContainsFunc(s.Attention, func(a problemlist.Attention) bool {
 			return a.Cluster == "trial" && a.Change != "" && strings.Contains(a.Cause, "(gateway/routes/shop)")
 		})
 	})

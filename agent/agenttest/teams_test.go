@@ -13,6 +13,7 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
+	"grapevine/agent/problemlist"
 	"grapevine/gateway/telemetry/tail"
 	"grapevine/internal/testing/testutil"
 )
@@ -81,7 +82,7 @@ func TestTeamShowsAndChangesOnlyWhatItOwns(t *testing.T) {
 		second.Get("/search/failing")
 		second.Get("/pay/failing")
 		var failures tail.Report
-		var stats api.Stats
+		var stats problemlist.Stats
 		team.ask("GET /v1/failures", "", 200, &failures)
 		team.ask("GET /v1/stats?routes=10", "", 200, &stats)
 		if slices.ContainsFunc(failures.Requests, func(r *tail.Record) bool { return r.Route != "search-web" }) || len(stats.Routes) > 1 {
@@ -140,7 +141,7 @@ func TestTeamIsToldThatItSeesAPartOfASplit(t *testing.T) {
 	n.Set("gateway/routes/t-mix", `{"path":"/mix","split":[{"cluster":"t-own","weight":1},{"cluster":"other","weight":1}]}`, "all")
 	var made api.NewAccess
 	n.MustCall(http.MethodPost, "/v1/access", `{"name":"team","role":"write","prefixes":["gateway/routes/t-*","gateway/clusters/t-*"],"paths":["/mix"]}`, &made)
-	var ofTeam, ofAdmin api.Stats
+	var ofTeam, ofAdmin problemlist.Stats
 	n.Await("the requests to both clusters", func() bool {
 		n.Get("/mix")
 		tokenHolder{t, n, made.Secret}.ask("GET /v1/stats?route=t-mix", "", 200, &ofTeam)

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/agent/membership"
 	"grapevine/agent/nodeauth"
 	"grapevine/internal/testing/memnet"
 )
@@ -37,8 +37,8 @@ func TestEdgesCantChangeTheCluster(t *testing.T) {
 
 		ctx, cancel := within(10 * time.Second)
 		defer cancel()
-		var refused *api.RefusedError
-		if _, _, err := edge.Cluster.CreateToken(ctx, api.TokenWish{Role: "voter"}); !errors.As(err, &refused) || !strings.Contains(err.Error(), voter.IP) {
+		var refused *membership.RefusedError
+		if _, _, err := edge.Cluster.CreateToken(ctx, membership.TokenWish{Role: "voter"}); !errors.As(err, &refused) || !strings.Contains(err.Error(), voter.IP) {
 			t.Errorf("creating a token on an edge: %v", err)
 		}
 		if _, err := edge.Cluster.RemoveMember(ctx, voter.Name, true); !errors.As(err, &refused) {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -139,7 +139,7 @@ func TestDeadLearnerCantBePromoted(t *testing.T) {
 			ctx, cancel := within(20 * time.Second)
 			err := leader.Cluster.Promote(ctx, learner.ID)
 			cancel()
-			var refused *api.RefusedError
+			var refused *membership.RefusedError
 			if !errors.As(err, &refused) || !strings.Contains(refused.Reason, learner.Name) {
 				t.Errorf("after %v: %v; want a refusal that names the node", wait, err)
 			}
@@ -170,7 +170,7 @@ func TestPromotingADeadVoter(t *testing.T) {
 			ctx, cancel := within(20 * time.Second)
 			err := leader.Cluster.Promote(ctx, dead.ID)
 			cancel()
-			var refused *api.RefusedError
+			var refused *membership.RefusedError
 			if !errors.As(err, &refused) || !strings.Contains(refused.Reason, dead.Name) || !strings.Contains(refused.Reason, "is already a voter") {
 				t.Errorf("after %v: %v; want a refusal that names the node and says that it is a voter", wait, err)
 			}
@@ -225,7 +225,7 @@ func TestHandOverFails(t *testing.T) {
 		}
 		ctx, cancel := within(5 * time.Minute)
 		defer cancel()
-		if _, err := isolateLeader().Cluster.TransferLeadership(ctx, ""); !errors.As(err, new(*api.UnknownOutcomeError)) {
+		if _, err := isolateLeader().Cluster.TransferLeadership(ctx, ""); !errors.As(err, new(*membership.UnknownOutcomeError)) {
 			t.Errorf("transfer-leadership: %v; want an unknown outcome", err)
 		}
 		leader := isolateLeader()

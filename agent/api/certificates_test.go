@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/agent/nodeauth"
 )
 
@@ -14,7 +14,7 @@ func TestReadCertificates(t *testing.T) {
 		t.Fatal(err)
 	}
 	file := "some words\n" + string(founder.Cluster().CertificatePEM()) + "-----BEGIN X-----\nAAAA\n-----END X-----\n" + string(founder.CertificatePEM())
-	list, err := api.ReadCertificates([]byte(file))
+	list, err := membership.ReadCertificates([]byte(file))
 	if err != nil || len(list) != 2 {
 		t.Fatalf("%+v, %v", list, err)
 	}
@@ -35,12 +35,12 @@ func TestReadCertificates(t *testing.T) {
 		"hello": "holds no certificate in PEM form",
 		"-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n": "certificate: ",
 	} {
-		if list, err := api.ReadCertificates([]byte(file)); list != nil || err == nil || !strings.HasPrefix(err.Error(), problem) {
+		if list, err := membership.ReadCertificates([]byte(file)); list != nil || err == nil || !strings.HasPrefix(err.Error(), problem) {
 			t.Errorf("%q: %v, %v; want %s", file, list, err, problem)
 		}
 	}
 	// An invalid certificate does not hide the others.
-	list, err = api.ReadCertificates([]byte("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n" + node.PEM))
+	list, err = membership.ReadCertificates([]byte("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n" + node.PEM))
 	if len(list) != 1 || err == nil {
 		t.Errorf("%v, %v", list, err)
 	}

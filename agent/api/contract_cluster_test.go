@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/agent/operation"
 	"grapevine/agent/service"
 	"grapevine/agent/service/outageservice"
@@ -34,7 +34,7 @@ func clusterContracts() map[string]contract {
 		"listCertificates 200": request("GET", "/v1/certificates", "").with(clustered(nil)),
 
 		"joinMembers 400": request("POST", "/v1/members/join", `{}`),
-		"joinMembers 502": request("POST", "/v1/members/join", `{"addresses":["a:1"]}`).with(clustered(&api.UnreachableError{Node: "a:1", Err: kv.ErrClosed})),
+		"joinMembers 502": request("POST", "/v1/members/join", `{"addresses":["a:1"]}`).with(clustered(&membership.UnreachableError{Node: "a:1", Err: kv.ErrClosed})),
 
 		"leave 400":              request("POST", "/v1/leave", `{"x":1}`),
 		"removeMember 400":       request("DELETE", "/v1/members/edge-3?revoke=x", ""),
@@ -49,18 +49,18 @@ func clusterContracts() map[string]contract {
 		"listPeers 400":          request("GET", "/v1/raft/peers?timeout=x", ""),
 		"listTokens 400":         request("GET", "/v1/tokens?timeout=x", ""),
 		"listAlarms 200":         request("GET", "/v1/alarms", "").with(clustered(nil)),
-		"listAlarms 409":         request("GET", "/v1/alarms", "").with(clustered(&api.RefusedError{Reason: "it must not be"})),
+		"listAlarms 409":         request("GET", "/v1/alarms", "").with(clustered(&membership.RefusedError{Reason: "it must not be"})),
 		"showAlarm 400":          request("GET", "/v1/alarms/edge-2?timeout=x", ""),
-		"showAlarm 502":          request("GET", "/v1/alarms/edge-2", "").with(clustered(&api.UnreachableError{Node: "edge-2", Err: kv.ErrClosed})),
+		"showAlarm 502":          request("GET", "/v1/alarms/edge-2", "").with(clustered(&membership.UnreachableError{Node: "edge-2", Err: kv.ErrClosed})),
 		"settleAlarm 400":        request("POST", "/v1/alarms/edge-2", `{"keep":"both"}`),
 		"readKeyring 400":        request("GET", "/v1/keyring?timeout=x", ""),
 		"rotateKeys 400":         request("POST", "/v1/keyring/rotate", `{"x":1}`),
 
-		"putKey 504":    request("PUT", "/v1/kv/app/x", "1").with(failing(&api.UnknownOutcomeError{Err: kv.ErrClosed})),
-		"deleteKey 504": request("DELETE", "/v1/kv/app/x", "").with(failing(&api.UnknownOutcomeError{Err: kv.ErrClosed})),
-		"transact 504":  request("POST", "/v1/txn", `{"then":[{"put":{"key":"app/x","value":1}}]}`).with(failing(&api.UnknownOutcomeError{Err: kv.ErrClosed})),
+		"putKey 504":    request("PUT", "/v1/kv/app/x", "1").with(failing(&membership.UnknownOutcomeError{Err: kv.ErrClosed})),
+		"deleteKey 504": request("DELETE", "/v1/kv/app/x", "").with(failing(&membership.UnknownOutcomeError{Err: kv.ErrClosed})),
+		"transact 504":  request("POST", "/v1/txn", `{"then":[{"put":{"key":"app/x","value":1}}]}`).with(failing(&membership.UnknownOutcomeError{Err: kv.ErrClosed})),
 		"patchKey 504": request("PATCH", "/v1/kv/app/x", "{}").with(func(s *setup) {
-			s.Log, s.Store = refusing{&api.UnknownOutcomeError{Err: kv.ErrClosed}}, storeWith("app/x")
+			s.Log, s.Store = refusing{&membership.UnknownOutcomeError{Err: kv.ErrClosed}}, storeWith("app/x")
 		}),
 		"getKey 503":   request("GET", "/v1/kv/app/x?consistency=linearizable", "").with(clustered(quorumLost)),
 		"getKey 504":   request("GET", "/v1/kv/app/x?atLeast=9&timeout=1ms", ""),
@@ -89,13 +89,13 @@ func clusterContracts() map[string]contract {
 	for name, change := range changes {
 		all[name+" 200"] = change.with(clustered(nil))
 		all[name+" 504"] = change.with(mute)
-		all[name+" 404"] = change.with(clustered(&api.NotFoundError{What: "node", Name: "x"}))
-		all[name+" 409"] = change.with(clustered(&api.RefusedError{Reason: "it must not be"}))
+		all[name+" 404"] = change.with(clustered(&membership.NotFoundError{What: "node", Name: "x"}))
+		all[name+" 409"] = change.with(clustered(&membership.RefusedError{Reason: "it must not be"}))
 		all[name+" 503"] = change.with(clustered(quorumLost))
 	}
 	all["revokeToken 200"] = changes["revokeToken"].with(func(s *setup) {
 		cluster := newTrio()
-		cluster.tokens = []api.Token{{ID: "x"}}
+		cluster.tokens = []membership.Token{{ID: "x"}}
 		cluster.in(s)
 	})
 	all["listTokens 200"] = changes["listTokens"].with(clustered(nil)).on(func(n *node) { n.socket.do("POST", "/v1/tokens", "") })
@@ -144,7 +144,7 @@ func clusterContracts() map[string]contract {
 	all["removeBlocks 400"] = request("POST", "/v1/blocks/remove", `{}`)
 	all["listBlocks 200"], all["listBlocks 400"] = request("GET", "/v1/blocks", "").on(blocked), request("GET", "/v1/blocks?limit=x", "")
 	for status, err := range map[string]error{
-		" 409": &api.RefusedError{Reason: "it must not be"}, " 503": quorumLost, " 504": &api.UnknownOutcomeError{Err: kv.ErrClosed},
+		" 409": &membership.RefusedError{Reason: "it must not be"}, " 503": quorumLost, " 504": &membership.UnknownOutcomeError{Err: kv.ErrClosed},
 	} {
 		all["addBlocks"+status] = block.with(failing(err))
 		all["removeBlocks"+status] = unblock.with(func(s *setup) { s.Log, s.Store = refusing{err}, storeWith("gateway/blocks/192.0.2.1") })

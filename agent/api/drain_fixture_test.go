@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/membership"
 )
 
 // neededNode is a Drainer that needs force.
@@ -16,7 +17,7 @@ func (neededNode) Drain(_ context.Context, force bool) error {
 	if force {
 		return nil
 	}
-	return &api.RefusedError{Reason: "no other node is ready"}
+	return &membership.RefusedError{Reason: "no other node is ready"}
 }
 
 func (neededNode) Undrain(context.Context) error { return nil }

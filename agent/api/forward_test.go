@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/agent/operation"
 )
 
@@ -34,7 +35,7 @@ func through(t *testing.T, n *node, passed *[]string) http.Handler {
 	transport := &http.Transport{DisableKeepAlives: true}
 	return &httputil.ReverseProxy{
 		Rewrite:   func(r *httputil.ProxyRequest) { r.SetURL(target) },
-		Transport: transport, FlushInterval: -1, ErrorHandler: api.RefuseAsked, ErrorLog: log.New(io.Discard, "", 0),
+		Transport: transport, FlushInterval: -1, ErrorHandler: membership.RefuseAsked, ErrorLog: log.New(io.Discard, "", 0),
 	}
 }
 
@@ -206,10 +207,10 @@ func TestRefuseAsked(t *testing.T) {
 		{"DELETE", errors.New("reset"), 504, "unknown_outcome", false},
 		{"PUT", fmt.Errorf("gv-peer/1: %w", &net.OpError{Op: "dial", Err: io.EOF}), 502, "node_unreachable", true},
 		{"PUT", &net.OpError{Op: "read", Err: io.EOF}, 504, "unknown_outcome", false},
-		{"PUT", &api.UnreachableError{Node: "edge-2", Err: io.EOF}, 502, "node_unreachable", true},
+		{"PUT", &membership.UnreachableError{Node: "edge-2", Err: io.EOF}, 502, "node_unreachable", true},
 	} {
 		w := httptest.NewRecorder()
-		api.RefuseAsked(w, httptest.NewRequest(c.method, "/v1/kv/app/x", nil), c.err)
+		membership.RefuseAsked(w, httptest.NewRequest(c.method, "/v1/kv/app/x", nil), c.err)
 		p := problem(t, reply{w.Code, w.Header(), w.Body.String()}, c.status, c.code)
 		if p.NothingWritten != c.known || p.Detail == "" {
 			t.Errorf("%s after %v: %+v", c.method, c.err, p)

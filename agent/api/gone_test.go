@@ -6,12 +6,12 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 )
 
 // A name selects the dead node with that name. A live node is removed only by its id.
 func TestFindGone(t *testing.T) {
-	members := []api.Member{
+	members := []membership.Member{
 		{Node: "a", ID: "1", Status: "alive", Self: true},
 		{Node: "b", ID: "2", Status: "dead", Address: "h:1"},
 		{Node: "b", ID: "3", Status: "alive", Address: "h:1"},
@@ -42,7 +42,7 @@ func TestFindGone(t *testing.T) {
 		{"1", true, "", `node "a": is this node; to remove it, use agent leave`},
 		{"x", true, "", `node "x": does not exist; known: a, b, b, c, c, c, d, e`},
 	} {
-		m, err := api.FindGone(members, c.node, c.revoke)
+		m, err := membership.FindGone(members, c.node, c.revoke)
 		if c.err == "" && (err != nil || m.ID != c.id) || c.err != "" && fmt.Sprint(err) != c.err {
 			t.Errorf("%s, revoke %t: %q, %v; want %q, %s", c.node, c.revoke, m.ID, err, c.id, c.err)
 		}
@@ -69,14 +69,14 @@ func TestTwoNodesOfOneName(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			cluster := newTrio()
-			cluster.members = []api.Member{{Node: "a", ID: "1", Status: api.StatusAlive, Self: true, Address: "h:0"}}
+			cluster.members = []membership.Member{{Node: "a", ID: "1", Status: membership.StatusAlive, Self: true, Address: "h:0"}}
 			for _, words := range strings.Split(c.members, ", ") {
 				f := strings.Fields(words)
-				cluster.members = append(cluster.members, api.Member{Node: f[0], ID: f[1], Status: f[2], Address: f[3]})
+				cluster.members = append(cluster.members, membership.Member{Node: f[0], ID: f[1], Status: f[2], Address: f[3]})
 			}
 			n := startNode(t, cluster.in)
 			var rows []string
-			for _, m := range want[api.MemberList](t, n.tcp.do("GET", "/v1/members", ""), 200).Members[1:] {
+			for _, m := range want[membership.MemberList](t, n.tcp.do("GET", "/v1/members", ""), 200).Members[1:] {
 				row := m.ID
 				if m.Replaces != "" {
 					row += ">" + m.Replaces

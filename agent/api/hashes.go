@@ -24,7 +24,7 @@ func seesHashes(c *operation.Call, key kv.Key) bool {
 	case "", apitoken.RoleAdmin:
 		return true
 	case apitoken.RoleWrite:
-		return !kv.Under(ownPrefix, key)
+		return !kv.Under(operation.NodesPrefix, key)
 	}
 	return false
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/agent/snapshot"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
@@ -41,7 +42,7 @@ func historyContracts() map[string]contract {
 		all[name+" 400"] = send("include=everything")
 		all[name+" 412"] = send("base=0").on(stored)
 		all[name+" 422"] = send("prefix=gateway/clusters").on(referred)
-		for status, err := range map[string]error{" 409": needsUpgrade, " 503": kv.ErrReadOnly, " 504": &api.UnknownOutcomeError{Err: kv.ErrClosed}, " 507": kv.ErrDiskFull} {
+		for status, err := range map[string]error{" 409": needsUpgrade, " 503": kv.ErrReadOnly, " 504": &membership.UnknownOutcomeError{Err: kv.ErrClosed}, " 507": kv.ErrDiskFull} {
 			all[name+status] = send("").with(func(s *setup) { s.Store, s.Log = storeWith("app/x"), refusing{err} })
 		}
 	}
@@ -56,7 +57,7 @@ func historyContracts() map[string]contract {
 	all["deleteGenerated 412"] = remove("base=0").on(stored)
 	for status, err := range map[string]error{
 		"409": needsUpgrade, "422": spec.Faults{{Key: "gateway/routes/own", Problem: "no such cluster"}},
-		"503": kv.ErrReadOnly, "504": &api.UnknownOutcomeError{Err: kv.ErrClosed}, "507": kv.ErrDiskFull,
+		"503": kv.ErrReadOnly, "504": &membership.UnknownOutcomeError{Err: kv.ErrClosed}, "507": kv.ErrDiskFull,
 	} {
 		all["deleteGenerated "+status] = remove("").with(func(s *setup) { s.Store, s.Log = storeWith(spec.ControllerKey), refusing{err} })
 	}

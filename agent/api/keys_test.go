@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/agent/operation"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 )
@@ -79,7 +80,7 @@ func TestUnusualValuesDontBreakListings(t *testing.T) {
 				t.Fatal(err)
 			}
 			value = []byte(text)
-			if e.Encoding == api.EncodingBase64 {
+			if e.Encoding == operation.EncodingBase64 {
 				value, _ = base64.StdEncoding.DecodeString(text)
 			}
 		}
@@ -123,15 +124,15 @@ func TestFreeKeyAcceptsAnyBytes(t *testing.T) {
 	for _, in := range []struct {
 		body     string
 		value    string
-		encoding api.Encoding
+		encoding operation.Encoding
 		media    string
 	}{
-		{"hello", `"hello"`, api.EncodingText, "application/octet-stream"},
+		{"hello", `"hello"`, operation.EncodingText, "application/octet-stream"},
 		{`"hello"`, `"hello"`, "", "application/json"},
-		{"<b> & \n", `"<b> & \n"`, api.EncodingText, "application/octet-stream"},
-		{"\xff\x00", `"` + base64.StdEncoding.EncodeToString([]byte("\xff\x00")) + `"`, api.EncodingBase64, "application/octet-stream"},
+		{"<b> & \n", `"<b> & \n"`, operation.EncodingText, "application/octet-stream"},
+		{"\xff\x00", `"` + base64.StdEncoding.EncodeToString([]byte("\xff\x00")) + `"`, operation.EncodingBase64, "application/octet-stream"},
 		{`{"big":12345678901234567890}`, `{"big":12345678901234567890}`, "", "application/json"},
-		{"", `""`, api.EncodingText, "application/octet-stream"},
+		{"", `""`, operation.EncodingText, "application/octet-stream"},
 	} {
 		put := want[api.Written](t, n.tcp.do("PUT", "/v1/kv/app/x", in.body, "Content-Type: application/octet-stream"), status)
 		status = 200

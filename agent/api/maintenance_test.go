@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/membership"
+	"grapevine/agent/service/maintenanceservice"
 	"grapevine/gateway/maintenance"
 	"grapevine/kv"
 )
@@ -36,7 +38,7 @@ func maintenanceContracts() map[string]contract {
 			begin + "200": request("PUT", path+"?for=30m", " ").on(referred),
 			begin + "202": request("PUT", path+"?wait=all", " ").on(referred).with(func(s *setup) {
 				cluster := newTrio()
-				cluster.receipt = &api.Receipt{Nodes: 1, Of: 2, Missing: []string{"edge-2"}}
+				cluster.receipt = &membership.Receipt{Nodes: 1, Of: 2, Missing: []string{"edge-2"}}
 				cluster.in(s)
 			}),
 			begin + "400": request("PUT", path+"?for=soon", " ").on(referred),
@@ -52,11 +54,11 @@ func maintenanceContracts() map[string]contract {
 			end + "404": request("DELETE", path, ""),
 			end + "202": request("DELETE", path+"?wait=all", "").on(maintained).with(func(s *setup) {
 				cluster := newTrio()
-				cluster.receipt = &api.Receipt{Nodes: 1, Of: 2, Missing: []string{"edge-2"}}
+				cluster.receipt = &membership.Receipt{Nodes: 1, Of: 2, Missing: []string{"edge-2"}}
 				cluster.in(s)
 			}),
 		}
-		for status, err := range map[string]error{"503": kv.ErrReadOnly, "504": &api.UnknownOutcomeError{Err: kv.ErrClosed}, "507": kv.ErrDiskFull} {
+		for status, err := range map[string]error{"503": kv.ErrReadOnly, "504": &membership.UnknownOutcomeError{Err: kv.ErrClosed}, "507": kv.ErrDiskFull} {
 			broken := func(s *setup) { s.around = func(l api.Log) api.Log { return unmaintained{l, err} } }
 			some[begin+status] = request("PUT", path, " ").on(referred).with(broken)
 			some[end+status] = request("DELETE", path, "").on(referred).with(broken)
@@ -78,11 +80,11 @@ func maintained(n *node) {
 func TestMaintenance(t *testing.T) {
 	n := startNode(t)
 	referred(n)
-	done := want[api.MaintenanceChange](t, n.socket.do("PUT", "/v1/maintenance/Shop?for=90s&message=new+disk", "reason:deploy,enabled:on"), 200)
+	done := want[maintenanceservice.MaintenanceChange](t, n.socket.do("PUT", "/v1/maintenance/Shop?for=90s&message=new+disk", "reason:deploy,enabled:on"), 200)
 	if done.Cluster != "shop" || done.Scope != "all" || !done.On || done.Rev == "" || done.Applied.Nodes != 1 {
 		t.Errorf("got %+v", done)
 	}
-	row := want[api.MaintenanceList](t, n.tcp.do("GET", "/v1/maintenance", ""), 200).Maintenance[0]
+	row := want[maintenanceservice.MaintenanceList](t, n.tcp.do("GET", "/v1/maintenance", ""), 200).Maintenance[0]
 	if left := time.Until(*row.Until); row.Cluster != "shop" || row.Reason != "deploy" || row.By == "" || left > 90*time.Second || left < 60*time.Second {
 		t.Errorf("got %+v", row)
 	}
@@ -94,11 +96,11 @@ func TestMaintenance(t *testing.T) {
 	if len(status.Maintenance) != 1 || !status.Ready {
 		t.Errorf("got %+v", status)
 	}
-	dry := want[api.MaintenanceChange](t, n.socket.do("PUT", "/v1/maintenance?dryRun=1", ""), 200)
+	dry := want[maintenanceservice.MaintenanceChange](t, n.socket.do("PUT", "/v1/maintenance?dryRun=1", ""), 200)
 	if !dry.DryRun || len(n.gateway.Table().Maintenance()) != 1 {
 		t.Errorf("got %+v", dry)
 	}
-	done = want[api.MaintenanceChange](t, n.socket.do("DELETE", "/v1/maintenance/shop", ""), 200)
+	done = want[maintenanceservice.MaintenanceChange](t, n.socket.do("DELETE", "/v1/maintenance/shop", ""), 200)
 	if done.On || done.Cluster != "shop" || len(n.gateway.Table().Maintenance()) != 0 {
 		t.Errorf("got %+v", done)
 	}
@@ -143,18 +145,18 @@ func TestLocalMaintenanceWithoutAQuorum(t *testing.T) {
 	if r := n.socket.do("PUT", "/v1/maintenance/shop", ""); r.status != http.StatusServiceUnavailable || !strings.Contains(r.body, "--local") {
 		t.Fatal(r)
 	}
-	done := want[api.MaintenanceChange](t, n.socket.do("PUT", "/v1/maintenance/shop?local=1", `{"enabled":true,"reason":"fire"}`), 200)
+	done := want[maintenanceservice.MaintenanceChange](t, n.socket.do("PUT", "/v1/maintenance/shop?local=1", `{"enabled":true,"reason":"fire"}`), 200)
 	if done.Scope != maintenance.ScopeNode || !done.On || done.Rev != "" || done.Applied.Nodes != 1 {
 		t.Errorf("got %+v", done)
 	}
-	rows := want[api.MaintenanceList](t, n.tcp.do("GET", "/v1/maintenance", ""), 200).Maintenance
+	rows := want[maintenanceservice.MaintenanceList](t, n.tcp.do("GET", "/v1/maintenance", ""), 200).Maintenance
 	if len(rows) != 1 || rows[0].Scope != maintenance.ScopeNode || rows[0].By == "" {
 		t.Errorf("got %+v", rows)
 	}
 	if r := n.socket.do("DELETE", "/v1/maintenance/shop", ""); r.status == 200 {
 		t.Error(r)
 	}
-	if done = want[api.MaintenanceChange](t, n.socket.do("DELETE", "/v1/maintenance/shop?local=1", ""), 200); done.On {
+	if done = want[maintenanceservice.MaintenanceChange](t, n.socket.do("DELETE", "/v1/maintenance/shop?local=1", ""), 200); done.On {
 		t.Errorf("got %+v", done)
 	}
 	if got := fmt.Sprint(n.gateway.Table().Maintenance()); got != "[]" {
@@ -184,7 +186,7 @@ func TestMaintenanceNamesTheRunningOnes(t *testing.T) {
 		{"DELETE", "/shop", "", "gateway/maintenance: another maintenance still rejects"},
 		{"DELETE", "", "", ""},
 	} {
-		got := want[api.MaintenanceChange](t, n.socket.do(step.method, "/v1/maintenance"+step.target, step.body), 200).Notices
+		got := want[maintenanceservice.MaintenanceChange](t, n.socket.do(step.method, "/v1/maintenance"+step.target, step.body), 200).Notices
 		count := min(len(step.notice), 1)
 		if strings.HasPrefix(step.notice, "removed:") { // it follows the notice of the replacement
 			count++

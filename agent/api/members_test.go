@@ -8,16 +8,17 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/agent/operation"
 )
 
 // quorumLost is the error of a node that has lost contact with its voters.
-var quorumLost = &api.NoQuorumError{Leader: "edge-2", Voters: 3, Unreachable: []string{"edge-2", "edge-3"}}
+var quorumLost = &membership.NoQuorumError{Leader: "edge-2", Voters: 3, Unreachable: []string{"edge-2", "edge-3"}}
 
 func TestMembers(t *testing.T) {
 	cluster := newTrio()
 	n := startNode(t, cluster.in)
-	list := want[api.MemberList](t, n.tcp.do("GET", "/v1/members", ""), 200)
+	list := want[membership.MemberList](t, n.tcp.do("GET", "/v1/members", ""), 200)
 	if list.Rev != "1.0" || !slices.Equal(list.Members, cluster.members) {
 		t.Errorf("members %+v", list)
 	}
@@ -140,12 +141,12 @@ func TestClusterErrors(t *testing.T) {
 		known  bool
 	}{
 		{quorumLost, 503, "no_quorum", "no quorum: 1 of 3 voters can be reached, not edge-2, edge-3, and 2 are needed; the last leader is edge-2; start or reconnect the missing voters, or run agent raft recover if they are lost for good", true},
-		{&api.NoQuorumError{Voters: 3, Unreachable: []string{"edge-3"}}, 503, "no_quorum", "no leader accepted the request in time: 2 of 3 voters can be reached, not edge-3; no leader is known", true},
-		{&api.NoQuorumError{}, 503, "no_quorum", "no leader accepted the request in time", true},
-		{&api.UnknownOutcomeError{Err: context.DeadlineExceeded}, 504, "unknown_outcome", "the outcome is unknown, because no node that knows it has answered: context deadline exceeded", false},
-		{&api.NotFoundError{What: "node", Name: "x", Among: []string{"a", "b"}}, 404, "not_found", `node "x": does not exist; known: a, b`, true},
-		{&api.RefusedError{Reason: "edge-3 is the last voter"}, 409, "refused", "edge-3 is the last voter", true},
-		{&api.UnreachableError{Node: "edge-2", Err: context.DeadlineExceeded}, 502, "node_unreachable", `node "edge-2": can't be reached: context deadline exceeded`, true},
+		{&membership.NoQuorumError{Voters: 3, Unreachable: []string{"edge-3"}}, 503, "no_quorum", "no leader accepted the request in time: 2 of 3 voters can be reached, not edge-3; no leader is known", true},
+		{&membership.NoQuorumError{}, 503, "no_quorum", "no leader accepted the request in time", true},
+		{&membership.UnknownOutcomeError{Err: context.DeadlineExceeded}, 504, "unknown_outcome", "the outcome is unknown, because no node that knows it has answered: context deadline exceeded", false},
+		{&membership.NotFoundError{What: "node", Name: "x", Among: []string{"a", "b"}}, 404, "not_found", `node "x": does not exist; known: a, b`, true},
+		{&membership.RefusedError{Reason: "edge-3 is the last voter"}, 409, "refused", "edge-3 is the last voter", true},
+		{&membership.UnreachableError{Node: "edge-2", Err: context.DeadlineExceeded}, 502, "node_unreachable", `node "edge-2": can't be reached: context deadline exceeded`, true},
 	} {
 		cluster := newTrio()
 		cluster.fails = fmt.Errorf("asking: %w", c.err)
@@ -180,15 +181,15 @@ func TestClusterTimeouts(t *testing.T) {
 func TestTokens(t *testing.T) {
 	cluster := newTrio()
 	n := startNode(t, cluster.in)
-	if list := want[api.TokenList](t, n.tcp.do("GET", "/v1/tokens", ""), 200); list.Tokens == nil || len(list.Tokens) != 0 {
+	if list := want[membership.TokenList](t, n.tcp.do("GET", "/v1/tokens", ""), 200); list.Tokens == nil || len(list.Tokens) != 0 {
 		t.Errorf("tokens %+v", list)
 	}
-	made := want[api.NewToken](t, n.tcp.do("POST", "/v1/tokens", `{"uses":1}`), 200)
-	list := want[api.TokenList](t, n.tcp.do("GET", "/v1/tokens", ""), 200)
+	made := want[membership.NewToken](t, n.tcp.do("POST", "/v1/tokens", `{"uses":1}`), 200)
+	list := want[membership.TokenList](t, n.tcp.do("GET", "/v1/tokens", ""), 200)
 	if made.Secret != "gvt1.secret" || len(list.Tokens) != 1 || list.Tokens[0] != made.Token {
 		t.Errorf("made %+v, listed %+v", made, list)
 	}
-	want[api.Revoked](t, n.tcp.do("DELETE", "/v1/tokens/"+made.ID, ""), 200)
+	want[membership.Revoked](t, n.tcp.do("DELETE", "/v1/tokens/"+made.ID, ""), 200)
 	p := problem(t, n.tcp.do("DELETE", "/v1/tokens/"+made.ID, ""), 404, "not_found")
 	if p.Detail != `token "0123456789abcdef": does not exist` {
 		t.Errorf("%+v", p)
@@ -197,15 +198,15 @@ func TestTokens(t *testing.T) {
 
 func TestReachabilityPeersAndCertificates(t *testing.T) {
 	n := startNode(t, newTrio().in)
-	r := want[api.Reachability](t, n.tcp.do("GET", "/v1/reachability", ""), 200)
+	r := want[membership.Reachability](t, n.tcp.do("GET", "/v1/reachability", ""), 200)
 	if len(r.Pairs) != 3 || !r.Pairs[0].UDP.OK || r.Pairs[1].Raft.Problem == "" || r.Pairs[2].TCP != nil {
 		t.Errorf("reachability %+v", r)
 	}
-	p := want[api.PeerList](t, n.tcp.do("GET", "/v1/raft/peers", ""), 200)
-	if len(p.Peers) != 3 || p.Peers[1] != (api.Peer{Node: "edge-2", ID: "01b", Address: "10.0.0.2:7946", Role: "voter", Leader: true}) {
+	p := want[membership.PeerList](t, n.tcp.do("GET", "/v1/raft/peers", ""), 200)
+	if len(p.Peers) != 3 || p.Peers[1] != (membership.Peer{Node: "edge-2", ID: "01b", Address: "10.0.0.2:7946", Role: "voter", Leader: true}) {
 		t.Errorf("peers %+v", p)
 	}
-	c := want[api.CertificateList](t, n.tcp.do("GET", "/v1/certificates", ""), 200)
+	c := want[membership.CertificateList](t, n.tcp.do("GET", "/v1/certificates", ""), 200)
 	if len(c.Certificates) != 2 || c.Certificates[1].Role != "voter" {
 		t.Errorf("certificates %+v", c)
 	}
@@ -238,7 +239,7 @@ func TestTolerance(t *testing.T) {
 		{5, 3, "3 of 5 voters can be reached: losing one of them stops writes"},
 	} {
 		cluster := newTrio()
-		cluster.nodeState = api.NodeState{Voters: c.voters, Reachable: c.reachable}
+		cluster.nodeState = membership.NodeState{Voters: c.voters, Reachable: c.reachable}
 		n := startNode(t, cluster.in)
 		if got := want[api.Status](t, n.tcp.do("GET", "/v1/status", ""), 200).Cluster.Tolerance; got != c.words {
 			t.Errorf("%d of %d: %q, want %q", c.reachable, c.voters, got, c.words)
@@ -248,7 +249,7 @@ func TestTolerance(t *testing.T) {
 
 func TestStatusPromisesNoWritesWithoutALeader(t *testing.T) {
 	cluster := newTrio()
-	cluster.nodeState = api.NodeState{Voters: 3, Reachable: 3, Stale: true}
+	cluster.nodeState = membership.NodeState{Voters: 3, Reachable: 3, Stale: true}
 	n := startNode(t, cluster.in)
 	got := want[api.Status](t, n.tcp.do("GET", "/v1/status", ""), 200).Cluster.Tolerance
 	if want := "3 voters, but this node follows no leader"; got != want {
@@ -259,13 +260,13 @@ func TestStatusPromisesNoWritesWithoutALeader(t *testing.T) {
 // A node without a cluster supports the cluster operations, too.
 func TestAlone(t *testing.T) {
 	n := startNode(t)
-	members := want[api.MemberList](t, n.tcp.do("GET", "/v1/members", ""), 200).Members
-	self := api.Member{Node: "test", ID: "01j00000000000000000000000", Status: "alive", Role: "voter", Version: "0", Applied: "1.0", Leader: true, Self: true}
-	if !slices.Equal(members, []api.Member{self}) {
+	members := want[membership.MemberList](t, n.tcp.do("GET", "/v1/members", ""), 200).Members
+	self := membership.Member{Node: "test", ID: "01j00000000000000000000000", Status: "alive", Role: "voter", Version: "0", Applied: "1.0", Leader: true, Self: true}
+	if !slices.Equal(members, []membership.Member{self}) {
 		t.Errorf("members %+v", members)
 	}
-	peers := want[api.PeerList](t, n.tcp.do("GET", "/v1/raft/peers", ""), 200).Peers
-	if !slices.Equal(peers, []api.Peer{{Node: "test", ID: self.ID, Role: "voter", Leader: true}}) {
+	peers := want[membership.PeerList](t, n.tcp.do("GET", "/v1/raft/peers", ""), 200).Peers
+	if !slices.Equal(peers, []membership.Peer{{Node: "test", ID: self.ID, Role: "voter", Leader: true}}) {
 		t.Errorf("peers %+v", peers)
 	}
 	if s := want[api.Status](t, n.tcp.do("GET", "/v1/status?node=test", ""), 200); s.Cluster != nil {
@@ -301,7 +302,7 @@ func TestAlone(t *testing.T) {
 }
 
 func TestFindMember(t *testing.T) {
-	members := []api.Member{
+	members := []membership.Member{
 		{Node: "a", ID: "1", Status: "alive"},
 		{Node: "b", ID: "2", Status: "dead"},
 		{Node: "b", ID: "3", Status: "alive"},
@@ -321,7 +322,7 @@ func TestFindMember(t *testing.T) {
 		{"d", "", `node "d": several nodes have this name; use an id: 7, 8`},
 		{"e", "", `node "e": does not exist; known: a, b, b, c, c, c, d, d, 1`},
 	} {
-		m, err := api.FindMember(members, c.node)
+		m, err := membership.FindMember(members, c.node)
 		if m.ID != c.id || fmt.Sprint(err) != c.err && err != nil || err == nil && c.err != "" {
 			t.Errorf("%s: %q, %v; want %q, %s", c.node, m.ID, err, c.id, c.err)
 		}

@@ -16,7 +16,7 @@ import (
 // patch applies a JSON merge patch (RFC 7396) to the value in effect: the value of the store, or else the value of the files
 // or of an announcement. The patch may also be in another format.
 func (a *API) patch(c *operation.Call) error {
-	key, err := writable(c.Rest)
+	key, err := operation.WritableKey(c.Rest)
 	if err != nil {
 		return err
 	}
@@ -35,11 +35,11 @@ func (a *API) patch(c *operation.Call) error {
 		}
 		merge = func(entry kv.Entry) (spec.Decoded, error) { return merged(entry, patch) }
 	}
-	conditions, err := preconditionsOf(c.R.Header, a.epoch())
+	conditions, err := operation.PreconditionsOf(c.R.Header, a.epoch())
 	if err != nil {
 		return err
 	}
-	if conditions.match != nil { // the client may know a newer value than this node
+	if conditions.HasIfMatch() { // the client may know a newer value than this node
 		if err := a.withTimeLimit(c, a.Cluster.Read); err != nil {
 			return err
 		}
@@ -55,16 +55,16 @@ func (a *API) patch(c *operation.Call) error {
 // patchOnce merges the patch into this node's value of the key, and writes the result if the leader has the same value. If the
 // leader's value differs, it waits until this node has caught up, and returns done == false without an error; the caller then tries
 // again. Each retry means that another write succeeded, so the retries end when the other writes do.
-func (a *API) patchOnce(c *operation.Call, key kv.Key, merge func(kv.Entry) (spec.Decoded, error), conditions preconditions) (done bool, err error) {
+func (a *API) patchOnce(c *operation.Call, key kv.Key, merge func(kv.Entry) (spec.Decoded, error), conditions operation.Preconditions) (done bool, err error) {
 	view := a.Store.View()
 	entry, ok := view.Get(key)
-	if ok && !conditions.holds(entry) {
-		return false, conflict(view, key)
+	if ok && !conditions.Holds(entry) {
+		return false, operation.Conflict(view, key)
 	}
 	read := kv.IfModRev(key, entry.ModRev)
 	var notices []spec.Fault
 	if !ok {
-		if conditions.match != nil {
+		if conditions.HasIfMatch() {
 			return false, a.missing(key, view)
 		}
 		if entry, notices, err = a.mergeBase(c, key, view, merge); err != nil {
@@ -84,7 +84,7 @@ func (a *API) patchOnce(c *operation.Call, key kv.Key, merge func(kv.Entry) (spe
 		return false, a.withTimeLimit(c, func(ctx context.Context) error { return a.awaitRevision(ctx, w.Result.Rev) })
 	}
 	if w.inStore() {
-		c.W.Header().Set("ETag", etag(w.Result.Rev))
+		c.W.Header().Set("ETag", operation.ETag(w.Result.Rev))
 	}
 	value.Notices = append(value.Notices, notices...)
 	a.answerPut(c, w.Status(), key, value, w)

@@ -27,7 +27,7 @@ func (a *API) view(c *operation.Call) (kv.View, error) {
 }
 
 func (a *API) get(c *operation.Call) error {
-	key, err := readable(c.Rest)
+	key, err := operation.ReadableKey(c.Rest)
 	if err != nil {
 		return err
 	}
@@ -42,16 +42,16 @@ func (a *API) get(c *operation.Call) error {
 	if !ok {
 		return a.missing(key, view)
 	}
-	conditions, err := preconditionsOf(c.R.Header, view.Rev().Epoch)
+	conditions, err := operation.PreconditionsOf(c.R.Header, view.Rev().Epoch)
 	if err != nil {
 		return err
 	}
 	entry = visible(c, entry)
-	status := conditions.read(entry)
+	status := conditions.Read(entry)
 	if status == http.StatusPreconditionFailed {
-		return conflict(view, key)
+		return operation.Conflict(view, key)
 	}
-	c.W.Header().Set("ETag", etag(entry.ModRev))
+	c.W.Header().Set("ETag", operation.ETag(entry.ModRev))
 	if status == http.StatusNotModified {
 		c.W.WriteHeader(status)
 		return nil

@@ -10,15 +10,16 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/agent/operation"
 	"grapevine/kv"
 )
 
 func TestReceipts(t *testing.T) {
-	behind := &api.Receipt{Nodes: 2, Of: 3, Took: 5 * time.Second, Slowest: "edge-2", Missing: []string{"edge-3"}}
+	behind := &membership.Receipt{Nodes: 2, Of: 3, Took: 5 * time.Second, Slowest: "edge-2", Missing: []string{"edge-3"}}
 	for _, c := range []struct {
 		wait    string
-		receipt *api.Receipt
+		receipt *membership.Receipt
 		status  int
 		applied operation.Applied
 		did     []string
@@ -34,7 +35,7 @@ func TestReceipts(t *testing.T) {
 	} {
 		cluster := newTrio()
 		cluster.receipt = c.receipt
-		cluster.members = append(cluster.members, api.Member{Node: "host-4", ID: "01d", Status: "alive", Role: "edge", NoGateway: true})
+		cluster.members = append(cluster.members, membership.Member{Node: "host-4", ID: "01d", Status: "alive", Role: "edge", NoGateway: true})
 		n := startNode(t, cluster.in)
 		w := want[api.Written](t, n.tcp.do("PUT", "/v1/kv/app/x"+c.wait, "1"), c.status)
 		if c.applied.Slowest == "" {
@@ -103,7 +104,7 @@ func TestWritesWithoutALeader(t *testing.T) {
 	if p := problem(t, n.tcp.do("PUT", "/v1/kv/app/x", "1"), 503, "no_quorum"); !p.NothingWritten || !strings.Contains(p.Detail, "edge-2, edge-3") {
 		t.Errorf("%+v", p)
 	}
-	n = startNode(t, func(s *setup) { s.Log = refusing{&api.UnknownOutcomeError{Err: context.DeadlineExceeded}} })
+	n = startNode(t, func(s *setup) { s.Log = refusing{&membership.UnknownOutcomeError{Err: context.DeadlineExceeded}} })
 	if p := problem(t, n.tcp.do("PUT", "/v1/kv/app/x", "1"), 504, "unknown_outcome"); p.NothingWritten {
 		t.Errorf("%+v", p)
 	}

@@ -9,6 +9,8 @@ import (
 	"grapevine/agent/announcing"
 	"grapevine/agent/api"
 	"grapevine/agent/operation"
+	"grapevine/agent/service/instanceservice"
+	"grapevine/agent/service/maintenanceservice"
 	"grapevine/gateway"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
@@ -49,8 +51,8 @@ func TestUndrainSaysWhyAnInstanceGetsNoRequests(t *testing.T) {
 			if row.maintenance != "" {
 				n.put(row.maintenance, `{"enabled":true}`)
 			}
-			want[api.DrainResult](t, n.socket.do("POST", drainOfOne, ""), 200)
-			got := want[api.UndrainResult](t, n.socket.do("DELETE", drainOfOne, ""), 200).Notices
+			want[instanceservice.DrainResult](t, n.socket.do("POST", drainOfOne, ""), 200)
+			got := want[instanceservice.UndrainResult](t, n.socket.do("DELETE", drainOfOne, ""), 200).Notices
 			if len(got) != min(len(row.why), 1) || !strings.Contains(fmt.Sprint(got), row.why) {
 				t.Errorf("%+v, without a gateway %t: got the notices %v", row, bare, got)
 			}
@@ -90,11 +92,11 @@ func TestDrainEndsWhenItIsUndone(t *testing.T) {
 func TestEndOfMaintenanceComparesTheRevision(t *testing.T) {
 	n := startNode(t)
 	const path = "/v1/maintenance"
-	mine := want[api.MaintenanceChange](t, n.socket.do("PUT", path, ""), 200).Rev
-	theirs := want[api.MaintenanceChange](t, n.socket.do("PUT", path, `{"enabled":true,"reason":"theirs"}`), 200).Rev
+	mine := want[maintenanceservice.MaintenanceChange](t, n.socket.do("PUT", path, ""), 200).Rev
+	theirs := want[maintenanceservice.MaintenanceChange](t, n.socket.do("PUT", path, `{"enabled":true,"reason":"theirs"}`), 200).Rev
 	problem(t, n.socket.do("DELETE", path, "", `If-Match: "`+mine+`"`), 412, "conflict")
 	problem(t, n.socket.do("DELETE", path+"?local=1", "", `If-Match: "`+theirs+`"`), 400, "bad_request")
-	want[api.MaintenanceChange](t, n.socket.do("DELETE", path, "", `If-Match: "`+theirs+`"`), 200)
+	want[maintenanceservice.MaintenanceChange](t, n.socket.do("DELETE", path, "", `If-Match: "`+theirs+`"`), 200)
 }
 
 func TestDryRunKeepsALocalMaintenance(t *testing.T) {
@@ -102,10 +104,10 @@ func TestDryRunKeepsALocalMaintenance(t *testing.T) {
 	const path = "/v1/maintenance?local=1"
 	want[operation.Problem](t, n.socket.do("DELETE", path+"&dryRun=1", ""), 404)
 	n.socket.do("PUT", path, "")
-	if done := want[api.MaintenanceChange](t, n.socket.do("DELETE", path+"&dryRun=1", ""), 200); !done.DryRun {
+	if done := want[maintenanceservice.MaintenanceChange](t, n.socket.do("DELETE", path+"&dryRun=1", ""), 200); !done.DryRun {
 		t.Errorf("got %+v", done)
 	}
-	want[api.MaintenanceChange](t, n.socket.do("DELETE", path, ""), 200)
+	want[maintenanceservice.MaintenanceChange](t, n.socket.do("DELETE", path, ""), 200)
 }
 
 func TestNewClusterSaysThatItHidesInstances(t *testing.T) {

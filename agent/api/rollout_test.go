@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/gateway/rollout"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
@@ -38,7 +38,7 @@ func rolloutContracts() map[string]contract {
 		all[name+" 400"], all[name+" 404"] = request("POST", path, "{"), request("POST", path, "{}")
 		for status, err := range map[string]error{
 			" 422": spec.Faults{{Key: "gateway/routes/shop", Problem: "no such cluster"}},
-			" 503": kv.ErrReadOnly, " 504": &api.UnknownOutcomeError{Err: kv.ErrClosed}, " 507": kv.ErrDiskFull,
+			" 503": kv.ErrReadOnly, " 504": &membership.UnknownOutcomeError{Err: kv.ErrClosed}, " 507": kv.ErrDiskFull,
 		} {
 			all[name+status] = end.with(failing(err))
 		}

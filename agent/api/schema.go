@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"grapevine/agent/announcing"
+	"grapevine/agent/membership"
+	"grapevine/agent/operation"
 	"grapevine/agent/service/tunnelservice"
 	"grapevine/gateway/rollout"
 	"grapevine/gateway/spec"
@@ -50,6 +52,10 @@ func nameOf(t reflect.Type) string {
 		return "RequestRecord"
 	case reflect.TypeFor[Validity]():
 		return "Verdict" // generated clients have this name
+	case reflect.TypeFor[membership.Conflict]():
+		return "Alarm" // the name Conflict is taken by an event of a lease
+	case reflect.TypeFor[membership.ConflictList]():
+		return "AlarmList"
 	case reflect.TypeFor[announcing.State]():
 		return "Lease" // the name State is taken by the first event of a watch
 	case reflect.TypeFor[announcing.Applied]():
@@ -75,8 +81,8 @@ func (s schemas) ofType(t reflect.Type) object {
 		return object{"type": "string"}
 	case reflect.TypeFor[json.RawMessage]():
 		return object{}
-	case reflect.TypeFor[Encoding]():
-		return object{"type": "string", "enum": []Encoding{EncodingText, EncodingBase64}}
+	case reflect.TypeFor[operation.Encoding]():
+		return object{"type": "string", "enum": []operation.Encoding{operation.EncodingText, operation.EncodingBase64}}
 	case reflect.TypeFor[spec.Instance]():
 		return s.announcement()
 	case reflect.TypeFor[anyValue]():

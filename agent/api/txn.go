@@ -120,7 +120,7 @@ func (b *batch) op(doc Op) (kv.Op, error) {
 	case doc.Put != nil && doc.Delete == nil && doc.DeleteRange == nil:
 		return b.put(*doc.Put)
 	case doc.Delete != nil && doc.Put == nil && doc.DeleteRange == nil:
-		key, err := writable(doc.Delete.Key)
+		key, err := operation.WritableKey(doc.Delete.Key)
 		return kv.Delete(key), err
 	case doc.DeleteRange != nil && doc.Put == nil && doc.Delete == nil:
 		prefix := doc.DeleteRange.Prefix
@@ -133,7 +133,7 @@ func (b *batch) op(doc Op) (kv.Op, error) {
 }
 
 func (b *batch) put(doc PutOp) (kv.Op, error) {
-	key, err := writable(doc.Key)
+	key, err := operation.WritableKey(doc.Key)
 	if err != nil {
 		return kv.Op{}, err
 	}
@@ -155,7 +155,7 @@ func (b *batch) compares(docs []Compare) []kv.Compare {
 }
 
 func (b *batch) compare(doc Compare) (kv.Compare, error) {
-	key, err := readable(doc.Key)
+	key, err := operation.ReadableKey(doc.Key)
 	if err != nil {
 		return kv.Compare{}, err
 	}

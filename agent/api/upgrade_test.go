@@ -4,11 +4,12 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/gateway/spec"
 )
 
 // needsUpgrade is the error of a cluster in which one node is too old for a write.
-var needsUpgrade = &api.UpgradeError{Faults: spec.Faults{{
+var needsUpgrade = &membership.UpgradeError{Faults: spec.Faults{{
 	Key: "gateway/routes/x", Field: "new", Problem: "needs feature level 1; node edge-2 (d12cb4c) has 0: upgrade it first",
 }}}
 

@@ -1,13 +1,10 @@
 package api
 
 import (
-	"bytes"
 	"encoding/base64"
 	"encoding/json"
-	"unicode/utf8"
 
 	"grapevine/agent/operation"
-	"grapevine/agent/secrets"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
@@ -15,44 +12,9 @@ import (
 // This file converts between the values in the store and their wire form, which is how they appear in the API's JSON documents. A value
 // under gateway/ is JSON. A free key, which the gateway doesn't interpret, may hold any bytes, and so may need an Encoding.
 
-// Encoding is how a value that is not JSON is represented in a JSON document.
-type Encoding string
-
-const (
-	// EncodingText is a JSON string that contains the value. Without this mark, the text hello would look like
-	// the JSON value "hello".
-	EncodingText Encoding = "text"
-	// EncodingBase64 is a JSON string that contains the bytes in base64 (RFC 4648 §4).
-	EncodingBase64 Encoding = "base64"
-)
-
-// wireValue encodes a value for use in a JSON document. JSON that some clients could not parse, for example
-// because it is nested too deeply, is encoded as text, so that one value does not make a whole list
-// unreadable. Secrets are replaced by their ids.
-func wireValue(value []byte) (json.RawMessage, Encoding) {
-	value = secrets.Redact(value)
-	switch {
-	case spec.Embeds(value):
-		return value, ""
-	case utf8.Valid(value):
-		return quote(string(value)), EncodingText
-	default:
-		return quote(base64.StdEncoding.EncodeToString(value)), EncodingBase64
-	}
-}
-
-// quote returns s as a JSON string.
-func quote(s string) json.RawMessage {
-	var b bytes.Buffer
-	if err := operation.Encode(&b, s); err != nil { // strings can always be encoded
-		panic(err)
-	}
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
-}
-
 // decodeWire decodes the value of a key from a JSON document. Under gateway/ a string is shorthand or YAML, as a
 // person would type it. For other keys the value is kept unchanged.
-func decodeWire(key string, value json.RawMessage, encoding Encoding) (spec.Decoded, error) {
+func decodeWire(key string, value json.RawMessage, encoding operation.Encoding) (spec.Decoded, error) {
 	var text string
 	isText := json.Unmarshal(value, &text) == nil && string(value) != "null"
 	switch {
@@ -66,9 +28,9 @@ func decodeWire(key string, value json.RawMessage, encoding Encoding) (spec.Deco
 		return spec.Decoded{}, spec.Faults{{Key: key, Field: "encoding", Value: string(encoding), Problem: "is for free keys only"}}
 	case !isText:
 		return spec.Decoded{}, invalidValue(key, "", "a value with an encoding must be a JSON string")
-	case encoding == EncodingText:
+	case encoding == operation.EncodingText:
 		return spec.Decode(key, []byte(text), spec.FormAuto)
-	case encoding != EncodingBase64:
+	case encoding != operation.EncodingBase64:
 		return spec.Decoded{}, spec.Faults{{Key: key, Field: "encoding", Value: string(encoding), Problem: "is neither text nor base64"}}
 	}
 	data, err := base64.StdEncoding.DecodeString(text)
@@ -80,7 +42,7 @@ func decodeWire(key string, value json.RawMessage, encoding Encoding) (spec.Deco
 
 // envelope returns an entry as the API sends it: the value with its revisions and its author.
 func envelope(e kv.Entry) Envelope {
-	value, encoding := wireValue(e.Value)
+	value, encoding := operation.WireValue(e.Value)
 	by, node := kv.AuthorOf(e.By)
 	return Envelope{
 		Key: string(e.Key), Value: value, Encoding: encoding, Class: class(e.Key),

@@ -30,13 +30,13 @@ var errHeartbeat = errors.New("nothing changed for a while")
 
 // Change is the data of a put event, and of a delete event without its value.
 type Change struct {
-	Key      string          `json:"key" doc:"the key"`
-	Value    json.RawMessage `json:"value,omitempty" doc:"the value; none for a delete"`
-	Encoding Encoding        `json:"encoding,omitempty" doc:"the encoding of a value that is not JSON: text or base64"`
-	ModRev   string          `json:"modRev" doc:"the revision of the change"`
-	By       string          `json:"by,omitempty" doc:"who made it"`
-	At       time.Time       `json:"at,omitzero" doc:"when, by the writer's clock; none for an ephemeral key"`
-	Owner    *Owner          `json:"owner,omitempty" doc:"the owner of an ephemeral key; such keys have no history: a watch sends only their current state"`
+	Key      string             `json:"key" doc:"the key"`
+	Value    json.RawMessage    `json:"value,omitempty" doc:"the value; none for a delete"`
+	Encoding operation.Encoding `json:"encoding,omitempty" doc:"the encoding of a value that is not JSON: text or base64"`
+	ModRev   string             `json:"modRev" doc:"the revision of the change"`
+	By       string             `json:"by,omitempty" doc:"who made it"`
+	At       time.Time          `json:"at,omitzero" doc:"when, by the writer's clock; none for an ephemeral key"`
+	Owner    *Owner             `json:"owner,omitempty" doc:"the owner of an ephemeral key; such keys have no history: a watch sends only their current state"`
 }
 
 // State is the data of a state event. The puts that follow it, until sync, are the complete state under the
@@ -244,7 +244,7 @@ func (s *stream) send(batch kv.Batch) error {
 
 func (s *stream) put(id string, entry kv.Entry) {
 	change := changeOf(entry)
-	change.Value, change.Encoding = wireValue(s.visible(entry).Value)
+	change.Value, change.Encoding = operation.WireValue(s.visible(entry).Value)
 	s.Event("put", id, change)
 }
 

@@ -7,7 +7,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv/consensus"
@@ -16,13 +16,13 @@ import (
 func TestErrorsOfCallsKeepTheirTypes(t *testing.T) {
 	cause := errors.New("cause")
 	for sent, answer := range map[error]bool{
-		&errNotLeader{leaderResponse{Node: "a", Term: 2}}:                      false,
-		&api.UnreachableError{Node: "a", Err: cause}:                           false,
-		&api.NotFoundError{What: "node", Name: "a", Among: []string{"b"}}:      true,
-		&api.RefusedError{Reason: "no"}:                                        true,
-		&api.NoQuorumError{Leader: "a", Voters: 3, Unreachable: []string{"b"}}: true,
-		&api.UnknownOutcomeError{Err: cause}:                                   true,
-		&callError{"other"}:                                                    true,
+		&errNotLeader{leaderResponse{Node: "a", Term: 2}}:                             false,
+		&membership.UnreachableError{Node: "a", Err: cause}:                           false,
+		&membership.NotFoundError{What: "node", Name: "a", Among: []string{"b"}}:      true,
+		&membership.RefusedError{Reason: "no"}:                                        true,
+		&membership.NoQuorumError{Leader: "a", Voters: 3, Unreachable: []string{"b"}}: true,
+		&membership.UnknownOutcomeError{Err: cause}:                                   true,
+		&callError{"other"}: true,
 	} {
 		w := httptest.NewRecorder()
 		writeFailure(w, sent)
@@ -35,7 +35,7 @@ func TestErrorsOfCallsKeepTheirTypes(t *testing.T) {
 
 func TestErrorsOfTheLeadersCheckKeepTheirTypes(t *testing.T) {
 	fault := spec.Fault{Key: "k", Problem: "bad"}
-	full := &api.StoreFullError{Size: 2, Limit: 1, Node: "a"}
+	full := &membership.StoreFullError{Size: 2, Limit: 1, Node: "a"}
 	for _, tt := range [][2]error{{fault, spec.Faults{fault}}, {spec.Faults{fault, fault}, spec.Faults{fault, fault}}, {full, full}} {
 		kind, detail, sent := errorCodec{}.EncodeError(fmt.Errorf("check: %w", tt[0]))
 		got, received := errorCodec{}.DecodeError(kind, detail)
@@ -53,9 +53,9 @@ func TestErrorsOfRaftBecomeThoseOfTheAPI(t *testing.T) {
 	m := &member{roster: newRoster("a", nil, nil), links: new(links), lead: new(leadership)}
 	cause := errors.New("cause")
 	for err, want := range map[error]error{
-		&consensus.UnknownError{Err: cause}:    &api.UnknownOutcomeError{Err: cause},
-		&consensus.RefusedError{Message: "no"}: &api.RefusedError{Reason: "no"},
-		consensus.ErrClosed:                    &api.NotReadyError{Reason: "this node is stopping"},
+		&consensus.UnknownError{Err: cause}:    &membership.UnknownOutcomeError{Err: cause},
+		&consensus.RefusedError{Message: "no"}: &membership.RefusedError{Reason: "no"},
+		consensus.ErrClosed:                    &membership.NotReadyError{Reason: "this node is stopping"},
 		cause:                                  cause,
 	} {
 		expect(t, m.toAPIError(err), want)

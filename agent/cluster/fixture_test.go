@@ -19,7 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/agent/nodeauth"
 	"grapevine/agent/secrets"
 	"grapevine/internal/base/clock"
@@ -88,9 +88,9 @@ func (s *simulation) add(role string) *testNode {
 	n := &testNode{s: s, name: string(rune('a' + i)), ip: fmt.Sprintf("10.0.0.%d", i+1)}
 	o := n.options(testID(i + 1))
 	if i > 0 {
-		wish := api.TokenWish{Role: role}
+		wish := membership.TokenWish{Role: role}
 		if role == "readonly" || role == "announcing" {
-			wish = api.TokenWish{Role: "edge", ReadOnly: true, AllowAnnounce: role == "announcing"}
+			wish = membership.TokenWish{Role: "edge", ReadOnly: true, AllowAnnounce: role == "announcing"}
 		}
 		secret, _, err := s.a.n.CreateToken(s.t.Context(), wish)
 		must(s.t, err)

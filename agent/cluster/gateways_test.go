@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/agent/operation"
 	"grapevine/gateway"
 	"grapevine/internal/testing/testutil"
@@ -51,13 +51,13 @@ func TestReceiptNamesTheNodesThatLackARevision(t *testing.T) {
 		a, b := s.a, s.b
 		c := s.c
 		rev := s.write(kv.Put("cluster/x", []byte("1")))
-		await := func(n *testNode, share operation.Share) api.Receipt {
+		await := func(n *testNode, share operation.Share) membership.Receipt {
 			return n.n.Await(within(t, time.Second), rev, share)
 		}
 		a.n.Served(rev, "same")
 		time.AfterFunc(100*time.Millisecond, func() { b.n.Served(rev, "same") })
 		time.AfterFunc(300*time.Millisecond, func() { a.n.Served(rev.Next(), "same") })
-		expect(t, await(b, 100), api.Receipt{Nodes: 2, Of: 3, Took: 900 * time.Millisecond, Slowest: "b", Missing: []string{"c"}})
+		expect(t, await(b, 100), membership.Receipt{Nodes: 2, Of: 3, Took: 900 * time.Millisecond, Slowest: "b", Missing: []string{"c"}})
 		a.n.Served(rev, "same")
 		expect(t, await(a, 66).Took, 0)
 		a.hangUp(callAwait)
@@ -79,7 +79,7 @@ func TestNodeOutsideOfAClusterKnowsOnlyItself(t *testing.T) {
 	n := &Node{o: Options{ID: "1", Name: "a", MaxStoreSize: 5, Gateway: new(fakeGateway)}}
 	ctx := t.Context()
 	for _, err := range []error{
-		errorOf(n.RotateKeys(ctx)), errorOf(n.Keyring(ctx)), errorOf2(n.CreateToken(ctx, api.TokenWish{})), errorOf(n.Tokens(ctx)), n.RevokeToken(ctx, ""),
+		errorOf(n.RotateKeys(ctx)), errorOf(n.Keyring(ctx)), errorOf2(n.CreateToken(ctx, membership.TokenWish{})), errorOf(n.Tokens(ctx)), n.RevokeToken(ctx, ""),
 		n.SyncClock(ctx), errorOf(n.Reachability(ctx)), errorOf(n.Ask("")), errorOf(n.Certificates()), n.Applied(ctx, "2", kv.OwnerMark{}),
 	} {
 		expect(t, err, error(errJoining))
@@ -91,5 +91,5 @@ func TestNodeOutsideOfAClusterKnowsOnlyItself(t *testing.T) {
 	_, overdue := n.CertificateOverdue()
 	expect(t, []any{nodeNames(gateways), limit, n.Room(), n.LowestLevel()}, []any{[]string{"a"}, int64(5), Room{}, FeatureLevel})
 	expect(t, cutOff || ahead || overdue || n.KnowsTime() || n.NodeProblems() != nil || n.Followers() != nil, false)
-	expect(t, n.Await(ctx, kv.Rev{}, 100), api.Receipt{Of: 1, Missing: []string{"a"}})
+	expect(t, n.Await(ctx, kv.Rev{}, 100), membership.Receipt{Of: 1, Missing: []string{"a"}})
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/agent/nodeauth"
 	"grapevine/agent/secrets"
 	"grapevine/internal/testing/testutil"
@@ -76,7 +76,7 @@ func TestEachPhaseOfARotationWaitsForAllNodes(t *testing.T) {
 		shown, err := a.n.Keyring(t.Context())
 		must(t, err)
 		ids := a.keyring.response().Has
-		expect(t, shown, api.Keyring{Generation: 1, Phase: "use", Again: true, Keys: ids, Nodes: []api.KeyringNode{
+		expect(t, shown, membership.Keyring{Generation: 1, Phase: "use", Again: true, Keys: ids, Nodes: []membership.KeyringNode{
 			{Node: "a", Uses: ids[0], Has: ids, Ready: true}, {Node: "b", Problem: "busy"},
 		}})
 		b.restore(callKeyring)
@@ -135,7 +135,7 @@ func TestLeaderReportsARingThatItCantRead(t *testing.T) {
 	simulate(t, "voter", func(t *testing.T, s *simulation) {
 		a, r := s.a, s.a.keyring
 		stuck := func() {
-			r.setWaiting([]api.KeyringNode{{Node: "b"}})
+			r.setWaiting([]membership.KeyringNode{{Node: "b"}})
 			pass(time.Minute)
 		}
 		stuck()

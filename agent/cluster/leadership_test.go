@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/internal/base/peer"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
@@ -182,7 +182,7 @@ func TestSearchForTheLeader(t *testing.T) {
 	simulate(t, "voter edge", func(t *testing.T, s *simulation) {
 		b, leader := s.b, s.a.lead.response()
 		ours, tried := leader.Epoch, leaderResponse{"tried", "t:1", 1, leader.Epoch}
-		refused, lost := &api.RefusedError{Reason: "no"}, errors.New("connection lost")
+		refused, lost := &membership.RefusedError{Reason: "no"}, errors.New("connection lost")
 		for _, tt := range []struct {
 			here bool
 			err  error

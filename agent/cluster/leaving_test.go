@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"
@@ -22,7 +22,7 @@ func TestForceLeave(t *testing.T) {
 		testutil.ErrorContains(t, forceLeave(ctx, a.n, "c", false), "would rejoin")
 		testutil.ErrorContains(t, forceLeave(ctx, s.c.n, unseen, true), "edge")
 		for node, revoke := range map[string]bool{unseen: false, "no id!": true} {
-			expect(t, errors.As(forceLeave(ctx, a.n, node, revoke), new(*api.NotFoundError)), true)
+			expect(t, errors.As(forceLeave(ctx, a.n, node, revoke), new(*membership.NotFoundError)), true)
 		}
 		must(t, a.change(ctx, consensus.Change{Kind: consensus.AddLearner, Server: unseen, Address: "10.0.0.9:7946"}))
 		must(t, forceLeave(ctx, a.n, unseen, false))
@@ -53,15 +53,15 @@ func TestServerThatWasRemovedWhileAwayRejoins(t *testing.T) {
 		older, foreign := leader, leader
 		older.Term--
 		foreign.Epoch = "other"
-		without := []api.Peer{{ID: a.node, Leader: true}}
+		without := []membership.Peer{{ID: a.node, Leader: true}}
 		for _, tt := range []struct {
 			leader  leaderResponse
 			servers any
 			removed bool
 		}{
 			{leader, without, true},
-			{leader, []api.Peer{{ID: a.node, Leader: true}, {ID: b.node}}, false},
-			{leader, []api.Peer{{ID: a.node}, {ID: "x", Leader: true}}, false},
+			{leader, []membership.Peer{{ID: a.node, Leader: true}, {ID: b.node}}, false},
+			{leader, []membership.Peer{{ID: a.node}, {ID: "x", Leader: true}}, false},
 			{leader, errors.New("broken"), false},
 			{older, without, false},
 			{foreign, without, false},

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/internal/base/peer"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
@@ -21,7 +21,7 @@ func (n *testNode) reachOnly(nodes ...*testNode) {
 		var targets []probeTarget
 		_ = json.NewDecoder(r.Body).Decode(&targets)
 		ok := slices.ContainsFunc(nodes, func(to *testNode) bool { return to.node == targets[0].Node })
-		_, _ = w.Write(encoded([]api.Reach{{TCP: &api.Probe{OK: ok}}}))
+		_, _ = w.Write(encoded([]membership.Reach{{TCP: &membership.Probe{OK: ok}}}))
 	})
 }
 
@@ -102,7 +102,7 @@ func TestNodeAsksWhetherOthersCanConnectToIt(t *testing.T) {
 			failing := inbound{checked: recent.checked, failing: now.Add(-time.Minute)}
 			expect(t, check(failing), inbound{checked: now, failing: failing.failing})
 			expect(t, n.links.checkInbound(t.Context(), nil, failing), recent)
-			other.respond(callProbe, []api.Reach{})
+			other.respond(callProbe, []membership.Reach{})
 			expect(t, check(failing), inbound{checked: now})
 		}
 		b := s.b
@@ -132,10 +132,10 @@ func TestDetourToTheLeader(t *testing.T) {
 		expect(t, find(silent), want)
 		c.epochs.note(gossip.NodeID(a.node), "")
 		expect(t, find(linkReport{}), want)
-		expect(t, c.noLeader(nil), error(&api.NoQuorumError{Leader: "a", Voters: 1, Unreachable: []string{"a"}}))
-		expect(t, c.withDetour(&api.NoQuorumError{Voters: 3, Unreachable: []string{"a"}}).Unreachable, []string{"a"})
-		expect(t, c.withDetour(&api.NoQuorumError{}).Unreachable, nil)
-		expect(t, b.withDetour(&api.NoQuorumError{Voters: 1}).Unreachable, nil)
+		expect(t, c.noLeader(nil), error(&membership.NoQuorumError{Leader: "a", Voters: 1, Unreachable: []string{"a"}}))
+		expect(t, c.withDetour(&membership.NoQuorumError{Voters: 3, Unreachable: []string{"a"}}).Unreachable, []string{"a"})
+		expect(t, c.withDetour(&membership.NoQuorumError{}).Unreachable, nil)
+		expect(t, b.withDetour(&membership.NoQuorumError{Voters: 1}).Unreachable, nil)
 		c.lead.setHeard(leaderResponse{})
 		expect(t, find(linkReport{}), want)
 
@@ -200,7 +200,7 @@ func TestReachabilityProbesEachPair(t *testing.T) {
 			must(t, err)
 			for _, r := range reaches {
 				row := r.From + r.To + " " + r.Problem
-				for _, probe := range []*api.Probe{r.UDP, r.TCP, r.Raft} {
+				for _, probe := range []*membership.Probe{r.UDP, r.TCP, r.Raft} {
 					if probe != nil {
 						row += map[bool]string{true: "+", false: "-"}[probe.OK]
 					}
@@ -216,7 +216,7 @@ func TestReachabilityProbesEachPair(t *testing.T) {
 		s.network.Host(s.c.ip).BlockTCP(true)
 		reaches, _ := s.a.probe(t.Context(), []probeTarget{{Node: s.c.node, Address: s.c.address()}, {Node: s.b.node, Address: s.c.address()}})
 		expect(t, []bool{reaches[0].UDP.OK, reaches[0].TCP.OK}, []bool{true, false})
-		expect(t, reaches[1], api.Reach{From: s.a.node, To: s.b.node, Problem: "a does not know a node at 10.0.0.3:7946"})
+		expect(t, reaches[1], membership.Reach{From: s.a.node, To: s.b.node, Problem: "a does not know a node at 10.0.0.3:7946"})
 		s.network.Host(s.c.ip).BlockTCP(false)
 		expect(t, table()[4:], []string{"ca c did not answer: busy", "cb c did not answer: busy"})
 	})

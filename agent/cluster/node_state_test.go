@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/gateway/followers"
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/finding"
@@ -42,7 +42,7 @@ func TestMembersAsOperatorsAndFeaturesSeeThem(t *testing.T) {
 		members := a.n.Members()
 		expect(t, members[1].LagMs >= 1000, true)
 		members[1].LagMs = 0
-		expect(t, members, []api.Member{
+		expect(t, members, []membership.Member{
 			{Node: "a", ID: a.node, Address: a.address(), Status: "alive", Role: "voter", Version: "1", Applied: rev, OperatorHash: "same", Leader: true, Self: true},
 			{Node: "b", ID: b.node, Address: b.address(), Status: "alive", Role: "edge", Version: "1", Applied: before.String(), OperatorHash: "canary", Canary: true, Lag: 1},
 			{Node: "c", ID: s.c.node, Address: s.c.address(), Status: "alive", Role: "edge", Version: "1", Applied: rev, OperatorHash: "same", ReadOnly: true, AllowAnnounce: true},
@@ -53,7 +53,7 @@ func TestMembersAsOperatorsAndFeaturesSeeThem(t *testing.T) {
 		s.await("no lag behind another epoch", func() bool { return a.n.Members()[0].Lag == 0 })
 		b.n.Served(kv.Rev{Epoch: before.Epoch + 1}, "same")
 		expect(t, b.n.Members()[1].Lag, 0)
-		expect(t, b.n.NodeState(), api.NodeState{Cluster: link.ID(), Leader: "a", Voters: 1, Reachable: 1})
+		expect(t, b.n.NodeState(), membership.NodeState{Cluster: link.ID(), Leader: "a", Voters: 1, Reachable: 1})
 
 		voter := peer.Member{ID: a.node, Name: "a", Address: a.address(), Alive: true, Voter: true, Gateway: true}
 		described, known := link.Member(a.node)
@@ -139,7 +139,7 @@ func TestWrittenRouteNeedsItsStepsOnEveryGateway(t *testing.T) {
 		must(t, errorOf(s.b.n.DryRun(t.Context(), txn)))
 		must(t, s.b.n.Read(t.Context()))
 		expect(t, a.rev(), view.Rev())
-		expect(t, errors.As(errorOf(s.c.n.Propose(t.Context(), txn)), new(*api.ReadOnlyError)), true)
+		expect(t, errors.As(errorOf(s.c.n.Propose(t.Context(), txn)), new(*membership.ReadOnlyError)), true)
 		a.n.o.Check = func(_, _ kv.View) error { return errors.New("invalid") }
 		testutil.ErrorContains(t, a.n.Check(view, with("k", "1")), "invalid")
 	})

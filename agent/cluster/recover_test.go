@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
@@ -14,24 +14,24 @@ import (
 func TestOtherNodesDecideWhetherARecoveryMayRun(t *testing.T) {
 	own := headResponse{Epoch: 2, Rev: 5, ID: "e", Hash: "h"}
 	for _, tt := range []struct {
-		other   api.RecoveryNode
+		other   membership.RecoveryNode
 		refusal string
 		fetches bool
 	}{
-		{other: api.RecoveryNode{Rev: "2.5", EpochID: "e", Hash: "h", MayVote: true}},
-		{other: api.RecoveryNode{Rev: "2.4", EpochID: "e", MayVote: true}},
-		{other: api.RecoveryNode{Rev: "1.9", EpochID: "old", MayVote: true}},
-		{other: api.RecoveryNode{Rev: "3.9", Problem: "silent"}},
-		{other: api.RecoveryNode{Rev: "2.0", Leader: "l"}},
-		{other: api.RecoveryNode{Rev: "2.6", EpochID: "e"}, fetches: true},
-		{other: api.RecoveryNode{Rev: "2.6", EpochID: "e", MayVote: true}, refusal: "may vote and is at revision 2.6"},
-		{other: api.RecoveryNode{Rev: "2.4", EpochID: "e", Leader: "l"}, refusal: `follows leader "l"`},
-		{other: api.RecoveryNode{Rev: "3.5"}, refusal: "in epoch 3 already"},
-		{other: api.RecoveryNode{Rev: "2.4", EpochID: "rival"}, refusal: "different history"},
-		{other: api.RecoveryNode{Rev: "2.5", EpochID: "e", Hash: "other"}, refusal: "different history"},
+		{other: membership.RecoveryNode{Rev: "2.5", EpochID: "e", Hash: "h", MayVote: true}},
+		{other: membership.RecoveryNode{Rev: "2.4", EpochID: "e", MayVote: true}},
+		{other: membership.RecoveryNode{Rev: "1.9", EpochID: "old", MayVote: true}},
+		{other: membership.RecoveryNode{Rev: "3.9", Problem: "silent"}},
+		{other: membership.RecoveryNode{Rev: "2.0", Leader: "l"}},
+		{other: membership.RecoveryNode{Rev: "2.6", EpochID: "e"}, fetches: true},
+		{other: membership.RecoveryNode{Rev: "2.6", EpochID: "e", MayVote: true}, refusal: "may vote and is at revision 2.6"},
+		{other: membership.RecoveryNode{Rev: "2.4", EpochID: "e", Leader: "l"}, refusal: `follows leader "l"`},
+		{other: membership.RecoveryNode{Rev: "3.5"}, refusal: "in epoch 3 already"},
+		{other: membership.RecoveryNode{Rev: "2.4", EpochID: "rival"}, refusal: "different history"},
+		{other: membership.RecoveryNode{Rev: "2.5", EpochID: "e", Hash: "other"}, refusal: "different history"},
 	} {
 		tt.other.Node = "x"
-		plan := api.Recovery{Rev: "2.5", Nodes: []api.RecoveryNode{tt.other}}
+		plan := membership.Recovery{Rev: "2.5", Nodes: []membership.RecoveryNode{tt.other}}
 		err := new(member).validateRecovery(own, &plan)
 		want := []any{tt.other, nil, "", "2.5"}
 		if tt.fetches {
@@ -56,7 +56,7 @@ func TestLearnerRecoversItsCluster(t *testing.T) {
 		testutil.ErrorContains(t, errorOf(b.n.RecoveryPlan(ctx)), `"c" follows leader "a"`)
 		testutil.ErrorContains(t, b.awaitOwnLead(within(t, time.Second)), "deadline")
 		c.lead.ask(ctx)
-		expect(t, errors.As(errorOf(c.n.Peers(ctx)), new(*api.NoQuorumError)), true)
+		expect(t, errors.As(errorOf(c.n.Peers(ctx)), new(*membership.NoQuorumError)), true)
 		c.hangUp(callHead)
 		expect(t, b.askHeads(ctx)[0].Problem != "", true)
 
@@ -74,9 +74,9 @@ func TestLearnerRecoversItsCluster(t *testing.T) {
 		plan, err := b.n.Recover(ctx)
 		must(t, err)
 		rev := head.rev().String()
-		expect(t, plan, api.Recovery{
+		expect(t, plan, membership.Recovery{
 			Node: "b", Epoch: head.Epoch + 1, Rev: rev, Voters: []string{"a"}, Unreachable: []string{"a"},
-			Nodes: []api.RecoveryNode{{Node: "c", Rev: rev, EpochID: head.ID, Hash: head.Hash}},
+			Nodes: []membership.RecoveryNode{{Node: "c", Rev: rev, EpochID: head.ID, Hash: head.Hash}},
 		})
 		_, founding := b.store.Local(localFounding)
 		expect(t, []bool{b.n.Leads(), founding, b.self().Server == server, b.store.View().Head().EpochID == [16]byte{}}, []bool{true, false, false, false})

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/ephemeral"
@@ -30,7 +30,7 @@ func TestRememberedMemberIsListedUntilItIsRemoved(t *testing.T) {
 		pass(10*time.Second - 1)
 		expect(t, a.remembered(), nil)
 		pass(1)
-		expect(t, a.n.Members()[2:], []api.Member{{Node: "x", ID: "x", Status: "dead", Role: "edge", Applied: "0.0"}})
+		expect(t, a.n.Members()[2:], []membership.Member{{Node: "x", ID: "x", Status: "dead", Role: "edge", Applied: "0.0"}})
 		expect(t, []bool{b.n.Link().Removed(ctx, "x"), new(Node).Link().Removed(ctx, "x")}, []bool{false, false})
 		expect(t, a.forgetEverywhere(ctx, "x"), nil)
 		expect(t, []bool{a.n.Link().Removed(ctx, "x"), len(a.remembered()) == 0}, []bool{true, true})

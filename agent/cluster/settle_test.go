@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -41,16 +41,16 @@ func TestKeysOfAContradictingLearnerAreKept(t *testing.T) {
 		b.serveState(theirs)
 		difference, err := a.n.Difference(ctx, "b")
 		must(t, err)
-		expect(t, difference, api.Difference{Node: "b", Ours: a.rev().String(), Theirs: theirs.Head().Rev.String(), Voter: true, Keys: []api.KeyDifference{
-			{Key: "changed", Is: api.Different}, {Key: "there", Is: api.OnlyThere}, {Key: "here", Is: api.OnlyHere},
+		expect(t, difference, membership.Difference{Node: "b", Ours: a.rev().String(), Theirs: theirs.Head().Rev.String(), Voter: true, Keys: []membership.KeyDifference{
+			{Key: "changed", Is: membership.Different}, {Key: "there", Is: membership.OnlyThere}, {Key: "here", Is: membership.OnlyHere},
 		}})
 		testutil.ErrorContains(t, errorOf(a.n.Difference(ctx, "a")), "is this node")
-		testutil.ErrorContains(t, errorOf(a.n.Settle(ctx, "b", api.KeepNode)), "no alarm")
+		testutil.ErrorContains(t, errorOf(a.n.Settle(ctx, "b", membership.KeepNode)), "no alarm")
 		testutil.ErrorContains(t, errorOf(a.yield(ctx, yieldOrder{})), "this node leads")
 
 		b.fork()
 		a.n.o.Check = func(_, _ kv.View) error { return errors.New("invalid keys") }
-		testutil.ErrorContains(t, errorOf(a.n.Settle(ctx, "b", api.KeepNode)), "invalid keys")
+		testutil.ErrorContains(t, errorOf(a.n.Settle(ctx, "b", membership.KeepNode)), "invalid keys")
 		must(t, a.checkImport(nil))
 		expect(t, a.configuration(t), "a:voter* b:learner")
 		expect(t, timed(func() {
@@ -59,9 +59,9 @@ func TestKeysOfAContradictingLearnerAreKept(t *testing.T) {
 		a.n.o.Check = nil
 		b.n.o.Stop = func() { _, _ = b.log.Write([]byte("Stop called")) }
 		began := time.Now()
-		settled, err := a.n.Settle(ctx, "b", api.KeepNode)
+		settled, err := a.n.Settle(ctx, "b", membership.KeepNode)
 		must(t, err)
-		expect(t, settled, api.Settled{Node: "b", Keep: api.KeepNode, Keys: 3, Restart: true, Rev: a.rev().String()})
+		expect(t, settled, membership.Settled{Node: "b", Keep: membership.KeepNode, Keys: 3, Restart: true, Rev: a.rev().String()})
 		expect(t, time.Since(began).Round(time.Second), 3*time.Second) // it has waited for b to stop
 		expect(t, importOps(a.store.View(), theirs.View()), nil)
 		marked, _ := b.n.adoption()
@@ -79,7 +79,7 @@ func TestContradictingEdgeTakesTheStateOfTheCluster(t *testing.T) {
 		a, b := s.a, s.b
 		ctx := t.Context()
 		b.fork()
-		alarms, err := a.n.Alarms()
+		alarms, err := a.n.Conflicts()
 		must(t, err)
 		got := alarms[0]
 		expect(t, []any{got.Node, got.Role, got.Ours, got.Theirs, got.StopsWrites}, []any{"b", "edge", a.rev().String(), b.rev().String(), false})
@@ -91,14 +91,14 @@ func TestContradictingEdgeTakesTheStateOfTheCluster(t *testing.T) {
 		} {
 			expect(t, []any{alarm, a.stopsWrites(alarm)}, []any{alarm, want})
 		}
-		testutil.ErrorContains(t, errorOf(a.n.Settle(ctx, "b", api.KeepNode)), "only accepted from voters")
-		testutil.ErrorContains(t, errorOf(b.n.Settle(ctx, "a", api.KeepCluster)), "edge")
+		testutil.ErrorContains(t, errorOf(a.n.Settle(ctx, "b", membership.KeepNode)), "only accepted from voters")
+		testutil.ErrorContains(t, errorOf(b.n.Settle(ctx, "a", membership.KeepCluster)), "edge")
 		b.hangUp(callYield)
-		testutil.ErrorContains(t, errorOf(a.n.Settle(ctx, "b", api.KeepCluster)), "did not take over")
+		testutil.ErrorContains(t, errorOf(a.n.Settle(ctx, "b", membership.KeepCluster)), "did not take over")
 		b.restore(callYield)
-		settled, err := a.n.Settle(ctx, "b", api.KeepCluster)
+		settled, err := a.n.Settle(ctx, "b", membership.KeepCluster)
 		must(t, err)
-		expect(t, []any{settled, b.rev()}, []any{api.Settled{Node: "b", Keep: api.KeepCluster}, a.rev()})
+		expect(t, []any{settled, b.rev()}, []any{membership.Settled{Node: "b", Keep: membership.KeepCluster}, a.rev()})
 
 		other := emptyStore(t)
 		b.serveState(other.Snapshot())
@@ -122,7 +122,7 @@ func TestForgedChangeCantBeSettled(t *testing.T) {
 		mergeInto(t, s.b.store, kv.Put("unsigned", nil))
 		s.b.gossip.Refresh()
 		s.await("an alarm", func() bool { return len(s.a.contradictions()) > 0 })
-		testutil.ErrorContains(t, errorOf(s.a.n.Settle(t.Context(), "b", api.KeepCluster)), "no alarm about node")
+		testutil.ErrorContains(t, errorOf(s.a.n.Settle(t.Context(), "b", membership.KeepCluster)), "no alarm about node")
 		expect(t, s.a.isLeftBehind(), false)
 	})
 }
@@ -138,7 +138,7 @@ func TestContradictingVoterStopsWrites(t *testing.T) {
 			testutil.ErrorContains(t, errorOf(a.importKeys(within(t, time.Second), "c", "", ops)), "not written yet")
 		})
 		expect(t, took, time.Second)
-		alarms, _ := a.n.Alarms()
+		alarms, _ := a.n.Conflicts()
 		expect(t, alarms[0].StopsWrites, true)
 		a.resume(a.giveWay)
 		pass(15 * time.Second)

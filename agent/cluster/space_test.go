@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -71,7 +71,7 @@ func TestLowestStoreLimitOfTheLiveNodesApplies(t *testing.T) {
 		a.capacity.maxSize = large.Size()
 		must(t, a.check(small, large))
 		a.capacity.maxSize--
-		expect(t, a.check(small, large), error(&api.StoreFullError{Size: small.Size(), Limit: large.Size() - 1, Node: "a"}))
+		expect(t, a.check(small, large), error(&membership.StoreFullError{Size: small.Size(), Limit: large.Size() - 1, Node: "a"}))
 		a.capacity.maxSize = small.Size()
 		expect(t, sentences(a.capacity.alarms), nil)
 		a.capacity.maxSize--

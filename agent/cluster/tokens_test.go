@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/api"
 	"grapevine/agent/cluster/mux"
+	"grapevine/agent/membership"
 	"grapevine/agent/nodeauth"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
@@ -19,12 +19,12 @@ func TestJoinTokens(t *testing.T) {
 	simulate(t, "voter edge voter readonly", func(t *testing.T, s *simulation) {
 		a, b := s.a, s.b
 		ctx := t.Context()
-		for _, wish := range []api.TokenWish{{Role: "voter", ReadOnly: true}, {Role: "edge", AllowAnnounce: true}} {
+		for _, wish := range []membership.TokenWish{{Role: "voter", ReadOnly: true}, {Role: "edge", AllowAnnounce: true}} {
 			testutil.ErrorContains(t, errorOf2(a.n.CreateToken(ctx, wish)), "only an edge can be read-only")
 		}
-		testutil.ErrorContains(t, errorOf2(a.n.CreateToken(ctx, api.TokenWish{Role: "king", ReadOnly: true})), "want voter or edge")
-		testutil.ErrorContains(t, errorOf2(a.n.CreateToken(ctx, api.TokenWish{Role: "edge", Uses: -1})), "uses -1")
-		testutil.ErrorContains(t, errorOf2(b.n.CreateToken(ctx, api.TokenWish{Role: "edge"})), "on the host of a voter: 10.0.0.1:7946")
+		testutil.ErrorContains(t, errorOf2(a.n.CreateToken(ctx, membership.TokenWish{Role: "king", ReadOnly: true})), "want voter or edge")
+		testutil.ErrorContains(t, errorOf2(a.n.CreateToken(ctx, membership.TokenWish{Role: "edge", Uses: -1})), "uses -1")
+		testutil.ErrorContains(t, errorOf2(b.n.CreateToken(ctx, membership.TokenWish{Role: "edge"})), "on the host of a voter: 10.0.0.1:7946")
 		expect(t, a.seedAddresses(), []string{a.address(), s.c.address(), b.address()})
 		expect(t, a.voterAddresses(), []string{a.address()})
 		key, known := a.holder(b.node)
@@ -33,7 +33,7 @@ func TestJoinTokens(t *testing.T) {
 		expect(t, known, false)
 
 		pass(time.Second)
-		_, token, err := a.n.CreateToken(ctx, api.TokenWish{Role: "edge", ReadOnly: true, AllowAnnounce: true, Uses: 2})
+		_, token, err := a.n.CreateToken(ctx, membership.TokenWish{Role: "edge", ReadOnly: true, AllowAnnounce: true, Uses: 2})
 		must(t, err)
 		expect(t, []any{token.Role, token.ReadOnly, token.AllowAnnounce}, []any{"edge", true, true})
 		must(t, a.useToken(ctx, token.ID, "x", key))
@@ -50,9 +50,9 @@ func TestJoinTokens(t *testing.T) {
 		must(t, err)
 		expect(t, []any{len(tokens), tokens[0].ID, tokens[0].Used}, []any{4, token.ID, 2})
 
-		expect(t, s.d.n.RevokeToken(ctx, token.ID), error(&api.ReadOnlyError{Node: "d"}))
+		expect(t, s.d.n.RevokeToken(ctx, token.ID), error(&membership.ReadOnlyError{Node: "d"}))
 		must(t, a.n.RevokeToken(ctx, token.ID))
-		expect(t, a.n.RevokeToken(ctx, token.ID), error(&api.NotFoundError{What: "token", Name: token.ID}))
+		expect(t, a.n.RevokeToken(ctx, token.ID), error(&membership.NotFoundError{What: "token", Name: token.ID}))
 		testutil.ErrorContains(t, a.useToken(ctx, token.ID, "x", key), "the token is unknown")
 		s.write(kv.Put(kv.Key(nodeauth.TokenPrefixKey+token.ID), []byte("[]")))
 		testutil.ErrorContains(t, errorOf(a.n.Tokens(ctx)), token.ID)

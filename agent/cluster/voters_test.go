@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -63,7 +63,7 @@ func TestChangesOfVotersThatAreRefused(t *testing.T) {
 		refused := func(err error, parts ...string) {
 			t.Helper()
 			testutil.ErrorContains(t, err, parts...)
-			expect(t, errors.As(err, new(*api.RefusedError)), true)
+			expect(t, errors.As(err, new(*membership.RefusedError)), true)
 		}
 		expect(t, b.self(), selfResponse{Server: b.raft.Peers()[1].ID, Epoch: epochOf(a.store), Rev: a.rev().String()})
 		refused(errorOf(a.n.TransferLeadership(ctx, "b")), `"b" is not a voter`)
@@ -85,7 +85,7 @@ func TestChangesOfVotersThatAreRefused(t *testing.T) {
 		s.c.hangUp(callSelf)
 		refused(a.n.Promote(ctx, "c"), `"c" does not answer`)
 		expect(t, a.isEdge(ctx, s.c.node), false)
-		expect(t, errors.As(errorOf(a.addLearner(ctx, s.c.node)), new(*api.UnreachableError)), true)
+		expect(t, errors.As(errorOf(a.addLearner(ctx, s.c.node)), new(*membership.UnreachableError)), true)
 
 		b.respond(callSelf, selfResponse{Server: b.node, Rev: "0.1"})
 		expect(t, timed(func() { refused(a.n.Promote(ctx, "b"), "has not caught up", "revision 0.1") }), 5*time.Second)
@@ -99,7 +99,7 @@ func TestChangesOfVotersThatAreRefused(t *testing.T) {
 		refused(a.n.Leave(ctx), "no learner can replace it")
 		expect(t, s.c.configuration(t), "a:voter* b:learner!")
 		a.hangUp(callPeers)
-		expect(t, errors.As(errorOf(s.c.n.Peers(ctx)), new(*api.UnreachableError)), true)
+		expect(t, errors.As(errorOf(s.c.n.Peers(ctx)), new(*membership.UnreachableError)), true)
 	})
 }
 
@@ -163,7 +163,7 @@ func TestOperatorChangesTheVoters(t *testing.T) {
 		left, _ := b.store.Local(localLeft)
 		expect(t, []any{stops, string(left), len(a.raft.Peers())}, []any{1, a.n.Link().ID(), 3})
 		b.stop()
-		expect(t, a.n.Members()[1].Status, api.StatusLeft)
+		expect(t, a.n.Members()[1].Status, membership.StatusLeft)
 	})
 }
 

@@ -3,6 +3,7 @@ package operation
 import (
 	"context"
 	"net"
+	"net/http"
 	"os/user"
 	"regexp"
 	"strconv"
@@ -129,4 +130,13 @@ func peerName(conn net.Conn) string {
 		return u.Username
 	}
 	return "uid:" + strconv.Itoa(uid)
+}
+
+// BearerToken returns the token in the request's header "Authorization: Bearer TOKEN", or "" if there is none.
+func BearerToken(r *http.Request) string {
+	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if !strings.EqualFold(scheme, "Bearer") {
+		return ""
+	}
+	return strings.TrimSpace(token)
 }

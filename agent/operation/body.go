@@ -136,3 +136,25 @@ func decodeDocument(data []byte, v any) error {
 	}
 	return nil
 }
+
+// WithDocument returns a handler that decodes the request's body, of at most MaxSmallBody bytes, and passes it to serve.
+func WithDocument[T any](serve func(*Call, T) error) func(*Call) error {
+	return func(c *Call) error {
+		var doc T
+		if err := c.Document(MaxSmallBody, &doc); err != nil {
+			return err
+		}
+		return serve(c, doc)
+	}
+}
+
+// WithOptional returns a handler that decodes the request's body and passes it to serve. An empty body gives the zero value.
+func WithOptional[T any](serve func(*Call, T) error) func(*Call) error {
+	return func(c *Call) error {
+		var doc T
+		if err := c.Optional(&doc); err != nil {
+			return err
+		}
+		return serve(c, doc)
+	}
+}

@@ -173,3 +173,11 @@ func (c *Call) Result(document any, err error) error {
 func (c *Call) WithTimeout(usual time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(c.R.Context(), cmp.Or(c.Timeout, usual))
 }
+
+// OrEmpty returns a copy of list that is [] in JSON if it is empty, and not null.
+func OrEmpty[T any](list []T) []T { return append([]T{}, list...) }
+
+// RespondWithin calls ask within the request's time limit, and responds with its document.
+func (c *Call) RespondWithin(ask func(context.Context) (any, error)) error {
+	return c.Node.WithTimeLimit(c, func(ctx context.Context) error { return c.Result(ask(ctx)) })
+}

@@ -4,10 +4,14 @@ import (
 	"iter"
 	"strings"
 
+	"grapevine/gateway"
+	"grapevine/gateway/maintenance"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/rollout"
+	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
+	"grapevine/kv/keyscope"
 )
 
 // This file defines what a request's token owns. A request without prefixes owns everything.
@@ -86,4 +90,35 @@ func (c *Call) CoversCluster(id string) error {
 		return nil
 	}
 	return c.Limited("it can't be used for the cluster %.80q", id)
+}
+
+// OwnFaults returns the faults of the keys that the token owns.
+func OwnFaults(c *Call, faults []spec.Fault) []spec.Fault {
+	return Only(faults, func(f spec.Fault) bool { return c.Owns(f.Key) })
+}
+
+// OwnMaintenance returns the maintenances that the token owns, or whose cluster it owns. It also returns a maintenance of the whole
+// gateway, because that affects every route, but lists the admitted clients only if the token owns that maintenance.
+func OwnMaintenance(c *Call, all []maintenance.MaintenanceStatus) []maintenance.MaintenanceStatus {
+	own := Only(all, func(m maintenance.MaintenanceStatus) bool {
+		return m.Cluster == "" || c.OwnsCluster(m.Cluster) || c.Owns(keyscope.MaintenanceKey+"/"+m.Cluster)
+	})
+	for i, m := range own {
+		if m.Cluster == "" && !c.Owns(keyscope.MaintenanceKey) {
+			own[i].Allow = nil
+		}
+	}
+	return own
+}
+
+// NotReady replaces the reason why a node is not ready, which can name any cluster.
+const NotReady = "the node is not ready; a token without --prefix shows why"
+
+// OwnServices returns the announced services that the token owns. A node without a gateway knows none.
+func (c *Call) OwnServices() []gateway.ServiceStatus {
+	table := c.Node.Table()
+	if table == nil {
+		return nil
+	}
+	return Only(table.Services(), func(s gateway.ServiceStatus) bool { return c.OwnsCluster(s.ID) })
 }

@@ -1,6 +1,10 @@
 package operation
 
-import "slices"
+import (
+	"slices"
+	"strings"
+	"time"
+)
 
 // ChangeResponses returns the responses of an operation that changes the cluster. document and text describe the status 200.
 func ChangeResponses(document any, text string, more ...Response) []Response {
@@ -85,3 +89,11 @@ var OnlyTimeout = []Param{TimeoutParam}
 
 // Switch returns a query parameter that is on or off.
 func Switch(name, text string) Param { return Param{Name: name, Text: text, Values: SwitchValues()} }
+
+// MaxBound is the maximum of the timeout parameter.
+const MaxBound = 10 * time.Minute
+
+// CanonicalCluster returns a cluster's id as the live table spells it: in lower case, except for the suffix ":forwardAuth".
+func CanonicalCluster(id string) string {
+	return strings.Replace(strings.ToLower(id), ":forwardauth", ":forwardAuth", 1)
+}

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/internal/base/sleep"
 )
 
@@ -100,10 +100,10 @@ func (c *clusterChaos) swap(n, other *chaosNode, _ time.Duration) {
 	n.gossip, other.gossip = other.gossip, n.gossip
 	c.restart(n, other)
 	for deadline := time.Now().Add(chaosCalm); ; <-time.After(100 * time.Millisecond) {
-		var list api.PeerList
+		var list membership.PeerList
 		c.decode(c.insist("GET", "/v1/raft/peers", ""), &list)
 		outdated := func(v *chaosNode) bool {
-			return !slices.ContainsFunc(list.Peers, func(p api.Peer) bool { return p.Node == v.name && p.Address == v.gossip })
+			return !slices.ContainsFunc(list.Peers, func(p membership.Peer) bool { return p.Node == v.name && p.Address == v.gossip })
 		}
 		if !slices.ContainsFunc(c.voters, outdated) {
 			return

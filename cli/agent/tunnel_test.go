@@ -19,7 +19,7 @@ import (
 
 	"github.com/coder/websocket"
 
-	"grapevine/agent/api"
+	"grapevine/agent/service/instanceservice"
 	"grapevine/announce"
 	"grapevine/internal/testing/testutil"
 )
@@ -78,10 +78,10 @@ func wrapTunnel(t *testing.T, n *clusterNode, route, path string, args ...string
 }
 
 // firstInstance returns the first instance that a node lists, or the zero value.
-func (n *clusterNode) firstInstance() api.Instance {
-	var list api.InstanceList
+func (n *clusterNode) firstInstance() instanceservice.Instance {
+	var list instanceservice.InstanceList
 	if json.Unmarshal([]byte(n.must("GET", "/v1/instances", "")), &list) != nil || len(list.Instances) == 0 {
-		return api.Instance{}
+		return instanceservice.Instance{}
 	}
 	return list.Instances[0]
 }

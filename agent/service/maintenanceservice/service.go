@@ -1,5 +1,5 @@
-// Package maintenanceservice asks all gateways about a maintenance: whether its hold suits their traffic, and how many requests
-// it has affected. Nodes report only numbers, and the asking node judges them.
+// Package maintenanceservice serves the API's operations on maintenances. It asks all gateways whether a maintenance's hold suits
+// their traffic, and how many requests it has affected. Nodes report only numbers, and the asking node judges them.
 package maintenanceservice
 
 import (

@@ -4,12 +4,12 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 )
 
 func TestValidity(t *testing.T) {
 	from := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
-	c := api.Certificate{NotBefore: from, NotAfter: from.Add(48 * time.Hour)}
+	c := membership.Certificate{NotBefore: from, NotAfter: from.Add(48 * time.Hour)}
 	for want, now := range map[string]time.Time{
 		"not yet valid, in 1m00s": from.Add(-time.Minute), "valid for 2d00h": from, "valid for 1s": from.Add(48*time.Hour - time.Second),
 		"expired 1h00m ago": from.Add(49 * time.Hour),

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"strings"
 
-	"grapevine/agent/api"
+	"grapevine/agent/operation"
 	"grapevine/kv"
 )
 
 // StoredBytes returns the stored bytes of a value, which the API sends as JSON, text or base64.
-func StoredBytes(value json.RawMessage, encoding api.Encoding) ([]byte, error) {
+func StoredBytes(value json.RawMessage, encoding operation.Encoding) ([]byte, error) {
 	if encoding == "" {
 		return value, nil
 	}

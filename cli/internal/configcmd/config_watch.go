@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/agent/api"
+	"grapevine/agent/operation"
 	"grapevine/agent/operation/endpoint"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/sleep"
@@ -153,13 +153,13 @@ func (h activityReader) Read(p []byte) (int, error) {
 
 // change is one event of a watch, in the form that is printed as JSON.
 type change struct {
-	Type     string          `json:"type"` // put, delete or reset
-	Key      string          `json:"key,omitempty"`
-	Value    json.RawMessage `json:"value,omitempty"`
-	Encoding api.Encoding    `json:"encoding,omitempty"`
-	ModRev   string          `json:"modRev"` // for a reset: the revision from which the stream is complete again
-	By       string          `json:"by,omitempty"`
-	At       time.Time       `json:"at,omitzero"`
+	Type     string             `json:"type"` // put, delete or reset
+	Key      string             `json:"key,omitempty"`
+	Value    json.RawMessage    `json:"value,omitempty"`
+	Encoding operation.Encoding `json:"encoding,omitempty"`
+	ModRev   string             `json:"modRev"` // for a reset: the revision from which the stream is complete again
+	By       string             `json:"by,omitempty"`
+	At       time.Time          `json:"at,omitzero"`
 }
 
 // take handles one event, and then updates the cursor.

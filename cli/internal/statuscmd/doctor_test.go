@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/gateway/upstream"
 	"grapevine/gateway/upstream/queue"
 	"grapevine/internal/base/finding"
@@ -16,7 +17,7 @@ func TestDoctorCountsVoters(t *testing.T) {
 		voters, reachable int
 		level             string
 	}{{1, 1, levelAdvice}, {2, 2, levelAdvice}, {3, 3, ""}, {3, 2, levelAdvice}, {3, 1, levelProblem}, {5, 4, ""}, {5, 3, levelAdvice}, {5, 2, levelProblem}, {0, 0, levelProblem}} {
-		e := examination{status: api.Status{Cluster: &api.ClusterStatus{Voters: row.voters, Reachable: row.reachable, Tolerance: "x"}}}
+		e := examination{status: api.Status{Cluster: &membership.ClusterStatus{Voters: row.voters, Reachable: row.reachable, Tolerance: "x"}}}
 		e.checkCluster()
 		level := ""
 		for _, f := range e.findings {
@@ -37,7 +38,7 @@ func TestDoctorFindsADistantOwner(t *testing.T) {
 		{OwnerRegion: "naer"}:                               `no node in region "naer"`,
 	} {
 		q.Owner = "e"
-		e := examination{members: []api.Member{{Node: "e", Region: "far"}}}
+		e := examination{members: []membership.Member{{Node: "e", Region: "far"}}}
 		e.checkOwner("c", &q)
 		got := ""
 		for _, f := range e.findings {

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"grapevine/agent/api"
+	"grapevine/agent/membership"
 	"grapevine/agent/nodeauth"
 	"grapevine/internal/testing/testutil"
 )
@@ -59,21 +59,21 @@ func TestUnusableSecretIsNotReplaced(t *testing.T) {
 // cluster has tokens in memory. The tests in packaging use real nodes.
 type cluster struct {
 	mu     sync.Mutex // guards tokens
-	tokens []api.Token
+	tokens []membership.Token
 }
 
 func (c *cluster) Read(context.Context) error { return nil }
 
-func (c *cluster) CreateToken(_ context.Context, wish api.TokenWish) (string, api.Token, error) {
+func (c *cluster) CreateToken(_ context.Context, wish membership.TokenWish) (string, membership.Token, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	token := nodeauth.Token{Role: nodeauth.Role(wish.Role), Expires: time.Now().Add(wish.TTL), Seeds: []string{"127.0.0.1:1"}}
 	rand.Read(token.Secret[:])
-	c.tokens = append(c.tokens, api.Token{ID: token.ID(), Role: wish.Role, ReadOnly: wish.ReadOnly, Created: time.Now(), Expires: token.Expires})
-	return token.Encode(), api.Token{}, nil
+	c.tokens = append(c.tokens, membership.Token{ID: token.ID(), Role: wish.Role, ReadOnly: wish.ReadOnly, Created: time.Now(), Expires: token.Expires})
+	return token.Encode(), membership.Token{}, nil
 }
 
-func (c *cluster) Tokens(context.Context) ([]api.Token, error) {
+func (c *cluster) Tokens(context.Context) ([]membership.Token, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.tokens), nil
@@ -82,7 +82,7 @@ func (c *cluster) Tokens(context.Context) ([]api.Token, error) {
 func (c *cluster) RevokeToken(_ context.Context, id string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.tokens = slices.DeleteFunc(c.tokens, func(t api.Token) bool { return t.ID == id })
+	c.tokens = slices.DeleteFunc(c.tokens, func(t membership.Token) bool { return t.ID == id })
 	return nil
 }
 
@@ -108,7 +108,7 @@ func tokenAfter(t *testing.T, d time.Duration, file string) nodeauth.Token {
 func TestEdgeTokenIsRenewed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, file := &cluster{}, filepath.Join(t.TempDir(), "token")
-		foreign, _, _ := c.CreateToken(t.Context(), api.TokenWish{Role: "voter", TTL: 24 * time.Hour})
+		foreign, _, _ := c.CreateToken(t.Context(), membership.TokenWish{Role: "voter", TTL: 24 * time.Hour})
 		if err := os.WriteFile(file, []byte(foreign), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -154,14 +154,14 @@ func TestUnwritablePlaceRaisesAlarm(t *testing.T) {
 func TestEdgeTokenBecomesReadOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, file := &cluster{}, filepath.Join(t.TempDir(), "token")
-		writing, _, _ := c.CreateToken(t.Context(), api.TokenWish{Role: "edge", TTL: nodeauth.TokenLife})
+		writing, _, _ := c.CreateToken(t.Context(), membership.TokenWish{Role: "edge", TTL: nodeauth.TokenLife})
 		if err := os.WriteFile(file, []byte(writing), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		e := &EdgeToken{Location: Location("file:" + file), Cluster: c, Logger: slog.New(slog.DiscardHandler), ReadOnly: true}
 		go e.Run(t.Context())
 		kept := tokenAfter(t, time.Minute, file).ID()
-		if all, _ := c.Tokens(t.Context()); !slices.ContainsFunc(all, func(t api.Token) bool { return t.ID == kept && t.ReadOnly }) {
+		if all, _ := c.Tokens(t.Context()); !slices.ContainsFunc(all, func(t membership.Token) bool { return t.ID == kept && t.ReadOnly }) {
 			t.Errorf("got %s of %+v", kept, all)
 		}
 	})

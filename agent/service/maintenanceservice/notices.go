@@ -1,0 +1,71 @@
+package maintenanceservice
+
+import (
+	"path"
+	"strings"
+
+	"grapevine/agent/operation"
+	"grapevine/gateway/maintenance"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
+	"grapevine/kv"
+	"grapevine/kv/keyscope"
+)
+
+// addEffects adds the checks of a new window to a response, or the counts of a window that has ended.
+func (h *Handler) addEffects(c *operation.Call, done *MaintenanceChange) {
+	if h.Service == nil {
+		return
+	}
+	w := Window{Cluster: done.Cluster, Local: done.Scope == maintenance.ScopeNode}
+	if !done.On {
+		done.Counts = h.Service.Counts(c.R.Context(), w)
+		done.Notices = operation.JoinFaults(done.Notices, h.Service.CheckOtherNodes(c.R.Context(), w), h.Service.CheckRelease(w, done.Counts))
+		return
+	}
+	key := path.Join(keyscope.MaintenanceKey, done.Cluster)
+	bypasses := h.Gateway.Table().Bypasses(done.Cluster, done.Scope)
+	done.BypassedBy = operation.Only(bypasses, c.Owns)
+	if len(done.BypassedBy) < len(bypasses) {
+		done.BypassedBy = append(done.BypassedBy, key)
+	}
+	value := ReadWindow(key, done.Value)
+	notices := h.Service.CheckUse(w)
+	if value.Hold > 0 || !done.DryRun { // otherwise --strict would refuse the first part of each split
+		notices = append(notices, h.Service.CheckSplits(w)...)
+	}
+	notices = append(notices, h.Service.CheckHold(c.R.Context(), w, value, !done.DryRun)...)
+	notices = operation.Only(notices, func(f spec.Fault) bool { return c.Owns(f.Key) })
+	done.Notices = append(done.Notices, xslices.First(notices, operation.MaxFindings)...)
+}
+
+// runningMaintenance returns notices on the maintenance that a change will replace, and on the maintenances of this node that will
+// keep rejecting its requests after it has ended.
+func (h *Handler) runningMaintenance(c *operation.Call, change MaintenanceChange) (notices []spec.Fault) {
+	if readsWindow(c) {
+		return nil
+	}
+	const remedy = "; --merge changes only the given fields"
+	for _, m := range operation.OwnMaintenance(c, h.Gateway.Table().Maintenance()) {
+		key := path.Join(keyscope.MaintenanceKey, m.Cluster)
+		isChanged := m.Cluster == change.Cluster && m.Scope == change.Scope
+		switch {
+		case m.State != maintenance.On:
+		case change.On && isChanged && m.Scope == maintenance.ScopeAll:
+			notices = append(notices, spec.Fault{Key: key, Problem: Replaced(m)})
+			for _, removed := range h.RemovedFields(kv.Key(key), change.Value) {
+				removed.Problem += remedy
+				notices = append(notices, removed)
+			}
+		case change.On && isChanged:
+			notices = append(notices, spec.Fault{Key: key, Problem: "this replaces the node's running maintenance, including its end and its page" + remedy})
+		case !change.On && !isChanged && Overlap(m.Cluster, change.Cluster):
+			command := strings.TrimSpace("agent maintenance off " + m.Cluster)
+			if m.Scope == maintenance.ScopeNode {
+				command += " --local --node " + c.Node.Name()
+			}
+			notices = append(notices, spec.Fault{Key: key, Problem: "another maintenance still rejects requests; end it with " + command})
+		}
+	}
+	return notices
+}

@@ -1,0 +1,129 @@
+package maintenanceservice
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+
+	"grapevine/agent/membership"
+	"grapevine/agent/operation"
+	"grapevine/agent/operation/endpoint"
+	"grapevine/gateway"
+	"grapevine/gateway/maintenance"
+	"grapevine/gateway/spec"
+	"grapevine/kv"
+	"grapevine/kv/keyscope"
+)
+
+// This file serves /v1/maintenance. During a maintenance, also called a window, the gateway answers new requests with 503 or holds them
+// for later. A maintenance covers one cluster, or the whole gateway if the cluster's id is "". It has one of two scopes:
+//
+//   - By default it applies on all nodes. It is then a key in the store, so beginning or ending it needs a quorum.
+//   - With local=1 it applies only on the node that answers. That node keeps it on disk, and needs no quorum.
+//
+// A PUT replaces a running maintenance. With create=1 it fails instead, and with merge=1 it changes only the given fields.
+
+// MaintenanceList is the response to GET /v1/maintenance.
+type MaintenanceList struct {
+	Rev         string                          `json:"rev" doc:"the revision of the live table"`
+	Maintenance []maintenance.MaintenanceStatus `json:"maintenance" doc:"the active maintenances: first for the whole gateway, then for clusters"`
+}
+
+// MaintenanceChange is the response to a PUT and a DELETE below /v1/maintenance.
+type MaintenanceChange struct {
+	Cluster string            `json:"cluster" doc:"which cluster; empty: the whole gateway"`
+	Scope   string            `json:"scope" doc:"all: on every node, stored as a key; node: only on the node that answers"`
+	On      bool              `json:"on" doc:"whether it is switched on now"`
+	Rev     string            `json:"rev,omitempty" doc:"the revision of the change; absent if the change is only for one node"`
+	Value   json.RawMessage   `json:"value,omitempty" doc:"the value, as it is stored; absent when it was switched off"`
+	Applied operation.Applied `json:"applied" doc:"the nodes that serve it"`
+	DryRun  bool              `json:"dryRun" doc:"nothing was written"`
+	Notices []spec.Fault      `json:"notices" doc:"remarks on the values, for example that one was converted"`
+
+	BypassedBy []string `json:"bypassedBy,omitempty" doc:"the routes and tenants that still reach its addresses through another cluster; the maintenance's own key stands for other owners' keys"`
+
+	Counts *MaintenanceCounts `json:"counts,omitempty" doc:"the requests that it has affected on the live nodes; only when it is switched off"`
+}
+
+// Gateway is the part of the proxy that keeps the maintenances. api.Gateway describes its methods.
+type Gateway interface {
+	Table() *gateway.Table
+	BeginLocal(cluster string, value []byte, by string) error
+	ChangeLocal(cluster string, change func(value []byte) ([]byte, error), by string) error
+	EndLocal(cluster string) (was bool, err error)
+}
+
+// Handler serves the operations on maintenances.
+type Handler struct {
+	Gateway Gateway
+	Members *membership.Handler
+	// Store keeps the local maintenances. AwaitLocals waits until they are on disk.
+	Store interface{ AwaitLocals() error }
+	// Service asks the other gateways. If it is nil, a hold is not checked, and the end of a maintenance has no counts.
+	Service *Service
+	// InFiles returns the value that the configuration files have for a key, or why it can't be copied to the store.
+	InFiles func(kv.Key, kv.View) (kv.Entry, error)
+	// RemovedFields returns a notice if a new value of a key lacks fields of the stored one.
+	RemovedFields func(kv.Key, []byte) []spec.Fault
+}
+
+// Operations returns the operations below /v1/maintenance.
+func Operations(h *Handler) []operation.Operation {
+	noSuchCluster := operation.Fails(404, "not_found: there is no such cluster, or no running maintenance to merge with")
+	notRunning := operation.Fails(404, "not_found: there is no running maintenance to merge with")
+	return []operation.Operation{
+		{
+			Endpoint: endpoint.ListMaintenance, NeedsGateway: true, Serve: h.maintenance,
+			Summary:   "What is under maintenance",
+			Text:      "As the node that answers sees it, with the effects on that node.",
+			Responses: operation.Responses(MaintenanceList{}, "the maintenances"),
+		},
+		begins(h, endpoint.BeginMaintenance, "Put the whole gateway under maintenance", notRunning),
+		ends(h, endpoint.EndMaintenance, "End the maintenance of the whole gateway"),
+		begins(h, endpoint.BeginClusterMaintenance, "Put one cluster under maintenance", noSuchCluster),
+		ends(h, endpoint.EndClusterMaintenance, "End the maintenance of one cluster"),
+	}
+}
+
+// LocalParam limits a change to the node that answers.
+var LocalParam = operation.Switch("local", "1: change only the node that answers, without a write to the cluster; this works without a quorum")
+
+// begins returns the operation that begins a maintenance at the endpoint e. notFound documents its 404 response.
+func begins(h *Handler, e operation.Endpoint, summary string, notFound operation.Response) operation.Operation {
+	create := operation.Switch("create", "1: only if this maintenance is not running")
+	running := operation.Fails(412, "conflict: with create=1, the maintenance is running")
+	merge := operation.Switch("merge", "1: change only the given fields of the running maintenance; null removes a field")
+	return operation.Operation{
+		Endpoint: e, NeedsGateway: true, Serve: h.beginMaintenance, Summary: summary,
+		Text: "New requests get 503 with Retry-After. The body is a maintenance, and may be empty. The request does the same as writing the key, " +
+			"except that it accepts for, create, merge and local, the cluster must exist, and until must not be in the past. " +
+			"With a hold, notices say what will cost requests, also in a dry run.",
+		Params:    append(operation.WriteParams(), LocalParam, create, merge, operation.Param{Name: "for", Text: "how long it lasts, such as 30m"}),
+		Body:      &operation.Body{Types: []string{operation.TypeJSON, operation.TypeYAML, operation.TypeShorthand}, Limit: operation.MaxValueBody},
+		Responses: operation.WriteResponses(MaintenanceChange{}, notFound, running, operation.TooLarge),
+	}
+}
+
+// ends returns the operation that ends a maintenance at the endpoint e.
+func ends(h *Handler, e operation.Endpoint, summary string) operation.Operation {
+	answers := operation.WriteResponses(MaintenanceChange{}, operation.Fails(404, "not_found: there is no such maintenance"), operation.Conflicting)
+	return operation.Operation{
+		Endpoint: e, NeedsGateway: true, Serve: h.endMaintenance, Summary: summary,
+		Text: "Deletes the key. With local=1, ends only the maintenance that was set on the answering node. " +
+			"Notices say why clients will still get 503, also in a dry run.",
+		Params:    append(operation.WriteParams(), LocalParam, operation.IfMatchParam),
+		Responses: slices.DeleteFunc(answers, func(a operation.Response) bool { return a.Status == http.StatusUnprocessableEntity }), // there is no value
+	}
+}
+
+// maintenance serves GET /v1/maintenance: the maintenances that the client may see.
+func (h *Handler) maintenance(c *operation.Call) error {
+	table := h.Gateway.Table()
+	list := operation.OwnMaintenance(c, table.Maintenance())
+	for i, m := range list {
+		if m.Cluster != "" || c.Owns(keyscope.MaintenanceKey) {
+			list[i].InFlight = new(table.InFlight(m.Cluster))
+		}
+	}
+	return c.OK(MaintenanceList{Rev: table.Rev().String(), Maintenance: list})
+}
