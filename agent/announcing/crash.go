@@ -1,6 +1,8 @@
 package announcing
 
 import (
+	"time"
+
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
@@ -10,22 +12,63 @@ type Crash struct {
 	Route, Instance string
 	Address         spec.Address // empty with a tunnel
 	ExitStatus      *int         // nil if it is unknown
+	// Starting means that it was a placeholder. Its start has then failed, unless Replaced reports otherwise.
+	Starting bool
+	// Instances is the number of the service's running instances, including this one.
+	Instances int
 
 	owner   kv.OwnerID
 	started spec.Time // the start time that the client has sent, which identifies its process
 }
 
 // noteCrash calls Options.OnCrash when a lease's connection is lost. It doesn't if the instance was getting no requests anyway,
-// because it was draining, starting or unready.
+// because it was draining or unready.
 func (l *Lease) noteCrash() {
 	l.leases.mu.Lock()
 	defer l.leases.mu.Unlock()
 	a, o := &l.announcement, &l.leases.o
-	hadNoRequests := a.Instance.Starting || (a.Instance.Unready && l.exitStatus == nil)
+	hadNoRequests := a.Instance.Unready && l.exitStatus == nil
 	if l.ended || l.draining != "" || hadNoRequests || o.OnCrash == nil {
 		return
 	}
-	o.OnCrash(Crash{Route: a.Route, Instance: a.ID, Address: a.Instance.Address, ExitStatus: l.exitStatus, owner: o.Node, started: l.sentStart})
+	others := running(o.Store.View(), a.Route)
+	delete(others, a.Key)
+	o.OnCrash(Crash{
+		Route: a.Route, Instance: a.ID, Address: a.Instance.Address, ExitStatus: l.exitStatus,
+		Starting: a.Instance.Starting, Instances: len(others) + 1, owner: o.Node, started: l.sentStart,
+	})
+}
+
+// placeholderLag is how much later than its instance a placeholder may begin. A client sends both at once if the instance is ready.
+const placeholderLag = time.Second
+
+// Replaced reports whether, in view, the service has as many instances as before the crash. A placeholder is replaced by any
+// instance that has started since it began.
+func (c Crash) Replaced(view kv.View) bool {
+	instances := running(view, c.Route)
+	if !c.Starting {
+		return len(instances) >= c.Instances
+	}
+	for _, started := range instances {
+		if started.After(c.started.Add(-placeholderLag)) {
+			return true
+		}
+	}
+	return false
+}
+
+// running returns the start times of a service's instances by their keys, without placeholders and those that drain or are orphaned.
+func running(view kv.View, route string) map[kv.Key]time.Time {
+	started := map[kv.Key]time.Time{}
+	for entry := range view.Under(prefix + route + "/") {
+		decoded, _ := spec.DecodeStored(string(entry.Key), entry.Value) // it was validated when it was announced
+		instance, _ := decoded.Value.(*spec.Instance)
+		isOffered := entry.Own != nil && !entry.Own.Draining && !entry.Own.Orphaned
+		if isOffered && instance != nil && !instance.Starting {
+			started[entry.Key] = instance.StartedAt.Time
+		}
+	}
+	return started
 }
 
 // Survived reports whether the instance is still running, so that only its connection was lost. That is so if, in view, the same

@@ -43,3 +43,47 @@ func TestProcessThatReconnectsHasSurvived(t *testing.T) {
 		})
 	}
 }
+
+func (n *node) announcePlaceholder() *announcing.Lease {
+	n.t.Helper()
+	a, err := announcing.Parse([]byte(`{"routeId":"shop","instanceId":"placeholder","path":"/shop","starting":true,"startedAt":"1999-01-01T00:01:00Z"}`))
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	lease, _, err := n.Announce(n.t.Context(), a, "")
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	return lease
+}
+
+func TestCrashIsReplacedWhenTheServiceHasAsManyInstancesAgain(t *testing.T) {
+	bubble(t, func(t *testing.T, n *node) {
+		n.announce("one", "")
+		n.announce("two", "").Close()
+		n.announcePlaceholder()
+		crash := n.crashes[0]
+		if crash.Instances != 2 || crash.Replaced(n.store.View()) {
+			t.Errorf("beside a placeholder: got %d instances before, replaced: %t", crash.Instances, crash.Replaced(n.store.View()))
+		}
+		n.announce("three", "")
+		if !crash.Replaced(n.store.View()) {
+			t.Error("another instance has not replaced it")
+		}
+	})
+}
+
+func TestPlaceholderIsReplacedOnlyByALaterInstance(t *testing.T) {
+	const earlier, later = `,"startedAt":"1999-01-01T00:00:00Z"`, `,"startedAt":"1999-01-01T00:02:00Z"`
+	bubble(t, func(t *testing.T, n *node) {
+		n.announce("one", earlier)
+		n.announcePlaceholder().Close()
+		if start := n.crashes[0]; !start.Starting || start.Replaced(n.store.View()) {
+			t.Errorf("beside an older instance: got %+v, which should be a failed start", start)
+		}
+		n.announce("two", later)
+		if !n.crashes[0].Replaced(n.store.View()) {
+			t.Error("a later instance has not replaced it")
+		}
+	})
+}

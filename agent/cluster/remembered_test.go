@@ -28,7 +28,7 @@ func TestRememberedMemberIsListedUntilItIsRemoved(t *testing.T) {
 		b.miss("x", "y")
 		a.owners.started = time.Now()
 		pass(10*time.Second - 1)
-		expect(t, a.remembered(), nil)
+		expect(t, a.remembered(), []membership.Member{{Node: "x", ID: "x", Status: "unknown", Role: "edge", Applied: "0.0"}})
 		pass(1)
 		expect(t, a.n.Members()[2:], []membership.Member{{Node: "x", ID: "x", Status: "dead", Role: "edge", Applied: "0.0"}})
 		expect(t, []bool{b.n.Link().Removed(ctx, "x"), new(Node).Link().Removed(ctx, "x")}, []bool{false, false})

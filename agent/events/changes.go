@@ -105,14 +105,22 @@ func (r *reporter) observe(members []peer.Member) map[problemKey]*observation {
 	return current
 }
 
-// memberProblems returns a problem for each dead node. Without a quorum it returns only one problem, because this node
-// can't know whether the others are dead or it is cut off.
+// memberProblems returns a problem for each node that is down or drained. Without a quorum it returns only one problem, because this
+// node can't know whether the others are dead or it is cut off.
 func (r *reporter) memberProblems(members []peer.Member) (problems []Problem) {
 	var dead []string
 	for _, m := range members {
 		if m.Dead {
-			problems = append(problems, Problem{NodeFailed, Subject{Node: m.Name, NodeID: m.ID}, "it does not respond at " + m.Address})
 			dead = append(dead, m.Name)
+		} else if !m.Alive {
+			continue // it has left
+		}
+		subject := Subject{Node: m.Name, NodeID: m.ID}
+		switch peer.ConditionOf(m.Dead, r.o.Cluster.IsDrained(m.ID)) {
+		case peer.Down:
+			problems = append(problems, Problem{NodeFailed, subject, "it does not respond at " + m.Address})
+		case peer.Drained:
+			problems = append(problems, Problem{Kind: NodeDrained, Subject: subject})
 		}
 	}
 	if r.hasQuorum() {

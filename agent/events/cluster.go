@@ -17,6 +17,8 @@ type Cluster interface {
 	Members() []peer.Member
 	// Reports returns false for a node that can't be the reporter or a replica, because it has no gateway.
 	Reports(node string) bool
+	// IsDrained reports whether an operator has taken a node's host out.
+	IsDrained(node string) bool
 	// Call calls Recorder.Answer on another node.
 	Call(ctx context.Context, to peer.Member, request Request) (Response, error)
 }
@@ -64,7 +66,8 @@ func (s standalone) Leader() string { return s.id }
 func (s standalone) Members() []peer.Member {
 	return []peer.Member{{ID: s.id, Name: s.name, Alive: true, Voter: true}}
 }
-func (standalone) Reports(string) bool { return true }
+func (standalone) Reports(string) bool   { return true }
+func (standalone) IsDrained(string) bool { return false }
 
 func (standalone) Call(context.Context, peer.Member, Request) (Response, error) {
 	return Response{}, ErrUnavailable

@@ -20,6 +20,7 @@ const (
 	OutageBegan          Kind = "outage.began"
 	BreakerOpened        Kind = "breaker.opened"
 	NodeFailed           Kind = "node.failed"
+	NodeDrained          Kind = "node.drained"
 	NodeBehind           Kind = "node.behind"
 	NodeUnreachable      Kind = "node.unreachable"
 	QuorumLost           Kind = "quorum.lost"
@@ -74,6 +75,7 @@ var problemTypes = map[Kind]problemType{
 	OutageBegan:          {"outage.recovered", "clients of %s are not served", "clients of %s are served again", false},
 	BreakerOpened:        {"breaker.closed", "the circuit breaker of %s is open", "the circuit breaker of %s is no longer open", true},
 	NodeFailed:           {"node.recovered", "%s is down", "%s is no longer down", true},
+	NodeDrained:          {"node.undrained", "%s was drained", "%s was undrained", false},
 	NodeBehind:           {"node.current", "%s serves an outdated configuration", "%s is no longer behind", true},
 	NodeUnreachable:      {"node.reachable", "%s is alive, but a link to it is broken", "%s can be reached again", true},
 	QuorumLost:           {"quorum.restored", "the configuration of %s can't be changed", "the configuration of %s can be changed again", false},
@@ -180,9 +182,10 @@ type Event struct {
 	Deliveries map[string]Delivery `json:"deliveries,omitempty" doc:"state of the delivery to each webhook"`
 }
 
-// IsBad reports whether a problem begins with the event, a change has failed, an instance has crashed, or a quota runs out.
+// IsBad reports whether a fault begins with the event, a change has failed, an instance has crashed, or a quota runs out.
 func (e Event) IsBad() bool {
-	return e.Resolves == "" || slices.Contains([]Kind{CanaryAborted, ChangeReverted, InstanceCrashed}, e.Kind) || e.Subject.Policy != ""
+	isFault := e.Resolves == "" && e.Kind != NodeDrained
+	return isFault || slices.Contains([]Kind{CanaryAborted, ChangeReverted, InstanceCrashed}, e.Kind) || e.Subject.Policy != ""
 }
 
 // Delivery is the state of one event for one webhook.

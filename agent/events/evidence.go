@@ -50,6 +50,9 @@ func (r *reporter) ended(begin Event, members []peer.Member) (reason string, end
 		return "", true
 	case NodeFailed:
 		return r.nodeFailureEnded(begin, members)
+	case NodeDrained: // without a quorum, memberProblems leaves it out
+		reason, ended = r.nodeFailureEnded(begin, members)
+		return reason, ended && r.hasQuorum()
 	case NodeBehind, NodeUnreachable: // nobody reports these problems of a dead node
 		if slices.ContainsFunc(members, func(m peer.Member) bool { return m.ID == begin.Subject.NodeID && m.Dead }) {
 			return "", false

@@ -37,7 +37,7 @@ type node struct {
 	recorder            *Recorder
 	stop                func()
 	side                int // nodes on different sides can't reach each other
-	dead, old           bool
+	dead, old, drained  bool
 	deaf                bool // it reaches the others, but knows no leader
 	listed              bool // gossip lists it as alive, even if it is dead
 	problems            []Problem
@@ -146,7 +146,10 @@ func (s *simulation) find(name string) *node {
 
 func (n *node) ID() string               { return locked(n, func() string { return n.cluster }) }
 func (n *node) Reports(name string) bool { return locked(n, func() bool { return !n.find(name).old }) }
-func (n *node) Config() Config           { return locked(n, func() Config { return n.config }) }
+func (n *node) IsDrained(name string) bool {
+	return locked(n, func() bool { return n.find(name).drained })
+}
+func (n *node) Config() Config { return locked(n, func() Config { return n.config }) }
 func (n *node) Problems() []Problem {
 	return slices.Clone(locked(n, func() []Problem { return n.problems }))
 }

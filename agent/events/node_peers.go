@@ -38,6 +38,11 @@ func (c NodePeers) Reports(node string) bool {
 	return facts.Addresses["http"] != ""
 }
 
+func (c NodePeers) IsDrained(node string) bool {
+	facts, _ := c.Facts(node)
+	return facts.Drained
+}
+
 func (c NodePeers) Call(ctx context.Context, to peer.Member, request Request) (Response, error) {
 	response, readOnly, err := peerCall.AskAny(ctx, c.Cluster, to.ID, request)
 	if readOnly {

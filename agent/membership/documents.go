@@ -4,16 +4,19 @@ import (
 	"time"
 
 	"grapevine/agent/operation"
+	"grapevine/internal/base/peer"
 )
 
 // The JSON documents about the cluster.
 
-// Statuses of a Member. A suspect node did not answer a probe, but still counts as alive.
+// Statuses of a Member. A suspect node did not answer a probe, but still counts as alive. An unknown one was a member before
+// this node started, and has not had time to respond.
 const (
 	StatusAlive   = "alive"
 	StatusSuspect = "suspect"
 	StatusDead    = "dead"
 	StatusLeft    = "left"
+	StatusUnknown = "unknown"
 )
 
 // Member is a node as the answering node knows it.
@@ -21,7 +24,7 @@ type Member struct {
 	Node      string `json:"node" doc:"the node's name"`
 	ID        string `json:"id" doc:"the node's id"`
 	Address   string `json:"address" doc:"the address at which other nodes reach it"`
-	Status    string `json:"status" doc:"alive; suspect: did not answer a probe, still counts as alive; dead: stopped answering without leaving; left"`
+	Status    string `json:"status" doc:"alive; suspect: did not answer a probe, still counts as alive; dead: stopped answering without leaving; left; unknown: the node that answers has just started, and has not met it yet"`
 	Role      string `json:"role" doc:"voter, learner (gets the same data as voters but does not vote) or edge"`
 	Version   string `json:"version" doc:"the version of its agent"`
 	Applied   string `json:"applied" doc:"the revision that it serves; 0.0 if not known yet"`
@@ -51,6 +54,14 @@ type Member struct {
 
 // Live reports whether the member counts as alive.
 func (m Member) Live() bool { return m.Status == StatusAlive || m.Status == StatusSuspect }
+
+// Condition returns whether the member is down or drained.
+func (m Member) Condition() peer.Condition {
+	return peer.ConditionOf(m.Status == StatusDead, !m.DrainedSince.IsZero())
+}
+
+// IsUnreachable reports whether the member is dead, or has not been met yet.
+func (m Member) IsUnreachable() bool { return m.Status == StatusDead || m.Status == StatusUnknown }
 
 func onlyLive(members []Member) []Member {
 	return operation.Only(members, Member.Live)

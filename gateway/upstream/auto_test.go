@@ -421,3 +421,42 @@ func TestAutoToleratesMostlyLongPolls(t *testing.T) {
 		s.wantShares("with long polls")
 	})
 }
+
+func TestAutoNamesAHangingInstanceBeforeItsRequestsTimeOut(t *testing.T) {
+	for _, rate := range []float64{2, 5, 50} {
+		withOneGateway(t, fmt.Sprint(rate), "", func(shape *siteShape) {
+			shape.instances, shape.rate = 2, rate
+			shape.work, shape.sigma = 5*time.Millisecond, 0
+			shape.waitLimit = time.Minute
+		}, func(s *balancedSite) {
+			s.setFaultOfFirst(hangs)
+			s.run(14 * time.Second)
+			if d := s.destinations(); !d[0].Failing || d[1].Failing {
+				s.t.Errorf("got failing=%t for the hanging instance and %t for the other", d[0].Failing, d[1].Failing)
+			}
+		})
+	}
+}
+
+func TestAutoBlamesNoInstanceForLongPolls(t *testing.T) {
+	for _, share := range []float64{0.02, 0.2, 0.5, 0.9} {
+		withOneGateway(t, fmt.Sprint(share), "", func(shape *siteShape) {
+			shape.instances, shape.rate = 2, 5
+			shape.work, shape.waitLimit = 5*time.Millisecond, time.Minute
+			shape.complete = func(j *job) {
+				if j.luck < share {
+					j.waits = 25 * time.Second
+				}
+			}
+		}, func(s *balancedSite) {
+			for second := range 600 {
+				s.run(time.Second)
+				for _, d := range s.destinations() {
+					if d.Failing {
+						s.t.Fatalf("in round %d, %s fails: %s", second, d.Address, d.Avoided)
+					}
+				}
+			}
+		})
+	}
+}

@@ -258,3 +258,14 @@ func TestMemberLimit(t *testing.T) {
 		t.Errorf("a new member in place of a gone one: %v", err)
 	}
 }
+
+func TestNodeIsNotMistakenForItsEarlierBoot(t *testing.T) {
+	m := &members{log: slog.New(slog.DiscardHandler), self: fullName("a", "new"), entries: map[string]*entry{}}
+	for _, boot := range []string{"new", "old"} {
+		m.NotifyJoin(&memberlist.Node{Name: fullName("a", boot), Addr: []byte{10, 0, 0, 1}, Meta: encodeMeta(Meta{ID: "a", Name: "a", Role: Edge, Version: boot})})
+	}
+	m.suspect(fullName("a", "old"))
+	if got := m.find("a"); got.Status != Alive || got.Version != "new" {
+		t.Errorf("got the status %s and the version %q, want alive and new", got.Status, got.Version)
+	}
+}

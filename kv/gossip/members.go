@@ -41,6 +41,7 @@ var (
 // must never call memberlist.
 type members struct {
 	log     *slog.Logger
+	self    string // the full name of this node
 	changed notify.Signal
 	// appliedChanged fires when a node reports something new.
 	appliedChanged notify.Signal
@@ -312,6 +313,9 @@ func (m *members) best() map[NodeID]*entry {
 		if other == nil || e.alive() && !other.alive() || e.alive() == other.alive() && e.join > other.join {
 			best[e.ID] = e
 		}
+	}
+	if self := m.entries[m.self]; self != nil && self.alive() { // it hears of its own earlier boot after it has joined
+		best[self.ID] = self
 	}
 	m.bestCache = best
 	return best

@@ -1,5 +1,5 @@
 // Package crashservice keeps the recent crashes of the instances that are announced at this node. Each one is an event, and
-// repeated ones are an alarm.
+// repeated ones are an alarm. So is an instance that is still missing after a crash, or whose starts keep failing.
 package crashservice
 
 import (
@@ -31,28 +31,43 @@ const (
 
 // Crashes is the list of recent crashes. It is safe for concurrent use.
 type Crashes struct {
+	// IsDismissed reports whether an operator has dismissed the problems that a route had at a time of the cluster. Set it before
+	// the first crash.
+	IsDismissed func(route string, at time.Time) bool
+
 	node *service.Node
 
-	mu   sync.Mutex // guards list
+	mu   sync.Mutex // guards list and gaps
 	list []crash    // the oldest first
+	gaps map[gapKey]gap
 }
 
 type crash struct {
 	announcing.Crash
 	id            string
 	at            time.Time
+	clusterTime   time.Time
 	certain       bool // the process has exited, or has not announced itself again within reconnectWithin
 	inMaintenance bool
 }
 
 // New returns an empty list.
-func New(n *service.Node) *Crashes { return &Crashes{node: n} }
+func New(n *service.Node) *Crashes {
+	return &Crashes{node: n, gaps: map[gapKey]gap{}, IsDismissed: func(string, time.Time) bool { return false }}
+}
 
 // Add implements announcing.Options.OnCrash.
 func (c *Crashes) Add(what announcing.Crash) {
-	added := crash{Crash: what, id: strings.ToLower(rand.Text()), at: time.Now(), certain: what.ExitStatus != nil, inMaintenance: c.isInMaintenance(what.Route)}
+	added := crash{
+		Crash: what, id: strings.ToLower(rand.Text()), at: time.Now(), clusterTime: c.node.Clock.Now(),
+		certain: what.ExitStatus != nil, inMaintenance: c.isInMaintenance(what.Route),
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.addGap(added)
+	if what.Starting {
+		return
+	}
 	c.list = append(c.list, added)
 	c.list = c.list[max(0, len(c.list)-maxCrashes):]
 }
@@ -69,6 +84,7 @@ func (c *Crashes) isInMaintenance(route string) bool {
 func (c *Crashes) recent() (certain []crash) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.closeGaps() // also while nobody asks for alarms, or a later clean stop would look like the same gap
 	c.list = slices.DeleteFunc(c.list, func(one crash) bool {
 		return time.Since(one.at) > window || (!one.certain && one.Survived(c.node.Store.View()))
 	})
@@ -97,8 +113,10 @@ func (c crash) reason() string {
 	return fmt.Sprintf("exit status %d", *c.ExitStatus)
 }
 
-// Alarms returns an alarm for each service that crashes repeatedly. Crashes during a maintenance don't count.
-func (c *Crashes) Alarms() (alarms finding.Alarms) {
+// Alarms returns the alarms for services that crash repeatedly or lack an instance. Crashes during a maintenance don't count.
+func (c *Crashes) Alarms() finding.Alarms { return append(c.crashingAlarms(), c.missingAlarms()...) }
+
+func (c *Crashes) crashingAlarms() (alarms finding.Alarms) {
 	byRoute := map[string][]crash{}
 	for _, one := range c.recent() {
 		if !one.inMaintenance {

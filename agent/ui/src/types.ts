@@ -18,7 +18,7 @@ export interface Traffic {
 export interface Member {
   id: string
   node: string
-  status: 'alive' | 'suspect' | 'dead' | 'left'
+  status: 'alive' | 'suspect' | 'dead' | 'left' | 'unknown'
   role: string
   version: string
   region: string

@@ -144,11 +144,15 @@ func (b *Baseline) explainSilence(r *Record, now time.Duration) Explanation {
 	unanswered, silence := r.unanswered.Load(), r.silence(now)
 	timesOut := unanswered >= 2 && r.failures.Load()&0b11 == 0b11
 	isLong := unanswered >= hangingRequests && silence >= hangingTime
-	if !timesOut && !isLong { // they may be long polls
+	// The next probe comes too late to wait for it. In a cluster without long polls, one missed probe is evidence enough.
+	hasNoLongPolls := !b.hasLongPolls.Load() && b.longRun.Load() == 0
+	missedProbe := unanswered >= 2 && silence >= hangingTime && b.hasServedSince(r.lastBegin.Load())
+	hangs := hasNoLongPolls && (isLong || missedProbe)
+	if !timesOut && !isLong && !hangs { // they may be long polls
 		return Explanation{}
 	}
 	someAreLost := unanswered > r.waiting.active.Load()
-	return Explanation{Why: fmt.Sprintf("it has answered none of its last %d requests", unanswered), Failing: timesOut || someAreLost}
+	return Explanation{Why: fmt.Sprintf("it has answered none of its last %d requests", unanswered), Failing: timesOut || someAreLost || hangs}
 }
 
 func (b *Baseline) hasServedSince(moment time.Duration) bool {

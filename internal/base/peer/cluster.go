@@ -40,6 +40,28 @@ type Member struct {
 	Self, Voter, Gateway, ReadOnly bool
 }
 
+// Condition is a node's state for operators. Events and the list of problems both get it from ConditionOf, so that they agree.
+type Condition int
+
+// These are the conditions.
+const (
+	Unremarkable Condition = iota
+	Down
+	// Drained is also the condition of a drained node that is dead, because its host is meant to be switched off.
+	Drained
+)
+
+// ConditionOf returns the condition of a node that has not left its cluster.
+func ConditionOf(dead, drained bool) Condition {
+	switch {
+	case drained:
+		return Drained
+	case dead:
+		return Down
+	}
+	return Unremarkable
+}
+
 // Facts are what a node publishes about itself.
 type Facts struct {
 	Addresses map[string]string // of its listeners, by name

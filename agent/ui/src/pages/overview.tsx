@@ -62,7 +62,7 @@ function summary({ cluster, table }: Status): string {
 function condition(n: NodeStats): { tone: Tone; text: string } {
   if (isOutdated()) return { tone: 'plain', text: 'unknown' }
   if (n.drainedSince) return { tone: 'warn', text: n.status === 'alive' ? 'drained' : 'drained, off' }
-  if (n.status !== 'alive') return { tone: n.status === 'suspect' ? 'warn' : 'bad', text: n.status }
+  if (n.status !== 'alive') return { tone: n.status === 'dead' ? 'bad' : 'warn', text: n.status }
   if (n.drifted) return { tone: 'bad', text: 'drifted' }
   if (n.waiting) return { tone: 'bad', text: 'not ready' }
   if (n.lag > 0) return { tone: 'warn', text: `${count(n.lag, 'revision')} behind` }
