@@ -41,7 +41,7 @@
 // Each request loads the table once, and uses it to the end. Connections, counters and health stay in use when the table
 // is replaced. A key with an invalid value is quarantined: its last valid version stays live, and other keys are not affected.
 //
-// A request passes gateway.go, chain.go, dispatch.go, steps.go and forward.go, in this order. The folders are:
+// A request passes gateway.go, serve.go, dispatch.go, steps.go and forward.go, in this order. The folders are:
 //
 //	configuration  spec, plan, analysis, rollout, follow, followers
 //	protocols      exchange, http1, http2, http3, stdhttp, protocol, certs

@@ -76,6 +76,15 @@ type route struct {
 // noState is shared by the routes that use no feature with state.
 var noState routeState
 
+// Plan returns the plan from which the table was compiled. The caller must not modify it. If t is nil, as on a node without a
+// gateway, the plan is empty.
+func (t *Table) Plan() *plan.Plan {
+	if t == nil {
+		return &plan.Plan{Static: new(spec.File)}
+	}
+	return t.plan
+}
+
 // Rev returns the revision of the operators' keys in the table.
 func (t *Table) Rev() kv.Rev { return t.plan.Rev() }
 

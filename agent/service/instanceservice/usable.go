@@ -32,7 +32,7 @@ func (h *Handler) offeredInstances(route string) (offered []Instance, works map[
 			works[d.Instance] = d.Health != "unhealthy" && d.Health != "ejected"
 			allWork = allWork && works[d.Instance]
 		}
-		if f := table.ChangeSince(table).After.Results.Get(plan.InstancePrefix + route).GetService(); f != nil {
+		if f := table.Plan().Results.Get(plan.InstancePrefix + route).GetService(); f != nil {
 			for _, id := range f.IdleStandbys {
 				works[id] = allWork // a failing instance that still asks for requests keeps them from these standbys
 			}

@@ -70,7 +70,7 @@ func (h *Handler) answerWeight(c *operation.Call, key kv.Key, w InstanceWeight) 
 	}
 	if h.Gateway != nil {
 		table := h.Gateway.Table()
-		notices := table.ChangeSince(table).After.PrefixNotice(plan.IDOf(plan.ServiceKey(key)))
+		notices := table.Plan().PrefixNotice(plan.IDOf(plan.ServiceKey(key)))
 		result.Notices = append(result.Notices, operation.OwnFaults(c, notices)...)
 	}
 	return c.Result(result, err)

@@ -31,7 +31,7 @@ const (
 // CheckUse returns a notice if a window is for a configured cluster that nothing refers to.
 func (s *Service) CheckUse(w Window) []spec.Fault {
 	table := s.node.Gateway.Table()
-	p := table.ChangeSince(table).After
+	p := table.Plan()
 	for range p.Users.Under(w.Cluster + " ") {
 		return nil
 	}
@@ -46,7 +46,7 @@ func (s *Service) CheckUse(w Window) []spec.Fault {
 // maintenance. The caller must hide the notices about keys that its API client doesn't own.
 func (s *Service) CheckSplits(w Window) (notices []spec.Fault) {
 	table := s.node.Gateway.Table()
-	p := table.ChangeSince(table).After
+	p := table.Plan()
 	if p.Counts.Splitting == 0 {
 		return nil
 	}
@@ -120,7 +120,7 @@ func (s *Service) CheckHold(ctx context.Context, w Window, m spec.Maintenance, i
 	c.checkRoom()
 	c.checkInFlight()
 	table := s.node.Gateway.Table()
-	p := table.ChangeSince(table).After
+	p := table.Plan()
 	c.checkEdge(p.Settings.Edge.WithProfile())
 	for id := range xslices.ByKey(c.load.Routes) {
 		if r := p.Results.Get(plan.RoutePrefix + id).GetRoute(); r.Forwards() != nil {

@@ -35,7 +35,7 @@ func TestHangingDirectory(t *testing.T) {
 			}
 		}
 		table := f.Gateway.Table()
-		if got := analysis.HangingFiles(table.ChangeSince(table).After); len(got) != alarms {
+		if got := analysis.HangingFiles(table.Plan()); len(got) != alarms {
 			t.Errorf("got %v, want %d alarms", got, alarms)
 		}
 	}
