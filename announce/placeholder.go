@@ -18,8 +18,8 @@ type Placeholder struct {
 }
 
 // StartPlaceholder announces a placeholder for the instance that c describes, and doesn't wait. The caller must call End. Errors
-// are ignored, because a cluster with nodes of an older release refuses every placeholder. A real problem is reported when it fails the
-// instance's own announcement.
+// are ignored, because the instance works without a placeholder. A real problem is reported when it fails the instance's own
+// announcement.
 func StartPlaceholder(c Config) *Placeholder {
 	p := &Placeholder{started: make(chan *Announcer, 1)}
 	p.life, p.withdraw = context.WithCancel(context.Background())

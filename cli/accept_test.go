@@ -1,9 +1,6 @@
 package cli
 
 import (
-	"io"
-	"net/http"
-	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
@@ -39,19 +36,5 @@ func TestRefusedWriteSucceedsWithTheFlagThatItNames(t *testing.T) {
 	const announced = "config apply refuses this change without --accept restriction_bypassed:gateway/routes/export"
 	if r := n.call("config diff -f " + export); !strings.Contains(r.stderr, announced) {
 		t.Errorf("config diff doesn't say %q:\n%s", announced, r.stderr)
-	}
-}
-
-func TestAcceptIsNotSentToAnAgentThatRefusesNothing(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Query().Has("accept") {
-			t.Errorf("got the query %s, which a node of feature level 10 rejects", r.URL.RawQuery)
-		}
-		w.Header().Set("Content-Type", "application/json")
-		io.WriteString(w, `{"key":"gateway/routes/a","rev":"1.2","deleted":1,"applied":{"nodes":1,"of":1}}`)
-	}))
-	defer server.Close()
-	if r := call("", "config", "delete", "gateway/routes/a", "--accept", "a:b", "--addr", server.URL); r.exit != 0 {
-		t.Errorf("exit %d: %s", r.exit, r.stderr)
 	}
 }

@@ -41,15 +41,6 @@ func newFaults(before, after *plan.Plan) error {
 	return nil
 }
 
-// NewerUses returns, by key, the parts of a write that need a higher feature level only because of what other keys contain. These
-// are the fields that begin to name a route's backends as their cluster, which plan.NewlyFormed finds.
-func (g *Gateway) NewerUses(current, candidate kv.View) map[string][]spec.Newer {
-	if spec.CheckPatterns(writtenRoutes(current, candidate)) != nil { // Check refuses the write
-		return nil
-	}
-	return plan.NewlyFormed(g.plans(current, candidate))
-}
-
 // OwnershipViolations returns a fault for each key with which a write by w affects another owner. plan.Writer.OwnershipViolations
 // has the rules. g may be nil, and then only the keys in the store are considered, not the static files. Like Check, it returns an
 // error if the path patterns of the write are too large.

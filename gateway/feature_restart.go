@@ -49,9 +49,6 @@ func (r forRestart) Memory() restart.Memory {
 		t.meter.KeepBaseline(r.g.failedOrAvoided(part.Rollout))
 	}
 	m.CanaryPart = t.meter.Handover(t.inLead)
-	if part.Lead == 0 { // the previous release would resume a lead without its baseline
-		m.Canary = part.ID
-	}
 	return m
 }
 

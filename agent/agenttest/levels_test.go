@@ -2,6 +2,7 @@ package agenttest_test
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -143,7 +144,10 @@ func TestUndoPassesBesideAnOlderMember(t *testing.T) {
 	})
 }
 
-const anyAudience = `{"providers":{"a":{"authority":"https://10.9.0.1","audience":"*"}}}`
+// newerAuth is a value that the previous release can't read.
+const newerAuth = `{"providers":{"a":{"authority":"https://10.9.0.1","audience":"newer-audience"}}}`
+
+func init() { spec.PretendNewer[spec.Provider]("audience", "newer-audience") }
 
 func TestNewValueWaitsForThePreviousRelease(t *testing.T) {
 	simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
@@ -152,10 +156,10 @@ func TestNewValueWaitsForThePreviousRelease(t *testing.T) {
 			runsLevel(old, spec.MinLevel)
 			s.AwaitLeader(time.Minute)
 			s.AwaitAll("the old level", time.Minute, func(n *agenttest.Simulated) bool {
-				return strings.Contains(n.Get("gateway/nodes/"+old.ID), `"level":10`)
+				return strings.Contains(n.Get("gateway/nodes/"+old.ID), fmt.Sprintf(`"level":%d`, spec.MinLevel))
 			})
 			for _, writer := range s.Nodes {
-				if _, err := writer.Set("gateway/config/auth", anyAudience, 10*time.Second); !errors.As(err, new(*membership.UpgradeError)) {
+				if _, err := writer.Set("gateway/config/auth", newerAuth, 10*time.Second); !errors.As(err, new(*membership.UpgradeError)) {
 					t.Errorf("through %s beside %s: got %v, want that it needs an upgrade", writer.Name, old.Name, err)
 				}
 			}
@@ -163,7 +167,7 @@ func TestNewValueWaitsForThePreviousRelease(t *testing.T) {
 			runsLevel(old, spec.FeatureLevel)
 		}
 		s.AwaitAll("the new level", time.Minute, func(n *agenttest.Simulated) bool { return n.Cluster.LowestLevel() == spec.FeatureLevel })
-		leader.MustSet("gateway/config/auth", anyAudience)
+		leader.MustSet("gateway/config/auth", newerAuth)
 	})
 }
 
@@ -179,26 +183,10 @@ func TestNewValueWaitsForTheLeadersLevel(t *testing.T) {
 		}
 		edge.Await("no facts", 5*time.Second, func() bool { return edge.Get(key) == "" })
 		edge.MustSet("gateway/routes/b", respond("/b", "b"))
-		if _, err := edge.Set("gateway/config/auth", anyAudience, 10*time.Second); !errors.As(err, new(*membership.NotReadyError)) {
+		if _, err := edge.Set("gateway/config/auth", newerAuth, 10*time.Second); !errors.As(err, new(*membership.NotReadyError)) {
 			t.Errorf("got %v, want that the node is not ready", err)
 		}
 		time.AfterFunc(time.Second, func() { _ = own.Put(kv.Key(key), []byte(facts)) })
-		edge.MustSet("gateway/config/auth", anyAudience)
-	})
-}
-
-func TestNamingBackendsNeedsTheLevelOnAllNodes(t *testing.T) {
-	simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
-		const key, hook = "gateway/routes/hook", `{"path":"/hook","cluster":"shop"}`
-		leader, edge := s.Nodes[0], s.Nodes[1]
-		leader.MustSet("gateway/routes/shop", `{"path":"/shop","backends":["http://10.0.0.50"]}`)
-		runsLevel(edge, spec.MinLevel)
-		leader.Await("the lower level", 10*time.Second, func() bool { return leader.Cluster.Readable(key, spec.Newer{Level: spec.FeatureLevel}) != nil })
-		if _, err := leader.Set(key, hook, 10*time.Second); !errors.As(err, new(*membership.UpgradeError)) {
-			t.Errorf("got %v, want that %s needs an upgrade", err, edge.Name)
-		}
-		runsLevel(edge, spec.FeatureLevel)
-		leader.Await("the new level", 10*time.Second, func() bool { return leader.Cluster.LowestLevel() == spec.FeatureLevel })
-		leader.MustSet(key, hook)
+		edge.MustSet("gateway/config/auth", newerAuth)
 	})
 }

@@ -39,7 +39,6 @@ func (l *Leases) watchConflicts(ctx context.Context) {
 		if l.Len() > 0 {
 			var conflicts map[kv.Key]Conflict
 			owners = l.o.Store.OwnerChanged()
-			l.dropUnreadableRanks()
 			began := time.Now()
 			conflicts, table = l.findConflicts()
 			pause = min(max(conflictInterval, conflictRest*time.Since(began)), maxConflictInterval)

@@ -22,8 +22,6 @@ import (
 // docs/design/services.md#ranks.
 
 const (
-	// ranksLevel is the first feature level at which nodes can read ranks and placeholders.
-	ranksLevel = 11
 	// maxRanks limits the ranks of other services in an instance's value.
 	maxRanks = 8
 	// catchUpEvery is how often awaitOthers checks whether the node has caught up.
@@ -40,17 +38,10 @@ func (l *Leases) awaitOthers(ctx context.Context, key kv.Key) {
 	}
 }
 
-// hasOlderNodes reports whether a node may be unable to read ranks and placeholders. That is also so while this node starts.
-func (l *Leases) hasOlderNodes() bool { return l.o.Level != nil && l.o.Level() < ranksLevel }
-
 // ranksFor returns the ranks of an announcement, or nil if no service comes before it.
 func (l *Leases) ranksFor(a *Announcement) (ranks spec.Ranks) {
 	if a.Instance.Starting {
 		return nil
-	}
-	if l.hasOlderNodes() {
-		before, _ := l.stored(a.Key)
-		return cmp.Or(before, new(spec.Instance)).Ranks
 	}
 	l.rivals.follow(l.o.Store.View())
 	own := spec.RouteID(a.Route)
@@ -70,23 +61,6 @@ func (l *Leases) ranksFor(a *Announcement) (ranks spec.Ranks) {
 		}
 	}
 	return ranks
-}
-
-// dropUnreadableRanks removes the ranks from all instances of this node if some node is too old to read ranks, as after a downgrade.
-// That node would not use these instances otherwise.
-func (l *Leases) dropUnreadableRanks() {
-	if l.o.Readable == nil || l.o.Readable(prefix, spec.Newer{Level: ranksLevel}) == nil {
-		return
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, lease := range l.byKey {
-		if instance := &lease.announcement.Instance; instance.Ranks != nil {
-			instance.Ranks = nil
-			_ = lease.write() // a smaller value exceeds no limit
-			l.receipts.wanted.Notify()
-		}
-	}
 }
 
 // match is what services compete for: a host, or "" for any host, and the shape of a path (spec.Template.Shape).

@@ -2,7 +2,6 @@ package announcing_test
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -85,40 +84,6 @@ func TestRanksOfOtherServicesAreLimited(t *testing.T) {
 		for i := 1; i < 12; i++ {
 			earlier = append(earlier, fmt.Sprintf("s%d=%[1]d", i-1))
 			n.ranked(fmt.Sprintf("s%d/1", i), "", fmt.Sprintf("%s s%d=%[2]d", strings.Join(earlier[:min(i, 8)], " "), i))
-		}
-	})
-}
-
-func TestOlderNodesGetNoRanksOrPlaceholders(t *testing.T) {
-	bubble(t, func(t *testing.T, n *node) {
-		n.ranked("shop/1", "", "")
-		n.ranked("wiki/1", "", "shop=0 wiki=1")
-		level := spec.MinLevel
-		n.restartWith(announcing.Options{Level: func() int { return level }})
-		n.ranked("wiki/1", "", "shop=0 wiki=1") // a starting node doesn't know the level yet
-		n.ranked("billing/1", "", "")
-		placeholder, _ := announcing.Parse([]byte(`{"routeId":"blog","path":"/x/{**r}","starting":true}`))
-		if _, _, err := n.Announce(t.Context(), placeholder, ""); !errors.As(err, new(*announcing.RefusedError)) {
-			t.Errorf("a placeholder: got %v, want a refusal", err)
-		}
-
-		level = spec.FeatureLevel
-		if _, _, err := n.Announce(t.Context(), placeholder, ""); err != nil {
-			t.Error(err)
-		}
-		n.ranked("shop/2", "", "billing=0") // the id has decided, and that lasts
-	})
-}
-
-func TestDowngradeDropsRanks(t *testing.T) {
-	bubble(t, func(t *testing.T, n *node) {
-		n.restartWith(announcing.Options{Readable: func(string, ...spec.Newer) error { return errors.New("too old") }})
-		go n.Run()
-		n.ranked("wiki/1", "", "")
-		n.ranked("shop/1", "", "wiki=0 shop=1")
-		time.Sleep(2 * time.Second)
-		if value, _ := n.stored("1"); value == "" || strings.Contains(value, "ranks") {
-			t.Errorf("got %q, want the instance without ranks", value)
 		}
 	})
 }

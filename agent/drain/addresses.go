@@ -110,8 +110,8 @@ func (d *Drainer) checkTakeover(ctx context.Context, addresses []netip.Addr) err
 }
 
 // isTaken reports whether another host gets an address within takeoverTimeout. It both asks the other nodes and connects to the
-// address, because each way can fail: a node of the previous release doesn't report its addresses, and this host may have no
-// route to the address.
+// address, because each way can fail: the node that has the address may not answer, and this host may have no route to the
+// address.
 func (d *Drainer) isTaken(ctx context.Context, ip netip.Addr) bool {
 	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
 	defer cancel()

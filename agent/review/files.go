@@ -55,8 +55,6 @@ func Digest(file *spec.File) string {
 type Request struct {
 	Ops   []Op           `json:"ops"`
 	Scope keyscope.Scope `json:"scope,omitzero"` // absent: the author may write all keys
-	// Findings is always set, because the previous release otherwise answers in another form.
-	Findings bool `json:"findings,omitempty"`
 }
 
 // Op is one operation of a write. With a Prefix, it deletes all keys below that. Otherwise it sets Key to Value, or deletes Key
@@ -156,7 +154,7 @@ type Report struct {
 // have the same files. It also asks none if files can't matter, because an unlimited token only changes values that are already
 // in the store, and that are neither routes nor clusters.
 func (o *Others) Review(ctx context.Context, view kv.View, ops []kv.Op, scope keyscope.Scope) []Report {
-	q, filesMatter := Request{Scope: scope, Findings: true}, scope.Limited() || o.NoGateway
+	q, filesMatter := Request{Scope: scope}, scope.Limited() || o.NoGateway
 	for _, op := range ops {
 		if key := op.Key + kv.Key(op.Prefix); kv.Under("gateway", key) && !spec.Managed(string(key)) && !plan.IsMaterial(string(key)) {
 			_, stored := view.Get(op.Key)
@@ -180,7 +178,7 @@ func (o *Others) Review(ctx context.Context, view kv.View, ops []kv.Op, scope ke
 			r.Err = ErrTooManyFiles
 		case digests[i] == "" && o.NoGateway:
 			r.NoFiles = true
-			r.Response, r.Err = o.askOne(ctx, nodes, Request{Ops: q.Ops, Findings: true})
+			r.Response, r.Err = o.askOne(ctx, nodes, Request{Ops: q.Ops})
 		case digests[i] == "":
 			r.Response, r.Err = Of(nil).Answer(ctx, view, Request{Ops: q.Ops})
 		default:

@@ -73,19 +73,11 @@ func updateQueueOwners(n *service.Node, queues *queue.Set) (changed <-chan struc
 	return changed, unsettled
 }
 
-// drainLevel is the feature level from which nodes know which others are drained.
-const drainLevel = 11
-
-// withoutDrained leaves out the drained owners, unless none would remain, or a node would choose other owners than the rest.
+// withoutDrained leaves out the drained owners, unless none would remain.
 func withoutDrained(n *service.Node, owners []queue.Node) []queue.Node {
 	staying := xslices.Without(owners, func(owner queue.Node) bool { return n.IsDrained(owner.ID) })
-	if len(staying) == 0 || len(staying) == len(owners) {
+	if len(staying) == 0 {
 		return owners
-	}
-	for m := range n.Peers.Members() {
-		if facts, known := n.Peers.Facts(m.ID); known && m.Alive && facts.Level < drainLevel {
-			return owners
-		}
 	}
 	return staying
 }

@@ -1,8 +1,6 @@
 package wiring
 
 import (
-	"iter"
-	"maps"
 	"strings"
 	"testing"
 
@@ -20,25 +18,14 @@ type members struct {
 
 func (c members) Facts(id string) (peer.Facts, bool) { return c.facts[id], true }
 
-func (c members) Members() iter.Seq[peer.Member] {
-	return func(yield func(peer.Member) bool) {
-		for id := range maps.Keys(c.facts) {
-			if !yield(peer.Member{ID: id, Alive: true}) {
-				return
-			}
-		}
-	}
-}
-
 func TestDrainedNodeOwnsNoQueue(t *testing.T) {
-	drained, serving, old := peer.Facts{Level: 11, Drained: true}, peer.Facts{Level: 11}, peer.Facts{Level: 10}
+	drained, serving := peer.Facts{Drained: true}, peer.Facts{}
 	for name, row := range map[string]struct {
 		b    peer.Facts
 		want string
 	}{
-		"another node serves":              {serving, "b"},
-		"all are drained":                  {drained, "a b"},
-		"an old node would not know of it": {old, "a b"},
+		"another node serves": {serving, "b"},
+		"all are drained":     {drained, "a b"},
 	} {
 		n := &service.Node{Peers: members{facts: map[string]peer.Facts{"a": drained, "b": row.b}}}
 		owners := withoutDrained(n, []queue.Node{{ID: "a"}, {ID: "b"}})

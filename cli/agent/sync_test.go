@@ -86,7 +86,7 @@ func TestFailingSyncIsNotAcknowledged(t *testing.T) {
 	before := p.awaitStatus().Rev
 	for range 2 { // the first failure makes the store read-only, which must refuse the second write too
 		code, body, err := p.api("PUT", "/v1/kv/app/x", "after")
-		if err != nil || code < 500 || !strings.Contains(body, "read_only") {
+		if err != nil || code < 500 || !strings.Contains(body, "store is read-only") {
 			t.Errorf("write with a failed sync: %d %s %v; want a refusal", code, body, err)
 		}
 	}

@@ -96,8 +96,9 @@ func TestRollingUpgrade(t *testing.T) {
 	writeEverywhere(t, all, "old-leads")
 	lead(t, voters, second)
 	writeEverywhere(t, all, "new-leads")
-	const newKey, newValue = "/v1/kv/gateway/config/auth", `{"providers":{"a":{"authority":"https://127.0.0.1:1","audience":"*"}}}`
-	if code, body, _ := edges[1].api("PUT", newKey, newValue); code != http.StatusConflict || !strings.Contains(body, "needs feature level 11; nodes old-1") {
+	const newKey = "/v1/kv/gateway/config/events"
+	newValue := fmt.Sprintf(`{"webhooks":{"a":{"url":%q,"kinds":["node.drained"]}}}`, backend.URL)
+	if code, body, _ := edges[1].api("PUT", newKey, newValue); code != http.StatusConflict || !strings.Contains(body, "needs feature level 12; nodes old-1") {
 		t.Errorf("a new value beside old nodes: %d %s", code, body)
 	}
 

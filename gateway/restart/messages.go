@@ -58,8 +58,6 @@ type Memory struct {
 	Ejections []Ejection  `json:"ejections,omitempty"`
 	// Services has those that have stopped or crashed, see plan.Plan.ServiceHistories.
 	Services map[string][]byte `json:"services,omitempty"`
-	// Canary is the id of the one that the node serves, unless it has a lead. It is all that feature level 10 reads and writes.
-	Canary string `json:"canary,omitempty"`
 	// CanaryPart is nil unless the node serves a canary, or waits for the end of its lead.
 	CanaryPart *rollout.Handover `json:"canaryPart,omitempty"`
 }

@@ -84,8 +84,6 @@ type state struct {
 	Working bool      `json:"working,omitzero"`
 	Problem string    `json:"problem,omitzero"`
 	Since   time.Time `json:"since,omitzero"` // of the problem
-	// Concludes is always set. Without it, gateways of the previous release would not wait for the first routes.
-	Concludes bool `json:"concludes,omitzero"`
 }
 
 // states yields the states of the live nodes, ordered by id.
@@ -249,7 +247,7 @@ func (c *Controller) report(working bool, problem error) {
 	if c.stopped {
 		return
 	}
-	now := state{Working: working, Concludes: true}
+	now := state{Working: working}
 	if problem != nil {
 		now.Problem, now.Since = shorten("node "+c.o.Name+": "+problem.Error(), maxProblem), cmp.Or(c.state.Since, c.o.Clock.Now())
 	}

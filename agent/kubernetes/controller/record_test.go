@@ -38,7 +38,7 @@ func TestWhoAwaitsTheFirstKeys(t *testing.T) {
 		}
 	}
 	want("no controller is known", true, false)
-	report(`{"working":true,"concludes":true}`)
+	report(`{"working":true}`)
 	want("the state comes before the keys", true, true)
 
 	k := newKeys(&f.o)

@@ -2,9 +2,7 @@ package command
 
 import (
 	"encoding/json"
-	"errors"
 	"net/url"
-	"strings"
 
 	"grapevine/agent/operation"
 	"grapevine/agent/operation/endpoint"
@@ -24,16 +22,8 @@ func (s *Session) Change(r Request, document, answer any) error {
 	return s.Fetch(r, answer)
 }
 
-// Fetch sends a request, and decodes the response into answer. It follows --accept.
-func (s *Session) Fetch(r Request, answer any) error {
-	err := s.Agent.Fetch(s.Context, r, answer)
-	// Only an agent that has refused the write gets the parameter, because agents of feature level 10 reject it as unknown.
-	if f, failed := errors.AsType[*Failure](err); failed && len(f.Unaccepted) > 0 && s.IsSet(AcceptFlag.Name) {
-		r.Query.Set(operation.AcceptParam.Name, strings.Join(s.StringSlice(AcceptFlag.Name), ","))
-		return s.Agent.Fetch(s.Context, r, answer)
-	}
-	return err
-}
+// Fetch sends a request, and decodes the response into answer.
+func (s *Session) Fetch(r Request, answer any) error { return s.Agent.Fetch(s.Context, r, answer) }
 
 // Get is Fetch for a request without parameters.
 func (s *Session) Get(e operation.Endpoint, answer any) error {

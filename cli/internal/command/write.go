@@ -27,7 +27,7 @@ var DryRunFlag = Flag{Name: "dry-run", Usage: "validate only; write nothing"}
 
 var MessageFlag = Flag{Name: "message", Aliases: []string{"m"}, Usage: "reason of the change, a `TEXT` for the history"}
 
-// AcceptFlag is for the commands that can write routes.
+// AcceptFlag is for the commands that can write routes. They pass it on with Session.AddAccepted.
 var AcceptFlag = Flag{Name: "accept", Repeated: true, Usage: "write despite the finding `CODE:KEY`, which opens protected requests"}
 
 var WaitFlag = waitFlag("local")
@@ -62,6 +62,13 @@ func (s *Session) AddFlags(query url.Values, names ...string) {
 		if value := s.String(name); value != "" {
 			query.Set(name, value)
 		}
+	}
+}
+
+// AddAccepted copies the findings of AcceptFlag to the query of a write.
+func (s *Session) AddAccepted(query url.Values) {
+	if s.IsSet(AcceptFlag.Name) {
+		query.Set(operation.AcceptParam.Name, strings.Join(s.StringSlice(AcceptFlag.Name), ","))
 	}
 }
 

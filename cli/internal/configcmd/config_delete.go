@@ -45,6 +45,7 @@ func runConfigDelete(s *command.Session) error {
 	if err != nil {
 		return err
 	}
+	s.AddAccepted(r.Query)
 	if err := addRollout(s, &r); err != nil {
 		return err
 	}

@@ -42,6 +42,7 @@ func runConfigEdit(s *command.Session) error {
 	if err != nil {
 		return err
 	}
+	s.AddAccepted(r.Query)
 	var stored api.Envelope
 	read := command.DetailRequest(r.Key)
 	if err := s.Fetch(read, &stored); err != nil {

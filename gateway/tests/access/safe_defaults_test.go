@@ -8,7 +8,6 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/gatewaytest"
-	"grapevine/gateway/spec"
 )
 
 func wantStatusOf(t *testing.T, f *gatewaytest.Fixture, want int, method, target string, fields ...string) {
@@ -53,14 +52,6 @@ func TestTokenForAnUnknownAudienceIsRefused(t *testing.T) {
 	wantStatusOf(t, f, 200, "GET", "/plain", tokenFor(nil))
 	if alarms := f.Gateway.RefusalAlarms(); alarms != nil {
 		t.Errorf("with an audience: got the alarms %v", alarms)
-	}
-}
-
-// A node of level 10 would take * for a name, and refuse all tokens.
-func TestAnyAudienceNeedsLevel11(t *testing.T) {
-	value := []byte(`{"providers":{"main":{"authority":"https://issuer.test","audience":"*"}}}`)
-	if parts := spec.NewerParts("gateway/config/auth", value); len(parts) != 1 || parts[0].Level != 11 {
-		t.Errorf("got the newer parts %+v, want the audience at level 11", parts)
 	}
 }
 

@@ -1,7 +1,6 @@
 package backends_test
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -82,26 +81,6 @@ func TestInstancesKeepTheClusterOfTheirID(t *testing.T) {
 	gatewaytest.AnnounceTo(t, f).Announce("shop/a", "/shop", gatewaytest.Backend(t, "announced"))
 	wantBackend(t, f, "/hook", "announced")
 	wantBackend(t, f, "/shop", "configured")
-}
-
-func TestNamingBackendsNeedsAFeatureLevel(t *testing.T) {
-	f := gatewaytest.Start(t, "")
-	f.Put("gateway/clusters/listed", `{"destinations":{"a":"http://10.0.0.2"}}`)
-	f.Put(formedCluster, `{}`)
-	for _, step := range []struct{ key, value, want string }{
-		{secondRoute, gatewaytest.OnCluster("/hook", "shop"), "map[]"},
-		{firstRoute, gatewaytest.Route("/shop", "http://10.0.0.1"), "map[gateway/routes/hook:[{cluster shop 11}]]"},
-		{firstRoute, gatewaytest.Route("/shop", "http://10.0.0.3"), "map[]"},
-		{secondRoute, gatewaytest.OnCluster("/other", "shop"), "map[]"},
-		{"gateway/routes/third", gatewaytest.OnCluster("/third", "listed"), "map[]"},
-		{"gateway/routes/third", gatewaytest.OnCluster("/third", "shop"), "map[gateway/routes/third:[{cluster shop 11}]]"},
-	} {
-		before := f.Store.View()
-		f.Put(step.key, step.value)
-		if got := fmt.Sprint(f.Gateway.NewerUses(before, f.Store.View())); got != step.want {
-			t.Errorf("%s %s: got %s, want %s", step.key, step.value, got, step.want)
-		}
-	}
 }
 
 // Nodes that have started at different times must serve the same.

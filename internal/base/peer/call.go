@@ -81,6 +81,8 @@ type StatusError int
 func (e StatusError) Error() string { return fmt.Sprintf("status %d", int(e)) }
 
 // ErrUnknownCall is the response of a node whose version lacks a call.
+//
+//unused:keep each new call needs it for the previous release, and the test of read-only edges is in another package
 const ErrUnknownCall StatusError = http.StatusNotFound
 
 // Client sends calls.

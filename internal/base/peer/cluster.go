@@ -66,7 +66,6 @@ func ConditionOf(dead, drained bool) Condition {
 type Facts struct {
 	Addresses map[string]string // of its listeners, by name
 	ClockSkew time.Duration     // how far its clock is ahead of the cluster's time; 0 if that is small or unknown
-	Level     int               // its feature level
 	Drained   bool              // an operator has taken its host out
 }
 

@@ -23,7 +23,7 @@ var sections = map[string]any{
 	"events": nil, "headers": spec.Headers{}, "https": spec.HTTPS{}, "identity": spec.Identity{},
 	"logging": spec.Logging{}, "openapi": spec.OpenAPI{}, "ready": spec.Ready{},
 	"securityHeaders": spec.SecurityHeaders{}, "tenancy": spec.Tenancy{}, "timeouts": spec.Timeouts{}, "tracing": nil,
-	"defaults": nil, // the last release doesn't have it
+	"defaults": nil, // it affects requests, but its ejections and breakers may begin after the response
 }
 
 // sectionFrequency has the probability of the sections that are not in a quarter of the seeds. Routes need some, and
