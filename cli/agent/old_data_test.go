@@ -187,6 +187,8 @@ func wantExit(t *testing.T, cmd *exec.Cmd, parts ...string) {
 func (c *oldCluster) checkRollingUpgradeIsRefused() {
 	ways := []string{"upgrade all older nodes to release " + spec.PreviousRelease, "stop all nodes"}
 	for _, n := range append([]*clusterNode{c.edge}, c.voters...) {
+		// The check reads the list of members, in which a new voter is still a learner for a moment.
+		testutil.Eventually(c.t, n.name+" lists no learner", func() bool { return !strings.Contains(n.must("GET", "/v1/members", ""), `"learner"`) })
 		wantExit(c.t, n.commandToRun(agentBinary(c.t), "--check"), ways...)
 	}
 	c.edge.stop()
