@@ -6,8 +6,11 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/membership"
+	"grapevine/agent/operation"
 	"grapevine/agent/problemlist"
 	"grapevine/agent/service/tokenservice"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -31,6 +34,23 @@ func TestProblemsAreMergedAndDismissed(t *testing.T) {
 	top, _ := s.call("top --rows 1")
 	testutil.Contains(t, top.stdout, "critical  Outage\n          Check;", "next: agent tail\n1 more\n")
 	s.check(t, "problems dismiss 1", 0, "", "dismissed route:a\n", `POST /v1/problems/dismiss {"ids":["1"]}`)
+}
+
+func TestAlarmsPointToOtherAlarms(t *testing.T) {
+	var alarmed problemlist.NodeStats
+	alarmed.Findings = []finding.Finding{{Code: finding.DiskFull.Code}}
+	for _, row := range []struct {
+		stats any
+		want  string
+	}{
+		{problemlist.Stats{Nodes: []problemlist.NodeStats{{}}}, "no conflicts\n"},
+		{problemlist.Stats{Nodes: []problemlist.NodeStats{{}, alarmed}}, "no conflicts\nthere are other alarms: run agent problems\n"},
+		{&operation.Problem{Status: 500}, "no conflicts\n"},
+	} {
+		s := newPrepared(t, map[string]any{"GET /v1/alarms": membership.ConflictList{}, "GET /v1/stats": row.stats})
+		s.check(t, "alarms", 0, "", row.want, "GET /v1/alarms", "GET /v1/stats")
+		s.check(t, "alarms -o json", 0, "[]\n", "", "GET /v1/alarms")
+	}
 }
 
 func TestDoctorAdvisesToPruneTokens(t *testing.T) {
