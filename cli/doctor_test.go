@@ -1,17 +1,21 @@
 package cli
 
 import (
+	"encoding/json"
+	"maps"
 	"strings"
 	"testing"
 
 	"grapevine/agent/api"
 	"grapevine/agent/membership"
 	"grapevine/agent/operation"
+	"grapevine/agent/problemlist"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/upstream"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestDoctor(t *testing.T) {
@@ -29,7 +33,12 @@ func TestDoctor(t *testing.T) {
 			Ready: true, Cluster: &membership.ClusterStatus{Voters: 3, Reachable: 2, Tolerance: "2 of 3 voters can be reached: losing one of them stops writes"},
 			Table: api.TableStatus{Rev: "1.2", Faults: []spec.Fault{{Key: "gateway/clusters/a", Field: "tls.ca", Value: "certs:root", Problem: "there is no key gateway/certs/root"}, {Key: "gateway/routes/x", Problem: "is bad"}}},
 		},
-		"GET /v1/members":          membership.MemberList{Members: []membership.Member{{Node: "edge-1", Role: "voter", Status: "alive"}, {Node: "edge-2", Role: "voter", Status: "dead"}}},
+		"GET /v1/members": membership.MemberList{Members: []membership.Member{{Node: "edge-1", Role: "voter", Status: "alive"}, {Node: "edge-2", Role: "voter", Status: "dead"}}},
+		"GET /v1/stats": problemlist.Stats{Attention: []problemlist.Attention{
+			{Code: "breaker_open", Title: "The circuit breaker of open is open", Cluster: "open", Command: "agent clusters show open"},
+			{Code: "node_down", Title: "Node down: edge-2", Command: "agent members"},
+			{Code: "destination_failing", Title: "Destination http://a of half is ejected", Command: "agent clusters show half"},
+		}},
 		"GET /v1/kv":               api.Listing{Keys: []string{"gateway/routes/x", "gateway/config/auth"}},
 		"POST /v1/providers/check": api.ProviderChecks{},
 		"GET /v1/routes/lint":      api.Lint{Notices: []spec.Fault{{Key: "gateway/routes/hidden", Problem: "is shadowed"}, {Key: "gateway/config/auth", Field: "clockSkew", Problem: "is long"}}},
@@ -59,10 +68,10 @@ func TestDoctor(t *testing.T) {
 		`problem  gateway/clusters/a: tls.ca "certs:root"`:                                             "agent certs set root --cert FILE",
 		"problem  gateway/routes/x: is bad":                                                            "agent config set gateway/routes/x @FILE",
 		"problem  cluster down has no working destination: http://a: refused":                          "agent clusters show down",
-		"problem  the circuit breaker of cluster open is open":                                         "agent clusters show open",
-		"advice   destination http://a of cluster half is ejected":                                     "agent clusters show half",
+		"problem  The circuit breaker of open is open":                                                 "agent clusters show open",
+		"advice   Destination http://a of half is ejected":                                             "agent clusters show half",
 		"advice   keys that are valid but probably don't do what was intended: gateway/routes/hidden ": "agent routes lint",
-		"problem  node edge-2 is dead":                                                                 "agent force-leave edge-2",
+		"problem  Node down: edge-2":                                                                   "agent force-leave NODE",
 		"advice   2 of 3 voters can be reached: losing one of them stops":                              "start the agents of the other voters",
 		"advice   routes that anyone can use: a, b, c, d, e and 1 more":                                "set requireAuth, credentials, forwardAuth or ipAllowList",
 		"advice   routes without limits: a ":                                                           "limits.maxConcurrent",
@@ -84,6 +93,79 @@ func TestDoctor(t *testing.T) {
 	if strings.Contains(r.stdout, "metrics") || !strings.Contains(r.stderr, "9 problems found") {
 		t.Errorf("%s\n%s", r.stdout, r.stderr)
 	}
+}
+
+func TestDoctorPrintsTheListOfProblems(t *testing.T) {
+	entry := func(k finding.Kind, cause string) problemlist.Attention {
+		return problemlist.Attention{Code: k.Code, Title: "Title", Cause: cause, Command: "agent x"}
+	}
+	breakerOf := func(cluster string) problemlist.Attention {
+		p := entry(finding.BreakerOpen, "why")
+		p.Cluster, p.PartOf = cluster, "1"
+		return p
+	}
+	const recovery = "start or reconnect the missing voters, or run agent raft recover if they are lost for good"
+	for name, row := range map[string]struct {
+		listed           problemlist.Attention
+		own              bool // this node has the alarm
+		level, what, fix string
+	}{
+		"failing route":          {entry(finding.RouteFailing, "why"), false, "advice", "Title: why", "run agent x"},
+		"outage":                 {entry(finding.Outage, "why"), false, "advice", "Title: why", "run agent x"},
+		"unknown kind":           {entry(finding.Kind{Code: "new"}, "why"), false, "advice", "Title: why", "run agent x"},
+		"another node's alarm":   {entry(finding.DiskFull, "why; free it"), false, "advice", "Title: why; free it", "run agent x"},
+		"another node not ready": {entry(finding.NodeNotReady, "why"), false, "advice", "Title: why", "run agent x"},
+		"own alarm":              {entry(finding.DiskFull, "why; free it"), true, "problem", "why", "free it"},
+		"own maintenance":        {entry(finding.LocalMaintenance, "why; free it"), true, "advice", "why", "free it"},
+		"own closed listener":    {entry(finding.ListenerClosed, "why; free it"), true, "advice", "why", "free it"},
+		"own breaker":            {breakerOf("here"), false, "problem", "Title: why", "run agent x; the breaker closes when the backend works again"},
+		"another node's breaker": {breakerOf("there"), false, "advice", "Title: why", "run agent x; the breaker closes when the backend works again"},
+		"dead node":              {entry(finding.NodeDown, "why"), false, "problem", "Title: why", "run agent x; start its agent, or run agent force-leave NODE"},
+		"drained node":           {entry(finding.NodeDrained, "why"), false, "advice", "Title: why", "run agent x; when the work on its host is done, run agent undrain --node NODE"},
+		"cut off":                {entry(finding.NodeCutOff, "why"), false, "problem", "Title: why", "run agent x"},
+		"no quorum":              {entry(finding.NoQuorum, "why; "+recovery), false, "problem", "Title: why", "run agent x; " + recovery},
+		"no quorum when cut off": {entry(finding.NoQuorum, "why"), false, "problem", "Title: why", "run agent x"},
+	} {
+		self := problemlist.NodeStats{Member: membership.Member{Self: true}}
+		if row.own {
+			self.Findings = []finding.Finding{{Code: row.listed.Code, Text: "why", Remedy: "free it"}}
+		}
+		r, _ := newPrepared(t, map[string]any{
+			"GET /v1/status": api.Status{Node: api.Node{Findings: self.Findings}, Ready: true, Table: api.TableStatus{Rev: "1.2"}},
+			"GET /v1/stats":  problemlist.Stats{Nodes: []problemlist.NodeStats{self}, Attention: []problemlist.Attention{row.listed}},
+			"GET /v1/clusters": api.ClusterList{Clusters: []upstream.LiveCluster{
+				{ID: "here", Breaker: &upstream.ForwardBreaker{State: "open"}}, {ID: "there", Breaker: &upstream.ForwardBreaker{State: "closed"}},
+			}},
+		}).call("doctor -o json")
+		var got []map[string]string
+		want := map[string]string{"code": row.listed.Code, "level": row.level, "what": row.what, "fix": row.fix}
+		if err := json.Unmarshal([]byte(r.stdout), &got); err != nil || len(got) != 1 || !maps.Equal(got[0], want) {
+			t.Errorf("%s: got %s, want %v", name, r.stdout, want)
+		}
+		if failed := r.exit == command.ExitFailure; failed != (row.level == "problem") {
+			t.Errorf("%s: exit %d", name, r.exit)
+		}
+	}
+}
+
+// The list has only ten alarms of each node.
+func TestDoctorFailsOnAnAlarmThatTheListLacks(t *testing.T) {
+	var alarms finding.Alarms
+	alarms.Add(finding.DiskFull, "the disk is full")
+	r, _ := newPrepared(t, map[string]any{"GET /v1/status": api.Status{Node: api.Node{Findings: alarms}, Ready: true}}).call("doctor")
+	if r.exit != command.ExitFailure {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestDoctorExaminesWhatATeamMaySee(t *testing.T) {
+	denied := &operation.Problem{Status: 403, Code: "denied"}
+	r, _ := newPrepared(t, map[string]any{
+		"GET /v1/status": api.Status{Team: true, Ready: true, Table: api.TableStatus{Rev: "1.2", Faults: []spec.Fault{{Key: "gateway/routes/x", Problem: "is bad"}}}},
+		"GET /v1/stats":  problemlist.Stats{Attention: []problemlist.Attention{{Code: "route_failing", Title: "Route shop is failing"}}},
+		"GET /v1/kv":     denied, "GET /v1/exposure": denied, "GET /v1/limits": denied, "POST /v1/providers/check": denied,
+	}).call("doctor")
+	testutil.Contains(t, r.stdout, "Route shop is failing", "agent config set gateway/routes/x @FILE", "a token without --prefix")
 }
 
 func TestDoctorTriesProviders(t *testing.T) {

@@ -119,6 +119,7 @@ func TestNextStepsShowTheFault(t *testing.T) {
 			t.Run(fault.code, func(t *testing.T) {
 				s := &stage{node: node{t: t}}
 				fault.stage(s)
+				s.awaitDiagnosis(fault.code) // first, because the next step may end the fault
 				s.followNextStep(fault.code, fault.shows)
 			})
 		})
@@ -169,6 +170,7 @@ func TestNextStepsShowEachAlarm(t *testing.T) {
 			s.must("token create deploy --role announce --ttl 1h")
 		}
 		s.followNextStep(code, text)
+		s.awaitDiagnosis(code)
 	}
 }
 

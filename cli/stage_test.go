@@ -61,6 +61,17 @@ func (s *stage) followNextStep(code, pattern string) {
 	s.t.Errorf("%s: %q exits with %d, and must show %q:\n%s\nproblems: %s", code, line, exit, pattern, output, cmp.Or(listed.stdout, listed.stderr))
 }
 
+// awaitDiagnosis waits until agent doctor lists a problem.
+func (s *stage) awaitDiagnosis(code string) {
+	var r result
+	for deadline := time.Now().Add(testutil.Timeout); time.Now().Before(deadline); <-time.After(time.Second) {
+		if r = s.call("doctor -o json"); strings.Contains(r.stdout, `"`+code+`"`) {
+			return
+		}
+	}
+	s.t.Errorf("agent doctor lacks %s:\n%s%s", code, r.stdout, r.stderr)
+}
+
 // follow runs a command. It interrupts one that shows live requests after a while.
 func (s *stage) follow(line string) (exit int, output string) {
 	ctx, interrupt := context.WithCancel(s.t.Context())

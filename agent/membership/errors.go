@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/xslices"
 )
 
@@ -23,9 +24,6 @@ type NoQuorumError struct {
 	PossibleVoters []string
 }
 
-// WaysToQuorum is the advice in the message of a NoQuorumError if no majority of the voters can be reached.
-const WaysToQuorum = "start or reconnect the missing voters, or run agent raft recover if they are lost for good"
-
 func (e *NoQuorumError) Error() string {
 	if e.Via != "" {
 		return fmt.Sprintf("this node can't reach the leader %s; node %s can, so send the request there", e.Leader, e.Via)
@@ -43,7 +41,7 @@ func (e *NoQuorumError) Error() string {
 		last += "; votes may have moved to nodes that are down, so start " + strings.Join(e.PossibleVoters, ", ")
 	}
 	if e.Voters > 0 && reachable <= e.Voters/2 {
-		return fmt.Sprintf("no quorum: %s, and %d are needed; %s; %s", voters, e.Voters/2+1, last, WaysToQuorum)
+		return fmt.Sprintf("no quorum: %s, and %d are needed; %s; %s", voters, e.Voters/2+1, last, finding.NoQuorum.Remedy)
 	}
 	return fmt.Sprintf("no leader accepted the request in time: %s; %s", voters, last)
 }

@@ -11,15 +11,15 @@ import (
 	"grapevine/internal/base/finding"
 )
 
-// A majority of the voters must be alive.
+// The list of problems reports a lost quorum.
 func TestDoctorCountsVoters(t *testing.T) {
 	for _, row := range []struct {
 		voters, reachable int
-		level             string
-	}{{1, 1, levelAdvice}, {2, 2, levelAdvice}, {3, 3, ""}, {3, 2, levelAdvice}, {3, 1, levelProblem}, {5, 4, ""}, {5, 3, levelAdvice}, {5, 2, levelProblem}, {0, 0, levelProblem}} {
+		level             finding.Level
+	}{{1, 1, levelAdvice}, {2, 2, levelAdvice}, {3, 3, ""}, {3, 2, levelAdvice}, {3, 1, ""}, {5, 4, ""}, {5, 3, levelAdvice}, {5, 2, ""}, {0, 0, ""}} {
 		e := examination{status: api.Status{Cluster: &membership.ClusterStatus{Voters: row.voters, Reachable: row.reachable, Tolerance: "x"}}}
-		e.checkCluster()
-		level := ""
+		e.checkVoters()
+		var level finding.Level
 		for _, f := range e.findings {
 			level += f.Level
 		}
@@ -68,16 +68,15 @@ func TestDoctorFindsAnInstanceThatReportsAFailure(t *testing.T) {
 	sick := upstream.ForwardDestination{Address: "http://b", Instance: "b", Health: "unknown", Status: "unhealthy", Use: "last"}
 	configured := upstream.ForwardDestination{Address: "http://c", Health: "unknown", Status: "unhealthy", Use: "last"}
 	for want, destinations := range map[string][]upstream.ForwardDestination{
-		"advice: destination http://b of cluster shop is unhealthy: it reports that it is unhealthy":  {healthy, sick},
 		"problem: cluster shop has no working destination: http://b: it reports that it is unhealthy": {sick},
-		"": {healthy, configured},
+		"": {healthy, sick, configured},
 	} {
 		var e examination
 		e.clusters.Clusters = []upstream.LiveCluster{{ID: "shop", Destinations: destinations}}
 		e.checkBackends()
 		got := ""
 		for _, f := range e.findings {
-			got += f.Level + ": " + f.What
+			got += string(f.Level) + ": " + f.What
 		}
 		if got != want {
 			t.Errorf("got %q, want %q", got, want)
