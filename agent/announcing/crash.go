@@ -7,18 +7,20 @@ import (
 	"grapevine/kv"
 )
 
-// Crash is the end of an instance's connection without a drain.
+// Crash is the end of an instance's connection without a drain. Nodes store it as JSON.
 type Crash struct {
-	Route, Instance string
-	Address         spec.Address // empty with a tunnel
-	ExitStatus      *int         // nil if it is unknown
+	Route      string       `json:"route"`
+	Instance   string       `json:"instance"`
+	Address    spec.Address `json:"-"`                    // empty with a tunnel
+	ExitStatus *int         `json:"exitStatus,omitempty"` // nil if it is unknown
+	// Started is the start time that the client has sent, which identifies its process.
+	Started time.Time `json:"started,omitzero"`
 	// Starting means that it was a placeholder. Its start has then failed, unless Replaced reports otherwise.
-	Starting bool
+	Starting bool `json:"starting,omitempty"`
 	// Instances is the number of the service's running instances, including this one.
-	Instances int
+	Instances int `json:"instances"`
 
-	owner   kv.OwnerID
-	started spec.Time // the start time that the client has sent, which identifies its process
+	owner kv.OwnerID
 }
 
 // noteCrash calls Options.OnCrash when a lease's connection is lost. It doesn't if the instance was getting no requests anyway,
@@ -35,7 +37,7 @@ func (l *Lease) noteCrash() {
 	delete(others, a.Key)
 	o.OnCrash(Crash{
 		Route: a.Route, Instance: a.ID, Address: a.Instance.Address, ExitStatus: l.exitStatus,
-		Starting: a.Instance.Starting, Instances: len(others) + 1, owner: o.Node, started: l.sentStart,
+		Starting: a.Instance.Starting, Instances: len(others) + 1, owner: o.Node, Started: l.sentStart.Time,
 	})
 }
 
@@ -50,11 +52,17 @@ func (c Crash) Replaced(view kv.View) bool {
 		return len(instances) >= c.Instances
 	}
 	for _, started := range instances {
-		if started.After(c.started.Add(-placeholderLag)) {
+		if started.After(c.Started.Add(-placeholderLag)) {
 			return true
 		}
 	}
 	return false
+}
+
+// Returned reports whether, in view, an instance with the same id runs again.
+func (c Crash) Returned(view kv.View) bool {
+	_, runs := running(view, c.Route)[kv.Key(prefix+c.Route+"/"+c.Instance)]
+	return runs
 }
 
 // running returns the start times of a service's instances by their keys, without placeholders and those that drain or are orphaned.
@@ -80,5 +88,5 @@ func (c Crash) Survived(view kv.View) bool {
 	}
 	decoded, _ := spec.DecodeStored(string(entry.Key), entry.Value) // it was validated when it was announced
 	instance, _ := decoded.Value.(*spec.Instance)
-	return entry.Own.Owner != c.owner || (instance != nil && instance.StartedAt.Equal(c.started.Time))
+	return entry.Own.Owner != c.owner || (instance != nil && instance.StartedAt.Equal(c.Started))
 }

@@ -423,11 +423,14 @@ func TestAutoToleratesMostlyLongPolls(t *testing.T) {
 }
 
 func TestAutoNamesAHangingInstanceBeforeItsRequestsTimeOut(t *testing.T) {
-	for _, rate := range []float64{2, 5, 50} {
-		withOneGateway(t, fmt.Sprint(rate), "", func(shape *siteShape) {
-			shape.instances, shape.rate = 2, rate
+	for _, c := range []struct {
+		rate      float64
+		waitLimit time.Duration
+	}{{2, time.Minute}, {5, time.Minute}, {50, time.Minute}, {5, 3 * time.Second}, {5, time.Second}} {
+		withOneGateway(t, fmt.Sprint(c), "", func(shape *siteShape) {
+			shape.instances, shape.rate = 2, c.rate
 			shape.work, shape.sigma = 5*time.Millisecond, 0
-			shape.waitLimit = time.Minute
+			shape.waitLimit = c.waitLimit
 		}, func(s *balancedSite) {
 			s.setFaultOfFirst(hangs)
 			s.run(14 * time.Second)

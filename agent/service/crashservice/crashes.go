@@ -37,34 +37,37 @@ type Crashes struct {
 
 	node *service.Node
 
-	mu   sync.Mutex // guards list and gaps
-	list []crash    // the oldest first
-	gaps map[gapKey]gap
+	mu   sync.Mutex      // guards list and gaps
+	list []crash         // the oldest first
+	gaps map[string]*gap // by the name of the local value
 }
 
 type crash struct {
 	announcing.Crash
 	id            string
 	at            time.Time
-	clusterTime   time.Time
 	certain       bool // the process has exited, or has not announced itself again within reconnectWithin
 	inMaintenance bool
 }
 
-// New returns an empty list.
+// New returns an empty list, with the missing instances that the node knew of before its start.
 func New(n *service.Node) *Crashes {
-	return &Crashes{node: n, gaps: map[gapKey]gap{}, IsDismissed: func(string, time.Time) bool { return false }}
+	c := &Crashes{node: n, gaps: map[string]*gap{}, IsDismissed: func(string, time.Time) bool { return false }}
+	c.loadGaps()
+	return c
 }
 
 // Add implements announcing.Options.OnCrash.
 func (c *Crashes) Add(what announcing.Crash) {
 	added := crash{
-		Crash: what, id: strings.ToLower(rand.Text()), at: time.Now(), clusterTime: c.node.Clock.Now(),
+		Crash: what, id: strings.ToLower(rand.Text()), at: time.Now(),
 		certain: what.ExitStatus != nil, inMaintenance: c.isInMaintenance(what.Route),
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.addGap(added)
+	if !added.inMaintenance {
+		c.addGap(what)
+	}
 	if what.Starting {
 		return
 	}
@@ -101,12 +104,12 @@ func (c *Crashes) recent() (certain []crash) {
 // Events implements events.Options.Crashes.
 func (c *Crashes) Events() (list []events.Crash) {
 	for _, one := range c.recent() {
-		list = append(list, events.Crash{ID: one.id, Cluster: one.Route, Instance: one.Instance, Address: string(one.Address), Reason: one.reason()})
+		list = append(list, events.Crash{ID: one.id, Cluster: one.Route, Instance: one.Instance, Address: string(one.Address), Reason: reasonOf(one.Crash)})
 	}
 	return list
 }
 
-func (c crash) reason() string {
+func reasonOf(c announcing.Crash) string {
 	if c.ExitStatus == nil {
 		return "its connection has ended without a drain"
 	}
@@ -126,7 +129,7 @@ func (c *Crashes) crashingAlarms() (alarms finding.Alarms) {
 	for _, route := range slices.Sorted(maps.Keys(byRoute)) {
 		if list := byRoute[route]; len(list) >= manyCrashes {
 			const text = "instances of service %s have crashed %d times in the last 10 minutes (last: %s)"
-			alarms.Add(finding.ServiceCrashing, text, route, len(list), list[len(list)-1].reason()).Subject = route
+			alarms.Add(finding.ServiceCrashing, text, route, len(list), reasonOf(list[len(list)-1].Crash)).Subject = route
 		}
 	}
 	return alarms

@@ -54,3 +54,42 @@ func TestFailingStartsAreAnAlarmButNoEvents(t *testing.T) {
 		}
 	})
 }
+
+func TestMissingInstanceOutlastsARestartOfTheNode(t *testing.T) {
+	simulate(t, func(t *testing.T, c *Crashes) {
+		c.Add(announcing.Crash{Route: "shop", Instance: "a", Instances: 2, ExitStatus: new(1)})
+		wantMissing(t, New(c.node), "after a restart", "shop/a", "exit status 1")
+		c.IsDismissed = func(string, time.Time) bool { return true }
+		wantMissing(t, c, "after a dismissal")
+		wantMissing(t, New(c.node), "after a further restart")
+	})
+}
+
+func TestOverlapOfADeployReplacesNoInstance(t *testing.T) {
+	simulate(t, func(t *testing.T, c *Crashes) {
+		own, err := c.node.Store.Own("self")
+		if err == nil {
+			_, err = own.Begin(0)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		runFor := func(period time.Duration) {
+			const key = "gateway/instances/shop/b"
+			if err := own.Put(key, []byte(`{"path":"/shop","address":"http://10.0.0.5:80"}`)); err != nil {
+				t.Fatal(err)
+			}
+			wantMissing(t, c, "when another instance comes")
+			time.Sleep(period)
+			wantMissing(t, c, "while it runs")
+			if err := own.Withdraw(key); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.Add(announcing.Crash{Route: "shop", Instance: "a", Instances: 1, ExitStatus: new(1)})
+		runFor(filledFor - time.Second)
+		wantMissing(t, c, "after a short overlap", "shop/a")
+		runFor(filledFor)
+		wantMissing(t, c, "after the clean stop of a replacement")
+	})
+}

@@ -39,6 +39,9 @@ const (
 	maxDismissed  = 10_000
 )
 
+// dismissal says when an operator has dismissed a subject, and until when it is ignored.
+type dismissal struct{ at, until time.Time }
+
 // ParseID returns the subject for route:ID, host:NAME or gateway. ok is false for all other texts.
 func ParseID(id string) (subject string, ok bool) {
 	kind, name, _ := strings.Cut(strings.ToLower(id), ":")
@@ -102,16 +105,16 @@ func (w *Watcher) forget(_ context.Context, subjects []string) (peer.None, error
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.node.Clock.Now()
-	maps.DeleteFunc(w.dismissed, func(_ string, until time.Time) bool {
-		return now.Sub(until) > keepDismissed || len(w.dismissed)+len(subjects) > maxDismissed
+	maps.DeleteFunc(w.dismissed, func(_ string, d dismissal) bool {
+		return now.Sub(d.until) > keepDismissed || len(w.dismissed)+len(subjects) > maxDismissed
 	})
 	if w.state.hasOnlyRoutes(subjects) { // then the gateway's past is theirs
 		subjects = append(slices.Clip(subjects), outage.Gateway)
 	}
 	for _, subject := range subjects {
-		w.dismissed[subject] = now.Add(cleanUpTime)
+		w.dismissed[subject] = dismissal{now, now.Add(cleanUpTime)}
 		if w.state.Tracks[subject].Down { // only a step that has begun could bring it back
-			w.dismissed[subject] = now.Add(outage.Step)
+			w.dismissed[subject] = dismissal{now, now.Add(outage.Step)}
 		}
 	}
 	w.state = w.withoutDismissed(w.state)
@@ -136,7 +139,7 @@ func (w *Watcher) withoutDismissed(s state) state {
 	if len(w.dismissed) > 0 {
 		now := w.node.Clock.Now()
 		s.Tracks = maps.Clone(s.Tracks)
-		maps.DeleteFunc(s.Tracks, func(subject string, _ outage.Track) bool { return w.dismissed[subject].After(now) })
+		maps.DeleteFunc(s.Tracks, func(subject string, _ outage.Track) bool { return w.dismissed[subject].until.After(now) })
 	}
 	return s
 }
@@ -148,5 +151,12 @@ func (w *Watcher) GoneOnPurpose(route string, since time.Time) bool {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.dismissed[outage.RoutePrefix+route].After(since)
+	return w.dismissed[outage.RoutePrefix+route].until.After(since)
+}
+
+// DismissedSince reports whether an operator has dismissed a route at a time of the cluster, or later.
+func (w *Watcher) DismissedSince(route string, since time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.dismissed[outage.RoutePrefix+route].at.Before(since)
 }

@@ -146,7 +146,8 @@ func (b *Baseline) explainSilence(r *Record, now time.Duration) Explanation {
 	isLong := unanswered >= hangingRequests && silence >= hangingTime
 	// The next probe comes too late to wait for it. In a cluster without long polls, one missed probe is evidence enough.
 	hasNoLongPolls := !b.hasLongPolls.Load() && b.longRun.Load() == 0
-	missedProbe := unanswered >= 2 && silence >= hangingTime && b.hasServedSince(r.lastBegin.Load())
+	lasts := silence >= minLagSilence && now-r.firstBegin.Load() >= hangingTime // silence ends when the clients give up
+	missedProbe := unanswered >= 2 && lasts && b.hasServedSince(r.lastBegin.Load())
 	hangs := hasNoLongPolls && (isLong || missedProbe)
 	if !timesOut && !isLong && !hangs { // they may be long polls
 		return Explanation{}

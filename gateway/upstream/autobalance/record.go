@@ -63,6 +63,7 @@ type Record struct {
 
 	unanswered  atomic.Int64   // requests sent since the last response
 	silentSince atomicDuration // when the first of them was sent, plus the time in which none was waiting
+	firstBegin  atomicDuration // when the first of them was sent
 	lastBegin   atomicDuration
 	lastEnd     atomicDuration
 	probeAt     atomicDuration
@@ -92,7 +93,9 @@ func (r *Record) Begin() (began time.Duration) {
 	r.silentSince.Store(now - silence)
 	r.probeAt.Store(now + min(max(probeBackoff*silence, minProbePause), maxProbePause))
 	r.lastBegin.Store(now)
-	r.unanswered.Add(1)
+	if r.unanswered.Add(1) == 1 {
+		r.firstBegin.Store(now)
+	}
 	r.waiting.add(now)
 	return now
 }
