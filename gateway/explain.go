@@ -136,7 +136,7 @@ func (t *Table) explain(q Question) (Explanation, error) {
 		return Explanation{}, err
 	}
 	invalid := t.checkHead(x)
-	matched := t.headers.Receive(&x.Request)
+	matched := t.headers.Receive(x)
 	e := Explanation{Rev: t.Rev().String(), Hash: t.Hash(), Method: x.Request.Method, Listener: q.Listener, Candidates: []Candidate{}}
 	if x.Request.Client.IsValid() {
 		e.Client = x.Request.Client.String()
@@ -178,7 +178,8 @@ func (t *Table) explain(q Question) (Explanation, error) {
 	}
 	ask := &routing.Request{
 		Method: x.Request.Method, Host: []byte(e.Host), Path: path.Canonical, Query: query, Fields: matched.Fields, Client: matched.Client,
-		Listener: spec.ListenerName(x.Request.Listener), Clock: t.now, WithoutAnnounced: instead != nil, Service: service,
+		Forwarded: &matched.Forwarded,
+		Listener:  spec.ListenerName(x.Request.Listener), Clock: t.now, WithoutAnnounced: instead != nil, Service: service,
 	}
 	if found.preflight {
 		ask.Method, ask.Announced = cors.Announced(&x.Request)

@@ -114,13 +114,14 @@ func (t *Table) resourceAt(req *exchange.Request, target []byte) *resource {
 		return nil
 	}
 	q := &routing.Request{Method: http.MethodGet, Host: host, Path: path.Canonical, Client: req.Client.Unmap().WithZone(""), Listener: spec.ListenerName(req.Listener), Clock: t.now}
+	q.Forwarded = &req.Forwarded
 	for _, c := range t.trie.Candidates(q) {
 		r, err := t.routeFor(q, routing.Match{Rule: c.Rule})
 		if err != nil {
 			return nil
 		}
 		s := routeOf(c.Rule).planned.Spec
-		if len(s.Clients) > 0 && !slices.ContainsFunc(s.Clients, func(c spec.CIDR) bool { return c.Prefix().Contains(q.Client) }) {
+		if !c.Rule.Conditions.AdmitsClient(q) {
 			continue
 		}
 		if r.resource != nil || len(s.Methods)+len(s.Headers)+len(s.Query) == 0 {

@@ -80,9 +80,9 @@ func (g *Gateway) tokensFeature() feature {
 // Proofs returns the record of used DPoP proofs, so that a node can connect it to its cluster.
 func (g *Gateway) Proofs() *dpop.Ledger { return g.tokens.Proofs() }
 
-// RefusalAlarms returns the alarms about valid tokens that were recently refused, probably for lack of a setting.
+// RefusalAlarms returns the alarms about requests that were recently refused, probably for lack of a setting.
 func (g *Gateway) RefusalAlarms() finding.Alarms {
-	alarms := g.tokens.Alarms()
+	alarms := append(g.tokens.Alarms(), g.unlistedProxyAlarms()...)
 	if t := g.Table(); t != nil {
 		alarms = append(alarms, t.tenancy.Alarms()...)
 	}

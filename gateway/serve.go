@@ -37,6 +37,9 @@ func (t *Table) serve(x *exchange.Exchange) {
 		nonce = dpop.NonceOf(x.Request.Fields)
 	}
 	t.answer(x, usesTLS)
+	if x.Request.Forwarded.RefusedBy != "" {
+		t.reportUnlistedProxy(x)
+	}
 	// After every possible response, including the one for a panic.
 	headers.EchoCorrelation(x)
 	rate.AddHeaders(x)

@@ -71,6 +71,8 @@ type Request struct {
 	// Client is the address that the request is attributed to: the peer's, or the one given by a trusted proxy.
 	// The zero Addr means unknown.
 	Client netip.Addr
+	// Forwarded has further addresses that a list of allowed clients must have, in addition to Client.
+	Forwarded Forwarded
 }
 
 // FieldsFor returns the fields in which a choice by the header name looks for it: Fields, or Withheld if only that has

@@ -183,7 +183,7 @@ func (c *Conditions) evaluateRequest(r *Request) conditionResult {
 	if (c.ending == withSlash || c.ending == withoutSlash) && c.ending != endingOf(r.Path) {
 		return conditionResult{failed: slashFailed}
 	}
-	if len(c.Clients) > 0 && !slices.ContainsFunc(c.Clients, func(p netip.Prefix) bool { return p.Contains(r.Client) }) {
+	if len(c.Clients) > 0 && !c.AdmitsClient(r) {
 		return conditionResult{failed: clientFailed}
 	}
 	for i := range c.Headers {
@@ -203,6 +203,25 @@ func (c *Conditions) evaluateRequest(r *Request) conditionResult {
 		}
 	}
 	return c.evaluateQuery(r.Query)
+}
+
+// AdmitsClient reports whether the condition on clients holds, or there is none. If only an address in r.Forwarded fails it, that is
+// recorded there. c may be nil.
+func (c *Conditions) AdmitsClient(r *Request) bool {
+	switch {
+	case c == nil || len(c.Clients) == 0:
+		return true
+	case !c.listsClient(r.Client):
+		return false
+	case !r.Forwarded.Within(c.listsClient):
+		r.Forwarded.RefusedBy = "clients"
+		return false
+	}
+	return true
+}
+
+func (c *Conditions) listsClient(client netip.Addr) bool {
+	return slices.ContainsFunc(c.Clients, func(p netip.Prefix) bool { return p.Contains(client) })
 }
 
 func (c *Conditions) matchesMethod(method string) bool {
@@ -312,6 +331,9 @@ func (c *Conditions) explain(v conditionResult, r *Request) string {
 	case inactive:
 		return c.Schedule.WhyInactive(r.Now())
 	case clientFailed:
+		if c.listsClient(r.Client) {
+			return "client " + r.Forwarded.Explain(r.Client, "clients")
+		}
 		return c.explainClient(r.Client)
 	case headerFailed:
 		value, present := combined(r.Fields, c.Headers[v.index].Name)

@@ -37,14 +37,20 @@ func (f *Filter) Step() exchange.Step {
 // refusal but continues, so that Explain can describe the next steps.
 func (f *Filter) check(x *exchange.Exchange) bool {
 	client := x.Request.Client.Unmap().WithZone("") // ranges have no zones
-	if f.Accepts(client) {
+	isListed := f.Accepts(client)
+	if isListed && x.Request.Forwarded.Within(f.Allows) {
 		return true
+	}
+	if isListed {
+		x.Request.Forwarded.RefusedBy = "ipAllowList"
 	}
 	problem := errcode.ClientNotAllowed.Problem("Clients with this address are not allowed.")
 	switch {
 	case x.DryRun == nil:
 		x.Fail(problem)
 		return false
+	case isListed:
+		x.DryRun.Refuse(problem.Status, problem.Code, "The client "+x.Request.Forwarded.Explain(client, "ipAllowList")+".")
 	case client.IsValid():
 		x.DryRun.Refuse(problem.Status, problem.Code, "The client address "+client.String()+" is not allowed.")
 	default:
@@ -55,12 +61,17 @@ func (f *Filter) check(x *exchange.Exchange) bool {
 
 // Accepts reports whether a client is known and accepted. Its address must be unmapped, and have no zone.
 func (f *Filter) Accepts(client netip.Addr) bool {
+	return f.Allows(client) && client.IsValid() && !f.deny.contain(client)
+}
+
+// Allows is like Accepts, but considers only the lists of allowed addresses.
+func (f *Filter) Allows(client netip.Addr) bool {
 	for _, allowed := range f.allow {
 		if !allowed.contain(client) {
 			return false
 		}
 	}
-	return client.IsValid() && !f.deny.contain(client)
+	return true
 }
 
 // RefusesAll reports whether each range of a list is within a denied range, or outside an allow list.

@@ -31,6 +31,11 @@ func (r *Rule) unmet(x *exchange.Exchange, route *Route) string {
 		return "the request has not arrived on one of its listeners"
 	case r.IPAllowList != nil && !isUnknown && !r.clients.Accepts(client):
 		return "the client's address is not in its ipAllowList"
+	case r.IPAllowList != nil && !x.Request.Forwarded.Within(r.clients.Allows):
+		if r.Enforced() {
+			x.Request.Forwarded.RefusedBy = "ipAllowList"
+		}
+		return "the client " + x.Request.Forwarded.Explain(client, "its ipAllowList")
 	case r.ways != nil && !slices.ContainsFunc(r.ways, func(w way) bool { return w.hasAuthenticated(x, route) }):
 		return "the route has not authenticated the caller with one of its authenticatedBy" + route.caveat
 	case r.Claims != nil && (x.Identity == nil || !r.trustsClaimsOf(x.Identity.Provider)):

@@ -2,6 +2,7 @@ package headers
 
 import (
 	"bytes"
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -28,13 +29,14 @@ func (p *Policy) SetForwarded(x *exchange.Exchange) {
 	trusted := p.trust.Forwarding.Includes(req.Peer.Addr())
 	if trusted {
 		p.useForwardedFields(req)
+		p.noteForwarded(x, cmp.Or(p.trust.AddressHeader, forwardedFor)) // an unlisted proxy may be in front of the peer
 	}
 	if own := p.trust.AddressHeader; own != "" { // backends may trust it too
 		req.Fields.DelFunc(func(name []byte) bool {
 			return exchange.SameField(name, own) && !(trusted && exchange.EqualName(name, own))
 		})
 	}
-	p.reserved.remove(req, trusted, trusted && p.trust.Listed.Includes(req.Peer.Addr()))
+	p.removeReserved(x, trusted, trusted && p.trust.Listed.Includes(req.Peer.Addr()))
 	if trusted || req.Client != req.Peer.Addr() {
 		stampForwarded(x)
 	} else {

@@ -35,10 +35,13 @@ func (p *Policy) Hides(name []byte) bool {
 }
 
 // Receive changes a request in the same way as the steps that run before the gateway chooses a route. It returns the
-// changed request with its forwarding fields. All header fields are treated as if a trusted proxy had sent them.
-func (p *Policy) Receive(req *exchange.Request) exchange.Request {
+// changed request with its forwarding fields. All header fields are treated as if a trusted proxy had sent them, but
+// the client's address stays.
+func (p *Policy) Receive(x *exchange.Exchange) exchange.Request {
+	req := &x.Request
 	req.Fields.DropHopByHop()
-	p.reserved.remove(req, true, p.trust.Listed.Any())
+	p.noteForwarded(x, clientFields...)
+	p.removeReserved(x, true, p.trust.Listed.Any())
 	matched := exchange.Exchange{Request: *req}
 	matched.Request.Fields, matched.Request.Withheld = slices.Concat(req.Fields, req.Withheld), nil
 	p.useForwardedFields(&matched.Request)

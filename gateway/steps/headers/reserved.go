@@ -48,9 +48,10 @@ func newReserved(s *plan.Settings, withheld, passed *identity.Names) reserved {
 	return r
 }
 
-// remove removes the reserved headers and trailers from a request. trusted is set if its peer is in Trust.Forwarding,
+// removeReserved removes the reserved headers and trailers from a request. trusted is set if its peer is in Trust.Forwarding,
 // and listed if it is in Trust.Listed.
-func (r *reserved) remove(req *exchange.Request, trusted, listed bool) {
+func (p *Policy) removeReserved(x *exchange.Exchange, trusted, listed bool) {
+	r, req := &p.reserved, &x.Request
 	if r.tenant != "" {
 		req.TenantHeader = req.Fields.Joined(r.tenant)
 	}
@@ -63,6 +64,9 @@ func (r *reserved) remove(req *exchange.Request, trusted, listed bool) {
 	}
 	for i := range req.Fields {
 		if removed(req.Fields[i].Name) { // rare
+			if !trusted {
+				p.noteForwarded(x, clientFields...)
+			}
 			r.withhold(req, req.Fields[i:])
 			req.Fields.DelFunc(removed)
 			break
