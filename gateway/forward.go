@@ -20,16 +20,16 @@ import (
 
 // chooseCluster sets x.Cluster. If the route has no valid configuration, it answers with 503.
 func (r *route) chooseCluster(x *exchange.Exchange) bool {
-	c := r.choose(x)
-	if c == nil {
+	id := r.choose(x)
+	if id == "" {
 		if x.DryRun != nil {
 			errcode.RouteQuarantined.Predict(x, fmt.Sprintf("Route %s has no valid configuration: %s", r.id, r.planned.Problem))
 		}
 		failure.Unavailable(x, errcode.RouteQuarantined, fmt.Sprintf("Route %s has no valid configuration.", r.id))
 		return false
 	}
-	x.Cluster = c.ID
-	if own, replaces := x.Clusters[c.ID]; replaces {
+	x.Cluster = id
+	if own, replaces := x.Clusters[id]; replaces {
 		return r.useTenantCluster(x, own)
 	}
 	return true

@@ -121,7 +121,7 @@ func (t *Table) replayRequest(q *replay.Request) (result replay.Result, valid bo
 
 // describeTarget sets result.Target, and adds the keys of the clusters that can get the request.
 func (t *Table) describeTarget(result *replay.Result, r *route, q *replay.Request, tenant string) {
-	clusters, weights := t.possibleClusters(r, &exchange.Request{Fields: q.Fields})
+	clusters, weights := t.possibleClusters(r, &exchange.Request{Fields: q.Fields}, tenant)
 	if len(clusters) == 0 {
 		result.Target, _, _ = strings.Cut(targetOf(r.planned), "?")
 		return
@@ -139,18 +139,26 @@ func (t *Table) describeTarget(result *replay.Result, r *route, q *replay.Reques
 }
 
 // possibleClusters returns the clusters that can get a request. If there are several, it also returns their weights.
-func (t *Table) possibleClusters(r *route, req *exchange.Request) (clusters []*plan.Cluster, weights []int) {
+func (t *Table) possibleClusters(r *route, req *exchange.Request, tenant string) (clusters []*plan.Cluster, weights []int) {
 	if r.clusterID() != "" {
 		return t.plan.ClustersOf(r.planned), nil
 	}
-	for i := 0; r.split != nil && i < len(r.split.parts); i++ {
+	if r.split == nil {
+		return nil, nil
+	}
+	shared := r.split.appendShared(nil, t.tenants.ClustersOf(tenant))
+	for i := range r.split.parts {
 		switch p, weight := &r.split.parts[i], r.planned.Spec.Split[i].Weight; {
-		case p.cluster == nil:
+		case p.cluster == nil || slices.Contains(shared, i):
 		case p.matches(req):
 			return []*plan.Cluster{p.cluster.in(t).Planned}, nil
 		case weight > 0:
 			clusters, weights = append(clusters, p.cluster.in(t).Planned), append(weights, weight)
 		}
+	}
+	if clusters == nil && shared != nil {
+		own := r.split.chooseOwn(t, 0, req, shared)
+		return slices.DeleteFunc(t.plan.ClustersOf(r.planned), func(c *plan.Cluster) bool { return c.ID != own.id }), nil
 	}
 	return clusters, weights
 }

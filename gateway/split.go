@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -14,7 +15,8 @@ import (
 
 // split distributes a route's requests among clusters: first by conditions, then by weight. Requests never move
 // to another cluster because of failures, so that a canary's failures are visible. Only a cluster without a
-// valid version, or an optional cluster whose destinations take no requests, is left out.
+// valid version, or an optional cluster whose destinations take no requests, is left out. A tenant that replaces some of the
+// clusters stays on those parts.
 type split struct {
 	parts         []part
 	byWeight      *balance.Balancer // chooses among parts
@@ -24,6 +26,7 @@ type split struct {
 
 // part is one cluster of a split. cluster is nil if it gets no requests.
 type part struct {
+	id               string // of the cluster
 	cluster          *clusterHandle
 	weighted         bool // it gets requests that meet no condition
 	sticky           bool // it keeps the clients that have the affinity cookie of its cluster
@@ -41,7 +44,7 @@ func (c *compiler) newSplit(planned *plan.Route, before *split) *split {
 	var targets []balance.Target
 	for i, share := range planned.Spec.Split {
 		cluster := c.plan.Resolve(planned.Split[i])
-		p := part{sticky: share.Sticky, headers: routing.NewMatches(share.Headers), cookies: routing.NewMatches(share.Cookies)}
+		p := part{id: cluster.ID, sticky: share.Sticky, headers: routing.NewMatches(share.Headers), cookies: routing.NewMatches(share.Cookies)}
 		target := balance.Target{Address: cluster.ID}
 		if cluster.ClosedTo(planned) == "" && (!share.Optional || cluster.CanServe(cluster.Destinations)) {
 			target.Weight, p.weighted = share.Weight, share.Weight > 0
@@ -61,26 +64,27 @@ func (c *compiler) newSplit(planned *plan.Route, before *split) *split {
 
 // choose returns the part for a request, or nil. It prefers, in this order: a sticky part to which the client has affinity, a part
 // whose conditions hold, a weighted part to whose cluster the request's connection is bound, and a part chosen by weight. turn is the value of
-// s.counter for this request.
-func (s *split) choose(t *Table, turn uint64, x *exchange.Request) *part {
+// s.counter for this request. It leaves out the parts whose indexes are in except.
+func (s *split) choose(t *Table, turn uint64, x *exchange.Request, except []int) *part {
+	isOpen := func(i int) bool { return s.parts[i].cluster != nil && !slices.Contains(except, i) }
 	if s.hasConditions {
 		for i := range s.parts {
-			if p := &s.parts[i]; p.sticky && p.cluster != nil && p.cluster.in(t).HasAffinity(x) {
+			if p := &s.parts[i]; p.sticky && isOpen(i) && p.cluster.in(t).HasAffinity(x) {
 				return p
 			}
 		}
 		for i := range s.parts {
-			if p := &s.parts[i]; p.cluster != nil && p.matches(x) {
+			if p := &s.parts[i]; isOpen(i) && p.matches(x) {
 				return p
 			}
 		}
 	}
 	for i := range s.parts {
-		if p := &s.parts[i]; p.weighted && p.cluster != nil && p.cluster.in(t).IsBound(x) {
+		if p := &s.parts[i]; p.weighted && isOpen(i) && p.cluster.in(t).IsBound(x) {
 			return p
 		}
 	}
-	if i := s.byWeight.Pick(turn, x); i >= 0 {
+	if i := s.byWeight.PickExcept(except, turn, x); i >= 0 {
 		return &s.parts[i]
 	}
 	return nil
@@ -102,20 +106,61 @@ func (p *part) matches(x *exchange.Request) bool {
 	return len(p.headers)+len(p.cookies) > 0
 }
 
-// choose returns the cluster for a request, or nil if there is none. A dry run does not advance the split's counter.
-func (r *route) choose(x *exchange.Exchange) *upstream.Cluster {
+// appendShared appends the indexes of the parts that a tenant doesn't replace, if it replaces any. replaced is as Exchange.Clusters.
+func (s *split) appendShared(shared []int, replaced map[string]string) []int {
+	for i := range s.parts {
+		if replaced[s.parts[i].id] == "" {
+			shared = append(shared, i)
+		}
+	}
+	if len(shared) == len(s.parts) {
+		return nil
+	}
+	return shared
+}
+
+// chooseOwn is like choose for a tenant that replaces all parts except shared. It never returns nil: the tenant stays on its own
+// clusters even if their parts have no weight, or the clusters that they replace get no requests.
+func (s *split) chooseOwn(t *Table, turn uint64, x *exchange.Request, shared []int) *part {
+	if p := s.choose(t, turn, x, shared); p != nil {
+		return p
+	}
+	var first *part
+	for i := range s.parts {
+		switch p := &s.parts[i]; {
+		case slices.Contains(shared, i):
+		case len(p.headers)+len(p.cookies) == 0:
+			return p
+		case first == nil:
+			first = p
+		}
+	}
+	return first
+}
+
+// choose returns the id of the cluster for a request, or "" if there is none. A dry run does not advance the split's counter.
+func (r *route) choose(x *exchange.Exchange) string {
 	t := tableOf(x)
 	if r.split == nil {
-		return r.liveCluster(t)
+		if c := r.liveCluster(t); c != nil {
+			return c.ID
+		}
+		return ""
 	}
 	turn := r.split.counter.Load()
 	if x.DryRun == nil {
 		turn = r.split.counter.Add(1) - 1
 	}
-	if p := r.split.choose(t, turn, &x.Request); p != nil {
-		return p.cluster.in(t)
+	if x.Clusters != nil {
+		var memory [16]int
+		if shared := r.split.appendShared(memory[:0], x.Clusters); len(shared) > 0 {
+			return r.split.chooseOwn(t, turn, &x.Request, shared).id
+		}
 	}
-	return nil
+	if p := r.split.choose(t, turn, &x.Request, nil); p != nil && p.cluster.in(t) != nil {
+		return p.id
+	}
+	return ""
 }
 
 // splits returns the route's split, or nil if it has none. r may be nil.

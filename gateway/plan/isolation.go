@@ -42,7 +42,7 @@ func (p *Plan) isolatedTenants(yield func(*Tenant) bool) {
 }
 
 // clustersOn reports whether the route r sends the tenant's requests to one of its own clusters, and returns the ids of the route's
-// other clusters, which it shares. t may be nil.
+// other clusters, which it shares. A tenant that replaces a cluster of a split reaches none of the others. t may be nil.
 func (t *Tenant) clustersOn(r *Route) (hasOwn bool, shared []string) {
 	var replaced map[spec.ClusterID]spec.ClusterID
 	if t != nil {
@@ -50,8 +50,10 @@ func (t *Tenant) clustersOn(r *Route) (hasOwn bool, shared []string) {
 	}
 	for _, c := range r.Forwards() {
 		id := spec.ClusterID(c.ID)
-		isOwn := replaced[id] != "" || slices.Contains(slices.Collect(maps.Values(replaced)), id)
-		if isOwn {
+		if replaced[id] != "" {
+			return true, nil
+		}
+		if slices.Contains(slices.Collect(maps.Values(replaced)), id) {
 			hasOwn = true
 		} else {
 			shared = append(shared, c.ID)
@@ -60,7 +62,7 @@ func (t *Tenant) clustersOn(r *Route) (hasOwn bool, shared []string) {
 	return hasOwn, shared
 }
 
-// PartlyShared returns a notice if the route's split sends a tenant both to its own cluster and to a shared one.
+// PartlyShared returns a notice if the route's split names a tenant's own cluster itself, beside a shared one, and so sends it to both.
 func (p *Plan) PartlyShared(r *Route) spec.Faults {
 	if len(r.Split) == 0 {
 		return nil

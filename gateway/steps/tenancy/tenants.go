@@ -84,6 +84,14 @@ func (t *Tenants) get(id string) *tenant {
 	return nil
 }
 
+// ClustersOf returns the replacements of the tenant with the given id, as in exchange.Exchange.Clusters. The caller must not modify them.
+func (t *Tenants) ClustersOf(id string) map[string]string {
+	if found := t.get(id); found != nil {
+		return found.clusters
+	}
+	return nil
+}
+
 // canonical returns the id of the tenant with the given name, or the name itself if there is no such tenant.
 func (t *Tenants) canonical(name []byte) []byte {
 	if found := t.byID.Get(name); found != nil {

@@ -110,7 +110,8 @@ func TestTenantMovesToSharedClusterWithNotice(t *testing.T) {
 		ops          []kv.Op
 		notice, lint string
 	}{
-		{[]kv.Op{put("routes/r", split)}, moved, moved},
+		{[]kv.Op{put("routes/r", split)}, "", ""},
+		{[]kv.Op{put("routes/r", strings.Replace(split, "shop", "own", 1))}, moved, moved},
 		{[]kv.Op{put("routes/r", `{"path":"/r","cluster":"next"}`)}, moved, ""},
 		{[]kv.Op{put("routes/r", `{"path":"/r","backends":["http://127.0.0.1:1"]}`)}, "the tenant acme to the shared cluster r", ""},
 		{[]kv.Op{kv.Delete("gateway/routes/r"), put("routes/renamed", `{"path":"/r","cluster":"next"}`)}, moved, ""},

@@ -153,3 +153,35 @@ func TestLimitBelowWellKnownIgnoresOnlyAnonymousReads(t *testing.T) {
 		wantStatusOf(t, f, 200, "POST", target, "Authorization: Basic YW5uOmd1ZXNz")
 	}
 }
+
+func TestTenantStaysOnThePartsOfASplitThatItReplaces(t *testing.T) {
+	f := gatewaytest.StartTenants(t, `{"pathPrefix":"/t"}`)
+	f.Put("gateway/clusters/next", `{"destinations":{"a":"`+gatewaytest.Backend(t, "next")+`"}}`)
+	f.Put("gateway/clusters/empty", `{}`)
+	f.Put("gateway/tenants/acme", `{"clusters":{"booking":"acme-pool","empty":"acme-pool"}}`)
+	const next = `{"cluster":"next","weight":1}`
+	for _, fields := range []string{
+		`"split":[{"cluster":"booking","weight":1},` + next + `]`,
+		`"split":[` + next + `,{"cluster":"booking","weight":0}]`,
+		`"split":[` + next + `,{"cluster":"empty","weight":1,"optional":true}]`,
+		`"split":[{"cluster":"booking","weight":1},{"cluster":"next","weight":0,"headers":[{"name":"X-User","present":true}]}]`,
+		`"split":[{"cluster":"booking","weight":1},` + next + `],"splitOn":"header:X-User"`,
+	} {
+		f.Put("gateway/routes/r", `{"path":"/r",`+fields+`}`)
+		others := map[string]bool{}
+		for i := range 10 {
+			user := fmt.Sprint("X-User: ", i)
+			f.Get("/t/acme/r", user).WantTenant(t, "acme", "acme")
+		}
+		for i := range 10 {
+			others[f.Get("/t/globex/r", fmt.Sprint("X-User: ", i)).Seen(t).Backend] = true
+		}
+		if !others["next"] || others["acme"] {
+			t.Errorf("%s: another tenant has reached %v", fields, others)
+		}
+	}
+
+	f.Put("gateway/tenants/acme", `{"clusters":{"booking":"acme-pool","next":"next"}}`)
+	f.Put("gateway/routes/r", `{"path":"/r","split":[{"cluster":"booking","weight":0},`+next+`]}`)
+	f.Get("/t/acme/r").WantTenant(t, "next", "acme")
+}

@@ -81,6 +81,32 @@ func (b *Balancer) Pick(turn uint64, x *exchange.Request) int {
 	return b.choose(b, turn, x)
 }
 
+// PickExcept is like Pick, but leaves out the targets with these indexes. The others keep their relative weights. It is for the policies
+// roundRobin and hash.
+func (b *Balancer) PickExcept(except []int, turn uint64, x *exchange.Request) int {
+	if len(except) == 0 {
+		return b.Pick(turn, x)
+	}
+	if b.rank != nil {
+		if key, ok := b.rank.key.of(x); ok {
+			return b.rank.best(key, except)
+		}
+	}
+	drawn := Mix(turn) // callers with other exceptions take turns too, so this one may get only every second turn
+	picked, total := -1, uint64(0)
+	for i, t := range b.targets {
+		if t.Weight == 0 || slices.Contains(except, i) {
+			continue
+		}
+		total += uint64(t.Weight)
+		drawn = Mix(drawn)
+		if drawn%total < uint64(t.Weight) {
+			picked = i
+		}
+	}
+	return picked
+}
+
 // After returns the index of the next destination to try, or -1 if none is left. tried contains the indexes of
 // the destinations that failed. For policy hash and a request with a key, the result is the next best
 // destination for the key, which is the same on all nodes. Otherwise it is the next destination in the list.

@@ -522,3 +522,17 @@ func busyTargets(n int, mixed bool) []balance.Target {
 	}
 	return targets
 }
+
+func TestPickExceptKeepsTheOtherWeights(t *testing.T) {
+	b := balance.New("", "", []balance.Target{{Weight: 1}, {Weight: 50}, {Weight: 0}, {Weight: 3}})
+	var picks [4]int
+	for turn := range uint64(4000) {
+		picks[b.PickExcept([]int{1}, 2*turn, nil)]++
+	}
+	if picks[0] < 900 || picks[0] > 1100 || picks[0]+picks[3] != 4000 {
+		t.Errorf("got %v, want about [1000 0 0 3000]", picks)
+	}
+	if got := b.PickExcept([]int{0, 1, 3}, 0, nil); got != -1 {
+		t.Errorf("without a weight: got %d, want -1", got)
+	}
+}

@@ -3,6 +3,7 @@
 package upgrade
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -19,6 +20,21 @@ var acceptedChanges = []change{
 			routes := compact(d.request.target.source) + compact(d.scenario.all("routes")) // the former may be from appsettings.json
 			hasClients := strings.Contains(routes, `"clients"`)                            // another route may get the request
 			return forwardsPublic && (isRefused || hasClients)
+		},
+	},
+	{
+		what: "replaces only some clusters of a `split`", needsAction: true, reason: closedHole,
+		matches: func(d difference) bool {
+			for id, tenant := range d.scenario.all("tenants") {
+				replaced, _ := tenant.(object)["clusters"].(object)
+				replacesSome := (replaced["one"] == nil) != (replaced["two"] == nil)
+				wasServed := d.before["backend header X-Tenant-Id"] == fmt.Sprintf("[%q]", id)
+				isElsewhere := d.before["servers"] != d.after["servers"] || d.before["status"] != d.after["status"]
+				if replacesSome && wasServed && isElsewhere && strings.Contains(compact(d.scenario.all("routes")), `"split"`) {
+					return true
+				}
+			}
+			return false
 		},
 	},
 }
