@@ -36,6 +36,8 @@ type issuer struct {
 	counts       percpu.Shards[[len(results)]atomic.Uint64]
 	// audienceRefusals are the requests that were refused with errNoAudience.
 	audienceRefusals finding.Episode
+	// otherAudiences are those that were refused because the provider has another audience.
+	otherAudiences finding.Episode
 
 	mu         sync.Mutex // guards refreshing and changes of current
 	refreshing *refreshing

@@ -121,7 +121,7 @@ func (c *check) callerOf(x *exchange.Exchange, token []byte) (*exchange.Identity
 		return nil, err
 	case c.issuer.revoked.Token(caller):
 		return nil, errRevoked
-	case c.issuer.lacksAudience() && namesAudience(caller) && !c.ListsAudiences():
+	case c.issuer.lacksAudience() && namesAudience(caller.Claims) && !c.ListsAudiences():
 		return nil, errNoAudience
 	}
 	return caller, nil
@@ -197,11 +197,16 @@ func refuse(x *exchange.Exchange, p exchange.Problem) bool {
 func (c *check) refuseToken(x *exchange.Exchange, err error) bool {
 	p := c.refusal(err)
 	next := refuse(x, p)
-	if claim := failedClaim(err); claim != "" {
+	claim := failedClaim(err)
+	if claim != "" {
 		x.Cause = fmt.Errorf("claim %s: %s", claim, p.Detail)
 	}
-	if x.DryRun == nil && errors.Is(err, errNoAudience) {
+	switch {
+	case x.DryRun != nil:
+	case errors.Is(err, errNoAudience):
 		c.issuer.reportNoAudience(c.route)
+	case claim == "aud":
+		c.issuer.reportOtherAudience(c.route, p.Detail)
 	}
 	return next
 }

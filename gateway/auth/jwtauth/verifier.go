@@ -91,11 +91,7 @@ func newVerifier(provider string, settings *spec.Provider, document, stored *key
 
 func (v *verifier) useKeys(keys jwt.Keyfunc) {
 	v.keys = keys
-	audience := v.settings.Audience
-	if audience == spec.AnyAudience {
-		audience = ""
-	}
-	options := v.options(audience)
+	options := v.options("") // verify checks the audience
 	v.parser, v.claims = jwt.NewParser(options...), jwt.NewValidator(options...)
 }
 
@@ -122,16 +118,17 @@ func (v *verifier) algorithms() []string {
 
 // verify returns the caller that a token identifies.
 func (v *verifier) verify(token string) (*exchange.Identity, error) {
-	return v.parse(token, maxToken, v.parser, v.claims)
+	return v.parse(token, maxToken, v.parser, v.claims, v.settings.Audience)
 }
 
-// verifyFor is like verify, for another audience.
+// verifyFor is like verify, for another audience, which must be in aud.
 func (v *verifier) verifyFor(token, audience string) (*exchange.Identity, error) {
 	options := v.options(audience)
-	return v.parse(token, maxIDToken, jwt.NewParser(options...), jwt.NewValidator(options...))
+	return v.parse(token, maxIDToken, jwt.NewParser(options...), jwt.NewValidator(options...), "")
 }
 
-func (v *verifier) parse(text string, limit int, parser *jwt.Parser, claims *jwt.Validator) (*exchange.Identity, error) {
+// parse verifies a token. audience is for checkAudience.
+func (v *verifier) parse(text string, limit int, parser *jwt.Parser, claims *jwt.Validator, audience string) (*exchange.Identity, error) {
 	if v.keys == nil {
 		return nil, errUnknownKey
 	}
@@ -140,12 +137,12 @@ func (v *verifier) parse(text string, limit int, parser *jwt.Parser, claims *jwt
 	}
 	token, err := parser.Parse(text, v.key)
 	if err == nil || errors.Is(err, jwt.ErrTokenInvalidClaims) {
-		err = errors.Join(err, v.checkIssuer(token))
+		err = errors.Join(err, v.checkIssuer(token), checkAudience(token, audience))
 	}
 	if err == nil {
 		return v.identity(token.Claims.(jwt.MapClaims))
 	}
-	if v.lacksKey(token, err) && claims.Validate(token.Claims) == nil && v.checkIssuer(token) == nil { // else new keys would not help
+	if v.lacksKey(token, err) && errors.Join(claims.Validate(token.Claims), v.checkIssuer(token), checkAudience(token, audience)) == nil { // else new keys would not help
 		issued, _ := seconds(token.Claims.(jwt.MapClaims)["iat"])
 		return nil, &unknownKeyError{issued}
 	}
@@ -318,6 +315,7 @@ func reasonOf(err error) string {
 		{jwt.ErrTokenExpired, "The token has expired."},
 		{jwt.ErrTokenNotValidYet, "The token is not valid yet."},
 		{jwt.ErrTokenInvalidIssuer, "The token is from another issuer."},
+		{errOtherClient, "The token names no audience (aud), and its client_id is missing or is not the gateway's audience."},
 		{jwt.ErrTokenInvalidAudience, "The token is for another audience."},
 	} {
 		if errors.Is(err, known.err) {

@@ -154,6 +154,24 @@ func TestLimitBelowWellKnownIgnoresOnlyAnonymousReads(t *testing.T) {
 	}
 }
 
+func TestClientIDStandsForAnAbsentAudience(t *testing.T) {
+	f, issuer := gatewaytest.StartIssuer(t, "")
+	f.Put("gateway/config/auth", gatewaytest.Provider(""))
+	f.Put("gateway/routes/r", `{"path":"/r","respond":{},"requireAuth":true}`)
+	wantStatusOf(t, f, 200, "GET", "/r", gatewaytest.Bearer(issuer, map[string]any{"aud": nil, "client_id": "shop"}))
+	wantStatusOf(t, f, 200, "GET", "/r", gatewaytest.Bearer(issuer, map[string]any{"aud": "shop", "client_id": "wiki"}))
+	for _, claims := range []map[string]any{
+		{"aud": nil}, {"aud": nil, "client_id": "wiki"}, {"aud": nil, "client_id": []string{"shop"}},
+		{"aud": "wiki", "client_id": "shop"}, {"aud": 7, "client_id": "shop"},
+	} {
+		refused := f.Get("/r", gatewaytest.Bearer(issuer, claims))
+		refused.WantProblem(t, 401, "token_invalid")
+		if challenge := refused.Header.Get("WWW-Authenticate"); !strings.Contains(challenge, "audience") {
+			t.Errorf("%v: the challenge %q doesn't name the audience", claims, challenge)
+		}
+	}
+}
+
 func TestTenantStaysOnThePartsOfASplitThatItReplaces(t *testing.T) {
 	f := gatewaytest.StartTenants(t, `{"pathPrefix":"/t"}`)
 	f.Put("gateway/clusters/next", `{"destinations":{"a":"`+gatewaytest.Backend(t, "next")+`"}}`)
