@@ -20,6 +20,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/telemetry/metric"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/xslices"
 )
 
@@ -55,15 +56,8 @@ func (g *Gateway) cacheFeature() feature {
 		begin:  func(c *compiler) { c.cached, c.recached = c.previous.cached, map[string]bool{} },
 		finish: (*compiler).indexCachedAddresses,
 		count:  (*compiler).indexCache,
-		run: func(ctx context.Context) {
-			g.responses.Run(ctx, func(id string) *httpcache.Policy {
-				if r := g.Table().routes.Get(plan.RoutePrefix + id); r != nil {
-					return r.cache
-				}
-				return nil
-			})
-		},
-		close: g.responses.Close,
+		run:    func(ctx context.Context) { g.responses.Run(ctx, g.cachePolicy) },
+		close:  g.responses.Close,
 		metrics: metric.List{metric.Computed{Descs: []*prometheus.Desc{cacheEntriesDesc, cacheBytesDesc}, Send: func(ch chan<- prometheus.Metric) {
 			entries, size := g.responses.Usage()
 			ch <- prometheus.MustNewConstMetric(cacheEntriesDesc, prometheus.GaugeValue, float64(entries))
@@ -71,6 +65,17 @@ func (g *Gateway) cacheFeature() feature {
 		}}},
 	}
 }
+
+// cachePolicy returns the cache policy of a live route, or nil.
+func (g *Gateway) cachePolicy(id string) *httpcache.Policy {
+	if r := g.Table().routes.Get(plan.RoutePrefix + id); r != nil {
+		return r.cache
+	}
+	return nil
+}
+
+// CacheAlarms returns an alarm for each route whose cache has no hits because of a header.
+func (g *Gateway) CacheAlarms() finding.Alarms { return g.responses.Alarms(g.cachePolicy) }
 
 // useCache gives the route r a cache policy if r enables caching. r keeps the stored responses of before, its previous version or nil,
 // unless the route has changed in a way that may affect responses.

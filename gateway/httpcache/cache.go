@@ -49,6 +49,7 @@ type Cache struct {
 	mu         sync.Mutex
 	fetches    map[*fetch]struct{} // those that may still store a response
 	joinable   map[string]*fetch   // by slot
+	neverHit   map[*scope]struct{} // those that may have an alarm
 	refreshing int                 // fetches that no client has started
 	closed     bool
 }
@@ -74,6 +75,7 @@ func New(size int64, logger *slog.Logger) *Cache {
 func (c *Cache) open() {
 	c.size = cmp.Or(c.size, min(defaultSize, pressure.NominalLimit()/4))
 	c.fetches = map[*fetch]struct{}{}
+	c.neverHit = map[*scope]struct{}{}
 	c.joinable = map[string]*fetch{}
 	c.entries = otter.Must(&otter.Options[string, *entry]{
 		MaximumWeight: uint64(capacity(c.size)),
@@ -114,6 +116,9 @@ func (c *Cache) Run(ctx context.Context, live func(route string) *Policy) {
 				c.remove(e)
 			}
 		}
+		c.mu.Lock()
+		c.forgetAlarms(live) // an embedding program may never call Alarms
+		c.mu.Unlock()
 	}
 }
 

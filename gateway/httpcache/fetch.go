@@ -393,6 +393,7 @@ func (f *fetch) store(e *entry, why string, lifetime time.Duration, validated bo
 		return
 	}
 	f.shared = true
+	f.countMiss(e)
 	c.entries.Invalidate(f.slot)
 	if len(e.vary) > 0 { // the entry at the plain URL tells lookups which fields select a variant
 		c.put(&entry{key: f.url, resource: f.withoutTags(), vary: e.vary})

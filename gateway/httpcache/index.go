@@ -60,6 +60,7 @@ type filter struct {
 // filterOf returns a text that is equal for scopes which remove the same parameters.
 func filterOf(s scope) string {
 	s.id, s.route = 0, ""
+	s.misses = nil
 	return fmt.Sprintf("%#v", s)
 }
 

@@ -23,6 +23,7 @@ type scope struct {
 	filter         string // equal for scopes that remove the same query parameters
 	query, ignored []string
 	credentials    []string // the parameters with an API key or a token
+	misses         *misses
 }
 
 func (s *scope) filtersKey() bool { return len(s.query)+len(s.ignored) > 0 }
@@ -195,7 +196,7 @@ func (l *lookup) readField(name, value []byte) {
 	case namesSecret(name) && !redirecting.Has(name): // the others are in the key
 		l.hasSecrets = true
 		return
-	case !redirecting.Has(name),
+	case !redirecting.Has(name), isRequestID(name) && !namesSecret(name),
 		exchange.EqualName(name, "X-Forwarded-For"), exchange.EqualName(name, "X-Original-Forwarded-For"),
 		exchange.EqualName(name, "X-Forwarded-Proto") && string(value) == x.Request.Scheme,
 		exchange.EqualName(name, "X-Forwarded-Host") && bytes.Equal(value, x.OriginalHost),

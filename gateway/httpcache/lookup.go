@@ -73,6 +73,7 @@ func (l *lookup) serve(attempt int) bool {
 	x := l.x
 	e := l.find()
 	if e != nil {
+		l.policy.scope.misses.end()
 		switch age := e.age(); {
 		case age < e.lifetime:
 			l.respond(e, age)

@@ -71,7 +71,7 @@ func (c *Cache) NewPolicy(s *spec.Cache, r Route, same *Policy) *Policy {
 	if same != nil && same.Secrets == r.Secrets {
 		p.scope = same.scope
 	} else {
-		p.scope = &scope{id: c.scopes.Add(1), route: r.ID, query: s.Query, ignored: s.IgnoreQuery}
+		p.scope = &scope{id: c.scopes.Add(1), route: r.ID, query: s.Query, ignored: s.IgnoreQuery, misses: new(misses)}
 		p.scope.credentials = slices.DeleteFunc([]string{r.KeyQuery, r.TokenQuery}, func(name string) bool { return name == "" })
 		p.scope.filter = filterOf(*p.scope)
 	}

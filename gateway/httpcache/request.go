@@ -171,7 +171,7 @@ var aboutTheRequest = identity.NewNames("Accept*", "Cache-Control", "Pragma", "I
 // mayIdentify reports whether forward authentication or a custom step may have identified the caller by a field. Users who
 // share an API key can differ in any other header.
 func mayIdentify(x *exchange.Exchange, f exchange.Field) bool {
-	return !aboutTheRequest.Has(f.Name) && string(f.Value) != x.CorrelationID
+	return !aboutTheRequest.Has(f.Name) && (!isRequestID(f.Name) || namesSecret(f.Name)) && string(f.Value) != x.CorrelationID
 }
 
 // isAdded reports whether a step has set a field that may describe the caller. The signed identity differs in each request.

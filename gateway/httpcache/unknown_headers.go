@@ -26,7 +26,7 @@ var impersonal = identity.NewNames(
 	// Cloudflare
 	"CF-Ray", "CF-Connecting-IP*", "CF-IP*", "CF-Visitor", "CF-Region*", "CF-Postal-Code", "CF-Metro-Code", "CF-Timezone",
 	// AWS
-	"X-Amzn-Trace-Id", "X-Amz-Cf-Id", "CloudFront-Forwarded-Proto", "CloudFront-Is-*", "CloudFront-Viewer-Address", "CloudFront-Viewer-ASN",
+	"X-Amz-Cf-Id", "CloudFront-Forwarded-Proto", "CloudFront-Is-*", "CloudFront-Viewer-Address", "CloudFront-Viewer-ASN",
 	"CloudFront-Viewer-City", "CloudFront-Viewer-Country*", "CloudFront-Viewer-Latitude", "CloudFront-Viewer-Longitude",
 	"CloudFront-Viewer-Metro-Code", "CloudFront-Viewer-Postal-Code", "CloudFront-Viewer-Time-Zone", "CloudFront-Viewer-Header-*",
 	"CloudFront-Viewer-Http-Version", "CloudFront-Viewer-JA*", "CloudFront-Viewer-TLS",
@@ -35,12 +35,27 @@ var impersonal = identity.NewNames(
 	// Google Cloud and Azure
 	"X-Cloud-Trace-Context", "X-Azure-Ref", "X-Azure-ClientIP", "X-Azure-SocketIP",
 	// Tracers
-	"Baggage", "Sentry-Trace", "X-Datadog-*", "Newrelic", "Request-Id", "Uber-Trace-Id",
+	"Baggage", "Sentry-Trace", "X-Datadog-*", "Newrelic",
 )
+
+// requestIDs are the last words in the names of headers with which proxies identify a request.
+var requestIDs = [...]string{"request-id", "trace-id", "log-id", "requestid", "traceid", "logid"}
+
+// isRequestID reports whether a header's name ends in one of requestIDs, as whole words: X-Log-Id does, and X-Blog-Id doesn't.
+func isRequestID(name []byte) bool {
+	for _, words := range requestIDs {
+		start := len(name) - len(words)
+		beginsWord := start == 0 || (start > 0 && name[start-1] == '-')
+		if beginsWord && exchange.EqualName(name[start:], words) {
+			return true
+		}
+	}
+	return false
+}
 
 // isUnknown reports whether a backend may recognize callers by a header that the cache doesn't consider otherwise.
 func (r *request) isUnknown(name []byte) bool {
-	if aboutTheRequest.Has(name) || redirecting.Has(name) || impersonal.Has(name) {
+	if aboutTheRequest.Has(name) || redirecting.Has(name) || impersonal.Has(name) || isRequestID(name) {
 		return false
 	}
 	p := r.policy

@@ -172,3 +172,17 @@ func TestUnknownHeadersSeparateCopiesWithoutALifetime(t *testing.T) {
 	s.want("7", "stored", "/lifetime", "Set-Cache-Control: max-age=3600", "X-Own-Trace: 1")
 	s.want("7", "hit", "/lifetime", "X-Own-Trace: 2")
 }
+
+func TestRequestIDsDoNotSeparateResponses(t *testing.T) {
+	s := startCached(t, `"cache":{"lifetime":"5m"}`)
+	for name, shared := range map[string]bool{
+		"Fly-Request-Id": true, "X-AppGW-Trace-Id": true, "X-ARR-LOG-ID": true, "CDN-RequestId": true, "TraceId": true, "X-Tt-Logid": true,
+		"Log-Id": true, "X-Original-Request-Id": true,
+		"X-Blog-Id": false, "X-Catalog-Id": false, "X-Blogid": false, "X-Requester-Id": false, "X-Request-Id-Of-User": false, "X-Auth-Request-Id": false,
+	} {
+		first, second := s.Get("/"+name, name+": 1").Body, s.Get("/"+name, name+": 2").Body
+		if got := first == second; got != shared {
+			t.Errorf("%s: the response is shared: got %t, want %t", name, got, shared)
+		}
+	}
+}
