@@ -142,6 +142,15 @@ func TestImportOfNginxSites(t *testing.T) {
 			},
 			texts: []string{"lifetime: 10m", "staleIfError: 1h", "staleWhileRevalidate: 1h"},
 		},
+		"without proxy_cache_valid, a response needs a lifetime of its own": {
+			site:     "server { location / {" + passToA + "proxy_cache z; proxy_cache_use_stale updating http_404; } }",
+			requests: []string{"GET http://any/ | Referer: 1 => 200 a / | Got-Referer: 1", "GET http://any/ | Referer: 2 => 200 a / | Got-Referer: 2"},
+			texts:    []string{"lifetime: 0s", "!staleIfError"},
+		},
+		"the cache is bypassed by Authorization": {
+			site:     "server { location / {" + passToA + "proxy_cache z; proxy_no_cache $http_authorization; } }",
+			requests: []string{"GET http://any/ | Authorization: a => 200 a / | Cache-Status:"},
+		},
 		"a key that is not converted turns the cache off": {
 			site:  "server { location / {" + passToA + "proxy_cache z; proxy_cache_key $request_uri$remote_user; } }",
 			texts: []string{"!  cache:", "the key can't contain $remote_user"},

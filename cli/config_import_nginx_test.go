@@ -233,3 +233,19 @@ func TestImportedAliasBypassesOnlyRestrictions(t *testing.T) {
 		}
 	}
 }
+
+func TestImportedAcknowledgementBypassesNothing(t *testing.T) {
+	const site = `server { listen 80; if ($request_method = %s) { return %s; }
+		location ~ ^/inner/ { internal; proxy_pass http://a.invalid; }
+		location / { proxy_pass http://b.invalid; } }`
+	for method, answer := range map[string]string{"OPTIONS": "200", "HEAD": "204"} {
+		result, err := nginx.Convert([]spec.Input{{Name: "site.conf", Data: fmt.Appendf(nil, site, method, answer)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		file, _ := validImport(t, result)
+		if findings := fmt.Sprint(gateway.LintFile(file)); strings.Contains(findings, "bypasses") {
+			t.Errorf("%s %s: the findings are %s", method, answer, findings)
+		}
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestImportOfTraefikListsOnlyTheHostsOfAResolver(t *testing.T) {
@@ -164,4 +165,21 @@ func TestImportReadsTraefiksContainer(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestImportOfTraefikUsesNoLooserDefaults(t *testing.T) {
+	result, err := convertAs("traefik", spec.Input{Name: "a.yaml", Data: []byte(`
+http:
+  routers:
+    app: {rule: 'Host("a")', service: app, middlewares: [auth, cors]}
+  middlewares:
+    auth: {forwardAuth: {address: "http://auth.invalid"}}
+    cors: {headers: {accessControlAllowOriginList: ["https://b.test"]}}
+  services:
+    app: {loadBalancer: {servers: [{url: "http://a.invalid"}]}}
+`)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	testutil.Contains(t, string(result.Values["gateway/routes/app"]), `"clientHeaders":[]`, `"maxAge":"1s"`)
 }

@@ -16,7 +16,7 @@ import (
 // unusedLifetime finds a cache.lifetime that never applies, because all requests of the route are authenticated.
 func (s *linter) unusedLifetime(r *plan.Route) {
 	own, rule := r.Spec, r.Tokens
-	if !own.Cache.IsEnabled() || own.Cache.Lifetime == 0 {
+	if !own.Cache.IsEnabled() || own.Cache.Lifetime == nil || *own.Cache.Lifetime == 0 {
 		return
 	}
 	const problem = "has no effect, because every request has an identity: let the backend send public or s-maxage"

@@ -118,6 +118,8 @@ func (p *Policy) newEntry(status int, fields exchange.Fields, delay time.Duratio
 		}
 	case !isStorable(status, c) || (!isHeuristic(status) && !c.public && !c.hasLifetime()):
 		why = fmt.Sprintf("it has the status %d", status)
+	case p.spec.Lifetime != nil && *p.spec.Lifetime == 0 && !c.hasLifetime():
+		why = "it has no lifetime of its own, and cache.lifetime is 0s"
 	case slices.Contains(e.vary, "*") || len(e.vary) > maxVary:
 		why = fmt.Sprintf("its Vary has * or more than %d names", maxVary)
 	case len(e.tags) > maxTags:
@@ -160,8 +162,8 @@ func (p *Policy) setTimes(e *entry, c control, delay time.Duration, who audience
 	case own:
 		e.lifetime = max(0, dateOf(e.fields, "Expires").Sub(date)) // an invalid date is in the past
 	case who == withCookie || who == identified:
-	case p.spec.Lifetime > 0:
-		e.lifetime = time.Duration(p.spec.Lifetime)
+	case p.spec.Lifetime != nil:
+		e.lifetime = time.Duration(*p.spec.Lifetime)
 		e.initial = stated // a slow backend, or its wrong clock, would use up a short lifetime
 	case !e.modified.IsZero():
 		e.lifetime = min(max(0, date.Sub(e.modified)/10), maxHeuristic)

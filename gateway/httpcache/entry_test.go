@@ -81,7 +81,7 @@ func TestEntriesLeaveTheCacheAndItsIndex(t *testing.T) {
 func FuzzNewEntry(f *testing.F) {
 	f.Add("Cache-Control: a=\"b\\\", public\", max-age=5\nSet-Cookie: a=b\nVary: a, b\nAge: 1")
 	f.Fuzz(func(t *testing.T, lines string) {
-		p := &Policy{spec: &spec.Cache{Lifetime: spec.Duration(time.Hour)}}
+		p := &Policy{spec: &spec.Cache{Lifetime: new(spec.Duration(time.Hour))}}
 		e, why := p.newEntry(200, parseFields(lines), 0, identified, "")
 		e.detach()
 		lower := strings.ToLower(lines)

@@ -107,8 +107,8 @@ func TestWhatCountsAsAnIdentity(t *testing.T) {
 		s.load("/b\nCookie: a=b", public, "x")
 		s.equal("a public response", s.stored("/b"), "x")
 	})
-	wantSharing(t, "sets a cookie without a name", spec.Cache{Lifetime: spec.Duration(time.Hour)}, Route{}, "200\nSet-Cookie: =b", []pair{{"", "", false}})
-	wantSharing(t, "cookies", spec.Cache{Lifetime: spec.Duration(time.Hour), Cookies: []string{"lang"}}, Route{}, "200", []pair{
+	wantSharing(t, "sets a cookie without a name", spec.Cache{Lifetime: new(spec.Duration(time.Hour))}, Route{}, "200\nSet-Cookie: =b", []pair{{"", "", false}})
+	wantSharing(t, "cookies", spec.Cache{Lifetime: new(spec.Duration(time.Hour)), Cookies: []string{"lang"}}, Route{}, "200", []pair{
 		{"", "Cookie: =b", false},
 		{"", "Cookie: ;", true},
 	})

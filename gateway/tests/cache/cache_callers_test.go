@@ -186,3 +186,15 @@ func TestRequestIDsDoNotSeparateResponses(t *testing.T) {
 		}
 	}
 }
+
+func TestZeroLifetimeStoresOnlyResponsesWithTheirOwn(t *testing.T) {
+	s := startCached(t, `"cache":{"lifetime":"0s","staleWhileRevalidate":"1h"}`)
+	const modified = "Set-Last-Modified: Mon, 01 Jan 2001 00:00:00 GMT"
+	s.want("1", "", "/", modified)
+	s.want("2", "", "/", modified)
+	s.want("3", "stored", "/own", fresh)
+	s.want("3", "hit", "/own", fresh)
+	if parts := spec.NewerParts("gateway/routes/r", []byte(`{"path":"/","cluster":"c","cache":{"lifetime":"0s"}}`)); len(parts) != 1 {
+		t.Errorf("got the newer parts %v, want cache.lifetime", parts)
+	}
+}

@@ -15,7 +15,10 @@ import (
 var inEveryKey = set("scheme host http_host proxy_host proxy_port server_name server_port request_method request_uri uri is_args args query_string slice_range")
 
 // neverShared contains the variables for requests that the gateway doesn't answer with the responses for others.
-var neverShared = set("http_upgrade http_authorization")
+var neverShared = set("http_upgrade")
+
+// failures contains the arguments of proxy_cache_use_stale to which cache.staleIfError applies.
+var failures = set("error timeout invalid_header http_500 http_502 http_503 http_504")
 
 // maxBypasses limits the routes that a location has for requests that bypass the cache.
 const maxBypasses = 4
@@ -83,7 +86,7 @@ func (c *converter) cache(r *route) {
 			}
 		}
 	}
-	cache.Lifetime = c.lifetime(r.at.all("proxy_cache_valid"))
+	cache.Lifetime = new(c.lifetime(r.at.all("proxy_cache_valid")))
 	if d := r.at.one("proxy_cache_use_stale"); d != nil && d.args[0] != "off" {
 		inactive := "10m" // for so long, nginx keeps a response that nobody requests
 		if zone := c.zone("proxy_cache_path", r.at.value("proxy_cache", "")); zone != nil {
@@ -93,7 +96,7 @@ func (c *converter) cache(r *route) {
 		if slices.Contains(d.args, "updating") {
 			cache.StaleWhileRevalidate = kept
 		}
-		if slices.ContainsFunc(d.args, func(reason string) bool { return reason != "updating" }) {
+		if slices.ContainsFunc(d.args, func(reason string) bool { return failures[reason] }) {
 			cache.StaleIfError = kept
 		}
 	}
@@ -102,7 +105,8 @@ func (c *converter) cache(r *route) {
 
 const maxLifetime = int64(720 * time.Hour)
 
-// lifetime returns the time of proxy_cache_valid for the status 200.
+// lifetime returns the time of proxy_cache_valid for the status 200. Without one it is 0, because nginx then stores only
+// responses that have a lifetime of their own.
 func (c *converter) lifetime(all []*directive) spec.Duration {
 	times, own := map[*directive]int64{}, int64(0)
 	for _, d := range slices.Backward(all) {

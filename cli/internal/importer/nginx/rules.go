@@ -8,6 +8,7 @@ import (
 
 	"grapevine/agent/migrate/proxydefaults"
 	"grapevine/cli/internal/importer"
+	"grapevine/gateway/auth/accessrule"
 	"grapevine/gateway/spec"
 )
 
@@ -17,6 +18,8 @@ type rule struct {
 	// build completes a route for the rule, or for one of its paths.
 	build func(*route)
 	tier  int // see site.assignTiers
+	// exceptionTo is the rule for /a/, if this one is a copy for /a. See site.separateSlashes.
+	exceptionTo *rule
 }
 
 // route is the route for a rule.
@@ -58,9 +61,21 @@ func (c *converter) addRoutes(sites []*site) {
 			r := c.newRoute(each)
 			routes, ranks[r.Route], built[each] = append(routes, r.Route), offsets[s.level]+each.tier, r
 		}
+		markExceptions(built)
 		c.serveProbePaths(s, built)
 	}
 	c.AddRoutes(routes, func(a, b *importer.Route) int { return ranks[a] - ranks[b] })
+}
+
+// markExceptions says that an open route for /a is meant to be open, if the route for /a/ refuses its requests.
+func markExceptions(built map[*rule]*route) {
+	for each, r := range built {
+		around := built[each.exceptionTo]
+		isOpen := r.Respond == nil && r.Redirect == nil && r.Clients == nil && !r.IsProtected()
+		if around != nil && accessrule.Closes(&around.Route.Route) && isOpen {
+			r.AllowAnonymous = true
+		}
+	}
 }
 
 // earlier finds the rules of a site that may match the same paths as another one, without comparing exact paths in pairs.
@@ -129,6 +144,7 @@ func (s *site) separateSlashes() {
 				if j > i {
 					copied := *s.rules[j]
 					copied.paths = paths{kind: exact, text: short}
+					copied.exceptionTo = r
 					all = append(all, &copied)
 				}
 			}

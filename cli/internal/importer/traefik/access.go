@@ -62,9 +62,7 @@ func (c *converter) forwardAuth(r *route, n *source.Node) {
 	if trust := n.Get("trustForwardHeader"); trust.Bool(false) {
 		c.Note(trust, "to do: if the entry point trusts a proxy, list it in trustedProxies of gateway/config/headers; X-Forwarded-* is only trusted from these")
 	}
-	for _, name := range []string{"addAuthCookiesToResponse", "preserveLocationHeader"} {
-		c.Omit(n.Get(name), "the client gets the cookies and the Location of the service unchanged")
-	}
+	c.Omit(n.Get("preserveLocationHeader"), "the client gets the Location of the service unchanged")
 	c.Omit(n.Get("maxResponseBodySize"), "this limit can't be changed")
 	c.NoteRemovedHeaders(n.Get("authRequestHeaders"))
 	r.ForwardAuth = &spec.ForwardAuth{
@@ -73,5 +71,10 @@ func (c *converter) forwardAuth(r *route, n *source.Node) {
 		RequestHeaders:  importer.Unique(source.Texts[spec.HeaderName](n.Get("authRequestHeaders"))),
 		ResponseHeaders: importer.Unique(source.Texts[spec.HeaderName](n.Get("authResponseHeaders"))),
 		PrincipalHeader: spec.HeaderName(n.Get("headerField").Text()),
+		ClientHeaders:   []spec.HeaderName{}, // the default would give clients the service's cookies
+	}
+	if cookies := n.Get("addAuthCookiesToResponse"); source.Texts[string](cookies) != nil {
+		r.ForwardAuth.ClientHeaders = nil
+		c.Note(cookies, "the client gets all cookies of the service, not only these")
 	}
 }

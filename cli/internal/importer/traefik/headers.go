@@ -119,6 +119,7 @@ func (c *converter) cors(r *route, n *source.Node) {
 	if cors.Headers == nil {
 		cors.Headers = []spec.HeaderName{"Accept"} // without a list, the gateway would allow all headers
 	}
+	cors.MaxAge = max(cors.MaxAge, spec.Duration(time.Second)) // without one, browsers would keep a preflight for 10 minutes
 	r.CORS = cors
 }
 
