@@ -66,7 +66,10 @@ func (a *API) getFromFile(c *operation.Call, key kv.Key, view kv.View) error {
 	}
 	consumer := a.Gateway.Table().FileConsumer(plan.IDOf(string(key)))
 	if consumer == nil {
-		return a.missing(key, view)
+		f := failureOf(a.missing(key, view))
+		// While nodes of the previous release are members, the field can't be written.
+		f.NeedsTenant = a.Gateway.Table().Plan().Settings.Tenancy.BindsCallers() && a.LowestLevel() > spec.MinLevel
+		return f
 	}
 	entry := visible(c, kv.Entry{Key: key, Value: spec.Encode(consumer)})
 	if err := c.CheckCopy(string(key), entry.Value); err != nil {

@@ -20,6 +20,7 @@ type Problem struct {
 	Faults         []spec.Fault      `json:"faults,omitempty" doc:"everything that is wrong with the values"`
 	Findings       []finding.Finding `json:"findings,omitempty" doc:"opens_access: what the write would open"`
 	Rev            string            `json:"rev,omitempty" doc:"conflict: the revision that the key has now; compacted: the oldest that is left"`
+	NeedsTenant    bool              `json:"needsTenant,omitempty" doc:"not_found, for a consumer with file=1: a new one should have a tenant, because tenancy has the resolver claim"`
 	File           string            `json:"file,omitempty" doc:"not_found: the configuration file and line that define the key on this node, if there are any"`
 	Prefixes       []string          `json:"prefixes,omitempty" doc:"denied: the prefixes of the keys that the token may use, if they don't allow the request"`
 	NothingWritten bool              `json:"nothingWritten" doc:"nothing was written: the store is unchanged"`
@@ -84,6 +85,8 @@ type Failure struct {
 	// File is the name of the configuration file that defines the requested key, with the position in that file. It is
 	// empty if the store contains the key, or if no file defines the key.
 	File string
+	// NeedsTenant is as in Problem.
+	NeedsTenant bool
 	// prefixes are the prefixes of the token, if they don't allow the request.
 	prefixes []string
 	// MayBeWritten overrides a Code that usually means that nothing was written.
@@ -103,7 +106,7 @@ func (f *Failure) Problem() Problem {
 		Type:   "urn:grapevine:" + strings.ReplaceAll(f.Code.name, "_", "-"),
 		Title:  f.Code.name,
 		Status: f.Code.status, Detail: f.Detail, Code: f.Code.name,
-		Key: f.key, Faults: f.faults, Findings: f.Findings, Rev: f.Rev, File: f.File, Prefixes: f.prefixes,
+		Key: f.key, Faults: f.faults, Findings: f.Findings, Rev: f.Rev, File: f.File, NeedsTenant: f.NeedsTenant, Prefixes: f.prefixes,
 		NothingWritten: f.Code != CodeUnknownOutcome && f.Code != CodeClockSkew && !f.MayBeWritten,
 	}
 }

@@ -33,7 +33,7 @@ func TestConsumersOfAFile(t *testing.T) {
 		{[]string{"key", "ann", "--route", "new-*", "--route", "shop2"}, "", "new-*,shop2", "it may use the routes new-*, shop2; before, it could use the routes shop\n"},
 		{[]string{"key", "ann"}, "", "new-*,shop2", "it may use the routes new-*, shop2\n"},
 		{[]string{"password", "bob", "--password-file", password}, old, "shop", "now replaces the consumer of the configuration file"},
-		{[]string{"key", "new"}, "", "", "it may use all routes\n"},
+		{[]string{"key", "new", "--route", "*"}, "", "*", "it may use all routes\n"},
 	} {
 		exit, _, stderr := p.cli(append([]string{"consumers"}, row.args...)...)
 		if exit != 0 || !strings.Contains(stderr, row.says) {
@@ -118,7 +118,7 @@ consumers:
 	request(200)
 	request(200)
 	request(429)
-	run("consumers list", 0, `007 +active +free +1 +no +never +all\nold +expired `)
+	run("consumers list", 0, `007 +active +free +1 +no +never +all +-\nold +expired `)
 	run("consumers list --search OL -o name", 0, `^old\n$`)
 	run("consumers show 007", 0, `requests +free: 2 of 2 in [0-9-]{7}; 0 in `)
 	run("consumers show 00", 4, `consumer "00": not found`)

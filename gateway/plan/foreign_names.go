@@ -33,6 +33,9 @@ func usesOf(key string, value any, kinds ...spec.NameKind) []spec.NameUse {
 		if len(v.Routes) == 0 {
 			add("routes", spec.RefersToRoute, "*")
 		}
+		if v.Tenant == "" {
+			add("tenant", spec.RefersToTenant, "")
+		}
 	case *spec.Tenant:
 		add("", spec.ClaimsTenant, IDOf(key))
 	case *spec.Tenancy:

@@ -164,8 +164,8 @@ func (c *comparison) requirement(f *field, before, after reflect.Value, path str
 			c.lose(path, "", notEnforced)
 		}
 	case !isSet(before):
-		c.weaker = c.weaker || f.isAnyAudience(after)
-	case f.isAnyAudience(before):
+		c.weaker = c.weaker || f.name == "audience" && f.isWildcard(after) // an absent tenant admits all already
+	case f.isWildcard(before):
 	case f.typ == reflect.TypeFor[[]Step]():
 		c.steps(before.Interface().([]Step), after.Interface().([]Step), path)
 	case before.Kind() == reflect.Slice || before.Kind() == reflect.Map:
@@ -179,9 +179,9 @@ func (c *comparison) requirement(f *field, before, after reflect.Value, path str
 	}
 }
 
-// isAnyAudience reports whether v is the value of a provider's audience that requires less than all others.
-func (f *field) isAnyAudience(v reflect.Value) bool {
-	return f.name == "audience" && v.String() == AnyAudience
+// isWildcard reports whether v is the value of a provider's audience, or of a consumer's tenant, that requires less than all others.
+func (f *field) isWildcard(v reflect.Value) bool {
+	return f.name == "audience" && v.String() == AnyAudience || f.name == "tenant" && v.String() == AllTenants
 }
 
 func (c *comparison) allowList(before, after reflect.Value, path string) {

@@ -194,7 +194,7 @@ func (d *decoder) expectFields(n *syntax.Tree, shape any, path string) {
 	switch shape.(type) {
 	case Credentials, APIKey:
 		shown = &syntax.Tree{At: n.At} // the value is probably a key or a password
-		hint = ": write credentials.apiKey.header=X-API-Key, and create keys with: agent consumers key NAME"
+		hint = ": write credentials.apiKey.header=X-API-Key, and create keys with: agent consumers key NAME --route ID"
 	case Retry:
 		if isOff(n) {
 			hint = ": to repeat no request of this route, write retry: {attempts: 0}, or retry.attempts=0"

@@ -30,6 +30,7 @@ const (
 	RefersToCluster  NameKind = "refers:cluster"
 	RefersToPolicy   NameKind = "refers:policy"
 	RefersToRoute    NameKind = "refers:route"
+	RefersToTenant   NameKind = "refers:tenant"
 	RefersToListener NameKind = "refers:listener"
 	RefersToSecret   NameKind = "refers:secret" // or to a certificate
 	RefersToProvider NameKind = "refers:provider"
@@ -43,7 +44,7 @@ func NameKinds() []NameKind {
 	return []NameKind{
 		ClaimsHost, ClaimsPath, ClaimsAnyPath, ClaimsProbes, ClaimsTenant, ClaimsUser, ClaimsAPIKey, ClaimsHeader, ClaimsPort,
 		ClaimsServerName, ClaimsHandshakes, RefersToCluster, RefersToPolicy, RefersToRoute, RefersToListener, RefersToSecret,
-		RefersToProvider, RefersToFile, RefersToRegistry, RefersToAddress,
+		RefersToProvider, RefersToFile, RefersToRegistry, RefersToAddress, RefersToTenant,
 	}
 }
 

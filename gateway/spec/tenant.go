@@ -83,6 +83,9 @@ func (t *Tenancy) Sources() []string {
 	return append(sources, TenantByHeader)
 }
 
+// BindsCallers reports whether a caller's token determines its tenant, so that callers are not meant to choose one. t may be nil.
+func (t *Tenancy) BindsCallers() bool { return t != nil && slices.Contains(t.Sources(), TenantByClaim) }
+
 func (t *Tenancy) check(c *checks) {
 	unique(c, "resolvers", t.Resolvers)
 	unique(c, "excludedSubdomains", t.ExcludedSubdomains)

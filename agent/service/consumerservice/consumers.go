@@ -29,6 +29,7 @@ type ConsumerStatus struct {
 	Keys        int                 `json:"keys" doc:"the number of its API keys"`
 	Password    bool                `json:"password" doc:"it has a password"`
 	Routes      []spec.RoutePattern `json:"routes,omitempty" doc:"the routes that it may use; absent: all"`
+	Tenant      string              `json:"tenant,omitempty" doc:"the tenant that it belongs to; * or absent: it may use any"`
 	Expires     time.Time           `json:"expires,omitzero" doc:"when its credentials expire; absent: never"`
 }
 
@@ -73,6 +74,7 @@ func statusOf(t *gateway.Table, name string, s *spec.Consumer, now time.Time) Co
 	if s != nil {
 		status.Plan, status.Keys, status.Password = string(s.Plan()), len(s.Keys), s.Password != ""
 		status.Routes, status.Expires = s.Routes, s.Expires.Time
+		status.Tenant = string(s.Tenant)
 		status.PlanMissing = s.Plan() != "" && !t.IsPlan(s.Plan())
 	}
 	return status

@@ -2,9 +2,11 @@ package accesscmd
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,11 +25,12 @@ var Consumers = command.Command{Name: "consumers", OnNode: true, Usage: "manage 
 		Name: "key", Usage: "create an API key for a consumer, and print it", ArgsUsage: "NAME",
 		Description: "The cluster stores only the hash of the key, so it can't be shown again. The previous key stays valid until you create\n" +
 			"another one, so that clients can switch to the new key. Routes require keys if credentials.apiKey is set.\n" +
-			"--route replaces the routes of the consumer, also for its previous key and its password. A consumer of a configuration\n" +
+			"--route and --tenant also apply to the consumer's previous key and its password. A consumer of a configuration\n" +
 			"file is copied to the store first, and no longer read from the file.",
 		Flags: []command.Flag{
 			command.WaitFlag,
-			{Name: "route", Repeated: true, Usage: "replace the consumer's routes with `ID`, which may end with *; may be repeated (default: the previous routes, or all for a new consumer)"},
+			routeFlag,
+			tenantFlag,
 		},
 		Changes: true,
 		Run:     runConsumerKey,
@@ -38,12 +41,25 @@ var Consumers = command.Command{Name: "consumers", OnNode: true, Usage: "manage 
 			"A consumer of a configuration file is copied to the store first, and no longer read from the file.",
 		Flags: []command.Flag{
 			command.WaitFlag,
+			routeFlag,
+			tenantFlag,
 			{Name: "password-file", Usage: "read the password from `FILE`"},
 		},
 		Changes: true,
 		Run:     runConsumerPassword,
 	},
 }, customerCommands...)}
+
+var (
+	routeFlag = command.Flag{
+		Name: "route", Repeated: true,
+		Usage: "replace the consumer's routes with `ID`, which may end with *, or be * for all; may be repeated; required for a new consumer",
+	}
+	tenantFlag = command.Flag{
+		Name:  "tenant",
+		Usage: "bind the consumer to the tenant `ID`, or let it use all with *; required for a new consumer while tenancy has the resolver claim",
+	}
+)
 
 func runConsumerKey(s *command.Session) error {
 	key := rand.Text()
@@ -60,12 +76,7 @@ func runConsumerKey(s *command.Session) error {
 		}
 		consumer.Keys = append(consumer.Keys, spec.TokenHash(hex.EncodeToString(sum[:])))
 		isTemporary = analysis.MarkIssued(consumer)
-		if routes := s.StringSlice("route"); len(routes) > 0 {
-			consumer.Routes = nil
-			for _, route := range routes {
-				consumer.Routes = append(consumer.Routes, spec.RoutePattern(route))
-			}
-		}
+		setScope(s, consumer)
 		after = routeNames(consumer.Routes)
 	})
 	if err != nil {
@@ -95,6 +106,7 @@ func runConsumerPassword(s *command.Session) error {
 	var routes []spec.RoutePattern
 	w, err := changeConsumer(s, func(consumer *spec.Consumer) {
 		consumer.Password = spec.PasswordHash(hash)
+		setScope(s, consumer)
 		routes = consumer.Routes
 	})
 	if err != nil {
@@ -108,6 +120,30 @@ func runConsumerPassword(s *command.Session) error {
 		s.Say("it may use %s", routeNames(routes))
 	}
 	return s.PrintResult(w, w.Key)
+}
+
+// setScope applies routeFlag and tenantFlag.
+func setScope(s *command.Session, consumer *spec.Consumer) {
+	if routes := s.StringSlice("route"); len(routes) > 0 {
+		consumer.Routes = xslices.Map(routes, func(route string) spec.RoutePattern { return spec.RoutePattern(route) })
+	}
+	consumer.Tenant = cmp.Or(spec.ConsumerTenant(s.String("tenant")), consumer.Tenant)
+}
+
+// checkScopeOfNew returns an error unless the flags say what a new consumer may use. Otherwise its key would also open the routes and
+// tenants that are added later.
+func checkScopeOfNew(s *command.Session, needsTenant bool) error {
+	var missing []string
+	if len(s.StringSlice("route")) == 0 {
+		missing = append(missing, "--route ID, or --route '*' for all routes, also later ones")
+	}
+	if needsTenant && s.String("tenant") == "" {
+		missing = append(missing, "--tenant ID, or --tenant '*' for all tenants")
+	}
+	if missing == nil {
+		return nil
+	}
+	return command.UsageError("consumer %q is new, so it needs %s", s.Arg(), strings.Join(missing, "; and "))
 }
 
 // readPassword reads a password from a file, or from the standard input if name is empty. A line break at the end is
@@ -130,7 +166,7 @@ func readPassword(s *command.Session, name string) (password []byte, err error) 
 
 // routeNames describes the routes that a consumer may use.
 func routeNames(routes []spec.RoutePattern) string {
-	if len(routes) == 0 {
+	if len(routes) == 0 || slices.Contains(routes, "*") {
 		return "all routes"
 	}
 	return "the routes " + strings.Join(xslices.Strings(routes), ", ")
@@ -151,6 +187,9 @@ func changeConsumer(s *command.Session, change func(*spec.Consumer)) (w api.Writ
 	err = s.Fetch(read, &now)
 	switch {
 	case command.IsNotFound(err):
+		if err := checkScopeOfNew(s, command.AsFailure(err).NeedsTenant); err != nil {
+			return w, err
+		}
 		r.Header.Set("If-None-Match", "*")
 	case err != nil:
 		return w, err

@@ -66,7 +66,7 @@ func runConsumerList(s *command.Session) error {
 	if err := s.Fetch(command.Request{Endpoint: consumerservice.ListConsumers, Query: searchQuery(s)}, &list); err != nil {
 		return err
 	}
-	t := command.Table{Head: []string{"NAME", "STATE", "PLAN", "KEYS", "PASSWORD", "EXPIRES", "ROUTES"}, Bad: refusedStates}
+	t := command.Table{Head: []string{"NAME", "STATE", "PLAN", "KEYS", "PASSWORD", "EXPIRES", "ROUTES", "TENANT"}, Bad: refusedStates}
 	for _, one := range list.Consumers {
 		t.Add(consumerCells(one)...)
 	}
@@ -78,6 +78,7 @@ func consumerCells(c consumerservice.ConsumerStatus) []string {
 	return []string{
 		c.Name, c.State, cmp.Or(c.Plan, "-") + command.When(c.PlanMissing, " (missing)"), strconv.Itoa(c.Keys), cmp.Or(command.When(c.Password, "yes"), "no"),
 		cmp.Or(command.When(!c.Expires.IsZero(), c.Expires.Format(time.RFC3339)), "never"), cmp.Or(strings.Join(xslices.Strings(c.Routes), ","), "all"),
+		cmp.Or(c.Tenant, "-"),
 	}
 }
 
@@ -88,7 +89,7 @@ func runConsumerShow(s *command.Session) error {
 	}
 	return command.PrintOne(s.Out, found, found.Name, func(w io.Writer) error {
 		t, cells := command.Table{Bad: refusedStates}, consumerCells(found.ConsumerStatus)
-		for i, label := range []string{"name", "state", "plan", "keys", "password", "expires", "routes"} {
+		for i, label := range []string{"name", "state", "plan", "keys", "password", "expires", "routes", "tenant"} {
 			t.Add(label, cells[i])
 		}
 		for _, u := range found.Usage {

@@ -134,7 +134,7 @@ func (c *Invocation) check(known map[string]Flag) error {
 // limitingFlags limit what a change affects, or how long it lasts.
 var limitingFlags = []string{
 	"cas", "for", "hold", "id", "keep", "manager", "max-held", "node", "prefix", "provider", "role", "route",
-	"session-id", "subject", "tag", "token-id", "ttl", "until", "uses",
+	"session-id", "subject", "tag", "tenant", "token-id", "ttl", "until", "uses",
 }
 
 // IgnoredLimits returns a notice for each limit of a change that has no effect: because it is empty, as is an unset variable of a

@@ -26,7 +26,7 @@ func responseFailure(r Request, response *http.Response, body []byte) error {
 	if mime != "application/problem+json" || json.Unmarshal(body, &p) != nil {
 		return NotAnAgent(r, response.Status)
 	}
-	f := &Failure{Code: CodeOf(response.StatusCode, p.Code), Problem: sentence(p), Next: r.Next, InFile: p.File != ""}
+	f := &Failure{Code: CodeOf(response.StatusCode, p.Code), Problem: sentence(p), Next: r.Next, InFile: p.File != "", NeedsTenant: p.NeedsTenant}
 	f.Unaccepted = slices.Compact(xslices.Map(p.Findings, analysis.Name))
 	if !p.NothingWritten {
 		f.Outcome = unknownOutcome

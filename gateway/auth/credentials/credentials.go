@@ -9,6 +9,7 @@ import (
 	"encoding/hex"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 	"unique"
@@ -25,6 +26,8 @@ type Consumers struct {
 	// byKey has the consumers with each API key, by its SHA-256 in hexadecimal digits. byLogin has them by name and by
 	// Username. Requests with an API key or a Username of several consumers are refused.
 	byKey, byLogin shardmap.Map[[]*consumer]
+	// withoutTenant returns the result of Checker.WithoutTenant, which it computes once.
+	withoutTenant func() []string
 }
 
 type consumer struct {
@@ -73,7 +76,23 @@ func (c *Consumers) with(changes map[string]*spec.Consumer) *Consumers {
 			entries(&consumer{name, now, unique.Make(now.Plan())}, enter)
 		}
 	}
-	return &Consumers{byKey.Map, byLogin.Map}
+	next := &Consumers{byKey: byKey.Map, byLogin: byLogin.Map}
+	next.withoutTenant = sync.OnceValue(next.findWithoutTenant)
+	return next
+}
+
+func (c *Consumers) findWithoutTenant() (names []string) {
+	for _, shard := range &c.byLogin {
+		for _, list := range shard {
+			for _, one := range list {
+				if one.Tenant == "" && (len(one.Keys) > 0 || one.Password != "") {
+					names = append(names, one.name)
+				}
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 func enter(in *shardmap.Edit[[]*consumer], key string, one *consumer) {
@@ -115,6 +134,9 @@ func (c *Checker) Change(consumers map[string]*spec.Consumer) {
 		c.Use(c.consumers.Load().with(consumers))
 	}
 }
+
+// WithoutTenant returns the sorted names of the enabled consumers that have a key or a password, but no tenant. The result is shared.
+func (c *Checker) WithoutTenant() []string { return c.consumers.Load().withoutTenant() }
 
 // Step returns the step of a route, or the zero Step if the route needs no credentials.
 func (c *Checker) Step(route string, s *spec.Credentials) exchange.Step {
@@ -195,6 +217,14 @@ var identified exchange.Slot[*consumer]
 func ConsumerOf(x *exchange.Exchange) (name string, plan spec.Name) {
 	if c := identified.Get(x); c != nil {
 		return c.name, c.plan.Value()
+	}
+	return "", ""
+}
+
+// TenantOf returns the name and the field tenant of the consumer whose key or password a request has. Both are "" if there is none.
+func TenantOf(x *exchange.Exchange) (name string, tenant spec.ConsumerTenant) {
+	if c := identified.Get(x); c != nil {
+		return c.name, c.Tenant
 	}
 	return "", ""
 }

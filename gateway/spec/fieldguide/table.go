@@ -137,12 +137,12 @@ var Tasks = []Task{
 	{
 		"require a password", "routes/shop", "credentials.basic=on",
 		"basicAuth auth_basic htpasswd userlist password",
-		"printf %s 'replace this password' | agent consumers password ann", "",
+		"printf %s 'replace this password' | agent consumers password ann --route shop", "",
 	},
 	{
 		"require an API key", "routes/shop", "credentials.apiKey.header=X-API-Key",
 		"key-auth apiKeyAuth auth.apiKey",
-		"agent consumers key partner", "",
+		"agent consumers key partner --route shop", "",
 	},
 	{
 		"require a token", "routes/shop", "requireAuth=true",

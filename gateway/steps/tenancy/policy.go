@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/gateway/auth/credentials"
 	"grapevine/gateway/auth/jwtauth"
 	"grapevine/gateway/errcode"
 	"grapevine/gateway/errcode/failure"
@@ -168,7 +169,15 @@ func (p *Policy) OtherSpellings(path []byte, tenants *Tenants) (name []byte, pat
 func (p *Policy) apply(x *exchange.Exchange, required bool) bool {
 	tenants := p.Tenants(x)
 	var buffer [2 * maxName]byte
-	name, source, problem := p.resolve(x, tenants, &buffer)
+	var name []byte
+	var source string
+	var problem *exchange.Problem
+	if consumer, tenant := credentials.TenantOf(x); !tenant.IsOne() {
+		name, source, problem = p.resolve(x, tenants, &buffer)
+	} else if name, source = p.resolveFor(x, tenant, tenants, &buffer), ofConsumer; name == nil {
+		refuseConsumer(x, consumer)
+		return false
+	}
 	if problem == nil && name != nil {
 		found := tenants.byID.Get(name)
 		if problem = p.refusal(found, name, source, tenants.nameless > 0); problem == nil {
@@ -263,7 +272,7 @@ func (p *Policy) refusal(found *tenant, name []byte, source string, nameless boo
 		return unavailable("A tenant has no valid configuration, and the request could belong to it.")
 	case found == nil && p.unknown && !bytes.Equal(name, invalid):
 		return nil
-	case found == nil && source == spec.TenantByClaim:
+	case found == nil && (source == spec.TenantByClaim || source == ofConsumer):
 		return new(errcode.TenantUnknown.Problem("The caller's tenant is not known here."))
 	case found == nil:
 		return &exchange.Problem{Status: 404, Code: errcode.TenantUnknown.Name, Detail: "There is no such tenant. " + p.howToName()}
@@ -318,6 +327,8 @@ func (p *Policy) describe(source string) string {
 		return "from the subdomain"
 	case spec.TenantByPath:
 		return "from the path"
+	case ofConsumer:
+		return "the tenant of the consumer"
 	case selectedByHeader:
 		return "selected with " + p.header
 	default:

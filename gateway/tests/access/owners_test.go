@@ -157,7 +157,7 @@ func TestClaimsAndReferencesOfOtherKeys(t *testing.T) {
 
 		{withPrefixes, "consumers/own", `{"username":"bob@a.test"}`, ""},
 		{withPrefixes, "consumers/own", `{"username":"Ann@a.test"}`, "a consumer outside"},
-		{withHost, "consumers/own", `{"routes":["own-*"],"limits":{"rate":"caller"}}`, ""},
+		{withHost, "consumers/own", `{"routes":["own-*"],"tenant":"own","limits":{"rate":"caller"}}`, ""},
 		{withHost, "consumers/own", `{"routes":["o*"]}`, "gateway/routes/o*"},
 		{withHost, "consumers/own", `{}`, "gateway/routes/*"},
 

@@ -73,7 +73,7 @@ const columns: Column<Usage>[] = [
 
 /** Lists the consumers whose names contain search, those closest to their quota first. */
 export function consumersPage(search: string): Page {
-  const empty = search ? 'No consumer matches.' : 'There are no consumers yet. Add one with agent consumers key NAME.'
+  const empty = search ? 'No consumer matches.' : 'There are no consumers yet. Add one with agent consumers key NAME --route ID.'
   const table = new Table<Usage>({ columns, key: (u) => `${u.name} ${u.policy} ${u.period}`, empty })
   let list: UsageList | undefined
   let loadedAt = 0
