@@ -142,7 +142,7 @@ func (t *Table) listenersHosts(names []spec.ListenerName) (hosts []spec.Host) {
 // tenantsHosts leaves out the tenants that a canary changes, because an abort couldn't take a certificate back.
 func (t *Table) tenantsHosts() (hosts []spec.Host) {
 	for key, v := range t.plan.Results.Under(plan.TenantPrefix) {
-		if tenant := v.Tenant; !tenant.Invalid && tenant.Spec.IsEnabled() && !t.plan.View.Overlay().Has(kv.Key(key)) {
+		if tenant := v.Tenant; !tenant.Invalid && tenant.Spec.IsEnabled() && !canaryOverlay(t.plan.View).Has(kv.Key(key)) {
 			hosts = append(hosts, tenant.Hosts...)
 		}
 	}

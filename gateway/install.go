@@ -39,10 +39,10 @@ const (
 // install builds a table from the static files and the store, and makes it live. The caller must hold g.mu.
 func (g *Gateway) install(static *spec.File, rule staticFaultRule) error {
 	stored := g.source.View()
-	err := g.installView(static, rule, stored, g.canary.View(stored))
+	err := g.installView(static, rule, stored, g.view(stored))
 	// The values of a canary must not keep this node from serving later revisions. Faults of a new file refuse the file.
 	if _, ofFile := errors.AsType[spec.Faults](err); err != nil && !ofFile && g.canary.Withdraw(firstLine(err)) {
-		return g.installView(static, rule, stored, stored)
+		return g.installView(static, rule, stored, g.view(stored))
 	}
 	return err
 }
@@ -52,8 +52,8 @@ func firstLine(err error) string {
 	return line
 }
 
-// installView builds a table from the static files and view, and makes it live. stored is the store's view. view is either stored, or
-// stored with the values of a canary laid over it. The caller must hold g.mu.
+// installView builds a table from the static files and view, and makes it live. stored is the store's view. view is the result of
+// Gateway.view for it. The caller must hold g.mu.
 func (g *Gateway) installView(static *spec.File, rule staticFaultRule, stored, view kv.View) (err error) {
 	g.computing.Lock()
 	defer g.computing.Unlock()

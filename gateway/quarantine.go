@@ -108,7 +108,7 @@ func (g *Gateway) environment() plan.Environment {
 // and never returns the value of a canary.
 func (g *Gateway) lastGood(key kv.Key) *plan.Version {
 	live := g.live
-	if live != nil && live.View.Overlay().Has(key) {
+	if live != nil && canaryOverlay(live.View).Has(key) {
 		live = cmp.Or(g.Table().stable, &Table{}).plan
 	}
 	if live != nil {

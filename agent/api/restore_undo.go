@@ -8,6 +8,7 @@ import (
 	"grapevine/agent/review"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/rollout"
+	"grapevine/gateway/rollout/unfinished"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 	"grapevine/kv/keyscope"
@@ -33,6 +34,7 @@ func (a *API) undo(c *operation.Call) error {
 	if err := r.checkBase(); err != nil {
 		return err
 	}
+	r.command = fmt.Sprintf("agent config undo %d", rev.Rev)
 	return r.execute(fmt.Sprintf("undo of revision %d", rev.Rev))
 }
 
@@ -44,7 +46,7 @@ func (r *restoration) planUndo(rev kv.Rev) error {
 	}
 	r.undone = map[kv.Key]bool{}
 	for _, c := range restore.Diff(r.c.Seen(before), r.c.Seen(after)) {
-		if _, isRecord := rollout.Owns(c.Key); !isRecord {
+		if _, isRecord := rollout.Owns(c.Key); !isRecord && c.Key != unfinished.Key {
 			r.undone[c.Key] = true
 		}
 	}

@@ -85,8 +85,8 @@ func TestRestoreOfALargeSnapshot(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 	done := want[api.Restored](t, fresh.socket.do("PUT", path, saved), 200)
-	if len(done.Changes) != 101 || fresh.gateway.Table().Hash() != old.gateway.Table().Hash() {
-		t.Errorf("%d changes, want the last 101 and the same table", len(done.Changes))
+	if len(done.Changes) != 102 || fresh.gateway.Table().Hash() != old.gateway.Table().Hash() {
+		t.Errorf("%d changes, want the last 102 and the same table", len(done.Changes))
 	}
 	fresh.put("gateway/config/access", `{"ipDenyList":["10.0.0.1"]}`)
 	preview := want[api.Restored](t, fresh.socket.do("PUT", path+"&dryRun=1", empty), 200)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"slices"
 
 	"grapevine/agent/kubernetes/controller"
 	"grapevine/agent/operation"
@@ -18,6 +19,9 @@ type proposal struct {
 	dryRun bool
 	// access is nil for a write that may open protected requests, such as a rollback.
 	access *accessCheck
+	// record has the comparisons and operations with which a restoration keeps its record. They are the node's own, so they are added
+	// after the checks of the author's permissions.
+	record kv.Txn
 	// elsewhere has the reviews by the nodes whose static files differ from this node's. The key is the branch of the transaction:
 	// true for Then, and false for Else.
 	elsewhere map[bool][]review.Report
@@ -40,6 +44,10 @@ func (a *API) propose(c *operation.Call, p proposal) (result kv.Result, err erro
 		// This asks the leader, so it follows the checks that this node can make alone. It also removes operations, which the
 		// later steps must not see.
 		func() error { return a.guardRequirements(c, &p.txn, p.dryRun) },
+		func() error {
+			p.txn.Compare, p.txn.Then = slices.Concat(p.txn.Compare, p.record.Compare), slices.Concat(p.txn.Then, p.record.Then)
+			return nil
+		},
 		// The remaining steps send the transaction itself to the leader, and share its time limit.
 		func() error { ctx, cancel = context.WithTimeout(ctx, bound); return nil },
 		func() error { return a.checkUndo(ctx, c, p.txn) },

@@ -11,6 +11,8 @@ import (
 
 	"grapevine/agent/secrets"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/rollout"
+	"grapevine/gateway/rollout/unfinished"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
@@ -62,13 +64,26 @@ func size(changes ...Change) (ops, bytes int) {
 
 // Transactions returns the transactions that make the changes: one if they fit, and otherwise several, which must be
 // written in order. A transaction only succeeds if its keys still have the revisions in Change.Before.
-func Transactions(changes []Change) (txns []kv.Txn) {
+func Transactions(changes []Change) []kv.Txn { return divide(changes, kv.MaxTxnOps, kv.MaxTxnBytes) }
+
+// Parts is like Transactions, but leaves room in each transaction for an unfinished.Record and its comparison. It returns at least one.
+func Parts(changes []Change) []kv.Txn {
+	if len(changes) == 0 {
+		return []kv.Txn{{}}
+	}
+	return divide(changes, kv.MaxTxnOps-2, kv.MaxTxnBytes-2*len(unfinished.Key)-kv.MaxValueBytes)
+}
+
+func divide(changes []Change, maxOps, maxBytes int) (txns []kv.Txn) {
+	var named map[kv.Key]bool // within one transaction, the order doesn't matter
+	if ops, bytes := size(changes...); ops > maxOps || bytes > maxBytes {
+		named = namedRoutes(changes)
+	}
 	ops, bytes := 0, 0
-	named := namedRoutes(changes)
 	byRank := func(a, b Change) int { return a.rank(named[a.Key]) - b.rank(named[b.Key]) }
 	for _, c := range slices.SortedStableFunc(slices.Values(changes), byRank) {
 		moreOps, moreBytes := size(c)
-		if ops, bytes = ops+moreOps, bytes+moreBytes; txns == nil || ops > kv.MaxTxnOps || bytes > kv.MaxTxnBytes {
+		if ops, bytes = ops+moreOps, bytes+moreBytes; txns == nil || ops > maxOps || bytes > maxBytes {
 			txns, ops, bytes = append(txns, kv.Txn{}), moreOps, moreBytes
 		}
 		c.addTo(&txns[len(txns)-1])
@@ -89,11 +104,8 @@ func (c Change) addTo(t *kv.Txn) {
 }
 
 // namedRoutes returns the keys of the routes whose backends another changed route or tenant may use as its cluster. Such a route
-// must be written before its users. The result is nil if the changes fit into one transaction, in which the order doesn't matter.
+// must be written before its users.
 func namedRoutes(changes []Change) map[kv.Key]bool {
-	if ops, bytes := size(changes...); ops <= kv.MaxTxnOps && bytes <= kv.MaxTxnBytes {
-		return nil
-	}
 	named := map[kv.Key]bool{}
 	for _, c := range changes {
 		if !kv.Under(plan.RoutePrefix, c.Key) && !kv.Under(plan.TenantPrefix, c.Key) {
@@ -114,8 +126,9 @@ var writeOrder = []string{
 }
 
 // rank returns the position of a change in a restore that needs several transactions. The state after each transaction must be
-// valid and protected, so the order is:
+// valid, so the order is:
 //
+//   - the end of a canary;
 //   - the keys of applications that free space, since nothing refers to them;
 //   - new or changed requirements, revocations and blocks;
 //   - the other new or changed keys, in writeOrder;
@@ -123,6 +136,9 @@ var writeOrder = []string{
 //
 // isCluster is set for a route whose backends are the cluster of other keys.
 func (c Change) rank(isCluster bool) int {
+	if c.Key == rollout.Canary.Key() {
+		return -2
+	}
 	shrinks := c.After == nil || c.Before != nil && len(c.After.Value) < len(c.Before.Value)
 	if shrinks && !kv.Under("gateway", c.Key) && !kv.Under("cluster", c.Key) {
 		return -1

@@ -26,7 +26,7 @@ func Operations(restored any) []operation.Operation {
 
 func deleteGenerated(c *operation.Call) error {
 	c.DeletesGenerated = true
-	return c.Node.Restore(c, "generated keys deleted", deletions)
+	return c.Node.Restore(c, "generated keys deleted", "agent config delete --generated", deletions)
 }
 
 func deletions(current kv.View) (changes []restore.Change, err error) {

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/gateway/rollout/unfinished"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
 )
@@ -60,7 +61,7 @@ func runConfigExport(s *command.Session) error {
 		kind, section, id := splitKey(e.Key)
 		entries, ok := sections[section].(map[string]any)
 		switch {
-		case e.Class == "ephemeral", kind == "cluster", spec.Managed(e.Key), spec.ManagerOf(e.Key, e.Value) != "":
+		case e.Class == "ephemeral", kind == "cluster", spec.Managed(e.Key), e.Key == string(unfinished.Key), spec.ManagerOf(e.Key, e.Value) != "":
 			continue // written by nodes, not by users
 		case !ok || e.Key == keptByPrune:
 			left[kind]++
