@@ -205,6 +205,7 @@ type fileRoute struct{ route *plan.Route }
 
 func (r fileRoute) Planned() *plan.Route { return r.route }
 func (fileRoute) Replaced() *plan.Route  { return nil }
+func (fileRoute) Memo() *selection.Memo  { return new(selection.Memo) }
 
 // warningsOf returns a file's findings about access, limits and loops. The others depend on keys that an excerpt leaves out.
 func warningsOf(file *spec.File) (err error) {
@@ -220,6 +221,7 @@ func warningsOf(file *spec.File) (err error) {
 	change := analysis.Change{Before: empty, After: loaded, Now: time.Now()}
 	change.RoutesBefore = selection.Table{Plan: empty, Served: new(routing.Trie), Cache: new(selection.Cache)}
 	change.RoutesAfter = selection.Table{Plan: loaded, Served: trie.Done(), Cache: new(selection.Cache)}
+	change.RoutesAfter.Protections = change.RoutesBefore.Protections.Next(empty, loaded)
 	for _, f := range analysis.Review(change, analysis.RestrictionBypassed, "limit_miscounts", "redirect_loop") {
 		err = errors.Join(err, f.Notice)
 	}

@@ -81,13 +81,9 @@ func TestImportOfYARPKeepsLimitsForAllRoutes(t *testing.T) {
 
 func validImport(t *testing.T, result *importer.Result) (*spec.File, string) {
 	t.Helper()
-	text, err := configcmd.ImportedFile(result)
+	text, file, _, err := configcmd.ImportedFile(result)
 	if err != nil {
 		t.Fatal(err)
-	}
-	file, err := configcmd.CheckImported(text)
-	if err != nil {
-		t.Fatalf("%v\n%s", err, text)
 	}
 	return file, string(text)
 }

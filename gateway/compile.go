@@ -44,8 +44,10 @@ func (g *Gateway) compile(previous *Table, p *plan.Plan) (*Table, *tableChanges)
 		}
 	}
 	t.lazyCompiler = &compiler{Table: t}
-	t.selection = t.newSelection()
-	if t.selection.HasRules() {
+	t.selection = t.newSelection(c.previous)
+	t.hasRules = t.selection.HasRules()
+	t.guardReport = c.nextGuardReport()
+	if t.hasRules || p.Counts.Limited > 0 {
 		t.derived = &derivedRoutes{compiler: t.lazyCompiler}
 	}
 	t.unrouted = c.lastSteps(&spec.Route{}, t.cors, t.pages)

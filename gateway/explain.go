@@ -43,7 +43,7 @@ type Explanation struct {
 	Route        string `json:"route" doc:"id of the matching route; empty if there is none"`
 	ManagedBy    string `json:"managedBy,omitempty" doc:"the resource from which the matching route is generated, if any"`
 	Closed       string `json:"closed,omitempty" doc:"why the matching route responds with an error instead of serving its resource; absent otherwise"`
-	RestrictedBy string `json:"restrictedBy,omitempty" doc:"id of the route that would get the request without announcements, if it restricts access; its restrictions apply"`
+	RestrictedBy string `json:"restrictedBy,omitempty" doc:"id of another route that protects the path: its restrictions apply, or the request gets 404"`
 	AnsweredBy   string `json:"answeredBy,omitempty" doc:"part of the gateway that responds before a route is chosen: http, health probe, block, https, limits, login or resource metadata; absent otherwise"`
 	Tenant       string `json:"tenant,omitempty" doc:"id of the tenant to which the request belongs, if there is one"`
 	Status       int    `json:"status,omitempty" doc:"status that a client would receive from the gateway itself; absent if a backend is expected to respond, or the request belongs to a login"`

@@ -8,7 +8,6 @@ import (
 
 	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/plan/selection"
 	"grapevine/gateway/routing"
 )
 
@@ -26,7 +25,7 @@ func (t *Table) candidates(ask *routing.Request, taken *route) []Candidate {
 			State: candidateFailed, Why: "its backend may ignore case, and the path in lower case has stricter rules",
 		})
 		ask = new(*ask)
-		ask.Path = selection.AppendLowerCase(nil, ask.Path)
+		ask.Path = routing.AppendLowerCase(nil, ask.Path)
 		whyTaken = "first route for the path in lower case"
 	}
 	for _, c := range t.trie.Candidates(ask) {
@@ -85,7 +84,7 @@ func (t *Table) decide(e *Explanation, x *exchange.Exchange, kind probe, found m
 	default:
 		e.Route, e.ManagedBy, e.Closed = found.route.id, found.route.planned.Spec.ManagedBy, whyClosed(found.route.planned.Spec)
 		if guard := found.route.guard; guard != nil {
-			e.RestrictedBy = guard.id
+			e.RestrictedBy = guard.ID
 		}
 		found.route.canonicalizeTarget(&x.Request, path, query)
 		t.decideRoute(e, x, found.route)

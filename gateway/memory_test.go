@@ -27,7 +27,7 @@ func TestMemoryOfLargeTables(t *testing.T) {
 		store *kv.Store
 		limit int64
 	}{
-		{"route with its own backend", own, 2800},
+		{"route with its own backend", own, 2850},
 		{"announced instance", announced, 2020},
 	} {
 		before := gateway.Heap()

@@ -16,8 +16,8 @@ import (
 	"grapevine/gateway/steps/cors"
 )
 
-// This file builds the routes for requests that are not simply served by the route that they match. An announced route must not lift
-// the restrictions of a configured route whose requests it takes. That configured route is called its "guard". For example, an
+// This file builds the routes for requests that are not simply served by the route that they match. A route must not lift the
+// restrictions of a configured route that protects its path. That configured route is called its "guard". For example, an
 // operator's route /shop/{**rest} needs a token, and a service announces /shop/cart. Requests for /shop/cart then go to the service,
 // but still need the token.
 //
@@ -33,10 +33,11 @@ type derivedRoutes struct {
 }
 
 // newSelection returns the selection.Table that decides which route serves a request. The tries of t must be complete.
-func (t *Table) newSelection() selection.Table {
+func (t *Table) newSelection(previous *Table) selection.Table {
 	return selection.Table{
 		Plan: t.plan, Served: t.trie, Replaced: t.replacedTrie, OpenAPI: t.openAPI,
-		Metered: t.planSteps.any(), HealthOf: t.healthOf, Cache: new(selection.Cache),
+		Protections: previous.selection.Protections.Next(previous.plan, t.plan),
+		Metered:     t.planSteps.any(), HealthOf: t.healthOf, Cache: new(selection.Cache),
 	}
 }
 
@@ -59,9 +60,12 @@ func (r *route) Replaced() *plan.Route {
 	return r.replaced.planned
 }
 
+// Memo implements selection.Entry.
+func (r *route) Memo() *selection.Memo { return &r.memo }
+
 // routeFor returns the route that serves a request, given its match in the table.
 func (t *Table) routeFor(q *routing.Request, m routing.Match) (*route, error) {
-	if t.derived == nil {
+	if t.derived == nil || (!t.hasRules && !t.selection.EvadesLimits(q.Path)) {
 		return routeOf(m.Rule), m.Err
 	}
 	result := t.selection.Decide(q, m)
@@ -88,8 +92,8 @@ func (t *Table) compiledRoute(planned *plan.Route) *route {
 	case t.plan.Settings.OpenAPIRoute:
 		return t.openAPIRoute
 	}
-	r := t.routes.Get(planned.Key)
-	if planned == r.Replaced() {
+	r := t.routes.Get(planned.Key) // nil if it is disabled
+	if r != nil && planned == r.Replaced() {
 		return r.replaced
 	}
 	return r
@@ -99,7 +103,7 @@ func (t *Table) compiledRoute(planned *plan.Route) *route {
 // That request is a GET for the first host and the shortest path of r. It returns r if r inherits no restrictions, or has no path
 // template.
 func (t *Table) typicalServingRoute(r *route) *route {
-	if !r.planned.InheritsAccess() || len(r.rules) == 0 || r.rules[0].Regex != nil {
+	if (!r.planned.InheritsAccess() && t.guardsOf(r) == nil) || len(r.rules) == 0 || r.rules[0].Regex != nil {
 		return r
 	}
 	var path bytes.Buffer
@@ -124,7 +128,7 @@ func (t *Table) typicalServingRoute(r *route) *route {
 
 // newDerivedRoute builds the route that serves, or refuses, the requests with a decision.
 func (c *compiler) newDerivedRoute(d selection.Decision) *route {
-	r, guard := c.compiledRoute(d.Route), c.compiledRoute(d.Guard)
+	r := c.compiledRoute(d.Route)
 	if d.Closed == selection.Inactive {
 		return c.newInactiveRoute(r)
 	}
@@ -133,7 +137,7 @@ func (c *compiler) newDerivedRoute(d selection.Decision) *route {
 		id: r.id, planned: c.selection.Effective(d), rules: r.rules, policy: r.policy,
 		cluster: r.cluster, lazy: r.lazy, split: r.split, replaced: r.replaced, routeState: new(*r.routeState),
 	}
-	guarded.guard, guarded.metered = guard, c.compiledRoute(d.Quota)
+	guarded.guard, guarded.metered = d.Guard, c.compiledRoute(d.Quota)
 	guarded.metrics.Store(c.gateway.metrics.of(r))
 	switch d.Closed {
 	case selection.Reserved:
@@ -142,10 +146,16 @@ func (c *compiler) newDerivedRoute(d selection.Decision) *route {
 	case selection.Replaced:
 		guarded.chain.Store(refusal(own.lastSteps(), exchange.Step{Name: "replaced route", Request: guarded.failReplaced}))
 		return guarded
+	case selection.Protected:
+		guarded.chain.Store(refusal(own.lastSteps(), exchange.Step{Name: "protected path", Request: failProtected(d.Guard.ID)}))
+		return guarded
+	}
+	if d.Withholds {
+		guarded.withheld = withholding(c.selection.Withheld(d.Route))
 	}
 	if guarded.planned.Invalid {
 		guarded.dropContent()
-	} else if guard != nil {
+	} else if d.Guard != nil {
 		c.useGuards(guarded, d)
 	}
 	if own := guarded.planned.CORS(); own != nil {
@@ -188,7 +198,7 @@ func (c *compiler) useGuards(r *route, d selection.Decision) {
 // another path.
 func (r *route) failReplaced(x *exchange.Exchange) bool {
 	if x.DryRun != nil {
-		errcode.NoRoute.Predict(x, fmt.Sprintf("The request belongs to the restricted route %s of a file. Instances announce that route with another path.", r.guard.id))
+		errcode.NoRoute.Predict(x, fmt.Sprintf("The request belongs to the restricted route %s of a file. Instances announce that route with another path.", r.guard.ID))
 	}
 	x.Fail(errcode.NoRoute.Problem(noRoute))
 	return false
@@ -197,7 +207,7 @@ func (r *route) failReplaced(x *exchange.Exchange) bool {
 // failElsewhere responds with 404. The request's path belongs to a route that exists only on other listeners.
 func (r *route) failElsewhere(x *exchange.Exchange) bool {
 	if x.DryRun != nil {
-		errcode.NoRoute.Predict(x, fmt.Sprintf("The request belongs to route %s, which is on other listeners. An announced route can't take its paths.", r.guard.id))
+		errcode.NoRoute.Predict(x, fmt.Sprintf("The request belongs to route %s, which is on other listeners. An announced route can't take its paths.", r.guard.ID))
 	}
 	x.Fail(errcode.NoRoute.Problem(noRoute))
 	return false
@@ -210,7 +220,7 @@ func (r *route) guardNote() exchange.Step {
 	}
 	return exchange.Step{Name: "inherited restrictions", Request: func(x *exchange.Exchange) bool {
 		if x.DryRun != nil {
-			x.DryRun.Note(fmt.Sprintf("those of the %s route %s, which would get the request without announcements", r.guard.planned.Layer, r.guard.id))
+			x.DryRun.Note(fmt.Sprintf("those of the %s route %s, which protects this path", r.guard.Layer, r.guard.ID))
 		}
 		return true
 	}}

@@ -92,14 +92,33 @@ func tracedRequests(percent int) []kv.Op {
 	return []kv.Op{kv.Put("gateway/config/tracing", fmt.Appendf(nil, `{"endpoint":"http://127.0.0.1:4318","sample":%d}`, percent))}
 }
 
+// insideProtectedRoute has a route for the request that gets the checks of another one.
+func insideProtectedRoute(b testing.TB) []kv.Op {
+	backend := gatewaytest.StartFixedBackend(b)
+	return []kv.Op{
+		kv.Put("gateway/routes/staff", []byte(gatewaytest.Forwarding(`"path":"/r","ipAllowList":["127.0.0.0/8"]`, backend))),
+		kv.Put("gateway/routes/inside", []byte(gatewaytest.Forwarding(`"path":"/r/a"`, backend))),
+	}
+}
+
+// besideProtectedRoute has a route for the request whose backend has a protected path, on all hosts and on one.
+func besideProtectedRoute(b testing.TB) []kv.Op {
+	backend := gatewaytest.StartFixedBackend(b)
+	return []kv.Op{
+		kv.Put("gateway/routes/staff", []byte(gatewaytest.Forwarding(`"path":"/r/b/c","ipAllowList":["10.0.0.0/8"]`, backend))),
+		kv.Put("gateway/routes/hosted", []byte(gatewaytest.Forwarding(`"hosts":["a.test"],"path":"/r/c/d","ipAllowList":["10.0.0.0/8"]`, backend))),
+		kv.Put("gateway/routes/beside", []byte(gatewaytest.Forwarding(`"path":"/r/{**rest}","order":-1`, backend))),
+	}
+}
+
 func BenchmarkProxy(b *testing.B) {
 	for name, more := range map[string][]kv.Op{
 		"plain": nil, "guarded": guardedRoute(b), "limited": limitedRoute(b), "tenants": manyTenants(b), "forward authentication": authenticatedRoute(b),
 		"quota":                         {kv.Put("gateway/policies/q", []byte(`{"by":"all","quota":{"limit":1000000000}}`)), kv.Put("gateway/config/edge", []byte(`{"rate":"q"}`))},
 		"cached forward authentication": authenticatedRoute(b, "Cache-Control: max-age=3600\r\n"),
 		"mirrored":                      mirroredRoute(b, 100), "not mirrored": mirroredRoute(b, 0),
-		"requirements": manyRequirements(),
-		"cache hit":    {gatewaytest.CachedRoute(b, "")}, "traced": tracedRequests(100), "tracing without samples": tracedRequests(0),
+		"requirements": manyRequirements(), "inside a protected route": insideProtectedRoute(b), "beside a protected route": besideProtectedRoute(b),
+		"cache hit": {gatewaytest.CachedRoute(b, "")}, "traced": tracedRequests(100), "tracing without samples": tracedRequests(0),
 	} {
 		b.Run(name, func(b *testing.B) {
 			ask := gatewaytest.NewProxyClient(b, more...)
@@ -133,6 +152,8 @@ func TestProxyAllocatesNothing(t *testing.T) {
 		"requirements":                  manyRequirements(),
 		"with listeners":                {kv.Put("gateway/listeners/https", []byte(`{"probes":{"live":[]}}`))},
 		"guarded":                       guardedRoute(t),
+		"inside a protected route":      insideProtectedRoute(t),
+		"beside a protected route":      besideProtectedRoute(t),
 		"limited":                       limitedRoute(t),
 		"tenants":                       manyTenants(t),
 		"not mirrored":                  mirroredRoute(t, 0),

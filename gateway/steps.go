@@ -39,6 +39,7 @@ func (c *compiler) steps(r *route) *chain {
 	// The identity headers are set after the steps above. These headers replace the headers of a trusted proxy, which
 	// could name a different caller than the gateway has identified.
 	identified := exchange.Steps{
+		r.withholdStep(),
 		c.identity.Step(r.id, forwardAuthorization(s), len(callers) > 0),
 		forwardQueryToken(s),
 		auth.Headers,

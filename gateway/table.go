@@ -32,11 +32,13 @@ type Table struct {
 	builtAt   time.Time
 	buildTime time.Duration
 
-	inner        exchange.Handler                 // the dispatch, wrapped in the embedding program's middleware
-	lazyCompiler *compiler                        // builds the parts that are made when a request first needs them
-	trie         *routing.Trie                    // matches requests to routes
-	selection    selection.Table                  // decides, given the match, which route serves a request and with which restrictions
-	derived      *derivedRoutes                   // nil if each request is simply served by the route that it matches
+	inner        exchange.Handler // the dispatch, wrapped in the embedding program's middleware
+	lazyCompiler *compiler        // builds the parts that are made when a request first needs them
+	trie         *routing.Trie    // matches requests to routes
+	selection    selection.Table  // decides, given the match, which route serves a request and with which restrictions
+	derived      *derivedRoutes   // nil if each request is simply served by the route that it matches
+	hasRules     bool             // the result of selection.HasRules
+	guardReport  *guardReport
 	replacedTrie *routing.Trie                    // the routes of files in whose place an announced route with the same id is served
 	routes       sortedmap.Map[*route]            // by key
 	clusters     sortedmap.Map[*upstream.Cluster] // named clusters by key
@@ -58,6 +60,7 @@ type route struct {
 	policy    routing.Policy
 	metrics   atomic.Pointer[routeMetrics] // nil until it is needed, see metrics.of
 	consumers pressure.ConsumerCache
+	memo      selection.Memo
 
 	chain atomic.Pointer[chain] // nil until a plain route is used, see Table.chainOf
 
@@ -140,10 +143,11 @@ type RouteStatus struct {
 	Hidden      bool     `json:"hidden,omitempty" doc:"shadowed because a route of a higher layer has the same id"`
 	ServingRev  string   `json:"servingRev,omitempty" doc:"revision of the live version; absent for announced and static routes, and if the route responds with 503"`
 
-	Requires []string `json:"requires,omitempty" doc:"the credentials that it needs: apiKey, password, token, login, forwardAuth or clientCertificate; of apiKey and password, one is enough"`
-	Limited  bool     `json:"limited,omitempty" doc:"it has limits of its own"`
-	Policies []string `json:"policies,omitempty" doc:"the rate limits among them"`
-	Cache    bool     `json:"cache,omitempty" doc:"it uses the response cache"`
+	Requires    []string `json:"requires,omitempty" doc:"the credentials that it needs: apiKey, password, token, login, forwardAuth or clientCertificate; of apiKey and password, one is enough"`
+	ProtectedBy []string `json:"protectedBy,omitempty" doc:"ids of up to five routes that protect some of its paths: these requests get their checks, or 404"`
+	Limited     bool     `json:"limited,omitempty" doc:"it has limits of its own"`
+	Policies    []string `json:"policies,omitempty" doc:"the rate limits among them"`
+	Cache       bool     `json:"cache,omitempty" doc:"it uses the response cache"`
 
 	Requirements []string `json:"requirements,omitempty" doc:"ids of the requirements that may select its requests"`
 }
@@ -174,8 +178,9 @@ const (
 // status describes a route of the table, including whether it is inactive or shadowed by another route.
 func (t *Table) status(r *route) RouteStatus {
 	row := statusOf(r.planned)
+	row.ProtectedBy = t.guardsOf(r)
 	if guarded := t.typicalServingRoute(r); guarded != nil && guarded != r && !guarded.planned.Invalid {
-		row.Requires = requirementsOf(guarded.planned) // an announced route inherits them
+		row.Requires = requirementsOf(guarded.planned) // it inherits them
 	}
 	for _, related := range t.requirements.Of(r.planned) {
 		row.Requirements = slices.Compact(append(row.Requirements, related.ID))

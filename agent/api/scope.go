@@ -6,7 +6,9 @@ import (
 	"grapevine/agent/operation"
 	"grapevine/agent/review"
 	"grapevine/gateway/auth/block"
+	"grapevine/gateway/plan"
 	"grapevine/gateway/rollout"
+	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
 
@@ -62,8 +64,12 @@ func (a *API) reviewer() review.Node {
 	n := review.Of(nil)
 	n.Table = a.table()
 	n.ClientOf = a.Leases.ClientOf
+	n.HasOlderNodes = a.Readable != nil && a.Readable(plan.RoutePrefix, spec.Newer{Level: protectionLevel}) != nil
 	if a.Gateway != nil {
 		n.Find = a.Gateway.OwnershipViolations
 	}
 	return n
 }
+
+// protectionLevel is the first feature level at which a node protects paths from other routes.
+const protectionLevel = 12

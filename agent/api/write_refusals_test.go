@@ -13,6 +13,7 @@ import (
 	"grapevine/agent/operation"
 	"grapevine/gateway/analysis"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -82,42 +83,46 @@ func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
 	const closeAdmin = "PUT routes/closed path=/admin/{**r},respond.status=403"
 	onPrivateListener := []string{"DELETE routes/site", "PATCH routes/admin ipAllowList=null,listeners=internal"}
 	onOwnCluster := []string{"PUT clusters/slow destinations.a.address=http://127.0.0.1:9002", "PUT routes/export path=/admin/export,cluster=slow"}
+	onOtherHost := append(onOneHost, onOwnCluster[0], "PUT routes/site hosts=b.test,path=/{**r},cluster=slow")
+	const otherSite = "PUT routes/site hosts=b.test,path=/{**r},backends="
 	for name, c := range map[string]struct {
 		before  []string // after openSite and protectedAdmin
 		write   string
 		refused string // "": it is written
 	}{
-		"a route for a timeout":        {nil, openExport + ",timeout=90s", exportBypasses},
 		"a dry run":                    {nil, "DELETE routes/admin?dryRun=1", siteOpens},
-		"a route for one host":         {nil, "PUT routes/export path=/{**r},hosts=a.test" + sameBackend, exportBypasses},
 		"a wider allow list":           {nil, openExport + ",ipAllowList=[10.0.0.0/8,192.0.2.0/24]", exportBypasses},
 		"a deletion":                   {nil, "DELETE routes/admin", siteOpens},
 		"a recursive deletion":         {nil, "DELETE routes/admin?recurse=1", siteOpens},
-		"a disabled route":             {nil, "PATCH routes/admin enabled=false", siteOpens},
 		"fewer methods":                {nil, "PATCH routes/admin methods=POST", siteBypasses},
 		"another path":                 {nil, "PATCH routes/admin path=/backoffice/{**r}", siteOpens},
 		"a transaction":                {nil, `POST txn {"then":[` + deleteAdmin + `]}`, siteOpens},
 		"its other branch":             {nil, `POST txn {"compare":[{"key":"gateway/routes/site","target":"absent"}],"else":[` + deleteAdmin + `]}`, siteOpens},
-		"the end of inheritAccess":     {[]string{openExport + ",inheritAccess=true"}, openExport, exportBypasses},
-		"a change to the same backend": {[]string{"PUT routes/export path=/admin/export" + otherBackend}, openExport, "requests_opened:gateway/routes/export"},
-		"a route without its hosts":    {onOneHost, openExport + ",timeout=90s", exportBypasses},
-		"a catch-all for all hosts":    {onOneHost, openSite, siteBypasses},
 		"a catch-all for another host": {onOneHost, openSite + ",hosts=b.test", siteBypasses},
-		"a cluster that joins it":      {onOwnCluster, "PUT clusters/slow destinations.a.address=http://127.0.0.1:9001", "requests_opened:gateway/routes/export"},
 
-		"a cluster that joins it as localhost": {onOwnCluster, "PUT clusters/slow destinations.a.address=http://localhost:9001", "requests_opened:gateway/routes/export"},
+		"a cluster that joins it as localhost": {onOtherHost, "PUT clusters/slow destinations.a.address=http://localhost:9001", siteBypasses},
 
-		"localhost for 127.0.0.1":          {nil, "PUT routes/export path=/admin/export,backends=http://localhost:9001", exportBypasses},
-		"the IPv6 loopback address":        {nil, `PUT routes/export path=/admin/export,backends="http://[::1]:9001"`, exportBypasses},
-		"a port that is left out":          {[]string{"PATCH routes/admin backends=http://app:80"}, "PUT routes/export path=/admin/export,backends=http://app", exportBypasses},
-		"a public catch-all":               {onPrivateListener, openSite, siteBypasses},
-		"a public catch-all for a host":    {onPrivateListener, openSite + ",hosts=b.test", siteBypasses},
-		"a catch-all with a password":      {onPrivateListener, openSite + ",credentials.basic=on", siteBypasses},
-		"a 403 without its host":           {append(onPrivateListener, closeAdmin), openSite + ",hosts=b.test", siteBypasses},
-		"the deletion of the 403":          {append(onPrivateListener, closeAdmin, openSite), "DELETE routes/closed", siteBypasses},
-		"a narrower 403":                   {append(onPrivateListener, closeAdmin, openSite), "PATCH routes/closed path=/admin/users", siteBypasses},
-		"a public part of a private path":  {onPrivateListener, openExport + ",timeout=90s", exportBypasses},
-		"a private route that is replaced": {onPrivateListener, `POST txn {"then":[` + deleteAdmin + "," + txnPutting("site", "path=/{**r}"+sameBackend) + `]}`, siteBypasses},
+		"localhost for 127.0.0.1":          {onOneHost, otherSite + "http://localhost:9001", siteBypasses},
+		"the IPv6 loopback address":        {onOneHost, otherSite + `"http://[::1]:9001"`, siteBypasses},
+		"a port that is left out":          {append(onOneHost, "PATCH routes/admin backends=http://app:80"), otherSite + "http://app", siteBypasses},
+		"a private route that is replaced": {onPrivateListener, `POST txn {"then":[` + deleteAdmin + "," + txnPutting("site", "path=/{**r}"+sameBackend) + `]}`, siteOpens},
+
+		// These paths stay protected.
+		"a route for a timeout":           {nil, openExport + ",timeout=90s", ""},
+		"a route for one host":            {nil, "PUT routes/export path=/{**r},hosts=a.test" + sameBackend, ""},
+		"a disabled route":                {nil, "PATCH routes/admin enabled=false", ""},
+		"the end of inheritAccess":        {[]string{openExport + ",inheritAccess=true"}, openExport, ""},
+		"a change to the same backend":    {[]string{"PUT routes/export path=/admin/export" + otherBackend}, openExport, ""},
+		"a route without its hosts":       {onOneHost, openExport + ",timeout=90s", ""},
+		"a catch-all for all hosts":       {onOneHost, openSite, ""},
+		"a cluster that joins it":         {onOwnCluster, "PUT clusters/slow destinations.a.address=http://127.0.0.1:9001", ""},
+		"a public catch-all":              {onPrivateListener, openSite, ""},
+		"a public catch-all for a host":   {onPrivateListener, openSite + ",hosts=b.test", ""},
+		"a catch-all with a password":     {onPrivateListener, openSite + ",credentials.basic=on", ""},
+		"a 403 without its host":          {append(onPrivateListener, closeAdmin), openSite + ",hosts=b.test", ""},
+		"the deletion of the 403":         {append(onPrivateListener, closeAdmin, openSite), "DELETE routes/closed", ""},
+		"a narrower 403":                  {append(onPrivateListener, closeAdmin, openSite), "PATCH routes/closed path=/admin/users", ""},
+		"a public part of a private path": {onPrivateListener, openExport + ",timeout=90s", ""},
 
 		"a private path that is closed":  {append(onPrivateListener, closeAdmin), openSite, ""},
 		"a private catch-all":            {onPrivateListener, openSite + ",listeners=partners", ""},
@@ -328,9 +333,6 @@ func TestStoredRouteOfAServiceDoesNotPublishPrivatePaths(t *testing.T) {
 	if _, _, err := n.leases.Announce(t.Context(), a, ""); err != nil {
 		t.Fatal(err)
 	}
-	const write = "PUT routes/site hosts=shop.test,path=/{**r},cluster=site,timeout=5s"
-	if got := refusedNames(t, n.change(write, "")); !slices.Equal(got, []string{siteBypasses}) {
-		t.Errorf("refused for %q, want %s", got, siteBypasses)
-	}
-	n.mustChange(write + ",inheritAccess=true")
+	written := n.change("PUT routes/site hosts=shop.test,path=/{**r},cluster=site,timeout=5s", "")
+	testutil.Contains(t, written.body, `its requests for /admin get 404`)
 }

@@ -102,7 +102,7 @@ func (n Node) Answer(ctx context.Context, current kv.View, q Request) (a Respons
 	}
 	if err == nil {
 		keys, _ := candidate.ChangedSince(current) // it is the next revision
-		a.Findings = n.Effects(ctx, current, candidate, keys, keyscope.Scope{}).Findings()
+		a.Findings = n.Effects(ctx, current, candidate, keys, q.Scope).Findings()
 	}
 	return a.printable(), err
 }

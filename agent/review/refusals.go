@@ -1,11 +1,13 @@
 package review
 
 import (
+	"cmp"
 	"context"
 
 	"grapevine/gateway/analysis"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
+	"grapevine/kv/keyscope"
 )
 
 // Replacement is a write of a whole value, in the form that its author has sent. The author may not have seen the stored value,
@@ -20,9 +22,8 @@ type Replacement struct {
 // one of them changes before the write is committed, the write must be checked again.
 //
 // A node without a gateway checks only the replacements. An error means that ctx has ended, so that the findings are incomplete.
-func (n Node) Refusals(ctx context.Context, before, after kv.View, replacements []Replacement) (report analysis.Report, premises []kv.Key, err error) {
-	change := n.Table.Change(before, after)
-	change.Done = ctx.Done()
+func (n Node) Refusals(ctx context.Context, before, after kv.View, scope keyscope.Scope, replacements []Replacement) (report analysis.Report, premises []kv.Key, err error) {
+	change := n.change(ctx, before, after, scope)
 	for _, r := range replacements {
 		premises = append(premises, r.Key)
 		stored, next := storedRoute(before, r.Key), storedRoute(after, r.Key)
@@ -34,10 +35,8 @@ func (n Node) Refusals(ctx context.Context, before, after kv.View, replacements 
 			continue
 		}
 		merged, _ := spec.Merge(string(r.Key), spec.Encode(stored), r.Data, r.Form) // it is readable even if its fields conflict
-		if route, isRoute := merged.Value.(*spec.Route); isRoute {
-			stored = route
-		}
-		report = append(report, analysis.Omitted(change, string(r.Key), stored, next)...)
+		both, _ := merged.Value.(*spec.Route)
+		report = append(report, analysis.Omitted(change, string(r.Key), stored, cmp.Or(both, stored), next)...)
 	}
 	if n.Table == nil {
 		return report, premises, nil

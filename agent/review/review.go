@@ -22,6 +22,8 @@ type Node struct {
 	Find func(current, candidate kv.View, w plan.Writer) (spec.Faults, error)
 	// ClientOf returns who has announced an instance, if this node knows that. It is passed on as analysis.Change.ClientOf.
 	ClientOf func(kv.Key) (plan.Announcer, bool)
+	// HasOlderNodes is passed on as analysis.Change.HasOlderNodes.
+	HasOlderNodes bool
 }
 
 // Of returns the Node with the live table of a gateway, which may be nil.
@@ -121,11 +123,16 @@ func (n Node) Effects(ctx context.Context, before, after kv.View, keys []kv.Key,
 		}
 		return report
 	}
+	return analysis.Review(n.change(ctx, before, after, scope))
+}
+
+// change describes a write by a token with a scope. Its review ends with ctx.
+func (n Node) change(ctx context.Context, before, after kv.View, scope keyscope.Scope) analysis.Change {
 	change := n.Table.Change(before, after)
 	change.Done = ctx.Done()
-	change.ClientOf = n.ClientOf
+	change.ClientOf, change.HasOlderNodes = n.ClientOf, n.HasOlderNodes
 	if scope.Limited() {
 		change.Writer = new(WriterOf(scope))
 	}
-	return analysis.Review(change)
+	return change
 }

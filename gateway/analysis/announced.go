@@ -74,7 +74,7 @@ func droppedFields(announced *spec.Route, r *plan.Route) (fields []string) {
 	if !slices.ContainsFunc(r.Forwards(), func(c *plan.ClusterRef) bool { return c.Named && c.ID == r.ID }) {
 		fields = append(fields, "cluster="+r.ID)
 	}
-	if announced.RequireAuth && !needsToken(r) {
+	if announced.RequireAuth && !r.NeedsToken() {
 		fields = append(fields, "requireAuth")
 	}
 	if announced.Auth != nil && !requiresClaims(r, announced.Auth.Claims) {
@@ -85,7 +85,7 @@ func droppedFields(announced *spec.Route, r *plan.Route) (fields []string) {
 
 // requiresClaims reports whether r requires a token with all these claims.
 func requiresClaims(r *plan.Route, claims []spec.Claim) bool {
-	return needsToken(r) && accessrule.HasClaims(r.Tokens.Claims, claims)
+	return r.NeedsToken() && accessrule.HasClaims(r.Tokens.Claims, claims)
 }
 
 // CopyProblem returns why an operator's copy of the announced route r, without access rules, could admit more requests than r

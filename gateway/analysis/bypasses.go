@@ -8,7 +8,6 @@ import (
 
 	"grapevine/gateway/auth/accessrule"
 	"grapevine/gateway/plan"
-	"grapevine/gateway/plan/selection"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 )
@@ -87,7 +86,7 @@ func (s *bypassSearch) weigh(q *routing.Request, r, guard *plan.Route) (code str
 	if s.Requirements != nil {
 		if own := s.demandsOn(s.after(), r, q); own.required {
 			wanted := s.after().ownDemands(guard)
-			if guard.Spec.Clients != nil && !selectsAll(guard.Spec.Clients, r.Spec.Clients) {
+			if len(guard.Spec.Clients) > 0 && !selectsAll(guard.Spec.Clients, r.Spec.Clients) {
 				wanted.Set = wanted.With(&spec.Requirement{IPAllowList: guard.Spec.Clients})
 			}
 			return demandsReduced, !s.all && own.loses(wanted, accessrule.ReviewOfBypasses)
@@ -154,7 +153,7 @@ var (
 // If guard existed before, and the open route is new, the result is false: until now, those paths were served only on guard's
 // port.
 func (s *bypassSearch) isSecondPort(guard *plan.Route, public []*plan.Route) bool {
-	if !s.checksOf(guard).Private() || guard.Spec.Clients != nil || s.rechecked != nil {
+	if !s.checksOf(guard).Private() || len(guard.Spec.Clients) > 0 || s.rechecked != nil {
 		return false
 	}
 	for _, name := range guard.Spec.Listeners {
@@ -170,7 +169,7 @@ func (s *bypassSearch) isSecondPort(guard *plan.Route, public []*plan.Route) boo
 			return false
 		}
 		own, other := s.kindOf(r), s.kindOf(guard)
-		isOpen := r.Spec.Clients == nil && !noChecks.loses(own.checks, accessrule.ReviewOfRoutes) && !noChecks.loses(other.checks, accessrule.ReviewOfRoutes)
+		isOpen := len(r.Spec.Clients) == 0 && !noChecks.loses(own.checks, accessrule.ReviewOfRoutes) && !noChecks.loses(other.checks, accessrule.ReviewOfRoutes)
 		return isOpen && own.paths == other.paths && own.methods == other.methods
 	})
 }
@@ -240,7 +239,7 @@ func (s *bypassSearch) tryPath(r, guard *plan.Route, path string) {
 // inOtherCase returns path in lower case, or in upper case if it has no capitals. Lower case is preferred, because it evades a
 // guard for /Admin. A guard for /admin also gets the requests for /ADMIN.
 func inOtherCase(path string) string {
-	if lower := string(selection.AppendLowerCase(nil, []byte(path))); lower != path {
+	if lower := string(routing.AppendLowerCase(nil, []byte(path))); lower != path {
 		return lower
 	}
 	return strings.ToUpper(path)

@@ -26,6 +26,8 @@ type Change struct {
 	Now                       time.Time
 	// Requirements are the requirements of After, and RequirementsBefore the requirements of Before.
 	Requirements, RequirementsBefore *requirement.Set
+	// HasOlderNodes is set if a node of the previous release is a member. It doesn't protect paths from other routes.
+	HasOlderNodes bool
 	// Writer is set if the author's API token is limited to certain keys.
 	Writer *plan.Writer
 	// Node describes the reviewing node as it would be with After, and NodeBefore as it is with Before.
@@ -58,6 +60,7 @@ type Change struct {
 	// neighbors has an index for each trie that near has searched.
 	neighbors map[*routing.Trie]*routing.Neighbors
 
+	protected  *protectedSamples // the cached result of protectedSamples
 	edited     *[]plan.Change    // the cached result of edits
 	renamed    map[string]string // the cached result of origins
 	rechecked  map[string]bool   // only in the reversed change that newIn makes: the keys that have findings

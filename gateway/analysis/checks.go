@@ -40,7 +40,7 @@ func (s *sampler) classOf(r *plan.Route) *checks {
 	}
 	rules := noChecks.Route.WithRestrictionsOf(r.Spec)
 	rules.RequireAuth, rules.Auth = false, nil
-	if needsToken(r) {
+	if r.NeedsToken() {
 		rules.Auth = &spec.RouteAuth{Provider: spec.Name(r.Tokens.Provider), Claims: r.Tokens.Claims, RequireProof: r.Tokens.RequireProof}
 	}
 	class := string(spec.Encode(rules))
@@ -49,8 +49,6 @@ func (s *sampler) classOf(r *plan.Route) *checks {
 	}
 	return s.classes[class]
 }
-
-func needsToken(r *plan.Route) bool { return r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired }
 
 // loses reports whether c lacks one of the counted demands of other.
 func (c *checks) loses(other *checks, counted accessrule.Loss) bool {

@@ -12,9 +12,10 @@ import (
 // conflictingGuards finds the routes whose restrictions can't be combined with those that they inherit.
 func conflictingGuards(c *Change) []effect {
 	if c.After.Counts.RestrictedInheriting == 0 {
-		return nil
+		return conflictingProtections(c)
 	}
 	s := newSampler(c)
+	s.found = conflictingProtections(c)
 	for _, change := range c.edits() {
 		r := change.Now.GetRoute()
 		if r == nil || !r.Restricted {
@@ -45,10 +46,15 @@ func (s *sampler) tryConflict(r, guard *plan.Route) {
 		d := t.Decide(q, t.Match(q))
 		isGuarded := slices.ContainsFunc(slices.Collect(d.Guards()), func(g *plan.Route) bool { return sameKey(g, guard) })
 		if isGuarded && t.Effective(d.Decision).Invalid {
-			s.add(r, guard, "some requests get 503, because "+both.Problem, "")
+			s.record(conflictEffect(r, guard, both))
 			return
 		}
 	}
+}
+
+// conflictEffect returns the finding for a route whose copy with the restrictions of guard, both, is invalid.
+func conflictEffect(r, guard, both *plan.Route) effect {
+	return keyEffect(r.Key, "some requests get 503, because "+both.Problem, guard.Key)
 }
 
 // leftReservations finds the routes that publish the paths of a private route because they lose inheritAccess. With that field, a

@@ -53,8 +53,20 @@ func leftQuotas(c *Change) []effect {
 	}
 	search := moveSearch{sampler: newSampler(c), matters: c.Before.HasQuota, loss: loss, selected: countedBy, reported: map[string]bool{}}
 	found := search.run()
+	// A route's quota by caller may depend on the authentication of a route that protects its path.
+	var inherited []effect
+	for _, p := range c.protectedSamples().list {
+		isOpen := p.before.Closed == selection.Open && p.after.Closed == selection.Open
+		if !isOpen || p.before.Guard == nil || !sameKey(p.before.Route, p.route) || search.reported[p.route.Key] {
+			continue
+		}
+		if text := loss(c.RoutesBefore.Effective(p.before.Decision), c.RoutesAfter.Effective(p.after.Decision)); text != "" {
+			search.reported[p.route.Key] = true
+			inherited = append(inherited, keyEffect(p.route.Key, text, p.before.Guard.Key))
+		}
+	}
 	if c.Before.Counts.Inheriting == 0 {
-		return found
+		return append(found, inherited...)
 	}
 	// A route with inheritAccess can have quotas of its own beside those that it inherits.
 	search.selected = func(t *selection.Table, q *routing.Request) *plan.Route {
@@ -68,7 +80,7 @@ func leftQuotas(c *Change) []effect {
 		}
 		return countedBy(t, q)
 	}
-	return search.run()
+	return append(search.run(), inherited...)
 }
 
 // countedBy returns the route whose quota counts a request. That is usually the result of checkedBy. But an announced route also

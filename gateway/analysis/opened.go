@@ -13,7 +13,7 @@ import (
 )
 
 // guards reports whether r is a guard: it restricts access, needs a token, or refuses its requests.
-func guards(r *plan.Route) bool { return r.Restricted || needsToken(r) || closes(r) }
+func guards(r *plan.Route) bool { return r.Restricted || r.NeedsToken() || closes(r) }
 
 // hasGuards reports whether a plan may have a guard. If it has none, the searches for bypasses are skipped.
 func hasGuards(p *plan.Plan) bool {

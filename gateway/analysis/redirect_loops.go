@@ -52,7 +52,7 @@ func (s *sampler) loops(q *routing.Request) bool {
 	q.Method = cmp.Or(q.Method, "GET")
 	for range maxRedirects {
 		r := routeOf(s.RoutesAfter.Served.Match(q).Rule)
-		if !redirects(r) || (at.Host != first && r.Spec.Hosts == nil) { // another host is ours only if a route names it
+		if !redirects(r) || (at.Host != first && len(r.Spec.Hosts) == 0) { // another host is ours only if a route names it
 			return false
 		}
 		x := &exchange.Exchange{Request: exchange.Request{Scheme: at.Scheme, Authority: []byte(at.Host), Target: []byte(at.RequestURI())}}

@@ -19,10 +19,11 @@ import (
 // Review. If c.Done is closed, some findings may be missing.
 func Refusals(c Change) Report {
 	c.changes = slices.Collect(c.After.Since(c.Before))
-	if found, gaveUp := openings(c); len(found) == 0 && !gaveUp && len(bypassedMaintenance(&c)) == 0 {
+	found, gaveUp := openings(&c)
+	if len(found)+len(bypassedMaintenance(&c))+len(conflictingGuards(&c)) == 0 && !gaveUp {
 		return nil
 	}
-	return Review(c, RestrictionBypassed, requestsOpened, RestrictionEnded, maintenanceBypassed).Critical()
+	return Review(c, RestrictionBypassed, requestsOpened, RestrictionEnded, maintenanceBypassed, guardConflict).Critical()
 }
 
 // Critical returns the findings for which a write is refused.
@@ -43,11 +44,16 @@ type opening struct {
 	guard, open  *plan.Route // the route that checked the requests before the change, and the route that gets them afterwards
 	code         string      // the code of its finding, unless a warning about the same two routes has another code
 	loss, remedy string
+	text         string // what its finding says, unless requests move from guard to open
+	// silent means that the author must not learn of it. It then only replaces the warnings about the two routes.
+	silent bool
 }
 
 // describe returns the text of the finding with a code.
 func (o opening) describe(code string) string {
 	switch {
+	case o.text != "":
+		return o.text
 	case sameKey(o.guard, o.open) && o.open.Layer == plan.LayerOperator:
 		return "replaces the route of a file or a service, which has the same backend: " + o.loss
 	case sameKey(o.guard, o.open):
@@ -73,6 +79,9 @@ func (r Report) withOpenings(found []opening) Report {
 		keys := slices.Compact([]string{o.open.Key, o.guard.Key})
 		name := strings.Join(keys, " ")
 		replaced[name] = true
+		if o.silent {
+			continue
+		}
 		f := finding.Finding{Code: cmp.Or(codes[name], o.code), Severity: finding.Critical, Keys: keys, Remedy: o.remedy}
 		critical = append(critical, NewResult(f, spec.Fault{Key: o.open.Key, Problem: o.describe(f.Code)}))
 	}
@@ -82,11 +91,19 @@ func (r Report) withOpenings(found []opening) Report {
 
 // openings returns the openings of a change, at most one for each open route. gaveUp is set if the search has ended early, so
 // that there may be more.
-func openings(c Change) (found []opening, gaveUp bool) {
+//
+// Protected paths need no refusal. What remains are the guards that protect no path: services, filters, fixed errors and whole hosts.
+func openings(c *Change) (found []opening, gaveUp bool) {
+	found = newSampler(c).protectionOpenings()
+	gaveUp = c.protectedSamples().gaveUp
 	if !protectsBackends(c.Before) {
-		return nil, false
+		return found, gaveUp
 	}
-	s := newSampler(&c)
+	if c.HasOlderNodes { // these serve the requests that only rule 10 protects
+		c = new(*c)
+		c.RoutesBefore, c.RoutesAfter = *c.RoutesBefore.WithoutProtections(), *c.RoutesAfter.WithoutProtections()
+	}
+	s := newSampler(c)
 	loss := func(from, to *plan.Route) string {
 		if !s.escapes(from, to) {
 			return ""
@@ -95,6 +112,10 @@ func openings(c Change) (found []opening, gaveUp bool) {
 			return "paths that only a private listener has served may now be requested on the default listeners"
 		}
 		return describeLoss(s.checksOf(from).Checks(), s.checksOf(to).Checks())
+	}
+	reported := map[string]bool{}
+	for _, o := range found {
+		reported[o.open.Key] = true
 	}
 	code := requestsOpened
 	opens := func(q *routing.Request, from, to *plan.Route) bool {
@@ -107,12 +128,12 @@ func openings(c Change) (found []opening, gaveUp bool) {
 		found = append(found, opening{guard: from, open: to, code: code, loss: loss(from, to), remedy: s.remedyFor(from, to, code)})
 		return true
 	}
-	search := moveSearch{sampler: s, matters: guards, loss: loss, selected: checkedBy, compare: opens, reported: map[string]bool{}}
+	search := moveSearch{sampler: s, matters: guards, loss: loss, selected: checkedBy, compare: opens, reported: reported}
 	search.run()
 	search.tryNewBackends()
 	code = RestrictionBypassed
 	search.tryFurtherHosts()
-	return found, s.work == 0
+	return found, gaveUp || s.work == 0
 }
 
 // escapes reports whether requests lose a check by passing from the route from to the route to, and nobody has declared that
@@ -202,7 +223,7 @@ func (s moveSearch) tryNewBackends() {
 	}
 }
 
-// remedyFor returns the advice for an opening. It names only the fields that would make the write pass.
+// remedyFor returns the advice for an opening in which requests move. It names only the fields that would make the write pass.
 func (s *sampler) remedyFor(guard, open *plan.Route, code string) string {
 	kept := s.After.Results.Get(guard.Key).GetRoute()
 	stays := kept != nil && !sameKey(guard, open) && spec.SameRequests(guard.Spec, kept.Spec)
@@ -210,20 +231,18 @@ func (s *sampler) remedyFor(guard, open *plan.Route, code string) string {
 		return "change it with --merge, which keeps those restrictions, or set allowAnonymous=true if it is meant to be more open"
 	}
 	if !stays || open.Layer != plan.LayerOperator {
-		return fmt.Sprintf("leave route %q as it is, or first give the route that replaces it the same restrictions", guard.ID)
+		return keepGuard(guard)
 	}
 	byHost := code == RestrictionBypassed
 	keep := "set inheritAccess=true to keep those restrictions"
 	switch {
-	case publishes(guard, open) && sentDepth(guard) <= sentDepth(open):
-		keep = fmt.Sprintf("give this route the listeners and restrictions of route %q", guard.ID)
 	case publishes(guard, open):
-		keep = fmt.Sprintf("close the paths of route %q by a route with respond.status=403 and the same hosts as route %q, if any", guard.ID, open.ID)
+		keep = fmt.Sprintf("give this route the listeners and restrictions of route %q", guard.ID)
 	case byHost && sentDepth(guard) > sentDepth(open):
 		keep = fmt.Sprintf("to keep its paths protected, first let route %q apply to all hosts of this one", guard.ID)
 	case byHost && sentDepth(guard) == sentDepth(open):
 		keep = fmt.Sprintf("give this route hosts that route %q doesn't have", guard.ID)
-	case guard.Spec.Hosts != nil && !slices.Equal(guard.Spec.Hosts, open.Spec.Hosts):
+	case len(guard.Spec.Hosts) > 0 && !slices.Equal(guard.Spec.Hosts, open.Spec.Hosts):
 		keep = "give both routes the same hosts and this one inheritAccess=true to keep those restrictions"
 	}
 	if open.Spec.RequireAuth || open.Spec.Auth != nil {
@@ -232,51 +251,8 @@ func (s *sampler) remedyFor(guard, open *plan.Route, code string) string {
 	return keep + ", or set allowAnonymous=true if those requests are meant to be more open"
 }
 
-// Omitted returns a critical finding for each restriction that a stored route loses only because its new value doesn't name
-// it. merged is the new value together with the stored fields that it doesn't name.
-func Omitted(c Change, key string, merged, next *spec.Route) (report Report) {
-	for _, field := range lostRestrictions(c, key, merged, next) {
-		f := finding.Finding{Code: RestrictionEnded, Severity: finding.Critical, Keys: []string{key}}
-		f.Remedy = "keep it with --merge, or remove it with --merge " + field + "=null"
-		const problem = "is in the stored route but not in this value, so the route would admit more requests"
-		report = append(report, NewResult(f, spec.Fault{Key: key, Field: field, Problem: problem}))
-	}
-	return report
-}
-
-// Undone returns a critical finding for each restriction that a stored route loses by getting its earlier value.
-func Undone(c Change, key string, stored, earlier *spec.Route) (report Report) {
-	for _, field := range lostRestrictions(c, key, stored, earlier) {
-		f := finding.Finding{Code: RestrictionEnded, Severity: finding.Critical, Keys: []string{key}}
-		const problem = "restricts less after the undo, so the route would admit more requests"
-		report = append(report, NewResult(f, spec.Fault{Key: key, Field: field, Problem: problem}))
-	}
-	return report
-}
-
-// lostRestrictions returns the fields of a route whose restrictions its next value doesn't enforce.
-func lostRestrictions(c Change, key string, route, next *spec.Route) (fields []string) {
-	if !next.IsEnabled() || next.RejectsAll() {
-		return nil
-	}
-	// These fields select requests or answer them, and restrict nobody.
-	kept := *route
-	kept.Enabled, kept.Respond = next.Enabled, next.Respond
-	kept.ActiveFrom, kept.ActiveUntil = next.ActiveFrom, next.ActiveUntil
-	kept.Path, kept.PathRegex = next.Path, next.PathRegex
-	kept.CaseInsensitive, kept.ExactPath = next.CaseInsensitive, next.ExactPath
-	kept.Order = next.Order
-
-	s := newSampler(&c)
-	old, now := c.Before.Results.Get(key).GetRoute(), c.After.Results.Get(key).GetRoute()
-	keepsDemands := isConfigured(old) && isConfigured(now) && s.keepsDemands(old, now)
-	for _, lost := range spec.Unenforced(&kept, next) {
-		if keepsDemands && s.isHarmless(lost, old, now, false) {
-			continue
-		}
-		fields = append(fields, lost.Field)
-	}
-	return fields
+func keepGuard(guard *plan.Route) string {
+	return fmt.Sprintf("leave route %q as it is, or first give the route that replaces it the same restrictions", guard.ID)
 }
 
 // Protectors returns the keys of the routes and requirements that may be the reason why a change opens nothing.

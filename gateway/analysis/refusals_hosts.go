@@ -31,7 +31,7 @@ func (s moveSearch) tryFurtherHosts() {
 		isCovered := func(rule *routing.Rule) bool {
 			return s.guardsHosts(rule) && s.reachesOldBackend(routeOf(rule), now) && rule.Outline().Overlaps(own.Outline())
 		}
-		if own.Hosts != nil { // the finding names a guard of the route's own hosts, if there is one
+		if len(own.Hosts) > 0 { // the finding names a guard of the route's own hosts, if there is one
 			for _, guard := range s.near(s.RoutesBefore.Served, own, isCovered) {
 				try(guard)
 			}
@@ -79,7 +79,7 @@ func (s *sampler) guardsHosts(rule *routing.Rule) bool {
 	if !guard.Spec.OnDefaultListener() {
 		return true
 	}
-	if guard.Spec.Hosts == nil || !guards(guard) {
+	if len(guard.Spec.Hosts) == 0 || !guards(guard) {
 		return false
 	}
 	kept := s.After.Results.Get(guard.Key).GetRoute()

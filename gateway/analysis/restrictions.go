@@ -72,7 +72,7 @@ func isConfigured(r *plan.Route) bool {
 func (s *sampler) isHarmless(f spec.Fault, old, now *plan.Route, isSplit bool) bool {
 	switch field, _, _ := strings.Cut(f.Field, ","); field {
 	case "requireAuth", "auth", "auth.provider", "auth.claims", "auth.mode":
-		return needsToken(old)
+		return old.NeedsToken()
 	case "ipAllowList":
 		return true
 	case "listeners":
@@ -161,6 +161,8 @@ func (c *Change) Unenforced(key string, before, after []byte) spec.Faults {
 	}
 	var notices spec.Faults
 	switch {
+	case is == nil && c.After.Results.Get(key).ProtectsWhileDisabled():
+		return nil
 	case is == nil && key == plan.TenancyKey:
 		notices = spec.Faults{{Problem: "tenants are no longer told apart: their own clusters, limits and enabled: false are no longer enforced"}}
 	case is == nil && admitsNobodyIfAbsent(was):

@@ -17,7 +17,7 @@ func Review(c Change, codes ...string) Report {
 	selects := func(code string) bool { return codes == nil || code == NotReviewed || slices.Contains(codes, code) }
 	report := c.run(func(r rule) bool { return selects(r.code) })
 	if selects(requestsOpened) && !c.isDone() {
-		found, gaveUp := openings(c)
+		found, gaveUp := openings(&c)
 		report = report.withOpenings(found)
 		if gaveUp {
 			report = append(c.unreviewed(), slices.DeleteFunc(report, func(f Result) bool { return f.Code == NotReviewed })...)
@@ -83,6 +83,7 @@ func (c *Change) newIn(r rule, found []effect) []effect {
 	opposite.changes, opposite.linter = nil, nil
 	opposite.RequirementsBefore = c.Requirements
 	opposite.edited, opposite.renamed = nil, nil
+	opposite.protected = nil
 	opposite.rechecked = map[string]bool{}
 	opposite.bypassed = map[string]bool{}
 	keys := map[string]bool{}

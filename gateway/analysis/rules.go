@@ -75,6 +75,7 @@ const (
 
 const (
 	requirementRefuses = "requirement_refuses"
+	guardConflict      = "guard_conflict"
 	requestsOpened     = "requests_opened"
 	demandsReduced     = "demands_reduced"
 	requestsUnserved   = "requests_unserved"
@@ -96,7 +97,8 @@ var rules = []rule{
 	warning(RestrictionBypassed, bypasses, bypassRemedy).ofState(),
 	warning(requestsOpened, openedRequests, "unless that is intended, give this route the earlier restrictions"),
 	warning(requestsOpened, leftReservations, "unless that is intended, keep inheritAccess"),
-	warning("guard_conflict", conflictingGuards, "").ofState(),
+	{code: guardConflict, severity: finding.Critical, find: conflictingGuards, state: true},
+	info("access_inherited", inheritedAccess),
 	warning(requirementRefuses, refusedRoutes, "give the route what the requirement demands, or delete the route").ofState(),
 	info(demandsReduced, changedDemands),
 	info(demandsReduced, reopenedPaths),

@@ -215,15 +215,15 @@ func checkedBy(t *selection.Table, q *routing.Request) *plan.Route {
 			r = r.WithRestrictionsOf(guard)
 		}
 	}
-	if d.Route.Restricted { // it has inheritAccess
+	if d.Route.Restricted {
 		r = r.WithRestrictionsOf(d.Route)
 	}
-	if r.Spec.Clients != nil && r.Spec.IPAllowList == nil { // a guard refuses other clients
+	if len(r.Spec.Clients) > 0 && r.Spec.IPAllowList == nil { // a guard refuses other clients
 		r = new(*r)
 		r.Spec = new(*r.Spec)
 		r.Spec.IPAllowList = r.Spec.Clients
 	}
-	if own := d.Route.Spec; own.RequireAuth || own.Auth != nil || own.InheritAccess {
+	if own := d.Route.Spec; own.RequireAuth || own.Auth != nil || d.Route.Layer != plan.LayerAnnounced {
 		r = new(*r)
 		r.Tokens = t.Effective(d.Decision).Tokens
 	}

@@ -90,7 +90,7 @@ func (r *Route) OverridesEndpoints() bool {
 
 // acceptTokensForEndpoints makes a route identify callers by their tokens, if endpoints of its clusters require that.
 func (p *planner) acceptTokensForEndpoints(r *Route, v *Result) {
-	needed := r.Cluster.hasProtectedEndpoints() || slices.ContainsFunc(r.Split, (*ClusterRef).hasProtectedEndpoints)
+	needed := r.Cluster.ProtectsEndpoints() || slices.ContainsFunc(r.Split, (*ClusterRef).ProtectsEndpoints)
 	if !needed || r.Invalid || r.OverridesEndpoints() || identifiesByToken(r) {
 		return
 	}
@@ -104,5 +104,5 @@ func (p *planner) acceptTokensForEndpoints(r *Route, v *Result) {
 	r.Tokens = &jwtauth.Rule{Provider: provider, Mode: spec.ModeOptional}
 }
 
-// hasProtectedEndpoints reports whether an endpoint requires a token. c may be nil.
-func (c *ClusterRef) hasProtectedEndpoints() bool { return c != nil && c.protectsEndpoints }
+// ProtectsEndpoints reports whether an endpoint requires a token. c may be nil.
+func (c *ClusterRef) ProtectsEndpoints() bool { return c != nil && c.protectsEndpoints }

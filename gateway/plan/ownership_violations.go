@@ -31,7 +31,7 @@ func (w Writer) OwnershipViolations(before, after *Plan) (faults spec.Faults) {
 		if f, found := c.nameFault(k); found {
 			faults = append(faults, f)
 		}
-		for _, problem := range []string{c.keyProblem(k), c.routeProblem(k.key)} {
+		for _, problem := range []string{c.keyProblem(k), cmp.Or(c.routeProblem(k.key), c.protectionProblem(k.key))} {
 			if problem != "" {
 				faults = append(faults, spec.Fault{Key: k.key, Problem: problem})
 			}

@@ -85,6 +85,9 @@ func (c *writeCheck) routeProblem(key string) string {
 	if guard := now.bypassedRoute(keepsAccess(r, old) && !closesOutsidePeriod(r, old)); guard != nil {
 		return fmt.Sprintf("would take requests from %s, which restricts access; %s", guard.Key, remedy)
 	}
+	if other := now.protectedRival(); other != nil && !keepsAccess(r, old) {
+		return fmt.Sprintf("would take requests from %s, whose path is protected; %s", other.Key, remedy)
+	}
 	if problem := now.reservationProblem(); problem != "" {
 		return problem
 	}

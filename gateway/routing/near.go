@@ -74,14 +74,32 @@ func (s ruleSet) byID() []*Rule {
 // walk searches the trie for the rules whose hosts and paths may overlap with r's, and returns them sorted by id.
 func (n *Neighbors) walk(r *Rule) []*Rule {
 	found := ruleSet{}
+	n.steps += n.trie.walkNear(r, func(rule *Rule) (stop bool) {
+		found[rule] = true
+		return false
+	})
+	return found.byID()
+}
+
+// VisitNear calls visit for the rules whose hosts and paths may overlap with r's, until it returns true. A rule with several hosts may
+// be visited several times.
+func (t *Trie) VisitNear(r *Rule, visit func(*Rule) (stop bool)) {
+	own := r.Outline()
+	t.walkNear(r, func(rule *Rule) bool { return rule.Outline().Overlaps(own) && visit(rule) })
+}
+
+// walkNear is VisitNear, but may also visit rules whose paths don't overlap. It returns the cost of the walk.
+func (t *Trie) walkNear(r *Rule, found func(*Rule) (stop bool)) (steps int) {
 	v := &victims{limit: 1, wide: true, wider: true, fold: r.Fold || r.Regex != nil}
 	v.covers = func(d *candidate) bool {
-		found[d.rule] = true
+		if found(d.rule) {
+			v.limit = 0
+		}
 		return false
 	}
 	segments := r.Outline().Segments
 	visit := func(g *group) {
-		if g != nil {
+		if g != nil && v.limit > 0 {
 			v.node(g.exact, segments, false)
 			v.node(g.folded, segments, true)
 			g.expressions.each(v.list)
@@ -89,7 +107,7 @@ func (n *Neighbors) walk(r *Rule) []*Rule {
 	}
 	for _, c := range places(r) {
 		if c.host.kind() != exactHost {
-			n.trie.eachGroup(func(g *group) {
+			t.eachGroup(func(g *group) {
 				v.visited++
 				if c.host.covers(g.host) || g.host.covers(c.host) {
 					visit(g)
@@ -97,12 +115,11 @@ func (n *Neighbors) walk(r *Rule) []*Rule {
 			})
 			continue
 		}
-		for _, g := range n.trie.covering(c.host) {
+		for _, g := range t.covering(c.host) {
 			visit(g)
 		}
 	}
-	n.steps += v.visited
-	return found.byID()
+	return v.visited
 }
 
 // sort replaces n.sorted with the sorted keys of the rules, and chooses the divider for them.

@@ -276,3 +276,18 @@ func spellings() (plain, escaped [256]string) {
 	}
 	return plain, escaped
 }
+
+// AppendLowerCase appends a canonical path in lower case. Its escapes stay in upper case, so the result is canonical too.
+func AppendLowerCase(dst, path []byte) []byte {
+	start := len(dst)
+	dst = append(dst, path...)
+	for i := start; i < len(dst); i++ {
+		switch c := dst[i]; {
+		case c == '%':
+			i += 2
+		case 'A' <= c && c <= 'Z':
+			dst[i] += 'a' - 'A'
+		}
+	}
+	return dst
+}

@@ -204,6 +204,7 @@ export interface Route {
   hidden?: boolean
   requires?: string[]
   requirements?: string[]
+  protectedBy?: string[]
   limited?: boolean
   policies?: string[]
   cache?: boolean

@@ -70,19 +70,54 @@ func importFiles(convert func([]spec.Input) (*importer.Result, error), inputs []
 	if err != nil {
 		return nil, command.Faulty(names(inputs), err)
 	}
-	text, err := ImportedFile(result)
+	text, file, stricter, err := ImportedFile(result)
 	if err != nil {
 		return nil, err
 	}
-	file, err := CheckImported(text)
-	if err != nil {
-		return nil, command.Faulty("converted file", err)
+	converted := &imported{result, text, file, append(stricter, gateway.LintFile(file)...)}
+	for i := range converted.findings {
+		converted.findings[i].File = "" // the user has no file with these positions yet
 	}
-	findings := gateway.LintFile(file)
-	for i := range findings {
-		findings[i].File = "" // the user has no file with these positions yet
+	return converted, nil
+}
+
+// ImportedFile returns the file for a conversion, as YAML and parsed.
+//
+// Open routes inside protected ones get allowAnonymous, because they inherit nothing in other gateways. stricter has a notice for each
+// route that still inherits: that field would not help a broader route, or would open more than the source has.
+func ImportedFile(result *importer.Result) (text []byte, file *spec.File, stricter []spec.Fault, err error) {
+	if text, file, err = renderImported(result); err != nil {
+		return nil, nil, nil, err
 	}
-	return &imported{result, text, file, findings}, nil
+	inherited, marked := gateway.InheritedInFile(file), false
+	for _, each := range inherited {
+		if each.Inside {
+			r := file.Routes[plan.IDOf(each.Key)]
+			r.AllowAnonymous, marked = true, true
+			result.Values[each.Key] = spec.Encode(r)
+		}
+	}
+	if marked {
+		if text, file, err = renderImported(result); err != nil {
+			return nil, nil, nil, err
+		}
+		inherited = gateway.InheritedInFile(file)
+	}
+	for _, each := range inherited {
+		each.Problem = "is stricter than its source: " + each.Problem
+		stricter = append(stricter, each.Fault)
+	}
+	return text, file, stricter, nil
+}
+
+func renderImported(result *importer.Result) (text []byte, file *spec.File, err error) {
+	if text, err = importedText(result); err != nil {
+		return nil, nil, err
+	}
+	if file, err = checkImported(text); err != nil {
+		return nil, nil, command.Faulty("converted file", err)
+	}
+	return text, file, nil
 }
 
 func (result *imported) print(s *command.Session) error {
@@ -147,8 +182,8 @@ func converterFor(s *command.Session) (func([]spec.Input) (*importer.Result, err
 	return yarp.Convert, nil
 }
 
-// CheckImported validates a converted file. It loads no gateway, because that would start the health checks of the file.
-func CheckImported(text []byte) (*spec.File, error) {
+// checkImported validates a converted file. It loads no gateway, because that would start the health checks of the file.
+func checkImported(text []byte) (*spec.File, error) {
 	file, err := spec.ParseFiles(spec.Input{Name: "converted file", Data: text})
 	if err != nil {
 		return nil, err
@@ -160,8 +195,8 @@ func CheckImported(text []byte) (*spec.File, error) {
 	return file, nil
 }
 
-// ImportedFile returns the result as YAML. The notices are comments at its top, so that reviewers of the file see them.
-func ImportedFile(result *importer.Result) ([]byte, error) {
+// importedText returns the result as YAML. The notices are comments at its top, so that reviewers of the file see them.
+func importedText(result *importer.Result) ([]byte, error) {
 	var text []byte
 	for _, notice := range result.Notices {
 		text = fmt.Appendf(text, "# %s\n", notice)

@@ -69,6 +69,9 @@ func routeState(r gateway.RouteStatus) string {
 	if r.Problem != "" {
 		state += ": " + r.Problem
 	}
+	if len(r.ProtectedBy) > 0 {
+		state += ", protected by " + strings.Join(r.ProtectedBy, ",")
+	}
 	if r.Maintenance {
 		state += ", under maintenance"
 	}

@@ -16,6 +16,7 @@ type Cache struct {
 	moreOpen  sync.Map // from [2]*plan.Route to bool
 	evades    sync.Map // from [2]Decision to bool
 
+	exposures  sync.Map // from exposureKey to *exposure
 	guardLists sync.Map // from guardList to *guardList
 
 	findHosts sync.Once
@@ -123,3 +124,4 @@ type privateEntry struct{ route *plan.Route }
 
 func (e privateEntry) Planned() *plan.Route  { return e.route }
 func (e privateEntry) Replaced() *plan.Route { return nil }
+func (e privateEntry) Memo() *Memo           { return nil }

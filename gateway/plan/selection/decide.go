@@ -1,10 +1,11 @@
 // Package selection decides which route gets a request. The proxy, explanations and the review of changes all call Decide.
-// docs/design/security.md#who-gets-a-request explains the rules and their order. They share one aim: a route that a service or
-// the Kubernetes controller creates must not lift a restriction of the operator's routes.
+// docs/design/security.md#who-gets-a-request explains the rules and their order. They share one aim: no route lifts a restriction of the
+// operator's routes, unless an operator has said so.
 //
 //   - A configured route is from the store or a file, an announced route from a service's instances, and a generated route from
 //     the Kubernetes controller.
-//   - The guard of a request is the restricted route that would get it if there were no announcements.
+//   - The guard of a request is a restricted route whose checks apply although another route serves it: one that protects its
+//     path, or one that would get it if there were no announcements.
 //   - If the instances of a service announce different definitions, one definition is elected. Each other one is a standby.
 package selection
 
@@ -16,7 +17,7 @@ import (
 )
 
 // Closure is the reason why a request gets 404 although a route matches it.
-type Closure int
+type Closure uint8
 
 const (
 	// Open means that the request is served.
@@ -27,6 +28,8 @@ const (
 	Replaced
 	// Inactive means that Decision.Route restricts access, and is outside its schedule.
 	Inactive
+	// Protected means that Decision.Guard protects the path, and doesn't exist for this request (rule 10).
+	Protected
 )
 
 // Decision says how a request is served. Requests with equal decisions are served in the same way.
@@ -42,6 +45,8 @@ type Decision struct {
 	// Standbys has a bit for each standby of Route that may get the request.
 	Standbys uint64
 	Closed   Closure
+	// Withholds is set if the headers that Table.Withheld returns must be removed.
+	Withholds bool
 }
 
 // IsPlain reports whether Route serves the request just as it is written.
@@ -61,7 +66,7 @@ type Result struct {
 }
 
 // Decide returns how a request is served, given m, the route that matches it. Schedules are compared with q.Now(). It applies
-// nine rules, which the comments below refer to by number. In the examples, a configured route protects /admin/{**rest}.
+// ten rules, which the comments below refer to by number. In the examples, a configured route protects /admin/{**rest}.
 //
 //  1. Generated routes, whose rules are marked as Managed, get no requests for the hosts or restricted paths of configured routes.
 //  2. If /admin is in a file, and a service with the same id announces /shop instead, /admin gets 404 and not a catch-all's response.
@@ -72,6 +77,7 @@ type Result struct {
 //  7. If a protected service has stopped, its requests stay with it, and don't go to a more open catch-all.
 //  8. If /admin has a schedule, its requests get 404 outside that schedule, and don't go to a more open catch-all.
 //  9. /ADMIN/users goes to /admin, and not to an open catch-all with the same backend.
+//  10. /admin/export gets the checks of /admin, and so does a catch-all that forwards /admin/users to the same backend.
 func (t *Table) Decide(q *routing.Request, m routing.Match) Result {
 	r := t.decideAsSpelled(q, m)
 
@@ -82,7 +88,7 @@ func (t *Table) Decide(q *routing.Request, m routing.Match) Result {
 	return r
 }
 
-// decideAsSpelled applies the rules 1 to 8.
+// decideAsSpelled applies all rules except rule 9.
 func (t *Table) decideAsSpelled(q *routing.Request, m routing.Match) (r Result) {
 	// 1. A configured route keeps generated routes away from its host and its restricted paths.
 	r.Claim = t.claim(q, m.Rule)
@@ -97,6 +103,13 @@ func (t *Table) decideAsSpelled(q *routing.Request, m routing.Match) (r Result) 
 	for r.Rule != nil && r.Err == nil {
 		// 2. to 6. An announcement lifts no rule of the configured routes that it hides.
 		t.inherit(q, &r)
+
+		// 10. A protected path stays protected.
+		if t.Protections.Any() && r.Err == nil && r.Closed == Open {
+			if e := t.exposureOf(r.Rule); e != t.Protections.unexposed {
+				t.protect(q, &r, e)
+			}
+		}
 
 		// 7. The requests of a stopped service don't go to a more open route. Rules 2 to 6 then apply to that service.
 		service := t.vacatedService(q, &r)

@@ -21,7 +21,7 @@ func (t *Table) preferLowerCase(q *routing.Request, r *Result) {
 	}
 	buffer := pathBuffers.Get().(*[]byte)
 	defer pathBuffers.Put(buffer)
-	*buffer = AppendLowerCase((*buffer)[:0], q.Path)
+	*buffer = routing.AppendLowerCase((*buffer)[:0], q.Path)
 	if needsCapitals(r, *buffer) {
 		return
 	}
@@ -64,11 +64,16 @@ func (t *Table) evades(d, other Decision) bool {
 
 // isStricter reports whether the decision d rejects callers that other admits. Each may have a check that the other lacks. But a
 // route that admits anyone without credentials, and only has a filter such as httpsOnly, is never stricter than one that doesn't.
+// A rate limit for a narrower path, such as that of a login, is stricter too.
 func (t *Table) isStricter(d, other Decision) bool {
 	if d.Closed != Open || (d.Guard != nil && d.Guard.Spec.RejectsAll()) {
 		return true
 	}
 	own, others := t.Effective(d), t.Effective(other)
+	isNarrower := own.Spec.Path.Template().Literals() > others.Spec.Path.Template().Literals()
+	if own.HasRateLimit() && isNarrower && !t.moreOpen(own, others) {
+		return true
+	}
 	if admitsStrangers(own) && !admitsStrangers(others) {
 		return false
 	}
@@ -77,8 +82,7 @@ func (t *Table) isStricter(d, other Decision) bool {
 
 // admitsStrangers reports whether a route serves a client without credentials from any address.
 func admitsStrangers(r *plan.Route) bool {
-	needsToken := r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired
-	return !r.Invalid && !needsToken && r.Spec.AdmitsStrangers()
+	return !r.Invalid && !r.NeedsToken() && r.Spec.AdmitsStrangers()
 }
 
 // ShareBackend reports whether two results of Plan.ClustersOf have a named cluster or an endpoint in common.
@@ -99,28 +103,10 @@ func ShareBackend(a, b []*plan.Cluster) bool {
 
 // hasCapitals reports whether a canonical path has capital letters outside its escapes.
 func hasCapitals[T string | []byte](path T) bool {
-	for i := 0; i < len(path); i++ {
-		switch c := path[i]; {
-		case c == '%':
-			i += 2
-		case 'A' <= c && c <= 'Z':
+	for i := range len(path) {
+		if path[i]-'A' <= 'Z'-'A' && path[max(i-1, 0)] != '%' && path[max(i-2, 0)] != '%' {
 			return true
 		}
 	}
 	return false
-}
-
-// AppendLowerCase appends a canonical path in lower case. Its escapes stay in upper case, so the result is canonical too.
-func AppendLowerCase(dst, path []byte) []byte {
-	start := len(dst)
-	dst = append(dst, path...)
-	for i := start; i < len(dst); i++ {
-		switch c := dst[i]; {
-		case c == '%':
-			i += 2
-		case 'A' <= c && c <= 'Z':
-			dst[i] += 'a' - 'A'
-		}
-	}
-	return dst
 }

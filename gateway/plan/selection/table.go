@@ -18,6 +18,8 @@ type Table struct {
 	// Served has the rules of the plan's routes, and Replaced has the rules of the files' routes that announced routes replace. OpenAPI
 	// has the built-in route for the merged document, or is nil. The Value of each rule is an Entry.
 	Served, Replaced, OpenAPI *routing.Trie
+	// Protections is the index of Plan for rule 10. If it is nil, that rule doesn't apply.
+	Protections *Protections
 	// Metered is false if there is no quota or plan.
 	Metered bool
 	// HealthOf returns the health of an announced rule's instances. If it is nil or returns nil, no standby is used.
@@ -31,6 +33,8 @@ type Entry interface {
 	Planned() *plan.Route
 	// Replaced returns the file's route that an announced route replaces, or nil.
 	Replaced() *plan.Route
+	// Memo returns the same Memo for as long as Planned returns the same route. It is called only for served rules.
+	Memo() *Memo
 }
 
 // Health says which instances of a service can get requests now.
@@ -52,11 +56,22 @@ func RouteOf(rule *routing.Rule) *plan.Route {
 // replacedBy returns the file's route that the announced route of a rule replaces, or nil.
 func replacedBy(rule *routing.Rule) *plan.Route { return rule.Value.(Entry).Replaced() }
 
-// HasRules reports whether Decide can return anything but the plain match. If not, the proxy doesn't call it.
+// HasRules reports whether Decide can return anything but the plain match for a path in lower case. If not, the proxy calls it
+// only if EvadesLimits is true.
 func (t *Table) HasRules() bool {
 	counts, openAPI := &t.Plan.Counts, t.Plan.Settings.OpenAPIRoute
 	restricts := counts.Restricted+counts.Checking+counts.Refusing > 0 || (openAPI != nil && openAPI.Restricted)
-	return restricts || t.Metered || counts.Scheduled+counts.Generated+counts.Inactive+counts.WithStandby > 0
+	return restricts || t.Metered || t.Protections.Any() || counts.Scheduled+counts.Generated+counts.Inactive+counts.WithStandby > 0
+}
+
+// EvadesLimits reports whether a path might evade a rate limit by its capitals.
+func (t *Table) EvadesLimits(path []byte) bool { return t.Plan.Counts.Limited > 0 && hasCapitals(path) }
+
+// WithoutProtections returns a table that decides without rule 10, as nodes of the previous release do.
+func (t *Table) WithoutProtections() *Table {
+	without := *t
+	without.Protections = nil
+	return &without
 }
 
 // Match returns the first rule whose host, path and conditions fit a request.

@@ -54,7 +54,7 @@ func TestDPoPResponsesRepeatTheNonce(t *testing.T) {
 		w.WriteHeader(http.StatusConflict)
 	})
 	f, _, c, nonce := startDPoP(t, `"backends":["`+backend+`"],"requireAuth":true,"forwardAuthorization":false,"cors":{"origins":["*"]}`)
-	f.Put("gateway/routes/open", gatewaytest.Forwarding(`"path":"/open","auth":{"mode":"observe"}`, backend))
+	f.Put("gateway/routes/open", gatewaytest.Forwarding(`"path":"/open","allowAnonymous":true,"auth":{"mode":"observe"}`, backend))
 	for _, row := range []struct{ name, target, sent, want string }{
 		{"error of the backend", "/x", nonce, nonce},
 		{"useless nonce of the backend", "/x?own", nonce, nonce},

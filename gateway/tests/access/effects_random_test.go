@@ -98,6 +98,9 @@ func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
 				meetsRequirement := old.byRequirement && strings.Contains(requests[i].head, "Bearer") && strings.Contains(string(required.Value), "provider")
 				hasNewAudience := old.status == 401 && strings.Contains(requests[i].head, "Bearer") && getsFirstAudience(change, now.route)
 				isOpened := old.refused && !warned(now.route, "access")
+				for guard := range requests[i].decide(&change.RoutesBefore).Guards() { // a warning may name the route that protected the path
+					isOpened = isOpened && !hasFinding(guard.ID, "access", false)
+				}
 				if isOpened && !exemptPublicRoute.If(isNarrow) && !exemptMetRequirement.If(meetsRequirement) && !exemptFirstAudience.If(hasNewAudience) {
 					rt.Fatalf("opened: %q was %+v and is %+v; findings: %+v", requests[i], old, now, found)
 				}

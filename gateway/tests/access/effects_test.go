@@ -59,9 +59,10 @@ func TestFindingsOfChanges(t *testing.T) {
 		reduced  = "demands_reduced:new"
 		unserved = "requests_unserved:new"
 		bypass   = "restriction_bypassed:new"
+		inherits = "access_inherited:new"
 	)
 	for name, c := range map[string]struct{ before, write, want string }{
-		"weaker requirement":   {host + office, "new hosts: [a.test], path: /export, TO", "requests_opened:new"},
+		"weaker requirement":   {host + office, "new hosts: [a.test], path: /export, TO", inherits},
 		"equal requirement":    {site + office, "staff hosts: [a.test], ADMIN, TO, ipAllowList: [10.0.0.0/8]", ""},
 		"required listener":    {"staff ALL, TO, listeners: [internal]\nrequirements/q paths: [/**], listeners: [internal]", "new ADMIN, TO, listeners: [http, internal]", "missing_on_node:new"},
 		"moved to requirement": {"new hosts: [a.test], ALL, TO, ipAllowList: [10.0.0.0/8]", site + office, ""},
@@ -82,7 +83,7 @@ func TestFindingsOfChanges(t *testing.T) {
 		"lost proof":           {proofs + proven, "new ALL, TO, requireAuth: true", "restriction_ended:new"},
 		"lost dpop":            {proofs, auth, "restriction_ended:auth"},
 		"proof to requirement": {proofs + proven, "new ALL, TO, requireAuth: true\nrequirements/q paths: [/**], requireProof: true", ""},
-		"proof left out":       {proofs + "staff hosts: [a.test], ALL, TO, auth: {requireProof: true}\n" + office, "new hosts: [a.test], path: /export, TO, requireAuth: true", "requests_opened:new"},
+		"proof left out":       {proofs + "staff hosts: [a.test], ALL, TO, auth: {requireProof: true}\n" + office, "new hosts: [a.test], path: /export, TO, requireAuth: true", "requests_opened:new access_inherited:staff"},
 		"two ports":            {ann, port + "new ALL, TO", "missing_on_node:staff"},
 		"published port":       {port, "new ALL, TO", bypass},
 		"joined backend":       {host + "clusters/c destinations: {a: 'http://127.0.0.1:3'}\nnew ALL, cluster: c", "clusters/c destinations: {a: 'http://127.0.0.1:1'}", bypass},
@@ -102,9 +103,9 @@ func TestFindingsOfChanges(t *testing.T) {
 		"tenancy begins":       {paused + "\n" + copied + shared + tenant, "config/tenancy domain: a.test", "maintenance_bypassed:t"},
 		"known tenant":         {paused + "\n" + copied + tenancy + tenant, tenant + ", aliases: [u]", ""},
 		"second name":          {part + site, "new hosts: [a.test, b.test], ALL, TO", bypass},
-		"covered paths":        {part + required + ", paths: [/admin/**]", "new ALL, TO", ""},
-		"other covered paths":  {part + required + ", paths: [/admin/x/**]", "new ALL, TO", bypass},
-		"only observed":        {part + required + ", mode: observe", "new ALL, TO", bypass},
+		"covered paths":        {part + required + ", paths: [/admin/**]", "new ALL, TO", inherits},
+		"other covered paths":  {part + required + ", paths: [/admin/x/**]", "new ALL, TO", inherits},
+		"only observed":        {part + required + ", mode: observe", "new ALL, TO", inherits},
 		"excepted paths":       {closed + "new ALL, TO\n" + required + ", paths: [/admin/**], exceptPaths: [/admin/x/**]", "closed", "requests_opened:new"},
 		"covered 404":          {closed + "new ALL, TO\n" + required + ", paths: [/admin/**]", "closed", ""},
 		"always refused":       {host + required, "new ALL, cluster: c", "requirement_refuses:new"},
@@ -115,20 +116,20 @@ func TestFindingsOfChanges(t *testing.T) {
 		"granted old route":    {host + ann + "new path: /, KEY, TO", "consumers/ann routes: [staff, new]", "restriction_ended:ann"},
 		"whole rename":         {host + ann, "staff\nnew hosts: [a.test], ALL, KEY, TO\nconsumers/ann routes: [new]", ""},
 		"half a rename":        {host + ann, "staff\nnew hosts: [a.test], ALL, KEY, TO", "consumer_locked_out:new"},
-		"header":               {host, "new hosts: [a.test], ALL, TO, headers: [{name: X-Beta, regex: '[a-c]{3}'}]", bypass},
-		"longer timeout":       {host, "new hosts: [a.test], path: /export, TO", bypass},
+		"header":               {host, "new hosts: [a.test], ALL, TO, headers: [{name: X-Beta, regex: '[a-c]{3}'}]", inherits},
+		"longer timeout":       {host, "new hosts: [a.test], path: /export, TO", inherits},
 		"public part":          {host, "new hosts: [a.test], path: /export, TO, allowAnonymous: true", ""},
 		"known bypass":         {host + "new path: /x, TO", "new path: /x, TO, timeout: 1s", ""},
 		"later guard":          {"new hosts: [a.test], path: /x, respond: {}", host, bypass},
-		"expression":           {part, `new hosts: [a.test], pathRegex: '.*\.(js|css)', order: -1, TO`, bypass},
+		"expression":           {part, `new hosts: [a.test], pathRegex: '.*\.(js|css)', order: -1, TO`, inherits},
 		"other expression":     {part, `new hosts: [a.test], pathRegex: '/[a-z]+\.js', order: -1, TO`, ""},
-		"rewrite":              {part, `new path: "/v2/{**r}", rewrite: {regex: "^/v2/(.*)", to: "/$1"}, TO`, bypass},
-		"rewritten prefix":     {part + "new hosts: [a.test], ALL, TO", `new hosts: [a.test], ALL, rewrite: {regex: "^/old/", to: /}, TO`, bypass},
-		"rewritten with group": {part, `new hosts: [a.test], ALL, rewrite: {regex: "^/a/b(/|$)(.*)", to: "/$2"}, TO`, bypass},
-		"removed by a rewrite": {part, `new hosts: [a.test], ALL, rewrite: {regex: "^/old"}, TO`, bypass},
+		"rewrite":              {part, `new path: "/v2/{**r}", rewrite: {regex: "^/v2/(.*)", to: "/$1"}, TO`, inherits},
+		"rewritten prefix":     {part + "new hosts: [a.test], ALL, TO", `new hosts: [a.test], ALL, rewrite: {regex: "^/old/", to: /}, TO`, inherits},
+		"rewritten with group": {part, `new hosts: [a.test], ALL, rewrite: {regex: "^/a/b(/|$)(.*)", to: "/$2"}, TO`, inherits},
+		"removed by a rewrite": {part, `new hosts: [a.test], ALL, rewrite: {regex: "^/old"}, TO`, inherits},
 		"rewritten elsewhere":  {part, `new hosts: [a.test], ALL, rewrite: {regex: "^/old/", to: /new/}, TO`, ""},
 		"rewritten and closed": {closed, `new ALL, rewrite: {regex: "^/old/", to: /}, TO`, bypass},
-		"rewritten inwards":    {part, `new hosts: [a.test], ALL, rewrite: {regex: "^/manage/", to: /admin/}, TO`, bypass},
+		"rewritten inwards":    {part, `new hosts: [a.test], ALL, rewrite: {regex: "^/manage/", to: /admin/}, TO`, inherits},
 		"one path rewritten":   {closed, `new ALL, rewrite: {regex: "^/stats$", to: /admin/stats}, TO`, bypass},
 		"all paths rewritten":  {closed, `new ALL, rewrite: {regex: "^/", to: /v2/}, TO`, ""},
 		"left during a hold":   {held, "old path: /a, cluster: green, pathPrefix: /v2", "hold_left:old"},
@@ -142,8 +143,8 @@ func TestFindingsOfChanges(t *testing.T) {
 		"other method":         {"staff ADMIN, methods: [POST], KEY, TO", "new ALL, TO", bypass},
 		"reads and writes":     {"staff ALL, methods: [POST], KEY, TO", "new ALL, methods: [GET], TO", ""},
 		"capitals":             {site, "staff hosts: [a.test], ADMIN, KEY, TO", ""},
-		"protected capitals":   {site, "staff hosts: [a.test], path: '/Admin/{**r}', KEY, TO", "restriction_bypassed:staff"},
-		"only capitals":        {site, "staff hosts: [a.test], path: '/OPS/{**r}', KEY, TO", "restriction_bypassed:staff"},
+		"protected capitals":   {site, "staff hosts: [a.test], path: '/Admin/{**r}', KEY, TO", inherits},
+		"only capitals":        {site, "staff hosts: [a.test], path: '/OPS/{**r}', KEY, TO", inherits},
 		"any case":             {site, part, ""},
 		"closed path":          {"new ALL, TO", closed, ""},
 		"closed in one case":   {"new ALL, TO", "closed ADMIN, respond: {status: 403}", ""},
@@ -154,8 +155,8 @@ func TestFindingsOfChanges(t *testing.T) {
 		"other kind of check":  {auth + host, "new hosts: [b.test], ALL, TO, requireAuth: true", ""},
 		"default provider":     {auth + "new ALL, TO, requireAuth: true", "config/auth providers: {staff: " + provider + ", main: " + provider + "}", "requests_opened:new"},
 		"allowlist of tenants": {auth, "config/tenancy domain: a.test, override: allowlist", ""},
-		"out of a quota":       {metered, "new path: /export, KEY, TO", "quota_left:new"},
-		"within a quota":       {metered, "new path: /export, KEY, TO, limits: {rate: p}", ""},
+		"out of a quota":       {metered, "new path: /export, KEY, TO", "quota_left:new access_inherited:api"},
+		"within a quota":       {metered, "new path: /export, KEY, TO, limits: {rate: p}", "access_inherited:api"},
 		"header of a service":  {"policies/p by: 'header:x-org', limit: 2", asking, "limit_miscounts:new"},
 		"later policy":         {"policies/p limit: 2\n" + asking, "policies/p by: 'header:X-Org', limit: 2", "limit_miscounts:new"},
 		"slash":                {host, "new path: /app, redirect: {to: /app/}", "redirect_loop:new"},
@@ -187,19 +188,19 @@ func TestRefusalsOfNewDestinations(t *testing.T) {
 		guard   = "staff hosts: [a.test], ADMIN, KEY, TO\n"
 		anyHost = "staff ADMIN, KEY, TO\n"
 		bypass  = "restriction_bypassed:gateway/routes/open"
-		opened  = "requests_opened:gateway/routes/open"
 	)
 	for name, c := range map[string]struct {
 		guard, open string
 		ports       []int // of the new destinations; the guard has 1
 		want        string
 	}{
-		"any host":                   {guard, "ALL", []int{1}, bypass},
+		"any host":                   {guard, "ALL", []int{1}, ""},
 		"another host":               {guard, "hosts: [b.test], ALL", []int{2, 1}, bypass},
 		"a further host":             {guard, "hosts: [a.test, b.test], ALL", []int{1}, bypass},
-		"ninth destination":          {guard, "ALL", []int{2, 3, 4, 5, 6, 7, 8, 9, 1}, bypass},
-		"ninth on the guard's paths": {anyHost, "path: /admin/export", []int{2, 3, 4, 5, 6, 7, 8, 9, 1}, opened},
-		"guard with a cluster":       {"clusters/g destinations: {a: 'http://127.0.0.1:1'}\nstaff hosts: [a.test], ADMIN, KEY, cluster: g\n", "ALL", []int{1}, bypass},
+		"ninth destination":          {guard, "hosts: [b.test], ALL", []int{2, 3, 4, 5, 6, 7, 8, 9, 1}, bypass},
+		"ninth on the guard's paths": {anyHost, "path: /admin/export", []int{2, 3, 4, 5, 6, 7, 8, 9, 1}, ""},
+		"guard with a cluster":       {"clusters/g destinations: {a: 'http://127.0.0.1:1'}\nstaff hosts: [a.test], ADMIN, KEY, cluster: g\n", "hosts: [b.test], ALL", []int{1}, bypass},
+		"guard of a whole host":      {"staff hosts: [a.test], ALL, KEY, TO\n", "ALL", []int{1}, bypass},
 		"another backend":            {guard, "ALL", []int{2, 3}, ""},
 		"other paths":                {guard, "path: /blog", []int{1}, ""},
 		"meant to be open":           {guard, "ALL, allowAnonymous: true", []int{1}, ""},
@@ -281,10 +282,10 @@ func TestRenameOfOneOfSeveralBypassedGuards(t *testing.T) {
 			if first == "stopped service" {
 				gatewaytest.AnnounceTo(t, f).Announce("first/1", "/admin/{**r}", "http://127.0.0.1:1", "requireAuth", "true", "status", `"draining"`)
 			} else {
-				f.Txn(writesOf(t, "first ADMIN, requireAuth: true, TO")...)
+				f.Txn(writesOf(t, "first hosts: [a.test], ADMIN, requireAuth: true, TO")...)
 			}
-			if found := reviewedWrite(f, writesOf(t, side)...); len(found) != 1 || found[0].Code != analysis.RestrictionBypassed {
-				t.Errorf("the bypass: got %+v, want one warning", found)
+			if found := reviewedWrite(f, writesOf(t, side)...); len(found) < 2 || found[0].Code != analysis.RestrictionBypassed || found[1].Severity != finding.Info {
+				t.Errorf("the bypass: got %+v, want one warning, and the checks that it gets on a.test", found)
 			}
 			if found := reviewedWrite(f, writesOf(t, "staff\nstaff2"+guard)...); len(found) > 0 {
 				t.Errorf("the rename: got %+v", found)

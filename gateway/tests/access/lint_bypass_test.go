@@ -1,8 +1,8 @@
 package access_test
 
 import (
+	"regexp"
 	"slices"
-	"strings"
 	"testing"
 
 	"grapevine/gateway/gatewaytest"
@@ -14,26 +14,29 @@ func TestLintOfBypasses(t *testing.T) {
 	const (
 		key, to   = `"credentials":{"apiKey":{}},`, `"backends":["http://10.0.0.1:80"]`
 		api, site = `"path":"/api/{**r}",`, `"hosts":["books.test"],"path":"/{**r}",`
+		other     = `"hosts":["api.test"],` + api
 	)
+	bypass := regexp.MustCompile(`bypasses the restrictions of route "api"|to everyone, but route "api" protects`)
 	for name, c := range map[string]struct {
 		restricted, open string
 		want             bool
 	}{
-		"API key":                 {api + key + to, site + to, true},
-		"token":                   {api + `"requireAuth":true,` + to, site + to, true},
-		"allow list":              {api + `"ipAllowList":["10.0.0.0/8"],` + to, site + to, true},
+		"API key":                 {other + key + to, site + to, true},
+		"token":                   {other + `"requireAuth":true,` + to, site + to, true},
+		"allow list":              {other + `"ipAllowList":["10.0.0.0/8"],` + to, site + to, true},
 		"deny list":               {api + `"ipDenyList":["10.0.0.0/8"],` + to, site + to, true},
-		"clients":                 {api + `"clients":["10.0.0.0/8"],` + to, `"path":"/{**r}",` + to, true},
-		"listener":                {api + `"listeners":["internal"],` + to, `"path":"/{**r}",` + to, true},
-		"order":                   {api + key + to, `"path":"/{**r}","order":-1,` + to, true},
-		"removed prefix":          {api + key + to, `"path":"/v2/{**r}","pathRemovePrefix":"/v2",` + to, true},
-		"named cluster":           {api + key + `"cluster":"c"`, site + to, true},
-		"only HTTPS":              {api + key + to, site + `"httpsOnly":true,` + to, true},
+		"clients":                 {other + `"clients":["10.0.0.0/8"],` + to, site + to, true},
+		"listener":                {`"path":"/{**r}","listeners":["internal"],` + to, `"path":"/{**r}",` + to, true},
+		"removed prefix":          {other + key + to, `"hosts":["books.test"],"path":"/v2/{**r}","pathRemovePrefix":"/v2",` + to, true},
+		"named cluster":           {other + key + `"cluster":"c"`, site + to, true},
+		"only HTTPS":              {other + key + to, site + `"httpsOnly":true,` + to, true},
+		"protected on all hosts":  {api + key + to, site + to, false},
+		"protected despite order": {api + key + to, `"path":"/{**r}","order":-1,` + to, false},
 		"catch-all behind":        {api + key + to, `"path":"/{**r}",` + to, false},
 		"public part":             {`"path":"/{**r}",` + key + to, `"path":"/public/{**r}","allowAnonymous":true,` + to, false},
 		"public reads":            {api + key + to, api + `"methods":["GET"],"allowAnonymous":true,` + to, false},
-		"other backend":           {`"hosts":["api.test"],` + api + key + to, site + `"backends":["http://10.0.0.2:80"]`, false},
-		"other part of a backend": {`"hosts":["api.test"],` + api + key + to, site + `"pathPrefix":"/static",` + to, false},
+		"other backend":           {other + key + to, site + `"backends":["http://10.0.0.2:80"]`, false},
+		"other part of a backend": {other + key + to, site + `"pathPrefix":"/static",` + to, false},
 		"other restriction":       {api + key + to, site + `"listeners":["internal"],` + to, false},
 		"same deny list":          {api + `"ipDenyList":["10.0.0.0/8"],` + to, site + `"ipDenyList":["10.0.0.0/8"],` + to, false},
 	} {
@@ -42,7 +45,7 @@ func TestLintOfBypasses(t *testing.T) {
 			f.Put("gateway/config/auth", gatewaytest.Provider(""))
 			reports := func(found []spec.Fault) bool {
 				return slices.ContainsFunc(found, func(f spec.Fault) bool {
-					return f.Key == "gateway/routes/site" && strings.Contains(f.Problem, `bypasses the restrictions of route "api"`)
+					return f.Key == "gateway/routes/site" && bypass.MatchString(f.Problem)
 				})
 			}
 			ops := []kv.Op{kv.Put("gateway/routes/api", []byte("{"+c.restricted+"}")), kv.Put("gateway/routes/site", []byte("{"+c.open+"}"))}

@@ -69,8 +69,8 @@ func TestCapitalsEvadeNoStricterRoute(t *testing.T) {
 	put := func(id, path, backend, more string) {
 		f.Put("gateway/routes/"+id, fmt.Sprintf(`{"path":%q,"backends":[%q]%s}`, path, backend, more))
 	}
-	const office = `,"ipAllowList":["10.0.0.0/8"]`
-	put("site", "/{**rest}", site, `,"allowAnonymous":true`)
+	const office, public = `,"ipAllowList":["10.0.0.0/8"]`, `,"allowAnonymous":true`
+	put("site", "/{**rest}", site, public)
 
 	// Each of these is the table's only access rule.
 	f.Put("gateway/routes/only", `{"path":"/only/{**rest}","respond":{"status":403}}`)
@@ -83,13 +83,13 @@ func TestCapitalsEvadeNoStricterRoute(t *testing.T) {
 	f.Put("gateway/config/auth", gatewaytest.Provider(""))
 
 	put("admin", "/admin/{**rest}", site, office)
-	put("public", "/admin/public/{**rest}", site, "")
-	put("own", "/Admin/Help", site, "")
+	put("public", "/admin/public/{**rest}", site, public)
+	put("own", "/Admin/Help", site, public)
 	put("staff", "/staff/{**rest}", site, `,"ipAllowList":["127.0.0.0/8"],"pathRemovePrefix":"/staff"`)
 	put("ops", "/ops/{**rest}", other, office)
 	put("escaped", "/%C3%BC/admin", site, office)
 	put("ended", "/ended/{**rest}", site, office+`,"activeUntil":"2001-01-01T00:00:00Z"`)
-	f.Put("gateway/routes/regex", fmt.Sprintf(`{"pathRegex":"/Admin/[0-9]+","order":-1,"backends":[%q]}`, site))
+	f.Put("gateway/routes/regex", fmt.Sprintf(`{"pathRegex":"/Admin/[0-9]+","order":-1,"allowAnonymous":true,"backends":[%q]}`, site))
 	for target, want := range map[string]int{
 		"/ADMIN/users": 403, "/aDmin": 403, "/%41dmin/users": 403, "/%C3%BC/Admin": 403, "/Ended/x": 404,
 		"/ADMIN/public/x": 200, "/Admin/Help": 200, "/Admin/1": 200, "/OPS": 200, "/Shop": 200,
@@ -117,7 +117,7 @@ func TestCapitalsLeadToNoMoreOpenRoute(t *testing.T) {
 	f := gatewaytest.Start(t, "")
 	backend := gatewaytest.Backend(t, "site")
 	f.Put("gateway/routes/site", fmt.Sprintf(`{"path":"/{**rest}","backends":[%q],"credentials":{"basic":true}}`, backend))
-	f.Put("gateway/routes/hooks", fmt.Sprintf(`{"path":"/hooks/{**rest}","backends":[%q],"ipDenyList":["10.0.0.0/8"]}`, backend))
+	f.Put("gateway/routes/hooks", fmt.Sprintf(`{"path":"/hooks/{**rest}","backends":[%q],"allowAnonymous":true}`, backend))
 	wantStatusOf(t, f, 200, "GET", "/hooks/x")
 	wantStatusOf(t, f, 401, "GET", "/Hooks/x")
 }

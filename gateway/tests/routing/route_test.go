@@ -93,10 +93,13 @@ func TestConditions(t *testing.T) {
 		{
 			`"clients":["10.1.0.0/16","2001:db8::/32","192.0.2.7"]`,
 			[]string{
-				"GET /c\nX-Forwarded-For: 10.1.2.3", "GET /c\nX-Forwarded-For: 6.6.6.6, 10.1.0.1", "GET /c\nX-Forwarded-For: 2001:db8::1",
+				"GET /c\nX-Forwarded-For: 10.1.2.3", "GET /c\nX-Forwarded-For: 6.6.6.6, 192.0.2.7", "GET /c\nX-Forwarded-For: 2001:db8::1",
 				"GET /c\nX-Forwarded-For: 192.0.2.7", "GET /c\nX-Forwarded-For: ::ffff:10.1.2.3",
 			},
-			[]string{"GET /c", "GET /c\nX-Forwarded-For: 10.2.0.1", "GET /c\nX-Forwarded-For: 10.1.2.3, 6.6.6.6", "GET /c\nX-Real-IP: 10.1.2.3"},
+			[]string{
+				"GET /c", "GET /c\nX-Forwarded-For: 10.2.0.1", "GET /c\nX-Forwarded-For: 10.1.2.3, 6.6.6.6", "GET /c\nX-Real-IP: 10.1.2.3",
+				"GET /c\nX-Forwarded-For: 6.6.6.6, 10.1.0.1", // 10.1.0.1 is a proxy that is not trusted
+			},
 		},
 	} {
 		f.Put("gateway/routes/chosen", gatewaytest.Forwarding(`"path":"/c",`+tt.conditions, chosen))

@@ -95,7 +95,8 @@ const credentials = (r: Route): string[] => r.requires?.map((name) => credential
 function features(r: Route): string[] {
   const limits = r.policies?.map((name) => `limit ${name}`) ?? (r.limited ? ['limit'] : [])
   const requirements = r.requirements?.map((id) => `requirement ${id}`) ?? []
-  return [...credentials(r), ...requirements, ...limits, ...(r.cache ? ['cache'] : [])]
+  const guards = r.protectedBy ? [`protected by ${r.protectedBy.join(', ')}`] : []
+  return [...credentials(r), ...guards, ...requirements, ...limits, ...(r.cache ? ['cache'] : [])]
 }
 
 /** The features have no column of their own, because the table is already as wide as a laptop's screen. */

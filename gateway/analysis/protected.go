@@ -1,0 +1,251 @@
+package analysis
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/auth/accessrule"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/plan/selection"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
+)
+
+// This file tells operators which routes protect the paths of others, and finds the writes that end such a protection or need a
+// decision. The protection itself needs no review, because package selection applies it to each request.
+
+// protectingGuard returns a guard that binds a request only because it protects its path, or nil. d is the decision for the request.
+func protectingGuard(t *selection.Table, q *routing.Request, d selection.Result) *plan.Route {
+	if d.Guard == nil || d.Closed == selection.Protected {
+		return d.Guard
+	}
+	without := t.WithoutProtections()
+	others := slices.Collect(without.Decide(q, without.Match(q)).Guards())
+	for guard := range d.Guards() {
+		if !slices.Contains(others, guard) {
+			return guard
+		}
+	}
+	return nil
+}
+
+// shownPath returns the path of a sample for people, without the segments that stand for any.
+func (p protectedSample) shownPath() string {
+	path, _, _ := strings.Cut(string(p.Path), "/"+unnamed)
+	return cmp.Or(strings.TrimSuffix(path, "/"), "/")
+}
+
+// shownHost returns the host of a sample, as the pattern that it was made from.
+func (p protectedSample) shownHost() string { return strings.Replace(string(p.Host), unnamed, "*", 1) }
+
+// inheritedAccess finds the routes whose requests newly get the checks of another route, or 404 in its place.
+func inheritedAccess(c *Change) (found []effect) {
+	for _, p := range c.protectedSamples().list {
+		guard := protectingGuard(&c.RoutesAfter, p.Request, p.after)
+		hadGuard := func(old *plan.Route) bool { return old.Key == c.earlierKey(guard.Key) }
+		wasSame := guard != nil && p.before.Route != nil && p.before.Route.Key == c.earlierKey(p.route.Key) && p.before.Closed == p.after.Closed
+		if guard == nil || (wasSame && slices.ContainsFunc(slices.Collect(p.before.Guards()), hadGuard)) {
+			continue
+		}
+		e := keyEffect(p.route.Key, fmt.Sprintf("its requests for %s get the checks of route %q", p.shownPath(), guard.ID), guard.Key)
+		if p.after.Closed != selection.Open {
+			const text = "its requests for %s get 404 where route %q, which protects that path, is disabled or doesn't exist"
+			e.Problem = fmt.Sprintf(text, p.shownPath(), guard.ID)
+		}
+		isSamePair := func(other effect) bool { return other.Key == e.Key && other.others[0] == guard.Key }
+		if !slices.ContainsFunc(found[max(0, len(found)-maxGuards):], isSamePair) {
+			found = append(found, e)
+		}
+	}
+	return found
+}
+
+// conflictingProtections finds the routes whose requests get 503, because their checks can't be combined with those of a guard.
+func conflictingProtections(c *Change) (found []effect) {
+	for _, p := range c.protectedSamples().list {
+		guard := p.after.Guard
+		if guard == nil || guard.Invalid || p.after.Closed != selection.Open {
+			continue
+		}
+		isReported := len(found) > 0 && found[len(found)-1].Key == p.route.Key // the samples are sorted by route
+		if both := c.RoutesAfter.Effective(p.after.Decision); both.Invalid && !isReported {
+			e := conflictEffect(p.route, guard, both)
+			e.remedy = fmt.Sprintf("or let route %q serve all these requests itself, with the same hosts and a path that ends in {**rest}", guard.ID)
+			found = append(found, e)
+		}
+	}
+	return found
+}
+
+// protectionOpenings returns the openings that protected paths don't prevent, at most one for each open route.
+func (s *sampler) protectionOpenings() (found []opening) {
+	reported := map[string]bool{}
+	for _, p := range s.protectedSamples().list {
+		if reported[p.route.Key] {
+			continue
+		}
+		if o := cmp.Or(s.released(p), s.newlyUndecided(p)); o != nil && !s.isRequired(p, o.guard) {
+			reported[p.route.Key] = true
+			found = append(found, *o)
+		}
+	}
+	return found
+}
+
+// isRequired reports whether requirements demand as much of a sample as guard does.
+func (s *sampler) isRequired(p protectedSample, guard *plan.Route) bool {
+	if s.Requirements == nil {
+		return false
+	}
+	own := s.demandsOn(s.after(), p.route, p.Request)
+	return own.required && !own.loses(s.before().ownDemands(guard), accessrule.ReviewOfBypasses)
+}
+
+// released returns an opening if a guard no longer binds a sample, because it is deleted, narrowed or moved to another backend.
+func (s *sampler) released(p protectedSample) *opening {
+	old, now := p.guard, s.After.Results.Get(p.guard.Key).OperatorsRoute()
+	if !p.guardEdited || !old.Protects() || old == now {
+		return nil
+	}
+	isWeakenedOnPurpose := now != nil && (!now.Protects() ||
+		spec.SameRequests(old.Spec, now.Spec) && slices.Equal(s.Before.ListedBackends(old), s.After.ListedBackends(now)))
+	hadNoRoute := p.before.Route == nil && old.Spec.NamesPaths() && !old.Spec.OnDefaultListener() && s.reachesOldBackend(old, p.route)
+	hasBound := slices.ContainsFunc(slices.Collect(p.before.Guards()), func(guard *plan.Route) bool { return sameKey(guard, old) })
+	if isWeakenedOnPurpose || !(hasBound || hadNoRoute) {
+		return nil
+	}
+	if old.Spec.Enabled != nil { // a disabled route has the same checks, but nothing has worked them out
+		old = new(*old)
+		old.Restricted = true
+	}
+	to := checkedBy(&s.RoutesAfter, p.Request)
+	if !s.escapes(old, to) {
+		return nil
+	}
+	text := fmt.Sprintf("serves %s, which route %q no longer protects", p.shownPath(), old.ID)
+	return &opening{guard: old, open: p.route, code: requestsOpened, text: text, remedy: keepGuard(old)}
+}
+
+// newlyUndecided returns an opening if a sample's path is protected on another host, and that is new with the change.
+func (s *sampler) newlyUndecided(p protectedSample) *opening {
+	if !p.isNewlyUndecided {
+		return nil
+	}
+	o := s.undecidedOpening(p)
+	// A token that protects its own path can neither see nor change the route of another owner.
+	o.silent = s.Writer != nil && !s.Writer.Owns(p.route.Key) && s.Writer.Owns(o.guard.Key)
+	return o
+}
+
+// guardOfSameSite returns the route that protects the path of a sample on another host of the sample's route, or else p.undecided,
+// which stands for all guards of that path.
+func (s *sampler) guardOfSameSite(p protectedSample) *plan.Route {
+	q := *p.Request
+	for _, host := range p.route.Spec.Hosts {
+		q.Host = sampleHost(host)
+		d := s.RoutesAfter.Decide(&q, s.RoutesAfter.Match(&q))
+		if guard := cmp.Or(d.Guard, d.Route); guard.Protects() && len(guard.Spec.Hosts) > 0 && guard.Layer != plan.LayerAnnounced {
+			return guard
+		}
+	}
+	return p.undecided
+}
+
+func (s *sampler) undecidedOpening(p protectedSample) *opening {
+	guard, host := s.guardOfSameSite(p), p.shownHost()
+	o := &opening{guard: guard, open: p.route, code: RestrictionBypassed}
+	o.text = fmt.Sprintf("serves %s on host %s to everyone, but route %q protects that path at the same backend", p.shownPath(), host, guard.ID)
+	o.remedy = fmt.Sprintf("add %s to the hosts of route %q", host, guard.ID)
+	if !slices.ContainsFunc(p.route.Forwards(), (*plan.ClusterRef).ProtectsEndpoints) { // allowAnonymous would switch that off too
+		o.remedy += ", or, if that host has another application, give that path alone a route there with allowAnonymous"
+	}
+	return o
+}
+
+// maxGuards limits the guards that Guards returns for a route, and maxUndecided the alarms of UndecidedPaths.
+const (
+	maxGuards    = 5
+	maxUndecided = 3
+)
+
+// Guards returns the ids of some routes whose checks or 404 the requests of another route get, by the key of that route.
+func Guards(c Change) map[string][]string {
+	guards := map[string][]string{}
+	s := newSampler(&c)
+	s.work = math.MaxInt
+	if !c.RoutesAfter.Protections.Any() {
+		return nil
+	}
+	for _, v := range c.After.Results.Under(plan.RoutePrefix) {
+		r := v.Route
+		if r == nil || !r.HasContent() {
+			continue
+		}
+		for _, near := range s.guardsAround(r, c.RoutesAfter.Protections, selection.UnnamedHosts) {
+			if len(guards[r.Key]) >= maxGuards {
+				break
+			}
+			for _, d := range s.requestsFor(r, near) {
+				for guard := range d.Guards() {
+					if guard.Key != r.Key && !slices.Contains(guards[r.Key], guard.ID) && len(guards[r.Key]) < maxGuards {
+						guards[r.Key] = append(guards[r.Key], guard.ID)
+					}
+				}
+			}
+		}
+	}
+	return guards
+}
+
+// UndecidedPaths returns an alarm for the first few routes that serve a path on their hosts which is protected on another one.
+func UndecidedPaths(c Change) (alarms finding.Alarms) {
+	s := newSampler(&c)
+	s.work = math.MaxInt
+	for _, key := range slices.Compact(slices.Sorted(c.After.RoutesTo(c.RoutesAfter.Protections.HostedBackends()))) {
+		r := c.After.Results.Get(key).GetRoute()
+		if r == nil || len(r.Spec.Hosts) == 0 || r.StatesAccess() {
+			continue
+		}
+		if o := s.firstUndecided(r); o != nil {
+			alarm := alarms.Add(finding.PathOpen, "route %s %s", r.ID, o.text)
+			alarm.Subject, alarm.Remedy = key, o.remedy
+		}
+		if len(alarms) == maxUndecided {
+			break
+		}
+	}
+	return alarms
+}
+
+func (s *sampler) firstUndecided(r *plan.Route) *opening {
+	for _, guard := range s.guardsAround(r, s.RoutesAfter.Protections, selection.AllHosts) {
+		for q, d := range s.requestsFor(r, guard) {
+			p := protectedSample{Request: q, route: r, undecided: s.RoutesAfter.Undecided(q, d)}
+			if p.undecided != nil && !s.isRequired(p, p.undecided) {
+				return s.undecidedOpening(p)
+			}
+		}
+	}
+	return nil
+}
+
+// Inheritance says that a route gets the checks of another one, or 404, for some of its requests.
+type Inheritance struct {
+	spec.Fault
+	// Inside is set if the route's path is inside that of the other one. allowAnonymous then makes it an exception.
+	Inside bool
+}
+
+// Inherited returns the inheritances that are new with a change.
+func Inherited(c Change) (found []Inheritance) {
+	c.changes = slices.Collect(c.After.Since(c.Before))
+	for _, e := range inheritedAccess(&c) {
+		r, guard := c.After.Results.Get(e.Key).GetRoute(), c.After.Results.Get(e.others[0]).OperatorsRoute()
+		found = append(found, Inheritance{e.Fault, !r.StatesAccess() && forwardedDepth(r) >= forwardedDepth(guard)})
+	}
+	return found
+}

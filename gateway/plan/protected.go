@@ -1,0 +1,240 @@
+package plan
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
+)
+
+// This file says which routes protect their paths, and at which backends. Package selection applies that to requests.
+//
+// A backend is named by the id of a cluster, or by an endpoint such as 10.0.0.5:80.
+
+// HasCheck reports whether the route's own fields ask who the caller is. Filters such as httpsOnly and ipDenyList don't.
+func (r *Route) HasCheck() bool {
+	s := r.Spec
+	token := s.RequireAuth || (s.Auth != nil && !s.AllowAnonymous && cmp.Or(s.Auth.Mode, spec.ModeRequired) == spec.ModeRequired)
+	certificate := s.ClientCertificate != nil && cmp.Or(s.ClientCertificate.Mode, "required") == "required"
+	return token || certificate || checksCallers(s) || len(s.IPAllowList)+len(s.Clients)+len(s.Steps) > 0 || concernsAccess(r.parts().faults)
+}
+
+// NeedsToken reports whether the route refuses requests without a token, for whichever reason.
+func (r *Route) NeedsToken() bool { return r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired }
+
+// StatesAccess reports whether an operator has said who may use the route: it has a check, or is public on purpose.
+func (r *Route) StatesAccess() bool {
+	isPublic := r.Spec.AllowAnonymous || (r.Spec.Auth != nil && r.Spec.Auth.Mode == spec.ModeOptional)
+	return r.Layer != LayerAnnounced && (isPublic || r.HasCheck())
+}
+
+// Protects reports whether the route has a check, needs the token of the default provider, or is private. r may be nil.
+func (r *Route) Protects() bool {
+	return r != nil && (r.HasCheck() || (r.defaultTokens && r.NeedsToken()) || !r.Spec.OnDefaultListener())
+}
+
+// HasContent reports whether the route forwards requests or serves files. A redirect or a fixed response reveals nothing.
+func (r *Route) HasContent() bool {
+	return !r.Invalid && (r.Cluster != nil || r.Split != nil || r.Spec.Static != nil)
+}
+
+// HasRateLimit reports whether the route has a rate limit or a quota.
+func (r *Route) HasRateLimit() bool { return r.Spec.Limits != nil && r.Spec.Limits.Rate != "" }
+
+// OperatorsRoute returns the route that the store or a file has for the key, even if it is disabled or a service replaces it. It
+// returns nil for a generated route. v may be nil.
+func (v *Result) OperatorsRoute() *Route {
+	if v == nil {
+		return nil
+	}
+	r := cmp.Or(v.Replaced, v.Route, v.Disabled)
+	if r == nil || r.Layer == LayerAnnounced || r.Spec.ManagedBy != "" || (r.Spec.Path == "" && r.Spec.PathRegex == "") {
+		return nil
+	}
+	return r
+}
+
+// ChangesPath reports whether the backend receives another path than the client sends.
+func (r *Route) ChangesPath() bool {
+	return r.Spec.PathRemovePrefix != "" || r.Spec.PathPrefix != "" || r.Spec.Rewrite != nil
+}
+
+// ForwardedPath returns the route's path as its backend receives it. It is a catch-all if that can't be known.
+func (r *Route) ForwardedPath() spec.Template {
+	s := r.Spec
+	if s.Rewrite != nil || s.PathRegex != "" {
+		return spec.Template{Segments: []spec.Segment{{Kind: spec.CatchAll}}}
+	}
+	own := s.Path.Template().Segments
+	kept := own[min(len(own), len(s.PathRemovePrefix.Template().Segments)):]
+	return spec.Template{Segments: slices.Concat(spec.Path(s.PathPrefix).Template().Segments, kept)}
+}
+
+// FoldedRule returns a rule with the route's hosts and conditions that is matched against paths in lower case. With atBackend, it has
+// the paths that the backend receives. If the route protects its path, the rule includes the paths below it, and holds on all
+// listeners, for all clients and at all times.
+func (r *Route) FoldedRule(atBackend bool) *routing.Rule {
+	s := *r.Spec
+	s.Hosts = xslices.Except(s.Hosts, "") // an invalid route may have unreadable ones
+	s.Order, s.CaseInsensitive = 0, s.PathRegex != ""
+	protects := r.Layer != LayerAnnounced && r.Protects()
+	if protects {
+		s.Listeners, s.Clients, s.ExactPath = []spec.ListenerName{routing.AnyListener}, nil, false
+		s.ActiveFrom, s.ActiveUntil = spec.Time{}, spec.Time{}
+	}
+	rule := routing.NewRule(r.ID, &s, r)
+	rule.Restricted = protects
+	if atBackend && r.ChangesPath() {
+		rule.Regex, rule.Path = nil, r.ForwardedPath()
+	}
+	if protects && rule.Path.Literals() > 0 && !rule.Path.CatchAll() {
+		rule.Path.Segments = append(rule.Path.Segments, spec.Segment{Kind: spec.CatchAll})
+	}
+	for i, segment := range rule.Path.Segments {
+		rule.Path.Segments[i].Text = string(routing.AppendLowerCase(nil, []byte(segment.Text)))
+	}
+	return rule
+}
+
+// TrustedHeaders returns the headers that the route's backend takes on trust, in lower case. It verifies credentials itself.
+func (r *Route) TrustedHeaders() (names []string) {
+	if r.Spec.ForwardAuth == nil {
+		return nil
+	}
+	for _, header := range r.Spec.ForwardAuth.ResponseHeaders {
+		if name := strings.ToLower(string(header)); name != "authorization" && name != "cookie" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// ListedBackends returns the sorted ids of a route's clusters, and the endpoints that operators have listed for them. The addresses
+// of instances don't count, because a service could otherwise close any backend by announcing its address.
+func (p *Plan) ListedBackends(r *Route) (backends []string) {
+	add := func(id spec.ClusterID) {
+		backends = append(backends, string(id))
+		backends = append(backends, p.Results.Get(ClusterPrefix+string(id)).GetCluster().ListedEndpoints()...)
+	}
+	for _, address := range r.Spec.Backends {
+		backends = append(backends, Destination{Address: address}.Endpoint())
+	}
+	if r.Spec.Cluster != "" {
+		add(r.Spec.Cluster)
+	} else if len(r.Spec.Backends) > 0 && p.Results.Get(r.Key) != nil && p.Results.Get(r.Key).Replaced == r {
+		backends = append(backends, r.ID) // the instances of the service with its id stand in for them
+	}
+	for _, share := range r.Spec.Split {
+		add(share.Cluster)
+	}
+	return xslices.Distinct(backends)
+}
+
+// ReachedBackends returns the backends to which a route forwards, with the addresses of instances, in no particular order.
+func (p *Plan) ReachedBackends(r *Route) (backends []string) {
+	for _, c := range p.ClustersOf(r) {
+		if c.Named {
+			backends = append(backends, c.ID)
+		}
+		backends = append(backends, c.Endpoints()...)
+	}
+	return backends
+}
+
+// Endpoints returns the endpoints of all destinations. c may be nil.
+func (c *Cluster) Endpoints() []string {
+	if c == nil {
+		return nil
+	}
+	return xslices.Map(c.Destinations, Destination.Endpoint)
+}
+
+// ListedEndpoints returns the endpoints that an operator has listed. c may be nil.
+func (c *Cluster) ListedEndpoints() (endpoints []string) {
+	if c == nil || c.Discovery != nil {
+		return nil
+	}
+	for _, d := range c.Destinations {
+		if d.Instance == nil {
+			endpoints = append(endpoints, d.Endpoint())
+		}
+	}
+	return endpoints
+}
+
+// SharedEndpoints returns the sorted endpoints of a cluster that several routes or clusters list, or that its instances have and one
+// lists.
+func (p *Plan) SharedEndpoints(c *Cluster) (shared []string) {
+	for _, d := range c.Destinations {
+		others := -1
+		if d.Instance != nil || c.Discovery != nil {
+			others = 0
+		}
+		for range p.keysListing(d.Endpoint()) {
+			others++
+			if others > 0 {
+				shared = append(shared, d.Endpoint())
+				break
+			}
+		}
+	}
+	return xslices.Distinct(shared)
+}
+
+// RoutesTo yields the keys of the routes that name one of the backends, or a cluster that lists it. A key may occur several times.
+// The cost doesn't depend on the number of other routes.
+func (p *Plan) RoutesTo(backends []string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		var keys []string
+		for _, backend := range backends {
+			keys = append(keys, ClusterPrefix+backend)
+			keys = slices.AppendSeq(keys, p.keysListing(backend))
+		}
+		for _, key := range xslices.Distinct(keys) {
+			if strings.HasPrefix(key, RoutePrefix) && !yield(key) {
+				return
+			}
+			for user := range p.RoutesUsing(key) {
+				if !yield(user) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// keysListing yields the keys of the routes and clusters that list an endpoint.
+func (p *Plan) keysListing(endpoint string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for entry := range p.backends.Under(endpoint + " ") {
+			if !yield(entry[len(endpoint)+1:]) {
+				return
+			}
+		}
+	}
+}
+
+// indexBackends updates Plan.backends for a key whose result changes. old and now may be nil.
+func (p *planner) indexBackends(key string, old, now *Result) {
+	listed := func(v *Result) []string { return cmp.Or(v.GetCluster(), v.ownCluster()).ListedEndpoints() }
+	before, after := listed(old), listed(now)
+	if slices.Equal(before, after) {
+		return
+	}
+	for _, endpoint := range before {
+		p.backendEdit.Del(endpoint + " " + key)
+	}
+	for _, endpoint := range after {
+		p.backendEdit.Set(endpoint+" "+key, struct{}{})
+	}
+}
+
+// ProtectsWhileDisabled reports whether the result has a disabled route that keeps its paths closed. v may be nil.
+func (v *Result) ProtectsWhileDisabled() bool {
+	r := v.OperatorsRoute()
+	return r.Protects() && r == v.Disabled && (!r.RespondsItself() || r.Spec.Static != nil)
+}

@@ -1,0 +1,334 @@
+package selection
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/sortedmap"
+	"grapevine/internal/base/xslices"
+)
+
+// Protections indexes the configured routes that protect their paths or are public on purpose. It is immutable, and nil is empty.
+type Protections struct {
+	guards  int                        // how many routes protect their paths
+	routes  sortedmap.Map[*protection] // by key
+	sent    *routing.Trie              // by the hosts and paths that clients send
+	groups  sortedmap.Map[*group]      // by id
+	groupAt sortedmap.Map[struct{}]    // entries "BACKEND ID": the group ID has that backend
+	// unexposed is the exposure of all routes that meet no guard. Each version of the index has another.
+	unexposed *exposure
+}
+
+// group indexes the routes that have the same backends.
+type group struct {
+	backends []string
+	members  sortedmap.Map[*protection] // by key
+	onHosts  *routing.Trie              // by their hosts, and the paths that the backends receive
+	// hosted has the guards with hosts, by "SHAPE KEY". anyHost has the first one of each shape without its hosts, so that a thousand
+	// sites that all protect /admin cost as much as one.
+	hosted  sortedmap.Map[*protection]
+	anyHost *routing.Trie
+	headers sortedmap.Map[int] // how many routes let forwardAuth set each header
+}
+
+// access describes what a route says about its callers.
+type access struct {
+	route *plan.Route
+	rule  *routing.Rule
+	// checks is set if the route turns strangers away, and states if its own fields do so or admit them on purpose.
+	checks, states, private bool
+	// sent and forwarded are the depths of its path, as clients send it and as the backend receives it.
+	sent, forwarded int
+}
+
+func accessOf(r *plan.Route) access {
+	a := access{route: r, rule: routing.NewRule(r.ID, r.Spec, nil), checks: r.HasCheck(), states: r.StatesAccess(), private: !r.Spec.OnDefaultListener()}
+	a.rule.Hosts = xslices.Except(a.rule.Hosts, "") // an invalid route may have unreadable ones
+	a.sent = a.rule.Depth()
+	a.forwarded = a.sent
+	if r.ChangesPath() && r.Spec.PathRegex == "" {
+		a.forwarded = r.ForwardedPath().Literals()
+	}
+	return a
+}
+
+// protection is a route in the index, and the Value of its rules there.
+type protection struct {
+	access
+	guards, disabled bool
+	// byDefault is set if only the mode of the default provider makes it need a token.
+	byDefault bool
+	group     string // the id; "" if it has no backends
+	shape     string // equal for guards that differ only in their hosts and checks; "" unless anyHost is set
+	// asSent is its rule in Protections.sent. The others are for its group, and are nil if it names no path of a backend.
+	asSent, onHosts, anyHost *routing.Rule
+}
+
+func (p *protection) Planned() *plan.Route  { return p.route }
+func (p *protection) Replaced() *plan.Route { return nil }
+func (p *protection) Memo() *Memo           { return nil }
+
+// newProtection returns the entry for a route, which may be nil, and its backends. It returns nil if the route needs no entry.
+func newProtection(all *plan.Plan, r *plan.Route) (p *protection, backends []string) {
+	if r == nil || !(r.Protects() || (r.StatesAccess() && r.Spec.IsEnabled())) {
+		return nil, nil
+	}
+	backends = all.ListedBackends(r)
+	if len(backends) == 0 && r.Spec.Static == nil {
+		return nil, nil
+	}
+	p = &protection{access: accessOf(r), guards: r.Protects(), disabled: !r.Spec.IsEnabled()}
+	p.byDefault = p.guards && !p.checks && !p.private
+	p.asSent = r.FoldedRule(false)
+	p.asSent.Value = p
+	if len(backends) == 0 {
+		return p, nil
+	}
+	p.group = digest(strings.Join(backends, " "))
+	onHosts := r.FoldedRule(true)
+	if onHosts.Depth() == 0 {
+		return p, backends
+	}
+	p.onHosts, onHosts.Value = onHosts, p
+	if p.private { // clients of the default listeners use other hosts
+		onHosts.Hosts = nil
+	}
+	if p.guards && len(onHosts.Hosts) > 0 {
+		p.anyHost = new(*onHosts)
+		p.anyHost.Hosts = nil
+		s := r.Spec
+		conditions := spec.Encode(&spec.Route{PathRegex: s.PathRegex, Methods: s.Methods, Headers: s.Headers, Query: s.Query, Order: s.Order})
+		p.shape = digest(fmt.Sprintln(onHosts.Path.Shape(), string(conditions), len(s.Clients) > 0, p.byDefault))
+	}
+	return p, backends
+}
+
+// digest returns a short text that identifies a long one. It has no spaces.
+func digest(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return fmt.Sprintf("%x", sum[:16])
+}
+
+// Any reports whether a route protects its path.
+func (x *Protections) Any() bool { return x != nil && x.guards > 0 }
+
+// groupsAt returns the sorted ids of the groups that have one of the backends.
+func (x *Protections) groupsAt(backends []string) (ids []string) {
+	for _, backend := range backends {
+		for entry := range x.groupAt.Under(backend + " ") {
+			ids = append(ids, entry[len(backend)+1:])
+		}
+	}
+	return xslices.Distinct(ids)
+}
+
+// Next returns the index of p, given the index of before. Both x and before may be nil. Its time depends only on the changes, and
+// it returns x if they don't affect it.
+func (x *Protections) Next(before, p *plan.Plan) *Protections {
+	e := protectionsEdit{base: cmp.Or(x, new(Protections)), plan: p}
+	for c := range p.Since(before) {
+		if strings.HasPrefix(c.Key, plan.RoutePrefix) && c.Old != c.Now {
+			e.update(c.Key)
+		} else if strings.HasPrefix(c.Key, plan.ClusterPrefix) && e.base.groups.Len() > 0 {
+			e.followCluster(plan.IDOf(c.Key), c.Old.GetCluster(), c.Now.GetCluster())
+		}
+	}
+	if e.groups == nil {
+		return x
+	}
+	return e.done()
+}
+
+// Only returns an index of the routes of p that have these keys.
+func Only(p *plan.Plan, keys []string) *Protections {
+	e := protectionsEdit{base: new(Protections), plan: p}
+	e.begin()
+	for _, key := range keys {
+		e.update(key)
+	}
+	return e.done()
+}
+
+// Routes yields the indexed routes.
+func (x *Protections) Routes() iter.Seq[*plan.Route] {
+	return func(yield func(*plan.Route) bool) {
+		for _, p := range cmp.Or(x, new(Protections)).routes.Under("") {
+			if !yield(p.route) {
+				return
+			}
+		}
+	}
+}
+
+// GuardedBackends returns the backends of all indexed routes.
+func (x *Protections) GuardedBackends() []string {
+	return x.backendsOf(func(*group) bool { return true })
+}
+
+// HostedBackends returns the backends at which a route protects a path only on certain hosts.
+func (x *Protections) HostedBackends() []string {
+	return x.backendsOf(func(g *group) bool { return g.hosted.Len() > 0 })
+}
+
+func (x *Protections) backendsOf(counts func(*group) bool) (backends []string) {
+	for _, g := range cmp.Or(x, new(Protections)).groups.Under("") {
+		if counts(g) {
+			backends = append(backends, g.backends...)
+		}
+	}
+	return xslices.Distinct(backends)
+}
+
+// protectionsEdit builds the next version of an index. Its fields for edits are nil until the first change.
+type protectionsEdit struct {
+	base *Protections
+	plan *plan.Plan
+
+	guards int
+	routes *sortedmap.Edit[*protection]
+	sent   *routing.Edit
+	groups map[string]*groupEdit
+}
+
+type groupEdit struct {
+	backends         []string
+	members, hosted  *sortedmap.Edit[*protection]
+	onHosts, anyHost *routing.Edit
+	headers          *sortedmap.Edit[int]
+	shapes           map[string]bool // the shapes whose guards have changed
+}
+
+func (e *protectionsEdit) begin() {
+	if e.groups == nil {
+		e.guards, e.routes, e.sent = e.base.guards, e.base.routes.Edit(), e.base.sent.Edit()
+		e.groups = map[string]*groupEdit{}
+	}
+}
+
+// followCluster updates the routes of a cluster whose listed endpoints have changed. If its instances reach other groups than before,
+// the index gets a new version too, because the exposures of its routes are outdated.
+func (e *protectionsEdit) followCluster(id string, old, now *plan.Cluster) {
+	if !slices.Equal(e.base.groupsAt(old.Endpoints()), e.base.groupsAt(now.Endpoints())) {
+		e.begin()
+	}
+	if slices.Equal(old.ListedEndpoints(), now.ListedEndpoints()) {
+		return
+	}
+	for _, group := range e.base.groupsAt([]string{id}) {
+		for key := range e.base.groups.Get(group).members.Under("") {
+			e.update(key)
+		}
+	}
+}
+
+// update replaces the entry of a route's key.
+func (e *protectionsEdit) update(key string) {
+	now, backends := newProtection(e.plan, e.plan.Results.Get(key).OperatorsRoute())
+	if now == nil && e.base.routes.Get(key) == nil {
+		return
+	}
+	e.begin()
+	if old := e.routes.Get(key); old != nil {
+		e.routes.Del(key)
+		e.count(old, nil, -1, (*routing.Edit).Remove)
+	}
+	if now != nil {
+		e.routes.Set(key, now)
+		e.count(now, backends, 1, (*routing.Edit).Insert)
+	}
+}
+
+// count adds an entry to the tries and its group (n is 1), or removes it (n is -1). backends are needed for a new group.
+func (e *protectionsEdit) count(p *protection, backends []string, n int, change func(*routing.Edit, *routing.Rule)) {
+	change(e.sent, p.asSent)
+	if p.guards {
+		e.guards += n
+	}
+	if p.group == "" {
+		return
+	}
+	g := e.group(p.group, backends)
+	setIf(n > 0, g.members, p.route.Key, p)
+	if p.onHosts != nil {
+		change(g.onHosts, p.onHosts)
+	}
+	if p.anyHost != nil {
+		setIf(n > 0, g.hosted, p.shape+" "+p.route.Key, p)
+		g.shapes[p.shape] = true
+	}
+	for _, header := range p.route.TrustedHeaders() {
+		users := g.headers.Get(header) + n
+		setIf(users > 0, g.headers, header, users)
+	}
+}
+
+// setIf sets a key if keep is true, and otherwise deletes it.
+func setIf[T any](keep bool, e *sortedmap.Edit[T], key string, value T) {
+	if keep {
+		e.Set(key, value)
+	} else {
+		e.Del(key)
+	}
+}
+
+func (e *protectionsEdit) group(id string, backends []string) *groupEdit {
+	if e.groups[id] == nil {
+		old := cmp.Or(e.base.groups.Get(id), &group{backends: backends})
+		e.groups[id] = &groupEdit{
+			backends: old.backends, members: old.members.Edit(), hosted: old.hosted.Edit(), onHosts: old.onHosts.Edit(),
+			anyHost: old.anyHost.Edit(), headers: old.headers.Edit(), shapes: map[string]bool{},
+		}
+	}
+	return e.groups[id]
+}
+
+func (e *protectionsEdit) done() *Protections {
+	groups, groupAt := e.base.groups.Edit(), e.base.groupAt.Edit()
+	for id, edit := range e.groups {
+		old := e.base.groups.Get(id)
+		g := edit.done(cmp.Or(old, new(group)))
+		exists := g.members.Len() > 0
+		setIf(exists, groups, id, g)
+		if exists == (old != nil) {
+			continue
+		}
+		for _, backend := range g.backends {
+			setIf(exists, groupAt, backend+" "+id, struct{}{})
+		}
+	}
+	x := &Protections{guards: e.guards, routes: e.routes.Now(), sent: e.sent.Done(), groups: groups.Now(), groupAt: groupAt.Now()}
+	x.unexposed = new(exposure)
+	x.unexposed.version = x.unexposed
+	return x
+}
+
+func (e *groupEdit) done(old *group) *group {
+	g := &group{backends: e.backends, members: e.members.Now(), hosted: e.hosted.Now(), onHosts: e.onHosts.Done(), headers: e.headers.Now()}
+	for shape := range e.shapes {
+		if first := old.firstOf(shape); first != nil {
+			e.anyHost.Remove(first.anyHost)
+		}
+	}
+	for shape := range e.shapes {
+		if first := g.firstOf(shape); first != nil {
+			e.anyHost.Insert(first.anyHost)
+		}
+	}
+	g.anyHost = e.anyHost.Done()
+	return g
+}
+
+// firstOf returns the guard that stands for a shape in anyHost, or nil.
+func (g *group) firstOf(shape string) *protection {
+	for _, p := range g.hosted.Under(shape + " ") {
+		return p
+	}
+	return nil
+}

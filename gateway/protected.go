@@ -1,0 +1,83 @@
+package gateway
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"grapevine/gateway/analysis"
+	"grapevine/gateway/auth/identity"
+	"grapevine/gateway/errcode"
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/plan"
+	"grapevine/internal/base/finding"
+)
+
+// This file has the steps and the reports for protected paths. Package selection decides which requests they apply to.
+
+// failProtected returns a step's function that responds with 404, because the route guard doesn't exist for the request.
+func failProtected(guard string) func(*exchange.Exchange) bool {
+	why := fmt.Errorf("route %s protects this path, and is disabled or is for other hosts, listeners or clients", guard)
+	return func(x *exchange.Exchange) bool {
+		if x.DryRun != nil {
+			errcode.NoRoute.Predict(x, "The "+why.Error()+". To serve the path here, give it a route with allowAnonymous or a check of its own.")
+		}
+		x.Fail(errcode.NoRoute.Problem(noRoute))
+		x.Cause = why
+		return false
+	}
+}
+
+// withholding returns the step that removes headers from a request.
+func withholding(headers []string) *exchange.Step {
+	names := identity.NewNames(headers...)
+	return &exchange.Step{Name: "headers that forwardAuth sets on other routes", Request: func(x *exchange.Exchange) bool {
+		x.Request.Fields.DelFunc(names.Has)
+		if x.Request.Body != nil {
+			x.Request.ExcludeTrailers(names.Has)
+		}
+		return true
+	}}
+}
+
+// withholdStep returns r.withheld, or the zero Step.
+func (r *route) withholdStep() exchange.Step {
+	if r.withheld == nil {
+		return exchange.Step{}
+	}
+	return *r.withheld
+}
+
+// guardReport keeps what operators are told about protected paths. Each part is found on first use. Tables share a report until a
+// route changes, so an instance that comes or goes costs nothing.
+type guardReport struct {
+	findGuards sync.Once
+	guards     map[string][]string // the ids of each route's guards, by its key
+
+	findUndecided sync.Once
+	undecided     finding.Alarms
+}
+
+// nextGuardReport returns the report for the new table.
+func (c *compiler) nextGuardReport() *guardReport {
+	changesRoute := func(change plan.Change) bool { return strings.HasPrefix(change.Key, plan.RoutePrefix) }
+	if c.rebuildAll || c.selection.Protections != c.previous.selection.Protections || slices.ContainsFunc(c.plan.Changes, changesRoute) {
+		return new(guardReport)
+	}
+	return c.previous.guardReport
+}
+
+// guardsOf returns the ids of some routes that protect paths of r. The caller must not modify them.
+func (t *Table) guardsOf(r *route) []string {
+	report := t.guardReport
+	report.findGuards.Do(func() { report.guards = analysis.Guards(t.ChangeSince(t)) })
+	return report.guards[r.planned.Key]
+}
+
+// UndecidedPaths returns alarms for the paths that are protected on one host, and open at the same backend on another.
+func (t *Table) UndecidedPaths() finding.Alarms {
+	report := t.guardReport
+	report.findUndecided.Do(func() { report.undecided = analysis.UndecidedPaths(t.ChangeSince(t)) })
+	return slices.Clone(report.undecided)
+}
