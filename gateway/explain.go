@@ -113,7 +113,7 @@ func (t *Table) Explain(q Question) (Explanation, error) {
 
 // owners returns the ids of the objects whose settings apply to the request.
 func (e *Explanation) owners() errcode.Owners {
-	o := errcode.Owners{Route: e.Route, Tenant: e.Tenant}
+	o := errcode.Owners{Route: e.Route, Guard: e.RestrictedBy, Tenant: e.Tenant}
 	if e.Forward != nil {
 		o.Cluster = e.Forward.Cluster
 	}

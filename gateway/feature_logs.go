@@ -150,7 +150,7 @@ func (g *Gateway) Tail(r tail.Request) (tail.Batch, error) {
 
 func withSetting(r tail.Record) *tail.Record {
 	if r.Code != "" {
-		r.Setting = errcode.Setting(r.Code, "", errcode.Owners{Route: r.Route, Cluster: r.Cluster})
+		r.Setting = errcode.Setting(r.Code, "", errcode.Owners{Route: r.Route, Guard: r.RestrictedBy, Cluster: r.Cluster})
 	}
 	return &r
 }

@@ -24,7 +24,7 @@ func failProtected(guard string) func(*exchange.Exchange) bool {
 			errcode.NoRoute.Predict(x, "The "+why.Error()+". To serve the path here, give it a route with allowAnonymous or a check of its own.")
 		}
 		x.Fail(errcode.NoRoute.Problem(noRoute))
-		x.Cause = why
+		x.Cause, x.RestrictedBy = why, guard
 		return false
 	}
 }

@@ -213,12 +213,13 @@ func (r *route) failElsewhere(x *exchange.Exchange) bool {
 	return false
 }
 
-// guardNote returns the step that names the guard in explanations, or the zero Step if r has none.
+// guardNote returns the step that names the guard in explanations and records, or the zero Step if r has none.
 func (r *route) guardNote() exchange.Step {
 	if r.guard == nil {
 		return exchange.Step{}
 	}
 	return exchange.Step{Name: "inherited restrictions", Request: func(x *exchange.Exchange) bool {
+		x.RestrictedBy = r.guard.ID
 		if x.DryRun != nil {
 			x.DryRun.Note(fmt.Sprintf("those of the %s route %s, which protects this path", r.guard.Layer, r.guard.ID))
 		}

@@ -146,6 +146,7 @@ func (s *simulation) find(name string) *node {
 
 func (n *node) ID() string               { return locked(n, func() string { return n.cluster }) }
 func (n *node) Reports(name string) bool { return locked(n, func() bool { return !n.find(name).old }) }
+
 func (n *node) IsDrained(name string) bool {
 	return locked(n, func() bool { return n.find(name).drained })
 }

@@ -182,7 +182,7 @@ func (s *linter) removedProof(r *plan.Route) {
 		"of the provider skips: set it to true, unless a load balancer checks the proof")
 }
 
-// lintConsumer finds ids in the consumer's list of routes that match no route, and a plan without an effect.
+// lintConsumer finds ids in the consumer's list of routes that match no route, an unknown tenant, and a plan without an effect.
 func (s *linter) lintConsumer(c *spec.Consumer) {
 	for i, pattern := range c.Routes {
 		matches := false
@@ -193,6 +193,9 @@ func (s *linter) lintConsumer(c *spec.Consumer) {
 		if !matches {
 			s.report(fmt.Sprintf("routes[%d]", i), string(pattern), "matches no existing route")
 		}
+	}
+	if tenancy := s.plan.Settings.Tenancy; c.Tenant.IsOne() && tenancy != nil && !tenancy.AcceptUnknown && !s.tenantHosts().names[string(c.Tenant)] {
+		s.report("tenant", string(c.Tenant), "is no existing tenant, so the consumer's requests get 403")
 	}
 	s.lintPlan("limits.rate", c.Plan())
 }

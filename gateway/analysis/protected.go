@@ -88,7 +88,7 @@ func (s *sampler) protectionOpenings() (found []opening) {
 		if reported[p.route.Key] {
 			continue
 		}
-		if o := cmp.Or(s.released(p), s.newlyUndecided(p)); o != nil && !s.isRequired(p, o.guard) {
+		if o := cmp.Or(s.released(p), s.movedAway(p), s.newlyUndecided(p)); o != nil && !s.isRequired(p, o.guard) {
 			reported[p.route.Key] = true
 			found = append(found, *o)
 		}
@@ -114,20 +114,47 @@ func (s *sampler) released(p protectedSample) *opening {
 	isWeakenedOnPurpose := now != nil && (!now.Protects() ||
 		spec.SameRequests(old.Spec, now.Spec) && slices.Equal(s.Before.ListedBackends(old), s.After.ListedBackends(now)))
 	hadNoRoute := p.before.Route == nil && old.Spec.NamesPaths() && !old.Spec.OnDefaultListener() && s.reachesOldBackend(old, p.route)
-	hasBound := slices.ContainsFunc(slices.Collect(p.before.Guards()), func(guard *plan.Route) bool { return sameKey(guard, old) })
-	if isWeakenedOnPurpose || !(hasBound || hadNoRoute) {
+	if isWeakenedOnPurpose || !(p.wasBound() || hadNoRoute) || !s.escapesGuard(p) {
 		return nil
 	}
-	if old.Spec.Enabled != nil { // a disabled route has the same checks, but nothing has worked them out
-		old = new(*old)
-		old.Restricted = true
+	o := &opening{guard: old, open: p.route, code: requestsOpened, remedy: keepGuard(old)}
+	o.text = fmt.Sprintf("serves %s, which route %q no longer protects", p.shownPath(), old.ID)
+	if s.hasMoved(old, now) {
+		o.remedy = moveBoth(old, p.route)
 	}
-	to := checkedBy(&s.RoutesAfter, p.Request)
-	if !s.escapes(old, to) {
+	return o
+}
+
+// movedAway returns an opening if a guard no longer binds a sample, because the sample's route has left the guard's backends. The
+// new backend is usually the next release of the same application.
+func (s *sampler) movedAway(p protectedSample) *opening {
+	if !s.hasMoved(p.before.Route, p.route) || !p.wasBound() || !s.escapesGuard(p) {
 		return nil
 	}
-	text := fmt.Sprintf("serves %s, which route %q no longer protects", p.shownPath(), old.ID)
-	return &opening{guard: old, open: p.route, code: requestsOpened, text: text, remedy: keepGuard(old)}
+	if now := s.After.Results.Get(p.guard.Key).OperatorsRoute(); !now.Protects() { // it is weakened on purpose
+		return nil
+	}
+	text := fmt.Sprintf("leaves the backend of route %q, and so serves %s without its protection", p.guard.ID, p.shownPath())
+	return &opening{guard: p.guard, open: p.route, code: requestsOpened, text: text, remedy: moveBoth(p.guard, p.route)}
+}
+
+func moveBoth(guard, r *plan.Route) string {
+	return fmt.Sprintf("give the routes %q and %q the new backend in one write, as agent config apply does", guard.ID, r.ID)
+}
+
+// wasBound reports whether the sample got the checks of its guard before the change, or 404 in its place.
+func (p protectedSample) wasBound() bool {
+	return slices.ContainsFunc(slices.Collect(p.before.Guards()), func(guard *plan.Route) bool { return sameKey(guard, p.guard) })
+}
+
+// escapesGuard reports whether the sample is served without the checks of its guard after the change.
+func (s *sampler) escapesGuard(p protectedSample) bool {
+	guard := p.guard
+	if guard.Spec.Enabled != nil { // a disabled route has the same checks, but nothing has worked them out
+		guard = new(*guard)
+		guard.Restricted = true
+	}
+	return s.escapes(guard, checkedBy(&s.RoutesAfter, p.Request))
 }
 
 // newlyUndecided returns an opening if a sample's path is protected on another host, and that is new with the change.
@@ -161,7 +188,7 @@ func (s *sampler) undecidedOpening(p protectedSample) *opening {
 	o.text = fmt.Sprintf("serves %s on host %s to everyone, but route %q protects that path at the same backend", p.shownPath(), host, guard.ID)
 	o.remedy = fmt.Sprintf("add %s to the hosts of route %q", host, guard.ID)
 	if !slices.ContainsFunc(p.route.Forwards(), (*plan.ClusterRef).ProtectsEndpoints) { // allowAnonymous would switch that off too
-		o.remedy += ", or, if that host has another application, give that path alone a route there with allowAnonymous"
+		o.remedy += fmt.Sprintf(", or, if that host has another application, give it a route with path=%s/{**rest} and allowAnonymous", p.shownPath())
 	}
 	return o
 }

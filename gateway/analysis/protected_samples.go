@@ -70,7 +70,11 @@ func (c *Change) protectedSamples() *protectedSamples {
 		if isReached {
 			now = c.RoutesAfter.Protections
 		}
-		for _, guard := range slices.Concat(s.guardsAround(r, now, hosts), s.guardsAround(r, editedBefore, hosts)) {
+		guards := slices.Concat(s.guardsAround(r, now, hosts), s.guardsAround(r, editedBefore, hosts))
+		if old := c.Before.Results.Get(key).GetRoute(); edited[key] && !c.all && c.hasMoved(old, r) {
+			guards = append(guards, s.guardsAmong(c.RoutesBefore.Protections.Around(c.Before, old, selection.UnnamedHosts))...)
+		}
+		for _, guard := range guards {
 			if isRefused := s.collectSamples(protectedSample{route: r, guard: guard, guardEdited: edited[guard.Key]}); isRefused {
 				break // on a shared server, each site may be open for the guards of all others
 			}
@@ -78,6 +82,11 @@ func (c *Change) protectedSamples() *protectedSamples {
 	}
 	c.protected.gaveUp = s.work == 0
 	return c.protected
+}
+
+// hasMoved reports whether a route forwards to other backends after the change. old may be nil.
+func (c *Change) hasMoved(old, now *plan.Route) bool {
+	return sameKey(old, now) && old.HasContent() && !slices.Equal(c.Before.ListedBackends(old), c.After.ListedBackends(now))
 }
 
 // editedRoutes returns the keys of the routes that select, check or forward requests differently after the change.
@@ -140,8 +149,12 @@ func foldedIgnoringCase(guard *plan.Route) *routing.Rule {
 }
 
 // guardsAround returns the routes of an index that may bind r.
-func (s *sampler) guardsAround(r *plan.Route, index *selection.Protections, hosts selection.Hosts) (guards []*plan.Route) {
-	for _, search := range index.Around(s.After, r, hosts) {
+func (s *sampler) guardsAround(r *plan.Route, index *selection.Protections, hosts selection.Hosts) []*plan.Route {
+	return s.guardsAmong(index.Around(s.After, r, hosts))
+}
+
+func (s *sampler) guardsAmong(searches []selection.Search) (guards []*plan.Route) {
+	for _, search := range searches {
 		counts := func(other *routing.Rule) bool {
 			return search.Counts(other) && other.Outline().Overlaps(search.Rule.Outline())
 		}

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/gateway/auth/requirement"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/rollout/unfinished"
 )
 
 // affectsRequirements reports whether requirements may treat unchanged routes differently, as through the addresses of a
@@ -22,7 +23,8 @@ func refusedRoutes(c *Change) (found []effect) {
 	for r := range c.routes(c.affectsRequirements()) {
 		for _, related := range c.Requirements.Of(r) {
 			field := related.NeverMetBy(requirement.NewRoute(c.After, r))
-			if field == "" || !related.All || !related.Enforced() || !hasContent(r) {
+			isRecord := related.Key == string(unfinished.Key) // gateways serve the configuration without it
+			if field == "" || !related.All || !related.Enforced() || !hasContent(r) || isRecord {
 				continue
 			}
 			problem := fmt.Sprintf("its requests always receive 403, because they can't meet %s of requirement %q", field, related.ID)

@@ -3,6 +3,7 @@ package errcode
 
 import (
 	"cmp"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -84,14 +85,18 @@ const (
 	client = "none; the client must send a different request"
 )
 
-// Owners are the ids of the objects that served a request. Each may be "".
-type Owners struct{ Route, Cluster, Tenant string }
+// Owners are the ids of the objects that served a request. Each may be "". Guard is a route whose access rules applied too.
+type Owners struct{ Route, Guard, Cluster, Tenant string }
 
 // Setting names the settings that govern an error code. specific is used instead, unless it is "".
 func Setting(code, specific string, o Owners) string {
 	ids := strings.NewReplacer("{route}", cmp.Or(o.Route, "ROUTE"), "{cluster}", cmp.Or(o.Cluster, "CLUSTER"), "{tenant}", cmp.Or(o.Tenant, "TENANT"))
 	if i := slices.IndexFunc(all, func(c *Code) bool { return c.Name == code }); i >= 0 {
 		specific = cmp.Or(specific, all[i].setting)
+		refusesCaller := all[i].Status == http.StatusUnauthorized || all[i].Status == http.StatusForbidden
+		if o.Guard != "" && refusesCaller && strings.Contains(specific, "{route}") {
+			specific += "; the access rules of gateway/routes/" + o.Guard + " apply too"
+		}
 	}
 	return ids.Replace(cmp.Or(specific, client))
 }

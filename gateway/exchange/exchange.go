@@ -29,6 +29,8 @@ type Exchange struct {
 	Recording *trace.Recording
 	// Route, Cluster and Destination are the ids of what serves the request, or "" until they are chosen.
 	Route, Cluster, Destination string
+	// RestrictedBy is the id of another route whose access rules apply to the request, or "".
+	RestrictedBy string
 	// Principal and Tenant identify the caller, or are "" if no step has authenticated it.
 	Principal, Tenant string
 	// Realm is where Principal comes from. Only both together identify a caller. The gateway sets it for custom steps.

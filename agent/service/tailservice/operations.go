@@ -127,15 +127,17 @@ func ownRequests(c *operation.Call, r tail.Report) tail.Report {
 }
 
 // OwnRecord returns what the client may see of a request: nothing if it doesn't own the route, and nothing about another
-// owner's cluster.
+// owner's cluster or access rules.
 func OwnRecord(c *operation.Call, r *tail.Record) *tail.Record {
 	if !c.OwnsRoute(r.Route) {
 		return nil
 	}
-	if r.Cluster == "" || c.OwnsCluster(r.Cluster) {
+	ownsGuard := r.RestrictedBy == "" || c.OwnsRoute(r.RestrictedBy)
+	if ownsGuard && (r.Cluster == "" || c.OwnsCluster(r.Cluster)) {
 		return r
 	}
 	limited := *r
+	limited.RestrictedBy = ""
 	limited.Cluster = ""
 	limited.Destination = ""
 	limited.Cause = ""

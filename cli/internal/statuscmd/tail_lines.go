@@ -107,6 +107,7 @@ func (l *requestLines) row(cells []string, mayShorten bool, style command.Style)
 // failureLines returns the indented lines that follow a failed request: its id and destination, and then the cause.
 func failureLines(r *tail.Record) (text string) {
 	where := command.When(r.CorrelationID != "", "id "+r.CorrelationID) + command.When(r.Destination != "", " to "+r.Destination)
+	where += command.When(r.RestrictedBy != "", " protected by route "+r.RestrictedBy)
 	for _, line := range []string{where, command.RecordProblem(r)} {
 		var f flow
 		separator := gap

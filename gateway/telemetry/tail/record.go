@@ -29,6 +29,7 @@ type Record struct {
 	Observed      string     `json:"observed,omitempty" doc:"the requirement in the mode observe that would have refused the request, and why"`
 	Consumer      string     `json:"consumer,omitempty" doc:"name of the consumer whose API key or password the request had"`
 	Route         string     `json:"route,omitempty" doc:"id of the route"`
+	RestrictedBy  string     `json:"restrictedBy,omitempty" doc:"id of another route whose access rules apply, such as one that protects the path"`
 	Cluster       string     `json:"cluster,omitempty" doc:"id of the cluster"`
 	Destination   string     `json:"destination,omitempty" doc:"address of the last destination that was tried"`
 	Cache         string     `json:"cache,omitempty" doc:"what the cache did: hit, stale, collapsed, revalidated, miss or bypass; missing on a route without the cache"`
@@ -92,7 +93,8 @@ func (o outcome) record() *Record {
 		At: now, Client: x.Request.Client.Unmap(), Status: o.status, DurationMs: float64(now.Sub(x.Started).Microseconds()) / 1000,
 		Method: clip(x.Request.Method, maxName), Host: clip(hideUser(string(x.OriginalHost)), maxName), Path: clip(hideInTarget(x.OriginalTarget), maxPath),
 		Code: clip(o.code, maxName), Cause: clip(hideInText(o.cause()), maxCause), CorrelationID: clip(x.CorrelationID, maxID),
-		Route: x.Route, Cluster: x.Cluster, Destination: x.Destination, Cache: x.CacheResult().String(), GRPCStatus: x.Response.GRPCStatus.String(),
+		Route: x.Route, RestrictedBy: x.RestrictedBy,
+		Cluster: x.Cluster, Destination: x.Destination, Cache: x.CacheResult().String(), GRPCStatus: x.Response.GRPCStatus.String(),
 	}
 	if f := requirement.Observed(x); f != nil {
 		r.Observed = f.Error()

@@ -9,6 +9,7 @@ import (
 	"grapevine/gateway/analysis"
 	"grapevine/gateway/gatewaytest"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/telemetry/tail"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
@@ -122,6 +123,14 @@ func TestOperatorsSeeWhichRouteProtectsAPath(t *testing.T) {
 		}
 	}
 	testutil.Contains(t, fmt.Sprintf("%+v", s.Explain("http://b.test/admin")), "route admin protects this path")
+
+	s.Txn(s.writes("admin ADMIN, KEY, APP\nsite hosts: [a.test], ALL, APP")...)
+	testutil.Contains(t, s.Explain("http://a.test/admin").Setting, "gateway/routes/admin")
+	s.want("a.test/admin=401")
+	testutil.Eventually(t, "tail names the protecting route", func() bool {
+		recent, _ := s.Gateway.Tail(tail.Request{Limit: tail.MaxLimit})
+		return slices.ContainsFunc(recent.Requests, func(r *tail.Record) bool { return r.RestrictedBy == "admin" })
+	})
 }
 
 // Each case makes the writes that the remedy names, and then repeats the refused one.
@@ -131,17 +140,21 @@ func TestRemediesOfRefusedWrites(t *testing.T) {
 		site    = "site hosts: [b.test], ALL, APP\n"
 		both    = "admin hosts: [a.test, b.test], ADMIN, KEY, APP\n"
 		addHost = `add b.test to the hosts of route "admin"`
+		moved   = "admin ADMIN, KEY, OTHER & site hosts: [b.test], ALL, OTHER"
 		inside  = "admin ADMIN, KEY, APP\nexport path: /admin/export, OTHER\n"
 	)
 	for name, c := range map[string]struct{ before, refused, remedy, followed, want string }{
-		"site comes last":     {hosted, site, addHost, both + site, "b.test/admin=401 b.test/=200"},
-		"guard comes last":    {site, hosted, addHost, both, "b.test/admin=401 b.test/=200"},
-		"another application": {hosted, site, "that path alone", "own hosts: [b.test], ADMIN, PUBLIC, APP\n" + site, "a.test/admin=401 b.test/admin=200"},
-		"deleted guard":       {inside, "admin", "first give the route", "export path: /admin/export, KEY, OTHER\nadmin", "a.test/admin/export=401"},
-		"narrowed guard":      {inside, "admin path: /admin/users, KEY, APP", "first give the route", "export path: /admin/export, KEY, OTHER\nadmin path: /admin/users, KEY, APP", "a.test/admin/export=401"},
-		"moved guard":         {"admin ADMIN, KEY, APP\n" + site, "admin ADMIN, KEY, OTHER", `leave route "admin"`, "admin ADMIN, KEY, timeout: 9s, APP", "b.test/admin=401"},
-		"whole host":          {"staff hosts: [a.test], ALL, KEY, APP", "site ALL, APP", "restrictions", "site ALL, KEY, APP", "b.test/=401"},
-		"two kinds of keys":   {"admin ADMIN, KEY, APP", "site hosts: [b.test], ALL, credentials: {basic: true}, APP", "make the values equal", "site hosts: [b.test], ALL, KEY, APP", "b.test/admin=401"},
+		"site comes last":            {hosted, site, addHost, both + site, "b.test/admin=401 b.test/=200"},
+		"guard comes last":           {site, hosted, addHost, both, "b.test/admin=401 b.test/=200"},
+		"another application":        {hosted, site, "path=/admin/{**rest} and allowAnonymous", "own hosts: [b.test], ADMIN, PUBLIC, APP\n" + site, "a.test/admin=401 b.test/admin=200"},
+		"deleted guard":              {inside, "admin", "first give the route", "export path: /admin/export, KEY, OTHER\nadmin", "a.test/admin/export=401"},
+		"narrowed guard":             {inside, "admin path: /admin/users, KEY, APP", "first give the route", "export path: /admin/export, KEY, OTHER\nadmin path: /admin/users, KEY, APP", "a.test/admin/export=401"},
+		"moved guard":                {"admin ADMIN, KEY, APP\n" + site, "admin ADMIN, KEY, OTHER", "in one write", moved, "b.test/admin=401"},
+		"moved site":                 {"admin ADMIN, KEY, APP\n" + site, "site hosts: [b.test], ALL, OTHER", "in one write", moved, "b.test/admin=401"},
+		"moved cluster":              {"admin ADMIN, KEY, APP\nclusters/c destinations: {a: 'ADDRESS'}\nsite hosts: [b.test], ALL, cluster: c", "clusters/c destinations: {a: 'http://127.0.0.1:1'}", "in one write", moved, "b.test/admin=401"},
+		"moved from a private route": {"admin ADMIN, listeners: [internal], APP\n" + site, "site hosts: [b.test], ALL, OTHER", "in one write", strings.Replace(moved, "KEY", "listeners: [internal]", 1), "b.test/admin=404"},
+		"whole host":                 {"staff hosts: [a.test], ALL, KEY, APP", "site ALL, APP", "restrictions", "site ALL, KEY, APP", "b.test/=401"},
+		"two kinds of keys":          {"admin ADMIN, KEY, APP", "site hosts: [b.test], ALL, credentials: {basic: true}, APP", "make the values equal", "site hosts: [b.test], ALL, KEY, APP", "b.test/admin=401"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := startProtectedSite(t, c.before)
@@ -151,6 +164,7 @@ func TestRemediesOfRefusedWrites(t *testing.T) {
 			}
 			testutil.Contains(t, fmt.Sprint(refusals.Notices()), c.remedy)
 			for write := range strings.Lines(c.followed) {
+				write = strings.ReplaceAll(write, " & ", "\n") // these keys are written together
 				if refusals := analysis.Refusals(s.preview(write)); len(refusals) > 0 {
 					t.Fatalf("%s is refused: %v", write, refusals.Notices())
 				}

@@ -161,8 +161,11 @@ func TestClientIDStandsForAnAbsentAudience(t *testing.T) {
 	wantStatusOf(t, f, 200, "GET", "/r", gatewaytest.Bearer(issuer, map[string]any{"aud": nil, "client_id": "shop"}))
 	wantStatusOf(t, f, 200, "GET", "/r", gatewaytest.Bearer(issuer, map[string]any{"aud": "shop", "client_id": "wiki"}))
 	for _, claims := range []map[string]any{
-		{"aud": nil}, {"aud": nil, "client_id": "wiki"}, {"aud": nil, "client_id": []string{"shop"}},
-		{"aud": "wiki", "client_id": "shop"}, {"aud": 7, "client_id": "shop"},
+		{"aud": nil},
+		{"aud": nil, "client_id": "wiki"},
+		{"aud": nil, "client_id": []string{"shop"}},
+		{"aud": "wiki", "client_id": "shop"},
+		{"aud": 7, "client_id": "shop"},
 	} {
 		refused := f.Get("/r", gatewaytest.Bearer(issuer, claims))
 		refused.WantProblem(t, 401, "token_invalid")

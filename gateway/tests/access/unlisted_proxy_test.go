@@ -43,15 +43,26 @@ func TestUntrustedProxyIsAdmittedOnlyWithItsClient(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f, _ := startWithClientList(t, name)
 			for _, fields := range [][]string{
-				nil, {"X-Forwarded-For: 192.168.1.7"}, {"X-Forwarded-For: 100.64.0.1, fd00::1"}, {"X-Forwarded-For: unknown"},
-				{"X-Forwarded-For: 192.0.2.9", "X-Real-IP: 192.0.2.9"}, {"X-Forwarded-For: 203.0.113.9, 192.0.2.9"}, {"Forwarded: by=203.0.113.9;for=_hidden"},
+				nil,
+				{"X-Forwarded-For: 192.168.1.7"},
+				{"X-Forwarded-For: 100.64.0.1, fd00::1"},
+				{"X-Forwarded-For: unknown"},
+				{"X-Forwarded-For: 192.0.2.9", "X-Real-IP: 192.0.2.9"},
+				{"X-Forwarded-For: 203.0.113.9, 192.0.2.9"},
+				{"Forwarded: by=203.0.113.9;for=_hidden"},
 			} {
 				wantStatusOf(t, f, 200, "GET", "/admin", fields...)
 			}
 			for _, fields := range [][]string{
-				{viaBalancer}, {"X-Forwarded-For: 10.1.2.3, 203.0.113.9"}, {"X-Forwarded-For: 192.0.2.9, 203.0.113.9, 10.0.0.7"},
-				{"X-Forwarded-For: 192.0.2.9", viaBalancer}, {"X-Forwarded-For: nonsense,203.0.113.9:4711"}, {"X-Forwarded-For: ::ffff:203.0.113.9"},
-				{"X-Real-IP: 203.0.113.9"}, {"X-Forwarded-For: 192.0.2.9", "X-Real-IP: 203.0.113.9"}, {`Forwarded: proto=https; For="[2001:db8::1]:4711"`},
+				{viaBalancer},
+				{"X-Forwarded-For: 10.1.2.3, 203.0.113.9"},
+				{"X-Forwarded-For: 192.0.2.9, 203.0.113.9, 10.0.0.7"},
+				{"X-Forwarded-For: 192.0.2.9", viaBalancer},
+				{"X-Forwarded-For: nonsense,203.0.113.9:4711"},
+				{"X-Forwarded-For: ::ffff:203.0.113.9"},
+				{"X-Real-IP: 203.0.113.9"},
+				{"X-Forwarded-For: 192.0.2.9", "X-Real-IP: 203.0.113.9"},
+				{`Forwarded: proto=https; For="[2001:db8::1]:4711"`},
 			} {
 				wantStatusOf(t, f, list.status, "GET", "/admin", fields...)
 			}
