@@ -45,13 +45,14 @@ grapevine_cluster_alarms 1
 # HELP grapevine_cluster_drained_absent_voters Voters that are drained, and stopped or switched off.
 # TYPE grapevine_cluster_drained_absent_voters gauge
 grapevine_cluster_drained_absent_voters 1
-# HELP grapevine_cluster_members Nodes of the cluster that this node knows, by status (alive, suspect, dead, left, drained). A drained node counts only as drained.
+# HELP grapevine_cluster_members Nodes of the cluster that this node knows, by status (alive, suspect, dead, left, unknown, drained). A drained node counts only as drained.
 # TYPE grapevine_cluster_members gauge
 grapevine_cluster_members{status="alive"} 2
 grapevine_cluster_members{status="dead"} 1
 grapevine_cluster_members{status="drained"} 1
 grapevine_cluster_members{status="left"} 0
 grapevine_cluster_members{status="suspect"} 0
+grapevine_cluster_members{status="unknown"} 0
 # HELP grapevine_cluster_udp_blocked_members Live members that this node reaches only over TCP because UDP is blocked; agent reachability shows where.
 # TYPE grapevine_cluster_udp_blocked_members gauge
 grapevine_cluster_udp_blocked_members 1

@@ -179,7 +179,7 @@ func TestFilesOfAStoppedNodeStillCount(t *testing.T) {
 func TestBypassOfARouteInAnotherNodesFile(t *testing.T) {
 	t.Parallel()
 	const backend = `"backends":["http://127.0.0.1:1"]`
-	w := startWriters(t, `{"routes":{"pay":{"path":"/pay/{**r}","credentials":{"apiKey":{}},`+backend+`}}}`, nil)
+	w := startWriters(t, `{"routes":{"pay":{"hosts":["pay.test"],"path":"/pay/{**r}","credentials":{"apiKey":{}},`+backend+`}}}`, nil)
 	if text := w.write("PUT gateway/routes/all", `{"path":"/other",`+backend+`}`, ""); strings.Contains(text, "bypasses") {
 		t.Errorf("a route for another path: %s", text)
 	}

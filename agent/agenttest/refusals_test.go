@@ -12,7 +12,7 @@ const (
 	wholeSite    = `{"path":"/{**r}",` + toOneBackend + `}`
 	officeAdmin  = `{"path":"/admin/{**r}","ipAllowList":["10.0.0.0/8"],` + toOneBackend + `}`
 	publicAdmin  = `{"path":"/admin/{**r}",` + toOneBackend + `}`
-	publicExport = `{"path":"/admin/export",` + toOneBackend + `}`
+	widerExport  = `{"path":"/admin/export","ipAllowList":["10.0.0.0/8","192.0.2.0/24"],` + toOneBackend + `}`
 	acceptExport = "accept=restriction_bypassed:gateway/routes/export"
 )
 
@@ -43,8 +43,8 @@ func TestNodeWithoutAGatewayRefusesOpenings(t *testing.T) {
 	bare.Await("the voter", func() bool { return bare.Alive() == 2 })
 	w.call(bare, "", "PUT gateway/routes/admin", officeAdmin, 200, "")
 	w.call(bare, "", "PUT gateway/routes/admin", publicAdmin, 422, "--merge ipAllowList=null")
-	w.call(bare, "", "PUT gateway/routes/export", publicExport, 422, "inheritAccess")
-	w.call(bare, "", "PUT gateway/routes/export?"+acceptExport, publicExport, 200, "")
+	w.call(bare, "", "PUT gateway/routes/export", widerExport, 422, "inheritAccess")
+	w.call(bare, "", "PUT gateway/routes/export?"+acceptExport, widerExport, 200, "")
 }
 
 func TestRolloutsAreRefusedOnlyAtTheirStart(t *testing.T) {
@@ -54,10 +54,10 @@ func TestRolloutsAreRefusedOnlyAtTheirStart(t *testing.T) {
 	unprotected := w.revision()
 	w.write("PUT gateway/routes/admin", officeAdmin, "")
 	for _, rollout := range []string{asCanary, asUnconfirmed} {
-		w.call(w.voter, "", "PUT gateway/routes/export"+rollout, publicExport, 422, "opens_access")
+		w.call(w.voter, "", "PUT gateway/routes/export"+rollout, widerExport, 422, "opens_access")
 		w.call(w.voter, "", "PUT gateway/routes/admin"+rollout, publicAdmin, 422, "opens_access")
 	}
-	w.write("PUT gateway/routes/export"+asCanary+"&"+acceptExport, publicExport, "")
+	w.write("PUT gateway/routes/export"+asCanary+"&"+acceptExport, widerExport, "")
 	w.write("POST /v1/canary/promote", "{}", "")
 	w.write("POST /v1/rollback?to="+unprotected, "{}", "")
 }
