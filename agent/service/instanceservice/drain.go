@@ -41,7 +41,7 @@ func (h *Handler) drainInstance(c *operation.Call) error {
 		ctx, cancel := c.WithTimeout(operatorDrain)
 		defer cancel()
 		handshake, err := h.Leases.Drain(ctx, key, "by "+cmp.Or(c.Author(), "an operator"))
-		return c.Result(DrainResult{handshake, h.noOtherInstance(key, "undrain %s")}, err)
+		return c.Result(DrainResult{handshake, h.noOtherInstance(c, key, "undrain %s")}, err)
 	})
 }
 

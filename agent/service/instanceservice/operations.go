@@ -41,6 +41,7 @@ type Handler struct {
 	Leases     *announcing.Leases
 	Tunnels    *tunnelservice.Hub
 	Announcers *tokenservice.Announcers
+	Reporter   *Reporter
 	Readable   func(key string, parts ...spec.Newer) error
 
 	// NodeID returns the id of this node.
@@ -63,6 +64,12 @@ func Operations(h *Handler) []operation.Operation {
 			Text:      "All instances that the node knows of, announced to it or to other nodes. A node without a gateway lists no discovered instances.",
 			Params:    []operation.Param{{Name: "route", Text: "only this route's instances"}},
 			Responses: operation.Responses(InstanceList{}, "the instances", operation.BadRequest),
+		},
+		{
+			Endpoint: endpoint.ReportInstances, Serve: h.reportInstances,
+			Summary:   "What each gateway knows about the instances of a service",
+			Text:      "Each gateway may try one connection to each instance.",
+			Responses: operation.Responses(Reports{}, "the reports", operation.BadRequest),
 		},
 		{
 			Endpoint: endpoint.DrainInstance, Serve: h.drainInstance,

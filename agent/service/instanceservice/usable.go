@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/agent/operation"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
@@ -50,13 +51,18 @@ func (h *Handler) offeredInstances(route string) (offered []Instance, works map[
 
 // noOtherInstance returns a notice if no other instance can take the requests of the one at key. Call it after the change, so
 // that it sees a concurrent one. undo is a subcommand of agent instances, with %s for the instance.
-func (h *Handler) noOtherInstance(key kv.Key, undo string) []spec.Fault {
+func (h *Handler) noOtherInstance(c *operation.Call, key kv.Key, undo string) []spec.Fault {
 	name := strings.TrimPrefix(string(key), plan.InstancePrefix)
 	route, instance, _ := strings.Cut(name, "/")
-	if slices.ContainsFunc(h.usableInstances(route), func(id string) bool { return id != instance }) {
+	reports := h.Reporter.Ask(c.R.Context(), Question{Services: []string{route}})
+	losses := reports.Losses(route, Removal{Leaves: func(_, id string) bool { return id == instance }, Done: true})
+	if len(reports.Gateways) == 0 && !slices.ContainsFunc(h.usableInstances(route), func(id string) bool { return id != instance }) {
+		losses = []string{route}
+	}
+	if len(losses) == 0 {
 		return nil
 	}
-	const text = "the service has no other usable instance, so its requests can fail; start one, or undo this with agent instances "
+	text := "there is no other usable instance of " + strings.Join(losses, ", ") + ", so its requests can fail; start one, or undo this with agent instances "
 	return []spec.Fault{{Key: string(key), Problem: text + strings.Replace(undo, "%s", name, 1)}}
 }
 

@@ -66,7 +66,7 @@ func (h *Handler) answerWeight(c *operation.Call, key kv.Key, w InstanceWeight) 
 	err := h.Leases.SetWeight(key, w.Weight)
 	result := WeightResult{InstanceWeight: w, Unreachable: h.Members.DeadNodes("")}
 	if w.Weight != nil && *w.Weight == 0 {
-		result.Notices = h.noOtherInstance(key, "weight %s reset")
+		result.Notices = h.noOtherInstance(c, key, "weight %s reset")
 	}
 	if h.Gateway != nil {
 		table := h.Gateway.Table()

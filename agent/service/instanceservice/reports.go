@@ -1,0 +1,168 @@
+package instanceservice
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"grapevine/agent/operation"
+	"grapevine/agent/service"
+	"grapevine/gateway"
+	"grapevine/internal/base/peer"
+	"grapevine/internal/base/xslices"
+)
+
+// This file asks all gateways what they know about the instances of services. Two decisions follow from the answers: what is lost
+// without some instances (losses.go), and whether a new one may stay (trial.go).
+
+// answerWithin limits the wait for a gateway, so that a dead one blocks nothing.
+const answerWithin = 3 * time.Second
+
+var reportCall = peer.Post[Question, GatewayReport]("/node/report").ToReadOnly().FromReadOnly()
+
+// Question is what a gateway is asked.
+type Question struct {
+	Services []string `json:"services,omitempty"`
+	// Addresses are those of the host of Node, if the backends there are wanted.
+	Node      string       `json:"node,omitempty"`
+	Addresses []netip.Addr `json:"addresses,omitempty"`
+}
+
+// GatewayReport is the answer of one gateway.
+type GatewayReport struct {
+	Node     string                  `json:"node" doc:"the id of the gateway's node"`
+	Name     string                  `json:"name" doc:"its name"`
+	Services []gateway.ServiceReport `json:"services" doc:"the services"`
+	Backends []string                `json:"backends,omitempty" doc:"the configured backends on the host in question"`
+}
+
+// Reports are the answers of all live gateways.
+type Reports struct {
+	Gateways []GatewayReport `json:"gateways" doc:"the answers"`
+	Silent   []string        `json:"silent,omitempty" doc:"the names of the gateways that have not answered"`
+	Old      []string        `json:"old,omitempty" doc:"the names of the gateways whose release has no reports"`
+}
+
+// Reporter asks the gateways for their reports, and answers for the gateway of its node.
+type Reporter struct{ node *service.Node }
+
+// NewReporter returns the Reporter of a node, and adds its call to the router.
+func NewReporter(n *service.Node) *Reporter {
+	s := &Reporter{n}
+	if n.Gateway != nil {
+		reportCall.Serve(n.Router, s.answer)
+	}
+	return s
+}
+
+// HostAddresses returns the IP addresses of this host, except those of loopback.
+func HostAddresses() (addresses []netip.Addr) {
+	own, _ := net.InterfaceAddrs() // without them, no backend is found
+	for _, a := range own {
+		if p, err := netip.ParsePrefix(a.String()); err == nil && !p.Addr().IsLoopback() {
+			addresses = append(addresses, p.Addr())
+		}
+	}
+	return addresses
+}
+
+func (s *Reporter) answer(ctx context.Context, q Question) (GatewayReport, error) {
+	table := s.node.Gateway.Table()
+	if table == nil {
+		return GatewayReport{}, peer.ErrStarting
+	}
+	r := GatewayReport{Services: peer.Map(q.Services, 16, func(id string) gateway.ServiceReport { return table.ReportService(ctx, id) })}
+	if q.Node != s.node.ID && len(q.Addresses) > 0 { // an address that both hosts have, such as Docker's, means this host here
+		own := HostAddresses()
+		q.Addresses = xslices.Without(q.Addresses, func(a netip.Addr) bool { return slices.Contains(own, a) })
+	}
+	if len(q.Addresses) > 0 {
+		r.Backends = s.node.Gateway.BackendsAt(ctx, q.Node, q.Addresses)
+	}
+	return r, nil
+}
+
+// Ask asks all live gateways, including this node's. A nil Reporter gets no answers.
+func (s *Reporter) Ask(ctx context.Context, q Question) (all Reports) {
+	if s == nil {
+		return all
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	defer cancel()
+	var gateways []peer.Member
+	if s.node.Gateway != nil {
+		gateways = append(gateways, peer.Member{ID: s.node.ID, Name: s.node.Name, Self: true})
+	}
+	if s.node.Peers != nil {
+		for m := range s.node.Peers.Members() {
+			if m.Alive && m.Gateway && !m.Self {
+				gateways = append(gateways, m)
+			}
+		}
+	}
+	reports, errs := make([]GatewayReport, len(gateways)), make([]error, len(gateways))
+	peer.Each(gateways, peer.AllNodes, func(i int, m peer.Member) {
+		if m.Self {
+			reports[i], errs[i] = s.answer(ctx, q)
+		} else {
+			reports[i], errs[i] = reportCall.Ask(ctx, s.node.Peers, m.ID, q)
+		}
+	})
+	for i, m := range gateways {
+		switch {
+		case errors.Is(errs[i], peer.ErrUnknownCall):
+			all.Old = append(all.Old, m.Name)
+		case errs[i] != nil:
+			all.Silent = append(all.Silent, m.Name)
+		default:
+			reports[i].Node, reports[i].Name = m.ID, m.Name
+			all.Gateways = append(all.Gateways, reports[i])
+		}
+	}
+	return all
+}
+
+// sighting is an instance as one gateway sees it.
+type sighting struct {
+	gateway *GatewayReport
+	service *gateway.ServiceReport
+	*gateway.InstanceReport
+}
+
+// sightings returns all sightings of the instances of a service. An instance that fails on any gateway has Failing in all of
+// them, because behind a floating address, only one gateway sees failures.
+func (all Reports) sightings(service string) (list []sighting) {
+	failing := map[string]string{}
+	for g := range all.Gateways {
+		for n, s := range all.Gateways[g].Services {
+			for _, i := range s.Instances {
+				if s.ID != service {
+					break
+				}
+				list = append(list, sighting{&all.Gateways[g], &all.Gateways[g].Services[n], &i})
+				if i.Failing != "" {
+					failing[i.ID] = i.Failing
+				}
+			}
+		}
+	}
+	for _, s := range list {
+		s.Failing = failing[s.ID]
+	}
+	return list
+}
+
+func (s sighting) isUsable() bool { return s.Out == "" && s.Down == "" }
+
+// reportInstances serves GET /v1/instances/{route}/reports.
+func (h *Handler) reportInstances(c *operation.Call) error {
+	service := strings.ToLower(c.Named[0])
+	if err := c.CoversCluster(service); err != nil {
+		return err
+	}
+	return c.OK(h.Reporter.Ask(c.R.Context(), Question{Services: []string{service}}))
+}
