@@ -52,7 +52,8 @@ type heartbeat struct {
 	Unready   *bool    `json:"unready,omitempty"`
 	Resume    bool     `json:"resume,omitempty"`
 
-	ExitStatus *int `json:"exitStatus,omitempty"`
+	ExitStatus  *int   `json:"exitStatus,omitempty"`
+	FailedTrial string `json:"failedTrial,omitempty"`
 }
 
 // beat sends heartbeats until the lease ends. Errors are only logged: if the agent is gone, the lease ends too.

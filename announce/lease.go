@@ -117,6 +117,9 @@ func (l *lease) close() {
 	}
 }
 
+// maxResponse limits the response to a call. The longest has the reports of all gateways about all instances of a service.
+const maxResponse = 64 << 20
+
 // call sends a request about the lease, and decodes the response into out unless out is nil. The request is
 // canceled when the lease ends.
 func (l *lease) call(ctx context.Context, method, path string, body, out any) error {
@@ -128,7 +131,7 @@ func (l *lease) call(ctx context.Context, method, path string, body, out any) er
 		return err
 	}
 	defer response.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(response.Body, maxEvent))
+	answer, err := io.ReadAll(io.LimitReader(response.Body, maxResponse))
 	if err == nil && out != nil {
 		err = json.Unmarshal(answer, out)
 	}

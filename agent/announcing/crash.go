@@ -4,10 +4,11 @@ import (
 	"time"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/escape"
 	"grapevine/kv"
 )
 
-// Crash is the end of an instance's connection without a drain. Nodes store it as JSON.
+// Crash is the end of an instance's connection without a drain, or a failed trial. Nodes store it as JSON.
 type Crash struct {
 	Route      string       `json:"route"`
 	Instance   string       `json:"instance"`
@@ -17,6 +18,8 @@ type Crash struct {
 	Started time.Time `json:"started,omitzero"`
 	// Starting means that it was a placeholder. Its start has then failed, unless Replaced reports otherwise.
 	Starting bool `json:"starting,omitempty"`
+	// FailedTrial is why the instance has failed its trial, or "" if it has crashed.
+	FailedTrial string `json:"-"`
 	// Instances is the number of the service's running instances, including this one.
 	Instances int `json:"instances"`
 
@@ -39,6 +42,19 @@ func (l *Lease) noteCrash() {
 		Route: a.Route, Instance: a.ID, Address: a.Instance.Address, ExitStatus: l.exitStatus,
 		Starting: a.Instance.Starting, Instances: len(others) + 1, owner: o.Node, Started: l.sentStart.Time,
 	})
+}
+
+// maxTrialReason limits the text with which a client reports a failed trial.
+const maxTrialReason = 500
+
+// noteFailedTrial calls Options.OnCrash for the first reason of a lease that is not empty. The caller holds the mutex of the leases.
+func (l *Lease) noteFailedTrial(why string) {
+	a, o := &l.announcement, &l.leases.o
+	if why == "" || l.failedTrial || o.OnCrash == nil {
+		return
+	}
+	l.failedTrial = true
+	o.OnCrash(Crash{Route: a.Route, Instance: a.ID, Address: a.Instance.Address, FailedTrial: escape.Cut(why, maxTrialReason)})
 }
 
 // placeholderLag is how much later than its instance a placeholder may begin. A client sends both at once if the instance is ready.

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -70,4 +71,24 @@ func (l *Leases) ClientOf(instance kv.Key) (client plan.Announcer, found bool) {
 		return client, false
 	}
 	return plan.Announcer{Token: lease.token, Remote: lease.announcement.Remote}, true
+}
+
+// IsServiceOf reports whether a service belongs to a client: a grant names it for the client's token, or the client has announced
+// it at this node. mayBecomeOwn is false if the token's grants name only other services. l may be nil.
+func (l *Leases) IsServiceOf(client plan.Announcer, service string) (isOwn, mayBecomeOwn bool) {
+	if l == nil {
+		return false, false
+	}
+	var grants []spec.Grant
+	if policy := l.Policy(); policy != nil {
+		grants = xslices.Without(policy.Grants, func(g spec.Grant) bool { return !client.Holds(g) })
+	}
+	grants, hasGrants := xslices.Without(grants, func(g spec.Grant) bool { return !g.CoversRoute(service) }), len(grants) > 0
+	isOwn = slices.ContainsFunc(grants, func(g spec.Grant) bool { return len(g.Routes) > 0 })
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, lease := range l.byKey {
+		isOwn = isOwn || (lease.announcement.Route == service && lease.token == client.Token && lease.announcement.Remote == client.Remote)
+	}
+	return isOwn, isOwn || !hasGrants || len(grants) > 0
 }

@@ -10,13 +10,14 @@ import (
 // maxCrashes limits the crashes that the reporter takes from the report of one node.
 const maxCrashes = 100
 
-// Crash is the end of an announced instance without a drain.
+// Crash is the end of an announced instance without a drain, or after a failed trial.
 type Crash struct {
 	ID       string `json:"id"` // of its event
 	Cluster  string `json:"cluster"`
 	Instance string `json:"instance"`
 	Address  string `json:"address,omitempty"`
 	Reason   string `json:"reason"`
+	Rejected bool   `json:"rejected,omitempty"` // it has failed its trial
 }
 
 // crashes returns a journal entry for each crash that the nodes have newly reported, unless an earlier reporter has already
@@ -28,9 +29,13 @@ func (r *reporter) crashes() (entries []entry) {
 			if slices.ContainsFunc(known, func(e entry) bool { return e.ID == shorten(c.ID) }) {
 				continue
 			}
-			e := Event{ID: shorten(c.ID), Resolves: shorten(c.ID), Kind: InstanceCrashed, Reason: shorten(c.Reason)}
+			kind, what := InstanceCrashed, "has crashed"
+			if c.Rejected {
+				kind, what = InstanceRejected, "has failed its trial"
+			}
+			e := Event{ID: shorten(c.ID), Resolves: shorten(c.ID), Kind: kind, Reason: shorten(c.Reason)}
 			e.Subject = Subject{Cluster: shorten(c.Cluster), Destination: shorten(c.Address), Node: p.Name}
-			e.Text = shorten(fmt.Sprintf("instance %s/%s on node %s has crashed: %s", c.Cluster, c.Instance, p.Name, c.Reason))
+			e.Text = shorten(fmt.Sprintf("instance %s/%s on node %s %s: %s", c.Cluster, c.Instance, p.Name, what, c.Reason))
 			entries = append(entries, entry{Event: e, Problem: e.Kind})
 		}
 		p.newCrashes = nil

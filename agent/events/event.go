@@ -53,13 +53,19 @@ const (
 	CertificateServed  Kind = "certificate.served"
 )
 
-// InstanceCrashed is the kind of the event that reports a Crash. No problem begins or ends with it.
-const InstanceCrashed Kind = "instance.crashed"
+// These are the kinds of the events that report a Crash. No problem begins or ends with them.
+const (
+	InstanceCrashed  Kind = "instance.crashed"
+	InstanceRejected Kind = "instance.rejected"
+)
 
 // outageExpired ends an outage without a recovery.
 const outageExpired Kind = "outage.expired"
 
-var decisionKinds = []Kind{CanaryPromoted, CanaryAborted, ChangeReverted, CertificateWaiting, CertificateOrdered, CertificateServed, QuotaWarning, QuotaExhausted, InstanceCrashed}
+var decisionKinds = []Kind{
+	CanaryPromoted, CanaryAborted, ChangeReverted, CertificateWaiting, CertificateOrdered, CertificateServed, QuotaWarning, QuotaExhausted,
+	InstanceCrashed, InstanceRejected,
+}
 
 // problemType describes the two events of a problem.
 type problemType struct {
@@ -182,10 +188,10 @@ type Event struct {
 	Deliveries map[string]Delivery `json:"deliveries,omitempty" doc:"state of the delivery to each webhook"`
 }
 
-// IsBad reports whether a fault begins with the event, a change has failed, an instance has crashed, or a quota runs out.
+// IsBad reports whether a fault begins with the event, a change or an instance has failed, or a quota runs out.
 func (e Event) IsBad() bool {
 	isFault := e.Resolves == "" && e.Kind != NodeDrained
-	return isFault || slices.Contains([]Kind{CanaryAborted, ChangeReverted, InstanceCrashed}, e.Kind) || e.Subject.Policy != ""
+	return isFault || slices.Contains([]Kind{CanaryAborted, ChangeReverted, InstanceCrashed, InstanceRejected}, e.Kind) || e.Subject.Policy != ""
 }
 
 // Delivery is the state of one event for one webhook.

@@ -16,7 +16,7 @@ type Endpoint struct {
 	Role  apitoken.Role
 	Scope keyScope
 	// Allows has the exceptions that the methods of Endpoint add.
-	Allows struct{ WithoutLeader, FromEdges, OnReadOnlyEdges bool }
+	Allows struct{ WithoutLeader, FromEdges, OnReadOnlyEdges, Announcers bool }
 }
 
 // These functions return an endpoint with their method.
@@ -45,6 +45,12 @@ func (e Endpoint) FromEdges() Endpoint {
 // OnReadOnlyEdges lets a read-only edge execute the operation although it is no read. It may concern only that node.
 func (e Endpoint) OnReadOnlyEdges() Endpoint {
 	e.Allows.OnReadOnlyEdges = true
+	return e
+}
+
+// ForAnnouncers lets tokens with the role announce use the operation too. Its handler must limit them to their own services.
+func (e Endpoint) ForAnnouncers() Endpoint {
+	e.Allows.Announcers = true
 	return e
 }
 

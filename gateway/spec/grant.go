@@ -9,11 +9,15 @@ import (
 // Covers reports whether the grant includes a route id in lower case, and the path and hosts of its instance. An empty
 // list of routes or paths includes all.
 func (g Grant) Covers(routeID string, i *Instance) bool {
-	route := func(pattern string) bool {
+	return g.CoversRoute(routeID) && g.CoversPath(i.Path.Template()) && g.CoversHosts(i.Hosts...)
+}
+
+// CoversRoute reports whether the grant includes a route id in lower case.
+func (g Grant) CoversRoute(id string) bool {
+	return len(g.Routes) == 0 || slices.ContainsFunc(g.Routes, func(pattern string) bool {
 		start, open := strings.CutSuffix(pattern, "*")
-		return strings.EqualFold(pattern, routeID) || open && strings.HasPrefix(routeID, strings.ToLower(start))
-	}
-	return (len(g.Routes) == 0 || slices.ContainsFunc(g.Routes, route)) && g.CoversPath(i.Path.Template()) && g.CoversHosts(i.Hosts...)
+		return strings.EqualFold(pattern, id) || open && strings.HasPrefix(id, strings.ToLower(start))
+	})
 }
 
 // CoversPath reports whether the grant includes all paths that a template matches.

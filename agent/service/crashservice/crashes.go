@@ -3,6 +3,7 @@
 package crashservice
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"maps"
@@ -50,6 +51,9 @@ type crash struct {
 	inMaintenance bool
 }
 
+// isUnexpected reports whether the crash counts for alarms. Whoever has started an instance that fails its trial is told at once.
+func (c crash) isUnexpected() bool { return !c.inMaintenance && c.FailedTrial == "" }
+
 // New returns an empty list, with the missing instances that the node knew of before its start.
 func New(n *service.Node) *Crashes {
 	c := &Crashes{node: n, gaps: map[string]*gap{}, IsDismissed: func(string, time.Time) bool { return false }}
@@ -61,11 +65,11 @@ func New(n *service.Node) *Crashes {
 func (c *Crashes) Add(what announcing.Crash) {
 	added := crash{
 		Crash: what, id: strings.ToLower(rand.Text()), at: time.Now(),
-		certain: what.ExitStatus != nil, inMaintenance: c.isInMaintenance(what.Route),
+		certain: what.ExitStatus != nil || what.FailedTrial != "", inMaintenance: c.isInMaintenance(what.Route),
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !added.inMaintenance {
+	if added.isUnexpected() {
 		c.addGap(what)
 	}
 	if what.Starting {
@@ -104,7 +108,10 @@ func (c *Crashes) recent() (certain []crash) {
 // Events implements events.Options.Crashes.
 func (c *Crashes) Events() (list []events.Crash) {
 	for _, one := range c.recent() {
-		list = append(list, events.Crash{ID: one.id, Cluster: one.Route, Instance: one.Instance, Address: string(one.Address), Reason: reasonOf(one.Crash)})
+		list = append(list, events.Crash{
+			ID: one.id, Cluster: one.Route, Instance: one.Instance, Address: string(one.Address),
+			Reason: cmp.Or(one.FailedTrial, reasonOf(one.Crash)), Rejected: one.FailedTrial != "",
+		})
 	}
 	return list
 }
@@ -122,7 +129,7 @@ func (c *Crashes) Alarms() finding.Alarms { return append(c.crashingAlarms(), c.
 func (c *Crashes) crashingAlarms() (alarms finding.Alarms) {
 	byRoute := map[string][]crash{}
 	for _, one := range c.recent() {
-		if !one.inMaintenance {
+		if one.isUnexpected() {
 			byRoute[one.Route] = append(byRoute[one.Route], one)
 		}
 	}

@@ -63,6 +63,11 @@ func LeaseOperations(h *Handler) []operation.Operation {
 			Responses: operation.Responses(announcing.State{}, "the lease", noSuchLease),
 		},
 		{
+			Endpoint: endpoint.ReportLease, Serve: h.withLease(h.reportLease), Bearer: true,
+			Summary:   "What each gateway knows about the instances of the same service",
+			Responses: operation.Responses(Reports{}, "the reports", noSuchLease),
+		},
+		{
 			Endpoint: endpoint.Beat, Serve: h.withLease(beat), Bearer: true,
 			Summary:   "Report the state of the instance",
 			Text:      "This is the heartbeat. Fields that are left out do not change.",

@@ -67,8 +67,9 @@ func Operations(h *Handler) []operation.Operation {
 		},
 		{
 			Endpoint: endpoint.ReportInstances, Serve: h.reportInstances,
-			Summary:   "What each gateway knows about the instances of a service",
-			Text:      "Each gateway may try one connection to each instance.",
+			Summary: "What each gateway knows about the instances of a service",
+			Text: "Each gateway may try one connection to each instance. A token with the role announce may ask too. It sees the services that a grant " +
+				"names for it, and those that it has announced at this node.",
 			Responses: operation.Responses(Reports{}, "the reports", operation.BadRequest),
 		},
 		{

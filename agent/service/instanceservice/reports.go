@@ -6,10 +6,8 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
-	"grapevine/agent/operation"
 	"grapevine/agent/service"
 	"grapevine/gateway"
 	"grapevine/internal/base/peer"
@@ -36,6 +34,7 @@ type Question struct {
 type GatewayReport struct {
 	Node     string                  `json:"node" doc:"the id of the gateway's node"`
 	Name     string                  `json:"name" doc:"its name"`
+	ReadOnly bool                    `json:"readOnly,omitempty" doc:"it is a read-only edge"`
 	Services []gateway.ServiceReport `json:"services" doc:"the services"`
 	Backends []string                `json:"backends,omitempty" doc:"the configured backends on the host in question"`
 }
@@ -95,7 +94,7 @@ func (s *Reporter) Ask(ctx context.Context, q Question) (all Reports) {
 	defer cancel()
 	var gateways []peer.Member
 	if s.node.Gateway != nil {
-		gateways = append(gateways, peer.Member{ID: s.node.ID, Name: s.node.Name, Self: true})
+		gateways = append(gateways, peer.Member{ID: s.node.ID, Name: s.node.Name, Self: true, ReadOnly: s.node.ReadOnly()})
 	}
 	if s.node.Peers != nil {
 		for m := range s.node.Peers.Members() {
@@ -119,7 +118,7 @@ func (s *Reporter) Ask(ctx context.Context, q Question) (all Reports) {
 		case errs[i] != nil:
 			all.Silent = append(all.Silent, m.Name)
 		default:
-			reports[i].Node, reports[i].Name = m.ID, m.Name
+			reports[i].Node, reports[i].Name, reports[i].ReadOnly = m.ID, m.Name, m.ReadOnly
 			all.Gateways = append(all.Gateways, reports[i])
 		}
 	}
@@ -157,12 +156,3 @@ func (all Reports) sightings(service string) (list []sighting) {
 }
 
 func (s sighting) isUsable() bool { return s.Out == "" && s.Down == "" }
-
-// reportInstances serves GET /v1/instances/{route}/reports.
-func (h *Handler) reportInstances(c *operation.Call) error {
-	service := strings.ToLower(c.Named[0])
-	if err := c.CoversCluster(service); err != nil {
-		return err
-	}
-	return c.OK(h.Reporter.Ask(c.R.Context(), Question{Services: []string{service}}))
-}
