@@ -1,0 +1,69 @@
+package main
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"grapevine/cli/internal/command"
+	"grapevine/internal/testing/sdtest"
+	"grapevine/internal/testing/testutil"
+)
+
+// shopInstance announces an instance of shop whose backend responds with a status.
+func shopInstance(t *testing.T, p *process, id string, status int, env []string, flags ...string) *wrapped {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
+	t.Cleanup(server.Close)
+	return startWrapped(t, env, append(flags, "--addr", "unix://"+p.socket, "--route", "shop", "--instance", id, "--path", "/shop", "--address", server.URL)...)
+}
+
+// startShop returns a node with a working instance of shop, and clients. With roundRobin, a failing instance soon has enough requests.
+func startShop(t *testing.T) *process {
+	p := startAgent(t, t.TempDir())
+	p.put("clusters/shop", `{"loadBalancing":"roundRobin"}`)
+	shopInstance(t, p, "old", http.StatusOK, nil)
+	testutil.Eventually(t, "the old instance serves", func() bool { return p.ask(t.Context(), "POST", "/shop", "").status == http.StatusOK })
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for t.Context().Err() == nil {
+			p.ask(t.Context(), "POST", "/shop", "")
+		}
+	}()
+	t.Cleanup(func() { <-done })
+	return p
+}
+
+func TestBadReleaseFailsItsTrial(t *testing.T) {
+	t.Parallel()
+	p, systemd := startShop(t), sdtest.Start(t)
+	w := shopInstance(t, p, "new", http.StatusInternalServerError, []string{"NOTIFY_SOCKET=" + systemd.Path}, "--notify", "--trial", "2s")
+	if code := w.code(); code != command.ExitTrial {
+		t.Fatalf("got the exit code %d, want %d", code, command.ExitTrial)
+	}
+	w.Log.Await(t, "requests have failed")
+	for _, instance := range p.listed() {
+		if strings.HasPrefix(instance, "shop/new") {
+			t.Errorf("%s is still announced", instance)
+		}
+	}
+	p.awaitText("/v1/events", "instance.rejected", "instance shop/new on node")
+
+	shopInstance(t, p, "fixed", http.StatusOK, []string{"NOTIFY_SOCKET=" + systemd.Path}, "--notify", "--trial", "1s")
+	systemd.Await("READY=1")
+}
+
+func TestInstancesWaitGivesTheVerdictAndWithdrawsNothing(t *testing.T) {
+	t.Parallel()
+	p := startShop(t)
+	shopInstance(t, p, "new", http.StatusInternalServerError, nil)
+	exit, _, stderr := p.cli("instances", "wait", "shop/new", "--for", "2s")
+	if exit != command.ExitTrial {
+		t.Errorf("got the exit code %d, want %d", exit, command.ExitTrial)
+	}
+	testutil.Contains(t, stderr, "shop/new: waiting for 2s of real requests", "shop/new has failed its trial")
+	if listed := p.listed(); len(listed) != 2 {
+		t.Errorf("got the instances %v, want both", listed)
+	}
+}
