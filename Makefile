@@ -297,6 +297,9 @@ against-%:
 bench-faults: build peers ## measure what sick instances cost; SMOKE= UPDATE=
 	$(BENCH_CLUSTER) -faults
 
+bench-deploy: build ## measure what a bad release costs
+	$(BENCH_CLUSTER) -deploy
+
 bench-fleet: build ## measure a growing cluster; NODES=30 PARTS=; needs ip
 	$(BENCH_CLUSTER) -fleet $(or $(NODES),30)
 

@@ -181,13 +181,18 @@ func (f *faultResult) lose(a faultRequest) {
 
 // send reports whether a request was served. A proxy may repeat a GET, but no POST that an instance has received.
 func (s *faultSite) send(ctx context.Context, a faultRequest) bool {
+	return a.send(ctx, "http://"+s.gateways[a.gateway]+"/work")
+}
+
+// send reports whether the response has the status 200, and is complete within clientTimeout.
+func (a faultRequest) send(ctx context.Context, url string) bool {
 	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
 	defer cancel()
 	method, body := http.MethodPost, "an order"
 	if a.isGet {
 		method, body = http.MethodGet, ""
 	}
-	request, err := http.NewRequestWithContext(ctx, method, "http://"+s.gateways[a.gateway]+"/work", strings.NewReader(body))
+	request, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {
 		return false
 	}

@@ -62,12 +62,8 @@ func (s *faultSite) startGrapevine(ctx context.Context, o options) (err error) {
 	if s.processes, err = startProcesses(ctx, o); err != nil {
 		return err
 	}
-	for _, p := range s.processes {
-		var status struct{ Listeners map[string]string }
-		if err := p.call(ctx, http.MethodGet, "/v1/status", "", &status); err != nil {
-			return err
-		}
-		s.gateways = append(s.gateways, status.Listeners["http"])
+	if s.gateways, err = proxyAddresses(ctx, s.processes); err != nil {
+		return err
 	}
 	route := `"path":"/work","backends":["http://` + strings.Join(s.backends, `","http://`) + `"]`
 	if s.timeout != 0 {

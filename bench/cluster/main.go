@@ -8,6 +8,7 @@
 //	go run ./bench/cluster -services 5000       only the measurement of services in Kubernetes
 //	go run ./bench/cluster -queue 2m            only the measurement of a shared queue, beside HAProxy
 //	make bench-faults                           only the requests that a sick instance costs, beside other proxies
+//	make bench-deploy                           only the requests that a bad release costs, with and without a trial
 //	make bench-fleet                            only the costs of a node among many real ones
 //	make bench-upgrade                          only what clients notice of an upgrade, beside nginx
 //	make bench-kubernetes                       only the measurement of HTTPRoutes, beside Traefik
@@ -55,7 +56,7 @@ type options struct {
 	seed               uint64
 	disk, faults       bool
 	smoke, update      bool
-	upgrade            bool
+	upgrade, deploy    bool
 	agent              string
 	dir                string
 	profile, log       string
@@ -109,6 +110,9 @@ func measure(t *testing.T, o options, out io.Writer) error {
 	if o.faults {
 		return measureFaults(ctx, o, out)
 	}
+	if o.deploy {
+		return measureDeploys(ctx, o, out)
+	}
 	if o.fleet != 0 {
 		return measureFleet(ctx, o, out)
 	}
@@ -149,6 +153,7 @@ func parse(args []string) (o options, err error) {
 	flags.BoolVar(&o.faults, "faults", false, "measure only the requests that a sick instance costs; the programs of .ci/peers must be in PATH")
 	flags.BoolVar(&o.smoke, "smoke", false, "with -faults: send requests for a tenth of the time, to see that everything runs")
 	flags.BoolVar(&o.update, "update", false, "with -faults: write the results into docs/performance.md and docs/images/faults.svg")
+	flags.BoolVar(&o.deploy, "deploy", false, "measure only the requests that a bad release costs in a rolling deploy")
 	flags.BoolVar(&o.upgrade, "upgrade", false, "measure only what clients notice of an upgrade; nginx must be in PATH")
 	flags.StringVar(&o.crds, "crds", "", "with -routes: directory with the CRDs of Gateway API")
 	flags.StringVar(&o.peers, "peers", "grapevine,traefik", "with -routes: the implementations to measure")

@@ -119,6 +119,18 @@ type status struct {
 	}
 }
 
+// proxyAddresses returns the address of each agent's listener http.
+func proxyAddresses(ctx context.Context, agents []*process) (addresses []string, err error) {
+	for _, p := range agents {
+		var status struct{ Listeners map[string]string }
+		if err := p.call(ctx, http.MethodGet, "/v1/status", "", &status); err != nil {
+			return nil, err
+		}
+		addresses = append(addresses, status.Listeners["http"])
+	}
+	return addresses, nil
+}
+
 func agentBinary(ctx context.Context, o options) (string, error) {
 	if o.agent != "" {
 		return o.agent, nil
