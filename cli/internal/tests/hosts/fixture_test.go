@@ -20,6 +20,9 @@ import (
 	"grapevine/internal/testing/testutil"
 )
 
+// badRelease is the name of a service that passes a health check at /, and answers all other requests with 500.
+const badRelease = "a bad release"
+
 // TestMain is also the program of service.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 4 && os.Args[1] == "serve" {
@@ -28,6 +31,9 @@ func TestMain(m *testing.M) {
 				log.Printf("received <%s>", body)
 			}
 			awaitRelease(r)
+			if os.Args[2] == badRelease && r.URL.Path != "/" {
+				w.WriteHeader(http.StatusInternalServerError)
+			}
 			io.WriteString(w, os.Args[2])
 		}
 		log.Fatal(http.ListenAndServe(os.Args[3], http.HandlerFunc(answer)))

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -32,15 +33,15 @@ func awaitRelease(r *http.Request) {
 }
 
 // startUnit starts an instance of stock as a unit with Type=notify does.
-func (s *site) startUnit(n *node, systemd *sdtest.Systemd, name, ip, port string) *process {
+func (s *site) startUnit(n *node, systemd *sdtest.Systemd, name, ip, port string, flags ...string) *process {
 	command := s.readme("agent announce ",
-		"--port 9003", "--token-file stock.token --notify --port "+port,
+		"--port 9003", "--token-file stock.token --notify --port "+port+" "+strings.Join(flags, " "),
 		"bin/echo :9003 &", fmt.Sprintf("%s serve '%s' %s:%s", s.absolute(os.Args[0]), name, ip, port))
 	return start(s.t, n.Host, s.shellCommand("exec "+command, socketOf(n), "NOTIFY_SOCKET="+systemd.Path)...)
 }
 
 // deployUnderSlowWrites restarts the instances of stock, one host after another. Each owes the response to a POST for longer
-// than a stop waits for streams. The first host gets an instance too.
+// than a stop waits for streams. The first host gets an instance too. Trials would only make this step longer.
 func (s *site) deployUnderSlowWrites() {
 	s.shell("agent config set gateway/routes/slow path=/slow,listeners=internal,cluster=stock,timeout=2m --wait all")
 	defer s.shell("agent config delete gateway/routes/slow --wait all")
@@ -49,7 +50,7 @@ func (s *site) deployUnderSlowWrites() {
 			s.stopDuringWrite(n, old)
 		}
 		systemd := sdtest.Start(s.t)
-		s.stock[n] = s.startUnit(n, systemd, "stock 3", "", "9005")
+		s.stock[n] = s.startUnit(n, systemd, "stock 3", "", "9005", "--trial", "0")
 		systemd.Await("READY=1")
 	}
 }
@@ -86,6 +87,48 @@ func (s *site) postSlowly(n *node, release string) {
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
 		s.t.Errorf("a slow POST: got %s, want 200", response.Status)
+	}
+}
+
+// deployBadRelease begins a deploy whose program passes its check, but answers 500. It fails at the first host, and so ends there.
+// The operator then starts the earlier release again, which passes its trial.
+func (s *site) deployBadRelease() {
+	// Each host is a region, so only the instance beside the floating address would get requests, and none could be compared with it.
+	s.shell("agent config set gateway/clusters/stock preferRegion=false --wait all")
+	defer s.shell("agent config delete gateway/clusters/stock --wait all")
+
+	first, systemd := s.nodes[0], sdtest.Start(s.t)
+	s.stock[first].stop()
+	bad := s.startUnit(first, systemd, badRelease, "", "9005")
+	if isReady(systemd) {
+		s.t.Fatalf("systemd was told READY=1, so the deploy goes on to the next host: %s", bad.Log)
+	}
+	bad.Wait()
+	if code := bad.ProcessState.ExitCode(); code != 123 {
+		s.t.Errorf("exit code %d, want 123: %s", code, bad.Log)
+	}
+	lost := s.traffic.settle()
+	s.t.Logf("the bad release has lost %d requests", len(lost))
+	if len(lost) == 0 || len(lost) > 15 {
+		s.t.Errorf("the bad release has lost %d requests, want 1 to 15", len(lost))
+	}
+
+	s.stock[first] = s.startUnit(first, systemd, "stock 3", "", "9005")
+	if !isReady(systemd) {
+		s.t.Fatalf("the earlier release has failed its trial: %s", s.stock[first].Log)
+	}
+}
+
+// isReady waits until a unit is ready, or has failed its trial.
+func isReady(systemd *sdtest.Systemd) bool {
+	for {
+		report := strings.Join(systemd.Next(), "\n")
+		switch {
+		case strings.Contains(report, "READY=1"):
+			return true
+		case strings.Contains(report, "failed its trial"):
+			return false
+		}
 	}
 }
 

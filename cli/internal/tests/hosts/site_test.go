@@ -31,6 +31,7 @@ var siteSteps = []siteStep{
 	{name: "a route", run: (*site).addRoute},
 	{name: "a deploy", run: (*site).deploy},
 	{name: "a deploy under slow POSTs", run: (*site).deployUnderSlowWrites},
+	{name: "a release that answers 500", run: (*site).deployBadRelease},
 	{name: "a release on loopback", run: (*site).deployOnLoopback},
 	{name: "a hold", run: (*site).migrate},
 	{name: "a canary with a typo", run: (*site).tryTypo},
