@@ -20,10 +20,11 @@ import (
 func Refusals(c Change) Report {
 	c.changes = slices.Collect(c.After.Since(c.Before))
 	found, gaveUp := openings(&c)
-	if len(found)+len(bypassedMaintenance(&c))+len(conflictingGuards(&c)) == 0 && !gaveUp {
+	others := len(bypassedMaintenance(&c)) + len(conflictingGuards(&c)) + len(missingVersions(&c))
+	if len(found)+others == 0 && !gaveUp {
 		return nil
 	}
-	return Review(c, RestrictionBypassed, requestsOpened, RestrictionEnded, maintenanceBypassed, guardConflict).Critical()
+	return Review(c, RestrictionBypassed, requestsOpened, RestrictionEnded, maintenanceBypassed, guardConflict, versionMissing).Critical()
 }
 
 // Critical returns the findings for which a write is refused.

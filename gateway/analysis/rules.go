@@ -135,6 +135,7 @@ var rules = []rule{
 
 	// Routing and settings
 	{code: maintenanceBypassed, severity: finding.Critical, find: bypassedMaintenance, state: true, remedy: "use the cluster under maintenance, or put the other one under maintenance first"},
+	{code: versionMissing, severity: finding.Critical, find: missingVersions, remedy: "start an instance of that version first, or name one that runs"},
 	{code: "hold_left", severity: finding.Info, find: leftHolds, remedy: "to switch during a hold, change only the route's cluster, or the cluster's destinations"},
 	{code: "probe_removed", severity: finding.Info, find: removedProbes, remedy: "check that load balancers and keepalived ask for a path that remains, or they take all nodes out of service"},
 	warning("redirect_loop", redirectLoops, "change the target, or narrow the route: with exactPath if it adds a slash, or listeners if it changes the scheme").ofState(),
