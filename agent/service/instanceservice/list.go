@@ -51,7 +51,7 @@ type Instance struct {
 
 	Drain *announcing.Handshake `json:"drain,omitempty" doc:"the gateways that have confirmed its drain so far; only its owner knows that"`
 
-	LastUsable bool `json:"lastUsable,omitempty" doc:"no other instance of its service is usable; only if the request names a route"`
+	LastUsable bool `json:"lastUsable,omitempty" doc:"on some gateway, no other usable instance could serve all of its requests; only if the request names a route"`
 
 	EndpointCount int             `json:"endpointCount,omitempty" doc:"the number of endpoints that it announced"`
 	Endpoints     []spec.Endpoint `json:"endpoints,omitempty" doc:"these endpoints; only if the request names a route"`
@@ -73,9 +73,9 @@ func (h *Handler) instances(c *operation.Call) error {
 	for _, m := range h.Members.Cluster.Members() {
 		names[m.ID] = m.Node
 	}
-	var usable []string
-	if route := c.Query["route"]; route != "" {
-		usable = h.usableInstances(strings.ToLower(route))
+	var lastUsable []string
+	if route := strings.ToLower(c.Query["route"]); route != "" && c.OwnsCluster(route) {
+		lastUsable = h.lastUsable(c.R.Context(), route)
 	}
 	list := InstanceList{Instances: []Instance{}}
 	for entry := range h.Store.View().Under(plan.InstancePrefix) {
@@ -89,7 +89,7 @@ func (h *Handler) instances(c *operation.Call) error {
 		if i.Draining && h.Leases != nil {
 			i.Drain = h.Leases.Progress(entry.Key)
 		}
-		i.LastUsable = len(usable) == 1 && usable[0] == i.Instance
+		i.LastUsable = slices.Contains(lastUsable, i.Instance)
 		i.Use, i.Why = "no", why
 		if s, known := served[entry.Key]; known {
 			i.Serves, i.Use, i.Why = s.Serves, s.Use, s.Why

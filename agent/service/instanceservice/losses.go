@@ -23,42 +23,86 @@ type Removal struct {
 	ToleratesErrors bool
 }
 
+func (r Removal) stays(node string) bool { return r.Stays == nil || r.Stays(node) }
+
+// removalOf returns the removal of some instances of a service, on nodes that stay.
+func removalOf(instances ...string) Removal {
+	return Removal{Leaves: func(_, id string) bool { return slices.Contains(instances, id) }}
+}
+
 // Losses describes the requests to a service that a gateway can serve now, but not after the removal.
-func (all Reports) Losses(service string, r Removal) (losses []string) {
-	stays := func(node string) bool { return r.Stays == nil || r.Stays(node) }
+func (all Reports) Losses(service string, r Removal) []string {
+	return r.losses(service, all.sightings(service))
+}
+
+// lastUsable returns the ids of the instances of a service that get requests, some of which no other instance could serve.
+func (all Reports) lastUsable(service string) (ids []string) {
 	seen := all.sightings(service)
+	inUse := xslices.Without(seen, func(s sighting) bool { return s.Out != "" })
+	for _, id := range xslices.Distinct(xslices.Map(inUse, func(s sighting) string { return s.ID })) {
+		if len(removalOf(id).losses(service, seen)) > 0 {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+func (r Removal) losses(service string, seen []sighting) (losses []string) {
 	found := map[string]bool{}
 	for _, leaving := range seen {
-		if !r.Leaves(service, leaving.ID) || leaving.Down != "" || leaving.service.Idle != "" {
+		serves := leaving.Down == "" && leaving.service.Idle == ""
+		if !serves || !r.Leaves(service, leaving.ID) {
 			continue
 		}
-		var others []sighting
-		why, isReplaced := "", false
-		for _, s := range seen {
-			// The clients of a gateway that leaves move to any other one.
-			if r.Leaves(service, s.ID) || !stays(s.gateway.Node) || stays(leaving.gateway.Node) && s.gateway != leaving.gateway {
-				continue
-			}
-			isReplaced = isReplaced || leaving.Standby && !r.Done && !s.Standby && s.isUsable() && stays(s.Owner)
-			problem := cmp.Or(s.Out, s.Down)
-			if !r.ToleratesErrors && leaving.Failing == "" { // if both fail, the cause is elsewhere
-				problem = cmp.Or(problem, s.Failing)
-			}
-			if !stays(s.Owner) {
-				problem = cmp.Or(problem, "its node is drained, or doesn't answer")
-			}
-			if problem == "" {
-				others = append(others, s)
-			} else if why == "" {
-				why = fmt.Sprintf(" (%s, for gateway %s: %s)", s.ID, s.gateway.Name, problem)
-			}
+		others := r.alternatives(leaving, seen)
+		if r.isIdleStandby(leaving, others) {
+			continue
 		}
-		if what, lost := uncovered(leaving, others); lost && !isReplaced && !found[what] {
+		working, why := r.working(leaving, others)
+		if what, lost := uncovered(leaving, working); lost && !found[what] {
 			found[what] = true
 			losses = append(losses, service+what+why)
 		}
 	}
 	return losses
+}
+
+// alternatives returns the instances that remain for the clients of a leaving one. The clients of a gateway that stays remain
+// there. Those of a gateway that leaves move to any other one.
+func (r Removal) alternatives(leaving sighting, seen []sighting) (others []sighting) {
+	clientsMove := !r.stays(leaving.gateway.Node)
+	for _, s := range seen {
+		getsClients := s.gateway == leaving.gateway || clientsMove
+		if getsClients && r.stays(s.gateway.Node) && !r.Leaves(s.service.ID, s.ID) {
+			others = append(others, s)
+		}
+	}
+	return others
+}
+
+// isIdleStandby reports whether a leaving instance serves nothing, because an elected one works and stays.
+func (r Removal) isIdleStandby(leaving sighting, others []sighting) bool {
+	isElected := func(s sighting) bool { return !s.Standby && s.isUsable() && r.stays(s.Owner) }
+	return leaving.Standby && !r.Done && slices.ContainsFunc(others, isElected)
+}
+
+// working returns those of the others that can take requests from a leaving instance. why explains the first one that can't.
+func (r Removal) working(leaving sighting, others []sighting) (working []sighting, why string) {
+	for _, s := range others {
+		problem := cmp.Or(s.Out, s.Down)
+		if !r.ToleratesErrors && leaving.Failing == "" { // if both fail, the cause is elsewhere
+			problem = cmp.Or(problem, s.Failing)
+		}
+		if !r.stays(s.Owner) {
+			problem = cmp.Or(problem, "its node is drained, or doesn't answer")
+		}
+		if problem == "" {
+			working = append(working, s)
+		} else if why == "" {
+			why = fmt.Sprintf(" (%s, for gateway %s: %s)", s.ID, s.gateway.Name, problem)
+		}
+	}
+	return working, why
 }
 
 // uncovered names requests that an instance serves, but none of the others. The name is empty if that concerns all requests.

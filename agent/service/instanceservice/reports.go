@@ -3,11 +3,13 @@ package instanceservice
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 	"time"
 
+	"grapevine/agent/announcing"
 	"grapevine/agent/service"
 	"grapevine/gateway"
 	"grapevine/internal/base/peer"
@@ -22,12 +24,37 @@ const answerWithin = 3 * time.Second
 
 var reportCall = peer.Post[Question, GatewayReport]("/node/report").ToReadOnly().FromReadOnly()
 
+const (
+	// maxNames limits the services and clusters of a Question. No node can announce more services.
+	maxNames = announcing.MaxInstances
+	// maxAddresses limits its addresses.
+	maxAddresses = 1024
+	// parallelReports is the number of services and clusters on which a gateway works at a time.
+	parallelReports = 16
+)
+
 // Question is what a gateway is asked.
 type Question struct {
 	Services []string `json:"services,omitempty"`
+	// Clusters are those whose configured destinations are wanted. The answer lists them like services.
+	Clusters []string `json:"clusters,omitempty"`
 	// Addresses are those of the host of Node, if the backends there are wanted.
 	Node      string       `json:"node,omitempty"`
 	Addresses []netip.Addr `json:"addresses,omitempty"`
+}
+
+// admitted returns the part of the question that a gateway answers, or an error if it asks too much. A read-only edge is not trusted,
+// so it may ask only about announced instances, to which a gateway connects at a limited rate.
+func (q Question) admitted(ctx context.Context) (Question, error) {
+	if len(q.Services)+len(q.Clusters) > maxNames || len(q.Addresses) > maxAddresses {
+		return Question{}, fmt.Errorf("a question may have at most %d services and %d addresses", maxNames, maxAddresses)
+	}
+	q.Services = xslices.Distinct(slices.Clone(q.Services))
+	q.Clusters = xslices.Distinct(slices.Clone(q.Clusters))
+	if peer.CallerIsReadOnly(ctx) {
+		return Question{Services: q.Services}, nil
+	}
+	return q, nil
 }
 
 // GatewayReport is the answer of one gateway.
@@ -66,15 +93,21 @@ func HostAddresses() (addresses []netip.Addr) {
 			addresses = append(addresses, p.Addr())
 		}
 	}
-	return addresses
+	return xslices.First(addresses, maxAddresses)
 }
 
 func (s *Reporter) answer(ctx context.Context, q Question) (GatewayReport, error) {
+	q, err := q.admitted(ctx)
+	if err != nil {
+		return GatewayReport{}, err
+	}
 	table := s.node.Gateway.Table()
 	if table == nil {
 		return GatewayReport{}, peer.ErrStarting
 	}
-	r := GatewayReport{Services: peer.Map(q.Services, 16, func(id string) gateway.ServiceReport { return table.ReportService(ctx, id) })}
+	services := peer.Map(q.Services, parallelReports, func(id string) gateway.ServiceReport { return table.ReportService(ctx, id) })
+	clusters := peer.Map(q.Clusters, parallelReports, func(id string) gateway.ServiceReport { return table.ReportCluster(ctx, id) })
+	r := GatewayReport{Services: append(services, clusters...)}
 	if q.Node != s.node.ID && len(q.Addresses) > 0 { // an address that both hosts have, such as Docker's, means this host here
 		own := HostAddresses()
 		q.Addresses = xslices.Without(q.Addresses, func(a netip.Addr) bool { return slices.Contains(own, a) })

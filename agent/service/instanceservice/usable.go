@@ -2,13 +2,11 @@ package instanceservice
 
 import (
 	"slices"
-	"strings"
 
-	"grapevine/agent/operation"
 	"grapevine/gateway/plan"
-	"grapevine/gateway/spec"
-	"grapevine/kv"
 )
+
+// This file judges instances by what this node knows. It is the fallback for a cluster in which no gateway answers reports.
 
 // usableInstances returns the ids of a service's instances that can get requests. A node without a gateway knows only what
 // they announce.
@@ -47,23 +45,6 @@ func (h *Handler) offeredInstances(route string) (offered []Instance, works map[
 		}
 	}
 	return offered, works
-}
-
-// noOtherInstance returns a notice if no other instance can take the requests of the one at key. Call it after the change, so
-// that it sees a concurrent one. undo is a subcommand of agent instances, with %s for the instance.
-func (h *Handler) noOtherInstance(c *operation.Call, key kv.Key, undo string) []spec.Fault {
-	name := strings.TrimPrefix(string(key), plan.InstancePrefix)
-	route, instance, _ := strings.Cut(name, "/")
-	reports := h.Reporter.Ask(c.R.Context(), Question{Services: []string{route}})
-	losses := reports.Losses(route, Removal{Leaves: func(_, id string) bool { return id == instance }, Done: true})
-	if len(reports.Gateways) == 0 && !slices.ContainsFunc(h.usableInstances(route), func(id string) bool { return id != instance }) {
-		losses = []string{route}
-	}
-	if len(losses) == 0 {
-		return nil
-	}
-	text := "there is no other usable instance of " + strings.Join(losses, ", ") + ", so its requests can fail; start one, or undo this with agent instances "
-	return []spec.Fault{{Key: string(key), Problem: text + strings.Replace(undo, "%s", name, 1)}}
 }
 
 // HasInstanceAt reports whether one of some nodes announces a usable instance of a service. That includes an instance that this

@@ -1,0 +1,90 @@
+package gateway
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+
+	"grapevine/gateway/spec"
+	"grapevine/gateway/upstream"
+	"grapevine/gateway/upstream/resolver"
+	"grapevine/internal/base/xslices"
+)
+
+// hostBackend is a destination that may run on a host, and a cluster that uses it.
+type hostBackend struct {
+	address spec.Address
+	cluster string
+}
+
+// BackendsAt describes the destinations in use that are at the addresses of a node's host, accept a connection, and are not
+// announced by that node. It connects only to destinations of this gateway.
+func (g *Gateway) BackendsAt(ctx context.Context, node string, addresses []netip.Addr) []string {
+	backends := g.backendsInUse(node)
+	found := make([]string, len(backends))
+	inParallel(len(backends), func(i int) {
+		if b := backends[i]; g.listensAt(ctx, b.address, addresses) {
+			found[i] = fmt.Sprintf("the backend %s of %s runs on this host, and is not announced here", b.address, b.cluster)
+		}
+	})
+	return xslices.Except(found, "")
+}
+
+// backendsInUse returns the network addresses that get requests, except those that a node has announced.
+func (g *Gateway) backendsInUse(node string) (backends []hostBackend) {
+	skipped := map[string]bool{}
+	for _, i := range g.Instances() {
+		if string(i.Owner) == node {
+			skipped[i.Address] = true
+		}
+	}
+	table := g.Table()
+	for _, c := range table.Clusters() {
+		if table.maintains(c.ID) {
+			continue
+		}
+		for _, d := range c.Destinations {
+			address := spec.Address(d.Address)
+			_, isSocket := address.Socket()
+			_, isTunnel := address.Tunnel()
+			isUsed := d.Use != upstream.UseNo && d.Health != "unhealthy"
+			if isUsed && !isSocket && !isTunnel && !skipped[d.Address] {
+				skipped[d.Address] = true
+				backends = append(backends, hostBackend{address, c.ID})
+			}
+		}
+	}
+	return backends
+}
+
+// listensAt reports whether a backend accepts a connection at one of the addresses.
+func (g *Gateway) listensAt(ctx context.Context, backend spec.Address, addresses []netip.Addr) bool {
+	ctx, cancel := context.WithTimeout(ctx, upstream.ConnectWithin)
+	defer cancel()
+	host, port := upstream.HostPort(backend.URL())
+	for _, ip := range g.lookUp(ctx, host) {
+		if !slices.Contains(addresses, ip.Unmap()) {
+			continue
+		}
+		if conn, err := g.DialContext(ctx, "tcp", net.JoinHostPort(ip.Unmap().String(), port)); err == nil {
+			conn.Close()
+			return true
+		}
+	}
+	return false
+}
+
+// lookUp returns the IP addresses of a destination's host, as the connections of requests would find them.
+func (g *Gateway) lookUp(ctx context.Context, host string) []netip.Addr {
+	if ip, err := netip.ParseAddr(host); err == nil {
+		return []netip.Addr{ip}
+	}
+	names := g.options.Resolver
+	if names == nil {
+		names = resolver.System{}
+	}
+	ips, _, _ := names.Lookup(ctx, host) // a name without an address serves nobody
+	return ips
+}
