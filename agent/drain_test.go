@@ -152,7 +152,7 @@ func TestDrainedInstanceServesWhileItsServiceHasNoOther(t *testing.T) {
 	announceAt(t, nodes[1], "shop", backend(t, "second"), nodes)
 	mustDrain(t, nodes[0], false)
 	nodes[1].MustCall(http.MethodPost, "/v1/instances/shop/node-2/drain", "{}", nil)
-	awaitDrain(nodes[0], func(s api.DrainState) bool { return s.WaitsFor == "another node to have a usable instance of shop" })
+	awaitDrain(nodes[0], func(s api.DrainState) bool { return strings.Contains(s.WaitsFor, "a usable instance of shop") })
 	awaitAnswer("first")
 	announceAt(t, nodes[2], "shop", backend(t, "third"), nodes)
 	awaitDrain(nodes[0], isDone)

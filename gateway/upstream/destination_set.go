@@ -171,6 +171,8 @@ func (c *Cluster) grade(d *Destination) int {
 	switch {
 	case d.weight <= 0 || d.pool.unreachable != nil || d.isShut() || draining && (d.instance == nil && c.Planned.Discovery == nil || !d.health.State().Usable()):
 		return gradeNone
+	case draining && d.isLostLastResort():
+		return gradeNone
 	case d.health.Refuses() && (d.health.State().Usable() || c.panicPercent() > 0):
 		return gradeRefusing
 	case !d.health.State().Usable() || d.status.Value() == plan.StatusUnhealthy || (degraded && !c.allowsDegraded()):

@@ -76,18 +76,22 @@ func (c *Cluster) ResetBreaker() (before string) {
 	return c.breaker.Reset().String()
 }
 
-// Live counts the usable destinations. Degraded ones count, draining ones don't.
+// Live counts the usable destinations. Degraded ones count. Draining ones don't, except last resorts while there is no other.
 func (c *Cluster) Live() (n int) {
 	c.start()
+	lastResorts := 0
 	for i, d := range c.destinations {
-		if c.Planned.Destinations[i].Standby != nil && c.CanUse(nil) {
-			continue
-		}
-		if d.weight > 0 && d.pool.unreachable == nil && d.status.Value() != plan.StatusDraining && d.status.Value() != plan.StatusUnhealthy && d.health.State().Usable() && !d.health.Refuses() {
+		isIdleStandby := c.Planned.Destinations[i].Standby != nil && c.CanUse(nil)
+		isHealthy := d.status.Value() != plan.StatusUnhealthy && d.health.State().Usable() && !d.health.Refuses()
+		switch {
+		case isIdleStandby || !isHealthy || d.weight <= 0 || d.pool.unreachable != nil:
+		case d.status.Value() != plan.StatusDraining:
 			n++
+		case d.instance != nil && d.instance.IsLastResort():
+			lastResorts++
 		}
 	}
-	return n
+	return cmp.Or(n, lastResorts)
 }
 
 // Usage describes whether an instance gets requests. If Use is not UseYes, Why contains the reason.

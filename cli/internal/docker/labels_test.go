@@ -140,7 +140,7 @@ func TestStopSignal(t *testing.T) {
 
 func TestEveryFieldHasALabel(t *testing.T) {
 	// These come from the container's health and start, from the agent, or from an operator.
-	derived := map[string]bool{"status": true, "unready": true, "starting": true, "ranks": true, "startedAt": true, "endpointsDigest": true, "operatorWeight": true, "schema": true, "managedBy": true}
+	derived := map[string]bool{"status": true, "unready": true, "starting": true, "ranks": true, "startedAt": true, "endpointsDigest": true, "operatorWeight": true, "lastResort": true, "schema": true, "managedBy": true}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[spec.Instance]()) {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if f.Anonymous || name == "-" || derived[name] {

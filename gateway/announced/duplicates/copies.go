@@ -44,7 +44,7 @@ func Describe(hosts *hostlocal.Locator, e ephemeral.Entry) (subject string, rank
 	default:
 		rank = rankPlain
 	}
-	for _, name := range []string{"startedAt", "status", "unready", "operatorWeight", "region", "ranks"} {
+	for _, name := range []string{"startedAt", "status", "unready", "operatorWeight", "lastResort", "region", "ranks"} {
 		delete(fields, name)
 	}
 	rest, _ := json.Marshal(fields) // decoded JSON can always be encoded

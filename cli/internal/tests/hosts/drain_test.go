@@ -26,7 +26,9 @@ func TestDrainNamesWhatCannotMove(t *testing.T) {
 	hosttest.Run(t, func(network *hosttest.Network) {
 		nodes := startCluster(t, network, 3)
 		n := nodes[0]
+		start(t, n.Host, service("local", ":3000")...)
 		n.cli("config", "set", "gateway/routes/local", "path=/local,backends=http://"+n.IP+":3000")
+		n.await("/local", "local")
 		testutil.Contains(t, n.refusedDrain(), n.IP+":3000 of local runs on this host")
 		n.cli("config", "delete", "gateway/routes/local", "--yes")
 

@@ -170,6 +170,7 @@ var neverSet = map[string]string{
 	"Instance.address":           setByGenerator,
 	"Instance.endpointsDigest":   setByAgent,
 	"Instance.instanceId":        setByGenerator,
+	"Instance.lastResort":        setByAgent,
 	"Instance.openapi":           "is fetched at any time",
 	"Instance.operatorWeight":    setByAgent,
 	"Instance.pathRemovePrefix":  setByGenerator,
