@@ -24,7 +24,7 @@ func TestWriteIsRefusedWithoutTheDefaultVersion(t *testing.T) {
 	}
 	n.mustChange(shop+"destinations.two.weight=2", shop+"versions.default=v2")
 
-	rollback := n.change("POST rollback?to=3", "")
+	rollback := n.change("POST rollback?to=3 {}", "")
 	if rollback.status != 200 {
 		t.Fatalf("a rollback: %d %s", rollback.status, rollback.body)
 	}
