@@ -76,6 +76,7 @@ func TestRightsOfEachRole(t *testing.T) {
 			fmt.Fprintf(w, "got %s%s;", r.Header.Get("Authorization"), r.Header.Get("Cookie"))
 		})
 		for _, n := range s.nodes {
+			n.n.o.EdgeMayForward = func(r *http.Request) bool { return r.Method == http.MethodGet }
 			n.n.router.Handle(apiPrefix, n.guardAPI(echo))
 		}
 		forward := func(from, to *testNode, request string) string {

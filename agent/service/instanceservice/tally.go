@@ -32,6 +32,7 @@ type tally struct {
 	last          map[counter]upstream.Attempts
 	own, siblings upstream.Attempts
 	forgotten     upstream.Attempts // the part of own before its last recovery
+	history       upstream.Attempts // all requests of the siblings, also those before the trial
 	hasJustFailed bool              // a request has failed since the previous round
 
 	// mostBad is the highest number of bad requests so far. servedThen and badAt are the good requests and the time when it was reached.
@@ -55,8 +56,10 @@ func (t *tally) addRound(own, siblings []sighting, canCompare bool, elapsed time
 	for _, s := range own {
 		t.add(&t.own, s, s.Age < young)
 	}
+	t.history = upstream.Attempts{}
 	for _, s := range siblings {
 		t.add(&t.siblings, s, false)
+		t.history = upstream.Attempts{Sent: t.history.Sent + s.Sent, Served: t.history.Served + s.Served, Failed: t.history.Failed + s.Failed}
 	}
 	t.hasJustFailed = t.own.Failed > failedBefore
 	if bad := badOf(t.own); bad > t.mostBad {
@@ -85,16 +88,25 @@ func (t *tally) judged() upstream.Attempts {
 	return upstream.Attempts{Sent: t.own.Sent - t.forgotten.Sent, Served: t.own.Served - t.forgotten.Served, Failed: t.own.Failed - t.forgotten.Failed}
 }
 
+// usual returns the requests with which the instance is compared. Its siblings may get hardly any during the trial, as when the gateways
+// prefer the instance's region. Their earlier ones count then, unless one of the few is bad, which may be the start of an outage.
+func (t *tally) usual() upstream.Attempts {
+	if t.siblings.Sent < recoveryRun && badOf(t.siblings) == 0 {
+		return t.history
+	}
+	return t.siblings
+}
+
 func (t *tally) isWorse() bool {
-	judged := t.judged()
-	excess := rolloutservice.LeastExcess(shareOf(judged), judged.Sent, shareOf(t.siblings), t.siblings.Sent, confidence)
+	judged, usual := t.judged(), t.usual()
+	excess := rolloutservice.LeastExcess(shareOf(judged), judged.Sent, shareOf(usual), usual.Sent, confidence)
 	return badOf(judged) >= minBad && excess > worseBy
 }
 
 func (t *tally) isInDoubt() bool {
 	bad := badOf(t.judged())
 	isMoreThanChance := bad > 1 || (bad == 1 && t.own.Served == 0)
-	return t.isWorse() || (isMoreThanChance && shareOf(t.judged())-shareOf(t.siblings) > doubtfulBy)
+	return t.isWorse() || (isMoreThanChance && shareOf(t.judged())-shareOf(t.usual()) > doubtfulBy)
 }
 
 // isCostly reports whether waiting for more evidence would lose many more requests.
@@ -109,8 +121,9 @@ func (t *tally) failedOnlyBefore(at time.Duration) bool {
 
 // String returns the figures.
 func (t *tally) String() string {
+	usual := t.usual()
 	return fmt.Sprintf("%d of its %d requests have failed, and %d are unanswered; the other instances: %d of %d, and %d",
-		t.own.Failed, t.own.Sent, badOf(t.own)-t.own.Failed, t.siblings.Failed, t.siblings.Sent, badOf(t.siblings)-t.siblings.Failed)
+		t.own.Failed, t.own.Sent, badOf(t.own)-t.own.Failed, usual.Failed, usual.Sent, badOf(usual)-usual.Failed)
 }
 
 func badOf(a upstream.Attempts) uint64 { return max(a.Sent-min(a.Served, a.Sent), a.Failed) }

@@ -53,6 +53,10 @@ func TestVerdictsOfTrials(t *testing.T) {
 		"a third fails": {second: func(s *site, _ int) { send(s.new, 3, 2, 1) }, want: Failed, at: 30},
 		"costly":        {second: func(s *site, _ int) { send(s.new, 10, 0, 10) }, want: Failed, at: 10},
 		"steady errors": {second: func(s *site, _ int) { send(s.new, 11, 10, 1); send(s.old, 1, 0, 1) }, want: Passed, at: 10},
+		"only its region has clients": {second: func(s *site, _ int) {
+			send(s.new, 10, 0, 10)
+			s.old.Sent, s.old.Served = 10, 10
+		}, want: Failed, at: 10, why: "the other instances: 0 of 10"},
 		"warms up": {second: func(s *site, now int) {
 			if now < 15 {
 				send(s.new, 1, 0, 1)

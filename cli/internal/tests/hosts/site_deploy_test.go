@@ -93,7 +93,7 @@ func (s *site) postSlowly(n *node, release string) {
 // deployBadRelease begins a deploy whose program passes its check, but answers 500. It fails at the first host, and so ends there.
 // The operator then starts the earlier release again, which passes its trial.
 func (s *site) deployBadRelease() {
-	// Each host is a region, so only the instance beside the floating address would get requests, and none could be compared with it.
+	// Each host is a region, so the instance beside the floating address would get all requests until its trial ends.
 	s.shell("agent config set gateway/clusters/stock preferRegion=false --wait all")
 	defer s.shell("agent config delete gateway/clusters/stock --wait all")
 
