@@ -201,6 +201,9 @@ func settle(t *rapid.T, value any) {
 	case *Match:
 		*v = Match{Name: "n", Values: []string{fmt.Sprintf("%x", v.Name)}}
 	case *Cache:
+		if v.Lifetime != nil && *v.Lifetime < Duration(time.Millisecond) {
+			*v.Lifetime = 0
+		}
 		if v.Query, v.Cookies = nil, nil; v.IgnoreQuery != nil {
 			v.IgnoreQuery = []string{"utm_*"}
 		} else {

@@ -4,12 +4,21 @@ package upgrade
 
 import (
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 )
 
 // acceptedChanges starts empty with each release.
 var acceptedChanges = []change{
+	{
+		what: "have an open route inside a protected one", needsAction: true, reason: closedHole,
+		matches: func(d difference) bool {
+			isRefused := slices.Contains([]string{"302", "401", "403", "404"}, d.after["status"])
+			hasPassedCheck := d.before["status"] == d.after["status"] && d.before["servers"] == d.after["servers"]
+			return (isRefused || hasPassedCheck) && d.hasOtherGuard()
+		},
+	},
 	{
 		what: "behind a proxy that is not in `trustedProxies`", needsAction: true, reason: closedHole,
 		matches: func(d difference) bool {
@@ -37,4 +46,23 @@ var acceptedChanges = []change{
 			return false
 		},
 	},
+}
+
+// hasOtherGuard reports whether a route with a check has the path of the request, although the request is meant for another one.
+func (d difference) hasOtherGuard() bool {
+	sent, _ := url.PathUnescape(d.request.uri) // an invalid path reaches no route
+	paths := strings.ToLower(sent + " " + d.before["backend request"])
+	for _, value := range d.scenario.all("routes") {
+		route := value.(object)
+		hasField := func(name string) bool { return route[name] != nil }
+		hasCheck := slices.ContainsFunc([]string{"credentials", "forwardAuth", "requireAuth", "auth", "clientCertificate", "ipAllowList", "clients"}, hasField)
+		literal, _, _ := strings.Cut(routeTarget(route).path, "/{")
+		removed, _ := route["pathRemovePrefix"].(string)
+		forwarded := strings.TrimPrefix(literal, removed)
+		hasPath := strings.Contains(paths, strings.TrimSuffix(literal, "/")) || (len(forwarded) > 1 && strings.Contains(paths, forwarded))
+		if hasCheck && hasPath && compact(route) != compact(d.request.target.source) {
+			return true
+		}
+	}
+	return false
 }

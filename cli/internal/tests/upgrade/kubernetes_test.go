@@ -52,10 +52,16 @@ var ingressPaths = []string{
 	"/c++/docs", "/a(b", "/[x", "/a b", "/a%2Fb", "/{x}", "/api//x", "/x/(?!a)",
 }
 
+// ofGateway begins the names of the Services of HTTPRoutes, which have their own backends. The controller's routes protect no path, but
+// in a file, those on the Gateway's listener would count as private routes.
+const ofGateway = "gateway"
+
 // addManifests adds Ingresses, several for each host, and a Gateway with HTTPRoutes. Each backend has a Service.
 func (s *scenario) addManifests() {
 	for _, name := range append([]string{"auth"}, backendNames...) {
-		s.addManifest("v1", "Service", name, object{"ports": []any{object{"name": "http", "port": 80}}})
+		ports := object{"ports": []any{object{"name": "http", "port": 80}}}
+		s.addManifest("v1", "Service", name, ports)
+		s.addManifest("v1", "Service", ofGateway+name, ports)
 	}
 	secret := s.addManifest("v1", "Secret", "users", nil)
 	secret["stringData"] = object{"auth": "ann:" + passwordHash()}
@@ -129,13 +135,13 @@ func (s *scenario) addHTTPRoute(name string) {
 			match[condition] = conditions[condition]
 		}
 	}
-	chosen := object{"name": s.serviceName(), "port": 80}
+	chosen := object{"name": ofGateway + s.serviceName(), "port": 80}
 	if s.chance(0.2) {
 		chosen["filters"] = []any{s.filter()}
 	}
 	rule := object{"matches": []any{match}, "backendRefs": []any{chosen}}
 	if s.chance(0.3) {
-		rule["backendRefs"] = []any{chosen, object{"name": s.serviceName(), "port": 80, "weight": 0}}
+		rule["backendRefs"] = []any{chosen, object{"name": ofGateway + s.serviceName(), "port": 80, "weight": 0}}
 	}
 	if s.chance(0.7) {
 		rule["filters"] = []any{s.filter()}

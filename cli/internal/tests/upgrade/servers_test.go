@@ -88,6 +88,7 @@ func startServers(t *testing.T) *servers {
 	s.identity = s.authority.Issue(t, append([]string{"127.0.0.1"}, requestHosts...)...)
 	for _, name := range backendNames {
 		s.backends[name] = serve(t, s.backend(name), nil)
+		s.backends[ofGateway+name] = serve(t, s.backend(name), nil)
 	}
 	s.secure = serve(t, s.backend("secure"), &tls.Config{Certificates: []tls.Certificate{s.identity.TLS()}})
 	s.shadow = serve(t, http.NotFoundHandler(), nil)
