@@ -31,9 +31,9 @@ const (
 type tally struct {
 	last          map[counter]upstream.Attempts
 	own, siblings upstream.Attempts
-	forgotten     upstream.Attempts // the part of own before its last recovery
-	history       upstream.Attempts // all requests of the siblings, also those before the trial
-	hasJustFailed bool              // a request has failed since the previous round
+	forgotten     upstream.Attempts             // the part of own before its last recovery
+	history       map[counter]upstream.Attempts // all requests of each sibling, also those before the trial, and also if it has ended
+	hasJustFailed bool                          // a request has failed since the previous round
 
 	// mostBad is the highest number of bad requests so far. servedThen and badAt are the good requests and the time when it was reached.
 	mostBad, servedThen uint64
@@ -46,20 +46,21 @@ type counter struct {
 	started           int64
 }
 
+func counterOf(s sighting) counter { return counter{s.gateway.Node, s.ID, s.Started.UnixNano()} }
+
 // addRound adds the requests since the previous round. canCompare is false if no sibling works: the failures may then have a common
 // cause, and the balancer favours the newest instance, so they are forgotten.
 func (t *tally) addRound(own, siblings []sighting, canCompare bool, elapsed time.Duration) {
 	if t.last == nil {
-		t.last = map[counter]upstream.Attempts{}
+		t.last, t.history = map[counter]upstream.Attempts{}, map[counter]upstream.Attempts{}
 	}
 	failedBefore := t.own.Failed
 	for _, s := range own {
 		t.add(&t.own, s, s.Age < young)
 	}
-	t.history = upstream.Attempts{}
 	for _, s := range siblings {
 		t.add(&t.siblings, s, false)
-		t.history = upstream.Attempts{Sent: t.history.Sent + s.Sent, Served: t.history.Served + s.Served, Failed: t.history.Failed + s.Failed}
+		t.history[counterOf(s)] = s.Attempts
 	}
 	t.hasJustFailed = t.own.Failed > failedBefore
 	if bad := badOf(t.own); bad > t.mostBad {
@@ -72,7 +73,7 @@ func (t *tally) addRound(own, siblings []sighting, canCompare bool, elapsed time
 
 // add adds the new requests of a sighting to sum. At its first sighting, those before the trial count only with sinceStart.
 func (t *tally) add(sum *upstream.Attempts, s sighting, sinceStart bool) {
-	key := counter{s.gateway.Node, s.ID, s.Started.UnixNano()}
+	key := counterOf(s)
 	before, known := t.last[key]
 	t.last[key] = s.Attempts
 	gatewayHasRestarted := s.Sent < before.Sent || s.Served < before.Served || s.Failed < before.Failed
@@ -90,15 +91,21 @@ func (t *tally) judged() upstream.Attempts {
 
 // usual returns the requests with which the instance is compared. Its siblings may get hardly any during the trial, as when the gateways
 // prefer the instance's region. Their earlier ones count then, unless one of the few is bad, which may be the start of an outage.
-func (t *tally) usual() upstream.Attempts {
-	if t.siblings.Sent < recoveryRun && badOf(t.siblings) == 0 {
-		return t.history
+func (t *tally) usual() (sum upstream.Attempts) {
+	if t.siblings.Sent >= recoveryRun || badOf(t.siblings) > 0 {
+		return t.siblings
 	}
-	return t.siblings
+	for _, a := range t.history {
+		sum = upstream.Attempts{Sent: sum.Sent + a.Sent, Served: sum.Served + a.Served, Failed: sum.Failed + a.Failed}
+	}
+	return sum
 }
 
 func (t *tally) isWorse() bool {
 	judged, usual := t.judged(), t.usual()
+	if usual.Sent == 0 { // no working sibling can be worse than an instance that serves nobody
+		return judged.Served == 0 && judged.Failed >= costlyFailures
+	}
 	excess := rolloutservice.LeastExcess(shareOf(judged), judged.Sent, shareOf(usual), usual.Sent, confidence)
 	return badOf(judged) >= minBad && excess > worseBy
 }

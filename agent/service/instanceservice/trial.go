@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/internal/base/escape"
 	"grapevine/internal/base/xslices"
 )
 
@@ -69,6 +70,7 @@ func (all Reports) Pause() time.Duration {
 // Judge adds the reports of a round, which may be empty. elapsed is the time since the trial began.
 func (t *StartTrial) Judge(all Reports, elapsed time.Duration) Verdict {
 	everywhere := all.sightings(t.Service)
+	leftOut := all.leftOut()
 	// A read-only edge may be compromised, so its report can only speak for an instance.
 	all.Gateways = xslices.Without(all.Gateways, func(g GatewayReport) bool { return g.ReadOnly })
 	seen := all.sightings(t.Service)
@@ -103,7 +105,22 @@ func (t *StartTrial) Judge(all Reports, elapsed time.Duration) Verdict {
 	if !slices.ContainsFunc(t.ownOf(everywhere), sighting.isUsable) {
 		down = own[0].Down
 	}
-	return t.judgeRequests(down, hasSibling, elapsed)
+	verdict := t.judgeRequests(down, hasSibling, elapsed)
+	if verdict.Outcome == Passed && len(leftOut) > 0 {
+		verdict.Why += "; not counted are the requests at read-only, silent or older gateways: " + escape.CutList(leftOut, 5)
+	}
+	return verdict
+}
+
+// leftOut returns the names of the gateways whose requests a trial doesn't count.
+func (all Reports) leftOut() []string {
+	names := slices.Concat(all.Silent, all.Old)
+	for _, g := range all.Gateways {
+		if g.ReadOnly {
+			names = append(names, g.Name)
+		}
+	}
+	return names
 }
 
 func (t *StartTrial) ownOf(seen []sighting) []sighting {
@@ -147,7 +164,8 @@ func (t *StartTrial) siblingsOf(own sighting, seen []sighting) (siblings []sight
 	for _, s := range seen {
 		if s.ID != t.Instance && (own.service.DefaultVersion == "" || s.Version == own.Version) {
 			siblings = append(siblings, s)
-			works = works || (s.isUsable() && s.Failing == "")
+			canServe := s.isUsable() || (s.LastResort && s.Down == "")
+			works = works || (canServe && s.Failing == "")
 		}
 	}
 	return siblings, works

@@ -57,6 +57,14 @@ func TestVerdictsOfTrials(t *testing.T) {
 			send(s.new, 10, 0, 10)
 			s.old.Sent, s.old.Served = 10, 10
 		}, want: Failed, at: 10, why: "the other instances: 0 of 10"},
+		"no sibling ever had clients": {second: func(s *site, _ int) {
+			send(s.new, 10, 0, 10)
+			s.old.Sent, s.old.Served = 0, 0
+		}, want: Failed, at: 10},
+		"beside a last resort": {second: func(s *site, _ int) {
+			send(s.new, 10, 0, 10)
+			s.old.Out, s.old.LastResort = "it is draining", true
+		}, want: Failed, at: 10},
 		"warms up": {second: func(s *site, now int) {
 			if now < 15 {
 				send(s.new, 1, 0, 1)
@@ -79,7 +87,7 @@ func TestVerdictsOfTrials(t *testing.T) {
 		}, want: Skipped, at: 3},
 		"unreachable":      {second: func(s *site, _ int) { s.new.Down = "no connection" }, want: Failed, at: 30, why: "no connection"},
 		"one gateway does": {second: func(s *site, _ int) { s.new.Down = "no connection"; s.edge() }, want: Passed, at: 10},
-		"edge's failures":  {second: func(s *site, _ int) { send(s.edge(), 10, 0, 10) }, want: Passed, at: 10},
+		"edge's failures":  {second: func(s *site, _ int) { send(s.edge(), 10, 0, 10) }, want: Passed, at: 10, why: "not counted"},
 		"only an edge":     {second: func(s *site, _ int) { s.new.Down = "no connection"; s.Gateways[0].ReadOnly = true }, want: Skipped},
 		"only instance":    {second: func(s *site, _ int) { s.old.Out = "it is draining" }, want: Skipped},
 		"maintenance":      {second: func(s *site, _ int) { s.service.Idle = "under maintenance" }, want: Skipped, why: "under maintenance"},
