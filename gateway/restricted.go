@@ -29,7 +29,7 @@ type derivedRoutes struct {
 	// compiler builds a route when a request first needs it, because most pairs of routes never share a request. So it
 	// runs on many goroutines, and must not change the state of a feature.
 	compiler *compiler
-	built    sync.Map // from selection.Decision to *route
+	built    sync.Map // from selection.DecisionKey to *route
 }
 
 // newSelection returns the selection.Table that decides which route serves a request. The tries of t must be complete.
@@ -77,9 +77,9 @@ func (t *Table) routeFor(q *routing.Request, m routing.Match) (*route, error) {
 
 // route returns the derived route for a decision, and builds it on first use.
 func (all *derivedRoutes) route(d selection.Decision) *route {
-	built, ok := all.built.Load(d)
+	built, ok := all.built.Load(d.Key())
 	if !ok {
-		built, _ = all.built.LoadOrStore(d, all.compiler.newDerivedRoute(d))
+		built, _ = all.built.LoadOrStore(d.Key(), all.compiler.newDerivedRoute(d))
 	}
 	return built.(*route)
 }

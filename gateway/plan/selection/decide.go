@@ -49,6 +49,23 @@ type Decision struct {
 	Withholds bool
 }
 
+// DecisionKey identifies a Decision in a map. It has no padding, so the runtime hashes it as one block and not field by field.
+type DecisionKey struct {
+	route, guard, quota *plan.Route
+	further             *guardList
+	standbys            uint64
+	closed, withholds   uint32
+}
+
+// Key returns a value that is equal for equal decisions.
+func (d Decision) Key() DecisionKey {
+	key := DecisionKey{route: d.Route, guard: d.Guard, quota: d.Quota, further: d.further, standbys: d.Standbys, closed: uint32(d.Closed)}
+	if d.Withholds {
+		key.withholds = 1
+	}
+	return key
+}
+
 // IsPlain reports whether Route serves the request just as it is written.
 func (d Decision) IsPlain() bool { return d == Decision{Route: d.Route} }
 
