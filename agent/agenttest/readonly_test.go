@@ -68,7 +68,7 @@ var readOnlyCalls = map[string]bool{
 	"POST /node/await": true, "POST /node/owner": true, "POST /node/gone": true, "POST /node/settled": true, "POST /node/applied": true, "POST /node/drained": true,
 	"POST /node/probe": true, "POST /node/stats": true, "POST /node/usage": true, "POST /node/usage/page": true, "POST /node/purges": true,
 	"POST /node/quotas": true, "POST /node/quotas/page": true, "GET /node/queues": true, "POST /node/proof": true,
-	"POST /node/events": true, "POST /node/keyset": true, "POST /node/session": true, "POST /node/logout": true,
+	"POST /node/events": true, "POST /node/keyset": true, "POST /node/session": true, "POST /node/logout": true, "POST /node/report": true,
 	"POST /peer/v1/read": true, "POST /cluster/renew": true,
 
 	"GET /node/self": false, "POST /node/voters": false, "POST /node/settle": false, "POST /node/yield": false, "POST /node/forget": false, "POST /node/revoked": false, "POST /node/removed": false,

@@ -3,7 +3,6 @@ package main
 import (
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"testing"
 
 	"grapevine/cli/internal/command"
@@ -43,11 +42,7 @@ func TestBadReleaseFailsItsTrial(t *testing.T) {
 		t.Fatalf("got the exit code %d, want %d", code, command.ExitTrial)
 	}
 	w.Log.Await(t, "requests have failed")
-	for _, instance := range p.listed() {
-		if strings.HasPrefix(instance, "shop/new") {
-			t.Errorf("%s is still announced", instance)
-		}
-	}
+	testutil.Eventually(t, "only the old instance is announced", func() bool { return len(p.listed()) == 1 })
 	p.awaitText("/v1/events", "instance.rejected", "instance shop/new on node")
 
 	shopInstance(t, p, "fixed", http.StatusOK, []string{"NOTIFY_SOCKET=" + systemd.Path}, "--notify", "--trial", "1s")

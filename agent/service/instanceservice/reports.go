@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent/announcing"
+	"grapevine/agent/operation"
 	"grapevine/agent/service"
 	"grapevine/gateway"
 	"grapevine/internal/base/peer"
@@ -107,7 +108,7 @@ func (s *Reporter) answer(ctx context.Context, q Question) (GatewayReport, error
 	}
 	services := peer.Map(q.Services, parallelReports, func(id string) gateway.ServiceReport { return table.ReportService(ctx, id) })
 	clusters := peer.Map(q.Clusters, parallelReports, func(id string) gateway.ServiceReport { return table.ReportCluster(ctx, id) })
-	r := GatewayReport{Services: append(services, clusters...)}
+	r := GatewayReport{Services: operation.OrEmpty(append(services, clusters...))}
 	if q.Node != s.node.ID && len(q.Addresses) > 0 { // an address that both hosts have, such as Docker's, means this host here
 		own := HostAddresses()
 		q.Addresses = xslices.Without(q.Addresses, func(a netip.Addr) bool { return slices.Contains(own, a) })
@@ -120,6 +121,7 @@ func (s *Reporter) answer(ctx context.Context, q Question) (GatewayReport, error
 
 // Ask asks all live gateways, including this node's. A nil Reporter gets no answers.
 func (s *Reporter) Ask(ctx context.Context, q Question) (all Reports) {
+	all.Gateways = []GatewayReport{}
 	if s == nil {
 		return all
 	}
