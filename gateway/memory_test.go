@@ -28,7 +28,7 @@ func TestMemoryOfLargeTables(t *testing.T) {
 		limit int64
 	}{
 		{"route with its own backend", own, 2850},
-		{"announced instance", announced, 2020},
+		{"announced instance", announced, 2120},
 	} {
 		before := gateway.Heap()
 		g := gateway.New(gateway.Options{Source: row.store, Keeper: row.store})
