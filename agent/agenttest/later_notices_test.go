@@ -279,6 +279,7 @@ func TestWritesThatPublishAService(t *testing.T) {
 		disabled = `{"enabled":false,"path":"/adm/{**r}","listeners":["internal"],"cluster":"adm"}`
 		sameID   = "gateway/routes/adm"
 		otherID  = "gateway/routes/private"
+		accept   = "accept=requests_opened:" + sameID // the private route protects the service's path
 	)
 	before := w.revision()
 	for _, test := range []struct {
@@ -289,9 +290,9 @@ func TestWritesThatPublishAService(t *testing.T) {
 		{sameID, disabled, "DELETE " + sameID, "", true},
 		{sameID, private, "PUT " + sameID, disabled, false},
 		{sameID, private, "POST /v1/rollback?to=" + before, "{}", true},
-		{otherID, private, "DELETE gateway/routes?recurse=1", "", true},
-		{otherID, private, "PUT " + otherID, disabled, true},
-		{otherID, private, "PUT " + otherID, strings.Replace(private, "/adm", "/moved", 1), true},
+		{otherID, private, "DELETE gateway/routes?recurse=1&" + accept, "", true},
+		{otherID, private, "PUT " + otherID, disabled, false},
+		{otherID, private, "PUT " + otherID + "?" + accept, strings.Replace(private, "/adm", "/moved", 1), true},
 		{otherID, private, "POST /v1/txn", `{"then":[{"delete":{"key":"` + otherID + `"}},{"put":{"key":"gateway/routes/renamed","value":` + private + `}}]}`, false},
 		{otherID, strings.Replace(private, "/adm", "/other", 1), "DELETE " + otherID, "", false},
 	} {

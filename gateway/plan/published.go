@@ -36,7 +36,7 @@ func Published(before, after *Plan) (notices spec.Faults) {
 		stays := old == nil || isReserved(old)
 		for _, r := range announced {
 			releasesID := r.Key == c.Key && !isReserved(r)
-			if releasesID || (!stays && overlaps(r, old)) {
+			if releasesID || (!stays && overlaps(r, old) && !after.keepsClosed(c.Now, old, r)) {
 				notices = append(notices, spec.Fault{Key: c.Key, Problem: fmt.Sprintf(
 					"no longer hides the announced route %q, which is served on the default listeners; to prevent that, stop its instances, or keep a route with listeners for its paths", r.ID)})
 				break
@@ -45,6 +45,15 @@ func Published(before, after *Plan) (notices spec.Faults) {
 	}
 	SortFaults(notices)
 	return notices
+}
+
+// keepsClosed reports whether v has the private route old, now disabled, which still protects its paths at the backend of service.
+func (p *Plan) keepsClosed(v *Result, old, service *Route) bool {
+	if !v.ProtectsWhileDisabled() || v.Disabled.ForwardedPath().Literals() == 0 || !spec.SameRequests(old.Spec, v.Disabled.Spec) {
+		return false
+	}
+	listed := p.ListedBackends(v.Disabled)
+	return slices.ContainsFunc(p.ReachedBackends(service), func(backend string) bool { return slices.Contains(listed, backend) })
 }
 
 // hidesServices reports whether the result belongs to a private route, or to a disabled route with the id of an announced route.

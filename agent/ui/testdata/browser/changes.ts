@@ -101,7 +101,7 @@ test(
     await go('Routes')
     await press('New route')
     await dialog.getByLabel('Id', { exact: true }).fill('office-export')
-    await review(JSON.stringify({ path: '/office/admin/export', backends, timeout: '90s' }))
+    await review(JSON.stringify({ path: '/office/admin/export', backends, ipAllowList: ['10.0.0.0/8', '127.0.0.0/8'] }))
     await shows(dialog.getByRole('alert'), /office-export.*"office-admin".*ipAllowList.*inheritAccess/s)
     await inspect('opening')
     await press('Save')
@@ -113,7 +113,7 @@ test(
 
     await go('office-admin')
     await press('Delete')
-    await shows(dialog.getByRole('alert'), /routes\/office: takes requests from route "office-admin"/)
+    await shows(dialog.getByRole('alert'), /routes\/office: serves \/office\/admin, which route "office-admin" no longer protects/)
     await dialog.getByLabel('Open these requests').press('Space')
     await confirm('Delete')
     await serves('/office/admin/users', /^200/)
