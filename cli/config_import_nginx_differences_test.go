@@ -82,6 +82,7 @@ var (
 	nginxExemptions exempt.Set
 
 	exemptCapitals         = nginxExemptions.Add("capitals", "the gateway refuses a path with capitals as it refuses its lower case")
+	exemptStricter         = nginxExemptions.Add("stricter", stricterNotice)
 	exemptNoticedLine      = nginxExemptions.Add("noticed line", "the import has a notice for a line that the request has passed")
 	exemptKnownDifferences = func() (all []*exempt.Exemption) {
 		for _, difference := range knownDifferences {

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,6 +18,7 @@ import (
 	"grapevine/cli/internal/importer/traefik"
 	"grapevine/cli/internal/importer/yarp"
 	"grapevine/gateway"
+	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
@@ -265,4 +268,28 @@ func TestImportConvertsTheLimitsOfAUI(t *testing.T) {
 	if got := string(result.Values["gateway/config/edge"]); got != `{"maxLongLived":3,"permitLimit":7,"profile":"ui"}` {
 		t.Errorf("got %s", got)
 	}
+}
+
+// stricterNotice is the reason of the exemptions for isNoticedAsStricter.
+const stricterNotice = "another route protects the path, and the import says that the request's route is stricter than its source"
+
+// isNoticedAsStricter reports whether a request gets the checks of a route that protects its path, and the import has a notice for
+// that. request has a method and a URL, and headers after vertical bars.
+func isNoticedAsStricter(g *gateway.Gateway, result *importer.Result, request, listener string) bool {
+	parts := strings.Split(request, " | ")
+	q := gateway.Question{Listener: listener, Client: netip.MustParseAddr("127.0.0.1")}
+	q.Method, q.URL, _ = strings.Cut(parts[0], " ")
+	for _, header := range parts[1:] {
+		name, value, _ := strings.Cut(header, ": ")
+		if name == "From" {
+			q.Client = netip.MustParseAddr(value)
+		}
+		q.Fields = append(q.Fields, exchange.Field{Name: []byte(name), Value: []byte(value)})
+	}
+	e, err := g.Table().Explain(q)
+	if err != nil || e.RestrictedBy == "" {
+		return false
+	}
+	_, _, stricter, _ := configcmd.ImportedFile(result) // it has been loaded
+	return slices.ContainsFunc(stricter, func(f spec.Fault) bool { return f.Key == "gateway/routes/"+e.Route })
 }

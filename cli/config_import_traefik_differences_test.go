@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -25,6 +26,7 @@ var (
 	exemptDeepWildcard       = traefikExemptions.Add("deep wildcard", "a notice says that the wildcard matches further labels")
 	exemptWiderRedirect      = traefikExemptions.Add("wider redirect", "a notice says that the path is redirected too")
 	exemptTraefikNotices     = exemptEach(traefikNotices, "a notice names this difference")
+	exemptStricterRoute      = traefikExemptions.Add("stricter", stricterNotice)
 	exemptTraefikDifferences = exemptEach(traefikDifferences, listedInManual)
 )
 
@@ -257,6 +259,19 @@ var traefikDifferences = []traefikDifference{
 		if isFromClient := strings.Contains(c.request, "X-Tenant-Id: "+want.Get("X-Tenant-Id")); isFromClient && !c.isWritten(`"X-Tenant-Id"`) {
 			want.Del("X-Tenant-Id")
 		}
+	}},
+	{"that `forwardAuth` sets on another route", func(c *traefikComparison) {
+		isFromClient := c.want.Backend != nil && c.want.Backend.Header.Get("X-Name") == "eve"
+		isSetElsewhere := slices.ContainsFunc(slices.Collect(maps.Values(c.result.Values)), func(value []byte) bool {
+			return regexp.MustCompile(`"responseHeaders":\[[^]]*"X-Name"`).Match(value)
+		})
+		if isFromClient && isSetElsewhere && c.got.Backend != nil && c.got.Backend.Header.Get("X-Name") == "" {
+			c.want.Backend.Header.Del("X-Name")
+		}
+	}},
+	{"must also list the public address", func(c *traefikComparison) {
+		isRefusedByList := c.got.Status == 403 && (strings.Contains(c.got.Body, "client-not-allowed") || strings.HasPrefix(c.request, "HEAD "))
+		c.accept(isRefusedByList && strings.Contains(c.request, "X-Forwarded-For: 192.0.2.1"))
 	}},
 	{"no `X-Traefik-Router`", func(c *traefikComparison) { c.ignoreForwarded("X-Traefik-Router") }},
 	{"Responses have `X-Correlation-Id`", func(c *traefikComparison) {

@@ -21,7 +21,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/cli/internal/importer"
+	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testseed"
 	"grapevine/internal/testing/testutil"
@@ -75,7 +75,8 @@ func compareWithTraefik(t *testing.T, seed uint64, kind backendKind, tally *trae
 	for key, value := range result.Values { // only Compose resolves the names of services
 		result.Values[key] = containerHost.ReplaceAll(value, []byte("127.0.0.1:"))
 	}
-	ours, theirs := serveImported(t, result), startTraefik(t, site)
+	g, _ := loadImported(t, result)
+	ours, theirs := serveImported(t, g), startTraefik(t, site)
 	reported := map[string]bool{}
 	for range 400 {
 		request := generator.request()
@@ -90,6 +91,10 @@ func compareWithTraefik(t *testing.T, seed uint64, kind backendKind, tally *trae
 		if exemptClosedRoute.If(c.isClosed()) {
 			tally.closed++
 		} else if rest := c.unexplained(); rest != nil && !reported[c.settings] {
+			opens := c.want.isRefusal() && !c.got.isRefusal()
+			if exemptStricterRoute.If(!opens && isNoticedAsStricter(g, result, request, "")) {
+				continue
+			}
 			t.Errorf("%s\n%s\nrouter %s\nnotices %v", request, strings.Join(rest, "\n"), c.settings, c.notices)
 			reported[c.settings] = true
 		}
@@ -120,8 +125,7 @@ func newProxyClient(t *testing.T, addresses map[string]net.Addr) proxyClient {
 	return p
 }
 
-func serveImported(t *testing.T, result *importer.Result) proxyClient {
-	g, _ := loadImported(t, result)
+func serveImported(t *testing.T, g *gateway.Gateway) proxyClient {
 	secure := httptest.NewTLSServer(g)
 	t.Cleanup(secure.Close)
 	return newProxyClient(t, map[string]net.Addr{"http": serveOn(t, g.Server()), "https": secure.Listener.Addr()})

@@ -191,6 +191,9 @@ func (s *sampler) requestsFor(r, guard *plan.Route) iter.Seq2[*routing.Request, 
 	}
 	paths = xslices.Distinct(paths)
 	stranger := &spec.Route{Methods: guard.Spec.Methods, Headers: guard.Spec.Headers, Query: guard.Spec.Query}
+	if len(guard.Spec.Clients) > 0 { // its own clients get its checks, and all others 404
+		stranger.Clients = []spec.CIDR{"", guard.Spec.Clients[0]}
+	}
 	if len(r.Spec.Hosts) == 0 {
 		stranger.Hosts = []spec.Host{""}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"grapevine/gateway/routing"
+	"grapevine/internal/base/xslices"
 )
 
 // This file keeps a token with prefixes from protecting the paths of other owners. It could otherwise close them, or get their
@@ -15,13 +16,17 @@ import (
 func (c *writeCheck) protectionProblem(written string) string {
 	for _, key := range append(slices.Collect(c.after.RoutesUsing(written)), written) {
 		r := c.after.Results.Get(key).OperatorsRoute()
-		if r == nil || !c.Owns(key) || !(r.Protects() || r.StatesAccess()) || c.decidedAlready(r) {
+		if r == nil || !(r.Protects() || r.StatesAccess()) || c.decidedAlready(r) {
 			continue
 		}
-		if !r.Protects() && !c.isException(r) {
-			continue
+		var other *Route
+		switch {
+		case !c.Owns(key) && r.Protects():
+			other = c.boundAtNewBackends(r)
+		case c.Owns(key) && (r.Protects() || c.isException(r)):
+			other = c.boundBy(r)
 		}
-		if other := c.boundBy(r); other != nil {
+		if other != nil {
 			return fmt.Sprintf("would decide who may use paths of %s; choose another path or backend, or let an administrator write it first", other.Key)
 		}
 	}
@@ -62,10 +67,25 @@ func (c *writeCheck) boundBy(guard *Route) *Route {
 			return other
 		}
 	}
-	backends := c.after.ListedBackends(guard)
+	return c.boundAt(guard, c.after.ListedBackends(guard), nil)
+}
+
+// boundAtNewBackends is like boundBy for another owner's guard, whose cluster the write gives further destinations.
+func (c *writeCheck) boundAtNewBackends(guard *Route) *Route {
+	known := c.before.ListedBackends(guard)
+	added := xslices.Without(c.after.ListedBackends(guard), func(backend string) bool { return slices.Contains(known, backend) })
+	return c.boundAt(guard, added, known)
+}
+
+// boundAt returns a route of another owner that guard may bind at one of the sorted backends, and that reaches none of except.
+func (c *writeCheck) boundAt(guard *Route, backends, except []string) *Route {
+	isExcepted := func(backend string) bool { return slices.Contains(except, backend) }
 	for key := range c.after.RoutesTo(append(c.after.servicesAt(backends), backends...)) {
 		other := c.after.Results.Get(key).GetRoute()
-		if !c.Owns(key) && other.Forwards() != nil && bindsAtBackend(guard, other) {
+		if c.Owns(key) || other.Forwards() == nil || slices.ContainsFunc(c.after.ReachedBackends(other), isExcepted) {
+			continue
+		}
+		if bindsAtBackend(guard, other) {
 			return other
 		}
 	}
@@ -110,7 +130,7 @@ func bindsAtBackend(guard, r *Route) bool {
 	if !own.Outline().Overlaps(protected.Outline()) {
 		return false
 	}
-	isPublicPath := guard.Spec.OnDefaultListener() && !guard.ChangesPath() && !r.ChangesPath()
+	isPublicPath := guard.Spec.OnDefaultListener() && guard.Spec.PathRegex == "" && !guard.ChangesPath() && !r.ChangesPath()
 	if isPublicPath && slices.Equal(own.Hosts, protected.Hosts) && own.Depth() < protected.Depth() && r.Spec.Order >= guard.Spec.Order {
 		return false // routeProblem decides whether the writer may take this path from a broader route
 	}
