@@ -8,6 +8,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -120,6 +121,16 @@ func TestLayers(t *testing.T) {
 			if ours && layerOf(pkg) > layerOf(s.pkg) && !usesFixture {
 				t.Errorf("%s: %s may not import %s, which is in a higher layer", s.file, s.pkg, pkg)
 			}
+		}
+	}
+}
+
+// Raft needs the replacement in go.mod, which other modules don't get. There, go mod tidy also loads the tests of imported packages.
+func TestEmbeddedPackagesNeedNoRaft(t *testing.T) {
+	for _, s := range sources(t) {
+		isEmbedded := isIn("gateway", s.pkg) || isIn("announce", s.pkg) || s.pkg == "kv"
+		if isEmbedded && slices.Contains(s.imports, module+"/kv/consensus") {
+			t.Errorf("%s imports kv/consensus, so programs that embed %s can't run go mod tidy", s.file, s.pkg)
 		}
 	}
 }

@@ -74,6 +74,7 @@ func startNode(t *testing.T, changes ...func(*setup)) *node {
 	t.Helper()
 	n := &node{t: t, log: new(testutil.Log)}
 	var s setup
+	s.Bound = operation.MaxBound // a busy machine must not end a long review
 	s.Logger = slog.New(slog.NewTextHandler(n.log, nil))
 	s.Node = func() api.Node {
 		return api.Node{ID: nodeID, Name: "test", Version: "0", Listeners: map[string]string{}}

@@ -240,16 +240,21 @@ func sameValue(a, b reflect.Value) bool {
 // present if the other list has a range that contains it.
 func uncovered(elements, other reflect.Value) []string {
 	present := map[string]bool{}
+	isRanges := elements.Type().Elem() == reflect.TypeFor[CIDR]()
+	lengths := map[int]bool{} // of the other list's ranges
 	for _, text := range elementsOf(other) {
 		present[text] = true
+		if isRanges {
+			lengths[CIDR(text).Prefix().Bits()] = true
+		}
 	}
 	return slices.DeleteFunc(elementsOf(elements), func(text string) bool {
-		if present[text] || elements.Type().Elem() != reflect.TypeFor[CIDR]() {
+		if present[text] || !isRanges {
 			return present[text]
 		}
 		inner := CIDR(text).Prefix()
-		for bits := range inner.Bits() {
-			if outer, _ := inner.Addr().Prefix(bits); present[outer.String()] {
+		for bits := range lengths {
+			if outer, _ := inner.Addr().Prefix(bits); bits < inner.Bits() && present[outer.String()] {
 				return true
 			}
 		}

@@ -5,7 +5,6 @@ import (
 
 	"grapevine/gateway/rollout/unfinished"
 	"grapevine/kv"
-	"grapevine/kv/consensus"
 )
 
 const a, b, c kv.Key = "gateway/routes/a", "gateway/routes/b", "gateway/routes/c"
@@ -31,7 +30,11 @@ func TestHolder(t *testing.T) {
 		{"another deletion", []kv.Op{kv.Delete(a)}, "-3-"},
 		{"the last part", []kv.Op{kv.Delete(unfinished.Key), put(a, "5")}, "542"},
 	} {
-		if _, err := consensus.NewSingle(store, nil).Propose(t.Context(), kv.Txn{Then: step.ops}); err != nil {
+		commit, _, err := store.View().Resolve(kv.Txn{Then: step.ops})
+		if err == nil {
+			err = store.Merge(commit)
+		}
+		if err != nil {
 			t.Fatal(err)
 		}
 		for name, h := range map[string]*unfinished.Holder{"running": running, "without a history": follower, "restarted": {History: store}} {
