@@ -67,7 +67,7 @@ func TestCustomStepsInACluster(t *testing.T) {
 	}
 	refused := func(n *agenttest.Node, target, value, want string) {
 		t.Helper()
-		if status, err := n.Call(http.MethodPut, "/v1/kv/gateway/routes/"+target, value, nil); status != 422 || !strings.Contains(fmt.Sprint(err), want) {
+		if status, err := n.CallWithQuorum(http.MethodPut, "/v1/kv/gateway/routes/"+target, value, nil); status != 422 || !strings.Contains(fmt.Sprint(err), want) {
 			t.Fatalf("%s: got %d, want 422 with %q: %v", n.Config.Node, status, want, err)
 		}
 	}

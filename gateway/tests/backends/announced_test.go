@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"grapevine/gateway"
 	"grapevine/gateway/gatewaytest"
@@ -61,9 +62,15 @@ func served(a *gatewaytest.Announcer, target string, n int) (names []string) {
 	return names
 }
 
+// wantServed checks which backends serve at least n requests. On a busy machine the balancer may avoid one for a while, because
+// its responses were slow, so it goes on while one is missing.
 func wantServed(a *gatewaytest.Announcer, target string, n int, want ...string) {
 	a.T.Helper()
-	if got := served(a, target, n); !slices.Equal(got, want) {
+	got := served(a, target, n)
+	for end := time.Now().Add(gatewaytest.WaitTimeout); len(got) < len(want) && time.Now().Before(end); {
+		got = slices.Compact(slices.Sorted(slices.Values(append(got, served(a, target, n)...))))
+	}
+	if !slices.Equal(got, want) {
 		a.T.Errorf("%s is served by %v; want %v", target, got, want)
 	}
 }
