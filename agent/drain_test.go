@@ -3,7 +3,9 @@ package agent_test
 import (
 	"bufio"
 	"fmt"
+	"io"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"slices"
 	"strings"
@@ -30,8 +32,8 @@ func readyVoters(t *testing.T) []*agenttest.Node {
 }
 
 // drain returns the reason for a refusal, or "".
-func drain(n *agenttest.Node, force bool) string {
-	if _, err := n.Call(http.MethodPost, "/v1/drain", api.DrainRequest{Force: force}, nil); err != nil {
+func drain(n *agenttest.Node, force bool, accept ...string) string {
+	if _, err := n.Call(http.MethodPost, "/v1/drain", api.DrainRequest{Force: force, Accept: accept}, nil); err != nil {
 		return err.Error()
 	}
 	return ""
@@ -105,6 +107,60 @@ func TestDrainRefusesWhatTheClusterNeeds(t *testing.T) {
 	mustDrain(t, nodes[2], true)
 	testutil.Contains(t, drain(nodes[0], false), "no other node is ready")
 	mustDrain(t, nodes[0], true)
+}
+
+func TestAcceptWaivesOnlyItsOwnRefusal(t *testing.T) {
+	t.Parallel()
+	nodes := readyVoters(t)
+	announceAt(t, nodes[0], "solo", backend(t, "solo"), nodes)
+	mustDrain(t, nodes[1], false)
+	testutil.Contains(t, drain(nodes[0], false), "add --accept last_instance:solo --accept quorum_lost")
+	testutil.Contains(t, drain(nodes[0], false, "quorum"), `accept \"quorum\": must be one of`)
+	testutil.Contains(t, drain(nodes[0], false, "quorum_lost", "last_instance:other"), `add --accept last_instance:solo"`)
+	testutil.Contains(t, drain(nodes[0], false, "last_instance:solo"), `add --accept quorum_lost"`)
+
+	nodes[1].MustCall(http.MethodPost, "/v1/undrain", "{}", nil)
+	if refusal := drain(nodes[0], false, "last_instance:solo"); refusal != "" {
+		t.Fatal(refusal)
+	}
+	mustDrain(t, nodes[1], true) // a loss that arises later isn't accepted either
+	awaitDrain(nodes[0], func(s api.DrainState) bool { return strings.HasSuffix(s.WaitsFor, "add --accept quorum_lost") })
+	nodes[1].MustCall(http.MethodPost, "/v1/undrain", "{}", nil)
+	testutil.Contains(t, strings.Join(awaitDrain(nodes[0], isDone).Unmoved, "\n"), "no other node has a usable instance of solo")
+}
+
+// A program that stops in a deploy usually closes its WebSockets without a close frame. That of a crash must not look clean.
+func TestDeployEndsWebSocketsWithACloseFrame(t *testing.T) {
+	t.Parallel()
+	for isDeploy, want := range map[bool]string{true: closeFrame, false: ""} {
+		stop := make(chan struct{})
+		program := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("Upgrade") == "" {
+				return
+			}
+			conn, _, _ := http.NewResponseController(w).Hijack()
+			defer conn.Close()
+			io.WriteString(conn, "HTTP/1.1 101 OK\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\n"+firstPart)
+			<-stop
+		}))
+		defer program.Close()
+		n := agenttest.Start(t, 1)[0]
+		announceAt(t, n, "feed", program.URL, []*agenttest.Node{n})
+		sockets := []func() string{connectionKinds[0].open(t, '1', n.Addresses()["http"]), connectionKinds[0].open(t, '2', n.Addresses()["http"])}
+		if isDeploy {
+			n.Await("the gateway refuses new requests to the instance", func() bool {
+				_, _ = n.Call(http.MethodPost, "/v1/instances/feed/node-1/drain?timeout=1s", "{}", nil) // the WebSockets keep it in use
+				status, _ := n.Get("/")
+				return status == http.StatusServiceUnavailable
+			})
+		}
+		close(stop)
+		for _, rest := range sockets {
+			if got := rest(); got != want {
+				t.Errorf("in a deploy: %t: the WebSocket ended with %q, want %q", isDeploy, got, want)
+			}
+		}
+	}
 }
 
 func TestDrainOutlastsARestartAndGivesWayIfTheOthersAreGone(t *testing.T) {

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"testing"
 
+	"grapevine/agent/agenttest"
+	"grapevine/agent/api"
 	"grapevine/internal/base/reach"
 	"grapevine/internal/testing/testutil"
 )
@@ -43,5 +45,33 @@ func TestOwnUserAtTheLoopbackPort(t *testing.T) {
 	}
 	if got := statusVia(t, address, func() (net.Conn, error) { return net.Dial("tcp", address) }); got != want {
 		t.Errorf("a browser: got %d, want %d", got, want)
+	}
+}
+
+func TestRelayedRequestsNeedAToken(t *testing.T) {
+	n := agenttest.Start(t, 1)[0]
+	var token api.NewAccess
+	n.MustCall(http.MethodPost, "/v1/access", api.AccessRequest{Name: "reader", Role: "read"}, &token)
+	for _, header := range []string{"Forwarded", "X-Forwarded-For", "Via"} {
+		for _, row := range []struct {
+			path, authorization string
+			want                int
+		}{
+			{"/v1/status", "", 401},
+			{"/v1/status", "Bearer " + token.Secret, 200},
+			{"/metrics", "", 200},
+			{"/health/live", "", 200},
+		} {
+			request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+n.Addresses()["admin"]+row.path, nil)
+			request.Header = http.Header{header: {"192.0.2.7"}, "Authorization": {row.authorization}}
+			response, err := agenttest.Client.Do(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			response.Body.Close()
+			if response.StatusCode != row.want {
+				t.Errorf("%s with %s, with a token: %t: got %d, want %d", row.path, header, row.authorization != "", response.StatusCode, row.want)
+			}
+		}
 	}
 }

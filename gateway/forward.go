@@ -89,6 +89,8 @@ func (r *route) finishForward(x *exchange.Exchange, c *upstream.Cluster, m *main
 		r.noteStream(x, c)
 	case x.AbortedByBlock():
 		refuseBlocked(x)
+	case isRedirectedPoll(x):
+		redirectPoll(x)
 	default: // a maintenance ended the request, and the client still waits
 		m.AnswerAborted(x, c.ID)
 	}

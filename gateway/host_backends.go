@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -13,27 +12,27 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// hostBackend is a destination that may run on a host, and a cluster that uses it.
-type hostBackend struct {
-	address spec.Address
-	cluster string
+// HostBackend is a destination that may run on a host, and a cluster that uses it.
+type HostBackend struct {
+	Address spec.Address `json:"address" doc:"the destination's address"`
+	Cluster string       `json:"cluster" doc:"the id of the cluster or route"`
 }
 
-// BackendsAt describes the destinations in use that are at the addresses of a node's host, accept a connection, and are not
+// BackendsAt returns the destinations in use that are at the addresses of a node's host, accept a connection, and are not
 // announced by that node. It connects only to destinations of this gateway.
-func (g *Gateway) BackendsAt(ctx context.Context, node string, addresses []netip.Addr) []string {
+func (g *Gateway) BackendsAt(ctx context.Context, node string, addresses []netip.Addr) []HostBackend {
 	backends := g.backendsInUse(node)
-	found := make([]string, len(backends))
+	found := make([]HostBackend, len(backends))
 	inParallel(len(backends), func(i int) {
-		if b := backends[i]; g.listensAt(ctx, b.address, addresses) {
-			found[i] = fmt.Sprintf("the backend %s of %s runs on this host, and is not announced here", b.address, b.cluster)
+		if b := backends[i]; g.listensAt(ctx, b.Address, addresses) {
+			found[i] = b
 		}
 	})
-	return xslices.Except(found, "")
+	return xslices.Except(found, HostBackend{})
 }
 
 // backendsInUse returns the network addresses that get requests, except those that a node has announced.
-func (g *Gateway) backendsInUse(node string) (backends []hostBackend) {
+func (g *Gateway) backendsInUse(node string) (backends []HostBackend) {
 	skipped := map[string]bool{}
 	for _, i := range g.Instances() {
 		if string(i.Owner) == node {
@@ -52,7 +51,7 @@ func (g *Gateway) backendsInUse(node string) (backends []hostBackend) {
 			isUsed := d.Use != upstream.UseNo && d.Health != "unhealthy"
 			if isUsed && !isSocket && !isTunnel && !skipped[d.Address] {
 				skipped[d.Address] = true
-				backends = append(backends, hostBackend{address, c.ID})
+				backends = append(backends, HostBackend{address, c.ID})
 			}
 		}
 	}

@@ -159,7 +159,7 @@ func (m *metrics) of(r *route) *routeMetrics {
 func (r *routeMetrics) Finished(x *exchange.Exchange, err error) {
 	// Record why the gateway has aborted the exchange. The access log is written later, and would otherwise report that the client
 	// left.
-	if x.Reason == "" && x.Aborted() && !x.Unsubscribed() {
+	if x.Reason == "" && x.Aborted() && !x.Unsubscribed() && !isRedirectedPoll(x) {
 		x.Reason = errcode.Maintenance.Name
 		if x.AbortedByBlock() {
 			x.Reason = errcode.ClientBlocked.Name

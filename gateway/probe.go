@@ -9,6 +9,7 @@ import (
 	"grapevine/gateway/errcode"
 	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/probers"
 	"grapevine/gateway/spec"
 )
 
@@ -67,13 +68,14 @@ func (t *Table) answerProbe(x *exchange.Exchange, kind probe) {
 		x.Fail(errcode.MethodNotAllowed.Problem("Probes accept only GET and HEAD.", exchange.Field{Name: []byte("Allow"), Value: []byte("GET, HEAD")}))
 	case kind == probeLive:
 		x.Respond(200, "application/json", []byte("{\"status\":\"alive\"}\n"))
-	case wantsDetails(&x.Request):
-		exchange.WillBlock(x.Context()) // for the states of directories
-		answerDetails(x, t.gateway.readinessDetails(t))
 	default:
 		t.answerReady(x)
+		t.gateway.probers.Note(x.Request.Peer.Addr(), x.Request.Listener, x.Response.Status == 200)
 	}
 }
+
+// Probers returns the hosts that probe the gateway's readiness.
+func (g *Gateway) Probers() *probers.Set { return &g.probers }
 
 // wantsDetails reports whether a probe requests details, with ?verbose or with "Accept: application/json".
 func wantsDetails(r *exchange.Request) bool {
@@ -102,8 +104,13 @@ func answerDetails(x *exchange.Exchange, r Readiness) {
 	}
 }
 
-// answerReady responds to a readiness probe that wants no details.
+// answerReady responds to a readiness probe.
 func (t *Table) answerReady(x *exchange.Exchange) {
+	if wantsDetails(&x.Request) {
+		exchange.WillBlock(x.Context()) // for the states of directories
+		answerDetails(x, t.gateway.readinessDetails(t))
+		return
+	}
 	if ok, reason := t.gateway.readiness(t); !ok {
 		failure.Unavailable(x, errcode.NotReady, reason)
 		return

@@ -122,6 +122,10 @@ func (t *Table) answer(x *exchange.Exchange, usesTLS bool) {
 		return
 	}
 	// Everything else goes to the embedding program's middleware, and then to the route.
+	if polls := t.gateway.longPolls.Load(); polls != nil {
+		polls.serve(x, t.inner)
+		return
+	}
 	t.inner.Serve(x)
 }
 

@@ -13,8 +13,8 @@ type neededNode struct{}
 
 func lastNode(s *setup) { s.Drainer = neededNode{} }
 
-func (neededNode) Drain(_ context.Context, force bool) error {
-	if force {
+func (neededNode) Drain(_ context.Context, r api.DrainRequest) error {
+	if r.Force {
 		return nil
 	}
 	return &membership.RefusedError{Reason: "no other node is ready"}

@@ -27,13 +27,15 @@ const (
 	removalTimeout = 4 * time.Second
 	// takeoverTimeout is the time in which another host must answer at a removed address.
 	takeoverTimeout = 4 * time.Second
+	// redirectTimeout is the further time in which redirected long polls get their responses.
+	redirectTimeout = time.Second
 	// maxAttempts limits how often the node delays new connections, only to find that the open ones don't end in time.
 	maxAttempts = 3
 )
 
 // moveAddresses makes the node unready at a moment when its floating addresses have no connections. It returns when another host
-// has taken them. forced lets it cut off the connections that don't end in time.
-func (d *Drainer) moveAddresses(ctx context.Context, forced bool) error {
+// has taken them. mayCut lets it cut off the connections that don't end in time.
+func (d *Drainer) moveAddresses(ctx context.Context, mayCut bool) error {
 	addresses, err := floating.Addresses()
 	if err != nil {
 		return fmt.Errorf("the host's addresses can't be read: %w", err)
@@ -44,24 +46,64 @@ func (d *Drainer) moveAddresses(ctx context.Context, forced bool) error {
 	if len(addresses) == 0 {
 		return nil
 	}
+	polls, stop := d.n.Gateway.WatchLongPolls()
+	defer stop()
 	for attempt := 1; ctx.Err() == nil; attempt++ {
 		d.awaits("the floating address %s to move", addresses)
 		d.n.Proxy.GiveNotice(ctx, listeners.MinNotice)
-		if d.release(ctx, addresses, forced) {
+		began := time.Now()
+		finish := func(ctx context.Context) bool {
+			isFree := d.awaitFree(ctx, addresses, finishTimeout)
+			// A redirected GET runs twice, so the first attempt lets all requests finish.
+			if !isFree && attempt > 1 && ctx.Err() == nil && d.n.Proxy.Redirect(polls, addresses) > 0 {
+				isFree = d.awaitFree(ctx, addresses, redirectTimeout)
+			}
+			return isFree || mayCut && d.noteCut(ctx, addresses)
+		}
+		if d.release(ctx, addresses, finish) {
 			return d.checkTakeover(ctx, addresses)
 		}
 		if attempt == maxAttempts {
-			return fmt.Errorf("requests that take more than %s keep arriving at the floating address %s; --yes cuts them off", finishTimeout, addresses)
+			return fmt.Errorf("writes or downloads that take more than %s keep arriving at the floating address %s; --accept %s cuts them off",
+				finishTimeout, addresses, longRequests)
 		}
-		d.awaits("long requests at the floating address %s; --yes cuts them off", addresses)
-		d.n.Proxy.AwaitClosed(ctx, time.Now(), addresses)
+		d.awaits("long requests at the floating address %s; --accept %s cuts them off", addresses, longRequests)
+		d.awaitEarlier(ctx, addresses, began)
 	}
 	return ctx.Err()
 }
 
+// awaitFree waits up to limit until the addresses have no connections, and reports whether that is so.
+func (d *Drainer) awaitFree(ctx context.Context, addresses []netip.Addr, limit time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return d.n.Proxy.AwaitReceived(ctx, time.Now().Add(limit), addresses)
+}
+
+// noteCut tells the operator that the connections to the addresses will break. It returns false if ctx is done.
+func (d *Drainer) noteCut(ctx context.Context, addresses []netip.Addr) bool {
+	if ctx.Err() != nil {
+		return false
+	}
+	sending, _ := d.n.Proxy.Sending(addresses) // state reports the error
+	d.note("%d connections to the floating address %s were cut off", d.n.Proxy.Open(time.Now(), addresses)+len(sending), addresses)
+	return true
+}
+
+// awaitEarlier waits for the end of the connections that have made an attempt fail, while new ones are served. They
+// were accepted before the attempt began, but may have sent their requests during it.
+func (d *Drainer) awaitEarlier(ctx context.Context, addresses []netip.Addr, began time.Time) {
+	var dismissing sync.WaitGroup
+	defer dismissing.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	dismissing.Go(func() { d.n.Proxy.DismissEarlier(ctx, began.Add(finishTimeout)) })
+	d.n.Proxy.AwaitReceived(ctx, began, addresses)
+}
+
 // release is one attempt of moveAddresses. It delays new connections, ends the open ones, makes the node unready, and waits until
-// the addresses are removed. It returns false, and leaves the node ready, if some connections don't end in time.
-func (d *Drainer) release(ctx context.Context, addresses []netip.Addr, forced bool) bool {
+// the addresses are removed. finish waits for the connections. If it returns false, so does release, and the node stays ready.
+func (d *Drainer) release(ctx context.Context, addresses []netip.Addr, finish func(context.Context) bool) bool {
 	endDelay, err := d.n.Proxy.Delay(addresses)
 	defer endDelay()
 	if err != nil {
@@ -73,13 +115,8 @@ func (d *Drainer) release(ctx context.Context, addresses []netip.Addr, forced bo
 	defer cancel()
 	dismissing.Go(func() { d.n.Proxy.Dismiss(ctx, 0) })
 
-	finishing, cancel := context.WithTimeout(ctx, finishTimeout)
-	defer cancel()
-	if !d.n.Proxy.AwaitClosed(finishing, time.Now().Add(finishTimeout), addresses) {
-		if !forced || ctx.Err() != nil {
-			return false
-		}
-		d.note("%d connections to the floating address %s were cut off", d.n.Proxy.Open(time.Now(), addresses), addresses)
+	if !finish(ctx) {
+		return false
 	}
 	d.unready.Store(true)
 	awaitRemoval(ctx, addresses, removalTimeout)

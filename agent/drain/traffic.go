@@ -3,6 +3,7 @@ package drain
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"grapevine/agent/service/instanceservice"
 	"grapevine/gateway/plan"
@@ -12,23 +13,23 @@ import (
 // trafficLoss is what the gateways could no longer serve without this host.
 type trafficLoss struct {
 	services []string // the services of this node that would lose requests
-	requests []string // describes these requests
+	losses   []loss   // one for each of these services
 	reports  instanceservice.Reports
 }
 
 // askGateways finds the requests to this node's instances that the nodes with the ids in staying can't serve. strict is for the
 // decision on a drain: it also asks for configured backends, and doesn't count instances that answer with errors. Those bring no
 // drained host back, because it may be switched off at any moment.
-func (d *Drainer) askGateways(ctx context.Context, staying []string, strict bool) (loss trafficLoss) {
+func (d *Drainer) askGateways(ctx context.Context, staying []string, strict bool) (lost trafficLoss) {
 	own, keys := d.n.Leases.Services()
 	if len(own) == 0 && !strict {
-		return loss
+		return lost
 	}
 	q := instanceservice.Question{Services: own, Node: d.n.ID}
 	if strict {
 		q.Addresses = instanceservice.HostAddresses()
 	}
-	loss.reports = d.n.API.Reporter.Ask(ctx, q)
+	lost.reports = d.n.API.Reporter.Ask(ctx, q)
 	removal := instanceservice.Removal{
 		Leaves: func(service, id string) bool {
 			return slices.Contains(keys, kv.Key(plan.InstancePrefix+service+"/"+id))
@@ -36,20 +37,20 @@ func (d *Drainer) askGateways(ctx context.Context, staying []string, strict bool
 		Stays:           func(node string) bool { return slices.Contains(staying, node) },
 		ToleratesErrors: !strict,
 	}
-	canJudge := slices.ContainsFunc(loss.reports.Gateways, func(r instanceservice.GatewayReport) bool { return removal.Stays(r.Node) })
+	canJudge := slices.ContainsFunc(lost.reports.Gateways, func(r instanceservice.GatewayReport) bool { return removal.Stays(r.Node) })
 	for _, service := range own {
 		var requests []string
 		if canJudge {
-			requests = loss.reports.Losses(service, removal)
+			requests = lost.reports.Losses(service, removal)
 		} else if !d.n.API.Instances().HasInstanceAt(service, staying) {
 			requests = []string{service}
 		}
 		if len(requests) > 0 {
-			loss.services = append(loss.services, service)
-			loss.requests = append(loss.requests, requests...)
+			lost.services = append(lost.services, service)
+			lost.losses = append(lost.losses, loss{nameOf(lastInstance, service), "no other node has a usable instance of " + strings.Join(requests, ", ")})
 		}
 	}
-	return loss
+	return lost
 }
 
 // unanswered returns a sentence for each gateway whose view is missing.

@@ -18,7 +18,9 @@ const (
 )
 
 // Sockets returns copies of the sockets for another process, with the names of their listeners.
-func (s *Servers) Sockets() ([]*os.File, error) {
+func (s *Servers) Sockets() ([]*os.File, error) { return systemd.Files(s.sockets()) }
+
+func (s *Servers) sockets() []systemd.Socket {
 	sockets := append(s.o.Named.Sockets(), systemd.Socket{Name: "http", Listener: s.o.HTTP})
 	if s.o.HTTPS != nil {
 		sockets = append(sockets, systemd.Socket{Name: "https", Listener: s.o.HTTPS})
@@ -26,7 +28,7 @@ func (s *Servers) Sockets() ([]*os.File, error) {
 	if s.o.HTTP3 != nil {
 		sockets = append(sockets, systemd.Socket{Name: "http3", Packets: s.o.HTTP3})
 	}
-	return systemd.Files(sockets)
+	return sockets
 }
 
 // StopHTTP3 stops the HTTP/3 server, if there is one, because two processes can't share its socket.

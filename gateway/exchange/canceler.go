@@ -11,6 +11,8 @@ type Canceler interface {
 	Hold(owner any, client netip.Addr)
 	// Aborted reports whether the gateway has ended the exchange.
 	Aborted() bool
+	// Cut ends the exchange if Hold was called for it. Any goroutine may call it until the handler has returned.
+	Cut()
 }
 
 // Hold registers the exchange with an owner, so that the gateway can end it early. If owner is a pointer, this

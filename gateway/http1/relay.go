@@ -109,6 +109,16 @@ func (r *relay) ReadNow(fd uintptr, arrived bool, p []byte) (int, error) {
 
 func (r *relay) SetReadDeadline(t time.Time) error { return r.c.conn.SetReadDeadline(t) }
 
+// BackendEnded closes a WebSocket cleanly if a deploy has stopped its backend, and that has sent no close frame.
+func (r *relay) BackendEnded() {
+	r.mu.Lock()
+	isOpen := r.websocket && !r.frames.HasClose
+	r.mu.Unlock()
+	if isOpen && r.c.t.x.DestinationStops() {
+		r.goAway()
+	}
+}
+
 func (r *relay) EndSending() bool { return r.c.closeWrite() }
 
 // Send writes to the client, unless a close frame was sent.

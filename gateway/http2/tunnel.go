@@ -107,6 +107,16 @@ func (t *tunnel) Await() {
 
 func (t *tunnel) Read(p []byte) (int, error) { return t.s.body.Read(p) }
 
+// BackendEnded closes the WebSocket cleanly if a deploy has stopped its backend, and that has sent no close frame.
+func (t *tunnel) BackendEnded() {
+	t.c.mu.Lock()
+	isOpen := !t.frames.HasClose
+	t.c.mu.Unlock()
+	if isOpen && t.s.x.DestinationStops() {
+		t.goAway()
+	}
+}
+
 func (t *tunnel) EndSending() bool {
 	t.c.mu.Lock()
 	if !t.s.gone && !t.ended {

@@ -114,6 +114,7 @@ func TestFetchEndsWithItsLastClient(t *testing.T) {
 type fakeCanceler struct{ owner any }
 
 func (l *fakeCanceler) Hold(owner any, _ netip.Addr) { l.owner = owner }
+func (*fakeCanceler) Cut()                           {}
 func (*fakeCanceler) Aborted() bool                  { return true }
 
 func TestGatewayCanAbortAWaitingRequest(t *testing.T) {

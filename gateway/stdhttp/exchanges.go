@@ -93,6 +93,9 @@ func (l *canceler) Aborted() bool {
 	return l.aborted
 }
 
+// Cut implements exchange.Canceler.
+func (l *canceler) Cut() { l.abort(func(any, netip.Addr) bool { return true }) }
+
 func (l *canceler) abort(match func(by any, client netip.Addr) bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -41,13 +41,21 @@ func Addresses() (floating []netip.Addr, err error) {
 	return floating, nil
 }
 
-// addressOf returns the IP address in a netlink message of the type RTM_NEWADDR.
-func addressOf(m *syscall.NetlinkMessage) (ip netip.Addr) {
+// addressOf returns the IP address in a netlink message of the type RTM_NEWADDR. It returns the zero value for an address with a
+// peer, which belongs to a link between two fixed hosts.
+func addressOf(m *syscall.NetlinkMessage) netip.Addr {
+	var ip, local netip.Addr
 	attributes, _ := syscall.ParseNetlinkRouteAttr(m) // it fails only for other types of messages
 	for _, a := range attributes {
-		if a.Attr.Type == unix.IFA_ADDRESS {
+		switch a.Attr.Type {
+		case unix.IFA_ADDRESS: // the peer's, if there is one
 			ip, _ = netip.AddrFromSlice(a.Value)
+		case unix.IFA_LOCAL:
+			local, _ = netip.AddrFromSlice(a.Value)
 		}
+	}
+	if local.IsValid() && local != ip {
+		return netip.Addr{}
 	}
 	return ip
 }

@@ -36,6 +36,7 @@ func onHost(t *testing.T) []netip.Addr {
 		"address add 192.0.2.1/24 dev eth0", "address add 2001:db8::1/64 dev eth0",
 		"address add 192.0.2.9/24 dev eth0 valid_lft 900 preferred_lft 900", // as from DHCP
 		"address add 198.51.100.1/32 dev lo", "address add 198.51.100.2/32 dev down0",
+		"address add 198.51.100.3 peer 198.51.100.254 dev eth0", "address add 2001:db8:1::1 peer 2001:db8:1::2 dev eth0",
 		"address add 192.0.2.100/24 dev eth0", "address add 203.0.113.100/32 dev eth0", "address add 2001:db8::100/64 dev eth0 nodad")
 	return []netip.Addr{netip.MustParseAddr("192.0.2.100"), netip.MustParseAddr("203.0.113.100"), netip.MustParseAddr("2001:db8::100")}
 }

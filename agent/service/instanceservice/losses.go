@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
 )
@@ -143,10 +144,12 @@ func hasHosts(list, wanted []spec.Host) bool {
 }
 
 // Backends returns the configured backends that any gateway has found.
-func (all Reports) Backends() (found []string) {
+func (all Reports) Backends() (found []gateway.HostBackend) {
 	for _, g := range all.Gateways {
 		found = append(found, g.Backends...)
 	}
-	slices.Sort(found)
+	slices.SortFunc(found, func(a, b gateway.HostBackend) int {
+		return cmp.Or(cmp.Compare(a.Address, b.Address), cmp.Compare(a.Cluster, b.Cluster))
+	})
 	return slices.Compact(found)
 }

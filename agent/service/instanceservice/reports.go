@@ -64,7 +64,7 @@ type GatewayReport struct {
 	Name     string                  `json:"name" doc:"its name"`
 	ReadOnly bool                    `json:"readOnly,omitempty" doc:"it is a read-only edge"`
 	Services []gateway.ServiceReport `json:"services" doc:"the services"`
-	Backends []string                `json:"backends,omitempty" doc:"the configured backends on the host in question"`
+	Backends []gateway.HostBackend   `json:"backends,omitempty" doc:"the configured backends on the host in question"`
 }
 
 // Reports are the answers of all live gateways.

@@ -171,6 +171,9 @@ func (l *Context) HasOwner() bool {
 // Aborted implements exchange.Canceler.
 func (l *Context) Aborted() bool { return l.aborted.Load() }
 
+// Cut implements exchange.Canceler.
+func (l *Context) Cut() { l.Abort(func(any, netip.Addr) bool { return true }, true) }
+
 // Abort marks the request as aborted if match returns true for the arguments of Hold. This means that the
 // gateway ends the request early. If cut is set, Abort also ends the context. It reports whether it has marked
 // the request. If Hold was not called for the request, Abort does nothing and returns false. Abort and Renew

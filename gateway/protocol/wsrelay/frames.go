@@ -9,7 +9,11 @@ type Tracker struct {
 	head [14]byte // header of the current frame: 2 bytes, then 0, 2 or 8 bytes of length, then 0 or 4 bytes of mask
 	have int      // received bytes of head
 	left uint64   // remaining bytes of payload
+	// HasClose is set once a close frame has begun.
+	HasClose bool
 }
+
+const opcodeMask, opcodeClose = 0x0f, 0x08
 
 // Between reports whether the stream is between two frames.
 func (f *Tracker) Between() bool { return f.have == 0 && f.left == 0 }
@@ -28,6 +32,7 @@ func (f *Tracker) Feed(p []byte) {
 		p = p[1:]
 		if f.have >= 2 && f.have == f.headSize() {
 			f.left, f.have = f.payload(), 0
+			f.HasClose = f.HasClose || f.head[0]&opcodeMask == opcodeClose
 		}
 	}
 }

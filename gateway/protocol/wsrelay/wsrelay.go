@@ -20,6 +20,8 @@ type Client interface {
 	io.Reader
 	// Send writes all of p. It fails once the client is leaving.
 	Send(p []byte) error
+	// BackendEnded is called when the backend's direction has ended, before EndSending or Fail. It may send a close frame.
+	BackendEnded()
 	// EndSending tells the client that the backend has ended its direction. It returns false if it can't.
 	EndSending() bool
 	// Leaving reports whether a close frame was sent to the client. Then the backend's end is closed, and Read has a
@@ -120,6 +122,7 @@ func (r *Relay) sendDown(p []byte) error {
 }
 
 func (r *Relay) endDown(err error) {
+	r.client.BackendEnded()
 	// If the client is leaving, the other direction waits for its end or for the timeout.
 	if !r.client.Leaving() && (err != io.EOF || !r.client.EndSending()) {
 		r.client.Fail(err)

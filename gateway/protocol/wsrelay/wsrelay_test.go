@@ -24,6 +24,7 @@ type client struct {
 }
 
 func (c *client) Send(p []byte) error { _, err := c.received.Write(p); return err }
+func (c *client) BackendEnded()       {}
 func (c *client) EndSending() bool    { c.ended = true; return true }
 func (c *client) Leaving() bool       { return c.leaving }
 func (c *client) Fail(err error)      { c.failing.Do(func() { c.err = err; c.close() }) }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"grapevine/gateway"
 	"grapevine/gateway/gatewaytest"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv/ephemeral"
@@ -66,10 +67,10 @@ func TestBackendsAt(t *testing.T) {
 	a.Put("gateway/routes/named", gatewaytest.Route("/named", named))
 	a.Put("gateway/routes/dead", gatewaytest.Route("/dead", testutil.RefusingURL()))
 	a.Announce("r/a", "/r", gatewaytest.Backend(t, "a"))
-	backendsAt := func(ip string) []string {
+	backendsAt := func(ip string) []gateway.HostBackend {
 		return a.Gateway.BackendsAt(t.Context(), gatewaytest.OwnNode, []netip.Addr{netip.MustParseAddr(ip)})
 	}
-	if got := backendsAt("127.0.0.1"); len(got) != 1 || !strings.Contains(got[0], named) {
+	if got := backendsAt("127.0.0.1"); len(got) != 1 || string(got[0].Address) != named {
 		t.Errorf("got %q, want only %s", got, named)
 	}
 	if got := backendsAt("127.0.0.2"); len(got) > 0 {

@@ -30,6 +30,13 @@ func TestMain(m *testing.M) {
 			if body, _ := io.ReadAll(r.Body); len(body) > 0 {
 				log.Printf("received <%s>", body)
 			}
+			switch r.URL.Path {
+			case "/download":
+				w.Write(make([]byte, downloadSize))
+				return
+			case "/stream":
+				w.(http.Flusher).Flush()
+			}
 			awaitRelease(r)
 			if os.Args[2] == badRelease && r.URL.Path != "/" {
 				w.WriteHeader(http.StatusInternalServerError)

@@ -1,0 +1,6 @@
+//go:build !linux || portable
+
+package sockdiag
+
+// Closed returns none.
+func Closed() ([]Socket, error) { return nil, nil }
