@@ -71,6 +71,22 @@ func wantRefusal(f *gatewaytest.Fixture, w plan.Writer, key, value, want string)
 	}
 }
 
+func TestTeamsRouteKeepsItsListener(t *testing.T) {
+	t.Parallel()
+	f := startOwners(t)
+	route := func(fields string) string { return `{"hosts":["a.own.test"],"path":"/x",` + fields + `}` }
+	f.Put("gateway/listeners/second", `{"address":"http://127.0.0.1:9003"}`)
+	f.Put("gateway/routes/own", route(`"respond":{},"listeners":["internal"]`))
+	wantRefusal(f, withHost, "routes/own", route(`"respond":{"status":204},"listeners":["internal"]`), "")
+	wantRefusal(f, withHost, "routes/own", route(`"respond":{},"listeners":["internal","second"]`), "gateway/listeners/second")
+	wantRefusal(f, withHost, "routes/own", `{"hosts":["new.test"],"path":"/x","respond":{},"listeners":["internal"]}`, "outside the token's hosts")
+	wantRefusal(f, withHost, "routes/own-too", `{"hosts":["b.own.test"],"path":"/x","respond":{},"listeners":["internal"]}`, "gateway/listeners/internal")
+
+	// Other references are checked again, although the stored route has them.
+	f.Put("gateway/routes/own", route(`"cluster":"shop","listeners":["internal"]`))
+	wantRefusal(f, withHost, "routes/own", route(`"cluster":"shop","listeners":["internal"],"timeout":"1m"`), "gateway/clusters/shop")
+}
+
 func TestClaimsAndReferencesOfRoutes(t *testing.T) {
 	t.Parallel()
 	f := startOwners(t)
