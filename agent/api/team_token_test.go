@@ -1,12 +1,14 @@
 package api_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"grapevine/agent/api"
 	"grapevine/agent/apitoken"
+	"grapevine/internal/testing/testutil"
 )
 
 const searchTeam = `{"name":"search","role":"write","prefixes":["gateway/routes/search-*","gateway/clusters/search-*"],"hosts":["search.example.com"]}`
@@ -57,4 +59,35 @@ func TestTeamTokenIsForwardedInAParameterThatEarlierReleasesRefuse(t *testing.T)
 	}
 	problem(t, first.tcp.do("PUT", "/v1/kv/gateway/routes/search?node=edge-2", route, token), 403, "denied")
 	problem(t, first.tcp.do("PUT", "/v1/kv/gateway/routes/search-web?node=edge-2&tokenScope=[]", route, token), 400, "bad_request")
+}
+
+func TestTeamDrainsAndWeightsOnlyItsOwnInstances(t *testing.T) {
+	for _, bare := range []bool{false, true} {
+		n := startNode(t, func(s *setup) {
+			newTrio().in(s)
+			s.Node = func() api.Node { return api.Node{ID: nodeID} }
+			s.bare = bare
+		})
+		announced(n)
+		testutil.Eventually(t, "the service", func() bool { return len(n.gateway.Table().Services()) == 1 })
+		for i, c := range []struct {
+			limits string
+			status int
+		}{
+			{`"role":"write","prefixes":["gateway/routes/shop*"],"paths":["/shop/**"]`, 200},
+			{`"role":"read","prefixes":["gateway/routes/shop*"],"paths":["/shop/**"]`, 403},
+			{`"role":"write","prefixes":["gateway/routes/shop*"]`, 403},
+			{`"role":"write","prefixes":["gateway/routes/search*"],"paths":["/shop/**"]`, 403},
+			{`"role":"write","prefixes":["gateway/clusters/shop*"],"paths":["/shop/**"]`, 403}, // the route has another owner
+		} {
+			token := n.token(fmt.Sprintf(`{"name":"t%d",%s}`, i, c.limits))
+			for _, r := range [][3]string{{"POST", "drain"}, {"DELETE", "drain"}, {"PUT", "weight", `{"weight":5}`}, {"DELETE", "weight"}} {
+				if got := n.tcp.do(r[0], "/v1/instances/shop/one/"+r[1], r[2], token); got.status != c.status {
+					t.Errorf("%s %s with %s, without a gateway: %t: got %d %s, want %d", r[0], r[1], c.limits, bare, got.status, got.body, c.status)
+				}
+			}
+		}
+		// The response doesn't reveal which instances other owners have.
+		problem(t, n.tcp.do("POST", "/v1/instances/pay/none/drain", "", n.token(searchTeam)), 403, "denied")
+	}
 }

@@ -46,6 +46,10 @@ func (c *Call) OwnsCluster(id string) bool {
 	view := c.Node.View()
 	_, isNamed := view.Get(kv.Key(plan.ClusterPrefix + id))
 	_, isRoute := view.Get(kv.Key(plan.RoutePrefix + id))
+	for range view.Under(plan.InstancePrefix + id + "/") { // instances define a route too
+		isRoute = true
+		break
+	}
 	return (c.Owns(plan.ClusterPrefix+id) && (isNamed || !isRoute)) || (c.Owns(plan.RoutePrefix+id) && !isNamed)
 }
 

@@ -23,6 +23,9 @@ import (
 // with the instance's key; otherwise it forwards the request. If several nodes announce the instance, each of them gets the request.
 // body describes the request's body, and is nil if the operation has none.
 func (h *Handler) atOwner(c *operation.Call, body *operation.Body, here func(*operation.Call, kv.Key) error) error {
+	if err := c.CoversCluster(c.Named[0]); err != nil {
+		return err
+	}
 	if err := h.checkNotDiscovered(c.Named[0], c.Named[1]); err != nil {
 		return err
 	}
