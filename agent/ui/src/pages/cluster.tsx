@@ -7,7 +7,7 @@ import { editClusterButton, entryActions } from '../dialogs/edit'
 import { maintenanceButton } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
 import { count, duration, names } from '../lib/format'
-import { getLive, isDenied, isTeam, live, type Page } from '../live'
+import { getLive, isDenied, live, type Page } from '../live'
 import type { Cluster, Destination, Entry, Instance, Service } from '../types'
 import { loadClusters } from './clusters'
 
@@ -18,7 +18,7 @@ export function clusterPage(id: string): Page {
   let service: Service | undefined
   let loaded = false
   const table = newTable(({ destination, instance }) => {
-    if (instance) return instance.source ? 'Drain it in its source' : !isTeam() && drainInstanceButton(instance)
+    if (instance) return instance.source ? 'Drain it in its source' : drainInstanceButton(instance)
     if (entry && destination) return drainDestinationButton(entry, destination)
     return cluster?.source === 'static' && destination && drainCommandButton(cluster, destination)
   })
