@@ -47,6 +47,31 @@ func TestNodeWithoutAGatewayRefusesOpenings(t *testing.T) {
 	w.call(bare, "", "PUT gateway/routes/export?"+acceptExport, widerExport, 200, "")
 }
 
+// The node is an edge, whose requests the gateway checks.
+func TestNodeWithoutAGatewayBeginsAndEndsAMaintenance(t *testing.T) {
+	t.Parallel()
+	gateway := agenttest.Run(t, agenttest.Config(t, 1))
+	config := agenttest.Config(t, 2)
+	config.Join = []string{gateway.Token("edge")}
+	config.NoGateway, config.HTTP = true, ""
+	bare := agenttest.Run(t, config)
+	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	bare.Await("the gateway", func() bool { return bare.Alive() == 2 })
+	gateway.Set("gateway/routes/ping", `{"path":"/ping","respond":{}}`, "local")
+	for _, step := range []struct {
+		method string
+		status int
+	}{{"PUT", 503}, {"DELETE", 200}} {
+		bare.MustCall(step.method, "/v1/maintenance?wait=all", `{"enabled":true}`, nil)
+		if status, body := gateway.Get("/ping"); status != step.status {
+			t.Errorf("after the %s: got %d %s, want %d", step.method, status, body, step.status)
+		}
+	}
+	if status, err := bare.Call("PUT", "/v1/maintenance?local=1&node=node-1", `{"enabled":true}`, nil); status != 409 {
+		t.Errorf("a local maintenance of another node: got %d, %v", status, err)
+	}
+}
+
 func TestRolloutsAreRefusedOnlyAtTheirStart(t *testing.T) {
 	t.Parallel()
 	w := startWriters(t, "", nil)

@@ -23,6 +23,8 @@ type trio struct {
 	// receipt is the result of Await; nil: all nodes serve the revision.
 	receipt *membership.Receipt
 	others  map[string]http.Handler
+	// detours has the nodes that don't respond, each with a node that does.
+	detours map[string]string
 
 	// mu guards the fields below.
 	mu        sync.Mutex
@@ -135,7 +137,7 @@ func (t *trio) RemoveMember(ctx context.Context, node string, revoke bool) ([]st
 	return nil, t.call(ctx, "force-leave %s %t", node, revoke)
 }
 
-func (*trio) Detour(context.Context, string) string { return "" }
+func (t *trio) Detour(_ context.Context, node string) string { return t.detours[node] }
 
 func (t *trio) Reachability(ctx context.Context) ([]membership.Reach, error) {
 	ok, cut := &membership.Probe{OK: true, Us: 180}, &membership.Probe{Problem: "connection refused"}

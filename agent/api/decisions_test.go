@@ -100,6 +100,9 @@ func TestChangesThatEdgesMayMake(t *testing.T) {
 		if EdgeMayForward(r) {
 			forwarded = append(forwarded, op.Name)
 		}
+		if r.URL.RawQuery = "local=1"; EdgeMayForward(r) {
+			t.Errorf("%s: an edge may change another node's own state", op.Name)
+		}
 		if allowed(nil) {
 			onReadOnly = append(onReadOnly, op.Name)
 		} else if noLocal == nil && allowed(local) {
@@ -107,7 +110,7 @@ func TestChangesThatEdgesMayMake(t *testing.T) {
 		}
 	}
 	for want, got := range map[string][]string{
-		"abortCanary confirm deleteKey patchKey promoteCanary putKey review transact validate":                                                                                                         forwarded,
+		"abortCanary beginClusterMaintenance beginMaintenance confirm deleteKey endClusterMaintenance endMaintenance patchKey promoteCanary putKey review transact validate":                           forwarded,
 		"announce beat checkProviders drainInstance drainLease drainNode joinMembers leave reload resetInstanceWeight restart setInstanceWeight testWebhook undrainInstance undrainNode withdrawLease": onReadOnly,
 		"beginClusterMaintenance beginMaintenance endClusterMaintenance endMaintenance":                                                                                                                locally,
 	} {

@@ -50,6 +50,9 @@ type Member struct {
 	OperatorHash string `json:"operatorHash,omitempty" doc:"the hash of the operators' keys as it serves them; absent if it has reported none"`
 	Drifted      bool   `json:"drifted,omitempty" doc:"its operatorHash differs from most nodes with the same version and revision"`
 	Canary       bool   `json:"canary,omitempty" doc:"it serves the values of a canary; its operatorHash is only compared among such nodes"`
+
+	// Level is its feature level, or 0 if it has not reported one.
+	Level int `json:"-"`
 }
 
 // Live reports whether the member counts as alive.

@@ -113,6 +113,9 @@ func (c *Call) Role() apitoken.Role {
 // requests from other nodes (Peers).
 const RoleHeader = "Grapevine-Role"
 
+// GatewayHeader is in a response that a node without a gateway has fetched from a gateway. It contains the name of that node.
+const GatewayHeader = "Grapevine-Gateway"
+
 // Prefixes returns the prefixes to which the request is limited; none: it may use all keys.
 func (c *Call) Prefixes() []string { return c.Scope().Prefixes }
 

@@ -15,7 +15,7 @@ type Operation struct {
 	// Bearer: it accepts a bearer token. This is not a parameter, because OpenAPI ignores parameters named
 	// Authorization.
 	Bearer bool
-	// NeedsGateway: it is refused on a node without a gateway.
+	// NeedsGateway: a node without a gateway passes it to another node, or refuses it if edges may not forward it.
 	NeedsGateway bool
 	Serve        func(*Call) error
 }

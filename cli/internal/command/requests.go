@@ -22,8 +22,15 @@ func (s *Session) Change(r Request, document, answer any) error {
 	return s.Fetch(r, answer)
 }
 
-// Fetch sends a request, and decodes the response into answer.
-func (s *Session) Fetch(r Request, answer any) error { return s.Agent.Fetch(s.Context, r, answer) }
+// Fetch sends a request, and decodes the response into answer. If a gateway has answered in place of the agent, it says so once,
+// because counters and health are those of that gateway.
+func (s *Session) Fetch(r Request, answer any) error {
+	err := s.Agent.Fetch(s.Context, r, answer)
+	if gateway := s.Agent.passedTo(); gateway != "" && err == nil {
+		s.Agent.namesGateway.Do(func() { s.Say("this node runs no gateway, so %s answers", gateway) })
+	}
+	return err
+}
 
 // Get is Fetch for a request without parameters.
 func (s *Session) Get(e operation.Endpoint, answer any) error {

@@ -141,7 +141,7 @@ func appliedVerb(applied operation.Applied) string {
 }
 
 // AgentAddress returns how messages refer to the node that the command talks to: its name, or "this node".
-func (s *Session) AgentAddress() string { return cmp.Or(s.Agent.node, "this node") }
+func (s *Session) AgentAddress() string { return cmp.Or(s.Agent.node, s.Agent.passedTo(), "this node") }
 
 // SayNotices prints the notices of a write, except for the notices that a preview has already shown.
 func (s *Session) SayNotices(faults []spec.Fault) {
