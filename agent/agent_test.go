@@ -39,6 +39,9 @@ routes:
 		t.Errorf("/v1/status on the proxy's listener: %s", r)
 	}
 	testutil.Contains(t, n.get("metrics", "/metrics").body, `grapevine_build_info{build="abc"`, "go_goroutines")
+	if r := n.get("metrics", "/targets"); r.body != "[]\n" {
+		t.Errorf("/targets on the metrics listener: %s", r)
+	}
 	if r := n.get("metrics", "/v1/status"); r.status != 404 {
 		t.Errorf("/v1/status on the metrics listener: %s", r)
 	}

@@ -50,7 +50,7 @@ type Config struct {
 	NeighborRegions []string
 
 	// HTTP, Admin, Gossip and Metrics are addresses in the format of spec.ListenAddress; port 0 lets the system
-	// choose. Metrics is an additional listener that serves /metrics; it has no default. Gossip is the listener
+	// choose. Metrics is an additional listener that serves /metrics and /targets; it has no default. Gossip is the listener
 	// for other nodes.
 	HTTP, Admin, Gossip, Metrics string
 	// HTTPS is the address of the proxy over TLS, in the same format; it has no default. Certificates are the files with

@@ -70,6 +70,7 @@ func TestRemoteAPI(t *testing.T) {
 	}{
 		{"GET", "/v1/status", "", "", 401},
 		{"GET", "/metrics", "", "", 401},
+		{"GET", "/targets", "", "", 401},
 		{"PUT", "/v1/kv/app/x", "1", "", 401},
 		{"POST", "/v1/announce", `{"path":"/x","address":"http://127.0.0.1:1"}`, "", 401},
 		{"POST", "/v1/announce", `{"path":"/x","address":"http://127.0.0.1:1"}`, "other", 401},

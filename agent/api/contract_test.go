@@ -216,6 +216,8 @@ func contracts() map[string]contract {
 		"checkProviders 200":         request("POST", "/v1/providers/check", ""),
 		"lintRoutes 200":             request("GET", "/v1/routes/lint", "").on(shadowing),
 		"describe 200":               request("GET", "/v1/openapi.json", ""),
+		"targets 200":                request("GET", "/targets", "").on(func(n *node) { announced(n) }),
+		"targets 503":                request("GET", "/targets", "").with(func(s *setup) { s.Waiting = func() string { return "it has just started" } }),
 		"metrics 200":                request("GET", "/metrics", ""),
 		"buildInfo 200":              request("GET", "/buildinfo.json", ""),
 	}

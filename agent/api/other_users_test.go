@@ -23,7 +23,7 @@ func TestOtherUsersNeedATokenForAllButProbesAndMetrics(t *testing.T) {
 	document := want[struct {
 		Paths map[string]map[string]json.RawMessage
 	}](t, n.socket.do("GET", "/v1/openapi.json", ""), 200)
-	public := regexp.MustCompile(`^/(metrics|v1/openapi\.json|(health|alive|ready)[a-z/]*)$`)
+	public := regexp.MustCompile(`^/(metrics|targets|v1/openapi\.json|(health|alive|ready)[a-z/]*)$`)
 	parameter := regexp.MustCompile(`\{\w+\}`)
 	for name, c := range map[string]*client{
 		"another user":    n.otherUser(),

@@ -206,7 +206,11 @@ func named(before string, document any) string {
 	case valueOrEnvelope:
 		document = Envelope{}
 	}
-	name := nameOf(reflect.TypeOf(document))
+	t := reflect.TypeOf(document)
+	if t.Kind() == reflect.Slice {
+		return before + typeName(t)
+	}
+	name := nameOf(t)
 	return fmt.Sprintf("%s[%s](#%s)", before, name, strings.ToLower(name))
 }
 

@@ -56,6 +56,7 @@ type Instance struct {
 	EndpointCount int             `json:"endpointCount,omitempty" doc:"the number of endpoints that it announced"`
 	Endpoints     []spec.Endpoint `json:"endpoints,omitempty" doc:"these endpoints; only if the request names a route"`
 
+	region      string
 	placeholder bool // it stands for an instance that is not ready yet; it is not listed, because scripts wait for an instance to appear
 }
 
@@ -69,10 +70,7 @@ func (h *Handler) instances(c *operation.Call) error {
 			served[s.Key] = s
 		}
 	}
-	names := map[string]string{}
-	for _, m := range h.Members.Cluster.Members() {
-		names[m.ID] = m.Node
-	}
+	names := h.nodeNames()
 	var lastUsable []string
 	if route := strings.ToLower(c.Query["route"]); route != "" && c.OwnsCluster(route) {
 		lastUsable = h.lastUsable(c.R.Context(), route)
@@ -116,6 +114,15 @@ func (h *Handler) instances(c *operation.Call) error {
 	return c.OK(list)
 }
 
+// nodeNames returns the names of the members by their ids.
+func (h *Handler) nodeNames() map[string]string {
+	names := map[string]string{}
+	for _, m := range h.Members.Cluster.Members() {
+		names[m.ID] = m.Node
+	}
+	return names
+}
+
 // discovered returns the discovered instances of a cluster, or of all clusters if cluster is "". names maps node ids to node names.
 func (h *Handler) discovered(cluster string, names map[string]string) (list []Instance) {
 	if h.Gateway == nil {
@@ -139,7 +146,7 @@ func (h *Handler) discovered(cluster string, names map[string]string) (list []In
 func newInstance(entry kv.Entry, names map[string]string) Instance {
 	own := entry.Own
 	i := Instance{
-		Key: string(entry.Key), Draining: own.Draining, Orphaned: own.Orphaned, State: "healthy",
+		Key: string(entry.Key), Draining: own.Draining, Orphaned: own.Orphaned, State: stateOf(own, "", false),
 		OwnerID: string(own.Owner), Owner: cmp.Or(names[string(own.Owner)], string(own.Owner)),
 	}
 	i.Route, i.Instance, _ = strings.Cut(strings.TrimPrefix(i.Key, plan.InstancePrefix), "/")
@@ -147,21 +154,25 @@ func newInstance(entry kv.Entry, names map[string]string) Instance {
 	if decoded, _ := spec.Decode(i.Key, entry.Value, spec.FormJSON); decoded.Value != nil {
 		value := decoded.Value.(*spec.Instance)
 		i.Address, i.Version, i.Since = string(value.Address), value.Version, value.StartedAt.Time
-		i.State = cmp.Or(value.Status, i.State)
-		i.placeholder = value.Starting
-		if value.Unready {
-			i.State = "unhealthy"
-		}
+		i.State = stateOf(own, value.Status, value.Unready)
+		i.region, i.placeholder = value.Region, value.Starting
 		i.Weight, i.WeightByOperator = *cmp.Or(value.OperatorWeight, value.Weight, new(1)), value.OperatorWeight != nil
 		if value.Tunnel {
 			i.Address = string(spec.TunnelAddress(i.Route + "/" + i.Instance))
 		}
 	}
+	return i
+}
+
+// stateOf returns Instance.State. status and unready are the fields of the announced value.
+func stateOf(own *kv.Ownership, status string, unready bool) string {
 	switch {
 	case own.Orphaned:
-		i.State = "orphaned"
+		return "orphaned"
 	case own.Draining:
-		i.State = "draining"
+		return "draining"
+	case unready:
+		return "unhealthy"
 	}
-	return i
+	return cmp.Or(status, "healthy")
 }

@@ -79,7 +79,7 @@ func (s *runSettings) flags() []runFlag {
 		boolFlag("adopt", &s.Adopt, "discard this node's own cluster and its keys when joining another one; its counts of quotas are kept"),
 		boolFlag("leave-on-stop", &s.LeaveOnStop, "leave the cluster when stopping, so that this node does not count as failed; only for edges"),
 		boolFlag("insecure", &s.Insecure, "connect to other nodes without TLS; on loopback only"),
-		textFlag("metrics", &s.Metrics, "also serve metrics on `ADDRESS`"),
+		textFlag("metrics", &s.Metrics, "also serve /metrics and /targets on `ADDRESS`"),
 		parsedFlag("cache-size", &s.CacheSize, parseCacheSize, "use `SIZE` of memory for the responses of routes with a cache (default: 256MiB, at most a quarter of this node's memory)"),
 		parsedFlag("max-metric-ids", &s.MaxMetricIDs, parseMetricIDs, "give `N` routes and N clusters metrics of their own; the rest share the label (other) (default: 10000)"),
 		boolFlag("dev", &s.Dev, "keep everything in memory"),
