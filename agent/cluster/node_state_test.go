@@ -43,9 +43,9 @@ func TestMembersAsOperatorsAndFeaturesSeeThem(t *testing.T) {
 		expect(t, members[1].LagMs >= 1000, true)
 		members[1].LagMs = 0
 		expect(t, members, []membership.Member{
-			{Node: "a", ID: a.node, Address: a.address(), Status: "alive", Role: "voter", Version: "1", Applied: rev, OperatorHash: "same", Leader: true, Self: true},
-			{Node: "b", ID: b.node, Address: b.address(), Status: "alive", Role: "edge", Version: "1", Applied: before.String(), OperatorHash: "canary", Canary: true, Lag: 1},
-			{Node: "c", ID: s.c.node, Address: s.c.address(), Status: "alive", Role: "edge", Version: "1", Applied: rev, OperatorHash: "same", ReadOnly: true, AllowAnnounce: true},
+			{Node: "a", ID: a.node, Address: a.address(), Status: "alive", Role: "voter", Version: "1", Level: FeatureLevel, Applied: rev, OperatorHash: "same", Leader: true, Self: true},
+			{Node: "b", ID: b.node, Address: b.address(), Status: "alive", Role: "edge", Version: "1", Level: FeatureLevel, Applied: before.String(), OperatorHash: "canary", Canary: true, Lag: 1},
+			{Node: "c", ID: s.c.node, Address: s.c.address(), Status: "alive", Role: "edge", Version: "1", Level: FeatureLevel, Applied: rev, OperatorHash: "same", ReadOnly: true, AllowAnnounce: true},
 		})
 		b.n.Served(kv.Rev{Epoch: before.Epoch, Rev: before.Rev + 4}, "same")
 		s.await("a lag behind b", func() bool { return a.n.Members()[0].Lag == 3 })
