@@ -136,6 +136,7 @@ func (d *Drainer) checkTakeover(ctx context.Context, addresses []netip.Addr) err
 	if len(removed) == 0 { // keepalived may check rarely; wait for it, now without delaying clients
 		removed = awaitRemoval(ctx, addresses, max(d.n.Grace, minGrace))
 	}
+	d.report(func(p *progress) { p.removed = removed })
 	for _, ip := range addresses {
 		if !slices.Contains(removed, ip) {
 			d.note("the address %s has stayed on this host; if it is a floating address, its check doesn't follow the node's readiness", ip)

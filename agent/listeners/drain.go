@@ -24,7 +24,7 @@ const dismissEvery = 100 * time.Millisecond
 
 // stalledAfter is how long a client may take no data from a closed connection until it is given up. A slow reader takes data
 // in bursts, whenever its own buffer has room.
-const stalledAfter = 10 * time.Second
+const stalledAfter = 20 * time.Second
 
 // Dismiss keeps closing the clients' connections whenever they are between two requests, until ctx is done. It also ends
 // subscriptions, such as WebSockets, at times that are distributed over spread. The listeners stay open. Call it after

@@ -86,6 +86,19 @@ func (s *Set) makeRoom(now time.Time) bool {
 	return len(s.probers) < maxProbers
 }
 
+// TimeToNotice returns how long the slowest of the hosts that still probe needs for Refusals probes.
+func (s *Set) TimeToNotice() (longest time.Duration) {
+	now := time.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.probers {
+		if p.isActive(now) {
+			longest = max(longest, Refusals*slices.Max(p.pauses[:])+lateness)
+		}
+	}
+	return longest
+}
+
 // Unaware returns the sorted addresses of the hosts that still probe, and have not got Refusals failed probes in a row.
 func (s *Set) Unaware() (hosts []netip.Addr) {
 	now := time.Now()

@@ -33,6 +33,9 @@ func TestProberIsAwaitedUntilItsThirdRefusal(t *testing.T) {
 		probe(&s, "http", 30*time.Second, false, false, true, false, false)
 		time.Sleep(31 * time.Second)
 		wantUnaware(t, &s, "after two refusals in a row", balancer)
+		if got := s.TimeToNotice(); got != 91*time.Second {
+			t.Errorf("the time to notice is %s, want 91s", got)
+		}
 		probe(&s, "http", 0, false)
 		wantUnaware(t, &s, "after three")
 	})

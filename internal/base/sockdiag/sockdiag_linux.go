@@ -133,7 +133,7 @@ func decode(data []byte) (Socket, error) {
 	}
 	info := infoIn(data[n:])
 	stalled := info.Last_data_sent
-	if info.Retransmits > 0 { // repeating data is no progress
+	if info.Retransmits > 0 || info.Probes > 0 { // data that the peer doesn't answer is no progress
 		stalled = max(stalled, info.Last_ack_recv)
 	}
 	return Socket{

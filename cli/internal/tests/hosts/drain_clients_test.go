@@ -15,6 +15,7 @@ import (
 
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/testing/hosttest"
+	"grapevine/internal/testing/programs"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -115,9 +116,24 @@ func TestDrainWaitsForARareProber(t *testing.T) {
 		})
 		testutil.Eventually(t, "two probes have passed", func() bool { return passed.Load() >= 2 })
 		testutil.Contains(t, n.cli("drain", "--timeout", "1m"), "waiting for the readiness probes of ")
-		stop()
 		if got := refused.Load(); got < 3 {
 			t.Errorf("the drain has ended after %d refused probes, want 3", got)
+		}
+
+		n.cli("undrain")
+		passed.Store(0)
+		testutil.Eventually(t, "a probe has passed again", func() bool { return passed.Load() > 0 })
+		began := time.Now()
+		start(t, n.Host, n.command("drain", "--timeout", "1m")...).Log.Await(t, "waiting for ")
+		n.agent.Kill()
+		n.launch([]string{programs.Path(t, "agent")})
+		testutil.Eventually(t, "the new process has finished the drain", func() bool {
+			command := n.command("drain", "--timeout", "1m")
+			return sleep.For(t.Context(), time.Second) && n.Command(command[0], command[1:]...).Run() == nil
+		})
+		stop()
+		if took := time.Since(began); took < 30*time.Second {
+			t.Errorf("with a new process, the drain has ended after %s, want the time of three probes", took)
 		}
 	})
 }
