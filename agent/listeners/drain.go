@@ -78,18 +78,31 @@ func (s *Servers) Open(before time.Time, at []netip.Addr) (n int) {
 // Sending returns the ids of the connections that the servers have closed, but whose clients are still receiving what the kernel
 // has buffered. at is as for Open.
 func (s *Servers) Sending(at []netip.Addr) (ids map[uint64]bool, err error) {
-	closed, err := sockdiag.Closed()
+	closed, err := s.unacknowledged()
 	ids = map[uint64]bool{}
-	listening := s.addresses()
 	for _, c := range closed {
-		isOurs := slices.ContainsFunc(listening, func(l netip.AddrPort) bool {
-			return l.Port() == c.Local.Port() && (l.Addr().IsUnspecified() || l.Addr() == c.Local.Addr())
-		})
-		if isOurs && c.SendQueue > 1 && c.Stalled < stalledAfter && (len(at) == 0 || slices.Contains(at, c.Local.Addr())) {
+		if c.Stalled < stalledAfter && (len(at) == 0 || slices.Contains(at, c.Local.Addr())) {
 			ids[c.ID] = true
 		}
 	}
 	return ids, err
+}
+
+// Stalled counts the connections that Sending leaves out because their clients take no data.
+func (s *Servers) Stalled() int {
+	closed, _ := s.unacknowledged() // Sending returns the error
+	return len(slices.DeleteFunc(closed, func(c sockdiag.Socket) bool { return c.Stalled < stalledAfter }))
+}
+
+// unacknowledged returns the listeners' closed sockets that still have data for their clients.
+func (s *Servers) unacknowledged() ([]sockdiag.Socket, error) {
+	closed, err := sockdiag.Closed()
+	listening := s.addresses()
+	return slices.DeleteFunc(closed, func(c sockdiag.Socket) bool {
+		return c.SendQueue <= 1 || !slices.ContainsFunc(listening, func(l netip.AddrPort) bool {
+			return l.Port() == c.Local.Port() && (l.Addr().IsUnspecified() || l.Addr() == c.Local.Addr())
+		})
+	}), err
 }
 
 // addresses returns the addresses of the TCP listeners.
