@@ -94,6 +94,31 @@ func (s *missedService) noteRequest() {
 	}
 }
 
+// MissedRequests returns how long ago clients have last asked for each missed service, by its id.
+func (t *Table) MissedRequests() map[string]time.Duration {
+	ago := map[string]time.Duration{}
+	if t.missed != nil {
+		for id, s := range t.missed.byID.Under("") {
+			if at := s.service.LastRequest(); !at.IsZero() {
+				ago[id] = time.Since(at)
+			}
+		}
+	}
+	return ago
+}
+
+// NoteMissedRequests counts the result of another node's MissedRequests as requests at this node.
+func (t *Table) NoteMissedRequests(ago map[string]time.Duration) {
+	if t.missed == nil {
+		return
+	}
+	for id, d := range ago {
+		if s := t.missed.byID.Get(id); s != nil {
+			s.service.NoteRequest(time.Now().Add(-max(0, d)))
+		}
+	}
+}
+
 // explainMissed returns a text for operators that says why no broader route gets the requests of a missed service. The text names the
 // service, so it is not for clients.
 func (t *Table) explainMissed(id string) string {

@@ -1,6 +1,7 @@
 package announcing
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"iter"
@@ -8,8 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -18,8 +21,8 @@ import (
 // agree without comparing clocks.
 //
 // For example, shop announces a host first, and blog announces the same host and path later. The instances of shop store nothing,
-// which means rank 0. The instances of blog store "shop 0, blog 1". So shop gets its rank back even if all its instances restart. See
-// docs/design/services.md#ranks.
+// which means rank 0. The instances of blog store "shop 0, blog 1". So shop gets its rank back even if all its instances restart. While
+// shop is down or under maintenance, its stored record states its rank too. See docs/design/services.md#ranks.
 
 const (
 	// maxRanks limits the ranks of other services in an instance's value.
@@ -85,16 +88,16 @@ type statedRank struct {
 	rank      int
 }
 
-// rivals is an index of the ranks that the instances of all nodes state, by host and path. It is built from the store, because a node
-// without a gateway has no route table to ask.
+// rivals is an index of the ranks that the instances of all nodes and the records of services state, by host and path. It is built
+// from the store, because a node without a gateway has no route table to ask.
 type rivals struct {
 	view  kv.View // the state of the store that ranks reflects
 	ranks map[match][]statedRank
 }
 
-// follow updates the index with the instances that have changed since the last call.
+// follow updates the index with the instances and records that have changed since the last call.
 func (x *rivals) follow(view kv.View) {
-	for _, key := range view.OwnedChangedSince(x.view) {
+	for _, key := range slices.Concat(view.OwnedChangedSince(x.view), changedRecords(x.view, view)) {
 		for at, r := range statedRanks(x.view, key) {
 			i := slices.Index(x.ranks[at], r)
 			x.ranks[at] = slices.Delete(x.ranks[at], i, i+1)
@@ -109,21 +112,49 @@ func (x *rivals) follow(view kv.View) {
 	x.view = view
 }
 
-// statedRanks yields the ranks that the instance at a key states for each of its hosts. The rank of its own service is always among them.
+// changedRecords returns the keys of the services' records that differ between two views.
+func changedRecords(before, now kv.View) (keys []kv.Key) {
+	if before.Rev() == now.Rev() {
+		return nil
+	}
+	for _, views := range [][2]kv.View{{before, now}, {now, before}} {
+		for entry := range views[0].Under(plan.ServicePrefix) {
+			if other, _ := views[1].Get(entry.Key); !bytes.Equal(entry.Value, other.Value) {
+				keys = append(keys, entry.Key)
+			}
+		}
+	}
+	return xslices.Distinct(keys)
+}
+
+// announcementAt returns the service of the instance or record at a key, and what it announces. The latter is nil if it holds no rank.
+func announcementAt(view kv.View, key kv.Key) (spec.RouteID, *spec.Instance) {
+	entry, there := view.Get(key)
+	if id, isRecord := strings.CutPrefix(string(key), plan.ServicePrefix); isRecord {
+		if route, ranks := plan.ExpectedBack(key, entry.Value); route != nil {
+			return spec.RouteID(id), &spec.Instance{Hosts: route.Hosts, Path: route.Path, Ranks: ranks}
+		}
+	}
+	ids, isInstance := strings.CutPrefix(string(key), prefix)
+	if !there || !isInstance {
+		return "", nil
+	}
+	decoded, err := spec.DecodeStored(string(key), entry.Value)
+	i, _ := decoded.Value.(*spec.Instance)
+	if err != nil || i == nil || i.Starting {
+		return "", nil
+	}
+	id, _, _ := strings.Cut(ids, "/")
+	return spec.RouteID(id), i
+}
+
+// statedRanks yields the ranks that the instance or record at a key states for each of its hosts. The rank of its own service is always among them.
 func statedRanks(view kv.View, key kv.Key) iter.Seq2[match, statedRank] {
 	return func(yield func(match, statedRank) bool) {
-		entry, there := view.Get(key)
-		ids, isInstance := strings.CutPrefix(string(key), prefix)
-		if !there || !isInstance {
+		by, i := announcementAt(view, key)
+		if i == nil {
 			return
 		}
-		decoded, err := spec.DecodeStored(string(key), entry.Value)
-		i, _ := decoded.Value.(*spec.Instance)
-		if err != nil || i == nil || i.Starting {
-			return
-		}
-		id, _, _ := strings.Cut(ids, "/")
-		by := spec.RouteID(id)
 		for _, at := range matchesOf(i.Hosts, i.Path) {
 			for _, r := range append(i.Ranks, spec.Rank{Route: by}) {
 				if r.AppliesTo(at.host) && !yield(at, statedRank{by, r.Route, r.Rank}) {
@@ -135,8 +166,8 @@ func statedRanks(view kv.View, key kv.Key) iter.Seq2[match, statedRank] {
 }
 
 // upTo returns, in order, the ranks of the services that come before the service own for a host and path, followed by the rank of own
-// unless that is 0. If no instance states a rank for own, it comes last. A service without instances is included only if an instance
-// of own still states its rank.
+// unless that is 0. If no instance states a rank for own, it comes last. A service without instances is included only if its record
+// or an instance of own still states its rank.
 func (x *rivals) upTo(own spec.RouteID, at match) (ranks spec.Ranks) {
 	known, named := map[spec.RouteID]int{}, map[spec.RouteID]bool{}
 	last := 0

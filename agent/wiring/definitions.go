@@ -5,44 +5,69 @@ import (
 	"context"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"grapevine/agent/service"
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/notify"
+	"grapevine/internal/base/peer"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
-// The route of an announced service must outlive its instances, for example while the service is down or under maintenance.
-// Instances are ephemeral keys, so the leader stores a record of each such service's definition below cluster/services/. A node
-// that starts later can then serve the same route. If the leader has missed a service, another node stores its record.
+// An announced service must outlive its instances, for example while it is down or under maintenance. Instances are ephemeral keys,
+// so the leader stores a record of each such service below cluster/services/, which all nodes then follow. If the leader has missed
+// a service or its end, another node stores the record. No write replaces a record that its node has not seen.
 
 const (
 	// definitionsRetry is how often a node whose records differ from the stored ones checks again. It is also the least time
-	// that the other nodes leave the leader for storing a definition.
-	definitionsRetry    = 2 * time.Second
+	// that the other nodes leave the leader for storing a record.
+	definitionsRetry = 2 * time.Second
+	// definitionsReview is how often the records are checked without a new table, because services are forgotten as time passes.
+	definitionsReview   = time.Minute
 	definitionsPerWrite = 64
+	// levelOfEndings is the first feature level whose leader keeps the record of a stop.
+	levelOfEndings = 12
 )
+
+// callMissedRequests returns the result of gateway.Table.MissedRequests.
+var callMissedRequests = peer.Post[peer.None, map[string]time.Duration]("/node/services/requests").Within(definitionsRetry).ToReadOnly()
+
+// recorder keeps the stored records up to date. Only one goroutine uses it.
+type recorder struct {
+	*Set
+	offers map[string]offer // by the ids of the services
+	asked  time.Time        // when it last asked the other nodes for their requests
+}
+
+// offer is what a node that doesn't lead remembers about a record that it needs.
+type offer struct {
+	from time.Time // from then on, the node stores the record itself; zero if it has no reason to
+	// defined is set once the store has had the definition. So if the leader deletes it later, this node doesn't store it again.
+	defined bool
+}
 
 // definitionService returns the service that keeps the stored records up to date, after each new route table.
 func (s *Set) definitionService() service.Service {
+	callMissedRequests.Serve(s.Router, func(context.Context, peer.None) (map[string]time.Duration, error) {
+		return s.Gateway.Table().MissedRequests(), nil
+	})
 	var swapped notify.Signal
 	return service.Service{
 		OnTable: func(*gateway.Table) { swapped.Notify() },
 		Run: func(ctx context.Context) error {
-			offers := definitionOffers{}
+			r := &recorder{Set: s, offers: map[string]offer{}}
 			for ctx.Err() == nil {
-				next := swapped.Next()
-				var retry <-chan time.Time
-				if outdated := s.updateDefinitions(ctx, offers); outdated {
-					// At different times, so that a large cluster needs few writes for one missing definition.
-					retry = time.After(definitionsRetry + rand.N(definitionsRetry/2))
+				next, wait := swapped.Next(), definitionsReview
+				if outdated := r.update(ctx); outdated {
+					// At different times, so that a large cluster needs few writes for one missing record.
+					wait = definitionsRetry + rand.N(definitionsRetry/2)
 				}
 				select {
 				case <-next:
-				case <-retry:
+				case <-time.After(wait):
 				case <-ctx.Done():
 				}
 			}
@@ -51,82 +76,103 @@ func (s *Set) definitionService() service.Service {
 	}
 }
 
-// updateDefinitions compares the stored records with those that this node's table needs, and reports whether they differ. It
-// makes at most one write. The leader adds, changes and deletes records. Other nodes only add missing ones.
-func (s *Set) updateDefinitions(ctx context.Context, offers definitionOffers) (outdated bool) {
-	table, view := s.Gateway.Table(), s.Store.View()
+// update compares the stored records with those that this node's table needs, and reports whether they differ. It makes at most one
+// write. The leader adds, changes and deletes records. Other nodes only store what the leader has missed.
+func (r *recorder) update(ctx context.Context) (outdated bool) {
+	table, view := r.Gateway.Table(), r.Store.View()
 	if table.Rev() != view.Rev() { // another table follows
 		return false
 	}
 	wanted := table.ServiceRecords()
-	due := offers.update(wanted, view)
-	ops := definitionChanges(wanted, view)
+	due := r.dueOffers(table.Plan(), wanted, view)
+	changed := changedRecords(wanted, view)
+	forgetsCrash := func(id string) bool {
+		s, _ := table.Service(id)
+		return s.State == plan.ServiceDown && !plan.HasDefinition(wanted[id])
+	}
 	switch {
-	case ops == nil:
+	case changed == nil:
 		return false
-	case s.Leads():
-		s.storeDefinitions(ctx, kv.Txn{Then: xslices.First(ops, definitionsPerWrite)})
-	case due != nil && !s.ReadOnly():
-		s.offerDefinition(ctx, due[0], wanted[due[0]], offers)
+	case r.Leads() && r.Peers != nil && time.Since(r.asked) >= definitionsRetry && slices.ContainsFunc(changed, forgetsCrash):
+		r.collectRequests(ctx, table)
+		return r.update(ctx)
+	case r.Leads():
+		r.store(ctx, xslices.First(changed, definitionsPerWrite), wanted, view)
+	case due != nil && !r.ReadOnly() && r.store(ctx, due[:1], wanted, view):
+		r.offers[due[0]] = offer{defined: true}
 	}
 	return true
 }
 
-// definitionChanges returns the changes that the stored definitions need.
-func definitionChanges(wanted map[string][]byte, view kv.View) (ops []kv.Op) {
+// collectRequests tells the table for which missed services the clients of the other gateways have asked. A node that doesn't
+// answer counts as one without clients.
+func (r *recorder) collectRequests(ctx context.Context, table *gateway.Table) {
+	others := xslices.Without(slices.Collect(r.Peers.Members()), func(m peer.Member) bool { return m.Self || !m.Alive || !m.Gateway })
+	peer.Each(others, peer.AllNodes, func(_ int, m peer.Member) {
+		if ago, err := callMissedRequests.Ask(ctx, r.Peers, m.ID, peer.None{}); err == nil {
+			table.NoteMissedRequests(ago)
+		}
+	})
+	r.asked = time.Now()
+}
+
+// changedRecords returns the ids of the services whose stored records are not the wanted ones.
+func changedRecords(wanted map[string][]byte, view kv.View) (ids []string) {
 	for entry := range view.Under(plan.ServicePrefix) {
-		if wanted[plan.IDOf(string(entry.Key))] == nil {
-			ops = append(ops, kv.Delete(entry.Key))
+		if id := plan.IDOf(string(entry.Key)); wanted[id] == nil {
+			ids = append(ids, id)
 		}
 	}
 	for id, value := range wanted {
 		if entry, _ := view.Get(definitionKey(id)); !bytes.Equal(entry.Value, value) {
-			ops = append(ops, kv.Put(definitionKey(id), value))
+			ids = append(ids, id)
 		}
 	}
-	return ops
+	return ids
 }
 
 func definitionKey(id string) kv.Key { return kv.Key(plan.ServicePrefix + id) }
 
-// definitionOffers maps the id of each service whose record this node needs to the time from which the node stores a missing
-// record itself. The time is zero once the record has been stored. So if the leader deletes it later, this node doesn't store it
-// again.
-type definitionOffers map[string]time.Time
-
-// update returns the services whose definitions this node should store now.
-func (o definitionOffers) update(wanted map[string][]byte, view kv.View) (due []string) {
-	maps.DeleteFunc(o, func(id string, _ time.Time) bool { return wanted[id] == nil })
-	for id := range wanted {
-		_, stored := view.Get(definitionKey(id))
-		switch from, known := o[id]; {
-		case stored:
-			o[id] = time.Time{}
-		case !known:
-			o[id] = time.Now().Add(definitionsRetry)
-		case !from.IsZero() && !time.Now().Before(from):
+// dueOffers returns the services whose records this node should store now, if it doesn't lead.
+func (r *recorder) dueOffers(p *plan.Plan, wanted map[string][]byte, view kv.View) (due []string) {
+	maps.DeleteFunc(r.offers, func(id string, _ offer) bool { return wanted[id] == nil })
+	for id, value := range wanted {
+		entry, _ := view.Get(definitionKey(id))
+		o, needsDefinition := r.offers[id], plan.HasDefinition(value)
+		o.defined = needsDefinition && (o.defined || plan.HasDefinition(entry.Value))
+		hasNews := !bytes.Equal(entry.Value, value) && p.HasSeenEnd(id) && r.cluster != nil && r.cluster.LowestLevel() >= levelOfEndings
+		switch {
+		case !hasNews && (o.defined || !needsDefinition):
+			o.from = time.Time{}
+		case o.from.IsZero():
+			o.from = time.Now().Add(definitionsRetry)
+		case !time.Now().Before(o.from):
 			due = append(due, id)
 		}
+		r.offers[id] = o
 	}
 	return due
 }
 
-// offerDefinition stores a definition, unless another node does so first.
-func (s *Set) offerDefinition(ctx context.Context, id string, value []byte, offers definitionOffers) {
-	key := definitionKey(id)
-	if s.storeDefinitions(ctx, kv.Txn{Compare: []kv.Compare{kv.IfAbsent(key)}, Then: []kv.Op{kv.Put(key, value)}}) {
-		offers[id] = time.Time{}
+// store writes the wanted records of some services, unless one of them has changed since view.
+func (r *recorder) store(ctx context.Context, ids []string, wanted map[string][]byte, view kv.View) (stored bool) {
+	t := kv.Txn{By: "node:" + r.Name, Message: "records of announced services"}
+	for _, id := range ids {
+		key := definitionKey(id)
+		unchanged, op := kv.IfAbsent(key), kv.Delete(key)
+		if entry, there := view.Get(key); there {
+			unchanged = kv.IfModRev(key, entry.ModRev)
+		}
+		if wanted[id] != nil {
+			op = kv.Put(key, wanted[id])
+		}
+		t.Compare, t.Then = append(t.Compare, unchanged), append(t.Then, op)
 	}
-}
-
-func (s *Set) storeDefinitions(ctx context.Context, t kv.Txn) (stored bool) {
 	limited, cancel := context.WithTimeout(ctx, clearEvery)
 	defer cancel()
-	t.By = "node:" + s.Name
-	t.Message = "definitions of announced services"
-	result, err := s.Propose(limited, t)
+	result, err := r.Propose(limited, t)
 	if err != nil && ctx.Err() == nil {
-		s.Logger.Warn("can't store the definitions of services, so a node that starts now may lack their routes; trying again", "err", err)
+		r.Logger.Warn("can't store the records of services, so a node that starts now may lack their routes; trying again", "err", err)
 	}
 	return err == nil && result.Succeeded
 }

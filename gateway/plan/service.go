@@ -72,6 +72,7 @@ func (p *Plan) serviceKeys() (keys []string) {
 // are no instances, and the service is forgotten.
 func (p *planner) validateService(key string) *Result {
 	f := &Service{ID: IDOf(key), displaced: p.discovers(IDOf(key))}
+	f.stored = p.storedRecord(f.ID)
 	size := 0
 	for range p.announced.instances.Under(key + "/") {
 		size++

@@ -11,10 +11,11 @@ import (
 type serviceHistory struct {
 	serviceRecord
 	// These are the fields of life with the same names.
-	State ServiceState `json:"state"`
-	Since time.Time    `json:"since"`
-	Left  time.Time    `json:"left"`
-	Asked int64        `json:"asked"`
+	State  ServiceState `json:"state"`
+	Since  time.Time    `json:"since"`
+	Left   time.Time    `json:"left"`
+	Asked  int64        `json:"asked"`
+	Ending ending       `json:"ending,omitzero"`
 	// LingersUntil is zero unless its route lingers.
 	LingersUntil time.Time `json:"lingersUntil,omitzero"`
 }
@@ -28,7 +29,7 @@ func (p *Plan) ServiceHistories() map[string][]byte {
 		if f.isActive() || f.elected == nil || f.hasDestinations() {
 			continue
 		}
-		h := serviceHistory{State: f.state, Since: f.since, Left: f.left, Asked: f.asked.Load(), LingersUntil: f.Until}
+		h := serviceHistory{State: f.state, Since: f.since, Left: f.left, Asked: f.asked.Load(), Ending: f.ending, LingersUntil: f.Until}
 		h.encode(f.elected)
 		all[f.ID], _ = json.Marshal(h) // it has only valid JSON and plain values
 	}
@@ -46,7 +47,7 @@ func (p *planner) previousService(id string) *Service {
 		return nil
 	}
 	f := &Service{ID: id, Until: h.LingersUntil}
-	f.life = life{state: h.State, since: h.Since, left: h.Left, asked: new(atomic.Int64), elected: h.definition}
+	f.life = life{state: h.State, since: h.Since, left: h.Left, asked: new(atomic.Int64), elected: h.definition, stored: noRecord, ending: h.Ending}
 	f.asked.Store(h.Asked)
 	if !h.LingersUntil.IsZero() {
 		f.route = h.definition.route
