@@ -157,16 +157,18 @@ func (t *Table) announcedHosts(section *spec.ACME) (hosts []spec.Host) {
 		private[host] = true
 	}
 	for _, v := range t.plan.Results.Under(plan.InstancePrefix) {
-		instance, r := v.Service.Trusted(), t.plan.Results.Get(plan.RoutePrefix+v.Service.ID).GetRoute()
-		if instance == nil || len(instance.Hosts) == 0 || !servesOwnInstances(r) {
+		r := t.plan.Results.Get(plan.RoutePrefix + v.Service.ID).GetRoute()
+		if !servesOwnInstances(r) {
 			continue
 		}
-		granted := slices.ContainsFunc(t.plan.Settings.Grants(), func(g spec.Grant) bool { return g.Covers(v.Service.ID, instance) })
-		for _, host := range instance.Hosts {
-			allowed := granted || section.InDomains(host)
-			served := r.Layer == plan.LayerAnnounced || slices.Contains(r.Spec.Hosts, host)
-			if allowed && served && !private[host] {
-				hosts = append(hosts, host)
+		for _, instance := range v.Service.Trusted(r) {
+			granted := slices.ContainsFunc(t.plan.Settings.Grants(), func(g spec.Grant) bool { return g.Covers(v.Service.ID, instance) })
+			for _, host := range instance.Hosts {
+				allowed := granted || section.InDomains(host)
+				served := r.Layer == plan.LayerAnnounced || slices.Contains(r.Spec.Hosts, host)
+				if allowed && served && !private[host] {
+					hosts = append(hosts, host)
+				}
 			}
 		}
 	}

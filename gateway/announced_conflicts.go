@@ -51,7 +51,7 @@ func (c *conflicts) addExcluded(f *plan.Service) {
 	elected := slices.IndexFunc(f.Members, isElected)
 	split := false
 	for _, m := range f.Members {
-		if isElected(m) || !expectsRequests(m) {
+		if isElected(m) || m.HasSideRoute || !expectsRequests(m) {
 			continue
 		}
 		c.unused[m.Key] = m.Why

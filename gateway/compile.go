@@ -173,6 +173,11 @@ func (c *compiler) route(key string, now *plan.Result) {
 		c.release(before.ownCluster())
 	}
 	r.replaced = c.newReplacedRoute(now.Replaced, before)
+	for _, planned := range now.Route.SideRoutes() {
+		side := c.newRoute(planned, r)
+		side.replaced = r.replaced
+		r.rules = append(r.rules, side.rules...)
+	}
 	c.count(r, 1)
 	c.routesEdit.Set(key, r)
 	for _, rule := range r.rules {
@@ -180,11 +185,16 @@ func (c *compiler) route(key string, now *plan.Result) {
 	}
 }
 
-// count tells the features that a route enters the table (n is 1) or leaves it (n is -1).
+// count tells the features that a route and its side routes enter the table (n is 1) or leave it (n is -1).
 func (c *compiler) count(r *route, n int) {
 	for i := range c.gateway.features {
 		if count := c.gateway.features[i].count; count != nil {
 			count(c, r, n)
+		}
+	}
+	for _, rule := range r.rules {
+		if side := routeOf(rule); side != r {
+			c.count(side, n)
 		}
 	}
 }

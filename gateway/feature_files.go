@@ -83,7 +83,7 @@ func (c *compiler) noteEndpoints(r *route) {
 // instance left, its last endpoints count. forwarded is the request's path as the service would get it.
 func (t *Table) lacksEndpoint(r *route, matched *exchange.Request, forwarded []byte) bool {
 	if r.formerEndpoints == nil {
-		return r.planned.Cluster.HasSubsets && r.cluster.in(t).LacksEndpoint(matched, forwarded)
+		return r.planned.Cluster.HasSubsets && r.cluster.in(t).LacksEndpoint(r.planned, matched, forwarded)
 	}
 	e, _, err := r.formerEndpoints.Match(matched.Method, forwarded)
 	return e == nil && err == nil

@@ -74,7 +74,7 @@ func (g *Gateway) TakeResults(hosts []string) outage.Tally {
 	t := g.Table()
 	for _, rule := range g.metrics.usedRules {
 		r := routeOf(rule)
-		if live := t.routes.Get(r.planned.Key); live != r {
+		if live := t.routes.Get(r.planned.Key); live == nil || !slices.Contains(live.rules, rule) {
 			g.metrics.previousRoutes.Remember(*rule, live == nil)
 		} else if before := g.metrics.usedIn; before != t.trie && t.trie.Shadowing(rule) != nil && before.Shadowing(rule) == nil {
 			g.metrics.previousRoutes.Remember(*rule, true)

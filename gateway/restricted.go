@@ -96,6 +96,11 @@ func (t *Table) compiledRoute(planned *plan.Route) *route {
 	if r != nil && planned == r.Replaced() {
 		return r.replaced
 	}
+	if r != nil && r.planned != planned {
+		if at := slices.IndexFunc(r.rules, func(rule *routing.Rule) bool { return routeOf(rule).planned == planned }); at >= 0 {
+			return routeOf(r.rules[at]) // a side route
+		}
+	}
 	return r
 }
 

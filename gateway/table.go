@@ -56,7 +56,7 @@ type Table struct {
 type route struct {
 	id        string
 	planned   *plan.Route
-	rules     []*routing.Rule // the conditions by which requests match; exactly one, unless the route is invalid
+	rules     []*routing.Rule // the conditions by which requests match; one, unless it is invalid, and then those of its side routes
 	policy    routing.Policy
 	metrics   atomic.Pointer[routeMetrics] // nil until it is needed, see metrics.of
 	consumers pressure.ConsumerCache

@@ -91,6 +91,9 @@ func (r *Route) OverridesEndpoints() bool {
 // acceptTokensForEndpoints makes a route identify callers by their tokens, if endpoints of its clusters require that.
 func (p *planner) acceptTokensForEndpoints(r *Route, v *Result) {
 	needed := r.Cluster.ProtectsEndpoints() || slices.ContainsFunc(r.Split, (*ClusterRef).ProtectsEndpoints)
+	if s := r.side(); s != nil {
+		needed = s.service.protectedLists() != nil
+	}
 	if !needed || r.Invalid || r.OverridesEndpoints() || identifiesByToken(r) {
 		return
 	}

@@ -31,6 +31,9 @@ func (r *Route) Rules(value any) (rules []*routing.Rule) {
 		rule.Ranks = r.parts().service.ranks()
 		rule.Restricted = r.Restricted
 		rule.Managed = r.Spec.ManagedBy != ""
+		if s := r.side(); s != nil {
+			rule.Exclude(s.better)
+		}
 	}
 	return rules
 }

@@ -23,13 +23,15 @@ func preferTrusted(instances []*Instance) []*Instance {
 	return instances
 }
 
-// Trusted returns the announcement of a member that serves and doesn't belong to a read-only edge, or nil. All members
-// that serve have the same hosts and path.
-func (f *Service) Trusted() *spec.Instance {
-	for _, m := range f.Members {
-		if m.Why == "" && !m.readOnly() {
-			return m.Spec
-		}
+// Trusted returns an announcement for the service's route r and for each of its side routes, unless only the instances of read-only
+// edges serve them. All members that serve one route have the same hosts and path.
+func (f *Service) Trusted(r *Route) (all []*spec.Instance) {
+	at := slices.IndexFunc(f.Members, func(m Member) bool { return m.Why == "" && !m.readOnly() })
+	if at < 0 {
+		return nil
 	}
-	return nil
+	for _, other := range r.SideRoutes() {
+		all = append(all, other.side().leader.Spec)
+	}
+	return append(all, f.Members[at].Spec)
 }

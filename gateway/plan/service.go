@@ -24,6 +24,8 @@ type Service struct {
 	destinations   []Destination // the members that serve, by id
 	standbys       []*Standby
 	standbyMembers []Destination // the members that serve as standbys
+	sides          []*Side       // the definitions that have a side route
+	side           *Side         // set only in Side.service
 	unready        []*Instance   // the members that report that they are not ready
 	placeholders   []*Instance   // stand for the instances that are starting; they are not members
 	displaced      bool          // the cluster with its id discovers its instances, so no member serves
@@ -42,7 +44,8 @@ type Service struct {
 // reason why it is not, for users to read.
 type Member struct {
 	*Instance
-	Why string
+	Why          string
+	HasSideRoute bool // it is not elected, but serves hosts or paths of its own
 }
 
 func (p *planner) service(id string) *Service {
@@ -84,7 +87,7 @@ func (p *planner) validateService(key string) *Result {
 			f.placeholders = append(f.placeholders, i)
 			continue
 		}
-		m := Member{i, i.Problem}
+		m := Member{Instance: i, Why: i.Problem}
 		if m.Why == "" && f.displaced { // otherwise its route would lead to the discovered instances
 			m.Why = "cluster " + f.ID + " discovers its instances; announce another route id"
 		}
@@ -136,7 +139,7 @@ func (f *Service) applyElection(leader *Instance, route *spec.Route) {
 	f.elected = &definition{route: f.route}
 	f.sum = digestOf("fleet %s", spec.Encode(f.route))
 	f.destinations = make([]Destination, 0, len(f.Members))
-	var otherPrefix []*Member
+	var losers, otherPrefix []*Member
 	for i := range f.Members {
 		m := &f.Members[i]
 		if m.Why != "" {
@@ -144,6 +147,7 @@ func (f *Service) applyElection(leader *Instance, route *spec.Route) {
 		}
 		if m.shape != leader.shape {
 			m.Why = fmt.Sprintf("it announces %s, but instance %s announces %s", m.definition(), leader.name(), leader.definition())
+			losers = append(losers, m)
 			switch {
 			case !m.mayReplace(leader):
 			case segmentsOf(m.Spec.PathRemovePrefix) == segmentsOf(leader.Spec.PathRemovePrefix):
@@ -156,14 +160,12 @@ func (f *Service) applyElection(leader *Instance, route *spec.Route) {
 		d := m.destination()
 		d.Version = m.Spec.Version
 		d.Endpoints = f.EndpointsOf(m.Instance)
-		if list := d.Endpoints; list != nil && list.NeedsTokens && !slices.Contains(f.elected.protected, list.Digest) {
-			f.elected.protected = append(f.elected.protected, list.Digest)
-		}
-		f.elected.addRanks(m.Instance)
+		f.elected.add(m.Instance, d.Endpoints)
 		f.destinations = append(f.destinations, d)
 		f.sum.xor(m.sum)
 	}
 	f.addPrefixStandbys(otherPrefix, leader)
+	f.addSides(losers, leader)
 }
 
 func (i *Instance) destination() Destination {
@@ -236,7 +238,9 @@ func (f *Service) notice(key string) *spec.Fault {
 		names = append(names, "…")
 	}
 	state := "get no requests"
-	if f.standbys != nil && !f.electedCanServe() {
+	if f.sides != nil {
+		state = "are not elected"
+	} else if f.standbys != nil && !f.electedCanServe() {
 		state = "are not elected, and only standbys can serve"
 	}
 	return &spec.Fault{Key: key, Problem: fmt.Sprintf("%d of %d instances %s: %s", silent, len(f.Members), state, strings.Join(names, "; "))}

@@ -13,7 +13,7 @@ import (
 // This file handles standbys. The instances of a service may announce different definitions (hosts, path, prefix and access rules),
 // and an election picks one: the winner. For example, during a deploy the old instances announce /shop/{**rest}, and the new ones
 // add requireAuth. The instances that lose are standbys. They get a request only while no elected instance is usable, and only if
-// the request also meets their definition, here by having a token.
+// the request also meets their definition, here by having a token. For the requests that only their definition matches, see side_routes.go.
 
 // maxStandbys limits the standbys of a service. A deploy has one.
 const maxStandbys = 8
@@ -21,10 +21,14 @@ const maxStandbys = 8
 // Standby is a group of instances with the same definition, which has lost the election. While the winner has no usable instance,
 // they serve the requests that both definitions match. It is immutable.
 type Standby struct {
+	Side      *Side           // set if their definition has a side route
+	Endpoints *endpoints.List // nil if they accept all requests
+	onlySide  bool            // they get no requests but those of the side route
+
 	leader    *Instance        // the first instance, which represents the group
 	route     *spec.Route      // the route that they announce
 	matcher   *routing.Trie    // contains only that route
-	endpoints *endpoints.Table // nil if they accept all requests
+	endpoints *endpoints.Table // made from Endpoints
 	samePath  bool             // they announce the same path as the winner
 	tokens    *jwtauth.Rule    // nil if they require no token
 
@@ -35,9 +39,10 @@ type Standby struct {
 // mayReplace reports whether an instance that disagrees with the winner can be a standby. Their paths must overlap, and an instance
 // on a read-only node can stand in only for another such instance.
 func (i *Instance) mayReplace(winner *Instance) bool {
-	lessTrusted := i.readOnly() && !winner.readOnly()
-	return !lessTrusted && i.Spec.Path.Template().Overlaps(winner.Spec.Path.Template())
+	return !i.isLessTrusted(winner) && i.Spec.Path.Template().Overlaps(winner.Spec.Path.Template())
 }
+
+func (i *Instance) isLessTrusted(other *Instance) bool { return i.readOnly() && !other.readOnly() }
 
 // addStandby makes the member m a standby destination and appends note to m.Why, unless the service has too many standbys.
 func (f *Service) addStandby(m *Member, winner *Instance, note string) {
@@ -67,8 +72,8 @@ func (f *Service) standbyFor(i, winner *Instance) *Standby {
 	edit := s.matcher.Edit()
 	edit.Insert(routing.NewRule(f.ID, s.route, nil))
 	s.matcher = edit.Done()
-	if list := f.EndpointsOf(i); list != nil {
-		s.endpoints = endpoints.NewTable([]*endpoints.List{list})
+	if s.Endpoints = f.EndpointsOf(i); s.Endpoints != nil {
+		s.endpoints = endpoints.NewTable([]*endpoints.List{s.Endpoints})
 	}
 	if requiresToken(s.route) {
 		s.tokens = &jwtauth.Rule{Mode: spec.ModeRequired, Claims: i.Spec.Claims}
@@ -80,8 +85,10 @@ func (f *Service) standbyFor(i, winner *Instance) *Standby {
 // requiresToken reports whether an announced route requires a token.
 func requiresToken(r *spec.Route) bool { return r.RequireAuth || r.Auth != nil }
 
-// Matches reports whether the standby's definition has the host and the path of a request.
-func (s *Standby) Matches(q *routing.Request) bool { return s.matcher.Match(q).Rule != nil }
+// Matches reports whether the standby may stand in for the elected instances, and its definition has the host and the path of a request.
+func (s *Standby) Matches(q *routing.Request) bool {
+	return !s.onlySide && s.matcher.Match(q).Rule != nil
+}
 
 // IsCoveredBy reports whether a route checks the tokens that the standby requires.
 func (s *Standby) IsCoveredBy(r *Route) bool {
@@ -144,6 +151,10 @@ func (s *Standby) Accepts(r *Route, passed *endpoints.Endpoint, method string, t
 func (s *Standby) serves(r *Route) bool {
 	switch {
 	case r == nil || !s.IsCoveredBy(r):
+		return false
+	case r.side() != nil:
+		return r.side().leader.shape == s.leader.shape
+	case s.onlySide:
 		return false
 	case r.Layer == LayerAnnounced:
 		return slices.ContainsFunc(r.parts().standbys, s.hasShapeOf) || s.appearedFor(r)

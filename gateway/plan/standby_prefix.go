@@ -133,7 +133,7 @@ func (r *Route) isAnnouncedBy(c *Cluster) bool {
 // It returns nil if r needs no change, if those instances have announced another path, or if the target can't be converted (see
 // canRestore). r may be nil.
 func (c *Cluster) WithCurrentPrefix(r *Route) *Route {
-	if !r.isAnnouncedBy(c) || c.service == nil {
+	if !r.isAnnouncedBy(c) || c.service == nil || c.SideOf(r) != nil {
 		return nil
 	}
 	to, rare := c.service.route, r.parts()
@@ -143,7 +143,7 @@ func (c *Cluster) WithCurrentPrefix(r *Route) *Route {
 			if s.serves(r) {
 				return nil
 			}
-			if s.IsCoveredBy(r) && matchesAsMuch(s.route, r.Spec) {
+			if !s.onlySide && s.IsCoveredBy(r) && matchesAsMuch(s.route, r.Spec) {
 				to, rare.standbys = s.route, []*Standby{s}
 			}
 		}

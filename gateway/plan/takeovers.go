@@ -188,22 +188,24 @@ func (c *writeCheck) foreignRules() []foreignRule {
 	return c.rules
 }
 
-// rules returns the routing rules of the route in v, and of the file's route that it replaces, if any. The Value of each rule is a
+// rules returns the routing rules of the routes in v, and of the file's route that it replaces, if any. The Value of each rule is a
 // *Route with all the restrictions that apply to the rule's requests.
-func (v *Result) rules() []*routing.Rule {
-	switch {
-	case v.Route == nil:
+func (v *Result) rules() (rules []*routing.Rule) {
+	if v.Route == nil {
 		return nil
-	case v.Replaced == nil:
-		return v.Route.Rules(v.Route)
 	}
-	announced := v.Route
-	if v.Replaced.Restricted { // the restrictions apply to the service under any path
-		merged := *announced.WithRestrictionsOf(v.Replaced)
-		merged.Restricted = true
-		announced = &merged
+	for _, r := range append([]*Route{v.Route}, v.Route.SideRoutes()...) {
+		restricted := r
+		if v.Replaced != nil && v.Replaced.Restricted { // the restrictions apply to the service under any path
+			restricted = new(*r.WithRestrictionsOf(v.Replaced))
+			restricted.Restricted = true
+		}
+		rules = append(rules, r.Rules(restricted)...)
 	}
-	return append(v.Route.Rules(announced), v.Replaced.Rules(v.Replaced)...)
+	if v.Replaced != nil {
+		rules = append(rules, v.Replaced.Rules(v.Replaced)...)
+	}
+	return rules
 }
 
 // writtenRoute is a route that the writer has written, together with its rivals.

@@ -100,7 +100,7 @@ func (p *planner) setTokens(r *Route, clusters ...*Cluster) (problem string) {
 	if !set {
 		rule = jwtauth.Rule{Mode: spec.ModeOff}
 		for _, c := range clusters {
-			if c.guarded {
+			if c.guarded && c.SideOf(r) == nil {
 				rule.Mode = spec.ModeRequired
 				rule.Claims = append(rule.Claims, c.claims...)
 			}

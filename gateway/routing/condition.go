@@ -30,6 +30,7 @@ type Conditions struct {
 	// Listeners are the listeners on which the rule exists. Empty means the default listeners.
 	Listeners []spec.ListenerName
 	ending    ending
+	excluded  *Trie // see Rule.Exclude; nil for most rules
 }
 
 // ending is a rule's condition on the trailing slash of a path.
@@ -137,6 +138,14 @@ func (c *Conditions) count() int {
 	return n
 }
 
+// exclusions returns the number of rules whose requests are excluded.
+func (c *Conditions) exclusions() int {
+	if c == nil || c.excluded == nil {
+		return 0
+	}
+	return c.excluded.size
+}
+
 // conditionResult is the result of checking conditions. It identifies the first condition that failed. The zero value means that all
 // hold.
 type conditionResult struct {
@@ -152,6 +161,7 @@ const (
 	holds conditionKind = iota
 	methodFailed
 	slashFailed
+	isExcluded
 	clientFailed
 	headerFailed
 	queryFailed
@@ -178,10 +188,13 @@ func (c *Conditions) evaluateRest(r *Request) conditionResult {
 	return v
 }
 
-// evaluateRequest checks the trailing slash, the client's address, the headers and the query.
+// evaluateRequest checks the trailing slash, the exclusion, the client's address, the headers and the query.
 func (c *Conditions) evaluateRequest(r *Request) conditionResult {
 	if (c.ending == withSlash || c.ending == withoutSlash) && c.ending != endingOf(r.Path) {
 		return conditionResult{failed: slashFailed}
+	}
+	if c.excluded != nil && c.excluded.Match(r).Rule != nil {
+		return conditionResult{failed: isExcluded}
 	}
 	if len(c.Clients) > 0 && !c.AdmitsClient(r) {
 		return conditionResult{failed: clientFailed}
@@ -328,6 +341,8 @@ func (c *Conditions) explain(v conditionResult, r *Request) string {
 		return fmt.Sprintf("method %s is not %s", r.Method, strings.Join(c.Methods, " or "))
 	case slashFailed:
 		return "the trailing slash differs, and exactPath is set"
+	case isExcluded:
+		return "a definition of its service that ranks higher in the election matches too"
 	case inactive:
 		return c.Schedule.WhyInactive(r.Now())
 	case clientFailed:
@@ -376,7 +391,7 @@ func (c *Conditions) implies(d *Conditions) bool {
 	}
 	c = cmp.Or(c, &Conditions{})
 	return impliesMethods(c.Methods, d.Methods) && impliesClients(c.Clients, d.Clients) && c.Schedule.within(d.Schedule) &&
-		(d.ending == anyEnding || d.ending == c.ending) &&
+		(d.ending == anyEnding || d.ending == c.ending) && (d.excluded == nil || d.excluded == c.excluded) &&
 		includes(c.Headers, d.Headers, strings.EqualFold) && includes(c.Query, d.Query, func(a, b string) bool { return a == b })
 }
 

@@ -35,7 +35,9 @@ func (c *Cluster) explainSubset(f *Forward, x *exchange.Exchange, route *plan.Ro
 		errcode.NoDestination.Predict(x, c.lacksVersion(s.version))
 		return c.selectDestinationsByGrades(slices.Repeat([]int{gradeNone}, len(c.destinations)), time.Now())
 	}
-	if s.onlyStandbys {
+	if c.Planned.SideOf(route) != nil {
+		x.DryRun.Note("the elected definition doesn't match, so only the instances that announce this host and path are used")
+	} else if s.onlyStandbys {
 		x.DryRun.Note("no elected instance can serve, so the path has the prefix of a standby")
 	}
 	if e := s.endpoint; e != nil {

@@ -78,10 +78,11 @@ func (s *subsets) accepting(r *exchange.Request, route *plan.Route, e *endpoints
 }
 
 // another returns the index of a destination that has not been tried, or -1. err is the result of the last attempt.
-// The request moves to a standby only if that attempt reached no destination. A full destination or a failed response is not enough.
+// The request moves to a standby only if that attempt reached no destination. A full destination or a failed response is not enough,
+// except for a side route, which has only standbys.
 func (t *attempting) another(tried []int, err error) int {
 	next := t.l.after(tried, &t.x.Request)
-	if next < 0 || t.l.sticky[next] || t.c.Planned.Destinations[next].Standby == nil {
+	if next < 0 || t.l.sticky[next] || t.c.Planned.Destinations[next].Standby == nil || t.c.Planned.SideOf(t.policy.route) != nil {
 		return next
 	}
 	if noDestinationReached(err) && err != errFull {

@@ -81,7 +81,8 @@ func (c *Cluster) Live() (n int) {
 	c.start()
 	lastResorts := 0
 	for i, d := range c.destinations {
-		isIdleStandby := c.Planned.Destinations[i].Standby != nil && c.CanUse(nil)
+		standby := c.Planned.Destinations[i].Standby
+		isIdleStandby := standby != nil && standby.Side == nil && c.CanUse(nil)
 		isHealthy := d.status.Value() != plan.StatusUnhealthy && d.health.State().Usable() && !d.health.Refuses()
 		switch {
 		case isIdleStandby || !isHealthy || d.weight <= 0 || d.pool.unreachable != nil:

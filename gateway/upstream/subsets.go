@@ -19,6 +19,8 @@ type subsets struct {
 	timeoutCap time.Duration
 	standbys   []*plan.Standby
 	planned    *plan.Cluster
+	sides      map[*plan.Side]*subsets // the subsets for the requests of each side route
+	isSide     bool
 }
 
 // serviceVersion describes the destinations that have the same version.
@@ -36,23 +38,48 @@ func newSubsets(planned *plan.Cluster, settings *plan.Settings, before *Cluster)
 	}
 	header := planned.Policy.Versions.HeaderName()
 	s := &subsets{
-		header: header, versions: map[string]*serviceVersion{"": {}}, standbys: planned.Standbys(), planned: planned,
+		header: header, sides: map[*plan.Side]*subsets{}, standbys: planned.Standbys(), planned: planned,
 		timeoutCap: plan.FirstSet(spec.DefaultTimeoutCap, settings.Timeouts.Cap),
 	}
 	if header != "" {
 		s.defaultVersion = planned.Policy.Versions.Default
 	}
-	for _, d := range planned.Destinations {
-		if d.Standby != nil {
+	s.fill(nil, before)
+	for _, standby := range s.standbys {
+		if side := standby.Side; side != nil && s.sides[side] == nil {
+			own := *s
+			own.isSide = true
+			own.fill(side, before)
+			s.sides[side] = &own
+		}
+	}
+	return s
+}
+
+// fill sets s.versions from the destinations of a side route, or from the others that are no standbys if side is nil.
+func (s *subsets) fill(side *plan.Side, before *Cluster) {
+	s.versions = map[string]*serviceVersion{"": {}}
+	for _, d := range s.planned.Destinations {
+		list := d.Endpoints
+		if side != nil && d.Standby != nil && d.Standby.Side == side {
+			list = d.Standby.Endpoints
+		} else if side != nil || d.Standby != nil {
 			continue
 		}
-		s.add("", d.Endpoints)
-		if header != "" {
-			s.add(d.Version, d.Endpoints)
+		s.add("", list)
+		if s.header != "" {
+			s.add(d.Version, list)
 		}
 	}
 	for _, v := range s.versions {
 		v.mergeLists(before)
+	}
+}
+
+// of returns the subsets for the requests of a route, which may be nil.
+func (s *subsets) of(route *plan.Route) *subsets {
+	if side := s.planned.SideOf(route); side != nil {
+		return s.sides[side]
 	}
 	return s
 }
@@ -90,7 +117,7 @@ type subset struct {
 	version      string              // "": all versions
 	endpoint     *endpoints.Endpoint // nil: only destinations without a list
 	standbys     uint64              // bit i is set if subsets.standbys[i] may receive the request
-	onlyStandbys bool                // the request has the path for a standby with its own prefix
+	onlyStandbys bool                // the request has a side route, or the path for a standby with its own prefix
 }
 
 func (s subset) includes(d *plan.Destination, standbys []*plan.Standby) bool {

@@ -51,6 +51,7 @@ func (s *subsets) vary(x *exchange.Exchange) {
 // responded. route is nil for the gateway's own requests, which get the default version.
 func (s *subsets) admit(x *exchange.Exchange, route *plan.Route) (found subset, exists, ok bool) {
 	requested := s.requested(&x.Request, route)
+	s = s.of(route)
 	v := s.version(requested)
 	if v == nil {
 		return subset{version: cmp.Or(string(requested), s.defaultVersion)}, false, true
@@ -63,8 +64,11 @@ func (s *subsets) admit(x *exchange.Exchange, route *plan.Route) (found subset, 
 func (s *subsets) find(x *exchange.Exchange, v *serviceVersion, route *plan.Route) (_ subset, ok bool) {
 	standby := s.planned.PrefixStandby(route)
 	ownPrefix := standby != nil
+	if s.isSide {
+		standby = nil // v has the endpoints of the side route's own instances
+	}
 	e, ok := v.match(x, standby.ElectedTarget(x.Request.Target))
-	return subset{v.name, e, s.accepting(&x.Request, route, e, ownPrefix), ownPrefix}, ok
+	return subset{v.name, e, s.accepting(&x.Request, route, e, ownPrefix), ownPrefix || s.isSide}, ok
 }
 
 // destinationSetFor returns the destination set that send would use for a request, or nil if it would use none. It doesn't check access.
@@ -72,11 +76,12 @@ func (c *Cluster) destinationSetFor(r *exchange.Request, route *plan.Route) *des
 	if c.subsets == nil {
 		return c.destinationSet.Load()
 	}
-	v := c.subsets.version(c.subsets.requested(r, route))
+	all := c.subsets.of(route)
+	v := all.version(all.requested(r, route))
 	if v == nil {
 		return nil
 	}
-	s, ok := c.subsets.find(&exchange.Exchange{Request: exchange.Request{Method: r.Method, Target: r.Target}}, v, route)
+	s, ok := all.find(&exchange.Exchange{Request: exchange.Request{Method: r.Method, Target: r.Target}}, v, route)
 	if !ok {
 		return nil
 	}
@@ -101,8 +106,8 @@ func (s *subsets) version(requested []byte) *serviceVersion {
 
 // LacksEndpoint reports whether a cluster with subsets would refuse a request, because no endpoint has its method and
 // the forwarded path.
-func (c *Cluster) LacksEndpoint(r *exchange.Request, forwarded []byte) bool {
-	v := c.subsets.version(r.Fields.Joined(c.subsets.header))
+func (c *Cluster) LacksEndpoint(route *plan.Route, r *exchange.Request, forwarded []byte) bool {
+	v := c.subsets.of(route).version(r.Fields.Joined(c.subsets.header))
 	if v == nil || v.endpoints == nil || v.unlisted {
 		return false
 	}

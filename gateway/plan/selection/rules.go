@@ -150,8 +150,9 @@ func (t *Table) standbys(q *routing.Request, r *Result) uint64 {
 	if ref == nil || !ref.HasSubsets || t.Plan.Counts.WithStandby == 0 || t.HealthOf == nil {
 		return 0
 	}
-	all, health := t.Plan.Resolve(ref).Standbys(), t.HealthOf(r.Rule)
-	if all == nil || health == nil {
+	c := t.Plan.Resolve(ref)
+	all, health := c.Standbys(), t.HealthOf(r.Rule)
+	if all == nil || health == nil || c.SideOf(r.Route) != nil {
 		return 0
 	}
 	var covered, stricter, ownPrefix uint64
