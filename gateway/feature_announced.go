@@ -59,7 +59,8 @@ func (g *Gateway) Instances() []InstanceStatus {
 					s.Use, s.Why = upstream.UseNo, preceded
 				}
 			}
-			if m.Why != "" && uses[m.ID].Use == upstream.UseYes && unused+preceded == "" {
+			standsIn := m.Why != "" && uses[m.ID].Use == upstream.UseYes && preceded == ""
+			if (standsIn || (m.HasSideRoute && uses[m.ID].Use != upstream.UseNo)) && unused == "" {
 				s.Serves, s.Use = true, upstream.UseYes
 			}
 			s.Use = cmp.Or(s.Use, upstream.UseNo)
@@ -274,7 +275,7 @@ func (g *Gateway) collectAnnounced(ch chan<- prometheus.Metric) {
 	for _, v := range t.plan.Results.Under(plan.InstancePrefix) {
 		excluded := 0
 		for _, m := range v.Service.Members {
-			if m.Why != "" {
+			if m.Why != "" && !m.HasSideRoute {
 				excluded++
 			}
 			counts[instanceState(m)]++
@@ -291,7 +292,7 @@ func (g *Gateway) collectAnnounced(ch chan<- prometheus.Metric) {
 // instanceState returns the value of the label state with which grapevine_announced_instances counts an instance.
 func instanceState(m plan.Member) string {
 	switch {
-	case m.Why != "":
+	case m.Why != "" && !m.HasSideRoute:
 		return "excluded"
 	case m.Draining():
 		return "draining"

@@ -21,6 +21,8 @@ func (g *Gateway) forwardAuthFeature() feature {
 		count: func(c *compiler, r *route, n int) {
 			if n < 0 {
 				c.release(r.ownAuthCluster())
+			}
+			if n < 0 && !r.planned.IsSideRoute() { // those share r.replaced
 				c.release(r.replaced.ownAuthCluster())
 			}
 		},

@@ -52,6 +52,7 @@ func (r *seedRun) configure() {
 	r.openBill()
 	r.useAuthority()
 	first.MustSet("gateway/config/auth", fmt.Sprintf(`{"providers":{"main":{"authority":%q,"requireHttpsMetadata":false}}}`, r.origin.URL))
+	first.MustSet("gateway/routes/jobs", respond("/jobs/{**rest}", "none"))
 	first.MustSet("gateway/routes/private", `{"path":"/private","respond":{"body":"in"},"requireAuth":true}`)
 	r.promises.newest = first.MustSet("gateway/routes/cached", fmt.Sprintf(`{"path":"/cached/{**rest}","backends":[%q],"cache":{}}`, r.origin.URL))
 	token := r.origin.Token(nil)

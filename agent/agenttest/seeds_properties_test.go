@@ -24,6 +24,7 @@ const (
 	largeWritesSucceed  = "a large write succeeds if all links work"
 	lagIsReported       = "a node that is behind raises an alarm"
 	servicesAreKept     = "a node that is cut off keeps reachable services"
+	servicesAgree       = "all nodes give the same answer for a service"
 	clusterRecovers     = "the cluster recovers after healing"
 	successIsTrue       = "success for all nodes is true on all"
 	purgesArrive        = "a purge reaches every node with a path"

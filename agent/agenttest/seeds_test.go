@@ -31,6 +31,7 @@ import (
 //
 // A model of the network decides what each node must achieve while the faults last. After the last fault, all nodes must
 // accept writes, and have no alarm, all voters, an exact queue, the exact bill and a certificate for each host.
+// They and a new node must give the same answer for each service that has run.
 //
 // A seed determines the cluster and the random choices. Only with make seeds does it also determine the order of goroutines.
 //
@@ -205,11 +206,13 @@ func (r *seedRun) play(t *testing.T) {
 		}
 		r.round()
 	}
+	r.endJobs()
 	r.healAll()
 	r.checkHealed()
 	r.checkWhole()
 	r.checkBill()
 	r.checkPlacesReturned()
+	r.checkJobs()
 }
 
 // size returns the number of nodes. Most clusters are small, because the cost grows faster than the size.
@@ -279,10 +282,12 @@ func (r *seedRun) form(size, capable int) {
 func (r *seedRun) round() {
 	for range 1 + r.random.IntN(2) {
 		r.observeVoters()
+		r.changeJobs()
 		r.step(&r.dueFaults, func(p seedProfile) []func(*seedRun) { return p.faults })
 		r.pause(anyOf(r, []time.Duration{r.between(0, 2*time.Second), r.between(2*time.Second, 12*time.Second), r.between(12*time.Second, 35*time.Second)}))
 		for range 1 + r.random.IntN(3) {
 			r.step(&r.dueOperations, func(p seedProfile) []func(*seedRun) { return p.operations })
+			r.changeJobs()
 			r.pause(r.between(0, 3*time.Second))
 		}
 	}

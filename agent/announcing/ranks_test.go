@@ -8,8 +8,11 @@ import (
 	"time"
 
 	"grapevine/agent/announcing"
+	"grapevine/gateway/gatewaytest"
+	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
+	"grapevine/kv"
 )
 
 // ranked announces ROUTE/INSTANCE for some hosts, and checks its stored ranks.
@@ -106,5 +109,18 @@ func TestInvalidRanksAndPlaceholders(t *testing.T) {
 	for more, want := range map[string]string{`"ranks":[{"route":"shop"}]`: "can only be set by the agent", `"starting":true`: "neither an address nor a tunnel"} {
 		_, err := announcing.Parse([]byte(`{"routeId":"shop","path":"/shop","address":"http://10.0.0.5:80",` + more + `}`))
 		testutil.Contains(t, fmt.Sprint(err), want)
+	}
+}
+
+func TestRecordKeepsTheRankOfAServiceThatIsExpectedBack(t *testing.T) {
+	for state, want := range map[string]string{"down": "shop=0 blog=1", "maintained": "shop=0 blog=1", "referenced": ""} {
+		bubble(t, func(t *testing.T, n *node) {
+			const key = plan.ServicePrefix + "shop"
+			n.ranked("other/1", "b.test", "")
+			gatewaytest.Apply(t, n.store, kv.Put(key, fmt.Appendf(nil, `{"route":{"hosts":["a.test"],"path":"/x/{**r}","cluster":"shop"},%q:true}`, state)))
+			n.ranked("blog/1", "a.test", want).Close()
+			gatewaytest.Apply(t, n.store, kv.Put(key, []byte(`{"ended":1}`)))
+			n.ranked("blog/2", "a.test", "")
+		})
 	}
 }

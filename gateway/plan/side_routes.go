@@ -104,6 +104,9 @@ func (p *planner) validateAnnouncedRoutes(key string, f *Service, v *Result) {
 // SideRoutes returns the side routes of an announced route. They have its id and its cluster.
 func (r *Route) SideRoutes() []*Route { return r.parts().sides }
 
+// IsSideRoute reports whether r is among the SideRoutes of another route.
+func (r *Route) IsSideRoute() bool { return r.side() != nil }
+
 // side returns the definition of which r is the side route, or nil. r may be nil.
 func (r *Route) side() *Side {
 	if r == nil || r.rare == nil || r.rare.service == nil {

@@ -249,10 +249,12 @@ func TestConflictingInstances(t *testing.T) {
 			if i.started != "" {
 				fields = append(fields, "startedAt", fmt.Sprintf("%q", i.started))
 			}
-			a.Announce("r/"+i.id, i.path, "http://"+i.id+".test:1", fields...)
 			if i.path == tt.winner {
 				agree++
+			} else { // otherwise it would serve its own path
+				fields = append(fields, "weight", "0")
 			}
+			a.Announce("r/"+i.id, i.path, "http://"+i.id+".test:1", fields...)
 		}
 		row := a.Row(t, "r", "announced")
 		c, _ := a.Gateway.Table().Cluster("r")

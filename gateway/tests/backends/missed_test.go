@@ -68,7 +68,7 @@ func TestNodeThatStartsKnowsTheServicesThatAreDown(t *testing.T) {
 		s.restart()
 		s.wantAfter(time.Minute, plan.ServiceDown, keptFromSite)
 		s.dismiss("shop")
-		if records := s.Gateway.Table().ServiceRecords(); len(records) > 0 {
+		if records := s.Gateway.Table().ServiceRecords(); plan.HasDefinition(records["shop"]) {
 			s.T.Errorf("after a dismissal, it still needs %s", records)
 		}
 	})

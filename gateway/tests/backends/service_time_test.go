@@ -117,7 +117,7 @@ func TestClusterStaysWhileARouteRefersToIt(t *testing.T) {
 		s.restart()
 		s.Do(s.Check(kv.Put("gateway/routes/own", []byte(gatewaytest.OnCluster("/edited", "shop")))))
 		s.Delete("gateway/routes/own")
-		if records := s.Gateway.Table().ServiceRecords(); len(records) > 0 {
+		if records := s.Gateway.Table().ServiceRecords(); plan.HasDefinition(records["shop"]) {
 			s.T.Errorf("still needs %s", records)
 		}
 		s.Delete(plan.ServicePrefix + "shop")
