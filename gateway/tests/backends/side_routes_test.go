@@ -17,12 +17,8 @@ func announceAt(a *gatewaytest.Announcer, version, path string, pairs ...string)
 // wantAt checks the body of a response, or its status if that is not 200.
 func wantAt(t *testing.T, f *gatewaytest.Fixture, host, target, want string, fields ...string) {
 	t.Helper()
-	request := "GET " + target + " HTTP/1.1\r\nHost: " + host + "\r\n"
-	for _, field := range fields {
-		request += field + "\r\n"
-	}
 	for range 3 {
-		answer := f.Raw(request + "\r\n")
+		answer := f.Get(target, append(fields, "Host: "+host)...)
 		got := answer.Body
 		if answer.StatusCode != http.StatusOK {
 			got = fmt.Sprint(answer.StatusCode)
@@ -57,15 +53,15 @@ func TestLosingDefinitionKeepsItsOwnPaths(t *testing.T) {
 	f := gatewaytest.Start(t, "")
 	a := gatewaytest.AnnounceTo(t, f)
 	announceAt(a, "v1", "/old/{**rest}", "pathRemovePrefix", `"/old"`)
-	announceAt(a, "v2", "/{any}/api/cart")
-	announceAt(a, "v3", "/new/{**rest}")
+	announceAt(a, "v2", "/new/api/cart", "hosts", `["a.test","b.test"]`)
+	announceAt(a, "v3", "/new/{**rest}", "hosts", `["a.test"]`)
 	wantAt(t, f, "a.test", "/old/x", "v1 /x")
-	wantAt(t, f, "a.test", "/old/api/cart", "v2 /old/api/cart")
+	wantAt(t, f, "b.test", "/new/api/cart", "v2 /new/api/cart")
 	wantAt(t, f, "a.test", "/new/api/cart", "v3 /new/api/cart") // although the path of v2 is more specific
 
-	announceAt(a, "v3", "/new/{**rest}", "weight", "0")
+	announceAt(a, "v3", "/new/{**rest}", "hosts", `["a.test"]`, "weight", "0")
 	wantAt(t, f, "a.test", "/new/api/cart", "v2 /new/api/cart")
-	if got := f.Get("/new/x"); got.Body == "v1 /x" || got.Body == "v1 /new/x" {
+	if got := f.Get("/new/x", "Host: a.test"); got.Body == "v1 /x" || got.Body == "v1 /new/x" {
 		t.Errorf("an instance got a path that it has not announced: %q", got.Body)
 	}
 }
