@@ -47,6 +47,7 @@ func TestNodesAgreeAfterMissingTheOrderOfChanges(t *testing.T) {
 			})
 		}, "v2.test", "site"},
 		{"the leader doesn't know the stopped service", "", func(d *pausedDeploys) {
+			d.interval = 500 * time.Millisecond
 			d.without(d.leader, func() { d.settled(d.announce("1.0.0", "a.test"), "drain", "end") })
 			d.maintain("gateway/maintenance/shop")
 		}, "a.test", "maintenance"},
