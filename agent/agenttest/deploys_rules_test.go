@@ -156,7 +156,12 @@ func (d *deploys) mustServe(elected *shopVersion, q shopRequest) string {
 }
 
 func (d *deploys) mayServe(i *shopInstance, elected *shopVersion, q shopRequest) bool {
-	if i.Unready || i.RequireAuth || elected.RequireAuth || !i.matches(q) || i.Remove != elected.Remove {
+	switch {
+	case i.Unready || i.RequireAuth || !i.matches(q):
+		return false
+	case !elected.matches(q): // only its own definition counts
+		return true
+	case elected.RequireAuth || i.Remove != elected.Remove:
 		return false
 	}
 	return i.shopVersion == elected || !d.has(func(other *shopInstance) bool { return other.shopVersion == elected && other.isHealthy() })

@@ -12,6 +12,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/problemlist"
 	"grapevine/gateway"
+	"grapevine/gateway/plan"
 	"grapevine/internal/testing/kvtest"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
@@ -134,7 +135,7 @@ func TestHealthyMonthHasNoOutage(t *testing.T) {
 		s.repair()
 		s.call(n, "POST", "/v1/access", `{"name":"lasting","role":"read"}`)
 		s.staysCalm(30)
-		before := n.Store.View().Len()
+		before := keysBesideStops(n.Store.View())
 		for week := range weeks {
 			for _, event := range s.random.Perm(7) {
 				t.Logf("week %d, event %d", week, event)
@@ -146,14 +147,25 @@ func TestHealthyMonthHasNoOutage(t *testing.T) {
 		time.Sleep(48 * time.Hour) // the last tokens expire
 		n.Start()
 		s.AwaitLeader(time.Minute)
-		time.Sleep(time.Hour + time.Minute) // the records of the previews that were down expire
+		time.Sleep(time.Hour + time.Minute) // the previews that were down are forgotten
 		s.call(n, "POST", "/v1/tokens/prune?dryRun=1", "{}")
-		grown := n.Store.View().Len()
+		grown := keysBesideStops(n.Store.View())
 		s.call(n, "POST", "/v1/tokens/prune", "{}")
-		if after := n.Store.View().Len(); after != before || grown != before+2*weeks {
+		if after := keysBesideStops(n.Store.View()); after != before || grown != before+2*weeks {
 			t.Errorf("%d keys at first, %d after the month, and %d after pruning", before, grown, after)
 		}
 	})
+}
+
+// keysBesideStops counts the keys of a view, except the records of stopped services. Those stay until their limit is reached.
+func keysBesideStops(view kv.View) int {
+	n := view.Len()
+	for entry := range view.Under(plan.ServicePrefix) {
+		if !plan.HasDefinition(entry.Value) {
+			n--
+		}
+	}
+	return n
 }
 
 func TestOutageBehindACatchAllIsDismissedOnAllNodes(t *testing.T) {
