@@ -46,6 +46,28 @@ var acceptedChanges = []change{
 			return false
 		},
 	},
+	{
+		what: "to take a service's old host or path out of use", needsAction: true, reason: correctedResult,
+		matches: difference.isForOneOfTwoDefinitions,
+	},
+}
+
+// isForOneOfTwoDefinitions reports whether the request has the path of an instance, and another instance of that service lacks the
+// path or has other hosts.
+func (d difference) isForOneOfTwoDefinitions() bool {
+	sent, _ := url.PathUnescape(d.request.uri) // an invalid path reaches no route
+	hasPath := func(instance object) bool {
+		return strings.Contains(sent, strings.TrimSuffix(instance["path"].(string), "/{**rest}"))
+	}
+	for _, own := range d.scenario.announcements {
+		lacksRequest := func(other object) bool {
+			return other["routeId"] == own["routeId"] && (!hasPath(other) || compact(other["hosts"]) != compact(own["hosts"]))
+		}
+		if !d.request.late && hasPath(own) && slices.ContainsFunc(d.scenario.announcements, lacksRequest) {
+			return true
+		}
+	}
+	return false
 }
 
 // hasOtherGuard reports whether a route with a check has the path of the request, although the request is meant for another one.

@@ -249,7 +249,7 @@ func (s *scenario) addAnnouncements() {
 		}
 		s.announce(id, pick(s.values, "/"+id, "/"+id, "/r3/x"), address)
 	}
-	if s.chance(0.3) { // a second definition of the route; only one is served
+	if s.chance(0.3) { // a second definition of the route
 		s.announce("stock", "/stock/x", s.secure)
 	}
 }
