@@ -158,7 +158,7 @@ func (t *Table) announcedHosts(section *spec.ACME) (hosts []spec.Host) {
 	}
 	for _, v := range t.plan.Results.Under(plan.InstancePrefix) {
 		instance, r := v.Service.Trusted(), t.plan.Results.Get(plan.RoutePrefix+v.Service.ID).GetRoute()
-		if instance == nil || len(instance.Hosts) == 0 || !servesOwnInstances(r) {
+		if instance == nil || len(instance.Hosts) == 0 || !servesOwnInstances(r) || (r.HasSettings() && !r.Spec.OnDefaultListener()) {
 			continue
 		}
 		granted := slices.ContainsFunc(t.plan.Settings.Grants(), func(g spec.Grant) bool { return g.Covers(v.Service.ID, instance) })

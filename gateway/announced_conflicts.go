@@ -129,7 +129,7 @@ func noteElected(reasons map[kv.Key]string, f *plan.Service, why string) (noted 
 // problemForServices returns why a route is invalid, in a form that services may see. The problem of a configured route is withheld,
 // because it may quote an operator's values.
 func problemForServices(r *plan.Route) string {
-	if r.Layer == plan.LayerAnnounced {
+	if r.Origin() == plan.LayerAnnounced {
 		return r.Problem
 	}
 	return "agent status shows the reason to operators"

@@ -86,7 +86,7 @@ func (t *Table) liveClusters(yield func(source string, c *upstream.Cluster) bool
 	}
 	for _, r := range t.routes.Under("") {
 		for _, c := range [...]*upstream.Cluster{r.cluster.ownCluster(), r.ownAuthCluster(), r.ownMirror} {
-			if c != nil && !yield(r.planned.Layer, c) {
+			if c != nil && !yield(r.planned.Origin(), c) {
 				return
 			}
 		}

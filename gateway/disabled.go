@@ -10,12 +10,19 @@ import (
 // StateDisabled is the state of a route with enabled=false, in a RouteStatus and in a Candidate.
 const StateDisabled = "disabled"
 
-// DisabledRoutes lists the routes that Routes leaves out because they are disabled, by id.
+// DisabledRoutes lists the routes that Routes leaves out because they are disabled or wait for their service, by id.
 func (t *Table) DisabledRoutes() (rows []RouteStatus) {
 	for _, v := range t.plan.Results.Under(plan.RoutePrefix) {
 		if v.Disabled != nil {
 			row := statusOf(v.Disabled)
 			row.State, row.ServingRev = StateDisabled, ""
+			rows = append(rows, row)
+		} else if v.Waits() {
+			row := statusOf(v.Settings)
+			row.Target = "cluster " + row.ID
+			if row.Problem == "" {
+				row.State, row.Problem = stateWaiting, plan.WaitsFor(row.ID)
+			}
 			rows = append(rows, row)
 		}
 	}

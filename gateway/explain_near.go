@@ -98,7 +98,7 @@ func (t *Table) near(q Question, e *Explanation) (list []NearRoute) {
 
 // usesVariables reports whether a route comes from a static file and contains variables, whose values an explanation must not reveal.
 func (t *Table) usesVariables(r *route) bool {
-	return r.planned.Layer == plan.LayerStatic && len(t.plan.Static.Variables()) > 0 && t.plan.Static.UsesVariables(r.planned.Key)
+	return r.planned.Origin() == plan.LayerStatic && len(t.plan.Static.Variables()) > 0 && t.plan.Static.UsesVariables(r.planned.Key)
 }
 
 // compare returns how the route r differs from the request. If lenient is set, a host or segment that resembles the request's adds less

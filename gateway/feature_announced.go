@@ -171,7 +171,7 @@ func (g *Gateway) Effective(routeID string) (route json.RawMessage, notices []st
 	}
 	hide := strings.NewReplacer().Replace
 	if r := t.routes.Get(plan.RoutePrefix + routeID); r != nil {
-		if r.planned.Layer == plan.LayerStatic {
+		if r.planned.Origin() == plan.LayerStatic {
 			hide = t.plan.Static.HideVariables().Replace
 		}
 		route = spec.Encode(visibleToServices(r.planned, hide))
@@ -223,6 +223,7 @@ func visibleToServices(r *plan.Route, hide func(string) string) *spec.Route {
 		visible.Hosts = append(visible.Hosts, spec.Host(hide(string(host))))
 	}
 	if r.Layer == plan.LayerAnnounced {
+		s = r.AsAnnounced()
 		visible.Meta = s.Meta
 		if s.Auth != nil && len(s.Auth.Claims) > 0 {
 			visible.Auth = &spec.RouteAuth{Claims: s.Auth.Claims}

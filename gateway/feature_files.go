@@ -22,7 +22,7 @@ func (g *Gateway) filesFeature() feature {
 		begin: func(c *compiler) { c.static, c.pageRoutes = c.previous.static, c.previous.pageRoutes },
 		route: func(c *compiler, r, _ *route) {
 			if s := r.planned.Spec; !r.planned.Invalid && (s.Static != nil || s.StaticFirst != nil || s.SendFile != nil) {
-				locate := c.locate(r.planned.Layer)
+				locate := c.locate(r.planned.Origin())
 				r.files, r.firstFiles, r.namedFiles = files.New(s, locate), files.NewFirst(s, locate), files.NewNamed(s.SendFile, locate)
 			}
 			if r.planned.Layer == plan.LayerAnnounced && r.cluster != nil {
@@ -148,7 +148,7 @@ func (g *Gateway) errorPagesFeature() feature {
 		},
 		route: func(c *compiler, r, _ *route) {
 			if r.pages = c.pages; r.planned.Spec.ErrorPages != nil && !r.planned.Invalid {
-				r.pages = errorpages.New(r.planned.Spec.ErrorPages, c.locate(r.planned.Layer), g.logger)
+				r.pages = errorpages.New(r.planned.Spec.ErrorPages, c.locate(r.planned.Origin()), g.logger)
 			}
 		},
 	}

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"grapevine/gateway/plan"
@@ -35,31 +36,38 @@ func (c *compiler) findMissedServices() {
 		before = *c.previous.missed
 	}
 	rules, byID := before.rules.Edit(), before.byID.Edit()
-	c.each(plan.InstancePrefix, func(key string, now *plan.Result) {
+	update := func(key string, now *plan.Result) {
 		id := plan.IDOf(key)
 		if old := byID.Get(id); old != nil {
 			rules.Remove(old.rule)
 			byID.Del(id)
 		}
 		if f := now.GetService(); f.Missed() != nil {
-			s := newMissedService(f)
+			s := newMissedService(f, c.plan.Results.Get(plan.RoutePrefix+id))
 			rules.Insert(s.rule)
 			byID.Set(id, s)
 		}
-	})
+	}
+	c.each(plan.InstancePrefix, update)
+	for _, change := range c.plan.Changes { // the settings of a missed service may have changed
+		if id, isRoute := strings.CutPrefix(change.Key, plan.RoutePrefix); isRoute && byID.Get(id) != nil {
+			update(change.Key, c.plan.Results.Get(plan.InstancePrefix+id))
+		}
+	}
 	if byID.Len() > 0 {
 		c.missed = &missedServices{rules.Done(), byID.Now()}
 	}
 }
 
-func newMissedService(f *plan.Service) *missedService {
+// newMissedService returns the entry for f. own is the result for the route with its id, or nil.
+func newMissedService(f *plan.Service, own *plan.Result) *missedService {
 	s := &missedService{service: f}
-	s.rule = routing.NewRule(f.ID, f.Missed(), s)
+	s.rule = routing.NewRule(f.ID, own.Adjusted(f.Missed()), s)
 	s.rule.Announced = true
 	s.route = route{id: f.ID, planned: &plan.Route{Layer: plan.LayerAnnounced}, routeState: new(routeState)}
 	s.route.formerEndpoints = f.FormerEndpoints()
 	if s.route.formerEndpoints != nil {
-		s.route.endpointPath = action.NewTarget(f.Missed())
+		s.route.endpointPath = action.NewTarget(own.Adjusted(f.Missed()))
 	}
 	return s
 }
@@ -79,7 +87,8 @@ func (t *Table) missedBy(q *routing.Request, taken *routing.Rule) *route {
 	first.Value.(*missedService).noteRequest()
 	for _, c := range t.missed.rules.Candidates(q) {
 		s := c.Rule.Value.(*missedService)
-		isReplaced := t.plan.Results.Get(plan.RoutePrefix+s.service.ID) != nil
+		own := t.plan.Results.Get(plan.RoutePrefix + s.service.ID)
+		isReplaced := own != nil && !own.Waits()
 		if taken != nil && s.rule.Outranks(taken, q.Host) && !isReplaced && !s.service.IsReleased() {
 			return &s.route
 		}

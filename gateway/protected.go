@@ -57,6 +57,9 @@ type guardReport struct {
 
 	findUndecided sync.Once
 	undecided     finding.Alarms
+
+	findUnfollowed sync.Once
+	unfollowed     finding.Alarms
 }
 
 // nextGuardReport returns the report for the new table.
@@ -80,4 +83,11 @@ func (t *Table) UndecidedPaths() finding.Alarms {
 	report := t.guardReport
 	report.findUndecided.Do(func() { report.undecided = analysis.UndecidedPaths(t.ChangeSince(t)) })
 	return slices.Clone(report.undecided)
+}
+
+// UnfollowedServices returns alarms for the restrictions that wait for a service, and for the hosts and paths that stored copies hide.
+func (t *Table) UnfollowedServices() finding.Alarms {
+	report := t.guardReport
+	report.findUnfollowed.Do(func() { report.unfollowed = analysis.Unfollowed(t.plan) })
+	return slices.Clone(report.unfollowed)
 }

@@ -136,12 +136,12 @@ type RouteStatus struct {
 	Target      string   `json:"target" doc:"cluster or addresses that it forwards to, or its own response"`
 	Source      string   `json:"source" doc:"operator, announced or static"`
 	ManagedBy   string   `json:"managedBy,omitempty" doc:"the resource from which the route is generated, if any"`
-	Rev         string   `json:"rev" doc:"revision of the key; empty for announced and static routes"`
-	State       string   `json:"state" doc:"live, shadowed (gets no requests), inactive (outside activeFrom and activeUntil), disabled or invalid"`
-	Problem     string   `json:"problem,omitempty" doc:"why it is shadowed, inactive or invalid"`
+	Rev         string   `json:"rev" doc:"revision of the key; empty if the store has none"`
+	State       string   `json:"state" doc:"live, shadowed (gets no requests), inactive (outside activeFrom and activeUntil), waiting (settings without their service), disabled or invalid"`
+	Problem     string   `json:"problem,omitempty" doc:"why it is shadowed, inactive, waiting or invalid"`
 	Maintenance bool     `json:"maintenance,omitempty" doc:"under maintenance: only admitted clients are served"`
 	Hidden      bool     `json:"hidden,omitempty" doc:"shadowed because a route of a higher layer has the same id"`
-	ServingRev  string   `json:"servingRev,omitempty" doc:"revision of the live version; absent for announced and static routes, and if the route responds with 503"`
+	ServingRev  string   `json:"servingRev,omitempty" doc:"revision of the live version; absent if the store has no key, and if the route responds with 503"`
 
 	Requires    []string `json:"requires,omitempty" doc:"the credentials that it needs: apiKey, password, token, login, forwardAuth or clientCertificate; of apiKey and password, one is enough"`
 	ProtectedBy []string `json:"protectedBy,omitempty" doc:"ids of up to five routes that protect some of its paths: these requests get their checks, or 404"`
@@ -173,6 +173,7 @@ const (
 	stateShadowed = "shadowed"
 	stateInactive = "inactive"
 	stateInvalid  = "invalid"
+	stateWaiting  = "waiting"
 )
 
 // status describes a route of the table, including whether it is inactive or shadowed by another route.

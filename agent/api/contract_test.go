@@ -135,7 +135,7 @@ func contracts() map[string]contract {
 		"putKey 412": request("PUT", "/v1/kv/app/x", "1", "If-Match: *"),
 		"putKey 413": request("PUT", "/v1/kv/app/x", large),
 		"putKey 409": request("PUT", "/v1/kv/app/x", "1").with(failing(needsUpgrade)),
-		"putKey 422": request("PUT", "/v1/kv/gateway/routes/x", "{}"),
+		"putKey 422": request("PUT", "/v1/kv/gateway/routes/x", `{"path":"/"}`),
 		"putKey 503": request("PUT", "/v1/kv/app/x", "1").with(failing(kv.ErrReadOnly)),
 		"putKey 507": request("PUT", "/v1/kv/app/x", "1").with(failing(kv.ErrDiskFull)),
 
@@ -165,7 +165,7 @@ func contracts() map[string]contract {
 		"transact 400": request("POST", "/v1/txn", "{"),
 		"transact 409": request("POST", "/v1/txn", txn).with(failing(needsUpgrade)),
 		"transact 413": request("POST", "/v1/txn", huge),
-		"transact 422": request("POST", "/v1/txn", `{"then":[{"put":{"key":"gateway/routes/x","value":{}}}]}`),
+		"transact 422": request("POST", "/v1/txn", `{"then":[{"put":{"key":"gateway/routes/x","value":{"path":"/"}}}]}`),
 		"transact 503": request("POST", "/v1/txn", txn).with(failing(kv.ErrReadOnly)),
 		"transact 507": request("POST", "/v1/txn", txn).with(failing(kv.ErrDiskFull)),
 
@@ -177,7 +177,7 @@ func contracts() map[string]contract {
 		"review 400": request("POST", "/v1/review", `{"compare":[]}`),
 		"review 409": request("POST", "/v1/review", `{"then":[{"delete":{"key":"a"}}]}`).with(failing(needsUpgrade)),
 		"review 413": request("POST", "/v1/review", huge),
-		"review 422": request("POST", "/v1/review", `{"then":[{"put":{"key":"gateway/routes/x","value":{}}}]}`),
+		"review 422": request("POST", "/v1/review", `{"then":[{"put":{"key":"gateway/routes/x","value":{"path":"/"}}}]}`),
 
 		"validate 200": request("POST", "/v1/validate", `{"values":{"gateway/routes/x":{"path":"x"}}}`),
 		"validate 400": request("POST", "/v1/validate", "{"),

@@ -12,7 +12,7 @@ import (
 
 func TestPatchMerges(t *testing.T) {
 	n := startNode(t)
-	problem(t, n.tcp.do("PATCH", "/v1/kv/gateway/routes/booking", `{"timeout":"5s"}`), 404, "not_found")
+	problem(t, n.tcp.do("PATCH", "/v1/kv/gateway/routes/booking", booking), 404, "not_found")
 	n.socket.do("PUT", "/v1/kv/gateway/routes/booking", booking)
 	patched := want[api.Written](t, n.tcp.do("PATCH", "/v1/kv/gateway/routes/booking", `{"timeout":"5s"}`,
 		"Content-Type: application/merge-patch+json"), 200)

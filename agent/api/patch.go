@@ -13,8 +13,8 @@ import (
 	"grapevine/kv"
 )
 
-// patch applies a JSON merge patch (RFC 7396) to the value in effect: the value of the store, or else the value of the files
-// or of an announcement. The patch may also be in another format.
+// patch applies a JSON merge patch (RFC 7396) to the value in effect: the value of the store, or else the value of the files.
+// A route that has neither gets settings for its service. The patch may also be in another format.
 func (a *API) patch(c *operation.Call) error {
 	key, err := operation.WritableKey(c.Rest)
 	if err != nil {
@@ -62,20 +62,21 @@ func (a *API) patchOnce(c *operation.Call, key kv.Key, merge func(kv.Entry) (spe
 		return false, operation.Conflict(view, key)
 	}
 	read := kv.IfModRev(key, entry.ModRev)
-	var notices []spec.Fault
 	if !ok {
 		if conditions.HasIfMatch() {
 			return false, a.missing(key, view)
 		}
-		if entry, notices, err = a.mergeBase(c, key, view, merge); err != nil {
-			return false, err
-		}
 		read = kv.IfAbsent(key)
+	}
+	entry, notices, err := a.mergeBase(c, key, view, merge)
+	if err != nil {
+		return false, err
 	}
 	value, err := a.seal(merge(entry))
 	if err != nil {
 		return false, err
 	}
+	value.JSON = confined(c, key, value.JSON)
 	w, err := a.write(c, kv.Txn{Compare: []kv.Compare{read}, Then: []kv.Op{kv.Put(key, value.JSON)}}, &accessCheck{merged: key})
 	switch {
 	case err != nil:

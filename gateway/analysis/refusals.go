@@ -144,8 +144,9 @@ func (s *sampler) escapes(from, to *plan.Route) bool {
 	if from == nil || to == nil || !guards(from) {
 		return false
 	}
-	isStored := func(r *plan.Route) bool { return r.Layer == plan.LayerOperator }
-	if sameKey(from, to) && isStored(from) == isStored(to) {
+	isStored := func(r *plan.Route) bool { return r.Origin() == plan.LayerOperator }
+	replacesService := from.HasSettings() && to.Layer == plan.LayerOperator // Omitted doesn't see the announced rules
+	if sameKey(from, to) && isStored(from) == isStored(to) && !replacesService {
 		return false
 	}
 	if isVacant(from) || isPublic(to) || admitsNobody(to) {

@@ -18,7 +18,12 @@ import (
 // this version doesn't support a part of it, the route is invalid, so that no part is silently ignored.
 func (p *planner) validateAnnouncedRoute(key string, f *Service, v *Result) {
 	r := &Route{ID: f.ID, Key: key, Layer: LayerAnnounced, Spec: f.route, rare: &rareParts{service: f}}
-	faults := p.checkRoute(InstancePrefix+f.ID, LayerAnnounced, f.route)
+	var faults spec.Faults
+	if v.Settings == nil {
+		faults = p.checkRoute(InstancePrefix+f.ID, LayerAnnounced, f.route)
+	} else {
+		faults = p.applySettings(r, v.Settings)
+	}
 	if len(faults) == 0 {
 		faults = p.bypassedGuards(f)
 	}
@@ -26,7 +31,9 @@ func (p *planner) validateAnnouncedRoute(key string, f *Service, v *Result) {
 		r.Invalid = true
 		r.Problem = Short(faults[0])
 		v.Route = r
-		v.Notices = faults
+		if r.parts().faults == nil { // those of invalid settings are in v.Faults
+			v.Notices = append(v.Notices, faults...)
+		}
 		v.Sum = digestOf("blocked route %s %s", r.ID, spec.Encode(r.Spec))
 		return
 	}
@@ -58,6 +65,8 @@ func (p *planner) fallBack(key string, static *spec.Route, f *Service, v *Result
 		return false
 	}
 	own.Hidden = []*Route{f.hiddenRoute(key, "all its instances are draining")}
+	own.Faults, own.Good, own.Last = append(own.Faults, v.Faults...), v.Good, v.Last
+	own.Settings, own.Quarantined = v.Settings, v.Quarantined
 	*v = own
 	return true
 }
@@ -79,6 +88,11 @@ func (p *Plan) OpensService(r, service *Route) bool {
 	}
 	protected := cmp.Or(service.parts().service, cmp.Or(p.Resolve(service.Cluster), new(Cluster)).service).protectedLists()
 	return protected != nil && (r == nil || !slices.Equal(protected, r.parts().service.protectedLists()))
+}
+
+// ProtectsItself reports whether the announcements behind the route r require a token, whatever an operator's settings add.
+func (p *Plan) ProtectsItself(r *Route) bool {
+	return requiresToken(r.AsAnnounced()) || r.parts().service.protectedLists() != nil || (!r.HasSettings() && p.OpensService(nil, r))
 }
 
 // protectedLists returns the digests of the service's lists of endpoints in which an endpoint requires a token. f may be nil.
@@ -126,7 +140,7 @@ func (p *planner) setGuard(key string, rules []*routing.Rule) {
 // announcedRoutes returns the keys of announced routes for which there is no operator's route.
 func (p *planner) announcedRoutes() (keys []string) {
 	for service := range p.resultEdit.Under(InstancePrefix) {
-		if key := RoutePrefix + IDOf(service); p.versionEdit.Get(key) == nil {
+		if key := RoutePrefix + IDOf(service); !p.hasStoredRoute(key) {
 			keys = append(keys, key)
 		}
 	}

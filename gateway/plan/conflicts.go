@@ -221,7 +221,11 @@ func (c *writeCheck) generatedRouteFor(host string) *Route {
 // otherwise answers itself. Load balancers may send these probes with any host. So a team may set the field only on a route whose
 // hosts are no addresses of nodes, and any other writer only if it owns gateway/config/ready.
 func (c *writeCheck) probeConflict(r *spec.Route) string {
-	hasAddress := slices.ContainsFunc(r.Hosts, func(host spec.Host) bool { return isNodeAddress(string(host)) })
+	hosts := r.Hosts
+	if r.IsSettings() {
+		hosts = c.grant.Hosts
+	}
+	hasAddress := slices.ContainsFunc(hosts, func(host spec.Host) bool { return isNodeAddress(string(host)) })
 	if c.IsTeam() && !hasAddress {
 		return ""
 	}

@@ -79,8 +79,9 @@ func (f *Service) lastEndpoints() *endpoints.Table {
 // endpoints.
 func (r *Route) OverridesEndpoints() bool {
 	auth := r.Spec.Auth
-	if r.Layer == LayerAnnounced {
-		return false
+	if r.Layer == LayerAnnounced { // settings add to the rules of a service, unless they say otherwise
+		s := r.parts().settings
+		return s != nil && s.Spec.Auth != nil && s.Spec.Auth.OverrideEndpoints
 	}
 	if r.Spec.AllowAnonymous {
 		return true

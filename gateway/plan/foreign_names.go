@@ -26,7 +26,7 @@ func usesOf(key string, value any, kinds ...spec.NameKind) []spec.NameUse {
 	}
 	switch v := value.(type) {
 	case *spec.Route:
-		if len(v.Hosts) == 0 && v.IsEnabled() {
+		if len(v.Hosts) == 0 && v.IsEnabled() && !v.IsSettings() {
 			add("hosts", spec.ClaimsHost, "")
 		}
 	case *spec.Consumer:

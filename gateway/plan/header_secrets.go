@@ -134,7 +134,7 @@ func (p *Plan) possibleUsers(cluster string) iter.Seq2[string, *spec.Route] {
 // secretsFor returns the secrets that the route with the given id sends to a cluster.
 func secretsFor(r *spec.Route, id string, cluster spec.ClusterID) (refs []spec.SecretRef) {
 	mirrors := r.Mirror != nil && r.Mirror.Cluster == cluster
-	forwards := r.Cluster == cluster || (len(r.Backends) > 0 && id == string(cluster))
+	forwards := r.Cluster == cluster || ((len(r.Backends) > 0 || r.IsSettings()) && id == string(cluster))
 	for _, share := range r.Split {
 		forwards = forwards || share.Cluster == cluster
 	}

@@ -58,7 +58,7 @@ func differ[T any](a, b *T) bool { return a != nil && b != nil && !reflect.DeepE
 
 // needsOtherProvider reports whether r's own fields require a token, and the guard checks the tokens of another provider.
 func (r *Route) needsOtherProvider(guard *Route) bool {
-	isOwnRule := r.Spec.RequireAuth || r.Spec.Auth != nil
+	isOwnRule := requiresToken(cmp.Or(r.parts().settings, r).Spec) // an announcement can't name a provider
 	required := isOwnRule && r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired
 	return required && guard.Tokens != nil && guard.Tokens.Provider != r.Tokens.Provider
 }

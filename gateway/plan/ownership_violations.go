@@ -159,7 +159,7 @@ func (c *writeCheck) keyProblem(k writtenKey) string {
 	case isMaintenance(k.key) && c.IsTeam() && !c.ownsRequestsOf(MaintainedCluster(k.key)):
 		return "applies to a cluster or route outside the token's prefixes"
 	case k.isUnder(RoutePrefix):
-		if problem := cmp.Or(c.foreignCheckSecret(k), c.backendsProblem(k)); problem != "" {
+		if problem := cmp.Or(c.settingsProblem(k), c.foreignCheckSecret(k), c.backendsProblem(k)); problem != "" {
 			return problem
 		}
 	case k.isUnder(TenantPrefix):

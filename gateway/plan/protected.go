@@ -46,13 +46,13 @@ func (r *Route) HasContent() bool {
 func (r *Route) HasRateLimit() bool { return r.Spec.Limits != nil && r.Spec.Limits.Rate != "" }
 
 // OperatorsRoute returns the route that the store or a file has for the key, even if it is disabled or a service replaces it. It
-// returns nil for a generated route. v may be nil.
+// also returns an announced route whose settings protect it, and nil for a generated route. v may be nil.
 func (v *Result) OperatorsRoute() *Route {
 	if v == nil {
 		return nil
 	}
 	r := cmp.Or(v.Replaced, v.Route, v.Disabled)
-	if r == nil || r.Layer == LayerAnnounced || r.Spec.ManagedBy != "" || (r.Spec.Path == "" && r.Spec.PathRegex == "") {
+	if r == nil || r.isOnlyAnnounced() || r.Spec.ManagedBy != "" || (r.Spec.Path == "" && r.Spec.PathRegex == "") {
 		return nil
 	}
 	return r
@@ -81,7 +81,7 @@ func (r *Route) FoldedRule(atBackend bool) *routing.Rule {
 	s := *r.Spec
 	s.Hosts = xslices.Except(s.Hosts, "") // an invalid route may have unreadable ones
 	s.Order, s.CaseInsensitive = 0, s.PathRegex != ""
-	protects := r.Layer != LayerAnnounced && r.Protects()
+	protects := !r.isOnlyAnnounced() && r.Protects()
 	if protects {
 		s.Listeners, s.Clients, s.ExactPath = []spec.ListenerName{routing.AnyListener}, nil, false
 		s.ActiveFrom, s.ActiveUntil = spec.Time{}, spec.Time{}

@@ -45,7 +45,7 @@ func (p *planner) authCluster(r *Route) *Cluster {
 		return p.lookUp(string(f.Cluster)).asConfigured(id)
 	}
 	address, _ := f.URL.Split()
-	return p.withBackends(id, r.Layer, []spec.Address{address}, nil)
+	return p.withBackends(id, r.Origin(), []spec.Address{address}, nil)
 }
 
 // authClusterFaults returns a fault unless a key, a file or a route's backends define the cluster of a route's forward authentication.

@@ -95,7 +95,7 @@ func (p *Plan) WithStandby(r *Route, s *Standby) *Route {
 	both, rare := *r, r.parts()
 	rare.standbys = append(slices.Clip(rare.standbys), s)
 	both.rare = &rare
-	if s.HasOwnPrefix() {
+	if s.HasOwnPrefix() && r.followsPrefix() {
 		both.Spec = new(*r.Spec)
 		both.Spec.PathRemovePrefix = s.route.PathRemovePrefix
 	}
@@ -145,7 +145,7 @@ func (s *Standby) serves(r *Route) bool {
 	switch {
 	case r == nil || !s.IsCoveredBy(r):
 		return false
-	case r.Layer == LayerAnnounced:
+	case r.followsPrefix(), r.Layer == LayerAnnounced && !s.HasOwnPrefix():
 		return slices.ContainsFunc(r.parts().standbys, s.hasShapeOf) || s.appearedFor(r)
 	case s.HasOwnPrefix(): // a configured route keeps its prefix, so that must be the standby's
 		onlyRemoves := r.Spec.PathPrefix == "" && r.Spec.Rewrite == nil

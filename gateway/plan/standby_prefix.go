@@ -121,9 +121,9 @@ func (c *Cluster) KeepsPrefix(before *Cluster, r *Route) bool {
 	return removeSamePrefix(c.service.route, r.Spec) || c.PrefixStandby(r) != nil
 }
 
-// isAnnouncedBy reports whether r is the route that the instances of c have announced. r may be nil.
+// isAnnouncedBy reports whether r is the route that the instances of c have announced, with their prefix. r may be nil.
 func (r *Route) isAnnouncedBy(c *Cluster) bool {
-	return r != nil && r.Layer == LayerAnnounced && r.ID == c.ID
+	return r != nil && r.followsPrefix() && r.ID == c.ID
 }
 
 // WithCurrentPrefix is for a held request, whose announced route r may be outdated. It returns a copy of r that has the same access
@@ -189,7 +189,7 @@ func (p *Plan) PrefixNotice(id string) spec.Faults {
 		}
 	}
 	for key, v := range p.Results.Under(RoutePrefix) {
-		if slices.ContainsFunc(v.Route.Forwards(), func(c *ClusterRef) bool { return c.ID == id }) && v.Route.Layer != LayerAnnounced {
+		if slices.ContainsFunc(v.Route.Forwards(), func(c *ClusterRef) bool { return c.ID == id }) && !v.Route.followsPrefix() {
 			keys = append(keys, key)
 		}
 	}

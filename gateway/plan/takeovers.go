@@ -74,6 +74,9 @@ func (c *writeCheck) routeProblem(key string) string {
 	if r == nil {
 		return ""
 	}
+	if old != nil && old.Layer != r.Layer { // nobody has compared the hosts and paths that a service has announced since
+		old = nil
+	}
 	if keepsAccess(r, old) && !addsChecks(r, old) {
 		if isFixedError(old) && !isFixedError(r) {
 			return c.writtenRouteOf(r).reservationProblem()
@@ -136,7 +139,7 @@ func (c *writeCheck) isDefaultForTeam(other *routing.Rule) bool {
 }
 
 // storedRoute returns the valid and enabled route that the store has for a key, or nil. It also returns a route that this node can't
-// serve, because other nodes may. Such a route has no Tokens.
+// serve, because other nodes may. Such a route has no Tokens. For settings, it returns the announced route that has them, if any.
 func (p *Plan) storedRoute(key string) *Route {
 	v := p.Versions.Get(key)
 	if v == nil || len(v.Faults) > 0 {
@@ -146,8 +149,11 @@ func (p *Plan) storedRoute(key string) *Route {
 	if !ok || !stored.IsEnabled() {
 		return nil
 	}
-	if served := p.Results.Get(key).GetRoute(); served != nil && served.Spec == stored {
+	if served := p.Results.Get(key).GetRoute(); served != nil && (served.Spec == stored || served.HasSettings()) {
 		return served
+	}
+	if stored.IsSettings() {
+		return nil
 	}
 	return &Route{ID: IDOf(key), Key: key, Layer: LayerOperator, Spec: stored}
 }
@@ -295,7 +301,7 @@ func (c *writeCheck) writersRules() (rules []*routing.Rule) {
 		if !c.Owns(key) {
 			continue
 		}
-		if own := c.before.storedRoute(key); own != nil {
+		if own := c.before.storedRoute(key); own != nil && !own.HasSettings() {
 			rules = append(rules, routing.NewRule(own.ID, own.Spec, own))
 		}
 	}

@@ -27,7 +27,7 @@ func (r *Route) tokenSettings() (rule jwtauth.Rule, set bool) {
 		rule = jwtauth.Rule{Provider: string(auth.Provider), Mode: auth.Mode, Claims: auth.Claims, RequireProof: auth.RequireProof}
 	}
 	switch {
-	case r.Spec.AllowAnonymous && r.Layer == LayerAnnounced:
+	case r.Spec.AllowAnonymous && r.Origin() == LayerAnnounced:
 		return rule, false
 	case r.Spec.AllowAnonymous && auth == nil:
 		rule.Mode = spec.ModeOff

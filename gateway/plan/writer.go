@@ -9,9 +9,6 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// maxWriterPatterns limits the hosts of a Writer, and its paths.
-const maxWriterPatterns = 100
-
 // Writer is a party that may write only some keys, such as a token with prefixes. Every other key has another owner.
 type Writer struct {
 	Owns func(key string) bool
@@ -30,8 +27,8 @@ func (w Writer) Validate() error {
 
 // asGrant returns the hosts and paths as a grant. It must not be used if there is an error.
 func (w Writer) asGrant() (spec.Grant, error) {
-	if len(w.Hosts) > maxWriterPatterns || len(w.Paths) > maxWriterPatterns {
-		return spec.Grant{}, fmt.Errorf("at most %d hosts and %[1]d paths are allowed: use *.example.com or /path/** for many", maxWriterPatterns)
+	if len(w.Hosts) > spec.MaxReach || len(w.Paths) > spec.MaxReach {
+		return spec.Grant{}, fmt.Errorf("at most %d hosts and %[1]d paths are allowed: use *.example.com or /path/** for many", spec.MaxReach)
 	}
 	grant := spec.Grant{Paths: w.Paths}
 	var errs []error

@@ -74,7 +74,10 @@ func (t *Trie) collectBehind(r *Request, taken *Rule, all *[]*candidate) {
 		*all = (*all)[:0]
 		return
 	}
-	later := slices.DeleteFunc((*all)[hidden:], func(c *candidate) bool { return c.rule.Announced || c.rule == taken || c.compare(own) < 0 })
+	isDelayed := taken.Announced && taken.Order > 0 // the order in a service's settings doesn't move it past its guards
+	later := slices.DeleteFunc((*all)[hidden:], func(c *candidate) bool {
+		return c.rule.Announced || c.rule == taken || (c.compare(own) < 0 && !isDelayed)
+	})
 	*all = (*all)[:hidden+len(later)]
 	slices.SortFunc(*all, (*candidate).compare)
 }

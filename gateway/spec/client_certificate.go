@@ -16,7 +16,7 @@ func (r *Route) checkClientCertificate(c *checks) {
 	if r.ClientCertificate == nil {
 		return
 	}
-	if len(r.Hosts) == 0 && !c.failed("hosts") {
+	if len(r.Hosts) == 0 && !c.failed("hosts") && !c.isSettings(r) {
 		c.fault("clientCertificate", "needs hosts, because a handshake asks for a certificate before the path is known")
 	}
 	if r.Cache.IsEnabled() {

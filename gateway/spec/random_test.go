@@ -504,7 +504,7 @@ func listed[T any](list []T) []T { return append([]T(nil), list...) }
 
 func settleRoute(t *rapid.T, r *Route) {
 	r.IPAllowList = listed(r.IPAllowList)
-	r.RouteID, r.Type = "", ""
+	r.RouteID, r.Type, r.Within = "", "", nil
 	if !r.ActiveUntil.After(r.ActiveFrom.Time) {
 		r.ActiveUntil = Time{}
 	}

@@ -2,7 +2,6 @@ package spec
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 )
 
@@ -54,5 +53,5 @@ func (r *RedirectRule) check(c *checks) {
 
 // OnlyRedirects reports whether Redirects is all that the route does. Requests that match none of them receive 404.
 func (r *Route) OnlyRedirects() bool {
-	return len(r.Redirects) > 0 && !slices.ContainsFunc(r.targets(), func(target choice) bool { return target.given })
+	return len(r.Redirects) > 0 && !r.HasTarget()
 }

@@ -147,7 +147,7 @@ func (r *Route) checkPlaceholders(c *checks) {
 	check := func(field string, text RequestText, inKey bool) {
 		for _, p := range text.Pieces() {
 			switch {
-			case p.Placeholder == "param" && !slices.Contains(parameters, p.Text) && !c.failed("path") && !c.failed(field):
+			case p.Placeholder == "param" && !slices.Contains(parameters, p.Text) && !c.failed("path") && !c.failed(field) && !c.isSettings(r):
 				c.fault(field, "{param:%s} is not a parameter of %s", p.Text, parametersOf(r.Path, parameters))
 			case inKey && (p.Placeholder == "client" || p.Placeholder == "correlationId"):
 				c.notice(field, "is a part of the cache's key, so requests with another {%s} don't share a response", p.Placeholder)

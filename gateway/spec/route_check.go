@@ -12,6 +12,9 @@ import (
 
 func (r *Route) check(c *checks) {
 	c.repeats(&r.RouteID, c.d.lastStep())
+	if r.Within != nil && (r.Path != "" || r.PathRegex != "") {
+		c.fault("within", "is only for the settings of a service, which have no path: remove it")
+	}
 	r.countHosts(c)
 	r.checkWhere(c)
 	r.checkListeners(c)
@@ -47,7 +50,7 @@ func noticeNonASCII(c *checks, field string, regex Regex) {
 }
 
 func (r *Route) checkWhere(c *checks) {
-	if c.exclusive(choice{"path", r.Path != ""}, choice{"pathRegex", r.PathRegex != ""}) == 0 && r.IsEnabled() {
+	if c.exclusive(choice{"path", r.Path != ""}, choice{"pathRegex", r.PathRegex != ""}) == 0 && r.IsEnabled() && !c.isSettings(r) {
 		c.fault("path", "is missing: the paths of the route, such as /booking/{**rest}, or /{**rest} for all")
 	}
 	noticeNonASCII(c, "pathRegex", r.PathRegex)
@@ -55,7 +58,7 @@ func (r *Route) checkWhere(c *checks) {
 		noticeNonASCII(c, "rewrite.regex", r.Rewrite.Regex)
 	}
 	unique(c, "hosts", r.Hosts)
-	if r.ServeProbePaths && len(r.Hosts) == 0 && !c.failed("hosts") {
+	if r.ServeProbePaths && len(r.Hosts) == 0 && !c.failed("hosts") && !c.isSettings(r) {
 		c.fault("serveProbePaths", "needs hosts, so that probes still reach the gateway; to free the paths for all hosts, set paths in gateway/config/ready")
 	}
 	unique(c, "methods", r.Methods)
@@ -92,6 +95,7 @@ func (r *Route) checkTarget(c *checks) {
 	switch given := c.exclusive(targets...); {
 	case given == 0 && !r.IsEnabled(): // it only hides its id, and needs neither a path nor a target
 		return
+	case c.isSettings(r): // the service is the target
 	case given == 0 && (len(r.Redirects) > 0 || c.failed("redirects")):
 		r.refuseForwarding(c)
 	case given == 0:
@@ -154,7 +158,7 @@ func (r *Route) refuseForwarding(c *checks) {
 
 func (r *Route) checkType(c *checks, targets []choice) {
 	meant := "proxy"
-	if r.OnlyRedirects() {
+	if r.OnlyRedirects() && !r.IsSettings() {
 		meant = "redirect"
 	}
 	for _, target := range targets[3:] {
@@ -189,7 +193,9 @@ func checkSplit(c *checks, split []Share) {
 }
 
 func (r *Route) checkPaths(c *checks) {
-	checkRemoved(c, r.Path, r.PathRemovePrefix)
+	if !c.isSettings(r) {
+		checkRemoved(c, r.Path, r.PathRemovePrefix)
+	}
 	if r.PathPrefix.hasQuery() {
 		c.fault("pathPrefix", "must be a plain path, without a query: transforms.query sets parameters")
 	}
@@ -197,7 +203,7 @@ func (r *Route) checkPaths(c *checks) {
 		if r.PathPolicy != nil && slices.Contains(r.PathPolicy.Keep, "dotSegment") && (r.PathRemovePrefix != "" || r.PathPrefix != "") {
 			c.fault("pathPolicy.keep", "dotSegment can't be combined with pathRemovePrefix or pathPrefix, because a path with .. could leave its prefix: remove one of them")
 		}
-		if r.Changes != nil && r.Changes.ForwardPrefix && r.PathRemovePrefix == "" {
+		if r.Changes != nil && r.Changes.ForwardPrefix && r.PathRemovePrefix == "" && !r.IsSettings() {
 			c.notice("transforms.forwardPrefix", "has no effect without pathRemovePrefix or rewrite")
 		}
 		return

@@ -249,6 +249,19 @@ func (t Template) Overlaps(other Template) bool {
 	return len(rest) == 0 || rest[0].Kind == CatchAll
 }
 
+// Covers reports whether t matches all paths that other matches.
+func (t Template) Covers(other Template) bool {
+	for i, own := range t.Segments {
+		if own.Kind == CatchAll {
+			return true
+		}
+		if i == len(other.Segments) || other.Segments[i].Kind == CatchAll || own.Kind == Literal && other.Segments[i] != own {
+			return false
+		}
+	}
+	return len(t.Segments) == len(other.Segments)
+}
+
 func (t Template) count(k SegmentKind) (n int) {
 	for _, s := range t.Segments {
 		if s.Kind == k {

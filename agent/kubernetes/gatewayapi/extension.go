@@ -77,14 +77,12 @@ func decodeExtension(text string) (*spec.Route, error) {
 	if text == "" {
 		return nil, errors.New("its key route is missing or empty")
 	}
-	_, incomplete := spec.Decode(key, []byte("{}"), spec.FormJSON) // the rule has the path and the backends
 	decoded, err := spec.Decode(key, []byte(text), spec.FormYAML)
-	faults, _ := errors.AsType[spec.Faults](err)
-	for _, f := range faults {
-		if !slices.Contains(strings.Split(incomplete.Error(), "\n"), f.Error()) {
-			f.Key = "route"
-			return nil, f
-		}
+	// The rule has the path and the backends. A filter that has one of them is refused below, for that field.
+	r, _ := decoded.Value.(*spec.Route)
+	if faults, _ := errors.AsType[spec.Faults](err); len(faults) > 0 && (r == nil || r.IsSettings()) {
+		faults[0].Key = "route"
+		return nil, faults[0]
 	}
 	encoded := spec.Encode(decoded.Value)
 	if len(encoded) > maxExtension {
@@ -97,7 +95,7 @@ func decodeExtension(text string) (*spec.Route, error) {
 			return nil, fmt.Errorf("%s: a filter can only set %s", name, strings.Join(extensionFields, ", "))
 		}
 	}
-	return decoded.Value.(*spec.Route), nil
+	return r, nil
 }
 
 // apply sets the fields of a route that forwards or redirects. A redirect gets none that concern backends, so that it can

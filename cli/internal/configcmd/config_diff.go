@@ -162,6 +162,17 @@ func fileValues(file *spec.File, withListeners bool) map[string][]byte {
 	return values
 }
 
+// withoutReach returns a team's settings without the field within, which the agent has added to them. It returns nil for other values.
+func withoutReach(e api.Envelope) []byte {
+	if !spec.IsSettings(e.Key, e.Value) {
+		return nil
+	}
+	decoded, _ := spec.DecodeStored(e.Key, e.Value) // IsSettings has decoded it
+	r := decoded.Value.(*spec.Route)
+	r.Within = nil
+	return spec.Encode(r)
+}
+
 // diffFile compares the cluster with a configuration from files. With --prune, the result also contains the stored
 // keys that are missing in the files, as keys to delete.
 func diffFile(s *command.Session, file *spec.File) ([]difference, error) {
@@ -192,6 +203,10 @@ func diffFile(s *command.Session, file *spec.File) ([]difference, error) {
 	// The agent hides the hashes of credentials from a token that may only read, so such values can't be fully compared.
 	var unreadable []string
 	for i, e := range stored {
+		if next, listed := values[e.Key]; listed && next.value != nil && bytes.Equal(withoutReach(e), next.value) {
+			next.value = e.Value
+			values[e.Key] = next
+		}
 		if next, listed := values[e.Key]; listed && s.Command.Name != "apply" && hasHiddenHashes(e) {
 			stored[i].Value, next.value = withoutHidden(e.Value, next.value)
 			values[e.Key] = next

@@ -40,7 +40,7 @@ func runRoutesList(s *command.Session) error {
 func routeTable(routes []gateway.RouteStatus) command.Table {
 	t := command.Table{
 		Head: []string{"ID", "ORDER", "HOST", "PATH", "TARGET", "SOURCE", "REV", "STATE"},
-		Bad:  []string{invalidState + "*", "*, under maintenance"}, Faint: []string{"shadowed*", "inactive*", "disabled*"},
+		Bad:  []string{invalidState + "*", "*, under maintenance"}, Faint: []string{"shadowed*", "inactive*", "waiting*", "disabled*"},
 	}
 	for _, r := range routes {
 		t.Add(

@@ -243,8 +243,11 @@ func (e *exposure) isExemptFrom(p *protection, narrower int) bool {
 	return e.states && (narrower <= 0 || e.rule.Order < p.rule.Order)
 }
 
-// isInside reports whether p names a path, and the route's path is at least as deep. Their backends don't matter then.
-func (e *exposure) isInside(p *protection) bool { return p.sent > 0 && p.sent <= e.sent }
+// isInside reports whether p names a path, and the route's path is at least as deep. Their backends don't matter then. A service with
+// settings chooses its own path, so it encloses no route that an operator has put there.
+func (e *exposure) isInside(p *protection) bool {
+	return p.sent > 0 && p.sent <= e.sent && (p.route.Layer != plan.LayerAnnounced || e.route.InheritsAccess())
+}
 
 // sharesWhole reports whether p has one of the route's backends, but names no path of it, as a catch-all does. It then binds only the
 // requests that it matches itself.

@@ -48,7 +48,7 @@ var routeTopics = []struct{ title, fields string }{
 	{"Matching requests", "routeId enabled order path pathRegex hosts methods headers query clients activeFrom activeUntil listeners caseInsensitive exactPath serveProbePaths pathPolicy"},
 	{"Backends and other targets", "type backends cluster split splitOn mirror redirect redirects respond static staticFirst sendFile"},
 	{"Changing paths and headers", "pathRemovePrefix pathPrefix rewrite transforms replaceLocation"},
-	{"Access control", "ipAllowList ipDenyList forwardAuth credentials httpsOnly requireAuth allowAnonymous auth forwardAuthorization requireTenant inheritAccess clientCertificate"},
+	{"Access control", "ipAllowList ipDenyList forwardAuth credentials httpsOnly requireAuth allowAnonymous auth forwardAuthorization requireTenant inheritAccess within clientCertificate"},
 	{"Timeouts, retries and limits", "timeout idleTimeout retry hold limits unlimitedClients fault"},
 	{"Streams and uploads", "keepAliveComments upgrades bufferRequestBody askBackend"},
 	{"Caching and browsers", "cache compression cors securityHeaders errorPages"},

@@ -221,3 +221,14 @@ func TestNoticeNamesTheKeysThatDependOnThePrefix(t *testing.T) {
 		}
 	}
 }
+
+func TestStandbyServesWithTheSettingsOfItsService(t *testing.T) {
+	for settings, want := range map[string]string{`{"pathPrefix":"/v"}`: "v1 /v/x", `{"pathRemovePrefix":"/shop/api"}`: "v1 /x"} {
+		f := gatewaytest.Start(t, "")
+		a := gatewaytest.AnnounceTo(t, f)
+		f.Put("gateway/routes/shop", settings)
+		announceVersion(t, a, "v1", "/shop/api")
+		announceVersion(t, a, "v2", "/shop", "weight", "0")
+		wantBodies(t, f, want, "/shop/api/x")
+	}
+}
