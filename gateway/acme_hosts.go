@@ -158,7 +158,7 @@ func (t *Table) announcedHosts(section *spec.ACME) (hosts []spec.Host) {
 	}
 	for _, v := range t.plan.Results.Under(plan.InstancePrefix) {
 		r := t.plan.Results.Get(plan.RoutePrefix + v.Service.ID).GetRoute()
-		if !servesOwnInstances(r) {
+		if !servesOwnInstances(r) || (r.HasSettings() && !r.Spec.OnDefaultListener()) {
 			continue
 		}
 		for _, instance := range v.Service.Trusted(r) {

@@ -102,7 +102,7 @@ func (p *Plan) WithStandby(r *Route, s *Standby) *Route {
 	both, rare := *r, r.parts()
 	rare.standbys = append(slices.Clip(rare.standbys), s)
 	both.rare = &rare
-	if s.HasOwnPrefix() {
+	if s.HasOwnPrefix() && r.followsPrefix() {
 		both.Spec = new(*r.Spec)
 		both.Spec.PathRemovePrefix = s.route.PathRemovePrefix
 	}
@@ -156,7 +156,7 @@ func (s *Standby) serves(r *Route) bool {
 		return r.side().leader.shape == s.leader.shape
 	case s.onlySide:
 		return false
-	case r.Layer == LayerAnnounced:
+	case r.followsPrefix(), r.Layer == LayerAnnounced && !s.HasOwnPrefix():
 		return slices.ContainsFunc(r.parts().standbys, s.hasShapeOf) || s.appearedFor(r)
 	case s.HasOwnPrefix(): // a configured route keeps its prefix, so that must be the standby's
 		onlyRemoves := r.Spec.PathPrefix == "" && r.Spec.Rewrite == nil
