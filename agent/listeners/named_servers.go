@@ -6,7 +6,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"time"
 
 	"grapevine/gateway/http1"
 	"grapevine/internal/base/peer"
@@ -61,14 +60,6 @@ func (s *Named) Dismiss() {
 	for _, server := range s.all() {
 		server.Dismiss()
 	}
-}
-
-// Open counts the connections that were accepted before a time, at one of some local addresses.
-func (s *Named) Open(before time.Time, at []netip.Addr) (n int) {
-	for _, server := range s.all() {
-		n += server.Open(before, at)
-	}
-	return n
 }
 
 // KeepAfterResponses undoes CloseAfterResponses.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/netip"
-	"time"
 
 	"grapevine/gateway"
 	"grapevine/gateway/http1"
@@ -29,7 +28,6 @@ type proxyServer interface {
 	stopper
 	Close() error
 	Dismiss()
-	Open(before time.Time, at []netip.Addr) int
 }
 
 func (f serverGroup) closeAfterResponses() {

@@ -3,7 +3,6 @@ package http1
 import (
 	"net"
 	"net/netip"
-	"slices"
 	"time"
 
 	"grapevine/internal/base/socket"
@@ -31,30 +30,37 @@ func (s *Server) CloseIdle() {
 	}
 }
 
-// Open counts the connections that were accepted before a time, at one of some local addresses. No addresses means all.
-func (s *Server) Open(before time.Time, at []netip.Addr) (n int) {
+// ConnFilter selects connections by the addresses of their sockets, which have no zones and are not mapped to IPv6.
+type ConnFilter func(local, remote netip.AddrPort) bool
+
+// Open counts the selected connections that were accepted before a time.
+func (s *Server) Open(before time.Time, selects ConnFilter) (n int) {
 	s.mu.Lock()
 	limit := int64(before.Sub(s.epoch))
 	s.mu.Unlock()
 	for _, c := range s.all() {
-		if c.isAt(at) && c.acceptedAt < limit {
+		if c.matches(selects) && c.acceptedAt < limit {
 			n++
 		}
 	}
 	return n
 }
 
-// Peers returns exchange.Request.Peer of the connections that serve requests at one of some local addresses.
-func (s *Server) Peers(at []netip.Addr) (peers []netip.AddrPort) {
+// Peers returns exchange.Request.Peer of the selected connections that serve requests.
+func (s *Server) Peers(selects ConnFilter) (peers []netip.AddrPort) {
 	for _, c := range s.all() {
-		if c.isAt(at) && c.state.Load() == busy {
+		if c.matches(selects) && c.state.Load() == busy {
 			peers = append(peers, c.peer)
 		}
 	}
 	return peers
 }
 
-func (c *conn) isAt(addresses []netip.Addr) bool {
-	local, _ := socket.Innermost(c.conn).LocalAddr().(*net.TCPAddr)
-	return len(addresses) == 0 || slices.Contains(addresses, local.AddrPort().Addr().Unmap())
+func (c *conn) matches(selects ConnFilter) bool {
+	plain := func(address net.Addr) netip.AddrPort {
+		tcp, _ := address.(*net.TCPAddr) // nil has the zero AddrPort
+		return netip.AddrPortFrom(tcp.AddrPort().Addr().Unmap().WithZone(""), tcp.AddrPort().Port())
+	}
+	inner := socket.Innermost(c.conn)
+	return selects(plain(inner.LocalAddr()), plain(inner.RemoteAddr()))
 }

@@ -1,7 +1,6 @@
 package http3
 
 import (
-	"net/netip"
 	"time"
 )
 
@@ -14,9 +13,9 @@ func (s *Server) Dismiss() {
 	}
 }
 
-// Open is like http1.Server.Open after Dismiss, but for all local addresses. It leaves out the connections whose clients have had
+// Open is like http1.Server.Open after Dismiss, but for all connections. It leaves out the connections whose clients have had
 // time to read the last response, because some clients keep those open without using them.
-func (s *Server) Open(before time.Time, _ []netip.Addr) (n int) {
+func (s *Server) Open(before time.Time) (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {

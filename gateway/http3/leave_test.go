@@ -141,7 +141,7 @@ func TestDismissedClientWaitsDuringADelay(t *testing.T) {
 		}
 		s.Dismiss()
 		time.Sleep(3 * time.Second)
-		if open := s.Open(time.Now(), nil); open != 0 {
+		if open := s.Open(time.Now()); open != 0 {
 			t.Errorf("%d connections are open after Dismiss", open)
 		}
 		time.AfterFunc(3*time.Second, end)

@@ -101,3 +101,14 @@ func TestSideRouteLiftsNoGuard(t *testing.T) {
 	announceAt(a, "v3", "/admin/new") // the elected route is invalid now
 	wantAt(t, f, "shop.test", "/x", "v2 /x")
 }
+
+func TestSettingsApplyToALosingDefinition(t *testing.T) {
+	for settings, want := range map[string]string{`{"ipAllowList":["10.0.0.0/8"]}`: "403", `{"listeners":["https"]}`: "404", `{"pathPrefix":"/in"}`: "v1 /in/x"} {
+		f := gatewaytest.Start(t, "")
+		a := gatewaytest.AnnounceTo(t, f)
+		announceAt(a, "v1", "/x", "hosts", `["shop.test"]`)
+		announceAt(a, "v2", "/x", "hosts", `["trial.test"]`)
+		f.Put("gateway/routes/shop", settings)
+		wantAt(t, f, "shop.test", "/x", want)
+	}
+}

@@ -9,12 +9,16 @@ import (
 
 // Socket is a TCP socket.
 type Socket struct {
-	ID        uint64 // no other socket has it until the next boot
-	Local     netip.AddrPort
-	Listens   bool
-	UID       int
-	IsOrphan  bool // no process has it open
-	SendQueue int  // the bytes that the peer has not acknowledged; the end of the stream counts as one
-	// Stalled is how long the peer has taken no data. Only Closed sets it.
-	Stalled time.Duration
+	ID          uint64 // no other socket has it until the next boot
+	Local, Peer netip.AddrPort
+	Listens     bool
+	IsClosed    bool // its sending side is closed, which the peer has not acknowledged
+	UID         int
+	IsOrphan    bool // no process has it open
+	SendQueue   int  // the bytes that the peer has not acknowledged; the end of the stream counts as one
+
+	// Only Connected sets these.
+	Acknowledged uint64        // the bytes that the peer has received
+	Paused       time.Duration // since data was last sent
+	Silent       time.Duration // since the peer's last acknowledgement, if the kernel keeps asking it in vain; otherwise 0
 }

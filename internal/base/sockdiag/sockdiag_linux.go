@@ -20,6 +20,9 @@ const (
 	infoType = 2         // the attribute with which the kernel answers that
 	// maxDatagram is the most that the kernel puts into one part of a response.
 	maxDatagram = 32 << 10
+
+	openStates   = 1<<unix.BPF_TCP_ESTABLISHED | 1<<unix.BPF_TCP_CLOSE_WAIT
+	closedStates = 1<<unix.BPF_TCP_FIN_WAIT1 | 1<<unix.BPF_TCP_CLOSING | 1<<unix.BPF_TCP_LAST_ACK
 )
 
 // socketID is inet_diag_sockid. Ports and addresses are in network byte order.
@@ -58,26 +61,26 @@ func Find(from, to netip.AddrPort) (Socket, error) {
 	copy(r.ID.PeerAddress[:], to.Addr().Unmap().AsSlice())
 	binary.BigEndian.PutUint16(r.ID.Port[:], from.Port())
 	binary.BigEndian.PutUint16(r.ID.PeerPort[:], to.Port())
-	found, err := ask(r)
+	found, err := ask(r, nil)
 	if err != nil {
 		return Socket{}, err
 	}
 	return found[0], nil
 }
 
-// Closed returns the sockets whose sending side is closed, until their peers have acknowledged that.
-func Closed() ([]Socket, error) {
-	r := request{Extensions: withInfo, States: 1<<unix.BPF_TCP_FIN_WAIT1 | 1<<unix.BPF_TCP_CLOSING | 1<<unix.BPF_TCP_LAST_ACK}
+// Connected returns the sockets that can still have data for their peers, and for which keep returns true.
+func Connected(keep func(Socket) bool) ([]Socket, error) {
+	r := request{Extensions: withInfo, States: openStates | closedStates}
 	r.Header.Flags = unix.NLM_F_DUMP
 	r.Family = unix.AF_INET
-	ipv4, err4 := ask(r)
+	ipv4, err4 := ask(r, keep)
 	r.Family = unix.AF_INET6
-	ipv6, err6 := ask(r)
+	ipv6, err6 := ask(r, keep)
 	return append(ipv4, ipv6...), errors.Join(err4, err6)
 }
 
-// ask sends a request, and returns the sockets in the response. Unless the request is for a dump, that is exactly one.
-func ask(r request) (sockets []Socket, err error) {
+// ask sends a request, and returns the sockets in the response. That is exactly one, unless the request is for a dump, which keep filters.
+func ask(r request, keep func(Socket) bool) (sockets []Socket, err error) {
 	isDump := r.Header.Flags == unix.NLM_F_DUMP
 	r.Header = unix.NlMsghdr{Len: uint32(binary.Size(r)), Type: unix.SOCK_DIAG_BY_FAMILY, Flags: r.Header.Flags | unix.NLM_F_REQUEST}
 	r.Protocol = unix.IPPROTO_TCP
@@ -112,9 +115,11 @@ func ask(r request) (sockets []Socket, err error) {
 			if err != nil {
 				return nil, err
 			}
-			sockets = append(sockets, s)
 			if !isDump {
-				return sockets, nil
+				return []Socket{s}, nil
+			}
+			if keep(s) {
+				sockets = append(sockets, s)
 			}
 		}
 	}
@@ -127,20 +132,25 @@ func decode(data []byte) (Socket, error) {
 	if err != nil {
 		return Socket{}, err
 	}
-	local := netip.AddrFrom16(r.ID.Address).Unmap()
-	if r.Family == unix.AF_INET {
-		local = netip.AddrFrom4([4]byte(r.ID.Address[:]))
-	}
 	info := infoIn(data[n:])
-	stalled := info.Last_data_sent
-	if info.Retransmits > 0 || info.Probes > 0 { // data that the peer doesn't answer is no progress
-		stalled = max(stalled, info.Last_ack_recv)
+	s := Socket{
+		ID: r.ID.Cookie, Local: r.addrPort(r.ID.Address, r.ID.Port), Peer: r.addrPort(r.ID.PeerAddress, r.ID.PeerPort),
+		Listens: r.State == unix.BPF_TCP_LISTEN, IsClosed: closedStates&(uint32(1)<<r.State) != 0,
+		UID: int(r.UID), IsOrphan: r.Inode == 0, SendQueue: int(r.SendQueue),
+		Acknowledged: info.Bytes_acked, Paused: time.Duration(info.Last_data_sent) * time.Millisecond,
 	}
-	return Socket{
-		ID: r.ID.Cookie, Local: netip.AddrPortFrom(local, binary.BigEndian.Uint16(r.ID.Port[:])),
-		Listens: r.State == unix.BPF_TCP_LISTEN, UID: int(r.UID), IsOrphan: r.Inode == 0,
-		SendQueue: int(r.SendQueue), Stalled: time.Duration(stalled) * time.Millisecond,
-	}, nil
+	if info.Retransmits > 0 || info.Probes > 1 { // one probe of a full window may be on its way
+		s.Silent = time.Duration(info.Last_ack_recv) * time.Millisecond
+	}
+	return s, nil
+}
+
+func (r *response) addrPort(address [16]byte, port [2]byte) netip.AddrPort {
+	ip := netip.AddrFrom16(address).Unmap()
+	if r.Family == unix.AF_INET {
+		ip = netip.AddrFrom4([4]byte(address[:]))
+	}
+	return netip.AddrPortFrom(ip, binary.BigEndian.Uint16(port[:]))
 }
 
 // infoIn returns the tcp_info in a list of netlink attributes, or the zero value.

@@ -2,5 +2,5 @@
 
 package sockdiag
 
-// Closed returns none.
-func Closed() ([]Socket, error) { return nil, nil }
+// Connected returns none.
+func Connected(func(Socket) bool) ([]Socket, error) { return nil, nil }

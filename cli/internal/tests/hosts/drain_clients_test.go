@@ -6,7 +6,6 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -32,15 +31,28 @@ func startPair(t *testing.T, network *hosttest.Network, floats bool) (*node, *pr
 	stays.run().cli("config", "set", "gateway/routes/shop", "path=/{**rest},timeout=10m,backends=http://"+office.IP+":3000")
 	goes.run("--join", stays.token()).await("/shop", "shop")
 	if floats {
-		f := newFloating(t)
-		f.add(goes)
-		f.holder()
-		f.add(stays)
-		if f.holder() != goes {
-			t.Fatal("the address has left its first host")
-		}
+		shareAddress(t, goes, stays)
 	}
 	return goes, backend
+}
+
+// shareAddress gives the floating address to one node's host, and moves it to the other's once that node is not ready. Unlike
+// keepalived, it moves nothing because a busy machine has delayed a probe.
+func shareAddress(t *testing.T, from, to *node) {
+	const address = floatingIP + "/32 dev eth0"
+	from.awaitReady()
+	from.Configure("address add " + address)
+	moved := false
+	repeat(t, 200*time.Millisecond, func(context.Context) {
+		if moved {
+			return
+		}
+		if status, _ := fetch(from.url("/ready")); status == http.StatusServiceUnavailable {
+			from.Configure("address del " + address)
+			to.Configure("address add " + address)
+			moved = true
+		}
+	})
 }
 
 // drainAndPowerOff returns the output of the drain.
@@ -55,9 +67,6 @@ func TestDrainWaitsForASlowDownload(t *testing.T) {
 	for name, floats := range map[string]bool{"own address": false, "floating address": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if floats {
-				needsKeepalived(t)
-			}
 			hosttest.Run(t, func(network *hosttest.Network) {
 				n, _ := startPair(t, network, floats)
 				url := n.url("/download")
@@ -86,6 +95,43 @@ func TestDrainWaitsForASlowDownload(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDrainNamesAClientThatReadsNothing(t *testing.T) {
+	t.Parallel()
+	hosttest.Run(t, func(network *hosttest.Network) {
+		n, _ := startPair(t, network, false)
+		response, err := (&http.Client{Transport: client.Transport}).Get(n.url("/endless"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		testutil.Contains(t, n.cli("drain", "--timeout", "1m"), "responses on 1 connections, whose clients have stopped reading")
+	})
+}
+
+func TestDrainWaitsForTheProcessFromBeforeARestart(t *testing.T) {
+	t.Parallel()
+	hosttest.Run(t, func(network *hosttest.Network) {
+		n, backend := startPair(t, network, false)
+		n.agent.stop()
+		n.launch(newFloating(t).supervised(programs.Path(t, "agent")))
+		n.await("/shop", "shop")
+		release, answers := t.TempDir()+"/release", make(chan string, 1)
+		go func() {
+			_, body := fetch(n.url("/report?until=" + release))
+			answers <- body
+		}()
+		backend.Log.Await(t, "holding a request")
+		n.cli("restart")
+		drain := start(t, n.Host, n.command("drain", "--timeout", "1m")...)
+		drain.Log.Await(t, "waiting for the process from before the restart")
+		writeFile(t, release, "", 0o600)
+		if got := testutil.Receive(t, "the response", answers); got != "shop" {
+			t.Errorf("got %q, want shop", got)
+		}
+		drain.Log.Await(t, "can be switched off")
+	})
 }
 
 // repeat calls f with pauses until the test ends, or stop is called.
@@ -142,7 +188,6 @@ func TestDrainWaitsForARareProber(t *testing.T) {
 // before each later attempt.
 func TestFloatingAddressMovesDespiteLongPolls(t *testing.T) {
 	t.Parallel()
-	needsKeepalived(t)
 	hosttest.Run(t, func(network *hosttest.Network) {
 		n, backend := startPair(t, network, true)
 		first, never := t.TempDir()+"/first", t.TempDir()+"/never"
@@ -171,9 +216,7 @@ func TestFloatingAddressMovesDespiteLongPolls(t *testing.T) {
 			}()
 		}
 		backend.Await(t, "the polls have arrived", func() bool { return backend.Log.Count("holding a request") == 3 })
-		if err := os.WriteFile(first, nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		writeFile(t, first, "", 0o600)
 		if body, err := io.ReadAll(begun.Body); string(body) != "shop" {
 			t.Errorf("the response that had begun: got %q and %v, want shop", body, err)
 		}

@@ -4,6 +4,7 @@
 package hosts
 
 import (
+	"crypto/rand"
 	"encoding/json"
 	"flag"
 	"io"
@@ -33,6 +34,9 @@ func TestMain(m *testing.M) {
 			switch r.URL.Path {
 			case "/download":
 				w.Write(make([]byte, downloadSize))
+				return
+			case "/endless":
+				io.Copy(w, rand.Reader)
 				return
 			case "/stream":
 				w.(http.Flusher).Flush()
