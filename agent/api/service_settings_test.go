@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"grapevine/agent/announcing"
 	"grapevine/agent/api"
 	"grapevine/gateway/followers"
 	"grapevine/gateway/spec"
@@ -58,6 +59,19 @@ func TestMergeThatSendsRequestsElsewhereOutlivesTheService(t *testing.T) {
 		return !strings.Contains(n.socket.do("GET", "/v1/routes", "").body, `"announced"`) && !n.gateway.Table().Plan().Results.Get("gateway/instances/shop").GetService().Lingers()
 	})
 	wantText(t, n.socket.do("GET", "/v1/routes", ""), `"state":"live"`)
+}
+
+func TestMergeCopiesNoServiceWithTwoDefinitions(t *testing.T) {
+	n := startNode(t)
+	announceOpenShop(t, n, "shop.test")
+	trial, err := announcing.Parse([]byte(`{"routeId":"shop","hosts":["trial.test"],"path":"/shop/{**rest}","address":"http://127.0.0.1:4"}`))
+	if err == nil {
+		_, _, err = n.leases.Announce(t.Context(), trial, "")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantText(t, n.socket.do("PATCH", announcedShop, `{"backends":["http://127.0.0.1:3"]}`), "announce different hosts or paths")
 }
 
 func TestSettingsOfATeamKeepToItsHosts(t *testing.T) {

@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"grapevine/agent/membership"
 	"grapevine/agent/operation"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
 )
 
@@ -22,9 +25,7 @@ const (
 
 // passToGateway forwards a request to a gateway of this node's choice.
 func (a *API) passToGateway(c *operation.Call, op operation.Operation) error {
-	_, namesNode := c.Query["node"]
-	isForThisNode := namesNode || c.Listener == operation.Peers
-	if isForThisNode || a.ReadOnly || !EdgeMayForward(c.R) || !mayForwardToken(c, op) {
+	if !a.mayPass(c, op) {
 		return operation.CodeRefused.Errorf("node %q runs no gateway (--no-gateway); use another node", a.BareNode().Name)
 	}
 	m, found := a.chooseGateway(c.R.Context())
@@ -35,6 +36,33 @@ func (a *API) passToGateway(c *operation.Call, op operation.Operation) error {
 		const text = "node %q runs no gateway (--no-gateway), and the gateway %q is too old to accept this change from it; upgrade a gateway, or send the request to one"
 		return operation.CodeRefused.Errorf(text, a.BareNode().Name, m.Node)
 	}
+	return a.passTo(c, op, m)
+}
+
+// patchWithoutGateway passes a merge into a route to a gateway, unless the store has that route. Only a gateway knows the files and
+// the announced route from which such a merge starts. If none responds, this node can still store settings.
+func (a *API) patchWithoutGateway(c *operation.Call, op operation.Operation) error {
+	key, err := operation.WritableKey(c.Rest)
+	if err != nil {
+		return err
+	}
+	entry, stored := a.Store.View().Get(key)
+	lacksBase := strings.HasPrefix(string(key), plan.RoutePrefix) && (!stored || spec.IsSettings(string(key), entry.Value))
+	if lacksBase && a.mayPass(c, op) {
+		if m, found := a.chooseGateway(c.R.Context()); found {
+			return a.passTo(c, op, m)
+		}
+	}
+	return op.Serve(c)
+}
+
+// mayPass reports whether a request is not meant for this node itself, and another node would accept it from this one.
+func (a *API) mayPass(c *operation.Call, op operation.Operation) bool {
+	_, namesNode := c.Query["node"]
+	return !namesNode && c.Listener != operation.Peers && !a.ReadOnly && EdgeMayForward(c.R) && mayForwardToken(c, op)
+}
+
+func (a *API) passTo(c *operation.Call, op operation.Operation, m membership.Member) error {
 	other, err := a.Cluster.Ask(m.ID)
 	if err != nil {
 		return err

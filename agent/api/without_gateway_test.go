@@ -47,6 +47,12 @@ func TestNodeWithoutAGatewayPassesRequestsOn(t *testing.T) {
 	want[maintenanceservice.MaintenanceChange](t, host.tcp.do("DELETE", "/v1/maintenance/search-web", "", team), 200)
 }
 
+func TestMergeWithoutAGatewayStartsFromTheAnnouncedRoute(t *testing.T) {
+	host, gateway, _ := applicationHost(t)
+	announceOpenShop(t, gateway, "shop.test")
+	wantText(t, host.socket.do("PATCH", announcedShop, `{"backends":["http://127.0.0.1:3"]}`), `"hosts":["shop.test"]`)
+}
+
 func TestRequestsThatANodeWithoutAGatewayKeeps(t *testing.T) {
 	host, _, passed := applicationHost(t)
 	problem(t, host.socket.do("PUT", "/v1/maintenance/pay?local=1", ""), 409, "refused")

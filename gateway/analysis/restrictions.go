@@ -198,6 +198,9 @@ func (c *Change) InEffect(p *plan.Plan, key string, stored []byte) (value any) {
 		}
 	}
 	if r, isRoute := value.(*spec.Route); isRoute {
+		if file, _ := inFile(p, key).(*spec.Route); r.IsSettings() && file.IsSettings() {
+			r = r.Replacing(file)
+		}
 		return plan.WithRestrictingSteps(c.Steps, r)
 	}
 	return value

@@ -58,6 +58,22 @@ func (v *Result) OperatorsRoute() *Route {
 	return r
 }
 
+// ProtectingRoutes returns the OperatorsRoute, and the other announced routes of the key whose settings protect them. v may be nil.
+func (v *Result) ProtectingRoutes() (all []*Route) {
+	first := v.OperatorsRoute()
+	if first != nil {
+		all = append(all, first)
+	}
+	if r := v.GetRoute(); r != nil && r.HasSettings() {
+		for _, each := range append([]*Route{r}, r.SideRoutes()...) {
+			if each != first && !each.isOnlyAnnounced() {
+				all = append(all, each)
+			}
+		}
+	}
+	return all
+}
+
 // ChangesPath reports whether the backend receives another path than the client sends.
 func (r *Route) ChangesPath() bool {
 	return r.Spec.PathRemovePrefix != "" || r.Spec.PathPrefix != "" || r.Spec.Rewrite != nil

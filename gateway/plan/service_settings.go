@@ -43,6 +43,7 @@ func (p *planner) validateSettings(key string, v *Result) {
 		if use := p.usableVersion(key, current, v); use != nil {
 			v.Settings.Spec, v.Settings.Serving, v.Settings.Invalid = use.Value.(*spec.Route), use.Rev, false
 		}
+		p.keepFileRestrictions(key, v)
 	case current == nil && static.IsSettings():
 		v.Faults = p.checkRoute(key, LayerStatic, static)
 		v.Settings = &Route{ID: IDOf(key), Key: key, Layer: LayerStatic, Spec: static, Invalid: len(v.Faults) > 0}
@@ -58,11 +59,63 @@ func (p *planner) validateSettings(key string, v *Result) {
 		s.rare = &rareParts{faults: v.Faults}
 	}
 	if f := p.service(s.ID); !f.isWithin(s.Spec.Within) {
-		s.Spec, s.outOfReach = s.Spec.OnlyRestrictions(), true
 		v.Notices = append(v.Notices, spec.Fault{Key: key, Field: "within", Problem: fmt.Sprintf(
-			"service %s announces a host or path outside those of the team that has written these settings, so only their restrictions apply", s.ID)})
+			"service %s announces a host or path outside those of the team that has written these settings, so only their restrictions apply there", s.ID)})
 	}
 	s.Restricted = WithRestrictingSteps(p.Steps, s.Spec).RestrictsAccess() || concernsAccess(s.parts().faults)
+}
+
+// fileRestrictions returns the file's settings with a key if they restrict access, or else nil.
+func (p *planner) fileRestrictions(key string) *Route {
+	static := p.Static.Routes[IDOf(key)]
+	if !static.IsSettings() || !WithRestrictingSteps(p.Steps, static).RestrictsAccess() {
+		return nil
+	}
+	s := &Route{ID: IDOf(key), Key: key, Layer: LayerStatic, Spec: static, Restricted: true}
+	if faults := p.checkRoute(key, LayerStatic, static); len(faults) > 0 {
+		s.Invalid, s.Problem, s.rare = true, Short(faults[0]), &rareParts{faults: faults}
+	}
+	return s
+}
+
+// keepFileRestrictions adds the restrictions of the file's settings to the stored ones in v.
+func (p *planner) keepFileRestrictions(key string, v *Result) {
+	file, s := p.fileRestrictions(key), v.Settings
+	switch {
+	case file == nil || s.Invalid:
+	case file.Invalid:
+		s.Invalid, v.Faults = true, append(v.Faults, file.rare.faults...)
+	default:
+		s.Spec = s.Spec.Replacing(file.Spec)
+	}
+}
+
+// restrictBy adds the restrictions of settings, which may be nil, to the complete route in v. It has their id, and so usually
+// leads to the same program.
+func (p *planner) restrictBy(settings *Route, v *Result) {
+	if settings == nil || !settings.Restricted || v.Route == nil {
+		return
+	}
+	guard := settings
+	if !settings.Invalid {
+		restrictions := settings.Spec.OnlyRestrictions()
+		restrictions.Hosts, restrictions.Path, restrictions.Respond = v.Route.Spec.Hosts, "/{**rest}", new(spec.Respond)
+		var own Result
+		p.serve(&Route{ID: settings.ID, Key: settings.Key, Layer: settings.Layer, Spec: restrictions}, spec.Encode(restrictions), &own)
+		guard = own.Route
+	}
+	v.Route = v.Route.WithRestrictionsOf(guard)
+	v.Sum = digestOf("restricted %x %s", v.Sum, spec.Encode(settings.Spec))
+}
+
+// forAnnounced returns the settings s as they apply to an announced definition: only their restrictions, if it is outside their reach.
+func (s *Route) forAnnounced(announced *spec.Route) *Route {
+	if s.Spec.Within.Covers(announced.Hosts, announced.Path) {
+		return s
+	}
+	limited := *s
+	limited.Spec, limited.outOfReach = s.Spec.OnlyRestrictions(), true
+	return &limited
 }
 
 // isWithin reports whether reach covers the hosts and paths of the service's route and of all its valid instances. f may be nil.
@@ -76,6 +129,7 @@ func (f *Service) isWithin(reach *spec.Reach) bool {
 
 // applySettings gives the announced route r the settings s, and returns the faults for which the result can't be served.
 func (p *planner) applySettings(r, s *Route) spec.Faults {
+	s = s.forAnnounced(r.Spec)
 	r.Spec, r.Restricted = s.Spec.AppliedTo(r.Spec), s.Restricted
 	r.Rev, r.Serving, r.Problem = s.Rev, s.Serving, s.Problem
 	r.rare.settings, r.rare.faults = s, s.parts().faults
@@ -93,7 +147,7 @@ func (v *Result) Adjusted(announced *spec.Route) *spec.Route {
 	if v == nil || v.Settings == nil {
 		return announced
 	}
-	return v.Settings.Spec.AppliedTo(announced)
+	return v.Settings.forAnnounced(announced).Spec.AppliedTo(announced)
 }
 
 // Waits reports whether v has only settings, because their service has no route. v may be nil.

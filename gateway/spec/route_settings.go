@@ -99,9 +99,15 @@ func (r *Route) AppliedTo(announced *Route) *Route {
 	return &both
 }
 
+// Replacing returns the stored settings r with the restrictions of a file's settings, except the fields that r sets itself. Its
+// author may not have seen the file.
+func (r *Route) Replacing(inFile *Route) *Route {
+	return r.WithRestrictionsOf(inFile).WithRestrictionsOf(r)
+}
+
 // OnlyRestrictions returns the settings r without the fields that don't keep requests from the service.
 func (r *Route) OnlyRestrictions() *Route {
-	kept := (&Route{Methods: r.Methods, Headers: r.Headers, Query: r.Query, ExactPath: r.ExactPath}).WithRestrictionsOf(r)
+	kept := (&Route{Methods: r.Methods, Headers: r.Headers, Query: r.Query, ExactPath: r.ExactPath, Limits: r.Limits, UnlimitedClients: r.UnlimitedClients}).WithRestrictionsOf(r)
 	if !r.NeedsToken() { // an optional token would replace the one that the provider requires
 		kept.Auth = nil
 	} else if r.Auth != nil {

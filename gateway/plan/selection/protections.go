@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strconv"
 	"strings"
 
 	"grapevine/gateway/plan"
@@ -62,6 +63,7 @@ func accessOf(r *plan.Route) access {
 // protection is a route in the index, and the Value of its rules there.
 type protection struct {
 	access
+	key              string // see entryKey
 	guards, disabled bool
 	// byDefault is set if only the mode of the default provider makes it need a token.
 	byDefault bool
@@ -75,15 +77,18 @@ func (p *protection) Planned() *plan.Route  { return p.route }
 func (p *protection) Replaced() *plan.Route { return nil }
 func (p *protection) Memo() *Memo           { return nil }
 
-// newProtection returns the entry for a route, which may be nil, and its backends. It returns nil if the route needs no entry.
+// needsEntry reports whether a route protects or publishes a path, and has something to serve there.
+func needsEntry(all *plan.Plan, r *plan.Route) bool {
+	states := r.Protects() || (r.StatesAccess() && r.Spec.IsEnabled())
+	return states && (r.Spec.Static != nil || len(all.ListedBackends(r)) > 0)
+}
+
+// newProtection returns the entry for a route that needs one, and its backends. It returns nil for nil.
 func newProtection(all *plan.Plan, r *plan.Route) (p *protection, backends []string) {
-	if r == nil || !(r.Protects() || (r.StatesAccess() && r.Spec.IsEnabled())) {
+	if r == nil {
 		return nil, nil
 	}
 	backends = all.ListedBackends(r)
-	if len(backends) == 0 && r.Spec.Static == nil {
-		return nil, nil
-	}
 	p = &protection{access: accessOf(r), guards: r.Protects(), disabled: !r.Spec.IsEnabled()}
 	p.byDefault = p.guards && !p.checks && !p.private
 	p.asSent = r.FoldedRule(false)
@@ -222,15 +227,36 @@ func (e *protectionsEdit) followCluster(id string, old, now *plan.Cluster) {
 		return
 	}
 	for _, group := range e.base.groupsAt([]string{id}) {
-		for key := range e.base.groups.Get(group).members.Under("") {
-			e.update(key)
+		for _, member := range e.base.groups.Get(group).members.Under("") {
+			e.update(member.route.Key)
 		}
 	}
 }
 
-// update replaces the entry of a route's key.
+// update replaces the entries of a route's key.
 func (e *protectionsEdit) update(key string) {
-	now, backends := newProtection(e.plan, e.plan.Results.Get(key).OperatorsRoute())
+	// A key's entries are numbered without gaps.
+	routes := xslices.Without(e.plan.Results.Get(key).ProtectingRoutes(), func(r *plan.Route) bool { return !needsEntry(e.plan, r) })
+	for i := 0; i < len(routes) || e.base.routes.Get(entryKey(key, i)) != nil; i++ {
+		var r *plan.Route
+		if i < len(routes) {
+			r = routes[i]
+		}
+		e.replace(entryKey(key, i), r)
+	}
+}
+
+// entryKey returns the key in the index for one of the routes that have the same key.
+func entryKey(key string, i int) string {
+	if i == 0 {
+		return key
+	}
+	return key + "/" + strconv.Itoa(i)
+}
+
+// replace gives a key of the index the entry for a route, which may be nil.
+func (e *protectionsEdit) replace(key string, r *plan.Route) {
+	now, backends := newProtection(e.plan, r)
 	if now == nil && e.base.routes.Get(key) == nil {
 		return
 	}
@@ -240,6 +266,7 @@ func (e *protectionsEdit) update(key string) {
 		e.count(old, nil, -1, (*routing.Edit).Remove)
 	}
 	if now != nil {
+		now.key = key
 		e.routes.Set(key, now)
 		e.count(now, backends, 1, (*routing.Edit).Insert)
 	}
@@ -255,12 +282,12 @@ func (e *protectionsEdit) count(p *protection, backends []string, n int, change 
 		return
 	}
 	g := e.group(p.group, backends)
-	setIf(n > 0, g.members, p.route.Key, p)
+	setIf(n > 0, g.members, p.key, p)
 	if p.onHosts != nil {
 		change(g.onHosts, p.onHosts)
 	}
 	if p.anyHost != nil {
-		setIf(n > 0, g.hosted, p.shape+" "+p.route.Key, p)
+		setIf(n > 0, g.hosted, p.shape+" "+p.key, p)
 		g.shapes[p.shape] = true
 	}
 	for _, header := range p.route.TrustedHeaders() {

@@ -15,6 +15,7 @@ func TestSettingsApplyToTheAnnouncedRoute(t *testing.T) {
 		guarded  = "routes: {admin: {path: '/admin/{**r}', respond: {}, ipAllowList: [10.0.0.0/8]}}"
 		needsOne = shop + ` claims [{"type":"role","value":"a"}]`
 		closed   = "routes: {shop: {ipAllowList: [10.0.0.0/8]}}"
+		fallback = "routes: {shop: {path: '/{**r}', respond: {}}}"
 		within   = ", within: {hosts: [a.test]}"
 	)
 	// want has the statuses of /admin/x and /other.
@@ -22,7 +23,18 @@ func TestSettingsApplyToTheAnnouncedRoute(t *testing.T) {
 		{"no service", "", "shop timeout: 1m", "", "404 404"},
 		{"restriction", "", "shop ipAllowList: THERE", shop, "403 403"},
 		{"in a file", closed, "", shop, "403 403"},
-		{"the store replaces the file", closed, "shop timeout: 1m", shop, "200 200"},
+		{"the store keeps the file's restriction", closed, "shop timeout: 1m", shop, "403 403"},
+		{"the store keeps the file's listener", "routes: {shop: {listeners: [https]}}", "shop timeout: 1m", shop, "404 404"},
+		{"the store keeps another field of the file", closed, "shop ipDenyList: THERE", shop, "403 403"},
+		{"the store replaces a field of the file", closed, "shop ipAllowList: HERE", shop, "200 200"},
+		{"a copy keeps the file's restriction", closed, "shop ALL, cluster: shop, inheritAccess: true", shop, "403 403"},
+		{"a file's fallback", fallback, "shop ipAllowList: THERE", "", "403 403"},
+		{"a file's fallback with a token", fallback, "shop requireAuth: true", "", "401 401"},
+		{"a file's fallback without restrictions", fallback, "shop timeout: 1m", "", "200 200"},
+		{"a file's private fallback", fallback, "shop listeners: [https]", "", "404 404"},
+		{"another route to a losing definition", "", "shop ipAllowList: THERE\nall ALL, cluster: shop, order: -1", "shop/1 /admin/{**r} version \"1\"\nshop/2 /v2 version \"2\"", "403 200"},
+		{"a service inside a losing definition", "", "shop ipAllowList: THERE", "shop/1 /admin/{**r} version \"1\"\nshop/2 /v2 version \"2\"\ninner/3 /admin/x", "403 404"},
+		{"within reach beside a definition outside", "", "shop redirects: [{pathRegex: /other, to: /x}], within: {hosts: [gateway.test]}", shop + "\nshop/2 /x hosts [\"trial.test\"]", "200 308"},
 		{"private", "", "shop listeners: [https]", shop, "404 404"},
 		{"invalid", "", "shop limits: {rate: missing}", shop, "503 503"},
 		{"prefix that the path lacks", "", "shop pathRemovePrefix: /shop", shop, "503 503"},
