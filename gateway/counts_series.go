@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"net/http"
 	"strconv"
 	"strings"
 	"sync"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"grapevine/gateway/auth/requirement"
+	"grapevine/gateway/errcode"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/telemetry/metric"
 	"grapevine/gateway/telemetry/outage"
@@ -31,6 +33,8 @@ const (
 	microsCounter = iota // nanoseconds would overflow within days on a route with many long requests
 	slowCounter
 	observedCounter
+	nonReadCounter
+	maintenanceCounter
 	outcomeCounters
 	classCounters    = outcomeCounters + exchange.Outcomes
 	durationCounters = classCounters + len(classes)
@@ -72,6 +76,12 @@ func (c *routeCounters) count(x *exchange.Exchange, err error, took time.Duratio
 	c.values.Add(microsCounter, uint64(max(0, took+time.Microsecond/2)/time.Microsecond))
 	if requirement.Observed(x) != nil {
 		c.values.Add(observedCounter, 1)
+	}
+	if !x.Request.IsRead() {
+		c.values.Add(nonReadCounter, 1)
+	}
+	if x.Response.Status == http.StatusServiceUnavailable && x.Reason == errcode.Maintenance.Name {
+		c.values.Add(maintenanceCounter, 1)
 	}
 	if x.Slow {
 		c.values.Add(slowCounter, 1)
@@ -155,6 +165,7 @@ func (sum *routeSum) counts(since time.Time) RequestCounts {
 	c := RequestCounts{
 		Since:     since,
 		Slow:      sum.values[slowCounter],
+		NonReads:  sum.values[nonReadCounter],
 		Observed:  sum.values[observedCounter],
 		Status2xx: byClass[1] + byClass[2],
 		Status3xx: byClass[3],

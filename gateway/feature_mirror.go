@@ -137,7 +137,7 @@ func (m *mirroring) choose(x *exchange.Exchange) (mirror.Target, string) {
 	if policy == nil {
 		return nil, "cluster_unavailable"
 	}
-	if m.maintenance.Refuses(id, x.Request.Client) || m.maintenance.Refuses("", x.Request.Client) { // a request may get here during a maintenance, if its route has cache.duringMaintenance
+	if _, keeps := m.maintenance.Keeps(x, id); keeps { // a request may get here during a maintenance, if its route has cache.duringMaintenance
 		return nil, errcode.Maintenance.Name
 	}
 	if !m.mayCopyTo(x, cluster.Planned) {

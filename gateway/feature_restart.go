@@ -71,8 +71,10 @@ func (r forRestart) Obey(o restart.Orders, abort restart.Abort) restart.Report {
 		g.upstreams.Queues.Changed()
 	}
 	report := countExchanges(abort)
+	report.NonReads = map[string]int64{}
 	for _, window := range o.Maintenance { // this count also has mirrored copies and cache refreshes
 		report.Clusters[window.Cluster] = g.upstreams.InFlight(window.Cluster)
+		report.NonReads[window.Cluster] = g.upstreams.NonReadsInFlight(window.Cluster)
 	}
 	report.Destinations = map[string]map[string]int64{}
 	for id := range report.Clusters {

@@ -92,7 +92,7 @@ func (g *Gateway) listCollectors() metric.List {
 	m := g.metrics
 	all := metric.List{
 		m.longLived, m.swaps, m.buildFailures, m.buildSeconds, m.revision, m.routes, m.quarantined, m.builtTime, g.upstreams.Collector(),
-		metric.Computed{Descs: []*prometheus.Desc{requestsDesc, unservedDesc, durationDesc, cacheRequestsDesc}, Send: g.collectRequests},
+		metric.Computed{Descs: []*prometheus.Desc{requestsDesc, unservedDesc, inMaintenanceDesc, durationDesc, cacheRequestsDesc}, Send: g.collectRequests},
 		metric.Computed{Descs: []*prometheus.Desc{clusterRequestsDesc, clusterDurationDesc}, Send: (&clusterCollector{gateway: g}).collect},
 		metric.Computed{Descs: []*prometheus.Desc{tableInfoDesc, mergedLabelsDesc}, Send: func(ch chan<- prometheus.Metric) {
 			ch <- prometheus.MustNewConstMetric(mergedLabelsDesc, prometheus.GaugeValue, float64(m.labels.Without()), "routes")

@@ -17,10 +17,10 @@ type reading struct {
 	waiting     bool
 }
 
-func singleCounters(c *gateway.RequestCounts) [14]*uint64 {
+func singleCounters(c *gateway.RequestCounts) [15]*uint64 {
 	return [...]*uint64{
 		&c.Errors, &c.Status2xx, &c.Status3xx, &c.Status4xx, &c.Refused, &c.Abandoned, &c.Failed,
-		&c.Observed, &c.Waiting, &c.Answered, &c.Slow, &c.CacheHits, &c.CacheStale, &c.CacheMisses,
+		&c.Observed, &c.Waiting, &c.Answered, &c.Slow, &c.NonReads, &c.CacheHits, &c.CacheStale, &c.CacheMisses,
 	}
 }
 

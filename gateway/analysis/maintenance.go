@@ -32,7 +32,7 @@ func bypassedMaintenance(c *Change) (found []effect) {
 			keys = append(keys, c.After.KeysNear(sharers[id], id)...)
 		}
 	}
-	if len(sharers) == 0 || c.isOn(c.After.Results.Get(plan.MaintenanceKey)) {
+	if len(sharers) == 0 || c.refusesReads(c.After.Results.Get(plan.MaintenanceKey)) {
 		return nil
 	}
 	for _, change := range c.changes {
@@ -41,8 +41,9 @@ func bypassedMaintenance(c *Change) (found []effect) {
 	isClosed := func(id string) bool { return c.isMaintained(c.After, id) }
 	for _, key := range xslices.Distinct(keys) {
 		for _, cluster := range c.After.OpenClusters(key, isClosed) {
+			getsOnlyReads := !slices.ContainsFunc(c.After.OpenClusters(key, c.refusesWrites), func(open *plan.Cluster) bool { return open.ID == cluster.ID })
 			for id, addresses := range xslices.ByKey(sharers) {
-				if addresses.SharedBy(cluster) {
+				if addresses.SharedBy(cluster) && (!getsOnlyReads || isClosed(id)) {
 					problem := fmt.Sprintf("sends requests to an address of cluster %q, whose maintenance doesn't apply to cluster %q", id, cluster.ID)
 					found = append(found, keyEffect(key, problem, prefix+id))
 				}
@@ -52,9 +53,19 @@ func bypassedMaintenance(c *Change) (found []effect) {
 	return found
 }
 
-// isMaintained reports whether a cluster, or the whole gateway, is under maintenance.
+// isMaintained reports whether a cluster, or the whole gateway, is under a maintenance that also refuses reads.
 func (c *Change) isMaintained(p *plan.Plan, cluster string) bool {
-	return c.isOn(p.Results.Get(plan.MaintenanceKey)) || c.isOn(p.Results.Get(plan.MaintenanceKey+"/"+cluster))
+	return c.refusesReads(p.Results.Get(plan.MaintenanceKey)) || c.refusesReads(p.Results.Get(plan.MaintenanceKey+"/"+cluster))
+}
+
+// refusesWrites reports whether a cluster, or the whole gateway, is under any maintenance after the change.
+func (c *Change) refusesWrites(cluster string) bool {
+	return c.isOn(c.After.Results.Get(plan.MaintenanceKey)) || c.isOn(c.After.Results.Get(plan.MaintenanceKey+"/"+cluster))
+}
+
+// refusesReads reports whether a maintenance, which may be nil, applies to reads now.
+func (c *Change) refusesReads(maintenance *plan.Result) bool {
+	return c.isOn(maintenance) && !maintenance.Good.Value.(*spec.Maintenance).AllowReads
 }
 
 // isOn reports whether a maintenance, which may be nil, applies now.
@@ -69,7 +80,7 @@ func leftHolds(c *Change) (found []effect) {
 	gained := map[string]bool{}
 	for _, change := range c.changes {
 		if change.Old.GetRoute() == nil {
-			for _, id := range receiverIDs(c.After, change.Now.GetRoute()) {
+			for _, id := range ReceiverIDs(c.After, change.Now.GetRoute()) {
 				gained[id] = true
 			}
 		}
@@ -78,8 +89,8 @@ func leftHolds(c *Change) (found []effect) {
 		if old := change.Old.GetRoute(); old != nil && old.MovedTo(change.Now.GetRoute()) {
 			continue
 		}
-		now := receiverIDs(c.After, change.Now.GetRoute())
-		for _, id := range receiverIDs(c.Before, change.Old.GetRoute()) {
+		now := ReceiverIDs(c.After, change.Now.GetRoute())
+		for _, id := range ReceiverIDs(c.Before, change.Old.GetRoute()) {
 			isRenamed := change.Now.GetRoute() == nil && gained[id]
 			if !slices.Contains(now, id) && !isRenamed && c.holds(id) {
 				problem := fmt.Sprintf("leaves cluster %q, but the requests that its maintenance holds will still go there", id)
@@ -90,8 +101,8 @@ func leftHolds(c *Change) (found []effect) {
 	return found
 }
 
-// receiverIDs returns the ids of the clusters that get requests of a route, which may be nil.
-func receiverIDs(p *plan.Plan, r *plan.Route) []string {
+// ReceiverIDs returns the ids of the clusters that get requests of a route, which may be nil.
+func ReceiverIDs(p *plan.Plan, r *plan.Route) []string {
 	if r.Forwards() == nil {
 		return nil
 	}

@@ -98,7 +98,7 @@ func KeepsFetchOpen(h exchange.Hook) bool {
 func (c *client) waitForHead() bool {
 	f := c.fetch
 	x := c.lookup.x
-	arrived := f.stage.follow(x, c.lookup.cluster, f.head)
+	arrived := f.stage.follow(x, c.lookup.cluster.OwnerOf(x), f.head)
 	if !c.leads {
 		if !arrived {
 			c.abandon()

@@ -16,7 +16,7 @@ import (
 // holding returns the window that keeps a request from a cluster, or nil. A window of the whole gateway comes first. Otherwise, the
 // window with the shortest hold is returned, even if it has no hold at all.
 func (m *State) holding(x *exchange.Exchange, cluster string) *window {
-	ws := m.windows.Load()
+	ws := m.windows.Load().For(x)
 	if ws == nil {
 		return nil
 	}

@@ -54,7 +54,7 @@ func (r *round) aborts(by any, client netip.Addr) bool {
 		covers := w.cluster == "" || w.cluster == cluster
 		unsubscribes := isSubscription && w.spec.EndStreams
 		isDue := unsubscribes || !r.now.Before(w.overdue())
-		if !covers || !isDue || w.admits(client) {
+		if !covers || !isDue || w.admits(client) || (w.spec.AllowReads && exchange.IsReadOwner(by)) {
 			continue
 		}
 		if most := w.spec.DrainPerSecond; isStream && most > 0 {

@@ -55,7 +55,7 @@ func typeOf(body string) string {
 
 // AnswerAborted responds to a request that had no response when the grace period of a maintenance ended.
 func (m *State) AnswerAborted(x *exchange.Exchange, cluster string) {
-	now, ws := m.now(), m.windows.Load()
+	now, ws := m.now(), m.windows.Load().For(x)
 	if w := cmp.Or(ws.refusing(cluster, x.Request.Client, now), ws.refusing("", x.Request.Client, now)); w != nil {
 		w.answer(x, now)
 		return

@@ -34,6 +34,7 @@ func (m *State) Import(list []restart.Window) bool {
 		w.local = imported.Local
 		ws.add(w, m.windows.Load(), time.Now())
 	}
+	ws.forReads = ws.withoutAllowedReads()
 	m.windows.Store(ws)
 	m.changed.Notify()
 	return true

@@ -44,6 +44,7 @@ func (m *State) Use(p *plan.Plan, now time.Time) *Windows {
 	ws := newWindows(p, maps.Values(m.local), m.windows.Load(), now)
 	if ws != nil {
 		ws.now = m.now
+		ws.forReads = ws.withoutAllowedReads()
 		m.remember(ws)
 	}
 	m.windows.Store(ws)
@@ -68,7 +69,7 @@ func (m *State) Keeps(x *exchange.Exchange, cluster string) (id string, keeps bo
 
 // RefusesSome reports whether the cluster or the route of a request is under maintenance, even if this request's client is allowed.
 func (m *State) RefusesSome(x *exchange.Exchange) bool {
-	ws := m.windows.Load()
+	ws := m.windows.Load().For(x)
 	return ws != nil && (ws.ActiveFor(x.Cluster, m.now()) || ws.ActiveForRoute(x.Route, m.now()))
 }
 
@@ -76,7 +77,7 @@ func (m *State) RefusesSome(x *exchange.Exchange) bool {
 // returns false. It lets the request continue if the client is allowed, if the maintenance holds requests instead, and in a dry
 // run, so that Explain can describe the next steps.
 func (m *State) admit(x *exchange.Exchange, cluster string) bool {
-	ws := m.windows.Load()
+	ws := m.windows.Load().For(x)
 	if ws == nil {
 		return true
 	}
@@ -107,6 +108,9 @@ func (w *window) explainRefusal(route string) string {
 		what += ", on this node,"
 	}
 	text := fmt.Sprintf("Route %s matches, but %s is under maintenance.", route, what)
+	if w.spec.AllowReads {
+		text += " Only reads are served."
+	}
 	if w.spec.Hold > 0 {
 		text += fmt.Sprintf(" The request first waits up to %s for its end.", w.spec.Hold)
 	}

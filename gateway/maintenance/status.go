@@ -17,6 +17,7 @@ type MaintenanceStatus struct {
 	Rev        string     `json:"rev,omitempty" doc:"revision of the key; absent if scope is node"`
 	Until      *time.Time `json:"until,omitempty" doc:"when it ends automatically; absent: it must be switched off"`
 	Allow      []string   `json:"allow,omitempty" doc:"clients that are still served"`
+	AllowReads bool       `json:"allowReads,omitempty" doc:"GET, HEAD and OPTIONS are still served, except upgrades"`
 	Grace      string     `json:"grace" doc:"how long requests in flight may continue"`
 	GraceOver  bool       `json:"graceOver" doc:"the grace period is over, and this node ends the remaining requests"`
 	TurnedAway int64      `json:"turnedAway" doc:"requests that this node answered with 503"`
@@ -28,7 +29,7 @@ type MaintenanceStatus struct {
 	Waiting int64  `json:"waiting,omitempty" doc:"requests that wait on this node for its end"`
 
 	// InFlight is the number of this node's requests and streams that are still at the destinations. This package leaves it nil.
-	InFlight *int64 `json:"inFlight,omitempty" doc:"this node's requests and streams at the destinations; only in GET /v1/maintenance"`
+	InFlight *int64 `json:"inFlight,omitempty" doc:"this node's requests and streams at the destinations, with allowReads except reads; only in GET /v1/maintenance"`
 }
 
 // Values of MaintenanceStatus.Scope and State.
@@ -46,6 +47,7 @@ func (w *window) status(now time.Time) MaintenanceStatus {
 		Grace: spec.Duration(w.overdue().Sub(w.began)).String(), GraceOver: !now.Before(w.overdue()),
 		TurnedAway: w.tally.turnedAway.Load(), Ended: w.tally.ended.Load(), Waiting: w.tally.waiting.Load(),
 	}
+	s.AllowReads = w.spec.AllowReads
 	if w.spec.Hold > 0 {
 		s.Hold = w.spec.Hold.String()
 	}

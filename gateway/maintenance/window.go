@@ -60,6 +60,8 @@ type Windows struct {
 	// ofRoute is true for an id whose maintenance applies to the route with that id, because the route's backends have been replaced
 	// with other clusters. ActiveForRoute has an example.
 	ofRoute map[string]bool
+	// forReads has the windows without allowReads, or is nil.
+	forReads *Windows
 }
 
 // newWindows returns the windows of a plan and this node's local windows. A window that is still active in previous keeps its tally
@@ -112,7 +114,15 @@ func (ws *Windows) add(w *window, previous *Windows, now time.Time) {
 	w.began = now
 	if old := previous.same(w); old != nil && old.active(previous.now()) {
 		w.began, w.tally = old.began, old.tally
+		if old.spec.AllowReads && !w.spec.AllowReads { // the reads in flight have had no grace period yet
+			w.began = now
+		}
 	}
+	ws.index(w)
+}
+
+// index appends w to the lists of ws.
+func (ws *Windows) index(w *window) {
 	ws.list = append(ws.list, w)
 	if w.cluster == "" {
 		ws.all = append(ws.all, w)

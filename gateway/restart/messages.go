@@ -105,6 +105,8 @@ type Report struct {
 	// Clusters has the exchanges by cluster, and under "" the exchanges of all clusters. Instances has the exchanges of Orders.Draining.
 	Clusters  map[string]int64 `json:"clusters,omitempty"`
 	Instances map[string]int64 `json:"instances,omitempty"`
+	// NonReads is like Clusters without the reads, for the clusters of Orders.Maintenance.
+	NonReads map[string]int64 `json:"nonReads,omitempty"`
 	// Busy lists the instances in Instances that have not yet answered a write.
 	Busy []string `json:"busy,omitempty"`
 	// Destinations has the exchanges by cluster and address.

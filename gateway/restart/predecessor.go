@@ -225,6 +225,19 @@ func (p *Predecessor) InFlight(cluster string) int64 {
 	return report.Clusters[cluster]
 }
 
+// NonReadsInFlight is like InFlight, but leaves out the reads if the process has counted them separately.
+func (p *Predecessor) NonReadsInFlight(cluster string) int64 {
+	report, ok := p.ask()
+	n, counted := report.NonReads[cluster]
+	if !counted {
+		n = report.Clusters[cluster]
+	}
+	if !ok {
+		return max(n, 1)
+	}
+	return n
+}
+
 // Destinations returns that field of the last report, which the caller must not change. It only waits for the first one.
 func (p *Predecessor) Destinations() map[string]map[string]int64 {
 	if p.isGone() {

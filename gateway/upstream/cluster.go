@@ -135,6 +135,8 @@ type clusterState struct {
 	unfinished atomic.Int32
 	// maintained is set from the beginning of a maintenance until the first request after its end.
 	maintained atomic.Bool
+	// readStreams counts those of the streams that are in answer to reads.
+	readStreams atomic.Int64
 }
 
 type turns = percpu.Shards[atomic.Uint64]

@@ -25,7 +25,7 @@ var interrupted exchange.Slot[bool]
 // forwardUninterrupted forwards a request, and returns false if it was interrupted. The request then has no response,
 // and no longer counts for the cluster's limits.
 func (c *Cluster) forwardUninterrupted(x *exchange.Exchange, w *Policy) bool {
-	x.Hold(c)
+	x.Hold(c.OwnerOf(x))
 	c.forwardWithinLimits(x, w)
 	if x.Response.Status != 0 || !interrupted.Get(x) {
 		return true

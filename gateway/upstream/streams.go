@@ -6,13 +6,19 @@ import (
 )
 
 // stream marks a cluster as the owner of a long-lived exchange: a WebSocket or an event stream (see Exchange.Hold).
-// The owner of any other exchange is a *Cluster.
+// The owner of any other exchange is a *Cluster. Reads have their own owners, see reads.go.
 type stream Cluster
 
 // BeginStream marks an exchange as a WebSocket or an event stream, and counts it until it ends.
 func (c *Cluster) BeginStream(x *exchange.Exchange) {
 	c.start()
-	x.HoldStream((*stream)(c))
+	if x.Request.IsRead() {
+		x.HoldStream((*readStream)(c))
+		c.state.readStreams.Add(1)
+		x.OnFinish((*readStream)(c))
+	} else {
+		x.HoldStream((*stream)(c))
+	}
 	c.state.streams.Add(1)
 	if r := queued.Get(x); r != nil && limit.IsLongLived(&x.Request) { // as in limit.BeginStream
 		r.LeaveSlot()
@@ -25,6 +31,10 @@ func ClusterOf(by any) (id string, isStream bool) {
 	switch c := by.(type) {
 	case *Cluster:
 		return c.ID, false
+	case *reader:
+		return c.ID, false
+	case *readStream:
+		return c.ID, true
 	case *stream:
 		return c.ID, true
 	case *exchange.Subscription:

@@ -74,7 +74,7 @@ func exemptFromWaitLimit(x *exchange.Exchange) {
 // endWait also renews what may have expired during the wait.
 func (c *Cluster) endWait(x *exchange.Exchange, w *Policy) {
 	if !c.isUnderMaintenance(x, w) {
-		x.Hold(c)
+		x.Hold(c.OwnerOf(x))
 	}
 	x.EndWait()
 	if x.OnRetry != nil {

@@ -42,16 +42,19 @@ type Question struct {
 	// Addresses are those of the host of Node, if the backends there are wanted.
 	Node      string       `json:"node,omitempty"`
 	Addresses []netip.Addr `json:"addresses,omitempty"`
+	// Maintenances are the ids of those whose backends are to be tried. "" is the whole gateway.
+	Maintenances []string `json:"maintenances,omitempty"`
 }
 
 // admitted returns the part of the question that a gateway answers, or an error if it asks too much. A read-only edge is not trusted,
 // so it may ask only about announced instances, to which a gateway connects at a limited rate.
 func (q Question) admitted(ctx context.Context) (Question, error) {
-	if len(q.Services)+len(q.Clusters) > maxNames || len(q.Addresses) > maxAddresses {
+	if len(q.Services)+len(q.Clusters)+len(q.Maintenances) > maxNames || len(q.Addresses) > maxAddresses {
 		return Question{}, fmt.Errorf("a question may have at most %d services and %d addresses", maxNames, maxAddresses)
 	}
 	q.Services = xslices.Distinct(slices.Clone(q.Services))
 	q.Clusters = xslices.Distinct(slices.Clone(q.Clusters))
+	q.Maintenances = xslices.Distinct(slices.Clone(q.Maintenances))
 	if peer.CallerIsReadOnly(ctx) {
 		return Question{Services: q.Services}, nil
 	}
@@ -65,6 +68,7 @@ type GatewayReport struct {
 	ReadOnly bool                    `json:"readOnly,omitempty" doc:"it is a read-only edge"`
 	Services []gateway.ServiceReport `json:"services" doc:"the services"`
 	Backends []gateway.HostBackend   `json:"backends,omitempty" doc:"the configured backends on the host in question"`
+	Tried    *gateway.TriedBackends  `json:"tried,omitempty" doc:"the backends of the maintenances in question"`
 }
 
 // Reports are the answers of all live gateways.
@@ -115,6 +119,11 @@ func (s *Reporter) answer(ctx context.Context, q Question) (GatewayReport, error
 	}
 	if len(q.Addresses) > 0 {
 		r.Backends = s.node.Gateway.BackendsAt(ctx, q.Node, q.Addresses)
+	}
+	if len(q.Maintenances) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, tryWithin)
+		defer cancel()
+		r.Tried = new(table.TryBackends(ctx, q.Maintenances))
 	}
 	return r, nil
 }

@@ -44,7 +44,7 @@ func (s *Service) CheckUse(w Window) []spec.Fault {
 
 // CheckSplits returns a notice for each route that splits its requests between the window's cluster and clusters that are not under
 // maintenance. The caller must hide the notices about keys that its API client doesn't own.
-func (s *Service) CheckSplits(w Window) (notices []spec.Fault) {
+func (s *Service) CheckSplits(w Window, allowReads bool) (notices []spec.Fault) {
 	table := s.node.Gateway.Table()
 	p := table.Plan()
 	if p.Counts.Splitting == 0 {
@@ -52,7 +52,7 @@ func (s *Service) CheckSplits(w Window) (notices []spec.Fault) {
 	}
 	closed := map[string]bool{w.Cluster: true}
 	for _, other := range table.Maintenance() {
-		if other.State == maintenance.On {
+		if other.State == maintenance.On && (allowReads || !other.AllowReads) {
 			closed[other.Cluster] = true
 		}
 	}
@@ -113,7 +113,7 @@ func (s *Service) CheckHold(ctx context.Context, w Window, m spec.Maintenance, i
 	}
 	c := newCheck(w.Cluster, m, s.node.Clock.Now())
 	loads, missing := askGateways(ctx, s.node, w, loadCall, loadRequest{
-		Cluster: w.Cluster, FindLong: c.grace >= m.Hold,
+		Cluster: w.Cluster, FindLong: c.grace >= m.Hold, AllowReads: m.AllowReads,
 		Closed: inEffect && len(m.Allow) == 0, EndsStreams: m.EndStreams && m.DrainPerSecond == 0,
 	})
 	c.load = highest(loads)

@@ -17,9 +17,10 @@ const (
 
 type loadRequest struct {
 	Cluster     string `json:"cluster"`
-	FindLong    bool   `json:"findLong"`    // wait up to longAfter for the requests in flight
-	Closed      bool   `json:"closed"`      // the window lets no new request reach the cluster
-	EndsStreams bool   `json:"endsStreams"` // it ends all subscriptions at once, so the remaining streams are requests
+	FindLong    bool   `json:"findLong"`             // wait up to longAfter for the requests in flight
+	Closed      bool   `json:"closed"`               // the window lets no new request reach the cluster
+	EndsStreams bool   `json:"endsStreams"`          // it ends all subscriptions at once, so the remaining streams are requests
+	AllowReads  bool   `json:"allowReads,omitempty"` // reads don't count
 }
 
 // load is a node's traffic to a cluster.
@@ -36,8 +37,10 @@ func (s *Service) measure(ctx context.Context, r loadRequest) (load, error) {
 	deadline := time.Now().Add(longAfter)
 	l := load{Routes: map[string]float64{}}
 	var short float64
+	share := affectedShare(s.node.Gateway.Table(), r)
 	for _, use := range s.stats.Answer(ctx, stats.Request{Query: stats.Query{Cluster: r.Cluster}}).Clusters.Uses {
 		traffic := use.Traffic()
+		traffic.RequestsPerSecond *= share(use.ClusterUse)
 		if use.ServesClients() {
 			l.Rate += traffic.RequestsPerSecond
 			l.Routes[use.Route] += traffic.RequestsPerSecond
@@ -50,8 +53,11 @@ func (s *Service) measure(ctx context.Context, r loadRequest) (load, error) {
 	for {
 		table := s.node.Gateway.Table()
 		cluster, _ := table.Cluster(r.Cluster)
+		if r.AllowReads {
+			cluster.LongLived -= table.ReadStreams(r.Cluster)
+		}
 		l.Streams = max(l.Streams, cluster.LongLived)
-		requests := table.InFlight(r.Cluster)
+		requests := inFlight(table, r.Cluster, r.AllowReads)
 		if !r.Closed || !r.EndsStreams {
 			requests -= cluster.LongLived
 		}

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/agent/operation"
 	"grapevine/gateway/maintenance"
+	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
@@ -21,18 +22,25 @@ func (h *Handler) addEffects(c *operation.Call, done *MaintenanceChange) {
 	if !done.On {
 		done.Counts = h.Service.Counts(c.R.Context(), w)
 		done.Notices = operation.JoinFaults(done.Notices, h.Service.CheckOtherNodes(c.R.Context(), w), h.Service.CheckRelease(w, done.Counts))
+		done.Notices = append(done.Notices, h.CheckBackends(c, []string{done.Cluster}, w.Local)...)
 		return
 	}
 	key := path.Join(keyscope.MaintenanceKey, done.Cluster)
-	bypasses := h.Gateway.Table().Bypasses(done.Cluster, done.Scope)
+	value := ReadWindow(key, done.Value)
+	bypasses := h.Gateway.Table().Bypasses(done.Cluster, done.Scope, value.AllowReads)
+	open := h.Gateway.Table().OpenClusters(done.Cluster, done.Scope, value.AllowReads)
+	if route := plan.RoutePrefix + done.Cluster; c.Owns(route) {
+		done.OpenClusters = open
+	} else if len(open) > 0 {
+		bypasses = append(bypasses, route)
+	}
 	done.BypassedBy = operation.Only(bypasses, c.Owns)
 	if len(done.BypassedBy) < len(bypasses) {
 		done.BypassedBy = append(done.BypassedBy, key)
 	}
-	value := ReadWindow(key, done.Value)
 	notices := h.Service.CheckUse(w)
 	if value.Hold > 0 || !done.DryRun { // otherwise --strict would refuse the first part of each split
-		notices = append(notices, h.Service.CheckSplits(w)...)
+		notices = append(notices, h.Service.CheckSplits(w, value.AllowReads)...)
 	}
 	notices = append(notices, h.Service.CheckHold(c.R.Context(), w, value, !done.DryRun)...)
 	notices = operation.Only(notices, func(f spec.Fault) bool { return c.Owns(f.Key) })

@@ -42,6 +42,8 @@ type MaintenanceChange struct {
 
 	BypassedBy []string `json:"bypassedBy,omitempty" doc:"the routes and tenants that still reach its addresses through another cluster; the maintenance's own key stands for other owners' keys"`
 
+	OpenClusters []string `json:"openClusters,omitempty" doc:"the other clusters to which the route with this id still sends requests"`
+
 	Counts *MaintenanceCounts `json:"counts,omitempty" doc:"the requests that it has affected on the live nodes; only when it is switched off"`
 }
 
@@ -65,6 +67,8 @@ type Handler struct {
 	InFiles func(kv.Key, kv.View) (kv.Entry, error)
 	// RemovedFields returns a notice if a new value of a key lacks fields of the stored one.
 	RemovedFields func(kv.Key, []byte) []spec.Fault
+	// CheckBackends returns notices on the backends of some maintenances that don't accept connections, with local from this node.
+	CheckBackends func(c *operation.Call, ids []string, local bool) []spec.Fault
 }
 
 // Operations returns the operations below /v1/maintenance.
@@ -110,7 +114,7 @@ func ends(h *Handler, e operation.Endpoint, summary string) operation.Operation 
 	return operation.Operation{
 		Endpoint: e, NeedsGateway: true, Serve: h.endMaintenance, Summary: summary,
 		Text: "Deletes the key. With local=1, ends only the maintenance that was set on the answering node. " +
-			"Notices say why clients will still get 503, also in a dry run.",
+			"Notices say why clients will still get 503, and which backends don't accept connections, also in a dry run.",
 		Params:    append(operation.WriteParams(), LocalParam, operation.IfMatchParam),
 		Responses: slices.DeleteFunc(answers, func(a operation.Response) bool { return a.Status == http.StatusUnprocessableEntity }), // there is no value
 	}
@@ -122,7 +126,7 @@ func (h *Handler) maintenance(c *operation.Call) error {
 	list := operation.OwnMaintenance(c, table.Maintenance())
 	for i, m := range list {
 		if m.Cluster != "" || c.Owns(keyscope.MaintenanceKey) {
-			list[i].InFlight = new(table.InFlight(m.Cluster))
+			list[i].InFlight = new(inFlight(table, m.Cluster, m.AllowReads))
 		}
 	}
 	return c.OK(MaintenanceList{Rev: table.Rev().String(), Maintenance: list})

@@ -123,6 +123,7 @@ export interface Maintenance {
   since: string
   rev?: string
   until?: string
+  allowReads?: boolean
   hold?: string
   waiting?: number
 }

@@ -98,7 +98,7 @@ func TestBypassesOfAMaintenance(t *testing.T) {
 	f.Put("gateway/routes/shared", `{"path":"/s","cluster":"shop"}`)
 	want := func(scope string, keys ...string) {
 		t.Helper()
-		if got := f.Gateway.Table().Bypasses("shop", scope); !slices.Equal(got, keys) {
+		if got := f.Gateway.Table().Bypasses("shop", scope, false); !slices.Equal(got, keys) {
 			t.Errorf("got %q, want %q", got, keys)
 		}
 	}

@@ -79,7 +79,7 @@ func TestLoopbackRouteBypassesTheMaintenanceOfAService(t *testing.T) {
 		s.Announce("wiki/a", "/wiki", "http://192.0.2.1:9000")
 		s.Announce("blog/a", "/blog", "http://192.0.2.2:9000")
 		s.Put("gateway/routes/hook", gatewaytest.Route("/hook", "http://127.0.0.1:9000"))
-		if got := s.Gateway.Table().Bypasses("wiki", maintenance.ScopeAll); !slices.Equal(got, []string{"gateway/routes/hook"}) {
+		if got := s.Gateway.Table().Bypasses("wiki", maintenance.ScopeAll, false); !slices.Equal(got, []string{"gateway/routes/hook"}) {
 			s.T.Errorf("got %q", got)
 		}
 	})

@@ -11,7 +11,9 @@ import (
 type Load struct {
 	n atomic.Int64
 	// Writes counts the requests in flight that have no response yet, and can't be repeated. The balancers don't use it.
-	Writes       atomic.Int32
+	Writes atomic.Int32
+	// NonReads counts the requests and streams in flight other than reads, until their end. The balancers don't use it either.
+	NonReads     atomic.Int32
 	responseTime responseTime
 	record       atomic.Pointer[autobalance.Record]
 }

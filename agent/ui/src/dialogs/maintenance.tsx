@@ -30,7 +30,8 @@ export function maintenanceBanner(m: Maintenance): Child {
         <br />
         {m.by && `Started by ${m.by}. `}
         {m.until ? ['It ends ', <Time at={m.until} />, '.'] : 'It has no end time.'}
-        {m.hold && ` Requests wait for up to ${m.hold}. Waiting on this node: ${m.waiting ?? 0}.`}
+        {m.allowReads && ' Reads are still served.'}
+        {m.hold && ` ${m.allowReads ? 'Other requests' : 'Requests'} wait for up to ${m.hold}. Waiting on this node: ${m.waiting ?? 0}.`}
       </p>
       {mayMaintain(m.cluster) && writeButton('End maintenance', opens(() => end(m)), { 'data-focus': subject(m.cluster) })}
     </div>
