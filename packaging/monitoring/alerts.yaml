@@ -100,10 +100,12 @@ groups:
         annotations:
           summary: The circuit breaker of cluster {{ $labels.cluster }} refuses requests.
 
+      # This alert and GrapevineRequestsRefused subtract the 503s of a maintenance from both sides. They do so with "or" in a sum,
+      # because a node of an older release has no such series.
       - alert: GrapevineHighErrorRate
         expr: |-
-          sum by (job, route) (rate(grapevine_requests_total{class="5xx"}[5m]))
-          > clamp_min(0.05 * sum by (job, route) (rate(grapevine_requests_total[5m])), 0.1)
+          sum by (job, route) (rate(grapevine_requests_total{class="5xx"}[5m]) or -rate(grapevine_requests_maintenance_total[5m]))
+          > clamp_min(0.05 * sum by (job, route) (rate(grapevine_requests_total[5m]) or -rate(grapevine_requests_maintenance_total[5m])), 0.1)
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -129,8 +131,8 @@ groups:
 
       - alert: GrapevineRequestsRefused
         expr: |-
-          sum by (job, route) (rate(grapevine_requests_unserved_total{outcome="refused"}[5m]))
-          > clamp_min(0.3 * sum by (job, route) (rate(grapevine_requests_total[5m])), 0.1)
+          sum by (job, route) (rate(grapevine_requests_unserved_total{outcome="refused"}[5m]) or -rate(grapevine_requests_maintenance_total[5m]))
+          > clamp_min(0.3 * sum by (job, route) (rate(grapevine_requests_total[5m]) or -rate(grapevine_requests_maintenance_total[5m])), 0.1)
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -230,6 +230,43 @@ tests:
           - exp_labels: {job: bad, severity: warning, route: shop}
             exp_annotations: {summary: Rules or limits refuse more than 30% of the requests of route shop.}
 
+  # The 503s of a maintenance don't count. They hide neither a few reads that fail or are refused, nor another route's errors,
+  # nor that the maintenance was forgotten.
+  - interval: 1m
+    input_series:
+      - {series: 'grapevine_requests_total{job="good",instance="a",route="shop",class="5xx"}', values: 0+6000x20}
+      - {series: 'grapevine_requests_total{job="good",instance="a",route="shop",class="2xx"}', values: 0+60x20}
+      - {series: 'grapevine_requests_unserved_total{job="good",instance="a",route="shop",outcome="refused"}', values: 0+6000x20}
+      - {series: 'grapevine_requests_maintenance_total{job="good",instance="a",route="shop"}', values: 0+6000x20}
+      - {series: 'grapevine_requests_total{job="bad",instance="a",route="shop",class="5xx"}', values: 0+6060x20}
+      - {series: 'grapevine_requests_unserved_total{job="bad",instance="a",route="shop",outcome="refused"}', values: 0+6000x20}
+      - {series: 'grapevine_requests_maintenance_total{job="bad",instance="a",route="shop"}', values: 0+6000x20}
+      - {series: 'grapevine_requests_total{job="bad",instance="a",route="limited",class="5xx"}', values: 0+6000x20}
+      - {series: 'grapevine_requests_unserved_total{job="bad",instance="a",route="limited",outcome="refused"}', values: 0+6060x20}
+      - {series: 'grapevine_requests_maintenance_total{job="bad",instance="a",route="limited"}', values: 0+6000x20}
+      - {series: 'grapevine_requests_total{job="bad",instance="a",route="limited",class="4xx"}', values: 0+60x20}
+      - {series: 'grapevine_requests_total{job="bad",instance="a",route="blog",class="5xx"}', values: 0+60x20}
+      - {series: 'grapevine_requests_maintenance_total{job="bad",instance="a",route="blog"}', values: 0+0x20}
+      - {series: 'grapevine_maintenance_start_timestamp_seconds{job="bad",instance="a",cluster="shop",scope="all",by="ann"}', values: -90000+0x20}
+    alert_rule_test:
+      - alertname: GrapevineHighErrorRate
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: bad, severity: warning, route: shop}
+            exp_annotations: {summary: More than 5% of the requests of route shop fail.}
+          - exp_labels: {job: bad, severity: warning, route: blog}
+            exp_annotations: {summary: More than 5% of the requests of route blog fail.}
+      - alertname: GrapevineRequestsRefused
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: bad, severity: warning, route: limited}
+            exp_annotations: {summary: Rules or limits refuse more than 30% of the requests of route limited.}
+      - alertname: GrapevineMaintenanceForgotten
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: bad, severity: warning, cluster: shop, scope: all}
+            exp_annotations: {summary: A maintenance without an end has been on for more than a day.}
+
   - interval: 1m
     input_series:
       - {series: 'grapevine_outages{job="good",instance="a"}', values: 0+0x20}
