@@ -245,3 +245,19 @@ func TestAbsentServicesAreRemembered(t *testing.T) {
 	n.announce("crashed", b.url)
 	n.awaitRoute("crashed")
 }
+
+func TestAllowReadsSparesTheReadsOfTheOldProcess(t *testing.T) {
+	testutil.Extended(t)
+	t.Parallel()
+	b := newBackend(t, "127.0.0.1")
+	n := startAlone(t)
+	b.route(n, "shop")
+	events, socket := b.open(n.plain(), "shop", "events"), b.open(n.plain(), "shop", "websocket")
+	n.restart()
+	n.cli("maintenance", "on", "shop", "--allow-reads", "--grace", "0s", "--wait-idle")
+	socket.awaitEnd()
+	if len(events.body) > 0 {
+		t.Error("the event stream has ended")
+	}
+	events.finish()
+}
