@@ -17,7 +17,7 @@ func TestDurationsAreCountedLikePrometheus(t *testing.T) {
 		s.count(&exchange.Exchange{Response: exchange.Response{Status: 200}}, nil, took)
 		reference.Observe(took.Seconds())
 	}
-	collected := make(chan prometheus.Metric, len(classes)+exchange.Outcomes)
+	collected := make(chan prometheus.Metric, len(classes)+exchange.Outcomes+1)
 	s.collect(collected, "r")
 	var got, want dto.Metric
 	if err := (<-collected).Write(&got); err != nil || reference.Write(&want) != nil {

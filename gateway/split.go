@@ -191,7 +191,7 @@ func (t *Table) splitOf(r *route, chosen string) (parts []SplitPart) {
 		c := r.split.parts[i].cluster.in(t)
 		parts = append(parts, SplitPart{
 			Cluster: string(share.Cluster), Weight: share.Weight, Conditional: len(share.Headers)+len(share.Cookies) > 0,
-			Chosen: c != nil && c.ID == chosen, Maintenance: t.windows.ActiveFor(string(share.Cluster), now),
+			Chosen: c != nil && c.ID == chosen, Maintenance: t.windows.ForReads().ActiveFor(string(share.Cluster), now),
 		})
 		if c != nil {
 			parts[i].Code = c.Predict(&r.split.parts[i].forwardPolicy).Code

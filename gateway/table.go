@@ -186,7 +186,8 @@ func (t *Table) status(r *route) RouteStatus {
 	for _, related := range t.requirements.Of(r.planned) {
 		row.Requirements = slices.Compact(append(row.Requirements, related.ID))
 	}
-	row.Maintenance = t.windows.ActiveFor(r.clusterID(), t.now()) || t.windows.ActiveForRoute(r.id, t.now())
+	windows := t.windows.ForReads() // a route that serves reads has the condition of those
+	row.Maintenance = windows.ActiveFor(r.clusterID(), t.now()) || windows.ActiveForRoute(r.id, t.now())
 	if row.State != stateLive {
 		return row
 	}

@@ -123,7 +123,7 @@ func TestGatewayCanAbortAWaitingRequest(t *testing.T) {
 		v.Canceler = canceler
 		v.start().leave()
 		<-v.served
-		s.equal("owner", canceler.owner, s.cluster)
+		s.equal("owner", canceler.owner, s.cluster.OwnerOf(v.Exchange))
 		s.equal("reason", v.Reason, "")
 	})
 }

@@ -35,6 +35,9 @@ func TestAllowReadsServesOnlyReads(t *testing.T) {
 			t.Errorf("%q: a WebSocket got %d", id, got)
 		}
 		f.AwaitMetric(t, `grapevine_requests_maintenance_total{route="s"}`, 4)
+		if f.Row(t, "s", "operator").Maintenance {
+			t.Errorf("%q: the route's state would hide failing reads", id)
+		}
 
 		gatewaytest.MustSucceed(t, f.Gateway.BeginLocal("s", []byte(`{"enabled":true}`), "ann"))
 		f.WantStatus("/s", 503) // the stricter window applies
