@@ -26,6 +26,7 @@ const (
 	QuorumLost           Kind = "quorum.lost"
 	CertificateFailed    Kind = "certificate.failed"
 	CertificateExpiring  Kind = "certificate.expiring"
+	MaintenanceBegan     Kind = "maintenance.began"
 	MaintenanceForgotten Kind = "maintenance.forgotten"
 	DiscoveryFailed      Kind = "discovery.failed"
 	ControllerFailed     Kind = "controller.failed"
@@ -89,6 +90,7 @@ var problemTypes = map[Kind]problemType{
 	CertificateExpiring:  {"certificate.replaced", "%s must be replaced", "%s was replaced or removed", false},
 	TokenExpiring:        {"token.unused", "%s must be replaced", "%s no longer keeps a service announced", false},
 	MemoryFull:           {"memory.recovered", "the requests of %s fill the memory of a node", "the requests of %s no longer fill the memory", true},
+	MaintenanceBegan:     {"maintenance.ended", "the planned maintenance of %s has begun", "the planned maintenance of %s has ended", false},
 	MaintenanceForgotten: {"maintenance.ended", "the maintenance of %s is still on", "the maintenance of %s was ended or replaced", false},
 	ControllerFailed:     {"controller.recovered", "the Kubernetes controller of %s fails", "the Kubernetes controller of %s no longer fails", true},
 	DiscoveryFailed:      {"discovery.recovered", "%s can't discover its instances", "the discovery of %s no longer fails", true},
@@ -190,7 +192,7 @@ type Event struct {
 
 // IsBad reports whether a fault begins with the event, a change or an instance has failed, or a quota runs out.
 func (e Event) IsBad() bool {
-	isFault := e.Resolves == "" && e.Kind != NodeDrained
+	isFault := e.Resolves == "" && e.Kind != NodeDrained && e.Kind != MaintenanceBegan
 	return isFault || slices.Contains([]Kind{CanaryAborted, ChangeReverted, InstanceCrashed, InstanceRejected}, e.Kind) || e.Subject.Policy != ""
 }
 

@@ -81,7 +81,7 @@ func (r *reporter) ended(begin Event, members []peer.Member) (reason string, end
 		return "", false
 	}
 	for _, p := range saw {
-		if restarted(p) && begin.Kind != MaintenanceForgotten && time.Since(p.started) < warmUp && p.evidence[problem] != Works {
+		if restarted(p) && begin.Kind.group() != MaintenanceForgotten.group() && time.Since(p.started) < warmUp && p.evidence[problem] != Works {
 			return "", false
 		}
 	}

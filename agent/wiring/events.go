@@ -89,7 +89,7 @@ func (s eventSource) Config() events.Config {
 }
 
 func (s eventSource) Problems() []events.Problem {
-	problems := slices.Concat(s.certificateProblems(), s.forgottenMaintenances())
+	problems := slices.Concat(s.certificateProblems(), s.forgottenMaintenances(), s.plannedMaintenances())
 	for _, one := range s.services {
 		if one.Problems != nil {
 			problems = append(problems, one.Problems()...)
@@ -161,6 +161,21 @@ func (s eventSource) forgottenMaintenances() (problems []events.Problem) {
 			p.Subject.Node = s.Name
 		}
 		problems = append(problems, p)
+	}
+	return problems
+}
+
+// plannedMaintenances returns the planned maintenances that are running. They are no faults, but begin and end like problems.
+func (s eventSource) plannedMaintenances() (problems []events.Problem) {
+	for _, m := range s.Gateway.Table().Maintenance() {
+		if m.From == nil || m.State != maintenance.On {
+			continue
+		}
+		reason := cmp.Or(m.By, "somebody") + " planned it until " + m.Until.UTC().Format(time.RFC3339)
+		if m.Reason != "" {
+			reason += " (" + m.Reason + ")"
+		}
+		problems = append(problems, events.Problem{Kind: events.MaintenanceBegan, Subject: events.Subject{Cluster: m.Cluster}, Reason: reason})
 	}
 	return problems
 }

@@ -48,6 +48,35 @@ func TestExpiredMaintenanceIsDeleted(t *testing.T) {
 	}
 }
 
+func TestOnlyARunningPlannedMaintenanceIsReported(t *testing.T) {
+	s := startAlone(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	ran := make(chan error, 1)
+	go func() { ran <- s.Gateway.Run(ctx) }()
+	defer func() { cancel(); <-ran }()
+	result, err := s.Propose(ctx, kv.Txn{At: time.Now(), Then: []kv.Op{
+		kv.Put("gateway/maintenance/a/planned", []byte(`{"enabled":true,"from":"2001-01-01T00:00:00Z","until":"2002-01-01T00:00:00Z"}`)),
+		kv.Put("gateway/maintenance/b/planned", []byte(`{"enabled":true,"from":"2001-01-01T00:00:00Z","until":"2999-01-01T00:00:00Z"}`)),
+		kv.Put("gateway/maintenance/c/planned", []byte(`{"enabled":true,"from":"2998-01-01T00:00:00Z","until":"2999-01-01T00:00:00Z"}`)),
+		kv.Put("gateway/maintenance/d", []byte(`{"enabled":true}`)),
+	}})
+	if err == nil {
+		err = s.Gateway.Wait(ctx, result.Rev)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := (eventSource{Set: s}).plannedMaintenances(); len(got) != 1 || got[0].Subject.Cluster != "b" {
+		t.Errorf("got %+v", got)
+	}
+	if err := s.clear(ctx, s.Gateway.Table().Maintenance()[0]); err != nil {
+		t.Fatal(err)
+	}
+	if _, there := s.Store.View().Get("gateway/maintenance/a/planned"); there {
+		t.Error("the expired one was not deleted")
+	}
+}
+
 // startAlone returns the services of a node without a cluster. They don't run.
 func startAlone(t *testing.T) *Set {
 	t.Helper()

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"grapevine/gateway/plan"
-	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
+	"grapevine/kv/keyscope"
 )
 
 const maintenanceBypassed = "maintenance_bypassed"
@@ -32,7 +32,7 @@ func bypassedMaintenance(c *Change) (found []effect) {
 			keys = append(keys, c.After.KeysNear(sharers[id], id)...)
 		}
 	}
-	if len(sharers) == 0 || c.isOn(c.After.Results.Get(plan.MaintenanceKey)) {
+	if len(sharers) == 0 || c.isMaintained(c.After, "") {
 		return nil
 	}
 	for _, change := range c.changes {
@@ -54,12 +54,17 @@ func bypassedMaintenance(c *Change) (found []effect) {
 
 // isMaintained reports whether a cluster, or the whole gateway, is under maintenance.
 func (c *Change) isMaintained(p *plan.Plan, cluster string) bool {
-	return c.isOn(p.Results.Get(plan.MaintenanceKey)) || c.isOn(p.Results.Get(plan.MaintenanceKey+"/"+cluster))
+	return slices.ContainsFunc(windowsOf(p, ""), c.isOn) || slices.ContainsFunc(windowsOf(p, cluster), c.isOn)
+}
+
+// windowsOf returns the maintenance of a cluster and its planned one. Each may be nil.
+func windowsOf(p *plan.Plan, cluster string) []*plan.Result {
+	return []*plan.Result{p.Results.Get(keyscope.WindowKey(cluster, false)), p.Results.Get(keyscope.WindowKey(cluster, true))}
 }
 
 // isOn reports whether a maintenance, which may be nil, applies now.
 func (c *Change) isOn(maintenance *plan.Result) bool {
-	return maintenance != nil && maintenance.Good != nil && maintenance.Good.Value.(*spec.Maintenance).IsOn(c.Now)
+	return maintenance.Window() != nil && maintenance.Window().IsOn(c.Now)
 }
 
 // leftHolds finds the routes that stop using a cluster while its maintenance holds requests. These requests will still go to the
@@ -100,6 +105,5 @@ func receiverIDs(p *plan.Plan, r *plan.Route) []string {
 
 // holds reports whether a cluster's maintenance has held requests before the change.
 func (c *Change) holds(cluster string) bool {
-	window := c.Before.Results.Get(plan.MaintenanceKey + "/" + cluster)
-	return c.isOn(window) && window.Good.Value.(*spec.Maintenance).Hold > 0
+	return slices.ContainsFunc(windowsOf(c.Before, cluster), func(v *plan.Result) bool { return c.isOn(v) && v.Window().Hold > 0 })
 }

@@ -19,8 +19,8 @@ func (m *State) remember(ws *Windows) {
 }
 
 // Counts returns the counts of a cluster's running window, or else of its last one.
-func (m *State) Counts(cluster string, local bool) (held, turnedAway int64) {
-	w := m.recent.Load().same(&window{cluster: cluster, local: local})
+func (m *State) Counts(cluster string, local, planned bool) (held, turnedAway int64) {
+	w := m.recent.Load().find(cluster, local, planned)
 	if w == nil {
 		return 0, 0
 	}

@@ -8,10 +8,10 @@ import (
 	"grapevine/gateway/telemetry/metric"
 )
 
-// The metrics of a maintenance exist while the maintenance is switched on. The metrics for its start and end exist
+// The metrics of a maintenance exist from its start, while it is switched on. The metrics for its start and end exist
 // only until it ends. All of them are computed at each scrape, because no event marks the end of a maintenance.
 var (
-	maintenanceStart = maintenanceDesc("start_timestamp_seconds", "Start time of a maintenance. by is its author, scope is all or node, and cluster is empty for the whole gateway.", "by")
+	maintenanceStart = maintenanceDesc("start_timestamp_seconds", "Start time of a maintenance. by is its author, scope is all, node or planned, and cluster is empty for the whole gateway.", "by")
 	maintenanceEnd   = maintenanceDesc("end_timestamp_seconds", "Time at which a maintenance ends automatically. Absent if it doesn't.")
 	maintenanceAway  = maintenanceDesc("turned_away_total", "Requests refused by a maintenance. Absent when it is switched off.")
 	maintenanceEnded = maintenanceDesc("ended_total", "Requests and connections ended after a maintenance's grace period. Absent when it is switched off.")
@@ -28,6 +28,12 @@ func (m *State) Collector() prometheus.Collector {
 
 func (m *State) collect(ch chan<- prometheus.Metric) {
 	for _, m := range m.windows.Load().Statuses() {
+		if m.State == Planned {
+			continue
+		}
+		if m.From != nil { // its cluster can have another maintenance on all nodes
+			m.Scope = Planned
+		}
 		send := func(desc *prometheus.Desc, kind prometheus.ValueType, value float64, labels ...string) {
 			ch <- prometheus.MustNewConstMetric(desc, kind, value, append([]string{m.Cluster, m.Scope}, labels...)...)
 		}

@@ -9,11 +9,13 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// Export returns the maintenances for Import in another process.
+// Export returns the maintenances that have begun, for Import in another process.
 func (m *State) Export() (list []restart.Window) {
 	if ws := m.windows.Load(); ws != nil {
 		for _, w := range ws.list {
-			list = append(list, restart.Window{Cluster: w.cluster, Local: w.local, Value: string(spec.Encode(w.spec))})
+			if !w.pending {
+				list = append(list, restart.Window{Cluster: w.cluster, Local: w.local, Value: string(spec.Encode(w.spec))})
+			}
 		}
 	}
 	return list

@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/notify"
+	"grapevine/kv/keyscope"
 )
 
 // State holds the maintenances that are in effect on a node: the shared maintenances from the store, and the local maintenances of
@@ -119,5 +120,8 @@ func (w *window) setting() string {
 	if w.local {
 		return "this node's maintenance mode; " + command + " --local ends it"
 	}
-	return strings.TrimSuffix("gateway/maintenance/"+w.cluster, "/") + "; " + command + " ends it"
+	if w.isPlanned() {
+		command += " --planned"
+	}
+	return keyscope.WindowKey(w.cluster, w.isPlanned()) + "; " + command + " ends it"
 }

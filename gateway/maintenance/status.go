@@ -10,11 +10,12 @@ import (
 type MaintenanceStatus struct {
 	Cluster    string     `json:"cluster" doc:"cluster under maintenance; empty: the whole gateway"`
 	Scope      string     `json:"scope" doc:"all (every node) or node (this node only)"`
-	State      string     `json:"state" doc:"on, or ended: the time in until has passed, and requests are served"`
+	State      string     `json:"state" doc:"planned: it has not begun; on; or ended: the time in until has passed, and requests are served"`
 	Reason     string     `json:"reason,omitempty" doc:"reason given to clients"`
 	By         string     `json:"by" doc:"author; empty if unknown"`
-	Since      time.Time  `json:"since" doc:"when it was written, by the author's clock; if that is unknown, when it began on this node"`
+	Since      time.Time  `json:"since" doc:"when it was written, by the author's clock; if that is unknown, when it began on this node; the start of a planned one, once that is later"`
 	Rev        string     `json:"rev,omitempty" doc:"revision of the key; absent if scope is node"`
+	From       *time.Time `json:"from,omitempty" doc:"when it begins or began; only for a planned maintenance"`
 	Until      *time.Time `json:"until,omitempty" doc:"when it ends automatically; absent: it must be switched off"`
 	Allow      []string   `json:"allow,omitempty" doc:"clients that are still served"`
 	Grace      string     `json:"grace" doc:"how long requests in flight may continue"`
@@ -35,6 +36,7 @@ type MaintenanceStatus struct {
 const (
 	ScopeAll  = "all"
 	ScopeNode = "node"
+	Planned   = "planned"
 	On        = "on"
 	Ended     = "ended"
 )
@@ -43,7 +45,7 @@ const (
 func (w *window) status(now time.Time) MaintenanceStatus {
 	s := MaintenanceStatus{
 		Cluster: w.cluster, Scope: ScopeAll, State: On, Reason: w.spec.Reason, By: w.by, Since: w.at,
-		Grace: spec.Duration(w.overdue().Sub(w.began)).String(), GraceOver: !now.Before(w.overdue()),
+		Grace: spec.Duration(w.overdue().Sub(w.began)).String(), GraceOver: !w.pending && !now.Before(w.overdue()),
 		TurnedAway: w.tally.turnedAway.Load(), Ended: w.tally.ended.Load(), Waiting: w.tally.waiting.Load(),
 	}
 	if w.spec.Hold > 0 {
@@ -60,6 +62,14 @@ func (w *window) status(now time.Time) MaintenanceStatus {
 	if !w.active(now) {
 		s.State = Ended
 	}
+	if from := w.spec.From.Time; w.isPlanned() {
+		s.From = &from
+		if now.Before(from) {
+			s.State = Planned
+		} else if from.After(s.Since) {
+			s.Since = from
+		}
+	}
 	if until := w.spec.Until; !until.IsZero() {
 		s.Until = &until.Time
 	}
@@ -69,8 +79,8 @@ func (w *window) status(now time.Time) MaintenanceStatus {
 	return s
 }
 
-// Statuses lists the maintenances that are switched on, including those whose end time has passed. The whole gateway's come first, and
-// the rest are sorted by cluster. ws may be nil.
+// Statuses lists the maintenances that are switched on, including those that have not begun or have ended. The whole gateway's come
+// first, and the rest are sorted by cluster. ws may be nil.
 func (ws *Windows) Statuses() []MaintenanceStatus {
 	rows := []MaintenanceStatus{}
 	for i := 0; ws != nil && i < len(ws.list); i++ {

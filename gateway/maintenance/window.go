@@ -27,8 +27,8 @@ const (
 	DefaultGrace      = 30 * time.Second
 )
 
-// window is a maintenance that is switched on. It is active until the time spec.Until, if that is set. It is immutable except for its
-// tally.
+// window is a maintenance that is switched on. It is active from spec.From until spec.Until, where those are set. It is immutable
+// except for its tally.
 type window struct {
 	cluster string // empty: the whole gateway
 	local   bool   // it applies to this node alone
@@ -38,6 +38,8 @@ type window struct {
 	rev kv.Rev    // revision of the key; zero for a local window
 	by  string    // who has written the key
 	at  time.Time // when it was written
+
+	pending bool // it is planned, and had not begun when its table was built
 
 	began time.Time // when it took effect on this node; the grace period counts from then
 	tally *tally
@@ -54,7 +56,7 @@ type tally struct {
 // Windows are the maintenances that are switched on in one route table. The pointer is nil if there are none.
 type Windows struct {
 	now       func() time.Time // the clock with which the ends of the windows are compared
-	list      []*window        // sorted by cluster, the whole gateway first; a local window follows the shared window
+	list      []*window        // sorted by cluster, the whole gateway first; a local window follows the shared ones
 	all       []*window        // the windows for the whole gateway
 	byCluster map[string][]*window
 	// ofRoute is true for an id whose maintenance applies to the route with that id, because the route's backends have been replaced
@@ -91,7 +93,7 @@ func windowOf(p *plan.Plan, key string, v *plan.Result) *window {
 		return nil
 	}
 	w := newWindow(plan.MaintainedCluster(key), v.Good.Value.(*spec.Maintenance))
-	w.rev = v.Good.Rev
+	w.rev, w.pending = v.Good.Rev, w.spec.IsAhead(p.Clock)
 	if entry, there := p.View.Get(kv.Key(key)); there && entry.ModRev == v.Good.Rev {
 		w.by, _ = kv.AuthorOf(entry.By)
 		w.at = entry.At
@@ -111,7 +113,10 @@ func newWindow(cluster string, m *spec.Maintenance) *window {
 func (ws *Windows) add(w *window, previous *Windows, now time.Time) {
 	w.began = now
 	if old := previous.same(w); old != nil && old.active(previous.now()) {
-		w.began, w.tally = old.began, old.tally
+		w.tally = old.tally
+		if !old.pending {
+			w.began = old.began
+		}
 	}
 	ws.list = append(ws.list, w)
 	if w.cluster == "" {
@@ -122,13 +127,16 @@ func (ws *Windows) add(w *window, previous *Windows, now time.Time) {
 }
 
 // same returns the window in ws that is an earlier version of w, or nil. ws may be nil.
-func (ws *Windows) same(w *window) *window {
+func (ws *Windows) same(w *window) *window { return ws.find(w.cluster, w.local, w.isPlanned()) }
+
+// find returns one of the up to three windows of a cluster, or nil. ws may be nil.
+func (ws *Windows) find(cluster string, local, planned bool) *window {
 	if ws == nil {
 		return nil
 	}
-	for _, old := range ws.list {
-		if old.cluster == w.cluster && old.local == w.local {
-			return old
+	for _, w := range ws.list {
+		if w.cluster == cluster && w.local == local && w.isPlanned() == planned {
+			return w
 		}
 	}
 	return nil
@@ -178,9 +186,9 @@ func (ws *Windows) ActiveFor(cluster string, now time.Time) bool {
 	return ws != nil && (slices.ContainsFunc(ws.all, active) || slices.ContainsFunc(ws.byCluster[cluster], active))
 }
 
-// active reports whether the window's end time, if it has one, is still ahead.
+// active reports whether the window has begun, and has not ended.
 func (w *window) active(now time.Time) bool {
-	return w.spec.Until.IsZero() || now.Before(w.spec.Until.Time)
+	return !now.Before(w.spec.From.Time) && (w.spec.Until.IsZero() || now.Before(w.spec.Until.Time))
 }
 
 // admits reports whether a client is still served during the maintenance. A client without a known address is not

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"grapevine/gateway/spec"
+	"grapevine/kv/keyscope"
 )
 
 // MaintenanceKey is the key of the maintenance of the whole gateway. The maintenance of a cluster has a key below it, such as
@@ -18,7 +19,7 @@ func isMaintenance(key string) bool {
 
 // MaintainedCluster returns the cluster that a maintenance key is for, or "" for the whole gateway.
 func MaintainedCluster(key string) string {
-	return strings.TrimPrefix(strings.TrimPrefix(key, MaintenanceKey), "/")
+	return strings.TrimPrefix(strings.TrimPrefix(keyscope.Unplanned(key), MaintenanceKey), "/")
 }
 
 func (p *planner) validateMaintenance(key string) *Result {
@@ -35,10 +36,7 @@ func (p *planner) validateMaintenance(key string) *Result {
 // maintenanceEnd reports in on whether a cluster is under maintenance. The cluster "" stands for the whole gateway. end is the next
 // time at which the answer may change, by this node's clock, or zero if no window ends by itself.
 func (p *planner) maintenanceEnd(cluster string) (end time.Time, on bool) {
-	now := p.now
-	if p.Now != nil {
-		now = p.Now()
-	}
+	now := p.maintenanceTime()
 	for _, m := range p.windowsOf(cluster) {
 		switch {
 		case m == nil || !m.Enabled:
@@ -52,11 +50,37 @@ func (p *planner) maintenanceEnd(cluster string) (end time.Time, on bool) {
 	return end, on
 }
 
-// windowsOf returns the local maintenance of a cluster, which may be nil, followed by its shared maintenance if there is one.
+// maintenanceTime returns the time with which the starts and ends of maintenances are compared.
+func (p *planner) maintenanceTime() time.Time {
+	if p.Now == nil {
+		return p.now
+	}
+	return p.Now()
+}
+
+// hasPassedStart reports whether the start of a planned maintenance lies between the base plan and this one.
+func (p *planner) hasPassedStart() bool {
+	for _, v := range p.base.Results.Under(MaintenanceKey) {
+		if m := v.Window(); m != nil && m.IsAhead(p.base.Clock) != m.IsAhead(p.Clock) {
+			return true
+		}
+	}
+	return false
+}
+
+// Window returns the last valid value of a maintenance's key, or nil. v may be nil.
+func (v *Result) Window() *spec.Maintenance {
+	if v == nil || v.Good == nil {
+		return nil
+	}
+	return v.Good.Value.(*spec.Maintenance)
+}
+
+// windowsOf returns the local and the shared maintenance of a cluster, which may be nil, and its planned one while that is running.
 func (p *planner) windowsOf(cluster string) []*spec.Maintenance {
-	windows := []*spec.Maintenance{p.LocalMaintenance[cluster]}
-	if v := p.resultEdit.Get(strings.TrimSuffix(MaintenanceKey+"/"+cluster, "/")); v != nil && v.Good != nil {
-		windows = append(windows, v.Good.Value.(*spec.Maintenance))
+	windows := []*spec.Maintenance{p.LocalMaintenance[cluster], p.resultEdit.Get(keyscope.WindowKey(cluster, false)).Window()}
+	if m := p.resultEdit.Get(keyscope.WindowKey(cluster, true)).Window(); m != nil && m.IsOn(p.Clock) {
+		windows = append(windows, m)
 	}
 	return windows
 }

@@ -142,7 +142,7 @@ func (c *writeCheck) keptNames(k writtenKey) map[spec.NameUse]bool {
 // the whole gateway, or a default listener. A token that may write such a key is trusted with these requests.
 func appliesToAllRoutes(key string) bool {
 	listener, isListener := strings.CutPrefix(key, ListenerPrefix)
-	return strings.HasPrefix(key, configPrefix) || key == MaintenanceKey || (isListener && spec.ListenerName(listener).IsDefault())
+	return strings.HasPrefix(key, configPrefix) || (isMaintenance(key) && MaintainedCluster(key) == "") || (isListener && spec.ListenerName(listener).IsDefault())
 }
 
 // askAdministrator ends the text of a fault that an administrator can resolve by making the same write.

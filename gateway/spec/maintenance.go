@@ -2,11 +2,13 @@ package spec
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
 // Maintenance refuses requests during maintenance work. Its key is gateway/maintenance for the whole gateway,
 // and gateway/maintenance/{clusterId} for one cluster. It can also be written as just on, off, true or false.
+// A planned maintenance has a key that ends with /planned, and the fields From and Until.
 type Maintenance struct {
 	Meta
 	Enabled        bool      `json:"enabled" access:"none" owner:"none" required:"true" bare:"true" doc:"whether maintenance is on"`
@@ -14,6 +16,7 @@ type Maintenance struct {
 	RetryAfter     Duration  `json:"retryAfter,omitzero" access:"none" owner:"none" range:"1s..168h" default:"30s" doc:"when the client should try again"`
 	Grace          *Duration `json:"grace,omitzero" access:"none" owner:"none" range:"0s..24h" default:"30s" doc:"how long requests and connections in flight may continue"`
 	DrainPerSecond int       `json:"drainPerSecond,omitzero" access:"none" owner:"none" range:"1..1000000" doc:"how many WebSockets and event streams each node ends in a second, after the grace period or with endStreams, so that not all clients return at the same time; absent: all at once"`
+	From           Time      `json:"from,omitzero" access:"none" owner:"none" since:"12" doc:"only for a planned maintenance, which needs it and until: when it begins"`
 	Until          Time      `json:"until,omitzero" access:"none" owner:"none" doc:"when it ends automatically"`
 	Allow          []CIDR    `json:"allow,omitzero" access:"none" owner:"none" doc:"client addresses that are not affected"`
 	Body           string    `json:"body,omitzero" access:"none" owner:"none" doc:"body of the response, instead of the default one"`
@@ -26,7 +29,15 @@ type Maintenance struct {
 // requests are refused, because the time may be mistyped.
 func (m *Maintenance) check(c *checks) {
 	unique(c, "allow", m.Allow)
-	if m.Hold > 0 && c.d.key == "gateway/maintenance" {
+	switch isPlanned := strings.Count(c.d.key, "/") == 3; {
+	case !isPlanned && !m.From.IsZero():
+		c.fault("from", "is only for a planned maintenance: use agent maintenance on --at")
+	case isPlanned && m.From.IsZero():
+		c.fault("from", "is required for a planned maintenance")
+	case isPlanned && !m.Until.After(m.From.Time):
+		c.fault("until", "must be a time after the start of the planned maintenance, %s", m.From.Format(time.RFC3339))
+	}
+	if m.Hold > 0 && (c.d.key == "gateway/maintenance" || c.d.key == "gateway/maintenance/_gateway/planned") {
 		c.fault("hold", "is only for the maintenance of a cluster: name one, as in agent maintenance on shop --hold 20s")
 	}
 	for i, network := range m.Allow {
@@ -41,5 +52,8 @@ func (m *Maintenance) check(c *checks) {
 
 // IsOn reports whether the maintenance applies at a time.
 func (m Maintenance) IsOn(now time.Time) bool {
-	return m.Enabled && (m.Until.IsZero() || m.Until.After(now))
+	return m.Enabled && !m.From.After(now) && (m.Until.IsZero() || m.Until.After(now))
 }
+
+// IsAhead reports whether the maintenance is planned, and has not begun at a time.
+func (m Maintenance) IsAhead(now time.Time) bool { return m.Enabled && m.From.After(now) }

@@ -34,6 +34,7 @@ func (s Scope) Covers(key string) bool {
 	if !s.Limited() {
 		return true
 	}
+	key = Unplanned(key)
 	return key != "" && slices.ContainsFunc(s.Prefixes, func(prefix string) bool { return covers(prefix, key) })
 }
 
@@ -54,7 +55,7 @@ func (s Scope) Overlaps(prefix string) bool {
 // Maintains reports whether a key is the maintenance of a cluster that a team may own, and returns the cluster's id. Only
 // the configuration tells whether a route or a cluster with this id defines it.
 func (s Scope) Maintains(key string) (cluster string, ok bool) {
-	cluster, ok = strings.CutPrefix(key, MaintenanceKey+"/")
+	cluster, ok = strings.CutPrefix(Unplanned(key), MaintenanceKey+"/")
 	if !ok || cluster == "" || !s.IsTeam() {
 		return "", false
 	}

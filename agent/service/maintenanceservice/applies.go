@@ -6,9 +6,9 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/maintenance"
-	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
+	"grapevine/kv/keyscope"
 )
 
 // Applies reports whether a cluster, or the whole gateway, is under maintenance on this node. table is nil on a node without a
@@ -20,8 +20,10 @@ func Applies(cluster string, view kv.View, table *gateway.Table, now time.Time) 
 		m, isWindow := decoded.Value.(*spec.Maintenance)
 		return err == nil && isWindow && m.IsOn(now)
 	}
-	if isStored(plan.MaintenanceKey) || isStored(plan.MaintenanceKey+"/"+cluster) {
-		return true
+	for _, planned := range []bool{false, true} {
+		if isStored(keyscope.WindowKey("", planned)) || isStored(keyscope.WindowKey(cluster, planned)) {
+			return true
+		}
 	}
 	return table != nil && slices.ContainsFunc(table.Maintenance(), func(m maintenance.MaintenanceStatus) bool {
 		return m.State == maintenance.On && Overlap(m.Cluster, cluster)

@@ -43,14 +43,17 @@ func (s *Service) CheckUse(w Window) []spec.Fault {
 }
 
 // CheckSplits returns a notice for each route that splits its requests between the window's cluster and clusters that are not under
-// maintenance. The caller must hide the notices about keys that its API client doesn't own.
-func (s *Service) CheckSplits(w Window) (notices []spec.Fault) {
+// maintenance, or among named. The caller must hide the notices about keys that its API client doesn't own.
+func (s *Service) CheckSplits(w Window, named ...string) (notices []spec.Fault) {
 	table := s.node.Gateway.Table()
 	p := table.Plan()
 	if p.Counts.Splitting == 0 {
 		return nil
 	}
 	closed := map[string]bool{w.Cluster: true}
+	for _, id := range named {
+		closed[id] = true
+	}
 	for _, other := range table.Maintenance() {
 		if other.State == maintenance.On {
 			closed[other.Cluster] = true

@@ -17,24 +17,24 @@ func (h *Handler) addEffects(c *operation.Call, done *MaintenanceChange) {
 	if h.Service == nil {
 		return
 	}
-	w := Window{Cluster: done.Cluster, Local: done.Scope == maintenance.ScopeNode}
+	w := Window{Cluster: done.Cluster, Local: done.Scope == maintenance.ScopeNode, Planned: done.Planned}
 	if !done.On {
 		done.Counts = h.Service.Counts(c.R.Context(), w)
 		done.Notices = operation.JoinFaults(done.Notices, h.Service.CheckOtherNodes(c.R.Context(), w), h.Service.CheckRelease(w, done.Counts))
 		return
 	}
 	key := path.Join(keyscope.MaintenanceKey, done.Cluster)
-	bypasses := h.Gateway.Table().Bypasses(done.Cluster, done.Scope)
+	bypasses := h.Gateway.Table().Bypasses(done.Cluster, done.Scope, done.named...)
 	done.BypassedBy = operation.Only(bypasses, c.Owns)
 	if len(done.BypassedBy) < len(bypasses) {
 		done.BypassedBy = append(done.BypassedBy, key)
 	}
-	value := ReadWindow(key, done.Value)
+	value := ReadWindow(string(done.key()), done.Value)
 	notices := h.Service.CheckUse(w)
 	if value.Hold > 0 || !done.DryRun { // otherwise --strict would refuse the first part of each split
-		notices = append(notices, h.Service.CheckSplits(w)...)
+		notices = append(notices, h.Service.CheckSplits(w, done.named...)...)
 	}
-	notices = append(notices, h.Service.CheckHold(c.R.Context(), w, value, !done.DryRun)...)
+	notices = append(notices, h.Service.CheckHold(c.R.Context(), w, value, !done.DryRun && !done.isAhead)...)
 	notices = operation.Only(notices, func(f spec.Fault) bool { return c.Owns(f.Key) })
 	done.Notices = append(done.Notices, xslices.First(notices, operation.MaxFindings)...)
 }
@@ -42,14 +42,16 @@ func (h *Handler) addEffects(c *operation.Call, done *MaintenanceChange) {
 // runningMaintenance returns notices on the maintenance that a change will replace, and on the maintenances of this node that will
 // keep rejecting its requests after it has ended.
 func (h *Handler) runningMaintenance(c *operation.Call, change MaintenanceChange) (notices []spec.Fault) {
-	if readsWindow(c) {
+	if readsWindow(c) || (change.isAhead && !change.On) {
 		return nil
 	}
 	const remedy = "; --merge changes only the given fields"
 	for _, m := range operation.OwnMaintenance(c, h.Gateway.Table().Maintenance()) {
-		key := path.Join(keyscope.MaintenanceKey, m.Cluster)
-		isChanged := m.Cluster == change.Cluster && m.Scope == change.Scope
+		key := keyscope.WindowKey(m.Cluster, m.From != nil)
+		isChanged := m.Cluster == change.Cluster && m.Scope == change.Scope && (m.From != nil) == change.Planned
 		switch {
+		case m.State == maintenance.Planned && isChanged && change.On:
+			notices = append(notices, spec.Fault{Key: key, Problem: describe("this replaces the planned maintenance of %s (reason %q), which was to last until %s", m) + remedy})
 		case m.State != maintenance.On:
 		case change.On && isChanged && m.Scope == maintenance.ScopeAll:
 			notices = append(notices, spec.Fault{Key: key, Problem: Replaced(m)})
@@ -59,6 +61,9 @@ func (h *Handler) runningMaintenance(c *operation.Call, change MaintenanceChange
 			}
 		case change.On && isChanged:
 			notices = append(notices, spec.Fault{Key: key, Problem: "this replaces the node's running maintenance, including its end and its page" + remedy})
+		case !change.On && !isChanged && Overlap(m.Cluster, change.Cluster) && m.From != nil:
+			problem := describe("the planned maintenance of %s (reason %q) still rejects requests until %s; end it with ", m)
+			notices = append(notices, spec.Fault{Key: key, Problem: problem + strings.TrimSpace("agent maintenance off "+m.Cluster) + " --planned"})
 		case !change.On && !isChanged && Overlap(m.Cluster, change.Cluster):
 			command := strings.TrimSpace("agent maintenance off " + m.Cluster)
 			if m.Scope == maintenance.ScopeNode {

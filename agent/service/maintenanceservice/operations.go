@@ -21,12 +21,13 @@ import (
 //   - By default it applies on all nodes. It is then a key in the store, so beginning or ending it needs a quorum.
 //   - With local=1 it applies only on the node that answers. That node keeps it on disk, and needs no quorum.
 //
-// A PUT replaces a running maintenance. With create=1 it fails instead, and with merge=1 it changes only the given fields.
+// A PUT replaces a running maintenance. With create=1 it fails instead, and with merge=1 it changes only the given fields. With at, it
+// plans one for later.
 
 // MaintenanceList is the response to GET /v1/maintenance.
 type MaintenanceList struct {
 	Rev         string                          `json:"rev" doc:"the revision of the live table"`
-	Maintenance []maintenance.MaintenanceStatus `json:"maintenance" doc:"the active maintenances: first for the whole gateway, then for clusters"`
+	Maintenance []maintenance.MaintenanceStatus `json:"maintenance" doc:"the active and the planned maintenances: first for the whole gateway, then for clusters"`
 }
 
 // MaintenanceChange is the response to a PUT and a DELETE below /v1/maintenance.
@@ -43,6 +44,12 @@ type MaintenanceChange struct {
 	BypassedBy []string `json:"bypassedBy,omitempty" doc:"the routes and tenants that still reach its addresses through another cluster; the maintenance's own key stands for other owners' keys"`
 
 	Counts *MaintenanceCounts `json:"counts,omitempty" doc:"the requests that it has affected on the live nodes; only when it is switched off"`
+
+	Planned bool            `json:"planned,omitempty" doc:"it is the cluster's planned maintenance, which may have begun"`
+	Further []FurtherChange `json:"further,omitempty" doc:"the clusters after the first, if the request names several; notices and bypassedBy cover all"`
+
+	named   []string // all clusters of the request
+	isAhead bool     // it is planned, and has not begun
 }
 
 // Gateway is the part of the proxy that keeps the maintenances. api.Gateway describes its methods.
@@ -80,10 +87,12 @@ func Operations(h *Handler) []operation.Operation {
 		},
 		begins(h, endpoint.BeginMaintenance, "Put the whole gateway under maintenance", notRunning),
 		ends(h, endpoint.EndMaintenance, "End the maintenance of the whole gateway"),
-		begins(h, endpoint.BeginClusterMaintenance, "Put one cluster under maintenance", noSuchCluster),
-		ends(h, endpoint.EndClusterMaintenance, "End the maintenance of one cluster"),
+		begins(h, endpoint.BeginClusterMaintenance, "Put clusters under maintenance", noSuchCluster),
+		ends(h, endpoint.EndClusterMaintenance, "End the maintenance of clusters"),
 	}
 }
+
+const severalText = " A path with a cluster can name up to 32, separated by commas; all or none are changed."
 
 // LocalParam limits a change to the node that answers.
 var LocalParam = operation.Switch("local", "1: change only the node that answers, without a write to the cluster; this works without a quorum")
@@ -91,14 +100,15 @@ var LocalParam = operation.Switch("local", "1: change only the node that answers
 // begins returns the operation that begins a maintenance at the endpoint e. notFound documents its 404 response.
 func begins(h *Handler, e operation.Endpoint, summary string, notFound operation.Response) operation.Operation {
 	create := operation.Switch("create", "1: only if this maintenance is not running")
-	running := operation.Fails(412, "conflict: with create=1, the maintenance is running")
+	running := operation.Fails(412, "conflict: with create=1, the maintenance is running, or with at, is planned already; with at, the planned one is running")
+	at := operation.Param{Name: "at", Text: "plan it for this time, such as 2026-12-01T10:00:00Z; create, merge and for then refer to the planned maintenance"}
 	merge := operation.Switch("merge", "1: change only the given fields of the running maintenance; null removes a field")
 	return operation.Operation{
 		Endpoint: e, NeedsGateway: true, Serve: h.beginMaintenance, Summary: summary,
 		Text: "New requests get 503 with Retry-After. The body is a maintenance, and may be empty. The request does the same as writing the key, " +
-			"except that it accepts for, create, merge and local, the cluster must exist, and until must not be in the past. " +
-			"With a hold, notices say what will cost requests, also in a dry run.",
-		Params:    append(operation.WriteParams(), LocalParam, create, merge, operation.Param{Name: "for", Text: "how long it lasts, such as 30m"}),
+			"except that it accepts at, for, create, merge and local, the cluster must exist, and until must not be in the past. " +
+			"With a hold, notices say what will cost requests, also in a dry run." + severalText,
+		Params:    append(operation.WriteParams(), LocalParam, create, merge, at, operation.Param{Name: "for", Text: "how long it lasts, such as 30m"}),
 		Body:      &operation.Body{Types: []string{operation.TypeJSON, operation.TypeYAML, operation.TypeShorthand}, Limit: operation.MaxValueBody},
 		Responses: operation.WriteResponses(MaintenanceChange{}, notFound, running, operation.TooLarge),
 	}
@@ -106,12 +116,13 @@ func begins(h *Handler, e operation.Endpoint, summary string, notFound operation
 
 // ends returns the operation that ends a maintenance at the endpoint e.
 func ends(h *Handler, e operation.Endpoint, summary string) operation.Operation {
+	planned := operation.Switch("planned", "1: cancel or end the planned maintenance; otherwise it is ended only once it has begun, and no other one is running")
 	answers := operation.WriteResponses(MaintenanceChange{}, operation.Fails(404, "not_found: there is no such maintenance"), operation.Conflicting)
 	return operation.Operation{
 		Endpoint: e, NeedsGateway: true, Serve: h.endMaintenance, Summary: summary,
 		Text: "Deletes the key. With local=1, ends only the maintenance that was set on the answering node. " +
-			"Notices say why clients will still get 503, also in a dry run.",
-		Params:    append(operation.WriteParams(), LocalParam, operation.IfMatchParam),
+			"Notices say why clients will still get 503, also in a dry run." + severalText,
+		Params:    append(operation.WriteParams(), LocalParam, planned, operation.IfMatchParam),
 		Responses: slices.DeleteFunc(answers, func(a operation.Response) bool { return a.Status == http.StatusUnprocessableEntity }), // there is no value
 	}
 }

@@ -30,6 +30,7 @@ var (
 type Window struct {
 	Cluster string `json:"cluster"` // "" is the whole gateway
 	Local   bool   `json:"local"`   // it affects only this node
+	Planned bool   `json:"planned,omitempty"`
 }
 
 // MaintenanceCounts are the numbers of requests that a maintenance has held or turned away, while it lasted.
@@ -68,7 +69,7 @@ func (s *Service) Counts(ctx context.Context, w Window) *MaintenanceCounts {
 
 // count answers countsCall with this node's counts for a window.
 func (s *Service) count(_ context.Context, w Window) (c MaintenanceCounts, _ error) {
-	c.Held, c.TurnedAway = s.node.Gateway.MaintenanceCounts(w.Cluster, w.Local)
+	c.Held, c.TurnedAway = s.node.Gateway.MaintenanceCounts(w.Cluster, w.Local, w.Planned)
 	return c, nil
 }
 

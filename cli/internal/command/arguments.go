@@ -125,7 +125,7 @@ func (c *Invocation) check(known map[string]Flag) error {
 		return nil
 	case isGroup:
 		return c.noSuchCommand()
-	case c.Command.ArgsUsage == "[CLUSTER]" && c.Effect() != Reads && slices.Contains(c.Rest, ""):
+	case c.Command.ArgsUsage == "[CLUSTER...]" && c.Effect() != Reads && slices.Contains(c.Rest, ""):
 		return UsageError("CLUSTER: is empty; name a cluster, or omit the argument for the whole gateway")
 	}
 	return c.countArguments()

@@ -179,3 +179,17 @@ func TestStoppedServicesLeaveRoomForACrashedOne(t *testing.T) {
 		}
 	})
 }
+
+func TestPlannedMaintenanceBringsBackAStoppedService(t *testing.T) {
+	withTimedShop(t, func(s *timedShop) {
+		from := time.Now().Add(30 * time.Minute).UTC()
+		const window = `{"enabled":true,"from":"%s","until":"%s"}`
+		s.Put("gateway/maintenance/shop/planned", fmt.Sprintf(window, from.Format(time.RFC3339), from.Add(2*time.Hour).Format(time.RFC3339)))
+		drain(s.Announcer, "shop/a")
+		s.crash()
+		s.wantAfter(29*time.Minute, "", "site")
+		s.wantAfter(2*time.Minute, plan.ServiceMaintenance, "maintenance")
+		s.wantAfter(118*time.Minute, plan.ServiceMaintenance, "maintenance")
+		s.wantAfter(10*time.Minute, "", "site")
+	})
+}
