@@ -74,3 +74,15 @@ func TestGraceOfAPlannedMaintenanceCountsFromItsStart(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyAClusterThatClosesNowIsNoBypass(t *testing.T) {
+	withFakeTime(t, func(t *testing.T, f *gatewaytest.Fixture) {
+		for _, id := range []string{"api", "web"} {
+			putNow(f, "gateway/routes/"+id, gatewaytest.Route("/"+id, "http://127.0.0.1:1"))
+		}
+		putNow(f, "gateway/maintenance/web/planned", plannedIn(time.Hour, ""))
+		if alone, both := f.Gateway.Table().Bypasses("api", "all"), f.Gateway.Table().Bypasses("api", "all", "web"); len(alone) != 1 || len(both) != 0 {
+			t.Errorf("got the bypasses %v, and %v together with web", alone, both)
+		}
+	})
+}

@@ -97,15 +97,15 @@ func TestMaintenanceOfSeveralClustersChangesAllOrNone(t *testing.T) {
 			{"PUT /web,none" + scope, 404, "does not exist", ""},
 			{"PUT /web," + scope, 400, "", ""},
 			{"PUT /web" + strings.Repeat(",web", 32) + scope, 400, "at most 32", ""},
-			{"PUT /api" + scope, 200, `"bypassedBy":["gateway/routes/web"]`, "api:on"},
+			{"PUT /api" + scope, 200, "", "api:on"},
 			{"PUT /web,api" + scope + "&create=1", 412, "is running", "api:on"},
 			{"DELETE /api,web" + scope, 404, "web", "api:on"},
 			{"PUT /web,API,web" + scope, 200, `"further":[{"cluster":"api"`, "api:on web:on"},
 			{"DELETE /web,api" + scope, 200, "", ""},
 		})
 	}
-	if got := want[maintenanceservice.MaintenanceChange](t, n.socket.do("PUT", "/v1/maintenance/web,api?dryRun=1", ""), 200); got.BypassedBy != nil {
-		t.Errorf("bypassed by %v", got.BypassedBy)
+	if got := want[maintenanceservice.MaintenanceChange](t, n.socket.do("PUT", "/v1/maintenance/web,api?dryRun=1", ""), 200); len(got.Notices) > 0 {
+		t.Errorf("got the notices %v", got.Notices)
 	}
 	runMaintenanceSteps(t, n, []maintenanceStep{{"PUT /web,api?for=1h&at=" + inDays(1), 200, "", "api*:planned web*:planned"}})
 	if rows := n.gateway.Table().Maintenance(); rows[0].Rev != rows[1].Rev {
@@ -132,5 +132,5 @@ func TestWhoMayWriteAMaintenanceMayPlanIt(t *testing.T) {
 	}
 	n.put("gateway/maintenance/_gateway/planned", value)
 	token := n.token(`{"name":"clusters","role":"write","prefixes":["gateway/maintenance/"]}`)
-	problem(t, n.tcp.do("DELETE", "/v1/kv?prefix=gateway/maintenance/", "", token), 403, "denied")
+	problem(t, n.tcp.do("POST", "/v1/txn", `{"then":[{"deleteRange":{"prefix":"gateway/maintenance/"}}]}`, token), 403, "denied")
 }

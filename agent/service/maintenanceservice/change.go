@@ -200,7 +200,7 @@ func (h *Handler) deleteMaintenance(c *operation.Call, changes []MaintenanceChan
 		done.isAhead = ReadWindow(string(done.key()), entry.Value).IsAhead(now)
 		switch {
 		case !there && isSeveral:
-			return fmt.Errorf("%w; no maintenance was ended", h.noMaintenance(c, *done, nil))
+			return h.noMaintenance(c, *done, nil)
 		case isSeveral || done.Planned != c.Query.On("planned"):
 			read = append(read, kv.IfModRev(done.key(), entry.ModRev))
 		}

@@ -11,6 +11,9 @@ import (
 // Conflict says whose running window prevents the creation of another, and how to take it over.
 func Conflict(running maintenance.MaintenanceStatus) string {
 	const text = "a maintenance of %s (reason %q) is running until %s; wait for its end, or take it over with agent maintenance on without --create"
+	if running.From != nil { // on would begin a second one beside it
+		return describe("the planned maintenance of %s (reason %q) is running until %s; wait for its end, or change it with agent maintenance on --merge", running)
+	}
 	return describe(text, running)
 }
 

@@ -115,6 +115,9 @@ func (h *Handler) checkCreate(c *operation.Call, key kv.Key, present []byte, aut
 	}
 	m := ReadWindow(string(key), present)
 	running := maintenance.MaintenanceStatus{By: author, Reason: m.Reason, Until: &m.Until.Time}
+	if !m.From.IsZero() {
+		running.From = &m.From.Time
+	}
 	return operation.CodeConflict.Errorf("%s: %s", key, Conflict(running)).About(string(key))
 }
 

@@ -34,6 +34,7 @@ export const totals = new Series()
 let loadedVersion = ''
 
 export const activeMaintenances = (): Maintenance[] => live.status?.maintenance?.filter((m) => m.state === 'on') ?? []
+export const plannedMaintenances = (): Maintenance[] => live.status?.maintenance?.filter((m) => m.state === 'planned') ?? []
 
 /** Reports whether the token has hosts or paths. The API then shows only what the team owns. */
 export const isTeam = (): boolean => Boolean(live.status?.team)

@@ -4,10 +4,10 @@ import { Badge, errorMessage } from './components/basics'
 import { canaryBanner, unconfirmedBanner } from './components/rollouts'
 import { SignIn, signOut } from './components/signin'
 import { dialogView, resultView, showResult } from './dialogs/dialog'
-import { maintenanceBanner } from './dialogs/maintenance'
+import { maintenanceBanner, plannedBanner } from './dialogs/maintenance'
 import { h, render, restoreFocus, type Child } from './lib/dom'
 import { names, revision } from './lib/format'
-import { activeMaintenances, isOutdated, isTeam, live, needsToken, pollError, refresh, showPage, stopPolling, type Page } from './live'
+import { activeMaintenances, isOutdated, isTeam, live, needsToken, plannedMaintenances, pollError, refresh, showPage, stopPolling, type Page } from './live'
 import { certificatesPage } from './pages/certificates'
 import { clusterPage } from './pages/cluster'
 import { clustersPage } from './pages/clusters'
@@ -99,6 +99,7 @@ function banners(): Child {
       </p>
     ),
     activeMaintenances().map(maintenanceBanner),
+    plannedMaintenances().map(plannedBanner),
     live.status?.unconfirmed && unconfirmedBanner(live.status.unconfirmed),
     section !== overview && live.status?.table.canary && canaryBanner(live.status.table.canary),
   ]

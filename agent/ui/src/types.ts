@@ -117,11 +117,12 @@ export interface Stats extends Traffic {
 export interface Maintenance {
   cluster: string
   scope: 'all' | 'node'
-  state: 'on' | 'ended'
+  state: 'planned' | 'on' | 'ended'
   reason?: string
   by: string
   since: string
   rev?: string
+  from?: string
   until?: string
   hold?: string
   waiting?: number

@@ -20,7 +20,7 @@ export function maintenanceButton(cluster: string): Child {
 
 export function maintenanceBanner(m: Maintenance): Child {
   return (
-    <div class="notice warn row spread" key={`${m.cluster} ${m.scope}`}>
+    <div class="notice warn row spread" key={`${m.cluster} ${m.scope} ${m.from}`}>
       <p>
         <b>
           Maintenance of {subject(m.cluster)}
@@ -28,13 +28,43 @@ export function maintenanceBanner(m: Maintenance): Child {
           {m.reason && `: ${m.reason}`}
         </b>
         <br />
-        {m.by && `Started by ${m.by}. `}
+        {m.by && `${m.from ? 'Planned' : 'Started'} by ${m.by}. `}
         {m.until ? ['It ends ', <Time at={m.until} />, '.'] : 'It has no end time.'}
         {m.hold && ` Requests wait for up to ${m.hold}. Waiting on this node: ${m.waiting ?? 0}.`}
       </p>
       {mayMaintain(m.cluster) && writeButton('End maintenance', opens(() => end(m)), { 'data-focus': subject(m.cluster) })}
     </div>
   )
+}
+
+export function plannedBanner(m: Maintenance): Child {
+  return (
+    <div class="notice row spread" key={`${m.cluster} planned`}>
+      <p>
+        <b>
+          Planned maintenance of {subject(m.cluster)}
+          {m.reason && `: ${m.reason}`}
+        </b>
+        <br />
+        {m.by && `Planned by ${m.by}. `}
+        {period(m)}
+      </p>
+      {mayMaintain(m.cluster) && writeButton('Cancel maintenance', () => cancel(m), { 'data-focus': `planned ${subject(m.cluster)}` })}
+    </div>
+  )
+}
+
+const bothZones = (time = ''): string => `${new Date(time).toLocaleString()} (${time})`
+const period = (m: Maintenance): string => `It lasts from ${bothZones(m.from)} until ${bothZones(m.until)}.`
+
+/** Cancels the planned window that the user has seen, and no other one that has replaced it. */
+function cancel(seen: Maintenance): void {
+  const options = { query: { planned: 1, message: 'planned maintenance canceled' }, headers: { 'If-Match': `"${seen.rev}"` } }
+  openDialog({
+    title: `Cancel the planned maintenance of ${subject(seen.cluster)}`,
+    body: () => [<p>{seen.by || 'An unknown user'} has planned it. {period(seen)}</p>],
+    action: { label: 'Cancel maintenance', run: () => write('DELETE', pathOf(seen.cluster), options) },
+  })
 }
 
 function begin(cluster: string): void {
@@ -44,11 +74,12 @@ function begin(cluster: string): void {
     const hold = field('hold')
     const holding = hold ? { hold, endStreams: true, maxHeld: Number(field('maxHeld')) || undefined } : {}
     const body = JSON.stringify({ enabled: true, reason: field('reason'), grace: field('grace') || undefined, ...holding })
-    const query = { create: 1, for: field('for'), message: field('reason') }
-    if (hold && checked !== body + query.for) {
+    const start = field('at') ? { at: new Date(field('at')).toISOString() } : {}
+    const query = { create: 1, for: field('for'), message: field('reason'), ...start }
+    if (hold && checked !== body + JSON.stringify(query)) {
       const trial = await call<Receipt>('PUT', pathOf(cluster), { body, query: { ...query, dryRun: 1 } })
       notices = trial.notices
-      checked = body + query.for
+      checked = body + JSON.stringify(query)
       if (notices.length > 0) return
     }
     return write('PUT', pathOf(cluster), { body, query })
@@ -59,6 +90,10 @@ function begin(cluster: string): void {
       <p>All nodes will answer new requests to {subject(cluster)} with 503.</p>,
       <Field label="Reason, which clients see" name="reason">
         <input name="reason" maxlength="250" autocomplete="off" required />
+      </Field>,
+      <Field label="Begins at" name="at">
+        <input name="at" type="datetime-local" />
+        <small>To plan it for later, give your local time (--at). It then needs an end. If this is empty, it begins now.</small>
       </Field>,
       <Field label="Ends after" name="for">
         <input name="for" value="30m" />
@@ -91,17 +126,17 @@ function begin(cluster: string): void {
 }
 
 const describe = (m: Maintenance): string =>
-  `${m.by || 'An unknown user'} has started the maintenance ${m.reason ? `with the reason “${m.reason}”` : 'without a reason'}.`
+  `${m.by || 'An unknown user'} has ${m.from ? 'planned' : 'started'} the maintenance ${m.reason ? `with the reason “${m.reason}”` : 'without a reason'}.`
 
 /** Ends the window that the user has seen, and no other one that has replaced it. */
 async function end(seen: Maintenance): Promise<void> {
   const { cluster, scope } = seen
   const isLocal = scope === 'node'
-  const query = isLocal ? { local: 1, node: live.gatewayNode } : { wait: 'all', message: 'end of maintenance' }
+  const query = isLocal ? { local: 1, node: live.gatewayNode } : { wait: 'all', message: 'end of maintenance', ...(seen.from ? { planned: 1 } : {}) }
   const { notices } = await call<Receipt>('DELETE', pathOf(cluster), { query: { ...query, dryRun: 1 } })
   async function run() {
     const { maintenance } = await getLive<{ maintenance: Maintenance[] }>(['maintenance'])
-    const now = maintenance.find((m) => m.cluster === cluster && m.scope === scope)
+    const now = maintenance.find((m) => m.cluster === cluster && m.scope === scope && !m.from === !seen.from)
     if (!now) return finish('This maintenance has ended already.')
     if (now.rev !== seen.rev || now.since !== seen.since) throw new ApiError(`It has been replaced. ${describe(now)}`, 412)
     const headers: Record<string, string> = isLocal ? {} : { 'If-Match': `"${seen.rev}"` }

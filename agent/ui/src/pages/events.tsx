@@ -12,7 +12,7 @@ export function eventsPage(): Page {
   const table = new Table<ClusterEvent>({
     columns: [
       { title: 'Time', cell: (e) => <Time at={e.time} /> },
-      { title: 'Kind', cell: (e) => [<code>{e.kind}</code>, ' ', open.has(e.id) && <Badge tone={e.kind === 'node.drained' ? 'warn' : 'bad'}>open</Badge>] },
+      { title: 'Kind', cell: (e) => [<code>{e.kind}</code>, ' ', open.has(e.id) && <Badge tone={['node.drained', 'maintenance.began'].includes(e.kind) ? 'warn' : 'bad'}>open</Badge>] },
       { title: 'Event', cell: (e) => <span class="prose">{e.text}</span> },
       { title: 'Page', cell: subjectLink, optional: true },
     ],

@@ -159,6 +159,20 @@ test('a maintenance begins and ends', async () => {
   await serves('/search', /^200/)
 })
 
+test('a maintenance is planned and canceled', async () => {
+  await go('Clusters', 'search')
+  await press('Start maintenance')
+  await dialog.getByLabel('Reason').fill('New disk')
+  await dialog.getByLabel('Begins at').fill(new Date(Date.now() + 48 * 3600_000).toISOString().slice(0, 16))
+  await confirm('Start maintenance')
+  await shows(page.locator('.notice'), /Planned maintenance of cluster search: New disk.*Planned by/)
+  await serves('/search', /^200/)
+  await press('Cancel maintenance')
+  await confirm('Cancel maintenance')
+  const { maintenance } = await third.call<{ maintenance: unknown[] }>('GET', '/v1/maintenance')
+  assert.deepEqual(maintenance, [])
+})
+
 test('an instance and a configured destination are drained', async () => {
   const draining = (cluster: string, want: number) =>
     eventually(async () => {
