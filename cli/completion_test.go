@@ -63,7 +63,7 @@ func TestCompletion(t *testing.T) {
 		{[]string{"join", ""}, nil},
 		{[]string{"maintenance", ""}, []string{"on", "off", "status"}},
 		{[]string{"maintenance", "on", "s"}, []string{"shop"}},
-		{[]string{"maintenance", "off", "shop", ""}, nil},
+		{[]string{"maintenance", "off", "shop", ""}, []string{"booking"}},
 		{[]string{"clusters", ""}, []string{"list", "show", "reset-breaker"}},
 		{[]string{"clusters", "show", ""}, []string{"booking", "shop"}},
 		{[]string{"clusters", "reset-breaker", "s"}, []string{"shop"}},

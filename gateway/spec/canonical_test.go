@@ -20,7 +20,7 @@ import (
 
 // keyOf returns a key for each shape.
 func keyOf(s shape) string {
-	return strings.NewReplacer("{routeId}", "r", "{clusterId}", "c", "{tenantId}", "t", "{instanceId}", "I", "{name}", "n").Replace(s.keys[len(s.keys)-1]) // only the key of a cluster allows all fields of a maintenance
+	return strings.NewReplacer("{routeId}", "r", "{clusterId}", "c", "{tenantId}", "t", "{instanceId}", "I", "{name}", "n", "/planned", "").Replace(s.keys[len(s.keys)-1]) // only the key of a cluster allows all fields of a maintenance
 }
 
 func TestDecodeOfEncodeIsTheSameValue(t *testing.T) {

@@ -194,6 +194,8 @@ func randomText(t *rapid.T, v reflect.Value, f *field) {
 // settle adjusts fields that depend on each other.
 func settle(t *rapid.T, value any) {
 	switch v := value.(type) {
+	case *Maintenance:
+		v.From = Time{} // only the key of a planned one takes it
 	case *Route:
 		settleRoute(t, v)
 	case *PathPolicy:

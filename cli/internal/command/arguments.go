@@ -133,7 +133,7 @@ func (c *Invocation) check(known map[string]Flag) error {
 
 // limitingFlags limit what a change affects, or how long it lasts.
 var limitingFlags = []string{
-	"cas", "for", "hold", "id", "keep", "manager", "max-held", "node", "prefix", "provider", "role", "route",
+	"at", "cas", "for", "hold", "id", "keep", "manager", "max-held", "node", "prefix", "provider", "role", "route",
 	"session-id", "subject", "tag", "tenant", "token-id", "ttl", "until", "uses",
 }
 
