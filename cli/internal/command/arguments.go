@@ -125,7 +125,7 @@ func (c *Invocation) check(known map[string]Flag) error {
 		return nil
 	case isGroup:
 		return c.noSuchCommand()
-	case c.Command.ArgsUsage == "[CLUSTER]" && c.Effect() != Reads && slices.Contains(c.Rest, ""):
+	case c.Command.ArgsUsage == "[CLUSTER...]" && c.Effect() != Reads && slices.Contains(c.Rest, ""):
 		return UsageError("CLUSTER: is empty; name a cluster, or omit the argument for the whole gateway")
 	}
 	return c.countArguments()
@@ -133,7 +133,7 @@ func (c *Invocation) check(known map[string]Flag) error {
 
 // limitingFlags limit what a change affects, or how long it lasts.
 var limitingFlags = []string{
-	"cas", "for", "hold", "id", "keep", "manager", "max-held", "node", "prefix", "provider", "role", "route",
+	"at", "cas", "for", "hold", "id", "keep", "manager", "max-held", "node", "prefix", "provider", "role", "route",
 	"session-id", "subject", "tag", "tenant", "token-id", "ttl", "until", "uses",
 }
 

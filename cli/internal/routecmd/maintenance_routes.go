@@ -3,14 +3,11 @@ package routecmd
 import (
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 
-	"grapevine/agent/operation/endpoint"
 	"grapevine/agent/service/maintenanceservice"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/plan"
-	"grapevine/internal/base/xslices"
 )
 
 // This file finds one kind of gap: the route with the id of a maintenance sends requests to another cluster. For example, after a
@@ -32,31 +29,13 @@ func dryRunOf(s *command.Session, begin command.Request) command.Request {
 	return begin
 }
 
-// openRoutes describes the unaccepted gaps of the routes with these ids, which are all that the command names. begin is the
-// request that begins their maintenances.
-func openRoutes(s *command.Session, begin command.Request, ids []string) (gaps []string, err error) {
-	try := dryRunOf(s, begin)
-	for _, id := range xslices.Except(ids, "") {
-		try.Endpoint = endpoint.BeginClusterMaintenance.For(id)
-		var tried maintenanceservice.MaintenanceChange
-		if err := s.Fetch(try, &tried); err != nil {
-			return nil, err
-		}
-		gaps = append(gaps, openRoute(s, tried, ids)...)
-	}
-	return gaps, nil
-}
-
-// openRoute describes the gap of the route with the id of a maintenance, unless there is none, or --accept names it. ids are all that
-// the command names.
-func openRoute(s *command.Session, change maintenanceservice.MaintenanceChange, ids []string) []string {
-	open := xslices.Without(change.OpenClusters, func(cluster string) bool {
-		return slices.ContainsFunc(ids, func(id string) bool { return strings.EqualFold(id, cluster) })
-	})
-	gap := routeGap + plan.RoutePrefix + change.Cluster
-	if len(open) == 0 || accepts(s, gap) {
-		return nil
-	}
+// openRoutes describes the gaps of the routes with the ids of a change, except those that --accept names.
+func openRoutes(s *command.Session, change maintenanceservice.MaintenanceChange) (gaps []string) {
 	const text = "route %s sends requests to other clusters: add %s to the command, or add --accept %s"
-	return []string{fmt.Sprintf(text, change.Cluster, strings.Join(open, " "), gap)}
+	for _, one := range change.PerCluster() {
+		if gap := routeGap + plan.RoutePrefix + one.Cluster; len(one.OpenClusters) > 0 && !accepts(s, gap) {
+			gaps = append(gaps, fmt.Sprintf(text, one.Cluster, strings.Join(one.OpenClusters, " "), gap))
+		}
+	}
+	return gaps
 }

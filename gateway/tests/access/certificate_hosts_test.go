@@ -39,7 +39,7 @@ config:
 	a.Put("gateway/listeners/staff", `{"address":"https://127.0.0.1:1"}`)
 	a.Put("gateway/routes/staff", `{"hosts":["private.test"],"path":"/d","listeners":["staff"],"respond":{}}`)
 	a.Announce("curious/a", "/curious", "http://127.0.0.1:5005", "hosts", `["private.test"]`)
-	want := "map[announced.test:announced listed.test:listed listener.test:listener route.test:route settings.test:listener tenant.test:tenant]"
+	want := "map[announced.test:announced listed.test:listed listener.test:listener outvoted.test:announced route.test:route settings.test:listener tenant.test:tenant]"
 	if got := fmt.Sprint(a.Gateway.Table().ACMEHosts()); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
