@@ -81,7 +81,7 @@ func TestOnlyAClusterThatClosesNowIsNoBypass(t *testing.T) {
 			putNow(f, "gateway/routes/"+id, gatewaytest.Route("/"+id, "http://127.0.0.1:1"))
 		}
 		putNow(f, "gateway/maintenance/web/planned", plannedIn(time.Hour, ""))
-		if alone, both := f.Gateway.Table().Bypasses("api", "all"), f.Gateway.Table().Bypasses("api", "all", "web"); len(alone) != 1 || len(both) != 0 {
+		if alone, both := f.Gateway.Table().Bypasses("api", "all", false), f.Gateway.Table().Bypasses("api", "all", false, "web"); len(alone) != 1 || len(both) != 0 {
 			t.Errorf("got the bypasses %v, and %v together with web", alone, both)
 		}
 	})
