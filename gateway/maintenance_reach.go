@@ -29,8 +29,23 @@ func (t *Table) OpenClusters(id, scope string, allowReads bool, closed ...string
 	if slices.Contains(closed, "") || t.plan.IsMaintainedAsRoute(id) {
 		return nil
 	}
-	receivers := analysis.ReceiverIDs(t.plan, t.plan.Results.Get(plan.RoutePrefix+id).GetRoute())
-	return xslices.Without(receivers, func(cluster string) bool { return slices.Contains(closed, cluster) })
+	return xslices.Without(t.receiversOf(plan.RoutePrefix+id), func(cluster string) bool { return slices.Contains(closed, cluster) })
+}
+
+// IsSwitchedAway reports whether the route with an id sends its requests to other clusters, and no route uses the cluster with that id.
+func (t *Table) IsSwitchedAway(id string) bool {
+	for key := range t.plan.RoutesUsing(plan.ClusterPrefix + id) {
+		if slices.Contains(t.receiversOf(key), id) {
+			return false
+		}
+	}
+	receivers := t.receiversOf(plan.RoutePrefix + id)
+	return len(receivers) > 0 && !slices.Contains(receivers, id)
+}
+
+// receiversOf returns the ids of the clusters that get requests of the route with a key.
+func (t *Table) receiversOf(key string) []string {
+	return analysis.ReceiverIDs(t.plan, t.plan.Results.Get(key).GetRoute())
 }
 
 // NonReadsInFlight is like InFlight, but leaves out the reads, which go on during a maintenance with allowReads.

@@ -87,6 +87,9 @@ func openParts(r *plan.Route, cluster string, closed map[string]bool) (open []st
 // are the counts of that window.
 func (s *Service) CheckRelease(w Window, counts *MaintenanceCounts) []spec.Fault {
 	table := s.node.Gateway.Table()
+	if table.IsSwitchedAway(w.Cluster) {
+		return nil
+	}
 	cluster, exists := table.Cluster(w.Cluster)
 	if !exists && table.Dependencies(w.Cluster).Stopped == "" { // the requests keep the destinations of a deleted cluster
 		return nil

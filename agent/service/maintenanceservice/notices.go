@@ -1,6 +1,7 @@
 package maintenanceservice
 
 import (
+	"fmt"
 	"path"
 	"strings"
 
@@ -8,6 +9,7 @@ import (
 	"grapevine/gateway/maintenance"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/escape"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 	"grapevine/kv/keyscope"
@@ -39,12 +41,32 @@ func (h *Handler) addEffects(c *operation.Call, done *MaintenanceChange) {
 		done.BypassedBy = append(done.BypassedBy, key)
 	}
 	notices := h.Service.CheckUse(w)
+	if done.isAhead {
+		notices = append(notices, gapsOfPlan(key, done)...)
+	}
 	if value.Hold > 0 || !done.DryRun { // otherwise --strict would refuse the first part of each split
 		notices = append(notices, h.Service.CheckSplits(w, value.AllowReads, done.named...)...)
 	}
 	notices = append(notices, h.Service.CheckHold(c.R.Context(), w, value, !done.DryRun && !done.isAhead)...)
 	notices = operation.Only(notices, func(f spec.Fault) bool { return c.Owns(f.Key) })
 	done.Notices = append(done.Notices, xslices.First(notices, operation.MaxFindings)...)
+}
+
+// gapsOfPlan returns notices on the requests that would reach the backends during a planned maintenance. It can't have --wait-idle,
+// which refuses such gaps, and the review of a write looks only at running ones. key is the maintenance's usual key.
+func gapsOfPlan(key string, done *MaintenanceChange) (notices []spec.Fault) {
+	if len(done.OpenClusters) > 0 {
+		const text = "route %s sends requests to other clusters, which this doesn't close: plan it for %s too"
+		notices = append(notices, spec.Fault{Key: key, Problem: fmt.Sprintf(text, done.Cluster, escape.CutList(done.OpenClusters, 5))})
+	}
+	for _, other := range done.BypassedBy {
+		problem := "will still send requests to an address of cluster " + done.Cluster + "; plan the maintenance for its cluster too"
+		if other == key {
+			problem = "a route of another owner will still send requests to its backends"
+		}
+		notices = append(notices, spec.Fault{Key: other, Problem: problem})
+	}
+	return notices
 }
 
 // runningMaintenance returns notices on the maintenance that a change will replace, and on the maintenances of this node that will
