@@ -70,7 +70,8 @@ func (d difference) isForOneOfTwoDefinitions() bool {
 	return false
 }
 
-// hasOtherGuard reports whether a route with a check has the path of the request, although the request is meant for another one.
+// hasOtherGuard reports whether a route with a check has the path of the request, although another one may get the request: the one
+// that it is meant for, or one with the same path.
 func (d difference) hasOtherGuard() bool {
 	sent, _ := url.PathUnescape(d.request.uri) // an invalid path reaches no route
 	paths := strings.ToLower(sent + " " + d.before["backend request"])
@@ -82,7 +83,17 @@ func (d difference) hasOtherGuard() bool {
 		removed, _ := route["pathRemovePrefix"].(string)
 		forwarded := strings.TrimPrefix(literal, removed)
 		hasPath := strings.Contains(paths, strings.TrimSuffix(literal, "/")) || (len(forwarded) > 1 && strings.Contains(paths, forwarded))
-		if hasCheck && hasPath && compact(route) != compact(d.request.target.source) {
+		if hasCheck && hasPath && (compact(route) != compact(d.request.target.source) || d.hasTwin(route)) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasTwin reports whether another route has the same path template as a route.
+func (d difference) hasTwin(route object) bool {
+	for _, value := range d.scenario.all("routes") {
+		if other := value.(object); route["path"] != nil && other["path"] == route["path"] && compact(other) != compact(route) {
 			return true
 		}
 	}
