@@ -60,7 +60,7 @@ func TestAnnouncersLearnOfConflicts(t *testing.T) {
 		defer endThere()
 		for _, row := range []struct{ first, second, reason, status string }{
 			{"u a /u 3 1", "v b /v 3 1", "same address", `"id":"u","state":"hidden"`},
-			{"vote a /old 4 1", "vote b /new 5 2", "elect", "1 of 2 instances get no requests"},
+			{"vote a /old 4 1", "vote b /old/{**rest} 5 2", "elect", "1 of 2 instances get no requests"},
 			{"twin a /twin 6 1", "twin a /twin 7 1", "same id", `"duplicateInstances":["twin/a"]`},
 		} {
 			loser := announceAs(t, here, row.first)

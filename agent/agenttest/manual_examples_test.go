@@ -3,6 +3,7 @@ package agenttest_test
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -52,6 +53,7 @@ func closingExamples(t *testing.T) (found []manualExample) {
 			if err != nil && language == "yaml" && strings.Contains("\n"+block, "\nroutes:") {
 				t.Errorf("%s: %v", place, err)
 			}
+			maps.DeleteFunc(file.Routes, func(_ string, value object) bool { return routeFrom(value).IsSettings() }) // they have no path to close
 			if err == nil && file.closes() {
 				found = append(found, manualExample{place, file})
 			}

@@ -215,13 +215,17 @@ func (e *exampleNode) closeThenAnnounce(q closedRequest, service exampleService,
 	e.apply(stored)
 	e.startService(service)
 	e.wantClosed(q)
-	e.mergeTimeout() // it is refused if the service is not served, or if a copy would overtake a route
+	e.merge(object{"timeout": "2m"})
 	e.wantClosed(q)
 }
 
 func (e *exampleNode) announceThenClose(q closedRequest, service exampleService, stored bool) {
 	e.startService(service)
-	if e.mergeTimeout().refused() || e.status(q) != http.StatusOK {
+	patch := object{"timeout": "2m"}
+	if stored { // the write of a guard is refused if it would end an announced route, and advises this
+		patch["cluster"] = exampleServiceID
+	}
+	if e.merge(patch).refused() || e.status(q) != http.StatusOK {
 		e.t.Fatalf("without the example, the adjusted service must get %s\n%s", q.path, strings.Join(e.history, "\n"))
 	}
 	e.apply(stored)
@@ -233,8 +237,8 @@ func (e *exampleNode) startService(service exampleService) {
 	e.announce(exampleServiceID, service.path, service.hosts...)
 }
 
-func (e *exampleNode) mergeTimeout() outcome {
-	return e.try(e.nodes[0], "PATCH", "gateway/routes/"+exampleServiceID, object{"timeout": "2m"}, "")
+func (e *exampleNode) merge(patch object) outcome {
+	return e.try(e.nodes[0], "PATCH", "gateway/routes/"+exampleServiceID, patch, "")
 }
 
 func (e *exampleNode) wantClosed(q closedRequest) {

@@ -89,9 +89,12 @@ func (f *floating) holder() (holder *node) {
 }
 
 // takeovers counts how often a host has taken the address.
-func (f *floating) takeovers() (count int) {
+func (f *floating) takeovers() int { return f.logged("Entering MASTER") }
+
+// logged counts a text in the logs of all hosts' keepalived.
+func (f *floating) logged(text string) (count int) {
 	for _, k := range f.started {
-		count += k.Log.Count("Entering MASTER")
+		count += k.Log.Count(text)
 	}
 	return count
 }

@@ -64,13 +64,15 @@ func TestAdvisedSite(t *testing.T) {
 
 func (s *site) take(step siteStep) {
 	for try := 1; ; try++ {
-		before := s.traffic.total()
+		before, timeouts := s.traffic.total(), s.logged("timed_out")
 		moved := s.moves(func() { step.run(s) })
 		lost := s.traffic.settle()
 		s.t.Logf("%s: %d requests served, %d lost, address moved: %t", step.name, s.traffic.total()-before, len(lost), moved)
 		switch {
 		case moved && step.repeatable && try < tries:
 			continue
+		case moved && !step.repeatable && s.logged("timed_out") > timeouts:
+			s.t.Logf("%s: the machine was too busy to run keepalived's check in time", step.name)
 		case moved && !step.mayMove:
 			s.t.Errorf("%s has moved the address", step.name)
 		case !moved && len(lost) > 0:
