@@ -31,10 +31,10 @@ func TestAllowReadsServesOnlyReads(t *testing.T) {
 		if got := f.Head("/s").StatusCode; got != 200 {
 			t.Errorf("%q: HEAD got %d", id, got)
 		}
-		if _, got := f.OpenStream(webSocket...); got != 503 {
+		f.AwaitMetric(t, `grapevine_requests_maintenance_total{route="s"}`, 3)
+		if _, got := f.OpenStream(webSocket...); got != 503 && !gatewaytest.OverNetHTTP { // there, it is a plain GET
 			t.Errorf("%q: a WebSocket got %d", id, got)
 		}
-		f.AwaitMetric(t, `grapevine_requests_maintenance_total{route="s"}`, 4)
 		if f.Row(t, "s", "operator").Maintenance {
 			t.Errorf("%q: the route's state would hide failing reads", id)
 		}
@@ -68,6 +68,9 @@ func TestAllowReadsUsesTheCacheWhileWritesAreHeld(t *testing.T) {
 }
 
 func TestAllowReadsNeitherCountsNorEndsReads(t *testing.T) {
+	if gatewaytest.OverNetHTTP {
+		t.Skip("net/http's server passes on no WebSockets")
+	}
 	f := gatewaytest.Start(t, "")
 	streams, _ := gatewaytest.StreamBackend(t)
 	f.Put("gateway/routes/s", gatewaytest.Route("/s", streams))
