@@ -300,7 +300,7 @@ bench-faults: build peers ## measure what sick instances cost; SMOKE= UPDATE=
 bench-deploy: build ## measure what a bad release costs
 	$(BENCH_CLUSTER) -deploy
 
-bench-fleet: build ## measure a growing cluster; NODES=30 PARTS=; needs ip
+bench-fleet: build servers ## measure a growing cluster; NODES=30 PARTS=; needs ip
 	$(BENCH_CLUSTER) -fleet $(or $(NODES),30)
 
 bench-upgrade: build ## measure what an upgrade costs

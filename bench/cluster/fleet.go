@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,11 +29,26 @@ const (
 	calmShare = 0.9
 )
 
+// fleetWork is what the nodes of a fleet have to do.
+type fleetWork int
+
+const (
+	noWork       fleetWork = iota
+	onlyRequests           // each gets a request a second
+	usualWork              // each also has usualInstances
+)
+
 // fleetParts each have a fleet of their own.
-var fleetParts = map[string]func(context.Context, *fleet, io.Writer) error{
-	"growth":    measureGrowth,
-	"instances": measureManyInstances,
-	"together":  measureTogether,
+var fleetParts = map[string]struct {
+	work    fleetWork
+	measure func(context.Context, *fleet, io.Writer) error
+}{
+	"idle":      {noWork, measureIdle},
+	"limit":     {onlyRequests, measureLimit},
+	"deploy":    {usualWork, measureFullDeploy},
+	"growth":    {usualWork, measureGrowth},
+	"instances": {usualWork, measureManyInstances},
+	"together":  {usualWork, measureTogether},
 }
 
 // enterFleetNetwork only returns in a network namespace in which all of 10.0.0.0/8 is local. Nodes treat loopback addresses
@@ -63,11 +80,11 @@ func measureFleet(ctx context.Context, o options, out io.Writer) (err error) {
 	}
 	fmt.Fprintf(out, "%d cores, load average %s\n", runtime.NumCPU(), loadAverage())
 	for name := range strings.FieldsSeq(o.parts) {
-		measure := fleetParts[name]
-		if measure == nil {
-			return fmt.Errorf("-parts: %q is none of growth, instances and together", name)
+		part, known := fleetParts[name]
+		if !known {
+			return fmt.Errorf("-parts: %q is none of %s", name, slices.Sorted(maps.Keys(fleetParts)))
 		}
-		err := withFleet(ctx, o, func(f *fleet) error { return measure(ctx, f, out) })
+		err := withFleet(ctx, o, part.work, func(f *fleet) error { return part.measure(ctx, f, out) })
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
@@ -94,14 +111,11 @@ func (f *fleet) awaitCalm(ctx context.Context) (from fleetUsage, cores float64, 
 	if from, err = f.usage(ctx); err != nil {
 		return from, 0, err
 	}
-	for sleep.For(ctx, calmFor) {
-		to, err := f.usage(ctx)
+	for {
+		to, cores, dials, err := f.loadSince(ctx, from)
 		if err != nil {
 			return from, 0, err
 		}
-		total, seconds := totalCost(to.since(from)), to.at.Sub(from.at).Seconds()
-		cores = total.cpu.Seconds() / seconds
-		dials := float64(total.dials) / seconds / float64(len(f.running()))
 		if dials <= calmDials && cores <= calmShare*float64(runtime.NumCPU()) {
 			return from, cores, nil
 		}
@@ -110,7 +124,17 @@ func (f *fleet) awaitCalm(ctx context.Context) (from fleetUsage, cores float64, 
 		}
 		from = to
 	}
-	return from, 0, ctx.Err()
+}
+
+// loadSince waits for calmFor. It returns the usage then, and the load since an earlier one: the cores that all nodes have used,
+// and the connections a second that the average node has opened.
+func (f *fleet) loadSince(ctx context.Context, from fleetUsage) (to fleetUsage, cores, dials float64, err error) {
+	sleep.For(ctx, calmFor)
+	if to, err = f.usage(ctx); err != nil {
+		return to, 0, 0, err
+	}
+	total, seconds := totalCost(to.since(from)), to.at.Sub(from.at).Seconds()
+	return to, total.cpu.Seconds() / seconds, float64(total.dials) / seconds / float64(len(f.running())), nil
 }
 
 // retry calls try until it succeeds. When ctx is done, it returns the last error before that.

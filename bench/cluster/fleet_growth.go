@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 )
 
 // docs/performance.md describes the method with these figures.
@@ -67,8 +68,9 @@ func newGrowthTable() *growthTable { return &growthTable{cells: map[string][]str
 // measureGrowth adds one node at a time, and measures the same steps at several sizes.
 func measureGrowth(ctx context.Context, f *fleet, out io.Writer) error {
 	table := newGrowthTable()
-	sizes := slices.DeleteFunc([]int{10, 30}, func(size int) bool { return size >= f.o.fleet })
-	for _, size := range append(sizes, f.o.fleet) {
+	largest := min(f.o.fleet, checkedNodes)
+	sizes := slices.DeleteFunc([]int{10, 30}, func(size int) bool { return size >= largest })
+	for _, size := range append(sizes, largest) {
 		table.add("the median node among", "%d", size)
 		if err := f.endQuota(ctx); err != nil {
 			return err
@@ -112,7 +114,7 @@ func measureManyInstances(ctx context.Context, f *fleet, out io.Writer) error {
 		}
 	}
 	f.close()
-	err := withFleet(ctx, f.o, func(alone *fleet) error {
+	err := withFleet(ctx, f.o, usualWork, func(alone *fleet) error {
 		alone.check = connectCheck
 		for _, each := range []int{usualInstances, manyInstances} {
 			if err := alone.setInstances(ctx, probers*each); err != nil {
@@ -166,19 +168,27 @@ func wait(period time.Duration) func(context.Context) error {
 // cpuRate returns the milliseconds of CPU time a second that the median node needs during play. It doesn't call the nodes,
 // because their answers would count.
 func (f *fleet) cpuRate(ctx context.Context, play func(context.Context) error) (float64, error) {
-	nodes := f.running()
-	used := make(figures, len(nodes))
-	for i, n := range nodes {
-		used[i] = -n.cpuTime()
+	rates, err := cpuRates(ctx, play, processesOf(f.running()))
+	return rates[0], err
+}
+
+func processesOf(nodes []*fleetNode) []*process {
+	return xslices.Map(nodes, func(n *fleetNode) *process { return n.process })
+}
+
+// cpuRates is like cpuRate for the median process of each group.
+func cpuRates(ctx context.Context, play func(context.Context) error, groups ...[]*process) (rates []float64, err error) {
+	before := map[*process]time.Duration{}
+	for _, p := range slices.Concat(groups...) {
+		before[p] = p.cpuTime()
 	}
 	began := time.Now()
-	if err := play(ctx); err != nil {
-		return 0, err
+	err = play(ctx)
+	for _, group := range groups {
+		used := figures(xslices.Map(group, func(p *process) time.Duration { return p.cpuTime() - before[p] }))
+		rates = append(rates, 1000*used.at(0.5).Seconds()/time.Since(began).Seconds())
 	}
-	for i, n := range nodes {
-		used[i] += n.cpuTime()
-	}
-	return 1000 * used.at(0.5).Seconds() / time.Since(began).Seconds(), nil
+	return rates, err
 }
 
 func (f *fleet) measureCalm(ctx context.Context, table *growthTable) (rate float64, err error) {

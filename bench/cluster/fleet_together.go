@@ -93,7 +93,7 @@ func (f *fleet) joinAll(ctx context.Context) error {
 
 // killThird leaves the other voters running, so that the quorum survives.
 func (f *fleet) killThird(context.Context) error {
-	others := slices.DeleteFunc(f.running(), func(n *fleetNode) bool { return n.isVoter })
+	others := slices.DeleteFunc(f.running(), func(n *fleetNode) bool { return n.role == "voter" })
 	f.leader.crash()
 	for _, n := range others[:len(f.nodes)/3-1] {
 		n.crash()

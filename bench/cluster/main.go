@@ -148,7 +148,7 @@ func parse(args []string) (o options, err error) {
 	flags.IntVar(&o.services, "services", 0, "measure only discovery, with this many services of ten endpoints, up to 8,000")
 	flags.IntVar(&o.routes, "routes", 0, "measure only Gateway API, with this many HTTPRoutes")
 	flags.IntVar(&o.fleet, "fleet", 0, "measure only the costs of a cluster that grows to this many agent processes")
-	flags.StringVar(&o.parts, "parts", "growth instances together", "with -fleet: the parts to measure")
+	flags.StringVar(&o.parts, "parts", "idle limit deploy together", "with -fleet: the parts to measure; there are also growth and instances")
 	flags.DurationVar(&o.queue, "queue", 0, "measure only a queue with scope cluster, with load for this time; haproxy must be in PATH")
 	flags.BoolVar(&o.faults, "faults", false, "measure only the requests that a sick instance costs; the programs of .ci/peers must be in PATH")
 	flags.BoolVar(&o.smoke, "smoke", false, "with -faults: send requests for a tenth of the time, to see that everything runs")
