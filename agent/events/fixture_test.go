@@ -22,12 +22,13 @@ type simulation struct {
 	t     *testing.T
 	nodes []*node
 
-	mu       sync.Mutex // guards the fields below, and those of the nodes
-	leader   *node      // nil: none
-	config   Config
-	respond  func(url string) error // nil: each request is accepted
-	received []string               // the bodies of the accepted requests
-	calls    int                    // between nodes
+	mu        sync.Mutex // guards the fields below, and those of the nodes
+	leader    *node      // nil: none
+	config    Config
+	respond   func(url string) error // nil: each request is accepted
+	received  []string               // the bodies of the accepted requests
+	calls     int                    // between nodes
+	anonymous bool                   // the nodes have no certificates
 }
 
 // node implements Cluster and Gateway.
@@ -40,6 +41,7 @@ type node struct {
 	dead, old, drained  bool
 	deaf                bool // it reaches the others, but knows no leader
 	listed              bool // gossip lists it as alive, even if it is dead
+	level11             bool // it knows nothing of telling
 	problems            []Problem
 	crashes             []Crash
 	evidence            Evidence // for all subjects
@@ -183,11 +185,18 @@ func (n *node) Call(_ context.Context, to peer.Member, request Request) (Respons
 	n.mu.Lock()
 	n.calls++
 	recorder, reachable := other.recorder, n.reaches(other)
+	caller := n.name
+	if n.anonymous {
+		caller = ""
+	}
+	if n.level11 || other.level11 {
+		request.Listens, request.Changed = false, false
+	}
 	n.mu.Unlock()
 	if !reachable {
 		return Response{}, errors.New("unreachable")
 	}
-	return throughJSON(n.t, recorder.Answer(throughJSON(n.t, request))), nil
+	return throughJSON(n.t, recorder.Answer(caller, throughJSON(n.t, request))), nil
 }
 
 func throughJSON[T any](t *testing.T, in T) (out T) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/agent/nodeauth"
 	"grapevine/internal/base/peer"
 )
 
@@ -19,8 +20,10 @@ func Serve(r *peer.Router, recorder *Recorder) {
 	peerCall.Serve(r, func(ctx context.Context, request Request) (Response, error) {
 		if peer.CallerIsReadOnly(ctx) {
 			request.Journal = nil
+			request.ReportHash = "" // it would take the place of the reporter, which waits to be told of changes
 		}
-		return recorder.Answer(request), nil
+		caller, _ := nodeauth.PeerFrom(ctx)
+		return recorder.Answer(caller.Node, request), nil
 	})
 }
 
