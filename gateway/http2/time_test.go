@@ -120,6 +120,7 @@ func TestSlowReader(t *testing.T) {
 		c.expect("1: 200")
 		reset := elapsed(func() {
 			go func() {
+				time.Sleep(time.Millisecond) // a round of the sweeper between two waits would count for neither
 				for range 10 {
 					time.Sleep(4 * time.Second)
 					_ = c.framer.WriteWindowUpdate(1, 1)

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"grapevine/internal/testing/testutil"
 )
 
 // output blocks each write until release is closed.
@@ -98,4 +100,24 @@ func TestCollectedLinesAreWrittenOrCounted(t *testing.T) {
 	if out.Len() != written*len(line) || out.Len() > MaxPending+2*spillAt || written+int(q.Dropped()) != count {
 		t.Errorf("%d lines in %d bytes, and %d dropped; want %d in all", written, out.Len(), q.Dropped(), count)
 	}
+}
+
+func TestEachLineAfterARestStartsTheTimer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const delay = 200 * time.Millisecond
+		var out testutil.Log
+		q := New(&out, delay)
+		go func() { _ = q.Run(t.Context()) }()
+		for i := range 3 {
+			time.Sleep(time.Minute + delay/7)
+			q.Write([]byte("line\n"))
+			synctest.Wait()
+			before := out.Count("line")
+			time.Sleep(delay)
+			synctest.Wait()
+			if after := out.Count("line"); before != i || after != i+1 {
+				t.Errorf("after %d lines: %d were written at once, and %d after the delay", i+1, before, after)
+			}
+		}
+	})
 }
