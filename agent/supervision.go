@@ -52,7 +52,7 @@ func (a *Agent) supervise(ctx context.Context) error {
 	if limit := a.config.Manager.Watchdog(); limit > 0 {
 		every = limit / 4
 	}
-	for sleep.For(ctx, every) {
+	for sleep.AtMost(ctx, every) {
 		report := []string{"STATUS=" + a.statusText()}
 		if dog.respond() {
 			report = append(report, "WATCHDOG=1")

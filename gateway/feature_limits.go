@@ -56,7 +56,7 @@ func (g *Gateway) limitsFeature() feature {
 			}
 		},
 		finish:       (*compiler).useEdge,
-		run:          func(ctx context.Context) { g.rates.Run(ctx, g.source.View) },
+		run:          func(ctx context.Context) { g.rates.Run(ctx, g.source.View, g.source.Changed) },
 		metrics:      metric.List{m.edgeShed, m.limited, m.unattributed},
 		routeMetrics: []*prometheus.CounterVec{m.routeShed},
 	}

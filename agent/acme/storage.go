@@ -147,3 +147,14 @@ func outlast(ctx context.Context) (context.Context, context.CancelFunc) {
 	})
 	return lasting, func() { stop(); cancel() }
 }
+
+// HasKeys reports whether a Manager has left any key in the store. If not, a Manager without a configuration has nothing to do.
+func HasKeys(view kv.View) bool {
+	for _, prefix := range []string{Prefix, budgetsPrefix, problemsPrefix, pausesPrefix, progressPrefix, locksPrefix, txtPrefix} {
+		for range view.Under(prefix) {
+			return true
+		}
+	}
+	_, hasFiles := view.Get(filesKey)
+	return hasFiles
+}

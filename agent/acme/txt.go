@@ -75,7 +75,7 @@ func (t *term) afterRemoval(r txtRecord, err error) []kv.Op {
 
 // sweep removes the records that orders and earlier leaders have left behind, until the term ends.
 func (t *term) sweep() {
-	for wait := time.Duration(0); sleep.For(t.lasting, wait); wait = sweepEvery {
+	for wait := time.Duration(0); sleep.For(t.lasting, wait); wait = sleep.ToBeat(sweepEvery) {
 		var forgotten []kv.Op
 		var left []txtRecord
 		for entry := range t.o.Store.View().Under(txtPrefix) {

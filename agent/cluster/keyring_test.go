@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -101,7 +102,7 @@ func TestRotateKeysReturnsTheProgress(t *testing.T) {
 		a, b := s.a, s.b
 		testutil.ErrorContains(t, errorOf(b.n.RotateKeys(t.Context())), "this node is an edge")
 		a.resume(a.keyring.follow)
-		a.resume(a.keyring.lead)
+		a.resume(func(ctx context.Context) { a.keyring.advance(ctx, func() bool { return true }) })
 		ctx := within(t, 10*time.Second)
 		shown, err := a.n.RotateKeys(ctx)
 		must(t, errors.Join(err, ctx.Err()))
@@ -357,5 +358,23 @@ func TestPhaseThatBeginsWhileAnEdgeAsksForKeysIsAppliedAtOnce(t *testing.T) {
 		close(answer)
 		pass(0)
 		expect(t, b.keyring.response().Uses, ring.Keys[1].ID)
+	})
+}
+
+func TestKeyringRestsWithoutARotation(t *testing.T) {
+	simulate(t, "voter", func(t *testing.T, s *simulation) {
+		var polls atomic.Int32
+		r := s.a.keyring
+		s.a.resume(r.follow)
+		s.a.resume(func(ctx context.Context) { r.advance(ctx, func() bool { return polls.Add(1) > 0 }) })
+		s.write(kv.Put("cluster/other", []byte("1")))
+		pass(time.Minute)
+		expect(t, int(polls.Load()), 0)
+		shown, err := s.a.n.RotateKeys(t.Context())
+		expect(t, []any{shown.Phase, err}, []any{"done", nil})
+		pass(time.Minute)
+		polls.Store(0)
+		pass(time.Minute)
+		expect(t, int(polls.Load()), 0)
 	})
 }

@@ -19,6 +19,20 @@ const renewBytes = 1 << 20
 // errOldSecrets is returned for the end of a rotation while some secrets can only be decrypted with the old key.
 var errOldSecrets = errors.New("secrets that are encrypted with the previous gossip key were written in the meantime")
 
+// hasOldSecrets reports whether renewSecrets would find a secret to encrypt again.
+func (r *keyring) hasOldSecrets() bool {
+	view := r.store.View()
+	if r.secrets == nil || view.Rev() == r.renewed {
+		return false
+	}
+	for entry := range secrets.Entries(view) {
+		if !r.secrets.IsCurrent(entry.Value) {
+			return true
+		}
+	}
+	return false
+}
+
 // renewSecrets encrypts all secrets in the store with the current gossip key, on the leader.
 func (r *keyring) renewSecrets(ctx context.Context) error {
 	box, view := r.secrets, r.store.View()

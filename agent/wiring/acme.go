@@ -17,6 +17,7 @@ import (
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/base/notify"
 	"grapevine/internal/base/userinput"
 	"grapevine/kv"
 )
@@ -40,12 +41,36 @@ func (s *Set) acmeService() service.Service {
 	s.acme.Load()
 	s.Gateway.SetChallenges(s.acme.HTTPAnswer)
 	s.Gateway.Certificates().SetChallenges(s.acme.TLSAnswer)
+	var swapped notify.Signal
 	return service.Service{
-		Run:    s.acme.Run,
+		OnTable: func(*gateway.Table) { swapped.Notify() },
+		Run: func(ctx context.Context) error {
+			if !s.awaitACME(ctx, &swapped) {
+				return nil
+			}
+			return s.acme.Run(ctx)
+		},
 		Alarms: s.acmeAlarms,
 		Metrics: []prometheus.Collector{service.Gauge("grapevine_acme_problems",
 			"Hosts whose certificate can't be obtained or renewed by ACME. `agent status` has the reasons.",
 			func() float64 { return float64(len(s.acme.Problems())) })},
+	}
+}
+
+// awaitACME waits until ACME is configured, or has left keys to serve or to delete. swapped fires with each new table. It returns
+// false if ctx ends first.
+func (s *Set) awaitACME(ctx context.Context, swapped *notify.Signal) bool {
+	for {
+		table, changed := swapped.Next(), s.Store.Changed()
+		if s.Gateway.Table().ACME() != nil || acme.HasKeys(s.Store.View()) {
+			return true
+		}
+		select {
+		case <-table:
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/peer"
+	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
@@ -60,14 +61,14 @@ func (s *Set) definitionService() service.Service {
 		Run: func(ctx context.Context) error {
 			r := &recorder{Set: s, offers: map[string]offer{}}
 			for ctx.Err() == nil {
-				next, wait := swapped.Next(), definitionsReview
+				next, review := swapped.Next(), sleep.After(definitionsReview)
 				if outdated := r.update(ctx); outdated {
 					// At different times, so that a large cluster needs few writes for one missing record.
-					wait = definitionsRetry + rand.N(definitionsRetry/2)
+					review = time.After(definitionsRetry + rand.N(definitionsRetry/2))
 				}
 				select {
 				case <-next:
-				case <-time.After(wait):
+				case <-review:
 				case <-ctx.Done():
 				}
 			}

@@ -8,6 +8,7 @@ import (
 	"grapevine/agent/service"
 	"grapevine/gateway/upstream/queue"
 	"grapevine/internal/base/peer"
+	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/xslices"
 )
 
@@ -40,7 +41,7 @@ func queueService(n *service.Node) service.Service {
 		for ctx.Err() == nil {
 			var again <-chan time.Time
 			if unsettled {
-				again = time.After(queueRecheck)
+				again = sleep.After(queueRecheck)
 			}
 			select {
 			case <-changed:

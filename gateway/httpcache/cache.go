@@ -110,7 +110,7 @@ func (c *Cache) Run(ctx context.Context, live func(route string) *Policy) {
 	case <-c.used:
 	case <-ctx.Done():
 	}
-	for ctx.Err() == nil && sleep.For(ctx, sweepEvery) {
+	for ctx.Err() == nil && sleep.AtMost(ctx, sweepEvery) {
 		for e := range c.entries.Values() {
 			if p := live(e.route); p == nil || p.scope != e.scope || e.isUseless() {
 				c.remove(e)

@@ -3,6 +3,8 @@ package maintenance
 import (
 	"context"
 	"time"
+
+	"grapevine/internal/base/sleep"
 )
 
 // This file begins planned maintenances. Requests need no timer for that, because each compares the start with the clock. But the
@@ -34,8 +36,10 @@ func (m *State) BeginPlanned(ctx context.Context, renew func()) {
 			if wait <= 0 {
 				renew()
 				wait = clockEvery // in case it has failed
+			} else if wait > clockEvery {
+				wait = sleep.ToBeat(clockEvery)
 			}
-			next = time.Now().Add(min(wait, clockEvery))
+			next = time.Now().Add(wait)
 		}
 		if !waitFor(ctx, changed, next) {
 			return

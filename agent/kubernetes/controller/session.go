@@ -14,6 +14,7 @@ import (
 	"grapevine/agent/kubernetes/kuberoutes"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/panics"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 
@@ -61,8 +62,7 @@ func (c *Controller) session(ctx context.Context, fail func(error), tasks *sync.
 	statuses, events := newStatusSender(client, served), newEventSender(client, served, c.o.Name)
 	statuses.start(ctx, tasks)
 	events.start(ctx, tasks)
-	retry := time.NewTicker(retryEvery)
-	defer retry.Stop()
+	retry := sleep.After(retryEvery)
 	for c.awaitLists(ctx, s.resources) {
 		out, err := s.reconcile(ctx)
 		if errors.Is(err, errOutdated) {
@@ -88,7 +88,8 @@ func (c *Controller) session(ctx context.Context, fail func(error), tasks *sync.
 			case <-events.changed:
 			case <-s.resources.changed:
 				due = true
-			case <-retry.C:
+			case <-retry:
+				retry = sleep.After(retryEvery)
 				due = true
 			case <-ctx.Done():
 				return nil

@@ -136,7 +136,7 @@ func (m *Manager) Run(ctx context.Context) error {
 			m.tidy(ctx, providers)
 		}
 		if len(providers) > 0 || m.leftovers(providers) != nil {
-			sleep.For(ctx, tidyEvery)
+			sleep.AtMost(ctx, tidyEvery)
 			continue
 		}
 		sleep.On(ctx, changed)

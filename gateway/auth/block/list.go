@@ -149,17 +149,21 @@ func (l *List) EndExchanges(ctx context.Context, abort func(match func(by any, c
 	pause := shortestPause
 	for {
 		changed := l.changed.Next()
-		l.forgetAborts()
-		if l.index.Load() != nil {
+		remembers, hasBlocks := l.forgetAborts(), l.index.Load() != nil
+		if hasBlocks {
 			abort(l.aborts)
 		}
 		if !sleep.For(ctx, shortestPause) {
 			return
 		}
+		var again <-chan time.Time
+		if hasBlocks || remembers {
+			again = time.After(pause)
+		}
 		select {
 		case <-changed:
 			pause = shortestPause
-		case <-time.After(pause):
+		case <-again:
 			pause = min(2*pause, longestPause)
 		case <-ctx.Done():
 			return
@@ -175,13 +179,17 @@ func (l *List) aborts(_ any, client netip.Addr) bool {
 	return true
 }
 
-func (l *List) forgetAborts() {
+// forgetAborts removes the old entries of l.aborted, and reports whether others remain.
+func (l *List) forgetAborts() (remain bool) {
 	const keep = 10 * time.Minute // far longer than an aborted exchange takes to finish
 	for client, at := range l.aborted.Range {
 		if time.Since(at.(time.Time)) > keep {
 			l.aborted.Delete(client)
+		} else {
+			remain = true
 		}
 	}
+	return remain
 }
 
 // AbortedSince reports whether EndExchanges has ended the exchanges of a client since a time of this node's clock. The block

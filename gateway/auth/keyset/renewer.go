@@ -99,7 +99,7 @@ func (r *Renewer) Run(ctx context.Context) {
 		providers, changed := r.o.Providers()
 		r.renew(providers)
 		if len(providers) > 0 {
-			sleep.For(ctx, pollProviders)
+			sleep.AtMost(ctx, pollProviders)
 			continue
 		}
 		sleep.On(ctx, changed)

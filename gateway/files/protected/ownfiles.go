@@ -124,7 +124,7 @@ func (s *Set) Run(ctx context.Context) error {
 	}
 	for ctx.Err() == nil {
 		s.rebuild()
-		sleep.For(ctx, scanEvery)
+		sleep.AtMost(ctx, scanEvery)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package rate
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -47,7 +48,7 @@ func TestRestartedNodeKeepsItsShare(t *testing.T) {
 		}
 		p := NewPolicies(nil, peers)
 		p.Step("p", &spec.Policy{Limit: 100, Window: spec.Duration(time.Second), By: "all", Scope: "cluster"})
-		go p.Run(t.Context(), store.View)
+		go p.Run(t.Context(), store.View, store.Changed)
 		for i := range 5 * 60 {
 			time.Sleep(time.Second / 60)
 			if !p.byName["p"].shared.Take("", time.Now()).OK {
@@ -70,7 +71,7 @@ func TestSharesNeedNoLeader(t *testing.T) {
 		p.Step("p", &spec.Policy{Limit: 20, Window: spec.Duration(time.Second), By: "all", Scope: "cluster"})
 		ctx, stop := context.WithCancel(t.Context())
 		var following sync.WaitGroup
-		following.Go(func() { p.Run(ctx, store.View) })
+		following.Go(func() { p.Run(ctx, store.View, store.Changed) })
 		defer following.Wait()
 		defer stop()
 		want := func(atB float64, least, most int) {
@@ -95,5 +96,35 @@ func TestSharesNeedNoLeader(t *testing.T) {
 		living = []string{"a"}
 		mu.Unlock()
 		want(50, 19, 21)
+	})
+}
+
+func TestRunRestsWithoutSharedLimits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, own := openStoreOf(t, "a")
+		var rounds atomic.Int32
+		peers := leaderless{own, "a", func() []string { rounds.Add(1); return []string{"a", "b"} }}
+		p := NewPolicies(nil, peers)
+		go p.Run(t.Context(), store.View, store.Changed)
+		time.Sleep(time.Minute)
+		rounds.Store(0)
+		time.Sleep(time.Minute)
+		if n := rounds.Load(); n != 0 {
+			t.Errorf("%d rounds without a limit", n)
+		}
+		before := follower{peers: peers}
+		if err := before.report("old", "a", Report{"": {Requests: 60}}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		if _, there := store.View().Get(keyOf("old", "a")); there {
+			t.Error("a report from before a restart is kept")
+		}
+		p.Step("p", &spec.Policy{Limit: 100, Window: spec.Duration(time.Second), By: "all", Scope: "cluster"})
+		rounds.Store(0)
+		time.Sleep(time.Minute)
+		if n := rounds.Load(); n < 59 {
+			t.Errorf("%d rounds in a minute with a limit", n)
+		}
 	})
 }

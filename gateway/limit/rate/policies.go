@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/limit/usage"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/notify"
 )
 
 // Policies are the named rate limits that routes use. If several routes use the same rate limit, their requests are
@@ -18,6 +19,7 @@ type Policies struct {
 	byName  map[string]*policy
 	counter Counter
 	shared  atomic.Pointer[[]*policy] // policies that all nodes enforce together; used by Run
+	listed  notify.Signal             // fires when shared gets policies
 	peers   Peers                     // nil: none
 	usage   *usage.Set
 	plans   atomic.Pointer[plans]
@@ -98,6 +100,9 @@ func (p *Policies) listShared() {
 		}
 	}
 	p.shared.Store(&list)
+	if len(list) > 0 {
+		p.listed.Notify()
+	}
 }
 
 // Keep removes the policies for which exists returns false.
