@@ -372,3 +372,21 @@ func TestOneValueForADNSRecord(t *testing.T) {
 		}
 	})
 }
+
+func TestABusyStoreDelaysNoConfiguration(t *testing.T) {
+	inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
+		l.start(nil)
+		if HasKeys(l.store.View()) {
+			t.Error("there are keys without a configuration")
+		}
+		l.config.Store(a.config(shop))
+		for i := range 200 {
+			l.commit(kv.Put("cluster/other", []byte{byte(i)}))
+			pass(poll / 10)
+		}
+		l.wantIssuer("during other writes", shop, a)
+		if !HasKeys(l.store.View()) {
+			t.Error("the certificate's keys are not found")
+		}
+	})
+}

@@ -176,3 +176,26 @@ func TestKeepAliveFollowsItsSetting(t *testing.T) {
 		<-done
 	})
 }
+
+// The clock of a quiet server is more out of date than that of a busy one.
+func TestQuietServerEndsNoConnectionEarly(t *testing.T) {
+	const keep = 6 * time.Second
+	for offset := time.Millisecond; offset < 400*time.Millisecond; offset += 33 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			s := &http1.Server{Handler: exchange.HandlerFunc(echo), IdleTimeout: keep}
+			near, far := net.Pipe()
+			done := make(chan struct{})
+			go func() { defer close(done); s.ServeConn(far) }()
+			c := &client{TB: t, Conn: near, in: newReader(near)}
+			pass(time.Second + offset)
+			begin := time.Now()
+			c.send("GET / HTTP/1.1\r\n" + host + "\r\n")
+			c.receive("GET")
+			c.mustEnd()
+			if took := time.Since(begin); took < keep || took > keep+400*time.Millisecond {
+				t.Errorf("%v after a round: the idle connection closed after %v", offset, took)
+			}
+			<-done
+		})
+	}
+}
