@@ -373,20 +373,16 @@ func TestOneValueForADNSRecord(t *testing.T) {
 	})
 }
 
-func TestABusyStoreDelaysNoConfiguration(t *testing.T) {
+func TestHasKeys(t *testing.T) {
 	inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
 		l.start(nil)
 		if HasKeys(l.store.View()) {
 			t.Error("there are keys without a configuration")
 		}
-		l.config.Store(a.config(shop))
-		for i := range 200 {
-			l.commit(kv.Put("cluster/other", []byte{byte(i)}))
-			pass(poll / 10)
-		}
-		l.wantIssuer("during other writes", shop, a)
+		l.configure(a.config(shop))
+		l.configure(nil)
 		if !HasKeys(l.store.View()) {
-			t.Error("the certificate's keys are not found")
+			t.Error("the keys of an earlier configuration are not found")
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -191,6 +192,18 @@ func TestQuietServerEndsNoConnectionEarly(t *testing.T) {
 			begin := time.Now()
 			c.send("GET / HTTP/1.1\r\n" + host + "\r\n")
 			c.receive("GET")
+			busyNear, busyFar := net.Pipe() // its requests make the rounds short again
+			var busy sync.WaitGroup
+			defer busy.Wait()
+			busy.Go(func() { s.ServeConn(busyFar) })
+			busy.Go(func() {
+				defer busyNear.Close()
+				other := &client{TB: t, Conn: busyNear, in: newReader(busyNear)}
+				for ; time.Since(begin) < keep+time.Second; time.Sleep(20 * time.Millisecond) {
+					other.send("GET / HTTP/1.1\r\n" + host + "\r\n")
+					other.receive("GET")
+				}
+			})
 			c.mustEnd()
 			if took := time.Since(begin); took < keep || took > keep+400*time.Millisecond {
 				t.Errorf("%v after a round: the idle connection closed after %v", offset, took)
