@@ -142,7 +142,7 @@ func (r *runner) execute(ctx context.Context, seed int, logPath string) (cpu tim
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, r.program(), "-test.v", "-test.run=^TestSeeds$")
-	cmd.Env = []string{"GRAPEVINE_REPLAY=1", "GRAPEVINE_SEED=" + strconv.Itoa(seed), "GRAPEVINE_SEEDS=1", "GOMAXPROCS=1", "GOGC=off", "TZ=UTC", "TMPDIR=" + temp}
+	cmd.Env = []string{"GRAPEVINE_SLOW=1", "GRAPEVINE_REPLAY=1", "GRAPEVINE_SEED=" + strconv.Itoa(seed), "GRAPEVINE_SEEDS=1", "GOMAXPROCS=1", "GOGC=off", "TZ=UTC", "TMPDIR=" + temp}
 	if r.disks {
 		cmd.Env = append(cmd.Env, "GRAPEVINE_DISKS=1")
 	}
