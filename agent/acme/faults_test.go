@@ -372,3 +372,17 @@ func TestOneValueForADNSRecord(t *testing.T) {
 		}
 	})
 }
+
+func TestHasKeys(t *testing.T) {
+	inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
+		l.start(nil)
+		if HasKeys(l.store.View()) {
+			t.Error("there are keys without a configuration")
+		}
+		l.configure(a.config(shop))
+		l.configure(nil)
+		if !HasKeys(l.store.View()) {
+			t.Error("the keys of an earlier configuration are not found")
+		}
+	})
+}
