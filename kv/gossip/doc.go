@@ -2,7 +2,7 @@
 //
 //	            packets (UDP, encrypted)                streams (gv-spread/1)
 //	memberlist  who is alive                 links      changes to the neighbours, at once
-//	heads       every 200 ms, one member:    pulls      missing changes, as a delta
+//	heads       with probes, after changes:  pulls      missing changes, as a delta
 //	            latest change of each stream            or as a whole snapshot
 //
 // Package memberlist does membership and failure detection. It never carries data, because its broadcasts lose

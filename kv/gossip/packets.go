@@ -11,7 +11,7 @@ import (
 	"grapevine/internal/base/sleep"
 )
 
-// Small pushes are sent by packet too. After a loss, a TCP connection stalls for at least 200 ms until the
+// Small pushes are sent by packet too, unless their changes can wait. After a loss, a TCP connection stalls for at least 200 ms until the
 // retransmission; a packet arrives anyway. Duplicates are dropped.
 const (
 	// messageChanges is followed by a text, the sender's full name, and changes.

@@ -8,7 +8,7 @@ import "iter"
 // because it is sent in one frame.
 //
 //	heads    the digest, 8 bytes; nodes with equal digests have the same changes
-//	pushes   new changes, made or received, go to the neighbours immediately
+//	pushes   new changes, made or received, go to the neighbours; see Options.CanWait
 //	pulls    a node with another digest sends its vector and gets what it lacks
 //
 // All methods may be called concurrently, and none may wait for the network.

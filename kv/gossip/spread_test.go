@@ -116,6 +116,9 @@ func (c *cluster) counts() Counts {
 	var sum Counts
 	for _, n := range c.up() {
 		got := n.peer.Counts()
+		sum.HeadsSent += got.HeadsSent
+		sum.Neighbours += got.Neighbours
+		sum.Pushes += got.Pushes
 		sum.PushedChanges += got.PushedChanges
 		sum.Repeated += got.Repeated
 		sum.Applied += got.Applied
