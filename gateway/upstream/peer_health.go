@@ -121,6 +121,16 @@ func readHealthReport(value []byte) (s healthReport, err error) {
 	return s, nil
 }
 
+// IsHarmlessResult reports whether key has the result of a health check, and its new value is no failure. A withdrawn result has an
+// empty value.
+func IsHarmlessResult(key kv.Key, value []byte) bool {
+	if !strings.HasPrefix(string(key), healthPrefix) {
+		return false
+	}
+	report, err := readHealthReport(value)
+	return len(value) == 0 || err == nil && report.State == health.Healthy.String()
+}
+
 func splitHealthKey(key kv.Key) (subject health.Subject, node string, ok bool) {
 	rest, ok := strings.CutPrefix(string(key), healthPrefix)
 	parts := strings.Split(rest, "/")

@@ -22,6 +22,7 @@ import (
 	"grapevine/gateway/upstream/tlsclient"
 	"grapevine/gateway/upstream/unixsock"
 	"grapevine/internal/base/notify"
+	"grapevine/internal/base/sleep"
 )
 
 // Options configure a Registry. The fields mean the same as in gateway.Options. Logger is required, and Source
@@ -37,6 +38,7 @@ type Options struct {
 	SocketRoots     []string
 	Labels          *metric.Labels      // of clusters; nil: the default number
 	HideVariables   func(string) string // for the texts that other nodes get; may be nil
+	Starvation      *sleep.Starvation   // may be nil
 	// MayMove reports whether a waiting request may move to a newer version of its cluster. It may be nil.
 	MayMove func(from, to *plan.Cluster) bool
 	// MayDeliver reports whether a held request meets the requirements for another target. It is required with announced routes.
@@ -107,7 +109,7 @@ func NewRegistry(o Options) *Registry {
 	}
 	r.stopping, r.stop = context.WithCancel(context.Background())
 	r.plain, r.Sockets = r.protected.dialer(), unixsock.NewDialer(o.SocketRoots)
-	r.Health.IsMaintained = r.isMaintained
+	r.Health.IsMaintained, r.Health.Starvation = r.isMaintained, o.Starvation
 	r.unchecked = r.Health.NewGroup("", func() {}).Member("", nil)
 	return r
 }

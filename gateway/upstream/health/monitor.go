@@ -8,12 +8,16 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"grapevine/internal/base/sleep"
 )
 
 // Monitor runs the health checks of all groups.
 type Monitor struct {
 	// IsMaintained reports whether a cluster is under maintenance. It may be nil, must not block, and must be set before the first use.
 	IsMaintained func(cluster string) bool
+	// Starvation makes the checks more patient while the node is short of CPU time. It may be nil, and must be set before the first use.
+	Starvation *sleep.Starvation
 
 	logger             *slog.Logger
 	ctx                context.Context
@@ -43,6 +47,8 @@ type Monitor struct {
 	// results are still shared.
 	shared map[Subject][]*Member
 	gone   []Subject
+	// lingering contains the subjects of removed destinations whose good results are withdrawn with the next batch.
+	lingering map[Subject]struct{}
 	// pending contains the subjects whose members Run must update.
 	pending map[Subject]struct{}
 }
@@ -60,7 +66,7 @@ func NewMonitor(logger *slog.Logger, peers Peers) *Monitor {
 	m := &Monitor{
 		logger: logger, peers: peers, wakeFollow: make(chan struct{}, 1), failing: map[*Member]failure{}, recoveries: map[*Member]recovery{},
 		probes: map[Check]*probe{}, turns: map[string]*turn{}, shown: map[*Member]struct{}{},
-		shared: map[Subject][]*Member{}, pending: map[Subject]struct{}{},
+		shared: map[Subject][]*Member{}, pending: map[Subject]struct{}{}, lingering: map[Subject]struct{}{},
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m

@@ -15,6 +15,7 @@ import (
 
 	"grapevine/gateway/spec"
 	"grapevine/gateway/upstream/health"
+	"grapevine/internal/base/sleep"
 )
 
 // cluster is a group of nodes that use the same destinations, and receive each other's results immediately.
@@ -76,6 +77,7 @@ func newCluster(t *testing.T, nodes, sites int, policy health.Policy) *cluster {
 func (c *cluster) open(id string, policy health.Policy) {
 	n := &node{cluster: c, id: id, checks: map[int][]time.Time{}, unreachable: map[int]bool{}}
 	n.monitor = health.NewMonitor(slog.New(&n.log), n)
+	n.monitor.Starvation = new(sleep.Starvation)
 	n.Group = n.monitor.NewGroup("c", func() {})
 	for i, s := range c.sites {
 		n.members = append(n.members, n.Member(fmt.Sprintf("http://site%d", i), n.dial(i, s)))
