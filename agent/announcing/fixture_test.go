@@ -13,6 +13,7 @@ import (
 
 	"grapevine/agent/announcing"
 	"grapevine/gateway"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 
@@ -21,11 +22,12 @@ const self = kv.OwnerID("self")
 // node is a node with leases. Only its gateways are simulated.
 type node struct {
 	*announcing.Leases
-	t        *testing.T
-	store    *kv.Store
-	own      *kv.Own
-	gateways *gateways
-	crashes  []announcing.Crash
+	t          *testing.T
+	store      *kv.Store
+	own        *kv.Own
+	gateways   *gateways
+	crashes    []announcing.Crash
+	starvation sleep.Starvation
 }
 
 // bubble runs f with a node, in fake time.
@@ -52,7 +54,7 @@ func newNode(t *testing.T, most int) *node {
 	n := &node{t: t, store: store, own: own, gateways: newGateways("a", "b", "c")}
 	n.Leases = announcing.New(announcing.Options{
 		Node: self, Region: "eu", Own: own, Store: store, Gateway: effective{}, Gateways: n.gateways, Logger: quiet(), Most: most,
-		OnCrash: func(c announcing.Crash) { n.crashes = append(n.crashes, c) },
+		OnCrash: func(c announcing.Crash) { n.crashes = append(n.crashes, c) }, Starvation: &n.starvation,
 	})
 	var tasks sync.WaitGroup
 	leases := n.Leases // a test may replace n.Leases

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"path/filepath"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -284,6 +285,31 @@ func TestOwnersAreSavedAfterChangesAndAtTheEnd(t *testing.T) {
 		expect(t, []int{r.logged.Count("WARN"), r.logged.Count("ERROR")}, []int{0, 0})
 		expect(t, saved(), false)
 	})
+}
+
+func TestSteadyChangesOfOthersAreSavedLessOften(t *testing.T) {
+	for owner, want := range map[kv.OwnerID][2]int{"x": {5, 7}, "self": {29, 31}} {
+		withOwners(t, func(t *testing.T, r *ownersRig) {
+			own, err := r.store.Own("self")
+			must(t, err)
+			must(t, errorOf(own.Begin(0)))
+			r.run(r.persist)
+			records := map[string]bool{}
+			for i := range 100 {
+				if owner == "self" {
+					must(t, own.Put(nodePrefix+"self", []byte(strconv.Itoa(i))))
+				} else {
+					addOwner(t, r.store, owner, nodePrefix+"x", strconv.Itoa(i))
+				}
+				pass(300 * time.Millisecond)
+				record, _ := r.store.Local("own/" + string(owner))
+				records[string(record)] = true
+			}
+			if len(records) < want[0] || len(records) > want[1] {
+				t.Errorf("%d states of %s were saved in 30 s, want %d to %d", len(records), owner, want[0], want[1])
+			}
+		})
+	}
 }
 
 func TestFailureToSaveOwnersIsLoggedOnce(t *testing.T) {
