@@ -39,8 +39,29 @@ func TestOnlyHarmlessChangesCanWait(t *testing.T) {
 		"the whole state of a start": {ephemeral.Change{Owner: "x", Ops: []ephemeral.Op{{Key: fresh}}}, false},
 		"a restart":                  {ephemeral.Change{Owner: "x", From: 2, Held: 3}, false},
 	} {
-		if got := canWait(store.View(), encode(tt.change)); got != tt.want {
+		if got := (&batches{store: store, self: "self"}).canWait(encode(tt.change)); got != tt.want {
 			t.Errorf("%s can wait: %t", name, got)
 		}
 	}
+}
+
+func TestOwnChangesAreJudgedByTheStateBeforeThem(t *testing.T) {
+	const a, b = "gateway/instances/a/1", "gateway/instances/a/2"
+	store := emptyStore(t)
+	own, err := store.Own("self")
+	must(t, err)
+	must(t, errorOf(own.Begin(0)))
+	batches := &batches{store: store, self: "self"}
+	after := func(err error) bool {
+		must(t, err)
+		made := store.MadeOwned()
+		expect(t, len(made), 1)
+		return batches.canWait(made[0])
+	}
+	expect(t, after(own.Put(a, []byte("1"))), false) // with the start
+	expect(t, after(own.Put(b, []byte("1"))), true)
+	expect(t, after(own.Put(a, []byte("2"))), false)
+	expect(t, after(own.PutDraining(a, []byte("3"))), true)
+	expect(t, after(own.Withdraw(a)), true)
+	expect(t, after(own.Withdraw(b)), false)
 }
