@@ -33,6 +33,10 @@ func (b *batches) canWait(encoded []byte) bool {
 	if change.Owner == b.self {
 		return b.ownCanWait(change)
 	}
+	known, _ := b.store.OwnerMark(change.Owner)
+	if markOf(change).Compare(known) <= 0 { // most changes are copies, which are not forwarded
+		return false
+	}
 	view := b.store.View()
 	return isHarmless(change, func(key kv.Key) (exists, draining bool) {
 		entry, exists := view.Get(key)
@@ -44,7 +48,7 @@ func (b *batches) canWait(encoded []byte) bool {
 func (b *batches) ownCanWait(change ephemeral.Change) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	mark := kv.OwnerMark{Incarnation: change.Incarnation, Seq: change.Seq}
+	mark := markOf(change)
 	if mark.Compare(b.mark) <= 0 { // a copy from a neighbour
 		return false
 	}
@@ -64,6 +68,10 @@ func (b *batches) ownCanWait(change ephemeral.Change) bool {
 		b.record(op)
 	}
 	return harmless
+}
+
+func markOf(c ephemeral.Change) kv.OwnerMark {
+	return kv.OwnerMark{Incarnation: c.Incarnation, Seq: c.Seq}
 }
 
 // record applies an operation of this node to b.draining. The caller holds mu.

@@ -59,6 +59,7 @@ type members struct {
 	nameCache     map[uint64]string // full names by nameSum; nil: to be rebuilt
 	// packetsLost is the number of consecutive probes, of any member, that were answered only over TCP.
 	packetsLost int
+	packetAt    time.Time // when a member last responded to a probe over UDP
 }
 
 // entry is one boot of a node.

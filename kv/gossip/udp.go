@@ -1,8 +1,13 @@
 package gossip
 
+import "time"
+
 // packetsLostProbes is the number of consecutive probes answered only over TCP after which UDP counts as blocked
 // and a warning is logged. Single packets may get lost.
 const packetsLostProbes = 6
+
+// packetsWorkFor is how long a response to a probe shows that this node can use UDP.
+const packetsWorkFor = time.Minute
 
 const openPort = "open the port for UDP too, in both directions"
 
@@ -15,6 +20,14 @@ func (m *members) blocked(e *entry) bool {
 
 // udpBlocked reports whether the latest probes of all members were answered only over TCP. The caller holds mu.
 func (m *members) udpBlocked() bool { return m.packetsLost >= packetsLostProbes }
+
+// packetsWork reports whether any member has recently responded to a probe over UDP, and the named one is not known to block it.
+func (m *members) packetsWork(name string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	e := m.entries[name]
+	return e != nil && !m.blocked(e) && time.Since(m.packetAt) < packetsWorkFor
+}
 
 // packetLost records that a member responded to a probe over TCP but not over UDP.
 func (m *members) packetLost(name string) {
@@ -43,6 +56,7 @@ func (m *members) packetLost(name string) {
 func (m *members) packetReceived(name string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.packetAt = time.Now()
 	e := m.entries[name]
 	if e == nil || e.packetsLost == 0 && m.packetsLost == 0 {
 		return
