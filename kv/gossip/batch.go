@@ -18,8 +18,8 @@ const (
 	// A link of the first tree pushes a batch every batchPause. The other links mostly carry copies, and push every sparePause.
 	batchPause = sleep.Beat
 	sparePause = time.Second
-	// burstPullPause is the time between two pulls that digests start during a burst, in which all digests differ.
-	burstPullPause = 5 * time.Second
+	// burstPullPause is the time before each pull that digests start during a burst, in which all digests differ.
+	burstPullPause = 10 * time.Second
 	// maxForwardedPull is the size, in bytes, up to which a node treats changes that it pulls during a burst as pushed. The pull has
 	// overtaken their batch, so the neighbours would otherwise miss them, and pull too.
 	maxForwardedPull = 64 << 10

@@ -51,8 +51,8 @@ func TestABurstTravelsInBatches(t *testing.T) {
 		if pushes, most := after.Pushes-before.Pushes, uint64((seconds+1)*(2*8*4+after.Neighbours)); pushes > most {
 			t.Errorf("%d pushes, want at most %d", pushes, most)
 		}
-		if pulls := after.PullsServed - before.PullsServed; pulls > 9*3 {
-			t.Errorf("%d pulls, want at most one of each node in five seconds", pulls)
+		if pulls := after.PullsServed - before.PullsServed; pulls > 9*2 {
+			t.Errorf("%d pulls, want at most one of each node in ten seconds", pulls)
 		}
 		c.wantSamePlanes(t, planes, 1500*time.Millisecond)
 	})
