@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 
@@ -116,6 +117,21 @@ func TestUDPIsBlockedAfterSixLostProbesInARow(t *testing.T) {
 			if lines, blocked := log.Lines("UDP"), blockedAt(c.leader()); len(lines) != lost-5 || len(blocked) != lost-5 {
 				t.Errorf("after %d lost probes, %v are blocked, and the log has %q", lost, blocked, lines)
 			}
+		}
+	})
+}
+
+// A starved node saves the probes over TCP only while UDP works.
+func TestStarvedNodesWithoutUDPStayAlive(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		var starvation sleep.Starvation
+		c.change = func(_ *node, o *Options) { o.Starvation = &starvation }
+		c.net.SetLoss(1)
+		c.start(t, 3)
+		for range 120 {
+			starvation.Woke(time.Now().Add(-time.Second))
+			<-time.After(time.Second)
+			c.wantMembers(t, 3, 0)
 		}
 	})
 }
