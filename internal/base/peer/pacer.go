@@ -54,6 +54,10 @@ var errBackoff = errors.New("the node has not answered earlier calls in time")
 // Pacer keeps late answers from causing more work, above all handshakes, which would make an overload last. See
 // docs/design/cluster.md#calls-between-nodes. A nil Pacer changes no call.
 type Pacer struct {
+	// Starvation limits the pending urgent dials to each node to one while this node is short of CPU time. The other calls then mostly get
+	// a connection that has become free. It may be nil, and must be set before the first use.
+	Starvation *sleep.Starvation
+
 	dials [urgencies]chan struct{}
 
 	mu       sync.Mutex // guards the fields below
@@ -63,8 +67,9 @@ type Pacer struct {
 
 // callee is the state of the node at an address.
 type callee struct {
-	dials [urgencies]chan struct{}
-	late  atomic.Int32 // calls that still wait for their answer, although their callers don't
+	dials       [urgencies]chan struct{}
+	starvedDial chan struct{} // replaces the urgent dials while this node is starved
+	late        atomic.Int32  // calls that still wait for their answer, although their callers don't
 
 	// Pacer.mu guards the fields below.
 	backoff  sleep.Backoff
@@ -109,7 +114,11 @@ func (p *Pacer) Dial(ctx context.Context, dial func() (net.Conn, error)) (net.Co
 	if !isPaced { // a stream, or an operator's request to another node
 		return dial()
 	}
-	for _, places := range []chan struct{}{call.to.dials[call.urgency], p.dials[call.urgency]} {
+	each := call.to.dials[call.urgency]
+	if call.urgency == urgent && p.Starvation.IsStarved() {
+		each = call.to.starvedDial
+	}
+	for _, places := range []chan struct{}{each, p.dials[call.urgency]} {
 		select {
 		case places <- struct{}{}:
 			defer func() { <-places }()
@@ -169,7 +178,7 @@ func (p *Pacer) begin(address string) (to *callee, backsOff bool) {
 	}
 	to = p.callees[address]
 	if to == nil {
-		to = &callee{backoff: sleep.Backoff{Least: leastBackoff, Most: mostBackoff}}
+		to = &callee{backoff: sleep.Backoff{Least: leastBackoff, Most: mostBackoff}, starvedDial: make(chan struct{}, 1)}
 		for u, most := range maxDials {
 			to.dials[u] = make(chan struct{}, most.each)
 		}

@@ -96,6 +96,23 @@ func TestPendingDialsAreBounded(t *testing.T) {
 	}
 }
 
+func TestAStarvedNodeDialsEachNodeOnceAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startSlowNodes(t, 5*time.Second, 0)
+		n.Pacer.Starvation = new(sleep.Starvation)
+		n.Pacer.Starvation.Woke(time.Now().Add(-time.Second))
+		var calls sync.WaitGroup
+		for range 10 {
+			calls.Go(func() { n.ping(t.Context(), "a") })
+		}
+		calls.Wait()
+		time.Sleep(time.Minute)
+		if dials := n.dials.Load(); dials != 1 {
+			t.Errorf("%d dials, want 1", dials)
+		}
+	})
+}
+
 func TestPeriodicCallsBackOffUntilThereIsNews(t *testing.T) {
 	for name, news := range map[string]func(*testing.T, *slowNodes){
 		"it is heard of": func(_ *testing.T, n *slowNodes) { n.Pacer.Heard("a") },
