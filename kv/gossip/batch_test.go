@@ -39,6 +39,16 @@ func TestASingleChangeDoesNotWaitForABatch(t *testing.T) {
 	})
 }
 
+func TestSimultaneousChangesDoNotWaitForABatch(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		planes, _ := withBatches(t, c, 9)
+		for _, n := range c.nodes[:8] {
+			planes[n].count(3)
+		}
+		c.wantSamePlanes(t, planes, 15*time.Millisecond)
+	})
+}
+
 func TestABurstTravelsInBatches(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		planes, _ := withBatches(t, c, 9)
