@@ -182,15 +182,10 @@ func (r *Registry) ProbeOrphan(ctx context.Context, i *plan.Instance) (vacated b
 	conn, err := r.DialContext(ctx, "tcp", net.JoinHostPort(HostPort(i.Address().URL())))
 	if err == nil {
 		_ = conn.Close() // opening a connection is the whole check
-	} else if netutil.IsVacant(err, r.isUnanswered(began)) {
+	} else if netutil.IsVacant(err, time.Since(began) >= vacantAfter) {
 		r.vacateAddress(i.Address())
 	}
 	return o.isVacated(), err
-}
-
-// isUnanswered reports whether a dial that began at the given time has waited long enough. A starved node may have missed the answer.
-func (r *Registry) isUnanswered(began time.Time) bool {
-	return time.Since(began) >= vacantAfter && !r.o.Starvation.IsStarved()
 }
 
 // guarded returns a dial of c that notices when the address is vacated, and then connects no more. That stops health
@@ -206,7 +201,7 @@ func (p *pool) guarded(c *poolClient, dial health.Dial) health.Dial {
 		case err == nil && p.isVacated(): // a repeated SYN may have reached the next owner
 			conn.Close()
 			return nil, errVacated
-		case netutil.IsVacant(err, p.registry.isUnanswered(began)):
+		case netutil.IsVacant(err, time.Since(began) >= vacantAfter):
 			c.vacantAt.Store(new(time.Now()))
 			p.registry.vacateAddress(p.key.address)
 		}
