@@ -3,6 +3,7 @@ package gossip
 import (
 	"bytes"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"grapevine/kv"
@@ -123,6 +124,26 @@ func TestProbesFindAChangeWhileHeadsRest(t *testing.T) {
 			}
 			c.wantSamePlanes(t, planes, 2500*time.Millisecond)
 			<-time.After(11 * time.Second)
+		}
+	})
+}
+
+// During a burst no digest starts a pull, and no gap shows that the latest change of an owner is missing.
+func TestANewLinkRepeatsAChangeThatWasLostDuringABurst(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		planes, urgent := withBatches(t, c, 2)
+		busy := c.nodes[0]
+		for i := range 200 {
+			<-time.After(20 * time.Millisecond)
+			planes[busy].count(1)
+			if i == 50 {
+				urgent.peer.linked(busy.peer.self()).connected().Close()
+				synctest.Wait()
+				planes[urgent].count(1)
+			}
+		}
+		if got := planes[busy].state()[string(urgent.id())]; got != 1 {
+			t.Error("the change is missing three seconds after the link broke")
 		}
 	})
 }
