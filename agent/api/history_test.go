@@ -102,6 +102,10 @@ func TestHistory(t *testing.T) {
 		"prefix=app&limit=1&before=3": "1.1 create app/a first; more: false",
 		"since=1&before=1.4&limit=0":  "1.3 update app/a; 1.2 create other/b; more: false",
 		"prefix=gateway/routes/Shop":  "1.5 create gateway/routes/shop; more: false",
+		"search=/SHO":                 "1.5 create gateway/routes/shop; more: false",
+		"search=irs":                  "1.1 create app/a first; more: false",
+		"search=p/a&limit=1":          "1.4 delete app/a; more: true",
+		"search=other&prefix=app":     "more: false",
 	} {
 		h, got := want[api.History](t, n.socket.do("GET", "/v1/history?"+query, ""), 200), ""
 		for _, r := range h.Revisions {
@@ -111,6 +115,7 @@ func TestHistory(t *testing.T) {
 			t.Errorf("%s: got %q and oldest %s, want %q", query, got, h.Oldest, expected)
 		}
 	}
+	problem(t, n.socket.do("GET", "/v1/history?search="+strings.Repeat("a", 251), ""), 400, "bad_request")
 }
 
 func TestRollbackOverManyRevisions(t *testing.T) {
@@ -181,6 +186,11 @@ func TestHistoryWithATokenForSomeKeys(t *testing.T) {
 	n := startNode(t)
 	team := n.token(`{"name":"team","role":"write","prefixes":["app/0/"]}`)
 	n.fill("app/%d/x", "1", 2)
+	for search, revisions := range map[string]int{"app/0": 1, "app/1": 0} {
+		if h := want[api.History](t, n.tcp.do("GET", "/v1/history?search="+search, "", team), 200); len(h.Revisions) != revisions {
+			t.Errorf("search %s: got %+v", search, h.Revisions)
+		}
+	}
 	for path, method := range map[string]string{"/v1/history?since=1": "GET", "/v1/diff?from=1&to=2": "GET", "/v1/rollback?to=1&dryRun=1": "POST"} {
 		problem(t, n.tcp.do(method, path+"&prefix=app/1/", "{}", team), 403, "denied")
 		for _, prefix := range []string{"", "app/", "app/0/"} {

@@ -2,15 +2,20 @@ package stats
 
 import (
 	"slices"
+	"time"
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/upstream"
 )
 
+// answeringFor is how long a response shows that a destination without a health check works.
+const answeringFor = 10 * time.Second
+
 // ConditionOf returns the state of a destination that the commands and the dashboard show. It combines what the destination
 // declares with what a node has seen. seen has states of the cluster's destinations, and is nil without statistics.
 func ConditionOf(d upstream.ForwardDestination, seen []HealthState) string {
-	answers := func(s HealthState) bool { return s.Address == d.Address && s.Answering > 0 }
+	answered := func(s HealthState) bool { return s.Address == d.Address && s.Answering > 0 }
+	answers := func(s HealthState) bool { return answered(s) && s.IdleMs < answeringFor.Milliseconds() }
 	switch {
 	case d.Orphaned:
 		return "orphaned"
@@ -30,6 +35,8 @@ func ConditionOf(d upstream.ForwardDestination, seen []HealthState) string {
 		return d.Health
 	case slices.ContainsFunc(seen, answers):
 		return "answering"
+	case slices.ContainsFunc(seen, answered):
+		return "unknown"
 	}
 	return "no answer yet"
 }

@@ -14,6 +14,8 @@ func TestConditionOfADestination(t *testing.T) {
 	}{
 		{HealthState{State: "unknown"}, upstream.ForwardDestination{}, "no answer yet"},
 		{HealthState{State: "unknown", Answering: 1}, upstream.ForwardDestination{}, "answering"},
+		{HealthState{State: "unknown", Answering: 1, IdleMs: 9999}, upstream.ForwardDestination{}, "answering"},
+		{HealthState{State: "unknown", Answering: 1, IdleMs: 10_000}, upstream.ForwardDestination{}, "unknown"},
 		{HealthState{State: "unknown"}, upstream.ForwardDestination{Instance: "a"}, "healthy"},
 		{HealthState{State: "healthy"}, upstream.ForwardDestination{Status: "degraded"}, "degraded"},
 		{HealthState{State: "healthy", Avoided: true}, upstream.ForwardDestination{Status: "degraded"}, "failing"},
@@ -36,5 +38,12 @@ func TestInstanceThatReportsAFailureFails(t *testing.T) {
 	}
 	if _, failing := destinationHealth(upstream.ForwardDestination{Health: "unknown", Status: "unhealthy"}, ""); failing {
 		t.Error("a status that an operator has configured counts as a failure")
+	}
+}
+
+func TestTheNewestResponseToAnyNodeCounts(t *testing.T) {
+	merged := mergeHealth([]HealthState{{}, {Answering: 1, IdleMs: 60_000}, {Answering: 1, IdleMs: 20_000}, {}, {Answering: 1, IdleMs: 30_000}})
+	if len(merged) != 1 || merged[0].IdleMs != 20_000 {
+		t.Errorf("got %+v", merged)
 	}
 }

@@ -22,10 +22,12 @@ type HealthState struct {
 
 	Answering int `json:"answering,omitempty" doc:"for the state unknown, which means that there are no health checks: how many of the nodes have seen the destination work"`
 
+	IdleMs int64 `json:"idleMs,omitempty" doc:"with answering: the milliseconds since its last response to one of these nodes"`
+
 	ServerErrors bool `json:"serverErrors,omitempty" doc:"its last three or more responses had a 5xx status, which has not changed its state"`
 	Avoided      bool `json:"avoided,omitempty" doc:"the balancer auto gives it fewer requests because it loses more of them than the others, which has not changed its state"`
 
-	Condition string `json:"condition,omitempty" doc:"the destination's state for people, which includes what it declares: orphaned, draining, unhealthy, ejected, failing, degraded, healthy, answering or no answer yet"`
+	Condition string `json:"condition,omitempty" doc:"the destination's state for people, which includes what it declares: orphaned, draining, unhealthy, ejected, failing, degraded, healthy, answering, unknown or no answer yet"`
 }
 
 // healthOf returns the states that q selects from the clusters of one node.
@@ -63,6 +65,9 @@ func destinationHealth(d upstream.ForwardDestination, failure string) (s HealthS
 	if state == "unhealthy" || state == "ejected" {
 		s.Why = why
 		return s, true
+	}
+	if state == "unknown" {
+		s.IdleMs = d.SinceResponse.Milliseconds()
 	}
 	s.ServerErrors = d.ServerErrors >= minRequests
 	s.Avoided = d.Failing
@@ -108,6 +113,9 @@ func mergeHealth(states []HealthState) (merged []HealthState) {
 		names := slices.Concat(last.Nodes, s.Nodes)
 		slices.Sort(names)
 		last.Why = cmp.Or(last.Why, s.Why)
+		if s.Answering > 0 && (last.Answering == 0 || s.IdleMs < last.IdleMs) {
+			last.IdleMs = s.IdleMs
+		}
 		last.Answering += s.Answering
 		last.Count, last.Nodes = last.Count+s.Count, names[:min(len(names), maxNames)]
 	}

@@ -118,6 +118,16 @@ func TestOutages(t *testing.T) {
 	runInBrowser(t, "outages.js")
 }
 
+func TestClaims(t *testing.T) {
+	t.Parallel()
+	runInBrowser(t, "claims.js")
+}
+
+func TestEdits(t *testing.T) {
+	t.Parallel()
+	runInBrowser(t, "edits.js")
+}
+
 func TestFailingCanary(t *testing.T) {
 	t.Parallel()
 	runInBrowser(t, "split.js")

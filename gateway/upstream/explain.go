@@ -3,6 +3,7 @@ package upstream
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/plan"
@@ -59,6 +60,9 @@ type ForwardDestination struct {
 
 	Avoided string `json:"avoided,omitempty" doc:"why the balancer auto gives it less than its share of the requests"`
 	Failing bool   `json:"failing,omitempty" doc:"the reason in avoided is that it loses requests, and not that it is slow or busy"`
+
+	// SinceResponse is the age of its last response to this node, or 0 if there was none.
+	SinceResponse time.Duration `json:"-"`
 }
 
 // Values of ForwardDestination.Use.

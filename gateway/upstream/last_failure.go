@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/errcode/failure"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/overload/shortage"
+	"grapevine/internal/base/clock"
 	"grapevine/internal/base/escape"
 )
 
@@ -29,6 +30,8 @@ type attempts struct {
 	inARow  atomic.Int32
 	shortAt atomic.Int32                  // when a dial last lacked a descriptor, in seconds of clock.Elapsed, rounded up
 	last    atomic.Pointer[failedAttempt] // nil before the first failure
+
+	respondedAt atomic.Int64 // the clock.Elapsed of the last response, to within a second; 0 before the first one
 }
 
 type failedAttempt struct {
@@ -54,6 +57,10 @@ func (a *attempts) sent(r *exchange.Request, timeout time.Duration, err error) {
 		if a.inARow.Load() != 0 {
 			a.inARow.Store(0)
 		}
+		// A write for each request would make the cores compete for this cache line.
+		if now, last := clock.Elapsed(), a.respondedAt.Load(); last == 0 || now-time.Duration(last) >= time.Second {
+			a.respondedAt.Store(int64(now))
+		}
 	case isOwnShortage(err):
 	case isDestinationFailure(err) || failure.PhaseOf(err) == exchange.PhaseConnect && !errors.Is(err, errDeadline):
 		a.failed(&failedAttempt{time.Now(), err, timeout, hashOf(r)})
@@ -76,6 +83,15 @@ func (a *attempts) dialed(err error) {
 func (a *attempts) failed(f *failedAttempt) {
 	a.last.Store(f)
 	a.inARow.Add(1)
+}
+
+// sinceResponse returns the age of the last response, or 0 if there was none.
+func (a *attempts) sinceResponse() time.Duration {
+	last := a.respondedAt.Load()
+	if last == 0 {
+		return 0
+	}
+	return max(time.Millisecond, clock.Elapsed()-time.Duration(last))
 }
 
 // report returns nil if no attempt has failed.

@@ -95,6 +95,7 @@ func (p *pool) dial(ctx context.Context) (net.Conn, error) {
 func (p *pool) report(d *ForwardDestination) {
 	if c := p.created.Load(); c != nil {
 		d.Failure, d.Refused, d.Rejected = c.attempts.report(), c.refused.report(), c.certificates.report()
+		d.SinceResponse = c.attempts.sinceResponse()
 	}
 }
 

@@ -51,6 +51,8 @@ type Instance struct {
 
 	Drain *announcing.Handshake `json:"drain,omitempty" doc:"the gateways that have confirmed its drain so far; only its owner knows that"`
 
+	HostDrained bool `json:"hostDrained,omitempty" doc:"an operator has drained its owner's host with agent drain; only agent undrain ends that"`
+
 	LastUsable bool `json:"lastUsable,omitempty" doc:"on some gateway, no other usable instance could serve all of its requests; only if the request names a route"`
 
 	EndpointCount int             `json:"endpointCount,omitempty" doc:"the number of endpoints that it announced"`
@@ -70,7 +72,7 @@ func (h *Handler) instances(c *operation.Call) error {
 			served[s.Key] = s
 		}
 	}
-	names := h.nodeNames()
+	names, drained := h.nodeNames(), h.drainedNodes()
 	var lastUsable []string
 	if route := strings.ToLower(c.Query["route"]); route != "" && c.OwnsCluster(route) {
 		lastUsable = h.lastUsable(c.R.Context(), route)
@@ -87,6 +89,7 @@ func (h *Handler) instances(c *operation.Call) error {
 		if i.Draining && h.Leases != nil {
 			i.Drain = h.Leases.Progress(entry.Key)
 		}
+		i.HostDrained = drained[i.OwnerID]
 		i.LastUsable = slices.Contains(lastUsable, i.Instance)
 		i.Use, i.Why = "no", why
 		if s, known := served[entry.Key]; known {
@@ -121,6 +124,15 @@ func (h *Handler) nodeNames() map[string]string {
 		names[m.ID] = m.Node
 	}
 	return names
+}
+
+// drainedNodes returns the ids of the members whose hosts are drained.
+func (h *Handler) drainedNodes() map[string]bool {
+	drained := map[string]bool{}
+	for _, m := range h.Members.Cluster.Members() {
+		drained[m.ID] = !m.DrainedSince.IsZero()
+	}
+	return drained
 }
 
 // discovered returns the discovered instances of a cluster, or of all clusters if cluster is "". names maps node ids to node names.

@@ -22,6 +22,8 @@ func (h *Handler) whyUnused(c *operation.Call, key kv.Key) string {
 	}
 	node := c.Node.Name()
 	switch {
+	case i.Draining && h.drainedNodes()[i.OwnerID]:
+		return "still drains, because its host is drained; end that with agent undrain --node " + node
 	case maintenanceservice.Applies(i.Route, h.Store.View(), table, c.Node.Now()):
 		return "gets no requests until the maintenance ends on node " + node + "; agent maintenance status shows it"
 	case i.Weight == 0:

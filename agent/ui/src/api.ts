@@ -32,7 +32,27 @@ const timeoutMs = 45_000
 const tokenKey = `grapevine.token:${location.pathname}`
 
 export const token = (): string => sessionStorage.getItem(tokenKey) ?? ''
-export const setToken = (value: string): void => sessionStorage.setItem(tokenKey, value)
+
+export function setToken(value: string): void {
+  sessionStorage.setItem(tokenKey, value)
+  beginSession()
+}
+
+// The browser's history keeps the addresses that an earlier token has visited, and they can name its routes. So each entry
+// has the number of its session as its state.
+const sessionKey = `grapevine.session:${location.pathname}`
+const session = (): number => Number(sessionStorage.getItem(sessionKey))
+
+function beginSession(): void {
+  sessionStorage.setItem(sessionKey, String(session() + 1))
+  history.replaceState(session(), '')
+}
+
+/** Makes the present entry of the browser's history one of this session. That of an earlier session loses its fragment. */
+export function adoptAddress(): void {
+  const isEarlier = history.state !== null && history.state !== session()
+  history.replaceState(session(), '', isEarlier ? location.pathname : location.href)
+}
 
 /** Whether the page holds data from the API. */
 let hasRead = false
@@ -40,7 +60,8 @@ let hasRead = false
 /** Removes all that the page has read. Only a reload does that reliably. The fragment goes too, because it can name a route. */
 export function forgetData(): void {
   document.documentElement.hidden = true
-  history.replaceState(null, '', location.pathname)
+  beginSession()
+  history.replaceState(session(), '', location.pathname)
   location.reload()
 }
 

@@ -82,8 +82,10 @@ export const pollError = (): unknown => pollers.find((poller) => poller.error)?.
 
 export const isDenied = (error: unknown): boolean => error instanceof ApiError && error.status === 403
 
-/** Reports whether the page may show an earlier state. A refusal is a current answer. */
-export const isOutdated = (): boolean => pollers.some(({ error }) => error && !isDenied(error))
+export const isWrongInput = (error: unknown): boolean => error instanceof ApiError && error.status === 400
+
+/** Reports whether the page may show an earlier state. A refusal of the token or of the input is a current answer. */
+export const isOutdated = (): boolean => pollers.some(({ error }) => error && !isDenied(error) && !isWrongInput(error))
 
 export const needsToken = (): boolean => pollers.some(({ error }) => error instanceof ApiError && error.status === 401)
 

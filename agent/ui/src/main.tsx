@@ -1,10 +1,10 @@
 // This file starts the dashboard. The fragment of the URL selects the page, such as #/routes/shop.
-import { token } from './api'
+import { adoptAddress, token } from './api'
 import { Badge, errorMessage } from './components/basics'
 import { canaryBanner, unconfirmedBanner } from './components/rollouts'
 import { SignIn, signOut } from './components/signin'
-import { dialogView, resultView, showResult } from './dialogs/dialog'
-import { maintenanceBanner, plannedBanner } from './dialogs/maintenance'
+import { dialogView, leaveDialog, resultView, showResult } from './dialogs/dialog'
+import { maintenanceBanner, otherNodesBanners, plannedBanner } from './dialogs/maintenance'
 import { h, render, restoreFocus, type Child } from './lib/dom'
 import { names, revision } from './lib/format'
 import { activeMaintenances, isOutdated, isTeam, live, needsToken, plannedMaintenances, pollError, refresh, showPage, stopPolling, type Page } from './live'
@@ -41,6 +41,8 @@ let section = overview
 let visits = 0
 
 function navigate(): void {
+  adoptAddress()
+  leaveDialog()
   const [, path, ...rest] = location.hash.split('/')
   section = sections.find((s) => s.path === path) ?? overview
   // Unlike decodeURIComponent, URLSearchParams accepts a stray percent sign.
@@ -99,6 +101,7 @@ function banners(): Child {
       </p>
     ),
     activeMaintenances().map(maintenanceBanner),
+    otherNodesBanners(),
     plannedMaintenances().map(plannedBanner),
     live.status?.unconfirmed && unconfirmedBanner(live.status.unconfirmed),
     section !== overview && live.status?.table.canary && canaryBanner(live.status.table.canary),

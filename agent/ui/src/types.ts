@@ -37,6 +37,7 @@ export interface NodeStats extends Member, Traffic {
   connections: number
   waiting?: string
   alarms?: string[]
+  findings?: { code: string; subject?: string }[]
   certificateExpires?: string
   uptimeMs?: number
 }
@@ -49,6 +50,7 @@ export interface HealthState {
   count: number
   nodes: string[]
   condition?: string
+  idleMs?: number
 }
 
 export interface RouteTraffic extends Traffic {
@@ -144,6 +146,7 @@ export interface Status {
   unconfirmed?: Rollout
   team?: boolean
   role?: string
+  prefixes?: string[]
   hosts?: string[]
   paths?: string[]
   maintenance: Maintenance[] | null
@@ -223,16 +226,46 @@ export interface Policy {
 }
 
 export interface Explanation {
+  method: string
+  host: string
+  path: string
+  match: string
+  client: string
   listener?: string
   route: string
+  managedBy?: string
+  answeredBy?: string
+  closed?: string
   status?: number
   code?: string
   detail: string
   setting?: string
   canary?: string
-  candidates: { id: string; host: string; path: string; state: string; why: string }[]
+  recent?: Failure
+  maintenance?: Maintenance[]
+  split?: { cluster: string; weight: number; conditional?: boolean; chosen?: boolean; maintenance?: boolean; code?: string }[]
+  steps?: { name: string; custom?: boolean; refuses?: boolean; note?: string }[]
+  unreachedSteps?: string[]
+  candidates: { id: string; order: number; host: string; path: string; source: string; managedBy?: string; state: string; why: string }[]
   near?: { route: string; reason: string }[]
-  forward?: { cluster: string; method: string; target: string }
+  forward?: Forward
+}
+
+export interface Forward {
+  cluster: string
+  balancing: string
+  panic?: boolean
+  method: string
+  target: string
+  host: string
+  fields: string[] | null
+  version?: string
+  endpoint?: { name: string; timeoutMs?: number; requireAuth?: boolean; claims?: { type: string; value?: string; allowedValues?: string[] }[] }
+  adaptive?: { limit?: number; waiting: number; baselineMs?: number }
+  breaker?: { state: string; successes: number; failures: number; openForMs?: number; openElsewhere?: number; hinted?: boolean; openedEarly?: boolean }
+  retry?: { attempts: number; on: string[]; methods: string[]; origin: string }
+  chosen?: string
+  destinations: Destination[] | null
 }
 
 export interface Destination {
@@ -241,6 +274,16 @@ export interface Destination {
   weight: number
   instance?: string
   status?: string
+  use: string
+  inFlight: number
+  health: string
+  version?: string
+  region?: string
+  orphaned?: boolean
+  why?: string
+  avoided?: string
+  serverErrors?: number
+  failure?: { at: string; cause: string; inARow: number }
 }
 
 export interface Cluster {
@@ -266,6 +309,7 @@ export interface Instance {
   since?: string
   version?: string
   draining: boolean
+  hostDrained?: boolean
   lastUsable?: boolean
   why?: string
 }
@@ -316,6 +360,7 @@ export interface Receipt {
   rev?: string
   applied: { nodes: number; of: number; missing?: string[]; unreachable?: string[] }
   notices: Fault[]
+  findings?: Finding[]
 }
 
 export interface KeyChange {
@@ -354,6 +399,7 @@ export interface Failure {
   status: number
   code?: string
   cause?: string
+  setting?: string
   destination?: string
   correlationId?: string
   consumer?: string

@@ -1,8 +1,9 @@
 import { get, type Query } from '../api'
 import { h, onSubmit, redraw, type Child, type Fields } from '../lib/dom'
 import { live } from '../live'
-import type { Explanation } from '../types'
-import { Card, errorMessage, Link, State } from './basics'
+import type { Explanation, Failure, Failures } from '../types'
+import { Card, errorMessage } from './basics'
+import { explanation } from './explanation'
 import { listeners, namedListeners } from './listeners'
 
 const methods = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE', 'HEAD', 'OPTIONS']
@@ -27,6 +28,13 @@ function listenerSelect(): Child {
   )
 }
 
+/** Returns a failure of the route on any node within a minute. The explanation has only what one node has seen. */
+async function lastFailure(e: Explanation, signal?: AbortSignal): Promise<Failure | undefined> {
+  if (!e.forward || e.status || e.recent) return undefined
+  const { requests } = await get<Failures>(['failures'], { route: e.route, status: '5xx', limit: 1 }, signal)
+  return requests.find((f) => Date.now() + live.clockAheadMs - Date.parse(f.at) < 60_000)
+}
+
 /** Returns a view that explains how a request would be routed, and a function that keeps its answer current. */
 export function explainer(): { view(): Child; load(signal: AbortSignal): Promise<void> } {
   let question: Query | undefined
@@ -35,12 +43,14 @@ export function explainer(): { view(): Child; load(signal: AbortSignal): Promise
     const asked = question
     if (!asked) return
     const query = { ...asked, node: live.gatewayNode }
-    const answer = await get<Explanation>(['routes', 'explain'], query, signal).then(explanation, errorMessage)
+    const answer = await get<Explanation>(['routes', 'explain'], query, signal)
+      .then(async (e) => explanation(e, await lastFailure(e, signal)))
+      .catch(errorMessage)
     if (asked === question && !signal?.aborted) result = answer
   }
   async function explain(field: Fields) {
     const listener = field('listener') || listenerAt(field('url'))
-    question = { method: field('method'), url: field('url'), header: field('header'), listener }
+    question = { method: field('method'), url: field('url'), header: field('header'), client: field('client'), listener }
     await load()
     redraw()
   }
@@ -61,6 +71,7 @@ export function explainer(): { view(): Child; load(signal: AbortSignal): Promise
           spellcheck="false"
         />
         <input name="header" aria-label="Header" placeholder="Header: value (optional)" spellcheck="false" />
+        <input name="client" aria-label="Client’s address" placeholder="Client IP (optional)" size="16" spellcheck="false" />
         {listenerSelect()}
         <button>Explain</button>
       </form>
@@ -68,42 +79,4 @@ export function explainer(): { view(): Child; load(signal: AbortSignal): Promise
     </Card>
   )
   return { view, load }
-}
-
-function explanation(e: Explanation): Child {
-  const { forward, status, code, detail, setting, canary, candidates, near = [], listener } = e
-  return [
-    <p>
-      {forward && !status && (
-        <b>
-          Cluster <Link section="clusters" id={forward.cluster} /> gets{' '}
-          <code>
-            {forward.method} {forward.target}
-          </code>
-        </b>
-      )}
-      {(status || !forward) && <b>The gateway responds {status ? `with ${status} ${code ?? ''}` : 'itself'}</b>}
-      <small>{detail}</small>
-      {listener && <small>Listener: {listener}</small>}
-      {setting && <small>Setting: {setting}</small>}
-      {canary && <small>Canary: {canary}</small>}
-    </p>,
-    candidates.map((c) => (
-      <div class="row">
-        <State state={c.state} />
-        <Link section="routes" id={c.id} />
-        <code>
-          {c.host}
-          {c.path}
-        </code>
-        <span class="muted">{c.why}</span>
-      </div>
-    )),
-    near.map((n) => (
-      <div class="row">
-        Nearest route: <Link section="routes" id={n.route} />
-        <span class="muted">{n.reason}</span>
-      </div>
-    )),
-  ]
 }

@@ -4,7 +4,7 @@ import { pollError, refresh } from '../live'
 import { errorMessage } from './basics'
 
 function signIn(field: Fields): void {
-  setToken(field('token'))
+  setToken(field('token').replace(/^(Authorization:\s*)?Bearer\s+/i, ''))
   refresh()
   redraw()
 }

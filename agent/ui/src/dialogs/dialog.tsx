@@ -34,11 +34,15 @@ interface State {
 }
 
 const pollLimitMs = 5000
+/** How long the result of a plain success stays. */
+const successMs = 10_000
 
 let current: (Dialog & State) | undefined
 let poller: Poller | undefined
 let opened = 0
 let result: Child
+let resultTimer = 0
+let resultPoller: Poller | undefined
 let opener: Element | null = null
 
 const element = () => document.querySelector('dialog')
@@ -56,9 +60,28 @@ export function openDialog(dialog: Dialog): void {
   showResult(undefined)
   restoreDraft()
   element()?.showModal()
-  element()?.querySelector<HTMLElement>('input:not([type=hidden]), textarea, footer button')?.focus()
+  focusHarmlessly()
   element()?.scrollTo(0, 0) // the focused field may be below a long preview
 }
+
+/** Puts the focus where a second Enter submits nothing: in a field that must still be filled, in a text area, or on the title. */
+function focusHarmlessly(): void {
+  const field = element()?.querySelector<HTMLElement>('input:not([type=checkbox]):invalid, textarea')
+  const target = field ?? element()?.querySelector('h2')
+  target?.focus({ preventScroll: true })
+}
+
+/** The second click of a double click was aimed at what was there before the first one. */
+function ignoreSecondClick(event: MouseEvent): void {
+  if (event.detail < 2 || !(event.target instanceof Element) || !event.target.closest('dialog')) return
+  event.preventDefault()
+  event.stopPropagation()
+}
+
+document.addEventListener('click', ignoreSecondClick, { capture: true })
+
+/** Closes the dialog and keeps its text, as Escape does. */
+export const leaveDialog = (): void => element()?.close()
 
 /** Closes the dialog, and discards its text. Escape keeps the text, because it is easily pressed by mistake. */
 function close(): void {
@@ -82,31 +105,46 @@ export function writeButton(label: string, onclick: () => void, attributes: Reco
 
 /** Shows a message until the user dismisses it. */
 export function showResult(message: Child): void {
+  clearTimeout(resultTimer)
+  resultPoller?.stop()
   result = message
   redraw()
+}
+
+/** Keeps the result, and runs check repeatedly while it is shown. check replaces the result once that is no longer true. */
+export function watchResult(check: (signal: AbortSignal) => Promise<void>): void {
+  clearTimeout(resultTimer)
+  resultPoller = new Poller(async (signal) => (document.hidden ? undefined : check(signal)), pollLimitMs)
+  void resultPoller.start()
 }
 
 /** Returns a click handler that shows the error if open can't load the data for its dialog. */
 export const opens = (open: () => Promise<void>) => () =>
   open().catch((error: unknown) => showResult(errorMessage(error)))
 
-/** Closes the dialog after a change, and shows a message with the remarks of the server's response. */
-export function finish(message: string, { applied, unreachable = applied?.unreachable, notices = [] }: Remarks = {}): void {
+/** Closes the dialog after a change, and shows a message until the user dismisses it. */
+export function finishWith(message: Child): void {
   close()
   if (opener instanceof HTMLElement) restoreFocus(opener) // an update may have removed it during the change
   refresh()
-  showResult([
+  showResult(message)
+}
+
+/** Closes the dialog after a change, and shows a message with the remarks of the server's response. Without any, it goes by itself. */
+export function finish(message: string, { applied, unreachable = applied?.unreachable, notices = [] }: Remarks = {}): void {
+  finishWith([
     <p>{message}</p>,
     applied?.missing && <p class="warn">Not yet confirmed by {names(applied.missing)}.</p>,
     unreachable && <p class="warn">Not confirmed by nodes that can’t be reached: {names(unreachable)}.</p>,
     noticeList(notices),
   ])
+  if (!applied?.missing && !unreachable && notices.length === 0) resultTimer = setTimeout(() => showResult(undefined), successMs)
 }
 
-/** Writes to the store, waits for all nodes, and shows the receipt. */
-export async function write(method: string, path: string[], options: CallOptions = {}): Promise<void> {
+/** Writes to the store, waits for all nodes, and shows the receipt after the sentence effect. */
+export async function write(method: string, path: string[], options: CallOptions = {}, effect = ''): Promise<void> {
   const receipt = await call<Receipt>(method, path, { ...options, query: { ...options.query, wait: 'all' } })
-  finish(`Revision ${revision(receipt.rev ?? '')} is live ${onNodes(receipt)}.`, receipt)
+  finish(`${effect} Revision ${revision(receipt.rev ?? '')} is live ${onNodes(receipt)}.`.trim(), receipt)
 }
 
 export const onNodes = ({ applied }: Receipt): string => `on ${applied.nodes} of ${count(applied.of, 'node')}`
@@ -118,19 +156,26 @@ export const noticeList = (notices: Fault[]): Child =>
     </div>
   )
 
-async function submit(field: Fields): Promise<void> {
+function submit(field: Fields): void {
+  const action = current?.action
+  if (action) void runInDialog(() => action.run(field))
+}
+
+/** Runs a step of the open dialog, unless one is running. If it fails, the dialog shows the error. */
+export async function runInDialog(step: () => Promise<void>): Promise<void> {
   const dialog = current
-  if (!dialog?.action || dialog.busy) return
+  if (!dialog || dialog.busy) return
   dialog.busy = true
   dialog.error = undefined
   placeFaults(undefined)
   redraw()
-  const error = await dialog.action.run(field).catch((error: unknown) => error)
+  const error = await step().catch((error: unknown) => error)
   dialog.busy = false
   dialog.mayHaveWritten ||= error instanceof UnknownOutcome
-  if (error && !element()?.open) result = errorMessage(error)
+  if (error && !element()?.open) showResult(errorMessage(error))
   else if (!placeFaults(error)) dialog.error = error
   redraw()
+  if (!error && dialog === current && element()?.open) focusHarmlessly() // it now shows a warning
 }
 
 function stayOpenIfBusy(event: Event): void {
@@ -156,7 +201,7 @@ export function dialogView(): Child {
     <dialog class={current?.wide && 'wide'} aria-label={current?.title} oncancel={stayOpenIfBusy} onclose={stopPollingIfClosed}>
       {current && (
         <form key={String(opened)} class="stack" onsubmit={onSubmit(submit)} oninput={saveDraft}>
-          <h2>{current.title}</h2>
+          <h2 tabindex="-1">{current.title}</h2>
           {current.resumed && <p class="muted">This is the text that you typed earlier. Cancel discards it.</p>}
           {current.body()}
           {errorMessage(current.error ?? poller?.error, conflictAdvice(current))}

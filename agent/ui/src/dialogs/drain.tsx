@@ -1,23 +1,25 @@
 import { call, get } from '../api'
+import { Link } from '../components/basics'
 import { h, type Child } from '../lib/dom'
 import { count, valueText } from '../lib/format'
 import type { Cluster, Destination, Entry, Handshake, Instance, Remarks } from '../types'
-import { finish, noticeList, openDialog, opens, writeButton } from './dialog'
+import { finish, finishWith, noticeList, openDialog, opens, showResult, watchResult, writeButton } from './dialog'
 import { review } from './edit'
 
 /** Returns the button that drains an announced instance, or those that undo the drain and show its progress. */
 export function drainInstanceButton(target: Instance): Child {
   const { route, instance, draining, lastUsable } = target
+  if (draining && target.hostDrained) return <div class="prose">{hostAdvice(target)}</div>
   const path = ['instances', route, instance, 'drain']
   async function drain() {
     // The drain continues after the timeout.
     const handshake = await call<Handshake>('POST', path, { query: { timeout: '1s' } })
-    if (isComplete(handshake)) finishDrain(instance, handshake)
+    if (isComplete(handshake)) finishDrain(target, handshake)
     else showProgress(target, handshake)
   }
   async function undrain() {
     const remarks = await call<Remarks>('DELETE', path)
-    finish(`${instance} ${remarks.notices ? 'no longer drains' : 'gets requests again'}.`, remarks)
+    finish(remarks.notices ? `The drain of ${instance} is undone.` : `${instance} gets requests again.`, remarks)
   }
   const action = draining ? { label: 'Undrain', run: undrain } : { label: 'Drain', run: drain }
   const effect = draining
@@ -44,22 +46,40 @@ export function drainInstanceButton(target: Instance): Child {
 
 const isComplete = (handshake: Handshake): boolean => handshake.confirmed === handshake.of
 
-function finishDrain(instance: string, handshake: Handshake): void {
+const hostAdvice = ({ owner }: Instance): Child => [`Its host ${owner} is drained. To end that, run `, <code>agent undrain --node {owner}</code>, '.']
+
+const undoneWarning = ({ instance }: Instance): Child => <p class="warn">Somebody has undone the drain of {instance}, so don’t stop it.</p>
+
+/** Asks the instance's own node, because only that knows the progress of a drain. */
+async function readAgain({ route, instance, ownerId }: Instance, signal: AbortSignal): Promise<Instance | undefined> {
+  const { instances } = await get<{ instances: Instance[] }>(['instances'], { route, node: ownerId }, signal)
+  return instances.find((i) => i.instance === instance)
+}
+
+function finishDrain(target: Instance, handshake: Handshake): void {
+  const { instance } = target
   const advice = handshake.unreachable ? 'A node that is cut off may still send it requests.' : 'It is safe to stop it.'
   finish(`${instance} is drained on ${handshake.confirmed} of ${count(handshake.of, 'node')}. ${advice}`, handshake)
+  watchResult(async (signal) => {
+    const now = await readAgain(target, signal)
+    // A new process with the same id is not the one that was drained.
+    if (!now || now.since !== target.since) showResult(undefined)
+    else if (!now.draining) showResult(undoneWarning(now))
+  })
 }
 
 /** Shows what a drain waits for, until it ends. It only reads, because another POST would repeat a drain that was undone. */
-function showProgress({ route, instance, ownerId }: Instance, first?: Handshake): void {
+function showProgress(target: Instance, first?: Handshake): void {
+  const { instance } = target
   const notices = first?.notices
   let progress = first
   async function poll(signal: AbortSignal): Promise<void> {
-    const { instances } = await get<{ instances: Instance[] }>(['instances'], { route, node: ownerId }, signal)
-    const now = instances.find((i) => i.instance === instance)
+    const now = await readAgain(target, signal)
     progress = now?.drain
     if (!now) finish(`${instance} is no longer announced.`)
-    else if (!now.draining) finish(`Somebody has undone the drain of ${instance}, so don’t stop it.`)
-    else if (progress && isComplete(progress)) finishDrain(instance, { ...progress, notices })
+    else if (!now.draining) finishWith(undoneWarning(now))
+    else if (now.hostDrained && !progress) finishWith(<p>{hostAdvice(now)}</p>)
+    else if (progress && isComplete(progress)) finishDrain(target, { ...progress, notices })
   }
   const body = (): Child => [
     <div class="stack" aria-live="polite">
@@ -89,6 +109,14 @@ export function drainDestinationButton(entry: Entry, { address }: Destination): 
   const label = draining ? 'Undrain' : 'Drain'
   return matches.length > 0 && writeButton(label, opens(change), { 'aria-label': `${label} ${address}` })
 }
+
+/** Says why a backend that a route lists has no button. cluster has the id of the route, and perhaps a purpose after a colon. */
+export const backendHint = (cluster: string): Child => (
+  <div class="prose">
+    Only the destinations of a cluster can drain. To take this backend out, remove it from the route{' '}
+    <Link section="routes" id={cluster.split(':')[0] ?? ''} />.
+  </div>
+)
 
 /** Returns the button that shows how to change the status of a destination that a file's cluster lists. */
 export function drainCommandButton({ id, discover }: Cluster, { name, address, status }: Destination): Child {

@@ -1,14 +1,15 @@
 // Each edit is first tried as a dry run, and shown for review. It is written only if the key has not changed since
 // the review.
 import { ApiError, call, getEntry } from '../api'
-import { Faults, href } from '../components/basics'
+import { href } from '../components/basics'
 import { changesView } from '../components/changes'
 import { h, type Child, type Fields } from '../lib/dom'
-import { revision, valueText } from '../lib/format'
+import { names, revision, valueText } from '../lib/format'
 import { live } from '../live'
-import type { Cluster, Entry, Finding, KeyChange, Receipt } from '../types'
-import { finish, isConflict, noticeList, openDialog, opens, write, writeButton } from './dialog'
+import type { Cluster, Entry, KeyChange, Receipt } from '../types'
+import { finish, isConflict, openDialog, opens, write, writeButton } from './dialog'
 import { Field, MessageField, valueField } from './form'
+import { remarksView, tryWrite } from './openings'
 
 type Kind = 'route' | 'cluster'
 
@@ -22,12 +23,16 @@ function example(kind: Kind): string {
 
 const primary = { class: 'primary' }
 
+export const historyLink = (key: string): Child => (
+  <a class="button" href={href('history', key)}>
+    History
+  </a>
+)
+
 /** Returns the buttons that edit and delete a stored key, and a link to its history. */
 export function entryActions({ key }: Entry): Child {
   return [
-    <a class="button" href={href('history', key)}>
-      History
-    </a>,
+    historyLink(key),
     writeButton('Delete', opens(async () => review(key, await readAgain(key)))),
     writeButton('Edit', opens(async () => edit(await readAgain(key))), primary),
   ]
@@ -45,9 +50,24 @@ const idRule = 'must have 1 to 63 letters, digits, dots, hyphens and underscores
 
 const idError = (problem: string) => new ApiError(problem, 400, [{ field: 'id', problem }])
 
+/** Returns the ids that the token may use, such as shop-*. The id * stands for all. */
+function ownIds(kind: Kind): string[] {
+  const all = `gateway/${kind}s/`
+  return (live.status?.prefixes ?? ['*']).flatMap((prefix) => {
+    const start = prefix.endsWith('*') ? prefix.slice(0, -1) : prefix.replace(/\/?$/, '/')
+    if (all.startsWith(start)) return '*'
+    return prefix.startsWith(all) ? prefix.slice(all.length) : []
+  })
+}
+
+const ownIdsRule = (kind: Kind): string => `your token may only use ${names(ownIds(kind), undefined, 10) || `keys other than ${kind}s`}`
+
+const mayUse = (kind: Kind, id: string): boolean => ownIds(kind).some((own) => (own.endsWith('*') ? id.startsWith(own.slice(0, -1)) : id === own))
+
 async function reviewNew(kind: Kind, id: string, text: string, back: () => void): Promise<void> {
   const key = `gateway/${kind}s/${id.toLowerCase()}`
   if (!idPattern.test(id)) throw idError(idRule)
+  if (!mayUse(kind, id.toLowerCase())) throw idError(ownIdsRule(kind))
   if (await getEntry(key)) throw idError(`this ${kind} exists already; choose another id, or edit it`)
   await review(key, undefined, text, { back })
 }
@@ -69,6 +89,7 @@ function create(kind: Kind, id: string, text: string): void {
       <Field label="Id" name="id">
         <input name="id" value={id} autocomplete="off" required />
       </Field>,
+      !ownIds(kind).includes('*') && <small>For the id, {ownIdsRule(kind)}.</small>,
       valueField(text),
     ],
     action: { label: 'Review', run },
@@ -148,14 +169,7 @@ export async function review(key: string, before?: Entry, body?: string, { back,
   const path = ['kv', ...key.split('/')]
   const condition: Record<string, string> = before ? { 'If-Match': `"${before.modRev}"` } : { 'If-None-Match': '*' }
   const headers = { ...condition, ...contentType(body) }
-  const dryRun = (accept = '') => call<Receipt & Entry>(method, path, { body, headers, query: { dryRun: 1, accept } })
-  let opened: Finding[] = []
-  const trial = await dryRun().catch((error: unknown) => {
-    if (!(error instanceof ApiError) || error.findings.length === 0) throw error
-    opened = error.findings
-    return dryRun(namesOf(opened))
-  })
-  const notices = trial.notices.filter((n) => !opened.some((f) => n.key === f.keys[0] && n.problem.startsWith(f.text)))
+  const [trial, opened] = await tryWrite((accept) => call<Receipt & Entry>(method, path, { body, headers, query: { dryRun: 1, accept } }))
   const change: KeyChange = deletes
     ? { key, change: 'delete', before }
     : { key: trial.key, change: before ? 'update' : 'create', before, after: trial }
@@ -174,31 +188,14 @@ export async function review(key: string, before?: Entry, body?: string, { back,
   }
   if (finishIfDone(before)) return
   const changes = changesView([change])
+  const remarks = await remarksView(trial, opened, [change])
   const warning = 'Someone else has changed this since you began. “Before” is the present state, and your text replaces it.'
   openDialog({
     title: 'Review the change',
     name: `${method} ${key}`,
     wide: true,
-    body: () => [overtaken && <p class="notice warn">{warning}</p>, changes(), openingsView(opened), noticeList(notices), <MessageField />],
+    body: () => [overtaken && <p class="notice warn">{warning}</p>, changes(), remarks, <MessageField />],
     action: { label: deletes ? 'Delete' : 'Save', run },
     back,
   })
-}
-
-export const namesOf = (findings: Finding[]): string => findings.map((f) => `${f.code}:${f.keys[0]}`).join(',')
-
-/** Shows what a write would open. The node refuses the write unless the field accept names these findings. */
-export function openingsView(findings: Finding[]): Child {
-  if (findings.length === 0) return undefined
-  const faults = findings.map((f) => ({ key: f.keys[0], problem: [f.text, f.remedy].filter(Boolean).join('; ') }))
-  const isCertain = findings.some((f) => f.code !== 'not_reviewed')
-  return (
-    <div class="notice bad stack" role="alert">
-      <p>This change {isCertain ? 'lets' : 'may let'} requests past an access rule or a maintenance. Nothing has been written yet.</p>
-      <Faults faults={faults} />
-      <label class="check">
-        <input type="checkbox" name="accept" value={namesOf(findings)} required /> {isCertain ? 'Open these requests' : 'Write it without a review'}
-      </label>
-    </div>
-  )
 }

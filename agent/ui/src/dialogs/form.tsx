@@ -21,7 +21,16 @@ const draft = () => drafts.get(visited.at(-1) ?? '')
 export function enterForm(name: string, isFirst: boolean): boolean {
   visited = isFirst ? [name] : [...visited, name]
   faultsByField.clear()
+  if (isFirst) discardReasons()
   return drafts.has(name)
+}
+
+/** A reason belongs to the change that was under review when it was typed. */
+function discardReasons(): void {
+  for (const [name, fields] of drafts) {
+    fields.delete('message')
+    if (fields.size === 0) drafts.delete(name)
+  }
 }
 
 export function saveDraft(): void {

@@ -38,6 +38,24 @@ export function maintenanceBanner(m: Maintenance): Child {
   )
 }
 
+/** Returns a banner for each maintenance that only another node has. The statistics report these as alarms. */
+export function otherNodesBanners(): Child {
+  const others = live.stats?.nodes.filter((n) => (live.gatewayNode ? n.id !== live.gatewayNode : n.node !== live.status?.name)) ?? []
+  return others.flatMap(({ node, findings = [] }) =>
+    findings
+      .filter((f) => f.code === 'local_maintenance')
+      .map(({ subject: cluster = '' }) => (
+        <p class="notice warn" key={`${cluster} ${node}`}>
+          <b>
+            Maintenance of {subject(cluster)} on node {node}
+          </b>
+          <br />
+          Only that node refuses requests. To end it, run <code>agent maintenance off {cluster && `${cluster} `}--local --node {node}</code>.
+        </p>
+      )),
+  )
+}
+
 export function plannedBanner(m: Maintenance): Child {
   return (
     <div class="notice row spread" key={`${m.cluster} planned`}>
@@ -64,7 +82,7 @@ function cancel(seen: Maintenance): void {
   openDialog({
     title: `Cancel the planned maintenance of ${subject(seen.cluster)}`,
     body: () => [<p>{seen.by || 'An unknown user'} has planned it. {period(seen)}</p>],
-    action: { label: 'Cancel maintenance', run: () => write('DELETE', pathOf(seen.cluster), options) },
+    action: { label: 'Cancel maintenance', run: () => write('DELETE', pathOf(seen.cluster), options, 'The maintenance is canceled.') },
   })
 }
 
@@ -83,7 +101,7 @@ function begin(cluster: string): void {
       checked = body + JSON.stringify(query)
       if (notices.length > 0) return
     }
-    return write('PUT', pathOf(cluster), { body, query })
+    return write('PUT', pathOf(cluster), { body, query }, `The maintenance of ${subject(cluster)} ${field('at') ? 'is planned' : 'has started'}.`)
   }
   openDialog({
     title: `Start maintenance of ${subject(cluster)}`,

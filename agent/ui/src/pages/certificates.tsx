@@ -1,7 +1,7 @@
 import { Badge, Card, Heading, Time, type Tone } from '../components/basics'
 import { Table } from '../components/table'
 import { h, type Child } from '../lib/dom'
-import { count, names } from '../lib/format'
+import { count } from '../lib/format'
 import { getLive, type Page } from '../live'
 
 interface Certificate {
@@ -56,10 +56,22 @@ const hostTable = new Table<Host>({
   empty: 'No host gets its certificate by ACME. The section gateway/config/acme selects such hosts.',
 })
 
+const unfoldedHosts = 4
+
+const hostList = (hosts: string[]): Child => [
+  hosts.slice(0, unfoldedHosts).join(', '),
+  hosts.length > unfoldedHosts && (
+    <details>
+      <summary>and {hosts.length - unfoldedHosts} more</summary>
+      {hosts.slice(unfoldedHosts).join(', ')}
+    </details>
+  ),
+]
+
 const certificateTable = new Table<Certificate>({
   columns: [
     { title: 'Certificate', cell: (c) => [c.name, <small>{c.layer === 'acme' ? 'ACME' : c.source}</small>] },
-    { title: 'Hosts', cell: (c) => [names(c.hosts ?? []), c.default && <small>default for other hosts</small>] },
+    { title: 'Hosts', cell: (c) => [hostList(c.hosts ?? []), c.default && <small>default for other hosts</small>] },
     { title: 'Issuer', cell: (c) => c.issuer },
     { title: 'State', cell: validity },
     { title: 'Expires', cell: (c) => <Time at={c.notAfter} /> },

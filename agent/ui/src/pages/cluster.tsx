@@ -2,11 +2,11 @@ import { ApiError, get, getEntry } from '../api'
 import { Card, Empty, Heading, Hosts, loadingText, State, Time } from '../components/basics'
 import { ClusterTraffic } from '../components/cluster_traffic'
 import { Table } from '../components/table'
-import { drainCommandButton, drainDestinationButton, drainInstanceButton } from '../dialogs/drain'
+import { backendHint, drainCommandButton, drainDestinationButton, drainInstanceButton } from '../dialogs/drain'
 import { editClusterButton, entryActions } from '../dialogs/edit'
 import { maintenanceButton } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
-import { count, duration, names } from '../lib/format'
+import { count, duration, names, period } from '../lib/format'
 import { getLive, isDenied, live, type Page } from '../live'
 import type { Cluster, Destination, Entry, Instance, Service } from '../types'
 import { loadClusters } from './clusters'
@@ -19,6 +19,7 @@ export function clusterPage(id: string): Page {
   let loaded = false
   const table = newTable(({ destination, instance }) => {
     if (instance) return instance.source ? 'Drain it in its source' : drainInstanceButton(instance)
+    if (destination && !destination.name && !destination.instance) return backendHint(id)
     if (entry && destination) return drainDestinationButton(entry, destination)
     return cluster?.source === 'static' && destination && drainCommandButton(cluster, destination)
   })
@@ -48,6 +49,7 @@ export function clusterPage(id: string): Page {
         <p class="notice bad">Too few destinations are healthy, so this node sends requests to all of them.</p>
       ),
       breakerNotice(),
+      standInNotice(rowsOf(cluster?.destinations ?? [], instances)),
       cluster && traffic.charts(),
       <Card title="Destinations">
         {loaded && !cluster && instances.length === 0 ? (
@@ -76,6 +78,13 @@ function breakerNotice(): Child {
   if (!open) return undefined
   const why = open.why ?? 'too many requests have failed'
   return <p class="notice bad">{`The circuit breaker is ${open.state} on ${names(open.nodes, open.count)}: ${why}.`}</p>
+}
+
+function standInNotice(rows: Row[]): Child {
+  const used = rows.filter((row) => row.destination?.use === 'yes')
+  if (used.length === 0 || !used.every((row) => row.instance?.hostDrained)) return undefined
+  const hosts = names([...new Set(used.flatMap((row) => row.instance?.owner ?? []))])
+  return <p class="notice warn">Only instances on drained hosts get the requests, so switching off {hosts} would now stop the service.</p>
 }
 
 /** A team can own the backends of a route without owning any key of a cluster. */
@@ -115,6 +124,7 @@ function statesByNode(address?: string): Child {
       <div class="node-state">
         <State state={s.condition ?? s.state} /> {names(s.nodes, s.count, s.nodes.length)}
         {s.why && <small>{s.why}</small>}
+        {s.condition === 'unknown' && <small>Its last response was {period(s.idleMs ?? 0)} ago.</small>}
       </div>
     ))
 }

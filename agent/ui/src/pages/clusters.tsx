@@ -58,7 +58,8 @@ function health(c: Cluster): Child {
         {failing} of {c.destinations.length} failing
       </Badge>
     ) : (
-      complete() && <Badge tone="good">none failing</Badge>
+      // A maintenance keeps away the requests that would show a failure.
+      complete() && !underMaintenance(c.id) && !underMaintenance('') && <Badge tone="good">none failing</Badge>
     ),
     draining > 0 && <Badge tone="warn">{draining} draining</Badge>,
   ]

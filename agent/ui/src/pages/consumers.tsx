@@ -36,7 +36,7 @@ const requests = (n: number, period?: string): Child => (period ? [n.toLocaleStr
 function used(u: Usage): Child {
   if (!u.limit) return none()
   const tone = share(u) >= 1 ? 'bad' : share(u) >= 0.8 && 'warn'
-  return [<span class={tone}>{percent(Math.floor(share(u) * 100) / 100)}</span>, <small>of {u.limit.toLocaleString('en')}</small>]
+  return [<span class={tone}>{percent(Math.floor((u.current * 100) / u.limit) / 100)}</span>, <small>of {u.limit.toLocaleString('en')}</small>]
 }
 
 function action(label: string, name: string, effect: string, run: () => Promise<void>): Child {

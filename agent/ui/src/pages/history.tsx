@@ -2,10 +2,10 @@ import { get } from '../api'
 import { Card, Empty, errorMessage, Heading, href, Loading, Time } from '../components/basics'
 import { changesView } from '../components/changes'
 import { opens, writeButton } from '../dialogs/dialog'
-import { rollback, undo } from '../dialogs/rollback'
+import { records, rollback, undo } from '../dialogs/rollback'
 import { h, onSubmit, redraw, type Child } from '../lib/dom'
 import { names, revision } from '../lib/format'
-import { isDenied, refresh, type Page } from '../live'
+import { isDenied, isWrongInput, refresh, type Page } from '../live'
 import type { KeyChange, Revision } from '../types'
 
 interface History {
@@ -15,22 +15,20 @@ interface History {
   oldestArchived?: string
 }
 
-/** The keys that nodes keep for themselves. They are shown only if the filter names them. */
-const records = /^(cluster|gateway\/canary)(\/|$)/
-
-/** Returns the key of the route whose id is the filter, if the history has it. Any other filter is a prefix. */
+/** Returns the key of the route whose id is the filter, or else the filter as a prefix, if the history has it. Otherwise it returns "". */
 async function prefixOf(filter: string, signal: AbortSignal): Promise<string> {
-  if (!/^[\w.-]+$/.test(filter)) return filter
-  const prefix = `gateway/routes/${filter.toLowerCase()}`
-  try {
-    return (await get<History>(['history'], { prefix, limit: 1 }, signal)).revisions.length > 0 ? prefix : filter
-  } catch (error) {
-    if (isDenied(error)) return filter
-    throw error
+  if (!/^([\w.~:@+=-]+\/)*[\w.~:@+=-]+\/?$/.test(filter)) return ''
+  for (const prefix of filter.includes('/') ? [filter] : [`gateway/routes/${filter.toLowerCase()}`, filter]) {
+    try {
+      if ((await get<History>(['history'], { prefix, limit: 1 }, signal)).revisions.length > 0) return prefix
+    } catch (error) {
+      if (!isDenied(error) && !isWrongInput(error)) throw error
+    }
   }
+  return ''
 }
 
-/** Shows the revisions that changed a key under a prefix. */
+/** Shows the revisions that changed a key under a prefix, or that have a text in a key, their author or their reason. */
 export class HistoryPage implements Page {
   readonly title = 'History'
   private history?: History
@@ -39,37 +37,44 @@ export class HistoryPage implements Page {
   private selected?: { revision: Revision; changes: () => Child }
 
   private prefix = ''
+  /** Why the node has refused the filter. */
+  private filterError: unknown
 
   constructor(private filter: string) {}
 
   async load(signal: AbortSignal, changed: boolean): Promise<void> {
     if (!changed) return
     this.prefix = await prefixOf(this.filter, signal)
-    this.history = await get<History>(
-      ['history'],
-      { prefix: this.prefix, exclude: records.test(this.prefix) ? undefined : 'cluster/', limit: 25, before: this.cursors.at(-1) },
-      signal,
-    )
+    const selection = this.prefix ? { prefix: this.prefix } : { search: this.filter }
+    const exclude = records.test(this.prefix) ? undefined : 'cluster/' // records are shown only if the filter names them
+    try {
+      this.history = await get<History>(['history'], { ...selection, exclude, limit: 25, before: this.cursors.at(-1) }, signal)
+    } catch (error) {
+      if (!isWrongInput(error)) throw error
+      this.filterError = error
+      return
+    }
     const [newest] = this.history.revisions
     if (!this.selected && newest) void this.select(newest)
   }
 
   view(): Child {
     return [
-      <Heading title="History" detail="Who changed the configuration, when and why">
+      <Heading title="History" detail={`Who changed ${this.prefix || 'the configuration'}, when and why`}>
         <form class="row" onsubmit={onSubmit((field) => location.assign(href('history', field('prefix'))))}>
           <input
             type="search"
             name="prefix"
-            aria-label="Route id, key or prefix"
-            placeholder="Route id, key or prefix"
+            aria-label="Route id, key, author or reason"
+            placeholder="Key, author or reason"
             value={this.filter}
           />
           <button>Filter</button>
+          {errorMessage(this.filterError)}
         </form>
       </Heading>,
       <div class="columns history">
-        <Card title="Revisions">{this.history ? this.list(this.history) : <Loading />}</Card>
+        <Card title="Revisions">{this.history ? this.list(this.history) : this.filterError ? <Empty>Change the filter.</Empty> : <Loading />}</Card>
         {this.selected && this.detail(this.selected.revision, this.selected.changes())}
       </div>,
     ]
@@ -101,8 +106,8 @@ export class HistoryPage implements Page {
         This node’s history begins after revision {start}. A node that joined earlier may have older ones.
       </small>
     )
-    const keys = this.prefix ? `a key under ${this.prefix}` : 'a key'
-    if (!last) return [<Empty>No revision {beginning && `after ${start} `}has changed {keys}.</Empty>, beginning]
+    const wanted = this.filter ? `“${this.filter}” in a key, its author or its reason` : 'changed a key'
+    if (!last) return [<Empty>No revision {beginning && `after ${start} `}has {wanted}.</Empty>, beginning]
     return [
       <ol class="revisions">{revisions.map((r) => this.item(r))}</ol>,
       beginning,

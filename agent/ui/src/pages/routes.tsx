@@ -8,7 +8,7 @@ import { ListenersAndPolicies } from '../components/listeners'
 import { Metrics, trafficMetrics } from '../components/metrics'
 import { Requirements } from '../components/requirements'
 import { cacheShares, Table, trafficColumns, type Column } from '../components/table'
-import { createButton, entryActions } from '../dialogs/edit'
+import { createButton, entryActions, historyLink } from '../dialogs/edit'
 import { purgeButton } from '../dialogs/purge'
 import { h, redraw, type Child } from '../lib/dom'
 import { count, names, percent, valueText } from '../lib/format'
@@ -206,6 +206,7 @@ export function routePage(id: string): Page {
       <Heading title={`Route ${id}`} detail={generated() ?? entry?.key ?? readOnly()}>
         {routes?.some((route) => route.cache) && purgeButton(id)}
         {entry && !generated() && entryActions(entry)}
+        {!entry && routes?.length === 0 && historyLink(`gateway/routes/${id}`)}
       </Heading>,
       <Card title="Live state">{sources.view(routes)}</Card>,
       clusters.view(routes?.find((route) => !route.hidden && route.state !== 'disabled')),

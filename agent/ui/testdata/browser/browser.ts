@@ -63,6 +63,12 @@ export const row = (text: string | RegExp): Locator => page.locator('tbody tr', 
 export const press = (name: string): Promise<void> =>
   page.getByRole('button', { name, exact: true }).last().press('Enter')
 
+/** Presses a button of the dialog. */
+export const choose = (name: string): Promise<void> => dialog.getByRole('button', { name, exact: true }).press('Enter')
+
+/** Dismisses the result, unless it has gone by itself. */
+export const dismiss = (): Promise<void> => page.evaluate(() => document.querySelector<HTMLElement>('.toast button')?.click())
+
 /** Waits until the element contains the text. */
 export const shows = (element: Locator, text: string | RegExp): Promise<void> =>
   element.filter({ hasText: text }).first().waitFor()

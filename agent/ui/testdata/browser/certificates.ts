@@ -36,6 +36,7 @@ test('many hosts are paged and filtered, and those with problems come first', as
   const hosts = Array.from({ length: 5000 }, (_, i) => ({ host: `h${i}.test`, origin: 'tenant', state: 'served' }))
   const certificates = [60, 5, -1].map((days) => ({
     name: `days${days}`,
+    hosts: [...'abcdef'].map((letter) => `${letter}.test`),
     layer: 'acme',
     notBefore: inDays(days - 90),
     notAfter: inDays(days),
@@ -49,6 +50,8 @@ test('many hosts are paged and filtered, and those with problems come first', as
   assert.equal(await rows.first().textContent(), `z.testannouncedfailed${reason}`)
   const validities = await region('All certificates').locator('.badge').allTextContents()
   assert.deepEqual(validities, ['expired', 'expiring', 'valid'])
+  await row('days60').getByText('and 2 more').press('Enter')
+  assert.match(await row('days60').innerText(), /e.test, f.test/)
   await page.getByLabel('Filter hosts').fill('H4999 served')
   assert.deepEqual(await rows.allTextContents(), ['h4999.testtenantserved'])
   await go('Overview')

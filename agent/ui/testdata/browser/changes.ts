@@ -1,6 +1,6 @@
 // These tests make changes on one node, and check the effect on another.
 import assert from 'node:assert/strict'
-import { press, dialog, go, inspect, page, region, result, row, shows, test } from './browser.js'
+import { press, dialog, dismiss, go, inspect, page, region, result, row, shows, test } from './browser.js'
 import { first, healthy, stopTraffic, third } from './cluster.js'
 import { eventually } from './nodes.js'
 
@@ -15,7 +15,7 @@ async function review(value: string): Promise<void> {
 async function confirm(name: string, receipt = /Revision \d+ is live on/): Promise<void> {
   await dialog.getByRole('button', { name }).press('Enter')
   await shows(result, receipt)
-  await press('Dismiss')
+  await dismiss()
 }
 
 test(
@@ -102,7 +102,7 @@ test(
     await press('New route')
     await dialog.getByLabel('Id', { exact: true }).fill('office-export')
     await review(JSON.stringify({ path: '/office/admin/export', backends, ipAllowList: ['10.0.0.0/8', '127.0.0.0/8'] }))
-    await shows(dialog.getByRole('alert'), /office-export.*"office-admin".*ipAllowList.*inheritAccess/s)
+    await shows(dialog.getByRole('alert'), /office-export.*"office-admin".*ipAllowList.*inheritAccess: true/s)
     await inspect('opening')
     await press('Save')
     await dialog.locator('input:invalid').waitFor()

@@ -1,8 +1,8 @@
 // These tests cover typed text, and the messages about it.
 import assert from 'node:assert/strict'
-import { dialog, inspect, page, press, result, shows, test } from './browser.js'
+import { choose, dialog, inspect, page, press, result, shows, test } from './browser.js'
 import { first } from './cluster.js'
-import { choose, load, remove, responding, stored } from './steps.js'
+import { load, remove, responding, stored } from './steps.js'
 
 const value = dialog.getByLabel('Value')
 const alertAt = (label: string) => dialog.locator('.field', { has: page.getByLabel(label) }).getByRole('alert')

@@ -1,6 +1,6 @@
 // These tests visit each page, and change no route.
 import assert from 'node:assert/strict'
-import { dialog, press, go, inspect, page, region, result, row, screenshot, shows, test } from './browser.js'
+import { dialog, dismiss, press, go, inspect, page, region, result, row, screenshot, shows, test } from './browser.js'
 import { broken, first, nodes } from './cluster.js'
 import { eventually } from './nodes.js'
 
@@ -83,7 +83,7 @@ test('the cache is purged', async () => {
   await dialog.getByRole('button', { name: 'Purge' }).press('Enter')
   assert.equal((await sent).postData(), '{"route":"prices"}')
   await shows(result, 'The responses are purged on')
-  await press('Dismiss')
+  await dismiss()
 })
 
 test('the keyboard filters and opens a route, and an update keeps the focus', async () => {

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type ServerResponse } from 'node:http'
-import { dialog, inspect, page, press, result, shows, test } from './browser.js'
+import { choose, dialog, inspect, page, press, result, shows, test } from './browser.js'
 import { first, healthy, second } from './cluster.js'
 import { eventually, listen } from './nodes.js'
-import { choose, load, remove, responding, stored } from './steps.js'
+import { load, remove, responding, stored } from './steps.js'
 
 const wait = 'wait=all&timeout=3m'
 const drainOf = (name: string) => `/v1/instances/${name}/drain?timeout=3m`

@@ -1,6 +1,6 @@
 // These tests end canaries and unconfirmed changes. The canaries are manual, so their figures decide nothing.
 import assert from 'node:assert/strict'
-import { dialog, go, inspect, page, press, region, result, row, shows, test } from './browser.js'
+import { dialog, dismiss, go, inspect, page, press, region, result, row, shows, test } from './browser.js'
 import { first, startCanary, third, tryRoute } from './cluster.js'
 import { eventually } from './nodes.js'
 
@@ -20,7 +20,7 @@ async function submit(label: string, message: string): Promise<void> {
   await dialog.getByLabel('Reason').fill(message)
   await dialog.getByRole('button', { name: label }).press('Enter')
   await shows(result, /Revision \d+ is live on/)
-  await press('Dismiss')
+  await dismiss()
 }
 
 test('a canary is shown with the figures of both groups', async () => {

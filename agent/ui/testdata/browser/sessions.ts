@@ -1,8 +1,8 @@
 // These tests cover what a token is offered, and the end of its session.
 import assert from 'node:assert/strict'
-import { dialog, page, press, region, result, shows, test } from './browser.js'
+import { choose, dialog, page, press, region, result, shows, test } from './browser.js'
 import { dashboard, first } from './cluster.js'
-import { choose, load, remove } from './steps.js'
+import { load, remove } from './steps.js'
 
 const teamToken = (name: string, claims: object) =>
   first.createToken('access', { name, role: 'write', prefixes: [`gateway/routes/${name}-*`], ...claims })

@@ -1,5 +1,5 @@
 // This file contains the steps that the tests of dialogs share.
-import { dialog, page } from './browser.js'
+import { page } from './browser.js'
 import { dashboard, first } from './cluster.js'
 
 let loads = 0
@@ -14,9 +14,6 @@ export async function load(path: string, token?: string): Promise<void> {
   }
   await page.goto(`${dashboard}/?load=${++loads}#/${path}`)
 }
-
-/** Presses a button of the dialog. */
-export const choose = (name: string): Promise<void> => dialog.getByRole('button', { name, exact: true }).press('Enter')
 
 export const stored = (key: string) => first.call<{ modRev: string }>('GET', `/v1/kv/gateway/${key}?detail=1`)
 
