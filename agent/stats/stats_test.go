@@ -152,14 +152,14 @@ func TestHealthByNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes, collect := newCluster(3)
 		nodes[1].health = "ejected"
-		ejected := HealthState{"shop", "http://a", "ejected", "status 500", 1, []string{"n1"}, 0, false, false, ""}
+		ejected := HealthState{"shop", "http://a", "ejected", "status 500", 1, []string{"n1"}, 0, 0, false, false, ""}
 		for q, want := range map[Query][]HealthState{
 			{}:             nil,
 			{Health: true}: {ejected},
 			{Cluster: "shop"}: {
-				{"shop", "", "closed", "", 3, []string{"n0", "n1", "n2"}, 0, false, false, ""},
+				{"shop", "", "closed", "", 3, []string{"n0", "n1", "n2"}, 0, 0, false, false, ""},
 				ejected,
-				{"shop", "http://a", "healthy", "", 2, []string{"n0", "n2"}, 0, false, false, ""},
+				{"shop", "http://a", "healthy", "", 2, []string{"n0", "n2"}, 0, 0, false, false, ""},
 			},
 		} {
 			if got := collect(q).Health; !reflect.DeepEqual(got, want) {
@@ -177,8 +177,8 @@ func TestHealthIncludesFailedRequests(t *testing.T) {
 			nodes[i].failures = []health.Failure{{Cluster: cluster, Address: "http://a", Reason: "refused"}}
 		}
 		want := []HealthState{
-			{"shop", "http://a", "ejected", "refused", 1, []string{"n0"}, 0, false, false, ""},
-			{"shop", "http://a", "unhealthy", "refused", 1, []string{"n1"}, 0, false, false, ""},
+			{"shop", "http://a", "ejected", "refused", 1, []string{"n0"}, 0, 0, false, false, ""},
+			{"shop", "http://a", "unhealthy", "refused", 1, []string{"n1"}, 0, 0, false, false, ""},
 		}
 		if got := collect(Query{Health: true}).Health; !reflect.DeepEqual(got, want) {
 			t.Errorf("got %+v, want %+v", got, want)

@@ -68,6 +68,7 @@ test('the drain of the last working destination has a warning', async () => {
   await choose('Save')
   await shows(result, 'is live')
   assert.match(await node.get('/pair'), /^50[23]/)
+  await shows(row(working.address), 'Undrain')
   await press(`Drain ${stopped.address}`)
   await shows(dialog, 'without a usable destination')
   await choose('Cancel')
